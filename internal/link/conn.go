@@ -28,31 +28,31 @@ type Conn struct {
 	shared   bool   // the socket is a server's, which outlives the link
 	protocol string // what both ends know
 
-	lanes   [lanes]lane
-	dirty   atomic.Uint32    // bit per lane with something pending since its last Flush
-	later   *time.Timer      // of FlushWithin
-	due     atomic.Bool      // it runs
-	pongAt  atomic.Int64     // ns since start of the last pong
-	pings   [16]atomic.Int64 // ns since start of the last pings, by number
-	slowest atomic.Int64     // ns: the slowest answer of late
-	started time.Time
+	lanes          [lanes]lane
+	dirty          atomic.Uint32    // bit per lane with something pending since its last Flush
+	flushTimer     *time.Timer      // of FlushWithin
+	flushScheduled atomic.Bool      // it runs
+	pongAt         atomic.Int64     // ns since start of the last pong
+	pings          [16]atomic.Int64 // ns since start of the last pings, by number
+	maxRTT         atomic.Int64     // ns: the slowest answer of late
+	started        time.Time
 
-	closing sync.Once
-	err     error         // set before done is closed
-	done    chan struct{} // closed by close
-	ended   chan struct{} // closed by supervise, after Closed has returned
-	work    sync.WaitGroup
+	closeOnce sync.Once
+	err       error         // set before done is closed
+	done      chan struct{} // closed by close
+	ended     chan struct{} // closed by supervise, after Closed has returned
+	wg        sync.WaitGroup
 }
 
 // lane is one ordered stream. Lock order: only one lane's mu is ever held.
 type lane struct {
-	stream *quic.Stream
-	early  []byte // what the handshake read beyond its own frame
+	stream    *quic.Stream
+	readAhead []byte // what the handshake read beyond its own frame
 
-	mu      sync.Mutex
-	pending []byte
-	waits   bool          // the writer waits for the stream: what is pending is its own
-	wake    chan struct{} // holds one: the writer has something to do
+	mu           sync.Mutex
+	pending      []byte
+	writerActive bool          // the writer waits for the stream: what is pending is its own
+	wake         chan struct{} // holds one: the writer has something to do
 }
 
 func newConn(q *quic.Conn, peer pki.Identity, l Liveness, log *slog.Logger) *Conn {
@@ -64,8 +64,8 @@ func newConn(q *quic.Conn, peer pki.Identity, l Liveness, log *slog.Logger) *Con
 	for i := range c.lanes {
 		c.lanes[i].wake = make(chan struct{}, 1)
 	}
-	c.later = time.AfterFunc(time.Hour, c.flushLater)
-	c.later.Stop()
+	c.flushTimer = time.AfterFunc(time.Hour, c.onFlushTimer)
+	c.flushTimer.Stop()
 	return c
 }
 
@@ -73,15 +73,15 @@ func newConn(q *quic.Conn, peer pki.Identity, l Liveness, log *slog.Logger) *Con
 func (c *Conn) start(h Handler) {
 	c.handler = h
 	for i := range c.lanes {
-		c.work.Go(func() { c.writeLane(&c.lanes[i]) })
-		c.work.Go(func() { c.readLane(i) })
+		c.wg.Go(func() { c.writeLane(&c.lanes[i]) })
+		c.wg.Go(func() { c.readLane(i) })
 	}
-	c.work.Go(c.watch)
+	c.wg.Go(c.pingLoop)
 	go c.supervise()
 }
 
 func (c *Conn) supervise() {
-	c.work.Wait()
+	c.wg.Wait()
 	c.handler.Closed(c, c.err)
 	c.linger()
 	c.release()
@@ -95,7 +95,7 @@ func (c *Conn) linger() {
 	if c.shared || errors.As(c.err, &e) && e.Remote {
 		return
 	}
-	t := time.NewTimer(lingerMax)
+	t := time.NewTimer(lingerTimeout)
 	defer t.Stop()
 	<-t.C
 }
@@ -108,7 +108,7 @@ func (c *Conn) Send(lane int, fs ...frame.Frame) error {
 	if lane < 0 || lane >= lanes {
 		return fmt.Errorf("link: no lane %d, there are 0 … %d", lane, lanes-1)
 	}
-	if c.ending() {
+	if c.isClosed() {
 		return c.err
 	}
 	l := &c.lanes[lane]
@@ -146,13 +146,13 @@ func (c *Conn) FlushWithin(d time.Duration) {
 	switch {
 	case d <= 0:
 		c.Flush()
-	case c.due.CompareAndSwap(false, true):
-		c.later.Reset(d)
+	case c.flushScheduled.CompareAndSwap(false, true):
+		c.flushTimer.Reset(d)
 	}
 }
 
-func (c *Conn) flushLater() {
-	c.due.Store(false) // first: what is sent from here on has it set again
+func (c *Conn) onFlushTimer() {
+	c.flushScheduled.Store(false) // first: what is sent from here on has it set again
 	c.Flush()
 }
 
@@ -161,10 +161,10 @@ func (c *Conn) flushLater() {
 func (l *lane) flush() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.waits || len(l.pending) == 0 {
+	if l.writerActive || len(l.pending) == 0 {
 		return nil
 	}
-	if len(l.pending) <= atOnceMax {
+	if len(l.pending) <= directWriteBytesMax {
 		err := l.stream.TryWriteAll(l.pending) // copies it
 		if err == nil {
 			l.pending = l.pending[:0]
@@ -173,7 +173,7 @@ func (l *lane) flush() error {
 			return err
 		}
 	}
-	l.waits = true
+	l.writerActive = true
 	l.wake <- struct{}{} // has room: the writer took the last one before it stopped waiting
 	return nil
 }
@@ -184,10 +184,10 @@ func (c *Conn) Close(err error) {
 	if err == nil {
 		err = ErrClosed
 	}
-	c.closing.Do(func() {
+	c.closeOnce.Do(func() {
 		c.err = mapClose(err)
 		close(c.done)
-		c.later.Stop()
+		c.flushTimer.Stop()
 		_ = c.quic.CloseWithError(codeOf(c.err), reasonOf(c.err)) // it reports nothing of use
 	})
 }
@@ -210,7 +210,7 @@ func (c *Conn) Done() <-chan struct{} { return c.done }
 
 // Err is nil while the link lives.
 func (c *Conn) Err() error {
-	if !c.ending() {
+	if !c.isClosed() {
 		return nil
 	}
 	return c.err
@@ -232,7 +232,7 @@ func (c *Conn) Moving() bool { return c.protocol == alpnMoving }
 // Remote is the peer's address.
 func (c *Conn) Remote() string { return c.quic.RemoteAddr().String() }
 
-func (c *Conn) ending() bool {
+func (c *Conn) isClosed() bool {
 	select {
 	case <-c.done:
 		return true
@@ -254,7 +254,7 @@ func (c *Conn) writeLane(l *lane) {
 			l.mu.Lock()
 			out := l.pending
 			if l.pending = spare[:0]; len(out) == 0 {
-				l.waits = false
+				l.writerActive = false
 				l.mu.Unlock()
 				break
 			}
@@ -273,10 +273,10 @@ func (c *Conn) writeLane(l *lane) {
 func (c *Conn) readLane(i int) {
 	var (
 		fs  []frame.Frame
-		buf = make([]byte, max(readLeast, len(c.lanes[i].early)+1))
-		n   = copy(buf, c.lanes[i].early)
+		buf = make([]byte, max(minReadBytes, len(c.lanes[i].readAhead)+1))
+		n   = copy(buf, c.lanes[i].readAhead)
 	)
-	c.lanes[i].early = nil
+	c.lanes[i].readAhead = nil
 	for {
 		rest, err := c.deliver(i, &fs, buf[:n])
 		if err != nil {
@@ -301,9 +301,9 @@ func (c *Conn) readLane(i int) {
 func (c *Conn) deliver(i int, fs *[]frame.Frame, data []byte) ([]byte, error) {
 	got, rest, err := frame.Decode((*fs)[:0], data)
 	if i == frame.Control {
-		got = c.takePings(got)
+		got = c.handlePings(got)
 	}
-	if len(got) > 0 && !c.ending() {
+	if len(got) > 0 && !c.isClosed() {
 		c.handler.Frames(c, i, got)
 	}
 	clear(got) // let go of the payloads
@@ -311,8 +311,8 @@ func (c *Conn) deliver(i int, fs *[]frame.Frame, data []byte) ([]byte, error) {
 	return rest, err
 }
 
-// takePings answers pings, notes pongs, and returns the other frames.
-func (c *Conn) takePings(fs []frame.Frame) []frame.Frame {
+// handlePings answers pings, notes pongs, and returns the other frames.
+func (c *Conn) handlePings(fs []frame.Frame) []frame.Frame {
 	kept := fs[:0]
 	for _, f := range fs {
 		switch f := f.(type) {
@@ -320,7 +320,7 @@ func (c *Conn) takePings(fs []frame.Frame) []frame.Frame {
 			_ = c.Send(frame.Control, frame.Pong(f)) // fails only on a link that has ended
 			c.Flush()
 		case frame.Pong:
-			c.ponged(f.N)
+			c.recordPong(f.N)
 		default:
 			kept = append(kept, f)
 		}
@@ -328,28 +328,28 @@ func (c *Conn) takePings(fs []frame.Frame) []frame.Frame {
 	return kept
 }
 
-// ponged notes an answer and how long it took. A slow one is forgotten slowly.
-func (c *Conn) ponged(n uint64) {
+// recordPong notes an answer and how long it took. A slow one is forgotten slowly.
+func (c *Conn) recordPong(n uint64) {
 	now := int64(time.Since(c.started))
 	c.pongAt.Store(now)
-	took := now - c.pings[n%uint64(len(c.pings))].Load()
-	c.slowest.Store(max(took, c.slowest.Load()*15/16))
+	rtt := now - c.pings[n%uint64(len(c.pings))].Load()
+	c.maxRTT.Store(max(rtt, c.maxRTT.Load()*15/16))
 }
 
-// patience is how long the peer may be silent.
-func (c *Conn) patience() time.Duration {
-	slow := answerTimes * time.Duration(c.slowest.Load())
-	return max(c.liveness.DeadAfter, min(c.liveness.DeadAfter+slow, deadMost))
+// pongTimeout is how long the peer may be silent.
+func (c *Conn) pongTimeout() time.Duration {
+	slow := rttMultiplier * time.Duration(c.maxRTT.Load())
+	return max(c.liveness.DeadAfter, min(c.liveness.DeadAfter+slow, maxPongTimeout))
 }
 
-// watch pings the peer and ends the link when it owes its answers too long.
-func (c *Conn) watch() {
+// pingLoop pings the peer and ends the link when it owes its answers too long.
+func (c *Conn) pingLoop() {
 	tick := time.NewTicker(c.liveness.PingEvery)
 	defer tick.Stop()
 	c.pongAt.Store(int64(time.Since(c.started)))
 	for n := uint64(1); ; n++ {
 		silent := time.Since(c.started) - time.Duration(c.pongAt.Load())
-		if silent > c.patience()-c.liveness.PingEvery/2 {
+		if silent > c.pongTimeout()-c.liveness.PingEvery/2 {
 			c.Close(errorf(ErrDead, "no answer to pings for %s", silent.Round(time.Millisecond)))
 			return
 		}

@@ -30,7 +30,7 @@ type DialConfig struct {
 // Dial makes a link: QUIC handshake, lanes, Hello, Welcome. ctx bounds it, and
 // so does a limit of ten seconds.
 func Dial(ctx context.Context, cfg DialConfig) (*Conn, frame.Welcome, error) {
-	ctx, cancel := context.WithTimeout(ctx, handshakeMax)
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
@@ -72,7 +72,7 @@ func dialOn(ctx context.Context, tr *quic.Transport, addr net.Addr, cfg DialConf
 	c := newConn(q, peer, cfg.Liveness, cfg.Log)
 	stop := context.AfterFunc(ctx, func() { c.Close(&Error{Kind: ErrDead, Detail: "no Welcome in time", Cause: ctx.Err()}) })
 	defer stop()
-	welcome, err := c.greet(ctx, cfg.Hello)
+	welcome, err := c.clientHandshake(ctx, cfg.Hello)
 	if err != nil {
 		c.fail(err)
 		return nil, frame.Welcome{}, c.err
@@ -80,8 +80,8 @@ func dialOn(ctx context.Context, tr *quic.Transport, addr net.Addr, cfg DialConf
 	return c, welcome, nil
 }
 
-// greet opens the lanes and exchanges Hello and Welcome.
-func (c *Conn) greet(ctx context.Context, hello frame.Hello) (frame.Welcome, error) {
+// clientHandshake opens the lanes and exchanges Hello and Welcome.
+func (c *Conn) clientHandshake(ctx context.Context, hello frame.Hello) (frame.Welcome, error) {
 	hello.Version = frame.Version
 	for i := range c.lanes {
 		s, err := c.quic.OpenStreamSync(ctx)
@@ -130,7 +130,7 @@ func (c *Conn) readFirst() (frame.Frame, error) {
 			return nil, errorf(ErrProtocol, "the first frame: %v", bad)
 		}
 		if size > 0 && size <= len(buf) {
-			return c.first(buf, size)
+			return c.decodeFirst(buf, size)
 		}
 		if errors.Is(err, io.EOF) {
 			return nil, errorf(ErrProtocol, "the control lane ended before its first frame")
@@ -143,11 +143,11 @@ func (c *Conn) readFirst() (frame.Frame, error) {
 }
 
 //nolint:ireturn // Frame is a closed sum type
-func (c *Conn) first(buf []byte, size int) (frame.Frame, error) {
+func (c *Conn) decodeFirst(buf []byte, size int) (frame.Frame, error) {
 	fs, _, err := frame.Decode(nil, buf[:size])
 	if err != nil {
 		return nil, errorf(ErrProtocol, "the first frame: %v", err)
 	}
-	c.lanes[frame.Control].early = buf[size:]
+	c.lanes[frame.Control].readAhead = buf[size:]
 	return fs[0], nil
 }

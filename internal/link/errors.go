@@ -124,7 +124,7 @@ func reasonOf(err error) string {
 // mapError turns what quic-go reports into this package's errors.
 func mapError(err error) error {
 	var (
-		mine      *Error
+		linkErr   *Error
 		app       *quic.ApplicationError
 		idle      *quic.IdleTimeoutError
 		reset     *quic.StatelessResetError
@@ -135,12 +135,12 @@ func mapError(err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.As(err, &mine):
-		return mine
+	case errors.As(err, &linkErr):
+		return linkErr
 	case errors.As(err, &app):
 		return &Error{Kind: kindOfCode(app.ErrorCode), Detail: app.ErrorMessage, Remote: app.Remote}
 	case errors.As(err, &idle):
-		return errorf(ErrDead, "no packet for %s", idleMax)
+		return errorf(ErrDead, "no packet for %s", idleTimeout)
 	case errors.As(err, &reset):
 		return errorf(ErrDead, "the peer has been restarted")
 	case errors.As(err, &handshake):

@@ -22,24 +22,24 @@ var ErrNotSent = errors.New("the request was not sent")
 // that history and files never take the window of live frames.
 type Requests struct{ transport *http3.Transport }
 
-// dialMax bounds the QUIC handshake of a request's connection.
-const dialMax = 3 * time.Second
+// dialTimeout bounds the QUIC handshake of a request's connection.
+const dialTimeout = 3 * time.Second
 
 // NewRequests makes a pool for peers that tc accepts.
 func NewRequests(tc *tls.Config, via network.Network) *Requests {
 	cfg := &quic.Config{
-		HandshakeIdleTimeout: dialMax,
-		MaxIdleTimeout:       idleMax,
-		KeepAlivePeriod:      idleMax / 3, // keeps connections warm and finds dead ones
-		Allow0RTT:            false,       // 0-RTT can be replayed
+		HandshakeIdleTimeout: dialTimeout,
+		MaxIdleTimeout:       idleTimeout,
+		KeepAlivePeriod:      idleTimeout / 3, // keeps connections warm and finds dead ones
+		Allow0RTT:            false,           // 0-RTT can be replayed
 	}
 	return &Requests{transport: &http3.Transport{
 		TLSClientConfig: tc, QUICConfig: cfg, MaxResponseHeaderBytes: 64 << 10,
 		DisableCompression: true, // whether to compress is between client and cell
 		Dial: func(ctx context.Context, addr string, tc *tls.Config, cfg *quic.Config) (*quic.Conn, error) {
-			ctx, cancel := context.WithTimeout(ctx, dialMax)
+			ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 			defer cancel()
-			c, err := dialAlone(ctx, via, addr, tc, cfg)
+			c, err := dialDedicated(ctx, via, addr, tc, cfg)
 			if err != nil {
 				return nil, errors.Join(ErrNotSent, mapError(err))
 			}
@@ -48,8 +48,8 @@ func NewRequests(tc *tls.Config, via network.Network) *Requests {
 	}}
 }
 
-// dialAlone makes a connection with a socket of its own, which ends with it.
-func dialAlone(ctx context.Context, via network.Network, addr string, tc *tls.Config, cfg *quic.Config) (*quic.Conn, error) {
+// dialDedicated makes a connection with a socket of its own, which ends with it.
+func dialDedicated(ctx context.Context, via network.Network, addr string, tc *tls.Config, cfg *quic.Config) (*quic.Conn, error) {
 	to, err := net.ResolveUDPAddr("udp", addr)
 	if err != nil {
 		return nil, err

@@ -50,27 +50,27 @@ const (
 	// across an ocean.
 	streamWindowBytes = 1 << 20
 	connWindowBytes   = 24 << 20
-	// idleMax ends a link on which no packet arrives.
-	idleMax = 6 * time.Second
-	// handshakeMax bounds connecting, up to the Welcome.
-	handshakeMax = 10 * time.Second
-	// lingerMax is how long a dialled link's socket outlives it.
-	lingerMax = 200 * time.Millisecond
+	// idleTimeout ends a link on which no packet arrives.
+	idleTimeout = 6 * time.Second
+	// handshakeTimeout bounds connecting, up to the Welcome.
+	handshakeTimeout = 10 * time.Second
+	// lingerTimeout is how long a dialled link's socket outlives it.
+	lingerTimeout = 200 * time.Millisecond
 	// PingEvery is the pace of application pings on the control lane.
 	PingEvery = 250 * time.Millisecond
 	// DeadAfter is how long a peer may owe every answer to a ping, beside
 	// answerTimes the slowest answer of late: a link across an ocean, or to a host
 	// under load, is given what it needs, up to deadMost.
-	DeadAfter   = time.Second
-	answerTimes = 4
-	deadMost    = 4 * time.Second
-	// readLeast and readBytes bound a lane's read buffer: a lane that says little has a
+	DeadAfter      = time.Second
+	rttMultiplier  = 4
+	maxPongTimeout = 4 * time.Second
+	// minReadBytes and readBytes bound a lane's read buffer: a lane that says little has a
 	// small one. It grows beyond for a frame that is larger.
-	readLeast = 2 << 10
-	readBytes = 32 << 10
-	// atOnceMax is how much a Flush gives to a stream itself, which copies it: a few
+	minReadBytes = 2 << 10
+	readBytes    = 32 << 10
+	// directWriteBytesMax is how much a Flush gives to a stream itself, which copies it: a few
 	// packets' worth. More is left to the lane's writer.
-	atOnceMax = 16 << 10
+	directWriteBytesMax = 16 << 10
 	// keepBytesMax is the largest buffer that a lane keeps for its next use.
 	keepBytesMax = 256 << 10
 	lanes        = frame.Lanes + 1
@@ -111,9 +111,9 @@ func (l Liveness) withDefaults() Liveness {
 
 func quicConfig() *quic.Config {
 	return &quic.Config{
-		HandshakeIdleTimeout:           handshakeMax / 2,
-		MaxIdleTimeout:                 idleMax,
-		KeepAlivePeriod:                idleMax / 3,
+		HandshakeIdleTimeout:           handshakeTimeout / 2,
+		MaxIdleTimeout:                 idleTimeout,
+		KeepAlivePeriod:                idleTimeout / 3,
 		InitialStreamReceiveWindow:     streamWindowBytes,
 		MaxStreamReceiveWindow:         streamWindowBytes,
 		InitialConnectionReceiveWindow: connWindowBytes,

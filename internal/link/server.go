@@ -42,25 +42,25 @@ type Server struct {
 
 	mu    sync.Mutex
 	conns map[*quic.Conn]*Conn // nil value: still in the handshake
-	work  sync.WaitGroup
+	wg    sync.WaitGroup
 }
 
 // NewServer checks the configuration; it touches nothing.
 func NewServer(cfg ServerConfig) (*Server, error) {
-	var faults []error
+	var errs []error
 	if cfg.Addr == "" {
-		faults = append(faults, problem.Field("addr", "is empty; give host:port"))
+		errs = append(errs, problem.Field("addr", "is empty; give host:port"))
 	}
 	if cfg.TLS == nil {
-		faults = append(faults, problem.Field("tls", "is missing; links are always mutual TLS"))
+		errs = append(errs, problem.Field("tls", "is missing; links are always mutual TLS"))
 	}
 	if cfg.Accept == nil {
-		faults = append(faults, problem.Field("accept", "is missing"))
+		errs = append(errs, problem.Field("accept", "is missing"))
 	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	return &Server{cfg: cfg, ready: make(chan struct{}), conns: map[*quic.Conn]*Conn{}}, errors.Join(faults...)
+	return &Server{cfg: cfg, ready: make(chan struct{}), conns: map[*quic.Conn]*Conn{}}, errors.Join(errs...)
 }
 
 // Addr is where the server listens, with the port that it got. It waits until
@@ -101,7 +101,7 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 	}
 	_ = listener.Close() // as above
 	s.closeAll()
-	s.work.Wait()
+	s.wg.Wait()
 	if ctx.Err() != nil {
 		return nil
 	}
@@ -124,7 +124,7 @@ func (s *Server) accept(ctx context.Context, l *quic.Listener) error {
 			_ = q.CloseWithError(codeRefused, "too many links") // it reports nothing of use
 			continue
 		}
-		s.work.Go(func() {
+		s.wg.Go(func() {
 			s.serve(ctx, q)
 			s.mu.Lock()
 			delete(s.conns, q)
@@ -153,7 +153,7 @@ func (s *Server) serve(ctx context.Context, q *quic.Conn) {
 
 //nolint:ireturn // the Handler is the caller's own, passed through
 func (s *Server) handshake(ctx context.Context, q *quic.Conn) (*Conn, Handler, error) {
-	ctx, cancel := context.WithTimeout(ctx, handshakeMax)
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { _ = q.CloseWithError(codeClosed, "the gateway stops, or the handshake took too long") })
 	defer stop()

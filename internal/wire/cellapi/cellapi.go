@@ -41,7 +41,7 @@ const (
 
 // PathTicket is where a ticket is kept by PUT, with the caller's headers and a Ticket, and used up by
 // DELETE, which answers with the Ticket.
-func PathTicket(word string) string { return "/internal/v1/tickets/" + word }
+func PathTicket(ticket string) string { return "/internal/v1/tickets/" + ticket }
 
 // Ticket is the token that a ticket stands for, until it is used at whichever edge.
 type Ticket struct {

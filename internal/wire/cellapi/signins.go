@@ -83,8 +83,8 @@ func Link(ws topology.WorkspaceID, secret string) string { return string(ws) + "
 // ReadLink reads one, also if it was pasted with its address.
 func ReadLink(s string) (ws topology.WorkspaceID, secret string, ok bool) {
 	s = strings.TrimSpace(s)
-	if _, behind, found := strings.Cut(s, chat.LinkFragment); found {
-		s = behind
+	if _, after, found := strings.Cut(s, chat.LinkFragment); found {
+		s = after
 	}
 	id, secret, ok := strings.Cut(s, ".")
 	return topology.WorkspaceID(id), secret, ok && id != "" && secret != "" && !strings.Contains(secret, ".")

@@ -41,7 +41,7 @@ func (u NewUser) CheckOrigin() error {
 	if u.UserID != "" && u.Origin == "" {
 		return problem.Field("user_id", "says who somebody with an origin is; give the origin, too")
 	}
-	return noNUL("email", u.Email)
+	return rejectNUL("email", u.Email)
 }
 
 // CheckChannelOrigin says whether a channel can come from there.
@@ -54,7 +54,7 @@ func checkOrigin(origin, form string) error {
 	if i := strings.LastIndexByte(origin, '/'); i < 1 || i == len(origin)-1 || strings.TrimSpace(origin) != origin {
 		return problem.Field("origin", "must be like %s", form)
 	}
-	return noNUL("origin", origin)
+	return rejectNUL("origin", origin)
 }
 
 // PutUsersRequest is the body of POST /api/v1/admin/users.

@@ -28,7 +28,7 @@ func CheckTopic(topic string) error {
 	if n := utf8.RuneCountInString(topic); n > TopicRunesMax {
 		return problem.Field("topic", "must have at most %d characters, has %d", TopicRunesMax, n)
 	}
-	return noNUL("topic", topic)
+	return rejectNUL("topic", topic)
 }
 
 // Check says whether an admin may add the person.
@@ -39,14 +39,14 @@ func (u NewUser) Check() error {
 	if utf8.RuneCountInString(u.DisplayName) > NameRunesMax {
 		return problem.Field("display_name", "must have at most %d characters", NameRunesMax)
 	}
-	if err := noNUL("name", u.Name); err != nil {
+	if err := rejectNUL("name", u.Name); err != nil {
 		return err
 	}
-	return noNUL("display_name", u.DisplayName)
+	return rejectNUL("display_name", u.DisplayName)
 }
 
-// noNUL refuses what not every engine can keep.
-func noNUL(field, s string) error {
+// rejectNUL refuses what not every engine can keep.
+func rejectNUL(field, s string) error {
 	if strings.Contains(s, "\x00") {
 		return problem.Field(field, "must not have NUL (\\u0000)")
 	}

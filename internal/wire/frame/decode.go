@@ -18,7 +18,7 @@ var ErrMalformed = errors.New("frame: malformed")
 // frame's type; frames before it are returned.
 func Decode(fs []Frame, buf []byte) ([]Frame, []byte, error) {
 	for len(buf) > 0 {
-		head, size, err := measure(buf)
+		head, size, err := readLength(buf)
 		if err != nil || size == 0 || size > len(buf) {
 			return fs, buf, err
 		}
@@ -40,11 +40,11 @@ func Decode(fs []Frame, buf []byte) ([]Frame, []byte, error) {
 // Size is how many bytes the first frame of buf takes, its length included; 0
 // as long as buf is too short to tell.
 func Size(buf []byte) (int, error) {
-	_, size, err := measure(buf)
+	_, size, err := readLength(buf)
 	return size, err
 }
 
-func measure(buf []byte) (head, size int, err error) {
+func readLength(buf []byte) (head, size int, err error) {
 	n, k := binary.Uvarint(buf)
 	if k == 0 && len(buf) < binary.MaxVarintLen64 {
 		return 0, 0, nil
@@ -109,12 +109,12 @@ func (d *decoder) frame(t byte) (Frame, string) {
 	case typePong:
 		return Pong{N: d.num()}, "Pong"
 	default:
-		return d.fromGateway(t)
+		return d.gatewayFrame(t)
 	}
 }
 
 //nolint:ireturn // Frame is a closed sum type
-func (d *decoder) fromGateway(t byte) (Frame, string) {
+func (d *decoder) gatewayFrame(t byte) (Frame, string) {
 	switch t {
 	case typeWelcome:
 		return Welcome{
@@ -150,16 +150,16 @@ func (d *decoder) fromGateway(t byte) (Frame, string) {
 			Session: d.session(), Channel: d.channel(), From: d.rev(), To: d.rev(), Payload: d.payload(),
 		}, "SessionFrame"
 	case typeAnswer:
-		return Answer{Session: d.session(), Req: d.num(), Body: d.answer()}, "Answer"
+		return Answer{Session: d.session(), Req: d.num(), Body: d.answerBody()}, "Answer"
 	default:
 		d.fail("unknown type")
 		return nil, fmt.Sprintf("type %d", t)
 	}
 }
 
-func (d *decoder) fail(why string) {
+func (d *decoder) fail(reason string) {
 	if d.err == nil {
-		d.err = errors.New(why)
+		d.err = errors.New(reason)
 	}
 	d.b = nil
 }
@@ -231,9 +231,9 @@ func (d *decoder) group() GroupID              { return GroupID(d.num()) }
 
 // count is the length of a list whose items take at least itemBytesMin each,
 // so that no frame makes the decoder reserve more than its own size.
-func (d *decoder) count(most, itemBytesMin int) int {
+func (d *decoder) count(limit, itemBytesMin int) int {
 	n := d.num()
-	if n > uint64(most) || n*uint64(itemBytesMin) > uint64(len(d.b)) { //nolint:gosec // constants of the codec
+	if n > uint64(limit) || n*uint64(itemBytesMin) > uint64(len(d.b)) { //nolint:gosec // constants of the codec
 		d.fail("a list is cut short or too long")
 		return 0
 	}
@@ -264,7 +264,7 @@ func (d *decoder) cursors() []Cursor {
 	return cs
 }
 
-func (d *decoder) answer() AnswerBody {
+func (d *decoder) answerBody() AnswerBody {
 	a := AnswerBody{Kind: kindOf(d.str())}
 	if a.Kind != "" {
 		a.Detail, a.Field, a.RetryMS, a.Channel = d.str(), d.str(), d.num(), d.channel()

@@ -114,11 +114,11 @@ func (e *encoder) frame(f Frame) {
 	case Pong:
 		e.kind(typePong).num(f.N)
 	default:
-		e.fromGateway(f)
+		e.gatewayFrame(f)
 	}
 }
 
-func (e *encoder) fromGateway(f Frame) {
+func (e *encoder) gatewayFrame(f Frame) {
 	switch f := f.(type) {
 	case Welcome:
 		e.kind(typeWelcome).num(f.Version).str(string(f.Gateway)).str(string(f.Cell)).num(uint64(f.Incarnation))
@@ -146,7 +146,7 @@ func (e *encoder) fromGateway(f Frame) {
 		e.kind(typeSessionFrame).num(uint64(f.Session)).str(string(f.Channel)).
 			num(uint64(f.From)).num(uint64(f.To)).bytes(f.Payload)
 	case Answer:
-		e.kind(typeAnswer).num(uint64(f.Session)).num(f.Req).answer(f.Body)
+		e.kind(typeAnswer).num(uint64(f.Session)).num(f.Req).answerBody(f.Body)
 	default:
 		e.err = fmt.Errorf("frame: %s can't be encoded", Name(f))
 	}
@@ -212,7 +212,7 @@ func (e *encoder) cursors(cs []Cursor) *encoder {
 	return e
 }
 
-func (e *encoder) answer(a AnswerBody) *encoder {
+func (e *encoder) answerBody(a AnswerBody) *encoder {
 	e.str(string(a.Kind))
 	if a.Kind != "" { // a refusal has no message, an outcome no refusal
 		return e.str(a.Detail).str(a.Field).num(a.RetryMS).str(string(a.Channel))

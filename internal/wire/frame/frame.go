@@ -85,9 +85,9 @@ const (
 // channel through this gateway. Given out by the gateway; never reused on a link.
 type GroupID uint64
 
-// spread is how many lanes LaneOf uses. More keep more channels apart when a packet is
+// activeLanes is how many lanes LaneOf uses. More keep more channels apart when a packet is
 // lost; but each has a reader to be woken, and what comes together is handed on by lane.
-const spread = 4
+const activeLanes = 4
 
 // LaneOf is the lane of a channel's (or, by its id, a user's) frames: 1 … spread.
 func LaneOf(id string) int {
@@ -96,7 +96,7 @@ func LaneOf(id string) int {
 	for i := range len(id) {
 		h = (h ^ uint32(id[i])) * prime
 	}
-	return 1 + int(h%spread)
+	return 1 + int(h%activeLanes)
 }
 
 // Frame is one of the frame types below.

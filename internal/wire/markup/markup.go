@@ -56,7 +56,7 @@ func Spans(text string) iter.Seq[Span] {
 				i++
 				continue
 			}
-			s, ok := special(text, i)
+			s, ok := parseSpan(text, i)
 			if !ok {
 				i++
 				continue
@@ -74,38 +74,38 @@ func Spans(text string) iter.Seq[Span] {
 }
 
 // Rewrite is the text with each span in the form that do gives it.
-func Rewrite(text string, do func(Span) string) string {
+func Rewrite(text string, replace func(Span) string) string {
 	var b strings.Builder
 	for s := range Spans(text) {
-		b.WriteString(do(s))
+		b.WriteString(replace(s))
 	}
 	return b.String()
 }
 
-// special reads the span that begins at i, unless that is plain text.
-func special(text string, i int) (Span, bool) {
+// parseSpan reads the span that begins at i, unless that is plain text.
+func parseSpan(text string, i int) (Span, bool) {
 	rest := text[i:]
 	switch rest[0] {
 	case '`':
-		return code(text, i)
+		return parseCode(text, i)
 	case '<':
-		return bracketed(rest)
+		return parseBracketed(rest)
 	case '@':
-		if mayCall(text[:i]) {
-			return named(rest)
+		if canStartMention(text[:i]) {
+			return parseMention(rest)
 		}
 	case 'h':
-		if wordBefore(text[:i]) {
+		if endsInWord(text[:i]) {
 			return Span{}, false
 		}
-		return address(rest)
+		return parseURL(rest)
 	}
 	return Span{}, false
 }
 
-// code reads a block, which may have many lines, or code in one line. That stands apart
+// parseCode reads a block, which may have many lines, or code in one line. That stands apart
 // from words: in "it`s" and "`foo' and `bar'" people only type the mark.
-func code(text string, i int) (Span, bool) {
+func parseCode(text string, i int) (Span, bool) {
 	const block = "```"
 	s := text[i:]
 	if strings.HasPrefix(s, block) {
@@ -126,8 +126,8 @@ func code(text string, i int) (Span, bool) {
 	return Span{Kind: Code, Raw: s[:n+2]}, true
 }
 
-// bracketed reads what stands between < and >, if it has one of the forms.
-func bracketed(s string) (Span, bool) {
+// parseBracketed reads what stands between < and >, if it has one of the forms.
+func parseBracketed(s string) (Span, bool) {
 	end := strings.IndexAny(s[1:min(len(s), bracketMax)], "<>\n")
 	if end < 2 || s[1+end] != '>' {
 		return Span{}, false
@@ -161,9 +161,9 @@ func IsAddress(s string) bool {
 	return false
 }
 
-// address reads an address as it is typed. What ends a sentence, or what is *bold*, is
+// parseURL reads an address as it is typed. What ends a sentence, or what is *bold*, is
 // not part of it.
-func address(s string) (Span, bool) {
+func parseURL(s string) (Span, bool) {
 	if !strings.HasPrefix(s, "https://") && !strings.HasPrefix(s, "http://") {
 		return Span{}, false
 	}
@@ -182,10 +182,12 @@ func address(s string) (Span, bool) {
 	return Span{Kind: Link, Raw: raw, ID: raw}, true
 }
 
-func wordBefore(before string) bool {
+func endsInWord(before string) bool {
 	r, n := utf8.DecodeLastRuneInString(before)
-	return n > 0 && inWord(r) && !unspaced(r)
+	return n > 0 && isWordRune(r) && !isUnspacedScript(r)
 }
 
 // isLetter reports whether a character belongs to the word beside it.
-func isLetter(r rune) bool { return (unicode.IsLetter(r) || unicode.IsDigit(r)) && !unspaced(r) }
+func isLetter(r rune) bool {
+	return (unicode.IsLetter(r) || unicode.IsDigit(r)) && !isUnspacedScript(r)
+}

@@ -6,15 +6,15 @@ import "time"
 // that is under way, since that is how soon the next may come, and nothing while few
 // are. 16 in flight wait 0.3 ms, 200 and more 4 ms, a small part of what each takes then.
 const (
-	gatherLeast = 16
-	gatherEach  = 20 * time.Microsecond
-	gatherMost  = 4 * time.Millisecond
+	batchMinInFlight     = 16
+	flushDelayPerRequest = 20 * time.Microsecond
+	maxFlushDelay        = 4 * time.Millisecond
 )
 
 // Gather is for FlushWithin, from the requests that are under way.
-func Gather(underWay int64) time.Duration {
-	if underWay < gatherLeast {
+func Gather(inFlight int64) time.Duration {
+	if inFlight < batchMinInFlight {
 		return 0
 	}
-	return min(time.Duration(underWay)*gatherEach, gatherMost)
+	return min(time.Duration(inFlight)*flushDelayPerRequest, maxFlushDelay)
 }
