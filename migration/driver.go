@@ -44,7 +44,7 @@ func (d *Driver) Known(number uint64) Known {
 	return d.known[number]
 }
 
-func (d *Driver) learn(number uint64, do func(k *Known)) {
+func (d *Driver) updateKnown(number uint64, do func(k *Known)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	k := d.known[number]
@@ -54,8 +54,8 @@ func (d *Driver) learn(number uint64, do func(k *Known)) {
 
 // Pauses between two tries of what failed, or changed nothing.
 const (
-	retryMin = 5 * time.Millisecond
-	retryMax = 2 * time.Second
+	minBackoff = 5 * time.Millisecond
+	maxBackoff = 2 * time.Second
 )
 
 // Rest is a move that needs nobody until a time, unless its record changes.
@@ -64,8 +64,8 @@ type Rest struct {
 	Until time.Time
 }
 
-// restMin is how long a rest is at least: who drives a move waits for less.
-const restMin = 2 * restLook
+// minIdleTime is how long a rest is at least: who drives a move waits for less.
+const minIdleTime = 2 * pausedPollInterval
 
 // Drive carries out one move until nothing is left to do for long, or ever, or ctx ends.
 func (d *Driver) Drive(ctx context.Context, number uint64) Rest {
@@ -76,8 +76,8 @@ func (d *Driver) Drive(ctx context.Context, number uint64) Rest {
 			delete(d.known, number)
 		}
 	}()
-	d.learn(number, func(k *Known) { *k = Known{} })
-	pause := retryMin
+	d.updateKnown(number, func(k *Known) { *k = Known{} })
+	backoff := minBackoff
 	for ctx.Err() == nil {
 		m, known, changed := d.world.Move(number)
 		if !known || !m.Active() {
@@ -86,7 +86,7 @@ func (d *Driver) Drive(ctx context.Context, number uint64) Rest {
 		before := d.Known(number)
 		do, again := Plan(m, before, time.Now())
 		if len(do) == 0 {
-			if time.Until(again) >= restMin {
+			if time.Until(again) >= minIdleTime {
 				return Rest{m, again}
 			}
 			wait(ctx, changed, time.Until(again))
@@ -94,15 +94,15 @@ func (d *Driver) Drive(ctx context.Context, number uint64) Rest {
 		}
 		var work sync.WaitGroup
 		for _, a := range do {
-			work.Go(func() { d.do(ctx, m, a) })
+			work.Go(func() { d.execute(ctx, m, a) })
 		}
 		work.Wait()
 		if now, _, _ := d.world.Move(number); now.Phase != m.Phase || d.Known(number) != before {
-			pause = retryMin
+			backoff = minBackoff
 			continue
 		}
-		wait(ctx, changed, pause)
-		pause = min(2*pause, retryMax)
+		wait(ctx, changed, backoff)
+		backoff = min(2*backoff, maxBackoff)
 	}
 	return Rest{}
 }
@@ -117,7 +117,7 @@ func wait(ctx context.Context, changed <-chan struct{}, d time.Duration) {
 	}
 }
 
-func (d *Driver) do(ctx context.Context, m Move, a Action) {
+func (d *Driver) execute(ctx context.Context, m Move, a Action) {
 	log := d.log.With("move", m.Number, "workspace", m.Workspace)
 	if a.Phase != "" {
 		k := d.Known(m.Number)
@@ -137,18 +137,18 @@ func (d *Driver) do(ctx context.Context, m Move, a Action) {
 			log.Info("a cell has not done yet as it was told about a move; trying again", "cell", a.Cell, "step", a.Order.Step, "err", err)
 		}
 		if a.Cell == m.From {
-			d.learn(m.Number, func(k *Known) { k.Heard = time.Time{} })
+			d.updateKnown(m.Number, func(k *Known) { k.Heard = time.Time{} })
 		}
-		if hopeless(err) {
-			d.learn(m.Number, func(k *Known) { k.Never = "cell " + a.Cell + ": " + problem.Show(err) })
+		if isPermanent(err) {
+			d.updateKnown(m.Number, func(k *Known) { k.Never = "cell " + a.Cell + ": " + problem.Show(err) })
 		}
 		return
 	}
-	d.learn(m.Number, func(k *Known) { k.hear(m, a, state, time.Now()) })
+	d.updateKnown(m.Number, func(k *Known) { k.recordResponse(m, a, state, time.Now()) })
 }
 
-// hear notes what a cell answered.
-func (k *Known) hear(m Move, a Action, state cellapi.MoveState, now time.Time) {
+// recordResponse notes what a cell answered.
+func (k *Known) recordResponse(m Move, a Action, state cellapi.MoveState, now time.Time) {
 	if a.Cell == m.To {
 		k.New = state
 		if state.Copy != nil {
@@ -175,8 +175,8 @@ func (k *Known) hear(m Move, a Action, state cellapi.MoveState, now time.Time) {
 	}
 }
 
-// hopeless reports whether a cell will never do as it was told.
-func hopeless(err error) bool {
+// isPermanent reports whether a cell will never do as it was told.
+func isPermanent(err error) bool {
 	switch problem.KindOf(err) {
 	case problem.Invalid, problem.NotFound, problem.Method, problem.Unsupported, problem.Denied:
 		return true

@@ -28,8 +28,8 @@ const (
 	Finished  Phase = "finished"  // the old cell has dropped its copy
 )
 
-// follows says what may come after a phase.
-func follows() map[Phase][]Phase {
+// transitions says what may come after a phase.
+func transitions() map[Phase][]Phase {
 	return map[Phase][]Phase{
 		Copying: {Switching, Aborted}, Switching: {Committed, Aborted},
 		Committed: {Moved}, Aborted: {Stayed}, Moved: {Finished},
@@ -68,7 +68,7 @@ type Move struct {
 func (m Move) Report() string {
 	switch m.Phase {
 	case Moved:
-		return fmt.Sprintf("moved in %s: %d changes, %d bytes; nobody was answered for %s", took(m.Begun, m.Ended), m.Changes, m.Bytes, took(m.Switched, m.Ended))
+		return fmt.Sprintf("moved in %s: %d changes, %d bytes; nobody was answered for %s", elapsed(m.Begun, m.Ended), m.Changes, m.Bytes, elapsed(m.Switched, m.Ended))
 	case Finished:
 		return fmt.Sprintf("finished: %d messages compared, and the old copy dropped", m.Same)
 	case Aborted:
@@ -78,9 +78,9 @@ func (m Move) Report() string {
 	}
 }
 
-// toldMax bounds how long after its decision a move still counts as the reason why people wait:
+// maxPauseAfterCommit bounds how long after its decision a move still counts as the reason why people wait:
 // whom nobody has served by then has another one, such as a cell that is away.
-const toldMax = 10 * time.Second
+const maxPauseAfterCommit = 10 * time.Second
 
 // Pause is when nobody was answered; false if nobody had to wait, or not yet.
 func (m Move) Pause(now time.Time) (from, to time.Time, paused bool) {
@@ -91,9 +91,9 @@ func (m Move) Pause(now time.Time) (from, to time.Time, paused bool) {
 	decided := time.UnixMicro(m.Decided)
 	switch m.Phase {
 	case Committed:
-		to = earlier(now, decided.Add(toldMax))
+		to = earlier(now, decided.Add(maxPauseAfterCommit))
 	case Moved:
-		to = earlier(time.UnixMicro(m.Ended), decided.Add(toldMax))
+		to = earlier(time.UnixMicro(m.Ended), decided.Add(maxPauseAfterCommit))
 	case Aborted, Stayed, Finished: // Ended is of what came later
 		to = decided
 	default: // it goes on
@@ -116,7 +116,7 @@ func (m Move) Since(now time.Time) (at time.Time, counts bool) {
 	}
 }
 
-func took(from, to int64) time.Duration {
+func elapsed(from, to int64) time.Duration {
 	return (time.Duration(to-from) * time.Microsecond).Round(time.Millisecond)
 }
 
@@ -143,7 +143,7 @@ type Advance struct {
 // After is the move after an entry at a time, in µs. One that was overtaken by another is a
 // Conflict.
 func (m Move) After(a Advance, at int64) (Move, error) {
-	if !slices.Contains(follows()[m.Phase], a.To) {
+	if !slices.Contains(transitions()[m.Phase], a.To) {
 		return m, problem.New(problem.Conflict, "the move is %s: it can't be %s any more", m.Phase, a.To)
 	}
 	m.Phase = a.To

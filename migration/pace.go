@@ -35,18 +35,18 @@ const (
 	PauseMost  = 8 * time.Second
 )
 
-// pauseMax is how long the old cell may answer nobody.
-func (p Pace) pauseMax() time.Duration {
+// pauseLimit is how long the old cell may answer nobody.
+func (p Pace) pauseLimit() time.Duration {
 	if p.PauseMax == 0 {
-		return switchMax
+		return defaultPauseLimit
 	}
 	return time.Duration(p.PauseMax) * time.Microsecond
 }
 
 // Check refuses a bound that is none.
 func (p Pace) Check() error {
-	if p.PauseMax != 0 && (p.pauseMax() < PauseLeast || p.pauseMax() > PauseMost) {
-		return problem.Field("pause_max_us", "must be %s to %s, or 0 for %s", PauseLeast, PauseMost, switchMax)
+	if p.PauseMax != 0 && (p.pauseLimit() < PauseLeast || p.pauseLimit() > PauseMost) {
+		return problem.Field("pause_max_us", "must be %s to %s, or 0 for %s", PauseLeast, PauseMost, defaultPauseLimit)
 	}
 	if p.Rate != 0 && (p.Rate < RateMin || p.Rate > RateMax) {
 		return problem.Field("max_bytes_per_s", "must be %d to %d, or 0 for no bound", RateMin, int64(RateMax))

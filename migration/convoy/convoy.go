@@ -34,7 +34,7 @@ type Pace struct {
 	BytesPerS int64         // are copied at most, of each; 0 = no bound
 }
 
-func (p Pace) orNormal() Pace {
+func (p Pace) withDefaults() Pace {
 	return Pace{AtOnce: cmp.Or(p.AtOnce, AtOnceNormal), PauseMax: cmp.Or(p.PauseMax, PauseMaxNormal), BytesPerS: p.BytesPerS}
 }
 
@@ -49,7 +49,7 @@ type Plan struct {
 	// others name the cell, which for a drain is the best one as of now.
 	Moves []*controlv1.Migration
 
-	leave   []string          // the cells that are drained, in their order
+	sources []string          // the cells that are drained, in their order
 	regions map[string]string // where the best cell is to be sought, by workspace
 	closed  bool
 }
@@ -70,7 +70,7 @@ type Halt struct{ Reasons []error }
 func (h *Halt) Error() string {
 	lines := make([]string, len(h.Reasons))
 	for i, r := range h.Reasons {
-		lines[i] = said(r)
+		lines[i] = errorMessage(r)
 	}
 	return strings.Join(lines, "\n")
 }
@@ -85,8 +85,8 @@ func (w *Waited) Error() string {
 	return fmt.Sprintf("nobody was answered in workspace %s for %s", w.Workspace, w.For)
 }
 
-// lookEvery is how often a move under way is looked at.
-const lookEvery = 100 * time.Millisecond
+// pollInterval is how often a move under way is looked at.
+const pollInterval = 100 * time.Millisecond
 
 // Run closes the cells that are drained, and moves all workspaces, one cell after the other. It tells
 // of each that has moved, or stays, one at a time. When ctx ends no other move begins, and those under
@@ -95,12 +95,12 @@ func (p *Plan) Run(ctx context.Context, progress func(done, all int, m *controlv
 	if err := p.Close(ctx, func(*controlv1.Done, string) {}); err != nil {
 		return err
 	}
-	wave := func(m *controlv1.Migration) int { return slices.Index(p.leave, m.GetFrom()) }
+	wave := func(m *controlv1.Migration) int { return slices.Index(p.sources, m.GetFrom()) }
 	slices.SortStableFunc(p.Moves, func(a, b *controlv1.Migration) int { // what is under way comes first
 		return cmp.Or(cmp.Compare(wave(a), wave(b)), int(min(b.GetNumber(), 1))-int(min(a.GetNumber(), 1)))
 	})
-	r := &run{Plan: p, pace: p.Pace.orNormal(), progress: progress}
-	for r.next < len(p.Moves) && r.goesOn(ctx) {
+	r := &execution{Plan: p, pace: p.Pace.withDefaults(), progress: progress}
+	for r.next < len(p.Moves) && r.shouldContinue(ctx) {
 		r.end = r.next + 1
 		for r.end < len(p.Moves) && wave(p.Moves[r.end]) == wave(p.Moves[r.next]) {
 			r.end++
@@ -108,7 +108,7 @@ func (p *Plan) Run(ctx context.Context, progress func(done, all int, m *controlv
 		var work sync.WaitGroup
 		for range min(r.pace.AtOnce, r.end-r.next) {
 			work.Go(func() {
-				for i, ok := r.take(ctx); ok; i, ok = r.take(ctx) {
+				for i, ok := r.claimNext(ctx); ok; i, ok = r.claimNext(ctx) {
 					r.move(ctx, i)
 				}
 			})
@@ -118,17 +118,17 @@ func (p *Plan) Run(ctx context.Context, progress func(done, all int, m *controlv
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case len(r.why) > 0:
-		return &Halt{r.why}
+	case len(r.errs) > 0:
+		return &Halt{r.errs}
 	default:
 		return nil
 	}
 }
 
-// asked is the call that begins a workspace's move.
-func (p *Plan) asked(m *controlv1.Migration, by *controlv1.Mutation) *connect.Request[controlv1.MoveWorkspaceRequest] {
-	pace := p.Pace.orNormal()
-	r := &controlv1.MoveWorkspaceRequest{Workspace: m.GetWorkspace(), MaxBytesPerS: pace.BytesPerS, PauseMaxUs: pace.PauseMax.Microseconds(), Mutation: by}
+// moveRequest is the call that begins a workspace's move.
+func (p *Plan) moveRequest(m *controlv1.Migration, mutation *controlv1.Mutation) *connect.Request[controlv1.MoveWorkspaceRequest] {
+	pace := p.Pace.withDefaults()
+	r := &controlv1.MoveWorkspaceRequest{Workspace: m.GetWorkspace(), MaxBytesPerS: pace.BytesPerS, PauseMaxUs: pace.PauseMax.Microseconds(), Mutation: mutation}
 	if region := p.regions[m.GetWorkspace()]; region != "" { // the best cell changes as the others come
 		r.ToRegion = region
 	} else {
@@ -137,8 +137,8 @@ func (p *Plan) asked(m *controlv1.Migration, by *controlv1.Mutation) *connect.Re
 	return connect.NewRequest(r)
 }
 
-// run is a plan that is being carried out.
-type run struct {
+// execution is a plan that is being carried out.
+type execution struct {
 	*Plan
 	pace     Pace
 	progress func(done, all int, m *controlv1.Migration)
@@ -147,20 +147,20 @@ type run struct {
 	next int // the first move that nobody has taken
 	end  int // of this wave
 	done int
-	why  []error // no other move begins
+	errs []error // no other move begins
 }
 
-func (r *run) goesOn(ctx context.Context) bool {
+func (r *execution) shouldContinue(ctx context.Context) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return len(r.why) == 0 && ctx.Err() == nil
+	return len(r.errs) == 0 && ctx.Err() == nil
 }
 
-// take is the next workspace to move.
-func (r *run) take(ctx context.Context) (i int, ok bool) {
+// claimNext is the next workspace to move.
+func (r *execution) claimNext(ctx context.Context) (i int, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.next == r.end || len(r.why) > 0 || ctx.Err() != nil {
+	if r.next == r.end || len(r.errs) > 0 || ctx.Err() != nil {
 		return 0, false
 	}
 	r.next++
@@ -168,38 +168,38 @@ func (r *run) take(ctx context.Context) (i int, ok bool) {
 }
 
 // move moves one workspace and waits until it is there, or stays.
-func (r *run) move(ctx context.Context, i int) {
-	is := r.Moves[i]
-	if is.GetNumber() == 0 {
-		begun, err := r.Client.MoveWorkspace(ctx, r.asked(is, nil))
+func (r *execution) move(ctx context.Context, i int) {
+	m := r.Moves[i]
+	if m.GetNumber() == 0 {
+		begun, err := r.Client.MoveWorkspace(ctx, r.moveRequest(m, nil))
 		if err != nil {
 			r.stop(err)
 			return
 		}
-		is = begun.Msg.GetMigration()
+		m = begun.Msg.GetMigration()
 	}
-	t := time.NewTicker(lookEvery)
+	t := time.NewTicker(pollInterval)
 	defer t.Stop()
-	for !slices.Contains([]string{"moved", "finished", "stayed"}, is.GetPhase()) {
-		r.Moves[i] = is
+	for !slices.Contains([]string{"moved", "finished", "stayed"}, m.GetPhase()) {
+		r.Moves[i] = m
 		select {
 		case <-t.C:
 		case <-ctx.Done():
 			return
 		}
-		if now, err := r.Client.GetMigration(ctx, connect.NewRequest(&controlv1.GetMigrationRequest{Number: is.GetNumber()})); err == nil { // an outage of the control plane is waited out
-			is = now.Msg.GetMigration()
+		if now, err := r.Client.GetMigration(ctx, connect.NewRequest(&controlv1.GetMigrationRequest{Number: m.GetNumber()})); err == nil { // an outage of the control plane is waited out
+			m = now.Msg.GetMigration()
 		}
 	}
-	r.Moves[i] = is
-	waited := PauseOf(is)
+	r.Moves[i] = m
+	waited := PauseOf(m)
 	switch {
-	case is.GetPhase() == "stayed":
-		r.stop(problem.New(problem.Conflict, "workspace %s stays: %s", is.GetSlug(), is.GetWhy()))
+	case m.GetPhase() == "stayed":
+		r.stop(problem.New(problem.Conflict, "workspace %s stays: %s", m.GetSlug(), m.GetWhy()))
 	case waited > r.pace.PauseMax:
-		r.stop(&Waited{is.GetSlug(), waited})
+		r.stop(&Waited{m.GetSlug(), waited})
 	}
-	r.tell(is)
+	r.reportProgress(m)
 }
 
 // PauseOf is for how long nobody was answered.
@@ -211,7 +211,7 @@ func PauseOf(m *controlv1.Migration) time.Duration {
 	return (time.Duration(end-m.GetSwitchedUs()) * time.Microsecond).Round(time.Millisecond)
 }
 
-func (r *run) tell(m *controlv1.Migration) {
+func (r *execution) reportProgress(m *controlv1.Migration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.done++
@@ -220,14 +220,14 @@ func (r *run) tell(m *controlv1.Migration) {
 	}
 }
 
-func (r *run) stop(why error) {
+func (r *execution) stop(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.why = append(r.why, why)
+	r.errs = append(r.errs, err)
 }
 
-// said is what an answer of the control plane says to people.
-func said(err error) string {
+// errorMessage is what an answer of the control plane says to people.
+func errorMessage(err error) string {
 	if call, ok := errors.AsType[*connect.Error](err); ok {
 		return call.Message()
 	}

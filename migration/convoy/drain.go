@@ -26,8 +26,8 @@ type Drain struct {
 	Pace     Pace
 }
 
-// check refuses what is no drain.
-func (d Drain) check() error {
+// validate refuses what is no drain.
+func (d Drain) validate() error {
 	switch {
 	case (d.Cell == "") == (d.Region == ""):
 		return problem.Field("cell", "name a cell or a region: one of the two")
@@ -40,8 +40,8 @@ func (d Drain) check() error {
 	}
 }
 
-// place is what is drained, as people read it.
-func (d Drain) place() string {
+// describe is what is drained, as people read it.
+func (d Drain) describe() string {
 	if d.Region != "" {
 		return "region " + d.Region
 	}
@@ -49,7 +49,7 @@ func (d Drain) place() string {
 }
 
 // cells are those that are drained, the ones with fewest people first: what is wrong shows there.
-func (d Drain) cells(ctx context.Context) (leave []string, all []*controlv1.Cell, err error) {
+func (d Drain) cells(ctx context.Context) (sources []string, all []*controlv1.Cell, err error) {
 	if d.Cell != "" {
 		if _, err := d.Client.GetCell(ctx, connect.NewRequest(&controlv1.GetCellRequest{Id: d.Cell})); err != nil {
 			return nil, nil, err
@@ -70,19 +70,19 @@ func (d Drain) cells(ctx context.Context) (leave []string, all []*controlv1.Cell
 		return cmp.Compare(a.GetLoad().GetConnections(), b.GetLoad().GetConnections())
 	}) {
 		if c.GetId() == d.Cell || d.Region != "" && c.GetRegion() == d.Region {
-			leave = append(leave, c.GetId())
+			sources = append(sources, c.GetId())
 		}
 	}
-	return leave, all, nil
+	return sources, all, nil
 }
 
 // Close keeps new workspaces away from the cells that are drained, and ends the copies there that are
 // kept up to date so that workspaces could come. Run begins with it, unless it was called.
 func (p *Plan) Close(ctx context.Context, note Note) error {
-	if p.closed || len(p.leave) == 0 {
+	if p.closed || len(p.sources) == 0 {
 		return nil
 	}
-	for _, cell := range p.leave {
+	for _, cell := range p.sources {
 		r, err := p.Client.SetCellState(ctx, connect.NewRequest(&controlv1.SetCellStateRequest{Id: cell, State: "cordoned"}))
 		if err != nil {
 			return err
@@ -94,7 +94,7 @@ func (p *Plan) Close(ctx context.Context, note Note) error {
 		return err
 	}
 	for _, m := range rows {
-		if !slices.Contains(p.leave, m.GetTo()) || m.GetAheadUntilUs() == 0 || m.GetPhase() != "copying" {
+		if !slices.Contains(p.sources, m.GetTo()) || m.GetAheadUntilUs() == 0 || m.GetPhase() != "copying" {
 			continue
 		}
 		r, err := p.Client.CancelMigration(ctx, connect.NewRequest(&controlv1.CancelMigrationRequest{Number: m.GetNumber()}))
@@ -109,47 +109,47 @@ func (p *Plan) Close(ctx context.Context, note Note) error {
 
 // Undoes is the moves out of the cells that are not decided: those that Undo cancels.
 func (d Drain) Undoes(ctx context.Context) ([]*controlv1.Migration, error) {
-	if err := d.check(); err != nil {
+	if err := d.validate(); err != nil {
 		return nil, err
 	}
-	back, _, err := d.cells(ctx)
+	sources, _, err := d.cells(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return d.out(ctx, back)
+	return d.outgoingMoves(ctx, sources)
 }
 
-func (d Drain) out(ctx context.Context, of []string) ([]*controlv1.Migration, error) {
+func (d Drain) outgoingMoves(ctx context.Context, sources []string) ([]*controlv1.Migration, error) {
 	rows, err := listing.Migrations(ctx, d.Client, "")
-	return slices.DeleteFunc(rows, func(m *controlv1.Migration) bool { return !slices.Contains(of, m.GetFrom()) || !underWay(m) }), err
+	return slices.DeleteFunc(rows, func(m *controlv1.Migration) bool { return !slices.Contains(sources, m.GetFrom()) || !inProgress(m) }), err
 }
 
 // Undo lets workspaces into the cells again, and cancels those moves out of them that are not decided.
 // It gives the cancelled ones.
 func (d Drain) Undo(ctx context.Context, note Note) ([]*controlv1.Migration, error) {
-	if err := d.check(); err != nil {
+	if err := d.validate(); err != nil {
 		return nil, err
 	}
-	back, _, err := d.cells(ctx)
+	sources, _, err := d.cells(ctx)
 	if err != nil {
 		return nil, err
 	}
-	for _, cell := range back {
+	for _, cell := range sources {
 		r, err := d.Client.SetCellState(ctx, connect.NewRequest(&controlv1.SetCellStateRequest{Id: cell, State: "active"}))
 		if err != nil {
 			return nil, err
 		}
 		note(r.Msg.GetDone(), "cell "+cell+" takes new workspaces")
 	}
-	rows, err := d.out(ctx, back)
+	rows, err := d.outgoingMoves(ctx, sources)
 	if err != nil {
 		return nil, err
 	}
 	var out []*controlv1.Migration
 	for _, m := range rows {
 		r, err := d.Client.CancelMigration(ctx, connect.NewRequest(&controlv1.CancelMigrationRequest{Number: m.GetNumber()}))
-		if conflicts(err) { // it was decided meanwhile
-			note(nil, said(err))
+		if isConflict(err) { // it was decided meanwhile
+			note(nil, errorMessage(err))
 			continue
 		}
 		if err != nil {

@@ -15,27 +15,27 @@ import (
 	"parley/internal/problem"
 )
 
-// planning is the plan of a drain while it is made.
-type planning struct {
+// planner is the plan of a drain while it is made.
+type planner struct {
 	*Plan
-	drain Drain
-	cells []*controlv1.Cell
-	under map[string]*controlv1.Migration // moves under way, by workspace
-	room  map[string]*room                // of each region besides the cells that are drained
-	stuck []stay
+	drain    Drain
+	cells    []*controlv1.Cell
+	running  map[string]*controlv1.Migration // moves under way, by workspace
+	capacity map[string]*regionCapacity      // of each region besides the cells that are drained
+	blockers []blocker
 }
 
 // Plan finds a place for each workspace, by dry runs: it changes nothing. The error is of kind Conflict
 // and names those that have to stay, or says how much room there is.
 func (d Drain) Plan(ctx context.Context) (*Plan, error) {
-	if err := d.check(); err != nil {
+	if err := d.validate(); err != nil {
 		return nil, err
 	}
-	leave, cells, err := d.cells(ctx)
+	sources, cells, err := d.cells(ctx)
 	if err != nil {
 		return nil, err
 	}
-	rules, err := rules(ctx, d.Client)
+	rules, err := loadPolicy(ctx, d.Client)
 	if err != nil {
 		return nil, err
 	}
@@ -47,116 +47,116 @@ func (d Drain) Plan(ctx context.Context) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &planning{
-		Plan:  &Plan{Client: d.Client, Pace: d.Pace, leave: leave, regions: map[string]string{}},
-		drain: d, cells: cells, under: map[string]*controlv1.Migration{}, room: rooms(rules, cells, leave),
+	p := &planner{
+		Plan:  &Plan{Client: d.Client, Pace: d.Pace, sources: sources, regions: map[string]string{}},
+		drain: d, cells: cells, running: map[string]*controlv1.Migration{}, capacity: capacityByRegion(rules, cells, sources),
 	}
-	p.look(moves)
+	p.recordRunning(moves)
 	rows = slices.DeleteFunc(rows, func(w *controlv1.Workspace) bool {
-		return !slices.Contains(leave, w.GetCell()) || w.GetState() == "deleting"
+		return !slices.Contains(sources, w.GetCell()) || w.GetState() == "deleting"
 	})
 	online := map[string]int64{}
 	for _, w := range rows {
 		online[w.GetId()] = w.GetConnections()
 	}
 	slices.SortStableFunc(rows, func(a, b *controlv1.Workspace) int { // who has little choice chooses first
-		return cmp.Or(cmp.Compare(len(p.choice(a)), len(p.choice(b))), cmp.Compare(a.GetConnections(), b.GetConnections()))
+		return cmp.Or(cmp.Compare(len(p.candidateRegions(a)), len(p.candidateRegions(b))), cmp.Compare(a.GetConnections(), b.GetConnections()))
 	})
 	for _, w := range rows {
 		if err := p.place(ctx, w); err != nil {
 			return nil, err
 		}
 	}
-	if len(p.stuck) > 0 {
-		return nil, problem.New(problem.Conflict, "%d of its workspaces have to stay in %s; nothing was changed:\n%s", len(p.stuck), d.place(), reasons(p.stuck))
+	if len(p.blockers) > 0 {
+		return nil, problem.New(problem.Conflict, "%d of its workspaces have to stay in %s; nothing was changed:\n%s", len(p.blockers), d.describe(), formatBlockers(p.blockers))
 	}
 	slices.SortStableFunc(p.Moves, func(a, b *controlv1.Migration) int { // the heaviest last: what is wrong shows with few people
 		return cmp.Compare(online[a.GetWorkspace()], online[b.GetWorkspace()])
 	})
-	if err := p.fits(); err != nil {
+	if err := p.checkCapacity(); err != nil {
 		return nil, err
 	}
 	return p.Plan, nil
 }
 
-// look finds what is being moved out of the cells, and what is on its way to a region that is to be empty.
-func (p *planning) look(moves []*controlv1.Migration) {
+// recordRunning finds what is being moved out of the cells, and what is on its way to a region that is to be empty.
+func (p *planner) recordRunning(moves []*controlv1.Migration) {
 	for _, m := range moves {
 		switch {
-		case !underWay(m):
-		case p.drain.Region != "" && slices.Contains(p.leave, m.GetTo()):
-			p.stays(m.GetSlug(), "workspace %s is on its way to cell %s: wait until it is there, or parley migration cancel %d", m.GetSlug(), m.GetTo(), m.GetNumber())
-			p.under[m.GetWorkspace()] = m
-		case slices.Contains(p.leave, m.GetFrom()):
-			if is := PhaseOf(m); is != m.GetPhase() { // it could be waited for in vain
-				p.stays(m.GetSlug(), "workspace %s has a move that is %s: parley migration resume %d, or cancel %d", m.GetSlug(), is, m.GetNumber(), m.GetNumber())
+		case !inProgress(m):
+		case p.drain.Region != "" && slices.Contains(p.sources, m.GetTo()):
+			p.addBlocker(m.GetSlug(), "workspace %s is on its way to cell %s: wait until it is there, or parley migration cancel %d", m.GetSlug(), m.GetTo(), m.GetNumber())
+			p.running[m.GetWorkspace()] = m
+		case slices.Contains(p.sources, m.GetFrom()):
+			if phase := PhaseOf(m); phase != m.GetPhase() { // it could be waited for in vain
+				p.addBlocker(m.GetSlug(), "workspace %s has a move that is %s: parley migration resume %d, or cancel %d", m.GetSlug(), phase, m.GetNumber(), m.GetNumber())
 			}
-			p.under[m.GetWorkspace()] = m
+			p.running[m.GetWorkspace()] = m
 		}
 	}
 }
 
-// choice is the regions that a workspace can go to.
-func (p *planning) choice(w *controlv1.Workspace) (regions []string) {
+// candidateRegions is the regions that a workspace can go to.
+func (p *planner) candidateRegions(w *controlv1.Workspace) (regions []string) {
 	switch {
 	case p.drain.ToRegion != "":
 		return []string{p.drain.ToRegion}
 	case p.drain.Region == "":
 		return []string{w.GetHomeRegion()}
 	}
-	for region := range p.room {
-		if may := w.GetResidency(); region != p.drain.Region && (len(may) == 0 || slices.Contains(may, region)) {
+	for region := range p.capacity {
+		if allowed := w.GetResidency(); region != p.drain.Region && (len(allowed) == 0 || slices.Contains(allowed, region)) {
 			regions = append(regions, region)
 		}
 	}
-	slices.SortFunc(regions, func(a, b string) int { return cmp.Or(p.room[b].compare(p.room[a]), cmp.Compare(a, b)) })
+	slices.SortFunc(regions, func(a, b string) int { return cmp.Or(p.capacity[b].compare(p.capacity[a]), cmp.Compare(a, b)) })
 	return regions
 }
 
 // place finds a region whose cells take a workspace, the one with most room first.
-func (p *planning) place(ctx context.Context, w *controlv1.Workspace) error {
-	if m := p.under[w.GetId()]; m != nil {
+func (p *planner) place(ctx context.Context, w *controlv1.Workspace) error {
+	if m := p.running[w.GetId()]; m != nil {
 		p.regions[w.GetId()] = p.regionOf(m.GetTo())
 		p.Moves = append(p.Moves, m)
 		return nil
 	}
-	choice := p.choice(w)
-	if len(choice) == 0 {
-		p.stays(w.GetSlug(), "workspace %s may be in no other region that has active cells%s", w.GetSlug(), only(w.GetResidency()))
+	candidates := p.candidateRegions(w)
+	if len(candidates) == 0 {
+		p.addBlocker(w.GetSlug(), "workspace %s may be in no other region that has active cells%s", w.GetSlug(), residencySuffix(w.GetResidency()))
 		return nil
 	}
 	var why []string
-	for _, region := range choice {
+	for _, region := range candidates {
 		p.regions[w.GetId()] = region
-		r, err := p.Client.MoveWorkspace(ctx, p.asked(&controlv1.Migration{Workspace: w.GetId()}, &controlv1.Mutation{DryRun: true}))
+		r, err := p.Client.MoveWorkspace(ctx, p.moveRequest(&controlv1.Migration{Workspace: w.GetId()}, &controlv1.Mutation{DryRun: true}))
 		if err == nil {
 			p.Moves = append(p.Moves, r.Msg.GetMigration())
-			if at := p.room[region]; at != nil {
-				at.take(w)
+			if at := p.capacity[region]; at != nil {
+				at.reserve(w)
 			}
 			return nil
 		}
-		if !conflicts(err) {
+		if !isConflict(err) {
 			return err
 		}
-		why = append(why, p.within(region, said(err)))
+		why = append(why, p.filterVerdicts(region, errorMessage(err)))
 	}
-	if len(choice) > 1 {
-		why[0] += fmt.Sprintf("\nnor one in region %s: parley workspace move %s --to-region %s --dry-run says why", strings.Join(choice[1:], ", "), w.GetSlug(), choice[1])
+	if len(candidates) > 1 {
+		why[0] += fmt.Sprintf("\nnor one in region %s: parley workspace move %s --to-region %s --dry-run says why", strings.Join(candidates[1:], ", "), w.GetSlug(), candidates[1])
 	}
-	p.stays(w.GetSlug(), "%s", why[0])
+	p.addBlocker(w.GetSlug(), "%s", why[0])
 	return nil
 }
 
-func only(residency []string) string {
+func residencySuffix(residency []string) string {
 	if len(residency) == 0 {
 		return ""
 	}
 	return ": its data may only be in " + strings.Join(residency, ", ")
 }
 
-// within leaves out, when a region is drained, what cells of other regions than the asked one say: that they are.
-func (p *planning) within(region, verdicts string) string {
+// filterVerdicts leaves out, when a region is drained, what cells of other regions than the asked one say: that they are.
+func (p *planner) filterVerdicts(region, verdicts string) string {
 	if p.drain.Region == "" {
 		return verdicts
 	}
@@ -169,7 +169,7 @@ func (p *planning) within(region, verdicts string) string {
 	return strings.TrimSuffix(out.String(), "\n")
 }
 
-func (p *planning) regionOf(cell string) string {
+func (p *planner) regionOf(cell string) string {
 	i := slices.IndexFunc(p.cells, func(c *controlv1.Cell) bool { return c.GetId() == cell })
 	if i < 0 {
 		return ""
@@ -177,9 +177,9 @@ func (p *planning) regionOf(cell string) string {
 	return p.cells[i].GetRegion()
 }
 
-// underWay reports whether a move is not decided, and needs nobody's word for that. Of one that copies
+// inProgress reports whether a move is not decided, and needs nobody's word for that. Of one that copies
 // ahead another takes the place.
-func underWay(m *controlv1.Migration) bool {
+func inProgress(m *controlv1.Migration) bool {
 	return m.GetAheadUntilUs() == 0 && (m.GetPhase() == "copying" || m.GetPhase() == "switching")
 }
 
@@ -199,8 +199,8 @@ func PhaseOf(m *controlv1.Migration) string {
 	}
 }
 
-// conflicts reports whether a call was refused because of how things are.
-func conflicts(err error) bool {
+// isConflict reports whether a call was refused because of how things are.
+func isConflict(err error) bool {
 	code := connect.CodeOf(err)
 	return err != nil && (code == connect.CodeAlreadyExists || code == connect.CodeFailedPrecondition)
 }

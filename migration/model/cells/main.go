@@ -24,29 +24,29 @@ const (
 
 // A variant is the protocol with one thing taken away.
 type variant struct {
-	name         string
-	closeEarly   bool // `Close` goes out before the fence row is stored
-	closeChecked bool // a post that was checked before `Close` still gets its turn
-	closeTurns   bool // `Close` reports the confirmed head while a turn is under way
-	closeFence   bool // `Close` does not read the shard's fence: an overtaken server answers, too
-	closeSilent  bool // a silent server's log is read without taking its shard
-	takeMemory   bool // who takes a shard believes the directory's memory of the row
-	ackFence     bool // a post is acked without reading the shard's fence
-	oldAnswers   bool // answers to `Close` count for whatever move runs
-	commitEarly  bool // commits before the target has everything
-	countWritten bool // the target counts rows that it wrote and did not confirm
-	copyWritten  bool // the source sends rows that it wrote and did not confirm
-	copyTwice    bool // the target takes a page that comes twice for two
-	keys         bool // keys of copied messages are not known at the target
-	phase        bool // Raft takes committed(m) after aborted(m), from a former leader
-	nextEarly    bool // the next move starts before the target has opened
-	lateCopy     bool // a copy order counts whatever the row's move is
-	lateOpen     bool // so does an open order
-	lateFence    bool // so does a fence order
-	lateReopen   bool // so does the order to open again after an abort
-	reopenFirst  bool // such an order is not noted if it comes before its fence
-	timer        bool // the source opens again by itself
-	past         bool // searched past states without progress, to what they lead to
+	name           string
+	closeEarly     bool // `Close` goes out before the fence row is stored
+	closeChecked   bool // a post that was checked before `Close` still gets its turn
+	closeInFlight  bool // `Close` reports the confirmed head while a turn is under way
+	closeFence     bool // `Close` does not read the shard's fence: an overtaken server answers, too
+	closeSilent    bool // a silent server's log is read without taking its shard
+	trustCache     bool // who takes a shard believes the directory's memory of the row
+	ackFence       bool // a post is acked without reading the shard's fence
+	staleResponses bool // answers to `Close` count for whatever move runs
+	commitEarly    bool // commits before the target has everything
+	countWritten   bool // the target counts rows that it wrote and did not confirm
+	copyWritten    bool // the source sends rows that it wrote and did not confirm
+	copyTwice      bool // the target takes a page that comes twice for two
+	keys           bool // keys of copied messages are not known at the target
+	phase          bool // Raft takes committed(m) after aborted(m), from a former leader
+	nextEarly      bool // the next move starts before the target has opened
+	lateCopy       bool // a copy order counts whatever the row's move is
+	lateOpen       bool // so does an open order
+	lateFence      bool // so does a fence order
+	lateReopen     bool // so does the order to open again after an abort
+	reopenFirst    bool // such an order is not noted if it comes before its fence
+	timer          bool // the source opens again by itself
+	skipLiveness   bool // searched past states without progress, to what they lead to
 }
 
 // What a cell's row says.
@@ -57,15 +57,15 @@ const (
 	fenced
 )
 
-// hold is what a channel server has in memory of a shard that it owns.
-type hold struct {
+// ownership is what a channel server has in memory of a shard that it owns.
+type ownership struct {
 	Door  bool  // has seen the row open, and does not ask again until `Close`
 	Post  uint8 // message that was let in, 0 = none
 	Wrote bool  // the log's last row is this owner's and not confirmed yet
 }
 
-// old is an owner of shard 0 that was overtaken while it stood still.
-type old struct {
+// staleOwner is an owner of shard 0 that was overtaken while it stood still.
+type staleOwner struct {
 	Here       bool
 	Head, Post uint8
 }
@@ -74,8 +74,8 @@ type cell struct {
 	State, Move uint8 // the row: what, and by which move's order
 	Log         [2][rows]uint8
 	Copied      [2]uint8 // variant keys only
-	Hold        [2]hold
-	Old         old
+	Hold        [2]ownership
+	Old         staleOwner
 }
 
 // Raft's last word on a move.
@@ -107,7 +107,7 @@ func head(l [rows]uint8) (n uint8) {
 	return n
 }
 
-func place(l [rows]uint8, m uint8) uint8 {
+func position(l [rows]uint8, m uint8) uint8 {
 	for i, x := range l {
 		if x == m {
 			return uint8(i + 1)
@@ -137,8 +137,8 @@ func (s *state) source(m uint8) (c int) {
 
 func (s *state) owner() int { return s.source(s.Move + 1) }
 
-// tell is an ack, and the event that goes with it.
-func (s *state) tell(c int, m, at uint8) {
+// ack is an ack, and the event that goes with it.
+func (s *state) ack(c int, m, at uint8) {
 	if s.owner() != c {
 		s.Bad = "5 (one writer): acked and shown by a cell that is not the owner"
 	}
@@ -159,12 +159,12 @@ func (v variant) posts(a *actions) {
 			a.Add(false, func(s *state) bool {
 				x := &s.C[c]
 				h := &x.Hold[sh]
-				if h.Post != 0 || h.Wrote || !h.Door && x.State != open && !(v.takeMemory && x.State == fenced) {
+				if h.Post != 0 || h.Wrote || !h.Door && x.State != open && !(v.trustCache && x.State == fenced) {
 					return false
 				}
 				h.Door = true
-				if at := place(x.Log[sh], m); at > x.Copied[sh] {
-					s.tell(c, m, at)
+				if at := position(x.Log[sh], m); at > x.Copied[sh] {
+					s.ack(c, m, at)
 				} else {
 					h.Post = m
 				}
@@ -187,7 +187,7 @@ func (v variant) posts(a *actions) {
 					return false
 				}
 				if h.Post != 0 {
-					s.tell(c, h.Post, head(s.C[c].Log[sh]))
+					s.ack(c, h.Post, head(s.C[c].Log[sh]))
 				}
 				h.Post, h.Wrote = 0, false
 				return true
@@ -195,7 +195,7 @@ func (v variant) posts(a *actions) {
 			a.Add(false, func(s *state) bool {
 				x := &s.C[c]
 				for at := range x.confirmed(sh) {
-					s.tell(c, x.Log[sh][at], at+1)
+					s.ack(c, x.Log[sh][at], at+1)
 				}
 				return x.Hold[sh].Door
 			}, "%s, shard %d: what the log has is shown", name[c], sh)
@@ -204,9 +204,9 @@ func (v variant) posts(a *actions) {
 		}
 		a.Add(true, func(s *state) bool {
 			o := s.C[c].Old
-			s.C[c].Old = old{}
+			s.C[c].Old = staleOwner{}
 			if v.ackFence && o.Post != 0 {
-				s.tell(c, o.Post, o.Head+1)
+				s.ack(c, o.Post, o.Head+1)
 			}
 			return o.Here
 		}, "%s, shard 0: the overtaken server wakes up; its write is born dead", name[c])
@@ -223,7 +223,7 @@ func (v variant) faults(a *actions, c, sh int, keep bool, how string) {
 			}
 			x.Log[sh][head(x.Log[sh])-1] = 0
 		}
-		x.Hold[sh] = hold{}
+		x.Hold[sh] = ownership{}
 		return true
 	}
 	a.Add(false, lose, "%s, shard %d: its server restarts%s", name[c], sh, how)
@@ -234,7 +234,7 @@ func (v variant) faults(a *actions, c, sh int, keep bool, how string) {
 				return false
 			}
 			s.Pause++
-			x.Old = old{true, x.confirmed(0), x.Hold[0].Post}
+			x.Old = staleOwner{true, x.confirmed(0), x.Hold[0].Post}
 			return lose(s)
 		}, "%s, shard 0: its server stands still and is overtaken%s", name[c], how)
 	}
@@ -284,7 +284,7 @@ func (v variant) closing(a *actions) {
 		a.Add(true, func(s *state) bool {
 			x, asked := source(s)
 			h := &x.Hold[sh]
-			if !asked || s.Heads[sh] != 0 || h.Wrote && !v.closeTurns {
+			if !asked || s.Heads[sh] != 0 || h.Wrote && !v.closeInFlight {
 				return false
 			}
 			h.Door = false
@@ -331,7 +331,7 @@ func (v variant) raft(a *actions) {
 				return false
 			}
 			s.Move, s.Raft[m], s.Done = m, switching, 0
-			if !v.oldAnswers {
+			if !v.staleResponses {
 				s.Heads = [2]uint8{}
 			}
 			return true
@@ -365,9 +365,9 @@ func (v variant) raft(a *actions) {
 	}, "the controller restarts")
 }
 
-// orders are what cells are told. Each carries its move's number, and a row takes
+// commands are what cells are told. Each carries its move's number, and a row takes
 // it only if it leads on from what is stored.
-func (v variant) orders(a *actions) {
+func (v variant) commands(a *actions) {
 	for m := uint8(1); m <= moves; m++ {
 		order := func(to string, last bool, what string, do func(s *state, x *cell) bool) {
 			at := func(s *state) int {
@@ -477,12 +477,12 @@ func main() {
 		{name: "fixed"},
 		{name: "Close before the fence row", closeEarly: true},
 		{name: "Close forgets checked posts", closeChecked: true},
-		{name: "Close does not wait for turns", closeTurns: true},
+		{name: "Close does not wait for turns", closeInFlight: true},
 		{name: "Close without the shard's fence", closeFence: true},
 		{name: "silent server not overtaken", closeSilent: true},
-		{name: "new owner trusts memory", takeMemory: true},
+		{name: "new owner trusts memory", trustCache: true},
 		{name: "ack without the shard's fence", ackFence: true},
-		{name: "answers of another move count", oldAnswers: true},
+		{name: "answers of another move count", staleResponses: true},
 		{name: "commit before the target has all", commitEarly: true},
 		{name: "target counts unconfirmed rows", countWritten: true},
 		{name: "source sends unconfirmed rows", copyWritten: true},
@@ -491,21 +491,21 @@ func main() {
 		{name: "commit after abort", phase: true},
 		{name: "next move before target is open", nextEarly: true},
 		{name: "late copy counts", lateCopy: true},
-		{name: "late open counts", lateOpen: true, past: true},
+		{name: "late open counts", lateOpen: true, skipLiveness: true},
 		{name: "late fence counts", lateFence: true},
-		{name: "late reopen counts", lateReopen: true, past: true},
+		{name: "late reopen counts", lateReopen: true, skipLiveness: true},
 		{name: "reopen before fence not noted", reopenFirst: true},
-		{name: "source reopens by its own timer", timer: true, past: true},
+		{name: "source reopens by its own timer", timer: true, skipLiveness: true},
 	} {
 		var a actions
 		v.posts(&a)
 		v.stream(&a)
 		v.closing(&a)
 		v.raft(&a)
-		v.orders(&a)
+		v.commands(&a)
 		ms = append(ms, steps.Model[state]{
 			Name: v.name, Start: start, Actions: a, Invariant: invariant,
-			Healed: func(s *state) bool { return v.past || serves(s) }, Else: "nobody serves",
+			Healed: func(s *state) bool { return v.skipLiveness || serves(s) }, Else: "nobody serves",
 		})
 	}
 	steps.Run(ms)

@@ -36,7 +36,7 @@ type variant struct {
 
 // What a cell's row says.
 const (
-	away uint8 = iota
+	absent uint8 = iota
 	copying
 	open
 	fenced
@@ -84,8 +84,8 @@ func (s *state) serves(r route) bool {
 	return s.C[r.Cell].State == open && s.C[r.Cell].Epoch == r.Epoch
 }
 
-// gone reports whether the cell knows that it is not asked at its own epoch.
-func (s *state) gone(r route) bool { return s.C[r.Cell].Epoch > r.Epoch }
+// isStale reports whether the cell knows that it is not asked at its own epoch.
+func (s *state) isStale(r route) bool { return s.C[r.Cell].Epoch > r.Epoch }
 
 func (s *state) head() (n uint8) {
 	for n < messages && s.Log[n] != 0 {
@@ -95,9 +95,9 @@ func (s *state) head() (n uint8) {
 }
 
 // post keeps a message once and says where; 0 = there is no room left to look at.
-func (s *state) post(c, m uint8, again bool) uint8 {
+func (s *state) post(c, m uint8, skipDedupe bool) uint8 {
 	for i, x := range s.Log {
-		if x == m && !again {
+		if x == m && !skipDedupe {
 			return uint8(i + 1)
 		}
 	}
@@ -110,16 +110,16 @@ func (s *state) post(c, m uint8, again bool) uint8 {
 	return 0
 }
 
-// first takes the first post out of a gateway's queue.
-func (q *session) first() (m uint8) {
+// dequeue takes the first post out of a gateway's queue.
+func (q *session) dequeue() (m uint8) {
 	for m = 1; q.Posts>>m&1 == 0; m++ {
 	}
 	q.Posts &^= 1 << m
 	return m
 }
 
-// leave is an edge that takes its session from a gateway, or a link that breaks.
-func (v variant) leave(s *state) {
+// detach is an edge that takes its session from a gateway, or a link that breaks.
+func (v variant) detach(s *state) {
 	if v.oldLink && s.C[s.Now.At.Cell].Len > s.Cursor {
 		s.Late = s.Cursor + 1
 	}
@@ -165,7 +165,7 @@ func (v variant) socket(a *actions) {
 		if !s.Now.Open || s.Now.Posts == 0 || !s.serves(s.Now.At) {
 			return false
 		}
-		m := s.Now.first()
+		m := s.Now.dequeue()
 		s.Knows = max(s.Knows, s.post(s.Now.At.Cell, m, false))
 		s.Acked |= 1 << m
 		return true
@@ -174,24 +174,24 @@ func (v variant) socket(a *actions) {
 		if !s.Now.Open || s.Now.Posts == 0 || !s.serves(s.Now.At) {
 			return false
 		}
-		s.post(s.Now.At.Cell, s.Now.first(), false)
-		v.leave(s)
+		s.post(s.Now.At.Cell, s.Now.dequeue(), false)
+		v.detach(s)
 		return true
 	}, "the gateway does the first post that waits; the link breaks before the answer")
 	a.Add(false, func(s *state) bool {
 		was := s.Now.Open
-		v.leave(s)
+		v.detach(s)
 		return was
 	}, "the link breaks")
 	a.Add(false, func(s *state) bool {
 		if s.Now.Open {
-			v.leave(s)
+			v.detach(s)
 		}
 		s.Edge = 1 - s.Edge
 		return true
 	}, "the client connects to the other edge")
 	a.Add(true, func(s *state) bool {
-		if !s.Now.Open || !s.gone(s.Now.At) && s.C[s.Now.At.Cell].State != fenced {
+		if !s.Now.Open || !s.isStale(s.Now.At) && s.C[s.Now.At.Cell].State != fenced {
 			return false
 		}
 		s.Now = session{}
@@ -206,7 +206,7 @@ func (v variant) socket(a *actions) {
 			*q = session{}
 			return true
 		}
-		s.post(q.At.Cell, q.first(), false)
+		s.post(q.At.Cell, q.dequeue(), false)
 		if q.Posts == 0 {
 			*q = session{}
 		}
@@ -222,19 +222,19 @@ func (v variant) socket(a *actions) {
 				if !q.Open || q.Posts == 0 || s.C[q.At.Cell].State != fenced {
 					return false
 				}
-				q.first()
+				q.dequeue()
 				s.Back = s.Back || which
 				return true
 			}, "the fenced cell returns the first post that waits")
 		}
 		a.Add(true, func(s *state) bool {
 			was := s.Back && s.Now.Open
-			v.leave(s)
+			v.detach(s)
 			return was
 		}, "the edge hears that a post was returned, and leaves")
 	}
 	a.Add(true, func(s *state) bool {
-		if !s.Now.Open || s.C[s.Now.At.Cell].Len <= s.Cursor || s.gone(s.Now.At) {
+		if !s.Now.Open || s.C[s.Now.At.Cell].Len <= s.Cursor || s.isStale(s.Now.At) {
 			return false
 		}
 		s.Cursor++
@@ -267,11 +267,11 @@ func (v variant) http(a *actions) {
 		a.Add(true, func(s *state) bool {
 			r := s.Route[e]
 			c := s.C[r.Cell]
-			if !s.gone(r) {
+			if !s.isStale(r) {
 				return false
 			}
 			s.Route[e] = route{r.Cell, c.Epoch}
-			if (c.State == away || c.State == copying) && !v.noCell || v.notSelf && c.State == fenced {
+			if (c.State == absent || c.State == copying) && !v.noCell || v.notSelf && c.State == fenced {
 				s.Route[e].Cell = 1 - r.Cell // a fenced cell is still the owner, and names itself
 			}
 			return true
@@ -293,7 +293,7 @@ func (v variant) http(a *actions) {
 		for _, lost := range []bool{false, true} {
 			a.Add(!lost, func(s *state) bool {
 				r := route{c, s.Request[c]}
-				if r.Epoch == 0 || !s.serves(r) && !s.gone(r) {
+				if r.Epoch == 0 || !s.serves(r) && !s.isStale(r) {
 					return false
 				}
 				s.Request[c] = 0
@@ -345,7 +345,7 @@ func (v variant) move(a *actions) {
 	a.Add(true, func(s *state) bool {
 		f := &s.C[1-s.owner()]
 		was := f.State
-		f.State, f.Epoch = away, s.Epoch
+		f.State, f.Epoch = absent, s.Epoch
 		return was == fenced
 	}, "the source learns that the move is committed")
 }

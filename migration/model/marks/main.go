@@ -21,7 +21,7 @@ const (
 type variant struct {
 	name      string
 	showEarly bool // the target shows marks before it had all of them after the fence
-	noLook    bool // a mark is answered without reading the row once more
+	noRecheck bool // a mark is answered without reading the row once more
 	anyOpen   bool // that look takes a later generation for its own
 	overwrite bool // the target takes what comes, not the higher
 	nextEarly bool // the next move begins before the target had all marks
@@ -29,7 +29,7 @@ type variant struct {
 
 // What a cell's row says.
 const (
-	away uint8 = iota
+	absent uint8 = iota
 	copying
 	open
 	fenced
@@ -70,7 +70,7 @@ func (v variant) serve(a *actions) {
 		a.Add(true, func(s *state) bool {
 			x := &s.C[c]
 			m := x.Put
-			if v.noLook || x.State == open && (x.PutAt == x.Generation || v.anyOpen) {
+			if v.noRecheck || x.State == open && (x.PutAt == x.Generation || v.anyOpen) {
 				s.Told = max(s.Told, m)
 			}
 			x.Put, x.PutAt = 0, 0
@@ -91,7 +91,7 @@ func (v variant) serve(a *actions) {
 }
 
 func (v variant) move(a *actions) {
-	take := func(x *cell, m uint8) {
+	merge := func(x *cell, m uint8) {
 		if !v.overwrite {
 			m = max(x.Mark, m)
 		}
@@ -113,7 +113,7 @@ func (v variant) move(a *actions) {
 	for c := range 2 {
 		a.Add(false, func(s *state) bool {
 			x := &s.C[c]
-			take(x, s.Page)
+			merge(x, s.Page)
 			return s.Where != 0 && x.Generation == s.Where
 		}, "%s gets the page, late or again", name[c])
 	}
@@ -135,7 +135,7 @@ func (v variant) move(a *actions) {
 	a.Add(false, func(s *state) bool {
 		f, t := &s.C[s.Owner], &s.C[1-s.Owner]
 		was := t.State
-		f.State, t.State = open, away
+		f.State, t.State = open, absent
 		return was == copying
 	}, "raft: aborted; the source is open")
 	for c := range 2 { // before the commit or after it
@@ -144,7 +144,7 @@ func (v variant) move(a *actions) {
 			if t.All || f.State != fenced || t.State != copying && t.State != open {
 				return false
 			}
-			take(t, f.Mark)
+			merge(t, f.Mark)
 			t.All = true
 			return true
 		}, "%s gets all marks, sent after the fence row was stored", name[c])
@@ -162,7 +162,7 @@ func main() {
 	for _, v := range []variant{
 		{name: "fixed"},
 		{name: "shown before all marks are there", showEarly: true},
-		{name: "answered without a second look", noLook: true},
+		{name: "answered without a second look", noRecheck: true},
 		{name: "the look forgets the generation", anyOpen: true},
 		{name: "last mark wins, not the higher", overwrite: true},
 		{name: "next move before all marks", nextEarly: true},

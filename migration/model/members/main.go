@@ -19,16 +19,16 @@ const (
 
 // A variant is the protocol with one thing taken away.
 type variant struct {
-	name       string
-	stillTaken bool // "closing" takes new changes
-	noDrain    bool // the switch does not wait for the outbox
-	noCompare  bool // nor for rows that are equal
-	drainStops bool // "closing" refuses the outbox's entries, too
-	counterKey bool // an entry's key in the log is the cell's counter, without the generation
-	keepWarm   bool // what the target's owner learned before the workspace opened counts
-	noSecond   bool // a turn does not look whether the author left since the post was let in
-	late       bool // a closing order counts whatever the row's move is
-	past       bool // searched past states without progress, to what they lead to
+	name            string
+	closingWritable bool // "closing" takes new changes
+	noDrain         bool // the switch does not wait for the outbox
+	noCompare       bool // nor for rows that are equal
+	drainStops      bool // "closing" refuses the outbox's entries, too
+	counterKey      bool // an entry's key in the log is the cell's counter, without the generation
+	keepWarm        bool // what the target's owner learned before the workspace opened counts
+	noRecheck       bool // a turn does not look whether the author left since the post was let in
+	late            bool // a closing order counts whatever the row's move is
+	skipLiveness    bool // searched past states without progress, to what they lead to
 }
 
 // What a cell's row says.
@@ -103,7 +103,7 @@ func (v variant) serve(a *actions) {
 	for c := range 2 {
 		a.Add(false, func(s *state) bool {
 			x := &s.C[c]
-			if x.State != open && !(v.stillTaken && x.State == closing) || x.Entry != 0 || s.Changes == changes {
+			if x.State != open && !(v.closingWritable && x.State == closing) || x.Entry != 0 || s.Changes == changes {
 				return false
 			}
 			s.Changes++
@@ -148,7 +148,7 @@ func (v variant) serve(a *actions) {
 				return false
 			}
 			x.Post = false
-			if x.Knows != left || v.noSecond {
+			if x.Knows != left || v.noRecheck {
 				s.Bad = s.Changes%2 == 0 && s.Answered
 			}
 			return true
@@ -211,8 +211,8 @@ func (v variant) raft(a *actions) {
 	}
 }
 
-// orders are as in ../main.go, with "closing" before the fence.
-func (v variant) orders(a *actions) {
+// commands are as in ../main.go, with "closing" before the fence.
+func (v variant) commands(a *actions) {
 	for m := uint8(1); m <= moves; m++ {
 		order := func(to string, last bool, what string, do func(s *state, x *cell) bool) {
 			at := func(s *state) int {
@@ -303,22 +303,22 @@ func main() {
 	var ms []steps.Model[state]
 	for _, v := range []variant{
 		{name: "fixed"},
-		{name: "closing takes new changes", stillTaken: true, past: true},
+		{name: "closing takes new changes", closingWritable: true, skipLiveness: true},
 		{name: "outbox not empty", noDrain: true},
-		{name: "rows not compared after closing", noCompare: true, past: true},
+		{name: "rows not compared after closing", noCompare: true, skipLiveness: true},
 		{name: "closing stops the outbox", drainStops: true},
-		{name: "keys without the generation", counterKey: true, past: true},
+		{name: "keys without the generation", counterKey: true, skipLiveness: true},
 		{name: "memory from before the opening", keepWarm: true},
-		{name: "turn does not look who left", noSecond: true},
+		{name: "turn does not look who left", noRecheck: true},
 		{name: "late closing counts", late: true},
 	} {
 		var a actions
 		v.serve(&a)
 		v.raft(&a)
-		v.orders(&a)
+		v.commands(&a)
 		ms = append(ms, steps.Model[state]{
 			Name: v.name, Start: start, Actions: a, Invariant: invariant,
-			Healed: func(s *state) bool { return v.past || healed(s) }, Else: "nobody serves, or log and directory differ for good",
+			Healed: func(s *state) bool { return v.skipLiveness || healed(s) }, Else: "nobody serves, or log and directory differ for good",
 		})
 	}
 	steps.Run(ms)

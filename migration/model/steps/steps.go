@@ -52,7 +52,7 @@ func Run[S comparable](models []Model[S]) {
 		if *only != "" && *only != m.Name {
 			continue
 		}
-		r := bfs.Run(m.Start, m.next, m.judge(), *limit)
+		r := bfs.Run(m.Start, m.next, m.checker(), *limit)
 		bfs.Print(m.Name, expect, r)
 		if r.Cut || (r.Bad == "") != (i == 0) {
 			bad++
@@ -75,7 +75,7 @@ func (m Model[S]) next(s S) (out []bfs.Step[S]) {
 	return out
 }
 
-func (m Model[S]) judge() func(S) string {
+func (m Model[S]) checker() func(S) string {
 	helpful := slices.DeleteFunc(slices.Clone(m.Actions), func(a Action[S]) bool { return !a.Helps })
 	now, next := new(S), new(S)
 	return func(s S) string {

@@ -8,12 +8,12 @@ import (
 
 // Run carries out all moves until ctx ends.
 func (d *Driver) Run(ctx context.Context) {
-	type ended struct {
+	type result struct {
 		number uint64
 		Rest
 	}
-	ends := make(chan ended)
-	r := rota{driven: map[uint64]bool{}, rests: map[uint64]Rest{}}
+	results := make(chan result)
+	r := scheduler{running: map[uint64]bool{}, idle: map[uint64]Rest{}}
 	var all sync.WaitGroup
 	defer all.Wait()
 	t := time.NewTimer(0)
@@ -25,15 +25,15 @@ func (d *Driver) Run(ctx context.Context) {
 		for _, n := range due {
 			all.Go(func() {
 				select {
-				case ends <- ended{n, d.Drive(ctx, n)}:
+				case results <- result{n, d.Drive(ctx, n)}:
 				case <-ctx.Done():
 				}
 			})
 		}
 		t.Reset(time.Until(next))
 		select {
-		case e := <-ends:
-			r.ended(e.number, e.Rest)
+		case e := <-results:
+			r.markStopped(e.number, e.Rest)
 		case <-changed:
 		case <-t.C:
 		case <-ctx.Done():
@@ -42,34 +42,34 @@ func (d *Driver) Run(ctx context.Context) {
 	}
 }
 
-// rota says which moves somebody has to drive.
-type rota struct {
-	driven map[uint64]bool
-	rests  map[uint64]Rest
+// scheduler says which moves somebody has to drive.
+type scheduler struct {
+	running map[uint64]bool
+	idle    map[uint64]Rest
 }
 
 // due is those that nobody drives and that have something to do, and when others will have.
-func (r rota) due(moves map[uint64]Move, now time.Time) (numbers []uint64, next time.Time) {
+func (r scheduler) due(moves map[uint64]Move, now time.Time) (numbers []uint64, next time.Time) {
 	next = now.Add(time.Hour)
 	for n, m := range moves {
-		rest := r.rests[n]
+		rest := r.idle[n]
 		switch {
-		case !m.Active() || r.driven[n]:
+		case !m.Active() || r.running[n]:
 		case rest.Move == m && now.Before(rest.Until):
 			next = earlier(next, rest.Until)
 		default:
 			numbers = append(numbers, n)
-			r.driven[n] = true
-			delete(r.rests, n)
+			r.running[n] = true
+			delete(r.idle, n)
 		}
 	}
 	return numbers, next
 }
 
-func (r rota) ended(number uint64, rest Rest) {
-	delete(r.driven, number)
+func (r scheduler) markStopped(number uint64, rest Rest) {
+	delete(r.running, number)
 	if !rest.Until.IsZero() {
-		r.rests[number] = rest
+		r.idle[number] = rest
 	}
 }
 
