@@ -12,7 +12,7 @@ import (
 func TestBound(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var b bound
+		var b rateLimiter
 		began := time.Now()
 		takes := func(what string, want time.Duration) {
 			t.Helper()
@@ -23,20 +23,20 @@ func TestBound(t *testing.T) {
 				t.Errorf("%s: after %s, not %s", what, got, want)
 			}
 		}
-		b.spend(1 << 30)
+		b.consume(1 << 30)
 		takes("without a bound", 0)
-		b.set(1_000_000)
+		b.setRate(1_000_000)
 		takes("what was read before counts for nothing", 0)
-		b.spend(2_000_000)
+		b.consume(2_000_000)
 		takes("two seconds' worth", 2*time.Second)
-		b.spend(60_000_000)
-		time.AfterFunc(time.Second, func() { b.set(cellapi.RateNone) })
-		time.AfterFunc(5*time.Second, func() { b.set(0) })
+		b.consume(60_000_000)
+		time.AfterFunc(time.Second, func() { b.setRate(cellapi.RateNone) })
+		time.AfterFunc(5*time.Second, func() { b.setRate(0) })
 		takes("paused, then without a bound", 7*time.Second)
-		if got := b.total(); got != 7*time.Second {
+		if got := b.totalWait(); got != 7*time.Second {
 			t.Errorf("waited for %s in all", got)
 		}
-		b.set(cellapi.RateNone)
+		b.setRate(cellapi.RateNone)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if b.wait(ctx) == nil {

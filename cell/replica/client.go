@@ -23,12 +23,12 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// remote asks the cell that a workspace is copied from.
-type remote struct {
-	web       http.RoundTripper
+// sourceClient asks the cell that a workspace is copied from.
+type sourceClient struct {
+	transport http.RoundTripper
 	workspace topology.WorkspaceID
 	move      topology.Move
-	bound     bound
+	limiter   rateLimiter
 	urgent    atomic.Bool
 
 	mu    sync.Mutex
@@ -36,15 +36,15 @@ type remote struct {
 }
 
 const (
-	askTime    = 20 * time.Second // one question, with its answer, or the first piece of that, or the next
-	answerMost = 64 << 20
-	// damagedMost is how often in a row an answer may be damaged on its way.
-	damagedMost = 3
+	requestTimeout   = 20 * time.Second // one question, with its answer, or the first piece of that, or the next
+	maxResponseBytes = 64 << 20
+	// maxCorruptResponses is how often in a row an answer may be damaged on its way.
+	maxCorruptResponses = 3
 )
 
-var errDamaged = errors.New("the answer's digest is wrong")
+var errCorrupt = errors.New("the answer's digest is wrong")
 
-func (r *remote) at(addrs []string) {
+func (r *sourceClient) setAddrs(addrs []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(addrs) > 0 {
@@ -52,30 +52,30 @@ func (r *remote) at(addrs []string) {
 	}
 }
 
-// question is one that any gateway of the other cell can answer.
-type question struct {
+// request is one that any gateway of the other cell can answer.
+type request struct {
 	method, part string
 	query        url.Values
 	body         []byte
 	// read takes the answer. It calls more before it reads on after it did something else.
-	read func(res *http.Response, more func()) error
+	read func(res *http.Response, resetTimeout func()) error
 }
 
-// ask brings the whole answer to a question.
-func (r *remote) ask(ctx context.Context, method, part string, query url.Values, body []byte) (b []byte, err error) {
-	err = r.put(ctx, question{method, part, query, body, func(res *http.Response, _ func()) error {
-		b, err = r.whole(res)
+// fetch brings the whole answer to a question.
+func (r *sourceClient) fetch(ctx context.Context, method, part string, query url.Values, body []byte) (b []byte, err error) {
+	err = r.send(ctx, request{method, part, query, body, func(res *http.Response, _ func()) error {
+		b, err = r.readBody(res)
 		return err
 	}})
 	return b, err
 }
 
-// put asks one gateway after the other until one answers.
-func (r *remote) put(ctx context.Context, q question) error {
+// send asks one gateway after the other until one answers.
+func (r *sourceClient) send(ctx context.Context, q request) error {
 	r.mu.Lock()
 	addrs := r.addrs
 	r.mu.Unlock()
-	if err := r.bound.wait(ctx); err != nil {
+	if err := r.limiter.wait(ctx); err != nil {
 		return err
 	}
 	q.query.Set("move", strconv.FormatUint(uint64(r.move), 10))
@@ -83,19 +83,19 @@ func (r *remote) put(ctx context.Context, q question) error {
 		q.query.Set(cellapi.CopyUrgent, "")
 	}
 	err := error(problem.New(problem.Unavailable, "no gateway of the other cell is known"))
-	for i, damaged := 0, 0; i < len(addrs); {
-		err = r.askOne(ctx, "https://"+addrs[i]+cellapi.PathCopy(r.workspace, q.part)+"?"+q.query.Encode(), q)
+	for i, corrupt := 0, 0; i < len(addrs); {
+		err = r.sendTo(ctx, "https://"+addrs[i]+cellapi.PathCopy(r.workspace, q.part)+"?"+q.query.Encode(), q)
 		switch {
 		case err == nil:
 			if i > 0 {
-				r.at(append([]string{addrs[i]}, append(addrs[:i:i], addrs[i+1:]...)...))
+				r.setAddrs(append([]string{addrs[i]}, append(addrs[:i:i], addrs[i+1:]...)...))
 			}
 			return nil
-		case errors.Is(err, errDamaged) && damaged < damagedMost-1:
-			damaged++
+		case errors.Is(err, errCorrupt) && corrupt < maxCorruptResponses-1:
+			corrupt++
 			continue
-		case errors.Is(err, errDamaged):
-			return problem.Wrap(err, problem.Internal, "%s of the workspace came damaged %d times", q.part, damagedMost)
+		case errors.Is(err, errCorrupt):
+			return problem.Wrap(err, problem.Internal, "%s of the workspace came damaged %d times", q.part, maxCorruptResponses)
 		case problem.Is(err, problem.Unsupported), problem.KindOf(err).Status() < http.StatusInternalServerError, ctx.Err() != nil:
 			return err // what any other gateway would say too
 		}
@@ -104,18 +104,20 @@ func (r *remote) put(ctx context.Context, q question) error {
 	return err
 }
 
-func (r *remote) askOne(ctx context.Context, uri string, q question) (err error) {
+func (r *sourceClient) sendTo(ctx context.Context, uri string, q request) (err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	silent := time.AfterFunc(askTime, func() { cancel(problem.New(problem.Unavailable, "the other cell did not answer in %s", askTime)) })
-	defer silent.Stop()
-	ask, err := http.NewRequestWithContext(ctx, q.method, uri, bytes.NewReader(q.body))
+	timeout := time.AfterFunc(requestTimeout, func() {
+		cancel(problem.New(problem.Unavailable, "the other cell did not answer in %s", requestTimeout))
+	})
+	defer timeout.Stop()
+	req, err := http.NewRequestWithContext(ctx, q.method, uri, bytes.NewReader(q.body))
 	if err != nil {
 		return err
 	}
-	res, err := r.web.RoundTrip(ask)
+	res, err := r.transport.RoundTrip(req)
 	if err == nil {
-		err = errors.Join(q.read(res, func() { silent.Reset(askTime) }), res.Body.Close())
+		err = errors.Join(q.read(res, func() { timeout.Reset(requestTimeout) }), res.Body.Close())
 	}
 	if err != nil && ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -123,13 +125,13 @@ func (r *remote) askOne(ctx context.Context, uri string, q question) (err error)
 	return err
 }
 
-// whole reads an answer that comes at once.
-func (r *remote) whole(res *http.Response) ([]byte, error) {
+// readBody reads an answer that comes at once.
+func (r *sourceClient) readBody(res *http.Response) ([]byte, error) {
 	var all bytes.Buffer
-	if res.ContentLength > 0 && res.ContentLength <= answerMost {
+	if res.ContentLength > 0 && res.ContentLength <= maxResponseBytes {
 		all.Grow(int(res.ContentLength) + bytes.MinRead)
 	}
-	if _, err := all.ReadFrom(io.LimitReader(res.Body, answerMost)); err != nil {
+	if _, err := all.ReadFrom(io.LimitReader(res.Body, maxResponseBytes)); err != nil {
 		return nil, err
 	}
 	b := all.Bytes()
@@ -141,15 +143,15 @@ func (r *remote) whole(res *http.Response) ([]byte, error) {
 		return nil, problem.New(d.Kind, "%s", d.Detail)
 	}
 	if sum := sha256.Sum256(b); res.Header.Get(cellapi.HeaderDigest) != hex.EncodeToString(sum[:]) {
-		return nil, errDamaged
+		return nil, errCorrupt
 	}
-	r.bound.spend(len(b))
+	r.limiter.consume(len(b))
 	return b, nil
 }
 
 // get asks for a part in JSON.
-func get[T any](ctx context.Context, r *remote, part string, query url.Values) (v T, size int64, err error) {
-	b, err := r.ask(ctx, http.MethodGet, part, query, nil)
+func get[T any](ctx context.Context, r *sourceClient, part string, query url.Values) (v T, size int64, err error) {
+	b, err := r.fetch(ctx, http.MethodGet, part, query, nil)
 	if err != nil {
 		return v, 0, err
 	}
@@ -168,44 +170,44 @@ func decode(b []byte, to any) error {
 
 // changes asks for ranges of changes, and hands over what comes, piece after piece, each range's by its
 // number. It may come to an end before all are there.
-func (r *remote) changes(ctx context.Context, ranges []cellapi.CopyRange, take func(of [][]change.Change, size int) error) error {
+func (r *sourceClient) changes(ctx context.Context, ranges []cellapi.CopyRange, handle func(byRange [][]change.Change, size int) error) error {
 	body, err := json.Marshal(ranges)
 	if err != nil {
 		return err
 	}
-	return r.inPieces(ctx, question{method: http.MethodPost, part: cellapi.CopyLog, query: url.Values{}, body: body}, func(b []byte) error {
-		of, err := sorted(b, len(ranges))
+	return r.stream(ctx, request{method: http.MethodPost, part: cellapi.CopyLog, query: url.Values{}, body: body}, func(b []byte) error {
+		byRange, err := decodeChanges(b, len(ranges))
 		if err != nil {
 			return err
 		}
-		return take(of, len(b))
+		return handle(byRange, len(b))
 	})
 }
 
-// inPieces asks what is answered piece after piece, or by a cell that is too old for that with the first.
-func (r *remote) inPieces(ctx context.Context, q question, take func([]byte) error) error {
-	if !r.bound.bounded() { // else all would be there before it is paid for
+// stream asks what is answered piece after piece, or by a cell that is too old for that with the first.
+func (r *sourceClient) stream(ctx context.Context, q request, handle func([]byte) error) error {
+	if !r.limiter.limited() { // else all would be there before it is paid for
 		q.query.Set(cellapi.CopyPieces, "")
 	}
-	q.read = func(res *http.Response, more func()) error {
+	q.read = func(res *http.Response, resetTimeout func()) error {
 		if res.Header.Get("Content-Type") == cellapi.TypePieces {
-			return r.pieces(res.Body, more, take)
+			return r.readChunks(res.Body, resetTimeout, handle)
 		}
-		b, err := r.whole(res)
+		b, err := r.readBody(res)
 		if err != nil {
 			return err
 		}
-		return take(b)
+		return handle(b)
 	}
-	return r.put(ctx, q)
+	return r.send(ctx, q)
 }
 
-// pieces reads an answer of cellapi.TypePieces. What is wrong after the first piece only ends it: the rest is
+// readChunks reads an answer of cellapi.TypePieces. What is wrong after the first piece only ends it: the rest is
 // asked for again.
-func (r *remote) pieces(body io.Reader, more func(), take func([]byte) error) error {
+func (r *sourceClient) readChunks(body io.Reader, resetTimeout func(), handle func([]byte) error) error {
 	in := bufio.NewReader(body)
 	for n := 0; ; n++ {
-		b, err := onePiece(in)
+		b, err := readChunk(in)
 		switch {
 		case err == nil:
 		case n > 0:
@@ -213,21 +215,21 @@ func (r *remote) pieces(body io.Reader, more func(), take func([]byte) error) er
 		default:
 			return err
 		}
-		r.bound.spend(len(b))
-		if err := take(b); err != nil {
+		r.limiter.consume(len(b))
+		if err := handle(b); err != nil {
 			return err
 		}
-		more()
+		resetTimeout()
 	}
 }
 
-func onePiece(in *bufio.Reader) ([]byte, error) {
+func readChunk(in *bufio.Reader) ([]byte, error) {
 	length, err := binary.ReadUvarint(in)
 	if err != nil {
 		return nil, err
 	}
-	if length > answerMost {
-		return nil, errDamaged
+	if length > maxResponseBytes {
+		return nil, errCorrupt
 	}
 	var sum [sha256.Size]byte
 	if _, err := io.ReadFull(in, sum[:]); err != nil {
@@ -238,26 +240,26 @@ func onePiece(in *bufio.Reader) ([]byte, error) {
 		return nil, err
 	}
 	if sha256.Sum256(b) != sum {
-		return nil, errDamaged
+		return nil, errCorrupt
 	}
 	return b, nil
 }
 
-// sorted reads an answer's changes, each under the number of its range.
-func sorted(b []byte, ranges int) ([][]change.Change, error) {
+// decodeChanges reads an answer's changes, each under the number of its range.
+func decodeChanges(b []byte, ranges int) ([][]change.Change, error) {
 	counts := make([]int, ranges)
 	if err := eachChange(b, ranges, func(i int, _ []byte) error { counts[i]++; return nil }); err != nil {
 		return nil, err
 	}
-	of := make([][]change.Change, ranges)
+	byRange := make([][]change.Change, ranges)
 	for i, n := range counts {
 		if n > 0 {
-			of[i] = make([]change.Change, 0, n)
+			byRange[i] = make([]change.Change, 0, n)
 		}
 	}
-	return of, eachChange(b, ranges, func(i int, blob []byte) error {
+	return byRange, eachChange(b, ranges, func(i int, blob []byte) error {
 		c, err := change.Decode(blob)
-		of[i] = append(of[i], c)
+		byRange[i] = append(byRange[i], c)
 		return err
 	})
 }
@@ -272,7 +274,7 @@ func eachChange(b []byte, ranges int, visit func(i int, blob []byte) error) erro
 		}
 		b = b[n:]
 		length, n := binary.Uvarint(b)
-		if n <= 0 || length > answerMost || n+int(length) > len(b) {
+		if n <= 0 || length > maxResponseBytes || n+int(length) > len(b) {
 			return broken
 		}
 		if err := visit(int(i), b[n:n+int(length)]); err != nil { //nolint:gosec // a range's number

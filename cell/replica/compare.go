@@ -20,31 +20,31 @@ import (
 // Before the old cell drops what it keeps of a workspace, the new one compares all messages with
 // its own, channel by channel: each cell reads its stores, and only sums travel.
 
-// sumsChanges is how many changes a question is about: who answers reads them in one turn among
+// checksumBatchSize is how many changes a question is about: who answers reads them in one turn among
 // people's requests.
-const sumsChanges = 5000
+const checksumBatchSize = 5000
 
-// sums is what messages of some ranges come to.
-func (s *Source) sums(ctx context.Context, row directory.Workspace, r *http.Request) ([]byte, error) {
-	ranges, err := rangesOf(r)
+// checksums is what messages of some ranges come to.
+func (s *Source) checksums(ctx context.Context, row directory.Workspace, r *http.Request) ([]byte, error) {
+	ranges, err := parseRanges(r)
 	if err != nil {
 		return nil, err
 	}
 	out := make([]cellapi.CopySum, len(ranges))
 	for i, want := range ranges {
-		if out[i], err = s.sum(ctx, row.Place(), want); err != nil {
+		if out[i], err = s.checksum(ctx, row.Place(), want); err != nil {
 			return nil, err
 		}
 	}
 	return json.Marshal(out)
 }
 
-// sum is what the messages of a range come to. Other changes may be forgotten in one of the cells.
-func (s *Source) sum(ctx context.Context, p topology.Place, want cellapi.CopyRange) (out cellapi.CopySum, err error) {
+// checksum is what the messages of a range come to. Other changes may be forgotten in one of the cells.
+func (s *Source) checksum(ctx context.Context, p topology.Place, want cellapi.CopyRange) (out cellapi.CopySum, err error) {
 	all := sha256.New()
 	var buf []byte
 	for want.After < want.UpTo {
-		rows, err := s.tail(ctx, p, want)
+		rows, err := s.readPage(ctx, p, want)
 		if err != nil {
 			return out, err
 		}
@@ -69,25 +69,25 @@ func (s *Source) sum(ctx context.Context, p topology.Place, want cellapi.CopyRan
 
 // comparison is one comparing of a workspace that moved to this cell.
 type comparison struct {
-	own    *Source
+	local  *Source
 	place  topology.Place
-	remote *remote
+	remote *sourceClient
 	done   chan struct{}
 
-	mu sync.Mutex
-	is cellapi.CopyCompared
+	mu     sync.Mutex
+	result cellapi.CopyCompared
 }
 
-func (c *comparison) now() cellapi.CopyCompared {
+func (c *comparison) snapshot() cellapi.CopyCompared {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.is
+	return c.result
 }
 
-func (c *comparison) note(do func(is *cellapi.CopyCompared)) {
+func (c *comparison) update(do func(result *cellapi.CopyCompared)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	do(&c.is)
+	do(&c.result)
 }
 
 // run compares all channels that the old cell has and this one has still.
@@ -99,10 +99,10 @@ func (c *comparison) run(ctx context.Context) error {
 			return err
 		}
 		for _, h := range page.Heads {
-			if err := c.channel(ctx, h); err != nil {
+			if err := c.compareChannel(ctx, h); err != nil {
 				return err
 			}
-			if c.now().Differs != "" {
+			if c.snapshot().Differs != "" {
 				return nil
 			}
 		}
@@ -113,27 +113,27 @@ func (c *comparison) run(ctx context.Context) error {
 	return nil
 }
 
-func (c *comparison) channel(ctx context.Context, h cellapi.CopyHead) error {
-	for after := topology.Rev(0); after < h.Rev; after += sumsChanges {
-		want := cellapi.CopyRange{Channel: h.Channel, After: after, UpTo: min(after+sumsChanges, h.Rev)}
-		own, err := c.sum(ctx, want)
+func (c *comparison) compareChannel(ctx context.Context, h cellapi.CopyHead) error {
+	for after := topology.Rev(0); after < h.Rev; after += checksumBatchSize {
+		want := cellapi.CopyRange{Channel: h.Channel, After: after, UpTo: min(after+checksumBatchSize, h.Rev)}
+		own, err := c.localChecksum(ctx, want)
 		if err != nil {
-			if _, gone := c.own.Directory.Directory.Channel(ctx, c.place, h.Channel); problem.Is(gone, problem.NotFound) { // it was deleted since
+			if _, gone := c.local.Directory.Directory.Channel(ctx, c.place, h.Channel); problem.Is(gone, problem.NotFound) { // it was deleted since
 				return nil
 			}
 			return err
 		}
-		theirs, err := c.remote.sum(ctx, want)
+		theirs, err := c.remote.checksum(ctx, want)
 		if err != nil {
 			return err
 		}
-		c.note(func(is *cellapi.CopyCompared) {
+		c.update(func(result *cellapi.CopyCompared) {
 			if own != theirs {
-				is.Differs = problem.Show(problem.New(problem.Conflict, "channel %s has other messages between rev %d and %d than the old cell: %d here, %d there",
+				result.Differs = problem.Show(problem.New(problem.Conflict, "channel %s has other messages between rev %d and %d than the old cell: %d here, %d there",
 					h.Channel, want.After+1, want.UpTo, own.Messages, theirs.Messages))
 				return
 			}
-			is.Messages += own.Messages
+			result.Messages += own.Messages
 		})
 		if own != theirs {
 			return nil
@@ -142,23 +142,23 @@ func (c *comparison) channel(ctx context.Context, h cellapi.CopyHead) error {
 	return nil
 }
 
-// sum is this cell's own, in a turn among people's requests.
-func (c *comparison) sum(ctx context.Context, want cellapi.CopyRange) (out cellapi.CopySum, err error) {
-	done, err := c.own.Pacer.Turn(ctx, pace.Import)
+// localChecksum is this cell's own, in a turn among people's requests.
+func (c *comparison) localChecksum(ctx context.Context, want cellapi.CopyRange) (out cellapi.CopySum, err error) {
+	done, err := c.local.Pacer.Turn(ctx, pace.Import)
 	if err != nil {
 		return out, err
 	}
 	defer done()
-	return c.own.sum(ctx, c.place, want)
+	return c.local.checksum(ctx, c.place, want)
 }
 
-// sum asks the old cell.
-func (r *remote) sum(ctx context.Context, want cellapi.CopyRange) (cellapi.CopySum, error) {
+// checksum asks the old cell.
+func (r *sourceClient) checksum(ctx context.Context, want cellapi.CopyRange) (cellapi.CopySum, error) {
 	body, err := json.Marshal([]cellapi.CopyRange{want})
 	if err != nil {
 		return cellapi.CopySum{}, err
 	}
-	b, err := r.ask(ctx, http.MethodPost, cellapi.CopySums, url.Values{}, body)
+	b, err := r.fetch(ctx, http.MethodPost, cellapi.CopySums, url.Values{}, body)
 	if err != nil {
 		return cellapi.CopySum{}, err
 	}
@@ -171,7 +171,7 @@ func (r *remote) sum(ctx context.Context, want cellapi.CopyRange) (cellapi.CopyS
 
 // compare carries out StepCompare, some seconds at a time.
 func (o *Orders) compare(ctx context.Context, ws topology.WorkspaceID, in cellapi.MoveOrder) (out cellapi.MoveState, err error) {
-	row, err := o.to.Directory.Directory.Workspace(ctx, ws)
+	row, err := o.target.Directory.Directory.Workspace(ctx, ws)
 	if err != nil && !problem.Is(err, problem.NotFound) {
 		return out, err
 	}
@@ -187,8 +187,8 @@ func (o *Orders) compare(ctx context.Context, ws topology.WorkspaceID, in cellap
 	}
 	c := o.comparisons[ws]
 	if c == nil || c.place != row.Place() {
-		c = &comparison{own: o.to.Own, place: row.Place(), remote: &remote{web: o.to.Web, workspace: ws, move: in.Move}, done: make(chan struct{})}
-		c.remote.at(in.From)
+		c = &comparison{local: o.target.Own, place: row.Place(), remote: &sourceClient{transport: o.target.Web, workspace: ws, move: in.Move}, done: make(chan struct{})}
+		c.remote.setAddrs(in.From)
 		o.comparisons[ws] = c
 		run := o.ctx
 		o.work.Go(func() {
@@ -198,13 +198,13 @@ func (o *Orders) compare(ctx context.Context, ws topology.WorkspaceID, in cellap
 			case problem.Is(err, problem.NotFound), problem.Is(err, problem.Method), problem.Is(err, problem.Denied):
 				err = nil // the old cell's build has no sums, or it keeps nothing of this move any more
 			case err != nil:
-				o.to.Log.Warn("a workspace could not be compared with what the old cell keeps; it will be again", "workspace", ws, "move", in.Move, "err", err)
+				o.target.Log.Warn("a workspace could not be compared with what the old cell keeps; it will be again", "workspace", ws, "move", in.Move, "err", err)
 			}
-			c.note(func(is *cellapi.CopyCompared) { is.Done = err == nil })
+			c.update(func(result *cellapi.CopyCompared) { result.Done = err == nil })
 		})
 	}
 	o.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, awaitMax)
+	ctx, cancel := context.WithTimeout(ctx, awaitTimeout)
 	defer cancel()
 	select {
 	case <-c.done:
@@ -215,6 +215,6 @@ func (o *Orders) compare(ctx context.Context, ws topology.WorkspaceID, in cellap
 		o.mu.Unlock()
 	case <-ctx.Done():
 	}
-	out.Compared = new(c.now())
+	out.Compared = new(c.snapshot())
 	return out, nil
 }

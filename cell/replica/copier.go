@@ -44,52 +44,52 @@ type Target struct {
 // copier fills one copy, pass after pass, until it is stopped.
 type copier struct {
 	Target
-	bus    router.Bus
-	place  topology.Place
-	remote *remote
-	claim  uint64
-	kick   chan struct{} // capacity 1: begin the next pass now
-	ending atomic.Bool   // the other cell was told to answer nobody any more
+	bus     router.Bus
+	place   topology.Place
+	remote  *sourceClient
+	claim   uint64
+	wake    chan struct{} // capacity 1: begin the next pass now
+	cutover atomic.Bool   // the other cell was told to answer nobody any more
 
 	// Run's alone:
-	ids    []topology.ChannelID // of the channels, when they were last seen
-	copied bool                 // the directory was copied whole …
-	writes uint64               // … when the other cell's had so many writes
-	marked time.Time            // when people's marks were read last …
-	since  string               // … and by what token to ask for those that are new since
-	older  bool                 // the other cell knows no CopyNews
-	last   bool                 // the other cell answers nobody: its people wait
-	work   uint64               // events that waited when it was last looked …
-	easing time.Time            // … and when they last became fewer
+	ids               []topology.ChannelID // of the channels, when they were last seen
+	dirCopied         bool                 // the directory was copied whole …
+	dirWrites         uint64               // … when the other cell's had so many writes
+	positionsCopiedAt time.Time            // when people's marks were read last …
+	positionsToken    string               // … and by what token to ask for those that are new since
+	legacySource      bool                 // the other cell knows no CopyNews
+	finalPass         bool                 // the other cell answers nobody: its people wait
+	backlog           uint64               // events that waited when it was last looked …
+	backlogShrankAt   time.Time            // … and when they last became fewer
 
-	mu       sync.Mutex
-	asked    time.Time                           // somebody waited for the copy last
-	heads    map[topology.ChannelID]topology.Rev // of the copy
-	read     map[topology.UserID]uint64          // sums of the marks that it has of users
-	progress cellapi.CopyProgress
-	changed  chan struct{} // closed and renewed with the progress's level and passes
+	mu             sync.Mutex
+	lastAwaited    time.Time                           // somebody waited for the copy last
+	heads          map[topology.ChannelID]topology.Rev // of the copy
+	positionHashes map[topology.UserID]uint64          // sums of the marks that it has of users
+	progress       cellapi.CopyProgress
+	changed        chan struct{} // closed and renewed with the progress's level and passes
 }
 
 func newCopier(t Target, bus router.Bus, row directory.Workspace) *copier {
 	return &copier{
-		Target: t, bus: bus, place: row.Place(), remote: &remote{web: t.Web, workspace: row.ID, move: row.Move},
-		kick: make(chan struct{}, 1), asked: time.Now(), heads: map[topology.ChannelID]topology.Rev{}, read: map[topology.UserID]uint64{}, changed: make(chan struct{}),
+		Target: t, bus: bus, place: row.Place(), remote: &sourceClient{transport: t.Web, workspace: row.ID, move: row.Move},
+		wake: make(chan struct{}, 1), lastAwaited: time.Now(), heads: map[topology.ChannelID]topology.Rev{}, positionHashes: map[topology.UserID]uint64{}, changed: make(chan struct{}),
 	}
 }
 
-// urgentChanges is how many changes at most may be missing for a pass to yield to nobody. It then
+// maxUrgentChanges is how many changes at most may be missing for a pass to yield to nobody. It then
 // takes as long as people would wait for it, if the workspace was closed now.
-const urgentChanges = 1000
+const maxUrgentChanges = 1000
 
 // Between two passes a copier rests as long as the last one took, and after one that yielded to
 // nobody ten times as long, within these bounds.
 const (
-	restMin    = 20 * time.Millisecond
-	restMax    = time.Second
-	troubleMax = 2 * time.Second
-	// restLater is the rest once nobody has waited for the copy for laterAfter: it is kept for later.
-	restLater  = 5 * time.Second
-	laterAfter = 20 * time.Second
+	minPassDelay = 20 * time.Millisecond
+	maxPassDelay = time.Second
+	maxBackoff   = 2 * time.Second
+	// standbyPassDelay is the rest once nobody has waited for the copy for laterAfter: it is kept for later.
+	standbyPassDelay = 5 * time.Second
+	standbyAfter     = 20 * time.Second
 )
 
 // run passes until ctx ends, or another process fills the copy.
@@ -97,31 +97,31 @@ func (c *copier) run(ctx context.Context) {
 	var err error
 	for c.claim == 0 {
 		c.claim, err = c.Directory.ClaimCopy(ctx, c.place)
-		if problem.Is(err, problem.Moved) || err != nil && !c.rest(ctx, restMax) {
+		if problem.Is(err, problem.Moved) || err != nil && !c.sleep(ctx, maxPassDelay) {
 			return
 		}
 	}
-	trouble := restMin
+	backoff := minPassDelay
 	for {
-		began, waited := time.Now(), c.remote.bound.total()
-		p, _ := c.now()
+		began, waited := time.Now(), c.remote.limiter.totalWait()
+		p, _ := c.snapshot()
 		c.remote.urgent.Store(p.Passes > 0) // until it turns out that much is missing
 		level, err := c.pass(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		took := time.Since(began) - (c.remote.bound.total() - waited)
-		c.workers(ctx)
-		rest := c.restAfter(took)
+		took := time.Since(began) - (c.remote.limiter.totalWait() - waited)
+		c.updateWorkerBacklog(ctx)
+		delay := c.delayAfter(took)
 		if err != nil {
 			c.Log.Warn("a copy of a workspace goes on after a pause", "workspace", c.place.Workspace, "move", c.remote.move, "err", err)
-			trouble = min(2*trouble, troubleMax)
-			rest = trouble
+			backoff = min(2*backoff, maxBackoff)
+			delay = backoff
 		} else {
-			trouble = restMin
-			c.makeWay(level)
+			backoff = minPassDelay
+			c.dropWakeup(level)
 		}
-		c.note(func(p *cellapi.CopyProgress) {
+		c.updateProgress(func(p *cellapi.CopyProgress) {
 			p.Trouble, p.Hopeless = "", problem.Is(err, problem.Unsupported)
 			if err != nil {
 				p.Trouble = problem.Show(err)
@@ -134,50 +134,50 @@ func (c *copier) run(ctx context.Context) {
 		if problem.Is(err, problem.Conflict) || problem.Is(err, problem.Moved) { // not this process's any more
 			return
 		}
-		if !c.rest(ctx, rest) {
+		if !c.sleep(ctx, delay) {
 			return
 		}
 	}
 }
 
-// makeWay forgets that a pass was asked for, if the fence is next: it would be in its way.
-func (c *copier) makeWay(level cellapi.CopyLevel) {
+// dropWakeup forgets that a pass was asked for, if the fence is next: it would be in its way.
+func (c *copier) dropWakeup(level cellapi.CopyLevel) {
 	if level != cellapi.CopyClosed {
 		return
 	}
 	select {
-	case <-c.kick:
+	case <-c.wake:
 	default:
 	}
 }
 
-func (c *copier) restAfter(took time.Duration) time.Duration {
+func (c *copier) delayAfter(took time.Duration) time.Duration {
 	c.mu.Lock()
-	later := time.Since(c.asked) > laterAfter
+	standby := time.Since(c.lastAwaited) > standbyAfter
 	c.mu.Unlock()
 	switch {
-	case later:
-		return restLater
+	case standby:
+		return standbyPassDelay
 	case c.remote.urgent.Load():
 		took *= 10
 	}
-	return max(restMin, min(took, restMax))
+	return max(minPassDelay, min(took, maxPassDelay))
 }
 
-// rest waits, or until it is kicked; false if ctx ended.
-func (c *copier) rest(ctx context.Context, d time.Duration) bool {
+// sleep waits, or until it is kicked; false if ctx ended.
+func (c *copier) sleep(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
 	case <-t.C:
-	case <-c.kick:
+	case <-c.wake:
 	case <-ctx.Done():
 		return false
 	}
 	return true
 }
 
-func (c *copier) note(do func(p *cellapi.CopyProgress)) {
+func (c *copier) updateProgress(do func(p *cellapi.CopyProgress)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	level, passes := c.progress.Level, c.progress.Passes
@@ -188,7 +188,7 @@ func (c *copier) note(do func(p *cellapi.CopyProgress)) {
 	}
 }
 
-func (c *copier) now() (cellapi.CopyProgress, <-chan struct{}) {
+func (c *copier) snapshot() (cellapi.CopyProgress, <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.progress, c.changed
@@ -197,18 +197,18 @@ func (c *copier) now() (cellapi.CopyProgress, <-chan struct{}) {
 // await waits until the copy is at a level, or has made so many passes, or ctx ends. Who waits for the
 // level alone has the next pass begin at once.
 func (c *copier) await(ctx context.Context, level cellapi.CopyLevel, passes int) cellapi.CopyProgress {
-	c.ending.Store(level == cellapi.CopyWhole)
+	c.cutover.Store(level == cellapi.CopyWhole)
 	for {
-		p, changed := c.now()
+		p, changed := c.snapshot()
 		if p.Level >= level || passes > 0 && p.Passes >= passes {
 			return p
 		}
 		c.mu.Lock()
-		c.asked = time.Now()
+		c.lastAwaited = time.Now()
 		c.mu.Unlock()
 		if passes == 0 {
 			select {
-			case c.kick <- struct{}{}:
+			case c.wake <- struct{}{}:
 			default:
 			}
 		}
@@ -222,48 +222,48 @@ func (c *copier) await(ctx context.Context, level cellapi.CopyLevel, passes int)
 
 // pass copies what is new, of everything, and says how far that brought the copy.
 func (c *copier) pass(ctx context.Context) (cellapi.CopyLevel, error) {
-	if c.ending.Load() {
+	if c.cutover.Load() {
 		c.Own.Pacer.Hush()
 		defer c.Own.Pacer.Hush() // all people come next
 	}
-	row, source, at, err := c.look(ctx)
+	row, source, heads, err := c.fetchState(ctx)
 	if err != nil {
 		return 0, err
 	}
-	if err := c.tools(ctx, row, source); err != nil {
+	if err := c.copyTokenRevocation(ctx, row, source); err != nil {
 		return 0, err
 	}
-	p, _ := c.now()
-	c.last = source.Move == c.remote.move && source.State == string(directory.StateFenced)
-	c.remote.urgent.Store(c.last || c.remote.urgent.Load())
-	if c.lacksRows(source) {
-		if err := c.rows(ctx, source.Tables); err != nil {
+	p, _ := c.snapshot()
+	c.finalPass = source.Move == c.remote.move && source.State == string(directory.StateFenced)
+	c.remote.urgent.Store(c.finalPass || c.remote.urgent.Load())
+	if c.directoryStale(source) {
+		if err := c.copyDirectory(ctx, source.Tables); err != nil {
 			return 0, err
 		}
-		c.copied, c.writes = true, source.Writes
+		c.dirCopied, c.dirWrites = true, source.Writes
 	}
-	closed := c.closedBy(source)
+	closed := c.directoryClosed(source)
 	both, work := errgroup.WithContext(ctx)
-	both.Go(func() error { return c.channels(work, at) })
-	if !at.marks {
-		both.Go(func() error { return c.marksDue(work, closed || c.last) })
+	both.Go(func() error { return c.copyChannels(work, heads) })
+	if !heads.positionsFinal {
+		both.Go(func() error { return c.maybeCopyPositions(work, closed || c.finalPass) })
 	}
 	if err := both.Wait(); err != nil {
 		return 0, err
 	}
 	switch {
 	case p.Level >= cellapi.CopyClosed || closed:
-		if at.ended && c.last { // the other cell said so before the marks were read (M4)
+		if heads.final && c.finalPass { // the other cell said so before the marks were read (M4)
 			return cellapi.CopyWhole, nil
 		}
-		return cellapi.CopyClosed, c.foresee(ctx, source.Online) // M3
+		return cellapi.CopyClosed, c.prefetch(ctx, source.Online) // M3
 	default:
 		return cellapi.CopyOnce, nil
 	}
 }
 
-// foresee prepares for those who come with the workspace.
-func (c *copier) foresee(ctx context.Context, online []topology.UserID) error {
+// prefetch prepares for those who come with the workspace.
+func (c *copier) prefetch(ctx context.Context, online []topology.UserID) error {
 	if len(online) == 0 {
 		return nil
 	}
@@ -272,88 +272,88 @@ func (c *copier) foresee(ctx context.Context, online []topology.UserID) error {
 	}
 	// Gateways of this process find by now what they ask for.
 	c.bus.Publish(router.ArrivalsTopic, router.Arrivals{Place: c.place, Users: online}.Encode())
-	at, err := c.theirs(ctx)
+	heads, err := c.fetchHeads(ctx)
 	if err != nil {
 		return err
 	}
-	return c.channels(ctx, at) // people wait for what is left, and something was said meanwhile
+	return c.copyChannels(ctx, heads) // people wait for what is left, and something was said meanwhile
 }
 
-// look gives the copy's row, if it still is one, how the other cell stands, and where its channels are:
+// fetchState gives the copy's row, if it still is one, how the other cell stands, and where its channels are:
 // all at once, for that cell may be far away, and people wait for the last pass.
-func (c *copier) look(ctx context.Context) (row directory.Workspace, source cellapi.CopySource, at ends, err error) {
-	all, ask := errgroup.WithContext(ctx)
-	all.Go(func() (err error) {
-		row, err = c.Directory.Directory.Workspace(ask, c.place.Workspace)
+func (c *copier) fetchState(ctx context.Context) (row directory.Workspace, source cellapi.CopySource, heads sourceHeads, err error) {
+	g, gctx := errgroup.WithContext(ctx)
+	g.Go(func() (err error) {
+		row, err = c.Directory.Directory.Workspace(gctx, c.place.Workspace)
 		if err == nil && (row.State != directory.StateCopy || row.Place() != c.place) { // another process was told
 			return problem.New(problem.Moved, "the workspace is a copy no more")
 		}
 		return err
 	})
-	all.Go(func() (err error) {
-		source, _, err = get[cellapi.CopySource](ask, c.remote, cellapi.CopyState, url.Values{})
+	g.Go(func() (err error) {
+		source, _, err = get[cellapi.CopySource](gctx, c.remote, cellapi.CopyState, url.Values{})
 		return err
 	})
-	all.Go(func() (err error) {
-		at, err = c.theirs(ask)
+	g.Go(func() (err error) {
+		heads, err = c.fetchHeads(gctx)
 		return err
 	})
 	final := false
-	if c.ending.Load() && !failpoint.Mutant(failpoint.LeaveMarks) {
-		all.Go(func() (err error) {
-			final, err = c.marks(ask)
+	if c.cutover.Load() && !failpoint.Mutant(failpoint.LeaveMarks) {
+		g.Go(func() (err error) {
+			final, err = c.copyPositions(gctx)
 			return err
 		})
 	}
-	err = all.Wait() // before the results are read
-	at.marks = final
-	return row, source, at, err
+	err = g.Wait() // before the results are read
+	heads.positionsFinal = final
+	return row, source, heads, err
 }
 
-// lacksRows reports whether something was written to the other cell's directory since it was copied.
-func (c *copier) lacksRows(source cellapi.CopySource) bool {
-	return !c.copied || c.writes != source.Writes && !failpoint.Mutant(failpoint.LeaveRows)
+// directoryStale reports whether something was written to the other cell's directory since it was copied.
+func (c *copier) directoryStale(source cellapi.CopySource) bool {
+	return !c.dirCopied || c.dirWrites != source.Writes && !failpoint.Mutant(failpoint.LeaveRows)
 }
 
-// closedBy reports whether nothing new comes into the other cell's directory.
-func (c *copier) closedBy(source cellapi.CopySource) bool {
+// directoryClosed reports whether nothing new comes into the other cell's directory.
+func (c *copier) directoryClosed(source cellapi.CopySource) bool {
 	return source.Move == c.remote.move && !source.Pending &&
 		(source.State == string(directory.StateClosing) || source.State == string(directory.StateFenced))
 }
 
-// tools ends the tokens of the workspace's tools here that the other cell has ended.
-func (c *copier) tools(ctx context.Context, row directory.Workspace, source cellapi.CopySource) error {
+// copyTokenRevocation ends the tokens of the workspace's tools here that the other cell has ended.
+func (c *copier) copyTokenRevocation(ctx context.Context, row directory.Workspace, source cellapi.CopySource) error {
 	if source.ToolsSince <= row.ToolsSince {
 		return nil
 	}
 	return c.Directory.SignOutTools(ctx, c.place, time.UnixMicro(source.ToolsSince))
 }
 
-// idleAfter is how long workers may handle nothing before they are taken for absent.
-const idleAfter = 30 * time.Second
+// workerStallTimeout is how long workers may handle nothing before they are taken for absent.
+const workerStallTimeout = 30 * time.Second
 
-// workers notes how much has still to be derived from what was copied: the workspace should not
+// updateWorkerBacklog notes how much has still to be derived from what was copied: the workspace should not
 // be opened before people can find what they have said.
-func (c *copier) workers(ctx context.Context) {
-	if c.Waiting == nil || c.last {
+func (c *copier) updateWorkerBacklog(ctx context.Context) {
+	if c.Waiting == nil || c.finalPass {
 		return
 	}
 	n, err := c.Waiting(ctx)
 	if err != nil { // chat doesn't wait for the event log either
 		n = 0
 	}
-	if n < c.work || c.easing.IsZero() {
-		c.easing = time.Now()
+	if n < c.backlog || c.backlogShrankAt.IsZero() {
+		c.backlogShrankAt = time.Now()
 	}
-	c.work = n
-	if time.Since(c.easing) > idleAfter {
+	c.backlog = n
+	if time.Since(c.backlogShrankAt) > workerStallTimeout {
 		n = 0
 	}
-	c.note(func(p *cellapi.CopyProgress) { p.Waiting = int64(min(n, 1<<62)) })
+	c.updateProgress(func(p *cellapi.CopyProgress) { p.Waiting = int64(min(n, 1<<62)) })
 }
 
-// rows makes the copy's directory the same.
-func (c *copier) rows(ctx context.Context, tables []string) error {
+// copyDirectory makes the copy's directory the same.
+func (c *copier) copyDirectory(ctx context.Context, tables []string) error {
 	known := map[string]bool{}
 	for _, t := range directory.CopiedTables() {
 		known[t] = true
@@ -362,14 +362,14 @@ func (c *copier) rows(ctx context.Context, tables []string) error {
 		if !known[t] {
 			return problem.New(problem.Unsupported, "the other cell has %s of the workspace, which this one's build does not know: upgrade it first", t)
 		}
-		if err := c.table(ctx, t); err != nil {
+		if err := c.copyTable(ctx, t); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (c *copier) table(ctx context.Context, name string) error {
+func (c *copier) copyTable(ctx context.Context, name string) error {
 	query := url.Values{"table": {name}}
 	for {
 		rows, size, err := get[directory.TablePage](ctx, c.remote, cellapi.CopyRows, query)
@@ -380,7 +380,7 @@ func (c *copier) table(ctx context.Context, name string) error {
 		if err != nil {
 			return err
 		}
-		c.note(func(p *cellapi.CopyProgress) { p.Rows += int64(changed); p.Bytes += size })
+		c.updateProgress(func(p *cellapi.CopyProgress) { p.Rows += int64(changed); p.Bytes += size })
 		last, err := rows.Last()
 		if err != nil || !rows.More || last == nil {
 			return err
@@ -396,87 +396,87 @@ func (c *copier) table(ctx context.Context, name string) error {
 // Limits of what is under way at once: bundles of channels that are asked for together, and
 // channels of one bundle that are committed side by side.
 const (
-	bundlesAtOnce  = 4
-	bundleChannels = 256
-	bundleChanges  = 8192
-	adoptsAtOnce   = 32
-	adoptChanges   = 1024 // of a channel; while people are there, whose posts wait meanwhile:
-	adoptBeside    = 256
-	adoptBytes     = 2 << 20
+	batchConcurrency = 4
+	batchChannels    = 256
+	batchChanges     = 8192
+	adoptConcurrency = 32
+	adoptChanges     = 1024 // of a channel; while people are there, whose posts wait meanwhile:
+	adoptChangesBusy = 256
+	adoptBytes       = 2 << 20
 )
 
-// channels copies what the copy lacks of channels that are there.
-func (c *copier) channels(ctx context.Context, at ends) error {
-	if err := c.visit(ctx, at.heads); err != nil {
+// copyChannels copies what the copy lacks of channels that are there.
+func (c *copier) copyChannels(ctx context.Context, src sourceHeads) error {
+	if err := c.loadLocalHeads(ctx, src.heads); err != nil {
 		return err
 	}
-	for _, r := range at.came {
+	for _, r := range src.chunks {
 		if err := c.commit(ctx, r); err != nil {
 			return err
 		}
 	}
-	behind := c.behind(at.heads)
+	behind := c.missingRanges(src.heads)
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(bundlesAtOnce)
+	g.SetLimit(batchConcurrency)
 	for len(behind) > 0 {
 		n, changes := 0, topology.Rev(0)
-		for n < min(len(behind), bundleChannels) && (n == 0 || changes < bundleChanges) {
+		for n < min(len(behind), batchChannels) && (n == 0 || changes < batchChanges) {
 			changes += behind[n].UpTo - behind[n].After
 			n++
 		}
-		bundle := behind[:n]
+		batch := behind[:n]
 		behind = behind[n:]
-		g.Go(func() error { return c.bundle(ctx, bundle) })
+		g.Go(func() error { return c.copyBatch(ctx, batch) })
 	}
 	return g.Wait()
 }
 
-// visit learns where the copy's channels are that this copier has not written to yet.
-func (c *copier) visit(ctx context.Context, heads []cellapi.CopyHead) error {
+// loadLocalHeads learns where the copy's channels are that this copier has not written to yet.
+func (c *copier) loadLocalHeads(ctx context.Context, heads []cellapi.CopyHead) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(adoptsAtOnce)
+	g.SetLimit(adoptConcurrency)
 	for _, h := range heads {
-		if _, known := c.at(h.Channel); !known && h.Rev > 0 {
+		if _, known := c.localHead(h.Channel); !known && h.Rev > 0 {
 			g.Go(func() error { return c.adopt(ctx, h.Channel, nil) })
 		}
 	}
 	return g.Wait()
 }
 
-// at is where a channel of the copy is.
-func (c *copier) at(ch topology.ChannelID) (rev topology.Rev, known bool) {
+// localHead is where a channel of the copy is.
+func (c *copier) localHead(ch topology.ChannelID) (rev topology.Rev, known bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	rev, known = c.heads[ch]
 	return rev, known
 }
 
-// behind is what the copy lacks of each channel.
-func (c *copier) behind(heads []cellapi.CopyHead) (behind []cellapi.CopyRange) {
+// missingRanges is what the copy lacks of each channel.
+func (c *copier) missingRanges(heads []cellapi.CopyHead) (behind []cellapi.CopyRange) {
 	var missing int64
 	for _, h := range heads {
-		if at, _ := c.at(h.Channel); h.Rev > at {
+		if at, _ := c.localHead(h.Channel); h.Rev > at {
 			behind = append(behind, cellapi.CopyRange{Channel: h.Channel, After: at, UpTo: h.Rev})
 			missing += int64(h.Rev - at) //nolint:gosec // far below 2^63
 		}
 	}
-	if missing > urgentChanges && !c.last { // the first pass, or operators had the copy pause
+	if missing > maxUrgentChanges && !c.finalPass { // the first pass, or operators had the copy pause
 		c.remote.urgent.Store(false)
 	}
-	c.note(func(p *cellapi.CopyProgress) { p.Channels, p.Behind = int64(len(heads)), missing })
+	c.updateProgress(func(p *cellapi.CopyProgress) { p.Channels, p.Behind = int64(len(heads)), missing })
 	return behind
 }
 
-// bundle copies ranges: the next answer is on its way while one is committed.
-func (c *copier) bundle(ctx context.Context, ranges []cellapi.CopyRange) error {
+// copyBatch copies ranges: the next answer is on its way while one is committed.
+func (c *copier) copyBatch(ctx context.Context, ranges []cellapi.CopyRange) error {
 	g, ctx := errgroup.WithContext(ctx)
-	came := make(chan received, 1)
+	chunks := make(chan changeChunk, 1)
 	g.Go(func() error {
-		defer close(came)
-		return c.fetch(ctx, ranges, came)
+		defer close(chunks)
+		return c.fetch(ctx, ranges, chunks)
 	})
 	g.Go(func() error {
-		for r := range came {
+		for r := range chunks {
 			if err := c.commit(ctx, r); err != nil {
 				return err
 			}
@@ -486,19 +486,19 @@ func (c *copier) bundle(ctx context.Context, ranges []cellapi.CopyRange) error {
 	return g.Wait()
 }
 
-func (c *copier) fetch(ctx context.Context, ranges []cellapi.CopyRange, came chan<- received) error {
+func (c *copier) fetch(ctx context.Context, ranges []cellapi.CopyRange, chunks chan<- changeChunk) error {
 	for len(ranges) > 0 {
-		asked := slices.Clone(ranges)
-		err := c.remote.changes(ctx, asked, func(of [][]change.Change, size int) error {
-			c.note(func(p *cellapi.CopyProgress) { p.Bytes += int64(size) })
-			r := received{asked, of}
-			for i, cs := range of {
+		requested := slices.Clone(ranges)
+		err := c.remote.changes(ctx, requested, func(byRange [][]change.Change, size int) error {
+			c.updateProgress(func(p *cellapi.CopyProgress) { p.Bytes += int64(size) })
+			r := changeChunk{requested, byRange}
+			for i, cs := range byRange {
 				if len(cs) > 0 {
 					ranges[i].After = cs[len(cs)-1].Rev
 				}
 			}
 			select {
-			case came <- r:
+			case chunks <- r:
 				return nil
 			case <-ctx.Done():
 				return ctx.Err()
@@ -512,25 +512,25 @@ func (c *copier) fetch(ctx context.Context, ranges []cellapi.CopyRange, came cha
 	return nil
 }
 
-func (c *copier) commit(ctx context.Context, r received) error {
+func (c *copier) commit(ctx context.Context, r changeChunk) error {
 	g, ctx := errgroup.WithContext(ctx)
-	if c.last { // each is little, and people wait for all
-		g.SetLimit(bundleChannels)
+	if c.finalPass { // each is little, and people wait for all
+		g.SetLimit(batchChannels)
 	} else {
-		g.SetLimit(adoptsAtOnce)
+		g.SetLimit(adoptConcurrency)
 	}
-	most := adoptChanges
+	limit := adoptChanges
 	if !c.Own.Pacer.Alone() {
-		most = adoptBeside
+		limit = adoptChangesBusy
 	}
-	for i, cs := range r.of {
+	for i, cs := range r.byRange {
 		if len(cs) == 0 {
 			continue
 		}
 		g.Go(func() error {
 			for len(cs) > 0 {
 				n, bytes := 0, 0
-				for n < min(len(cs), most) && (n == 0 || bytes < adoptBytes) {
+				for n < min(len(cs), limit) && (n == 0 || bytes < adoptBytes) {
 					bytes += len(cs[n].Text)
 					n++
 				}
@@ -551,7 +551,7 @@ func (c *copier) adopt(ctx context.Context, ch topology.ChannelID, cs []change.C
 	if err != nil {
 		return err
 	}
-	c.note(func(p *cellapi.CopyProgress) {
+	c.updateProgress(func(p *cellapi.CopyProgress) {
 		c.heads[ch] = max(c.heads[ch], h.Rev)
 		p.Changes += int64(len(cs))
 		p.Behind = max(p.Behind-int64(len(cs)), 0)

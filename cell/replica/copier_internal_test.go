@@ -14,13 +14,13 @@ func TestCopier_YieldsWhenMuchIsMissing(t *testing.T) {
 		missing      topology.Rev
 		last, urgent bool
 	}{
-		"little":            {urgentChanges, false, true},
-		"much":              {urgentChanges + 1, false, false},
-		"much, people wait": {urgentChanges + 1, true, true},
+		"little":            {maxUrgentChanges, false, true},
+		"much":              {maxUrgentChanges + 1, false, false},
+		"much, people wait": {maxUrgentChanges + 1, true, true},
 	} {
-		at := &copier{remote: &remote{}, last: c.last, changed: make(chan struct{}), heads: map[topology.ChannelID]topology.Rev{"C1": 5}}
+		at := &copier{remote: &sourceClient{}, finalPass: c.last, changed: make(chan struct{}), heads: map[topology.ChannelID]topology.Rev{"C1": 5}}
 		at.remote.urgent.Store(true)
-		behind := at.behind([]cellapi.CopyHead{{Channel: "C1", Rev: 5 + c.missing}})
+		behind := at.missingRanges([]cellapi.CopyHead{{Channel: "C1", Rev: 5 + c.missing}})
 		if len(behind) != 1 || at.remote.urgent.Load() != c.urgent {
 			t.Errorf("%s: %v is behind, urgent is %v", name, behind, at.remote.urgent.Load())
 		}

@@ -12,16 +12,16 @@ import (
 func TestShelf(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var s shelf
+		var s readerCache
 		ref := topology.ChannelRef{Channel: "C1"}
-		first := s.take(nil, ref, 1)
-		s.keep(first)
-		if s.take(nil, ref, 1) != first {
+		first := s.acquire(nil, ref, 1)
+		s.release(first)
+		if s.acquire(nil, ref, 1) != first {
 			t.Error("another reader goes on")
 		}
-		s.keep(first)
-		<-time.After(olderMax + time.Second)
-		if s.take(nil, ref, 1) == first {
+		s.release(first)
+		<-time.After(historyReaderTTL + time.Second)
+		if s.acquire(nil, ref, 1) == first {
 			t.Error("it goes on with threads as they were a day ago")
 		}
 	})

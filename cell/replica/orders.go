@@ -12,31 +12,31 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// awaitMax bounds how long an order waits for a copy to be as far as it names.
-const awaitMax = 2 * time.Second
+// awaitTimeout bounds how long an order waits for a copy to be as far as it names.
+const awaitTimeout = 2 * time.Second
 
 // Orders carries out what the control plane says about moves. A copy is filled by the process
 // that was told to: who tells another one makes that do it instead.
 type Orders struct {
-	to  Target
-	bus router.Bus
+	target Target
+	bus    router.Bus
 
 	mu      sync.Mutex
 	ctx     context.Context //nolint:containedctx // Run's: a copy goes on after the order that began it; nil outside of Run
 	work    sync.WaitGroup
-	copiers map[topology.WorkspaceID]running
+	copiers map[topology.WorkspaceID]runningCopier
 
 	comparisons map[topology.WorkspaceID]*comparison
 }
 
-type running struct {
+type runningCopier struct {
 	*copier
 	stop context.CancelFunc
 }
 
 // NewOrders makes an Orders.
 func NewOrders(to Target, bus router.Bus) *Orders {
-	return &Orders{to: to, bus: bus, copiers: map[topology.WorkspaceID]running{}, comparisons: map[topology.WorkspaceID]*comparison{}}
+	return &Orders{target: to, bus: bus, copiers: map[topology.WorkspaceID]runningCopier{}, comparisons: map[topology.WorkspaceID]*comparison{}}
 }
 
 // Run lets copies be filled until ctx ends.
@@ -63,9 +63,9 @@ func (o *Orders) Carry(ctx context.Context, ws topology.WorkspaceID, in cellapi.
 	}
 	step := directory.Step(in.Step)
 	if step == directory.StepFence { // people wait from here on
-		o.to.Own.Pacer.Hush()
+		o.target.Own.Pacer.Hush()
 	}
-	row, err := o.to.Directory.Move(ctx, directory.Order{
+	row, err := o.target.Directory.Move(ctx, directory.Order{
 		Workspace: ws, Move: in.Move, Step: step, Epoch: in.Epoch, Owner: in.Owner, Slug: in.Slug, Name: in.Name,
 	})
 	if problem.Is(err, problem.NotFound) { // there is nothing here that the step could be about
@@ -87,11 +87,11 @@ func (o *Orders) Carry(ctx context.Context, ws topology.WorkspaceID, in cellapi.
 		if step == directory.StepClosing {
 			o.bus.Publish(router.MovesTopic, []byte(ws)) // edges get ready
 		}
-		out.Pending, err = o.to.Directory.OutboxOfPlace(ctx, row.Place())
+		out.Pending, err = o.target.Directory.OutboxOfPlace(ctx, row.Place())
 	case row.State == directory.StateMoved && row.Move == in.Move:
 		o.bus.Publish(router.MovesTopic, []byte(ws)) // each time: the first may have been lost
 	}
-	o.end(ws)
+	o.stopCopier(ws)
 	return out, err
 }
 
@@ -112,28 +112,28 @@ func (o *Orders) copy(ctx context.Context, row directory.Workspace, in cellapi.M
 			c.stop()
 		}
 		run, stop := context.WithCancel(o.ctx)
-		c = running{newCopier(o.to, o.bus, row), stop}
-		c.remote.at(in.From)
-		c.remote.bound.set(in.Rate)
+		c = runningCopier{newCopier(o.target, o.bus, row), stop}
+		c.remote.setAddrs(in.From)
+		c.remote.limiter.setRate(in.Rate)
 		o.copiers[row.ID] = c
 		o.work.Go(func() {
 			defer stop()
 			c.run(run)
-			o.forget(row.ID, c.copier)
+			o.removeCopier(row.ID, c.copier)
 		})
 	}
 	o.mu.Unlock()
-	c.remote.at(in.From)
-	c.remote.bound.set(in.Rate)
-	ctx, cancel := context.WithTimeout(ctx, awaitMax)
+	c.remote.setAddrs(in.From)
+	c.remote.limiter.setRate(in.Rate)
+	ctx, cancel := context.WithTimeout(ctx, awaitTimeout)
 	defer cancel()
 	p := c.await(ctx, in.Await, in.Passes)
 	p.Rate = in.Rate
 	return p, nil
 }
 
-// forget makes room for another copier, unless there is one already.
-func (o *Orders) forget(ws topology.WorkspaceID, c *copier) {
+// removeCopier makes room for another copier, unless there is one already.
+func (o *Orders) removeCopier(ws topology.WorkspaceID, c *copier) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.copiers[ws].copier == c {
@@ -141,8 +141,8 @@ func (o *Orders) forget(ws topology.WorkspaceID, c *copier) {
 	}
 }
 
-// end stops a copy that is one no more.
-func (o *Orders) end(ws topology.WorkspaceID) {
+// stopCopier stops a copy that is one no more.
+func (o *Orders) stopCopier(ws topology.WorkspaceID) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if c := o.copiers[ws]; c.stop != nil {

@@ -14,7 +14,7 @@ import (
 
 // size carries out StepSize.
 func (o *Orders) size(ctx context.Context, ws topology.WorkspaceID) (out cellapi.MoveState, err error) {
-	row, err := o.to.Directory.Directory.Workspace(ctx, ws)
+	row, err := o.target.Directory.Directory.Workspace(ctx, ws)
 	if problem.Is(err, problem.NotFound) {
 		return out, nil
 	}
@@ -22,15 +22,15 @@ func (o *Orders) size(ctx context.Context, ws topology.WorkspaceID) (out cellapi
 		return out, err
 	}
 	out = stateOf(row)
-	size, err := o.to.Own.size(ctx, row)
+	size, err := o.target.Own.size(ctx, row)
 	out.Size = &size
 	return out, err
 }
 
 // Of so many channels so many changes are read for a size.
 const (
-	sampledMost = 16
-	sampleRows  = 32
+	sampleChannels = 16
+	sampleRows     = 32
 )
 
 // size says how much of a workspace there is to copy. How large its changes are is judged by
@@ -51,7 +51,7 @@ func (s *Source) size(ctx context.Context, row directory.Workspace) (out cellapi
 		for i, id := range ids {
 			refs[i] = topology.ChannelRef{Place: row.Place(), Channel: id}
 		}
-		revs, err := s.derived(ctx, refs)
+		revs, err := s.checkpointRevs(ctx, refs)
 		if err != nil {
 			return out, err
 		}
@@ -60,7 +60,7 @@ func (s *Source) size(ctx context.Context, row directory.Workspace) (out cellapi
 			longest = append(longest, cellapi.CopyHead{Channel: ids[i], Rev: rev})
 		}
 		slices.SortFunc(longest, func(a, b cellapi.CopyHead) int { return cmp.Compare(b.Rev, a.Rev) })
-		longest = longest[:min(len(longest), sampledMost)]
+		longest = longest[:min(len(longest), sampleChannels)]
 		out.Channels += int64(len(ids))
 		if len(ids) < headsPage {
 			break

@@ -28,12 +28,12 @@ import (
 
 // Limits of one answer.
 const (
-	headsPage  = 1000
-	rowsPage   = 1000
-	marksPage  = 1000
-	onlineMost = 10_000
-	askMax     = 1 << 20 // bytes of a question
-	rangesMost = 4096
+	headsPage       = 1000
+	rowsPage        = 1000
+	positionsPage   = 1000
+	maxOnlineUsers  = 10_000
+	maxRequestBytes = 1 << 20 // bytes of a question
+	maxRanges       = 4096
 )
 
 // Channels says where channels are, and where those of a fenced workspace have ended; see
@@ -57,28 +57,28 @@ type Source struct {
 	Pacer     *pace.Pacer
 	Apart     bool // the log is on other machines
 
-	older shelf
+	historyReaders readerCache
 }
 
 // Register adds what the source answers.
 func (s *Source) Register(mux *http.ServeMux) {
 	log, marks := "POST "+cellapi.PathCopy("{id}", cellapi.CopyLog), "GET "+cellapi.PathCopy("{id}", cellapi.CopyMarks)
-	mux.HandleFunc("POST "+cellapi.PathCopy("{id}", cellapi.CopyNews), s.inPieces(s.news))
-	inPieces := map[string]http.HandlerFunc{log: s.inPieces(s.changesInPieces), marks: s.inPieces(s.marksInPieces)}
-	for part, answer := range map[string]func(ctx context.Context, row directory.Workspace, r *http.Request) ([]byte, error){
+	mux.HandleFunc("POST "+cellapi.PathCopy("{id}", cellapi.CopyNews), s.streamHandler(s.streamDelta))
+	streaming := map[string]http.HandlerFunc{log: s.streamHandler(s.streamChanges), marks: s.streamHandler(s.streamPositions)}
+	for part, handler := range map[string]func(ctx context.Context, row directory.Workspace, r *http.Request) ([]byte, error){
 		"GET " + cellapi.PathCopy("{id}", cellapi.CopyState): s.state,
 		"GET " + cellapi.PathCopy("{id}", cellapi.CopyRows):  s.rows,
 		"GET " + cellapi.PathCopy("{id}", cellapi.CopyHeads): s.heads,
 		log:   s.changes,
-		marks: s.marks,
-		"POST " + cellapi.PathCopy("{id}", cellapi.CopySums): s.sums,
+		marks: s.positions,
+		"POST " + cellapi.PathCopy("{id}", cellapi.CopySums): s.checksums,
 	} {
 		mux.HandleFunc(part, func(w http.ResponseWriter, r *http.Request) {
-			if do := inPieces[part]; do != nil && r.URL.Query().Has(cellapi.CopyPieces) {
+			if do := streaming[part]; do != nil && r.URL.Query().Has(cellapi.CopyPieces) {
 				do(w, r)
 				return
 			}
-			body, err := s.answer(r, answer)
+			body, err := s.serve(r, handler)
 			if err != nil {
 				problem.Write(w, err)
 				return
@@ -92,21 +92,21 @@ func (s *Source) Register(mux *http.ServeMux) {
 	}
 }
 
-func (s *Source) answer(r *http.Request, answer func(context.Context, directory.Workspace, *http.Request) ([]byte, error)) ([]byte, error) {
-	row, err := s.admit(r)
+func (s *Source) serve(r *http.Request, handler func(context.Context, directory.Workspace, *http.Request) ([]byte, error)) ([]byte, error) {
+	row, err := s.authorize(r)
 	if err != nil {
 		return nil, err
 	}
-	done, err := s.turn(row, r)
+	done, err := s.throttle(row, r)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	return answer(r.Context(), row, r)
+	return handler(r.Context(), row, r)
 }
 
-// turn waits until people can spare what an answer takes.
-func (s *Source) turn(row directory.Workspace, r *http.Request) (done func(), err error) {
+// throttle waits until people can spare what an answer takes.
+func (s *Source) throttle(row directory.Workspace, r *http.Request) (done func(), err error) {
 	if row.State == directory.StateFenced || isUrgent(r) { // people wait for the rest, or it is little
 		return func() {}, nil
 	}
@@ -117,15 +117,15 @@ func (s *Source) turn(row directory.Workspace, r *http.Request) (done func(), er
 	return done, nil
 }
 
-// ended reports whether the workspace answers nobody here any more, for the move that reads it.
-func ended(row directory.Workspace) bool {
+// isFenced reports whether the workspace answers nobody here any more, for the move that reads it.
+func isFenced(row directory.Workspace) bool {
 	return row.State == directory.StateFenced && row.Move == row.Reading
 }
 
 func isUrgent(r *http.Request) bool { return r.URL.Query().Has(cellapi.CopyUrgent) }
 
-// admit lets in the one cell that may read the workspace, for the move that it names.
-func (s *Source) admit(r *http.Request) (directory.Workspace, error) {
+// authorize lets in the one cell that may read the workspace, for the move that it names.
+func (s *Source) authorize(r *http.Request) (directory.Workspace, error) {
 	if r.TLS == nil {
 		return directory.Workspace{}, problem.New(problem.Unauthentic, "a client certificate is needed")
 	}
@@ -161,7 +161,7 @@ func (s *Source) state(ctx context.Context, row directory.Workspace, _ *http.Req
 		State: string(row.State), Move: row.Move, Pending: pending, Tables: directory.CopiedTables(), Writes: writes, ToolsSince: row.ToolsSince,
 	}
 	if row.State == directory.StateClosing {
-		online, err := s.Presence.Present(ctx, row.Place(), onlineMost)
+		online, err := s.Presence.Present(ctx, row.Place(), maxOnlineUsers)
 		if err != nil { // they will be asked for when they come
 			online = nil
 		}
@@ -195,19 +195,19 @@ func (s *Source) headsPage(ctx context.Context, row directory.Workspace, r *http
 	if err != nil {
 		return out, err
 	}
-	out = cellapi.CopyHeadsPage{More: len(ids) == headsPage, Final: ended(row)}
+	out = cellapi.CopyHeadsPage{More: len(ids) == headsPage, Final: isFenced(row)}
 	refs := make([]topology.ChannelRef, len(ids))
 	for i, id := range ids {
 		refs[i] = topology.ChannelRef{Place: row.Place(), Channel: id}
 	}
-	where := s.derived
+	loadRevs := s.checkpointRevs
 	switch {
 	case out.Final:
-		where = s.asked(s.Channels.Shut)
+		loadRevs = s.serverRevs(s.Channels.Shut)
 	case isUrgent(r), row.State == directory.StateMoved:
-		where = s.asked(s.Channels.Heads)
+		loadRevs = s.serverRevs(s.Channels.Heads)
 	}
-	revs, err := where(ctx, refs)
+	revs, err := loadRevs(ctx, refs)
 	if err != nil {
 		return out, err
 	}
@@ -217,12 +217,12 @@ func (s *Source) headsPage(ctx context.Context, row directory.Workspace, r *http
 	return out, nil
 }
 
-// readsAtOnce bounds the questions to one store that are under way.
-const readsAtOnce = 32
+// readConcurrency bounds the questions to one store that are under way.
+const readConcurrency = 32
 
-// asked is where channels are as their servers say. In the first pass, over channels that mostly
+// serverRevs is where channels are as their servers say. In the first pass, over channels that mostly
 // nobody uses, they are spared that.
-func (s *Source) asked(heads func(context.Context, []topology.ChannelRef) ([]channel.Head, error)) func(context.Context, []topology.ChannelRef) ([]topology.Rev, error) {
+func (s *Source) serverRevs(heads func(context.Context, []topology.ChannelRef) ([]channel.Head, error)) func(context.Context, []topology.ChannelRef) ([]topology.Rev, error) {
 	return func(ctx context.Context, refs []topology.ChannelRef) ([]topology.Rev, error) {
 		hs, err := heads(ctx, refs)
 		revs := make([]topology.Rev, len(hs))
@@ -233,23 +233,23 @@ func (s *Source) asked(heads func(context.Context, []topology.ChannelRef) ([]cha
 	}
 }
 
-// derived is how far history is with channels, as far as that is stored: that much is confirmed
+// checkpointRevs is how far history is with channels, as far as that is stored: that much is confirmed
 // (M1), and in some seconds it is all.
-func (s *Source) derived(ctx context.Context, refs []topology.ChannelRef) ([]topology.Rev, error) {
+func (s *Source) checkpointRevs(ctx context.Context, refs []topology.ChannelRef) ([]topology.Rev, error) {
 	revs := make([]topology.Rev, len(refs))
-	return revs, sideBySide(ctx, len(refs), func(ctx context.Context, i int) error {
+	return revs, forEachParallel(ctx, len(refs), func(ctx context.Context, i int) error {
 		m, err := s.History.Mark(ctx, refs[i])
 		revs[i] = m.Applied
 		return err
 	})
 }
 
-// sideBySide does n things, readsAtOnce at a time, on as many goroutines: one for each would have
+// forEachParallel does n things, readsAtOnce at a time, on as many goroutines: one for each would have
 // to grow its stack down to the store again and again.
-func sideBySide(ctx context.Context, n int, do func(ctx context.Context, i int) error) error {
+func forEachParallel(ctx context.Context, n int, do func(ctx context.Context, i int) error) error {
 	g, ctx := errgroup.WithContext(ctx)
 	var next atomic.Int64
-	for range min(n, readsAtOnce) {
+	for range min(n, readConcurrency) {
 		g.Go(func() error {
 			for {
 				i := int(next.Add(1)) - 1
@@ -265,36 +265,36 @@ func sideBySide(ctx context.Context, n int, do func(ctx context.Context, i int) 
 	return g.Wait()
 }
 
-func (s *Source) marks(ctx context.Context, row directory.Workspace, r *http.Request) ([]byte, error) {
-	page, err := s.marksPage(ctx, row, s.whose(row, r), topology.UserID(r.URL.Query().Get("after")))
+func (s *Source) positions(ctx context.Context, row directory.Workspace, r *http.Request) ([]byte, error) {
+	page, err := s.positionsPage(ctx, row, s.selectUsers(row, r), topology.UserID(r.URL.Query().Get("after")))
 	if err != nil {
 		return nil, err
 	}
 	return json.Marshal(page)
 }
 
-// whose is the people whose marks are asked for.
-func (s *Source) whose(row directory.Workspace, r *http.Request) (w whose) {
-	w.who, w.few, w.token = s.Readers.Since(row.Place(), r.URL.Query().Get("since"))
+// selectUsers is the people whose marks are asked for.
+func (s *Source) selectUsers(row directory.Workspace, r *http.Request) (w userSelection) {
+	w.users, w.incremental, w.token = s.Readers.Since(row.Place(), r.URL.Query().Get("since"))
 	return w
 }
 
-type whose struct {
-	who   []topology.UserID // by id
-	few   bool              // those alone
-	token string            // to ask for those that follow
+type userSelection struct {
+	users       []topology.UserID // by id
+	incremental bool              // those alone
+	token       string            // to ask for those that follow
 }
 
 // page is the next of them.
-func (w whose) page(ctx context.Context, d *directory.Cache, p topology.Place, after topology.UserID) ([]topology.UserID, error) {
-	if w.few {
-		from, found := slices.BinarySearch(w.who, after)
+func (w userSelection) page(ctx context.Context, d *directory.Cache, p topology.Place, after topology.UserID) ([]topology.UserID, error) {
+	if w.incremental {
+		from, found := slices.BinarySearch(w.users, after)
 		if found {
 			from++
 		}
-		return w.who[from:min(from+marksPage, len(w.who))], nil
+		return w.users[from:min(from+positionsPage, len(w.users))], nil
 	}
-	us, err := d.Users(ctx, p, after, marksPage)
+	us, err := d.Users(ctx, p, after, positionsPage)
 	ids := make([]topology.UserID, len(us))
 	for i := range us {
 		ids[i] = us[i].ID
@@ -302,12 +302,12 @@ func (w whose) page(ctx context.Context, d *directory.Cache, p topology.Place, a
 	return ids, err
 }
 
-// marksInPieces sends all pages.
-func (s *Source) marksInPieces(out *pieces, row directory.Workspace, r *http.Request) error {
-	whose, after, more := s.whose(row, r), topology.UserID(r.URL.Query().Get("after")), true
+// streamPositions sends all pages.
+func (s *Source) streamPositions(out *chunkWriter, row directory.Workspace, r *http.Request) error {
+	selection, after, more := s.selectUsers(row, r), topology.UserID(r.URL.Query().Get("after")), true
 	for more {
-		err := s.onePiece(out, row, r, func() ([]byte, error) {
-			page, err := s.marksPage(r.Context(), row, whose, after)
+		err := s.sendChunk(out, row, r, func() ([]byte, error) {
+			page, err := s.positionsPage(r.Context(), row, selection, after)
 			if err != nil {
 				return nil, err
 			}
@@ -323,8 +323,8 @@ func (s *Source) marksInPieces(out *pieces, row directory.Workspace, r *http.Req
 	return nil
 }
 
-func (s *Source) marksPage(ctx context.Context, row directory.Workspace, of whose, after topology.UserID) (out cellapi.CopyMarksPage, err error) {
-	us, err := of.page(ctx, s.Directory, row.Place(), after)
+func (s *Source) positionsPage(ctx context.Context, row directory.Workspace, selection userSelection, after topology.UserID) (out cellapi.CopyMarksPage, err error) {
+	us, err := selection.page(ctx, s.Directory, row.Place(), after)
 	if err != nil {
 		return out, err
 	}
@@ -336,7 +336,7 @@ func (s *Source) marksPage(ctx context.Context, row directory.Workspace, of whos
 	if err != nil {
 		return out, err
 	}
-	out = cellapi.CopyMarksPage{More: len(us) == marksPage, Final: ended(row), Token: of.token}
+	out = cellapi.CopyMarksPage{More: len(us) == positionsPage, Final: isFenced(row), Token: selection.token}
 	for i, u := range us {
 		if len(all[i]) == 0 && i < len(us)-1 { // the last says where the next page begins
 			continue

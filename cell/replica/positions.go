@@ -1,0 +1,114 @@
+package replica
+
+import (
+	"context"
+	"hash/maphash"
+	"net/http"
+	"net/url"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"parley/cell/readstate"
+	"parley/internal/failpoint"
+	"parley/internal/topology"
+	"parley/internal/wire/cellapi"
+)
+
+// positionConcurrency bounds the people whose marks are written side by side.
+const positionConcurrency = 16
+
+// positionCopyInterval is how often marks are read before the end is near: that is a question for each person,
+// and most have read nothing since.
+const positionCopyInterval = 20 * time.Second
+
+// maybeCopyPositions copies marks if the end is near, or it was long ago.
+func (c *copier) maybeCopyPositions(ctx context.Context, nearCutover bool) error {
+	now := time.Now()
+	if c.finalPass && failpoint.Mutant(failpoint.LeaveMarks) {
+		return nil
+	}
+	if !nearCutover && now.Sub(c.positionsCopiedAt) < positionCopyInterval {
+		return nil
+	}
+	_, err := c.copyPositions(ctx)
+	if err == nil {
+		c.positionsCopiedAt = now
+	}
+	return err
+}
+
+// copyPositions copies how far people have read: of two marks the higher stays. final says that they read nothing
+// more in the other cell.
+func (c *copier) copyPositions(ctx context.Context) (final bool, err error) {
+	final = true
+	since, next, begun := c.positionsToken, "", false
+	after, more := topology.UserID(""), true
+	handle := func(b []byte) error {
+		var page cellapi.CopyMarksPage
+		if err := decode(b, &page); err != nil {
+			return err
+		}
+		c.updateProgress(func(p *cellapi.CopyProgress) { p.Bytes += int64(len(b)) })
+		final = final && page.Final
+		if !begun {
+			next, begun = page.Token, true
+		}
+		if more = page.More && len(page.Users) > 0; more {
+			after = page.Users[len(page.Users)-1].User
+		}
+		g, ctx := errgroup.WithContext(ctx)
+		g.SetLimit(positionConcurrency)
+		for _, u := range page.Users {
+			if len(u.Marks) > 0 {
+				g.Go(func() error { return c.mergePositions(ctx, u) })
+			}
+		}
+		return g.Wait()
+	}
+	for more && err == nil { // at once, but for a cell that is older, or what broke
+		err = c.remote.stream(ctx, request{method: http.MethodGet, part: cellapi.CopyMarks, query: url.Values{"after": {string(after)}, "since": {since}}}, handle)
+	}
+	if err == nil {
+		c.positionsToken = next
+	}
+	return final, err
+}
+
+// hashPositions is the same for the same marks, in whatever order they come.
+func hashPositions(marks []cellapi.CopyMark) (hash uint64) {
+	for _, m := range marks {
+		hash ^= maphash.Comparable(hashSeed, m)
+	}
+	return hash
+}
+
+var hashSeed = maphash.MakeSeed() //nolint:gochecknoglobals // one for the process
+
+func (c *copier) mergePositions(ctx context.Context, u cellapi.CopyUser) error {
+	hash := hashPositions(u.Marks)
+	c.mu.Lock()
+	same := c.positionHashes[u.User] == hash
+	c.mu.Unlock()
+	if same { // as most are in every pass but the first
+		return nil
+	}
+	user := readstate.User{Place: c.place, ID: u.User}
+	have, err := c.Marks.Marks(ctx, user)
+	if err != nil {
+		return err
+	}
+	for _, m := range u.Marks {
+		mark := readstate.Mark{Version: m.Version, Seq: m.Seq, Rev: m.Rev, Message: m.Message}
+		if have[m.Channel].With(mark) == have[m.Channel] {
+			continue
+		}
+		if _, err := c.Marks.Put(ctx, user, m.Channel, mark); err != nil {
+			return err
+		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.positionHashes[u.User] = hash
+	return nil
+}

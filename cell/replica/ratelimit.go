@@ -1,0 +1,121 @@
+package replica
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"parley/internal/wire/cellapi"
+)
+
+// rateLimiter keeps a copier below so many bytes a second, or has it rest.
+type rateLimiter struct {
+	mu       sync.Mutex
+	rate     int64         // as in cellapi.MoveOrder
+	nextRead time.Time     // when what was read is paid for
+	changed  chan struct{} // closed and renewed with the rate; nil = nobody waits
+
+	waiting int
+	since   time.Time // somebody waits
+	waited  time.Duration
+}
+
+// setRate takes another rate. Who waits sees it at once.
+func (b *rateLimiter) setRate(rate int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if rate == b.rate {
+		return
+	}
+	b.rate, b.nextRead = rate, time.Time{}
+	if b.changed != nil {
+		close(b.changed)
+		b.changed = nil
+	}
+}
+
+// limited reports whether there is a bound.
+func (b *rateLimiter) limited() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.rate != 0
+}
+
+// consume notes what was read.
+func (b *rateLimiter) consume(bytes int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.rate <= 0 {
+		return
+	}
+	if now := time.Now(); b.nextRead.Before(now) {
+		b.nextRead = now
+	}
+	b.nextRead = b.nextRead.Add(time.Duration(float64(bytes) / float64(b.rate) * float64(time.Second)))
+}
+
+// wait returns when more may be read, or with ctx.
+func (b *rateLimiter) wait(ctx context.Context) error {
+	for {
+		due, changed, must := b.beginWait()
+		if !must {
+			return ctx.Err()
+		}
+		err := sleepUntil(ctx, due, changed)
+		b.endWait()
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// beginWait says until when to wait, if at all; zero = until the rate changes.
+func (b *rateLimiter) beginWait() (due time.Time, changed <-chan struct{}, mustWait bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	now := time.Now()
+	if b.rate != cellapi.RateNone && !b.nextRead.After(now) {
+		return due, nil, false
+	}
+	if b.rate != cellapi.RateNone {
+		due = b.nextRead
+	}
+	if b.changed == nil {
+		b.changed = make(chan struct{})
+	}
+	if b.waiting++; b.waiting == 1 {
+		b.since = now
+	}
+	return due, b.changed, true
+}
+
+func (b *rateLimiter) endWait() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.waiting--; b.waiting == 0 {
+		b.waited += time.Since(b.since)
+	}
+}
+
+// totalWait is for how long anybody has waited, ever.
+func (b *rateLimiter) totalWait() time.Duration {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.waited
+}
+
+func sleepUntil(ctx context.Context, due time.Time, changed <-chan struct{}) error {
+	var timer <-chan time.Time
+	if !due.IsZero() {
+		t := time.NewTimer(time.Until(due))
+		defer t.Stop()
+		timer = t.C
+	}
+	select {
+	case <-timer:
+	case <-changed:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	return nil
+}
