@@ -35,8 +35,8 @@ type Options struct {
 }
 
 const (
-	minPostsNormal   = 20
-	controlMaxNormal = 2 * time.Second
+	defaultMinPosts            = 20
+	defaultControlLatencyLimit = 2 * time.Second
 )
 
 // Result is one check's.
@@ -94,14 +94,14 @@ func (f *finding) violate(format string, args ...any) {
 	}
 }
 
-// late notes what only took too long: it counts when nothing worse is found.
-func (f *finding) late(format string, args ...any) {
+// tooSlow notes what only took too long: it counts when nothing worse is found.
+func (f *finding) tooSlow(format string, args ...any) {
 	if f.slow == "" {
 		f.slow = fmt.Sprintf(format, args...)
 	}
 }
 
-func (f *finding) lack(format string, args ...any) {
+func (f *finding) inconclusive(format string, args ...any) {
 	if f.missing == "" {
 		f.missing = fmt.Sprintf(format, args...)
 	}
@@ -138,28 +138,28 @@ type check struct {
 
 func checks() []check {
 	return []check{
-		{"kept", kept},
-		{"order", order},
-		{"stream", stream},
-		{"published", published},
-		{"owner", owner},
-		{"retry", retry},
-		{"readstate", readstate},
-		{"leak", leak},
-		{"walls", walls},
-		{"avail", avail},
-		{"live", live},
-		{"registry", registry},
+		{"kept", checkDurability},
+		{"order", checkOrder},
+		{"stream", checkStream},
+		{"published", checkPublished},
+		{"owner", checkOwnership},
+		{"retry", checkIdempotency},
+		{"readstate", checkReadState},
+		{"leak", checkLeaks},
+		{"walls", checkCellIsolation},
+		{"avail", checkAvailability},
+		{"live", checkLiveness},
+		{"registry", checkPlacement},
 	}
 }
 
 // Check makes the checks.
 func (r *Run) Check(o Options) Report {
 	if o.MinPosts == 0 {
-		o.MinPosts = minPostsNormal
+		o.MinPosts = defaultMinPosts
 	}
 	if o.ControlMax == 0 {
-		o.ControlMax = controlMaxNormal
+		o.ControlMax = defaultControlLatencyLimit
 	}
 	out := Report{Pauses: map[string]Pause{}, Closes: map[string]int{}}
 	for _, c := range checks() {
@@ -172,17 +172,17 @@ func (r *Run) Check(o Options) Report {
 	}
 	for _, s := range r.faults {
 		out.Pauses[s.name] = r.pause(s)
-		out.Closes[s.name] = r.closes(s)
+		out.Closes[s.name] = r.closedSockets(s)
 	}
-	out.Good = r.good()
+	out.Good = r.availability()
 	return out
 }
 
-// closes counts the swarm's sockets that closed in a fault, or until all was healed.
-func (r *Run) closes(s span) (n int) {
-	r.each(func(p *person) {
+// closedSockets counts the swarm's sockets that closed in a fault, or until all was healed.
+func (r *Run) closedSockets(s faultSpan) (n int) {
+	r.eachClient(func(p *clientLog) {
 		for _, l := range p.lines {
-			if l.Kind == history.Close && p.role != history.RoleControl && l.AtUS >= s.begin && l.AtUS <= r.until(s) {
+			if l.Kind == history.Close && p.role != history.RoleControl && l.AtUS >= s.begin && l.AtUS <= r.recoveryDeadline(s) {
 				n++
 			}
 		}
@@ -190,8 +190,8 @@ func (r *Run) closes(s span) (n int) {
 	return n
 }
 
-// until is when a fault's effects have to be over.
-func (r *Run) until(s span) int64 {
+// recoveryDeadline is when a fault's effects have to be over.
+func (r *Run) recoveryDeadline(s faultSpan) int64 {
 	if r.healed > s.begin {
 		return r.healed
 	}

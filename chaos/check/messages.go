@@ -9,7 +9,7 @@ import (
 	"parley/internal/topology"
 )
 
-type idem struct {
+type idempotencyKey struct {
 	channel topology.ChannelID
 	user    topology.UserID
 	key     string
@@ -17,18 +17,18 @@ type idem struct {
 
 // kept: what was acked is in the final history, once, as it was said; what was
 // refused is not; what is unknown is there at most once.
-func kept(r *Run, _ Options, f *finding) {
-	finals := map[idem][]*Line{}
+func checkDurability(r *Run, _ Options, f *finding) {
+	finals := map[idempotencyKey][]*Line{}
 	for _, c := range r.channels {
 		for _, m := range c.msgs {
-			k := idem{m.Channel, m.User, m.ClientMsgID}
+			k := idempotencyKey{m.Channel, m.User, m.ClientMsgID}
 			finals[k] = append(finals[k], m)
 		}
 	}
 	acked := 0
-	repeated := map[idem]bool{}
+	repeated := map[idempotencyKey]bool{}
 	for _, o := range r.posts {
-		k := idem{o.begin.Channel, o.client.user, o.begin.ClientMsgID}
+		k := idempotencyKey{o.begin.Channel, o.client.user, o.begin.ClientMsgID}
 		if o.ok() && repeated[k] {
 			continue // that it gave the same message back is retry's
 		}
@@ -38,11 +38,11 @@ func kept(r *Run, _ Options, f *finding) {
 		c := r.channels[o.begin.Channel]
 		switch {
 		case c == nil || c.head == nil:
-			f.lack("the final state of channel %s is missing (%s)", o.begin.Channel, o.begin.at())
+			f.inconclusive("the final state of channel %s is missing (%s)", o.begin.Channel, o.begin.at())
 		case len(got) > 1:
 			f.violate("client_msg_id %q is in channel %s %d times: %s (%s) and %s (%s)", o.begin.ClientMsgID, o.begin.Channel, len(got),
 				got[0].MessageID, got[0].at(), got[1].MessageID, got[1].at())
-		case o.sure() && len(got) > 0:
+		case o.rejected() && len(got) > 0:
 			f.violate("a post that was refused (%s: %s) is in history as %s (%s)", o.end.at(), o.end.Why, got[0].MessageID, got[0].at())
 		case !o.ok():
 		case len(got) == 0:
@@ -56,22 +56,22 @@ func kept(r *Run, _ Options, f *finding) {
 		}
 	}
 	if acked == 0 {
-		f.lack("no post was acked")
+		f.inconclusive("no post was acked")
 	}
 }
 
 // order: one order, the same in every view, without gaps, and true to real time.
-func order(r *Run, _ Options, f *finding) {
+func checkOrder(r *Run, _ Options, f *finding) {
 	for _, id := range sortedKeys(r.channels) {
 		c := r.channels[id]
-		finalOrder(c, f)
-		viewsAgree(r, id, c, f)
+		checkFinalOrder(c, f)
+		checkViews(r, id, c, f)
 	}
-	realTime(r, f)
+	checkRealTimeOrder(r, f)
 }
 
 // finalOrder: seqs are dense and ids rise, in the channel and in each thread.
-func finalOrder(c *channel, f *finding) {
+func checkFinalOrder(c *channel, f *finding) {
 	last := map[topology.MessageID]*Line{} // by root; "" = the channel
 	for _, m := range c.msgs {
 		f.examined++
@@ -92,10 +92,10 @@ func finalOrder(c *channel, f *finding) {
 
 // viewsAgree: a rev is the same message in every ack and frame, with the same seq
 // and text.
-func viewsAgree(r *Run, id topology.ChannelID, c *channel, f *finding) {
+func checkViews(r *Run, id topology.ChannelID, c *channel, f *finding) {
 	byRev := map[topology.Rev]*Line{}
 	revOf := map[topology.MessageID]topology.Rev{}
-	see := func(l *Line, rev topology.Rev, m topology.MessageID, seq topology.Seq) {
+	observe := func(l *Line, rev topology.Rev, m topology.MessageID, seq topology.Seq) {
 		f.examined++
 		if old, ok := revOf[m]; ok && old != rev {
 			f.violate("message %s is at rev %d and, in %s, at rev %d", m, old, l.at(), rev)
@@ -111,13 +111,13 @@ func viewsAgree(r *Run, id topology.ChannelID, c *channel, f *finding) {
 	}
 	for _, o := range r.posts {
 		if o.ok() && o.begin.Channel == id {
-			see(o.end, o.end.Rev, o.end.MessageID, o.end.Seq)
+			observe(o.end, o.end.Rev, o.end.MessageID, o.end.Seq)
 		}
 	}
-	r.each(func(p *person) {
+	r.eachClient(func(p *clientLog) {
 		p.frames(func(l *Line) bool {
 			if m := l.Event.Message; m != nil && l.Event.ChannelID == id {
-				see(l, l.Event.Rev, m.MessageID, m.Seq)
+				observe(l, l.Event.Rev, m.MessageID, m.Seq)
 			}
 			return true
 		})
@@ -132,7 +132,7 @@ func idOf(l *Line) topology.MessageID {
 }
 
 // realTime: what was acked before another was invoked comes before it.
-func realTime(r *Run, f *finding) {
+func checkRealTimeOrder(r *Run, f *finding) {
 	byChannel := map[topology.ChannelID][]*op{}
 	for _, o := range r.posts {
 		if o.ok() {
@@ -156,8 +156,8 @@ func realTime(r *Run, f *finding) {
 }
 
 // published: nobody was shown what history does not have.
-func published(r *Run, _ Options, f *finding) {
-	r.each(func(p *person) {
+func checkPublished(r *Run, _ Options, f *finding) {
+	r.eachClient(func(p *clientLog) {
 		p.frames(func(l *Line) bool {
 			m := l.Event.Message
 			if m == nil {
@@ -166,7 +166,7 @@ func published(r *Run, _ Options, f *finding) {
 			f.examined++
 			c := r.channels[l.Event.ChannelID]
 			if c == nil || c.head == nil {
-				f.lack("the final state of channel %s is missing (%s)", l.Event.ChannelID, l.at())
+				f.inconclusive("the final state of channel %s is missing (%s)", l.Event.ChannelID, l.at())
 				return true
 			}
 			final := c.byID[m.MessageID]
@@ -185,14 +185,14 @@ func published(r *Run, _ Options, f *finding) {
 
 // retry: a key repeated by the same author in the same channel gives the same
 // message back.
-func retry(r *Run, _ Options, f *finding) {
-	first := map[idem]*op{}
+func checkIdempotency(r *Run, _ Options, f *finding) {
+	first := map[idempotencyKey]*op{}
 	for _, o := range r.posts {
 		if !o.ok() {
 			continue
 		}
 		f.examined++
-		k := idem{o.begin.Channel, o.client.user, o.begin.ClientMsgID}
+		k := idempotencyKey{o.begin.Channel, o.client.user, o.begin.ClientMsgID}
 		old := first[k]
 		if old != nil && old.end.MessageID != o.end.MessageID {
 			f.violate("client_msg_id %q gave %s (%s) and, repeated, %s (%s)", k.key, old.end.MessageID, old.end.at(), o.end.MessageID, o.end.at())
@@ -202,19 +202,19 @@ func retry(r *Run, _ Options, f *finding) {
 }
 
 // readstate: marks only rise, and the last one is kept.
-func readstate(r *Run, _ Options, f *finding) {
-	highest := map[markKey]*Line{}
-	r.each(func(p *person) {
+func checkReadState(r *Run, _ Options, f *finding) {
+	highest := map[readPositionKey]*Line{}
+	r.eachClient(func(p *clientLog) {
 		seen := map[topology.ChannelID]topology.MessageID{}
 		for _, l := range p.lines {
-			ch, id := markIn(p, l)
+			ch, id := readPositionOf(p, l)
 			if ch == "" {
 				continue
 			}
 			f.examined++
 			if l.Kind == history.OK {
-				if old := highest[markKey{p.user, ch}]; old == nil || old.MessageID < id {
-					highest[markKey{p.user, ch}] = l
+				if old := highest[readPositionKey{p.user, ch}]; old == nil || old.MessageID < id {
+					highest[readPositionKey{p.user, ch}] = l
 				}
 			}
 			if l.Kind == history.Frame {
@@ -233,8 +233,8 @@ func readstate(r *Run, _ Options, f *finding) {
 	}
 }
 
-// markIn is the mark that a line tells of.
-func markIn(p *person, l *Line) (topology.ChannelID, topology.MessageID) {
+// readPositionOf is the mark that a line tells of.
+func readPositionOf(p *clientLog, l *Line) (topology.ChannelID, topology.MessageID) {
 	switch {
 	case l.Kind == history.Frame && l.Event.LastRead != nil:
 		return l.Event.ChannelID, *l.Event.LastRead

@@ -38,18 +38,18 @@ type event struct {
 
 // op is one operation of a client, from its invocation to its end.
 type op struct {
-	client *person
+	client *clientLog
 	begin  *Line
 	end    *Line // nil: it never ended
 }
 
 func (o *op) ok() bool { return o.end != nil && o.end.Kind == history.OK }
 
-// sure reports whether it is known that nothing was done.
-func (o *op) sure() bool { return o.end != nil && o.end.Kind == history.Fail }
+// rejected reports whether it is known that nothing was done.
+func (o *op) rejected() bool { return o.end != nil && o.end.Kind == history.Fail }
 
-// person is one client and its records, in order.
-type person struct {
+// clientLog is one client and its records, in order.
+type clientLog struct {
 	name      string
 	role      string
 	workspace topology.WorkspaceID
@@ -58,8 +58,8 @@ type person struct {
 	ops       map[uint64]*op
 }
 
-// span is a fault, from its beginning to its end, and when all was healed.
-type span struct {
+// faultSpan is a fault, from its beginning to its end, and when all was healed.
+type faultSpan struct {
 	name       string
 	begin, end int64 // µs
 }
@@ -73,13 +73,13 @@ type channel struct {
 
 // Run is a run's histories, put together.
 type Run struct {
-	people   map[string]*person
+	clients  map[string]*clientLog
 	names    []string // of people, sorted
 	posts    []*op
 	marks    []*op
-	faults   []span
+	faults   []faultSpan
 	channels map[topology.ChannelID]*channel
-	final    map[markKey]*Line
+	final    map[readPositionKey]*Line
 	appends  []*Line
 	placed   []*Line
 	healed   int64 // 0 = never said
@@ -88,7 +88,7 @@ type Run struct {
 	end       int64
 }
 
-type markKey struct {
+type readPositionKey struct {
 	user    topology.UserID
 	channel topology.ChannelID
 }
@@ -96,7 +96,7 @@ type markKey struct {
 // Load reads the histories of one run. A file holds a client's records in order;
 // a client is in one file.
 func Load(files ...string) (*Run, error) {
-	r := &Run{people: map[string]*person{}, channels: map[topology.ChannelID]*channel{}, final: map[markKey]*Line{}}
+	r := &Run{clients: map[string]*clientLog{}, channels: map[topology.ChannelID]*channel{}, final: map[readPositionKey]*Line{}}
 	for _, f := range files {
 		no := 0
 		err := history.Read(f, func(rec history.Record) error {
@@ -107,7 +107,7 @@ func Load(files ...string) (*Run, error) {
 			return nil, err
 		}
 	}
-	r.put()
+	r.finalize()
 	return r, nil
 }
 
@@ -120,7 +120,7 @@ func (r *Run) add(l *Line) error {
 	case history.FinalHead:
 		r.channel(l.Channel).head = l
 	case history.FinalMark:
-		r.final[markKey{l.User, l.Channel}] = l
+		r.final[readPositionKey{l.User, l.Channel}] = l
 	case history.Append:
 		r.appends = append(r.appends, l)
 	case history.Placed:
@@ -130,9 +130,9 @@ func (r *Run) add(l *Line) error {
 	case history.End:
 		r.end = max(r.end, l.AtUS)
 	case history.Fault:
-		r.fault(l)
+		r.addFault(l)
 	default:
-		return r.client(l)
+		return r.addClientRecord(l)
 	}
 	return nil
 }
@@ -146,9 +146,9 @@ func (r *Run) channel(id topology.ChannelID) *channel {
 	return c
 }
 
-func (r *Run) fault(l *Line) {
+func (r *Run) addFault(l *Line) {
 	if l.State == history.Begin {
-		r.faults = append(r.faults, span{name: l.Name, begin: l.AtUS})
+		r.faults = append(r.faults, faultSpan{name: l.Name, begin: l.AtUS})
 		return
 	}
 	for i := range r.faults {
@@ -158,14 +158,14 @@ func (r *Run) fault(l *Line) {
 	}
 }
 
-func (r *Run) client(l *Line) error {
+func (r *Run) addClientRecord(l *Line) error {
 	if l.Client == "" {
 		return fmt.Errorf("client: a record of kind %q must name who wrote it", l.Kind)
 	}
-	p := r.people[l.Client]
+	p := r.clients[l.Client]
 	if p == nil {
-		p = &person{name: l.Client, ops: map[uint64]*op{}}
-		r.people[l.Client] = p
+		p = &clientLog{name: l.Client, ops: map[uint64]*op{}}
+		r.clients[l.Client] = p
 	}
 	switch l.Kind { //nolint:exhaustive // the rest is only kept
 	case history.Client:
@@ -194,9 +194,9 @@ func (r *Run) client(l *Line) error {
 	return nil
 }
 
-// put puts what was read into order.
-func (r *Run) put() {
-	for name := range r.people {
+// finalize puts what was read into order.
+func (r *Run) finalize() {
+	for name := range r.clients {
 		r.names = append(r.names, name)
 	}
 	slices.Sort(r.names)
@@ -204,21 +204,21 @@ func (r *Run) put() {
 		return cmp.Or(cmp.Compare(a.Channel, b.Channel), cmp.Compare(a.Rev, b.Rev), cmp.Compare(a.AtUS, b.AtUS))
 	})
 	if r.end == 0 {
-		for _, p := range r.people {
+		for _, p := range r.clients {
 			r.end = max(r.end, p.lines[len(p.lines)-1].AtUS)
 		}
 	}
 }
 
-// each calls do with every person, in the order of names.
-func (r *Run) each(do func(p *person)) {
+// eachClient calls do with every person, in the order of names.
+func (r *Run) eachClient(do func(p *clientLog)) {
 	for _, n := range r.names {
-		do(r.people[n])
+		do(r.clients[n])
 	}
 }
 
 // frames calls do with every frame of a person, until it is false.
-func (p *person) frames(do func(l *Line) bool) {
+func (p *clientLog) frames(do func(l *Line) bool) {
 	for _, l := range p.lines {
 		if l.Kind == history.Frame && !do(l) {
 			return

@@ -16,8 +16,8 @@ import (
 	"parley/internal/topology"
 )
 
-// build starts the whole cluster, and makes its two workspaces.
-func build(ctx context.Context, cfg Config) (w *world, err error) {
+// startCluster starts the whole cluster, and makes its two workspaces.
+func startCluster(ctx context.Context, cfg Config) (w *cluster, err error) {
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -28,9 +28,9 @@ func build(ctx context.Context, cfg Config) (w *world, err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	w = &world{
-		cfg: cfg, procs: map[string]*process.Process{}, relays: map[topology.GatewayID]*fault.Relay{}, wires: map[string]*fault.Wire{},
-		web: &http.Client{Timeout: orderMax}, silenced: func() {},
+	w = &cluster{
+		cfg: cfg, procs: map[string]*process.Process{}, relays: map[topology.GatewayID]*fault.Relay{}, proxies: map[string]*fault.Wire{},
+		web: &http.Client{Timeout: adminTimeout}, cancelPosting: func() {},
 	}
 	if w.layout, err = newLayout(ctx, dir, cfg); err != nil {
 		return nil, err
@@ -40,10 +40,10 @@ func build(ctx context.Context, cfg Config) (w *world, err error) {
 			err = errors.Join(err, w.stop())
 		}
 	}()
-	if err := w.define(); err != nil {
+	if err := w.defineProcesses(); err != nil {
 		return w, err
 	}
-	if err := w.link(); err != nil {
+	if err := w.startProxies(); err != nil {
 		return w, err
 	}
 	began := time.Now()
@@ -52,9 +52,9 @@ func build(ctx context.Context, cfg Config) (w *world, err error) {
 			return w.start(ctx, append(w.etcdNames("eu"), w.etcdNames("us")...)...)
 		},
 		func(ctx context.Context) error { return w.start(ctx, w.controlNames()...) },
-		w.foundPlaces,
+		w.createRegions,
 		func(ctx context.Context) error { return w.start(ctx, w.servingNames()...) },
-		w.foundWorkspaces,
+		w.createWorkspaces,
 	} {
 		if err := step(ctx); err != nil {
 			return w, err
@@ -64,46 +64,46 @@ func build(ctx context.Context, cfg Config) (w *world, err error) {
 	return w, nil
 }
 
-// define describes every process.
-func (w *world) define() error {
+// defineProcesses describes every process.
+func (w *cluster) defineProcesses() error {
 	for _, r := range w.regions {
 		if err := w.defineEtcd(r); err != nil {
 			return err
 		}
 		for _, c := range r.cells() {
-			for _, u := range c.units {
+			for _, u := range c.processes {
 				file, err := w.cellConfig(r, c, u)
 				if err != nil {
 					return err
 				}
-				w.define1(u.name, "cell", file, u.admin)
+				w.defineProcess(u.name, "cell", file, u.admin)
 			}
 		}
 		file, err := w.edgeConfig(r)
 		if err != nil {
 			return err
 		}
-		w.define1(string(r.edge.id), "edge", file, r.edge.admin)
+		w.defineProcess(string(r.edge.id), "edge", file, r.edge.admin)
 	}
 	for _, n := range w.control {
 		file, err := w.controlConfig(n)
 		if err != nil {
 			return err
 		}
-		w.define1(n.id, "control", file, n.admin)
+		w.defineProcess(n.id, "control", file, n.admin)
 	}
 	return nil
 }
 
-func (w *world) define1(name, role, file, admin string) {
+func (w *cluster) defineProcess(name, role, file, admin string) {
 	w.procs[name] = process.New(process.Config{
 		Name: name, Binary: w.cfg.Binary, Args: []string{role, "--config", file}, LogFile: filepath.Join(w.Dir, name+".log"),
-		Ready: process.URL("http://" + admin + "/readyz"), Grace: drainMax + 5*time.Second,
+		Ready: process.URL("http://" + admin + "/readyz"), Grace: drainTimeout + 5*time.Second,
 	})
 }
 
 // defineEtcd describes a region's etcd.
-func (w *world) defineEtcd(r region) error {
+func (w *cluster) defineEtcd(r region) error {
 	for _, m := range r.etcd {
 		args, err := w.EtcdArgs(m, r.etcd, pki.Identity{Region: r.id, Role: pki.RoleEtcd, Name: m.Name})
 		if err != nil {
@@ -116,9 +116,9 @@ func (w *world) defineEtcd(r region) error {
 	return nil
 }
 
-// link puts a relay before each gateway, and a wire before each node of the
+// startProxies puts a relay before each gateway, and a wire before each node of the
 // target's engines.
-func (w *world) link() error {
+func (w *cluster) startProxies() error {
 	for _, c := range w.cells() {
 		for _, g := range c.gateways {
 			relay, err := fault.NewRelay(map[string]string{g.linkVia: g.link, g.apiVia: g.api})
@@ -127,19 +127,19 @@ func (w *world) link() error {
 			}
 			w.relays[g.id] = relay
 		}
-		for _, to := range c.wires {
+		for _, to := range c.proxies {
 			wire, err := fault.NewWire(to.listen, to.target)
 			if err != nil {
 				return err
 			}
-			w.wires[to.node] = wire
+			w.proxies[to.node] = wire
 		}
 	}
 	return nil
 }
 
-// foundPlaces records the regions and their first cells.
-func (w *world) foundPlaces(ctx context.Context) error {
+// createRegions records the regions and their first cells.
+func (w *cluster) createRegions(ctx context.Context) error {
 	for _, r := range w.regions {
 		if _, err := w.cli(ctx, "region", "create", string(r.id), "--etcd", strings.Join(r.etcdClients(), ",")); err != nil {
 			return err
@@ -153,7 +153,7 @@ func (w *world) foundPlaces(ctx context.Context) error {
 
 // startSpares records the spare cells and starts them. Only drills that move workspaces through
 // all cells do so, and they come last: the others have the machine for themselves.
-func (w *world) startSpares(ctx context.Context) error {
+func (w *cluster) startSpares(ctx context.Context) error {
 	var names []string
 	for _, r := range w.regions {
 		for _, c := range r.spare {
@@ -169,10 +169,10 @@ func (w *world) startSpares(ctx context.Context) error {
 	return w.start(ctx, names...)
 }
 
-// foundWorkspaces places the swarm's workspace and its noisy neighbour, and, apart
+// createWorkspaces places the swarm's workspace and its noisy neighbour, and, apart
 // from them, the control's.
-func (w *world) foundWorkspaces(ctx context.Context) error {
-	for slug, r := range map[string]region{swarmHome: w.regions[0], controlled: w.regions[1], noisyHome: w.regions[0]} {
+func (w *cluster) createWorkspaces(ctx context.Context) error {
+	for slug, r := range map[string]region{swarmWorkspace: w.regions[0], controlWorkspace: w.regions[1], noisyWorkspace: w.regions[0]} {
 		if _, err := w.cli(ctx, "workspace", "create", "--slug", slug, "--region", string(r.id)); err != nil {
 			return err
 		}
@@ -181,7 +181,7 @@ func (w *world) foundWorkspaces(ctx context.Context) error {
 }
 
 // stop kills every process and ends the relays and wires: what a drill has left is nobody's.
-func (w *world) stop() error {
+func (w *cluster) stop() error {
 	var errs []error
 	for _, p := range w.procs {
 		errs = append(errs, p.Kill())
@@ -189,7 +189,7 @@ func (w *world) stop() error {
 	for _, r := range w.relays {
 		errs = append(errs, r.Close())
 	}
-	for _, to := range w.wires {
+	for _, to := range w.proxies {
 		to.Close()
 	}
 	w.web.CloseIdleConnections()

@@ -28,7 +28,7 @@ type Drill struct {
 	Control time.Duration
 	// API bounds how long an operator's write may wait; 0 = it is not asked.
 	API time.Duration
-	Do  func(ctx context.Context, w *world) error
+	Do  func(ctx context.Context, w *cluster) error
 }
 
 // The parts and processes that faults hit. The control swarm lives in the
@@ -42,33 +42,33 @@ const (
 
 // Drills are all of them, in the order in which they are run.
 func Drills() []Drill {
-	engines := append(faultsOfEngines(), faultsOfWires()...)
+	engines := append(engineOutageDrills(), engineNetworkDrills()...)
 	for i := range engines {
 		engines[i].Engines = true
 	}
-	return append(faultsOfOurs(), engines...)
+	return append(coreDrills(), engines...)
 }
 
-func faultsOfOurs() []Drill { //nolint:funlen // a table
+func coreDrills() []Drill { //nolint:funlen // a table
 	return []Drill{
 		{
 			Name: "gateway-crash", Title: "one gateway of two falls dead", P99: 1500 * time.Millisecond, Max: 3 * time.Second,
-			Do: func(ctx context.Context, w *world) error { return w.crashAndRestart(ctx, gatewayOne, 6*time.Second) },
+			Do: func(ctx context.Context, w *cluster) error { return w.crashAndRestart(ctx, gatewayOne, 6*time.Second) },
 		}, {
 			Name: "gateway-drain", Title: "one gateway of two is drained", P99: 200 * time.Millisecond, Max: time.Second,
-			Do: func(ctx context.Context, w *world) error { return w.stopAndRestart(ctx, gatewayOne, 3*time.Second) },
+			Do: func(ctx context.Context, w *cluster) error { return w.stopAndRestart(ctx, gatewayOne, 3*time.Second) },
 		}, {
 			Name: "server-crash", Title: "one channel server of two falls dead", Short: true, P99: 4 * time.Second, Max: 6 * time.Second,
-			Do: func(ctx context.Context, w *world) error { return w.crashAndRestart(ctx, serverOne, 6*time.Second) },
+			Do: func(ctx context.Context, w *cluster) error { return w.crashAndRestart(ctx, serverOne, 6*time.Second) },
 		}, {
 			Name: "server-handover", Title: "one channel server of two hands its shards over", P99: 300 * time.Millisecond, Max: time.Second,
-			Do: func(ctx context.Context, w *world) error { return w.stopAndRestart(ctx, serverOne, 3*time.Second) },
+			Do: func(ctx context.Context, w *cluster) error { return w.stopAndRestart(ctx, serverOne, 3*time.Second) },
 		}, {
 			Name: "server-pause", Title: "a channel server stands still while another takes over, then goes on", P99: 4 * time.Second, Max: 6 * time.Second,
-			Do: func(ctx context.Context, w *world) error { return w.pauseServer(ctx, false) },
+			Do: func(ctx context.Context, w *cluster) error { return w.pauseServer(ctx, false) },
 		}, {
 			Name: "server-pause-clock", Title: "the same, and its clock stood still, too", P99: 4 * time.Second, Max: 6 * time.Second,
-			Do: func(ctx context.Context, w *world) error { return w.pauseServer(ctx, true) },
+			Do: func(ctx context.Context, w *cluster) error { return w.pauseServer(ctx, true) },
 		}, {
 			Name: "lost-publish", Title: "exactly one event is lost, then silence: a beacon repairs it", Quiet: true, P99: 3 * time.Second, Max: 3 * time.Second,
 			Do: losePublish,
@@ -80,16 +80,18 @@ func faultsOfOurs() []Drill { //nolint:funlen // a table
 			Do: removeUnderLoad,
 		}, {
 			Name: "deactivation", Title: "somebody is signed out, and deactivated, while connected to both regions", P99: 2 * time.Second, Max: 2 * time.Second,
-			Do: dismissUnderLoad,
+			Do: revokeUnderLoad,
 		}, {
 			Name: "cell-kill", Title: "a whole cell is killed and started again", Short: true, P99: 15 * time.Second, Max: 30 * time.Second,
-			Do: func(ctx context.Context, w *world) error { return w.killAndRestart(ctx, 0, w.targetCell().names()...) },
+			Do: func(ctx context.Context, w *cluster) error {
+				return w.killAndRestart(ctx, 0, w.targetCell().names()...)
+			},
 		}, {
 			Name: "edge-kill", Title: "an edge is killed", P99: 3 * time.Second, Max: 8 * time.Second,
-			Do: func(ctx context.Context, w *world) error { return w.killAndRestart(ctx, 6*time.Second, targetEdge) },
+			Do: func(ctx context.Context, w *cluster) error { return w.killAndRestart(ctx, 6*time.Second, targetEdge) },
 		}, {
 			Name: "edge-drain", Title: "an edge is drained", P99: 500 * time.Millisecond, Max: 2 * time.Second,
-			Do: func(ctx context.Context, w *world) error { return w.terminateAndRestart(ctx, targetEdge) },
+			Do: func(ctx context.Context, w *cluster) error { return w.terminateAndRestart(ctx, targetEdge) },
 		}, {
 			Name: "raft-leader-kill", Title: "the Raft leader is killed", P99: 2 * time.Second, Max: 2 * time.Second, API: 3 * time.Second,
 			Do: killLeader,
@@ -98,17 +100,17 @@ func faultsOfOurs() []Drill { //nolint:funlen // a table
 			Do: stallLeader,
 		}, {
 			Name: "control-gone", Title: "all control nodes are killed; new users log in", P99: 2 * time.Second, Max: 2 * time.Second,
-			Do: func(ctx context.Context, w *world) error {
-				return w.without(ctx, w.controlNames(), func() error { return w.logInNew(ctx, targetEdge) })
+			Do: func(ctx context.Context, w *cluster) error {
+				return w.whileDown(ctx, w.controlNames(), func() error { return w.connectNewClients(ctx, targetEdge) })
 			},
 		}, {
 			Name: "etcd-gone", Title: "every etcd member of the region is killed; new users log in", P99: 2 * time.Second, Max: 6 * time.Second,
-			Do: func(ctx context.Context, w *world) error {
-				return w.without(ctx, w.etcdNames("eu"), func() error { return w.logInNew(ctx, targetEdge) })
+			Do: func(ctx context.Context, w *cluster) error {
+				return w.whileDown(ctx, w.etcdNames("eu"), func() error { return w.connectNewClients(ctx, targetEdge) })
 			},
 		}, {
 			Name: "all-gone", Title: "control plane and etcd gone, a gateway and a channel server dead, an edge started cold, new users",
-			P99: 4 * time.Second, Max: 8 * time.Second, Do: allGone,
+			P99: 4 * time.Second, Max: 8 * time.Second, Do: combinedOutage,
 		}, {
 			Name: "wan", Title: "200 ± 50 ms and 1 % loss between edges and the cell", P99: 2 * time.Second, Max: 2 * time.Second,
 			Do: slowLink,
@@ -117,7 +119,7 @@ func faultsOfOurs() []Drill { //nolint:funlen // a table
 			Do: cutOneWay,
 		}, {
 			Name: "reconnect-storm", Title: "all clients of an edge lose it at once", P99: 10 * time.Second, Max: 20 * time.Second,
-			Do: storm,
+			Do: reconnectStorm,
 		}, {
 			Name: "slow-readers", Title: "500 sockets of a hot channel stop reading", P99: 2 * time.Second, Max: 2 * time.Second,
 			Do: slowReaders,
@@ -144,50 +146,50 @@ func faultsOfOurs() []Drill { //nolint:funlen // a table
 	}
 }
 
-func losePublish(ctx context.Context, w *world) error {
-	if err := w.arm(ctx, failpoint.Order{Name: failpoint.ChannelPublish, Do: "drop", Count: 1}); err != nil {
+func losePublish(ctx context.Context, w *cluster) error {
+	if err := w.setFailpoint(ctx, failpoint.Order{Name: failpoint.ChannelPublish, Do: "drop", Count: 1}); err != nil {
 		return err
 	}
-	if err := w.untilHit(ctx); err != nil {
+	if err := w.waitForFailpointHit(ctx); err != nil {
 		return err
 	}
-	w.silence()
+	w.stopPosting()
 	return sleep.For(ctx, 4*time.Second)
 }
 
-func loseNotice(ctx context.Context, w *world) error {
-	if err := w.arm(ctx, failpoint.Order{Name: failpoint.RosterNotice, Do: "drop", Count: 1}); err != nil {
+func loseNotice(ctx context.Context, w *cluster) error {
+	if err := w.setFailpoint(ctx, failpoint.Order{Name: failpoint.RosterNotice, Do: "drop", Count: 1}); err != nil {
 		return err
 	}
-	ch, err := w.privateChannel(ctx, 0, []int{1})
+	ch, err := w.createPrivateChannel(ctx, 0, []int{1})
 	if err != nil {
 		return err
 	}
-	return w.untilGained(ctx, 1, ch, 15*time.Second)
+	return w.waitForChannel(ctx, 1, ch, 15*time.Second)
 }
 
 // removeUnderLoad takes a member out of a private channel while others post to it;
 // that nothing reaches it afterwards is the checker's to see.
-func removeUnderLoad(ctx context.Context, w *world) error {
-	ch, err := w.privateChannel(ctx, 0, []int{1, 2, 3})
+func removeUnderLoad(ctx context.Context, w *cluster) error {
+	ch, err := w.createPrivateChannel(ctx, 0, []int{1, 2, 3})
 	if err != nil {
 		return err
 	}
-	if err := w.postInto(ctx, 0, ch, 20); err != nil {
+	if err := w.postMessages(ctx, 0, ch, 20); err != nil {
 		return err
 	}
 	posting := make(chan error, 1)
-	go func() { posting <- w.postInto(ctx, 2, ch, 100) }()
-	if err := w.remove(ctx, 0, ch, 3); err != nil {
+	go func() { posting <- w.postMessages(ctx, 2, ch, 100) }()
+	if err := w.removeMember(ctx, 0, ch, 3); err != nil {
 		return err
 	}
-	if err := w.postInto(ctx, 0, ch, 20); err != nil {
+	if err := w.postMessages(ctx, 0, ch, 20); err != nil {
 		return err
 	}
 	return <-posting
 }
 
-func killLeader(ctx context.Context, w *world) error {
+func killLeader(ctx context.Context, w *cluster) error {
 	leader, err := w.leader(ctx)
 	if err != nil {
 		return err
@@ -195,78 +197,78 @@ func killLeader(ctx context.Context, w *world) error {
 	if err := w.kill(leader); err != nil {
 		return err
 	}
-	if err := w.operate(ctx); err != nil {
+	if err := w.measureControlWrite(ctx); err != nil {
 		return err
 	}
 	return w.start(ctx, leader)
 }
 
-func stallLeader(ctx context.Context, w *world) error {
+func stallLeader(ctx context.Context, w *cluster) error {
 	leader, err := w.leader(ctx)
 	if err != nil {
 		return err
 	}
-	if err := w.armIn(ctx, leader, failpoint.Order{Name: failpoint.RaftAppend, Do: "block"}); err != nil {
+	if err := w.setFailpointIn(ctx, leader, failpoint.Order{Name: failpoint.RaftAppend, Do: "block"}); err != nil {
 		return err
 	}
 	began := time.Now()
-	if err := w.operate(ctx); err != nil {
+	if err := w.measureControlWrite(ctx); err != nil {
 		return err
 	}
-	if err := w.untilHit(ctx, leader); err != nil {
+	if err := w.waitForFailpointHit(ctx, leader); err != nil {
 		return err
 	}
 	if err := sleep.For(ctx, w.scaled(30*time.Second)-time.Since(began)); err != nil {
 		return err
 	}
-	return w.mend(ctx, leader)
+	return w.clearFailpoints(ctx, leader)
 }
 
-func allGone(ctx context.Context, w *world) error {
-	if err := w.forgetDisk(targetEdge); err != nil { // it was stopped for that, and is still down
+func combinedOutage(ctx context.Context, w *cluster) error {
+	if err := w.killAndWipe(targetEdge); err != nil { // it was stopped for that, and is still down
 		return err
 	}
-	return w.without(ctx, append(w.controlNames(), w.etcdNames("eu")...), func() error {
+	return w.whileDown(ctx, append(w.controlNames(), w.etcdNames("eu")...), func() error {
 		for _, part := range []string{gatewayOne, serverOne} {
-			if err := w.order(ctx, part, "crash"); err != nil {
+			if err := w.controlPart(ctx, part, "crash"); err != nil {
 				return err
 			}
 		}
 		err := w.start(ctx, targetEdge)
 		if err == nil {
-			err = w.logInNew(ctx, targetEdge)
+			err = w.connectNewClients(ctx, targetEdge)
 		}
-		return errors.Join(err, w.order(ctx, gatewayOne, "start"), w.order(ctx, serverOne, "start"))
+		return errors.Join(err, w.controlPart(ctx, gatewayOne, "start"), w.controlPart(ctx, serverOne, "start"))
 	})
 }
 
-func stepClocks(ctx context.Context, w *world) error {
+func stepClocks(ctx context.Context, w *cluster) error {
 	for _, o := range []failpoint.Order{
 		{Name: failpoint.ClockName, Of: serverOne, Do: "shift", For: "10m"},
 		{Name: failpoint.ClockName, Of: serverTwo, Do: "shift", For: "-10m"},
 	} {
-		if err := w.arm(ctx, o); err != nil {
+		if err := w.setFailpoint(ctx, o); err != nil {
 			return err
 		}
 	}
 	if err := sleep.For(ctx, 4*time.Second); err != nil {
 		return err
 	}
-	return w.mend(ctx)
+	return w.clearFailpoints(ctx)
 }
 
-func fillDisk(ctx context.Context, w *world) error {
-	if err := w.arm(ctx, failpoint.Order{Name: failpoint.DiskRoom, Do: "error"}); err != nil {
+func fillDisk(ctx context.Context, w *cluster) error {
+	if err := w.setFailpoint(ctx, failpoint.Order{Name: failpoint.DiskRoom, Do: "error"}); err != nil {
 		return err
 	}
 	if err := sleep.For(ctx, 5*time.Second); err != nil {
 		return err
 	}
-	return errors.Join(w.untilHit(ctx), w.mend(ctx))
+	return errors.Join(w.waitForFailpointHit(ctx), w.clearFailpoints(ctx))
 }
 
-// hits is how often the failpoints of a process were used.
-func hits(b []byte) (n int, err error) {
+// countHits is how often the failpoints of a process were used.
+func countHits(b []byte) (n int, err error) {
 	var list []struct {
 		Hits int `json:"hits"`
 	}

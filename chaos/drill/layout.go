@@ -37,31 +37,31 @@ type region struct {
 func (r region) cells() []cell { return append([]cell{r.cell}, r.spare...) }
 
 type cell struct {
-	id       topology.CellID
-	units    []unit
-	stores   roles.Engines
-	wires    []wire // to the nodes of its engines
-	gateways []gateway
-	servers  []topology.ServerID
+	id        topology.CellID
+	processes []cellProcess
+	stores    roles.Engines
+	proxies   []engineProxy // to the nodes of its engines
+	gateways  []gateway
+	servers   []topology.ServerID
 }
 
-// unit is one process of a cell, and what is in it.
-type unit struct {
+// cellProcess is one process of a cell, and what is in it.
+type cellProcess struct {
 	name, admin string
 	gateways    []gateway
 	servers     []topology.ServerID
 	workers     []string
-	reached     string // where other processes of the cell reach the servers; "" = there are none
+	serverAddr  string // where other processes of the cell reach the servers; "" = there are none
 }
 
 // hosts reports whether a gateway or channel server is in the process.
-func (u unit) hosts(part string) bool {
+func (u cellProcess) hosts(part string) bool {
 	return slices.Contains(u.servers, topology.ServerID(part)) ||
 		slices.ContainsFunc(u.gateways, func(g gateway) bool { return string(g.id) == part })
 }
 
 func (c cell) names() (out []string) {
-	for _, u := range c.units {
+	for _, u := range c.processes {
 		out = append(out, u.name)
 	}
 	return out
@@ -83,9 +83,9 @@ type edge struct {
 type controlNode struct{ id, raft, api, admin string }
 
 const (
-	membersOfThree = 3
-	gatewaysEach   = 2
-	serversEach    = 2
+	raftMembers     = 3
+	gatewaysPerCell = 2
+	serversPerCell  = 2
 )
 
 // newLayout takes free ports, and asks where the cells' engines are, if they have any.
@@ -100,18 +100,18 @@ func newLayout(ctx context.Context, dir string, cfg Config) (*layout, error) {
 	l := &layout{Place: place, token: "pot_drill", quota: cfg.quota()}
 	for _, id := range []topology.RegionID{"eu", "us"} {
 		r := region{id: id, cell: p.cell(topology.CellID(id + "-1"))}
-		for i := range membersOfThree {
+		for i := range raftMembers {
 			r.etcd = append(r.etcd, rig.Member{Name: fmt.Sprintf("etcd-%s-%d", id, i+1), Client: p.TCP(), Peer: p.TCP()})
 		}
 		if engines == "" {
 			r.spare = []cell{p.cell(topology.CellID(id + "-2"))}
 		} else if len(l.regions) == 0 {
-			r.cell.units = p.split(r.cell)
+			r.cell.processes = p.split(r.cell)
 		}
 		r.edge = edge{id: topology.EdgeID(id + "-edge-1"), listen: p.TCP(), admin: p.TCP()}
 		l.regions = append(l.regions, r)
 	}
-	for i := range membersOfThree {
+	for i := range raftMembers {
 		l.control = append(l.control, controlNode{fmt.Sprintf("control-%d", i+1), p.TCP(), p.TCP(), p.TCP()})
 	}
 	for i := range l.regions {
@@ -123,9 +123,9 @@ func newLayout(ctx context.Context, dir string, cfg Config) (*layout, error) {
 		}
 	}
 	if c := &l.regions[0].cell; engines != "" {
-		c.wires = p.wires(c.stores)
+		c.proxies = p.engineProxies(c.stores)
 		c.stores.Via = detour.Map{}
-		for _, w := range c.wires {
+		for _, w := range c.proxies {
 			c.stores.Via[w.target] = w.listen
 		}
 	}
@@ -138,32 +138,32 @@ type ports struct{ *rig.Ports }
 // cell is a cell in one process.
 func (p ports) cell(id topology.CellID) cell {
 	c := cell{id: id}
-	for i := range gatewaysEach {
+	for i := range gatewaysPerCell {
 		c.gateways = append(c.gateways, gateway{
 			id: topology.GatewayID(fmt.Sprintf("%s-gw-%d", c.id, i+1)), link: p.UDP(), api: p.UDP(), linkVia: p.UDP(), apiVia: p.UDP(),
 		})
 	}
-	for i := range serversEach {
+	for i := range serversPerCell {
 		c.servers = append(c.servers, topology.ServerID(fmt.Sprintf("%s-cs-%d", c.id, i+1)))
 	}
-	c.units = []unit{{name: string(c.id), admin: p.TCP(), gateways: c.gateways, servers: c.servers, workers: roles.DefaultCell().Workers}}
+	c.processes = []cellProcess{{name: string(c.id), admin: p.TCP(), gateways: c.gateways, servers: c.servers, workers: roles.DefaultCell().Workers}}
 	return c
 }
 
 // split is a cell in which each part has a process for itself, the workers one
 // together.
-func (p ports) split(c cell) (out []unit) {
+func (p ports) split(c cell) (out []cellProcess) {
 	for _, s := range c.servers {
-		out = append(out, unit{name: string(s), admin: p.TCP(), servers: []topology.ServerID{s}, reached: p.TCP()})
+		out = append(out, cellProcess{name: string(s), admin: p.TCP(), servers: []topology.ServerID{s}, serverAddr: p.TCP()})
 	}
 	for _, g := range c.gateways {
-		out = append(out, unit{name: string(g.id), admin: p.TCP(), gateways: []gateway{g}})
+		out = append(out, cellProcess{name: string(g.id), admin: p.TCP(), gateways: []gateway{g}})
 	}
-	return append(out, unit{name: string(c.id) + "-workers", admin: p.TCP(), workers: roles.DefaultCell().Workers})
+	return append(out, cellProcess{name: string(c.id) + "-workers", admin: p.TCP(), workers: roles.DefaultCell().Workers})
 }
 
 func (l *layout) process(name, certs, admin string) roles.Process {
-	return roles.Process{Dir: filepath.Join(l.Dir, name), CertDir: certs, Admin: admin, DrainMax: drainMax}
+	return roles.Process{Dir: filepath.Join(l.Dir, name), CertDir: certs, Admin: admin, DrainMax: drainTimeout}
 }
 
 func (l *layout) controlConfig(n controlNode) (string, error) {
@@ -191,7 +191,7 @@ func (r region) etcdClients() (out []string) {
 	return out
 }
 
-func (l *layout) cellConfig(r region, in cell, u unit) (string, error) {
+func (l *layout) cellConfig(r region, in cell, u cellProcess) (string, error) {
 	certs, err := l.Certs(pki.Identity{Region: r.id, Cell: in.id, Role: pki.RoleGateway, Name: u.name})
 	if err != nil {
 		return "", err
@@ -200,7 +200,7 @@ func (l *layout) cellConfig(r region, in cell, u unit) (string, error) {
 	c.Process = l.process(u.name, certs, u.admin)
 	c.WorkspacePostsPerS = int(l.quota)
 	c.ID, c.Region, c.Etcd, c.Servers, c.Workers = in.id, r.id, r.etcdClients(), u.servers, u.workers
-	c.ProcessID, c.ServerAddr, c.Stores = u.name, u.reached, in.stores
+	c.ProcessID, c.ServerAddr, c.Stores = u.name, u.serverAddr, in.stores
 	for _, g := range u.gateways {
 		c.Gateways = append(c.Gateways, roles.Gateway{ID: g.id, LinkAddr: g.linkVia, APIAddr: g.apiVia, LinkListen: g.link, APIListen: g.api})
 	}

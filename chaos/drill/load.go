@@ -18,10 +18,10 @@ import (
 
 // Slow and cut links between the edges and the target's gateways.
 
-func slowLink(ctx context.Context, w *world) error {
-	way := fault.Conditions{Delay: 100 * time.Millisecond, Jitter: 25 * time.Millisecond, Loss: 0.005} // each way
+func slowLink(ctx context.Context, w *cluster) error {
+	conditions := fault.Conditions{Delay: 100 * time.Millisecond, Jitter: 25 * time.Millisecond, Loss: 0.005} // each way
 	for _, g := range w.regions[0].cell.gateways {
-		w.relays[g.id].Set(fault.Both, way)
+		w.relays[g.id].Set(fault.Both, conditions)
 	}
 	err := sleep.For(ctx, 10*time.Second)
 	for _, g := range w.regions[0].cell.gateways {
@@ -30,7 +30,7 @@ func slowLink(ctx context.Context, w *world) error {
 	return err
 }
 
-func cutOneWay(ctx context.Context, w *world) error {
+func cutOneWay(ctx context.Context, w *cluster) error {
 	r := w.relays[gatewayOne]
 	r.Set(fault.Down, fault.Conditions{Cut: true})
 	err := sleep.For(ctx, 8*time.Second)
@@ -47,42 +47,42 @@ type stormResult struct {
 	P99, Max time.Duration
 }
 
-// storm kills an edge under many sockets, and waits until all are back through
+// reconnectStorm kills an edge under many sockets, and waits until all are back through
 // the other.
-func storm(ctx context.Context, w *world) error {
-	listen, hangUp := context.WithCancel(ctx)
-	defer hangUp()
+func reconnectStorm(ctx context.Context, w *cluster) error {
+	listen, disconnect := context.WithCancel(ctx)
+	defer disconnect()
 	var all sync.WaitGroup
 	defer all.Wait()
-	flock := make([]*bird, stormSockets)
+	clients := make([]*passiveClient, stormSockets)
 	began := time.Now()
-	for i := range flock {
-		p := w.swarm.people[i%users]
-		b, err := newBird(p.Token, w.regions[0].edge.url(), w.regions[1].edge.url())
+	for i := range clients {
+		p := w.swarm.users[i%users]
+		b, err := newPassiveClient(p.Token, w.regions[0].edge.url(), w.regions[1].edge.url())
 		if err != nil {
 			return err
 		}
-		flock[i] = b
+		clients[i] = b
 		defer b.close()
 		all.Go(func() { b.run(listen) })
 	}
-	defer hangUp()
-	if err := w.untilBack(ctx, flock, began); err != nil {
+	defer disconnect()
+	if err := w.waitForHellos(ctx, clients, began); err != nil {
 		return err
 	}
 	// A busy edge sends some on to the other one, and those lose nothing now.
-	flock = slices.DeleteFunc(flock, func(b *bird) bool { return b.edge() != w.regions[0].edge.url() })
-	if len(flock) == 0 {
+	clients = slices.DeleteFunc(clients, func(b *passiveClient) bool { return b.edge() != w.regions[0].edge.url() })
+	if len(clients) == 0 {
 		return fmt.Errorf("none of %d sockets is open at %s", stormSockets, targetEdge)
 	}
 	began = time.Now()
 	if err := w.kill(targetEdge); err != nil {
 		return err
 	}
-	err := w.untilBack(ctx, flock, began)
+	err := w.waitForHellos(ctx, clients, began)
 	if err == nil {
 		var took []time.Duration
-		for _, b := range flock {
+		for _, b := range clients {
 			took = append(took, b.helloAt().Sub(began))
 		}
 		slices.Sort(took)
@@ -93,38 +93,38 @@ func storm(ctx context.Context, w *world) error {
 	return errors.Join(err, w.start(ctx, targetEdge))
 }
 
-// untilBack waits until every socket was opened, and served, after a time.
-func (w *world) untilBack(ctx context.Context, flock []*bird, after time.Time) error {
-	ctx, cancel := context.WithTimeout(ctx, startMax)
+// waitForHellos waits until every socket was opened, and served, after a time.
+func (w *cluster) waitForHellos(ctx context.Context, clients []*passiveClient, after time.Time) error {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for {
 		back := 0
-		for _, b := range flock {
+		for _, b := range clients {
 			if b.helloAt().After(after) {
 				back++
 			}
 		}
-		if back == len(flock) {
+		if back == len(clients) {
 			return nil
 		}
 		if sleep.For(ctx, 20*time.Millisecond) != nil {
-			return fmt.Errorf("%d of %d sockets are open after %s", back, len(flock), startMax)
+			return fmt.Errorf("%d of %d sockets are open after %s", back, len(clients), startTimeout)
 		}
 	}
 }
 
-// bird is a client that only listens.
-type bird struct {
+// passiveClient is a client that only listens.
+type passiveClient struct {
 	stream *client.Stream
 	edges  []*client.Client
 
-	mu    sync.Mutex
-	at    string    // the edge of its last socket
-	hello time.Time // when that was served
+	mu      sync.Mutex
+	edgeURL string    // the edge of its last socket
+	hello   time.Time // when that was served
 }
 
-func newBird(token string, edges ...string) (*bird, error) {
-	b := &bird{}
+func newPassiveClient(token string, edges ...string) (*passiveClient, error) {
+	b := &passiveClient{}
 	for _, u := range edges {
 		c, err := client.New(client.Config{URL: u, Token: token})
 		if err != nil {
@@ -140,7 +140,7 @@ func newBird(token string, edges ...string) (*bird, error) {
 	return b, nil
 }
 
-func (b *bird) run(ctx context.Context) {
+func (b *passiveClient) run(ctx context.Context) {
 	go func() { _ = b.stream.Run(ctx) }() // ends with ctx, and closes the events
 	for e := range b.stream.Events() {
 		if e.Type == chat.TypeHello { // not only open: served
@@ -152,30 +152,30 @@ func (b *bird) run(ctx context.Context) {
 }
 
 // Opened notes where its socket is; a bird observes nothing else of its stream.
-func (b *bird) Opened(_ uint64, edge string, _ bool) {
+func (b *passiveClient) Opened(_ uint64, edge string, _ bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.at = edge
+	b.edgeURL = edge
 }
 
-func (b *bird) Resumed(uint64, map[topology.ChannelID]topology.Rev) {}
-func (b *bird) Came(uint64, []byte)                                 {}
-func (b *bird) Closed(uint64, error)                                {}
-func (b *bird) Failed(string, error)                                {}
+func (b *passiveClient) Resumed(uint64, map[topology.ChannelID]topology.Rev) {}
+func (b *passiveClient) Came(uint64, []byte)                                 {}
+func (b *passiveClient) Closed(uint64, error)                                {}
+func (b *passiveClient) Failed(string, error)                                {}
 
-func (b *bird) edge() string {
+func (b *passiveClient) edge() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.at
+	return b.edgeURL
 }
 
-func (b *bird) helloAt() time.Time {
+func (b *passiveClient) helloAt() time.Time {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.hello
 }
 
-func (b *bird) close() {
+func (b *passiveClient) close() {
 	for _, c := range b.edges {
 		c.Close()
 	}
@@ -185,7 +185,7 @@ func (b *bird) close() {
 const slowSockets = 500
 
 // slowReaders opens sockets that never read, and has their channel be busy.
-func slowReaders(ctx context.Context, w *world) error {
+func slowReaders(ctx context.Context, w *cluster) error {
 	var held []*client.Socket
 	defer func() {
 		for _, s := range held {
@@ -193,7 +193,7 @@ func slowReaders(ctx context.Context, w *world) error {
 		}
 	}()
 	for i := range slowSockets {
-		p := w.swarm.people[i%users]
+		p := w.swarm.users[i%users]
 		c, err := client.New(client.Config{URL: w.regions[0].edge.url(), Token: p.Token})
 		if err != nil {
 			return err
@@ -205,6 +205,6 @@ func slowReaders(ctx context.Context, w *world) error {
 		}
 		held = append(held, s)
 	}
-	hot := w.swarm.people[0].Channels[0]
-	return w.postInto(ctx, 0, hot, 400)
+	hot := w.swarm.users[0].Channels[0]
+	return w.postMessages(ctx, 0, hot, 400)
 }

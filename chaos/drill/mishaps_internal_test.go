@@ -8,14 +8,14 @@ import (
 
 // A move counts under what befell it, in the phase in which it was then.
 func TestMishapTable_CountsByPhase(t *testing.T) {
-	moved := movement{Phase: "finished", Begun: 10, Switched: 20, Decided: 30, Ended: 40}
-	stayed := movement{Phase: "stayed", Begun: 10, Decided: 30, Ended: 40} // it was given up while it copied
-	var table mishapTable
+	moved := moveStatus{Phase: "finished", Begun: 10, Switched: 20, Decided: 30, Ended: 40}
+	stayed := moveStatus{Phase: "stayed", Begun: 10, Decided: 30, Ended: 40} // it was given up while it copied
+	var table faultTable
 	for _, at := range []int64{5, 15, 25, 35, 45} {
-		table.note("edge killed", moved, time.UnixMicro(at))
+		table.record("edge killed", moved, time.UnixMicro(at))
 	}
-	table.note("edge killed", stayed, time.UnixMicro(15))
-	table.note("nothing", moved, time.Time{})
+	table.record("edge killed", stayed, time.UnixMicro(15))
+	table.record("nothing", moved, time.Time{})
 	var out strings.Builder
 	if err := table.write(&out); err != nil {
 		t.Fatal(err)

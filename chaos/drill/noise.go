@@ -20,8 +20,8 @@ import (
 
 // The noisy workspace posts many times its quota.
 const (
-	noisyPeople = 8
-	noisyFor    = 8 * time.Second
+	noisyUsers    = 8
+	noiseDuration = 8 * time.Second
 )
 
 // quota is how many posts a second each channel server of the drills' cells takes from a
@@ -34,10 +34,10 @@ func (c Config) quota() int64 {
 	return 200
 }
 
-// noisy is how many sockets each noisy person has, and how many posts a second of each:
+// noisyLoad is how many sockets each noisy person has, and how many posts a second of each:
 // an edge lets 45 pass. A socket's posts are taken one after the other, so that it takes
 // more sockets where an ack takes longer.
-func (c Config) noisy() (sockets, pace int) {
+func (c Config) noisyLoad() (sockets, rate int) {
 	if c.Engines != "" {
 		return 6, 8
 	}
@@ -52,33 +52,33 @@ type noise struct {
 
 // noisyNeighbour has a workspace in the swarm's cell post more than its quota, and
 // sees that it is refused what is above, and nothing below.
-func noisyNeighbour(ctx context.Context, w *world) error {
-	in, err := w.seed(ctx, noisyHome, fmt.Sprintf("noisy-%d", time.Now().Unix()), noisyPeople, noisyPeople, 2)
+func noisyNeighbour(ctx context.Context, w *cluster) error {
+	in, err := w.seed(ctx, noisyWorkspace, fmt.Sprintf("noisy-%d", time.Now().Unix()), noisyUsers, noisyUsers, 2)
 	if err != nil {
 		return err
 	}
 	var n noise
-	sockets, pace := w.cfg.noisy()
+	sockets, rate := w.cfg.noisyLoad()
 	began := time.Now()
-	loud, hush := context.WithCancel(ctx)
-	defer hush()
+	noiseCtx, stopNoise := context.WithCancel(ctx)
+	defer stopNoise()
 	for _, p := range in.People(history.RoleSwarm, func(int) []string { return []string{w.regions[0].edge.url()} }) {
 		for range sockets {
-			if err := n.add(loud, p, pace); err != nil {
+			if err := n.add(noiseCtx, p, rate); err != nil {
 				return fmt.Errorf("a socket of %s: %w", p.Name, err)
 			}
 		}
 	}
-	if err := sleep.For(ctx, noisyFor); err != nil {
+	if err := sleep.For(ctx, noiseDuration); err != nil {
 		return err
 	}
-	hush()
+	stopNoise()
 	n.sockets.Wait()
-	return n.wrong(w.cfg.quota(), time.Since(began))
+	return n.verify(w.cfg.quota(), time.Since(began))
 }
 
 // add has one more socket of a person post, so many times a second, until ctx ends.
-func (n *noise) add(ctx context.Context, p swarm.Person, pace int) error {
+func (n *noise) add(ctx context.Context, p swarm.Person, rate int) error {
 	c, err := client.New(client.Config{URL: p.Edges[0], Token: p.Token})
 	if err != nil {
 		return err
@@ -89,12 +89,12 @@ func (n *noise) add(ctx context.Context, p swarm.Person, pace int) error {
 	}
 	context.AfterFunc(ctx, func() { _ = s.Close() }) // its reader returns
 	n.sockets.Go(func() { n.read(s) })
-	n.sockets.Go(func() { n.post(ctx, s, p.Channels, pace) })
+	n.sockets.Go(func() { n.post(ctx, s, p.Channels, rate) })
 	return nil
 }
 
-func (n *noise) post(ctx context.Context, s *client.Socket, channels []topology.ChannelID, pace int) {
-	t := time.NewTicker(time.Second / time.Duration(pace))
+func (n *noise) post(ctx context.Context, s *client.Socket, channels []topology.ChannelID, rate int) {
+	t := time.NewTicker(time.Second / time.Duration(rate))
 	defer t.Stop()
 	for i := 0; ; i++ {
 		select {
@@ -128,18 +128,18 @@ func (n *noise) read(s *client.Socket) {
 	}
 }
 
-// wrong says what is not as the quota says. The channels may be at one server or at
+// verify says what is not as the quota says. The channels may be at one server or at
 // two: each lets the quota pass, and twice of it at once.
-func (n *noise) wrong(quota int64, took time.Duration) error {
-	least, most := quota*int64(noisyFor/time.Second), 2*quota*int64(took/time.Second+3)
+func (n *noise) verify(quota int64, took time.Duration) error {
+	minAcked, maxAcked := quota*int64(noiseDuration/time.Second), 2*quota*int64(took/time.Second+3)
 	sent, acked := n.sent.Load(), n.acked.Load()
 	switch {
 	case n.other.Load() > 0:
 		return fmt.Errorf("of %d posts %d were refused for another reason than the quota", sent, n.other.Load())
 	case n.limited.Load() == 0:
 		return fmt.Errorf("%d posts were sent, and none was limited", sent)
-	case acked < least*8/10 || acked > most:
-		return fmt.Errorf("%d posts were acked; at %d a second %d to %d were due", acked, quota, least, most)
+	case acked < minAcked*8/10 || acked > maxAcked:
+		return fmt.Errorf("%d posts were acked; at %d a second %d to %d were due", acked, quota, minAcked, maxAcked)
 	}
 	return nil
 }

@@ -12,36 +12,36 @@ import (
 )
 
 // targetCell is the cell that faults hit.
-func (w *world) targetCell() cell { return w.regions[0].cell }
+func (w *cluster) targetCell() cell { return w.regions[0].cell }
 
 // host is the process of the target that a gateway or channel server is in.
-func (w *world) host(part string) (unit, error) {
-	for _, u := range w.targetCell().units {
+func (w *cluster) host(part string) (cellProcess, error) {
+	for _, u := range w.targetCell().processes {
 		if u.hosts(part) {
 			return u, nil
 		}
 	}
-	return unit{}, fmt.Errorf("no process of the cell hosts %s", part)
+	return cellProcess{}, fmt.Errorf("no process of the cell hosts %s", part)
 }
 
-// alone reports whether a part has its process for itself: then faults hit that.
-func (u unit) alone() bool { return len(u.gateways)+len(u.servers) == 1 }
+// dedicated reports whether a part has its process for itself: then faults hit that.
+func (u cellProcess) dedicated() bool { return len(u.gateways)+len(u.servers) == 1 }
 
-// order stops, starts or crashes a part of the target.
-func (w *world) order(ctx context.Context, part, do string) error {
+// controlPart stops, starts or crashes a part of the target.
+func (w *cluster) controlPart(ctx context.Context, part, action string) error {
 	u, err := w.host(part)
 	if err != nil {
 		return err
 	}
-	if !u.alone() {
-		_, err := w.call(ctx, http.MethodPost, u.name, "/parts/"+part+"/"+do, nil)
+	if !u.dedicated() {
+		_, err := w.call(ctx, http.MethodPost, u.name, "/parts/"+part+"/"+action, nil)
 		return err
 	}
 	p, err := w.proc(u.name)
 	if err != nil {
 		return err
 	}
-	switch do {
+	switch action {
 	case "crash":
 		return p.Kill()
 	case "stop":
@@ -51,33 +51,33 @@ func (w *world) order(ctx context.Context, part, do string) error {
 	}
 }
 
-// armed are the processes that a failpoint of the target is set in: that of its
+// failpointProcesses are the processes that a failpoint of the target is set in: that of its
 // part, or all.
-func (w *world) armed(of string) []string {
-	if u, err := w.host(of); err == nil {
+func (w *cluster) failpointProcesses(part string) []string {
+	if u, err := w.host(part); err == nil {
 		return []string{u.name}
 	}
 	return w.targetCell().names()
 }
 
-// arm sets a failpoint in the target.
-func (w *world) arm(ctx context.Context, o failpoint.Order) error {
-	for _, name := range w.armed(o.Of) {
-		if err := w.armIn(ctx, name, o); err != nil {
+// setFailpoint sets a failpoint in the target.
+func (w *cluster) setFailpoint(ctx context.Context, o failpoint.Order) error {
+	for _, name := range w.failpointProcesses(o.Of) {
+		if err := w.setFailpointIn(ctx, name, o); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// armIn sets a failpoint in a process.
-func (w *world) armIn(ctx context.Context, name string, o failpoint.Order) error {
+// setFailpointIn sets a failpoint in a process.
+func (w *cluster) setFailpointIn(ctx context.Context, name string, o failpoint.Order) error {
 	_, err := w.call(ctx, http.MethodPost, name, "/failpoints", o)
 	return err
 }
 
-// mend takes all failpoints of processes back; those of the target, if none is named.
-func (w *world) mend(ctx context.Context, names ...string) error {
+// clearFailpoints takes all failpoints of processes back; those of the target, if none is named.
+func (w *cluster) clearFailpoints(ctx context.Context, names ...string) error {
 	if len(names) == 0 {
 		names = w.targetCell().names()
 	}
@@ -89,13 +89,13 @@ func (w *world) mend(ctx context.Context, names ...string) error {
 	return nil
 }
 
-// untilHit waits until a failpoint of one of the processes was used; of the target,
+// waitForFailpointHit waits until a failpoint of one of the processes was used; of the target,
 // if none is named. A fault that nobody met shows nothing.
-func (w *world) untilHit(ctx context.Context, names ...string) error {
+func (w *cluster) waitForFailpointHit(ctx context.Context, names ...string) error {
 	if len(names) == 0 {
 		names = w.targetCell().names()
 	}
-	ctx, cancel := context.WithTimeout(ctx, orderMax)
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
 	for {
 		for _, name := range names {
@@ -103,7 +103,7 @@ func (w *world) untilHit(ctx context.Context, names ...string) error {
 			if err != nil {
 				return err
 			}
-			if n, err := hits(b); err != nil || n > 0 {
+			if n, err := countHits(b); err != nil || n > 0 {
 				return err
 			}
 		}
@@ -113,35 +113,35 @@ func (w *world) untilHit(ctx context.Context, names ...string) error {
 	}
 }
 
-// pauseFor is how long a channel server stands still: longer than it takes others to
+// serverPauseDuration is how long a channel server stands still: longer than it takes others to
 // find out.
-const pauseFor = 7 * time.Second
+const serverPauseDuration = 7 * time.Second
 
 // pauseServer lets a channel server stand still.
-func (w *world) pauseServer(ctx context.Context, clock bool) error {
+func (w *cluster) pauseServer(ctx context.Context, freezeClock bool) error {
 	u, err := w.host(serverOne)
 	if err != nil {
 		return err
 	}
-	if clock {
-		if err := w.arm(ctx, failpoint.Order{Name: failpoint.ClockName, Of: serverOne, Do: "freeze"}); err != nil {
+	if freezeClock {
+		if err := w.setFailpoint(ctx, failpoint.Order{Name: failpoint.ClockName, Of: serverOne, Do: "freeze"}); err != nil {
 			return err
 		}
 	}
-	if u.alone() {
-		return errors.Join(w.pauseProcess(ctx, u.name, pauseFor), w.mend(ctx, u.name))
+	if u.dedicated() {
+		return errors.Join(w.pauseProcess(ctx, u.name, serverPauseDuration), w.clearFailpoints(ctx, u.name))
 	}
-	if err := w.arm(ctx, failpoint.Order{Name: failpoint.Everywhere, Of: serverOne, Do: "block"}); err != nil {
+	if err := w.setFailpoint(ctx, failpoint.Order{Name: failpoint.Everywhere, Of: serverOne, Do: "block"}); err != nil {
 		return err
 	}
-	if err := sleep.For(ctx, pauseFor); err != nil {
+	if err := sleep.For(ctx, serverPauseDuration); err != nil {
 		return err
 	}
-	return errors.Join(w.untilHit(ctx), w.mend(ctx))
+	return errors.Join(w.waitForFailpointHit(ctx), w.clearFailpoints(ctx))
 }
 
 // pauseProcess stops a process where it stands, and lets it go on.
-func (w *world) pauseProcess(ctx context.Context, name string, d time.Duration) error {
+func (w *cluster) pauseProcess(ctx context.Context, name string, d time.Duration) error {
 	p, err := w.proc(name)
 	if err != nil {
 		return err

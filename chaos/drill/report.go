@@ -12,17 +12,17 @@ import (
 
 // OK reports whether the drill went well: every check is green, and what else was
 // measured is within its budget.
-func (r Result) OK() bool { return r.Err == nil && r.fault() == "" }
+func (r Result) OK() bool { return r.Err == nil && r.failure() == "" }
 
-// fault says what went wrong, in a line.
-func (r Result) fault() string {
+// failure says what went wrong, in a line.
+func (r Result) failure() string {
 	switch {
 	case r.Err != nil:
 		return r.Err.Error()
 	case r.Drill.API > 0 && r.API > r.Drill.API:
-		return fmt.Sprintf("an operator's write took %s, budget %s", short(r.API), short(r.Drill.API))
+		return fmt.Sprintf("an operator's write took %s, budget %s", formatDuration(r.API), formatDuration(r.Drill.API))
 	case r.Storm != nil && (r.Storm.P99 > r.Drill.P99 || r.Storm.Max > r.Drill.Max):
-		return fmt.Sprintf("the storm took p99 %s, max %s", short(r.Storm.P99), short(r.Storm.Max))
+		return fmt.Sprintf("the storm took p99 %s, max %s", formatDuration(r.Storm.P99), formatDuration(r.Storm.Max))
 	}
 	for _, c := range r.Report.Checks {
 		if c.Verdict != check.OK {
@@ -32,19 +32,19 @@ func (r Result) fault() string {
 	return ""
 }
 
-func (r Result) line() string {
+func (r Result) summary() string {
 	state := "ok"
 	if !r.OK() {
-		state = "FAILED: " + r.fault()
+		state = "FAILED: " + r.failure()
 	}
 	p := r.pause()
 	return fmt.Sprintf("pause p50 %s p99 %s max %s, %d posts, %d unknown, %d refused, %.0f s: %s",
-		short(p.P50), short(p.P99), short(p.Max), r.Swarm.OK, r.Swarm.Unknown, r.Swarm.Failed, r.Took.Seconds(), state)
+		formatDuration(p.P50), formatDuration(p.P99), formatDuration(p.Max), r.Swarm.OK, r.Swarm.Unknown, r.Swarm.Failed, r.Took.Seconds(), state)
 }
 
 func (r Result) pause() check.Pause { return r.Report.Pauses[r.Drill.Name] }
 
-func short(d time.Duration) string {
+func formatDuration(d time.Duration) string {
 	switch {
 	case d == 0:
 		return "0"
@@ -80,15 +80,15 @@ func WriteTable(out io.Writer, earlier string, results []Result, command, commit
 func (r Result) row(commit string) string {
 	verdict := "green"
 	if !r.OK() {
-		verdict = "**" + strings.NewReplacer("|", "/", "\n", "; ").Replace(r.fault()) + "**"
+		verdict = "**" + strings.NewReplacer("|", "/", "\n", "; ").Replace(r.failure()) + "**"
 	}
 	p := r.pause()
-	return fmt.Sprintf("| %s | %s | %s | %s | %s | %s | %s / %s | %s | %s |\n", r.Drill.Name, r.Drill.Title, r.saw(),
-		short(p.P50), short(p.P99), short(p.Max), short(r.Drill.P99), short(r.Drill.Max), verdict, commit)
+	return fmt.Sprintf("| %s | %s | %s | %s | %s | %s | %s / %s | %s | %s |\n", r.Drill.Name, r.Drill.Title, r.clientImpact(),
+		formatDuration(p.P50), formatDuration(p.P99), formatDuration(p.Max), formatDuration(r.Drill.P99), formatDuration(r.Drill.Max), verdict, commit)
 }
 
-// saw is what clients saw of the fault, in words.
-func (r Result) saw() string {
+// clientImpact is what clients saw of the fault, in words.
+func (r Result) clientImpact() string {
 	s := fmt.Sprintf("%d posts acked", r.Swarm.OK)
 	if r.Swarm.Failed > 0 {
 		s += fmt.Sprintf(", %d refused", r.Swarm.Failed)
@@ -102,10 +102,10 @@ func (r Result) saw() string {
 		s += ", no socket closed"
 	}
 	if r.Drill.API > 0 {
-		s += fmt.Sprintf("; an operator's write took %s (budget %s)", short(r.API), short(r.Drill.API))
+		s += fmt.Sprintf("; an operator's write took %s (budget %s)", formatDuration(r.API), formatDuration(r.Drill.API))
 	}
 	if r.Storm != nil {
-		s += fmt.Sprintf("; %d sockets back after p99 %s, max %s", r.Storm.Sockets, short(r.Storm.P99), short(r.Storm.Max))
+		s += fmt.Sprintf("; %d sockets back after p99 %s, max %s", r.Storm.Sockets, formatDuration(r.Storm.P99), formatDuration(r.Storm.Max))
 	}
-	return s + "; control swarm: " + short(time.Duration(r.Control.MaxUS)*time.Microsecond) + " at most"
+	return s + "; control swarm: " + formatDuration(time.Duration(r.Control.MaxUS)*time.Microsecond) + " at most"
 }

@@ -55,14 +55,14 @@ type Result struct {
 
 // Spans of a drill: the steady state before its fault, and after it.
 const (
-	steady    = 3 * time.Second
-	recovery  = 4 * time.Second
-	settleMax = 30 * time.Second
-	quietFor  = 1500 * time.Millisecond
-	quietMax  = 60 * time.Second
-	// warmFor is how long people talk to engines that have just started before the first
+	steadyDuration   = 3 * time.Second
+	recoveryDuration = 4 * time.Second
+	connectTimeout   = 30 * time.Second
+	quietPeriod      = 1500 * time.Millisecond
+	quietTimeout     = 60 * time.Second
+	// warmUpDuration is how long people talk to engines that have just started before the first
 	// fault: their compilers take the machine for a minute or two.
-	warmFor = 90 * time.Second
+	warmUpDuration = 90 * time.Second
 )
 
 // Run runs the drills, and returns what each found. The error is of the cluster
@@ -72,14 +72,14 @@ func Run(ctx context.Context, cfg Config) (results []Result, err error) {
 	if err != nil {
 		return nil, err
 	}
-	w, err := build(ctx, cfg)
+	w, err := startCluster(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, w.stop()) }()
 	if cfg.Engines != "" {
 		fmt.Fprintln(cfg.Out, "warming the engines up")
-		warm := Drill{Name: "warm-up", Do: func(ctx context.Context, w *world) error { return sleep.For(ctx, w.scaled(warmFor)) }}
+		warm := Drill{Name: "warm-up", Do: func(ctx context.Context, w *cluster) error { return sleep.For(ctx, w.scaled(warmUpDuration)) }}
 		if r := w.run(ctx, warm, warm.Name); r.Err != nil {
 			return nil, fmt.Errorf("before the first drill: %w", r.Err)
 		}
@@ -87,9 +87,9 @@ func Run(ctx context.Context, cfg Config) (results []Result, err error) {
 	for _, d := range drills {
 		fmt.Fprintf(cfg.Out, "%-23s %s … ", d.Name, d.Title)
 		r := w.run(ctx, d, d.Name)
-		for try := 2; try <= triesMax && r.saysNothing() && ctx.Err() == nil; try++ {
-			fmt.Fprintf(cfg.Out, "%s; the machine stood still for %s: again … ", r.line(), short(r.Stood))
-			if err := w.heal(ctx); err != nil {
+		for try := 2; try <= maxAttempts && r.explainedByStall() && ctx.Err() == nil; try++ {
+			fmt.Fprintf(cfg.Out, "%s; the machine stood still for %s: again … ", r.summary(), formatDuration(r.Stood))
+			if err := w.waitForRecovery(ctx); err != nil {
 				return results, fmt.Errorf("after %s the cluster does not heal: %w", d.Name, err)
 			}
 			r = w.run(ctx, d, fmt.Sprintf("%s-%d", d.Name, try))
@@ -97,39 +97,39 @@ func Run(ctx context.Context, cfg Config) (results []Result, err error) {
 		if ctx.Err() != nil { // it says nothing of the drill
 			return results, ctx.Err()
 		}
-		fmt.Fprintln(cfg.Out, r.line())
+		fmt.Fprintln(cfg.Out, r.summary())
 		results = append(results, r)
-		if err := w.heal(ctx); err != nil {
+		if err := w.waitForRecovery(ctx); err != nil {
 			return results, fmt.Errorf("after %s the cluster does not heal: %w", d.Name, err)
 		}
 	}
 	if cfg.Engines != "" {
-		return results, w.storesAgree(ctx)
+		return results, w.waitForConsistentStores(ctx)
 	}
 	return results, nil
 }
 
-// ackOfEngines is what one ack of a hundred takes without any fault when a machine of
+// engineAckBaseline is what one ack of a hundred takes without any fault when a machine of
 // two cores has a dozen engines on it. Budgets are for what faults add.
 //
 // The short form runs wherever tests do, also on a machine that is busy with others'
 // work: there it looks for broken promises, and for what takes so long that it hangs.
 const (
-	ackOfEngines = 500 * time.Millisecond
-	hangs        = 40 * time.Second
+	engineAckBaseline = 500 * time.Millisecond
+	hangThreshold     = 40 * time.Second
 )
 
-// all are the drills that suit the cells' stores.
-func (c Config) all() (out []Drill) {
+// applicable are the drills that suit the cells' stores.
+func (c Config) applicable() (out []Drill) {
 	for _, d := range Drills() {
 		switch {
 		case c.Short:
-			d.P99, d.Max, d.Control = hangs, hangs, hangs
+			d.P99, d.Max, d.Control = hangThreshold, hangThreshold, hangThreshold
 			if d.API > 0 {
-				d.API = hangs
+				d.API = hangThreshold
 			}
 		case c.Engines != "" && !d.Engines:
-			d.P99, d.Max = d.P99+ackOfEngines, d.Max+ackOfEngines
+			d.P99, d.Max = d.P99+engineAckBaseline, d.Max+engineAckBaseline
 		}
 		if c.Engines == "" && !d.Engines || c.Engines != "" && !d.Embedded {
 			out = append(out, d)
@@ -138,14 +138,14 @@ func (c Config) all() (out []Drill) {
 	return out
 }
 
-// brief says that the short form has a drill. On embedded stores it has all; on engines
+// inShortMode says that the short form has a drill. On embedded stores it has all; on engines
 // those whose faults stores meet.
-func (c Config) brief(d Drill) bool { return d.Short || c.Engines == "" }
+func (c Config) inShortMode(d Drill) bool { return d.Short || c.Engines == "" }
 
 func (c Config) drills() ([]Drill, error) {
 	var out []Drill
-	for _, d := range c.all() {
-		if len(c.Only) > 0 && !slices.Contains(c.Only, d.Name) || len(c.Only) == 0 && c.Short && !c.brief(d) {
+	for _, d := range c.applicable() {
+		if len(c.Only) > 0 && !slices.Contains(c.Only, d.Name) || len(c.Only) == 0 && c.Short && !c.inShortMode(d) {
 			continue
 		}
 		out = append(out, d)
@@ -160,25 +160,25 @@ func (c Config) drills() ([]Drill, error) {
 
 // run runs one drill from its steady state to its verdict. Its people, channels and files
 // are called by name.
-func (w *world) run(ctx context.Context, d Drill, name string) (r Result) {
+func (w *cluster) run(ctx context.Context, d Drill, name string) (r Result) {
 	began := time.Now()
 	r = Result{Drill: d}
-	stood := stillness()
-	defer func() { r.Took, r.Stood = time.Since(began), stood() }()
-	c, err := w.muster(ctx, d, name)
+	longestStall := monitorStalls()
+	defer func() { r.Took, r.Stood = time.Since(began), longestStall() }()
+	c, err := w.newWorkload(ctx, d, name)
 	if err != nil {
 		r.Err = err
 		return r
 	}
-	appends := w.appendsFrom()
-	silence, leave := w.engage(ctx, c)
+	appends := w.appendOffsets()
+	stopPosting, finish := w.startWorkload(ctx, c)
 	w.mu.Lock()
-	w.swarm, w.silenced, w.apiTook, w.storm, w.found = c, silence, 0, nil, nil
+	w.swarm, w.cancelPosting, w.apiLatency, w.storm, w.violations = c, stopPosting, 0, nil, nil
 	w.mu.Unlock()
-	r.Err = w.perform(ctx, d, c)
-	r.Err = errors.Join(r.Err, leave())
+	r.Err = w.runPhases(ctx, d, c)
+	r.Err = errors.Join(r.Err, finish())
 	r.Control, r.Swarm = c.Progress(history.RoleControl), c.Progress(history.RoleSwarm)
-	r.API, r.Storm, r.Report.Checks = w.apiTook, w.storm, w.found
+	r.API, r.Storm, r.Report.Checks = w.apiLatency, w.storm, w.violations
 	if r.Err != nil {
 		return r
 	}
@@ -187,19 +187,19 @@ func (w *world) run(ctx context.Context, d Drill, name string) (r Result) {
 		r.Err = err
 		return r
 	}
-	r.Report, r.Err = judge(d, c.file, file)
-	r.Report.Checks = append(r.Report.Checks, w.found...)
+	r.Report, r.Err = checkHistories(d, c.file, file)
+	r.Report.Checks = append(r.Report.Checks, w.violations...)
 	return r
 }
 
-// perform is the drill's story: steady state, fault, recovery.
-func (w *world) perform(ctx context.Context, d Drill, c *crew) error {
-	settle, cancel := context.WithTimeout(ctx, settleMax)
+// runPhases is the drill's story: steady state, fault, recovery.
+func (w *cluster) runPhases(ctx context.Context, d Drill, c *workload) error {
+	settle, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	if err := c.Settle(settle); err != nil {
 		return fmt.Errorf("before the fault: %w", err)
 	}
-	if err := sleep.For(ctx, steady); err != nil {
+	if err := sleep.For(ctx, steadyDuration); err != nil {
 		return err
 	}
 	c.rec.Add(history.Record{Kind: history.Fault, Name: d.Name, State: history.Begin})
@@ -208,29 +208,29 @@ func (w *world) perform(ctx context.Context, d Drill, c *crew) error {
 	if err != nil {
 		return fmt.Errorf("the fault could not be made, or undone: %w", err)
 	}
-	if err := sleep.For(ctx, recovery); err != nil {
+	if err := sleep.For(ctx, recoveryDuration); err != nil {
 		return err
 	}
 	c.rec.Add(history.Record{Kind: history.Healed})
-	return sleep.For(ctx, steady)
+	return sleep.For(ctx, steadyDuration)
 }
 
-// untilQuiet waits until everything that is on its way has arrived.
-func (w *world) untilQuiet(ctx context.Context, c *crew) {
-	until := time.Now().Add(quietMax)
+// waitForQuiet waits until everything that is on its way has arrived.
+func (w *cluster) waitForQuiet(ctx context.Context, c *workload) {
+	until := time.Now().Add(quietTimeout)
 	last, since := int64(-1), time.Now()
 	for time.Now().Before(until) && sleep.For(ctx, 100*time.Millisecond) == nil {
 		if now := c.Progress("").Frames; now != last {
 			last, since = now, time.Now()
 		}
-		if time.Since(since) >= quietFor && c.Idle() {
+		if time.Since(since) >= quietPeriod && c.Idle() {
 			return
 		}
 	}
 }
 
-// judge checks a drill's histories.
-func judge(d Drill, files ...string) (check.Report, error) {
+// checkHistories checks a drill's histories.
+func checkHistories(d Drill, files ...string) (check.Report, error) {
 	run, err := check.Load(files...)
 	if err != nil {
 		return check.Report{}, err
@@ -242,12 +242,12 @@ func judge(d Drill, files ...string) (check.Report, error) {
 	return run.Check(o), nil
 }
 
-// heal waits until every process and part is there again.
-func (w *world) heal(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, startMax)
+// waitForRecovery waits until every process and part is there again.
+func (w *cluster) waitForRecovery(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for _, name := range append(w.servingNames(), w.controlNames()...) {
-		if err := w.untilReady(ctx, name); err != nil {
+		if err := w.waitForReady(ctx, name); err != nil {
 			return err
 		}
 	}
@@ -255,7 +255,7 @@ func (w *world) heal(ctx context.Context) error {
 	return err
 }
 
-func (w *world) untilReady(ctx context.Context, name string) error {
+func (w *cluster) waitForReady(ctx context.Context, name string) error {
 	for {
 		_, err := w.call(ctx, http.MethodGet, name, "/readyz", nil)
 		if err == nil {
@@ -268,10 +268,10 @@ func (w *world) untilReady(ctx context.Context, name string) error {
 }
 
 // appendFile is the append log of a cell's process, which a test build writes.
-func (w *world) appendFile(name string) string { return filepath.Join(w.Dir, name, "append.jsonl") }
+func (w *cluster) appendFile(name string) string { return filepath.Join(w.Dir, name, "append.jsonl") }
 
-// appendsFrom is how far the cells' append logs have come; a cell that was never up has none yet.
-func (w *world) appendsFrom() map[string]int64 {
+// appendOffsets is how far the cells' append logs have come; a cell that was never up has none yet.
+func (w *cluster) appendOffsets() map[string]int64 {
 	out := map[string]int64{}
 	for _, c := range w.cells() {
 		for _, name := range c.names() {
@@ -285,7 +285,7 @@ func (w *world) appendsFrom() map[string]int64 {
 }
 
 // copyAppends writes what the cells appended since into one file of the drill.
-func (w *world) copyAppends(name string, from map[string]int64) (file string, err error) {
+func (w *cluster) copyAppends(name string, from map[string]int64) (file string, err error) {
 	file = filepath.Join(w.cfg.Dir, name+".append.jsonl")
 	out, err := os.Create(file)
 	if err != nil {

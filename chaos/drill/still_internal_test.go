@@ -24,7 +24,7 @@ func TestResult_SaysNothing(t *testing.T) {
 		"no fault made, machine stood":    {Result{Stood: time.Second, Err: errors.New("not settled")}, true},
 		"green":                           {Result{Stood: time.Second}, false},
 	} {
-		if got := c.r.saysNothing(); got != c.want {
+		if got := c.r.explainedByStall(); got != c.want {
 			t.Errorf("%s: %v", name, got)
 		}
 	}

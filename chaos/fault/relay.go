@@ -32,26 +32,26 @@ type Conditions struct {
 }
 
 const (
-	datagramMax = 1 << 16
-	flowsMax    = 1024
-	// queueMax bounds the datagrams that are delayed at once, per direction of a flow.
-	queueMax = 1 << 14
-	// idleMax is after how long without an answer a flow is forgotten.
-	idleMax = 60 * time.Second
+	maxDatagramBytes = 1 << 16
+	maxFlows         = 1024
+	// maxQueued bounds the datagrams that are delayed at once, per direction of a flow.
+	maxQueued = 1 << 14
+	// idleTimeout is after how long without an answer a flow is forgotten.
+	idleTimeout = 60 * time.Second
 )
 
 // Relay passes UDP datagrams on: each client has a flow with a socket of its own
 // towards the target, so that answers find back.
 type Relay struct {
-	mu    sync.Mutex
-	ways  [2]Conditions
-	ends  []*end
-	close chan struct{}
-	work  sync.WaitGroup
+	mu          sync.Mutex
+	byDirection [2]Conditions
+	endpoints   []*endpoint
+	close       chan struct{}
+	work        sync.WaitGroup
 }
 
-// end is one address that the relay listens at, and its target.
-type end struct {
+// endpoint is one address that the relay listens at, and its target.
+type endpoint struct {
 	r      *Relay
 	listen *net.UDPConn
 	target *net.UDPAddr
@@ -62,7 +62,7 @@ type end struct {
 
 type flow struct {
 	conn     *net.UDPConn // to the target
-	up, down *line
+	up, down *delayQueue
 }
 
 // NewRelay listens at the keys of targets (host:port, UDP) and passes on to their
@@ -74,8 +74,8 @@ func NewRelay(targets map[string]string) (*Relay, error) {
 			return nil, errors.Join(err, r.Close())
 		}
 	}
-	for _, e := range r.ends {
-		r.work.Go(e.read)
+	for _, e := range r.endpoints {
+		r.work.Go(e.forwardRequests)
 	}
 	return r, nil
 }
@@ -93,7 +93,7 @@ func (r *Relay) add(from, to string) error {
 	if err != nil {
 		return fmt.Errorf("relay: %w", err)
 	}
-	r.ends = append(r.ends, &end{r: r, listen: conn, target: target, flows: map[netip.AddrPort]*flow{}})
+	r.endpoints = append(r.endpoints, &endpoint{r: r, listen: conn, target: target, flows: map[netip.AddrPort]*flow{}})
 	return nil
 }
 
@@ -102,16 +102,16 @@ func (r *Relay) Set(d Direction, c Conditions) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if d == Both {
-		r.ways = [2]Conditions{c, c}
+		r.byDirection = [2]Conditions{c, c}
 		return
 	}
-	r.ways[d] = c
+	r.byDirection[d] = c
 }
 
 func (r *Relay) conditions(d Direction) Conditions {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.ways[d]
+	return r.byDirection[d]
 }
 
 // Close ends the relay and waits for its goroutines.
@@ -126,7 +126,7 @@ func (r *Relay) Close() error {
 	close(r.close)
 	r.mu.Unlock()
 	var errs []error
-	for _, e := range r.ends {
+	for _, e := range r.endpoints {
 		errs = append(errs, e.listen.Close())
 		e.mu.Lock()
 		for _, f := range e.flows {
@@ -138,28 +138,28 @@ func (r *Relay) Close() error {
 	return errors.Join(errs...)
 }
 
-// read takes what clients send.
-func (e *end) read() {
-	buf := make([]byte, datagramMax)
+// forwardRequests takes what clients send.
+func (e *endpoint) forwardRequests() {
+	buf := make([]byte, maxDatagramBytes)
 	for {
 		n, from, err := e.listen.ReadFromUDPAddrPort(buf)
 		if err != nil {
 			return // closed
 		}
 		if f := e.flow(from); f != nil {
-			f.up.pass(buf[:n])
+			f.up.forward(buf[:n])
 		}
 	}
 }
 
 // flow finds or makes a client's flow; nil when there are too many.
-func (e *end) flow(from netip.AddrPort) *flow {
+func (e *endpoint) flow(from netip.AddrPort) *flow {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if f := e.flows[from]; f != nil {
 		return f
 	}
-	if len(e.flows) >= flowsMax {
+	if len(e.flows) >= maxFlows {
 		return nil
 	}
 	conn, err := net.DialUDP("udp", nil, e.target)
@@ -167,24 +167,24 @@ func (e *end) flow(from netip.AddrPort) *flow {
 		return nil
 	}
 	f := &flow{conn: conn}
-	f.up = newLine(e.r, Up, func(b []byte) { _, _ = conn.Write(b) })                            // a lost datagram is a lost datagram
-	f.down = newLine(e.r, Down, func(b []byte) { _, _ = e.listen.WriteToUDPAddrPort(b, from) }) // as above
+	f.up = newDelayQueue(e.r, Up, func(b []byte) { _, _ = conn.Write(b) })                            // a lost datagram is a lost datagram
+	f.down = newDelayQueue(e.r, Down, func(b []byte) { _, _ = e.listen.WriteToUDPAddrPort(b, from) }) // as above
 	e.flows[from] = f
-	e.r.work.Go(func() { e.answers(from, f) })
+	e.r.work.Go(func() { e.forwardResponses(from, f) })
 	e.r.work.Go(f.up.run)
 	e.r.work.Go(f.down.run)
 	return f
 }
 
-// answers takes what the target sends to one client, until it is idle.
-func (e *end) answers(from netip.AddrPort, f *flow) {
-	buf := make([]byte, datagramMax)
+// forwardResponses takes what the target sends to one client, until it is idle.
+func (e *endpoint) forwardResponses(from netip.AddrPort, f *flow) {
+	buf := make([]byte, maxDatagramBytes)
 	for {
-		_ = f.conn.SetReadDeadline(time.Now().Add(idleMax)) // fails only when closed, as the read will
+		_ = f.conn.SetReadDeadline(time.Now().Add(idleTimeout)) // fails only when closed, as the read will
 		n, err := f.conn.Read(buf)
 		switch {
 		case err == nil:
-			f.down.pass(buf[:n])
+			f.down.forward(buf[:n])
 			continue
 		case isRefused(err): // nobody listens there now: it may again
 			continue
@@ -199,31 +199,31 @@ func (e *end) answers(from netip.AddrPort, f *flow) {
 	}
 }
 
-// line is one direction of a flow. What is not delayed passes at once; the rest
+// delayQueue is one direction of a flow. What is not delayed passes at once; the rest
 // queues, in order.
-type line struct {
-	r    *Relay
-	way  Direction
-	send func([]byte)
-	wake chan struct{} // holds one
-	stop chan struct{}
+type delayQueue struct {
+	r         *Relay
+	direction Direction
+	send      func([]byte)
+	wake      chan struct{} // holds one
+	stop      chan struct{}
 
 	mu    sync.Mutex
-	queue []late
+	queue []delayedDatagram
 	last  time.Time // when the last one queued is due
 }
 
-type late struct {
+type delayedDatagram struct {
 	due  time.Time
 	data []byte
 }
 
-func newLine(r *Relay, way Direction, send func([]byte)) *line {
-	return &line{r: r, way: way, send: send, wake: make(chan struct{}, 1), stop: make(chan struct{})}
+func newDelayQueue(r *Relay, direction Direction, send func([]byte)) *delayQueue {
+	return &delayQueue{r: r, direction: direction, send: send, wake: make(chan struct{}, 1), stop: make(chan struct{})}
 }
 
-func (l *line) pass(b []byte) {
-	c := l.r.conditions(l.way)
+func (l *delayQueue) forward(b []byte) {
+	c := l.r.conditions(l.direction)
 	if c.Cut || (c.Loss > 0 && rand.Float64() < c.Loss) {
 		return
 	}
@@ -234,7 +234,7 @@ func (l *line) pass(b []byte) {
 		return
 	}
 	defer l.mu.Unlock()
-	if len(l.queue) >= queueMax {
+	if len(l.queue) >= maxQueued {
 		return
 	}
 	due := time.Now().Add(c.Delay)
@@ -245,7 +245,7 @@ func (l *line) pass(b []byte) {
 		due = l.last
 	}
 	l.last = due
-	l.queue = append(l.queue, late{due, append([]byte(nil), b...)})
+	l.queue = append(l.queue, delayedDatagram{due, append([]byte(nil), b...)})
 	select {
 	case l.wake <- struct{}{}:
 	default:
@@ -253,7 +253,7 @@ func (l *line) pass(b []byte) {
 }
 
 // run sends what is late when it is due.
-func (l *line) run() {
+func (l *delayQueue) run() {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {

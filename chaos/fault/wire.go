@@ -28,9 +28,9 @@ type Weather struct {
 	Cut bool
 }
 
-// outputMax is how long a side may leave what is sent to it unread before its
+// writeTimeout is how long a side may leave what is sent to it unread before its
 // connection is reset: longer than any engine stands still.
-const outputMax = 2 * time.Minute
+const writeTimeout = 2 * time.Minute
 
 // Wire passes TCP connections on to a target, through a toxiproxy whose one toxic
 // is the weather. It is in the chain from the beginning: to take a toxic out of a
@@ -38,10 +38,10 @@ const outputMax = 2 * time.Minute
 type Wire struct {
 	proxy *toxiproxy.Proxy
 
-	mu      sync.Mutex
-	weather Weather
-	changed chan struct{} // closed and renewed by Set
-	met     atomic.Int64  // pieces that the weather did something to
+	mu       sync.Mutex
+	faults   Weather
+	changed  chan struct{} // closed and renewed by Set
+	affected atomic.Int64  // pieces that the weather did something to
 }
 
 // NewWire listens at one address (host:port) and passes on to another. Close ends it.
@@ -50,13 +50,13 @@ func NewWire(listen, target string) (*Wire, error) {
 	toxics.Register("weather", new(toxic))
 	server := toxiproxy.NewServer(toxiproxy.NewMetricsContainer(nil), zerolog.Nop())
 	w.proxy = toxiproxy.NewProxy(server, target, listen, target)
-	for _, way := range []stream.Direction{stream.Upstream, stream.Downstream} {
+	for _, direction := range []stream.Direction{stream.Upstream, stream.Downstream} {
 		// With this one in the chain toxiproxy ends connections by a reset; it does
 		// nothing else where it is never toxic.
-		if err := w.add(way, "reset_peer", 0, nil); err != nil {
+		if err := w.add(direction, "reset_peer", 0, nil); err != nil {
 			return nil, err
 		}
-		if err := w.add(way, "weather", 1, &toxic{wire: w, answers: way == stream.Downstream}); err != nil {
+		if err := w.add(direction, "weather", 1, &toxic{wire: w, downstream: direction == stream.Downstream}); err != nil {
 			return nil, err
 		}
 	}
@@ -67,11 +67,11 @@ func NewWire(listen, target string) (*Wire, error) {
 }
 
 // add puts a toxic into the chain; it becomes t, if that is not nil.
-func (w *Wire) add(way stream.Direction, kind string, toxicity float64, t *toxic) error {
-	order := fmt.Sprintf(`{"type": %q, "stream": %q, "toxicity": %v}`, kind, way, toxicity)
-	in, err := w.proxy.Toxics.AddToxicJson(strings.NewReader(order))
+func (w *Wire) add(direction stream.Direction, kind string, toxicity float64, t *toxic) error {
+	spec := fmt.Sprintf(`{"type": %q, "stream": %q, "toxicity": %v}`, kind, direction, toxicity)
+	in, err := w.proxy.Toxics.AddToxicJson(strings.NewReader(spec))
 	if err != nil {
-		return fmt.Errorf("wire: %s: %w", order, err)
+		return fmt.Errorf("wire: %s: %w", spec, err)
 	}
 	if t != nil {
 		in.Toxic = t
@@ -80,19 +80,19 @@ func (w *Wire) add(way stream.Direction, kind string, toxicity float64, t *toxic
 }
 
 // Set changes the weather, from now on, and tells how many pieces met the former.
-func (w *Wire) Set(weather Weather) (met int64) {
+func (w *Wire) Set(faults Weather) (affected int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.weather = weather
+	w.faults = faults
 	close(w.changed)
 	w.changed = make(chan struct{})
-	return w.met.Swap(0)
+	return w.affected.Swap(0)
 }
 
-func (w *Wire) now() (Weather, <-chan struct{}) {
+func (w *Wire) current() (Weather, <-chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.weather, w.changed
+	return w.faults, w.changed
 }
 
 // Refuse ends all connections and takes no new ones, as when nobody listens at the
@@ -115,8 +115,8 @@ func (w *Wire) Close() {
 
 // toxic is the weather of one way through a wire, for all connections.
 type toxic struct {
-	wire    *Wire
-	answers bool
+	wire       *Wire
+	downstream bool
 }
 
 // Pipe implements toxics.Toxic: it takes one way of one connection from its beginning
@@ -124,8 +124,8 @@ type toxic struct {
 func (t *toxic) Pipe(stub *toxics.ToxicStub) {
 	in, lost := stub.Input, false
 	for open := true; open; {
-		now, changed := t.wire.now()
-		if lost && !now.Cut {
+		faults, changed := t.wire.current()
+		if lost && !faults.Cut {
 			break
 		}
 		select {
@@ -133,12 +133,12 @@ func (t *toxic) Pipe(stub *toxics.ToxicStub) {
 			return
 		case <-changed:
 		case c := <-in:
-			if !now.Cut {
-				open = c != nil && t.pass(stub, c, now)
+			if !faults.Cut {
+				open = c != nil && t.forward(stub, c, faults)
 				continue
 			}
 			lost = true
-			t.wire.met.Add(1)
+			t.wire.affected.Add(1)
 			if c == nil { // the end, of which nobody is told
 				in = nil
 			}
@@ -150,19 +150,19 @@ func (t *toxic) Pipe(stub *toxics.ToxicStub) {
 	}
 }
 
-// pass sends a piece on when it is due; false if the connection ends in its place.
-func (t *toxic) pass(stub *toxics.ToxicStub, c *stream.StreamChunk, now Weather) bool {
-	if now.Reset > 0 && rand.Float64() < now.Reset {
-		t.wire.met.Add(1)
+// forward sends a piece on when it is due; false if the connection ends in its place.
+func (t *toxic) forward(stub *toxics.ToxicStub, c *stream.StreamChunk, faults Weather) bool {
+	if faults.Reset > 0 && rand.Float64() < faults.Reset {
+		t.wire.affected.Add(1)
 		return false
 	}
-	if t.answers && now.Delay > 0 {
-		t.wire.met.Add(1)
-		due := time.NewTimer(time.Until(c.Timestamp.Add(now.Delay)))
+	if t.downstream && faults.Delay > 0 {
+		t.wire.affected.Add(1)
+		due := time.NewTimer(time.Until(c.Timestamp.Add(faults.Delay)))
 		defer due.Stop()
 		<-due.C
 	}
-	return stub.WriteOutput(c, outputMax) == nil
+	return stub.WriteOutput(c, writeTimeout) == nil
 }
 
 // GetBufferSize implements toxics.BufferedToxic: so many pieces are delayed at once.

@@ -29,23 +29,23 @@ type Origin struct {
 }
 
 const (
-	sealOpens  = " ⟦"
-	sealCloses = "⟧"
+	sealPrefix = " ⟦"
+	sealSuffix = "⟧"
 )
 
 // Seal is a text with its origin.
 func (s Sealer) Seal(text string, o Origin) string {
-	return text + sealOpens + strings.Join([]string{string(o.Workspace), string(o.Channel), o.ClientMsgID, s.mac(text, o)}, " ") + sealCloses
+	return text + sealPrefix + strings.Join([]string{string(o.Workspace), string(o.Channel), o.ClientMsgID, s.mac(text, o)}, " ") + sealSuffix
 }
 
 // Unseal reads a sealed text; ok is false when it carries no seal, or a false one.
 func (s Sealer) Unseal(sealed string) (text string, o Origin, ok bool) {
-	body, found := strings.CutSuffix(sealed, sealCloses)
-	at := strings.LastIndex(body, sealOpens)
+	body, found := strings.CutSuffix(sealed, sealSuffix)
+	at := strings.LastIndex(body, sealPrefix)
 	if !found || at < 0 {
 		return sealed, Origin{}, false
 	}
-	parts := strings.Split(body[at+len(sealOpens):], " ")
+	parts := strings.Split(body[at+len(sealPrefix):], " ")
 	if len(parts) != 4 {
 		return sealed, Origin{}, false
 	}

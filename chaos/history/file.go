@@ -63,8 +63,8 @@ func (r *Recorder) Close() error {
 	return err
 }
 
-// lineBytesMax bounds a line: the largest event is a hello of 10,000 channels.
-const lineBytesMax = 8 << 20
+// maxLineBytes bounds a line: the largest event is a hello of 10,000 channels.
+const maxLineBytes = 8 << 20
 
 // Read calls do with each record of a history, in order, until it fails.
 func Read(name string, do func(Record) error) error {
@@ -74,7 +74,7 @@ func Read(name string, do func(Record) error) error {
 	}
 	defer func() { _ = f.Close() }() // only read
 	lines := bufio.NewScanner(f)
-	lines.Buffer(make([]byte, 0, 64<<10), lineBytesMax)
+	lines.Buffer(make([]byte, 0, 64<<10), maxLineBytes)
 	for n := 1; lines.Scan(); n++ {
 		var r Record
 		if err := json.Unmarshal(lines.Bytes(), &r); err != nil {

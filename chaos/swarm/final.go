@@ -22,7 +22,7 @@ func (s *Swarm) Conclude(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		err = s.conclude(ctx, c, p, seen)
+		err = s.recordFinalState(ctx, c, p, seen)
 		c.Close()
 		if err != nil {
 			return fmt.Errorf("final state, as %s: %w", p.Name, err)
@@ -31,8 +31,8 @@ func (s *Swarm) Conclude(ctx context.Context) error {
 	return nil
 }
 
-func (s *Swarm) conclude(ctx context.Context, c *client.Client, p Person, seen map[topology.ChannelID]bool) error {
-	heads, err := headsOf(ctx, c)
+func (s *Swarm) recordFinalState(ctx context.Context, c *client.Client, p Person, seen map[topology.ChannelID]bool) error {
+	heads, err := channelHeads(ctx, c)
 	if err != nil {
 		return fmt.Errorf("hello: %w", err)
 	}
@@ -41,7 +41,7 @@ func (s *Swarm) conclude(ctx context.Context, c *client.Client, p Person, seen m
 			continue
 		}
 		seen[ch] = true
-		if err := s.channel(ctx, c, p, ch, rev); err != nil {
+		if err := s.recordChannel(ctx, c, p, ch, rev); err != nil {
 			return fmt.Errorf("channel %s: %w", ch, err)
 		}
 	}
@@ -59,8 +59,8 @@ func (s *Swarm) conclude(ctx context.Context, c *client.Client, p Person, seen m
 	return nil
 }
 
-// headsOf is where the user's channels stand, by a new socket's hello.
-func headsOf(ctx context.Context, c *client.Client) (map[topology.ChannelID]topology.Rev, error) {
+// channelHeads is where the user's channels stand, by a new socket's hello.
+func channelHeads(ctx context.Context, c *client.Client) (map[topology.ChannelID]topology.Rev, error) {
 	socket, err := c.Dial(ctx, false)
 	if err != nil {
 		return nil, err
@@ -81,7 +81,7 @@ func headsOf(ctx context.Context, c *client.Client) (map[topology.ChannelID]topo
 	return out, nil
 }
 
-func (s *Swarm) channel(ctx context.Context, c *client.Client, p Person, ch topology.ChannelID, rev topology.Rev) error {
+func (s *Swarm) recordChannel(ctx context.Context, c *client.Client, p Person, ch topology.ChannelID, rev topology.Rev) error {
 	info, err := c.Channel(ctx, ch)
 	if err != nil {
 		return fmt.Errorf("its row: %w", err)
@@ -99,9 +99,9 @@ func (s *Swarm) channel(ctx context.Context, c *client.Client, p Person, ch topo
 		for _, m := range page.Messages {
 			head.Seq = m.Seq
 			after = m.MessageID
-			s.final(p, m)
+			s.recordMessage(p, m)
 			if m.ReplyCount > 0 {
-				if err := s.thread(ctx, c, p, m); err != nil {
+				if err := s.recordThread(ctx, c, p, m); err != nil {
 					return err
 				}
 			}
@@ -131,7 +131,7 @@ func members(ctx context.Context, c *client.Client, ch topology.ChannelID) ([]to
 	}
 }
 
-func (s *Swarm) thread(ctx context.Context, c *client.Client, p Person, root chat.Message) error {
+func (s *Swarm) recordThread(ctx context.Context, c *client.Client, p Person, root chat.Message) error {
 	after := topology.MessageID("")
 	for {
 		page, err := c.Replies(ctx, root.ChannelID, root.MessageID, after, chat.PageMax)
@@ -140,7 +140,7 @@ func (s *Swarm) thread(ctx context.Context, c *client.Client, p Person, root cha
 		}
 		for _, m := range page.Messages {
 			after = m.MessageID
-			s.final(p, m)
+			s.recordMessage(p, m)
 		}
 		if !page.HasMore || len(page.Messages) == 0 {
 			return nil
@@ -148,7 +148,7 @@ func (s *Swarm) thread(ctx context.Context, c *client.Client, p Person, root cha
 	}
 }
 
-func (s *Swarm) final(p Person, m chat.Message) {
+func (s *Swarm) recordMessage(p Person, m chat.Message) {
 	r := history.Record{
 		Kind: history.Final, Workspace: p.Workspace, Channel: m.ChannelID, MessageID: m.MessageID, Seq: m.Seq, User: m.UserID, Text: m.Text,
 		ClientMsgID: m.ClientMsgID, Replies: int(m.ReplyCount), //nolint:gosec // far below
@@ -163,10 +163,10 @@ func (s *Swarm) final(p Person, m chat.Message) {
 func (s *Swarm) Settle(ctx context.Context) error {
 	t := time.NewTicker(50 * time.Millisecond)
 	defer t.Stop()
-	for int(s.open.Load()) < len(s.people) {
+	for int(s.open.Load()) < len(s.users) {
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%d of %d sockets are open: %w", s.open.Load(), len(s.people), ctx.Err())
+			return fmt.Errorf("%d of %d sockets are open: %w", s.open.Load(), len(s.users), ctx.Err())
 		case <-t.C:
 		}
 	}

@@ -24,17 +24,17 @@ type Line struct {
 // Script is what people say, in order of time.
 type Script []Line
 
-// textMax bounds a line's text in runes: what a seal adds must fit, too.
-const textMax = 2000
+// maxTextRunes bounds a line's text in runes: what a seal adds must fit, too.
+const maxTextRunes = 2000
 
-// gapMax bounds the silences of a script, at speed 1: a community sleeps, a test
+// maxGap bounds the silences of a script, at speed 1: a community sleeps, a test
 // need not.
-const gapMax = 30 * time.Second
+const maxGap = 30 * time.Second
 
 // Replay is the conversations of an export's channels, interleaved by how long
 // after its channel's beginning each message came, with threads.
 func Replay(e *slack.Export) (Script, error) {
-	type said struct {
+	type exportedLine struct {
 		Line
 		ts, root chat.Timestamp
 	}
@@ -42,19 +42,19 @@ func Replay(e *slack.Export) (Script, error) {
 	for i, u := range e.Users {
 		authors[u.ID] = i
 	}
-	var all []said
+	var all []exportedLine
 	for c := range e.Channels {
 		at, last := time.Duration(0), e.Channels[c].First
 		for m, err := range e.Channels[c].Messages() {
 			if err != nil {
 				return nil, err
 			}
-			at += min(m.TS.Time().Sub(last.Time()), gapMax)
+			at += min(m.TS.Time().Sub(last.Time()), maxGap)
 			last = m.TS
-			all = append(all, said{Line{At: at, Author: authors[m.User], Channel: c, Text: cut(m.Text), Root: -1}, m.TS, m.Root})
+			all = append(all, exportedLine{Line{At: at, Author: authors[m.User], Channel: c, Text: normalizeText(m.Text), Root: -1}, m.TS, m.Root})
 		}
 	}
-	slices.SortStableFunc(all, func(a, b said) int { return cmp.Compare(a.At, b.At) })
+	slices.SortStableFunc(all, func(a, b exportedLine) int { return cmp.Compare(a.At, b.At) })
 	lines := make([]map[chat.Timestamp]int, len(e.Channels)) // of the messages that have been said, by channel
 	out := make(Script, len(all))
 	for i, s := range all {
@@ -70,13 +70,13 @@ func Replay(e *slack.Export) (Script, error) {
 	return out, nil
 }
 
-func cut(text string) string {
+func normalizeText(text string) string {
 	text = strings.TrimSpace(text)
 	if text == "" {
 		return "…"
 	}
-	if r := []rune(text); len(r) > textMax {
-		return string(r[:textMax])
+	if r := []rune(text); len(r) > maxTextRunes {
+		return string(r[:maxTextRunes])
 	}
 	return text
 }

@@ -56,32 +56,32 @@ type Config struct {
 
 // Swarm is a swarm at work. New, then Run once.
 type Swarm struct {
-	cfg    Config
-	people []*person
-	open   atomic.Int64
-	frames atomic.Int64
-	busy   atomic.Int64
-	// recited is set when every line was handed out.
-	recited atomic.Bool
-	keys    atomic.Uint64
-	run     int64
+	cfg      Config
+	users    []*simUser
+	open     atomic.Int64
+	frames   atomic.Int64
+	inFlight atomic.Int64
+	// scriptDone is set when every line was handed out.
+	scriptDone atomic.Bool
+	keys       atomic.Uint64
+	run        int64
 
 	mu       sync.Mutex
-	posts    map[string]*tally // by role
-	lines    map[int]spoken    // by line: what may be replied to
-	unsaid   int
+	posts    map[string]*postStats // by role
+	lines    map[int]postedMessage // by line: what may be replied to
+	skipped  int
 	scripted int
 }
 
-type spoken struct {
+type postedMessage struct {
 	channel topology.ChannelID
 	id      topology.MessageID
 }
 
-// tally is the posts of one role.
-type tally struct {
+// postStats is the posts of one role.
+type postStats struct {
 	ok, failed, unknown int64
-	took                *hdrhistogram.Histogram // µs
+	latency             *hdrhistogram.Histogram // µs
 }
 
 // New checks its arguments and connects to nothing.
@@ -96,39 +96,39 @@ func New(cfg Config) (*Swarm, error) {
 	case cfg.OpMax < time.Second || cfg.OpMax > 5*time.Minute:
 		return nil, problem.Field("op_max", "must be 1 s to 5 min")
 	}
-	s := &Swarm{cfg: cfg, posts: map[string]*tally{}, lines: map[int]spoken{}, run: time.Now().UnixMilli()}
+	s := &Swarm{cfg: cfg, posts: map[string]*postStats{}, lines: map[int]postedMessage{}, run: time.Now().UnixMilli()}
 	for i, p := range cfg.People {
 		if len(p.Channels) == 0 {
 			return nil, problem.Field("people", "%s has no channel to talk in", p.Name)
 		}
-		made, err := newPerson(s, p, i)
+		made, err := newSimUser(s, p, i)
 		if err != nil {
 			return nil, err
 		}
-		s.people = append(s.people, made)
+		s.users = append(s.users, made)
 	}
 	return s, nil
 }
 
 // Run connects everybody and has them talk until talk ends; they listen until
 // ctx ends.
-func (s *Swarm) Run(ctx, talk context.Context) {
+func (s *Swarm) Run(ctx, postCtx context.Context) {
 	var all sync.WaitGroup
-	for _, p := range s.people {
-		all.Go(func() { p.run(ctx, talk) })
+	for _, p := range s.users {
+		all.Go(func() { p.run(ctx, postCtx) })
 	}
-	s.recite(talk)
+	s.playScript(postCtx)
 	all.Wait()
-	for _, p := range s.people {
+	for _, p := range s.users {
 		p.close()
 	}
 }
 
-// recite hands the lines out, each in its time. Who is behind leaves lines unsaid:
+// playScript hands the lines out, each in its time. Who is behind leaves lines unsaid:
 // what is measured must not depend on how slow the answers are.
-func (s *Swarm) recite(ctx context.Context) {
+func (s *Swarm) playScript(ctx context.Context) {
 	began := time.Now()
-	defer s.recited.Store(true)
+	defer s.scriptDone.Store(true)
 	for round := 0; ; round++ {
 		for i, l := range s.cfg.Script {
 			due := began.Add(time.Duration(float64(l.At) / s.cfg.Speed))
@@ -138,7 +138,7 @@ func (s *Swarm) recite(ctx context.Context) {
 			if ctx.Err() != nil {
 				return
 			}
-			s.hand(ctx, s.people[l.Author%len(s.people)], task{line: round*len(s.cfg.Script) + i, Line: l})
+			s.dispatch(ctx, s.users[l.Author%len(s.users)], task{line: round*len(s.cfg.Script) + i, Line: l})
 		}
 		if !s.cfg.Loop {
 			return
@@ -147,8 +147,8 @@ func (s *Swarm) recite(ctx context.Context) {
 	}
 }
 
-// hand gives a person a line, if there is room for it; flat out it waits for that.
-func (s *Swarm) hand(ctx context.Context, p *person, t task) {
+// dispatch gives a person a line, if there is room for it; flat out it waits for that.
+func (s *Swarm) dispatch(ctx context.Context, p *simUser, t task) {
 	select {
 	case p.queue <- t:
 		s.count(1, 0)
@@ -166,32 +166,32 @@ func (s *Swarm) hand(ctx context.Context, p *person, t task) {
 	}
 }
 
-func (s *Swarm) count(scripted, unsaid int) {
+func (s *Swarm) count(scripted, skipped int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.scripted += scripted
-	s.unsaid += unsaid
+	s.skipped += skipped
 }
 
-// key is a client_msg_id that no other message of any run has.
-func (s *Swarm) key(name string) string {
+// newClientMsgID is a client_msg_id that no other message of any run has.
+func (s *Swarm) newClientMsgID(name string) string {
 	return fmt.Sprintf("%s-%d-%d", name, s.run, s.keys.Add(1))
 }
 
-// linesMax bounds what is remembered to be replied to.
-const linesMax = 100_000
+// maxThreadRoots bounds what is remembered to be replied to.
+const maxThreadRoots = 100_000
 
-// said remembers a top-level message.
-func (s *Swarm) said(line int, ch topology.ChannelID, id topology.MessageID, top bool) {
+// addThreadRoot remembers a top-level message.
+func (s *Swarm) addThreadRoot(line int, ch topology.ChannelID, id topology.MessageID, top bool) {
 	if !top {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.lines) >= linesMax {
+	if len(s.lines) >= maxThreadRoots {
 		clear(s.lines)
 	}
-	s.lines[line%len(s.cfg.Script)] = spoken{ch, id}
+	s.lines[line%len(s.cfg.Script)] = postedMessage{ch, id}
 }
 
 // rootOf is the message that a line became, if it was said in the channel.
@@ -202,20 +202,20 @@ func (s *Swarm) rootOf(line int, ch topology.ChannelID) (topology.MessageID, boo
 	return at.id, ok && at.channel == ch
 }
 
-// took notes how a post went.
-func (s *Swarm) took(role string, d time.Duration, err error) {
+// observePost notes how a post went.
+func (s *Swarm) observePost(role string, d time.Duration, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t := s.posts[role]
 	if t == nil {
-		t = &tally{took: hdrhistogram.New(1, int64(10*time.Minute/time.Microsecond), 3)}
+		t = &postStats{latency: hdrhistogram.New(1, int64(10*time.Minute/time.Microsecond), 3)}
 		s.posts[role] = t
 	}
 	switch {
 	case err == nil:
 		t.ok++
-		_ = t.took.RecordValue(min(d.Microseconds(), t.took.HighestTrackableValue())) // in range
-	case notDone(err):
+		_ = t.latency.RecordValue(min(d.Microseconds(), t.latency.HighestTrackableValue())) // in range
+	case isRejected(err):
 		t.failed++
 	default:
 		t.unknown++
@@ -223,19 +223,19 @@ func (s *Swarm) took(role string, d time.Duration, err error) {
 }
 
 // MarkRead has one of the people mark now what it has seen last, and waits for the answer.
-func (s *Swarm) MarkRead(ctx context.Context, person int) { s.people[person].markLast(ctx) }
+func (s *Swarm) MarkRead(ctx context.Context, user int) { s.users[user].markLatestRead(ctx) }
 
 // Recited reports whether every line was handed out, and taken up by its speaker.
 func (s *Swarm) Recited() bool {
-	return s.recited.Load() && !slices.ContainsFunc(s.people, func(p *person) bool { return len(p.queue) > 0 })
+	return s.scriptDone.Load() && !slices.ContainsFunc(s.users, func(p *simUser) bool { return len(p.queue) > 0 })
 }
 
 // Idle reports whether nobody has a post under way.
-func (s *Swarm) Idle() bool { return s.busy.Load() == 0 }
+func (s *Swarm) Idle() bool { return s.inFlight.Load() == 0 }
 
 // Knows reports whether a person was told of a channel since it connected.
 func (s *Swarm) Knows(name string, ch topology.ChannelID) bool {
-	for _, p := range s.people {
+	for _, p := range s.users {
 		if p.Name == name {
 			p.mu.Lock()
 			defer p.mu.Unlock()
@@ -263,7 +263,7 @@ type Progress struct {
 func (s *Swarm) Progress(role string) Progress {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out := Progress{Open: s.open.Load(), Frames: s.frames.Load(), Scripted: s.scripted, Unsaid: s.unsaid}
+	out := Progress{Open: s.open.Load(), Frames: s.frames.Load(), Scripted: s.scripted, Unsaid: s.skipped}
 	for r, t := range s.posts {
 		if role != "" && r != role {
 			continue
@@ -271,9 +271,9 @@ func (s *Swarm) Progress(role string) Progress {
 		out.OK += t.ok
 		out.Failed += t.failed
 		out.Unknown += t.unknown
-		out.P50US = max(out.P50US, t.took.ValueAtQuantile(50))
-		out.P99US = max(out.P99US, t.took.ValueAtQuantile(99))
-		out.MaxUS = max(out.MaxUS, t.took.Max())
+		out.P50US = max(out.P50US, t.latency.ValueAtQuantile(50))
+		out.P99US = max(out.P99US, t.latency.ValueAtQuantile(99))
+		out.MaxUS = max(out.MaxUS, t.latency.Max())
 	}
 	return out
 }

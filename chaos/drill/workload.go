@@ -23,21 +23,21 @@ import (
 // Sizes of a drill's swarm, and its pace. The control swarm lives in the other
 // cell and comes in through its own region's edge.
 const (
-	users      = 24
-	channels   = 12
-	membersPer = 16
-	controlAll = 6
-	postsPerS  = 50
-	opMax      = 60 * time.Second
-	swarmHome  = "acme"
-	controlled = "globex"
-	noisyHome  = "initech" // in the swarm's cell
+	users             = 24
+	channels          = 12
+	membersPerChannel = 16
+	controlUsers      = 6
+	postsPerS         = 50
+	opTimeout         = 60 * time.Second
+	swarmWorkspace    = "acme"
+	controlWorkspace  = "globex"
+	noisyWorkspace    = "initech" // in the swarm's cell
 )
 
-// crew is the people of one drill: the swarm, and the history that it writes.
-type crew struct {
+// workload is the people of one drill: the swarm, and the history that it writes.
+type workload struct {
 	*swarm.Swarm
-	people []swarm.Person
+	users  []swarm.Person
 	rec    *history.Recorder
 	seal   history.Sealer
 	file   string
@@ -45,7 +45,7 @@ type crew struct {
 	mu     sync.Mutex
 }
 
-func (w *world) seed(ctx context.Context, workspace, prefix string, users, channels, members int) (swarm.Seeded, error) {
+func (w *cluster) seed(ctx context.Context, workspace, prefix string, users, channels, members int) (swarm.Seeded, error) {
 	b, err := w.cli(ctx, "seed", "--workspace", workspace, "--prefix", prefix, "--users", strconv.Itoa(users),
 		"--channels", strconv.Itoa(channels), "--members-per-channel", strconv.Itoa(members), "-o", "json")
 	if err != nil {
@@ -54,63 +54,63 @@ func (w *world) seed(ctx context.Context, workspace, prefix string, users, chann
 	return swarm.ReadSeeded(b)
 }
 
-// muster makes a drill's people and channels, all new.
-func (w *world) muster(ctx context.Context, d Drill, name string) (*crew, error) {
-	in, err := w.seed(ctx, swarmHome, name, users, channels, membersPer)
+// newWorkload makes a drill's people and channels, all new.
+func (w *cluster) newWorkload(ctx context.Context, d Drill, name string) (*workload, error) {
+	in, err := w.seed(ctx, swarmWorkspace, name, users, channels, membersPerChannel)
 	if err != nil {
 		return nil, err
 	}
-	apart, err := w.seed(ctx, controlled, name, controlAll, 1, controlAll)
+	control, err := w.seed(ctx, controlWorkspace, name, controlUsers, 1, controlUsers)
 	if err != nil {
 		return nil, err
 	}
-	c := &crew{seal: history.NewSealer(history.DefaultKey), file: filepath.Join(w.cfg.Dir, name+".jsonl")}
-	c.people = append(c.people, in.People(history.RoleSwarm, w.eitherEdge)...)
-	c.people = append(c.people, apart.People(history.RoleControl, func(int) []string { return []string{w.regions[1].edge.url()} })...)
-	return c, c.gather(w.cfg.Script, w.cfg.Speed*cmp.Or(d.Speed, 1))
+	c := &workload{seal: history.NewSealer(history.DefaultKey), file: filepath.Join(w.cfg.Dir, name+".jsonl")}
+	c.users = append(c.users, in.People(history.RoleSwarm, w.edgesForUser)...)
+	c.users = append(c.users, control.People(history.RoleControl, func(int) []string { return []string{w.regions[1].edge.url()} })...)
+	return c, c.initSwarm(w.cfg.Script, w.cfg.Speed*cmp.Or(d.Speed, 1))
 }
 
-// eitherEdge has every second person prefer the other region's edge.
-func (w *world) eitherEdge(i int) []string {
+// edgesForUser has every second person prefer the other region's edge.
+func (w *cluster) edgesForUser(i int) []string {
 	return []string{w.regions[i%2].edge.url(), w.regions[(i+1)%2].edge.url()}
 }
 
-// gather makes a swarm of the crew's people, and the file of its history.
-func (c *crew) gather(script swarm.Script, speed float64) (err error) {
+// initSwarm makes a swarm of the crew's people, and the file of its history.
+func (c *workload) initSwarm(script swarm.Script, speed float64) (err error) {
 	_ = os.Remove(c.file) // of a former run
 	if c.rec, err = history.Create(c.file); err != nil {
 		return err
 	}
-	c.Swarm, err = swarm.New(swarm.Config{People: c.people, Script: script, Speed: speed, Loop: true, History: c.rec, Seal: c.seal, OpMax: opMax})
+	c.Swarm, err = swarm.New(swarm.Config{People: c.users, Script: script, Speed: speed, Loop: true, History: c.rec, Seal: c.seal, OpMax: opTimeout})
 	return err
 }
 
-// engage has a crew talk until silence, and listen until leave, which waits for what is on its
+// startWorkload has a crew talk until silence, and listen until leave, which waits for what is on its
 // way, and writes down how everything stands then.
-func (w *world) engage(ctx context.Context, c *crew) (silence context.CancelFunc, leave func() error) {
-	listen, hangUp := context.WithCancel(ctx)
-	talk, silence := context.WithCancel(listen)
+func (w *cluster) startWorkload(ctx context.Context, c *workload) (stopPosting context.CancelFunc, finish func() error) {
+	listen, disconnect := context.WithCancel(ctx)
+	postCtx, stopPosting := context.WithCancel(listen)
 	done := make(chan struct{})
-	go func() { c.Run(listen, talk); close(done) }()
-	return silence, func() error {
-		silence()
-		w.untilQuiet(ctx, c)
+	go func() { c.Run(listen, postCtx); close(done) }()
+	return stopPosting, func() error {
+		stopPosting()
+		w.waitForQuiet(ctx, c)
 		c.rec.Add(history.Record{Kind: history.End})
-		hangUp()
+		disconnect()
 		<-done
 		return errors.Join(c.Conclude(ctx), c.rec.Close())
 	}
 }
 
 // client is a client of the swarm's person i.
-func (w *world) client(i int) (*client.Client, swarm.Person, error) {
-	p := w.swarm.people[i]
+func (w *cluster) client(i int) (*client.Client, swarm.Person, error) {
+	p := w.swarm.users[i]
 	c, err := client.New(client.Config{URL: p.Edges[0], Token: p.Token})
 	return c, p, err
 }
 
-// privateChannel has a person make a private channel and invite others.
-func (w *world) privateChannel(ctx context.Context, by int, with []int) (topology.ChannelID, error) {
+// createPrivateChannel has a person make a private channel and invite others.
+func (w *cluster) createPrivateChannel(ctx context.Context, by int, members []int) (topology.ChannelID, error) {
 	c, p, err := w.client(by)
 	if err != nil {
 		return "", err
@@ -121,26 +121,26 @@ func (w *world) privateChannel(ctx context.Context, by int, with []int) (topolog
 		return "", fmt.Errorf("%s makes a private channel: %w", p.Name, err)
 	}
 	var us []topology.UserID
-	for _, i := range with {
-		us = append(us, w.swarm.people[i].User)
+	for _, i := range members {
+		us = append(us, w.swarm.users[i].User)
 	}
 	_, err = c.AddMembers(ctx, ch.ID, us)
 	return ch.ID, err
 }
 
-func (w *world) remove(ctx context.Context, by int, ch topology.ChannelID, who int) error {
+func (w *cluster) removeMember(ctx context.Context, by int, ch topology.ChannelID, member int) error {
 	c, _, err := w.client(by)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	_, err = c.RemoveMember(ctx, ch, w.swarm.people[who].User)
+	_, err = c.RemoveMember(ctx, ch, w.swarm.users[member].User)
 	return err
 }
 
-// postInto has a person post n messages into a channel, one after the other, on
+// postMessages has a person post n messages into a channel, one after the other, on
 // the record.
-func (w *world) postInto(ctx context.Context, by int, ch topology.ChannelID, n int) error {
+func (w *cluster) postMessages(ctx context.Context, by int, ch topology.ChannelID, n int) error {
 	c, p, err := w.client(by)
 	if err != nil {
 		return err
@@ -169,18 +169,18 @@ func (w *world) postInto(ctx context.Context, by int, ch topology.ChannelID, n i
 	return nil
 }
 
-// silence ends the talk of the drill under way.
-func (w *world) silence() {
+// stopPosting ends the talk of the drill under way.
+func (w *cluster) stopPosting() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.silenced()
+	w.cancelPosting()
 }
 
-// untilGained waits until a person's sockets were told of a channel.
-func (w *world) untilGained(ctx context.Context, who int, ch topology.ChannelID, within time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, within)
+// waitForChannel waits until a person's sockets were told of a channel.
+func (w *cluster) waitForChannel(ctx context.Context, user int, ch topology.ChannelID, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	c, p, err := w.client(who)
+	c, p, err := w.client(user)
 	if err != nil {
 		return err
 	}
@@ -190,17 +190,17 @@ func (w *world) untilGained(ctx context.Context, who int, ch topology.ChannelID,
 			return nil
 		}
 		if sleep.For(ctx, 20*time.Millisecond) != nil {
-			return fmt.Errorf("%s was not told of channel %s within %s", p.Name, ch, within)
+			return fmt.Errorf("%s was not told of channel %s within %s", p.Name, ch, timeout)
 		}
 	}
 }
 
-// logInNew has users who were never seen before open sockets at an edge, be told
+// connectNewClients has users who were never seen before open sockets at an edge, be told
 // hello, and read a page.
-func (w *world) logInNew(ctx context.Context, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, startMax)
+func (w *cluster) connectNewClients(ctx context.Context, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	for _, p := range w.swarm.people[:4] { // tokens that this edge may not have seen yet
+	for _, p := range w.swarm.users[:4] { // tokens that this edge may not have seen yet
 		c, err := client.New(client.Config{URL: w.publicURL(name), Token: p.Token})
 		if err != nil {
 			return err
@@ -215,7 +215,7 @@ func (w *world) logInNew(ctx context.Context, name string) error {
 }
 
 // publicURL is where clients reach an edge.
-func (w *world) publicURL(name string) string {
+func (w *cluster) publicURL(name string) string {
 	for _, r := range w.regions {
 		if string(r.edge.id) == name {
 			return r.edge.url()

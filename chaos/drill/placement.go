@@ -14,23 +14,23 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// inOneCell sees that each workspace is open in the cell where the control plane has it, and in
+// checkPlacement sees that each workspace is open in the cell where the control plane has it, and in
 // no other: the cells are asked as edges ask them.
-func (w *world) inOneCell(ctx context.Context) error {
+func (w *cluster) checkPlacement(ctx context.Context) error {
 	certs, err := w.Certs(pki.Identity{Region: w.regions[0].id, Role: pki.RoleEdge, Name: "asker"})
 	if err != nil {
 		return err
 	}
-	asker, err := pki.LoadBundle(certs)
+	bundle, err := pki.LoadBundle(certs)
 	if err != nil {
 		return err
 	}
-	requests := link.NewRequests(asker.Client(pki.RoleGateway), network.Network{})
+	requests := link.NewRequests(bundle.Client(pki.RoleGateway), network.Network{})
 	defer func() { _ = requests.Close() }() // nothing is under way
-	web := &http.Client{Transport: requests, Timeout: orderMax}
+	web := &http.Client{Transport: requests, Timeout: adminTimeout}
 	open := map[topology.WorkspaceID][]topology.CellID{}
 	for _, c := range w.cells() {
-		routes, err := routesOf(ctx, web, c.gateways[0])
+		routes, err := fetchRoutes(ctx, web, c.gateways[0])
 		if err != nil {
 			return fmt.Errorf("cell %s says nothing of its workspaces: %w", c.id, err)
 		}
@@ -38,17 +38,17 @@ func (w *world) inOneCell(ctx context.Context) error {
 			open[r.Workspace] = append(open[r.Workspace], c.id)
 		}
 	}
-	at, err := w.placed(ctx)
+	at, err := w.placements(ctx)
 	for slug, p := range at {
 		if in := open[p.ID]; len(in) != 1 || string(in[0]) != p.Cell {
-			w.finds("one cell", false, "workspace %s is open in %v; the control plane has it in %s", slug, in, p.Cell)
+			w.reportViolation("one cell", false, "workspace %s is open in %v; the control plane has it in %s", slug, in, p.Cell)
 		}
 	}
 	return err
 }
 
-// routesOf are the workspaces that are open in a gateway's cell.
-func routesOf(ctx context.Context, web *http.Client, g gateway) (routes []cellapi.Route, err error) {
+// fetchRoutes are the workspaces that are open in a gateway's cell.
+func fetchRoutes(ctx context.Context, web *http.Client, g gateway) (routes []cellapi.Route, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+g.api+cellapi.PathWorkspaces, nil)
 	if err != nil {
 		return nil, err

@@ -22,33 +22,33 @@ import (
 	"parley/internal/topology"
 )
 
-// world is the cluster under drill: its processes, the relays between edges and
+// cluster is the cluster under drill: its processes, the relays between edges and
 // cells, the wires between a cell and its engines, and what operators do to it.
-type world struct {
+type cluster struct {
 	*layout
-	cfg    Config
-	procs  map[string]*process.Process
-	relays map[topology.GatewayID]*fault.Relay
-	wires  map[string]*fault.Wire // by engine and node, as cassandra-1
-	web    *http.Client
+	cfg     Config
+	procs   map[string]*process.Process
+	relays  map[topology.GatewayID]*fault.Relay
+	proxies map[string]*fault.Wire // by engine and node, as cassandra-1
+	web     *http.Client
 
-	mu       sync.Mutex
-	silenced context.CancelFunc // ends the talk of the drill under way
-	swarm    *crew              // of the drill under way
-	storm    *stormResult       // of the drill under way
-	apiTook  time.Duration      // the longest operator's write of the drill under way
-	found    []check.Result     // what the drill under way found wrong by itself, beside the checks of its history
+	mu            sync.Mutex
+	cancelPosting context.CancelFunc // ends the talk of the drill under way
+	swarm         *workload          // of the drill under way
+	storm         *stormResult       // of the drill under way
+	apiLatency    time.Duration      // the longest operator's write of the drill under way
+	violations    []check.Result     // what the drill under way found wrong by itself, beside the checks of its history
 }
 
 const (
-	drainMax    = 15 * time.Second
-	drainSpread = 6 * time.Second
-	startMax    = 3 * time.Minute // three new nodes of Cassandra take a minute for their tables on a busy machine
-	orderMax    = 30 * time.Second
+	drainTimeout = 15 * time.Second
+	drainSpread  = 6 * time.Second
+	startTimeout = 3 * time.Minute // three new nodes of Cassandra take a minute for their tables on a busy machine
+	adminTimeout = 30 * time.Second
 )
 
 // scaled is a long time, shorter in the short form.
-func (w *world) scaled(d time.Duration) time.Duration {
+func (w *cluster) scaled(d time.Duration) time.Duration {
 	if w.cfg.Short {
 		return d / 3
 	}
@@ -56,24 +56,24 @@ func (w *world) scaled(d time.Duration) time.Duration {
 }
 
 // rounds is how often something is done again, less often in the short form.
-func (w *world) rounds(n int) int {
+func (w *cluster) rounds(n int) int {
 	if w.cfg.Short {
 		return max(n/5, 1)
 	}
 	return n
 }
 
-// finds notes a broken promise. What only came late, with late, is for the full form to judge.
-func (w *world) finds(name string, late bool, format string, args ...any) {
+// reportViolation notes a broken promise. What only came late, with late, is for the full form to judge.
+func (w *cluster) reportViolation(name string, late bool, format string, args ...any) {
 	if late && w.cfg.Short {
 		return
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.found = append(w.found, check.Result{Name: name, Verdict: check.Violated, Late: late, First: fmt.Sprintf(format, args...)})
+	w.violations = append(w.violations, check.Result{Name: name, Verdict: check.Violated, Late: late, First: fmt.Sprintf(format, args...)})
 }
 
-func (w *world) proc(name string) (*process.Process, error) {
+func (w *cluster) proc(name string) (*process.Process, error) {
 	p := w.procs[name]
 	if p == nil {
 		return nil, fmt.Errorf("there is no process %s", name)
@@ -81,7 +81,7 @@ func (w *world) proc(name string) (*process.Process, error) {
 	return p, nil
 }
 
-func (w *world) kill(names ...string) error {
+func (w *cluster) kill(names ...string) error {
 	for _, n := range names {
 		p, err := w.proc(n)
 		if err == nil {
@@ -95,7 +95,7 @@ func (w *world) kill(names ...string) error {
 }
 
 // cells are all cells, in the order in which workspaces go round them: from region to region.
-func (w *world) cells() (out []cell) {
+func (w *cluster) cells() (out []cell) {
 	for i := range w.regions[0].cells() {
 		for _, r := range w.regions {
 			out = append(out, r.cells()[i])
@@ -105,7 +105,7 @@ func (w *world) cells() (out []cell) {
 }
 
 // servingNames are the processes of all edges, and of all cells but the spare ones.
-func (w *world) servingNames() (out []string) {
+func (w *cluster) servingNames() (out []string) {
 	for _, r := range w.regions {
 		out = append(append(out, r.cell.names()...), string(r.edge.id))
 	}
@@ -114,8 +114,8 @@ func (w *world) servingNames() (out []string) {
 
 // start starts processes that have ended, all at once: some are ready only when
 // the others are there.
-func (w *world) start(ctx context.Context, names ...string) error {
-	ctx, cancel := context.WithTimeout(ctx, startMax)
+func (w *cluster) start(ctx context.Context, names ...string) error {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	errs := make([]error, len(names))
 	var all sync.WaitGroup
@@ -133,7 +133,7 @@ func (w *world) start(ctx context.Context, names ...string) error {
 }
 
 // killAndRestart kills processes, and starts them again after a while.
-func (w *world) killAndRestart(ctx context.Context, after time.Duration, names ...string) error {
+func (w *cluster) killAndRestart(ctx context.Context, after time.Duration, names ...string) error {
 	if err := w.kill(names...); err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func (w *world) killAndRestart(ctx context.Context, after time.Duration, names .
 	return w.start(ctx, names...)
 }
 
-func (w *world) terminateAndRestart(ctx context.Context, name string) error {
+func (w *cluster) terminateAndRestart(ctx context.Context, name string) error {
 	p, err := w.proc(name)
 	if err != nil {
 		return err
@@ -154,8 +154,8 @@ func (w *world) terminateAndRestart(ctx context.Context, name string) error {
 	return w.start(ctx, name)
 }
 
-// without has something done while processes are gone.
-func (w *world) without(ctx context.Context, names []string, do func() error) error {
+// whileDown has something done while processes are gone.
+func (w *cluster) whileDown(ctx context.Context, names []string, do func() error) error {
 	if err := w.kill(names...); err != nil {
 		return err
 	}
@@ -166,14 +166,14 @@ func (w *world) without(ctx context.Context, names []string, do func() error) er
 	return errors.Join(err, w.start(ctx, names...))
 }
 
-func (w *world) controlNames() (out []string) {
+func (w *cluster) controlNames() (out []string) {
 	for _, n := range w.control {
 		out = append(out, n.id)
 	}
 	return out
 }
 
-func (w *world) etcdNames(region topology.RegionID) (out []string) {
+func (w *cluster) etcdNames(region topology.RegionID) (out []string) {
 	for _, r := range w.regions {
 		for _, m := range r.etcd {
 			if r.id == region {
@@ -184,18 +184,18 @@ func (w *world) etcdNames(region topology.RegionID) (out []string) {
 	return out
 }
 
-// forgetDisk kills a process and removes what it keeps.
-func (w *world) forgetDisk(name string) error {
+// killAndWipe kills a process and removes what it keeps.
+func (w *cluster) killAndWipe(name string) error {
 	if err := w.kill(name); err != nil {
 		return err
 	}
 	return os.RemoveAll(filepath.Join(w.Dir, name))
 }
 
-// adminOf is where a process takes orders.
-func (w *world) adminOf(name string) string {
+// adminURL is where a process takes orders.
+func (w *cluster) adminURL(name string) string {
 	for _, c := range w.cells() {
-		for _, u := range c.units {
+		for _, u := range c.processes {
 			if u.name == name {
 				return "http://" + u.admin
 			}
@@ -215,8 +215,8 @@ func (w *world) adminOf(name string) string {
 }
 
 // call asks a process's admin listener.
-func (w *world) call(ctx context.Context, method, name, path string, body any) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, orderMax)
+func (w *cluster) call(ctx context.Context, method, name, path string, body any) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
 	var in bytes.Buffer
 	if body != nil {
@@ -224,7 +224,7 @@ func (w *world) call(ctx context.Context, method, name, path string, body any) (
 			return nil, err
 		}
 	}
-	req, err := http.NewRequestWithContext(ctx, method, w.adminOf(name)+path, &in)
+	req, err := http.NewRequestWithContext(ctx, method, w.adminURL(name)+path, &in)
 	if err != nil {
 		return nil, err
 	}
@@ -240,27 +240,27 @@ func (w *world) call(ctx context.Context, method, name, path string, body any) (
 	return out, err
 }
 
-func (w *world) crashAndRestart(ctx context.Context, part string, after time.Duration) error {
-	return w.offAndOn(ctx, part, "crash", after)
+func (w *cluster) crashAndRestart(ctx context.Context, part string, after time.Duration) error {
+	return w.restartPart(ctx, part, "crash", after)
 }
 
-func (w *world) stopAndRestart(ctx context.Context, part string, after time.Duration) error {
-	return w.offAndOn(ctx, part, "stop", after)
+func (w *cluster) stopAndRestart(ctx context.Context, part string, after time.Duration) error {
+	return w.restartPart(ctx, part, "stop", after)
 }
 
-func (w *world) offAndOn(ctx context.Context, part, how string, after time.Duration) error {
-	if err := w.order(ctx, part, how); err != nil {
+func (w *cluster) restartPart(ctx context.Context, part, action string, after time.Duration) error {
+	if err := w.controlPart(ctx, part, action); err != nil {
 		return err
 	}
 	if err := sleep.For(ctx, after); err != nil {
 		return err
 	}
-	return w.order(ctx, part, "start")
+	return w.controlPart(ctx, part, "start")
 }
 
 // cli runs parley's command line as an operator would.
-func (w *world) cli(ctx context.Context, args ...string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, startMax)
+func (w *cluster) cli(ctx context.Context, args ...string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, w.cfg.Binary, args...) //nolint:gosec // drills say what to run
 	var edges []string
@@ -280,7 +280,7 @@ func (w *world) cli(ctx context.Context, args ...string) ([]byte, error) {
 }
 
 // leader is the name of the control node that leads.
-func (w *world) leader(ctx context.Context) (string, error) {
+func (w *cluster) leader(ctx context.Context) (string, error) {
 	out, err := w.cli(ctx, "raft", "list-peers", "-o", "json")
 	if err != nil {
 		return "", err
@@ -302,32 +302,32 @@ func (w *world) leader(ctx context.Context) (string, error) {
 	return "", errors.New("no control node leads")
 }
 
-// slowTry is when a failed try of an operator's command is worth a line.
-const slowTry = 5 * time.Second
+// slowAttemptThreshold is when a failed try of an operator's command is worth a line.
+const slowAttemptThreshold = 5 * time.Second
 
-// operate is an operator's write; how long it took until it was taken counts against the
+// measureControlWrite is an operator's write; how long it took until it was taken counts against the
 // drill.
-func (w *world) operate(ctx context.Context) error {
+func (w *cluster) measureControlWrite(ctx context.Context) error {
 	began := time.Now()
-	if err := w.untilTaken(ctx, "cell", "cordon", "us-1"); err != nil {
+	if err := w.retryCLI(ctx, "cell", "cordon", "us-1"); err != nil {
 		return err
 	}
 	w.mu.Lock()
-	w.apiTook = max(w.apiTook, time.Since(began))
+	w.apiLatency = max(w.apiLatency, time.Since(began))
 	w.mu.Unlock()
-	return w.untilTaken(ctx, "cell", "uncordon", "us-1")
+	return w.retryCLI(ctx, "cell", "uncordon", "us-1")
 }
 
-// untilTaken repeats an operator's command until it succeeds.
-func (w *world) untilTaken(ctx context.Context, args ...string) error {
+// retryCLI repeats an operator's command until it succeeds.
+func (w *cluster) retryCLI(ctx context.Context, args ...string) error {
 	began := time.Now()
 	for {
 		tried := time.Now()
 		_, err := w.cli(ctx, args...)
-		if err == nil || time.Since(began) > startMax {
+		if err == nil || time.Since(began) > startTimeout {
 			return err
 		}
-		if d := time.Since(tried); d > slowTry {
+		if d := time.Since(tried); d > slowAttemptThreshold {
 			fmt.Fprintf(w.cfg.Out, "\n  a try of %s failed: %v ", d.Round(time.Millisecond), err)
 		}
 		if err := sleep.For(ctx, 50*time.Millisecond); err != nil {

@@ -13,7 +13,7 @@ import (
 // owner: at most one channel server writes a channel under a token, tokens do not
 // go back, a rev is one change, and nothing was acked that was not confirmed. Each cell
 // has its own tokens; a rev is the same change in all.
-func owner(r *Run, _ Options, f *finding) {
+func checkOwnership(r *Run, _ Options, f *finding) {
 	type copied struct {
 		channel topology.ChannelID
 		epoch   topology.Epoch
@@ -64,7 +64,7 @@ func owner(r *Run, _ Options, f *finding) {
 
 // registry: placements' epochs only rise, and a workspace is written by the cell
 // that has it.
-func registry(r *Run, _ Options, f *finding) {
+func checkPlacement(r *Run, _ Options, f *finding) {
 	epochs := map[topology.WorkspaceID]*Line{}
 	for _, l := range r.placed {
 		f.examined++
@@ -74,14 +74,14 @@ func registry(r *Run, _ Options, f *finding) {
 		}
 		epochs[l.Workspace] = l
 	}
-	type reign struct {
+	type workspaceEpoch struct {
 		workspace topology.WorkspaceID
 		epoch     topology.Epoch
 	}
-	cells := map[reign]*Line{}
+	cells := map[workspaceEpoch]*Line{}
 	for _, l := range r.appends {
 		f.examined++
-		k := reign{l.Workspace, l.Epoch}
+		k := workspaceEpoch{l.Workspace, l.Epoch}
 		if old := cells[k]; old != nil && old.Cell != l.Cell {
 			f.violate("workspace %s was written by cell %s (%s) and by cell %s (%s) at one epoch", l.Workspace, old.Cell, old.at(), l.Cell, l.at())
 		}
@@ -89,17 +89,17 @@ func registry(r *Run, _ Options, f *finding) {
 	}
 }
 
-// sealed finds every seal in a client's bytes, wherever it stands.
-var sealed = regexp.MustCompile(`⟦(\S+) (\S+) (\S+) ([0-9a-f]+)⟧`)
+// sealPattern finds every seal in a client's bytes, wherever it stands.
+var sealPattern = regexp.MustCompile(`⟦(\S+) (\S+) (\S+) ([0-9a-f]+)⟧`)
 
 // leak: every byte that a client got is one that it may have: of its workspace,
 // and of a private channel only up to the rev at which it left.
-func leak(r *Run, o Options, f *finding) {
+func checkLeaks(r *Run, o Options, f *finding) {
 	seal := history.NewSealer(o.Key)
-	members := membership(r)
-	r.each(func(p *person) {
+	members := buildMemberships(r)
+	r.eachClient(func(p *clientLog) {
 		p.frames(func(l *Line) bool {
-			for _, m := range sealed.FindAllSubmatch(l.Raw, -1) {
+			for _, m := range sealPattern.FindAllSubmatch(l.Raw, -1) {
 				f.examined++
 				if ws := topology.WorkspaceID(m[1]); ws != p.workspace {
 					f.violate("%s of workspace %s got bytes of workspace %s (%s)", p.name, p.workspace, ws, l.at())
@@ -109,11 +109,11 @@ func leak(r *Run, o Options, f *finding) {
 				}
 			}
 			if m := l.Event.Message; m != nil {
-				if _, _, ok := seal.Unseal(m.Text); !ok && sealed.MatchString(m.Text) {
+				if _, _, ok := seal.Unseal(m.Text); !ok && sealPattern.MatchString(m.Text) {
 					f.violate("%s got message %s with a seal that is not its own (%s)", p.name, m.MessageID, l.at())
 				}
 			}
-			if !members.may(p.user, l.Event.ChannelID, l.Event.Rev) {
+			if !members.canRead(p.user, l.Event.ChannelID, l.Event.Rev) {
 				f.violate("%s got rev %d of private channel %s (%s), in which it was no member then", p.name, l.Event.Rev, l.Event.ChannelID, l.at())
 			}
 			return true
@@ -121,21 +121,21 @@ func leak(r *Run, o Options, f *finding) {
 	})
 }
 
-// joins are who was in which private channel, from which rev to which.
-type joins map[topology.ChannelID]map[topology.UserID][]stay
+// memberships are who was in which private channel, from which rev to which.
+type memberships map[topology.ChannelID]map[topology.UserID][]revRange
 
-type stay struct{ from, to topology.Rev } // to 0 = to the end
+type revRange struct{ from, to topology.Rev } // to 0 = to the end
 
-// membership is what the private channels' own events and their final members say.
-func membership(r *Run) joins {
-	out := joins{}
+// buildMemberships is what the private channels' own events and their final members say.
+func buildMemberships(r *Run) memberships {
+	out := memberships{}
 	for id, c := range r.channels {
 		if c.head != nil && c.head.Private {
-			out[id] = map[topology.UserID][]stay{}
+			out[id] = map[topology.UserID][]revRange{}
 		}
 	}
 	seen := map[topology.ChannelID]map[topology.Rev]*event{}
-	r.each(func(p *person) {
+	r.eachClient(func(p *clientLog) {
 		p.frames(func(l *Line) bool {
 			if e := l.Event; e.Type == chat.TypeChannel && e.Rev != 0 && out[e.ChannelID] != nil {
 				if seen[e.ChannelID] == nil {
@@ -154,33 +154,33 @@ func membership(r *Run) joins {
 					if n := len(users[u]); n > 0 {
 						users[u][n-1].to = rev
 					} else {
-						users[u] = []stay{{1, rev}} // it was in before anybody here looked
+						users[u] = []revRange{{1, rev}} // it was in before anybody here looked
 					}
 				} else {
-					users[u] = append(users[u], stay{from: rev})
+					users[u] = append(users[u], revRange{from: rev})
 				}
 			}
 		}
 		for _, u := range r.channels[ch].head.Members {
 			if len(users[u]) == 0 {
-				users[u] = []stay{{from: 1}}
+				users[u] = []revRange{{from: 1}}
 			}
 		}
 	}
 	return out
 }
 
-func (j joins) may(u topology.UserID, ch topology.ChannelID, rev topology.Rev) bool {
+func (j memberships) canRead(u topology.UserID, ch topology.ChannelID, rev topology.Rev) bool {
 	users, private := j[ch]
 	if !private || rev == 0 {
 		return true
 	}
-	return slices.ContainsFunc(users[u], func(s stay) bool { return rev >= s.from && (s.to == 0 || rev <= s.to) })
+	return slices.ContainsFunc(users[u], func(s revRange) bool { return rev >= s.from && (s.to == 0 || rev <= s.to) })
 }
 
 // walls: the control swarm, in another cell, felt nothing.
-func walls(r *Run, o Options, f *finding) {
-	r.each(func(p *person) {
+func checkCellIsolation(r *Run, o Options, f *finding) {
+	r.eachClient(func(p *clientLog) {
 		if p.role != history.RoleControl {
 			return
 		}
@@ -194,7 +194,7 @@ func walls(r *Run, o Options, f *finding) {
 				f.violate("%s of the control swarm had a %s (%s): %s", p.name, l.Kind, l.at(), l.Why)
 			case history.OK:
 				if took := time.Duration(l.AtUS-p.ops[l.Op].begin.AtUS) * time.Microsecond; took > o.ControlMax {
-					f.late("an operation of %s of the control swarm took %s (%s)", p.name, took, l.at())
+					f.tooSlow("an operation of %s of the control swarm took %s (%s)", p.name, took, l.at())
 				}
 			}
 		}

@@ -10,27 +10,27 @@ import (
 // A drill that was too slow then is run again, triesMax times in all: its budgets are for
 // what faults do.
 const (
-	triesMax  = 3
-	stoodMin  = 500 * time.Millisecond
-	stillTick = 20 * time.Millisecond
+	maxAttempts        = 3
+	stallThreshold     = 500 * time.Millisecond
+	stallProbeInterval = 20 * time.Millisecond
 )
 
-// stillness begins to watch the machine. The function that it gives ends that, and says
+// monitorStalls begins to watch the machine. The function that it gives ends that, and says
 // for how long at most nothing ran: so much later than it should a sleeper woke.
-func stillness() (longest func() time.Duration) {
+func monitorStalls() (longest func() time.Duration) {
 	stop, done := make(chan struct{}), make(chan time.Duration, 1)
 	go func() {
-		var most time.Duration
-		t := time.NewTimer(stillTick)
+		var maxDelay time.Duration
+		t := time.NewTimer(stallProbeInterval)
 		defer t.Stop()
 		for slept := time.Now(); ; slept = time.Now() {
 			select {
 			case <-stop:
-				done <- most
+				done <- maxDelay
 				return
 			case <-t.C:
-				most = max(most, time.Since(slept)-stillTick)
-				t.Reset(stillTick)
+				maxDelay = max(maxDelay, time.Since(slept)-stallProbeInterval)
+				t.Reset(stallProbeInterval)
 			}
 		}
 	}()
@@ -42,8 +42,8 @@ func stillness() (longest func() time.Duration) {
 
 // saysNothing: the machine stood still, and nothing went wrong but what that explains. A
 // broken promise counts at any time.
-func (r Result) saysNothing() bool {
-	if r.OK() || r.Stood < stoodMin {
+func (r Result) explainedByStall() bool {
+	if r.OK() || r.Stood < stallThreshold {
 		return false
 	}
 	for _, c := range r.Report.Checks {

@@ -8,33 +8,33 @@ import (
 	"parley/internal/topology"
 )
 
-// dueMax is after how long what was due counts as missing: a post, a delivery.
-const dueMax = 2 * time.Second
+// latencyTarget is after how long what was due counts as missing: a post, a delivery.
+const latencyTarget = 2 * time.Second
 
 // wait is a time in which a client went without something.
 type wait struct{ from, to int64 } // µs
 
 // avail: during each fault enough was posted to tell, and no client went without
 // for longer than the fault's budget.
-func avail(r *Run, o Options, f *finding) {
+func checkAvailability(r *Run, o Options, f *finding) {
 	for _, s := range r.faults {
 		acked := 0
 		for _, p := range r.posts {
-			if p.ok() && p.client.role != history.RoleControl && p.end.AtUS >= s.begin && p.begin.AtUS <= r.until(s) { // under way in it
+			if p.ok() && p.client.role != history.RoleControl && p.end.AtUS >= s.begin && p.begin.AtUS <= r.recoveryDeadline(s) { // under way in it
 				acked++
 			}
 		}
 		f.examined += acked
 		if acked < o.MinPosts {
-			f.lack("only %d posts were acked during %s; %d are needed to tell", acked, s.name, o.MinPosts)
+			f.inconclusive("only %d posts were acked during %s; %d are needed to tell", acked, s.name, o.MinPosts)
 		}
 		b, ok := o.Budgets[s.name]
 		if !ok {
 			continue
 		}
 		if p := r.pause(s); p.P99 > b.P99 || p.Max > b.Max {
-			f.late("%s: clients went without for p99 %s, max %s; the budget is %s, %s; the longest: %s", s.name,
-				round(p.P99), round(p.Max), b.P99, b.Max, r.longest(s))
+			f.tooSlow("%s: clients went without for p99 %s, max %s; the budget is %s, %s; the longest: %s", s.name,
+				round(p.P99), round(p.Max), b.P99, b.Max, r.describeLongestWait(s))
 		}
 	}
 }
@@ -43,7 +43,7 @@ func round(d time.Duration) time.Duration { return d.Round(time.Millisecond) }
 
 // waits are all times in which a person went without: from a post to its ack, over
 // refusals, and from a change's commit to its arrival.
-func (r *Run) waits(p *person) (out []wait, why []*Line) {
+func (r *Run) waits(p *clientLog) (out []wait, endedBy []*Line) {
 	refusedSince := int64(0)
 	for _, l := range p.lines {
 		o := p.ops[l.Op]
@@ -56,27 +56,27 @@ func (r *Run) waits(p *person) (out []wait, why []*Line) {
 			if refusedSince > 0 {
 				from, refusedSince = min(from, refusedSince), 0
 			}
-			out, why = append(out, wait{from, l.AtUS}), append(why, l)
+			out, endedBy = append(out, wait{from, l.AtUS}), append(endedBy, l)
 		case history.Fail, history.Unknown:
 			if refusedSince == 0 {
 				refusedSince = o.begin.AtUS
 			}
 		}
 	}
-	committed := r.commits()
+	committed := r.commitTimes()
 	p.frames(func(l *Line) bool {
 		if m := l.Event.Message; m != nil {
 			if at, ok := committed[m.MessageID]; ok {
-				out, why = append(out, wait{at, l.AtUS}), append(why, l)
+				out, endedBy = append(out, wait{at, l.AtUS}), append(endedBy, l)
 			}
 		}
 		return true
 	})
-	return out, why
+	return out, endedBy
 }
 
-// commits is when each message was confirmed, or, without an append log, acked.
-func (r *Run) commits() map[topology.MessageID]int64 {
+// commitTimes is when each message was confirmed, or, without an append log, acked.
+func (r *Run) commitTimes() map[topology.MessageID]int64 {
 	if r.committed != nil {
 		return r.committed
 	}
@@ -96,14 +96,14 @@ func (r *Run) commits() map[topology.MessageID]int64 {
 
 // pause is how long the swarm's clients went without, at the longest, of what
 // became due in a fault.
-func (r *Run) pause(s span) Pause {
+func (r *Run) pause(s faultSpan) Pause {
 	var all []time.Duration
-	r.each(func(p *person) {
+	r.eachClient(func(p *clientLog) {
 		if p.role == history.RoleControl || len(p.lines) == 0 {
 			return
 		}
 		ws, _ := r.waits(p)
-		if d, found := longestOf(ws, s.begin, r.until(s)); found {
+		if d, found := longestWait(ws, s.begin, r.recoveryDeadline(s)); found {
 			all = append(all, d)
 		}
 	})
@@ -115,7 +115,7 @@ func (r *Run) pause(s span) Pause {
 	return Pause{P50: at(0.5), P99: at(0.99), Max: all[len(all)-1], Clients: len(all)}
 }
 
-func longestOf(ws []wait, begin, end int64) (longest time.Duration, found bool) {
+func longestWait(ws []wait, begin, end int64) (longest time.Duration, found bool) {
 	for _, w := range ws {
 		if w.to >= begin && w.from <= end {
 			found = true
@@ -125,17 +125,17 @@ func longestOf(ws []wait, begin, end int64) (longest time.Duration, found bool) 
 	return longest, found
 }
 
-// longest names the longest wait of a fault.
-func (r *Run) longest(s span) string {
+// describeLongestWait names the longest wait of a fault.
+func (r *Run) describeLongestWait(s faultSpan) string {
 	longest, out := time.Duration(0), "nobody waited"
-	r.each(func(p *person) {
+	r.eachClient(func(p *clientLog) {
 		if p.role == history.RoleControl {
 			return
 		}
 		ws, why := r.waits(p)
 		for i, w := range ws {
 			d := time.Duration(w.to-w.from) * time.Microsecond
-			if w.to >= s.begin && w.from <= r.until(s) && d > longest {
+			if w.to >= s.begin && w.from <= r.recoveryDeadline(s) && d > longest {
 				what := "an ack"
 				if why[i].Kind == history.Frame {
 					what = "message " + string(why[i].Event.Message.MessageID)
@@ -148,11 +148,11 @@ func (r *Run) longest(s span) string {
 	return out
 }
 
-// good is the share of the swarm's user-seconds in which everything that was due
+// availability is the share of the swarm's user-seconds in which everything that was due
 // came in time.
-func (r *Run) good() float64 {
+func (r *Run) availability() float64 {
 	total, bad := 0.0, 0.0
-	r.each(func(p *person) {
+	r.eachClient(func(p *clientLog) {
 		if p.role == history.RoleControl || len(p.lines) == 0 {
 			return
 		}
@@ -161,7 +161,7 @@ func (r *Run) good() float64 {
 		ws, _ := r.waits(p)
 		var late []wait
 		for _, w := range ws {
-			if due := w.from + dueMax.Microseconds(); w.to > due {
+			if due := w.from + latencyTarget.Microseconds(); w.to > due {
 				late = append(late, wait{due, w.to})
 			}
 		}
@@ -182,17 +182,17 @@ func (r *Run) good() float64 {
 }
 
 // live: once everything is healed everybody gets on: posts are acked, events come.
-func live(r *Run, o Options, f *finding) {
+func checkLiveness(r *Run, o Options, f *finding) {
 	if r.healed == 0 {
-		f.lack("nothing says when all was healed")
+		f.inconclusive("nothing says when all was healed")
 		return
 	}
-	r.each(func(p *person) {
-		if p.role == history.RoleControl || !p.listens() {
+	r.eachClient(func(p *clientLog) {
+		if p.role == history.RoleControl || !p.everConnected() {
 			return
 		}
 		f.examined++
-		socket, heard := uint64(0), o.Quiet
+		socket, received := uint64(0), o.Quiet
 		for _, l := range p.lines {
 			if l.AtUS > r.end {
 				break
@@ -203,13 +203,13 @@ func live(r *Run, o Options, f *finding) {
 			case history.Close:
 				socket = 0
 			case history.Frame:
-				heard = heard || l.AtUS >= r.healed && l.Event.Message != nil
+				received = received || l.AtUS >= r.healed && l.Event.Message != nil
 			}
 		}
 		switch {
 		case socket == 0:
 			f.violate("%s has no open socket in the end (%s)", p.name, p.lines[len(p.lines)-1].at())
-		case !heard:
+		case !received:
 			f.violate("%s was given no message after all was healed (%s)", p.name, p.lines[len(p.lines)-1].at())
 		}
 	})
@@ -223,7 +223,7 @@ func live(r *Run, o Options, f *finding) {
 	}
 }
 
-// listens reports whether a person ever opened a socket.
-func (p *person) listens() bool {
+// everConnected reports whether a person ever opened a socket.
+func (p *clientLog) everConnected() bool {
 	return slices.ContainsFunc(p.lines, func(l *Line) bool { return l.Kind == history.Open })
 }

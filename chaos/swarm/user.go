@@ -14,15 +14,15 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// person is one user at work: a stream that is kept open and read, and a queue of
+// simUser is one user at work: a stream that is kept open and read, and a queue of
 // lines that are posted one after the other.
-type person struct {
+type simUser struct {
 	Person
-	s      *Swarm
-	stream *client.Stream
-	https  []*client.Client
-	queue  chan task
-	home   bool // posts over its socket; else over HTTP
+	s         *Swarm
+	stream    *client.Stream
+	https     []*client.Client
+	queue     chan task
+	useSocket bool // posts over its socket; else over HTTP
 
 	mu   sync.Mutex
 	op   uint64
@@ -36,11 +36,11 @@ type task struct {
 	Line
 }
 
-// queueMax bounds what a person has still to say; more is left unsaid.
-const queueMax = 64
+// maxQueuedPosts bounds what a person has still to say; more is left unsaid.
+const maxQueuedPosts = 64
 
-func newPerson(s *Swarm, p Person, index int) (*person, error) {
-	out := &person{Person: p, s: s, queue: make(chan task, queueMax), last: map[topology.ChannelID]topology.MessageID{}, gained: map[topology.ChannelID]bool{}, home: index%4 != 3}
+func newSimUser(s *Swarm, p Person, index int) (*simUser, error) {
+	out := &simUser{Person: p, s: s, queue: make(chan task, maxQueuedPosts), last: map[topology.ChannelID]topology.MessageID{}, gained: map[topology.ChannelID]bool{}, useSocket: index%4 != 3}
 	for _, u := range p.Edges {
 		c, err := client.New(client.Config{URL: u, Token: p.Token, TLS: s.cfg.TLS, Dial: s.cfg.Dial})
 		if err != nil {
@@ -57,34 +57,34 @@ func newPerson(s *Swarm, p Person, index int) (*person, error) {
 	return out, nil
 }
 
-func (p *person) add(r history.Record) {
+func (p *simUser) record(r history.Record) {
 	r.Client = p.Name
 	p.s.cfg.History.Add(r)
 }
 
 // run keeps the person at work until ctx ends.
-func (p *person) run(ctx, talk context.Context) {
-	p.add(history.Record{Kind: history.Client, Workspace: p.Workspace, User: p.User, Role: p.Role})
+func (p *simUser) run(ctx, postCtx context.Context) {
+	p.record(history.Record{Kind: history.Client, Workspace: p.Workspace, User: p.User, Role: p.Role})
 	var all sync.WaitGroup
 	defer all.Wait()
 	all.Go(func() { _ = p.stream.Run(ctx) }) // its end is ctx's, or in the history
 	all.Go(func() {
 		for e := range p.stream.Events() {
-			p.saw(e)
+			p.handleEvent(e)
 		}
 	})
-	all.Go(func() { p.markNowAndThen(ctx, talk) })
+	all.Go(func() { p.markReadLoop(ctx, postCtx) })
 	for {
 		select {
 		case t := <-p.queue:
 			p.post(ctx, t)
-		case <-talk.Done():
+		case <-postCtx.Done():
 			return
 		}
 	}
 }
 
-func (p *person) next() uint64 {
+func (p *simUser) nextOp() uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.op++
@@ -92,9 +92,9 @@ func (p *person) next() uint64 {
 }
 
 // post says one line. One that is under way when the talk ends is carried on.
-func (p *person) post(ctx context.Context, t task) {
+func (p *simUser) post(ctx context.Context, t task) {
 	ch := p.Channels[t.Channel%len(p.Channels)]
-	req := chat.PostRequest{ClientMsgID: p.s.key(p.Name)}
+	req := chat.PostRequest{ClientMsgID: p.s.newClientMsgID(p.Name)}
 	if t.Root >= 0 {
 		root, ok := p.s.rootOf(t.Root, ch)
 		if ok {
@@ -103,36 +103,36 @@ func (p *person) post(ctx context.Context, t task) {
 	}
 	origin := history.Origin{Workspace: p.Workspace, Channel: ch, ClientMsgID: req.ClientMsgID}
 	req.Text = p.s.cfg.Seal.Seal(t.Text, origin)
-	op := p.next()
+	op := p.nextOp()
 	rec := history.Record{Op: op, Do: history.DoPost, Channel: ch, ClientMsgID: req.ClientMsgID}
 	begin := rec
 	begin.Kind, begin.Text, begin.Workspace, begin.User = history.Invoke, req.Text, p.Workspace, p.User
 	if req.ThreadRoot != nil {
 		begin.Root = *req.ThreadRoot
 	}
-	p.add(begin)
+	p.record(begin)
 	ctx, cancel := context.WithTimeout(ctx, p.s.cfg.OpMax)
 	defer cancel()
-	p.s.busy.Add(1)
-	defer p.s.busy.Add(-1)
+	p.s.inFlight.Add(1)
+	defer p.s.inFlight.Add(-1)
 	began := time.Now()
 	posted, err := p.send(ctx, ch, req)
-	p.s.took(p.Role, time.Since(began), err)
+	p.s.observePost(p.Role, time.Since(began), err)
 	if err == nil {
 		rec.Kind, rec.MessageID, rec.Seq, rec.Rev = history.OK, posted.MessageID, posted.Seq, posted.Rev
-		p.s.said(t.line, ch, posted.MessageID, req.ThreadRoot == nil)
+		p.s.addThreadRoot(t.line, ch, posted.MessageID, req.ThreadRoot == nil)
 	} else {
 		rec.Kind, rec.Why, rec.Status = history.Unknown, err.Error(), problem.KindOf(err).Status()
-		if notDone(err) {
+		if isRejected(err) {
 			rec.Kind = history.Fail
 		}
 	}
-	p.add(rec)
+	p.record(rec)
 }
 
 // send posts over the socket, or over HTTP at one edge after the other.
-func (p *person) send(ctx context.Context, ch topology.ChannelID, req chat.PostRequest) (posted chat.Posted, err error) {
-	if p.home {
+func (p *simUser) send(ctx context.Context, ch topology.ChannelID, req chat.PostRequest) (posted chat.Posted, err error) {
+	if p.useSocket {
 		return p.stream.Post(ctx, ch, req)
 	}
 	unknown := false
@@ -140,7 +140,7 @@ func (p *person) send(ctx context.Context, ch topology.ChannelID, req chat.PostR
 		if posted, err = p.https[try%len(p.https)].Post(ctx, ch, req); err == nil {
 			return posted, nil
 		}
-		unknown = unknown || !notDone(err)
+		unknown = unknown || !isRejected(err)
 		if k := problem.KindOf(err); ctx.Err() != nil || (k != problem.Unavailable && k != problem.Unknown && k != problem.Exhausted) {
 			break
 		}
@@ -151,8 +151,8 @@ func (p *person) send(ctx context.Context, ch topology.ChannelID, req chat.PostR
 	return posted, err
 }
 
-// notDone reports whether an error is a refusal: nothing was done.
-func notDone(err error) bool {
+// isRejected reports whether an error is a refusal: nothing was done.
+func isRejected(err error) bool {
 	switch problem.KindOf(err) {
 	case problem.Unknown, problem.Internal:
 		return false
@@ -161,9 +161,9 @@ func notDone(err error) bool {
 	}
 }
 
-// saw notes the newest top-level message of each channel, to be marked read, and
+// handleEvent notes the newest top-level message of each channel, to be marked read, and
 // the channels gained.
-func (p *person) saw(e client.Event) {
+func (p *simUser) handleEvent(e client.Event) {
 	switch {
 	case e.Type == chat.TypeMessage:
 		if id, top := messageOf(e.Raw); top {
@@ -178,25 +178,25 @@ func (p *person) saw(e client.Event) {
 	}
 }
 
-// markEvery is how often a person marks what it has seen as read, if nobody says otherwise.
-const markEvery = 3 * time.Second
+// defaultMarkReadInterval is how often a person marks what it has seen as read, if nobody says otherwise.
+const defaultMarkReadInterval = 3 * time.Second
 
-// markNowAndThen marks until the talk ends; a mark under way then is carried on.
-func (p *person) markNowAndThen(ctx, talk context.Context) {
-	t := time.NewTicker(cmp.Or(p.s.cfg.MarkEvery, markEvery))
+// markReadLoop marks until the talk ends; a mark under way then is carried on.
+func (p *simUser) markReadLoop(ctx, postCtx context.Context) {
+	t := time.NewTicker(cmp.Or(p.s.cfg.MarkEvery, defaultMarkReadInterval))
 	defer t.Stop()
 	for {
 		select {
-		case <-talk.Done():
+		case <-postCtx.Done():
 			return
 		case <-t.C:
 		}
-		p.markLast(ctx)
+		p.markLatestRead(ctx)
 	}
 }
 
-// markLast marks what it has seen last in one of its channels.
-func (p *person) markLast(ctx context.Context) {
+// markLatestRead marks what it has seen last in one of its channels.
+func (p *simUser) markLatestRead(ctx context.Context) {
 	p.mu.Lock()
 	var ch topology.ChannelID
 	var id topology.MessageID
@@ -206,15 +206,15 @@ func (p *person) markLast(ctx context.Context) {
 	delete(p.last, ch)
 	p.mu.Unlock()
 	if ch != "" {
-		p.mark(ctx, ch, id)
+		p.markRead(ctx, ch, id)
 	}
 }
 
-func (p *person) mark(ctx context.Context, ch topology.ChannelID, id topology.MessageID) {
-	rec := history.Record{Op: p.next(), Do: history.DoMarkRead, Channel: ch, MessageID: id}
+func (p *simUser) markRead(ctx context.Context, ch topology.ChannelID, id topology.MessageID) {
+	rec := history.Record{Op: p.nextOp(), Do: history.DoMarkRead, Channel: ch, MessageID: id}
 	begin := rec
 	begin.Kind, begin.Workspace, begin.User = history.Invoke, p.Workspace, p.User
-	p.add(begin)
+	p.record(begin)
 	ctx, cancel := context.WithTimeout(ctx, p.s.cfg.OpMax)
 	defer cancel()
 	state, err := p.https[0].MarkRead(ctx, ch, id)
@@ -224,47 +224,47 @@ func (p *person) mark(ctx context.Context, ch topology.ChannelID, id topology.Me
 		if state.LastReadMessageID != nil {
 			rec.MessageID = *state.LastReadMessageID
 		}
-	case notDone(err):
+	case isRejected(err):
 		rec.Kind, rec.Why = history.Fail, err.Error()
 	default:
 		rec.Kind, rec.Why = history.Unknown, err.Error()
 	}
-	p.add(rec)
+	p.record(rec)
 }
 
-func (p *person) close() {
+func (p *simUser) close() {
 	for _, c := range p.https {
 		c.Close()
 	}
 }
 
 // observer writes down what happens on a person's sockets.
-type observer struct{ p *person }
+type observer struct{ p *simUser }
 
 func (o observer) Opened(n uint64, edge string, resume bool) {
 	o.p.s.open.Add(1)
-	o.p.add(history.Record{Kind: history.Open, Socket: n, Edge: edge, Resumed: resume})
+	o.p.record(history.Record{Kind: history.Open, Socket: n, Edge: edge, Resumed: resume})
 }
 
 func (o observer) Resumed(n uint64, cursors map[topology.ChannelID]topology.Rev) {
-	o.p.add(history.Record{Kind: history.Resume, Socket: n, Cursors: cursors})
+	o.p.record(history.Record{Kind: history.Resume, Socket: n, Cursors: cursors})
 }
 
 func (o observer) Came(n uint64, raw []byte) {
 	o.p.s.frames.Add(1)
-	o.p.add(history.Record{Kind: history.Frame, Socket: n, Raw: raw})
+	o.p.record(history.Record{Kind: history.Frame, Socket: n, Raw: raw})
 }
 
 func (o observer) Closed(n uint64, why error) {
 	o.p.s.open.Add(-1)
-	o.p.add(history.Record{Kind: history.Close, Socket: n, Why: text(why)})
+	o.p.record(history.Record{Kind: history.Close, Socket: n, Why: errorText(why)})
 }
 
 func (o observer) Failed(edge string, why error) {
-	o.p.add(history.Record{Kind: history.Down, Edge: edge, Why: text(why)})
+	o.p.record(history.Record{Kind: history.Down, Edge: edge, Why: errorText(why)})
 }
 
-func text(err error) string {
+func errorText(err error) string {
 	if err == nil {
 		return "ended"
 	}
