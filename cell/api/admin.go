@@ -60,31 +60,31 @@ func (a *API) putUsers(ctx context.Context, in *putUsersIn) (*body[chat.PutUsers
 	if n := len(in.Body.Users); n < 1 || n > chat.BulkMax {
 		return nil, problem.Field("users", "must name 1 to %d people", chat.BulkMax)
 	}
-	people := make([]directory.Person, len(in.Body.Users))
+	users := make([]directory.Person, len(in.Body.Users))
 	for i, u := range in.Body.Users {
 		if err := errors.Join(u.Check(), u.CheckOrigin()); err != nil {
-			return nil, within(fmt.Sprintf("users[%d]", i), err)
+			return nil, prefixField(fmt.Sprintf("users[%d]", i), err)
 		}
-		people[i] = directory.Person{
+		users[i] = directory.Person{
 			User:   directory.User{ID: topology.UserID(ids.New(ids.User)), Name: u.Name, DisplayName: u.DisplayName, Admin: u.Admin},
 			Origin: u.Origin, Email: u.Email, Is: u.UserID,
 		}
 	}
-	placed, err := a.directory.PutPeople(ctx, c.Place, people, in.Body.DryRun)
+	placed, err := a.directory.PutPeople(ctx, c.Place, users, in.Body.DryRun)
 	if err != nil {
 		return nil, err
 	}
 	out := chat.PutUsersResponse{Users: make([]chat.User, len(placed)), Outcomes: make([]string, len(placed))}
 	for i, u := range placed {
-		out.Users[i], out.Outcomes[i] = person(c.Place.Workspace, u.User), string(u.Outcome)
+		out.Users[i], out.Outcomes[i] = toChatUser(c.Place.Workspace, u.User), string(u.Outcome)
 	}
-	return answer(out), nil
+	return respond(out), nil
 }
 
-// within names a field by where in the request it is.
-func within(where string, err error) error {
+// prefixField names a field by where in the request it is.
+func prefixField(path string, err error) error {
 	if e, ok := errors.AsType[*problem.Error](err); ok && e.Field != "" {
-		return &problem.Error{Kind: e.Kind, Field: where + "." + e.Field, Msg: where + "." + e.Msg}
+		return &problem.Error{Kind: e.Kind, Field: path + "." + e.Field, Msg: path + "." + e.Msg}
 	}
 	return err
 }
@@ -113,9 +113,9 @@ func (a *API) adminCreate(ctx context.Context, in *adminChannelIn) (*body[chat.A
 	if importing {
 		found, err := a.directory.ChannelByName(ctx, c.Place, r.Name)
 		// One file may have two channels of a name, a public one and a private one.
-		another := found.Origin != "" && r.Origin != "" && found.Origin != r.Origin
-		if err == nil && found.ImportDigest == r.ImportDigest && !another {
-			return a.adminAnswer(ctx, c, found)
+		differentOrigin := found.Origin != "" && r.Origin != "" && found.Origin != r.Origin
+		if err == nil && found.ImportDigest == r.ImportDigest && !differentOrigin {
+			return a.adminChannelResponse(ctx, c, found)
 		}
 	}
 	ts := a.now().UnixMicro()
@@ -136,7 +136,7 @@ func (a *API) adminCreate(ctx context.Context, in *adminChannelIn) (*body[chat.A
 		}
 		return nil, err
 	}
-	return a.adminAnswer(ctx, c, row)
+	return a.adminChannelResponse(ctx, c, row)
 }
 
 func (a *API) adminFind(ctx context.Context, in *adminChannelsIn) (*body[chat.AdminChannel], error) {
@@ -148,7 +148,7 @@ func (a *API) adminFind(ctx context.Context, in *adminChannelsIn) (*body[chat.Ad
 	if err != nil {
 		return nil, err
 	}
-	return a.adminAnswer(ctx, c, row)
+	return a.adminChannelResponse(ctx, c, row)
 }
 
 func (a *API) listImports(ctx context.Context, in *pageIn) (*body[chat.ImportsPage], error) {
@@ -165,25 +165,25 @@ func (a *API) listImports(ctx context.Context, in *pageIn) (*body[chat.ImportsPa
 		rows = rows[:in.Limit]
 		out.Next = rows[in.Limit-1].Name
 	}
-	if out.Channels, err = a.asAdmin(ctx, c, rows); err != nil {
+	if out.Channels, err = a.adminChannels(ctx, c, rows); err != nil {
 		return nil, err
 	}
-	return answer(out), nil
+	return respond(out), nil
 }
 
-func (a *API) adminAnswer(ctx context.Context, c caller, row directory.Channel) (*body[chat.AdminChannel], error) {
-	out, err := a.asAdmin(ctx, c, []directory.Channel{row})
+func (a *API) adminChannelResponse(ctx context.Context, c caller, row directory.Channel) (*body[chat.AdminChannel], error) {
+	out, err := a.adminChannels(ctx, c, []directory.Channel{row})
 	if err != nil {
 		return nil, err
 	}
-	return answer(out[0]), nil
+	return respond(out[0]), nil
 }
 
-// channelsAtOnce are looked at side by side for a page.
-const channelsAtOnce = 16
+// channelConcurrency are looked at side by side for a page.
+const channelConcurrency = 16
 
-// asAdmin is channels as imports see them.
-func (a *API) asAdmin(ctx context.Context, c caller, rows []directory.Channel) ([]chat.AdminChannel, error) {
+// adminChannels is channels as imports see them.
+func (a *API) adminChannels(ctx context.Context, c caller, rows []directory.Channel) ([]chat.AdminChannel, error) {
 	refs := make([]topology.ChannelRef, len(rows))
 	for i, row := range rows {
 		refs[i] = topology.ChannelRef{Place: c.Place, Channel: row.ID}
@@ -194,10 +194,10 @@ func (a *API) asAdmin(ctx context.Context, c caller, rows []directory.Channel) (
 	}
 	out := make([]chat.AdminChannel, len(rows))
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(channelsAtOnce)
+	g.SetLimit(channelConcurrency)
 	for i, row := range rows {
 		g.Go(func() error {
-			ch, err := a.describe(ctx, c, row)
+			ch, err := a.describeChannel(ctx, c, row)
 			if err != nil {
 				return err
 			}
@@ -235,7 +235,7 @@ func (a *API) importBatch(ctx context.Context, in *importIn) (*body[chat.ImportR
 			return nil, problem.New(problem.Conflict, "no import made the channel, so none can go on there")
 		}
 	}
-	if err := a.authors(ctx, c.Place, in.Body.Messages); err != nil {
+	if err := a.checkAuthors(ctx, c.Place, in.Body.Messages); err != nil {
 		return nil, err
 	}
 	for i, m := range in.Body.Messages {
@@ -249,11 +249,11 @@ func (a *API) importBatch(ctx context.Context, in *importIn) (*body[chat.ImportR
 	if im.AtRev != 0 {
 		out.Imported = uint64(len(im.Messages))
 	}
-	return answer(out), nil
+	return respond(out), nil
 }
 
-// authors refuses messages of nobody in the workspace.
-func (a *API) authors(ctx context.Context, p topology.Place, ms []chat.ImportMessage) error {
+// checkAuthors refuses messages of nobody in the workspace.
+func (a *API) checkAuthors(ctx context.Context, p topology.Place, ms []chat.ImportMessage) error {
 	seen := map[topology.UserID]bool{}
 	for i, m := range ms {
 		if seen[m.UserID] {
@@ -283,16 +283,16 @@ func (a *API) finishImport(ctx context.Context, in *channelIn) (*body[chat.Admin
 	}
 	a.log.Info("an import is finished", "workspace", c.Place.Workspace, "channel", row.ID, "file", row.ImportDigest, "origin", row.Origin, "by", c.User)
 	if row.ImportDigest != "" {
-		if err := a.importedIsRead(ctx, topology.ChannelRef{Place: c.Place, Channel: in.Channel}); err != nil {
+		if err := a.markImportedRead(ctx, topology.ChannelRef{Place: c.Place, Channel: in.Channel}); err != nil {
 			return nil, err
 		}
 	}
-	return a.adminAnswer(ctx, c, row)
+	return a.adminChannelResponse(ctx, c, row)
 }
 
-// importedIsRead moves all members' marks to the newest message that was imported. A mark
+// markImportedRead moves all members' marks to the newest message that was imported. A mark
 // never goes back, so that repeats, and members who have read on, are no matter.
-func (a *API) importedIsRead(ctx context.Context, ref topology.ChannelRef) error {
+func (a *API) markImportedRead(ctx context.Context, ref topology.ChannelRef) error {
 	heads, err := a.channels.Heads(ctx, []topology.ChannelRef{ref})
 	if err != nil {
 		return err

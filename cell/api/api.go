@@ -126,15 +126,15 @@ type API struct {
 	log       *slog.Logger
 	tracer    *tracing.Tracer
 	tickets   token.Tickets
-	names     names
+	names     nameCache
 }
 
-// requestMax bounds a request inside the cell: the edge gives up at 10 s.
-const requestMax = 10 * time.Second
+// requestTimeout bounds a request inside the cell: the edge gives up at 10 s.
+const requestTimeout = 10 * time.Second
 
 // Handler makes the API's handler. It starts nothing.
 func Handler(d Deps) http.Handler {
-	documentErrors()
+	configureHuma()
 	a := &API{
 		cell: d.Cell, directory: d.Directory, roster: d.Roster, channels: d.Channels,
 		unread: d.Unread, marks: d.Marks, search: d.Search, rebuild: d.Rebuild, keys: d.Keys, now: d.Now, log: d.Log, tracer: d.Tracer,
@@ -154,15 +154,15 @@ func Handler(d Deps) http.Handler {
 	a.registerMembers(doc)
 	a.registerUsers(doc)
 	a.registerAdmin(doc)
-	a.registerStanding(doc)
-	a.registerLooks(doc)
+	a.registerAccountStatus(doc)
+	a.registerAdminAccess(doc)
 	a.registerDeletion(doc)
 	a.registerSearch(doc)
 	root := http.NewServeMux()
 	a.registerSignIns(doc, root)
 	documentEdge(doc)
 
-	root.Handle("/api/v1/", a.identify(documented(public)))
+	root.Handle("/api/v1/", a.identify(withProblemErrors(public)))
 	root.HandleFunc("GET /api/v1/openapi.json", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		b, err := doc.OpenAPI().MarshalJSON()
@@ -173,19 +173,19 @@ func Handler(d Deps) http.Handler {
 		_, _ = w.Write(b) // the peer may be gone; nothing to do about it
 	})
 	a.registerInternal(root)
-	root.HandleFunc("PUT "+cellapi.PathTicket("{word}"), a.keepTicket)
+	root.HandleFunc("PUT "+cellapi.PathTicket("{word}"), a.storeTicket)
 	root.HandleFunc("DELETE "+cellapi.PathTicket("{word}"), a.redeemTicket)
 	if d.Moves != nil && d.Source != nil {
-		root.HandleFunc("PUT "+cellapi.PathMove("{id}"), func(w http.ResponseWriter, r *http.Request) { a.orderMove(w, r, d.Moves) })
+		root.HandleFunc("PUT "+cellapi.PathMove("{id}"), func(w http.ResponseWriter, r *http.Request) { a.applyMoveStep(w, r, d.Moves) })
 		d.Source.Register(root)
 	}
-	return a.bounded(documented(root))
+	return a.withTimeoutAndRecovery(withProblemErrors(root))
 }
 
-// documented answers what the mux does not know with problem documents. Every body
+// withProblemErrors answers what the mux does not know with problem documents. Every body
 // is taken for JSON, whatever its type says: curl's default is a form, and a body
 // that is no JSON is told so.
-func documented(mux *http.ServeMux) http.Handler {
+func withProblemErrors(mux *http.ServeMux) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.Header.Set("Content-Type", "application/json")
 		h, pattern := mux.Handler(r)
@@ -193,10 +193,10 @@ func documented(mux *http.ServeMux) http.Handler {
 			mux.ServeHTTP(w, r)
 			return
 		}
-		said := refusal{header: http.Header{}}
-		h.ServeHTTP(&said, r)
-		if said.status == http.StatusMethodNotAllowed {
-			allow := said.header.Get("Allow")
+		rec := statusRecorder{header: http.Header{}}
+		h.ServeHTTP(&rec, r)
+		if rec.status == http.StatusMethodNotAllowed {
+			allow := rec.header.Get("Allow")
 			w.Header().Set("Allow", allow)
 			problem.Write(w, problem.New(problem.Method, "%s takes %s, not %s", r.URL.Path, allow, r.Method))
 			return
@@ -205,25 +205,25 @@ func documented(mux *http.ServeMux) http.Handler {
 	})
 }
 
-// refusal notes the status and the header of the mux's own answer.
-type refusal struct {
+// statusRecorder notes the status and the header of the mux's own answer.
+type statusRecorder struct {
 	header http.Header
 	status int
 }
 
 // Header implements http.ResponseWriter.
-func (s *refusal) Header() http.Header { return s.header }
+func (s *statusRecorder) Header() http.Header { return s.header }
 
 // WriteHeader implements http.ResponseWriter.
-func (s *refusal) WriteHeader(status int) { s.status = status }
+func (s *statusRecorder) WriteHeader(status int) { s.status = status }
 
 // Write implements http.ResponseWriter.
-func (s *refusal) Write(b []byte) (int, error) { return len(b), nil }
+func (s *statusRecorder) Write(b []byte) (int, error) { return len(b), nil }
 
-// bounded gives every request a deadline and turns a defect into a 500.
-func (a *API) bounded(next http.Handler) http.Handler {
+// withTimeoutAndRecovery gives every request a deadline and turns a defect into a 500.
+func (a *API) withTimeoutAndRecovery(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), requestMax)
+		ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
 		defer cancel()
 		defer func() {
 			if v := recover(); v != nil {
@@ -254,7 +254,7 @@ func route[I, O any](a *API, doc huma.API, method, path, id, summary string, sta
 		if k := problem.KindOf(err); k.Status() == http.StatusInternalServerError {
 			a.log.Error("request failed", "operation", id, "err", err)
 		}
-		return nil, failure(err)
+		return nil, humaError(err)
 	})
 	delete(op.Responses, strconv.Itoa(http.StatusUnprocessableEntity)) // huma adds it; documentOf makes it a 400
 }
@@ -262,4 +262,4 @@ func route[I, O any](a *API, doc huma.API, method, path, id, summary string, sta
 // body is an answer with one.
 type body[T any] struct{ Body T }
 
-func answer[T any](v T) *body[T] { return &body[T]{Body: v} }
+func respond[T any](v T) *body[T] { return &body[T]{Body: v} }

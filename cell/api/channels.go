@@ -52,26 +52,26 @@ func (a *API) listChannels(ctx context.Context, in *channelsIn) (*body[chat.Chan
 			out.Next = rows[i-1].Name
 			break
 		}
-		ch, err := a.describe(ctx, c, row)
+		ch, err := a.describeChannel(ctx, c, row)
 		if err != nil {
 			return nil, err
 		}
 		out.Channels = append(out.Channels, ch)
 	}
-	return answer(out), nil
+	return respond(out), nil
 }
 
 func (a *API) getChannel(ctx context.Context, in *channelIn) (*body[chat.Channel], error) {
 	c := callerOf(ctx)
-	row, err := a.readable(ctx, c, in.Channel)
+	row, err := a.readableChannel(ctx, c, in.Channel)
 	if err != nil {
 		return nil, err
 	}
-	ch, err := a.describe(ctx, c, row)
+	ch, err := a.describeChannel(ctx, c, row)
 	if err != nil {
 		return nil, err
 	}
-	return answer(ch), nil
+	return respond(ch), nil
 }
 
 func (a *API) createChannel(ctx context.Context, in *createChannelIn) (*body[chat.Channel], error) {
@@ -87,11 +87,11 @@ func (a *API) createChannel(ctx context.Context, in *createChannelIn) (*body[cha
 	if err != nil {
 		return nil, err
 	}
-	ch, err := a.describe(ctx, c, row)
+	ch, err := a.describeChannel(ctx, c, row)
 	if err != nil {
 		return nil, err
 	}
-	return answer(ch), nil
+	return respond(ch), nil
 }
 
 // newChannel is the row of a channel to be created; its number is the
@@ -108,16 +108,16 @@ func newChannel(name, topic string, private bool, by topology.UserID, ts int64) 
 	}, nil
 }
 
-// readable is the channel's row if the caller may know of it and read it.
-func (a *API) readable(ctx context.Context, c caller, ch topology.ChannelID) (directory.Channel, error) {
+// readableChannel is the channel's row if the caller may know of it and read it.
+func (a *API) readableChannel(ctx context.Context, c caller, ch topology.ChannelID) (directory.Channel, error) {
 	row, err := directory.Readable(ctx, a.directory, c.Place, c.User, false, ch)
 	if !c.Admin || !problem.Is(err, problem.NotFound) {
 		return row, err
 	}
-	return a.looksInto(ctx, c, ch)
+	return a.checkAdminAccess(ctx, c, ch)
 }
 
-func (a *API) describe(ctx context.Context, c caller, row directory.Channel) (chat.Channel, error) {
+func (a *API) describeChannel(ctx context.Context, c caller, row directory.Channel) (chat.Channel, error) {
 	n, err := a.directory.MemberCount(ctx, c.Place, row.ID)
 	if err != nil {
 		return chat.Channel{}, err

@@ -9,8 +9,8 @@ import (
 	"parley/internal/topology"
 )
 
-// moment reads a day, as UTC has it, or a time.
-func moment(s string) (time.Time, bool) {
+// parseTime reads a day, as UTC has it, or a time.
+func parseTime(s string) (time.Time, bool) {
 	for _, layout := range []string{time.DateOnly, time.RFC3339Nano} {
 		if t, err := time.Parse(layout, s); err == nil {
 			return t, true

@@ -12,10 +12,10 @@ import (
 	"parley/internal/problem"
 )
 
-// documentErrors makes huma's own errors (a body that is no JSON, a number that
+// configureHuma makes huma's own errors (a body that is no JSON, a number that
 // is none) problem documents of ours. huma offers a package variable for this;
 // every cell of a process sets it to the same function.
-var documentErrors = sync.OnceFunc(func() { //nolint:gochecknoglobals // once per process, see above
+var configureHuma = sync.OnceFunc(func() { //nolint:gochecknoglobals // once per process, see above
 	huma.DefaultArrayNullable = false // no answer has null for a list, and none is taken but where the type says it
 	huma.NewError = func(status int, msg string, errs ...error) huma.StatusError {
 		return documentOf(status, msg, errs)
@@ -27,21 +27,21 @@ func documentOf(status int, msg string, errs []error) *problem.Document {
 	if status == http.StatusUnprocessableEntity || status == http.StatusUnsupportedMediaType {
 		kind = problem.Invalid
 	}
-	d := problem.DocumentOf(problem.New(kind, "%s", about(msg)))
+	d := problem.DocumentOf(problem.New(kind, "%s", rewordRequestError(msg)))
 	for _, err := range errs {
 		var detail *huma.ErrorDetail
 		if !errors.As(err, &detail) {
 			continue
 		}
 		d.Field = fieldOf(detail.Location)
-		why := detail.Message
-		if name, ok := missing(why); ok {
+		reason := detail.Message
+		if name, ok := missingField(reason); ok {
 			if d.Field != "" {
 				name = d.Field + "." + name
 			}
-			d.Field, why = name, "is missing"
+			d.Field, reason = name, "is missing"
 		}
-		d.Detail = cmp.Or(d.Field, "the body") + ": " + mend(why)
+		d.Detail = cmp.Or(d.Field, "the body") + ": " + rewordFieldError(reason)
 		break
 	}
 	return &d
@@ -56,8 +56,8 @@ func fieldOf(location string) string {
 	return field
 }
 
-// missing is the name of the field that huma says is not there.
-func missing(message string) (string, bool) {
+// missingField is the name of the field that huma says is not there.
+func missingField(message string) (string, bool) {
 	name, ok := strings.CutPrefix(message, "expected required property ")
 	if !ok {
 		return "", false
@@ -65,16 +65,16 @@ func missing(message string) (string, bool) {
 	return strings.CutSuffix(name, " to be present")
 }
 
-// about is huma's word about a whole request, as ours read.
-func about(msg string) string {
+// rewordRequestError is huma's word about a whole request, as ours read.
+func rewordRequestError(msg string) string {
 	if msg == "request body is required" {
 		return "the body is missing: send a JSON object"
 	}
 	return msg
 }
 
-// mend turns what huma found into what is to be done. What it does not know stays.
-func mend(why string) string {
+// rewordFieldError turns what huma found into what is to be done. What it does not know stays.
+func rewordFieldError(msg string) string {
 	for _, r := range [][2]string{ // the first that fits
 		{"unexpected property", "is not known here; leave it out"},
 		{"required query parameter is missing", "is missing"},
@@ -91,15 +91,15 @@ func mend(why string) string {
 		{"expected object", "must be a JSON object"},
 		{"expected ", "must be a "},
 	} {
-		if rest, ok := strings.CutPrefix(why, r[0]); ok {
+		if rest, ok := strings.CutPrefix(msg, r[0]); ok {
 			return r[1] + rest
 		}
 	}
-	return why
+	return msg
 }
 
-// failure is err as huma writes it.
-func failure(err error) error {
+// humaError is err as huma writes it.
+func humaError(err error) error {
 	d := problem.DocumentOf(err)
 	if h := problem.Headers(err); len(h) > 0 {
 		return huma.ErrorWithHeaders(&d, h)

@@ -11,44 +11,44 @@ import (
 	"parley/internal/topology"
 )
 
-// guarded looks at the workspace's row again before an answer begins. Who only reads, or moves
+// guardedWriter looks at the workspace's row again before an answer begins. Who only reads, or moves
 // a read mark, must not be answered by a cell that has lost the workspace meanwhile: what was
 // read may not be true any more, and the mark may have come after the marks were copied. And
 // who was refused since the workspace is moving is told where it is, once that is decided.
-type guarded struct {
+type guardedWriter struct {
 	http.ResponseWriter
 
-	a     *API
-	ctx   context.Context //nolint:containedctx // the request's
-	place topology.Place
-	epoch topology.Epoch
-	reads bool
+	a       *API
+	ctx     context.Context //nolint:containedctx // the request's
+	place   topology.Place
+	epoch   topology.Epoch
+	recheck bool
 
-	begun    bool
-	replaced bool // the client got another answer: what comes is dropped
+	wroteHeader bool
+	replaced    bool // the client got another answer: what comes is dropped
 }
 
-// readsOnly reports whether a request changes nothing that was not done if it is refused now.
-func readsOnly(r *http.Request) bool {
+// needsRecheck reports whether a request changes nothing that was not done if it is refused now.
+func needsRecheck(r *http.Request) bool {
 	return r.Method == http.MethodGet || r.Method == http.MethodHead || strings.HasSuffix(r.URL.Path, "/mark_read")
 }
 
 // WriteHeader implements http.ResponseWriter.
-func (g *guarded) WriteHeader(status int) {
-	g.begun = true
+func (g *guardedWriter) WriteHeader(status int) {
+	g.wroteHeader = true
 	switch {
 	case status == http.StatusMisdirectedRequest:
 		if row, err := g.a.directory.Settled(g.ctx, g.place.Workspace); err == nil {
-			g.a.name(g.Header(), row)
+			g.a.setOwnerHeaders(g.Header(), row)
 		}
-	case g.reads && status < http.StatusMultipleChoices && !failpoint.Mutant(failpoint.LookOnce):
+	case g.recheck && status < http.StatusMultipleChoices && !failpoint.Mutant(failpoint.LookOnce):
 		row, err := g.a.directory.Serving(g.ctx, g.place.Workspace)
-		if err == nil && !g.here(row) {
+		if err == nil && !g.stillServing(row) {
 			row, err = g.a.directory.Settled(g.ctx, g.place.Workspace)
 		}
-		if err == nil && !g.here(row) {
-			g.a.name(g.Header(), row)
-			err = errElsewhere()
+		if err == nil && !g.stillServing(row) {
+			g.a.setOwnerHeaders(g.Header(), row)
+			err = errMoved()
 		}
 		if err != nil {
 			g.replaced = true
@@ -60,15 +60,15 @@ func (g *guarded) WriteHeader(status int) {
 	g.ResponseWriter.WriteHeader(status)
 }
 
-// here reports whether the workspace is served as it was when the request came: if it was
+// stillServing reports whether the workspace is served as it was when the request came: if it was
 // fenced in between, nobody else has taken anything.
-func (g *guarded) here(row directory.Workspace) bool {
+func (g *guardedWriter) stillServing(row directory.Workspace) bool {
 	return row.Serves(g.epoch) && row.Place() == g.place
 }
 
 // Write implements http.ResponseWriter.
-func (g *guarded) Write(b []byte) (int, error) {
-	if !g.begun {
+func (g *guardedWriter) Write(b []byte) (int, error) {
+	if !g.wroteHeader {
 		g.WriteHeader(http.StatusOK)
 	}
 	if g.replaced {
@@ -78,4 +78,4 @@ func (g *guarded) Write(b []byte) (int, error) {
 }
 
 // Unwrap gives http.ResponseController the writer beneath.
-func (g *guarded) Unwrap() http.ResponseWriter { return g.ResponseWriter }
+func (g *guardedWriter) Unwrap() http.ResponseWriter { return g.ResponseWriter }

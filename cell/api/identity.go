@@ -39,27 +39,27 @@ func callerOf(ctx context.Context) caller {
 // workspace at the epoch the edge routed by, and that the user is one of it.
 func (a *API) identify(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		c, epoch, err := a.caller(w, r)
+		c, epoch, err := a.resolveCaller(w, r)
 		if err != nil {
 			problem.Write(w, err)
 			return
 		}
-		g := &guarded{ResponseWriter: w, a: a, ctx: r.Context(), place: c.Place, epoch: epoch, reads: readsOnly(r)}
+		g := &guardedWriter{ResponseWriter: w, a: a, ctx: r.Context(), place: c.Place, epoch: epoch, recheck: needsRecheck(r)}
 		next.ServeHTTP(g, r.WithContext(context.WithValue(r.Context(), callerKey{}, c)))
 	})
 }
 
-func (a *API) caller(w http.ResponseWriter, r *http.Request) (caller, topology.Epoch, error) {
-	row, epoch, err := a.serving(w, r)
+func (a *API) resolveCaller(w http.ResponseWriter, r *http.Request) (caller, topology.Epoch, error) {
+	row, epoch, err := a.servedWorkspace(w, r)
 	if err != nil {
 		return caller{}, 0, err
 	}
-	c, err := a.user(r, row)
+	c, err := a.checkIdentity(r, row)
 	return c, epoch, err
 }
 
-// serving is the workspace that an edge asks about, if it is served here at the edge's epoch.
-func (a *API) serving(w http.ResponseWriter, r *http.Request) (directory.Workspace, topology.Epoch, error) {
+// servedWorkspace is the workspace that an edge asks about, if it is served here at the edge's epoch.
+func (a *API) servedWorkspace(w http.ResponseWriter, r *http.Request) (directory.Workspace, topology.Epoch, error) {
 	if err := requireRole(r, pki.RoleEdge); err != nil {
 		return directory.Workspace{}, 0, err
 	}
@@ -76,15 +76,15 @@ func (a *API) serving(w http.ResponseWriter, r *http.Request) (directory.Workspa
 	if err != nil && !problem.Is(err, problem.NotFound) {
 		return directory.Workspace{}, 0, err
 	}
-	a.name(w.Header(), row)
+	a.setOwnerHeaders(w.Header(), row)
 	if err != nil || !row.Serves(epoch) {
-		return directory.Workspace{}, 0, errElsewhere()
+		return directory.Workspace{}, 0, errMoved()
 	}
 	return row, epoch, nil
 }
 
-// name tells the edge which cell has the workspace, and since which epoch.
-func (a *API) name(h http.Header, row directory.Workspace) {
+// setOwnerHeaders tells the edge which cell has the workspace, and since which epoch.
+func (a *API) setOwnerHeaders(h http.Header, row directory.Workspace) {
 	if row.State == directory.StateDeleted { // its epoch is no route to here
 		row = directory.Workspace{}
 	}
@@ -92,12 +92,12 @@ func (a *API) name(h http.Header, row directory.Workspace) {
 	h.Set(cellapi.HeaderCell, string(cmp.Or(row.Owner, a.cell)))
 }
 
-func errElsewhere() error {
+func errMoved() error {
 	return problem.New(problem.Moved, "this cell does not serve the workspace at that epoch")
 }
 
-// user is who asks of a workspace that is served here.
-func (a *API) user(r *http.Request, row directory.Workspace) (caller, error) {
+// checkIdentity is who asks of a workspace that is served here.
+func (a *API) checkIdentity(r *http.Request, row directory.Workspace) (caller, error) {
 	c := caller{
 		Place: row.Place(),
 		User:  topology.UserID(r.Header.Get(cellapi.HeaderUser)),
@@ -113,14 +113,14 @@ func (a *API) user(r *http.Request, row directory.Workspace) (caller, error) {
 		}
 		return c, row.AdmitsTool(issued)
 	}
-	is, err := a.directory.User(r.Context(), c.Place, c.User)
+	user, err := a.directory.User(r.Context(), c.Place, c.User)
 	if problem.Is(err, problem.NotFound) {
 		return caller{}, problem.New(problem.Unauthentic, "the token's user is not in this workspace")
 	}
 	if err != nil {
 		return caller{}, err
 	}
-	return c, is.AdmitsSignIn(c.Session, issued)
+	return c, user.AdmitsSignIn(c.Session, issued)
 }
 
 // requireRole refuses a peer whose certificate is not of one of the roles.

@@ -15,12 +15,12 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// orderBytesMax bounds the body of an order: it holds a few short names.
-const orderBytesMax = 16 << 10
+// internalBodyBytesMax bounds the body of an order: it holds a few short names.
+const internalBodyBytesMax = 16 << 10
 
 // registerInternal adds what only our own roles may ask.
 func (a *API) registerInternal(mux *http.ServeMux) {
-	mux.HandleFunc("PUT "+cellapi.PathWorkspaces+"/{id}", a.orderWorkspace)
+	mux.HandleFunc("PUT "+cellapi.PathWorkspaces+"/{id}", a.putWorkspace)
 	mux.HandleFunc("GET "+cellapi.PathWorkspaces, a.listWorkspaces)
 	mux.HandleFunc("GET "+cellapi.PathKeys, a.listKeys)
 }
@@ -38,13 +38,13 @@ func (a *API) listKeys(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(keys) // the peer may be gone; nothing to do about it
 }
 
-func (a *API) orderWorkspace(w http.ResponseWriter, r *http.Request) {
+func (a *API) putWorkspace(w http.ResponseWriter, r *http.Request) {
 	if err := requireRole(r, pki.RoleControl); err != nil {
 		problem.Write(w, err)
 		return
 	}
 	var o cellapi.Order
-	if err := readOrder(w, r, &o); err != nil {
+	if err := decodeStrict(w, r, &o); err != nil {
 		problem.Write(w, err)
 		return
 	}
@@ -64,9 +64,9 @@ func (a *API) orderWorkspace(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// readOrder reads an order, and refuses one that it only half understands.
-func readOrder(w http.ResponseWriter, r *http.Request, o any) error {
-	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, orderBytesMax))
+// decodeStrict reads an order, and refuses one that it only half understands.
+func decodeStrict(w http.ResponseWriter, r *http.Request, o any) error {
+	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, internalBodyBytesMax))
 	d.DisallowUnknownFields()
 	err := d.Decode(o)
 	if err == nil {
@@ -80,11 +80,11 @@ func readOrder(w http.ResponseWriter, r *http.Request, o any) error {
 	return nil
 }
 
-func (a *API) orderMove(w http.ResponseWriter, r *http.Request, moves Moves) {
+func (a *API) applyMoveStep(w http.ResponseWriter, r *http.Request, moves Moves) {
 	err := requireRole(r, pki.RoleControl)
 	var o cellapi.MoveOrder
 	if err == nil {
-		err = readOrder(w, r, &o)
+		err = decodeStrict(w, r, &o)
 	}
 	var state cellapi.MoveState
 	if err == nil {

@@ -42,7 +42,7 @@ func (a *API) join(ctx context.Context, in *channelIn) (*body[chat.MembershipRes
 	if c.User == "" {
 		return nil, problem.New(problem.Denied, "the token names no user to join as")
 	}
-	row, err := a.managed(ctx, c, in.Channel)
+	row, err := a.channelForMembership(ctx, c, in.Channel)
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func (a *API) leave(ctx context.Context, in *leaveIn) (*body[chat.MembershipResp
 		return nil, problem.New(problem.Denied, "the token names no user to leave as")
 	}
 	if !in.Last {
-		if err := a.notLast(ctx, c, in.Channel); err != nil {
+		if err := a.checkNotLastMember(ctx, c, in.Channel); err != nil {
 			return nil, err
 		}
 	}
@@ -75,7 +75,7 @@ func (a *API) addMembers(ctx context.Context, in *addMembersIn) (*body[chat.Memb
 	if n := len(in.Body.UserIDs); n < 1 || n > chat.BulkMax {
 		return nil, problem.Field("user_ids", "must name 1 to %d users", chat.BulkMax)
 	}
-	if err := a.mayManage(ctx, c, in.Channel); err != nil {
+	if err := a.checkCanManage(ctx, c, in.Channel); err != nil {
 		return nil, err
 	}
 	return a.add(ctx, c, in.Channel, in.Body.UserIDs)
@@ -84,7 +84,7 @@ func (a *API) addMembers(ctx context.Context, in *addMembersIn) (*body[chat.Memb
 func (a *API) removeMember(ctx context.Context, in *removeMemberIn) (*body[chat.MembershipResponse], error) {
 	c := callerOf(ctx)
 	if in.User != c.User {
-		if err := a.mayManage(ctx, c, in.Channel); err != nil {
+		if err := a.checkCanManage(ctx, c, in.Channel); err != nil {
 			return nil, err
 		}
 		if row, err := a.directory.Channel(ctx, c.Place, in.Channel); err == nil && row.Private && row.CreatedBy == in.User && !c.Admin {
@@ -94,11 +94,11 @@ func (a *API) removeMember(ctx context.Context, in *removeMemberIn) (*body[chat.
 	return a.remove(ctx, c, in.Channel, in.User)
 }
 
-// managed is the row of a channel whose members the caller may know. Admins manage those of private
+// channelForMembership is the row of a channel whose members the caller may know. Admins manage those of private
 // channels, too: the channel tells its members of each change.
-func (a *API) managed(ctx context.Context, c caller, ch topology.ChannelID) (directory.Channel, error) {
+func (a *API) channelForMembership(ctx context.Context, c caller, ch topology.ChannelID) (directory.Channel, error) {
 	if !c.Admin {
-		return a.readable(ctx, c, ch)
+		return a.readableChannel(ctx, c, ch)
 	}
 	row, err := a.directory.Channel(ctx, c.Place, ch)
 	if problem.Is(err, problem.NotFound) {
@@ -107,9 +107,9 @@ func (a *API) managed(ctx context.Context, c caller, ch topology.ChannelID) (dir
 	return row, err
 }
 
-// notLast refuses to leave a private channel that would be nobody's.
-func (a *API) notLast(ctx context.Context, c caller, ch topology.ChannelID) error {
-	row, err := a.managed(ctx, c, ch)
+// checkNotLastMember refuses to leave a private channel that would be nobody's.
+func (a *API) checkNotLastMember(ctx context.Context, c caller, ch topology.ChannelID) error {
+	row, err := a.channelForMembership(ctx, c, ch)
 	if err != nil || !row.Private {
 		return err
 	}
@@ -120,10 +120,10 @@ func (a *API) notLast(ctx context.Context, c caller, ch topology.ChannelID) erro
 	return err
 }
 
-// mayManage lets members (and admins) add and remove others, as Slack does by
+// checkCanManage lets members (and admins) add and remove others, as Slack does by
 // default.
-func (a *API) mayManage(ctx context.Context, c caller, ch topology.ChannelID) error {
-	if _, err := a.managed(ctx, c, ch); err != nil || c.Admin {
+func (a *API) checkCanManage(ctx context.Context, c caller, ch topology.ChannelID) error {
+	if _, err := a.channelForMembership(ctx, c, ch); err != nil || c.Admin {
 		return err
 	}
 	_, member, err := a.directory.Member(ctx, c.Place, ch, c.User)
@@ -141,23 +141,23 @@ func (a *API) add(ctx context.Context, c caller, ch topology.ChannelID, us []top
 	if err != nil {
 		return nil, err
 	}
-	return answer(chat.MembershipResponse{Rev: rev}), nil
+	return respond(chat.MembershipResponse{Rev: rev}), nil
 }
 
 func (a *API) remove(ctx context.Context, c caller, ch topology.ChannelID, u topology.UserID) (*body[chat.MembershipResponse], error) {
-	if _, err := a.managed(ctx, c, ch); err != nil {
+	if _, err := a.channelForMembership(ctx, c, ch); err != nil {
 		return nil, err
 	}
 	rev, err := a.roster.Remove(ctx, c.Place, ch, u, c.User)
 	if err != nil {
 		return nil, err
 	}
-	return answer(chat.MembershipResponse{Rev: rev}), nil
+	return respond(chat.MembershipResponse{Rev: rev}), nil
 }
 
 func (a *API) listMembers(ctx context.Context, in *membersIn) (*body[chat.MemberPage], error) {
 	c := callerOf(ctx)
-	if _, err := a.managed(ctx, c, in.Channel); err != nil {
+	if _, err := a.channelForMembership(ctx, c, in.Channel); err != nil {
 		return nil, err
 	}
 	us, err := a.directory.Members(ctx, c.Place, in.Channel, in.After, in.Limit+1)
@@ -172,5 +172,5 @@ func (a *API) listMembers(ctx context.Context, in *membersIn) (*body[chat.Member
 	if out.UserIDs == nil {
 		out.UserIDs = []topology.UserID{}
 	}
-	return answer(out), nil
+	return respond(out), nil
 }

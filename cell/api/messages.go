@@ -74,7 +74,7 @@ func (a *API) post(ctx context.Context, in *postIn) (*body[chat.Posted], error) 
 	if err != nil {
 		return nil, err
 	}
-	return answer(chat.Posted{MessageID: done.ID, TS: chat.Timestamp(done.TS), Seq: done.Seq, Rev: done.Rev}), nil
+	return respond(chat.Posted{MessageID: done.ID, TS: chat.Timestamp(done.TS), Seq: done.Seq, Rev: done.Rev}), nil
 }
 
 func (a *API) history(ctx context.Context, in *historyIn) (*body[chat.MessagePage], error) {
@@ -82,7 +82,7 @@ func (a *API) history(ctx context.Context, in *historyIn) (*body[chat.MessagePag
 		return nil, problem.Field("after", "can't be used together with before")
 	}
 	c := callerOf(ctx)
-	row, err := a.readable(ctx, c, in.Channel)
+	row, err := a.readableChannel(ctx, c, in.Channel)
 	if err != nil {
 		return nil, err
 	}
@@ -90,29 +90,29 @@ func (a *API) history(ctx context.Context, in *historyIn) (*body[chat.MessagePag
 	q := history.PageQuery{Limit: in.Limit + 1}
 	switch {
 	case in.Before != "":
-		q.Before, err = a.cursor(ctx, "before", in.Before, row, ref)
+		q.Before, err = a.resolveCursor(ctx, "before", in.Before, row, ref)
 	case in.After == "0":
 		q.Forward = true
 	case in.After != "":
 		q.Forward = true
-		q.After, err = a.cursor(ctx, "after", in.After, row, ref)
+		q.After, err = a.resolveCursor(ctx, "after", in.After, row, ref)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if q.Before == 1 { // nothing is older than the first; 0 would mean the newest
-		return answer(chat.MessagePage{Messages: []chat.Message{}}), nil
+		return respond(chat.MessagePage{Messages: []chat.Message{}}), nil
 	}
 	ms, err := a.channels.Page(ctx, ref, q)
 	if err != nil {
 		return nil, err
 	}
-	return answer(page(ref.Channel, ms, in.Limit)), nil
+	return respond(messagePage(ref.Channel, ms, in.Limit)), nil
 }
 
-// cursor is the seq that a top-level message id stands for in the channel.
-func (a *API) cursor(ctx context.Context, field string, id topology.MessageID, row directory.Channel, ref topology.ChannelRef) (topology.Seq, error) {
-	if at, ok := moment(string(id)); ok {
+// resolveCursor is the seq that a top-level message id stands for in the channel.
+func (a *API) resolveCursor(ctx context.Context, field string, id topology.MessageID, row directory.Channel, ref topology.ChannelRef) (topology.Seq, error) {
+	if at, ok := parseTime(string(id)); ok {
 		older, err := a.lastBefore(ctx, ref, at)
 		if field == "before" {
 			older++
@@ -139,19 +139,19 @@ func (a *API) message(ctx context.Context, in *struct {
 },
 ) (*body[chat.Message], error) {
 	c := callerOf(ctx)
-	if _, err := a.readable(ctx, c, in.Channel); err != nil {
+	if _, err := a.readableChannel(ctx, c, in.Channel); err != nil {
 		return nil, err
 	}
 	m, err := a.channels.Get(ctx, topology.ChannelRef{Place: c.Place, Channel: in.Channel}, in.Message)
 	if err != nil {
 		return nil, err
 	}
-	return answer(history.Shown(in.Channel, &m)), nil
+	return respond(history.Shown(in.Channel, &m)), nil
 }
 
 func (a *API) replies(ctx context.Context, in *repliesIn) (*body[chat.MessagePage], error) {
 	c := callerOf(ctx)
-	row, err := a.readable(ctx, c, in.Channel)
+	row, err := a.readableChannel(ctx, c, in.Channel)
 	if err != nil {
 		return nil, err
 	}
@@ -170,7 +170,7 @@ func (a *API) replies(ctx context.Context, in *repliesIn) (*body[chat.MessagePag
 	if err != nil {
 		return nil, err
 	}
-	return answer(page(ref.Channel, ms, in.Limit)), nil
+	return respond(messagePage(ref.Channel, ms, in.Limit)), nil
 }
 
 // replyCursor is the number in its thread of the reply that a cursor names: its
@@ -202,14 +202,14 @@ func (a *API) replyCursor(ctx context.Context, ref topology.ChannelRef, row dire
 
 func (a *API) markRead(ctx context.Context, in *markReadIn) (*body[chat.ReadState], error) {
 	c := callerOf(ctx)
-	if _, err := a.readable(ctx, c, in.Channel); err != nil {
+	if _, err := a.readableChannel(ctx, c, in.Channel); err != nil {
 		return nil, err
 	}
 	s, err := a.unread.MarkRead(ctx, c.Place, c.User, in.Channel, in.Body.LastReadMessageID)
 	if err != nil {
 		return nil, err
 	}
-	return answer(s), nil
+	return respond(s), nil
 }
 
 func (a *API) listUnread(ctx context.Context, _ *struct{}) (*body[chat.UnreadResponse], error) {
@@ -218,11 +218,11 @@ func (a *API) listUnread(ctx context.Context, _ *struct{}) (*body[chat.UnreadRes
 	if err != nil {
 		return nil, err
 	}
-	return answer(chat.UnreadResponse{Channels: states}), nil
+	return respond(chat.UnreadResponse{Channels: states}), nil
 }
 
-// page cuts the one message that was asked for beyond the limit.
-func page(ch topology.ChannelID, ms []history.Message, limit int) chat.MessagePage {
+// messagePage cuts the one message that was asked for beyond the limit.
+func messagePage(ch topology.ChannelID, ms []history.Message, limit int) chat.MessagePage {
 	p := chat.MessagePage{HasMore: len(ms) > limit}
 	ms = ms[:min(len(ms), limit)]
 	p.Messages = make([]chat.Message, len(ms))

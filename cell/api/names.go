@@ -14,28 +14,28 @@ import (
 )
 
 const (
-	// namesFor is how long a workspace's names are searched before they are read again: while somebody
+	// nameCacheTTL is how long a workspace's names are searched before they are read again: while somebody
 	// types one, each letter asks.
-	namesFor = 30 * time.Second
-	// namesPlaces bounds the workspaces whose names are in memory: some 4 MB for 18,000 people.
-	namesPlaces = 16
-	// namesPage is how many people are read at once.
-	namesPage = 10_000
+	nameCacheTTL = 30 * time.Second
+	// nameCacheSize bounds the workspaces whose names are in memory: some 4 MB for 18,000 people.
+	nameCacheSize = 16
+	// namesPageSize is how many people are read at once.
+	namesPageSize = 10_000
 )
 
-// names are people by the words of their names.
-type names struct {
-	mu     sync.Mutex
-	places map[topology.Place]*nameList
+// nameCache are people by the words of their names.
+type nameCache struct {
+	mu         sync.Mutex
+	workspaces map[topology.Place]*nameList
 }
 
 type nameList struct {
-	mu     sync.Mutex // held while the names are read
-	read   time.Time
-	people []named
+	mu       sync.Mutex // held while the names are read
+	loadedAt time.Time
+	users    []nameEntry
 }
 
-type named struct {
+type nameEntry struct {
 	directory.User
 
 	words []string
@@ -45,38 +45,38 @@ func wordsOf(s string) []string {
 	return strings.FieldsFunc(markup.Fold(s), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsNumber(r) && !unicode.IsMark(r) })
 }
 
-func (n *names) of(p topology.Place) *nameList {
+func (n *nameCache) listFor(p topology.Place) *nameList {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	l, ok := n.places[p]
+	l, ok := n.workspaces[p]
 	if !ok {
-		if n.places == nil || len(n.places) >= namesPlaces {
-			n.places = map[topology.Place]*nameList{}
+		if n.workspaces == nil || len(n.workspaces) >= nameCacheSize {
+			n.workspaces = map[topology.Place]*nameList{}
 		}
 		l = &nameList{}
-		n.places[p] = l
+		n.workspaces[p] = l
 	}
 	return l
 }
 
 // find gives people of whom each word of q begins a word of a name.
-func (n *names) find(ctx context.Context, d People, p topology.Place, q string, limit int, now time.Time) ([]directory.User, error) {
-	l := n.of(p)
+func (n *nameCache) find(ctx context.Context, d People, p topology.Place, q string, limit int, now time.Time) ([]directory.User, error) {
+	l := n.listFor(p)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if now.Sub(l.read) >= namesFor {
-		if err := l.fill(ctx, d, p); err != nil {
+	if now.Sub(l.loadedAt) >= nameCacheTTL {
+		if err := l.load(ctx, d, p); err != nil {
 			return nil, err
 		}
-		l.read = now
+		l.loadedAt = now
 	}
-	asked := wordsOf(q)
+	prefixes := wordsOf(q)
 	var out []directory.User
-	for _, u := range l.people {
+	for _, u := range l.users {
 		if len(out) == limit {
 			break
 		}
-		if len(asked) > 0 && !slices.ContainsFunc(asked, func(a string) bool {
+		if len(prefixes) > 0 && !slices.ContainsFunc(prefixes, func(a string) bool {
 			return !slices.ContainsFunc(u.words, func(w string) bool { return strings.HasPrefix(w, a) })
 		}) {
 			out = append(out, u.User)
@@ -85,22 +85,22 @@ func (n *names) find(ctx context.Context, d People, p topology.Place, q string, 
 	return out, nil
 }
 
-func (l *nameList) fill(ctx context.Context, d People, p topology.Place) error {
-	var all []named
+func (l *nameList) load(ctx context.Context, d People, p topology.Place) error {
+	var all []nameEntry
 	for after := topology.UserID(""); ; {
-		us, err := d.Users(ctx, p, after, namesPage)
+		us, err := d.Users(ctx, p, after, namesPageSize)
 		if err != nil {
 			return err
 		}
 		for _, u := range us {
-			all = append(all, named{u, wordsOf(u.DisplayName + " " + u.Name)})
+			all = append(all, nameEntry{u, wordsOf(u.DisplayName + " " + u.Name)})
 		}
-		if len(us) < namesPage {
+		if len(us) < namesPageSize {
 			break
 		}
 		after = us[len(us)-1].ID
 	}
-	slices.SortFunc(all, func(a, b named) int { return strings.Compare(a.Name, b.Name) })
-	l.people = all
+	slices.SortFunc(all, func(a, b nameEntry) int { return strings.Compare(a.Name, b.Name) })
+	l.users = all
 	return nil
 }

@@ -43,11 +43,11 @@ func (a *API) registerSearch(doc huma.API) {
 	if a.search == nil {
 		return
 	}
-	route(a, doc, http.MethodGet, "/api/v1/search", "search", "Find messages in the channels that the caller may read", http.StatusOK, 0, a.find)
+	route(a, doc, http.MethodGet, "/api/v1/search", "search", "Find messages in the channels that the caller may read", http.StatusOK, 0, a.searchMessages)
 	route(a, doc, http.MethodPost, "/api/v1/admin/search/rebuild", "admin-rebuild-search", "Make the search index again from the messages, a step at a time", http.StatusOK, chat.BodyBytesMax, a.rebuildSearch)
 }
 
-func (a *API) find(ctx context.Context, in *searchIn) (*body[chat.SearchPage], error) {
+func (a *API) searchMessages(ctx context.Context, in *searchIn) (*body[chat.SearchPage], error) {
 	c := callerOf(ctx)
 	if c.User == "" && !c.Reads {
 		return nil, problem.New(problem.Denied, "the token names no user to search for")
@@ -71,19 +71,19 @@ func (a *API) find(ctx context.Context, in *searchIn) (*body[chat.SearchPage], e
 		ts := chat.Timestamp(found.CoveredFrom)
 		out.CoveredFrom = &ts
 	}
-	return answer(out), nil
+	return respond(out), nil
 }
 
 // highlights are spans of bytes, counted in characters.
-func highlights(text string, where []search.Span) []chat.Highlight {
-	out := make([]chat.Highlight, 0, min(len(where), chat.HighlightsMax))
+func highlights(text string, spans []search.Span) []chat.Highlight {
+	out := make([]chat.Highlight, 0, min(len(spans), chat.HighlightsMax))
 	at, n := 0, 0
 	to := func(byteAt int) int {
 		n += utf8.RuneCountInString(text[at:byteAt])
 		at = byteAt
 		return n
 	}
-	for _, s := range where[:min(len(where), chat.HighlightsMax)] {
+	for _, s := range spans[:min(len(spans), chat.HighlightsMax)] {
 		start := to(s.Start)
 		out = append(out, chat.Highlight{Start: start, End: to(s.End)})
 	}
@@ -102,5 +102,5 @@ func (a *API) rebuildSearch(ctx context.Context, in *rebuildIn) (*body[chat.Rebu
 	if err != nil {
 		return nil, err
 	}
-	return answer(done), nil
+	return respond(done), nil
 }

@@ -50,12 +50,12 @@ func (a *API) registerSignIns(doc huma.API, internal *http.ServeMux) {
 	route(a, doc, http.MethodGet, sessions, "list-sessions", "Where one is signed in", http.StatusOK, 0, a.listSessions)
 	route(a, doc, http.MethodDelete, sessions+"/{session_id}", "end-session", "Sign out in one browser; its sockets end at once", http.StatusNoContent, 0, a.endSession)
 	route(a, doc, http.MethodPost, sessions+"/{session_id}/keys", "create-session-key", "A bearer that stands for this session at every edge, for an hour", http.StatusCreated, chat.BodyBytesMax, a.createKey)
-	internal.HandleFunc("POST "+cellapi.PathLinkLook, served(a, a.lookAtLink))
-	internal.HandleFunc("POST "+cellapi.PathSignIn, served(a, a.signIn))
-	internal.HandleFunc("POST "+cellapi.PathSignInBy, served(a, a.signInBy))
+	internal.HandleFunc("POST "+cellapi.PathLinkLook, workspaceHandler(a, a.previewLink))
+	internal.HandleFunc("POST "+cellapi.PathSignIn, workspaceHandler(a, a.signIn))
+	internal.HandleFunc("POST "+cellapi.PathSignInBy, workspaceHandler(a, a.lookupSession))
 }
 
-func requirePerson(ctx context.Context) (caller, error) {
+func requireUser(ctx context.Context) (caller, error) {
 	c := callerOf(ctx)
 	if c.User == "" {
 		return c, problem.New(problem.Denied, "the token names nobody; links and sessions are for people")
@@ -64,24 +64,24 @@ func requirePerson(ctx context.Context) (caller, error) {
 }
 
 func (a *API) createLink(ctx context.Context, in *linkIn) (*body[chat.LinkResponse], error) {
-	c, err := requirePerson(ctx)
+	c, err := requireUser(ctx)
 	if err != nil {
 		return nil, err
 	}
-	life, err := in.Body.Life()
+	ttl, err := in.Body.Life()
 	if err != nil {
 		return nil, err
 	}
-	secret, until := rand.Text(), a.now().Add(life).UnixMicro()
+	secret, until := rand.Text(), a.now().Add(ttl).UnixMicro()
 	if err := a.directory.PutLink(ctx, c.Place, secret, directory.Link{Person: c.User, Until: until}); err != nil {
 		return nil, err
 	}
 	a.log.Info("a link was made", "workspace", c.Place.Workspace, "user", c.User)
-	return answer(chat.LinkResponse{Link: cellapi.Link(c.Place.Workspace, secret), ExpiresTS: chat.Timestamp(until)}), nil
+	return respond(chat.LinkResponse{Link: cellapi.Link(c.Place.Workspace, secret), ExpiresTS: chat.Timestamp(until)}), nil
 }
 
 func (a *API) listSessions(ctx context.Context, _ *sessionsIn) (*body[chat.SessionsResponse], error) {
-	c, err := requirePerson(ctx)
+	c, err := requireUser(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -91,16 +91,16 @@ func (a *API) listSessions(ctx context.Context, _ *sessionsIn) (*body[chat.Sessi
 	}
 	out := chat.SessionsResponse{Sessions: make([]chat.Session, len(rows))}
 	for i, row := range rows {
-		if out.Sessions[i], err = a.session(ctx, c.Place, row); err != nil {
+		if out.Sessions[i], err = a.describeSession(ctx, c.Place, row); err != nil {
 			return nil, err
 		}
 		out.Sessions[i].Here = row.ID == c.Session
 	}
-	return answer(out), nil
+	return respond(out), nil
 }
 
 func (a *API) endSession(ctx context.Context, in *sessionIn) (*struct{}, error) {
-	c, err := requirePerson(ctx)
+	c, err := requireUser(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -112,7 +112,7 @@ func (a *API) endSession(ctx context.Context, in *sessionIn) (*struct{}, error) 
 }
 
 func (a *API) createKey(ctx context.Context, in *sessionIn) (*body[chat.KeyResponse], error) {
-	c, err := requirePerson(ctx)
+	c, err := requireUser(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -125,24 +125,24 @@ func (a *API) createKey(ctx context.Context, in *sessionIn) (*body[chat.KeyRespo
 		return nil, err
 	}
 	key := cellapi.Credential{Workspace: c.Place.Workspace, Session: in.Session, Secret: secret}
-	return answer(chat.KeyResponse{Key: key.Key(), ExpiresTS: chat.Timestamp(until.UnixMicro())}), nil
+	return respond(chat.KeyResponse{Key: key.Key(), ExpiresTS: chat.Timestamp(until.UnixMicro())}), nil
 }
 
-// served answers an edge that asks in nobody's name, as long as the workspace is served here.
-func served[I, O any](a *API, do func(ctx context.Context, p topology.Place, in I) (O, error)) http.HandlerFunc {
+// workspaceHandler answers an edge that asks in nobody's name, as long as the workspace is served here.
+func workspaceHandler[I, O any](a *API, handle func(ctx context.Context, p topology.Place, in I) (O, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		row, epoch, err := a.serving(w, r)
+		row, epoch, err := a.servedWorkspace(w, r)
 		if err != nil {
 			problem.Write(w, err)
 			return
 		}
-		g := &guarded{ResponseWriter: w, a: a, ctx: r.Context(), place: row.Place(), epoch: epoch}
+		g := &guardedWriter{ResponseWriter: w, a: a, ctx: r.Context(), place: row.Place(), epoch: epoch}
 		var in I
-		if err := readOrder(w, r, &in); err != nil {
+		if err := decodeStrict(w, r, &in); err != nil {
 			problem.Write(g, err)
 			return
 		}
-		out, err := do(r.Context(), row.Place(), in)
+		out, err := handle(r.Context(), row.Place(), in)
 		if err != nil {
 			problem.Write(g, err)
 			return
@@ -152,12 +152,12 @@ func served[I, O any](a *API, do func(ctx context.Context, p topology.Place, in 
 	}
 }
 
-func (a *API) lookAtLink(ctx context.Context, p topology.Place, in cellapi.LinkSecret) (chat.LinkLook, error) {
+func (a *API) previewLink(ctx context.Context, p topology.Place, in cellapi.LinkSecret) (chat.LinkLook, error) {
 	l, err := a.directory.LinkOf(ctx, p, in.Secret, a.now())
 	if err != nil {
 		return chat.LinkLook{}, err
 	}
-	s, err := a.session(ctx, p, directory.SignIn{Person: l.Person})
+	s, err := a.describeSession(ctx, p, directory.SignIn{Person: l.Person})
 	return chat.LinkLook{Workspace: s.Workspace, User: s.User, ExpiresTS: chat.Timestamp(l.Until)}, err
 }
 
@@ -168,35 +168,35 @@ func (a *API) signIn(ctx context.Context, p topology.Place, in cellapi.SignInOrd
 	if in.Key == "" {
 		return cellapi.SignIn{}, problem.Field("key", "is missing")
 	}
-	secret := secretOf(in.Link, in.Key)
+	secret := deriveSecret(in.Link, in.Key)
 	row, err := a.directory.BeginSignIn(ctx, p, in.Link, secret, directory.SignIn{ID: ids.New(ids.SignIn), Device: in.Device}, a.now())
 	if err != nil {
 		return cellapi.SignIn{}, err
 	}
-	s, err := a.session(ctx, p, row)
+	s, err := a.describeSession(ctx, p, row)
 	a.log.Info("somebody signed in by a link", "workspace", p.Workspace, "user", row.Person)
 	return cellapi.SignIn{Session: s, Secret: secret, Until: s.ExpiresTS}, err
 }
 
-// secretOf is a sign-in's secret: who has the link and repeats the request, and nobody else, gets the
+// deriveSecret is a sign-in's secret: who has the link and repeats the request, and nobody else, gets the
 // same again, though it is stored nowhere.
-func secretOf(link, key string) string {
+func deriveSecret(link, key string) string {
 	m := hmac.New(sha256.New, []byte(link))
 	_, _ = m.Write([]byte("sign-in " + key)) // a hash takes everything
 	return hex.EncodeToString(m.Sum(nil))
 }
 
-func (a *API) signInBy(ctx context.Context, p topology.Place, in cellapi.Credential) (cellapi.SignIn, error) {
+func (a *API) lookupSession(ctx context.Context, p topology.Place, in cellapi.Credential) (cellapi.SignIn, error) {
 	row, until, err := a.directory.SignInBy(ctx, p, in.Session, in.Secret, a.now())
 	if err != nil {
 		return cellapi.SignIn{}, err
 	}
-	s, err := a.session(ctx, p, row)
+	s, err := a.describeSession(ctx, p, row)
 	return cellapi.SignIn{Session: s, Until: chat.Timestamp(until)}, err
 }
 
-// session is a sign-in as its person sees it.
-func (a *API) session(ctx context.Context, p topology.Place, row directory.SignIn) (chat.Session, error) {
+// describeSession is a sign-in as its person sees it.
+func (a *API) describeSession(ctx context.Context, p topology.Place, row directory.SignIn) (chat.Session, error) {
 	ws, err := a.directory.Workspace(ctx, p.Workspace)
 	if err != nil {
 		return chat.Session{}, err

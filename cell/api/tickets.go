@@ -13,11 +13,11 @@ import (
 // A browser gets its ticket from one edge and may be sent to another one: so the workspace's cell
 // keeps it, in the process that the ticket names.
 
-func (a *API) keepTicket(w http.ResponseWriter, r *http.Request) {
-	c, _, err := a.caller(w, r)
+func (a *API) storeTicket(w http.ResponseWriter, r *http.Request) {
+	c, _, err := a.resolveCaller(w, r)
 	var t cellapi.Ticket
 	if err == nil {
-		err = readOrder(w, r, &t)
+		err = decodeStrict(w, r, &t)
 	}
 	if err == nil && (t.Workspace != c.Place.Workspace || t.User != c.User) {
 		err = problem.Field("user", "must be who asks")

@@ -33,14 +33,14 @@ func (a *API) me(ctx context.Context, _ *struct{}) (*body[chat.User], error) {
 	if err != nil {
 		return nil, err
 	}
-	out := person(c.Place.Workspace, u)
+	out := toChatUser(c.Place.Workspace, u)
 	out.Admin = c.Admin // by the token: it decides what the caller may do
-	return answer(out), nil
+	return respond(out), nil
 }
 
 func (a *API) listUsers(ctx context.Context, in *usersIn) (*body[chat.UserPage], error) {
 	c := callerOf(ctx)
-	rows, err := a.usersOf(ctx, c.Place, in)
+	rows, err := a.queryUsers(ctx, c.Place, in)
 	if err != nil {
 		return nil, err
 	}
@@ -50,13 +50,13 @@ func (a *API) listUsers(ctx context.Context, in *usersIn) (*body[chat.UserPage],
 			out.Next = string(rows[i-1].ID)
 			break
 		}
-		out.Users = append(out.Users, person(c.Place.Workspace, row))
+		out.Users = append(out.Users, toChatUser(c.Place.Workspace, row))
 	}
-	return answer(out), nil
+	return respond(out), nil
 }
 
-// usersOf are the people that are asked for, and one more if there are.
-func (a *API) usersOf(ctx context.Context, p topology.Place, in *usersIn) ([]directory.User, error) {
+// queryUsers are the people that are asked for, and one more if there are.
+func (a *API) queryUsers(ctx context.Context, p topology.Place, in *usersIn) ([]directory.User, error) {
 	switch {
 	case in.Query != "":
 		return a.names.find(ctx, a.directory, p, in.Query, in.Limit, a.now())
@@ -76,6 +76,6 @@ func (a *API) usersOf(ctx context.Context, p topology.Place, in *usersIn) ([]dir
 	return out, nil
 }
 
-func person(ws topology.WorkspaceID, u directory.User) chat.User {
+func toChatUser(ws topology.WorkspaceID, u directory.User) chat.User {
 	return chat.User{ID: u.ID, WorkspaceID: ws, Name: u.Name, DisplayName: u.DisplayName, Admin: u.Admin, Inactive: u.Inactive}
 }

@@ -11,20 +11,20 @@ import (
 	"parley/internal/wire/chat"
 )
 
-type standingIn struct {
+type accountStatusIn struct {
 	User topology.UserID `path:"user_id"`
 	Body chat.StandingRequest
 }
 
-func (a *API) registerStanding(doc huma.API) {
+func (a *API) registerAccountStatus(doc huma.API) {
 	const base = "/api/v1/admin"
 	route(a, doc, http.MethodPost, base+"/users/{user_id}/standing", "admin-set-standing", "Deactivate, restore or sign out a person; their sockets and tokens end at once",
-		http.StatusOK, chat.BodyBytesMax, a.setStanding)
+		http.StatusOK, chat.BodyBytesMax, a.setAccountStatus)
 	route(a, doc, http.MethodPost, base+"/tools/sign_out", "admin-sign-out-tools", "End all tokens that name nobody, this one too",
-		http.StatusNoContent, chat.BodyBytesMax, a.signOutTools)
+		http.StatusNoContent, chat.BodyBytesMax, a.revokeServiceTokens)
 }
 
-func (a *API) setStanding(ctx context.Context, in *standingIn) (*body[chat.User], error) {
+func (a *API) setAccountStatus(ctx context.Context, in *accountStatusIn) (*body[chat.User], error) {
 	c, err := requireAdmin(ctx)
 	if err != nil {
 		return nil, err
@@ -34,10 +34,10 @@ func (a *API) setStanding(ctx context.Context, in *standingIn) (*body[chat.User]
 		return nil, err
 	}
 	a.log.Info("somebody's standing was changed", "workspace", c.Place.Workspace, "user", in.User, "standing", in.Body.Standing, "by", c.User)
-	return answer(person(c.Place.Workspace, u)), nil
+	return respond(toChatUser(c.Place.Workspace, u)), nil
 }
 
-func (a *API) signOutTools(ctx context.Context, _ *struct{}) (*struct{}, error) {
+func (a *API) revokeServiceTokens(ctx context.Context, _ *struct{}) (*struct{}, error) {
 	c, err := requireAdmin(ctx)
 	if err != nil {
 		return nil, err

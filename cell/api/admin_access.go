@@ -1,0 +1,105 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"parley/cell/directory"
+	"parley/internal/problem"
+	"parley/internal/topology"
+	"parley/internal/wire/chat"
+)
+
+// An admin reads private channels as everybody does: those that they are in. What goes beyond is a
+// look, which is noted, and which the channel's members can see.
+
+const (
+	// adminAccessTTL is as long as the longest import, whose tool reads back what it brought.
+	adminAccessTTL = 12 * time.Hour
+	// adminAccessListMax bounds the looks that are told of a channel.
+	adminAccessListMax = 100
+	// legacyTokenReason is why a token of before there were looks reads.
+	legacyTokenReason = "read with a token from before looks were asked for"
+)
+
+type adminAccessIn struct {
+	Channel topology.ChannelID `path:"channel_id"`
+	Body    chat.LookRequest
+}
+
+func (a *API) registerAdminAccess(doc huma.API) {
+	route(a, doc, http.MethodPost, "/api/v1/admin/channels/{channel_id}/look", "admin-look", "Read a private channel without being in it, for 12 hours; its members can see that",
+		http.StatusOK, chat.BodyBytesMax, a.grantAdminAccess)
+	route(a, doc, http.MethodGet, "/api/v1/channels/{channel_id}/looks", "list-looks", "Which admins have read a private channel without being in it", http.StatusOK, 0, a.listAdminAccess)
+}
+
+func (a *API) grantAdminAccess(ctx context.Context, in *adminAccessIn) (*body[chat.Look], error) {
+	c, err := requireAdmin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := chat.CheckTopic(in.Body.Why); err != nil || in.Body.Why == "" {
+		return nil, problem.Field("why", "must say in 1 to %d characters why", chat.TopicRunesMax)
+	}
+	if _, err := a.directory.Channel(ctx, c.Place, in.Channel); err != nil {
+		return nil, err
+	}
+	l, err := a.recordAdminAccess(ctx, c, in.Channel, in.Body.Why)
+	if err != nil {
+		return nil, err
+	}
+	return respond(toChatLook(l)), nil
+}
+
+func (a *API) recordAdminAccess(ctx context.Context, c caller, ch topology.ChannelID, reason string) (directory.Look, error) {
+	now := a.now()
+	l := directory.Look{Channel: ch, Person: c.User, Since: now.UnixMicro(), Until: now.Add(adminAccessTTL).UnixMicro(), Why: reason}
+	a.log.Info("an admin looks into a private channel", "workspace", c.Place.Workspace, "channel", ch, "by", c.User, "why", reason)
+	return l, a.directory.PutLook(ctx, c.Place, l)
+}
+
+func toChatLook(l directory.Look) chat.Look {
+	return chat.Look{UserID: l.Person, Since: chat.Timestamp(l.Since), Until: chat.Timestamp(l.Until), Why: l.Why}
+}
+
+func (a *API) listAdminAccess(ctx context.Context, in *channelIn) (*body[chat.LooksResponse], error) {
+	c := callerOf(ctx)
+	if _, err := a.readableChannel(ctx, c, in.Channel); err != nil {
+		return nil, err
+	}
+	all, err := a.directory.Looks(ctx, c.Place, in.Channel, adminAccessListMax)
+	if err != nil {
+		return nil, err
+	}
+	out := chat.LooksResponse{Looks: make([]chat.Look, len(all))}
+	for i, l := range all {
+		out.Looks[i] = toChatLook(l)
+	}
+	return respond(out), nil
+}
+
+// checkAdminAccess is a private channel's row for an admin who is not in it, if a look is noted.
+func (a *API) checkAdminAccess(ctx context.Context, c caller, ch topology.ChannelID) (directory.Channel, error) {
+	row, err := a.directory.Channel(ctx, c.Place, ch)
+	if problem.Is(err, problem.NotFound) {
+		return directory.Channel{}, problem.New(problem.NotFound, "no such channel")
+	}
+	if err != nil || row.Importing { // an import's tool fills it: it is nobody's yet
+		return row, err
+	}
+	allowed, err := a.directory.MayLook(ctx, c.Place, ch, c.User, a.now())
+	if err == nil && !allowed && c.Reads {
+		_, err = a.recordAdminAccess(ctx, c, ch, legacyTokenReason)
+		allowed = true
+	}
+	if err == nil && !allowed {
+		err = problem.New(problem.Denied, "you are not in this private channel; an admin may look into it, which its members can see: POST /api/v1/admin/channels/%s/look", ch)
+	}
+	if err != nil {
+		return directory.Channel{}, err
+	}
+	return row, nil
+}
