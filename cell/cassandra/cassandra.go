@@ -22,9 +22,9 @@ import (
 	"parley/internal/topology"
 )
 
-// sizes bound partitions. They are part of where a row lies: never change them
+// bucketSizes bound partitions. They are part of where a row lies: never change them
 // for tables that hold rows.
-type sizes struct {
+type bucketSizes struct {
 	log     uint64 // revs a bucket
 	history uint64 // seqs a bucket
 }
@@ -36,15 +36,15 @@ const bucketRows = 4096
 // DB is a session with the cell's keyspace. Its methods may be called by many
 // goroutines at once.
 type DB struct {
-	session *gocql.Session
-	metrics *metrics
-	cell    string
-	log     *slog.Logger
-	now     func() time.Time
-	sizes   sizes
-	spare   bool // there is a second replica to ask beside a slow one
-	reads   *hedge
-	writes  *hedge
+	session  *gocql.Session
+	metrics  *metrics
+	cell     string
+	log      *slog.Logger
+	now      func() time.Time
+	sizes    bucketSizes
+	canHedge bool // there is a second replica to ask beside a slow one
+	reads    *hedge
+	writes   *hedge
 
 	mu     sync.RWMutex // held for reading by each call, for writing by Close
 	closed bool
@@ -95,12 +95,12 @@ func connect(ctx context.Context, cfg Config, o options, cell topology.CellID, l
 		m.unregister()
 		return nil, problem.Wrap(err, problem.Unavailable, "Cassandra: no session with keyspace %s at %v", cfg.Keyspace, cfg.Hosts)
 	}
-	d := &DB{session: s, metrics: m, cell: string(cell), log: log, now: o.now, sizes: o.sizes, spare: cfg.Replication > 1, reads: &hedge{metrics: m}, writes: &hedge{metrics: m}}
+	d := &DB{session: s, metrics: m, cell: string(cell), log: log, now: o.now, sizes: o.sizes, canHedge: cfg.Replication > 1, reads: &hedge{metrics: m}, writes: &hedge{metrics: m}}
 	if d.now == nil {
 		d.now = time.Now
 	}
-	if d.sizes == (sizes{}) {
-		d.sizes = sizes{log: bucketRows, history: bucketRows}
+	if d.sizes == (bucketSizes{}) {
+		d.sizes = bucketSizes{log: bucketRows, history: bucketRows}
 	}
 	d.logStore, d.history, d.trimmer = newLogStore(d), newHistory(d), newTrimmer(d)
 	go d.trimmer.run()
@@ -130,7 +130,7 @@ func (d *DB) Close() error {
 
 // begin starts a call; after a nil error the caller must call end.
 func (d *DB) begin(ctx context.Context) error {
-	if err := ended(ctx); err != nil {
+	if err := contextError(ctx); err != nil {
 		return err
 	}
 	d.mu.RLock()

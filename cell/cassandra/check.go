@@ -32,8 +32,8 @@ func Check(ctx context.Context, cfg Config) error {
 // Inspect is Check, and says besides what Open would make and what deserves a
 // look.
 func Inspect(ctx context.Context, cfg Config) (notes []string, err error) {
-	f := look(ctx, cfg, options{}, slog.New(slog.DiscardHandler))
-	return f.notes, errors.Join(append(f.away, f.faults...)...)
+	f := runChecks(ctx, cfg, options{}, slog.New(slog.DiscardHandler))
+	return f.notes, errors.Join(append(f.unavailable, f.faults...)...)
 }
 
 // Ready is what Open asks first: as Check, but a node that is away is no reason not
@@ -45,26 +45,26 @@ func Ready(ctx context.Context, cfg Config) error {
 
 // inspect is Ready, and says besides what deserves a look.
 func inspect(ctx context.Context, cfg Config, o options, log *slog.Logger) (notes []string, err error) {
-	f := look(ctx, cfg, o, log)
+	f := runChecks(ctx, cfg, o, log)
 	if !f.reached {
-		return nil, errors.Join(append(f.away, f.faults...)...)
+		return nil, errors.Join(append(f.unavailable, f.faults...)...)
 	}
-	for _, away := range f.away {
-		f.notes = append(f.notes, away.Error())
+	for _, hostErr := range f.unavailable {
+		f.notes = append(f.notes, hostErr.Error())
 	}
 	return f.notes, errors.Join(f.faults...)
 }
 
 // findings are what a look at the cluster has brought up.
 type findings struct {
-	mu      sync.Mutex
-	reached bool     // a node answered
-	away    []error  // what doesn't answer
-	faults  []error  // what must be mended
-	notes   []string // what an operator should know
+	mu          sync.Mutex
+	reached     bool     // a node answered
+	unavailable []error  // what doesn't answer
+	faults      []error  // what must be mended
+	notes       []string // what an operator should know
 }
 
-func (f *findings) fault(format string, args ...any) {
+func (f *findings) addFaultf(format string, args ...any) {
 	f.add(problem.New(problem.Invalid, "Cassandra: "+format, args...))
 }
 
@@ -74,20 +74,20 @@ func (f *findings) add(err error) {
 	f.faults = append(f.faults, err)
 }
 
-// missing notes what is away now, and may be there when it is needed.
-func (f *findings) missing(err error) {
+// addUnavailable notes what is away now, and may be there when it is needed.
+func (f *findings) addUnavailable(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.away = append(f.away, err)
+	f.unavailable = append(f.unavailable, err)
 }
 
-func (f *findings) note(s string) {
+func (f *findings) addNote(s string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.notes = append(f.notes, s)
 }
 
-func look(ctx context.Context, cfg Config, o options, log *slog.Logger) *findings {
+func runChecks(ctx context.Context, cfg Config, o options, log *slog.Logger) *findings {
 	f := &findings{}
 	if err := cfg.Validate(); err != nil {
 		f.faults = []error{err}
@@ -96,34 +96,34 @@ func look(ctx context.Context, cfg Config, o options, log *slog.Logger) *finding
 	sessions := make([]*gocql.Session, len(cfg.Hosts))
 	var wg sync.WaitGroup
 	for i, host := range cfg.Hosts {
-		wg.Go(func() { sessions[i] = f.host(ctx, cfg, o, log, host) })
+		wg.Go(func() { sessions[i] = f.checkHost(ctx, cfg, o, log, host) })
 	}
 	wg.Wait()
-	asked := false
+	checked := false
 	for _, s := range sessions {
 		if s == nil {
 			continue
 		}
-		if !asked {
-			f.cluster(ctx, cfg, s)
-			asked = true
+		if !checked {
+			f.checkCluster(ctx, cfg, s)
+			checked = true
 		}
 		s.Close()
 	}
 	return f
 }
 
-// host looks at one node. It gives a session with it, or nil.
-func (f *findings) host(ctx context.Context, cfg Config, o options, log *slog.Logger, host string) *gocql.Session {
+// checkHost looks at one node. It gives a session with it, or nil.
+func (f *findings) checkHost(ctx context.Context, cfg Config, o options, log *slog.Logger, host string) *gocql.Session {
 	cl, err := cfg.cluster(o, log, host)
 	if err != nil {
 		f.add(err)
 		return nil
 	}
-	s, err := cfg.reach(ctx, cl, host)
+	s, err := cfg.connectHost(ctx, cl, host)
 	if err != nil {
 		if problem.Is(err, problem.Unavailable) {
-			f.missing(err)
+			f.addUnavailable(err)
 		} else {
 			f.add(err)
 		}
@@ -132,19 +132,19 @@ func (f *findings) host(ctx context.Context, cfg Config, o options, log *slog.Lo
 	f.mu.Lock()
 	f.reached = true
 	f.mu.Unlock()
-	f.version(ctx, s, host)
-	f.clock(ctx, s, host)
-	f.settings(ctx, s, cfg, host)
+	f.checkVersion(ctx, s, host)
+	f.checkClock(ctx, s, host)
+	f.checkSettings(ctx, s, cfg, host)
 	return s
 }
 
-// reach opens a session with one node, or says why there is none.
-func (c Config) reach(ctx context.Context, cl *gocql.ClusterConfig, host string) (*gocql.Session, error) {
-	asked, err := cl.Dialer.DialContext(ctx, "tcp", host)
+// connectHost opens a session with one node, or says why there is none.
+func (c Config) connectHost(ctx context.Context, cl *gocql.ClusterConfig, host string) (*gocql.Session, error) {
+	probe, err := cl.Dialer.DialContext(ctx, "tcp", host)
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Unavailable, "Cassandra: nothing answers at %s: is the node up, and its native_transport_port open?", host)
 	}
-	_ = asked.Close() // it has said what it was asked
+	_ = probe.Close() // it has said what it was asked
 	s, err := c.dial(ctx, cl)
 	if err == nil {
 		return s, nil
@@ -167,7 +167,7 @@ func (c Config) reach(ctx context.Context, cl *gocql.ClusterConfig, host string)
 		return nil, problem.Wrap(err, problem.Invalid, "Cassandra: no TLS with %s: does ca_file sign the node's certificate, and does the node offer TLS?", host)
 	case has("unsupported protocol response version", "unsupported response version", "protocol version"):
 		return nil, problem.Wrap(err, problem.Invalid, "Cassandra: what answers at %s is not Cassandra's native protocol: check the port", host)
-	case hungUp(err):
+	case closedByPeer(err):
 		return nil, problem.Wrap(err, problem.Invalid,
 			"Cassandra: %s hangs up on the native protocol: check the port, and set ca_file if the node asks for TLS", host)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), has("timeout", "no response"):
@@ -177,19 +177,19 @@ func (c Config) reach(ctx context.Context, cl *gocql.ClusterConfig, host string)
 	}
 }
 
-func (f *findings) version(ctx context.Context, s *gocql.Session, host string) {
+func (f *findings) checkVersion(ctx context.Context, s *gocql.Session, host string) {
 	var release string
 	err := s.Query(`SELECT release_version FROM system.local`).WithContext(ctx).Consistency(gocql.One).Scan(&release)
 	if err != nil {
-		f.fault("%s does not say its version: %s", host, err.Error())
+		f.addFaultf("%s does not say its version: %s", host, err.Error())
 		return
 	}
-	if major(release) < majorMin {
-		f.fault("%s runs version %s; %d.0 or later is needed", host, release, majorMin)
+	if majorVersion(release) < majorMin {
+		f.addFaultf("%s runs version %s; %d.0 or later is needed", host, release, majorMin)
 	}
 }
 
-func major(release string) int {
+func majorVersion(release string) int {
 	head, _, _ := strings.Cut(release, ".")
 	n, err := strconv.Atoi(head)
 	if err != nil {
@@ -198,17 +198,17 @@ func major(release string) int {
 	return n
 }
 
-// clock compares a node's clock with ours, as far as the answer's way allows.
-func (f *findings) clock(ctx context.Context, s *gocql.Session, host string) {
+// checkClock compares a node's clock with ours, as far as the answer's way allows.
+func (f *findings) checkClock(ctx context.Context, s *gocql.Session, host string) {
 	var id gocql.UUID
 	before := time.Now()
 	if err := s.Query(`SELECT now() FROM system.local`).WithContext(ctx).Consistency(gocql.One).Scan(&id); err != nil {
-		f.fault("%s does not say its time: %s", host, err.Error())
+		f.addFaultf("%s does not say its time: %s", host, err.Error())
 		return
 	}
-	way := time.Since(before)
-	skew := id.Time().Sub(before.Add(way / 2))
-	if skew.Abs() > clockSkewMax+way/2 {
-		f.fault("the clock of %s is %v from this machine's: set both by NTP", host, skew.Round(time.Millisecond))
+	rtt := time.Since(before)
+	skew := id.Time().Sub(before.Add(rtt / 2))
+	if skew.Abs() > clockSkewMax+rtt/2 {
+		f.addFaultf("the clock of %s is %v from this machine's: set both by NTP", host, skew.Round(time.Millisecond))
 	}
 }

@@ -77,7 +77,7 @@ func (c Config) Validate() error {
 		fault(err != nil || host == "" || portErr != nil || n == 0, "hosts", "%q is no host:port", h)
 		fault(c.Via[h] != "" && net.ParseIP(host) == nil, "hosts", "%q leads elsewhere by stores.via, which finds nodes by their IP addresses: name it so in both", h)
 	}
-	fault(!keyspaceName(c.Keyspace), "keyspace", "must be 1 to 48 lower-case letters, digits and _, a letter first; not %q", c.Keyspace)
+	fault(!validKeyspaceName(c.Keyspace), "keyspace", "must be 1 to 48 lower-case letters, digits and _, a letter first; not %q", c.Keyspace)
 	fault(c.Datacenter == "", "datacenter", "must name the cluster's datacenter that the cell is in, as nodetool status shows it")
 	fault(c.Replication < 1 || c.Replication > replicationMax, "replication", "must be 1 to %d, not %d", replicationMax, c.Replication)
 	fault((c.Username == "") != (c.PasswordFile == ""), "password_file", "username and password_file go together")
@@ -89,5 +89,7 @@ func (c Config) Validate() error {
 	return errors.Join(faults...)
 }
 
-// keyspaceName says whether a name needs no quotes: it goes into statements.
-func keyspaceName(s string) bool { return regexp.MustCompile(`^[a-z][a-z0-9_]{0,47}$`).MatchString(s) }
+// validKeyspaceName says whether a name needs no quotes: it goes into statements.
+func validKeyspaceName(s string) bool {
+	return regexp.MustCompile(`^[a-z][a-z0-9_]{0,47}$`).MatchString(s)
+}

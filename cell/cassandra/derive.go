@@ -18,12 +18,12 @@ const (
 
 // derivation collects the rows of one batch of changes.
 type derivation struct {
-	db       *DB
-	ch       topology.ChannelRef
-	messages []row
-	at       map[topology.Seq]int   // of messages
-	replies  map[threadBucket][]row // by partition
-	dedupe   map[int][]row          // by slot
+	db         *DB
+	ch         topology.ChannelRef
+	messages   []row
+	indexBySeq map[topology.Seq]int   // of messages
+	replies    map[threadBucket][]row // by partition
+	dedupe     map[int][]row          // by slot
 }
 
 // row is one row's statements: they are never parted.
@@ -37,12 +37,12 @@ type threadBucket struct {
 	bucket int64
 }
 
-func (d *DB) historyBucket(seq topology.Seq) int64 { return number(uint64(seq) / d.sizes.history) }
+func (d *DB) historyBucket(seq topology.Seq) int64 { return bigint(uint64(seq) / d.sizes.history) }
 
 // add derives one change.
 func (d *derivation) add(c *change.Change) error {
-	if d.at == nil {
-		d.at, d.replies, d.dedupe = map[topology.Seq]int{}, map[threadBucket][]row{}, map[int][]row{}
+	if d.indexBySeq == nil {
+		d.indexBySeq, d.replies, d.dedupe = map[topology.Seq]int{}, map[threadBucket][]row{}, map[int][]row{}
 	}
 	var read history.Reader // one for each: the requests keep its values
 	r, err := read.Read(c)
@@ -65,14 +65,14 @@ func (d *derivation) addPart(p *history.Part) error {
 	switch {
 	case p.Name == history.Body && p.Root > 0:
 		at := threadBucket{p.Root, d.db.historyBucket(p.Seq)}
-		args := partition(d.ch, number(p.Root), at.bucket, number(p.Seq), p.Value, number(p.Rev))
+		args := partition(d.ch, bigint(p.Root), at.bucket, bigint(p.Seq), p.Value, bigint(p.Rev))
 		d.replies[at] = append(d.replies[at], row{at.bucket, []stmt{{replyInsert, args, len(p.Value)}}})
 	case p.Name == history.Body:
 		r := d.message(p.Seq)
-		r.stmts = append(r.stmts, stmt{messageInsert, partition(d.ch, r.bucket, number(p.Seq), p.Value, number(p.Rev)), len(p.Value)})
+		r.stmts = append(r.stmts, stmt{messageInsert, partition(d.ch, r.bucket, bigint(p.Seq), p.Value, bigint(p.Rev)), len(p.Value)})
 	case p.Name == history.Thread:
 		r := d.message(p.Seq)
-		s := stmt{threadUpdate, append([]any{number(p.Rev), p.Value}, partition(d.ch, r.bucket, number(p.Seq))...), len(p.Value)}
+		s := stmt{threadUpdate, append([]any{bigint(p.Rev), p.Value}, partition(d.ch, r.bucket, bigint(p.Seq))...), len(p.Value)}
 		if n := len(r.stmts); n > 0 && r.stmts[n-1].cql == threadUpdate { // only the last counts
 			r.stmts[n-1] = s
 		} else {
@@ -86,10 +86,10 @@ func (d *derivation) addPart(p *history.Part) error {
 
 // message is the row of a top-level message.
 func (d *derivation) message(seq topology.Seq) *row {
-	i, ok := d.at[seq]
+	i, ok := d.indexBySeq[seq]
 	if !ok {
 		i = len(d.messages)
-		d.at[seq] = i
+		d.indexBySeq[seq] = i
 		d.messages = append(d.messages, row{bucket: d.db.historyBucket(seq)})
 	}
 	return &d.messages[i]
@@ -100,7 +100,7 @@ func (d *derivation) message(seq topology.Seq) *row {
 // revs for times, as earlier builds had, something always was.
 func (d *derivation) addKey(c *change.Change, value []byte) {
 	slot := dedupeSlot(c.Author, c.ClientMsgID)
-	args := partition(d.ch, slot, string(c.Author), []byte(c.ClientMsgID), keyValue(value), max(c.TS, number(c.Rev)))
+	args := partition(d.ch, slot, string(c.Author), []byte(c.ClientMsgID), keyValue(value), max(c.TS, bigint(c.Rev)))
 	d.dedupe[slot] = append(d.dedupe[slot], row{0, []stmt{{dedupeInsert, args, len(value)}}})
 }
 
@@ -108,24 +108,24 @@ func (d *derivation) addKey(c *change.Change, value []byte) {
 // run beside this one, look for it, and ask for nothing in it.
 func keyValue(v []byte) []byte { return append(v, make([]byte, 16)...) }
 
-// parts are writes that may go side by side, each a list to be done in order: the
+// writeGroups are writes that may go side by side, each a list to be done in order: the
 // message rows by rising bucket, every other partition's by itself.
-func (d *derivation) parts() [][]mutation {
+func (d *derivation) writeGroups() [][]mutation {
 	var parts [][]mutation
-	if ms := inOrder(d.messages); len(ms) > 0 {
+	if ms := splitByBucket(d.messages); len(ms) > 0 {
 		parts = append(parts, ms)
 	}
 	for _, rows := range d.replies {
-		parts = append(parts, cut(rows))
+		parts = append(parts, splitBySize(rows))
 	}
 	for _, rows := range d.dedupe {
-		parts = append(parts, cut(rows))
+		parts = append(parts, splitBySize(rows))
 	}
 	return parts
 }
 
-// inOrder cuts message rows into writes by rising bucket.
-func inOrder(rows []row) []mutation {
+// splitByBucket cuts message rows into writes by rising bucket.
+func splitByBucket(rows []row) []mutation {
 	buckets := make(map[int64][]row)
 	var order []int64
 	for _, r := range rows {
@@ -137,13 +137,13 @@ func inOrder(rows []row) []mutation {
 	slices.Sort(order)
 	var ms []mutation
 	for _, b := range order {
-		ms = append(ms, cut(buckets[b])...)
+		ms = append(ms, splitBySize(buckets[b])...)
 	}
 	return ms
 }
 
-// cut makes writes of the rows of one partition.
-func cut(rows []row) []mutation {
+// splitBySize makes writes of the rows of one partition.
+func splitBySize(rows []row) []mutation {
 	var (
 		ms    []mutation
 		bytes int

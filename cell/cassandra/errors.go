@@ -19,35 +19,35 @@ const retryAfter = time.Second
 // needs two, so a third says nothing new.
 const attemptsMax = 3
 
-// nextHost tries a request at another node when the first could not do it. Only
+// nextHostPolicy tries a request at another node when the first could not do it. Only
 // for what may be done twice: reads, and writes that carry their own time.
-type nextHost struct{ metrics *metrics }
+type nextHostPolicy struct{ metrics *metrics }
 
 // Attempt says whether there is another try.
-func (nextHost) Attempt(q gocql.RetryableQuery) bool {
+func (nextHostPolicy) Attempt(q gocql.RetryableQuery) bool {
 	return q.Attempts() < attemptsMax && q.Context().Err() == nil
 }
 
 // GetRetryType says where: not at all when any node would answer the same.
-func (h nextHost) GetRetryType(err error) gocql.RetryType {
-	if refused(err) {
+func (h nextHostPolicy) GetRetryType(err error) gocql.RetryType {
+	if isRejected(err) {
 		return gocql.Rethrow
 	}
-	h.metrics.repeats.WithLabelValues("failed").Inc()
+	h.metrics.retries.WithLabelValues("failed").Inc()
 	return gocql.RetryNextHost
 }
 
-// code is Cassandra's number of an error, -1 if it is not one of its answers.
-func code(err error) int {
-	if answer, ok := errors.AsType[gocql.RequestError](err); ok {
-		return answer.Code()
+// errorCode is Cassandra's number of an error, -1 if it is not one of its answers.
+func errorCode(err error) int {
+	if reqErr, ok := errors.AsType[gocql.RequestError](err); ok {
+		return reqErr.Code()
 	}
 	return -1
 }
 
-// refused says that a node looked at the statement and would not do it.
-func refused(err error) bool {
-	switch code(err) {
+// isRejected says that a node looked at the statement and would not do it.
+func isRejected(err error) bool {
+	switch errorCode(err) {
 	case gocql.ErrCodeSyntax, gocql.ErrCodeUnauthorized, gocql.ErrCodeInvalid, gocql.ErrCodeConfig, gocql.ErrCodeAlreadyExists, gocql.ErrCodeCredentials:
 		return true
 	default:
@@ -55,20 +55,20 @@ func refused(err error) bool {
 	}
 }
 
-// notDone says that a plain write that was tried so many times did nothing: it
+// notApplied says that a plain write that was tried so many times did nothing: it
 // never left, or its only coordinator turned it away.
-func notDone(err error, attempts int) bool {
+func notApplied(err error, attempts int) bool {
 	if errors.Is(err, gocql.ErrNoConnections) { // else the last node's error is given
 		return attempts == 0
 	}
 	if attempts > 1 {
 		return false
 	}
-	switch code(err) {
+	switch errorCode(err) {
 	case gocql.ErrCodeUnavailable, gocql.ErrCodeOverloaded, gocql.ErrCodeBootstrapping:
 		return true
 	default:
-		return errors.Is(err, gocql.ErrNoStreams) || refused(err)
+		return errors.Is(err, gocql.ErrNoStreams) || isRejected(err)
 	}
 }
 
@@ -77,12 +77,12 @@ func writeError(err error, attempts int) error {
 	switch {
 	case err == nil:
 		return nil
-	case refused(err) && attempts <= 1:
-		return refusal(err)
-	case notDone(err, attempts):
+	case isRejected(err) && attempts <= 1:
+		return rejectionError(err)
+	case notApplied(err, attempts):
 		return unavailable(err)
 	default:
-		return unknown(err)
+		return unknownOutcome(err)
 	}
 }
 
@@ -91,17 +91,17 @@ func readError(err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case refused(err):
-		return refusal(err)
+	case isRejected(err):
+		return rejectionError(err)
 	default:
 		return unavailable(err)
 	}
 }
 
-// refusal is the error of a statement that Cassandra would not do. The one that
+// rejectionError is the error of a statement that Cassandra would not do. The one that
 // an operator meets in passing is the guardrail against full disks.
-func refusal(err error) error {
-	if code(err) == gocql.ErrCodeInvalid && strings.Contains(err.Error(), "disk usage") {
+func rejectionError(err error) error {
+	if errorCode(err) == gocql.ErrCodeInvalid && strings.Contains(err.Error(), "disk usage") {
 		return problem.Wrap(err, problem.Full, "the message store's disks are nearly full: free space, or add nodes")
 	}
 	return problem.Wrap(err, problem.Internal, "the message store refused a statement")
@@ -113,23 +113,23 @@ func unavailable(err error) error {
 	return p
 }
 
-func unknown(err error) error {
+func unknownOutcome(err error) error {
 	p := problem.Wrap(err, problem.Unknown, "the message store may or may not have kept it; try again")
 	p.RetryAfter = retryAfter
 	return p
 }
 
-// ended is the error of a call whose time was over before it began.
-func ended(ctx context.Context) error {
+// contextError is the error of a call whose time was over before it began.
+func contextError(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return problem.Wrap(err, problem.Unavailable, "the request took too long; try again")
 	}
 	return nil
 }
 
-// worse is the error of two parts of one call: nothing was done only if neither
+// mergeErrors is the error of two parts of one call: nothing was done only if neither
 // did anything.
-func worse(a, b error) error {
+func mergeErrors(a, b error) error {
 	switch {
 	case a == nil:
 		return b

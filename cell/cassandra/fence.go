@@ -25,8 +25,8 @@ const (
 	// raiseRounds is how often a batch is tried again because another's came first:
 	// each round somebody's batch is through, and channel servers are some tens.
 	raiseRounds = 32
-	// raisePause spreads those who lost a round, so that they don't meet again.
-	raisePause = 30 * time.Millisecond
+	// raiseBackoff spreads those who lost a round, so that they don't meet again.
+	raiseBackoff = 30 * time.Millisecond
 )
 
 // Raise moves fences (clause 1). The claims are one conditional batch: Cassandra
@@ -47,52 +47,52 @@ func (l *logStore) Raise(ctx context.Context, owner topology.ServerID, claims []
 		return nil, err
 	}
 	defer l.db.end()
-	now := make(map[topology.Shard]msglog.Fence, len(claims))
+	results := make(map[topology.Shard]msglog.Fence, len(claims))
 	left, err := claims, error(nil)
 	for round := 0; len(left) > 0; round++ {
-		if round == raiseRounds || round > 0 && pause(ctx, raisePause<<min(round-1, 3)) != nil {
+		if round == raiseRounds || round > 0 && sleepJitter(ctx, raiseBackoff<<min(round-1, 3)) != nil {
 			return nil, problem.Wrap(err, problem.Unknown, "the shards' fences may or may not have been raised; try again")
 		}
-		if left, err = l.raiseSome(ctx, owner, left, now); errors.Is(err, gocql.ErrNoConnections) && round == 0 {
+		if left, err = l.raiseRound(ctx, owner, left, results); errors.Is(err, gocql.ErrNoConnections) && round == 0 {
 			return nil, unavailable(err)
 		}
 	}
 	out := make([]msglog.Fence, len(claims))
 	for i, c := range claims {
-		out[i] = now[c.Shard]
+		out[i] = results[c.Shard]
 	}
 	return out, nil
 }
 
-// raiseSome is one round: it notes what came of the claims, and gives those of
+// raiseRound is one round: it notes what came of the claims, and gives those of
 // which that is not known, or that can still be won.
-func (l *logStore) raiseSome(
-	ctx context.Context, owner topology.ServerID, claims []msglog.Claim, now map[topology.Shard]msglog.Fence,
+func (l *logStore) raiseRound(
+	ctx context.Context, owner topology.ServerID, claims []msglog.Claim, results map[topology.Shard]msglog.Fence,
 ) (left []msglog.Claim, err error) {
 	won, err := l.raise(ctx, owner, claims)
 	if won {
 		for _, c := range claims {
-			now[c.Shard] = msglog.Fence{Shard: c.Shard, Token: c.From + 1, Owner: owner}
+			results[c.Shard] = msglog.Fence{Shard: c.Shard, Token: c.From + 1, Owner: owner}
 		}
 		return nil, nil
 	}
-	how := gocql.Quorum
+	consistency := gocql.Quorum
 	if err != nil {
-		how = gocql.Consistency(gocql.Serial)
+		consistency = gocql.Consistency(gocql.Serial)
 	}
-	present, readErr := l.fences(ctx, how)
+	present, readErr := l.fences(ctx, consistency)
 	if readErr != nil {
 		if err == nil {
 			err = readErr
 		}
 		return claims, err
 	}
-	return settle(claims, present, now), err
+	return resolveClaims(claims, present, results), err
 }
 
-// settle notes the fences of the claims that can't be won any more, and gives the
+// resolveClaims notes the fences of the claims that can't be won any more, and gives the
 // others.
-func settle(claims []msglog.Claim, present []msglog.Fence, now map[topology.Shard]msglog.Fence) []msglog.Claim {
+func resolveClaims(claims []msglog.Claim, present []msglog.Fence, results map[topology.Shard]msglog.Fence) []msglog.Claim {
 	at := make(map[topology.Shard]msglog.Fence, len(present))
 	for _, f := range present {
 		at[f.Shard] = f
@@ -107,7 +107,7 @@ func settle(claims []msglog.Claim, present []msglog.Fence, now map[topology.Shar
 			left = append(left, c)
 			continue
 		}
-		now[c.Shard] = f
+		results[c.Shard] = f
 	}
 	return left
 }
@@ -122,7 +122,7 @@ func (l *logStore) raise(ctx context.Context, owner topology.ServerID, claims []
 			b.Query(fenceFirst, l.db.cell, int(c.Shard), int64(1), string(owner))
 			continue
 		}
-		b.Query(fenceRaise, number(c.From+1), string(owner), l.db.cell, int(c.Shard), number(c.From))
+		b.Query(fenceRaise, bigint(c.From+1), string(owner), l.db.cell, int(c.Shard), bigint(c.From))
 	}
 	won, rows, err := l.db.session.MapExecuteBatchCAS(b, make(map[string]any))
 	if rows != nil {
@@ -133,9 +133,9 @@ func (l *logStore) raise(ctx context.Context, owner topology.ServerID, claims []
 	return won && err == nil, err
 }
 
-// someMax shards are asked for by name. Of more, all rows are read: a name in a list
+// maxShardsInQuery shards are asked for by name. Of more, all rows are read: a name in a list
 // costs more than a row on the way.
-const someMax = 32
+const maxShardsInQuery = 32
 
 // Fences reads fence rows (clause 2): at quorum, which a Raise that returned
 // has its batch at. One that has not may be seen or not, and that is enough: the
@@ -150,16 +150,16 @@ func (l *logStore) Fences(ctx context.Context, of ...topology.Shard) ([]msglog.F
 }
 
 func (l *logStore) fences(ctx context.Context, c gocql.Consistency, of ...topology.Shard) ([]msglog.Fence, error) {
-	cql, args, most := fenceRead, []any{l.db.cell}, topology.Shards
-	if n := len(of); n > 0 && n <= someMax {
+	cql, args, capacity := fenceRead, []any{l.db.cell}, topology.Shards
+	if n := len(of); n > 0 && n <= maxShardsInQuery {
 		names := make([]int, n)
 		for i, s := range of {
 			names[i] = int(s)
 		}
-		cql, args, most = fenceSome, append(args, names), n
+		cql, args, capacity = fenceSome, append(args, names), n
 	}
 	rows := l.db.get(ctx, cql, args...).Consistency(c).Iter()
-	fences := make([]msglog.Fence, 0, most)
+	fences := make([]msglog.Fence, 0, capacity)
 	var (
 		shard int
 		token int64
@@ -209,7 +209,7 @@ func checkClaims(owner topology.ServerID, claims []msglog.Claim) error {
 	return nil
 }
 
-// pause waits up to so long.
-func pause(ctx context.Context, most time.Duration) error {
-	return sleep.For(ctx, rand.N(most))
+// sleepJitter waits up to so long.
+func sleepJitter(ctx context.Context, limit time.Duration) error {
+	return sleep.For(ctx, rand.N(limit))
 }

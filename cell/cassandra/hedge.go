@@ -13,9 +13,9 @@ import (
 // takes a few ms, after hedgeMin; never later than hedgeMax, so that a node that stands
 // still delays nobody for long.
 const (
-	hedgeTimes = 4
-	hedgeMin   = 50 * time.Millisecond
-	hedgeMax   = time.Second
+	hedgeFactor = 4
+	hedgeMin    = 50 * time.Millisecond
+	hedgeMax    = time.Second
 	// hedgeWeight is how many calls the mean is of, about.
 	hedgeWeight = 32
 )
@@ -30,31 +30,31 @@ type hedge struct {
 	mean    atomic.Int64
 }
 
-// after is when to ask a second node.
-func (h *hedge) after() time.Duration {
-	return min(max(hedgeTimes*time.Duration(h.mean.Load()), hedgeMin), hedgeMax)
+// delay is when to ask a second node.
+func (h *hedge) delay() time.Duration {
+	return min(max(hedgeFactor*time.Duration(h.mean.Load()), hedgeMin), hedgeMax)
 }
 
 // policy asks one more node, in time.
 func (h *hedge) policy() *gocql.SimpleSpeculativeExecution {
-	return &gocql.SimpleSpeculativeExecution{NumAttempts: 1, TimeoutDelay: h.after()}
+	return &gocql.SimpleSpeculativeExecution{NumAttempts: 1, TimeoutDelay: h.delay()}
 }
 
 // ObserveQuery implements gocql.QueryObserver.
 func (h *hedge) ObserveQuery(ctx context.Context, q gocql.ObservedQuery) {
 	h.metrics.ObserveQuery(ctx, q)
-	h.took(q.End.Sub(q.Start), q.Err)
+	h.observe(q.End.Sub(q.Start), q.Err)
 }
 
 // ObserveBatch implements gocql.BatchObserver.
 func (h *hedge) ObserveBatch(ctx context.Context, b gocql.ObservedBatch) {
 	h.metrics.ObserveBatch(ctx, b)
-	h.took(b.End.Sub(b.Start), b.Err)
+	h.observe(b.End.Sub(b.Start), b.Err)
 }
 
-// took learns from an attempt. One that failed tells nothing: a node that is gone has
+// observe learns from an attempt. One that failed tells nothing: a node that is gone has
 // no time.
-func (h *hedge) took(d time.Duration, err error) {
+func (h *hedge) observe(d time.Duration, err error) {
 	if err != nil {
 		return
 	}

@@ -29,7 +29,7 @@ func TestHedge_WaitsLongerWhenAllAreSlow(t *testing.T) {
 		{"at rest again", time.Millisecond, nil, hedgeMin, hedgeMin},
 	} {
 		reads(10*hedgeWeight, c.took, c.err)
-		if got := h.after(); got < c.min || got > c.max {
+		if got := h.delay(); got < c.min || got > c.max {
 			t.Errorf("%s: a second node is asked after %v, want %v to %v", c.name, got, c.min, c.max)
 		}
 	}

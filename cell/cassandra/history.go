@@ -14,19 +14,19 @@ import (
 )
 
 const (
-	markRead    = `SELECT applied, emitted FROM mark WHERE workspace = ? AND generation = ? AND channel = ?`
-	markApplied = `UPDATE mark USING TIMESTAMP ? SET applied = ? WHERE workspace = ? AND generation = ? AND channel = ?`
-	markEmitted = `UPDATE mark USING TIMESTAMP ? SET emitted = ? WHERE workspace = ? AND generation = ? AND channel = ?`
-	markBoth    = `UPDATE mark USING TIMESTAMP ? SET applied = ?, emitted = ? WHERE workspace = ? AND generation = ? AND channel = ?`
+	checkpointRead       = `SELECT applied, emitted FROM mark WHERE workspace = ? AND generation = ? AND channel = ?`
+	checkpointSetApplied = `UPDATE mark USING TIMESTAMP ? SET applied = ? WHERE workspace = ? AND generation = ? AND channel = ?`
+	checkpointSetEmitted = `UPDATE mark USING TIMESTAMP ? SET emitted = ? WHERE workspace = ? AND generation = ? AND channel = ?`
+	checkpointSetBoth    = `UPDATE mark USING TIMESTAMP ? SET applied = ?, emitted = ? WHERE workspace = ? AND generation = ? AND channel = ?`
 )
 
-// marksMax bounds the channels whose marks are remembered, but for those that wait to
+// maxCachedCheckpoints bounds the channels whose marks are remembered, but for those that wait to
 // be written: some 15 MiB.
-const marksMax = 1 << 16
+const maxCachedCheckpoints = 1 << 16
 
-// unkeptMax changes of a channel are derived before its mark is written without being
+// maxCheckpointLag changes of a channel are derived before its mark is written without being
 // asked for: the next owner reads all that the mark lacks into memory.
-const unkeptMax = 512
+const maxCheckpointLag = 512
 
 // historyStore keeps derived rows (history.Store). Each has the rev that it is
 // from as its write time, so that rows of one rev are the same whoever derived
@@ -45,22 +45,22 @@ const unkeptMax = 512
 //  4. How far rows are is remembered, and written by SetEmitted: with each batch of
 //     a quiet channel it would be every fourth write of a post.
 type historyStore struct {
-	db   *DB
-	tray *tray
+	db      *DB
+	batcher *writeBatcher
 
 	mu    sync.Mutex
-	known map[topology.ChannelRef]progress
+	cache map[topology.ChannelRef]progress
 }
 
 // progress is how far this process knows a channel's rows to be at quorum.
 type progress struct {
 	history.Mark // without Emitted
 
-	kept topology.Rev // up to where the stored mark says so, at least
+	persisted topology.Rev // up to where the stored mark says so, at least
 }
 
 func newHistory(d *DB) *historyStore {
-	return &historyStore{db: d, tray: &tray{write: d.put, most: derivedActive}, known: make(map[topology.ChannelRef]progress)}
+	return &historyStore{db: d, batcher: &writeBatcher{write: d.put, limit: historyConcurrency}, cache: make(map[topology.ChannelRef]progress)}
 }
 
 // Apply implements history.Store.
@@ -83,7 +83,7 @@ func (h *historyStore) Apply(ctx context.Context, batches []history.Batch) error
 	if len(order) == 0 {
 		return nil
 	}
-	return together(len(order), func(i int) error {
+	return runConcurrently(len(order), func(i int) error {
 		for _, b := range byChannel[order[i]] {
 			if err := h.apply(ctx, b); err != nil {
 				return err
@@ -98,7 +98,7 @@ func (h *historyStore) apply(ctx context.Context, b history.Batch) error {
 	if len(b.Changes) == 0 {
 		return nil
 	}
-	was, err := h.from(ctx, b)
+	was, err := h.startCheckpoint(ctx, b)
 	if err != nil {
 		return err
 	}
@@ -112,76 +112,76 @@ func (h *historyStore) apply(ctx context.Context, b history.Batch) error {
 			return err
 		}
 	}
-	parts := d.parts()
-	if err := together(len(parts), func(i int) error { return inOrderBy(ctx, h.tray.put, parts[i]) }); err != nil {
+	parts := d.writeGroups()
+	if err := runConcurrently(len(parts), func(i int) error { return writeInOrder(ctx, h.batcher.put, parts[i]) }); err != nil {
 		return err
 	}
-	h.remember(b.Channel, mark, 0)
-	if p := h.progress(b.Channel); p.Applied-p.kept >= unkeptMax {
-		if err := h.keep(ctx, b.Channel, p, 0); err != nil {
-			return unknown(err) // rows are written
+	h.recordProgress(b.Channel, mark, 0)
+	if p := h.progress(b.Channel); p.Applied-p.persisted >= maxCheckpointLag {
+		if err := h.saveCheckpoint(ctx, b.Channel, p, 0); err != nil {
+			return unknownOutcome(err) // rows are written
 		}
 	}
 	return nil
 }
 
-// from is up to where a batch is applied already. What is remembered may be lower
+// startCheckpoint is up to where a batch is applied already. What is remembered may be lower
 // than the mark, which costs writing some rows again; a batch that would leave a
 // gap behind it is held against the mark itself.
-func (h *historyStore) from(ctx context.Context, b history.Batch) (history.Mark, error) {
+func (h *historyStore) startCheckpoint(ctx context.Context, b history.Batch) (history.Mark, error) {
 	if p := h.progress(b.Channel); p.Applied > 0 && b.Changes[0].Rev <= p.Applied+1 {
 		return p.Mark, nil
 	}
-	return h.mark(ctx, b.Channel)
+	return h.checkpoint(ctx, b.Channel)
 }
 
 func (h *historyStore) progress(ch topology.ChannelRef) progress {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.known[ch]
+	return h.cache[ch]
 }
 
-// remember notes that rows are there up to a mark, and that the stored one says so up
+// recordProgress notes that rows are there up to a mark, and that the stored one says so up
 // to kept.
-func (h *historyStore) remember(ch topology.ChannelRef, m history.Mark, kept topology.Rev) {
+func (h *historyStore) recordProgress(ch topology.ChannelRef, m history.Mark, persisted topology.Rev) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for old, p := range h.known { // any one makes room of which the store knows all
-		if len(h.known) < marksMax {
+	for old, p := range h.cache { // any one makes room of which the store knows all
+		if len(h.cache) < maxCachedCheckpoints {
 			break
 		}
-		if p.kept >= p.Applied {
-			delete(h.known, old)
+		if p.persisted >= p.Applied {
+			delete(h.cache, old)
 		}
 	}
-	p := h.known[ch]
-	if p.kept = max(p.kept, kept); m.Applied > p.Applied {
+	p := h.cache[ch]
+	if p.persisted = max(p.persisted, persisted); m.Applied > p.Applied {
 		p.Mark = history.Mark{Applied: m.Applied, Seq: m.Seq, TS: m.TS}
 	}
-	h.known[ch] = p
+	h.cache[ch] = p
 }
 
-// mark is a channel's mark as this process knows it.
-func (h *historyStore) mark(ctx context.Context, ch topology.ChannelRef) (history.Mark, error) {
-	m, err := h.stored(ctx, ch)
+// checkpoint is a channel's mark as this process knows it.
+func (h *historyStore) checkpoint(ctx context.Context, ch topology.ChannelRef) (history.Mark, error) {
+	m, err := h.loadCheckpoint(ctx, ch)
 	if err != nil {
 		return m, err
 	}
-	h.remember(ch, m, m.Applied)
+	h.recordProgress(ch, m, m.Applied)
 	if p := h.progress(ch); p.Applied > m.Applied {
 		m.Applied, m.Seq, m.TS = p.Applied, p.Seq, p.TS
 	}
 	return m, nil
 }
 
-// stored reads a channel's mark; the zero Mark if it has none.
-func (h *historyStore) stored(ctx context.Context, ch topology.ChannelRef) (history.Mark, error) {
+// loadCheckpoint reads a channel's mark; the zero Mark if it has none.
+func (h *historyStore) loadCheckpoint(ctx context.Context, ch topology.ChannelRef) (history.Mark, error) {
 	var (
 		applied []byte
 		emitted *int64
 		m       history.Mark
 	)
-	err := h.db.get(ctx, markRead, partition(ch)...).Scan(&applied, &emitted)
+	err := h.db.get(ctx, checkpointRead, partition(ch)...).Scan(&applied, &emitted)
 	if errors.Is(err, gocql.ErrNotFound) {
 		return m, nil
 	}
@@ -194,7 +194,7 @@ func (h *historyStore) stored(ctx context.Context, ch topology.ChannelRef) (hist
 	if len(applied) == 0 {
 		return m, nil
 	}
-	f := fields{rest: applied}
+	f := fieldDecoder{buf: applied}
 	m.Applied, m.Seq, m.TS = topology.Rev(f.uvarint()), topology.Seq(f.uvarint()), f.varint()
 	return m, f.err("mark")
 }
@@ -208,7 +208,7 @@ func (h *historyStore) Mark(ctx context.Context, ch topology.ChannelRef) (histor
 		return history.Mark{}, err
 	}
 	defer h.db.end()
-	return h.mark(ctx, ch)
+	return h.checkpoint(ctx, ch)
 }
 
 // SetEmitted implements history.Store. Each column's write time is its number: a lower
@@ -221,31 +221,31 @@ func (h *historyStore) SetEmitted(ctx context.Context, ch topology.ChannelRef, r
 		return err
 	}
 	defer h.db.end()
-	return h.keep(ctx, ch, h.progress(ch), rev)
+	return h.saveCheckpoint(ctx, ch, h.progress(ch), rev)
 }
 
-// keep writes what the stored mark lacks of how far rows are, and, if it is not 0, how
+// saveCheckpoint writes what the stored mark lacks of how far rows are, and, if it is not 0, how
 // far events are.
-func (h *historyStore) keep(ctx context.Context, ch topology.ChannelRef, p progress, emitted topology.Rev) error {
+func (h *historyStore) saveCheckpoint(ctx context.Context, ch topology.ChannelRef, p progress, emitted topology.Rev) error {
 	var m mutation
-	switch applied := p.Applied > p.kept; {
+	switch applied := p.Applied > p.persisted; {
 	case applied && emitted == p.Applied:
-		m = mutation{{cql: markBoth, args: append([]any{number(emitted), appliedValue(p.Mark), number(emitted)}, partition(ch)...)}}
+		m = mutation{{cql: checkpointSetBoth, args: append([]any{bigint(emitted), appliedValue(p.Mark), bigint(emitted)}, partition(ch)...)}}
 	case applied:
-		m = mutation{{cql: markApplied, args: append([]any{number(p.Applied), appliedValue(p.Mark)}, partition(ch)...)}}
+		m = mutation{{cql: checkpointSetApplied, args: append([]any{bigint(p.Applied), appliedValue(p.Mark)}, partition(ch)...)}}
 		fallthrough
 	default:
 		if emitted > 0 {
-			m = append(m, stmt{cql: markEmitted, args: append([]any{number(emitted), number(emitted)}, partition(ch)...)})
+			m = append(m, stmt{cql: checkpointSetEmitted, args: append([]any{bigint(emitted), bigint(emitted)}, partition(ch)...)})
 		}
 	}
 	if len(m) == 0 {
 		return nil
 	}
-	if err := h.tray.put(ctx, m); err != nil {
+	if err := h.batcher.put(ctx, m); err != nil {
 		return err
 	}
-	h.remember(ch, p.Mark, p.Applied)
+	h.recordProgress(ch, p.Mark, p.Applied)
 	return nil
 }
 

@@ -32,24 +32,24 @@ func (h *historyStore) Page(ctx context.Context, ch topology.ChannelRef, q histo
 	}
 	defer h.db.end()
 	if q.Forward {
-		return h.forward(ctx, ch, q.After, q.Limit)
+		return h.pageAscending(ctx, ch, q.After, q.Limit)
 	}
-	return h.backward(ctx, ch, q.Before, q.Limit)
+	return h.pageDescending(ctx, ch, q.Before, q.Limit)
 }
 
-// backward reads newest first. Buckets become visible in rising order, so whoever
+// pageDescending reads newest first. Buckets become visible in rising order, so whoever
 // has seen rows of one finds all of the one below, if it looks there afterwards.
-func (h *historyStore) backward(ctx context.Context, ch topology.ChannelRef, before topology.Seq, limit int) ([]history.Message, error) {
+func (h *historyStore) pageDescending(ctx context.Context, ch topology.ChannelRef, before topology.Seq, limit int) ([]history.Message, error) {
 	clamped := before == 0
 	if clamped {
 		var err error
-		if before, err = h.end(ctx, ch); err != nil {
+		if before, err = h.nextSeq(ctx, ch); err != nil {
 			return nil, err
 		}
 	}
 	var out []history.Message
 	for before > 1 {
-		page, err := h.messages(ctx, pageBack, ch, h.db.historyBucket(before-1), number(before), limit-len(out))
+		page, err := h.messages(ctx, pageBack, ch, h.db.historyBucket(before-1), bigint(before), limit-len(out))
 		if err != nil {
 			return nil, err
 		}
@@ -62,7 +62,7 @@ func (h *historyStore) backward(ctx context.Context, ch topology.ChannelRef, bef
 		case clamped || len(out) > 0:
 			return out, nil
 		default: // above the newest message: where is that?
-			end, err := h.end(ctx, ch)
+			end, err := h.nextSeq(ctx, ch)
 			if err != nil {
 				return nil, err
 			}
@@ -72,19 +72,19 @@ func (h *historyStore) backward(ctx context.Context, ch topology.ChannelRef, bef
 	return out, nil
 }
 
-// end is the seq after the newest message.
-func (h *historyStore) end(ctx context.Context, ch topology.ChannelRef) (topology.Seq, error) {
-	m, err := h.mark(ctx, ch)
+// nextSeq is the seq after the newest message.
+func (h *historyStore) nextSeq(ctx context.Context, ch topology.ChannelRef) (topology.Seq, error) {
+	m, err := h.checkpoint(ctx, ch)
 	return m.Seq + 1, err
 }
 
-// forward reads oldest first. A bucket that was read before it was full is the
+// pageAscending reads oldest first. A bucket that was read before it was full is the
 // last that counts: what has come into the next one since would leave a gap.
-func (h *historyStore) forward(ctx context.Context, ch topology.ChannelRef, after topology.Seq, limit int) ([]history.Message, error) {
+func (h *historyStore) pageAscending(ctx context.Context, ch topology.ChannelRef, after topology.Seq, limit int) ([]history.Message, error) {
 	var out []history.Message
 	for after < math.MaxInt64 {
 		bucket := h.db.historyBucket(after + 1)
-		page, err := h.messages(ctx, pageForward, ch, bucket, number(after), limit-len(out))
+		page, err := h.messages(ctx, pageForward, ch, bucket, bigint(after), limit-len(out))
 		if err != nil {
 			return nil, err
 		}
@@ -102,9 +102,9 @@ func (h *historyStore) forward(ctx context.Context, ch topology.ChannelRef, afte
 func (h *historyStore) messages(ctx context.Context, cql string, ch topology.ChannelRef, bucket, seq int64, limit int) ([]history.Message, error) {
 	it := h.db.get(ctx, cql, partition(ch, bucket, seq, min(limit, math.MaxInt32))...).Iter()
 	out := make([]history.Message, 0, it.NumRows())
-	var body, facts []byte
-	for it.Scan(&seq, &body, &facts) {
-		m, err := decodeMessage(body, facts)
+	var body, thread []byte
+	for it.Scan(&seq, &body, &thread) {
+		m, err := decodeMessage(body, thread)
 		if err != nil {
 			_ = it.Close() // the damage is what to report
 			return nil, err
@@ -133,15 +133,15 @@ func (h *historyStore) Get(ctx context.Context, ch topology.ChannelRef, seq topo
 		return history.Message{}, err
 	}
 	defer h.db.end()
-	var body, facts []byte
-	err := h.db.get(ctx, messageGet, partition(ch, h.db.historyBucket(seq), number(seq))...).Scan(&body, &facts)
+	var body, thread []byte
+	err := h.db.get(ctx, messageGet, partition(ch, h.db.historyBucket(seq), bigint(seq))...).Scan(&body, &thread)
 	if errors.Is(err, gocql.ErrNotFound) {
 		return history.Message{}, problem.New(problem.NotFound, "no such message")
 	}
 	if err != nil {
 		return history.Message{}, readError(err)
 	}
-	return decodeMessage(body, facts)
+	return decodeMessage(body, thread)
 }
 
 // Thread implements history.Store. Its buckets are read as a page forward is.
@@ -156,7 +156,7 @@ func (h *historyStore) Thread(ctx context.Context, ch topology.ChannelRef, root,
 	var out []history.Message
 	for after < math.MaxInt64 {
 		bucket := h.db.historyBucket(after + 1)
-		page, err := h.replies(ctx, partition(ch, number(root), bucket, number(after), min(limit-len(out), math.MaxInt32)))
+		page, err := h.replies(ctx, partition(ch, bigint(root), bucket, bigint(after), min(limit-len(out), math.MaxInt32)))
 		if err != nil {
 			return nil, err
 		}
@@ -213,33 +213,33 @@ func (h *historyStore) Deduped(ctx context.Context, ch topology.ChannelRef, auth
 	return d, true, nil
 }
 
-// fields reads the fields of a value. After a fault every field is zero.
-type fields struct {
-	rest []byte
-	bad  bool
+// fieldDecoder reads the fields of a value. After a fault every field is zero.
+type fieldDecoder struct {
+	buf []byte
+	bad bool
 }
 
-func (f *fields) uvarint() uint64 {
-	v, n := binary.Uvarint(f.rest)
+func (f *fieldDecoder) uvarint() uint64 {
+	v, n := binary.Uvarint(f.buf)
 	return v * f.skip(n)
 }
 
-func (f *fields) varint() int64 {
-	v, n := binary.Varint(f.rest)
+func (f *fieldDecoder) varint() int64 {
+	v, n := binary.Varint(f.buf)
 	return v * int64(f.skip(n)) //nolint:gosec // 0 or 1
 }
 
 // skip goes past a number of n bytes: 1 if it is one, else 0.
-func (f *fields) skip(n int) uint64 {
+func (f *fieldDecoder) skip(n int) uint64 {
 	if f.bad = f.bad || n <= 0; f.bad {
 		return 0
 	}
-	f.rest = f.rest[n:]
+	f.buf = f.buf[n:]
 	return 1
 }
 
 // err tells of a value that was not written by this program, or by another version.
-func (f *fields) err(what string) error {
+func (f *fieldDecoder) err(what string) error {
 	if f.bad {
 		return problem.New(problem.Internal, "a %s row in the message store can't be decoded", what)
 	}

@@ -20,9 +20,9 @@ func partition(ch topology.ChannelRef, more ...any) []any {
 	return append(key, more...)
 }
 
-// number is a counter as a bigint. Counters that don't fit are refused before
+// bigint is a counter as a bigint. Counters that don't fit are refused before
 // (checkRows), or name nothing that can be there.
-func number[N ~uint64](n N) int64 { return int64(min(uint64(n), math.MaxInt64)) }
+func bigint[N ~uint64](n N) int64 { return int64(min(uint64(n), math.MaxInt64)) }
 
 // checkRef refuses names that are no text for a key.
 func checkRef(ch topology.ChannelRef) error {

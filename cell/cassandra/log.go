@@ -30,16 +30,16 @@ const (
 //  4. A channel is put on the list of Dirty, at quorum, before a row of it is sent
 //     that the list does not name it for (see marks).
 type logStore struct {
-	db    *DB
-	tray  *tray
-	marks [topology.Shards]marks
+	db      *DB
+	batcher *writeBatcher
+	dirty   [topology.Shards]dirtyCache
 }
 
 func newLogStore(d *DB) *logStore {
-	return &logStore{db: d, tray: &tray{write: d.put, most: logActive}}
+	return &logStore{db: d, batcher: &writeBatcher{write: d.put, limit: logConcurrency}}
 }
 
-func (d *DB) logBucket(rev topology.Rev) int64 { return number(uint64(rev) / d.sizes.log) }
+func (d *DB) logBucket(rev topology.Rev) int64 { return bigint(uint64(rev) / d.sizes.log) }
 
 // Append stores rows (clause 3). It does not look at the fence: the caller does,
 // afterwards, and a row that comes too late is older than the seal it meets.
@@ -58,22 +58,22 @@ func (l *logStore) Append(ctx context.Context, s topology.Shard, t topology.Toke
 		return err
 	}
 	defer l.db.end()
-	return together(len(writes), func(i int) error { return l.append(ctx, s, t, writes[i]) })
+	return runConcurrently(len(writes), func(i int) error { return l.append(ctx, s, t, writes[i]) })
 }
 
 func (l *logStore) append(ctx context.Context, s topology.Shard, t topology.Token, w msglog.Write) error {
 	if len(w.Rows) == 0 {
 		return nil
 	}
-	return l.listed(ctx, s, t, w.Channel, w.Rows, func() error {
+	return l.withDirty(ctx, s, t, w.Channel, w.Rows, func() error {
 		var ms []mutation
 		for _, r := range w.Rows {
 			if l.db.logBucket(r.Rev) != l.db.logBucket(r.Rev+1) { // invariant 3
 				ms = append(ms, mutation{l.deletion(w.Channel, r.Rev+1, msglog.Time(t, 0))})
-				l.db.trimmer.look(w.Channel, r.Rev)
+				l.db.trimmer.enqueue(w.Channel, r.Rev)
 			}
 		}
-		return inOrderBy(ctx, l.tray.put, append(ms, l.mutations(w.Channel, w.Rows)...))
+		return writeInOrder(ctx, l.batcher.put, append(ms, l.mutations(w.Channel, w.Rows)...))
 	})
 }
 
@@ -90,14 +90,14 @@ func (l *logStore) mutations(ch topology.ChannelRef, rows []msglog.Row) []mutati
 			ms, last, bytes = append(ms, nil), bucket, 0
 		}
 		bytes += len(r.Blob)
-		ms[len(ms)-1] = append(ms[len(ms)-1], stmt{logInsert, partition(ch, bucket, number(r.Rev), r.Blob, number(r.Time)), len(r.Blob)})
+		ms[len(ms)-1] = append(ms[len(ms)-1], stmt{logInsert, partition(ch, bucket, bigint(r.Rev), r.Blob, bigint(r.Time)), len(r.Blob)})
 	}
 	return ms
 }
 
 // deletion takes all rows of a bucket from a rev on that are no younger than time.
 func (l *logStore) deletion(ch topology.ChannelRef, from topology.Rev, time uint64) stmt {
-	args := append([]any{number(time)}, partition(ch, l.db.logBucket(from), number(from))...)
+	args := append([]any{bigint(time)}, partition(ch, l.db.logBucket(from), bigint(from))...)
 	return stmt{cql: logDelete, args: args}
 }
 
@@ -126,11 +126,11 @@ func (l *logStore) Repair(ctx context.Context, s topology.Shard, t topology.Toke
 		return err
 	}
 	defer l.db.end()
-	return together(len(seals), func(i int) error { return l.seal(ctx, s, t, seals[i]) })
+	return runConcurrently(len(seals), func(i int) error { return l.seal(ctx, s, t, seals[i]) })
 }
 
 func (l *logStore) seal(ctx context.Context, s topology.Shard, t topology.Token, seal msglog.Seal) error {
-	rows, err := l.missing(ctx, seal.Channel, seal.Rows)
+	rows, err := l.missingRows(ctx, seal.Channel, seal.Rows)
 	if err != nil {
 		return err
 	}
@@ -143,33 +143,33 @@ func (l *logStore) seal(ctx context.Context, s topology.Shard, t topology.Token,
 			ms = append(ms, mutation{del})
 		}
 	}
-	do := func() error { return inOrderBy(ctx, l.db.put, ms) }
+	do := func() error { return writeInOrder(ctx, l.db.put, ms) }
 	if len(rows) == 0 {
 		return do()
 	}
-	return l.listed(ctx, s, t, seal.Channel, rows, do)
+	return l.withDirty(ctx, s, t, seal.Channel, rows, do)
 }
 
-// missing is the rows of a tail that are not there yet with the same time or a
+// missingRows is the rows of a tail that are not there yet with the same time or a
 // later one. Cassandra itself keeps the later of two; of two with one time it keeps
 // the one with the higher bytes, where the first should stay.
-func (l *logStore) missing(ctx context.Context, ch topology.ChannelRef, rows []msglog.Row) ([]msglog.Row, error) {
+func (l *logStore) missingRows(ctx context.Context, ch topology.ChannelRef, rows []msglog.Row) ([]msglog.Row, error) {
 	if len(rows) == 0 {
 		return nil, nil
 	}
-	there := make(map[topology.Rev]uint64, len(rows))
+	stored := make(map[topology.Rev]uint64, len(rows))
 	for rev := rows[0].Rev; rev <= rows[len(rows)-1].Rev; {
 		bucket := l.db.logBucket(rev)
 		times, err := l.bucketTimes(ctx, ch, bucket, rev, rows[len(rows)-1].Rev)
 		if err != nil {
 			return nil, err
 		}
-		maps.Copy(there, times)
+		maps.Copy(stored, times)
 		rev = topology.Rev(uint64(bucket+1) * l.db.sizes.log) //nolint:gosec // a bucket that is there
 	}
 	left := make([]msglog.Row, 0, len(rows))
 	for _, r := range rows {
-		if at, ok := there[r.Rev]; !ok || at < r.Time {
+		if at, ok := stored[r.Rev]; !ok || at < r.Time {
 			left = append(left, r)
 		}
 	}

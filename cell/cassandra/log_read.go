@@ -47,7 +47,7 @@ func (l *logStore) Tail(ctx context.Context, ch topology.ChannelRef, from topolo
 
 // bucketRows are a bucket's rows from a rev on.
 func (l *logStore) bucketRows(ctx context.Context, ch topology.ChannelRef, bucket int64, from topology.Rev, limit int) ([]msglog.Row, error) {
-	it := l.db.get(ctx, logRead, partition(ch, bucket, number(from), min(limit, math.MaxInt32))...).Iter()
+	it := l.db.get(ctx, logRead, partition(ch, bucket, bigint(from), min(limit, math.MaxInt32))...).Iter()
 	var (
 		rows      []msglog.Row
 		rev, time int64
@@ -66,7 +66,7 @@ func (l *logStore) bucketRows(ctx context.Context, ch topology.ChannelRef, bucke
 
 // bucketTimes are the write times of a bucket's rows with revs first to last.
 func (l *logStore) bucketTimes(ctx context.Context, ch topology.ChannelRef, bucket int64, first, last topology.Rev) (map[topology.Rev]uint64, error) {
-	it := l.db.get(ctx, logTimes, partition(ch, bucket, number(first), number(last))...).Iter()
+	it := l.db.get(ctx, logTimes, partition(ch, bucket, bigint(first), bigint(last))...).Iter()
 	times := make(map[topology.Rev]uint64)
 	var rev, time int64
 	for it.Scan(&rev, &time) {

@@ -23,8 +23,8 @@ const (
 	trimQueue = 256
 	// trimBuckets are dropped of a channel at a time: more than it has entered since.
 	trimBuckets = 8
-	// trimMax bounds one look.
-	trimMax = 30 * time.Second
+	// trimTimeout bounds one look.
+	trimTimeout = 30 * time.Second
 	// dropTime is above every write time: nothing comes back into a dropped bucket.
 	dropTime = int64(1) << 62
 
@@ -43,20 +43,20 @@ const (
 // is behind, and would take changes that are nowhere else.
 type trimmer struct {
 	db     *DB
-	queue  chan entered
+	queue  chan trimRequest
 	ctx    context.Context //nolint:containedctx // ends with the DB
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 }
 
-// entered is a channel whose log has come to a new bucket.
-type entered struct {
+// trimRequest is a channel whose log has come to a new bucket.
+type trimRequest struct {
 	ch  topology.ChannelRef
 	rev topology.Rev
 }
 
 func newTrimmer(d *DB) *trimmer {
-	t := &trimmer{db: d, queue: make(chan entered, trimQueue)}
+	t := &trimmer{db: d, queue: make(chan trimRequest, trimQueue)}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.wg.Add(1)
 	return t
@@ -67,7 +67,7 @@ func (t *trimmer) run() {
 	for {
 		select {
 		case e := <-t.queue:
-			ctx, cancel := context.WithTimeout(t.ctx, trimMax)
+			ctx, cancel := context.WithTimeout(t.ctx, trimTimeout)
 			if err := t.trim(ctx, e); err != nil && t.ctx.Err() == nil {
 				t.db.log.Warn("old log buckets were not dropped", "channel", string(e.ch.Channel), "err", err)
 			}
@@ -84,20 +84,20 @@ func (t *trimmer) stop() {
 	t.wg.Wait()
 }
 
-// look asks for a channel to be looked at, unless too many are.
-func (t *trimmer) look(ch topology.ChannelRef, rev topology.Rev) {
+// enqueue asks for a channel to be looked at, unless too many are.
+func (t *trimmer) enqueue(ch topology.ChannelRef, rev topology.Rev) {
 	select {
-	case t.queue <- entered{ch, rev}:
+	case t.queue <- trimRequest{ch, rev}:
 	default:
 	}
 }
 
-func (t *trimmer) trim(ctx context.Context, e entered) error {
+func (t *trimmer) trim(ctx context.Context, e trimRequest) error {
 	oldest := t.db.now().Add(-retention)
 	if made, ok := ids.Made(ids.Channel, string(e.ch.Channel)); ok && made.After(oldest) {
 		return nil
 	}
-	mark, err := t.db.history.stored(ctx, e.ch)
+	mark, err := t.db.history.loadCheckpoint(ctx, e.ch)
 	if err != nil {
 		return err
 	}
@@ -105,12 +105,12 @@ func (t *trimmer) trim(ctx context.Context, e entered) error {
 	if done == 0 {
 		return nil
 	}
-	bucket, err := t.db.floor(ctx, e.ch)
+	bucket, err := t.db.firstBucket(ctx, e.ch)
 	if err != nil {
 		return err
 	}
 	for n, newest := 0, t.db.logBucket(e.rev); n < trimBuckets && bucket < newest; n++ {
-		old, err := t.old(ctx, e.ch, bucket, newest, done, oldest)
+		old, err := t.canDrop(ctx, e.ch, bucket, newest, done, oldest)
 		if err != nil || !old {
 			return err
 		}
@@ -125,17 +125,17 @@ func (t *trimmer) trim(ctx context.Context, e entered) error {
 	return nil
 }
 
-// old says whether a bucket may go: all of it is derived, and out of the retention.
-func (t *trimmer) old(ctx context.Context, ch topology.ChannelRef, bucket, newest int64, done topology.Rev, oldest time.Time) (bool, error) {
+// canDrop says whether a bucket may go: all of it is derived, and out of the retention.
+func (t *trimmer) canDrop(ctx context.Context, ch topology.ChannelRef, bucket, newest int64, done topology.Rev, oldest time.Time) (bool, error) {
 	if end := topology.Rev(uint64(bucket+1)*t.db.sizes.log) - 1; end > done { //nolint:gosec // a bucket that is there
 		return false, nil
 	}
-	ts, err := writtenBy(bucket, newest, func(bucket int64) (c change.Change, there bool, err error) {
-		body, there, err := t.db.last(ctx, ch, bucket)
-		if err == nil && there {
+	ts, err := writtenBy(bucket, newest, func(bucket int64) (c change.Change, found bool, err error) {
+		body, found, err := t.db.lastRow(ctx, ch, bucket)
+		if err == nil && found {
 			c, err = change.Decode(body)
 		}
-		return c, there, err
+		return c, found, err
 	})
 	return ts < oldest.UnixMicro(), err
 }
@@ -145,13 +145,13 @@ func (t *trimmer) old(ctx context.Context, ch topology.ChannelRef, bucket, newes
 // later bucket's last change tells, of those below newest.
 func writtenBy(bucket, newest int64, last func(bucket int64) (change.Change, bool, error)) (ts int64, err error) {
 	for at, step := bucket, int64(1); at < newest; at, step = at+step, 2*step {
-		c, there, err := last(at)
+		c, found, err := last(at)
 		switch {
 		case err != nil:
 			return math.MaxInt64, err
-		case !there && at == bucket:
+		case !found && at == bucket:
 			return math.MinInt64, nil // dropped before, and the floor was not noted
-		case there && !imported(&c):
+		case found && !imported(&c):
 			return c.TS, nil
 		}
 	}
@@ -161,8 +161,8 @@ func writtenBy(bucket, newest int64, last func(bucket int64) (change.Change, boo
 // imported: what is posted has a client_msg_id, and so have changes of membership.
 func imported(c *change.Change) bool { return c.ClientMsgID == "" }
 
-// floor is the oldest bucket that was not noted as dropped.
-func (d *DB) floor(ctx context.Context, ch topology.ChannelRef) (int64, error) {
+// firstBucket is the oldest bucket that was not noted as dropped.
+func (d *DB) firstBucket(ctx context.Context, ch topology.ChannelRef) (int64, error) {
 	var floor *int64
 	err := d.get(ctx, floorRead, partition(ch)...).Scan(&floor)
 	if errors.Is(err, gocql.ErrNotFound) || err == nil && floor == nil {
@@ -174,8 +174,8 @@ func (d *DB) floor(ctx context.Context, ch topology.ChannelRef) (int64, error) {
 	return *floor, nil
 }
 
-// last is a bucket's last row.
-func (d *DB) last(ctx context.Context, ch topology.ChannelRef, bucket int64) (body []byte, there bool, err error) {
+// lastRow is a bucket's last row.
+func (d *DB) lastRow(ctx context.Context, ch topology.ChannelRef, bucket int64) (body []byte, found bool, err error) {
 	var rev int64
 	err = d.get(ctx, logLast, partition(ch, bucket)...).Scan(&rev, &body)
 	if errors.Is(err, gocql.ErrNotFound) {
@@ -193,16 +193,16 @@ func (l *logStore) Oldest(ctx context.Context, ch topology.ChannelRef) (topology
 		return 0, err
 	}
 	defer l.db.end()
-	bucket, err := l.db.floor(ctx, ch)
+	bucket, err := l.db.firstBucket(ctx, ch)
 	if err != nil {
 		return 0, err
 	}
 	for _, next := range []int64{bucket, bucket + 1} { // one may be dropped whose floor was not noted
-		_, there, err := l.db.last(ctx, ch, next)
+		_, found, err := l.db.lastRow(ctx, ch, next)
 		if err != nil {
 			return 0, err
 		}
-		if there {
+		if found {
 			bucket = next
 			break
 		}

@@ -10,17 +10,17 @@ import (
 	"parley/internal/problem"
 )
 
-// queries name the statements, for metrics. A write of several statements goes by
+// queryLabels name the statements, for metrics. A write of several statements goes by
 // its first.
-func queries() map[string]string {
+func queryLabels() map[string]string {
 	return map[string]string{
 		fenceRead: "fence_read", fenceSome: "fence_read", fenceFirst: "fence_raise", fenceRaise: "fence_raise",
 		logInsert: "log_append", logDelete: "log_cut", logRead: "log_read", logTimes: "log_times", logAbove: "log_above", logLast: "log_last", logDrop: "log_drop",
 		dirtyInsert: "dirty_add", dirtyRead: "dirty_list", dirtyGet: "dirty_get", dirtyDelete: "dirty_remove",
-		markRead: "mark_read", markApplied: "mark_applied", markEmitted: "mark_emitted", markBoth: "mark_both", floorRead: "floor_read", floorSet: "floor_set",
+		checkpointRead: "mark_read", checkpointSetApplied: "mark_applied", checkpointSetEmitted: "mark_emitted", checkpointSetBoth: "mark_both", floorRead: "floor_read", floorSet: "floor_set",
 		messageInsert: "message_put", threadUpdate: "thread_put", replyInsert: "reply_put", dedupeInsert: "dedupe_put",
 		pageBack: "page_back", pageForward: "page_forward", messageGet: "message_get", threadRead: "thread_read", dedupeGet: "dedupe_get",
-		threadsOf: "forget_threads", forgetReply: "forget", forgetMessage: "forget", forgetKeys: "forget", forgetMark: "forget", forgetFloor: "forget",
+		selectThreads: "forget_threads", deleteReplies: "forget", deleteMessages: "forget", deleteDedupeKeys: "forget", deleteCheckpoint: "forget", deleteFloor: "forget",
 	}
 }
 
@@ -34,7 +34,7 @@ type metrics struct {
 	names    map[string]string
 	seconds  *prometheus.HistogramVec
 	failures *prometheus.CounterVec
-	repeats  *prometheus.CounterVec
+	retries  *prometheus.CounterVec
 	connects *prometheus.CounterVec
 }
 
@@ -43,13 +43,13 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Namespace: "parley", Subsystem: "cassandra", Name: name, Help: help}, labels)
 	}
 	return &metrics{
-		reg: reg, names: queries(),
+		reg: reg, names: queryLabels(),
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "parley_cassandra_attempt_seconds", Help: "Time of one attempt of a query, or of a page of it, at one node.",
 			Buckets: prometheus.ExponentialBuckets(0.0005, 2, 14),
 		}, []string{"query"}),
 		failures: counter("failures_total", "Attempts that failed, by reason.", "query", "reason"),
-		repeats:  counter("repeats_total", "Attempts at a further node: the one before had failed, or was slow and a second one was asked beside it.", "why"),
+		retries:  counter("repeats_total", "Attempts at a further node: the one before had failed, or was slow and a second one was asked beside it.", "why"),
 		connects: counter("connects_total", "Connections to nodes that were tried, by result.", "result"),
 	}
 }
@@ -69,7 +69,7 @@ func (m *metrics) Collect(to chan<- prometheus.Metric) {
 }
 
 func (m *metrics) all() []prometheus.Collector {
-	return []prometheus.Collector{m.seconds, m.failures, m.repeats, m.connects}
+	return []prometheus.Collector{m.seconds, m.failures, m.retries, m.connects}
 }
 
 func (m *metrics) register() error {
@@ -90,7 +90,7 @@ func (m *metrics) unregister() {
 
 // ObserveQuery implements gocql.QueryObserver.
 func (m *metrics) ObserveQuery(ctx context.Context, q gocql.ObservedQuery) {
-	m.attempt(ctx, q.Statement, q.End.Sub(q.Start).Seconds(), q.Err)
+	m.observeAttempt(ctx, q.Statement, q.End.Sub(q.Start).Seconds(), q.Err)
 }
 
 // ObserveBatch implements gocql.BatchObserver.
@@ -99,7 +99,7 @@ func (m *metrics) ObserveBatch(ctx context.Context, b gocql.ObservedBatch) {
 	if len(b.Statements) > 0 {
 		first = b.Statements[0]
 	}
-	m.attempt(ctx, first, b.End.Sub(b.Start).Seconds(), b.Err)
+	m.observeAttempt(ctx, first, b.End.Sub(b.Start).Seconds(), b.Err)
 }
 
 // ObserveConnect implements gocql.ConnectObserver.
@@ -111,9 +111,9 @@ func (m *metrics) ObserveConnect(c gocql.ObservedConnect) {
 	m.connects.WithLabelValues(result).Inc()
 }
 
-func (m *metrics) attempt(ctx context.Context, statement string, seconds float64, err error) {
+func (m *metrics) observeAttempt(ctx context.Context, statement string, seconds float64, err error) {
 	if errors.Is(err, context.Canceled) && ctx.Err() == nil {
-		m.repeats.WithLabelValues("slow").Inc() // the other one was first
+		m.retries.WithLabelValues("slow").Inc() // the other one was first
 		return
 	}
 	name, ok := m.names[statement]
@@ -122,13 +122,13 @@ func (m *metrics) attempt(ctx context.Context, statement string, seconds float64
 	}
 	m.seconds.WithLabelValues(name).Observe(seconds)
 	if err != nil {
-		m.failures.WithLabelValues(name, reason(err)).Inc()
+		m.failures.WithLabelValues(name, failureReason(err)).Inc()
 	}
 }
 
-// reason sorts errors of attempts by what an operator would look at.
-func reason(err error) string {
-	switch code(err) {
+// failureReason sorts errors of attempts by what an operator would look at.
+func failureReason(err error) string {
+	switch errorCode(err) {
 	case gocql.ErrCodeUnavailable:
 		return "unavailable" // too few replicas are up, as the coordinator knows
 	case gocql.ErrCodeReadTimeout, gocql.ErrCodeWriteTimeout, gocql.ErrCodeCASWriteUnknown:
@@ -137,13 +137,13 @@ func reason(err error) string {
 		return "overloaded"
 	}
 	switch {
-	case refused(err):
+	case isRejected(err):
 		return "refused"
 	case errors.Is(err, gocql.ErrTimeoutNoResponse), errors.Is(err, context.DeadlineExceeded):
 		return "silence"
 	case errors.Is(err, context.Canceled):
 		return "given_up" // by who asked
-	case code(err) >= 0:
+	case errorCode(err) >= 0:
 		return "server"
 	default:
 		return "connection"

@@ -21,15 +21,15 @@ import (
 var migrations embed.FS
 
 const (
-	// schemaWait is how long a change of the schema may take: some two seconds a table
+	// schemaTimeout is how long a change of the schema may take: some two seconds a table
 	// on three nodes. agreementWait is how long all are waited for to know of it: one
 	// that is away never does, and hears of it when it comes back.
-	schemaWait    = 30 * time.Second
-	agreementWait = 10 * time.Second
+	schemaTimeout    = 30 * time.Second
+	agreementTimeout = 10 * time.Second
 	// lockTTL frees the lock of a process that died in a migration.
 	lockTTL = 180
-	// lockPause is how long others wait between two looks at the lock.
-	lockPause = 500 * time.Millisecond
+	// lockPollInterval is how long others wait between two looks at the lock.
+	lockPollInterval = 500 * time.Millisecond
 )
 
 // step is one migration. Steps are never edited once released: their statements
@@ -53,7 +53,7 @@ func steps() ([]step, error) {
 		if err != nil {
 			return nil, err
 		}
-		all[i] = step{number: i + 1, name: strings.TrimSuffix(strings.TrimPrefix(name, "migrations/"), ".cql"), cql: statements(string(b))}
+		all[i] = step{number: i + 1, name: strings.TrimSuffix(strings.TrimPrefix(name, "migrations/"), ".cql"), cql: splitStatements(string(b))}
 		if !strings.HasPrefix(all[i].name, fmt.Sprintf("%04d_", i+1)) {
 			return nil, problem.New(problem.Internal, "migration %s is not number %d", all[i].name, i+1)
 		}
@@ -61,8 +61,8 @@ func steps() ([]step, error) {
 	return all, nil
 }
 
-// statements cuts a file: comments are whole lines, statements end with a line.
-func statements(file string) []string {
+// splitStatements cuts a file: comments are whole lines, statements end with a line.
+func splitStatements(file string) []string {
 	var out []string
 	var b strings.Builder
 	for line := range strings.Lines(file) {
@@ -86,25 +86,25 @@ func migrate(ctx context.Context, cfg Config, o options, log *slog.Logger) error
 	if err != nil {
 		return err
 	}
-	if err := makeKeyspace(ctx, cfg, o, log); err != nil {
+	if err := createKeyspace(ctx, cfg, o, log); err != nil {
 		return err
 	}
 	var s *gocql.Session
-	err = agreed(ctx, func() error { // another process may just have made the keyspace
-		s, err = admin(ctx, cfg, o, log, cfg.Keyspace)
+	err = retryUntilAgreement(ctx, func() error { // another process may just have made the keyspace
+		s, err = adminSession(ctx, cfg, o, log, cfg.Keyspace)
 		return err
 	})
 	if err != nil {
 		return err
 	}
 	defer s.Close()
-	m := migration{session: s, keyspace: cfg.Keyspace, log: log}
+	m := migrator{session: s, keyspace: cfg.Keyspace, log: log}
 	have, err := m.version(ctx)
 	if err != nil || have == len(all) {
 		return err
 	}
 	if have > len(all) {
-		return errFuture(cfg.Keyspace, have, len(all))
+		return errSchemaTooNew(cfg.Keyspace, have, len(all))
 	}
 	unlock, err := m.lock(ctx, len(all))
 	if err != nil || unlock == nil {
@@ -114,13 +114,13 @@ func migrate(ctx context.Context, cfg Config, o options, log *slog.Logger) error
 	return m.run(ctx, all)
 }
 
-// admin is a session for changes of the schema.
-func admin(ctx context.Context, cfg Config, o options, log *slog.Logger, keyspace string) (*gocql.Session, error) {
+// adminSession is a session for changes of the schema.
+func adminSession(ctx context.Context, cfg Config, o options, log *slog.Logger, keyspace string) (*gocql.Session, error) {
 	cl, err := cfg.cluster(o, log, "")
 	if err != nil {
 		return nil, err
 	}
-	cl.Keyspace, cl.Timeout, cl.NumConns = keyspace, schemaWait, 1
+	cl.Keyspace, cl.Timeout, cl.NumConns = keyspace, schemaTimeout, 1
 	s, err := cfg.dial(ctx, cl)
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Unavailable, "Cassandra: no session at %v to make the tables with", cfg.Hosts)
@@ -128,8 +128,8 @@ func admin(ctx context.Context, cfg Config, o options, log *slog.Logger, keyspac
 	return s, nil
 }
 
-func makeKeyspace(ctx context.Context, cfg Config, o options, log *slog.Logger) error {
-	s, err := admin(ctx, cfg, o, log, "")
+func createKeyspace(ctx context.Context, cfg Config, o options, log *slog.Logger) error {
+	s, err := adminSession(ctx, cfg, o, log, "")
 	if err != nil {
 		return err
 	}
@@ -149,15 +149,15 @@ func makeKeyspace(ctx context.Context, cfg Config, o options, log *slog.Logger) 
 	return schemaError(s.Query(cql).WithContext(ctx).Exec(), "keyspace "+cfg.Keyspace)
 }
 
-// migration is a session with the keyspace, for its tables.
-type migration struct {
+// migrator is a session with the keyspace, for its tables.
+type migrator struct {
 	session  *gocql.Session
 	keyspace string
 	log      *slog.Logger
 }
 
 // version is the last step that was run; 0 = none.
-func (m migration) version(ctx context.Context) (int, error) {
+func (m migrator) version(ctx context.Context) (int, error) {
 	var name string
 	err := m.session.Query(`SELECT table_name FROM system_schema.tables WHERE keyspace_name = ? AND table_name = 'schema_version'`, m.keyspace).
 		WithContext(ctx).Consistency(gocql.One).Scan(&name)
@@ -168,21 +168,21 @@ func (m migration) version(ctx context.Context) (int, error) {
 		return 0, readError(err)
 	}
 	var have int
-	err = agreed(ctx, func() error {
+	err = retryUntilAgreement(ctx, func() error {
 		have, err = readVersion(ctx, m.session, m.keyspace)
 		return err
 	})
 	return have, err
 }
 
-// agreed does what fails as long as the nodes know other tables from each other, as
+// retryUntilAgreement does what fails as long as the nodes know other tables from each other, as
 // they do while a process makes them, until it succeeds or has had its time.
-func agreed(ctx context.Context, do func() error) error {
-	ctx, cancel := context.WithTimeout(ctx, schemaWait)
+func retryUntilAgreement(ctx context.Context, do func() error) error {
+	ctx, cancel := context.WithTimeout(ctx, schemaTimeout)
 	defer cancel()
 	for {
 		err := do()
-		if err == nil || code(err) == gocql.ErrCodeUnauthorized || pause(ctx, lockPause) != nil {
+		if err == nil || errorCode(err) == gocql.ErrCodeUnauthorized || sleepJitter(ctx, lockPollInterval) != nil {
 			return err
 		}
 	}
@@ -197,14 +197,14 @@ func readVersion(ctx context.Context, s *gocql.Session, keyspace string) (int, e
 	return have, readError(rows.Close())
 }
 
-func errFuture(keyspace string, have, know int) error {
+func errSchemaTooNew(keyspace string, have, supported int) error {
 	return problem.New(problem.Unsupported,
-		"Cassandra: keyspace %s has tables of version %d, this release knows up to %d: start the release that made them, or a later one", keyspace, have, know)
+		"Cassandra: keyspace %s has tables of version %d, this release knows up to %d: start the release that made them, or a later one", keyspace, have, supported)
 }
 
 // lock waits until no other process migrates. There is none to unlock when another one
 // has run all steps meanwhile: it may have died, or been cut off, before it let go.
-func (m migration) lock(ctx context.Context, all int) (unlock func(), err error) {
+func (m migrator) lock(ctx context.Context, all int) (unlock func(), err error) {
 	sum := sha256.Sum256([]byte("parley schema_lock " + m.keyspace))
 	id, err := gocql.UUIDFromBytes(sum[:16])
 	if err != nil {
@@ -222,12 +222,12 @@ func (m migration) lock(ctx context.Context, all int) (unlock func(), err error)
 	for tries := 0; ; tries++ {
 		var n int
 		var other gocql.UUID
-		took, err := m.session.Query(`INSERT INTO schema_lock (id, holder) VALUES (1, ?) IF NOT EXISTS USING TTL ?`, holder, lockTTL).
+		acquired, err := m.session.Query(`INSERT INTO schema_lock (id, holder) VALUES (1, ?) IF NOT EXISTS USING TTL ?`, holder, lockTTL).
 			WithContext(ctx).ScanCAS(&n, &other)
-		if took || err == nil && other == holder { // an answer was lost
+		if acquired || err == nil && other == holder { // an answer was lost
 			break
 		}
-		if code(err) == gocql.ErrCodeUnauthorized {
+		if errorCode(err) == gocql.ErrCodeUnauthorized {
 			return nil, schemaError(err, "table schema_lock")
 		}
 		if tries == 0 {
@@ -236,19 +236,19 @@ func (m migration) lock(ctx context.Context, all int) (unlock func(), err error)
 		if have, err := readVersion(ctx, m.session, m.keyspace); err == nil && have == all {
 			return nil, nil
 		}
-		if pause(ctx, lockPause) != nil {
+		if sleepJitter(ctx, lockPollInterval) != nil {
 			return nil, problem.Wrap(err, problem.Unavailable, "Cassandra: another process is making the tables of keyspace %s; try again", m.keyspace)
 		}
 	}
 	return func() { // what fails here ends with the lock's time to live
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), connectMax)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), connectTimeout)
 		defer cancel()
 		_, _ = m.session.Query(`DELETE FROM schema_lock WHERE id = 1 IF holder = ?`, holder).WithContext(ctx).ScanCAS(nil)
 	}, nil
 }
 
 // run carries out the steps that are missing, and notes each when it is done.
-func (m migration) run(ctx context.Context, all []step) error {
+func (m migrator) run(ctx context.Context, all []step) error {
 	err := m.session.Query(`CREATE TABLE IF NOT EXISTS schema_version (step int PRIMARY KEY, name text, made timestamp)`).WithContext(ctx).Exec()
 	if err != nil {
 		return schemaError(err, "table schema_version")
@@ -258,7 +258,7 @@ func (m migration) run(ctx context.Context, all []step) error {
 		return err
 	}
 	if have > len(all) {
-		return errFuture(m.keyspace, have, len(all))
+		return errSchemaTooNew(m.keyspace, have, len(all))
 	}
 	for _, s := range all[have:] {
 		m.log.Info("message store", "step", "migration "+s.name)
@@ -281,9 +281,9 @@ func schemaError(err error, what string) error {
 	switch {
 	case err == nil:
 		return nil
-	case code(err) == gocql.ErrCodeUnauthorized:
+	case errorCode(err) == gocql.ErrCodeUnauthorized:
 		return problem.Wrap(err, problem.Denied, "Cassandra: the user may not make %s: grant CREATE, ALTER, SELECT and MODIFY, or have it made", what)
-	case refused(err):
+	case isRejected(err):
 		return problem.Wrap(err, problem.Internal, "Cassandra: %s was refused: %s", what, err.Error())
 	default:
 		return problem.Wrap(err, problem.Unavailable, "Cassandra: %s could not be made", what)

@@ -21,11 +21,11 @@ const (
 	// protocol 4 is the newest that the client speaks; naming it saves a round of
 	// asking, and tells what is not Cassandra at once.
 	protocol = 4
-	// connectMax is how long a node may take to shake hands.
-	connectMax = 3 * time.Second
-	// reconnectEvery a node that was lost is tried: a cell is whole again within five
+	// connectTimeout is how long a node may take to shake hands.
+	connectTimeout = 3 * time.Second
+	// reconnectInterval a node that was lost is tried: a cell is whole again within five
 	// seconds of its quorum.
-	reconnectEvery = time.Second
+	reconnectInterval = time.Second
 )
 
 // options are where metrics go, and what the tests change: that is never set outside
@@ -33,7 +33,7 @@ const (
 type options struct {
 	metrics prometheus.Registerer // nil = nowhere
 
-	sizes  sizes
+	sizes  bucketSizes
 	dialer gocql.Dialer
 	now    func() time.Time
 }
@@ -50,17 +50,17 @@ func (c Config) cluster(o options, log *slog.Logger, only string) (*gocql.Cluste
 	} else {
 		cl.PoolConfig.HostSelectionPolicy = c.policy() // and anew for each try, see dial
 		cl.NumConns = c.Connections
-		cl.ReconnectInterval = reconnectEvery
+		cl.ReconnectInterval = reconnectInterval
 	}
 	_, port, _ := net.SplitHostPort(c.Hosts[0]) // of nodes that are found, too: they say no port
 	cl.Port, _ = strconv.Atoi(port)             // checked by Validate
 	cl.ProtoVersion = protocol
-	cl.Timeout, cl.WriteTimeout, cl.ConnectTimeout = c.AttemptTimeout, c.AttemptTimeout, connectMax
-	cl.ReconnectionPolicy = &gocql.ConstantReconnectionPolicy{MaxRetries: 1, Interval: reconnectEvery}
-	cl.MaxWaitSchemaAgreement = agreementWait
+	cl.Timeout, cl.WriteTimeout, cl.ConnectTimeout = c.AttemptTimeout, c.AttemptTimeout, connectTimeout
+	cl.ReconnectionPolicy = &gocql.ConstantReconnectionPolicy{MaxRetries: 1, Interval: reconnectInterval}
+	cl.MaxWaitSchemaAgreement = agreementTimeout
 	cl.Consistency, cl.SerialConsistency = gocql.Quorum, gocql.Serial
 	cl.DefaultTimestamp = false // a write without its own time is the server's to order: conditional ones
-	cl.Dialer = &detour.Dialer{Via: c.Via, Net: net.Dialer{Timeout: connectMax}}
+	cl.Dialer = &detour.Dialer{Via: c.Via, Net: net.Dialer{Timeout: connectTimeout}}
 	if o.dialer != nil {
 		cl.Dialer = o.dialer
 	}
@@ -89,8 +89,8 @@ func (c Config) policy() gocql.HostSelectionPolicy { //nolint:ireturn // the cli
 
 // A node that hangs up may have died as it was asked: it, or another, is asked again.
 const (
-	dialTries = 3
-	dialPause = 500 * time.Millisecond
+	dialAttempts   = 3
+	dialRetryDelay = 500 * time.Millisecond
 )
 
 // dial makes a session, or gives up when ctx ends.
@@ -100,31 +100,31 @@ func (c Config) dial(ctx context.Context, cl *gocql.ClusterConfig) (*gocql.Sessi
 			cl.PoolConfig.HostSelectionPolicy = c.policy()
 		}
 		s, err := dialOnce(ctx, cl)
-		if err == nil || try == dialTries || !hungUp(err) {
+		if err == nil || try == dialAttempts || !closedByPeer(err) {
 			return s, err
 		}
-		if sleep.For(ctx, dialPause) != nil {
+		if sleep.For(ctx, dialRetryDelay) != nil {
 			return nil, err
 		}
 	}
 }
 
-// hungUp reports whether a connection was made, and then ended from the other side. The
+// closedByPeer reports whether a connection was made, and then ended from the other side. The
 // client gives some of these errors only as text.
-func hungUp(err error) bool {
+func closedByPeer(err error) bool {
 	return strings.Contains(err.Error(), "EOF") || strings.Contains(err.Error(), "connection reset")
 }
 
 // dialOnce makes a session; one that comes after ctx's end is closed.
 func dialOnce(ctx context.Context, cl *gocql.ClusterConfig) (*gocql.Session, error) {
-	type made struct {
+	type result struct {
 		s   *gocql.Session
 		err error
 	}
-	done := make(chan made, 1)
+	done := make(chan result, 1)
 	go func() { // ends within the client's own timeouts
 		s, err := cl.CreateSession()
-		done <- made{s, err}
+		done <- result{s, err}
 	}()
 	select {
 	case m := <-done:

@@ -22,7 +22,7 @@ func TestTray_SharesRequests(t *testing.T) {
 			held  = make(chan struct{})
 			wrong = errors.New("wrong")
 		)
-		tr := &tray{most: derivedActive, write: func(_ context.Context, m mutation) error {
+		tr := &writeBatcher{limit: historyConcurrency, write: func(_ context.Context, m mutation) error {
 			mu.Lock()
 			sizes = append(sizes, len(m))
 			mu.Unlock()
@@ -40,8 +40,8 @@ func TestTray_SharesRequests(t *testing.T) {
 			})
 		}
 		synctest.Wait()
-		if len(sizes) != derivedActive {
-			t.Errorf("%d requests are under way, want %d", len(sizes), derivedActive)
+		if len(sizes) != historyConcurrency {
+			t.Errorf("%d requests are under way, want %d", len(sizes), historyConcurrency)
 		}
 		close(held)
 		all.Wait()
@@ -51,7 +51,7 @@ func TestTray_SharesRequests(t *testing.T) {
 				t.Errorf("order %d: %v", i, err)
 			}
 		}
-		if most := slices.Max(sizes); most != trayPartitions || len(sizes) > orders/2 {
+		if most := slices.Max(sizes); most != multiBatchPartitions || len(sizes) > orders/2 {
 			t.Errorf("%d orders took %d requests, of %d partitions at most", orders, len(sizes), most)
 		}
 		if tr.active != 0 || tr.waiting != nil {
@@ -68,13 +68,13 @@ func TestTray_RefusedAfterAllIsNotKnown(t *testing.T) {
 		together error
 		want     problem.Kind
 	}{
-		"the first answer was lost": {unknown(context.DeadlineExceeded), problem.Unknown},
+		"the first answer was lost": {unknownOutcome(context.DeadlineExceeded), problem.Unknown},
 		"both were refused":         {full, problem.Full},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				held := make(chan struct{})
-				tr := &tray{most: 1, write: func(_ context.Context, m mutation) error {
+				tr := &writeBatcher{limit: 1, write: func(_ context.Context, m mutation) error {
 					if m[0].cql == "first" {
 						<-held
 						return nil

@@ -34,8 +34,8 @@ type mutation []stmt
 // it began.
 func (d *DB) get(ctx context.Context, cql string, args ...any) *gocql.Query {
 	q := d.session.Query(cql, args...).WithContext(ctx).Consistency(gocql.Quorum).
-		Idempotent(true).RetryPolicy(nextHost{d.metrics}).PageSize(pageRows)
-	if d.spare {
+		Idempotent(true).RetryPolicy(nextHostPolicy{d.metrics}).PageSize(pageRows)
+	if d.canHedge {
 		// With one node the second attempt would find no host and fail the first.
 		q = q.Observer(d.reads).SetSpeculativeExecutionPolicy(d.reads.policy())
 	}
@@ -48,40 +48,40 @@ func (d *DB) put(ctx context.Context, m mutation) error {
 	policy := d.writes.policy()
 	began := time.Now()
 	attempts, err := d.write(ctx, m, policy)
-	if err != nil && d.spare && time.Since(began) >= policy.Delay() {
+	if err != nil && d.canHedge && time.Since(began) >= policy.Delay() {
 		attempts++ // the client counts those that have ended: another may be under way
 	}
 	return writeError(err, attempts)
 }
 
-func (d *DB) write(ctx context.Context, m mutation, beside gocql.SpeculativeExecutionPolicy) (attempts int, err error) {
+func (d *DB) write(ctx context.Context, m mutation, hedging gocql.SpeculativeExecutionPolicy) (attempts int, err error) {
 	if len(m) == 1 {
 		q := d.session.Query(m[0].cql, m[0].args...).WithContext(ctx).Consistency(gocql.Quorum).
-			Idempotent(true).RetryPolicy(nextHost{d.metrics}).Observer(d.writes)
-		if d.spare {
-			q = q.SetSpeculativeExecutionPolicy(beside)
+			Idempotent(true).RetryPolicy(nextHostPolicy{d.metrics}).Observer(d.writes)
+		if d.canHedge {
+			q = q.SetSpeculativeExecutionPolicy(hedging)
 		}
 		err = q.Exec()
 		return q.Attempts(), err
 	}
-	b := d.session.NewBatch(gocql.UnloggedBatch).WithContext(ctx).RetryPolicy(nextHost{d.metrics}).Observer(d.writes)
+	b := d.session.NewBatch(gocql.UnloggedBatch).WithContext(ctx).RetryPolicy(nextHostPolicy{d.metrics}).Observer(d.writes)
 	b.SetConsistency(gocql.Quorum)
 	for _, s := range m {
 		b.Entries = append(b.Entries, gocql.BatchEntry{Stmt: s.cql, Args: s.args, Idempotent: true})
 	}
-	if d.spare {
-		b = b.SpeculativeExecutionPolicy(beside)
+	if d.canHedge {
+		b = b.SpeculativeExecutionPolicy(hedging)
 	}
 	err = d.session.ExecuteBatch(b)
 	return b.Attempts(), err
 }
 
-// inOrderBy makes writes one after the other and stops at the first that fails.
-func inOrderBy(ctx context.Context, put func(context.Context, mutation) error, ms []mutation) error {
+// writeInOrder makes writes one after the other and stops at the first that fails.
+func writeInOrder(ctx context.Context, put func(context.Context, mutation) error, ms []mutation) error {
 	for i, m := range ms {
 		if err := put(ctx, m); err != nil {
 			if i > 0 {
-				return unknown(err) // a part is done
+				return unknownOutcome(err) // a part is done
 			}
 			return err
 		}
@@ -89,9 +89,9 @@ func inOrderBy(ctx context.Context, put func(context.Context, mutation) error, m
 	return nil
 }
 
-// together does parts of one call side by side, and gives the worst of their
+// runConcurrently does parts of one call side by side, and gives the worst of their
 // errors. When some are done, what the others left undone is unknown as a whole.
-func together(n int, do func(i int) error) error {
+func runConcurrently(n int, do func(i int) error) error {
 	if n == 1 {
 		return do(0)
 	}
@@ -112,10 +112,10 @@ func together(n int, do func(i int) error) error {
 		if e != nil {
 			failed++
 		}
-		err = worse(err, e)
+		err = mergeErrors(err, e)
 	}
 	if failed > 0 && failed < n {
-		return unknown(err)
+		return unknownOutcome(err)
 	}
 	return err
 }

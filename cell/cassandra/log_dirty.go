@@ -20,87 +20,87 @@ const (
 	logAbove    = `SELECT rev FROM log WHERE workspace = ? AND generation = ? AND channel = ? AND bucket = ? AND rev > ? LIMIT 1`
 )
 
-// listedMax bounds the channels of a shard that are remembered: 64k of a cell, in
+// dirtyCacheSize bounds the channels of a shard that are remembered: 64k of a cell, in
 // some 10 MiB.
-const listedMax = 512
+const dirtyCacheSize = 512
 
-// marks remembers which channels of a shard this process has put on the list, so
+// dirtyCache remembers which channels of a shard this process has put on the list, so
 // that a busy channel is put there once and not with every write. A row on the
 // list carries the time of the write that put it there, and Clean deletes as of
 // that time: what any later write puts there outlives it, whichever reaches a
 // replica first.
-type marks struct {
-	mu    sync.Mutex
-	known map[topology.ChannelRef]*listing
+type dirtyCache struct {
+	mu      sync.Mutex
+	entries map[topology.ChannelRef]*dirtyEntry
 }
 
-type listing struct {
-	token topology.Token // the owner's that put it there; 0 = not on the list
-	busy  int            // writes under way that rely on it
+type dirtyEntry struct {
+	token    topology.Token // the owner's that put it there; 0 = not on the list
+	inFlight int            // writes under way that rely on it
 }
 
-// enter says whether the channel is on the list under the token, and keeps it
+// pin says whether the channel is on the list under the token, and keeps it
 // there until leave.
-func (m *marks) enter(ch topology.ChannelRef, t topology.Token) bool {
+func (m *dirtyCache) pin(ch topology.ChannelRef, t topology.Token) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	k := m.known[ch]
+	k := m.entries[ch]
 	if k == nil {
-		if m.known == nil {
-			m.known = make(map[topology.ChannelRef]*listing)
+		if m.entries == nil {
+			m.entries = make(map[topology.ChannelRef]*dirtyEntry)
 		}
-		for old, o := range m.known { // any that is idle makes room
-			if len(m.known) < listedMax {
+		for old, o := range m.entries { // any that is idle makes room
+			if len(m.entries) < dirtyCacheSize {
 				break
 			}
-			if o.busy == 0 {
-				delete(m.known, old)
+			if o.inFlight == 0 {
+				delete(m.entries, old)
 			}
 		}
-		k = &listing{}
-		m.known[ch] = k
+		k = &dirtyEntry{}
+		m.entries[ch] = k
 	}
-	k.busy++
+	k.inFlight++
 	return k.token == t
 }
 
-func (m *marks) listed(ch topology.ChannelRef, t topology.Token) {
+func (m *dirtyCache) setListed(ch topology.ChannelRef, t topology.Token) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.known[ch].token = t // there while it is busy
+	m.entries[ch].token = t // there while it is busy
 }
 
-func (m *marks) leave(ch topology.ChannelRef) {
+func (m *dirtyCache) unpin(ch topology.ChannelRef) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.known[ch].busy--
+	m.entries[ch].inFlight--
 }
 
-// forget makes the next write put the channel on the list again. It refuses while
+// evict makes the next write put the channel on the list again. It refuses while
 // a write is under way.
-func (m *marks) forget(ch topology.ChannelRef) bool {
+func (m *dirtyCache) evict(ch topology.ChannelRef) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	k := m.known[ch]
-	if k != nil && k.busy > 0 {
+	k := m.entries[ch]
+	if k != nil && k.inFlight > 0 {
 		return false
 	}
-	delete(m.known, ch)
+	delete(m.entries, ch)
 	return true
 }
 
-// listed does a write of rows while their channel is on the list (invariant 4).
-func (l *logStore) listed(ctx context.Context, s topology.Shard, t topology.Token, ch topology.ChannelRef, rows []msglog.Row, do func() error) error {
-	m := &l.marks[s]
-	there := m.enter(ch, t)
-	defer m.leave(ch)
-	if !there {
+// withDirty does a write of rows while their channel is on the list (invariant 4).
+func (l *logStore) withDirty(ctx context.Context, s topology.Shard, t topology.Token, ch topology.ChannelRef, rows []msglog.Row, do func() error) error {
+	m := &l.dirty[s]
+	listed := m.pin(ch, t)
+	defer m.unpin(ch)
+	if !listed {
 		last := rows[len(rows)-1]
-		args := append([]any{l.db.cell, int(s)}, partition(ch, number(last.Rev), number(last.Time), number(last.Time))...)
-		if err := l.tray.put(ctx, mutation{{cql: dirtyInsert, args: args}}); err != nil {
+		args := append([]any{l.db.cell, int(s)}, partition(ch, bigint(last.Rev), bigint(last.Time), bigint(last.Time))...)
+		if err := l.batcher.put(ctx, mutation{{cql: dirtyInsert, args: args}}); err != nil {
 			return err
 		}
-		m.listed(ch, t)
+		m.setListed(ch, t)
 	}
 	return do()
 }
@@ -137,7 +137,7 @@ func (l *logStore) Clean(ctx context.Context, s topology.Shard, t topology.Token
 		return err
 	}
 	defer l.db.end()
-	if !l.marks[s].forget(ch) {
+	if !l.dirty[s].evict(ch) {
 		return nil
 	}
 	f, err := l.fence(ctx, s)
@@ -150,25 +150,25 @@ func (l *logStore) Clean(ctx context.Context, s topology.Shard, t topology.Token
 	key := append([]any{l.db.cell, int(s)}, partition(ch)...)
 	var rev, time int64
 	err = l.db.get(ctx, dirtyGet, key...).Scan(&rev, &time)
-	if errors.Is(err, gocql.ErrNotFound) || err == nil && rev > number(upTo) {
+	if errors.Is(err, gocql.ErrNotFound) || err == nil && rev > bigint(upTo) {
 		return nil
 	}
 	if err != nil {
 		return readError(err)
 	}
-	if above, err := l.above(ctx, ch, upTo); above || err != nil {
+	if above, err := l.hasRowsAfter(ctx, ch, upTo); above || err != nil {
 		return err
 	}
 	return l.db.put(ctx, mutation{{cql: dirtyDelete, args: append([]any{time}, key...)}})
 }
 
-// above says whether the log goes on after a rev.
-func (l *logStore) above(ctx context.Context, ch topology.ChannelRef, upTo topology.Rev) (bool, error) {
+// hasRowsAfter says whether the log goes on after a rev.
+func (l *logStore) hasRowsAfter(ctx context.Context, ch topology.ChannelRef, upTo topology.Rev) (bool, error) {
 	if upTo == ^topology.Rev(0) {
 		return false, nil
 	}
 	var rev int64
-	err := l.db.get(ctx, logAbove, partition(ch, l.db.logBucket(upTo+1), number(upTo))...).Scan(&rev)
+	err := l.db.get(ctx, logAbove, partition(ch, l.db.logBucket(upTo+1), bigint(upTo))...).Scan(&rev)
 	if errors.Is(err, gocql.ErrNotFound) {
 		return false, nil
 	}
