@@ -23,8 +23,8 @@ import (
 // Kafka 3.0 was the first to read a group's positions with version 8: older ones,
 // and what only looks like Kafka, are told by it.
 const (
-	needVersion     = "3.0"
-	needOffsetFetch = 8
+	minKafkaVersion       = "3.0"
+	minOffsetFetchVersion = 8
 )
 
 // Check connects to every broker that is named or learned of, and lists all that is
@@ -38,8 +38,8 @@ func Check(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
-	errs, answering := cfg.seeds(ctx, opts)
-	if answering == 0 {
+	errs, reachable := cfg.checkSeeds(ctx, opts)
+	if reachable == 0 {
 		return errors.Join(errs...)
 	}
 	client, err := kgo.NewClient(opts...)
@@ -48,7 +48,7 @@ func Check(ctx context.Context, cfg Config) error {
 	}
 	defer client.Close()
 	admin := kadm.NewClient(client)
-	errs = append(errs, cfg.cluster(ctx, client, admin), checkTopics(ctx, cfg, admin), checkOffsets(ctx, cfg, admin))
+	errs = append(errs, cfg.checkCluster(ctx, client, admin), checkTopics(ctx, cfg, admin), checkOffsets(ctx, cfg, admin))
 	return errors.Join(errs...)
 }
 
@@ -71,20 +71,20 @@ func Ready(ctx context.Context, cfg Config, log *slog.Logger) error {
 	}
 	defer client.Close()
 	admin := kadm.NewClient(client)
-	return errors.Join(checkRoom(ctx, cfg, admin), checkTopics(ctx, cfg, admin), checkOffsets(ctx, cfg, admin))
+	return errors.Join(checkCanCreateTopics(ctx, cfg, admin), checkTopics(ctx, cfg, admin), checkOffsets(ctx, cfg, admin))
 }
 
-// checkRoom wants as many brokers as a topic needs that is to be made.
-func checkRoom(ctx context.Context, cfg Config, admin *kadm.Client) error {
-	ctx, cancel := context.WithTimeout(ctx, callMax)
+// checkCanCreateTopics wants as many brokers as a topic needs that is to be made.
+func checkCanCreateTopics(ctx context.Context, cfg Config, admin *kadm.Client) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	there, err := admin.Metadata(ctx, cfg.changesTopic(), cfg.readStateTopic())
+	meta, err := admin.Metadata(ctx, cfg.changesTopic(), cfg.readStateTopic())
 	if err != nil {
 		return problem.Wrap(err, problem.Unavailable, "kafka at %s: does not say which topics there are", cfg.addresses())
 	}
-	for _, t := range there.Topics {
+	for _, t := range meta.Topics {
 		if errors.Is(t.Err, kerr.UnknownTopicOrPartition) {
-			return cfg.fewBrokers(len(there.Brokers))
+			return cfg.checkBrokerCount(len(meta.Brokers))
 		}
 	}
 	return nil
@@ -96,8 +96,8 @@ func checkBrokers(ctx context.Context, cfg Config, log *slog.Logger) error {
 	if err != nil {
 		return err
 	}
-	errs, answering := cfg.seeds(ctx, opts)
-	if answering == 0 {
+	errs, reachable := cfg.checkSeeds(ctx, opts)
+	if reachable == 0 {
 		return errors.Join(errs...)
 	}
 	for _, err := range errs {
@@ -106,27 +106,27 @@ func checkBrokers(ctx context.Context, cfg Config, log *slog.Logger) error {
 	return nil
 }
 
-// seeds asks each named broker for its versions, all at a time: each that is silent
+// checkSeeds asks each named broker for its versions, all at a time: each that is silent
 // takes its time.
-func (c Config) seeds(ctx context.Context, opts []kgo.Opt) (errs []error, answering int) {
-	answers := make([]error, len(c.Brokers))
+func (c Config) checkSeeds(ctx context.Context, opts []kgo.Opt) (errs []error, reachable int) {
+	results := make([]error, len(c.Brokers))
 	var all sync.WaitGroup
 	for i, addr := range c.Brokers {
-		all.Go(func() { answers[i] = c.seed(ctx, addr, opts) })
+		all.Go(func() { results[i] = c.checkSeed(ctx, addr, opts) })
 	}
 	all.Wait()
-	for _, err := range answers {
+	for _, err := range results {
 		if err == nil {
-			answering++
+			reachable++
 		} else {
 			errs = append(errs, err)
 		}
 	}
-	return errs, answering
+	return errs, reachable
 }
 
-func (c Config) seed(ctx context.Context, addr string, opts []kgo.Opt) error {
-	ctx, cancel := context.WithTimeout(ctx, dialMax+answerMax)
+func (c Config) checkSeed(ctx context.Context, addr string, opts []kgo.Opt) error {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout+responseTimeout)
 	defer cancel()
 	client, err := kgo.NewClient(append(slices.Clip(opts), kgo.SeedBrokers(addr), kgo.RequestRetries(0))...)
 	if err != nil {
@@ -139,15 +139,15 @@ func (c Config) seed(ctx context.Context, addr string, opts []kgo.Opt) error {
 		err = kerr.ErrorForCode(versions.ErrorCode)
 	}
 	if err != nil {
-		return c.unanswered(addr, err)
+		return c.diagnose(addr, err)
 	}
 	has := kversion.FromApiVersionsResponse(versions)
-	if v, ok := has.LookupMaxKeyVersion(kmsg.OffsetFetch.Int16()); !ok || v < needOffsetFetch {
-		return problem.New(problem.Unsupported, "kafka at %s: is %s; needs %s or later: upgrade the broker", addr, has.VersionGuess(), needVersion)
+	if v, ok := has.LookupMaxKeyVersion(kmsg.OffsetFetch.Int16()); !ok || v < minOffsetFetchVersion {
+		return problem.New(problem.Unsupported, "kafka at %s: is %s; needs %s or later: upgrade the broker", addr, has.VersionGuess(), minKafkaVersion)
 	}
 	// Signing in is part of connecting, but brokers check rights with the first request.
 	if _, err := broker.Request(ctx, kmsg.NewPtrMetadataRequest()); err != nil {
-		return c.unanswered(addr, err)
+		return c.diagnose(addr, err)
 	}
 	return nil
 }
@@ -158,8 +158,8 @@ func versionsRequest() *kmsg.ApiVersionsRequest {
 	return req
 }
 
-// unanswered says why a broker gave no answer, in words an operator can act on.
-func (c Config) unanswered(addr string, err error) error {
+// diagnose says why a broker gave no answer, in words an operator can act on.
+func (c Config) diagnose(addr string, err error) error {
 	var eof *kgo.ErrFirstReadEOF
 	var dns *net.DNSError
 	var cert *tls.CertificateVerificationError
@@ -185,28 +185,28 @@ func (c Config) unanswered(addr string, err error) error {
 	}
 }
 
-// cluster looks at the brokers that were learned of: each must be reached by the
+// checkCluster looks at the brokers that were learned of: each must be reached by the
 // address it advertises, and they must be enough.
-func (c Config) cluster(ctx context.Context, client *kgo.Client, admin *kadm.Client) error {
-	ctx, cancel := context.WithTimeout(ctx, callMax)
+func (c Config) checkCluster(ctx context.Context, client *kgo.Client, admin *kadm.Client) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	brokers, err := admin.ListBrokers(ctx)
 	if err != nil {
 		return problem.Wrap(err, problem.Unavailable, "kafka at %s: does not say which brokers there are", c.addresses())
 	}
-	errs := []error{c.fewBrokers(len(brokers))}
+	errs := []error{c.checkBrokerCount(len(brokers))}
 	for _, b := range brokers {
 		addr := net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
 		if _, err := client.Broker(int(b.NodeID)).Request(ctx, versionsRequest()); err != nil {
 			errs = append(errs, problem.Wrap(err, problem.Unavailable,
-				"%s (the address that broker %d advertises: if it runs, mend its advertised.listeners)", problem.Show(c.unanswered(addr, err)), b.NodeID))
+				"%s (the address that broker %d advertises: if it runs, mend its advertised.listeners)", problem.Show(c.diagnose(addr, err)), b.NodeID))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// fewBrokers is the fault of too few for a topic to be made.
-func (c Config) fewBrokers(up int) error {
+// checkBrokerCount is the fault of too few for a topic to be made.
+func (c Config) checkBrokerCount(up int) error {
 	if up >= c.Replication {
 		return nil
 	}

@@ -18,36 +18,36 @@ import (
 )
 
 const (
-	// dialMax and answerMax bound one try to reach a broker: a healthy one answers in
+	// dialTimeout and answerMax bound one try to reach a broker: a healthy one answers in
 	// milliseconds, one on a busy disk within a second or two.
-	dialMax   = 2 * time.Second
-	answerMax = 3 * time.Second
-	// callMax bounds one call with its repeats, for all but appends.
-	callMax = 8 * time.Second
-	// tries is how often the client library repeats a request by itself.
-	tries = 8
+	dialTimeout     = 2 * time.Second
+	responseTimeout = 3 * time.Second
+	// callTimeout bounds one call with its repeats, for all but appends.
+	callTimeout = 8 * time.Second
+	// maxRetries is how often the client library repeats a request by itself.
+	maxRetries = 8
 	// Pauses between tries begin at retryMin and double up to retryMax.
-	retryMin = 20 * time.Millisecond
-	retryMax = 500 * time.Millisecond
-	// shareEvery is how far apart requests begin that many partitions share: appends,
+	minBackoff = 20 * time.Millisecond
+	maxBackoff = 500 * time.Millisecond
+	// batchInterval is how far apart requests begin that many partitions share: appends,
 	// fetches, commits. Brokers spend more on a request than on the few events in it.
 	// The first on a quiet log goes at once. More makes them fewer, and events late.
-	shareEvery = 50 * time.Millisecond
-	// metadataMax is how old the client library's knowledge of leaders may grow.
-	metadataMax = 30 * time.Second
+	batchInterval = 50 * time.Millisecond
+	// metadataTTL is how old the client library's knowledge of leaders may grow.
+	metadataTTL = 30 * time.Second
 )
 
 // options are what every client of this package has in common.
 func (c Config) options(log *slog.Logger) ([]kgo.Opt, error) {
-	dialer := &detour.Dialer{Via: c.Via, Net: net.Dialer{Timeout: dialMax}}
+	dialer := &detour.Dialer{Via: c.Via, Net: net.Dialer{Timeout: dialTimeout}}
 	opts := []kgo.Opt{
 		kgo.SeedBrokers(c.Brokers...),
 		kgo.ClientID("parley"),
-		kgo.DialTimeout(dialMax),
-		kgo.RequestTimeoutOverhead(answerMax),
-		kgo.RetryTimeout(callMax),
-		kgo.RequestRetries(tries),
-		kgo.MetadataMaxAge(metadataMax),
+		kgo.DialTimeout(dialTimeout),
+		kgo.RequestTimeoutOverhead(responseTimeout),
+		kgo.RetryTimeout(callTimeout),
+		kgo.RequestRetries(maxRetries),
+		kgo.MetadataMaxAge(metadataTTL),
 		kgo.MetadataMinAge(100 * time.Millisecond),
 		kgo.RetryBackoffFn(backoff),
 		kgo.WithLogger(clientLog{log}),
@@ -74,11 +74,11 @@ func (c Config) options(log *slog.Logger) ([]kgo.Opt, error) {
 }
 
 func backoff(n int) time.Duration {
-	return min(retryMin<<min(n, 10), retryMax)
+	return min(minBackoff<<min(n, 10), maxBackoff)
 }
 
-// repeat calls until it succeeds, fails for good, or ctx ends.
-func repeat(ctx context.Context, call func() error) error {
+// retry calls until it succeeds, fails for good, or ctx ends.
+func retry(ctx context.Context, call func() error) error {
 	for n := 0; ; n++ {
 		err := call()
 		if err == nil || !kerr.IsRetriable(err) || sleep.For(ctx, backoff(n)) != nil {
@@ -87,9 +87,9 @@ func repeat(ctx context.Context, call func() error) error {
 	}
 }
 
-// away is the error of a call whose work was surely not done.
-func away(cause error, what string) error {
-	return &problem.Error{Kind: problem.Unavailable, Msg: "the event log " + what + "; try again", RetryAfter: time.Second, Cause: cause}
+// unavailable is the error of a call whose work was surely not done.
+func unavailable(cause error, detail string) error {
+	return &problem.Error{Kind: problem.Unavailable, Msg: "the event log " + detail + "; try again", RetryAfter: time.Second, Cause: cause}
 }
 
 // neverSent reports whether an error says that a request did not reach a broker.
@@ -98,14 +98,14 @@ func neverSent(err error) bool {
 	return ok && op.Op == "dial"
 }
 
-// refused is an error of a broker that trying again does not mend.
-func refused(err error, what string) error {
+// rejectionError is an error of a broker that trying again does not mend.
+func rejectionError(err error, what string) error {
 	return problem.Wrap(err, problem.Internal, "the event log refuses %s", what)
 }
 
-// stale reports whether an error of a broker says that this side's knowledge of who
+// isStaleMetadata reports whether an error of a broker says that this side's knowledge of who
 // leads a partition is old.
-func stale(err error) bool {
+func isStaleMetadata(err error) bool {
 	for _, e := range []*kerr.Error{
 		kerr.NotLeaderForPartition, kerr.LeaderNotAvailable, kerr.UnknownTopicOrPartition, kerr.UnknownTopicID,
 		kerr.InconsistentTopicID, kerr.BrokerNotAvailable, kerr.ReplicaNotAvailable, kerr.UnknownLeaderEpoch, kerr.FencedLeaderEpoch,

@@ -26,7 +26,7 @@ func appendKey(b []byte, ch topology.ChannelRef) []byte {
 	return append(b, ch.Channel...)
 }
 
-func cutKey(b []byte) (ch topology.ChannelRef, ok bool) {
+func parseKey(b []byte) (ch topology.ChannelRef, ok bool) {
 	if len(b) == 0 || len(b) < 1+int(b[0]) {
 		return ch, false
 	}
@@ -53,7 +53,7 @@ func appendValue(b []byte, e eventlog.Event) []byte {
 // rev 0 is below any that a consumer waits for, so it is passed by and does not
 // stop the partition.
 func decode(key, value []byte) (e eventlog.Event, ok bool) {
-	ch, ok := cutKey(key)
+	ch, ok := parseKey(key)
 	if !ok || len(value) < 3 || value[0] != recordVersion {
 		return eventlog.Event{}, false
 	}

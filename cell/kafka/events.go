@@ -16,10 +16,10 @@ import (
 type eventLog struct {
 	db       *DB
 	topic    *topic
-	lanes    [topology.Shards]*lane
+	writers  [topology.Shards]*partitionWriter
 	follower *follower
 
-	signing *flights[*producerID]
+	producerLoader *coalescer[*producerID]
 
 	mu       sync.Mutex
 	groups   map[string]*group
@@ -33,15 +33,15 @@ var (
 
 func newEventLog(db *DB) *eventLog {
 	l := &eventLog{db: db, topic: newTopic(db, db.cfg.changesTopic(), topology.Shards), groups: map[string]*group{}}
-	for p := range l.lanes {
-		l.lanes[p] = newLane(l, topology.Shard(p))
+	for p := range l.writers {
+		l.writers[p] = newPartitionWriter(l, topology.Shard(p))
 	}
 	l.follower = newFollower(l)
-	l.signing = newFlights(db, l.newProducer)
+	l.producerLoader = newCoalescer(db, l.newProducer)
 	return l
 }
 
-func noPartition(p topology.Shard) error {
+func errNoPartition(p topology.Shard) error {
 	return problem.New(problem.Internal, "there is no partition %d", p)
 }
 
@@ -55,7 +55,7 @@ const (
 // Read implements eventlog.Log.
 func (l *eventLog) Read(ctx context.Context, p topology.Shard, after eventlog.Position, limit int) ([]eventlog.Event, eventlog.Position, error) {
 	if p >= topology.Shards {
-		return nil, after, noPartition(p)
+		return nil, after, errNoPartition(p)
 	}
 	if limit <= 0 {
 		return nil, after, nil
@@ -63,7 +63,7 @@ func (l *eventLog) Read(ctx context.Context, p topology.Shard, after eventlog.Po
 	if es, ok := l.follower.windows[p].read(after, limit); ok {
 		return es, after + eventlog.Position(len(es)), nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, callMax)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	var out []eventlog.Event
 	last := after

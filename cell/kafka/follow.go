@@ -23,18 +23,18 @@ const (
 	followBytes     = 4 << 20
 	followPartBytes = 256 << 10
 	followWait      = 500 * time.Millisecond
-	// unusedMax is after how long without a reader a partition is followed no more.
-	unusedMax  = 2 * time.Minute
-	sweepEvery = 30 * time.Second
+	// idleTimeout is after how long without a reader a partition is followed no more.
+	idleTimeout   = 2 * time.Minute
+	sweepInterval = 30 * time.Second
 )
 
 // follower fetches what is new in the partitions that somebody waits for: one
 // stream per broker for all partitions and all groups. Who reads older events
 // fetches them himself, so that nobody waits for a slow one, and nothing piles up.
 type follower struct {
-	l       *eventLog
-	windows [topology.Shards]window
-	joining *flights[struct{}]
+	l          *eventLog
+	windows    [topology.Shards]window
+	subscriber *coalescer[struct{}]
 
 	mu     sync.Mutex
 	client *kgo.Client // nil before the first partition is followed
@@ -54,7 +54,7 @@ type window struct {
 
 func newFollower(l *eventLog) *follower {
 	f := &follower{l: l, wanted: map[topology.Shard]bool{}}
-	f.joining = newFlights(l.db, f.join)
+	f.subscriber = newCoalescer(l.db, f.subscribe)
 	return f
 }
 
@@ -63,12 +63,12 @@ func (w *window) end() eventlog.Position { return w.from + eventlog.Position(len
 // Wait implements eventlog.Log.
 func (l *eventLog) Wait(ctx context.Context, p topology.Shard, after eventlog.Position) error {
 	if p >= topology.Shards {
-		return noPartition(p)
+		return errNoPartition(p)
 	}
 	w := &l.follower.windows[p]
 	for {
-		grown, there := w.await(after)
-		if there {
+		grown, ready := w.await(after)
+		if ready {
 			return nil
 		}
 		if grown == nil {
@@ -79,12 +79,12 @@ func (l *eventLog) Wait(ctx context.Context, p topology.Shard, after eventlog.Po
 		}
 		select {
 		case <-grown:
-			w.left()
+			w.doneWaiting()
 		case <-ctx.Done():
-			w.left()
+			w.doneWaiting()
 			return problem.Wrap(ctx.Err(), problem.Unavailable, "no event came")
 		case <-l.db.ctx.Done():
-			w.left()
+			w.doneWaiting()
 			return errClosed()
 		}
 	}
@@ -92,7 +92,7 @@ func (l *eventLog) Wait(ctx context.Context, p topology.Shard, after eventlog.Po
 
 // await reports whether there are events after a position, or what tells of new
 // ones: nil if the partition is not followed. Who waits on it calls left then.
-func (w *window) await(after eventlog.Position) (grown <-chan struct{}, there bool) {
+func (w *window) await(after eventlog.Position) (grown <-chan struct{}, ready bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.used = time.Now()
@@ -109,7 +109,7 @@ func (w *window) await(after eventlog.Position) (grown <-chan struct{}, there bo
 	return w.grown, false
 }
 
-func (w *window) left() {
+func (w *window) doneWaiting() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.waiting--
@@ -160,11 +160,11 @@ func (w *window) begin(at eventlog.Position) {
 	w.followed, w.from, w.events, w.used = true, at, nil, time.Now()
 }
 
-// unused ends the window if nobody has used it for long.
-func (w *window) unused(now time.Time) bool {
+// expireIfIdle ends the window if nobody has used it for long.
+func (w *window) expireIfIdle(now time.Time) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.followed || w.waiting > 0 || now.Sub(w.used) < unusedMax {
+	if !w.followed || w.waiting > 0 || now.Sub(w.used) < idleTimeout {
 		return false
 	}
 	w.followed, w.events = false, nil
@@ -183,13 +183,13 @@ func (f *follower) follow(ctx context.Context, p topology.Shard) error {
 	f.mu.Lock()
 	f.wanted[p] = true
 	f.mu.Unlock()
-	_, err := f.joining.get(ctx)
+	_, err := f.subscriber.get(ctx)
 	return err
 }
 
-// join follows what is wanted from its end on. What is there already is read by
+// subscribe follows what is wanted from its end on. What is there already is read by
 // who lacks it.
-func (f *follower) join(ctx context.Context) (none struct{}, err error) {
+func (f *follower) subscribe(ctx context.Context) (none struct{}, err error) {
 	f.mu.Lock()
 	wanted := f.wanted
 	f.wanted = map[topology.Shard]bool{}
@@ -245,7 +245,7 @@ func (f *follower) run(client *kgo.Client) {
 	defer client.Close()
 	swept := time.Now()
 	for f.l.db.ctx.Err() == nil {
-		ctx, cancel := context.WithTimeout(f.l.db.ctx, sweepEvery)
+		ctx, cancel := context.WithTimeout(f.l.db.ctx, sweepInterval)
 		fetches := client.PollFetches(ctx)
 		cancel()
 		fetches.EachError(func(_ string, p int32, err error) {
@@ -258,14 +258,14 @@ func (f *follower) run(client *kgo.Client) {
 				f.windows[p.Partition].add(eventlog.Position(p.Records[0].Offset), f.l.decode(p.Records)) //nolint:gosec // an offset
 			}
 		})
-		if now := time.Now(); now.Sub(swept) >= sweepEvery {
+		if now := time.Now(); now.Sub(swept) >= sweepInterval {
 			f.sweep(client, now)
 			swept = now
 		}
 		// The client fetches ahead, once, so an event waits for two of these at most.
 		// That brokers wait for more bytes would cost them a look at all partitions for
 		// each event.
-		_ = sleep.For(f.l.db.ctx, shareEvery)
+		_ = sleep.For(f.l.db.ctx, batchInterval)
 	}
 }
 
@@ -273,7 +273,7 @@ func (f *follower) run(client *kgo.Client) {
 func (f *follower) sweep(client *kgo.Client, now time.Time) {
 	var gone []int32
 	for p := range f.windows {
-		if f.windows[p].unused(now) {
+		if f.windows[p].expireIfIdle(now) {
 			gone = append(gone, int32(p))
 		}
 	}

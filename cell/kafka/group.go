@@ -13,13 +13,13 @@ import (
 )
 
 const (
-	// beats is how many signs of life fit into a session: two may get lost.
-	beats = 4
-	// rebalanceMax is how long members have to let go of what others shall have: far
+	// heartbeatsPerSession is how many signs of life fit into a session: two may get lost.
+	heartbeatsPerSession = 4
+	// rebalanceTimeout is how long members have to let go of what others shall have: far
 	// above what a handler needs to stop.
-	rebalanceMax = 30 * time.Second
-	// leaveMax bounds a member's leaving; brokers that are away find out by themselves.
-	leaveMax = 5 * time.Second
+	rebalanceTimeout = 30 * time.Second
+	// leaveTimeout bounds a member's leaving; brokers that are away find out by themselves.
+	leaveTimeout = 5 * time.Second
 )
 
 // Assign implements eventlog.Assigner. The member fetches nothing: its partitions
@@ -37,19 +37,19 @@ func (l *eventLog) Assign(ctx context.Context, name string, m eventlog.Member) e
 	session := l.db.cfg.SessionMax
 	client, err := kgo.NewClient(append(opts,
 		kgo.ConsumerGroup(g.name), kgo.ConsumeTopics(l.topic.name), kgo.Balancers(kgo.CooperativeStickyBalancer()),
-		kgo.DisableAutoCommit(), kgo.SessionTimeout(session), kgo.HeartbeatInterval(session/beats), kgo.RebalanceTimeout(rebalanceMax),
+		kgo.DisableAutoCommit(), kgo.SessionTimeout(session), kgo.HeartbeatInterval(session/heartbeatsPerSession), kgo.RebalanceTimeout(rebalanceTimeout),
 		kgo.OnPartitionsAssigned(func(_ context.Context, c *kgo.Client, ps map[string][]int32) {
 			c.PauseFetchTopics(l.topic.name)
-			m.Gain(g.gain(ps[l.topic.name]))
+			m.Gain(g.addOwned(ps[l.topic.name]))
 		}),
 		kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, ps map[string][]int32) {
 			shards := shardsOf(ps[l.topic.name])
 			m.Release(shards)
-			g.drop(shards)
+			g.removeOwned(shards)
 		}),
 		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, ps map[string][]int32) {
 			shards := shardsOf(ps[l.topic.name])
-			g.drop(shards)
+			g.removeOwned(shards)
 			m.Lose(shards)
 		}),
 	)...)
@@ -58,12 +58,12 @@ func (l *eventLog) Assign(ctx context.Context, name string, m eventlog.Member) e
 	}
 	client.PauseFetchTopics(l.topic.name)
 	defer client.Close()
-	if !g.join(client) {
+	if !g.setMember(client) {
 		return problem.New(problem.Internal, "this process is a member of group %s already", name)
 	}
-	defer g.left()
-	l.attend(ctx, client, name)
-	leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveMax)
+	defer g.clearMember()
+	l.pollErrors(ctx, client, name)
+	leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
 	defer cancel()
 	if err := client.LeaveGroupContext(leaving); err != nil {
 		l.db.log.Warn("left a group of workers without telling; others take over later", "group", name, "err", err)
@@ -71,9 +71,9 @@ func (l *eventLog) Assign(ctx context.Context, name string, m eventlog.Member) e
 	return nil
 }
 
-// attend takes what the client has to tell, until ctx ends. Nothing is fetched, so
+// pollErrors takes what the client has to tell, until ctx ends. Nothing is fetched, so
 // that is only that it fell out of the group; it comes back by itself.
-func (l *eventLog) attend(ctx context.Context, client *kgo.Client, name string) {
+func (l *eventLog) pollErrors(ctx context.Context, client *kgo.Client, name string) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(l.db.ctx, cancel)()
@@ -97,8 +97,8 @@ func shardsOf(ps []int32) []topology.Shard {
 	return out
 }
 
-// join makes a client speak for the group; false if another one does.
-func (g *group) join(client *kgo.Client) bool {
+// setMember makes a client speak for the group; false if another one does.
+func (g *group) setMember(client *kgo.Client) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.member != nil {
@@ -108,13 +108,13 @@ func (g *group) join(client *kgo.Client) bool {
 	return true
 }
 
-func (g *group) left() {
+func (g *group) clearMember() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.member, g.owned = nil, nil
 }
 
-func (g *group) gain(ps []int32) []topology.Shard {
+func (g *group) addOwned(ps []int32) []topology.Shard {
 	shards := shardsOf(ps)
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -124,7 +124,7 @@ func (g *group) gain(ps []int32) []topology.Shard {
 	return shards
 }
 
-func (g *group) drop(ps []topology.Shard) {
+func (g *group) removeOwned(ps []topology.Shard) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, p := range ps {

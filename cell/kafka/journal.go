@@ -45,7 +45,7 @@ func journalOptions(c Config) []kgo.Opt {
 		kgo.MaxBufferedRecords(journalRecords), kgo.MaxBufferedBytes(journalBytes),
 		kgo.RecordDeliveryTimeout(c.AppendMax),
 		kgo.ProducerBatchCompression(kgo.Lz4Compression()),
-		kgo.ProduceRequestTimeout(answerMax),
+		kgo.ProduceRequestTimeout(responseTimeout),
 	}
 }
 
@@ -64,19 +64,19 @@ func (j *journal) Append(ctx context.Context, es []readstate.Entry) error {
 	defer cancel()
 	began := time.Now()
 	err := j.append(ctx, es, false)
-	j.db.metrics.journaled(len(es), time.Since(began), err)
+	j.db.metrics.observeJournal(len(es), time.Since(began), err)
 	return err
 }
 
 // append has no value at all in the records of keys that end: so they do.
-func (j *journal) append(ctx context.Context, es []readstate.Entry, end bool) error {
+func (j *journal) append(ctx context.Context, es []readstate.Entry, tombstones bool) error {
 	done := make(chan error, len(es)) // never blocks the client, whoever still listens
 	for _, e := range es {
 		if len(e.Key) == 0 {
 			return problem.New(problem.Internal, "an entry of the journal has no key")
 		}
 		value := e.Value
-		if value == nil && !end {
+		if value == nil && !tombstones {
 			value = []byte{}
 		}
 		r := &kgo.Record{Topic: j.topic.name, Partition: j.partition(e.Key), Key: e.Key, Value: value}
@@ -90,22 +90,22 @@ func (j *journal) append(ctx context.Context, es []readstate.Entry, end bool) er
 				failed = err
 			}
 		case <-ctx.Done():
-			return inDoubtEntries(ctx.Err())
+			return errAppendUnconfirmed(ctx.Err())
 		}
 	}
 	if failed != nil {
-		return inDoubtEntries(failed)
+		return errAppendUnconfirmed(failed)
 	}
 	return nil
 }
 
-func inDoubtEntries(cause error) error {
+func errAppendUnconfirmed(cause error) error {
 	return &problem.Error{Kind: problem.Unknown, Msg: "the journal did not answer in time and may have the entries; append them again", RetryAfter: time.Second, Cause: cause}
 }
 
 // Replay implements readstate.Journal.
 func (j *journal) Replay(ctx context.Context, fn func(es []readstate.Entry) error) error {
-	ends, err := j.topic.ending.get(ctx)
+	ends, err := j.topic.endsLoader.get(ctx)
 	if err != nil {
 		return err
 	}
@@ -120,7 +120,7 @@ func (j *journal) Replay(ctx context.Context, fn func(es []readstate.Entry) erro
 // replay reads one partition up to an end. Compaction leaves gaps, also before it.
 func (j *journal) replay(ctx context.Context, p int32, end int64, fn func(es []readstate.Entry) error) error {
 	for offset := int64(0); offset < end; {
-		got, err := upTo(ctx, offset, end, func(ctx context.Context) (page, error) { return j.topic.fetch(ctx, p, offset, replayBytes) })
+		got, err := fetchUpTo(ctx, offset, end, func(ctx context.Context) (page, error) { return j.topic.fetch(ctx, p, offset, replayBytes) })
 		if err != nil {
 			return err
 		}
@@ -146,11 +146,11 @@ func (j *journal) replay(ctx context.Context, p int32, end int64, fn func(es []r
 	return nil
 }
 
-// upTo fetches some of what lies before an end. That there is nothing only a leader can say that
+// fetchUpTo fetches some of what lies before an end. That there is nothing only a leader can say that
 // knows of the end: a new one may take a while to learn how far all the others are, and
 // gives nothing from there on.
-func upTo(ctx context.Context, offset, end int64, fetch func(context.Context) (page, error)) (page, error) {
-	ctx, cancel := context.WithTimeout(ctx, callMax)
+func fetchUpTo(ctx context.Context, offset, end int64, fetch func(context.Context) (page, error)) (page, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	for n := 0; ; n++ {
 		got, err := fetch(ctx)
@@ -158,9 +158,9 @@ func upTo(ctx context.Context, offset, end int64, fetch func(context.Context) (p
 			return got, err
 		}
 		if sleep.For(ctx, backoff(n)) != nil {
-			return got, away(errLags, "does not give all of the journal yet")
+			return got, unavailable(errLeaderLagging, "does not give all of the journal yet")
 		}
 	}
 }
 
-var errLags = errors.New("a partition's leader does not know its end")
+var errLeaderLagging = errors.New("a partition's leader does not know its end")

@@ -26,14 +26,14 @@ func TestUpTo_NewLeader(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				began := time.Now()
-				got, err := upTo(t.Context(), 8, 10, func(context.Context) (page, error) {
+				got, err := fetchUpTo(t.Context(), 8, 10, func(context.Context) (page, error) {
 					end := c.knows(time.Since(began))
 					return page{next: max(8, min(end, c.rest)), end: end}, nil
 				})
 				if problem.Is(err, problem.Unavailable) != c.fails || !c.fails && err != nil || got.next < min(c.next, 9) {
 					t.Errorf("up to %d, %v", got.next, err)
 				}
-				if took := time.Since(began); took > callMax+retryMax {
+				if took := time.Since(began); took > callTimeout+maxBackoff {
 					t.Errorf("it took %s", took)
 				}
 			})

@@ -21,15 +21,15 @@ import (
 // DB is an open connection to the brokers. Its methods may be called by many
 // goroutines at once.
 type DB struct {
-	cfg       Config
-	log       *slog.Logger
-	client    *kgo.Client
-	admin     *kadm.Client
-	squeeze   kgo.Compressor
-	unsqueeze kgo.Decompressor
-	events    *eventLog
-	journal   *journal
-	metrics   *metrics
+	cfg          Config
+	log          *slog.Logger
+	client       *kgo.Client
+	admin        *kadm.Client
+	compressor   kgo.Compressor
+	decompressor kgo.Decompressor
+	events       *eventLog
+	journal      *journal
+	metrics      *metrics
 
 	ctx    context.Context //nolint:containedctx // ends with Close: that of the goroutines here, not of a caller
 	cancel context.CancelFunc
@@ -52,7 +52,7 @@ func Open(ctx context.Context, cfg Config, log *slog.Logger, reg prometheus.Regi
 	if err != nil {
 		return nil, err
 	}
-	squeeze, err := kgo.DefaultCompressor(kgo.Lz4Compression())
+	compressor, err := kgo.DefaultCompressor(kgo.Lz4Compression())
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Internal, "no compressor")
 	}
@@ -62,7 +62,7 @@ func Open(ctx context.Context, cfg Config, log *slog.Logger, reg prometheus.Regi
 	}
 	d := &DB{
 		cfg: cfg, log: log, client: client, admin: kadm.NewClient(client),
-		squeeze: squeeze, unsqueeze: kgo.DefaultDecompressor(),
+		compressor: compressor, decompressor: kgo.DefaultDecompressor(),
 	}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	d.events, d.journal = newEventLog(d), newJournal(d)
@@ -78,7 +78,7 @@ func (d *DB) start(ctx context.Context) error {
 	if err := Ready(ctx, d.cfg, d.log); err != nil {
 		return err
 	}
-	if err := d.makeTopics(ctx); err != nil {
+	if err := d.createTopics(ctx); err != nil {
 		return err
 	}
 	if err := checkTopics(ctx, d.cfg, d.admin); err != nil {

@@ -11,19 +11,19 @@ import (
 	"parley/internal/problem"
 )
 
-// scrapeMax bounds how long a scrape waits for the brokers.
-const scrapeMax = time.Second
+// scrapeTimeout bounds how long a scrape waits for the brokers.
+const scrapeTimeout = time.Second
 
 // metrics are this process's view of the brokers.
 type metrics struct {
-	db       *DB
-	reg      prometheus.Registerer // nil = nowhere
-	seen     bool                  // registered
-	seconds  *prometheus.HistogramVec
-	failures *prometheus.CounterVec
-	records  *prometheus.CounterVec
-	foreign  prometheus.Counter
-	lag      *prometheus.Desc
+	db         *DB
+	reg        prometheus.Registerer // nil = nowhere
+	registered bool                  // registered
+	seconds    *prometheus.HistogramVec
+	failures   *prometheus.CounterVec
+	records    *prometheus.CounterVec
+	foreign    prometheus.Counter
+	lag        *prometheus.Desc
 }
 
 func newMetrics(d *DB, reg prometheus.Registerer) *metrics {
@@ -60,7 +60,7 @@ func (m *metrics) Collect(to chan<- prometheus.Metric) {
 	for _, c := range m.all() {
 		c.Collect(to)
 	}
-	ctx, cancel := context.WithTimeout(m.db.ctx, scrapeMax)
+	ctx, cancel := context.WithTimeout(m.db.ctx, scrapeTimeout)
 	defer cancel()
 	for name, lag := range m.db.events.lags(ctx) {
 		to <- prometheus.MustNewConstMetric(m.lag, prometheus.GaugeValue, float64(lag), name)
@@ -78,20 +78,24 @@ func (m *metrics) register() error {
 	if err := m.reg.Register(m); err != nil {
 		return problem.Wrap(err, problem.Internal, "the event log's metrics are registered already")
 	}
-	m.seen = true
+	m.registered = true
 	return nil
 }
 
 func (m *metrics) unregister() {
-	if m.seen {
+	if m.registered {
 		m.reg.Unregister(m)
 	}
 }
 
-func (m *metrics) appended(n int, dur time.Duration, err error)  { m.note("changes", n, dur, err) }
-func (m *metrics) journaled(n int, dur time.Duration, err error) { m.note("readstate", n, dur, err) }
+func (m *metrics) observeEvents(n int, dur time.Duration, err error) {
+	m.observe("changes", n, dur, err)
+}
+func (m *metrics) observeJournal(n int, dur time.Duration, err error) {
+	m.observe("readstate", n, dur, err)
+}
 
-func (m *metrics) note(log string, n int, dur time.Duration, err error) {
+func (m *metrics) observe(log string, n int, dur time.Duration, err error) {
 	m.seconds.WithLabelValues(log).Observe(dur.Seconds())
 	if err != nil {
 		m.failures.WithLabelValues(log, string(problem.KindOf(err))).Inc()
@@ -114,7 +118,7 @@ func (l *eventLog) lags(ctx context.Context) map[string]uint64 {
 	}
 	out := map[string]uint64{}
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
-		at, err := groups[name].reading.get(ctx)
+		at, err := groups[name].offsetsLoader.get(ctx)
 		if err != nil {
 			return out
 		}

@@ -19,9 +19,9 @@ import (
 // group is one consumer group of this process. Its committed offsets are positions:
 // the offset to go on at is the position of the last event that was had.
 type group struct {
-	l       *eventLog
-	name    string // as the brokers know it
-	reading *flights[[]eventlog.Position]
+	l             *eventLog
+	name          string // as the brokers know it
+	offsetsLoader *coalescer[[]eventlog.Position]
 
 	mu     sync.Mutex
 	member *kgo.Client // nil = positions are stored without being a member
@@ -29,7 +29,7 @@ type group struct {
 	busy   bool
 	next   *commit
 
-	began time.Time // the last commit; only run has it
+	lastStart time.Time // the last commit; only run has it
 }
 
 // commit is positions that go out in one request.
@@ -52,7 +52,7 @@ func (l *eventLog) group(name string) (*group, error) {
 	g := l.groups[name]
 	if g == nil {
 		g = &group{l: l, name: l.db.cfg.Prefix + "." + name}
-		g.reading = newFlights(l.db, g.read)
+		g.offsetsLoader = newCoalescer(l.db, g.fetchOffsets)
 		l.groups[name] = g
 	}
 	return g, nil
@@ -65,19 +65,19 @@ func (l *eventLog) Committed(ctx context.Context, name string, p topology.Shard)
 		return 0, err
 	}
 	if p >= topology.Shards {
-		return 0, noPartition(p)
+		return 0, errNoPartition(p)
 	}
-	at, err := g.reading.get(ctx)
+	at, err := g.offsetsLoader.get(ctx)
 	if err != nil {
 		return 0, err
 	}
 	return at[p], nil
 }
 
-// read is the group's positions in all partitions, in one request.
-func (g *group) read(ctx context.Context) ([]eventlog.Position, error) {
+// fetchOffsets is the group's positions in all partitions, in one request.
+func (g *group) fetchOffsets(ctx context.Context) ([]eventlog.Position, error) {
 	out := make([]eventlog.Position, topology.Shards)
-	err := repeat(ctx, func() error {
+	err := retry(ctx, func() error {
 		offsets, err := g.l.db.admin.FetchOffsets(ctx, g.name)
 		if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 			return err
@@ -94,7 +94,7 @@ func (g *group) read(ctx context.Context) ([]eventlog.Position, error) {
 		return nil
 	})
 	if err != nil {
-		return nil, away(err, "does not say how far a group is")
+		return nil, unavailable(err, "does not say how far a group is")
 	}
 	return out, nil
 }
@@ -107,7 +107,7 @@ func (l *eventLog) Commit(ctx context.Context, name string, p topology.Shard, at
 		return err
 	}
 	if p >= topology.Shards {
-		return noPartition(p)
+		return errNoPartition(p)
 	}
 	c, err := g.add(p, at)
 	if err != nil {
@@ -117,7 +117,7 @@ func (l *eventLog) Commit(ctx context.Context, name string, p topology.Shard, at
 	case <-c.done:
 		return errors.Join(c.err, c.errs[p])
 	case <-ctx.Done():
-		return away(ctx.Err(), "does not store how far a group is")
+		return unavailable(ctx.Err(), "does not store how far a group is")
 	}
 }
 
@@ -141,7 +141,7 @@ func (g *group) add(p topology.Shard, at eventlog.Position) (*commit, error) {
 
 func (g *group) run() {
 	for {
-		_ = sleep.For(g.l.db.ctx, time.Until(g.began.Add(shareEvery)))
+		_ = sleep.For(g.l.db.ctx, time.Until(g.lastStart.Add(batchInterval)))
 		g.mu.Lock()
 		c := g.next
 		g.next, g.busy = nil, c != nil
@@ -149,8 +149,8 @@ func (g *group) run() {
 		if c == nil {
 			return
 		}
-		g.began = time.Now()
-		ctx, cancel := context.WithTimeout(g.l.db.ctx, callMax)
+		g.lastStart = time.Now()
+		ctx, cancel := context.WithTimeout(g.l.db.ctx, callTimeout)
 		c.err = g.store(ctx, c)
 		cancel()
 		close(c.done)
@@ -163,8 +163,8 @@ func (g *group) store(ctx context.Context, c *commit) error {
 	for n := 0; ; n++ {
 		err := g.storeOnce(ctx, c)
 		again := kerr.IsRetriable(err) || errors.Is(err, kerr.RebalanceInProgress) || errors.Is(err, kerr.IllegalGeneration)
-		if err == nil || !again || n >= tries || sleep.For(ctx, backoff(n)) != nil {
-			return g.kindOf(err)
+		if err == nil || !again || n >= maxRetries || sleep.For(ctx, backoff(n)) != nil {
+			return g.commitError(err)
 		}
 	}
 }
@@ -185,7 +185,7 @@ func (g *group) storeOnce(ctx context.Context, c *commit) error {
 	for p, at := range c.at {
 		// A member speaks for what it has now: another generation may have begun.
 		if g.member != nil && !g.owned[p] {
-			c.errs[p] = notOurs(nil)
+			c.errs[p] = errReassigned(nil)
 			continue
 		}
 		rp := kmsg.NewOffsetCommitRequestTopicPartition()
@@ -211,27 +211,27 @@ func (g *group) storeOnce(ctx context.Context, c *commit) error {
 	return nil
 }
 
-func notOurs(cause error) error {
+func errReassigned(cause error) error {
 	return problem.Wrap(cause, problem.Fenced, "the partition is another worker's now")
 }
 
-// kindOf turns an error of a commit into one for a worker.
-func (g *group) kindOf(err error) error {
+// commitError turns an error of a commit into one for a worker.
+func (g *group) commitError(err error) error {
 	var p *problem.Error
 	switch {
 	case err == nil, errors.As(err, &p):
 		return err
 	case errors.Is(err, kerr.UnknownMemberID), errors.Is(err, kerr.IllegalGeneration), errors.Is(err, kerr.FencedInstanceID):
-		return notOurs(err)
+		return errReassigned(err)
 	default:
-		return away(err, "does not store how far a group is")
+		return unavailable(err, "does not store how far a group is")
 	}
 }
 
 // End implements eventlog.Log.
 func (l *eventLog) End(ctx context.Context, p topology.Shard) (eventlog.Position, error) {
 	if p >= topology.Shards {
-		return 0, noPartition(p)
+		return 0, errNoPartition(p)
 	}
 	ends, err := l.Ends(ctx)
 	if err != nil {
@@ -243,5 +243,5 @@ func (l *eventLog) End(ctx context.Context, p topology.Shard) (eventlog.Position
 // Ends are the positions of the newest events of all partitions, in one request
 // per broker.
 func (l *eventLog) Ends(ctx context.Context) ([]eventlog.Position, error) {
-	return l.topic.ending.get(ctx)
+	return l.topic.endsLoader.get(ctx)
 }

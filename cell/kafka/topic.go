@@ -17,94 +17,94 @@ import (
 
 // topic is one of our topics: who leads its partitions, and what is in them.
 type topic struct {
-	db         *DB
-	name       string
-	partitions int
-	loading    *flights[*leaders]
-	ending     *flights[[]eventlog.Position]
+	db            *DB
+	name          string
+	partitions    int
+	leadersLoader *coalescer[*leaders]
+	endsLoader    *coalescer[[]eventlog.Position]
 
 	mu       sync.Mutex
-	known    *leaders            // nil = look again
-	shippers map[int32]*shipper  // by broker
-	brokers  []int32             // the brokers that there are
-	silent   map[int32]time.Time // since when one of them did not say who leads
+	cached   *leaders                // nil = look again
+	senders  map[int32]*brokerSender // by broker
+	brokers  []int32                 // the brokers that there are
+	failedAt map[int32]time.Time     // since when one of them did not say who leads
 }
 
 // leaders is who led the partitions at some time; -1 = nobody.
 type leaders struct {
-	id [16]byte
-	of []int32
+	id          [16]byte
+	byPartition []int32
 }
 
 func newTopic(db *DB, name string, partitions int) *topic {
-	t := &topic{db: db, name: name, partitions: partitions, shippers: map[int32]*shipper{}, silent: map[int32]time.Time{}}
-	t.loading = newFlights(db, t.load)
-	t.ending = newFlights(db, t.listEnds)
+	t := &topic{db: db, name: name, partitions: partitions, senders: map[int32]*brokerSender{}, failedAt: map[int32]time.Time{}}
+	t.leadersLoader = newCoalescer(db, t.loadLeaders)
+	t.endsLoader = newCoalescer(db, t.listEnds)
 	return t
 }
 
 // leader is the broker that leads a partition, and the topic's id.
 func (t *topic) leader(ctx context.Context, p int32) (int32, [16]byte, error) {
 	t.mu.Lock()
-	known := t.known
+	known := t.cached
 	t.mu.Unlock()
 	if known == nil {
 		var err error
-		if known, err = t.loading.get(ctx); err != nil {
+		if known, err = t.leadersLoader.get(ctx); err != nil {
 			return -1, [16]byte{}, err
 		}
 	}
-	if known.of[p] < 0 {
-		t.forget(known)
-		return -1, known.id, away(kerr.LeaderNotAvailable, "has no leader for a partition")
+	if known.byPartition[p] < 0 {
+		t.invalidateLeaders(known)
+		return -1, known.id, unavailable(kerr.LeaderNotAvailable, "has no leader for a partition")
 	}
-	return known.of[p], known.id, nil
+	return known.byPartition[p], known.id, nil
 }
 
-// forget drops what turned out to be old. What nobody named may have been learned
+// invalidateLeaders drops what turned out to be old. What nobody named may have been learned
 // meanwhile, so it costs at most one request.
-func (t *topic) forget(old *leaders) {
+func (t *topic) invalidateLeaders(old *leaders) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if old == nil || t.known == old {
-		t.known = nil
+	if old == nil || t.cached == old {
+		t.cached = nil
 	}
 }
 
-func (t *topic) load(ctx context.Context) (*leaders, error) {
+func (t *topic) loadLeaders(ctx context.Context) (*leaders, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	rt := kmsg.NewMetadataRequestTopic()
 	rt.Topic = new(t.name)
 	req.Topics = append(req.Topics, rt)
 	resp, err := t.metadata(ctx, req)
 	if err != nil {
-		return nil, away(err, "does not answer")
+		return nil, unavailable(err, "does not answer")
 	}
 	if len(resp.Topics) != 1 {
-		return nil, away(kerr.UnknownTopicOrPartition, "does not know the topic "+t.name)
+		return nil, unavailable(kerr.UnknownTopicOrPartition, "does not know the topic "+t.name)
 	}
 	if err := kerr.ErrorForCode(resp.Topics[0].ErrorCode); err != nil {
-		return nil, away(err, "does not give the topic "+t.name)
+		return nil, unavailable(err, "does not give the topic "+t.name)
 	}
-	l := &leaders{id: resp.Topics[0].TopicID, of: make([]int32, t.partitions)}
-	for p := range l.of {
-		l.of[p] = -1
+	l := &leaders{id: resp.Topics[0].TopicID, byPartition: make([]int32, t.partitions)}
+	for p := range l.byPartition {
+		l.byPartition[p] = -1
 	}
 	for _, p := range resp.Topics[0].Partitions {
-		if int(p.Partition) < len(l.of) {
-			l.of[p.Partition] = p.Leader
+		if int(p.Partition) < len(l.byPartition) {
+			l.byPartition[p.Partition] = p.Leader
 		}
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.known = l
+	t.cached = l
 	return l, nil
 }
 
 // listEnds gives the positions of the newest records of all partitions.
 func (t *topic) listEnds(ctx context.Context) ([]eventlog.Position, error) {
 	out := make([]eventlog.Position, t.partitions)
-	err := repeat(ctx, func() error {
+	err := retry(ctx, func() error {
 		listed, err := t.db.admin.ListEndOffsets(ctx, t.name)
 		if err != nil {
 			return err
@@ -122,7 +122,7 @@ func (t *topic) listEnds(ctx context.Context) ([]eventlog.Position, error) {
 		return nil
 	})
 	if err != nil {
-		return nil, away(err, "does not say where its partitions end")
+		return nil, unavailable(err, "does not say where its partitions end")
 	}
 	return out, nil
 }
@@ -143,7 +143,7 @@ func (t *topic) fetch(ctx context.Context, p int32, offset int64, bytes int32) (
 		if err == nil || problem.Is(err, problem.Internal) {
 			return got, err
 		}
-		if n >= tries || sleep.For(ctx, backoff(n)) != nil {
+		if n >= maxRetries || sleep.For(ctx, backoff(n)) != nil {
 			return got, err
 		}
 	}
@@ -154,32 +154,32 @@ func (t *topic) fetchOnce(ctx context.Context, p int32, offset int64, bytes int3
 	if err != nil {
 		return page{}, err
 	}
-	try, cancel := context.WithTimeout(ctx, answerMax)
+	try, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
-	try, done := t.led(try, p, broker)
+	try, done := t.whileLeader(try, p, broker)
 	defer done()
 	resp, err := fetchRequest(t.name, id, p, offset, bytes).RequestWith(try, t.db.client.Broker(int(broker)))
 	if err != nil {
-		t.forget(nil)
-		return page{}, away(err, "does not answer")
+		t.invalidateLeaders(nil)
+		return page{}, unavailable(err, "does not answer")
 	}
 	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-		t.forget(nil)
-		return page{}, away(err, "can't be read")
+		t.invalidateLeaders(nil)
+		return page{}, unavailable(err, "can't be read")
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return page{}, away(kerr.UnknownServerError, "answers with other partitions than asked for")
+		return page{}, unavailable(kerr.UnknownServerError, "answers with other partitions than asked for")
 	}
 	rp := &resp.Topics[0].Partitions[0]
 	switch err := kerr.ErrorForCode(rp.ErrorCode); {
 	case errors.Is(err, kerr.OffsetOutOfRange):
 		return t.outOfRange(ctx, p, offset)
 	case err != nil:
-		t.forget(nil)
-		return page{}, away(err, "can't be read")
+		t.invalidateLeaders(nil)
+		return page{}, unavailable(err, "can't be read")
 	}
 	opts := kgo.ProcessFetchPartitionOpts{Offset: offset, Topic: t.name, Partition: p}
-	found, next := kgo.ProcessFetchPartition(opts, rp, t.db.unsqueeze, nil)
+	found, next := kgo.ProcessFetchPartition(opts, rp, t.db.decompressor, nil)
 	if found.Err != nil && len(found.Records) == 0 {
 		return page{}, problem.Wrap(found.Err, problem.Internal, "a batch in the topic %s at offset %d can't be read", t.name, offset)
 	}
@@ -191,11 +191,11 @@ func (t *topic) fetchOnce(ctx context.Context, p int32, offset int64, bytes int3
 func (t *topic) outOfRange(ctx context.Context, p int32, offset int64) (page, error) {
 	starts, err := t.db.admin.ListStartOffsets(ctx, t.name)
 	if err != nil {
-		return page{}, away(err, "does not answer")
+		return page{}, unavailable(err, "does not answer")
 	}
 	o, ok := starts.Lookup(t.name, p)
 	if !ok || o.Err != nil {
-		return page{}, away(o.Err, "does not say where a partition begins")
+		return page{}, unavailable(o.Err, "does not say where a partition begins")
 	}
 	return page{next: offset, start: max(o.Offset, 0)}, nil
 }

@@ -33,15 +33,15 @@ const (
 	segmentAge   = 24 * time.Hour
 )
 
-// spec is what a topic must be like.
-type spec struct {
+// topicSpec is what a topic must be like.
+type topicSpec struct {
 	name       string
 	partitions int
 	policy     string
 	configs    map[string]string // when it is made
 }
 
-func (c Config) specs() []spec {
+func (c Config) specs() []topicSpec {
 	common := func(more map[string]string) map[string]string {
 		more[minInSync] = strconv.Itoa(c.inSync())
 		more[unclean] = "false"
@@ -49,7 +49,7 @@ func (c Config) specs() []spec {
 		more["segment.ms"] = milliseconds(segmentAge)
 		return more
 	}
-	return []spec{
+	return []topicSpec{
 		{c.changesTopic(), topology.Shards, "delete", common(map[string]string{
 			cleanupPolicy: "delete", retentionMs: milliseconds(eventlog.Retention),
 			"message.timestamp.type": "LogAppendTime", // retention goes by the brokers' clocks, not by a writer's
@@ -62,70 +62,70 @@ func (c Config) specs() []spec {
 
 func milliseconds(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }
 
-// makeTopics makes those that are missing. Several processes may do so at once.
-func (d *DB) makeTopics(ctx context.Context) error {
+// createTopics makes those that are missing. Several processes may do so at once.
+func (d *DB) createTopics(ctx context.Context) error {
 	specs := d.cfg.specs()
-	there, err := d.admin.ListTopics(ctx, specs[0].name, specs[1].name)
+	topics, err := d.admin.ListTopics(ctx, specs[0].name, specs[1].name)
 	if err != nil {
-		return away(err, "does not say which topics there are")
+		return unavailable(err, "does not say which topics there are")
 	}
 	for _, s := range specs {
-		if there.Has(s.name) {
+		if topics.Has(s.name) {
 			continue
 		}
 		configs := map[string]*string{}
 		for k, v := range s.configs {
 			configs[k] = &v
 		}
-		made, err := d.admin.CreateTopic(ctx, int32(s.partitions), int16(d.cfg.Replication), configs, s.name) //nolint:gosec // both are small
+		created, err := d.admin.CreateTopic(ctx, int32(s.partitions), int16(d.cfg.Replication), configs, s.name) //nolint:gosec // both are small
 		switch {
 		case errors.Is(err, kerr.TopicAlreadyExists):
 			continue
 		case errors.Is(err, kerr.InvalidReplicationFactor):
 			return problem.Wrap(err, problem.Precond, "kafka: the topic %s needs %d brokers that are up; start the missing ones, or set replication lower (for tests: 1)", s.name, d.cfg.Replication)
 		case err != nil:
-			return problem.Wrap(err, problem.Precond, "kafka: the topic %s can't be made: %s", s.name, made.ErrMessage)
+			return problem.Wrap(err, problem.Precond, "kafka: the topic %s can't be made: %s", s.name, created.ErrMessage)
 		}
 		d.log.Info("made a topic", "topic", s.name, "partitions", s.partitions, "replication", d.cfg.Replication)
 	}
-	return d.untilThere(ctx, specs)
+	return d.waitForTopics(ctx, specs)
 }
 
-// leadersMax is how long brokers have to choose the leaders of new topics: busy ones take
+// leaderElectionTimeout is how long brokers have to choose the leaders of new topics: busy ones take
 // some seconds.
-const leadersMax = 30 * time.Second
+const leaderElectionTimeout = 30 * time.Second
 
-// untilThere waits until the brokers have told one another of new topics.
-func (d *DB) untilThere(ctx context.Context, specs []spec) error {
-	ctx, cancel := context.WithTimeout(ctx, leadersMax)
+// waitForTopics waits until the brokers have told one another of new topics.
+func (d *DB) waitForTopics(ctx context.Context, specs []topicSpec) error {
+	ctx, cancel := context.WithTimeout(ctx, leaderElectionTimeout)
 	defer cancel()
 	for n := 0; ; n++ {
-		there, err := d.admin.ListTopics(ctx, specs[0].name, specs[1].name)
-		ready := err == nil && !slices.ContainsFunc(specs, func(s spec) bool {
-			t, ok := there[s.name]
+		topics, err := d.admin.ListTopics(ctx, specs[0].name, specs[1].name)
+		ready := err == nil && !slices.ContainsFunc(specs, func(s topicSpec) bool {
+			t, ok := topics[s.name]
 			return !ok || t.Err != nil || slices.ContainsFunc(t.Partitions.Sorted(), func(p kadm.PartitionDetail) bool { return p.Leader < 0 })
 		})
 		if ready {
 			return nil
 		}
 		if sleep.For(ctx, backoff(n)) != nil {
-			return away(errors.Join(err, ctx.Err()), "has no leaders for all partitions of its topics")
+			return unavailable(errors.Join(err, ctx.Err()), "has no leaders for all partitions of its topics")
 		}
 	}
 }
 
 // checkTopics lists what is wrong with the topics that are there.
 func checkTopics(ctx context.Context, c Config, admin *kadm.Client) error {
-	ctx, cancel := context.WithTimeout(ctx, callMax)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	specs := c.specs()
-	there, err := admin.ListTopics(ctx, specs[0].name, specs[1].name)
+	topics, err := admin.ListTopics(ctx, specs[0].name, specs[1].name)
 	if err != nil {
 		return problem.Wrap(err, problem.Unavailable, "kafka at %s: does not say which topics there are", c.addresses())
 	}
 	var errs []error
 	for _, s := range specs {
-		t, ok := there[s.name]
+		t, ok := topics[s.name]
 		switch {
 		case !ok || errors.Is(t.Err, kerr.UnknownTopicOrPartition):
 			continue // Open makes it
@@ -133,12 +133,12 @@ func checkTopics(ctx context.Context, c Config, admin *kadm.Client) error {
 			errs = append(errs, problem.Wrap(t.Err, problem.Precond, "kafka: the topic %s can't be looked at; allow the user to read, write and describe it", s.name))
 			continue
 		}
-		settings, err := settingsOf(ctx, admin, s.name)
+		settings, err := topicSettings(ctx, admin, s.name)
 		if err != nil {
 			errs = append(errs, err)
 			continue
 		}
-		errs = append(errs, c.faults(s, t, settings)...)
+		errs = append(errs, c.validateTopic(s, t, settings)...)
 	}
 	return errors.Join(errs...)
 }
@@ -150,13 +150,13 @@ const offsetsTopic = "__consumer_offsets"
 // with fewer, one broker's death stops the groups. Kafka makes that topic with the
 // first group, as its own setting says. What may not be read is trusted.
 func checkOffsets(ctx context.Context, c Config, admin *kadm.Client) error {
-	ctx, cancel := context.WithTimeout(ctx, callMax)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	there, err := admin.Metadata(ctx, offsetsTopic)
+	meta, err := admin.Metadata(ctx, offsetsTopic)
 	if err != nil {
 		return problem.Wrap(err, problem.Unavailable, "kafka at %s: does not say how it keeps %s", c.addresses(), offsetsTopic)
 	}
-	t := there.Topics[offsetsTopic]
+	t := meta.Topics[offsetsTopic]
 	if t.Err == nil && len(t.Partitions) > 0 {
 		if n := fewestReplicas(t); n < c.Replication {
 			return problem.New(problem.Precond,
@@ -166,14 +166,14 @@ func checkOffsets(ctx context.Context, c Config, admin *kadm.Client) error {
 		}
 		return nil
 	}
-	if !errors.Is(t.Err, kerr.UnknownTopicOrPartition) || len(there.Brokers) == 0 {
+	if !errors.Is(t.Err, kerr.UnknownTopicOrPartition) || len(meta.Brokers) == 0 {
 		return nil
 	}
-	return c.offsetsToCome(ctx, there.Brokers[0].NodeID, admin)
+	return c.checkOffsetsSetting(ctx, meta.Brokers[0].NodeID, admin)
 }
 
-// offsetsToCome looks with how many replicas a broker would make it.
-func (c Config) offsetsToCome(ctx context.Context, broker int32, admin *kadm.Client) error {
+// checkOffsetsSetting looks with how many replicas a broker would make it.
+func (c Config) checkOffsetsSetting(ctx context.Context, broker int32, admin *kadm.Client) error {
 	const setting = "offsets.topic.replication.factor"
 	found, err := admin.DescribeBrokerConfigs(ctx, broker)
 	if err != nil {
@@ -192,10 +192,10 @@ func (c Config) offsetsToCome(ctx context.Context, broker int32, admin *kadm.Cli
 	return nil
 }
 
-// settingsOf asks until the broker that is asked has heard of the topic, too.
-func settingsOf(ctx context.Context, admin *kadm.Client, name string) (map[string]string, error) {
+// topicSettings asks until the broker that is asked has heard of the topic, too.
+func topicSettings(ctx context.Context, admin *kadm.Client, name string) (map[string]string, error) {
 	settings := map[string]string{}
-	err := repeat(ctx, func() error {
+	err := retry(ctx, func() error {
 		found, err := admin.DescribeTopicConfigs(ctx, name)
 		if err != nil {
 			return err
@@ -215,9 +215,9 @@ func settingsOf(ctx context.Context, admin *kadm.Client, name string) (map[strin
 	return settings, nil
 }
 
-// faults are what is wrong with one topic: what it has, what it needs, and how to
+// validateTopic are what is wrong with one topic: what it has, what it needs, and how to
 // give it that.
-func (c Config) faults(s spec, t kadm.TopicDetail, settings map[string]string) []error {
+func (c Config) validateTopic(s topicSpec, t kadm.TopicDetail, settings map[string]string) []error {
 	var errs []error
 	fault := func(has, needs, fix string) {
 		errs = append(errs, problem.New(problem.Precond, "kafka: the topic %s has %s, it needs %s: %s", s.name, has, needs, fix))

@@ -6,19 +6,19 @@ import (
 	"parley/cell/readstate"
 )
 
-// forgetAtOnce keys go to the brokers together: each call has AppendMax.
-const forgetAtOnce = 4 << 10
+// deleteBatchSize keys go to the brokers together: each call has AppendMax.
+const deleteBatchSize = 4 << 10
 
 // Forget implements readstate.Journal. Compaction takes what the keys had, a day or two
 // later, and then what says that they have ended (delete.retention.ms).
 func (j *journal) Forget(ctx context.Context, keys [][]byte) error {
 	for len(keys) > 0 {
-		n := min(len(keys), forgetAtOnce)
+		n := min(len(keys), deleteBatchSize)
 		es := make([]readstate.Entry, n)
 		for i, key := range keys[:n] {
 			es[i].Key = key
 		}
-		if err := j.forget(ctx, es); err != nil {
+		if err := j.appendTombstones(ctx, es); err != nil {
 			return err
 		}
 		keys = keys[n:]
@@ -26,7 +26,7 @@ func (j *journal) Forget(ctx context.Context, keys [][]byte) error {
 	return nil
 }
 
-func (j *journal) forget(ctx context.Context, es []readstate.Entry) error {
+func (j *journal) appendTombstones(ctx context.Context, es []readstate.Entry) error {
 	ctx, cancel := context.WithTimeout(ctx, j.db.cfg.AppendMax)
 	defer cancel()
 	return j.append(ctx, es, true)

@@ -13,49 +13,49 @@ import (
 	"parley/internal/sleep"
 )
 
-// shipBytesMax bounds one request: some hundred tailers' rounds.
-const shipBytesMax = 8 << 20
+// produceBytesMax bounds one request: some hundred tailers' rounds.
+const produceBytesMax = 8 << 20
 
-// shipper sends batches of many partitions to one broker. A broker looks at a
+// brokerSender sends batches of many partitions to one broker. A broker looks at a
 // connection's next request only when it has answered the last, and it answers when
 // the other replicas have the batches: so what comes while a request is under way
 // goes with the next, all together. So does what comes within shareEvery after its
 // start, or else each event would have a request of its own.
-type shipper struct {
+type brokerSender struct {
 	t      *topic
 	broker *kgo.Broker
 
 	mu    sync.Mutex
 	busy  bool
-	queue []*parcel
+	queue []*pendingBatch
 
-	began time.Time // the last request; only run has it
+	lastStart time.Time // the last request; only run has it
 }
 
-// parcel is one partition's batch.
-type parcel struct {
-	part  kmsg.ProduceRequestTopicPartition
-	id    [16]byte // the topic's
-	taken bool     // it goes with the request under way; under the shipper's lock
-	done  chan struct{}
-	sent  bool // the two below are what came of it, set when done is closed
-	err   error
+// pendingBatch is one partition's batch.
+type pendingBatch struct {
+	part     kmsg.ProduceRequestTopicPartition
+	id       [16]byte // the topic's
+	dequeued bool     // it goes with the request under way; under the shipper's lock
+	done     chan struct{}
+	sent     bool // the two below are what came of it, set when done is closed
+	err      error
 }
 
-func (t *topic) shipper(broker int32) *shipper {
+func (t *topic) senderFor(broker int32) *brokerSender {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	s := t.shippers[broker]
+	s := t.senders[broker]
 	if s == nil {
-		s = &shipper{t: t, broker: t.db.client.Broker(int(broker))}
-		t.shippers[broker] = s
+		s = &brokerSender{t: t, broker: t.db.client.Broker(int(broker))}
+		t.senders[broker] = s
 	}
 	return s
 }
 
-// ship has a batch sent. sent is false if it surely did not leave.
-func (s *shipper) ship(ctx context.Context, id [16]byte, part kmsg.ProduceRequestTopicPartition) (sent bool, err error) {
-	p := &parcel{part: part, id: id, done: make(chan struct{})}
+// submit has a batch sent. sent is false if it surely did not leave.
+func (s *brokerSender) submit(ctx context.Context, id [16]byte, part kmsg.ProduceRequestTopicPartition) (sent bool, err error) {
+	p := &pendingBatch{part: part, id: id, done: make(chan struct{})}
 	s.mu.Lock()
 	if !s.busy {
 		if !s.t.db.spawn(s.run) {
@@ -79,20 +79,20 @@ func (s *shipper) ship(ctx context.Context, id [16]byte, part kmsg.ProduceReques
 			break
 		}
 	}
-	return p.taken, ctx.Err()
+	return p.dequeued, ctx.Err()
 }
 
 // run sends for as long as something waits.
-func (s *shipper) run() {
+func (s *brokerSender) run() {
 	for {
-		_ = sleep.For(s.t.db.ctx, time.Until(s.began.Add(shareEvery)))
-		load := s.next()
-		if load == nil {
+		_ = sleep.For(s.t.db.ctx, time.Until(s.lastStart.Add(batchInterval)))
+		batches := s.next()
+		if batches == nil {
 			return
 		}
-		s.began = time.Now()
-		codes, sent, err := s.send(load)
-		for _, p := range load {
+		s.lastStart = time.Now()
+		codes, sent, err := s.send(batches)
+		for _, p := range batches {
 			p.sent, p.err = sent, err
 			if code, ok := codes[p.part.Partition]; ok {
 				p.err = kerr.ErrorForCode(code)
@@ -105,29 +105,29 @@ func (s *shipper) run() {
 }
 
 // next takes what goes with the next request, nil if nothing waits.
-func (s *shipper) next() (load []*parcel) {
+func (s *brokerSender) next() (batches []*pendingBatch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	bytes := 0
-	for len(s.queue) > 0 && (bytes == 0 || bytes+len(s.queue[0].part.Records) <= shipBytesMax) {
+	for len(s.queue) > 0 && (bytes == 0 || bytes+len(s.queue[0].part.Records) <= produceBytesMax) {
 		p := s.queue[0]
-		p.taken = true
+		p.dequeued = true
 		bytes += len(p.part.Records)
-		load, s.queue = append(load, p), s.queue[1:]
+		batches, s.queue = append(batches, p), s.queue[1:]
 	}
-	s.busy = load != nil
-	return load
+	s.busy = batches != nil
+	return batches
 }
 
-func (s *shipper) send(load []*parcel) (codes map[int32]int16, sent bool, err error) {
+func (s *brokerSender) send(batches []*pendingBatch) (codes map[int32]int16, sent bool, err error) {
 	rt := kmsg.NewProduceRequestTopic()
-	rt.Topic, rt.TopicID = s.t.name, load[len(load)-1].id
-	for _, p := range load {
+	rt.Topic, rt.TopicID = s.t.name, batches[len(batches)-1].id
+	for _, p := range batches {
 		rt.Partitions = append(rt.Partitions, p.part)
 	}
 	req := kmsg.NewPtrProduceRequest()
-	req.Acks, req.TimeoutMillis, req.Topics = -1, int32(answerMax/time.Millisecond), []kmsg.ProduceRequestTopic{rt}
-	ctx, cancel := context.WithTimeout(s.t.db.ctx, answerMax)
+	req.Acks, req.TimeoutMillis, req.Topics = -1, int32(responseTimeout/time.Millisecond), []kmsg.ProduceRequestTopic{rt}
+	ctx, cancel := context.WithTimeout(s.t.db.ctx, responseTimeout)
 	defer cancel()
 	resp, err := req.RequestWith(ctx, s.broker)
 	if err != nil {
