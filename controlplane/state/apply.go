@@ -21,18 +21,18 @@ type applier func(s *State, index uint64, e Entry) (object string, err error)
 
 func appliers() map[Type]applier {
 	return map[Type]applier{
-		Initialise: with(initialise), CreateRegion: with(createRegion), UpdateRegion: with(updateRegion), DeleteRegion: with(deleteRegion),
-		CreateCell: with(createCell), DefineCell: with(createCell), UpdateCell: with(updateCell), SetCellState: with(setCellState), DeleteCell: with(deleteCell),
-		CreateWorkspace: with(createWorkspace), GuardWorkspace: with(createWorkspace), UpdateWorkspace: with(updateWorkspace), Activate: with(activate),
-		DeleteWorkspace: with(deleteWorkspace), WorkspaceGone: with(workspaceGone),
-		BeginMove: with(beginMove), AheadMove: with(beginMove), AdvanceMove: with(advanceMove), DropMove: with(dropMove), TuneMove: with(tuneMove),
-		SetPolicy: with(setPolicy), HaltPolicy: with(haltPolicy),
-		CreateToken: with(createToken), LimitToken: with(createToken), TokensUsed: with(tokensUsed), RevokeToken: with(revokeToken), AddKey: with(addKey), DropKey: with(dropKey),
-		Note: with(note),
+		Initialise: withBody(initialise), CreateRegion: withBody(createRegion), UpdateRegion: withBody(updateRegion), DeleteRegion: withBody(deleteRegion),
+		CreateCell: withBody(createCell), DefineCell: withBody(createCell), UpdateCell: withBody(updateCell), SetCellState: withBody(setCellState), DeleteCell: withBody(deleteCell),
+		CreateWorkspace: withBody(createWorkspace), GuardWorkspace: withBody(createWorkspace), UpdateWorkspace: withBody(updateWorkspace), Activate: withBody(activate),
+		DeleteWorkspace: withBody(deleteWorkspace), WorkspaceGone: withBody(workspaceGone),
+		BeginMove: withBody(beginMove), AheadMove: withBody(beginMove), AdvanceMove: withBody(advanceMove), DropMove: withBody(dropMove), TuneMove: withBody(tuneMove),
+		SetPolicy: withBody(setPolicy), HaltPolicy: withBody(haltPolicy),
+		CreateToken: withBody(createToken), LimitToken: withBody(createToken), TokensUsed: withBody(tokensUsed), RevokeToken: withBody(revokeToken), AddKey: withBody(addKey), DropKey: withBody(dropKey),
+		Note: withBody(auditOnly),
 	}
 }
 
-func with[B any](do func(s *State, index uint64, at int64, body B) (string, error)) applier {
+func withBody[B any](do func(s *State, index uint64, at int64, body B) (string, error)) applier {
 	return func(s *State, index uint64, e Entry) (string, error) {
 		var body B
 		d := json.NewDecoder(bytes.NewReader(e.Body))
@@ -121,7 +121,7 @@ func deleteRegion(s *State, _ uint64, _ int64, b DeleteBody) (string, error) {
 	if !ok {
 		return "", problem.New(problem.NotFound, "there is no region %q", b.ID)
 	}
-	if err := expect(b.Expected, r.Version); err != nil {
+	if err := checkVersion(b.Expected, r.Version); err != nil {
 		return "", err
 	}
 	if err := s.regionInUse(b.ID); err != nil {
@@ -157,7 +157,7 @@ func setCellState(s *State, index uint64, _ int64, b CellStateBody) (string, err
 	if !ok {
 		return "", problem.New(problem.NotFound, "there is no cell %q", b.ID)
 	}
-	if err := expect(b.Expected, c.Version); err != nil {
+	if err := checkVersion(b.Expected, c.Version); err != nil {
 		return "", err
 	}
 	if b.State != CellActive && b.State != CellCordoned {
@@ -174,7 +174,7 @@ func deleteCell(s *State, _ uint64, _ int64, b DeleteBody) (string, error) {
 	if !ok {
 		return "", problem.New(problem.NotFound, "there is no cell %q", b.ID)
 	}
-	if err := expect(b.Expected, c.Version); err != nil {
+	if err := checkVersion(b.Expected, c.Version); err != nil {
 		return "", err
 	}
 	if c.Protected {
@@ -189,7 +189,7 @@ func deleteCell(s *State, _ uint64, _ int64, b DeleteBody) (string, error) {
 	return b.ID, nil
 }
 
-func expect(expected, version uint64) error {
+func checkVersion(expected, version uint64) error {
 	if expected != 0 && expected != version {
 		return problem.New(problem.Precond, "the version is %d, not %d: somebody has changed it; look again", version, expected)
 	}
@@ -221,20 +221,20 @@ func createWorkspace(s *State, index uint64, at int64, w Workspace) (string, err
 	if _, ok := s.Regions[w.HomeRegion]; !ok {
 		return "", problem.Field("workspace.home_region", "there is no region %.80q", w.HomeRegion)
 	}
-	if err := s.describes(w); err != nil {
+	if err := s.validateWorkspace(w); err != nil {
 		return "", err
 	}
-	if err := s.takes(w); err != nil {
+	if err := s.checkPlacement(w); err != nil {
 		return "", err
 	}
 	w.State, w.Epoch, w.Generation, w.Version, w.Created = WorkspaceCreating, 1, 1, index, at
 	s.Workspaces[w.ID] = w
-	s.place(w)
+	s.indexWorkspace(w)
 	return w.ID, nil
 }
 
-// describes looks at what an operator writes about a workspace.
-func (s *State) describes(w Workspace) error {
+// validateWorkspace looks at what an operator writes about a workspace.
+func (s *State) validateWorkspace(w Workspace) error {
 	if err := validText("workspace.name", w.Name, 1); err != nil {
 		return err
 	}
@@ -252,10 +252,10 @@ func (s *State) describes(w Workspace) error {
 	return nil
 }
 
-// takes looks whether the cell that placement chose may still take a workspace:
+// checkPlacement looks whether the cell that placement chose may still take a workspace:
 // placement decides before the entry has its place in the log, and two decisions
 // at once don't see each other. The kind is Unavailable: deciding again helps.
-func (s *State) takes(w Workspace) error {
+func (s *State) checkPlacement(w Workspace) error {
 	c, ok := s.Cells[w.Cell]
 	n, groups := s.placed[w.Cell], s.groups[w.Cell]
 	switch {
@@ -295,7 +295,7 @@ func createToken(s *State, index uint64, at int64, t OperatorToken) (string, err
 	if err := validText("name", t.Name, 1); err != nil {
 		return "", err
 	}
-	if err := t.checkRights(at); err != nil {
+	if err := t.validateLimits(at); err != nil {
 		return "", err
 	}
 	if t.ID == "" || t.Hash == "" {
@@ -318,10 +318,10 @@ func revokeToken(s *State, _ uint64, at int64, b RevokeBody) (string, error) {
 	if !ok {
 		return "", problem.New(problem.NotFound, "there is no operator token %q", b.ID)
 	}
-	if err := expect(b.Expected, t.Version); err != nil {
+	if err := checkVersion(b.Expected, t.Version); err != nil {
 		return "", err
 	}
-	if t.May(ScopeAll) && !s.governed(at, b.ID) {
+	if t.May(ScopeAll) && !s.hasOtherAdminToken(at, b.ID) {
 		return "", problem.New(problem.Conflict, "this is the last operator token that may make others: create another first, with --scope all")
 	}
 	delete(s.Tokens, b.ID)
@@ -329,10 +329,10 @@ func revokeToken(s *State, _ uint64, at int64, b RevokeBody) (string, error) {
 	return b.ID, nil
 }
 
-// governed reports whether somebody can make operator tokens without one of them.
-func (s *State) governed(at int64, without string) bool {
+// hasOtherAdminToken reports whether somebody can make operator tokens without one of them.
+func (s *State) hasOtherAdminToken(at int64, except string) bool {
 	for id, t := range s.Tokens {
-		if id != without && t.May(ScopeAll) && !t.Ended(at) {
+		if id != except && t.May(ScopeAll) && !t.Ended(at) {
 			return true
 		}
 	}
@@ -371,6 +371,6 @@ func dropKey(s *State, _ uint64, _ int64, b RevokeBody) (string, error) {
 	return b.ID, nil
 }
 
-func note(_ *State, _ uint64, _ int64, b NoteBody) (string, error) {
+func auditOnly(_ *State, _ uint64, _ int64, b NoteBody) (string, error) {
 	return b.Action + " " + b.Object, nil
 }

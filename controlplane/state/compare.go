@@ -46,22 +46,22 @@ func (s *State) Compare(then *State) []Difference {
 	}
 }
 
-func compare[K comparable, V any](kind string, now, then map[K]V, is func(V) (name string, version uint64)) Difference {
-	var forgotten, returning, reverted []string
+func compare[K comparable, V any](kind string, now, then map[K]V, identify func(V) (name string, version uint64)) Difference {
+	var removed, recreated, reverted []string
 	for id, v := range now {
-		name, version := is(v)
+		name, version := identify(v)
 		was, ok := then[id]
-		if _, old := is(was); !ok {
-			forgotten = append(forgotten, name)
+		if _, old := identify(was); !ok {
+			removed = append(removed, name)
 		} else if old != version {
 			reverted = append(reverted, name)
 		}
 	}
 	for id, v := range then {
 		if _, ok := now[id]; !ok {
-			name, _ := is(v)
-			returning = append(returning, name)
+			name, _ := identify(v)
+			recreated = append(recreated, name)
 		}
 	}
-	return Difference{Kind: kind, Now: len(now), Then: len(then), Forgotten: namesOf(forgotten), Returning: namesOf(returning), Reverted: namesOf(reverted)}
+	return Difference{Kind: kind, Now: len(now), Then: len(then), Forgotten: namesOf(removed), Returning: namesOf(recreated), Reverted: namesOf(reverted)}
 }

@@ -13,7 +13,7 @@ const movesKept = 10_000
 
 // MoveOf is the newest move of a workspace.
 func (s *State) MoveOf(workspace string) (migration.Move, bool) {
-	m, ok := s.Moves[s.moving[workspace]]
+	m, ok := s.Moves[s.latestMove[workspace]]
 	return m, ok
 }
 
@@ -23,7 +23,7 @@ func beginMove(s *State, index uint64, at int64, b MoveBody) (string, error) {
 	if !ok {
 		return "", problem.New(problem.NotFound, "there is no workspace %q", b.ID)
 	}
-	if err := expect(b.Expected, w.Version); err != nil {
+	if err := checkVersion(b.Expected, w.Version); err != nil {
 		return "", err
 	}
 	if w.State != WorkspaceActive {
@@ -32,13 +32,13 @@ func beginMove(s *State, index uint64, at int64, b MoveBody) (string, error) {
 	if w.Cell == b.To {
 		return "", problem.New(problem.Conflict, "workspace %s is in cell %s already", w.Slug, b.To)
 	}
-	was, waits := s.ahead(w.ID)
+	was, waits := s.precopyMove(w.ID)
 	if m, ok := s.MoveOf(w.ID); ok && !m.Over() && (!waits || m.To == b.To) {
 		return "", problem.New(problem.Conflict, "workspace %s is being moved to cell %s already, by move %d", w.Slug, m.To, m.Number)
 	}
-	there := w
-	there.Cell = b.To
-	if err := s.takes(there); err != nil {
+	moved := w
+	moved.Cell = b.To
+	if err := s.checkPlacement(moved); err != nil {
 		return "", err
 	}
 	m := migration.Move{
@@ -49,30 +49,30 @@ func beginMove(s *State, index uint64, at int64, b MoveBody) (string, error) {
 		m.Home = region
 	}
 	if waits {
-		if err := s.giveUp(was, at, fmt.Sprintf("move %d to cell %s took its place", index, b.To)); err != nil {
+		if err := s.abortMove(was, at, fmt.Sprintf("move %d to cell %s took its place", index, b.To)); err != nil {
 			return "", err
 		}
 	}
-	s.forgetMoves()
-	s.Moves[index], s.moving[w.ID] = m, index
-	s.occupy(m.To, w.AntiAffinity)
+	s.pruneMoves()
+	s.Moves[index], s.latestMove[w.ID] = m, index
+	s.reserveSlot(m.To, w.AntiAffinity)
 	return fmt.Sprintf("%s %s to %s", w.ID, m.From, m.To), nil
 }
 
-// ahead is a workspace's move that only waits for an operator.
-func (s *State) ahead(workspace string) (migration.Move, bool) {
+// precopyMove is a workspace's move that only waits for an operator.
+func (s *State) precopyMove(workspace string) (migration.Move, bool) {
 	m, ok := s.MoveOf(workspace)
 	return m, ok && m.Ahead()
 }
 
-// giveUp has a workspace stay where it is.
-func (s *State) giveUp(m migration.Move, at int64, why string) error {
-	m, err := m.After(migration.Advance{To: migration.Aborted, Why: why}, at)
+// abortMove has a workspace stay where it is.
+func (s *State) abortMove(m migration.Move, at int64, reason string) error {
+	m, err := m.After(migration.Advance{To: migration.Aborted, Why: reason}, at)
 	if err != nil {
 		return err
 	}
 	s.Moves[m.Number] = m
-	s.release(m.To, s.Workspaces[m.Workspace].AntiAffinity)
+	s.releaseSlot(m.To, s.Workspaces[m.Workspace].AntiAffinity)
 	return nil
 }
 
@@ -90,9 +90,9 @@ func advanceMove(s *State, index uint64, at int64, a migration.Advance) (string,
 	w := s.Workspaces[m.Workspace]
 	switch m.Phase { //nolint:exhaustive // the others change nothing about it
 	case migration.Aborted:
-		s.release(m.To, w.AntiAffinity)
+		s.releaseSlot(m.To, w.AntiAffinity)
 	case migration.Committed:
-		s.release(m.From, w.AntiAffinity)
+		s.releaseSlot(m.From, w.AntiAffinity)
 		w.Cell, w.Epoch, w.Generation, w.Version = m.To, m.Epoch+1, m.Number, index
 		if m.Home != "" {
 			w.HomeRegion = m.Home
@@ -133,15 +133,15 @@ func dropMove(s *State, _ uint64, _ int64, a migration.Advance) (string, error) 
 	return fmt.Sprintf("%s %s", m.Workspace, m.From), nil
 }
 
-// forgetMoves makes room: of moves that are over the oldest go.
-func (s *State) forgetMoves() {
+// pruneMoves makes room: of moves that are over the oldest go.
+func (s *State) pruneMoves() {
 	if len(s.Moves) < movesKept+movesKept/10 {
 		return
 	}
 	for _, m := range Sorted(s.Moves, 0, movesKept/10) {
-		if !m.Active() && s.moving[m.Workspace] != m.Number {
+		if !m.Active() && s.latestMove[m.Workspace] != m.Number {
 			delete(s.Moves, m.Number)
 		}
 	}
-	maps.DeleteFunc(s.moving, func(ws string, n uint64) bool { _, ok := s.Moves[n]; return !ok })
+	maps.DeleteFunc(s.latestMove, func(ws string, n uint64) bool { _, ok := s.Moves[n]; return !ok })
 }

@@ -22,10 +22,10 @@ type Policy struct {
 
 // Bounds of policies.
 const (
-	movesPerHourNormal = 20
-	movesPerHourMost   = 10_000
-	headroomMost       = 0.9
-	windowsMax         = 50
+	defaultMovesPerHour = 20
+	maxMovesPerHour     = 10_000
+	maxHeadroom         = 0.9
+	windowsMax          = 50
 )
 
 // PauseMaxNormal is how long a workspace's people may wait when nobody says otherwise.
@@ -40,27 +40,27 @@ type PolicyBody struct {
 // Rules is the policy that holds.
 func (s *State) Rules() Policy {
 	if s.Policy == nil {
-		return Policy{MovesPerHour: movesPerHourNormal, PauseMax: PauseMaxNormal.Microseconds()}
+		return Policy{MovesPerHour: defaultMovesPerHour, PauseMax: PauseMaxNormal.Microseconds()}
 	}
 	return *s.Policy
 }
 
 func setPolicy(s *State, index uint64, _ int64, b PolicyBody) (string, error) {
 	p := b.Policy
-	if err := expect(b.Expected, s.Rules().Version); err != nil {
+	if err := checkVersion(b.Expected, s.Rules().Version); err != nil {
 		return "", err
 	}
 	if p.MovesPerHour == 0 {
-		p.MovesPerHour = movesPerHourNormal
+		p.MovesPerHour = defaultMovesPerHour
 	}
 	if p.PauseMax == 0 {
 		p.PauseMax = PauseMaxNormal.Microseconds()
 	}
 	switch {
-	case p.MovesPerHour < 0 || p.MovesPerHour > movesPerHourMost:
-		return "", problem.Field("policy.moves_per_hour", "must be 1 to %d, or 0 for %d", movesPerHourMost, movesPerHourNormal)
-	case p.Headroom != nil && !(*p.Headroom >= 0 && *p.Headroom <= headroomMost):
-		return "", problem.Field("policy.headroom", "must be 0 to %v: the share of a cell's capacity that stays free", headroomMost)
+	case p.MovesPerHour < 0 || p.MovesPerHour > maxMovesPerHour:
+		return "", problem.Field("policy.moves_per_hour", "must be 1 to %d, or 0 for %d", maxMovesPerHour, defaultMovesPerHour)
+	case p.Headroom != nil && !(*p.Headroom >= 0 && *p.Headroom <= maxHeadroom):
+		return "", problem.Field("policy.headroom", "must be 0 to %v: the share of a cell's capacity that stays free", maxHeadroom)
 	case len(p.Windows) > windowsMax:
 		return "", problem.Field("policy.windows", "must be at most %d", windowsMax)
 	}
@@ -83,7 +83,7 @@ func setPolicy(s *State, index uint64, _ int64, b PolicyBody) (string, error) {
 // haltPolicy has nothing move by itself until an operator has looked.
 func haltPolicy(s *State, index uint64, _ int64, b PolicyBody) (string, error) {
 	p := s.Rules()
-	if err := expect(b.Expected, p.Version); err != nil {
+	if err := checkVersion(b.Expected, p.Version); err != nil {
 		return "", err
 	}
 	p.Version, p.Halted = index, b.Halted

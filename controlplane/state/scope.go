@@ -29,7 +29,7 @@ func (t OperatorToken) May(s Scope) bool {
 // Ended reports whether its time is over.
 func (t OperatorToken) Ended(at int64) bool { return t.Ends != 0 && at >= t.Ends }
 
-func (t OperatorToken) checkRights(at int64) error {
+func (t OperatorToken) validateLimits(at int64) error {
 	for _, s := range t.Scopes {
 		if !slices.Contains(Scopes(), s) {
 			return problem.Field("scopes", "%.40q is none: %v are", s, Scopes())

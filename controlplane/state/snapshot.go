@@ -15,10 +15,10 @@ import (
 // with its SHA-256 in hex. Write writes the lowest that has all: a build that does not
 // know what was deleted, moves, or what operators note must refuse such a state, and may have every other.
 const (
-	SnapshotVersion        = 4
-	snapshotWithoutNotes   = 3
-	snapshotWithoutMoves   = 2
-	snapshotWithoutDeleted = 1
+	SnapshotVersion         = 4
+	snapshotWithoutSettings = 3
+	snapshotWithoutMoves    = 2
+	snapshotWithoutDeleted  = 1
 )
 
 type snapshot struct {
@@ -31,13 +31,13 @@ func (s *State) Write(w io.Writer) error {
 	h := sha256.New()
 	v := SnapshotVersion
 	switch {
-	case s.noted():
+	case s.hasSettings():
 	case s == nil || len(s.Deleted) == 0 && len(s.Moves) == 0:
 		v = snapshotWithoutDeleted
 	case len(s.Moves) == 0:
 		v = snapshotWithoutMoves
 	default:
-		v = snapshotWithoutNotes
+		v = snapshotWithoutSettings
 	}
 	if err := json.NewEncoder(io.MultiWriter(w, h)).Encode(snapshot{V: v, State: s}); err != nil {
 		return err
@@ -46,8 +46,8 @@ func (s *State) Write(w io.Writer) error {
 	return err
 }
 
-// noted reports whether there is anything that a build without updates would drop.
-func (s *State) noted() bool {
+// hasSettings reports whether there is anything that a build without updates would drop.
+func (s *State) hasSettings() bool {
 	if s == nil {
 		return false
 	}
@@ -73,34 +73,36 @@ func Read(r io.Reader) (*State, error) {
 	snap := snapshot{State: New()}
 	d := json.NewDecoder(line)
 	if err := d.Decode(&snap); err != nil {
-		return nil, broken(err, "this is no snapshot of a control plane")
+		return nil, invalidSnapshot(err, "this is no snapshot of a control plane")
 	}
 	if snap.V < snapshotWithoutDeleted || snap.V > SnapshotVersion {
 		return nil, problem.New(problem.Unsupported, "the snapshot has version %d, this build reads %d to %d", snap.V, snapshotWithoutDeleted, SnapshotVersion)
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return nil, broken(err, "the snapshot has more in its first line than a state")
+		return nil, invalidSnapshot(err, "the snapshot has more in its first line than a state")
 	}
-	const most = int64(2*sha256.Size + len("\n"))
-	sum, err := io.ReadAll(io.LimitReader(br, most+1))
+	const checksumLen = int64(2*sha256.Size + len("\n"))
+	sum, err := io.ReadAll(io.LimitReader(br, checksumLen+1))
 	if err != nil {
-		return nil, broken(err, "the snapshot can't be read to its end")
+		return nil, invalidSnapshot(err, "the snapshot can't be read to its end")
 	}
 	if string(sum) != hex.EncodeToString(h.Sum(nil))+"\n" {
-		return nil, broken(nil, "the snapshot is damaged or cut off: its checksum is wrong")
+		return nil, invalidSnapshot(nil, "the snapshot is damaged or cut off: its checksum is wrong")
 	}
 	if snap.State == nil {
-		return nil, broken(nil, "the snapshot holds no state")
+		return nil, invalidSnapshot(nil, "the snapshot holds no state")
 	}
-	snap.State.complete()
+	snap.State.initMaps()
 	if err := snap.State.check(); err != nil {
 		return nil, err
 	}
-	snap.State.index()
+	snap.State.buildIndexes()
 	return snap.State, nil
 }
 
-func broken(err error, what string) error { return problem.Wrap(err, problem.Invalid, "%s", what) }
+func invalidSnapshot(err error, msg string) error {
+	return problem.Wrap(err, problem.Invalid, "%s", msg)
+}
 
 // firstLine reads to the end of a line, that included.
 type firstLine struct {
@@ -127,18 +129,18 @@ func (l *firstLine) Read(p []byte) (int, error) {
 	return l.r.Discard(n)
 }
 
-// complete makes the maps that a snapshot may lack.
-func (s *State) complete() {
-	whole(&s.Regions)
-	whole(&s.Cells)
-	whole(&s.Workspaces)
-	whole(&s.Deleted)
-	whole(&s.Tokens)
-	whole(&s.Keys)
-	whole(&s.Moves)
+// initMaps makes the maps that a snapshot may lack.
+func (s *State) initMaps() {
+	initMap(&s.Regions)
+	initMap(&s.Cells)
+	initMap(&s.Workspaces)
+	initMap(&s.Deleted)
+	initMap(&s.Tokens)
+	initMap(&s.Keys)
+	initMap(&s.Moves)
 }
 
-func whole[K comparable, V any](m *map[K]V) {
+func initMap[K comparable, V any](m *map[K]V) {
 	if *m == nil {
 		*m = map[K]V{}
 	}

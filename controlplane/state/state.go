@@ -153,13 +153,13 @@ type State struct {
 	Policy     *Policy                   `json:"policy,omitempty"`
 
 	// Derived from the rest by index, kept up by the appliers.
-	slugs    map[string]string   // slug → workspace id
-	hashes   map[string]string   // hash → token id
-	creating map[string]string   // workspace id → cell, of those that it has still to open, or to hear the name of
-	owed     map[string]string   // workspace id → cell, of those in Deleted whose cell was not told
-	placed   map[string]int      // cell → how many workspaces
-	groups   map[string][]string // cell → anti-affinity groups; never changed in place
-	moving   map[string]uint64   // workspace id → its newest move
+	slugs          map[string]string   // slug → workspace id
+	hashes         map[string]string   // hash → token id
+	creating       map[string]string   // workspace id → cell, of those that it has still to open, or to hear the name of
+	pendingDeletes map[string]string   // workspace id → cell, of those in Deleted whose cell was not told
+	placed         map[string]int      // cell → how many workspaces
+	groups         map[string][]string // cell → anti-affinity groups; never changed in place
+	latestMove     map[string]uint64   // workspace id → its newest move
 }
 
 // New is the state before the first entry.
@@ -168,28 +168,28 @@ func New() *State {
 		Regions: map[string]Region{}, Cells: map[string]Cell{}, Workspaces: map[string]Workspace{}, Deleted: map[string]Deleted{},
 		Tokens: map[string]OperatorToken{}, Keys: map[string]SigningKey{}, Moves: map[uint64]migration.Move{},
 	}
-	s.index()
+	s.buildIndexes()
 	return s
 }
 
-// index makes what is derived from the rest.
-func (s *State) index() {
+// buildIndexes makes what is derived from the rest.
+func (s *State) buildIndexes() {
 	s.slugs = make(map[string]string, len(s.Workspaces))
 	s.creating, s.placed, s.groups = map[string]string{}, map[string]int{}, map[string][]string{}
 	for _, w := range s.Workspaces {
-		s.place(w)
+		s.indexWorkspace(w)
 	}
-	s.moving = map[string]uint64{}
+	s.latestMove = map[string]uint64{}
 	for n, m := range s.Moves {
-		s.moving[m.Workspace] = max(s.moving[m.Workspace], n)
+		s.latestMove[m.Workspace] = max(s.latestMove[m.Workspace], n)
 		if m.Undecided() { // its place in the new cell is taken already
-			s.occupy(m.To, s.Workspaces[m.Workspace].AntiAffinity)
+			s.reserveSlot(m.To, s.Workspaces[m.Workspace].AntiAffinity)
 		}
 	}
-	s.owed = map[string]string{}
+	s.pendingDeletes = map[string]string{}
 	for _, d := range s.Deleted {
 		if !d.Told {
-			s.owed[d.ID] = d.Cell
+			s.pendingDeletes[d.ID] = d.Cell
 		}
 	}
 	s.hashes = make(map[string]string, len(s.Tokens))
@@ -198,25 +198,25 @@ func (s *State) index() {
 	}
 }
 
-// place notes where a new workspace is.
-func (s *State) place(w Workspace) {
+// indexWorkspace notes where a new workspace is.
+func (s *State) indexWorkspace(w Workspace) {
 	s.slugs[w.Slug] = w.ID
 	if w.State == WorkspaceCreating || w.Renamed {
 		s.creating[w.ID] = w.Cell
 	}
-	s.occupy(w.Cell, w.AntiAffinity)
+	s.reserveSlot(w.Cell, w.AntiAffinity)
 }
 
-// occupy takes a place in a cell, for a workspace of a group or of none.
-func (s *State) occupy(cell, group string) {
+// reserveSlot takes a place in a cell, for a workspace of a group or of none.
+func (s *State) reserveSlot(cell, group string) {
 	s.placed[cell]++
 	if group != "" {
 		s.groups[cell] = append(slices.Clip(s.groups[cell]), group)
 	}
 }
 
-// release gives a place back.
-func (s *State) release(cell, group string) {
+// releaseSlot gives a place back.
+func (s *State) releaseSlot(cell, group string) {
 	if s.placed[cell]--; s.placed[cell] == 0 {
 		delete(s.placed, cell)
 	}
@@ -228,12 +228,12 @@ func (s *State) release(cell, group string) {
 	}
 }
 
-// vacate forgets a workspace and where it was.
-func (s *State) vacate(w Workspace) {
+// removeWorkspace forgets a workspace and where it was.
+func (s *State) removeWorkspace(w Workspace) {
 	delete(s.Workspaces, w.ID)
 	delete(s.slugs, w.Slug)
 	delete(s.creating, w.ID)
-	s.release(w.Cell, w.AntiAffinity)
+	s.releaseSlot(w.Cell, w.AntiAffinity)
 }
 
 // Clone is a copy that later entries don't change. Values are never changed in
@@ -242,8 +242,8 @@ func (s *State) Clone() *State {
 	return &State{
 		Index: s.Index, Regions: maps.Clone(s.Regions), Cells: maps.Clone(s.Cells), Workspaces: maps.Clone(s.Workspaces), Deleted: maps.Clone(s.Deleted),
 		Tokens: maps.Clone(s.Tokens), Keys: maps.Clone(s.Keys), Audits: slices.Clone(s.Audits),
-		slugs: maps.Clone(s.slugs), hashes: maps.Clone(s.hashes), creating: maps.Clone(s.creating), owed: maps.Clone(s.owed),
-		placed: maps.Clone(s.placed), groups: maps.Clone(s.groups), Moves: maps.Clone(s.Moves), moving: maps.Clone(s.moving), Policy: s.Policy,
+		slugs: maps.Clone(s.slugs), hashes: maps.Clone(s.hashes), creating: maps.Clone(s.creating), pendingDeletes: maps.Clone(s.pendingDeletes),
+		placed: maps.Clone(s.placed), groups: maps.Clone(s.groups), Moves: maps.Clone(s.Moves), latestMove: maps.Clone(s.latestMove), Policy: s.Policy,
 	}
 }
 
@@ -302,7 +302,7 @@ func (s *State) Owed(cell string) []Deleted {
 		return nil
 	}
 	var out []Deleted
-	for id, in := range s.owed {
+	for id, in := range s.pendingDeletes {
 		if in == cell {
 			out = append(out, s.Deleted[id])
 		}
@@ -339,18 +339,18 @@ func Sorted[K cmp.Ordered, V any](m map[K]V, after K, limit int) []V {
 
 // validName is the form of ids and slugs that people give.
 func validName(field, s string) error {
-	const most = 40
-	if l := len(s); l < 1 || l > most || strings.Trim(s, "abcdefghijklmnopqrstuvwxyz0123456789-") != "" || s[0] == '-' {
-		return problem.Field(field, "%q must have 1 to %d lower-case letters, digits and -", s, most)
+	const maxLen = 40
+	if l := len(s); l < 1 || l > maxLen || strings.Trim(s, "abcdefghijklmnopqrstuvwxyz0123456789-") != "" || s[0] == '-' {
+		return problem.Field(field, "%q must have 1 to %d lower-case letters, digits and -", s, maxLen)
 	}
 	return nil
 }
 
 // validText is the form of names that people read: a control character would
 // break a table, or a terminal.
-func validText(field, s string, least int) error {
-	if n := utf8.RuneCountInString(s); n < least || n > nameRunesMax || !utf8.ValidString(s) || strings.ContainsFunc(s, unicode.IsControl) {
-		return problem.Field(field, "must have %d to %d characters, none of them a control character", least, nameRunesMax)
+func validText(field, s string, minLen int) error {
+	if n := utf8.RuneCountInString(s); n < minLen || n > nameRunesMax || !utf8.ValidString(s) || strings.ContainsFunc(s, unicode.IsControl) {
+		return problem.Field(field, "must have %d to %d characters, none of them a control character", minLen, nameRunesMax)
 	}
 	return nil
 }

@@ -41,7 +41,7 @@ func updateRegion(s *State, index uint64, _ int64, b UpdateRegionBody) (string, 
 	if !ok {
 		return "", problem.New(problem.NotFound, "there is no region %q", b.ID)
 	}
-	if err := expect(b.Expected, r.Version); err != nil {
+	if err := checkVersion(b.Expected, r.Version); err != nil {
 		return "", err
 	}
 	if b.Etcd != nil {
@@ -60,14 +60,14 @@ func updateCell(s *State, index uint64, _ int64, b UpdateCellBody) (string, erro
 	if !ok {
 		return "", problem.New(problem.NotFound, "there is no cell %q", b.ID)
 	}
-	if err := expect(b.Expected, c.Version); err != nil {
+	if err := checkVersion(b.Expected, c.Version); err != nil {
 		return "", err
 	}
 	if b.Capacity != nil {
 		if err := b.Capacity.check("capacity"); err != nil {
 			return "", err
 		}
-		if most, n := b.Capacity.Workspaces, int64(s.placed[c.ID]); most > 0 && most < n {
+		if limit, n := b.Capacity.Workspaces, int64(s.placed[c.ID]); limit > 0 && limit < n {
 			return "", problem.Field("capacity.workspaces", "cell %s has %d workspaces: move some away first, or give it room for them", c.ID, n)
 		}
 		c.Capacity = *b.Capacity
@@ -118,7 +118,7 @@ func updateWorkspace(s *State, index uint64, _ int64, b UpdateWorkspaceBody) (st
 	if !ok {
 		return "", problem.New(problem.NotFound, "there is no workspace %q", b.ID)
 	}
-	if err := expect(b.Expected, was.Version); err != nil {
+	if err := checkVersion(b.Expected, was.Version); err != nil {
 		return "", err
 	}
 	if was.State == WorkspaceDeleting {
@@ -136,7 +136,7 @@ func updateWorkspace(s *State, index uint64, _ int64, b UpdateWorkspaceBody) (st
 	if b.Protected != nil {
 		w.Protected = *b.Protected
 	}
-	if err := s.describes(w); err != nil {
+	if err := s.validateWorkspace(w); err != nil {
 		return "", err
 	}
 	cells := []string{w.Cell}
@@ -145,13 +145,13 @@ func updateWorkspace(s *State, index uint64, _ int64, b UpdateWorkspaceBody) (st
 		cells = append(cells, m.To)
 	}
 	for _, cell := range cells {
-		if err := s.suits(was, w, cell); err != nil {
+		if err := s.checkConstraints(was, w, cell); err != nil {
 			return "", err
 		}
 	}
 	for _, cell := range cells {
-		s.release(cell, was.AntiAffinity)
-		s.occupy(cell, w.AntiAffinity)
+		s.releaseSlot(cell, was.AntiAffinity)
+		s.reserveSlot(cell, w.AntiAffinity)
 	}
 	w.Version = index
 	if w.Renamed = w.Renamed || w.Name != was.Name; w.Renamed {
@@ -161,19 +161,19 @@ func updateWorkspace(s *State, index uint64, _ int64, b UpdateWorkspaceBody) (st
 	return w.ID, nil
 }
 
-// suits looks whether a workspace may stay in a cell after a change.
-func (s *State) suits(was, w Workspace, cell string) error {
+// checkConstraints looks whether a workspace may stay in a cell after a change.
+func (s *State) checkConstraints(old, w Workspace, cell string) error {
 	region := s.Cells[cell].Region
 	switch {
-	case w.Pin != "" && w.Pin != was.Pin && w.Pin != cell:
+	case w.Pin != "" && w.Pin != old.Pin && w.Pin != cell:
 		if _, ok := s.Cells[w.Pin]; !ok {
 			return problem.Field("pin", "there is no cell %.80q", w.Pin)
 		}
 		return problem.New(problem.Conflict, "workspace %s is in cell %s: move it first, then pin it: parley workspace move %s --to %s", w.Slug, cell, w.Slug, w.Pin)
-	case !slices.Equal(w.Residency, was.Residency) && len(w.Residency) > 0 && !slices.Contains(w.Residency, region):
+	case !slices.Equal(w.Residency, old.Residency) && len(w.Residency) > 0 && !slices.Contains(w.Residency, region):
 		return problem.New(problem.Conflict, "workspace %s lies in region %s, where it may not be then: move it first: parley workspace move %s --to-region %s",
 			w.Slug, region, w.Slug, w.Residency[0])
-	case w.AntiAffinity != "" && w.AntiAffinity != was.AntiAffinity && slices.Contains(s.groups[cell], w.AntiAffinity):
+	case w.AntiAffinity != "" && w.AntiAffinity != old.AntiAffinity && slices.Contains(s.groups[cell], w.AntiAffinity):
 		return problem.New(problem.Conflict, "cell %s has another workspace of group %q: move one of them first", cell, w.AntiAffinity)
 	}
 	return nil
