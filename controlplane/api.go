@@ -37,11 +37,11 @@ const (
 const (
 	messageBytesMax = 4 << 20
 	headerBytesMax  = 64 << 10
-	headerMax       = 5 * time.Second
-	stallMax        = 30 * time.Second // how long a peer may neither send nor take a byte that is due
+	headerTimeout   = 5 * time.Second
+	progressTimeout = 30 * time.Second // how long a peer may neither send nor take a byte that is due
 	pingAfter       = 15 * time.Second
-	idleMax         = 2 * time.Minute
-	stopMax         = 3 * time.Second
+	idleTimeout     = 2 * time.Minute
+	shutdownTimeout = 3 * time.Second
 )
 
 // api serves the operators' API.
@@ -49,10 +49,10 @@ type api struct {
 	n        *Node
 	errors   *connect.ErrorWriter
 	proxy    *http.Transport
-	needs    map[string]state.Scope // by call
+	scopes   map[string]state.Scope // by call
 	stopping chan struct{}          // closed when the server is to end: streams have to
-	plans    plans
-	convoys  convoys
+	plans    planCache
+	batches  batchList
 	service  http.Handler // ControlService, for who may call it
 }
 
@@ -67,24 +67,24 @@ func KindOf(err error) problem.Kind { return operator.KindOf(err) }
 
 func (n *Node) newAPI() *api {
 	a := &api{
-		n: n, errors: connect.NewErrorWriter(), needs: needed(), stopping: make(chan struct{}), convoys: convoys{next: make(chan *underWay)},
+		n: n, errors: connect.NewErrorWriter(), scopes: requiredScopes(), stopping: make(chan struct{}), batches: batchList{next: make(chan *migrationBatch)},
 		proxy: &http.Transport{
 			TLSClientConfig: n.deps.Identity.Client(pki.RoleControl), ForceAttemptHTTP2: true,
-			DialContext: n.dial, TLSHandshakeTimeout: headerMax, IdleConnTimeout: idleMax,
+			DialContext: n.dial, TLSHandshakeTimeout: headerTimeout, IdleConnTimeout: idleTimeout,
 			HTTP2: &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingAfter}, // finds a leader whose host is gone
 		},
 	}
-	_, service := controlv1connect.NewControlServiceHandler(a, n.handling()...)
-	a.service = a.identify(service)
+	_, service := controlv1connect.NewControlServiceHandler(a, n.handlerOptions()...)
+	a.service = a.authenticate(service)
 	return a
 }
 
-func (n *Node) handling() []connect.HandlerOption {
-	return []connect.HandlerOption{connect.WithInterceptors(problems{n.log}), connect.WithReadMaxBytes(messageBytesMax), connect.WithSendMaxBytes(messageBytesMax)}
+func (n *Node) handlerOptions() []connect.HandlerOption {
+	return []connect.HandlerOption{connect.WithInterceptors(errorInterceptor{n.log}), connect.WithReadMaxBytes(messageBytesMax), connect.WithSendMaxBytes(messageBytesMax)}
 }
 
 func (n *Node) dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, headerMax)
+	ctx, cancel := context.WithTimeout(ctx, headerTimeout)
 	defer cancel()
 	return n.deps.Net.DialContext(ctx, network, addr)
 }
@@ -97,14 +97,14 @@ func (a *api) run(ctx context.Context, listening func()) error {
 		return problem.Wrap(err, problem.Unavailable, "%s can't be listened on: is another process using it?", a.n.cfg.APIAddr)
 	}
 	srv := &http.Server{
-		Handler: a.handler(), TLSConfig: tlsConfig, ReadHeaderTimeout: headerMax, IdleTimeout: idleMax, MaxHeaderBytes: headerBytesMax,
+		Handler: a.handler(), TLSConfig: tlsConfig, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: headerBytesMax,
 		HTTP2:    &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingAfter}, // ends the watches of hosts that are gone
 		ErrorLog: slog.NewLogLogger(a.n.log.Handler(), slog.LevelDebug),                 // strangers' faults
 	}
 	served := make(chan error, 1)
 	if a.n.cfg.PlainHTTP {
 		tlsConfig.NextProtos = []string{"h2", "http/1.1"}
-		l = listenEither(l, tlsConfig)
+		l = newDualListener(l, tlsConfig)
 		go func() { served <- srv.Serve(l) }()
 	} else {
 		go func() { served <- srv.ServeTLS(l, "", "") }()
@@ -116,7 +116,7 @@ func (a *api) run(ctx context.Context, listening func()) error {
 	case <-ctx.Done():
 	}
 	close(a.stopping)
-	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopMax)
+	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
 	if err := srv.Shutdown(stop); err != nil {
 		_ = srv.Close() // what would not end is cut
@@ -131,9 +131,9 @@ func (a *api) handler() http.Handler {
 	mux := http.NewServeMux()
 	// The leader knows all tokens, a follower perhaps not yet the newest: who answers
 	// a call looks who makes it.
-	mux.Handle("/"+controlv1connect.ControlServiceName+"/", a.shared(a.toLeader(a.service)))
-	path, console := controlv1connect.NewConsoleServiceHandler(&consoleAPI{api: a}, a.n.handling()...)
-	mux.Handle(path, a.shared(a.toLeader(noteFrom(console))))
+	mux.Handle("/"+controlv1connect.ControlServiceName+"/", a.withCORS(a.forwardToLeader(a.service)))
+	path, console := controlv1connect.NewConsoleServiceHandler(&consoleAPI{api: a}, a.n.handlerOptions()...)
+	mux.Handle(path, a.withCORS(a.forwardToLeader(withClientAddr(console))))
 	if a.n.deps.Console != nil {
 		mux.Handle("/", a.n.deps.Console)
 	}
@@ -145,53 +145,53 @@ func (a *api) handler() http.Handler {
 		}
 		w.WriteHeader(http.StatusOK)
 	})
-	mux.HandleFunc("GET "+pathRoom, a.tellRoom)
-	mux.HandleFunc("GET "+pathPeer, a.tellPeer)
-	mux.HandleFunc("GET "+pathKnows+"{type}", a.tellKnown)
+	mux.HandleFunc("GET "+pathDiskSpace, a.handleDiskSpace)
+	mux.HandleFunc("GET "+pathPeer, a.handlePeerStatus)
+	mux.HandleFunc("GET "+pathKnows+"{type}", a.handleEntrySupport)
 	registry := a.n.deps.Metrics
 	if registry == nil {
 		registry = prometheus.NewRegistry()
 	}
 	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
-	return unhurried(named(mux))
+	return withDeadlines(withRequestID(mux))
 }
 
-type byKey struct{}
+type callerKey struct{}
 
-func whoAsks(ctx context.Context) by {
-	who, _ := ctx.Value(byKey{}).(by) // identify ran before every call
+func callerOf(ctx context.Context) callerInfo {
+	who, _ := ctx.Value(callerKey{}).(callerInfo) // identify ran before every call
 	return who
 }
 
-// identify lets in who shows an operator token, or what the console has in its place.
-func (a *api) identify(next http.Handler) http.Handler {
+// authenticate lets in who shows an operator token, or what the console has in its place.
+func (a *api) authenticate(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		t, who, err := a.asker(r)
+		t, who, err := a.identifyCaller(r)
 		if err == nil {
-			err = a.mayCall(t, who, r)
+			err = a.authorize(t, who, r)
 		}
 		if err != nil {
-			a.refuse(w, r, err)
+			a.writeError(w, r, err)
 			return
 		}
-		who.request = requestOf(r.Context())
-		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), byKey{}, who)))
+		who.request = requestID(r.Context())
+		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, who)))
 	})
 }
 
-// asker is the operator token by whose rights a call is made.
-func (a *api) asker(r *http.Request) (t state.OperatorToken, who by, err error) {
+// identifyCaller is the operator token by whose rights a call is made.
+func (a *api) identifyCaller(r *http.Request) (t state.OperatorToken, who callerInfo, err error) {
 	secret, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
-	who.from = from(r)
-	inner, own := r.Context().Value(insideKey{}).(by)
-	_, cookieless := r.Cookie(cookieName)
+	who.from = clientAddr(r)
+	inner, inProcess := r.Context().Value(inProcessKey{}).(callerInfo)
+	_, cookieErr := r.Cookie(cookieName)
 	switch {
-	case own:
+	case inProcess:
 		who = inner
 		if a.n.fsm.read(func(s *state.State) { t, ok = s.Tokens[inner.token] }); !ok {
 			err = problem.New(problem.Unauthentic, "the operator token was revoked")
 		}
-	case pass.Is(secret), !ok && cookieless == nil:
+	case pass.Is(secret), !ok && cookieErr == nil:
 		who.console = true
 		_, t, err = a.n.sessionOf(r.Header)
 	case !ok:
@@ -205,7 +205,7 @@ func (a *api) asker(r *http.Request) (t state.OperatorToken, who by, err error) 
 	return t, who, err
 }
 
-func (a *api) refuse(w http.ResponseWriter, r *http.Request, err error) {
+func (a *api) writeError(w http.ResponseWriter, r *http.Request, err error) {
 	if a.errors.IsSupported(r) {
 		maps.Copy(w.Header(), problem.Headers(err)) // not as the error's own: gRPC would make trailers of them
 		_ = a.errors.Write(w, r, connectError(err)) // the peer may be gone
@@ -214,43 +214,43 @@ func (a *api) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	problem.Write(w, err)
 }
 
-// fresh makes reads linearizable, unless the caller asked for less.
-func (a *api) fresh(h http.Header) error {
+// readBarrier makes reads linearizable, unless the caller asked for less.
+func (a *api) readBarrier(h http.Header) error {
 	if h.Get(HeaderConsistency) == "stale" {
 		return nil
 	}
 	return a.n.linearizable()
 }
 
-// problems gives every error of a call connect's form, and logs what only we can
+// errorInterceptor gives every error of a call connect's form, and logs what only we can
 // mend.
-type problems struct{ log *slog.Logger }
+type errorInterceptor struct{ log *slog.Logger }
 
 // WrapUnary implements connect.Interceptor.
-func (p problems) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
+func (p errorInterceptor) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, r connect.AnyRequest) (connect.AnyResponse, error) {
 		res, err := next(ctx, r)
-		return res, p.answer(ctx, r.Spec().Procedure, err)
+		return res, p.convert(ctx, r.Spec().Procedure, err)
 	}
 }
 
 // WrapStreamingClient implements connect.Interceptor.
-func (p problems) WrapStreamingClient(next connect.StreamingClientFunc) connect.StreamingClientFunc {
+func (p errorInterceptor) WrapStreamingClient(next connect.StreamingClientFunc) connect.StreamingClientFunc {
 	return next
 }
 
 // WrapStreamingHandler implements connect.Interceptor.
-func (p problems) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
+func (p errorInterceptor) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
 	return func(ctx context.Context, c connect.StreamingHandlerConn) error {
-		err := p.answer(ctx, c.Spec().Procedure, next(ctx, c))
+		err := p.convert(ctx, c.Spec().Procedure, next(ctx, c))
 		if e, ok := errors.AsType[*connect.Error](err); ok { // a stream's error does not come with the answer's headers
-			e.Meta().Set(operator.HeaderRequest, requestOf(ctx))
+			e.Meta().Set(operator.HeaderRequest, requestID(ctx))
 		}
 		return err
 	}
 }
 
-func (p problems) answer(ctx context.Context, procedure string, err error) error {
+func (p errorInterceptor) convert(ctx context.Context, procedure string, err error) error {
 	_, known := errors.AsType[*connect.Error](err)
 	level := slog.LevelInfo
 	switch {
@@ -258,10 +258,10 @@ func (p problems) answer(ctx context.Context, procedure string, err error) error
 		return nil
 	case !known && problem.Is(err, problem.Internal):
 		level = slog.LevelError
-	case reads(procedure): // who waits for something asks again and again
+	case isReadOnly(procedure): // who waits for something asks again and again
 		level = slog.LevelDebug
 	}
-	p.log.Log(ctx, level, "a call failed", "call", path.Base(procedure), "request", requestOf(ctx), "by", whoAsks(ctx).actor, "err", err)
+	p.log.Log(ctx, level, "a call failed", "call", path.Base(procedure), "request", requestID(ctx), "by", callerOf(ctx).actor, "err", err)
 	return connectError(err)
 }
 
@@ -281,22 +281,22 @@ func connectError(err error) error {
 	return e
 }
 
-// page is a page's bounds.
-func page(p *controlv1.Page) (after string, size int, err error) {
-	const normal, most = 100, 1000
+// parsePage is a page's bounds.
+func parsePage(p *controlv1.Page) (after string, size int, err error) {
+	const defaultSize, maxSize = 100, 1000
 	switch n := p.GetSize(); {
 	case n == 0:
-		size = normal
-	case n < 0 || n > most:
-		return "", 0, problem.Field("page.size", "must be 1 to %d", most)
+		size = defaultSize
+	case n < 0 || n > maxSize:
+		return "", 0, problem.Field("page.size", "must be 1 to %d", maxSize)
 	default:
 		size = int(n)
 	}
 	return p.GetToken(), size, nil
 }
 
-// cut takes the one beyond a page off and gives the token of the next.
-func cut[T any](all []T, size int, id func(T) string) ([]T, string) {
+// trimPage takes the one beyond a page off and gives the token of the next.
+func trimPage[T any](all []T, size int, id func(T) string) ([]T, string) {
 	if len(all) <= size {
 		return all, ""
 	}

@@ -15,9 +15,9 @@ import (
 
 // ListAudit implements the service.
 func (a *api) ListAudit(_ context.Context, r *connect.Request[controlv1.ListAuditRequest]) (*connect.Response[controlv1.ListAuditResponse], error) {
-	after, size, err := page(r.Msg.GetPage())
+	after, size, err := parsePage(r.Msg.GetPage())
 	if err == nil {
-		err = a.fresh(r.Header())
+		err = a.readBarrier(r.Header())
 	}
 	if err != nil {
 		return nil, err
@@ -30,12 +30,12 @@ func (a *api) ListAudit(_ context.Context, r *connect.Request[controlv1.ListAudi
 	}
 	out := &controlv1.ListAuditResponse{}
 	a.n.fsm.read(func(s *state.State) {
-		fits := fitting(s, r.Msg)
+		matches := auditFilter(s, r.Msg)
 		for _, e := range slices.Backward(s.Audits) {
 			if e.At < r.Msg.GetFromUs() { // they are in order, but for what a new leader's clock makes of it
 				continue
 			}
-			if e.Index >= before || !fits(e) {
+			if e.Index >= before || !matches(e) {
 				continue
 			}
 			if len(out.GetEntries()) == size {
@@ -50,8 +50,8 @@ func (a *api) ListAudit(_ context.Context, r *connect.Request[controlv1.ListAudi
 	return connect.NewResponse(out), nil
 }
 
-// fitting says which records are asked for. A workspace is known by its id there; people know its slug.
-func fitting(s *state.State, q *controlv1.ListAuditRequest) func(state.Audit) bool {
+// auditFilter says which records are asked for. A workspace is known by its id there; people know its slug.
+func auditFilter(s *state.State, q *controlv1.ListAuditRequest) func(state.Audit) bool {
 	object := q.GetObject()
 	if w, err := s.Workspace(object); err == nil {
 		object = w.ID

@@ -20,10 +20,10 @@ import (
 // Lives of what a browser shows. A session that was stolen with a browser's files is over by the next day; a key is
 // only for the time until its page asks for another.
 const (
-	linkNormal  = 10 * time.Minute
-	linkMax     = 24 * time.Hour
-	sessionLife = 8 * time.Hour
-	keyPassLife = 10 * time.Minute
+	defaultLinkTTL = 10 * time.Minute
+	maxLinkTTL     = 24 * time.Hour
+	sessionTTL     = 8 * time.Hour
+	consoleKeyTTL  = 10 * time.Minute
 )
 
 const (
@@ -35,8 +35,8 @@ const (
 
 // The audit log's records of a session's begin, by which a link opens only one.
 const (
-	linkMade = "console.link"
-	linkUsed = "console.sign_in"
+	actionLinkCreated = "console.link"
+	actionLinkUsed    = "console.sign_in"
 )
 
 // consoleAPI lets browsers in.
@@ -45,8 +45,8 @@ type consoleAPI struct {
 	signIns sync.Mutex // one after the other: the second use of a link sees the first
 }
 
-// operatorOf reads a pass, and finds the operator token whose rights it has.
-func (n *Node) operatorOf(secret string, use pass.Use) (p pass.Pass, t state.OperatorToken, err error) {
+// verifyPass reads a pass, and finds the operator token whose rights it has.
+func (n *Node) verifyPass(secret string, use pass.Use) (p pass.Pass, t state.OperatorToken, err error) {
 	now := n.deps.Now()
 	known := false
 	n.fsm.read(func(s *state.State) {
@@ -62,8 +62,8 @@ func (n *Node) operatorOf(secret string, use pass.Use) (p pass.Pass, t state.Ope
 	return p, t, nil
 }
 
-// sign makes a pass one of an operator token. It ends no later than that.
-func (n *Node) sign(p pass.Pass, t state.OperatorToken) (string, pass.Pass, error) {
+// signPass makes a pass one of an operator token. It ends no later than that.
+func (n *Node) signPass(p pass.Pass, t state.OperatorToken) (string, pass.Pass, error) {
 	p.Token = t.ID
 	if t.Ends != 0 {
 		p.Ends = min(p.Ends, t.Ends)
@@ -85,21 +85,21 @@ func (a *api) CreateConsoleLink(ctx context.Context, r *connect.Request[controlv
 		return nil, err
 	}
 	ttl := r.Msg.GetTtlSeconds()
-	if ttl < 0 || ttl > int64(linkMax/time.Second) {
-		return nil, problem.Field("ttl_seconds", "must be 1 to %d", int64(linkMax/time.Second))
+	if ttl < 0 || ttl > int64(maxLinkTTL/time.Second) {
+		return nil, problem.Field("ttl_seconds", "must be 1 to %d", int64(maxLinkTTL/time.Second))
 	}
-	lives := time.Duration(ttl) * time.Second
+	lifetime := time.Duration(ttl) * time.Second
 	if ttl == 0 {
-		lives = linkNormal
+		lifetime = defaultLinkTTL
 	}
-	who := whoAsks(ctx)
+	who := callerOf(ctx)
 	var t state.OperatorToken
 	a.n.fsm.read(func(s *state.State) { t = s.Tokens[who.token] })
-	audit, index, err := a.n.propose(state.Note, who, state.NoteBody{Action: linkMade, Object: t.ID})
+	audit, index, err := a.n.propose(state.Note, who, state.NoteBody{Action: actionLinkCreated, Object: t.ID})
 	if err != nil {
 		return nil, err
 	}
-	secret, p, err := a.n.sign(pass.Pass{Use: pass.Link, ID: audit, Ends: a.n.deps.Now().Add(lives).UnixMicro()}, t)
+	secret, p, err := a.n.signPass(pass.Pass{Use: pass.Link, ID: audit, Ends: a.n.deps.Now().Add(lifetime).UnixMicro()}, t)
 	if err != nil {
 		return nil, err
 	}
@@ -108,12 +108,12 @@ func (a *api) CreateConsoleLink(ctx context.Context, r *connect.Request[controlv
 	}), nil
 }
 
-// unused reports whether a link has opened nothing yet. The audit log tells, which all nodes have; a link whose own
+// linkUnused reports whether a link has opened nothing yet. The audit log tells, which all nodes have; a link whose own
 // record is no longer there counts as used.
-func (n *Node) unused(link string) (ok bool) {
+func (n *Node) linkUnused(link string) (ok bool) {
 	n.fsm.read(func(s *state.State) {
 		for _, e := range slices.Backward(s.Audits) {
-			if e.Action == linkUsed && e.Object == link {
+			if e.Action == actionLinkUsed && e.Object == link {
 				return
 			}
 			if e.ID == link {
@@ -125,11 +125,11 @@ func (n *Node) unused(link string) (ok bool) {
 	return ok
 }
 
-func (c *consoleAPI) link(secret string) (p pass.Pass, t state.OperatorToken, err error) {
+func (c *consoleAPI) verifyLink(secret string) (p pass.Pass, t state.OperatorToken, err error) {
 	if err := c.n.linearizable(); err != nil {
 		return p, t, err
 	}
-	if p, t, err = c.n.operatorOf(secret, pass.Link); err == nil && !c.n.unused(p.ID) {
+	if p, t, err = c.n.verifyPass(secret, pass.Link); err == nil && !c.n.linkUnused(p.ID) {
 		err = problem.New(problem.Unauthentic, "this link was used: parley console makes a new one")
 	}
 	return p, t, err
@@ -137,7 +137,7 @@ func (c *consoleAPI) link(secret string) (p pass.Pass, t state.OperatorToken, er
 
 // LookAtLink implements the service.
 func (c *consoleAPI) LookAtLink(_ context.Context, r *connect.Request[controlv1.LookAtLinkRequest]) (*connect.Response[controlv1.LookAtLinkResponse], error) {
-	p, t, err := c.link(r.Msg.GetSecret())
+	p, t, err := c.verifyLink(r.Msg.GetSecret())
 	if err != nil {
 		return nil, err
 	}
@@ -152,15 +152,15 @@ func operatorProto(t state.OperatorToken) *controlv1.Operator {
 func (c *consoleAPI) SignIn(ctx context.Context, r *connect.Request[controlv1.SignInRequest]) (*connect.Response[controlv1.SignInResponse], error) {
 	c.signIns.Lock()
 	defer c.signIns.Unlock()
-	link, t, err := c.link(r.Msg.GetSecret())
+	link, t, err := c.verifyLink(r.Msg.GetSecret())
 	if err != nil {
 		return nil, err
 	}
-	secret, p, err := c.n.sign(pass.Pass{Use: pass.Session, ID: link.ID, Ends: c.n.deps.Now().Add(sessionLife).UnixMicro()}, t)
+	secret, p, err := c.n.signPass(pass.Pass{Use: pass.Session, ID: link.ID, Ends: c.n.deps.Now().Add(sessionTTL).UnixMicro()}, t)
 	if err != nil {
 		return nil, err
 	}
-	if _, _, err := c.n.propose(state.Note, by{actor: t.Name, from: cameFrom(ctx), request: requestOf(ctx)}, state.NoteBody{Action: linkUsed, Object: link.ID}); err != nil {
+	if _, _, err := c.n.propose(state.Note, callerInfo{actor: t.Name, from: clientAddrOf(ctx), request: requestID(ctx)}, state.NoteBody{Action: actionLinkUsed, Object: link.ID}); err != nil {
 		return nil, err
 	}
 	res := connect.NewResponse(&controlv1.SignInResponse{Operator: operatorProto(t), ExpiresUs: p.Ends})
@@ -168,9 +168,9 @@ func (c *consoleAPI) SignIn(ctx context.Context, r *connect.Request[controlv1.Si
 	return res, nil
 }
 
-func cookie(value string, lives time.Duration) string {
-	k := http.Cookie{Name: cookieName, Value: value, Path: "/", MaxAge: int(lives.Seconds()), Secure: true, HttpOnly: true, SameSite: http.SameSiteStrictMode} //nolint:gosec // it has all three
-	if lives <= 0 {
+func cookie(value string, ttl time.Duration) string {
+	k := http.Cookie{Name: cookieName, Value: value, Path: "/", MaxAge: int(ttl.Seconds()), Secure: true, HttpOnly: true, SameSite: http.SameSiteStrictMode} //nolint:gosec // it has all three
+	if ttl <= 0 {
 		k.MaxAge = -1
 	}
 	return k.String()
@@ -192,7 +192,7 @@ func (c *consoleAPI) CreateKey(_ context.Context, r *connect.Request[controlv1.C
 		return nil, err
 	}
 	until := cmp.Or(s.Until, s.Ends) // a page that has only a key left renews it
-	secret, p, err := c.n.sign(pass.Pass{Use: pass.Key, ID: s.ID, Ends: min(until, c.n.deps.Now().Add(keyPassLife).UnixMicro()), Until: until}, t)
+	secret, p, err := c.n.signPass(pass.Pass{Use: pass.Key, ID: s.ID, Ends: min(until, c.n.deps.Now().Add(consoleKeyTTL).UnixMicro()), Until: until}, t)
 	if err != nil {
 		return nil, err
 	}
@@ -202,35 +202,35 @@ func (c *consoleAPI) CreateKey(_ context.Context, r *connect.Request[controlv1.C
 // SignOut implements the service.
 func (c *consoleAPI) SignOut(_ context.Context, r *connect.Request[controlv1.SignOutRequest]) (*connect.Response[controlv1.SignOutResponse], error) {
 	if r.Header().Get(HeaderConsole) == "" {
-		return nil, errForeign()
+		return nil, errMissingConsoleHeader()
 	}
 	res := connect.NewResponse(&controlv1.SignOutResponse{})
 	res.Header().Set("Set-Cookie", cookie("", 0))
 	return res, nil
 }
 
-func errForeign() error {
+func errMissingConsoleHeader() error {
 	return problem.New(problem.Unauthentic, "the header %s is missing: a cookie alone opens nothing", HeaderConsole)
 }
 
 // sessionOf is the session whose cookie, or whose key, came with a request. Every node can tell that one is good; that
 // it is not, only who surely knows all tokens: a node that has just started knows none before there is a leader.
 func (n *Node) sessionOf(h http.Header) (p pass.Pass, t state.OperatorToken, err error) {
-	secret, use, err := shownBy(h)
+	secret, use, err := passFromHeader(h)
 	if err != nil {
 		return p, t, err
 	}
-	if p, t, err = n.operatorOf(secret, use); err == nil {
+	if p, t, err = n.verifyPass(secret, use); err == nil {
 		return p, t, nil
 	}
 	if err := n.linearizable(); err != nil {
 		return p, t, err
 	}
-	return n.operatorOf(secret, use)
+	return n.verifyPass(secret, use)
 }
 
-// shownBy is the pass that a page shows with a request.
-func shownBy(h http.Header) (secret string, use pass.Use, err error) {
+// passFromHeader is the pass that a page shows with a request.
+func passFromHeader(h http.Header) (secret string, use pass.Use, err error) {
 	if key, ok := strings.CutPrefix(h.Get("Authorization"), "Bearer "); ok {
 		return key, pass.Key, nil
 	}
@@ -239,39 +239,39 @@ func shownBy(h http.Header) (secret string, use pass.Use, err error) {
 		return "", "", problem.New(problem.Unauthentic, "nobody is signed in here: parley console makes a link")
 	}
 	if h.Get(HeaderConsole) == "" {
-		return "", "", errForeign()
+		return "", "", errMissingConsoleHeader()
 	}
 	return c.Value, pass.Session, nil
 }
 
-type fromKey struct{}
+type clientAddrKey struct{}
 
-// cameFrom is a caller's address, where nobody has to be known to call.
-func cameFrom(ctx context.Context) string {
-	addr, _ := ctx.Value(fromKey{}).(string)
+// clientAddrOf is a caller's address, where nobody has to be known to call.
+func clientAddrOf(ctx context.Context) string {
+	addr, _ := ctx.Value(clientAddrKey{}).(string)
 	return addr
 }
 
-func noteFrom(next http.Handler) http.Handler {
+func withClientAddr(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), fromKey{}, from(r))))
+		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), clientAddrKey{}, clientAddr(r))))
 	})
 }
 
-// isNode reports whether a page of that origin is from a control node.
-func (a *api) isNode(origin string) bool {
+// isNodeOrigin reports whether a page of that origin is from a control node.
+func (a *api) isNodeOrigin(origin string) bool {
 	if a.n.cfg.PlainHTTP {
 		origin = strings.Replace(origin, "http://", "https://", 1)
 	}
 	return origin != "" && slices.ContainsFunc(a.n.cfg.Peers, func(p Peer) bool { return strings.TrimSuffix(p.APIURL, "/") == origin })
 }
 
-// shared answers the pages of other control nodes, which go on here when their own node is gone: with a key, never
+// withCORS answers the pages of other control nodes, which go on here when their own node is gone: with a key, never
 // with a cookie.
-func (a *api) shared(next http.Handler) http.Handler {
+func (a *api) withCORS(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		origin := r.Header.Get("Origin")
-		if !a.isNode(origin) {
+		if !a.isNodeOrigin(origin) {
 			next.ServeHTTP(w, r)
 			return
 		}

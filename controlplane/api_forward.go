@@ -15,15 +15,15 @@ import (
 	"parley/internal/problem"
 )
 
-// passedOn reports whether another node sent a request on, and for whom: only a
+// forwardedFor reports whether another node sent a request on, and for whom: only a
 // node's word counts.
-func passedOn(r *http.Request) (from string, ok bool) {
+func forwardedFor(r *http.Request) (from string, ok bool) {
 	from = r.Header.Get(headerFrom)
-	return from, from != "" && byNode(r)
+	return from, from != "" && fromControlNode(r)
 }
 
-// byNode reports whether another node of the control plane asks.
-func byNode(r *http.Request) bool {
+// fromControlNode reports whether another node of the control plane asks.
+func fromControlNode(r *http.Request) bool {
 	if r.TLS == nil || len(r.TLS.PeerCertificates) == 0 {
 		return false
 	}
@@ -31,9 +31,9 @@ func byNode(r *http.Request) bool {
 	return err == nil && id.Role == pki.RoleControl
 }
 
-// from is the caller's address.
-func from(r *http.Request) string {
-	if addr, ok := passedOn(r); ok {
+// clientAddr is the caller's address.
+func clientAddr(r *http.Request) string {
+	if addr, ok := forwardedFor(r); ok {
 		return addr
 	}
 	host, _, err := net.SplitHostPort(r.RemoteAddr)
@@ -43,40 +43,40 @@ func from(r *http.Request) string {
 	return host
 }
 
-// toLeader passes on to the leader what this node can't answer itself.
-func (a *api) toLeader(next http.Handler) http.Handler {
+// forwardToLeader passes on to the leader what this node can't answer itself.
+func (a *api) forwardToLeader(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, id := a.n.raft.LeaderWithID()
-		if a.n.stall.is() && !answersItself(r) {
-			a.refuse(w, r, problem.New(problem.Unavailable, "this node's disk stalls; ask another"))
+		if a.n.stall.active() && !servedLocally(r) {
+			a.writeError(w, r, problem.New(problem.Unavailable, "this node's disk stalls; ask another"))
 			return
 		}
-		if answersItself(r) || string(id) == a.n.cfg.ID {
+		if servedLocally(r) || string(id) == a.n.cfg.ID {
 			next.ServeHTTP(w, r)
 			return
 		}
 		p, ok := a.n.cfg.peer(string(id))
 		target, err := url.Parse(p.APIURL)
-		_, again := passedOn(r) // two nodes that take each other for the leader
-		if !ok || err != nil || again {
-			a.refuse(w, r, problem.New(problem.Unavailable, "there is no leader now; try again"))
+		_, forwarded := forwardedFor(r) // two nodes that take each other for the leader
+		if !ok || err != nil || forwarded {
+			a.writeError(w, r, problem.New(problem.Unavailable, "there is no leader now; try again"))
 			return
 		}
 		proxy := httputil.ReverseProxy{
 			Transport: a.proxy, FlushInterval: -1,
 			Rewrite: func(p *httputil.ProxyRequest) {
 				p.SetURL(target)
-				p.Out.Header.Set(headerFrom, from(p.In))
+				p.Out.Header.Set(headerFrom, clientAddr(p.In))
 				p.Out.Header.Del("Origin") // who was asked has answered for it
-				p.Out.Header.Set(operator.HeaderRequest, requestOf(p.In.Context()))
+				p.Out.Header.Set(operator.HeaderRequest, requestID(p.In.Context()))
 			},
 			ModifyResponse: func(r *http.Response) error {
 				r.Header.Del(operator.HeaderRequest) // it is in the answer already
 				return nil
 			},
 			ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
-				a.n.log.Warn("a call could not be passed on", "call", path.Base(r.URL.Path), "request", requestOf(r.Context()), "leader", p.ID, "err", err)
-				a.refuse(w, r, proxyError(err))
+				a.n.log.Warn("a call could not be passed on", "call", path.Base(r.URL.Path), "request", requestID(r.Context()), "leader", p.ID, "err", err)
+				a.writeError(w, r, proxyError(err))
 			},
 		}
 		proxy.ServeHTTP(w, r)
@@ -90,18 +90,18 @@ func proxyError(err error) error {
 	return problem.Wrap(err, problem.Unknown, "the leader did not answer; look whether the change is there")
 }
 
-// answersItself reports whether a call needs no leader.
-func answersItself(r *http.Request) bool {
+// servedLocally reports whether a call needs no leader.
+func servedLocally(r *http.Request) bool {
 	switch r.URL.Path {
 	case controlv1connect.ControlServiceGetStatusProcedure, controlv1connect.ControlServiceWatchProcedure,
 		controlv1connect.ControlServiceListPeersProcedure:
 		return true
 	}
-	return r.Header.Get(HeaderConsistency) == "stale" && reads(r.URL.Path)
+	return r.Header.Get(HeaderConsistency) == "stale" && isReadOnly(r.URL.Path)
 }
 
-// reads reports whether a call changes nothing: its name says so.
-func reads(procedure string) bool {
+// isReadOnly reports whether a call changes nothing: its name says so.
+func isReadOnly(procedure string) bool {
 	name := procedure[strings.LastIndexByte(procedure, '/')+1:]
 	for _, verb := range []string{"Get", "List", "Explain"} {
 		if strings.HasPrefix(name, verb) {

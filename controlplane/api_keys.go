@@ -12,7 +12,7 @@ import (
 
 // ListSigningKeys implements the service.
 func (a *api) ListSigningKeys(_ context.Context, r *connect.Request[controlv1.ListSigningKeysRequest]) (*connect.Response[controlv1.ListSigningKeysResponse], error) {
-	if err := a.fresh(r.Header()); err != nil {
+	if err := a.readBarrier(r.Header()); err != nil {
 		return nil, err
 	}
 	out := &controlv1.ListSigningKeysResponse{}
@@ -31,14 +31,14 @@ func (a *api) DropSigningKey(ctx context.Context, r *connect.Request[controlv1.D
 		return nil, err
 	}
 	m, id, now := r.Msg.GetMutation(), r.Msg.GetId(), a.n.deps.Now()
-	there, others := false, false
+	found, otherSigner := false, false
 	a.n.fsm.read(func(s *state.State) {
 		for kid, k := range s.Keys {
-			there = there || kid == id
-			others = others || kid != id && k.Signs(now.UnixMicro())
+			found = found || kid == id
+			otherSigner = otherSigner || kid != id && k.Signs(now.UnixMicro())
 		}
 	})
-	if !there {
+	if !found {
 		return nil, problem.New(problem.NotFound, "there is no signing key %q", id)
 	}
 	if m.GetDryRun() {
@@ -47,16 +47,16 @@ func (a *api) DropSigningKey(ctx context.Context, r *connect.Request[controlv1.D
 	if err := a.admit(ctx); err != nil {
 		return nil, err
 	}
-	if !others {
+	if !otherSigner {
 		k, err := newSigningKey(now)
 		if err != nil {
 			return nil, err
 		}
-		if _, _, err := a.n.propose(state.AddKey, whoAsks(ctx), k); err != nil {
+		if _, _, err := a.n.propose(state.AddKey, callerOf(ctx), k); err != nil {
 			return nil, err
 		}
 	}
-	done, err := a.change(ctx, m, state.DropKey, state.RevokeBody{ID: id})
+	done, err := a.mutate(ctx, m, state.DropKey, state.RevokeBody{ID: id})
 	if err != nil {
 		return nil, err
 	}

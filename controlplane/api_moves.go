@@ -30,8 +30,8 @@ func (a *api) MoveWorkspace(ctx context.Context, r *connect.Request[controlv1.Mo
 	if err != nil {
 		return nil, err
 	}
-	if is, ready := a.ahead(row.ID); ready && pace.AheadUntil == 0 && is.To == r.Msg.GetToCell() { // it only waited for this word
-		m, done, err := a.tune(ctx, r.Msg.GetMutation(), migration.Tune{Number: is.Number, AheadUntil: new(int64)})
+	if precopy, ready := a.precopyMove(row.ID); ready && pace.AheadUntil == 0 && precopy.To == r.Msg.GetToCell() { // it only waited for this word
+		m, done, err := a.tune(ctx, r.Msg.GetMutation(), migration.Tune{Number: precopy.Number, AheadUntil: new(int64)})
 		return connect.NewResponse(&controlv1.MoveWorkspaceResponse{Migration: a.moveProto(m), Done: done}), err
 	}
 	to, decision, err := a.destination(row, r.Msg.GetToCell(), r.Msg.GetToRegion())
@@ -42,29 +42,29 @@ func (a *api) MoveWorkspace(ctx context.Context, r *connect.Request[controlv1.Mo
 	if pace.AheadUntil != 0 {
 		begin = state.AheadMove
 	}
-	for _, t := range movesNeed(pace) {
-		if err := a.known(ctx, t); err != nil {
+	for _, t := range moveEntryTypes(pace) {
+		if err := a.checkEntrySupport(ctx, t); err != nil {
 			return nil, err
 		}
 	}
 	m := r.Msg.GetMutation()
-	done, err := a.change(ctx, m, begin, state.MoveBody{ID: row.ID, To: to, Actor: whoAsks(ctx).actor, Expected: m.GetExpectedVersion(), Pace: pace})
+	done, err := a.mutate(ctx, m, begin, state.MoveBody{ID: row.ID, To: to, Actor: callerOf(ctx).actor, Expected: m.GetExpectedVersion(), Pace: pace})
 	if err != nil {
 		return nil, err
 	}
-	move := migration.Move{Workspace: row.ID, Slug: row.Slug, From: row.Cell, To: to, Phase: migration.Copying, Actor: whoAsks(ctx).actor, Pace: pace}
+	move := migration.Move{Workspace: row.ID, Slug: row.Slug, From: row.Cell, To: to, Phase: migration.Copying, Actor: callerOf(ctx).actor, Pace: pace}
 	if begun, err := a.move(done.GetIndex()); err == nil {
 		move = begun
 	}
 	out := &controlv1.MoveWorkspaceResponse{Migration: a.moveProto(move), Done: done, Verdicts: verdicts(decision)}
 	if m.GetDryRun() && r.Msg.GetForecast() {
-		out.Forecast = a.forecast(ctx, row, a.n.lastMoves())
+		out.Forecast = a.forecast(ctx, row, a.n.recentMoveStats())
 	}
 	return connect.NewResponse(out), nil
 }
 
-// movesNeed is what all nodes have to read for a move.
-func movesNeed(p migration.Pace) []state.Type {
+// moveEntryTypes is what all nodes have to read for a move.
+func moveEntryTypes(p migration.Pace) []state.Type {
 	needs := []state.Type{state.BeginMove, state.AdvanceMove, state.DropMove}
 	if p != (migration.Pace{}) {
 		needs = append(needs, state.TuneMove) // who knows that one knows a pace
@@ -75,37 +75,37 @@ func movesNeed(p migration.Pace) []state.Type {
 	return needs
 }
 
-// laterMost is how far ahead a move can be ordered: its place in the new cell is kept for it.
-const laterMost = 31 * 24 * time.Hour
+// maxScheduleAhead is how far ahead a move can be ordered: its place in the new cell is kept for it.
+const maxScheduleAhead = 31 * 24 * time.Hour
 
 func (a *api) checkPace(p migration.Pace) error {
-	if p.NotBefore < 0 || p.NotBefore > a.n.deps.Now().Add(laterMost).UnixMicro() {
-		return problem.Field("not_before_us", "must be a time within the next %d days", laterMost/(24*time.Hour))
+	if p.NotBefore < 0 || p.NotBefore > a.n.deps.Now().Add(maxScheduleAhead).UnixMicro() {
+		return problem.Field("not_before_us", "must be a time within the next %d days", maxScheduleAhead/(24*time.Hour))
 	}
 	if p.AheadUntil != 0 {
-		if err := a.checkAhead(p.AheadUntil); err != nil {
+		if err := a.checkPrecopyDeadline(p.AheadUntil); err != nil {
 			return err
 		}
 	}
 	return p.Check()
 }
 
-func (a *api) checkAhead(until int64) error {
-	if now := a.n.deps.Now(); until <= max(now.UnixMicro(), 0) || until > now.Add(laterMost).UnixMicro() {
-		return problem.Field("ahead_until_us", "must be a time within the next %d days", laterMost/(24*time.Hour))
+func (a *api) checkPrecopyDeadline(until int64) error {
+	if now := a.n.deps.Now(); until <= max(now.UnixMicro(), 0) || until > now.Add(maxScheduleAhead).UnixMicro() {
+		return problem.Field("ahead_until_us", "must be a time within the next %d days", maxScheduleAhead/(24*time.Hour))
 	}
 	return nil
 }
 
-// ahead is a workspace's move that only waits for an operator.
-func (a *api) ahead(workspace string) (m migration.Move, ok bool) {
+// precopyMove is a workspace's move that only waits for an operator.
+func (a *api) precopyMove(workspace string) (m migration.Move, ok bool) {
 	a.n.fsm.read(func(s *state.State) { m, ok = s.MoveOf(workspace) })
 	return m, ok && m.Ahead()
 }
 
 // destination is the cell that a workspace is to move to, or why there is none.
 func (a *api) destination(row state.Workspace, cell, region string) (string, placement.Decision, error) {
-	there := row
+	moved := row
 	switch {
 	case (cell == "") == (region == ""):
 		return "", placement.Decision{}, problem.Field("to_cell", "name a cell or a region: one of the two")
@@ -114,23 +114,23 @@ func (a *api) destination(row state.Workspace, cell, region string) (string, pla
 		if err != nil {
 			return "", placement.Decision{}, err
 		}
-		there.HomeRegion = c.Region
+		moved.HomeRegion = c.Region
 	default:
 		if _, err := a.region(region); err != nil {
 			return "", placement.Decision{}, err
 		}
-		there.HomeRegion = region
+		moved.HomeRegion = region
 	}
 	if cell == row.Cell {
 		return "", placement.Decision{}, problem.New(problem.Conflict, "workspace %s is in cell %s already", row.Slug, cell)
 	}
-	d := a.decide(there)
-	heard := a.n.lead.loads()
+	d := a.decide(moved)
+	loads := a.n.lead.loads()
 	best := -1
 	for i := range d.Verdicts {
 		v := &d.Verdicts[i]
-		if _, ok := heard[v.Cell]; !ok && v.OK { // it would have to begin at once
-			v.OK, v.Score, v.Reasons = false, 0, []string{"it has not reported for " + reportMax.String()}
+		if _, ok := loads[v.Cell]; !ok && v.OK { // it would have to begin at once
+			v.OK, v.Score, v.Reasons = false, 0, []string{"it has not reported for " + loadReportTTL.String()}
 		}
 		if string(v.Cell) == row.Cell {
 			v.OK, v.Score, v.Reasons = false, 0, []string{"the workspace is in it"}
@@ -144,14 +144,14 @@ func (a *api) destination(row state.Workspace, cell, region string) (string, pla
 	}
 	if best < 0 {
 		d.Cell = ""
-		return "", d, problem.New(problem.Conflict, "no cell may take workspace %s:\n%s", row.Slug, whyNot(d, cell))
+		return "", d, problem.New(problem.Conflict, "no cell may take workspace %s:\n%s", row.Slug, explainRejection(d, cell))
 	}
 	d.Cell = d.Verdicts[best].Cell
 	return string(d.Cell), d, nil
 }
 
-// whyNot explains a decision about one cell, or about all.
-func whyNot(d placement.Decision, cell string) string {
+// explainRejection explains a decision about one cell, or about all.
+func explainRejection(d placement.Decision, cell string) string {
 	if cell != "" {
 		d.Verdicts = slices.DeleteFunc(slices.Clone(d.Verdicts), func(v placement.Verdict) bool { return v.Cell != topology.CellID(cell) })
 	}
@@ -168,7 +168,7 @@ func (a *api) move(number uint64) (m migration.Move, err error) {
 }
 
 func (a *api) moveProto(m migration.Move) *controlv1.Migration {
-	k := a.n.lead.known(m.Number)
+	k := a.n.lead.moveProgress(m.Number)
 	return &controlv1.Migration{
 		Number: m.Number, Workspace: m.Workspace, Slug: m.Slug, From: m.From, To: m.To, Phase: string(m.Phase), Why: m.Why, Actor: m.Actor,
 		BegunUs: m.Begun, SwitchedUs: m.Switched, DecidedUs: m.Decided, EndedUs: m.Ended,
@@ -180,9 +180,9 @@ func (a *api) moveProto(m migration.Move) *controlv1.Migration {
 
 // ListMigrations implements the service.
 func (a *api) ListMigrations(_ context.Context, r *connect.Request[controlv1.ListMigrationsRequest]) (*connect.Response[controlv1.ListMigrationsResponse], error) {
-	token, size, err := page(r.Msg.GetPage())
+	token, size, err := parsePage(r.Msg.GetPage())
 	if err == nil {
-		err = a.fresh(r.Header())
+		err = a.readBarrier(r.Header())
 	}
 	if err != nil {
 		return nil, err
@@ -193,24 +193,24 @@ func (a *api) ListMigrations(_ context.Context, r *connect.Request[controlv1.Lis
 			return nil, problem.Field("page.token", "is not from a page before")
 		}
 	}
-	of := ""
+	workspaceID := ""
 	if name := r.Msg.GetWorkspace(); name != "" {
 		row, err := a.workspace(name)
 		if err != nil {
 			return nil, err
 		}
-		of = row.ID
+		workspaceID = row.ID
 	}
 	var rows []migration.Move
 	a.n.fsm.read(func(s *state.State) {
 		for n, m := range s.Moves {
-			if n < before && (of == "" || m.Workspace == of) {
+			if n < before && (workspaceID == "" || m.Workspace == workspaceID) {
 				rows = append(rows, m)
 			}
 		}
 	})
 	slices.SortFunc(rows, func(a, b migration.Move) int { return cmp.Compare(b.Number, a.Number) })
-	rows, next := cut(rows, size, func(m migration.Move) string { return strconv.FormatUint(m.Number, 10) })
+	rows, next := trimPage(rows, size, func(m migration.Move) string { return strconv.FormatUint(m.Number, 10) })
 	out := &controlv1.ListMigrationsResponse{NextPageToken: next}
 	for _, m := range rows {
 		out.Migrations = append(out.Migrations, a.moveProto(m))
@@ -220,7 +220,7 @@ func (a *api) ListMigrations(_ context.Context, r *connect.Request[controlv1.Lis
 
 // GetMigration implements the service.
 func (a *api) GetMigration(_ context.Context, r *connect.Request[controlv1.GetMigrationRequest]) (*connect.Response[controlv1.GetMigrationResponse], error) {
-	if err := a.fresh(r.Header()); err != nil {
+	if err := a.readBarrier(r.Header()); err != nil {
 		return nil, err
 	}
 	m, err := a.move(r.Msg.GetNumber())
@@ -237,10 +237,10 @@ func (a *api) CancelMigration(ctx context.Context, r *connect.Request[controlv1.
 		return nil, err
 	}
 	if !m.Undecided() && m.Phase != migration.Aborted {
-		return nil, problem.New(problem.Conflict, "migration %d is %s: it can't be cancelled any more%s", m.Number, m.Phase, wayBack(m))
+		return nil, problem.New(problem.Conflict, "migration %d is %s: it can't be cancelled any more%s", m.Number, m.Phase, rollbackHint(m))
 	}
-	done, err := a.change(ctx, r.Msg.GetMutation(), state.AdvanceMove, migration.Advance{
-		Workspace: m.Workspace, Number: m.Number, To: migration.Aborted, Why: "cancelled by " + whoAsks(ctx).actor,
+	done, err := a.mutate(ctx, r.Msg.GetMutation(), state.AdvanceMove, migration.Advance{
+		Workspace: m.Workspace, Number: m.Number, To: migration.Aborted, Why: "cancelled by " + callerOf(ctx).actor,
 	})
 	if err != nil {
 		return nil, err
@@ -251,8 +251,8 @@ func (a *api) CancelMigration(ctx context.Context, r *connect.Request[controlv1.
 	return connect.NewResponse(&controlv1.CancelMigrationResponse{Migration: a.moveProto(m), Done: done}), nil
 }
 
-// wayBack names what can be done in place of cancelling.
-func wayBack(m migration.Move) string {
+// rollbackHint names what can be done in place of cancelling.
+func rollbackHint(m migration.Move) string {
 	if m.Phase == migration.Stayed {
 		return ""
 	}
@@ -277,20 +277,20 @@ func (a *api) TuneMigration(ctx context.Context, r *connect.Request[controlv1.Tu
 }
 
 // tune changes how a move goes on, and gives it as it is then.
-func (a *api) tune(ctx context.Context, by *controlv1.Mutation, t migration.Tune) (m migration.Move, done *controlv1.Done, err error) {
+func (a *api) tune(ctx context.Context, mutation *controlv1.Mutation, t migration.Tune) (m migration.Move, done *controlv1.Done, err error) {
 	need := state.TuneMove
 	if t.AheadUntil != nil {
 		need = state.AheadMove // who knows that one knows that
 		if *t.AheadUntil != 0 {
-			if err := a.checkAhead(*t.AheadUntil); err != nil {
+			if err := a.checkPrecopyDeadline(*t.AheadUntil); err != nil {
 				return m, nil, err
 			}
 		}
 	}
-	if err := a.known(ctx, need); err != nil {
+	if err := a.checkEntrySupport(ctx, need); err != nil {
 		return m, nil, err
 	}
-	if done, err = a.change(ctx, by, state.TuneMove, t); err != nil {
+	if done, err = a.mutate(ctx, mutation, state.TuneMove, t); err != nil {
 		return m, nil, err
 	}
 	m, err = a.move(t.Number)
@@ -303,7 +303,7 @@ func (a *api) FinalizeMigration(ctx context.Context, r *connect.Request[controlv
 	if err != nil {
 		return nil, err
 	}
-	done, err := a.change(ctx, r.Msg.GetMutation(), state.DropMove, migration.Advance{Workspace: m.Workspace, Number: m.Number})
+	done, err := a.mutate(ctx, r.Msg.GetMutation(), state.DropMove, migration.Advance{Workspace: m.Workspace, Number: m.Number})
 	if err != nil {
 		return nil, err
 	}

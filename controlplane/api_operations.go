@@ -26,16 +26,16 @@ func (a *api) GetStatus(context.Context, *connect.Request[controlv1.GetStatusReq
 
 // ListOperatorTokens implements the service.
 func (a *api) ListOperatorTokens(_ context.Context, r *connect.Request[controlv1.ListOperatorTokensRequest]) (*connect.Response[controlv1.ListOperatorTokensResponse], error) {
-	after, size, err := page(r.Msg.GetPage())
+	after, size, err := parsePage(r.Msg.GetPage())
 	if err == nil {
-		err = a.fresh(r.Header())
+		err = a.readBarrier(r.Header())
 	}
 	if err != nil {
 		return nil, err
 	}
 	var rows []state.OperatorToken
 	a.n.fsm.read(func(s *state.State) { rows = state.Sorted(s.Tokens, after, size+1) })
-	rows, next := cut(rows, size, func(t state.OperatorToken) string { return t.ID })
+	rows, next := trimPage(rows, size, func(t state.OperatorToken) string { return t.ID })
 	out := &controlv1.ListOperatorTokensResponse{NextPageToken: next}
 	for _, t := range rows {
 		t.Used = max(t.Used, a.n.lead.usedAt(t.ID))
@@ -55,22 +55,22 @@ func tokenProto(t state.OperatorToken) *controlv1.OperatorToken {
 	return &controlv1.OperatorToken{Id: t.ID, Name: t.Name, Version: t.Version, CreatedUs: t.Created, Scopes: scopes, EndsUs: t.Ends, UsedUs: t.Used}
 }
 
-// normalScopes are those of a token that was asked for without any.
-func normalScopes() []state.Scope {
+// defaultScopes are those of a token that was asked for without any.
+func defaultScopes() []state.Scope {
 	return []state.Scope{state.ScopeRead, state.ScopePlace, state.ScopeMove, state.ScopeIssue}
 }
 
 // CreateOperatorToken implements the service.
 func (a *api) CreateOperatorToken(ctx context.Context, r *connect.Request[controlv1.CreateOperatorTokenRequest]) (*connect.Response[controlv1.CreateOperatorTokenResponse], error) {
 	secret := newSecret()
-	t := state.OperatorToken{ID: ids.New(ids.Operator), Name: r.Msg.GetName(), Hash: state.HashSecret(secret), Scopes: normalScopes(), Ends: r.Msg.GetEndsUs()}
+	t := state.OperatorToken{ID: ids.New(ids.Operator), Name: r.Msg.GetName(), Hash: state.HashSecret(secret), Scopes: defaultScopes(), Ends: r.Msg.GetEndsUs()}
 	if len(r.Msg.GetScopes()) > 0 {
 		t.Scopes = nil
 		for _, s := range r.Msg.GetScopes() {
 			t.Scopes = append(t.Scopes, state.Scope(s))
 		}
 	}
-	if err := a.known(ctx, state.LimitToken); err != nil {
+	if err := a.checkEntrySupport(ctx, state.LimitToken); err != nil {
 		return nil, err
 	}
 	done, err := a.create(ctx, r.Msg.GetMutation(), state.LimitToken, t)
@@ -91,7 +91,7 @@ func (a *api) CreateOperatorToken(ctx context.Context, r *connect.Request[contro
 // RevokeOperatorToken implements the service.
 func (a *api) RevokeOperatorToken(ctx context.Context, r *connect.Request[controlv1.RevokeOperatorTokenRequest]) (*connect.Response[controlv1.RevokeOperatorTokenResponse], error) {
 	m := r.Msg.GetMutation()
-	done, err := a.change(ctx, m, state.RevokeToken, state.RevokeBody{ID: r.Msg.GetId(), Expected: m.GetExpectedVersion()})
+	done, err := a.mutate(ctx, m, state.RevokeToken, state.RevokeBody{ID: r.Msg.GetId(), Expected: m.GetExpectedVersion()})
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +107,7 @@ func (a *api) TransferLeader(ctx context.Context, r *connect.Request[controlv1.T
 	if _, ok := a.n.cfg.peer(to); to != "" && !ok {
 		return nil, problem.New(problem.NotFound, "there is no node %.80q", to)
 	}
-	if _, _, err := a.n.propose(state.Note, whoAsks(ctx), state.NoteBody{Action: "raft.transfer_leader", Object: to}); err != nil {
+	if _, _, err := a.n.propose(state.Note, callerOf(ctx), state.NoteBody{Action: "raft.transfer_leader", Object: to}); err != nil {
 		return nil, err
 	}
 	var f raft.Future
@@ -120,11 +120,11 @@ func (a *api) TransferLeader(ctx context.Context, r *connect.Request[controlv1.T
 	if err := f.Error(); err != nil {
 		return nil, problem.Wrap(err, problem.Unavailable, "leadership was not handed over: %v", err)
 	}
-	return connect.NewResponse(&controlv1.TransferLeaderResponse{Leader: a.newLeader(ctx)}), nil
+	return connect.NewResponse(&controlv1.TransferLeaderResponse{Leader: a.awaitNewLeader(ctx)}), nil
 }
 
-// newLeader waits a little for the one that was elected in this node's place.
-func (a *api) newLeader(ctx context.Context) string {
+// awaitNewLeader waits a little for the one that was elected in this node's place.
+func (a *api) awaitNewLeader(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, 2*a.n.cfg.Election)
 	defer cancel()
 	for {
@@ -140,14 +140,14 @@ func (a *api) Watch(ctx context.Context, r *connect.Request[controlv1.WatchReque
 	if err := to.Send(nil); err != nil { // the headers: callers wait for them, and the first change may be far off
 		return err
 	}
-	at, token := r.Msg.GetAfterIndex(), whoAsks(ctx).token
+	at, token := r.Msg.GetAfterIndex(), callerOf(ctx).token
 	for {
 		known := false
 		a.n.fsm.read(func(s *state.State) { _, known = s.Tokens[token] })
 		if !known {
 			return problem.New(problem.Unauthentic, "the operator token was revoked")
 		}
-		changes, grown, ok := a.n.fsm.after(at)
+		changes, grown, ok := a.n.fsm.changesAfter(at)
 		if !ok {
 			return problem.New(problem.Precond, "what changed after index %d is no longer known: list again, then watch", at)
 		}

@@ -16,20 +16,20 @@ import (
 
 // How a node is, as Peer.health has it.
 const (
-	healthWell    = "well"
-	healthApart   = "apart"
-	healthBehind  = "behind"
-	healthStalled = "stalled"
-	healthFull    = "full"
-	healthSilent  = "silent"
+	healthOK          = "well"
+	healthNoLeader    = "apart"
+	healthBehind      = "behind"
+	healthStalled     = "stalled"
+	healthFull        = "full"
+	healthUnreachable = "silent"
 )
 
-// behindMax is how many entries a node may lack and count as well: under load it lacks some
+// maxHealthyLag is how many entries a node may lack and count as well: under load it lacks some
 // hundred for a moment.
-const behindMax = 1000
+const maxHealthyLag = 1000
 
-// condition is how a node is, as it tells the others.
-type condition struct {
+// nodeStatus is how a node is, as it tells the others.
+type nodeStatus struct {
 	Health    string `json:"health"`
 	Since     int64  `json:"since_us"` // it runs
 	Applied   uint64 `json:"applied_index"`
@@ -41,57 +41,57 @@ type condition struct {
 }
 
 const (
-	pathPeer      = "/peerz" // where nodes ask each other how they are
-	peerBytesMax  = 1 << 20
-	healthOfOlder = healthWell // what answers and can't say more
+	pathPeer     = "/peerz" // where nodes ask each other how they are
+	peerBytesMax = 1 << 20
+	healthLegacy = healthOK // what answers and can't say more
 )
 
-func (n *Node) condition() condition {
+func (n *Node) status() nodeStatus {
 	_, leader := n.raft.LeaderWithID()
-	c := condition{Health: healthWell, Since: n.began.UnixMicro(), Applied: n.raft.AppliedIndex(), Committed: n.raft.CommitIndex()}
+	c := nodeStatus{Health: healthOK, Since: n.startedAt.UnixMicro(), Applied: n.raft.AppliedIndex(), Committed: n.raft.CommitIndex()}
 	switch {
-	case n.stall.is():
+	case n.stall.active():
 		c.Health = healthStalled
 	case leader == "":
-		c.Health = healthApart
-	case n.room() != nil:
+		c.Health = healthNoLeader
+	case n.checkDiskSpace() != nil:
 		c.Health = healthFull
 	}
 	if n.raft.State() == raft.Leader {
-		c.Unheard, c.Published = n.unheard.all(), n.lead.publishedIndexes()
+		c.Unheard, c.Published = n.contacts.all(), n.lead.publishedIndexes()
 	}
 	return c
 }
 
-func (a *api) tellPeer(w http.ResponseWriter, r *http.Request) {
-	if !byNode(r) {
+func (a *api) handlePeerStatus(w http.ResponseWriter, r *http.Request) {
+	if !fromControlNode(r) {
 		http.NotFound(w, r)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(a.n.condition()) // the peer may be gone
+	_ = json.NewEncoder(w).Encode(a.n.status()) // the peer may be gone
 }
 
-// conditionOf asks another node how it is.
-func (a *api) conditionOf(ctx context.Context, url string) condition {
-	silent := condition{Health: healthSilent}
-	ctx, cancel := context.WithTimeout(ctx, askMax)
+// fetchPeerStatus asks another node how it is.
+func (a *api) fetchPeerStatus(ctx context.Context, url string) nodeStatus {
+	unreachable := nodeStatus{Health: healthUnreachable}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url+pathPeer, nil)
 	if err != nil {
-		return silent
+		return unreachable
 	}
 	res, err := a.proxy.RoundTrip(r)
 	if err != nil {
-		return silent
+		return unreachable
 	}
 	defer func() { _ = res.Body.Close() }() // it was only read
 	if res.StatusCode != http.StatusOK {
-		return condition{Health: healthOfOlder}
+		return nodeStatus{Health: healthLegacy}
 	}
-	var c condition
+	var c nodeStatus
 	if json.NewDecoder(io.LimitReader(res.Body, peerBytesMax)).Decode(&c) != nil {
-		return silent
+		return unreachable
 	}
 	return c
 }
@@ -103,59 +103,59 @@ func (a *api) ListPeers(ctx context.Context, _ *connect.Request[controlv1.ListPe
 		return nil, problem.Wrap(err, problem.Unavailable, "the configuration can't be read")
 	}
 	servers := f.Configuration().Servers
-	are := make([]condition, len(servers))
+	statuses := make([]nodeStatus, len(servers))
 	var all sync.WaitGroup
 	for i, s := range servers {
 		if string(s.ID) == a.n.cfg.ID {
-			are[i] = a.n.condition()
+			statuses[i] = a.n.status()
 			continue
 		}
 		p, _ := a.n.cfg.peer(string(s.ID)) // one that this node's config lacks has no URL here, and is silent
-		all.Go(func() { are[i] = a.conditionOf(ctx, p.APIURL) })
+		all.Go(func() { statuses[i] = a.fetchPeerStatus(ctx, p.APIURL) })
 	}
 	all.Wait()
 	_, leader := a.n.raft.LeaderWithID()
 	out := &controlv1.ListPeersResponse{}
 	var committed uint64
-	unheard := map[string]int64{}
-	for i, c := range are {
+	lastContact := map[string]int64{}
+	for i, c := range statuses {
 		committed = max(committed, c.Committed)
 		if servers[i].ID == leader {
 			out.Published = c.Published
 			if c.Unheard != nil {
-				unheard = c.Unheard
+				lastContact = c.Unheard
 			}
 		}
 	}
 	for i, s := range servers {
 		p, _ := a.n.cfg.peer(string(s.ID))
-		is := &controlv1.Peer{
+		peer := &controlv1.Peer{
 			Id: string(s.ID), Address: string(s.Address), ApiUrl: p.APIURL, Leader: s.ID == leader, Voter: s.Suffrage == raft.Voter,
-			Health: are[i].Health, SinceUs: are[i].Since, AppliedIndex: are[i].Applied,
+			Health: statuses[i].Health, SinceUs: statuses[i].Since, AppliedIndex: statuses[i].Applied,
 		}
-		if is.GetAppliedIndex() > 0 {
-			is.Behind = committed - min(committed, is.GetAppliedIndex())
+		if peer.GetAppliedIndex() > 0 {
+			peer.Behind = committed - min(committed, peer.GetAppliedIndex())
 		}
-		if is.GetHealth() == healthWell && is.GetBehind() > behindMax {
-			is.Health = healthBehind
+		if peer.GetHealth() == healthOK && peer.GetBehind() > maxHealthyLag {
+			peer.Health = healthBehind
 		}
-		if is.GetHealth() == healthSilent {
-			is.SinceUs = unheard[string(s.ID)]
+		if peer.GetHealth() == healthUnreachable {
+			peer.SinceUs = lastContact[string(s.ID)]
 		}
-		out.Peers = append(out.Peers, is)
+		out.Peers = append(out.Peers, peer)
 	}
 	return connect.NewResponse(out), nil
 }
 
-// unheard is since when a leader has not heard its followers.
-type unheard struct {
+// contactTracker is since when a leader has not heard its followers.
+type contactTracker struct {
 	mu    sync.Mutex
 	since map[string]int64 // µs
 }
 
 // watch notes what Raft sees. The observer's filter is called for each observation, and lets none
 // through: so nobody has to read them.
-func (u *unheard) watch(r *raft.Raft) {
+func (u *contactTracker) watch(r *raft.Raft) {
 	r.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
 		u.mu.Lock()
 		defer u.mu.Unlock()
@@ -174,7 +174,7 @@ func (u *unheard) watch(r *raft.Raft) {
 	}))
 }
 
-func (u *unheard) all() map[string]int64 {
+func (u *contactTracker) all() map[string]int64 {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	out := make(map[string]int64, len(u.since))

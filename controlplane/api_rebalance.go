@@ -20,21 +20,21 @@ import (
 
 // Bounds of plans.
 const (
-	movesNormal = 20
-	movesMost   = 1000
-	plansKept   = 50
-	planLives   = time.Hour
-	// settled is how long a workspace that has moved stays where it is.
-	settled = time.Hour
+	defaultPlanMoves = 20
+	maxPlanMoves     = 1000
+	plansKept        = 50
+	planTTL          = time.Hour
+	// moveCooldown is how long a workspace that has moved stays where it is.
+	moveCooldown = time.Hour
 )
 
-// plans are those that were made lately, so that what an operator has read is what is done.
-type plans struct {
+// planCache are those that were made lately, so that what an operator has read is what is done.
+type planCache struct {
 	mu  sync.Mutex
 	all []*controlv1.PlanRebalanceResponse // the oldest first
 }
 
-func (p *plans) keep(r *controlv1.PlanRebalanceResponse) {
+func (p *planCache) add(r *controlv1.PlanRebalanceResponse) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.all = slices.DeleteFunc(p.all, func(old *controlv1.PlanRebalanceResponse) bool { return old.GetId() == r.GetId() })
@@ -42,11 +42,11 @@ func (p *plans) keep(r *controlv1.PlanRebalanceResponse) {
 	p.all = p.all[max(0, len(p.all)-plansKept):]
 }
 
-func (p *plans) find(id string, now time.Time) (*controlv1.PlanRebalanceResponse, error) {
+func (p *planCache) find(id string, now time.Time) (*controlv1.PlanRebalanceResponse, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	i := slices.IndexFunc(p.all, func(r *controlv1.PlanRebalanceResponse) bool {
-		return r.GetId() == id && now.Sub(time.UnixMicro(r.GetMadeUs())) < planLives
+		return r.GetId() == id && now.Sub(time.UnixMicro(r.GetMadeUs())) < planTTL
 	})
 	if i < 0 {
 		return nil, problem.New(problem.NotFound, "there is no plan %s, or it was made over an hour ago or by another leader: make a new one", id)
@@ -67,43 +67,43 @@ func (a *api) PlanRebalance(ctx context.Context, r *connect.Request[controlv1.Pl
 		}
 		return connect.NewResponse(p), nil
 	}
-	most := int(r.Msg.GetMovesMax())
+	limit := int(r.Msg.GetMovesMax())
 	switch {
-	case most == 0:
-		most = movesNormal
-	case most < 0 || most > movesMost:
-		return nil, problem.Field("moves_max", "must be 1 to %d, or 0 for %d", movesMost, movesNormal)
+	case limit == 0:
+		limit = defaultPlanMoves
+	case limit < 0 || limit > maxPlanMoves:
+		return nil, problem.Field("moves_max", "must be 1 to %d, or 0 for %d", maxPlanMoves, defaultPlanMoves)
 	}
-	out := a.plan(most, now)
-	a.forecasts(ctx, out)
+	out := a.plan(limit, now)
+	a.addForecasts(ctx, out)
 	if len(out.GetMoves()) > 0 {
-		a.plans.keep(out)
+		a.plans.add(out)
 	}
 	return connect.NewResponse(out), nil
 }
 
-func (a *api) plan(most int, now time.Time) *controlv1.PlanRebalanceResponse {
+func (a *api) plan(limit int, now time.Time) *controlv1.PlanRebalanceResponse {
 	trends := &a.n.lead.trends
-	fleet := a.fleet(func(l regions.Load) placement.Load { return trends.cell(l.Cell) })
+	fleet := a.placementState(func(l regions.Load) placement.Load { return trends.cell(l.Cell) })
 	var tenants []placement.Tenant
 	slugs := map[string]string{}
 	a.n.fsm.read(func(s *state.State) {
 		for _, c := range fleet.Cells {
-			busy := trends.busy(c.ID)
+			busy := trends.busiest(c.ID)
 			for _, id := range slices.Sorted(maps.Keys(busy)) {
 				w, ok := s.Workspaces[string(id)]
 				if !ok || w.State != state.WorkspaceActive || w.Cell != string(c.ID) { // it has just left
 					continue
 				}
 				m, moved := s.MoveOf(w.ID)
-				t := placement.Tenant{Request: placed(w), Cell: c.ID}
-				t.Expected, t.Stays = busy[id], moved && (!m.Over() || now.Sub(time.UnixMicro(m.Ended)) < settled)
+				t := placement.Tenant{Request: placementRequest(w), Cell: c.ID}
+				t.Expected, t.Stays = busy[id], moved && (!m.Over() || now.Sub(time.UnixMicro(m.Ended)) < moveCooldown)
 				tenants = append(tenants, t)
 				slugs[w.ID] = w.Slug
 			}
 		}
 	})
-	p := placement.Balance(fleet, tenants, most)
+	p := placement.Balance(fleet, tenants, limit)
 	out := &controlv1.PlanRebalanceResponse{MadeUs: now.UnixMicro()}
 	id := sha256.New()
 	for _, m := range p.Steps {

@@ -15,25 +15,25 @@ import (
 	"parley/internal/problem"
 )
 
-// chunk is how much of a snapshot goes in one message.
-const chunk = 1 << 20
+// snapshotChunkSize is how much of a snapshot goes in one message.
+const snapshotChunkSize = 1 << 20
 
 // SaveSnapshot implements the service: the state as of now, in pieces.
 func (a *api) SaveSnapshot(ctx context.Context, _ *connect.Request[controlv1.SaveSnapshotRequest], to *connect.ServerStream[controlv1.SaveSnapshotResponse]) error {
 	if err := a.n.linearizable(); err != nil {
 		return err
 	}
-	if _, _, err := a.n.propose(state.Note, whoAsks(ctx), state.NoteBody{Action: "raft.snapshot_save"}); err != nil {
+	if _, _, err := a.n.propose(state.Note, callerOf(ctx), state.NoteBody{Action: "raft.snapshot_save"}); err != nil {
 		return err
 	}
 	var s *state.State
 	a.n.fsm.read(func(now *state.State) {
-		s = now.WithoutSeeds(func(k state.SigningKey) []byte { return signing(k).Public })
+		s = now.WithoutSeeds(func(k state.SigningKey) []byte { return tokenKey(k).Public })
 	})
 	r, w := io.Pipe()
 	go func() { _ = w.CloseWithError(s.Write(w)) }() // never fails
 	defer func() { _ = r.Close() }()                 // ends the writer
-	buf := make([]byte, chunk)
+	buf := make([]byte, snapshotChunkSize)
 	for {
 		n, err := io.ReadFull(r, buf)
 		if n > 0 {
@@ -69,7 +69,7 @@ func (a *api) RestoreSnapshot(ctx context.Context, from *connect.ClientStream[co
 	if err := a.n.restore(s); err != nil {
 		return nil, err
 	}
-	audit, index, err := a.n.propose(state.Note, whoAsks(ctx), state.NoteBody{Action: "raft.snapshot_restore"})
+	audit, index, err := a.n.propose(state.Note, callerOf(ctx), state.NoteBody{Action: "raft.snapshot_restore"})
 	if err != nil {
 		return nil, err
 	}
@@ -104,13 +104,13 @@ func (a *api) CompareSnapshot(_ context.Context, from *connect.ClientStream[cont
 // completeKeys gives a snapshot, which has no secrets, the signing keys that are here, or a new one.
 func (a *api) completeKeys(ctx context.Context, s *state.State) error {
 	a.n.fsm.read(func(now *state.State) { s.TakeSeeds(now) })
-	now, bare, signs := a.n.deps.Now(), false, false
+	now, publicOnly, signs := a.n.deps.Now(), false, false
 	for _, k := range s.Keys {
-		bare = bare || len(k.Seed) == 0
+		publicOnly = publicOnly || len(k.Seed) == 0
 		signs = signs || k.Signs(now.UnixMicro())
 	}
-	if bare { // an earlier build can't have such a key
-		if err := a.known(ctx, state.LimitToken); err != nil {
+	if publicOnly { // an earlier build can't have such a key
+		if err := a.checkEntrySupport(ctx, state.LimitToken); err != nil {
 			return err
 		}
 	}
@@ -125,15 +125,15 @@ func (a *api) completeKeys(ctx context.Context, s *state.State) error {
 	return nil
 }
 
-// piece is a message that brings a part of a snapshot.
-type piece[T any] interface {
+// snapshotChunk is a message that brings a part of a snapshot.
+type snapshotChunk[T any] interface {
 	*T
 	GetData() []byte
 }
 
 // snapshotFrom reads a snapshot that is handed in, and refuses what can't be one's.
-func snapshotFrom[T any, M piece[T]](from *connect.ClientStream[T]) (*state.State, error) {
-	s, err := state.Read(&received[T, M]{from: from})
+func snapshotFrom[T any, M snapshotChunk[T]](from *connect.ClientStream[T]) (*state.State, error) {
+	s, err := state.Read(&chunkReader[T, M]{from: from})
 	if failed := from.Err(); failed != nil {
 		return nil, failed // not the snapshot's fault
 	}
@@ -146,33 +146,33 @@ func snapshotFrom[T any, M piece[T]](from *connect.ClientStream[T]) (*state.Stat
 	return s, nil
 }
 
-// received is the bytes of a snapshot that is handed in.
-type received[T any, M piece[T]] struct {
-	from *connect.ClientStream[T]
-	rest []byte
-	size int64
+// chunkReader is the bytes of a snapshot that is handed in.
+type chunkReader[T any, M snapshotChunk[T]] struct {
+	from   *connect.ClientStream[T]
+	unread []byte
+	size   int64
 }
 
 // Read implements io.Reader.
-func (r *received[T, M]) Read(p []byte) (int, error) {
-	for len(r.rest) == 0 {
+func (r *chunkReader[T, M]) Read(p []byte) (int, error) {
+	for len(r.unread) == 0 {
 		if !r.from.Receive() {
 			return 0, io.EOF
 		}
-		r.rest = M(r.from.Msg()).GetData()
-		if r.size += int64(len(r.rest)); r.size > snapshotBytesMax {
+		r.unread = M(r.from.Msg()).GetData()
+		if r.size += int64(len(r.unread)); r.size > snapshotBytesMax {
 			return 0, problem.New(problem.TooLarge, "the snapshot has more than %d bytes", int64(snapshotBytesMax))
 		}
 	}
-	n := copy(p, r.rest)
-	r.rest = r.rest[n:]
+	n := copy(p, r.unread)
+	r.unread = r.unread[n:]
 	return n, nil
 }
 
 // restoreFiles are restore's; one that a crash left holds signing keys.
 const restoreFiles = "restore-*"
 
-func removeLeftovers(dir string) error {
+func removeRestoreFiles(dir string) error {
 	names, err := filepath.Glob(filepath.Join(dir, restoreFiles))
 	for _, name := range names {
 		err = errors.Join(err, os.Remove(name))
@@ -180,15 +180,15 @@ func removeLeftovers(dir string) error {
 	return err
 }
 
-// restoreAhead is how far above its log the leader puts a restored state: what is
+// restoreIndexGap is how far above its log the leader puts a restored state: what is
 // proposed until Raft takes it must stay below.
-const restoreAhead = 1 << 16
+const restoreIndexGap = 1 << 16
 
 // restore takes all nodes to a state, as of an index that is higher than any before,
 // here and where the state comes from. So watchers and publishers see that time went
 // on, and no object's version comes twice.
 func (n *Node) restore(s *state.State) (err error) {
-	meta := &raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Index: max(s.Index, n.raft.LastIndex()) + restoreAhead, Term: 1}
+	meta := &raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Index: max(s.Index, n.raft.LastIndex()) + restoreIndexGap, Term: 1}
 	s.Index = meta.Index + 1 // Raft adds the one
 	f, err := os.CreateTemp(n.cfg.Dir, restoreFiles)
 	if err != nil {
@@ -204,7 +204,7 @@ func (n *Node) restore(s *state.State) (err error) {
 	if err != nil {
 		return problem.Wrap(err, problem.Internal, "the snapshot can't be stored")
 	}
-	if err := n.raft.Restore(meta, f, 2*ioMax); err != nil {
+	if err := n.raft.Restore(meta, f, 2*raftIOTimeout); err != nil {
 		return problem.Wrap(err, problem.Unknown, "the snapshot was not restored: %v", err)
 	}
 	return nil

@@ -11,10 +11,10 @@ import (
 
 // update carries out a change that earlier builds can't read.
 func (a *api) update(ctx context.Context, m *controlv1.Mutation, t state.Type, body any) (*controlv1.Done, error) {
-	if err := a.known(ctx, t); err != nil {
+	if err := a.checkEntrySupport(ctx, t); err != nil {
 		return nil, err
 	}
-	return a.change(ctx, m, t, body)
+	return a.mutate(ctx, m, t, body)
 }
 
 // UpdateRegion implements the service.
@@ -42,7 +42,7 @@ func (a *api) UpdateCell(ctx context.Context, r *connect.Request[controlv1.Updat
 		body.Capacity = &capacity
 	}
 	if l := r.Msg.GetLabels(); l != nil {
-		body.Labels = present(l.GetAll())
+		body.Labels = nonNilMap(l.GetAll())
 	}
 	done, err := a.update(ctx, m, state.UpdateCell, body)
 	if err != nil {
@@ -55,8 +55,8 @@ func (a *api) UpdateCell(ctx context.Context, r *connect.Request[controlv1.Updat
 	return connect.NewResponse(&controlv1.UpdateCellResponse{Cell: a.cellProto(row), Done: done}), nil
 }
 
-// present is a map that says that there are none, where nil says nothing.
-func present(m map[string]string) map[string]string {
+// nonNilMap is a map that says that there are none, where nil says nothing.
+func nonNilMap(m map[string]string) map[string]string {
 	if m == nil {
 		return map[string]string{}
 	}
@@ -91,7 +91,7 @@ func (a *api) UpdateWorkspace(ctx context.Context, r *connect.Request[controlv1.
 
 // GetPlacementPolicy implements the service.
 func (a *api) GetPlacementPolicy(_ context.Context, r *connect.Request[controlv1.GetPlacementPolicyRequest]) (*connect.Response[controlv1.GetPlacementPolicyResponse], error) {
-	if err := a.fresh(r.Header()); err != nil {
+	if err := a.readBarrier(r.Header()); err != nil {
 		return nil, err
 	}
 	return connect.NewResponse(&controlv1.GetPlacementPolicyResponse{Policy: policyProto(a.n.policy())}), nil

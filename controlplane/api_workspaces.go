@@ -21,16 +21,16 @@ import (
 
 // ListWorkspaces implements the service.
 func (a *api) ListWorkspaces(_ context.Context, r *connect.Request[controlv1.ListWorkspacesRequest]) (*connect.Response[controlv1.ListWorkspacesResponse], error) {
-	after, size, err := page(r.Msg.GetPage())
+	after, size, err := parsePage(r.Msg.GetPage())
 	if err == nil {
-		err = a.fresh(r.Header())
+		err = a.readBarrier(r.Header())
 	}
 	if err != nil {
 		return nil, err
 	}
 	var rows []state.Workspace
-	a.n.fsm.read(func(s *state.State) { rows = state.Sorted(wanted(s.Workspaces, r.Msg), after, size+1) })
-	rows, next := cut(rows, size, func(w state.Workspace) string { return w.ID })
+	a.n.fsm.read(func(s *state.State) { rows = state.Sorted(filterWorkspaces(s.Workspaces, r.Msg), after, size+1) })
+	rows, next := trimPage(rows, size, func(w state.Workspace) string { return w.ID })
 	out := &controlv1.ListWorkspacesResponse{NextPageToken: next}
 	busy := map[topology.WorkspaceID]placement.Load{}
 	for _, l := range a.n.lead.loads() {
@@ -47,8 +47,8 @@ func (a *api) ListWorkspaces(_ context.Context, r *connect.Request[controlv1.Lis
 	return connect.NewResponse(out), nil
 }
 
-// wanted are the workspaces that a list is to have.
-func wanted(all map[string]state.Workspace, r *controlv1.ListWorkspacesRequest) map[string]state.Workspace {
+// filterWorkspaces are the workspaces that a list is to have.
+func filterWorkspaces(all map[string]state.Workspace, r *controlv1.ListWorkspacesRequest) map[string]state.Workspace {
 	text := strings.ToLower(strings.TrimSpace(r.GetSearch()))
 	if text == "" && r.GetCell() == "" && r.GetHomeRegion() == "" {
 		return all
@@ -78,7 +78,7 @@ func (a *api) workspace(name string) (row state.Workspace, err error) {
 
 // GetWorkspace implements the service.
 func (a *api) GetWorkspace(_ context.Context, r *connect.Request[controlv1.GetWorkspaceRequest]) (*connect.Response[controlv1.GetWorkspaceResponse], error) {
-	if err := a.fresh(r.Header()); err != nil {
+	if err := a.readBarrier(r.Header()); err != nil {
 		return nil, err
 	}
 	row, err := a.workspace(r.Msg.GetWorkspace())
@@ -88,9 +88,9 @@ func (a *api) GetWorkspace(_ context.Context, r *connect.Request[controlv1.GetWo
 	return connect.NewResponse(&controlv1.GetWorkspaceResponse{Workspace: workspaceProto(row)}), nil
 }
 
-// placeTries is how often a workspace's place is chosen anew because others were
+// placementAttempts is how often a workspace's place is chosen anew because others were
 // placed meanwhile.
-const placeTries = 5
+const placementAttempts = 5
 
 // CreateWorkspace implements the service.
 func (a *api) CreateWorkspace(ctx context.Context, r *connect.Request[controlv1.CreateWorkspaceRequest]) (*connect.Response[controlv1.CreateWorkspaceResponse], error) {
@@ -103,10 +103,10 @@ func (a *api) CreateWorkspace(ctx context.Context, r *connect.Request[controlv1.
 		Residency: in.GetResidency(), Pin: in.GetPin(), AntiAffinity: in.GetAntiAffinity(),
 		Protected: in.GetProtected(),
 	}
-	with := state.CreateWorkspace
+	entryType := state.CreateWorkspace
 	if row.Protected {
-		with = state.GuardWorkspace
-		if err := a.known(ctx, with); err != nil {
+		entryType = state.GuardWorkspace
+		if err := a.checkEntrySupport(ctx, entryType); err != nil {
 			return nil, err
 		}
 	}
@@ -124,11 +124,11 @@ func (a *api) CreateWorkspace(ctx context.Context, r *connect.Request[controlv1.
 		}
 		row.Cell = string(decision.Cell)
 		var err error
-		done, err = a.create(ctx, r.Msg.GetMutation(), with, row)
+		done, err = a.create(ctx, r.Msg.GetMutation(), entryType, row)
 		if err == nil {
 			break
 		}
-		if try == placeTries || !problem.Is(err, problem.Unavailable) { // else another workspace took the place
+		if try == placementAttempts || !problem.Is(err, problem.Unavailable) { // else another workspace took the place
 			return nil, err
 		}
 	}
@@ -142,20 +142,20 @@ func (a *api) CreateWorkspace(ctx context.Context, r *connect.Request[controlv1.
 
 // decide asks placement, on the state and the cells' last reports.
 func (a *api) decide(w state.Workspace) placement.Decision {
-	in := a.fleet(loadOf)
+	in := a.placementState(loadOf)
 	for i := range in.Cells {
 		if c := &in.Cells[i]; w.Cell == string(c.ID) { // it does not stand in its own way
 			c.Workspaces--
 			c.Groups = without(c.Groups, w.AntiAffinity)
 		}
 	}
-	return placement.Decide(in, placed(w))
+	return placement.Decide(in, placementRequest(w))
 }
 
-// fleet is all cells as placement has them.
-func (a *api) fleet(busy func(regions.Load) placement.Load) (in placement.State) {
+// placementState is all cells as placement has them.
+func (a *api) placementState(cellLoad func(regions.Load) placement.Load) (in placement.State) {
 	loads := a.n.lead.loads()
-	_, gateways, _, _ := a.n.lead.union()
+	_, gateways, _, _ := a.n.lead.liveEndpoints()
 	a.n.fsm.read(func(s *state.State) {
 		if free := s.Rules().Headroom; free != nil {
 			if in.Headroom = *free; *free == 0 {
@@ -168,12 +168,12 @@ func (a *api) fleet(busy func(regions.Load) placement.Load) (in placement.State)
 		}
 		for _, c := range state.Sorted(s.Cells, "", len(s.Cells)) {
 			n, groups := s.PlacedIn(c.ID)
-			l, heard := loads[topology.CellID(c.ID)]
-			partial[topology.RegionID(c.Region)] = partial[topology.RegionID(c.Region)] || heard && !l.Whole
+			l, reported := loads[topology.CellID(c.ID)]
+			partial[topology.RegionID(c.Region)] = partial[topology.RegionID(c.Region)] || reported && !l.Whole
 			in.Cells = append(in.Cells, placement.Cell{
-				ID: topology.CellID(c.ID), Region: topology.RegionID(c.Region), State: placement.CellState(c.State), Silent: !heard,
+				ID: topology.CellID(c.ID), Region: topology.RegionID(c.Region), State: placement.CellState(c.State), Silent: !reported,
 				Capacity:   placement.Capacity{Workspaces: int(c.Capacity.Workspaces), Connections: int(c.Capacity.Connections), PostsPerS: c.Capacity.PostsPerS},
-				Load:       busy(l),
+				Load:       cellLoad(l),
 				Unseen:     started[c.Region] && len(gateways[topology.CellID(c.ID)]) == 0,
 				Workspaces: n, Groups: groups,
 			})
@@ -187,8 +187,8 @@ func (a *api) fleet(busy func(regions.Load) placement.Load) (in placement.State)
 	return in
 }
 
-// placed is what a workspace asks of a cell.
-func placed(w state.Workspace) placement.Request {
+// placementRequest is what a workspace asks of a cell.
+func placementRequest(w state.Workspace) placement.Request {
 	req := placement.Request{
 		Workspace: topology.WorkspaceID(w.ID), HomeRegion: topology.RegionID(w.HomeRegion), Pin: topology.CellID(w.Pin), AntiAffinity: w.AntiAffinity,
 	}
@@ -219,7 +219,7 @@ func verdicts(d placement.Decision) []*controlv1.Verdict {
 
 // ExplainPlacement implements the service.
 func (a *api) ExplainPlacement(_ context.Context, r *connect.Request[controlv1.ExplainPlacementRequest]) (*connect.Response[controlv1.ExplainPlacementResponse], error) {
-	if err := a.fresh(r.Header()); err != nil {
+	if err := a.readBarrier(r.Header()); err != nil {
 		return nil, err
 	}
 	row, err := a.workspace(r.Msg.GetWorkspace())
@@ -240,11 +240,11 @@ func (a *api) DeleteWorkspace(ctx context.Context, r *connect.Request[controlv1.
 	if err != nil {
 		return nil, err
 	}
-	if err := a.known(ctx, state.DeleteWorkspace); err != nil {
+	if err := a.checkEntrySupport(ctx, state.DeleteWorkspace); err != nil {
 		return nil, err
 	}
 	m := r.Msg.GetMutation()
-	done, err := a.change(ctx, m, state.DeleteWorkspace, state.DeleteWorkspaceBody{
+	done, err := a.mutate(ctx, m, state.DeleteWorkspace, state.DeleteWorkspaceBody{
 		ID: row.ID, Expected: m.GetExpectedVersion(), CellIsGone: r.Msg.GetCellIsGone(),
 	})
 	if err != nil {
@@ -258,8 +258,8 @@ func (a *api) DeleteWorkspace(ctx context.Context, r *connect.Request[controlv1.
 
 // Lives of users' tokens.
 const (
-	ttlNormal = 24 * time.Hour
-	ttlMax    = 365 * 24 * time.Hour
+	defaultTokenTTL = 24 * time.Hour
+	maxTokenTTL     = 365 * 24 * time.Hour
 )
 
 const userBytesMax = 64 // ours have 27
@@ -289,10 +289,10 @@ func (a *api) IssueToken(ctx context.Context, r *connect.Request[controlv1.Issue
 	}
 	ttl := time.Duration(in.GetTtlSeconds()) * time.Second
 	if ttl == 0 {
-		ttl = ttlNormal
+		ttl = defaultTokenTTL
 	}
-	if in.GetTtlSeconds() < 0 || in.GetTtlSeconds() > int64(ttlMax/time.Second) {
-		return nil, problem.Field("ttl_seconds", "must be 1 to %d", int64(ttlMax/time.Second))
+	if in.GetTtlSeconds() < 0 || in.GetTtlSeconds() > int64(maxTokenTTL/time.Second) {
+		return nil, problem.Field("ttl_seconds", "must be 1 to %d", int64(maxTokenTTL/time.Second))
 	}
 	role := in.GetRole()
 	if role == "" {
@@ -314,11 +314,11 @@ func (a *api) IssueToken(ctx context.Context, r *connect.Request[controlv1.Issue
 	claims := token.Claims{
 		User: topology.UserID(in.GetUserId()), Workspace: topology.WorkspaceID(row.ID), Role: role, Expires: now.Add(ttl),
 	}
-	signed, err := token.Sign(signing(key), claims, now)
+	signed, err := token.Sign(tokenKey(key), claims, now)
 	if err != nil {
 		return nil, err
 	}
-	audit, index, err := a.n.propose(state.Note, whoAsks(ctx), state.NoteBody{Action: "token.issue", Object: strings.TrimSpace(row.ID + " " + role + " " + in.GetUserId() + " " + in.GetPurpose())})
+	audit, index, err := a.n.propose(state.Note, callerOf(ctx), state.NoteBody{Action: "token.issue", Object: strings.TrimSpace(row.ID + " " + role + " " + in.GetUserId() + " " + in.GetPurpose())})
 	if err != nil {
 		return nil, err
 	}

@@ -14,21 +14,21 @@ import (
 	"parley/placement"
 )
 
-// automatic is who asks for the moves that the placement policy makes.
-const automatic = "placement policy"
+// policyActor is who asks for the moves that the placement policy makes.
+const policyActor = "placement policy"
 
 const (
 	// A leader looks at its cells so many times before it believes what it sees, and then after each
 	// so many: normally that is half a minute, and ten seconds.
-	looksFirst  = 30
-	looksThen   = 10
-	movesAtOnce = 2
+	balanceWarmupPolls   = 30
+	balanceIntervalPolls = 10
+	maxConcurrentMoves   = 2
 )
 
-// keepBalanced carries out plans by itself, as the placement policy says, while this node leads.
-func (a *api) keepBalanced(ctx context.Context) {
-	look := a.n.cfg.GatherEvery
-	for wait := looksFirst * look; sleep.For(ctx, wait) == nil; wait = looksThen * look {
+// runBalancer carries out plans by itself, as the placement policy says, while this node leads.
+func (a *api) runBalancer(ctx context.Context) {
+	interval := a.n.cfg.GatherEvery
+	for wait := balanceWarmupPolls * interval; sleep.For(ctx, wait) == nil; wait = balanceIntervalPolls * interval {
 		if err := a.balance(ctx); err != nil && ctx.Err() == nil {
 			a.n.log.Warn("load is not spread now; trying again", "err", err)
 		}
@@ -41,17 +41,17 @@ func (a *api) balance(ctx context.Context) error {
 	if !p.Automatic || p.Halted != "" || !inWindow(p.Windows, now) {
 		return nil
 	}
-	lately, under, bad := a.movedLately(p, now)
-	if bad != "" {
-		_, _, err := a.n.propose(state.HaltPolicy, by{actor: automatic}, state.PolicyBody{Policy: state.Policy{Halted: bad}, Expected: p.Version})
+	recent, running, haltReason := a.recentMoves(p, now)
+	if haltReason != "" {
+		_, _, err := a.n.propose(state.HaltPolicy, callerInfo{actor: policyActor}, state.PolicyBody{Policy: state.Policy{Halted: haltReason}, Expected: p.Version})
 		return err
 	}
-	most := min(movesAtOnce-under, p.MovesPerHour-lately)
-	if most <= 0 {
+	limit := min(maxConcurrentMoves-running, p.MovesPerHour-recent)
+	if limit <= 0 {
 		return nil
 	}
-	for _, m := range a.plan(most, now).GetMoves() {
-		if err := a.carry(ctx, m, p); err != nil {
+	for _, m := range a.plan(limit, now).GetMoves() {
+		if err := a.startPlannedMove(ctx, m, p); err != nil {
 			return err
 		}
 	}
@@ -65,41 +65,41 @@ func inWindow(windows []string, now time.Time) bool {
 	})
 }
 
-// movedLately counts the policy's moves of the last hour, and those under way. bad is one that says
+// recentMoves counts the policy's moves of the last hour, and those under way. bad is one that says
 // that no other should follow.
-func (a *api) movedLately(p state.Policy, now time.Time) (lately, under int, bad string) {
+func (a *api) recentMoves(p state.Policy, now time.Time) (recent, running int, haltReason string) {
 	a.n.fsm.read(func(s *state.State) {
 		for n, m := range s.Moves {
-			if m.Actor != automatic {
+			if m.Actor != policyActor {
 				continue
 			}
 			if now.Sub(time.UnixMicro(m.Begun)) < time.Hour {
-				lately++
+				recent++
 			}
 			from, to, paused := m.Pause(now)
 			switch {
 			case !m.Over():
-				under++
+				running++
 			case n < p.Version: // an operator has seen it
 			case m.Phase == migration.Stayed:
-				bad = fmt.Sprintf("workspace %s stayed in cell %s: %s (migration %d)", m.Slug, m.From, m.Why, n)
+				haltReason = fmt.Sprintf("workspace %s stayed in cell %s: %s (migration %d)", m.Slug, m.From, m.Why, n)
 			case paused && to.Sub(from).Microseconds() > p.PauseMax:
-				bad = fmt.Sprintf("nobody was answered in workspace %s for %s (migration %d)", m.Slug, to.Sub(from), n)
+				haltReason = fmt.Sprintf("nobody was answered in workspace %s for %s (migration %d)", m.Slug, to.Sub(from), n)
 			}
 		}
 	})
-	return lately, under, bad
+	return recent, running, haltReason
 }
 
-// carry begins one move of a plan.
-func (a *api) carry(ctx context.Context, m *controlv1.PlannedMove, p state.Policy) error {
+// startPlannedMove begins one move of a plan.
+func (a *api) startPlannedMove(ctx context.Context, m *controlv1.PlannedMove, p state.Policy) error {
 	pace := migration.Pace{PauseMax: p.PauseMax}
-	for _, t := range movesNeed(pace) {
-		if err := a.known(ctx, t); err != nil {
+	for _, t := range moveEntryTypes(pace) {
+		if err := a.checkEntrySupport(ctx, t); err != nil {
 			return err
 		}
 	}
-	_, _, err := a.n.propose(state.BeginMove, by{actor: automatic}, state.MoveBody{ID: m.GetWorkspace(), To: m.GetTo(), Actor: automatic, Pace: pace})
+	_, _, err := a.n.propose(state.BeginMove, callerInfo{actor: policyActor}, state.MoveBody{ID: m.GetWorkspace(), To: m.GetTo(), Actor: policyActor, Pace: pace})
 	if problem.Is(err, problem.Conflict) || problem.Is(err, problem.Unavailable) || problem.Is(err, problem.NotFound) { // it has changed since
 		return nil
 	}

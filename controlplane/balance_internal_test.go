@@ -15,7 +15,7 @@ func TestMovedLately(t *testing.T) {
 	now := time.Date(2026, 12, 1, 10, 0, 0, 0, time.UTC)
 	us := func(d time.Duration) int64 { return now.Add(d).UnixMicro() }
 	over := func(ago, pause time.Duration, p migration.Phase) migration.Move {
-		return migration.Move{Actor: automatic, Phase: p, Begun: us(-ago), Switched: us(-ago), Decided: us(-ago + pause), Ended: us(-ago + pause), Why: "too little disk"}
+		return migration.Move{Actor: policyActor, Phase: p, Begun: us(-ago), Switched: us(-ago), Decided: us(-ago + pause), Ended: us(-ago + pause), Why: "too little disk"}
 	}
 	finished := over(25*time.Hour, time.Second, migration.Finished)
 	finished.Ended = us(-time.Hour) // when the old cell dropped its copy
@@ -25,20 +25,20 @@ func TestMovedLately(t *testing.T) {
 	a := &api{n: n}
 	n.fsm.state.Moves = map[uint64]migration.Move{
 		11: finished, 12: over(2*time.Hour, time.Second, migration.Moved), 13: over(time.Minute, time.Second, migration.Moved), 14: byHand,
-		15: {Actor: automatic, Phase: migration.Copying, Begun: us(-time.Second)},
+		15: {Actor: policyActor, Phase: migration.Copying, Begun: us(-time.Second)},
 	}
 	policy := state.Policy{PauseMax: 2_000_000, Version: 10}
-	if lately, under, bad := a.movedLately(policy, now); lately != 2 || under != 1 || bad != "" {
+	if lately, under, bad := a.recentMoves(policy, now); lately != 2 || under != 1 || bad != "" {
 		t.Errorf("%d in the last hour, %d under way, %q", lately, under, bad)
 	}
 	for says, m := range map[string]migration.Move{
 		"nobody was answered": over(time.Minute, 3*time.Second, migration.Moved), "too little disk": over(time.Minute, time.Second, migration.Stayed),
 	} {
 		n.fsm.state.Moves[16] = m
-		if _, _, bad := a.movedLately(policy, now); !strings.Contains(bad, says) || !strings.Contains(bad, "migration 16") {
+		if _, _, bad := a.recentMoves(policy, now); !strings.Contains(bad, says) || !strings.Contains(bad, "migration 16") {
 			t.Errorf("%q, not %q", bad, says)
 		}
-		if _, _, bad := a.movedLately(state.Policy{PauseMax: 2_000_000, Version: 17}, now); bad != "" {
+		if _, _, bad := a.recentMoves(state.Policy{PauseMax: 2_000_000, Version: 17}, now); bad != "" {
 			t.Errorf("after the policy was set again: %q", bad)
 		}
 	}

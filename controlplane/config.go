@@ -69,29 +69,29 @@ type Deps struct {
 }
 
 const (
-	electionNormal = time.Second
-	snapshotNormal = 8192
-	gatherNormal   = time.Second
+	defaultElectionTimeout   = time.Second
+	defaultSnapshotThreshold = 8192
+	defaultPollInterval      = time.Second
 )
 
 func (c Config) withDefaults() Config {
 	if c.Election == 0 {
-		c.Election = electionNormal
+		c.Election = defaultElectionTimeout
 	}
 	if c.SnapshotEvery == 0 {
-		c.SnapshotEvery = snapshotNormal
+		c.SnapshotEvery = defaultSnapshotThreshold
 	}
 	if c.GatherEvery == 0 {
-		c.GatherEvery = gatherNormal
+		c.GatherEvery = defaultPollInterval
 	}
 	return c
 }
 
 func (c Config) validate(d Deps) error {
-	var faults []error
+	var errs []error
 	check := func(ok bool, field, fault string) {
 		if !ok {
-			faults = append(faults, problem.Field(field, "%s", fault))
+			errs = append(errs, problem.Field(field, "%s", fault))
 		}
 	}
 	check(c.ID != "", "id", "is empty")
@@ -102,7 +102,7 @@ func (c Config) validate(d Deps) error {
 	_, ok := c.peer(c.ID)
 	check(ok, "peers", "must name this node, too")
 	check(d.Identity != nil, "identity", "is missing")
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
 func (c Config) peer(id string) (Peer, bool) {

@@ -3,7 +3,7 @@ package controlplane
 import "parley/controlplane/state"
 
 // Raw puts bytes into the log as they are.
-func (n *Node) Raw(b []byte) error { return n.raft.Apply(b, proposeMax).Error() }
+func (n *Node) Raw(b []byte) error { return n.raft.Apply(b, proposeTimeout).Error() }
 
 // State is a copy of what this node has applied.
 func (n *Node) State() *state.State {
@@ -17,7 +17,7 @@ func (n *Node) Snapshot() error { return n.raft.Snapshot().Error() }
 
 // KeyAhead and KeyLife are how long a key is known before it signs, and signs.
 const (
-	KeyAhead = keyAhead
-	KeyLife  = keyLife
-	TTLMax   = ttlMax
+	KeyAhead = keyLeadTime
+	KeyLife  = keyLifetime
+	TTLMax   = maxTokenTTL
 )

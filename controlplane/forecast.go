@@ -14,13 +14,13 @@ import (
 )
 
 const (
-	forecastMax = 2 * time.Second // a cell that takes longer to count is not waited for
-	askedAtOnce = 8
-	judgedBy    = 50 // moves
+	forecastTimeout     = 2 * time.Second // a cell that takes longer to count is not waited for
+	forecastConcurrency = 8
+	forecastSampleSize  = 50 // moves
 )
 
 // forecast is what a move of a workspace will be like; nil if its cell can't tell.
-func (a *api) forecast(ctx context.Context, w state.Workspace, last pastMoves) *controlv1.MoveForecast {
+func (a *api) forecast(ctx context.Context, w state.Workspace, last moveStats) *controlv1.MoveForecast {
 	l := a.n.lead
 	l.mu.Lock()
 	orders := l.orders
@@ -28,26 +28,26 @@ func (a *api) forecast(ctx context.Context, w state.Workspace, last pastMoves) *
 	if orders == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, forecastMax)
+	ctx, cancel := context.WithTimeout(ctx, forecastTimeout)
 	defer cancel()
-	is, err := orders.Order(ctx, migration.Move{Workspace: w.ID, From: w.Cell}, w.Cell, cellapi.MoveOrder{Step: cellapi.StepSize})
-	if err != nil || is.Size == nil {
+	res, err := orders.Order(ctx, migration.Move{Workspace: w.ID, From: w.Cell}, w.Cell, cellapi.MoveOrder{Step: cellapi.StepSize})
+	if err != nil || res.Size == nil {
 		a.n.log.Debug("a cell does not tell how large a workspace is", "workspace", w.ID, "cell", w.Cell, "err", err)
 		return nil
 	}
 	return &controlv1.MoveForecast{
-		Channels: is.Size.Channels, Changes: is.Size.Changes, Bytes: is.Size.Bytes,
-		CopyUs: int64(last.perByte * float64(is.Size.Bytes)), PauseUs: last.pause,
+		Channels: res.Size.Channels, Changes: res.Size.Changes, Bytes: res.Size.Bytes,
+		CopyUs: int64(last.perByte * float64(res.Size.Bytes)), PauseUs: last.pause,
 	}
 }
 
-// pastMoves is what there is to learn from the last moves.
-type pastMoves struct {
+// moveStats is what there is to learn from the last moves.
+type moveStats struct {
 	perByte float64 // µs that a byte took to copy
 	pause   int64   // µs for which nobody was answered in half of them
 }
 
-func (n *Node) lastMoves() pastMoves {
+func (n *Node) recentMoveStats() moveStats {
 	var last []migration.Move
 	n.fsm.read(func(s *state.State) {
 		for _, m := range s.Moves {
@@ -57,10 +57,10 @@ func (n *Node) lastMoves() pastMoves {
 		}
 	})
 	if len(last) == 0 {
-		return pastMoves{}
+		return moveStats{}
 	}
 	slices.SortFunc(last, func(a, b migration.Move) int { return cmp.Compare(b.Number, a.Number) })
-	last = last[:min(len(last), judgedBy)]
+	last = last[:min(len(last), forecastSampleSize)]
 	var bytes, took float64
 	pauses := make([]int64, len(last))
 	for i, m := range last {
@@ -69,16 +69,16 @@ func (n *Node) lastMoves() pastMoves {
 		pauses[i] = to.Sub(from).Microseconds()
 	}
 	slices.Sort(pauses)
-	return pastMoves{perByte: took / bytes, pause: pauses[len(pauses)/2]}
+	return moveStats{perByte: took / bytes, pause: pauses[len(pauses)/2]}
 }
 
-// forecasts adds to a plan what its moves will be like.
-func (a *api) forecasts(ctx context.Context, p *controlv1.PlanRebalanceResponse) {
-	ctx, cancel := context.WithTimeout(ctx, forecastMax)
+// addForecasts adds to a plan what its moves will be like.
+func (a *api) addForecasts(ctx context.Context, p *controlv1.PlanRebalanceResponse) {
+	ctx, cancel := context.WithTimeout(ctx, forecastTimeout)
 	defer cancel()
-	next, last := make(chan *controlv1.PlannedMove), a.n.lastMoves()
+	next, last := make(chan *controlv1.PlannedMove), a.n.recentMoveStats()
 	var work sync.WaitGroup
-	for range min(askedAtOnce, len(p.GetMoves())) {
+	for range min(forecastConcurrency, len(p.GetMoves())) {
 		work.Go(func() {
 			for m := range next {
 				if w, err := a.workspace(m.GetWorkspace()); err == nil {

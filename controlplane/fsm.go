@@ -17,10 +17,10 @@ import (
 
 // change is what an entry changed, for watchers and the publisher.
 type change struct {
-	index        uint64
-	kind, id     string
-	action       string
-	nothingKnown bool // a restore: anything may have changed
+	index    uint64
+	kind, id string
+	action   string
+	reset    bool // a restore: anything may have changed
 }
 
 // changesMax is how many changes are remembered at least, and twice that at most:
@@ -34,51 +34,51 @@ type fsm struct {
 	state   *state.State
 	stopped error         // why nothing is applied any more (P3)
 	halt    chan struct{} // closed with stopped
-	grown   chan struct{} // closed and renewed by each change
+	changed chan struct{} // closed and renewed by each change
 	changes []change      // the last ones, rising
 	since   uint64        // every change after this index is among them
 }
 
 func newFSM() *fsm {
-	return &fsm{state: state.New(), halt: make(chan struct{}), grown: make(chan struct{})}
+	return &fsm{state: state.New(), halt: make(chan struct{}), changed: make(chan struct{})}
 }
 
-// applied is an entry's outcome.
-type applied struct{ err error }
+// applyResult is an entry's outcome.
+type applyResult struct{ err error }
 
 // Apply implements raft.FSM.
 func (f *fsm) Apply(l *raft.Log) any {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.stopped != nil {
-		return applied{f.stopped}
+		return applyResult{f.stopped}
 	}
 	e, err := state.DecodeEntry(l.Data)
 	if err != nil {
 		f.stopped = fmt.Errorf("entry %d: %w", l.Index, err)
 		close(f.halt)
-		return applied{f.stopped}
+		return applyResult{f.stopped}
 	}
 	if err := f.state.Apply(l.Index, e); err != nil {
-		return applied{err}
+		return applyResult{err}
 	}
 	if e.Type == state.Note {
-		return applied{} // nothing that anybody waits for
+		return applyResult{} // nothing that anybody waits for
 	}
 	kind, action, _ := strings.Cut(string(e.Type), ".")
-	f.note(change{index: l.Index, kind: kind, action: action, id: objectID(e)})
-	return applied{}
+	f.recordChange(change{index: l.Index, kind: kind, action: action, id: objectID(e)})
+	return applyResult{}
 }
 
-// note remembers a change and wakes who waits. The caller holds f.mu.
-func (f *fsm) note(c change) {
+// recordChange remembers a change and wakes who waits. The caller holds f.mu.
+func (f *fsm) recordChange(c change) {
 	f.changes = append(f.changes, c)
 	if over := len(f.changes) - changesMax; over >= changesMax {
 		f.since = f.changes[over-1].index
 		f.changes = slices.Clone(f.changes[over:]) // readers hold the old ones
 	}
-	close(f.grown)
-	f.grown = make(chan struct{})
+	close(f.changed)
+	f.changed = make(chan struct{})
 }
 
 // Snapshot implements raft.FSM.
@@ -102,23 +102,23 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.state, f.changes, f.since = s, nil, s.Index
-	f.note(change{index: s.Index, nothingKnown: true})
+	f.recordChange(change{index: s.Index, reset: true})
 	return nil
 }
 
-// why is the error that stopped it, if one has.
-func (f *fsm) why() error {
+// err is the error that stopped it, if one has.
+func (f *fsm) err() error {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.stopped
 }
 
-// growing is closed at the next change. Take it before reading, so that no change
+// nextChange is closed at the next change. Take it before reading, so that no change
 // is missed.
-func (f *fsm) growing() <-chan struct{} {
+func (f *fsm) nextChange() <-chan struct{} {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	return f.grown
+	return f.changed
 }
 
 // read gives what do needs of the state.
@@ -128,9 +128,9 @@ func (f *fsm) read(do func(s *state.State)) {
 	do(f.state)
 }
 
-// after is the changes after an index, and what to wait for; ok is false if they
+// changesAfter is the changes after an index, and what to wait for; ok is false if they
 // are no longer known.
-func (f *fsm) after(index uint64) (cs []change, grown <-chan struct{}, ok bool) {
+func (f *fsm) changesAfter(index uint64) (cs []change, changed <-chan struct{}, ok bool) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	i, found := slices.BinarySearchFunc(f.changes, index, func(c change, index uint64) int { return cmp.Compare(c.index, index) })
@@ -138,7 +138,7 @@ func (f *fsm) after(index uint64) (cs []change, grown <-chan struct{}, ok bool) 
 		i++
 	}
 	cs = slices.Clip(f.changes[i:])
-	return cs, f.grown, index >= f.since && (len(cs) == 0 || !cs[0].nothingKnown)
+	return cs, f.changed, index >= f.since && (len(cs) == 0 || !cs[0].reset)
 }
 
 type fsmSnapshot struct{ state *state.State }

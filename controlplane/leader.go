@@ -26,27 +26,27 @@ import (
 type leader struct {
 	n *Node
 
-	signings sync.Mutex
+	signedMu sync.Mutex
 	signed   map[string]token.Key // by kid, as published
 
-	mu         sync.Mutex                   // locked before the state, never after
-	seen       map[string]sighting          // by region, since this node leads
-	recalled   map[string]sighting          // by region: what an earlier leader had published
-	sightings  uint64                       // counts changes of the two
-	moved      chan struct{}                // closed and renewed with sightings
-	published  map[string]uint64            // by region: the index its etcd reflects
-	conditions map[string]regions.Condition // by region: how full its etcd is
-	uses       map[string]int64             // by operator token: when it was used, unless the log knows
-	driver     *migration.Driver            // nil while this node does not lead
-	orders     *MoveOrders                  // nil as long
+	mu            sync.Mutex                   // locked before the state, never after
+	seen          map[string]regionStatus      // by region, since this node leads
+	inherited     map[string]regionStatus      // by region: what an earlier leader had published
+	statusVersion uint64                       // counts changes of the two
+	statusChanged chan struct{}                // closed and renewed with sightings
+	published     map[string]uint64            // by region: the index its etcd reflects
+	conditions    map[string]regions.Condition // by region: how full its etcd is
+	uses          map[string]int64             // by operator token: when it was used, unless the log knows
+	driver        *migration.Driver            // nil while this node does not lead
+	orders        *MoveOrders                  // nil as long
 
 	trends  trends
 	balance func(context.Context) // spreads load by itself
-	convoys func(context.Context) // moves many workspaces for an operator
+	batches func(context.Context) // moves many workspaces for an operator
 }
 
-// sighting is what lives in a region, as its etcd last told.
-type sighting struct {
+// regionStatus is what lives in a region, as its etcd last told.
+type regionStatus struct {
 	edges    []regions.Edge
 	gateways map[topology.CellID][]regions.Gateway
 	loads    []regions.Load
@@ -54,35 +54,35 @@ type sighting struct {
 }
 
 func newLeader(n *Node) *leader {
-	l := &leader{n: n, moved: make(chan struct{})}
-	l.forget()
+	l := &leader{n: n, statusChanged: make(chan struct{})}
+	l.reset()
 	return l
 }
 
-// forget drops what was seen while this node led: it is old when it leads again.
-func (l *leader) forget() {
+// reset drops what was seen while this node led: it is old when it leads again.
+func (l *leader) reset() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.seen, l.recalled, l.published = map[string]sighting{}, map[string]sighting{}, map[string]uint64{}
+	l.seen, l.inherited, l.published = map[string]regionStatus{}, map[string]regionStatus{}, map[string]uint64{}
 	l.conditions = map[string]regions.Condition{}
 }
 
-// forgetRegion drops what was seen of a region that is no longer published to; of
+// dropRegion drops what was seen of a region that is no longer published to; of
 // one that was deleted also what an earlier leader knew, and the others are told.
-func (l *leader) forgetRegion(id string, deleted bool) {
+func (l *leader) dropRegion(id string, deleted bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.seen, id)
 	delete(l.published, id)
 	delete(l.conditions, id)
 	if deleted {
-		delete(l.recalled, id)
-		l.stir()
+		delete(l.inherited, id)
+		l.notifyStatusChange()
 	}
 }
 
-// follow runs the tasks while this node leads, until ctx ends.
-func (l *leader) follow(ctx context.Context, elected <-chan bool) {
+// run runs the tasks while this node leads, until ctx ends.
+func (l *leader) run(ctx context.Context, elected <-chan bool) {
 	stop := func() {}
 	defer func() { stop() }()
 	for {
@@ -104,23 +104,23 @@ func (l *leader) follow(ctx context.Context, elected <-chan bool) {
 // ends them and waits.
 func (l *leader) start(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	l.forget()
+	l.reset()
 	var tasks sync.WaitGroup
 	tasks.Go(func() {
 		if !l.catchUp(ctx) {
 			return
 		}
-		tasks.Go(func() { l.keepKeys(ctx) })
-		tasks.Go(func() { l.keepPublishing(ctx) })
-		tasks.Go(func() { l.keepOrdering(ctx) })
-		tasks.Go(func() { l.keepMoving(ctx) })
+		tasks.Go(func() { l.runKeyRotation(ctx) })
+		tasks.Go(func() { l.runPublishers(ctx) })
+		tasks.Go(func() { l.runCommands(ctx) })
+		tasks.Go(func() { l.runMoves(ctx) })
 		tasks.Go(func() { l.balance(ctx) })
-		tasks.Go(func() { l.convoys(ctx) })
+		tasks.Go(func() { l.batches(ctx) })
 	})
 	return func() {
 		cancel()
 		tasks.Wait()
-		l.forget()
+		l.reset()
 	}
 }
 
@@ -138,20 +138,20 @@ func (l *leader) catchUp(ctx context.Context) bool {
 // that every edge has it by then, also after days without etcd. A key's tokens
 // outlive it by their own life at most, and so does its public half.
 const (
-	keyLife    = 90 * 24 * time.Hour
-	keyAhead   = 7 * 24 * time.Hour
-	keysLook   = time.Hour
-	retryPause = time.Second
+	keyLifetime      = 90 * 24 * time.Hour
+	keyLeadTime      = 7 * 24 * time.Hour
+	keyCheckInterval = time.Hour
+	retryDelay       = time.Second
 )
 
-// keepKeys initialises the cluster once and has the next signing key ready in time.
-func (l *leader) keepKeys(ctx context.Context) {
+// runKeyRotation initialises the cluster once and has the next signing key ready in time.
+func (l *leader) runKeyRotation(ctx context.Context) {
 	for {
-		err := l.tendKeys()
-		wait := keysLook
+		err := l.rotateKeys()
+		wait := keyCheckInterval
 		if err != nil {
 			l.n.log.Warn("signing keys not tended; trying again", "err", err)
-			wait = retryPause
+			wait = retryDelay
 		}
 		if sleep.For(ctx, wait) != nil {
 			return
@@ -159,7 +159,7 @@ func (l *leader) keepKeys(ctx context.Context) {
 	}
 }
 
-func (l *leader) tendKeys() error {
+func (l *leader) rotateKeys() error {
 	if err := l.n.linearizable(); err != nil {
 		return err
 	}
@@ -173,14 +173,14 @@ func (l *leader) tendKeys() error {
 			if len(k.Seed) > 0 {
 				last = max(last, k.NotAfter)
 			}
-			if time.UnixMicro(k.NotAfter).Add(ttlMax).Before(now) {
+			if time.UnixMicro(k.NotAfter).Add(maxTokenTTL).Before(now) {
 				old = append(old, kid)
 			}
 		}
-		next = initialised && time.UnixMicro(last).Add(-keyAhead-keysLook).Before(now) // a look early, so that no look is late
+		next = initialised && time.UnixMicro(last).Add(-keyLeadTime-keyCheckInterval).Before(now) // a look early, so that no look is late
 	})
 	if !initialised {
-		_, _, err := l.n.propose(state.Initialise, by{}, l.firstEntry(now))
+		_, _, err := l.n.propose(state.Initialise, callerInfo{}, l.firstEntry(now))
 		return err
 	}
 	if next {
@@ -188,15 +188,15 @@ func (l *leader) tendKeys() error {
 		if err != nil {
 			return err
 		}
-		if _, _, err := l.n.propose(state.AddKey, by{}, k); err != nil {
+		if _, _, err := l.n.propose(state.AddKey, callerInfo{}, k); err != nil {
 			return err
 		}
 	}
-	if err := l.writeUses(); err != nil {
+	if err := l.flushTokenUses(); err != nil {
 		return err
 	}
 	for _, kid := range old {
-		if _, _, err := l.n.propose(state.DropKey, by{}, state.RevokeBody{ID: kid}); err != nil {
+		if _, _, err := l.n.propose(state.DropKey, callerInfo{}, state.RevokeBody{ID: kid}); err != nil {
 			return err
 		}
 	}
@@ -225,7 +225,7 @@ func newSigningKey(from time.Time) (state.SigningKey, error) {
 		return state.SigningKey{}, err
 	}
 	return state.SigningKey{
-		KID: ulid.Make().String(), Seed: seed, NotBefore: from.UnixMicro(), NotAfter: from.Add(keyLife).UnixMicro(),
+		KID: ulid.Make().String(), Seed: seed, NotBefore: from.UnixMicro(), NotAfter: from.Add(keyLifetime).UnixMicro(),
 	}, nil
 }
 
@@ -236,8 +236,8 @@ func newSecret() string {
 	return "pot_" + new(big.Int).SetBytes(b).Text(62)
 }
 
-// signing is a state's key as package token has it.
-func signing(k state.SigningKey) token.Key {
+// tokenKey is a state's key as package token has it.
+func tokenKey(k state.SigningKey) token.Key {
 	out := token.Key{KID: k.KID, Public: k.Public, NotBefore: time.UnixMicro(k.NotBefore), NotAfter: time.UnixMicro(k.NotAfter)}
 	if len(k.Seed) > 0 {
 		out.Private = ed25519.NewKeyFromSeed(k.Seed)
@@ -246,16 +246,16 @@ func signing(k state.SigningKey) token.Key {
 	return out
 }
 
-// see notes what lives in a region. Where all edges of the region, or all gateways
+// observe notes what lives in a region. Where all edges of the region, or all gateways
 // of a cell, are gone at once, those that were there last are kept: an etcd that was
 // wiped, or a cell that is cut off from it, looks the same, and silence is not death.
-func (l *leader) see(region string, s sighting) {
-	l.trends.note(s.loads)
+func (l *leader) observe(region string, s regionStatus) {
+	l.trends.record(s.loads)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	old, known := l.seen[region]
 	if !known {
-		old = l.recalled[region]
+		old = l.inherited[region]
 	}
 	if len(s.edges) == 0 {
 		s.edges = old.edges
@@ -269,22 +269,22 @@ func (l *leader) see(region string, s sighting) {
 	if known && slices.Equal(old.edges, s.edges) && maps.EqualFunc(old.gateways, s.gateways, slices.Equal) {
 		return
 	}
-	l.stir()
+	l.notifyStatusChange()
 }
 
-// stir wakes who waits for what lives. The caller holds l.mu.
-func (l *leader) stir() {
-	l.sightings++
-	close(l.moved)
-	l.moved = make(chan struct{})
+// notifyStatusChange wakes who waits for what lives. The caller holds l.mu.
+func (l *leader) notifyStatusChange() {
+	l.statusVersion++
+	close(l.statusChanged)
+	l.statusChanged = make(chan struct{})
 }
 
-// recall takes what an etcd holds of an earlier leader's publication for what lives
+// inherit takes what an etcd holds of an earlier leader's publication for what lives
 // in regions that were not looked at yet: without it, a leader that can't reach one
 // region's etcd would tell the other regions that nothing lives there.
-func (l *leader) recall(cells []regions.Cell, edges []regions.Edge) {
-	found := map[string]sighting{}
-	of := func(region topology.RegionID) sighting {
+func (l *leader) inherit(cells []regions.Cell, edges []regions.Edge) {
+	found := map[string]regionStatus{}
+	of := func(region topology.RegionID) regionStatus {
 		s, ok := found[string(region)]
 		if !ok {
 			s.gateways = map[topology.CellID][]regions.Gateway{}
@@ -307,23 +307,23 @@ func (l *leader) recall(cells []regions.Cell, edges []regions.Edge) {
 	defer l.mu.Unlock()
 	fresh := false
 	for region, s := range found {
-		if _, ok := l.recalled[region]; !ok {
-			l.recalled[region] = s
+		if _, ok := l.inherited[region]; !ok {
+			l.inherited[region] = s
 			fresh = true
 		}
 	}
 	if fresh {
-		l.stir()
+		l.notifyStatusChange()
 	}
 }
 
-// union is the edges of all regions that are known, and each cell's gateways. What
+// liveEndpoints is the edges of all regions that are known, and each cell's gateways. What
 // lived in a region or cell that was deleted since may still be among what was seen.
-func (l *leader) union() (edges []regions.Edge, gateways map[topology.CellID][]regions.Gateway, n uint64, moved <-chan struct{}) {
+func (l *leader) liveEndpoints() (edges []regions.Edge, gateways map[topology.CellID][]regions.Gateway, n uint64, changed <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	gateways = map[topology.CellID][]regions.Gateway{}
-	known := maps.Clone(l.recalled)
+	known := maps.Clone(l.inherited)
 	maps.Copy(known, l.seen)
 	l.n.fsm.read(func(s *state.State) {
 		for _, r := range slices.Sorted(maps.Keys(known)) {
@@ -338,11 +338,11 @@ func (l *leader) union() (edges []regions.Edge, gateways map[topology.CellID][]r
 			}
 		}
 	})
-	return edges, gateways, l.sightings, l.moved
+	return edges, gateways, l.statusVersion, l.statusChanged
 }
 
-// reportMax is how old a cell's report may be before the cell counts as silent.
-const reportMax = 30 * time.Second
+// loadReportTTL is how old a cell's report may be before the cell counts as silent.
+const loadReportTTL = 30 * time.Second
 
 // loads are the cells' reports that are not old.
 func (l *leader) loads() map[topology.CellID]regions.Load {
@@ -351,7 +351,7 @@ func (l *leader) loads() map[topology.CellID]regions.Load {
 	out := map[topology.CellID]regions.Load{}
 	for _, s := range l.seen {
 		for _, load := range s.loads {
-			if l.n.deps.Now().Sub(load.At) < reportMax {
+			if l.n.deps.Now().Sub(load.At) < loadReportTTL {
 				out[load.Cell] = load
 			}
 		}

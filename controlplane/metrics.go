@@ -59,32 +59,32 @@ func (n *Node) register(r *prometheus.Registry) error {
 	var errs []error
 	for _, c := range []prometheus.Collector{
 		n.metrics.proposals, n.metrics.moves, n.metrics.pauses,
-		gauge("moves", "Moves of workspaces that are under way.", n.moving),
-		gauge("is_leader", "1 on the leader.", func() float64 { return one(n.raft.State() == raft.Leader) }),
-		gauge("disk_stalls", "1 while a write to the Raft log takes too long.", func() float64 { return one(n.stall.is()) }),
+		gauge("moves", "Moves of workspaces that are under way.", n.activeMoves),
+		gauge("is_leader", "1 on the leader.", func() float64 { return boolToFloat(n.raft.State() == raft.Leader) }),
+		gauge("disk_stalls", "1 while a write to the Raft log takes too long.", func() float64 { return boolToFloat(n.stall.active()) }),
 		gauge("term", "Raft's term.", func() float64 { return float64(n.raft.CurrentTerm()) }),
 		gauge("commit_index", "The last entry that is committed.", func() float64 { return float64(n.raft.CommitIndex()) }),
 		gauge("applied_index", "The last entry that the state has.", func() float64 { return float64(n.raft.AppliedIndex()) }),
 		gauge("snapshot_index", "The last entry that a snapshot has.", stat("last_snapshot_index")),
 		gauge("fsm_pending", "Entries that wait to be applied.", stat("fsm_pending")),
-		newSights(n), pauses.NewCollector(n.deps.Now, n.movePauses),
+		newLeaderCollector(n), pauses.NewCollector(n.deps.Now, n.movePauses),
 	} {
 		errs = append(errs, r.Register(c))
 	}
 	return errors.Join(errs...)
 }
 
-// moving counts the moves that are not over.
-func (n *Node) moving() (count float64) {
+// activeMoves counts the moves that are not over.
+func (n *Node) activeMoves() (count float64) {
 	n.fsm.read(func(s *state.State) {
 		for _, m := range s.Moves {
-			count += one(!m.Over())
+			count += boolToFloat(!m.Over())
 		}
 	})
 	return count
 }
 
-func one(b bool) float64 {
+func boolToFloat(b bool) float64 {
 	if b {
 		return 1
 	}

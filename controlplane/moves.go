@@ -12,30 +12,30 @@ import (
 	"parley/regions"
 )
 
-// keepMoving carries moves out while this node leads.
-func (l *leader) keepMoving(ctx context.Context) {
+// runMoves carries moves out while this node leads.
+func (l *leader) runMoves(ctx context.Context) {
 	requests := link.NewRequests(l.n.deps.Identity.Client(pki.RoleGateway), l.n.deps.Net)
 	defer func() { _ = requests.Close() }() // nothing is under way
 	orders := NewMoveOrders(requests, func() map[topology.CellID][]regions.Gateway {
-		_, gateways, _, _ := l.union()
+		_, gateways, _, _ := l.liveEndpoints()
 		return gateways
 	})
 	orders.Tracer = l.n.deps.Tracer
-	d := migration.NewDriver(&moving{leader: l, MoveOrders: orders}, l.n.log)
-	l.drives(d, orders)
-	defer l.drives(nil, nil)
+	d := migration.NewDriver(&moveEnv{leader: l, MoveOrders: orders}, l.n.log)
+	l.setDriver(d, orders)
+	defer l.setDriver(nil, nil)
 	d.Run(ctx)
 }
 
-// drives notes who knows how far moves are, and who asks cells about workspaces.
-func (l *leader) drives(d *migration.Driver, o *MoveOrders) {
+// setDriver notes who knows how far moves are, and who asks cells about workspaces.
+func (l *leader) setDriver(d *migration.Driver, o *MoveOrders) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.driver, l.orders = d, o
 }
 
-// known is what the cells have said of a move last.
-func (l *leader) known(number uint64) migration.Known {
+// moveProgress is what the cells have said of a move last.
+func (l *leader) moveProgress(number uint64) migration.Known {
 	l.mu.Lock()
 	d := l.driver
 	l.mu.Unlock()
@@ -45,31 +45,31 @@ func (l *leader) known(number uint64) migration.Known {
 	return d.Known(number)
 }
 
-// moving implements migration.World.
-type moving struct {
+// moveEnv implements migration.World.
+type moveEnv struct {
 	*leader
 	*MoveOrders
 }
 
 // Moves implements migration.World.
-func (w *moving) Moves(do func(all map[uint64]migration.Move)) (changed <-chan struct{}) {
-	changed = w.n.fsm.growing()
+func (w *moveEnv) Moves(do func(all map[uint64]migration.Move)) (changed <-chan struct{}) {
+	changed = w.n.fsm.nextChange()
 	w.n.fsm.read(func(s *state.State) { do(s.Moves) })
 	return changed
 }
 
 // Move implements migration.World.
-func (w *moving) Move(number uint64) (m migration.Move, known bool, changed <-chan struct{}) {
-	changed = w.n.fsm.growing()
+func (w *moveEnv) Move(number uint64) (m migration.Move, known bool, changed <-chan struct{}) {
+	changed = w.n.fsm.nextChange()
 	w.n.fsm.read(func(s *state.State) { m, known = s.Moves[number] })
 	return m, known, changed
 }
 
 // Record implements migration.World. What became of a move is told in the audit log as its
 // actor's.
-func (w *moving) Record(_ context.Context, a migration.Advance) error {
+func (w *moveEnv) Record(_ context.Context, a migration.Advance) error {
 	m, _, _ := w.Move(a.Number)
-	who := by{}
+	who := callerInfo{}
 	if a.To != migration.Switching && a.To != migration.Stayed {
 		who.actor = m.Actor
 	}

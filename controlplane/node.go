@@ -30,11 +30,11 @@ type Node struct {
 	raft *raft.Raft // set by Run
 	lead *leader    // set by Run
 	// stall is whether the disk of the Raft log stalls.
-	stall   *stall
-	metrics *metrics
-	up      atomic.Bool // raft is set
-	began   time.Time   // set by Run
-	unheard unheard
+	stall     *stall
+	metrics   *metrics
+	up        atomic.Bool // raft is set
+	startedAt time.Time   // set by Run
+	contacts  contactTracker
 	// caughtUp is the term in which this node, leading, has applied everything
 	// that was committed in the terms before.
 	caughtUp atomic.Uint64
@@ -60,12 +60,12 @@ func New(cfg Config, deps Deps) (*Node, error) {
 
 // Bounds of Raft's work.
 const (
-	snapshotsKept = 3
-	connsPerPeer  = 3
-	ioMax         = 5 * time.Second
-	proposeMax    = 5 * time.Second
-	leaderWait    = 30 * time.Second
-	notifications = 16
+	snapshotsKept    = 3
+	connsPerPeer     = 3
+	raftIOTimeout    = 5 * time.Second
+	proposeTimeout   = 5 * time.Second
+	leaderWait       = 30 * time.Second
+	notifyBufferSize = 16
 )
 
 // Run joins the others, serves the API, and calls ready once there is a leader. It
@@ -78,13 +78,13 @@ func (n *Node) Run(ctx context.Context, ready func()) (err error) {
 	}
 	defer func() { err = errors.Join(err, stopRaft()) }()
 	run, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	n.began = n.deps.Now()
-	n.unheard.watch(n.raft)
+	n.startedAt = n.deps.Now()
+	n.contacts.watch(n.raft)
 	n.lead = newLeader(n)
 	api := n.newAPI()
-	n.lead.balance, n.lead.convoys = api.keepBalanced, api.keepConvoys
+	n.lead.balance, n.lead.batches = api.runBalancer, api.runBatches
 	led := make(chan struct{})
-	go func() { defer close(led); n.lead.follow(run, elected) }()
+	go func() { defer close(led); n.lead.run(run, elected) }()
 	served := make(chan error, 1)
 	listening := make(chan struct{})
 	go func() { served <- api.run(run, func() { close(listening) }) }()
@@ -101,7 +101,7 @@ func (n *Node) Run(ctx context.Context, ready func()) (err error) {
 		return err
 	}
 	if n.cfg.OneProcess {
-		if err := n.hearSeldom(); err != nil {
+		if err := n.slowHeartbeats(); err != nil {
 			return err
 		}
 	}
@@ -110,7 +110,7 @@ func (n *Node) Run(ctx context.Context, ready func()) (err error) {
 	case <-ctx.Done():
 		return nil
 	case <-n.fsm.halt:
-		return n.fsm.why()
+		return n.fsm.err()
 	case err := <-served:
 		served <- nil
 		return err
@@ -123,7 +123,7 @@ func (n *Node) startRaft() (stop func() error, elected <-chan bool, err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, nil, problem.Wrap(err, problem.Internal, "the directory %s can't be made", dir)
 	}
-	if err := removeLeftovers(n.cfg.Dir); err != nil {
+	if err := removeRestoreFiles(n.cfg.Dir); err != nil {
 		return nil, nil, problem.Wrap(err, problem.Internal, "what a restore left in %s can't be removed", n.cfg.Dir)
 	}
 	full := disk.NewPatience(n.log.With("dir", dir))
@@ -141,10 +141,10 @@ func (n *Node) startRaft() (stop func() error, elected <-chan bool, err error) {
 		return nil, nil, errors.Join(err, log.Close())
 	}
 	transport := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: layer, MaxPool: connsPerPeer, Timeout: ioMax, Logger: logger,
+		Stream: layer, MaxPool: connsPerPeer, Timeout: raftIOTimeout, Logger: logger,
 	})
 	watched := &watchedLog{LogStore: log, node: n.cfg.ID, full: full, busy: make(chan struct{}, 1)}
-	notify := make(chan bool, notifications)
+	notify := make(chan bool, notifyBufferSize)
 	conf := n.raftConfig(notify)
 	conf.Logger = logger
 	if err = n.bootstrap(log, snaps, transport, conf); err == nil {
@@ -155,7 +155,7 @@ func (n *Node) startRaft() (stop func() error, elected <-chan bool, err error) {
 	}
 	watching, unwatch := context.WithCancel(context.Background())
 	watcher := make(chan struct{})
-	go func() { defer close(watcher); n.watch(watching, watched, layer) }()
+	go func() { defer close(watcher); n.monitorDisk(watching, watched, layer) }()
 	return func() error {
 		unwatch()
 		<-watcher
@@ -164,7 +164,7 @@ func (n *Node) startRaft() (stop func() error, elected <-chan bool, err error) {
 				n.log.Info("leadership was not handed over", "err", err)
 			}
 		}
-		err := end(n.raft, full)
+		err := shutdownRaft(n.raft, full)
 		transport.CloseStreams() // those to peers; Close leaves them open
 		if err != nil {
 			return errors.Join(err, transport.Close()) // the log is in use
@@ -189,9 +189,9 @@ func (n *Node) raftConfig(notify chan bool) *raft.Config {
 	return c
 }
 
-// hearSeldom has heartbeats come every 0.3 to 0.6 of the first election's time, which stays
+// slowHeartbeats has heartbeats come every 0.3 to 0.6 of the first election's time, which stays
 // below the leader's lease.
-func (n *Node) hearSeldom() error {
+func (n *Node) slowHeartbeats() error {
 	c := n.raft.ReloadableConfig()
 	c.HeartbeatTimeout, c.ElectionTimeout = 3*n.cfg.Election, 3*n.cfg.Election
 	if err := n.raft.ReloadConfig(c); err != nil {
@@ -225,8 +225,8 @@ func (n *Node) waitForLeader(ctx context.Context, listening <-chan struct{}, ser
 	}
 	limit := time.NewTimer(leaderWait)
 	defer limit.Stop()
-	look := time.NewTicker(n.cfg.Election / 20)
-	defer look.Stop()
+	poll := time.NewTicker(n.cfg.Election / 20)
+	defer poll.Stop()
 	for {
 		_, id := n.raft.LeaderWithID()
 		known := false
@@ -235,11 +235,11 @@ func (n *Node) waitForLeader(ctx context.Context, listening <-chan struct{}, ser
 			return nil
 		}
 		select {
-		case <-look.C:
+		case <-poll.C:
 		case <-ctx.Done():
 			return nil
 		case <-n.fsm.halt:
-			return n.fsm.why()
+			return n.fsm.err()
 		case <-limit.C:
 			n.log.Warn("no leader yet; serving what needs none", "dur", leaderWait)
 			return nil
@@ -247,8 +247,8 @@ func (n *Node) waitForLeader(ctx context.Context, listening <-chan struct{}, ser
 	}
 }
 
-// by is who asks for a change, and from where.
-type by struct {
+// callerInfo is who asks for a change, and from where.
+type callerInfo struct {
 	actor, from string
 	token       string // id of the operator token
 	console     bool   // by a session of the console, or its key
@@ -257,7 +257,7 @@ type by struct {
 
 // propose puts an entry into the log and waits until it is applied here. The audit
 // id is the entry's.
-func (n *Node) propose(t state.Type, who by, body any) (audit string, index uint64, err error) {
+func (n *Node) propose(t state.Type, who callerInfo, body any) (audit string, index uint64, err error) {
 	e, err := state.NewEntry(t, n.deps.Now(), body)
 	if err != nil {
 		return "", 0, err
@@ -270,14 +270,14 @@ func (n *Node) propose(t state.Type, who by, body any) (audit string, index uint
 	if err != nil {
 		return "", 0, problem.Wrap(err, problem.Internal, "the entry can't be encoded")
 	}
-	f := n.raft.Apply(b, proposeMax)
+	f := n.raft.Apply(b, proposeTimeout)
 	began := time.Now()
 	err = n.await(f)
 	n.metrics.proposals.WithLabelValues(outcome(err)).Observe(time.Since(began).Seconds())
 	if err != nil {
 		return "", 0, raftError(err)
 	}
-	if a, ok := f.Response().(applied); ok && a.err != nil {
+	if a, ok := f.Response().(applyResult); ok && a.err != nil {
 		return "", 0, a.err
 	}
 	return e.Audit, f.Index(), nil
@@ -293,7 +293,7 @@ func outcome(err error) string {
 func raftError(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrEnqueueTimeout), errors.Is(err, raft.ErrLeadershipTransferInProgress), errors.Is(err, raft.ErrRaftShutdown):
-		return notLeading(err)
+		return errNotLeader(err)
 	default: // leadership lost: it may have been committed
 		return problem.Wrap(err, problem.Unknown, "the control plane lost its leader on the way; look whether the change is there")
 	}
@@ -306,20 +306,20 @@ func raftError(err error) error {
 func (n *Node) linearizable() error {
 	term := n.raft.CurrentTerm()
 	if n.caughtUp.Load() != term {
-		if err := n.await(n.raft.Barrier(proposeMax)); err != nil {
-			return notLeading(err)
+		if err := n.await(n.raft.Barrier(proposeTimeout)); err != nil {
+			return errNotLeader(err)
 		}
 	}
 	if err := n.await(n.raft.VerifyLeader()); err != nil {
-		return notLeading(err)
+		return errNotLeader(err)
 	}
 	if n.raft.CurrentTerm() != term { // it may have lost and regained the lead meanwhile
-		return notLeading(raft.ErrLeadershipLost)
+		return errNotLeader(raft.ErrLeadershipLost)
 	}
 	n.caughtUp.Store(term)
 	return nil
 }
 
-func notLeading(err error) error {
+func errNotLeader(err error) error {
 	return problem.Wrap(err, problem.Unavailable, "this node does not lead now; try again")
 }

@@ -18,35 +18,35 @@ import (
 	"parley/regions"
 )
 
-// publication is the publisher of a region, at work.
-type publication struct {
+// publishTask is the publisher of a region, at work.
+type publishTask struct {
 	etcd []string
 	stop func() // waits
 }
 
-// keepPublishing runs a publisher per region, as regions come and go; a restored
+// runPublishers runs a publisher per region, as regions come and go; a restored
 // snapshot may also move them.
-func (l *leader) keepPublishing(ctx context.Context) {
-	running := map[string]publication{}
+func (l *leader) runPublishers(ctx context.Context) {
+	running := map[string]publishTask{}
 	defer func() {
 		for _, p := range running {
 			p.stop()
 		}
 	}()
 	for {
-		grown := l.n.fsm.growing()
+		grown := l.n.fsm.nextChange()
 		rs := map[string]state.Region{}
 		l.n.fsm.read(func(s *state.State) { maps.Copy(rs, s.Regions) })
 		for id, p := range running {
 			if r, ok := rs[id]; !ok || !slices.Equal(r.Etcd, p.etcd) {
 				p.stop()
 				delete(running, id)
-				l.forgetRegion(id, !ok)
+				l.dropRegion(id, !ok)
 			}
 		}
 		for id, r := range rs {
 			if _, ok := running[id]; !ok {
-				running[id] = l.publication(ctx, r)
+				running[id] = l.startPublisher(ctx, r)
 			}
 		}
 		select {
@@ -57,11 +57,11 @@ func (l *leader) keepPublishing(ctx context.Context) {
 	}
 }
 
-func (l *leader) publication(ctx context.Context, r state.Region) publication {
+func (l *leader) startPublisher(ctx context.Context, r state.Region) publishTask {
 	ctx, cancel := context.WithCancel(ctx)
 	var task sync.WaitGroup
 	task.Go(func() { l.publishTo(ctx, r) })
-	return publication{etcd: r.Etcd, stop: func() {
+	return publishTask{etcd: r.Etcd, stop: func() {
 		cancel()
 		task.Wait()
 	}}
@@ -81,15 +81,15 @@ func (l *leader) publishTo(ctx context.Context, r state.Region) {
 		}
 	}()
 	var all sync.WaitGroup
-	all.Go(func() { l.gather(ctx, r, p) })
-	all.Go(func() { l.tidy(ctx, r, p) })
+	all.Go(func() { l.pollRegion(ctx, r, p) })
+	all.Go(func() { l.maintainEtcd(ctx, r, p) })
 	defer all.Wait()
 	for {
 		if err := l.publish(ctx, r, p); ctx.Err() == nil {
 			log.Warn("publishing was interrupted; comparing everything again", "err", err)
-			l.accuse(ctx, p, log)
+			l.logIfEtcdAhead(ctx, p, log)
 		}
-		if sleep.For(ctx, retryPause) != nil {
+		if sleep.For(ctx, retryDelay) != nil {
 			return
 		}
 	}
@@ -102,9 +102,9 @@ func (l *leader) publisher(r state.Region) (*regions.Publisher, error) {
 	})
 }
 
-// accuse says it loudly if a region's etcd is ahead of this log though this node
+// logIfEtcdAhead says it loudly if a region's etcd is ahead of this log though this node
 // leads: that does not mend itself.
-func (l *leader) accuse(ctx context.Context, p *regions.Publisher, log *slog.Logger) {
+func (l *leader) logIfEtcdAhead(ctx context.Context, p *regions.Publisher, log *slog.Logger) {
 	index, _, err := p.Index(ctx)
 	if err == nil && index > l.n.raft.LastIndex() && l.n.linearizable() == nil {
 		log.Error("the region's etcd was published to by another control plane, or by this one before it was set up anew; "+
@@ -112,17 +112,17 @@ func (l *leader) accuse(ctx context.Context, p *regions.Publisher, log *slog.Log
 	}
 }
 
-// etcdMax bounds one call to a region's etcd; a full comparison reads all of it.
+// etcdTimeout bounds one call to a region's etcd; a full comparison reads all of it.
 const (
-	etcdMax = 5 * time.Second
-	syncMax = 5 * time.Minute
+	etcdTimeout = 5 * time.Second
+	syncTimeout = 5 * time.Minute
 )
 
-// gather looks again and again at what lives in a region.
-func (l *leader) gather(ctx context.Context, r state.Region, p *regions.Publisher) {
+// pollRegion looks again and again at what lives in a region.
+func (l *leader) pollRegion(ctx context.Context, r state.Region, p *regions.Publisher) {
 	for {
-		if s, err := l.look(ctx, r, p); err == nil {
-			l.see(r.ID, s)
+		if s, err := l.fetchRegionStatus(ctx, r, p); err == nil {
+			l.observe(r.ID, s)
 		} else if ctx.Err() == nil {
 			l.n.log.Warn("a region can't be looked at; what was seen last counts", "region", r.ID, "err", err)
 		}
@@ -139,22 +139,22 @@ func (l *leader) liveEdges(ctx context.Context, r state.Region) ([]regions.Edge,
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, etcdMax)
+	ctx, cancel := context.WithTimeout(ctx, etcdTimeout)
 	defer cancel()
 	es, err := p.LiveEdges(ctx)
 	_ = p.Close() // it has answered, or will not
 	return es, err
 }
 
-func (l *leader) look(ctx context.Context, r state.Region, p *regions.Publisher) (sighting, error) {
-	ctx, cancel := context.WithTimeout(ctx, etcdMax)
+func (l *leader) fetchRegionStatus(ctx context.Context, r state.Region, p *regions.Publisher) (regionStatus, error) {
+	ctx, cancel := context.WithTimeout(ctx, etcdTimeout)
 	defer cancel()
 	at := l.n.deps.Now()
 	live, err := p.Live(ctx)
 	if err != nil {
-		return sighting{}, err
+		return regionStatus{}, err
 	}
-	s := sighting{edges: live.Edges, gateways: map[topology.CellID][]regions.Gateway{}, loads: live.Loads, at: at}
+	s := regionStatus{edges: live.Edges, gateways: map[topology.CellID][]regions.Gateway{}, loads: live.Loads, at: at}
 	l.n.fsm.read(func(st *state.State) {
 		for _, g := range live.Gateways {
 			if st.Cells[string(g.Cell)].Region == r.ID {
@@ -172,7 +172,7 @@ func (l *leader) publish(ctx context.Context, r state.Region, p *regions.Publish
 	if err != nil {
 		return err
 	}
-	l.recall(cells, edges)
+	l.inherit(cells, edges)
 	foreign := make(chan []topology.WorkspaceID)
 	var watch sync.WaitGroup
 	defer watch.Wait()
@@ -180,7 +180,7 @@ func (l *leader) publish(ctx context.Context, r state.Region, p *regions.Publish
 	defer stop(nil)
 	watch.Go(func() { stop(p.Foreign(ctx, foreign)) })
 	snap, seen := l.snapshot()
-	full, cancel := context.WithTimeout(ctx, syncMax)
+	full, cancel := context.WithTimeout(ctx, syncTimeout)
 	report, err := p.Sync(full, snap)
 	cancel()
 	if err != nil {
@@ -189,12 +189,12 @@ func (l *leader) publish(ctx context.Context, r state.Region, p *regions.Publish
 	l.setPublished(r.ID, snap.Index)
 	l.n.log.Debug("region compared", "region", r.ID, "puts", report.Puts, "deletes", report.Deletes)
 	at, wrote := snap.Index, snap.Index
-	var again []topology.WorkspaceID // whose routes have to be put right
-	check := time.NewTicker(checkTimes * l.n.cfg.GatherEvery)
+	var repair []topology.WorkspaceID // whose routes have to be put right
+	check := time.NewTicker(indexCheckPolls * l.n.cfg.GatherEvery)
 	defer check.Stop()
 	for {
-		_, _, n, moved := l.union()
-		changes, grown, ok := l.n.fsm.after(at)
+		_, _, n, statusChanged := l.liveEndpoints()
+		changes, grown, ok := l.n.fsm.changesAfter(at)
 		if !ok {
 			return problem.New(problem.Precond, "what changed since index %d is no longer known", at)
 		}
@@ -203,10 +203,10 @@ func (l *leader) publish(ctx context.Context, r state.Region, p *regions.Publish
 			seen = n
 			out = append(out, l.cellsAndEdges()...)
 		}
-		out = append(out, l.routesOf(again)...)
-		again = nil
+		out = append(out, l.routesOf(repair)...)
+		repair = nil
 		if len(out) > 0 {
-			one, cancel := context.WithTimeout(ctx, etcdMax)
+			one, cancel := context.WithTimeout(ctx, etcdTimeout)
 			err := p.Apply(one, index, out...)
 			cancel()
 			if err != nil {
@@ -221,11 +221,11 @@ func (l *leader) publish(ctx context.Context, r state.Region, p *regions.Publish
 		}
 		select {
 		case <-grown:
-		case <-moved:
-		case again = <-foreign:
-			l.n.log.Error("somebody else changed routes in the region's etcd; they are written again", "region", r.ID, "workspaces", again)
+		case <-statusChanged:
+		case repair = <-foreign:
+			l.n.log.Error("somebody else changed routes in the region's etcd; they are written again", "region", r.ID, "workspaces", repair)
 		case <-check.C:
-			if err := intact(ctx, p, wrote); err != nil {
+			if err := checkPublishedIndex(ctx, p, wrote); err != nil {
 				return err
 			}
 		case <-ctx.Done():
@@ -234,14 +234,14 @@ func (l *leader) publish(ctx context.Context, r state.Region, p *regions.Publish
 	}
 }
 
-// checkTimes is after how many gatherings a region's etcd is asked whether it still
+// indexCheckPolls is after how many gatherings a region's etcd is asked whether it still
 // is the one that was written to.
-const checkTimes = 5
+const indexCheckPolls = 5
 
-// intact finds an etcd that was wiped, or went back to a backup, also when nothing
+// checkPublishedIndex finds an etcd that was wiped, or went back to a backup, also when nothing
 // is due to be written. One that does not answer is left in peace: it is asked again.
-func intact(ctx context.Context, p *regions.Publisher, wrote uint64) error {
-	ctx, cancel := context.WithTimeout(ctx, etcdMax)
+func checkPublishedIndex(ctx context.Context, p *regions.Publisher, wrote uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, etcdTimeout)
 	defer cancel()
 	index, complete, err := p.Index(ctx)
 	if err == nil && (index != wrote || !complete) {
@@ -252,7 +252,7 @@ func intact(ctx context.Context, p *regions.Publisher, wrote uint64) error {
 
 // snapshot is everything to publish, as of one index.
 func (l *leader) snapshot() (regions.Snapshot, uint64) {
-	edges, gateways, n, _ := l.union()
+	edges, gateways, n, _ := l.liveEndpoints()
 	var s *state.State
 	l.n.fsm.read(func(now *state.State) { s = now.Clone() })
 	return regions.Snapshot{Index: s.Index, Routes: routes(s), Cells: cells(s, gateways), Keys: l.publicKeys(s), Edges: edges}, n
@@ -267,16 +267,16 @@ func routes(s *state.State) iter.Seq[topology.Route] {
 			}
 		}
 		for _, d := range s.Deleted {
-			if !yield(routeNowhere(d)) {
+			if !yield(tombstoneRoute(d)) {
 				return
 			}
 		}
 	}
 }
 
-// routeNowhere makes edges close a workspace, whatever they had heard of it: they know
+// tombstoneRoute makes edges close a workspace, whatever they had heard of it: they know
 // it by its epoch for the newest word.
-func routeNowhere(d state.Deleted) topology.Route {
+func tombstoneRoute(d state.Deleted) topology.Route {
 	return topology.Route{Workspace: topology.WorkspaceID(d.ID), Cell: regions.Nowhere, Epoch: topology.Epoch(d.Epoch)}
 }
 
@@ -284,10 +284,10 @@ func routeOf(w state.Workspace) topology.Route {
 	return topology.Route{Workspace: topology.WorkspaceID(w.ID), Cell: topology.CellID(w.Cell), Epoch: topology.Epoch(w.Epoch)}
 }
 
-// routeIn is the route of a workspace, if its cell has opened it or it was deleted.
-func routeIn(s *state.State, id string) (topology.Route, bool) {
+// lookupRoute is the route of a workspace, if its cell has opened it or it was deleted.
+func lookupRoute(s *state.State, id string) (topology.Route, bool) {
 	if d, ok := s.Deleted[id]; ok {
-		return routeNowhere(d), true
+		return tombstoneRoute(d), true
 	}
 	w := s.Workspaces[id]
 	return routeOf(w), w.State == state.WorkspaceActive
@@ -312,12 +312,12 @@ func (l *leader) publicKeys(s *state.State) []token.Key {
 
 // publicKey is what edges verify tokens with, signed: they believe nobody else about it.
 func (l *leader) publicKey(k state.SigningKey) token.Key {
-	l.signings.Lock()
-	defer l.signings.Unlock()
+	l.signedMu.Lock()
+	defer l.signedMu.Unlock()
 	if known, ok := l.signed[k.KID]; ok { // each signature is another, and what has not changed is not written again
 		return known
 	}
-	out := signing(k).WithoutPrivate()
+	out := tokenKey(k).WithoutPrivate()
 	var err error
 	if out.Signer, out.Signature, err = l.n.deps.Identity.Sign(out.Statement()); err != nil {
 		l.n.log.Warn("a signing key is published without a signature", "kid", k.KID, "err", err)
@@ -333,13 +333,13 @@ func (l *leader) publicKey(k state.SigningKey) token.Key {
 // changesOf is what changed entries mean to a region, and the last one's index.
 func (l *leader) changesOf(changes []change, at uint64) ([]regions.Change, uint64) {
 	var out []regions.Change
-	_, gateways, _, _ := l.union()
+	_, gateways, _, _ := l.liveEndpoints()
 	l.n.fsm.read(func(s *state.State) {
 		for _, c := range changes {
 			at = c.index
 			switch c.kind {
 			case "workspace":
-				if r, ok := routeIn(s, c.id); ok {
+				if r, ok := lookupRoute(s, c.id); ok {
 					out = append(out, regions.PutRoute(r))
 				}
 			case "cell":
@@ -365,7 +365,7 @@ func (l *leader) routesOf(ids []topology.WorkspaceID) []regions.Change {
 	out := make([]regions.Change, 0, len(ids))
 	l.n.fsm.read(func(s *state.State) {
 		for _, id := range ids {
-			if r, ok := routeIn(s, string(id)); ok {
+			if r, ok := lookupRoute(s, string(id)); ok {
 				out = append(out, regions.PutRoute(r))
 			} else {
 				out = append(out, regions.DeleteRoute(id))
@@ -377,7 +377,7 @@ func (l *leader) routesOf(ids []topology.WorkspaceID) []regions.Change {
 
 // cellsAndEdges is what lives, as it is told to other regions.
 func (l *leader) cellsAndEdges() []regions.Change {
-	edges, gateways, _, _ := l.union()
+	edges, gateways, _, _ := l.liveEndpoints()
 	out := []regions.Change{regions.PutEdges(edges)}
 	l.n.fsm.read(func(s *state.State) {
 		for _, c := range cells(s, gateways) {

@@ -8,7 +8,7 @@ import (
 
 // TestRights_OfEachCall: who adds a call says which operator tokens are good for it.
 func TestRights_OfEachCall(t *testing.T) {
-	needs := needed()
+	needs := requiredScopes()
 	calls := controlv1.File_parley_control_v1_control_proto.Services().ByName("ControlService").Methods()
 	for i := range calls.Len() {
 		name := string(calls.Get(i).Name())

@@ -23,11 +23,11 @@ import (
 // diskStallMax is far beyond a slow write (an fsync's p99 is some 10 ms) and, with an
 // election of a second or two, within what operators wait for.
 const (
-	diskStallMax  = 2 * time.Second
-	diskStallLook = 100 * time.Millisecond
-	// diskCalmLook is for the time without writes to the log: only Raft's term and vote may
+	diskStallThreshold = 2 * time.Second
+	diskPollInterval   = 100 * time.Millisecond
+	// diskIdlePollInterval is for the time without writes to the log: only Raft's term and vote may
 	// find the disk full then.
-	diskCalmLook = time.Second
+	diskIdlePollInterval = time.Second
 )
 
 // watchedLog is Raft's log, and since when a write to it has been under way.
@@ -65,7 +65,7 @@ func (l *watchedLog) stalled(now time.Time) bool {
 		return true
 	}
 	began := l.began.Load()
-	return began != 0 && now.UnixNano()-began > int64(diskStallMax)
+	return began != 0 && now.UnixNano()-began > int64(diskStallThreshold)
 }
 
 // stall is whether the node's disk stalls now.
@@ -92,22 +92,22 @@ func (s *stall) set(on bool) (changed bool) {
 	return true
 }
 
-// now is closed while the disk stalls.
-func (s *stall) now() <-chan struct{} {
+// signal is closed while the disk stalls.
+func (s *stall) signal() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.hit
 }
 
-func (s *stall) is() bool {
+func (s *stall) active() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.on
 }
 
-// watch mutes the node while its log stalls, until ctx ends.
-func (n *Node) watch(ctx context.Context, log *watchedLog, layer *streams) {
-	t := time.NewTimer(diskStallLook)
+// monitorDisk mutes the node while its log stalls, until ctx ends.
+func (n *Node) monitorDisk(ctx context.Context, log *watchedLog, layer *streamLayer) {
+	t := time.NewTimer(diskPollInterval)
 	defer t.Stop()
 	var writes <-chan struct{} // nil while it looks often anyway
 	for {
@@ -116,22 +116,22 @@ func (n *Node) watch(ctx context.Context, log *watchedLog, layer *streams) {
 			return
 		case <-writes:
 			writes = nil
-			t.Reset(diskStallLook)
+			t.Reset(diskPollInterval)
 		case now := <-t.C:
 			on := log.stalled(now)
 			if on || log.began.Load() != 0 {
 				writes = nil
-				t.Reset(diskStallLook)
+				t.Reset(diskPollInterval)
 			} else {
 				writes = log.busy
-				t.Reset(diskCalmLook)
+				t.Reset(diskIdlePollInterval)
 			}
 			if !n.stall.set(on) {
 				continue
 			}
-			layer.mute(on)
+			layer.setIsolated(on)
 			if on {
-				n.log.Error("the disk of the Raft log stalls; this node is silent until it goes on", "dur", diskStallMax)
+				n.log.Error("the disk of the Raft log stalls; this node is silent until it goes on", "dur", diskStallThreshold)
 			} else {
 				n.log.Warn("the disk of the Raft log goes on; this node is back")
 			}
@@ -144,12 +144,12 @@ func (n *Node) watch(ctx context.Context, log *watchedLog, layer *streams) {
 func (n *Node) await(f raft.Future) error {
 	done := make(chan error, 1)
 	go func() { done <- f.Error() }()
-	t := time.NewTimer(proposeMax)
+	t := time.NewTimer(proposeTimeout)
 	defer t.Stop()
 	select {
 	case err := <-done:
 		return err
-	case <-n.stall.now():
+	case <-n.stall.signal():
 		return errStalled
 	case <-t.C:
 		return errStalled
@@ -160,7 +160,7 @@ var errStalled = problem.New(problem.Unknown, "this node's disk stalls")
 
 // Ready says why the node can't serve now; nil when it can.
 func (n *Node) Ready() error {
-	if n.stall.is() {
+	if n.stall.active() {
 		return problem.New(problem.Unavailable, "the disk of the Raft log stalls")
 	}
 	if !n.up.Load() {

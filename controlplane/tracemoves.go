@@ -9,17 +9,17 @@ import (
 	"parley/migration"
 )
 
-// storyOf is the trace of a move. Each leader that drives it tells of the same one.
-func storyOf(t *tracing.Tracer, m migration.Move) *tracing.Story {
+// moveTrace is the trace of a move. Each leader that drives it tells of the same one.
+func moveTrace(t *tracing.Tracer, m migration.Move) *tracing.Story {
 	if t == nil || m.Number == 0 {
 		return nil
 	}
 	return t.Story(fmt.Sprintf("move %d of %s, begun %d", m.Number, m.Workspace, m.Begun))
 }
 
-// orderOf begins the trace of an order to a cell.
-func orderOf(t *tracing.Tracer, m migration.Move, cell, step string) *tracing.Span {
-	s := storyOf(t, m).Begin("order: " + step)
+// startCommandSpan begins the trace of an order to a cell.
+func startCommandSpan(t *tracing.Tracer, m migration.Move, cell, step string) *tracing.Span {
+	s := moveTrace(t, m).Begin("order: " + step)
 	if s != nil {
 		s.Note(tracing.Text("cell", cell), tracing.Text("phase", m.Phase))
 	}
@@ -29,7 +29,7 @@ func orderOf(t *tracing.Tracer, m migration.Move, cell, step string) *tracing.Sp
 // traceMove tells of the phase that a move has left, and, when it is decided and done, of the
 // whole move. That its old copy is kept for a day is no part of it.
 func traceMove(t *tracing.Tracer, left migration.Phase, m migration.Move) {
-	s := storyOf(t, m)
+	s := moveTrace(t, m)
 	if s == nil {
 		return
 	}

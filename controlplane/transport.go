@@ -20,37 +20,37 @@ import (
 	"parley/internal/problem"
 )
 
-// streams is Raft's transport: TCP with mutual TLS between nodes of the role
+// streamLayer is Raft's transport: TCP with mutual TLS between nodes of the role
 // control. It ends what it accepted when it is closed, which Raft leaves undone.
-type streams struct {
+type streamLayer struct {
 	net.Listener
 	via    network.Network
 	client *tls.Config
 
 	mu       sync.Mutex
-	accepted map[*stream]struct{} // nil = closed
-	dialled  map[*dialled]struct{}
-	silent   bool
+	accepted map[*inboundConn]struct{} // nil = closed
+	dialled  map[*outboundConn]struct{}
+	isolated bool
 }
 
-// dialled is a connection that this node has opened.
-type dialled struct {
+// outboundConn is a connection that this node has opened.
+type outboundConn struct {
 	net.Conn
-	of *streams
+	layer *streamLayer
 }
 
 // Close implements net.Conn.
-func (c *dialled) Close() error {
-	c.of.mu.Lock()
-	delete(c.of.dialled, c)
-	c.of.mu.Unlock()
+func (c *outboundConn) Close() error {
+	c.layer.mu.Lock()
+	delete(c.layer.dialled, c)
+	c.layer.mu.Unlock()
 	return c.Conn.Close()
 }
 
-// mute cuts all connections and makes no new ones until it is taken back.
-func (s *streams) mute(on bool) {
+// setIsolated cuts all connections and makes no new ones until it is taken back.
+func (s *streamLayer) setIsolated(on bool) {
 	s.mu.Lock()
-	s.silent = on
+	s.isolated = on
 	var all []net.Conn
 	if on {
 		for c := range s.accepted {
@@ -66,22 +66,22 @@ func (s *streams) mute(on bool) {
 	}
 }
 
-// stream is a connection that a peer has opened.
-type stream struct {
+// inboundConn is a connection that a peer has opened.
+type inboundConn struct {
 	net.Conn
-	of     *streams
-	shaken sync.Once
-	err    error
+	layer     *streamLayer
+	handshake sync.Once
+	err       error
 }
 
-// handshakeMax bounds the TLS handshake of a peer.
-const handshakeMax = 5 * time.Second
+// handshakeTimeout bounds the TLS handshake of a peer.
+const handshakeTimeout = 5 * time.Second
 
 // Read implements net.Conn. The first one shakes hands: a peer that connects and
 // says nothing is let go.
-func (c *stream) Read(b []byte) (int, error) {
-	c.shaken.Do(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), handshakeMax)
+func (c *inboundConn) Read(b []byte) (int, error) {
+	c.handshake.Do(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout)
 		defer cancel()
 		if t, ok := c.Conn.(*tls.Conn); ok {
 			c.err = t.HandshakeContext(ctx)
@@ -94,26 +94,26 @@ func (c *stream) Read(b []byte) (int, error) {
 }
 
 // Close implements net.Conn.
-func (c *stream) Close() error {
-	c.of.mu.Lock()
-	delete(c.of.accepted, c)
-	c.of.mu.Unlock()
+func (c *inboundConn) Close() error {
+	c.layer.mu.Lock()
+	delete(c.layer.accepted, c)
+	c.layer.mu.Unlock()
 	return c.Conn.Close()
 }
 
 // Accept implements net.Listener.
-func (s *streams) Accept() (net.Conn, error) {
+func (s *streamLayer) Accept() (net.Conn, error) {
 	conn, err := s.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	c := &stream{Conn: conn, of: s}
+	c := &inboundConn{Conn: conn, layer: s}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.accepted == nil {
 		return nil, errors.Join(net.ErrClosed, conn.Close())
 	}
-	if s.silent {
+	if s.isolated {
 		_ = conn.Close() // whoever reads it is told
 	}
 	s.accepted[c] = struct{}{}
@@ -121,7 +121,7 @@ func (s *streams) Accept() (net.Conn, error) {
 }
 
 // Close implements net.Listener.
-func (s *streams) Close() error {
+func (s *streamLayer) Close() error {
 	err := s.Listener.Close()
 	s.mu.Lock()
 	all := slices.Collect(maps.Keys(s.accepted))
@@ -133,41 +133,41 @@ func (s *streams) Close() error {
 	return err
 }
 
-func listen(via network.Network, addr string, id *pki.Bundle) (*streams, error) {
+func listen(via network.Network, addr string, id *pki.Bundle) (*streamLayer, error) {
 	l, err := via.ListenTCP(context.Background(), addr) // listening waits for nothing
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Unavailable, "%s can't be listened on: is another process using it?", addr)
 	}
-	return &streams{
+	return &streamLayer{
 		Listener: tls.NewListener(l, id.Server(pki.RoleControl)), via: via, client: id.Client(pki.RoleControl),
-		accepted: map[*stream]struct{}{}, dialled: map[*dialled]struct{}{},
+		accepted: map[*inboundConn]struct{}{}, dialled: map[*outboundConn]struct{}{},
 	}, nil
 }
 
 // Dial implements raft.StreamLayer.
-func (s *streams) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+func (s *streamLayer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	plain, err := s.via.DialTCP(ctx, string(addr))
 	if err != nil {
 		return nil, err
 	}
-	conn, err := shake(ctx, plain, string(addr), s.client)
+	conn, err := clientHandshake(ctx, plain, string(addr), s.client)
 	if err != nil {
 		return nil, errors.Join(err, plain.Close())
 	}
-	c := &dialled{Conn: conn, of: s}
+	c := &outboundConn{Conn: conn, layer: s}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.silent {
+	if s.isolated {
 		return nil, errors.Join(errStalled, conn.Close())
 	}
 	s.dialled[c] = struct{}{}
 	return c, nil
 }
 
-// shake begins TLS with the node at addr.
-func shake(ctx context.Context, plain net.Conn, addr string, cfg *tls.Config) (*tls.Conn, error) {
+// clientHandshake begins TLS with the node at addr.
+func clientHandshake(ctx context.Context, plain net.Conn, addr string, cfg *tls.Config) (*tls.Conn, error) {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
 		return nil, err

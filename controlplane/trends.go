@@ -21,36 +21,36 @@ type trends struct {
 type cellTrend struct {
 	trend
 	workspaces map[topology.WorkspaceID]trend
-	peaks      [hours]peak
-	minutes    []minute // the last hour, the oldest first
+	peaks      [peakHours]peak
+	minutes    []minuteBucket // the last hour, the oldest first
 }
 
-// minute is what a cell reported in one: sums.
-type minute struct {
+// minuteBucket is what a cell reported in one: sums.
+type minuteBucket struct {
 	at                                    int64 // since 1970
 	reports, connections, posts, searches float64
 }
 
-const minutes = 60
+const historyMinutes = 60
 
-// noteMinute adds a report. Who was given the minutes keeps them as they were.
-func (c *cellTrend) noteMinute(l regions.Load) {
+// recordMinute adds a report. Who was given the minutes keeps them as they were.
+func (c *cellTrend) recordMinute(l regions.Load) {
 	at := l.At.Unix() / 60
 	all := slices.Clone(c.minutes)
 	if n := len(all); n == 0 || all[n-1].at < at {
-		all = append(all, minute{at: at})
+		all = append(all, minuteBucket{at: at})
 	}
 	m := &all[len(all)-1]
 	m.reports, m.connections, m.posts, m.searches = m.reports+1, m.connections+float64(l.Connections), m.posts+l.PostsPerS, m.searches+l.SearchesPerS
-	c.minutes = all[max(0, len(all)-minutes):]
+	c.minutes = all[max(0, len(all)-historyMinutes):]
 }
 
-// hour is a cell's last one, as far as this node has led: minutes without a report are missing.
-func (t *trends) hour(id topology.CellID, now time.Time) []minute {
+// lastHour is a cell's last one, as far as this node has led: minutes without a report are missing.
+func (t *trends) lastHour(id topology.CellID, now time.Time) []minuteBucket {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	all := t.cells[id].minutes
-	i := slices.IndexFunc(all, func(m minute) bool { return m.at > now.Unix()/60-minutes })
+	i := slices.IndexFunc(all, func(m minuteBucket) bool { return m.at > now.Unix()/60-historyMinutes })
 	if i < 0 {
 		return nil
 	}
@@ -63,19 +63,19 @@ type peak struct {
 	placement.Load
 }
 
-// hours is how far peaks go back.
-const hours = 24
+// peakHours is how far peaks go back.
+const peakHours = 24
 
-func (c *cellTrend) notePeak() {
+func (c *cellTrend) recordPeak() {
 	hour := c.at.Unix() / int64(time.Hour/time.Second)
-	p := &c.peaks[hour%hours]
+	p := &c.peaks[hour%peakHours]
 	if p.hour != hour {
 		*p = peak{hour: hour}
 	}
-	p.Load = most(p.Load, c.load())
+	p.Load = maxLoad(p.Load, c.load())
 }
 
-func most(a, b placement.Load) placement.Load {
+func maxLoad(a, b placement.Load) placement.Load {
 	return placement.Load{
 		Connections: max(a.Connections, b.Connections), PostsPerS: max(a.PostsPerS, b.PostsPerS), SearchesPerS: max(a.SearchesPerS, b.SearchesPerS),
 		DeliveriesPerS: max(a.DeliveriesPerS, b.DeliveriesPerS), BytesStored: max(a.BytesStored, b.BytesStored),
@@ -88,17 +88,17 @@ type trend struct {
 	connections, posts, searches, deliveries, stored float64
 }
 
-const trendFades = 30 * time.Second
+const trendTimeConstant = 30 * time.Second
 
-func (t trend) then(at time.Time, l placement.Load) trend {
+func (t trend) update(at time.Time, l placement.Load) trend {
 	if !at.After(t.at) { // the same report again
 		return t
 	}
-	fresh := 1.0
+	weight := 1.0
 	if !t.at.IsZero() {
-		fresh = 1 - math.Exp(-at.Sub(t.at).Seconds()/trendFades.Seconds())
+		weight = 1 - math.Exp(-at.Sub(t.at).Seconds()/trendTimeConstant.Seconds())
 	}
-	toward := func(was, is float64) float64 { return was + fresh*(is-was) }
+	toward := func(was, is float64) float64 { return was + weight*(is-was) }
 	return trend{
 		at, toward(t.connections, float64(l.Connections)), toward(t.posts, l.PostsPerS), toward(t.searches, l.SearchesPerS),
 		toward(t.deliveries, l.DeliveriesPerS), toward(t.stored, float64(l.BytesStored)),
@@ -111,8 +111,8 @@ func (t trend) load() placement.Load {
 	}
 }
 
-// faint is a workspace whose trend is forgotten.
-func (t trend) faint() bool {
+// negligible is a workspace whose trend is forgotten.
+func (t trend) negligible() bool {
 	return t.connections < 0.5 && t.posts < 0.01 && t.searches < 0.01 && t.deliveries < 0.1 && t.stored < 1<<20
 }
 
@@ -130,9 +130,9 @@ func loadOfWorkspace(w regions.TopWorkspace) placement.Load {
 	}
 }
 
-// note takes the cells' reports. A workspace that one does not name has nothing to do: so a cell and
+// record takes the cells' reports. A workspace that one does not name has nothing to do: so a cell and
 // its workspaces fade alike.
-func (t *trends) note(loads []regions.Load) {
+func (t *trends) record(loads []regions.Load) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.cells == nil {
@@ -141,7 +141,7 @@ func (t *trends) note(loads []regions.Load) {
 	for _, l := range loads {
 		c := t.cells[l.Cell]
 		if l.At.After(c.at) {
-			c.noteMinute(l)
+			c.recordMinute(l)
 		}
 		named := make(map[topology.WorkspaceID]regions.TopWorkspace, len(l.Top))
 		for id := range c.workspaces {
@@ -156,12 +156,12 @@ func (t *trends) note(loads []regions.Load) {
 			if !known {
 				was = trend{at: c.at}
 			}
-			if now := was.then(l.At, loadOfWorkspace(w)); !now.faint() {
+			if now := was.update(l.At, loadOfWorkspace(w)); !now.negligible() {
 				workspaces[id] = now
 			}
 		}
-		c.trend, c.workspaces = c.then(l.At, loadOf(l)), workspaces
-		c.notePeak()
+		c.trend, c.workspaces = c.update(l.At, loadOf(l)), workspaces
+		c.recordPeak()
 		t.cells[l.Cell] = c
 	}
 }
@@ -177,17 +177,17 @@ func (t *trends) peak(id topology.CellID) (l placement.Load) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	c := t.cells[id]
-	first := c.at.Add(-hours*time.Hour).Unix() / int64(time.Hour/time.Second)
+	first := c.at.Add(-peakHours*time.Hour).Unix() / int64(time.Hour/time.Second)
 	for _, p := range c.peaks {
 		if p.hour > first {
-			l = most(l, p.Load)
+			l = maxLoad(l, p.Load)
 		}
 	}
 	return l
 }
 
-// busy are the workspaces that a cell has most to do for, with their loads.
-func (t *trends) busy(id topology.CellID) map[topology.WorkspaceID]placement.Load {
+// busiest are the workspaces that a cell has most to do for, with their loads.
+func (t *trends) busiest(id topology.CellID) map[topology.WorkspaceID]placement.Load {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	out := make(map[topology.WorkspaceID]placement.Load, len(t.cells[id].workspaces))

@@ -17,7 +17,7 @@ func TestTrends_Peak(t *testing.T) {
 		l.Cell = "eu-1"
 		for end := at.Add(d); at.Before(end); at = at.Add(time.Minute) {
 			l.At = at
-			ts.note([]regions.Load{l})
+			ts.record([]regions.Load{l})
 		}
 	}
 	reports(time.Hour, regions.Load{Connections: 100})

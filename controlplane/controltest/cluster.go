@@ -38,21 +38,21 @@ const (
 	nodes = 3
 	// A leader that is not heard for as long is deposed: a machine that is busy with other
 	// tests stands still for 200 ms now and then.
-	election = 800 * time.Millisecond
-	lookWait = 5 * time.Millisecond
-	gather   = 50 * time.Millisecond
+	electionTimeout    = 800 * time.Millisecond
+	pollInterval       = 5 * time.Millisecond
+	regionPollInterval = 50 * time.Millisecond
 )
 
 // Cluster is the nodes with what they need.
 type Cluster struct {
-	tb    testing.TB
-	CA    *pki.Authority
-	CADir string // holds ca.pem
-	Nodes []*Node
-	web   *http.Transport
+	tb        testing.TB
+	CA        *pki.Authority
+	CADir     string // holds ca.pem
+	Nodes     []*Node
+	transport *http.Transport
 
-	mu    sync.Mutex
-	ahead time.Duration // of the nodes' clock
+	mu          sync.Mutex
+	clockOffset time.Duration // of the nodes' clock
 }
 
 // Node is one node, running or not.
@@ -86,8 +86,8 @@ func Prepare(tb testing.TB) *Cluster {
 	if c.CA, err = pki.OpenAuthority(c.CADir); err != nil {
 		tb.Fatal(err)
 	}
-	c.web = &http.Transport{TLSClientConfig: &tls.Config{RootCAs: c.CA.CAPool(), MinVersion: tls.VersionTLS13}, ForceAttemptHTTP2: true}
-	tb.Cleanup(c.web.CloseIdleConnections)
+	c.transport = &http.Transport{TLSClientConfig: &tls.Config{RootCAs: c.CA.CAPool(), MinVersion: tls.VersionTLS13}, ForceAttemptHTTP2: true}
+	tb.Cleanup(c.transport.CloseIdleConnections)
 	var peers []controlplane.Peer
 	for i := range nodes {
 		peers = append(peers, controlplane.Peer{ID: fmt.Sprintf("n%d", i+1), RaftAddr: FreeTCP(tb), APIURL: "https://" + FreeTCP(tb)})
@@ -95,7 +95,7 @@ func Prepare(tb testing.TB) *Cluster {
 	for _, p := range peers {
 		n := &Node{c: c, cert: c.Cert(pki.Identity{Role: pki.RoleControl, Name: p.ID}), Config: controlplane.Config{
 			ID: p.ID, RaftAddr: p.RaftAddr, APIAddr: p.APIURL[len("https://"):], Peers: peers, Dir: filepath.Join(tb.TempDir(), p.ID),
-			BootstrapToken: Secret, Election: election, GatherEvery: gather,
+			BootstrapToken: Secret, Election: electionTimeout, GatherEvery: regionPollInterval,
 		}}
 		c.Nodes = append(c.Nodes, n)
 	}
@@ -124,14 +124,14 @@ func (c *Cluster) Cert(id pki.Identity) *pki.Bundle {
 func (c *Cluster) Now() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return time.Now().Add(c.ahead)
+	return time.Now().Add(c.clockOffset)
 }
 
 // Advance puts the nodes' clock forward.
 func (c *Cluster) Advance(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.ahead += d
+	c.clockOffset += d
 }
 
 // Start runs the node; it does not wait.
@@ -201,7 +201,7 @@ func (c *Cluster) Leader() *Node {
 	c.tb.Helper()
 	var leader *Node
 	c.Await("there is a leader", func() bool {
-		leader = c.agreed()
+		leader = c.agreedLeader()
 		if leader == nil {
 			return false
 		}
@@ -211,10 +211,10 @@ func (c *Cluster) Leader() *Node {
 	return leader
 }
 
-// agreed is the node that leads and that all who run take for the leader, or nil.
-func (c *Cluster) agreed() *Node {
+// agreedLeader is the node that leads and that all who run take for the leader, or nil.
+func (c *Cluster) agreedLeader() *Node {
 	var leader *Node
-	said := map[string]bool{}
+	reported := map[string]bool{}
 	for _, n := range c.Nodes {
 		if n.cancel == nil {
 			continue
@@ -223,12 +223,12 @@ func (c *Cluster) agreed() *Node {
 		if err != nil {
 			return nil
 		}
-		said[s.Msg.GetLeader()] = true
+		reported[s.Msg.GetLeader()] = true
 		if s.Msg.GetRole() == "Leader" {
 			leader = n
 		}
 	}
-	if leader == nil || len(said) != 1 || !said[leader.Config.ID] {
+	if leader == nil || len(reported) != 1 || !reported[leader.Config.ID] {
 		return nil
 	}
 	return leader
@@ -254,12 +254,12 @@ func (c *Cluster) ctx() context.Context { return context.WithoutCancel(c.tb.Cont
 //
 //nolint:ireturn // what connect generates is an interface
 func (n *Node) Client(secret string, more ...connect.Interceptor) controlv1connect.ControlServiceClient {
-	web := &http.Client{Transport: n.c.web}
+	web := &http.Client{Transport: n.c.transport}
 	return controlv1connect.NewControlServiceClient(web, n.URL(), connect.WithInterceptors(append(more, Bearer(secret))...))
 }
 
 // Web is a client's side of TLS and HTTP, without a certificate.
-func (c *Cluster) Web() *http.Transport { return c.web }
+func (c *Cluster) Web() *http.Transport { return c.transport }
 
 // Await waits until cond holds.
 func (c *Cluster) Await(what string, cond func() bool) {
@@ -272,15 +272,15 @@ func Await(tb testing.TB, what string, cond func() bool) {
 	tb.Helper()
 	limit := time.NewTimer(Patience)
 	defer limit.Stop()
-	for look := time.NewTicker(lookWait); ; {
+	for poll := time.NewTicker(pollInterval); ; {
 		if cond() {
-			look.Stop()
+			poll.Stop()
 			return
 		}
 		select {
-		case <-look.C:
+		case <-poll.C:
 		case <-limit.C:
-			look.Stop()
+			poll.Stop()
 			tb.Fatalf("waited in vain until %s", what)
 		}
 	}

@@ -35,13 +35,13 @@ type Pass struct {
 	Until int64  // of a key: when its session ends, µs
 }
 
-// facts is a pass without its code. Ids have letters and digits only.
-func (p Pass) facts() string {
+// payload is a pass without its code. Ids have letters and digits only.
+func (p Pass) payload() string {
 	return strings.Join([]string{string(p.Use), p.Token, p.ID, p.KID, strconv.FormatInt(p.Ends, 36), strconv.FormatInt(p.Until, 36)}, ".")
 }
 
-func parse(facts string) (p Pass, ok bool) {
-	f := strings.Split(facts, ".")
+func parse(payload string) (p Pass, ok bool) {
+	f := strings.Split(payload, ".")
 	if len(f) != 6 {
 		return p, false
 	}
@@ -57,12 +57,12 @@ func Is(secret string) bool { return strings.HasPrefix(secret, prefix) }
 
 // Sign is a pass as it is shown. Seed is that of the signing key p.KID.
 func Sign(p Pass, seed []byte) (string, error) {
-	facts := p.facts()
-	code, err := codeOf(facts, seed)
+	payload := p.payload()
+	mac, err := computeMAC(payload, seed)
 	if err != nil {
 		return "", err
 	}
-	return prefix + facts + "." + base64.RawURLEncoding.EncodeToString(code), nil
+	return prefix + payload + "." + base64.RawURLEncoding.EncodeToString(mac), nil
 }
 
 // secretMax is far more than a pass has.
@@ -74,16 +74,16 @@ func Read(secret string, use Use, now time.Time, seed func(kid string) []byte) (
 	text, ok := strings.CutPrefix(secret, prefix)
 	at := strings.LastIndexByte(text, '.')
 	if !ok || at < 0 || len(secret) > secretMax {
-		return Pass{}, refused(use)
+		return Pass{}, errInvalid(use)
 	}
 	p, ok := parse(text[:at])
-	code, err := base64.RawURLEncoding.Strict().DecodeString(text[at+1:])
+	mac, err := base64.RawURLEncoding.Strict().DecodeString(text[at+1:])
 	key := seed(p.KID)
 	if !ok || err != nil || len(key) == 0 {
-		return Pass{}, refused(use)
+		return Pass{}, errInvalid(use)
 	}
-	if want, err := codeOf(text[:at], key); err != nil || !hmac.Equal(code, want) || p.Use != use {
-		return Pass{}, refused(use)
+	if want, err := computeMAC(text[:at], key); err != nil || !hmac.Equal(mac, want) || p.Use != use {
+		return Pass{}, errInvalid(use)
 	}
 	if now.UnixMicro() >= p.Ends {
 		return Pass{}, problem.New(problem.Unauthentic, "this %s has ended: parley console makes a new link", use)
@@ -91,17 +91,17 @@ func Read(secret string, use Use, now time.Time, seed func(kid string) []byte) (
 	return p, nil
 }
 
-func refused(use Use) error {
+func errInvalid(use Use) error {
 	return problem.New(problem.Unauthentic, "this %s is not good here: parley console makes a new link", use)
 }
 
-// codeOf is by a key of its own, so that what signs people's tokens signs nothing else.
-func codeOf(facts string, seed []byte) ([]byte, error) {
+// computeMAC is by a key of its own, so that what signs people's tokens signs nothing else.
+func computeMAC(payload string, seed []byte) ([]byte, error) {
 	key, err := hkdf.Key(sha256.New, seed, nil, "parley operators' console", sha256.Size)
 	if err != nil {
 		return nil, err
 	}
 	h := hmac.New(sha256.New, key)
-	_, _ = h.Write([]byte(facts)) // a hash's Write never fails
+	_, _ = h.Write([]byte(payload)) // a hash's Write never fails
 	return h.Sum(nil), nil
 }

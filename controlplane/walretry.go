@@ -16,35 +16,35 @@ import (
 // process when it can't store its term, and a log that could not begin its next segment
 // takes nothing more until a restart. So neither sees a write fail for want of room.
 func openLog(dir string, files types.VFS, meta types.MetaStore, full *disk.Patience) (*wal.WAL, error) {
-	return wal.Open(dir, wal.WithMetaStore(patientMeta{meta, full}), wal.WithSegmentFiler(segment.NewFiler(dir, patientFS{files, full})))
+	return wal.Open(dir, wal.WithMetaStore(retryMetaStore{meta, full}), wal.WithSegmentFiler(segment.NewFiler(dir, retryFS{files, full})))
 }
 
-// patientMeta keeps the list of segments, and Raft's term and vote.
-type patientMeta struct {
+// retryMetaStore keeps the list of segments, and Raft's term and vote.
+type retryMetaStore struct {
 	types.MetaStore
 
 	full *disk.Patience
 }
 
 // CommitState implements types.MetaStore.
-func (m patientMeta) CommitState(s types.PersistentState) error {
+func (m retryMetaStore) CommitState(s types.PersistentState) error {
 	return m.full.Do(func() error { return m.MetaStore.CommitState(s) })
 }
 
 // SetStable implements types.MetaStore.
-func (m patientMeta) SetStable(key, value []byte) error {
+func (m retryMetaStore) SetStable(key, value []byte) error {
 	return m.full.Do(func() error { return m.MetaStore.SetStable(key, value) })
 }
 
-// patientFS holds the segments.
-type patientFS struct {
+// retryFS holds the segments.
+type retryFS struct {
 	types.VFS
 
 	full *disk.Patience
 }
 
 // Create implements types.VFS. It takes all of a segment's room from the disk.
-func (p patientFS) Create(dir, name string, size uint64) (types.WritableFile, error) { //nolint:ireturn // as types.VFS asks
+func (p retryFS) Create(dir, name string, size uint64) (types.WritableFile, error) { //nolint:ireturn // as types.VFS asks
 	var f types.WritableFile
 	err := p.full.Do(func() (err error) {
 		if f, err = p.VFS.Create(dir, name, size); disk.IsFull(err) {
@@ -55,28 +55,28 @@ func (p patientFS) Create(dir, name string, size uint64) (types.WritableFile, er
 	if err != nil {
 		return nil, err
 	}
-	return patientFile{f, p.full}, nil
+	return retryFile{f, p.full}, nil
 }
 
 // OpenWriter implements types.VFS.
-func (p patientFS) OpenWriter(dir, name string) (types.WritableFile, error) { //nolint:ireturn // as types.VFS asks
+func (p retryFS) OpenWriter(dir, name string) (types.WritableFile, error) { //nolint:ireturn // as types.VFS asks
 	f, err := p.VFS.OpenWriter(dir, name)
 	if err != nil {
 		return nil, err
 	}
-	return patientFile{f, p.full}, nil
+	return retryFile{f, p.full}, nil
 }
 
-// patientFile is a segment. Its writes need room where a file system can't give it
+// retryFile is a segment. Its writes need room where a file system can't give it
 // beforehand.
-type patientFile struct {
+type retryFile struct {
 	types.WritableFile
 
 	full *disk.Patience
 }
 
 // WriteAt implements io.WriterAt.
-func (f patientFile) WriteAt(b []byte, at int64) (n int, err error) {
+func (f retryFile) WriteAt(b []byte, at int64) (n int, err error) {
 	err = f.full.Do(func() error {
 		wrote, err := f.WritableFile.WriteAt(b[n:], at+int64(n))
 		n += wrote
@@ -85,11 +85,11 @@ func (f patientFile) WriteAt(b []byte, at int64) (n int, err error) {
 	return n, err
 }
 
-// end ends Raft, but does not wait for a write that waits for room: no answer hangs on it.
-func end(r *raft.Raft, full *disk.Patience) error {
+// shutdownRaft ends Raft, but does not wait for a write that waits for room: no answer hangs on it.
+func shutdownRaft(r *raft.Raft, full *disk.Patience) error {
 	ended := make(chan error, 1)
 	go func() { ended <- r.Shutdown().Error() }()
-	t := time.NewTicker(diskStallLook)
+	t := time.NewTicker(diskPollInterval)
 	defer t.Stop()
 	for {
 		select {

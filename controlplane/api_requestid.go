@@ -10,18 +10,18 @@ import (
 
 type requestKey struct{}
 
-// requestOf is the id of the call that ctx belongs to; "" if it is none.
-func requestOf(ctx context.Context) string {
+// requestID is the id of the call that ctx belongs to; "" if it is none.
+func requestID(ctx context.Context) string {
 	id, _ := ctx.Value(requestKey{}).(string)
 	return id
 }
 
-// named gives every call an id, and tells the caller. A call that another node passes on keeps its
+// withRequestID gives every call an id, and tells the caller. A call that another node passes on keeps its
 // own. What the call changes has the same id in the audit log.
-func named(next http.Handler) http.Handler {
+func withRequestID(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		id := r.Header.Get(operator.HeaderRequest)
-		if _, ok := passedOn(r); !ok || !ids.Valid(ids.Audit, id) {
+		if _, ok := forwardedFor(r); !ok || !ids.Valid(ids.Audit, id) {
 			id = ids.New(ids.Audit)
 		}
 		w.Header().Set(operator.HeaderRequest, id)

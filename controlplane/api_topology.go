@@ -18,26 +18,26 @@ func (a *api) create(ctx context.Context, m *controlv1.Mutation, t state.Type, b
 	if m.GetExpectedVersion() != 0 {
 		return nil, problem.Field("mutation.expected_version", "must be 0: what is to be created has no version yet")
 	}
-	return a.change(ctx, m, t, body)
+	return a.mutate(ctx, m, t, body)
 }
 
-// change carries out a mutation, or only tries it on a copy of the state.
-func (a *api) change(ctx context.Context, m *controlv1.Mutation, t state.Type, body any) (*controlv1.Done, error) {
+// mutate carries out a mutation, or only tries it on a copy of the state.
+func (a *api) mutate(ctx context.Context, m *controlv1.Mutation, t state.Type, body any) (*controlv1.Done, error) {
 	if m.GetDryRun() {
-		return &controlv1.Done{}, a.try(t, body)
+		return &controlv1.Done{}, a.dryRun(t, body)
 	}
 	if err := a.admit(ctx); err != nil {
 		return nil, err
 	}
-	audit, index, err := a.n.propose(t, whoAsks(ctx), body)
+	audit, index, err := a.n.propose(t, callerOf(ctx), body)
 	if err != nil {
 		return nil, err
 	}
 	return &controlv1.Done{AuditId: audit, Index: index}, nil
 }
 
-// try tells whether the state would take a change.
-func (a *api) try(t state.Type, body any) error {
+// dryRun tells whether the state would take a change.
+func (a *api) dryRun(t state.Type, body any) error {
 	if err := a.n.linearizable(); err != nil {
 		return err
 	}
@@ -52,16 +52,16 @@ func (a *api) try(t state.Type, body any) error {
 
 // ListRegions implements the service.
 func (a *api) ListRegions(_ context.Context, r *connect.Request[controlv1.ListRegionsRequest]) (*connect.Response[controlv1.ListRegionsResponse], error) {
-	after, size, err := page(r.Msg.GetPage())
+	after, size, err := parsePage(r.Msg.GetPage())
 	if err == nil {
-		err = a.fresh(r.Header())
+		err = a.readBarrier(r.Header())
 	}
 	if err != nil {
 		return nil, err
 	}
 	var rows []state.Region
 	a.n.fsm.read(func(s *state.State) { rows = state.Sorted(s.Regions, after, size+1) })
-	rows, next := cut(rows, size, func(r state.Region) string { return r.ID })
+	rows, next := trimPage(rows, size, func(r state.Region) string { return r.ID })
 	out := &controlv1.ListRegionsResponse{NextPageToken: next}
 	for _, row := range rows {
 		out.Regions = append(out.Regions, regionProto(row))
@@ -75,7 +75,7 @@ func regionProto(r state.Region) *controlv1.Region {
 
 // GetRegion implements the service.
 func (a *api) GetRegion(_ context.Context, r *connect.Request[controlv1.GetRegionRequest]) (*connect.Response[controlv1.GetRegionResponse], error) {
-	if err := a.fresh(r.Header()); err != nil {
+	if err := a.readBarrier(r.Header()); err != nil {
 		return nil, err
 	}
 	row, err := a.region(r.Msg.GetId())
@@ -113,7 +113,7 @@ func (a *api) CreateRegion(ctx context.Context, r *connect.Request[controlv1.Cre
 func (a *api) DeleteRegion(ctx context.Context, r *connect.Request[controlv1.DeleteRegionRequest]) (*connect.Response[controlv1.DeleteRegionResponse], error) {
 	m := r.Msg.GetMutation()
 	body := state.DeleteBody{ID: r.Msg.GetId(), Expected: m.GetExpectedVersion()}
-	if err := a.try(state.DeleteRegion, body); err != nil { // before its etcd is waited for
+	if err := a.dryRun(state.DeleteRegion, body); err != nil { // before its etcd is waited for
 		return nil, err
 	}
 	row, err := a.region(body.ID)
@@ -127,7 +127,7 @@ func (a *api) DeleteRegion(ctx context.Context, r *connect.Request[controlv1.Del
 	if len(edges) > 0 {
 		return nil, problem.New(problem.Conflict, "region %s is in use (edges: %d, %s among them); stop them first", row.ID, len(edges), edges[0].ID)
 	}
-	done, err := a.change(ctx, m, state.DeleteRegion, body)
+	done, err := a.mutate(ctx, m, state.DeleteRegion, body)
 	if err != nil {
 		return nil, err
 	}
@@ -136,16 +136,16 @@ func (a *api) DeleteRegion(ctx context.Context, r *connect.Request[controlv1.Del
 
 // ListCells implements the service.
 func (a *api) ListCells(_ context.Context, r *connect.Request[controlv1.ListCellsRequest]) (*connect.Response[controlv1.ListCellsResponse], error) {
-	after, size, err := page(r.Msg.GetPage())
+	after, size, err := parsePage(r.Msg.GetPage())
 	if err == nil {
-		err = a.fresh(r.Header())
+		err = a.readBarrier(r.Header())
 	}
 	if err != nil {
 		return nil, err
 	}
 	var rows []state.Cell
 	a.n.fsm.read(func(s *state.State) { rows = state.Sorted(s.Cells, after, size+1) })
-	rows, next := cut(rows, size, func(c state.Cell) string { return c.ID })
+	rows, next := trimPage(rows, size, func(c state.Cell) string { return c.ID })
 	out := &controlv1.ListCellsResponse{NextPageToken: next}
 	for _, row := range rows {
 		out.Cells = append(out.Cells, a.cellProto(row))
@@ -194,7 +194,7 @@ func (a *api) cell(id string) (row state.Cell, err error) {
 
 // GetCell implements the service.
 func (a *api) GetCell(_ context.Context, r *connect.Request[controlv1.GetCellRequest]) (*connect.Response[controlv1.GetCellResponse], error) {
-	if err := a.fresh(r.Header()); err != nil {
+	if err := a.readBarrier(r.Header()); err != nil {
 		return nil, err
 	}
 	row, err := a.cell(r.Msg.GetId())
@@ -211,14 +211,14 @@ func (a *api) CreateCell(ctx context.Context, r *connect.Request[controlv1.Creat
 		ID: in.GetId(), Region: in.GetRegion(), State: state.CellActive, Capacity: capacityOf(in.GetCapacity()),
 		Labels: in.GetLabels(), Protected: in.GetProtected(),
 	}
-	with := state.CreateCell
+	entryType := state.CreateCell
 	if row.Protected || len(row.Labels) > 0 {
-		with = state.DefineCell
-		if err := a.known(ctx, with); err != nil {
+		entryType = state.DefineCell
+		if err := a.checkEntrySupport(ctx, entryType); err != nil {
 			return nil, err
 		}
 	}
-	done, err := a.create(ctx, r.Msg.GetMutation(), with, row)
+	done, err := a.create(ctx, r.Msg.GetMutation(), entryType, row)
 	if err != nil {
 		return nil, err
 	}
@@ -236,7 +236,7 @@ func capacityOf(c *controlv1.Capacity) state.Capacity {
 func (a *api) SetCellState(ctx context.Context, r *connect.Request[controlv1.SetCellStateRequest]) (*connect.Response[controlv1.SetCellStateResponse], error) {
 	m := r.Msg.GetMutation()
 	body := state.CellStateBody{ID: r.Msg.GetId(), State: r.Msg.GetState(), Expected: m.GetExpectedVersion()}
-	done, err := a.change(ctx, m, state.SetCellState, body)
+	done, err := a.mutate(ctx, m, state.SetCellState, body)
 	if err != nil {
 		return nil, err
 	}
@@ -253,7 +253,7 @@ func (a *api) SetCellState(ctx context.Context, r *connect.Request[controlv1.Set
 // DeleteCell implements the service.
 func (a *api) DeleteCell(ctx context.Context, r *connect.Request[controlv1.DeleteCellRequest]) (*connect.Response[controlv1.DeleteCellResponse], error) {
 	m := r.Msg.GetMutation()
-	done, err := a.change(ctx, m, state.DeleteCell, state.DeleteBody{ID: r.Msg.GetId(), Expected: m.GetExpectedVersion()})
+	done, err := a.mutate(ctx, m, state.DeleteCell, state.DeleteBody{ID: r.Msg.GetId(), Expected: m.GetExpectedVersion()})
 	if err != nil {
 		return nil, err
 	}

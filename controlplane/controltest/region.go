@@ -27,7 +27,7 @@ type Etcd struct {
 	conf regions.EtcdConfig
 	etcd *regions.Etcd
 
-	stranger *clientv3.Client // of Put and Get
+	rawClient *clientv3.Client // of Put and Get
 
 	Region string
 }
@@ -95,16 +95,16 @@ func (e *Etcd) Get(key string) string {
 
 func (e *Etcd) client() *clientv3.Client {
 	e.tb.Helper()
-	if e.stranger == nil {
+	if e.rawClient == nil {
 		id := pki.Identity{Region: topology.RegionID(e.Region), Cell: "stranger", Role: pki.RoleGateway, Name: "stranger"}
 		c, err := clientv3.New(clientv3.Config{Endpoints: []string{e.Addr()}, TLS: e.c.Cert(id).Client(pki.RoleEtcd), Logger: zap.NewNop()})
 		if err != nil {
 			e.tb.Fatal(err)
 		}
 		e.tb.Cleanup(func() { _ = c.Close() })
-		e.stranger = c
+		e.rawClient = c
 	}
-	return e.stranger
+	return e.rawClient
 }
 
 // Addr is where clients reach it.
@@ -161,7 +161,7 @@ func (e *Etcd) Cell(id string) *Cell {
 	who := pki.Identity{Region: topology.RegionID(e.Region), Cell: topology.CellID(id), Role: pki.RoleGateway, Name: id + "-g1"}
 	cell := &Cell{orders: map[string][]cellapi.Order{}}
 	mux := http.NewServeMux()
-	mux.HandleFunc("PUT /internal/v1/workspaces/{id}", cell.take)
+	mux.HandleFunc("PUT /internal/v1/workspaces/{id}", cell.handleCommand)
 	addr := FreeUDP(e.tb)
 	server := &h3.Server{Addr: addr, TLS: e.c.Cert(who).Server(pki.RoleControl), Handler: mux, Log: Log(e.tb)}
 	background(e.tb, server.Run)
@@ -177,7 +177,7 @@ func (e *Etcd) Cell(id string) *Cell {
 	return cell
 }
 
-func (c *Cell) take(w http.ResponseWriter, r *http.Request) {
+func (c *Cell) handleCommand(w http.ResponseWriter, r *http.Request) {
 	var o cellapi.Order
 	if err := json.NewDecoder(r.Body).Decode(&o); err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
@@ -219,7 +219,7 @@ func (c *Cell) Orders(workspace string) []cellapi.Order {
 }
 
 // Stall makes the cell do as it is told and not answer, until the call of go on.
-func (c *Cell) Stall() (goOn func()) {
+func (c *Cell) Stall() (resume func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	slow := make(chan struct{})

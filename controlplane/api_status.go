@@ -14,7 +14,7 @@ import (
 
 // ListSightings implements the service.
 func (a *api) ListSightings(_ context.Context, r *connect.Request[controlv1.ListSightingsRequest]) (*connect.Response[controlv1.ListSightingsResponse], error) {
-	if err := a.fresh(r.Header()); err != nil {
+	if err := a.readBarrier(r.Header()); err != nil {
 		return nil, err
 	}
 	var regions []string
@@ -24,43 +24,43 @@ func (a *api) ListSightings(_ context.Context, r *connect.Request[controlv1.List
 	defer l.mu.Unlock()
 	out := &controlv1.ListSightingsResponse{}
 	for _, id := range regions {
-		is := &controlv1.Sighting{Region: id}
+		status := &controlv1.Sighting{Region: id}
 		s, ok := l.seen[id]
 		if ok {
-			is.SeenUs = s.at.UnixMicro()
+			status.SeenUs = s.at.UnixMicro()
 		} else {
-			s = l.recalled[id]
+			s = l.inherited[id]
 		}
 		for _, e := range s.edges {
-			is.Edges = append(is.Edges, &controlv1.Edge{Id: string(e.ID), Url: e.URL})
+			status.Edges = append(status.Edges, &controlv1.Edge{Id: string(e.ID), Url: e.URL})
 		}
 		for _, cell := range slices.Sorted(maps.Keys(s.gateways)) {
 			if len(s.gateways[cell]) > 0 {
-				is.Cells = append(is.Cells, string(cell))
+				status.Cells = append(status.Cells, string(cell))
 			}
 		}
-		out.Sightings = append(out.Sightings, is)
+		out.Sightings = append(out.Sightings, status)
 	}
 	return connect.NewResponse(out), nil
 }
 
 // ListTrends implements the service.
 func (a *api) ListTrends(_ context.Context, r *connect.Request[controlv1.ListTrendsRequest]) (*connect.Response[controlv1.ListTrendsResponse], error) {
-	if err := a.fresh(r.Header()); err != nil {
+	if err := a.readBarrier(r.Header()); err != nil {
 		return nil, err
 	}
 	var cells []string
 	a.n.fsm.read(func(s *state.State) { cells = slices.Sorted(maps.Keys(s.Cells)) })
 	out := &controlv1.ListTrendsResponse{}
 	for _, id := range cells {
-		is := &controlv1.Trend{Cell: id}
-		for _, m := range a.n.lead.trends.hour(topology.CellID(id), a.n.deps.Now()) {
-			is.AtUs = append(is.AtUs, m.at*60e6)
-			is.Connections = append(is.Connections, m.connections/m.reports)
-			is.PostsPerS = append(is.PostsPerS, m.posts/m.reports)
-			is.SearchesPerS = append(is.SearchesPerS, m.searches/m.reports)
+		series := &controlv1.Trend{Cell: id}
+		for _, m := range a.n.lead.trends.lastHour(topology.CellID(id), a.n.deps.Now()) {
+			series.AtUs = append(series.AtUs, m.at*60e6)
+			series.Connections = append(series.Connections, m.connections/m.reports)
+			series.PostsPerS = append(series.PostsPerS, m.posts/m.reports)
+			series.SearchesPerS = append(series.SearchesPerS, m.searches/m.reports)
 		}
-		out.Trends = append(out.Trends, is)
+		out.Trends = append(out.Trends, series)
 	}
 	return connect.NewResponse(out), nil
 }

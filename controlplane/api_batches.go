@@ -15,48 +15,48 @@ import (
 	"parley/migration/convoy"
 )
 
-// convoysKept is how many are told of: those under way, and the last ones that ended.
-const convoysKept = 50
+// batchesKept is how many are told of: those under way, and the last ones that ended.
+const batchesKept = 50
 
-// convoys are those that this node has begun as the leader.
-type convoys struct {
-	next chan *underWay // to keepConvoys
+// batchList are those that this node has begun as the leader.
+type batchList struct {
+	next chan *migrationBatch // to keepConvoys
 
 	mu  sync.Mutex
-	all []*underWay // the oldest first
+	all []*migrationBatch // the oldest first
 }
 
-// underWay is a convoy, until it has ended and after.
-type underWay struct {
+// migrationBatch is a convoy, until it has ended and after.
+type migrationBatch struct {
 	plan *convoy.Plan
 	stop chan struct{} // closed by who has no other move begin
 
-	mu      sync.Mutex
-	is      *controlv1.Convoy
-	stopped string // by whom; "" = nobody
+	mu        sync.Mutex
+	status    *controlv1.Convoy
+	stoppedBy string // by whom; "" = nobody
 }
 
-func (u *underWay) now() *controlv1.Convoy {
+func (u *migrationBatch) snapshot() *controlv1.Convoy {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return proto.CloneOf(u.is)
+	return proto.CloneOf(u.status)
 }
 
-func (u *underWay) end(by string) {
+func (u *migrationBatch) requestStop(actor string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.stopped == "" && u.is.GetEndedUs() == 0 {
-		u.stopped = by
+	if u.stoppedBy == "" && u.status.GetEndedUs() == 0 {
+		u.stoppedBy = actor
 		close(u.stop)
 	}
 }
 
-func (c *convoys) add(u *underWay) {
+func (c *batchList) add(u *migrationBatch) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.all = append(c.all, u)
-	for i := 0; len(c.all) > convoysKept && i < len(c.all); {
-		if c.all[i].now().GetEndedUs() == 0 {
+	for i := 0; len(c.all) > batchesKept && i < len(c.all); {
+		if c.all[i].snapshot().GetEndedUs() == 0 {
 			i++
 			continue
 		}
@@ -65,37 +65,37 @@ func (c *convoys) add(u *underWay) {
 }
 
 // find is the one that fits, the newest first.
-func (c *convoys) find(fits func(*controlv1.Convoy) bool) *underWay {
+func (c *batchList) find(match func(*controlv1.Convoy) bool) *migrationBatch {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, u := range slices.Backward(c.all) {
-		if fits(u.now()) {
+		if match(u.snapshot()) {
 			return u
 		}
 	}
 	return nil
 }
 
-// keepConvoys carries them out while this node leads. The next leader knows nothing of them.
-func (a *api) keepConvoys(ctx context.Context) {
+// runBatches carries them out while this node leads. The next leader knows nothing of them.
+func (a *api) runBatches(ctx context.Context) {
 	var work sync.WaitGroup
 	defer func() {
 		work.Wait()
-		a.convoys.mu.Lock()
-		defer a.convoys.mu.Unlock()
-		a.convoys.all = nil
+		a.batches.mu.Lock()
+		defer a.batches.mu.Unlock()
+		a.batches.all = nil
 	}()
 	for {
 		select {
-		case u := <-a.convoys.next:
-			work.Go(func() { a.carryOut(ctx, u) })
+		case u := <-a.batches.next:
+			work.Go(func() { a.runBatch(ctx, u) })
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-func (a *api) carryOut(ctx context.Context, u *underWay) {
+func (a *api) runBatch(ctx context.Context, u *migrationBatch) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	over := make(chan struct{})
@@ -111,19 +111,19 @@ func (a *api) carryOut(ctx context.Context, u *underWay) {
 		u.mu.Lock()
 		defer u.mu.Unlock()
 		if m.GetPhase() != "stayed" {
-			u.is.Moved++
+			u.status.Moved++
 		}
 	})
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.is.EndedUs = a.n.deps.Now().UnixMicro()
+	u.status.EndedUs = a.n.deps.Now().UnixMicro()
 	switch {
-	case u.stopped != "":
-		u.is.Halted = "stopped by " + u.stopped
+	case u.stoppedBy != "":
+		u.status.Halted = "stopped by " + u.stoppedBy
 	case err != nil:
-		u.is.Halted = problem.Show(err)
+		u.status.Halted = problem.Show(err)
 		if h, ok := err.(*convoy.Halt); ok { //nolint:errorlint // Run gives it as it is
-			u.is.Halted = h.Error()
+			u.status.Halted = h.Error()
 		}
 	}
 }
@@ -133,36 +133,36 @@ func (a *api) StartConvoy(ctx context.Context, r *connect.Request[controlv1.Star
 	if err := a.n.linearizable(); err != nil {
 		return nil, err
 	}
-	in, who := r.Msg.GetConvoy(), whoAsks(ctx)
-	is := &controlv1.Convoy{
+	in, who := r.Msg.GetConvoy(), callerOf(ctx)
+	status := &controlv1.Convoy{
 		Cell: in.GetCell(), Region: in.GetRegion(), Plan: in.GetPlan(), ToRegion: in.GetToRegion(), AtOnce: in.GetAtOnce(), PauseMaxUs: in.GetPauseMaxUs(),
 		MaxBytesPerS: in.GetMaxBytesPerS(), Actor: who.actor,
 	}
-	if u := a.convoys.find(func(c *controlv1.Convoy) bool {
-		return c.GetEndedUs() == 0 && c.GetCell() == is.GetCell() && c.GetRegion() == is.GetRegion() && c.GetPlan() == is.GetPlan()
+	if u := a.batches.find(func(c *controlv1.Convoy) bool {
+		return c.GetEndedUs() == 0 && c.GetCell() == status.GetCell() && c.GetRegion() == status.GetRegion() && c.GetPlan() == status.GetPlan()
 	}); u != nil && !r.Msg.GetMutation().GetDryRun() {
-		return nil, problem.New(problem.Conflict, "that is under way already: %s began it", u.now().GetActor())
+		return nil, problem.New(problem.Conflict, "that is under way already: %s began it", u.snapshot().GetActor())
 	}
-	plan, err := a.convoyPlan(ctx, is, who)
+	plan, err := a.planBatch(ctx, status, who)
 	if err != nil {
 		return nil, err
 	}
-	is.Workspaces = int32(min(len(plan.Moves), 1<<30))
-	out := &controlv1.StartConvoyResponse{Convoy: is, Migrations: slices.Clone(plan.Moves[:min(len(plan.Moves), movesMost)])}
+	status.Workspaces = int32(min(len(plan.Moves), 1<<30))
+	out := &controlv1.StartConvoyResponse{Convoy: status, Migrations: slices.Clone(plan.Moves[:min(len(plan.Moves), maxPlanMoves)])}
 	if r.Msg.GetMutation().GetDryRun() {
 		return connect.NewResponse(out), nil
 	}
 	if err := plan.Close(ctx, func(*controlv1.Done, string) {}); err != nil {
 		return nil, err
 	}
-	is.Id, is.BegunUs = ulid.Make().String(), a.n.deps.Now().UnixMicro()
-	u := &underWay{plan: plan, is: is, stop: make(chan struct{})}
-	out.Convoy = u.now()
-	wait := time.NewTimer(proposeMax)
+	status.Id, status.BegunUs = ulid.Make().String(), a.n.deps.Now().UnixMicro()
+	u := &migrationBatch{plan: plan, status: status, stop: make(chan struct{})}
+	out.Convoy = u.snapshot()
+	wait := time.NewTimer(proposeTimeout)
 	defer wait.Stop()
 	select {
-	case a.convoys.next <- u:
-		a.convoys.add(u)
+	case a.batches.next <- u:
+		a.batches.add(u)
 		return connect.NewResponse(out), nil
 	case <-ctx.Done():
 	case <-wait.C:
@@ -170,17 +170,17 @@ func (a *api) StartConvoy(ctx context.Context, r *connect.Request[controlv1.Star
 	return nil, problem.New(problem.Unavailable, "this node does not lead now; try again")
 }
 
-// convoyPlan says what moves, and changes nothing.
-func (a *api) convoyPlan(ctx context.Context, is *controlv1.Convoy, who by) (*convoy.Plan, error) {
-	pace := convoy.Pace{AtOnce: int(is.GetAtOnce()), PauseMax: time.Duration(is.GetPauseMaxUs()) * time.Microsecond, BytesPerS: is.GetMaxBytesPerS()}
-	client := a.inside(who)
-	if is.GetPlan() == "" {
-		return convoy.Drain{Client: client, Cell: is.GetCell(), Region: is.GetRegion(), ToRegion: is.GetToRegion(), Pace: pace}.Plan(ctx)
+// planBatch says what moves, and changes nothing.
+func (a *api) planBatch(ctx context.Context, spec *controlv1.Convoy, who callerInfo) (*convoy.Plan, error) {
+	pace := convoy.Pace{AtOnce: int(spec.GetAtOnce()), PauseMax: time.Duration(spec.GetPauseMaxUs()) * time.Microsecond, BytesPerS: spec.GetMaxBytesPerS()}
+	client := a.inProcessClient(who)
+	if spec.GetPlan() == "" {
+		return convoy.Drain{Client: client, Cell: spec.GetCell(), Region: spec.GetRegion(), ToRegion: spec.GetToRegion(), Pace: pace}.Plan(ctx)
 	}
-	if is.GetCell() != "" || is.GetRegion() != "" || is.GetToRegion() != "" {
+	if spec.GetCell() != "" || spec.GetRegion() != "" || spec.GetToRegion() != "" {
 		return nil, problem.Field("plan", "says itself what moves where: name no cell and no region")
 	}
-	p, err := a.plans.find(is.GetPlan(), a.n.deps.Now())
+	p, err := a.plans.find(spec.GetPlan(), a.n.deps.Now())
 	if err != nil {
 		return nil, err
 	}
@@ -189,14 +189,14 @@ func (a *api) convoyPlan(ctx context.Context, is *controlv1.Convoy, who by) (*co
 
 // ListConvoys implements the service.
 func (a *api) ListConvoys(_ context.Context, r *connect.Request[controlv1.ListConvoysRequest]) (*connect.Response[controlv1.ListConvoysResponse], error) {
-	if err := a.fresh(r.Header()); err != nil {
+	if err := a.readBarrier(r.Header()); err != nil {
 		return nil, err
 	}
-	a.convoys.mu.Lock()
-	defer a.convoys.mu.Unlock()
+	a.batches.mu.Lock()
+	defer a.batches.mu.Unlock()
 	out := &controlv1.ListConvoysResponse{}
-	for _, u := range slices.Backward(a.convoys.all) {
-		out.Convoys = append(out.Convoys, u.now())
+	for _, u := range slices.Backward(a.batches.all) {
+		out.Convoys = append(out.Convoys, u.snapshot())
 	}
 	return connect.NewResponse(out), nil
 }
@@ -206,14 +206,14 @@ func (a *api) StopConvoy(ctx context.Context, r *connect.Request[controlv1.StopC
 	if err := a.n.linearizable(); err != nil {
 		return nil, err
 	}
-	u := a.convoys.find(func(c *controlv1.Convoy) bool { return c.GetId() == r.Msg.GetId() })
+	u := a.batches.find(func(c *controlv1.Convoy) bool { return c.GetId() == r.Msg.GetId() })
 	if u == nil {
 		return nil, problem.New(problem.NotFound, "there is no convoy %.80q, or another node leads since: then it has stopped", r.Msg.GetId())
 	}
 	if !r.Msg.GetMutation().GetDryRun() {
-		u.end(whoAsks(ctx).actor)
+		u.requestStop(callerOf(ctx).actor)
 	}
-	return connect.NewResponse(&controlv1.StopConvoyResponse{Convoy: u.now()}), nil
+	return connect.NewResponse(&controlv1.StopConvoyResponse{Convoy: u.snapshot()}), nil
 }
 
 // Undrain implements the service.
@@ -221,16 +221,16 @@ func (a *api) Undrain(ctx context.Context, r *connect.Request[controlv1.UndrainR
 	if err := a.n.linearizable(); err != nil {
 		return nil, err
 	}
-	who := whoAsks(ctx)
-	d := convoy.Drain{Client: a.inside(who), Cell: r.Msg.GetCell(), Region: r.Msg.GetRegion()}
+	who := callerOf(ctx)
+	d := convoy.Drain{Client: a.inProcessClient(who), Cell: r.Msg.GetCell(), Region: r.Msg.GetRegion()}
 	if r.Msg.GetMutation().GetDryRun() {
 		moves, err := d.Undoes(ctx)
 		return connect.NewResponse(&controlv1.UndrainResponse{Migrations: moves}), err
 	}
-	if u := a.convoys.find(func(c *controlv1.Convoy) bool {
+	if u := a.batches.find(func(c *controlv1.Convoy) bool {
 		return c.GetEndedUs() == 0 && c.GetPlan() == "" && c.GetCell() == d.Cell && c.GetRegion() == d.Region
 	}); u != nil {
-		u.end(who.actor) // else it would go on with the next workspace
+		u.requestStop(who.actor) // else it would go on with the next workspace
 	}
 	moves, err := d.Undo(ctx, func(*controlv1.Done, string) {})
 	return connect.NewResponse(&controlv1.UndrainResponse{Migrations: moves}), err

@@ -10,8 +10,8 @@ import (
 	"parley/internal/problem"
 )
 
-// needed is the scope that each call takes.
-func needed() map[string]state.Scope {
+// requiredScopes is the scope that each call takes.
+func requiredScopes() map[string]state.Scope {
 	out := map[string]state.Scope{}
 	for scope, calls := range map[state.Scope][]string{
 		state.ScopeRead: {
@@ -37,15 +37,15 @@ func needed() map[string]state.Scope {
 	return out
 }
 
-// handsOut reports whether a call gives a secret that outlives a session of the console.
-func handsOut(call string) bool {
+// issuesSecret reports whether a call gives a secret that outlives a session of the console.
+func issuesSecret(call string) bool {
 	return slices.Contains([]string{"CreateOperatorToken", "CreateConsoleLink", "IssueToken", "SaveSnapshot", "RestoreSnapshot"}, call)
 }
 
-// mayCall says why an operator token is not good for a call, or nil.
-func (a *api) mayCall(t state.OperatorToken, who by, r *http.Request) error {
+// authorize says why an operator token is not good for a call, or nil.
+func (a *api) authorize(t state.OperatorToken, who callerInfo, r *http.Request) error {
 	call := path.Base(r.URL.Path)
-	scope, ok := a.needs[call]
+	scope, ok := a.scopes[call]
 	if !ok {
 		scope = state.ScopeAll
 	}
@@ -54,21 +54,21 @@ func (a *api) mayCall(t state.OperatorToken, who by, r *http.Request) error {
 	case t.Ended(now.UnixMicro()):
 		return problem.New(problem.Unauthentic, "operator token %s ended on %s", t.Name, time.UnixMicro(t.Ends).UTC().Format(time.DateOnly))
 	case call == "SetCellState" && t.May(state.ScopeMove): // a drain begins with it
-	case who.console && handsOut(call):
+	case who.console && issuesSecret(call):
 		return problem.New(problem.Denied, "the console can't do this, as it would outlive a session: use the command line, with the operator token")
 	case !t.May(scope):
 		return problem.New(problem.Denied, "operator token %s may not do this: it takes one with the scope %s", t.Name, scope)
 	}
-	a.n.lead.use(t, now)
+	a.n.lead.recordTokenUse(t, now)
 	return nil
 }
 
-// usedEvery is how exactly it is known when a token was used last.
-const usedEvery = time.Hour
+// lastUsedResolution is how exactly it is known when a token was used last.
+const lastUsedResolution = time.Hour
 
-// use notes that a token was used, for the next writeUses.
-func (l *leader) use(t state.OperatorToken, now time.Time) {
-	if now.Sub(time.UnixMicro(t.Used)) < usedEvery {
+// recordTokenUse notes that a token was used, for the next writeUses.
+func (l *leader) recordTokenUse(t state.OperatorToken, now time.Time) {
+	if now.Sub(time.UnixMicro(t.Used)) < lastUsedResolution {
 		return
 	}
 	l.mu.Lock()
@@ -85,9 +85,9 @@ func (l *leader) usedAt(token string) int64 {
 	return l.uses[token]
 }
 
-// writeUses puts into the log when tokens were used last. Nodes of an earlier build could not read
+// flushTokenUses puts into the log when tokens were used last. Nodes of an earlier build could not read
 // that; there is none once a token has a scope.
-func (l *leader) writeUses() error {
+func (l *leader) flushTokenUses() error {
 	scoped := false
 	l.n.fsm.read(func(s *state.State) {
 		for _, t := range s.Tokens {
@@ -104,6 +104,6 @@ func (l *leader) writeUses() error {
 	if len(uses) == 0 {
 		return nil
 	}
-	_, _, err := l.n.propose(state.TokensUsed, by{}, state.UsedBody{At: uses})
+	_, _, err := l.n.propose(state.TokensUsed, callerInfo{}, state.UsedBody{At: uses})
 	return err
 }

@@ -11,7 +11,7 @@ import (
 // pathKnows is where nodes ask each other whether they can read a type of entry.
 const pathKnows = "/knows/"
 
-func (a *api) tellKnown(w http.ResponseWriter, r *http.Request) {
+func (a *api) handleEntrySupport(w http.ResponseWriter, r *http.Request) {
 	if !state.Knows(state.Type(r.PathValue("type"))) {
 		http.NotFound(w, r) // as a build does that lacks the question, too
 		return
@@ -19,30 +19,30 @@ func (a *api) tellKnown(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusOK)
 }
 
-// known refuses an entry of a newer type while a node can't read it: that node would
+// checkEntrySupport refuses an entry of a newer type while a node can't read it: that node would
 // stop at it, and in the middle of an upgrade most of them would. One that does not
 // answer is no reason, as long as most do; if it comes back with an old build it stops,
 // says so, and takes nobody with it.
-func (a *api) known(ctx context.Context, t state.Type) error {
-	type answer struct {
+func (a *api) checkEntrySupport(ctx context.Context, t state.Type) error {
+	type result struct {
 		status int
 		err    error
 	}
-	answers := make([]chan answer, len(a.n.cfg.Peers))
+	results := make([]chan result, len(a.n.cfg.Peers))
 	for i, p := range a.n.cfg.Peers {
-		answers[i] = make(chan answer, 1)
+		results[i] = make(chan result, 1)
 		if p.ID == a.n.cfg.ID {
-			answers[i] <- answer{status: http.StatusOK}
+			results[i] <- result{status: http.StatusOK}
 			continue
 		}
 		go func() { // ends within askMax, and is waited for below
-			status, err := a.askPeer(ctx, p, pathKnows+string(t))
-			answers[i] <- answer{status, err}
+			status, err := a.probePeer(ctx, p, pathKnows+string(t))
+			results[i] <- result{status, err}
 		}()
 	}
 	yes, old := 0, ""
 	for i, p := range a.n.cfg.Peers {
-		switch got := <-answers[i]; {
+		switch got := <-results[i]; {
 		case got.err != nil:
 		case got.status == http.StatusOK:
 			yes++

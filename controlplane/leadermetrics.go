@@ -24,16 +24,16 @@ func (n *Node) movePauses(now time.Time) (out []pauses.Pause) {
 	return out
 }
 
-// sights is what only the leader sees: who has not reported, how long moves take, and how full
+// leaderCollector is what only the leader sees: who has not reported, how long moves take, and how full
 // the regions' etcds are.
-type sights struct {
+type leaderCollector struct {
 	n                         *Node
 	silent, placed, oldest    *prometheus.Desc
 	etcdFull, etcdSize, inUse *prometheus.Desc
 }
 
-func newSights(n *Node) *sights {
-	return &sights{
+func newLeaderCollector(n *Node) *leaderCollector {
+	return &leaderCollector{
 		n: n,
 		silent: prometheus.NewDesc("parley_control_cell_silent", "1 for a cell that has not reported for half a minute. Only the leader has it.",
 			[]string{"cell"}, nil),
@@ -50,7 +50,7 @@ func newSights(n *Node) *sights {
 }
 
 // Describe implements prometheus.Collector.
-func (v *sights) Describe(to chan<- *prometheus.Desc) {
+func (v *leaderCollector) Describe(to chan<- *prometheus.Desc) {
 	to <- v.silent
 	to <- v.placed
 	to <- v.oldest
@@ -60,16 +60,16 @@ func (v *sights) Describe(to chan<- *prometheus.Desc) {
 }
 
 // Collect implements prometheus.Collector.
-func (v *sights) Collect(to chan<- prometheus.Metric) {
+func (v *leaderCollector) Collect(to chan<- prometheus.Metric) {
 	if v.n.raft.State() != raft.Leader {
 		return
 	}
-	heard, now := v.n.lead.loads(), v.n.deps.Now()
+	loads, now := v.n.lead.loads(), v.n.deps.Now()
 	silent, placed := map[string]bool{}, map[string]int{}
 	oldest := map[migration.Phase]time.Duration{migration.Copying: 0, migration.Switching: 0, migration.Committed: 0, migration.Aborted: 0}
 	v.n.fsm.read(func(s *state.State) {
 		for id := range s.Cells {
-			_, ok := heard[topology.CellID(id)]
+			_, ok := loads[topology.CellID(id)]
 			silent[id] = !ok
 			placed[id], _ = s.PlacedIn(id)
 		}
@@ -80,11 +80,11 @@ func (v *sights) Collect(to chan<- prometheus.Metric) {
 		}
 	})
 	for id, is := range silent {
-		to <- prometheus.MustNewConstMetric(v.silent, prometheus.GaugeValue, one(is), id)
+		to <- prometheus.MustNewConstMetric(v.silent, prometheus.GaugeValue, boolToFloat(is), id)
 		to <- prometheus.MustNewConstMetric(v.placed, prometheus.GaugeValue, float64(placed[id]), id)
 	}
-	for id, c := range v.n.lead.etcds() {
-		to <- prometheus.MustNewConstMetric(v.etcdFull, prometheus.GaugeValue, one(c.Full), id)
+	for id, c := range v.n.lead.etcdUsage() {
+		to <- prometheus.MustNewConstMetric(v.etcdFull, prometheus.GaugeValue, boolToFloat(c.Full), id)
 		to <- prometheus.MustNewConstMetric(v.etcdSize, prometheus.GaugeValue, float64(c.Bytes), id)
 		to <- prometheus.MustNewConstMetric(v.inUse, prometheus.GaugeValue, float64(c.Used), id)
 	}

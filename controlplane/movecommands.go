@@ -19,16 +19,16 @@ import (
 
 // MoveOrders takes orders about moves to cells.
 type MoveOrders struct {
-	web      *http.Client
-	gateways func() map[topology.CellID][]regions.Gateway // as they were seen last
-	answered sync.Map                                     // cell → the gateway that did last: it is asked first
+	client    *http.Client
+	gateways  func() map[topology.CellID][]regions.Gateway // as they were seen last
+	preferred sync.Map                                     // cell → the gateway that did last: it is asked first
 	// Tracer tells of the orders of moves; nil: nothing is traced.
 	Tracer *tracing.Tracer
 }
 
 // NewMoveOrders makes a MoveOrders.
-func NewMoveOrders(web http.RoundTripper, gateways func() map[topology.CellID][]regions.Gateway) *MoveOrders {
-	return &MoveOrders{web: &http.Client{Transport: web, Timeout: orderMax}, gateways: gateways}
+func NewMoveOrders(transport http.RoundTripper, gateways func() map[topology.CellID][]regions.Gateway) *MoveOrders {
+	return &MoveOrders{client: &http.Client{Transport: transport, Timeout: commandTimeout}, gateways: gateways}
 }
 
 // Order implements migration.World: it asks the cell's gateways until one answers.
@@ -44,7 +44,7 @@ func (w *MoveOrders) Order(ctx context.Context, m migration.Move, cell string, o
 		return out, err
 	}
 	err = problem.New(problem.Unavailable, "no gateway of the cell is registered")
-	last, _ := w.answered.Load(cell)
+	last, _ := w.preferred.Load(cell)
 	gs := slices.Clone(gateways[topology.CellID(cell)])
 	slices.SortStableFunc(gs, func(a, b regions.Gateway) int {
 		switch last {
@@ -56,11 +56,11 @@ func (w *MoveOrders) Order(ctx context.Context, m migration.Move, cell string, o
 			return 0
 		}
 	})
-	trace := orderOf(w.Tracer, m, cell, o.Step)
+	trace := startCommandSpan(w.Tracer, m, cell, o.Step)
 	defer func() { trace.End(err) }()
 	for _, g := range gs {
-		if out, err = w.ask(ctx, g, topology.WorkspaceID(m.Workspace), trace.Parent(), body); err == nil {
-			w.answered.Store(cell, g.ID)
+		if out, err = w.send(ctx, g, topology.WorkspaceID(m.Workspace), trace.Parent(), body); err == nil {
+			w.preferred.Store(cell, g.ID)
 			return out, nil
 		}
 		if ctx.Err() != nil {
@@ -70,7 +70,7 @@ func (w *MoveOrders) Order(ctx context.Context, m migration.Move, cell string, o
 	return out, err
 }
 
-func (w *MoveOrders) ask(ctx context.Context, g regions.Gateway, ws topology.WorkspaceID, trace string, body []byte) (out cellapi.MoveState, err error) {
+func (w *MoveOrders) send(ctx context.Context, g regions.Gateway, ws topology.WorkspaceID, trace string, body []byte) (out cellapi.MoveState, err error) {
 	q, err := http.NewRequestWithContext(ctx, http.MethodPut, "https://"+g.APIAddr+cellapi.PathMove(ws), bytes.NewReader(body))
 	if err != nil {
 		return out, err
@@ -79,16 +79,16 @@ func (w *MoveOrders) ask(ctx context.Context, g regions.Gateway, ws topology.Wor
 	if trace != "" {
 		q.Header.Set(tracing.Header, trace)
 	}
-	res, err := w.web.Do(q)
+	res, err := w.client.Do(q)
 	if err != nil {
 		return out, problem.Wrap(err, problem.Unavailable, "gateway %s does not answer", g.ID)
 	}
 	defer func() { _ = res.Body.Close() }() // read as far as it counts
-	text, err := io.ReadAll(io.LimitReader(res.Body, orderAnswerMax))
+	text, err := io.ReadAll(io.LimitReader(res.Body, maxCommandResponseBytes))
 	if err != nil {
 		return out, err
 	}
-	if err := sameCell(res, g.Cell); err != nil {
+	if err := verifyResponder(res, g.Cell); err != nil {
 		return out, err
 	}
 	if res.StatusCode != http.StatusOK {

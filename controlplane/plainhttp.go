@@ -8,28 +8,28 @@ import (
 	"time"
 )
 
-// either takes plain HTTP beside TLS, from this machine: a browser there needs not know the authority.
-type either struct {
+// dualListener takes plain HTTP beside TLS, from this machine: a browser there needs not know the authority.
+type dualListener struct {
 	net.Listener
 	tls *tls.Config
 
 	conns chan net.Conn
 	ended chan struct{} // closed with why
-	why   error
+	err   error
 	work  sync.WaitGroup
 }
 
-func listenEither(l net.Listener, conf *tls.Config) *either {
-	e := &either{Listener: l, tls: conf, conns: make(chan net.Conn), ended: make(chan struct{})}
+func newDualListener(l net.Listener, conf *tls.Config) *dualListener {
+	e := &dualListener{Listener: l, tls: conf, conns: make(chan net.Conn), ended: make(chan struct{})}
 	go func() { // until Close
 		defer close(e.ended)
 		for {
 			c, err := l.Accept()
 			if err != nil {
-				e.why = err
+				e.err = err
 				return
 			}
-			e.work.Go(func() { e.sort(c) })
+			e.work.Go(func() { e.detectProtocol(c) })
 		}
 	}()
 	return e
@@ -38,9 +38,9 @@ func listenEither(l net.Listener, conf *tls.Config) *either {
 // tlsHandshake is the first byte of a connection that speaks TLS.
 const tlsHandshake = 0x16
 
-func (e *either) sort(c net.Conn) {
+func (e *dualListener) detectProtocol(c net.Conn) {
 	b := make([]byte, 1)
-	err := c.SetReadDeadline(time.Now().Add(headerMax))
+	err := c.SetReadDeadline(time.Now().Add(headerTimeout))
 	if err == nil {
 		_, err = c.Read(b)
 	}
@@ -48,8 +48,8 @@ func (e *either) sort(c net.Conn) {
 		_ = c.Close() // it said nothing
 		return
 	}
-	var out net.Conn = &begun{Conn: c, first: b}
-	if b[0] == tlsHandshake || !local(c.RemoteAddr()) {
+	var out net.Conn = &peekedConn{Conn: c, first: b}
+	if b[0] == tlsHandshake || !isLoopback(c.RemoteAddr()) {
 		out = tls.Server(out, e.tls)
 	}
 	select {
@@ -59,37 +59,37 @@ func (e *either) sort(c net.Conn) {
 	}
 }
 
-func local(a net.Addr) bool {
+func isLoopback(a net.Addr) bool {
 	t, ok := a.(*net.TCPAddr)
 	return ok && t.IP.IsLoopback()
 }
 
 // Accept implements net.Listener.
-func (e *either) Accept() (net.Conn, error) {
+func (e *dualListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-e.conns:
 		return c, nil
 	case <-e.ended:
-		return nil, e.why
+		return nil, e.err
 	}
 }
 
 // Close implements net.Listener.
-func (e *either) Close() error {
+func (e *dualListener) Close() error {
 	err := e.Listener.Close()
 	<-e.ended
 	e.work.Wait()
 	return err
 }
 
-// begun is a connection of which some bytes were read.
-type begun struct {
+// peekedConn is a connection of which some bytes were read.
+type peekedConn struct {
 	net.Conn
 	first []byte
 }
 
 // Read implements net.Conn.
-func (c *begun) Read(p []byte) (int, error) {
+func (c *peekedConn) Read(p []byte) (int, error) {
 	if len(c.first) == 0 {
 		return c.Conn.Read(p)
 	}

@@ -11,7 +11,7 @@ import (
 // Who forwards a call may read its body after the handler has returned.
 func TestUnhurried_ABodyMayBeReadAfterItsCall(t *testing.T) {
 	bodies := make(chan io.Reader, 1)
-	s := httptest.NewUnstartedServer(unhurried(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { bodies <- r.Body })))
+	s := httptest.NewUnstartedServer(withDeadlines(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { bodies <- r.Body })))
 	s.EnableHTTP2 = true
 	s.StartTLS()
 	defer s.Close()

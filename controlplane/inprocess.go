@@ -1,0 +1,55 @@
+package controlplane
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"net/http"
+
+	"connectrpc.com/connect"
+
+	"parley/internal/gen/parley/control/v1/controlv1connect"
+)
+
+// inProcessTransport is a client of this node's own service, for what the leader does in an operator's name. Each call is
+// let in or refused as one of that operator's, so that it ends with the token.
+type inProcessTransport struct {
+	service http.Handler
+	caller  callerInfo
+}
+
+type inProcessKey struct{}
+
+func (a *api) inProcessClient(who callerInfo) controlv1connect.ControlServiceClient { //nolint:ireturn // what connect generates is an interface
+	return controlv1connect.NewControlServiceClient(&http.Client{Transport: inProcessTransport{a.service, who}}, "http://inside", connect.WithReadMaxBytes(0))
+}
+
+// RoundTrip implements http.RoundTripper.
+func (i inProcessTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(context.WithValue(r.Context(), inProcessKey{}, i.caller))
+	if r.Body == nil {
+		r.Body = http.NoBody
+	}
+	a := &responseBuffer{status: http.StatusOK, header: http.Header{}}
+	i.service.ServeHTTP(a, r)
+	return &http.Response{
+		StatusCode: a.status, Status: http.StatusText(a.status), Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Header: a.header,
+		Body: io.NopCloser(&a.body), ContentLength: int64(a.body.Len()), Request: r,
+	}, r.Context().Err()
+}
+
+// responseBuffer keeps what a handler writes.
+type responseBuffer struct {
+	status int
+	header http.Header
+	body   bytes.Buffer
+}
+
+// Header implements http.ResponseWriter.
+func (a *responseBuffer) Header() http.Header { return a.header }
+
+// Write implements http.ResponseWriter.
+func (a *responseBuffer) Write(b []byte) (int, error) { return a.body.Write(b) }
+
+// WriteHeader implements http.ResponseWriter.
+func (a *responseBuffer) WriteHeader(status int) { a.status = status }
