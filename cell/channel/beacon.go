@@ -9,12 +9,12 @@ import (
 )
 
 const (
-	// beaconHeads bounds the heads in one beacon; what does not fit goes with the
+	// maxBeaconHeads bounds the heads in one beacon; what does not fit goes with the
 	// next one.
-	beaconHeads = 4096
-	// payloadHeads is how many heads go into one message of the bus: some 100
+	maxBeaconHeads = 4096
+	// maxPayloadHeads is how many heads go into one message of the bus: some 100
 	// bytes each, so that no router's limit is met.
-	payloadHeads = 1024
+	maxPayloadHeads = 1024
 )
 
 // beaconLoop sends beacons and tidies up, until ctx ends.
@@ -25,7 +25,7 @@ func (s *Server) beaconLoop(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-s.tidy:
+		case <-s.evictNow:
 			s.evict()
 			continue
 		case <-tick.C:
@@ -33,44 +33,44 @@ func (s *Server) beaconLoop(ctx context.Context) {
 		if failpoint.At(ctx, failpoint.ChannelBeacon, string(s.cfg.ID)) != nil {
 			continue
 		}
-		s.beacon()
+		s.publishBeacons()
 		s.evict()
 	}
 }
 
-// tidyLoop marks how far channels are derived and emitted, and takes idle ones off the
+// maintenanceLoop marks how far channels are derived and emitted, and takes idle ones off the
 // lists of those to recover, until ctx ends. It waits for the stores, so it is no part of the
 // beacons' loop: those go out also when a store does not answer.
-func (s *Server) tidyLoop(ctx context.Context) {
+func (s *Server) maintenanceLoop(ctx context.Context) {
 	tick := time.NewTicker(s.cfg.BeaconEvery)
 	defer tick.Stop()
-	for beat := 0; ; beat++ {
+	for tickCount := 0; ; tickCount++ {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
-		s.mark(ctx, beat)
+		s.writeCheckpoints(ctx, tickCount)
 		for i := range s.held {
 			if sh := s.held[i].Load(); sh != nil {
-				sh.dropEnded()
+				sh.evictDeleted()
 				sh.clean(ctx)
 			}
 		}
 	}
 }
 
-// beacon tells of every shard that the server holds, changed or not.
-func (s *Server) beacon() {
-	s.telling.Lock() // numbers go out in order
-	defer s.telling.Unlock()
-	out, heads := s.told[:0], 0
+// publishBeacons tells of every shard that the server holds, changed or not.
+func (s *Server) publishBeacons() {
+	s.beaconMu.Lock() // numbers go out in order
+	defer s.beaconMu.Unlock()
+	out, heads := s.beaconBuf[:0], 0
 	send := func() {
 		if len(out) > 0 && !failpoint.Drop(failpoint.ChannelBeacon, string(s.cfg.ID)) {
 			s.deps.Bus.Publish(router.BeaconTopic, router.EncodeBeacons(out))
 		}
 		clear(out) // let go of the heads
-		s.told, out, heads = out, out[:0], 0
+		s.beaconBuf, out, heads = out, out[:0], 0
 	}
 	for i := range s.held {
 		sh := s.held[i].Load()
@@ -78,7 +78,7 @@ func (s *Server) beacon() {
 			continue
 		}
 		b := sh.nextBeacon()
-		if heads += len(b.Changed); heads > payloadHeads {
+		if heads += len(b.Changed); heads > maxPayloadHeads {
 			send()
 			heads = len(b.Changed)
 		}
@@ -94,7 +94,7 @@ func (sh *shard) nextBeacon() router.Beacon {
 	sh.beacons++
 	b := router.Beacon{Shard: sh.id, Token: sh.token, Owner: sh.s.cfg.ID, Number: sh.beacons}
 	for ref, h := range sh.changed {
-		if len(b.Changed) == beaconHeads {
+		if len(b.Changed) == maxBeaconHeads {
 			break
 		}
 		b.Changed = append(b.Changed, router.Head{Channel: ref, Rev: h.Rev, Seq: h.Seq})

@@ -10,13 +10,13 @@ import (
 	"parley/internal/topology"
 )
 
-// ownerWaitMax bounds how long a request waits for an owner, if its ctx does not.
+// ownerWaitTimeout bounds how long a request waits for an owner, if its ctx does not.
 // A takeover takes about a second; who waits longer waits for an outage to end,
 // and had better come back.
-const ownerWaitMax = 30 * time.Second
+const ownerWaitTimeout = 30 * time.Second
 
-// wakeEvery is how often waiting requests remind the servers.
-const wakeEvery = 250 * time.Millisecond
+// wakeInterval is how often waiting requests remind the servers.
+const wakeInterval = 250 * time.Millisecond
 
 // ClusterConfig is the settings of a Cluster.
 type ClusterConfig struct {
@@ -31,12 +31,12 @@ type Cluster struct {
 
 	mu      sync.Mutex
 	servers map[topology.ServerID]Peer
-	owners  [topology.Shards]holder
+	owners  [topology.Shards]shardOwner
 	changed signal
 }
 
-// holder is who took a shard, with which token.
-type holder struct {
+// shardOwner is who took a shard, with which token.
+type shardOwner struct {
 	token topology.Token
 	id    topology.ServerID  // "" = has left it
 	calls map[*call]struct{} // under way there
@@ -45,12 +45,12 @@ type holder struct {
 // call is a request under way at a holder. It is given up when another takes the
 // shard: one that hangs may be asked in vain for ever.
 type call struct {
-	cancel context.CancelFunc
-	passed bool // the holder was passed over; under Cluster.mu
+	cancel     context.CancelFunc
+	superseded bool // the holder was passed over; under Cluster.mu
 }
 
-// pinged is a server's answer to a ping.
-type pinged struct {
+// pingResult is a server's answer to a ping.
+type pingResult struct {
 	Status
 	ok bool
 }
@@ -70,15 +70,15 @@ func (c *Cluster) Add(s *Server) {
 	s.peers.Store(c)
 	c.mu.Lock()
 	if old := c.servers[s.ID()]; old != nil && old != Peer(s) {
-		c.forgetAll(s.ID())
+		c.clearOwner(s.ID())
 	}
 	c.servers[s.ID()] = s
 	c.mu.Unlock()
 	for i := range s.held {
 		if sh := s.held[i].Load(); sh != nil {
-			c.taken(sh.id, sh.token, s.ID())
+			c.recordAcquired(sh.id, sh.token, s.ID())
 			if s.held[i].Load() != sh { // left meanwhile: its word may have come first
-				c.left(sh.id, sh.token)
+				c.recordReleased(sh.id, sh.token)
 			}
 		}
 	}
@@ -89,13 +89,13 @@ func (c *Cluster) Add(s *Server) {
 func (c *Cluster) Remove(id topology.ServerID) {
 	c.mu.Lock()
 	delete(c.servers, id)
-	c.forgetAll(id)
+	c.clearOwner(id)
 	c.mu.Unlock()
 	c.wakeAll()
 }
 
-// forgetAll takes a server off the owners. The lock is held.
-func (c *Cluster) forgetAll(id topology.ServerID) {
+// clearOwner takes a server off the owners. The lock is held.
+func (c *Cluster) clearOwner(id topology.ServerID) {
 	for i := range c.owners {
 		if c.owners[i].id == id {
 			c.owners[i].id = ""
@@ -120,34 +120,34 @@ func (c *Cluster) wakeAll() {
 	}
 }
 
-// pingMax bounds a ping: who needs longer inside a cell hangs, and is passed over.
-const pingMax = time.Second
+// pingTimeout bounds a ping: who needs longer inside a cell hangs, and is passed over.
+const pingTimeout = time.Second
 
 // ping asks every known server, all at once.
-func (c *Cluster) ping(ctx context.Context) map[topology.ServerID]pinged {
-	type answer struct {
+func (c *Cluster) ping(ctx context.Context) map[topology.ServerID]pingResult {
+	type response struct {
 		id topology.ServerID
-		pinged
+		pingResult
 	}
-	ctx, cancel := context.WithTimeout(ctx, pingMax)
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
 	all := c.all()
-	answers := make(chan answer, len(all)) // one slot each: who answers late blocks nobody
+	responses := make(chan response, len(all)) // one slot each: who answers late blocks nobody
 	for _, s := range all {
 		go func() {
 			st, err := s.Ping(ctx)
-			answers <- answer{s.ID(), pinged{Status: st, ok: err == nil}}
+			responses <- response{s.ID(), pingResult{Status: st, ok: err == nil}}
 		}()
 	}
-	out := make(map[topology.ServerID]pinged, len(all))
+	out := make(map[topology.ServerID]pingResult, len(all))
 	for range all {
 		select {
-		case a := <-answers:
-			out[a.id] = a.pinged
+		case a := <-responses:
+			out[a.id] = a.pingResult
 		case <-ctx.Done():
 			for _, s := range all {
 				if _, ok := out[s.ID()]; !ok {
-					out[s.ID()] = pinged{}
+					out[s.ID()] = pingResult{}
 				}
 			}
 			return out
@@ -166,53 +166,53 @@ func (c *Cluster) free(ctx context.Context, to topology.ServerID, shards map[top
 	}
 }
 
-// taken notes an owner; the higher token wins.
-func (c *Cluster) taken(id topology.Shard, t topology.Token, by topology.ServerID) {
+// recordAcquired notes an owner; the higher token wins.
+func (c *Cluster) recordAcquired(id topology.Shard, t topology.Token, by topology.ServerID) {
 	c.mu.Lock()
 	if t > c.owners[id].token {
-		c.take(id, t, by)
+		c.setOwner(id, t, by)
 	}
 	c.mu.Unlock()
 	c.changed.fire()
 }
 
-// take notes a new owner and gives up what is under way at the old one. The lock
+// setOwner notes a new owner and gives up what is under way at the old one. The lock
 // is held.
-func (c *Cluster) take(id topology.Shard, t topology.Token, by topology.ServerID) {
-	for under := range c.owners[id].calls {
-		under.passed = true
-		under.cancel()
+func (c *Cluster) setOwner(id topology.Shard, t topology.Token, by topology.ServerID) {
+	for inFlight := range c.owners[id].calls {
+		inFlight.superseded = true
+		inFlight.cancel()
 	}
-	c.owners[id] = holder{token: t, id: by}
+	c.owners[id] = shardOwner{token: t, id: by}
 }
 
-// begin notes a call at the holder of a shard; end is called once.
-func (c *Cluster) begin(ctx context.Context, id topology.Shard, t topology.Token) (_ context.Context, end func() (passed bool)) {
+// trackCall notes a call at the holder of a shard; end is called once.
+func (c *Cluster) trackCall(ctx context.Context, id topology.Shard, t topology.Token) (_ context.Context, end func() (superseded bool)) {
 	ctx, cancel := context.WithCancel(ctx)
-	under := &call{cancel: cancel}
+	inFlight := &call{cancel: cancel}
 	c.mu.Lock()
 	o := &c.owners[id]
 	if o.token != t { // meanwhile
-		under.passed = true
+		inFlight.superseded = true
 		cancel()
 	} else {
 		if o.calls == nil {
 			o.calls = map[*call]struct{}{}
 		}
-		o.calls[under] = struct{}{}
+		o.calls[inFlight] = struct{}{}
 	}
 	c.mu.Unlock()
 	return ctx, func() bool {
 		cancel()
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		delete(c.owners[id].calls, under)
-		return under.passed
+		delete(c.owners[id].calls, inFlight)
+		return inFlight.superseded
 	}
 }
 
-// left notes that a holder is one no more.
-func (c *Cluster) left(id topology.Shard, t topology.Token) {
+// recordReleased notes that a holder is one no more.
+func (c *Cluster) recordReleased(id topology.Shard, t topology.Token) {
 	c.mu.Lock()
 	if c.owners[id].token == t {
 		c.owners[id].id = ""
@@ -231,16 +231,16 @@ func (c *Cluster) owner(id topology.Shard) (Peer, topology.Token) {
 	return c.servers[o.id], o.token
 }
 
-// await gives the owner of a shard, and waits within ctx while there is none.
+// awaitOwner gives the owner of a shard, and waits within ctx while there is none.
 //
 //nolint:ireturn // as above
-func (c *Cluster) await(ctx context.Context, id topology.Shard) (Peer, topology.Token, error) {
+func (c *Cluster) awaitOwner(ctx context.Context, id topology.Shard) (Peer, topology.Token, error) {
 	if s, t := c.owner(id); s != nil {
 		return s, t, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, ownerWaitMax)
+	ctx, cancel := context.WithTimeout(ctx, ownerWaitTimeout)
 	defer cancel()
-	remind := time.NewTicker(wakeEvery)
+	remind := time.NewTicker(wakeInterval)
 	defer remind.Stop()
 	c.wakeAll()
 	for {
@@ -261,28 +261,28 @@ func (c *Cluster) await(ctx context.Context, id topology.Shard) (Peer, topology.
 	}
 }
 
-// ask calls the owner of a channel, and the next one if that is not it, or is
+// callOwner calls the owner of a channel, and the next one if that is not it, or is
 // passed over meanwhile. again says that a call with an unknown outcome may be
 // repeated. Once one outcome was unknown, a refusal of the repetition does not
 // mean that nothing was done.
-func ask[T any](ctx context.Context, c *Cluster, ch topology.ChannelRef, again bool, call func(context.Context, Peer) (T, error)) (T, error) {
+func callOwner[T any](ctx context.Context, c *Cluster, ch topology.ChannelRef, idempotent bool, call func(context.Context, Peer) (T, error)) (T, error) {
 	var unknown error
 	for {
 		var v T
-		var passed bool
-		s, token, err := c.await(ctx, ch.Shard())
+		var superseded bool
+		s, token, err := c.awaitOwner(ctx, ch.Shard())
 		if err == nil {
-			under, end := c.begin(ctx, ch.Shard(), token)
-			v, err = call(under, s)
-			passed = end() && ctx.Err() == nil
+			callCtx, end := c.trackCall(ctx, ch.Shard(), token)
+			v, err = call(callCtx, s)
+			superseded = end() && ctx.Err() == nil
 		}
 		switch kind := problem.KindOf(err); {
 		case err == nil:
 			return v, nil
 		case kind == problem.NotOwner, kind == problem.Fenced:
-			c.left(ch.Shard(), token)
-		case passed && kind == problem.Unavailable: // it was not begun there
-		case kind == problem.Unknown && again && ctx.Err() == nil:
+			c.recordReleased(ch.Shard(), token)
+		case superseded && kind == problem.Unavailable: // it was not begun there
+		case kind == problem.Unknown && idempotent && ctx.Err() == nil:
 			unknown = err
 		case unknown != nil && kind != problem.Conflict && kind != problem.Moved: // the new cell knows the key
 			return v, problem.Wrap(err, problem.Unknown, "%s", problem.Show(unknown))

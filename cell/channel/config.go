@@ -72,9 +72,9 @@ func Default() Config {
 // Validate lists every fault at once.
 func (c Config) Validate() error {
 	var errs []error
-	check := func(ok bool, fault string) {
+	check := func(ok bool, msg string) {
 		if !ok {
-			errs = append(errs, errors.New("channel server: "+fault))
+			errs = append(errs, errors.New("channel server: "+msg))
 		}
 	}
 	check(c.ID != "", "id: is missing")
@@ -152,7 +152,7 @@ type Directory interface {
 	// Members are all members of the channel; all is false, and the list of no use, if
 	// they are more than most. It asks the directory itself: a list from memory may lack
 	// what the channel's log has already.
-	Members(ctx context.Context, ch topology.ChannelRef, most int) (us []topology.UserID, all bool, err error)
+	Members(ctx context.Context, ch topology.ChannelRef, limit int) (us []topology.UserID, all bool, err error)
 	// UsersByName finds users of the workspace by name, and by id; who is not found is left out.
 	UsersByName(ctx context.Context, p topology.Place, names []string) (map[string]topology.UserID, error)
 }

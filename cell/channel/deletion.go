@@ -14,16 +14,16 @@ import (
 // another server, asks the directory first, which has said since before the deletion was
 // written that it is under way, and says afterwards that there is no such channel.
 
-// endedMin is how long a deleted channel stays open: longer than a request that was let in
+// deletedChannelTTL is how long a deleted channel stays open: longer than a request that was let in
 // before may take, so that it meets the deletion.
-const endedMin = time.Minute
+const deletedChannelTTL = time.Minute
 
-func errEnded() error { return problem.New(problem.NotFound, "no such channel") }
+func errChannelDeleted() error { return problem.New(problem.NotFound, "no such channel") }
 
-// last is the channel's newest change; the zero Change if its log has none. By it a channel
+// lastChange is the channel's newest change; the zero Change if its log has none. By it a channel
 // is known that is deleted, though not in the directory: a process of an earlier version
 // took the deletion out of the outbox, or its key is forgotten since the cell stood still.
-func (c *openChannel) last(ctx context.Context) (change.Change, error) {
+func (c *openChannel) lastChange(ctx context.Context) (change.Change, error) {
 	c.mu.Lock()
 	head := c.tail.head.Rev
 	e := c.tail.at(head)
@@ -36,7 +36,7 @@ func (c *openChannel) last(ctx context.Context) (change.Change, error) {
 	}
 	cs, err := c.sh.hold.Tail(ctx, c.ref, head, 1)
 	if err != nil {
-		return change.Change{}, c.sh.refuse(err)
+		return change.Change{}, c.sh.handleStoreError(err)
 	}
 	if len(cs) == 0 {
 		return change.Change{}, nil
@@ -44,17 +44,17 @@ func (c *openChannel) last(ctx context.Context) (change.Change, error) {
 	return cs[0], nil
 }
 
-// dropEnded closes deleted channels in time, so that workers find nothing of
+// evictDeleted closes deleted channels in time, so that workers find nothing of
 // them in memory.
-func (sh *shard) dropEnded() {
+func (sh *shard) evictDeleted() {
 	sh.mu.Lock()
-	ended := sh.ended
-	sh.ended = nil
+	deleted := sh.deleted
+	sh.deleted = nil
 	sh.mu.Unlock()
-	ended = slices.DeleteFunc(ended, func(c *openChannel) bool { return sh.drop(c) || !sh.has(c) })
+	deleted = slices.DeleteFunc(deleted, func(c *openChannel) bool { return sh.closeIfIdle(c) || !sh.has(c) })
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	sh.ended = append(sh.ended, ended...)
+	sh.deleted = append(sh.deleted, deleted...)
 }
 
 func (sh *shard) has(c *openChannel) bool {

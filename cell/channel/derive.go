@@ -18,109 +18,109 @@ const (
 	deriveChanges  = 4096
 	deriveBytes    = 4 << 20
 	// Failed rounds are repeated after deriveWaitMin, doubled up to deriveWaitMax.
-	deriveWaitMin = 10 * time.Millisecond
-	deriveWaitMax = 2 * time.Second
+	minDeriveBackoff = 10 * time.Millisecond
+	maxDeriveBackoff = 2 * time.Second
 	// A tailer waits for more once it has something to do: a round costs the stores
 	// as much for one change as for fifty, and readers have the owner's tail
 	// meanwhile. It waits deriveGatherMin at first, so that a shard that is lost
 	// soon derives something, doubled by each round up to deriveGatherMax, which
 	// delays mentions and search by less than anybody sees.
-	deriveGatherMin = 20 * time.Millisecond
-	deriveGatherMax = 160 * time.Millisecond
-	// cleanBeacons is how many beats a channel is idle before it is taken off the list of
+	minBatchDelay = 20 * time.Millisecond
+	maxBatchDelay = 160 * time.Millisecond
+	// cleanIdleTicks is how many beats a channel is idle before it is taken off the list of
 	// those to recover: that is four calls of the store, which its next post would undo. The
 	// next owner opens all on the list, so it should not be of a whole day.
-	cleanBeacons = 60
-	// cleanMax bounds the channels of a shard that are cleaned in one go.
-	cleanMax = 512
+	cleanIdleTicks = 60
+	// maxCleanBatch bounds the channels of a shard that are cleaned in one go.
+	maxCleanBatch = 512
 )
 
-// deriveSoon queues a channel for the tailer. The shard's lock is held.
-func (sh *shard) deriveSoon(c *openChannel) {
-	if c.late || sh.closed {
+// scheduleDerive queues a channel for the tailer. The shard's lock is held.
+func (sh *shard) scheduleDerive(c *openChannel) {
+	if c.deriveQueued || sh.closed {
 		return
 	}
-	c.late = true
-	sh.desk.queueLate(c)
+	c.deriveQueued = true
+	sh.pipeline.queueDerive(c)
 }
 
-func (l *desk) queueLate(c *openChannel) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.late = append(l.late, c)
-	nudge(l.kickTail)
+func (cp *commitPipeline) queueDerive(c *openChannel) {
+	cp.mu.Lock()
+	defer cp.mu.Unlock()
+	cp.deriveQueue = append(cp.deriveQueue, c)
+	notify(cp.wakeDerive)
 }
 
-// derive is the tailer: it carries confirmed changes into history, and then hands
+// deriveLoop is the tailer: it carries confirmed changes into history, and then hands
 // them to the emitter, until the desk's work ends. What it can't do now it does later:
 // the next owner does the same from the same marks.
-func (l *desk) derive() {
-	l.keepAt(l.kickTail, deriveGatherMin, "changes not derived; trying again", func() func() error {
-		channels := l.lateChannels()
+func (cp *commitPipeline) deriveLoop() {
+	cp.runRounds(cp.wakeDerive, minBatchDelay, "changes not derived; trying again", func() func() error {
+		channels := cp.dequeueDerive()
 		if channels == nil {
 			return nil
 		}
 		return func() error {
-			err := l.round(channels)
-			l.requeue(channels)
-			l.s.eased.fire()
+			err := cp.deriveRound(channels)
+			cp.requeue(channels)
+			cp.s.lagReduced.fire()
 			return err
 		}
 	})
 }
 
-// keepAt does rounds of work until the desk's ends. next gives a round, or nil while there
+// runRounds does rounds of work until the desk's ends. next gives a round, or nil while there
 // is nothing to do; a kick says that there may be, and more comes within gather, which each
 // round doubles up to deriveGatherMax.
-func (l *desk) keepAt(kick <-chan struct{}, gather time.Duration, failed string, next func() (round func() error)) {
-	wait := deriveWaitMin
-	for l.s.deps.Pacer.Quiet(l.ctx) == nil {
+func (cp *commitPipeline) runRounds(wake <-chan struct{}, batchDelay time.Duration, operation string, next func() (round func() error)) {
+	backoff := minDeriveBackoff
+	for cp.s.deps.Pacer.Quiet(cp.ctx) == nil {
 		round := next()
 		if round == nil {
 			select {
-			case <-kick:
-			case <-l.ctx.Done():
+			case <-wake:
+			case <-cp.ctx.Done():
 				return
 			}
-			if gather > 0 {
-				_ = sleep.For(l.ctx, gather)
+			if batchDelay > 0 {
+				_ = sleep.For(cp.ctx, batchDelay)
 			}
 			continue
 		}
 		err := round()
 		if err == nil {
-			wait, gather = deriveWaitMin, min(2*gather, deriveGatherMax)
+			backoff, batchDelay = minDeriveBackoff, min(2*batchDelay, maxBatchDelay)
 			continue
 		}
-		if l.ctx.Err() == nil {
-			l.s.metrics.retries.Inc()
-			l.s.log.Warn("derived data is behind", "what", failed, "err", err)
+		if cp.ctx.Err() == nil {
+			cp.s.metrics.retries.Inc()
+			cp.s.log.Warn("derived data is behind", "what", operation, "err", err)
 		}
-		_ = sleep.For(l.ctx, wait)
-		wait = min(2*wait, deriveWaitMax)
+		_ = sleep.For(cp.ctx, backoff)
+		backoff = min(2*backoff, maxDeriveBackoff)
 	}
 }
 
-// lateChannels takes the channels of the next round.
-func (l *desk) lateChannels() []*openChannel {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	n := min(deriveChannels, len(l.late))
-	channels := l.late[:n:n]
-	if l.late = l.late[n:]; len(l.late) == 0 {
-		l.late = nil
+// dequeueDerive takes the channels of the next round.
+func (cp *commitPipeline) dequeueDerive() []*openChannel {
+	cp.mu.Lock()
+	defer cp.mu.Unlock()
+	n := min(deriveChannels, len(cp.deriveQueue))
+	channels := cp.deriveQueue[:n:n]
+	if cp.deriveQueue = cp.deriveQueue[n:]; len(cp.deriveQueue) == 0 {
+		cp.deriveQueue = nil
 	}
 	return channels
 }
 
 // requeue puts channels that are still behind to the end.
-func (l *desk) requeue(channels []*openChannel) {
+func (cp *commitPipeline) requeue(channels []*openChannel) {
 	for _, c := range channels {
 		c.sh.mu.Lock()
 		c.mu.Lock()
-		c.late = false
+		c.deriveQueued = false
 		if c.tail.applied < c.tail.head.Rev {
-			c.sh.deriveSoon(c)
+			c.sh.scheduleDerive(c)
 		}
 		c.mu.Unlock()
 		c.sh.mu.Unlock()
@@ -130,15 +130,15 @@ func (l *desk) requeue(channels []*openChannel) {
 // budget is what is left of a round.
 type budget struct{ changes, bytes int }
 
-// behind is what a round does for one channel.
-type behind struct {
+// deriveBatch is what a round does for one channel.
+type deriveBatch struct {
 	channel *openChannel
 	changes []change.Change // from a rev up to applied+1 on
 }
 
-// round derives some changes of some channels.
-func (l *desk) round(channels []*openChannel) error {
-	todo, err := l.gather(channels)
+// deriveRound derives some changes of some channels.
+func (cp *commitPipeline) deriveRound(channels []*openChannel) error {
+	todo, err := cp.gather(channels)
 	if len(todo) == 0 {
 		return err
 	}
@@ -146,24 +146,24 @@ func (l *desk) round(channels []*openChannel) error {
 	for _, b := range todo {
 		batches = append(batches, history.Batch{Channel: b.channel.ref, Changes: b.changes})
 	}
-	if err := l.s.deps.History.Apply(l.ctx, batches); err != nil {
+	if err := cp.s.deps.History.Apply(cp.ctx, batches); err != nil {
 		if problem.Is(err, problem.Conflict) {
 			for _, b := range todo {
-				b.channel.sh.markAgain(l.ctx, b.channel)
+				b.channel.sh.reloadCheckpoint(cp.ctx, b.channel)
 			}
 		}
 		return err
 	}
 	for _, b := range todo {
-		b.channel.sh.applied(b)
+		b.channel.sh.recordApplied(b)
 	}
 	return err
 }
 
 // gather is what the round's budget allows of the channels' changes. A channel that can't
 // be read holds up no other.
-func (l *desk) gather(channels []*openChannel) (todo []behind, err error) {
-	todo = make([]behind, 0, len(channels))
+func (cp *commitPipeline) gather(channels []*openChannel) (todo []deriveBatch, err error) {
+	todo = make([]deriveBatch, 0, len(channels))
 	left := budget{changes: deriveChanges, bytes: deriveBytes}
 	for _, c := range channels {
 		if left.changes <= 0 || left.bytes <= 0 {
@@ -172,35 +172,35 @@ func (l *desk) gather(channels []*openChannel) (todo []behind, err error) {
 		if c.sh.ctx.Err() != nil {
 			continue // the next owner's
 		}
-		cs, e := c.sh.underived(l.ctx, c, &left)
+		cs, e := c.sh.unappliedChanges(cp.ctx, c, &left)
 		if e != nil {
 			err = e
 		} else if len(cs) > 0 {
-			todo = append(todo, behind{c, cs})
+			todo = append(todo, deriveBatch{c, cs})
 		}
 	}
 	return todo, err
 }
 
-// applied notes what history has now, and has events made of it.
-func (sh *shard) applied(b behind) {
+// recordApplied notes what history has now, and has events made of it.
+func (sh *shard) recordApplied(b deriveBatch) {
 	last := b.changes[len(b.changes)-1].Rev
 	b.channel.mu.Lock()
 	t := b.channel.tail
 	was := t.applied
 	if last > was {
 		sh.lag.Add(-int64(last - was)) //nolint:gosec // far below 2^63
-		sh.heavy.Add(-t.weight(was, last))
+		sh.lagBytes.Add(-t.rangeBytes(was, last))
 		t.applied = last
 	}
 	t.trim(tailKeep)
 	b.channel.mu.Unlock()
-	sh.emitSoon(b.channel.ref, was, last, b.changes)
+	sh.scheduleEmit(b.channel.ref, was, last, b.changes)
 }
 
-// underived is the next changes of a channel that history lacks: from memory, or
+// unappliedChanges is the next changes of a channel that history lacks: from memory, or
 // from the log, if history fell back.
-func (sh *shard) underived(ctx context.Context, c *openChannel, left *budget) ([]change.Change, error) {
+func (sh *shard) unappliedChanges(ctx context.Context, c *openChannel, left *budget) ([]change.Change, error) {
 	c.mu.Lock()
 	t := c.tail
 	from, head := t.applied+1, t.head.Rev
@@ -228,9 +228,9 @@ func (sh *shard) underived(ctx context.Context, c *openChannel, left *budget) ([
 	return cs, nil
 }
 
-// markAgain reads where history is: it may be behind what this server believes
+// reloadCheckpoint reads where history is: it may be behind what this server believes
 // if it lost its last writes.
-func (sh *shard) markAgain(ctx context.Context, c *openChannel) {
+func (sh *shard) reloadCheckpoint(ctx context.Context, c *openChannel) {
 	m, err := sh.s.deps.History.Mark(ctx, c.ref)
 	if err != nil {
 		return
@@ -240,12 +240,12 @@ func (sh *shard) markAgain(ctx context.Context, c *openChannel) {
 	was := t.applied
 	if m.Applied < was {
 		sh.lag.Add(int64(was - m.Applied)) //nolint:gosec // far below 2^63
-		sh.heavy.Add(t.weight(m.Applied, was))
+		sh.lagBytes.Add(t.rangeBytes(m.Applied, was))
 		t.applied = m.Applied
 	}
 	c.mu.Unlock()
 	// What is in history again is emitted again; so is what the mark lacks below.
-	sh.emitSoon(c.ref, min(m.Emitted, m.Applied), m.Applied, nil)
+	sh.scheduleEmit(c.ref, min(m.Emitted, m.Applied), m.Applied, nil)
 }
 
 // clean takes channels that are idle and derived off the list to recover. Their marks
@@ -253,13 +253,13 @@ func (sh *shard) markAgain(ctx context.Context, c *openChannel) {
 func (sh *shard) clean(ctx context.Context) {
 	type job struct {
 		ref topology.ChannelRef
-		cleaning
+		cleanCandidate
 	}
 	var jobs []job
 	now := time.Now()
 	sh.mu.Lock()
-	for ref, c := range sh.cleaning {
-		if _, unmarked := sh.unmarked[ref]; !unmarked && now.Sub(c.since) >= cleanBeacons*sh.s.cfg.BeaconEvery && len(jobs) < cleanMax {
+	for ref, c := range sh.cleanCandidates {
+		if _, pending := sh.pendingCheckpoints[ref]; !pending && now.Sub(c.since) >= cleanIdleTicks*sh.s.cfg.BeaconEvery && len(jobs) < maxCleanBatch {
 			jobs = append(jobs, job{ref, c})
 		}
 	}
@@ -269,8 +269,8 @@ func (sh *shard) clean(ctx context.Context) {
 			return // the next tick goes on
 		}
 		sh.mu.Lock()
-		if sh.cleaning[j.ref] == j.cleaning {
-			delete(sh.cleaning, j.ref)
+		if sh.cleanCandidates[j.ref] == j.cleanCandidate {
+			delete(sh.cleanCandidates, j.ref)
 		}
 		sh.mu.Unlock()
 	}

@@ -17,162 +17,164 @@ const (
 	// events, which are some 60 bytes each.
 	emitChannels = 1024
 	emitEvents   = 4096
-	// emitMax bounds one append. The event log may be away for hours; what is not
+	// emitTimeout bounds one append. The event log may be away for hours; what is not
 	// in it waits in the message log, and costs no memory here but what briefsMax allows.
-	emitMax = 20 * time.Second
-	// briefsMax bounds the changes of a channel whose events are remembered, two bytes
+	emitTimeout = 20 * time.Second
+	// maxSummaries bounds the changes of a channel whose events are remembered, two bytes
 	// each. Beyond it they are read from the log, as after a takeover: an import or a
 	// short outage must not cost a read of all that was just written.
-	briefsMax = 16_384
+	maxSummaries = 16_384
 	// How far a channel's history and events are is marked once in markBeacons beats, some
 	// shards in each, markActive channels side by side: with each post it would be two of
 	// seven writes. Who takes over in between derives and emits again what is not marked;
 	// rows are the same then, and everybody who reads events knows them by their revs.
-	markBeacons = 10
-	markActive  = 16
+	checkpointTicks       = 10
+	checkpointConcurrency = 16
 )
 
-// emission is what the event log lacks of a channel: the revs above done, up to
+// eventBacklog is what the event log lacks of a channel: the revs above done, up to
 // upTo, which history has. Under the shard's lock.
-type emission struct {
+type eventBacklog struct {
 	sh         *shard
 	ref        topology.ChannelRef
 	done, upTo topology.Rev
 	queued     bool
-	// briefs are of the changes above done, without gaps, as far as they are known.
-	briefs []brief
+	// summaries are of the changes above done, without gaps, as far as they are known.
+	summaries []eventSummary
 }
 
-// brief is what an event tells of a change beside its place.
-type brief struct {
+// eventSummary is what an event tells of a change beside its place.
+type eventSummary struct {
 	kind  change.Kind
 	plain bool
 }
 
-// remember takes changes that follow what is known.
-func (e *emission) remember(cs []change.Change) {
+// addSummaries takes changes that follow what is known.
+func (e *eventBacklog) addSummaries(cs []change.Change) {
 	for i := range cs {
-		if next := e.done + topology.Rev(len(e.briefs)) + 1; cs[i].Rev == next && len(e.briefs) < briefsMax {
-			e.briefs = append(e.briefs, briefOf(&cs[i]))
+		if next := e.done + topology.Rev(len(e.summaries)) + 1; cs[i].Rev == next && len(e.summaries) < maxSummaries {
+			e.summaries = append(e.summaries, summarize(&cs[i]))
 		}
 	}
 }
 
-func briefOf(c *change.Change) brief { return brief{kind: c.Kind, plain: len(c.Mentions) == 0} }
+func summarize(c *change.Change) eventSummary {
+	return eventSummary{kind: c.Kind, plain: len(c.Mentions) == 0}
+}
 
-// emitSoon queues events of a channel for the emitter. cs are what is known of their
+// scheduleEmit queues events of a channel for the emitter. cs are what is known of their
 // changes.
-func (sh *shard) emitSoon(ref topology.ChannelRef, above, upTo topology.Rev, cs []change.Change) {
+func (sh *shard) scheduleEmit(ref topology.ChannelRef, above, upTo topology.Rev, cs []change.Change) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	if sh.closed || above >= upTo {
 		return
 	}
-	e := sh.emissions[ref]
+	e := sh.backlogs[ref]
 	if e == nil {
-		e = &emission{sh: sh, ref: ref, done: above, upTo: above}
-		sh.emissions[ref] = e
+		e = &eventBacklog{sh: sh, ref: ref, done: above, upTo: above}
+		sh.backlogs[ref] = e
 	}
 	if above < e.done { // history lost its last writes, its mark among them
 		sh.unemitted.Add(int64(e.done - above)) //nolint:gosec // far below 2^63
-		e.done, e.briefs = above, nil
+		e.done, e.summaries = above, nil
 	}
 	if upTo > e.upTo {
 		sh.unemitted.Add(int64(upTo - e.upTo)) //nolint:gosec // far below 2^63
 		e.upTo = upTo
 	}
-	e.remember(cs)
-	if _, waits := sh.unmarked[ref]; !waits {
-		sh.unmarked[ref] = e.done
+	e.addSummaries(cs)
+	if _, pending := sh.pendingCheckpoints[ref]; !pending {
+		sh.pendingCheckpoints[ref] = e.done
 	}
 	if !e.queued {
 		e.queued = true
-		sh.desk.queueEmission(e)
+		sh.pipeline.queueBacklog(e)
 	}
 }
 
-func (l *desk) queueEmission(e *emission) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.emitQueue = append(l.emitQueue, e)
-	nudge(l.kickEmit)
+func (cp *commitPipeline) queueBacklog(e *eventBacklog) {
+	cp.mu.Lock()
+	defer cp.mu.Unlock()
+	cp.emitQueue = append(cp.emitQueue, e)
+	notify(cp.wakeEmit)
 }
 
-// spell is some revs of a channel that go into the event log together.
-type spell struct {
-	*emission
+// revRange is some revs of a channel that go into the event log together.
+type revRange struct {
+	*eventBacklog
 
 	above, upTo topology.Rev
-	known       []brief // of all of its changes, or none
+	known       []eventSummary // of all of its changes, or none
 }
 
-// parcel is one round's events. It is repeated until it is done with, so that an
+// eventBatch is one round's events. It is repeated until it is done with, so that an
 // outage is spent waiting, not reading the same changes again.
-type parcel struct {
-	spells  []spell // by shard
+type eventBatch struct {
+	ranges  []revRange // by shard
 	entries []eventlog.Entry
 	events  int
 }
 
-// emit is the emitter: it tells the event log of what history has, until the desk's work
+// emitLoop is the emitter: it tells the event log of what history has, until the desk's work
 // ends. The event log's outage holds up nothing else.
-func (l *desk) emit() {
-	var p *parcel
-	l.keepAt(l.kickEmit, 0, "events not emitted; trying again", func() func() error {
+func (cp *commitPipeline) emitLoop() {
+	var p *eventBatch
+	cp.runRounds(cp.wakeEmit, 0, "events not emitted; trying again", func() func() error {
 		if p == nil {
-			queue := l.nextEmissions()
+			queue := cp.dequeueBacklogs()
 			if queue == nil {
 				return nil
 			}
 			return func() (err error) {
-				if p, err = l.pack(queue); err != nil {
+				if p, err = cp.buildEventBatch(queue); err != nil {
 					return err
 				}
-				return l.send(&p)
+				return cp.send(&p)
 			}
 		}
-		return func() error { return l.send(&p) }
+		return func() error { return cp.send(&p) }
 	})
 }
 
-// nextEmissions takes the channels of the next round, by shard.
-func (l *desk) nextEmissions() []*emission {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	n := min(emitChannels, len(l.emitQueue))
-	queue := l.emitQueue[:n:n]
-	if l.emitQueue = l.emitQueue[n:]; len(l.emitQueue) == 0 {
-		l.emitQueue = nil
+// dequeueBacklogs takes the channels of the next round, by shard.
+func (cp *commitPipeline) dequeueBacklogs() []*eventBacklog {
+	cp.mu.Lock()
+	defer cp.mu.Unlock()
+	n := min(emitChannels, len(cp.emitQueue))
+	queue := cp.emitQueue[:n:n]
+	if cp.emitQueue = cp.emitQueue[n:]; len(cp.emitQueue) == 0 {
+		cp.emitQueue = nil
 	}
-	slices.SortStableFunc(queue, func(a, b *emission) int { return cmp.Compare(a.sh.id, b.sh.id) })
+	slices.SortStableFunc(queue, func(a, b *eventBacklog) int { return cmp.Compare(a.sh.id, b.sh.id) })
 	return queue
 }
 
-// emitted ends the turns of channels. Those that have more to tell of come again.
-func (l *desk) emitted(queue []*emission) {
+// requeueBacklogs ends the turns of channels. Those that have more to tell of come again.
+func (cp *commitPipeline) requeueBacklogs(queue []*eventBacklog) {
 	now := time.Now()
 	for _, e := range queue {
 		e.sh.mu.Lock()
 		switch {
 		case e.sh.closed:
 		case e.done < e.upTo:
-			l.queueEmission(e)
+			cp.queueBacklog(e)
 		default:
 			e.queued = false
-			delete(e.sh.emissions, e.ref)
-			e.sh.cleaning[e.ref] = cleaning{upTo: e.done, since: now}
+			delete(e.sh.backlogs, e.ref)
+			e.sh.cleanCandidates[e.ref] = cleanCandidate{upTo: e.done, since: now}
 		}
 		e.sh.mu.Unlock()
 	}
 }
 
-// pack reads the next events of some channels. One that can't be read holds up no other.
-func (l *desk) pack(queue []*emission) (*parcel, error) {
-	p := &parcel{}
+// buildEventBatch reads the next events of some channels. One that can't be read holds up no other.
+func (cp *commitPipeline) buildEventBatch(queue []*eventBacklog) (*eventBatch, error) {
+	p := &eventBatch{}
 	var failed error
 	for i, e := range queue {
 		if p.events >= emitEvents {
-			l.emitted(queue[i:]) // their turn comes
+			cp.requeueBacklogs(queue[i:]) // their turn comes
 			break
 		}
 		if e.sh.ctx.Err() != nil {
@@ -180,21 +182,21 @@ func (l *desk) pack(queue []*emission) (*parcel, error) {
 		}
 		if err := p.add(e); err != nil {
 			failed = err
-			l.emitted(queue[i : i+1])
+			cp.requeueBacklogs(queue[i : i+1])
 		}
 	}
-	if len(p.spells) == 0 {
+	if len(p.ranges) == 0 {
 		return nil, failed
 	}
 	return p, nil
 }
 
 // add puts a channel's next events in.
-func (p *parcel) add(e *emission) error {
+func (p *eventBatch) add(e *eventBacklog) error {
 	e.sh.mu.Lock()
-	s := spell{emission: e, above: e.done, upTo: min(e.upTo, e.done+topology.Rev(emitEvents-p.events))} //nolint:gosec // it has room
-	if n := min(len(e.briefs), int(s.upTo-s.above)); n > 0 {                                            //nolint:gosec // at most emitEvents
-		s.known, s.upTo = e.briefs[:n:n], s.above+topology.Rev(n)
+	s := revRange{eventBacklog: e, above: e.done, upTo: min(e.upTo, e.done+topology.Rev(emitEvents-p.events))} //nolint:gosec // it has room
+	if n := min(len(e.summaries), int(s.upTo-s.above)); n > 0 {                                                //nolint:gosec // at most emitEvents
+		s.known, s.upTo = e.summaries[:n:n], s.above+topology.Rev(n)
 	}
 	c := e.sh.channels[e.ref]
 	e.sh.mu.Unlock()
@@ -202,7 +204,7 @@ func (p *parcel) add(e *emission) error {
 	if err != nil {
 		return err
 	}
-	p.spells = append(p.spells, s)
+	p.ranges = append(p.ranges, s)
 	p.events += len(events)
 	if n := len(p.entries); n == 0 || p.entries[n-1].Partition != e.sh.id {
 		p.entries = append(p.entries, eventlog.Entry{Partition: e.sh.id})
@@ -214,7 +216,7 @@ func (p *parcel) add(e *emission) error {
 
 // eventsOf makes the events of a spell: of what is known, from memory, or from the
 // log, and then maybe fewer at a time.
-func (sh *shard) eventsOf(s *spell, c *openChannel) ([]eventlog.Event, error) {
+func (sh *shard) eventsOf(s *revRange, c *openChannel) ([]eventlog.Event, error) {
 	if len(s.known) > 0 {
 		events := make([]eventlog.Event, len(s.known))
 		for i, b := range s.known {
@@ -247,7 +249,7 @@ func (sh *shard) eventsOf(s *spell, c *openChannel) ([]eventlog.Event, error) {
 }
 
 // eventsOf makes events of what is in memory; nil if some of them are not.
-func (c *openChannel) eventsOf(s *spell) []eventlog.Event {
+func (c *openChannel) eventsOf(s *revRange) []eventlog.Event {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if s.above+1 < c.tail.from || s.upTo > c.tail.head.Rev {
@@ -261,29 +263,29 @@ func (c *openChannel) eventsOf(s *spell) []eventlog.Event {
 }
 
 func eventOf(ref topology.ChannelRef, c *change.Change) eventlog.Event {
-	return briefOf(c).event(ref, c.Rev)
+	return summarize(c).event(ref, c.Rev)
 }
 
-func (b brief) event(ref topology.ChannelRef, rev topology.Rev) eventlog.Event {
+func (b eventSummary) event(ref topology.ChannelRef, rev topology.Rev) eventlog.Event {
 	return eventlog.Event{Channel: ref, Rev: rev, Kind: b.kind, Plain: b.plain}
 }
 
 // send appends a parcel; then it is no more.
-func (l *desk) send(p **parcel) error {
+func (cp *commitPipeline) send(p **eventBatch) error {
 	if *p == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(l.ctx, emitMax)
+	ctx, cancel := context.WithTimeout(cp.ctx, emitTimeout)
 	defer cancel()
-	if err := appendAll(ctx, l.s.deps.Events, (*p).entries); err != nil {
+	if err := appendAll(ctx, cp.s.deps.Events, (*p).entries); err != nil {
 		return err
 	}
-	queue := make([]*emission, 0, len((*p).spells))
-	for _, s := range (*p).spells {
-		s.sent()
-		queue = append(queue, s.emission)
+	queue := make([]*eventBacklog, 0, len((*p).ranges))
+	for _, s := range (*p).ranges {
+		s.recordSent()
+		queue = append(queue, s.eventBacklog)
 	}
-	l.emitted(queue)
+	cp.requeueBacklogs(queue)
 	*p = nil
 	return nil
 }
@@ -300,32 +302,32 @@ func appendAll(ctx context.Context, log eventlog.Log, entries []eventlog.Entry) 
 	return nil
 }
 
-// sent notes that the event log has a spell.
-func (s *spell) sent() {
+// recordSent notes that the event log has a spell.
+func (s *revRange) recordSent() {
 	sh := s.sh
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	sh.unmarked[s.ref] = s.upTo
+	sh.pendingCheckpoints[s.ref] = s.upTo
 	if s.done != s.above { // history fell back meanwhile
 		return
 	}
 	s.done = s.upTo
-	s.briefs = s.briefs[min(len(s.briefs), int(s.upTo-s.above)):] //nolint:gosec // at most emitEvents
-	sh.unemitted.Add(-int64(s.upTo - s.above))                    //nolint:gosec // far below 2^63
+	s.summaries = s.summaries[min(len(s.summaries), int(s.upTo-s.above)):] //nolint:gosec // at most emitEvents
+	sh.unemitted.Add(-int64(s.upTo - s.above))                             //nolint:gosec // far below 2^63
 }
 
-// mark marks how far history and events have come since it last did, in the shards whose
+// writeCheckpoints marks how far history and events have come since it last did, in the shards whose
 // turn it is at a beat.
-func (s *Server) mark(ctx context.Context, beat int) {
-	slots := make(chan struct{}, markActive)
+func (s *Server) writeCheckpoints(ctx context.Context, tick int) {
+	slots := make(chan struct{}, checkpointConcurrency)
 	var all sync.WaitGroup
 	defer all.Wait()
-	for i := beat % markBeacons; i < len(s.held); i += markBeacons {
+	for i := tick % checkpointTicks; i < len(s.held); i += checkpointTicks {
 		sh := s.held[i].Load()
 		if sh == nil {
 			continue
 		}
-		for ref, rev := range sh.takeUnmarked() {
+		for ref, rev := range sh.drainCheckpoints() {
 			select {
 			case slots <- struct{}{}:
 			case <-ctx.Done():
@@ -334,26 +336,26 @@ func (s *Server) mark(ctx context.Context, beat int) {
 			all.Go(func() {
 				defer func() { <-slots }()
 				if err := s.deps.History.SetEmitted(ctx, ref, rev); err != nil {
-					sh.markAfterwards(ref, rev)
+					sh.requeueCheckpoint(ref, rev)
 				}
 			})
 		}
 	}
 }
 
-func (sh *shard) takeUnmarked() map[topology.ChannelRef]topology.Rev {
+func (sh *shard) drainCheckpoints() map[topology.ChannelRef]topology.Rev {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	taken := sh.unmarked
-	sh.unmarked = map[topology.ChannelRef]topology.Rev{}
-	return taken
+	pending := sh.pendingCheckpoints
+	sh.pendingCheckpoints = map[topology.ChannelRef]topology.Rev{}
+	return pending
 }
 
-// markAfterwards is for a mark that could not be made; one that has come since counts.
-func (sh *shard) markAfterwards(ref topology.ChannelRef, rev topology.Rev) {
+// requeueCheckpoint is for a mark that could not be made; one that has come since counts.
+func (sh *shard) requeueCheckpoint(ref topology.ChannelRef, rev topology.Rev) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	if _, later := sh.unmarked[ref]; !later {
-		sh.unmarked[ref] = rev
+	if _, later := sh.pendingCheckpoints[ref]; !later {
+		sh.pendingCheckpoints[ref] = rev
 	}
 }

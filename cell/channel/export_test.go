@@ -5,7 +5,7 @@ func (s *Server) Ended() (n int) {
 	for i := range s.held {
 		if sh := s.held[i].Load(); sh != nil {
 			sh.mu.Lock()
-			n += len(sh.ended)
+			n += len(sh.deleted)
 			sh.mu.Unlock()
 		}
 	}

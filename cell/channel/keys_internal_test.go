@@ -34,7 +34,7 @@ func TestPastKeys_ForgetNoneThatCounts(t *testing.T) {
 	if most > 40*day {
 		t.Errorf("%d keys a day took %d bytes", day, most)
 	}
-	for range sievesMax + 1 {
+	for range maxFilters + 1 {
 		p.grow(at(7 * day).UnixMicro())
 	}
 	if p.isNew(key(-1), at(7*day)) {
@@ -59,13 +59,13 @@ func TestPastKeys_LearnOnlyWhatIsWhole(t *testing.T) {
 	} {
 		p := newPastKeys(history.Mark{Applied: 9, TS: now.UnixMicro()})
 		if c.full {
-			for range sievesMax {
+			for range maxFilters {
 				p.grow(now.UnixMicro())
-				p.sieves[len(p.sieves)-1].newest = now.UnixMicro()
+				p.filters[len(p.filters)-1].newest = now.UnixMicro()
 			}
-			p.sieves[sievesMax-1].left = 3
+			p.filters[maxFilters-1].left = 3
 		}
-		p.learn(10, 1, c.cs)
+		p.addPage(10, 1, c.cs)
 		if got := p.isNew(keyID{"U1", "new"}, now); got != c.isNew {
 			t.Errorf("%s: a new key is new: %v", name, got)
 		}

@@ -7,15 +7,15 @@ import (
 	"parley/internal/problem"
 )
 
-// memberKey marks the keys of membership changes, so that no client_msg_id can
+// memberKeyPrefix marks the keys of membership changes, so that no client_msg_id can
 // be one: those have no control characters.
-const memberKey = "\x1f"
+const memberKeyPrefix = "\x1f"
 
 // Member commits a change of membership, if the shard is this server's. The
 // directory has it already, and is the caller's business.
 func (s *Server) Member(ctx context.Context, m Member) (change.Change, error) {
-	c, err := admitted(func() (change.Change, error) { return s.member(ctx, m) })
-	s.count(err)
+	c, err := withReadmission(func() (change.Change, error) { return s.member(ctx, m) })
+	s.countError(err)
 	return c, err
 }
 
@@ -28,19 +28,19 @@ func (s *Server) member(ctx context.Context, m Member) (change.Change, error) {
 	if err := checkKey(m.Key); err != nil {
 		return change.Change{}, err
 	}
-	sh, err := s.owned(m.Channel)
+	sh, err := s.ownedShard(m.Channel)
 	if err != nil {
 		return change.Change{}, err
 	}
-	shut := s.checks.shut.Load()
-	if err := s.checks.open(ctx, m.Channel.Place); err != nil {
+	shutCount := s.admission.shutCount.Load()
+	if err := s.admission.checkOpen(ctx, m.Channel.Place); err != nil {
 		return change.Change{}, err
 	}
 	if m.Kind == change.Deleted {
-		s.checks.forgetChannel(m.Channel)
-		sh.rolls.forget(m.Channel)
+		s.admission.invalidateChannel(m.Channel)
+		sh.members.invalidate(m.Channel)
 	}
-	info, err := s.checks.row(ctx, m.Channel)
+	info, err := s.admission.cachedInfo(ctx, m.Channel)
 	if err != nil {
 		return change.Change{}, err
 	}
@@ -48,77 +48,77 @@ func (s *Server) member(ctx context.Context, m Member) (change.Change, error) {
 		return change.Change{}, problem.New(problem.Conflict, "the channel is being imported; change its members when the import is finished")
 	}
 	if m.Kind == change.Left {
-		s.checks.forgetMembers(m.Channel, m.Subjects)
+		s.admission.invalidateMembers(m.Channel, m.Subjects)
 	}
-	c, err := sh.enter(ctx, m.Channel)
+	c, err := sh.acquire(ctx, m.Channel)
 	if err != nil {
 		return change.Change{}, err
 	}
-	defer sh.leave(c)
-	w := &enrolling{Member: m}
+	defer sh.release(c)
+	op := &memberOp{Member: m}
 	if m.Key != "" {
-		w.key = keyID{m.Author, memberKey + m.Key}
-		if w.known, err = c.lookBack(ctx, w.key, s.now()); err != nil {
+		op.key = keyID{m.Author, memberKeyPrefix + m.Key}
+		if op.lookup, err = c.lookupKey(ctx, op.key, s.now()); err != nil {
 			return change.Change{}, err
 		}
-		if w.known.change != nil {
-			return *w.known.change, nil
+		if op.lookup.change != nil {
+			return *op.lookup.change, nil
 		}
 	}
 	if m.Kind == change.Deleted {
-		if last, err := c.last(ctx); err != nil || last.Kind == change.Deleted {
+		if last, err := c.lastChange(ctx); err != nil || last.Kind == change.Deleted {
 			return last, err
 		}
 	}
-	req := newRequest(c, shut, 1, 32*len(m.Subjects), w.number)
-	req.again = true
-	rep, err := sh.submit(ctx, req)
-	return rep.change, err
+	req := newRequest(c, shutCount, 1, 32*len(m.Subjects), op.stage)
+	req.allowDeleted = true
+	res, err := sh.submit(ctx, req)
+	return res.change, err
 }
 
-// enrolling is a change of membership on its way.
-type enrolling struct {
+// memberOp is a change of membership on its way.
+type memberOp struct {
 	Member
-	key   keyID
-	known known
+	key    keyID
+	lookup keyLookup
 }
 
-func (w *enrolling) number(ctx context.Context, d *draft) (reply, bool, error) {
-	if w.key.key != "" {
-		c, pending, err := d.keyed(ctx, w.key, w.known.asked)
+func (op *memberOp) stage(ctx context.Context, d *draft) (result, bool, error) {
+	if op.key.key != "" {
+		c, pending, err := d.findByKey(ctx, op.key, op.lookup.asOf)
 		if err != nil {
-			return reply{}, false, err
+			return result{}, false, err
 		}
 		if c != nil {
-			return reply{change: *c}, pending, nil
+			return result{change: *c}, pending, nil
 		}
 	}
 	switch {
-	case w.Kind == change.Created && d.head.Rev > 0:
-		return w.createdBefore(ctx, d)
-	case d.ended:
-		return reply{}, false, errEnded()
-	case w.Kind == change.Deleted && w.AtRev != 0 && w.AtRev != d.head.Rev:
-		return reply{}, false, problem.New(problem.Conflict, "the channel is at rev %d, not %d: look at what came since, and delete it at that", d.head.Rev, w.AtRev)
+	case op.Kind == change.Created && d.head.Rev > 0:
+		return op.existingCreation(ctx, d)
+	case d.deleted:
+		return result{}, false, errChannelDeleted()
+	case op.Kind == change.Deleted && op.AtRev != 0 && op.AtRev != d.head.Rev:
+		return result{}, false, problem.New(problem.Conflict, "the channel is at rev %d, not %d: look at what came since, and delete it at that", d.head.Rev, op.AtRev)
 	}
-	d.channel.sh.rolls.numbered(w.Channel, w.Kind, w.Subjects)
-	c := change.Change{Kind: w.Kind, Author: w.Author, ClientMsgID: w.key.key, Subjects: w.Subjects}
-	return reply{change: d.add(c, 0, 0, 0, 0)}, true, nil
+	d.channel.sh.members.recordChange(op.Channel, op.Kind, op.Subjects)
+	c := change.Change{Kind: op.Kind, Author: op.Author, ClientMsgID: op.key.key, Subjects: op.Subjects}
+	return result{change: d.add(c, 0, 0, 0, 0)}, true, nil
 }
 
-// createdBefore answers a creation whose key is forgotten: a channel is created
+// existingCreation answers a creation whose key is forgotten: a channel is created
 // once, by its first rev.
-func (w *enrolling) createdBefore(ctx context.Context, d *draft) (reply, bool, error) {
+func (op *memberOp) existingCreation(ctx context.Context, d *draft) (result, bool, error) {
 	conflict := problem.New(problem.Conflict, "the channel's log has begun already")
-	if d.was == 0 {
-		return reply{}, false, conflict
+	if d.baseRev == 0 {
+		return result{}, false, conflict
 	}
 	first, err := d.channel.sh.logAt(ctx, d.channel.ref, 1)
 	if err != nil {
-		return reply{}, false, err
+		return result{}, false, err
 	}
 	if first.Kind != change.Created {
-		return reply{}, false, conflict
+		return result{}, false, conflict
 	}
-	return reply{change: first}, false, nil
+	return result{change: first}, false, nil
 }

@@ -65,7 +65,7 @@ func TestMentions(t *testing.T) {
 				}
 			}
 		}
-		if d := cmp.Diff(want, m.resolved(found)); d != "" {
+		if d := cmp.Diff(want, m.resolve(found)); d != "" {
 			t.Errorf("%q (-want +got):\n%s", text, d)
 		}
 	}
@@ -76,8 +76,8 @@ func TestMentions_AreBounded(t *testing.T) {
 	for i := range 3000 {
 		b.WriteString("@小林さん" + strconv.Itoa(i) + " ")
 	}
-	if n := len(findMentions(b.String()).names); n != mentionsMax {
-		t.Errorf("%d names are looked up, at most %d should be", n, mentionsMax)
+	if n := len(findMentions(b.String()).names); n != maxMentions {
+		t.Errorf("%d names are looked up, at most %d should be", n, maxMentions)
 	}
 }
 

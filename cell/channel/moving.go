@@ -23,29 +23,29 @@ type Copied struct {
 	Urgent  bool // it yields to nobody: there is little of it, or people wait
 }
 
-// adoptedAtOnce is how many copied changes are committed side by side, of all channels: most have
+// adoptBatchSize is how many copied changes are committed side by side, of all channels: most have
 // few, and a turn for each would make a copy of many channels take as many rests. With nobody there
 // to rest for, it is adoptedAlone: the disk takes as long for few as for many, and who comes then
 // waits for some tens of ms at most.
 const (
-	adoptedAtOnce = 256
-	adoptedAlone  = 16 * adoptedAtOnce
+	adoptBatchSize     = 256
+	adoptIdleBatchSize = 16 * adoptBatchSize
 )
 
 // Adopt commits copied changes unaltered, if the shard is this server's, and returns the
 // channel's head, also without any changes.
 func (s *Server) Adopt(ctx context.Context, c Copied) (Head, error) {
-	h, err := admitted(func() (Head, error) { return s.adopt(ctx, c) })
-	s.count(err)
+	h, err := withReadmission(func() (Head, error) { return s.adopt(ctx, c) })
+	s.countError(err)
 	return h, err
 }
 
 func (s *Server) adopt(ctx context.Context, c Copied) (Head, error) {
-	sh, err := s.owned(c.Channel)
+	sh, err := s.ownedShard(c.Channel)
 	if err != nil {
 		return Head{}, err
 	}
-	shut := s.checks.shut.Load()
+	shutCount := s.admission.shutCount.Load()
 	ok, err := s.deps.Directory.Copying(ctx, c.Channel.Place)
 	if err != nil {
 		return Head{}, err
@@ -54,57 +54,57 @@ func (s *Server) adopt(ctx context.Context, c Copied) (Head, error) {
 		return Head{}, problem.New(problem.Moved, "the workspace is not being copied to this cell")
 	}
 	if len(c.Changes) == 0 {
-		_, v, err := s.visit(ctx, c.Channel)
+		_, v, err := s.readView(ctx, c.Channel)
 		return v.head, err
 	}
 	if !c.Urgent {
-		if err := s.untilKeepingUp(ctx); err != nil {
+		if err := s.waitForHistory(ctx); err != nil {
 			return Head{}, err
 		}
-		most := adoptedAtOnce
+		limit := adoptBatchSize
 		if s.deps.Pacer.Alone() {
-			most = adoptedAlone
+			limit = adoptIdleBatchSize
 		}
-		done, err := s.deps.Pacer.Together(ctx, pace.Import, len(c.Changes), most)
+		done, err := s.deps.Pacer.Together(ctx, pace.Import, len(c.Changes), limit)
 		if err != nil {
 			return Head{}, problem.Wrap(err, problem.Unavailable, "the copy waited too long; try again")
 		}
 		defer done()
 	}
-	r, err := sh.enter(ctx, c.Channel)
+	r, err := sh.acquire(ctx, c.Channel)
 	if err != nil {
 		return Head{}, err
 	}
-	defer sh.leave(r)
+	defer sh.release(r)
 	bytes := 0
 	for i := range c.Changes {
 		bytes += len(c.Changes[i].Text)
 	}
-	w := &adopting{Copied: c}
-	if _, err := sh.submit(ctx, newRequest(r, shut, len(c.Changes), bytes, w.number)); err != nil {
+	op := &adoptOp{Copied: c}
+	if _, err := sh.submit(ctx, newRequest(r, shutCount, len(c.Changes), bytes, op.stage)); err != nil {
 		return Head{}, err
 	}
-	return w.head, nil
+	return op.head, nil
 }
 
-// adopting is copied changes on their way.
-type adopting struct {
+// adoptOp is copied changes on their way.
+type adoptOp struct {
 	Copied
 	head Head
 }
 
-// number adds the changes that the channel lacks. They have their numbers.
-func (w *adopting) number(_ context.Context, d *draft) (reply, bool, error) {
-	w.head = d.head
-	cs := w.Changes
+// stage adds the changes that the channel lacks. They have their numbers.
+func (op *adoptOp) stage(_ context.Context, d *draft) (result, bool, error) {
+	op.head = d.head
+	cs := op.Changes
 	for len(cs) > 0 && cs[0].Rev <= d.head.Rev {
 		cs = cs[1:]
 	}
 	if len(cs) == 0 {
-		return reply{}, d.head.Rev > d.was, nil // a part may be in the draft, by another request
+		return result{}, d.head.Rev > d.baseRev, nil // a part may be in the draft, by another request
 	}
 	if cs[0].Rev != d.head.Rev+1 {
-		return reply{}, false, problem.New(problem.Conflict, "rev %d follows on %d: copy what lies between first", cs[0].Rev, d.head.Rev)
+		return result{}, false, problem.New(problem.Conflict, "rev %d follows on %d: copy what lies between first", cs[0].Rev, d.head.Rev)
 	}
 	d.entries = slices.Grow(d.entries, len(cs))
 	for i := range cs {
@@ -114,37 +114,37 @@ func (w *adopting) number(_ context.Context, d *draft) (reply, bool, error) {
 			seq++
 		}
 		if c.HeadSeq != seq {
-			return reply{}, false, problem.New(problem.Unsupported, "rev %d has %d messages up to it, but %d came: the other cell has lost some", c.Rev, c.HeadSeq, seq)
+			return result{}, false, problem.New(problem.Unsupported, "rev %d has %d messages up to it, but %d came: the other cell has lost some", c.Rev, c.HeadSeq, seq)
 		}
 		d.entries = append(d.entries, entry{Change: *c})
 		d.head = Head{Rev: c.Rev, Seq: c.HeadSeq, TS: c.TS}
-		d.ended = c.Kind == change.Deleted
+		d.deleted = c.Kind == change.Deleted
 	}
-	d.quiet, w.head = d.head.Rev, d.head
-	return reply{}, true, nil
+	d.publishAfter, op.head = d.head.Rev, d.head
+	return result{}, true, nil
 }
 
-// errShut sends a request back that was let in before a workspace was shut: it has to ask
+// errReadmit sends a request back that was let in before a workspace was shut: it has to ask
 // again whether it may.
-var errShut = errors.New("a workspace was shut since the request was let in")
+var errReadmit = errors.New("a workspace was shut since the request was let in")
 
-// admitted repeats a request until no workspace was shut between its admission and its turn.
-func admitted[T any](do func() (T, error)) (T, error) {
+// withReadmission repeats a request until no workspace was shut between its admission and its turn.
+func withReadmission[T any](do func() (T, error)) (T, error) {
 	for {
-		if v, err := do(); !errors.Is(err, errShut) {
+		if v, err := do(); !errors.Is(err, errReadmit) {
 			return v, err
 		}
 	}
 }
 
-// shutting makes sure that nothing of a place is committed any more that was let in before:
+// revokeAdmissions makes sure that nothing of a place is committed any more that was let in before:
 // from now on each turn sends back what was, and who comes again asks the directory afresh.
-func (c *checks) shutting(p topology.Place) {
+func (c *admissionCache) revokeAdmissions(p topology.Place) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.taken++ // an answer that is on its way is not kept
-	delete(c.places, p)
-	c.shut.Add(1)
+	c.version++ // an answer that is on its way is not kept
+	delete(c.openPlaces, p)
+	c.shutCount.Add(1)
 }
 
 // Shut gives the heads of a workspace's channels after which there is nothing, for those whose
@@ -162,7 +162,7 @@ func (s *Server) Shut(ctx context.Context, chs []topology.ChannelRef) ([]OwnedHe
 	for _, ch := range chs {
 		if !seen[ch.Place] {
 			seen[ch.Place] = true
-			s.checks.shutting(ch.Place)
+			s.admission.revokeAdmissions(ch.Place)
 		}
 		if sh := s.held[ch.Shard()].Load(); sh != nil && held[sh.id] == nil {
 			held[sh.id] = sh
@@ -172,17 +172,17 @@ func (s *Server) Shut(ctx context.Context, chs []topology.ChannelRef) ([]OwnedHe
 	if len(shards) == 0 {
 		return out, nil
 	}
-	under := map[*desk]turns{} // of all, before the first is waited for
+	inFlight := map[*commitPipeline]commitSnapshot{} // of all, before the first is waited for
 	for _, sh := range held {
-		if _, ok := under[sh.desk]; !ok {
-			under[sh.desk] = sh.desk.turnsNow()
+		if _, ok := inFlight[sh.pipeline]; !ok {
+			inFlight[sh.pipeline] = sh.pipeline.inFlightCommits()
 		}
 	}
-	for l, ts := range under {
+	for cp, commits := range inFlight {
 		if failpoint.Mutant(failpoint.LeaveTurns) {
 			break
 		}
-		if err := l.untilOver(ctx, ts); err != nil {
+		if err := cp.waitForCommits(ctx, commits); err != nil {
 			return nil, err
 		}
 	}
@@ -213,36 +213,36 @@ func (s *Server) confirm(ctx context.Context, shards []topology.Shard, held map[
 	return nil
 }
 
-// turnUnderWay is what one of a desk's workers is at. Under the desk's lock.
-type turnUnderWay struct{ number uint64 } // odd while there is one
+// commitWorker is what one of a desk's workers is at. Under the desk's lock.
+type commitWorker struct{ counter uint64 } // odd while there is one
 
-// turns are those that were under way at some time.
-type turns map[*turnUnderWay]uint64
+// commitSnapshot are those that were under way at some time.
+type commitSnapshot map[*commitWorker]uint64
 
-func (l *desk) turnsNow() turns {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	under := turns{}
-	for t := range l.underWay {
-		if t.number%2 == 1 {
-			under[t] = t.number
+func (cp *commitPipeline) inFlightCommits() commitSnapshot {
+	cp.mu.Lock()
+	defer cp.mu.Unlock()
+	inFlight := commitSnapshot{}
+	for t := range cp.workers {
+		if t.counter%2 == 1 {
+			inFlight[t] = t.counter
 		}
 	}
-	return under
+	return inFlight
 }
 
-// untilOver waits for some turns to end.
-func (l *desk) untilOver(ctx context.Context, under turns) error {
+// waitForCommits waits for some turns to end.
+func (cp *commitPipeline) waitForCommits(ctx context.Context, inFlight commitSnapshot) error {
 	for {
-		ended := l.ended.next()
-		l.mu.Lock()
-		for t, n := range under {
-			if t.number != n {
-				delete(under, t)
+		ended := cp.commitDone.next()
+		cp.mu.Lock()
+		for t, n := range inFlight {
+			if t.counter != n {
+				delete(inFlight, t)
 			}
 		}
-		l.mu.Unlock()
-		if len(under) == 0 {
+		cp.mu.Unlock()
+		if len(inFlight) == 0 {
 			return nil
 		}
 		select {

@@ -24,7 +24,7 @@ func Posted(newest *change.Change) bool { return newest.ClientMsgID != "" }
 
 // newestSteps are how many changes are looked at, from the newest on: those that are in
 // memory, unless hundreds of changes of membership came last.
-var newestSteps = [...]topology.Rev{8, 112, 1000, pageMax, pageMax, pageMax, pageMax} //nolint:gochecknoglobals // a constant table
+var newestSteps = [...]topology.Rev{8, 112, 1000, maxPageSize, maxPageSize, maxPageSize, maxPageSize} //nolint:gochecknoglobals // a constant table
 
 // Newest is a channel's newest message or reply up to a rev, its head; the zero Change if
 // there is none.
@@ -72,7 +72,7 @@ func newestIn(ctx context.Context, r Reader, ch topology.ChannelRef, above, upTo
 func newestOfHistory(ctx context.Context, r Reader, ch topology.ChannelRef) (change.Change, error) {
 	var last, root history.Message
 	for before := topology.Seq(0); before != 1; {
-		ms, err := r.Page(ctx, ch, history.PageQuery{Before: before, Limit: pageMax})
+		ms, err := r.Page(ctx, ch, history.PageQuery{Before: before, Limit: maxPageSize})
 		if err != nil {
 			return change.Change{}, err
 		}

@@ -27,49 +27,49 @@ type openChannel struct {
 	tail *tail
 
 	// Under the shard's lock.
-	refs int       // who uses it: requests in the queue and callers
-	used time.Time // when the last one let go
-	late bool      // has changes to be derived
+	refs         int       // who uses it: requests in the queue and callers
+	lastUsed     time.Time // when the last one let go
+	deriveQueued bool      // has changes to be derived
 
 	// Under the desk's lock.
-	waiting []*request // for a turn, in order
-	inTurn  bool
+	waiting    []*request // for a turn, in order
+	committing bool
 
 	draft *draft // the turn's
 }
 
-// letGo ends one use of a channel. The shard's lock is held.
-func (sh *shard) letGo(c *openChannel, now time.Time) {
+// releaseLocked ends one use of a channel. The shard's lock is held.
+func (sh *shard) releaseLocked(c *openChannel, now time.Time) {
 	c.refs--
-	c.used = now
+	c.lastUsed = now
 }
 
-// leave ends a caller's use of a channel.
-func (sh *shard) leave(c *openChannel) { sh.leaveAt(c, time.Now()) }
+// release ends a caller's use of a channel.
+func (sh *shard) release(c *openChannel) { sh.releaseAt(c, time.Now()) }
 
-func (sh *shard) leaveAt(c *openChannel, now time.Time) {
+func (sh *shard) releaseAt(c *openChannel, now time.Time) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	sh.letGo(c, now)
+	sh.releaseLocked(c, now)
 }
 
-// enter gives the open channel, opening it if need be. The caller leaves it.
-func (sh *shard) enter(ctx context.Context, ref topology.ChannelRef) (*openChannel, error) {
+// acquire gives the open channel, opening it if need be. The caller leaves it.
+func (sh *shard) acquire(ctx context.Context, ref topology.ChannelRef) (*openChannel, error) {
 	sh.mu.Lock()
-	if sh.leaving {
+	if sh.closing {
 		sh.mu.Unlock()
 		return nil, notOwner(sh.id)
 	}
 	c := sh.channels[ref]
 	if c == nil {
 		c = &openChannel{sh: sh, ref: ref, opened: make(chan struct{})}
-		if !sh.life.spawn(func() { sh.open(c) }) {
+		if !sh.group.spawn(func() { sh.open(c) }) {
 			sh.mu.Unlock()
 			return nil, notOwner(sh.id)
 		}
 		sh.channels[ref] = c
 		if sh.s.open.Add(1) > int64(sh.s.cfg.ChannelsMax)*5/4 {
-			sh.s.tidySoon()
+			sh.s.requestEviction()
 		}
 	}
 	c.refs++
@@ -77,45 +77,45 @@ func (sh *shard) enter(ctx context.Context, ref topology.ChannelRef) (*openChann
 	select {
 	case <-c.opened:
 	case <-ctx.Done():
-		sh.leave(c)
+		sh.release(c)
 		return nil, problem.Wrap(ctx.Err(), problem.Unavailable, "the channel could not be opened in time; try again")
 	}
 	if c.err != nil {
-		sh.leave(c)
+		sh.release(c)
 		return nil, c.err
 	}
 	return c, nil
 }
 
-// openMax bounds the opening of one channel.
-const openMax = 10 * time.Second
+// openTimeout bounds the opening of one channel.
+const openTimeout = 10 * time.Second
 
 // open takes a channel over. Its log is read and sealed at the shard's token, so
 // that no late write of an earlier owner can come up any more; what the derived
 // rows lack is kept in memory and derived.
 func (sh *shard) open(c *openChannel) {
 	defer close(c.opened)
-	ctx, cancel := context.WithTimeout(sh.ctx, openMax)
+	ctx, cancel := context.WithTimeout(sh.ctx, openTimeout)
 	defer cancel()
-	mark, err := sh.s.deps.History.Mark(ctx, c.ref)
+	checkpoint, err := sh.s.deps.History.Mark(ctx, c.ref)
 	if err != nil {
-		sh.abandon(c, sh.orLeft(&problem.Error{
+		sh.abandon(c, sh.notOwnerIfClosed(&problem.Error{
 			Kind: problem.Unavailable, Msg: "the history store does not answer; try again", RetryAfter: time.Second, Cause: err,
 		}))
 		return
 	}
-	changes, err := sh.hold.Recover(ctx, c.ref, mark.Applied+1)
+	changes, err := sh.hold.Recover(ctx, c.ref, checkpoint.Applied+1)
 	if err != nil {
-		sh.abandon(c, sh.refuse(err))
+		sh.abandon(c, sh.handleStoreError(err))
 		return
 	}
-	if movesMembers(changes) {
-		sh.rolls.forget(c.ref)
+	if hasMembershipChange(changes) {
+		sh.members.invalidate(c.ref)
 	}
 	if tap := sh.s.deps.Tap; tap != nil {
 		tap(c.ref, sh.token, changes, true)
 	}
-	t := newTail(mark)
+	t := newTail(checkpoint)
 	for _, ch := range changes {
 		t.add(entry{Change: ch})
 	}
@@ -123,21 +123,21 @@ func (sh *shard) open(c *openChannel) {
 	sh.mu.Lock()
 	_, wasDirty := sh.dirty[c.ref]
 	delete(sh.dirty, c.ref)
-	told := sh.unmarked[c.ref] // before the channel was closed
-	if t.ended {
-		sh.ended = append(sh.ended, c)
+	emitted := sh.pendingCheckpoints[c.ref] // before the channel was closed
+	if t.deleted {
+		sh.deleted = append(sh.deleted, c)
 	}
-	if wasDirty || len(changes) > 0 || !sh.dirtyKnown {
+	if wasDirty || len(changes) > 0 || !sh.dirtyLoaded {
 		sh.changed[c.ref] = t.head
-		sh.cleaning[c.ref] = cleaning{upTo: min(mark.Emitted, mark.Applied), since: time.Now()}
+		sh.cleanCandidates[c.ref] = cleanCandidate{upTo: min(checkpoint.Emitted, checkpoint.Applied), since: time.Now()}
 	}
 	sh.mu.Unlock()
-	sh.emitSoon(c.ref, min(max(mark.Emitted, told), mark.Applied), mark.Applied, nil)
+	sh.scheduleEmit(c.ref, min(max(checkpoint.Emitted, emitted), checkpoint.Applied), checkpoint.Applied, nil)
 	if t.applied < t.head.Rev {
 		sh.lag.Add(int64(t.head.Rev - t.applied)) //nolint:gosec // far below 2^63
-		sh.heavy.Add(t.weight(t.applied, t.head.Rev))
+		sh.lagBytes.Add(t.rangeBytes(t.applied, t.head.Rev))
 		sh.mu.Lock()
-		sh.deriveSoon(c)
+		sh.scheduleDerive(c)
 		sh.mu.Unlock()
 	}
 }
@@ -153,14 +153,14 @@ func (sh *shard) abandon(c *openChannel, err error) {
 	}
 }
 
-// visit gives what readers see of a channel. One that is not open and not dirty
+// readView gives what readers see of a channel. One that is not open and not dirty
 // is not opened for it: all that was ever confirmed there is derived.
-func (s *Server) visit(ctx context.Context, ref topology.ChannelRef) (*shard, view, error) {
-	sh, err := s.owned(ref)
+func (s *Server) readView(ctx context.Context, ref topology.ChannelRef) (*shard, view, error) {
+	sh, err := s.ownedShard(ref)
 	if err != nil {
 		return nil, view{}, err
 	}
-	if err := sh.prove(ctx); err != nil {
+	if err := sh.verifyOwnership(ctx); err != nil {
 		return nil, view{}, err
 	}
 	v, err := sh.view(ctx, ref)
@@ -170,20 +170,20 @@ func (s *Server) visit(ctx context.Context, ref topology.ChannelRef) (*shard, vi
 func (sh *shard) view(ctx context.Context, ref topology.ChannelRef) (view, error) {
 	sh.mu.Lock()
 	_, dirty := sh.dirty[ref]
-	closed := !dirty && sh.dirtyKnown && sh.channels[ref] == nil
+	closed := !dirty && sh.dirtyLoaded && sh.channels[ref] == nil
 	sh.mu.Unlock()
 	if closed {
-		mark, err := sh.s.deps.History.Mark(ctx, ref)
+		checkpoint, err := sh.s.deps.History.Mark(ctx, ref)
 		if err != nil {
 			return view{}, err
 		}
-		return newTailView(Head{Rev: mark.Applied, Seq: mark.Seq, TS: mark.TS}), nil
+		return newTailView(Head{Rev: checkpoint.Applied, Seq: checkpoint.Seq, TS: checkpoint.TS}), nil
 	}
-	c, err := sh.enter(ctx, ref)
+	c, err := sh.acquire(ctx, ref)
 	if err != nil {
 		return view{}, err
 	}
-	defer sh.leave(c)
+	defer sh.release(c)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.tail.view(), nil
@@ -201,12 +201,12 @@ func (sh *shard) recoverDirty() {
 		}
 	}
 	for {
-		refs := sh.dirtyLeft()
+		refs := sh.remainingDirty()
 		if len(refs) == 0 {
 			break
 		}
 		sh.openAll(refs)
-		if len(sh.dirtyLeft()) > 0 && sleep.For(sh.ctx, 100*time.Millisecond) != nil {
+		if len(sh.remainingDirty()) > 0 && sleep.For(sh.ctx, 100*time.Millisecond) != nil {
 			return
 		}
 	}
@@ -227,7 +227,7 @@ func (sh *shard) loadDirty() bool {
 			sh.dirty[ref] = struct{}{}
 		}
 	}
-	sh.dirtyKnown = true
+	sh.dirtyLoaded = true
 	return true
 }
 
@@ -240,7 +240,7 @@ func (c *openChannel) isOpen() bool {
 	}
 }
 
-func (sh *shard) dirtyLeft() []topology.ChannelRef {
+func (sh *shard) remainingDirty() []topology.ChannelRef {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	refs := make([]topology.ChannelRef, 0, len(sh.dirty))
@@ -260,10 +260,10 @@ func (sh *shard) openAll(refs []topology.ChannelRef) {
 	for range min(openWorkers, len(refs)) {
 		wg.Go(func() {
 			for ref := range next {
-				if c, err := sh.enter(sh.ctx, ref); err == nil {
+				if c, err := sh.acquire(sh.ctx, ref); err == nil {
 					sh.mu.Lock()
 					delete(sh.dirty, ref) // it was opening when the list was read
-					sh.letGo(c, time.Now())
+					sh.releaseLocked(c, time.Now())
 					sh.mu.Unlock()
 				}
 			}
@@ -279,9 +279,9 @@ func (sh *shard) openAll(refs []topology.ChannelRef) {
 	wg.Wait()
 }
 
-func (s *Server) tidySoon() {
+func (s *Server) requestEviction() {
 	select {
-	case s.tidy <- struct{}{}:
+	case s.evictNow <- struct{}{}:
 	default:
 	}
 }
@@ -299,20 +299,20 @@ func (s *Server) evict() {
 	if count <= s.cfg.ChannelsMax && int64(bytes) <= s.cfg.CacheBytes {
 		return
 	}
-	slices.SortFunc(idles, func(a, b idleChannel) int { return cmp.Compare(a.used.UnixNano(), b.used.UnixNano()) })
+	slices.SortFunc(idles, func(a, b idleChannel) int { return cmp.Compare(a.lastUsed.UnixNano(), b.lastUsed.UnixNano()) })
 	for i := range idles {
 		if int64(bytes) <= s.cfg.CacheBytes {
 			break
 		}
-		shed := idles[i].r.shed()
-		idles[i].bytes -= shed
-		bytes -= shed
+		freed := idles[i].channel.shrink()
+		idles[i].bytes -= freed
+		bytes -= freed
 	}
 	for _, d := range idles {
 		if count <= s.cfg.ChannelsMax && int64(bytes) <= s.cfg.CacheBytes {
 			return
 		}
-		if d.r.sh.drop(d.r) {
+		if d.channel.sh.closeIfIdle(d.channel) {
 			count--
 			bytes -= d.bytes
 		}
@@ -321,9 +321,9 @@ func (s *Server) evict() {
 
 // idleChannel is an open channel that could be closed.
 type idleChannel struct {
-	r     *openChannel
-	used  time.Time
-	bytes int
+	channel  *openChannel
+	lastUsed time.Time
+	bytes    int
 }
 
 // idleChannels finds them, and counts all open channels and what they have in memory.
@@ -343,8 +343,8 @@ func (s *Server) idleChannels() (idles []idleChannel, count, bytes int) {
 			n, derived := c.tail.bytes+c.tail.past.bytes+entryBytes, c.tail.applied == c.tail.head.Rev
 			c.mu.Unlock()
 			bytes += n
-			if c.refs == 0 && !c.late && derived {
-				idles = append(idles, idleChannel{r: c, used: c.used, bytes: n})
+			if c.refs == 0 && !c.deriveQueued && derived {
+				idles = append(idles, idleChannel{channel: c, lastUsed: c.lastUsed, bytes: n})
 			}
 		}
 		sh.mu.Unlock()
@@ -352,8 +352,8 @@ func (s *Server) idleChannels() (idles []idleChannel, count, bytes int) {
 	return idles, count, bytes
 }
 
-// shed forgets all but the last changes, and tells how much memory that was.
-func (c *openChannel) shed() (bytes int) {
+// shrink forgets all but the last changes, and tells how much memory that was.
+func (c *openChannel) shrink() (bytes int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	was := c.tail.bytes + c.tail.past.bytes
@@ -361,15 +361,15 @@ func (c *openChannel) shed() (bytes int) {
 	return was - c.tail.bytes - c.tail.past.bytes
 }
 
-// drop closes a channel if it is still idle.
-func (sh *shard) drop(c *openChannel) bool {
+// closeIfIdle closes a channel if it is still idle.
+func (sh *shard) closeIfIdle(c *openChannel) bool {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	c.mu.Lock()
 	derived := c.tail.applied == c.tail.head.Rev
-	ended := c.tail.ended && time.Since(c.used) < endedMin
+	recentlyDeleted := c.tail.deleted && time.Since(c.lastUsed) < deletedChannelTTL
 	c.mu.Unlock()
-	if sh.channels[c.ref] != c || c.refs > 0 || c.late || !derived || ended {
+	if sh.channels[c.ref] != c || c.refs > 0 || c.deriveQueued || !derived || recentlyDeleted {
 		return false
 	}
 	delete(sh.channels, c.ref)

@@ -13,20 +13,20 @@ import (
 )
 
 const (
-	// wakeGap is the least time between two looks at the fence rows, so that many
+	// wakeDebounce is the least time between two looks at the fence rows, so that many
 	// who wait for an owner cost one read.
-	wakeGap = 5 * time.Millisecond
-	// lookMax bounds one look, with the taking that follows.
-	lookMax = 10 * time.Second
+	wakeDebounce = 5 * time.Millisecond
+	// reconcileTimeout bounds one look, with the taking that follows.
+	reconcileTimeout = 10 * time.Second
 )
 
-// follow compares what the server holds with what it should hold, until ctx ends.
-func (s *Server) follow(ctx context.Context, ready func()) {
+// ownershipLoop compares what the server holds with what it should hold, until ctx ends.
+func (s *Server) ownershipLoop(ctx context.Context, ready func()) {
 	tick := time.NewTicker(s.cfg.OwnershipEvery)
 	defer tick.Stop()
-	o := &outlook{wanted: map[topology.Shard]time.Time{}}
+	o := &reconcileState{wanted: map[topology.Shard]time.Time{}}
 	for {
-		if err := s.look(ctx, o); err == nil {
+		if err := s.reconcile(ctx, o); err == nil {
 			if ready != nil {
 				ready()
 				ready = nil
@@ -39,22 +39,22 @@ func (s *Server) follow(ctx context.Context, ready func()) {
 			return
 		case <-tick.C:
 		case <-s.wake:
-			if sleep.For(ctx, wakeGap) != nil {
+			if sleep.For(ctx, wakeDebounce) != nil {
 				return
 			}
 		}
 	}
 }
 
-// outlook is what one look leaves to the next.
-type outlook struct {
+// reconcileState is what one look leaves to the next.
+type reconcileState struct {
 	wanted     map[topology.Shard]time.Time // of a live holder, since when
 	candidates []topology.ServerID          // whom owners was made of
 	owners     [topology.Shards]topology.ServerID
 }
 
-// see takes the servers that should own the shards. Mostly they are those of the last look.
-func (o *outlook) see(candidates []topology.ServerID) {
+// setCandidates takes the servers that should own the shards. Mostly they are those of the last look.
+func (o *reconcileState) setCandidates(candidates []topology.ServerID) {
 	slices.Sort(candidates)
 	if slices.Equal(o.candidates, candidates) {
 		return
@@ -65,10 +65,10 @@ func (o *outlook) see(candidates []topology.ServerID) {
 	}
 }
 
-// look is one comparison: leave what others took, hand over what others should
+// reconcile is one comparison: leave what others took, hand over what others should
 // own, take what is this server's.
-func (s *Server) look(ctx context.Context, o *outlook) error {
-	ctx, cancel := context.WithTimeout(ctx, lookMax)
+func (s *Server) reconcile(ctx context.Context, o *reconcileState) error {
+	ctx, cancel := context.WithTimeout(ctx, reconcileTimeout)
 	defer cancel()
 	if err := failpoint.At(ctx, failpoint.ChannelLook, string(s.cfg.ID)); err != nil {
 		return err
@@ -77,12 +77,12 @@ func (s *Server) look(ctx context.Context, o *outlook) error {
 	if err != nil {
 		return err
 	}
-	alive, candidates := s.census(ctx)
-	o.see(candidates)
-	take, give := s.compare(fences, alive, o)
-	err = s.take(ctx, take)
-	s.handOver(ctx, give)
-	s.metrics.held.Set(float64(s.holds()))
+	alive, candidates := s.liveServers(ctx)
+	o.setCandidates(candidates)
+	acquire, transfers := s.planOwnership(fences, alive, o)
+	err = s.acquireShards(ctx, acquire)
+	s.handOver(ctx, transfers)
+	s.metrics.held.Set(float64(s.shardCount()))
 	return err
 }
 
@@ -107,23 +107,23 @@ func (s *Server) readFences(ctx context.Context) (*[topology.Shards]msglog.Fence
 		case f.Token > sh.token:
 			sh.close("taken over")
 		case f.Token == sh.token:
-			sh.confirmed(began)
+			sh.recordConfirmed(began)
 		}
 	}
 	return fences, nil
 }
 
-// census says who is there: alive are those who may hold shards, candidates
+// liveServers says who is there: alive are those who may hold shards, candidates
 // those who should. The registry's word counts, except for peers known not to
 // answer; without it, those who answer.
-func (s *Server) census(ctx context.Context) (alive map[topology.ServerID]bool, candidates []topology.ServerID) {
+func (s *Server) liveServers(ctx context.Context) (alive map[topology.ServerID]bool, candidates []topology.ServerID) {
 	alive = map[topology.ServerID]bool{}
-	var status map[topology.ServerID]pinged
+	var status map[topology.ServerID]pingResult
 	if c := s.peers.Load(); c != nil {
 		status = c.ping(ctx)
 	} else {
 		st, err := s.Ping(ctx)
-		status = map[topology.ServerID]pinged{s.cfg.ID: {Status: st, ok: err == nil}}
+		status = map[topology.ServerID]pingResult{s.cfg.ID: {Status: st, ok: err == nil}}
 	}
 	consider := func(id topology.ServerID) {
 		p, known := status[id]
@@ -148,32 +148,32 @@ func (s *Server) census(ctx context.Context) (alive map[topology.ServerID]bool, 
 	return alive, candidates
 }
 
-// compare decides what to take and what to give to whom.
-func (s *Server) compare(fences *[topology.Shards]msglog.Fence, alive map[topology.ServerID]bool, o *outlook,
-) (take []topology.Shard, give map[topology.ServerID][]*shard) {
-	give = map[topology.ServerID][]*shard{}
+// planOwnership decides what to take and what to give to whom.
+func (s *Server) planOwnership(fences *[topology.Shards]msglog.Fence, alive map[topology.ServerID]bool, o *reconcileState,
+) (acquire []topology.Shard, transfers map[topology.ServerID][]*shard) {
+	transfers = map[topology.ServerID][]*shard{}
 	now := time.Now()
 	ok := len(o.candidates) > 0
 	for id := range topology.Shard(topology.Shards) {
-		should, sh := o.owners[id], s.held[id].Load()
-		mine := ok && should == s.cfg.ID
+		assignee, sh := o.owners[id], s.held[id].Load()
+		mine := ok && assignee == s.cfg.ID
 		switch {
 		case sh != nil && !mine && (ok || s.isDraining()):
-			give[should] = append(give[should], sh)
-		case sh == nil && mine && s.free(fences[id], alive, o.wanted, now):
-			take = append(take, id)
+			transfers[assignee] = append(transfers[assignee], sh)
+		case sh == nil && mine && s.canAcquire(fences[id], alive, o.wanted, now):
+			acquire = append(acquire, id)
 			continue
 		}
 		if sh != nil || !mine {
 			delete(o.wanted, id)
 		}
 	}
-	return take, give
+	return acquire, transfers
 }
 
-// free reports whether this server may take a shard that it should own: nobody
+// canAcquire reports whether this server may take a shard that it should own: nobody
 // lives who holds it, the holder has left it, or had its time to.
-func (s *Server) free(f msglog.Fence, alive map[topology.ServerID]bool, wanted map[topology.Shard]time.Time, now time.Time) bool {
+func (s *Server) canAcquire(f msglog.Fence, alive map[topology.ServerID]bool, wanted map[topology.Shard]time.Time, now time.Time) bool {
 	if f.Owner == "" || f.Owner == s.cfg.ID || !alive[f.Owner] {
 		return true
 	}
@@ -197,11 +197,11 @@ func (s *Server) isDraining() bool {
 	return s.draining
 }
 
-// take raises the tokens of shards, all at once, and begins to serve those that
+// acquireShards raises the tokens of shards, all at once, and begins to serve those that
 // it won.
-func (s *Server) take(ctx context.Context, ids []topology.Shard) error {
-	l := s.running()
-	if len(ids) == 0 || l == nil {
+func (s *Server) acquireShards(ctx context.Context, ids []topology.Shard) error {
+	g := s.running()
+	if len(ids) == 0 || g == nil {
 		return nil
 	}
 	began := time.Now()
@@ -212,7 +212,7 @@ func (s *Server) take(ctx context.Context, ids []topology.Shard) error {
 	s.metrics.takeover.Observe(time.Since(began).Seconds())
 	// A workspace that was closed here meanwhile is seen by whoever took its
 	// shard after it raised the token: what was known before does not count.
-	s.checks.forgetAll()
+	s.admission.invalidateAll()
 	s.mu.Lock()
 	for _, id := range ids {
 		delete(s.freed, id)
@@ -220,43 +220,43 @@ func (s *Server) take(ctx context.Context, ids []topology.Shard) error {
 	s.mu.Unlock()
 	c := s.peers.Load()
 	for _, h := range holds {
-		sh := newShard(s, l, h, began)
-		if s.joined == nil && !sh.desk.start() { // Run is ending
+		sh := newShard(s, g, h, began)
+		if s.sharedPipeline == nil && !sh.pipeline.start() { // Run is ending
 			h.Drop()
 			continue
 		}
 		s.held[sh.id].Store(sh)
 		if c != nil {
-			c.taken(sh.id, sh.token, s.cfg.ID)
+			c.recordAcquired(sh.id, sh.token, s.cfg.ID)
 		}
-		l.spawn(sh.recoverDirty)
-		if l.ctx.Err() != nil { // Run is ending and may have passed this one by
+		g.spawn(sh.recoverDirty)
+		if g.ctx.Err() != nil { // Run is ending and may have passed this one by
 			sh.close("stopped")
 		}
 	}
 	if len(holds) > 0 {
 		s.log.Info("took shards", "count", len(holds), "dur", time.Since(began))
-		s.beacon()
-		s.moved.fire()
+		s.publishBeacons()
+		s.ownershipChanged.fire()
 	}
 	return nil
 }
 
 // handOver stops writing to shards and tells those who should own them. The
 // commit under way is finished; what waits is sent to the new owner.
-func (s *Server) handOver(ctx context.Context, give map[topology.ServerID][]*shard) {
+func (s *Server) handOver(ctx context.Context, transfers map[topology.ServerID][]*shard) {
 	ctx, cancel := context.WithTimeout(ctx, max(s.cfg.HandoverGrace, time.Second))
 	defer cancel()
-	for _, shards := range give {
+	for _, shards := range transfers {
 		for _, sh := range shards {
-			sh.stopTaking()
+			sh.stopAccepting()
 		}
 	}
 	c := s.peers.Load()
-	for to, shards := range give {
+	for to, shards := range transfers {
 		freed := make(map[topology.Shard]topology.Token, len(shards))
 		for _, sh := range shards {
-			if sh.untilQuiet(ctx) {
+			if sh.waitDrained(ctx) {
 				freed[sh.id] = sh.token
 			}
 			sh.close("handed over")
@@ -266,7 +266,7 @@ func (s *Server) handOver(ctx context.Context, give map[topology.ServerID][]*sha
 			c.free(ctx, to, freed)
 		}
 	}
-	if len(give) > 0 {
-		s.moved.fire()
+	if len(transfers) > 0 {
+		s.ownershipChanged.fire()
 	}
 }

@@ -46,11 +46,11 @@ func (c *Cluster) Join(p Peer) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	old := c.servers[p.ID()]
-	if _, own := old.(*Server); own {
+	if _, local := old.(*Server); local {
 		return false
 	}
 	if old != p {
-		c.forgetAll(p.ID())
+		c.clearOwner(p.ID())
 	}
 	c.servers[p.ID()] = p
 	return true
@@ -58,8 +58,8 @@ func (c *Cluster) Join(p Peer) bool {
 
 // Quit forgets a channel server that has joined.
 func (c *Cluster) Quit(p Peer) {
-	if c.holds(p, nil, true) > 0 {
-		c.wakeOwn()
+	if c.updateHoldings(p, nil, true) > 0 {
+		c.wakeLocal()
 	}
 }
 
@@ -67,13 +67,13 @@ func (c *Cluster) Quit(p Peer) {
 // also what is known of one that can't be reached: those who wait for it look for
 // another owner, and this process's servers look whether it is their turn.
 func (c *Cluster) Holds(p Peer, held map[topology.Shard]topology.Token) {
-	if c.holds(p, held, false) > 0 {
-		c.wakeOwn()
+	if c.updateHoldings(p, held, false) > 0 {
+		c.wakeLocal()
 	}
 }
 
-// holds notes what a server holds, and returns how many shards it has left.
-func (c *Cluster) holds(p Peer, held map[topology.Shard]topology.Token, quit bool) (left int) {
+// updateHoldings notes what a server holds, and returns how many shards it has left.
+func (c *Cluster) updateHoldings(p Peer, held map[topology.Shard]topology.Token, quit bool) (released int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	defer c.changed.fire()
@@ -88,15 +88,15 @@ func (c *Cluster) holds(p Peer, held map[topology.Shard]topology.Token, quit boo
 		t, holds := held[id]
 		switch {
 		case holds && t > o.token:
-			c.take(id, t, p.ID())
+			c.setOwner(id, t, p.ID())
 		case holds && t == o.token:
 			o.id = p.ID() // it was out of reach for a while
 		case o.id == p.ID():
 			o.id = ""
-			left++
+			released++
 		}
 	}
-	return left
+	return released
 }
 
 // Holdings are this process's, and a channel that is closed at a change of them,
@@ -107,7 +107,7 @@ func (c *Cluster) Holdings() (Holdings, <-chan struct{}) {
 	defer c.mu.Unlock()
 	out := Holdings{}
 	for id, p := range c.servers {
-		if _, own := p.(*Server); own {
+		if _, local := p.(*Server); local {
 			out[id] = map[topology.Shard]topology.Token{}
 		}
 	}
@@ -127,10 +127,10 @@ func (c *Cluster) Own(id topology.ServerID) *Server {
 	return s
 }
 
-// wakeOwn wakes the servers of this process.
-func (c *Cluster) wakeOwn() {
+// wakeLocal wakes the servers of this process.
+func (c *Cluster) wakeLocal() {
 	for _, p := range c.all() {
-		if s, own := p.(*Server); own {
+		if s, local := p.(*Server); local {
 			s.Wake()
 		}
 	}

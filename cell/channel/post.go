@@ -19,17 +19,17 @@ import (
 func (s *Server) Post(ctx context.Context, p Post) (change.Change, error) {
 	r := s.deps.Pacer.Begin()
 	p.Trace = p.Trace.Child("channel server")
-	c, err := admitted(func() (change.Change, error) { return s.post(ctx, p) })
+	c, err := withReadmission(func() (change.Change, error) { return s.post(ctx, p) })
 	p.Trace.End(err)
 	if err == nil {
 		s.deps.Pacer.End(r)
 	}
-	s.count(err)
+	s.countError(err)
 	return c, err
 }
 
-// count keeps the refusals by kind.
-func (s *Server) count(err error) {
+// countError keeps the refusals by kind.
+func (s *Server) countError(err error) {
 	if err != nil {
 		s.metrics.refused.WithLabelValues(string(problem.KindOf(err))).Inc()
 	}
@@ -45,48 +45,48 @@ func (s *Server) post(ctx context.Context, p Post) (change.Change, error) {
 	if err := checkKey(p.Key); err != nil {
 		return change.Change{}, err
 	}
-	sh, err := s.owned(p.Channel)
+	sh, err := s.ownedShard(p.Channel)
 	if err != nil {
 		return change.Change{}, err
 	}
-	leaves, shut := sh.rolls.leaves.Load(), s.checks.shut.Load()
+	removals, shutCount := sh.members.removals.Load(), s.admission.shutCount.Load()
 	info, err := s.admit(ctx, sh, p)
 	if err != nil {
 		return change.Change{}, err
 	}
-	if err := s.keepingUp(); err != nil {
+	if err := s.checkLag(); err != nil {
 		return change.Change{}, err
 	}
-	mentions, err := s.mentions(ctx, p)
+	mentions, err := s.resolveMentions(ctx, p)
 	if err != nil {
 		return change.Change{}, err
 	}
-	c, err := sh.enter(ctx, p.Channel)
+	c, err := sh.acquire(ctx, p.Channel)
 	if err != nil {
 		return change.Change{}, err
 	}
-	defer sh.leave(c)
-	w := &posting{Post: p, info: info, leaves: leaves, mentions: mentions, key: keyID{p.Author, p.Key}, hash: history.HashBody(p.Root, p.Text)}
-	if w.known, err = c.lookBack(ctx, w.key, s.now()); err != nil {
+	defer sh.release(c)
+	op := &postOp{Post: p, info: info, removals: removals, mentions: mentions, key: keyID{p.Author, p.Key}, hash: history.HashBody(p.Root, p.Text)}
+	if op.lookup, err = c.lookupKey(ctx, op.key, s.now()); err != nil {
 		return change.Change{}, err
 	}
-	if w.known.change != nil {
-		return w.again(*w.known.change)
+	if op.lookup.change != nil {
+		return op.checkDuplicate(*op.lookup.change)
 	}
-	if err := s.quotas.take(p.Channel.Workspace, time.Now()); err != nil {
+	if err := s.quotas.consume(p.Channel.Workspace, time.Now()); err != nil {
 		return change.Change{}, err
 	}
 	if p.Root != "" {
-		if w.root, err = c.findRoot(ctx, p.Root, info.Number); err != nil {
+		if op.root, err = c.findRoot(ctx, p.Root, info.Number); err != nil {
 			return change.Change{}, err
 		}
 	}
-	q := newRequest(c, shut, 1, len(p.Text), w.number)
+	q := newRequest(c, shutCount, 1, len(p.Text), op.stage)
 	if p.Trace != nil {
-		q.trace = &steps{span: p.Trace, began: time.Now()}
+		q.trace = &commitTrace{span: p.Trace, began: time.Now()}
 	}
-	rep, err := sh.submit(ctx, q)
-	return rep.change, err
+	res, err := sh.submit(ctx, q)
+	return res.change, err
 }
 
 func checkText(field, text string) error {
@@ -119,14 +119,14 @@ func checkKey(key string) error {
 
 // admit lets those post who may.
 func (s *Server) admit(ctx context.Context, sh *shard, p Post) (Info, error) {
-	if err := s.checks.open(ctx, p.Channel.Place); err != nil {
+	if err := s.admission.checkOpen(ctx, p.Channel.Place); err != nil {
 		return Info{}, err
 	}
-	info, err := s.checks.info(ctx, p.Channel)
+	info, err := s.admission.writableInfo(ctx, p.Channel)
 	if err != nil {
 		return Info{}, err
 	}
-	if err := sh.member(ctx, p.Channel, info, p.Author); err != nil {
+	if err := sh.checkMember(ctx, p.Channel, info, p.Author); err != nil {
 		return Info{}, err
 	}
 	if info.Importing {
@@ -135,13 +135,13 @@ func (s *Server) admit(ctx context.Context, sh *shard, p Post) (Info, error) {
 	return info, nil
 }
 
-// lagCaches bounds what the changes that are not derived take in memory: so many
+// lagMemoryFactor bounds what the changes that are not derived take in memory: so many
 // times Config.CacheBytes, 256 MiB with the defaults.
-const lagCaches = 4
+const lagMemoryFactor = 4
 
-// keepingUp refuses work while too much is not derived: memory is finite.
-func (s *Server) keepingUp() error {
-	if n, bytes := s.lag(); n < int64(s.cfg.LagMax) && bytes < lagCaches*s.cfg.CacheBytes {
+// checkLag refuses work while too much is not derived: memory is finite.
+func (s *Server) checkLag() error {
+	if n, bytes := s.lag(); n < int64(s.cfg.LagMax) && bytes < lagMemoryFactor*s.cfg.CacheBytes {
 		return nil
 	}
 	return &problem.Error{
@@ -150,7 +150,7 @@ func (s *Server) keepingUp() error {
 	}
 }
 
-func (s *Server) mentions(ctx context.Context, p Post) ([]topology.UserID, error) {
+func (s *Server) resolveMentions(ctx context.Context, p Post) ([]topology.UserID, error) {
 	m := findMentions(p.Text)
 	var found map[string]topology.UserID
 	if len(m.names) > 0 {
@@ -159,88 +159,88 @@ func (s *Server) mentions(ctx context.Context, p Post) ([]topology.UserID, error
 			return nil, err
 		}
 	}
-	return m.resolved(found), nil
+	return m.resolve(found), nil
 }
 
-// posting is a post on its way.
-type posting struct {
+// postOp is a post on its way.
+type postOp struct {
 	Post
 	info     Info
-	leaves   uint64 // of the shard, when it was let in
+	removals uint64 // of the shard, when it was let in
 	mentions []topology.UserID
 	key      keyID
 	hash     [16]byte
-	known    known
-	root     root
+	lookup   keyLookup
+	root     threadRoot
 }
 
-// known is what memory and the stores said of a key: nothing of revs up to asked.
-type known struct {
-	asked  topology.Rev
+// keyLookup is what memory and the stores said of a key: nothing of revs up to asked.
+type keyLookup struct {
+	asOf   topology.Rev
 	change *change.Change
 }
 
-// root is the top-level message that a reply goes to. count replies were stored
+// threadRoot is the top-level message that a reply goes to. count replies were stored
 // when revs up to asked were.
-type root struct {
-	asked topology.Rev
+type threadRoot struct {
+	asOf  topology.Rev
 	id    topology.MessageID
 	seq   topology.Seq
 	count topology.Seq
 }
 
-// again answers a repeated post with the first one's change.
-func (w *posting) again(c change.Change) (change.Change, error) {
-	if (c.Kind != change.Message && c.Kind != change.Reply) || history.HashBody(c.Root, c.Text) != w.hash {
-		return change.Change{}, errOtherBody()
+// checkDuplicate answers a repeated post with the first one's change.
+func (op *postOp) checkDuplicate(c change.Change) (change.Change, error) {
+	if (c.Kind != change.Message && c.Kind != change.Reply) || history.HashBody(c.Root, c.Text) != op.hash {
+		return change.Change{}, errKeyReused()
 	}
 	return c, nil
 }
 
-func errOtherBody() error {
+func errKeyReused() error {
 	return &problem.Error{
 		Kind: problem.Conflict, Field: "client_msg_id",
 		Msg: "client_msg_id: another message was posted with it; use a new one for another text",
 	}
 }
 
-// number is a turn's part of a post.
-func (w *posting) number(ctx context.Context, d *draft) (reply, bool, error) {
-	if w.Key != "" {
-		c, pending, err := d.keyed(ctx, w.key, w.known.asked)
+// stage is a turn's part of a post.
+func (op *postOp) stage(ctx context.Context, d *draft) (result, bool, error) {
+	if op.Key != "" {
+		c, pending, err := d.findByKey(ctx, op.key, op.lookup.asOf)
 		if err != nil {
-			return reply{}, false, err
+			return result{}, false, err
 		}
 		if c != nil {
-			first, err := w.again(*c)
-			return reply{change: first}, pending, err
+			first, err := op.checkDuplicate(*c)
+			return result{change: first}, pending, err
 		}
 	}
-	if err := d.channel.sh.stillIn(w.Channel, w.info, w.Author, w.leaves); err != nil {
-		return reply{}, false, err
+	if err := d.channel.sh.checkStillMember(op.Channel, op.info, op.Author, op.removals); err != nil {
+		return result{}, false, err
 	}
-	c := change.Change{Kind: change.Message, Author: w.Author, ClientMsgID: w.Key, Text: w.Text, Mentions: w.mentions}
+	c := change.Change{Kind: change.Message, Author: op.Author, ClientMsgID: op.Key, Text: op.Text, Mentions: op.mentions}
 	var n topology.Seq
-	if w.Root != "" {
+	if op.Root != "" {
 		var err error
-		if n, err = d.replies(ctx, w.root, w.info.Number); err != nil {
-			return reply{}, false, err
+		if n, err = d.replyCount(ctx, op.root, op.info.Number); err != nil {
+			return result{}, false, err
 		}
-		c.Kind, c.Root = change.Reply, w.Root
+		c.Kind, c.Root = change.Reply, op.Root
 		n++
 	}
-	return reply{change: d.add(c, 0, w.info.Number, w.root.seq, n)}, true, nil
+	return result{change: d.add(c, 0, op.info.Number, op.root.seq, n)}, true, nil
 }
 
-// keyed finds what a key led to: in the draft (pending), in memory, or, if
+// findByKey finds what a key led to: in the draft (pending), in memory, or, if
 // memory no longer reaches back to what the caller asked the store about, there.
-func (d *draft) keyed(ctx context.Context, k keyID, asked topology.Rev) (c *change.Change, pending bool, err error) {
+func (d *draft) findByKey(ctx context.Context, k keyID, asOf topology.Rev) (c *change.Change, pending bool, err error) {
 	if i, ok := d.keys[k]; ok {
 		return &d.entries[i].Change, true, nil
 	}
 	d.channel.mu.Lock()
-	first, ok := d.channel.tail.keyed(k, d.now)
-	covered := d.channel.tail.from <= asked+1
+	first, ok := d.channel.tail.findByKey(k, d.now)
+	covered := d.channel.tail.from <= asOf+1
 	d.channel.mu.Unlock()
 	if ok {
 		return &first, false, nil
@@ -248,28 +248,28 @@ func (d *draft) keyed(ctx context.Context, k keyID, asked topology.Rev) (c *chan
 	if covered {
 		return nil, false, nil
 	}
-	again, err := d.channel.lookBack(ctx, k, d.now)
-	return again.change, false, err
+	lookup, err := d.channel.lookupKey(ctx, k, d.now)
+	return lookup.change, false, err
 }
 
-// lookBack looks for a key in memory, then, unless it is surely new, in the store.
-func (c *openChannel) lookBack(ctx context.Context, k keyID, now time.Time) (known, error) {
+// lookupKey looks for a key in memory, then, unless it is surely new, in the store.
+func (c *openChannel) lookupKey(ctx context.Context, k keyID, now time.Time) (keyLookup, error) {
 	if k.key == "" {
-		return known{}, nil
+		return keyLookup{}, nil
 	}
-	c.readKeys(ctx, now)
+	c.backfillKeys(ctx, now)
 	c.mu.Lock()
-	made, ok := c.tail.keyed(k, now)
-	out := known{asked: c.tail.applied}
+	original, ok := c.tail.findByKey(k, now)
+	out := keyLookup{asOf: c.tail.applied}
 	// What the tail forgot is known by time, which rises from post to post. A change of
 	// membership may be older than it seems: an import that goes on puts old messages after it.
-	isNew := !ok && !strings.HasPrefix(k.key, memberKey) && c.tail.past.isNew(k, now)
+	isNew := !ok && !strings.HasPrefix(k.key, memberKeyPrefix) && c.tail.past.isNew(k, now)
 	if isNew {
-		out.asked = c.tail.head.Rev
+		out.asOf = c.tail.head.Rev
 	}
 	c.mu.Unlock()
 	if ok {
-		out.change = &made
+		out.change = &original
 	}
 	if ok || isNew {
 		return out, nil
@@ -281,7 +281,7 @@ func (c *openChannel) lookBack(ctx context.Context, k keyID, now time.Time) (kno
 	// The log has the change itself: it is kept far longer than the key.
 	first, err := c.sh.logAt(ctx, c.ref, d.Rev)
 	if err != nil {
-		return known{}, err
+		return keyLookup{}, err
 	}
 	out.change = &first
 	return out, nil
@@ -291,7 +291,7 @@ func (c *openChannel) lookBack(ctx context.Context, k keyID, now time.Time) (kno
 func (sh *shard) logAt(ctx context.Context, ref topology.ChannelRef, rev topology.Rev) (change.Change, error) {
 	cs, err := sh.hold.Tail(ctx, ref, rev, 1)
 	if err != nil {
-		return change.Change{}, sh.refuse(err)
+		return change.Change{}, sh.handleStoreError(err)
 	}
 	if len(cs) == 0 || cs[0].Rev != rev {
 		return change.Change{}, problem.New(problem.Internal, "the channel's log has no rev %d", rev)
@@ -300,41 +300,41 @@ func (sh *shard) logAt(ctx context.Context, ref topology.ChannelRef, rev topolog
 }
 
 // findRoot finds a top-level message of the channel to reply to.
-func (c *openChannel) findRoot(ctx context.Context, id topology.MessageID, number uint64) (root, error) {
+func (c *openChannel) findRoot(ctx context.Context, id topology.MessageID, number uint64) (threadRoot, error) {
 	bad := problem.Field("thread_root", "must be the message_id of a top-level message of this channel")
 	p, err := change.ParseID(id)
 	if err != nil || p.ReplyRev != 0 || p.Number != number {
-		return root{}, bad
+		return threadRoot{}, bad
 	}
 	c.mu.Lock()
-	v, asked := c.tail.view(), c.tail.applied
+	v, asOf := c.tail.view(), c.tail.applied
 	c.mu.Unlock()
 	if p.Seq > v.head.Seq {
-		return root{}, bad
+		return threadRoot{}, bad
 	}
 	m, ok := v.message(p.Seq)
 	if ok {
-		asked = m.Rev - 1 // the replies are all above it
+		asOf = m.Rev - 1 // the replies are all above it
 	} else if m, err = c.sh.s.deps.History.Get(ctx, c.ref, p.Seq); err != nil {
 		if problem.Is(err, problem.NotFound) {
-			return root{}, bad
+			return threadRoot{}, bad
 		}
-		return root{}, err
+		return threadRoot{}, err
 	}
 	if m.ID != id {
-		return root{}, bad
+		return threadRoot{}, bad
 	}
-	return root{asked: asked, id: id, seq: p.Seq, count: topology.Seq(m.ReplyCount)}, nil
+	return threadRoot{asOf: asOf, id: id, seq: p.Seq, count: topology.Seq(m.ReplyCount)}, nil
 }
 
-// replies is how many a root has, with the draft's.
-func (d *draft) replies(ctx context.Context, t root, number uint64) (topology.Seq, error) {
+// replyCount is how many a root has, with the draft's.
+func (d *draft) replyCount(ctx context.Context, t threadRoot, number uint64) (topology.Seq, error) {
 	if n, ok := d.threads[t.seq]; ok {
 		return n, nil
 	}
 	d.channel.mu.Lock()
 	th, ok := d.channel.tail.threads[t.seq]
-	covered := d.channel.tail.from <= t.asked+1
+	covered := d.channel.tail.from <= t.asOf+1
 	d.channel.mu.Unlock()
 	switch {
 	case ok:
@@ -342,6 +342,6 @@ func (d *draft) replies(ctx context.Context, t root, number uint64) (topology.Se
 	case covered:
 		return t.count, nil
 	}
-	again, err := d.channel.findRoot(ctx, t.id, number)
-	return again.count, err
+	reloaded, err := d.channel.findRoot(ctx, t.id, number)
+	return reloaded.count, err
 }

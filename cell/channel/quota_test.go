@@ -14,7 +14,7 @@ func TestQuotas_EachWorkspaceHasItsOwn(t *testing.T) {
 	q := newQuotas(10, 20)
 	loud := func() (passed int, last error) {
 		for range 100 {
-			if err := q.take("loud", now); err != nil {
+			if err := q.consume("loud", now); err != nil {
 				last = err
 			} else {
 				passed++
@@ -30,11 +30,11 @@ func TestQuotas_EachWorkspaceHasItsOwn(t *testing.T) {
 	if p.RetryAfter <= 0 || p.RetryAfter > 100*time.Millisecond {
 		t.Errorf("it is to come back after %s", p.RetryAfter)
 	}
-	if err := q.take("quiet", now); err != nil {
+	if err := q.consume("quiet", now); err != nil {
 		t.Errorf("another workspace got %v", err)
 	}
 	now = now.Add(p.RetryAfter)
-	if err := q.take("loud", now); err != nil {
+	if err := q.consume("loud", now); err != nil {
 		t.Errorf("after that time it got %v", err)
 	}
 	now = now.Add(time.Second)
@@ -46,18 +46,18 @@ func TestQuotas_EachWorkspaceHasItsOwn(t *testing.T) {
 func TestQuotas_AreBounded(t *testing.T) {
 	now := time.Unix(1, 0)
 	q := newQuotas(1, 2)
-	for i := range quotasMax {
-		_ = q.take(topology.WorkspaceID(fmt.Sprintf("W%d", i)), now)
+	for i := range maxLimiters {
+		_ = q.consume(topology.WorkspaceID(fmt.Sprintf("W%d", i)), now)
 	}
 	now = now.Add(2 * time.Second) // all are at rest but one
 	for range 3 {
-		_ = q.take("W7", now)
+		_ = q.consume("W7", now)
 	}
-	_ = q.take("new", now)
-	if len(q.all) != 2 {
-		t.Errorf("%d are remembered", len(q.all))
+	_ = q.consume("new", now)
+	if len(q.limiters) != 2 {
+		t.Errorf("%d are remembered", len(q.limiters))
 	}
-	if err := q.take("W7", now); err == nil {
+	if err := q.consume("W7", now); err == nil {
 		t.Error("the one that was not at rest was forgotten")
 	}
 }
@@ -65,7 +65,7 @@ func TestQuotas_AreBounded(t *testing.T) {
 func TestQuotas_NoneIsNoLimit(t *testing.T) {
 	q := newQuotas(0, 0)
 	for range 1000 {
-		if err := q.take("W", time.Now()); err != nil {
+		if err := q.consume("W", time.Now()); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -13,14 +13,14 @@ import (
 )
 
 const (
-	// behindMax is how far back Changes goes: who is further behind is better off
+	// maxCatchUp is how far back Changes goes: who is further behind is better off
 	// with a fresh start than with ten thousand events.
-	behindMax = 10_000
-	// pageMax bounds one answer, whatever the caller asks for.
-	pageMax = 2_000
-	// changesBytes bounds the texts of one answer of Changes: two thousand of the
+	maxCatchUp = 10_000
+	// maxPageSize bounds one answer, whatever the caller asks for.
+	maxPageSize = 2_000
+	// maxChangesBytes bounds the texts of one answer of Changes: two thousand of the
 	// longest messages would be 300 MB.
-	changesBytes = 4 << 20
+	maxChangesBytes = 4 << 20
 	// logPage is how many changes are read from the log at a time.
 	logPage = 128
 )
@@ -36,38 +36,38 @@ func (s *Server) Heads(ctx context.Context, chs []topology.ChannelRef) ([]OwnedH
 	return headsOf(ctx, chs, false, func(ch topology.ChannelRef) *shard {
 		sh := s.held[ch.Shard()].Load()
 		if sh != nil {
-			sh.rollSoon(ch, true) // who follows it may want to post
+			sh.scheduleMemberLoad(ch, true) // who follows it may want to post
 		}
 		return sh
 	})
 }
 
-// readsAtOnce bounds the channels of one call that the stores are asked about side by side.
-const readsAtOnce = 32
+// headReadConcurrency bounds the channels of one call that the stores are asked about side by side.
+const headReadConcurrency = 32
 
 // headsOf are the heads of channels, by their shards; nil is another server's. Most are in
 // memory. Those that nobody used lately are read side by side, and so are the proofs of shards
 // that may have been lost, unless all are proven.
-func headsOf(ctx context.Context, chs []topology.ChannelRef, proven bool, of func(topology.ChannelRef) *shard) ([]OwnedHead, error) {
+func headsOf(ctx context.Context, chs []topology.ChannelRef, verified bool, shardOf func(topology.ChannelRef) *shard) ([]OwnedHead, error) {
 	out := make([]OwnedHead, len(chs))
 	var g *errgroup.Group
 	for i, ch := range chs {
-		sh := of(ch)
+		sh := shardOf(ch)
 		if sh == nil {
 			continue
 		}
-		if proven || sh.isFresh() {
-			if c := sh.ifOpen(ch); c != nil {
+		if verified || sh.recentlyConfirmed() {
+			if c := sh.lookupOpen(ch); c != nil {
 				out[i] = OwnedHead{Head: c.head(), Owned: true}
 				continue
 			}
 		}
 		if g == nil {
 			g, ctx = errgroup.WithContext(ctx)
-			g.SetLimit(readsAtOnce)
+			g.SetLimit(headReadConcurrency)
 		}
 		g.Go(func() error {
-			h, err := sh.headOf(ctx, ch, proven)
+			h, err := sh.headOf(ctx, ch, verified)
 			if problem.Is(err, problem.NotOwner) {
 				return nil
 			}
@@ -82,13 +82,13 @@ func headsOf(ctx context.Context, chs []topology.ChannelRef, proven bool, of fun
 }
 
 // headOf is a channel's head.
-func (sh *shard) headOf(ctx context.Context, ref topology.ChannelRef, proven bool) (Head, error) {
-	if !proven {
-		if err := sh.prove(ctx); err != nil {
+func (sh *shard) headOf(ctx context.Context, ref topology.ChannelRef, verified bool) (Head, error) {
+	if !verified {
+		if err := sh.verifyOwnership(ctx); err != nil {
 			return Head{}, err
 		}
 	}
-	if c := sh.ifOpen(ref); c != nil {
+	if c := sh.lookupOpen(ref); c != nil {
 		return c.head(), nil
 	}
 	v, err := sh.view(ctx, ref)
@@ -101,8 +101,8 @@ func (c *openChannel) head() Head {
 	return c.tail.head
 }
 
-// ifOpen is a channel if it is open, else nil.
-func (sh *shard) ifOpen(ref topology.ChannelRef) *openChannel {
+// lookupOpen is a channel if it is open, else nil.
+func (sh *shard) lookupOpen(ref topology.ChannelRef) *openChannel {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	if c := sh.channels[ref]; c != nil && c.isOpen() {
@@ -113,35 +113,35 @@ func (sh *shard) ifOpen(ref topology.ChannelRef) *openChannel {
 
 // Changes returns the changes after a rev, rising, at most limit.
 func (s *Server) Changes(ctx context.Context, ch topology.ChannelRef, after topology.Rev, limit int) ([]Event, error) {
-	sh, v, err := s.visit(ctx, ch)
+	sh, v, err := s.readView(ctx, ch)
 	if err != nil {
 		return nil, err
 	}
 	switch {
 	case after > v.head.Rev:
 		return nil, problem.New(problem.Conflict, "rev %d is above the channel's head %d; load the channel afresh", after, v.head.Rev)
-	case v.head.Rev-after > behindMax:
+	case v.head.Rev-after > maxCatchUp:
 		return nil, problem.New(problem.Conflict, "rev %d is more than 10,000 changes behind; load the channel afresh", after)
 	}
-	limit = min(limit, pageMax)
+	limit = min(limit, maxPageSize)
 	if limit <= 0 || after == v.head.Rev {
 		return nil, nil
 	}
 	var es []entry
 	if after+1 >= v.from {
 		es = v.entries[after+1-v.from:]
-		es = bounded(es[:min(limit, len(es))])
-	} else if es, err = sh.logged(ctx, ch, after+1, min(after+topology.Rev(limit), v.head.Rev)); err != nil {
+		es = limitBytes(es[:min(limit, len(es))])
+	} else if es, err = sh.readLog(ctx, ch, after+1, min(after+topology.Rev(limit), v.head.Rev)); err != nil {
 		return nil, err
 	}
 	if slices.ContainsFunc(es, func(e entry) bool { return e.Kind == change.Forgotten }) {
-		return nil, notKept(after + 1)
+		return nil, errLogTruncated(after + 1)
 	}
-	return encoded(ch.Channel, es), nil
+	return toEvents(ch.Channel, es), nil
 }
 
-// notKept says that who asks for changes from a rev on can't have them all.
-func notKept(from topology.Rev) error {
+// errLogTruncated says that who asks for changes from a rev on can't have them all.
+func errLogTruncated(from topology.Rev) error {
 	return problem.New(problem.Conflict, "the changes from rev %d on are not kept any more; load the channel afresh", from)
 }
 
@@ -149,15 +149,15 @@ func notKept(from topology.Rev) error {
 // process has them in memory; else none. They were confirmed, whoever owns the shard now.
 func (c *Cluster) Recent(ch topology.ChannelRef, after topology.Rev, limit int) []Event {
 	for _, p := range c.all() {
-		s, own := p.(*Server)
-		if !own {
+		s, local := p.(*Server)
+		if !local {
 			continue
 		}
 		sh := s.held[ch.Shard()].Load()
 		if sh == nil {
 			continue
 		}
-		if open := sh.ifOpen(ch); open != nil {
+		if open := sh.lookupOpen(ch); open != nil {
 			return open.recent(after, limit)
 		}
 	}
@@ -179,43 +179,43 @@ func (c *openChannel) recent(after topology.Rev, limit int) []Event {
 	return out
 }
 
-// logged reads changes from the log, those that changesBytes lets through.
-func (sh *shard) logged(ctx context.Context, ch topology.ChannelRef, from, to topology.Rev) ([]entry, error) {
+// readLog reads changes from the log, those that changesBytes lets through.
+func (sh *shard) readLog(ctx context.Context, ch topology.ChannelRef, from, to topology.Rev) ([]entry, error) {
 	var es []entry
 	for next := from; next <= to; next = from + topology.Rev(len(es)) {
 		cs, err := sh.hold.Tail(ctx, ch, next, int(min(to-next+1, logPage)))
 		if err != nil {
-			return nil, sh.refuse(err)
+			return nil, sh.handleStoreError(err)
 		}
 		if len(cs) == 0 || cs[0].Rev != next {
 			if next > from {
 				break
 			}
-			return nil, notKept(from)
+			return nil, errLogTruncated(from)
 		}
 		for _, c := range cs {
 			es = append(es, entry{Change: c})
 		}
-		if some := bounded(es); len(some) < len(es) {
+		if some := limitBytes(es); len(some) < len(es) {
 			return some, nil
 		}
 	}
 	return es, nil
 }
 
-// bounded is as many entries as changesBytes lets through, but one at least.
-func bounded(es []entry) []entry {
+// limitBytes is as many entries as changesBytes lets through, but one at least.
+func limitBytes(es []entry) []entry {
 	bytes := 0
 	for i := range es {
-		if bytes += len(es[i].Text) + 32*len(es[i].Subjects); bytes > changesBytes && i > 0 {
+		if bytes += len(es[i].Text) + 32*len(es[i].Subjects); bytes > maxChangesBytes && i > 0 {
 			return es[:i]
 		}
 	}
 	return es
 }
 
-// encoded gives entries their client events, those that have none yet too.
-func encoded(ch topology.ChannelID, es []entry) []Event {
+// toEvents gives entries their client events, those that have none yet too.
+func toEvents(ch topology.ChannelID, es []entry) []Event {
 	out := make([]Event, len(es))
 	for i := range es {
 		out[i] = Event{Change: es[i].Change, Payload: es[i].payload}
@@ -228,11 +228,11 @@ func encoded(ch topology.ChannelID, es []entry) []Event {
 
 // Page returns top-level messages, those that are not derived yet among them.
 func (s *Server) Page(ctx context.Context, ch topology.ChannelRef, q history.PageQuery) ([]history.Message, error) {
-	_, v, err := s.visit(ctx, ch)
+	_, v, err := s.readView(ctx, ch)
 	if err != nil {
 		return nil, err
 	}
-	if q.Limit = min(q.Limit, pageMax); q.Limit <= 0 {
+	if q.Limit = min(q.Limit, maxPageSize); q.Limit <= 0 {
 		return nil, nil
 	}
 	if q.Forward {
@@ -295,7 +295,7 @@ func (v *view) forward(ctx context.Context, h history.Store, ch topology.Channel
 
 // Get returns a top-level message.
 func (s *Server) Get(ctx context.Context, ch topology.ChannelRef, id topology.MessageID) (history.Message, error) {
-	_, v, err := s.visit(ctx, ch)
+	_, v, err := s.readView(ctx, ch)
 	if err != nil {
 		return history.Message{}, err
 	}
@@ -303,10 +303,10 @@ func (s *Server) Get(ctx context.Context, ch topology.ChannelRef, id topology.Me
 }
 
 func (v *view) get(ctx context.Context, h history.Store, ch topology.ChannelRef, id topology.MessageID) (history.Message, error) {
-	none := problem.New(problem.NotFound, "the channel has no such message")
+	notFound := problem.New(problem.NotFound, "the channel has no such message")
 	p, err := change.ParseID(id)
 	if err != nil || p.ReplyRev != 0 || p.Seq > v.head.Seq {
-		return history.Message{}, none
+		return history.Message{}, notFound
 	}
 	m, ok := v.message(p.Seq)
 	if !ok {
@@ -316,14 +316,14 @@ func (v *view) get(ctx context.Context, h history.Store, ch topology.ChannelRef,
 		m = v.withThread(m)
 	}
 	if m.ID != id {
-		return history.Message{}, none
+		return history.Message{}, notFound
 	}
 	return m, nil
 }
 
 // Thread returns the replies to a top-level message, oldest first.
 func (s *Server) Thread(ctx context.Context, ch topology.ChannelRef, id topology.MessageID, after topology.Seq, limit int) ([]history.Message, error) {
-	_, v, err := s.visit(ctx, ch)
+	_, v, err := s.readView(ctx, ch)
 	if err != nil {
 		return nil, err
 	}
@@ -331,7 +331,7 @@ func (s *Server) Thread(ctx context.Context, ch topology.ChannelRef, id topology
 	if err != nil {
 		return nil, err
 	}
-	if limit = min(limit, pageMax); limit <= 0 {
+	if limit = min(limit, maxPageSize); limit <= 0 {
 		return nil, nil
 	}
 	newer := v.replies(id)

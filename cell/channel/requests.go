@@ -17,23 +17,23 @@ var _ Servers = (*Cluster)(nil)
 // Post implements Servers. With a key, an unknown outcome is cleared up by
 // posting again: whoever owns the channel then knows whether it is in.
 func (c *Cluster) Post(ctx context.Context, p Post) (change.Change, error) {
-	return ask(ctx, c, p.Channel, p.Key != "", func(ctx context.Context, s Peer) (change.Change, error) { return s.Post(ctx, p) })
+	return callOwner(ctx, c, p.Channel, p.Key != "", func(ctx context.Context, s Peer) (change.Change, error) { return s.Post(ctx, p) })
 }
 
 // Member implements Servers.
 func (c *Cluster) Member(ctx context.Context, m Member) (change.Change, error) {
-	return ask(ctx, c, m.Channel, m.Key != "", func(ctx context.Context, s Peer) (change.Change, error) { return s.Member(ctx, m) })
+	return callOwner(ctx, c, m.Channel, m.Key != "", func(ctx context.Context, s Peer) (change.Change, error) { return s.Member(ctx, m) })
 }
 
 // Import implements Servers. After an unknown outcome the caller must look how
 // many messages are in: to repeat it here would turn success into a Conflict.
 func (c *Cluster) Import(ctx context.Context, im Import) (uint64, error) {
-	return ask(ctx, c, im.Channel, false, func(ctx context.Context, s Peer) (uint64, error) { return s.Import(ctx, im) })
+	return callOwner(ctx, c, im.Channel, false, func(ctx context.Context, s Peer) (uint64, error) { return s.Import(ctx, im) })
 }
 
 // Adopt commits changes that were copied from another cell, and returns the channel's head.
 func (c *Cluster) Adopt(ctx context.Context, in Copied) (Head, error) {
-	return ask(ctx, c, in.Channel, true, func(ctx context.Context, s Peer) (Head, error) { return s.Adopt(ctx, in) })
+	return callOwner(ctx, c, in.Channel, true, func(ctx context.Context, s Peer) (Head, error) { return s.Adopt(ctx, in) })
 }
 
 // Shut gives the heads of channels of a fenced workspace, after which there is nothing.
@@ -46,37 +46,37 @@ func (c *Cluster) Heads(ctx context.Context, chs []topology.ChannelRef) ([]Head,
 	return c.heads(ctx, chs, Peer.Heads)
 }
 
-type askHeads func(s Peer, ctx context.Context, chs []topology.ChannelRef) ([]OwnedHead, error)
+type headsFunc func(s Peer, ctx context.Context, chs []topology.ChannelRef) ([]OwnedHead, error)
 
-func (c *Cluster) heads(ctx context.Context, chs []topology.ChannelRef, of askHeads) ([]Head, error) {
+func (c *Cluster) heads(ctx context.Context, chs []topology.ChannelRef, fetch headsFunc) ([]Head, error) {
 	out := make([]Head, len(chs))
-	left := make([]int, 0, len(chs)) // indexes still to be asked for
+	pending := make([]int, 0, len(chs)) // indexes still to be asked for
 	for i := range chs {
-		left = append(left, i)
+		pending = append(pending, i)
 	}
-	for len(left) > 0 {
+	for len(pending) > 0 {
 		byOwner := map[Peer][]int{}
 		tokens := map[topology.Shard]topology.Token{}
-		for _, i := range left {
-			s, t, err := c.await(ctx, chs[i].Shard())
+		for _, i := range pending {
+			s, t, err := c.awaitOwner(ctx, chs[i].Shard())
 			if err != nil {
 				return nil, err
 			}
 			byOwner[s] = append(byOwner[s], i)
 			tokens[chs[i].Shard()] = t
 		}
-		left = left[:0]
+		pending = pending[:0]
 		var mu sync.Mutex
 		var work errgroup.Group
 		for s, at := range byOwner {
 			one := func() error {
-				missed, err := c.headsOf(ctx, of, s, tokens[chs[at[0]].Shard()], chs, at, out)
+				missed, err := c.headsOf(ctx, fetch, s, tokens[chs[at[0]].Shard()], chs, at, out)
 				for _, i := range missed {
-					c.left(chs[i].Shard(), tokens[chs[i].Shard()])
+					c.recordReleased(chs[i].Shard(), tokens[chs[i].Shard()])
 				}
 				mu.Lock()
 				defer mu.Unlock()
-				left = append(left, missed...)
+				pending = append(pending, missed...)
 				return err
 			}
 			if len(byOwner) > 1 {
@@ -94,21 +94,21 @@ func (c *Cluster) heads(ctx context.Context, chs []topology.ChannelRef, of askHe
 
 // headsOf asks one server, who holds the first of the channels at a token, and
 // returns the indexes that it does not own.
-func (c *Cluster) headsOf(ctx context.Context, of askHeads, s Peer, t topology.Token, chs []topology.ChannelRef, at []int, out []Head) (missed []int, err error) {
-	refs := make([]topology.ChannelRef, len(at))
-	for i, j := range at {
+func (c *Cluster) headsOf(ctx context.Context, fetch headsFunc, s Peer, t topology.Token, chs []topology.ChannelRef, indexes []int, out []Head) (missed []int, err error) {
+	refs := make([]topology.ChannelRef, len(indexes))
+	for i, j := range indexes {
 		refs[i] = chs[j]
 	}
-	under, end := c.begin(ctx, refs[0].Shard(), t)
-	heads, err := of(s, under, refs)
-	passed := end() && ctx.Err() == nil
-	if problem.Is(err, problem.NotOwner) || (passed && err != nil) {
-		return at, nil //nolint:nilerr // another one is to be asked
+	callCtx, end := c.trackCall(ctx, refs[0].Shard(), t)
+	heads, err := fetch(s, callCtx, refs)
+	superseded := end() && ctx.Err() == nil
+	if problem.Is(err, problem.NotOwner) || (superseded && err != nil) {
+		return indexes, nil //nolint:nilerr // another one is to be asked
 	}
 	if err != nil {
 		return nil, err
 	}
-	for i, j := range at {
+	for i, j := range indexes {
 		if heads[i].Owned {
 			out[j] = heads[i].Head
 		} else {
@@ -120,22 +120,22 @@ func (c *Cluster) headsOf(ctx context.Context, of askHeads, s Peer, t topology.T
 
 // Changes implements Servers.
 func (c *Cluster) Changes(ctx context.Context, ch topology.ChannelRef, after topology.Rev, limit int) ([]Event, error) {
-	return ask(ctx, c, ch, true, func(ctx context.Context, s Peer) ([]Event, error) { return s.Changes(ctx, ch, after, limit) })
+	return callOwner(ctx, c, ch, true, func(ctx context.Context, s Peer) ([]Event, error) { return s.Changes(ctx, ch, after, limit) })
 }
 
 // Page implements Servers.
 func (c *Cluster) Page(ctx context.Context, ch topology.ChannelRef, q history.PageQuery) ([]history.Message, error) {
-	return ask(ctx, c, ch, true, func(ctx context.Context, s Peer) ([]history.Message, error) { return s.Page(ctx, ch, q) })
+	return callOwner(ctx, c, ch, true, func(ctx context.Context, s Peer) ([]history.Message, error) { return s.Page(ctx, ch, q) })
 }
 
 // Thread implements Servers.
 func (c *Cluster) Thread(ctx context.Context, ch topology.ChannelRef, root topology.MessageID, after topology.Seq, limit int) ([]history.Message, error) {
-	return ask(ctx, c, ch, true, func(ctx context.Context, s Peer) ([]history.Message, error) {
+	return callOwner(ctx, c, ch, true, func(ctx context.Context, s Peer) ([]history.Message, error) {
 		return s.Thread(ctx, ch, root, after, limit)
 	})
 }
 
 // Get implements Servers.
 func (c *Cluster) Get(ctx context.Context, ch topology.ChannelRef, id topology.MessageID) (history.Message, error) {
-	return ask(ctx, c, ch, true, func(ctx context.Context, s Peer) (history.Message, error) { return s.Get(ctx, ch, id) })
+	return callOwner(ctx, c, ch, true, func(ctx context.Context, s Peer) (history.Message, error) { return s.Get(ctx, ch, id) })
 }

@@ -26,12 +26,12 @@ type moveOf struct {
 func TestRolls_FollowTheLog(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var (
-			rs      rolls
+			rs      membershipCache
 			now     = time.Unix(1e9, 0)
 			dir     = map[topology.UserID]bool{}
 			inLog   = map[topology.UserID]bool{}
 			outbox  []moveOf
-			loading *roll
+			loading *memberList
 			list    []topology.UserID
 			read    bool
 			loaded  bool
@@ -57,11 +57,11 @@ func TestRolls_FollowTheLog(t *testing.T) {
 				m := outbox[0]
 				outbox = outbox[1:]
 				inLog[m.user] = m.kind == change.Joined
-				rs.numbered(rollRef, m.kind, []topology.UserID{m.user})
+				rs.recordChange(rollRef, m.kind, []topology.UserID{m.user})
 			},
 			"ask": func(t *rapid.T) {
-				now = now.Add(rollFor)
-				r, due := rs.begin(rollRef, now, false)
+				now = now.Add(memberListTTL)
+				r, due := rs.beginLoad(rollRef, now, false)
 				if !due {
 					t.Skip("it is being loaded")
 				}
@@ -86,13 +86,13 @@ func TestRolls_FollowTheLog(t *testing.T) {
 				if rapid.Bool().Draw(t, "fails") {
 					err = errors.New("away")
 				}
-				rs.end(rollRef, loading, list, true, err, now)
+				rs.finishLoad(rollRef, loading, list, true, err, now)
 				loaded = loaded || err == nil
 				loading = nil
 			},
 			"": func(t *rapid.T) {
 				for _, u := range []topology.UserID{"U1", "U2", "U3"} {
-					in, left := rs.look(rollRef, u)
+					in, left := rs.lookup(rollRef, u)
 					if in && !inLog[u] && !pending(u) {
 						t.Fatalf("%s is on the roll, and neither in the log's nor in the directory's", u)
 					}
@@ -112,8 +112,8 @@ func TestRolls_FollowTheLog(t *testing.T) {
 }
 
 // sizeOf counts what size says.
-func (rs *rolls) sizeOf() (n int) {
-	for _, r := range rs.known {
+func (rs *membershipCache) sizeOf() (n int) {
+	for _, r := range rs.lists {
 		n += 1 + len(r.members)
 	}
 	return n
@@ -128,30 +128,30 @@ func users(n int) []topology.UserID {
 }
 
 func TestRolls_AreBounded(t *testing.T) {
-	var rs rolls
+	var rs membershipCache
 	now := time.Unix(1e9, 0)
 	load := func(ch topology.ChannelID, n int, later bool) bool {
 		ref := topology.ChannelRef{Place: rollRef.Place, Channel: ch}
-		r, due := rs.begin(ref, now, later)
+		r, due := rs.beginLoad(ref, now, later)
 		if due {
-			rs.end(ref, r, users(n), true, nil, now)
+			rs.finishLoad(ref, r, users(n), true, nil, now)
 		}
 		return due
 	}
 	for i := range 100 {
-		now = now.Add(rollAgain)
+		now = now.Add(memberLoadRetryDelay)
 		load(topology.ChannelID(rune('a'+i)), 500, false)
-		if rs.size > rollsMax || rs.size != rs.sizeOf() {
-			t.Fatalf("%d members in %d rolls, by their own count %d", rs.sizeOf(), len(rs.known), rs.size)
+		if rs.size > maxMembershipEntries || rs.size != rs.sizeOf() {
+			t.Fatalf("%d members in %d rolls, by their own count %d", rs.sizeOf(), len(rs.lists), rs.size)
 		}
 	}
-	if len(rs.known) < rollsMax/500-1 {
-		t.Errorf("only %d rolls are kept", len(rs.known))
+	if len(rs.lists) < maxMembershipEntries/500-1 {
+		t.Errorf("only %d rolls are kept", len(rs.lists))
 	}
 	if load("other", 1, true) {
 		t.Error("a roll that nobody needs yet is loaded at the cost of others")
 	}
-	now = now.Add(rollAgain)
+	now = now.Add(memberLoadRetryDelay)
 	if load("z", 1, false); load("z", 1, false) {
 		t.Error("a roll is loaded twice")
 	}
@@ -159,52 +159,52 @@ func TestRolls_AreBounded(t *testing.T) {
 
 // Three channels of which two fit, all in use: they don't take turns.
 func TestRolls_ThoseInUseStay(t *testing.T) {
-	var rs rolls
+	var rs membershipCache
 	now := time.Unix(1e9, 0)
 	loads := 0
 	for range 50 {
 		for _, ch := range []topology.ChannelID{"C1", "C2", "C3"} {
 			ref := topology.ChannelRef{Place: rollRef.Place, Channel: ch}
-			rs.look(ref, "U1")
-			if r, due := rs.begin(ref, now, false); due {
+			rs.lookup(ref, "U1")
+			if r, due := rs.beginLoad(ref, now, false); due {
 				loads++
-				rs.end(ref, r, users(rollMax*9/10), true, nil, now)
+				rs.finishLoad(ref, r, users(maxListMembers*9/10), true, nil, now)
 			}
 		}
-		now = now.Add(rollAgain)
+		now = now.Add(memberLoadRetryDelay)
 	}
 	if loads > 6 {
 		t.Errorf("%d loads for three channels in use", loads)
 	}
-	if rs.size > rollsMax || rs.size != rs.sizeOf() || len(rs.known) < 2 {
-		t.Errorf("%d members in %d rolls, by their own count %d", rs.sizeOf(), len(rs.known), rs.size)
+	if rs.size > maxMembershipEntries || rs.size != rs.sizeOf() || len(rs.lists) < 2 {
+		t.Errorf("%d members in %d rolls, by their own count %d", rs.sizeOf(), len(rs.lists), rs.size)
 	}
 }
 
 // A post that waited while its author was taken out, also among very many.
 func TestRolls_LeftSince(t *testing.T) {
-	var rs rolls
-	before := rs.leaves.Load()
-	rs.numbered(rollRef, change.Left, []topology.UserID{"U1"})
-	between := rs.leaves.Load()
+	var rs membershipCache
+	before := rs.removals.Load()
+	rs.recordChange(rollRef, change.Left, []topology.UserID{"U1"})
+	between := rs.removals.Load()
 	for _, c := range []struct {
 		user   topology.UserID
 		leaves uint64
 		left   bool
 	}{{"U1", before, true}, {"U1", between, false}, {"U2", before, false}} {
-		if left, unsure := rs.leftSince(rollRef, c.user, c.leaves); left != c.left || unsure {
+		if left, unsure := rs.removedSince(rollRef, c.user, c.leaves); left != c.left || unsure {
 			t.Errorf("%s since %d: left %v, unsure %v", c.user, c.leaves, left, unsure)
 		}
 	}
-	rs.numbered(rollRef, change.Joined, []topology.UserID{"U1"})
-	if left, _ := rs.leftSince(rollRef, "U1", before); left {
+	rs.recordChange(rollRef, change.Joined, []topology.UserID{"U1"})
+	if left, _ := rs.removedSince(rollRef, "U1", before); left {
 		t.Error("who is in again counts as gone")
 	}
-	rs.numbered(rollRef, change.Left, users(goneMax+1))
-	if _, unsure := rs.leftSince(rollRef, "U2", between); !unsure {
+	rs.recordChange(rollRef, change.Left, users(maxTrackedRemovals+1))
+	if _, unsure := rs.removedSince(rollRef, "U2", between); !unsure {
 		t.Error("a removal that is not remembered is taken for none")
 	}
-	if left, unsure := rs.leftSince(rollRef, "U2", rs.leaves.Load()); left || unsure {
+	if left, unsure := rs.removedSince(rollRef, "U2", rs.removals.Load()); left || unsure {
 		t.Error("a post that came afterwards is refused")
 	}
 }

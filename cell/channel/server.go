@@ -21,62 +21,62 @@ import (
 // Lock order: Server.mu, shard.mu, openChannel.mu, desk.mu, Cluster.mu; rolls.mu last of all. No lock
 // is held during a call to a store, the directory or the bus.
 type Server struct {
-	cfg     Config
-	deps    Deps
-	now     func() time.Time
-	log     *slog.Logger
-	checks  *checks
-	quotas  *quotas
-	metrics *metrics
-	talk    talk
-	peers   atomic.Pointer[Cluster]
+	cfg       Config
+	deps      Deps
+	now       func() time.Time
+	log       *slog.Logger
+	admission *admissionCache
+	quotas    *quotas
+	metrics   *metrics
+	activity  activityCounter
+	peers     atomic.Pointer[Cluster]
 
-	held  [topology.Shards]atomic.Pointer[shard]
-	wake  chan struct{} // compare ownership now
-	tidy  chan struct{} // evict now
-	moved signal        // a shard was taken or left
-	eased signal        // derived work was done
-	open  atomic.Int64  // open channels
-	dead  atomic.Bool   // fell dead in a drill: it tells nobody
+	held             [topology.Shards]atomic.Pointer[shard]
+	wake             chan struct{} // compare ownership now
+	evictNow         chan struct{} // evict now
+	ownershipChanged signal        // a shard was taken or left
+	lagReduced       signal        // derived work was done
+	open             atomic.Int64  // open channels
+	crashed          atomic.Bool   // fell dead in a drill: it tells nobody
 
-	rollsWanted chan rollWanted
-	rollsLater  chan rollWanted // those that nobody waits for
+	memberLoads      chan memberLoad
+	memberPrefetches chan memberLoad // those that nobody waits for
 
-	telling sync.Mutex      // held while beacons are sent; taken before all others
-	told    []router.Beacon // spare room for them
+	beaconMu  sync.Mutex      // held while beacons are sent; taken before all others
+	beaconBuf []router.Beacon // spare room for them
 
-	mu       sync.Mutex
-	life     *life // nil before Run
-	joined   *desk // of all shards; nil: each has its own
-	fences   *msglog.Log
-	draining bool
-	freed    map[topology.Shard]topology.Token // handed over to this server by a peer
+	mu             sync.Mutex
+	group          *runGroup       // nil before Run
+	sharedPipeline *commitPipeline // of all shards; nil: each has its own
+	fences         *msglog.Log
+	draining       bool
+	freed          map[topology.Shard]topology.Token // handed over to this server by a peer
 }
 
-// life is one Run: the goroutines that it has to wait for.
-type life struct {
-	ctx   context.Context //nolint:containedctx // Run's: what is done for many callers must not end with one of them
-	mu    sync.Mutex
-	ended bool
-	wg    sync.WaitGroup
+// runGroup is one Run: the goroutines that it has to wait for.
+type runGroup struct {
+	ctx     context.Context //nolint:containedctx // Run's: what is done for many callers must not end with one of them
+	mu      sync.Mutex
+	stopped bool
+	wg      sync.WaitGroup
 }
 
 // spawn starts fn unless the run has ended.
-func (l *life) spawn(fn func()) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.ended {
+func (g *runGroup) spawn(fn func()) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.stopped {
 		return false
 	}
-	l.wg.Go(fn)
+	g.wg.Go(fn)
 	return true
 }
 
-func (l *life) end() {
-	l.mu.Lock()
-	l.ended = true
-	l.mu.Unlock()
-	l.wg.Wait()
+func (g *runGroup) stopAndWait() {
+	g.mu.Lock()
+	g.stopped = true
+	g.mu.Unlock()
+	g.wg.Wait()
 }
 
 // New checks its arguments and touches nothing.
@@ -92,9 +92,9 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	}
 	s := &Server{
 		cfg: cfg, deps: deps, now: deps.Now, log: deps.Logger.With("server", cfg.ID), metrics: newMetrics(cfg.ID),
-		checks: newChecks(deps.Directory, deps.Now), quotas: newQuotas(cfg.PostsPerS, cfg.PostsBurst),
-		wake: make(chan struct{}, 1), tidy: make(chan struct{}, 1),
-		freed: map[topology.Shard]topology.Token{}, rollsWanted: make(chan rollWanted, rollQueue), rollsLater: make(chan rollWanted, rollQueue),
+		admission: newAdmissionCache(deps.Directory, deps.Now), quotas: newQuotas(cfg.PostsPerS, cfg.PostsBurst),
+		wake: make(chan struct{}, 1), evictNow: make(chan struct{}, 1),
+		freed: map[topology.Shard]topology.Token{}, memberLoads: make(chan memberLoad, memberLoadQueueSize), memberPrefetches: make(chan memberLoad, memberLoadQueueSize),
 	}
 	if deps.Peers != nil {
 		s.peers.Store(deps.Peers)
@@ -111,16 +111,16 @@ func (s *Server) ID() topology.ServerID { return s.cfg.ID }
 func (s *Server) Run(ctx context.Context, ready func()) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	l := &life{ctx: ctx}
+	g := &runGroup{ctx: ctx}
 	s.mu.Lock()
-	if s.life != nil {
+	if s.group != nil {
 		s.mu.Unlock()
 		return problem.New(problem.Internal, "the channel server ran already")
 	}
-	s.life, s.fences = l, msglog.NewLog(s.deps.Log, s.cfg.ID)
-	if joins(s.deps) {
-		s.joined = newDesk(ctx, s, l, turnsMaxJoined)
-		s.joined.start()
+	s.group, s.fences = g, msglog.NewLog(s.deps.Log, s.cfg.ID)
+	if supportsMultiShardWrites(s.deps) {
+		s.sharedPipeline = newCommitPipeline(ctx, s, g, maxSharedCommits)
+		s.sharedPipeline.start()
 	}
 	s.mu.Unlock()
 	if err := s.metrics.register(s.deps.Metrics); err != nil {
@@ -130,24 +130,24 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 	if c := s.peers.Load(); c != nil {
 		c.Add(s)
 	}
-	l.spawn(func() { s.follow(ctx, ready) })
-	l.spawn(func() { s.beaconLoop(ctx) })
-	l.spawn(func() { s.tidyLoop(ctx) })
-	l.spawn(func() { s.loadRolls(ctx) })
+	g.spawn(func() { s.ownershipLoop(ctx, ready) })
+	g.spawn(func() { s.beaconLoop(ctx) })
+	g.spawn(func() { s.maintenanceLoop(ctx) })
+	g.spawn(func() { s.memberLoadLoop(ctx) })
 	<-ctx.Done()
-	s.dead.Store(failpoint.Crashed(ctx))
+	s.crashed.Store(failpoint.Crashed(ctx))
 	s.closeAll()
-	l.end()
+	g.stopAndWait()
 	s.closeAll() // what was being taken meanwhile
-	if c := s.peers.Load(); c != nil && !s.dead.Load() {
+	if c := s.peers.Load(); c != nil && !s.crashed.Load() {
 		c.wakeAll()
 	}
 	return nil
 }
 
-// joins reports whether one write for many shards costs the stores no more than one for a
+// supportsMultiShardWrites reports whether one write for many shards costs the stores no more than one for a
 // single one.
-func joins(d Deps) bool {
+func supportsMultiShardWrites(d Deps) bool {
 	_, log := d.Log.(msglog.Joiner)
 	_, events := d.Events.(eventlog.Joiner)
 	return log && events
@@ -162,13 +162,13 @@ func (s *Server) closeAll() {
 }
 
 // running gives the run, or nil before and after it.
-func (s *Server) running() *life {
+func (s *Server) running() *runGroup {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.life == nil || s.life.ctx.Err() != nil {
+	if s.group == nil || s.group.ctx.Err() != nil {
 		return nil
 	}
-	return s.life
+	return s.group
 }
 
 // Drain hands every shard over to the others and takes none any more. Call it
@@ -179,15 +179,15 @@ func (s *Server) Drain(ctx context.Context) error {
 	s.draining = true
 	s.mu.Unlock()
 	for {
-		moved := s.moved.next()
-		if s.running() == nil || s.holds() == 0 {
+		changed := s.ownershipChanged.next()
+		if s.running() == nil || s.shardCount() == 0 {
 			return nil
 		}
 		s.Wake()
 		select {
-		case <-moved:
+		case <-changed:
 		case <-ctx.Done():
-			return problem.Wrap(ctx.Err(), problem.Unavailable, "the channel server still holds %d shards", s.holds())
+			return problem.Wrap(ctx.Err(), problem.Unavailable, "the channel server still holds %d shards", s.shardCount())
 		}
 	}
 }
@@ -229,8 +229,8 @@ func (s *Server) Free(_ context.Context, shards map[topology.Shard]topology.Toke
 	s.Wake()
 }
 
-// holds is how many shards the server holds.
-func (s *Server) holds() int {
+// shardCount is how many shards the server holds.
+func (s *Server) shardCount() int {
 	n := 0
 	for i := range s.held {
 		if s.held[i].Load() != nil {
@@ -246,7 +246,7 @@ func (s *Server) lag() (changes, bytes int64) {
 	for i := range s.held {
 		if sh := s.held[i].Load(); sh != nil {
 			changes += sh.lag.Load()
-			bytes += sh.heavy.Load()
+			bytes += sh.lagBytes.Load()
 		}
 	}
 	return changes, bytes
@@ -262,8 +262,8 @@ func (s *Server) unemitted() (changes int64) {
 	return changes
 }
 
-// owned is the shard of a channel, or kind NotOwner.
-func (s *Server) owned(ch topology.ChannelRef) (*shard, error) {
+// ownedShard is the shard of a channel, or kind NotOwner.
+func (s *Server) ownedShard(ch topology.ChannelRef) (*shard, error) {
 	if sh := s.held[ch.Shard()].Load(); sh != nil {
 		return sh, nil
 	}

@@ -15,7 +15,7 @@ import (
 // what it keeps when the server's memory is full.
 const (
 	tailKeep      = 128
-	tailLeast     = 8
+	tailKeepMin   = 8
 	tailKeepBytes = 256 << 10
 	// entryBytes is what an entry costs besides its texts: two structs, map cells.
 	entryBytes = 512
@@ -58,7 +58,7 @@ type tail struct {
 	threads map[topology.Seq]thread
 	past    pastKeys
 	bytes   int  // of the entries
-	ended   bool // the head is the channel's deletion
+	deleted bool // the head is the channel's deletion
 }
 
 func newTail(m history.Mark) *tail {
@@ -73,7 +73,7 @@ func newTail(m history.Mark) *tail {
 // grow makes room for n more. What a copy or an import adds by the thousand would else be moved
 // again and again.
 func (t *tail) grow(n int) {
-	if n >= bulkyFrom && cap(t.entries)-len(t.entries) < n {
+	if n >= bulkThreshold && cap(t.entries)-len(t.entries) < n {
 		t.entries = append(make([]entry, 0, 2*len(t.entries)+n), t.entries...)
 	}
 }
@@ -83,7 +83,7 @@ func (t *tail) add(e entry) {
 	t.entries = append(t.entries, e)
 	t.head = Head{Rev: e.Rev, Seq: e.HeadSeq, TS: e.TS}
 	t.bytes += e.bytes()
-	t.ended = e.Kind == change.Deleted
+	t.deleted = e.Kind == change.Deleted
 	if e.ClientMsgID != "" {
 		t.keys[keyID{e.Author, e.ClientMsgID}] = e.Rev
 	}
@@ -100,8 +100,8 @@ func (t *tail) at(rev topology.Rev) *entry {
 	return &t.entries[rev-t.from]
 }
 
-// weight is about what the entries above a rev, up to another, take in memory.
-func (t *tail) weight(above, to topology.Rev) int64 {
+// rangeBytes is about what the entries above a rev, up to another, take in memory.
+func (t *tail) rangeBytes(above, to topology.Rev) int64 {
 	n := 0
 	for rev := max(above+1, t.from); rev <= to && rev <= t.head.Rev; rev++ {
 		n += t.at(rev).bytes()
@@ -109,8 +109,8 @@ func (t *tail) weight(above, to topology.Rev) int64 {
 	return int64(n)
 }
 
-// keyed is the change that a key led to, if it is in memory and in the window.
-func (t *tail) keyed(k keyID, now time.Time) (change.Change, bool) {
+// findByKey is the change that a key led to, if it is in memory and in the window.
+func (t *tail) findByKey(k keyID, now time.Time) (change.Change, bool) {
 	e := t.at(t.keys[k])
 	if e == nil || e.TS <= now.Add(-history.Window).UnixMicro() {
 		return change.Change{}, false
@@ -125,7 +125,7 @@ func (t *tail) trim(keep int) {
 		if left <= keep && t.bytes <= tailKeepBytes {
 			break
 		}
-		t.forget(&t.entries[n])
+		t.evict(&t.entries[n])
 	}
 	t.from += topology.Rev(n)
 	t.entries = t.entries[n:]
@@ -138,14 +138,14 @@ func (t *tail) trim(keep int) {
 // would keep the memory of the rest.
 func (t *tail) shrink() {
 	from := t.from
-	if t.trim(tailLeast); t.from == from {
+	if t.trim(tailKeepMin); t.from == from {
 		return
 	}
 	t.entries = slices.Clone(t.entries)
 	t.keys, t.threads = maps.Collect(maps.All(t.keys)), maps.Collect(maps.All(t.threads))
 }
 
-func (t *tail) forget(e *entry) {
+func (t *tail) evict(e *entry) {
 	t.bytes -= e.bytes()
 	if k := (keyID{e.Author, e.ClientMsgID}); k.key != "" {
 		t.past.add(k, e.TS)

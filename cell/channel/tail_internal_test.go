@@ -16,7 +16,7 @@ func TestTail_ShrinkLetsGo(t *testing.T) {
 	t.Parallel()
 	const all = 100
 	now := time.Now()
-	for derived, stay := range map[topology.Rev]int{all: tailLeast, all - 3: tailLeast, all / 2: all / 2} {
+	for derived, stay := range map[topology.Rev]int{all: tailKeepMin, all - 3: tailKeepMin, all / 2: all / 2} {
 		made := newTail(history.Mark{})
 		for i := range all {
 			made.add(entry{Change: change.Change{

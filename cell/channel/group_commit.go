@@ -21,102 +21,102 @@ type request struct {
 	channel *openChannel
 	weight  int // changes, for the bound of a commit
 	bytes   int // of text, for the same
-	// number makes the request's changes in the draft. It returns what to answer,
+	// stage makes the request's changes in the draft. It returns what to answer,
 	// and whether that holds only once the draft is committed. It leaves the draft
 	// alone when it returns an error. A channel's are called one at a time.
-	number func(ctx context.Context, d *draft) (rep reply, hinges bool, err error)
+	stage func(ctx context.Context, d *draft) (res result, needsCommit bool, err error)
 
-	shut  uint64       // how many workspaces had been shut when it was let in
-	state atomic.Int32 // one of the below
-	again bool         // may be the repeat of one whose change is the channel's last
-	done  chan reply   // capacity 1: answered once
-	rep   reply        // the turn's, until answered
-	trace *steps       // nil = it isn't traced
+	shutCount    uint64       // how many workspaces had been shut when it was let in
+	state        atomic.Int32 // one of the below
+	allowDeleted bool         // may be the repeat of one whose change is the channel's last
+	done         chan result  // capacity 1: answered once
+	result       result       // the turn's, until answered
+	trace        *commitTrace // nil = it isn't traced
 }
 
-// steps tells of a traced post where its time went.
-type steps struct {
+// commitTrace tells of a traced post where its time went.
+type commitTrace struct {
 	span  *tracing.Span
 	began time.Time // to wait for a turn
 }
 
-func (t *steps) tell(commit, committed time.Time) {
+func (t *commitTrace) record(commit, committed time.Time) {
 	t.span.Past("wait for a turn", t.began, commit)
 	t.span.Past("store", commit, committed)
 	t.span.Past("publish", committed, time.Now())
 }
 
-func (r *request) kind() int {
-	if r.weight >= bulkyFrom {
-		return bulky
+func (r *request) sizeClass() int {
+	if r.weight >= bulkThreshold {
+		return classBulk
 	}
-	return light
+	return classSmall
 }
 
 const (
-	reqWaits int32 = iota
-	reqTaken
-	reqGivenUp
+	reqQueued int32 = iota
+	reqClaimed
+	reqCanceled
 )
 
-// reply answers a request.
-type reply struct {
+// result answers a request.
+type result struct {
 	change change.Change
 	count  uint64
 	err    error
 }
 
 // newRequest makes one that was let in when so many workspaces had been shut: see checks.shut.
-func newRequest(c *openChannel, shut uint64, weight, bytes int, number func(context.Context, *draft) (reply, bool, error)) *request {
-	return &request{channel: c, shut: shut, weight: weight, bytes: bytes, number: number, done: make(chan reply, 1)}
+func newRequest(c *openChannel, shutCount uint64, weight, bytes int, stage func(context.Context, *draft) (result, bool, error)) *request {
+	return &request{channel: c, shutCount: shutCount, weight: weight, bytes: bytes, stage: stage, done: make(chan result, 1)}
 }
 
 func (r *request) fail(err error) {
-	if r.state.CompareAndSwap(reqWaits, reqTaken) {
-		r.done <- reply{err: err}
+	if r.state.CompareAndSwap(reqQueued, reqClaimed) {
+		r.done <- result{err: err}
 	}
 }
 
 // submit has a request committed and waits for the answer.
-func (sh *shard) submit(ctx context.Context, r *request) (reply, error) {
+func (sh *shard) submit(ctx context.Context, r *request) (result, error) {
 	sh.mu.Lock()
 	r.channel.refs++ // until its turn is over: the caller may give up before
 	sh.mu.Unlock()
-	if err := sh.desk.enqueue(r); err != nil {
-		sh.leave(r.channel)
-		return reply{}, err
+	if err := sh.pipeline.enqueue(r); err != nil {
+		sh.release(r.channel)
+		return result{}, err
 	}
 	select {
-	case rep := <-r.done:
-		return rep, rep.err
+	case res := <-r.done:
+		return res, res.err
 	case <-ctx.Done():
 	}
-	if r.state.CompareAndSwap(reqWaits, reqGivenUp) {
-		return reply{}, problem.Wrap(ctx.Err(), problem.Unavailable, "the request waited too long; try again")
+	if r.state.CompareAndSwap(reqQueued, reqCanceled) {
+		return result{}, problem.Wrap(ctx.Err(), problem.Unavailable, "the request waited too long; try again")
 	}
-	return reply{}, problem.Wrap(ctx.Err(), problem.Unknown, "the request took too long and may have been done; repeat it with the same key")
+	return result{}, problem.Wrap(ctx.Err(), problem.Unknown, "the request took too long and may have been done; repeat it with the same key")
 }
 
 // draft is what one commit will add to one channel. It is lost without a trace
 // if the commit fails.
 type draft struct {
-	channel *openChannel
-	err     error // of the commit
-	now     time.Time
-	head    Head         // with the draft
-	from    topology.Rev // the first rev in memory when the draft began
-	was     topology.Rev // the confirmed head
-	entries []entry
-	keys    map[keyID]int // index in entries
-	threads map[topology.Seq]topology.Seq
-	quiet   topology.Rev // up to here it is an import: nobody is told change by change
-	ended   bool         // the channel's last change is its deletion
+	channel      *openChannel
+	err          error // of the commit
+	now          time.Time
+	head         Head         // with the draft
+	from         topology.Rev // the first rev in memory when the draft began
+	baseRev      topology.Rev // the confirmed head
+	entries      []entry
+	keys         map[keyID]int // index in entries
+	threads      map[topology.Seq]topology.Seq
+	publishAfter topology.Rev // up to here it is an import: nobody is told change by change
+	deleted      bool         // the channel's last change is its deletion
 }
 
 func newDraft(c *openChannel, now time.Time) *draft {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return &draft{channel: c, now: now, head: c.tail.head, was: c.tail.head.Rev, from: c.tail.from, ended: c.tail.ended}
+	return &draft{channel: c, now: now, head: c.tail.head, baseRev: c.tail.head.Rev, from: c.tail.from, deleted: c.tail.deleted}
 }
 
 // add numbers a change and puts it into the draft. ts 0 means now. The root's
@@ -127,8 +127,8 @@ func (d *draft) add(c change.Change, ts int64, number uint64, root, reply topolo
 	}
 	d.head.Rev++
 	d.head.TS = ts
-	c.Rev, c.TS, c.Confirmed = d.head.Rev, ts, d.was
-	d.ended = c.Kind == change.Deleted
+	c.Rev, c.TS, c.Confirmed = d.head.Rev, ts, d.baseRev
+	d.deleted = c.Kind == change.Deleted
 	switch c.Kind { //nolint:exhaustive // the others have no number
 	case change.Message:
 		d.head.Seq++
@@ -153,79 +153,79 @@ func (d *draft) add(c change.Change, ts int64, number uint64, root, reply topolo
 	return c
 }
 
-// turn numbers what requests want, commits it, and only then lets it out.
-func (l *desk) turn(batch []*request) {
-	now := l.s.now()
+// groupCommit numbers what requests want, commits it, and only then lets it out.
+func (cp *commitPipeline) groupCommit(batch []*request) {
+	now := cp.s.now()
 	drafts := make([]*draft, 0, len(batch))
 	waiting := make([]*request, 0, len(batch))
 	for _, r := range batch {
-		if !r.state.CompareAndSwap(reqWaits, reqTaken) {
+		if !r.state.CompareAndSwap(reqQueued, reqClaimed) {
 			continue
 		}
 		if r.channel.draft == nil {
 			r.channel.draft = newDraft(r.channel, now)
 			drafts = append(drafts, r.channel.draft)
 		}
-		if r.numbered() {
+		if r.prepare() {
 			waiting = append(waiting, r)
 		}
 	}
-	began, ended := l.commit(drafts)
+	began, ended := cp.commit(drafts)
 	for _, r := range waiting {
 		if r.trace != nil && !began.IsZero() {
-			r.trace.tell(began, ended)
+			r.trace.record(began, ended)
 		}
 		if err := r.channel.draft.err; err != nil {
-			r.rep = reply{err: err}
+			r.result = result{err: err}
 		}
-		r.done <- r.rep
+		r.done <- r.result
 	}
 	for _, d := range drafts {
 		d.channel.draft = nil
 	}
 }
 
-// numbered puts the request's changes into its channel's draft. What needs no commit is
+// prepare puts the request's changes into its channel's draft. What needs no commit is
 // answered at once; else it reports true.
-func (r *request) numbered() bool {
+func (r *request) prepare() bool {
 	d, sh := r.channel.draft, r.channel.sh
-	if r.shut != sh.s.checks.shut.Load() && !failpoint.Mutant(failpoint.OpenDoor) {
-		r.done <- reply{err: errShut}
+	if r.shutCount != sh.s.admission.shutCount.Load() && !failpoint.Mutant(failpoint.OpenDoor) {
+		r.done <- result{err: errReadmit}
 		return false
 	}
-	if d.ended && !r.again {
-		r.done <- reply{err: errEnded()}
+	if d.deleted && !r.allowDeleted {
+		r.done <- result{err: errChannelDeleted()}
 		return false
 	}
-	rep, hinges, err := r.number(sh.ctx, d)
+	res, needsCommit, err := r.stage(sh.ctx, d)
 	if err != nil {
-		rep, hinges = reply{err: sh.orLeft(err)}, false
+		res, needsCommit = result{err: sh.notOwnerIfClosed(err)}, false
 	}
-	if !hinges {
-		r.done <- rep
+	if !needsCommit {
+		r.done <- res
 		return false
 	}
-	r.rep = rep
+	r.result = res
 	return true
 }
 
-// part is what a commit adds to one shard.
-type part struct {
+// shardBatch is what a commit adds to one shard.
+type shardBatch struct {
 	sh     *shard
 	drafts []*draft
 	count  int
 }
 
-// parts sorts drafts by their shards, without those that add nothing.
-func parts(drafts []*draft) []part {
+// groupByShard sorts drafts by their shards, without those that add nothing.
+func groupByShard(drafts []*draft) []shardBatch {
 	drafts = slices.DeleteFunc(slices.Clone(drafts), func(d *draft) bool { return len(d.entries) == 0 })
 	slices.SortStableFunc(drafts, func(a, b *draft) int { return cmp.Compare(a.channel.sh.id, b.channel.sh.id) })
-	var ps []part
+	var ps []shardBatch
 	for first, i := 0, 0; i < len(drafts); i++ {
 		if i+1 < len(drafts) && drafts[i+1].channel.sh == drafts[i].channel.sh {
 			continue
 		}
-		p := part{sh: drafts[i].channel.sh, drafts: drafts[first : i+1]}
+		p := shardBatch{sh: drafts[i].channel.sh, drafts: drafts[first : i+1]}
 		for _, d := range p.drafts {
 			p.count += len(d.entries)
 		}
@@ -238,8 +238,8 @@ func parts(drafts []*draft) []part {
 // commit makes drafts durable and confirmed, then shows them: to readers, to
 // those who follow, in the next beacon, and to what is derived. It says when the store was
 // at work; zero if nothing was to be done.
-func (l *desk) commit(drafts []*draft) (began, ended time.Time) {
-	ps := parts(drafts)
+func (cp *commitPipeline) commit(drafts []*draft) (began, ended time.Time) {
+	ps := groupByShard(drafts)
 	if len(ps) == 0 {
 		return began, ended
 	}
@@ -251,37 +251,37 @@ func (l *desk) commit(drafts []*draft) (began, ended time.Time) {
 		}
 	}
 	if failpoint.Mutant(failpoint.PublishEarly) {
-		l.publish(ps)
+		cp.publish(ps)
 	}
-	ctx, cancel := context.WithTimeout(l.ctx, l.s.cfg.CommitMax)
+	ctx, cancel := context.WithTimeout(cp.ctx, cp.s.cfg.CommitMax)
 	defer cancel()
 	began = time.Now()
-	errs := l.s.fences.Commit(ctx, commits)
+	errs := cp.s.fences.Commit(ctx, commits)
 	ended = time.Now()
-	l.s.metrics.commit.Observe(ended.Sub(began).Seconds())
-	broken := failpoint.Hang(failpoint.ChannelShow, string(l.s.cfg.ID))
-	shown := ps[:0]
+	cp.s.metrics.commit.Observe(ended.Sub(began).Seconds())
+	injectedErr := failpoint.Hang(failpoint.ChannelShow, string(cp.s.cfg.ID))
+	committed := ps[:0]
 	for i, p := range ps {
-		if err := cmp.Or(errs[i], broken); err != nil {
-			p.fail(p.sh.failed(err))
+		if err := cmp.Or(errs[i], injectedErr); err != nil {
+			p.fail(p.sh.handleCommitError(err))
 			continue
 		}
-		p.sh.confirmed(began)
-		l.s.metrics.batch.Observe(float64(p.count))
-		l.s.metrics.changes.Add(float64(p.count))
-		if tap := l.s.deps.Tap; tap != nil {
+		p.sh.recordConfirmed(began)
+		cp.s.metrics.batch.Observe(float64(p.count))
+		cp.s.metrics.changes.Add(float64(p.count))
+		if tap := cp.s.deps.Tap; tap != nil {
 			for _, b := range commits[i].Batches {
 				tap(b.Channel, p.sh.token, b.Changes, false)
 			}
 		}
-		shown = append(shown, p)
+		committed = append(committed, p)
 	}
-	l.s.talk.note(shown)
-	l.show(shown)
+	cp.s.activity.record(committed)
+	cp.makeVisible(committed)
 	return began, ended
 }
 
-func (p *part) fail(err error) {
+func (p *shardBatch) fail(err error) {
 	for _, d := range p.drafts {
 		d.err = err
 	}
@@ -291,7 +291,7 @@ func (p *part) fail(err error) {
 func (d *draft) batch() msglog.Batch {
 	b := msglog.Batch{Channel: d.channel.ref, Changes: make([]change.Change, len(d.entries))}
 	for i := range d.entries {
-		if d.entries[i].Rev > d.quiet {
+		if d.entries[i].Rev > d.publishAfter {
 			d.entries[i].payload = payloadOf(d.channel.ref.Channel, &d.entries[i].Change)
 		}
 		b.Changes[i] = d.entries[i].Change
@@ -299,22 +299,22 @@ func (d *draft) batch() msglog.Batch {
 	return b
 }
 
-// show lets confirmed changes out.
-func (l *desk) show(ps []part) {
+// makeVisible lets confirmed changes out.
+func (cp *commitPipeline) makeVisible(ps []shardBatch) {
 	for _, p := range ps {
 		p.sh.lag.Add(int64(p.count))
 		for _, d := range p.drafts {
-			p.sh.keep(d)
+			p.sh.appendToTail(d)
 		}
 	}
-	l.publish(ps)
+	cp.publish(ps)
 	for _, p := range ps {
-		p.sh.told(p.drafts)
+		p.sh.afterCommit(p.drafts)
 	}
 }
 
-// keep puts a draft among what readers see.
-func (sh *shard) keep(d *draft) {
+// appendToTail puts a draft among what readers see.
+func (sh *shard) appendToTail(d *draft) {
 	c := d.channel
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -322,29 +322,29 @@ func (sh *shard) keep(d *draft) {
 	for _, e := range d.entries {
 		c.tail.add(e)
 	}
-	sh.heavy.Add(c.tail.weight(d.was, c.tail.head.Rev))
+	sh.lagBytes.Add(c.tail.rangeBytes(d.baseRev, c.tail.head.Rev))
 }
 
-// told notes what the next beacon tells of, and what is to be derived.
-func (sh *shard) told(drafts []*draft) {
+// afterCommit notes what the next beacon tells of, and what is to be derived.
+func (sh *shard) afterCommit(drafts []*draft) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	for _, d := range drafts {
 		sh.changed[d.channel.ref] = d.head
-		if d.ended {
-			sh.ended = append(sh.ended, d.channel)
+		if d.deleted {
+			sh.deleted = append(sh.deleted, d.channel)
 		}
-		sh.deriveSoon(d.channel)
+		sh.scheduleDerive(d.channel)
 	}
 }
 
 // publish tells those who follow. Of what was imported the next beacon does, or the gap
 // before the next change.
-func (l *desk) publish(ps []part) {
+func (cp *commitPipeline) publish(ps []shardBatch) {
 	count := 0
 	for _, p := range ps {
 		for _, d := range p.drafts {
-			if d.head.Rev > d.quiet {
+			if d.head.Rev > d.publishAfter {
 				count += len(d.entries)
 			}
 		}
@@ -352,22 +352,22 @@ func (l *desk) publish(ps []part) {
 	if count == 0 {
 		return
 	}
-	news := make([]router.Publication, 0, min(count, l.s.cfg.BatchMax))
+	pubs := make([]router.Publication, 0, min(count, cp.s.cfg.BatchMax))
 	for _, p := range ps {
 		for _, d := range p.drafts {
 			for i := range d.entries {
-				if d.entries[i].Rev > d.quiet && !failpoint.Drop(failpoint.ChannelPublish, string(l.s.cfg.ID)) {
-					news = append(news, router.Publication{Topic: d.channel.topic, Event: p.sh.eventOf(d.channel.ref, &d.entries[i])})
+				if d.entries[i].Rev > d.publishAfter && !failpoint.Drop(failpoint.ChannelPublish, string(cp.s.cfg.ID)) {
+					pubs = append(pubs, router.Publication{Topic: d.channel.topic, Event: p.sh.eventOf(d.channel.ref, &d.entries[i])})
 				}
 			}
 		}
 	}
-	if bus, ok := l.s.deps.Bus.(router.Joiner); ok {
-		bus.PublishAll(news)
+	if bus, ok := cp.s.deps.Bus.(router.Joiner); ok {
+		bus.PublishAll(pubs)
 		return
 	}
-	for i := range news {
-		l.s.deps.Bus.Publish(news[i].Topic, news[i].Event.Encode())
+	for i := range pubs {
+		cp.s.deps.Bus.Publish(pubs[i].Topic, pubs[i].Event.Encode())
 	}
 }
 
@@ -384,9 +384,9 @@ func (sh *shard) eventOf(ref topology.ChannelRef, e *entry) router.Event {
 	return ev
 }
 
-// failed says what a failed commit means for those who wait for it. Unless the
+// handleCommitError says what a failed commit means for those who wait for it. Unless the
 // store refused it outright, the changes may come to light at the next owner.
-func (sh *shard) failed(err error) error {
+func (sh *shard) handleCommitError(err error) error {
 	switch problem.KindOf(err) {
 	case problem.Invalid, problem.TooLarge, problem.Full, problem.Unsupported:
 		return err
