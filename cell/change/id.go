@@ -11,12 +11,12 @@ import (
 // sorts by time; within a channel it also grows with seq, because the time in it
 // never goes back there.
 const (
-	idLen     = 26
-	idDigits  = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
-	msMax     = 1<<48 - 1
-	numberMax = 1<<40 - 1
-	placeMax  = 1<<39 - 1
-	replyBit  = 1 << 39
+	idLen       = 26
+	idDigits    = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
+	msMax       = 1<<48 - 1
+	numberMax   = 1<<40 - 1
+	positionMax = 1<<39 - 1
+	replyBit    = 1 << 39
 )
 
 // ID is what a message id says.
@@ -31,13 +31,13 @@ type ID struct {
 // not fit its bits is cut to them: ms at 48 bits (year 10889), number at 40, seq
 // and replyRev at 39 (550 billion messages in one channel).
 func NewID(ms int64, number uint64, seq topology.Seq, replyRev topology.Rev) topology.MessageID {
-	place := uint64(seq) & placeMax
+	position := uint64(seq) & positionMax
 	if replyRev != 0 {
-		place = replyBit | uint64(replyRev)&placeMax
+		position = replyBit | uint64(replyRev)&positionMax
 	}
 	number &= numberMax
 	hi := uint64(ms)&msMax<<16 | number>>24 //nolint:gosec // cut to 48 bits, as told above
-	lo := number<<40 | place
+	lo := number<<40 | position
 	var text [idLen]byte
 	for i := idLen - 1; i >= 0; i-- { // the last character holds the lowest five bits
 		text[i] = idDigits[lo&31]
@@ -68,14 +68,14 @@ func ParseID(id topology.MessageID) (ID, error) {
 	}
 	p := ID{MS: int64(hi >> 16), Number: hi & 0xffff << 24 & numberMax}
 	p.Number |= lo >> 40
-	place := lo & placeMax
-	if place == 0 {
+	position := lo & positionMax
+	if position == 0 {
 		return bad()
 	}
 	if lo&replyBit != 0 {
-		p.ReplyRev = topology.Rev(place)
+		p.ReplyRev = topology.Rev(position)
 	} else {
-		p.Seq = topology.Seq(place)
+		p.Seq = topology.Seq(position)
 	}
 	return p, nil
 }

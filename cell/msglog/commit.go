@@ -34,47 +34,47 @@ func (h *Hold) Commit(ctx context.Context, batches []Batch) error {
 func (l *Log) Commit(ctx context.Context, parts []Part) []error {
 	errs := make([]error, len(parts))
 	entries := make([]Entry, 0, len(parts))
-	of := make([]int, 0, len(parts)) // the part of each entry
+	partIndex := make([]int, 0, len(parts)) // the part of each entry
 	for i, p := range parts {
 		if len(p.Batches) == 0 {
 			continue
 		}
-		time, err := p.Hold.begin(p.Batches)
+		time, err := p.Hold.beginBatches(p.Batches)
 		if err != nil {
 			errs[i] = err
 			continue
 		}
 		entries = append(entries, Entry{Shard: p.Hold.shard, Token: p.Hold.token, Writes: encode(p.Batches, time)})
-		of = append(of, i)
+		partIndex = append(partIndex, i)
 	}
-	first := l.joined(ctx, entries)
+	first := l.tryMultiShardWrite(ctx, entries)
 	for k, e := range entries {
-		p := parts[of[k]]
-		errs[of[k]] = first.finish(ctx, p.Hold, k, e)
-		p.Hold.leaveAll(p.Batches)
+		p := parts[partIndex[k]]
+		errs[partIndex[k]] = first.finish(ctx, p.Hold, k, e)
+		p.Hold.endBatches(p.Batches)
 	}
 	return errs
 }
 
-// joint is the first attempt at a write that parts of several shards share.
-type joint struct {
+// multiShardAttempt is the first attempt at a write that parts of several shards share.
+type multiShardAttempt struct {
 	errs   []error // of each entry; nil: there was no such attempt
 	fences func() ([]Fence, error)
 }
 
-// joined writes the entries at once, if there are several and the store can do that.
-func (l *Log) joined(ctx context.Context, entries []Entry) joint {
-	store, can := l.store.(Joiner)
-	if !can || len(entries) < 2 {
-		return joint{}
+// tryMultiShardWrite writes the entries at once, if there are several and the store can do that.
+func (l *Log) tryMultiShardWrite(ctx context.Context, entries []Entry) multiShardAttempt {
+	store, ok := l.store.(Joiner)
+	if !ok || len(entries) < 2 {
+		return multiShardAttempt{}
 	}
 	errs := store.AppendAll(ctx, entries)
 	// The read begins after all of them were written: it confirms each.
-	return joint{errs: errs, fences: sync.OnceValues(func() ([]Fence, error) { return l.Fences(ctx) })}
+	return multiShardAttempt{errs: errs, fences: sync.OnceValues(func() ([]Fence, error) { return l.Fences(ctx) })}
 }
 
 // finish makes the write of one entry, if the first attempt has not, and checks the fence.
-func (j joint) finish(ctx context.Context, h *Hold, k int, e Entry) error {
+func (j multiShardAttempt) finish(ctx context.Context, h *Hold, k int, e Entry) error {
 	tries := 0
 	write := func() error {
 		if tries++; tries == 1 && j.errs != nil {
@@ -85,10 +85,10 @@ func (j joint) finish(ctx context.Context, h *Hold, k int, e Entry) error {
 	check := func(ctx context.Context) error {
 		if tries == 1 && j.errs != nil {
 			if fences, err := j.fences(); err == nil {
-				return h.compare(fences)
+				return h.matchFence(fences)
 			}
 		}
-		return h.check(ctx)
+		return h.checkFence(ctx)
 	}
 	if h.log.opts.noCommitCheck || failpoint.Mutant(failpoint.NoFenceRead) {
 		check = nil
@@ -96,17 +96,17 @@ func (j joint) finish(ctx context.Context, h *Hold, k int, e Entry) error {
 	return h.write(ctx, check, write)
 }
 
-// begin checks batches and enters their channels; leaveAll ends it.
-func (h *Hold) begin(batches []Batch) (time uint64, err error) {
+// beginBatches checks batches and enters their channels; leaveAll ends it.
+func (h *Hold) beginBatches(batches []Batch) (time uint64, err error) {
 	for i := range batches {
 		if err := h.checkBatch(&batches[i]); err != nil {
 			return 0, err
 		}
 	}
-	return h.enter(channelsOf(batches)...)
+	return h.beginWrite(channelsOf(batches)...)
 }
 
-func (h *Hold) leaveAll(batches []Batch) { h.leave(channelsOf(batches)...) }
+func (h *Hold) endBatches(batches []Batch) { h.endWrite(channelsOf(batches)...) }
 
 func channelsOf(batches []Batch) []topology.ChannelRef {
 	chs := make([]topology.ChannelRef, len(batches))
@@ -117,7 +117,7 @@ func channelsOf(batches []Batch) []topology.ChannelRef {
 }
 
 func (h *Hold) checkBatch(b *Batch) error {
-	if err := h.owns(b.Channel); err != nil {
+	if err := h.checkShard(b.Channel); err != nil {
 		return err
 	}
 	if len(b.Changes) == 0 || b.Changes[0].Rev == 0 {
@@ -142,20 +142,20 @@ func encode(batches []Batch, time uint64) []Write {
 		rows := make([]Row, len(b.Changes))
 		for k := range b.Changes {
 			c := &b.Changes[k]
-			rows[k] = Row{Rev: c.Rev, Time: time, Blob: c.Append(make([]byte, 0, sizeGuess(c)))}
+			rows[k] = Row{Rev: c.Rev, Time: time, Blob: c.Append(make([]byte, 0, estimateSize(c)))}
 		}
 		writes[i] = Write{Channel: b.Channel, Rows: rows}
 	}
 	return writes
 }
 
-// sizeGuess is about what a change takes encoded: ids of 27 bytes, and numbers.
-func sizeGuess(c *change.Change) int {
+// estimateSize is about what a change takes encoded: ids of 27 bytes, and numbers.
+func estimateSize(c *change.Change) int {
 	return 128 + len(c.Text) + len(c.ClientMsgID) + 28*(len(c.Mentions)+len(c.Subjects))
 }
 
-// dense is the part of rows that follows on from without a gap.
-func dense(rows []Row, from topology.Rev) []Row {
+// contiguousPrefix is the part of rows that follows on from without a gap.
+func contiguousPrefix(rows []Row, from topology.Rev) []Row {
 	for i, r := range rows {
 		if r.Rev != from+topology.Rev(i) {
 			return rows[:i]

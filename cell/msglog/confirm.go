@@ -25,20 +25,20 @@ type confirmer struct {
 
 // round is one read and those whom it serves.
 type round struct {
-	of     []topology.Shard // whose fences they want, each once; the leader's after joining is over
+	shards []topology.Shard // whose fences they want, each once; the leader's after joining is over
 	done   chan struct{}    // closed after the two below are set
 	fences []Fence
 	err    error
 }
 
 // readFences reads the fences of some shards.
-type readFences func(ctx context.Context, of ...topology.Shard) ([]Fence, error)
+type readFences func(ctx context.Context, shards ...topology.Shard) ([]Fence, error)
 
 // fences returns the result of a read that began after the call, of the shard and maybe
 // others. An error may be that of another caller's context, who led the read: the
 // caller tries again while its own lasts.
-func (c *confirmer) fences(ctx context.Context, of topology.Shard, read readFences) ([]Fence, error) {
-	r := c.join(of)
+func (c *confirmer) fences(ctx context.Context, shard topology.Shard, read readFences) ([]Fence, error) {
+	r := c.join(shard)
 	select {
 	case <-r.done:
 	case c.reading <- struct{}{}:
@@ -50,14 +50,14 @@ func (c *confirmer) fences(ctx context.Context, of topology.Shard, read readFenc
 	return r.fences, r.err
 }
 
-func (c *confirmer) join(of topology.Shard) *round {
+func (c *confirmer) join(shard topology.Shard) *round {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.next == nil {
 		c.next = &round{done: make(chan struct{})}
 	}
-	if !slices.Contains(c.next.of, of) {
-		c.next.of = append(c.next.of, of)
+	if !slices.Contains(c.next.shards, shard) {
+		c.next.shards = append(c.next.shards, shard)
 	}
 	return c.next
 }
@@ -73,6 +73,6 @@ func (c *confirmer) lead(ctx context.Context, r *round, read readFences) {
 	}
 	c.next = nil
 	c.mu.Unlock()
-	r.fences, r.err = read(ctx, r.of...)
+	r.fences, r.err = read(ctx, r.shards...)
 	close(r.done)
 }

@@ -53,10 +53,10 @@ func (h *Hold) Err() error {
 // Drop stops using the hold. What is under way ends with an error or is
 // confirmed as usual; nothing new begins.
 func (h *Hold) Drop() {
-	h.lose(problem.New(problem.NotOwner, "the shard was given up"))
+	h.invalidate(problem.New(problem.NotOwner, "the shard was given up"))
 }
 
-func (h *Hold) lose(err error) {
+func (h *Hold) invalidate(err error) {
 	h.mu.Lock()
 	if h.err != nil {
 		h.mu.Unlock()
@@ -65,7 +65,7 @@ func (h *Hold) lose(err error) {
 	h.err = err
 	close(h.lost)
 	h.mu.Unlock()
-	h.log.forget(h)
+	h.log.remove(h)
 }
 
 func errFenced(h *Hold) error {
@@ -78,38 +78,38 @@ func (h *Hold) Confirm(ctx context.Context) error {
 	if err := h.Err(); err != nil {
 		return err
 	}
-	return h.check(ctx)
+	return h.checkFence(ctx)
 }
 
-// check is step two of every write (invariant 3): the fence read.
-func (h *Hold) check(ctx context.Context) error {
+// checkFence is step two of every write (invariant 3): the fence read.
+func (h *Hold) checkFence(ctx context.Context) error {
 	var fences []Fence
-	err := h.log.repeat(ctx, func() (err error) {
+	err := h.log.retry(ctx, func() (err error) {
 		fences, err = h.log.confirm.fences(ctx, h.shard, h.log.Fences)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	return h.compare(fences)
+	return h.matchFence(fences)
 }
 
-// compare looks for the hold in fences that were read, and loses it if it is not there.
-func (h *Hold) compare(fences []Fence) error {
+// matchFence looks for the hold in fences that were read, and loses it if it is not there.
+func (h *Hold) matchFence(fences []Fence) error {
 	for i := range fences {
 		if f := &fences[i]; f.Shard == h.shard && f.Token == h.token && f.Owner == h.log.owner {
 			return nil
 		}
 	}
 	err := errFenced(h)
-	h.lose(err)
+	h.invalidate(err)
 	return err
 }
 
 // Dirty names the channels to look at after taking over (Store, clause 6).
 func (h *Hold) Dirty(ctx context.Context) ([]topology.ChannelRef, error) {
 	var refs []topology.ChannelRef
-	err := h.log.repeat(ctx, func() (err error) {
+	err := h.log.retry(ctx, func() (err error) {
 		refs, err = h.log.store.Dirty(ctx, h.shard)
 		return err
 	})
@@ -122,7 +122,7 @@ func (h *Hold) Clean(ctx context.Context, ch topology.ChannelRef, upTo topology.
 	if err := h.Err(); err != nil {
 		return err
 	}
-	if err := h.owns(ch); err != nil {
+	if err := h.checkShard(ch); err != nil {
 		return err
 	}
 	return h.log.store.Clean(ctx, h.shard, h.token, ch, upTo)
@@ -131,7 +131,7 @@ func (h *Hold) Clean(ctx context.Context, ch topology.ChannelRef, upTo topology.
 // Tail reads changes from a rev on, at most limit, without a gap. It may return
 // changes that are not confirmed: the caller shows those up to its head only.
 func (h *Hold) Tail(ctx context.Context, ch topology.ChannelRef, from topology.Rev, limit int) ([]change.Change, error) {
-	if err := h.owns(ch); err != nil {
+	if err := h.checkShard(ch); err != nil {
 		return nil, err
 	}
 	if limit <= 0 {
@@ -141,20 +141,20 @@ func (h *Hold) Tail(ctx context.Context, ch topology.ChannelRef, from topology.R
 	if err != nil {
 		return nil, err
 	}
-	return decode(dense(rows, from))
+	return decode(contiguousPrefix(rows, from))
 }
 
-func (h *Hold) owns(ch topology.ChannelRef) error {
+func (h *Hold) checkShard(ch topology.ChannelRef) error {
 	if s := ch.Shard(); s != h.shard {
 		return problem.New(problem.Invalid, "channel %s is in shard %d, not %d", ch.Channel, s, h.shard)
 	}
 	return nil
 }
 
-// enter begins a write to the channels and numbers it; leave ends it. Two writes
+// beginWrite begins a write to the channels and numbers it; leave ends it. Two writes
 // to one channel at a time could leave a gap below a confirmed change, so the
 // second is refused.
-func (h *Hold) enter(chs ...topology.ChannelRef) (time uint64, err error) {
+func (h *Hold) beginWrite(chs ...topology.ChannelRef) (time uint64, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.err != nil {
@@ -173,7 +173,7 @@ func (h *Hold) enter(chs ...topology.ChannelRef) (time uint64, err error) {
 	return Time(h.token, h.n), nil
 }
 
-func (h *Hold) leave(chs ...topology.ChannelRef) {
+func (h *Hold) endWrite(chs ...topology.ChannelRef) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, ch := range chs {
@@ -189,12 +189,12 @@ func (h *Hold) leave(chs ...topology.ChannelRef) {
 // nor when (invariant 4).
 func (h *Hold) write(ctx context.Context, check func(context.Context) error, do func() error) error {
 	unknown := false
-	err := h.log.repeat(ctx, func() error {
+	err := h.log.retry(ctx, func() error {
 		if unknown && h.Err() != nil {
 			return problem.Wrap(h.Err(), problem.Unknown, "the shard was lost during a write")
 		}
 		err := do()
-		unknown = unknown || (err != nil && !final(err))
+		unknown = unknown || (err != nil && !isPermanent(err))
 		return err
 	})
 	switch {
@@ -207,14 +207,14 @@ func (h *Hold) write(ctx context.Context, check func(context.Context) error, do 
 		}
 	case problem.Is(err, problem.Fenced):
 		err = problem.Wrap(err, problem.Fenced, "shard %d has an owner after token %d", h.shard, h.token)
-		h.lose(err)
+		h.invalidate(err)
 		return err
 	case !unknown: // refused at the first call: nothing was done
 		return err
 	}
 	err = problem.Wrap(err, problem.Unknown, "the change may or may not have been kept")
 	if !h.log.opts.keepUnknown {
-		h.lose(err)
+		h.invalidate(err)
 	}
 	return err
 }

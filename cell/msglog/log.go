@@ -13,17 +13,17 @@ import (
 // Limits of the protocol. The caller's context bounds all waiting; these hold
 // when it has no deadline, and bound memory.
 const (
-	// attemptsMax calls with waits of 5, 10, 20 … 250 ms between them are some
+	// maxAttempts calls with waits of 5, 10, 20 … 250 ms between them are some
 	// 7 s: longer than an engine takes to replace a lost node's coordinator,
 	// shorter than a client waits for a post.
-	attemptsMax = 32
-	waitMin     = 5 * time.Millisecond
-	waitMax     = 250 * time.Millisecond
+	maxAttempts = 32
+	minBackoff  = 5 * time.Millisecond
+	maxBackoff  = 250 * time.Millisecond
 	// tailPage rows are read at a time in a takeover.
 	tailPage = 512
-	// tailMax bounds what one takeover rewrites: four times what a channel server
+	// maxTailRows bounds what one takeover rewrites: four times what a channel server
 	// lets its derived rows fall behind.
-	tailMax = 1 << 18
+	maxTailRows = 1 << 18
 )
 
 // Log is one channel server's use of a Store: it takes shards over, commits to
@@ -51,7 +51,7 @@ type Log struct {
 	confirm confirmer
 	opts    options
 
-	taking chan struct{} // capacity 1: see invariant 5
+	takeLock chan struct{} // capacity 1: see invariant 5
 
 	mu    sync.Mutex
 	holds map[topology.Shard]*Hold // live ones
@@ -76,20 +76,20 @@ func NewLog(s Store, owner topology.ServerID) *Log { return newLog(s, owner, opt
 func newLog(s Store, owner topology.ServerID, o options) *Log {
 	return &Log{
 		store: s, owner: owner, opts: o,
-		confirm: confirmer{reading: make(chan struct{}, 1)},
-		taking:  make(chan struct{}, 1),
-		holds:   make(map[topology.Shard]*Hold),
+		confirm:  confirmer{reading: make(chan struct{}, 1)},
+		takeLock: make(chan struct{}, 1),
+		holds:    make(map[topology.Shard]*Hold),
 	}
 }
 
 // Fences reads fence rows, all if no shard is named, and closes the holds that it
 // shows to be lost.
-func (l *Log) Fences(ctx context.Context, of ...topology.Shard) ([]Fence, error) {
-	fences, err := l.store.Fences(ctx, of...)
+func (l *Log) Fences(ctx context.Context, shards ...topology.Shard) ([]Fence, error) {
+	fences, err := l.store.Fences(ctx, shards...)
 	if err != nil {
 		return nil, err
 	}
-	l.see(fences)
+	l.invalidateStale(fences)
 	return fences, nil
 }
 
@@ -99,8 +99,8 @@ func (l *Log) Fences(ctx context.Context, of ...topology.Shard) ([]Fence, error)
 // hold that this Log had of one of the shards is dropped.
 func (l *Log) Take(ctx context.Context, shards []topology.Shard) ([]*Hold, error) {
 	select {
-	case l.taking <- struct{}{}:
-		defer func() { <-l.taking }()
+	case l.takeLock <- struct{}{}:
+		defer func() { <-l.takeLock }()
 	case <-ctx.Done():
 		return nil, problem.Wrap(ctx.Err(), problem.Unavailable, "another take of shards is under way")
 	}
@@ -114,22 +114,22 @@ func (l *Log) Take(ctx context.Context, shards []topology.Shard) ([]*Hold, error
 	// Repeating the same claims is safe: a claim that an earlier, lost call has
 	// won shows as (From+1, owner) and is ours, for takes are one at a time; and
 	// the lost call, should it arrive after this, finds its From passed.
-	var now []Fence
-	err = l.repeat(ctx, func() error {
-		now, err = l.store.Raise(ctx, l.owner, claims)
+	var current []Fence
+	err = l.retry(ctx, func() error {
+		current, err = l.store.Raise(ctx, l.owner, claims)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	if len(now) != len(claims) {
-		return nil, problem.New(problem.Internal, "the message store answered %d of %d claims", len(now), len(claims))
+	if len(current) != len(claims) {
+		return nil, problem.New(problem.Internal, "the message store answered %d of %d claims", len(current), len(claims))
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	holds := make([]*Hold, 0, len(claims))
 	for i, c := range claims {
-		if f := now[i]; f.Shard == c.Shard && f.Token == c.From+1 && f.Owner == l.owner {
+		if f := current[i]; f.Shard == c.Shard && f.Token == c.From+1 && f.Owner == l.owner {
 			h := newHold(l, c.Shard, f.Token)
 			l.holds[c.Shard] = h
 			holds = append(holds, h)
@@ -144,7 +144,7 @@ func (l *Log) claims(ctx context.Context, shards []topology.Shard) ([]Claim, err
 		return nil, nil
 	}
 	var fences []Fence
-	err := l.repeat(ctx, func() (err error) {
+	err := l.retry(ctx, func() (err error) {
 		fences, err = l.store.Fences(ctx)
 		return err
 	})
@@ -169,9 +169,9 @@ func (l *Log) claims(ctx context.Context, shards []topology.Shard) ([]Claim, err
 	return claims, nil
 }
 
-// see closes the holds whose shards the fences show under a higher token. A read
+// invalidateStale closes the holds whose shards the fences show under a higher token. A read
 // that began before a hold was taken shows a lower one, which says nothing.
-func (l *Log) see(fences []Fence) {
+func (l *Log) invalidateStale(fences []Fence) {
 	l.mu.Lock()
 	var lost []*Hold
 	for _, f := range fences {
@@ -181,7 +181,7 @@ func (l *Log) see(fences []Fence) {
 	}
 	l.mu.Unlock()
 	for _, h := range lost {
-		h.lose(errFenced(h))
+		h.invalidate(errFenced(h))
 	}
 }
 
@@ -194,8 +194,8 @@ func (l *Log) dropHeld(s topology.Shard) {
 	}
 }
 
-// forget takes a hold that is lost off the list.
-func (l *Log) forget(h *Hold) {
+// remove takes a hold that is lost off the list.
+func (l *Log) remove(h *Hold) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.holds[h.shard] == h {
@@ -203,25 +203,25 @@ func (l *Log) forget(h *Hold) {
 	}
 }
 
-// repeat calls do until it succeeds, its error is final, ctx ends, or it was
+// retry calls do until it succeeds, its error is final, ctx ends, or it was
 // tried often enough. The last error is returned.
-func (l *Log) repeat(ctx context.Context, do func() error) error {
-	pause := waitMin
+func (l *Log) retry(ctx context.Context, do func() error) error {
+	backoff := minBackoff
 	for attempt := 1; ; attempt++ {
 		err := do()
-		if err == nil || final(err) || attempt == attemptsMax || ctx.Err() != nil {
+		if err == nil || isPermanent(err) || attempt == maxAttempts || ctx.Err() != nil {
 			return err
 		}
-		if l.opts.wait(ctx, pause) != nil {
+		if l.opts.wait(ctx, backoff) != nil {
 			return err // ctx has ended: the store's error says more
 		}
-		pause = min(2*pause, waitMax)
+		backoff = min(2*backoff, maxBackoff)
 	}
 }
 
-// final reports that doing the same again makes no sense: a newer owner, or a
+// isPermanent reports that doing the same again makes no sense: a newer owner, or a
 // call that the driver refused without doing anything.
-func final(err error) bool {
+func isPermanent(err error) bool {
 	switch problem.KindOf(err) {
 	case problem.Fenced, problem.Invalid, problem.TooLarge, problem.Full, problem.Unsupported:
 		return true

@@ -154,7 +154,7 @@ func batch(ch topology.ChannelRef, revs ...topology.Rev) []msglog.Batch {
 	return []msglog.Batch{b}
 }
 
-func take(t *testing.T, l *msglog.Log, s topology.Shard) *msglog.Hold {
+func acquireShard(t *testing.T, l *msglog.Log, s topology.Shard) *msglog.Hold {
 	t.Helper()
 	hs, err := l.Take(t.Context(), []topology.Shard{s})
 	if err != nil || len(hs) != 1 || hs[0].Shard() != s {
@@ -210,7 +210,7 @@ func TestTake_RepeatsALostAnswer(t *testing.T) {
 			}
 			return nil
 		}
-		h := take(t, msglog.NewLog(d, "me"), 5)
+		h := acquireShard(t, msglog.NewLog(d, "me"), 5)
 		if h.Token() != 1 || d.fences[5].Token != 1 || d.raises != 3 {
 			t.Fatalf("token %d, fence %v after %d calls", h.Token(), d.fences[5], d.raises)
 		}
@@ -250,7 +250,7 @@ func TestTake_I5_EndsTheOldHold(t *testing.T) {
 func TestCommit_I4_RepeatsTheSameBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDouble()
-		h := take(t, msglog.NewLog(d, "me"), shardA)
+		h := acquireShard(t, msglog.NewLog(d, "me"), shardA)
 		d.onAppend = func(_ context.Context, n int) error {
 			if n%3 != 0 {
 				return errBlip
@@ -280,7 +280,7 @@ func TestCommit_StopsWhenOutcomeStaysUnknown(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				d := newDouble()
-				h := take(t, msglog.NewLog(d, "me"), shardA)
+				h := acquireShard(t, msglog.NewLog(d, "me"), shardA)
 				d.onAppend = func(context.Context, int) error { return errBlip }
 				ctx, cancel := context.WithTimeout(t.Context(), end)
 				defer cancel()
@@ -304,7 +304,7 @@ func TestCommit_StopsWhenOutcomeStaysUnknown(t *testing.T) {
 func TestCommit_RefusalsKeepTheHold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDouble()
-		h := take(t, msglog.NewLog(d, "me"), shardA)
+		h := acquireShard(t, msglog.NewLog(d, "me"), shardA)
 		full := problem.New(problem.Full, "the disk is full")
 		d.onAppend = func(context.Context, int) error { return full }
 		if err := h.Commit(t.Context(), batch(chA, 1)); !problem.Is(err, problem.Full) {
@@ -327,7 +327,7 @@ func TestCommit_RefusalsKeepTheHold(t *testing.T) {
 
 func TestCommit_BadBatches(t *testing.T) {
 	d := newDouble()
-	h := take(t, msglog.NewLog(d, "me"), shardA)
+	h := acquireShard(t, msglog.NewLog(d, "me"), shardA)
 	other := topology.ChannelRef{Place: place, Channel: "B"}
 	for other.Shard() == shardA {
 		other.Channel += "B"
@@ -355,7 +355,7 @@ func TestCommit_BadBatches(t *testing.T) {
 func TestCommit_OneWriteOfAChannelAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDouble()
-		h := take(t, msglog.NewLog(d, "me"), shardA)
+		h := acquireShard(t, msglog.NewLog(d, "me"), shardA)
 		release := make(chan struct{})
 		d.onAppend = func(context.Context, int) error {
 			<-release
@@ -381,7 +381,7 @@ func TestCommit_OneWriteOfAChannelAtATime(t *testing.T) {
 func TestCommit_I3_FencedByAnother(t *testing.T) {
 	d := newDouble()
 	l := msglog.NewLog(d, "me")
-	h, bystander := take(t, l, shardA), take(t, l, (shardA+1)%topology.Shards)
+	h, bystander := acquireShard(t, l, shardA), acquireShard(t, l, (shardA+1)%topology.Shards)
 	d.onAppend = func(context.Context, int) error {
 		d.steal(shardA)
 		d.steal(bystander.Shard())
@@ -398,7 +398,7 @@ func TestCommit_I3_FencedByAnother(t *testing.T) {
 
 func TestCommit_FencedByTheStore(t *testing.T) {
 	d := newDouble()
-	h := take(t, msglog.NewLog(d, "me"), shardA)
+	h := acquireShard(t, msglog.NewLog(d, "me"), shardA)
 	d.onAppend = func(context.Context, int) error { return problem.New(problem.Fenced, "no") }
 	if err := h.Commit(t.Context(), batch(chA, 1)); !problem.Is(err, problem.Fenced) {
 		t.Fatalf("Commit: %v; want kind fenced", err)
@@ -411,7 +411,7 @@ func TestCommit_FencedByTheStore(t *testing.T) {
 func TestConfirm_I3_OneReadServesThoseBefore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDouble()
-		h := take(t, msglog.NewLog(d, "me"), shardA)
+		h := acquireShard(t, msglog.NewLog(d, "me"), shardA)
 		before := d.reads
 		release := make(chan struct{})
 		d.onFences = func(context.Context, int) error {
@@ -457,7 +457,7 @@ func TestConfirm_I3_OneReadServesThoseBefore(t *testing.T) {
 func TestConfirm_ALeadersEndIsItsOwn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDouble()
-		h := take(t, msglog.NewLog(d, "me"), shardA)
+		h := acquireShard(t, msglog.NewLog(d, "me"), shardA)
 		release := make(chan struct{})
 		d.onFences = func(ctx context.Context, _ int) error {
 			select {
@@ -497,7 +497,7 @@ func TestRecover_SealsAtTheFirstGap(t *testing.T) {
 	d := newDouble()
 	d.fill(chA, 1, 2, 3, 4, 5, 7, 8)
 	d.fences[shardA] = msglog.Fence{Shard: shardA, Token: 1, Owner: "old"}
-	h := take(t, msglog.NewLog(d, "me"), shardA)
+	h := acquireShard(t, msglog.NewLog(d, "me"), shardA)
 	cs, err := h.Recover(t.Context(), chA, 3)
 	if err != nil {
 		t.Fatal(err)
@@ -520,7 +520,7 @@ func TestRecover_ReadsPageAfterPage(t *testing.T) {
 		for rev := topology.Rev(1); rev <= n; rev++ {
 			d.fill(chA, rev)
 		}
-		cs, err := take(t, msglog.NewLog(d, "me"), shardA).Recover(t.Context(), chA, 1)
+		cs, err := acquireShard(t, msglog.NewLog(d, "me"), shardA).Recover(t.Context(), chA, 1)
 		if err != nil || len(cs) != int(n) || d.seals[0].Above != n {
 			t.Fatalf("%d rows: %d changes, seal above %d, %v", n, len(cs), d.seals[0].Above, err)
 		}
@@ -529,7 +529,7 @@ func TestRecover_ReadsPageAfterPage(t *testing.T) {
 
 func TestRecover_FencedBeforeItServes(t *testing.T) {
 	d := newDouble()
-	h := take(t, msglog.NewLog(d, "me"), shardA)
+	h := acquireShard(t, msglog.NewLog(d, "me"), shardA)
 	d.onRepair = func(int) error {
 		d.fences[shardA] = msglog.Fence{Shard: shardA, Token: 9, Owner: "thief"}
 		return nil
@@ -544,7 +544,7 @@ func TestRecover_DamageIsNotRewritten(t *testing.T) {
 	d := newDouble()
 	d.fill(chA, 1, 2)
 	d.rows[chA][1].Blob = post(9, "of another rev").Append(nil)
-	h := take(t, msglog.NewLog(d, "me"), shardA)
+	h := acquireShard(t, msglog.NewLog(d, "me"), shardA)
 	if _, err := h.Recover(t.Context(), chA, 1); !problem.Is(err, problem.Internal) || len(d.seals) != 0 {
 		t.Fatalf("Recover over damage: %v, %d repairs", err, len(d.seals))
 	}
@@ -554,7 +554,7 @@ func TestRecover_DamageIsNotRewritten(t *testing.T) {
 func TestTail_ToTheFirstGap(t *testing.T) {
 	d := newDouble()
 	d.fill(chA, 1, 2, 4)
-	h := take(t, msglog.NewLog(d, "me"), shardA)
+	h := acquireShard(t, msglog.NewLog(d, "me"), shardA)
 	cs, err := h.Tail(t.Context(), chA, 1, 10)
 	revs := make([]topology.Rev, 0, len(cs))
 	for _, c := range cs {
@@ -566,7 +566,7 @@ func TestTail_ToTheFirstGap(t *testing.T) {
 }
 
 func TestDrop_EndsTheHold(t *testing.T) {
-	h := take(t, msglog.NewLog(newDouble(), "me"), shardA)
+	h := acquireShard(t, msglog.NewLog(newDouble(), "me"), shardA)
 	h.Drop()
 	h.Drop()
 	wantLost(t, h, problem.NotOwner)

@@ -273,7 +273,7 @@ func (m *model) takeOver(l *Log, i int, yield func(struct{}) bool) ([]string, *H
 		once := true
 		l.opts.tail = func(_ topology.ChannelRef, from topology.Rev) ([]Row, bool) {
 			defer func() { once = false }()
-			return dense(rows[min(int(from)-1, len(rows)):], from), once
+			return contiguousPrefix(rows[min(int(from)-1, len(rows)):], from), once
 		}
 	}
 	holds, err := l.Take(ctx, []topology.Shard{modelChannel.Shard()})

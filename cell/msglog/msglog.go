@@ -88,7 +88,7 @@ type Seal struct {
 //     newest row.
 type Store interface {
 	Raise(ctx context.Context, owner topology.ServerID, claims []Claim) ([]Fence, error)
-	Fences(ctx context.Context, of ...topology.Shard) ([]Fence, error)
+	Fences(ctx context.Context, shards ...topology.Shard) ([]Fence, error)
 	Append(ctx context.Context, s topology.Shard, t topology.Token, writes []Write) error
 	Tail(ctx context.Context, ch topology.ChannelRef, from topology.Rev, limit int) ([]Row, error)
 	Repair(ctx context.Context, s topology.Shard, t topology.Token, seals []Seal) error

@@ -30,17 +30,17 @@ import (
 // writes the same content at the same revs, at a later time of the same token,
 // and deletes nothing: the hold's own rows are younger than the base.
 func (h *Hold) Recover(ctx context.Context, ch topology.ChannelRef, from topology.Rev) ([]change.Change, error) {
-	if err := h.owns(ch); err != nil {
+	if err := h.checkShard(ch); err != nil {
 		return nil, err
 	}
 	if from == 0 {
 		return nil, problem.New(problem.Invalid, "revs begin at 1")
 	}
-	time, err := h.enter(ch)
+	time, err := h.beginWrite(ch)
 	if err != nil {
 		return nil, err
 	}
-	defer h.leave(ch)
+	defer h.endWrite(ch)
 	rows, err := h.readTail(ctx, ch, from)
 	if err != nil {
 		return nil, err
@@ -60,7 +60,7 @@ func (h *Hold) Recover(ctx context.Context, ch topology.ChannelRef, from topolog
 	if h.log.opts.noSeal || failpoint.Mutant(failpoint.NoSeal) {
 		seal.Above = ^topology.Rev(0)
 	}
-	check := h.check
+	check := h.checkFence
 	if h.log.opts.noTakeoverCheck {
 		check = nil
 	}
@@ -84,20 +84,20 @@ func (h *Hold) readTail(ctx context.Context, ch topology.ChannelRef, from topolo
 	for {
 		next := from + topology.Rev(len(rows))
 		var page []Row
-		err := h.log.repeat(ctx, func() (err error) {
+		err := h.log.retry(ctx, func() (err error) {
 			page, err = h.log.store.Tail(ctx, ch, next, tailPage)
 			return err
 		})
 		if err != nil {
 			return nil, err
 		}
-		whole := dense(page, next)
+		whole := contiguousPrefix(page, next)
 		rows = append(rows, whole...)
 		if len(page) < tailPage || len(whole) < len(page) {
 			return rows, nil
 		}
-		if len(rows) > tailMax {
-			return nil, problem.New(problem.Internal, "channel %s has over %d changes that are not applied", ch.Channel, tailMax)
+		if len(rows) > maxTailRows {
+			return nil, problem.New(problem.Internal, "channel %s has over %d changes that are not applied", ch.Channel, maxTailRows)
 		}
 	}
 }

@@ -21,49 +21,49 @@ const (
 	Fresh  Kind = iota // what people have just said, on its way to the index: they look for it soon
 	Import             // messages of an import or a copy, on their way into the log and the history
 	Old                // the index's backlog: an import's messages, a rebuild
-	kinds
+	numKinds
 )
 
-// rest is how long a kind rests after a piece of work while people are there, in times of what the
+// delay is how long a kind rests after a piece of work while people are there, in times of what the
 // cores did meanwhile. It is the same however fast their requests seem: what a busy core costs them adds up
 // on the way through edge, link and gateway, of which none sees the whole.
-func (k Kind) rest(took, busy time.Duration) time.Duration {
+func (k Kind) delay(took, busy time.Duration) time.Duration {
 	if k == Fresh {
 		return 0
 	}
-	return max(took, restTimes*busy)
+	return max(took, delayFactor*busy)
 }
 
 const (
-	restTimes = 9
-	// atOnce is the rest that a kind is spared once it has done nothing for as long: a small workspace's
+	delayFactor = 9
+	// burstCredit is the rest that a kind is spared once it has done nothing for as long: a small workspace's
 	// copy is over before it would have had a second rest.
-	atOnce = 2 * time.Second
-	// alone is how long after the last request nobody is there to yield to.
-	alone = time.Second
-	// going is how long after its last piece an import, or a copy, is taken to go on. The index's
+	burstCredit = 2 * time.Second
+	// userIdleTimeout is how long after the last request nobody is there to yield to.
+	userIdleTimeout = time.Second
+	// importIdleTimeout is how long after its last piece an import, or a copy, is taken to go on. The index's
 	// backlog yields to it as to people: what is in no log yet is more urgent.
-	going = 100 * time.Millisecond
-	// restMax bounds one rest: a piece that took long because the disk did must not stop
+	importIdleTimeout = 100 * time.Millisecond
+	// maxDelay bounds one rest: a piece that took long because the disk did must not stop
 	// its kind for minutes.
-	restMax = 2 * time.Second
+	maxDelay = 2 * time.Second
 )
 
 // Pacer sets the pace of one process. A nil one paces nothing.
 type Pacer struct {
-	now      func() time.Time
-	places   [kinds]chan struct{} // held during a piece of work and the rest before it
-	last     atomic.Int64         // Unix ns of the last request
-	imported atomic.Int64         // … and of the last piece of an import
-	spare    *spare               // nil: it leaves Go's processors as they are
-	used     func() time.Duration // what the process has had of the cores; nil: all the time
+	now         func() time.Time
+	slots       [numKinds]chan struct{} // held during a piece of work and the rest before it
+	lastRequest atomic.Int64            // Unix ns of the last request
+	lastImport  atomic.Int64            // … and of the last piece of an import
+	boost       *procBoost              // nil: it leaves Go's processors as they are
+	cpuTime     func() time.Duration    // what the process has had of the cores; nil: all the time
 
-	mu      sync.Mutex
-	until   [kinds]time.Time
-	ahead   [kinds]time.Duration // what is left of atOnce
-	parties [kinds]*party        // that may be joined
-	hushing time.Time            // since when everything rests, or last did …
-	hushed  time.Time            // … and until when
+	mu         sync.Mutex
+	nextStart  [numKinds]time.Time
+	credit     [numKinds]time.Duration // what is left of atOnce
+	batches    [numKinds]*batch        // that may be joined
+	pauseStart time.Time               // since when everything rests, or last did …
+	pauseEnd   time.Time               // … and until when
 }
 
 // New makes a pacer; now nil means time.Now.
@@ -72,8 +72,8 @@ func New(now func() time.Time) *Pacer {
 		now = time.Now
 	}
 	p := &Pacer{now: now}
-	for k := range p.places {
-		p.places[k] = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
+	for k := range p.slots {
+		p.slots[k] = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
 	}
 	return p
 }
@@ -84,7 +84,7 @@ type Request struct{}
 // Begin notes that somebody makes a request.
 func (p *Pacer) Begin() Request {
 	if p != nil {
-		p.last.Store(p.now().UnixNano())
+		p.lastRequest.Store(p.now().UnixNano())
 	}
 	return Request{}
 }
@@ -92,7 +92,7 @@ func (p *Pacer) Begin() Request {
 // End notes that a request was answered.
 func (p *Pacer) End(Request) {
 	if p != nil {
-		p.last.Store(p.now().UnixNano())
+		p.lastRequest.Store(p.now().UnixNano())
 	}
 }
 
@@ -103,46 +103,46 @@ func (p *Pacer) Turn(ctx context.Context, k Kind) (done func(), err error) {
 		return func() {}, ctx.Err()
 	}
 	select {
-	case p.places[k] <- struct{}{}:
+	case p.slots[k] <- struct{}{}:
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 	if err := p.wait(ctx, k); err != nil {
-		<-p.places[k]
+		<-p.slots[k]
 		return nil, err
 	}
 	if k != Fresh && !p.Alone() {
-		p.spare.keep()
+		p.boost.extend()
 	}
-	ended := p.piece()
+	stop := p.measure()
 	return func() {
-		took, busy := ended()
-		p.rested(k, took, busy)
-		<-p.places[k]
+		took, busy := stop()
+		p.scheduleNext(k, took, busy)
+		<-p.slots[k]
 	}, nil
 }
 
-// piece begins a piece of work, whose end tells how long it took, and for how much of that the cores
+// measure begins a piece of work, whose end tells how long it took, and for how much of that the cores
 // were busy.
-func (p *Pacer) piece() (ended func() (took, busy time.Duration)) {
+func (p *Pacer) measure() (stop func() (took, busy time.Duration)) {
 	began := p.now()
-	if p.used == nil {
+	if p.cpuTime == nil {
 		return func() (took, busy time.Duration) {
 			took = p.now().Sub(began)
 			return took, took
 		}
 	}
-	before := p.used()
+	before := p.cpuTime()
 	return func() (took, busy time.Duration) {
 		took = p.now().Sub(began)
-		return took, min(took, p.used()-before)
+		return took, min(took, p.cpuTime()-before)
 	}
 }
 
 // wait rests until the kind's next piece may begin.
 func (p *Pacer) wait(ctx context.Context, k Kind) error {
 	p.mu.Lock()
-	d := p.until[k].Sub(p.now())
+	d := p.nextStart[k].Sub(p.now())
 	p.mu.Unlock()
 	if err := sleep.For(ctx, d); err != nil {
 		return err
@@ -152,25 +152,25 @@ func (p *Pacer) wait(ctx context.Context, k Kind) error {
 
 // Alone reports whether there is nobody to yield to: work need not be cut into small pieces.
 func (p *Pacer) Alone() bool {
-	return p == nil || p.now().UnixNano()-p.last.Load() > int64(alone)
+	return p == nil || p.now().UnixNano()-p.lastRequest.Load() > int64(userIdleTimeout)
 }
 
-// rested notes how long the kind has to rest after a piece. One that mostly waited, for a store on
+// scheduleNext notes how long the kind has to rest after a piece. One that mostly waited, for a store on
 // another machine, took little from people here, and leaves them half of that store's time.
-func (p *Pacer) rested(k Kind, took, busy time.Duration) {
+func (p *Pacer) scheduleNext(k Kind, took, busy time.Duration) {
 	if k == Import {
-		p.imported.Store(p.now().UnixNano())
+		p.lastImport.Store(p.now().UnixNano())
 	}
-	if p.Alone() && (k != Old || p.now().UnixNano()-p.imported.Load() > int64(going)) {
+	if p.Alone() && (k != Old || p.now().UnixNano()-p.lastImport.Load() > int64(importIdleTimeout)) {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	now, rest := p.now(), min(k.rest(took, busy), restMax)
-	if now.Add(-took).Sub(p.until[k]) >= atOnce {
-		p.ahead[k] = atOnce
+	now, delay := p.now(), min(k.delay(took, busy), maxDelay)
+	if now.Add(-took).Sub(p.nextStart[k]) >= burstCredit {
+		p.credit[k] = burstCredit
 	}
-	put := min(p.ahead[k], rest)
-	p.ahead[k] -= put
-	p.until[k] = now.Add(rest - put)
+	skipped := min(p.credit[k], delay)
+	p.credit[k] -= skipped
+	p.nextStart[k] = now.Add(delay - skipped)
 }

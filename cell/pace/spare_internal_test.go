@@ -10,7 +10,7 @@ func TestForProcess_HasProcessorsToSpareWhileWorkGoesOnBesidePeople(t *testing.T
 	before := runtime.GOMAXPROCS(0)
 	t.Cleanup(runtime.SetDefaultGOMAXPROCS)
 	p := ForProcess()
-	p.spare = &spare{} // also where $GOMAXPROCS is set
+	p.boost = &procBoost{} // also where $GOMAXPROCS is set
 	piece := func() {
 		done, err := p.Turn(t.Context(), Import)
 		if err != nil {
@@ -28,9 +28,9 @@ func TestForProcess_HasProcessorsToSpareWhileWorkGoesOnBesidePeople(t *testing.T
 	if now := runtime.GOMAXPROCS(0); now != before+spareProcessors {
 		t.Errorf("%d processors beside people, want %d", now, before+spareProcessors)
 	}
-	p.spare.mu.Lock()
-	p.spare.until.Reset(time.Millisecond)
-	p.spare.mu.Unlock()
+	p.boost.mu.Lock()
+	p.boost.timer.Reset(time.Millisecond)
+	p.boost.mu.Unlock()
 	for range 500 {
 		if runtime.GOMAXPROCS(0) == before {
 			return

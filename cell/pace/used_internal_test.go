@@ -19,8 +19,8 @@ func TestTurn_RestsByWhatTheCoresDid(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				p := New(nil)
 				var had time.Duration
-				p.used = func() time.Duration { return had }
-				p.until[Old] = time.Now() // it has just worked
+				p.cpuTime = func() time.Duration { return had }
+				p.nextStart[Old] = time.Now() // it has just worked
 				p.End(p.Begin())
 				done, err := p.Turn(t.Context(), Old)
 				if err != nil {

@@ -14,7 +14,7 @@ import (
 	"parley/internal/topology"
 )
 
-func raiseMovesOrRefuses(t *testing.T, in Instance) {
+func raiseIsCompareAndSwap(t *testing.T, in Instance) {
 	t.Helper()
 	s := in.Store()
 	raise := func(owner topology.ServerID, claims []msglog.Claim, want []msglog.Fence) {
@@ -38,29 +38,29 @@ func raiseMovesOrRefuses(t *testing.T, in Instance) {
 
 func oneOfManyRaisesWins(t *testing.T, in Instance) {
 	t.Helper()
-	for turn := range topology.Token(20) {
-		told := raceFor(t, in.Store(), turn)
+	for from := range topology.Token(20) {
+		results := raceClaims(t, in.Store(), from)
 		for _, sh := range []topology.Shard{1, 2} {
-			present := fence(t, in.Store(), sh)
-			if present.Token != turn+1 {
-				t.Fatalf("shard %d is at token %d after all claimed it from %d", sh, present.Token, turn)
+			current := fence(t, in.Store(), sh)
+			if current.Token != from+1 {
+				t.Fatalf("shard %d is at token %d after all claimed it from %d", sh, current.Token, from)
 			}
-			for _, f := range told {
-				if f.Shard == sh && f != present {
-					t.Fatalf("an owner was told %v, the fence is %v", f, present)
+			for _, f := range results {
+				if f.Shard == sh && f != current {
+					t.Fatalf("an owner was told %v, the fence is %v", f, current)
 				}
 			}
 		}
 	}
 }
 
-// raceFor lets four owners claim two shards at once, half of them in the other
+// raceClaims lets four owners claim two shards at once, half of them in the other
 // order, and gives all that they were told.
-func raceFor(t *testing.T, s msglog.Store, from topology.Token) []msglog.Fence {
+func raceClaims(t *testing.T, s msglog.Store, from topology.Token) []msglog.Fence {
 	t.Helper()
 	ctx := testContext(t)
 	var mu sync.Mutex
-	var told []msglog.Fence
+	var results []msglog.Fence
 	var wg sync.WaitGroup
 	for o := range 4 {
 		wg.Go(func() {
@@ -74,25 +74,25 @@ func raceFor(t *testing.T, s msglog.Store, from topology.Token) []msglog.Fence {
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			told = append(told, fs...)
+			results = append(results, fs...)
 		})
 	}
 	wg.Wait()
-	return told
+	return results
 }
 
-func raiseOutlivesACrash(t *testing.T, in Instance) {
+func raiseSurvivesCrash(t *testing.T, in Instance) {
 	t.Helper()
-	tok := raised(t, in.Store(), "a")
+	tok := claimShard(t, in.Store(), "a")
 	crash(t, in)
 	if f := fence(t, in.Store(), testShard); f.Token != tok || f.Owner != "a" {
 		t.Fatalf("after a crash the fence is %v, not token %d of a", f, tok)
 	}
 }
 
-// named is how a shard's fence is asked for the nth time: among all, by itself, or with
+// fenceQuery is how a shard's fence is asked for the nth time: among all, by itself, or with
 // others, of which many were never raised.
-func named(sh topology.Shard, nth topology.Token) []topology.Shard {
+func fenceQuery(sh topology.Shard, nth topology.Token) []topology.Shard {
 	switch nth % 4 {
 	case 0:
 		return nil
@@ -123,7 +123,7 @@ func fencesSeeEveryRaise(t *testing.T, in Instance) {
 					t.Errorf("Raise: %v", err)
 					return
 				}
-				fs, err := s.Fences(ctx, named(sh, from)...)
+				fs, err := s.Fences(ctx, fenceQuery(sh, from)...)
 				i := slices.IndexFunc(fs, func(f msglog.Fence) bool { return f.Shard == sh })
 				if err != nil || i < 0 || fs[i].Token != from+1 {
 					t.Errorf("shard %d was raised to %d, Fences says %v, %v", sh, from+1, fs, err)
@@ -135,9 +135,9 @@ func fencesSeeEveryRaise(t *testing.T, in Instance) {
 	wg.Wait()
 }
 
-func appendOutlivesACrash(t *testing.T, in Instance) {
+func appendSurvivesCrash(t *testing.T, in Instance) {
 	t.Helper()
-	tok := raised(t, in.Store(), "a")
+	tok := claimShard(t, in.Store(), "a")
 	var a, b []msglog.Row
 	for n := uint64(1); n <= 20; n++ {
 		ra, rb := rows(topology.Rev(2*n-1), tok, n, fmt.Sprint("x", n), fmt.Sprint("y", n)), rows(topology.Rev(n), tok, n, fmt.Sprint("z", n))
@@ -154,7 +154,7 @@ func appendOutlivesACrash(t *testing.T, in Instance) {
 func higherTimeWins(t *testing.T, in Instance) {
 	t.Helper()
 	s := in.Store()
-	tok := raised(t, s, "a")
+	tok := claimShard(t, s, "a")
 	mustAppend(t, s, tok, write(channel(0), rows(1, tok, 1, "a1", "a2"))...)
 	mustAppend(t, s, tok, write(channel(0), rows(1, tok, 3, "b1", "b2"))...)
 	mustAppend(t, s, tok, write(channel(0), rows(2, tok, 2, "c2", "c3"))...)
@@ -167,9 +167,9 @@ func higherTimeWins(t *testing.T, in Instance) {
 	wantTail(t, in.Store(), channel(0), want)
 }
 
-func repeatChangesNothing(t *testing.T, in Instance) {
+func appendIsIdempotent(t *testing.T, in Instance) {
 	t.Helper()
-	tok := raised(t, in.Store(), "a")
+	tok := claimShard(t, in.Store(), "a")
 	w := write(channel(0), rows(1, tok, 1, "a1", "a2"))
 	for range 3 {
 		mustAppend(t, in.Store(), tok, w...)
@@ -181,7 +181,7 @@ func repeatChangesNothing(t *testing.T, in Instance) {
 func visibleInPrefixOrder(t *testing.T, in Instance) {
 	t.Helper()
 	s, ctx := in.Store(), testContext(t)
-	tok := raised(t, s, "a")
+	tok := claimShard(t, s, "a")
 	done := make(chan struct{})
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -212,11 +212,11 @@ func visibleInPrefixOrder(t *testing.T, in Instance) {
 	wg.Wait()
 }
 
-func manyAtOnce(t *testing.T, in Instance) {
+func concurrentAppends(t *testing.T, in Instance) {
 	t.Helper()
 	const writers, each = 8, 25
 	s, ctx := in.Store(), testContext(t)
-	tok := raised(t, s, "a")
+	tok := claimShard(t, s, "a")
 	var wg sync.WaitGroup
 	for i := range writers {
 		wg.Go(func() {
@@ -244,7 +244,7 @@ func manyAtOnce(t *testing.T, in Instance) {
 
 func failedAppend(t *testing.T, in Instance) {
 	t.Helper()
-	tok := raised(t, in.Store(), "a")
+	tok := claimShard(t, in.Store(), "a")
 	mustAppend(t, in.Store(), tok, write(channel(0), rows(1, tok, 1, "kept"))...)
 	if err := in.Break(); err != nil {
 		t.Fatal(err)
@@ -278,10 +278,10 @@ func failedAppend(t *testing.T, in Instance) {
 	wantTail(t, in.Store(), channel(0), slices.Concat(rows(1, tok, 1, "kept"), w[0].Rows))
 }
 
-func badCallsAreRefused(t *testing.T, in Instance) {
+func invalidCallsAreRejected(t *testing.T, in Instance) {
 	t.Helper()
 	s, ctx := in.Store(), testContext(t)
-	tok := raised(t, s, "a")
+	tok := claimShard(t, s, "a")
 	other := topology.ChannelRef{Place: channel(0).Place, Channel: "C1"}
 	for i := 2; other.Shard() == testShard; i++ {
 		other.Channel = topology.ChannelID(fmt.Sprint("C", i))
@@ -302,7 +302,7 @@ func badCallsAreRefused(t *testing.T, in Instance) {
 func tailPages(t *testing.T, in Instance) {
 	t.Helper()
 	s, ctx := in.Store(), testContext(t)
-	tok := raised(t, s, "a")
+	tok := claimShard(t, s, "a")
 	all := rows(1, tok, 1, "1", "2", "3", "4", "5", "6", "7", "8", "9", "10")
 	mustAppend(t, s, tok, write(channel(0), all)...)
 	for from := topology.Rev(1); from <= 12; from++ {
@@ -323,7 +323,7 @@ func tailPages(t *testing.T, in Instance) {
 func oldestIsTheFirst(t *testing.T, in Instance) {
 	t.Helper()
 	s, ctx := in.Store(), testContext(t)
-	tok := raised(t, s, "a")
+	tok := claimShard(t, s, "a")
 	for _, blobs := range [][]string{nil, {"1"}, {"1", "2", "3"}} {
 		if len(blobs) > 0 {
 			mustAppend(t, s, tok, write(channel(0), rows(1, tok, 1, blobs...))...)
@@ -334,12 +334,12 @@ func oldestIsTheFirst(t *testing.T, in Instance) {
 	}
 }
 
-// partitionsApart uses names that run together, and numbers that lie next to
+// partitionsAreIsolated uses names that run together, and numbers that lie next to
 // each other, in keys.
-func partitionsApart(t *testing.T, in Instance) {
+func partitionsAreIsolated(t *testing.T, in Instance) {
 	t.Helper()
 	s := in.Store()
-	tok := raised(t, s, "a")
+	tok := claimShard(t, s, "a")
 	id := channel(0).Channel
 	refs := []topology.ChannelRef{
 		{Place: topology.Place{Workspace: "W", Generation: 1}, Channel: id},
@@ -356,7 +356,7 @@ func partitionsApart(t *testing.T, in Instance) {
 		wantTail(t, s, ref, rows(1, tok, uint64(i+1), fmt.Sprint(i, "a"), fmt.Sprint(i, "b")))
 	}
 	mustRepair(t, s, tok+0, msglog.Seal{Channel: refs[0], Above: 0, Time: msglog.Time(tok, 0)}) // deletes nothing: the rows are younger
-	tok2 := raised(t, s, "b")
+	tok2 := claimShard(t, s, "b")
 	mustRepair(t, s, tok2, msglog.Seal{Channel: refs[0], Above: 0, Time: msglog.Time(tok2, 0)})
 	wantTail(t, s, refs[0], nil)
 	for i, ref := range refs[1:] {
@@ -364,10 +364,10 @@ func partitionsApart(t *testing.T, in Instance) {
 	}
 }
 
-func endedContext(t *testing.T, in Instance) {
+func canceledContext(t *testing.T, in Instance) {
 	t.Helper()
 	s := in.Store()
-	tok := raised(t, s, "a")
+	tok := claimShard(t, s, "a")
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := s.Append(ctx, testShard, tok, write(channel(0), rows(1, tok, 1, "x"))); err == nil {

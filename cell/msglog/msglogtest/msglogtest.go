@@ -41,27 +41,27 @@ func Run(t *testing.T, h Harness) {
 		name string
 		run  func(*testing.T, Instance)
 	}{
-		{"C1_RaiseMovesOrRefuses", raiseMovesOrRefuses},
+		{"C1_RaiseMovesOrRefuses", raiseIsCompareAndSwap},
 		{"C1_OneOfManyRaisesWins", oneOfManyRaisesWins},
-		{"C1_RaiseOutlivesACrash", raiseOutlivesACrash},
+		{"C1_RaiseOutlivesACrash", raiseSurvivesCrash},
 		{"C2_FencesSeeEveryRaise", fencesSeeEveryRaise},
-		{"C3_AppendOutlivesACrash", appendOutlivesACrash},
+		{"C3_AppendOutlivesACrash", appendSurvivesCrash},
 		{"C3_HigherTimeWins", higherTimeWins},
-		{"C3_RepeatChangesNothing", repeatChangesNothing},
+		{"C3_RepeatChangesNothing", appendIsIdempotent},
 		{"C3_VisibleInPrefixOrder", visibleInPrefixOrder},
-		{"C3_ManyAtOnce", manyAtOnce},
+		{"C3_ManyAtOnce", concurrentAppends},
 		{"C3_FailedAppendIsAllOrNothing", failedAppend},
-		{"C3_BadCallsAreRefused", badCallsAreRefused},
+		{"C3_BadCallsAreRefused", invalidCallsAreRejected},
 		{"C4_TailPages", tailPages},
-		{"C4_PartitionsAreApart", partitionsApart},
-		{"C5_RepairSealsForGood", repairSealsForGood},
-		{"C5_RepairKeepsItsOwn", repairKeepsItsOwn},
-		{"C5_LateWritesAreBornDead", lateWritesAreBornDead},
-		{"C6_DirtyNamesWhatWasWritten", dirtyNames},
+		{"C4_PartitionsAreApart", partitionsAreIsolated},
+		{"C5_RepairSealsForGood", repairIsDurable},
+		{"C5_RepairKeepsItsOwn", repairKeepsNewerRows},
+		{"C5_LateWritesAreBornDead", staleWritesAreInvisible},
+		{"C6_DirtyNamesWhatWasWritten", dirtyListsWrittenChannels},
 		{"C6_CleanRespectsNewRows", cleanRespectsNewRows},
 		{"C7_OldestIsTheFirst", oldestIsTheFirst},
-		{"JoinedAppends", joinedAppends},
-		{"EndedContext", endedContext},
+		{"JoinedAppends", multiShardAppends},
+		{"EndedContext", canceledContext},
 	} {
 		t.Run(s.name, func(t *testing.T) { s.run(t, open(t, h)) })
 	}
@@ -82,13 +82,13 @@ func open(t *testing.T, h Harness) Instance { //nolint:ireturn // drivers differ
 	return in
 }
 
-// callMax bounds a call of the store in these tests, so that one that hangs fails
+// callTimeout bounds a call of the store in these tests, so that one that hangs fails
 // its test and not the whole run.
-const callMax = 20 * time.Second
+const callTimeout = 20 * time.Second
 
 func testContext(t *testing.T) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), callMax)
+	ctx, cancel := context.WithTimeout(t.Context(), callTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -118,8 +118,8 @@ func channel(i int) topology.ChannelRef {
 	}
 }
 
-// raised takes the test shard for owner, and gives its token.
-func raised(t *testing.T, s msglog.Store, owner topology.ServerID) topology.Token {
+// claimShard takes the test shard for owner, and gives its token.
+func claimShard(t *testing.T, s msglog.Store, owner topology.ServerID) topology.Token {
 	t.Helper()
 	from := fence(t, s, testShard).Token
 	got, err := s.Raise(testContext(t), owner, []msglog.Claim{{Shard: testShard, From: from}})
@@ -171,9 +171,9 @@ func mustRepair(t *testing.T, s msglog.Store, tok topology.Token, seals ...msglo
 	}
 }
 
-// late makes a write of an owner that was cut off: refused or not, it must not
+// staleAppend makes a write of an owner that was cut off: refused or not, it must not
 // count, which the caller looks at afterwards.
-func late(t *testing.T, s msglog.Store, tok topology.Token, ch topology.ChannelRef, rs []msglog.Row) {
+func staleAppend(t *testing.T, s msglog.Store, tok topology.Token, ch topology.ChannelRef, rs []msglog.Row) {
 	t.Helper()
 	if err := s.Append(testContext(t), testShard, tok, write(ch, rs)); err != nil && !problem.Is(err, problem.Fenced) {
 		t.Fatalf("late Append: %v; want none, or kind fenced", err)

@@ -16,50 +16,50 @@ import (
 // other times they would make each post a tenth dearer.
 const (
 	spareProcessors = 2
-	spareFor        = 5 * time.Second // after the last piece: a change stops everything for a moment
+	boostDuration   = 5 * time.Second // after the last piece: a change stops everything for a moment
 )
 
-// spare has more of Go's processors than cores for a while.
-type spare struct {
+// procBoost has more of Go's processors than cores for a while.
+type procBoost struct {
 	mu    sync.Mutex
-	until *time.Timer // nil while there are none
+	timer *time.Timer // nil while there are none
 }
 
 // ForProcess makes the pacer of a whole process, which goes by what the process has of the cores, and
 // may also set how many processors Go uses, unless $GOMAXPROCS does.
 func ForProcess() *Pacer {
 	p := New(nil)
-	p.used = used
+	p.cpuTime = processCPUTime
 	if os.Getenv("GOMAXPROCS") == "" {
-		p.spare = &spare{}
+		p.boost = &procBoost{}
 	}
 	return p
 }
 
-// keep begins or prolongs the while.
-func (s *spare) keep() {
+// extend begins or prolongs the while.
+func (s *procBoost) extend() {
 	if s == nil {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.until != nil {
-		s.until.Reset(spareFor)
+	if s.timer != nil {
+		s.timer.Reset(boostDuration)
 		return
 	}
 	runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + spareProcessors)
-	s.until = time.AfterFunc(spareFor, s.end)
+	s.timer = time.AfterFunc(boostDuration, s.restore)
 }
 
-func (s *spare) end() {
+func (s *procBoost) restore() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.until = nil
+	s.timer = nil
 	runtime.SetDefaultGOMAXPROCS()
 }
 
-// used is the time that the process has had of the cores.
-func used() time.Duration {
+// processCPUTime is the time that the process has had of the cores.
+func processCPUTime() time.Duration {
 	var u unix.Rusage
 	_ = unix.Getrusage(unix.RUSAGE_SELF, &u) // which fails only for arguments that are wrong
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())

@@ -9,16 +9,16 @@ import (
 	"parley/internal/topology"
 )
 
-// joinedAppends is the contract of msglog.Joiner, for stores that have it: each entry of one
+// multiShardAppends is the contract of msglog.Joiner, for stores that have it: each entry of one
 // call is kept, or refused, as if it were alone.
-func joinedAppends(t *testing.T, in Instance) {
+func multiShardAppends(t *testing.T, in Instance) {
 	t.Helper()
 	s, ok := in.Store().(msglog.Joiner)
 	if !ok {
 		t.Skip("the store takes each shard in a write of its own")
 	}
 	ctx := testContext(t)
-	refs := shardsApart(4)
+	refs := channelsInDistinctShards(4)
 	claims := make([]msglog.Claim, len(refs))
 	for i, ref := range refs {
 		claims[i] = msglog.Claim{Shard: ref.Shard()}
@@ -46,17 +46,17 @@ func joinedAppends(t *testing.T, in Instance) {
 		wantTail(t, in.Store(), refs[i], want)
 	}
 	s = in.Store().(msglog.Joiner) //nolint:forcetypeassert // it was one before
-	ended, cancel := context.WithCancel(ctx)
+	canceled, cancel := context.WithCancel(ctx)
 	cancel()
-	for _, err := range s.AppendAll(ended, []msglog.Entry{entry(0, 1, rows(2, 1, 2, "late")), entry(3, 1, rows(3, 1, 2, "late"))}) {
+	for _, err := range s.AppendAll(canceled, []msglog.Entry{entry(0, 1, rows(2, 1, 2, "late")), entry(3, 1, rows(3, 1, 2, "late"))}) {
 		if err == nil {
 			t.Error("AppendAll after the end of its context: no error")
 		}
 	}
 }
 
-// shardsApart gives n channels in shards of their own.
-func shardsApart(n int) []topology.ChannelRef {
+// channelsInDistinctShards gives n channels in shards of their own.
+func channelsInDistinctShards(n int) []topology.ChannelRef {
 	var refs []topology.ChannelRef
 	seen := map[topology.Shard]bool{}
 	for i := 0; len(refs) < n; i++ {

@@ -5,9 +5,9 @@ import (
 	"sync"
 )
 
-// party is small pieces of work that share a turn.
-type party struct {
-	begun chan struct{}
+// batch is small pieces of work that share a turn.
+type batch struct {
+	started chan struct{}
 
 	mu      sync.Mutex
 	size    int // of all that ever joined
@@ -17,13 +17,13 @@ type party struct {
 
 // Together is Turn for a piece that is one of many small ones: those that wait at the same time
 // go side by side, in one turn, as long as their sizes come to no more than most.
-func (p *Pacer) Together(ctx context.Context, k Kind, size, most int) (done func(), err error) {
+func (p *Pacer) Together(ctx context.Context, k Kind, size, limit int) (done func(), err error) {
 	if p == nil {
 		return func() {}, ctx.Err()
 	}
-	t := p.join(k, size, most)
+	t := p.join(k, size, limit)
 	select {
-	case <-t.begun:
+	case <-t.started:
 		return t.leave, nil
 	case <-ctx.Done():
 		t.leave()
@@ -31,22 +31,22 @@ func (p *Pacer) Together(ctx context.Context, k Kind, size, most int) (done func
 	}
 }
 
-func (p *Pacer) join(k Kind, size, most int) *party {
+func (p *Pacer) join(k Kind, size, limit int) *batch {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if t := p.parties[k]; t != nil && t.join(size, most) {
+	if t := p.batches[k]; t != nil && t.join(size, limit) {
 		return t
 	}
-	t := &party{begun: make(chan struct{}), size: size, members: 1}
-	p.parties[k] = t
-	go p.begin(k, t) // ends when the turns before it have: each rests restMax at most
+	t := &batch{started: make(chan struct{}), size: size, members: 1}
+	p.batches[k] = t
+	go p.startBatch(k, t) // ends when the turns before it have: each rests restMax at most
 	return t
 }
 
-func (t *party) join(size, most int) bool {
+func (t *batch) join(size, limit int) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.size+size > most {
+	if t.size+size > limit {
 		return false
 	}
 	t.size += size
@@ -54,26 +54,26 @@ func (t *party) join(size, most int) bool {
 	return true
 }
 
-// begin gives a party its turn. From then on nobody joins it.
-func (p *Pacer) begin(k Kind, t *party) {
+// startBatch gives a party its turn. From then on nobody joins it.
+func (p *Pacer) startBatch(k Kind, t *batch) {
 	done, _ := p.Turn(context.Background(), k) // which ends with its context alone
 	p.mu.Lock()
-	if p.parties[k] == t {
-		p.parties[k] = nil
+	if p.batches[k] == t {
+		p.batches[k] = nil
 	}
 	p.mu.Unlock()
 	t.mu.Lock()
 	t.done = done
 	left := t.members == 0
 	t.mu.Unlock()
-	close(t.begun)
+	close(t.started)
 	if left {
 		done()
 	}
 }
 
 // leave ends one's part. The turn ends with the last.
-func (t *party) leave() {
+func (t *batch) leave() {
 	t.mu.Lock()
 	t.members--
 	last := t.members == 0 && t.done != nil

@@ -8,12 +8,12 @@ import (
 )
 
 const (
-	// hush is how long everything rests that nobody waits for, once people can't be answered: their workspace
+	// pauseDuration is how long everything rests that nobody waits for, once people can't be answered: their workspace
 	// is on its way to another cell, and then all of them come at once.
-	hush = 500 * time.Millisecond
-	// hushMost bounds such rests in a row, as with many workspaces on their way. After that there is
+	pauseDuration = 500 * time.Millisecond
+	// maxPause bounds such rests in a row, as with many workspaces on their way. After that there is
 	// none for as long.
-	hushMost = time.Second
+	maxPause = time.Second
 )
 
 // Hush has all kinds rest for a moment. What is under way ends as always.
@@ -24,12 +24,12 @@ func (p *Pacer) Hush() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := p.now()
-	if now.Sub(p.hushed) >= hushMost {
-		p.hushing = now
+	if now.Sub(p.pauseEnd) >= maxPause {
+		p.pauseStart = now
 	}
-	until := now.Add(min(hush, p.hushing.Add(hushMost).Sub(now)))
-	if until.After(p.hushed) {
-		p.hushed = until
+	until := now.Add(min(pauseDuration, p.pauseStart.Add(maxPause).Sub(now)))
+	if until.After(p.pauseEnd) {
+		p.pauseEnd = until
 	}
 }
 
@@ -40,7 +40,7 @@ func (p *Pacer) Quiet(ctx context.Context) error {
 	}
 	for {
 		p.mu.Lock()
-		left := p.hushed.Sub(p.now())
+		left := p.pauseEnd.Sub(p.now())
 		p.mu.Unlock()
 		if err := sleep.For(ctx, left); left <= 0 || err != nil {
 			return err
