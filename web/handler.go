@@ -148,7 +148,7 @@ func (s *site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		problem.Write(w, problem.New(problem.NotFound, "no such path: %s", r.URL.Path))
 	case r.Method != http.MethodGet && r.Method != http.MethodHead:
 		w.Header().Set("Allow", "GET, HEAD")
-		problem.Write(w, problem.New(problem.Method, "%s takes GET, HEAD, not %s", r.URL.Path, r.Method))
+		problem.Write(w, problem.New(problem.Method, "%s allows only GET and HEAD, not %s", r.URL.Path, r.Method))
 	default:
 		s.guard(w.Header())
 		f.serve(w, r)

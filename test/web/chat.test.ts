@@ -53,7 +53,7 @@ describe('coming in', () => {
     const ann = await enter('ann')
     const second = await ann.context.newPage()
     await second.goto(await cluster.link('dave'))
-    await second.getByRole('button', { name: /^Enter / }).click()
+    await second.getByRole('button', { name: /^Sign in to / }).click()
     await second.getByRole('textbox', { name: /^Message/ }).waitFor()
     const sessions = await second.evaluate(async () => (await fetch('/api/v1/sessions')).json())
     expect(sessions.sessions.map((s: { user: { name: string } }) => s.user.name).sort()).toEqual(['ann', 'dave'])
@@ -97,7 +97,7 @@ describe('somebody who looks elsewhere', () => {
     await ann.page.evaluate(() => navigator.serviceWorker.ready)
     await ann.lookAway()
     await cluster.post('bob', 'general', ['@ann, this one you miss'])
-    await ann.page.getByRole('button', { name: 'Tell me' }).click()
+    await ann.page.getByRole('button', { name: 'Turn on' }).click()
     await cluster.post('bob', 'general', ['nobody is called', '@ann, *look* here'])
     const told = () =>
       ann.page.evaluate(async () => {
@@ -317,7 +317,7 @@ async function wheelUp(): Promise<{ most: number; rows: number }> {
 
 /** Goes to the newest message, by the button where it isn't in sight. */
 async function toEnd(p: Person, newest: string): Promise<void> {
-  const button = p.page.getByRole('button', { name: /new messages?$|To the newest/ })
+  const button = p.page.getByRole('button', { name: /new messages?$|Jump to latest/ })
   await until('the end is there', 40_000, async () => {
     if (await button.isVisible()) await button.click({ timeout: 5_000 }) // it may have gone just now
     return inView(p, newest)
@@ -326,7 +326,7 @@ async function toEnd(p: Person, newest: string): Promise<void> {
 
 async function unread(p: Person): Promise<number> {
   const label = (await p.channel('general').getAttribute('aria-label')) ?? ''
-  return Number(/(\d+) messages? unread/.exec(label)?.[1] ?? 0)
+  return Number(/(\d+) unread messages?/.exec(label)?.[1] ?? 0)
 }
 
 /** Whether the last message that says so can be seen now. One that isn't on the page is not waited for. */
@@ -347,7 +347,7 @@ async function watchStatus(p: Person): Promise<void> {
     const said: string[] = []
     Object.assign(window, { said })
     const look = () => {
-      const found = /No connection[^\n]*|You are offline[^\n]*|session has ended/.exec(document.body.innerText)
+      const found = /Connection lost[^\n]*|You are offline[^\n]*|session has ended/.exec(document.body.innerText)
       if (found && !said.includes(found[0])) said.push(found[0])
     }
     new MutationObserver(look).observe(document.body, {

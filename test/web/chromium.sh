@@ -6,10 +6,10 @@ for program in "${CHROMIUM:-}" /usr/bin/chromium /usr/bin/chromium-browser /usr/
   if [ -n "$program" ] && [ -x "$program" ]; then exit; fi
 done
 if [ "$EUID" != 0 ] || ! command -v apt-get >/dev/null; then
-  echo "there is no Chromium: as root, apt-get install chromium; or name one in CHROMIUM" >&2
+  echo "Chromium not found: run 'apt-get install chromium' as root, or set CHROMIUM to its path" >&2
   exit 1
 fi
-echo "installing chromium by apt-get"
+echo "installing chromium with apt-get"
 install() { DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends chromium fonts-liberation >/dev/null; }
 compgen -G '/var/lib/apt/lists/*_Packages*' >/dev/null || apt-get update -qq
 install || { apt-get update -qq && install; } # lists that are too old name packages that are gone

@@ -33,7 +33,7 @@ export class Cluster {
     const file = join(this.dir, 'dev.json')
     const up = () => existsSync(file) && readFileSync(join(this.dir, 'dev.log'), 'utf8').includes('Parley is up')
     await until('the cluster is up', startMax, () => {
-      if (dev.exitCode !== null) throw new Error(`parley dev ended:\n${this.log('dev')}`)
+      if (dev.exitCode !== null) throw new Error(`parley dev exited:\n${this.log('dev')}`)
       return up()
     })
     this.info = JSON.parse(readFileSync(file, 'utf8')) as DevInfo
@@ -53,7 +53,7 @@ export class Cluster {
 
   edge(region: string): string {
     const found = this.info.edges.find((e) => e.region === region)
-    if (!found) throw new Error(`there is no edge in ${region}`)
+    if (!found) throw new Error(`no edge found in region ${region}`)
     return found.url
   }
 
@@ -67,7 +67,7 @@ export class Cluster {
   async link(name: string, region = 'eu', at = ''): Promise<string> {
     let made = ''
     // On a busy machine the control plane may be without a leader for a moment: the command says to try again.
-    await until(`there is a link for ${name}`, 20_000, async () => {
+    await until(`a sign-in link is created for ${name}`, 20_000, async () => {
       made = await this.run('user', 'link', name, '--workspace', 'acme', '--region', region, '-o', 'json')
       return true
     })
@@ -129,8 +129,8 @@ export class Cluster {
     }
     writeFileSync(join(dir, 'edge.yaml'), JSON.stringify(config)) // which is YAML, too
     const child = this.#run(name, ['edge', '--config', join(dir, 'edge.yaml')])
-    await until('the edge is ready, and the others know it', startMax, async () => {
-      if (child.exitCode !== null) throw new Error(`the edge ended:\n${this.log(name)}`)
+    await until('the edge is ready and listed by the other edges', startMax, async () => {
+      if (child.exitCode !== null) throw new Error(`the edge exited:\n${this.log(name)}`)
       const known = await fetch(`${this.edge('us')}/api/v1/edges`).then((r) => r.text())
       return known.includes(url) && (await fetch(`${url}/readyz`)).ok
     })
@@ -156,12 +156,12 @@ export async function until(what: string, ms: number, is: () => boolean | Promis
     try {
       if (await is()) return
     } catch (err) {
-      if (err instanceof Error && err.message.includes(' ended:')) throw err
+      if (err instanceof Error && err.message.includes(' exited:')) throw err
       last = err
     }
     await pause(50)
   }
-  throw new Error(`not within ${ms / 1000} s: ${what}`, { cause: last })
+  throw new Error(`timed out after ${ms / 1000} s waiting until ${what}`, { cause: last })
 }
 
 /** The first of so many free ports. */
@@ -171,7 +171,7 @@ async function freePorts(count: number): Promise<number> {
     const all = await Promise.all(Array.from({ length: count }, (_, i) => isFree(first + i)))
     if (all.every(Boolean)) return first
   }
-  throw new Error('there are no free ports')
+  throw new Error('failed to find a range of free ports')
 }
 
 function isFree(port: number): Promise<boolean> {

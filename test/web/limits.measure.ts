@@ -23,7 +23,7 @@ afterAll(async () => {
 })
 
 const median = (ms: number[]) => [...ms].sort((a, b) => a - b)[Math.floor(ms.length / 2)] ?? 0
-const shown = (ms: number[]) => `${median(ms).toFixed(1)} ms (most ${Math.max(...ms).toFixed(1)})`
+const shown = (ms: number[]) => `${median(ms).toFixed(1)} ms (max ${Math.max(...ms).toFixed(1)})`
 
 it('first load', () => {
   const sizes = execFileSync('node', [fileURLToPath(new URL('../../web/build/sizes.js', import.meta.url))], {
@@ -48,7 +48,7 @@ it('from link to usable, cold cache', async () => {
     await ann.close()
   }
   rows.push(['from link to usable, cold', shown(times), '≤ 1000 ms'])
-  rows.push(['of it the page at work', shown(work), ''])
+  rows.push(['  main thread CPU time', shown(work), ''])
 })
 
 /** How long a letter takes: the page's own work for it, and until a picture has it. */
@@ -84,11 +84,11 @@ async function letters(ann: Person): Promise<{ own: number[]; all: number[] }> {
   })
 }
 
-it('key press to letter', async () => {
+it('keystroke latency', async () => {
   const ann = await Person.enter(browser, await cluster.link('ann'))
   const { own, all } = await letters(ann)
-  rows.push(['key press to letter: work', shown(own), '≤ 16 ms'])
-  rows.push(['key press to letter: with the wait for a picture', shown(all), ''])
+  rows.push(['keystroke latency: processing', shown(own), '≤ 16 ms'])
+  rows.push(['keystroke latency: until next frame', shown(all), ''])
   await ann.close()
 })
 
@@ -106,7 +106,7 @@ it('channel switch, cached', async () => {
     await ann.page.waitForTimeout(200) // what stands ready beside the first picture comes after it
   }
   rows.push(['channel switch, cached', shown(times), '≤ 50 ms'])
-  rows.push(['of it the page at work', shown(work), ''])
+  rows.push(['  main thread CPU time', shown(work), ''])
   await ann.close()
 })
 
@@ -139,7 +139,7 @@ it('waking from sleep', async () => {
   const messages = performance.now() - began
   await ann.channel('random').getByText('1', { exact: true }).waitFor()
   rows.push([
-    'awake: messages, and what is unread',
+    'wake from sleep: messages, unread counts',
     `${messages.toFixed(0)}, ${(performance.now() - began).toFixed(0)} ms`,
     '≤ 2000 ms',
   ])
@@ -193,26 +193,26 @@ describe('a large account', { timeout: 900_000 }, () => {
     rows.push([`reload with ${channels} channels`, shown(times), '≤ 2000 ms'])
   })
 
-  it('stays light over a day', async () => {
+  it('keeps memory usage steady over a day of traffic', async () => {
     const id = (n: number) => seeded.channels[n % seeded.channels.length]?.id ?? ''
     await talk(2_000, id)
     const before = await user.weight()
     await talk(8_000, id)
     rows.push(['8,000 messages in 1,000 channels', grown(before, await user.weight()), 'steady'])
     const { own } = await letters(user)
-    rows.push(['key press to letter after them', shown(own), '≤ 16 ms'])
+    rows.push(['keystroke latency after those messages', shown(own), '≤ 16 ms'])
   })
 
-  it('scrolls back for long', async () => {
+  it('scrolls back through a long history', async () => {
     const channel = seeded.channels[1]
     await talk(6_000, () => channel?.id ?? '')
     await user.open(channel?.name ?? '')
-    await user.page.getByRole('button', { name: /new messages?$|To the newest/ }).click()
+    await user.page.getByRole('button', { name: /new messages?$|Jump to latest/ }).click()
     const first = await user.page.evaluate(scrollBack, 500)
     const before = await user.weight()
     const { times, seen } = await user.page.evaluate(scrollBack, 5_000)
     rows.push([`scrolling back over ${first.seen + seen} messages`, grown(before, await user.weight()), 'steady'])
-    rows.push(['each step of it', shown(times), ''])
+    rows.push(['  per scroll step', shown(times), ''])
     await user.close()
   })
 })

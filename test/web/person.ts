@@ -10,7 +10,7 @@ const programs = [
 
 export async function openBrowser(): Promise<Browser> {
   const executablePath = programs.find((p) => p && existsSync(p))
-  if (!executablePath) throw new Error('there is no Chromium: apt-get install chromium, or name one in CHROMIUM')
+  if (!executablePath) throw new Error('Chromium not found: run apt-get install chromium, or set CHROMIUM to its path')
   // Root can't have a sandbox, and CI is root.
   return chromium.launch({
     executablePath,
@@ -55,7 +55,7 @@ export class Person {
 
   async comeIn(link: string): Promise<void> {
     await this.page.goto(link)
-    await this.page.getByRole('button', { name: /^Enter / }).click()
+    await this.page.getByRole('button', { name: /^Sign in to / }).click()
     await this.composer.waitFor()
   }
 

@@ -26,13 +26,13 @@ export const consoleScreens: readonly Screen[] = [
     name: 'console-lost',
     path: '/',
     control: { lost: 'all' },
-    steps: (page) => page.getByText(/^No control node answers/).waitFor(),
+    steps: (page) => page.getByText(/^Cannot reach any control node/).waitFor(),
   },
   {
     name: 'console-elsewhere',
     path: '/',
     control: { lost: 'own' },
-    steps: (page) => page.getByText('It goes on with control-2.').waitFor(),
+    steps: (page) => page.getByText('Failed over to control-2.').waitFor(),
   },
   { name: 'console-long-names', path: '/', control: { long: true } },
   { name: 'console-cell', path: '/cells/eu-3', control: {} },
@@ -54,15 +54,15 @@ export const consoleScreens: readonly Screen[] = [
     path: '/cells/eu-1',
     control: {},
     steps: async (page) => {
-      await press('Drain the cell')(page)
-      await page.getByRole('dialog').getByText('What would happen').waitFor()
+      await press('Drain cell')(page)
+      await page.getByRole('dialog').getByText('Preview of changes').waitFor()
     },
   },
   {
     name: 'console-delete',
     path: acme,
     control: { long: true },
-    steps: change(/^Show more: /, 'Delete the workspace', /closed for good/),
+    steps: change(/^Show more: /, 'Delete workspace', /permanently deleted/),
   },
   { name: 'console-settings', path: '/', control: {}, steps: press(/^Signed in with token/) },
 ]

@@ -133,10 +133,10 @@ function facts(is: Control) {
   const moves: Migration[] = [
     move(1, {}),
     move(2, { phase: 'switching', behind: '3', switchedUs: ago(0) }),
-    move(0, { trouble: 'cell eu-1: the disk has less than 5% left; nothing is copied until there is more' }),
+    move(0, { trouble: 'cell eu-1: less than 5% of disk space is free; copying is paused until space is freed' }),
     move(4, { paused: true, maxBytesPerS: '5000000' }),
     move(5, { phase: 'moved', switchedUs: ago(22), endedUs: us(now - 22 * minute + 180), decidedUs: ago(22) }),
-    move(6, { phase: 'stayed', why: 'people would have waited for about 4 s, and may wait for 2 s', endedUs: ago(50) }),
+    move(6, { phase: 'stayed', why: 'the estimated write pause of 4 s exceeds the limit of 2 s', endedUs: ago(50) }),
   ]
   const convoys: Convoy[] = [
     { id: 'D1', cell: 'eu-2', actor: 'ann', begunUs: ago(9), workspaces: 42, moved: 31, atOnce: 2 },
@@ -148,7 +148,7 @@ function facts(is: Control) {
       endedUs: ago(200),
       workspaces: 5,
       moved: 3,
-      halted: 'cell us-2 has no room',
+      halted: 'cell us-2 is at capacity',
     },
   ]
   const verdicts: Verdict[] = cells.map((c, n) => ({
@@ -158,9 +158,9 @@ function facts(is: Control) {
     score: 0.9 - n / 5,
     reasons:
       c.region === 'us'
-        ? ['its data may not be in us']
+        ? ['data residency does not allow region us']
         : n === 1
-          ? ['it takes no new workspaces']
+          ? ['cell is cordoned']
           : ['45% full', 'in the home region'],
   }))
   const audit: AuditEntry[] = Array.from({ length: 50 }, (_, n) => ({
@@ -253,7 +253,7 @@ function answer(is: Control, nodes: readonly string[], call: string, asked: Body
       return {
         id: 'P1',
         cells: some(all.cells).map((c, n) => ({ cell: c.id, before: 0.5 + n / 3, after: 1 })),
-        moves: [{ workspace: 'W2', slug: 'team-3', from: 'eu-3', to: 'eu-1', why: 'eu-3 has most to do' }],
+        moves: [{ workspace: 'W2', slug: 'team-3', from: 'eu-3', to: 'eu-1', why: 'eu-3 has the highest load' }],
       }
     case 'StartConvoy':
       return {
@@ -306,9 +306,9 @@ export async function pretend(page: Page, is: Control, own: string, other: strin
       route.fulfill({ status, headers: { ...headers, 'Parley-Kind': kind }, json: { message } })
     if (call === 'ListRegions') looks++
     if (is.lost && looks > 1 && (isOwn || is.lost === 'all')) return route.abort()
-    if (is.out && call === 'GetSession') return refuse(401, 'unauthentic', 'nobody is signed in here')
+    if (is.out && call === 'GetSession') return refuse(401, 'unauthentic', 'not signed in')
     if (is.headless && !request.headers()['parley-consistency'] && !['GetStatus', 'ListPeers'].includes(call))
-      return refuse(503, 'unavailable', 'there is no leader now; try again')
+      return refuse(503, 'unavailable', 'the control plane has no leader; try again')
     const asked = (request.postDataJSON() ?? {}) as Body
     const json = call === 'GetStatus' && !isOwn ? { node: 'control-2' } : answer(is, [own, other], call, asked)
     return route.fulfill({ headers, json })

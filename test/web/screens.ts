@@ -34,7 +34,7 @@ export const screens: readonly Screen[] = [
   {
     name: 'sign-in',
     path: '/#in=W3.secret',
-    steps: (page) => page.getByRole('button', { name: /^Enter/ }).waitFor(),
+    steps: (page) => page.getByRole('button', { name: /^Sign in to/ }).waitFor(),
   },
   {
     name: 'sign-in-over',
@@ -81,7 +81,7 @@ export const screens: readonly Screen[] = [
   {
     name: 'search-nothing',
     path: `${general}?search=xyzzy`,
-    steps: (page) => page.getByText('Nothing found').waitFor(),
+    steps: (page) => page.getByText('No results').waitFor(),
   },
   {
     name: 'completion',

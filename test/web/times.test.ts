@@ -79,7 +79,7 @@ it('tells what the page does more than before', { timeout: 600_000 }, () =>
 )
 
 async function compare(): Promise<void> {
-  if (!unpack()) return console.log(`page times: there is no ${base} here to compare with`)
+  if (!unpack()) return console.log(`page times: base commit ${base} not found; skipping the comparison`)
   const before = { from: join(old, 'web/dist/chat'), times: [] as Times[] }
   const now = { from: join(root, 'web/dist/chat'), times: [] as Times[] }
   for (let n = 0; n <= rounds; n++)
@@ -89,7 +89,7 @@ async function compare(): Promise<void> {
     }
   const row = (what: keyof Times) =>
     [before, now].map(({ times }) => `${median(times.map((t) => t[what]))} ms`).join(' → ')
-  console.log(`page times beside ${base}: ${row('usable')} until it is usable, ${row('change')} for another channel`)
+  console.log(`page CPU time compared with ${base}: ${row('usable')} until usable, ${row('change')} per channel switch`)
 }
 
 function median(ms: number[]): string {

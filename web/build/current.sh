@@ -7,7 +7,7 @@ cd "$(dirname "$0")/.."
 npm run --silent build
 if [ -n "$(git status --porcelain -- dist)" ]; then
   git status --short -- dist
-  echo "web/dist is not what the sources make: run make web, and commit what it changes" >&2
+  echo "web/dist is out of date: run 'make web' and commit the result" >&2
   exit 1
 fi
 
@@ -16,6 +16,6 @@ trap 'rm -rf "$base"' EXIT
 commit=${BASE:-HEAD^}
 if git -C .. rev-parse -q --verify "$commit:web/dist" >/dev/null 2>&1; then
   git -C .. archive "$commit" web/dist | tar -x -C "$base"
-  echo "beside $(git rev-parse --short "$commit"):"
+  echo "compared with $(git rev-parse --short "$commit"):"
   node build/sizes.js "$base/web/dist"
 fi

@@ -26,10 +26,12 @@ for (const name of ['chat', 'console']) {
   const now = firstLoad(join(dist, name))
   if (!now) continue
   const before = base ? firstLoad(join(base, name)) : undefined
-  const grew = before ? `, ${now.gzip >= before.gzip ? '+' : ''}${now.gzip - before.gzip} bytes beside the base` : ''
+  const grew = before
+    ? `, ${now.gzip >= before.gzip ? '+' : ''}${now.gzip - before.gzip} bytes compared with the base`
+    : ''
   console.log(`${name.padEnd(8)} first load ${kb(now.gzip)} gzip, ${kb(now.brotli)} brotli${grew}`)
   if (now.gzip > limit) {
-    console.error(`${name}: the first load is above ${limit / 1000} KB: load parts of it when they are opened`)
+    console.error(`${name}: initial load exceeds ${limit / 1000} KB; lazy-load part of the bundle`)
     process.exitCode = 1
   }
 }

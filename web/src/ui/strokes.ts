@@ -27,6 +27,6 @@ function path(shape: string, a: Readonly<Record<string, string | number | undefi
       return `M${x + r} ${y}h${w}${turn(r, r)}v${h}${turn(-r, r)}h${-w}${turn(-r, -r)}v${-h}${turn(r, -r)}z`
     }
     default:
-      throw new Error(`no icon here had a ${shape} so far: say how it is drawn`)
+      throw new Error(`cannot draw icon: unsupported SVG shape ${shape}; add a case for it in strokes.ts`)
   }
 }

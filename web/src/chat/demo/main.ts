@@ -28,7 +28,8 @@ const states: Record<string, () => unknown> = {
   long: () => workspace?.createChannel({ name: long, topic: `${long.replaceAll('-', ' ')}. `.repeat(3) }),
   error: () => {
     const room = workspace?.open(workspace.channels[0]?.id ?? '') as Changeable<Timeline> | undefined
-    if (room) Object.defineProperties(room, { items: { value: [] }, problem: { value: 'no server answered in 10 s' } })
+    if (room)
+      Object.defineProperties(room, { items: { value: [] }, problem: { value: 'request timed out after 10 s' } })
   },
 }
 

@@ -93,7 +93,7 @@ export class Api {
 
   /** Asks one edge after the other until one has answered. */
   async call<T>(method: string, path: string, call: Call = {}): Promise<T> {
-    let last = new Trouble('offline', 'no server can be reached')
+    let last = new Trouble('offline', 'cannot reach the server; check your connection')
     for (let turn = 0; turn < triesMax; turn++) {
       const edge = this.edges.at(0)
       const headers = this.credentials(edge)
@@ -153,7 +153,7 @@ export class Api {
     const base = edge.replace(/^http/, 'ws')
     if (this.edges.isOwn(edge)) return `${base}/connect?resume=1&session=${encodeURIComponent(this.session)}`
     const headers = this.credentials(edge)
-    if (!headers) throw new Trouble('unavailable', 'there is no key for this edge yet')
+    if (!headers) throw new Trouble('unavailable', 'cannot fail over to this edge: no session key has been issued yet')
     const { ticket } = await ask<{ ticket: string }>(this.edges.ground, edge, 'POST', '/api/v1/tickets', {
       headers,
       body: {},
@@ -179,7 +179,7 @@ export async function ask<T>(ground: Ground, edge: string, method: string, path:
     })
     if (res.ok) return (res.status === 204 ? undefined : await res.json()) as T
   } catch {
-    const t = new Trouble('offline', 'no server can be reached')
+    const t = new Trouble('offline', 'cannot reach the server; check your connection')
     t.unknown = true
     throw t
   }

@@ -28,13 +28,13 @@ const sentences = [
   'I saw the same thing on staging, `GET /api/v1/unread` takes 40 ms there.',
   '```\nfunc main() {\n\tfmt.Println("hello")\n}\n```',
   '> Does anybody know who owns this?\nI do.',
-  'Look at <https://example.org/report?week=12|the report of last week>, page 3',
+  'See <https://example.org/report?week=12|last week’s report>, page 3',
   'Thanks :tada:',
   'שלום לכולם, אפשר להתחיל בעוד חמש דקות?',
   'Could <@U0001|bob> have a look at <#C0003|design>?',
-  'A longer one, as people write them when something has kept them busy for a day: first the cache was cold, then the ' +
-    'index was away for a minute, and in the end it was the clock of one machine that had been wrong since Tuesday. ' +
-    'None of it would have been seen without the new dashboards, so thanks to everybody who has helped with them.',
+  'Quick summary of yesterday’s incident: we first suspected a cold cache, then the one-minute outage of the ' +
+    'search index, but the root cause turned out to be clock skew on one host, which started on Tuesday. ' +
+    'We would never have caught it without the new dashboards, so thanks to everyone who helped build them.',
 ]
 
 class FakePerson implements T.Person {
@@ -174,7 +174,7 @@ class FakeTimeline implements T.Room, T.Thread {
       setTimeout(() => {
         if (text.startsWith('fail')) {
           m.state = 'failed'
-          m.problem = 'the text was refused'
+          m.problem = 'the server rejected the message'
         } else {
           m.id = id
           m.state = 'sent'
@@ -233,7 +233,7 @@ class FakeWorkspace implements T.Workspace {
           (i < channelNames.length ? '' : `-${Math.floor(i / channelNames.length) + 1}`),
         i % 5 === 4,
       )
-      c.topic = i % 3 === 0 ? 'What everybody should know' : ''
+      c.topic = i % 3 === 0 ? 'Team news and announcements' : ''
       c.memberCount = size.people - i
       for (let n = 0; n < size.messages; n++) {
         const author = people[(n * 7 + Math.floor(n / 3)) % people.length]!
@@ -291,7 +291,7 @@ class FakeWorkspace implements T.Workspace {
     let room = this.rooms.get(key)
     if (!room) {
       const c = this.channel(channelId)
-      if (!c) throw new FakeProblem('not_found', 'there is no such channel')
+      if (!c) throw new FakeProblem('not_found', 'channel not found')
       const root = c.all.find((m) => rootId && m.id === rootId)
       room = new FakeTimeline(this, c, root ? root.replies : c.all, root)
       this.rooms.set(key, room)
@@ -353,7 +353,7 @@ class FakeWorkspace implements T.Workspace {
   }) {
     await soon()
     if (this.all.some((c) => c.name === name))
-      throw new FakeProblem('conflict', `there is a channel ${name} already`, 'name')
+      throw new FakeProblem('conflict', `a channel named ${name} already exists`, 'name')
     const c = new FakeChannel(`C${String(this.all.length).padStart(4, '0')}`, name, isPrivate)
     c.topic = topic
     c.memberCount = 1
@@ -428,7 +428,7 @@ class FakeApp implements T.App {
   }
   async look(link: string): Promise<T.Invitation> {
     await soon()
-    if (!link.includes('.')) throw new FakeProblem('unauthentic', 'this link has been used, or is over')
+    if (!link.includes('.')) throw new FakeProblem('unauthentic', 'this link has expired or was already used')
     return {
       workspace: { id: 'W3', name: 'Initech' },
       person: { name: 'ann', displayName: 'Ann' },

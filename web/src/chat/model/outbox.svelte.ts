@@ -141,7 +141,7 @@ export class Outbox {
     const m = this.items.find((i) => i.key === r.id)
     try {
       if (r.tried && Date.now() - r.tried > rememberedMs) {
-        throw new Trouble('conflict', 'it is not known whether this was sent: look before you send it again')
+        throw new Trouble('conflict', 'this message may already have been sent; check the channel before retrying')
       }
       if (!r.tried) await this.keep.change([], () => ({ put: [['outbox', { ...r, tried: Date.now() } as Waiting]] }))
       const frame = { type: 'post', channel_id: r.channel, text: r.text, client_msg_id: r.id }

@@ -113,10 +113,10 @@ export class Stream {
   /** Says something and waits for the answer. What may have been done all the same is told by `unknown`. */
   ask(frame: Record<string, unknown>): Promise<Posted> {
     const line = this.#line
-    if (!line) return Promise.reject(new Trouble('offline', 'there is no connection'))
+    if (!line) return Promise.reject(new Trouble('offline', 'not connected to the server'))
     const id = String(++this.#ids)
     return new Promise<Posted>((resolve, reject) => {
-      const late = setTimeout(() => this.#answer(id, unknown('the server did not answer in time')), ackMax)
+      const late = setTimeout(() => this.#answer(id, unknown('timed out waiting for the server to respond')), ackMax)
       this.#waiting.set(id, {
         resolve: (p) => (clearTimeout(late), resolve(p)),
         reject: (t) => (clearTimeout(late), reject(t)),
@@ -196,7 +196,7 @@ export class Stream {
 
   /** Posts that had no answer may have been done. */
   #lose(): void {
-    for (const id of [...this.#waiting.keys()]) this.#answer(id, unknown('the connection broke'))
+    for (const id of [...this.#waiting.keys()]) this.#answer(id, unknown('connection lost before the server responded'))
   }
 
   #drop(line: Line): void {

@@ -65,6 +65,6 @@ export async function pass(ms: number): Promise<void> {
 
 export function first(app: AppModel): WorkspaceModel {
   const w = app.workspaces[0]
-  if (!w) throw new Error('nobody is signed in')
+  if (!w) throw new Error('the app has no signed-in workspace')
   return w
 }

@@ -54,7 +54,7 @@ export class Server {
 
   way(edge: string): Way {
     const w = this.ways.get(edge)
-    if (!w) throw new Error(`there is no edge ${edge}`)
+    if (!w) throw new Error(`unknown edge ${edge}`)
     return w
   }
 
@@ -65,7 +65,7 @@ export class Server {
 
   signIn(userId: string, id = `S-${userId}`): WireSession {
     const u = this.users.get(userId)
-    if (!u) throw new Error(`there is no ${userId}`)
+    if (!u) throw new Error(`unknown user ${userId}`)
     const ts = this.#ts()
     const s: WireSession = {
       id,
@@ -158,7 +158,7 @@ export class Server {
 
   #room(id: string): Room {
     const r = this.rooms.get(id)
-    if (!r) throw new Error(`there is no channel ${id}`)
+    if (!r) throw new Error(`unknown channel ${id}`)
     return r
   }
 
@@ -242,7 +242,7 @@ export class Server {
       return { workspace: { id: 'W1', name: 'Acme' }, user: this.users.get(String(body.link)), expires_ts: this.#ts() }
     if (what === 'sessions' && !id) return this.signIn(String(body.link))
     const userId = this.sessions.get(session ?? '')?.user.id
-    if (!userId) return { kind: 'unauthentic', detail: 'this session is over' }
+    if (!userId) return { kind: 'unauthentic', detail: 'session expired' }
     if (what === 'sessions' && method === 'DELETE') return (this.signOut(id), {})
     if (what === 'sessions') return { key: `key-${id}`, expires_ts: new Date(this.now() + 3_600_000).toISOString() }
     if (what === 'tickets') return { ticket: session }
@@ -253,7 +253,7 @@ export class Server {
     if (!id) return this.#channels(method, userId, q, body)
     const room = this.rooms.get(id)
     if (!room || (room.info.private && !room.members.has(userId)))
-      return { kind: 'not_found', detail: 'there is no such channel' }
+      return { kind: 'not_found', detail: 'channel not found' }
     if (!part) return this.#show(room, userId)
     if (part === 'join') return (this.join(id, userId), { rev: 1 })
     if (part === 'leave') return (this.leave(id, userId), { rev: 1 })
@@ -261,7 +261,7 @@ export class Server {
     if (!messageId) return page(room.messages, q)
     if (replies) return page(room.replies.get(messageId) ?? [], new URLSearchParams([['after', '0'], ...q]))
     return (
-      room.messages.find((m) => m.message_id === messageId) ?? { kind: 'not_found', detail: 'there is no such message' }
+      room.messages.find((m) => m.message_id === messageId) ?? { kind: 'not_found', detail: 'message not found' }
     )
   }
 
