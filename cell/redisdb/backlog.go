@@ -22,17 +22,17 @@ type backlog struct {
 	max  int
 	wake chan struct{} // holds one
 
-	mu      sync.Mutex
-	order   []*owed           // what waits; not those under way
-	pending map[owedKey]*owed // the same by key; empty while none had to wait longer
-	away    bool
+	mu          sync.Mutex
+	queue       []*backlogEntry              // what waits; not those under way
+	byKey       map[backlogKey]*backlogEntry // the same by key; empty while none had to wait longer
+	journalDown bool
 }
 
-// owedKey is one to one with a mark's key in this process's journal.
-type owedKey struct{ key, channel string }
+// backlogKey is one to one with a mark's key in this process's journal.
+type backlogKey struct{ key, channel string }
 
-// owed is a mark that the journal is to have.
-type owed struct {
+// backlogEntry is a mark that the journal is to have.
+type backlogEntry struct {
 	bucket  int
 	user    readstate.User
 	key     string // of the user's hash
@@ -40,124 +40,124 @@ type owed struct {
 	value   string // what is put, then what is stored
 	gen     *generation
 
-	done chan error   // nil when it was answered
-	more []chan error // of others for which it stands, too
-	kept bool         // acknowledged, so it must not be dropped
+	done   chan error   // nil when it was answered
+	merged []chan error // of others for which it stands, too
+	acked  bool         // acknowledged, so it must not be dropped
 }
 
 // Pace and bounds of the backlog.
 const (
-	appendAtOnce   = 4096
-	entryBytes     = 192             // room for one, of most
-	appendMax      = 2 * time.Second // then the journal counts as away
-	appendPauseMin = 100 * time.Millisecond
-	appendPauseMax = 5 * time.Second
+	appendBatchSize  = 4096
+	entryBytes       = 192             // room for one, of most
+	appendTimeout    = 2 * time.Second // then the journal counts as away
+	appendBackoffMin = 100 * time.Millisecond
+	appendBackoffMax = 5 * time.Second
 )
 
-func (b *backlog) init(s *readStateStore, most int) {
-	b.s, b.max, b.wake, b.pending = s, most, make(chan struct{}, 1), map[owedKey]*owed{}
+func (b *backlog) init(s *readStateStore, limit int) {
+	b.s, b.max, b.wake, b.byKey = s, limit, make(chan struct{}, 1), map[backlogKey]*backlogEntry{}
 }
 
 // add takes marks that were put. One that need not wait longer is appended as it is,
 // with others of its key: their order is that of their heights (R3).
-func (b *backlog) add(cs []*markCall) {
+func (b *backlog) add(cs []*putCall) {
 	b.mu.Lock()
 	for _, c := range cs {
-		o := &c.owed
-		first := b.pending[o.id()]
+		o := &c.backlogEntry
+		first := b.byKey[o.id()]
 		switch {
 		case first != nil:
-			first.absorb(o)
-		case len(b.order) >= b.max:
-			o.answer(later(problem.New(problem.Unavailable, "the journal of read state has been away for too long: no more marks are taken")))
+			first.merge(o)
+		case len(b.queue) >= b.max:
+			o.complete(withRetryAfter(problem.New(problem.Unavailable, "the journal of read state has been away for too long: no more marks are taken")))
 			continue
 		default:
 			b.push(o)
 			first = o
 		}
-		if b.away {
-			first.kept = true
-			first.answer(nil)
+		if b.journalDown {
+			first.acked = true
+			first.complete(nil)
 		}
 	}
-	b.s.d.metrics.pending.Set(float64(len(b.order)))
+	b.s.d.metrics.pending.Set(float64(len(b.queue)))
 	b.mu.Unlock()
-	poke(b.wake)
+	notify(b.wake)
 }
 
 // push has a mark wait. The caller holds mu.
-func (b *backlog) push(o *owed) {
-	b.order = append(b.order, o)
-	if b.away || len(b.pending) > 0 {
-		b.pending[o.id()] = o
+func (b *backlog) push(o *backlogEntry) {
+	b.queue = append(b.queue, o)
+	if b.journalDown || len(b.byKey) > 0 {
+		b.byKey[o.id()] = o
 	}
 }
 
-func (b *backlog) take() []*owed {
+func (b *backlog) nextBatch() []*backlogEntry {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	n := min(len(b.order), appendAtOnce)
-	os := b.order[:n:n]
-	b.order = b.order[n:]
-	if len(b.pending) > 0 {
+	n := min(len(b.queue), appendBatchSize)
+	os := b.queue[:n:n]
+	b.queue = b.queue[n:]
+	if len(b.byKey) > 0 {
 		for _, o := range os {
-			delete(b.pending, o.id())
+			delete(b.byKey, o.id())
 		}
 	}
-	b.s.d.metrics.pending.Set(float64(len(b.order)))
+	b.s.d.metrics.pending.Set(float64(len(b.queue)))
 	return os
 }
 
-// putBack has marks tried again before those that came later.
-func (b *backlog) putBack(os []*owed) {
+// requeue has marks tried again before those that came later.
+func (b *backlog) requeue(os []*backlogEntry) {
 	if len(os) == 0 {
 		return
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.index()
-	var first []*owed
+	b.compact()
+	var first []*backlogEntry
 	for _, o := range os {
-		if later := b.pending[o.id()]; later != nil {
-			later.absorb(o)
+		if newer := b.byKey[o.id()]; newer != nil {
+			newer.merge(o)
 			continue
 		}
-		b.pending[o.id()] = o
+		b.byKey[o.id()] = o
 		first = append(first, o)
 	}
-	b.order = append(first, b.order...)
-	b.s.d.metrics.pending.Set(float64(len(b.order)))
+	b.queue = append(first, b.queue...)
+	b.s.d.metrics.pending.Set(float64(len(b.queue)))
 }
 
-// index leaves one mark of each key, for now they may have to wait for long. The caller
+// compact leaves one mark of each key, for now they may have to wait for long. The caller
 // holds mu.
-func (b *backlog) index() {
-	if len(b.pending) == len(b.order) {
+func (b *backlog) compact() {
+	if len(b.byKey) == len(b.queue) {
 		return // they are one of each already
 	}
-	all := b.order
-	b.order = make([]*owed, 0, len(all))
-	clear(b.pending)
+	all := b.queue
+	b.queue = make([]*backlogEntry, 0, len(all))
+	clear(b.byKey)
 	for _, o := range all {
-		if first := b.pending[o.id()]; first != nil {
-			first.absorb(o)
+		if first := b.byKey[o.id()]; first != nil {
+			first.merge(o)
 			continue
 		}
-		b.pending[o.id()] = o
-		b.order = append(b.order, o)
+		b.byKey[o.id()] = o
+		b.queue = append(b.queue, o)
 	}
 }
 
-func (o *owed) id() owedKey { return owedKey{o.key, o.channel} }
+func (o *backlogEntry) id() backlogKey { return backlogKey{o.key, o.channel} }
 
-// absorb has a mark stand for another one of its key.
-func (o *owed) absorb(other *owed) {
+// merge has a mark stand for another one of its key.
+func (o *backlogEntry) merge(other *backlogEntry) {
 	if other.done != nil {
-		o.more = append(o.more, other.done)
+		o.merged = append(o.merged, other.done)
 	}
-	o.more = append(o.more, other.more...)
-	o.kept = o.kept || other.kept
-	switch value := joined(o.value, other.value); value {
+	o.merged = append(o.merged, other.merged...)
+	o.acked = o.acked || other.acked
+	switch value := mergeMarks(o.value, other.value); value {
 	case o.value:
 	case other.value:
 		o.value, o.gen = value, other.gen
@@ -166,12 +166,12 @@ func (o *owed) absorb(other *owed) {
 	}
 }
 
-func (o *owed) waits() bool { return o.done != nil || len(o.more) > 0 }
+func (o *backlogEntry) hasWaiters() bool { return o.done != nil || len(o.merged) > 0 }
 
-// answer answers all that wait. They may use the mark again at once.
-func (o *owed) answer(err error) {
-	done, more := o.done, o.more
-	o.done, o.more = nil, nil
+// complete answers all that wait. They may use the mark again at once.
+func (o *backlogEntry) complete(err error) {
+	done, more := o.done, o.merged
+	o.done, o.merged = nil, nil
 	if done != nil {
 		done <- err
 	}
@@ -182,8 +182,8 @@ func (o *owed) answer(err error) {
 
 // run takes marks to the journal until ctx ends.
 func (b *backlog) run(ctx context.Context) {
-	defer b.lastChance()
-	wait := appendPauseMin
+	defer b.flushOnClose()
+	wait := appendBackoffMin
 	for {
 		select {
 		case <-ctx.Done():
@@ -191,67 +191,67 @@ func (b *backlog) run(ctx context.Context) {
 		case <-b.wake:
 		}
 		for {
-			os := b.take()
+			os := b.nextBatch()
 			if len(os) == 0 {
 				break
 			}
 			if b.deliver(ctx, os) {
-				wait = appendPauseMin
+				wait = appendBackoffMin
 				continue
 			}
 			if sleep.For(ctx, wait) != nil {
 				return
 			}
-			wait = min(2*wait, appendPauseMax)
+			wait = min(2*wait, appendBackoffMax)
 		}
 	}
 }
 
 // deliver appends marks; false if it should be tried again later.
-func (b *backlog) deliver(ctx context.Context, os []*owed) bool {
+func (b *backlog) deliver(ctx context.Context, os []*backlogEntry) bool {
 	if err := b.append(ctx, os); err != nil {
-		b.isAway(os, err)
+		b.setJournalDown(os, err)
 		_, lost := b.verify(ctx, os)
-		b.again(ctx, lost)
-		b.putBack(os)
+		b.rewriteLost(ctx, lost)
+		b.requeue(os)
 		return false
 	}
 	b.mu.Lock()
-	b.away = false
+	b.journalDown = false
 	b.mu.Unlock()
 	unsure, lost := b.verify(ctx, os)
-	again := b.again(ctx, lost)
-	b.putBack(append(again, unsure...))
+	again := b.rewriteLost(ctx, lost)
+	b.requeue(append(again, unsure...))
 	return len(unsure) == 0 && len(lost) == 0
 }
 
-func (b *backlog) append(ctx context.Context, os []*owed) error {
-	ctx, cancel := context.WithTimeout(ctx, appendMax)
+func (b *backlog) append(ctx context.Context, os []*backlogEntry) error {
+	ctx, cancel := context.WithTimeout(ctx, appendTimeout)
 	defer cancel()
-	es, room := make([]readstate.Entry, len(os)), make([]byte, 0, len(os)*entryBytes)
+	es, buf := make([]readstate.Entry, len(os)), make([]byte, 0, len(os)*entryBytes)
 	for i, o := range os {
-		from := len(room)
-		room = appendMarkKey(room, o.user, topology.ChannelID(o.channel), b.s.process)
-		key := len(room)
-		room = append(room, o.value...)
-		es[i] = readstate.Entry{Key: room[from:key:key], Value: room[key:len(room):len(room)]}
+		from := len(buf)
+		buf = appendMarkKey(buf, o.user, topology.ChannelID(o.channel), b.s.process)
+		key := len(buf)
+		buf = append(buf, o.value...)
+		es[i] = readstate.Entry{Key: buf[from:key:key], Value: buf[key:len(buf):len(buf)]}
 	}
 	return b.s.journal.Append(ctx, es)
 }
 
-// isAway answers whom only the journal holds up.
-func (b *backlog) isAway(os []*owed, err error) {
+// setJournalDown answers whom only the journal holds up.
+func (b *backlog) setJournalDown(os []*backlogEntry, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if !b.away {
+	if !b.journalDown {
 		b.s.d.log.Warn("the journal of read state is away; marks are kept for it", "err", err)
 	}
-	b.away = true
-	for _, some := range [][]*owed{os, b.order} {
-		for _, o := range some {
+	b.journalDown = true
+	for _, entries := range [][]*backlogEntry{os, b.queue} {
+		for _, o := range entries {
 			if o.gen != nil {
-				o.kept = o.kept || o.waits()
-				o.answer(nil)
+				o.acked = o.acked || o.hasWaiters()
+				o.complete(nil)
 			}
 		}
 	}
@@ -259,45 +259,45 @@ func (b *backlog) isAway(os []*owed, err error) {
 
 // verify acknowledges marks whose generation is still there (R2). Unsure are those
 // whose server does not answer, lost those that Redis has not any more.
-func (b *backlog) verify(ctx context.Context, os []*owed) (unsure, lost []*owed) {
-	ctx, cancel := context.WithTimeout(ctx, answerMax)
+func (b *backlog) verify(ctx context.Context, os []*backlogEntry) (unsure, lost []*backlogEntry) {
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	var checks [readBuckets][]check
+	var checks [readBuckets][]generationCheck
 	p := b.s.d.client.Pipeline()
 	for _, o := range os {
-		if o.gen != nil && checkOf(checks[o.bucket], o.gen) == nil {
-			checks[o.bucket] = append(checks[o.bucket], check{o.gen, b.s.script(ctx, p, o.bucket, o.gen, gateOpen, opCheck, nil, nil)})
+		if o.gen != nil && findCheck(checks[o.bucket], o.gen) == nil {
+			checks[o.bucket] = append(checks[o.bucket], generationCheck{o.gen, b.s.script(ctx, p, o.bucket, o.gen, gateOpen, opCheck, nil, nil)})
 		}
 	}
 	_, _ = p.Exec(ctx) // each has its error
 	for _, o := range os {
 		var err error
 		if o.gen != nil {
-			err = checkOf(checks[o.bucket], o.gen).Err()
+			err = findCheck(checks[o.bucket], o.gen).Err()
 		}
 		switch {
 		case o.gen == nil:
 			lost = append(lost, o)
-		case isLost(err):
-			b.s.gates.lost(o.bucket, o.gen)
+		case isGenerationLost(err):
+			b.s.gates.invalidate(o.bucket, o.gen)
 			o.gen = nil
 			lost = append(lost, o)
 		case err != nil:
 			unsure = append(unsure, o)
 		default:
-			o.answer(nil)
+			o.complete(nil)
 		}
 	}
 	return unsure, lost
 }
 
-// check asks whether a generation is still there.
-type check struct {
+// generationCheck asks whether a generation is still there.
+type generationCheck struct {
 	gen *generation
 	cmd *redis.Cmd
 }
 
-func checkOf(checks []check, gen *generation) *redis.Cmd {
+func findCheck(checks []generationCheck, gen *generation) *redis.Cmd {
 	for _, c := range checks {
 		if c.gen == gen {
 			return c.cmd
@@ -306,38 +306,38 @@ func checkOf(checks []check, gen *generation) *redis.Cmd {
 	return nil
 }
 
-// again puts marks into the present generation, as far as it is there. The others
+// rewriteLost puts marks into the present generation, as far as it is there. The others
 // keep none, and are put the next time.
-func (b *backlog) again(ctx context.Context, lost []*owed) []*owed {
-	ctx, cancel := context.WithTimeout(ctx, answerMax)
+func (b *backlog) rewriteLost(ctx context.Context, lost []*backlogEntry) []*backlogEntry {
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	for _, o := range lost {
-		gen := b.s.gates.present(o.bucket)
+		gen := b.s.gates.current(o.bucket)
 		if gen == nil {
 			continue
 		}
 		cmd := b.s.script(ctx, b.s.d.client, o.bucket, gen, gateOpen, opPut, []string{o.key}, []any{o.channel, o.value})
-		if isLost(cmd.Err()) {
-			b.s.gates.lost(o.bucket, gen)
+		if isGenerationLost(cmd.Err()) {
+			b.s.gates.invalidate(o.bucket, gen)
 		}
-		if stored(cmd, 1, func(_ int, value string) { o.value = value }) == nil {
+		if parsePutReply(cmd, 1, func(_ int, value string) { o.value = value }) == nil {
 			o.gen = gen
 		}
 	}
 	return lost
 }
 
-// lastChance tries once more to have the journal take what waits.
-func (b *backlog) lastChance() {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(b.s.d.ctx), appendMax)
+// flushOnClose tries once more to have the journal take what waits.
+func (b *backlog) flushOnClose() {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(b.s.d.ctx), appendTimeout)
 	defer cancel()
-	for os := b.take(); len(os) > 0; os = b.take() {
+	for os := b.nextBatch(); len(os) > 0; os = b.nextBatch() {
 		if err := b.append(ctx, os); err != nil {
 			b.s.d.log.Error("marks did not reach the journal of read state: they are in Redis only", "marks", len(os), "err", err)
 			return
 		}
 		for _, o := range os {
-			o.answer(nil)
+			o.complete(nil)
 		}
 	}
 }

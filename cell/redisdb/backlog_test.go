@@ -18,7 +18,7 @@ func TestBacklog_R3_TheHighestIsLast(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := newBacklogMachine(t)
 		t.Repeat(rapid.StateMachineActions(m))
-		for len(m.b.order) > 0 {
+		for len(m.b.queue) > 0 {
 			m.Append(t)
 		}
 		m.Check(t)
@@ -34,7 +34,7 @@ func TestBacklog_R3_TheHighestIsLast(t *testing.T) {
 type backlogMachine struct {
 	b       backlog
 	gen     *generation
-	waiting map[*markCall]chan error
+	waiting map[*putCall]chan error
 	put     map[string]readstate.Mark // by key in the journal, as all here
 	acked   map[string]string
 	journal map[string]string
@@ -42,20 +42,20 @@ type backlogMachine struct {
 
 func newBacklogMachine(t *rapid.T) *backlogMachine {
 	m := &backlogMachine{
-		gen: newGeneration("g"), waiting: map[*markCall]chan error{}, put: map[string]readstate.Mark{},
+		gen: newGeneration("g"), waiting: map[*putCall]chan error{}, put: map[string]readstate.Mark{},
 		acked: map[string]string{}, journal: map[string]string{},
 	}
 	none, err := newMetrics(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.b.init(&readStateStore{d: &DB{metrics: none, log: slog.New(slog.DiscardHandler)}}, pendingLow)
+	m.b.init(&readStateStore{d: &DB{metrics: none, log: slog.New(slog.DiscardHandler)}}, minBacklogSize)
 	return m
 }
 
 // Put has marks of some keys put, each higher than its key's last.
 func (m *backlogMachine) Put(t *rapid.T) {
-	var cs []*markCall
+	var cs []*putCall
 	for range rapid.IntRange(1, 5).Draw(t, "marks") {
 		key := "k" + strconv.Itoa(rapid.IntRange(0, 3).Draw(t, "key"))
 		mark := m.put[key]
@@ -64,16 +64,16 @@ func (m *backlogMachine) Put(t *rapid.T) {
 		}
 		m.put[key] = mark
 		value, done := encodeMark(mark), make(chan error, 1)
-		c := &markCall{stored: value, owed: owed{key: key, value: value, gen: m.gen, done: done}}
+		c := &putCall{stored: value, backlogEntry: backlogEntry{key: key, value: value, gen: m.gen, done: done}}
 		m.waiting[c] = done
 		cs = append(cs, c)
 	}
 	m.b.add(cs)
 }
 
-// take has the next marks reach the journal.
-func (m *backlogMachine) take() []*owed {
-	os := m.b.take()
+// nextBatch has the next marks reach the journal.
+func (m *backlogMachine) nextBatch() []*backlogEntry {
+	os := m.b.nextBatch()
 	for _, o := range os {
 		m.journal[o.key] = o.value
 	}
@@ -82,28 +82,28 @@ func (m *backlogMachine) take() []*owed {
 
 // Append has the journal take what waits.
 func (m *backlogMachine) Append(*rapid.T) {
-	for _, o := range m.take() {
-		m.b.away = false
-		o.answer(nil)
+	for _, o := range m.nextBatch() {
+		m.b.journalDown = false
+		o.complete(nil)
 	}
 }
 
 // AppendUnsure has the journal take it, and Redis not say that it still has it.
-func (m *backlogMachine) AppendUnsure(*rapid.T) { m.b.putBack(m.take()) }
+func (m *backlogMachine) AppendUnsure(*rapid.T) { m.b.requeue(m.nextBatch()) }
 
 // JournalAway has it not take what waits.
 func (m *backlogMachine) JournalAway(*rapid.T) {
-	if os := m.b.take(); len(os) > 0 {
-		m.b.isAway(os, errors.New("away"))
-		m.b.putBack(os)
+	if os := m.b.nextBatch(); len(os) > 0 {
+		m.b.setJournalDown(os, errors.New("away"))
+		m.b.requeue(os)
 	}
 }
 
 // JournalAwayInDoubt has it take what waits, and not say so.
 func (m *backlogMachine) JournalAwayInDoubt(*rapid.T) {
-	if os := m.take(); len(os) > 0 {
-		m.b.isAway(os, errors.New("no answer"))
-		m.b.putBack(os)
+	if os := m.nextBatch(); len(os) > 0 {
+		m.b.setJournalDown(os, errors.New("no answer"))
+		m.b.requeue(os)
 	}
 }
 
@@ -121,7 +121,7 @@ func (m *backlogMachine) Check(t *rapid.T) {
 		}
 	}
 	owes := map[string]string{}
-	for _, o := range m.b.order {
+	for _, o := range m.b.queue {
 		owes[o.key] = max(owes[o.key], o.value)
 	}
 	for key, value := range m.acked {
@@ -129,10 +129,10 @@ func (m *backlogMachine) Check(t *rapid.T) {
 			t.Fatalf("%s: acknowledged was %s, the journal has %q and is owed %q", key, value, m.journal[key], owes[key])
 		}
 	}
-	if n := len(m.b.pending); n != 0 && n != len(m.b.order) {
-		t.Fatalf("%d of %d are found by key", n, len(m.b.order))
+	if n := len(m.b.byKey); n != 0 && n != len(m.b.queue) {
+		t.Fatalf("%d of %d are found by key", n, len(m.b.queue))
 	}
-	if len(m.b.order) == 0 && len(m.waiting) > 0 {
+	if len(m.b.queue) == 0 && len(m.waiting) > 0 {
 		t.Fatalf("%d calls are forgotten", len(m.waiting))
 	}
 }

@@ -134,8 +134,8 @@ type rawCall struct {
 
 func newRawMarks(b *testing.B, d *DB, cfg Config) *rawMarks {
 	b.Helper()
-	r := &rawMarks{client: redis.NewClient(d.access.options(cfg.Addrs[0])), prefix: "{" + cfg.KeyPrefix + ":raw}m:1:1:W"}
-	for range lanesEach {
+	r := &rawMarks{client: redis.NewClient(d.connector.options(cfg.Addrs[0])), prefix: "{" + cfg.KeyPrefix + ":raw}m:1:1:W"}
+	for range queuesPerServer {
 		r.lanes = append(r.lanes, &rawLane{client: r.client})
 	}
 	b.Cleanup(func() {
@@ -168,7 +168,7 @@ func (l *rawLane) run() {
 	ctx := context.Background()
 	for {
 		l.mu.Lock()
-		n := min(len(l.queue), laneAtOnce)
+		n := min(len(l.queue), writeBatchSize)
 		if n == 0 {
 			l.busy, l.queue = false, nil
 			l.mu.Unlock()

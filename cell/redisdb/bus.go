@@ -17,8 +17,8 @@ import (
 // subscribed to again with some hundred commands.
 const busBuckets = 1024
 
-// followMax is how long a Follow waits for the server.
-const followMax = time.Second
+// followTimeout is how long a Follow waits for the server.
+const followTimeout = time.Second
 
 // Bus is the cell's router over sharded pub-sub. A process has one connection per
 // node to hear, and subscribes to a topic once, however many follow it; what
@@ -31,7 +31,7 @@ const followMax = time.Second
 // Lock order: an attachment's, then the bus's, then an outbox's.
 type Bus struct {
 	d       *DB
-	buckets bucketed
+	buckets bucketSet
 	local   *router.Local
 	routes  atomic.Pointer[[]*node] // by bucket; nil = nobody has it
 
@@ -48,38 +48,38 @@ type topic struct {
 	bucket        int
 	node          *node // nil while nobody has its slot
 
-	refs       int           // attachments that follow it
-	subscribed bool          // the last command about it was to subscribe
-	unanswered int           // commands about it that are under way
-	restore    bool          // it is among those subscribed to again after a break
-	owed       bool          // Lost is due when it is subscribed to (B2)
-	on         chan struct{} // closed when it is subscribed to, or can't be now
-	live       bool          // it is subscribed to
+	refs        int           // attachments that follow it
+	subscribed  bool          // the last command about it was to subscribe
+	inFlight    int           // commands about it that are under way
+	restore     bool          // it is among those subscribed to again after a break
+	lostPending bool          // Lost is due when it is subscribed to (B2)
+	ready       chan struct{} // closed when it is subscribed to, or can't be now
+	live        bool          // it is subscribed to
 }
 
 func newBus(d *DB) *Bus {
 	return &Bus{
-		d: d, buckets: newBuckets(d.access.KeyPrefix+":t", busBuckets),
-		local: router.NewLocal(router.LocalConfig{QueueMax: d.access.QueueMax}),
+		d: d, buckets: newBuckets(d.connector.KeyPrefix+":t", busBuckets),
+		local: router.NewLocal(router.LocalConfig{QueueMax: d.connector.QueueMax}),
 		nodes: map[string]*node{}, topics: map[string]*topic{},
 	}
 }
 
-// place is a topic's bucket and name in Redis: what belongs to one channel or user
+// locate is a topic's bucket and name in Redis: what belongs to one channel or user
 // has one hash tag.
-func (b *Bus) place(name string) (bucket int, channel string) {
+func (b *Bus) locate(name string) (bucket int, channel string) {
 	of := name
 	if kind, rest, ok := strings.Cut(name, ":"); ok {
 		id, _, _ := strings.Cut(rest, ":")
 		of = kind + ":" + id
 	}
-	bucket = b.buckets.of(of)
+	bucket = b.buckets.forName(of)
 	return bucket, b.buckets.tags[bucket] + name
 }
 
 // Publish implements router.Bus.
 func (b *Bus) Publish(name string, payload []byte) {
-	bucket, channel := b.place(name)
+	bucket, channel := b.locate(name)
 	n := (*b.routes.Load())[bucket]
 	if n == nil || !n.out.push(item{channel: channel, payload: payload}) {
 		b.d.metrics.dropped.Inc()
@@ -112,10 +112,10 @@ func (a *attachment) Follow(name string) {
 	if !known {
 		a.topics[name] = struct{}{}
 		a.local.Follow(name)
-		a.bus.hold(name)
+		a.bus.retain(name)
 	}
 	a.mu.Unlock()
-	a.bus.await(name)
+	a.bus.awaitSubscription(name)
 }
 
 // Unfollow implements router.Attachment.
@@ -142,49 +142,49 @@ func (a *attachment) Close() {
 	}
 }
 
-// hold notes that one more follows a topic.
-func (b *Bus) hold(name string) {
-	bucket, channel := b.place(name)
+// retain notes that one more follows a topic.
+func (b *Bus) retain(name string) {
+	bucket, channel := b.locate(name)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	t := b.topics[channel]
 	if t == nil {
-		t = &topic{name: name, channel: channel, bucket: bucket, on: make(chan struct{}), node: (*b.routes.Load())[bucket]}
+		t = &topic{name: name, channel: channel, bucket: bucket, ready: make(chan struct{}), node: (*b.routes.Load())[bucket]}
 		b.topics[channel] = t
 	}
 	t.refs++
 }
 
 func (b *Bus) release(name string) {
-	_, channel := b.place(name)
+	_, channel := b.locate(name)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if t := b.topics[channel]; t != nil {
 		t.refs--
-		b.look(t)
+		b.reconcile(t)
 	}
 }
 
-// look has a topic's node do what its followers want. The caller holds mu.
-func (b *Bus) look(t *topic) {
+// reconcile has a topic's node do what its followers want. The caller holds mu.
+func (b *Bus) reconcile(t *topic) {
 	switch {
 	case t.node != nil:
-		t.node.note(t)
+		t.node.markDirty(t)
 	case t.refs == 0:
 		delete(b.topics, t.channel)
 	}
 }
 
-// await has a topic subscribed to and waits until it is. Without a server it does
+// awaitSubscription has a topic subscribed to and waits until it is. Without a server it does
 // not wait, and after a server has let one wait in vain nobody else does: Lost
 // comes later (B2).
-func (b *Bus) await(name string) {
-	bucket, channel := b.place(name)
-	if n := (*b.routes.Load())[bucket]; n != nil && n.waitsFor(channel) {
+func (b *Bus) awaitSubscription(name string) {
+	bucket, channel := b.locate(name)
+	if n := (*b.routes.Load())[bucket]; n != nil && n.needsSubscribe(channel) {
 		// What was published here before the Follow goes first: it is not meant.
 		sent := make(chan struct{})
 		if n.out.push(item{sent: sent}) {
-			within(sent, followMax)
+			waitClosed(sent, followTimeout)
 		}
 	}
 	b.mu.Lock()
@@ -193,11 +193,11 @@ func (b *Bus) await(name string) {
 		b.mu.Unlock()
 		return
 	}
-	b.look(t)
-	n, on := t.node, t.on
+	b.reconcile(t)
+	n, on := t.node, t.ready
 	switch {
 	case n == nil || !n.up || n.stuck:
-		t.owed = true
+		t.lostPending = true
 		b.mu.Unlock()
 		return
 	case t.live:
@@ -205,18 +205,18 @@ func (b *Bus) await(name string) {
 		return
 	}
 	b.mu.Unlock()
-	if within(on, followMax) {
+	if waitClosed(on, followTimeout) {
 		return
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !t.live {
-		t.owed, n.stuck = true, true
+		t.lostPending, n.stuck = true, true
 	}
 }
 
-// within waits for c to be closed, but not for longer than limit.
-func within(c <-chan struct{}, limit time.Duration) bool {
+// waitClosed waits for c to be closed, but not for longer than limit.
+func waitClosed(c <-chan struct{}, limit time.Duration) bool {
 	t := time.NewTimer(limit)
 	defer t.Stop()
 	select {
@@ -231,12 +231,12 @@ func within(c <-chan struct{}, limit time.Duration) bool {
 func (b *Bus) start(l *layout) {
 	routes := make([]*node, busBuckets)
 	b.routes.Store(&routes)
-	b.relayout(l)
+	b.applyLayout(l)
 }
 
-// relayout takes a new layout. A topic whose slot has moved counts as lost, and a
+// applyLayout takes a new layout. A topic whose slot has moved counts as lost, and a
 // node that has less than before is connected to anew.
-func (b *Bus) relayout(l *layout) {
+func (b *Bus) applyLayout(l *layout) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.stopping {
@@ -252,7 +252,7 @@ func (b *Bus) relayout(l *layout) {
 	for i := range routes {
 		routes[i] = b.nodes[l.node(b.buckets.slots[i])]
 		if old[i] != nil && old[i] != routes[i] {
-			old[i].anew()
+			old[i].requestReconnect()
 		}
 	}
 	b.routes.Store(&routes)
@@ -260,7 +260,7 @@ func (b *Bus) relayout(l *layout) {
 		if to := routes[t.bucket]; to != t.node {
 			t.node = to
 			t.reset()
-			b.look(t)
+			b.reconcile(t)
 		}
 	}
 	for addr, n := range b.nodes {
@@ -274,20 +274,20 @@ func (b *Bus) relayout(l *layout) {
 // reset is for a topic whose subscription is gone. The caller holds the bus's mu.
 func (t *topic) reset() {
 	if !t.live {
-		close(t.on) // nobody waits for what can't come now
+		close(t.ready) // nobody waits for what can't come now
 	}
-	t.on = make(chan struct{})
-	t.subscribed, t.unanswered, t.restore, t.live, t.owed = false, 0, false, false, true
+	t.ready = make(chan struct{})
+	t.subscribed, t.inFlight, t.restore, t.live, t.lostPending = false, 0, false, false, true
 }
 
-// ready waits until all nodes are heard, or limit has passed.
-func (b *Bus) ready(limit time.Duration) bool {
+// waitReady waits until all nodes are heard, or limit has passed.
+func (b *Bus) waitReady(limit time.Duration) bool {
 	until := time.Now().Add(limit)
 	b.mu.Lock()
 	nodes := slices.Collect(maps.Values(b.nodes))
 	b.mu.Unlock()
 	for _, n := range nodes {
-		if !within(n.ready, time.Until(until)) {
+		if !waitClosed(n.ready, time.Until(until)) {
 			return false
 		}
 	}
@@ -306,10 +306,10 @@ func (b *Bus) close() {
 func (b *Bus) newNode(addr string) *node {
 	ctx, stop := context.WithCancel(b.d.ctx)
 	n := &node{
-		bus: b, addr: addr, stop: stop, wake: make(chan struct{}, 1), again: make(chan struct{}, 1), ready: make(chan struct{}), dirty: map[*topic]struct{}{},
-		out: outbox{max: b.d.access.QueueMax, metrics: b.d.metrics, doubt: b.d.doubt, wake: make(chan struct{}, 1)},
+		bus: b, addr: addr, stop: stop, wake: make(chan struct{}, 1), reconnect: make(chan struct{}, 1), ready: make(chan struct{}), dirty: map[*topic]struct{}{},
+		out: publishQueue{max: b.d.connector.QueueMax, metrics: b.d.metrics, requestRefresh: b.d.requestRefresh, wake: make(chan struct{}, 1)},
 	}
-	b.d.work.Go(func() { n.hear(ctx) })
-	b.d.work.Go(func() { n.send(ctx) })
+	b.d.work.Go(func() { n.subscribeLoop(ctx) })
+	b.d.work.Go(func() { n.publishLoop(ctx) })
 	return n
 }

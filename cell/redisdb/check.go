@@ -20,7 +20,7 @@ const versionMin = 7
 // Check connects to the servers of a config, changes nothing, and says all that
 // is wrong: the address, what, and how to mend it.
 func Check(ctx context.Context, cfg Config) error {
-	a, err := accessTo(cfg)
+	a, err := newConnector(cfg)
 	if err != nil {
 		return err
 	}
@@ -29,14 +29,14 @@ func Check(ctx context.Context, cfg Config) error {
 }
 
 // check finds the mode and the nodes, and looks at each of them.
-func (a access) check(ctx context.Context) (string, *layout, error) {
+func (a connector) check(ctx context.Context) (string, *layout, error) {
 	mode, err := a.findMode(ctx)
 	if err != nil {
 		return "", nil, err
 	}
 	l, err := a.findLayout(ctx, mode, nil)
 	if err != nil {
-		return "", nil, a.explain(strings.Join(a.Addrs, ", "), err)
+		return "", nil, a.diagnose(strings.Join(a.Addrs, ", "), err)
 	}
 	var faults []error
 	if mode == modeCluster {
@@ -48,13 +48,13 @@ func (a access) check(ctx context.Context) (string, *layout, error) {
 	if err := errors.Join(faults...); err != nil {
 		return "", nil, err
 	}
-	return mode, l, a.checkRights(ctx, mode)
+	return mode, l, a.checkPermissions(ctx, mode)
 }
 
-// checkRights does what we may have to do with keys and topics, by a name that
+// checkPermissions does what we may have to do with keys and topics, by a name that
 // nothing has: what is taken away was not there, and nobody hears what is said.
-func (a access) checkRights(ctx context.Context, mode string) error {
-	ctx, cancel := context.WithTimeout(ctx, dialMax+answerMax)
+func (a connector) checkPermissions(ctx context.Context, mode string) error {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout+commandTimeout)
 	defer cancel()
 	c := a.client(mode)
 	defer c.Close() //nolint:errcheck // a connection for two questions
@@ -64,7 +64,7 @@ func (a access) checkRights(ctx context.Context, mode string) error {
 		err = c.SPublish(ctx, name, "").Err()
 	}
 	if err != nil && redis.IsPermissionError(err) { // all else, such as no memory left, is no reason not to start
-		return a.explain(strings.Join(a.Addrs, ", "), err)
+		return a.diagnose(strings.Join(a.Addrs, ", "), err)
 	}
 	return nil
 }
@@ -84,7 +84,7 @@ func (l *layout) checkSlots(addrs []string) error {
 }
 
 // findMode asks the first server that answers what it is.
-func (a access) findMode(ctx context.Context) (string, error) {
+func (a connector) findMode(ctx context.Context) (string, error) {
 	if a.Mode != modeAuto {
 		return a.Mode, nil
 	}
@@ -92,7 +92,7 @@ func (a access) findMode(ctx context.Context) (string, error) {
 	for _, addr := range a.Addrs {
 		in, err := a.info(ctx, addr)
 		if err != nil {
-			faults = append(faults, a.explain(addr, err))
+			faults = append(faults, a.diagnose(addr, err))
 			continue
 		}
 		switch in["redis_mode"] {
@@ -115,8 +115,8 @@ func (a access) findMode(ctx context.Context) (string, error) {
 
 // info is what a server says of itself. It may be a sentinel, which has no such
 // user.
-func (a access) info(ctx context.Context, addr string) (map[string]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialMax+answerMax)
+func (a connector) info(ctx context.Context, addr string) (map[string]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout+commandTimeout)
 	defer cancel()
 	c := redis.NewClient(a.options(addr))
 	defer c.Close() //nolint:errcheck // a connection for one question
@@ -133,10 +133,10 @@ func (a access) info(ctx context.Context, addr string) (map[string]string, error
 	return out, nil
 }
 
-func (a access) checkNode(ctx context.Context, mode, addr string) error {
+func (a connector) checkNode(ctx context.Context, mode, addr string) error {
 	in, err := a.info(ctx, addr)
 	if err != nil {
-		return a.explain(addr, err)
+		return a.diagnose(addr, err)
 	}
 	var faults []error
 	fault := func(format string, args ...any) {
@@ -169,14 +169,14 @@ func (a access) checkNode(ctx context.Context, mode, addr string) error {
 	return errors.Join(faults...)
 }
 
-func (a access) checkCluster(ctx context.Context, addr string) error {
-	ctx, cancel := context.WithTimeout(ctx, dialMax+answerMax)
+func (a connector) checkCluster(ctx context.Context, addr string) error {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout+commandTimeout)
 	defer cancel()
 	c := redis.NewClient(a.options(addr))
 	defer c.Close() //nolint:errcheck // a connection for one question
 	text, err := c.ClusterInfo(ctx).Result()
 	if err != nil {
-		return a.explain(addr, err)
+		return a.diagnose(addr, err)
 	}
 	if !strings.Contains(text, "cluster_state:ok") {
 		return problem.New(problem.Unavailable, "redis %s: the cluster is not in order (cluster_state is not ok): see redis-cli --cluster check", addr)
@@ -184,8 +184,8 @@ func (a access) checkCluster(ctx context.Context, addr string) error {
 	return nil
 }
 
-// explain says in an operator's words why a server can't be used.
-func (a access) explain(addr string, err error) error {
+// diagnose says in an operator's words why a server can't be used.
+func (a connector) diagnose(addr string, err error) error {
 	if p, ok := errors.AsType[*problem.Error](err); ok && p.Cause == nil {
 		return err
 	}
@@ -193,7 +193,7 @@ func (a access) explain(addr string, err error) error {
 	if user == "" {
 		user = "default"
 	}
-	answered, isAnswer := errors.AsType[redis.Error](err)
+	reply, isReply := errors.AsType[redis.Error](err)
 	var cert *tls.CertificateVerificationError
 	switch text := err.Error(); {
 	case errors.As(err, &cert):
@@ -202,14 +202,14 @@ func (a access) explain(addr string, err error) error {
 		return problem.Wrap(err, problem.Invalid, "redis %s: it does not speak TLS: leave redis.ca_file out, or name its tls-port", addr)
 	case strings.Contains(text, "remote error: tls:"):
 		return problem.Wrap(err, problem.Invalid, "redis %s: it refuses TLS with us (%v): mend redis.cert_file and key_file", addr, err)
-	case !isAnswer && strings.Contains(text, "redis: can't parse"), strings.Contains(text, "invalid reply"):
+	case !isReply && strings.Contains(text, "redis: can't parse"), strings.Contains(text, "invalid reply"):
 		return problem.Wrap(err, problem.Unsupported, "redis %s: what answers there is not Redis: mend redis.addrs", addr)
-	case isAnswer && (redis.HasErrorPrefix(answered, "WRONGPASS") || redis.HasErrorPrefix(answered, "NOAUTH") || strings.Contains(text, "AUTH")):
-		return problem.Wrap(err, problem.Denied, "redis %s: user %s is refused (%v): mend redis.username and password_file", addr, user, answered)
-	case isAnswer && redis.HasErrorPrefix(answered, "NOPERM"):
-		return problem.Wrap(err, problem.Denied, "redis %s: user %s may not do what is needed (%v): give it +@all, ~{%s:* and &{%s:*", addr, user, answered, a.KeyPrefix, a.KeyPrefix)
-	case isAnswer:
-		return problem.Wrap(err, problem.Unavailable, "redis %s: it refuses: %v", addr, answered)
+	case isReply && (redis.HasErrorPrefix(reply, "WRONGPASS") || redis.HasErrorPrefix(reply, "NOAUTH") || strings.Contains(text, "AUTH")):
+		return problem.Wrap(err, problem.Denied, "redis %s: user %s is refused (%v): mend redis.username and password_file", addr, user, reply)
+	case isReply && redis.HasErrorPrefix(reply, "NOPERM"):
+		return problem.Wrap(err, problem.Denied, "redis %s: user %s may not do what is needed (%v): give it +@all, ~{%s:* and &{%s:*", addr, user, reply, a.KeyPrefix, a.KeyPrefix)
+	case isReply:
+		return problem.Wrap(err, problem.Unavailable, "redis %s: it refuses: %v", addr, reply)
 	case errors.Is(err, io.EOF), strings.Contains(text, "connection reset"):
 		return problem.Wrap(err, problem.Unavailable, "redis %s: it hangs up on the first command: set redis.ca_file if it asks for TLS, or mend redis.addrs if it is no Redis", addr)
 	case errors.Is(err, context.DeadlineExceeded):

@@ -63,13 +63,13 @@ const (
 // Waits. A server that is slow by half a second still works; one that is silent
 // for two is away.
 const (
-	dialMax    = time.Second
-	answerMax  = 2 * time.Second
-	prefixMax  = 64
-	queueLow   = 64
-	queueHigh  = 1_000_000
-	pendingLow = 1_000
-	pendingTop = 10_000_000
+	dialTimeout    = time.Second
+	commandTimeout = 2 * time.Second
+	prefixMax      = 64
+	minQueueSize   = 64
+	maxQueueSize   = 1_000_000
+	minBacklogSize = 1_000
+	maxBacklogSize = 10_000_000
 )
 
 func (c Config) withDefaults() Config {
@@ -112,8 +112,8 @@ func (c Config) Validate() error {
 	check(c.CAFile != "" || (c.CertFile == "" && c.KeyFile == ""), "ca_file", "must be named, too, when cert_file is: it turns TLS on")
 	check((c.CertFile == "") == (c.KeyFile == ""), "cert_file", "and key_file go together")
 	check(c.Username == "" || c.PasswordFile != "", "password_file", "must be named for user %q", c.Username)
-	check(c.QueueMax >= queueLow && c.QueueMax <= queueHigh, "queue_max", "must be %d to %d, not %d", queueLow, queueHigh, c.QueueMax)
-	check(c.PendingMax >= pendingLow && c.PendingMax <= pendingTop, "pending_max", "must be %d to %d, not %d", pendingLow, pendingTop, c.PendingMax)
+	check(c.QueueMax >= minQueueSize && c.QueueMax <= maxQueueSize, "queue_max", "must be %d to %d, not %d", minQueueSize, maxQueueSize, c.QueueMax)
+	check(c.PendingMax >= minBacklogSize && c.PendingMax <= maxBacklogSize, "pending_max", "must be %d to %d, not %d", minBacklogSize, maxBacklogSize, c.PendingMax)
 	return errors.Join(faults...)
 }
 
@@ -124,23 +124,23 @@ func validPrefix(p string) bool {
 	return p != "" && len(p) <= prefixMax && strings.IndexFunc(p, func(r rune) bool { return !ok(r) }) < 0
 }
 
-// access is how connections are made: what the files hold that the config names.
-type access struct {
+// connector is how connections are made: what the files hold that the config names.
+type connector struct {
 	Config
-	password string
-	sentinel string // the sentinels' password
-	dialer   *detour.Dialer
+	password         string
+	sentinelPassword string // the sentinels' password
+	dialer           *detour.Dialer
 }
 
-// accessTo is no method: who imports a type compiles all that its methods name, and here that
+// newConnector is no method: who imports a type compiles all that its methods name, and here that
 // is the client library, with 6,000 functions.
-func accessTo(c Config) (access, error) {
-	quiet()
+func newConnector(c Config) (connector, error) {
+	disableClientLog()
 	c = c.withDefaults()
 	if err := c.Validate(); err != nil {
-		return access{}, err
+		return connector{}, err
 	}
-	a := access{Config: c}
+	a := connector{Config: c}
 	var faults []error
 	secret := func(field, file string) string {
 		s, err := credential.Secret(field, file)
@@ -148,8 +148,8 @@ func accessTo(c Config) (access, error) {
 		return s
 	}
 	a.password = secret("password_file", c.PasswordFile)
-	a.sentinel = secret("sentinel_password_file", c.SentinelPasswordFile)
-	a.dialer = &detour.Dialer{Via: c.Via, Net: net.Dialer{Timeout: dialMax}}
+	a.sentinelPassword = secret("sentinel_password_file", c.SentinelPasswordFile)
+	a.dialer = &detour.Dialer{Via: c.Via, Net: net.Dialer{Timeout: dialTimeout}}
 	if c.CAFile != "" {
 		var err error
 		a.dialer.TLS, err = credential.Files{CA: c.CAFile, Cert: c.CertFile, Key: c.KeyFile}.TLS()
@@ -159,11 +159,11 @@ func accessTo(c Config) (access, error) {
 }
 
 // options are for a connection to one node.
-func (a access) options(addr string) *redis.Options {
+func (a connector) options(addr string) *redis.Options {
 	return &redis.Options{
 		Addr: addr, Username: a.Username, Password: a.password, Dialer: a.dialer.DialContext,
 		Protocol: 2, DisableIdentity: true, ContextTimeoutEnabled: true,
-		DialTimeout: dialMax, ReadTimeout: answerMax, WriteTimeout: answerMax, PoolTimeout: answerMax,
+		DialTimeout: dialTimeout, ReadTimeout: commandTimeout, WriteTimeout: commandTimeout, PoolTimeout: commandTimeout,
 		DialerRetries: 1, MaxRetries: -1,
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 	}
@@ -172,14 +172,14 @@ func (a access) options(addr string) *redis.Options {
 // client is for commands by key, to any node that has it.
 //
 //nolint:ireturn // three kinds of Redis, one way to use them
-func (a access) client(mode string) redis.UniversalClient {
+func (a connector) client(mode string) redis.UniversalClient {
 	o := a.options("")
 	if mode == modeSentinel {
 		return redis.NewFailoverClient(&redis.FailoverOptions{
 			MasterName: a.MasterName, SentinelAddrs: a.Addrs,
-			Username: a.Username, Password: a.password, Dialer: a.dialer.DialContext, SentinelPassword: a.sentinel,
+			Username: a.Username, Password: a.password, Dialer: a.dialer.DialContext, SentinelPassword: a.sentinelPassword,
 			Protocol: o.Protocol, DisableIdentity: true, ContextTimeoutEnabled: true,
-			DialTimeout: dialMax, ReadTimeout: answerMax, WriteTimeout: answerMax, PoolTimeout: answerMax,
+			DialTimeout: dialTimeout, ReadTimeout: commandTimeout, WriteTimeout: commandTimeout, PoolTimeout: commandTimeout,
 			DialerRetries: 1, MaxRetries: -1,
 		})
 	}
@@ -187,7 +187,7 @@ func (a access) client(mode string) redis.UniversalClient {
 		return redis.NewClusterClient(&redis.ClusterOptions{
 			Addrs: a.Addrs, Username: a.Username, Password: a.password, Dialer: a.dialer.DialContext,
 			Protocol: o.Protocol, DisableIdentity: true, ContextTimeoutEnabled: true,
-			DialTimeout: dialMax, ReadTimeout: answerMax, WriteTimeout: answerMax, PoolTimeout: answerMax,
+			DialTimeout: dialTimeout, ReadTimeout: commandTimeout, WriteTimeout: commandTimeout, PoolTimeout: commandTimeout,
 			DialerRetries: 1, MaxRetries: -1, MaxRedirects: redirectsMax, MaintNotificationsConfig: o.MaintNotificationsConfig,
 		})
 	}
@@ -197,13 +197,13 @@ func (a access) client(mode string) redis.UniversalClient {
 // redirectsMax is for slots that move while a command is on its way.
 const redirectsMax = 3
 
-// quiet ends the client library's own log, one for the whole process, on stderr:
+// disableClientLog ends the client library's own log, one for the whole process, on stderr:
 // what it says there it also returns, and we log that.
 //
 //nolint:gochecknoglobals // so is the library's logger
-var quiet = sync.OnceFunc(func() { redis.SetLogger(silence{}) })
+var disableClientLog = sync.OnceFunc(func() { redis.SetLogger(discardLogger{}) })
 
-type silence struct{}
+type discardLogger struct{}
 
 // Printf takes a line of the library's.
-func (silence) Printf(context.Context, string, ...any) {}
+func (discardLogger) Printf(context.Context, string, ...any) {}

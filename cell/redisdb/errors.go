@@ -14,43 +14,43 @@ import (
 // retryAfter is when a caller may try again what Redis did not do.
 const retryAfter = time.Second
 
-// refused reports whether err says that the command was not done: the server
+// notApplied reports whether err says that the command was not done: the server
 // answered so, or was never reached.
-func refused(err error) bool {
-	if _, answered := errors.AsType[redis.Error](err); answered {
+func notApplied(err error) bool {
+	if _, isReply := errors.AsType[redis.Error](err); isReply {
 		return true
 	}
 	op, ok := errors.AsType[*net.OpError](err)
 	return ok && op.Op == "dial" || errors.Is(err, redis.ErrPoolTimeout) || errors.Is(err, redis.ErrClosed)
 }
 
-// wrote maps an error of a write: it is Unknown where it may have been done.
-func wrote(err error) error {
+// writeError maps an error of a write: it is Unknown where it may have been done.
+func writeError(err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case refused(err):
-		return away(err)
+	case notApplied(err):
+		return unavailable(err)
 	default:
-		return later(problem.Wrap(err, problem.Unknown, "Redis has not answered: the change may have been made"))
+		return withRetryAfter(problem.Wrap(err, problem.Unknown, "Redis has not answered: the change may have been made"))
 	}
 }
 
-// away maps an error of a read, or of a write that was not done.
-func away(err error) error {
+// unavailable maps an error of a read, or of a write that was not done.
+func unavailable(err error) error {
 	if err == nil {
 		return nil
 	}
-	return later(problem.Wrap(err, problem.Unavailable, "Redis can't be reached or refuses"))
+	return withRetryAfter(problem.Wrap(err, problem.Unavailable, "Redis can't be reached or refuses"))
 }
 
-func later(e *problem.Error) error {
+func withRetryAfter(e *problem.Error) error {
 	e.RetryAfter = retryAfter
 	return e
 }
 
-// hasEnded reports whether ctx has, which is no fault of the server's.
-func hasEnded(ctx context.Context) error {
+// contextError reports whether ctx has, which is no fault of the server's.
+func contextError(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return problem.Wrap(err, problem.Unavailable, "the request took too long; try again")
 	}

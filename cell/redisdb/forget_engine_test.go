@@ -57,7 +57,7 @@ func TestForget_OldSnapshot(t *testing.T) {
 			t.Fatal(err)
 		}
 		name := owner(u.Place, string(u.ID))
-		bucket := d.reads.buckets.of(name)
+		bucket := d.reads.buckets.forName(name)
 		if err := d.client.HSet(t.Context(), d.reads.key(bucket, "m:", name), "Cold", encodeMark(readstate.Mark{Seq: 1, Message: "m"})).Err(); err != nil {
 			t.Fatal(err)
 		}

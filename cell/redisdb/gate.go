@@ -32,9 +32,9 @@ type gates struct {
 
 // Pace of looking at the gates.
 const (
-	gatesEvery = time.Second
-	gatesPause = 100 * time.Millisecond // at least, between two looks
-	gatesAsk   = 2 * answerMax
+	gatePollInterval = time.Second
+	gateRetryDelay   = 100 * time.Millisecond // at least, between two looks
+	gatePollTimeout  = 2 * commandTimeout
 )
 
 func (g *gates) init(s *readStateStore) {
@@ -50,7 +50,7 @@ func (g *gates) key(bucket int) string { return g.s.buckets.tags[bucket] + g.nam
 // load scripts at replicas, too, which must not know them: they may lag.
 //
 //nolint:ireturn // one of two kinds of client
-func (g *gates) server(ctx context.Context, bucket int) (at redis.Cmdable, home string, err error) {
+func (g *gates) server(ctx context.Context, bucket int) (client redis.Cmdable, addr string, err error) {
 	c, ok := g.s.d.client.(*redis.ClusterClient)
 	if !ok {
 		return g.s.d.client, "", nil
@@ -62,11 +62,11 @@ func (g *gates) server(ctx context.Context, bucket int) (at redis.Cmdable, home 
 	return primary, primary.Options().Addr, nil
 }
 
-// present is a bucket's generation, nil if it is not known to be open.
-func (g *gates) present(bucket int) *generation { return g.open[bucket].Load() }
+// current is a bucket's generation, nil if it is not known to be open.
+func (g *gates) current(bucket int) *generation { return g.open[bucket].Load() }
 
-// opens is closed when one opens that was not open before.
-func (g *gates) opens() <-chan struct{} {
+// opened is closed when one opens that was not open before.
+func (g *gates) opened() <-chan struct{} {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.changed
@@ -74,44 +74,44 @@ func (g *gates) opens() <-chan struct{} {
 
 // await waits for a bucket's gate to be open, for a while.
 func (g *gates) await(ctx context.Context, bucket int) (*generation, error) {
-	if gen := g.present(bucket); gen != nil {
+	if gen := g.current(bucket); gen != nil {
 		return gen, nil
 	}
-	t := time.NewTimer(gateMax)
+	t := time.NewTimer(gateWaitTimeout)
 	defer t.Stop()
 	for {
-		changed := g.opens() // before the look: what opens after it closes this one
-		if gen := g.present(bucket); gen != nil {
+		changed := g.opened() // before the look: what opens after it closes this one
+		if gen := g.current(bucket); gen != nil {
 			return gen, nil
 		}
 		select {
 		case <-changed:
 		case <-t.C:
-			return nil, later(problem.New(problem.Unavailable, "read state is not there yet: Redis is away, or is being filled again"))
+			return nil, withRetryAfter(problem.New(problem.Unavailable, "read state is not there yet: Redis is away, or is being filled again"))
 		case <-ctx.Done():
-			return nil, hasEnded(ctx)
+			return nil, contextError(ctx)
 		}
 	}
 }
 
-// lost takes that a bucket is no longer of a generation.
-func (g *gates) lost(bucket int, gen *generation) {
+// invalidate takes that a bucket is no longer of a generation.
+func (g *gates) invalidate(bucket int, gen *generation) {
 	g.open[bucket].CompareAndSwap(gen, nil)
-	poke(g.wake)
+	notify(g.wake)
 }
 
-// keep looks at the gates until ctx ends, and has filled what was lost.
-func (g *gates) keep(ctx context.Context) {
-	t := time.NewTicker(gatesEvery)
+// run looks at the gates until ctx ends, and has filled what was lost.
+func (g *gates) run(ctx context.Context) {
+	t := time.NewTicker(gatePollInterval)
 	defer t.Stop()
 	for {
-		missing := g.look(ctx)
+		missing := g.poll(ctx)
 		if len(missing) > 0 {
-			if err := g.refill(ctx, missing); err != nil && ctx.Err() == nil {
+			if err := g.rebuild(ctx, missing); err != nil && ctx.Err() == nil {
 				g.s.d.log.Warn("read state is not filled yet; trying again", "err", err)
 			}
 		}
-		if sleep.For(ctx, gatesPause) != nil {
+		if sleep.For(ctx, gateRetryDelay) != nil {
 			return
 		}
 		select {
@@ -123,10 +123,10 @@ func (g *gates) keep(ctx context.Context) {
 	}
 }
 
-// look asks for all gates and tells which buckets have lost what they had. Of a
+// poll asks for all gates and tells which buckets have lost what they had. Of a
 // server that does not answer nothing is known.
-func (g *gates) look(ctx context.Context) (missing []int) {
-	ctx, cancel := context.WithTimeout(ctx, gatesAsk)
+func (g *gates) poll(ctx context.Context) (missing []int) {
+	ctx, cancel := context.WithTimeout(ctx, gatePollTimeout)
 	defer cancel()
 	get := g.s.d.client.Pipeline()
 	gates := make([]*redis.StringCmd, readBuckets)
@@ -141,7 +141,7 @@ func (g *gates) look(ctx context.Context) (missing []int) {
 		name := openGeneration(gate.Val())
 		switch {
 		case name != "":
-			if gens[b] = g.present(b); gens[b] == nil || gens[b].name != name {
+			if gens[b] = g.current(b); gens[b] == nil || gens[b].name != name {
 				gens[b] = newGeneration(name)
 			}
 			checks[b] = g.s.script(ctx, check, b, gens[b], gateOpen, opCheck, nil, nil)
@@ -150,18 +150,18 @@ func (g *gates) look(ctx context.Context) (missing []int) {
 		}
 	}
 	_, _ = check.Exec(ctx) // each has its error
-	opened, strays := false, map[int]*generation{}
+	opened, suspects := false, map[int]*generation{}
 	for b, c := range checks {
 		switch {
 		case c == nil:
 		case c.Err() == nil:
 			opened = g.open[b].Swap(gens[b]) != gens[b] || opened
-		case isLost(c.Err()):
+		case isGenerationLost(c.Err()):
 			g.open[b].Store(nil)
-			strays[b] = gens[b]
+			suspects[b] = gens[b]
 		}
 	}
-	missing = append(missing, g.follow(ctx, strays)...)
+	missing = append(missing, g.resolveMigrations(ctx, suspects)...)
 	for _, b := range missing {
 		g.open[b].Store(nil)
 	}
@@ -175,29 +175,29 @@ func (g *gates) look(ctx context.Context) (missing []int) {
 	return missing
 }
 
-// refill fills buckets, unless another process is at it.
-func (g *gates) refill(ctx context.Context, missing []int) error {
-	lock := lock{client: g.s.d.client, key: g.s.buckets.tags[missing[0]] + "lock", token: rand.Text()}
-	if taken, err := lock.take(ctx); err != nil || !taken {
+// rebuild fills buckets, unless another process is at it.
+func (g *gates) rebuild(ctx context.Context, missing []int) error {
+	lock := rebuildLock{client: g.s.d.client, key: g.s.buckets.tags[missing[0]] + "lock", token: rand.Text()}
+	if taken, err := lock.tryAcquire(ctx); err != nil || !taken {
 		return err
 	}
 	defer lock.release(ctx)
-	if missing = g.look(ctx); len(missing) == 0 { // another was at it, just before
+	if missing = g.poll(ctx); len(missing) == 0 { // another was at it, just before
 		return nil
 	}
 	began := time.Now()
-	f := filling{g: g, name: rand.Text(), lock: lock, renewed: began, failed: map[int]error{}}
+	f := rebuilder{g: g, name: rand.Text(), lock: lock, renewed: began, failed: map[int]error{}}
 	if err := f.run(ctx, missing); err != nil {
 		return err
 	}
 	g.s.d.metrics.rebuilds.Inc()
 	g.s.d.log.Info("read state was filled from its journal", "entries", f.entries, "buckets", len(missing)-len(f.failed), "dur", time.Since(began))
-	g.look(ctx)
+	g.poll(ctx)
 	return nil
 }
 
-// lock has one process at a time fill. Two would do no harm, but work twice.
-type lock struct {
+// rebuildLock has one process at a time fill. Two would do no harm, but work twice.
+type rebuildLock struct {
 	client     redis.UniversalClient
 	key, token string
 }
@@ -205,8 +205,8 @@ type lock struct {
 // lockTTL is after how long another goes on in the place of one that died.
 const lockTTL = 10 * time.Second
 
-func (l lock) take(ctx context.Context) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, answerMax)
+func (l rebuildLock) tryAcquire(ctx context.Context) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	err := l.client.SetArgs(ctx, l.key, l.token, redis.SetArgs{Mode: "NX", TTL: lockTTL}).Err()
 	if errors.Is(err, redis.Nil) {
@@ -220,16 +220,16 @@ const (
 	releaseScript = `if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end return 0`
 )
 
-func (l lock) renew(ctx context.Context) error {
-	still, err := redis.NewScript(renewScript).Run(ctx, l.client, []string{l.key}, l.token, lockTTL.Milliseconds()).Bool()
-	if err == nil && !still {
+func (l rebuildLock) renew(ctx context.Context) error {
+	held, err := redis.NewScript(renewScript).Run(ctx, l.client, []string{l.key}, l.token, lockTTL.Milliseconds()).Bool()
+	if err == nil && !held {
 		err = errors.New("another process fills read state")
 	}
 	return err
 }
 
-func (l lock) release(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), answerMax)
+func (l rebuildLock) release(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTimeout)
 	defer cancel()
 	_ = redis.NewScript(releaseScript).Run(ctx, l.client, []string{l.key}, l.token).Err() // it ends by itself
 }

@@ -51,8 +51,8 @@ const (
 // which order as text (Lua's numbers are too short), then the message, then the rev if
 // there is one. Earlier versions, which know none, take it for a part of the message.
 func encodeMark(m readstate.Mark) string {
-	var room [markDigits + 32]byte
-	return string(appendMark(room[:0], m))
+	var buf [markDigits + 32]byte
+	return string(appendMark(buf[:0], m))
 }
 
 func appendMark(b []byte, m readstate.Mark) []byte {
@@ -90,8 +90,8 @@ func errUnreadable() error {
 	return problem.New(problem.Internal, "the read state stored in Redis can't be read")
 }
 
-// joined is what two stored marks of a key come to, as the script has it.
-func joined(a, b string) string {
+// mergeMarks is what two stored marks of a key come to, as the script has it.
+func mergeMarks(a, b string) string {
 	if a == b {
 		return a
 	}

@@ -48,17 +48,17 @@ func slotOf(tag string) int {
 	return int(crc % slotCount)
 }
 
-// bucketed gives names a few hash tags instead of one each. In a cluster commands
+// bucketSet gives names a few hash tags instead of one each. In a cluster commands
 // must name one slot: with few tags they can name many keys or topics, so
 // subscribing again, or marking in batches, takes hundreds of commands and not
 // hundreds of thousands.
-type bucketed struct {
+type bucketSet struct {
 	tags  []string // with their braces
 	slots []int
 }
 
-func newBuckets(prefix string, n int) bucketed {
-	b := bucketed{tags: make([]string, n), slots: make([]int, n)}
+func newBuckets(prefix string, n int) bucketSet {
+	b := bucketSet{tags: make([]string, n), slots: make([]int, n)}
 	for i := range n {
 		tag := prefix + strconv.Itoa(i)
 		b.tags[i], b.slots[i] = "{"+tag+"}", slotOf(tag)
@@ -66,10 +66,10 @@ func newBuckets(prefix string, n int) bucketed {
 	return b
 }
 
-// of is the bucket of a name, by its FNV-1a.
-func (b bucketed) of(name string) int { return b.ofHash(hashOf(name)) }
+// forName is the bucket of a name, by its FNV-1a.
+func (b bucketSet) forName(name string) int { return b.forHash(hashOf(name)) }
 
-func (b bucketed) ofHash(h uint32) int { return int(h % uint32(len(b.tags))) } //nolint:gosec // a few hundred
+func (b bucketSet) forHash(h uint32) int { return int(h % uint32(len(b.tags))) } //nolint:gosec // a few hundred
 
 func hashOf[T string | []byte](name T) uint32 {
 	h := uint32(2166136261)
@@ -80,14 +80,14 @@ func hashOf[T string | []byte](name T) uint32 {
 }
 
 // findLayout asks the servers where things are.
-func (a access) findLayout(ctx context.Context, mode string, known *layout) (*layout, error) {
+func (a connector) findLayout(ctx context.Context, mode string, known *layout) (*layout, error) {
 	addrs := slices.Clone(a.Addrs)
 	if known != nil && mode == modeCluster {
 		addrs = append(slices.Clone(known.nodes), addrs...)
 	}
 	var faults []error
 	for _, addr := range addrs {
-		l, err := a.askLayout(ctx, mode, addr)
+		l, err := a.fetchLayout(ctx, mode, addr)
 		if err == nil {
 			return l, nil
 		}
@@ -99,11 +99,11 @@ func (a access) findLayout(ctx context.Context, mode string, known *layout) (*la
 	return nil, errors.Join(faults...)
 }
 
-func (a access) askLayout(ctx context.Context, mode, addr string) (*layout, error) {
+func (a connector) fetchLayout(ctx context.Context, mode, addr string) (*layout, error) {
 	switch mode {
 	case modeSentinel:
 		o := a.options(addr)
-		o.Username, o.Password = "", a.sentinel
+		o.Username, o.Password = "", a.sentinelPassword
 		s := redis.NewSentinelClient(o)
 		defer s.Close() //nolint:errcheck // a connection for one question
 		at, err := s.GetMasterAddrByName(ctx, a.MasterName).Result()
@@ -126,7 +126,7 @@ func (a access) askLayout(ctx context.Context, mode, addr string) (*layout, erro
 
 // layoutOf takes a node's answer; a node that does not know its own name is meant
 // by an empty host.
-func layoutOf(asked string, ranges []redis.ClusterSlot) *layout {
+func layoutOf(queried string, ranges []redis.ClusterSlot) *layout {
 	l := &layout{slots: make([]string, slotCount)}
 	for _, r := range ranges {
 		if len(r.Nodes) == 0 || r.Start < 0 || r.End >= slotCount {
@@ -134,7 +134,7 @@ func layoutOf(asked string, ranges []redis.ClusterSlot) *layout {
 		}
 		addr := r.Nodes[0].Addr
 		if strings.HasPrefix(addr, ":") {
-			host, _, _ := net.SplitHostPort(asked)
+			host, _, _ := net.SplitHostPort(queried)
 			addr = net.JoinHostPort(host, addr[1:])
 		}
 		for s := r.Start; s <= r.End; s++ {
@@ -152,26 +152,26 @@ func (l *layout) equal(o *layout) bool {
 	return slices.Equal(l.nodes, o.nodes) && slices.Equal(l.slots, o.slots)
 }
 
-// layoutEvery is how often the layout is looked at without a reason; a failure is
+// layoutRefreshInterval is how often the layout is looked at without a reason; a failure is
 // a reason to look at once.
-const layoutEvery = 5 * time.Second
+const layoutRefreshInterval = 5 * time.Second
 
 // watchLayout keeps d.layout fresh until ctx ends.
 func (d *DB) watchLayout(ctx context.Context) {
-	t := time.NewTicker(layoutEvery)
+	t := time.NewTicker(layoutRefreshInterval)
 	defer t.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-t.C:
-		case <-d.doubted:
+		case <-d.refresh:
 		}
 		if d.mode == modeSingle {
 			continue
 		}
-		ask, cancel := context.WithTimeout(ctx, answerMax)
-		l, err := d.access.findLayout(ask, d.mode, d.layout.Load())
+		fetchCtx, cancel := context.WithTimeout(ctx, commandTimeout)
+		l, err := d.connector.findLayout(fetchCtx, d.mode, d.layout.Load())
 		cancel()
 		switch {
 		case err != nil:
@@ -181,21 +181,21 @@ func (d *DB) watchLayout(ctx context.Context) {
 		case len(l.nodes) > 0 && !l.equal(d.layout.Load()):
 			d.log.Info("Redis has changed its layout", "nodes", l.nodes)
 			d.layout.Store(l)
-			d.bus.relayout(l)
+			d.bus.applyLayout(l)
 		}
-		if sleep.For(ctx, doubtPause) != nil {
+		if sleep.For(ctx, minRefreshInterval) != nil {
 			return
 		}
 	}
 }
 
-// doubtPause bounds how often doubts lead to questions.
-const doubtPause = 200 * time.Millisecond
+// minRefreshInterval bounds how often doubts lead to questions.
+const minRefreshInterval = 200 * time.Millisecond
 
-// doubt has the layout looked at soon.
-func (d *DB) doubt() {
+// requestRefresh has the layout looked at soon.
+func (d *DB) requestRefresh() {
 	select {
-	case d.doubted <- struct{}{}:
+	case d.refresh <- struct{}{}:
 	default: // it will be
 	}
 }

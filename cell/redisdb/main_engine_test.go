@@ -22,7 +22,7 @@ import (
 // TestMain has the suite's model run fewer times than in memory: each step of it goes over a
 // network.
 func TestMain(m *testing.M) {
-	quiet()
+	disableClientLog()
 	flag.Parse()
 	if err := flag.Set("rapid.checks", "25"); err != nil {
 		panic(err)
@@ -64,7 +64,7 @@ func wipe(tb testing.TB, cfg Config) {
 	tb.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	a, err := accessTo(cfg)
+	a, err := newConnector(cfg)
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -27,7 +27,7 @@ func newMover(t *testing.T, d *DB) *mover {
 	t.Helper()
 	m := &mover{t: t, nodes: map[string]*redis.Client{}, ids: map[string]string{}}
 	for _, addr := range d.layout.Load().nodes {
-		c := redis.NewClient(d.access.options(addr))
+		c := redis.NewClient(d.connector.options(addr))
 		t.Cleanup(func() { _ = c.Close() })
 		m.nodes[addr] = c
 		id, err := c.Do(t.Context(), "CLUSTER", "MYID").Text()
@@ -130,7 +130,7 @@ func TestReadState_SlotsMove(t *testing.T) {
 	}
 	eventually(t, 20*time.Second, "all buckets to be open", func() bool {
 		for b := range readBuckets {
-			if ds[0].reads.gates.present(b) == nil || ds[1].reads.gates.present(b) == nil {
+			if ds[0].reads.gates.current(b) == nil || ds[1].reads.gates.current(b) == nil {
 				return false
 			}
 		}

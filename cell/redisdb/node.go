@@ -17,100 +17,100 @@ import (
 
 // Pace of a node's connection: a node that is silent for silenceMax is away.
 const (
-	pingEvery    = time.Second
-	silenceMax   = 3 * time.Second
-	redialMin    = 100 * time.Millisecond
-	redialMax    = time.Second
-	subscribeMax = 256 // topics in one command
+	pingInterval     = time.Second
+	livenessTimeout  = 3 * time.Second
+	redialBackoffMin = 100 * time.Millisecond
+	redialBackoffMax = time.Second
+	subscribeMax     = 256 // topics in one command
 )
 
 // node is a server: what is published to it, and the connection on which its
 // topics are heard. The client library would subscribe again by itself, but in one
 // command for all topics, which a cluster refuses; so a connection is used once.
 type node struct {
-	bus   *Bus
-	addr  string
-	stop  context.CancelFunc
-	out   outbox
-	wake  chan struct{} // holds one: topics are dirty
-	again chan struct{} // holds one: connect anew
+	bus       *Bus
+	addr      string
+	stop      context.CancelFunc
+	out       publishQueue
+	wake      chan struct{} // holds one: topics are dirty
+	reconnect chan struct{} // holds one: connect anew
 
 	first sync.Once     // for ready
 	ready chan struct{} // closed when it is up for the first time
 
-	restoring atomic.Bool  // what comes is dropped: Lost comes after it
-	heard     atomic.Int64 // Unix ns of the last sign of life
+	restoring    atomic.Bool  // what comes is dropped: Lost comes after it
+	lastReceived atomic.Int64 // Unix ns of the last sign of life
 
 	// Under the bus's mu.
-	dirty map[*topic]struct{}
-	up    bool // all topics are subscribed to, but for new ones
-	stuck bool // it left a Follow without an answer
-	left  int  // topics to be restored still
+	dirty     map[*topic]struct{}
+	up        bool // all topics are subscribed to, but for new ones
+	stuck     bool // it left a Follow without an answer
+	toRestore int  // topics to be restored still
 }
 
 var errSlotMoved = errors.New("a slot has moved")
 
-// note has a topic looked at. The caller holds the bus's mu.
-func (n *node) note(t *topic) {
+// markDirty has a topic looked at. The caller holds the bus's mu.
+func (n *node) markDirty(t *topic) {
 	n.dirty[t] = struct{}{}
-	poke(n.wake)
+	notify(n.wake)
 }
 
-// anew ends the node's connection, so that all is subscribed to again.
-func (n *node) anew() { poke(n.again) }
+// requestReconnect ends the node's connection, so that all is subscribed to again.
+func (n *node) requestReconnect() { notify(n.reconnect) }
 
-func poke(c chan struct{}) {
+func notify(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
 	default: // it is known
 	}
 }
 
-// waitsFor reports whether a topic is still to be subscribed to.
-func (n *node) waitsFor(channel string) bool {
+// needsSubscribe reports whether a topic is still to be subscribed to.
+func (n *node) needsSubscribe(channel string) bool {
 	n.bus.mu.Lock()
 	defer n.bus.mu.Unlock()
 	t := n.bus.topics[channel]
 	return t != nil && t.node == n && !t.live && !t.subscribed && n.up && !n.stuck
 }
 
-// send publishes until ctx ends.
-func (n *node) send(ctx context.Context) {
-	o := n.bus.d.access.options(n.addr)
+// publishLoop publishes until ctx ends.
+func (n *node) publishLoop(ctx context.Context) {
+	o := n.bus.d.connector.options(n.addr)
 	o.PoolSize = 1
 	c := redis.NewClient(o)
 	n.out.run(ctx, c)
 	_ = c.Close() // nothing is under way
 }
 
-// hear keeps the node's topics subscribed to until ctx ends.
-func (n *node) hear(ctx context.Context) {
+// subscribeLoop keeps the node's topics subscribed to until ctx ends.
+func (n *node) subscribeLoop(ctx context.Context) {
 	d := n.bus.d
-	wait, told := redialMin, false
+	wait, logged := redialBackoffMin, false
 	for {
 		began := time.Now()
-		err := n.connection(ctx)
+		err := n.runConnection(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		if time.Since(began) > redialMax {
-			wait, told = redialMin, false
+		if time.Since(began) > redialBackoffMax {
+			wait, logged = redialBackoffMin, false
 		}
-		if !told { // once per outage
+		if !logged { // once per outage
 			d.log.Warn("a node of the router is away; connecting anew", "addr", n.addr, "err", err)
-			told = true
+			logged = true
 		}
 		d.metrics.reconnects.Inc()
-		d.doubt()
+		d.requestRefresh()
 		if sleep.For(ctx, wait) != nil {
 			return
 		}
-		wait = min(2*wait, redialMax)
+		wait = min(2*wait, redialBackoffMax)
 	}
 }
 
-// once lets a client dial once only.
-func once(o *redis.Options) *redis.Options {
+// dialOnce lets a client dial once only.
+func dialOnce(o *redis.Options) *redis.Options {
 	dial := o.Dialer
 	var used atomic.Bool
 	o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -122,19 +122,19 @@ func once(o *redis.Options) *redis.Options {
 	return o
 }
 
-// connection is one connection from its beginning to its end.
-func (n *node) connection(ctx context.Context) error {
-	c := redis.NewClient(once(n.bus.d.access.options(n.addr)))
+// runConnection is one connection from its beginning to its end.
+func (n *node) runConnection(ctx context.Context) error {
+	c := redis.NewClient(dialOnce(n.bus.d.connector.options(n.addr)))
 	defer c.Close() //nolint:errcheck // it has failed, or ends
 	ps := c.SSubscribe(ctx)
-	dial, cancel := context.WithTimeout(ctx, dialMax+answerMax)
+	dial, cancel := context.WithTimeout(ctx, dialTimeout+commandTimeout)
 	err := ps.Ping(dial)
 	cancel()
 	if err != nil {
 		return err
 	}
-	n.begin()
-	defer n.end()
+	n.onConnect()
+	defer n.onDisconnect()
 	ended := make(chan error, 1)
 	reading := make(chan struct{})
 	go func() {
@@ -149,7 +149,7 @@ func (n *node) connection(ctx context.Context) error {
 
 // serve subscribes to what is wanted, until the connection ends.
 func (n *node) serve(ctx context.Context, ps *redis.PubSub, ended <-chan error) error {
-	t := time.NewTicker(pingEvery)
+	t := time.NewTicker(pingInterval)
 	defer t.Stop()
 	for {
 		if err := n.update(ctx, ps); err != nil {
@@ -160,12 +160,12 @@ func (n *node) serve(ctx context.Context, ps *redis.PubSub, ended <-chan error) 
 			return ctx.Err()
 		case err := <-ended:
 			return err
-		case <-n.again:
+		case <-n.reconnect:
 			return errSlotMoved
 		case <-n.wake:
 		case <-t.C:
-			if silent := time.Since(time.Unix(0, n.heard.Load())); silent > silenceMax {
-				return problem.New(problem.Unavailable, "nothing was heard for %s", silent.Round(time.Millisecond))
+			if idle := time.Since(time.Unix(0, n.lastReceived.Load())); idle > livenessTimeout {
+				return problem.New(problem.Unavailable, "nothing was heard for %s", idle.Round(time.Millisecond))
 			}
 			if err := ps.Ping(ctx); err != nil {
 				return err
@@ -174,49 +174,49 @@ func (n *node) serve(ctx context.Context, ps *redis.PubSub, ended <-chan error) 
 	}
 }
 
-// begin has all topics of the node subscribed to.
-func (n *node) begin() {
+// onConnect has all topics of the node subscribed to.
+func (n *node) onConnect() {
 	b := n.bus
-	n.heard.Store(time.Now().UnixNano())
+	n.lastReceived.Store(time.Now().UnixNano())
 	n.restoring.Store(true)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	clear(n.dirty)
-	n.left = 0
+	n.toRestore = 0
 	for _, t := range b.topics {
 		if t.node != n {
 			continue
 		}
 		n.dirty[t] = struct{}{}
 		if t.refs > 0 {
-			t.restore, t.owed = true, true
-			n.left++
+			t.restore, t.lostPending = true, true
+			n.toRestore++
 		}
 	}
-	if n.left == 0 {
-		n.restored()
+	if n.toRestore == 0 {
+		n.finishRestore()
 	}
-	poke(n.wake)
+	notify(n.wake)
 }
 
-// restored ends the time after a connection in which nothing is handed on: Lost
+// finishRestore ends the time after a connection in which nothing is handed on: Lost
 // first (B2). The caller holds the bus's mu.
-func (n *node) restored() {
+func (n *node) finishRestore() {
 	n.up, n.stuck = true, false
 	n.first.Do(func() { close(n.ready) })
 	n.bus.d.metrics.connected.Inc()
 	for _, t := range n.bus.topics {
-		if t.node == n && t.owed && t.live {
-			t.owed = false
+		if t.node == n && t.lostPending && t.live {
+			t.lostPending = false
 			n.bus.local.Lose(t.name)
 		}
 	}
 	n.restoring.Store(false)
 }
 
-// end notes that nothing of the node is heard any more, and says so at once: who
+// onDisconnect notes that nothing of the node is heard any more, and says so at once: who
 // follows looks elsewhere.
-func (n *node) end() {
+func (n *node) onDisconnect() {
 	b := n.bus
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -235,12 +235,12 @@ func (n *node) end() {
 			t.reset()
 		}
 	}
-	n.up, n.stuck, n.left = false, false, 0
+	n.up, n.stuck, n.toRestore = false, false, 0
 }
 
 // update sends the commands that dirty topics need, those of a bucket together.
 func (n *node) update(ctx context.Context, ps *redis.PubSub) error {
-	on, off := n.takeDirty()
+	on, off := n.drainDirty()
 	for _, channels := range on {
 		if err := ps.SSubscribe(ctx, channels...); err != nil {
 			return err
@@ -254,11 +254,11 @@ func (n *node) update(ctx context.Context, ps *redis.PubSub) error {
 	return nil
 }
 
-func (n *node) takeDirty() (on, off [][]string) {
+func (n *node) drainDirty() (on, off [][]string) {
 	b := n.bus
 	subscribe, unsubscribe := map[int][]string{}, map[int][]string{}
 	put := func(to map[int][]string, all *[][]string, t *topic) {
-		t.unanswered++
+		t.inFlight++
 		to[t.bucket] = append(to[t.bucket], t.channel)
 		if len(to[t.bucket]) == subscribeMax {
 			*all = append(*all, to[t.bucket])
@@ -276,12 +276,12 @@ func (n *node) takeDirty() (on, off [][]string) {
 		case t.refs == 0 && t.subscribed:
 			t.subscribed = false
 			if t.live {
-				t.live, t.on = false, make(chan struct{})
+				t.live, t.ready = false, make(chan struct{})
 			}
 			put(unsubscribe, &off, t)
-		case t.refs == 0 && t.unanswered == 0:
+		case t.refs == 0 && t.inFlight == 0:
 			delete(b.topics, t.channel)
-			n.settled(t)
+			n.markRestored(t)
 		}
 		delete(n.dirty, t)
 	}
@@ -301,14 +301,14 @@ func (n *node) read(ctx context.Context, ps *redis.PubSub) error {
 		if err != nil {
 			return err
 		}
-		n.heard.Store(time.Now().UnixNano())
+		n.lastReceived.Store(time.Now().UnixNano())
 		switch m := got.(type) {
 		case *redis.Message:
 			if !n.restoring.Load() {
 				n.bus.deliver(m)
 			}
 		case *redis.Subscription:
-			if err := n.answered(m.Channel, m.Kind == "ssubscribe"); err != nil {
+			if err := n.handleReply(m.Channel, m.Kind == "ssubscribe"); err != nil {
 				return err
 			}
 		case *redis.Pong:
@@ -327,8 +327,8 @@ func (b *Bus) deliver(m *redis.Message) {
 	}
 }
 
-// answered takes the answer to a command about a topic.
-func (n *node) answered(channel string, subscribed bool) error {
+// handleReply takes the answer to a command about a topic.
+func (n *node) handleReply(channel string, subscribed bool) error {
 	b := n.bus
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -336,40 +336,40 @@ func (n *node) answered(channel string, subscribed bool) error {
 	if t == nil || t.node != n {
 		return nil
 	}
-	if t.unanswered == 0 {
+	if t.inFlight == 0 {
 		if !subscribed { // the server ended it
 			return errSlotMoved
 		}
 		return nil
 	}
-	t.unanswered--
-	if t.unanswered > 0 {
+	t.inFlight--
+	if t.inFlight > 0 {
 		return nil
 	}
 	n.stuck = false
 	switch {
 	case t.subscribed:
 		t.live = true
-		close(t.on)
-		if t.owed && n.up {
-			t.owed = false
+		close(t.ready)
+		if t.lostPending && n.up {
+			t.lostPending = false
 			b.local.Lose(t.name)
 		}
 	case t.refs == 0:
 		delete(b.topics, channel)
 	}
-	n.settled(t)
+	n.markRestored(t)
 	return nil
 }
 
-// settled notes that a topic needs nothing more after a break. The caller holds
+// markRestored notes that a topic needs nothing more after a break. The caller holds
 // the bus's mu.
-func (n *node) settled(t *topic) {
+func (n *node) markRestored(t *topic) {
 	if !t.restore {
 		return
 	}
 	t.restore = false
-	if n.left--; n.left == 0 && !n.up {
-		n.restored()
+	if n.toRestore--; n.toRestore == 0 && !n.up {
+		n.finishRestore()
 	}
 }

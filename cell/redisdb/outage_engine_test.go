@@ -152,7 +152,7 @@ func TestBus_OutagesAreToldAndHeal(t *testing.T) {
 				a.Follow("channel:" + strconv.Itoa(i+2))
 				d.Bus().Publish("channel:1", []byte("away"))
 			}
-			if took := time.Since(began); took > 2*followMax+time.Second {
+			if took := time.Since(began); took > 2*followTimeout+time.Second {
 				t.Errorf("20 follows took %s without a server", took)
 			}
 			eventually(t, 10*time.Second, "Lost at once", func() bool { _, lost := e.count(); return lost >= 1 })
@@ -174,8 +174,8 @@ func TestBus_OutagesAreToldAndHeal(t *testing.T) {
 			d.bus.mu.Lock()
 			defer d.bus.mu.Unlock()
 			for _, x := range d.bus.topics {
-				if !x.live || x.owed {
-					t.Errorf("topic %s: live %v, owed %v", x.name, x.live, x.owed)
+				if !x.live || x.lostPending {
+					t.Errorf("topic %s: live %v, owed %v", x.name, x.live, x.lostPending)
 				}
 			}
 		})
@@ -251,7 +251,7 @@ func TestReadState_IsFilledAgain(t *testing.T) {
 func TestReadState_JournalAway(t *testing.T) {
 	p := newProcess(t)
 	j := &journal{}
-	d := open(t, Config{Addrs: []string{p.addr}, KeyPrefix: "away", PendingMax: pendingLow}, Deps{Name: "s1", Journal: j})
+	d := open(t, Config{Addrs: []string{p.addr}, KeyPrefix: "away", PendingMax: minBacklogSize}, Deps{Name: "s1", Journal: j})
 	u := readstate.User{Place: topology.Place{Workspace: "W", Generation: 1}, ID: "U"}
 	ch := func(i int) topology.ChannelID { return topology.ChannelID("C" + strconv.Itoa(i)) }
 	put := func(i, seq int) error {
@@ -262,7 +262,7 @@ func TestReadState_JournalAway(t *testing.T) {
 		t.Fatal(err)
 	}
 	j.set(errors.New("away"))
-	for i := range pendingLow + 100 { // again and again: of each key one waits
+	for i := range minBacklogSize + 100 { // again and again: of each key one waits
 		if err := put(i%100, i+1); err != nil {
 			t.Fatal(err)
 		}
@@ -271,7 +271,7 @@ func TestReadState_JournalAway(t *testing.T) {
 		t.Error("a mention was taken that is in no journal")
 	}
 	var refused atomic.Int64
-	for i := range 2 * pendingLow {
+	for i := range 2 * minBacklogSize {
 		if err := put(1000+i, 1); err != nil {
 			refused.Add(1)
 		}
@@ -283,7 +283,7 @@ func TestReadState_JournalAway(t *testing.T) {
 	eventually(t, 10*time.Second, "the journal to have all", func() bool {
 		d.reads.backlog.mu.Lock()
 		defer d.reads.backlog.mu.Unlock()
-		return len(d.reads.backlog.pending) == 0 && !d.reads.backlog.away
+		return len(d.reads.backlog.byKey) == 0 && !d.reads.backlog.journalDown
 	})
 	if err := p.do("FLUSHALL"); err != nil {
 		t.Fatal(err)
@@ -295,7 +295,7 @@ func TestReadState_JournalAway(t *testing.T) {
 		return err == nil
 	})
 	for i := range 100 {
-		if want := topology.Seq(pendingLow + i + 1); got[ch(i)].Seq != want {
+		if want := topology.Seq(minBacklogSize + i + 1); got[ch(i)].Seq != want {
 			t.Fatalf("mark %d: %v, want %d", i, got[ch(i)], want)
 		}
 	}

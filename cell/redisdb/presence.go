@@ -26,27 +26,27 @@ type presenceStore struct {
 	tag    string
 	leases string // the key of the set
 
-	mu   sync.Mutex
-	mine map[topology.GatewayID]*gatewayLease
+	mu    sync.Mutex
+	local map[topology.GatewayID]*gatewayLease
 }
 
 type gatewayLease struct {
-	mu     sync.Mutex           // one Set of a gateway at a time
-	id     string               // "" = none yet
-	places map[string]time.Time // when the hash of a key was last kept from vanishing
+	mu        sync.Mutex           // one Set of a gateway at a time
+	id        string               // "" = none yet
+	renewedAt map[string]time.Time // when the hash of a key was last kept from vanishing
 }
 
 var _ presence.Store = (*presenceStore)(nil)
 
 // Times of the hashes. They outlive their lease, whose end is what counts.
 const (
-	placeTTL   = 15 * time.Minute
-	placeRenew = 5 * time.Minute
+	hashTTL           = 15 * time.Minute
+	hashRenewInterval = 5 * time.Minute
 )
 
 func newPresence(d *DB) *presenceStore {
-	tag := "{" + d.access.KeyPrefix + ":p}"
-	return &presenceStore{d: d, tag: tag, leases: tag + "leases", mine: map[topology.GatewayID]*gatewayLease{}}
+	tag := "{" + d.connector.KeyPrefix + ":p}"
+	return &presenceStore{d: d, tag: tag, leases: tag + "leases", local: map[topology.GatewayID]*gatewayLease{}}
 }
 
 // setScript renews a lease and writes changes under it: 1, or 0 if it has ended.
@@ -83,24 +83,24 @@ for k = 2, #KEYS do
 end
 return 1`
 
-// gateway is the lease of a gateway of this process.
-func (s *presenceStore) gateway(g topology.GatewayID) *gatewayLease {
+// leaseFor is the lease of a gateway of this process.
+func (s *presenceStore) leaseFor(g topology.GatewayID) *gatewayLease {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	l := s.mine[g]
+	l := s.local[g]
 	if l == nil {
 		l = &gatewayLease{}
-		s.mine[g] = l
+		s.local[g] = l
 	}
 	return l
 }
 
 // Set implements presence.Store.
 func (s *presenceStore) Set(ctx context.Context, g topology.GatewayID, cs []presence.Change) (bool, error) {
-	if err := hasEnded(ctx); err != nil {
+	if err := contextError(ctx); err != nil {
 		return false, err
 	}
-	l := s.gateway(g)
+	l := s.leaseFor(g)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.id != "" {
@@ -110,7 +110,7 @@ func (s *presenceStore) Set(ctx context.Context, g topology.GatewayID, cs []pres
 		}
 	}
 	// Another id than before: what was written under that one must not count.
-	l.id, l.places = rand.Text(), map[string]time.Time{}
+	l.id, l.renewedAt = rand.Text(), map[string]time.Time{}
 	_, err := s.set(ctx, l, g, cs, true)
 	return false, err
 }
@@ -118,12 +118,12 @@ func (s *presenceStore) Set(ctx context.Context, g topology.GatewayID, cs []pres
 func (s *presenceStore) set(ctx context.Context, l *gatewayLease, g topology.GatewayID, cs []presence.Change, begin bool) (bool, error) {
 	byKey := map[string][]any{}
 	for _, c := range cs {
-		key := s.users(l.id, c.Place)
+		key := s.usersKey(l.id, c.Place)
 		byKey[key] = append(byKey[key], string(c.User), strconv.Itoa(int(c.Status)))
 	}
 	now := time.Now()
-	for key, renewed := range l.places {
-		if now.Sub(renewed) >= placeRenew && byKey[key] == nil {
+	for key, renewed := range l.renewedAt {
+		if now.Sub(renewed) >= hashRenewInterval && byKey[key] == nil {
 			byKey[key] = []any{} // only to be kept
 		}
 	}
@@ -132,73 +132,73 @@ func (s *presenceStore) set(ctx context.Context, l *gatewayLease, g topology.Gat
 		flag = "1"
 	}
 	keys := []string{s.leases}
-	args := []any{member(l.id, g), flag, presence.LeaseTTL.Milliseconds(), placeTTL.Milliseconds(), member("", g)}
+	args := []any{leaseMember(l.id, g), flag, presence.LeaseTTL.Milliseconds(), hashTTL.Milliseconds(), leaseMember("", g)}
 	for _, key := range slices.Sorted(maps.Keys(byKey)) {
 		keys = append(keys, key)
 		args = append(append(args, len(byKey[key])/2), byKey[key]...)
 	}
 	var done bool
-	err := whole(ctx, func() (err error) {
+	err := retryWhileMigrating(ctx, func() (err error) {
 		done, err = redis.NewScript(setScript).Run(ctx, s.d.client, keys, args...).Bool()
 		return err
 	})
 	if err != nil {
-		return false, wrote(err)
+		return false, writeError(err)
 	}
 	if done {
 		for _, key := range keys[1:] {
-			l.places[key] = now
+			l.renewedAt[key] = now
 		}
 	}
 	return done, nil
 }
 
-// member is a lease's name in the set. Its id has no colon.
-func member(id string, g topology.GatewayID) string { return id + ":" + string(g) }
+// leaseMember is a lease's name in the set. Its id has no colon.
+func leaseMember(id string, g topology.GatewayID) string { return id + ":" + string(g) }
 
-// users is the key of a lease's users of a place.
-func (s *presenceStore) users(lease string, p topology.Place) string {
+// usersKey is the key of a lease's users of a place.
+func (s *presenceStore) usersKey(lease string, p topology.Place) string {
 	return s.tag + lease + ":" + strconv.FormatUint(uint64(p.Generation), 10) + ":" + string(p.Workspace)
 }
 
 // Leave implements presence.Store.
 func (s *presenceStore) Leave(ctx context.Context, g topology.GatewayID) error {
-	if err := hasEnded(ctx); err != nil {
+	if err := contextError(ctx); err != nil {
 		return err
 	}
-	l := s.gateway(g)
+	l := s.leaseFor(g)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.id == "" {
 		return nil
 	}
-	if err := s.d.client.ZRem(ctx, s.leases, member(l.id, g)).Err(); err != nil {
-		return wrote(err)
+	if err := s.d.client.ZRem(ctx, s.leases, leaseMember(l.id, g)).Err(); err != nil {
+		return writeError(err)
 	}
 	l.id = ""
 	return nil
 }
 
-// live is the ids of the leases that have not ended.
-func (s *presenceStore) live(ctx context.Context) ([]string, error) {
+// liveLeases is the ids of the leases that have not ended.
+func (s *presenceStore) liveLeases(ctx context.Context) ([]string, error) {
 	p := s.d.client.Pipeline()
 	// Both of one node: the clock that counts is the one of the leases.
 	clock := p.EvalRO(ctx, "return redis.call('TIME')", []string{s.leases})
 	all := p.ZRangeWithScores(ctx, s.leases, 0, -1)
 	if _, err := p.Exec(ctx); err != nil {
-		return nil, away(err)
+		return nil, unavailable(err)
 	}
 	at, err := clock.StringSlice()
 	if err != nil || len(at) != 2 {
-		return nil, away(err)
+		return nil, unavailable(err)
 	}
 	seconds, err := strconv.ParseInt(at[0], 10, 64)
 	if err != nil {
-		return nil, away(err)
+		return nil, unavailable(err)
 	}
 	micros, err := strconv.ParseInt(at[1], 10, 64)
 	if err != nil {
-		return nil, away(err)
+		return nil, unavailable(err)
 	}
 	now := float64(seconds*1000 + micros/1000)
 	var out []string
@@ -214,13 +214,13 @@ func (s *presenceStore) live(ctx context.Context) ([]string, error) {
 // Read implements presence.Store.
 func (s *presenceStore) Read(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID]presence.Status, error) {
 	out := make(map[topology.UserID]presence.Status, len(us))
-	if err := hasEnded(ctx); err != nil {
+	if err := contextError(ctx); err != nil {
 		return nil, err
 	}
 	if len(us) == 0 {
 		return out, nil
 	}
-	ids, err := s.live(ctx)
+	ids, err := s.liveLeases(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -229,25 +229,25 @@ func (s *presenceStore) Read(ctx context.Context, p topology.Place, us []topolog
 		names[i], out[u] = string(u), presence.Offline
 	}
 	pipe := s.d.client.Pipeline()
-	answers := make([]*redis.SliceCmd, len(ids))
+	cmds := make([]*redis.SliceCmd, len(ids))
 	for i, id := range ids {
-		answers[i] = pipe.HMGet(ctx, s.users(id, p), names...)
+		cmds[i] = pipe.HMGet(ctx, s.usersKey(id, p), names...)
 	}
 	if _, err := pipe.Exec(ctx); err != nil {
-		return nil, away(err)
+		return nil, unavailable(err)
 	}
-	for _, a := range answers {
+	for _, a := range cmds {
 		for i, v := range a.Val() {
 			if text, ok := v.(string); ok {
-				out[us[i]] = max(out[us[i]], statusOf(text))
+				out[us[i]] = max(out[us[i]], parseStatus(text))
 			}
 		}
 	}
 	return out, nil
 }
 
-// statusOf reads a status; what another version may have written counts as online.
-func statusOf(text string) presence.Status {
+// parseStatus reads a status; what another version may have written counts as online.
+func parseStatus(text string) presence.Status {
 	switch text {
 	case "0":
 		return presence.Offline
@@ -261,10 +261,10 @@ func statusOf(text string) presence.Status {
 // Present implements presence.Store. Of more than limit it looks at that many per
 // lease.
 func (s *presenceStore) Present(ctx context.Context, p topology.Place, limit int) (map[topology.UserID]presence.Status, error) {
-	if err := hasEnded(ctx); err != nil {
+	if err := contextError(ctx); err != nil {
 		return nil, err
 	}
-	ids, err := s.live(ctx)
+	ids, err := s.liveLeases(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -272,14 +272,14 @@ func (s *presenceStore) Present(ctx context.Context, p topology.Place, limit int
 	for _, id := range ids {
 		var cursor uint64
 		for taken := 0; taken < limit; {
-			kv, next, err := s.d.client.HScan(ctx, s.users(id, p), cursor, "", int64(limit)).Result()
+			kv, next, err := s.d.client.HScan(ctx, s.usersKey(id, p), cursor, "", int64(limit)).Result()
 			if err != nil {
-				return nil, away(err)
+				return nil, unavailable(err)
 			}
 			for i := 0; i+1 < len(kv); i += 2 {
 				u := topology.UserID(kv[i])
 				if _, known := found[u]; known || len(found) < limit {
-					found[u] = max(found[u], statusOf(kv[i+1]))
+					found[u] = max(found[u], parseStatus(kv[i+1]))
 				}
 			}
 			if taken += len(kv) / 2; next == 0 {

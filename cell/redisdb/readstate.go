@@ -19,14 +19,14 @@ const (
 	// readBuckets is how many hash tags read state has: a node has enough of them
 	// to be even, and a batch of marks enough per bucket to be one command.
 	readBuckets = 64
-	// gateMax is how long a call waits for read state that is being filled.
-	gateMax = 2 * time.Second
+	// gateWaitTimeout is how long a call waits for read state that is being filled.
+	gateWaitTimeout = 2 * time.Second
 	// rowsMax is how many rows one command has at most.
 	rowsMax = 500
-	// everybodyRows is how many mentions of everybody a channel keeps, the newest:
+	// broadcastRows is how many mentions of everybody a channel keeps, the newest:
 	// some may be the reader's own, which do not count. Of a user's own rows,
 	// MentionsMax are enough.
-	everybodyRows = 4 * readstate.MentionsMax
+	broadcastRows = 4 * readstate.MentionsMax
 )
 
 // readStateStore keeps marks in one hash per user, and mentions in a sorted set per
@@ -38,29 +38,29 @@ const (
 // Redis, and kept here until the journal has it (backlog.go); R3 of one process and
 // key the journal's last entry is the highest acknowledged.
 type readStateStore struct {
-	d       *DB
-	journal readstate.Journal
-	process string
-	buckets bucketed
-	gates   gates
-	lanes   lanes
-	answers answers
-	backlog backlog
-	harvest harvest
+	d        *DB
+	journal  readstate.Journal
+	process  string
+	buckets  bucketSet
+	gates    gates
+	queues   writeQueues
+	results  resultPool
+	backlog  backlog
+	keyCache keyCache
 }
 
 var _ readstate.Store = (*readStateStore)(nil)
 
 func newReadState(d *DB, deps Deps) *readStateStore {
-	s := &readStateStore{d: d, journal: deps.Journal, process: deps.Name, buckets: newBuckets(d.access.KeyPrefix+":r", readBuckets)}
+	s := &readStateStore{d: d, journal: deps.Journal, process: deps.Name, buckets: newBuckets(d.connector.KeyPrefix+":r", readBuckets)}
 	s.gates.init(s)
-	s.lanes.init(s)
-	s.backlog.init(s, d.access.PendingMax)
+	s.queues.init(s)
+	s.backlog.init(s, d.connector.PendingMax)
 	return s
 }
 
 func (s *readStateStore) start() {
-	s.d.work.Go(func() { s.gates.keep(s.d.ctx) })
+	s.d.work.Go(func() { s.gates.run(s.d.ctx) })
 	s.d.work.Go(func() { s.backlog.run(s.d.ctx) })
 }
 
@@ -82,35 +82,35 @@ func (s *readStateStore) call(ctx context.Context, bucket int, op string, keys [
 			return nil, err
 		}
 		var cmd *redis.Cmd
-		err = whole(ctx, func() error {
+		err = retryWhileMigrating(ctx, func() error {
 			cmd = s.script(ctx, s.d.client, bucket, g, gateOpen, op, keys, args)
 			return cmd.Err()
 		})
-		if !isLost(err) {
+		if !isGenerationLost(err) {
 			return cmd, err
 		}
-		s.gates.lost(bucket, g)
+		s.gates.invalidate(bucket, g)
 	}
 }
 
 // Marks implements readstate.Store.
 func (s *readStateStore) Marks(ctx context.Context, u readstate.User) (map[topology.ChannelID]readstate.Mark, error) {
-	if err := hasEnded(ctx); err != nil {
+	if err := contextError(ctx); err != nil {
 		return nil, err
 	}
 	name := owner(u.Place, string(u.ID))
-	bucket := s.buckets.of(name)
+	bucket := s.buckets.forName(name)
 	cmd, err := s.call(ctx, bucket, opMarks, []string{s.key(bucket, "m:", name)}, nil)
 	if err != nil {
-		return nil, kindOf(err, away)
+		return nil, ensureKind(err, unavailable)
 	}
-	return marksIn(cmd)
+	return parseMarks(cmd)
 }
 
-func marksIn(cmd *redis.Cmd) (map[topology.ChannelID]readstate.Mark, error) {
+func parseMarks(cmd *redis.Cmd) (map[topology.ChannelID]readstate.Mark, error) {
 	kv, err := cmd.StringSlice()
 	if err != nil {
-		return nil, away(err)
+		return nil, unavailable(err)
 	}
 	out := make(map[topology.ChannelID]readstate.Mark, len(kv)/2)
 	for i := 0; i+1 < len(kv); i += 2 {
@@ -123,15 +123,15 @@ func marksIn(cmd *redis.Cmd) (map[topology.ChannelID]readstate.Mark, error) {
 
 // MarksOf implements readstate.Store: all go to each server together.
 func (s *readStateStore) MarksOf(ctx context.Context, us []readstate.User) ([]map[topology.ChannelID]readstate.Mark, error) {
-	if err := hasEnded(ctx); err != nil {
+	if err := contextError(ctx); err != nil {
 		return nil, err
 	}
 	cmds := make([]*redis.Cmd, len(us))
 	p := s.d.client.Pipeline()
 	for i, u := range us {
 		name := owner(u.Place, string(u.ID))
-		bucket := s.buckets.of(name)
-		if g := s.gates.present(bucket); g != nil {
+		bucket := s.buckets.forName(name)
+		if g := s.gates.current(bucket); g != nil {
 			cmds[i] = s.script(ctx, p, bucket, g, gateOpen, opMarks, []string{s.key(bucket, "m:", name)}, nil)
 		}
 	}
@@ -140,7 +140,7 @@ func (s *readStateStore) MarksOf(ctx context.Context, us []readstate.User) ([]ma
 	for i, u := range us {
 		var err error
 		if cmds[i] != nil && cmds[i].Err() == nil {
-			out[i], err = marksIn(cmds[i])
+			out[i], err = parseMarks(cmds[i])
 		} else { // it waits until Redis is filled, or has moved the user's slot
 			out[i], err = s.Marks(ctx, u)
 		}
@@ -151,12 +151,12 @@ func (s *readStateStore) MarksOf(ctx context.Context, us []readstate.User) ([]ma
 	return out, nil
 }
 
-// kindOf keeps an error that has its kind already.
-func kindOf(err error, else_ func(error) error) error {
+// ensureKind keeps an error that has its kind already.
+func ensureKind(err error, wrap func(error) error) error {
 	if problem.KindOf(err) != problem.Internal {
 		return err
 	}
-	return else_(err)
+	return wrap(err)
 }
 
 // rows is what one command adds to a bucket.
@@ -165,14 +165,14 @@ type rows struct {
 	args []any
 }
 
-// mentionRow puts a mention among the rows of its bucket.
-func (s *readStateStore) mentionRow(to map[int]*rows, m readstate.Mention) int {
+// addMentionRow puts a mention among the rows of its bucket.
+func (s *readStateStore) addMentionRow(to map[int]*rows, m readstate.Mention) int {
 	kind, of, prefix, keep := "n:", string(m.User.ID), rowPrefix(m.Channel), readstate.MentionsMax
 	if m.User.ID == change.MentionAll {
-		kind, of, prefix, keep = "e:", string(m.Channel), "", everybodyRows
+		kind, of, prefix, keep = "e:", string(m.Channel), "", broadcastRows
 	}
 	name := owner(m.User.Place, of)
-	bucket := s.buckets.of(name)
+	bucket := s.buckets.forName(name)
 	r := to[bucket]
 	if r == nil {
 		r = &rows{}
@@ -186,7 +186,7 @@ func (s *readStateStore) mentionRow(to map[int]*rows, m readstate.Mention) int {
 // AddMentions implements readstate.Store. Whoever adds mentions does it again after
 // an error, so nothing is kept for a journal that is away.
 func (s *readStateStore) AddMentions(ctx context.Context, ms []readstate.Mention) error {
-	if err := hasEnded(ctx); err != nil {
+	if err := contextError(ctx); err != nil {
 		return err
 	}
 	for part := range slices.Chunk(ms, rowsMax) {
@@ -205,7 +205,7 @@ func (s *readStateStore) addMentions(ctx context.Context, ms []readstate.Mention
 			return err
 		}
 		if m.User.ID != m.Author { // one's own never counts
-			s.mentionRow(byBucket, m)
+			s.addMentionRow(byBucket, m)
 			entries = append(entries, mentionEntry(m))
 		}
 	}
@@ -215,12 +215,12 @@ func (s *readStateStore) addMentions(ctx context.Context, ms []readstate.Mention
 		if err != nil {
 			return err
 		}
-		err = whole(ctx, func() error { return s.script(ctx, s.d.client, bucket, g, gateOpen, opAdd, r.keys, r.args).Err() })
-		if isLost(err) {
-			s.gates.lost(bucket, g)
+		err = retryWhileMigrating(ctx, func() error { return s.script(ctx, s.d.client, bucket, g, gateOpen, opAdd, r.keys, r.args).Err() })
+		if isGenerationLost(err) {
+			s.gates.invalidate(bucket, g)
 		}
 		if err != nil {
-			return wrote(err)
+			return writeError(err)
 		}
 		used[bucket] = g
 	}
@@ -228,14 +228,14 @@ func (s *readStateStore) addMentions(ctx context.Context, ms []readstate.Mention
 		return nil
 	}
 	if err := s.journal.Append(ctx, entries); err != nil {
-		return kindOf(err, func(err error) error {
-			return later(problem.Wrap(err, problem.Unknown, "the journal of read state has not answered"))
+		return ensureKind(err, func(err error) error {
+			return withRetryAfter(problem.Wrap(err, problem.Unknown, "the journal of read state has not answered"))
 		})
 	}
 	for bucket, g := range used { // R2
 		cmd := s.script(ctx, s.d.client, bucket, g, gateOpen, opCheck, nil, nil)
 		if cmd.Err() != nil {
-			return wrote(cmd.Err())
+			return writeError(cmd.Err())
 		}
 	}
 	return nil
@@ -243,18 +243,18 @@ func (s *readStateStore) addMentions(ctx context.Context, ms []readstate.Mention
 
 // Mentions implements readstate.Store.
 func (s *readStateStore) Mentions(ctx context.Context, u readstate.User, from map[topology.ChannelID]readstate.From) (map[topology.ChannelID]uint64, error) {
-	if err := hasEnded(ctx); err != nil {
+	if err := contextError(ctx); err != nil {
 		return nil, err
 	}
 	seen := map[topology.ChannelID]map[topology.Rev]struct{}{}
-	asked := map[int]*rows{}
+	queries := map[int]*rows{}
 	chans := map[int][]topology.ChannelID{}
-	ask := func(kind, name, prefix string, ch topology.ChannelID) {
-		bucket := s.buckets.of(name)
-		r := asked[bucket]
+	addQuery := func(kind, name, prefix string, ch topology.ChannelID) {
+		bucket := s.buckets.forName(name)
+		r := queries[bucket]
 		if r == nil {
 			r = &rows{args: []any{string(u.ID), readstate.MentionsMax}}
-			asked[bucket] = r
+			queries[bucket] = r
 		}
 		r.keys = append(r.keys, s.key(bucket, kind, name))
 		first := row(prefix, from[ch].Seq, (from[ch].Rev|readstate.ReplyBit)+1, "") // of its seq only replies count
@@ -264,12 +264,12 @@ func (s *readStateStore) Mentions(ctx context.Context, u readstate.User, from ma
 	for _, ch := range slices.Sorted(maps.Keys(from)) {
 		if len(ch) <= nameMax {
 			seen[ch] = map[topology.Rev]struct{}{} // revs: a change that mentions twice is one
-			ask("n:", owner(u.Place, string(u.ID)), rowPrefix(ch), ch)
-			ask("e:", owner(u.Place, string(ch)), "", ch)
+			addQuery("n:", owner(u.Place, string(u.ID)), rowPrefix(ch), ch)
+			addQuery("e:", owner(u.Place, string(ch)), "", ch)
 		}
 	}
-	for bucket, r := range asked {
-		revs, err := s.revs(ctx, bucket, r)
+	for bucket, r := range queries {
+		revs, err := s.fetchRevs(ctx, bucket, r)
 		if err != nil {
 			return nil, err
 		}
@@ -295,15 +295,15 @@ func addRevs(to map[topology.Rev]struct{}, revs string, from readstate.From) {
 	}
 }
 
-// revs asks a bucket for what counts: for each row set the revs, in one text.
-func (s *readStateStore) revs(ctx context.Context, bucket int, r *rows) ([]string, error) {
+// fetchRevs asks a bucket for what counts: for each row set the revs, in one text.
+func (s *readStateStore) fetchRevs(ctx context.Context, bucket int, r *rows) ([]string, error) {
 	cmd, err := s.call(ctx, bucket, opCount, r.keys, r.args)
 	if err != nil {
-		return nil, kindOf(err, away)
+		return nil, ensureKind(err, unavailable)
 	}
 	revs, err := cmd.StringSlice()
 	if err != nil {
-		return nil, away(err)
+		return nil, unavailable(err)
 	}
 	if len(revs) != len(r.keys) {
 		return nil, errUnreadable()

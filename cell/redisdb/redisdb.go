@@ -33,13 +33,13 @@ type Deps struct {
 
 // DB is a cell's Redis. Its parts may be used by many goroutines at once.
 type DB struct {
-	access  access
-	mode    string
-	log     *slog.Logger
-	metrics *metrics
-	client  redis.UniversalClient // for commands by key
-	layout  atomic.Pointer[layout]
-	doubted chan struct{} // holds one: the layout is to be looked at
+	connector connector
+	mode      string
+	log       *slog.Logger
+	metrics   *metrics
+	client    redis.UniversalClient // for commands by key
+	layout    atomic.Pointer[layout]
+	refresh   chan struct{} // holds one: the layout is to be looked at
 
 	ctx    context.Context //nolint:containedctx // ends with Close, for work that calls start
 	cancel context.CancelFunc
@@ -59,7 +59,7 @@ func Open(ctx context.Context, cfg Config, deps Deps) (*DB, error) {
 	if deps.Log == nil {
 		deps.Log = slog.New(slog.DiscardHandler)
 	}
-	a, err := accessTo(cfg)
+	a, err := newConnector(cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +67,7 @@ func Open(ctx context.Context, cfg Config, deps Deps) (*DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &DB{access: a, mode: mode, log: deps.Log, doubted: make(chan struct{}, 1)}
+	d := &DB{connector: a, mode: mode, log: deps.Log, refresh: make(chan struct{}, 1)}
 	if d.metrics, err = newMetrics(deps.Metrics); err != nil {
 		return nil, err
 	}
@@ -81,7 +81,7 @@ func Open(ctx context.Context, cfg Config, deps Deps) (*DB, error) {
 		d.reads = newReadState(d, deps)
 		d.reads.start()
 	}
-	if !d.bus.ready(dialMax + answerMax) {
+	if !d.bus.waitReady(dialTimeout + commandTimeout) {
 		return nil, errors.Join(problem.New(problem.Unavailable, "redis: topics can't be subscribed to at %v", l.nodes), d.Close())
 	}
 	return d, nil

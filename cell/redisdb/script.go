@@ -106,16 +106,16 @@ type generation struct {
 	sha  string // of its script
 }
 
-// nameAt has the server in a generation's name, in a cluster.
-func nameAt(name, home string) string {
-	if home == "" {
+// generationName has the server in a generation's name, in a cluster.
+func generationName(name, addr string) string {
+	if addr == "" {
 		return name
 	}
-	return name + "@" + home
+	return name + "@" + addr
 }
 
-// home is the address of the server that a generation is of, "" without a cluster.
-func (g *generation) home() string {
+// serverAddr is the address of the server that a generation is of, "" without a cluster.
+func (g *generation) serverAddr() string {
 	_, home, _ := strings.Cut(g.name, "@")
 	return home
 }
@@ -137,8 +137,8 @@ const (
 	gateFill = "fill:"
 )
 
-// isLost reports whether a command was refused because its generation is over.
-func isLost(err error) bool {
+// isGenerationLost reports whether a command was refused because its generation is over.
+func isGenerationLost(err error) bool {
 	return err != nil && (redis.HasErrorPrefix(err, "NOSCRIPT") || redis.HasErrorPrefix(err, "STALE"))
 }
 

@@ -57,7 +57,7 @@ func TestReadState_EarlierVersions(t *testing.T) {
 		// place of ours, and what was read of replies after it is unread again.
 		theirs := "0000000000000000000000000000000c01J8ZB5V3G000000010000000C"
 		name := owner(u.Place, string(u.ID))
-		bucket := d.reads.buckets.of(name)
+		bucket := d.reads.buckets.forName(name)
 		if err := d.client.HSet(t.Context(), d.reads.key(bucket, "m:", name), "C", theirs).Err(); err != nil {
 			t.Fatal(err)
 		}

@@ -13,72 +13,74 @@ import (
 
 // Bounds of lanes.
 const (
-	laneMax    = 64 << 10 // marks that wait in one
-	laneAtOnce = 2048     // marks in one round trip
-	lanesEach  = 2        // of a server: one is made ready while it does the other
+	writeQueueSize  = 64 << 10 // marks that wait in one
+	writeBatchSize  = 2048     // marks in one round trip
+	queuesPerServer = 2        // of a server: one is made ready while it does the other
 )
 
 // firstKey is where a script's command names its first key.
 const firstKey = 3
 
-// lanes take marks to the servers, one round trip at a time each: what comes
+// writeQueues take marks to the servers, one round trip at a time each: what comes
 // meanwhile goes together with the next. A server that hangs holds up its own lanes
 // only.
-type lanes struct {
-	s  *readStateStore
-	to atomic.Pointer[routes]
-	mu sync.Mutex
-	by map[string]*[lanesEach]*lane // by address
+type writeQueues struct {
+	s       *readStateStore
+	current atomic.Pointer[routes]
+	mu      sync.Mutex
+	byAddr  map[string]*[queuesPerServer]*writeQueue // by address
 
-	// inOrder is held for a bucket while its marks go to Redis and on to the backlog: when
+	// bucketMu is held for a bucket while its marks go to Redis and on to the backlog: when
 	// the layout changes two lanes have marks of one bucket, and the journal must not
 	// get the higher one first (R3).
-	inOrder [readBuckets]sync.Mutex
+	bucketMu [readBuckets]sync.Mutex
 }
 
 // routes are the buckets' lanes in a layout.
 type routes struct {
 	layout *layout
-	lanes  [readBuckets]*lane
+	queues [readBuckets]*writeQueue
 }
 
-func (l *lanes) init(s *readStateStore) { l.s, l.by = s, map[string]*[lanesEach]*lane{} }
+func (l *writeQueues) init(s *readStateStore) {
+	l.s, l.byAddr = s, map[string]*[queuesPerServer]*writeQueue{}
+}
 
-// of is a lane of a bucket's server. That it is the right one only saves time.
-func (l *lanes) of(bucket int) *lane {
+// forBucket is a lane of a bucket's server. That it is the right one only saves time.
+func (l *writeQueues) forBucket(bucket int) *writeQueue {
 	now := l.s.d.layout.Load()
-	to := l.to.Load()
+	to := l.current.Load()
 	if to == nil || to.layout != now {
 		to = l.route(now)
 	}
-	return to.lanes[bucket]
+	return to.queues[bucket]
 }
 
-func (l *lanes) route(now *layout) *routes {
+func (l *writeQueues) route(now *layout) *routes {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	to := &routes{layout: now}
 	for bucket, slot := range l.s.buckets.slots {
 		addr := now.node(slot)
-		some := l.by[addr]
-		if some == nil {
-			some = &[lanesEach]*lane{}
-			for i := range some {
-				some[i] = &lane{lanes: l}
+		queues := l.byAddr[addr]
+		if queues == nil {
+			queues = &[queuesPerServer]*writeQueue{}
+			for i := range queues {
+				queues[i] = &writeQueue{parent: l}
 			}
-			l.by[addr] = some
+			l.byAddr[addr] = queues
 		}
-		to.lanes[bucket] = some[bucket%lanesEach]
+		to.queues[bucket] = queues[bucket%queuesPerServer]
 	}
-	l.to.Store(to)
+	l.current.Store(to)
 	return to
 }
 
-func (l *lanes) push(c *markCall) bool {
-	to := l.of(c.bucket)
+func (l *writeQueues) push(c *putCall) bool {
+	to := l.forBucket(c.bucket)
 	to.mu.Lock()
 	defer to.mu.Unlock()
-	if len(to.queue) >= laneMax {
+	if len(to.queue) >= writeQueueSize {
 		return false
 	}
 	to.queue = append(to.queue, c)
@@ -89,11 +91,11 @@ func (l *lanes) push(c *markCall) bool {
 	return true
 }
 
-type lane struct {
-	lanes *lanes
-	mu    sync.Mutex
-	queue []*markCall
-	busy  bool
+type writeQueue struct {
+	parent *writeQueues
+	mu     sync.Mutex
+	queue  []*putCall
+	busy   bool
 
 	// Of the round trip under way, and used again.
 	batches [readBuckets]batch
@@ -102,15 +104,15 @@ type lane struct {
 
 // batch is a lane's marks of one bucket, and the command that puts them.
 type batch struct {
-	calls []*markCall
+	calls []*putCall
 	gen   *generation
 	cmd   *redis.Cmd
 }
 
-func (l *lane) run() {
+func (l *writeQueue) run() {
 	for {
 		l.mu.Lock()
-		n := min(len(l.queue), laneAtOnce)
+		n := min(len(l.queue), writeBatchSize)
 		if n == 0 {
 			l.busy, l.queue = false, nil
 			l.mu.Unlock()
@@ -119,33 +121,33 @@ func (l *lane) run() {
 		calls := l.queue[:n:n]
 		l.queue = l.queue[n:]
 		l.mu.Unlock()
-		if silent := l.apply(l.lanes.s.d.ctx, calls); silent {
-			l.refuse()
+		if timedOut := l.apply(l.parent.s.d.ctx, calls); timedOut {
+			l.failQueued()
 		}
 	}
 }
 
-// refuse answers all that wait for a server that is silent: one round trip after the
+// failQueued answers all that wait for a server that is silent: one round trip after the
 // other, each in vain, would take longer than any of them has.
-func (l *lane) refuse() {
+func (l *writeQueue) failQueued() {
 	l.mu.Lock()
 	calls := l.queue
 	l.queue = nil
 	l.mu.Unlock()
 	for _, c := range calls {
-		c.answer(later(problem.New(problem.Unavailable, "Redis is silent; try again")))
+		c.complete(withRetryAfter(problem.New(problem.Unavailable, "Redis is silent; try again")))
 	}
 }
 
 // apply puts marks, those of a bucket in one command, and hands them on to the
 // backlog in their order. It reports whether the server was silent.
-func (l *lane) apply(ctx context.Context, calls []*markCall) (silent bool) {
-	s := l.lanes.s
+func (l *writeQueue) apply(ctx context.Context, calls []*putCall) (timedOut bool) {
+	s := l.parent.s
 	for _, c := range calls {
 		b := &l.batches[c.bucket]
 		b.calls = append(b.calls, c)
 	}
-	ctx, cancel := context.WithTimeout(ctx, answerMax)
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	p := s.d.client.Pipeline()
 	l.args = l.args[:0]
@@ -154,31 +156,31 @@ func (l *lane) apply(ctx context.Context, calls []*markCall) (silent bool) {
 		if b.cmd = nil; len(b.calls) == 0 {
 			continue
 		}
-		l.lanes.inOrder[bucket].Lock() // all lanes lock upwards
-		if b.gen = s.gates.present(bucket); b.gen != nil {
+		l.parent.bucketMu[bucket].Lock() // all lanes lock upwards
+		if b.gen = s.gates.current(bucket); b.gen != nil {
 			b.cmd = l.command(ctx, bucket, b)
 			_ = p.Process(ctx, b.cmd) // it is queued
 		}
 	}
 	began := time.Now()
 	_, err := p.Exec(ctx) // each has its error
-	silent = err != nil && time.Since(began) >= dialMax
+	timedOut = err != nil && time.Since(began) >= dialTimeout
 	for bucket := range l.batches {
 		if b := &l.batches[bucket]; len(b.calls) > 0 {
-			s.applied(bucket, b)
-			l.lanes.inOrder[bucket].Unlock()
+			s.finishBatch(bucket, b)
+			l.parent.bucketMu[bucket].Unlock()
 			clear(b.calls)
 			b.calls = b.calls[:0]
 		}
 	}
 	clear(l.args)
-	return silent
+	return timedOut
 }
 
 // command is what script makes, without copies: pointers cost no memory.
-func (l *lane) command(ctx context.Context, bucket int, b *batch) *redis.Cmd {
+func (l *writeQueue) command(ctx context.Context, bucket int, b *batch) *redis.Cmd {
 	from := len(l.args)
-	l.args = append(l.args, "evalsha", b.gen.sha, 1+len(b.calls), l.lanes.s.gates.key(bucket))
+	l.args = append(l.args, "evalsha", b.gen.sha, 1+len(b.calls), l.parent.s.gates.key(bucket))
 	for _, c := range b.calls {
 		l.args = append(l.args, &c.key)
 	}
@@ -192,30 +194,30 @@ func (l *lane) command(ctx context.Context, bucket int, b *batch) *redis.Cmd {
 	return cmd
 }
 
-func (s *readStateStore) applied(bucket int, b *batch) {
+func (s *readStateStore) finishBatch(bucket int, b *batch) {
 	fail := func(err error) {
 		for _, c := range b.calls {
-			c.answer(err)
+			c.complete(err)
 		}
 	}
 	if b.cmd == nil {
-		fail(errGenerationOver)
+		fail(errStaleGeneration)
 		return
 	}
 	err := b.cmd.Err()
 	switch {
-	case isLost(err):
-		s.gates.lost(bucket, b.gen)
-		fail(errGenerationOver)
+	case isGenerationLost(err):
+		s.gates.invalidate(bucket, b.gen)
+		fail(errStaleGeneration)
 		return
-	case isSplit(err):
-		fail(errSplit)
+	case isSlotMigrating(err):
+		fail(errSlotMigrating)
 		return
 	case err != nil:
-		fail(wrote(err))
+		fail(writeError(err))
 		return
 	}
-	if err := stored(b.cmd, len(b.calls), func(i int, value string) { b.calls[i].value = value }); err != nil {
+	if err := parsePutReply(b.cmd, len(b.calls), func(i int, value string) { b.calls[i].value = value }); err != nil {
 		fail(err)
 		return
 	}
@@ -225,11 +227,11 @@ func (s *readStateStore) applied(bucket int, b *batch) {
 	s.backlog.add(b.calls)
 }
 
-// stored hands over what a put of n marks found stored in place of some of them.
-func stored(cmd *redis.Cmd, n int, found func(i int, value string)) error {
+// parsePutReply hands over what a put of n marks found stored in place of some of them.
+func parsePutReply(cmd *redis.Cmd, n int, found func(i int, value string)) error {
 	others, err := cmd.Slice()
 	if err != nil {
-		return away(err)
+		return unavailable(err)
 	}
 	for ; len(others) > 1; others = others[2:] {
 		i, isIndex := others[0].(int64)

@@ -10,54 +10,54 @@ import (
 	"parley/cell/readstate"
 )
 
-// filling fills buckets from the journal, under new generations: their scripts are
+// rebuilder fills buckets from the journal, under new generations: their scripts are
 // loaded first and its gates say so, so that a server that loses its memory in the
 // middle can't be taken for a full one.
-type filling struct {
+type rebuilder struct {
 	g       *gates
 	name    string // of the generations, but for their servers
 	gens    [readBuckets]*generation
-	lock    lock
+	lock    rebuildLock
 	renewed time.Time
 	entries int
 	failed  map[int]error // buckets that can't be filled now
 }
 
-// lockRenew is how often the lock is renewed.
-const lockRenew = lockTTL / 5
+// lockRenewInterval is how often the lock is renewed.
+const lockRenewInterval = lockTTL / 5
 
-func (f *filling) run(ctx context.Context, missing []int) error {
+func (f *rebuilder) run(ctx context.Context, missing []int) error {
 	s := f.g.s
 	wanted := map[int]bool{}
 	for _, b := range missing {
 		wanted[b] = true
 	}
 	f.begin(ctx, missing)
-	if err := f.any(missing); err != nil {
+	if err := f.errIfAllFailed(missing); err != nil {
 		return err
 	}
 	err := s.journal.Replay(ctx, func(es []readstate.Entry) error {
-		if time.Since(f.renewed) >= lockRenew {
+		if time.Since(f.renewed) >= lockRenewInterval {
 			if err := f.lock.renew(ctx); err != nil {
 				return err
 			}
 			f.renewed = time.Now()
 		}
 		f.apply(ctx, wanted, es)
-		f.forgotten(ctx, wanted, es)
-		return f.any(missing)
+		f.applyTombstones(ctx, wanted, es)
+		return f.errIfAllFailed(missing)
 	})
 	if err != nil {
 		return err
 	}
-	f.each(ctx, missing, func(ctx context.Context, p redis.Pipeliner, b int) redis.Cmder {
+	f.forEachBucket(ctx, missing, func(ctx context.Context, p redis.Pipeliner, b int) redis.Cmder {
 		return s.script(ctx, p, b, f.gens[b], gateFill, opOpen, nil, []any{gateOpen + f.gens[b].name})
 	})
-	return f.any(missing)
+	return f.errIfAllFailed(missing)
 }
 
-// any is nil while there is any bucket that has not failed.
-func (f *filling) any(missing []int) error {
+// errIfAllFailed is nil while there is any bucket that has not failed.
+func (f *rebuilder) errIfAllFailed(missing []int) error {
 	var faults []error
 	for _, b := range missing {
 		if f.failed[b] == nil {
@@ -68,9 +68,9 @@ func (f *filling) any(missing []int) error {
 	return errors.Join(faults[0], context.Cause(f.g.s.d.ctx)) // one stands for all
 }
 
-// each does something to all buckets that have not failed, in one round trip.
-func (f *filling) each(ctx context.Context, buckets []int, do func(context.Context, redis.Pipeliner, int) redis.Cmder) {
-	ctx, cancel := context.WithTimeout(ctx, answerMax)
+// forEachBucket does something to all buckets that have not failed, in one round trip.
+func (f *rebuilder) forEachBucket(ctx context.Context, buckets []int, do func(context.Context, redis.Pipeliner, int) redis.Cmder) {
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	p := f.g.s.d.client.Pipeline()
 	cmds := map[int]redis.Cmder{}
@@ -88,7 +88,7 @@ func (f *filling) each(ctx context.Context, buckets []int, do func(context.Conte
 }
 
 // begin loads the generation's script at the buckets' servers and marks the buckets.
-func (f *filling) begin(ctx context.Context, buckets []int) {
+func (f *rebuilder) begin(ctx context.Context, buckets []int) {
 	s := f.g.s
 	loaded := map[string]error{} // by generation
 	for _, b := range buckets {
@@ -97,9 +97,9 @@ func (f *filling) begin(ctx context.Context, buckets []int) {
 			f.failed[b] = err
 			continue
 		}
-		gen := newGeneration(nameAt(f.name, home))
+		gen := newGeneration(generationName(f.name, home))
 		if _, known := loaded[gen.name]; !known {
-			load, cancel := context.WithTimeout(ctx, answerMax)
+			load, cancel := context.WithTimeout(ctx, commandTimeout)
 			loaded[gen.name] = at.ScriptLoad(load, scriptOf(gen.name)).Err()
 			cancel()
 		}
@@ -108,7 +108,7 @@ func (f *filling) begin(ctx context.Context, buckets []int) {
 		}
 		f.gens[b] = gen
 	}
-	f.each(ctx, buckets, func(ctx context.Context, p redis.Pipeliner, b int) redis.Cmder {
+	f.forEachBucket(ctx, buckets, func(ctx context.Context, p redis.Pipeliner, b int) redis.Cmder {
 		return p.Set(ctx, f.g.key(b), gateFill+f.gens[b].name, 0)
 	})
 	if len(f.failed) < len(buckets) {
@@ -117,7 +117,7 @@ func (f *filling) begin(ctx context.Context, buckets []int) {
 }
 
 // apply puts entries into the wanted buckets.
-func (f *filling) apply(ctx context.Context, wanted map[int]bool, es []readstate.Entry) {
+func (f *rebuilder) apply(ctx context.Context, wanted map[int]bool, es []readstate.Entry) {
 	s := f.g.s
 	marks, mentions := map[int]*rows{}, map[int]*rows{}
 	for _, e := range es {
@@ -125,7 +125,7 @@ func (f *filling) apply(ctx context.Context, wanted map[int]bool, es []readstate
 		switch {
 		case mark != "":
 			name := owner(u.Place, string(u.ID))
-			if bucket := s.buckets.of(name); wanted[bucket] {
+			if bucket := s.buckets.forName(name); wanted[bucket] {
 				r := marks[bucket]
 				if r == nil {
 					r = &rows{}
@@ -137,7 +137,7 @@ func (f *filling) apply(ctx context.Context, wanted map[int]bool, es []readstate
 				f.flush(ctx, opPut, marks, bucket, rowsMax)
 			}
 		case mention != nil:
-			bucket := s.mentionRow(mentions, *mention)
+			bucket := s.addMentionRow(mentions, *mention)
 			if !wanted[bucket] {
 				delete(mentions, bucket)
 				continue
@@ -153,16 +153,16 @@ func (f *filling) apply(ctx context.Context, wanted map[int]bool, es []readstate
 }
 
 // flush sends a bucket's rows when there are so many.
-func (f *filling) flush(ctx context.Context, op string, of map[int]*rows, bucket, from int) {
-	r := of[bucket]
-	if r == nil || len(r.keys) < from {
+func (f *rebuilder) flush(ctx context.Context, op string, byBucket map[int]*rows, bucket, minRows int) {
+	r := byBucket[bucket]
+	if r == nil || len(r.keys) < minRows {
 		return
 	}
-	delete(of, bucket)
+	delete(byBucket, bucket)
 	if f.failed[bucket] != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, answerMax)
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	s := f.g.s
 	if err := s.script(ctx, s.d.client, bucket, f.gens[bucket], gateFill, op, r.keys, r.args).Err(); err != nil {

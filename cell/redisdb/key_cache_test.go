@@ -47,7 +47,7 @@ func (k *keysOnly) Replay(_ context.Context, fn func([]readstate.Entry) error) e
 func (k *keysOnly) left() []string {
 	there := map[string]string{}
 	for _, e := range k.entries {
-		u, ch := ofEntry(e)
+		u, ch := entryOwner(e)
 		if e.Value != nil {
 			there[string(e.Key)] = fmt.Sprint(u.Workspace, u.Generation, "/", u.ID, "/", ch)
 		} else {
@@ -83,10 +83,10 @@ func TestHarvest(t *testing.T) {
 			}
 		}
 	}
-	var h harvest
+	var h keyCache
 	step := func(us []topology.UserID, chs []topology.ChannelID, replays int, everybody []topology.ChannelID, left ...string) {
 		t.Helper()
-		got, err := h.forget(t.Context(), j, p, us, chs)
+		got, err := h.purge(t.Context(), j, p, us, chs)
 		slices.Sort(got)
 		if err != nil || !slices.Equal(got, everybody) {
 			t.Errorf("forget: %v, %v, want %v", got, err, everybody)
@@ -116,13 +116,13 @@ func TestHarvest(t *testing.T) {
 func TestHarvest_TooMuch(t *testing.T) {
 	p, j := topology.Place{Workspace: "W", Generation: 1}, &keysOnly{}
 	us := []topology.UserID{"ann", "bob"}
-	for i := range harvestKeys {
+	for i := range keyCacheSize {
 		j.entries = append(j.entries, mark(p, us[i%2], topology.ChannelID(fmt.Sprint("C", i)), "s1"))
 	}
 	j.entries = append(j.entries, mark(p, "ann", "Clast", "s1"), mark(p, "bob", "Clast", "s1"))
-	var h harvest
+	var h keyCache
 	for i, u := range us {
-		if _, err := h.forget(t.Context(), j, p, []topology.UserID{u}, nil); err != nil {
+		if _, err := h.purge(t.Context(), j, p, []topology.UserID{u}, nil); err != nil {
 			t.Fatal(err)
 		}
 		if j.replays != i+1 {
@@ -138,7 +138,7 @@ func TestHarvest_TooMuch(t *testing.T) {
 type longJournal struct{ keysOnly }
 
 func (l *longJournal) Replay(ctx context.Context, fn func([]readstate.Entry) error) error {
-	<-time.After(2 * harvestMax)
+	<-time.After(2 * keyCacheTTL)
 	return l.keysOnly.Replay(ctx, fn)
 }
 
@@ -146,9 +146,9 @@ func TestHarvest_OfALongJournalIsKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, j := topology.Place{Workspace: "W", Generation: 1}, &longJournal{}
 		j.entries = []readstate.Entry{mark(p, "ann", "C1", "s1"), mark(p, "bob", "C1", "s1")}
-		var h harvest
+		var h keyCache
 		for _, u := range []topology.UserID{"ann", "bob"} {
-			if _, err := h.forget(t.Context(), j, p, []topology.UserID{u}, nil); err != nil {
+			if _, err := h.purge(t.Context(), j, p, []topology.UserID{u}, nil); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	// forgetRows bounds the commands of one round trip.
-	forgetRows = 1000
-	// scanRows is how many keys a server looks at for one answer.
-	scanRows = 1000
+	// deleteBatchSize bounds the commands of one round trip.
+	deleteBatchSize = 1000
+	// scanCount is how many keys a server looks at for one answer.
+	scanCount = 1000
 )
 
 var _ purge.Reading = (*readStateStore)(nil)
@@ -28,25 +28,25 @@ var _ purge.Reading = (*readStateStore)(nil)
 // filled from there again, then in Redis. A filling that had begun before may put back
 // what it has read, so the generation must be the same before and after.
 func (s *readStateStore) ForgetReading(ctx context.Context, p topology.Place, us []topology.UserID, chs []topology.ChannelID) error {
-	if err := hasEnded(ctx); err != nil {
+	if err := contextError(ctx); err != nil {
 		return err
 	}
-	everybody, err := s.harvest.forget(ctx, s.journal, p, us, chs)
+	broadcastChannels, err := s.keyCache.purge(ctx, s.journal, p, us, chs)
 	if err != nil {
-		return kindOf(err, away)
+		return ensureKind(err, unavailable)
 	}
 	if len(chs) > 0 && slices.Contains(us, change.MentionAll) {
-		everybody = chs
+		broadcastChannels = chs
 	}
-	d := deletions{do: func(bucket int, cmds []command) error { return s.forgetRows(ctx, bucket, cmds) }}
-	if err := s.forgetOf(&d, p, change.MentionAll, everybody); err != nil {
+	d := deletions{do: func(bucket int, cmds []command) error { return s.deleteRows(ctx, bucket, cmds) }}
+	if err := s.queueDeletes(&d, p, change.MentionAll, broadcastChannels); err != nil {
 		return err
 	}
 	for _, u := range us {
 		if u == change.MentionAll {
 			continue
 		}
-		if err := s.forgetOf(&d, p, u, chs); err != nil {
+		if err := s.queueDeletes(&d, p, u, chs); err != nil {
 			return err
 		}
 	}
@@ -59,25 +59,25 @@ type command []any
 // deletions are collected by bucket, and done when there are enough for a round trip.
 type deletions struct {
 	do      func(bucket int, cmds []command) error
-	waiting [readBuckets][]command
+	pending [readBuckets][]command
 }
 
 func (d *deletions) add(bucket int, cmds ...command) error {
-	d.waiting[bucket] = append(d.waiting[bucket], cmds...)
-	if len(d.waiting[bucket]) < forgetRows {
+	d.pending[bucket] = append(d.pending[bucket], cmds...)
+	if len(d.pending[bucket]) < deleteBatchSize {
 		return nil
 	}
 	return d.send(bucket)
 }
 
 func (d *deletions) send(bucket int) error {
-	cmds := d.waiting[bucket]
-	d.waiting[bucket] = nil
+	cmds := d.pending[bucket]
+	d.pending[bucket] = nil
 	return d.do(bucket, cmds)
 }
 
 func (d *deletions) flush() error {
-	for bucket, cmds := range d.waiting {
+	for bucket, cmds := range d.pending {
 		if len(cmds) == 0 {
 			continue
 		}
@@ -88,13 +88,13 @@ func (d *deletions) flush() error {
 	return nil
 }
 
-// forgetOf adds what takes out a user's marks and mentions, or those of everybody, in
+// queueDeletes adds what takes out a user's marks and mentions, or those of everybody, in
 // some channels. No channels are all of a user's.
-func (s *readStateStore) forgetOf(d *deletions, p topology.Place, u topology.UserID, chs []topology.ChannelID) error {
+func (s *readStateStore) queueDeletes(d *deletions, p topology.Place, u topology.UserID, chs []topology.ChannelID) error {
 	if u == change.MentionAll {
 		for _, ch := range chs {
 			name := owner(p, string(ch))
-			bucket := s.buckets.of(name)
+			bucket := s.buckets.forName(name)
 			if err := d.add(bucket, command{"unlink", s.key(bucket, "e:", name)}); err != nil {
 				return err
 			}
@@ -102,7 +102,7 @@ func (s *readStateStore) forgetOf(d *deletions, p topology.Place, u topology.Use
 		return nil
 	}
 	name := owner(p, string(u))
-	bucket := s.buckets.of(name)
+	bucket := s.buckets.forName(name)
 	marks, mentions := s.key(bucket, "m:", name), s.key(bucket, "n:", name)
 	if len(chs) == 0 {
 		return d.add(bucket, command{"unlink", marks, mentions})
@@ -118,8 +118,8 @@ func (s *readStateStore) forgetOf(d *deletions, p topology.Place, u topology.Use
 
 // send does commands in a bucket; the last is the answer to whether its generation is
 // still there.
-func (s *readStateStore) send(ctx context.Context, bucket int, cmds []command, g *generation) (still, err error) {
-	ctx, cancel := context.WithTimeout(ctx, answerMax)
+func (s *readStateStore) send(ctx context.Context, bucket int, cmds []command, g *generation) (genErr, err error) {
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	p := s.d.client.Pipeline()
 	for _, c := range cmds {
@@ -131,29 +131,29 @@ func (s *readStateStore) send(ctx context.Context, bucket int, cmds []command, g
 	}
 	_, err = p.Exec(ctx)
 	if check != nil {
-		still = check.Err()
+		genErr = check.Err()
 	}
-	return still, err
+	return genErr, err
 }
 
-// forgetRows does deletions in a bucket, again until one generation has seen them all.
-func (s *readStateStore) forgetRows(ctx context.Context, bucket int, cmds []command) error {
+// deleteRows does deletions in a bucket, again until one generation has seen them all.
+func (s *readStateStore) deleteRows(ctx context.Context, bucket int, cmds []command) error {
 	for {
 		g, err := s.gates.await(ctx, bucket)
 		if err != nil {
 			return err
 		}
-		still, err := s.send(ctx, bucket, cmds, g)
-		if isLost(still) {
-			s.gates.lost(bucket, g)
+		genErr, err := s.send(ctx, bucket, cmds, g)
+		if isGenerationLost(genErr) {
+			s.gates.invalidate(bucket, g)
 			continue
 		}
-		return wrote(err)
+		return writeError(err)
 	}
 }
 
-// ofEntry says whose an entry is, and in which channel, also of one that has ended.
-func ofEntry(e readstate.Entry) (readstate.User, topology.ChannelID) {
+// entryOwner says whose an entry is, and in which channel, also of one that has ended.
+func entryOwner(e readstate.Entry) (readstate.User, topology.ChannelID) {
 	if len(e.Value) == 0 {
 		e.Value = []byte{0} // any: without one it would not be read
 	}
@@ -161,10 +161,10 @@ func ofEntry(e readstate.Entry) (readstate.User, topology.ChannelID) {
 	return u, ch
 }
 
-// forgotten takes out of the wanted buckets what has ended in the journal: a server that
+// applyTombstones takes out of the wanted buckets what has ended in the journal: a server that
 // comes back with an old snapshot, or as a replica that was behind, has it still. Only
 // what is gone for good ever ends, so all of its user and channel may go.
-func (f *filling) forgotten(ctx context.Context, wanted map[int]bool, es []readstate.Entry) {
+func (f *rebuilder) applyTombstones(ctx context.Context, wanted map[int]bool, es []readstate.Entry) {
 	d := deletions{do: func(bucket int, cmds []command) error {
 		if wanted[bucket] && f.failed[bucket] == nil {
 			if _, err := f.g.s.send(ctx, bucket, cmds, nil); err != nil {
@@ -175,8 +175,8 @@ func (f *filling) forgotten(ctx context.Context, wanted map[int]bool, es []reads
 	}}
 	for _, e := range es {
 		if e.Value == nil {
-			u, ch := ofEntry(e)
-			_ = f.g.s.forgetOf(&d, u.Place, u.ID, []topology.ChannelID{ch}) // failed has it
+			u, ch := entryOwner(e)
+			_ = f.g.s.queueDeletes(&d, u.Place, u.ID, []topology.ChannelID{ch}) // failed has it
 		}
 	}
 	_ = d.flush() // as above
@@ -186,21 +186,21 @@ func (f *filling) forgotten(ctx context.Context, wanted map[int]bool, es []reads
 // that has ended is handed over after older ones of its key, so channels of which any has
 // are looked at again, key by key: there are few, of the last days.
 func (s *readStateStore) eachJournaled(ctx context.Context, found func(topology.ChannelRef) error) error {
-	there, ended := map[topology.ChannelRef]struct{}{}, map[topology.ChannelRef]struct{}{}
+	live, tombstoned := map[topology.ChannelRef]struct{}{}, map[topology.ChannelRef]struct{}{}
 	err := s.eachEntry(ctx, func(ref topology.ChannelRef, e readstate.Entry) {
 		if e.Value == nil {
-			ended[ref] = struct{}{}
+			tombstoned[ref] = struct{}{}
 		} else {
-			there[ref] = struct{}{}
+			live[ref] = struct{}{}
 		}
 	})
 	if err != nil {
 		return err
 	}
 	keys := map[string]topology.ChannelRef{}
-	if len(ended) > 0 {
+	if len(tombstoned) > 0 {
 		err = s.eachEntry(ctx, func(ref topology.ChannelRef, e readstate.Entry) {
-			if _, some := ended[ref]; some && e.Value != nil {
+			if _, some := tombstoned[ref]; some && e.Value != nil {
 				keys[string(e.Key)] = ref
 			} else if some {
 				delete(keys, string(e.Key))
@@ -210,13 +210,13 @@ func (s *readStateStore) eachJournaled(ctx context.Context, found func(topology.
 			return err
 		}
 	}
-	for ref := range ended {
-		delete(there, ref)
+	for ref := range tombstoned {
+		delete(live, ref)
 	}
 	for _, ref := range keys {
-		there[ref] = struct{}{}
+		live[ref] = struct{}{}
 	}
-	for ref := range there {
+	for ref := range live {
 		if err := found(ref); err != nil {
 			return err
 		}
@@ -227,13 +227,13 @@ func (s *readStateStore) eachJournaled(ctx context.Context, found func(topology.
 func (s *readStateStore) eachEntry(ctx context.Context, do func(topology.ChannelRef, readstate.Entry)) error {
 	err := s.journal.Replay(ctx, func(es []readstate.Entry) error {
 		for _, e := range es {
-			if u, ch := ofEntry(e); ch != "" { // else another version wrote it
+			if u, ch := entryOwner(e); ch != "" { // else another version wrote it
 				do(topology.ChannelRef{Place: u.Place, Channel: ch}, e)
 			}
 		}
 		return nil
 	})
-	return kindOf(err, away)
+	return ensureKind(err, unavailable)
 }
 
 // EachReading implements purge.Reading. It looks at all keys of all servers, and at all
@@ -249,7 +249,7 @@ func (s *readStateStore) EachReading(ctx context.Context, found func(topology.Ch
 		err error
 	)
 	each := func(ctx context.Context, c *redis.Client) error {
-		return s.eachOf(ctx, c, func(ref topology.ChannelRef) error {
+		return s.scanServer(ctx, c, func(ref topology.ChannelRef) error {
 			mu.Lock()
 			defer mu.Unlock()
 			return found(ref)
@@ -267,20 +267,20 @@ func (s *readStateStore) EachReading(ctx context.Context, found func(topology.Ch
 	return s.eachJournaled(ctx, found)
 }
 
-// eachOf names the channels that a server has rows of.
-func (s *readStateStore) eachOf(ctx context.Context, c *redis.Client, found func(topology.ChannelRef) error) error {
+// scanServer names the channels that a server has rows of.
+func (s *readStateStore) scanServer(ctx context.Context, c *redis.Client, found func(topology.ChannelRef) error) error {
 	tags := setOf(s.buckets.tags)
 	for cursor := uint64(0); ; {
-		keys, next, err := c.Scan(ctx, cursor, "{"+s.d.access.KeyPrefix+":r*", scanRows).Result()
+		keys, next, err := c.Scan(ctx, cursor, "{"+s.d.connector.KeyPrefix+":r*", scanCount).Result()
 		if err != nil {
-			return away(err)
+			return unavailable(err)
 		}
 		for _, key := range keys {
 			tag, rest, _ := strings.Cut(key, "}")
 			if _, ours := tags[tag+"}"]; !ours || len(rest) < 2 || rest[1] != ':' {
 				continue // a gate, a lock
 			}
-			if err := eachIn(ctx, c, key, rest, found); err != nil {
+			if err := scanKey(ctx, c, key, rest, found); err != nil {
 				return err
 			}
 		}
@@ -290,20 +290,20 @@ func (s *readStateStore) eachOf(ctx context.Context, c *redis.Client, found func
 	}
 }
 
-// eachIn names the channels that a key has rows of, which rest is the end of: what kind
+// scanKey names the channels that a key has rows of, which rest is the end of: what kind
 // of rows, and whose.
-func eachIn(ctx context.Context, c *redis.Client, key, rest string, found func(topology.ChannelRef) error) error {
-	p, id, ok := cutOwner(rest[2:])
+func scanKey(ctx context.Context, c *redis.Client, key, suffix string, found func(topology.ChannelRef) error) error {
+	p, id, ok := parseOwner(suffix[2:])
 	if !ok {
 		return nil
 	}
-	switch rest[0] {
+	switch suffix[0] {
 	case 'e':
 		return found(topology.ChannelRef{Place: p, Channel: topology.ChannelID(id)})
 	case 'm':
 		chs, err := c.HKeys(ctx, key).Result()
 		if err != nil {
-			return away(err)
+			return unavailable(err)
 		}
 		for _, ch := range chs {
 			if err := found(topology.ChannelRef{Place: p, Channel: topology.ChannelID(ch)}); err != nil {
@@ -312,18 +312,18 @@ func eachIn(ctx context.Context, c *redis.Client, key, rest string, found func(t
 		}
 		return nil
 	case 'n':
-		return eachMentioned(ctx, c, key, p, found)
+		return scanMentions(ctx, c, key, p, found)
 	default:
 		return nil
 	}
 }
 
-// eachMentioned goes through a user's mentions from channel to channel.
-func eachMentioned(ctx context.Context, c *redis.Client, key string, p topology.Place, found func(topology.ChannelRef) error) error {
+// scanMentions goes through a user's mentions from channel to channel.
+func scanMentions(ctx context.Context, c *redis.Client, key string, p topology.Place, found func(topology.ChannelRef) error) error {
 	for from := "-"; ; {
 		rows, err := c.ZRangeArgs(ctx, redis.ZRangeArgs{Key: key, Start: from, Stop: "+", ByLex: true, Count: 1}).Result()
 		if err != nil {
-			return away(err)
+			return unavailable(err)
 		}
 		if len(rows) == 0 || len(rows[0]) == 0 || len(rows[0]) <= int(rows[0][0]) {
 			return nil
@@ -336,13 +336,13 @@ func eachMentioned(ctx context.Context, c *redis.Client, key string, p topology.
 	}
 }
 
-// cutOwner reads what owner has written.
-func cutOwner(name string) (p topology.Place, id string, ok bool) {
+// parseOwner reads what owner has written.
+func parseOwner(name string) (p topology.Place, id string, ok bool) {
 	generation, rest, _ := strings.Cut(name, ":")
 	length, rest, _ := strings.Cut(rest, ":")
 	g, err := strconv.ParseUint(generation, 10, 64)
-	n, wrong := strconv.Atoi(length)
-	if err != nil || wrong != nil || n < 0 || n > len(rest) {
+	n, lenErr := strconv.Atoi(length)
+	if err != nil || lenErr != nil || n < 0 || n > len(rest) {
 		return p, "", false
 	}
 	return topology.Place{Workspace: topology.WorkspaceID(rest[:n]), Generation: topology.Generation(g)}, rest[n:], true

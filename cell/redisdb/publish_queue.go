@@ -12,15 +12,15 @@ import (
 
 // Bounds of what is sent at once: enough that a round trip costs little per message.
 const (
-	sendMax      = 512
-	sendBytesMax = 1 << 20
-	outBytesMax  = 64 << 20 // that wait for one node
+	sendMax       = 512
+	sendBytesMax  = 1 << 20
+	queueBytesMax = 64 << 20 // that wait for one node
 )
 
 // Pauses after a node did not take what was sent.
 const (
-	sendPauseMin = 50 * time.Millisecond
-	sendPauseMax = time.Second
+	sendBackoffMin = 50 * time.Millisecond
+	sendBackoffMax = time.Second
 )
 
 // item is a message on its way, or a mark: sent is closed when all before it
@@ -31,14 +31,14 @@ type item struct {
 	sent    chan struct{}
 }
 
-// outbox sends what is published to one node, in order. Publishing never waits for
+// publishQueue sends what is published to one node, in order. Publishing never waits for
 // it: what does not fit is dropped, and what a node did not take is not sent again,
 // for by then the gap has been found.
-type outbox struct {
-	max     int
-	metrics *metrics
-	doubt   func() // the layout may have changed
-	wake    chan struct{}
+type publishQueue struct {
+	max            int
+	metrics        *metrics
+	requestRefresh func() // the layout may have changed
+	wake           chan struct{}
 
 	mu    sync.Mutex
 	queue []item
@@ -46,9 +46,9 @@ type outbox struct {
 }
 
 // push queues an item; false if it was dropped.
-func (o *outbox) push(it item) bool {
+func (o *publishQueue) push(it item) bool {
 	o.mu.Lock()
-	if len(o.queue) >= o.max || o.bytes+len(it.payload) > outBytesMax {
+	if len(o.queue) >= o.max || o.bytes+len(it.payload) > queueBytesMax {
 		o.mu.Unlock()
 		return false
 	}
@@ -63,9 +63,9 @@ func (o *outbox) push(it item) bool {
 }
 
 // run sends until ctx ends.
-func (o *outbox) run(ctx context.Context, to *redis.Client) {
+func (o *publishQueue) run(ctx context.Context, to *redis.Client) {
 	var spare []item
-	wait := sendPauseMin
+	wait := sendBackoffMin
 	for {
 		select {
 		case <-ctx.Done():
@@ -77,15 +77,15 @@ func (o *outbox) run(ctx context.Context, to *redis.Client) {
 		o.queue, o.bytes = spare[:0], 0
 		o.mu.Unlock()
 		for rest := items; len(rest) > 0; {
-			n := chunk(rest)
+			n := batchLen(rest)
 			if err := o.send(ctx, to, rest[:n]); err == nil {
-				wait = sendPauseMin
+				wait = sendBackoffMin
 			} else {
-				o.doubt()
+				o.requestRefresh()
 				if sleep.For(ctx, wait) != nil {
 					return
 				}
-				wait = min(2*wait, sendPauseMax)
+				wait = min(2*wait, sendBackoffMax)
 			}
 			rest = rest[n:]
 		}
@@ -94,8 +94,8 @@ func (o *outbox) run(ctx context.Context, to *redis.Client) {
 	}
 }
 
-// chunk is how many of the items go at once.
-func chunk(items []item) int {
+// batchLen is how many of the items go at once.
+func batchLen(items []item) int {
 	bytes := 0
 	for i, it := range items {
 		if bytes += len(it.payload); i == sendMax || i > 0 && bytes > sendBytesMax {
@@ -105,8 +105,8 @@ func chunk(items []item) int {
 	return len(items)
 }
 
-func (o *outbox) send(ctx context.Context, to *redis.Client, items []item) error {
-	ctx, cancel := context.WithTimeout(ctx, answerMax)
+func (o *publishQueue) send(ctx context.Context, to *redis.Client, items []item) error {
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	p := to.Pipeline()
 	cmds := make([]*redis.IntCmd, 0, len(items))
