@@ -11,19 +11,20 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// World is what a Driver works on.
+// World gives a Driver access to the move records, the Raft log and the cells.
 type World interface {
-	// Move is a move as it is recorded, and a channel that is closed when any record changes.
+	// Move returns the record of a move, and a channel that is closed when any record changes.
 	Move(number uint64) (m Move, known bool, changed <-chan struct{})
-	// Moves shows all records, and gives the same channel.
+	// Moves calls do with all records and returns the same channel as Move.
 	Moves(do func(all map[uint64]Move)) (changed <-chan struct{})
-	// Record puts an entry into the log. Conflict says that another one came first.
+	// Record appends a phase change to the Raft log. It returns Conflict if a competing entry was
+	// applied first.
 	Record(ctx context.Context, a Advance) error
-	// Order gives a cell an order, and brings its answer.
+	// Order sends a move command to a cell and returns the cell's response.
 	Order(ctx context.Context, m Move, cell string, o cellapi.MoveOrder) (cellapi.MoveState, error)
 }
 
-// Driver carries moves out, for as long as its node leads.
+// Driver executes moves while its control node is the leader.
 type Driver struct {
 	world World
 	log   *slog.Logger
@@ -32,12 +33,12 @@ type Driver struct {
 	known map[uint64]Known
 }
 
-// NewDriver makes a Driver.
+// NewDriver returns a Driver that operates on w.
 func NewDriver(w World, log *slog.Logger) *Driver {
 	return &Driver{world: w, log: log, known: map[uint64]Known{}}
 }
 
-// Known is what the cells have said of a move.
+// Known returns the latest state that the cells reported for a move.
 func (d *Driver) Known(number uint64) Known {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -52,27 +53,27 @@ func (d *Driver) updateKnown(number uint64, do func(k *Known)) {
 	d.known[number] = k
 }
 
-// Pauses between two tries of what failed, or changed nothing.
+// Backoff bounds for actions that failed or made no progress.
 const (
 	minBackoff = 5 * time.Millisecond
 	maxBackoff = 2 * time.Second
 )
 
-// Rest is a move that needs nobody until a time, unless its record changes.
+// Rest describes an idle move: it needs no action before Until, unless its record changes.
 type Rest struct {
 	Move  Move
 	Until time.Time
 }
 
-// minIdleTime is how long a rest is at least: who drives a move waits for less.
+// minIdleTime is the shortest wait for which Drive returns a Rest. For shorter waits it blocks.
 const minIdleTime = 2 * pausedPollInterval
 
-// Drive carries out one move until nothing is left to do for long, or ever, or ctx ends.
+// Drive executes one move until it is complete, it will be idle for a long time, or ctx is done.
 func (d *Driver) Drive(ctx context.Context, number uint64) Rest {
 	defer func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		if d.known[number].Same.Differs == "" { // else operators see it until it is compared again
+		if d.known[number].Same.Differs == "" { // keep a mismatch visible to operators until the next comparison
 			delete(d.known, number)
 		}
 	}()
@@ -125,16 +126,16 @@ func (d *Driver) execute(ctx context.Context, m Move, a Action) {
 			Workspace: m.Workspace, Number: m.Number, To: a.Phase, Why: a.Why, Changes: k.Copy.Changes, Bytes: k.Copy.Bytes, Same: k.Same.Messages,
 		})
 		if err != nil {
-			log.Warn("a move's next phase is not recorded; trying again", "phase", string(a.Phase), "err", err)
+			log.Warn("failed to record move phase; retrying", "phase", string(a.Phase), "err", err)
 			return
 		}
-		log.Info("a move is in its next phase", "phase", string(a.Phase), "from", m.From, "to", m.To, "why", a.Why)
+		log.Info("move entered a new phase", "phase", string(a.Phase), "from", m.From, "to", m.To, "why", a.Why)
 		return
 	}
 	state, err := d.world.Order(ctx, m, a.Cell, a.Order)
 	if err != nil {
 		if ctx.Err() == nil {
-			log.Info("a cell has not done yet as it was told about a move; trying again", "cell", a.Cell, "step", a.Order.Step, "err", err)
+			log.Info("cell has not completed the move step; retrying", "cell", a.Cell, "step", a.Order.Step, "err", err)
 		}
 		if a.Cell == m.From {
 			d.updateKnown(m.Number, func(k *Known) { k.Heard = time.Time{} })
@@ -147,7 +148,7 @@ func (d *Driver) execute(ctx context.Context, m Move, a Action) {
 	d.updateKnown(m.Number, func(k *Known) { k.recordResponse(m, a, state, time.Now()) })
 }
 
-// recordResponse notes what a cell answered.
+// recordResponse updates k with a cell's response to action a.
 func (k *Known) recordResponse(m Move, a Action, state cellapi.MoveState, now time.Time) {
 	if a.Cell == m.To {
 		k.New = state
@@ -160,7 +161,7 @@ func (k *Known) recordResponse(m Move, a Action, state cellapi.MoveState, now ti
 		if state.Compared != nil {
 			k.Same = *state.Compared
 		}
-		k.New.Copy, k.New.Compared = nil, nil // they would make two answers differ
+		k.New.Copy, k.New.Compared = nil, nil // the pointers would make equal responses compare unequal
 		return
 	}
 	k.Old = state
@@ -170,12 +171,12 @@ func (k *Known) recordResponse(m Move, a Action, state cellapi.MoveState, now ti
 			k.Lent = now
 		}
 	}
-	if k.Closed.IsZero() && state.Move == topology.Move(m.Number) && state.State == "closing" { // perhaps by an earlier leader
+	if k.Closed.IsZero() && state.Move == topology.Move(m.Number) && state.State == "closing" { // a previous leader may have closed the directory
 		k.Closed = now
 	}
 }
 
-// isPermanent reports whether a cell will never do as it was told.
+// isPermanent reports whether retrying the command that failed with err can never succeed.
 func isPermanent(err error) bool {
 	switch problem.KindOf(err) {
 	case problem.Invalid, problem.NotFound, problem.Method, problem.Unsupported, problem.Denied:

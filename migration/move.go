@@ -1,9 +1,9 @@
-// Package migration moves workspaces between cells while their people keep typing.
+// Package migration live-migrates workspaces between cells while their users stay connected.
 //
-// Move is the record of one move, as the control plane's log has it. Plan is a pure function:
-// from the record and what the cells have said last it tells what to do next. Driver does it,
-// again and again, until nothing is left to do. Which order may follow on which, and what
-// breaks otherwise, stands in docs/adr/0021-moves.md.
+// Move is the record of one move in the control plane's Raft log. Plan is a pure function that
+// computes the next actions from that record and the cells' latest responses. Driver executes those
+// actions in a loop until the move is complete. See docs/adr/0021-moves.md for the required order
+// of the steps and what would break otherwise.
 package migration
 
 import (
@@ -14,21 +14,22 @@ import (
 	"parley/internal/problem"
 )
 
-// Phase is how far a move is. Append-only: they are in the log.
+// Phase is the stage that a move has reached. The values are stored in the Raft log and must not be
+// changed or removed.
 type Phase string
 
-// The phases.
+// The phases of a move.
 const (
-	Copying   Phase = "copying"   // the new cell copies; the old one serves
-	Switching Phase = "switching" // the old cell answers nobody until it is decided
-	Committed Phase = "committed" // the new cell has the workspace: there is no way back but another move
-	Aborted   Phase = "aborted"   // the old cell keeps it; a cell does not know yet
-	Moved     Phase = "moved"     // the new cell serves it; the old one keeps its copy
-	Stayed    Phase = "stayed"    // both cells know, and the new one has dropped its copy
-	Finished  Phase = "finished"  // the old cell has dropped its copy
+	Copying   Phase = "copying"   // the target cell copies while the source cell serves
+	Switching Phase = "switching" // cutover: the source cell pauses requests until commit or abort
+	Committed Phase = "committed" // the target cell owns the workspace; only another move can undo this
+	Aborted   Phase = "aborted"   // the source cell keeps the workspace; a cell has yet to confirm the abort
+	Moved     Phase = "moved"     // the target cell serves the workspace; the source cell retains its copy
+	Stayed    Phase = "stayed"    // rolled back: both cells confirmed the abort and the target dropped its copy
+	Finished  Phase = "finished"  // the source cell has dropped its copy
 )
 
-// transitions says what may come after a phase.
+// transitions returns the valid successors of each phase.
 func transitions() map[Phase][]Phase {
 	return map[Phase][]Phase{
 		Copying: {Switching, Aborted}, Switching: {Committed, Aborted},
@@ -38,33 +39,34 @@ func transitions() map[Phase][]Phase {
 
 // Move is the record of a move.
 type Move struct {
-	Number    uint64 `json:"move"`      // Raft index of its first entry
-	Workspace string `json:"workspace"` // id
+	Number    uint64 `json:"move"`      // Raft index of the move's first entry
+	Workspace string `json:"workspace"` // workspace ID
 	Slug      string `json:"slug"`
 	Name      string `json:"name"`
 	From      string `json:"from"`
 	To        string `json:"to"`
-	Home      string `json:"home,omitempty"` // the workspace's home region from then on; "" = as before
-	Epoch     uint64 `json:"epoch"`          // of the workspace when it began
+	Home      string `json:"home,omitempty"` // home region after the move; empty means unchanged
+	Epoch     uint64 `json:"epoch"`          // the workspace's epoch when the move began
 	Actor     string `json:"actor"`
 	Phase     Phase  `json:"phase"`
-	Why       string `json:"why,omitempty"` // it was aborted
+	Why       string `json:"why,omitempty"` // reason for the abort
 	Drop      bool   `json:"drop,omitempty"`
 	Pace
 
-	// Times in µs: of the first entry, and of those that made it Switching, Committed or
-	// Aborted, and what came after.
+	// Unix times in microseconds: the first entry, the transition to Switching, the transition to
+	// Committed or Aborted, and the latest transition after that.
 	Begun    int64 `json:"begun"`
 	Switched int64 `json:"switched,omitempty"`
 	Decided  int64 `json:"decided,omitempty"`
 	Ended    int64 `json:"ended,omitempty"`
 
-	Changes int64 `json:"changes,omitempty"` // copied, of channels
+	Changes int64 `json:"changes,omitempty"` // number of channel changes copied
 	Bytes   int64 `json:"bytes,omitempty"`
-	Same    int64 `json:"same,omitempty"` // messages that both cells had when the old one dropped its copy
+	Same    int64 `json:"same,omitempty"` // messages verified equal before the source cell dropped its copy
 }
 
-// Report says what became of a move, for the audit log.
+// Report describes the outcome of the move. The Raft state machine stores the text in the audit
+// log.
 func (m Move) Report() string {
 	switch m.Phase {
 	case Moved:
@@ -78,11 +80,12 @@ func (m Move) Report() string {
 	}
 }
 
-// maxPauseAfterCommit bounds how long after its decision a move still counts as the reason why people wait:
-// whom nobody has served by then has another one, such as a cell that is away.
+// maxPauseAfterCommit limits how much time after the commit counts towards a move's write pause. A
+// longer wait has another cause, such as an unavailable cell.
 const maxPauseAfterCommit = 10 * time.Second
 
-// Pause is when nobody was answered; false if nobody had to wait, or not yet.
+// Pause returns the start and end of the move's write pause. paused is false if the move has not
+// reached cutover.
 func (m Move) Pause(now time.Time) (from, to time.Time, paused bool) {
 	if m.Switched == 0 {
 		return from, to, false
@@ -94,14 +97,15 @@ func (m Move) Pause(now time.Time) (from, to time.Time, paused bool) {
 		to = earlier(now, decided.Add(maxPauseAfterCommit))
 	case Moved:
 		to = earlier(time.UnixMicro(m.Ended), decided.Add(maxPauseAfterCommit))
-	case Aborted, Stayed, Finished: // Ended is of what came later
+	case Aborted, Stayed, Finished: // Ended refers to a later transition
 		to = decided
-	default: // it goes on
+	default: // the pause is still in progress
 	}
 	return from, to, true
 }
 
-// Since is when a move came into its phase; false if it waits there on purpose, or is over.
+// Since returns when the move entered its current phase. counts is false if the move is
+// deliberately waiting or is complete.
 func (m Move) Since(now time.Time) (at time.Time, counts bool) {
 	switch m.Phase {
 	case Copying:
@@ -120,16 +124,16 @@ func elapsed(from, to int64) time.Duration {
 	return (time.Duration(to-from) * time.Microsecond).Round(time.Millisecond)
 }
 
-// Undecided reports whether it is not certain yet where the workspace will be.
+// Undecided reports whether the move is neither committed nor aborted yet.
 func (m Move) Undecided() bool { return m.Phase == Copying || m.Phase == Switching }
 
 // Over reports whether another move of the workspace may begin.
 func (m Move) Over() bool { return !m.Undecided() && m.Phase != Committed }
 
-// Active reports whether something is to be done by itself.
+// Active reports whether the driver still has work to do for the move.
 func (m Move) Active() bool { return m.Phase != Stayed && m.Phase != Finished }
 
-// Advance is an entry about a move: what it becomes, and why.
+// Advance is a Raft entry that changes the phase of a move.
 type Advance struct {
 	Workspace string `json:"id"`
 	Number    uint64 `json:"move"`
@@ -140,11 +144,12 @@ type Advance struct {
 	Same      int64  `json:"same,omitempty"`
 }
 
-// After is the move after an entry at a time, in µs. One that was overtaken by another is a
-// Conflict.
+// After returns the move with entry a applied at the given Unix time in microseconds. It returns
+// Conflict if the current phase does not allow the transition, as when a competing entry was
+// applied first.
 func (m Move) After(a Advance, at int64) (Move, error) {
 	if !slices.Contains(transitions()[m.Phase], a.To) {
-		return m, problem.New(problem.Conflict, "the move is %s: it can't be %s any more", m.Phase, a.To)
+		return m, problem.New(problem.Conflict, "cannot change the move's phase from %s to %s", m.Phase, a.To)
 	}
 	m.Phase = a.To
 	switch a.To {
@@ -160,5 +165,5 @@ func (m Move) After(a Advance, at int64) (Move, error) {
 	return m, nil
 }
 
-// Keep is how long the old cell keeps its copy, unless it is told to drop it.
+// Keep is how long the source cell retains its copy, unless an operator drops it earlier.
 const Keep = 24 * time.Hour

@@ -9,46 +9,50 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// Bounds of a move.
+// Timeouts and thresholds of a move.
 const (
-	// defaultPauseLimit is how long the old cell may answer nobody. Who waits gives up at ten seconds.
+	// defaultPauseLimit is the default limit on the write pause. Waiting requests time out after
+	// ten seconds.
 	defaultPauseLimit = 5 * time.Second
-	// closingTimeout is how long a directory may take nothing new, before the move is given up.
+	// closingTimeout is how long the directory may be closed to writes before the move is aborted.
 	closingTimeout = 30 * time.Second
-	// maxPassTime and behindMax say when little enough is left for the switch: a pass over
-	// everything is as quick, finds as few changes, and workers have as few events to handle.
+	// maxPassTime and maxBacklog are the hard limits for starting cutover. The last copy pass must
+	// take at most maxPassTime, and neither the uncopied changes nor the workers' unprocessed
+	// events may exceed maxBacklog.
 	maxPassTime = 2 * time.Second
 	maxBacklog  = 5000
-	// targetPassTime and behindGood are what a move waits for at first: people wait about as long as a pass
-	// takes. Both double with every passesPatient passes, up to the above.
+	// targetPassTime and targetBacklog are the initial, stricter thresholds: the write pause lasts
+	// about as long as one pass. Both double every passesPerDoubling passes, up to the hard limits.
 	targetPassTime    = 250 * time.Millisecond
 	targetBacklog     = 500
 	passesPerDoubling = 4
-	// minLendAge is how long before the switch every process of the old cell has to know that the
-	// workspace may leave: longer than any answer from memory may be old.
+	// minLendAge is the minimum time between the "lend" step and cutover. It exceeds the maximum
+	// age of a cached workspace row, so every process of the source cell knows about the move by
+	// then.
 	minLendAge = 3 * time.Second
-	// pausedPollInterval is how often the old cell of a paused move is asked how it stands.
+	// pausedPollInterval is how often the source cell of a paused move is polled.
 	pausedPollInterval = time.Minute
-	// precopyPollInterval is how often the new cell of a move that copies ahead is told to go on: the process that copies may have gone.
+	// precopyPollInterval is how often the copy command of a pre-copying move is resent, in case
+	// the copying process has exited.
 	precopyPollInterval = 10 * time.Second
-	// compareRetryInterval is when two cells are compared again that differed.
+	// compareRetryInterval is the delay before the cells are compared again after a mismatch.
 	compareRetryInterval = time.Hour
 )
 
-// Known is what the cells have said last, to whom leads now.
+// Known is the latest state that the cells reported to the current leader.
 type Known struct {
-	Lent   time.Time // when the old cell said that it lets the new one read; zero = not yet
-	Closed time.Time // when its directory was closed
-	Heard  time.Time // when it last said how it stands, and nothing was left unanswered since
-	Kept   time.Time // when the new one last said how its copy is, if it copies ahead
+	Lent   time.Time // when the source cell granted the target read access; zero if it has not
+	Closed time.Time // when the source cell's directory was closed to writes
+	Heard  time.Time // when the source cell last reported its state; zero after a failed request
+	Kept   time.Time // when the target cell last reported progress while pre-copying
 	Old    cellapi.MoveState
 	New    cellapi.MoveState
-	Copy   cellapi.CopyProgress // of the new cell
-	Same   cellapi.CopyCompared // what it has with what the old one keeps
-	Never  string               // why a cell will not do what it was told, however often it is
+	Copy   cellapi.CopyProgress // the target cell's progress
+	Same   cellapi.CopyCompared // result of comparing the target's messages with the source's
+	Never  string               // a permanent error returned by a cell, if any
 }
 
-// Action is one thing to do: an order to a cell, or, with a Phase, an entry in the log.
+// Action is a command to send to a cell or, if Phase is set, an entry to append to the Raft log.
 type Action struct {
 	Cell  string
 	Order cellapi.MoveOrder
@@ -56,8 +60,9 @@ type Action struct {
 	Why   string
 }
 
-// Plan says what to do now; with several orders, side by side. Without any, nothing is to be
-// done before a time, or ever if that is zero. It is pure: who leads next goes on with the same.
+// Plan returns the actions to execute now, concurrently. If there are none, again is the time to
+// call Plan next, or zero for never. Plan is pure, so a new leader can continue where the previous
+// one stopped.
 func Plan(m Move, k Known, now time.Time) (do []Action, again time.Time) {
 	p := planner{m: m, k: k, now: now}
 	switch m.Phase {
@@ -65,7 +70,7 @@ func Plan(m Move, k Known, now time.Time) (do []Action, again time.Time) {
 		return p.copying()
 	case Switching:
 		return p.switching(), time.Time{}
-	case Committed: // the old cell answers nobody until it hears of it, however late
+	case Committed: // the source cell stays fenced until it learns of the commit, however late
 		return p.advanceAfter(Moved, p.order(m.To, "open", m.Epoch+1, m.To), p.inState(k.New, "open"), p.moved(), k.New.State == "open" || p.sourceNotified()), time.Time{}
 	case Aborted:
 		stays := p.inState(k.Old, "open") || k.Old.Move > topology.Move(m.Number) || k.Old.State == "deleted"
@@ -90,7 +95,8 @@ func (p planner) order(cell, step string, epoch uint64, owner string) Action {
 	}}
 }
 
-// copy asks the new cell to go on, and to answer when it is that far.
+// copy returns a command that makes the target cell continue copying and respond when it reaches
+// level.
 func (p planner) copy(level cellapi.CopyLevel) Action {
 	a := p.order(p.m.To, "copy", p.m.Epoch, p.m.From)
 	a.Order.Await = level
@@ -102,12 +108,12 @@ func (p planner) copy(level cellapi.CopyLevel) Action {
 
 func (p planner) lend() Action { return p.order(p.m.From, "lend", p.m.Epoch, p.m.To) }
 
-// closing reports whether the old cell's directory takes nothing new.
+// closing reports whether the source cell's directory is closed to writes.
 func (p planner) closing() bool { return p.inState(p.k.Old, "closing", "fenced") }
 
-// paused has the new cell stop copying for now. The old one is asked now and then how it stands:
-// an order to close its directory may have arrived without an answer, and that must not stay
-// closed for as long as an operator pauses.
+// paused plans a paused move: the target cell suspends copying, and the source cell is polled
+// periodically. The source may have executed a "closing" command whose response was lost, and its
+// directory must not stay closed for the whole pause.
 func (p planner) paused() (do []Action, again time.Time) {
 	if p.now.Sub(p.k.Heard) >= pausedPollInterval {
 		return []Action{p.lend()}, time.Time{}
@@ -120,7 +126,7 @@ func (p planner) paused() (do []Action, again time.Time) {
 	return []Action{a}, time.Time{}
 }
 
-// inState reports whether a cell's row is in one of some states by this move.
+// inState reports whether this move has put a cell's workspace row in one of the given states.
 func (p planner) inState(s cellapi.MoveState, states ...string) bool {
 	return s.Move == topology.Move(p.m.Number) && slices.Contains(states, s.State)
 }
@@ -141,13 +147,13 @@ func (p planner) copying() (do []Action, again time.Time) {
 	case k.Lent.IsZero():
 		return []Action{p.lend()}, time.Time{}
 	case closing && p.now.Sub(k.Closed) > closingTimeout:
-		return p.abort("the directory could not be copied to its end in " + closingTimeout.String()), time.Time{}
+		return p.abort("the final copy of the directory did not finish within " + closingTimeout.String()), time.Time{}
 	case k.Copy.Level < cellapi.CopyOnce:
 		return []Action{p.copy(cellapi.CopyOnce)}, time.Time{}
 	case !closing && p.m.AheadUntil != 0:
 		return p.precopy()
 	case !closing && Waits(p.m, k.Copy) != "":
-		a := p.copy(cellapi.CopyClosed) // it won't be before the directory is closed, and says how the next pass went
+		a := p.copy(cellapi.CopyClosed) // not reachable while the directory is open; the cell responds after the next pass
 		a.Order.Passes = k.Copy.Passes + 1
 		return []Action{a}, time.Time{}
 	case !closing && p.now.Sub(k.Lent) < minLendAge:
@@ -161,12 +167,12 @@ func (p planner) copying() (do []Action, again time.Time) {
 	}
 }
 
-// precopy has the new cell keep its copy up to date, for as long as the operator said.
+// precopy keeps the target cell's copy up to date until the operator's deadline.
 func (p planner) precopy() (do []Action, again time.Time) {
 	deadline, nextPoll := time.UnixMicro(p.m.AheadUntil), p.k.Kept.Add(precopyPollInterval)
 	switch {
 	case !p.now.Before(deadline):
-		return p.abort("nobody had it change cells before its time was over"), time.Time{}
+		return p.abort("cutover was not requested before the deadline"), time.Time{}
 	case !p.now.Before(nextPoll):
 		return []Action{p.copy(cellapi.CopyOnce)}, time.Time{}
 	case nextPoll.Before(deadline):
@@ -176,7 +182,8 @@ func (p planner) precopy() (do []Action, again time.Time) {
 	}
 }
 
-// Waits says why a move that has copied everything once does not switch yet, or "".
+// Waits returns the reason why a move that has finished its first pass is not cutting over yet, or
+// "" if there is none.
 func Waits(m Move, c cellapi.CopyProgress) string {
 	limit := min(maxPassTime, m.pauseLimit())
 	took := time.Duration(c.PassUS) * time.Microsecond
@@ -186,23 +193,23 @@ func Waits(m Move, c cellapi.CopyProgress) string {
 	case m.Phase != Copying || c.Level < cellapi.CopyOnce:
 		return ""
 	case m.AheadUntil != 0:
-		return fmt.Sprintf("it is ready to change cells: parley migration switch %d", m.Number)
+		return fmt.Sprintf("ready for cutover: run parley migration switch %d", m.Number)
 	case took > limit:
-		return fmt.Sprintf("the last pass took %s, and people may wait for %s at most", took.Round(time.Millisecond), limit)
+		return fmt.Sprintf("the last copy pass took %s, but the write pause is limited to %s", took.Round(time.Millisecond), limit)
 	case c.Behind > maxBacklog:
-		return fmt.Sprintf("%d changes are still to be copied", c.Behind)
+		return fmt.Sprintf("%d changes remain to be copied", c.Behind)
 	case c.Waiting > maxBacklog:
-		return fmt.Sprintf("%d events have still to be indexed for search in cell %s", c.Waiting, m.To)
+		return fmt.Sprintf("%d events remain to be indexed for search in cell %s", c.Waiting, m.To)
 	case took > wantTime:
-		return fmt.Sprintf("the last pass took %s: it waits for a moment in which people would wait for %s at most", took.Round(time.Millisecond), wantTime)
+		return fmt.Sprintf("the last copy pass took %s; waiting until the expected write pause is at most %s", took.Round(time.Millisecond), wantTime)
 	case max(c.Behind, c.Waiting) > wantBacklog:
-		return fmt.Sprintf("cell %s has still to take in %d changes and events: it waits until those are %d at most", m.To, max(c.Behind, c.Waiting), wantBacklog)
+		return fmt.Sprintf("cell %s has a backlog of %d changes and events; waiting until it is at most %d", m.To, max(c.Behind, c.Waiting), wantBacklog)
 	default:
 		return ""
 	}
 }
 
-// abortReason says why the move can't be done, or "".
+// abortReason returns the reason why the move cannot succeed, or "" if there is none.
 func (p planner) abortReason() string {
 	switch {
 	case p.k.Never != "":
@@ -210,7 +217,7 @@ func (p planner) abortReason() string {
 	case p.k.Copy.Hopeless:
 		return p.k.Copy.Trouble
 	case p.k.New.State != "" && !p.inState(p.k.New, "copy"):
-		return "cell " + p.m.To + " can't take a copy: the workspace is " + p.k.New.State + " there"
+		return "cell " + p.m.To + " cannot accept a copy: the workspace is in state " + p.k.New.State + " there"
 	default:
 		return ""
 	}
@@ -222,7 +229,7 @@ func (p planner) switching() []Action {
 	}
 	switch {
 	case p.now.Sub(time.UnixMicro(p.m.Switched)) > p.m.pauseLimit():
-		return p.abort("the last changes did not reach the new cell in " + p.m.pauseLimit().String())
+		return p.abort("the final changes did not reach the target cell within " + p.m.pauseLimit().String())
 	case !p.inState(p.k.Old, "fenced"):
 		return []Action{p.order(p.m.From, "fence", p.m.Epoch, p.m.From)}
 	case p.k.Copy.Level < cellapi.CopyWhole:
@@ -232,7 +239,8 @@ func (p planner) switching() []Action {
 	}
 }
 
-// advanceAfter gives two orders, side by side, until both are done, and then notes the phase.
+// advanceAfter returns whichever of two commands are not done yet. Once both are done it returns
+// the transition to the next phase.
 func (p planner) advanceAfter(next Phase, first Action, firstDone bool, second Action, secondDone bool) (do []Action) {
 	if !firstDone {
 		do = append(do, first)
@@ -246,15 +254,16 @@ func (p planner) advanceAfter(next Phase, first Action, firstDone bool, second A
 	return do
 }
 
-// moved tells the old cell that it has lost the workspace.
+// moved returns the command that tells the source cell that it no longer owns the workspace.
 func (p planner) moved() Action { return p.order(p.m.From, "moved", p.m.Epoch+1, p.m.To) }
 
-// sourceNotified reports whether it knows, or has got the workspace back since.
+// sourceNotified reports whether the source cell has learned of the commit or of a later move.
 func (p planner) sourceNotified() bool {
 	return p.inState(p.k.Old, "moved") || p.k.Old.Move > topology.Move(p.m.Number)
 }
 
-// retain has the old cell keep its copy for a while.
+// retain plans the Moved phase: the source cell retains its copy for Keep, then the cells are
+// compared and the copy is dropped.
 func (p planner) retain() (do []Action, again time.Time) {
 	due := time.UnixMicro(p.m.Ended).Add(Keep)
 	switch {
@@ -264,7 +273,7 @@ func (p planner) retain() (do []Action, again time.Time) {
 		return nil, due
 	case p.k.Old.Move == topology.Move(p.m.Number) && p.k.Old.Generation != 0 && !p.k.Same.Done && p.k.Never == "":
 		return []Action{p.order(p.m.To, cellapi.StepCompare, p.m.Epoch+1, p.m.To)}, time.Time{}
-	case p.k.Same.Differs != "": // somebody has to look at it
+	case p.k.Same.Differs != "": // an operator must investigate the mismatch
 		return nil, p.now.Add(compareRetryInterval)
 	case p.k.Old.Move == topology.Move(p.m.Number) && p.k.Old.Generation != 0:
 		return []Action{p.order(p.m.From, "drop", p.m.Epoch+1, p.m.To)}, time.Time{}

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Run carries out all moves until ctx ends.
+// Run executes all active moves until ctx is done.
 func (d *Driver) Run(ctx context.Context) {
 	type result struct {
 		number uint64
@@ -42,13 +42,14 @@ func (d *Driver) Run(ctx context.Context) {
 	}
 }
 
-// scheduler says which moves somebody has to drive.
+// scheduler tracks which moves are being driven and which are idle.
 type scheduler struct {
 	running map[uint64]bool
 	idle    map[uint64]Rest
 }
 
-// due is those that nobody drives and that have something to do, and when others will have.
+// due returns the moves that have work to do and are not running, and marks them as running. next
+// is when the earliest idle move becomes due.
 func (r scheduler) due(moves map[uint64]Move, now time.Time) (numbers []uint64, next time.Time) {
 	next = now.Add(time.Hour)
 	for n, m := range moves {

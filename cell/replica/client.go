@@ -23,7 +23,7 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// sourceClient asks the cell that a workspace is copied from.
+// sourceClient sends requests to the cell that a workspace is copied from.
 type sourceClient struct {
 	transport http.RoundTripper
 	workspace topology.WorkspaceID
@@ -32,17 +32,17 @@ type sourceClient struct {
 	urgent    atomic.Bool
 
 	mu    sync.Mutex
-	addrs []string // of its gateways; the first answered last
+	addrs []string // gateway addresses; the one that last responded is first
 }
 
 const (
-	requestTimeout   = 20 * time.Second // one question, with its answer, or the first piece of that, or the next
+	requestTimeout   = 20 * time.Second // per response, or per chunk of a streamed response
 	maxResponseBytes = 64 << 20
-	// maxCorruptResponses is how often in a row an answer may be damaged on its way.
+	// maxCorruptResponses is the number of corrupt responses after which a request fails.
 	maxCorruptResponses = 3
 )
 
-var errCorrupt = errors.New("the answer's digest is wrong")
+var errCorrupt = errors.New("response digest mismatch")
 
 func (r *sourceClient) setAddrs(addrs []string) {
 	r.mu.Lock()
@@ -52,16 +52,17 @@ func (r *sourceClient) setAddrs(addrs []string) {
 	}
 }
 
-// request is one that any gateway of the other cell can answer.
+// request is a request that any gateway of the source cell can serve.
 type request struct {
 	method, part string
 	query        url.Values
 	body         []byte
-	// read takes the answer. It calls more before it reads on after it did something else.
+	// read consumes the response. It calls resetTimeout between processing one chunk and reading
+	// the next.
 	read func(res *http.Response, resetTimeout func()) error
 }
 
-// fetch brings the whole answer to a question.
+// fetch sends a request and returns the complete response body.
 func (r *sourceClient) fetch(ctx context.Context, method, part string, query url.Values, body []byte) (b []byte, err error) {
 	err = r.send(ctx, request{method, part, query, body, func(res *http.Response, _ func()) error {
 		b, err = r.readBody(res)
@@ -70,7 +71,7 @@ func (r *sourceClient) fetch(ctx context.Context, method, part string, query url
 	return b, err
 }
 
-// send asks one gateway after the other until one answers.
+// send tries each gateway in turn until one responds.
 func (r *sourceClient) send(ctx context.Context, q request) error {
 	r.mu.Lock()
 	addrs := r.addrs
@@ -82,7 +83,7 @@ func (r *sourceClient) send(ctx context.Context, q request) error {
 	if r.urgent.Load() {
 		q.query.Set(cellapi.CopyUrgent, "")
 	}
-	err := error(problem.New(problem.Unavailable, "no gateway of the other cell is known"))
+	err := error(problem.New(problem.Unavailable, "no gateway address is known for the source cell"))
 	for i, corrupt := 0, 0; i < len(addrs); {
 		err = r.sendTo(ctx, "https://"+addrs[i]+cellapi.PathCopy(r.workspace, q.part)+"?"+q.query.Encode(), q)
 		switch {
@@ -95,9 +96,9 @@ func (r *sourceClient) send(ctx context.Context, q request) error {
 			corrupt++
 			continue
 		case errors.Is(err, errCorrupt):
-			return problem.Wrap(err, problem.Internal, "%s of the workspace came damaged %d times", q.part, maxCorruptResponses)
+			return problem.Wrap(err, problem.Internal, "failed to fetch workspace %s: the response was corrupt %d times", q.part, maxCorruptResponses)
 		case problem.Is(err, problem.Unsupported), problem.KindOf(err).Status() < http.StatusInternalServerError, ctx.Err() != nil:
-			return err // what any other gateway would say too
+			return err // another gateway would return the same error
 		}
 		i++
 	}
@@ -108,7 +109,7 @@ func (r *sourceClient) sendTo(ctx context.Context, uri string, q request) (err e
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	timeout := time.AfterFunc(requestTimeout, func() {
-		cancel(problem.New(problem.Unavailable, "the other cell did not answer in %s", requestTimeout))
+		cancel(problem.New(problem.Unavailable, "request to the source cell timed out after %s", requestTimeout))
 	})
 	defer timeout.Stop()
 	req, err := http.NewRequestWithContext(ctx, q.method, uri, bytes.NewReader(q.body))
@@ -125,7 +126,7 @@ func (r *sourceClient) sendTo(ctx context.Context, uri string, q request) (err e
 	return err
 }
 
-// readBody reads an answer that comes at once.
+// readBody reads and verifies a response that is not streamed.
 func (r *sourceClient) readBody(res *http.Response) ([]byte, error) {
 	var all bytes.Buffer
 	if res.ContentLength > 0 && res.ContentLength <= maxResponseBytes {
@@ -138,7 +139,7 @@ func (r *sourceClient) readBody(res *http.Response) ([]byte, error) {
 	if res.StatusCode != http.StatusOK {
 		var d problem.Document
 		if json.Unmarshal(b, &d) != nil || d.Kind == "" {
-			return nil, problem.New(problem.KindForStatus(res.StatusCode), "the other cell answered %s", res.Status)
+			return nil, problem.New(problem.KindForStatus(res.StatusCode), "the source cell returned %s", res.Status)
 		}
 		return nil, problem.New(d.Kind, "%s", d.Detail)
 	}
@@ -149,7 +150,7 @@ func (r *sourceClient) readBody(res *http.Response) ([]byte, error) {
 	return b, nil
 }
 
-// get asks for a part in JSON.
+// get fetches and decodes a JSON resource from the source cell.
 func get[T any](ctx context.Context, r *sourceClient, part string, query url.Values) (v T, size int64, err error) {
 	b, err := r.fetch(ctx, http.MethodGet, part, query, nil)
 	if err != nil {
@@ -158,7 +159,7 @@ func get[T any](ctx context.Context, r *sourceClient, part string, query url.Val
 	return v, int64(len(b)), decode(b, &v)
 }
 
-// decode reads JSON whose numbers stay whole. Nothing is nothing.
+// decode unmarshals JSON without converting numbers to floats. Empty input is a no-op.
 func decode(b []byte, to any) error {
 	if len(b) == 0 {
 		return nil
@@ -168,8 +169,8 @@ func decode(b []byte, to any) error {
 	return d.Decode(to)
 }
 
-// changes asks for ranges of changes, and hands over what comes, piece after piece, each range's by its
-// number. It may come to an end before all are there.
+// changes requests ranges of changes and calls handle for each chunk, with the changes grouped by
+// range index. It may return before all ranges are complete.
 func (r *sourceClient) changes(ctx context.Context, ranges []cellapi.CopyRange, handle func(byRange [][]change.Change, size int) error) error {
 	body, err := json.Marshal(ranges)
 	if err != nil {
@@ -184,9 +185,10 @@ func (r *sourceClient) changes(ctx context.Context, ranges []cellapi.CopyRange, 
 	})
 }
 
-// stream asks what is answered piece after piece, or by a cell that is too old for that with the first.
+// stream requests a streamed response and calls handle for each chunk. An older cell that cannot
+// stream returns only the first chunk.
 func (r *sourceClient) stream(ctx context.Context, q request, handle func([]byte) error) error {
-	if !r.limiter.limited() { // else all would be there before it is paid for
+	if !r.limiter.limited() { // streaming would bypass the rate limit
 		q.query.Set(cellapi.CopyPieces, "")
 	}
 	q.read = func(res *http.Response, resetTimeout func()) error {
@@ -202,8 +204,8 @@ func (r *sourceClient) stream(ctx context.Context, q request, handle func([]byte
 	return r.send(ctx, q)
 }
 
-// readChunks reads an answer of cellapi.TypePieces. What is wrong after the first piece only ends it: the rest is
-// asked for again.
+// readChunks reads a response of type cellapi.TypePieces. A read error after the first chunk only
+// ends the stream, and the caller requests the remainder.
 func (r *sourceClient) readChunks(body io.Reader, resetTimeout func(), handle func([]byte) error) error {
 	in := bufio.NewReader(body)
 	for n := 0; ; n++ {
@@ -245,7 +247,7 @@ func readChunk(in *bufio.Reader) ([]byte, error) {
 	return b, nil
 }
 
-// decodeChanges reads an answer's changes, each under the number of its range.
+// decodeChanges decodes the changes in a chunk and groups them by range index.
 func decodeChanges(b []byte, ranges int) ([][]change.Change, error) {
 	counts := make([]int, ranges)
 	if err := eachChange(b, ranges, func(i int, _ []byte) error { counts[i]++; return nil }); err != nil {
@@ -264,12 +266,12 @@ func decodeChanges(b []byte, ranges int) ([][]change.Change, error) {
 	})
 }
 
-// eachChange visits what Source.add has written.
+// eachChange calls visit for each change encoded by logReader.nextChunk.
 func eachChange(b []byte, ranges int, visit func(i int, blob []byte) error) error {
-	broken := problem.New(problem.Internal, "the other cell's changes can't be read")
+	broken := problem.New(problem.Internal, "failed to decode changes from the source cell")
 	for len(b) > 0 {
 		i, n := binary.Uvarint(b)
-		if n <= 0 || i >= uint64(ranges) { //nolint:gosec // from 0
+		if n <= 0 || i >= uint64(ranges) { //nolint:gosec // ranges is not negative
 			return broken
 		}
 		b = b[n:]
@@ -277,7 +279,7 @@ func eachChange(b []byte, ranges int, visit func(i int, blob []byte) error) erro
 		if n <= 0 || length > maxResponseBytes || n+int(length) > len(b) {
 			return broken
 		}
-		if err := visit(int(i), b[n:n+int(length)]); err != nil { //nolint:gosec // a range's number
+		if err := visit(int(i), b[n:n+int(length)]); err != nil { //nolint:gosec // i is a valid range index
 			return err
 		}
 		b = b[n+int(length):]

@@ -17,14 +17,15 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// Before the old cell drops what it keeps of a workspace, the new one compares all messages with
-// its own, channel by channel: each cell reads its stores, and only sums travel.
+// Before the source cell drops its copy of a workspace, the target cell compares all messages with
+// its own, channel by channel. Each cell reads its own stores, and only checksums cross the
+// network.
 
-// checksumBatchSize is how many changes a question is about: who answers reads them in one turn among
-// people's requests.
+// checksumBatchSize is the number of changes per checksum request. A cell reads them in one time
+// slice of background work.
 const checksumBatchSize = 5000
 
-// checksums is what messages of some ranges come to.
+// checksums serves the message checksums of the requested ranges.
 func (s *Source) checksums(ctx context.Context, row directory.Workspace, r *http.Request) ([]byte, error) {
 	ranges, err := parseRanges(r)
 	if err != nil {
@@ -39,7 +40,8 @@ func (s *Source) checksums(ctx context.Context, row directory.Workspace, r *http
 	return json.Marshal(out)
 }
 
-// checksum is what the messages of a range come to. Other changes may be forgotten in one of the cells.
+// checksum hashes the messages in a range. It skips other kinds of changes, which may have expired
+// in one of the cells.
 func (s *Source) checksum(ctx context.Context, p topology.Place, want cellapi.CopyRange) (out cellapi.CopySum, err error) {
 	all := sha256.New()
 	var buf []byte
@@ -57,7 +59,7 @@ func (s *Source) checksum(ctx context.Context, p topology.Place, want cellapi.Co
 			if c.Kind != change.Message && c.Kind != change.Reply {
 				continue
 			}
-			c.Confirmed = 0 // it tells of the writing, not of the message
+			c.Confirmed = 0 // commit metadata, not message content
 			buf = c.Append(buf[:0])
 			_, _ = all.Write(buf) // never fails
 			out.Messages++
@@ -67,7 +69,7 @@ func (s *Source) checksum(ctx context.Context, p topology.Place, want cellapi.Co
 	return out, nil
 }
 
-// comparison is one comparing of a workspace that moved to this cell.
+// comparison is one verification run for a workspace that moved to this cell.
 type comparison struct {
 	local  *Source
 	place  topology.Place
@@ -90,7 +92,7 @@ func (c *comparison) update(do func(result *cellapi.CopyCompared)) {
 	do(&c.result)
 }
 
-// run compares all channels that the old cell has and this one has still.
+// run compares all channels of the source cell that still exist in this cell.
 func (c *comparison) run(ctx context.Context) error {
 	query := url.Values{}
 	for more := true; more; {
@@ -118,7 +120,7 @@ func (c *comparison) compareChannel(ctx context.Context, h cellapi.CopyHead) err
 		want := cellapi.CopyRange{Channel: h.Channel, After: after, UpTo: min(after+checksumBatchSize, h.Rev)}
 		own, err := c.localChecksum(ctx, want)
 		if err != nil {
-			if _, gone := c.local.Directory.Directory.Channel(ctx, c.place, h.Channel); problem.Is(gone, problem.NotFound) { // it was deleted since
+			if _, gone := c.local.Directory.Directory.Channel(ctx, c.place, h.Channel); problem.Is(gone, problem.NotFound) { // the channel was deleted after the move
 				return nil
 			}
 			return err
@@ -129,7 +131,7 @@ func (c *comparison) compareChannel(ctx context.Context, h cellapi.CopyHead) err
 		}
 		c.update(func(result *cellapi.CopyCompared) {
 			if own != theirs {
-				result.Differs = problem.Show(problem.New(problem.Conflict, "channel %s has other messages between rev %d and %d than the old cell: %d here, %d there",
+				result.Differs = problem.Show(problem.New(problem.Conflict, "messages in channel %s between rev %d and %d do not match: the target cell has %d, the source cell has %d",
 					h.Channel, want.After+1, want.UpTo, own.Messages, theirs.Messages))
 				return
 			}
@@ -142,7 +144,7 @@ func (c *comparison) compareChannel(ctx context.Context, h cellapi.CopyHead) err
 	return nil
 }
 
-// localChecksum is this cell's own, in a turn among people's requests.
+// localChecksum computes this cell's checksum as paced background work.
 func (c *comparison) localChecksum(ctx context.Context, want cellapi.CopyRange) (out cellapi.CopySum, err error) {
 	done, err := c.local.Pacer.Turn(ctx, pace.Import)
 	if err != nil {
@@ -152,7 +154,7 @@ func (c *comparison) localChecksum(ctx context.Context, want cellapi.CopyRange) 
 	return c.local.checksum(ctx, c.place, want)
 }
 
-// checksum asks the old cell.
+// checksum fetches the source cell's checksum of a range.
 func (r *sourceClient) checksum(ctx context.Context, want cellapi.CopyRange) (cellapi.CopySum, error) {
 	body, err := json.Marshal([]cellapi.CopyRange{want})
 	if err != nil {
@@ -164,26 +166,27 @@ func (r *sourceClient) checksum(ctx context.Context, want cellapi.CopyRange) (ce
 	}
 	var out []cellapi.CopySum
 	if err := json.Unmarshal(b, &out); err != nil || len(out) != 1 {
-		return cellapi.CopySum{}, problem.New(problem.Internal, "the old cell's sum can't be read")
+		return cellapi.CopySum{}, problem.New(problem.Internal, "failed to decode the source cell's checksum")
 	}
 	return out[0], nil
 }
 
-// compare carries out StepCompare, some seconds at a time.
+// compare handles StepCompare. It starts a comparison unless one is running, and waits up to
+// awaitTimeout for the result.
 func (o *Orders) compare(ctx context.Context, ws topology.WorkspaceID, in cellapi.MoveOrder) (out cellapi.MoveState, err error) {
 	row, err := o.target.Directory.Directory.Workspace(ctx, ws)
 	if err != nil && !problem.Is(err, problem.NotFound) {
 		return out, err
 	}
 	out = stateOf(row)
-	if row.Generation != topology.Generation(in.Move) || row.State == directory.StateMoved || row.State == directory.StateDeleted { // it has gone on
+	if row.Generation != topology.Generation(in.Move) || row.State == directory.StateMoved || row.State == directory.StateDeleted { // the workspace has moved again or was deleted
 		out.Compared = &cellapi.CopyCompared{Done: true}
 		return out, nil
 	}
 	o.mu.Lock()
 	if o.ctx == nil {
 		o.mu.Unlock()
-		return out, problem.New(problem.Unavailable, "the process is ending; ask another")
+		return out, problem.New(problem.Unavailable, "this process is shutting down; retry on another gateway")
 	}
 	c := o.comparisons[ws]
 	if c == nil || c.place != row.Place() {
@@ -196,9 +199,9 @@ func (o *Orders) compare(ctx context.Context, ws topology.WorkspaceID, in cellap
 			err := c.run(run)
 			switch {
 			case problem.Is(err, problem.NotFound), problem.Is(err, problem.Method), problem.Is(err, problem.Denied):
-				err = nil // the old cell's build has no sums, or it keeps nothing of this move any more
+				err = nil // the source cell is too old to serve checksums, or no longer has this move's data
 			case err != nil:
-				o.target.Log.Warn("a workspace could not be compared with what the old cell keeps; it will be again", "workspace", ws, "move", in.Move, "err", err)
+				o.target.Log.Warn("failed to compare workspace with the source cell's copy; will retry", "workspace", ws, "move", in.Move, "err", err)
 			}
 			c.update(func(result *cellapi.CopyCompared) { result.Done = err == nil })
 		})
@@ -209,7 +212,7 @@ func (o *Orders) compare(ctx context.Context, ws topology.WorkspaceID, in cellap
 	select {
 	case <-c.done:
 		o.mu.Lock()
-		if o.comparisons[ws] == c { // whoever asks again has it done again
+		if o.comparisons[ws] == c { // the next request starts a new comparison
 			delete(o.comparisons, ws)
 		}
 		o.mu.Unlock()

@@ -29,45 +29,46 @@ type Adopter interface {
 	Adopt(ctx context.Context, c channel.Copied) (channel.Head, error)
 }
 
-// Target is what a copy is written to.
+// Target holds the stores and services that a copy is written to.
 type Target struct {
 	Directory *directory.Cache
 	Channels  Adopter
 	Marks     readstate.Store
-	Web       http.RoundTripper // to other cells' gateways
-	// Waiting counts the events that the cell's workers have not handled; nil = there are none.
+	Web       http.RoundTripper // transport to other cells' gateways
+	// Waiting returns the number of events that the cell's workers have not processed. Nil means no
+	// backlog.
 	Waiting func(ctx context.Context) (uint64, error)
-	Own     *Source // reads this cell
+	Own     *Source // reads this cell's own data
 	Log     *slog.Logger
 }
 
-// copier fills one copy, pass after pass, until it is stopped.
+// copier copies one workspace in repeated passes until it is stopped.
 type copier struct {
 	Target
 	bus     router.Bus
 	place   topology.Place
 	remote  *sourceClient
 	claim   uint64
-	wake    chan struct{} // capacity 1: begin the next pass now
-	cutover atomic.Bool   // the other cell was told to answer nobody any more
+	wake    chan struct{} // capacity 1; starts the next pass immediately
+	cutover atomic.Bool   // the source cell was told to fence the workspace
 
-	// Run's alone:
-	ids               []topology.ChannelID // of the channels, when they were last seen
-	dirCopied         bool                 // the directory was copied whole …
-	dirWrites         uint64               // … when the other cell's had so many writes
-	positionsCopiedAt time.Time            // when people's marks were read last …
-	positionsToken    string               // … and by what token to ask for those that are new since
-	legacySource      bool                 // the other cell knows no CopyNews
-	finalPass         bool                 // the other cell answers nobody: its people wait
-	backlog           uint64               // events that waited when it was last looked …
-	backlogShrankAt   time.Time            // … and when they last became fewer
+	// Owned by the run goroutine.
+	ids               []topology.ChannelID // channel IDs from the last listing
+	dirCopied         bool                 // the directory has been copied completely
+	dirWrites         uint64               // the source directory's write counter at the last copy
+	positionsCopiedAt time.Time            // when read positions were last copied
+	positionsToken    string               // token for requesting only read positions changed since then
+	legacySource      bool                 // the source cell does not support CopyNews
+	finalPass         bool                 // the source cell is fenced, so users are waiting
+	backlog           uint64               // the workers' backlog at the last check
+	backlogShrankAt   time.Time            // when the backlog last decreased
 
 	mu             sync.Mutex
-	lastAwaited    time.Time                           // somebody waited for the copy last
-	heads          map[topology.ChannelID]topology.Rev // of the copy
-	positionHashes map[topology.UserID]uint64          // sums of the marks that it has of users
+	lastAwaited    time.Time                           // when a caller last waited for progress
+	heads          map[topology.ChannelID]topology.Rev // channel heads in the copy
+	positionHashes map[topology.UserID]uint64          // hash of each user's copied read positions
 	progress       cellapi.CopyProgress
-	changed        chan struct{} // closed and renewed with the progress's level and passes
+	changed        chan struct{} // closed and replaced when progress.Level or progress.Passes changes
 }
 
 func newCopier(t Target, bus router.Bus, row directory.Workspace) *copier {
@@ -77,22 +78,23 @@ func newCopier(t Target, bus router.Bus, row directory.Workspace) *copier {
 	}
 }
 
-// maxUrgentChanges is how many changes at most may be missing for a pass to yield to nobody. It then
-// takes as long as people would wait for it, if the workspace was closed now.
+// maxUrgentChanges is the largest backlog for which a pass runs without yielding to user requests.
+// The duration of such a pass predicts the write pause of an immediate cutover.
 const maxUrgentChanges = 1000
 
-// Between two passes a copier rests as long as the last one took, and after one that yielded to
-// nobody ten times as long, within these bounds.
+// Bounds of the delay between passes. The delay equals the duration of the last pass, or ten times
+// that after an urgent pass, which does not yield to user requests.
 const (
 	minPassDelay = 20 * time.Millisecond
 	maxPassDelay = time.Second
 	maxBackoff   = 2 * time.Second
-	// standbyPassDelay is the rest once nobody has waited for the copy for laterAfter: it is kept for later.
+	// standbyPassDelay is the delay once no caller has waited for progress for standbyAfter, which
+	// means that cutover is not imminent.
 	standbyPassDelay = 5 * time.Second
 	standbyAfter     = 20 * time.Second
 )
 
-// run passes until ctx ends, or another process fills the copy.
+// run executes passes until ctx is done or another process claims the copy.
 func (c *copier) run(ctx context.Context) {
 	var err error
 	for c.claim == 0 {
@@ -105,7 +107,7 @@ func (c *copier) run(ctx context.Context) {
 	for {
 		began, waited := time.Now(), c.remote.limiter.totalWait()
 		p, _ := c.snapshot()
-		c.remote.urgent.Store(p.Passes > 0) // until it turns out that much is missing
+		c.remote.urgent.Store(p.Passes > 0) // cleared if the backlog turns out to be large
 		level, err := c.pass(ctx)
 		if ctx.Err() != nil {
 			return
@@ -114,7 +116,7 @@ func (c *copier) run(ctx context.Context) {
 		c.updateWorkerBacklog(ctx)
 		delay := c.delayAfter(took)
 		if err != nil {
-			c.Log.Warn("a copy of a workspace goes on after a pause", "workspace", c.place.Workspace, "move", c.remote.move, "err", err)
+			c.Log.Warn("workspace copy pass failed; retrying after backoff", "workspace", c.place.Workspace, "move", c.remote.move, "err", err)
 			backoff = min(2*backoff, maxBackoff)
 			delay = backoff
 		} else {
@@ -131,7 +133,7 @@ func (c *copier) run(ctx context.Context) {
 			p.Level = max(p.Level, level)
 			p.PassUS = took.Microseconds()
 		})
-		if problem.Is(err, problem.Conflict) || problem.Is(err, problem.Moved) { // not this process's any more
+		if problem.Is(err, problem.Conflict) || problem.Is(err, problem.Moved) { // this process no longer owns the copy
 			return
 		}
 		if !c.sleep(ctx, delay) {
@@ -140,7 +142,8 @@ func (c *copier) run(ctx context.Context) {
 	}
 }
 
-// dropWakeup forgets that a pass was asked for, if the fence is next: it would be in its way.
+// dropWakeup discards a pending wakeup if fencing is the next step, because an extra pass would
+// delay cutover.
 func (c *copier) dropWakeup(level cellapi.CopyLevel) {
 	if level != cellapi.CopyClosed {
 		return
@@ -164,7 +167,7 @@ func (c *copier) delayAfter(took time.Duration) time.Duration {
 	return max(minPassDelay, min(took, maxPassDelay))
 }
 
-// sleep waits, or until it is kicked; false if ctx ended.
+// sleep waits for d or for a wakeup. It returns false if ctx is done.
 func (c *copier) sleep(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -194,8 +197,8 @@ func (c *copier) snapshot() (cellapi.CopyProgress, <-chan struct{}) {
 	return c.progress, c.changed
 }
 
-// await waits until the copy is at a level, or has made so many passes, or ctx ends. Who waits for the
-// level alone has the next pass begin at once.
+// await blocks until the copy reaches level, it has completed the given number of passes, or ctx is
+// done. If passes is 0, await waits only for the level and starts the next pass immediately.
 func (c *copier) await(ctx context.Context, level cellapi.CopyLevel, passes int) cellapi.CopyProgress {
 	c.cutover.Store(level == cellapi.CopyWhole)
 	for {
@@ -220,11 +223,11 @@ func (c *copier) await(ctx context.Context, level cellapi.CopyLevel, passes int)
 	}
 }
 
-// pass copies what is new, of everything, and says how far that brought the copy.
+// pass copies all new data and returns the level that the copy has reached.
 func (c *copier) pass(ctx context.Context) (cellapi.CopyLevel, error) {
 	if c.cutover.Load() {
 		c.Own.Pacer.Hush()
-		defer c.Own.Pacer.Hush() // all people come next
+		defer c.Own.Pacer.Hush() // all clients resume here next
 	}
 	row, source, heads, err := c.fetchState(ctx)
 	if err != nil {
@@ -253,40 +256,41 @@ func (c *copier) pass(ctx context.Context) (cellapi.CopyLevel, error) {
 	}
 	switch {
 	case p.Level >= cellapi.CopyClosed || closed:
-		if heads.final && c.finalPass { // the other cell said so before the marks were read (M4)
+		if heads.final && c.finalPass { // the source cell was fenced before the read positions were read (M4)
 			return cellapi.CopyWhole, nil
 		}
-		return cellapi.CopyClosed, c.prefetch(ctx, source.Online) // M3
+		return cellapi.CopyClosed, c.prefetch(ctx, source.Online) // see invariant M3 in the package comment
 	default:
 		return cellapi.CopyOnce, nil
 	}
 }
 
-// prefetch prepares for those who come with the workspace.
+// prefetch warms the caches for the online users, who will resume here after cutover.
 func (c *copier) prefetch(ctx context.Context, online []topology.UserID) error {
 	if len(online) == 0 {
 		return nil
 	}
 	if _, err := c.Directory.Foresee(ctx, c.place, online); err != nil {
-		c.Log.Info("people who come with a workspace will be asked for one by one", "workspace", c.place.Workspace, "err", err)
+		c.Log.Info("failed to prefetch users of the incoming workspace; they will be loaded on demand", "workspace", c.place.Workspace, "err", err)
 	}
-	// Gateways of this process find by now what they ask for.
+	// The cache is now warm for the lookups that this process's gateways make.
 	c.bus.Publish(router.ArrivalsTopic, router.Arrivals{Place: c.place, Users: online}.Encode())
 	heads, err := c.fetchHeads(ctx)
 	if err != nil {
 		return err
 	}
-	return c.copyChannels(ctx, heads) // people wait for what is left, and something was said meanwhile
+	return c.copyChannels(ctx, heads) // copy what was posted meanwhile, to shorten the write pause
 }
 
-// fetchState gives the copy's row, if it still is one, how the other cell stands, and where its channels are:
-// all at once, for that cell may be far away, and people wait for the last pass.
+// fetchState returns the local workspace row, the source cell's state and its channel heads. It
+// fails if the row is no longer this copy. The requests run concurrently, because the round-trip
+// time may be high and users wait for the final pass.
 func (c *copier) fetchState(ctx context.Context) (row directory.Workspace, source cellapi.CopySource, heads sourceHeads, err error) {
 	g, gctx := errgroup.WithContext(ctx)
 	g.Go(func() (err error) {
 		row, err = c.Directory.Directory.Workspace(gctx, c.place.Workspace)
-		if err == nil && (row.State != directory.StateCopy || row.Place() != c.place) { // another process was told
-			return problem.New(problem.Moved, "the workspace is a copy no more")
+		if err == nil && (row.State != directory.StateCopy || row.Place() != c.place) { // another process handled a later command
+			return problem.New(problem.Moved, "the workspace is no longer being copied to this cell")
 		}
 		return err
 	})
@@ -305,23 +309,25 @@ func (c *copier) fetchState(ctx context.Context) (row directory.Workspace, sourc
 			return err
 		})
 	}
-	err = g.Wait() // before the results are read
+	err = g.Wait() // must return before the results are read
 	heads.positionsFinal = final
 	return row, source, heads, err
 }
 
-// directoryStale reports whether something was written to the other cell's directory since it was copied.
+// directoryStale reports whether the source cell's directory has writes that were not copied yet.
 func (c *copier) directoryStale(source cellapi.CopySource) bool {
 	return !c.dirCopied || c.dirWrites != source.Writes && !failpoint.Mutant(failpoint.LeaveRows)
 }
 
-// directoryClosed reports whether nothing new comes into the other cell's directory.
+// directoryClosed reports whether the source cell's directory is closed to writes and its outbox is
+// empty.
 func (c *copier) directoryClosed(source cellapi.CopySource) bool {
 	return source.Move == c.remote.move && !source.Pending &&
 		(source.State == string(directory.StateClosing) || source.State == string(directory.StateFenced))
 }
 
-// copyTokenRevocation ends the tokens of the workspace's tools here that the other cell has ended.
+// copyTokenRevocation copies the source cell's revocation time for service tokens if it is newer
+// than ours.
 func (c *copier) copyTokenRevocation(ctx context.Context, row directory.Workspace, source cellapi.CopySource) error {
 	if source.ToolsSince <= row.ToolsSince {
 		return nil
@@ -329,17 +335,18 @@ func (c *copier) copyTokenRevocation(ctx context.Context, row directory.Workspac
 	return c.Directory.SignOutTools(ctx, c.place, time.UnixMicro(source.ToolsSince))
 }
 
-// workerStallTimeout is how long workers may handle nothing before they are taken for absent.
+// workerStallTimeout is how long the backlog may fail to shrink before the workers are assumed not
+// to be running.
 const workerStallTimeout = 30 * time.Second
 
-// updateWorkerBacklog notes how much has still to be derived from what was copied: the workspace should not
-// be opened before people can find what they have said.
+// updateWorkerBacklog records how many events the workers still have to process. The workspace
+// should not open before its messages are searchable.
 func (c *copier) updateWorkerBacklog(ctx context.Context) {
 	if c.Waiting == nil || c.finalPass {
 		return
 	}
 	n, err := c.Waiting(ctx)
-	if err != nil { // chat doesn't wait for the event log either
+	if err != nil { // like chat, a move does not depend on the event log being available
 		n = 0
 	}
 	if n < c.backlog || c.backlogShrankAt.IsZero() {
@@ -352,7 +359,7 @@ func (c *copier) updateWorkerBacklog(ctx context.Context) {
 	c.updateProgress(func(p *cellapi.CopyProgress) { p.Waiting = int64(min(n, 1<<62)) })
 }
 
-// copyDirectory makes the copy's directory the same.
+// copyDirectory synchronizes the given directory tables from the source cell.
 func (c *copier) copyDirectory(ctx context.Context, tables []string) error {
 	known := map[string]bool{}
 	for _, t := range directory.CopiedTables() {
@@ -360,7 +367,7 @@ func (c *copier) copyDirectory(ctx context.Context, tables []string) error {
 	}
 	for _, t := range tables {
 		if !known[t] {
-			return problem.New(problem.Unsupported, "the other cell has %s of the workspace, which this one's build does not know: upgrade it first", t)
+			return problem.New(problem.Unsupported, "the source cell has directory table %s, which the target cell's version does not support; upgrade the target cell first", t)
 		}
 		if err := c.copyTable(ctx, t); err != nil {
 			return err
@@ -393,19 +400,19 @@ func (c *copier) copyTable(ctx context.Context, name string) error {
 	}
 }
 
-// Limits of what is under way at once: bundles of channels that are asked for together, and
-// channels of one bundle that are committed side by side.
+// Size and concurrency limits. A batch is a set of channels fetched in one request. Its channels
+// are committed concurrently.
 const (
 	batchConcurrency = 4
 	batchChannels    = 256
 	batchChanges     = 8192
 	adoptConcurrency = 32
-	adoptChanges     = 1024 // of a channel; while people are there, whose posts wait meanwhile:
+	adoptChanges     = 1024 // per commit; adoptChangesBusy applies when a commit would delay users' posts
 	adoptChangesBusy = 256
 	adoptBytes       = 2 << 20
 )
 
-// copyChannels copies what the copy lacks of channels that are there.
+// copyChannels copies the missing changes of each channel, up to the source cell's heads.
 func (c *copier) copyChannels(ctx context.Context, src sourceHeads) error {
 	if err := c.loadLocalHeads(ctx, src.heads); err != nil {
 		return err
@@ -431,7 +438,7 @@ func (c *copier) copyChannels(ctx context.Context, src sourceHeads) error {
 	return g.Wait()
 }
 
-// loadLocalHeads learns where the copy's channels are that this copier has not written to yet.
+// loadLocalHeads loads the local head of each channel that this copier has not written to yet.
 func (c *copier) loadLocalHeads(ctx context.Context, heads []cellapi.CopyHead) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(adoptConcurrency)
@@ -443,7 +450,7 @@ func (c *copier) loadLocalHeads(ctx context.Context, heads []cellapi.CopyHead) e
 	return g.Wait()
 }
 
-// localHead is where a channel of the copy is.
+// localHead returns the head of a channel in the copy.
 func (c *copier) localHead(ch topology.ChannelID) (rev topology.Rev, known bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -451,7 +458,7 @@ func (c *copier) localHead(ch topology.ChannelID) (rev topology.Rev, known bool)
 	return rev, known
 }
 
-// missingRanges is what the copy lacks of each channel.
+// missingRanges returns the range of changes that the copy lacks in each channel.
 func (c *copier) missingRanges(heads []cellapi.CopyHead) (behind []cellapi.CopyRange) {
 	var missing int64
 	for _, h := range heads {
@@ -460,14 +467,14 @@ func (c *copier) missingRanges(heads []cellapi.CopyHead) (behind []cellapi.CopyR
 			missing += int64(h.Rev - at) //nolint:gosec // far below 2^63
 		}
 	}
-	if missing > maxUrgentChanges && !c.finalPass { // the first pass, or operators had the copy pause
+	if missing > maxUrgentChanges && !c.finalPass { // on the first pass, or after an operator paused the move
 		c.remote.urgent.Store(false)
 	}
 	c.updateProgress(func(p *cellapi.CopyProgress) { p.Channels, p.Behind = int64(len(heads)), missing })
 	return behind
 }
 
-// copyBatch copies ranges: the next answer is on its way while one is committed.
+// copyBatch copies ranges, fetching the next chunk while it commits the previous one.
 func (c *copier) copyBatch(ctx context.Context, ranges []cellapi.CopyRange) error {
 	g, ctx := errgroup.WithContext(ctx)
 	chunks := make(chan changeChunk, 1)
@@ -514,7 +521,7 @@ func (c *copier) fetch(ctx context.Context, ranges []cellapi.CopyRange, chunks c
 
 func (c *copier) commit(ctx context.Context, r changeChunk) error {
 	g, ctx := errgroup.WithContext(ctx)
-	if c.finalPass { // each is little, and people wait for all
+	if c.finalPass { // the commits are small, and users wait for all of them
 		g.SetLimit(batchChannels)
 	} else {
 		g.SetLimit(adoptConcurrency)
@@ -545,7 +552,7 @@ func (c *copier) commit(ctx context.Context, r changeChunk) error {
 	return g.Wait()
 }
 
-// adopt commits changes of a channel, and notes its head.
+// adopt commits changes to a channel and records its new head.
 func (c *copier) adopt(ctx context.Context, ch topology.ChannelID, cs []change.Change) error {
 	h, err := c.Channels.Adopt(ctx, channel.Copied{Channel: topology.ChannelRef{Place: c.place, Channel: ch}, Changes: cs, Urgent: c.remote.urgent.Load()})
 	if err != nil {

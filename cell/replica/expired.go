@@ -13,26 +13,26 @@ import (
 	"parley/internal/topology"
 )
 
-// A log may begin late: Cassandra drops what has become history 30 days ago. For a copy those
-// changes are made again from there, where messages and replies are kept as the changes that
-// they came as. In the place of each other one goes a change that says nothing.
+// A log may lack its oldest entries: Cassandra expires changes 30 days after they are written to
+// history. For a copy, those changes are reconstructed from history, which stores messages and
+// replies as their original changes. Every other change is replaced with an empty placeholder.
 
-// maxCachedReaders is how many readers wait to be asked for more: one for each bundle that is fetched,
-// and some.
+// maxCachedReaders is the number of idle readers to keep: one per concurrent batch, plus spares.
 const maxCachedReaders = 16
 
-// historyReaderTTL is how long a reader goes on: it does not know of replies that came after it had read
-// a thread. Logs keep those for much longer than that.
+// historyReaderTTL is how long a reader may be reused. A reader misses replies posted after it read
+// their thread, but the log retains those for much longer than this.
 const historyReaderTTL = 24 * time.Hour
 
-// readerCache has the readers that went on last, the newest at the end. Whoever begins a channel in the
-// middle would read all before it again.
+// readerCache holds recently used history readers, newest last. Without it, a request that starts
+// in the middle of a channel would reread everything before that point.
 type readerCache struct {
 	mu      sync.Mutex
 	readers []*historyReader
 }
 
-// acquire gives the reader of a channel that can go on at a rev, or a new one.
+// acquire removes and returns a cached reader that can resume the channel at from, or returns a new
+// one.
 func (s *readerCache) acquire(h history.Store, ref topology.ChannelRef, from topology.Rev) *historyReader {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -55,25 +55,26 @@ func (s *readerCache) release(o *historyReader) {
 	s.readers = append(s.readers, o)
 }
 
-// historyReader reads the changes of a channel from its history, from the first on.
+// historyReader reconstructs a channel's changes from its history, starting at the first.
 type historyReader struct {
 	history history.Store
 	ref     topology.ChannelRef
 	began   time.Time
-	page    []msglog.Row // given last: not all of it may have had room in an answer
+	page    []msglog.Row // the last page returned; it may not have fit in one response
 
-	current change.Change     // the change before the next
-	top     []history.Message // next top-level messages, oldest first …
-	seq     topology.Seq      // … and the last that was read
+	current change.Change     // the last change reconstructed
+	top     []history.Message // buffered top-level messages, oldest first
+	seq     topology.Seq      // seq of the last top-level message fetched
 	threads threadHeap
 }
 
-// canResumeAt reports whether a rev is in the last page or follows on it.
+// canResumeAt reports whether rev is in the last page or directly follows it.
 func (o *historyReader) canResumeAt(rev topology.Rev) bool {
 	return rev == o.current.Rev+1 || len(o.page) > 0 && rev >= o.page[0].Rev && rev <= o.current.Rev
 }
 
-// rows gives changes from a rev on, as a log has them. The caller knows that they were there.
+// rows returns changes as log rows, starting at from. The caller must ensure that the requested
+// revs existed.
 func (o *historyReader) rows(ctx context.Context, from topology.Rev, limit int) ([]msglog.Row, error) {
 	if len(o.page) > 0 && from >= o.page[0].Rev && from <= o.current.Rev {
 		page := o.page[from-o.page[0].Rev:]
@@ -91,7 +92,7 @@ func (o *historyReader) rows(ctx context.Context, from topology.Rev, limit int) 
 	return o.page, nil
 }
 
-// next goes one change further.
+// next advances by one change.
 func (o *historyReader) next(ctx context.Context) error {
 	if len(o.top) == 0 {
 		if err := o.read(ctx); err != nil {
@@ -112,7 +113,7 @@ func (o *historyReader) next(ctx context.Context) error {
 	return nil
 }
 
-// read reads the next top-level messages, and how their threads begin.
+// read fetches the next page of top-level messages and the first page of each of their threads.
 func (o *historyReader) read(ctx context.Context) (err error) {
 	o.top, err = o.history.Page(ctx, o.ref, history.PageQuery{Forward: true, After: o.seq, Limit: logPage})
 	if err != nil || len(o.top) == 0 {
@@ -136,11 +137,11 @@ func (o *historyReader) read(ctx context.Context) (err error) {
 	return nil
 }
 
-// thread is the replies to a message that are still to come.
+// thread iterates over the remaining replies to a message.
 type thread struct {
 	root    topology.Seq
 	replies []history.Message
-	seq     topology.Seq // of the last that was read
+	seq     topology.Seq // seq of the last reply fetched
 }
 
 func (t *thread) next() topology.Rev { return t.replies[0].Rev }
@@ -153,13 +154,13 @@ func (t *thread) read(ctx context.Context, o *historyReader) (err error) {
 	return err
 }
 
-// threadHeap are a heap: first the one whose next reply came first.
+// threadHeap is a min-heap of threads, ordered by the rev of their next reply.
 type threadHeap []*thread
 
 func (ts *threadHeap) Len() int           { return len(*ts) }
 func (ts *threadHeap) Less(i, j int) bool { return (*ts)[i].next() < (*ts)[j].next() }
 func (ts *threadHeap) Swap(i, j int)      { (*ts)[i], (*ts)[j] = (*ts)[j], (*ts)[i] }
-func (ts *threadHeap) Push(t any)         { *ts = append(*ts, t.(*thread)) } //nolint:forcetypeassert // heap's way
+func (ts *threadHeap) Push(t any)         { *ts = append(*ts, t.(*thread)) } //nolint:forcetypeassert // only *thread values are pushed
 func (ts *threadHeap) Pop() any {
 	last := len(*ts) - 1
 	t := (*ts)[last]
@@ -168,7 +169,7 @@ func (ts *threadHeap) Pop() any {
 	return t
 }
 
-// advance passes over the first thread's next reply.
+// advance consumes the next reply of the thread at the top of the heap.
 func (ts *threadHeap) advance(ctx context.Context, o *historyReader) error {
 	t := (*ts)[0]
 	if t.replies = t.replies[1:]; len(t.replies) == 0 {

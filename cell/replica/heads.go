@@ -15,22 +15,23 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// sourceHeads is where the other cell's channels are.
+// sourceHeads holds the source cell's channel heads and any data fetched with them.
 type sourceHeads struct {
-	heads          []cellapi.CopyHead // by id
-	final          bool               // they stay there
-	chunks         []changeChunk      // what the copy lacked of them, or the first of that
-	positionsFinal bool               // people's marks came, too, and stay as they are
+	heads          []cellapi.CopyHead // sorted by channel ID
+	final          bool               // the heads can no longer advance
+	chunks         []changeChunk      // the changes that the copy lacked, or a prefix of them
+	positionsFinal bool               // the final read positions were copied too
 }
 
-// fetchHeads asks where the other cell's channels are. If little can be missing, that comes in the same answer.
+// fetchHeads returns the source cell's channel heads. If the backlog should be small, it fetches
+// the missing changes in the same request.
 func (c *copier) fetchHeads(ctx context.Context) (sourceHeads, error) {
 	if c.remote.urgent.Load() && !c.remote.limiter.limited() && !c.legacySource {
 		src, err := c.fetchDelta(ctx)
 		if !problem.Is(err, problem.NotFound) {
 			return src, err
 		}
-		c.legacySource = true // than that question
+		c.legacySource = true // the source cell predates CopyNews
 	}
 	src := sourceHeads{final: true}
 	query := url.Values{}
@@ -57,10 +58,11 @@ func (e sourceHeads) ids() []topology.ChannelID {
 	return ids
 }
 
-// pageConcurrency bounds the pages that are asked for side by side.
+// pageConcurrency limits concurrent page requests.
 const pageConcurrency = 8
 
-// fetchDelta asks for all pages at once, each from where one began when the channels were last seen.
+// fetchDelta fetches heads and missing changes. It requests the pages concurrently, using the page
+// boundaries of the last channel listing.
 func (c *copier) fetchDelta(ctx context.Context) (sourceHeads, error) {
 	parts := slices.Collect(slices.Chunk(c.ids, headsPage))
 	if len(parts) == 0 {
@@ -97,7 +99,8 @@ func (c *copier) fetchDelta(ctx context.Context) (sourceHeads, error) {
 
 func last(ids []topology.ChannelID) topology.ChannelID { return ids[len(ids)-1] }
 
-// fetchDeltaRange asks for the channels after one up to another one, or to the end. Some of them are known.
+// fetchDeltaRange fetches heads and missing changes for the channel IDs in (after, upTo]. An empty
+// upTo means no upper bound. known lists the channels previously seen in that range.
 func (c *copier) fetchDeltaRange(ctx context.Context, known []topology.ChannelID, after, upTo topology.ChannelID) (sourceHeads, error) {
 	all := sourceHeads{final: true}
 	for {
@@ -107,7 +110,7 @@ func (c *copier) fetchDeltaRange(ctx context.Context, known []topology.ChannelID
 		}
 		more := page.More && len(page.Heads) > 0
 		if n := slices.IndexFunc(page.Heads, func(h cellapi.CopyHead) bool { return upTo != "" && h.Channel > upTo }); n >= 0 {
-			page.Heads, more = page.Heads[:n], false // what came of the others comes again, and is passed over
+			page.Heads, more = page.Heads[:n], false // changes of later channels arrive twice; duplicates are skipped
 		}
 		all.heads = append(all.heads, page.Heads...)
 		all.chunks = append(all.chunks, chunks...)
@@ -157,12 +160,12 @@ func (c *copier) fetchDeltaPage(ctx context.Context, known []topology.ChannelID,
 		if _, err := c.remote.readBody(res); err != nil {
 			return err
 		}
-		return problem.New(problem.Internal, "the other cell's channels came in another form")
+		return problem.New(problem.Internal, "the source cell returned channel heads with an unexpected content type")
 	}})
 	return page, chunks, err
 }
 
-// changeChunk is what came of some ranges.
+// changeChunk holds the changes received for a list of ranges.
 type changeChunk struct {
 	ranges  []cellapi.CopyRange
 	byRange [][]change.Change

@@ -14,22 +14,23 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// Changes are sent as the log has them, one range after the other. Each is preceded by its range's
-// number, from 0, and its length. Up to a confirmed head they stay as they are (M1).
+// Changes are sent in their log encoding, range by range. Each is prefixed with its zero-based
+// range index and its length. Changes up to a confirmed head are immutable (M1).
 
-// Limits of a piece of changes.
+// Size limits for chunks of changes.
 const (
 	logPage          = 256     // rows read at a time
-	chunkBytes       = 4 << 20 // or less, while people are there, whose posts wait meanwhile:
+	chunkBytes       = 4 << 20 // for an idle cell; chunkBytesBusy applies when reading would delay users' posts
 	chunkBytesBusy   = 6 << 10
-	chunkBytesRemote = 8 * chunkBytesBusy // the same, from a store on other machines: that takes about as long for little
-	// deltaBytes is what comes with the heads of a workspace that is used: more is asked for with less hurry.
+	chunkBytesRemote = 8 * chunkBytesBusy // for a busy cell with a remote store, where small reads are no faster
+	// deltaBytes limits the changes sent along with the heads while the workspace is being served.
+	// The remainder is requested separately, at lower priority.
 	deltaBytes = 512 << 10
-	// estimatedChangeBytes is what most changes take at most, in bytes.
+	// estimatedChangeBytes is an upper bound on the size of a typical change.
 	estimatedChangeBytes = 256
 )
 
-// changes is one piece: all that an older cell takes at once, or one that is to copy slowly.
+// changes serves a single chunk, for a target cell that is rate limited or too old for streaming.
 func (s *Source) changes(ctx context.Context, row directory.Workspace, r *http.Request) ([]byte, error) {
 	l, err := s.newLogReader(row, r)
 	if err != nil {
@@ -38,8 +39,8 @@ func (s *Source) changes(ctx context.Context, row directory.Workspace, r *http.R
 	return l.nextChunk(ctx)
 }
 
-// streamChanges sends changes as long as there are any, so that the way to a cell far away costs its time
-// once. Between two pieces it yields to people.
+// streamChanges streams all requested changes, so that a distant cell needs only one round trip. It
+// yields to user requests between chunks.
 func (s *Source) streamChanges(out *chunkWriter, row directory.Workspace, r *http.Request) error {
 	l, err := s.newLogReader(row, r)
 	if err != nil {
@@ -48,7 +49,7 @@ func (s *Source) streamChanges(out *chunkWriter, row directory.Workspace, r *htt
 	return s.send(out, l, row, r, math.MaxInt)
 }
 
-// streamDelta says where channels are, and sends what follows on what the other cell has of them.
+// streamDelta sends a page of channel heads, followed by the changes that the target cell lacks.
 func (s *Source) streamDelta(out *chunkWriter, row directory.Workspace, r *http.Request) error {
 	l, page, err := s.newDeltaReader(row, r)
 	if err != nil {
@@ -85,7 +86,7 @@ func (s *Source) newDeltaReader(row directory.Workspace, r *http.Request) (l *lo
 	return l, page, err
 }
 
-// send sends so many bytes of changes, or all.
+// send streams chunks until l is exhausted or at least limit bytes have been sent.
 func (s *Source) send(out *chunkWriter, l *logReader, row directory.Workspace, r *http.Request, limit int) error {
 	for sent := 0; !l.done() && sent < limit; {
 		err := s.sendChunk(out, row, r, func() ([]byte, error) {
@@ -100,16 +101,16 @@ func (s *Source) send(out *chunkWriter, l *logReader, row directory.Workspace, r
 	return nil
 }
 
-// logReader reads ranges of changes, piece after piece.
+// logReader reads ranges of changes in chunks.
 type logReader struct {
 	*Source
 	place  topology.Place
-	fenced bool // people wait
-	urgent bool // it is mostly in memory
+	fenced bool // the write pause is in progress
+	urgent bool // the changes are recent and probably still in memory
 
-	ranges  []cellapi.CopyRange // with what is left of each
-	current int                 // the first of which something is
-	pages   [][]msglog.Row      // what was read of it and of those after it, and not sent yet
+	ranges  []cellapi.CopyRange // the unsent part of each range
+	current int                 // index of the first unfinished range
+	pages   [][]msglog.Row      // rows read but not yet sent, starting with the current range
 }
 
 func (s *Source) newLogReader(row directory.Workspace, r *http.Request) (*logReader, error) {
@@ -125,10 +126,10 @@ func parseRanges(r *http.Request) (ranges []cellapi.CopyRange, err error) {
 	return ranges, nil
 }
 
-// done reports whether nothing is left.
+// done reports whether all ranges have been read.
 func (l *logReader) done() bool { return l.current == len(l.ranges) }
 
-// nextChunk is the next changes, as many as people can spare the time for.
+// nextChunk encodes the next changes, up to about chunkLimit bytes.
 func (l *logReader) nextChunk(ctx context.Context) ([]byte, error) {
 	limit := l.chunkLimit()
 	out := make([]byte, 0, min(limit, l.estimateRemaining())+estimatedChangeBytes)
@@ -144,7 +145,7 @@ func (l *logReader) nextChunk(ctx context.Context) ([]byte, error) {
 		sent := 0
 		for ; sent < len(rows) && len(out) < limit; sent++ {
 			row := rows[sent]
-			out = binary.AppendUvarint(binary.AppendUvarint(out, uint64(l.current)), uint64(len(row.Blob))) //nolint:gosec // from 0
+			out = binary.AppendUvarint(binary.AppendUvarint(out, uint64(l.current)), uint64(len(row.Blob))) //nolint:gosec // the index is not negative
 			out = append(out, row.Blob...)
 			want.After = row.Rev
 		}
@@ -173,7 +174,7 @@ func (l *logReader) chunkLimit() int {
 	}
 }
 
-// estimateRemaining is how many bytes are left, roughly.
+// estimateRemaining returns the approximate number of bytes left to send.
 func (l *logReader) estimateRemaining() int {
 	changes := topology.Rev(0)
 	for _, want := range l.ranges[l.current:] {
@@ -182,7 +183,7 @@ func (l *logReader) estimateRemaining() int {
 	return estimatedChangeBytes * int(min(changes, chunkBytes))
 }
 
-// readBatch is the first ranges as far as one page holds them: they are read side by side.
+// readBatch returns the leading ranges that fit in one page, to be read concurrently.
 func readBatch(ranges []cellapi.CopyRange) []cellapi.CopyRange {
 	n, changes := 0, topology.Rev(0)
 	for n < min(len(ranges), readConcurrency) {
@@ -194,7 +195,8 @@ func readBatch(ranges []cellapi.CopyRange) []cellapi.CopyRange {
 	return ranges[:n]
 }
 
-// firstPages is the first page of each range. What has just been said is mostly in memory.
+// firstPages returns the first page of each range. For urgent requests it tries the channel
+// servers' memory first.
 func (l *logReader) firstPages(ctx context.Context, ranges []cellapi.CopyRange) ([][]msglog.Row, error) {
 	pages := make([][]msglog.Row, len(ranges))
 	return pages, forEachParallel(ctx, len(ranges), func(ctx context.Context, i int) (err error) {
@@ -212,7 +214,7 @@ func (l *logReader) firstPages(ctx context.Context, ranges []cellapi.CopyRange) 
 	})
 }
 
-// recent is the first changes of a range as a channel server has them in memory, or none.
+// recent returns the first changes of a range if a channel server has them in memory.
 func (l *logReader) recent(want cellapi.CopyRange) []msglog.Row {
 	es := l.Channels.Recent(topology.ChannelRef{Place: l.place, Channel: want.Channel}, want.After, int(min(want.UpTo-want.After, logPage)))
 	rows := make([]msglog.Row, len(es))
@@ -222,7 +224,8 @@ func (l *logReader) recent(want cellapi.CopyRange) []msglog.Row {
 	return rows
 }
 
-// readPage is the first page of a range as it is stored.
+// readPage returns the first page of a range from the log, or from history if the log has expired
+// it.
 func (s *Source) readPage(ctx context.Context, p topology.Place, want cellapi.CopyRange) ([]msglog.Row, error) {
 	ref, from, limit := topology.ChannelRef{Place: p, Channel: want.Channel}, want.After+1, int(min(want.UpTo-want.After, logPage))
 	rows, err := s.Log.Tail(ctx, ref, from, limit)
@@ -234,7 +237,7 @@ func (s *Source) readPage(ctx context.Context, p topology.Place, want cellapi.Co
 		return nil, err
 	}
 	if from >= oldest {
-		return nil, problem.New(problem.Unsupported, "the log of channel %s lacks rev %d", want.Channel, from)
+		return nil, problem.New(problem.Unsupported, "the log of channel %s is missing rev %d", want.Channel, from)
 	}
 	o := s.historyReaders.acquire(s.History, ref, from)
 	rows, err = o.rows(ctx, from, int(min(oldest-from, topology.Rev(limit))))

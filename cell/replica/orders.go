@@ -12,17 +12,17 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// awaitTimeout bounds how long an order waits for a copy to be as far as it names.
+// awaitTimeout limits how long a command waits for the progress that it requests.
 const awaitTimeout = 2 * time.Second
 
-// Orders carries out what the control plane says about moves. A copy is filled by the process
-// that was told to: who tells another one makes that do it instead.
+// Orders executes the control plane's move commands. The process that receives a copy command runs
+// the copy. If another process receives the command later, it takes the copy over.
 type Orders struct {
 	target Target
 	bus    router.Bus
 
 	mu      sync.Mutex
-	ctx     context.Context //nolint:containedctx // Run's: a copy goes on after the order that began it; nil outside of Run
+	ctx     context.Context //nolint:containedctx // Run's context, because a copy outlives its request; nil outside Run
 	work    sync.WaitGroup
 	copiers map[topology.WorkspaceID]runningCopier
 
@@ -34,12 +34,12 @@ type runningCopier struct {
 	stop context.CancelFunc
 }
 
-// NewOrders makes an Orders.
+// NewOrders returns an Orders that writes copies to the given target.
 func NewOrders(to Target, bus router.Bus) *Orders {
 	return &Orders{target: to, bus: bus, copiers: map[topology.WorkspaceID]runningCopier{}, comparisons: map[topology.WorkspaceID]*comparison{}}
 }
 
-// Run lets copies be filled until ctx ends.
+// Run allows copies to run until ctx is done, then waits for them to stop.
 func (o *Orders) Run(ctx context.Context, ready func()) error {
 	o.mu.Lock()
 	o.ctx = ctx
@@ -53,7 +53,7 @@ func (o *Orders) Run(ctx context.Context, ready func()) error {
 	return nil
 }
 
-// Carry carries out one order, and says how the workspace stands then.
+// Carry executes one move command and returns the workspace's resulting state.
 func (o *Orders) Carry(ctx context.Context, ws topology.WorkspaceID, in cellapi.MoveOrder) (cellapi.MoveState, error) {
 	switch in.Step {
 	case cellapi.StepCompare:
@@ -62,13 +62,13 @@ func (o *Orders) Carry(ctx context.Context, ws topology.WorkspaceID, in cellapi.
 		return o.size(ctx, ws)
 	}
 	step := directory.Step(in.Step)
-	if step == directory.StepFence { // people wait from here on
+	if step == directory.StepFence { // the write pause starts here
 		o.target.Own.Pacer.Hush()
 	}
 	row, err := o.target.Directory.Move(ctx, directory.Order{
 		Workspace: ws, Move: in.Move, Step: step, Epoch: in.Epoch, Owner: in.Owner, Slug: in.Slug, Name: in.Name,
 	})
-	if problem.Is(err, problem.NotFound) { // there is nothing here that the step could be about
+	if problem.Is(err, problem.NotFound) { // the workspace does not exist in this cell
 		return cellapi.MoveState{}, nil
 	}
 	if err != nil {
@@ -76,7 +76,7 @@ func (o *Orders) Carry(ctx context.Context, ws topology.WorkspaceID, in cellapi.
 	}
 	out := stateOf(row)
 	switch {
-	case row.State == directory.StateCopy: // an order of an earlier move changes nothing about it
+	case row.State == directory.StateCopy: // a command from an earlier move must not stop the copy
 		if step == directory.StepCopy && row.Move == in.Move {
 			p, err := o.copy(ctx, row, in)
 			out.Copy = &p
@@ -85,11 +85,11 @@ func (o *Orders) Carry(ctx context.Context, ws topology.WorkspaceID, in cellapi.
 		return out, nil
 	case row.State == directory.StateClosing:
 		if step == directory.StepClosing {
-			o.bus.Publish(router.MovesTopic, []byte(ws)) // edges get ready
+			o.bus.Publish(router.MovesTopic, []byte(ws)) // lets edges prepare for cutover
 		}
 		out.Pending, err = o.target.Directory.OutboxOfPlace(ctx, row.Place())
 	case row.State == directory.StateMoved && row.Move == in.Move:
-		o.bus.Publish(router.MovesTopic, []byte(ws)) // each time: the first may have been lost
+		o.bus.Publish(router.MovesTopic, []byte(ws)) // publish on retries too: the first notification may have been lost
 	}
 	o.stopCopier(ws)
 	return out, err
@@ -99,14 +99,14 @@ func stateOf(row directory.Workspace) cellapi.MoveState {
 	return cellapi.MoveState{State: string(row.State), Move: row.Move, Epoch: row.Epoch, Generation: row.Generation, Owner: row.Owner}
 }
 
-// copy has a copy filled, and says how far that is.
+// copy starts a copier unless one is running, and returns its progress.
 func (o *Orders) copy(ctx context.Context, row directory.Workspace, in cellapi.MoveOrder) (cellapi.CopyProgress, error) {
 	o.mu.Lock()
 	c := o.copiers[row.ID]
 	if c.copier == nil || c.place != row.Place() {
 		if o.ctx == nil {
 			o.mu.Unlock()
-			return cellapi.CopyProgress{}, problem.New(problem.Unavailable, "the process is ending; ask another")
+			return cellapi.CopyProgress{}, problem.New(problem.Unavailable, "this process is shutting down; retry on another gateway")
 		}
 		if c.stop != nil {
 			c.stop()
@@ -132,7 +132,7 @@ func (o *Orders) copy(ctx context.Context, row directory.Workspace, in cellapi.M
 	return p, nil
 }
 
-// removeCopier makes room for another copier, unless there is one already.
+// removeCopier deregisters c, unless another copier has already replaced it.
 func (o *Orders) removeCopier(ws topology.WorkspaceID, c *copier) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -141,7 +141,7 @@ func (o *Orders) removeCopier(ws topology.WorkspaceID, c *copier) {
 	}
 }
 
-// stopCopier stops a copy that is one no more.
+// stopCopier stops the workspace's copier, if there is one.
 func (o *Orders) stopCopier(ws topology.WorkspaceID) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

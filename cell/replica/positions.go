@@ -15,14 +15,14 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// positionConcurrency bounds the people whose marks are written side by side.
+// positionConcurrency limits the number of users whose read positions are written concurrently.
 const positionConcurrency = 16
 
-// positionCopyInterval is how often marks are read before the end is near: that is a question for each person,
-// and most have read nothing since.
+// positionCopyInterval is how often read positions are copied until cutover is near. Copying them
+// costs one query per user, and most are unchanged.
 const positionCopyInterval = 20 * time.Second
 
-// maybeCopyPositions copies marks if the end is near, or it was long ago.
+// maybeCopyPositions copies read positions if cutover is near or positionCopyInterval has elapsed.
 func (c *copier) maybeCopyPositions(ctx context.Context, nearCutover bool) error {
 	now := time.Now()
 	if c.finalPass && failpoint.Mutant(failpoint.LeaveMarks) {
@@ -38,8 +38,8 @@ func (c *copier) maybeCopyPositions(ctx context.Context, nearCutover bool) error
 	return err
 }
 
-// copyPositions copies how far people have read: of two marks the higher stays. final says that they read nothing
-// more in the other cell.
+// copyPositions copies users' read positions, keeping the higher of the local and remote values.
+// final reports whether they can no longer change in the source cell.
 func (c *copier) copyPositions(ctx context.Context) (final bool, err error) {
 	final = true
 	since, next, begun := c.positionsToken, "", false
@@ -66,7 +66,7 @@ func (c *copier) copyPositions(ctx context.Context) (final bool, err error) {
 		}
 		return g.Wait()
 	}
-	for more && err == nil { // at once, but for a cell that is older, or what broke
+	for more && err == nil { // one request suffices unless the response is not streamed or is interrupted
 		err = c.remote.stream(ctx, request{method: http.MethodGet, part: cellapi.CopyMarks, query: url.Values{"after": {string(after)}, "since": {since}}}, handle)
 	}
 	if err == nil {
@@ -75,7 +75,7 @@ func (c *copier) copyPositions(ctx context.Context) (final bool, err error) {
 	return final, err
 }
 
-// hashPositions is the same for the same marks, in whatever order they come.
+// hashPositions returns an order-independent hash of read positions.
 func hashPositions(marks []cellapi.CopyMark) (hash uint64) {
 	for _, m := range marks {
 		hash ^= maphash.Comparable(hashSeed, m)
@@ -83,14 +83,14 @@ func hashPositions(marks []cellapi.CopyMark) (hash uint64) {
 	return hash
 }
 
-var hashSeed = maphash.MakeSeed() //nolint:gochecknoglobals // one for the process
+var hashSeed = maphash.MakeSeed() //nolint:gochecknoglobals // one seed per process
 
 func (c *copier) mergePositions(ctx context.Context, u cellapi.CopyUser) error {
 	hash := hashPositions(u.Marks)
 	c.mu.Lock()
 	same := c.positionHashes[u.User] == hash
 	c.mu.Unlock()
-	if same { // as most are in every pass but the first
+	if same { // the common case after the first pass
 		return nil
 	}
 	user := readstate.User{Place: c.place, ID: u.User}

@@ -8,19 +8,19 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// rateLimiter keeps a copier below so many bytes a second, or has it rest.
+// rateLimiter limits a copier's bytes per second, or pauses it.
 type rateLimiter struct {
 	mu       sync.Mutex
-	rate     int64         // as in cellapi.MoveOrder
-	nextRead time.Time     // when what was read is paid for
-	changed  chan struct{} // closed and renewed with the rate; nil = nobody waits
+	rate     int64         // see cellapi.MoveOrder.Rate
+	nextRead time.Time     // earliest time of the next read
+	changed  chan struct{} // closed when the rate changes; nil until a caller waits
 
 	waiting int
-	since   time.Time // somebody waits
+	since   time.Time // when waiting last became non-zero
 	waited  time.Duration
 }
 
-// setRate takes another rate. Who waits sees it at once.
+// setRate changes the rate and wakes all waiters.
 func (b *rateLimiter) setRate(rate int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -34,14 +34,14 @@ func (b *rateLimiter) setRate(rate int64) {
 	}
 }
 
-// limited reports whether there is a bound.
+// limited reports whether a rate limit or a pause is in effect.
 func (b *rateLimiter) limited() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.rate != 0
 }
 
-// consume notes what was read.
+// consume charges bytes that were read against the limit.
 func (b *rateLimiter) consume(bytes int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -54,7 +54,7 @@ func (b *rateLimiter) consume(bytes int) {
 	b.nextRead = b.nextRead.Add(time.Duration(float64(bytes) / float64(b.rate) * float64(time.Second)))
 }
 
-// wait returns when more may be read, or with ctx.
+// wait blocks until the next read is allowed or ctx is done.
 func (b *rateLimiter) wait(ctx context.Context) error {
 	for {
 		due, changed, must := b.beginWait()
@@ -69,7 +69,8 @@ func (b *rateLimiter) wait(ctx context.Context) error {
 	}
 }
 
-// beginWait says until when to wait, if at all; zero = until the rate changes.
+// beginWait reports whether the caller must wait and, if so, registers it as a waiter. A zero due
+// time means waiting until the rate changes.
 func (b *rateLimiter) beginWait() (due time.Time, changed <-chan struct{}, mustWait bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -97,7 +98,7 @@ func (b *rateLimiter) endWait() {
 	}
 }
 
-// totalWait is for how long anybody has waited, ever.
+// totalWait returns the cumulative time during which at least one caller was waiting.
 func (b *rateLimiter) totalWait() time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -15,20 +15,22 @@ import (
 	"parley/internal/topology"
 )
 
-// Readers is the read marks of a cell, which notes who has read something in workspaces that are
-// copied: to look through those of everybody takes seconds with some ten thousand people, and all wait
-// for it at the end of a move. It knows the marks that go through it only, so it is for cells of one process.
+// Readers wraps a cell's read state store and tracks which users update their read positions in
+// workspaces that are being copied. Without it, the final pass would scan all users during the
+// write pause, which takes seconds with tens of thousands of users. It sees only the writes that go
+// through it, so it works only in single-process cells.
 type Readers struct {
 	readstate.Store
 
-	instanceID string // tokens of another process mean nothing
+	instanceID string // identifies tokens issued by this process
 	numTracked atomic.Int32
 	mu         sync.Mutex
 	tracked    map[topology.Place]*dirtyUsers
-	used       int // numbers below it were sets of workspaces that are watched no more
+	used       int // lower set numbers were used by workspaces that are no longer tracked
 }
 
-// dirtyUsers are those of one workspace: a set for each time that marks were asked for.
+// dirtyUsers holds the users of one workspace whose read positions changed. Each call to Since
+// starts a new set.
 type dirtyUsers struct {
 	first    int // number of the first set
 	sets     []map[topology.UserID]struct{}
@@ -36,19 +38,20 @@ type dirtyUsers struct {
 }
 
 const (
-	// maxDirtyUsers bounds a set. Who has more looks through everybody.
+	// maxDirtyUsers limits the size of a set. Beyond it, the next pass scans all users.
 	maxDirtyUsers = 10_000
-	// trackingTTL is how long a workspace is watched after it was last copied.
+	// trackingTTL is how long a workspace is tracked after it was last copied.
 	trackingTTL = time.Hour
 )
 
-// NewReaders makes a Readers.
+// NewReaders returns a Readers that wraps s.
 func NewReaders(s readstate.Store) *Readers {
 	return &Readers{Store: s, instanceID: rand.Text(), tracked: map[topology.Place]*dirtyUsers{}}
 }
 
-// Put implements readstate.Store. Who is noted after a copy has looked is told to ask the other cell: a
-// gateway looks whether the workspace is still here before it answers.
+// Put implements readstate.Store. An update recorded after the final pass is not lost: the gateway
+// rechecks that this cell serves the workspace before it responds, and otherwise redirects the
+// request to the target cell.
 func (r *Readers) Put(ctx context.Context, u readstate.User, ch topology.ChannelID, m readstate.Mark) (readstate.Mark, error) {
 	now, err := r.Store.Put(ctx, u, ch, m)
 	if r.numTracked.Load() > 0 {
@@ -70,15 +73,15 @@ func (r *Readers) markDirty(u readstate.User) {
 	}
 }
 
-// untrack ends the watching of a workspace. The caller holds r.mu.
+// untrack stops tracking a workspace. The caller must hold r.mu.
 func (r *Readers) untrack(p topology.Place) {
 	r.used = max(r.used, r.tracked[p].first+len(r.tracked[p].sets))
 	delete(r.tracked, p)
-	r.numTracked.Store(int32(len(r.tracked))) //nolint:gosec // few
+	r.numTracked.Store(int32(len(r.tracked))) //nolint:gosec // few workspaces are tracked
 }
 
-// Since gives who has read something in a workspace since a token was given, if that is known, by id, and
-// the next token.
+// Since returns the users whose read positions changed since token was issued, sorted by ID, and
+// the next token. known is false if the token is not recognized.
 func (r *Readers) Since(p topology.Place, token string) (users []topology.UserID, known bool, next string) {
 	if r == nil {
 		return nil, false, ""
@@ -87,18 +90,18 @@ func (r *Readers) Since(p topology.Place, token string) (users []topology.UserID
 	defer r.mu.Unlock()
 	dirty := r.tracked[p]
 	if dirty == nil {
-		for other, was := range r.tracked { // those that have left, mostly: nobody reads there any more
+		for other, was := range r.tracked { // evict expired workspaces, most of which have moved out
 			if time.Since(was.lastUsed) > trackingTTL {
 				r.untrack(other)
 			}
 		}
 		dirty = &dirtyUsers{first: r.used}
 		r.tracked[p] = dirty
-		r.numTracked.Store(int32(len(r.tracked))) //nolint:gosec // few
+		r.numTracked.Store(int32(len(r.tracked))) //nolint:gosec // few workspaces are tracked
 	}
 	run, number, _ := strings.Cut(token, ".")
 	if n, err := strconv.Atoi(number); err == nil && run == r.instanceID && n >= dirty.first && n < dirty.first+len(dirty.sets) {
-		dirty.sets = dirty.sets[n-dirty.first:] // nobody asks for those before any more
+		dirty.sets = dirty.sets[n-dirty.first:] // earlier tokens will not be used again
 		dirty.first, known = n, true
 		all := map[topology.UserID]struct{}{}
 		for _, set := range dirty.sets {

@@ -12,7 +12,7 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// size carries out StepSize.
+// size handles StepSize.
 func (o *Orders) size(ctx context.Context, ws topology.WorkspaceID) (out cellapi.MoveState, err error) {
 	row, err := o.target.Directory.Directory.Workspace(ctx, ws)
 	if problem.Is(err, problem.NotFound) {
@@ -27,18 +27,18 @@ func (o *Orders) size(ctx context.Context, ws topology.WorkspaceID) (out cellapi
 	return out, err
 }
 
-// Of so many channels so many changes are read for a size.
+// Sample size for the estimate: the number of channels, and of changes per channel.
 const (
 	sampleChannels = 16
 	sampleRows     = 32
 )
 
-// size says how much of a workspace there is to copy. How large its changes are is judged by
-// some in the middle of its longest channels.
+// size estimates how much data a copy of the workspace transfers. It samples the change size from
+// the middle of the longest channels.
 func (s *Source) size(ctx context.Context, row directory.Workspace) (out cellapi.CopySize, err error) {
 	done, err := s.Pacer.Turn(ctx, pace.Import)
 	if err != nil {
-		return out, problem.Wrap(err, problem.Unavailable, "the cell is busy with its people; try again")
+		return out, problem.Wrap(err, problem.Unavailable, "the cell is busy serving users; try again")
 	}
 	defer done()
 	var longest []cellapi.CopyHead
@@ -56,7 +56,7 @@ func (s *Source) size(ctx context.Context, row directory.Workspace) (out cellapi
 			return out, err
 		}
 		for i, rev := range revs {
-			out.Changes += int64(rev) //nolint:gosec // nobody makes so many
+			out.Changes += int64(rev) //nolint:gosec // revs are far below 2^63
 			longest = append(longest, cellapi.CopyHead{Channel: ids[i], Rev: rev})
 		}
 		slices.SortFunc(longest, func(a, b cellapi.CopyHead) int { return cmp.Compare(b.Rev, a.Rev) })
@@ -72,7 +72,7 @@ func (s *Source) size(ctx context.Context, row directory.Workspace) (out cellapi
 	return out, err
 }
 
-// sample is how many bytes a change of these channels has.
+// sample estimates the average size in bytes of a change in the given channels.
 func (s *Source) sample(ctx context.Context, p topology.Place, heads []cellapi.CopyHead) (perChange float64, err error) {
 	var bytes, changes float64
 	for _, h := range heads {
@@ -81,7 +81,7 @@ func (s *Source) sample(ctx context.Context, p topology.Place, heads []cellapi.C
 		if err != nil {
 			return 0, err
 		}
-		rows, err := s.Log.Tail(ctx, ref, max(oldest, h.Rev/2), sampleRows) // the last ones of an import are long lists of members
+		rows, err := s.Log.Tail(ctx, ref, max(oldest, h.Rev/2), sampleRows) // avoid the end: an import finishes with long member lists
 		if err != nil {
 			return 0, err
 		}

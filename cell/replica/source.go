@@ -26,41 +26,41 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// Limits of one answer.
+// Request and response size limits.
 const (
 	headsPage       = 1000
 	rowsPage        = 1000
 	positionsPage   = 1000
 	maxOnlineUsers  = 10_000
-	maxRequestBytes = 1 << 20 // bytes of a question
+	maxRequestBytes = 1 << 20
 	maxRanges       = 4096
 )
 
-// Channels says where channels are, and where those of a fenced workspace have ended; see
-// channel.Server.
+// Channels provides the current heads of channels and, for a fenced workspace, their final heads.
+// See channel.Server.
 type Channels interface {
 	Heads(ctx context.Context, chs []topology.ChannelRef) ([]channel.Head, error)
 	Shut(ctx context.Context, chs []topology.ChannelRef) ([]channel.Head, error)
-	// Recent is changes after a rev that are in memory, or none.
+	// Recent returns the changes after a rev if they are in memory.
 	Recent(ch topology.ChannelRef, after topology.Rev, limit int) []channel.Event
 }
 
-// Source answers the cell that a workspace moves to.
+// Source serves a workspace's data to the target cell of a move.
 type Source struct {
 	Directory *directory.Cache
 	Channels  Channels
 	Log       msglog.Store
 	History   history.Store
 	Marks     readstate.Store
-	Readers   *Readers // whose marks are new; nil: that is not known
+	Readers   *Readers // tracks changed read positions; nil if tracking is not available
 	Presence  presence.Store
 	Pacer     *pace.Pacer
-	Apart     bool // the log is on other machines
+	Apart     bool // the log store is remote
 
 	historyReaders readerCache
 }
 
-// Register adds what the source answers.
+// Register adds the source's handlers to mux.
 func (s *Source) Register(mux *http.ServeMux) {
 	log, marks := "POST "+cellapi.PathCopy("{id}", cellapi.CopyLog), "GET "+cellapi.PathCopy("{id}", cellapi.CopyMarks)
 	mux.HandleFunc("POST "+cellapi.PathCopy("{id}", cellapi.CopyNews), s.streamHandler(s.streamDelta))
@@ -87,7 +87,7 @@ func (s *Source) Register(mux *http.ServeMux) {
 			w.Header().Set(cellapi.HeaderDigest, hex.EncodeToString(sum[:]))
 			w.Header().Set("Content-Type", "application/octet-stream")
 			w.Header().Set("Content-Length", strconv.Itoa(len(body)))
-			_, _ = w.Write(body) // one that is gone needs nothing
+			_, _ = w.Write(body) // fails only if the client has disconnected
 		})
 	}
 }
@@ -105,37 +105,38 @@ func (s *Source) serve(r *http.Request, handler func(context.Context, directory.
 	return handler(r.Context(), row, r)
 }
 
-// throttle waits until people can spare what an answer takes.
+// throttle waits for a background time slice, so that copying does not delay user requests.
 func (s *Source) throttle(row directory.Workspace, r *http.Request) (done func(), err error) {
-	if row.State == directory.StateFenced || isUrgent(r) { // people wait for the rest, or it is little
+	if row.State == directory.StateFenced || isUrgent(r) { // users are waiting for cutover, or the request is small
 		return func() {}, nil
 	}
 	done, err = s.Pacer.Turn(r.Context(), pace.Import)
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Unavailable, "the cell is busy with its people; try again")
+		return nil, problem.Wrap(err, problem.Unavailable, "the cell is busy serving users; try again")
 	}
 	return done, nil
 }
 
-// isFenced reports whether the workspace answers nobody here any more, for the move that reads it.
+// isFenced reports whether the workspace is fenced by the move that is reading it.
 func isFenced(row directory.Workspace) bool {
 	return row.State == directory.StateFenced && row.Move == row.Reading
 }
 
 func isUrgent(r *http.Request) bool { return r.URL.Query().Has(cellapi.CopyUrgent) }
 
-// authorize lets in the one cell that may read the workspace, for the move that it names.
+// authorize checks that the request comes from the one cell that may read the workspace, for the
+// move named in the request.
 func (s *Source) authorize(r *http.Request) (directory.Workspace, error) {
 	if r.TLS == nil {
-		return directory.Workspace{}, problem.New(problem.Unauthentic, "a client certificate is needed")
+		return directory.Workspace{}, problem.New(problem.Unauthentic, "a client certificate is required")
 	}
 	peer, err := pki.PeerIdentity(*r.TLS)
 	if err != nil {
-		return directory.Workspace{}, problem.Wrap(err, problem.Unauthentic, "the client certificate names no Parley role")
+		return directory.Workspace{}, problem.Wrap(err, problem.Unauthentic, "the client certificate does not identify a Parley role")
 	}
 	move, err := strconv.ParseUint(r.URL.Query().Get("move"), 10, 64)
 	if err != nil {
-		return directory.Workspace{}, problem.Field("move", "must be the number of a move")
+		return directory.Workspace{}, problem.Field("move", "must be a move number")
 	}
 	row, err := s.Directory.Directory.Workspace(r.Context(), topology.WorkspaceID(r.PathValue("id")))
 	if err != nil {
@@ -143,7 +144,7 @@ func (s *Source) authorize(r *http.Request) (directory.Workspace, error) {
 	}
 	here := row.Open() || row.State == directory.StateFenced || row.State == directory.StateMoved && row.Generation != 0
 	if peer.Role != pki.RoleGateway || peer.Cell == "" || peer.Cell != row.Reader || row.Reading != topology.Move(move) || !here {
-		return row, problem.New(problem.Denied, "cell %q may not read the workspace for move %d", peer.Cell, move)
+		return row, problem.New(problem.Denied, "cell %q is not authorized to read the workspace for move %d", peer.Cell, move)
 	}
 	return row, nil
 }
@@ -162,7 +163,7 @@ func (s *Source) state(ctx context.Context, row directory.Workspace, _ *http.Req
 	}
 	if row.State == directory.StateClosing {
 		online, err := s.Presence.Present(ctx, row.Place(), maxOnlineUsers)
-		if err != nil { // they will be asked for when they come
+		if err != nil { // the target cell then loads users on demand
 			online = nil
 		}
 		out.Online = slices.Collect(maps.Keys(online))
@@ -173,7 +174,7 @@ func (s *Source) state(ctx context.Context, row directory.Workspace, _ *http.Req
 func (s *Source) rows(ctx context.Context, row directory.Workspace, r *http.Request) ([]byte, error) {
 	var after []any
 	if err := decode([]byte(r.URL.Query().Get("after")), &after); err != nil {
-		return nil, problem.Field("after", "is no key: %v", err)
+		return nil, problem.Field("after", "is not a valid row key: %v", err)
 	}
 	rows, err := s.Directory.Table(ctx, row.Place(), r.URL.Query().Get("table"), after, rowsPage)
 	if err != nil {
@@ -217,11 +218,11 @@ func (s *Source) headsPage(ctx context.Context, row directory.Workspace, r *http
 	return out, nil
 }
 
-// readConcurrency bounds the questions to one store that are under way.
+// readConcurrency limits concurrent reads from one store.
 const readConcurrency = 32
 
-// serverRevs is where channels are as their servers say. In the first pass, over channels that mostly
-// nobody uses, they are spared that.
+// serverRevs adapts a channel server call to return only the head revs. The first pass does not use
+// it, to spare the servers from loading channels that are mostly idle.
 func (s *Source) serverRevs(heads func(context.Context, []topology.ChannelRef) ([]channel.Head, error)) func(context.Context, []topology.ChannelRef) ([]topology.Rev, error) {
 	return func(ctx context.Context, refs []topology.ChannelRef) ([]topology.Rev, error) {
 		hs, err := heads(ctx, refs)
@@ -233,8 +234,8 @@ func (s *Source) serverRevs(heads func(context.Context, []topology.ChannelRef) (
 	}
 }
 
-// checkpointRevs is how far history is with channels, as far as that is stored: that much is confirmed
-// (M1), and in some seconds it is all.
+// checkpointRevs returns each channel's stored history checkpoint. Changes up to it are confirmed
+// (M1), and it lags the head by a few seconds.
 func (s *Source) checkpointRevs(ctx context.Context, refs []topology.ChannelRef) ([]topology.Rev, error) {
 	revs := make([]topology.Rev, len(refs))
 	return revs, forEachParallel(ctx, len(refs), func(ctx context.Context, i int) error {
@@ -244,8 +245,8 @@ func (s *Source) checkpointRevs(ctx context.Context, refs []topology.ChannelRef)
 	})
 }
 
-// forEachParallel does n things, readsAtOnce at a time, on as many goroutines: one for each would have
-// to grow its stack down to the store again and again.
+// forEachParallel calls do for each index below n on a pool of at most readConcurrency goroutines.
+// With one goroutine per call, each would have to grow its stack for the store's deep call chain.
 func forEachParallel(ctx context.Context, n int, do func(ctx context.Context, i int) error) error {
 	g, ctx := errgroup.WithContext(ctx)
 	var next atomic.Int64
@@ -273,19 +274,19 @@ func (s *Source) positions(ctx context.Context, row directory.Workspace, r *http
 	return json.Marshal(page)
 }
 
-// selectUsers is the people whose marks are asked for.
+// selectUsers returns the users whose read positions the request needs.
 func (s *Source) selectUsers(row directory.Workspace, r *http.Request) (w userSelection) {
 	w.users, w.incremental, w.token = s.Readers.Since(row.Place(), r.URL.Query().Get("since"))
 	return w
 }
 
 type userSelection struct {
-	users       []topology.UserID // by id
-	incremental bool              // those alone
-	token       string            // to ask for those that follow
+	users       []topology.UserID // sorted by ID
+	incremental bool              // select only the listed users instead of all
+	token       string            // token for the next incremental request
 }
 
-// page is the next of them.
+// page returns the next page of selected users.
 func (w userSelection) page(ctx context.Context, d *directory.Cache, p topology.Place, after topology.UserID) ([]topology.UserID, error) {
 	if w.incremental {
 		from, found := slices.BinarySearch(w.users, after)
@@ -302,7 +303,7 @@ func (w userSelection) page(ctx context.Context, d *directory.Cache, p topology.
 	return ids, err
 }
 
-// streamPositions sends all pages.
+// streamPositions streams all pages of read positions.
 func (s *Source) streamPositions(out *chunkWriter, row directory.Workspace, r *http.Request) error {
 	selection, after, more := s.selectUsers(row, r), topology.UserID(r.URL.Query().Get("after")), true
 	for more {
@@ -338,7 +339,7 @@ func (s *Source) positionsPage(ctx context.Context, row directory.Workspace, sel
 	}
 	out = cellapi.CopyMarksPage{More: len(us) == positionsPage, Final: isFenced(row), Token: selection.token}
 	for i, u := range us {
-		if len(all[i]) == 0 && i < len(us)-1 { // the last says where the next page begins
+		if len(all[i]) == 0 && i < len(us)-1 { // always include the last user, who is the cursor for the next page
 			continue
 		}
 		user := cellapi.CopyUser{User: u}

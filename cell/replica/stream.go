@@ -12,14 +12,15 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// chunkWriter is an answer of cellapi.TypePieces.
+// chunkWriter writes a streamed response of type cellapi.TypePieces.
 type chunkWriter struct {
 	w     http.ResponseWriter
 	begun bool
 }
 
-// streamHandler makes an answer to who may read the workspace. An error after the first piece ends it, and is told
-// to who asks for the rest.
+// streamHandler returns a handler that authorizes the request and streams the response. An error
+// after the first chunk only ends the stream, and the client sees it when it requests the
+// remainder.
 func (s *Source) streamHandler(serve func(out *chunkWriter, row directory.Workspace, r *http.Request) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		out := &chunkWriter{w: w}
@@ -33,11 +34,12 @@ func (s *Source) streamHandler(serve func(out *chunkWriter, row directory.Worksp
 	}
 }
 
-// maxPacedSendTime is how long the way out of a piece counts as work, which people are then spared for longer.
-// What takes more waits for the network.
+// maxPacedSendTime limits how much of the time spent sending a chunk the pacer counts as background
+// work, which lengthens the following delay. Any longer time is spent waiting for the network.
 const maxPacedSendTime = 2 * time.Millisecond
 
-// sendChunk sends what next gives, if anything, once people can spare the time for it.
+// sendChunk waits for a background time slice, then sends the chunk that next returns unless it is
+// empty.
 func (s *Source) sendChunk(out *chunkWriter, row directory.Workspace, r *http.Request, next func() ([]byte, error)) error {
 	done, err := s.throttle(row, r)
 	if err != nil {
@@ -53,7 +55,7 @@ func (s *Source) sendChunk(out *chunkWriter, row directory.Workspace, r *http.Re
 	return out.send(b)
 }
 
-// send has a piece leave at once.
+// send writes and flushes one chunk.
 func (p *chunkWriter) send(b []byte) error {
 	if !p.begun {
 		p.w.Header().Set("Content-Type", cellapi.TypePieces)

@@ -5,17 +5,17 @@ import (
 	"strings"
 )
 
-// blocker is why a workspace has to stay.
+// blocker is the reason why a workspace cannot be moved.
 type blocker struct{ slug, reason string }
 
 func (p *planner) addBlocker(slug, format string, args ...any) {
 	p.blockers = append(p.blockers, blocker{slug, fmt.Sprintf(format, args...)})
 }
 
-// maxListed is how many workspaces are named beside the one whose reasons are theirs, too.
+// maxListed is the number of additional workspaces listed by name under one reason.
 const maxListed = 10
 
-// formatBlockers tells each reason once: hundreds of workspaces may have the same.
+// formatBlockers lists each distinct reason once, because hundreds of workspaces may share it.
 func formatBlockers(all []blocker) string {
 	var order []string
 	byReason := map[string][]blocker{}
@@ -41,7 +41,7 @@ func formatBlockers(all []blocker) string {
 		if n := len(others) - len(slugs); n > 0 {
 			more = fmt.Sprintf(" and %d more", n)
 		}
-		lines = append(lines, "the same goes for "+strings.Join(slugs, ", ")+more)
+		lines = append(lines, "the same applies to "+strings.Join(slugs, ", ")+more)
 	}
 	return strings.Join(lines, "\n")
 }

@@ -16,23 +16,24 @@ import (
 	"parley/placement"
 )
 
-// regionCapacity is what the active cells of a region take still, and what is planned to come.
+// regionCapacity is the free capacity of a region's active cells and the load planned to move
+// there.
 type regionCapacity struct {
 	workspaces, connections resource
 	cells, hosted           int64
 }
 
-// resource is one thing that cells can be full of.
+// resource tracks one capacity limit: workspaces or connections.
 type resource struct {
 	incoming, free int64
 	bounded        bool
-	breakdown      []string // of which free is made
+	breakdown      []string // free capacity per cell, for error messages
 }
 
-// loadPolicy is what placement keeps to besides the cells: the headroom of the policy.
+// loadPolicy returns a placement state that holds only the policy's headroom.
 func loadPolicy(ctx context.Context, c controlv1connect.ControlServiceClient) (placement.State, error) {
 	r, err := c.GetPlacementPolicy(ctx, connect.NewRequest(&controlv1.GetPlacementPolicyRequest{}))
-	if connect.CodeOf(err) == connect.CodeUnimplemented { // an earlier build has none
+	if connect.CodeOf(err) == connect.CodeUnimplemented { // older versions have no placement policy
 		return placement.State{}, nil
 	}
 	if err != nil {
@@ -40,12 +41,12 @@ func loadPolicy(ctx context.Context, c controlv1connect.ControlServiceClient) (p
 	}
 	p := r.Msg.GetPolicy()
 	if p.Headroom != nil && p.GetHeadroom() == 0 {
-		return placement.State{Headroom: -1}, nil // none, which placement has 0 for its own
+		return placement.State{Headroom: -1}, nil // no headroom; 0 would select the default
 	}
 	return placement.State{Headroom: p.GetHeadroom()}, nil
 }
 
-// capacityByRegion counts by region, without the cells that are drained.
+// capacityByRegion sums the free capacity of each region, excluding the cells being drained.
 func capacityByRegion(rules placement.State, cells []*controlv1.Cell, sources []string) map[string]*regionCapacity {
 	out := map[string]*regionCapacity{}
 	for _, c := range cells {
@@ -59,7 +60,7 @@ func capacityByRegion(rules placement.State, cells []*controlv1.Cell, sources []
 		}
 		r.cells, r.hosted = r.cells+1, r.hosted+c.GetWorkspaces()
 		limits := c.GetCapacity()
-		if c.GetLoad() == nil { // it is silent, and no move may begin that goes there
+		if c.GetLoad() == nil { // a cell that reports no load cannot be the target of a move
 			r.workspaces.add(c.GetId(), 0, limits.GetWorkspaces())
 			r.connections.add(c.GetId(), 0, limits.GetConnections())
 			continue
@@ -88,7 +89,7 @@ func (r *regionCapacity) reserve(w *controlv1.Workspace) {
 	r.connections.incoming += w.GetConnections()
 }
 
-// compare is above 0 if r has more room than o.
+// compare returns a positive number if r has more free capacity than o.
 func (r *regionCapacity) compare(o *regionCapacity) int {
 	density := func(r *regionCapacity) float64 { return float64(r.hosted+r.workspaces.incoming) / float64(r.cells) }
 	return cmp.Or(r.workspaces.compare(&o.workspaces), r.connections.compare(&o.connections), cmp.Compare(density(o), density(r)))
@@ -107,18 +108,18 @@ func (t *resource) compare(o *resource) int {
 	}
 }
 
-// checkCapacity refuses what would fit one by one, and not together. People are counted where a whole region
-// comes: the others' cells must not go down with it.
+// checkCapacity rejects a plan whose workspaces fit individually but not together. For a region
+// drain it also checks connections, so that the drain does not overload the remaining regions.
 func (p *planner) checkCapacity() error {
 	var over []string
 	for _, region := range slices.Sorted(maps.Keys(p.capacity)) {
 		r := p.capacity[region]
-		what, t := "workspaces are", &r.workspaces
+		what, t := "workspaces would", &r.workspaces
 		if !t.exceeded() && p.drain.Region != "" {
-			what, t = "people are connected to the workspaces that are", &r.connections
+			what, t = "user connections would", &r.connections
 		}
 		if t.exceeded() {
-			over = append(over, fmt.Sprintf("%d %s to go to region %s, whose other cells have room for %d (free: %s)", t.incoming, what, region, t.free, strings.Join(t.breakdown, ", ")))
+			over = append(over, fmt.Sprintf("%d %s move to region %s, whose remaining cells have capacity for %d (free: %s)", t.incoming, what, region, t.free, strings.Join(t.breakdown, ", ")))
 		}
 	}
 	if len(over) > 0 {

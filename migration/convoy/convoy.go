@@ -1,6 +1,6 @@
-// Package convoy moves many workspaces, some at a time, by the control API:
-// those of a cell or a region that is drained, or those that a plan names. The command line and the
-// Terraform provider stand on it.
+// Package convoy runs migration batches: it moves many workspaces through the control API with
+// bounded concurrency. A batch drains a cell or region, or executes a rebalancing plan. The CLI and
+// the Terraform provider use this package.
 package convoy
 
 import (
@@ -20,41 +20,41 @@ import (
 	"parley/internal/problem"
 )
 
-// What a Pace of zeros stands for, and how many can be moved at a time.
+// The default and maximum number of concurrent moves, and the default limit on the write pause.
 const (
 	AtOnceNormal   = 2
 	AtOnceMost     = 20
 	PauseMaxNormal = 2 * time.Second
 )
 
-// Pace is how fast workspaces are moved, and what their people put up with.
+// Pace limits the concurrency, write pause and copy rate of a batch.
 type Pace struct {
-	AtOnce    int           // are moved at a time
-	PauseMax  time.Duration // a workspace whose people would wait for longer stays, and no other move begins
-	BytesPerS int64         // are copied at most, of each; 0 = no bound
+	AtOnce    int           // number of concurrent moves
+	PauseMax  time.Duration // a move that needs a longer write pause is aborted, and the batch stops
+	BytesPerS int64         // copy rate limit per move; 0 means unlimited
 }
 
 func (p Pace) withDefaults() Pace {
 	return Pace{AtOnce: cmp.Or(p.AtOnce, AtOnceNormal), PauseMax: cmp.Or(p.PauseMax, PauseMaxNormal), BytesPerS: p.BytesPerS}
 }
 
-// Note is told of a change that was made; done is nil if it was not needed any more.
+// Note is a callback that reports each change made. done is nil if the change was no longer needed.
 type Note func(done *controlv1.Done, what string)
 
-// Plan is workspaces that are to move. It is carried out once.
+// Plan is a batch of workspace moves. It can be run once.
 type Plan struct {
 	Client controlv1connect.ControlServiceClient
 	Pace   Pace
-	// Moves has one for each workspace, as far as it has come. Those with a number are under way; the
-	// others name the cell, which for a drain is the best one as of now.
+	// Moves holds the latest state of each workspace's move. Moves with a number have started. The
+	// others only name a target cell, which for a drain is the best one at planning time.
 	Moves []*controlv1.Migration
 
-	sources []string          // the cells that are drained, in their order
-	regions map[string]string // where the best cell is to be sought, by workspace
+	sources []string          // cells to drain, in order
+	regions map[string]string // target region by workspace
 	closed  bool
 }
 
-// Regions says how many workspaces of a drain go to each region.
+// Regions returns the number of workspaces that a drain moves to each region.
 func (p *Plan) Regions() map[string]int {
 	out := map[string]int{}
 	for _, m := range p.Moves {
@@ -63,8 +63,8 @@ func (p *Plan) Regions() map[string]int {
 	return out
 }
 
-// Halt is the error of a plan that is not carried out to its end: why some workspace stayed, or kept
-// people waiting for too long. No other move began after it.
+// Halt is the error for a batch that stopped early because a move failed or exceeded the write
+// pause limit. No further moves were started.
 type Halt struct{ Reasons []error }
 
 func (h *Halt) Error() string {
@@ -75,28 +75,28 @@ func (h *Halt) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// Waited is the reason when people waited for longer than the pace allows.
+// Waited is the error for a move whose write pause exceeded Pace.PauseMax.
 type Waited struct {
-	Workspace string // its slug
+	Workspace string // workspace slug
 	For       time.Duration
 }
 
 func (w *Waited) Error() string {
-	return fmt.Sprintf("nobody was answered in workspace %s for %s", w.Workspace, w.For)
+	return fmt.Sprintf("writes to workspace %s were paused for %s", w.Workspace, w.For)
 }
 
-// pollInterval is how often a move under way is looked at.
+// pollInterval is how often a running move is polled.
 const pollInterval = 100 * time.Millisecond
 
-// Run closes the cells that are drained, and moves all workspaces, one cell after the other. It tells
-// of each that has moved, or stays, one at a time. When ctx ends no other move begins, and those under
-// way go on by themselves: the same drain, planned anew, finds them.
+// Run cordons the cells being drained and moves all workspaces, one source cell at a time. It calls
+// progress, never concurrently, for each completed or aborted move. When ctx is done it starts no
+// more moves. Running moves continue, and planning the same drain again picks them up.
 func (p *Plan) Run(ctx context.Context, progress func(done, all int, m *controlv1.Migration)) error {
 	if err := p.Close(ctx, func(*controlv1.Done, string) {}); err != nil {
 		return err
 	}
 	wave := func(m *controlv1.Migration) int { return slices.Index(p.sources, m.GetFrom()) }
-	slices.SortStableFunc(p.Moves, func(a, b *controlv1.Migration) int { // what is under way comes first
+	slices.SortStableFunc(p.Moves, func(a, b *controlv1.Migration) int { // running moves come first
 		return cmp.Or(cmp.Compare(wave(a), wave(b)), int(min(b.GetNumber(), 1))-int(min(a.GetNumber(), 1)))
 	})
 	r := &execution{Plan: p, pace: p.Pace.withDefaults(), progress: progress}
@@ -125,11 +125,11 @@ func (p *Plan) Run(ctx context.Context, progress func(done, all int, m *controlv
 	}
 }
 
-// moveRequest is the call that begins a workspace's move.
+// moveRequest builds the request that starts a workspace's move.
 func (p *Plan) moveRequest(m *controlv1.Migration, mutation *controlv1.Mutation) *connect.Request[controlv1.MoveWorkspaceRequest] {
 	pace := p.Pace.withDefaults()
 	r := &controlv1.MoveWorkspaceRequest{Workspace: m.GetWorkspace(), MaxBytesPerS: pace.BytesPerS, PauseMaxUs: pace.PauseMax.Microseconds(), Mutation: mutation}
-	if region := p.regions[m.GetWorkspace()]; region != "" { // the best cell changes as the others come
+	if region := p.regions[m.GetWorkspace()]; region != "" { // the best cell changes as other workspaces arrive
 		r.ToRegion = region
 	} else {
 		r.ToCell = m.GetTo()
@@ -137,17 +137,17 @@ func (p *Plan) moveRequest(m *controlv1.Migration, mutation *controlv1.Mutation)
 	return connect.NewRequest(r)
 }
 
-// execution is a plan that is being carried out.
+// execution is the state of a running Plan.
 type execution struct {
 	*Plan
 	pace     Pace
 	progress func(done, all int, m *controlv1.Migration)
 
 	mu   sync.Mutex
-	next int // the first move that nobody has taken
-	end  int // of this wave
+	next int // index of the first unclaimed move
+	end  int // end index of the current source cell's moves
 	done int
-	errs []error // no other move begins
+	errs []error // if non-empty, no more moves are started
 }
 
 func (r *execution) shouldContinue(ctx context.Context) bool {
@@ -156,7 +156,7 @@ func (r *execution) shouldContinue(ctx context.Context) bool {
 	return len(r.errs) == 0 && ctx.Err() == nil
 }
 
-// claimNext is the next workspace to move.
+// claimNext returns the index of the next move to start, if any.
 func (r *execution) claimNext(ctx context.Context) (i int, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -167,7 +167,7 @@ func (r *execution) claimNext(ctx context.Context) (i int, ok bool) {
 	return r.next - 1, true
 }
 
-// move moves one workspace and waits until it is there, or stays.
+// move moves one workspace and waits until the move completes or is rolled back.
 func (r *execution) move(ctx context.Context, i int) {
 	m := r.Moves[i]
 	if m.GetNumber() == 0 {
@@ -187,7 +187,7 @@ func (r *execution) move(ctx context.Context, i int) {
 		case <-ctx.Done():
 			return
 		}
-		if now, err := r.Client.GetMigration(ctx, connect.NewRequest(&controlv1.GetMigrationRequest{Number: m.GetNumber()})); err == nil { // an outage of the control plane is waited out
+		if now, err := r.Client.GetMigration(ctx, connect.NewRequest(&controlv1.GetMigrationRequest{Number: m.GetNumber()})); err == nil { // keep polling through a control plane outage
 			m = now.Msg.GetMigration()
 		}
 	}
@@ -195,17 +195,17 @@ func (r *execution) move(ctx context.Context, i int) {
 	waited := PauseOf(m)
 	switch {
 	case m.GetPhase() == "stayed":
-		r.stop(problem.New(problem.Conflict, "workspace %s stays: %s", m.GetSlug(), m.GetWhy()))
+		r.stop(problem.New(problem.Conflict, "move of workspace %s was aborted: %s", m.GetSlug(), m.GetWhy()))
 	case waited > r.pace.PauseMax:
 		r.stop(&Waited{m.GetSlug(), waited})
 	}
 	r.reportProgress(m)
 }
 
-// PauseOf is for how long nobody was answered.
+// PauseOf returns the duration of a move's write pause.
 func PauseOf(m *controlv1.Migration) time.Duration {
 	end := m.GetEndedUs()
-	if m.GetPhase() == "finished" { // that is when the old cell dropped its copy
+	if m.GetPhase() == "finished" { // here EndedUs is when the source cell dropped its copy
 		end = m.GetDecidedUs()
 	}
 	return (time.Duration(end-m.GetSwitchedUs()) * time.Microsecond).Round(time.Millisecond)
@@ -226,7 +226,7 @@ func (r *execution) stop(err error) {
 	r.errs = append(r.errs, err)
 }
 
-// errorMessage is what an answer of the control plane says to people.
+// errorMessage returns the user-facing text of a control plane error.
 func errorMessage(err error) string {
 	if call, ok := errors.AsType[*connect.Error](err); ok {
 		return call.Message()

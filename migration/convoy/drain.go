@@ -14,33 +14,33 @@ import (
 	"parley/internal/problem"
 )
 
-// Drain is a cell, or all cells of a region, whose workspaces are to move away.
+// Drain describes moving all workspaces out of a cell, or out of all cells of a region.
 type Drain struct {
 	Client controlv1connect.ControlServiceClient
-	// One of the two.
+	// Exactly one of Cell and Region must be set.
 	Cell   string
 	Region string
-	// ToRegion becomes the home of all of them. Without it those of a cell stay in their home regions, and
-	// each of a region goes to the one with most room of those where its data may be.
+	// ToRegion becomes the home region of all moved workspaces. If it is empty, a cell drain keeps
+	// workspaces in their home regions, and a region drain moves each to the region with the most
+	// free capacity that its data residency allows.
 	ToRegion string
 	Pace     Pace
 }
 
-// validate refuses what is no drain.
 func (d Drain) validate() error {
 	switch {
 	case (d.Cell == "") == (d.Region == ""):
-		return problem.Field("cell", "name a cell or a region: one of the two")
+		return problem.Field("cell", "specify exactly one of cell and region")
 	case d.Region != "" && d.ToRegion == d.Region:
-		return problem.Field("to_region", "region %s is the one that is drained", d.Region)
+		return problem.Field("to_region", "cannot move workspaces to region %s: it is the region being drained", d.Region)
 	case d.Pace.AtOnce < 0 || d.Pace.AtOnce > AtOnceMost:
-		return problem.Field("at_once", "must be 1 to %d", AtOnceMost)
+		return problem.Field("at_once", "must be between 1 and %d", AtOnceMost)
 	default:
 		return nil
 	}
 }
 
-// describe is what is drained, as people read it.
+// describe names the drained cell or region for use in messages.
 func (d Drain) describe() string {
 	if d.Region != "" {
 		return "region " + d.Region
@@ -48,7 +48,8 @@ func (d Drain) describe() string {
 	return "cell " + d.Cell
 }
 
-// cells are those that are drained, the ones with fewest people first: what is wrong shows there.
+// cells returns the IDs of the cells to drain, and all cells. Cells with the fewest connections are
+// drained first, so that problems surface while few users are affected.
 func (d Drain) cells(ctx context.Context) (sources []string, all []*controlv1.Cell, err error) {
 	if d.Cell != "" {
 		if _, err := d.Client.GetCell(ctx, connect.NewRequest(&controlv1.GetCellRequest{Id: d.Cell})); err != nil {
@@ -76,8 +77,8 @@ func (d Drain) cells(ctx context.Context) (sources []string, all []*controlv1.Ce
 	return sources, all, nil
 }
 
-// Close keeps new workspaces away from the cells that are drained, and ends the copies there that are
-// kept up to date so that workspaces could come. Run begins with it, unless it was called.
+// Close cordons the cells being drained and cancels the pre-copying moves that target them. Run
+// calls it unless it has already been called.
 func (p *Plan) Close(ctx context.Context, note Note) error {
 	if p.closed || len(p.sources) == 0 {
 		return nil
@@ -87,7 +88,7 @@ func (p *Plan) Close(ctx context.Context, note Note) error {
 		if err != nil {
 			return err
 		}
-		note(r.Msg.GetDone(), "cell "+cell+" takes no new workspaces")
+		note(r.Msg.GetDone(), "cell "+cell+" is cordoned and accepts no new workspaces")
 	}
 	rows, err := listing.Migrations(ctx, p.Client, "")
 	if err != nil {
@@ -101,13 +102,14 @@ func (p *Plan) Close(ctx context.Context, note Note) error {
 		if err != nil {
 			return err
 		}
-		note(r.Msg.GetDone(), fmt.Sprintf("workspace %s is not kept up to date there any more", m.GetSlug()))
+		note(r.Msg.GetDone(), fmt.Sprintf("stopped updating the standby copy of workspace %s in the cordoned cell", m.GetSlug()))
 	}
 	p.closed = true
 	return nil
 }
 
-// Undoes is the moves out of the cells that are not decided: those that Undo cancels.
+// Undoes returns the moves that Undo would cancel: outgoing moves that are neither committed nor
+// aborted.
 func (d Drain) Undoes(ctx context.Context) ([]*controlv1.Migration, error) {
 	if err := d.validate(); err != nil {
 		return nil, err
@@ -124,8 +126,8 @@ func (d Drain) outgoingMoves(ctx context.Context, sources []string) ([]*controlv
 	return slices.DeleteFunc(rows, func(m *controlv1.Migration) bool { return !slices.Contains(sources, m.GetFrom()) || !inProgress(m) }), err
 }
 
-// Undo lets workspaces into the cells again, and cancels those moves out of them that are not decided.
-// It gives the cancelled ones.
+// Undo uncordons the cells and cancels outgoing moves that are neither committed nor aborted. It
+// returns the canceled moves.
 func (d Drain) Undo(ctx context.Context, note Note) ([]*controlv1.Migration, error) {
 	if err := d.validate(); err != nil {
 		return nil, err
@@ -139,7 +141,7 @@ func (d Drain) Undo(ctx context.Context, note Note) ([]*controlv1.Migration, err
 		if err != nil {
 			return nil, err
 		}
-		note(r.Msg.GetDone(), "cell "+cell+" takes new workspaces")
+		note(r.Msg.GetDone(), "cell "+cell+" accepts new workspaces")
 	}
 	rows, err := d.outgoingMoves(ctx, sources)
 	if err != nil {
@@ -148,7 +150,7 @@ func (d Drain) Undo(ctx context.Context, note Note) ([]*controlv1.Migration, err
 	var out []*controlv1.Migration
 	for _, m := range rows {
 		r, err := d.Client.CancelMigration(ctx, connect.NewRequest(&controlv1.CancelMigrationRequest{Number: m.GetNumber()}))
-		if isConflict(err) { // it was decided meanwhile
+		if isConflict(err) { // the move was committed or aborted in the meantime
 			note(nil, errorMessage(err))
 			continue
 		}

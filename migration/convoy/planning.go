@@ -15,18 +15,19 @@ import (
 	"parley/internal/problem"
 )
 
-// planner is the plan of a drain while it is made.
+// planner builds the Plan for a drain.
 type planner struct {
 	*Plan
 	drain    Drain
 	cells    []*controlv1.Cell
-	running  map[string]*controlv1.Migration // moves under way, by workspace
-	capacity map[string]*regionCapacity      // of each region besides the cells that are drained
+	running  map[string]*controlv1.Migration // running moves by workspace
+	capacity map[string]*regionCapacity      // by region, excluding the cells being drained
 	blockers []blocker
 }
 
-// Plan finds a place for each workspace, by dry runs: it changes nothing. The error is of kind Conflict
-// and names those that have to stay, or says how much room there is.
+// Plan finds a target for each workspace using dry runs, without changing anything. If the drain is
+// impossible, it returns a Conflict error that lists the workspaces that cannot move or the free
+// capacity.
 func (d Drain) Plan(ctx context.Context) (*Plan, error) {
 	if err := d.validate(); err != nil {
 		return nil, err
@@ -59,7 +60,7 @@ func (d Drain) Plan(ctx context.Context) (*Plan, error) {
 	for _, w := range rows {
 		online[w.GetId()] = w.GetConnections()
 	}
-	slices.SortStableFunc(rows, func(a, b *controlv1.Workspace) int { // who has little choice chooses first
+	slices.SortStableFunc(rows, func(a, b *controlv1.Workspace) int { // place the most constrained workspaces first
 		return cmp.Or(cmp.Compare(len(p.candidateRegions(a)), len(p.candidateRegions(b))), cmp.Compare(a.GetConnections(), b.GetConnections()))
 	})
 	for _, w := range rows {
@@ -68,9 +69,9 @@ func (d Drain) Plan(ctx context.Context) (*Plan, error) {
 		}
 	}
 	if len(p.blockers) > 0 {
-		return nil, problem.New(problem.Conflict, "%d of its workspaces have to stay in %s; nothing was changed:\n%s", len(p.blockers), d.describe(), formatBlockers(p.blockers))
+		return nil, problem.New(problem.Conflict, "%d workspace(s) cannot be moved out of %s; nothing was changed:\n%s", len(p.blockers), d.describe(), formatBlockers(p.blockers))
 	}
-	slices.SortStableFunc(p.Moves, func(a, b *controlv1.Migration) int { // the heaviest last: what is wrong shows with few people
+	slices.SortStableFunc(p.Moves, func(a, b *controlv1.Migration) int { // busiest last, so that problems surface with few users
 		return cmp.Compare(online[a.GetWorkspace()], online[b.GetWorkspace()])
 	})
 	if err := p.checkCapacity(); err != nil {
@@ -79,24 +80,24 @@ func (d Drain) Plan(ctx context.Context) (*Plan, error) {
 	return p.Plan, nil
 }
 
-// recordRunning finds what is being moved out of the cells, and what is on its way to a region that is to be empty.
+// recordRunning records the running moves that leave the drained cells or enter the drained region.
 func (p *planner) recordRunning(moves []*controlv1.Migration) {
 	for _, m := range moves {
 		switch {
 		case !inProgress(m):
 		case p.drain.Region != "" && slices.Contains(p.sources, m.GetTo()):
-			p.addBlocker(m.GetSlug(), "workspace %s is on its way to cell %s: wait until it is there, or parley migration cancel %d", m.GetSlug(), m.GetTo(), m.GetNumber())
+			p.addBlocker(m.GetSlug(), "workspace %s is being moved to cell %s: wait for the move to finish, or run parley migration cancel %d", m.GetSlug(), m.GetTo(), m.GetNumber())
 			p.running[m.GetWorkspace()] = m
 		case slices.Contains(p.sources, m.GetFrom()):
-			if phase := PhaseOf(m); phase != m.GetPhase() { // it could be waited for in vain
-				p.addBlocker(m.GetSlug(), "workspace %s has a move that is %s: parley migration resume %d, or cancel %d", m.GetSlug(), phase, m.GetNumber(), m.GetNumber())
+			if phase := PhaseOf(m); phase != m.GetPhase() { // a paused or scheduled move could block the drain indefinitely
+				p.addBlocker(m.GetSlug(), "workspace %s has a move that is not running (%s): run parley migration resume %d, or cancel %d", m.GetSlug(), phase, m.GetNumber(), m.GetNumber())
 			}
 			p.running[m.GetWorkspace()] = m
 		}
 	}
 }
 
-// candidateRegions is the regions that a workspace can go to.
+// candidateRegions returns the regions that a workspace may move to.
 func (p *planner) candidateRegions(w *controlv1.Workspace) (regions []string) {
 	switch {
 	case p.drain.ToRegion != "":
@@ -113,7 +114,7 @@ func (p *planner) candidateRegions(w *controlv1.Workspace) (regions []string) {
 	return regions
 }
 
-// place finds a region whose cells take a workspace, the one with most room first.
+// place finds a region that accepts the workspace, trying those with the most free capacity first.
 func (p *planner) place(ctx context.Context, w *controlv1.Workspace) error {
 	if m := p.running[w.GetId()]; m != nil {
 		p.regions[w.GetId()] = p.regionOf(m.GetTo())
@@ -122,7 +123,7 @@ func (p *planner) place(ctx context.Context, w *controlv1.Workspace) error {
 	}
 	candidates := p.candidateRegions(w)
 	if len(candidates) == 0 {
-		p.addBlocker(w.GetSlug(), "workspace %s may be in no other region that has active cells%s", w.GetSlug(), residencySuffix(w.GetResidency()))
+		p.addBlocker(w.GetSlug(), "workspace %s is not allowed in any other region with active cells%s", w.GetSlug(), residencySuffix(w.GetResidency()))
 		return nil
 	}
 	var why []string
@@ -142,7 +143,7 @@ func (p *planner) place(ctx context.Context, w *controlv1.Workspace) error {
 		why = append(why, p.filterVerdicts(region, errorMessage(err)))
 	}
 	if len(candidates) > 1 {
-		why[0] += fmt.Sprintf("\nnor one in region %s: parley workspace move %s --to-region %s --dry-run says why", strings.Join(candidates[1:], ", "), w.GetSlug(), candidates[1])
+		why[0] += fmt.Sprintf("\nno cell in region %s can accept it either; for details, run parley workspace move %s --to-region %s --dry-run", strings.Join(candidates[1:], ", "), w.GetSlug(), candidates[1])
 	}
 	p.addBlocker(w.GetSlug(), "%s", why[0])
 	return nil
@@ -152,10 +153,11 @@ func residencySuffix(residency []string) string {
 	if len(residency) == 0 {
 		return ""
 	}
-	return ": its data may only be in " + strings.Join(residency, ", ")
+	return ": its data residency is restricted to " + strings.Join(residency, ", ")
 }
 
-// filterVerdicts leaves out, when a region is drained, what cells of other regions than the asked one say: that they are.
+// filterVerdicts removes, for a region drain, the placement verdicts of cells outside the requested
+// region. They only state that the cell is in another region.
 func (p *planner) filterVerdicts(region, verdicts string) string {
 	if p.drain.Region == "" {
 		return verdicts
@@ -177,13 +179,14 @@ func (p *planner) regionOf(cell string) string {
 	return p.cells[i].GetRegion()
 }
 
-// inProgress reports whether a move is not decided, and needs nobody's word for that. Of one that copies
-// ahead another takes the place.
+// inProgress reports whether a move is neither committed nor aborted and will cut over without an
+// operator. Pre-copying moves are excluded, because a new move replaces them.
 func inProgress(m *controlv1.Migration) bool {
 	return m.GetAheadUntilUs() == 0 && (m.GetPhase() == "copying" || m.GetPhase() == "switching")
 }
 
-// PhaseOf is a move's phase, or why it does nothing in it: paused, for later, or ready.
+// PhaseOf returns a move's phase, or the reason why it is idle: "paused", "for later" (scheduled)
+// or "ready" (waiting for an operator to start cutover).
 func PhaseOf(m *controlv1.Migration) string {
 	switch {
 	case m.GetPhase() != "copying":
@@ -199,7 +202,7 @@ func PhaseOf(m *controlv1.Migration) string {
 	}
 }
 
-// isConflict reports whether a call was refused because of how things are.
+// isConflict reports whether a call was rejected because of the current state of the cluster.
 func isConflict(err error) bool {
 	code := connect.CodeOf(err)
 	return err != nil && (code == connect.CodeAlreadyExists || code == connect.CodeFailedPrecondition)

@@ -10,8 +10,9 @@ import (
 	"parley/internal/problem"
 )
 
-// Rebalance is what a plan that spreads load has still to move. What is there already, as after the same plan was
-// carried out before, is passed over. The error is of kind Conflict if a workspace is elsewhere since.
+// Rebalance returns the remaining moves of a rebalancing plan. It skips workspaces that are already
+// in their target cell, for example after an earlier run. It returns Conflict if a workspace has
+// since moved to a third cell.
 func Rebalance(ctx context.Context, c controlv1connect.ControlServiceClient, p *controlv1.PlanRebalanceResponse, pace Pace) (*Plan, error) {
 	out := &Plan{Client: c, Pace: pace}
 	for _, m := range p.GetMoves() {
@@ -25,7 +26,7 @@ func Rebalance(ctx context.Context, c controlv1connect.ControlServiceClient, p *
 		case m.GetFrom():
 			out.Moves = append(out.Moves, &controlv1.Migration{Workspace: m.GetWorkspace(), Slug: m.GetSlug(), From: m.GetFrom(), To: m.GetTo()})
 		default:
-			return nil, problem.New(problem.Conflict, "workspace %s has moved to cell %s since the plan was made: make a new one", m.GetSlug(), at)
+			return nil, problem.New(problem.Conflict, "workspace %s has moved to cell %s since the plan was created; create a new plan", m.GetSlug(), at)
 		}
 	}
 	return out, nil

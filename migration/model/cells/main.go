@@ -1,10 +1,9 @@
-// Move models who owns a workspace, and where its posts are kept, while it goes
-// from cell X to cell Y and back: two shards with a channel each, channel servers
-// that are overtaken, paused or restarted in the middle of `Close`, and a
-// controller whose orders come late, twice or never.
+// Cells models workspace ownership and post durability while a workspace moves from cell X to cell
+// Y and back. There are two shards with one channel each. Channel servers can be taken over, stall
+// or restart during `Close`, and the controller's commands can be delayed, duplicated or lost.
 //
-// Nothing here has a clock. An order may arrive at any time once the Raft entry
-// that it follows from exists, so the state needs no network.
+// The model has no clock. A command may arrive at any time after the Raft entry that causes it
+// exists, so the state does not need to model the network.
 //
 // Run: go run ./migration/model/cells
 package main
@@ -16,40 +15,40 @@ import (
 )
 
 const (
-	moves    = 3 // one after the other, each from the present owner to the other cell
+	moves    = 3 // sequential, each from the current owner to the other cell
 	messages = 3 // 1 and 2 go to the channel of shard 0, 3 to that of shard 1
-	rows     = 2 // a channel's log has so many
-	pauses   = 1 // servers that stand still and are overtaken
+	rows     = 2 // capacity of a channel's log
+	pauses   = 1 // number of servers that stall and lose their shard
 )
 
-// A variant is the protocol with one thing taken away.
+// A variant is the protocol with one safeguard removed.
 type variant struct {
 	name           string
-	closeEarly     bool // `Close` goes out before the fence row is stored
-	closeChecked   bool // a post that was checked before `Close` still gets its turn
-	closeInFlight  bool // `Close` reports the confirmed head while a turn is under way
-	closeFence     bool // `Close` does not read the shard's fence: an overtaken server answers, too
-	closeSilent    bool // a silent server's log is read without taking its shard
-	trustCache     bool // who takes a shard believes the directory's memory of the row
+	closeEarly     bool // `Close` is sent before the fence row is stored
+	closeChecked   bool // a post admitted before `Close` is still committed
+	closeInFlight  bool // `Close` reports the confirmed head while a commit is in flight
+	closeFence     bool // `Close` skips the shard's fence check, so a stale owner also responds
+	closeSilent    bool // an unresponsive server's log is read without taking over its shard
+	trustCache     bool // a shard's new owner trusts the cached workspace row
 	ackFence       bool // a post is acked without reading the shard's fence
-	staleResponses bool // answers to `Close` count for whatever move runs
-	commitEarly    bool // commits before the target has everything
+	staleResponses bool // responses to `Close` from an earlier move are accepted
+	commitEarly    bool // the move commits before the target has all rows
 	countWritten   bool // the target counts rows that it wrote and did not confirm
 	copyWritten    bool // the source sends rows that it wrote and did not confirm
-	copyTwice      bool // the target takes a page that comes twice for two
-	keys           bool // keys of copied messages are not known at the target
-	phase          bool // Raft takes committed(m) after aborted(m), from a former leader
+	copyTwice      bool // the target appends a duplicated page twice
+	keys           bool // the target lacks the idempotency keys of copied messages
+	phase          bool // Raft accepts committed(m) from a former leader after aborted(m)
 	nextEarly      bool // the next move starts before the target has opened
-	lateCopy       bool // a copy order counts whatever the row's move is
-	lateOpen       bool // so does an open order
-	lateFence      bool // so does a fence order
-	lateReopen     bool // so does the order to open again after an abort
-	reopenFirst    bool // such an order is not noted if it comes before its fence
-	timer          bool // the source opens again by itself
-	skipLiveness   bool // searched past states without progress, to what they lead to
+	lateCopy       bool // a copy command is applied regardless of the row's move number
+	lateOpen       bool // an open command is applied regardless of the row's move number
+	lateFence      bool // a fence command is applied regardless of the row's move number
+	lateReopen     bool // a reopen command is applied regardless of the row's move number
+	reopenFirst    bool // a reopen command that arrives before its fence command is not recorded
+	timer          bool // the source reopens on a timer
+	skipLiveness   bool // skip the liveness check, to find the safety violation that follows
 }
 
-// What a cell's row says.
+// States of a cell's workspace row.
 const (
 	none uint8 = iota
 	copying
@@ -57,28 +56,28 @@ const (
 	fenced
 )
 
-// ownership is what a channel server has in memory of a shard that it owns.
+// ownership is a channel server's in-memory state for a shard that it owns.
 type ownership struct {
-	Door  bool  // has seen the row open, and does not ask again until `Close`
-	Post  uint8 // message that was let in, 0 = none
-	Wrote bool  // the log's last row is this owner's and not confirmed yet
+	Door  bool  // the server saw the row open and admits posts until `Close`
+	Post  uint8 // admitted message; 0 if none
+	Wrote bool  // this owner wrote the log's last row and has not confirmed it yet
 }
 
-// staleOwner is an owner of shard 0 that was overtaken while it stood still.
+// staleOwner is a former owner of shard 0 that lost the shard while it was stalled.
 type staleOwner struct {
 	Here       bool
 	Head, Post uint8
 }
 
 type cell struct {
-	State, Move uint8 // the row: what, and by which move's order
+	State, Move uint8 // the workspace row's state, and the move that set it
 	Log         [2][rows]uint8
-	Copied      [2]uint8 // variant keys only
+	Copied      [2]uint8 // used only by the keys variant
 	Hold        [2]ownership
 	Old         staleOwner
 }
 
-// Raft's last word on a move.
+// Phases of a move in the Raft log.
 const (
 	switching uint8 = iota + 1
 	committed
@@ -87,12 +86,12 @@ const (
 
 type state struct {
 	C     [2]cell
-	Move  uint8            // the latest
-	Raft  [moves + 1]uint8 // a word for each move
-	Heads [2]uint8         // in the controller's memory: what `Close` reported, +1
-	Done  uint8            // cells that stored the move's last order: it is repeated no more
-	Told  [messages]uint8  // place at which somebody was told of a message, by ack or event
-	Pause uint8            // servers that were overtaken so far
+	Move  uint8            // number of the latest move
+	Raft  [moves + 1]uint8 // phase of each move
+	Heads [2]uint8         // heads reported by `Close`, plus 1; kept in the controller's memory
+	Done  uint8            // bit set of cells that stored the move's final command, which ends retries
+	Told  [messages]uint8  // log position at which each message was acked or published
+	Pause uint8            // number of stalled servers so far
 	Bad   string
 }
 
@@ -116,7 +115,7 @@ func position(l [rows]uint8, m uint8) uint8 {
 	return 0
 }
 
-// confirmed is how much of a channel's log is.
+// confirmed returns the number of confirmed rows in the log of shard sh.
 func (c *cell) confirmed(sh int) uint8 {
 	n := head(c.Log[sh])
 	if c.Hold[sh].Wrote {
@@ -125,7 +124,7 @@ func (c *cell) confirmed(sh int) uint8 {
 	return n
 }
 
-// source is the cell that move m starts from.
+// source returns the source cell of move m.
 func (s *state) source(m uint8) (c int) {
 	for i := uint8(1); i < m; i++ {
 		if s.Raft[i] == committed {
@@ -137,21 +136,21 @@ func (s *state) source(m uint8) (c int) {
 
 func (s *state) owner() int { return s.source(s.Move + 1) }
 
-// ack is an ack, and the event that goes with it.
+// ack records that cell c acknowledged and published message m at a log position.
 func (s *state) ack(c int, m, at uint8) {
 	if s.owner() != c {
-		s.Bad = "5 (one writer): acked and shown by a cell that is not the owner"
+		s.Bad = "invariant 5 (one writer): a cell that is not the owner acked and published a message"
 	}
 	if was := s.Told[m-1]; was != 0 && was != at {
-		s.Bad = "6 (retry): one message acked at two places"
+		s.Bad = "invariant 6 (idempotent retry): one message was acked at two positions"
 	}
 	s.Told[m-1] = at
 }
 
 type actions = steps.Actions[state]
 
-// posts are what edges and channel servers do. An edge's route may be as old as
-// it likes, so a post may come to either cell.
+// posts adds the actions of edges and channel servers. An edge's route can be arbitrarily stale, so
+// a post may reach either cell.
 func (v variant) posts(a *actions) {
 	for c := range 2 {
 		for m := uint8(1); m <= messages; m++ {
@@ -169,7 +168,7 @@ func (v variant) posts(a *actions) {
 					h.Post = m
 				}
 				return true
-			}, "%s checks message %d and lets it in, or answers its repeat", name[c], m)
+			}, "%s admits message %d, or acks it as a duplicate", name[c], m)
 		}
 		for sh := range 2 {
 			a.Add(true, func(s *state) bool {
@@ -180,7 +179,7 @@ func (v variant) posts(a *actions) {
 				}
 				l[n], h.Wrote = h.Post, true
 				return true
-			}, "%s, shard %d: a turn looks at the door and writes the post", name[c], sh)
+			}, "%s, shard %d: a group commit checks that the workspace is open and writes the post", name[c], sh)
 			a.Add(true, func(s *state) bool {
 				h := &s.C[c].Hold[sh]
 				if !h.Wrote {
@@ -191,16 +190,16 @@ func (v variant) posts(a *actions) {
 				}
 				h.Post, h.Wrote = 0, false
 				return true
-			}, "%s, shard %d: the fence is read; the row counts, its post is acked and shown", name[c], sh)
+			}, "%s, shard %d: the fence check confirms the row; its post is acked and published", name[c], sh)
 			a.Add(false, func(s *state) bool {
 				x := &s.C[c]
 				for at := range x.confirmed(sh) {
 					s.ack(c, x.Log[sh][at], at+1)
 				}
 				return x.Hold[sh].Door
-			}, "%s, shard %d: what the log has is shown", name[c], sh)
+			}, "%s, shard %d: the confirmed rows are published", name[c], sh)
 			v.faults(a, c, sh, true, "")
-			v.faults(a, c, sh, false, "; the row under way is lost")
+			v.faults(a, c, sh, false, "; the in-flight row is lost")
 		}
 		a.Add(true, func(s *state) bool {
 			o := s.C[c].Old
@@ -209,11 +208,12 @@ func (v variant) posts(a *actions) {
 				s.ack(c, o.Post, o.Head+1)
 			}
 			return o.Here
-		}, "%s, shard 0: the overtaken server wakes up; its write is born dead", name[c])
+		}, "%s, shard 0: the stale owner resumes; its write is fenced off", name[c])
 	}
 }
 
-// faults of a shard's server: the next owner finds the row under way, or not.
+// faults adds restarts and stalls of a shard's server. keep selects whether the in-flight row
+// survives.
 func (v variant) faults(a *actions, c, sh int, keep bool, how string) {
 	lose := func(s *state) bool {
 		x := &s.C[c]
@@ -236,11 +236,11 @@ func (v variant) faults(a *actions, c, sh int, keep bool, how string) {
 			s.Pause++
 			x.Old = staleOwner{true, x.confirmed(0), x.Hold[0].Post}
 			return lose(s)
-		}, "%s, shard 0: its server stands still and is overtaken%s", name[c], how)
+		}, "%s, shard 0: its server stalls and loses the shard%s", name[c], how)
 	}
 }
 
-// stream: the target pulls, and keeps a row as it keeps a post.
+// stream adds the copy actions: the target pulls rows and commits each like a post.
 func (v variant) stream(a *actions) {
 	for c := range 2 {
 		for sh := range 2 {
@@ -268,13 +268,14 @@ func (v variant) stream(a *actions) {
 					}
 					t.Log[sh][n] = t.Log[sh][n-1]
 					return true
-				}, "%s, shard %d: the last page comes again", name[c], sh)
+				}, "%s, shard %d: the last page is delivered again", name[c], sh)
 			}
 		}
 	}
 }
 
-// closing is `Close`: the row is stored before anybody is asked.
+// closing adds the actions of `Close`. The fenced row is stored before any channel server is
+// called.
 func (v variant) closing(a *actions) {
 	source := func(s *state) (x *cell, asked bool) {
 		x = &s.C[s.source(s.Move)]
@@ -289,17 +290,17 @@ func (v variant) closing(a *actions) {
 			}
 			h.Door = false
 			if !h.Wrote && !v.closeChecked {
-				h.Post = 0 // held: its edge has it, too
+				h.Post = 0 // the edge still buffers the post
 			}
 			s.Heads[sh] = x.confirmed(sh) + 1
 			return true
-		}, "source, shard %d: `Close` shuts the door, waits for turns, reads the fence, reports the head", sh)
+		}, "source, shard %d: `Close` stops admission, waits for commits, reads the fence and reports the head", sh)
 		if v.closeSilent {
 			a.Add(false, func(s *state) bool {
 				x, asked := source(s)
 				s.Heads[sh] = x.confirmed(sh) + 1
 				return asked
-			}, "source, shard %d: no answer to `Close`, so the log is read", sh)
+			}, "source, shard %d: no response to `Close`, so the log is read", sh)
 		}
 	}
 	for c := range 2 {
@@ -309,7 +310,7 @@ func (v variant) closing(a *actions) {
 				was := h.Door
 				h.Door = false
 				return was
-			}, "%s, shard %d: a late `Close` of an older move shuts the door; the row will open it", name[c], sh)
+			}, "%s, shard %d: a late `Close` of an older move stops admission until the row is read again", name[c], sh)
 		}
 	}
 	if v.closeFence {
@@ -317,13 +318,13 @@ func (v variant) closing(a *actions) {
 			x, asked := source(s)
 			s.Heads[0] = x.Old.Head + 1
 			return asked && x.Old.Here
-		}, "source, shard 0: the overtaken server answers `Close`")
+		}, "source, shard 0: the stale owner responds to `Close`")
 	}
 }
 
-// raft is the controller: its decisions are entries with a condition; all else it
-// may forget. begun(m) and switching(m) are one entry here, since the fence may
-// come as late as it likes: until then the source is open and its log is copied.
+// raft adds the controller's actions. Its decisions are conditional Raft entries, and it may lose
+// all other state. begun(m) and switching(m) are one entry here, because the fence command can be
+// delayed arbitrarily: until it arrives, the source is open and its log is copied.
 func (v variant) raft(a *actions) {
 	for m := uint8(1); m <= moves; m++ {
 		a.Add(false, func(s *state) bool {
@@ -365,8 +366,8 @@ func (v variant) raft(a *actions) {
 	}, "the controller restarts")
 }
 
-// commands are what cells are told. Each carries its move's number, and a row takes
-// it only if it leads on from what is stored.
+// commands adds the delivery of commands to cells. Each command carries its move number, and a cell
+// applies it only if it is a valid transition from the stored row.
 func (v variant) commands(a *actions) {
 	for m := uint8(1); m <= moves; m++ {
 		order := func(to string, last bool, what string, do func(s *state, x *cell) bool) {
@@ -386,16 +387,16 @@ func (v variant) commands(a *actions) {
 				}
 				return true
 			}
-			a.Add(true, func(s *state) bool { // what the controller repeats
+			a.Add(true, func(s *state) bool { // the controller retries this command
 				return m == s.Move && last == (s.Raft[m] != switching) && s.Done>>at(s)&1 == 0 && run(s)
 			}, "the %s gets %s(%d)", to, what, m)
-			a.Add(false, run, "the %s gets %s(%d), late or again", to, what, m)
+			a.Add(false, run, "the %s gets %s(%d), delayed or duplicated", to, what, m)
 		}
 		order("target", false, "copy", func(_ *state, x *cell) bool {
 			if (x.State == open || x.Move >= m) && !(v.lateCopy && x.State == open) {
 				return false
 			}
-			*x = cell{State: copying, Move: m, Old: x.Old} // a new generation: it meets nothing of the old
+			*x = cell{State: copying, Move: m, Old: x.Old} // a new generation shares no data with the previous one
 			return true
 		})
 		order("source", false, "fence", func(_ *state, x *cell) bool {
@@ -409,7 +410,7 @@ func (v variant) commands(a *actions) {
 			if s.Raft[m] != aborted || x.State != open && x.State != fenced || x.Move > m && !v.lateReopen {
 				return false
 			}
-			if x.State == fenced || !v.reopenFirst { // an open row notes it: the fence may be on its way
+			if x.State == fenced || !v.reopenFirst { // record it in an open row too: the fence command may be in flight
 				x.State, x.Move = open, max(m, x.Move)
 			}
 			return true
@@ -435,7 +436,7 @@ func (v variant) commands(a *actions) {
 				was := s.C[c].State
 				s.C[c].State = open
 				return was == fenced
-			}, "%s opens again by itself", name[c])
+			}, "%s reopens on a timer", name[c])
 		}
 	}
 }
@@ -445,7 +446,7 @@ func invariant(s *state) string {
 		return s.Bad
 	}
 	if s.C[0].State == open && s.C[1].State == open {
-		return "5 (one writer): both cells are open"
+		return "invariant 5 (one writer): both cells are open"
 	}
 	for c := range s.C {
 		x := &s.C[c]
@@ -454,19 +455,20 @@ func invariant(s *state) string {
 		}
 		for m, at := range s.Told {
 			if l := x.Log[shardOf(uint8(m+1))]; at != 0 && l[at-1] != uint8(m+1) {
-				return fmt.Sprintf("1 (kept): message %d was acked as number %d, cell %s has %v", m+1, at, name[c], l)
+				return fmt.Sprintf("invariant 1 (durability): message %d was acked at position %d, but cell %s has %v", m+1, at, name[c], l)
 			}
 		}
 		for _, l := range x.Log {
 			if l[0] != 0 && l[0] == l[1] {
-				return fmt.Sprintf("6 (retry): message %d twice in cell %s", l[0], name[c])
+				return fmt.Sprintf("invariant 6 (idempotent retry): message %d is stored twice in cell %s", l[0], name[c])
 			}
 		}
 	}
 	return ""
 }
 
-// serves is where every state must lead.
+// serves reports whether the owner serves the workspace. Every state must be able to reach this
+// condition.
 func serves(s *state) bool { return s.C[s.owner()].State == open && s.Raft[s.Move] != switching }
 
 func main() {
@@ -505,7 +507,7 @@ func main() {
 		v.commands(&a)
 		ms = append(ms, steps.Model[state]{
 			Name: v.name, Start: start, Actions: a, Invariant: invariant,
-			Healed: func(s *state) bool { return v.skipLiveness || serves(s) }, Else: "nobody serves",
+			Healed: func(s *state) bool { return v.skipLiveness || serves(s) }, Else: "no cell serves the workspace",
 		})
 	}
 	steps.Run(ms)

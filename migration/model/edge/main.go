@@ -1,11 +1,10 @@
-// Edge models what a client notices while its workspace goes from cell X to cell Y
-// and back: posts over a socket whose edge holds them until they are answered, the
-// stream of events with its cursor, and posts and reads over HTTP, each through
-// either of two edges whose routes may be old: etcd may tell them at any time after
-// the commit, or never.
+// Edge models what a client observes while its workspace moves from cell X to cell Y and back. It
+// covers WebSocket posts, which the edge buffers until they are acked, the event stream with its
+// cursor, and HTTP posts and reads. Each can go through either of two edges whose routes may be
+// stale: the etcd update can arrive at any time after the commit, or never.
 //
-// The cells are as ../main.go shows them to be: one owner, and the target opens
-// with the whole log.
+// The model assumes what ../cells verifies: there is one owner, and the target opens with the
+// complete log.
 //
 // Run: go run ./migration/model/edge
 package main
@@ -21,20 +20,20 @@ const (
 	messages = 3 // 1 and 2 over the socket, in this order; 3 over HTTP
 )
 
-// A variant is the protocol with one thing taken away.
+// A variant is the protocol with one safeguard removed.
 type variant struct {
 	name       string
-	refuse     bool // a fenced cell returns single posts and goes on with the next
-	sentOnce   bool // the edge does not send again what it sent to the old owner
-	oldLink    bool // the edge takes events of a gateway that it has left
+	refuse     bool // a fenced cell rejects individual posts and continues with the next
+	sentOnce   bool // the edge does not resend posts that it sent to the previous owner
+	oldLink    bool // the edge accepts events from the session's previous gateway
 	fencedOpen bool // a fenced cell opens sessions
-	fencedRead bool // a fenced cell answers reads
-	noKey      bool // the edge repeats an HTTP post that has no key
-	noCell     bool // `moved` names the epoch only, and who says it is taken for the owner
-	notSelf    bool // a fenced cell that is asked by an old epoch names the other cell
+	fencedRead bool // a fenced cell serves reads
+	noKey      bool // the edge retries an HTTP post without an idempotency key
+	noCell     bool // `moved` carries only the epoch, and its sender is assumed to be the owner
+	notSelf    bool // a fenced cell redirects a request with a stale epoch to the other cell
 }
 
-// What a cell's row says.
+// States of a cell's workspace row.
 const (
 	absent uint8 = iota
 	copying
@@ -44,12 +43,12 @@ const (
 
 type cell struct {
 	State, Epoch uint8
-	Len          uint8 // so much of the log it has
+	Len          uint8 // number of log entries that the cell has
 }
 
 type route struct{ Cell, Epoch uint8 }
 
-// session is a socket at a gateway, with the posts that wait there, a bit each.
+// session is a client connection at a gateway, with a bit set of its queued posts.
 type session struct {
 	Open  bool
 	At    route
@@ -57,22 +56,22 @@ type session struct {
 }
 
 type state struct {
-	Epoch, Begun uint8 // Raft's epoch, and how many moves there were
+	Epoch, Begun uint8 // the epoch in Raft, and the number of moves started
 	C            [2]cell
 	Log          [messages]uint8
-	Route        [2]route // of each edge
+	Route        [2]route // each edge's route
 
-	Edge    uint8 // where the client's socket is
+	Edge    uint8 // the edge that the client is connected to
 	Now     session
-	Old     session  // one that the edge has left; its gateway may not know yet
-	Given   uint8    // posts that the client handed in
-	Sent    uint8    // variant sentOnce only
-	Acked   uint8    // a bit each
+	Old     session  // a session that the edge abandoned; its gateway may not know yet
+	Given   uint8    // number of posts that the client submitted
+	Sent    uint8    // used only by the sentOnce variant
+	Acked   uint8    // bit set of acked posts
 	Cursor  uint8    // the client has every rev up to here
-	Late    uint8    // variant oldLink only: an event under way from the old gateway
-	Back    bool     // variant refuse only: the edge is to be told that a post was returned
-	Request [2]uint8 // an HTTP post under way to a cell, by its epoch
-	Knows   uint8    // the highest rev that the client was told of
+	Late    uint8    // oldLink variant only: an event in flight from the previous gateway
+	Back    bool     // refuse variant only: a rejection is in flight to the edge
+	Request [2]uint8 // epoch of the HTTP post in flight to each cell
+	Knows   uint8    // the highest rev that the client has seen
 	Bad     string
 }
 
@@ -84,7 +83,7 @@ func (s *state) serves(r route) bool {
 	return s.C[r.Cell].State == open && s.C[r.Cell].Epoch == r.Epoch
 }
 
-// isStale reports whether the cell knows that it is not asked at its own epoch.
+// isStale reports whether the route's cell knows of a newer epoch than the route's.
 func (s *state) isStale(r route) bool { return s.C[r.Cell].Epoch > r.Epoch }
 
 func (s *state) head() (n uint8) {
@@ -94,7 +93,8 @@ func (s *state) head() (n uint8) {
 	return n
 }
 
-// post keeps a message once and says where; 0 = there is no room left to look at.
+// post stores a message, deduplicating it unless skipDedupe is set, and returns its position. It
+// returns 0 if the log is full.
 func (s *state) post(c, m uint8, skipDedupe bool) uint8 {
 	for i, x := range s.Log {
 		if x == m && !skipDedupe {
@@ -110,7 +110,7 @@ func (s *state) post(c, m uint8, skipDedupe bool) uint8 {
 	return 0
 }
 
-// dequeue takes the first post out of a gateway's queue.
+// dequeue removes and returns the first post in a gateway's queue.
 func (q *session) dequeue() (m uint8) {
 	for m = 1; q.Posts>>m&1 == 0; m++ {
 	}
@@ -118,7 +118,7 @@ func (q *session) dequeue() (m uint8) {
 	return m
 }
 
-// detach is an edge that takes its session from a gateway, or a link that breaks.
+// detach models an edge that abandons its gateway session, or a broken link.
 func (v variant) detach(s *state) {
 	if v.oldLink && s.C[s.Now.At.Cell].Len > s.Cursor {
 		s.Late = s.Cursor + 1
@@ -144,14 +144,14 @@ func (v variant) socket(a *actions) {
 			}
 		}
 		return true
-	}, "the client posts its next message; the edge holds it and sends it on")
+	}, "the client posts its next message; the edge buffers and forwards it")
 	a.Add(true, func(s *state) bool {
 		r := s.Route[s.Edge]
 		if s.Now.Open || !s.serves(r) && !(v.fencedOpen && s.C[r.Cell].State == fenced && s.C[r.Cell].Epoch == r.Epoch) {
 			return false
 		}
 		if s.Cursor > s.C[r.Cell].Len {
-			s.Bad = "3 (no silent gap): a cell that is behind the client's cursor sends it back"
+			s.Bad = "invariant 3 (no silent gap): a cell that is behind the client's cursor rewinds it"
 		}
 		held := (uint8(1)<<(s.Given+1) - 2) &^ s.Acked
 		if v.sentOnce {
@@ -160,7 +160,7 @@ func (v variant) socket(a *actions) {
 		}
 		s.Now = session{true, r, held}
 		return true
-	}, "the edge opens the session by its route, with the cursor, and sends what it holds, in order")
+	}, "the edge opens the session using its route and the cursor, and sends the buffered posts in order")
 	a.Add(true, func(s *state) bool {
 		if !s.Now.Open || s.Now.Posts == 0 || !s.serves(s.Now.At) {
 			return false
@@ -169,7 +169,7 @@ func (v variant) socket(a *actions) {
 		s.Knows = max(s.Knows, s.post(s.Now.At.Cell, m, false))
 		s.Acked |= 1 << m
 		return true
-	}, "the gateway does the first post that waits; the client is answered")
+	}, "the gateway commits the first queued post; the client gets the ack")
 	a.Add(false, func(s *state) bool {
 		if !s.Now.Open || s.Now.Posts == 0 || !s.serves(s.Now.At) {
 			return false
@@ -177,7 +177,7 @@ func (v variant) socket(a *actions) {
 		s.post(s.Now.At.Cell, s.Now.dequeue(), false)
 		v.detach(s)
 		return true
-	}, "the gateway does the first post that waits; the link breaks before the answer")
+	}, "the gateway commits the first queued post; the link breaks before the ack")
 	a.Add(false, func(s *state) bool {
 		was := s.Now.Open
 		v.detach(s)
@@ -196,7 +196,7 @@ func (v variant) socket(a *actions) {
 		}
 		s.Now = session{}
 		return true
-	}, "the gateway ends the session, with all posts that wait: the cell is fenced, or not the owner")
+	}, "the gateway closes the session and drops its queued posts: the cell is fenced or not the owner")
 	a.Add(true, func(s *state) bool {
 		q := &s.Old
 		if !q.Open {
@@ -211,7 +211,7 @@ func (v variant) socket(a *actions) {
 			*q = session{}
 		}
 		return true
-	}, "the gateway that was left does a post that waited, or forgets the session")
+	}, "the previous gateway commits a queued post or drops the session")
 	if v.refuse {
 		for _, which := range []bool{true, false} {
 			a.Add(false, func(s *state) bool {
@@ -225,13 +225,13 @@ func (v variant) socket(a *actions) {
 				q.dequeue()
 				s.Back = s.Back || which
 				return true
-			}, "the fenced cell returns the first post that waits")
+			}, "the fenced cell rejects the first queued post")
 		}
 		a.Add(true, func(s *state) bool {
 			was := s.Back && s.Now.Open
 			v.detach(s)
 			return was
-		}, "the edge hears that a post was returned, and leaves")
+		}, "the edge receives the rejection and abandons the session")
 	}
 	a.Add(true, func(s *state) bool {
 		if !s.Now.Open || s.C[s.Now.At.Cell].Len <= s.Cursor || s.isStale(s.Now.At) {
@@ -246,12 +246,12 @@ func (v variant) socket(a *actions) {
 		s.Late = 0
 		if v.oldLink && l != 0 {
 			if l <= s.Cursor {
-				s.Bad = "3 (exactly once): an event comes twice"
+				s.Bad = "invariant 3 (exactly once): an event was delivered twice"
 			}
 			s.Cursor = max(s.Cursor, l)
 		}
 		return l != 0
-	}, "an event of the gateway that was left arrives; the edge drops it")
+	}, "an event from the previous gateway arrives; the edge drops it")
 }
 
 func (v variant) http(a *actions) {
@@ -263,7 +263,7 @@ func (v variant) http(a *actions) {
 			}
 			s.Request[r.Cell] = r.Epoch
 			return true
-		}, "edge %d sends the HTTP post by its route, perhaps again", e+1)
+		}, "edge %d sends or retries the HTTP post using its route", e+1)
 		a.Add(true, func(s *state) bool {
 			r := s.Route[e]
 			c := s.C[r.Cell]
@@ -275,16 +275,16 @@ func (v variant) http(a *actions) {
 				s.Route[e].Cell = 1 - r.Cell // a fenced cell is still the owner, and names itself
 			}
 			return true
-		}, "edge %d asks by an old route and is told `moved`, to which cell and epoch", e+1)
+		}, "edge %d uses a stale route and receives `moved` with the new cell and epoch", e+1)
 		a.Add(false, func(s *state) bool {
 			s.Route[e] = route{s.owner(), s.Epoch}
 			return true
-		}, "edge %d has the present route from etcd", e+1)
+		}, "edge %d gets the current route from etcd", e+1)
 		a.Add(false, func(s *state) bool {
 			r := s.Route[e]
 			c := s.C[r.Cell]
 			if c.Epoch == r.Epoch && (c.State == open || v.fencedRead && c.State == fenced) && c.Len < s.Knows {
-				s.Bad = "1 (kept): a read lacks what its reader was told of"
+				s.Bad = "invariant 1 (durability): a read misses a message that the client has already seen"
 			}
 			return s.Bad != ""
 		}, "the client reads through edge %d", e+1)
@@ -306,7 +306,7 @@ func (v variant) http(a *actions) {
 					s.Knows = max(s.Knows, at)
 				}
 				return true
-			}, "%s does the HTTP post, or refuses its epoch%s", name[c], map[bool]string{true: "; the answer is lost"}[lost])
+			}, "%s commits the HTTP post or rejects its epoch%s", name[c], map[bool]string{true: "; the response is lost"}[lost])
 		}
 	}
 }
@@ -357,17 +357,17 @@ func invariant(s *state) string {
 	var at [messages + 1]int
 	for i, m := range s.Log {
 		if m != 0 && at[m] != 0 {
-			return fmt.Sprintf("6 (retry): message %d is there twice", m)
+			return fmt.Sprintf("invariant 6 (idempotent retry): message %d is stored twice", m)
 		}
 		at[m] = i + 1
 	}
 	if at[2] != 0 && (at[1] == 0 || at[1] > at[2]) {
-		return "2 (order): a client's second message is before its first"
+		return "invariant 2 (order): a client's second message precedes its first"
 	}
 	return ""
 }
 
-// healed: all that was posted is answered, and the client is up to date.
+// healed reports whether all posts are acked and the client is up to date.
 func healed(s *state) bool {
 	return s.Now.Open && s.Now.At == route{s.owner(), s.Epoch} && s.serves(s.Now.At) &&
 		s.Acked|8 == uint8(1)<<(s.Given+1)-2|8 && s.Cursor == s.head()
@@ -394,7 +394,7 @@ func main() {
 		v.move(&a)
 		ms = append(ms, steps.Model[state]{
 			Name: v.name, Start: start, Actions: a, Invariant: invariant,
-			Healed: healed, Else: "the client waits for ever",
+			Healed: healed, Else: "the client waits forever",
 		})
 	}
 	steps.Run(ms)

@@ -1,7 +1,7 @@
-// Marks models a user's read mark in a channel while the workspace goes from cell X
-// to cell Y and back. Marks have no fence: a gateway may store one at any time,
-// however long ago it saw the workspace open. The higher mark wins, and what a user
-// was told of never falls.
+// Marks models a user's read position in a channel while the workspace moves from cell X to cell Y
+// and back. Read positions are not fenced: a gateway may store one at any time, however long ago it
+// saw the workspace open. The higher position wins, and a position that the user has seen must
+// never move backwards.
 //
 // Run: go run ./migration/model/marks
 package main
@@ -17,17 +17,17 @@ const (
 	marks = 3
 )
 
-// A variant is the protocol with one thing taken away.
+// A variant is the protocol with one safeguard removed.
 type variant struct {
 	name      string
-	showEarly bool // the target shows marks before it had all of them after the fence
-	noRecheck bool // a mark is answered without reading the row once more
-	anyOpen   bool // that look takes a later generation for its own
-	overwrite bool // the target takes what comes, not the higher
-	nextEarly bool // the next move begins before the target had all marks
+	showEarly bool // the target serves read positions before their final, post-fence copy
+	noRecheck bool // an update is acked without rechecking the workspace row
+	anyOpen   bool // the recheck ignores the generation
+	overwrite bool // the target keeps the last position received instead of the highest
+	nextEarly bool // the next move begins before the target has all read positions
 }
 
-// What a cell's row says.
+// States of a cell's workspace row.
 const (
 	absent uint8 = iota
 	copying
@@ -38,16 +38,16 @@ const (
 type cell struct {
 	State, Generation uint8
 	Mark              uint8
-	All               bool  // has had all marks since the source stored its fence: shows them
-	Put, PutAt        uint8 // a mark that a gateway stored and has not answered, and its generation
+	All               bool  // all positions were copied after the source was fenced, so they can be served
+	Put, PutAt        uint8 // a position that a gateway stored but has not acked, and its generation
 }
 
 type state struct {
 	C           [2]cell
 	Owner       uint8
 	Begun       uint8
-	Page, Where uint8 // a page of marks on its way, as late as it likes, and to which generation
-	Told        uint8 // the highest mark that the user was told of
+	Page, Where uint8 // a page of positions in flight, with arbitrary delay, and its target generation
+	Told        uint8 // the highest position that the user has seen
 	Bad         string
 }
 
@@ -65,7 +65,7 @@ func (v variant) serve(a *actions) {
 				}
 				x.Mark, x.Put, x.PutAt = max(x.Mark, m), m, x.Generation
 				return true
-			}, "%s stores mark %d", name[c], m)
+			}, "%s stores read position %d", name[c], m)
 		}
 		a.Add(true, func(s *state) bool {
 			x := &s.C[c]
@@ -75,18 +75,18 @@ func (v variant) serve(a *actions) {
 			}
 			x.Put, x.PutAt = 0, 0
 			return m != 0
-		}, "%s reads the row again, and answers or returns the mark", name[c])
+		}, "%s rechecks the row and acks or rejects the read position", name[c])
 		a.Add(false, func(s *state) bool {
 			x := s.C[c]
 			if x.State != open || !x.All && !v.showEarly {
 				return false
 			}
 			if x.Mark < s.Told {
-				s.Bad = fmt.Sprintf("7 (read state): the user was told of mark %d and now sees %d", s.Told, x.Mark)
+				s.Bad = fmt.Sprintf("invariant 7 (read state): the user saw read position %d and now sees %d", s.Told, x.Mark)
 			}
 			s.Told = max(s.Told, x.Mark)
 			return true
-		}, "%s shows the user the mark", name[c])
+		}, "%s returns the read position to the user", name[c])
 	}
 }
 
@@ -109,13 +109,13 @@ func (v variant) move(a *actions) {
 	a.Add(false, func(s *state) bool {
 		s.Page, s.Where = s.C[s.Owner].Mark, s.Begun
 		return s.C[1-s.Owner].State == copying
-	}, "the source sends a page of marks")
+	}, "the source sends a page of read positions")
 	for c := range 2 {
 		a.Add(false, func(s *state) bool {
 			x := &s.C[c]
 			merge(x, s.Page)
 			return s.Where != 0 && x.Generation == s.Where
-		}, "%s gets the page, late or again", name[c])
+		}, "%s gets the page, delayed or duplicated", name[c])
 	}
 	a.Add(true, func(s *state) bool {
 		f := &s.C[s.Owner]
@@ -147,7 +147,7 @@ func (v variant) move(a *actions) {
 			merge(t, f.Mark)
 			t.All = true
 			return true
-		}, "%s gets all marks, sent after the fence row was stored", name[c])
+		}, "%s gets all read positions, sent after the fence row was stored", name[c])
 	}
 }
 
@@ -171,7 +171,7 @@ func main() {
 		v.serve(&a)
 		v.move(&a)
 		ms = append(ms, steps.Model[state]{
-			Name: v.name, Start: start, Actions: a, Invariant: invariant, Healed: healed, Else: "nobody shows read state",
+			Name: v.name, Start: start, Actions: a, Invariant: invariant, Healed: healed, Else: "no cell serves read state",
 		})
 	}
 	steps.Run(ms)

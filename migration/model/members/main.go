@@ -1,9 +1,9 @@
-// Members models one user's membership of a channel while the workspace goes from
-// cell X to cell Y and back: the directory's row, the outbox that carries each
-// change into the channel's log, and what the channel's owner remembers. Who was
-// taken out, and whose removal was answered, posts nowhere any more.
+// Members models one user's channel membership while the workspace moves from cell X to cell Y and
+// back. It covers the directory row, the outbox that delivers each change to the channel's log, and
+// the channel owner's membership cache. Once a removal is acked, the user must not be able to post
+// in either cell.
 //
-// The log itself arrives whole, as ../main.go shows.
+// The model assumes what ../cells verifies: the log is copied completely.
 //
 // Run: go run ./migration/model/members
 package main
@@ -14,33 +14,33 @@ import (
 
 const (
 	moves   = 3
-	changes = 3 // of the membership: in, out, in
+	changes = 3 // membership changes: join, leave, join
 )
 
-// A variant is the protocol with one thing taken away.
+// A variant is the protocol with one safeguard removed.
 type variant struct {
 	name            string
-	closingWritable bool // "closing" takes new changes
-	noDrain         bool // the switch does not wait for the outbox
-	noCompare       bool // nor for rows that are equal
-	drainStops      bool // "closing" refuses the outbox's entries, too
+	closingWritable bool // the "closing" state accepts new membership changes
+	noDrain         bool // cutover does not wait for the outbox to drain
+	noCompare       bool // cutover does not wait for the directory rows to match
+	drainStops      bool // the "closing" state also rejects outbox entries
 	counterKey      bool // an entry's key in the log is the cell's counter, without the generation
-	keepWarm        bool // what the target's owner learned before the workspace opened counts
-	noRecheck       bool // a turn does not look whether the author left since the post was let in
-	late            bool // a closing order counts whatever the row's move is
-	skipLiveness    bool // searched past states without progress, to what they lead to
+	keepWarm        bool // the target keeps membership cached before the workspace opened
+	noRecheck       bool // the commit does not recheck membership after the post was admitted
+	late            bool // a closing command is applied regardless of the row's move number
+	skipLiveness    bool // skip the liveness check, to find the safety violation that follows
 }
 
-// What a cell's row says.
+// States of a cell's workspace row.
 const (
 	none uint8 = iota
 	copying
 	open
-	closing // posts go on, new changes of members do not
+	closing // posts are accepted, new membership changes are not
 	fenced
 )
 
-// What the owner remembers of the user.
+// States of the user in the owner's membership cache.
 const (
 	unknown uint8 = iota
 	member
@@ -50,16 +50,16 @@ const (
 type cell struct {
 	State, Move uint8
 	Generation  uint8
-	Counter     uint8  // of the cell's outbox; it outlives generations
-	Member      bool   // the directory's row
-	Entry       uint8  // in the outbox, by its number; it says what the row says
-	Logged      bool   // is a member by the log's last word
-	Keys        uint16 // of entries that the log has
+	Counter     uint8  // the cell's outbox counter, which persists across generations
+	Member      bool   // membership according to the directory
+	Entry       uint8  // number of the pending outbox entry, whose value matches Member
+	Logged      bool   // membership according to the log
+	Keys        uint16 // bit set of the outbox entry keys in the log
 	Knows       uint8
-	Post        bool // the user's, let in and waiting for its turn
+	Post        bool // the user's post is admitted and waiting to be committed
 }
 
-// Raft's last word on a move.
+// Phases of a move in the Raft log.
 const (
 	begun uint8 = iota + 1
 	switching
@@ -71,9 +71,9 @@ type state struct {
 	C        [2]cell
 	Move     uint8
 	Raft     [moves + 1]uint8
-	Done     uint8 // cells that stored the move's last order: it is repeated no more
+	Done     uint8 // bit set of cells that stored the move's final command, which ends retries
 	Changes  uint8
-	Answered bool // the last change was
+	Answered bool // the last membership change was acked
 	Bad      bool
 }
 
@@ -108,7 +108,7 @@ func (v variant) serve(a *actions) {
 			}
 			s.Changes++
 			in := s.Changes%2 == 1
-			if s.Answered = x.Member == in; !s.Answered { // else there is nothing to do
+			if s.Answered = x.Member == in; !s.Answered { // otherwise the change is a no-op
 				x.Counter++
 				x.Member, x.Entry = in, x.Counter
 			}
@@ -125,7 +125,7 @@ func (v variant) serve(a *actions) {
 				x.Knows = member
 			}
 			return true
-		}, "%s: the entry goes into the log; the owner takes note", name[c])
+		}, "%s: the entry is appended to the log; the owner updates its cache", name[c])
 		a.Add(true, func(s *state) bool {
 			x := &s.C[c]
 			if x.Entry == 0 || x.State != open && x.State != closing || x.Keys&v.key(x) == 0 {
@@ -133,7 +133,7 @@ func (v variant) serve(a *actions) {
 			}
 			x.Entry, s.Answered = 0, true
 			return true
-		}, "%s: the log has the entry's key; it leaves the outbox, the change is answered", name[c])
+		}, "%s: the log has the entry's key; the entry leaves the outbox and the change is acked", name[c])
 		a.Add(false, func(s *state) bool {
 			x := &s.C[c]
 			if x.State != open && x.State != closing || x.Post || x.Knows == left || x.Knows == unknown && !x.Member {
@@ -141,7 +141,7 @@ func (v variant) serve(a *actions) {
 			}
 			x.Knows, x.Post = member, true
 			return true
-		}, "%s lets a post of the user in", name[c])
+		}, "%s admits a post from the user", name[c])
 		a.Add(true, func(s *state) bool {
 			x := &s.C[c]
 			if !x.Post {
@@ -152,7 +152,7 @@ func (v variant) serve(a *actions) {
 				s.Bad = s.Changes%2 == 0 && s.Answered
 			}
 			return true
-		}, "%s: the post has its turn", name[c])
+		}, "%s: the post reaches its group commit", name[c])
 		a.Add(false, func(s *state) bool {
 			s.C[c].Knows, s.C[c].Post = unknown, false
 			return true
@@ -172,7 +172,7 @@ func (v variant) serve(a *actions) {
 				x := &s.C[c]
 				x.Knows = member
 				return x.State == copying && x.Member
-			}, "%s: the owner asks ahead who is a member", name[c])
+			}, "%s: the owner prefetches the membership", name[c])
 		}
 	}
 }
@@ -211,7 +211,7 @@ func (v variant) raft(a *actions) {
 	}
 }
 
-// commands are as in ../main.go, with "closing" before the fence.
+// commands adds the same commands as ../cells, plus "closing" before the fence.
 func (v variant) commands(a *actions) {
 	for m := uint8(1); m <= moves; m++ {
 		order := func(to string, last bool, what string, do func(s *state, x *cell) bool) {
@@ -231,10 +231,10 @@ func (v variant) commands(a *actions) {
 				}
 				return true
 			}
-			a.Add(true, func(s *state) bool { // what the controller repeats
+			a.Add(true, func(s *state) bool { // the controller retries this command
 				return m == s.Move && last == (s.Raft[m] >= committed) && s.Done>>at(s)&1 == 0 && run(s)
 			}, "the %s gets %s(%d)", to, what, m)
-			a.Add(false, run, "the %s gets %s(%d), late or again", to, what, m)
+			a.Add(false, run, "the %s gets %s(%d), delayed or duplicated", to, what, m)
 		}
 		order("target", false, "copy", func(_ *state, x *cell) bool {
 			if x.State == open || x.State == closing || x.Move >= m {
@@ -247,14 +247,14 @@ func (v variant) commands(a *actions) {
 			if x.State == none || x.State == copying || x.Move >= m && !(v.late && x.State == open) {
 				return false
 			}
-			x.State, x.Move = closing, max(m, x.Move) // a fence of an older move is void: that one was aborted
+			x.State, x.Move = closing, max(m, x.Move) // an older move's fence no longer applies: that move was aborted
 			return true
 		})
 		order("source", false, "fence", func(s *state, x *cell) bool {
 			if s.Raft[m] == begun || x.State != closing || x.Move != m {
 				return false
 			}
-			x.State, x.Post = fenced, false // `Close` returns what waits
+			x.State, x.Post = fenced, false // `Close` rejects queued posts
 			return true
 		})
 		order("source", true, "reopen", func(s *state, x *cell) bool {
@@ -286,12 +286,12 @@ func (v variant) commands(a *actions) {
 
 func invariant(s *state) string {
 	if s.Bad {
-		return "8 (no leak): a post was taken after its author's removal was answered"
+		return "invariant 8 (no leak): a post was accepted after its author's removal was acked"
 	}
 	return ""
 }
 
-// healed says that the workspace takes changes, and the log says what the directory says.
+// healed reports whether the workspace accepts changes and the log matches the directory.
 func healed(s *state) bool {
 	x := &s.C[s.owner()]
 	return x.State == open && s.Raft[s.Move] != begun && s.Raft[s.Move] != switching && x.Entry == 0 && x.Member == x.Logged
@@ -318,7 +318,7 @@ func main() {
 		v.commands(&a)
 		ms = append(ms, steps.Model[state]{
 			Name: v.name, Start: start, Actions: a, Invariant: invariant,
-			Healed: func(s *state) bool { return v.skipLiveness || healed(s) }, Else: "nobody serves, or log and directory differ for good",
+			Healed: func(s *state) bool { return v.skipLiveness || healed(s) }, Else: "no cell serves the workspace, or the log and the directory never converge",
 		})
 	}
 	steps.Run(ms)

@@ -1,5 +1,5 @@
-// Package steps writes a model as a list of named actions, and adds to bfs the
-// question whether a state can still end well.
+// Package steps expresses a model as a list of named actions, and extends package bfs with a
+// liveness check.
 package steps
 
 import (
@@ -11,18 +11,18 @@ import (
 	"parley/migration/model/bfs"
 )
 
-// Action changes a state in place, or reports that it can't happen. Those that
-// help are what goes on when nothing fails any more.
+// Action is a state transition. Do modifies the state in place, or returns false if the action is
+// not enabled. Helps marks the actions that keep running once faults stop.
 type Action[S comparable] struct {
 	Label string
 	Helps bool
 	Do    func(*S) bool
 }
 
-// Actions are all that can happen.
+// Actions is the set of a model's transitions.
 type Actions[S comparable] []Action[S]
 
-// Add takes the label as fmt does.
+// Add appends an action. It formats label with fmt.Sprintf.
 func (a *Actions[S]) Add(helps bool, do func(*S) bool, label string, args ...any) {
 	*a = append(*a, Action[S]{Label: fmt.Sprintf(label, args...), Helps: helps, Do: do})
 }
@@ -33,15 +33,15 @@ type Model[S comparable] struct {
 	Start     S
 	Actions   Actions[S]
 	Invariant func(*S) string // "" for a good state
-	Healed    func(*S) bool   // where every state must get to once nothing fails any more
-	Else      string          // what it means if one doesn't
+	Healed    func(*S) bool   // the condition that every state must reach once faults stop
+	Else      string          // describes the failure if a state does not reach it
 }
 
-// Run searches the variants and prints what it found. The first is the protocol,
-// which must hold; the others lack something and must be broken.
+// Run checks the variants and prints the results. The first is the real protocol and must pass.
+// Each of the others lacks a safeguard and must fail.
 func Run[S comparable](models []Model[S]) {
-	limit := flag.Int("limit", 40_000_000, "most states a variant may take")
-	only := flag.String("only", "", "search this variant alone")
+	limit := flag.Int("limit", 40_000_000, "maximum number of states to explore per variant")
+	only := flag.String("only", "", "check only the variant with this name")
 	flag.Parse()
 	bad := 0
 	for i, m := range models {
@@ -59,7 +59,7 @@ func Run[S comparable](models []Model[S]) {
 		}
 	}
 	if bad > 0 {
-		fmt.Println(bad, "not as expected")
+		fmt.Println(bad, "variants had an unexpected result")
 		os.Exit(1)
 	}
 }
@@ -83,7 +83,7 @@ func (m Model[S]) checker() func(S) string {
 		if bad := m.Invariant(now); bad != "" {
 			return bad
 		}
-		for range 100 { // rounds; each goes through all that can help
+		for range 100 { // each round tries every action that makes progress
 			before := *now
 			for i := range helpful {
 				if m.Healed(now) {
@@ -98,6 +98,6 @@ func (m Model[S]) checker() func(S) string {
 				break
 			}
 		}
-		return "progress: nothing fails any more, and " + m.Else
+		return "liveness: faults have stopped, but " + m.Else
 	}
 }
