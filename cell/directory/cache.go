@@ -21,12 +21,12 @@ type CacheConfig struct {
 }
 
 const (
-	ttlMax        = 2 * time.Second
-	entriesNormal = 50_000
-	// rowsOfEntry is how many rows of lists are kept for each entry.
-	rowsOfEntry = 10
-	// aheadMax lists, and as many rows, wait to be asked for, and are in a watchEvery.
-	aheadMax = 1024
+	maxTTL         = 2 * time.Second
+	defaultEntries = 50_000
+	// listRowsPerEntry is how many rows of lists are kept for each entry.
+	listRowsPerEntry = 10
+	// warmQueueSize lists, and as many rows, wait to be asked for, and are in a watchEvery.
+	warmQueueSize = 1024
 )
 
 // Cache is a Directory whose most asked questions are answered from memory for a
@@ -50,25 +50,25 @@ const (
 type Cache struct {
 	*Directory
 
-	workspaces *answers[topology.WorkspaceID, Workspace]
-	users      *answers[userKey, User]
-	channels   *answers[channelKey, Channel]
-	members    *answers[memberKey, member]
+	workspaces *ttlCache[topology.WorkspaceID, Workspace]
+	users      *ttlCache[userKey, User]
+	channels   *ttlCache[channelKey, Channel]
+	members    *ttlCache[memberKey, member]
 	// These are always asked for; they are kept for an outage.
-	lists  *answers[userKey, []Membership]
-	urevs  *answers[userKey, topology.URev]
-	names  *answers[nameKey, named]
-	counts *answers[channelKey, int]
+	lists  *ttlCache[userKey, []Membership]
+	urevs  *ttlCache[userKey, topology.URev]
+	names  *ttlCache[nameKey, nameMatch]
+	counts *ttlCache[channelKey, int]
 	// What is to be known when the engine goes away, and was not asked for: lists that
 	// were known until somebody changed them, and rows of channels that are in lists.
-	relist chan userKey
-	unseen chan channelKey
+	warmLists    chan userKey
+	warmChannels chan channelKey
 
-	foreseen  foreseen
-	standings standings
-	looks     looks[Workspace]
-	writes    looks[uint64]
-	settling  settling
+	prefetched      prefetchCache
+	statusListeners statusListeners
+	workspaceReads  coalescer[Workspace]
+	writeCountReads coalescer[uint64]
+	moveWaiters     moveWaiters
 }
 
 type (
@@ -99,59 +99,59 @@ func always[V any](V) bool { return true }
 
 // NewCache puts a cache before a directory.
 func NewCache(d *Directory, cfg CacheConfig) *Cache {
-	if cfg.TTL <= 0 || cfg.TTL > ttlMax {
-		cfg.TTL = ttlMax
+	if cfg.TTL <= 0 || cfg.TTL > maxTTL {
+		cfg.TTL = maxTTL
 	}
 	if cfg.EntriesMax <= 0 {
-		cfg.EntriesMax = entriesNormal
+		cfg.EntriesMax = defaultEntries
 	}
 	rows := cfg
-	rows.EntriesMax *= rowsOfEntry
+	rows.EntriesMax *= listRowsPerEntry
 	c := &Cache{
 		Directory:  d,
-		workspaces: newAnswers[topology.WorkspaceID](cfg, d, Workspace.Open),
-		users:      newAnswers[userKey](cfg, d, always[User]),
-		channels:   newAnswers[channelKey](cfg, d, func(c Channel) bool { return !c.Importing && !c.Deleting }),
-		members:    newAnswers[memberKey](cfg, d, func(member) bool { return false }), // see known
-		lists:      newAnswers[userKey](rows, d, always[[]Membership]),
-		urevs:      newAnswers[userKey](cfg, d, always[topology.URev]),
-		names:      newAnswers[nameKey](cfg, d, always[named]),
-		counts:     newAnswers[channelKey](cfg, d, always[int]),
+		workspaces: newTTLCache[topology.WorkspaceID](cfg, d, Workspace.Open),
+		users:      newTTLCache[userKey](cfg, d, always[User]),
+		channels:   newTTLCache[channelKey](cfg, d, func(c Channel) bool { return !c.Importing && !c.Deleting }),
+		members:    newTTLCache[memberKey](cfg, d, func(member) bool { return false }), // see known
+		lists:      newTTLCache[userKey](rows, d, always[[]Membership]),
+		urevs:      newTTLCache[userKey](cfg, d, always[topology.URev]),
+		names:      newTTLCache[nameKey](cfg, d, always[nameMatch]),
+		counts:     newTTLCache[channelKey](cfg, d, always[int]),
 	}
-	c.workspaces.followed = func(Workspace) bool { return d.watch.heardWithin(cfg.TTL) }
+	c.workspaces.tracked = func(Workspace) bool { return d.watcher.syncedWithin(cfg.TTL) }
 	// A channel's row is written once it is shown: there are no changes of it but its deletion.
-	c.users.followed = func(User) bool { return d.watch.heardWithin(cfg.TTL) }
-	c.channels.followed = func(ch Channel) bool { return !ch.Importing && !ch.Deleting && d.watch.heardWithin(cfg.TTL) }
-	c.members.followed = func(m member) bool { // where somebody joined is not told again when it is known
-		return m.JoinedSeq != pending && d.watch.heardWithin(cfg.TTL)
+	c.users.tracked = func(User) bool { return d.watcher.syncedWithin(cfg.TTL) }
+	c.channels.tracked = func(ch Channel) bool { return !ch.Importing && !ch.Deleting && d.watcher.syncedWithin(cfg.TTL) }
+	c.members.tracked = func(m member) bool { // where somebody joined is not told again when it is known
+		return m.JoinedSeq != pendingSeq && d.watcher.syncedWithin(cfg.TTL)
 	}
 	c.lists.size = func(ms []Membership) int { return 1 + len(ms) }
-	c.relist, c.unseen = make(chan userKey, aheadMax), make(chan channelKey, aheadMax)
-	d.watch.listen(c)
-	d.watch.beside(c.askingAhead)
+	c.warmLists, c.warmChannels = make(chan userKey, warmQueueSize), make(chan channelKey, warmQueueSize)
+	d.watcher.listen(c)
+	d.watcher.spawn(c.warmLoop)
 	return c
 }
 
-// askingAhead asks what an outage would leave unknown: somebody joins a channel and asks
+// warmLoop asks what an outage would leave unknown: somebody joins a channel and asks
 // for nothing since; somebody connects and then is the first here to open a channel.
-func (c *Cache) askingAhead(ctx context.Context) {
-	tick := time.NewTicker(watchEvery)
+func (c *Cache) warmLoop(ctx context.Context) {
+	tick := time.NewTicker(watchInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			c.askAhead(ctx)
+			c.warm(ctx)
 		}
 	}
 }
 
-// askAhead asks for what has come so far; what comes meanwhile has the next turn. It
+// warm asks for what has come so far; what comes meanwhile has the next turn. It
 // gives up when the engine is away.
-func (c *Cache) askAhead(ctx context.Context) {
-	for range len(c.relist) {
-		k := <-c.relist
+func (c *Cache) warm(ctx context.Context) {
+	for range len(c.warmLists) {
+		k := <-c.warmLists
 		if c.lists.has(k) {
 			continue
 		}
@@ -159,8 +159,8 @@ func (c *Cache) askAhead(ctx context.Context) {
 			return
 		}
 	}
-	for range len(c.unseen) {
-		k := <-c.unseen
+	for range len(c.warmChannels) {
+		k := <-c.warmChannels
 		if c.channels.has(k) {
 			continue
 		}
@@ -170,8 +170,8 @@ func (c *Cache) askAhead(ctx context.Context) {
 	}
 }
 
-// soon has something asked ahead, or, if much is, not before it is needed.
-func soon[K any](queue chan K, k K) {
+// tryEnqueue has something asked ahead, or, if much is, not before it is needed.
+func tryEnqueue[K any](queue chan K, k K) {
 	select {
 	case queue <- k:
 	default:
@@ -187,41 +187,41 @@ func (c *Cache) Workspace(ctx context.Context, ws topology.WorkspaceID) (Workspa
 	return c.workspaces.get(ws, func() (Workspace, error) { return c.Directory.Workspace(ctx, ws) })
 }
 
-// changing is for a write of a workspace's row. Without a watch the memory is what tells this
+// beginWorkspaceWrite is for a write of a workspace's row. Without a watch the memory is what tells this
 // process of it, and another cell that has seen a fence goes by it at once. An engine's row is asked
 // for in time: see Serving.
-func (c *Cache) changing(ws topology.WorkspaceID) (done func()) {
-	if c.watch != nil {
+func (c *Cache) beginWorkspaceWrite(ws topology.WorkspaceID) (done func()) {
+	if c.watcher != nil {
 		return func() {}
 	}
-	return c.workspaces.change(ws)
+	return c.workspaces.beginWrite(ws)
 }
 
 // PutWorkspace stores a workspace's row.
 func (c *Cache) PutWorkspace(ctx context.Context, w Workspace) error {
-	defer c.changing(w.ID)()
+	defer c.beginWorkspaceWrite(w.ID)()
 	err := c.Directory.PutWorkspace(ctx, w)
-	if mayBeDone(err) {
-		c.workspaces.drop(w.ID)
+	if mayHaveApplied(err) {
+		c.workspaces.invalidate(w.ID)
 	}
 	return err
 }
 
 // Move carries out a step of a workspace's move.
 func (c *Cache) Move(ctx context.Context, o Order) (Workspace, error) {
-	defer c.changing(o.Workspace)()
+	defer c.beginWorkspaceWrite(o.Workspace)()
 	w, err := c.Directory.Move(ctx, o)
-	if mayBeDone(err) {
-		c.workspaces.drop(o.Workspace)
-		c.settling.changed(o.Workspace)
+	if mayHaveApplied(err) {
+		c.workspaces.invalidate(o.Workspace)
+		c.moveWaiters.changed(o.Workspace)
 	}
 	return w, err
 }
 
-// mayBeDone reports whether a write may have changed something: the failed ones
+// mayHaveApplied reports whether a write may have changed something: the failed ones
 // too, but not those that were refused since the engine is away. Who tries in vain
 // to join must not be forgotten as a member.
-func mayBeDone(err error) bool { return !isUnreachable(err) || problem.Is(err, problem.Unknown) }
+func mayHaveApplied(err error) bool { return !isUnreachable(err) || problem.Is(err, problem.Unknown) }
 
 // User is one person.
 func (c *Cache) User(ctx context.Context, p topology.Place, u topology.UserID) (User, error) {
@@ -236,8 +236,8 @@ func (c *Cache) Channel(ctx context.Context, p topology.Place, ch topology.Chann
 // FinishImport shows an imported channel.
 func (c *Cache) FinishImport(ctx context.Context, p topology.Place, ch topology.ChannelID) error {
 	err := c.Directory.FinishImport(ctx, p, ch)
-	if mayBeDone(err) {
-		c.channels.drop(channelKey{p, ch})
+	if mayHaveApplied(err) {
+		c.channels.invalidate(channelKey{p, ch})
 	}
 	return err
 }
@@ -245,14 +245,14 @@ func (c *Cache) FinishImport(ctx context.Context, p topology.Place, ch topology.
 // Member is a user's membership.
 func (c *Cache) Member(ctx context.Context, p topology.Place, ch topology.ChannelID, u topology.UserID) (Membership, bool, error) {
 	k := memberKey{p, ch, u}
-	return c.known(k, 0)(c.members.get(k, c.askMember(ctx, k)))
+	return c.memberFallback(k, 0)(c.members.get(k, c.memberLoader(ctx, k)))
 }
 
-func (c *Cache) askMember(ctx context.Context, k memberKey) func() (member, error) {
+func (c *Cache) memberLoader(ctx context.Context, k memberKey) func() (member, error) {
 	return func() (member, error) {
-		if known, ok := c.arriving(ctx, userKey{k.Place, k.user}); ok {
-			if i := slices.IndexFunc(known.lists, func(m Membership) bool { return m.Channel == k.channel }); i >= 0 {
-				return member{known.lists[i], true}, nil
+		if known, ok := c.prefetchedUser(ctx, userKey{k.Place, k.user}); ok {
+			if i := slices.IndexFunc(known.memberships, func(m Membership) bool { return m.Channel == k.channel }); i >= 0 {
+				return member{known.memberships[i], true}, nil
 			}
 		}
 		m, ok, err := c.Directory.Member(ctx, k.Place, k.channel, k.user)
@@ -260,16 +260,16 @@ func (c *Cache) askMember(ctx context.Context, k memberKey) func() (member, erro
 	}
 }
 
-// known answers while the engine is away by what was heard last of a membership:
+// memberFallback answers while the engine is away by what was heard last of a membership:
 // itself, or the user's list.
-func (c *Cache) known(k memberKey, keptFor time.Duration) func(m member, err error) (Membership, bool, error) {
+func (c *Cache) memberFallback(k memberKey, callerTTL time.Duration) func(m member, err error) (Membership, bool, error) {
 	return func(m member, err error) (Membership, bool, error) {
-		if err == nil || !isUnreachable(err) || !c.watch.mayServe(keptFor) {
+		if err == nil || !isUnreachable(err) || !c.watcher.mayServeStale(callerTTL) {
 			return m.Membership, m.ok, err
 		}
-		last, _ := c.members.look(k)
-		list, listed := c.lists.look(userKey{k.Place, k.user})
-		if listed && !list.until.Before(last.until) {
+		last, _ := c.members.lookup(k)
+		list, listed := c.lists.lookup(userKey{k.Place, k.user})
+		if listed && !list.expires.Before(last.expires) {
 			i := slices.IndexFunc(list.value, func(m Membership) bool { return m.Channel == k.channel })
 			if last.value.ok = i >= 0; i >= 0 {
 				last.value.Membership = list.value[i]
@@ -284,28 +284,28 @@ func (c *Cache) known(k memberKey, keptFor time.Duration) func(m member, err err
 
 // MemberCount is how many members a channel has.
 func (c *Cache) MemberCount(ctx context.Context, p topology.Place, ch topology.ChannelID) (int, error) {
-	return c.counts.fresh(channelKey{p, ch}, 0, func() (int, error) { return c.Directory.MemberCount(ctx, p, ch) })
+	return c.counts.refresh(channelKey{p, ch}, 0, func() (int, error) { return c.Directory.MemberCount(ctx, p, ch) })
 }
 
 // ChannelsOf are all of a user's memberships, by channel. The caller does not
 // change them.
 func (c *Cache) ChannelsOf(ctx context.Context, p topology.Place, u topology.UserID) ([]Membership, error) {
 	k := userKey{p, u}
-	ms, err := c.lists.fresh(k, 0, func() ([]Membership, error) {
-		if known, ok := c.arriving(ctx, k); ok {
-			return known.lists, nil
+	ms, err := c.lists.refresh(k, 0, func() ([]Membership, error) {
+		if known, ok := c.prefetchedUser(ctx, k); ok {
+			return known.memberships, nil
 		}
 		return c.Directory.ChannelsOf(ctx, p, u)
 	})
-	if err != nil || c.watch == nil {
+	if err != nil || c.watcher == nil {
 		return ms, err
 	}
 	if !c.lists.has(k) { // something changed meanwhile
-		soon(c.relist, k)
+		tryEnqueue(c.warmLists, k)
 	}
 	for _, m := range ms {
 		if ch := (channelKey{p, m.Channel}); !c.channels.has(ch) {
-			soon(c.unseen, ch)
+			tryEnqueue(c.warmChannels, ch)
 		}
 	}
 	return ms, nil
@@ -314,7 +314,7 @@ func (c *Cache) ChannelsOf(ctx context.Context, p topology.Place, u topology.Use
 // LatelyChannelsOf is ChannelsOf for who can do with an answer up to a TTL old.
 func (c *Cache) LatelyChannelsOf(ctx context.Context, p topology.Place, u topology.UserID) ([]Membership, error) {
 	k := userKey{p, u}
-	if got, ok := c.lists.look(k); ok && c.lists.now().Before(got.until) {
+	if got, ok := c.lists.lookup(k); ok && c.lists.now().Before(got.expires) {
 		return got.value, nil
 	}
 	return c.ChannelsOf(ctx, p, u)
@@ -323,17 +323,17 @@ func (c *Cache) LatelyChannelsOf(ctx context.Context, p topology.Place, u topolo
 // URevs are the urevs of users; who is not known is left out. While the engine is
 // away all have to have been asked for before.
 func (c *Cache) URevs(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID]topology.URev, error) {
-	version := c.urevs.begin()
-	out, err := c.askURevs(ctx, p, us)
+	version := c.urevs.currentVersion()
+	out, err := c.loadURevs(ctx, p, us)
 	if err == nil {
 		for u, r := range out {
-			c.urevs.keep(userKey{p, u}, answer[topology.URev]{value: r}, version)
+			c.urevs.store(userKey{p, u}, cacheEntry[topology.URev]{value: r}, version)
 		}
 		return out, nil
 	}
 	known := make(map[topology.UserID]topology.URev, len(us))
 	for _, u := range us {
-		r, ok := c.urevs.without(userKey{p, u}, 0, err)
+		r, ok := c.urevs.stale(userKey{p, u}, 0, err)
 		if !ok {
 			return nil, err
 		}
@@ -342,9 +342,9 @@ func (c *Cache) URevs(ctx context.Context, p topology.Place, us []topology.UserI
 	return known, nil
 }
 
-func (c *Cache) askURevs(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID]topology.URev, error) {
+func (c *Cache) loadURevs(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID]topology.URev, error) {
 	if len(us) == 1 { // who opens a session
-		if known, ok := c.arriving(ctx, userKey{p, us[0]}); ok {
+		if known, ok := c.prefetchedUser(ctx, userKey{p, us[0]}); ok {
 			return map[topology.UserID]topology.URev{us[0]: known.urev}, nil
 		}
 	}
@@ -354,10 +354,10 @@ func (c *Cache) askURevs(ctx context.Context, p topology.Place, us []topology.Us
 // ListOf is a user's list of channels, and a urev that is not above its own.
 func (c *Cache) ListOf(ctx context.Context, p topology.Place, u topology.UserID) (topology.URev, []Membership, error) {
 	k := userKey{p, u}
-	asOf, version := c.now().Add(c.lists.ttl), c.lists.begin()
-	if known, ok := c.arriving(ctx, k); ok {
-		c.lists.keep(k, answer[[]Membership]{known.lists, asOf}, version)
-		return known.urev, known.lists, nil
+	asOf, version := c.now().Add(c.lists.ttl), c.lists.currentVersion()
+	if known, ok := c.prefetchedUser(ctx, k); ok {
+		c.lists.store(k, cacheEntry[[]Membership]{known.memberships, asOf}, version)
+		return known.urev, known.memberships, nil
 	}
 	urevs, err := c.URevs(ctx, p, []topology.UserID{u})
 	if err != nil {
@@ -370,14 +370,14 @@ func (c *Cache) ListOf(ctx context.Context, p topology.Place, u topology.UserID)
 // UserChanges are the changes of a user's list of channels after a urev, rising.
 // Who has had all of them can be told so while the engine is away.
 func (c *Cache) UserChanges(ctx context.Context, p topology.Place, u topology.UserID, after topology.URev, limit int) ([]UserChange, error) {
-	if known, ok := c.arriving(ctx, userKey{p, u}); ok && after >= known.urev {
+	if known, ok := c.prefetchedUser(ctx, userKey{p, u}); ok && after >= known.urev {
 		return nil, nil
 	}
 	changes, err := c.Directory.UserChanges(ctx, p, u, after, limit)
 	if err == nil {
 		return changes, nil
 	}
-	if at, ok := c.urevs.without(userKey{p, u}, 0, err); ok && after >= at {
+	if at, ok := c.urevs.stale(userKey{p, u}, 0, err); ok && after >= at {
 		return nil, nil
 	}
 	return nil, err
@@ -386,22 +386,22 @@ func (c *Cache) UserChanges(ctx context.Context, p topology.Place, u topology.Us
 // PutPeople finds people, or adds them.
 func (c *Cache) PutPeople(ctx context.Context, p topology.Place, people []Person, dryRun bool) ([]Placed, error) {
 	placed, err := c.Directory.PutPeople(ctx, p, people, dryRun)
-	c.dropNames(err)
+	c.invalidateNames(err)
 	return placed, err
 }
 
 // PutUsers finds people by their names, or adds them.
 func (c *Cache) PutUsers(ctx context.Context, p topology.Place, us []User) ([]User, error) {
 	out, err := c.Directory.PutUsers(ctx, p, us)
-	c.dropNames(err)
+	c.invalidateNames(err)
 	return out, err
 }
 
-// dropNames is for the time after people were added: another spelling of a name may mean
+// invalidateNames is for the time after people were added: another spelling of a name may mean
 // one of them.
-func (c *Cache) dropNames(err error) {
-	if mayBeDone(err) {
-		c.names.dropAll()
+func (c *Cache) invalidateNames(err error) {
+	if mayHaveApplied(err) {
+		c.names.invalidateAll()
 	}
 }
 
@@ -412,9 +412,9 @@ func (c *Cache) dropNames(err error) {
 func (c *Cache) UsersByName(ctx context.Context, p topology.Place, names []string) (map[string]topology.UserID, error) {
 	found := make(map[string]topology.UserID, len(names))
 	var unknown []string
-	began, version, serves := c.now(), c.names.begin(), c.watch.mayServe(0)
+	began, version, serves := c.now(), c.names.currentVersion(), c.watcher.mayServeStale(0)
 	for _, name := range names {
-		if known, ok := c.names.look(nameKey{p, name}); ok && serves && (known.value.exact || began.Before(known.until)) {
+		if known, ok := c.names.lookup(nameKey{p, name}); ok && serves && (known.value.exact || began.Before(known.expires)) {
 			found[name] = known.value.id
 		} else {
 			unknown = append(unknown, name)
@@ -423,17 +423,17 @@ func (c *Cache) UsersByName(ctx context.Context, p topology.Place, names []strin
 	if len(unknown) == 0 {
 		return found, nil
 	}
-	asked, err := c.named(ctx, p, unknown)
-	if err != nil && (!isUnreachable(err) || !c.watch.mayServe(0)) {
+	loaded, err := c.resolveNames(ctx, p, unknown)
+	if err != nil && (!isUnreachable(err) || !c.watcher.mayServeStale(0)) {
 		return nil, err
 	}
-	for name, n := range asked {
-		c.names.keep(nameKey{p, name}, answer[named]{n, began.Add(c.names.ttl)}, version)
+	for name, n := range loaded {
+		c.names.store(nameKey{p, name}, cacheEntry[nameMatch]{n, began.Add(c.names.ttl)}, version)
 		found[name] = n.id
 	}
 	if err != nil {
 		for _, name := range unknown {
-			if known, ok := c.names.look(nameKey{p, name}); ok {
+			if known, ok := c.names.lookup(nameKey{p, name}); ok {
 				found[name] = known.value.id
 			}
 		}
@@ -444,92 +444,92 @@ func (c *Cache) UsersByName(ctx context.Context, p topology.Place, names []strin
 // CreateChannel makes a channel.
 func (c *Cache) CreateChannel(ctx context.Context, p topology.Place, ch Channel, members []topology.UserID) (Channel, Entry, error) {
 	row, e, err := c.Directory.CreateChannel(ctx, p, ch, members)
-	c.dropMembers(p, ch.ID, members, err)
+	c.invalidateMembers(p, ch.ID, members, err)
 	return row, e, err
 }
 
 // AddMembers makes users members.
 func (c *Cache) AddMembers(ctx context.Context, p topology.Place, ch topology.ChannelID, us []topology.UserID, by topology.UserID, now time.Time) (Entry, error) {
 	e, err := c.Directory.AddMembers(ctx, p, ch, us, by, now)
-	c.dropMembers(p, ch, us, err)
+	c.invalidateMembers(p, ch, us, err)
 	return e, err
 }
 
 // RemoveMember takes a user out.
 func (c *Cache) RemoveMember(ctx context.Context, p topology.Place, ch topology.ChannelID, u, by topology.UserID, now time.Time) (Entry, error) {
 	e, err := c.Directory.RemoveMember(ctx, p, ch, u, by, now)
-	c.dropMembers(p, ch, []topology.UserID{u}, err)
+	c.invalidateMembers(p, ch, []topology.UserID{u}, err)
 	return e, err
 }
 
 // OutboxDone takes an entry out of the outbox.
 func (c *Cache) OutboxDone(ctx context.Context, e Entry, rev topology.Rev, seq topology.Seq) error {
 	err := c.Directory.OutboxDone(ctx, e, rev, seq)
-	if e.Kind == change.Deleted && mayBeDone(err) {
-		c.dropChannel(channelKey{e.Place, e.Channel})
+	if e.Kind == change.Deleted && mayHaveApplied(err) {
+		c.invalidateChannel(channelKey{e.Place, e.Channel})
 	}
-	c.dropMembers(e.Place, e.Channel, e.Subjects, err) // where they joined
+	c.invalidateMembers(e.Place, e.Channel, e.Subjects, err) // where they joined
 	return err
 }
 
 // DropMembers takes people out of a channel that is gone.
 func (c *Cache) DropMembers(ctx context.Context, ch topology.ChannelRef, limit int) ([]topology.UserID, error) {
 	us, err := c.Directory.DropMembers(ctx, ch, limit)
-	c.dropMembers(ch.Place, ch.Channel, us, err)
+	c.invalidateMembers(ch.Place, ch.Channel, us, err)
 	return us, err
 }
 
-func (c *Cache) dropChannel(k channelKey) {
-	c.channels.drop(k)
-	c.counts.drop(k)
+func (c *Cache) invalidateChannel(k channelKey) {
+	c.channels.invalidate(k)
+	c.counts.invalidate(k)
 }
 
-// dropMembers follows every write.
-func (c *Cache) dropMembers(p topology.Place, ch topology.ChannelID, us []topology.UserID, err error) {
-	if !mayBeDone(err) {
+// invalidateMembers follows every write.
+func (c *Cache) invalidateMembers(p topology.Place, ch topology.ChannelID, us []topology.UserID, err error) {
+	if !mayHaveApplied(err) {
 		return
 	}
 	for _, u := range us {
-		c.dropMember(memberKey{p, ch, u})
+		c.invalidateMember(memberKey{p, ch, u})
 	}
 }
 
-func (c *Cache) dropMember(k memberKey) {
-	c.members.drop(k)
-	c.foreseen.changed(userKey{k.Place, k.user})
-	if u := (userKey{k.Place, k.user}); c.lists.drop(u) {
-		soon(c.relist, u)
+func (c *Cache) invalidateMember(k memberKey) {
+	c.members.invalidate(k)
+	c.prefetched.invalidate(userKey{k.Place, k.user})
+	if u := (userKey{k.Place, k.user}); c.lists.invalidate(u) {
+		tryEnqueue(c.warmLists, u)
 	}
-	c.urevs.drop(userKey{k.Place, k.user})
-	c.counts.drop(channelKey{k.Place, k.channel})
+	c.urevs.invalidate(userKey{k.Place, k.user})
+	c.counts.invalidate(channelKey{k.Place, k.channel})
 }
 
 // changed drops what this or another process changed (S4).
 func (c *Cache) changed(what changes) {
 	for _, ws := range what.workspaces {
-		c.workspaces.drop(ws)
+		c.workspaces.invalidate(ws)
 	}
 	for _, k := range what.members {
-		c.dropMember(k)
+		c.invalidateMember(k)
 	}
 	for _, k := range what.deleted {
-		c.dropChannel(k)
+		c.invalidateChannel(k)
 	}
-	for _, k := range what.people {
-		c.tellStanding(k)
+	for _, k := range what.users {
+		c.notifyStatusChange(k)
 	}
 }
 
 // changedAny drops all that can change.
 func (c *Cache) changedAny() {
-	c.workspaces.dropAll()
-	c.users.dropAll()
-	c.tellStanding(userKey{})
-	c.channels.dropAll()
-	c.members.dropAll()
-	c.lists.dropAll()
-	c.urevs.dropAll()
-	c.counts.dropAll()
+	c.workspaces.invalidateAll()
+	c.users.invalidateAll()
+	c.notifyStatusChange(userKey{})
+	c.channels.invalidateAll()
+	c.members.invalidateAll()
+	c.lists.invalidateAll()
+	c.urevs.invalidateAll()
+	c.counts.invalidateAll()
 }
 
 // Fresh is a Cache that asks the engine each time, and has an old answer only while
@@ -537,22 +537,22 @@ func (c *Cache) changedAny() {
 type Fresh struct {
 	*Cache
 
-	keptFor time.Duration // how long whoever asks goes by the answer
+	callerTTL time.Duration // how long whoever asks goes by the answer
 }
 
 // Workspace is the workspace's row. Hundreds of sessions may ask for it at once.
 func (f *Fresh) Workspace(ctx context.Context, ws topology.WorkspaceID) (Workspace, error) {
-	if f.watch == nil { // all changes come through this cache
+	if f.watcher == nil { // all changes come through this cache
 		return f.Cache.Workspace(ctx, ws)
 	}
-	return f.workspaces.fresh(ws, f.keptFor, func() (Workspace, error) { return f.looks.ask(ctx, ws, f.Directory.Workspace) })
+	return f.workspaces.refresh(ws, f.callerTTL, func() (Workspace, error) { return f.workspaceReads.do(ctx, ws, f.Directory.Workspace) })
 }
 
 // User is one person.
 func (f *Fresh) User(ctx context.Context, p topology.Place, u topology.UserID) (User, error) {
 	k := userKey{p, u}
-	return f.users.fresh(k, f.keptFor, func() (User, error) {
-		if known, ok := f.arriving(ctx, k); ok {
+	return f.users.refresh(k, f.callerTTL, func() (User, error) {
+		if known, ok := f.prefetchedUser(ctx, k); ok {
 			return known.user, nil
 		}
 		return f.Directory.User(ctx, p, u)
@@ -561,8 +561,8 @@ func (f *Fresh) User(ctx context.Context, p topology.Place, u topology.UserID) (
 
 // Channel is a channel's row.
 func (f *Fresh) Channel(ctx context.Context, p topology.Place, ch topology.ChannelID) (Channel, error) {
-	return f.channels.fresh(channelKey{p, ch}, f.keptFor, func() (Channel, error) {
-		if known, ok := f.arrivingIn(ctx, p, ch); ok {
+	return f.channels.refresh(channelKey{p, ch}, f.callerTTL, func() (Channel, error) {
+		if known, ok := f.prefetchedChannel(ctx, p, ch); ok {
 			return known, nil
 		}
 		return f.Directory.Channel(ctx, p, ch)
@@ -572,13 +572,13 @@ func (f *Fresh) Channel(ctx context.Context, p topology.Place, ch topology.Chann
 // Member is a user's membership.
 func (f *Fresh) Member(ctx context.Context, p topology.Place, ch topology.ChannelID, u topology.UserID) (Membership, bool, error) {
 	k := memberKey{p, ch, u}
-	return f.known(k, f.keptFor)(f.members.fresh(k, f.keptFor, f.askMember(ctx, k)))
+	return f.memberFallback(k, f.callerTTL)(f.members.refresh(k, f.callerTTL, f.memberLoader(ctx, k)))
 }
 
-// keepList sees to it that the user's list of channels is known. It is for an outage:
+// ensureListCached sees to it that the user's list of channels is known. It is for an outage:
 // without one a failure tells nothing.
-func (f *Fresh) keepList(ctx context.Context, p topology.Place, u topology.UserID) {
-	if _, known := f.lists.look(userKey{p, u}); f.watch == nil || known {
+func (f *Fresh) ensureListCached(ctx context.Context, p topology.Place, u topology.UserID) {
+	if _, known := f.lists.lookup(userKey{p, u}); f.watcher == nil || known {
 		return
 	}
 	_, _ = f.ChannelsOf(ctx, p, u)

@@ -25,16 +25,16 @@ const numberBits = 40
 // CreateChannel makes a channel with its first members and gives it its number. A
 // name that is taken is a Conflict.
 func (d *Directory) CreateChannel(ctx context.Context, p topology.Place, ch Channel, members []topology.UserID) (Channel, Entry, error) {
-	err := errors.Join(key("id", string(ch.ID)), key("name", ch.Name), text("topic", ch.Topic), text("import_digest", ch.ImportDigest), text("origin", ch.Origin), key("created_by", string(ch.CreatedBy)))
+	err := errors.Join(validateKey("id", string(ch.ID)), validateKey("name", ch.Name), validateText("topic", ch.Topic), validateText("import_digest", ch.ImportDigest), validateText("origin", ch.Origin), validateKey("created_by", string(ch.CreatedBy)))
 	if err != nil {
 		return Channel{}, Entry{}, err
 	}
 	e := Entry{Place: p, Channel: ch.ID, Kind: change.Created, Author: ch.CreatedBy, Subjects: unique(members), At: d.now()}
 	err = d.tx(ctx, func(tx *txn) error {
-		if err := mayWrite(ctx, tx, p); err != nil {
+		if err := lockForWrite(ctx, tx, p); err != nil {
 			return err
 		}
-		if err := known(ctx, tx, p, e.Subjects); err != nil {
+		if err := checkUsersExist(ctx, tx, p, e.Subjects); err != nil {
 			return err
 		}
 		var taken int
@@ -50,14 +50,14 @@ func (d *Directory) CreateChannel(ctx context.Context, p topology.Place, ch Chan
 			return err
 		}
 		_, err = tx.ExecContext(ctx, `INSERT INTO channels (workspace, generation, `+channelColumns+`) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)`,
-			p.Workspace, p.Generation, ch.ID, ch.Number, ch.Name, ch.Topic, flag(ch.Private), flag(ch.Importing), ch.ImportDigest, ch.Origin, ch.CreatedBy, ch.CreatedTS)
+			p.Workspace, p.Generation, ch.ID, ch.Number, ch.Name, ch.Topic, boolToInt(ch.Private), boolToInt(ch.Importing), ch.ImportDigest, ch.Origin, ch.CreatedBy, ch.CreatedTS)
 		if err != nil {
 			return err
 		}
-		if err := record(ctx, tx, &e, Gained); err != nil {
+		if err := appendOutbox(ctx, tx, &e, Gained); err != nil {
 			return err
 		}
-		return addRows(ctx, tx, e)
+		return insertMembers(ctx, tx, e)
 	})
 	if err != nil {
 		return Channel{}, Entry{}, err
@@ -86,20 +86,20 @@ func freeNumber(ctx context.Context, tx *txn, p topology.Place) (uint64, error) 
 
 // Channel is one channel's row, also while it is being imported.
 func (d *Directory) Channel(ctx context.Context, p topology.Place, ch topology.ChannelID) (Channel, error) {
-	return one(ctx, d, scanDeleting, "no such channel",
+	return queryOne(ctx, d, scanDeleting, "no such channel",
 		`SELECT `+channelColumns+`, `+isDeleting+` FROM channels c WHERE workspace = $1 AND generation = $2 AND id = $3`, p.Workspace, p.Generation, ch)
 }
 
-// channelsCalled are the rows of some channels; what is not there is left out.
-func (d *Directory) channelsCalled(ctx context.Context, p topology.Place, ids []topology.ChannelID) ([]Channel, error) {
+// channelsByID are the rows of some channels; what is not there is left out.
+func (d *Directory) channelsByID(ctx context.Context, p topology.Place, ids []topology.ChannelID) ([]Channel, error) {
 	args := []any{p.Workspace, p.Generation}
-	return many(ctx, d, scanDeleting,
+	return queryAll(ctx, d, scanDeleting,
 		`SELECT `+channelColumns+`, `+isDeleting+` FROM channels c WHERE workspace = $1 AND generation = $2 AND id IN (`+placeholders(&args, ids)+`)`, args...)
 }
 
 // ChannelByName finds a channel by its name.
 func (d *Directory) ChannelByName(ctx context.Context, p topology.Place, name string) (Channel, error) {
-	return one(ctx, d, scanChannel, "no such channel",
+	return queryOne(ctx, d, scanChannel, "no such channel",
 		`SELECT `+channelColumns+` FROM channels WHERE workspace = $1 AND generation = $2 AND name = $3`, p.Workspace, p.Generation, name)
 }
 
@@ -116,37 +116,37 @@ func (d *Directory) ListChannels(ctx context.Context, p topology.Place, u topolo
 	return d.FindChannels(ctx, p, u, ChannelFilter{All: admin}, after, limit)
 }
 
-// likeName hides what LIKE takes for more than itself.
-var likeName = strings.NewReplacer(`!`, `!!`, `%`, `!%`, `_`, `!_`) //nolint:gochecknoglobals // a constant table
+// likeEscaper hides what LIKE takes for more than itself.
+var likeEscaper = strings.NewReplacer(`!`, `!!`, `%`, `!%`, `_`, `!_`) //nolint:gochecknoglobals // a constant table
 
 // FindChannels is ListChannels for some of them.
 func (d *Directory) FindChannels(ctx context.Context, p topology.Place, u topology.UserID, f ChannelFilter, after string, limit int) ([]Channel, error) {
 	const own = `EXISTS (SELECT 1 FROM members m
 		      WHERE m.workspace = c.workspace AND m.generation = c.generation AND m.channel = c.id AND m.member = $5)`
-	args := []any{p.Workspace, p.Generation, after, flag(f.All), u, page(limit)}
+	args := []any{p.Workspace, p.Generation, after, boolToInt(f.All), u, clampLimit(limit)}
 	which := ` AND (private = 0 OR $4 = 1 OR ` + own + `)`
 	if f.Mine {
 		which += ` AND ` + own
 	}
 	if f.Name != "" {
 		which += ` AND name LIKE $7 ESCAPE '!'`
-		args = append(args, "%"+likeName.Replace(strings.ToLower(f.Name))+"%")
+		args = append(args, "%"+likeEscaper.Replace(strings.ToLower(f.Name))+"%")
 	}
-	return many(ctx, d, scanChannel,
+	return queryAll(ctx, d, scanChannel,
 		`SELECT `+channelColumns+` FROM channels c WHERE workspace = $1 AND generation = $2 AND name > $3 AND importing = 0`+which+` ORDER BY name LIMIT $6`, args...)
 }
 
 // Imports pages, by name, the channels that imports made or are filling.
 func (d *Directory) Imports(ctx context.Context, p topology.Place, after string, limit int) ([]Channel, error) {
-	return many(ctx, d, scanChannel,
+	return queryAll(ctx, d, scanChannel,
 		`SELECT `+channelColumns+` FROM channels WHERE workspace = $1 AND generation = $2 AND name > $3 AND import_digest <> '' ORDER BY name LIMIT $4`,
-		p.Workspace, p.Generation, after, page(limit))
+		p.Workspace, p.Generation, after, clampLimit(limit))
 }
 
 // FinishImport shows an imported channel; one that is shown stays so.
 func (d *Directory) FinishImport(ctx context.Context, p topology.Place, ch topology.ChannelID) error {
 	return d.tx(ctx, func(tx *txn) error {
-		if err := mayWrite(ctx, tx, p); err != nil {
+		if err := lockForWrite(ctx, tx, p); err != nil {
 			return err
 		}
 		if !storable(string(ch)) {

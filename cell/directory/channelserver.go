@@ -17,8 +17,8 @@ type Rows interface {
 	UsersByName(ctx context.Context, p topology.Place, names []string) (map[string]topology.UserID, error)
 }
 
-// forChannels answers what channel servers ask.
-type forChannels struct{ Rows }
+// channelAdapter answers what channel servers ask.
+type channelAdapter struct{ Rows }
 
 // ForChannels is the directory as channel servers see it: asked each time, save for
 // whether a workspace is open, since they keep answers themselves for as long as is
@@ -27,14 +27,14 @@ type forChannels struct{ Rows }
 //nolint:ireturn // it is the consumer's interface
 func ForChannels(r Rows) channel.Directory {
 	if f, ok := r.(*Fresh); ok {
-		r = &Fresh{Cache: f.Cache, keptFor: channel.KnownMax}
+		r = &Fresh{Cache: f.Cache, callerTTL: channel.KnownMax}
 	}
-	return forChannels{r}
+	return channelAdapter{r}
 }
 
 // Open reports whether the workspace is open at the place's generation. Unless it has to
 // be fresh, a yes may be as old as a Cache's answers; a no is always the engine's.
-func (f forChannels) Open(ctx context.Context, p topology.Place, fresh bool) (bool, error) {
+func (f channelAdapter) Open(ctx context.Context, p topology.Place, fresh bool) (bool, error) {
 	if known, ok := f.Rows.(*Fresh); ok && !fresh {
 		if open, err := openAt(p)(known.Cache.Workspace(ctx, p.Workspace)); open || err != nil {
 			return open, err
@@ -44,12 +44,12 @@ func (f forChannels) Open(ctx context.Context, p topology.Place, fresh bool) (bo
 }
 
 // Copying reports whether the place is being copied to this cell.
-func (f forChannels) Copying(ctx context.Context, p topology.Place) (bool, error) {
-	ask := f.Workspace
+func (f channelAdapter) Copying(ctx context.Context, p topology.Place) (bool, error) {
+	load := f.Workspace
 	if known, ok := f.Rows.(*Fresh); ok {
-		ask = known.Cache.Workspace // each page of a copy asks; one that comes late finds nothing to add
+		load = known.Cache.Workspace // each page of a copy asks; one that comes late finds nothing to add
 	}
-	w, err := ask(ctx, p.Workspace)
+	w, err := load(ctx, p.Workspace)
 	if problem.Is(err, problem.NotFound) {
 		return false, nil
 	}
@@ -80,7 +80,7 @@ func (c *Cache) Known(ctx context.Context, p topology.Place) (bool, error) {
 }
 
 // ChannelInfo is the channel's row.
-func (f forChannels) ChannelInfo(ctx context.Context, ch topology.ChannelRef) (channel.Info, error) {
+func (f channelAdapter) ChannelInfo(ctx context.Context, ch topology.ChannelRef) (channel.Info, error) {
 	c, err := f.Channel(ctx, ch.Place, ch.Channel)
 	return channel.Info{Number: c.Number, Importing: c.Importing, Deleting: c.Deleting, Private: c.Private}, err
 }
@@ -88,17 +88,17 @@ func (f forChannels) ChannelInfo(ctx context.Context, ch topology.ChannelRef) (c
 // IsMember reports whether the user is a member. The first question about a user has
 // the whole list kept: who has posted in one channel may then post in all of theirs
 // while the engine is away, also at a process that serves no sessions.
-func (f forChannels) IsMember(ctx context.Context, ch topology.ChannelRef, u topology.UserID) (bool, error) {
+func (f channelAdapter) IsMember(ctx context.Context, ch topology.ChannelRef, u topology.UserID) (bool, error) {
 	if fresh, ok := f.Rows.(*Fresh); ok {
-		fresh.keepList(ctx, ch.Place, u)
+		fresh.ensureListCached(ctx, ch.Place, u)
 	}
 	_, ok, err := f.Member(ctx, ch.Place, ch.Channel, u)
 	return ok, err
 }
 
 // Members are the channel's members. No cache keeps them.
-func (f forChannels) Members(ctx context.Context, ch topology.ChannelRef, most int) (us []topology.UserID, all bool, err error) {
-	if us, err = f.Rows.Members(ctx, ch.Place, ch.Channel, "", most+1); err != nil || len(us) > most {
+func (f channelAdapter) Members(ctx context.Context, ch topology.ChannelRef, limit int) (us []topology.UserID, all bool, err error) {
+	if us, err = f.Rows.Members(ctx, ch.Place, ch.Channel, "", limit+1); err != nil || len(us) > limit {
 		return nil, false, err
 	}
 	return us, true, nil

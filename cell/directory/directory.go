@@ -213,51 +213,51 @@ type UserChange struct {
 //     A sign-in goes on until SignInLife after its last use, or until it is ended: User tells of that
 //     for EndedFor. No secret can be read from the tables.
 type Directory struct {
-	engine engine
-	write  *sql.DB
-	read   *sql.DB
-	asks   querier // read, or what keeps its questions compiled
-	lists  together[[]Membership]
-	people together[User]
-	watch  *watch // nil if the engine is in this process: it can't be away
-	now    func() time.Time
-	log    *slog.Logger
+	engine      engine
+	write       *sql.DB
+	read        *sql.DB
+	queries     querier // read, or what keeps its questions compiled
+	listBatcher batcher[[]Membership]
+	userBatcher batcher[User]
+	watcher     *watcher // nil if the engine is in this process: it can't be away
+	now         func() time.Time
+	log         *slog.Logger
 }
 
-// ready is the directory once it can be asked.
-func (d *Directory) ready() *Directory {
-	d.lists.ask, d.people.ask = d.listsOf, d.usersOf
+// initBatchers is the directory once it can be asked.
+func (d *Directory) initBatchers() *Directory {
+	d.listBatcher.load, d.userBatcher.load = d.loadMemberships, d.loadUsers
 	return d
 }
 
 // Close waits for what is under way and closes the directory.
 func (d *Directory) Close() error {
-	return errors.Join(d.watch.stop(), d.read.Close(), d.write.Close())
+	return errors.Join(d.watcher.stop(), d.read.Close(), d.write.Close())
 }
 
-// pending stands for the seq of a joining that is not in the log yet.
-const pending = topology.Seq(math.MaxInt64)
+// pendingSeq stands for the seq of a joining that is not in the log yet.
+const pendingSeq = topology.Seq(math.MaxInt64)
 
-// mayWrite is D1. The row stays locked until the transaction ends: nobody closes
+// lockForWrite is D1. The row stays locked until the transaction ends: nobody closes
 // the workspace meanwhile, and its writers go one after the other. On an engine
 // where each statement sees what was committed before it (Postgres's READ
 // COMMITTED) that is all it takes: whatever a writer looks at in its workspace after
 // this is as the last writer left it and stays so. Writers of different workspaces
 // share the counter alone, which each locks after its workspace: no two can wait
 // for each other.
-func mayWrite(ctx context.Context, tx *txn, p topology.Place) error {
+func lockForWrite(ctx context.Context, tx *txn, p topology.Place) error {
 	if failpoint.Mutant(failpoint.WriteClosing) {
-		return mayCarryOut(ctx, tx, p)
+		return lockForOutbox(ctx, tx, p)
 	}
-	return whileIn(ctx, tx, p, StateOpen)
+	return lockInState(ctx, tx, p, StateOpen)
 }
 
-// mayCarryOut is mayWrite for what the outbox has.
-func mayCarryOut(ctx context.Context, tx *txn, p topology.Place) error {
-	return whileIn(ctx, tx, p, StateOpen, StateClosing)
+// lockForOutbox is mayWrite for what the outbox has.
+func lockForOutbox(ctx context.Context, tx *txn, p topology.Place) error {
+	return lockInState(ctx, tx, p, StateOpen, StateClosing)
 }
 
-func whileIn(ctx context.Context, tx *txn, p topology.Place, states ...State) error {
+func lockInState(ctx context.Context, tx *txn, p topology.Place, states ...State) error {
 	var state State
 	var generation topology.Generation
 	err := sql.ErrNoRows
@@ -270,9 +270,9 @@ func whileIn(ctx context.Context, tx *txn, p topology.Place, states ...State) er
 	return err
 }
 
-// next raises the cell's counter of changes. The row stays locked until the
+// nextChangeID raises the cell's counter of changes. The row stays locked until the
 // transaction ends, so that numbers rise in the order of commits.
-func next(ctx context.Context, tx *txn) (n uint64, err error) {
+func nextChangeID(ctx context.Context, tx *txn) (n uint64, err error) {
 	err = tx.QueryRowContext(ctx, `UPDATE counters SET value = value + 1 WHERE name = 'outbox' RETURNING value`).Scan(&n)
 	return n, err
 }

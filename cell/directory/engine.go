@@ -17,15 +17,15 @@ type engine interface {
 	// forUpdate ends a query whose row nobody else may change, nor ask for in this
 	// way, until the transaction ends.
 	forUpdate() string
-	// among has an UPDATE change the rows in which a column has one of many values, given as
+	// inList has an UPDATE change the rows in which a column has one of many values, given as
 	// placeholders: what follows on SET, and what is added to WHERE.
-	among(column, values string) (from, and string)
-	// failed gives an error of the engine its kind.
-	failed(err error) error
-	// undone reports whether a COMMIT that failed has certainly done nothing.
-	undone(err error) bool
-	// again reports whether what failed has done nothing and may go well at once.
-	again(err error) bool
+	inList(column, values string) (from, and string)
+	// classify gives an error of the engine its kind.
+	classify(err error) error
+	// rolledBack reports whether a COMMIT that failed has certainly done nothing.
+	rolledBack(err error) bool
+	// retryable reports whether what failed has done nothing and may go well at once.
+	retryable(err error) bool
 }
 
 // txn is a transaction.
@@ -33,51 +33,51 @@ type txn struct {
 	*sql.Tx
 
 	forUpdate string
-	among     func(column, values string) (from, and string)
+	inList    func(column, values string) (from, and string)
 }
 
 const (
-	// attemptsMax bounds how often a transaction is begun: two that lock each other
+	// maxAttempts bounds how often a transaction is begun: two that lock each other
 	// out are rare, since all lock in one order.
-	attemptsMax = 4
-	// attemptsPause is the first pause between two; each next one is twice as long.
-	attemptsPause = 5 * time.Millisecond
+	maxAttempts = 4
+	// initialBackoff is the first pause between two; each next one is twice as long.
+	initialBackoff = 5 * time.Millisecond
 )
 
 // call runs do within the time that a call may take. What did nothing and may go
 // well now is tried again.
 func (d *Directory) call(ctx context.Context, do func(ctx context.Context) error) error {
-	ctx, leave, err := d.enter(ctx)
+	ctx, finish, err := d.beginCall(ctx)
 	if err != nil {
 		return err
 	}
-	pause := attemptsPause
+	backoff := initialBackoff
 	for attempt := 1; ; attempt++ {
 		err = do(ctx)
-		if err == nil || attempt == attemptsMax || !d.engine.again(err) || sleep.For(ctx, pause) != nil {
-			return leave(err)
+		if err == nil || attempt == maxAttempts || !d.engine.retryable(err) || sleep.For(ctx, backoff) != nil {
+			return finish(err)
 		}
-		pause *= 2
+		backoff *= 2
 	}
 }
 
-// enter begins a call, unless the engine is known to be away; leave ends it and
+// beginCall begins a call, unless the engine is known to be away; leave ends it and
 // gives its error a kind.
-func (d *Directory) enter(ctx context.Context) (_ context.Context, leave func(error) error, _ error) {
-	if d.watch == nil {
-		return ctx, d.engine.failed, nil
+func (d *Directory) beginCall(ctx context.Context) (_ context.Context, finish func(error) error, _ error) {
+	if d.watcher == nil {
+		return ctx, d.engine.classify, nil
 	}
-	ctx, done, err := d.watch.enter(ctx)
+	ctx, done, err := d.watcher.beginCall(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 	return ctx, func(err error) error {
 		defer done()
-		if away := d.watch.why(ctx); away != nil && err != nil && !isOurs(err) {
-			return away
+		if outage := d.watcher.outageCause(ctx); outage != nil && err != nil && !isClassified(err) {
+			return outage
 		}
-		if err = d.engine.failed(err); isUnreachable(err) {
-			d.watch.look()
+		if err = d.engine.classify(err); isUnreachable(err) {
+			d.watcher.pollNow()
 		}
 		return err
 	}, nil
@@ -86,15 +86,15 @@ func (d *Directory) enter(ctx context.Context) (_ context.Context, leave func(er
 // tx runs do in a transaction, maybe more than once: do starts afresh each time. A
 // transaction that failed did nothing, save one of kind Unknown.
 func (d *Directory) tx(ctx context.Context, do func(*txn) error) error {
-	return d.call(ctx, func(ctx context.Context) error { return d.try(ctx, do) })
+	return d.call(ctx, func(ctx context.Context) error { return d.txOnce(ctx, do) })
 }
 
-func (d *Directory) try(ctx context.Context, do func(*txn) error) error {
+func (d *Directory) txOnce(ctx context.Context, do func(*txn) error) error {
 	tx, err := d.write.BeginTx(ctx, nil)
 	if err != nil {
 		return err
 	}
-	err = do(&txn{tx, d.engine.forUpdate(), d.engine.among})
+	err = do(&txn{tx, d.engine.forUpdate(), d.engine.inList})
 	if err == nil {
 		err = ctx.Err() // from here on its end would leave the outcome open
 	}
@@ -102,7 +102,7 @@ func (d *Directory) try(ctx context.Context, do func(*txn) error) error {
 		_ = tx.Rollback() // the failure is what to report
 		return err
 	}
-	if err = tx.Commit(); err != nil && !d.engine.undone(err) {
+	if err = tx.Commit(); err != nil && !d.engine.rolledBack(err) {
 		return &problem.Error{
 			Kind: problem.Unknown, Msg: "the change may have been made, or not; look, or try again", RetryAfter: retryAfter,
 			Cause: errors.Join(errUnreachable, err),
@@ -127,16 +127,16 @@ func unreachable(cause error) error {
 	}
 }
 
-// isOurs reports whether an error has a kind already.
-func isOurs(err error) bool {
+// isClassified reports whether an error has a kind already.
+func isClassified(err error) bool {
 	_, ok := errors.AsType[*problem.Error](err)
 	return ok
 }
 
-// failed gives the errors that all engines have a kind, and leaves ours alone.
-func failed(err error) error {
+// classifyCommon gives the errors that all engines have a kind, and leaves ours alone.
+func classifyCommon(err error) error {
 	switch {
-	case err == nil, isOurs(err):
+	case err == nil, isClassified(err):
 		return err
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return problem.Wrap(err, problem.Unavailable, "the request took too long; try again")
@@ -144,15 +144,15 @@ func failed(err error) error {
 	return problem.Wrap(err, problem.Unavailable, "the directory can't be used now; try again")
 }
 
-// one asks for a row, or says NotFound: also of a key that no row can have.
-func one[T any](ctx context.Context, d *Directory, scan func(scanner) (T, error), none, query string, args ...any) (v T, err error) {
+// queryOne asks for a row, or says NotFound: also of a key that no row can have.
+func queryOne[T any](ctx context.Context, d *Directory, scan func(scanner) (T, error), notFoundMsg, query string, args ...any) (v T, err error) {
 	if unstorable(args) {
-		return v, problem.New(problem.NotFound, "%s", none)
+		return v, problem.New(problem.NotFound, "%s", notFoundMsg)
 	}
 	err = d.call(ctx, func(ctx context.Context) error {
-		rows, err := rowsOf(ctx, d.asks, scan, query, args...)
+		rows, err := queryRows(ctx, d.queries, scan, query, args...)
 		if err == nil && len(rows) == 0 {
-			return problem.New(problem.NotFound, "%s", none)
+			return problem.New(problem.NotFound, "%s", notFoundMsg)
 		}
 		if err == nil {
 			v = rows[0]
@@ -162,14 +162,14 @@ func one[T any](ctx context.Context, d *Directory, scan func(scanner) (T, error)
 	return v, err
 }
 
-// many asks for all rows of a query. Of what a query is given, only the cursor comes
+// queryAll asks for all rows of a query. Of what a query is given, only the cursor comes
 // from outside as it is.
-func many[T any](ctx context.Context, d *Directory, scan func(scanner) (T, error), query string, args ...any) (out []T, err error) {
+func queryAll[T any](ctx context.Context, d *Directory, scan func(scanner) (T, error), query string, args ...any) (out []T, err error) {
 	if unstorable(args) {
 		return nil, problem.Field("after", "is no cursor: it must be the next of the page before")
 	}
 	err = d.call(ctx, func(ctx context.Context) (err error) {
-		out, err = rowsOf(ctx, d.asks, scan, query, args...)
+		out, err = queryRows(ctx, d.queries, scan, query, args...)
 		return err
 	})
 	return out, err
@@ -180,7 +180,7 @@ type querier interface {
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 }
 
-func rowsOf[T any](ctx context.Context, db querier, scan func(scanner) (T, error), query string, args ...any) ([]T, error) {
+func queryRows[T any](ctx context.Context, db querier, scan func(scanner) (T, error), query string, args ...any) ([]T, error) {
 	rows, err := db.QueryContext(ctx, query, args...)
 	if err != nil {
 		return nil, err
@@ -200,6 +200,6 @@ func rowsOf[T any](ctx context.Context, db querier, scan func(scanner) (T, error
 	return out, rows.Err()
 }
 
-// shared is the same id as others have in memory: each person's list of channels is kept,
+// intern is the same id as others have in memory: each person's list of channels is kept,
 // and each channel's list of people.
-func shared[T ~string](id T) T { return T(interned.Make(string(id)).Value()) }
+func intern[T ~string](id T) T { return T(interned.Make(string(id)).Value()) }

@@ -14,7 +14,7 @@ import (
 func TablesAt(ctx context.Context, dialect goose.Dialect, db *sql.DB, version int64) error {
 	var from fs.FS = migrations
 	if dialect == goose.DialectPostgres {
-		from = edited{migrations, byBytes}
+		from = rewriteFS{migrations, collateC}
 	}
 	sub, err := fs.Sub(from, "migrations")
 	if err != nil {
@@ -29,41 +29,43 @@ func TablesAt(ctx context.Context, dialect goose.Dialect, db *sql.DB, version in
 }
 
 // Kept is how many users a cache holds.
-func (c *Cache) Kept() int { return c.users.kept() }
+func (c *Cache) Kept() int { return c.users.count() }
 
 // AskAhead asks what an outage would leave unknown.
-func (c *Cache) AskAhead(ctx context.Context) { c.askAhead(ctx) }
+func (c *Cache) AskAhead(ctx context.Context) { c.warm(ctx) }
 
 // Outage makes a directory on SQLite one whose engine can go away. Nothing looks at
 // the engine but Poll.
 type Outage struct {
-	w *watch
+	w *watcher
 	d *Directory
 }
 
 // Watch begins before the directory's cache is made.
 func (d *Directory) Watch(ctx context.Context, staleMax time.Duration) (Outage, error) {
-	w := &watch{db: d.read, callMax: time.Minute, awayMax: time.Minute, staleMax: staleMax, renew: func() {}, now: d.now, log: d.log}
+	w := &watcher{db: d.read, callTimeout: time.Minute, pollTimeout: time.Minute, staleTTL: staleMax, closeIdle: func() {}, now: d.now, log: d.log}
 	if err := w.start(ctx); err != nil {
 		return Outage{}, err
 	}
 	w.cancel() // no ticks of a real clock
 	w.work.Wait()
-	d.watch = w
+	d.watcher = w
 	return Outage{w, d}, nil
 }
 
 // Begin takes the engine away.
-func (o Outage) Begin() { o.w.gone(errors.New("a test took it away")) }
+func (o Outage) Begin() { o.w.markUnavailable(errors.New("a test took it away")) }
 
 // Poll looks at the engine.
 func (o Outage) Poll(ctx context.Context) { o.w.poll(ctx) }
 
 // Enter begins a call.
-func (o Outage) Enter(ctx context.Context) (context.Context, func(), error) { return o.w.enter(ctx) }
+func (o Outage) Enter(ctx context.Context) (context.Context, func(), error) {
+	return o.w.beginCall(ctx)
+}
 
 // FollowMax is how many changes are followed one by one.
-const FollowMax = followMax
+const FollowMax = maxChangesPerPoll
 
 // Skip raises the counter, as so many changes would.
 func (o Outage) Skip(ctx context.Context, n int) error {
@@ -73,7 +75,7 @@ func (o Outage) Skip(ctx context.Context, n int) error {
 
 // Away reports whether the engine counts as away.
 func (d *Directory) Away() bool {
-	d.watch.mu.Lock()
-	defer d.watch.mu.Unlock()
-	return d.watch.away != nil
+	d.watcher.mu.Lock()
+	defer d.watcher.mu.Unlock()
+	return d.watcher.outage != nil
 }

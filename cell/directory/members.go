@@ -18,27 +18,27 @@ import (
 // AddMembers makes users members. The entry names those who were not; it is the
 // zero Entry if all were.
 func (d *Directory) AddMembers(ctx context.Context, p topology.Place, ch topology.ChannelID, us []topology.UserID, by topology.UserID, now time.Time) (Entry, error) {
-	if err := key("by", string(by)); err != nil {
+	if err := validateKey("by", string(by)); err != nil {
 		return Entry{}, err
 	}
 	var e Entry
 	err := d.tx(ctx, func(tx *txn) error {
 		e = Entry{Place: p, Channel: ch, Kind: change.Joined, Author: by, At: now}
-		if err := mayChange(ctx, tx, p, ch); err != nil {
+		if err := lockForMembership(ctx, tx, p, ch); err != nil {
 			return err
 		}
 		us := unique(us)
-		if err := known(ctx, tx, p, us); err != nil {
+		if err := checkUsersExist(ctx, tx, p, us); err != nil {
 			return err
 		}
 		var err error
-		if e.Subjects, err = outsiders(ctx, tx, p, ch, us); err != nil || len(e.Subjects) == 0 {
+		if e.Subjects, err = nonMembers(ctx, tx, p, ch, us); err != nil || len(e.Subjects) == 0 {
 			return err
 		}
-		if err := record(ctx, tx, &e, Gained); err != nil {
+		if err := appendOutbox(ctx, tx, &e, Gained); err != nil {
 			return err
 		}
-		return addRows(ctx, tx, e)
+		return insertMembers(ctx, tx, e)
 	})
 	if err != nil || e.ID == 0 {
 		return Entry{}, err
@@ -48,13 +48,13 @@ func (d *Directory) AddMembers(ctx context.Context, p topology.Place, ch topolog
 
 // RemoveMember takes a user out; the zero Entry if the user was no member.
 func (d *Directory) RemoveMember(ctx context.Context, p topology.Place, ch topology.ChannelID, u, by topology.UserID, now time.Time) (Entry, error) {
-	if err := key("by", string(by)); err != nil {
+	if err := validateKey("by", string(by)); err != nil {
 		return Entry{}, err
 	}
 	var e Entry
 	err := d.tx(ctx, func(tx *txn) error {
 		e = Entry{Place: p, Channel: ch, Kind: change.Left, Author: by, Subjects: []topology.UserID{u}, At: now}
-		if err := mayChange(ctx, tx, p, ch); err != nil || !storable(string(u)) {
+		if err := lockForMembership(ctx, tx, p, ch); err != nil || !storable(string(u)) {
 			return err
 		}
 		done, err := tx.ExecContext(ctx, `DELETE FROM members WHERE workspace = $1 AND generation = $2 AND channel = $3 AND member = $4`,
@@ -65,10 +65,10 @@ func (d *Directory) RemoveMember(ctx context.Context, p topology.Place, ch topol
 		if n, err := done.RowsAffected(); err != nil || n == 0 {
 			return err
 		}
-		if err := countMembers(ctx, tx, p, ch, -1); err != nil {
+		if err := adjustMemberCount(ctx, tx, p, ch, -1); err != nil {
 			return err
 		}
-		return record(ctx, tx, &e, Lost)
+		return appendOutbox(ctx, tx, &e, Lost)
 	})
 	if err != nil || e.ID == 0 {
 		return Entry{}, err
@@ -76,9 +76,9 @@ func (d *Directory) RemoveMember(ctx context.Context, p topology.Place, ch topol
 	return e, nil
 }
 
-// mayChange is mayWrite, for a channel that people can be in.
-func mayChange(ctx context.Context, tx *txn, p topology.Place, ch topology.ChannelID) error {
-	if err := mayWrite(ctx, tx, p); err != nil {
+// lockForMembership is mayWrite, for a channel that people can be in.
+func lockForMembership(ctx context.Context, tx *txn, p topology.Place, ch topology.ChannelID) error {
+	if err := lockForWrite(ctx, tx, p); err != nil {
 		return err
 	}
 	if !storable(string(ch)) {
@@ -96,13 +96,13 @@ func mayChange(ctx context.Context, tx *txn, p topology.Place, ch topology.Chann
 	return err
 }
 
-// outsiders are those of us who are not members, in their order.
-func outsiders(ctx context.Context, tx *txn, p topology.Place, ch topology.ChannelID, us []topology.UserID) ([]topology.UserID, error) {
+// nonMembers are those of us who are not members, in their order.
+func nonMembers(ctx context.Context, tx *txn, p topology.Place, ch topology.ChannelID, us []topology.UserID) ([]topology.UserID, error) {
 	in := make(map[topology.UserID]bool)
 	scan := func(s scanner) (u topology.UserID, err error) { err = s.Scan(&u); return u, err }
-	for part := range slices.Chunk(us, namesMax) {
+	for part := range slices.Chunk(us, maxQueryValues) {
 		args := []any{p.Workspace, p.Generation, ch}
-		ms, err := rowsOf(ctx, tx, scan, `SELECT member`+lookedUp(&args, part, `members`, `channel = $3 AND member`), args...)
+		ms, err := queryRows(ctx, tx, scan, `SELECT member`+lookupClause(&args, part, `members`, `channel = $3 AND member`), args...)
 		if err != nil {
 			return nil, err
 		}
@@ -119,10 +119,10 @@ func outsiders(ctx context.Context, tx *txn, p topology.Place, ch topology.Chann
 	return out, nil
 }
 
-// addRows makes a recorded entry's subjects members.
-func addRows(ctx context.Context, tx *txn, e Entry) error {
-	for part := range slices.Chunk(e.Subjects, namesMax) {
-		args := []any{e.Place.Workspace, e.Place.Generation, e.Channel, e.joining()}
+// insertMembers makes a recorded entry's subjects members.
+func insertMembers(ctx context.Context, tx *txn, e Entry) error {
+	for part := range slices.Chunk(e.Subjects, maxQueryValues) {
+		args := []any{e.Place.Workspace, e.Place.Generation, e.Channel, e.pendingMarker()}
 		var rows []string
 		for _, u := range part {
 			args = append(args, u)
@@ -133,39 +133,39 @@ func addRows(ctx context.Context, tx *txn, e Entry) error {
 			return err
 		}
 	}
-	return countMembers(ctx, tx, e.Place, e.Channel, len(e.Subjects))
+	return adjustMemberCount(ctx, tx, e.Place, e.Channel, len(e.Subjects))
 }
 
-// joining stands in a member's row until the entry is done.
-func (e Entry) joining() int64 { return -int64(e.ID) } //nolint:gosec // a counter of SQL's, below 2^63
+// pendingMarker stands in a member's row until the entry is done.
+func (e Entry) pendingMarker() int64 { return -int64(e.ID) } //nolint:gosec // a counter of SQL's, below 2^63
 
-func countMembers(ctx context.Context, tx *txn, p topology.Place, ch topology.ChannelID, by int) error {
+func adjustMemberCount(ctx context.Context, tx *txn, p topology.Place, ch topology.ChannelID, delta int) error {
 	_, err := tx.ExecContext(ctx, `UPDATE channels SET members = members + $4 WHERE workspace = $1 AND generation = $2 AND id = $3`,
-		p.Workspace, p.Generation, ch, by)
+		p.Workspace, p.Generation, ch, delta)
 	return err
 }
 
-// record writes an entry into the outbox, gives it its id, and announces it (D2).
-func record(ctx context.Context, tx *txn, e *Entry, kind string) error {
+// appendOutbox writes an entry into the outbox, gives it its id, and announces it (D2).
+func appendOutbox(ctx context.Context, tx *txn, e *Entry, kind string) error {
 	subjects, err := json.Marshal(e.Subjects)
 	if err != nil {
 		return err
 	}
-	if e.ID, err = next(ctx, tx); err != nil {
+	if e.ID, err = nextChangeID(ctx, tx); err != nil {
 		return err
 	}
 	_, err = tx.ExecContext(ctx, `INSERT INTO outbox (id, workspace, generation, channel, kind, author, subjects, at, at_rev) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)`,
-		e.ID, e.Place.Workspace, e.Place.Generation, e.Channel, e.Kind, e.Author, string(subjects), e.At.UnixMicro(), number(e.AtRev))
+		e.ID, e.Place.Workspace, e.Place.Generation, e.Channel, e.Kind, e.Author, string(subjects), e.At.UnixMicro(), clampInt64(e.AtRev))
 	if err != nil {
 		return err
 	}
-	return announce(ctx, tx, *e, kind)
+	return recordUserChanges(ctx, tx, *e, kind)
 }
 
-// announce raises the urev of everybody whom an entry concerns.
-func announce(ctx context.Context, tx *txn, e Entry, kind string) error {
-	for part := range slices.Chunk(e.Subjects, namesMax) {
-		urevs, err := raise(ctx, tx, e.Place, part)
+// recordUserChanges raises the urev of everybody whom an entry concerns.
+func recordUserChanges(ctx context.Context, tx *txn, e Entry, kind string) error {
+	for part := range slices.Chunk(e.Subjects, maxQueryValues) {
+		urevs, err := incrementURevs(ctx, tx, e.Place, part)
 		if err != nil {
 			return err
 		}
@@ -183,34 +183,34 @@ func announce(ctx context.Context, tx *txn, e Entry, kind string) error {
 	return nil
 }
 
-// raise gives users their next urevs.
-func raise(ctx context.Context, tx *txn, p topology.Place, us []topology.UserID) ([]userURev, error) {
+// incrementURevs gives users their next urevs.
+func incrementURevs(ctx context.Context, tx *txn, p topology.Place, us []topology.UserID) ([]userURev, error) {
 	args := []any{p.Workspace, p.Generation}
-	from, and := tx.among("id", placeholders(&args, us))
-	out, err := rowsOf(ctx, tx, scanURev, `UPDATE users SET urev = urev + 1`+from+`
+	from, and := tx.inList("id", placeholders(&args, us))
+	out, err := queryRows(ctx, tx, scanURev, `UPDATE users SET urev = urev + 1`+from+`
 		WHERE workspace = $1 AND generation = $2`+and+` RETURNING id, urev`, args...)
 	if err == nil && len(out) != len(us) {
-		err = errOutsider()
+		err = errUnknownUser()
 	}
 	return out, err
 }
 
 func scanMembership(s scanner) (Membership, error) {
-	var m stored
+	var m memberRow
 	err := s.Scan(&m.channel, &m.seq, &m.rev)
 	return m.membership(), err
 }
 
-// stored is a membership's columns, and whose it is.
-type stored struct {
+// memberRow is a membership's columns, and whose it is.
+type memberRow struct {
 	user    topology.UserID
 	channel topology.ChannelID
 	seq     int64 // below 0: not known yet
 	rev     topology.Rev
 }
 
-func (m stored) membership() Membership {
-	out := Membership{Channel: shared(m.channel), JoinedSeq: pending, JoinedRev: m.rev}
+func (m memberRow) membership() Membership {
+	out := Membership{Channel: intern(m.channel), JoinedSeq: pendingSeq, JoinedRev: m.rev}
 	if m.seq >= 0 {
 		out.JoinedSeq = topology.Seq(m.seq)
 	}
@@ -219,36 +219,36 @@ func (m stored) membership() Membership {
 
 // ChannelsOf are all of a user's memberships, by channel.
 func (d *Directory) ChannelsOf(ctx context.Context, p topology.Place, u topology.UserID) ([]Membership, error) {
-	ms, _, err := d.lists.of(ctx, p, u)
+	ms, _, err := d.listBatcher.get(ctx, p, u)
 	return ms, err
 }
 
-// listsOf are the memberships of some users.
-func (d *Directory) listsOf(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID][]Membership, error) {
-	us = storableOf(us)
+// loadMemberships are the memberships of some users.
+func (d *Directory) loadMemberships(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID][]Membership, error) {
+	us = filterStorable(us)
 	out := make(map[topology.UserID][]Membership, len(us))
 	switch len(us) {
 	case 0:
 		return out, nil
 	case 1: // as most are
-		ms, err := many(ctx, d, scanMembership,
+		ms, err := queryAll(ctx, d, scanMembership,
 			`SELECT channel, joined_seq, joined_rev FROM members WHERE workspace = $1 AND generation = $2 AND member = $3 ORDER BY channel LIMIT $4`,
-			p.Workspace, p.Generation, us[0], pageMax)
+			p.Workspace, p.Generation, us[0], maxPageSize)
 		out[us[0]] = ms
 		return out, err
 	}
-	scan := func(s scanner) (m stored, err error) {
+	scan := func(s scanner) (m memberRow, err error) {
 		err = s.Scan(&m.user, &m.channel, &m.seq, &m.rev)
 		return m, err
 	}
 	args := []any{p.Workspace, p.Generation}
-	rows, err := many(ctx, d, scan, `SELECT member, channel, joined_seq, joined_rev`+lookedUp(&args, us, `members`, `member`)+` ORDER BY member, channel`, args...)
+	rows, err := queryAll(ctx, d, scan, `SELECT member, channel, joined_seq, joined_rev`+lookupClause(&args, us, `members`, `member`)+` ORDER BY member, channel`, args...)
 	for len(rows) > 0 {
 		u, n := rows[0].user, 1
 		for n < len(rows) && rows[n].user == u {
 			n++
 		}
-		ms := make([]Membership, min(n, pageMax)) // of its own: lists are kept for long
+		ms := make([]Membership, min(n, maxPageSize)) // of its own: lists are kept for long
 		for i := range ms {
 			ms[i] = rows[i].membership()
 		}
@@ -259,7 +259,7 @@ func (d *Directory) listsOf(ctx context.Context, p topology.Place, us []topology
 
 // Member is a user's membership of a channel; false without one.
 func (d *Directory) Member(ctx context.Context, p topology.Place, ch topology.ChannelID, u topology.UserID) (Membership, bool, error) {
-	m, err := one(ctx, d, scanMembership, "no member",
+	m, err := queryOne(ctx, d, scanMembership, "no member",
 		`SELECT channel, joined_seq, joined_rev FROM members WHERE workspace = $1 AND generation = $2 AND channel = $3 AND member = $4`,
 		p.Workspace, p.Generation, ch, u)
 	if problem.Is(err, problem.NotFound) {
@@ -270,15 +270,15 @@ func (d *Directory) Member(ctx context.Context, p topology.Place, ch topology.Ch
 
 // Members pages a channel's members by id.
 func (d *Directory) Members(ctx context.Context, p topology.Place, ch topology.ChannelID, after topology.UserID, limit int) ([]topology.UserID, error) {
-	scan := func(s scanner) (u topology.UserID, err error) { err = s.Scan(&u); return shared(u), err }
-	return many(ctx, d, scan,
+	scan := func(s scanner) (u topology.UserID, err error) { err = s.Scan(&u); return intern(u), err }
+	return queryAll(ctx, d, scan,
 		`SELECT member FROM members WHERE workspace = $1 AND generation = $2 AND channel = $3 AND member > $4 ORDER BY member LIMIT $5`,
-		p.Workspace, p.Generation, ch, after, page(limit))
+		p.Workspace, p.Generation, ch, after, clampLimit(limit))
 }
 
 // MemberCount is how many members a channel has.
 func (d *Directory) MemberCount(ctx context.Context, p topology.Place, ch topology.ChannelID) (int, error) {
 	scan := func(s scanner) (n int, err error) { err = s.Scan(&n); return n, err }
-	return one(ctx, d, scan, "no such channel",
+	return queryOne(ctx, d, scan, "no such channel",
 		`SELECT members FROM channels WHERE workspace = $1 AND generation = $2 AND id = $3`, p.Workspace, p.Generation, ch)
 }

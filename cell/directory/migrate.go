@@ -28,14 +28,14 @@ func migrate(ctx context.Context, dialect goose.Dialect, db *sql.DB, from fs.FS,
 	return err
 }
 
-// edited is a file system whose files are read through an edit.
-type edited struct {
+// rewriteFS is a file system whose files are read through an edit.
+type rewriteFS struct {
 	fs.FS
 	edit *strings.Replacer
 }
 
 // Open opens a file.
-func (e edited) Open(name string) (fs.File, error) {
+func (e rewriteFS) Open(name string) (fs.File, error) {
 	f, err := e.FS.Open(name)
 	if err != nil || !strings.HasSuffix(name, ".sql") {
 		return f, err
@@ -45,12 +45,12 @@ func (e edited) Open(name string) (fs.File, error) {
 		_ = f.Close() // the failure is what to report
 		return nil, err
 	}
-	return editedFile{f, strings.NewReader(e.edit.Replace(string(b)))}, nil
+	return rewrittenFile{f, strings.NewReader(e.edit.Replace(string(b)))}, nil
 }
 
-type editedFile struct {
+type rewrittenFile struct {
 	fs.File
 	text *strings.Reader
 }
 
-func (f editedFile) Read(p []byte) (int, error) { return f.text.Read(p) }
+func (f rewrittenFile) Read(p []byte) (int, error) { return f.text.Read(p) }

@@ -43,27 +43,27 @@ func (o Order) check() error {
 	switch {
 	case o.Workspace == "":
 		return problem.Field("id", "must name a workspace")
-	case o.Move == 0 || number(o.Move) != int64(o.Move): //nolint:gosec // that is what is looked at
+	case o.Move == 0 || clampInt64(o.Move) != int64(o.Move): //nolint:gosec // that is what is looked at
 		return problem.Field("move", "must be above 0 and below 2^63")
-	case o.Epoch == 0 || number(o.Epoch) != int64(o.Epoch): //nolint:gosec // as above
+	case o.Epoch == 0 || clampInt64(o.Epoch) != int64(o.Epoch): //nolint:gosec // as above
 		return problem.Field("epoch", "must be above 0 and below 2^63")
 	case o.Owner == "":
 		return problem.Field("owner", "must name a cell")
 	}
 	for field, s := range map[string]string{"id": string(o.Workspace), "owner": string(o.Owner)} {
-		if err := key(field, s); err != nil {
+		if err := validateKey(field, s); err != nil {
 			return err
 		}
 	}
-	if err := text("slug", o.Slug); err != nil {
+	if err := validateText("slug", o.Slug); err != nil {
 		return err
 	}
-	return text("name", o.Name)
+	return validateText("name", o.Name)
 }
 
 // After is the row once the order is carried out, or as it is if it can't be.
 func (o Order) After(w Workspace) Workspace {
-	if !o.fits(w) {
+	if !o.appliesTo(w) {
 		return w
 	}
 	next := w
@@ -90,9 +90,9 @@ func (o Order) After(w Workspace) Workspace {
 	return next
 }
 
-// fits reports whether the row allows the order. What breaks without each condition stands in
+// appliesTo reports whether the row allows the order. What breaks without each condition stands in
 // docs/adr/0021-moves.md.
-func (o Order) fits(w Workspace) bool {
+func (o Order) appliesTo(w Workspace) bool {
 	newer, same := o.Move > w.Move, o.Move == w.Move
 	serves := w.State == StateOpen || w.State == StateClosing || w.State == StateFenced
 	switch o.Step {
@@ -117,9 +117,9 @@ func (o Order) fits(w Workspace) bool {
 	}
 }
 
-// copying reports whether a workspace is being copied already as an order says: that comes again and
+// alreadyCopying reports whether a workspace is being copied already as an order says: that comes again and
 // again, and people wait for the last one.
-func (d *Directory) copying(ctx context.Context, o Order) (w Workspace, done bool) {
+func (d *Directory) alreadyCopying(ctx context.Context, o Order) (w Workspace, done bool) {
 	if o.Step != StepCopy {
 		return w, false
 	}
@@ -134,7 +134,7 @@ func (d *Directory) Move(ctx context.Context, o Order) (w Workspace, err error) 
 	if err := o.check(); err != nil {
 		return Workspace{}, err
 	}
-	if w, done := d.copying(ctx, o); done {
+	if w, done := d.alreadyCopying(ctx, o); done {
 		return w, nil
 	}
 	err = d.tx(ctx, func(tx *txn) error {
@@ -153,11 +153,11 @@ func (d *Directory) Move(ctx context.Context, o Order) (w Workspace, err error) 
 			return nil
 		}
 		if was.Generation != 0 && w.Generation != was.Generation {
-			if err := noteGone(ctx, tx, Purge{Place: was.Place(), Since: d.now()}); err != nil {
+			if err := enqueuePurge(ctx, tx, Purge{Place: was.Place(), Since: d.now()}); err != nil {
 				return err
 			}
 		}
-		return putRow(ctx, tx, w)
+		return updateWorkspace(ctx, tx, w)
 	})
 	if err != nil {
 		return Workspace{}, err

@@ -10,11 +10,11 @@ import (
 	"parley/internal/wire/markup"
 )
 
-// namesMax bounds one question for names: those of one message.
-const namesMax = 500
+// maxQueryValues bounds one question for names: those of one message.
+const maxQueryValues = 500
 
-// named is who is meant by a name.
-type named struct {
+// nameMatch is who is meant by a name.
+type nameMatch struct {
 	id topology.UserID
 	// exact: it is the name as it is spelled, or the id, which is so for good. Another
 	// spelling may come to mean somebody else, or nobody.
@@ -25,7 +25,7 @@ type named struct {
 // called by mistake: a name means who is spelled just so, else the one person whose name
 // differs from it in case or Unicode form alone, and nobody if there are several.
 func (d *Directory) UsersByName(ctx context.Context, p topology.Place, names []string) (map[string]topology.UserID, error) {
-	found, err := d.named(ctx, p, names)
+	found, err := d.resolveNames(ctx, p, names)
 	if err != nil {
 		return nil, err
 	}
@@ -36,9 +36,9 @@ func (d *Directory) UsersByName(ctx context.Context, p topology.Place, names []s
 	return out, nil
 }
 
-func (d *Directory) named(ctx context.Context, p topology.Place, names []string) (map[string]named, error) {
-	out := make(map[string]named, len(names))
-	names = storableOf(names[:min(len(names), namesMax)])
+func (d *Directory) resolveNames(ctx context.Context, p topology.Place, names []string) (map[string]nameMatch, error) {
+	out := make(map[string]nameMatch, len(names))
+	names = filterStorable(names[:min(len(names), maxQueryValues)])
 	if len(names) == 0 {
 		return out, nil
 	}
@@ -50,7 +50,7 @@ func (d *Directory) named(ctx context.Context, p topology.Place, names []string)
 	spelled, alike := placeholders(&args, names), placeholders(&args, folded)
 	// Names are asked for, too: a process of an earlier version may add people meanwhile
 	// whose folded names are not there yet.
-	us, err := many(ctx, d, scanUser, `SELECT `+userColumns+` FROM users WHERE workspace = $1 AND generation = $2
+	us, err := queryAll(ctx, d, scanUser, `SELECT `+userColumns+` FROM users WHERE workspace = $1 AND generation = $2
 		AND (name IN (`+spelled+`) OR id IN (`+spelled+`) OR folded IN (`+alike+`))`, args...)
 	if err != nil {
 		return nil, err
@@ -62,26 +62,26 @@ func (d *Directory) named(ctx context.Context, p topology.Place, names []string)
 	}
 	for i, name := range names {
 		if same := all[folded[i]]; len(same) == 1 {
-			out[name] = named{id: same[0]}
+			out[name] = nameMatch{id: same[0]}
 		}
 	}
 	for _, u := range us {
-		out[u.Name] = named{u.ID, true}
+		out[u.Name] = nameMatch{u.ID, true}
 	}
 	for _, u := range us { // last: nobody takes another's id by a name
-		out[string(u.ID)] = named{u.ID, true}
+		out[string(u.ID)] = nameMatch{u.ID, true}
 	}
 	return out, nil
 }
 
-// unfolded is a person whose name was stored without its folded form.
-type unfolded struct {
+// unfoldedUser is a person whose name was stored without its folded form.
+type unfoldedUser struct {
 	topology.Place
 	id   topology.UserID
 	name string
 }
 
-func scanUnfolded(s scanner) (u unfolded, err error) {
+func scanUnfolded(s scanner) (u unfoldedUser, err error) {
 	err = s.Scan(&u.Workspace, &u.Generation, &u.id, &u.name)
 	return u, err
 }
@@ -96,13 +96,13 @@ func (d *Directory) foldNames(ctx context.Context) error {
 			if err := tx.QueryRowContext(ctx, `SELECT value FROM counters WHERE name = 'outbox'`+tx.forUpdate).Scan(&locked); err != nil {
 				return err
 			}
-			us, err := rowsOf(ctx, tx, scanUnfolded,
-				`SELECT workspace, generation, id, name FROM users WHERE folded IS NULL ORDER BY workspace, generation, id LIMIT $1`, namesMax)
-			more = len(us) == namesMax
+			us, err := queryRows(ctx, tx, scanUnfolded,
+				`SELECT workspace, generation, id, name FROM users WHERE folded IS NULL ORDER BY workspace, generation, id LIMIT $1`, maxQueryValues)
+			more = len(us) == maxQueryValues
 			if err != nil {
 				return err
 			}
-			return fold(ctx, tx, us)
+			return storeFoldedNames(ctx, tx, us)
 		})
 		if err != nil {
 			return err
@@ -111,19 +111,19 @@ func (d *Directory) foldNames(ctx context.Context) error {
 	return nil
 }
 
-// foldThose does the same for a workspace that is locked: a process of an earlier
+// foldWorkspaceNames does the same for a workspace that is locked: a process of an earlier
 // version may have added people since.
-func foldThose(ctx context.Context, tx *txn, p topology.Place) error {
-	us, err := rowsOf(ctx, tx, scanUnfolded,
+func foldWorkspaceNames(ctx context.Context, tx *txn, p topology.Place) error {
+	us, err := queryRows(ctx, tx, scanUnfolded,
 		`SELECT workspace, generation, id, name FROM users WHERE folded IS NULL AND workspace = $1 AND generation = $2`, p.Workspace, p.Generation)
 	if err != nil {
 		return err
 	}
-	return fold(ctx, tx, us)
+	return storeFoldedNames(ctx, tx, us)
 }
 
-func fold(ctx context.Context, tx *txn, us []unfolded) error {
-	for part := range slices.Chunk(us, namesMax) {
+func storeFoldedNames(ctx context.Context, tx *txn, us []unfoldedUser) error {
+	for part := range slices.Chunk(us, maxQueryValues) {
 		var args []any
 		var rows []string
 		for _, u := range part {

@@ -17,16 +17,16 @@ import (
 	"parley/internal/problem"
 )
 
-// byBytes makes Postgres order and compare text as SQLite does, whatever the
+// collateC makes Postgres order and compare text as SQLite does, whatever the
 // database's own collation is.
-var byBytes = strings.NewReplacer(" TEXT ", ` TEXT COLLATE "C" `) //nolint:gochecknoglobals // a constant table
+var collateC = strings.NewReplacer(" TEXT ", ` TEXT COLLATE "C" `) //nolint:gochecknoglobals // a constant table
 
 const (
-	// migrateMax bounds the wait for another process's migration, and for one's own.
-	migrateMax = 5 * time.Minute
-	// connLifeMax ends a connection, so that a server's memory for it is given back,
+	// migrateTimeout bounds the wait for another process's migration, and for one's own.
+	migrateTimeout = 5 * time.Minute
+	// connMaxLifetime ends a connection, so that a server's memory for it is given back,
 	// and that a new address of the server is found.
-	connLifeMax = 30 * time.Minute
+	connMaxLifetime = 30 * time.Minute
 )
 
 // OpenPostgres opens the directory in a Postgres database. It refuses what Check
@@ -39,7 +39,7 @@ func OpenPostgres(ctx context.Context, cfg Config, now func() time.Time, log *sl
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	cc, err := cfg.conn()
+	cc, err := cfg.connConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -47,17 +47,17 @@ func OpenPostgres(ctx context.Context, cfg Config, now func() time.Time, log *sl
 		return nil, err
 	}
 	// What waits for a lock must not keep reads from a connection.
-	d := &Directory{engine: postgres{}, write: pool(cc, cfg.MaxConns/2), read: pool(cc, cfg.MaxConns-cfg.MaxConns/2), now: now, log: log}
-	d.ready().asks = d.read // its driver keeps them
-	d.watch = &watch{
-		db: pool(cc, 1, stdlib.OptionShouldPing(neverPing)), callMax: cfg.CallMax, awayMax: cfg.AwayAfter, staleMax: cfg.StaleMax, now: now, log: log,
-		renew: func() {
-			renew(d.write, cfg.MaxConns/2)
-			renew(d.read, cfg.MaxConns-cfg.MaxConns/2)
+	d := &Directory{engine: postgres{}, write: newPool(cc, cfg.MaxConns/2), read: newPool(cc, cfg.MaxConns-cfg.MaxConns/2), now: now, log: log}
+	d.initBatchers().queries = d.read // its driver keeps them
+	d.watcher = &watcher{
+		db: newPool(cc, 1, stdlib.OptionShouldPing(neverPing)), callTimeout: cfg.CallMax, pollTimeout: cfg.AwayAfter, staleTTL: cfg.StaleMax, now: now, log: log,
+		closeIdle: func() {
+			closeIdle(d.write, cfg.MaxConns/2)
+			closeIdle(d.read, cfg.MaxConns-cfg.MaxConns/2)
 		},
 	}
-	if err := d.watch.start(ctx); err != nil {
-		return nil, errors.Join(postgres{}.failed(err), d.watch.db.Close(), d.read.Close(), d.write.Close())
+	if err := d.watcher.start(ctx); err != nil {
+		return nil, errors.Join(postgres{}.classify(err), d.watcher.db.Close(), d.read.Close(), d.write.Close())
 	}
 	if err := d.foldNames(ctx); err != nil {
 		return nil, errors.Join(err, d.Close())
@@ -65,11 +65,11 @@ func OpenPostgres(ctx context.Context, cfg Config, now func() time.Time, log *sl
 	return d, nil
 }
 
-func pool(cc *pgx.ConnConfig, conns int, opts ...stdlib.OptionOpenDB) *sql.DB {
+func newPool(cc *pgx.ConnConfig, conns int, opts ...stdlib.OptionOpenDB) *sql.DB {
 	db := stdlib.OpenDB(*cc, opts...)
 	db.SetMaxOpenConns(conns)
 	db.SetMaxIdleConns(conns)
-	db.SetConnMaxLifetime(connLifeMax)
+	db.SetConnMaxLifetime(connMaxLifetime)
 	return db
 }
 
@@ -77,8 +77,8 @@ func pool(cc *pgx.ConnConfig, conns int, opts ...stdlib.OptionOpenDB) *sql.DB {
 // ping before it would double the time that takes, and so how old its answer is.
 func neverPing(context.Context, stdlib.ShouldPingParams) bool { return false }
 
-// renew closes a pool's idle connections.
-func renew(db *sql.DB, conns int) {
+// closeIdle closes a pool's idle connections.
+func closeIdle(db *sql.DB, conns int) {
 	db.SetMaxIdleConns(-1)
 	db.SetMaxIdleConns(conns)
 }
@@ -86,28 +86,28 @@ func renew(db *sql.DB, conns int) {
 // migrate checks the database and brings its tables up to date: one process at a
 // time, without the limits that a call has.
 func (c Config) migrate(ctx context.Context, cc *pgx.ConnConfig, log *slog.Logger) error {
-	ctx, cancel := context.WithTimeout(ctx, migrateMax)
+	ctx, cancel := context.WithTimeout(ctx, migrateTimeout)
 	defer cancel()
 	own := cc.Copy()
 	own.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
 		if err := cc.AfterConnect(ctx, conn); err != nil {
 			return err
 		}
-		return setting(map[string]string{"statement_timeout": ms(migrateMax), "lock_timeout": ms(migrateMax)})(ctx, conn)
+		return setSessionParams(map[string]string{"statement_timeout": ms(migrateTimeout), "lock_timeout": ms(migrateTimeout)})(ctx, conn)
 	}
-	db := pool(own, connsMin)         // goose's lock takes one
+	db := newPool(own, minConns)      // goose's lock takes one
 	defer func() { _ = db.Close() }() // nothing is under way
 	version, err := c.inspect(ctx, db)
-	if err != nil || version == latest {
+	if err != nil || version == schemaVersion {
 		return err
 	}
-	one, err := lock.NewPostgresSessionLocker()
+	locker, err := lock.NewPostgresSessionLocker()
 	if err != nil {
 		return err
 	}
-	log.Info("the directory's tables are brought up to date", "from", version, "to", latest)
-	if err := migrate(ctx, goose.DialectPostgres, db, edited{migrations, byBytes}, goose.WithSessionLocker(one)); err != nil {
-		return problem.Wrap(err, problem.Unavailable, "postgres %s: the tables can't be brought up to date", c.where())
+	log.Info("the directory's tables are brought up to date", "from", version, "to", schemaVersion)
+	if err := migrate(ctx, goose.DialectPostgres, db, rewriteFS{migrations, collateC}, goose.WithSessionLocker(locker)); err != nil {
+		return problem.Wrap(err, problem.Unavailable, "postgres %s: the tables can't be brought up to date", c.describe())
 	}
 	_, err = c.inspect(ctx, db)
 	return err
@@ -118,9 +118,9 @@ type postgres struct{}
 
 func (postgres) forUpdate() string { return ` FOR UPDATE` }
 
-// among joins: IN may compare all rows with all values, as lookedUp says.
-func (postgres) among(column, values string) (from, and string) {
-	return ` FROM ` + wanted(values), ` AND ` + column + ` = wanted.column1`
+// inList joins: IN may compare all rows with all values, as lookedUp says.
+func (postgres) inList(column, values string) (from, and string) {
+	return ` FROM ` + valuesTable(values), ` AND ` + column + ` = wanted.column1`
 }
 
 // SQLSTATEs, and their classes, that are told apart.
@@ -142,40 +142,40 @@ const (
 	classConnection = "08"
 )
 
-func stateOf(err error) string {
+func sqlState(err error) string {
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
 		return e.Code
 	}
 	return ""
 }
 
-// failed maps each SQLSTATE to a kind; what has none comes from the connection.
-func (postgres) failed(err error) error {
-	if err == nil || isOurs(err) {
+// classify maps each SQLSTATE to a kind; what has none comes from the connection.
+func (postgres) classify(err error) error {
+	if err == nil || isClassified(err) {
 		return err
 	}
-	switch state := stateOf(err); {
-	case lost(err):
+	switch state := sqlState(err); {
+	case isConnectionLost(err):
 		return unreachable(err)
 	case state == stateUnique:
-		return taken(err)
+		return errDuplicate(err)
 	case state == stateEncoding, state == stateTooLong:
 		return problem.Wrap(err, problem.Invalid, "a text can't be stored: it is too long, not valid UTF-8, or has a NUL")
 	case state == stateFull:
-		return full(err)
+		return errDiskFull(err)
 	case state == stateCanceled, state == stateLocked, state == stateSerialize, state == stateDeadlock:
 		return &problem.Error{Kind: problem.Unavailable, Msg: "the directory is busy; try again", RetryAfter: retryAfter, Cause: err}
 	default:
-		return failed(err)
+		return classifyCommon(err)
 	}
 }
 
-// lost reports whether an error says that the server, or the way to it, is gone.
-func lost(err error) bool {
+// isConnectionLost reports whether an error says that the server, or the way to it, is gone.
+func isConnectionLost(err error) bool {
 	if _, ok := errors.AsType[*pgconn.ConnectError](err); ok {
 		return true
 	}
-	switch state := stateOf(err); {
+	switch state := sqlState(err); {
 	case state == "":
 		return !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, sql.ErrNoRows)
 	case strings.HasPrefix(state, classConnection):
@@ -190,8 +190,8 @@ func lost(err error) bool {
 }
 
 // undone: only the server's word that it rolled back says so.
-func (postgres) undone(err error) bool {
-	switch stateOf(err) {
+func (postgres) rolledBack(err error) bool {
+	switch sqlState(err) {
 	case stateSerialize, stateDeadlock, stateUnique:
 		return true
 	default:
@@ -201,11 +201,11 @@ func (postgres) undone(err error) bool {
 
 // again: a transaction that the server gave up in favour of another, or a
 // connection that was found dead before anything went over it.
-func (postgres) again(err error) bool {
-	if isOurs(err) {
+func (postgres) retryable(err error) bool {
+	if isClassified(err) {
 		return false
 	}
-	switch stateOf(err) {
+	switch sqlState(err) {
 	case stateSerialize, stateDeadlock:
 		return true
 	case stateShutdown: // this connection was ended; a new one may be had

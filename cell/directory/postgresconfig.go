@@ -94,10 +94,10 @@ func (c Config) withDefaults() Config {
 }
 
 const (
-	connsMin    = 2
-	connsMax    = 500
-	staleMost   = time.Hour
-	timeoutMost = time.Minute
+	minConns     = 2
+	maxConns     = 500
+	maxStaleness = time.Hour
+	maxTimeout   = time.Minute
 )
 
 // schemaName is a name that needs no quotes.
@@ -112,8 +112,8 @@ func (c Config) Validate() error {
 			faults = append(faults, problem.Field(field, fault, args...))
 		}
 	}
-	within := func(field string, d, least, most time.Duration) {
-		check(d >= least && d <= most, field, "must be %v to %v", least, most)
+	within := func(field string, d, lo, hi time.Duration) {
+		check(d >= lo && d <= hi, field, "must be %v to %v", lo, hi)
 	}
 	if c.URL != "" {
 		check(c.Host == "" && c.Database == "" && c.User == "", "url", "says host, database and user: leave those fields out")
@@ -132,33 +132,33 @@ func (c Config) Validate() error {
 	check(schemaName.MatchString(c.Schema), "schema", "must have lower-case letters, digits and _ only")
 	check((c.CertFile == "") == (c.KeyFile == ""), "cert_file", "and key_file go together")
 	check(c.CertFile == "" || c.CAFile != "", "ca_file", "must name whom to trust when there is a cert_file")
-	check(c.MaxConns >= connsMin && c.MaxConns <= connsMax, "max_conns", "must be %d to %d", connsMin, connsMax)
-	within("connect_timeout", c.ConnectTimeout, 100*time.Millisecond, timeoutMost)
-	within("statement_timeout", c.StatementTimeout, 100*time.Millisecond, timeoutMost)
+	check(c.MaxConns >= minConns && c.MaxConns <= maxConns, "max_conns", "must be %d to %d", minConns, maxConns)
+	within("connect_timeout", c.ConnectTimeout, 100*time.Millisecond, maxTimeout)
+	within("statement_timeout", c.StatementTimeout, 100*time.Millisecond, maxTimeout)
 	within("lock_timeout", c.LockTimeout, 100*time.Millisecond, c.StatementTimeout)
-	within("idle_in_transaction_session_timeout", c.IdleTimeout, time.Second, timeoutMost)
-	within("call_timeout", c.CallMax, c.StatementTimeout, timeoutMost)
-	within("away_after", c.AwayAfter, 200*time.Millisecond, timeoutMost)
-	within("stale_max", c.StaleMax, 0, staleMost)
+	within("idle_in_transaction_session_timeout", c.IdleTimeout, time.Second, maxTimeout)
+	within("call_timeout", c.CallMax, c.StatementTimeout, maxTimeout)
+	within("away_after", c.AwayAfter, 200*time.Millisecond, maxTimeout)
+	within("stale_max", c.StaleMax, 0, maxStaleness)
 	return errors.Join(faults...)
 }
 
-// conn is how to connect, with the files read.
-func (c Config) conn() (*pgx.ConnConfig, error) {
-	to := c.URL
-	if to == "" {
-		to = (&url.URL{
+// connConfig is how to connect, with the files read.
+func (c Config) connConfig() (*pgx.ConnConfig, error) {
+	dsn := c.URL
+	if dsn == "" {
+		dsn = (&url.URL{
 			Scheme: "postgres", User: url.User(c.User), Host: net.JoinHostPort(c.Host, strconv.Itoa(c.Port)),
 			Path: c.Database,
 		}).String()
 	}
-	if u, err := url.Parse(to); err == nil && !u.Query().Has("sslmode") && c.CAFile == "" {
+	if u, err := url.Parse(dsn); err == nil && !u.Query().Has("sslmode") && c.CAFile == "" {
 		q := u.Query()
 		q.Set("sslmode", "disable") // else each connection is tried twice
 		u.RawQuery = q.Encode()
-		to = u.String()
+		dsn = u.String()
 	}
-	cc, err := pgx.ParseConfig(to)
+	cc, err := pgx.ParseConfig(dsn)
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Invalid, "url: can't be read as a Postgres URL")
 	}
@@ -184,30 +184,30 @@ func (c Config) conn() (*pgx.ConnConfig, error) {
 	// A standby that a name or a list of hosts leads to would refuse each write.
 	cc.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsReadWrite
 	cc.RuntimeParams["application_name"], cc.RuntimeParams["client_encoding"] = c.ApplicationName, "UTF8"
-	later := map[string]string{
+	sessionParams := map[string]string{
 		"search_path": c.Schema, "statement_timeout": ms(c.StatementTimeout), "lock_timeout": ms(c.LockTimeout),
 		"idle_in_transaction_session_timeout": ms(c.IdleTimeout),
 		// What mayWrite says holds on this level.
 		"default_transaction_isolation": "read committed",
 	}
 	for name, value := range cc.RuntimeParams { // the URL's
-		if _, ours := later[name]; !ours && !slices.Contains(atStart, name) {
-			later[name] = value
+		if _, ours := sessionParams[name]; !ours && !slices.Contains(startupParams, name) {
+			sessionParams[name] = value
 		}
 	}
-	maps.DeleteFunc(cc.RuntimeParams, func(name, _ string) bool { return !slices.Contains(atStart, name) })
-	cc.AfterConnect = setting(later)
+	maps.DeleteFunc(cc.RuntimeParams, func(name, _ string) bool { return !slices.Contains(startupParams, name) })
+	cc.AfterConnect = setSessionParams(sessionParams)
 	return cc, nil
 }
 
-// atStart are the settings that may come with the start of a session. Others a pooler before the server
+// startupParams are the settings that may come with the start of a session. Others a pooler before the server
 // refuses there, or drops.
-var atStart = []string{ //nolint:gochecknoglobals // a constant list
+var startupParams = []string{ //nolint:gochecknoglobals // a constant list
 	"application_name", "client_encoding", "datestyle", "timezone", "standard_conforming_strings", "options", "replication",
 }
 
-// setting makes settings of a session once it is there.
-func setting(values map[string]string) pgconn.AfterConnectFunc {
+// setSessionParams makes settings of a session once it is there.
+func setSessionParams(values map[string]string) pgconn.AfterConnectFunc {
 	quoted := func(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'" }
 	calls := make([]string, 0, len(values))
 	for _, name := range slices.Sorted(maps.Keys(values)) {

@@ -68,7 +68,7 @@ func TestOpen_ManyUsersAreLookedUp(t *testing.T) {
 	}
 	defer func() { _ = d.Close() }()
 	args := []any{"W1", 0}
-	from, and := d.engine.among("id", placeholders(&args, make([]string, 50)))
+	from, and := d.engine.inList("id", placeholders(&args, make([]string, 50)))
 	var id, parent, unused int
 	var plan string
 	err = d.write.QueryRowContext(t.Context(), `EXPLAIN QUERY PLAN UPDATE users SET urev = urev + 1`+from+`

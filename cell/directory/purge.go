@@ -32,27 +32,27 @@ func (p Purge) Ref() topology.ChannelRef {
 // nobody writes to it. One that is under way is gone on with; of a channel that is gone, and
 // not forgotten yet, it is the zero Entry.
 func (d *Directory) DeleteChannel(ctx context.Context, p topology.Place, ch topology.ChannelID, atRev topology.Rev, by topology.UserID, now time.Time) (e Entry, err error) {
-	if err := key("by", string(by)); err != nil {
+	if err := validateKey("by", string(by)); err != nil {
 		return Entry{}, err
 	}
 	err = d.tx(ctx, func(tx *txn) error {
 		e = Entry{}
-		if err := mayWrite(ctx, tx, p); err != nil {
+		if err := lockForWrite(ctx, tx, p); err != nil {
 			return err
 		}
-		gone := problem.New(problem.NotFound, "no such channel")
+		notFound := problem.New(problem.NotFound, "no such channel")
 		if !storable(string(ch)) {
-			return gone
+			return notFound
 		}
-		there, err := exists(ctx, tx, `SELECT 1 FROM channels WHERE workspace = $1 AND generation = $2 AND id = $3`, p.Workspace, p.Generation, ch)
+		found, err := exists(ctx, tx, `SELECT 1 FROM channels WHERE workspace = $1 AND generation = $2 AND id = $3`, p.Workspace, p.Generation, ch)
 		if err != nil {
 			return err
 		}
-		if !there {
-			if waits, err := isPurged(ctx, tx, p, ch); err != nil || waits {
+		if !found {
+			if purging, err := hasPendingPurge(ctx, tx, p, ch); err != nil || purging {
 				return err
 			}
-			return gone
+			return notFound
 		}
 		e, err = scanEntry(tx.QueryRowContext(ctx, `SELECT `+entryColumns+` FROM outbox WHERE workspace = $1 AND generation = $2 AND channel = $3 AND kind = $4`,
 			p.Workspace, p.Generation, ch, change.Deleted))
@@ -60,11 +60,11 @@ func (d *Directory) DeleteChannel(ctx context.Context, p topology.Place, ch topo
 			return err
 		}
 		e = Entry{Place: p, Channel: ch, Kind: change.Deleted, Author: by, At: now, AtRev: atRev}
-		if err := record(ctx, tx, &e, Lost); err != nil {
+		if err := appendOutbox(ctx, tx, &e, Lost); err != nil {
 			return err
 		}
 		// It concerns nobody yet. Caches that hear of a change, and not of what, forget everything.
-		_, err = tx.ExecContext(ctx, `UPDATE workspaces SET changed = $2 WHERE id = $1`, p.Workspace, number(e.ID))
+		_, err = tx.ExecContext(ctx, `UPDATE workspaces SET changed = $2 WHERE id = $1`, p.Workspace, clampInt64(e.ID))
 		return err
 	})
 	if err != nil {
@@ -76,7 +76,7 @@ func (d *Directory) DeleteChannel(ctx context.Context, p topology.Place, ch topo
 // OutboxRefused takes a deletion out of the outbox that the channel's log refuses.
 func (d *Directory) OutboxRefused(ctx context.Context, e Entry) error {
 	return d.tx(ctx, func(tx *txn) error {
-		if err := mayCarryOut(ctx, tx, e.Place); err != nil {
+		if err := lockForOutbox(ctx, tx, e.Place); err != nil {
 			return err
 		}
 		_, err := tx.ExecContext(ctx, `DELETE FROM outbox WHERE id = $1 AND kind = $2`, e.ID, change.Deleted)
@@ -84,9 +84,9 @@ func (d *Directory) OutboxRefused(ctx context.Context, e Entry) error {
 	})
 }
 
-// bury makes a channel gone whose log has ended. No log takes changes of its members that
+// finishDeletion makes a channel gone whose log has ended. No log takes changes of its members that
 // came after the deletion.
-func bury(ctx context.Context, tx *txn, e Entry, now time.Time) error {
+func finishDeletion(ctx context.Context, tx *txn, e Entry, now time.Time) error {
 	for _, drop := range []string{
 		`DELETE FROM outbox WHERE workspace = $1 AND generation = $2 AND channel = $3`,
 		`DELETE FROM channels WHERE workspace = $1 AND generation = $2 AND id = $3`,
@@ -95,12 +95,12 @@ func bury(ctx context.Context, tx *txn, e Entry, now time.Time) error {
 			return err
 		}
 	}
-	return noteGone(ctx, tx, Purge{Place: e.Place, Channel: e.Channel, By: e.Author, Since: now})
+	return enqueuePurge(ctx, tx, Purge{Place: e.Place, Channel: e.Channel, By: e.Author, Since: now})
 }
 
-// noteGone keeps what is deleted until it is forgotten, and has caches hear of it.
-func noteGone(ctx context.Context, tx *txn, p Purge) (err error) {
-	if p.Entry, err = next(ctx, tx); err != nil {
+// enqueuePurge keeps what is deleted until it is forgotten, and has caches hear of it.
+func enqueuePurge(ctx context.Context, tx *txn, p Purge) (err error) {
+	if p.Entry, err = nextChangeID(ctx, tx); err != nil {
 		return err
 	}
 	_, err = tx.ExecContext(ctx, `INSERT INTO purges (entry, workspace, generation, channel, author, since, due) VALUES ($1, $2, $3, $4, $5, $6, $6)
@@ -114,7 +114,7 @@ func noteGone(ctx context.Context, tx *txn, p Purge) (err error) {
 func (d *Directory) DropMembers(ctx context.Context, ch topology.ChannelRef, limit int) (us []topology.UserID, err error) {
 	err = d.tx(ctx, func(tx *txn) error {
 		us = nil
-		if err := mayWrite(ctx, tx, ch.Place); err != nil {
+		if err := lockForWrite(ctx, tx, ch.Place); err != nil {
 			return err
 		}
 		p, err := scanPurge(tx.QueryRowContext(ctx, `SELECT `+purgeColumns+` FROM purges WHERE workspace = $1 AND generation = $2 AND channel = $3`,
@@ -126,17 +126,17 @@ func (d *Directory) DropMembers(ctx context.Context, ch topology.ChannelRef, lim
 			return err
 		}
 		scan := func(s scanner) (u topology.UserID, err error) { err = s.Scan(&u); return u, err }
-		us, err = rowsOf(ctx, tx, scan, `DELETE FROM members WHERE workspace = $1 AND generation = $2 AND channel = $3 AND member IN
+		us, err = queryRows(ctx, tx, scan, `DELETE FROM members WHERE workspace = $1 AND generation = $2 AND channel = $3 AND member IN
 			(SELECT member FROM members WHERE workspace = $1 AND generation = $2 AND channel = $3 ORDER BY member LIMIT $4) RETURNING member`,
-			ch.Workspace, ch.Generation, ch.Channel, page(limit))
+			ch.Workspace, ch.Generation, ch.Channel, clampLimit(limit))
 		if err != nil || len(us) == 0 {
 			return err
 		}
 		e := Entry{Place: ch.Place, Channel: ch.Channel, Kind: change.Deleted, Author: p.By, Subjects: us, At: p.Since}
-		if e.ID, err = next(ctx, tx); err != nil {
+		if e.ID, err = nextChangeID(ctx, tx); err != nil {
 			return err
 		}
-		return announce(ctx, tx, e, Lost)
+		return recordUserChanges(ctx, tx, e, Lost)
 	})
 	if err != nil {
 		return nil, err
@@ -146,7 +146,7 @@ func (d *Directory) DropMembers(ctx context.Context, ch topology.ChannelRef, lim
 
 // IsDeleted reports whether a channel is gone and not forgotten yet.
 func (d *Directory) IsDeleted(ctx context.Context, ch topology.ChannelRef) (bool, error) {
-	_, err := one(ctx, d, scanPurge, "no such deletion", `SELECT `+purgeColumns+` FROM purges WHERE workspace = $1 AND generation = $2 AND channel = $3`,
+	_, err := queryOne(ctx, d, scanPurge, "no such deletion", `SELECT `+purgeColumns+` FROM purges WHERE workspace = $1 AND generation = $2 AND channel = $3`,
 		ch.Workspace, ch.Generation, ch.Channel)
 	if problem.Is(err, problem.NotFound) {
 		return false, nil
@@ -163,7 +163,7 @@ func scanPurge(s scanner) (p Purge, err error) {
 	return p, err
 }
 
-func isPurged(ctx context.Context, tx *txn, p topology.Place, ch topology.ChannelID) (bool, error) {
+func hasPendingPurge(ctx context.Context, tx *txn, p topology.Place, ch topology.ChannelID) (bool, error) {
 	return exists(ctx, tx, `SELECT 1 FROM purges WHERE workspace = $1 AND generation = $2 AND channel = $3`, p.Workspace, p.Generation, ch)
 }
 
@@ -176,14 +176,14 @@ func exists(ctx context.Context, tx *txn, query string, args ...any) (bool, erro
 	return err == nil, err
 }
 
-// also scans what a query has beside a row's own columns.
-type also struct {
+// extraScanner scans what a query has beside a row's own columns.
+type extraScanner struct {
 	scanner
 
-	more []any
+	extra []any
 }
 
-func (a also) Scan(to ...any) error { return a.scanner.Scan(append(to, a.more...)...) }
+func (a extraScanner) Scan(to ...any) error { return a.scanner.Scan(append(to, a.extra...)...) }
 
 // isDeleting is a column that says whether a channel's deletion is under way: whether an
 // entry of kind change.Deleted, 6, is pending.
@@ -191,7 +191,7 @@ const isDeleting = `EXISTS (SELECT 1 FROM outbox o WHERE o.workspace = c.workspa
 
 func scanDeleting(s scanner) (c Channel, err error) {
 	var deleting bool
-	c, err = scanChannel(also{s, []any{&deleting}})
+	c, err = scanChannel(extraScanner{s, []any{&deleting}})
 	c.Deleting = deleting
 	return c, err
 }

@@ -11,7 +11,7 @@ import (
 // A table that holds a workspace's rows must be emptied when the workspace is deleted.
 func TestPlaceTables_AreAll(t *testing.T) {
 	known := []string{"purges"} // an entry goes with its own purge
-	for _, p := range placeTables() {
+	for _, p := range workspaceTables() {
 		known = append(known, p.name)
 	}
 	files, err := fs.Glob(migrations, "migrations/*.sql")

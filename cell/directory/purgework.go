@@ -10,13 +10,13 @@ import (
 
 // Purges pages what is deleted and not forgotten yet, by entry.
 func (d *Directory) Purges(ctx context.Context, after uint64, limit int) ([]Purge, error) {
-	return many(ctx, d, scanPurge, `SELECT `+purgeColumns+` FROM purges WHERE entry > $1 ORDER BY entry LIMIT $2`, number(after), page(limit))
+	return queryAll(ctx, d, scanPurge, `SELECT `+purgeColumns+` FROM purges WHERE entry > $1 ORDER BY entry LIMIT $2`, clampInt64(after), clampLimit(limit))
 }
 
 // PurgeLooked notes that the stores were told to forget something, and when to tell them again.
-func (d *Directory) PurgeLooked(ctx context.Context, p Purge, looks int, due time.Time) error {
+func (d *Directory) PurgeLooked(ctx context.Context, p Purge, passes int, due time.Time) error {
 	return d.tx(ctx, func(tx *txn) error {
-		_, err := tx.ExecContext(ctx, `UPDATE purges SET looks = $2, due = $3 WHERE entry = $1`, p.Entry, looks, due.UnixMicro())
+		_, err := tx.ExecContext(ctx, `UPDATE purges SET looks = $2, due = $3 WHERE entry = $1`, p.Entry, passes, due.UnixMicro())
 		return err
 	})
 }
@@ -24,8 +24,8 @@ func (d *Directory) PurgeLooked(ctx context.Context, p Purge, looks int, due tim
 // ChannelIDs pages all channels of a place by id, whatever the state of its workspace.
 func (d *Directory) ChannelIDs(ctx context.Context, p topology.Place, after topology.ChannelID, limit int) ([]topology.ChannelID, error) {
 	scan := func(s scanner) (ch topology.ChannelID, err error) { err = s.Scan(&ch); return ch, err }
-	return many(ctx, d, scan, `SELECT id FROM channels WHERE workspace = $1 AND generation = $2 AND id > $3 ORDER BY id LIMIT $4`,
-		p.Workspace, p.Generation, after, page(limit))
+	return queryAll(ctx, d, scan, `SELECT id FROM channels WHERE workspace = $1 AND generation = $2 AND id > $3 ORDER BY id LIMIT $4`,
+		p.Workspace, p.Generation, after, clampLimit(limit))
 }
 
 // table holds rows of places: key is what tells them apart there, and unique are other columns
@@ -35,9 +35,9 @@ type table struct {
 	unique    []string
 }
 
-// placeTables are the tables that hold a place's rows. TestPlaceTables_AreAll holds them
+// workspaceTables are the tables that hold a place's rows. TestPlaceTables_AreAll holds them
 // against the migrations.
-func placeTables() []table {
+func workspaceTables() []table {
 	return []table{
 		{name: "members", key: "channel, member"},
 		{name: "looks", key: "channel, since, person"},
@@ -60,12 +60,12 @@ func (d *Directory) ForgetRows(ctx context.Context, p Purge, limit int) (more bo
 	err = d.tx(ctx, func(tx *txn) error {
 		more = false
 		// Only what is deleted may be dropped, whoever asks.
-		there, err := exists(ctx, tx, `SELECT 1 FROM purges WHERE entry = $1 AND workspace = $2 AND generation = $3 AND channel = $4`+tx.forUpdate,
+		found, err := exists(ctx, tx, `SELECT 1 FROM purges WHERE entry = $1 AND workspace = $2 AND generation = $3 AND channel = $4`+tx.forUpdate,
 			p.Entry, p.Place.Workspace, p.Place.Generation, p.Channel)
-		if err != nil || !there {
+		if err != nil || !found {
 			return err
 		}
-		if more, err = dropRows(ctx, tx, p, page(limit)); err != nil || more {
+		if more, err = dropRows(ctx, tx, p, clampLimit(limit)); err != nil || more {
 			return err
 		}
 		_, err = tx.ExecContext(ctx, `DELETE FROM purges WHERE entry = $1`, p.Entry)
@@ -78,7 +78,7 @@ func dropRows(ctx context.Context, tx *txn, p Purge, limit int) (more bool, err 
 	if limit <= 0 {
 		return false, problem.New(problem.Internal, "at least one row has to be dropped at a time")
 	}
-	for _, t := range placeTables() {
+	for _, t := range workspaceTables() {
 		where, args := `workspace = $1 AND generation = $2`, []any{p.Place.Workspace, p.Place.Generation, limit}
 		if p.Channel != "" {
 			if t.name != "members" && t.name != "outbox" && t.name != "looks" {

@@ -27,7 +27,7 @@ type TablePage struct {
 // copiedTables are the tables that go with a workspace to another cell, in an order in which
 // nothing is there before what it needs. The outbox is empty by then.
 func copiedTables() []table {
-	all := slices.DeleteFunc(placeTables(), func(t table) bool { return t.name == "outbox" })
+	all := slices.DeleteFunc(workspaceTables(), func(t table) bool { return t.name == "outbox" })
 	slices.Reverse(all)
 	return append(all, table{name: "purges", key: "channel"})
 }
@@ -61,18 +61,18 @@ func (d *Directory) Table(ctx context.Context, p topology.Place, name string, af
 	if err != nil {
 		return TablePage{}, err
 	}
-	if after, err = t.keyOf(after); err != nil {
+	if after, err = t.parseKey(after); err != nil {
 		return TablePage{}, err
 	}
 	err = d.call(ctx, func(ctx context.Context) (err error) {
-		out, err = t.page(ctx, d.asks, p, after, nil, page(limit))
+		out, err = t.page(ctx, d.queries, p, after, nil, clampLimit(limit))
 		return err
 	})
 	return out, err
 }
 
-// keyOf reads a key as it came from outside.
-func (t table) keyOf(key []any) ([]any, error) {
+// parseKey reads a key as it came from outside.
+func (t table) parseKey(key []any) ([]any, error) {
 	if len(key) == 0 {
 		return nil, nil
 	}
@@ -80,7 +80,7 @@ func (t table) keyOf(key []any) ([]any, error) {
 		return nil, problem.Field("after", "must have %d parts", len(t.keys()))
 	}
 	out := slices.Clone(key)
-	if err := plain(out); err != nil || unstorable(out) {
+	if err := normalizeValues(out); err != nil || unstorable(out) {
 		return nil, problem.Field("after", "is no key of a row")
 	}
 	return out, nil
@@ -130,7 +130,7 @@ func (t table) page(ctx context.Context, db querier, p topology.Place, after, up
 		for i, at := range carried {
 			kept[i] = row[at]
 		}
-		if err := plain(kept); err != nil {
+		if err := normalizeValues(kept); err != nil {
 			return out, err
 		}
 		out.Rows = append(out.Rows, kept)
@@ -139,8 +139,8 @@ func (t table) page(ctx context.Context, db querier, p topology.Place, after, up
 	return out, rows.Err()
 }
 
-// plain makes values texts and whole numbers, as every engine and JSON have them.
-func plain(row []any) error {
+// normalizeValues makes values texts and whole numbers, as every engine and JSON have them.
+func normalizeValues(row []any) error {
 	for i, v := range row {
 		switch v := v.(type) {
 		case nil, string, int64:
@@ -149,7 +149,7 @@ func plain(row []any) error {
 		case int32:
 			row[i] = int64(v)
 		case bool:
-			row[i] = int64(flag(v))
+			row[i] = int64(boolToInt(v))
 		case json.Number:
 			n, err := strconv.ParseInt(string(v), 10, 64)
 			if err != nil {
@@ -188,13 +188,13 @@ func (r TablePage) key(t table, row []any) ([]any, error) {
 // nothing was changed.
 func (d *Directory) Writes(ctx context.Context, ws topology.WorkspaceID) (uint64, error) {
 	scan := func(s scanner) (n uint64, err error) { err = s.Scan(&n); return n, err }
-	return one(ctx, d, scan, "no such workspace in this cell", `SELECT writes FROM workspaces WHERE id = $1`, ws)
+	return queryOne(ctx, d, scan, "no such workspace in this cell", `SELECT writes FROM workspaces WHERE id = $1`, ws)
 }
 
 // ClaimCopy begins to fill a copy: whoever did it before can't any more. It gives the claim.
 func (d *Directory) ClaimCopy(ctx context.Context, p topology.Place) (claim uint64, err error) {
 	err = d.tx(ctx, func(tx *txn) error {
-		if err := whileIn(ctx, tx, p, StateCopy); err != nil {
+		if err := lockInState(ctx, tx, p, StateCopy); err != nil {
 			return err
 		}
 		return tx.QueryRowContext(ctx, `UPDATE workspaces SET copier = copier + 1 WHERE id = $1 RETURNING copier`, p.Workspace).Scan(&claim)
@@ -207,14 +207,14 @@ func (r TablePage) check() (after []any, t table, err error) {
 	if t, err = copiedTable(r.Table); err != nil {
 		return nil, t, err
 	}
-	if after, err = t.keyOf(r.After); err != nil {
+	if after, err = t.parseKey(r.After); err != nil {
 		return nil, t, err
 	}
 	for _, row := range r.Rows {
 		if len(row) != len(r.Columns) {
 			return nil, t, problem.Field("rows", "one has %d values for %d columns", len(row), len(r.Columns))
 		}
-		if err := plain(row); err != nil {
+		if err := normalizeValues(row); err != nil {
 			return nil, t, err
 		}
 	}
@@ -236,7 +236,7 @@ func (d *Directory) PutTable(ctx context.Context, p topology.Place, claim uint64
 	}
 	err = d.tx(ctx, func(tx *txn) error {
 		changed = 0
-		if err := whileIn(ctx, tx, p, StateCopy); err != nil {
+		if err := lockInState(ctx, tx, p, StateCopy); err != nil {
 			return err
 		}
 		var present uint64
@@ -302,9 +302,9 @@ func (t table) drop(ctx context.Context, tx *txn, p topology.Place, columns stri
 	return err
 }
 
-// rowsAtOnce is how many rows go into the directory in one statement: engines bound its values, and
+// copyInsertRows is how many rows go into the directory in one statement: engines bound its values, and
 // SQLite compares the name of each value with all before it.
-const rowsAtOnce = 50
+const copyInsertRows = 50
 
 // insert adds rows. One that has the name of another, further down the table, takes it: the
 // other one's turn comes, and it has another name by now, or is gone.
@@ -322,7 +322,7 @@ func (t table) insert(ctx context.Context, tx *txn, p topology.Place, columns []
 	if counted {
 		into += `, ` + entryColumn
 	}
-	for part := range slices.Chunk(rows, rowsAtOnce) {
+	for part := range slices.Chunk(rows, copyInsertRows) {
 		args := []any{p.Workspace, p.Generation}
 		values := make([]string, len(part))
 		for i, row := range part {
@@ -348,6 +348,6 @@ func (t table) entry(ctx context.Context, tx *txn) (int64, error) {
 	if t.name != "purges" {
 		return 0, nil
 	}
-	n, err := next(ctx, tx)
-	return number(n), err
+	n, err := nextChangeID(ctx, tx)
+	return clampInt64(n), err
 }

@@ -37,17 +37,17 @@ const (
 	// has heard of one before.
 	EndedFor = 2 * time.Hour
 
-	// seenEvery bounds how often a use is written down.
-	seenEvery = time.Hour
-	// linksMax and signInsMax bound what one person has; the oldest goes. keysMax is of a sign-in: one for
+	// lastSeenInterval bounds how often a use is written down.
+	lastSeenInterval = time.Hour
+	// maxLinks and signInsMax bound what one person has; the oldest goes. keysMax is of a sign-in: one for
 	// each of its pages.
-	linksMax, signInsMax, keysMax = 100, 100, 100
-	// againFor is how long a link that was used answers who repeats the request.
-	againFor = 10 * time.Minute
+	maxLinks, maxSignIns, maxKeys = 100, 100, 100
+	// linkRetryWindow is how long a link that was used answers who repeats the request.
+	linkRetryWindow = 10 * time.Minute
 )
 
-// hashOf is how a secret is stored: it has enough chance in it to need no salt.
-func hashOf(secret string) string {
+// hashSecret is how a secret is stored: it has enough chance in it to need no salt.
+func hashSecret(secret string) string {
 	sum := sha256.Sum256([]byte(secret))
 	return hex.EncodeToString(sum[:])
 }
@@ -63,20 +63,20 @@ func errSignIn() error {
 // PutLink makes a way in for somebody, known by a secret.
 func (d *Directory) PutLink(ctx context.Context, p topology.Place, secret string, l Link) error {
 	return d.tx(ctx, func(tx *txn) error {
-		if err := mayWrite(ctx, tx, p); err != nil {
+		if err := lockForWrite(ctx, tx, p); err != nil {
 			return err
 		}
-		if err := known(ctx, tx, p, []topology.UserID{l.Person}); err != nil {
+		if err := checkUsersExist(ctx, tx, p, []topology.UserID{l.Person}); err != nil {
 			return err
 		}
 		_, err := tx.ExecContext(ctx, `INSERT INTO links (workspace, generation, hash, person, signin, until) VALUES ($1, $2, $3, $4, '', $5)`,
-			p.Workspace, p.Generation, hashOf(secret), l.Person, l.Until)
+			p.Workspace, p.Generation, hashSecret(secret), l.Person, l.Until)
 		if err != nil {
 			return err
 		}
 		_, err = tx.ExecContext(ctx, `DELETE FROM links WHERE workspace = $1 AND generation = $2 AND hash IN
 			(SELECT hash FROM links WHERE workspace = $1 AND generation = $2 AND person = $3 ORDER BY until DESC, hash LIMIT 1000 OFFSET $4)`,
-			p.Workspace, p.Generation, l.Person, linksMax)
+			p.Workspace, p.Generation, l.Person, maxLinks)
 		return err
 	})
 }
@@ -97,7 +97,7 @@ func scanLink(s scanner) (l storedLink, err error) {
 // LinkOf is the link with a secret, which that doesn't use up. One that is none, was used or is over
 // is Unauthentic.
 func (d *Directory) LinkOf(ctx context.Context, p topology.Place, secret string, now time.Time) (Link, error) {
-	ls, err := many(ctx, d, scanLink, linkQuery, p.Workspace, p.Generation, hashOf(secret), now.UnixMicro())
+	ls, err := queryAll(ctx, d, scanLink, linkQuery, p.Workspace, p.Generation, hashSecret(secret), now.UnixMicro())
 	if err == nil && (len(ls) == 0 || ls[0].signIn != "") {
 		err = errLink()
 	}
@@ -109,16 +109,16 @@ func (d *Directory) LinkOf(ctx context.Context, p topology.Place, secret string,
 
 // BeginSignIn uses a link up for a sign-in with the id, device and secret given. The same secret
 // again, soon after, gives the same sign-in.
-func (d *Directory) BeginSignIn(ctx context.Context, p topology.Place, link, secret string, s SignIn, now time.Time) (is SignIn, err error) {
-	if err := text("device", s.Device); err != nil {
+func (d *Directory) BeginSignIn(ctx context.Context, p topology.Place, link, secret string, s SignIn, now time.Time) (signIn SignIn, err error) {
+	if err := validateText("device", s.Device); err != nil {
 		return SignIn{}, err
 	}
 	err = d.tx(ctx, func(tx *txn) error {
-		is = s
-		if err := mayWrite(ctx, tx, p); err != nil {
+		signIn = s
+		if err := lockForWrite(ctx, tx, p); err != nil {
 			return err
 		}
-		l, err := scanLink(tx.QueryRowContext(ctx, linkQuery, p.Workspace, p.Generation, hashOf(link), now.UnixMicro()))
+		l, err := scanLink(tx.QueryRowContext(ctx, linkQuery, p.Workspace, p.Generation, hashSecret(link), now.UnixMicro()))
 		if errors.Is(err, sql.ErrNoRows) {
 			return errLink()
 		}
@@ -126,79 +126,79 @@ func (d *Directory) BeginSignIn(ctx context.Context, p topology.Place, link, sec
 			return err
 		}
 		if l.signIn != "" {
-			is, err = signInBy(ctx, tx, p, l.signIn, secret, now)
+			signIn, err = signInBySecret(ctx, tx, p, l.signIn, secret, now)
 			if problem.Is(err, problem.Unauthentic) {
 				err = errLink()
 			}
 			return err
 		}
-		is.Person, is.Since, is.Seen, is.Until = l.Person, now.UnixMicro(), now.UnixMicro(), now.Add(SignInLife).UnixMicro()
-		if err := endOldest(ctx, tx, p, is.Person, now); err != nil {
+		signIn.Person, signIn.Since, signIn.Seen, signIn.Until = l.Person, now.UnixMicro(), now.UnixMicro(), now.Add(SignInLife).UnixMicro()
+		if err := revokeOldest(ctx, tx, p, signIn.Person, now); err != nil {
 			return err
 		}
 		if _, err := tx.ExecContext(ctx, `INSERT INTO signins (workspace, generation, id, person, hash, device, since, seen, until) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)`,
-			p.Workspace, p.Generation, is.ID, is.Person, hashOf(secret), is.Device, is.Since, is.Seen, is.Until); err != nil {
+			p.Workspace, p.Generation, signIn.ID, signIn.Person, hashSecret(secret), signIn.Device, signIn.Since, signIn.Seen, signIn.Until); err != nil {
 			return err
 		}
 		_, err = tx.ExecContext(ctx, `UPDATE links SET signin = $4, until = $5 WHERE workspace = $1 AND generation = $2 AND hash = $3`,
-			p.Workspace, p.Generation, hashOf(link), is.ID, now.Add(againFor).UnixMicro())
+			p.Workspace, p.Generation, hashSecret(link), signIn.ID, now.Add(linkRetryWindow).UnixMicro())
 		return err
 	})
 	if err != nil {
 		return SignIn{}, err
 	}
-	return is, nil
+	return signIn, nil
 }
 
 const signInColumns = `id, person, device, since, seen, until`
 
-func scanSignIn(s scanner) (is SignIn, err error) {
-	err = s.Scan(&is.ID, &is.Person, &is.Device, &is.Since, &is.Seen, &is.Until)
-	return is, err
+func scanSignIn(s scanner) (signIn SignIn, err error) {
+	err = s.Scan(&signIn.ID, &signIn.Person, &signIn.Device, &signIn.Since, &signIn.Seen, &signIn.Until)
+	return signIn, err
 }
 
-// signInBy is the sign-in with an id and a secret.
-func signInBy(ctx context.Context, db querier, p topology.Place, id, secret string, now time.Time) (SignIn, error) {
-	is, err := rowsOf(ctx, db, scanSignIn, `SELECT `+signInColumns+` FROM signins WHERE workspace = $1 AND generation = $2 AND id = $3 AND hash = $4 AND ended = 0 AND until > $5`,
-		p.Workspace, p.Generation, id, hashOf(secret), now.UnixMicro())
-	if err == nil && len(is) == 0 {
+// signInBySecret is the sign-in with an id and a secret.
+func signInBySecret(ctx context.Context, db querier, p topology.Place, id, secret string, now time.Time) (SignIn, error) {
+	rows, err := queryRows(ctx, db, scanSignIn, `SELECT `+signInColumns+` FROM signins WHERE workspace = $1 AND generation = $2 AND id = $3 AND hash = $4 AND ended = 0 AND until > $5`,
+		p.Workspace, p.Generation, id, hashSecret(secret), now.UnixMicro())
+	if err == nil && len(rows) == 0 {
 		err = errSignIn()
 	}
 	if err != nil {
 		return SignIn{}, err
 	}
-	return is[0], nil
+	return rows[0], nil
 }
 
 // SignInBy is the sign-in with an id and its secret, or one of its keys; until is when the key
 // ends, or the sign-in. It counts as a use.
-func (d *Directory) SignInBy(ctx context.Context, p topology.Place, id, secret string, now time.Time) (is SignIn, until int64, err error) {
+func (d *Directory) SignInBy(ctx context.Context, p topology.Place, id, secret string, now time.Time) (signIn SignIn, until int64, err error) {
 	if !storable(id) {
 		return SignIn{}, 0, errSignIn()
 	}
 	err = d.call(ctx, func(ctx context.Context) (err error) {
-		is, err = signInBy(ctx, d.asks, p, id, secret, now)
-		until = is.Until
+		signIn, err = signInBySecret(ctx, d.queries, p, id, secret, now)
+		until = signIn.Until
 		if problem.Is(err, problem.Unauthentic) {
-			is, until, err = d.signInByKey(ctx, p, id, secret, now)
+			signIn, until, err = d.signInByKey(ctx, p, id, secret, now)
 		}
 		return err
 	})
 	if err != nil {
 		return SignIn{}, 0, err
 	}
-	if now.Sub(time.UnixMicro(is.Seen)) >= seenEvery {
-		is, until = d.seen(ctx, p, is, until, now)
+	if now.Sub(time.UnixMicro(signIn.Seen)) >= lastSeenInterval {
+		signIn, until = d.touch(ctx, p, signIn, until, now)
 	}
-	return is, until, nil
+	return signIn, until, nil
 }
 
-func (d *Directory) signInByKey(ctx context.Context, p topology.Place, id, secret string, now time.Time) (is SignIn, until int64, err error) {
-	scan := func(s scanner) (is SignIn, err error) { return scanSignIn(also{s, []any{&until}}) }
-	all, err := rowsOf(ctx, d.asks, scan, `SELECT s.id, s.person, s.device, s.since, s.seen, s.until, k.until FROM signins s JOIN signin_keys k
+func (d *Directory) signInByKey(ctx context.Context, p topology.Place, id, secret string, now time.Time) (signIn SignIn, until int64, err error) {
+	scan := func(s scanner) (signIn SignIn, err error) { return scanSignIn(extraScanner{s, []any{&until}}) }
+	all, err := queryRows(ctx, d.queries, scan, `SELECT s.id, s.person, s.device, s.since, s.seen, s.until, k.until FROM signins s JOIN signin_keys k
 		ON k.workspace = s.workspace AND k.generation = s.generation AND k.signin = s.id AND k.hash = $4 AND k.until > $5
 		WHERE s.workspace = $1 AND s.generation = $2 AND s.id = $3 AND s.ended = 0 AND s.until > $5`,
-		p.Workspace, p.Generation, id, hashOf(secret), now.UnixMicro())
+		p.Workspace, p.Generation, id, hashSecret(secret), now.UnixMicro())
 	if err == nil && len(all) == 0 {
 		err = errSignIn()
 	}
@@ -208,55 +208,55 @@ func (d *Directory) signInByKey(ctx context.Context, p topology.Place, id, secre
 	return all[0], until, nil
 }
 
-// seen notes a use. What can't be noted now, while the workspace moves or the engine is away, is
+// touch notes a use. What can't be noted now, while the workspace moves or the engine is away, is
 // noted at the next one.
-func (d *Directory) seen(ctx context.Context, p topology.Place, is SignIn, until int64, now time.Time) (SignIn, int64) {
+func (d *Directory) touch(ctx context.Context, p topology.Place, signIn SignIn, until int64, now time.Time) (SignIn, int64) {
 	later := now.Add(SignInLife).UnixMicro()
 	err := d.tx(ctx, func(tx *txn) error {
-		if err := mayWrite(ctx, tx, p); err != nil {
+		if err := lockForWrite(ctx, tx, p); err != nil {
 			return err
 		}
 		_, err := tx.ExecContext(ctx, `UPDATE signins SET seen = $4, until = $5 WHERE workspace = $1 AND generation = $2 AND id = $3 AND ended = 0`,
-			p.Workspace, p.Generation, is.ID, now.UnixMicro(), later)
+			p.Workspace, p.Generation, signIn.ID, now.UnixMicro(), later)
 		return err
 	})
 	if err != nil {
-		return is, until
+		return signIn, until
 	}
-	if until == is.Until {
+	if until == signIn.Until {
 		until = later
 	}
-	is.Seen, is.Until = now.UnixMicro(), later
-	return is, until
+	signIn.Seen, signIn.Until = now.UnixMicro(), later
+	return signIn, until
 }
 
 // SignIns are those of somebody, the last used first.
 func (d *Directory) SignIns(ctx context.Context, p topology.Place, u topology.UserID, now time.Time) ([]SignIn, error) {
-	return many(ctx, d, scanSignIn, `SELECT `+signInColumns+` FROM signins WHERE workspace = $1 AND generation = $2 AND person = $3 AND ended = 0 AND until > $4
+	return queryAll(ctx, d, scanSignIn, `SELECT `+signInColumns+` FROM signins WHERE workspace = $1 AND generation = $2 AND person = $3 AND ended = 0 AND until > $4
 		ORDER BY seen DESC, id DESC`, p.Workspace, p.Generation, u, now.UnixMicro())
 }
 
 // PutKey makes a key for a sign-in.
 func (d *Directory) PutKey(ctx context.Context, p topology.Place, u topology.UserID, id, secret string, until, now time.Time) error {
 	return d.tx(ctx, func(tx *txn) error {
-		if err := mayWrite(ctx, tx, p); err != nil {
+		if err := lockForWrite(ctx, tx, p); err != nil {
 			return err
 		}
-		there, err := exists(ctx, tx, `SELECT 1 FROM signins WHERE workspace = $1 AND generation = $2 AND id = $3 AND person = $4 AND ended = 0 AND until > $5`,
+		found, err := exists(ctx, tx, `SELECT 1 FROM signins WHERE workspace = $1 AND generation = $2 AND id = $3 AND person = $4 AND ended = 0 AND until > $5`,
 			p.Workspace, p.Generation, id, u, now.UnixMicro())
-		if err == nil && !there {
+		if err == nil && !found {
 			err = errSignIn()
 		}
 		if err != nil {
 			return err
 		}
 		if _, err := tx.ExecContext(ctx, `INSERT INTO signin_keys (workspace, generation, signin, hash, until) VALUES ($1, $2, $3, $4, $5)`,
-			p.Workspace, p.Generation, id, hashOf(secret), until.UnixMicro()); err != nil {
+			p.Workspace, p.Generation, id, hashSecret(secret), until.UnixMicro()); err != nil {
 			return err
 		}
 		_, err = tx.ExecContext(ctx, `DELETE FROM signin_keys WHERE workspace = $1 AND generation = $2 AND signin = $3 AND hash IN
 			(SELECT hash FROM signin_keys WHERE workspace = $1 AND generation = $2 AND signin = $3 ORDER BY until DESC, hash LIMIT 1000 OFFSET $4)`,
-			p.Workspace, p.Generation, id, keysMax)
+			p.Workspace, p.Generation, id, maxKeys)
 		return err
 	})
 }
@@ -264,24 +264,24 @@ func (d *Directory) PutKey(ctx context.Context, p topology.Place, u topology.Use
 // EndSignIn ends one of somebody's sign-ins. One that is over, or somebody else's, is NotFound.
 func (d *Directory) EndSignIn(ctx context.Context, p topology.Place, u topology.UserID, id string, now time.Time) error {
 	return d.tx(ctx, func(tx *txn) error {
-		if err := mayWrite(ctx, tx, p); err != nil {
+		if err := lockForWrite(ctx, tx, p); err != nil {
 			return err
 		}
 		if storable(id) {
-			there, err := exists(ctx, tx, `SELECT 1 FROM signins WHERE workspace = $1 AND generation = $2 AND id = $3 AND person = $4 AND ended = 0`, p.Workspace, p.Generation, id, u)
+			found, err := exists(ctx, tx, `SELECT 1 FROM signins WHERE workspace = $1 AND generation = $2 AND id = $3 AND person = $4 AND ended = 0`, p.Workspace, p.Generation, id, u)
 			if err != nil {
 				return err
 			}
-			if there {
-				return end(ctx, tx, p, u, id, now)
+			if found {
+				return revokeSignIn(ctx, tx, p, u, id, now)
 			}
 		}
 		return problem.New(problem.NotFound, "there is no such session of yours")
 	})
 }
 
-// end ends a sign-in, and has all processes look at its person again.
-func end(ctx context.Context, tx *txn, p topology.Place, u topology.UserID, id string, now time.Time) error {
+// revokeSignIn ends a sign-in, and has all processes look at its person again.
+func revokeSignIn(ctx context.Context, tx *txn, p topology.Place, u topology.UserID, id string, now time.Time) error {
 	if _, err := tx.ExecContext(ctx, `DELETE FROM signin_keys WHERE workspace = $1 AND generation = $2 AND signin = $3`, p.Workspace, p.Generation, id); err != nil {
 		return err
 	}
@@ -289,28 +289,28 @@ func end(ctx context.Context, tx *txn, p topology.Place, u topology.UserID, id s
 		p.Workspace, p.Generation, id, now.UnixMicro(), now.Add(EndedFor).UnixMicro()); err != nil {
 		return err
 	}
-	entry, err := next(ctx, tx)
+	entry, err := nextChangeID(ctx, tx)
 	if err != nil {
 		return err
 	}
-	_, err = tx.ExecContext(ctx, `UPDATE users SET entry = $4 WHERE workspace = $1 AND generation = $2 AND id = $3`, p.Workspace, p.Generation, u, number(entry))
+	_, err = tx.ExecContext(ctx, `UPDATE users SET entry = $4 WHERE workspace = $1 AND generation = $2 AND id = $3`, p.Workspace, p.Generation, u, clampInt64(entry))
 	return err
 }
 
-// endOldest makes room for one more of somebody's sign-ins.
-func endOldest(ctx context.Context, tx *txn, p topology.Place, u topology.UserID, now time.Time) error {
+// revokeOldest makes room for one more of somebody's sign-ins.
+func revokeOldest(ctx context.Context, tx *txn, p topology.Place, u topology.UserID, now time.Time) error {
 	scan := func(s scanner) (id string, err error) { err = s.Scan(&id); return id, err }
-	ids, err := rowsOf(ctx, tx, scan, `SELECT id FROM signins WHERE workspace = $1 AND generation = $2 AND person = $3 AND ended = 0 ORDER BY seen DESC, id DESC LIMIT 1000 OFFSET $4`,
-		p.Workspace, p.Generation, u, signInsMax-1)
+	ids, err := queryRows(ctx, tx, scan, `SELECT id FROM signins WHERE workspace = $1 AND generation = $2 AND person = $3 AND ended = 0 ORDER BY seen DESC, id DESC LIMIT 1000 OFFSET $4`,
+		p.Workspace, p.Generation, u, maxSignIns-1)
 	for _, id := range ids {
-		err = errors.Join(err, end(ctx, tx, p, u, id, now))
+		err = errors.Join(err, revokeSignIn(ctx, tx, p, u, id, now))
 	}
 	return err
 }
 
-// forgetSignIns takes out all ways in of somebody who is signed out: when that was tells of those that
+// deleteSignIns takes out all ways in of somebody who is signed out: when that was tells of those that
 // are used still.
-func forgetSignIns(ctx context.Context, tx *txn, p topology.Place, u topology.UserID) error {
+func deleteSignIns(ctx context.Context, tx *txn, p topology.Place, u topology.UserID) error {
 	for _, drop := range []string{
 		`DELETE FROM links WHERE workspace = $1 AND generation = $2 AND person = $3`,
 		`DELETE FROM signin_keys WHERE workspace = $1 AND generation = $2 AND signin IN (SELECT id FROM signins WHERE workspace = $1 AND generation = $2 AND person = $3)`,
@@ -325,23 +325,23 @@ func forgetSignIns(ctx context.Context, tx *txn, p topology.Place, u topology.Us
 
 // ForgetOver drops links, sign-ins and keys that are over, some at a time.
 func (d *Directory) ForgetOver(ctx context.Context, now time.Time, limit int) error {
-	for _, t := range slices.DeleteFunc(placeTables(), func(t table) bool { return t.name != "links" && t.name != "signin_keys" && t.name != "signins" }) {
+	for _, t := range slices.DeleteFunc(workspaceTables(), func(t table) bool { return t.name != "links" && t.name != "signin_keys" && t.name != "signins" }) {
 		scan := func(s scanner) (p topology.Place, err error) {
 			err = s.Scan(&p.Workspace, &p.Generation)
 			return p, err
 		}
-		places, err := many(ctx, d, scan, `SELECT DISTINCT o.workspace, o.generation FROM `+t.name+` o JOIN workspaces w ON w.id = o.workspace AND w.generation = o.generation AND w.state = 'open'
-			WHERE o.until < $1 LIMIT $2`, now.UnixMicro(), page(limit))
+		places, err := queryAll(ctx, d, scan, `SELECT DISTINCT o.workspace, o.generation FROM `+t.name+` o JOIN workspaces w ON w.id = o.workspace AND w.generation = o.generation AND w.state = 'open'
+			WHERE o.until < $1 LIMIT $2`, now.UnixMicro(), clampLimit(limit))
 		if err != nil {
 			return err
 		}
 		for _, p := range places {
 			err := d.tx(ctx, func(tx *txn) error {
-				if err := mayWrite(ctx, tx, p); err != nil {
+				if err := lockForWrite(ctx, tx, p); err != nil {
 					return err
 				}
 				_, err := tx.ExecContext(ctx, `DELETE FROM `+t.name+` WHERE workspace = $1 AND generation = $2 AND (`+t.key+`) IN
-					(SELECT `+t.key+` FROM `+t.name+` WHERE workspace = $1 AND generation = $2 AND until < $3 LIMIT $4)`, p.Workspace, p.Generation, now.UnixMicro(), page(limit))
+					(SELECT `+t.key+` FROM `+t.name+` WHERE workspace = $1 AND generation = $2 AND until < $3 LIMIT $4)`, p.Workspace, p.Generation, now.UnixMicro(), clampLimit(limit))
 				return err
 			})
 			if err != nil && !problem.Is(err, problem.Moved) {
@@ -355,17 +355,17 @@ func (d *Directory) ForgetOver(ctx context.Context, now time.Time, limit int) er
 // EndSignIn ends one of somebody's sign-ins.
 func (c *Cache) EndSignIn(ctx context.Context, p topology.Place, u topology.UserID, id string, now time.Time) error {
 	err := c.Directory.EndSignIn(ctx, p, u, id, now)
-	if mayBeDone(err) {
-		c.tellStanding(userKey{p, u})
+	if mayHaveApplied(err) {
+		c.notifyStatusChange(userKey{p, u})
 	}
 	return err
 }
 
 // BeginSignIn uses a link up for a sign-in, which may end an old one.
 func (c *Cache) BeginSignIn(ctx context.Context, p topology.Place, link, secret string, s SignIn, now time.Time) (SignIn, error) {
-	is, err := c.Directory.BeginSignIn(ctx, p, link, secret, s, now)
+	signIn, err := c.Directory.BeginSignIn(ctx, p, link, secret, s, now)
 	if err == nil {
-		c.tellStanding(userKey{p, is.Person})
+		c.notifyStatusChange(userKey{p, signIn.Person})
 	}
-	return is, err
+	return signIn, err
 }

@@ -15,12 +15,12 @@ import (
 	"parley/internal/problem"
 )
 
-// uriPath hides what would end the path of a file's URI.
-var uriPath = strings.NewReplacer("%", "%25", "?", "%3f", "#", "%23") //nolint:gochecknoglobals // a constant table
+// uriPathEscaper hides what would end the path of a file's URI.
+var uriPathEscaper = strings.NewReplacer("%", "%25", "?", "%3f", "#", "%23") //nolint:gochecknoglobals // a constant table
 
-// readers is how many reads run side by side: SQLite reads from memory, and a
+// readConns is how many reads run side by side: SQLite reads from memory, and a
 // cell's process has few cores.
-const readers = 4
+const readConns = 4
 
 // Open opens the directory in a file, and makes it if there is none.
 func Open(ctx context.Context, file string, now func() time.Time, log *slog.Logger) (*Directory, error) {
@@ -31,8 +31,8 @@ func Open(ctx context.Context, file string, now func() time.Time, log *slog.Logg
 		log = slog.New(slog.DiscardHandler)
 	}
 	// FULL: a membership that was answered is kept over a power cut.
-	dsn := "file:" + uriPath.Replace(file) + "?_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)&_pragma=busy_timeout(5000)&_txlock=immediate"
-	d := (&Directory{engine: inFile{}, now: now, log: log}).ready()
+	dsn := "file:" + uriPathEscaper.Replace(file) + "?_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)&_pragma=busy_timeout(5000)&_txlock=immediate"
+	d := (&Directory{engine: sqliteEngine{}, now: now, log: log}).initBatchers()
 	var err error
 	if d.write, err = sql.Open("sqlite", dsn); err != nil {
 		return nil, problem.Wrap(err, problem.Internal, "can't open the directory %s", file)
@@ -46,48 +46,48 @@ func Open(ctx context.Context, file string, now func() time.Time, log *slog.Logg
 		_ = d.write.Close() // as above
 		return nil, problem.Wrap(err, problem.Internal, "can't open the directory %s", file)
 	}
-	d.read.SetMaxOpenConns(readers)
-	d.read.SetMaxIdleConns(readers)
-	d.asks = &statements{DB: d.read}
+	d.read.SetMaxOpenConns(readConns)
+	d.read.SetMaxIdleConns(readConns)
+	d.queries = &stmtCache{DB: d.read}
 	if err := d.foldNames(ctx); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
 	return d, nil
 }
 
-// inFile is SQLite.
-type inFile struct{}
+// sqliteEngine is SQLite.
+type sqliteEngine struct{}
 
 // forUpdate is nothing: a transaction that writes has the whole file.
-func (inFile) forUpdate() string { return "" }
+func (sqliteEngine) forUpdate() string { return "" }
 
-// among looks each value up. In a join, all rows would be compared with all values.
-func (inFile) among(column, values string) (from, and string) {
+// inList looks each value up. In a join, all rows would be compared with all values.
+func (sqliteEngine) inList(column, values string) (from, and string) {
 	return "", ` AND ` + column + ` IN (` + values + `)`
 }
 
 // undone: a commit that SQLite could not write is rolled back.
-func (inFile) undone(error) bool { return true }
+func (sqliteEngine) rolledBack(error) bool { return true }
 
-func (inFile) again(error) bool { return false }
+func (sqliteEngine) retryable(error) bool { return false }
 
-func (inFile) failed(err error) error {
-	if e, ok := errors.AsType[*sqlite.Error](err); ok && !isOurs(err) {
+func (sqliteEngine) classify(err error) error {
+	if e, ok := errors.AsType[*sqlite.Error](err); ok && !isClassified(err) {
 		switch e.Code() {
 		case sqlite3.SQLITE_CONSTRAINT_PRIMARYKEY, sqlite3.SQLITE_CONSTRAINT_UNIQUE:
-			return taken(err)
+			return errDuplicate(err)
 		case sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR_SHMSIZE:
-			return full(err)
+			return errDiskFull(err)
 		}
 	}
-	return failed(err)
+	return classifyCommon(err)
 }
 
-func full(cause error) error {
+func errDiskFull(cause error) error {
 	return problem.Wrap(cause, problem.Full, "the directory's disk is full")
 }
 
-// taken is the error of a row whose id or name another has.
-func taken(cause error) error {
+// errDuplicate is the error of a row whose id or name another has.
+func errDuplicate(cause error) error {
 	return problem.Wrap(cause, problem.Conflict, "an id or a name is taken")
 }

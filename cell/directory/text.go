@@ -8,28 +8,28 @@ import (
 	"parley/internal/topology"
 )
 
-// keyBytesMax bounds what is in an index: Postgres takes some 2,700 bytes for all
+// maxKeyBytes bounds what is in an index: Postgres takes some 2,700 bytes for all
 // of an index's columns.
-const keyBytesMax = 800
+const maxKeyBytes = 800
 
 // storable reports whether every engine can keep the text. SQLite would take
 // anything, so what one cell has could not be moved to another.
 func storable(s string) bool { return utf8.ValidString(s) && !strings.Contains(s, "\x00") }
 
-// text refuses what can't be kept.
-func text(field, s string) error {
+// validateText refuses what can't be kept.
+func validateText(field, s string) error {
 	if !storable(s) {
 		return problem.Field(field, "must be valid UTF-8 without NUL")
 	}
 	return nil
 }
 
-// key is text for what is in an index.
-func key(field, s string) error {
-	if len(s) > keyBytesMax {
-		return problem.Field(field, "must have at most %d bytes", keyBytesMax)
+// validateKey is text for what is in an index.
+func validateKey(field, s string) error {
+	if len(s) > maxKeyBytes {
+		return problem.Field(field, "must have at most %d bytes", maxKeyBytes)
 	}
-	return text(field, s)
+	return validateText(field, s)
 }
 
 // unstorable reports whether a query asks for what no row can have.
@@ -53,8 +53,8 @@ func unstorable(args []any) bool {
 	return false
 }
 
-// storableOf leaves out what nobody can be called.
-func storableOf[S ~string](in []S) []S {
+// filterStorable leaves out what nobody can be called.
+func filterStorable[S ~string](in []S) []S {
 	out := make([]S, 0, len(in))
 	for _, s := range in {
 		if storable(string(s)) {

@@ -17,7 +17,7 @@ func scanUser(s scanner) (u User, err error) {
 	return u, err
 }
 
-func flag(b bool) int {
+func boolToInt(b bool) int {
 	if b {
 		return 1
 	}
@@ -26,22 +26,22 @@ func flag(b bool) int {
 
 // User is one person; NotFound if there is none.
 func (d *Directory) User(ctx context.Context, p topology.Place, u topology.UserID) (User, error) {
-	is, ok, err := d.people.of(ctx, p, u)
+	user, ok, err := d.userBatcher.get(ctx, p, u)
 	if err == nil && !ok {
 		err = problem.New(problem.NotFound, "no such user")
 	}
-	return is, err
+	return user, err
 }
 
-// usersOf are the rows of some people; who is not known is left out.
-func (d *Directory) usersOf(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID]User, error) {
-	us = storableOf(us)
+// loadUsers are the rows of some people; who is not known is left out.
+func (d *Directory) loadUsers(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID]User, error) {
+	us = filterStorable(us)
 	out := make(map[topology.UserID]User, len(us))
 	if len(us) == 0 {
 		return out, nil
 	}
 	args := []any{p.Workspace, p.Generation}
-	rows, err := many(ctx, d, scanUser, `SELECT `+userColumns+lookedUp(&args, us, `users`, `id`), args...)
+	rows, err := queryAll(ctx, d, scanUser, `SELECT `+userColumns+lookupClause(&args, us, `users`, `id`), args...)
 	for _, u := range rows {
 		out[u.ID] = u
 	}
@@ -50,9 +50,9 @@ func (d *Directory) usersOf(ctx context.Context, p topology.Place, us []topology
 
 // Users pages the people by id.
 func (d *Directory) Users(ctx context.Context, p topology.Place, after topology.UserID, limit int) ([]User, error) {
-	return many(ctx, d, scanUser,
+	return queryAll(ctx, d, scanUser,
 		`SELECT `+userColumns+` FROM users WHERE workspace = $1 AND generation = $2 AND id > $3 ORDER BY id LIMIT $4`,
-		p.Workspace, p.Generation, after, page(limit))
+		p.Workspace, p.Generation, after, clampLimit(limit))
 }
 
 type userURev struct {
@@ -65,12 +65,12 @@ func scanURev(s scanner) (r userURev, err error) { err = s.Scan(&r.id, &r.urev);
 // URevs are the urevs of many users; who is not known is left out.
 func (d *Directory) URevs(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID]topology.URev, error) {
 	out := make(map[topology.UserID]topology.URev, len(us))
-	us = storableOf(us)
+	us = filterStorable(us)
 	for len(us) > 0 {
-		part := us[:min(len(us), namesMax)]
+		part := us[:min(len(us), maxQueryValues)]
 		us = us[len(part):]
 		args := []any{p.Workspace, p.Generation}
-		rows, err := many(ctx, d, scanURev, `SELECT id, urev`+lookedUp(&args, part, `users`, `id`), args...)
+		rows, err := queryAll(ctx, d, scanURev, `SELECT id, urev`+lookupClause(&args, part, `users`, `id`), args...)
 		if err != nil {
 			return nil, err
 		}
@@ -87,10 +87,10 @@ func (d *Directory) UserChanges(ctx context.Context, p topology.Place, u topolog
 		err = s.Scan(&c.URev, &c.Kind, &c.Channel, &c.By, &c.At)
 		return c, err
 	}
-	return many(ctx, d, scan,
+	return queryAll(ctx, d, scan,
 		`SELECT urev, kind, channel, author, at FROM user_changes
 		 WHERE workspace = $1 AND generation = $2 AND member = $3 AND urev > $4 ORDER BY urev LIMIT $5`,
-		p.Workspace, p.Generation, u, number(after), page(limit))
+		p.Workspace, p.Generation, u, clampInt64(after), clampLimit(limit))
 }
 
 // placeholders adds values to args and returns "$n, $n+1, …" for them.
@@ -106,43 +106,43 @@ func placeholders[T any](args *[]any, values []T) string {
 	return b.String()
 }
 
-// lookedUp is the end of a question for a table's rows in which a column has one of some
+// lookupClause is the end of a question for a table's rows in which a column has one of some
 // values. args has the workspace and its generation, and gets the values.
 //
 // IN would do, but a Postgres that hasn't counted its rows yet, as in a first import, takes
 // a workspace for small and compares all its rows with all values. It does the same in a
 // plain join, which the COALESCE keeps it from making of this one.
-func lookedUp[T any](args *[]any, values []T, table, column string) string {
-	return ` FROM ` + wanted(placeholders(args, values)) + ` LEFT JOIN ` + table + ` ON ` + column + ` = wanted.column1
+func lookupClause[T any](args *[]any, values []T, table, column string) string {
+	return ` FROM ` + valuesTable(placeholders(args, values)) + ` LEFT JOIN ` + table + ` ON ` + column + ` = wanted.column1
 		AND workspace = $1 AND generation = $2 WHERE COALESCE(workspace, '') <> ''`
 }
 
-// wanted are values, given as placeholders, as a table.
-func wanted(values string) string {
+// valuesTable are values, given as placeholders, as a table.
+func valuesTable(values string) string {
 	return `(VALUES (` + strings.ReplaceAll(values, ", ", "), (") + `)) AS wanted`
 }
 
-// known refuses users that are not people of the workspace.
-func known(ctx context.Context, tx *txn, p topology.Place, us []topology.UserID) error {
-	if len(storableOf(us)) < len(us) {
-		return errOutsider()
+// checkUsersExist refuses users that are not people of the workspace.
+func checkUsersExist(ctx context.Context, tx *txn, p topology.Place, us []topology.UserID) error {
+	if len(filterStorable(us)) < len(us) {
+		return errUnknownUser()
 	}
 	for len(us) > 0 {
-		part := us[:min(len(us), namesMax)]
+		part := us[:min(len(us), maxQueryValues)]
 		us = us[len(part):]
 		args := []any{p.Workspace, p.Generation}
 		var n int
-		err := tx.QueryRowContext(ctx, `SELECT COUNT(DISTINCT id)`+lookedUp(&args, part, `users`, `id`), args...).Scan(&n)
+		err := tx.QueryRowContext(ctx, `SELECT COUNT(DISTINCT id)`+lookupClause(&args, part, `users`, `id`), args...).Scan(&n)
 		if err != nil {
 			return err
 		}
 		if n != len(part) {
-			return errOutsider()
+			return errUnknownUser()
 		}
 	}
 	return nil
 }
 
-func errOutsider() error {
+func errUnknownUser() error {
 	return problem.Field("user_ids", "names somebody who is not in this workspace")
 }

@@ -10,15 +10,15 @@ import (
 	"parley/internal/topology"
 )
 
-// pageMax bounds every page.
-const pageMax = 10_000
+// maxPageSize bounds every page.
+const maxPageSize = 10_000
 
-// page bounds a limit; engines read a negative one as none, or refuse it.
-func page(limit int) int { return max(0, min(limit, pageMax)) }
+// clampLimit bounds a limit; engines read a negative one as none, or refuse it.
+func clampLimit(limit int) int { return max(0, min(limit, maxPageSize)) }
 
-// number is a counter that a caller gave, as SQL takes it: engines have no
+// clampInt64 is a counter that a caller gave, as SQL takes it: engines have no
 // numbers above 2^63 - 1, and neither has a row.
-func number[N ~uint64](n N) int64 {
+func clampInt64[N ~uint64](n N) int64 {
 	return int64(min(uint64(n), math.MaxInt64))
 }
 
@@ -36,7 +36,7 @@ func (d *Directory) PutWorkspace(ctx context.Context, w Workspace) error {
 	case w.State != StateOpen && w.State != StateFenced && w.State != StateCopy && w.State != StateDeleted:
 		return problem.Field("state", "%q is not a state", w.State)
 	}
-	if err := errors.Join(key("id", string(w.ID)), text("slug", w.Slug), text("name", w.Name)); err != nil {
+	if err := errors.Join(validateKey("id", string(w.ID)), validateText("slug", w.Slug), validateText("name", w.Name)); err != nil {
 		return err
 	}
 	return d.tx(ctx, func(tx *txn) error {
@@ -46,26 +46,26 @@ func (d *Directory) PutWorkspace(ctx context.Context, w Workspace) error {
 		if err != nil {
 			return err
 		}
-		was, err := mayFollow(ctx, tx, w)
+		was, err := checkTransition(ctx, tx, w)
 		if err != nil {
 			return err
 		}
 		if w.State == StateDeleted {
 			w.Generation = max(w.Generation, was.Generation)
 			if was.State != StateDeleted {
-				if err := noteGone(ctx, tx, Purge{Place: was.Place(), Since: d.now()}); err != nil {
+				if err := enqueuePurge(ctx, tx, Purge{Place: was.Place(), Since: d.now()}); err != nil {
 					return err
 				}
 			}
 		}
 		w.Move, w.Owner, w.Reader, w.Reading = was.Move, "", was.Reader, was.Reading
-		return putRow(ctx, tx, w)
+		return updateWorkspace(ctx, tx, w)
 	})
 }
 
-// putRow stores a workspace's row that is there and locked, and has caches hear of it.
-func putRow(ctx context.Context, tx *txn, w Workspace) error {
-	changed, err := next(ctx, tx)
+// updateWorkspace stores a workspace's row that is there and locked, and has caches hear of it.
+func updateWorkspace(ctx context.Context, tx *txn, w Workspace) error {
+	changed, err := nextChangeID(ctx, tx)
 	if err != nil {
 		return err
 	}
@@ -84,8 +84,8 @@ func lockWorkspace(ctx context.Context, tx *txn, ws topology.WorkspaceID) (Works
 	return w, err
 }
 
-// mayFollow is D3. It gives the row that there is.
-func mayFollow(ctx context.Context, tx *txn, w Workspace) (was Workspace, err error) {
+// checkTransition is D3. It gives the row that there is.
+func checkTransition(ctx context.Context, tx *txn, w Workspace) (was Workspace, err error) {
 	was, err = lockWorkspace(ctx, tx, w.ID)
 	deleted, deletes := was.State == StateDeleted, w.State == StateDeleted
 	switch {
@@ -116,12 +116,12 @@ func scanWorkspace(s scanner) (w Workspace, err error) {
 
 // Workspace is a workspace's row; NotFound if this cell never had it.
 func (d *Directory) Workspace(ctx context.Context, ws topology.WorkspaceID) (Workspace, error) {
-	return one(ctx, d, scanWorkspace, "no such workspace in this cell",
+	return queryOne(ctx, d, scanWorkspace, "no such workspace in this cell",
 		`SELECT `+workspaceColumns+` FROM workspaces WHERE id = $1`, ws)
 }
 
 // Workspaces pages the rows by id.
 func (d *Directory) Workspaces(ctx context.Context, after topology.WorkspaceID, limit int) ([]Workspace, error) {
-	return many(ctx, d, scanWorkspace,
-		`SELECT `+workspaceColumns+` FROM workspaces WHERE id > $1 ORDER BY id LIMIT $2`, after, page(limit))
+	return queryAll(ctx, d, scanWorkspace,
+		`SELECT `+workspaceColumns+` FROM workspaces WHERE id > $1 ORDER BY id LIMIT $2`, after, clampLimit(limit))
 }

@@ -19,11 +19,11 @@ type Look struct {
 
 // PutLook notes a look, which allows the reading from then on.
 func (d *Directory) PutLook(ctx context.Context, p topology.Place, l Look) error {
-	if err := text("why", l.Why); err != nil {
+	if err := validateText("why", l.Why); err != nil {
 		return err
 	}
 	return d.tx(ctx, func(tx *txn) error {
-		if err := mayWrite(ctx, tx, p); err != nil {
+		if err := lockForWrite(ctx, tx, p); err != nil {
 			return err
 		}
 		_, err := tx.ExecContext(ctx, `INSERT INTO looks (workspace, generation, channel, since, person, until, why)
@@ -40,14 +40,14 @@ func (d *Directory) Looks(ctx context.Context, p topology.Place, ch topology.Cha
 		err = s.Scan(&l.Channel, &l.Person, &l.Since, &l.Until, &l.Why)
 		return l, err
 	}
-	return many(ctx, d, scan, `SELECT channel, person, since, until, why FROM looks
-		WHERE workspace = $1 AND generation = $2 AND channel = $3 ORDER BY since DESC, person LIMIT $4`, p.Workspace, p.Generation, ch, page(limit))
+	return queryAll(ctx, d, scan, `SELECT channel, person, since, until, why FROM looks
+		WHERE workspace = $1 AND generation = $2 AND channel = $3 ORDER BY since DESC, person LIMIT $4`, p.Workspace, p.Generation, ch, clampLimit(limit))
 }
 
 // MayLook reports whether somebody may read a channel now by such a look.
 func (d *Directory) MayLook(ctx context.Context, p topology.Place, ch topology.ChannelID, u topology.UserID, now time.Time) (bool, error) {
 	scan := func(s scanner) (n int, err error) { err = s.Scan(&n); return n, err }
-	ns, err := many(ctx, d, scan, `SELECT 1 FROM looks WHERE workspace = $1 AND generation = $2 AND channel = $3 AND person = $4 AND until > $5 LIMIT 1`,
+	ns, err := queryAll(ctx, d, scan, `SELECT 1 FROM looks WHERE workspace = $1 AND generation = $2 AND channel = $3 AND person = $4 AND until > $5 LIMIT 1`,
 		p.Workspace, p.Generation, ch, u, now.UnixMicro())
 	return len(ns) > 0, err
 }

@@ -62,26 +62,26 @@ func (d *Directory) PutUsers(ctx context.Context, p topology.Place, us []User) (
 
 // PutPeople finds people, or adds them, and returns them in the order given. A dry run
 // answers the same and changes nothing; whom it would add has no id.
-func (d *Directory) PutPeople(ctx context.Context, p topology.Place, people []Person, dryRun bool) ([]Placed, error) {
-	for i := range people {
-		if err := people[i].check(i); err != nil {
+func (d *Directory) PutPeople(ctx context.Context, p topology.Place, users []Person, dryRun bool) ([]Placed, error) {
+	for i := range users {
+		if err := users[i].check(i); err != nil {
 			return nil, err
 		}
 	}
 	var out []Placed
 	err := d.tx(ctx, func(tx *txn) error {
-		if err := mayWrite(ctx, tx, p); err != nil {
+		if err := lockForWrite(ctx, tx, p); err != nil {
 			return err
 		}
-		if err := foldThose(ctx, tx, p); err != nil {
+		if err := foldWorkspaceNames(ctx, tx, p); err != nil {
 			return err
 		}
-		c, err := takeCensus(ctx, tx, p, people)
+		c, err := newUserMatcher(ctx, tx, p, users)
 		if err != nil {
 			return err
 		}
-		if out, err = c.placeAll(ctx, people); err != nil || dryRun {
-			c.withoutIDs(out)
+		if out, err = c.matchAll(ctx, users); err != nil || dryRun {
+			c.clearNewIDs(out)
 			return err
 		}
 		return c.store(ctx)
@@ -94,8 +94,8 @@ func (d *Directory) PutPeople(ctx context.Context, p topology.Place, people []Pe
 
 func (u *Person) check(i int) error {
 	field := func(name string) string { return fmt.Sprintf("users[%d].%s", i, name) }
-	err := errors.Join(key("id", string(u.ID)), key("name", u.Name), text("display_name", u.DisplayName),
-		key(field("origin"), u.Origin), key(field("email"), u.Email))
+	err := errors.Join(validateKey("id", string(u.ID)), validateKey("name", u.Name), validateText("display_name", u.DisplayName),
+		validateKey(field("origin"), u.Origin), validateKey(field("email"), u.Email))
 	switch {
 	case err != nil:
 		return err
@@ -117,12 +117,12 @@ func teamOf(origin string) string {
 	return origin[:max(i, 0)]
 }
 
-// addressOf is an address as addresses are compared.
-func addressOf(email string) string { return markup.Fold(strings.TrimSpace(email)) }
+// normalizeEmail is an address as addresses are compared.
+func normalizeEmail(email string) string { return markup.Fold(strings.TrimSpace(email)) }
 
-// census is what has to be known of a workspace to place some people: it is asked for in
+// userMatcher is what has to be known of a workspace to place some people: it is asked for in
 // a few questions, and kept up while they are placed.
-type census struct {
+type userMatcher struct {
 	tx *txn
 	p  topology.Place
 
@@ -136,30 +136,30 @@ type census struct {
 
 	isNew      map[topology.UserID]bool
 	added      []User
-	newOrigins []belonging
-	newAddress []belonging
+	newOrigins []identity
+	newAddress []identity
 }
 
-// belonging is an origin or an address, and whose it is.
-type belonging struct {
-	what   string
-	person topology.UserID
+// identity is an origin or an address, and whose it is.
+type identity struct {
+	value string
+	user  topology.UserID
 }
 
-func scanBelonging(s scanner) (b belonging, err error) {
-	err = s.Scan(&b.what, &b.person)
+func scanIdentity(s scanner) (b identity, err error) {
+	err = s.Scan(&b.value, &b.user)
 	return b, err
 }
 
-func takeCensus(ctx context.Context, tx *txn, p topology.Place, people []Person) (*census, error) {
-	c := &census{
+func newUserMatcher(ctx context.Context, tx *txn, p topology.Place, users []Person) (*userMatcher, error) {
+	c := &userMatcher{
 		tx: tx, p: p, users: map[topology.UserID]User{}, names: map[string]topology.UserID{}, taken: map[string]bool{},
 		origins: map[string]topology.UserID{}, addresses: map[string][]topology.UserID{}, teams: map[topology.UserID][]string{},
 		counts: map[string]int{}, isNew: map[topology.UserID]bool{},
 	}
 	var names, folded, origins, addresses, ids []string
-	for i := range people {
-		u := &people[i]
+	for i := range users {
+		u := &users[i]
 		if u.Origin == "" {
 			names = append(names, u.Name)
 			continue
@@ -169,52 +169,52 @@ func takeCensus(ctx context.Context, tx *txn, p topology.Place, people []Person)
 		if u.Is != "" {
 			ids = append(ids, string(u.Is))
 		}
-		if a := addressOf(u.Email); a != "" {
+		if a := normalizeEmail(u.Email); a != "" {
 			addresses = append(addresses, a)
 		}
 	}
-	known, err := ask(ctx, c, scanBelonging, `origin, person`, `origins`, `origin`, origins)
+	known, err := selectIn(ctx, c, scanIdentity, `origin, person`, `origins`, `origin`, origins)
 	if err != nil {
 		return nil, err
 	}
 	for _, b := range known {
-		c.origins[b.what] = b.person
-		ids = append(ids, string(b.person))
+		c.origins[b.value] = b.user
+		ids = append(ids, string(b.user))
 	}
-	if known, err = ask(ctx, c, scanBelonging, `address, person`, `addresses`, `address`, addresses); err != nil {
+	if known, err = selectIn(ctx, c, scanIdentity, `address, person`, `addresses`, `address`, addresses); err != nil {
 		return nil, err
 	}
 	var candidates []string
 	for _, b := range known {
-		c.addresses[b.what] = append(c.addresses[b.what], b.person)
-		candidates = append(candidates, string(b.person))
+		c.addresses[b.value] = append(c.addresses[b.value], b.user)
+		candidates = append(candidates, string(b.user))
 	}
-	if known, err = ask(ctx, c, scanBelonging, `origin, person`, `origins`, `person`, candidates); err != nil {
+	if known, err = selectIn(ctx, c, scanIdentity, `origin, person`, `origins`, `person`, candidates); err != nil {
 		return nil, err
 	}
 	for _, b := range known {
-		c.teams[b.person] = append(c.teams[b.person], teamOf(b.what))
+		c.teams[b.user] = append(c.teams[b.user], teamOf(b.value))
 	}
-	us, err := ask(ctx, c, scanUser, userColumns, `users`, `id`, append(ids, candidates...))
+	us, err := selectIn(ctx, c, scanUser, userColumns, `users`, `id`, append(ids, candidates...))
 	if err != nil {
 		return nil, err
 	}
-	spelled, err := ask(ctx, c, scanUser, userColumns, `users`, `name`, names)
+	spelled, err := selectIn(ctx, c, scanUser, userColumns, `users`, `name`, names)
 	if err != nil {
 		return nil, err
 	}
 	for _, u := range append(us, spelled...) {
 		c.users[u.ID], c.names[u.Name] = u, u.ID
 	}
-	return c, c.askFolded(ctx, folded)
+	return c, c.loadTaken(ctx, folded)
 }
 
-// ask asks a table for the rows in which a column has one of some values.
-func ask[T any](ctx context.Context, c *census, scan func(scanner) (T, error), columns, table, column string, values []string) (out []T, err error) {
+// selectIn asks a table for the rows in which a column has one of some values.
+func selectIn[T any](ctx context.Context, c *userMatcher, scan func(scanner) (T, error), columns, table, column string, values []string) (out []T, err error) {
 	slices.Sort(values)
-	for part := range slices.Chunk(slices.Compact(values), namesMax) {
+	for part := range slices.Chunk(slices.Compact(values), maxQueryValues) {
 		args := []any{c.p.Workspace, c.p.Generation}
-		some, err := rowsOf(ctx, c.tx, scan, `SELECT `+columns+lookedUp(&args, part, table, column), args...)
+		some, err := queryRows(ctx, c.tx, scan, `SELECT `+columns+lookupClause(&args, part, table, column), args...)
 		if err != nil {
 			return nil, err
 		}
@@ -223,33 +223,33 @@ func ask[T any](ctx context.Context, c *census, scan func(scanner) (T, error), c
 	return out, nil
 }
 
-// askFolded notes which folded names are taken.
-func (c *census) askFolded(ctx context.Context, folded []string) error {
+// loadTaken notes which folded names are taken.
+func (c *userMatcher) loadTaken(ctx context.Context, folded []string) error {
 	for _, f := range folded {
 		if !c.taken[f] {
 			c.taken[f] = false // known from now on
 		}
 	}
 	scan := func(s scanner) (f string, err error) { err = s.Scan(&f); return f, err }
-	taken, err := ask(ctx, c, scan, `folded`, `users`, `folded`, folded)
+	taken, err := selectIn(ctx, c, scan, `folded`, `users`, `folded`, folded)
 	for _, f := range taken {
 		c.taken[f] = true
 	}
 	return err
 }
 
-func (c *census) placeAll(ctx context.Context, people []Person) (out []Placed, err error) {
-	out = make([]Placed, len(people))
-	for i := range people {
-		if out[i], err = c.place(ctx, i, &people[i]); err != nil {
+func (c *userMatcher) matchAll(ctx context.Context, users []Person) (out []Placed, err error) {
+	out = make([]Placed, len(users))
+	for i := range users {
+		if out[i], err = c.match(ctx, i, &users[i]); err != nil {
 			return nil, err
 		}
 	}
 	return out, nil
 }
 
-// withoutIDs takes the ids off those who are not going to be stored.
-func (c *census) withoutIDs(us []Placed) {
+// clearNewIDs takes the ids off those who are not going to be stored.
+func (c *userMatcher) clearNewIDs(us []Placed) {
 	for i := range us {
 		if c.isNew[us[i].ID] {
 			us[i].ID = ""
@@ -257,8 +257,8 @@ func (c *census) withoutIDs(us []Placed) {
 	}
 }
 
-// place says who person i is. The rules and their order are the contract's third clause.
-func (c *census) place(ctx context.Context, i int, u *Person) (Placed, error) {
+// match says who person i is. The rules and their order are the contract's third clause.
+func (c *userMatcher) match(ctx context.Context, i int, u *Person) (Placed, error) {
 	if u.Origin == "" {
 		if id, ok := c.names[u.Name]; ok {
 			return Placed{c.users[id], Found}, nil
@@ -274,7 +274,7 @@ func (c *census) place(ctx context.Context, i int, u *Person) (Placed, error) {
 		}
 		return c.join(u, u.Is), nil
 	}
-	if same := c.addresses[addressOf(u.Email)]; len(same) == 1 && !slices.Contains(c.teams[same[0]], teamOf(u.Origin)) {
+	if same := c.addresses[normalizeEmail(u.Email)]; len(same) == 1 && !slices.Contains(c.teams[same[0]], teamOf(u.Origin)) {
 		return c.join(u, same[0]), nil
 	}
 	name, err := c.freeName(ctx, u.Name)
@@ -286,53 +286,53 @@ func (c *census) place(ctx context.Context, i int, u *Person) (Placed, error) {
 	return c.add(&own), nil
 }
 
-func (c *census) add(u *Person) Placed {
+func (c *userMatcher) add(u *Person) Placed {
 	c.users[u.ID], c.names[u.Name], c.taken[markup.Fold(u.Name)] = u.User, u.ID, true
 	c.isNew[u.ID] = true
 	c.added = append(c.added, u.User)
-	c.belongs(u, u.ID)
+	c.linkIdentities(u, u.ID)
 	return Placed{u.User, Added}
 }
 
-func (c *census) join(u *Person, id topology.UserID) Placed {
-	c.belongs(u, id)
+func (c *userMatcher) join(u *Person, id topology.UserID) Placed {
+	c.linkIdentities(u, id)
 	return Placed{c.users[id], Joined}
 }
 
-// belongs notes what a person is known by from now on.
-func (c *census) belongs(u *Person, id topology.UserID) {
+// linkIdentities notes what a person is known by from now on.
+func (c *userMatcher) linkIdentities(u *Person, id topology.UserID) {
 	if u.Origin != "" {
 		if _, moved := c.origins[u.Origin]; moved {
-			c.newOrigins = slices.DeleteFunc(c.newOrigins, func(b belonging) bool { return b.what == u.Origin })
+			c.newOrigins = slices.DeleteFunc(c.newOrigins, func(b identity) bool { return b.value == u.Origin })
 		}
 		c.origins[u.Origin] = id
 		c.teams[id] = append(c.teams[id], teamOf(u.Origin))
-		c.newOrigins = append(c.newOrigins, belonging{u.Origin, id})
+		c.newOrigins = append(c.newOrigins, identity{u.Origin, id})
 	}
-	if a := addressOf(u.Email); a != "" && !slices.Contains(c.addresses[a], id) {
+	if a := normalizeEmail(u.Email); a != "" && !slices.Contains(c.addresses[a], id) {
 		c.addresses[a] = append(c.addresses[a], id)
-		c.newAddress = append(c.newAddress, belonging{a, id})
+		c.newAddress = append(c.newAddress, identity{a, id})
 	}
 }
 
 // freeName is a name that nobody has in any spelling: the one wished for, or that with
 // the lowest number that is free.
-func (c *census) freeName(ctx context.Context, name string) (string, error) {
+func (c *userMatcher) freeName(ctx context.Context, name string) (string, error) {
 	folded := markup.Fold(name)
 	if !c.taken[folded] {
 		return name, nil
 	}
-	ahead := 4 // how many are asked for at once: more each time, since some names are everybody's
+	batchSize := 4 // how many are asked for at once: more each time, since some names are everybody's
 	for n := max(c.counts[folded]+1, 2); ; n++ {
 		try := numbered(name, n)
 		taken, known := c.taken[markup.Fold(try)]
 		if !known {
-			ahead = min(2*ahead, namesMax)
-			next := make([]string, ahead)
+			batchSize = min(2*batchSize, maxQueryValues)
+			next := make([]string, batchSize)
 			for i := range next {
 				next[i] = markup.Fold(numbered(name, n+i))
 			}
-			if err := c.askFolded(ctx, next); err != nil {
+			if err := c.loadTaken(ctx, next); err != nil {
 				return "", err
 			}
 			taken = c.taken[markup.Fold(try)]
@@ -354,34 +354,34 @@ func numbered(name string, n int) string {
 }
 
 // store writes what was found out.
-func (c *census) store(ctx context.Context) error {
+func (c *userMatcher) store(ctx context.Context) error {
 	users := make([][]any, len(c.added))
 	for i, u := range c.added {
-		users[i] = []any{u.ID, u.Name, u.DisplayName, flag(u.Admin), markup.Fold(u.Name)}
+		users[i] = []any{u.ID, u.Name, u.DisplayName, boolToInt(u.Admin), markup.Fold(u.Name)}
 	}
 	if err := c.insert(ctx, `users (workspace, generation, id, name, display_name, admin, folded)`, users, ``); err != nil {
 		return err
 	}
 	moves := ` ON CONFLICT (workspace, generation, origin) DO UPDATE SET person = excluded.person`
-	if err := c.insert(ctx, `origins (workspace, generation, origin, person)`, rowsFor(c.newOrigins), moves); err != nil {
+	if err := c.insert(ctx, `origins (workspace, generation, origin, person)`, identityRows(c.newOrigins), moves); err != nil {
 		return err
 	}
-	return c.insert(ctx, `addresses (workspace, generation, address, person)`, rowsFor(c.newAddress), ``)
+	return c.insert(ctx, `addresses (workspace, generation, address, person)`, identityRows(c.newAddress), ``)
 }
 
-func rowsFor(bs []belonging) [][]any {
+func identityRows(bs []identity) [][]any {
 	rows := make([][]any, len(bs))
 	for i, b := range bs {
-		rows[i] = []any{b.what, b.person}
+		rows[i] = []any{b.value, b.user}
 	}
 	return rows
 }
 
-// rowsMax bounds the rows of one INSERT: SQLite looks for each parameter among all.
-const rowsMax = 100
+// maxInsertRows bounds the rows of one INSERT: SQLite looks for each parameter among all.
+const maxInsertRows = 100
 
-func (c *census) insert(ctx context.Context, into string, rows [][]any, conflict string) error {
-	for part := range slices.Chunk(rows, rowsMax) {
+func (c *userMatcher) insert(ctx context.Context, into string, rows [][]any, conflict string) error {
+	for part := range slices.Chunk(rows, maxInsertRows) {
 		args := []any{c.p.Workspace, c.p.Generation}
 		values := make([]string, len(part))
 		for i, row := range part {

@@ -8,20 +8,20 @@ import (
 	"strings"
 )
 
-// survey is what is there before anything is changed.
-type survey struct {
-	server, schema     string // encoding; "" if the schema is missing
-	number, connsMax   int
-	synchronous, fsync string
-	mayUse, mayCreate  bool
-	version            int64
-	columns            map[string]map[string]string // by table and name: type and collation
-	denied             []string                     // tables that may not be read and written
+// serverInfo is what is there before anything is changed.
+type serverInfo struct {
+	encoding, schema        string // encoding; "" if the schema is missing
+	serverVersion, maxConns int
+	synchronous, fsync      string
+	mayUse, mayCreate       bool
+	version                 int64
+	columns                 map[string]map[string]string // by table and name: type and collation
+	denied                  []string                     // tables that may not be read and written
 }
 
-// expected are the tables of the latest version; types are as information_schema
+// expectedTables are the tables of the latest version; types are as information_schema
 // names them.
-func expected() map[string]string {
+func expectedTables() map[string]string {
 	return map[string]string{
 		"workspaces":   "id text, epoch bigint, generation bigint, state text, slug text, name text, last_move text, changed bigint",
 		"users":        "workspace text, generation bigint, id text, name text, display_name text, admin integer, urev bigint, folded text",
@@ -40,10 +40,10 @@ func expected() map[string]string {
 	}
 }
 
-// survey looks at everything as of one moment: another process may be making the
+// loadServerInfo looks at everything as of one moment: another process may be making the
 // tables, and neither their version nor their columns may be of an earlier state than
 // the other's.
-func (c Config) survey(ctx context.Context, pool *sql.DB) (s survey, err error) {
+func (c Config) loadServerInfo(ctx context.Context, pool *sql.DB) (s serverInfo, err error) {
 	db, err := pool.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelRepeatableRead, ReadOnly: true})
 	if err != nil {
 		return s, err
@@ -53,7 +53,7 @@ func (c Config) survey(ctx context.Context, pool *sql.DB) (s survey, err error) 
 		current_setting('synchronous_commit'), current_setting('fsync'),
 		current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int,
 		COALESCE((SELECT nspname FROM pg_namespace WHERE nspname = $1), '')`, c.Schema).
-		Scan(&s.number, &s.server, &s.synchronous, &s.fsync, &s.connsMax, &s.schema)
+		Scan(&s.serverVersion, &s.encoding, &s.synchronous, &s.fsync, &s.maxConns, &s.schema)
 	if err != nil || s.schema == "" {
 		return s, err
 	}
@@ -73,16 +73,16 @@ func (c Config) survey(ctx context.Context, pool *sql.DB) (s survey, err error) 
 }
 
 // readColumns reads the catalogue, which shows what may not be read, too.
-func (s *survey) readColumns(ctx context.Context, db *sql.Tx) error {
+func (s *serverInfo) readColumns(ctx context.Context, db *sql.Tx) error {
 	type column struct {
 		table, name, kind string
-		may               bool
+		allowed           bool
 	}
 	scan := func(row scanner) (c column, err error) {
-		err = row.Scan(&c.table, &c.name, &c.kind, &c.may)
+		err = row.Scan(&c.table, &c.name, &c.kind, &c.allowed)
 		return c, err
 	}
-	cs, err := rowsOf(ctx, db, scan, `SELECT t.relname, a.attname, format_type(a.atttypid, a.atttypmod) || CASE
+	cs, err := queryRows(ctx, db, scan, `SELECT t.relname, a.attname, format_type(a.atttypid, a.atttypmod) || CASE
 			WHEN a.attcollation <> 0 AND o.collname <> 'C' AND t.relname <> 'goose_db_version' THEN ' collated ' || o.collname ELSE '' END,
 			has_table_privilege(t.oid, 'SELECT') AND has_table_privilege(t.oid, 'INSERT')
 			AND has_table_privilege(t.oid, 'UPDATE') AND has_table_privilege(t.oid, 'DELETE')
@@ -93,7 +93,7 @@ func (s *survey) readColumns(ctx context.Context, db *sql.Tx) error {
 	if err != nil {
 		return err
 	}
-	want := expected()
+	want := expectedTables()
 	s.columns = map[string]map[string]string{}
 	for _, c := range cs {
 		if want[c.table] == "" && c.table != "goose_db_version" {
@@ -101,7 +101,7 @@ func (s *survey) readColumns(ctx context.Context, db *sql.Tx) error {
 		}
 		if s.columns[c.table] == nil {
 			s.columns[c.table] = map[string]string{}
-			if !c.may {
+			if !c.allowed {
 				s.denied = append(s.denied, c.table)
 			}
 		}
@@ -110,23 +110,23 @@ func (s *survey) readColumns(ctx context.Context, db *sql.Tx) error {
 	return nil
 }
 
-// serverFaults are what is wrong with the server's settings.
-func (c Config) serverFaults(s survey, fault func(string, ...any) error) (out []error) {
+// checkServer are what is wrong with the server's settings.
+func (c Config) checkServer(s serverInfo, fault func(string, ...any) error) (out []error) {
 	check := func(ok bool, format string, args ...any) {
 		if !ok {
 			out = append(out, fault(format, args...))
 		}
 	}
-	check(s.number >= versionLeast, "is version %d; 14 or later is needed", s.number/10_000)
-	check(s.server == "UTF8", "the database's encoding is %s; make it with ENCODING 'UTF8'", s.server)
+	check(s.serverVersion >= minPostgresVersion, "is version %d; 14 or later is needed", s.serverVersion/10_000)
+	check(s.encoding == "UTF8", "the database's encoding is %s; make it with ENCODING 'UTF8'", s.encoding)
 	check(s.synchronous != "off", "synchronous_commit is off, so a crash loses changes that were answered; set it to on")
 	check(s.fsync == "on", "fsync is off, so a crash can destroy the database; set it to on")
-	check(s.connsMax > c.MaxConns, "has %d connections for everybody; lower max_conns (%d), of each process, or raise max_connections", s.connsMax, c.MaxConns)
+	check(s.maxConns > c.MaxConns, "has %d connections for everybody; lower max_conns (%d), of each process, or raise max_connections", s.maxConns, c.MaxConns)
 	return out
 }
 
-// tableFaults are what is wrong with the tables.
-func (c Config) tableFaults(s survey, fault func(string, ...any) error) (out []error) {
+// checkTables are what is wrong with the tables.
+func (c Config) checkTables(s serverInfo, fault func(string, ...any) error) (out []error) {
 	add := func(format string, args ...any) { out = append(out, fault(format, args...)) }
 	switch {
 	case s.schema == "":
@@ -141,24 +141,24 @@ func (c Config) tableFaults(s survey, fault func(string, ...any) error) (out []e
 	}
 	switch {
 	case len(s.denied) > 0:
-	case s.version > latest:
-		add("the tables are of version %d, from a later Parley; this one knows %d: run that later one", s.version, latest)
-	case s.version < latest && !s.mayCreate:
+	case s.version > schemaVersion:
+		add("the tables are of version %d, from a later Parley; this one knows %d: run that later one", s.version, schemaVersion)
+	case s.version < schemaVersion && !s.mayCreate:
 		add("tables may not be made in the schema %s; GRANT CREATE ON SCHEMA %s to the role", c.Schema, c.Schema)
 	case s.version == 0:
-		for _, t := range slices.Sorted(maps.Keys(expected())) {
+		for _, t := range slices.Sorted(maps.Keys(expectedTables())) {
 			if s.columns[t] != nil {
 				add("a table %s.%s is there that Parley did not make; give the directory a database, or a schema, of its own", c.Schema, t)
 			}
 		}
-	case s.version == latest:
-		out = append(out, c.columnFaults(s, fault)...)
+	case s.version == schemaVersion:
+		out = append(out, c.checkColumns(s, fault)...)
 	}
 	return out
 }
 
-func (c Config) columnFaults(s survey, fault func(string, ...any) error) (out []error) {
-	want := expected()
+func (c Config) checkColumns(s serverInfo, fault func(string, ...any) error) (out []error) {
+	want := expectedTables()
 	for _, t := range slices.Sorted(maps.Keys(want)) {
 		if s.columns[t] == nil {
 			out = append(out, fault("the table %s.%s is missing; restore the database from a backup", c.Schema, t))

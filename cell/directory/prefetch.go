@@ -1,0 +1,175 @@
+package directory
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"parley/internal/topology"
+)
+
+// prefetchCache is what is asked first for each of the people who come with a workspace from another
+// cell, hundreds at once. It is read while the workspace is a copy here whose directory changes
+// no more. From its opening on each change takes out whom it concerns. Those of other processes
+// are seen by the count of writes, which one question tells to all who ask at once.
+type prefetchCache struct {
+	mu         sync.Mutex
+	workspaces map[topology.Place]prefetchedWorkspace
+}
+
+type prefetchedWorkspace struct {
+	writes   uint64 // of the directory, ever, when they were read
+	users    map[topology.UserID]prefetchedUser
+	channels map[topology.ChannelID]Channel // of theirs
+}
+
+type prefetchedUser struct {
+	user        User
+	urev        topology.URev
+	memberships []Membership
+}
+
+// prefetchTTL is how long a workspace may take to come, with its people.
+const prefetchTTL = time.Minute
+
+// Foresee gets ready for people who are about to open sessions, and gives the channels that they are in.
+func (c *Cache) Foresee(ctx context.Context, p topology.Place, us []topology.UserID) ([]topology.ChannelID, error) {
+	writes, err := c.Writes(ctx, p.Workspace)
+	if err != nil {
+		return nil, err
+	}
+	if chs, ok := c.prefetched.has(p, writes, us); ok {
+		return chs, nil
+	}
+	data := prefetchedWorkspace{writes: writes, users: make(map[topology.UserID]prefetchedUser, len(us)), channels: map[topology.ChannelID]Channel{}}
+	for part := range slices.Chunk(us, maxBatchSize) {
+		if err := c.prefetchUsers(ctx, p, part, data); err != nil {
+			return nil, err
+		}
+	}
+	chs := slices.Collect(maps.Keys(data.channels))
+	for part := range slices.Chunk(chs, maxBatchSize) {
+		rows, err := c.channelsByID(ctx, p, part)
+		if err != nil {
+			return nil, err
+		}
+		for _, row := range rows {
+			data.channels[row.ID] = row
+		}
+	}
+	if len(data.users) == 0 {
+		return nil, nil
+	}
+	c.prefetched.put(p, data)
+	time.AfterFunc(prefetchTTL, func() { c.prefetched.drop(p) })
+	if row, err := c.Directory.Workspace(ctx, p.Workspace); err != nil || row.State != StateCopy || row.Place() != p {
+		c.prefetched.drop(p) // something may have changed before they were put there
+		return nil, err
+	}
+	return chs, nil
+}
+
+// prefetchUsers adds some people, and the names of their channels.
+func (c *Cache) prefetchUsers(ctx context.Context, p topology.Place, us []topology.UserID, dst prefetchedWorkspace) error {
+	rows, err := c.loadUsers(ctx, p, us)
+	if err != nil {
+		return err
+	}
+	urevs, err := c.Directory.URevs(ctx, p, us)
+	if err != nil {
+		return err
+	}
+	lists, err := c.loadMemberships(ctx, p, us)
+	for u, urev := range urevs {
+		dst.users[u] = prefetchedUser{rows[u], urev, lists[u]}
+		for _, m := range lists[u] {
+			dst.channels[m.Channel] = Channel{}
+		}
+	}
+	return err
+}
+
+// prefetchedUser is what is known of somebody who comes, if that is still so.
+func (c *Cache) prefetchedUser(ctx context.Context, k userKey) (prefetchedUser, bool) {
+	data, ok := c.prefetched.workspace(k.Place)
+	if !ok {
+		return prefetchedUser{}, false
+	}
+	known, ok := c.prefetched.user(k)
+	return known, ok && c.unchanged(ctx, k.Place, data)
+}
+
+// prefetchedChannel is the same of a channel of theirs.
+func (c *Cache) prefetchedChannel(ctx context.Context, p topology.Place, ch topology.ChannelID) (Channel, bool) {
+	data, ok := c.prefetched.workspace(p)
+	known := data.channels[ch] // written no more
+	return known, ok && c.watcher != nil && known.ID != "" && c.unchanged(ctx, p, data)
+}
+
+// unchanged reports whether the directory has had no other write since people were looked at.
+func (c *Cache) unchanged(ctx context.Context, p topology.Place, data prefetchedWorkspace) bool {
+	if c.watcher == nil { // all changes come through this cache
+		return true
+	}
+	now, err := c.writeCountReads.do(ctx, p.Workspace, c.Writes)
+	if err == nil && now != data.writes {
+		c.prefetched.drop(p)
+	}
+	return err == nil && now == data.writes
+}
+
+// has reports whether people were looked at after so many writes of the directory, and gives their
+// channels.
+func (f *prefetchCache) has(p topology.Place, writes uint64, us []topology.UserID) (chs []topology.ChannelID, ok bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	data, ok := f.workspaces[p]
+	if !ok || data.writes != writes || slices.ContainsFunc(us, func(u topology.UserID) bool { _, known := data.users[u]; return !known }) {
+		return nil, false
+	}
+	return slices.Collect(maps.Keys(data.channels)), true
+}
+
+func (f *prefetchCache) put(p topology.Place, data prefetchedWorkspace) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.workspaces == nil {
+		f.workspaces = map[topology.Place]prefetchedWorkspace{}
+	}
+	f.workspaces[p] = data
+}
+
+func (f *prefetchCache) drop(p topology.Place) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.workspaces, p)
+}
+
+func (f *prefetchCache) workspace(p topology.Place) (prefetchedWorkspace, bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	data, ok := f.workspaces[p]
+	return data, ok
+}
+
+func (f *prefetchCache) user(k userKey) (a prefetchedUser, ok bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	a, ok = f.workspaces[k.Place].users[k.user]
+	return a, ok
+}
+
+// invalidate forgets what a write may have changed.
+func (f *prefetchCache) invalidate(k userKey) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.workspaces[k.Place].users, k.user)
+}
+
+// PutTable makes a part of a copy the same as a page of Table.
+func (c *Cache) PutTable(ctx context.Context, p topology.Place, claim uint64, r TablePage) (changed int, err error) {
+	defer c.prefetched.drop(p)
+	return c.Directory.PutTable(ctx, p, claim, r)
+}
