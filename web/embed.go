@@ -1,5 +1,5 @@
-// Package web is the web clients, as `make web` builds them into dist, and the handler
-// that gives them to browsers. Edges serve the chat, control nodes the console.
+// Package web embeds and serves the web clients that `make web` builds into dist. Edges serve
+// the chat client, and control nodes serve the console.
 package web
 
 import (
@@ -10,16 +10,16 @@ import (
 //go:embed all:dist
 var dist embed.FS
 
-// Chat is the chat client's built files.
+// Chat returns the built files of the chat client.
 func Chat() fs.FS { return built("chat") }
 
-// Console is the operators' console's built files.
+// Console returns the built files of the operator console.
 func Console() fs.FS { return built("console") }
 
-// built is a client's folder: without any file in a tree in which it was never built.
+// clientFiles returns a client's build directory, which is empty if it was never built.
 func built(name string) fs.FS {
 	sub, err := fs.Sub(dist, "dist/"+name)
-	if err != nil { // only for a name that is no path
+	if err != nil { // only if name is not a valid path
 		return embed.FS{}
 	}
 	return sub

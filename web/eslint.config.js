@@ -12,19 +12,19 @@ export default ts.config(
   {
     languageOptions: { globals: { ...globals.browser, ...globals.node } },
     rules: {
-      // The compiler knows better what exists.
+      // TypeScript already checks for undefined names.
       'no-undef': 'off',
       '@typescript-eslint/no-unused-vars': ['error', { argsIgnorePattern: '^_' }],
-      // What people typed is text, never markup.
+      // User input must never be rendered as HTML.
       'svelte/no-at-html-tags': 'error',
     },
   },
   {
     files: ['src/chat/model/**'],
     rules: {
-      // What pages see is state; what the model remembers besides is plain, and costs less.
+      // Only state that the UI reads is reactive. Internal collections are plain, which is cheaper.
       'svelte/prefer-svelte-reactivity': 'off',
-      // It takes `??=` for no use.
+      // This rule does not count `??=` as a use.
       'no-unused-private-class-members': 'off',
     },
   },

@@ -18,17 +18,18 @@ import (
 
 const (
 	index = "index.html"
-	// assets are the files with a hash of their content in their names.
+	// assets is the directory of files that have a content hash in their names.
 	assets = "assets/"
 
 	cacheForGood = "public, max-age=31536000, immutable"
-	cacheNever   = "no-cache" // kept, but asked for each time: an unchanged one costs a 304
+	cacheNever   = "no-cache" // revalidated on each use; an unchanged file gets a 304
 )
 
-// gzipFrom is the size from which a file is worth compressing: below, it fits into a packet or two.
+// minGzipSize is the smallest file size worth compressing. Smaller files fit in a packet or
+// two.
 const gzipFrom = 1 << 10
 
-// site is a built client in memory.
+// site serves a built client from memory.
 type site struct {
 	files   map[string]file
 	reaches func() []string
@@ -37,29 +38,29 @@ type site struct {
 type file struct {
 	kind, cache, tag string
 	plain            []byte
-	gzipped          func() []byte // made at the first use; nil where it saves nothing
+	gzipped          func() []byte // computed on first use; returns nil if compression saves too little
 }
 
-// Option changes what Handler makes.
+// Option configures Handler.
 type Option func(*site)
 
-// Reaching names the origins, besides the page's own, that its scripts may talk to. It is
-// asked for each page.
+// Reaching allows the page's scripts to connect to additional origins (the connect-src
+// directive of the Content Security Policy). The handler calls origins for each response.
 func Reaching(origins func() []string) Option {
 	return func(s *site) { s.reaches = origins }
 }
 
-// Handler serves a built client: its files, and its index for each path at which a browser
-// looks for a page.
+// Handler serves a built client's files. It falls back to index.html for browser navigations,
+// so that client-side routes work.
 func Handler(files fs.FS, options ...Option) http.Handler {
 	s := &site{files: map[string]file{}, reaches: func() []string { return nil }}
 	for _, o := range options {
 		o(s)
 	}
-	// Embedded files can always be read, and a folder that isn't there has none.
+	// Ignore errors: embedded files are always readable, and a missing directory counts as empty.
 	_ = fs.WalkDir(files, ".", func(name string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {
-			return nil //nolint:nilerr // as above
+			return nil //nolint:nilerr // a missing directory counts as empty
 		}
 		if b, err := fs.ReadFile(files, name); err == nil {
 			s.files[name] = prepare(name, b)
@@ -72,7 +73,7 @@ func Handler(files fs.FS, options ...Option) http.Handler {
 	return s
 }
 
-// notBuilt stands in for the client in a tree in which `make web` never ran.
+// notBuilt is the placeholder page served if `make web` was never run.
 const notBuilt = `<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
@@ -97,19 +98,19 @@ func compress(b []byte) []byte {
 	}
 	var out bytes.Buffer
 	w, err := gzip.NewWriterLevel(&out, gzip.BestCompression)
-	if err != nil { // only for a level that doesn't exist
+	if err != nil { // only for an invalid compression level
 		return nil
 	}
-	_, _ = w.Write(b) // a buffer takes everything
+	_, _ = w.Write(b) // writes to a bytes.Buffer cannot fail
 	_ = w.Close()
-	if out.Len() > len(b)*9/10 { // pictures and fonts are compressed already
+	if out.Len() > len(b)*9/10 { // images and fonts are already compressed
 		return nil
 	}
 	return out.Bytes()
 }
 
-// kindOf is a file's type. What browsers need is named here: the system's table differs
-// from machine to machine.
+// contentTypeOf returns a file's MIME type. The types that browsers depend on are hard-coded
+// because the system's MIME table varies between machines.
 func kindOf(name string) string {
 	switch ext := path.Ext(name); ext {
 	case ".html":
@@ -155,14 +156,14 @@ func (s *site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// wantsPage tells a browser that opens a page from a script that asks for a file, or for a
-// path that the API doesn't have: neither must take the index for an answer.
+// isNavigation reports whether r is a browser navigation. Requests for missing files or
+// unknown API paths must get a 404 instead of index.html.
 func wantsPage(r *http.Request, name string) bool {
 	return name == "" || !strings.HasPrefix(name, assets) && path.Ext(name) == "" && strings.Contains(r.Header.Get("Accept"), "text/html")
 }
 
-// guard says what a page may do: run and load what came with it, and talk to Parley. A text
-// that got into the page as markup could load nothing and run nothing.
+// setSecurityHeaders restricts the page to loading its own assets and connecting to Parley, so
+// that injected HTML cannot load or run anything.
 func (s *site) guard(h http.Header) {
 	h.Set("Content-Security-Policy", "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data: blob:; font-src 'self'; "+
 		"manifest-src 'self'; worker-src 'self'; connect-src "+strings.Join(append([]string{"'self'"}, s.reaches()...), " ")+
@@ -193,7 +194,7 @@ func (f file) serve(w http.ResponseWriter, r *http.Request) {
 	h.Set("Content-Length", strconv.Itoa(len(b)))
 	w.WriteHeader(http.StatusOK)
 	if r.Method != http.MethodHead {
-		_, _ = w.Write(b) // the peer may be gone; nothing to do about it
+		_, _ = w.Write(b) // a write fails only if the client has disconnected
 	}
 }
 

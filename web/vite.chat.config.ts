@@ -1,6 +1,6 @@
 import { app } from './build/app.ts'
 
-// `EDGE=http://127.0.0.1:7001 npm run dev` serves the sources, and has that edge answer the API.
+// `EDGE=http://127.0.0.1:7001 npm run dev` starts the dev server and proxies API requests to that edge.
 const edge = process.env.EDGE
 
 export default app(

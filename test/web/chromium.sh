@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs Debian's Chromium, in which the web clients are tried, where there is no such browser.
+# Installs Debian's Chromium for the browser tests, unless Chromium or Chrome is present.
 set -euo pipefail
 
 for program in "${CHROMIUM:-}" /usr/bin/chromium /usr/bin/chromium-browser /usr/bin/google-chrome; do
@@ -12,4 +12,4 @@ fi
 echo "installing chromium with apt-get"
 install() { DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends chromium fonts-liberation >/dev/null; }
 compgen -G '/var/lib/apt/lists/*_Packages*' >/dev/null || apt-get update -qq
-install || { apt-get update -qq && install; } # lists that are too old name packages that are gone
+install || { apt-get update -qq && install; } # stale package lists may refer to removed versions

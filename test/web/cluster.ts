@@ -21,7 +21,7 @@ export interface DevInfo {
   }[]
 }
 
-/** A whole Parley of its own, as `parley dev` makes it, with a directory that goes with it. */
+/** An isolated `parley dev` cluster in a temporary directory that is removed on stop. */
 export class Cluster {
   readonly dir = mkdtempSync(join(tmpdir(), 'parley-web-'))
   readonly #started: ChildProcess[] = []
@@ -57,16 +57,16 @@ export class Cluster {
     return found.url
   }
 
-  /** A command of an operator's. */
+  /** Runs a CLI command against the cluster and returns its stdout. */
   async run(...args: string[]): Promise<string> {
     const { stdout } = await promisify(execFile)(parley, [...args, '--dev-file', join(this.dir, 'dev.json')])
     return stdout
   }
 
-  /** A link that lets somebody in at a region's edge, or at another address. */
+  /** Creates a user's sign-in link for a region's edge, or for the origin `at`. */
   async link(name: string, region = 'eu', at = ''): Promise<string> {
     let made = ''
-    // On a busy machine the control plane may be without a leader for a moment: the command says to try again.
+    // Retry, because the control plane can briefly lose its leader on a busy machine.
     await until(`a sign-in link is created for ${name}`, 20_000, async () => {
       made = await this.run('user', 'link', name, '--workspace', 'acme', '--region', region, '-o', 'json')
       return true
@@ -75,7 +75,7 @@ export class Cluster {
     return at ? at + url.slice(url.indexOf('/#in=')) : url
   }
 
-  /** Posts as somebody by the API, as another device of theirs would. */
+  /** Posts messages as a user through the HTTP API. */
   async post(name: string, channel: string, texts: readonly string[], root?: string): Promise<string[]> {
     const ws = this.info.workspaces[0]
     const token = ws?.users.find((u) => u.name === name)?.token
@@ -93,7 +93,7 @@ export class Cluster {
     return ids
   }
 
-  /** One more edge, in a process of its own, to be killed. */
+  /** Starts an additional edge in its own process, so that a test can kill it. */
   async extraEdge(): Promise<{ url: string; kill: () => void }> {
     const ports = JSON.parse(readFileSync(join(this.dir, 'ports.json'), 'utf8')) as Record<string, number>
     const name = 'eu-edge-9'
@@ -127,7 +127,7 @@ export class Cluster {
       url,
       plain_http: true,
     }
-    writeFileSync(join(dir, 'edge.yaml'), JSON.stringify(config)) // which is YAML, too
+    writeFileSync(join(dir, 'edge.yaml'), JSON.stringify(config)) // JSON is valid YAML
     const child = this.#run(name, ['edge', '--config', join(dir, 'edge.yaml')])
     await until('the edge is ready and listed by the other edges', startMax, async () => {
       if (child.exitCode !== null) throw new Error(`the edge exited:\n${this.log(name)}`)
@@ -164,7 +164,7 @@ export async function until(what: string, ms: number, is: () => boolean | Promis
   throw new Error(`timed out after ${ms / 1000} s waiting until ${what}`, { cause: last })
 }
 
-/** The first of so many free ports. */
+/** Returns the first of `count` consecutive free ports. */
 async function freePorts(count: number): Promise<number> {
   for (let tries = 0; tries < 100; tries++) {
     const first = 20_000 + Math.floor(Math.random() * 12_000)
@@ -182,7 +182,7 @@ function isFree(port: number): Promise<boolean> {
   })
 }
 
-/** A way to an edge that can be cut: what a person's own line is. A page that came over it has no other. */
+/** A TCP proxy to an edge that simulates faults in a user's network. A page loaded through it cannot fail over. */
 export class Line {
   readonly #sockets = new Set<Socket>()
   #cut = false
@@ -194,7 +194,7 @@ export class Line {
       [far, near],
     ] as const) {
       this.#sockets.add(a)
-      a.on('error', () => undefined) // its end tells
+      a.on('error', () => undefined) // the close handler cleans up
       a.on('close', () => {
         this.#sockets.delete(a)
         b.destroy()
@@ -217,7 +217,7 @@ export class Line {
     for (const s of this.#sockets) s.destroy()
   }
 
-  /** What is connected brings nothing any more, and doesn't say so: as after a night of sleep. What comes next works. */
+  /** Stalls existing connections without closing them, as after system sleep. New connections still work. */
   hush(): void {
     for (const s of this.#sockets) s.unpipe().pause()
   }

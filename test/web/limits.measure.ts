@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, it } from 'vitest'
 import { Cluster, Line } from './cluster'
 import { openBrowser, Person, sleep } from './person'
 
-// `make measure-web`: what the client's limits are held against. It prints, and fails for nothing slow.
+// `make measure-web` prints the client's performance next to its targets. Missing a target does not fail the run.
 
 const cluster = new Cluster()
 let browser: Browser
@@ -51,7 +51,7 @@ it('from link to usable, cold cache', async () => {
   rows.push(['  main thread CPU time', shown(work), ''])
 })
 
-/** How long a letter takes: the page's own work for it, and until a picture has it. */
+/** Measures keystroke latency: the page's processing time (`own`) and the time until the next frame (`all`). */
 async function letters(ann: Person): Promise<{ own: number[]; all: number[] }> {
   await ann.composer.click()
   await ann.page.evaluate(() => {
@@ -59,7 +59,7 @@ async function letters(ann: Person): Promise<{ own: number[]; all: number[] }> {
     Object.assign(window, { spent })
     let pressed = 0
     addEventListener('keydown', () => (pressed = performance.now()), true)
-    // After all that the letter has caused, layout too, and before the screen's next picture.
+    // Stop timing after the keystroke's handlers and the next frame's layout have run.
     addEventListener(
       'input',
       () => requestAnimationFrame(() => setTimeout(() => spent.push(performance.now() - pressed))),
@@ -68,7 +68,7 @@ async function letters(ann: Person): Promise<{ own: number[]; all: number[] }> {
   })
   await ann.page.keyboard.type('The quick brown fox jumps over the lazy dog, and @bob looks on.', { delay: 40 })
   return ann.page.evaluate(async () => {
-    const all = [...(window as unknown as { spent: number[] }).spent] // those that follow have no key
+    const all = [...(window as unknown as { spent: number[] }).spent] // exclude the synthetic events below
     const field = document.activeElement as HTMLTextAreaElement
     const own: number[] = []
     for (let n = 0; n < 50; n++) {
@@ -103,14 +103,14 @@ it('channel switch, cached', async () => {
   const work: number[] = []
   for (let n = 0; n < 20; n++) {
     work.push(await ann.work(async () => times.push(await switched(ann.page, n % 2 ? 'random' : 'general'))))
-    await ann.page.waitForTimeout(200) // what stands ready beside the first picture comes after it
+    await ann.page.waitForTimeout(200) // let the overscan rows render after the first frame
   }
   rows.push(['channel switch, cached', shown(times), '≤ 50 ms'])
   rows.push(['  main thread CPU time', shown(work), ''])
   await ann.close()
 })
 
-/** From the click until the channel's last message is drawn. */
+/** Measures the time from clicking a channel until its last message is rendered. */
 async function switched(page: Page, name: string): Promise<number> {
   return page.evaluate(async (name) => {
     const button = [...document.querySelectorAll('nav button')].find(
@@ -162,7 +162,7 @@ describe('a large account', { timeout: 900_000 }, () => {
     await user.page.waitForTimeout(3_000)
   }, 300_000)
 
-  /** The others talk, some at a time. */
+  /** Posts `count` messages concurrently as the other users. */
   async function talk(count: number, where: (n: number) => string): Promise<void> {
     let next = 0
     const one = async () => {
@@ -217,7 +217,7 @@ describe('a large account', { timeout: 900_000 }, () => {
   })
 })
 
-/** Scrolls up until so many messages have been seen; how long each step took until its picture. */
+/** Scrolls up through `count` messages and returns the time that each step took to render. */
 async function scrollBack(count: number): Promise<{ times: number[]; seen: number }> {
   const box = document.querySelector('main section') as HTMLElement
   const seen = new Set<string>()

@@ -11,14 +11,14 @@ const programs = [
 export async function openBrowser(): Promise<Browser> {
   const executablePath = programs.find((p) => p && existsSync(p))
   if (!executablePath) throw new Error('Chromium not found: run apt-get install chromium, or set CHROMIUM to its path')
-  // Root can't have a sandbox, and CI is root.
+  // Chromium's sandbox does not work as root, and CI runs as root.
   return chromium.launch({
     executablePath,
     args: process.getuid?.() === 0 ? ['--no-sandbox'] : [],
   })
 }
 
-/** Has the machine under all pages of a browser sleep: none of their clocks runs. */
+/** Simulates system sleep by suspending the browser's renderer processes. */
 export async function sleep(browser: Browser, ms: number): Promise<void> {
   const devtools = await browser.newBrowserCDPSession()
   const { processInfo } = await devtools.send('SystemInfo.getProcessInfo')
@@ -28,7 +28,7 @@ export async function sleep(browser: Browser, ms: number): Promise<void> {
   for (const id of pages) process.kill(id, 'SIGCONT')
 }
 
-/** Somebody with a browser of their own. Finds things by the names that a screen reader says. */
+/** A test user with an isolated browser context. It locates elements by their accessible names. */
 export class Person {
   private constructor(
     readonly context: BrowserContext,
@@ -41,7 +41,7 @@ export class Person {
     return p
   }
 
-  /** With an empty window. */
+  /** Creates a user with a blank page. */
   static async sitDown(browser: Browser): Promise<Person> {
     const context = await browser.newContext({
       locale: 'en-GB',
@@ -59,7 +59,7 @@ export class Person {
     await this.composer.waitFor()
   }
 
-  /** What went wrong in the page's scripts. */
+  /** Uncaught errors from the page's scripts. */
   readonly errors: string[] = []
 
   get composer(): Locator {
@@ -70,7 +70,7 @@ export class Person {
     return this.page.getByRole('main')
   }
 
-  /** The pane beside the messages. */
+  /** The side pane. */
   get pane(): Locator {
     return this.page.getByRole('complementary')
   }
@@ -95,12 +95,14 @@ export class Person {
     await this.messages.getByText(text, { exact: true }).first().waitFor()
   }
 
-  /** Texts of the messages that are in the page, in their order. */
+  /** Returns the text of the rendered messages that match the pattern, in order. */
   async texts(pattern: RegExp): Promise<string[]> {
     return this.messages.getByText(pattern).allInnerTexts()
   }
 
-  /** Strikes keys without waiting for the page, as fast fingers do. `Control+k` is one, `gen` are three. */
+  /**
+   * Sends keystrokes without waiting for the page, like a fast typist. `Control+k` is one keystroke; `gen` is three.
+   */
   async strike(...texts: string[]): Promise<void> {
     const devtools = await this.context.newCDPSession(this.page)
     const keys = texts.flatMap((text) => (/^[A-Z]/.test(text) ? [text] : [...text]))
@@ -116,7 +118,7 @@ export class Person {
     await devtools.detach()
   }
 
-  /** The processor's time, in ms, that something costs the page: about the same on a busy machine. */
+  /** Returns the page's CPU time in ms during `run`, which is mostly independent of machine load. */
   async work(run: () => Promise<unknown>): Promise<number> {
     const devtools = await this.context.newCDPSession(this.page)
     await devtools.send('Performance.enable', { timeDomain: 'threadTicks' })
@@ -131,7 +133,7 @@ export class Person {
     return (after - before) * 1000
   }
 
-  /** What the page holds on to: megabytes of scripts' memory, and elements. */
+  /** Returns the JavaScript heap size in MB and the DOM node count after garbage collection. */
   async weight(): Promise<{ mb: number; nodes: number }> {
     const devtools = await this.context.newCDPSession(this.page)
     await devtools.send('HeapProfiler.enable')
@@ -142,7 +144,7 @@ export class Person {
     return { mb: usedSize / 2 ** 20, nodes }
   }
 
-  /** Looks at another window. */
+  /** Simulates switching to another window. */
   async lookAway(): Promise<void> {
     await this.page.evaluate(() => {
       document.hasFocus = () => false

@@ -4,7 +4,7 @@ import type { Screen } from './screens'
 const press = (name: string | RegExp) => (page: Page) => page.getByRole('button', { name }).first().click()
 const heading = (name: string | RegExp) => (page: Page) => page.getByRole('heading', { name }).first().waitFor()
 
-/** Opens what a menu of actions has, and waits until the dialog says what would happen. */
+/** Selects an action from a menu and waits for the dialog's preview. */
 const change = (of: RegExp, entry: string, says: string | RegExp) => async (page: Page) => {
   await press(of)(page)
   await page.getByRole('menuitem', { name: entry }).click()

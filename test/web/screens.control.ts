@@ -11,23 +11,23 @@ import type {
   Workspace,
 } from '../../web/src/console/api/types'
 
-/** What a made-up control plane is like. */
+/** The scenario for the mock control plane. */
 export interface Control {
-  /** Nobody is signed in. */
+  /** The operator is signed out. */
   readonly out?: boolean
-  /** There are no regions yet, or regions without anything. */
+  /** No regions, cells or workspaces exist. */
   readonly empty?: boolean
-  /** The region us does not answer, and neither does one of the control nodes. */
+  /** Region us and one control node are unreachable. */
   readonly gone?: boolean
-  /** It has no leader: nodes say what they knew last. */
+  /** There is no leader, so nodes serve only stale reads. */
   readonly headless?: boolean
-  /** After the first look the page's own node answers no more, or none does. */
+  /** After the first poll, the node that served the page stops responding, or all nodes do. */
   readonly lost?: 'own' | 'all'
-  /** Names as long as they may be. */
+  /** Uses names of the maximum length. */
   readonly long?: boolean
-  /** How many workspaces there are. */
+  /** The number of workspaces. */
   readonly workspaces?: number
-  /** What the operator's token may do. */
+  /** The scopes of the operator token. */
   readonly scopes?: readonly string[]
 }
 
@@ -36,7 +36,7 @@ const minute = 60_000
 const us = (ms: number) => String(Math.round(ms * 1000))
 const wave = (n: number, of: number) => Math.round(of * (0.6 + 0.3 * Math.sin(n / 9) + 0.1 * Math.sin(n * 1.7)))
 
-/** The facts, as the control API tells them. */
+/** Returns a scenario's fixtures in the control API's format. */
 function facts(is: Control) {
   const now = Date.now()
   const ago = (minutes: number) => us(now - minutes * minute)
@@ -183,7 +183,7 @@ type Body = {
   workspace?: string
 }
 
-/** What it says to a call; undefined if it refuses. */
+/** Returns the mock response to an RPC. */
 function answer(is: Control, nodes: readonly string[], call: string, asked: Body): unknown {
   const all = facts(is)
   const some = <T>(list: T[]) => (is.empty ? [] : list)
@@ -294,7 +294,7 @@ function answer(is: Control, nodes: readonly string[], call: string, asked: Body
   }
 }
 
-/** Has a made-up control plane answer a page of the console. It has a node at the page's own address, and another. */
+/** Routes a console page's API requests to a mock control plane with nodes at the origins `own` and `other`. */
 export async function pretend(page: Page, is: Control, own: string, other: string): Promise<void> {
   let looks = 0
   await page.route('**/parley.control.v1.*/*', async (route) => {

@@ -9,7 +9,7 @@ import { build } from 'vite'
 
 const web = fileURLToPath(new URL('../../web/', import.meta.url))
 
-/** As edges and control nodes send it: what the page may not do there fails here, too. */
+/** Returns the Content Security Policy that edges and control nodes send, so that violations also fail in tests. */
 const policy = (reaches: string) =>
   "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data: blob:; font-src 'self'; " +
   "manifest-src 'self'; worker-src 'self'; " +
@@ -28,13 +28,13 @@ export interface Demo {
   close(): void
 }
 
-/** The page of each client: the chat's is the one with made-up people. */
+/** Each client's entry page. The chat uses the demo page with fake data. */
 const pages = {
   chat: 'demo/index.html',
   console: 'index.html',
 }
 
-/** Builds a client, and serves it on a free port of this machine. `reaches` is another origin that the page may call. */
+/** Builds a client and serves it on a free local port. The page may also connect to `allowedOrigin`. */
 export async function serveDemo(client: keyof typeof pages = 'chat', reaches = ''): Promise<Demo> {
   const folder = await mkdtemp(join(tmpdir(), 'parley-screens-'))
   await build({

@@ -1,15 +1,15 @@
 import type { Page } from 'playwright-core'
 import type { Control } from './screens.control'
 
-/** A state of a client that people see, and how to get there from an address. */
+/** A UI state to test, with the URL and steps that produce it. */
 export interface Screen {
   readonly name: string
   readonly path: string
-  /** Steps from there, after the page is up. */
+  /** Steps to run after the page loads. */
   readonly steps?: (page: Page) => Promise<unknown>
-  /** In German. */
+  /** Uses the German locale. */
   readonly german?: boolean
-  /** Of the console: what the made-up control plane is like. */
+  /** The mock control plane's scenario, for console screens. */
   readonly control?: Control
 }
 
@@ -28,7 +28,7 @@ const menu = (entry: string) => async (page: Page) => {
 
 const general = '/w/acme/C0000'
 
-/** Every screen of the chat. On a phone, an address with a channel shows the channel. */
+/** Every screen of the chat. On a phone, a URL with a channel ID shows the channel instead of the list. */
 export const screens: readonly Screen[] = [
   { name: 'welcome', path: '/?state=nobody' },
   {
@@ -52,7 +52,7 @@ export const screens: readonly Screen[] = [
     path: general,
     steps: async (page) => {
       await write('fail to send this, please')(page)
-      await page.getByRole('button', { name: 'Send', exact: true }).click() // on a phone Enter begins a line
+      await page.getByRole('button', { name: 'Send', exact: true }).click() // on a phone, Enter inserts a newline
       await page.getByText('Not sent').waitFor()
     },
   },

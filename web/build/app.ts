@@ -4,12 +4,12 @@ import { defineConfig, type UserConfig } from 'vite'
 
 const path = (relative: string) => fileURLToPath(new URL(relative, import.meta.url))
 
-/** One of the two clients: its page is src/NAME/index.html, what it becomes is dist/NAME. `scripts` stand beside the page. */
+/** Returns the Vite config that builds src/NAME/index.html into dist/NAME. `scripts` lists additional entry points. */
 export function app(name: 'chat' | 'console', port: number, extra: UserConfig = {}, scripts: string[] = []) {
   return defineConfig({
     root: path(`../src/${name}`),
     publicDir: path(`../src/${name}/public`),
-    // Pages are served at the top of an edge or a control node.
+    // Edges and control nodes serve the clients at the root path.
     base: '/',
     plugins: [svelte({ configFile: path('../svelte.config.js') })],
     worker: { format: 'es' },
@@ -17,13 +17,13 @@ export function app(name: 'chat' | 'console', port: number, extra: UserConfig = 
       outDir: path(`../dist/${name}`),
       emptyOutDir: true,
       target: ['chrome125', 'firefox128', 'safari17.5'],
-      // The page's policy allows no `data:` but for pictures: everything is a file.
+      // Do not inline assets: the Content Security Policy allows `data:` URLs only for images.
       assetsInlineLimit: 0,
       license: { fileName: 'licenses.md' },
       reportCompressedSize: false,
       rolldownOptions: {
         input: [path(`../src/${name}/index.html`), ...scripts.map((s) => path(`../src/${name}/${s}.ts`))],
-        // Browsers know such a script by its address.
+        // Additional entry points need stable names, because browsers identify a service worker by its URL.
         output: { entryFileNames: (chunk) => (scripts.includes(chunk.name) ? '[name].js' : 'assets/[name]-[hash].js') },
       },
     },

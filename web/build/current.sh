@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
-# Fails if web/dist isn't what the sources make, and says what grew beside a commit (BASE, or
-# the one before this).
+# Fails if web/dist is out of date, and compares bundle sizes with commit BASE (default HEAD^).
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

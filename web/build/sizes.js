@@ -1,5 +1,5 @@
-// Prints what a first load of each client costs, compressed, and fails where it is above its limit.
-// With a folder (`node build/sizes.js OTHER/dist`) it also says what grew beside that build.
+// Prints each client's compressed initial load size and fails if it exceeds the limit. Given a directory (`node
+// build/sizes.js OTHER/dist`), it also prints the difference from that build.
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -11,7 +11,7 @@ const limit = 200 * 1000
 
 const kb = (bytes) => (bytes / 1000).toFixed(1).padStart(7) + ' KB'
 
-/** What a browser fetches before the page can be used: what index.html names. */
+/** Returns the compressed size of the scripts and stylesheets that index.html references. */
 function firstLoad(folder) {
   const index = join(folder, 'index.html')
   if (!existsSync(index)) return undefined

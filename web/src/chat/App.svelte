@@ -11,13 +11,13 @@
 
   let { app }: { app: App } = $props()
 
-  // One page has one model.
+  // The model never changes during the lifetime of the page.
   // svelte-ignore state_referenced_locally
   const desk = new Desk(app)
   setDesk(desk)
   onMount(desk.listen)
 
-  /** The part of the address behind `#` never reaches a server. */
+  /** Reads the sign-in link from the URL fragment, which browsers never send to a server. */
   const linkIn = () => /^#in=(.+)/.exec(location.hash)?.[1] ?? ''
   let link = $state(linkIn())
 
@@ -44,7 +44,7 @@
   .wait {
     max-width: 16rem;
     margin: 40dvh auto 0;
-    /* What is there at once needs no bar. */
+    /* Delay the progress bar so that it does not flash on fast loads. */
     animation: late 400ms;
   }
 

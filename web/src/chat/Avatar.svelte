@@ -1,7 +1,7 @@
 <script lang="ts">
   import type { Person } from './model/types'
 
-  /** Initials on one of eight colours: the same for a person everywhere. With `presence`, a dot for who is there. */
+  /** Shows a user's initials on one of eight colors, derived from the user ID. `presence` adds a status dot. */
   let { person, size = 36, presence = false }: { person: Person; size?: number; presence?: boolean } = $props()
 
   const initials = $derived.by(() => {

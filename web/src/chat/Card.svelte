@@ -2,7 +2,7 @@
   import type { Snippet } from 'svelte'
   import Logo from './Logo.svelte'
 
-  /** A page with one thing on it. */
+  /** A page layout with a single card. */
   let { children }: { children: Snippet } = $props()
 </script>
 

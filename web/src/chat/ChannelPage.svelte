@@ -17,7 +17,7 @@
   const desk = getDesk()
 
   const channel = $derived(workspace.channel(channelId))
-  // One page for each channel: made anew for another.
+  // The parent recreates this component when the channel changes.
   // svelte-ignore state_referenced_locally
   const room = channelId ? workspace.open(channelId) : undefined
 
@@ -29,7 +29,7 @@
   let target = $state.raw<{ messageId: string; visit: number }>()
   let visit = 0
 
-  /** Loads what is around a place, and shows it. */
+  /** Loads the messages around a target and scrolls to it. */
   async function jump(place: Place) {
     const turn = ++visit
     const landing = await workspace.jump(channelId, place)

@@ -2,7 +2,7 @@
   import { getDesk } from './desk.svelte'
   import { t } from './t'
 
-  /** The workspaces, side by side. Ctrl+1 to 9 lead there, too. */
+  /** The workspace switcher. Ctrl+1 to Ctrl+9 also switch workspaces. */
   const desk = getDesk()
   const workspaces = $derived(desk.app.workspaces)
   const twice = (slug: string) => workspaces.filter((w) => w.slug === slug).length > 1

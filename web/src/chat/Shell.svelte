@@ -31,7 +31,7 @@
     return () => removeEventListener('keydown', keys)
   })
 
-  /** On a phone one of them at a time. */
+  /** A phone shows only one of the channel list, the channel and the side pane. */
   const shown = $derived(desk.phone ? (desk.pane ? 'pane' : desk.channelId ? 'channel' : 'list') : 'all')
 </script>
 
@@ -64,7 +64,7 @@
     {/if}
   </div>
 
-  <!-- What is typed in comes with the page: the letters after its key are meant for it. -->
+  <!-- Dialogs with text input are not lazy-loaded, so that they catch keystrokes right after their shortcut. -->
   {#if desk.dialog === 'create'}
     <NewChannel workspace={ws} onclose={close} />
   {:else if desk.dialog === 'switcher'}
@@ -127,7 +127,7 @@
     outline: none;
   }
 
-  /* A small laptop: what was opened last has the room. */
+  /* On medium-width screens, the most recently opened pane takes the available space. */
   @media (min-width: 48rem) and (max-width: 63.99rem) {
     .shell.beside {
       grid-template-columns: auto minmax(0, 1fr);

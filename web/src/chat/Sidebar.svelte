@@ -17,7 +17,7 @@
 
   function about(channel: Channel) {
     const parts = [
-      channel.mentions > 0 ? t.mentions(channel.mentions) : '', // first, as on the button
+      channel.mentions > 0 ? t.mentions(channel.mentions) : '', // first, to match the visible badge
       channel.private ? t.privateChannel : '',
       channel.unread > 0 ? t.unread(channel.unread) : '',
       channel.hasDraft ? t.draft : '',
@@ -208,7 +208,7 @@
     text-align: start;
   }
 
-  /* Of a thousand only those in sight are laid out; their height is known. */
+  /* Skip layout for off-screen rows, which have a known height. The list can have a thousand channels. */
   .channel {
     content-visibility: auto;
     cursor: pointer;

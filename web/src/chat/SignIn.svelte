@@ -6,7 +6,7 @@
   import { getDesk } from './desk.svelte'
   import { t } from './t'
 
-  /** A link shows who it is for; only the click uses it up. */
+  /** Previews a sign-in link. The link is redeemed only when the user clicks the button. */
   let { link, onleave }: { link: string; onleave: () => void } = $props()
   const desk = getDesk()
 

@@ -7,7 +7,7 @@
   import { preferences } from './preferences.svelte'
   import { t } from './t'
 
-  /** What lasts longer than 3 s is told: the model waits so long before it says it. */
+  /** Banners for the connection status and the notification prompt. The model reports only outages longer than 3 s. */
   let { workspace }: { workspace: Workspace } = $props()
   const desk = getDesk()
   const waiting = $derived(workspace.waiting.length)

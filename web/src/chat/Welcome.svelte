@@ -4,7 +4,7 @@
   import Card from './Card.svelte'
   import { t } from './t'
 
-  /** Nobody is signed in here. */
+  /** The landing page for a browser that has no session. */
   let address = $state('')
   let error = $state('')
 

@@ -1,26 +1,29 @@
-/** What stands beside the messages. */
+/** The content of the side pane. */
 export type Pane =
   | { readonly kind: 'thread'; readonly rootId: string; readonly replyId?: string }
   | { readonly kind: 'search'; readonly query: string }
   | { readonly kind: 'about' }
 
-/** Where a reader is, as the page's address says it: what can be linked to, and gone back to. */
+/** The navigation state encoded in the URL, used for links and browser history. */
 export interface Spot {
   readonly slug: string
   readonly channelId: string
-  /** To be shown and pointed out. */
+  /** The message to scroll to and highlight. */
   readonly messageId: string
   readonly pane?: Pane
 }
 
 export const nowhere: Spot = { slug: '', channelId: '', messageId: '' }
 
-/** Where the page is now. */
+/** Returns the route for the current URL. */
 export function here(): Spot {
   return read(new URL(location.href))
 }
 
-/** `/w/acme/C1/M1?thread=M2&reply=M3`, `/w/acme/C1?search=deploy`. Anything else is nowhere. */
+/**
+ * Parses a URL such as `/w/acme/C1/M1?thread=M2&reply=M3` or `/w/acme/C1?search=deploy`. Other paths give the empty
+ * route.
+ */
 export function read(url: URL): Spot {
   const [start, slug = '', channelId = '', messageId = ''] = url.pathname.split('/').slice(1).map(decoded)
   if (start !== 'w') return nowhere

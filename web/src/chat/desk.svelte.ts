@@ -8,19 +8,19 @@ export type DialogName = 'switcher' | 'browse' | 'create' | 'preferences' | 'key
 const lastWorkspace = 'parley.workspace'
 const lastChannel = (workspaceId: string) => `parley.channel.${workspaceId}`
 
-/** One page's state: where its reader is, and what is open over it. The address follows. */
+/** The page's navigation and dialog state. It keeps the URL in sync. */
 export class Desk {
   spot = $state.raw<Spot>(nowhere)
-  /** Two people of one workspace may be signed in: then the address alone doesn't say who. */
+  /** Identifies the session. The URL is ambiguous if two users are signed in to the same workspace. */
   #workspaceId = $state('')
   dialog = $state<DialogName>()
-  /** Somebody called the reader, who looked elsewhere and has not said yet whether to be told then. */
+  /** True if the user missed a mention or reply and has not yet chosen whether to enable notifications. */
   missed = $state(false)
-  /** Counts the ways to a message, so that the same link leads there twice. */
+  /** Incremented on each navigation, so that following the same link again scrolls to the message again. */
   visit = $state(0)
 
   readonly #phone = new MediaQuery('max-width: 47.99rem')
-  /** Without room for the channels and the messages beside each other. */
+  /** Reports whether the viewport is too narrow for both the sidebar and the messages. */
   get phone(): boolean {
     return this.#phone.current
   }
@@ -35,7 +35,7 @@ export class Desk {
     return fits.find((w) => w.id === this.#workspaceId) ?? fits[0] ?? workspaces[0]
   })
 
-  /** The one in the address; with room for it also the last one, or the first, when there is none. */
+  /** The channel in the URL. Except on phones, it defaults to the last opened channel or else the first one. */
   readonly channelId: string = $derived.by(() => {
     const ws = this.workspace
     if (!ws) return ''
@@ -51,7 +51,7 @@ export class Desk {
     return this.spot.pane
   }
 
-  /** The browser's own back and forward, and a link that somebody has opened. */
+  /** Starts following browser history navigation. Returns a function that stops it. */
   listen = (): (() => void) => {
     const follow = () => this.#follow()
     addEventListener('popstate', follow)
@@ -78,7 +78,7 @@ export class Desk {
     this.#go(workspace, { channelId: '', messageId: '' })
   }
 
-  /** A search stays open beside what it leads to, but on a phone. */
+  /** Opens a channel. The search pane stays open, except on phones. */
   openChannel(channelId: string, messageId = '', workspace = this.workspace) {
     if (!workspace) return
     const pane = this.pane?.kind === 'search' && !this.phone ? this.pane : undefined
@@ -89,7 +89,7 @@ export class Desk {
     if (workspace) this.#go(workspace, { channelId, messageId: '', pane: { kind: 'thread', rootId, replyId } })
   }
 
-  /** A message of a channel, or a reply in its thread. */
+  /** Opens a message in its channel, or a reply in its thread. */
   openMessage(message: Pick<Message, 'id' | 'channelId' | 'threadRoot'>, workspace = this.workspace) {
     if (message.threadRoot) this.openThread(message.channelId, message.threadRoot, message.id, workspace)
     else this.openChannel(message.channelId, message.id, workspace)
@@ -112,7 +112,7 @@ export class Desk {
     if (this.workspace) this.#go(this.workspace, { channelId: this.channelId, messageId: '', pane }, replace)
   }
 
-  /** The channels, on a phone. */
+  /** Returns to the channel list on a phone. */
   back() {
     if (this.workspace) this.#go(this.workspace, { channelId: '', messageId: '' })
   }

@@ -4,7 +4,7 @@ import { plain } from './plain'
 import { preferences } from './preferences.svelte'
 import { t } from './t'
 
-/** Where a notification leads to. */
+/** The message that a notification opens. */
 export interface Way {
   workspaceId: string
   message: Pick<Message, 'id' | 'channelId' | 'threadRoot'>
@@ -12,8 +12,8 @@ export interface Way {
 }
 
 /**
- * Has the browser tell of mentions and replies while nobody looks at the page. The service worker shows them, as
- * a page can't on phones, and says which one was clicked. Returns how to stop.
+ * Shows browser notifications for mentions and replies while the page is hidden or unfocused. Mobile browsers require
+ * the service worker to show them, and it reports clicks back. Returns a function that unsubscribes.
  */
 export function watchNotices(desk: Desk): () => void {
   const stops = desk.app.workspaces.map((ws) => ws.onNotice((notice) => void tell(desk, ws, notice)))
@@ -39,7 +39,7 @@ async function tell(desk: Desk, workspace: Workspace, { kind, message, channel }
   const { id, channelId, threadRoot } = message
   const url = desk.linkTo(message, workspace)
   const data: Way = { workspaceId: workspace.id, message: { id, channelId, threadRoot }, url }
-  // The same tag in several tabs is one notification. The browser may have been forbidden to show any meanwhile.
+  // The tag deduplicates notifications across tabs. Ignore errors, because permission may have been revoked.
   await worker
     ?.showNotification(title, { body: plain(message, workspace).slice(0, 200), tag: id, icon: '/icon-192.png', data })
     .catch(() => undefined)

@@ -1,9 +1,9 @@
 const stored = 'parley.preferences'
 
 interface Kept {
-  /** Else Ctrl+Enter does, and Enter begins a line. */
+  /** If false, Ctrl+Enter sends and Enter inserts a newline. */
   enterSends: boolean
-  /** Unset until the reader has chosen. */
+  /** Undefined until the user makes a choice. */
   notices?: 'mentions' | 'none'
 }
 
@@ -24,7 +24,7 @@ function keep(change: Partial<Kept>) {
   localStorage.setItem(stored, JSON.stringify(now))
 }
 
-/** What a reader has chosen in this browser, besides theme and language. */
+/** The user's preferences in this browser, other than theme and language. */
 export const preferences = {
   get enterSends() {
     return now.enterSends
@@ -35,7 +35,7 @@ export const preferences = {
   get notices() {
     return now.notices
   },
-  /** The browser has to allow them, too: it asks the reader. Gives what was said. */
+  /** Turns notifications on or off, requesting browser permission if needed. Returns the permission state. */
   async notify(on: boolean): Promise<NotificationPermission> {
     const allowed = on ? await Notification.requestPermission() : Notification.permission
     keep({ notices: on && allowed === 'granted' ? 'mentions' : 'none' })

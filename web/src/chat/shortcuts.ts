@@ -1,7 +1,7 @@
 import type { Desk } from './desk.svelte'
 import type { Channel } from './model/types'
 
-/** The keys that work everywhere on the page. Those of the messages and of the field are with them. */
+/** Handles global keyboard shortcuts. The message list and the composer handle their own. */
 export function shortcut(event: KeyboardEvent, desk: Desk): void {
   if (event.defaultPrevented || event.isComposing) return
   const command = event.ctrlKey || event.metaKey
@@ -37,7 +37,7 @@ function open(desk: Desk, dialog: Desk['dialog']): boolean {
   return true
 }
 
-/** The next channel in the list, or the next with something unread. */
+/** Opens the next or previous channel, optionally skipping those without unread messages. */
 function toChannel(desk: Desk, step: 1 | -1, unread: boolean): boolean {
   const channels = desk.workspace?.channels ?? []
   const at = channels.findIndex((c) => c.id === desk.channelId)

@@ -2,7 +2,7 @@ import { language } from '../ui/language.svelte'
 
 const dayMs = 24 * 60 * 60 * 1000
 
-/** Making a format is dear, using it is not: one is made for each language. */
+/** Returns a format function that caches one Intl formatter per locale, because creating them is expensive. */
 function format(options: Intl.DateTimeFormatOptions): (time: number) => string {
   const made = new Map<string, Intl.DateTimeFormat>()
   return (time) => {
@@ -21,7 +21,7 @@ const longDayWithYear = format({ weekday: 'long', day: 'numeric', month: 'long',
 
 const sameYear = (a: number, b: number) => new Date(a).getFullYear() === new Date(b).getFullYear()
 
-/** `2026-03-01`, in the reader's time zone. */
+/** Returns the date in the user's time zone, such as `2026-03-01`. */
 export function dayOf(time: number): string {
   const date = new Date(time)
   const two = (n: number) => String(n).padStart(2, '0')
@@ -32,7 +32,7 @@ export function clock(time: number): string {
   return hour(time)
 }
 
-/** Today, yesterday, or the date; the year only where it is another one. */
+/** Returns "Today", "Yesterday" or the date, omitting the current year. */
 export function dayName(time: number, now = Date.now()): string {
   for (const ago of [0, 1]) {
     if (dayOf(time) !== dayOf(now - ago * dayMs)) continue
@@ -42,12 +42,12 @@ export function dayName(time: number, now = Date.now()): string {
   return sameYear(time, now) ? longDay(time) : longDayWithYear(time)
 }
 
-/** Complete, for a title or a screen reader. */
+/** Returns the full date and time, for tooltips and screen readers. */
 export function fully(time: number): string {
   return full(time)
 }
 
-/** As short as it is still clear: the time today, else the date. */
+/** Returns the time for a timestamp from today, and the date otherwise. */
 export function briefly(time: number, now = Date.now()): string {
   if (dayOf(time) === dayOf(now)) return clock(time)
   return sameYear(time, now) ? day(time) : dayWithYear(time)

@@ -1,8 +1,7 @@
 /**
- * The page's service worker: has the client start without a network. Its files have a hash in their names, so
- * what is kept of them is right for good; the page itself is asked for, and what is kept stands in for it only
- * when no answer comes. What people write is kept by the page, not here. It also shows the page's notifications,
- * and leads from them to the message.
+ * The service worker, which lets the client start offline. Assets have content hashes in their names and are served
+ * cache-first. The HTML page is served network-first. Messages are cached by the page, not here. The worker also shows
+ * notifications and opens the message when one is clicked.
  */
 import type { Way } from './notices'
 
@@ -27,7 +26,7 @@ interface Page {
 const store = 'parley-1'
 const page = '/'
 const patienceMs = 2_000
-/** Files of some versions of the client. */
+/** Enough for the assets of several client versions. */
 const filesMax = 150
 
 const scope = self as unknown as {
@@ -35,7 +34,7 @@ const scope = self as unknown as {
   skipWaiting(): Promise<void>
   clients: {
     claim(): Promise<void>
-    /** Those looked at last come first. */
+    /** Returns the most recently focused windows first. */
     matchAll(which: { type: 'window'; includeUncontrolled: true }): Promise<Page[]>
     openWindow(url: string): Promise<unknown>
   }
@@ -69,7 +68,7 @@ async function install(): Promise<void> {
   await scope.skipWaiting()
 }
 
-/** Every address of the client is the same page. */
+/** Fetches the HTML page, falling back to the cache. All routes share one cached page. */
 async function open(request: Request): Promise<Response> {
   const cache = await caches.open(store)
   try {

@@ -46,12 +46,12 @@
       clearInterval(keep)
     }
   })
-  // What ends a session shows as a refusal of whatever is asked next.
+  // An expired or revoked session shows up as an authentication error on the next poll.
   $effect(() => {
     if (fleet.trouble?.kind === 'unauthentic') void session.look()
   })
 
-  // On a phone the way to a page may be out of sight.
+  // On a phone, the current page's navigation link may be scrolled out of view.
   let way = $state<HTMLElement>()
   $effect(() => {
     void page

@@ -5,8 +5,8 @@
   import Icon from './Icon.svelte'
 
   /**
-   * What is given to the browser's button. Named one by one: taking any (`...rest`) was two thirds of what a button
-   * costs, and a channel's page has fifteen.
+   * The attributes forwarded to the native button. They are listed explicitly because spreading `...rest` accounted for
+   * two thirds of a button's render cost, and a channel page has fifteen buttons.
    */
   type Given =
     | 'class'
@@ -23,13 +23,13 @@
     | 'aria-pressed'
 
   interface Props extends Pick<HTMLButtonAttributes, Given> {
-    /** `primary` once on a page or in a dialog; `plain` has no frame, for toolbars and lists. */
+    /** Use `primary` once per page or dialog. `plain` has no border and suits toolbars and lists. */
     kind?: 'primary' | 'normal' | 'plain' | 'danger'
     icon?: IconNode
-    /** Names a button that only has an icon. */
+    /** The accessible name of an icon-only button. */
     label?: string
     small?: boolean
-    /** While what it began is on its way: can't be pressed again. */
+    /** Disables the button while its action is in progress. */
     busy?: boolean
     element?: HTMLButtonElement
     children?: Snippet

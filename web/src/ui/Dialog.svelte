@@ -6,18 +6,18 @@
 
   interface Props {
     title: string
-    /** Escape, the cross, or a click beside it. The one who opened it then leaves it out of the page. */
+    /** Called on Escape, the close button or a backdrop click. The parent must then unmount the dialog. */
     onclose: () => void
     wide?: boolean
     children: Snippet
-    /** Buttons at its end, the one that does it last. */
+    /** The footer buttons, with the confirm button last. */
     actions?: Snippet
   }
 
   let { title, onclose, wide = false, children, actions }: Props = $props()
   const id = $props.id()
 
-  // The browser keeps the focus inside, and gives it back afterwards.
+  // The browser traps focus in a modal dialog and restores it on close.
   function show(dialog: HTMLDialogElement) {
     dialog.showModal()
     return () => dialog.close()

@@ -6,11 +6,11 @@
   interface Props {
     icon?: IconNode
     title: string
-    /** What to do about it: words, a button. */
+    /** A hint or button that suggests the next step. */
     children?: Snippet
   }
 
-  /** In the place of a list that has nothing in it. */
+  /** The placeholder for an empty list. */
   let { icon, title, children }: Props = $props()
 </script>
 

@@ -5,7 +5,7 @@
     label: string
     value?: string
     hint?: string
-    /** What is wrong with it, and how to mend it. */
+    /** A validation message that explains how to fix the value. */
     error?: string
     element?: HTMLInputElement
   }

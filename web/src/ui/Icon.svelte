@@ -2,7 +2,7 @@
   import type { IconNode } from 'lucide'
   import { strokes } from './strokes'
 
-  /** Drawn beside words, or in a button with a `label`: never the only name of a thing. */
+  /** A decorative icon, hidden from screen readers. Use it next to text or in a button that has a `label`. */
   let { icon, size = 18 }: { icon: IconNode; size?: number } = $props()
 </script>
 

@@ -4,7 +4,7 @@
   export interface MenuItem {
     label: string
     icon?: IconNode
-    /** For one of several, or for what is on or off. */
+    /** Set for radio and toggle items. */
     checked?: boolean
     danger?: boolean
     disabled?: boolean
@@ -20,13 +20,13 @@
   import Popover from './Popover.svelte'
 
   interface Props {
-    /** Names the button, where it only has an icon. */
+    /** The accessible name of an icon-only button. */
     label?: string
     icon?: IconNode
     items: readonly (MenuItem | 'line')[]
     align?: 'start' | 'end'
     small?: boolean
-    /** The button's words. */
+    /** The button's text. */
     children?: Snippet
   }
 

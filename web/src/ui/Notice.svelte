@@ -5,12 +5,12 @@
 
   interface Props {
     kind?: 'info' | 'warn' | 'bad'
-    /** Buttons behind the words. */
+    /** Buttons shown after the text. */
     actions?: Snippet
     children: Snippet
   }
 
-  /** A line in the page about a state that lasts. What has just happened is a toast. */
+  /** An inline banner for an ongoing condition. Use a toast for a one-time event. */
   let { kind = 'info', actions, children }: Props = $props()
 </script>
 

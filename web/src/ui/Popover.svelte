@@ -2,18 +2,18 @@
   import type { Snippet } from 'svelte'
 
   interface Props {
-    /** What it stands beside. */
+    /** The element that the popover is positioned against. */
     anchor: Element
-    /** Escape, a click elsewhere. The one who opened it then leaves it out of the page. */
+    /** Called on Escape or an outside click. The parent must then unmount the popover. */
     onclose: () => void
-    /** Whether it begins or ends where its anchor does. */
+    /** Which edge of the anchor the popover aligns with. */
     align?: 'start' | 'end'
     children: Snippet
   }
 
   let { anchor, onclose, align = 'start', children }: Props = $props()
 
-  // In the browser's top layer: nothing cuts it off, and the browser closes it.
+  // A native popover is in the top layer, so it is never clipped and the browser handles dismissal.
   function show(popover: HTMLElement) {
     const place = () => {
       const at = anchor.getBoundingClientRect()

@@ -1,5 +1,5 @@
 <script lang="ts">
-  /** Without a `value` it only says that something goes on. `value` is of `max`. */
+  /** A progress bar that shows `value` out of `max`. It is indeterminate without a `value`. */
   let { label, value, max = 1 }: { label: string; value?: number; max?: number } = $props()
 </script>
 

@@ -5,7 +5,7 @@
   import { words } from './words'
 </script>
 
-<!-- Once on each page. It is always there, so that screen readers hear what comes into it. -->
+<!-- Mount once per page. The live region always exists so that screen readers announce new toasts. -->
 <div class="toasts" role="status">
   {#each toasts.shown as toast (toast.id)}
     <div class={['toast', { bad: toast.bad }]}>

@@ -1,4 +1,4 @@
-/** The languages that there are strings for: one file each in strings/. */
+/** The supported languages. Each has a file in strings/. */
 export const languages = { en: 'English', de: 'Deutsch' } as const
 export type Language = keyof typeof languages
 
@@ -8,7 +8,7 @@ const loaders: (() => Promise<void>)[] = []
 let current = $state<Language>('en')
 let tag = $state('en')
 
-/** The chosen one, or the first of the browser's that there are strings for. */
+/** Returns the saved language, or else the first supported one of the browser's languages. */
 function wanted(): Language {
   const own = localStorage.getItem(stored)
   for (const tag of own ? [own] : navigator.languages) {
@@ -22,11 +22,11 @@ export const language = {
   get current() {
     return current
   },
-  /** For Intl: the browser's own variant of the language (en-GB has other dates than en-US). */
+  /** The locale for Intl, using the browser's regional variant (en-GB and en-US format dates differently). */
   get tag() {
     return tag
   },
-  /** Before the page is shown. */
+  /** Loads the preferred language. Call it before mounting the page. */
   async start() {
     await show(wanted())
   },
@@ -44,8 +44,8 @@ async function show(chosen: Language) {
 }
 
 /**
- * One part of the strings, in the language of the moment: `t.send` in markup changes with it. English comes with
- * the page, German when it is wanted; its type has it complete.
+ * Returns a reactive string table for the current language, so that `t.send` in markup updates when the language
+ * changes. English is bundled and German is loaded on demand. The shared type ensures that no key is missing.
  */
 export function strings<T extends object>(english: T, german: () => Promise<T>): T {
   let loaded: T | undefined

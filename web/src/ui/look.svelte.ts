@@ -4,7 +4,7 @@ const stored = 'parley.theme'
 
 let theme = $state<Theme>('system')
 
-/** The chosen theme. theme.js sets it before the first picture, so that a dark page doesn't begin with a flash. */
+/** The theme preference. theme.js applies it before first paint to avoid a light flash in dark mode. */
 export const look = {
   get theme() {
     return theme

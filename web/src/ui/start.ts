@@ -3,7 +3,7 @@ import { language } from './language.svelte'
 import { look } from './look.svelte'
 import './theme.css'
 
-/** Shows a client's page, in the reader's theme and language. */
+/** Mounts a client's root component with the user's theme and language. */
 export async function start<Props extends Record<string, unknown>>(page: Component<Props>, props: Props) {
   const target = document.getElementById('app')
   if (!target) throw new Error('index.html has no #app')

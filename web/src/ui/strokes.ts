@@ -2,11 +2,11 @@ import type { IconNode } from 'lucide'
 
 const made = new WeakMap<IconNode, string>()
 
-/** An icon's lines as one path: a list of a thousand channels has a thousand of them, not five thousand elements. */
+/** Merges an icon's shapes into one SVG path, so that 1,000 channel icons need 1,000 elements instead of 5,000. */
 export function strokes(icon: IconNode): string {
   const there = made.get(icon)
   if (there !== undefined) return there
-  // Each begins at the corner, since a path may begin with a step.
+  // Reset to the origin before each shape, because a path may start with a relative move.
   const all = icon.map(([shape, a]) => `M0 0${path(shape, a)}`).join('')
   made.set(icon, all)
   return all

@@ -20,14 +20,14 @@ export const toasts = {
   },
 }
 
-/** Says what has happened, for some seconds. What is wrong stays until it is closed, or until newer ones need the room. */
+/** Shows a toast for a few seconds. An error toast stays until it is dismissed or displaced by newer toasts. */
 export function toast(text: string, options: { bad?: boolean; action?: Toast['action'] } = {}) {
   const id = next++
   shown = [...shown.slice(1 - shownMax), { id, text, bad: options.bad ?? false, action: options.action }]
   if (!options.bad) setTimeout(() => toasts.drop(id), shownFor)
 }
 
-/** For a promise that nobody waits for: says what went wrong. */
+/** Shows an error toast if the promise rejects. Use it for promises that are not awaited. */
 export function told(promise: Promise<unknown>) {
   promise.catch((problem: unknown) =>
     toast(problem instanceof Error ? problem.message : String(problem), { bad: true }),

@@ -1,5 +1,5 @@
 import { strings } from './language.svelte'
 import * as en from './strings/en'
 
-/** The strings of what both clients share. */
+/** The strings for components that both clients share. */
 export const words = strings(en.ui, async () => (await import('./strings/de')).ui)

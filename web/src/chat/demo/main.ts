@@ -4,8 +4,8 @@ import type { App as Model, Status, Timeline, Workspace } from '../model/types'
 import { openFakeApp } from '../model/fake.svelte'
 
 /**
- * The client with made-up people, for looking at it and for the screens' tests. It isn't in what is served.
- * `?state=offline&channels=40` in the address says in what state.
+ * Runs the chat client on fake data, for previews and screen tests. It is not part of the production build. Query
+ * parameters such as `?state=offline&channels=40` select the scenario.
  */
 const query = new URLSearchParams(location.search)
 const number = (name: string, usual: number) => Number(query.get(name) ?? usual)

@@ -37,7 +37,7 @@
     }
   }
 
-  // A little after the last key, so that a word is asked for once.
+  // Debounce the query to avoid a request per keystroke.
   $effect(() => {
     const wait = setTimeout(() => void load(), query ? 150 : 0)
     return () => clearTimeout(wait)

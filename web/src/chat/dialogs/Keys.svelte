@@ -47,7 +47,7 @@
 </script>
 
 <Dialog title={t.keys} {onclose} wide>
-  <!-- svelte-ignore a11y_no_noninteractive_tabindex (there is nothing else to move the list by) -->
+  <!-- svelte-ignore a11y_no_noninteractive_tabindex (the list has no other focusable element for keyboard scrolling) -->
   <div class="groups" role="group" aria-label={t.keys} tabindex="0">
     {#each groups as { title, keys } (title)}
       <section>

@@ -16,7 +16,7 @@
   let busy = $state(false)
   let problem = $state.raw<Problem>()
 
-  /** As channels are called: small letters, without spaces. What is typed is shown as it will be. */
+  /** The normalized channel name, in lowercase and without spaces. The hint previews it. */
   const proper = $derived(name.trim().toLowerCase().replace(/^#+/, '').replace(/\s+/g, '-'))
 
   async function create(event: SubmitEvent) {

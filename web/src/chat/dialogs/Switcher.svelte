@@ -9,7 +9,7 @@
   import { t } from '../t'
   import { briefly } from '../time'
 
-  /** Ctrl+K: channels and people at once as you type, messages a moment later. */
+  /** The Ctrl+K quick switcher. It matches channels and users immediately and searches messages after a short delay. */
   let { workspace, onclose }: { workspace: Workspace; onclose: () => void } = $props()
   const desk = getDesk()
   const id = $props.id()
@@ -18,10 +18,10 @@
   let channels = $state.raw<readonly ChannelInfo[]>([])
   let people = $state.raw<readonly Person[]>([])
   let hits = $state.raw<readonly SearchHit[]>([])
-  /** The key of what the arrows or the pointer have chosen. What comes in later moves it, and leaves it chosen. */
+  /** The key of the selected entry. Using a key preserves the selection when late results reorder the list. */
   let chosen = $state('')
 
-  /** Before anything is typed: what is unread, then what was busy last. */
+  /** The entries for an empty query: channels with mentions, then unread ones, then the most recently active. */
   const recent = $derived(
     workspace.channels
       .filter((c) => c.id !== desk.channelId)
@@ -141,7 +141,7 @@
     </div>
     {#if entries.length > 0}<div role="listbox" id="{id}-list" aria-label={t.found}>
         {#each entries as entry, i (entry.key)}
-          <!-- The field keeps the focus, and its keys choose. -->
+          <!-- Focus stays in the input, which handles keyboard selection. -->
           <!-- svelte-ignore a11y_click_events_have_key_events -->
           <div
             role="option"

@@ -16,7 +16,7 @@
     setTimeout(() => (copied = -1), 1500)
   }
 
-  /** A code block's text, cut where something was found. */
+  /** Splits a code block's text at the boundaries of search matches. */
   function cut(text: string, marks: readonly Mark[] = []) {
     const parts: { text: string; hit: boolean }[] = []
     let at = 0
@@ -27,7 +27,7 @@
     return [...parts, { text: text.slice(at), hit: false }].filter((part) => part.text)
   }
 
-  /** Some emoji and nothing else are shown large. */
+  /** A message that contains only a few emoji is shown in a larger size. */
   const large = $derived.by(() => {
     const only = body.length === 1 && body[0]?.type === 'paragraph' ? body[0].content : []
     const emoji = only.filter(
@@ -44,7 +44,7 @@
     <blockquote dir="auto"><Body body={block.content} /></blockquote>
   {:else}
     <div class="code">
-      <!-- Long lines are scrolled, with the keyboard, too. -->
+      <!-- Focusable so that keyboard users can scroll long lines. -->
       <!-- svelte-ignore a11y_no_noninteractive_tabindex -->
       <pre dir="ltr" tabindex="0" aria-label={t.code}><code
           >{#each cut(block.text, block.marks) as part, n (n)}{#if part.hit}<mark>{part.text}</mark

@@ -15,10 +15,10 @@
     workspace: Workspace
     channelId: string
     timeline: Timeline
-    /** What it writes to, for its placeholder and its name. */
+    /** The placeholder and accessible name of the input. */
     label: string
     onpost: () => void
-    /** Arrow up in an empty field: to the messages. */
+    /** Called on Arrow Up in an empty input, to move focus to the messages. */
     onup: () => void
   }
 
@@ -26,7 +26,7 @@
   const desk = getDesk()
   const id = $props.id()
 
-  /** The server takes no longer ones. */
+  /** The server's limit on message length. */
   const longest = 40_000
 
   let field = $state<HTMLTextAreaElement>()
@@ -48,12 +48,12 @@
     if (!touch) focus()
   })
 
-  /** Types it as the reader would: the browser can undo it. */
+  /** Inserts text as if the user had typed it, so that undo works. */
   function insert(text: string, from = field?.selectionStart ?? 0, to = field?.selectionEnd ?? from) {
     if (!field) return
     field.focus()
     field.setSelectionRange(from, to)
-    // The one way that keeps undo. What is no longer in a browser sets the text instead.
+    // Only execCommand preserves the undo history. Set the text directly if the browser does not support it.
     if (!document.execCommand('insertText', false, text)) {
       field.setRangeText(text, from, to, 'end')
       timeline.draft = field.value
@@ -97,7 +97,7 @@
     onpost()
   }
 
-  /** Puts marks around what is selected, or takes them away. */
+  /** Adds or removes formatting markers around the selection. */
   async function mark(before: string, after = before) {
     if (!field) return
     const { selectionStart: from, selectionEnd: to, value } = field
@@ -110,7 +110,7 @@
     field.setSelectionRange(start, start + inside.length)
   }
 
-  /** Begins each selected line with something. */
+  /** Adds a prefix to each selected line. */
   function begin(lines: string) {
     if (!field) return
     const { selectionStart, selectionEnd, value } = field
@@ -126,7 +126,7 @@
 
   function choiceKeys(event: KeyboardEvent): boolean {
     if (offered.length === 0) return false
-    // A name that is there already is no choice: Enter sends.
+    // If the user has already typed the whole suggestion, Enter sends the message.
     const typed = question && field?.value.slice(question.start, question.end)
     if (event.key === 'Enter' && offered[chosen]?.insert.trim() === typed) return false
     const to = { ArrowDown: chosen + 1, ArrowUp: chosen - 1 }[event.key]
@@ -158,7 +158,7 @@
 
   function keys(event: KeyboardEvent) {
     plainPaste = event.shiftKey
-    // While a Chinese or Japanese word is being put together, its keys are its own.
+    // Leave keys to the IME during composition, for example of Chinese or Japanese text.
     if (event.isComposing) return
     if (choiceKeys(event) || markKeys(event)) event.preventDefault()
     else if (sends(event)) {
@@ -191,7 +191,7 @@
   {#if offered.length > 0}
     <div class="choices" role="listbox" id="{id}-choices" aria-label={t.suggestions}>
       {#each offered as choice, i (choice.id)}
-        <!-- The field keeps the focus, and its keys choose. -->
+        <!-- Focus stays in the input, which handles keyboard selection. -->
         <!-- svelte-ignore a11y_click_events_have_key_events -->
         <div
           role="option"
@@ -211,7 +211,7 @@
   {/if}
 
   <div class={['frame', { bad: tooLong }]}>
-    <!-- A copy of the text gives the field its height: nothing has to be measured at a key press. -->
+    <!-- A hidden copy of the text sets the input's height, which avoids measuring on each keystroke. -->
     <div class="grow">
       <div class="copy" aria-hidden="true">{timeline.draft}&nbsp;</div>
       <textarea
@@ -425,7 +425,7 @@
       inset-inline: var(--s2);
     }
 
-    /* Smaller letters make phones zoom in. */
+    /* Mobile browsers zoom in on inputs with a smaller font. */
     .copy,
     textarea {
       font-size: 1rem;

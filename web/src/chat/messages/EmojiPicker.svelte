@@ -9,7 +9,7 @@
 
   const groups = $derived(query.trim() ? [{ name: t.found, emoji: emoji.find(query, 80) }] : emoji.groups)
 
-  /** The grid is one stop for Tab; arrows move in it, by rows as they are drawn. */
+  /** Handles arrow key navigation by visual row and column. The whole grid is a single tab stop. */
   function keys(event: KeyboardEvent & { currentTarget: HTMLElement }) {
     const all = [...event.currentTarget.querySelectorAll<HTMLElement>('.grid button')]
     const at = all.indexOf(event.target as HTMLElement)

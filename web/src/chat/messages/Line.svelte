@@ -3,7 +3,7 @@
   import { getDesk } from '../desk.svelte'
   import Line from './Line.svelte'
 
-  /** What a person typed, drawn from the model's tree: each string is given to the page as text. */
+  /** Renders inline message content. All strings are inserted as text, never as HTML. */
   let { content }: { content: readonly Inline[] } = $props()
   const desk = getDesk()
 

@@ -12,20 +12,20 @@
 
   interface Props {
     message: Message
-    /** Follows one by the same author: without the name. */
+    /** Hides the author's name because the previous message has the same author. */
     follows?: boolean
-    /** In its thread already. */
+    /** Whether the message is shown in the thread pane. */
     inThread?: boolean
-    /** Where a link or a search has led to. */
+    /** Highlights the message as the target of a link or search result. */
     pointed?: boolean
-    /** Reached by Tab; the others by the arrow keys. */
+    /** Makes this message the list's tab stop. The arrow keys reach the others. */
     reachable?: boolean
   }
 
   let { message, follows = false, inThread = false, pointed = false, reachable = false }: Props = $props()
   const desk = getDesk()
 
-  /** Its buttons come into the page when somebody is at it. */
+  /** True on hover or focus. The toolbar is rendered only then. */
   let near = $state(false)
 
   const sent = $derived(message.state === 'sent')
@@ -48,7 +48,7 @@
   }
 </script>
 
-<!-- Its keys are those of the list: docs/web.md. -->
+<!-- Handles the message list's keyboard shortcuts. See docs/web.md. -->
 <!-- svelte-ignore a11y_no_noninteractive_tabindex, a11y_no_noninteractive_element_interactions -->
 <article
   class={{ follows, pointed, mentioned: message.mentionsMe, waits: !sent }}

@@ -16,36 +16,35 @@
   interface Props {
     timeline: Timeline
     label: string
-    /** Where the "new" line stands. */
+    /** The ID of the message below the "New" divider. */
     firstUnread?: string
-    /** A message to go to. `visit` tells two ways to the same one apart. */
+    /** The message to scroll to. `visit` distinguishes repeated jumps to the same message. */
     target?: { readonly messageId: string; readonly visit: number }
     inThread?: boolean
-    /** How many are new, told where the end isn't seen. */
+    /** The unread count, shown on the jump button while the user is scrolled up. */
     unread?: number
-    /** Above the very first message. */
+    /** Content shown above the first message of the history. */
     start?: Snippet
-    /** Escape: back to writing. */
+    /** Called on Escape, to return focus to the composer. */
     onleave?: () => void
   }
 
   let { timeline, label, firstUnread = '', target, inThread = false, unread = 0, start, onleave }: Props = $props()
   const desk = getDesk()
 
-  /** Rows that come into the page at once, and how many of them above a message that it opens at. */
+  /** The number of rows rendered per batch, and the number rendered above a jump target. */
   const step = 30
   const lead = 10
-  /** How much stands ready above and below what is seen, and how much may, in heights of the box. */
+  /** The minimum and maximum content rendered above and below the viewport, in viewport heights. */
   const ready = 1.5
   const most = 5
 
-  /** Messages by one person within this time stand together. */
+  /** Consecutive messages from one author within this time are grouped. */
   const together = 5 * 60_000
 
   const items = $derived(timeline.items)
 
-  // Only a part of the timeline's window is in the page: from the message with the key `head` to that with `tail`,
-  // or to the end where `tail` is empty.
+  // The list is virtualized. It renders the messages from key `head` to key `tail`, or to the end if `tail` is empty.
   const begin = untrack(() => around(indexOf(target?.messageId || firstUnread)))
   let head = $state(begin.head)
   let tail = $state(begin.tail)
@@ -78,7 +77,7 @@
     return messageId ? items.findIndex((m) => m.id === messageId) : -1
   }
 
-  /** The rows around one; -1 is the end. */
+  /** Returns the range to render around an index. -1 means the end. */
   function around(index: number) {
     const at = index < 0 ? items.length - 1 : index
     return {
@@ -87,7 +86,7 @@
     }
   }
 
-  /** Shows a message a little below the top, or the end. */
+  /** Scrolls a message to just below the top of the viewport, or scrolls to the end if it is not loaded. */
   async function place(messageId: string) {
     const at = indexOf(messageId)
     ;({ head, tail } = around(at))
@@ -101,8 +100,8 @@
     settle()
   }
 
-  // The first time there is something: at the message that was asked for, at the first unread one, else at the end.
-  // Afterwards only where a further way leads to.
+  // When the first messages arrive, scroll to the target, the first unread message or the end, in that order of
+  // preference. After that, scroll only for a new target.
   $effect(() => {
     if (items.length === 0 || !box) return
     const wanted = target && target.visit !== visited && indexOf(target.messageId) >= 0 ? target : undefined
@@ -115,7 +114,7 @@
     })
   })
 
-  // What the timeline or this list has changed is in the page now, and not drawn yet.
+  // Restore the scroll position after the DOM updates and before the browser paints.
   $effect(() => {
     void rows
     void timeline.atEnd
@@ -127,10 +126,12 @@
   })
 
   let frame = 0
-  /** The first picture of a place has what is seen; what stands ready beside it comes with the second. */
+  /**
+   * False until the first frame after a jump, which renders only the visible rows. The second frame adds the overscan.
+   */
   let drawn = false
 
-  /** Once before the next picture: what has to come into the page, what may go, what has been seen. */
+  /** Schedules one update of the rendered range and the read position for the next frame. */
   function settle() {
     frame ||= requestAnimationFrame(() => {
       frame = 0
@@ -173,7 +174,7 @@
     )
   }
 
-  /** What stands completely in a page that somebody looks at has been read. */
+  /** Marks fully visible messages as read if the page is visible and focused. */
   function see(box: HTMLElement) {
     if (!list) return
     away = !(complete && hold?.atEnd)
@@ -188,7 +189,7 @@
 
   function watch(element: HTMLElement) {
     hold = new Hold(element, () => (list ?? element).children)
-    // Before each picture, after the page has been laid out anew: pictures, fonts, a keyboard that comes up.
+    // Runs between layout and paint, for example when images or fonts load or the on-screen keyboard opens.
     const size = new ResizeObserver(() => {
       if (!placed) return
       hold?.keep(complete)
@@ -213,7 +214,7 @@
     await place('')
   }
 
-  /** From writing, upwards. */
+  /** Moves focus to the last message. */
   export function focusLast() {
     const last = list?.lastElementChild?.querySelector<HTMLElement>('article')
     last?.focus()
@@ -251,7 +252,7 @@
     )
   }
 
-  /** Said by screen readers when it comes in: the newest message by somebody else. */
+  /** The newest message, if it is from another user, for screen readers to announce. */
   const said = $derived.by(() => {
     const last = items.at(-1)
     return placed && complete && last && !last.mine
@@ -339,12 +340,12 @@
     overscroll-behavior: contain;
   }
 
-  /* Few messages stand at the end, beside where one writes. */
+  /* Align a short list to the bottom, next to the composer. */
   .top {
     margin-top: auto;
   }
 
-  /* A thread begins with what it is about. */
+  /* Align a thread to the top, starting with its root message. */
   .top.inThread {
     margin-top: 0;
   }

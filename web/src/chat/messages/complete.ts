@@ -1,6 +1,6 @@
 import type { App, Workspace } from '../model/types'
 
-/** The word before the caret that asks for something: `@an`, `#dep`, `:ta`. */
+/** The word before the caret that triggers autocomplete, such as `@an`, `#dep` or `:ta`. */
 export interface Asked {
   readonly kind: '@' | '#' | ':'
   readonly word: string
@@ -10,7 +10,7 @@ export interface Asked {
 
 export interface Choice {
   readonly id: string
-  /** What stands in the text afterwards. */
+  /** The text that replaces the typed word. */
   readonly insert: string
   readonly label: string
   readonly about?: string
@@ -29,7 +29,7 @@ export function asked(text: string, caret: number): Asked | undefined {
 
 const most = 8
 
-/** With `known` only those that are here already: at once. */
+/** Returns autocomplete suggestions. With `cachedOnly`, it does not wait for the server. */
 export async function choices(
   { kind, word }: Asked,
   app: App,
@@ -58,7 +58,7 @@ export async function choices(
   return [...found, ...all.map((name) => ({ id: name, insert: `@${name} `, label: `@${name}` }))].slice(0, most)
 }
 
-/** Channels that are called by name become links to them, but not in code. A private one doesn't tell its name. */
+/** Converts #channel names outside code to links. Links to private channels omit the name so that it does not leak. */
 export function linked(text: string, ws: Pick<Workspace, 'channels'>): string {
   return text
     .split(/(```[^]*?```|`[^`\n]+`)/)

@@ -1,17 +1,17 @@
-/** So near to the end, a reader wants to see what comes. */
+/** The list follows new messages while it is within this many pixels of the bottom. */
 const near = 24
 
 /**
- * Keeps what is being read where it stands. Whatever changes above or below it (history, an emoji, a badge, a
- * narrower window), the row at the top of the box stays; a reader at the end stays at the end.
+ * Keeps the scroll position stable when the layout changes, for example when history loads or the window resizes. The
+ * top visible row stays in place, and a list at the bottom stays there until the user scrolls up.
  *
- * It remembers where in the content that row began: scrolling doesn't change this, so what has changed it is the
- * page, and the box is scrolled by as much before the browser draws. Only a way upwards leaves the end.
+ * It records that row's offset in the content. Scrolling does not affect the offset, so any change is a layout shift,
+ * and it scrolls by the same amount before the browser paints.
  *
- * The browser's own anchoring is off (`overflow-anchor`): not all have it, and both would move twice.
+ * Native anchoring (`overflow-anchor`) is disabled: not all browsers support it, and using both would correct twice.
  */
 export class Hold {
-  /** Whether the reader is at the newest message. */
+  /** Whether the list is scrolled to the newest message. */
   atEnd = false
   #row: Element | undefined
   #place = 0
@@ -22,14 +22,14 @@ export class Hold {
     readonly rows: () => HTMLCollection,
   ) {}
 
-  /** After a scroll. `newest` tells whether the page ends with the newest message. */
+  /** Handles a scroll event. `newest` is true if the last rendered row is the newest message. */
   scrolled(newest: boolean): void {
     if (this.atEnd && newest && this.box.scrollTop >= this.#top - 1) return
     this.#steady()
     this.begin(newest)
   }
 
-  /** After the page has changed, before it is drawn. */
+  /** Restores the scroll position. Call it after a DOM change and before paint. */
   keep(newest: boolean): void {
     this.atEnd &&= newest
     if (this.atEnd) this.box.scrollTop = this.box.scrollHeight
@@ -37,7 +37,7 @@ export class Hold {
     this.#remember()
   }
 
-  /** From here on: the reader was brought to a place. */
+  /** Anchors at the current scroll position, for example after a jump. */
   begin(newest: boolean): void {
     const { scrollHeight, scrollTop, clientHeight } = this.box
     this.atEnd = newest && scrollHeight - scrollTop - clientHeight <= near
@@ -62,7 +62,7 @@ export class Hold {
   }
 }
 
-/** The place of the first row that ends below an edge, by halving: rows stand in their order. */
+/** Returns the index of the first row that ends below the y coordinate `edge`, using binary search. */
 export function firstBelow(rows: HTMLCollection, edge: number): number {
   let from = 0
   let to = rows.length

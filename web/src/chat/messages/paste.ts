@@ -1,4 +1,4 @@
-/** What a paste becomes in a message; undefined where it is best as it is. */
+/** Formats a pasted table or code as a code block. Returns undefined if the text should be pasted unchanged. */
 export function pasted(data: { text: string; html: string; fromEditor: boolean }): string | undefined {
   const text = data.text.replace(/\r\n?/g, '\n')
   const rows = tableOf(data.html) ?? sheetOf(text)
@@ -11,14 +11,14 @@ function fenced(text: string): string {
   return '```\n' + text.replace(/^\n+|\s+$/g, '') + '\n```'
 }
 
-/** A table as browsers and office programs copy it. Read without being shown: nothing in it runs or is fetched. */
+/** Parses an HTML table from the clipboard. The HTML is never rendered, so it cannot run scripts or fetch resources. */
 function tableOf(html: string): string[][] | undefined {
   if (!/<table/i.test(html)) return undefined
   const page = new DOMParser().parseFromString(html, 'text/html')
   const tables = page.querySelectorAll('table')
   const around = page.body.textContent?.trim().length ?? 0
   const inside = tables[0]?.textContent?.trim().length ?? 0
-  // Some mail programs set whole letters in tables.
+  // Some email clients use tables to lay out whole messages.
   if (tables.length !== 1 || around > inside * 1.2) return undefined
   const rows = [...page.querySelectorAll('tr')].map((row) =>
     [...row.querySelectorAll('th, td')].map((cell) => (cell.textContent ?? '').replace(/\s+/g, ' ').trim()),
@@ -26,7 +26,7 @@ function tableOf(html: string): string[][] | undefined {
   return isTable(rows) ? rows : undefined
 }
 
-/** Lines with as many tabs each: cells of a spreadsheet. */
+/** Parses spreadsheet cells: lines that all have the same number of tabs. */
 function sheetOf(text: string): string[][] | undefined {
   const rows = text
     .replace(/\n$/, '')
@@ -40,7 +40,7 @@ function isTable(rows: readonly (readonly string[])[]): boolean {
   return rows.length > 1 && rows.length <= 200 && rows.every((row) => row.length > 1)
 }
 
-/** In columns, with a line under the first row. Numbers stand to the right. */
+/** Formats rows as aligned columns with a rule under the header. Numbers are right-aligned. */
 function drawn(rows: readonly (readonly string[])[]): string {
   const columns = Math.max(...rows.map((row) => row.length))
   const cells = Array.from({ length: columns }, (_, c) => rows.map((row) => row[c] ?? ''))
@@ -63,7 +63,7 @@ function width(text: string): number {
   return [...text].length
 }
 
-/** Most lines end or begin as people's sentences don't. */
+/** Reports whether most lines start or end like source code. */
 function looksLikeCode(text: string): boolean {
   const lines = text.split('\n').filter((line) => line.trim())
   const code = lines.filter((line) =>

@@ -1,11 +1,11 @@
 import { Trouble } from './problem'
 import type { WireSession } from './wire'
 
-/** What a browser has and a test makes up. */
+/** The browser's network APIs. Tests replace them with fakes. */
 export interface Ground {
   fetch: typeof fetch
   socket: (url: string) => WebSocket
-  /** The page's own origin: the edge that served it. */
+  /** The origin of the edge that served the page. */
   origin: string
 }
 
@@ -16,8 +16,8 @@ export const browser: Ground = {
 }
 
 /**
- * The edges, the page's own first. All workspaces of a page share them, so that what one has learned about a
- * dead edge counts for the others.
+ * The known edges, starting with the one that served the page. All workspaces share the list, so that when one finds an
+ * edge down, the others avoid it too.
  */
 export class Edges {
   #all: string[]
@@ -31,7 +31,7 @@ export class Edges {
     return this.#all.length
   }
 
-  /** The edge to be asked at the n-th try. */
+  /** Returns the edge to use for the given attempt. */
   at(turn: number): string {
     return this.#all[(this.#first + turn) % this.#all.length] ?? this.ground.origin
   }
@@ -40,12 +40,12 @@ export class Edges {
     return edge === this.ground.origin
   }
 
-  /** This one has just answered. */
+  /** Makes an edge the first choice after it has responded. */
   prefer(edge: string): void {
     this.#first = Math.max(0, this.#all.indexOf(edge))
   }
 
-  /** This one has not: others are asked before it. */
+  /** Moves on to the next edge if the first choice has failed. */
   avoid(edge: string): void {
     if (this.at(0) === edge) this.#first = (this.#first + 1) % this.#all.length
   }
@@ -58,14 +58,14 @@ export class Edges {
   }
 }
 
-/** How long one edge has to answer, and how often one is asked in all. */
+/** The timeout per request, and the maximum number of attempts across all edges. */
 const answerMax = 8_000
 const triesMax = 6
 
 export interface Call {
   query?: Record<string, string | number | boolean | undefined>
   body?: unknown
-  /** False for what must not be done twice. */
+  /** Set to false if the request must not be retried after an unknown outcome. */
   repeatable?: boolean
   signal?: AbortSignal
   headers?: Record<string, string>
@@ -91,7 +91,7 @@ export class Api {
     return this.call<T>('POST', path, { ...more, body })
   }
 
-  /** Asks one edge after the other until one has answered. */
+  /** Sends a request, retrying transient errors and failing over between edges. */
   async call<T>(method: string, path: string, call: Call = {}): Promise<T> {
     let last = new Trouble('offline', 'cannot reach the server; check your connection')
     for (let turn = 0; turn < triesMax; turn++) {
@@ -124,8 +124,8 @@ export class Api {
   }
 
   /**
-   * How this edge knows who asks. The page's own has the cookie. Others are given a key, which is in memory
-   * only; without one they can't be asked.
+   * Returns the authentication headers for an edge. The edge that served the page uses the session cookie. Other edges
+   * need a session key, which is held only in memory; without a valid key, the result is undefined.
    */
   credentials(edge: string): Record<string, string> | undefined {
     if (this.edges.isOwn(edge)) return { 'Parley-Session': this.session }
@@ -133,7 +133,7 @@ export class Api {
     return undefined
   }
 
-  /** Gets a key for the time when the page's own edge is gone, and renews it at half its life. */
+  /** Fetches the session key needed for failover to another edge, or renews it after half its lifetime. */
   async keep(): Promise<void> {
     if (this.#key && this.#key.renew > Date.now()) return
     this.#renewing ??= this.#renew().finally(() => (this.#renewing = undefined))
@@ -148,7 +148,7 @@ export class Api {
     this.#key = { key: got.key, over, renew: now + (over - now) / 2 }
   }
 
-  /** The address of a socket at an edge. Its own takes the cookie, others a ticket. */
+  /** Returns an edge's WebSocket URL. The edge that served the page accepts the cookie; other edges need a ticket. */
   async socketUrl(edge: string): Promise<string> {
     const base = edge.replace(/^http/, 'ws')
     if (this.edges.isOwn(edge)) return `${base}/connect?resume=1&session=${encodeURIComponent(this.session)}`
@@ -162,7 +162,7 @@ export class Api {
   }
 }
 
-/** One request to one edge. */
+/** Sends one request to one edge, without retries. */
 export async function ask<T>(ground: Ground, edge: string, method: string, path: string, call: Call = {}): Promise<T> {
   const query = new URLSearchParams()
   for (const [name, value] of Object.entries(call.query ?? {})) if (value !== undefined) query.set(name, String(value))
@@ -210,7 +210,7 @@ export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms))
 }
 
-/** What can be asked without a session. */
+/** The API endpoints that do not require a session. */
 export class Door {
   constructor(readonly edges: Edges) {}
 

@@ -7,7 +7,7 @@ import type * as T from './types'
 import type { WireSession } from './wire'
 import { idOf, WorkspaceModel, type Facts, type Tabs } from './workspace.svelte'
 
-/** What the browser gives, and a test replaces. */
+/** The browser services that the app depends on. Tests replace them with fakes. */
 export interface Surroundings {
   ground: Ground
   keep: (name: string) => Promise<Keep>
@@ -19,12 +19,12 @@ const here: Surroundings = { ground: browser, keep: openKeep, drop: dropKeep, ta
 
 const listKey = 'parley:sessions'
 const askEvery = 5_000
-/** Whoever does not look at the page for so long is away. */
+/** The user's presence changes to away after the page has been hidden for this long. */
 const awayMs = 5 * 60_000
 const triesMax = 5
 const settleMs = 1_000
 
-/** Opens the client: what is kept shows at once, and the server then says who is signed in. */
+/** Starts the client. It shows cached data immediately, then fetches the current sessions from the server. */
 export function openApp(around: Partial<Surroundings> = {}): T.App {
   const app = new AppModel({ ...here, ...around })
   void app.start()
@@ -57,24 +57,27 @@ export class AppModel implements T.App {
         this.ready = true
         if (!away) break
       } catch {
-        // Whoever was signed in reads what is kept meanwhile.
+        // Retry below. Signed-in users can read cached data in the meantime.
       }
       await pause(askEvery)
     }
     if (this.workspaces.length > 0) await this.#settle()
   }
 
-  /** Makes the page independent of its own edge, then of a network: that loads all of it again, after what is waited for. */
+  /**
+   * Discovers other edges for failover, then registers the service worker for offline use. Registration is delayed
+   * because it downloads the client again and would compete with the initial requests.
+   */
   async #settle(): Promise<void> {
     await this.#door.learnEdges().catch(() => undefined)
     await pause(settleMs)
-    // Without one the client needs a network to start, as in a private window, or from the sources.
+    // Without a service worker (in a private window or in development), the client cannot start offline.
     if (import.meta.env?.PROD && 'serviceWorker' in navigator) {
       await navigator.serviceWorker.register('/worker.js').catch(() => undefined)
     }
   }
 
-  /** Takes the server's word for who is signed in; true if it could not say so of everybody. */
+  /** Syncs the workspaces with the server's session list. Returns true if a new session's cell was unavailable. */
   async #reconcile(): Promise<boolean> {
     const { sessions } = await this.#door.sessions()
     const ids = new Set(sessions.map((s) => s.id))
@@ -104,7 +107,7 @@ export class AppModel implements T.App {
     try {
       localStorage.setItem(listKey, JSON.stringify(this.workspaces.map((w) => w.facts)))
     } catch {
-      // Forbidden: the next start asks the server first.
+      // Storage is blocked, so the next start has to wait for the server's session list.
     }
   }
 
@@ -124,7 +127,7 @@ export class AppModel implements T.App {
   }
 
   async signIn(link: string): Promise<WorkspaceModel> {
-    // The link works once. The same key gives the same session, should the answer have been lost.
+    // The link is single-use. If the response is lost, a retry with the same key returns the same session.
     const key = { 'Idempotency-Key': crypto.getRandomValues(new Uint32Array(4)).join('-') }
     const s = await this.#insist(() =>
       this.#door.post<WireSession>('/api/v1/sessions', { link, device: device() }, key),
@@ -135,7 +138,7 @@ export class AppModel implements T.App {
     return w
   }
 
-  /** Only the page's own edge can set a cookie, so that one is asked again. */
+  /** Retries transient errors without failover, because only the edge that served the page can set the cookie. */
   async #insist<R>(ask: () => Promise<R>): Promise<R> {
     for (let n = 1; ; n++) {
       try {
@@ -205,7 +208,7 @@ function kept(): Facts[] {
   }
 }
 
-/** What people call the browser that they use. */
+/** Returns a readable name for this browser and operating system. */
 function device(): string {
   const agent = navigator.userAgent
   const found = (names: [RegExp, string][]) => names.find(([is]) => is.test(agent))?.[1] ?? ''

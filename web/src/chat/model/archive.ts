@@ -1,28 +1,28 @@
 import type { Keep, Row, Table, Writes } from './keep'
 import type { WireMessage } from './wire'
 
-/** The newest messages of a channel, or of a thread, without a gap. */
+/** The newest messages of a channel or thread, with no gaps. */
 export interface Tail extends Row {
   messages: WireMessage[]
-  /** Whether it begins with the first message of all. */
+  /** Whether the tail includes the first message of the channel or thread. */
   whole: boolean
 }
 
-/** How far the kept channels have come: everything up to this `rev` is in their tails. */
+/** The cursor of each cached channel. Its tails reflect every change up to this `rev`. */
 interface Cursors extends Row {
   revs: Record<string, number>
 }
 
 const tailMax = 100
 const flushMs = 400
-/** Tails that are kept at the start of a page; those opened last. */
+/** The number of most recently opened channels that stay cached at startup. */
 const tailsMax = 200
 
 export function tailId(channelId: string, rootId = ''): string {
   return rootId ? `${channelId}/${rootId}` : channelId
 }
 
-/** What is to be written: a change that was told, or a page that was loaded when the stream was at `rev`. */
+/** A pending cache write: a live change, or a page that was requested when the stream was at `rev`. */
 interface Step {
   tail: string
   messages: WireMessage[]
@@ -32,8 +32,8 @@ interface Step {
 }
 
 /**
- * Keeps the ends of channels, so that they show at once and offline. The cursor of a channel changes in one
- * step with its tail: whatever is lost when a page dies is told again by the next resume.
+ * Caches the newest messages of channels for instant and offline display. A channel's cursor and tail are written in
+ * one transaction, so the next resume replays any writes lost in a page crash.
  */
 export class Archive {
   #steps: Step[] = []
@@ -41,7 +41,7 @@ export class Archive {
   #touched = new Set<string>()
   #timer?: ReturnType<typeof setTimeout>
   #writing: Promise<void> = Promise.resolve()
-  /** Of the channels whose tails are kept. */
+  /** The cursors of the cached channels. */
   revs = new Map<string, number>()
 
   constructor(readonly keep: Keep) {}
@@ -58,19 +58,19 @@ export class Archive {
     return this.keep.get<Tail>('tails', id)
   }
 
-  /** A page with the newest messages, asked for when the stream was at `rev`. */
+  /** Caches a page of the newest messages that was requested when the stream was at `rev`. */
   page(id: string, messages: WireMessage[], whole: boolean, rev: number): void {
     const channel = channelOf(id)
     if (!this.revs.has(channel)) this.revs.set(channel, rev)
     this.#add({ tail: id, messages, whole, rev, live: false })
   }
 
-  /** Somebody looks at it: others go before it when there are too many. */
+  /** Marks a channel as recently used, so that it is evicted last. */
   touch(channelId: string): void {
     this.#touched.add(channelId)
   }
 
-  /** A change that the stream told: `message`, if it was one. */
+  /** Records a change from the stream. `message` is set if the change is a new message. */
   note(channelId: string, rev: number, message?: WireMessage): void {
     if (!this.revs.has(channelId)) return
     this.revs.set(channelId, rev)
@@ -82,7 +82,7 @@ export class Archive {
     })
   }
 
-  /** What is kept of a channel has a hole behind it, or is no longer the reader's to see. */
+  /** Evicts a channel because the cache missed changes or the user lost access. */
   drop(channelId: string): void {
     this.revs.delete(channelId)
     this.#steps = this.#steps.filter((s) => s.tail !== channelId)
@@ -107,13 +107,13 @@ export class Archive {
       const dropped = this.#dropped
       this.#steps = []
       this.#dropped = new Set()
-      this.#writing = this.#writing.then(() => this.#write(steps, dropped)).catch(() => undefined) // a full disk: next time
+      this.#writing = this.#writing.then(() => this.#write(steps, dropped)).catch(() => undefined) // e.g. disk full
     }
     return this.#writing
   }
 
   async #write(steps: readonly Step[], dropped: ReadonlySet<string>): Promise<void> {
-    // A reply also changes the message that it is a reply to.
+    // A reply also updates its thread root in the channel's tail.
     const ids = [...new Set(steps.flatMap((s) => [s.tail, channelOf(s.tail)]))]
     const reads: [Table, string][] = [['about', 'cursors'], ...ids.map((id): [Table, string] => ['tails', id])]
     await this.keep.change(reads, ([cursors, ...rows]): Writes => {
@@ -129,7 +129,7 @@ export class Archive {
         revs.set(channel, s.live ? Math.max(at ?? 0, s.rev) : (at ?? s.rev))
         if (s.live && s.messages.length === 0) continue
         const there = tails.get(s.tail)
-        // Threads are kept once they have been opened.
+        // Cache a thread only after the user has opened it.
         if (there || !s.live || s.tail === channel) tails.set(s.tail, merged(there, s))
         const reply = s.live && s.tail !== channel && s.messages[0]
         const root = reply && tails.get(channel)?.messages.find((m) => m.message_id === reply.thread_root)
@@ -155,7 +155,7 @@ function channelOf(tail: string): string {
   return tail.split('/')[0] ?? tail
 }
 
-/** One run of messages without a gap that ends with the newest. */
+/** Merges a write into a tail and keeps the contiguous range that ends with the newest message. */
 function merged(there: Tail | undefined, s: Step): Tail {
   const all = new Map([...(there?.messages ?? []), ...s.messages].map((m) => [m.seq, m]))
   const run = [...all.values()].sort((a, b) => a.seq - b.seq)

@@ -2,10 +2,10 @@ import { fold, isEveryone, spans, type Span } from './spans'
 import type { Block, Inline, Mark } from './types'
 import type { Highlight } from './wire'
 
-/** Who has a name, as far as is known here. */
+/** Resolves a username to a user ID, if that user is cached. */
 export type NameOf = (name: string) => string | undefined
 
-/** Takes a text apart. What was looked for is marked where it is shown. */
+/** Parses message text into blocks and highlights the given search matches. */
 export function bodyOf(text: string, nameOf: NameOf = () => undefined, found: readonly Highlight[] = []): Block[] {
   const hits = new Hits(text, found)
   const page = new Page()
@@ -23,7 +23,7 @@ export function bodyOf(text: string, nameOf: NameOf = () => undefined, found: re
   return page.end()
 }
 
-/** Whether a text calls somebody, as the cell finds it, as far as names are known here. */
+/** Reports whether the text mentions a user. It follows the server's rules but resolves only cached usernames. */
 export function calls(text: string, userId: string, nameOf: NameOf): boolean {
   if (!/[@!]/.test(text)) return false
   return spans(text).some((s) => {
@@ -34,7 +34,7 @@ export function calls(text: string, userId: string, nameOf: NameOf): boolean {
   })
 }
 
-/** A text in one line without its marks, as for a notification or a list of drafts. */
+/** Renders blocks as one line of plain text, for example for a notification. */
 export function plainOf(blocks: readonly Block[], person: (id: string) => string): string {
   const line = (i: Inline): string => {
     if ('content' in i) return i.content.map(line).join('')
@@ -49,7 +49,7 @@ export function plainOf(blocks: readonly Block[], person: (id: string) => string
   return blocks.map(of).join(' ').replace(/\s+/g, ' ').trim()
 }
 
-/** Where something was found, in UTF-16 units; the server counts characters. */
+/** Search match ranges, converted from the server's code point offsets to UTF-16 offsets. */
 class Hits {
   #marks: Mark[] = []
   constructor(text: string, found: readonly Highlight[]) {
@@ -74,7 +74,7 @@ class Hits {
   }
 }
 
-/** A piece of a line. `fixed`: it stands for itself, whatever its characters mark elsewhere. */
+/** A token in a line. A `fixed` token is literal: its characters are never treated as formatting markers. */
 interface Piece {
   text: string
   node: Inline
@@ -122,7 +122,7 @@ function everyone(word: string, hit: true | undefined): Piece {
   return fixed({ type: 'everyone', text, hit }, text)
 }
 
-/** Words that look like an address themselves never hide another one. */
+/** Builds a link. If the label looks like a different URL, the real target is shown too, to prevent spoofing. */
 function link(s: { raw: string; id: string; label: string }, at: number, hits: Hits): Piece {
   const words = s.label.trim() ? s.label : s.id
   const from = at + (s.label.trim() ? s.raw.length - 1 - s.label.length : s.raw.startsWith('<') ? 1 : 0)
@@ -139,7 +139,7 @@ function bare(address: string): string {
     .replace(/\/$/, '')
 }
 
-/** A text cut where something was found. */
+/** Splits text at the boundaries of search matches. */
 function marked(text: string, hits: readonly Mark[]): Inline[] {
   const out: Inline[] = []
   let at = 0
@@ -156,7 +156,7 @@ function marked(text: string, hits: readonly Mark[]): Inline[] {
   return out
 }
 
-/** Marks and emoji are pieces of their own. */
+/** Tokenizes plain text. Each formatting marker and emoji becomes a separate token. */
 function plainPieces(text: string, hits: readonly Mark[]): Piece[] {
   const out: Piece[] = []
   for (const part of marked(text, hits)) {
@@ -174,11 +174,11 @@ function plainPieces(text: string, hits: readonly Mark[]): Piece[] {
 const parts = /(:[a-z0-9_+-]*[a-z_+-][a-z0-9_+-]*:|[*_~])/
 const emoji = /^:([a-z0-9_+-]+):$/
 
-/** Collects lines and makes blocks of them. */
+/** Groups lines into blocks. */
 class Page {
   #blocks: Block[] = []
   #line: Piece[] = []
-  /** Nothing is in the line yet, and a block of code before: what follows it begins a line anyway. */
+  /** True right after a code block. The block already ends the line, so leading spaces and one newline are skipped. */
   #blocked = false
 
   add(p: Piece): void {
@@ -252,7 +252,7 @@ class Page {
   }
 }
 
-/** Texts beside each other are one. */
+/** Merges adjacent text nodes. */
 function joined(line: readonly Inline[]): Inline[] {
   const out: Inline[] = []
   for (const i of line) {
@@ -267,7 +267,7 @@ function joined(line: readonly Inline[]): Inline[] {
 const looks = ['bold', 'italic', 'struck'] as const
 const lookOf: Record<string, number> = { '*': 1, _: 2, '~': 4 }
 
-/** Puts what has the same look beside each other into one element, the outermost look first. */
+/** Groups adjacent tokens of the same style into nested elements, outermost style first. */
 function nested(line: readonly Piece[], depth: number): Inline[] {
   const look = looks[depth]
   if (!look) return joined(line.map((p) => p.node))
@@ -285,8 +285,8 @@ function nested(line: readonly Piece[], depth: number): Inline[] {
 }
 
 /**
- * Takes the marks out of a line that emphasize. A mark does so around words only: what is part of a word, a
- * sum, a path or a pattern stays as it was typed.
+ * Applies emphasis and removes its markers. Markers count only around words, so those inside a word, formula, path or
+ * pattern remain literal.
  */
 function emphasized(line: readonly Piece[]): Piece[] {
   const out = line.map((p) => ({ ...p }))
@@ -334,7 +334,7 @@ function closes(line: readonly Piece[], i: number): boolean {
   return edge(line, i, 1, (r) => ends.test(r) || quotes.test(r))
 }
 
-/** Whether words end at a mark, seen in a direction: other marks may stand between. */
+/** Reports whether a marker is at a word boundary in the given direction, skipping other markers. */
 function edge(line: readonly Piece[], i: number, step: 1 | -1, mark: (r: string) => boolean): boolean {
   let at = i + step
   for (; isMark(line[at]); at += step) if (line[at]?.text === line[i]?.text) return false

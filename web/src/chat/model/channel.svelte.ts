@@ -4,7 +4,7 @@ import { fold } from './spans'
 import type { Channel } from './types'
 import type { WireChannel, WireReadState } from './wire'
 
-/** What is kept of a channel. */
+/** A channel as stored in IndexedDB. */
 interface ChannelRow extends Row {
   info: WireChannel
   unread: number
@@ -27,16 +27,16 @@ export class ChannelModel implements Channel {
   muted = $state(false)
   hasDraft = $state(false)
   lastActivity = $state(0)
-  /** Id of the last message that was read. */
+  /** The ID of the last read message. */
   lastRead = ''
-  /** What was read here and the server may not know yet: by thread, '' for the channel itself. */
+  /** Read positions that the server has not acknowledged, by thread root ID ('' for the channel itself). */
   marks = new Map<string, string>()
-  /** The last message or reply here that called the person, as far as this page has heard. */
+  /** The ID of the latest message or reply received by this page that mentions the user. */
   lastMention = ''
-  /** When somebody else's message came last, by this machine's clock. */
+  /** When the last message from another user arrived, by the local clock. */
   heard = 0
   info?: WireChannel
-  /** Its row as it was written last. */
+  /** The JSON of the last saved row, used to skip redundant writes. */
   #kept = ''
 
   constructor(readonly id: string) {}
@@ -52,7 +52,7 @@ export class ChannelModel implements Channel {
     return this
   }
 
-  /** Takes the server's word, unless that is from before something that was read here: marks only move forward. */
+  /** Applies the server's read state unless it is behind the local one. Read positions only move forward. */
   read(s: WireReadState): void {
     const last = s.last_read_message_id ?? ''
     if (last < this.lastRead) return
@@ -68,7 +68,7 @@ export class ChannelModel implements Channel {
     return this
   }
 
-  /** What is to be written of it, if that is something else than the last time. */
+  /** Returns the row to save, or undefined if it has not changed since the last save. */
   row(): ChannelRow | undefined {
     if (!this.info) return undefined
     const info = { ...this.info, is_member: this.isMember, member_count: this.memberCount }
@@ -83,22 +83,22 @@ export class ChannelModel implements Channel {
 
 const order = new Intl.Collator(undefined, { numeric: true, sensitivity: 'base' })
 const pageSize = 200
-/** The largest page that the server gives. */
+/** The server's maximum page size. */
 const mineMax = 1_000
 const pagesMax = 100
 const saveMs = 500
 
-/** The channels that this page knows; `mine` are those that the person is in. */
+/** The channel cache. `mine` lists the channels that the user has joined. */
 export class Channels {
   #all = $state.raw<ReadonlyMap<string, ChannelModel>>(new Map())
   readonly mine: readonly ChannelModel[] = $derived(
     [...this.#all.values()].filter((c) => c.isMember).sort((a, b) => order.compare(a.name, b.name)),
   )
-  /** Those that were asked for before their names were known. */
+  /** Placeholders for channels that were referenced before their metadata loaded. */
   #expected = new Map<string, ChannelModel>()
   #loaded = false
   #loading?: Promise<void>
-  /** Those that the person is in, as the stream has told; unset until it has. */
+  /** The IDs of the user's channels according to the stream. Undefined until the first hello. */
   #told?: Set<string>
   #dirty = new Set<ChannelModel>()
   #timer?: ReturnType<typeof setTimeout>
@@ -129,14 +129,14 @@ export class Channels {
     })
   }
 
-  /** A channel whose name may come later: what is told of it until then counts. */
+  /** Returns a channel, or a placeholder that collects updates until its metadata loads. */
   expect(id: string): ChannelModel {
     const c = this.#all.get(id) ?? this.#expected.get(id) ?? new ChannelModel(id)
     if (!c.info) this.#expected.set(id, c)
     return c
   }
 
-  /** A channel that may not be known yet. */
+  /** Returns a channel, fetching it if it is not cached. */
   async sure(id: string): Promise<ChannelModel> {
     const there = this.#all.get(id)
     if (there?.info) return there
@@ -144,7 +144,7 @@ export class Channels {
     return c as ChannelModel
   }
 
-  /** Takes from the stream which channels the person is in, and names those that are new here. */
+  /** Applies the stream's list of the user's channels and loads any missing metadata. */
   async are(ids: ReadonlySet<string>): Promise<void> {
     this.#told = new Set(ids)
     for (const c of this.#all.values()) {
@@ -153,11 +153,11 @@ export class Channels {
       this.changed(c)
     }
     await this.#loading?.catch(() => undefined)
-    // Names may be others since the last time.
+    // Always load once, because cached names may be stale.
     if (!this.#loaded || [...ids].some((id) => !this.#all.has(id))) await this.load()
   }
 
-  /** The stream says that the person is in one more. */
+  /** Handles a stream event that adds the user to a channel. */
   async gained(id: string, info?: WireChannel): Promise<void> {
     this.#told?.add(id)
     if (info) this.learn([{ ...info, is_member: true }])
@@ -172,7 +172,7 @@ export class Channels {
     this.changed(c)
   }
 
-  /** Names and topics of the person's channels as they are now. */
+  /** Fetches the current names and topics of the user's channels. */
   load(): Promise<void> {
     this.#loading ??= this.#load().finally(() => (this.#loading = undefined))
     return this.#loading
@@ -182,7 +182,7 @@ export class Channels {
     let after: string | undefined
     for (let n = 0; n < pagesMax; n++) {
       const page = await this.page({ mine: true, after }, mineMax)
-      // An older server gives the others, too; and the stream may have told of a later change.
+      // Older servers ignore `mine`, and the stream may have delivered a newer membership change.
       this.learn(page.channels.filter((c) => c.is_member && (this.#told?.has(c.id) ?? true)))
       after = page.next
       if (!after) break
@@ -197,7 +197,7 @@ export class Channels {
     return this.api.get('/api/v1/channels', { ...query, limit })
   }
 
-  /** Known channels whose name holds a text, the best match first. */
+  /** Returns the cached channels whose names contain the text, best match first. */
   find(text: string, limit: number): ChannelModel[] {
     const want = fold(text.replace(/^#/, ''))
     const rank = (name: string) => {

@@ -1,15 +1,15 @@
 const waitMs = 250
 
 /**
- * What was typed and not sent. In localStorage, since that is written before a page is gone, and other tabs
- * hear of it.
+ * Stores message drafts. It uses localStorage because writes complete before the page unloads and other tabs are
+ * notified of them.
  */
 export class Drafts {
   #texts = new Map<string, string>()
   #dirty = new Set<string>()
   #timer?: ReturnType<typeof setTimeout>
 
-  /** `onChange` hears what other tabs have typed. */
+  /** `onChange` is called when another tab edits a draft. */
   constructor(
     readonly prefix: string,
     readonly onChange: (place: string, text: string) => void,
@@ -46,7 +46,7 @@ export class Drafts {
         if (text) localStorage.setItem(this.prefix + place, text)
         else localStorage.removeItem(this.prefix + place)
       } catch {
-        // Full, or forbidden: the draft lives as long as the page.
+        // Storage is full or blocked, so the draft stays in memory only.
       }
     }
     this.#dirty.clear()

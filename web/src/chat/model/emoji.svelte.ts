@@ -9,7 +9,7 @@ interface Entry extends Emoji {
 
 const groupNames = ['Smileys', 'People', '', 'Nature', 'Food', 'Travel', 'Activities', 'Objects', 'Symbols', 'Flags']
 
-/** Emoji by the names that people know from Slack. The table is a file of its own, loaded when it is first needed. */
+/** Looks up emoji by their Slack shortcodes. The table is a separate bundle that loads on first use. */
 export class EmojiModel implements EmojiTable {
   #all = $state.raw<readonly Entry[]>([])
   #byName = $derived(new Map(this.#all.flatMap((e) => e.names.map((n): [string, string] => [n, e.symbol]))))
@@ -22,7 +22,7 @@ export class EmojiModel implements EmojiTable {
 
   load(): Promise<void> {
     this.#loading ??= this.#load().catch(() => {
-      this.#loading = undefined // asked for again with the next emoji
+      this.#loading = undefined // retry on the next lookup
     })
     return this.#loading
   }

@@ -3,8 +3,8 @@ import { bodyOf } from './body'
 import type * as T from './types'
 
 /**
- * A made-up workspace behind the model's interfaces, for work on pages and for their tests.
- * Nothing leaves the page. `openFakeApp({ people, channels, messages })` says how much there is.
+ * Returns an in-memory fake of the model for UI development and tests. It makes no network requests. `size` sets the
+ * number of users, channels and messages to generate.
  */
 export function openFakeApp(size: Partial<Size> = {}): T.App {
   return new FakeApp({ people: 30, channels: 12, messages: 400, ...size })
@@ -13,7 +13,7 @@ export function openFakeApp(size: Partial<Size> = {}): T.App {
 interface Size {
   people: number
   channels: number
-  /** In each channel. */
+  /** Messages per channel. */
   messages: number
 }
 
@@ -162,7 +162,7 @@ class FakeTimeline implements T.Room, T.Thread {
     this.channel.lastActivity = m.time
     if (this.root) this.root.replyCount++
   }
-  /** Texts that begin with "fail" are refused, so that this can be seen, too. */
+  /** Posts a message. Text that starts with "fail" is rejected, to demonstrate the error state. */
   post(text: string) {
     const ws = this.workspace
     const m = ws.message(this.channel, ws.me, text, this.root?.id ?? '', Date.now())
@@ -410,7 +410,7 @@ class FakeApp implements T.App {
     this.timer = setInterval(() => this.live(ws), 8_000)
   }
   timer: ReturnType<typeof setInterval>
-  /** Somebody types in the first channel, then says something. */
+  /** Simulates another user typing and then posting in the first channel. */
   live(ws: FakeWorkspace) {
     const first = ws.all[0]
     if (!first) return

@@ -1,6 +1,6 @@
 import { deleteDB, openDB, type IDBPDatabase } from 'idb'
 
-/** The tables in which a browser keeps a workspace. Each row has its key in `id`. */
+/** The IndexedDB object stores of a workspace. Rows are keyed by `id`. */
 export const tables = ['about', 'channels', 'tails', 'people', 'outbox'] as const
 export type Table = (typeof tables)[number]
 
@@ -8,31 +8,31 @@ export interface Row {
   id: string
 }
 
-/** What a change of rows writes: rows to put, and keys to delete. */
+/** The writes of a transaction: rows to put and keys to delete. */
 export interface Writes {
   put?: readonly [Table, Row][]
   drop?: readonly [Table, string][]
 }
 
-/** Rows in tables. What is kept is a copy: all of it can be had again from the server, but for posts that wait. */
+/** A workspace's local database. Everything except unsent messages is a cache of server data. */
 export interface Keep {
   get<T extends Row>(table: Table, id: string): Promise<T | undefined>
   all<T extends Row>(table: Table): Promise<T[]>
-  /** Reads rows and writes others, as one step: no other tab comes between. */
+  /** Reads and writes rows in one transaction, isolated from other tabs. */
   change(reads: readonly [Table, string][], write: (rows: (Row | undefined)[]) => Writes): Promise<void>
   close(): void
 }
 
 const version = 1
 
-/** Opens what this browser keeps under a name; in memory where it keeps nothing, as some do in private windows. */
+/** Opens the named database. Falls back to memory if IndexedDB is unavailable, as in some private windows. */
 export async function openKeep(name: string): Promise<Keep> {
   try {
     const db = await openDB(name, version, {
       upgrade(db) {
         for (const t of tables) if (!db.objectStoreNames.contains(t)) db.createObjectStore(t, { keyPath: 'id' })
       },
-      // Another tab signs out, or has a newer version of the page.
+      // Close the database when another tab needs to delete it (sign-out) or upgrade it.
       blocking: (_now, _next, event) => (event.target as IDBDatabase | null)?.close(),
     })
     return new Disk(db)
@@ -42,7 +42,7 @@ export async function openKeep(name: string): Promise<Keep> {
 }
 
 export async function dropKeep(name: string): Promise<void> {
-  await deleteDB(name).catch(() => undefined) // where nothing can be kept there is nothing to drop
+  await deleteDB(name).catch(() => undefined) // without IndexedDB there is nothing to delete
 }
 
 class Disk implements Keep {
@@ -57,7 +57,7 @@ class Disk implements Keep {
   }
 
   async change(reads: readonly [Table, string][], write: (rows: (Row | undefined)[]) => Writes) {
-    // What a crash of the machine loses of it comes again from the server, or was never said to be sent.
+    // Relaxed durability is enough: data lost in an OS crash can be refetched or was never shown as sent.
     const tx = this.db.transaction(tables, 'readwrite', { durability: 'relaxed' })
     const rows = await Promise.all(reads.map(([t, id]) => tx.objectStore(t).get(id) as Promise<Row | undefined>))
     const w = write(rows)

@@ -7,15 +7,15 @@ import type { Threads } from './threads'
 import type { TimelineModel } from './timeline.svelte'
 import type { WireMessage, WireReadState } from './wire'
 
-/** A count that the server made so soon after a message may lack it, or have it already. */
+/** A server count that arrives within this time after a message may or may not include that message. */
 const closeMs = 2_000
 const checkMs = 3_000
 const restMs = 1_000
 const countMax = 600
 
 /**
- * What is unread. The server tells counts when somebody has read; messages that come in between are counted
- * here. Where the page has the messages themselves, they are what is counted.
+ * Tracks read positions and unread counts. The server sends counts when the read position changes, and the client
+ * counts new messages in between. If all unread messages are loaded, the client counts them directly.
  */
 export class Marks {
   #sending = new Set<string>()
@@ -29,7 +29,7 @@ export class Marks {
     readonly rooms: () => Rooms,
   ) {}
 
-  /** Somebody has seen a message, and all before it. */
+  /** Marks a message and all earlier ones as read. */
   mark(t: TimelineModel, messageId: string): void {
     const c = t.channel
     if (t.rootId) {
@@ -47,7 +47,10 @@ export class Marks {
     void this.#send(c, t.rootId)
   }
 
-  /** One at a time for each place: what is read meanwhile goes with the next. */
+  /**
+   * Sends a read position, one request at a time per channel or thread. Later updates are coalesced into the next
+   * request.
+   */
   async #send(c: ChannelModel, rootId: string): Promise<void> {
     const place = `${c.id}/${rootId}`
     if (this.#sending.has(place)) return
@@ -57,7 +60,7 @@ export class Marks {
         await this.stream.ask({ type: 'mark_read', channel_id: c.id, last_read_message_id: id })
       } catch (err) {
         const t = troubleOf(err)
-        if (t.passes && !this.stream.isLive) break // it goes with the next connection
+        if (t.passes && !this.stream.isLive) break // resent after reconnecting
         if (t.passes) {
           await pause(Math.max(t.wait, restMs))
           continue
@@ -69,12 +72,15 @@ export class Marks {
     this.channels.changed(c)
   }
 
-  /** Tells a new connection what was read without one. */
+  /** Resends unacknowledged read positions after a reconnect. */
   again(): void {
     for (const c of this.channels.mine) for (const rootId of c.marks.keys()) void this.#send(c, rootId)
   }
 
-  /** Counts in the window, if that reaches from the last message read to the newest. */
+  /**
+   * Recounts unread messages if the loaded window spans from the read position to the newest message. Reports whether
+   * it did.
+   */
   count(c: ChannelModel): boolean {
     const room = this.rooms().get(c.id)
     const first = room?.sent[0]
@@ -83,7 +89,10 @@ export class Marks {
     return true
   }
 
-  /** Whoever reads on has also read older replies; who reads a reply, no message. The server's count follows. */
+  /**
+   * Lowers the mention count until the server's count arrives. Reading a channel also clears mentions in older replies,
+   * but reading a reply does not clear mentions in top-level messages.
+   */
   #called(c: ChannelModel, inThread: boolean, messageId: string): void {
     if (messageId < c.lastMention) return
     const room = this.rooms().get(c.id)
@@ -91,7 +100,7 @@ export class Marks {
     c.mentions = Math.min(c.mentions, left)
   }
 
-  /** The server's counts. */
+  /** Applies a read state from the server. */
   state(s: WireReadState): void {
     const c = this.channels.expect(s.channel_id)
     c.read(s)
@@ -99,7 +108,7 @@ export class Marks {
     this.channels.changed(c)
   }
 
-  /** A message by somebody else. */
+  /** Counts a new message from another user. */
   came(m: WireMessage, c: ChannelModel, mention: boolean): void {
     c.heard = Date.now()
     if (!m.thread_root) c.unread++
@@ -111,7 +120,7 @@ export class Marks {
     this.channels.changed(c)
   }
 
-  /** A count that was made while messages came in is made again. */
+  /** Schedules a refetch of counts that may have raced with incoming messages. */
   #ask(): void {
     this.#check ??= setTimeout(() => {
       this.#check = undefined
@@ -122,7 +131,10 @@ export class Marks {
   #loaded = false
   #first?: Promise<void>
 
-  /** Something to wait for until the counts are known, once: not long, since they may not come. */
+  /**
+   * Returns a promise that resolves when the initial counts load or a short timeout expires. Returns undefined after
+   * that.
+   */
   counted(): Promise<void> | undefined {
     if (this.#loaded) return undefined
     this.#first ??= Promise.race([this.load().catch(() => undefined), pause(countMax)]).then(() => void (this.#loaded = true))

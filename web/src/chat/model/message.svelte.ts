@@ -3,11 +3,11 @@ import type { PersonModel, People } from './people.svelte'
 import type { Block, Message, MessageState } from './types'
 import type { Posted, WireMessage } from './wire'
 
-/** What a message asks of its workspace. */
+/** The workspace state that a message depends on. */
 export interface Home {
   readonly everybody: People
   readonly me: PersonModel
-  /** How many replies of a thread have been read here. */
+  /** Returns how many of a thread's replies were read in this browser. */
   repliesRead(rootId: string, count: number): number
 }
 
@@ -26,7 +26,7 @@ export class MessageModel implements Message {
   replyCount = $state(0)
   newReplies = $state(0)
   lastReply = $state(0)
-  /** Its number in the channel, or in its thread; 0 until the server has it. */
+  /** The sequence number in the channel or thread, or 0 until the server acknowledges the message. */
   seq = 0
   retry = (): void => undefined
   discard = (): void => undefined
@@ -56,7 +56,7 @@ export class MessageModel implements Message {
       !this.mine && !this.imported && calls(this.text, this.home.me.id, this.home.everybody.nameOf))
   }
 
-  /** Takes what the server says of it now. */
+  /** Applies the server's version of the message. */
   update(m: WireMessage): void {
     this.id = m.message_id
     this.seq = m.seq
@@ -65,7 +65,7 @@ export class MessageModel implements Message {
     if (m.message_id) this.state = 'sent'
   }
 
-  /** Answers that come late don't take replies away. */
+  /** Updates the reply count and time. They only increase, so a stale response cannot remove replies. */
   replied(count: number, time: number): void {
     if (count > this.replyCount) this.replyCount = count
     if (time > this.lastReply) this.lastReply = time

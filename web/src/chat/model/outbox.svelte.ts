@@ -4,38 +4,38 @@ import { MessageModel, type Home } from './message.svelte'
 import { troubleOf, Trouble } from './problem'
 import type { Posted, WireMessage } from './wire'
 
-/** A post as it waits. Its id is its place in the order, and the key under which it may be sent again. */
+/** A queued message. Its ID is both its sort key and its idempotency key. */
 interface Waiting extends Row {
   channel: string
   root: string
   text: string
   time: number
-  /** When it was first sent: later tries need the server to remember the key. */
+  /** The time of the first send attempt. Retries are safe only while the server retains the idempotency key. */
   tried?: number
   problem?: string
 }
 
-/** The server remembers keys for 24 h. What was tried before and has no answer could come in twice. */
+/** The server retains idempotency keys for 24 h. A later retry of an unacknowledged message could duplicate it. */
 const rememberedMs = 23 * 3_600_000
 const restMs = 500
 
-/** What the outbox needs to send. */
+/** The connection that the outbox sends messages over. */
 export interface Sender {
   readonly isLive: boolean
-  /** How far the stream has told of a channel. */
+  /** Returns the stream's cursor for a channel. */
   rev(channelId: string): number | undefined
   ask(frame: Record<string, unknown>): Promise<Posted>
 }
 
-/** Runs one at a time over all tabs of this browser. */
+/** Runs work under a lock that all tabs of this browser share. */
 export type Lock = (work: () => Promise<void>) => Promise<void>
 
 /**
- * The person's posts on their way: kept until the server has them, sent in their order, once. Tabs share them,
- * and take turns.
+ * The queue of the user's outgoing messages. It stores them until the server acknowledges them and delivers them in
+ * order, exactly once. Tabs share the queue, and one tab sends at a time.
  */
 export class Outbox {
-  /** Those that are not in their channel yet, in order. */
+  /** The messages that have not appeared in their channel yet, in send order. */
   items = $state.raw<readonly MessageModel[]>([])
   #draining = false
   #count = 0
@@ -45,11 +45,11 @@ export class Outbox {
     readonly keep: Keep,
     readonly sender: Sender,
     readonly lock: Lock,
-    /** Tells the other tabs that something has changed. */
+    /** Notifies other tabs that the queue has changed. */
     readonly tell: () => void,
   ) {}
 
-  /** Takes what is kept, by this tab or another. */
+  /** Loads the stored queue, including messages added by other tabs, and starts sending. */
   async load(): Promise<void> {
     const rows = (await this.keep.all<Waiting>('outbox')).sort(byId)
     const there = new Map(this.items.map((m) => [m.key, m]))
@@ -78,7 +78,7 @@ export class Outbox {
     return m
   }
 
-  /** Changes a post that waits, or takes it out; for all tabs. */
+  /** Updates or removes a queued message and notifies other tabs. */
   async #change(id: string, change: (row: Waiting) => Waiting | undefined): Promise<void> {
     await this.keep.change([['outbox', id]], ([row]) => {
       const now = row && change(row as Waiting)
@@ -102,7 +102,7 @@ export class Outbox {
     return m
   }
 
-  /** A message of the person's own has come: it is no longer on its way. Gives what stands for it on the page. */
+  /** Dequeues a message that the server has delivered back. Returns its existing model, if it was queued. */
   came(m: WireMessage): MessageModel | undefined {
     const key = m.client_msg_id
     const there = key && this.items.find((i) => i.key === key)
@@ -114,12 +114,14 @@ export class Outbox {
     return there
   }
 
-  /** Pages of a channel are loaded afresh: they have what was sent, which the stream will not tell. */
+  /**
+   * Drops a channel's acknowledged messages before a reload. They will arrive with the history instead of the stream.
+   */
   settle(channelId: string): void {
     this.items = this.items.filter((m) => !m.id || m.channelId !== channelId)
   }
 
-  /** Sends what waits, unless another tab does. */
+  /** Sends the queued messages while holding the cross-tab lock. */
   async drain(): Promise<void> {
     if (this.#draining || !this.sender.isLive) return
     this.#draining = true
@@ -147,7 +149,7 @@ export class Outbox {
       const frame = { type: 'post', channel_id: r.channel, text: r.text, client_msg_id: r.id }
       const posted = await this.sender.ask(r.root ? { ...frame, thread_root: r.root } : frame)
       m?.acked(posted)
-      // It was done at an earlier try, and the stream is past it.
+      // An earlier attempt succeeded, and the stream has already passed its rev.
       if (posted.rev <= (this.sender.rev(r.channel) ?? 0)) this.items = this.items.filter((i) => i !== m)
       await this.keep.change([], () => ({ drop: [['outbox', r.id]] }))
     } catch (err) {

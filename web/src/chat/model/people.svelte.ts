@@ -12,24 +12,21 @@ export class PersonModel implements Person {
   inactive = $state(false)
   known = $state(false)
 
-  /** An id is shown only of those whose name can't be had, not for the moment until it comes. */
+  /** The label stays empty while the name loads, and falls back to the ID only if loading fails. */
   constructor(readonly id: string) {
     this.name = id
   }
 }
 
-/** How many people one request names, and how many a page of all people has. */
+/** The maximum number of IDs per request, and the page size for listing users. */
 const idsMax = 200
 const pageSize = 1_000
 const pagesMax = 100
-/** Whoever is asked for within this time is asked for together. */
+/** User lookups within this window are batched. */
 const togetherMs = 15
 const onlineMax = 31
 
-/**
- * The people that this page has met. A workspace may have many thousands, so nobody is loaded before somebody
- * looks at what they have written.
- */
+/** The user cache. A workspace can have many thousands of users, so each is loaded on first use. */
 export class People {
   #all = new Map<string, PersonModel>()
   #named = new Map<string, string>()
@@ -55,17 +52,17 @@ export class People {
     return p
   }
 
-  /** Somebody whose name is there, if it can be had. */
+  /** Returns a user after trying to load their name. */
   async named(id: string): Promise<PersonModel> {
     const p = this.get(id)
     if (!p.known) await this.#want(id)
     return p
   }
 
-  /** Who has a name, of those who are known. */
+  /** Resolves a username to the ID of a cached user. */
   nameOf = (name: string): string | undefined => this.#named.get(fold(name))
 
-  /** An older server doesn't know `ids`, and gives pages of everybody: then they are looked for there. */
+  /** Fetches users by ID. Older servers ignore `ids` and list all users, in which case this scans the pages. */
   async #name(ids: Set<string>): Promise<void> {
     let after: string | undefined
     for (let n = 0; n < pagesMax && ids.size > 0; n++) {
@@ -78,7 +75,7 @@ export class People {
     }
   }
 
-  /** Known people of whom a word begins so, the best match first. */
+  /** Returns the cached users with a word in their name that starts with the text, best match first. */
   find(text: string, limit: number, among: Iterable<PersonModel> = this.#all.values()): PersonModel[] {
     const want = fold(text)
     const rank = (p: PersonModel) => {
@@ -119,7 +116,7 @@ export class People {
     return out
   }
 
-  /** The display name, told apart by the name where it could be somebody else's. */
+  /** Sets a user's label to the display name, adding the username if the display name is ambiguous. */
   #label(id: string | undefined): void {
     const p = id && this.#all.get(id)
     if (!p) return
@@ -136,14 +133,14 @@ export class People {
     if (id) this.#there.delete(id)
     else this.#there.clear()
     if (id && status === 'online') this.#there.add(id)
-    // Many are told together.
+    // Presence events arrive in bursts, so batch the update.
     this.#told ??= setTimeout(() => {
       this.#told = undefined
       this.#online = [...this.#there].slice(0, onlineMax).map((id) => this.get(id))
     }, togetherMs)
   }
 
-  /** Asks again for those whose names did not come. */
+  /** Retries the users whose names failed to load. */
   retry(): void {
     for (const p of this.#all.values()) if (!p.known) void this.#want(p.id)
   }
@@ -163,13 +160,13 @@ export class People {
       kept.filter((u) => u !== undefined),
       false,
     )
-    // Names change: who was known from the last time is asked for, too, once.
+    // Names can change, so also refetch stored users once per page load.
     for (let i = 0; i < ids.length; i += idsMax) {
       const part = ids.slice(i, i + idsMax)
       try {
         await this.#name(new Set(part))
       } catch {
-        break // retried when there is a connection
+        break // retried after reconnecting
       }
     }
     for (const id of ids) {

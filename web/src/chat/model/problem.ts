@@ -1,11 +1,11 @@
 import type { Problem } from './types'
 
-/** An error whose words can be shown. */
+/** An error whose message can be shown to the user. */
 export class Trouble extends Error implements Problem {
   override name = 'Trouble'
-  /** Ms after which the server wants to be asked again. */
+  /** The retry delay that the server requested, in ms. */
   wait = 0
-  /** Whether what was asked for may have been done all the same. */
+  /** Whether the request may have been applied despite the error. */
   unknown = false
 
   constructor(
@@ -16,7 +16,7 @@ export class Trouble extends Error implements Problem {
     super(message)
   }
 
-  /** Whether the same may work a little later. */
+  /** Reports whether the error is transient, so that a retry may succeed. */
   get passes(): boolean {
     return passing.has(this.kind)
   }

@@ -9,11 +9,11 @@ import type { Stream } from './stream'
 import { TimelineModel, type Source, type Stretch } from './timeline.svelte'
 import type { WireMessage, WirePage } from './wire'
 
-/** Open timelines that stay in memory, so that going back to one shows it as it was. */
+/** The number of timelines kept in memory, so that returning to one restores it immediately. */
 const roomsMax = 12
 const typingMs = 5_000
 const typingEvery = 3_000
-/** A thread can only be read forwards: in pages of so many, and so many pages at most. */
+/** The page size and page limit for threads, which the API only paginates forward. */
 const repliesPage = 200
 const repliesPagesMax = 50
 
@@ -25,11 +25,11 @@ interface Needs {
   outbox: Outbox
   drafts: Drafts
   counted(channel: ChannelModel): Promise<void> | undefined
-  /** Somebody has seen a message. */
+  /** Marks a message as read. */
   mark(t: TimelineModel, messageId: string): void
 }
 
-/** The timelines that are open, or were lately. */
+/** An LRU cache of open and recently opened timelines. */
 export class Rooms implements Source {
   #open = new Map<string, TimelineModel>()
   #typing = $state.raw<ReadonlyMap<string, readonly PersonModel[]>>(new Map())
@@ -42,7 +42,7 @@ export class Rooms implements Source {
     return this.#open.get(tailId(channelId, rootId))
   }
 
-  /** The timeline, which begins to load if it was not there. */
+  /** Returns a timeline, creating it if necessary, and marks it as recently used. */
   enter(channel: ChannelModel, rootId = ''): TimelineModel {
     const id = tailId(channel.id, rootId)
     let t = this.#open.get(id)
@@ -60,7 +60,7 @@ export class Rooms implements Source {
 
   #roots = $state.raw<ReadonlyMap<string, MessageModel>>(new Map())
 
-  /** The message that a thread is about: from the channel's window, or by itself. */
+  /** Returns a thread's root message, either fetched separately or from the channel's loaded window. */
   #root(channelId: string, rootId: string): MessageModel | undefined {
     return this.#roots.get(rootId) ?? this.get(channelId)?.sent.find((m) => m.id === rootId)
   }
@@ -75,12 +75,12 @@ export class Rooms implements Source {
     return [...this.#open.values()]
   }
 
-  /** All timelines of a channel: its own, and its threads. */
+  /** Returns the timelines of a channel and its threads. */
   of(channelId: string): TimelineModel[] {
     return this.all.filter((t) => t.channel.id === channelId)
   }
 
-  /** A message that the stream tells. */
+  /** Handles a message from the stream. */
   came(m: WireMessage): void {
     const own = this.needs.outbox.came(m)
     let made: MessageModel | undefined
@@ -90,7 +90,10 @@ export class Rooms implements Source {
     this.#stop(m.channel_id, m.user_id)
   }
 
-  /** What was on its way may first be seen in a page. */
+  /**
+   * Returns a message's model. It checks the outbox first, because a sent message may arrive in a history page before
+   * the stream delivers it.
+   */
   model(m: WireMessage): MessageModel {
     return this.needs.outbox.came(m) ?? new MessageModel(this.needs.home, m)
   }
@@ -155,7 +158,7 @@ export class Rooms implements Source {
     return { messages: page.messages.reverse(), before: page.has_more, after: p.before !== undefined }
   }
 
-  /** The API gives a thread from its start on; what is further back than asked for is let go. */
+  /** Loads a range of replies. The API only paginates forward, so this scans the thread and discards earlier pages. */
   async #replies(
     t: TimelineModel,
     p: { before?: string; after?: string; around?: string },

@@ -1,16 +1,16 @@
 /**
- * Reads the text of a message as the cell does (its package `markup`, and "The form of a text" in
- * docs/protocol.md): nothing in it is escaped, and only what has one of the forms below means more.
+ * A span of message text, parsed by the same rules as the server's `markup` package (see the message text format in
+ * docs/api/protocol.md). The format has no escaping, and only the forms below have special meaning.
  */
 
 export type Span =
   | { kind: 'plain'; raw: string }
   | { kind: 'code'; raw: string }
   | { kind: 'person' | 'everyone' | 'channel' | 'link'; raw: string; id: string; label: string }
-  /** `names` are what an `@` may mean, best first: the first that somebody has counts. */
+  /** `names` lists the candidate usernames for an `@` mention, best first. The first one that exists is used. */
   | { kind: 'name'; raw: string; names: string[] }
 
-/** One after the other the spans are the text again. */
+/** Splits text into spans. Concatenating their `raw` fields reproduces the text. */
 export function spans(text: string): Span[] {
   const out: Span[] = []
   let plain = 0
@@ -43,7 +43,7 @@ function special(text: string, i: number): Span | undefined {
   }
 }
 
-/** The character that ends before i; empty at the start. */
+/** Returns the code point before index i, or '' at the start of the text. */
 function before(text: string, i: number): string {
   const low = text.charCodeAt(i - 1)
   return low >= 0xdc00 && low < 0xe000 ? text.slice(Math.max(0, i - 2), i) : text.slice(Math.max(0, i - 1), i)
@@ -55,7 +55,7 @@ function after(text: string, i: number): string {
 
 const fence = '```'
 
-/** A block, which may have many lines, or code in one line, which stands apart from words. */
+/** Parses a fenced code block, or inline code, which must be on one line and not touch a word. */
 function code(text: string, i: number): Span | undefined {
   if (text.startsWith(fence, i)) {
     const end = text.indexOf(fence, i + fence.length)
@@ -69,7 +69,7 @@ function code(text: string, i: number): Span | undefined {
   return { kind: 'code', raw: text.slice(i, end + 1) }
 }
 
-/** Bounds what stands between < and >, in bytes as the cell counts them. */
+/** The length limit for text between < and >, in UTF-8 bytes to match the server. */
 const bracketMax = 4096
 const utf8 = new TextEncoder()
 
@@ -88,12 +88,12 @@ function bracketed(text: string, i: number): Span | undefined {
   return isAddress(id) ? { kind: 'link', id, ...rest } : undefined
 }
 
-/** Whether an address may be followed. */
+/** Reports whether s is a URL that is safe to link to. */
 export function isAddress(s: string): boolean {
   return /^(https?:\/\/|mailto:)[^ \t\n<>`]+$/i.test(s)
 }
 
-/** An address as it is typed. What ends a sentence, or what is *bold*, is not part of it. */
+/** Parses a bare URL, excluding trailing punctuation and formatting markers. */
 function address(text: string, i: number): Span | undefined {
   typed.lastIndex = i
   let raw = typed.exec(text)?.[0].replace(trailing, '')
@@ -105,7 +105,7 @@ const typed = /https?:\/\/[^ \t\r\n<>`"\u3000]*/y
 const trailing = /[.,;:!?'*_~]+$/
 const trailingToo = /[).,;:!?'*_~]+$/
 
-/** The longest name there is, and how many one @ may mean: where no spaces are put, a name may end anywhere. */
+/** The maximum username length and candidates per mention. In scripts without spaces, a name can end anywhere. */
 const nameMax = 80
 const namesMax = 16
 
@@ -130,13 +130,13 @@ function named(text: string, i: number): Span | undefined {
   return names.length ? { kind: 'name', raw, names } : undefined
 }
 
-/** All are called by mistake too easily where such a word begins a longer name, as in @here-and-now. */
+/** Reports whether a keyword such as @here ends before `rest`, so that @here-and-now does not notify everyone. */
 function standsAlone(rest: string): boolean {
   const r = after(rest.replace(/^[._\-/]+/, ''), 0)
   return !r || !inWord(r) || unspaced(r)
 }
 
-/** Within a word, as in an e-mail address, an @ calls nobody. */
+/** Reports whether an @ after r can start a mention. It cannot inside a word, such as an email address. */
 function mayCall(r: string): boolean {
   return !r || unspaced(r) || (!inWord(r) && r !== '@')
 }
@@ -145,7 +145,7 @@ export function isEveryone(word: string): boolean {
   return /^(channel|here|everyone)$/i.test(word)
 }
 
-/** A name as names are compared. */
+/** Normalizes a name for case-insensitive comparison. */
 export function fold(name: string): string {
   return name.normalize('NFC').toLowerCase()
 }
@@ -160,7 +160,7 @@ function inWord(r: string): boolean {
   return word.test(r)
 }
 
-/** Of a script that puts no spaces between words, or hangs endings on to names. */
+/** Reports whether r belongs to a script that has no spaces between words or attaches suffixes to names. */
 function unspaced(r: string): boolean {
   return r > '\u0e00' && joined.test(r)
 }

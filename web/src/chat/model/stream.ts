@@ -2,41 +2,41 @@ import type { Api } from './api'
 import { Trouble } from './problem'
 import { userCursor, type Change, type ErrorEvent, type Event, type Hello, type Posted } from './wire'
 
-/** What a stream tells its owner. */
+/** Receives the events of a stream. */
 export interface Listener {
   /**
-   * The first event of each socket. Gives the cursors to go on from: the last `rev` that the owner has of each
-   * channel, and for others the hello's.
+   * Handles the first event of each connection. Returns the cursors to resume from: the listener's last `rev` for each
+   * channel that it has, and the hello's `rev` for the others.
    */
   hello(hello: Hello): Map<string, number>
-  /** A change, once, in order; `caught` says that it was missed and is told afterwards. */
+  /** Handles each change exactly once, in order. `replayed` is true for missed changes delivered during catch-up. */
   change(change: Change, caught: boolean): void
-  /** Whether there is a socket that works. */
+  /** Called when the stream connects or disconnects. */
   live(live: boolean): void
-  /** The person was signed out, or the workspace is no more. */
+  /** Called when the user is signed out or the workspace is deleted. */
   over(why: ErrorEvent): void
 }
 
-/** An edge's time to open a socket and say hello; twice as long after each round in which none was that quick. */
+/** The timeout for connecting to an edge and receiving hello. It doubles after each round that times out. */
 const openFirst = 4_000
 const openMax = 15_000
-/** In a hurry, the next edge is asked too when one takes longer. */
+/** An urgent dial also tries the next edge after this delay. */
 const hurryMax = 1_000
 const pingEvery = 10_000
-/** A ping without any answer for so long: the socket is dead. */
+/** The connection is considered dead if nothing arrives for this long after a ping. */
 const silenceMax = 15_000
-/** The same after waking, when people look at the page. */
+/** The shorter ping timeout used after a wake-up, when the user is waiting. */
 const probeMax = 700
-/** A page whose clock stood still for so long has slept. */
+/** A gap this long between timer ticks means that the page was suspended. */
 const sleepMin = 20_000
 const ackMax = 12_000
 const restMax = 5_000
-/** What ends sooner has failed: it is not tried again at once for ever. */
+/** A connection that closes sooner counts as a failure, so that reconnects back off. */
 const briefMax = 5_000
 
 /**
- * Keeps a socket open at one of several edges and hands over each change of the person's channels once, in
- * order, over however many sockets it takes.
+ * Maintains a WebSocket connection to one of the edges. It delivers each change in the user's channels exactly once and
+ * in order, across reconnects.
  */
 export class Stream {
   #line?: Line
@@ -48,9 +48,9 @@ export class Stream {
   #stopped = false
   #tick?: ReturnType<typeof setInterval>
   #ticked = 0
-  /** Rounds over all edges in which none was in time. */
+  /** Consecutive dial rounds that failed with a timeout. */
   #mute = 0
-  /** Sockets in a row that did not come about, or ended soon. */
+  /** Consecutive connections that failed to open or closed early. */
   #failures = 0
   #rest?: ReturnType<typeof setTimeout>
   #asked?: Promise<undefined>
@@ -77,7 +77,7 @@ export class Stream {
     this.#lose()
   }
 
-  /** How far a channel has come. */
+  /** Returns a channel's cursor. */
   rev(channelId: string): number | undefined {
     return this.#cursors.get(channelId)
   }
@@ -87,8 +87,8 @@ export class Stream {
   }
 
   /**
-   * Something has happened after which the socket may be dead without having said so: the machine woke up, the
-   * network is another, somebody looks at the page again.
+   * Probes the connection and reconnects if necessary. Call it when the socket may have died silently: after system
+   * sleep, after a network change, or when the page becomes visible.
    */
   wake(): void {
     if (this.#stopped) return
@@ -105,12 +105,12 @@ export class Stream {
     }, probeMax)
   }
 
-  /** Says something that needs no answer; dropped while there is no socket. */
+  /** Sends a frame that needs no response. The frame is dropped while disconnected. */
   say(frame: Record<string, unknown>): void {
     this.#line?.send(frame)
   }
 
-  /** Says something and waits for the answer. What may have been done all the same is told by `unknown`. */
+  /** Sends a frame and waits for its ack. The error has `outcomeUnknown` set if the request may have been applied. */
   ask(frame: Record<string, unknown>): Promise<Posted> {
     const line = this.#line
     if (!line) return Promise.reject(new Trouble('offline', 'not connected to the server'))
@@ -137,7 +137,7 @@ export class Stream {
     const slept = now - this.#ticked > sleepMin
     this.#ticked = now
     const line = this.#line
-    // The clocks of hidden pages often stand still; when that of one that is seen has, the socket is likely dead.
+    // Browsers often suspend timers in hidden pages. A gap in a visible page means that the socket is probably dead.
     if (slept && globalThis.document?.visibilityState === 'visible') this.#seek(true)
     else if (slept) this.wake()
     else if (line?.isMute(now)) {
@@ -145,7 +145,7 @@ export class Stream {
     } else if (line && now - line.pinged >= pingEvery) line.ping(this.active)
   }
 
-  /** Looks for an edge that says hello. The present socket is read until there is one. */
+  /** Dials the edges for a new connection. The current one stays in use until the new one receives hello. */
   #seek(hurry: boolean): void {
     clearTimeout(this.#rest)
     if (this.#stopped) return
@@ -164,14 +164,14 @@ export class Stream {
       failed: (slow) => {
         this.#search = undefined
         if (slow) this.#mute++
-        // A browser doesn't say why a socket was refused. The API does.
+        // Browsers hide why a WebSocket was rejected, so use an HTTP request to detect an expired session.
         if (!this.#line) this.#asked ??= this.api.get('/api/v1/users/me').then(forget, forget)
         this.#later()
       },
     })
   }
 
-  /** Looks again after a rest: none at the first time, and longer ones while it fails. */
+  /** Schedules a reconnect: immediately the first time, then with exponential backoff and jitter. */
   #later(): void {
     const rest = this.#failures === 0 ? 0 : Math.min(restMax, 100 * 2 ** Math.min(this.#failures, 8))
     this.#failures++
@@ -194,7 +194,7 @@ export class Stream {
     this.listener.live(true)
   }
 
-  /** Posts that had no answer may have been done. */
+  /** Rejects all pending requests with an unknown outcome, because the server may have applied them. */
   #lose(): void {
     for (const id of [...this.#waiting.keys()]) this.#answer(id, unknown('connection lost before the server responded'))
   }
@@ -253,7 +253,9 @@ export class Stream {
     }
   }
 
-  /** Each change once, in order. A hole must not be; if there is one, a new socket brings what is in it. */
+  /**
+   * Delivers a change, skipping duplicates. On an unexpected gap in revs, it reconnects to replay the missing changes.
+   */
   #change(line: Line, e: Change): void {
     const isList = e.type === 'channel' && e.urev !== undefined && e.urev > 0
     const rev = isList ? e.urev : 'rev' in e ? e.rev : undefined
@@ -274,14 +276,14 @@ function unknown(why: string): Trouble {
   return t
 }
 
-/** One socket, from the wish for it to its end. */
+/** A single WebSocket connection, from dial to close. */
 class Line {
   #socket?: WebSocket
   #closed = false
   heard = 0
   pinged = 0
   taken = 0
-  /** When the first ping was sent of those that nothing has come after. */
+  /** When the oldest unanswered ping was sent. */
   #asked = 0
   onEvent: (e: Event) => void = () => undefined
   onEnd: () => void = () => undefined
@@ -335,7 +337,7 @@ class Line {
   }
 }
 
-/** Tries one edge after the other, once each, until one says hello. */
+/** Tries each edge once, in order, until one sends hello. */
 class Search {
   #lines = new Set<Line>()
   #turn = 0

@@ -1,12 +1,12 @@
 import type { Tabs } from './workspace.svelte'
 
-/** Tabs of one browser that show the same workspace: they hear of each other, and send one at a time. */
+/** Opens a broadcast channel and a lock shared by the tabs that show the same workspace. */
 export function openTabs(name: string, hear: (word: string) => void): Tabs {
   const channel = typeof BroadcastChannel === 'undefined' ? undefined : new BroadcastChannel(name)
   if (channel) channel.onmessage = (e: MessageEvent) => hear(String(e.data))
   return {
     say: (word) => channel?.postMessage(word),
-    // Pages from other machines over plain HTTP have no locks: there the keys of posts keep them from coming twice.
+    // Web Locks are unavailable on remote plain-HTTP origins. Idempotency keys still prevent duplicate messages.
     lock: async (work) => {
       if (typeof navigator !== 'undefined' && 'locks' in navigator) await navigator.locks.request(name, work)
       else await work()

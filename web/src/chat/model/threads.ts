@@ -1,9 +1,9 @@
 import type { Keep, Row } from './keep'
 
 interface ThreadRow {
-  /** The number of the last reply that was read here. */
+  /** The seq of the last reply read in this browser. */
   read: number
-  /** Whether the person began it or has replied. */
+  /** Whether the user started the thread or replied to it. */
   mine: boolean
 }
 
@@ -15,8 +15,8 @@ const threadsMax = 1_000
 const saveMs = 300
 
 /**
- * How far this browser has read in threads, since the server counts mentions in them and no replies. Of a
- * thread that it has never heard of nothing counts as new.
+ * Tracks thread read positions in this browser, because the server counts mentions in threads but not unread replies.
+ * An untracked thread counts as fully read.
  */
 export class Threads {
   #all = new Map<string, ThreadRow>()
@@ -28,7 +28,7 @@ export class Threads {
     this.#all = new Map((await this.keep.get<ThreadsRow>('about', 'threads'))?.threads)
   }
 
-  /** How many of so many replies were read. */
+  /** Returns how many of a thread's `count` replies have been read. */
   read(rootId: string, count: number): number {
     return this.#all.get(rootId)?.read ?? count
   }
@@ -37,15 +37,15 @@ export class Threads {
     return this.#all.get(rootId)?.mine
   }
 
-  /** Notes a reply; `mine` if the person wrote it, or the message that it is a reply to. */
+  /** Records a reply. `own` means that the user wrote the reply, and `mine` that they wrote the thread root. */
   replied(rootId: string, seq: number, own: boolean, mine: boolean): void {
     const was = this.#all.get(rootId)
     const read = was?.read ?? seq - 1
-    // Who replies has read what was there before.
+    // Replying marks all earlier replies as read.
     this.#set(rootId, { read: own ? Math.max(read, seq) : read, mine: mine || own || (was?.mine ?? false) })
   }
 
-  /** Whether it moved on. */
+  /** Advances a thread's read position and reports whether it changed. */
   mark(rootId: string, seq: number): boolean {
     const was = this.#all.get(rootId)
     if (was && was.read >= seq) return false
@@ -54,7 +54,7 @@ export class Threads {
   }
 
   #set(rootId: string, row: ThreadRow): void {
-    this.#all.delete(rootId) // what changed last is last, and kept longest
+    this.#all.delete(rootId) // reinsert so that the most recently updated thread is evicted last
     this.#all.set(rootId, row)
     if (this.#all.size > threadsMax) this.#all.delete(this.#all.keys().next().value ?? '')
     this.#timer ??= setTimeout(() => void this.save(), saveMs)

@@ -5,20 +5,22 @@ import { troubleOf } from './problem'
 import type { Message, Room, Thread } from './types'
 import type { WireMessage } from './wire'
 
-/** A run of messages, oldest first, and whether there are others before and after it. */
+/** A contiguous range of messages, oldest first, and whether more exist before and after it. */
 export interface Stretch {
   messages: readonly WireMessage[]
   before: boolean
   after: boolean
 }
 
-/** What a timeline asks of its workspace. */
+/** The workspace operations that a timeline depends on. */
 export interface Source {
-  /** Messages beside one; without a place the newest. */
+  /** Loads the messages before, after or around a message. By default, it loads the newest. */
   load(t: TimelineModel, place: { before?: string; after?: string; around?: string }, limit: number): Promise<Stretch>
-  /** Set while it isn't known what is unread: a list that stands at its end would be taken for read. */
+  /**
+   * Returns a promise while unread counts are loading. Opening at the end before then would mark everything as read.
+   */
   counted(t: TimelineModel): Promise<void> | undefined
-  /** What is kept of the end. */
+  /** Returns the newest messages from the cache. */
   tail(t: TimelineModel): Promise<Stretch | undefined>
   model(m: WireMessage): MessageModel
   pending(t: TimelineModel): readonly MessageModel[]
@@ -30,17 +32,17 @@ export interface Source {
 }
 
 const pageSize = 50
-/** A window has at most so many messages: some screens above and below what is seen. */
+/** The maximum number of loaded messages: enough for several screens above and below the viewport. */
 const windowMax = 300
-/** The largest page that the server gives. */
+/** The server's maximum page size. */
 const pageMax = 200
-/** How many of them are looked through for the first unread message. */
+/** The maximum number of pages to scan for the first unread message. */
 const pagesBack = 10
 const recentMax = 100
 
 /**
- * A window of a channel or a thread. Numbers of messages have no gaps, so that it knows whether it has
- * everything between its first message and its last.
+ * A sliding window over the messages of a channel or thread. Sequence numbers are consecutive, so the timeline can
+ * detect missing messages.
  */
 export class TimelineModel implements Room, Thread {
   #sent = $state.raw<readonly MessageModel[]>([])
@@ -51,14 +53,14 @@ export class TimelineModel implements Room, Thread {
   firstUnread = $state('')
   #draft = $state('')
   atBottom = true
-  /** The last message that was there when somebody joined who has read nothing since; empty if not known. */
+  /** The ID of the last message before the user joined, if they have read nothing since. Empty if unknown. */
   #joinedAfter = ''
-  /** What the stream told last: a page that was on its way may lack it. */
+  /** The latest messages from the stream, which an in-flight history page may not include. */
   #recent: WireMessage[] = []
   #loaded = false
   #older?: Promise<void>
   #newer?: Promise<void>
-  /** Raised when the window goes elsewhere: answers to earlier questions don't count. */
+  /** Incremented when the window jumps, so that responses to earlier requests are ignored. */
   #turn = 0
 
   constructor(
@@ -71,7 +73,7 @@ export class TimelineModel implements Room, Thread {
     this.#draft = draft
   }
 
-  /** No `$derived`: that would end with the page that opened it first, and show for ever what it had then. */
+  /** Not a `$derived`, which would stop updating once the component that first opened the timeline is destroyed. */
   get items(): readonly Message[] {
     const pending = this.source.pending(this)
     return pending.length > 0 && (this.atEnd || this.#sent.length === 0) ? [...this.#sent, ...pending] : this.#sent
@@ -98,21 +100,21 @@ export class TimelineModel implements Room, Thread {
     this.source.draft(this, text)
   }
 
-  /** What another tab has typed. */
+  /** Applies a draft edited in another tab. */
   takeDraft(text: string): void {
     this.#draft = text
   }
 
   /**
-   * Somebody opens it: it stands at the first unread message, else at the end. What is in memory is there at
-   * once, before the first wait.
+   * Positions the window at the first unread message, or else at the end. Messages already in memory are available
+   * synchronously, before the first await.
    */
   async enter(): Promise<void> {
     this.atBottom = true
     const counted = this.source.counted(this)
-    if (!counted && !this.channel.isMember) return this.reload() // nothing is told of it
+    if (!counted && !this.channel.isMember) return this.reload() // non-members get no live updates
     if (!counted && this.#loaded && this.atEnd && this.#findUnread()) return this.#fill()
-    // A list that has something stands somewhere already: it begins anew.
+    // Clear the window, because the list picks its scroll position as soon as it has messages.
     this.#sent = []
     this.#loaded = false
     this.loading = true
@@ -131,14 +133,14 @@ export class TimelineModel implements Room, Thread {
     this.#fill()
   }
 
-  /** Whether a stretch begins before the first unread message. */
+  /** Reports whether a range starts before the first unread message. */
   #reaches(s: Stretch): boolean {
     const { unread, lastRead } = this.channel
     if (this.rootId !== '' || unread === 0 || !s.before) return true
     return lastRead ? (s.messages[0]?.message_id ?? '') <= lastRead : s.messages.length > unread
   }
 
-  /** Moves the window to the last message read, if there are unread ones. */
+  /** Moves the window to the read position if there are unread messages. Reports whether it did. */
   async #toUnread(): Promise<boolean> {
     const { unread, lastRead } = this.channel
     if (this.rootId || unread === 0) return false
@@ -148,7 +150,7 @@ export class TimelineModel implements Room, Thread {
     )
   }
 
-  /** Nothing was read since joining: the first unread message is so many from the end. */
+  /** Finds the first unread message by counting back from the end, for a user who has read nothing since joining. */
   async #countBack(unread: number): Promise<void> {
     const turn = this.#turn
     let page = await this.source.load(this, {}, Math.min(pageMax, unread + pageSize / 2))
@@ -176,7 +178,7 @@ export class TimelineModel implements Room, Thread {
     }
   }
 
-  /** Finds the first unread message; false if it lies before the window. */
+  /** Sets `firstUnread`. Returns false if the first unread message is outside the window. */
   #findUnread(): boolean {
     const { unread } = this.channel
     const lastRead = this.channel.lastRead || this.#joinedAfter
@@ -184,7 +186,7 @@ export class TimelineModel implements Room, Thread {
     if (this.rootId || unread === 0) return true
     const others = this.#sent.filter((m) => !m.mine && m.id > lastRead)
     if (!lastRead) {
-      // Nothing was read since joining: it is so many from the end.
+      // The user has read nothing since joining, so count back from the end.
       this.firstUnread = (others.at(-unread) ?? others[0])?.id ?? ''
       return this.atEnd && (this.atStart || others.length >= unread)
     }
@@ -210,7 +212,7 @@ export class TimelineModel implements Room, Thread {
     this.#fill()
   }
 
-  /** Little may be kept: a screen is to be full. */
+  /** Loads older messages if the cache had too few to fill the screen. */
   #fill(): void {
     if (this.#sent.length < pageSize / 2) void this.older().catch(() => undefined)
   }
@@ -249,13 +251,13 @@ export class TimelineModel implements Room, Thread {
     this.#ends(!p.after)
   }
 
-  /** Models of the messages that are not in the window. */
+  /** Returns models for the messages that are not in the window yet. */
   #fresh(messages: readonly WireMessage[]): MessageModel[] {
     const there = new Set(this.#sent.map((m) => m.seq))
     return messages.filter((m) => !there.has(m.seq)).map((m) => this.source.model(m))
   }
 
-  /** Shows a stretch: in place of what is there, or joined to it if nothing lies between. */
+  /** Replaces the window with a range, or merges the two if `join` is set and they are contiguous. */
   #show(s: Stretch, join: boolean): void {
     const there = new Map(this.#sent.map((m) => [m.seq, m]))
     const page = s.messages.map((m) => {
@@ -264,7 +266,7 @@ export class TimelineModel implements Room, Thread {
       return known ?? this.source.model(m)
     })
     const [from, to] = [page[0]?.seq ?? 0, page.at(-1)?.seq ?? 0]
-    const touches = join && there.has(from - 1) // what is there ends where the page begins, or later
+    const touches = join && there.has(from - 1) // the window adjoins or overlaps the page
     const before = touches ? this.#sent.filter((m) => m.seq < from) : []
     const all = [...before, ...page, ...(touches ? this.#sent.filter((m) => m.seq > to) : [])]
     this.#sent = all.slice(-windowMax)
@@ -274,18 +276,18 @@ export class TimelineModel implements Room, Thread {
     this.#loaded = true
     this.problem = undefined
     this.#ends(!s.after)
-    // In one step with the messages: a list goes to it as soon as it has some.
+    // Set `firstUnread` in the same update, because the list scrolls to it as soon as it has messages.
     if (first) this.#findUnread()
   }
 
-  /** Whether the window reaches the newest message; if so, what came meanwhile is added. */
+  /** Records whether the window reaches the newest message and, if so, appends messages received during the load. */
   #ends(atEnd: boolean): void {
     this.atEnd = atEnd
     const last = this.#sent.at(-1)?.seq ?? 0
     for (const m of this.#recent) if (m.seq > last) this.#append(m, () => this.source.model(m))
   }
 
-  /** A new message that the stream tells. */
+  /** Handles a new message from the stream. */
   came(m: WireMessage, model: () => MessageModel): void {
     this.#recent = [...this.#recent.slice(1 - recentMax), m]
     if (this.#loaded) this.#append(m, model)
@@ -300,7 +302,7 @@ export class TimelineModel implements Room, Thread {
     if (!this.atEnd) return
     if (m.seq !== last + 1) return void this.hole()
     if (!this.atBottom && this.#sent.length >= windowMax) {
-      this.atEnd = false // who reads further up keeps what they read; the rest is a page
+      this.atEnd = false // keep the messages that the user scrolled up to; newer ones load on demand
       return
     }
     const all = [...this.#sent, model()]
@@ -308,11 +310,11 @@ export class TimelineModel implements Room, Thread {
     this.#sent = all.slice(-windowMax)
   }
 
-  /** More was missed than was told. */
+  /** Fetches the messages that the stream skipped. */
   async hole(): Promise<void> {
     if (!this.#loaded || !this.atEnd) return
     this.atEnd = false
-    // Without a server the window stays as it is; `newer` loads the rest.
+    // If the request fails, the window is unchanged and `newer` loads the rest later.
     await (this.atBottom ? this.reload() : this.newer()).catch(() => undefined)
   }
 

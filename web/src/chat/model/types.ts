@@ -1,37 +1,36 @@
 /**
- * What the chat's data layer gives to its pages.
+ * The interface between the chat's data layer and its UI.
  *
- * Everything here is reactive: properties are read in markup or in `$derived`,
- * and change by themselves. Nothing has to be subscribed to. Methods that return
- * a promise reject with a `Problem`, whose `message` may be shown.
+ * All properties are reactive: read them in markup or in `$derived`, without subscribing. Async methods reject with a
+ * `Problem`, whose `message` can be shown to the user.
  *
- * Nothing is marked as read by itself: pages call `markRead` when somebody has seen it.
+ * The model never marks messages as read on its own. The UI calls `markRead` when the user has seen them.
  */
 
-/** The whole client: one workspace for each session of this browser. */
+/** The root of the model, with one workspace per session in this browser. */
 export interface App {
-  /** False until it is known, from the cache or a server, whether anybody is signed in. */
+  /** False until the sessions have been loaded from the cache or the server. */
   readonly ready: boolean
   readonly workspaces: readonly Workspace[]
   readonly emoji: EmojiTable
   workspace(id: string): Workspace | undefined
-  /** Who a link is for. Does not use it up. */
+  /** Returns the workspace and user of a sign-in link without redeeming it. */
   look(link: string): Promise<Invitation>
-  /** Uses a link up (`WORKSPACE.SECRET`, the part of the address behind `#in=`). */
+  /** Redeems a sign-in link (`WORKSPACE.SECRET`, the part of the URL after `#in=`). */
   signIn(link: string): Promise<Workspace>
-  /** Ends the session, and forgets what this browser has kept of the workspace. */
+  /** Ends the session and deletes the workspace's local data. */
   signOut(workspaceId: string): Promise<void>
-  /** Closes sockets and timers. For tests, and for pages that go away. */
+  /** Closes sockets and stops timers, for tests and page teardown. */
   close(): void
 }
 
-/** The table is loaded when it is first asked for, and is empty until then. */
+/** The emoji table. It loads on first use and is empty until then. */
 export interface EmojiTable {
-  /** The characters of `tada`; empty if there is no such emoji, or the table is on its way. */
+  /** Returns the emoji for a shortcode such as `tada`, or '' if it is unknown or the table is still loading. */
   symbol(name: string): string
-  /** Best first: for `:ta` while typing, and for the picker's search. */
+  /** Returns matching emoji, best first, for autocomplete and the picker's search. */
   find(query: string, limit?: number): readonly Emoji[]
-  /** For the picker. */
+  /** The categories shown in the picker. */
   readonly groups: readonly { readonly name: string; readonly emoji: readonly Emoji[] }[]
 }
 
@@ -47,68 +46,69 @@ export interface Invitation {
 }
 
 /**
- * `reconnecting` and `offline` are told only when it has lasted 3 s: `offline` when the
- * browser says that it has no network. Until then it is `online`, as posts wait and go out.
- * `starting` only while there is nothing to show yet, neither cached nor loaded.
- * `signedout`: the session has ended; the cache can still be read.
+ * The connection status. It changes to `reconnecting` after 3 s without a connection, or to `offline` if the browser
+ * reports no network. During shorter outages it stays `online` and messages are queued.
+ *
+ * `starting` means that no cached or fetched data is available yet. `signedout` means that the session has ended;
+ * cached data is still readable.
  */
 export type Status = 'starting' | 'online' | 'reconnecting' | 'offline' | 'signedout'
 
 export interface Workspace {
-  /** Of the workspace and the person: two people may be signed in to one workspace in the same browser. */
+  /** Combines the workspace and user IDs, because two users can sign in to one workspace in the same browser. */
   readonly id: string
   readonly slug: string
   readonly name: string
   readonly me: Person
   readonly status: Status
-  /** The caller's channels, by name. */
+  /** The user's channels, sorted by name. */
   readonly channels: readonly Channel[]
-  /** Sums over channels that are not muted. `mentions` is for the badge. */
+  /** Totals across unmuted channels. The badge shows `mentions`. */
   readonly unread: number
   readonly mentions: number
-  /** Posts that have not been sent yet, or were refused, in all channels. */
+  /** Unsent and rejected messages in all channels. */
   readonly waiting: readonly Message[]
-  /** Others who are there now, as far as is known: at most 30, by name. */
+  /** Up to 30 other users who are known to be online, sorted by name. */
   readonly online: readonly Person[]
 
   channel(id: string): Channel | undefined
-  /** A person. Until their name is loaded it is a placeholder with `known: false`. */
+  /** Returns a user, as a placeholder with `known: false` until the name loads. */
   person(id: string): Person
 
-  /** A channel to be shown. Always there at once, with what the cache has. The last ones stay in memory. */
+  /** Returns a channel's timeline immediately, starting with cached data. Recently opened timelines stay in memory. */
   open(channelId: string): Room
   thread(channelId: string, rootId: string): Thread
-  /** Opens the channel at a place, and says which message to show there. */
+  /** Opens a channel at the given target and returns the message to scroll to. */
   jump(channelId: string, place: Place): Promise<Landing>
 
   search(query: string, options?: SearchOptions): Promise<SearchPage>
-  /** As you type: the caller's channels and known people, and others when the server has named them. */
+  /** Finds channels and users for autocomplete, from the cache and from the server if it responds in time. */
   find(text: string, options?: FindOptions): Promise<Found>
-  /** Channels that may be joined, and those that the caller is in. */
+  /** Lists the channels that the user has joined or can join. */
   browse(options?: { query?: string; cursor?: string }): Promise<Page<ChannelInfo>>
   people(options?: { query?: string; cursor?: string }): Promise<Page<Person>>
   members(channelId: string, cursor?: string): Promise<Page<Person>>
 
   createChannel(channel: { name: string; topic?: string; private?: boolean }): Promise<Channel>
   join(channelId: string): Promise<Channel>
-  /** Rejects with kind `conflict` if the caller is the last of a private channel, unless `last` is true. */
+  /** Rejects with kind `conflict` if the user is the last member of a private channel, unless `last` is true. */
   leave(channelId: string, last?: boolean): Promise<void>
   invite(channelId: string, userIds: readonly string[]): Promise<void>
   remove(channelId: string, userId: string): Promise<void>
-  /** Only in this browser: a muted channel has no badge and no notifications. */
+  /** Mutes or unmutes a channel in this browser only. A muted channel has no badge or notifications. */
   mute(channelId: string, muted: boolean): void
 
-  /** Where the caller is signed in. */
+  /** Lists the user's active sessions. */
   devices(): Promise<readonly Device[]>
   endDevice(id: string): Promise<void>
 
-  /** New messages by others that concern the caller (mentions, replies to own threads). Returns how to stop. */
+  /** Subscribes to mentions of the user and replies to their threads. Returns a function that unsubscribes. */
   onNotice(listener: (notice: Notice) => void): () => void
 }
 
 export interface Page<T> {
   readonly items: readonly T[]
-  /** Give it back as `cursor` for what follows; absent at the end. */
+  /** The `cursor` for the next page. Absent on the last page. */
   readonly next?: string
 }
 
@@ -117,7 +117,7 @@ export type Presence = 'online' | 'away' | 'offline' | 'unknown'
 export interface Person {
   readonly id: string
   readonly name: string
-  /** What to show: the display name, told apart by the name where two share it. */
+  /** The display name, followed by the username if it is ambiguous. */
   readonly label: string
   readonly presence: Presence
   readonly inactive: boolean
@@ -139,77 +139,77 @@ export interface Channel extends ChannelInfo {
   readonly unread: number
   readonly mentions: number
   readonly muted: boolean
-  /** Whether something is typed here and not sent. */
+  /** Whether the channel has an unsent draft. */
   readonly hasDraft: boolean
-  /** When the last message came, in ms since 1970; 0 when not known. */
+  /** The time of the last message in Unix ms, or 0 if unknown. */
   readonly lastActivity: number
 }
 
 export type MessageState = 'sent' | 'sending' | 'failed'
 
 export interface Message {
-  /** Stays the same when a post of the caller's becomes a message of the server's: the key for `{#each}`. */
+  /** The key for `{#each}`. It does not change when the server acknowledges a pending message. */
   readonly key: string
-  /** Empty until the server has it. */
+  /** Empty until the server acknowledges the message. */
   readonly id: string
   readonly channelId: string
   readonly author: Person
   readonly mine: boolean
   readonly time: number
   readonly text: string
-  /** The text as a tree, see `Block`. Made when first read. */
+  /** The parsed text (see `Block`), computed on first access. */
   readonly body: readonly Block[]
   readonly state: MessageState
-  /** Why it was not sent. */
+  /** The error message if sending failed. */
   readonly problem?: string
-  /** Id of the message replied to; empty for a top-level one. */
+  /** The ID of the thread's root message. Empty for a top-level message. */
   readonly threadRoot: string
   readonly replyCount: number
-  /** Replies by others that came in since the thread was last read here. */
+  /** The number of replies from other users since the thread was last read in this browser. */
   readonly newReplies: number
   readonly lastReply: number
   readonly mentionsMe: boolean
   readonly imported: boolean
-  /** Only for those that are `failed`. */
+  /** `retry` and `discard` apply only to `failed` messages. */
   retry(): void
   discard(): void
 }
 
-/** A window of messages that moves, oldest first. At most some hundred are in it, however long the history is. */
+/** A sliding window of at most a few hundred messages, oldest first. */
 export interface Timeline {
   readonly items: readonly Message[]
-  /** True while there is nothing to show and the first page is on its way. */
+  /** True while the timeline is empty and its first page is loading. */
   readonly loading: boolean
-  /** Why the first page could not be loaded; `reload()` tries again. */
+  /** The error message if the first page failed to load. `reload()` retries. */
   readonly problem?: string
   readonly atStart: boolean
   readonly atEnd: boolean
-  /** Loads a page into the window. It resolves when `items` has changed; what is far on the other side leaves it. */
+  /** Loads another page and resolves once `items` is updated. Messages at the opposite end may be evicted. */
   older(): Promise<void>
   newer(): Promise<void>
-  /** Back to the newest messages. */
+  /** Moves the window to the newest messages. */
   toEnd(): Promise<void>
   reload(): Promise<void>
 
-  /** Set it to false while the reader is away from the end: then new messages take nothing away that they read. */
+  /** Set to false while the user is scrolled up, so that new messages do not evict the ones being read. */
   atBottom: boolean
 
-  /** Shows it at once as `sending`. */
+  /** Queues a message and shows it immediately as `sending`. */
   post(text: string): void
-  /** To be called at each key press; sends at most what is allowed. */
+  /** Sends a rate-limited typing indicator. Call it on every keystroke. */
   typing(): void
   readonly typists: readonly Person[]
-  /** What was typed and not sent. Kept over reloads. */
+  /** The unsent text. It persists across reloads. */
   draft: string
-  /** Everything up to this message has been seen. Marks only move forward. */
+  /** Marks everything up to this message as read. The read position only moves forward. */
   markRead(messageId: string): void
 }
 
 export interface Room extends Timeline {
   readonly channel: Channel | undefined
   /**
-   * Id of the first message that was unread when the channel was opened: where the "new" line stands.
-   * It stays until the channel is opened again. Empty if there was none.
+   * The ID of the first message that was unread when the channel was opened, or '' if there was none. The "New" divider
+   * stays there until the channel is reopened.
    */
   readonly firstUnread: string
 }
@@ -220,14 +220,17 @@ export interface Thread extends Timeline {
   readonly firstUnread: string
 }
 
-/** A message, the first unread one, or the first of a day (`2026-03-01`, in the reader's time zone) or moment (ms). */
+/**
+ * A jump target: a message, the first unread message, or the first message from a local date (`2026-03-01`) or
+ * timestamp (ms).
+ */
 export type Place = { messageId: string; threadRoot?: string } | { unread: true } | { date: string | number }
 
 export interface Landing {
   readonly room: Room
   /** The `id` of the message to show; empty if the channel has none. */
   readonly messageId: string
-  /** Set if the place was a reply: open this thread, and show `replyId` there. */
+  /** Set if the target is a reply. The caller should open this thread and scroll to `replyId`. */
   readonly thread?: { readonly rootId: string; readonly replyId: string }
 }
 
@@ -238,7 +241,7 @@ export interface SearchOptions {
 }
 
 export interface SearchPage extends Page<SearchHit> {
-  /** The index is away: only the newest messages were looked at, back to `coveredFrom`. */
+  /** True if the search index is unavailable and only messages since `coveredFrom` were searched. */
   readonly degraded: boolean
   readonly coveredFrom?: number
 }
@@ -246,17 +249,17 @@ export interface SearchPage extends Page<SearchHit> {
 export interface SearchHit {
   readonly message: Message
   readonly channel: ChannelInfo
-  /** The text as a tree in which what was found has `hit: true`. */
+  /** The parsed text, with `hit: true` on the matches. */
   readonly body: readonly Block[]
 }
 
 export interface FindOptions {
   readonly limit?: number
-  /** Only these. Default: both. */
+  /** The kinds of results to return. Defaults to both. */
   readonly kinds?: readonly ('channel' | 'person')[]
-  /** What matches is in this channel first. */
+  /** A hint to rank matches in this channel first. */
   readonly channelId?: string
-  /** Only what this page knows: before the next key press. */
+  /** Searches only the cache, so that results arrive before the next keystroke. */
   readonly known?: boolean
 }
 
@@ -280,30 +283,30 @@ export interface Notice {
 }
 
 /**
- * A text as its author typed it, taken apart. Every string in it is plain text: it is given to the page as
- * text, never as markup. `href` is always http, https or mailto.
+ * A block of parsed message text. All strings must be rendered as text, never as HTML. `href` is always an http, https
+ * or mailto URL.
  */
 export type Block =
   | { readonly type: 'paragraph'; readonly content: readonly Inline[] }
   | { readonly type: 'quote'; readonly content: readonly Block[] }
   | { readonly type: 'code'; readonly text: string; readonly marks?: readonly Mark[] }
 
-/** Where a search hit stands in a code block: from, to, in UTF-16 units of its text. */
+/** The range of a search match in a code block, in UTF-16 code units. */
 export interface Mark {
   readonly start: number
   readonly end: number
 }
 
 export type Inline =
-  /** May hold line breaks, each of which is to be kept. */
+  /** May contain line breaks, which must be preserved. */
   | { readonly type: 'text'; readonly text: string; readonly hit?: boolean }
   | { readonly type: 'code'; readonly text: string; readonly hit?: boolean }
   | { readonly type: 'bold' | 'italic' | 'struck'; readonly content: readonly Inline[] }
-  /** `address` is set where the words could make believe that it leads elsewhere: show it behind them. */
+  /** `address` is set if the label could be mistaken for a different URL. Show it after the label. */
   | { readonly type: 'link'; readonly href: string; readonly content: readonly Inline[]; readonly address?: string }
   /**
-   * Somebody who is called. `typed` is set where the author typed a name: show that. Else show the label of
-   * `workspace.person(id)`, or `label` if they aren't known.
+   * A user mention. Show `typed` if the author typed a username. Otherwise show the label of `workspace.user(id)`, or
+   * `label` if the user is unknown.
    */
   | {
       readonly type: 'person'
@@ -314,13 +317,13 @@ export type Inline =
     }
   | { readonly type: 'everyone'; readonly text: '@channel' | '@here' | '@everyone'; readonly hit?: boolean }
   | { readonly type: 'channel'; readonly id: string; readonly label: string; readonly hit?: boolean }
-  /** `:tada:`. Show `app.emoji.symbol(name)`, or `:name:` where that is empty. */
+  /** A shortcode such as `:tada:`. Show `app.emoji.symbol(name)`, or `:name:` if that is empty. */
   | { readonly type: 'emoji'; readonly name: string; readonly hit?: boolean }
 
-/** What is wrong, in words that can be shown. */
+/** An error whose message can be shown to the user. */
 export interface Problem extends Error {
-  /** `offline` when no server could be asked; else the server's kind: `not_found`, `denied`, `conflict`, `invalid` … */
+  /** `offline` if no server was reachable; otherwise the server's error kind, such as `not_found` or `denied`. */
   readonly kind: string
-  /** The field at fault, where there is one. */
+  /** The invalid request field, if any. */
   readonly field?: string
 }

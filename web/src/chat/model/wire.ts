@@ -1,4 +1,4 @@
-/** What the HTTP API and the socket say, as docs/protocol.md describes it. */
+/** Wire types of the HTTP and WebSocket APIs. See docs/api/protocol.md. */
 
 export interface WireMessage {
   message_id: string
@@ -46,7 +46,7 @@ export interface WireSession {
   created_ts: string
   seen_ts: string
   here?: boolean
-  /** Its cell can't be asked now. */
+  /** True if the session's cell is unavailable. */
   away?: boolean
 }
 
@@ -94,7 +94,7 @@ export interface ErrorEvent {
   retry_ms?: number
 }
 
-/** Events that the stream hands on; the rest is its own. */
+/** The events that the stream passes to its listener. It handles all others itself. */
 export type Change =
   | { type: 'message'; channel_id: string; rev: number; message: WireMessage }
   | {
@@ -109,7 +109,7 @@ export type Change =
   | ({ type: 'read_state' } & WireReadState)
   | { type: 'typing'; channel_id: string; user_id: string }
   | { type: 'presence'; user_id?: string; status: 'online' | 'away' | 'offline' | 'unknown' }
-  /** More was missed in this channel than is told: what is kept of it has a hole behind it. */
+  /** The client missed more changes than the server will replay, so the channel's cache is stale. */
   | { type: 'reset'; channel_id: string; rev: number }
 
 export type Event =
@@ -121,5 +121,5 @@ export type Event =
   | { type: 'resumed'; channel_id: string; rev: number }
   | { type: 'goaway'; reason: string; after_ms: number }
 
-/** The name under which a resume gives the list of channels its cursor. */
+/** The key in a resume frame for the cursor of the user's channel list. */
 export const userCursor = '@user'

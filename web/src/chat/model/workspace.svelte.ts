@@ -18,18 +18,18 @@ import type * as T from './types'
 import { userCursor, type Change, type Hello, type WireChannel, type WireMessage } from './wire'
 import type { WirePage, WireSearch, WireSession, WireUser } from './wire'
 
-/** For so long a lack of connection is nobody's business: posts wait, and go out. */
+/** Shorter disconnects are not shown to the user. Messages are queued and sent after reconnecting. */
 const patienceMs = 3_000
-/** What has changed more often meanwhile is loaded afresh when it is opened, and so are those beyond the sum. */
+/** The maximum number of changes to replay per channel and in total. Channels over a limit are reloaded when opened. */
 const behindMax = 500
 const behindSumMax = 5_000
-/** What came earlier is no news. */
+/** Messages older than this do not trigger notifications. */
 const noticeMs = 60_000
 const findMs = 250
-/** How often it is looked whether the key for other edges is to be renewed. */
+/** How often to check whether the failover key needs renewal. */
 const keyEvery = 5 * 60_000
 
-/** What tabs of one browser tell each other. */
+/** Messaging and locking between the tabs of one browser. */
 export interface Tabs {
   say(word: string): void
   lock: Lock
@@ -42,7 +42,7 @@ export interface Facts {
   user: { id: string; name: string; display_name: string }
 }
 
-/** One session: everything that the pages know of one workspace. */
+/** The client-side state of one user's session in a workspace. */
 export class WorkspaceModel implements T.Workspace, Home, Listener {
   readonly everybody: People
   readonly me: PersonModel
@@ -58,7 +58,7 @@ export class WorkspaceModel implements T.Workspace, Home, Listener {
   #patience?: ReturnType<typeof setTimeout>
   #keys?: ReturnType<typeof setInterval>
   #notices = new Set<(n: T.Notice) => void>()
-  /** Threads of replies that a search has shown. */
+  /** Maps the IDs of replies in search results to their thread roots. */
   #rootOf = new Map<string, string>()
 
   readonly unread = $derived.by(() => this.channels.reduce((n, c) => n + (c.muted ? 0 : c.unread), 0))
@@ -90,7 +90,7 @@ export class WorkspaceModel implements T.Workspace, Home, Listener {
       counted: (c) => {
         const counted = this.#marks.counted()
         if (c.info) return counted
-        // Whoever loads its messages is told why there is no such channel.
+        // Ignore errors here. If the channel is missing, loading its messages reports that.
         return Promise.allSettled([counted, this.channelList.sure(c.id)]).then(() => undefined)
       },
     })
@@ -119,11 +119,11 @@ export class WorkspaceModel implements T.Workspace, Home, Listener {
     return this.everybody.online.filter((p) => p !== this.me).slice(0, 30)
   }
 
-  /** Shows what is kept, then connects. */
+  /** Loads cached data, then connects. */
   async start(): Promise<void> {
     await Promise.all([this.channelList.open(), this.#threads.open(), this.#archive.open()])
     for (const c of this.channels) c.hasDraft = this.#drafts.get(c.id).trim() !== ''
-    // With nothing to show the list doesn't wait for the socket.
+    // If the cache is empty, fetch the channel list without waiting for the socket.
     if (this.channels.length > 0) this.#status = 'online'
     else void this.channelList.load().catch(() => undefined)
     void this.#marks.counted()
@@ -133,7 +133,7 @@ export class WorkspaceModel implements T.Workspace, Home, Listener {
     this.#stream.start()
   }
 
-  /** Ends all that runs. What is kept stays. */
+  /** Stops the stream and timers and flushes the cache. Stored data is kept. */
   async stop(): Promise<void> {
     clearTimeout(this.#patience)
     clearInterval(this.#keys)
@@ -149,7 +149,7 @@ export class WorkspaceModel implements T.Workspace, Home, Listener {
     this.#drafts.forget()
   }
 
-  /** The machine woke up, or somebody looks at the page again. */
+  /** Probes the connection after system sleep or when the page becomes visible. */
   wake(): void {
     this.#stream.wake()
   }
@@ -158,7 +158,7 @@ export class WorkspaceModel implements T.Workspace, Home, Listener {
     this.#stream.active = active
   }
 
-  /** Another tab has changed something that both have. */
+  /** Handles another tab's notification that shared state has changed. */
   heard(word: string): void {
     if (word === 'outbox') void this.#outbox.load()
   }
@@ -170,12 +170,12 @@ export class WorkspaceModel implements T.Workspace, Home, Listener {
     if (c && !rootId) c.hasDraft = text.trim() !== ''
   }
 
-  // What the stream tells.
+  // Stream event handlers.
 
   hello(hello: Hello): Map<string, number> {
     const cursors = new Map([[userCursor, hello.urev]])
     let sum = 0
-    // Kept ones first: others have nothing that could have a hole.
+    // Spend the replay budget on cached channels first, because only they can end up with a gap.
     const kept = (id: string) => (this.#archive.revs.has(id) ? 0 : 1)
     for (const { id, rev } of [...hello.channels].sort((a, b) => kept(a.id) - kept(b.id))) {
       const at = this.#archive.revs.get(id) ?? this.#stream.rev(id)
@@ -192,11 +192,11 @@ export class WorkspaceModel implements T.Workspace, Home, Listener {
     return cursors
   }
 
-  /** What is kept of a channel ends before a hole. */
+  /** Evicts and reloads a channel whose missed changes will not be replayed. */
   #hole(channelId: string): void {
     this.#archive.drop(channelId)
     this.#outbox.settle(channelId)
-    // After the cursors are there: what is loaded then is kept from them on.
+    // Reload after the stream has set the new cursors, so that the pages are cached at those revs.
     queueMicrotask(() => {
       for (const t of this.#rooms.of(channelId)) void t.hole()
     })
@@ -254,7 +254,7 @@ export class WorkspaceModel implements T.Workspace, Home, Listener {
     if (!m.thread_root) c.lastActivity = Math.max(c.lastActivity, time)
     if (own || m.imported) return this.channelList.changed(c)
     const mention = calls(m.text, this.me.id, this.everybody.nameOf)
-    // Of what was missed the server tells the counts, whole.
+    // Do not count replayed messages, because the server sends totals after catch-up.
     if (!caught) this.#marks.came(m, c, mention)
     else this.channelList.changed(c)
     if (mention) void this.#notify('mention', m, c)
@@ -306,7 +306,7 @@ export class WorkspaceModel implements T.Workspace, Home, Listener {
     return this.#threads.read(rootId, count)
   }
 
-  // What pages ask for.
+  // Methods called by the UI.
 
   channel(id: string): ChannelModel | undefined {
     return this.channelList.get(id)
@@ -324,7 +324,7 @@ export class WorkspaceModel implements T.Workspace, Home, Listener {
     return this.#enter(channelId, rootId)
   }
 
-  /** Pages may ask in a `$derived`: nothing is read or changed that they would depend on. */
+  /** Opens a timeline. It runs untracked so that components can call it inside a `$derived`. */
   #enter(channelId: string, rootId: string): TimelineModel {
     return untrack(() => {
       const t = this.#rooms.enter(this.channelList.expect(channelId), rootId)
@@ -356,7 +356,7 @@ export class WorkspaceModel implements T.Workspace, Home, Listener {
     return { room, messageId, thread: { rootId, replyId: place.messageId } }
   }
 
-  /** The first message of a channel from a time on. */
+  /** Returns the ID of a channel's first message since the given time, or ''. */
   async #since(channelId: string, time: Date): Promise<string> {
     const page = await this.api.get<WirePage>(`${path(channelId)}/messages`, { after: time.toISOString(), limit: 1 })
     return page.messages[0]?.message_id ?? ''

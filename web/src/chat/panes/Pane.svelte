@@ -5,12 +5,12 @@
   import { getDesk } from '../desk.svelte'
   import { t } from '../t'
 
-  /** What stands beside the messages; on a phone, in their place. */
+  /** The side pane next to the messages. On a phone, it replaces them. */
   let { title, about, children }: { title: string; about?: string; children: Snippet } = $props()
   const desk = getDesk()
 </script>
 
-<!-- Where it is all that is shown, it is the page. -->
+<!-- On a phone, the pane is the only content, so it is the main landmark. -->
 <!-- svelte-ignore a11y_no_static_element_interactions -->
 <svelte:element
   this={desk.phone ? 'main' : 'aside'}

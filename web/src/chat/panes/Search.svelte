@@ -48,7 +48,7 @@
     if (query.trim()) void look()
   })
 
-  /** Filters are words in the query, as people type them: a button only types them. */
+  /** Appends a filter to the query text, as if the user had typed it. */
   function add(filter: string) {
     typed = `${typed.trimEnd()} ${filter}`.trimStart()
     field?.focus()
@@ -111,7 +111,7 @@
       <ul>
         {#each hits as hit (hit.message.key)}
           <li>
-            <!-- The whole hit leads there; the link is for the keyboard and for a new tab. -->
+            <!-- The whole result is clickable. The link supports keyboard use and opening in a new tab. -->
             <!-- svelte-ignore a11y_click_events_have_key_events, a11y_no_static_element_interactions -->
             <div
               class={['hit', { here: hit.message.id === desk.spot.messageId }]}

@@ -16,7 +16,7 @@
 
   let { workspace, channelId, rootId, replyId }: Props = $props()
 
-  // Made anew for another thread.
+  // The parent recreates this component when the thread changes.
   // svelte-ignore state_referenced_locally
   const thread = workspace.thread(channelId, rootId)
 
@@ -25,7 +25,7 @@
   let target = $state.raw<{ messageId: string; visit: number }>()
   let visit = 0
 
-  /** A reply that a link or a search leads to may be far up. */
+  /** Scrolls to a reply, loading it first if it is outside the window. */
   async function show(messageId: string) {
     const landing = await workspace.jump(channelId, { messageId, threadRoot: rootId })
     target = { messageId: landing.thread?.replyId ?? messageId, visit: ++visit }

@@ -8,52 +8,52 @@ export interface Field {
   kind?: 'text' | 'number' | 'check' | 'select' | 'time'
   options?: [value: string, label: string][]
   required?: boolean
-  /** What the control plane calls it when it is wrong. */
+  /** The field name that the control plane uses in validation errors. */
   api?: string
 }
 
 export type Values = Record<string, string | boolean>
 
-/** What a change would do, or has done. */
+/** The result of a change or of its dry run. */
 export interface Preview {
   lines: string[]
   moves?: Migration[]
-  /** How many moves there are, if more than are named. */
+  /** The total number of moves, if `moves` lists only some of them. */
   count?: number
   verdicts?: Verdict[]
-  /** The cell where the workspace is now. */
+  /** The workspace's current cell. */
   here?: string
-  /** There is nothing to be done. */
+  /** True if the change would have no effect. */
   nothing?: boolean
 }
 
-/** A change that an operator can make. It is shown as a dry run first, and made as it was shown. */
+/** A change that an operator can make. The console previews it with a dry run, then applies the same values. */
 export interface Action {
   title: string
-  /** What its operator token has to be good for. */
+  /** The scope that the operator token must have. */
   scope: Scope
   fields?: Field[]
   values?: Values
-  /** Something is lost for good by it. */
+  /** True if the action is destructive and cannot be undone. */
   danger?: boolean
-  /** The name that has to be typed. */
+  /** The name that the operator must type to confirm. */
   typed?: string
-  /** Tries it, or does it. */
+  /** Applies the change, or previews it if the mutation is a dry run. */
   run(values: Values, by: Mutation): Promise<Preview>
-  /** Where to go when it is done. */
+  /** Returns the path to navigate to on success. */
   after?: (values: Values) => string
 }
 
 export const text = (values: Values, key: string) => String(values[key] ?? '').trim()
 export const isSet = (values: Values, key: string) => values[key] === true
 
-/** A 64-bit number, or nothing for an empty field. */
+/** Returns a 64-bit integer field as a string, or undefined if it is empty. */
 export const digits = (values: Values, key: string) => {
   const t = text(values, key)
   return t === '' ? undefined : t
 }
 
-/** A time in µs, or nothing. */
+/** Returns a time field in Unix microseconds, or undefined if it is empty. */
 export const moment = (values: Values, key: string) => {
   const t = text(values, key)
   return t === '' ? undefined : String(new Date(t).getTime() * 1000)

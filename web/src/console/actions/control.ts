@@ -22,7 +22,7 @@ export const transferLeader = (peers: Peer[]): Action => {
     values: { to: '' },
     async run(v, mutation) {
       const to = text(v, 'to')
-      // The API knows no dry run of this: nothing but the leader changes by it.
+      // TransferLeader has no dry run, because it changes only which node leads.
       if (!mutation.dryRun) await call('TransferLeader', { to })
       return { lines: [to ? t.results.leads(to) : t.results.anotherLeads] }
     },

@@ -70,7 +70,7 @@ const finalize = (m: Migration): Action => ({
   },
 })
 
-/** What can be done with a move as it is now. */
+/** Returns the actions available in a move's current phase. */
 export function actionsOf(m: Migration): Action[] {
   switch (phaseOf(m)) {
     case 'copying':
@@ -100,7 +100,7 @@ export const stopConvoy = (c: Convoy): Action => ({
   },
 })
 
-/** Carries out the plan that it has shown, and no other. */
+/** Returns the rebalance action, which executes exactly the plan that it previewed. */
 export const rebalance = (): Action => {
   let plan: PlanRebalanceResponse | undefined
   const { t, f } = words
@@ -145,7 +145,7 @@ export const setPolicy = (p: PlacementPolicy): Action => {
         automatic: isSet(v, 'automatic'),
         movesPerHour: Number(text(v, 'perHour')),
         headroom: Number(text(v, 'headroom')) / 100,
-        // A window has commas between its days.
+        // Split on semicolons, because a window separates its days with commas.
         windows: readList(text(v, 'windows'), /[;\n]/),
         pauseMaxUs: String(Math.round(Number(text(v, 'pauseMax')) * 1e6)),
       }

@@ -3,7 +3,7 @@ import { readBytes } from '../model/format'
 import { words } from '../strings/words.svelte'
 import { text, type Field, type Values } from './action'
 
-/** How fast a move copies, and what its people put up with. */
+/** Returns the form fields for a move's maximum write pause and copy rate limit. */
 export const paceFields = (): Field[] => [
   { key: 'pauseMax', label: words.t.fields.pauseMax, kind: 'number', api: 'pause_max' },
   { key: 'throttle', label: words.t.fields.throttle, hint: words.t.fields.throttleHint, api: 'max_bytes_per_s' },

@@ -109,7 +109,7 @@ function foretold(c: MoveForecast | undefined): string[] {
   return lines
 }
 
-/** Cells to choose from are named by `region/cell`, regions by `region/`. */
+/** Returns the move action. Target options are encoded as `region/cell`, or `region/` for any cell in a region. */
 export const moveWorkspace = (w: Workspace, places: { region: string; cell: string }[]): Action => {
   const { t } = words
   const regions = [...new Set(places.map((p) => p.region))]

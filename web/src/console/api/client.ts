@@ -3,20 +3,20 @@ import type { ConsoleService, ControlService } from './types'
 type Calls = ControlService & ConsoleService
 export type Call = keyof Calls
 
-/** What the control plane says when it refuses, or when nobody answers. */
+/** An error response from the control plane, or a failure to reach it. */
 export class Refused extends Error {
   constructor(
     message: string,
-    /** Like `conflict` or `unavailable`: the same word as in the header of an answer. */
+    /** The error kind from the Parley-Kind response header, such as `conflict` or `unavailable`. */
     readonly kind: string,
-    /** The field of the request that is wrong. */
+    /** The invalid request field, if any. */
     readonly field = '',
   ) {
     super(message)
     this.name = 'Refused'
   }
 
-  /** Nobody could answer, for now. */
+  /** Reports whether the control plane is temporarily unavailable. */
   get away() {
     return ['unavailable', 'unreachable', 'unknown'].includes(this.kind)
   }
@@ -24,15 +24,15 @@ export class Refused extends Error {
 
 const consoleCalls = new Set<Call>(['LookAtLink', 'SignIn', 'GetSession', 'CreateKey', 'SignOut'])
 
-/** A node that takes longer has probably gone: an answer takes milliseconds, a plan of thousands of moves some seconds. */
+/** A slower node is probably down: most requests take milliseconds, and planning thousands of moves takes seconds. */
 const answerMs = 30_000
 
-/** Keys are good for ten minutes. */
+/** Session keys expire after ten minutes. */
 const keyRenewMs = 5 * 60_000
 
 /**
- * Calls of the control plane. The page's own node is asked, with the session's cookie; when that is gone, the others are
- * asked in turn, with a key that is kept in memory only.
+ * The control plane API client. It calls the node that served the page, using the session cookie. If that node is down,
+ * it fails over to the other nodes in order, using a session key that is held only in memory.
  */
 export class Client {
   #nodes: string[] = ['']
@@ -40,12 +40,12 @@ export class Client {
   #key = ''
   #keyAt = 0
 
-  /** The node that answered last, if it is not the page's own. */
+  /** The URL of the node in use after a failover. Empty while the client uses the node that served the page. */
   get elsewhere(): string {
     return this.#nodes[this.#at] ?? ''
   }
 
-  /** Names the nodes that there are, by their URLs. */
+  /** Sets the URLs of the nodes available for failover. */
   know(urls: string[]) {
     const here = location.origin
     const others = urls.map((u) => new URL(u).host).filter((host) => host !== location.host)
@@ -67,7 +67,7 @@ export class Client {
         gone = e
       }
       this.#at = (this.#at + 1) % this.#nodes.length
-      // It may have been carried out before the node went: only what changes nothing is asked again.
+      // The node may have applied a write before it failed, so retry only reads.
       if (!reads) throw new Refused(String(gone), 'unknown')
     }
     throw new Refused(String(gone), 'unreachable')
@@ -94,7 +94,7 @@ export class Client {
     )
   }
 
-  /** Has a key ready for the time when the page's own node is gone. */
+  /** Fetches or renews the session key needed for failover to another node. */
   async prepare() {
     if (Date.now() - this.#keyAt < keyRenewMs) return
     const made = await this.call('CreateKey', {})
@@ -106,7 +106,7 @@ export class Client {
 export const client = new Client()
 export const call = client.call.bind(client) as Client['call']
 
-/** All pages of a list, up to a bound. */
+/** Fetches the pages of a list until it ends or the row limit is reached. */
 export async function all<T>(list: (token: string) => Promise<[T[] | undefined, string | undefined]>, most = 5000) {
   const out: T[] = []
   for (let token = ''; out.length < most;) {

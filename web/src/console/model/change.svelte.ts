@@ -1,14 +1,14 @@
 import { Refused } from '../api/client'
 import type { Action, Preview, Values } from '../actions/action'
 
-/** Typing is over when nothing came for so long. */
+/** The delay between the last keystroke and the dry run. */
 const typedMs = 350
 const againMs = 1500
 const patienceMs = 30_000
 
 /**
- * The change that is open in the dialog. What it would do is asked anew whenever a field changes, and it can be made only
- * as it was shown.
+ * The state of the action dialog. Every field edit triggers a new dry run, and the operator can confirm only values
+ * that have been previewed.
  */
 class Change {
   action = $state.raw<Action>()
@@ -22,7 +22,7 @@ class Change {
   #timer: ReturnType<typeof setTimeout> | undefined
   #done: (() => void) | undefined
 
-  /** Lacks what has to be filled in: nothing is asked yet. */
+  /** True while a required field is empty, in which case no dry run is sent. */
   lacks = $derived((this.action?.fields ?? []).some((f) => f.required && !String(this.values[f.key] ?? '').trim()))
   ready = $derived(
     this.state === 'shown' &&
@@ -78,8 +78,8 @@ class Change {
   }
 
   /**
-   * Makes the change; true if it is made. While there is no leader nothing is done, and it is asked for again for as long
-   * as the dialog is open.
+   * Applies the change and reports whether it succeeded. A request rejected for lack of a leader has no effect, so it
+   * is retried until the dialog closes or the retry timeout expires.
    */
   confirm = async () => {
     const action = this.action

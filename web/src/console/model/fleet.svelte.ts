@@ -14,12 +14,12 @@ export interface Fleet {
   convoys: Convoy[]
   policy: PlacementPolicy
   peers: Peer[]
-  /** The node that answered, and who leads. */
+  /** The node that responded, and the current leader. */
   node: string
   leader: string
 }
 
-/** What every page needs: places, who is seen, and what is under way. */
+/** The polled state that all pages share: topology, region status and moves. */
 export const fleet = new Live<Fleet>(async (ask) => {
   const size = { size: 1000 }
   const [regions, cells, sightings, moves, convoys, policy, status, peers] = await Promise.all([
@@ -57,12 +57,12 @@ export const trends = new Live<Record<string, Trend>>(async (ask) => {
   return Object.fromEntries((r.trends ?? []).map((t) => [t.cell ?? '', t]))
 }, trendMs)
 
-/** A region that was not seen for so long is out of sight. */
+/** A region counts as unreachable if the leader has not reached it for this long. */
 const unseenMs = 10_000
 
 export const isSeen = (s: Sighting | undefined, now = Date.now()) => now - Number(s?.seenUs ?? 0) / 1000 < unseenMs
 
-/** Something to look at, with where. */
+/** A condition that needs an operator's attention, with a link to the relevant page. */
 export interface Alert {
   kind: 'unseen' | 'node' | 'silent' | 'trouble' | 'halted' | 'drained'
   of: string
@@ -90,9 +90,9 @@ export function alertsOf(f: Fleet, now = Date.now()): Alert[] {
   return out
 }
 
-/** Of a node: nodes of an earlier build say nothing about it. */
+/** Reports whether a node is unhealthy. Older versions do not report health and count as healthy. */
 export const isIll = (p: Peer) => !!p.health && p.health !== 'well'
 
-/** The drain that empties a cell now. */
+/** Returns the active drain of a cell or its region, if any. */
 export const drainOf = (f: Fleet, c: Cell) =>
   f.convoys.find((v) => !Number(v.endedUs ?? 0) && (v.cell === c.id || (!!v.region && v.region === c.region)))

@@ -1,6 +1,6 @@
 import type { Digits } from '../api/types'
 
-/** Numbers and times as people of a language write them. */
+/** Returns number and time formatters for a locale. */
 export function formats(language: string) {
   const whole = new Intl.NumberFormat(language, { maximumFractionDigits: 0 })
   const one = new Intl.NumberFormat(language, { maximumFractionDigits: 1 })
@@ -13,7 +13,7 @@ export function formats(language: string) {
     count: (n: number | Digits | undefined) => whole.format(Number(n ?? 0)),
     rate: (n: number | undefined) => one.format(n ?? 0),
     percent: (share: number) => percent.format(share),
-    /** A time of today by the clock, another with its day. */
+    /** Formats a timestamp, omitting the date if it is today. */
     when: (us: Digits | number | undefined, none = '–') => {
       const ms = Number(us ?? 0) / 1000
       if (!ms) return none
@@ -21,7 +21,7 @@ export function formats(language: string) {
       return at.toDateString() === new Date().toDateString() ? clock.format(at) : day.format(at)
     },
     exact: (us: Digits | number | undefined) => (Number(us ?? 0) ? exact.format(new Date(Number(us) / 1000)) : '–'),
-    /** How long something takes, as exactly as anybody can know it. */
+    /** Formats a duration, rounded to a suitable unit. */
     time: (ms: number) => {
       if (ms < 1000) return `${whole.format(Math.max(1, ms))} ms`
       if (ms < 90_000) return `${whole.format(ms / 1000)} s`
@@ -43,21 +43,21 @@ export type Formats = ReturnType<typeof formats>
 
 const units: Record<string, number> = { '': 1, k: 1e3, m: 1e6, g: 1e9, ki: 2 ** 10, mi: 2 ** 20, gi: 2 ** 30 }
 
-/** Reads sizes like 5MB or 1MiB/s, as the command line does; undefined for what is none. */
+/** Parses a size such as 5MB or 1MiB/s, as the CLI does. Returns undefined for invalid input. */
 export function readBytes(text: string): number | undefined {
   const parts = /^\s*(\d+(?:[.,]\d+)?)\s*([kmg]?i?)b?(?:\/s)?\s*$/i.exec(text)
   const unit = units[(parts?.[2] ?? '').toLowerCase()]
   return parts?.[1] && unit ? Math.round(Number(parts[1].replace(',', '.')) * unit) : undefined
 }
 
-/** Reads what people separate by commas, or by line breaks. */
+/** Parses a list separated by commas or newlines. */
 export const readList = (text: string, by = /[,\n]/) =>
   text
     .split(by)
     .map((s) => s.trim())
     .filter(Boolean)
 
-/** Reads labels like rack=b. */
+/** Parses labels such as rack=b. */
 export const readLabels = (text: string) =>
   Object.fromEntries(
     readList(text).map((pair) => {

@@ -2,20 +2,17 @@ import { call, client, Refused, type Call } from '../api/client'
 
 type Ask = typeof call
 
-/** After this many failures in a row it is asked at the slowest. */
+/** The backoff stops growing after this many consecutive failures. */
 const slowest = 5
 
-/**
- * Something that is asked for again and again while the page is seen. One request is under way at a time, and after
- * failures there is more time between them.
- */
+/** Polls a value while the page is visible. It runs one request at a time and backs off after failures. */
 export class Live<T> {
   value = $state.raw<T>()
-  /** Why the last try failed. */
+  /** The error from the last poll, if it failed. */
   trouble = $state.raw<Refused>()
-  /** When the value came. */
+  /** When the value was last updated. */
   at = $state(0)
-  /** There is no leader: this is what one node knew last. */
+  /** True if the value came from a stale read because the control plane has no leader. */
   old = $state(false)
 
   #load: (ask: Ask) => Promise<T>
@@ -30,7 +27,7 @@ export class Live<T> {
     this.#everyMs = everyMs
   }
 
-  /** Call it in an effect: it goes on until what it returns is called. */
+  /** Starts polling and returns a function that unsubscribes. Call it from an effect. */
   follow = () => {
     this.#users++
     if (this.#users === 1) {
@@ -49,7 +46,10 @@ export class Live<T> {
     if (!document.hidden) void this.refresh()
   }
 
-  /** Asks now, as after a change. A request that is under way may have begun before the change: it is waited for. */
+  /**
+   * Polls immediately, for example after a change. It first waits for any in-flight request, which may predate the
+   * change.
+   */
   refresh = async () => {
     await this.#asking
     this.#asking ??= this.#once().finally(() => (this.#asking = undefined))
@@ -66,7 +66,7 @@ export class Live<T> {
             return await client.call(name, request)
           } catch (e) {
             if (!(e instanceof Refused) || e.kind !== 'unavailable') throw e
-            old = true // no leader: any node says what it knows
+            old = true // no leader: fall back to stale reads
           }
         }
         return client.call(name, request, { stale: true })

@@ -1,6 +1,6 @@
 import type { Convoy, Migration } from '../api/types'
 
-/** A move's phase, or why it does nothing in it. */
+/** A move's display phase: its API phase, or the reason why it is waiting in the copy phase. */
 export type Phase =
   'copying' | 'paused' | 'later' | 'ready' | 'switching' | 'committed' | 'aborted' | 'moved' | 'stayed' | 'finished'
 
@@ -12,13 +12,13 @@ export function phaseOf(m: Migration, now = Date.now()): Phase {
   return 'copying'
 }
 
-/** Nothing is decided yet: it can be paused and cancelled. */
+/** Reports whether a move is neither committed nor aborted, so that it can still be paused or canceled. */
 export const isOpen = (m: Migration) => m.phase === 'copying' || m.phase === 'switching'
 
-/** Both cells know how it went. */
+/** Reports whether both the source and the target cell have applied a move's outcome. */
 export const isOver = (m: Migration) => ['moved', 'stayed', 'finished'].includes(m.phase ?? '')
 
-/** How much is copied, from 0 to 1; undefined until that can be said. */
+/** Returns the fraction copied, from 0 to 1, or undefined if it is not known yet. */
 export function progressOf(m: Migration): number | undefined {
   if (!isOpen(m)) return 1
   const done = Number(m.changes ?? 0)
@@ -27,7 +27,7 @@ export function progressOf(m: Migration): number | undefined {
   return done / (done + behind)
 }
 
-/** In how many ms all will be copied, at the pace so far; undefined if nobody can tell. */
+/** Estimates the remaining copy time in ms from the rate so far. Returns undefined if there is no estimate. */
 export function leftMs(m: Migration, now = Date.now()): number | undefined {
   if (phaseOf(m, now) !== 'copying') return undefined
   const done = Number(m.changes ?? 0)
@@ -37,14 +37,14 @@ export function leftMs(m: Migration, now = Date.now()): number | undefined {
   return (behind * took) / done
 }
 
-/** For how many ms nobody was answered; undefined before the move came to that. */
+/** Returns the duration of the write pause in ms, or undefined until cutover has ended. */
 export function pauseMs(m: Migration): number | undefined {
   const from = Number(m.switchedUs ?? 0)
   const to = Number((m.phase === 'finished' ? m.decidedUs : m.endedUs) ?? 0)
   return from && to ? (to - from) / 1000 : undefined
 }
 
-/** In how many ms a convoy will be through, by the workspaces that have moved so far. */
+/** Estimates a migration batch's remaining time in ms from the workspaces moved so far. */
 export function convoyLeftMs(c: Convoy, now = Date.now()): number | undefined {
   const moved = c.moved ?? 0
   if (Number(c.endedUs ?? 0) || moved === 0) return undefined

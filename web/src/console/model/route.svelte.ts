@@ -1,4 +1,4 @@
-/** Where the page is: its path, in parts, and what is asked for after `?`. */
+/** The current route: the URL's path segments and query parameters. */
 class Route {
   path = $state(location.pathname)
   query = $state.raw(new URLSearchParams(location.search))
@@ -20,7 +20,7 @@ class Route {
     document.querySelector<HTMLElement>('h1')?.focus()
   }
 
-  /** Changes what is asked for, and adds no step to go back by: it is typed letter by letter. */
+  /** Updates query parameters without adding a history entry, because filters change as the user types. */
   ask = (what: Record<string, string>) => {
     const all = Object.entries({ ...Object.fromEntries(this.query), ...what })
     const query = new URLSearchParams(all.filter(([, value]) => value))
@@ -29,7 +29,7 @@ class Route {
     this.query = query
   }
 
-  /** Has links of the console change the page without loading it anew. */
+  /** Handles clicks on internal links with client-side navigation instead of a page load. */
   follow = (e: MouseEvent) => {
     const a = (e.target as Element).closest('a')
     if (!a || e.defaultPrevented || e.button !== 0 || e.metaKey || e.ctrlKey || e.shiftKey || e.altKey) return

@@ -7,15 +7,15 @@ const againMs = 1500
 
 const isAway = (e: unknown) => e instanceof Refused && e.away
 
-/** Nothing was done: it can be asked for again even if that would use something up. */
+/** Reports whether a failed request had no effect, so that it is safe to retry even if it is not idempotent. */
 const isUndone = (e: unknown) => e instanceof Refused && e.kind === 'unavailable'
 
-/** Who is signed in, and what they may do. */
+/** The signed-in operator and their permissions. */
 class Session {
   state = $state<'looking' | 'out' | 'in'>('looking')
   operator = $state.raw<Operator>({})
   ends = $state(0)
-  /** The link that this page was opened with, until it is used. */
+  /** The sign-in link that opened this page. It is cleared once redeemed. */
   link = $state.raw<{ secret: string; is?: LookAtLinkResponse; trouble?: string }>()
   trouble = $state('')
 
@@ -24,7 +24,10 @@ class Session {
     return has.includes('all') || has.includes(scope)
   }
 
-  /** Reads the link out of the page's address, from which it goes: who copies that later copies no secret. */
+  /**
+   * Loads the session and any sign-in link. It removes the link's secret from the URL so that copying the URL cannot
+   * leak it.
+   */
   begin = async () => {
     const secret = new URLSearchParams(location.hash.slice(1)).get('in')
     if (secret) {
@@ -44,7 +47,7 @@ class Session {
     }
   }
 
-  /** Finds out who is signed in. Without a leader any node can tell. */
+  /** Fetches the current session, falling back to a stale read if the control plane has no leader. */
   look = () => (this.#looking ??= this.#look().finally(() => (this.#looking = undefined)))
   #looking: Promise<void> | undefined
 
@@ -62,7 +65,10 @@ class Session {
     }
   }
 
-  /** Asks again while nobody can answer: that says nothing about a link or a session. */
+  /**
+   * Retries a request while the control plane is unavailable. An outage does not mean that a link or session is
+   * invalid.
+   */
   async #patiently<T>(ask: () => Promise<T>, again = isAway): Promise<T> {
     for (;;) {
       try {
@@ -100,7 +106,7 @@ class Session {
     this.state = 'out'
   }
 
-  /** What only a session does: a key for the time when the page's node is gone. */
+  /** Renews the failover key, which requires a valid session. Rechecks the session if authentication fails. */
   keep = async () => {
     try {
       await client.prepare()

@@ -13,7 +13,7 @@
   import { words } from '../strings/words.svelte'
   import Scroll from '../parts/Scroll.svelte'
 
-  /** Who changed what, the newest first. */
+  /** The audit log, newest entry first. */
   const { t, f } = $derived(words)
   const pageSize = 50
   const lookMs = 5000
@@ -27,7 +27,7 @@
     const of = wanted
     return new Live((ask) => ask('ListAudit', { ...of, page: { size: pageSize } }), lookMs)
   })
-  // What came before the last record of the first page that was looked beyond.
+  // Set by "Show more": a snapshot of the first page (head) and the older pages loaded after it (tail).
   let rest = $state.raw<{ head: AuditEntry[]; tail: AuditEntry[]; next: string }>()
   let loading = $state(false)
   $effect(() => first.follow())

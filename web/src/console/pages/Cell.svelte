@@ -13,7 +13,7 @@
   import Actions from '../parts/Actions.svelte'
   import Scroll from '../parts/Scroll.svelte'
 
-  /** A cell: how full, how busy, and with whom. */
+  /** The cell details page: utilization, load history and busiest workspaces. */
   let { f: all, id }: { f: Fleet; id: string } = $props()
   const { t, f } = $derived(words)
   const cell = $derived(all.cells.find((c) => c.id === id))

@@ -9,7 +9,7 @@
   import Do from '../parts/Do.svelte'
   import Scroll from '../parts/Scroll.svelte'
 
-  /** The control plane's own nodes, and who may come in. */
+  /** The control plane page: nodes, operator tokens and signing keys. */
   const { t, f } = $derived(words)
   const lookMs = 3000
   const here = new Live(async (ask) => {

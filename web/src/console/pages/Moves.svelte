@@ -8,7 +8,7 @@
   import Do from '../parts/Do.svelte'
   import Move from '../parts/Move.svelte'
 
-  /** What is being moved, by whom, and what spreads load. */
+  /** The moves page: migration batches, current and past moves, and the rebalancing policy. */
   let { f: all }: { f: Fleet } = $props()
   const { t, f } = $derived(words)
   const convoysShown = 5

@@ -11,7 +11,7 @@
   import Meter from '../parts/Meter.svelte'
   import Scroll from '../parts/Scroll.svelte'
 
-  /** Regions with their cells and edges, at a glance. */
+  /** The overview page: all regions with their cells and edges. */
   let { f: all }: { f: Fleet } = $props()
   const { t, f } = $derived(words)
   const regions = $derived(all.regions.map((r) => r.id ?? ''))

@@ -5,7 +5,7 @@
   import { session } from '../model/session.svelte'
   import { words } from '../strings/words.svelte'
 
-  /** The way in: a link, used up by a click and not by a look. */
+  /** The sign-in page. Opening a link only previews it; clicking the button redeems it. */
   const { t, f } = $derived(words)
   const link = $derived(session.link)
   let busy = $state(false)

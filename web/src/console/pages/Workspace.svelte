@@ -11,7 +11,7 @@
   import Move from '../parts/Move.svelte'
   import Verdicts from '../parts/Verdicts.svelte'
 
-  /** A workspace: where it is, why, and how it came there. */
+  /** The workspace details page: settings, placement and move history. */
   let { f: all, id }: { f: Fleet; id: string } = $props()
   const { t, f } = $derived(words)
   const lookMs = 3000

@@ -18,7 +18,7 @@
   import Do from '../parts/Do.svelte'
   import Scroll from '../parts/Scroll.svelte'
 
-  /** The workspaces, page by page. The first page is live; those after it stay as they were when they came. */
+  /** The paginated workspace list. Only the first page is polled; later pages are loaded once. */
   let { f: all }: { f: Fleet } = $props()
   const { t, f } = $derived(words)
   const pageSize = 50

@@ -10,16 +10,16 @@
 
   interface Props {
     actions: Action[]
-    /** How many are buttons; the others are in a menu. */
+    /** The number of actions shown as buttons. The rest go in a menu. */
     shown?: number
-    /** Whether the first is what people come for. */
+    /** Whether the first action is the page's primary action. */
     main?: boolean
-    /** Names the menu. */
+    /** The resource name used in the menu's accessible label. */
     of: string
     done?: () => void
   }
 
-  /** What can be done with a thing. */
+  /** The action buttons and overflow menu for a resource. */
   let { actions, shown = 1, main = false, of, done }: Props = $props()
   const items = $derived(
     actions.slice(shown).map((action): MenuItem => {

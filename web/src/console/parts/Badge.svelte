@@ -1,5 +1,5 @@
 <script lang="ts">
-  /** A state in a word. Colour only repeats what the word says. */
+  /** A status badge. The text carries the meaning; the color only reinforces it. */
   let { tone = 'plain', text }: { tone?: 'plain' | 'good' | 'warn' | 'bad' | 'busy'; text: string } = $props()
 </script>
 

@@ -12,7 +12,7 @@
   import Choice from './Choice.svelte'
   import Verdicts from './Verdicts.svelte'
 
-  /** The dialog of a change: its fields, what it would do, and the button that does it. */
+  /** The dialog for an action: its form, the dry-run preview and the confirm button. */
   let { action }: { action: Action } = $props()
   const { t, f } = $derived(words)
   const movesShown = 12
@@ -26,7 +26,7 @@
 
   async function submit(event?: SubmitEvent) {
     event?.preventDefault()
-    const made = action // it is gone from here once the dialog is closed
+    const made = action // the prop is cleared when the dialog closes
     if (!(await change.confirm())) return
     const to = made.after?.(change.values)
     change.close()

@@ -2,7 +2,7 @@
   export interface Line {
     label: string
     values: (number | null)[]
-    /** What it was built for; 0 = nobody said. */
+    /** The configured capacity, or 0 if there is none. */
     most?: number
   }
 </script>
@@ -12,7 +12,7 @@
   import 'uplot/dist/uPlot.min.css'
   import { words } from '../strings/words.svelte'
 
-  // One thing over the last hour. Without `full` it is only the line, for a table.
+  // A chart of one metric over the last hour. Without `full`, it is a sparkline for use in a table.
   let { at, line, full = false }: { at: number[]; line: Line; full?: boolean } = $props()
   let box = $state<HTMLDivElement>()
   let width = $state(0)
@@ -25,7 +25,7 @@
     return `${line.label}. ${t.cell.now}: ${f.rate(last ?? 0)}. ${t.cell.lastHour}: ${f.rate(Math.min(...line.values.map((v) => v ?? 0)))} – ${f.rate(Math.max(...line.values.map((v) => v ?? 0)))}`
   })
 
-  /** A colour of the theme as a canvas can read it. */
+  /** Resolves a theme variable to a color value that a canvas accepts. */
   function colour(name: string) {
     if (!box) return 'gray'
     box.style.color = `var(${name})`
@@ -34,7 +34,7 @@
     return is
   }
 
-  // A canvas knows no CSS: its colours are read again when the theme changes.
+  // A canvas does not track CSS variables, so redraw when the theme changes.
   $effect(() => {
     const again = () => scheme++
     const dark = matchMedia('(prefers-color-scheme: dark)')
@@ -100,7 +100,7 @@
 <div class={['chart', { full }]} bind:this={box} bind:clientWidth={width} role="img" aria-label={summary}></div>
 
 <style>
-  /* Its room is there before it is drawn, so that nothing below moves. */
+  /* Reserve the height before drawing to avoid a layout shift. */
   .chart {
     min-width: 0;
     height: 32px;

@@ -6,7 +6,7 @@
     onchoose: (value: string) => void
   }
 
-  /** One of several, by the browser's own list. */
+  /** A native select element with a label. */
   let { label, value, options, onchoose }: Props = $props()
   const id = $props.id()
 </script>

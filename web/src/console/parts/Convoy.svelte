@@ -6,7 +6,7 @@
   import { words } from '../strings/words.svelte'
   import Do from './Do.svelte'
 
-  /** A drain, or a plan that is carried out. */
+  /** A card for a migration batch: a drain or a rebalance plan. */
   let { convoy: c }: { convoy: Convoy } = $props()
   const { t, f } = $derived(words)
   const over = $derived(Number(c.endedUs ?? 0) > 0)

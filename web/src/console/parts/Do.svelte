@@ -8,12 +8,14 @@
 
   interface Props {
     action: Action
-    /** The one that people come for. */
+    /** Whether this is the page's primary action. */
     main?: boolean
     done?: () => void
   }
 
-  /** The button of a change. Who may not make it sees that there is one, and what it takes. */
+  /**
+   * The button for an action. If the operator lacks the required scope, it is disabled and its tooltip names the scope.
+   */
   let { action, main = false, done }: Props = $props()
   const may = $derived(session.may(action.scope))
   const why = $derived(may ? undefined : words.t.needs(action.scope))

@@ -1,5 +1,5 @@
 <script lang="ts">
-  /** How full something is: a number, and a bar if there is a limit. */
+  /** Shows a usage figure, with a bar if it has a limit. */
   let { now, most, text, label }: { now: number; most: number; text: string; label: string } = $props()
 </script>
 

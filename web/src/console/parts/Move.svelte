@@ -7,7 +7,7 @@
   import Actions from './Actions.svelte'
   import Badge from './Badge.svelte'
 
-  /** One move: where it is, how long it takes, and what can be done with it. */
+  /** A card with a move's phase, progress and available actions. */
   let { move: m, named = true }: { move: Migration; named?: boolean } = $props()
   const { t, f } = $derived(words)
   const phase = $derived(phaseOf(m))

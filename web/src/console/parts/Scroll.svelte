@@ -2,13 +2,13 @@
   import type { Snippet } from 'svelte'
 
   interface Props {
-    /** What is in it. */
+    /** The accessible name of the content. */
     label: string
     class?: string
     children: Snippet
   }
 
-  /** A wide table: where there is too little room it moves sideways by itself, and not the page. */
+  /** A container that scrolls a wide table horizontally so that the page does not overflow. */
   let { label, class: kind = '', children }: Props = $props()
   let box = $state<HTMLDivElement>()
   let moves = $state(false)
@@ -22,7 +22,7 @@
   })
 </script>
 
-<!-- svelte-ignore a11y_no_noninteractive_tabindex (who has no mouse moves it by the arrow keys) -->
+<!-- svelte-ignore a11y_no_noninteractive_tabindex (keyboard users need focus to scroll with the arrow keys) -->
 <div
   class={['scroll', kind]}
   bind:this={box}

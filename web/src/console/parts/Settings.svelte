@@ -10,7 +10,7 @@
   import { words } from '../strings/words.svelte'
   import Choice from './Choice.svelte'
 
-  /** Who is signed in, and how the page looks. */
+  /** The account menu: session details, language, theme and sign-out. */
   const { t, f } = $derived(words)
   const themes: Theme[] = ['system', 'light', 'dark']
   let button = $state<HTMLButtonElement>()

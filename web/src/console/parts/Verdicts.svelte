@@ -3,7 +3,7 @@
   import { words } from '../strings/words.svelte'
   import Scroll from './Scroll.svelte'
 
-  // What each cell says about a workspace.
+  // A table of each cell's eligibility and placement score for a workspace.
   let { verdicts, here = '' }: { verdicts: Verdict[]; here?: string } = $props()
   const { t, f } = $derived(words)
   const says = (v: Verdict) => (v.chosen ? t.workspace.best : v.allowed ? t.workspace.allowed : t.workspace.refused)

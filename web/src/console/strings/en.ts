@@ -1,4 +1,4 @@
-/** What the console says, in English. Every other language has the same strings, or the check fails. */
+/** The console's English strings. The type check fails unless every other language has the same keys. */
 export const en = {
   product: 'Parley console',
   skip: 'Skip to content',
@@ -43,7 +43,7 @@ export const en = {
     issue: 'issue user tokens',
     all: 'full access',
   },
-  /** What a token may do, in words. */
+  /** Formats a token's scopes for display. */
   rights: (scopes: string[] = []): string => scopes.map((s) => en.scopes[s as keyof typeof en.scopes] ?? s).join(', '),
   needsShort: (scope: string) => `requires scope “${scope}”`,
   needs: (scope: string) => `This action requires an operator token with the scope “${scope}”.`,

@@ -1,6 +1,6 @@
 import type * as en from './en'
 
-/** Everything that the clients say in German. What English has and this hasn't fails the check. */
+/** The German strings. The type check fails if a key from en.ts is missing. */
 
 export const ui: typeof en.ui = {
   close: 'Schließen',
@@ -10,7 +10,7 @@ export const ui: typeof en.ui = {
 const many = (n: number, one: string, more: string) => `${n.toLocaleString('de')} ${n === 1 ? one : more}`
 
 export const chat: typeof en.chat = {
-  // Coming in
+  // Sign-in
   welcome: 'Willkommen bei Parley',
   howIn: 'Öffne zum Anmelden deinen persönlichen Anmeldelink oder füge ihn hier ein.',
   yourLink: 'Anmeldelink',
@@ -26,7 +26,7 @@ export const chat: typeof en.chat = {
   linkNew: 'Anmeldelinks sind einmal verwendbar und laufen nach einem Tag ab. Fordere einen neuen an.',
   toMyWorkspaces: 'Zu meinen Workspaces',
 
-  // Around
+  // Navigation and status
   workspaces: 'Workspaces',
   menu: 'Menü',
   channel: 'Kanal',
@@ -128,7 +128,7 @@ export const chat: typeof en.chat = {
   copied: 'Kopiert',
   thread: 'Thread',
 
-  // Writing
+  // Composer
   writeTo: (where) => `Nachricht an ${where}`,
   reply: 'Antworten',
   send: 'Senden',
@@ -200,7 +200,7 @@ export const chat: typeof en.chat = {
   noticeMention: (name, channel) => `${name} hat dich in #${channel} erwähnt`,
   noticeReply: (name, channel) => `${name} hat in #${channel} geantwortet`,
 
-  // Keys
+  // Keyboard shortcuts
   keysEverywhere: 'Navigation',
   keysWriting: 'Verfassen',
   keysMessages: 'Nachrichten',

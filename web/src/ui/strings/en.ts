@@ -1,6 +1,6 @@
 /**
- * Everything that the clients say in English. Each part is loaded by who needs it: `ui` by both clients, `chat` by one. The
- * console's own are in src/console/strings. A string with something in it is a function, which minds the plural.
+ * The English strings. Both clients use `ui`, and only the chat client uses `chat`. The console's strings are in
+ * src/console/strings. Strings with parameters are functions, which also handle plurals.
  */
 
 export const ui = {
@@ -11,7 +11,7 @@ export const ui = {
 const many = (n: number, one: string, more: string) => `${n.toLocaleString('en')} ${n === 1 ? one : more}`
 
 export const chat = {
-  // Coming in
+  // Sign-in
   welcome: 'Welcome to Parley',
   howIn: 'To sign in, open your personal sign-in link or paste it here.',
   yourLink: 'Sign-in link',
@@ -26,7 +26,7 @@ export const chat = {
   linkNew: 'Sign-in links can be used once and expire after a day. Ask for a new one.',
   toMyWorkspaces: 'Go to my workspaces',
 
-  // Around
+  // Navigation and status
   workspaces: 'Workspaces',
   menu: 'Menu',
   channel: 'Channel',
@@ -127,7 +127,7 @@ export const chat = {
   copied: 'Copied',
   thread: 'Thread',
 
-  // Writing
+  // Composer
   writeTo: (where: string) => `Message ${where}`,
   reply: 'Reply',
   send: 'Send',
@@ -198,7 +198,7 @@ export const chat = {
   noticeMention: (name: string, channel: string) => `${name} mentioned you in #${channel}`,
   noticeReply: (name: string, channel: string) => `${name} replied in #${channel}`,
 
-  // Keys
+  // Keyboard shortcuts
   keysEverywhere: 'Navigation',
   keysWriting: 'Composing',
   keysMessages: 'Messages',

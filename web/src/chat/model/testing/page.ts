@@ -4,7 +4,7 @@ import { Memory, type Keep } from '../keep'
 import type { Tabs, WorkspaceModel } from '../workspace.svelte'
 import type { Server } from './server'
 
-/** A browser in a test: what it keeps outlives its pages, and its tabs hear each other. */
+/** A fake browser. Its storage outlives its pages, and its tabs can message each other. */
 export class Browser {
   readonly keeps = new Map<string, Keep>()
   readonly #tabs = new Set<{ name: string; hear: (word: string) => void }>()
@@ -16,7 +16,7 @@ export class Browser {
     readonly origin?: string,
   ) {}
 
-  /** Opens a page; it is ready when the first workspace is. */
+  /** Opens a page and advances time so that its first workspace loads. */
   async open(): Promise<AppModel> {
     const app = new AppModel({
       ground: this.server.ground(this.origin),
@@ -58,7 +58,7 @@ export class Browser {
   }
 }
 
-/** Lets time pass, and everything happen that is due. */
+/** Advances the fake clock and runs the timers that are due. */
 export async function pass(ms: number): Promise<void> {
   await vi.advanceTimersByTimeAsync(ms)
 }

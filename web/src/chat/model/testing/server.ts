@@ -8,24 +8,24 @@ interface Room {
   messages: WireMessage[]
   replies: Map<string, WireMessage[]>
   read: Map<string, string>
-  /** How many messages were there when somebody joined. */
+  /** The message count at the time each user joined. */
   joined: Map<string, number>
   keys: Map<string, WireMessage>
 }
 
-/** How the way between a page and an edge is. */
+/** The simulated network conditions between a page and an edge. */
 export interface Way {
   /** Requests and sockets are refused. */
   down: boolean
-  /** They are taken, and nothing is ever answered. */
+  /** Requests and sockets hang without a response. */
   mute: boolean
   ms: number
 }
 
 /**
- * Enough of Parley in memory for a page: channels with their logs, read state, a few edges. For tests with
- * simulated time, and for work on pages without a cluster. It keeps the promises of docs/protocol.md: posts are
- * done once for a key, each channel has one order, and a resume tells all that was missed.
+ * An in-memory fake server with channel logs, read state and several edges, for tests with fake timers and UI
+ * development without a cluster. It provides the guarantees in docs/api/protocol.md: posts are idempotent per key, each
+ * channel is totally ordered, and a resume replays all missed changes.
  */
 export class Server {
   readonly edges: readonly string[]
@@ -34,15 +34,15 @@ export class Server {
   readonly rooms = new Map<string, Room>()
   readonly sessions = new Map<string, WireSession>()
   readonly sockets = new Set<Socket>()
-  /** All requests, as `GET /api/v1/…`. */
+  /** The request log, with entries such as `GET /api/v1/…`. */
   readonly asked: string[] = []
-  /** Answers to posts are lost, though they were done. */
+  /** If true, posts are applied but their acks are dropped. */
   losesAnswers = false
-  /** Knows neither `ids` nor `mine`, as servers did not at first. */
+  /** If true, ignores the `ids` and `mine` parameters, as older servers do. */
   old = false
-  /** Refuses posts with these words. */
+  /** If set, posts are rejected with this error message. */
   refuses = ''
-  /** No cursor is served from further back. */
+  /** A cursor that is more than this many revs behind gets a reset instead of a replay. */
   forgets = 10_000
   #ids = 0
   now: () => number = () => Date.now()
@@ -127,7 +127,7 @@ export class Server {
     }
   }
 
-  /** A message, told to all that follow the channel; the same one again for a key that was used. */
+  /** Posts a message and delivers it to subscribers. A repeated key returns the original message. */
   post(channelId: string, userId: string, text: string, root = '', key = ''): WireMessage {
     const room = this.#room(channelId)
     const done = key && room.keys.get(`${userId}/${key}`)
@@ -198,12 +198,12 @@ export class Server {
     return { ...room.info, is_member: room.members.has(userId), member_count: room.members.size }
   }
 
-  /** Breaks all sockets, as when a process dies: both ends hear of it. */
+  /** Closes all sockets, or those of one edge, as a process crash would. Both sides see the close. */
   cut(edge = ''): void {
     for (const s of [...this.sockets]) if (!edge || s.edge === edge) s.end()
   }
 
-  /** What a page gets in the place of its browser. */
+  /** Returns a transport that connects a page to this server. */
   ground(origin = this.edges[0] ?? ''): Ground {
     return {
       origin,
@@ -298,7 +298,7 @@ export class Server {
 
 const statuses: Record<string, number> = { unauthentic: 401, denied: 403, not_found: 404, conflict: 409 }
 
-/** A page of history as the API gives it: newest first, but for `after`. */
+/** Returns a history page in API order: newest first, or oldest first with `after`. */
 function page(all: readonly WireMessage[], q: URLSearchParams): WirePage {
   const limit = Number(q.get('limit') ?? 50)
   const after = q.get('after')
@@ -313,7 +313,7 @@ function page(all: readonly WireMessage[], q: URLSearchParams): WirePage {
   return { messages: messages.reverse(), has_more: rest.length > limit }
 }
 
-/** One socket, seen from the edge; the page has it as its WebSocket. */
+/** A fake WebSocket that also implements the edge's side of the connection. */
 export class Socket {
   readyState = 0
   onopen?: () => void
@@ -324,9 +324,9 @@ export class Socket {
   readonly session: string
   userId = ''
   urev = 1
-  /** How far the page has been told of each channel; empty until it has said where it is. */
+  /** The last rev delivered for each channel. Empty until the client resumes. */
   readonly cursors = new Map<string, number>()
-  /** Takes everything, and brings nothing: as after the network has changed. */
+  /** If true, silently drops traffic in both directions, as after a network change. */
   dead = false
 
   constructor(
@@ -360,7 +360,7 @@ export class Socket {
     }, this.server.way(this.edge).ms)
   }
 
-  /** Tells what the page has not had of a channel. */
+  /** Sends a channel's changes after the client's cursor. */
   follow(id: string): void {
     const room = this.server.rooms.get(id)
     const at = this.cursors.get(id)
@@ -427,7 +427,7 @@ export class Socket {
     this.server.sockets.delete(this)
   }
 
-  /** The edge's end breaks, and the page hears of it. */
+  /** Closes the socket from the edge's side and notifies the page. */
   end(): void {
     if (this.readyState === 3) return
     this.close()
