@@ -61,7 +61,7 @@ func TestExpect(t *testing.T) {
 			deps: Deps{Directory: channelsOf{all: []topology.ChannelID{"C1", "C2"}}}, bus: bus, log: slog.New(slog.DiscardHandler),
 			users: map[topology.UserID][]*user{},
 		}
-		go g.expect(t.Context(), router.Arrivals{Place: place, Users: []topology.UserID{"U1", "U2"}})
+		go g.prewarm(t.Context(), router.Arrivals{Place: place, Users: []topology.UserID{"U1", "U2"}})
 		of := func(us []topology.UserID, chs []topology.ChannelID) (want []string) {
 			for _, u := range us {
 				want = append(want, router.UserTopic(u))
@@ -79,8 +79,8 @@ func TestExpect(t *testing.T) {
 		g.mu.Lock()
 		g.users["U1"] = []*user{{}}
 		g.mu.Unlock()
-		g.followers.hold(g, topology.ChannelRef{Place: place, Channel: "C1"})
-		<-time.After(expectedMax + time.Second)
+		g.followers.acquire(g, topology.ChannelRef{Place: place, Channel: "C1"})
+		<-time.After(prewarmTTL + time.Second)
 		if got, want := bus.now(), of([]topology.UserID{"U1"}, []topology.ChannelID{"C1"}); !slices.Equal(got, want) {
 			t.Errorf("a minute later it follows %q, want %q", got, want)
 		}

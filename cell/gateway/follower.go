@@ -18,13 +18,13 @@ import (
 // follower follows one channel for all sessions of this gateway: one place in the
 // log, and per link a group of the sessions that are at that place.
 type follower struct {
-	g     *Gateway
-	ref   topology.ChannelRef
-	lane  int
-	ready chan struct{} // closed when rev is known
-	told  *atomic.Int64 // sessions of the workspace, times what each was told: shared by its followers
+	g          *Gateway
+	ref        topology.ChannelRef
+	lane       int
+	ready      chan struct{} // closed when rev is known
+	deliveries *atomic.Int64 // sessions of the workspace, times what each was told: shared by its followers
 
-	holds     atomic.Int64 // who needs it; from 0 to 1 only under the lock of all
+	refCount  atomic.Int64 // who needs it; from 0 to 1 only under the lock of all
 	idleSince atomic.Int64 // Unix ns, when holds became 0
 
 	mu        sync.Mutex
@@ -32,7 +32,7 @@ type follower struct {
 	head      topology.Rev // the highest that is known to be confirmed
 	started   bool         // rev is known
 	repairing bool
-	grown     chan struct{} // closed when rev rises; nil while nobody waits
+	advanced  chan struct{} // closed when rev rises; nil while nobody waits
 	groups    map[*peer]*group
 	recent    []event // the last events up to rev, without gaps
 	bytes     int     // of their payloads
@@ -66,9 +66,9 @@ func eventOf(e channel.Event) event {
 	return out
 }
 
-// outs reports whether a user is in the channel no longer: taken out, or everybody is, since
+// removesUser reports whether a user is in the channel no longer: taken out, or everybody is, since
 // it was deleted.
-func (e *event) outs(u topology.UserID) bool {
+func (e *event) removesUser(u topology.UserID) bool {
 	return slices.Contains(e.left, u) || slices.Contains(e.left, change.MentionAll)
 }
 
@@ -79,16 +79,16 @@ const (
 	recentBytesMax = 128 << 10
 )
 
-func (f *follower) hold() { f.holds.Add(1) }
+func (f *follower) retain() { f.refCount.Add(1) }
 
 func (f *follower) release() {
-	if f.holds.Add(-1) == 0 {
+	if f.refCount.Add(-1) == 0 {
 		f.idleSince.Store(f.g.deps.Now().UnixNano())
 	}
 }
 
-// at is the rev the follower is at.
-func (f *follower) at() topology.Rev {
+// currentRev is the rev the follower is at.
+func (f *follower) currentRev() topology.Rev {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.rev
@@ -100,9 +100,9 @@ func (f *follower) isStarted() bool {
 	return f.started
 }
 
-// headIs takes the channel's head from its owner: the first one starts the
+// updateHead takes the channel's head from its owner: the first one starts the
 // follower there, later ones show what is missing.
-func (f *follower) headIs(rev topology.Rev) {
+func (f *follower) updateHead(rev topology.Rev) {
 	f.mu.Lock()
 	if !f.started {
 		f.rev, f.started = rev, true
@@ -112,8 +112,8 @@ func (f *follower) headIs(rev topology.Rev) {
 	f.repair(rev)
 }
 
-// event takes a live event (G1).
-func (f *follower) event(e router.Event) {
+// handleEvent takes a live event (G1).
+func (f *follower) handleEvent(e router.Event) {
 	f.mu.Lock()
 	f.head = max(f.head, e.To)
 	if f.started && !f.repairing && e.From == f.rev+1 {
@@ -129,7 +129,7 @@ func (f *follower) event(e router.Event) {
 // emit gives the next event to all groups. The caller holds f.mu.
 func (f *follower) emit(e event) {
 	from := f.rev + 1
-	f.moveTo(e.rev)
+	f.advanceTo(e.rev)
 	f.recent = append(f.recent, e)
 	f.bytes += len(e.payload)
 	for len(f.recent) > recentMax || f.bytes > recentBytesMax {
@@ -137,61 +137,61 @@ func (f *follower) emit(e event) {
 		f.recent[0] = event{}
 		f.recent = f.recent[1:]
 	}
-	told := 0
+	delivered := 0
 	for p, gr := range f.groups {
 		p.send(f.lane, frame.GroupFrame{Group: gr.id, From: from, To: e.rev, Payload: e.payload})
 		f.g.metrics.frames.Inc()
-		told += len(gr.sessions)
+		delivered += len(gr.sessions)
 	}
-	f.told.Add(int64(told))
+	f.deliveries.Add(int64(delivered))
 	for _, u := range e.left {
 		if u == change.MentionAll {
-			f.leaveAll()
+			f.unsubscribeAll()
 			break
 		}
-		f.leave(u)
+		f.unsubscribeUser(u)
 	}
 	for _, u := range e.joined {
-		if who := f.g.user(userKey{f.ref.Place, u}); who != nil {
-			f.g.syncUser(who)
+		if member := f.g.user(userKey{f.ref.Place, u}); member != nil {
+			f.g.syncUser(member)
 		}
 	}
 }
 
-// moveTo sets the rev. The caller holds f.mu.
-func (f *follower) moveTo(rev topology.Rev) {
+// advanceTo sets the rev. The caller holds f.mu.
+func (f *follower) advanceTo(rev topology.Rev) {
 	f.rev = rev
 	f.head = max(f.head, rev)
-	if f.grown != nil {
-		close(f.grown)
-		f.grown = nil
+	if f.advanced != nil {
+		close(f.advanced)
+		f.advanced = nil
 	}
 }
 
-// leave takes a user's sessions out at the present rev (G2). The caller holds f.mu.
-func (f *follower) leave(u topology.UserID) {
-	who := f.g.user(userKey{f.ref.Place, u})
-	if who == nil {
+// unsubscribeUser takes a user's sessions out at the present rev (G2). The caller holds f.mu.
+func (f *follower) unsubscribeUser(u topology.UserID) {
+	member := f.g.user(userKey{f.ref.Place, u})
+	if member == nil {
 		return
 	}
-	for _, s := range who.all() {
-		f.part(s)
+	for _, s := range member.allSessions() {
+		f.unsubscribe(s)
 	}
-	f.g.syncUser(who) // the user may be in it again since
+	f.g.syncUser(member) // the user may be in it again since
 }
 
-// leaveAll takes all sessions out. Their users are told as the directory takes them out,
+// unsubscribeAll takes all sessions out. Their users are told as the directory takes them out,
 // some at a time. The caller holds f.mu.
-func (f *follower) leaveAll() {
+func (f *follower) unsubscribeAll() {
 	for _, gr := range f.groups {
 		for s := range gr.sessions {
-			f.part(s)
+			f.unsubscribe(s)
 		}
 	}
 }
 
-// part takes a session out of its group for good. The caller holds f.mu.
-func (f *follower) part(s *session) bool {
+// unsubscribe takes a session out of its group for good. The caller holds f.mu.
+func (f *follower) unsubscribe(s *session) bool {
 	gr := f.groups[s.peer]
 	if gr == nil {
 		return false
@@ -201,8 +201,8 @@ func (f *follower) part(s *session) bool {
 	}
 	s.peer.send(f.lane, frame.Leave{Group: gr.id, Rev: f.rev, Sessions: []topology.SessionID{s.open.Session}})
 	f.remove(s, gr)
-	s.endedAt(f.ref.Channel, f.rev)
-	s.give(f)
+	s.recordLeave(f.ref.Channel, f.rev)
+	s.unclaim(f)
 	return true
 }
 
@@ -265,21 +265,21 @@ func (f *follower) runRepair(ctx context.Context) {
 	for {
 		f.mu.Lock()
 		rev := f.rev
-		if rev >= f.head || f.holds.Load() == 0 { // who holds it next repairs again
+		if rev >= f.head || f.refCount.Load() == 0 { // who holds it next repairs again
 			f.repairing = false
 			f.mu.Unlock()
 			return
 		}
 		f.mu.Unlock()
-		es, err := f.g.read(ctx, f.ref, rev)
+		es, err := f.g.readLog(ctx, f.ref, rev)
 		switch {
 		case problem.Is(err, problem.Conflict):
-			err = f.skip(ctx)
+			err = f.skipToHead(ctx)
 		case err == nil && len(es) == 0:
 			err = problem.New(problem.Unavailable, "the log does not reach rev %d yet", rev+1)
 		}
 		if err != nil {
-			if !f.g.pause(ctx, "repair of a gap", err) {
+			if !f.g.waitToRetry(ctx, "repair of a gap", err) {
 				return // the gateway stops
 			}
 			continue
@@ -295,10 +295,10 @@ func (f *follower) runRepair(ctx context.Context) {
 	}
 }
 
-// skip goes on at the head when the log no longer reaches back: every session is
+// skipToHead goes on at the head when the log no longer reaches back: every session is
 // told to load afresh, if its user is in the channel still.
-func (f *follower) skip(ctx context.Context) error {
-	heads, err := f.g.heads(ctx, []*follower{f})
+func (f *follower) skipToHead(ctx context.Context) error {
+	heads, err := f.g.fetchHeads(ctx, []*follower{f})
 	if err != nil {
 		return err
 	}
@@ -314,12 +314,12 @@ func (f *follower) skip(ctx context.Context) error {
 			f.remove(s, gr)
 			f.g.spawn(func(context.Context) {
 				joined, err := f.restart(s, "the gateway was too far behind", false)
-				s.settle(f, joined, err)
+				s.finishSubscribe(f, joined, err)
 			})
 		}
 	}
 	f.recent, f.bytes = nil, 0
-	f.moveTo(heads[0].Rev)
+	f.advanceTo(heads[0].Rev)
 	return nil
 }
 

@@ -47,11 +47,11 @@ func (r *followers) ofShard(s topology.Shard) []*follower {
 	return out
 }
 
-// hold finds or makes the follower of a channel and holds it for the caller.
-func (r *followers) hold(g *Gateway, ref topology.ChannelRef) (f *follower, fresh bool) {
+// acquire finds or makes the follower of a channel and holds it for the caller.
+func (r *followers) acquire(g *Gateway, ref topology.ChannelRef) (f *follower, fresh bool) {
 	r.mu.RLock()
 	if f = r.shards[ref.Shard()][ref.Channel]; f != nil && f.ref == ref {
-		f.hold() // under the lock: it can't be dropped meanwhile
+		f.retain() // under the lock: it can't be dropped meanwhile
 	}
 	r.mu.RUnlock()
 	if f != nil && f.ref == ref {
@@ -59,23 +59,23 @@ func (r *followers) hold(g *Gateway, ref topology.ChannelRef) (f *follower, fres
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	of := r.shards[ref.Shard()]
-	if of == nil {
-		of = map[topology.ChannelID]*follower{}
-		r.shards[ref.Shard()] = of
+	byChannel := r.shards[ref.Shard()]
+	if byChannel == nil {
+		byChannel = map[topology.ChannelID]*follower{}
+		r.shards[ref.Shard()] = byChannel
 	}
-	f = of[ref.Channel]
+	f = byChannel[ref.Channel]
 	if f != nil && f.ref == ref {
-		f.hold()
+		f.retain()
 		return f, false
 	}
 	// A follower of another generation, if there is one, is replaced: its
 	// sessions are of a placement that has ended.
 	f = &follower{
-		g: g, ref: ref, lane: frame.LaneOf(string(ref.Channel)), ready: make(chan struct{}), groups: map[*peer]*group{}, told: g.told.of(ref.Workspace),
+		g: g, ref: ref, lane: frame.LaneOf(string(ref.Channel)), ready: make(chan struct{}), groups: map[*peer]*group{}, deliveries: g.deliveries.counter(ref.Workspace),
 	}
-	f.hold()
-	of[ref.Channel] = f
+	f.retain()
+	byChannel[ref.Channel] = f
 	return f, true
 }
 
@@ -85,7 +85,7 @@ func (g *Gateway) follow(ctx context.Context, refs []topology.ChannelRef) ([]*fo
 	out := make([]*follower, len(refs))
 	var fresh, waiting []*follower
 	for i, ref := range refs {
-		f, isNew := g.followers.hold(g, ref)
+		f, isNew := g.followers.acquire(g, ref)
 		out[i] = f
 		switch { // an old one may have given up while nobody needed it
 		case isNew:
@@ -101,7 +101,7 @@ func (g *Gateway) follow(ctx context.Context, refs []topology.ChannelRef) ([]*fo
 		g.bus.Follow(router.ChannelTopic(f.ref.Channel))
 		g.bus.Follow(router.TypingTopic(f.ref.Channel))
 	}
-	g.ask(append(waiting, fresh...)...)
+	g.refreshHeads(append(waiting, fresh...)...)
 	for i, f := range out {
 		select {
 		case <-f.ready:
@@ -120,12 +120,12 @@ func (g *Gateway) dropIdleFollowers(now time.Time) {
 	r := &g.followers
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, of := range r.shards {
-		for id, f := range of {
-			if f.holds.Load() > 0 || now.Sub(time.Unix(0, f.idleSince.Load())) <= lingerMax {
+	for _, byChannel := range r.shards {
+		for id, f := range byChannel {
+			if f.refCount.Load() > 0 || now.Sub(time.Unix(0, f.idleSince.Load())) <= followerIdleTTL {
 				continue
 			}
-			delete(of, id) // under the lock: a new follower of the channel comes after
+			delete(byChannel, id) // under the lock: a new follower of the channel comes after
 			g.bus.Unfollow(router.ChannelTopic(id))
 			g.bus.Unfollow(router.TypingTopic(id))
 		}
@@ -142,25 +142,25 @@ func (r *followers) unfollow(g *Gateway, id topology.ChannelID) {
 	}
 }
 
-// questions is the followers whose heads are to be asked for. One question per
+// headQueue is the followers whose heads are to be asked for. One question per
 // shard is under way at a time, so a shard without an owner holds up no other.
-type questions struct {
-	mu   sync.Mutex
-	want [topology.Shards]map[*follower]struct{}
-	busy [topology.Shards]bool
+type headQueue struct {
+	mu      sync.Mutex
+	pending [topology.Shards]map[*follower]struct{}
+	busy    [topology.Shards]bool
 }
 
-// ask asks for the heads of followers soon, until they are known.
-func (g *Gateway) ask(fs ...*follower) {
-	q := &g.questions
+// refreshHeads asks for the heads of followers soon, until they are known.
+func (g *Gateway) refreshHeads(fs ...*follower) {
+	q := &g.headQueue
 	var start []topology.Shard
 	q.mu.Lock()
 	for _, f := range fs {
 		s := f.ref.Shard()
-		if q.want[s] == nil {
-			q.want[s] = map[*follower]struct{}{}
+		if q.pending[s] == nil {
+			q.pending[s] = map[*follower]struct{}{}
 		}
-		q.want[s][f] = struct{}{}
+		q.pending[s][f] = struct{}{}
 		if !q.busy[s] {
 			q.busy[s] = true
 			start = append(start, s)
@@ -168,79 +168,79 @@ func (g *Gateway) ask(fs ...*follower) {
 	}
 	q.mu.Unlock()
 	for _, s := range start {
-		g.spawn(func(ctx context.Context) { g.askShard(ctx, s) })
+		g.spawn(func(ctx context.Context) { g.drainHeadQueue(ctx, s) })
 	}
 }
 
 // headsMax bounds one question for heads.
 const headsMax = 500
 
-func (q *questions) take(s topology.Shard) []*follower {
+func (q *headQueue) nextBatch(s topology.Shard) []*follower {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	out := make([]*follower, 0, min(len(q.want[s]), headsMax))
-	for f := range q.want[s] {
+	out := make([]*follower, 0, min(len(q.pending[s]), headsMax))
+	for f := range q.pending[s] {
 		if len(out) == headsMax {
 			break
 		}
-		delete(q.want[s], f)
+		delete(q.pending[s], f)
 		out = append(out, f)
 	}
 	q.busy[s] = len(out) > 0
 	return out
 }
 
-func (g *Gateway) askShard(ctx context.Context, s topology.Shard) {
+func (g *Gateway) drainHeadQueue(ctx context.Context, s topology.Shard) {
 	for {
-		fs := g.questions.take(s)
+		fs := g.headQueue.nextBatch(s)
 		if len(fs) == 0 {
 			return
 		}
-		failed, err := g.askAll(ctx, fs)
+		failed, err := g.updateHeadsWithFallback(ctx, fs)
 		if err == nil {
 			continue
 		}
-		if !g.pause(ctx, "heads of channels", err) {
+		if !g.waitToRetry(ctx, "heads of channels", err) {
 			return
 		}
-		g.questions.mu.Lock()
+		g.headQueue.mu.Lock()
 		for _, f := range failed {
-			if f.holds.Load() > 0 {
-				g.questions.want[s][f] = struct{}{}
+			if f.refCount.Load() > 0 {
+				g.headQueue.pending[s][f] = struct{}{}
 			}
 		}
-		g.questions.mu.Unlock()
+		g.headQueue.mu.Unlock()
 	}
 }
 
-// askAll asks for all heads at once and, if that fails, one by one: one channel
+// updateHeadsWithFallback asks for all heads at once and, if that fails, one by one: one channel
 // must not hold up the others.
-func (g *Gateway) askAll(ctx context.Context, fs []*follower) (failed []*follower, err error) {
-	if err = g.askFor(ctx, fs); err == nil || len(fs) == 1 {
+func (g *Gateway) updateHeadsWithFallback(ctx context.Context, fs []*follower) (failed []*follower, err error) {
+	if err = g.updateHeads(ctx, fs); err == nil || len(fs) == 1 {
 		return fs, err
 	}
 	err = nil
 	for _, f := range fs {
-		if one := g.askFor(ctx, []*follower{f}); one != nil {
-			failed, err = append(failed, f), one
+		if headErr := g.updateHeads(ctx, []*follower{f}); headErr != nil {
+			failed, err = append(failed, f), headErr
 		}
 	}
 	return failed, err
 }
 
-func (g *Gateway) askFor(ctx context.Context, fs []*follower) error {
-	heads, err := g.heads(ctx, fs)
+func (g *Gateway) updateHeads(ctx context.Context, fs []*follower) error {
+	heads, err := g.fetchHeads(ctx, fs)
 	if err != nil {
 		return err
 	}
 	for i, f := range fs {
-		f.headIs(heads[i].Rev)
+		f.updateHead(heads[i].Rev)
 	}
 	return nil
 }
 
-func (g *Gateway) heads(ctx context.Context, fs []*follower) ([]channel.Head, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestMax)
+func (g *Gateway) fetchHeads(ctx context.Context, fs []*follower) ([]channel.Head, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	refs := make([]topology.ChannelRef, len(fs))
 	for i, f := range fs {
@@ -249,14 +249,14 @@ func (g *Gateway) heads(ctx context.Context, fs []*follower) ([]channel.Head, er
 	return g.deps.Servers.Heads(ctx, refs)
 }
 
-// retryPause is between two tries of what must succeed in the end.
-const retryPause = 250 * time.Millisecond
+// retryDelay is between two tries of what must succeed in the end.
+const retryDelay = 250 * time.Millisecond
 
-// pause waits before another try; false if ctx ended.
-func (g *Gateway) pause(ctx context.Context, what string, err error) bool {
+// waitToRetry waits before another try; false if ctx ended.
+func (g *Gateway) waitToRetry(ctx context.Context, op string, err error) bool {
 	if ctx.Err() != nil {
 		return false
 	}
-	g.log.Warn("something is tried again", "what", what, "err", err)
-	return sleep.For(ctx, retryPause) == nil
+	g.log.Warn("something is tried again", "what", op, "err", err)
+	return sleep.For(ctx, retryDelay) == nil
 }

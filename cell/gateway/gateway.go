@@ -74,7 +74,7 @@ type Config struct {
 	CatchUpBytes int // memory for pages of the log that sessions share [32 MiB]
 }
 
-func orElse[T comparable](v *T, def T) {
+func setDefault[T comparable](v *T, def T) {
 	var zero T
 	if *v == zero {
 		*v = def
@@ -82,25 +82,25 @@ func orElse[T comparable](v *T, def T) {
 }
 
 func (c Config) withDefaults() Config {
-	orElse(&c.SessionsMax, 100_000)
-	orElse(&c.URevEvery, 10*time.Second)
-	orElse(&c.SilenceMax, 3*time.Second)
-	orElse(&c.RouterSilence, 2*time.Second)
-	orElse(&c.OfflineGrace, 5*time.Second)
-	orElse(&c.DrainAfter, 5*time.Second)
-	orElse(&c.BeaconGrace, 200*time.Millisecond)
-	orElse(&c.LeaveGrace, 2*time.Second)
-	orElse(&c.CatchUpBytes, 32<<20)
+	setDefault(&c.SessionsMax, 100_000)
+	setDefault(&c.URevEvery, 10*time.Second)
+	setDefault(&c.SilenceMax, 3*time.Second)
+	setDefault(&c.RouterSilence, 2*time.Second)
+	setDefault(&c.OfflineGrace, 5*time.Second)
+	setDefault(&c.DrainAfter, 5*time.Second)
+	setDefault(&c.BeaconGrace, 200*time.Millisecond)
+	setDefault(&c.LeaveGrace, 2*time.Second)
+	setDefault(&c.CatchUpBytes, 32<<20)
 	return c
 }
 
 const (
-	heartbeat  = 10 * time.Second // how often clients are to ping
-	openingMax = 256              // sessions that are opened side by side; more wait
-	postsMax   = 64               // unanswered posts of one session; more are refused
-	requestMax = 8 * time.Second  // one request of a session
-	pollEvery  = 2 * time.Second  // pause between two questions to a silent shard; each costs one per 500 channels followed
-	lingerMax  = 30 * time.Second // a channel nobody follows any more is kept this long
+	heartbeatInterval = 10 * time.Second // how often clients are to ping
+	openingMax        = 256              // sessions that are opened side by side; more wait
+	postsMax          = 64               // unanswered posts of one session; more are refused
+	requestTimeout    = 8 * time.Second  // one request of a session
+	pollInterval      = 2 * time.Second  // pause between two questions to a silent shard; each costs one per 500 channels followed
+	followerIdleTTL   = 30 * time.Second // a channel nobody follows any more is kept this long
 )
 
 // Directory is what a gateway asks the cell's directory. ChannelsOf, URevs and
@@ -147,51 +147,51 @@ type Deps struct {
 
 // Gateway is one gateway. New, then Run once; Drain before Run's ctx ends.
 type Gateway struct {
-	cfg      Config
-	deps     Deps
-	log      *slog.Logger
-	metrics  *metrics
-	links    *link.Server
-	opening  chan struct{} // a slot per session or channel that is being opened
-	turns    chan struct{} // a slot per session that works on its opening; nil = no bound
-	reading  chan struct{} // a slot per read of the log
-	counting chan struct{} // a slot per resumed session whose read state is read
+	cfg          Config
+	deps         Deps
+	log          *slog.Logger
+	metrics      *metrics
+	links        *link.Server
+	openSem      chan struct{} // a slot per session or channel that is being opened
+	timeSliceSem chan struct{} // a slot per session that works on its opening; nil = no bound
+	logReadSem   chan struct{} // a slot per read of the log
+	readStateSem chan struct{} // a slot per resumed session whose read state is read
 
-	ctx  context.Context //nolint:containedctx // Run's, for work that frames start
-	bus  router.Attachment
-	work sync.WaitGroup
-	crew crew
-	told told
-	rush rush
+	ctx        context.Context //nolint:containedctx // Run's, for work that frames start
+	bus        router.Attachment
+	wg         sync.WaitGroup
+	workers    workerPool
+	deliveries deliveryCounts
+	burst      reconnectBurst
 
-	mu        sync.Mutex
-	peers     map[*peer]struct{}
-	users     map[topology.UserID][]*user  // of one id several only after a return to this cell
-	present   map[topology.WorkspaceID]int // sessions of users
-	unsettled map[*user]struct{}           // to be looked at again
-	sessions  int
-	draining  bool
-	stopped   bool          // no more work is started
-	left      chan struct{} // closed and renewed when a session ends
+	mu            sync.Mutex
+	peers         map[*peer]struct{}
+	users         map[topology.UserID][]*user  // of one id several only after a return to this cell
+	sessionCounts map[topology.WorkspaceID]int // sessions of users
+	needsResync   map[*user]struct{}           // to be looked at again
+	sessions      int
+	draining      bool
+	stopped       bool          // no more work is started
+	sessionClosed chan struct{} // closed and renewed when a session ends
 
-	followers followers
-	questions questions
-	pages     pages
-	beacons   beacons
-	presence  presenceState
-	comparing atomic.Bool
-	standings atomic.Uint64 // changes of anybody's
-	posting   atomic.Int64  // posts of all links that are not answered yet
-	deadlines deadlines
+	followers     followers
+	headQueue     headQueue
+	pages         pageCache
+	beacons       beaconTracker
+	presence      presenceState
+	comparing     atomic.Bool
+	statusVersion atomic.Uint64 // changes of anybody's
+	postsInFlight atomic.Int64  // posts of all links that are not answered yet
+	deadlines     sharedDeadline
 }
 
 // New checks its arguments; it touches nothing.
 func New(cfg Config, deps Deps) (*Gateway, error) {
 	cfg = cfg.withDefaults()
-	var faults []error
-	check := func(ok bool, field, fault string) {
+	var errs []error
+	check := func(ok bool, field, msg string) {
 		if !ok {
-			faults = append(faults, problem.Field(field, "%s", fault))
+			errs = append(errs, problem.Field(field, "%s", msg))
 		}
 	}
 	check(cfg.ID != "", "id", "is empty")
@@ -205,21 +205,21 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 	}
 	g := &Gateway{
 		cfg: cfg, deps: deps, log: deps.Log.With("gateway", string(cfg.ID)),
-		opening: make(chan struct{}, openingMax), reading: make(chan struct{}, readsMax), counting: make(chan struct{}, countingMax),
-		peers: map[*peer]struct{}{}, users: map[topology.UserID][]*user{}, present: map[topology.WorkspaceID]int{}, unsettled: map[*user]struct{}{},
-		left: make(chan struct{}), crew: crew{posts: make(chan func(context.Context))},
+		openSem: make(chan struct{}, openingMax), logReadSem: make(chan struct{}, logReadConcurrency), readStateSem: make(chan struct{}, readStateConcurrency),
+		peers: map[*peer]struct{}{}, users: map[topology.UserID][]*user{}, sessionCounts: map[topology.WorkspaceID]int{}, needsResync: map[*user]struct{}{},
+		sessionClosed: make(chan struct{}), workers: workerPool{tasks: make(chan func(context.Context))},
 	}
 	if cfg.TurnsMax > 0 {
-		g.turns = make(chan struct{}, cfg.TurnsMax)
+		g.timeSliceSem = make(chan struct{}, cfg.TurnsMax)
 	}
 	g.pages.init(cfg.CatchUpBytes)
 	g.presence.init()
-	var err, unmeasured error
-	g.metrics, unmeasured = newMetrics(deps.Metrics)
+	var err, metricsErr error
+	g.metrics, metricsErr = newMetrics(deps.Metrics)
 	g.links, err = link.NewServer(link.ServerConfig{
 		Addr: cfg.Listen, TLS: deps.TLS, Accept: g.accept, Log: g.log, ResetKey: cfg.ResetKey, Net: cfg.Net,
 	})
-	return g, errors.Join(append(faults, err, unmeasured)...)
+	return g, errors.Join(append(errs, err, metricsErr)...)
 }
 
 // LinkAddr is where edges connect, with the port that was got. It waits until Run
@@ -228,30 +228,30 @@ func (g *Gateway) LinkAddr() string { return g.links.Addr() }
 
 // Run serves links until ctx ends, then closes them and waits for all work.
 func (g *Gateway) Run(ctx context.Context, ready func()) error {
-	work, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	workCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
-	g.ctx = work
+	g.ctx = workCtx
 	g.bus = g.deps.Bus.Attach(receiver{g})
 	g.bus.Follow(router.BeaconTopic)
 	g.bus.Follow(router.MovesTopic)
 	g.bus.Follow(router.ArrivalsTopic)
 	g.beacons.start(g.deps.Now())
-	defer g.deps.Directory.OnStanding(g.standingChanged)()
-	g.spawn(g.tick)
-	g.spawn(g.keepPresence)
+	defer g.deps.Directory.OnStanding(g.onAccountStatusChange)()
+	g.spawn(g.maintenanceLoop)
+	g.spawn(g.presenceLoop)
 	err := g.links.Run(ctx, ready)
 	g.mu.Lock()
 	g.stopped = true
 	g.mu.Unlock()
 	cancel()
-	g.work.Wait()
+	g.wg.Wait()
 	g.bus.Close()
 	if failpoint.Crashed(ctx) {
 		return err
 	}
-	leave, done := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	leaveCtx, done := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer done()
-	if err := g.deps.Presence.Leave(leave, g.cfg.ID); err != nil {
+	if err := g.deps.Presence.Leave(leaveCtx, g.cfg.ID); err != nil {
 		g.log.Warn("presence lease not ended", "err", err)
 	}
 	return err
@@ -264,7 +264,7 @@ func (g *Gateway) spawn(do func(ctx context.Context)) {
 	if g.stopped {
 		return
 	}
-	g.work.Go(func() { do(g.ctx) })
+	g.wg.Go(func() { do(g.ctx) })
 }
 
 // Drain asks the edges to take their sessions elsewhere and returns when they
@@ -275,19 +275,19 @@ func (g *Gateway) Drain(ctx context.Context) error {
 	g.draining = true
 	g.mu.Unlock()
 	for _, p := range g.allPeers() {
-		p.askToLeave()
+		p.sendDraining()
 	}
 	t := time.NewTimer(g.cfg.DrainAfter)
 	defer t.Stop()
 	for {
 		g.mu.Lock()
-		n, left := g.sessions, g.left
+		n, closed := g.sessions, g.sessionClosed
 		g.mu.Unlock()
 		if n == 0 {
 			return nil
 		}
 		select {
-		case <-left:
+		case <-closed:
 		case <-t.C:
 			return problem.New(problem.Unavailable, "%d sessions did not leave in time", n)
 		case <-ctx.Done():
@@ -297,12 +297,12 @@ func (g *Gateway) Drain(ctx context.Context) error {
 }
 
 // Busiest are the workspaces with most sessions here, and how many those are.
-func (g *Gateway) Busiest(most int) map[topology.WorkspaceID]int {
+func (g *Gateway) Busiest(limit int) map[topology.WorkspaceID]int {
 	g.mu.Lock()
-	all := maps.Clone(g.present)
+	all := maps.Clone(g.sessionCounts)
 	g.mu.Unlock()
 	by := slices.SortedFunc(maps.Keys(all), func(a, b topology.WorkspaceID) int { return all[b] - all[a] })
-	for _, ws := range by[min(most, len(by)):] {
+	for _, ws := range by[min(limit, len(by)):] {
 		delete(all, ws)
 	}
 	return all
@@ -310,7 +310,7 @@ func (g *Gateway) Busiest(most int) map[topology.WorkspaceID]int {
 
 // Told is how many changes sessions have been told of in each workspace since this was asked last: a
 // message counts once for each of its readers.
-func (g *Gateway) Told() map[topology.WorkspaceID]int64 { return g.told.take() }
+func (g *Gateway) Told() map[topology.WorkspaceID]int64 { return g.deliveries.drain() }
 
 // Connections is how many sessions are served now.
 func (g *Gateway) Connections() int {
@@ -338,15 +338,15 @@ func (g *Gateway) accept(h frame.Hello, id pki.Identity) (frame.Welcome, link.Ha
 		return frame.Welcome{}, nil, problem.New(problem.Unavailable, "the gateway stops")
 	}
 	for old := range g.peers {
-		if old.edge == p.edge && old.run < p.run {
-			old.end(problem.New(problem.Conflict, "a later run of the edge has connected"))
+		if old.edge == p.edge && old.incarnation < p.incarnation {
+			old.close(problem.New(problem.Conflict, "a later run of the edge has connected"))
 		}
 	}
 	return frame.Welcome{Gateway: g.cfg.ID, Cell: g.cfg.Cell, Incarnation: g.cfg.Incarnation}, p, nil
 }
 
-// add notes a link that works.
-func (g *Gateway) add(p *peer) {
+// addPeer notes a link that works.
+func (g *Gateway) addPeer(p *peer) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.peers[p] = struct{}{}
@@ -369,13 +369,13 @@ func (g *Gateway) flush() {
 	}
 }
 
-// tickEvery is the pace of what is looked at from time to time.
-const tickEvery = time.Second
+// tickInterval is the pace of what is looked at from time to time.
+const tickInterval = time.Second
 
-func (g *Gateway) tick(ctx context.Context) {
-	t := time.NewTicker(tickEvery)
+func (g *Gateway) maintenanceLoop(ctx context.Context) {
+	t := time.NewTicker(tickInterval)
 	defer t.Stop()
-	looked := g.deps.Now()
+	lastCheck := g.deps.Now()
 	for {
 		select {
 		case <-ctx.Done():
@@ -383,13 +383,13 @@ func (g *Gateway) tick(ctx context.Context) {
 		case <-t.C:
 		}
 		now := g.deps.Now()
-		g.askSilentShards(now)
+		g.pollSilentShards(now)
 		g.dropIdleFollowers(now)
-		g.settle()
-		if now.Sub(looked) >= g.cfg.URevEvery {
-			looked = now
+		g.resyncUsers()
+		if now.Sub(lastCheck) >= g.cfg.URevEvery {
+			lastCheck = now
 			g.spawn(g.compareURevs)
-			g.spawn(g.tellAllMoved)
+			g.spawn(g.announceAllMoves)
 		}
 	}
 }

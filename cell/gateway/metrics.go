@@ -32,9 +32,9 @@ func newMetrics(to prometheus.Registerer) (*metrics, error) {
 	if to == nil {
 		return m, nil
 	}
-	var faults []error
+	var errs []error
 	for _, c := range []prometheus.Collector{m.sessions, m.frames, m.caughtUp, m.posts, m.repairs, m.resets, m.lost} {
-		faults = append(faults, to.Register(c))
+		errs = append(errs, to.Register(c))
 	}
-	return m, errors.Join(faults...)
+	return m, errors.Join(errs...)
 }

@@ -10,50 +10,50 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// errUndecided is for a session whose workspace is on its way to here, or from here.
-var errUndecided = errors.New("it is not decided yet which cell has the workspace")
+// errCutoverPending is for a session whose workspace is on its way to here, or from here.
+var errCutoverPending = errors.New("it is not decided yet which cell has the workspace")
 
-func errElsewhere() error {
+func errMoved() error {
 	return problem.New(problem.Moved, "this cell does not serve the workspace at that epoch")
 }
 
-// row is the session's workspace, if it is served here at the session's epoch.
-func (s *session) row(ctx context.Context, read func(context.Context, topology.WorkspaceID) (directory.Workspace, error)) (directory.Workspace, error) {
+// servedWorkspace is the session's workspace, if it is served here at the session's epoch.
+func (s *session) servedWorkspace(ctx context.Context, read func(context.Context, topology.WorkspaceID) (directory.Workspace, error)) (directory.Workspace, error) {
 	w, err := read(ctx, s.open.Workspace)
 	switch {
 	case problem.Is(err, problem.NotFound):
-		return w, errElsewhere()
+		return w, errMoved()
 	case err != nil:
 		return w, err
 	case w.MayServe(s.open.Epoch):
-		return w, errUndecided
+		return w, errCutoverPending
 	case !w.Serves(s.open.Epoch):
-		return w, errElsewhere()
+		return w, errMoved()
 	}
 	return w, nil
 }
 
-// untilDecided waits until it is known which cell has the session's workspace. It gives the
+// waitForCutover waits until it is known which cell has the session's workspace. It gives the
 // error back that led here, or why it can't wait.
-func (s *session) untilDecided(undecided error) error {
-	ctx, cancel := context.WithTimeout(s.ctx, requestMax)
+func (s *session) waitForCutover(cause error) error {
+	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
 	if _, err := s.g.deps.Directory.Settled(ctx, s.open.Workspace); err != nil {
 		return err
 	}
-	return undecided
+	return cause
 }
 
-// stays waits until it is decided where the workspace is, and reports whether that is here.
-func (s *session) stays(ctx context.Context) bool {
+// servedAfterCutover waits until it is decided where the workspace is, and reports whether that is here.
+func (s *session) servedAfterCutover(ctx context.Context) bool {
 	w, err := s.g.deps.Directory.Settled(ctx, s.open.Workspace)
 	return err == nil && w.Serves(s.open.Epoch) && w.Place() == s.place
 }
 
-// keeps reports whether a workspace is still here, so that what was read or written of it until
+// stillServes reports whether a workspace is still here, so that what was read or written of it until
 // now counts: a read mark, for one, may have come after another cell had copied the marks.
 // While that is undecided it waits.
-func (g *Gateway) keeps(ctx context.Context, p topology.Place) (bool, error) {
+func (g *Gateway) stillServes(ctx context.Context, p topology.Place) (bool, error) {
 	w, err := g.deps.Directory.Serving(ctx, p.Workspace)
 	if err == nil && !w.Open() {
 		w, err = g.deps.Directory.Settled(ctx, p.Workspace)
@@ -69,28 +69,28 @@ func (g *Gateway) ownerOf(w directory.Workspace) topology.CellID {
 	return g.cfg.Cell
 }
 
-// tellMoved tells all edges that a workspace is in another cell now, or will soon be, if so.
-func (g *Gateway) tellMoved(ctx context.Context, ws topology.WorkspaceID) {
-	ctx, cancel := context.WithTimeout(ctx, requestMax)
+// announceMove tells all edges that a workspace is in another cell now, or will soon be, if so.
+func (g *Gateway) announceMove(ctx context.Context, ws topology.WorkspaceID) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	w, err := g.deps.Directory.Workspace(ctx, ws)
 	if err != nil || w.State != directory.StateMoved && w.State != directory.StateClosing {
 		return
 	}
 	for _, p := range g.allPeers() {
-		s := p.newestOf(ws)
+		s := p.newestSession(ws)
 		switch {
 		case s == nil:
 		case w.State == directory.StateClosing:
-			p.tellMoving(frame.Moving{Workspace: ws, Cell: w.Reader})
+			p.sendMoving(frame.Moving{Workspace: ws, Cell: w.Reader})
 		default:
-			p.tellMoved(s, frame.Moved{Workspace: ws, Epoch: w.Epoch, Cell: w.Owner})
+			p.sendMoved(s, frame.Moved{Workspace: ws, Epoch: w.Epoch, Cell: w.Owner})
 		}
 	}
 }
 
-// tellAllMoved does it for all workspaces that have sessions here: a notice may be lost.
-func (g *Gateway) tellAllMoved(ctx context.Context) {
+// announceAllMoves does it for all workspaces that have sessions here: a notice may be lost.
+func (g *Gateway) announceAllMoves(ctx context.Context) {
 	all := map[topology.WorkspaceID]struct{}{}
 	g.mu.Lock()
 	for _, us := range g.users {
@@ -101,13 +101,13 @@ func (g *Gateway) tellAllMoved(ctx context.Context) {
 	g.mu.Unlock()
 	for ws := range all {
 		if w, err := g.deps.Directory.Serving(ctx, ws); err == nil && w.State == directory.StateMoved {
-			g.tellMoved(ctx, ws)
+			g.announceMove(ctx, ws)
 		}
 	}
 }
 
-// newestOf is the session of a workspace that was opened last on the link.
-func (p *peer) newestOf(ws topology.WorkspaceID) (newest *session) {
+// newestSession is the session of a workspace that was opened last on the link.
+func (p *peer) newestSession(ws topology.WorkspaceID) (newest *session) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, s := range p.sessions {

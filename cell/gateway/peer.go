@@ -15,13 +15,13 @@ import (
 // peer is one link of an edge: what was said on it counts for it alone. It is the
 // link's Handler.
 type peer struct {
-	g      *Gateway
-	edge   topology.EdgeID
-	run    topology.Incarnation
-	conn   atomic.Pointer[link.Conn]      // set by the first Frames
-	groups atomic.Uint64                  // ids given out
-	opens  atomic.Uint64                  // sessions opened, ever
-	turns  [frame.Lanes + 1]chan struct{} // each holds who adds catch-up to a lane
+	g            *Gateway
+	edge         topology.EdgeID
+	incarnation  topology.Incarnation
+	conn         atomic.Pointer[link.Conn]      // set by the first Frames
+	groups       atomic.Uint64                  // ids given out
+	opens        atomic.Uint64                  // sessions opened, ever
+	catchUpLocks [frame.Lanes + 1]chan struct{} // each holds who adds catch-up to a lane
 
 	mu       sync.Mutex
 	sessions map[topology.SessionID]*session
@@ -31,22 +31,22 @@ type peer struct {
 
 func newPeer(g *Gateway, h frame.Hello) *peer {
 	p := &peer{
-		g: g, edge: h.Edge, run: h.Incarnation, sessions: map[topology.SessionID]*session{}, moved: map[topology.WorkspaceID]uint64{},
+		g: g, edge: h.Edge, incarnation: h.Incarnation, sessions: map[topology.SessionID]*session{}, moved: map[topology.WorkspaceID]uint64{},
 	}
-	for i := range p.turns {
-		p.turns[i] = make(chan struct{}, 1)
+	for i := range p.catchUpLocks {
+		p.catchUpLocks[i] = make(chan struct{}, 1)
 	}
 	return p
 }
 
-// end closes the link, if it has begun; else it ends by its own liveness.
-func (p *peer) end(why error) {
+// close closes the link, if it has begun; else it ends by its own liveness.
+func (p *peer) close(reason error) {
 	if c := p.conn.Load(); c != nil {
-		c.Close(why)
+		c.Close(reason)
 	}
 }
 
-func (p *peer) askToLeave() {
+func (p *peer) sendDraining() {
 	p.send(frame.Control, frame.Draining{AfterMS: uint64(p.g.cfg.DrainAfter.Milliseconds())}) //nolint:gosec // positive
 	p.flush()
 }
@@ -54,35 +54,35 @@ func (p *peer) askToLeave() {
 // Bounds of what catch-up leaves pending on a lane before it waits: an eighth of
 // what closes the link, so that several at once and live events find room.
 const (
-	roomBytesMax = link.LaneBytesMax / 8
-	roomLook     = 5 * time.Millisecond
+	backlogBytesMax     = link.LaneBytesMax / 8
+	backlogPollInterval = 5 * time.Millisecond
 )
 
-// enter waits until a lane can take more catch-up, and keeps others from adding
+// lockLane waits until a lane can take more catch-up, and keeps others from adding
 // theirs until release (G4). It comes before a follower's mu in the lock order.
-func (p *peer) enter(ctx context.Context, lane int) (release func(), err error) {
-	turn := p.turns[lane]
+func (p *peer) lockLane(ctx context.Context, lane int) (release func(), err error) {
+	lock := p.catchUpLocks[lane]
 	select {
-	case turn <- struct{}{}:
+	case lock <- struct{}{}:
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	if err := p.room(ctx, lane); err != nil {
-		<-turn
+	if err := p.waitForCapacity(ctx, lane); err != nil {
+		<-lock
 		return nil, err
 	}
-	return func() { <-turn }, nil
+	return func() { <-lock }, nil
 }
 
-func (p *peer) room(ctx context.Context, lane int) error {
+func (p *peer) waitForCapacity(ctx context.Context, lane int) error {
 	c := p.conn.Load()
-	if c == nil || c.Pending(lane) < roomBytesMax {
+	if c == nil || c.Pending(lane) < backlogBytesMax {
 		return ctx.Err()
 	}
 	c.Flush()
-	t := time.NewTicker(roomLook)
+	t := time.NewTicker(backlogPollInterval)
 	defer t.Stop()
-	for c.Pending(lane) >= roomBytesMax {
+	for c.Pending(lane) >= backlogBytesMax {
 		select {
 		case <-t.C:
 		case <-ctx.Done():
@@ -95,26 +95,26 @@ func (p *peer) room(ctx context.Context, lane int) error {
 // movedMax bounds what is remembered about workspaces that are elsewhere.
 const movedMax = 10_000
 
-// tellMoved tells the edge that a session's workspace is not served here, unless
+// sendMoved tells the edge that a session's workspace is not served here, unless
 // it was told so after it opened the session: one word is for all sessions.
-func (p *peer) tellMoved(s *session, f frame.Moved) {
+func (p *peer) sendMoved(s *session, f frame.Moved) {
 	p.mu.Lock()
-	told := p.moved[f.Workspace] >= s.number
-	if !told {
+	sent := p.moved[f.Workspace] >= s.number
+	if !sent {
 		if len(p.moved) >= movedMax {
 			clear(p.moved)
 		}
 		p.moved[f.Workspace] = p.opens.Load()
 	}
 	p.mu.Unlock()
-	if !told {
+	if !sent {
 		p.send(frame.Control, f)
 		p.flush()
 	}
 }
 
-// tellMoving tells the edge where a workspace is about to go, if it can read that.
-func (p *peer) tellMoving(f frame.Moving) {
+// sendMoving tells the edge where a workspace is about to go, if it can read that.
+func (p *peer) sendMoving(f frame.Moving) {
 	if c := p.conn.Load(); c != nil && c.Moving() {
 		p.send(frame.Control, f)
 		p.flush()
@@ -136,7 +136,7 @@ func (p *peer) send(lane int, fs ...frame.Frame) {
 // comes meanwhile.
 func (p *peer) flush() {
 	if c := p.conn.Load(); c != nil {
-		c.FlushWithin(link.Gather(p.g.posting.Load()))
+		c.FlushWithin(link.Gather(p.g.postsInFlight.Load()))
 	}
 }
 
@@ -150,13 +150,13 @@ func (p *peer) find(id topology.SessionID) *session {
 // of the session's.
 func (p *peer) Frames(c *link.Conn, lane int, fs []frame.Frame) {
 	if p.conn.Swap(c) == nil {
-		p.g.add(p)
+		p.g.addPeer(p)
 		if p.g.isDraining() {
-			p.askToLeave()
+			p.sendDraining()
 		}
 	}
 	for _, f := range fs {
-		if !p.take(f) {
+		if !p.handleFrame(f) {
 			c.Close(problem.New(problem.Invalid, "%s on lane %d is not an edge's to send", frame.Name(f), lane))
 			return
 		}
@@ -164,7 +164,7 @@ func (p *peer) Frames(c *link.Conn, lane int, fs []frame.Frame) {
 	p.flush()
 }
 
-func (p *peer) take(f frame.Frame) bool {
+func (p *peer) handleFrame(f frame.Frame) bool {
 	switch f := f.(type) {
 	case frame.Open:
 		p.open(f)
@@ -184,7 +184,7 @@ func (p *peer) take(f frame.Frame) bool {
 		}
 	case frame.Activity:
 		if s := p.find(f.Session); s != nil {
-			s.activity(f.Active)
+			s.setActive(f.Active)
 		}
 	case frame.Post:
 		if s := p.find(f.Session); s != nil {
@@ -235,7 +235,7 @@ func (p *peer) open(f frame.Open) {
 		s.close()
 		return
 	}
-	g.spawn(s.begin)
+	g.spawn(s.start)
 }
 
 // retryMS is when an edge should try a refused session again.

@@ -16,48 +16,48 @@ import (
 // presenceState is what this gateway has written of its users, and what is to be
 // written and told.
 type presenceState struct {
-	mu      sync.Mutex
-	written map[userKey]presence.Status
-	touched map[userKey]time.Time // since when, for the grace
-	heard   map[userKey]struct{}  // of any gateway, to be told to sessions
-	topics  map[topology.WorkspaceID]int
-	arrived map[*session]struct{} // to be told who is there
-	store   storeHealth
+	mu           sync.Mutex
+	written      map[userKey]presence.Status
+	dirty        map[userKey]time.Time // since when, for the grace
+	updates      map[userKey]struct{}  // of any gateway, to be told to sessions
+	topics       map[topology.WorkspaceID]int
+	needSnapshot map[*session]struct{} // to be told who is there
+	store        storeHealth
 
-	greeted map[*session]*greeting // those who were told of late; keepPresence's alone
+	snapshots map[*session]*presenceSnapshot // those who were told of late; keepPresence's alone
 }
 
 // Bounds and pace of presence. It is the first thing to give way under load.
 const (
-	presenceEvery   = time.Second
-	presenceRenew   = presence.LeaseTTL / 10 // as soon a store that was emptied is found out
-	presenceBatch   = 1_000                  // changes in one write
-	presenceHeard   = 10_000                 // users that wait to be told of; more are dropped
-	presenceTold    = 200                    // users that are told of in one turn
-	presenceReaders = 1_000                  // sessions that are told of one user
-	presenceArrived = 1_000                  // sessions that wait to be told who is there; more learn by changes
-	// presenceCrowd is up to how many sessions a channel makes its people know of
+	presenceInterval      = time.Second
+	presenceRenewInterval = presence.LeaseTTL / 10 // as soon a store that was emptied is found out
+	presenceBatch         = 1_000                  // changes in one write
+	presenceQueueMax      = 10_000                 // users that wait to be told of; more are dropped
+	presencePerTickMax    = 200                    // users that are told of in one turn
+	presenceRecipientsMax = 1_000                  // sessions that are told of one user
+	snapshotQueueMax      = 1_000                  // sessions that wait to be told who is there; more learn by changes
+	// presenceFanoutMax is up to how many sessions a channel makes its people know of
 	// each other: n people who come tell n² times, and nobody looks at a list of
 	// hundreds. In a crowd a client asks for whom it shows.
-	presenceCrowd = 200
+	presenceFanoutMax = 200
 )
 
 func (p *presenceState) init() {
 	p.written = map[userKey]presence.Status{}
-	p.touched = map[userKey]time.Time{}
-	p.heard = map[userKey]struct{}{}
+	p.dirty = map[userKey]time.Time{}
+	p.updates = map[userKey]struct{}{}
 	p.topics = map[topology.WorkspaceID]int{}
-	p.arrived = map[*session]struct{}{}
-	p.greeted = map[*session]*greeting{}
+	p.needSnapshot = map[*session]struct{}{}
+	p.snapshots = map[*session]*presenceSnapshot{}
 }
 
-// touchPresence looks at a user's presence soon.
-func (g *Gateway) touchPresence(key userKey) {
+// markPresenceDirty looks at a user's presence soon.
+func (g *Gateway) markPresenceDirty(key userKey) {
 	p := &g.presence
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if _, ok := p.touched[key]; !ok {
-		p.touched[key] = g.deps.Now()
+	if _, ok := p.dirty[key]; !ok {
+		p.dirty[key] = g.deps.Now()
 	}
 }
 
@@ -68,7 +68,7 @@ func (g *Gateway) statusOf(key userKey) presence.Status {
 		return presence.Offline
 	}
 	status := presence.Offline
-	for _, s := range u.all() {
+	for _, s := range u.allSessions() {
 		s.mu.Lock()
 		if s.idle {
 			status = max(status, presence.Away)
@@ -80,20 +80,20 @@ func (g *Gateway) statusOf(key userKey) presence.Status {
 	return status
 }
 
-// keepPresence writes changes in batches and renews the lease.
-func (g *Gateway) keepPresence(ctx context.Context) {
-	t := time.NewTicker(presenceEvery)
+// presenceLoop writes changes in batches and renews the lease.
+func (g *Gateway) presenceLoop(ctx context.Context) {
+	t := time.NewTicker(presenceInterval)
 	defer t.Stop()
 	renewed := g.deps.Now()
 	for {
 		now := g.deps.Now()
-		if g.writeChanged(ctx, now, now.Sub(renewed) >= presenceRenew) {
+		if g.writeChanged(ctx, now, now.Sub(renewed) >= presenceRenewInterval) {
 			renewed = now
 		}
-		g.weighPresence(ctx, now)
-		g.tellPresence(ctx)
-		g.rush.wait(ctx)
-		g.tellArrived(ctx)
+		g.checkPresenceStore(ctx, now)
+		g.sendPresenceUpdates(ctx)
+		g.burst.wait(ctx)
+		g.sendPendingSnapshots(ctx)
 		select {
 		case <-ctx.Done():
 			return
@@ -104,10 +104,10 @@ func (g *Gateway) keepPresence(ctx context.Context) {
 
 // writeChanged writes what has changed; all, if the lease has ended, and with it
 // what was written. It tells whether the lease was renewed.
-func (g *Gateway) writeChanged(ctx context.Context, now time.Time, due bool) (renewed bool) {
+func (g *Gateway) writeChanged(ctx context.Context, now time.Time, renewDue bool) (renewed bool) {
 	cs := g.changedPresence(now)
-	for whole := false; len(cs) > 0 || due; due = false {
-		before := g.presence.isWritten()
+	for fullSync := false; len(cs) > 0 || renewDue; renewDue = false {
+		before := g.presence.hasWritten()
 		part := cs[:min(len(cs), presenceBatch)]
 		kept, err := g.writePresence(ctx, part)
 		if err != nil {
@@ -115,26 +115,26 @@ func (g *Gateway) writeChanged(ctx context.Context, now time.Time, due bool) (re
 				g.log.Warn("presence not written; trying again", "err", err)
 			}
 			for _, c := range cs {
-				g.touchPresence(userKey{c.Place, c.User})
+				g.markPresenceDirty(userKey{c.Place, c.User})
 			}
 			return renewed
 		}
 		renewed, cs = true, cs[len(part):]
-		if !kept && before && !whole {
-			whole, cs = true, g.wholePresence()
+		if !kept && before && !fullSync {
+			fullSync, cs = true, g.allPresence()
 		}
 	}
 	return renewed
 }
 
-func (p *presenceState) isWritten() bool {
+func (p *presenceState) hasWritten() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.written) > 0
 }
 
-// wholePresence is every user here.
-func (g *Gateway) wholePresence() []presence.Change {
+// allPresence is every user here.
+func (g *Gateway) allPresence() []presence.Change {
 	var keys []userKey
 	g.mu.Lock()
 	for _, us := range g.users {
@@ -155,18 +155,18 @@ func (g *Gateway) wholePresence() []presence.Change {
 func (g *Gateway) changedPresence(now time.Time) []presence.Change {
 	p := &g.presence
 	p.mu.Lock()
-	touched := p.touched
-	p.touched = map[userKey]time.Time{}
+	dirty := p.dirty
+	p.dirty = map[userKey]time.Time{}
 	p.mu.Unlock()
 	var out []presence.Change
-	for key, since := range touched {
+	for key, since := range dirty {
 		status := g.statusOf(key)
 		p.mu.Lock()
 		was := p.written[key]
 		switch {
 		case status == presence.Offline && was != presence.Offline && now.Sub(since) < g.cfg.OfflineGrace:
-			if _, again := p.touched[key]; !again {
-				p.touched[key] = since
+			if _, again := p.dirty[key]; !again {
+				p.dirty[key] = since
 			}
 		case status != was:
 			out = append(out, presence.Change{Place: key.Place, User: key.id, Status: status})
@@ -177,10 +177,10 @@ func (g *Gateway) changedPresence(now time.Time) []presence.Change {
 }
 
 func (g *Gateway) writePresence(ctx context.Context, cs []presence.Change) (kept bool, err error) {
-	ask, cancel := context.WithTimeout(ctx, requestMax)
+	callCtx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	kept, err = g.deps.Presence.Set(ask, g.cfg.ID, cs)
-	g.presence.answered(ctx, g.deps.Now(), err)
+	kept, err = g.deps.Presence.Set(callCtx, g.cfg.ID, cs)
+	g.presence.recordResult(ctx, g.deps.Now(), err)
 	if err != nil {
 		return false, err
 	}
@@ -189,14 +189,14 @@ func (g *Gateway) writePresence(ctx context.Context, cs []presence.Change) (kept
 	p := &g.presence
 	p.mu.Lock()
 	for _, c := range cs {
-		if p.note(userKey{c.Place, c.User}, c.Status) {
+		if p.recordWritten(userKey{c.Place, c.User}, c.Status) {
 			followed[c.Workspace] = p.topics[c.Workspace] > 0
 		}
 		byWorkspace[c.Workspace] = append(byWorkspace[c.Workspace], c)
 	}
 	p.mu.Unlock()
-	for ws, is := range followed { // without the lock: the router may be slow
-		if is {
+	for ws, hasUsers := range followed { // without the lock: the router may be slow
+		if hasUsers {
 			g.bus.Follow(router.PresenceTopic(ws))
 		} else {
 			g.bus.Unfollow(router.PresenceTopic(ws))
@@ -208,20 +208,20 @@ func (g *Gateway) writePresence(ctx context.Context, cs []presence.Change) (kept
 	return kept, nil
 }
 
-// note takes what was written and tells whether the first of a workspace came, or
+// recordWritten takes what was written and tells whether the first of a workspace came, or
 // the last went. The caller holds the lock.
-func (p *presenceState) note(key userKey, now presence.Status) bool {
+func (p *presenceState) recordWritten(key userKey, status presence.Status) bool {
 	was := p.written[key]
-	if now == presence.Offline {
+	if status == presence.Offline {
 		delete(p.written, key)
 	} else {
-		p.written[key] = now
+		p.written[key] = status
 	}
 	switch {
-	case was == presence.Offline && now != presence.Offline:
+	case was == presence.Offline && status != presence.Offline:
 		p.topics[key.Workspace]++
 		return p.topics[key.Workspace] == 1
-	case was != presence.Offline && now == presence.Offline:
+	case was != presence.Offline && status == presence.Offline:
 		if p.topics[key.Workspace]--; p.topics[key.Workspace] == 0 {
 			delete(p.topics, key.Workspace)
 			return true
@@ -230,55 +230,55 @@ func (p *presenceState) note(key userKey, now presence.Status) bool {
 	return false
 }
 
-// hearPresence notes users to be told of.
-func (g *Gateway) hearPresence(payload []byte) error {
+// handlePresence notes users to be told of.
+func (g *Gateway) handlePresence(payload []byte) error {
 	cs, err := presence.Decode(payload)
 	if err != nil {
 		return err
 	}
 	p := &g.presence
 	for _, c := range cs {
-		p.hear(userKey{c.Place, c.User})
+		p.queueUpdate(userKey{c.Place, c.User})
 	}
 	return nil
 }
 
-func (p *presenceState) hear(key userKey) {
+func (p *presenceState) queueUpdate(key userKey) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.heard) < presenceHeard {
-		p.heard[key] = struct{}{}
+	if len(p.updates) < presenceQueueMax {
+		p.updates[key] = struct{}{}
 	}
 }
 
-// tellPresence tells the sessions of people who share a channel with a user about
+// sendPresenceUpdates tells the sessions of people who share a channel with a user about
 // the user's status, as it is over all gateways.
-func (g *Gateway) tellPresence(ctx context.Context) {
+func (g *Gateway) sendPresenceUpdates(ctx context.Context) {
 	p := &g.presence
 	byPlace := map[topology.Place][]topology.UserID{}
 	n := 0
 	p.mu.Lock()
-	for key := range p.heard {
-		if n++; n > presenceTold {
+	for key := range p.updates {
+		if n++; n > presencePerTickMax {
 			break
 		}
-		delete(p.heard, key)
+		delete(p.updates, key)
 		byPlace[key.Place] = append(byPlace[key.Place], key.id)
 	}
-	if len(byPlace) > 0 && len(p.heard) == 0 {
-		p.heard = map[userKey]struct{}{} // an emptied one keeps its room for all who came at once
+	if len(byPlace) > 0 && len(p.updates) == 0 {
+		p.updates = map[userKey]struct{}{} // an emptied one keeps its room for all who came at once
 	}
 	p.mu.Unlock()
 	for place, us := range byPlace {
-		ask, cancel := context.WithTimeout(ctx, requestMax)
-		statuses, err := g.deps.Presence.Read(ask, place, us)
-		p.answered(ctx, g.deps.Now(), err)
+		callCtx, cancel := context.WithTimeout(ctx, requestTimeout)
+		statuses, err := g.deps.Presence.Read(callCtx, place, us)
+		p.recordResult(ctx, g.deps.Now(), err)
 		for _, u := range us {
 			switch {
 			case statuses == nil:
-				p.hear(userKey{place, u}) // another time
+				p.queueUpdate(userKey{place, u}) // another time
 			case err == nil:
-				err = g.tellOne(ask, userKey{place, u}, statuses[u])
+				err = g.sendUserPresence(callCtx, userKey{place, u}, statuses[u])
 			}
 		}
 		cancel()
@@ -291,35 +291,35 @@ func (g *Gateway) tellPresence(ctx context.Context) {
 	}
 }
 
-func (g *Gateway) tellOne(ctx context.Context, key userKey, status presence.Status) error {
+func (g *Gateway) sendUserPresence(ctx context.Context, key userKey, status presence.Status) error {
 	members, err := g.deps.Directory.LatelyChannelsOf(ctx, key.Place, key.id)
 	if err != nil {
 		return err
 	}
 	payload := chat.Encode(chat.PresenceEvent{Type: chat.TypePresence, UserID: key.id, Status: status.String()})
-	var told []*session
+	var recipients []*session
 	seen := map[*session]bool{}
 	for _, m := range members {
 		f := g.followers.find(topology.ChannelRef{Place: key.Place, Channel: m.Channel})
-		if f == nil || len(told) >= presenceReaders {
+		if f == nil || len(recipients) >= presenceRecipientsMax {
 			continue
 		}
 		present := f.sessions()
-		if len(present) > presenceCrowd {
+		if len(present) > presenceFanoutMax {
 			continue
 		}
 		for _, s := range present {
-			if !seen[s] && g.presence.isNews(s, key, status) {
+			if !seen[s] && g.presence.shouldNotify(s, key, status) {
 				seen[s] = true
-				told = append(told, s)
+				recipients = append(recipients, s)
 			}
 		}
 	}
-	told = slices.Clip(told[:min(len(told), presenceReaders)])
-	for _, s := range told {
+	recipients = slices.Clip(recipients[:min(len(recipients), presenceRecipientsMax)])
+	for _, s := range recipients {
 		s.send(frame.SessionFrame{Payload: payload})
-		if hello := g.presence.greeted[s]; hello != nil { // not before: sessions share it
-			hello.knows[key.id] = status
+		if snapshot := g.presence.snapshots[s]; snapshot != nil { // not before: sessions share it
+			snapshot.statuses[key.id] = status
 		}
 	}
 	return nil

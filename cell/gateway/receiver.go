@@ -18,7 +18,7 @@ type receiver struct{ g *Gateway }
 // Deliver implements router.Receiver.
 func (r receiver) Deliver(ms []router.Message) {
 	for _, m := range ms {
-		if err := r.g.message(m); err != nil {
+		if err := r.g.handleMessage(m); err != nil {
 			r.g.log.Warn("a router message was dropped", "topic", m.Topic, "err", err)
 		}
 	}
@@ -30,42 +30,42 @@ func (r receiver) Lost() {
 	g := r.g
 	g.metrics.lost.Inc()
 	for i := range topology.Shards {
-		g.ask(g.followers.ofShard(topology.Shard(i))...)
+		g.refreshHeads(g.followers.ofShard(topology.Shard(i))...)
 	}
 	g.spawn(g.compareURevs)
-	g.spawn(g.tellAllMoved)
+	g.spawn(g.announceAllMoves)
 }
 
 const channelPrefix, userPrefix, typingSuffix, presencePrefix = "channel:", "user:", ":typing", "presence:"
 
-func (g *Gateway) message(m router.Message) error {
+func (g *Gateway) handleMessage(m router.Message) error {
 	switch {
 	case m.Event != nil:
-		g.event(*m.Event)
+		g.handleEvent(*m.Event)
 	case m.Topic == router.BeaconTopic:
 		bs, err := router.DecodeBeacons(m.Payload)
 		if err != nil {
 			return err
 		}
-		g.hear(bs)
+		g.handleBeacons(bs)
 	case m.Topic == router.MovesTopic:
 		ws := topology.WorkspaceID(m.Payload)
-		g.spawn(func(ctx context.Context) { g.tellMoved(ctx, ws) })
+		g.spawn(func(ctx context.Context) { g.announceMove(ctx, ws) })
 	case m.Topic == router.ArrivalsTopic:
 		as, err := router.DecodeArrivals(m.Payload)
 		if err != nil {
 			return err
 		}
-		g.spawn(func(ctx context.Context) { g.expect(ctx, as) })
+		g.spawn(func(ctx context.Context) { g.prewarm(ctx, as) })
 	case strings.HasPrefix(m.Topic, presencePrefix):
-		return g.hearPresence(m.Payload)
+		return g.handlePresence(m.Payload)
 	case strings.HasPrefix(m.Topic, userPrefix):
 		n, err := router.DecodeNotice(m.Payload)
 		if err != nil {
 			return err
 		}
-		for _, u := range g.usersCalled(topology.UserID(m.Topic[len(userPrefix):])) {
-			g.notice(u, n)
+		for _, u := range g.usersByID(topology.UserID(m.Topic[len(userPrefix):])) {
+			g.handleNotice(u, n)
 		}
 	case strings.HasSuffix(m.Topic, typingSuffix):
 		id := strings.TrimSuffix(m.Topic[len(channelPrefix):], typingSuffix)
@@ -77,57 +77,57 @@ func (g *Gateway) message(m router.Message) error {
 		if err != nil {
 			return err
 		}
-		g.event(e)
+		g.handleEvent(e)
 	}
 	return nil
 }
 
-func (g *Gateway) event(e router.Event) {
+func (g *Gateway) handleEvent(e router.Event) {
 	if f := g.followers.find(e.Channel); f != nil {
-		f.event(e)
+		f.handleEvent(e)
 	}
 }
 
-// beacons is what was heard of each shard's owner.
-type beacons struct {
-	mu     sync.Mutex
-	shards [topology.Shards]heard
-	any    time.Time // of the last beacon of any shard
+// beaconTracker is what was heard of each shard's owner.
+type beaconTracker struct {
+	mu       sync.Mutex
+	shards   [topology.Shards]beaconState
+	lastSeen time.Time // of the last beacon of any shard
 }
 
-type heard struct {
-	token  topology.Token
-	number uint64
-	at     time.Time // of the last beacon
-	asked  time.Time // of the last question since
+type beaconState struct {
+	token    topology.Token
+	number   uint64
+	lastSeen time.Time // of the last beacon
+	lastPoll time.Time // of the last question since
 }
 
-func (b *beacons) start(now time.Time) {
+func (b *beaconTracker) start(now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.any = now
+	b.lastSeen = now
 	for i := range b.shards {
-		b.shards[i].at = now
+		b.shards[i].lastSeen = now
 	}
 }
 
-// hear takes beacons: a missed number or a new owner means that events may be
+// handleBeacons takes beacons: a missed number or a new owner means that events may be
 // missing, and a changed channel that its head is at least there.
-func (g *Gateway) hear(bs []router.Beacon) {
+func (g *Gateway) handleBeacons(bs []router.Beacon) {
 	if failpoint.Mutant(failpoint.NoBeacon) {
-		g.beacons.note(bs, g.deps.Now(), func(router.Beacon) {})
+		g.beacons.record(bs, g.deps.Now(), func(router.Beacon) {})
 		return
 	}
 	behind := map[*follower]topology.Rev{}
-	doubtful := g.beacons.note(bs, g.deps.Now(), func(b router.Beacon) {
+	stale := g.beacons.record(bs, g.deps.Now(), func(b router.Beacon) {
 		for _, head := range b.Changed {
-			if f := g.followers.find(head.Channel); f != nil && f.at() < head.Rev {
+			if f := g.followers.find(head.Channel); f != nil && f.currentRev() < head.Rev {
 				behind[f] = head.Rev
 			}
 		}
 	})
-	for _, s := range doubtful {
-		g.ask(g.followers.ofShard(s)...)
+	for _, s := range stale {
+		g.refreshHeads(g.followers.ofShard(s)...)
 	}
 	if len(behind) == 0 {
 		return
@@ -142,9 +142,9 @@ func (g *Gateway) hear(bs []router.Beacon) {
 	})
 }
 
-// note takes beacons, those of present owners to use, and tells which shards may
+// record takes beacons, those of present owners to use, and tells which shards may
 // have missed something.
-func (b *beacons) note(bs []router.Beacon, now time.Time, use func(router.Beacon)) (doubtful []topology.Shard) {
+func (b *beaconTracker) record(bs []router.Beacon, now time.Time, use func(router.Beacon)) (stale []topology.Shard) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, x := range bs {
@@ -153,36 +153,36 @@ func (b *beacons) note(bs []router.Beacon, now time.Time, use func(router.Beacon
 		}
 		h := &b.shards[x.Shard]
 		if x.Token > h.token || x.Number != h.number+1 {
-			doubtful = append(doubtful, x.Shard)
+			stale = append(stale, x.Shard)
 		}
-		*h = heard{token: x.Token, number: x.Number, at: now}
-		b.any = now
+		*h = beaconState{token: x.Token, number: x.Number, lastSeen: now}
+		b.lastSeen = now
 		use(x)
 	}
-	return doubtful
+	return stale
 }
 
-// askSilentShards asks for the heads of shards that have no beacons: of each that is
+// pollSilentShards asks for the heads of shards that have no beacons: of each that is
 // silent for SilenceMax, and of all when nothing at all has been heard for
 // RouterSilence, for then it is the router that is away. While the silence
 // lasts it asks again every pollEvery.
-func (g *Gateway) askSilentShards(now time.Time) {
-	for _, s := range g.beacons.silent(now, g.cfg) {
-		g.ask(g.followers.ofShard(s)...)
+func (g *Gateway) pollSilentShards(now time.Time) {
+	for _, s := range g.beacons.dueForPoll(now, g.cfg) {
+		g.refreshHeads(g.followers.ofShard(s)...)
 	}
 }
 
-// silent tells which shards are to be asked now.
-func (b *beacons) silent(now time.Time, cfg Config) (out []topology.Shard) {
+// dueForPoll tells which shards are to be asked now.
+func (b *beaconTracker) dueForPoll(now time.Time, cfg Config) (out []topology.Shard) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	all := now.Sub(b.any) > cfg.RouterSilence
+	all := now.Sub(b.lastSeen) > cfg.RouterSilence
 	for i := range b.shards {
 		h := &b.shards[i]
-		quiet := all || now.Sub(h.at) > cfg.SilenceMax
+		quiet := all || now.Sub(h.lastSeen) > cfg.SilenceMax
 		// Ticks come a little early or late.
-		if quiet && now.Sub(h.asked) > pollEvery-tickEvery/2 {
-			h.asked = now
+		if quiet && now.Sub(h.lastPoll) > pollInterval-tickInterval/2 {
+			h.lastPoll = now
 			out = append(out, topology.Shard(i))
 		}
 	}

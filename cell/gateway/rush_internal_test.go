@@ -10,7 +10,7 @@ import (
 func TestRush(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var r rush
+		var r reconnectBurst
 		waited := func() time.Duration {
 			began := time.Now()
 			r.wait(t.Context())
@@ -27,7 +27,7 @@ func TestRush(t *testing.T) {
 			t.Errorf("it waits for %s, and the last came after 300 ms", d)
 		}
 		defer r.enter()()
-		if d := waited(); d != rushMax {
+		if d := waited(); d != burstWaitTimeout {
 			t.Errorf("with somebody who never comes it waits for %s", d)
 		}
 	})

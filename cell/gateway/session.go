@@ -25,24 +25,24 @@ type session struct {
 	ctx    context.Context //nolint:containedctx // the session's own life
 	cancel context.CancelFunc
 
-	mu      sync.Mutex
-	place   topology.Place // set once, by begin, before hello
-	user    *user          // the same
-	greeted bool
-	closed  bool
-	idle    bool
-	cursors map[topology.ChannelID]topology.Rev // nil once catch-up began, or if none are expected
-	resumed chan struct{}                       // closed when all cursors are there; nil as above
-	ready   bool                                // resumed is closed
-	since   int64                               // µs: as the user's SignedOut was at the opening
-	over    string                              // the user's Ended then
-	live    bool                                // urev counts: changes of the list of channels are told
-	urev    topology.URev
-	follows follows                             // joined, or on the way
-	posts   map[topology.ChannelID][]frame.Post // nil while none waits
-	ended   map[topology.ChannelID]topology.Rev // where following a channel ended, if it did
-	losing  map[topology.ChannelID]bool         // those that are waited out: see lose
-	waiting int                                 // requests without an answer
+	mu             sync.Mutex
+	place          topology.Place // set once, by begin, before hello
+	user           *user          // the same
+	helloSent      bool
+	closed         bool
+	idle           bool
+	cursors        map[topology.ChannelID]topology.Rev // nil once catch-up began, or if none are expected
+	cursorsDone    chan struct{}                       // closed when all cursors are there; nil as above
+	ready          bool                                // resumed is closed
+	signedOutAt    int64                               // µs: as the user's SignedOut was at the opening
+	revokedSignIns string                              // the user's Ended then
+	live           bool                                // urev counts: changes of the list of channels are told
+	urev           topology.URev
+	subs           subscriptions                       // joined, or on the way
+	posts          map[topology.ChannelID][]frame.Post // nil while none waits
+	leftAt         map[topology.ChannelID]topology.Rev // where following a channel ended, if it did
+	unsubscribing  map[topology.ChannelID]bool         // those that are waited out: see lose
+	inFlight       int                                 // requests without an answer
 }
 
 // cursorsMax bounds a session's cursors, over all its resume frames.
@@ -52,21 +52,21 @@ func newSession(p *peer, f frame.Open) *session {
 	s := &session{
 		g: p.g, peer: p, open: f, lane: frame.LaneOf(string(f.User)), number: p.opens.Add(1),
 	}
-	if s.expected() {
-		s.cursors, s.resumed = map[topology.ChannelID]topology.Rev{}, make(chan struct{})
+	if s.expectsCursors() {
+		s.cursors, s.cursorsDone = map[topology.ChannelID]topology.Rev{}, make(chan struct{})
 	}
 	s.ctx, s.cancel = context.WithCancel(p.g.ctx)
 	return s
 }
 
-// expected reports whether cursors are to come.
-func (s *session) expected() bool { return s.open.ResumeExpected || s.open.Rehomed }
+// expectsCursors reports whether cursors are to come.
+func (s *session) expectsCursors() bool { return s.open.ResumeExpected || s.open.Rehomed }
 
 // resume takes cursors.
 func (s *session) resume(cs []frame.Cursor, last bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.ready || s.resumed == nil {
+	if s.ready || s.cursorsDone == nil {
 		return
 	}
 	for _, c := range cs {
@@ -76,7 +76,7 @@ func (s *session) resume(cs []frame.Cursor, last bool) {
 	}
 	if last {
 		s.ready = true
-		close(s.resumed)
+		close(s.cursorsDone)
 	}
 }
 
@@ -88,11 +88,11 @@ func (s *session) close() {
 		return
 	}
 	s.closed = true
-	follows := s.follows
-	s.follows = nil
+	subs := s.subs
+	s.subs = nil
 	s.mu.Unlock()
 	s.cancel()
-	for _, f := range follows {
+	for _, f := range subs {
 		f.drop(s)
 	}
 	s.peer.mu.Lock()
@@ -101,12 +101,12 @@ func (s *session) close() {
 	}
 	s.peer.mu.Unlock()
 	g := s.g
-	g.leaveUser(s)
+	g.unregisterSession(s)
 	g.metrics.sessions.Dec()
 	g.mu.Lock()
 	g.sessions--
-	close(g.left)
-	g.left = make(chan struct{})
+	close(g.sessionClosed)
+	g.sessionClosed = make(chan struct{})
 	g.mu.Unlock()
 }
 
@@ -114,8 +114,8 @@ func (s *session) close() {
 func (s *session) channels() []topology.ChannelID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out := make([]topology.ChannelID, len(s.follows))
-	for i, f := range s.follows {
+	out := make([]topology.ChannelID, len(s.subs))
+	for i, f := range s.subs {
 		out[i] = f.ref.Channel
 	}
 	return out
@@ -137,33 +137,33 @@ func (s *session) send(f frame.SessionFrame) {
 	s.peer.send(lane, f)
 }
 
-// begin opens the session and brings it up to now.
-func (s *session) begin(context.Context) {
-	live := s.g.rush.enter()
-	defer live()
-	var at hello
-	err := errUndecided
-	for errors.Is(err, errUndecided) {
-		at, err = s.inTurn(s.opened)
-		if errors.Is(err, errUndecided) {
-			err = s.untilDecided(err) // without a place among those being opened
+// start opens the session and brings it up to now.
+func (s *session) start(context.Context) {
+	leaveBurst := s.g.burst.enter()
+	defer leaveBurst()
+	var state helloState
+	err := errCutoverPending
+	for errors.Is(err, errCutoverPending) {
+		state, err = s.withOpenSlot(s.handshake)
+		if errors.Is(err, errCutoverPending) {
+			err = s.waitForCutover(err) // without a place among those being opened
 		}
 	}
 	defer func() {
-		for _, f := range at.fs {
+		for _, f := range state.fs {
 			f.release()
 		}
 		s.peer.flush()
 	}()
-	if err == nil && s.expected() {
-		s.awaitCursors(live)
+	if err == nil && s.expectsCursors() {
+		s.awaitCursors(leaveBurst)
 	}
 	if err == nil && s.ctx.Err() == nil {
-		err = s.catchUp(at)
+		err = s.catchUp(state)
 	}
-	live()
+	leaveBurst()
 	if err == nil && s.ctx.Err() == nil {
-		err = s.catchUpRest()
+		err = s.finishCatchUp()
 	}
 	if err != nil && s.ctx.Err() == nil {
 		s.refuse(err)
@@ -172,37 +172,37 @@ func (s *session) begin(context.Context) {
 
 // awaitCursors waits until all cursors are there. Others don't wait for a client that takes its
 // time with them; an edge sends them at once.
-func (s *session) awaitCursors(live func()) {
+func (s *session) awaitCursors(leaveBurst func()) {
 	select {
-	case <-s.resumed:
+	case <-s.cursorsDone:
 		return
 	default:
 	}
 	if s.open.ResumeExpected {
-		live()
+		leaveBurst()
 	}
 	select {
-	case <-s.resumed:
+	case <-s.cursorsDone:
 	case <-s.ctx.Done():
 	}
 }
 
-// inTurn opens the session when there is room among those being opened.
-func (s *session) inTurn(open func() (hello, error)) (hello, error) {
+// withOpenSlot opens the session when there is room among those being opened.
+func (s *session) withOpenSlot(open func() (helloState, error)) (helloState, error) {
 	select {
-	case s.g.opening <- struct{}{}:
-		defer func() { <-s.g.opening }()
-		defer s.g.turn(s.ctx)()
+	case s.g.openSem <- struct{}{}:
+		defer func() { <-s.g.openSem }()
+		defer s.g.acquireTimeSlice(s.ctx)()
 		return open()
 	case <-s.ctx.Done():
-		return hello{}, s.ctx.Err()
+		return helloState{}, s.ctx.Err()
 	}
 }
 
 // refuse tells the edge that the session is not served, or no longer.
 func (s *session) refuse(err error) {
 	if problem.Is(err, problem.Moved) {
-		s.moved()
+		s.notifyMoved()
 	} else {
 		s.peer.send(frame.Control, frame.Refused{
 			Session: s.open.Session, Kind: problem.KindOf(err), Detail: problem.Show(err), RetryMS: retryMS,
@@ -212,84 +212,84 @@ func (s *session) refuse(err error) {
 	s.close()
 }
 
-// moved tells the edge that the workspace is not served here at its epoch.
-func (s *session) moved() {
-	ctx, cancel := context.WithTimeout(s.g.ctx, requestMax)
+// notifyMoved tells the edge that the workspace is not served here at its epoch.
+func (s *session) notifyMoved() {
+	ctx, cancel := context.WithTimeout(s.g.ctx, requestTimeout)
 	defer cancel()
 	f := frame.Moved{Workspace: s.open.Workspace}
 	if w, err := s.g.deps.Directory.Settled(ctx, s.open.Workspace); err == nil && w.State != directory.StateDeleted {
 		f.Epoch, f.Cell = w.Epoch, s.g.ownerOf(w)
 	}
-	s.peer.tellMoved(s, f)
+	s.peer.sendMoved(s, f)
 }
 
-// hello is where a session was when it said hello: fs are held, revs theirs then.
-type hello struct {
+// helloState is where a session was when it said hello: fs are held, revs theirs then.
+type helloState struct {
 	fs   []*follower
 	revs []topology.Rev
 }
 
-// opened checks who it is and says hello.
-func (s *session) opened() (hello, error) {
-	ctx, cancel := context.WithTimeout(s.ctx, requestMax)
+// handshake checks who it is and says hello.
+func (s *session) handshake() (helloState, error) {
+	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
 	dir := s.g.deps.Directory
-	w, err := s.row(ctx, dir.Workspace)
+	w, err := s.servedWorkspace(ctx, dir.Workspace)
 	if err != nil {
-		return hello{}, err
+		return helloState{}, err
 	}
 	s.mu.Lock()
 	s.place = w.Place()
 	s.mu.Unlock()
-	told := s.g.standings.Load()
-	if err := s.admitted(ctx); err != nil {
-		return hello{}, err
+	version := s.g.statusVersion.Load()
+	if err := s.checkAccountStatus(ctx); err != nil {
+		return helloState{}, err
 	}
-	s.g.joinUser(s) // notices are heard from here on, so that nothing falls between
-	if told != s.g.standings.Load() {
-		if err := s.admitted(ctx); err != nil {
-			return hello{}, err
+	s.g.registerSession(s) // notices are heard from here on, so that nothing falls between
+	if version != s.g.statusVersion.Load() {
+		if err := s.checkAccountStatus(ctx); err != nil {
+			return helloState{}, err
 		}
 	}
 	urev, members, err := dir.ListOf(ctx, s.place, s.open.User)
 	if err != nil {
-		return hello{}, err
+		return helloState{}, err
 	}
 	refs := make([]topology.ChannelRef, len(members))
 	for i, m := range members {
 		refs[i] = topology.ChannelRef{Place: s.place, Channel: m.Channel}
 	}
-	at := hello{revs: make([]topology.Rev, len(refs))}
-	if at.fs, err = s.g.follow(ctx, refs); err != nil {
-		return hello{}, err
+	state := helloState{revs: make([]topology.Rev, len(refs))}
+	if state.fs, err = s.g.follow(ctx, refs); err != nil {
+		return helloState{}, err
 	}
-	for i, f := range at.fs {
-		at.revs[i] = f.at()
+	for i, f := range state.fs {
+		state.revs[i] = f.currentRev()
 	}
-	if _, err := s.row(ctx, dir.Serving); err != nil { // else the hello may lack what another cell has by now
-		for _, f := range at.fs {
+	if _, err := s.servedWorkspace(ctx, dir.Serving); err != nil { // else the hello may lack what another cell has by now
+		for _, f := range state.fs {
 			f.release()
 		}
-		return hello{}, err
+		return helloState{}, err
 	}
-	s.hello(at, urev)
-	return at, nil
+	s.sendHello(state, urev)
+	return state, nil
 }
 
-func (s *session) hello(at hello, urev topology.URev) {
+func (s *session) sendHello(state helloState, urev topology.URev) {
 	h := chat.Hello{
 		Type: chat.TypeHello, SessionID: fmt.Sprintf("%s-%d", s.peer.edge, s.open.Session), WorkspaceID: s.open.Workspace,
-		UserID: s.open.User, URev: urev, Channels: make([]chat.HelloChannel, len(at.fs)), HeartbeatS: int(heartbeat.Seconds()),
+		UserID: s.open.User, URev: urev, Channels: make([]chat.HelloChannel, len(state.fs)), HeartbeatS: int(heartbeatInterval.Seconds()),
 	}
-	for i, f := range at.fs {
-		h.Channels[i] = chat.HelloChannel{ID: f.ref.Channel, Rev: at.revs[i]}
+	for i, f := range state.fs {
+		h.Channels[i] = chat.HelloChannel{ID: f.ref.Channel, Rev: state.revs[i]}
 	}
 	s.mu.Lock()
-	s.urev, s.greeted = urev, true
-	if s.since > 0 { // the edge knows when the token was made
-		h.SignedOutTS = new(chat.Timestamp(s.since))
+	s.urev, s.helloSent = urev, true
+	if s.signedOutAt > 0 { // the edge knows when the token was made
+		h.SignedOutTS = new(chat.Timestamp(s.signedOutAt))
 	}
-	h.Ended = s.over // it knows by what the socket was opened, too
+	h.Ended = s.revokedSignIns // it knows by what the socket was opened, too
 	s.mu.Unlock()
 	s.peer.send(frame.Control, frame.Opened{Session: s.open.Session, Payload: chat.Encode(h)})
 	s.peer.flush()
@@ -297,82 +297,82 @@ func (s *session) hello(at hello, urev topology.URev) {
 
 // catchUp brings every channel from its cursor to now, and the list of channels.
 // A channel without a cursor starts where the hello said, or at its gaining.
-func (s *session) catchUp(at hello) error {
+func (s *session) catchUp(state helloState) error {
 	s.mu.Lock()
 	cursors := s.cursors
 	s.cursors = nil
 	s.mu.Unlock()
-	if !s.expected() {
+	if !s.expectsCursors() {
 		cursors = nil
 	}
 	gained, err := s.catchUpList(cursors)
 	if err != nil {
 		return err
 	}
-	checked := make([]topology.Rev, len(at.fs))
-	for i, f := range at.fs {
-		checked[i] = f.at()
+	checked := make([]topology.Rev, len(state.fs))
+	for i, f := range state.fs {
+		checked[i] = f.currentRev()
 	}
 	members, err := s.memberships() // after the revs: see place
 	if err != nil {
 		return err
 	}
-	for i, f := range at.fs {
+	for i, f := range state.fs {
 		m, ok := members[f.ref.Channel]
 		if !ok {
 			continue // left since: the list of channels says so
 		}
 		c, resumed := cursors[f.ref.Channel]
 		if !resumed {
-			if c = at.revs[i]; gained[f.ref.Channel] && m.JoinedRev > 0 {
+			if c = state.revs[i]; gained[f.ref.Channel] && m.JoinedRev > 0 {
 				c = min(c, m.JoinedRev-1)
 			}
 		}
-		if err := s.begins(place{f: f, member: m, checked: checked[i], cursor: c, resumed: resumed && s.open.ResumeExpected}); err != nil {
+		if err := s.ensureSubscribed(startPosition{f: f, member: m, checked: checked[i], cursor: c, resumed: resumed && s.open.ResumeExpected}); err != nil {
 			return err
 		}
 	}
-	if err := s.passOver(cursors, members, gained); err != nil {
+	if err := s.rejectUnknownCursors(cursors, members, gained); err != nil {
 		return err
 	}
 	s.mu.Lock()
 	s.live = true
 	s.mu.Unlock()
-	s.g.presence.arrive(s)
+	s.g.presence.queueSnapshot(s)
 	return nil
 }
 
-// catchUpRest tells the session what nobody waits for, after those who are on their way.
-func (s *session) catchUpRest() error {
-	s.g.rush.wait(s.ctx)
+// finishCatchUp tells the session what nobody waits for, after those who are on their way.
+func (s *session) finishCatchUp() error {
+	s.g.burst.wait(s.ctx)
 	if s.open.Rehomed {
-		_ = sleep.For(s.ctx, badgesAfter)
+		_ = sleep.For(s.ctx, readStateDelay)
 	}
 	if s.ctx.Err() != nil {
 		return nil //nolint:nilerr // the session is over
 	}
-	if s.expected() {
-		return s.sendStates()
+	if s.expectsCursors() {
+		return s.sendAllReadStates()
 	}
 	s.g.syncUser(s.user) // what was gained or lost meanwhile
 	return nil
 }
 
-// begins follows a channel from a place on, unless it does already.
-func (s *session) begins(at place) error {
+// ensureSubscribed follows a channel from a place on, unless it does already.
+func (s *session) ensureSubscribed(at startPosition) error {
 	if !s.claim(at.f) {
 		return nil
 	}
 	joined, err := s.subscribe(at)
 	if !joined {
-		s.give(at.f)
+		s.unclaim(at.f)
 	}
 	s.peer.flush()
 	return err
 }
 
 func (s *session) memberships() (map[topology.ChannelID]directory.Membership, error) {
-	ctx, cancel := context.WithTimeout(s.ctx, requestMax)
+	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
 	ms, err := s.g.deps.Directory.ChannelsOf(ctx, s.place, s.open.User)
 	out := make(map[topology.ChannelID]directory.Membership, len(ms))
@@ -387,52 +387,52 @@ func (s *session) memberships() (map[topology.ChannelID]directory.Membership, er
 func (s *session) claim(f *follower) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed || s.follows.find(f.ref.Channel) != nil {
+	if s.closed || s.subs.find(f.ref.Channel) != nil {
 		return false
 	}
-	s.follows.add(f)
-	f.hold()
+	s.subs.add(f)
+	f.retain()
 	return true
 }
 
-// endedAt notes that the user's leaving ended the following of a channel at a rev.
-func (s *session) endedAt(ch topology.ChannelID, rev topology.Rev) {
+// recordLeave notes that the user's leaving ended the following of a channel at a rev.
+func (s *session) recordLeave(ch topology.ChannelID, rev topology.Rev) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.ended == nil {
-		s.ended = map[topology.ChannelID]topology.Rev{}
+	if s.leftAt == nil {
+		s.leftAt = map[topology.ChannelID]topology.Rev{}
 	}
-	s.ended[ch] = max(s.ended[ch], rev)
+	s.leftAt[ch] = max(s.leftAt[ch], rev)
 }
 
-// isOver reports whether a joining is from before such an end: who acts on it is
+// isStaleJoin reports whether a joining is from before such an end: who acts on it is
 // late, and what came after it was given already.
-func (s *session) isOver(ch topology.ChannelID, joined topology.Rev) bool {
+func (s *session) isStaleJoin(ch topology.ChannelID, joined topology.Rev) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return joined <= s.ended[ch]
+	return joined <= s.leftAt[ch]
 }
 
-// give ends what claim began.
-func (s *session) give(f *follower) {
+// unclaim ends what claim began.
+func (s *session) unclaim(f *follower) {
 	s.mu.Lock()
-	mine := s.follows.find(f.ref.Channel) == f
-	if mine {
-		s.follows.drop(f)
+	claimed := s.subs.find(f.ref.Channel) == f
+	if claimed {
+		s.subs.drop(f)
 	}
 	s.mu.Unlock()
-	if mine {
+	if claimed {
 		f.release()
 	}
 }
 
-// activity notes whether the user is there.
-func (s *session) activity(active bool) {
+// setActive notes whether the user is there.
+func (s *session) setActive(active bool) {
 	s.mu.Lock()
 	s.idle = !active
 	key, known := userKey{s.place, s.open.User}, s.user != nil
 	s.mu.Unlock()
 	if known {
-		s.g.touchPresence(key)
+		s.g.markPresenceDirty(key)
 	}
 }

@@ -15,14 +15,14 @@ func TestBeacons_G3_SilenceIsPolled(t *testing.T) {
 	cfg := Config{}.withDefaults()
 	start := time.Unix(1_700_000_000, 0)
 	at := func(s float64) time.Time { return start.Add(time.Duration(s * float64(time.Second))) }
-	var b beacons
+	var b beaconTracker
 	b.start(start)
 	beacon := func(s topology.Shard, n uint64, sec float64) {
-		b.note([]router.Beacon{{Shard: s, Token: 1, Number: n}}, at(sec), func(router.Beacon) {})
+		b.record([]router.Beacon{{Shard: s, Token: 1, Number: n}}, at(sec), func(router.Beacon) {})
 	}
 	asked := func(sec float64, want ...topology.Shard) {
 		t.Helper()
-		got := b.silent(at(sec), cfg)
+		got := b.dueForPoll(at(sec), cfg)
 		if len(want) == 0 && len(got) != 0 || len(want) > 0 && !slices.Equal(got, want) {
 			t.Errorf("at %v s: %d shards are asked %.40v, want %v", sec, len(got), got, want)
 		}

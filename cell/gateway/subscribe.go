@@ -12,8 +12,8 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// place is where a session begins to follow a channel.
-type place struct {
+// startPosition is where a session begins to follow a channel.
+type startPosition struct {
 	f *follower
 	// member is the user's membership as the directory had it when the channel
 	// was at rev checked or above. A leaving after that answer has a rev above
@@ -28,7 +28,7 @@ type place struct {
 // subscribe brings a session from its place to the follower's and joins it there
 // (G1). The session has claimed the follower. Not to be joined, since the user
 // has left or the session has ended, is no error.
-func (s *session) subscribe(at place) (joined bool, err error) {
+func (s *session) subscribe(at startPosition) (joined bool, err error) {
 	f, c := at.f, at.cursor
 	if j := at.member.JoinedRev; j > 0 && c < j-1 {
 		private, err := s.isPrivate(f.ref)
@@ -44,37 +44,37 @@ func (s *session) subscribe(at place) (joined bool, err error) {
 			at.checked = max(at.checked, c)
 		}
 	}
-	ahead, err := f.reach(s.ctx, c)
+	ahead, err := f.waitForRev(s.ctx, c)
 	switch {
 	case err != nil:
 		return false, err
 	case ahead:
 		return f.restart(s, "the cursor is ahead of the channel", at.resumed)
 	case c <= at.checked:
-		return f.walk(s, at.member, c, at.resumed)
+		return f.replayAndJoin(s, at.member, c, at.resumed)
 	}
 	m, ok, err := s.membership(f.ref.Channel)
 	if err != nil || !ok {
 		return false, err
 	}
-	return f.walk(s, m, c, at.resumed)
+	return f.replayAndJoin(s, m, c, at.resumed)
 }
 
 // restart resets a session to where the follower is and goes on from there.
-func (f *follower) restart(s *session, why string, resumed bool) (joined bool, err error) {
-	c := f.at()
+func (f *follower) restart(s *session, reason string, resumed bool) (joined bool, err error) {
+	c := f.currentRev()
 	m, ok, err := s.membership(f.ref.Channel)
 	if err != nil || !ok {
 		return false, err
 	}
-	f.reset(s, c, why)
-	return f.walk(s, m, c, resumed)
+	f.reset(s, c, reason)
+	return f.replayAndJoin(s, m, c, resumed)
 }
 
-// settle ends an attempt to follow a channel that the session has claimed.
-func (s *session) settle(f *follower, joined bool, err error) {
+// finishSubscribe ends an attempt to follow a channel that the session has claimed.
+func (s *session) finishSubscribe(f *follower, joined bool, err error) {
 	if !joined {
-		s.give(f)
+		s.unclaim(f)
 	}
 	if err != nil && s.ctx.Err() == nil {
 		s.refuse(err)
@@ -83,7 +83,7 @@ func (s *session) settle(f *follower, joined bool, err error) {
 }
 
 func (s *session) isPrivate(ref topology.ChannelRef) (bool, error) {
-	ctx, cancel := context.WithTimeout(s.ctx, requestMax)
+	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
 	row, err := s.g.deps.Directory.Channel(ctx, ref.Place, ref.Channel)
 	return row.Private, err
@@ -91,7 +91,7 @@ func (s *session) isPrivate(ref topology.ChannelRef) (bool, error) {
 
 // membership asks the directory itself: an old answer would break G2.
 func (s *session) membership(ch topology.ChannelID) (directory.Membership, bool, error) {
-	ctx, cancel := context.WithTimeout(s.ctx, requestMax)
+	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
 	ms, err := s.g.deps.Directory.ChannelsOf(ctx, s.place, s.open.User)
 	if err != nil {
@@ -104,33 +104,33 @@ func (s *session) membership(ch topology.ChannelID) (directory.Membership, bool,
 	return ms[i], true, nil
 }
 
-// reach waits until the follower is at c. ahead says that the channel itself is
+// waitForRev waits until the follower is at c. ahead says that the channel itself is
 // not.
-func (f *follower) reach(ctx context.Context, c topology.Rev) (ahead bool, err error) {
-	for asked := false; ; {
+func (f *follower) waitForRev(ctx context.Context, c topology.Rev) (ahead bool, err error) {
+	for fetched := false; ; {
 		f.mu.Lock()
 		rev, head := f.rev, f.head
-		if f.grown == nil && c > rev {
-			f.grown = make(chan struct{})
+		if f.advanced == nil && c > rev {
+			f.advanced = make(chan struct{})
 		}
-		grown := f.grown
+		advanced := f.advanced
 		f.mu.Unlock()
 		switch {
 		case c <= rev:
 			return false, nil
-		case asked && c > head:
+		case fetched && c > head:
 			return true, nil
-		case !asked:
-			heads, err := f.g.heads(ctx, []*follower{f})
+		case !fetched:
+			heads, err := f.g.fetchHeads(ctx, []*follower{f})
 			if err != nil {
 				return false, err
 			}
-			asked = true
+			fetched = true
 			f.repair(heads[0].Rev)
 			continue
 		}
 		select {
-		case <-grown:
+		case <-advanced:
 		case <-ctx.Done():
 			return false, ctx.Err()
 		}
@@ -141,72 +141,72 @@ func (f *follower) reach(ctx context.Context, c topology.Rev) (ahead bool, err e
 // than seamBytesMax are sent before that, as often as seamTurnsMax: a channel that
 // is faster than that is joined anyway.
 const (
-	seamBytesMax = 16 << 10
-	seamTurnsMax = 16
+	handoffBytesMax    = 16 << 10
+	handoffAttemptsMax = 16
 )
 
-// walk gives the session what lies between c and the follower's rev, and joins it.
-func (f *follower) walk(s *session, m directory.Membership, c topology.Rev, resumed bool) (joined bool, err error) {
-	for turn := 0; ; turn++ {
-		end, near, err := f.seam(s, m, c, resumed, turn > seamTurnsMax)
-		if err != nil || end != further {
-			return end == joinedNow, err
+// replayAndJoin gives the session what lies between c and the follower's rev, and joins it.
+func (f *follower) replayAndJoin(s *session, m directory.Membership, c topology.Rev, resumed bool) (joined bool, err error) {
+	for attempt := 0; ; attempt++ {
+		result, events, err := f.tryJoin(s, m, c, resumed, attempt > handoffAttemptsMax)
+		if err != nil || result != joinBehind {
+			return result == joinDone, err
 		}
-		if len(near) == 0 {
-			near, err = f.g.page(s.ctx, f.ref, c)
+		if len(events) == 0 {
+			events, err = f.g.cachedPage(s.ctx, f.ref, c)
 		}
 		switch {
 		case problem.Is(err, problem.Conflict):
 			return f.restart(s, "the cursor is too old", resumed)
 		case err != nil:
 			return false, err
-		case len(near) == 0:
+		case len(events) == 0:
 			return false, problem.New(problem.Unavailable, "the log does not reach rev %d yet", c+1)
 		}
-		near = upTo(near, f.at())
-		left, err := s.deliverSlowly(f, near, m)
+		events = upTo(events, f.currentRev())
+		left, err := s.deliverPaced(f, events, m)
 		if left {
 			f.g.syncUser(s.user) // the user may be in it again since
 		}
 		if left || err != nil {
 			return false, err
 		}
-		c = near[len(near)-1].rev
+		c = events[len(events)-1].rev
 	}
 }
 
 // How an attempt to join ended.
-type seamEnd int
+type joinResult int
 
 const (
-	further   seamEnd = iota // there is more to send before
-	joinedNow                // the session is in its group
-	not                      // the session has ended, or its user has left
+	joinBehind  joinResult = iota // there is more to send before
+	joinDone                      // the session is in its group
+	joinAborted                   // the session has ended, or its user has left
 )
 
-// seam joins a session that has had everything up to c, with the last few events
+// tryJoin joins a session that has had everything up to c, with the last few events
 // before the join: the follower stands still meanwhile, so nothing falls between
 // (G1). If there are more than a few, unless final says to take them all, it
 // returns those that are at hand.
-func (f *follower) seam(s *session, m directory.Membership, c topology.Rev, resumed, final bool) (seamEnd, []event, error) {
-	release, err := s.peer.enter(s.ctx, f.lane)
+func (f *follower) tryJoin(s *session, m directory.Membership, c topology.Rev, resumed, force bool) (joinResult, []event, error) {
+	release, err := s.peer.lockLane(s.ctx, f.lane)
 	if err != nil {
-		return not, nil, err
+		return joinAborted, nil, err
 	}
 	defer release()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	near, ok := f.since(c)
+	events, ok := f.since(c)
 	switch {
-	case !ok || (sizeOf(near) > seamBytesMax && !final):
-		return further, slices.Clone(near), nil
-	case s.deliver(f, near, m) < len(near):
+	case !ok || (sizeOf(events) > handoffBytesMax && !force):
+		return joinBehind, slices.Clone(events), nil
+	case s.deliver(f, events, m) < len(events):
 		f.g.syncUser(s.user) // as in walk
-		return not, nil, nil
+		return joinAborted, nil, nil
 	case !f.join(s, resumed):
-		return not, nil, nil
+		return joinAborted, nil, nil
 	}
-	return joinedNow, nil, nil
+	return joinDone, nil, nil
 }
 
 // upTo is the events up to rev: the log may be ahead of the follower, and a
@@ -234,23 +234,23 @@ func (s *session) deliver(f *follower, es []event, m directory.Membership) int {
 	for i, e := range es {
 		s.send(frame.SessionFrame{Channel: f.ref.Channel, From: e.rev, To: e.rev, Payload: e.payload})
 		f.g.metrics.caughtUp.Inc()
-		if e.rev > m.JoinedRev && e.outs(s.open.User) {
-			s.endedAt(f.ref.Channel, e.rev)
+		if e.rev > m.JoinedRev && e.removesUser(s.open.User) {
+			s.recordLeave(f.ref.Channel, e.rev)
 			return i
 		}
 	}
 	return len(es)
 }
 
-// deliverSlowly is deliver at the pace of the link.
-func (s *session) deliverSlowly(f *follower, es []event, m directory.Membership) (left bool, err error) {
+// deliverPaced is deliver at the pace of the link.
+func (s *session) deliverPaced(f *follower, es []event, m directory.Membership) (left bool, err error) {
 	for len(es) > 0 {
 		n, bytes := 0, 0
-		for n < len(es) && (n == 0 || bytes+len(es[n].payload) <= seamBytesMax) {
+		for n < len(es) && (n == 0 || bytes+len(es[n].payload) <= handoffBytesMax) {
 			bytes += len(es[n].payload)
 			n++
 		}
-		release, err := s.peer.enter(s.ctx, f.lane)
+		release, err := s.peer.lockLane(s.ctx, f.lane)
 		if err != nil {
 			return false, err
 		}
@@ -266,10 +266,10 @@ func (s *session) deliverSlowly(f *follower, es []event, m directory.Membership)
 }
 
 // reset tells the session to load the channel afresh; it goes on after rev.
-func (f *follower) reset(s *session, rev topology.Rev, why string) {
+func (f *follower) reset(s *session, rev topology.Rev, reason string) {
 	f.g.metrics.resets.Inc()
 	s.send(frame.SessionFrame{Channel: f.ref.Channel, To: rev, Payload: chat.Encode(chat.ResetEvent{
-		Type: chat.TypeReset, ChannelID: f.ref.Channel, Rev: rev, Reason: why,
+		Type: chat.TypeReset, ChannelID: f.ref.Channel, Rev: rev, Reason: reason,
 	})})
 }
 
@@ -295,21 +295,21 @@ func (f *follower) join(s *session, resumed bool) bool {
 	return true
 }
 
-// passOver answers the cursors of channels that the user is not in, whether they
+// rejectUnknownCursors answers the cursors of channels that the user is not in, whether they
 // exist or not (C8): with an error, unless the list of channels has told of them.
-func (s *session) passOver(cursors map[topology.ChannelID]topology.Rev, in map[topology.ChannelID]directory.Membership, told map[topology.ChannelID]bool) error {
+func (s *session) rejectUnknownCursors(cursors map[topology.ChannelID]topology.Rev, memberships map[topology.ChannelID]directory.Membership, reported map[topology.ChannelID]bool) error {
 	for ch := range cursors {
-		if _, ok := in[ch]; ok || ch == chat.UserCursor {
+		if _, ok := memberships[ch]; ok || ch == chat.UserCursor {
 			continue
 		}
 		f := frame.SessionFrame{Channel: ch}
-		if _, ok := told[ch]; !ok && s.open.ResumeExpected {
+		if _, ok := reported[ch]; !ok && s.open.ResumeExpected {
 			f.Payload = chat.Encode(chat.ErrorEvent{
 				Type: chat.TypeError, ChannelID: ch, Kind: string(problem.NotFound), Field: "cursors",
 				Detail: fmt.Sprintf("cursors: there is no channel %s, or you are not in it; nothing of it follows", ch),
 			})
 		}
-		release, err := s.peer.enter(s.ctx, frame.LaneOf(string(ch)))
+		release, err := s.peer.lockLane(s.ctx, frame.LaneOf(string(ch)))
 		if err != nil {
 			return err
 		}

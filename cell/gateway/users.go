@@ -23,24 +23,24 @@ type user struct {
 	key  userKey
 	lane int
 
-	mu       sync.Mutex
-	sessions []*session                       // one or a few
-	working  bool                             // work runs
-	list     bool                             // work is to look at the list of channels
-	reads    map[topology.ChannelID]struct{}  // work is to send these read states
-	allReads bool                             // or all of them
-	typed    map[topology.ChannelID]time.Time // when the user's typing was last told
+	mu            sync.Mutex
+	sessions      []*session                       // one or a few
+	working       bool                             // work runs
+	listDirty     bool                             // work is to look at the list of channels
+	dirtyReads    map[topology.ChannelID]struct{}  // work is to send these read states
+	allReadsDirty bool                             // or all of them
+	typed         map[topology.ChannelID]time.Time // when the user's typing was last told
 
-	// telling is held from when read states are read until they are sent: else a session is
+	// readStateMu is held from when read states are read until they are sent: else a session is
 	// shown older ones last. It comes before the other locks.
-	telling sync.Mutex
+	readStateMu sync.Mutex
 }
 
 // readsPendingMax bounds the read states that wait one by one.
 const readsPendingMax = 100
 
-// joinUser notes a session of its user, and hears the user's notices.
-func (g *Gateway) joinUser(s *session) {
+// registerSession notes a session of its user, and hears the user's notices.
+func (g *Gateway) registerSession(s *session) {
 	key := userKey{s.place, s.open.User}
 	g.mu.Lock()
 	u := g.userLocked(key)
@@ -53,26 +53,26 @@ func (g *Gateway) joinUser(s *session) {
 	s.user = u
 	if !s.closed && !slices.Contains(u.sessions, s) { // it may have waited for its workspace, and come again
 		u.sessions = append(u.sessions, s)
-		g.present[key.Workspace]++
+		g.sessionCounts[key.Workspace]++
 	}
 	s.mu.Unlock()
 	u.mu.Unlock()
-	g.forgetIfGone(u)
+	g.removeUserIfIdle(u)
 	g.mu.Unlock()
-	g.hearUser(key.id)
-	g.touchPresence(key)
+	g.subscribeUser(key.id)
+	g.markPresenceDirty(key)
 }
 
-// hearUser hears a user's notices, for each session anew, so that none goes on
+// subscribeUser hears a user's notices, for each session anew, so that none goes on
 // before they are heard. The router may be slow to answer: no lock is held
 // meanwhile, and a user who has gone since is not heard any more.
-func (g *Gateway) hearUser(id topology.UserID) {
+func (g *Gateway) subscribeUser(id topology.UserID) {
 	g.bus.Follow(router.UserTopic(id))
-	g.unhearUser(id)
+	g.unsubscribeUserIfIdle(id)
 }
 
-// leaveUser forgets an ended session.
-func (g *Gateway) leaveUser(s *session) {
+// unregisterSession forgets an ended session.
+func (g *Gateway) unregisterSession(s *session) {
 	s.mu.Lock()
 	u := s.user
 	s.mu.Unlock()
@@ -83,17 +83,17 @@ func (g *Gateway) leaveUser(s *session) {
 	u.mu.Lock()
 	before := len(u.sessions)
 	u.sessions = slices.DeleteFunc(u.sessions, func(other *session) bool { return other == s })
-	if g.present[u.key.Workspace] -= before - len(u.sessions); g.present[u.key.Workspace] <= 0 {
-		delete(g.present, u.key.Workspace)
+	if g.sessionCounts[u.key.Workspace] -= before - len(u.sessions); g.sessionCounts[u.key.Workspace] <= 0 {
+		delete(g.sessionCounts, u.key.Workspace)
 	}
 	u.mu.Unlock()
-	g.forgetIfGone(u)
+	g.removeUserIfIdle(u)
 	g.mu.Unlock()
-	g.touchPresence(u.key)
+	g.markPresenceDirty(u.key)
 }
 
-// forgetIfGone forgets a user without sessions. The caller holds g.mu.
-func (g *Gateway) forgetIfGone(u *user) {
+// removeUserIfIdle forgets a user without sessions. The caller holds g.mu.
+func (g *Gateway) removeUserIfIdle(u *user) {
 	u.mu.Lock()
 	gone := len(u.sessions) == 0
 	u.mu.Unlock()
@@ -102,7 +102,7 @@ func (g *Gateway) forgetIfGone(u *user) {
 	}
 	id := u.key.id
 	g.users[id] = slices.DeleteFunc(g.users[id], func(other *user) bool { return other == u })
-	delete(g.unsettled, u)
+	delete(g.needsResync, u)
 	if len(g.users[id]) == 0 {
 		delete(g.users, id)
 		g.bus.Unfollow(router.UserTopic(id))
@@ -125,14 +125,14 @@ func (g *Gateway) user(key userKey) *user {
 	return g.userLocked(key)
 }
 
-// usersCalled are the users with an id, over places.
-func (g *Gateway) usersCalled(id topology.UserID) []*user {
+// usersByID are the users with an id, over places.
+func (g *Gateway) usersByID(id topology.UserID) []*user {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return slices.Clone(g.users[id])
 }
 
-func (u *user) all() []*session {
+func (u *user) allSessions() []*session {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return slices.Clone(u.sessions)
@@ -140,98 +140,98 @@ func (u *user) all() []*session {
 
 // syncUser looks at the user's list of channels soon.
 func (g *Gateway) syncUser(u *user) {
-	g.wakeUser(u, func() { u.list = true })
+	g.wakeUser(u, func() { u.listDirty = true })
 }
 
-// notice takes a notice about a user.
-func (g *Gateway) notice(u *user, n router.Notice) {
+// handleNotice takes a notice about a user.
+func (g *Gateway) handleNotice(u *user, n router.Notice) {
 	switch n.Kind {
 	case router.NoticeURev:
 		g.syncUser(u)
 	case router.NoticeReadState:
 		g.wakeUser(u, func() {
-			if len(u.reads) >= readsPendingMax {
-				u.allReads = true
+			if len(u.dirtyReads) >= readsPendingMax {
+				u.allReadsDirty = true
 				return
 			}
-			if u.reads == nil {
-				u.reads = map[topology.ChannelID]struct{}{}
+			if u.dirtyReads == nil {
+				u.dirtyReads = map[topology.ChannelID]struct{}{}
 			}
-			u.reads[n.Channel] = struct{}{}
+			u.dirtyReads[n.Channel] = struct{}{}
 		})
 	}
 }
 
 // wakeUser notes work for a user; one goroutine per user does it.
-func (g *Gateway) wakeUser(u *user, note func()) {
+func (g *Gateway) wakeUser(u *user, markDirty func()) {
 	u.mu.Lock()
-	note()
+	markDirty()
 	start := !u.working
 	u.working = true
 	u.mu.Unlock()
 	if start {
-		g.spawn(func(ctx context.Context) { g.workFor(ctx, u) })
+		g.spawn(func(ctx context.Context) { g.runUserWorker(ctx, u) })
 	}
 }
 
-func (g *Gateway) workFor(ctx context.Context, u *user) {
+func (g *Gateway) runUserWorker(ctx context.Context, u *user) {
 	for {
 		u.mu.Lock()
-		list, reads, all := u.list, u.reads, u.allReads
+		list, reads, all := u.listDirty, u.dirtyReads, u.allReadsDirty
 		if (!list && len(reads) == 0 && !all) || len(u.sessions) == 0 || ctx.Err() != nil {
 			u.working = false
 			u.mu.Unlock()
 			return
 		}
-		u.list, u.reads, u.allReads = false, nil, false
+		u.listDirty, u.dirtyReads, u.allReadsDirty = false, nil, false
 		u.mu.Unlock()
 		var err error
 		if list {
-			if err = g.tellChanges(ctx, u); err != nil {
-				g.unsettle(u)
+			if err = g.syncChannelList(ctx, u); err != nil {
+				g.scheduleResync(u)
 			}
 		}
-		if readErr := g.tellReadStates(ctx, u, reads, all); readErr != nil {
+		if readErr := g.sendReadStates(ctx, u, reads, all); readErr != nil {
 			u.mu.Lock()
-			u.allReads = true
+			u.allReadsDirty = true
 			u.mu.Unlock()
 			err = readErr
 		}
 		g.flush()
-		if err != nil && !g.pause(ctx, "a user's channels or read states", err) {
+		if err != nil && !g.waitToRetry(ctx, "a user's channels or read states", err) {
 			return
 		}
 	}
 }
 
-// unsettle notes a user whose list of channels has to be looked at again.
-func (g *Gateway) unsettle(u *user) {
+// scheduleResync notes a user whose list of channels has to be looked at again.
+func (g *Gateway) scheduleResync(u *user) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.userLocked(u.key) == u {
-		g.unsettled[u] = struct{}{}
+		g.needsResync[u] = struct{}{}
 	}
 }
 
-// settle looks again at those noted.
-func (g *Gateway) settle() {
+// resyncUsers looks again at those noted.
+func (g *Gateway) resyncUsers() {
 	g.mu.Lock()
-	us := g.unsettled
-	g.unsettled = map[*user]struct{}{}
+	us := g.needsResync
+	g.needsResync = map[*user]struct{}{}
 	g.mu.Unlock()
 	for u := range us {
 		g.syncUser(u)
 	}
 }
 
-// tellReadStates sends all of the user's sessions the read state of channels.
-func (g *Gateway) tellReadStates(ctx context.Context, u *user, reads map[topology.ChannelID]struct{}, all bool) error {
+// sendReadStates sends all of the user's sessions the read state of channels.
+func (g *Gateway) sendReadStates(ctx context.Context, u *user, reads map[topology.ChannelID]struct{}, all bool) error {
 	if !all && len(reads) == 0 {
 		return nil
 	}
-	u.telling.Lock()
-	defer u.telling.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, requestMax)
+	u.readStateMu.Lock()
+	defer u.readStateMu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	var states []chat.ReadState
 	if all {
@@ -253,12 +253,12 @@ func (g *Gateway) tellReadStates(ctx context.Context, u *user, reads map[topolog
 			states = append(states, st)
 		}
 	}
-	if kept, err := g.keeps(ctx, u.key.Place); !kept { // where it is now they are told anew
+	if serving, err := g.stillServes(ctx, u.key.Place); !serving { // where it is now they are told anew
 		return err
 	}
 	for _, st := range states {
 		payload := readStateEvent(st)
-		for _, s := range u.all() {
+		for _, s := range u.allSessions() {
 			s.send(frame.SessionFrame{Payload: payload})
 		}
 	}
@@ -269,50 +269,50 @@ func readStateEvent(st chat.ReadState) []byte {
 	return chat.Encode(chat.ReadStateEvent{Type: chat.TypeReadState, ReadState: st})
 }
 
-// countingMax is few: when hundreds of sessions come at once, those that can't say anything yet
+// readStateConcurrency is few: when hundreds of sessions come at once, those that can't say anything yet
 // come before the badges of others.
-const countingMax = 4
+const readStateConcurrency = 4
 
-// badgesAfter is when the badges of sessions that came from another gateway are counted: their clients
+// readStateDelay is when the badges of sessions that came from another gateway are counted: their clients
 // have those of a moment ago, and what people say meanwhile goes first.
-const badgesAfter = 500 * time.Millisecond
+const readStateDelay = 500 * time.Millisecond
 
-// countAll is the user's read state, whole, in the session's turn, which begins with a look at
+// loadReadStates is the user's read state, whole, in the session's turn, which begins with a look at
 // what the user has gained or lost meanwhile. The turn ends before anything is sent: a link that
 // hangs must not hold up others' badges.
-func (s *session) countAll(ctx context.Context) ([]chat.ReadState, error) {
+func (s *session) loadReadStates(ctx context.Context) ([]chat.ReadState, error) {
 	select {
-	case s.g.counting <- struct{}{}:
-		defer func() { <-s.g.counting }()
+	case s.g.readStateSem <- struct{}{}:
+		defer func() { <-s.g.readStateSem }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 	s.g.syncUser(s.user)
-	ctx, cancel := context.WithTimeout(ctx, requestMax)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	return s.g.deps.Unread.All(ctx, s.place, s.open.User)
 }
 
-// sendStates sends a resumed session the user's read state, whole.
-func (s *session) sendStates() error {
-	s.user.telling.Lock()
-	defer s.user.telling.Unlock()
-	states, err := s.countAll(s.ctx)
-	ctx, cancel := context.WithTimeout(s.ctx, requestMax)
+// sendAllReadStates sends a resumed session the user's read state, whole.
+func (s *session) sendAllReadStates() error {
+	s.user.readStateMu.Lock()
+	defer s.user.readStateMu.Unlock()
+	states, err := s.loadReadStates(s.ctx)
+	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
 	if err == nil {
-		var kept bool
-		if kept, err = s.g.keeps(ctx, s.place); err == nil && !kept {
-			return errElsewhere()
+		var serving bool
+		if serving, err = s.g.stillServes(ctx, s.place); err == nil && !serving {
+			return errMoved()
 		}
 	}
 	if err != nil { // the session is live: this can come later
 		s.g.log.Warn("read states not sent yet", "user", string(s.open.User), "err", err)
-		s.g.wakeUser(s.user, func() { s.user.allReads = true })
+		s.g.wakeUser(s.user, func() { s.user.allReadsDirty = true })
 		return nil
 	}
 	for part := range slices.Chunk(states, readsPendingMax) {
-		release, err := s.peer.enter(s.ctx, s.lane)
+		release, err := s.peer.lockLane(s.ctx, s.lane)
 		if err != nil {
 			return err
 		}

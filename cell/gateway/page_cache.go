@@ -7,16 +7,16 @@ import (
 	"parley/internal/topology"
 )
 
-// readsMax bounds the reads of the log that are under way.
-const readsMax = 64
+// logReadConcurrency bounds the reads of the log that are under way.
+const logReadConcurrency = 64
 
-// read reads events after a rev from the log.
-func (g *Gateway) read(ctx context.Context, ref topology.ChannelRef, after topology.Rev) ([]event, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestMax)
+// readLog reads events after a rev from the log.
+func (g *Gateway) readLog(ctx context.Context, ref topology.ChannelRef, after topology.Rev) ([]event, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	select {
-	case g.reading <- struct{}{}:
-		defer func() { <-g.reading }()
+	case g.logReadSem <- struct{}{}:
+		defer func() { <-g.logReadSem }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
@@ -31,16 +31,16 @@ func (g *Gateway) read(ctx context.Context, ref topology.ChannelRef, after topol
 	return out, nil
 }
 
-// pages shares reads of the log: the sessions of a gateway that died are mostly at
+// pageCache shares reads of the log: the sessions of a gateway that died are mostly at
 // the same revs, and read the same pages. What is confirmed never changes, so
 // a page is good as long as it is kept.
-type pages struct {
+type pageCache struct {
 	bytesMax int
 
-	mu    sync.Mutex
-	kept  map[pageKey]*page
-	order []pageKey // of those that are read, oldest first
-	bytes int
+	mu      sync.Mutex
+	entries map[pageKey]*page
+	order   []pageKey // of those that are read, oldest first
+	bytes   int
 }
 
 type pageKey struct {
@@ -55,24 +55,24 @@ type page struct {
 	bytes  int
 }
 
-func (p *pages) init(bytesMax int) {
+func (p *pageCache) init(bytesMax int) {
 	p.bytesMax = bytesMax
-	p.kept = map[pageKey]*page{}
+	p.entries = map[pageKey]*page{}
 }
 
-// page is the events after a rev, read once for all who ask meanwhile or soon
+// cachedPage is the events after a rev, read once for all who ask meanwhile or soon
 // after. It is empty only at the head.
-func (g *Gateway) page(ctx context.Context, ref topology.ChannelRef, after topology.Rev) ([]event, error) {
+func (g *Gateway) cachedPage(ctx context.Context, ref topology.ChannelRef, after topology.Rev) ([]event, error) {
 	key := pageKey{ref, after}
 	ps := &g.pages
 	ps.mu.Lock()
-	pg := ps.kept[key]
+	pg := ps.entries[key]
 	if pg == nil {
 		pg = &page{done: make(chan struct{})}
-		ps.kept[key] = pg
+		ps.entries[key] = pg
 		g.spawn(func(ctx context.Context) {
-			pg.events, pg.err = g.read(ctx, ref, after)
-			ps.keep(key, pg)
+			pg.events, pg.err = g.readLog(ctx, ref, after)
+			ps.add(key, pg)
 			close(pg.done)
 		})
 	}
@@ -85,12 +85,12 @@ func (g *Gateway) page(ctx context.Context, ref topology.ChannelRef, after topol
 	}
 }
 
-// keep keeps a page that was read, and makes room for it.
-func (p *pages) keep(key pageKey, pg *page) {
+// add keeps a page that was read, and makes room for it.
+func (p *pageCache) add(key pageKey, pg *page) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if pg.err != nil || len(pg.events) == 0 {
-		delete(p.kept, key)
+		delete(p.entries, key)
 		return
 	}
 	const overhead = 200 // of an event, besides its payload
@@ -102,7 +102,7 @@ func (p *pages) keep(key pageKey, pg *page) {
 	for p.bytes > p.bytesMax && len(p.order) > 0 {
 		old := p.order[0]
 		p.order = p.order[1:]
-		p.bytes -= p.kept[old].bytes
-		delete(p.kept, old)
+		p.bytes -= p.entries[old].bytes
+		delete(p.entries, old)
 	}
 }

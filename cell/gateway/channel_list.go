@@ -15,27 +15,27 @@ import (
 // changesMax bounds one read of a user's changes.
 const changesMax = 500
 
-// tellChanges tells the user's sessions what was gained and lost, and makes each
+// syncChannelList tells the user's sessions what was gained and lost, and makes each
 // follow what the user is in, and nothing else.
-func (g *Gateway) tellChanges(ctx context.Context, u *user) error {
-	ctx, cancel := context.WithTimeout(ctx, requestMax)
+func (g *Gateway) syncChannelList(ctx context.Context, u *user) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	live := slices.DeleteFunc(u.all(), func(s *session) bool { return !s.isLive() })
+	live := slices.DeleteFunc(u.allSessions(), func(s *session) bool { return !s.isLive() })
 	if len(live) == 0 {
 		return nil
 	}
-	if err := g.tellNew(ctx, u, live); err != nil {
+	if err := g.sendListChanges(ctx, u, live); err != nil {
 		return err
 	}
 	g.flush()
-	return g.followList(ctx, u, live)
+	return g.reconcileSubscriptions(ctx, u, live)
 }
 
-// tellNew tells sessions of the changes that they have not been told of.
-func (g *Gateway) tellNew(ctx context.Context, u *user, live []*session) error {
-	from := live[0].urevNow()
+// sendListChanges tells sessions of the changes that they have not been told of.
+func (g *Gateway) sendListChanges(ctx context.Context, u *user, live []*session) error {
+	from := live[0].currentURev()
 	for _, s := range live {
-		from = min(from, s.urevNow())
+		from = min(from, s.currentURev())
 	}
 	for {
 		changes, in, err := g.changesOf(ctx, u.key, from)
@@ -51,15 +51,15 @@ func (g *Gateway) tellNew(ctx context.Context, u *user, live []*session) error {
 				return err
 			}
 			for _, s := range live {
-				s.tell(c.URev, payload)
+				s.sendListChange(c.URev, payload)
 			}
 			from = c.URev
 		}
 	}
 }
 
-// followList makes sessions follow the channels that the user is in, and no others.
-func (g *Gateway) followList(ctx context.Context, u *user, live []*session) error {
+// reconcileSubscriptions makes sessions follow the channels that the user is in, and no others.
+func (g *Gateway) reconcileSubscriptions(ctx context.Context, u *user, live []*session) error {
 	members, err := g.deps.Directory.ChannelsOf(ctx, u.key.Place, u.key.id)
 	if err != nil {
 		return err
@@ -67,47 +67,47 @@ func (g *Gateway) followList(ctx context.Context, u *user, live []*session) erro
 	in := make(map[topology.ChannelID]bool, len(members))
 	for _, m := range members {
 		in[m.Channel] = true
-		missing := slices.DeleteFunc(slices.Clone(live), func(s *session) bool { return s.followed(m.Channel) != nil })
+		missing := slices.DeleteFunc(slices.Clone(live), func(s *session) bool { return s.followerFor(m.Channel) != nil })
 		switch {
 		case len(missing) == 0:
 		case m.JoinedRev == 0: // not in the channel's log yet
-			g.unsettle(u)
+			g.scheduleResync(u)
 		default:
-			g.spawn(func(ctx context.Context) { g.gain(ctx, u, missing, m) })
+			g.spawn(func(ctx context.Context) { g.subscribeAfterJoin(ctx, u, missing, m) })
 		}
 	}
 	for _, s := range live {
-		for _, f := range s.followedBut(in) {
-			g.spawn(func(ctx context.Context) { g.lose(ctx, u, s, f) })
+		for _, f := range s.followersExcept(in) {
+			g.spawn(func(ctx context.Context) { g.unsubscribeAfterLeave(ctx, u, s, f) })
 		}
 	}
 	return nil
 }
 
-// slot waits for a place among what is opened side by side.
-func (g *Gateway) slot(ctx context.Context) (release func(), ok bool) {
+// acquireOpenSlot waits for a place among what is opened side by side.
+func (g *Gateway) acquireOpenSlot(ctx context.Context) (release func(), ok bool) {
 	select {
-	case g.opening <- struct{}{}:
-		return func() { <-g.opening }, true
+	case g.openSem <- struct{}{}:
+		return func() { <-g.openSem }, true
 	case <-ctx.Done():
 		return nil, false
 	}
 }
 
-// gain makes sessions follow a channel that their user has gained, from the
+// subscribeAfterJoin makes sessions follow a channel that their user has gained, from the
 // gaining on.
-func (g *Gateway) gain(ctx context.Context, u *user, ss []*session, m directory.Membership) {
-	release, ok := g.slot(ctx)
+func (g *Gateway) subscribeAfterJoin(ctx context.Context, u *user, ss []*session, m directory.Membership) {
+	release, ok := g.acquireOpenSlot(ctx)
 	if !ok {
 		return
 	}
 	defer release()
-	ask, cancel := context.WithTimeout(ctx, requestMax)
+	callCtx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	fs, err := g.follow(ask, []topology.ChannelRef{{Place: u.key.Place, Channel: m.Channel}})
+	fs, err := g.follow(callCtx, []topology.ChannelRef{{Place: u.key.Place, Channel: m.Channel}})
 	if err != nil {
 		g.log.Warn("a gained channel can't be followed yet", "channel", string(m.Channel), "err", err)
-		g.unsettle(u)
+		g.scheduleResync(u)
 		return
 	}
 	f := fs[0]
@@ -116,40 +116,40 @@ func (g *Gateway) gain(ctx context.Context, u *user, ss []*session, m directory.
 		if !s.claim(f) {
 			continue
 		}
-		if s.isOver(m.Channel, m.JoinedRev) { // asked after the claim: nobody else ends it now
-			s.give(f)
+		if s.isStaleJoin(m.Channel, m.JoinedRev) { // asked after the claim: nobody else ends it now
+			s.unclaim(f)
 			continue
 		}
-		joined, err := s.subscribe(place{f: f, member: m, checked: m.JoinedRev, cursor: m.JoinedRev - 1})
-		s.settle(f, joined, err)
+		joined, err := s.subscribe(startPosition{f: f, member: m, checked: m.JoinedRev, cursor: m.JoinedRev - 1})
+		s.finishSubscribe(f, joined, err)
 	}
 }
 
-// lose takes a session out of a channel that its user is no longer in. Mostly the
+// unsubscribeAfterLeave takes a session out of a channel that its user is no longer in. Mostly the
 // channel's own change does so. This is for one that comes much later, or was
 // met before the session was in.
-func (g *Gateway) lose(ctx context.Context, u *user, s *session, f *follower) {
-	if !s.startLosing(f.ref.Channel) {
+func (g *Gateway) unsubscribeAfterLeave(ctx context.Context, u *user, s *session, f *follower) {
+	if !s.beginUnsubscribe(f.ref.Channel) {
 		return // another is at it
 	}
-	defer s.endLosing(f.ref.Channel)
-	if sleep.For(ctx, g.cfg.LeaveGrace) != nil || s.followed(f.ref.Channel) != f {
+	defer s.endUnsubscribe(f.ref.Channel)
+	if sleep.For(ctx, g.cfg.LeaveGrace) != nil || s.followerFor(f.ref.Channel) != f {
 		return
 	}
-	if err := g.part(ctx, s, f); err != nil && s.ctx.Err() == nil {
+	if err := g.unsubscribeIfNotMember(ctx, s, f); err != nil && s.ctx.Err() == nil {
 		g.log.Warn("a lost channel is looked at again", "channel", string(f.ref.Channel), "err", err)
-		g.unsettle(u)
+		g.scheduleResync(u)
 	}
 	s.peer.flush()
 }
 
-func (g *Gateway) part(ctx context.Context, s *session, f *follower) error {
-	heads, err := g.heads(ctx, []*follower{f})
+func (g *Gateway) unsubscribeIfNotMember(ctx context.Context, s *session, f *follower) error {
+	heads, err := g.fetchHeads(ctx, []*follower{f})
 	if err != nil {
 		return err
 	}
 	f.repair(heads[0].Rev)
-	if _, err := f.reach(s.ctx, heads[0].Rev); err != nil {
+	if _, err := f.waitForRev(s.ctx, heads[0].Rev); err != nil {
 		return err
 	}
 	_, member, err := s.membership(f.ref.Channel)
@@ -158,29 +158,29 @@ func (g *Gateway) part(ctx context.Context, s *session, f *follower) error {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if s.followed(f.ref.Channel) == f && !f.part(s) {
+	if s.followerFor(f.ref.Channel) == f && !f.unsubscribe(s) {
 		return problem.New(problem.Unavailable, "the session is still being caught up")
 	}
 	return nil
 }
 
-func (s *session) startLosing(ch topology.ChannelID) bool {
+func (s *session) beginUnsubscribe(ch topology.ChannelID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed || s.losing[ch] {
+	if s.closed || s.unsubscribing[ch] {
 		return false
 	}
-	if s.losing == nil {
-		s.losing = map[topology.ChannelID]bool{}
+	if s.unsubscribing == nil {
+		s.unsubscribing = map[topology.ChannelID]bool{}
 	}
-	s.losing[ch] = true
+	s.unsubscribing[ch] = true
 	return true
 }
 
-func (s *session) endLosing(ch topology.ChannelID) {
+func (s *session) endUnsubscribe(ch topology.ChannelID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.losing, ch)
+	delete(s.unsubscribing, ch)
 }
 
 func (s *session) isLive() bool {
@@ -189,34 +189,34 @@ func (s *session) isLive() bool {
 	return s.live && !s.closed
 }
 
-func (s *session) urevNow() topology.URev {
+func (s *session) currentURev() topology.URev {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.urev
 }
 
-// followed is the follower of a channel that the session is at, or on its way to.
-func (s *session) followed(ch topology.ChannelID) *follower {
+// followerFor is the follower of a channel that the session is at, or on its way to.
+func (s *session) followerFor(ch topology.ChannelID) *follower {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.follows.find(ch)
+	return s.subs.find(ch)
 }
 
-// followedBut is the same for all channels but some.
-func (s *session) followedBut(in map[topology.ChannelID]bool) []*follower {
+// followersExcept is the same for all channels but some.
+func (s *session) followersExcept(exclude map[topology.ChannelID]bool) []*follower {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var out []*follower
-	for _, f := range s.follows {
-		if !in[f.ref.Channel] {
+	for _, f := range s.subs {
+		if !exclude[f.ref.Channel] {
 			out = append(out, f)
 		}
 	}
 	return out
 }
 
-// tell sends a change of the user's list of channels, once.
-func (s *session) tell(urev topology.URev, payload []byte) {
+// sendListChange sends a change of the user's list of channels, once.
+func (s *session) sendListChange(urev topology.URev, payload []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if urev <= s.urev {
@@ -244,14 +244,14 @@ func (g *Gateway) changesOf(ctx context.Context, u userKey, after topology.URev)
 
 // changeEvent is the client's event for a change of a user's list of channels. How a channel is that
 // was lost since is not the user's to know.
-func (g *Gateway) changeEvent(ctx context.Context, p topology.Place, c directory.UserChange, in bool) ([]byte, error) {
+func (g *Gateway) changeEvent(ctx context.Context, p topology.Place, c directory.UserChange, isMember bool) ([]byte, error) {
 	ts := chat.Timestamp(c.At)
 	e := chat.ChannelEvent{Type: chat.TypeChannel, Event: chat.ChannelLost, ChannelID: c.Channel, URev: c.URev, By: c.By, TS: &ts}
 	if c.Kind != directory.Gained {
 		return chat.Encode(e), nil
 	}
 	e.Event = chat.ChannelGained
-	if !in {
+	if !isMember {
 		return chat.Encode(e), nil
 	}
 	row, err := g.deps.Directory.Channel(ctx, p, c.Channel)
@@ -279,8 +279,8 @@ func (s *session) catchUpList(cursors map[topology.ChannelID]topology.Rev) (map[
 	if !ok {
 		return nil, nil
 	}
-	now := s.urevNow()
-	ctx, cancel := context.WithTimeout(s.ctx, requestMax)
+	now := s.currentURev()
+	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
 	gained := map[topology.ChannelID]bool{}
 	at := topology.URev(cursor)
@@ -306,7 +306,7 @@ func (s *session) catchUpList(cursors map[topology.ChannelID]topology.Rev) (map[
 			if err != nil {
 				return nil, err
 			}
-			s.tell(c.URev, payload)
+			s.sendListChange(c.URev, payload)
 			gained[c.Channel] = c.Kind == directory.Gained
 			at = c.URev
 		}
@@ -319,8 +319,8 @@ func (s *session) catchUpList(cursors map[topology.ChannelID]topology.Rev) (map[
 	return gained, nil
 }
 
-// usersAsked bounds one question for urevs.
-const usersAsked = 1000
+// urevBatchSize bounds one question for urevs.
+const urevBatchSize = 1000
 
 // compareURevs finds users whose notice was lost (G3).
 func (g *Gateway) compareURevs(ctx context.Context) {
@@ -337,22 +337,22 @@ func (g *Gateway) compareURevs(ctx context.Context) {
 	}
 	g.mu.Unlock()
 	for p, us := range byPlace {
-		for part := range slices.Chunk(us, usersAsked) {
-			if err := g.compare(ctx, p, part); err != nil {
+		for part := range slices.Chunk(us, urevBatchSize) {
+			if err := g.compareURevBatch(ctx, p, part); err != nil {
 				g.log.Warn("urevs can't be compared; the next look will do it", "workspace", string(p.Workspace), "err", err)
 			}
 		}
 	}
 }
 
-func (g *Gateway) compare(ctx context.Context, p topology.Place, us []*user) error {
-	ctx, cancel := context.WithTimeout(ctx, requestMax)
+func (g *Gateway) compareURevBatch(ctx context.Context, p topology.Place, us []*user) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if w, err := g.deps.Directory.Workspace(ctx, p.Workspace); err == nil && (w.State == directory.StateDeleted || w.Generation > p.Generation) {
 		// All that there was at the place is deleted.
 		for _, u := range us {
-			for _, s := range u.all() {
-				s.peer.tellMoved(s, frame.Moved{Workspace: p.Workspace})
+			for _, s := range u.allSessions() {
+				s.peer.sendMoved(s, frame.Moved{Workspace: p.Workspace})
 				s.close()
 			}
 		}
@@ -367,7 +367,7 @@ func (g *Gateway) compare(ctx context.Context, p topology.Place, us []*user) err
 		return err
 	}
 	for _, u := range us {
-		if slices.ContainsFunc(u.all(), func(s *session) bool { return s.isLive() && s.urevNow() < urevs[u.key.id] }) {
+		if slices.ContainsFunc(u.allSessions(), func(s *session) bool { return s.isLive() && s.currentURev() < urevs[u.key.id] }) {
 			g.syncUser(u)
 		}
 	}

@@ -15,16 +15,16 @@ import (
 // the router has its topics. Who is about to come is known a moment before.
 
 const (
-	// expectedMax is how long topics are followed for people who have not come.
-	expectedMax = time.Minute
-	// topicsAtOnce bounds the topics of one workspace that are waited for side by side.
-	topicsAtOnce = 64
+	// prewarmTTL is how long topics are followed for people who have not come.
+	prewarmTTL = time.Minute
+	// subscribeConcurrency bounds the topics of one workspace that are waited for side by side.
+	subscribeConcurrency = 64
 )
 
-// expect gets ready for people who are about to come, and forgets those who have not.
-func (g *Gateway) expect(ctx context.Context, as router.Arrivals) {
-	ask, cancel := context.WithTimeout(ctx, requestMax)
-	chs, err := g.deps.Directory.Foresee(ask, as.Place, as.Users)
+// prewarm gets ready for people who are about to come, and forgets those who have not.
+func (g *Gateway) prewarm(ctx context.Context, as router.Arrivals) {
+	callCtx, cancel := context.WithTimeout(ctx, requestTimeout)
+	chs, err := g.deps.Directory.Foresee(callCtx, as.Place, as.Users)
 	cancel()
 	if err != nil {
 		g.log.Info("people who come with a workspace are not expected", "workspace", string(as.Workspace), "err", err)
@@ -38,24 +38,24 @@ func (g *Gateway) expect(ctx context.Context, as router.Arrivals) {
 		topics = append(topics, router.ChannelTopic(ch), router.TypingTopic(ch))
 	}
 	var work errgroup.Group
-	work.SetLimit(topicsAtOnce)
+	work.SetLimit(subscribeConcurrency)
 	for _, t := range topics {
 		work.Go(func() error { g.bus.Follow(t); return nil })
 	}
 	_ = work.Wait() // none fails
-	if sleep.For(ctx, expectedMax) != nil {
+	if sleep.For(ctx, prewarmTTL) != nil {
 		return
 	}
 	for _, u := range as.Users {
-		g.unhearUser(u)
+		g.unsubscribeUserIfIdle(u)
 	}
 	for _, ch := range chs {
 		g.followers.unfollow(g, ch)
 	}
 }
 
-// unhearUser ends the notices of somebody who has no session here.
-func (g *Gateway) unhearUser(id topology.UserID) {
+// unsubscribeUserIfIdle ends the notices of somebody who has no session here.
+func (g *Gateway) unsubscribeUserIfIdle(id topology.UserID) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if len(g.users[id]) == 0 {
