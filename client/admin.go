@@ -17,7 +17,7 @@ const adminPath = "/api/v1/admin"
 func (c *Client) PutUsers(ctx context.Context, us []chat.NewUser) ([]chat.User, error) {
 	var out chat.PutUsersResponse
 	err := c.do(ctx, call{
-		method: http.MethodPost, path: adminPath + "/users", body: chat.PutUsersRequest{Users: us}, repeatable: true,
+		method: http.MethodPost, path: adminPath + "/users", body: chat.PutUsersRequest{Users: us}, idempotent: true,
 	}, &out)
 	return out.Users, err
 }
@@ -25,20 +25,20 @@ func (c *Client) PutUsers(ctx context.Context, us []chat.NewUser) ([]chat.User, 
 // PutPeople is PutUsers that tells how each person was come by, and can only look.
 func (c *Client) PutPeople(ctx context.Context, r chat.PutUsersRequest) (chat.PutUsersResponse, error) {
 	var out chat.PutUsersResponse
-	err := c.do(ctx, call{method: http.MethodPost, path: adminPath + "/users", body: r, repeatable: true}, &out)
+	err := c.do(ctx, call{method: http.MethodPost, path: adminPath + "/users", body: r, idempotent: true}, &out)
 	return out, err
 }
 
 // SetStanding deactivates, restores or signs out (deactivate, restore, sign_out) a person, as an admin.
-func (c *Client) SetStanding(ctx context.Context, u topology.UserID, standing string) (chat.User, error) {
+func (c *Client) SetStanding(ctx context.Context, u topology.UserID, action string) (chat.User, error) {
 	var out chat.User
-	err := c.do(ctx, call{method: http.MethodPost, path: adminPath + "/users/" + url.PathEscape(string(u)) + "/standing", body: chat.StandingRequest{Standing: standing}, repeatable: true}, &out)
+	err := c.do(ctx, call{method: http.MethodPost, path: adminPath + "/users/" + url.PathEscape(string(u)) + "/standing", body: chat.StandingRequest{Standing: action}, idempotent: true}, &out)
 	return out, err
 }
 
 // Look lets an admin read a private channel that they are not in, for 12 hours. Its members can see that.
-func (c *Client) Look(ctx context.Context, ch topology.ChannelID, why string) error {
-	return c.do(ctx, call{method: http.MethodPost, path: adminPath + "/channels/" + url.PathEscape(string(ch)) + "/look", body: chat.LookRequest{Why: why}, repeatable: true}, nil)
+func (c *Client) Look(ctx context.Context, ch topology.ChannelID, reason string) error {
+	return c.do(ctx, call{method: http.MethodPost, path: adminPath + "/channels/" + url.PathEscape(string(ch)) + "/look", body: chat.LookRequest{Why: reason}, idempotent: true}, nil)
 }
 
 // Looks are the admins who have read a private channel without being in it, the newest first.
@@ -67,14 +67,14 @@ func (c *Client) DeleteChannel(ctx context.Context, ch topology.ChannelID, atRev
 	if atRev != 0 {
 		query.Set("at_rev", strconv.FormatUint(uint64(atRev), 10))
 	}
-	return c.do(ctx, call{method: http.MethodDelete, path: adminPath + "/channels/" + url.PathEscape(string(ch)), query: query, repeatable: true}, nil)
+	return c.do(ctx, call{method: http.MethodDelete, path: adminPath + "/channels/" + url.PathEscape(string(ch)), query: query, idempotent: true}, nil)
 }
 
 // AdminCreateChannel makes a channel for others, or for an import; the same
 // import_digest finds the channel again.
 func (c *Client) AdminCreateChannel(ctx context.Context, r chat.AdminChannelRequest) (chat.AdminChannel, error) {
 	var out chat.AdminChannel
-	err := c.do(ctx, call{method: http.MethodPost, path: adminPath + "/channels", body: r, repeatable: r.ImportDigest != ""}, &out)
+	err := c.do(ctx, call{method: http.MethodPost, path: adminPath + "/channels", body: r, idempotent: r.ImportDigest != ""}, &out)
 	return out, err
 }
 
@@ -97,7 +97,7 @@ func (c *Client) Import(ctx context.Context, ch topology.ChannelID, r chat.Impor
 func (c *Client) FinishImport(ctx context.Context, ch topology.ChannelID) (chat.AdminChannel, error) {
 	var out chat.AdminChannel
 	err := c.do(ctx, call{
-		method: http.MethodPost, path: adminPath + "/channels/" + url.PathEscape(string(ch)) + "/import/finish", repeatable: true,
+		method: http.MethodPost, path: adminPath + "/channels/" + url.PathEscape(string(ch)) + "/import/finish", idempotent: true,
 	}, &out)
 	return out, err
 }
@@ -107,7 +107,7 @@ func (c *Client) FinishImport(ctx context.Context, ch topology.ChannelID) (chat.
 func (c *Client) RebuildSearch(ctx context.Context, cursor string) (chat.RebuildResponse, error) {
 	var out chat.RebuildResponse
 	err := c.do(ctx, call{
-		method: http.MethodPost, path: adminPath + "/search/rebuild", body: chat.RebuildRequest{Cursor: cursor}, repeatable: true,
+		method: http.MethodPost, path: adminPath + "/search/rebuild", body: chat.RebuildRequest{Cursor: cursor}, idempotent: true,
 	}, &out)
 	return out, err
 }

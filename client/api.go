@@ -21,7 +21,7 @@ func (c *Client) Post(ctx context.Context, ch topology.ChannelID, p chat.PostReq
 		p.ClientMsgID = ulid.Make().String()
 	}
 	var out chat.Posted
-	err := c.do(ctx, call{method: http.MethodPost, path: channelPath(ch, "/messages"), body: p, repeatable: true}, &out)
+	err := c.do(ctx, call{method: http.MethodPost, path: channelPath(ch, "/messages"), body: p, idempotent: true}, &out)
 	return out, err
 }
 
@@ -62,7 +62,7 @@ func (c *Client) page(ctx context.Context, path, cursor, at string, limit int) (
 func (c *Client) MarkRead(ctx context.Context, ch topology.ChannelID, m topology.MessageID) (chat.ReadState, error) {
 	var out chat.ReadState
 	err := c.do(ctx, call{
-		method: http.MethodPost, path: channelPath(ch, "/mark_read"), body: chat.MarkReadRequest{LastReadMessageID: m}, repeatable: true,
+		method: http.MethodPost, path: channelPath(ch, "/mark_read"), body: chat.MarkReadRequest{LastReadMessageID: m}, idempotent: true,
 	}, &out)
 	return out, err
 }
@@ -129,27 +129,27 @@ func (c *Client) CreateChannel(ctx context.Context, r chat.CreateChannelRequest)
 
 // Join joins a public channel.
 func (c *Client) Join(ctx context.Context, ch topology.ChannelID) (topology.Rev, error) {
-	return c.membership(ctx, http.MethodPost, channelPath(ch, "/join"), nil)
+	return c.changeMembership(ctx, http.MethodPost, channelPath(ch, "/join"), nil)
 }
 
 // Leave leaves a channel.
 func (c *Client) Leave(ctx context.Context, ch topology.ChannelID) (topology.Rev, error) {
-	return c.membership(ctx, http.MethodPost, channelPath(ch, "/leave"), nil)
+	return c.changeMembership(ctx, http.MethodPost, channelPath(ch, "/leave"), nil)
 }
 
 // AddMembers adds people to a channel, at most 1,000 in one call.
 func (c *Client) AddMembers(ctx context.Context, ch topology.ChannelID, us []topology.UserID) (topology.Rev, error) {
-	return c.membership(ctx, http.MethodPost, channelPath(ch, "/members"), chat.MembersRequest{UserIDs: us})
+	return c.changeMembership(ctx, http.MethodPost, channelPath(ch, "/members"), chat.MembersRequest{UserIDs: us})
 }
 
 // RemoveMember takes somebody out of a channel.
 func (c *Client) RemoveMember(ctx context.Context, ch topology.ChannelID, u topology.UserID) (topology.Rev, error) {
-	return c.membership(ctx, http.MethodDelete, channelPath(ch, "/members/"+url.PathEscape(string(u))), nil)
+	return c.changeMembership(ctx, http.MethodDelete, channelPath(ch, "/members/"+url.PathEscape(string(u))), nil)
 }
 
-func (c *Client) membership(ctx context.Context, method, path string, body any) (topology.Rev, error) {
+func (c *Client) changeMembership(ctx context.Context, method, path string, body any) (topology.Rev, error) {
 	var out chat.MembershipResponse
-	err := c.do(ctx, call{method: method, path: path, body: body, repeatable: true}, &out)
+	err := c.do(ctx, call{method: method, path: path, body: body, idempotent: true}, &out)
 	return out.Rev, err
 }
 
@@ -170,7 +170,7 @@ func (c *Client) Edges(ctx context.Context) ([]chat.Edge, error) {
 // Ticket is a one-time word for a socket at this edge.
 func (c *Client) Ticket(ctx context.Context) (chat.TicketResponse, error) {
 	var out chat.TicketResponse
-	err := c.do(ctx, call{method: http.MethodPost, path: "/api/v1/tickets", repeatable: true}, &out)
+	err := c.do(ctx, call{method: http.MethodPost, path: "/api/v1/tickets", idempotent: true}, &out)
 	return out, err
 }
 
@@ -178,7 +178,7 @@ func (c *Client) Ticket(ctx context.Context) (chat.TicketResponse, error) {
 // "/#in=". It waits for its use as long as ttl says.
 func (c *Client) Link(ctx context.Context, ttl time.Duration) (chat.LinkResponse, error) {
 	var out chat.LinkResponse
-	err := c.do(ctx, call{method: http.MethodPost, path: "/api/v1/links", body: chat.LinkRequest{TTLSeconds: int64(ttl.Seconds())}, repeatable: true}, &out)
+	err := c.do(ctx, call{method: http.MethodPost, path: "/api/v1/links", body: chat.LinkRequest{TTLSeconds: int64(ttl.Seconds())}, idempotent: true}, &out)
 	return out, err
 }
 
@@ -186,7 +186,7 @@ func (c *Client) Link(ctx context.Context, ttl time.Duration) (chat.LinkResponse
 func (c *Client) LinkAt(link string) string { return c.base.String() + chat.LinkFragment + link }
 
 func (c *Client) get(ctx context.Context, path string, q url.Values, out any) error {
-	return c.do(ctx, call{method: http.MethodGet, path: path, query: q, repeatable: true}, out)
+	return c.do(ctx, call{method: http.MethodGet, path: path, query: q, idempotent: true}, out)
 }
 
 func cursorQuery(after string, limit int) url.Values {
@@ -197,8 +197,8 @@ func cursorQuery(after string, limit int) url.Values {
 	return q
 }
 
-func channelPath(ch topology.ChannelID, rest string) string {
-	return "/api/v1/channels/" + url.PathEscape(string(ch)) + rest
+func channelPath(ch topology.ChannelID, suffix string) string {
+	return "/api/v1/channels/" + url.PathEscape(string(ch)) + suffix
 }
 
 // SearchQuery says what to find. Its text is as in a search box: words, "phrases",

@@ -73,12 +73,12 @@ func New(cfg Config) (*Client, error) {
 // Close lets go of idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
-// triesMax bounds the tries of a request that is safe to repeat, backoffs the
+// maxAttempts bounds the tries of a request that is safe to repeat, backoffs the
 // waits between them: together about the time of a takeover.
 const (
-	triesMax   = 6
-	backoffMin = 50 * time.Millisecond
-	backoffMax = 2 * time.Second
+	maxAttempts = 6
+	backoffMin  = 50 * time.Millisecond
+	backoffMax  = 2 * time.Second
 )
 
 // call is one API request.
@@ -86,7 +86,7 @@ type call struct {
 	method, path string
 	query        url.Values
 	body         any
-	repeatable   bool // safe to send again when its outcome is unknown
+	idempotent   bool // safe to send again when its outcome is unknown
 }
 
 // do sends a call and decodes its answer into out (nil = dropped). What is safe
@@ -99,31 +99,31 @@ func (c *Client) do(ctx context.Context, r call, out any) error {
 			return problem.Wrap(err, problem.Invalid, "the request can't be encoded")
 		}
 	}
-	for try := 0; ; try++ {
-		wait, err := c.once(ctx, r, body, out)
-		if err == nil || try+1 == triesMax || !again(err, r.repeatable) {
+	for attempt := 0; ; attempt++ {
+		wait, err := c.doOnce(ctx, r, body, out)
+		if err == nil || attempt+1 == maxAttempts || !retryable(err, r.idempotent) {
 			return err
 		}
-		if sleep.For(ctx, max(wait, backoff(try))) != nil {
+		if sleep.For(ctx, max(wait, backoff(attempt))) != nil {
 			return err // it says more than the end of the time
 		}
 	}
 }
 
-// again reports whether a call that failed may be sent once more.
-func again(err error, repeatable bool) bool {
+// retryable reports whether a call that failed may be sent once more.
+func retryable(err error, idempotent bool) bool {
 	switch problem.KindOf(err) {
 	case problem.Exhausted, problem.Unavailable:
 		return true
 	case problem.Unknown:
-		return repeatable
+		return idempotent
 	default:
 		return false
 	}
 }
 
-// once sends a call and returns how long the server asks to wait on an error.
-func (c *Client) once(ctx context.Context, r call, body []byte, out any) (time.Duration, error) {
+// doOnce sends a call and returns how long the server asks to wait on an error.
+func (c *Client) doOnce(ctx context.Context, r call, body []byte, out any) (time.Duration, error) {
 	u := *c.base
 	u.Path += r.path
 	u.RawQuery = r.query.Encode()
@@ -149,9 +149,9 @@ func (c *Client) once(ctx context.Context, r call, body []byte, out any) (time.D
 		return retryAfter(res), decodeProblem(res)
 	}
 	if out == nil {
-		_, err = io.Copy(io.Discard, io.LimitReader(res.Body, answerBytesMax))
+		_, err = io.Copy(io.Discard, io.LimitReader(res.Body, responseBytesMax))
 	} else {
-		err = json.NewDecoder(io.LimitReader(res.Body, answerBytesMax)).Decode(out)
+		err = json.NewDecoder(io.LimitReader(res.Body, responseBytesMax)).Decode(out)
 	}
 	if err != nil {
 		return 0, problem.Wrap(err, problem.Unknown, "the answer of %s broke off", c.base.Host)
@@ -159,9 +159,9 @@ func (c *Client) once(ctx context.Context, r call, body []byte, out any) (time.D
 	return 0, nil
 }
 
-// answerBytesMax bounds an answer: a page of 200 messages of 40,000 characters,
+// responseBytesMax bounds an answer: a page of 200 messages of 40,000 characters,
 // escaped, is the longest.
-const answerBytesMax = chat.PageMax * chat.BodyBytesMax
+const responseBytesMax = chat.PageMax * chat.BodyBytesMax
 
 func retryAfter(res *http.Response) time.Duration {
 	s, err := strconv.Atoi(res.Header.Get("Retry-After"))

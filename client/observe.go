@@ -12,19 +12,19 @@ type Observer interface {
 	// Came is one event as it came; raw must not be kept or changed.
 	Came(socket uint64, raw []byte)
 	// Closed says that a socket ended.
-	Closed(socket uint64, why error)
+	Closed(socket uint64, err error)
 	// Failed says that an attempt to open one failed.
-	Failed(edge string, why error)
+	Failed(edge string, err error)
 }
 
 // Observe sets the stream's observer; before Run.
 func (s *Stream) Observe(o Observer) { s.observer = o }
 
-// silent is the observer of most streams.
-type silent struct{}
+// nopObserver is the observer of most streams.
+type nopObserver struct{}
 
-func (silent) Opened(uint64, string, bool)                         {}
-func (silent) Resumed(uint64, map[topology.ChannelID]topology.Rev) {}
-func (silent) Came(uint64, []byte)                                 {}
-func (silent) Closed(uint64, error)                                {}
-func (silent) Failed(string, error)                                {}
+func (nopObserver) Opened(uint64, string, bool)                         {}
+func (nopObserver) Resumed(uint64, map[topology.ChannelID]topology.Rev) {}
+func (nopObserver) Came(uint64, []byte)                                 {}
+func (nopObserver) Closed(uint64, error)                                {}
+func (nopObserver) Failed(string, error)                                {}

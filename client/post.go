@@ -13,15 +13,15 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// ackMax bounds the wait for one answer on one socket: the edge holds a post for
+// ackTimeout bounds the wait for one answer on one socket: the edge holds a post for
 // 10 s. Afterwards it is repeated under the same key.
-const ackMax = 12 * time.Second
+const ackTimeout = 12 * time.Second
 
 // waitersMax bounds the posts of a stream that wait for their answers.
 const waitersMax = 1024
 
-// answer is what a socket said about a frame that carried an id.
-type answer struct {
+// postResult is what a socket said about a frame that carried an id.
+type postResult struct {
 	posted chat.Posted
 	err    error
 }
@@ -34,13 +34,13 @@ func (s *Stream) Post(ctx context.Context, ch topology.ChannelID, p chat.PostReq
 		p.ClientMsgID = ulid.Make().String()
 	}
 	unknown := false
-	for try := 0; ; try++ {
+	for attempt := 0; ; attempt++ {
 		posted, err := s.postOnce(ctx, ch, p)
 		if err == nil {
 			return posted, nil
 		}
 		unknown = unknown || problem.Is(err, problem.Unknown)
-		if again(err, true) && ctx.Err() == nil && sleep.For(ctx, backoff(try)) == nil {
+		if retryable(err, true) && ctx.Err() == nil && sleep.For(ctx, backoff(attempt)) == nil {
 			continue
 		}
 		if unknown && !problem.Is(err, problem.Conflict) {
@@ -53,11 +53,11 @@ func (s *Stream) Post(ctx context.Context, ch topology.ChannelID, p chat.PostReq
 // postOnce sends a post on the present socket, waiting for one, and waits for
 // the answer.
 func (s *Stream) postOnce(ctx context.Context, ch topology.ChannelID, p chat.PostRequest) (chat.Posted, error) {
-	if err := s.connected(ctx); err != nil {
+	if err := s.waitConnected(ctx); err != nil {
 		return chat.Posted{}, err
 	}
 	id := ulid.Make().String()
-	wait := make(chan answer, 1)
+	wait := make(chan postResult, 1)
 	s.mu.Lock()
 	socket := s.socket
 	full := len(s.waiters) >= waitersMax
@@ -71,14 +71,14 @@ func (s *Stream) postOnce(ctx context.Context, ch topology.ChannelID, p chat.Pos
 	case socket == nil: // it ended just now
 		return chat.Posted{}, problem.New(problem.Unavailable, "not connected; connecting again")
 	}
-	defer s.forget(id)
+	defer s.removeWaiter(id)
 	err := socket.Send(chat.ClientFrame{
 		Type: chat.TypePost, ID: id, ChannelID: ch, Text: p.Text, ThreadRoot: p.ThreadRoot, ClientMsgID: p.ClientMsgID,
 	})
 	if err != nil {
 		return chat.Posted{}, problem.Wrap(err, problem.Unknown, "the socket broke while the message was sent")
 	}
-	t := time.NewTimer(ackMax)
+	t := time.NewTimer(ackTimeout)
 	defer t.Stop()
 	select {
 	case a := <-wait:
@@ -90,8 +90,8 @@ func (s *Stream) postOnce(ctx context.Context, ch topology.ChannelID, p chat.Pos
 	}
 }
 
-// connected waits until there is a socket that has said hello.
-func (s *Stream) connected(ctx context.Context) error {
+// waitConnected waits until there is a socket that has said hello.
+func (s *Stream) waitConnected(ctx context.Context) error {
 	for {
 		s.mu.Lock()
 		socket, changed := s.socket, s.changed
@@ -107,14 +107,14 @@ func (s *Stream) connected(ctx context.Context) error {
 	}
 }
 
-func (s *Stream) forget(id string) {
+func (s *Stream) removeWaiter(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.waiters, id)
 }
 
-// answered hands an answer to who waits for it; false if nobody does.
-func (s *Stream) answered(e Event) bool {
+// resolveWaiter hands an answer to who waits for it; false if nobody does.
+func (s *Stream) resolveWaiter(e Event) bool {
 	s.mu.Lock()
 	wait, ok := s.waiters[e.ID]
 	delete(s.waiters, e.ID)
@@ -122,29 +122,29 @@ func (s *Stream) answered(e Event) bool {
 	if !ok {
 		return false
 	}
-	wait <- decodeAnswer(e)
+	wait <- decodePostResult(e)
 	return true
 }
 
-func decodeAnswer(e Event) answer {
+func decodePostResult(e Event) postResult {
 	if e.Type == chat.TypeAck {
 		var a chat.AckEvent
 		if err := json.Unmarshal(e.Raw, &a); err != nil || a.Posted == nil {
-			return answer{err: problem.New(problem.Unknown, "the edge's answer can't be decoded")}
+			return postResult{err: problem.New(problem.Unknown, "the edge's answer can't be decoded")}
 		}
-		return answer{posted: *a.Posted}
+		return postResult{posted: *a.Posted}
 	}
 	var refused chat.ErrorEvent
 	if err := json.Unmarshal(e.Raw, &refused); err != nil {
-		return answer{err: problem.New(problem.Unknown, "the edge's answer can't be decoded")}
+		return postResult{err: problem.New(problem.Unknown, "the edge's answer can't be decoded")}
 	}
-	return answer{err: &problem.Error{
+	return postResult{err: &problem.Error{
 		Kind: problem.Kind(refused.Kind), Msg: refused.Detail, Field: refused.Field, RetryAfter: time.Duration(refused.RetryMS) * time.Millisecond,
 	}}
 }
 
-// hold makes a socket the present one; nil ends all waits on the former.
-func (s *Stream) hold(socket *Socket) {
+// setSocket makes a socket the present one; nil ends all waits on the former.
+func (s *Stream) setSocket(socket *Socket) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.socket = socket
@@ -154,7 +154,7 @@ func (s *Stream) hold(socket *Socket) {
 		return
 	}
 	for id, wait := range s.waiters {
-		wait <- answer{err: problem.New(problem.Unknown, "the socket broke before the answer came")}
+		wait <- postResult{err: problem.New(problem.Unknown, "the socket broke before the answer came")}
 		delete(s.waiters, id)
 	}
 }

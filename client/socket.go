@@ -20,10 +20,10 @@ import (
 // Socket is one connection to /connect. One goroutine may call Read, and any may
 // call Send.
 type Socket struct {
-	ws      *websocket.Conn
-	silence time.Duration // how long it may say nothing; Read's caller alone changes it
-	peeked  *peeked       // what Read returns next; Read's caller alone changes it
-	send    sync.Mutex    // gorilla allows one writer at a time
+	ws          *websocket.Conn
+	readTimeout time.Duration // how long it may say nothing; Read's caller alone changes it
+	peeked      *peeked       // what Read returns next; Read's caller alone changes it
+	writeMu     sync.Mutex    // gorilla allows one writer at a time
 }
 
 // peeked is an event that was read before its time.
@@ -33,11 +33,11 @@ type peeked struct {
 }
 
 const (
-	handshakeMax = 15 * time.Second
-	writeMax     = 10 * time.Second
-	// silenceMax is how long a socket may say nothing: each 10 s the edge answers a
+	handshakeTimeout = 15 * time.Second
+	writeTimeout     = 10 * time.Second
+	// idleTimeout is how long a socket may say nothing: each 10 s the edge answers a
 	// ping, or pings.
-	silenceMax = 25 * time.Second
+	idleTimeout = 25 * time.Second
 	// eventBytesMax bounds an event: a hello with 10,000 channels has about 1 MB.
 	eventBytesMax = 4 << 20
 )
@@ -51,17 +51,17 @@ func (c *Client) Dial(ctx context.Context, resume bool) (*Socket, error) {
 	if resume {
 		u.RawQuery = url.Values{"resume": {"1"}}.Encode()
 	}
-	ctx, cancel := context.WithTimeout(ctx, handshakeMax)
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	stop := func() bool { return true }
-	connect := func(dialling context.Context, network, addr string) (net.Conn, error) {
-		conn, err := c.dial(dialling, network, addr)
+	connect := func(dialCtx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := c.dial(dialCtx, network, addr)
 		if err == nil { // from here on gorilla heeds ctx's deadline, but not its end
 			stop = context.AfterFunc(ctx, func() { _ = conn.Close() })
 		}
 		return conn, err
 	}
-	d := websocket.Dialer{NetDialContext: connect, TLSClientConfig: c.tls, HandshakeTimeout: handshakeMax, ReadBufferSize: 16 << 10}
+	d := websocket.Dialer{NetDialContext: connect, TLSClientConfig: c.tls, HandshakeTimeout: handshakeTimeout, ReadBufferSize: 16 << 10}
 	ws, res, err := d.DialContext(ctx, u.String(), http.Header{"Authorization": {"Bearer " + c.token}})
 	if !stop() && err == nil {
 		err = ctx.Err() // which closed the connection just now
@@ -74,10 +74,10 @@ func (c *Client) Dial(ctx context.Context, resume bool) (*Socket, error) {
 		return nil, problem.Wrap(err, problem.Unavailable, "%s did not open a socket", c.base.Host)
 	}
 	ws.SetReadLimit(eventBytesMax)
-	s := &Socket{ws: ws, silence: silenceMax}
+	s := &Socket{ws: ws, readTimeout: idleTimeout}
 	pong := ws.PingHandler()
 	ws.SetPingHandler(func(data string) error {
-		_ = ws.SetReadDeadline(time.Now().Add(s.silence)) // fails only on a closed socket, as the next read will
+		_ = ws.SetReadDeadline(time.Now().Add(s.readTimeout)) // fails only on a closed socket, as the next read will
 		return pong(data)
 	})
 	return s, nil
@@ -90,7 +90,7 @@ func (s *Socket) Read() ([]byte, chat.Envelope, error) {
 		return p.raw, p.Envelope, nil
 	}
 	var e chat.Envelope
-	if err := s.ws.SetReadDeadline(time.Now().Add(s.silence)); err != nil {
+	if err := s.ws.SetReadDeadline(time.Now().Add(s.readTimeout)); err != nil {
 		return nil, e, problem.Wrap(err, problem.Unavailable, "the socket is closed")
 	}
 	_, b, err := s.ws.ReadMessage()
@@ -99,7 +99,7 @@ func (s *Socket) Read() ([]byte, chat.Envelope, error) {
 			return nil, e, problem.Wrap(err, problem.Unavailable, "the edge closed the socket: %d %s", closed.Code, closed.Text)
 		}
 		if timedOut(err) {
-			return nil, e, problem.Wrap(err, problem.Unavailable, "the edge said nothing for %v", s.silence.Round(time.Millisecond))
+			return nil, e, problem.Wrap(err, problem.Unavailable, "the edge said nothing for %v", s.readTimeout.Round(time.Millisecond))
 		}
 		return nil, e, problem.Wrap(err, problem.Unavailable, "the socket broke")
 	}
@@ -130,9 +130,9 @@ func (s *Socket) Send(f chat.ClientFrame) error {
 	if err != nil {
 		return problem.Wrap(err, problem.Invalid, "the frame can't be encoded")
 	}
-	s.send.Lock()
-	defer s.send.Unlock()
-	if err := s.ws.SetWriteDeadline(time.Now().Add(writeMax)); err != nil {
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
+	if err := s.ws.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
 		return problem.Wrap(err, problem.Unavailable, "the socket is closed")
 	}
 	if err := s.ws.WriteMessage(websocket.TextMessage, b); err != nil {

@@ -33,28 +33,28 @@ type Stream struct {
 	out      chan Event
 	observer Observer
 	sockets  uint64 // opened so far; Run's alone
-	mute     int    // edges in a row that did not answer in time; Run's alone
+	timeouts int    // edges in a row that did not answer in time; Run's alone
 
-	mu      sync.Mutex
-	socket  *Socket       // nil while there is none
-	changed chan struct{} // closed and renewed when it changes
-	waiters map[string]chan answer
-	cursors map[topology.ChannelID]topology.Rev
-	began   bool // a hello was had: from then on sockets resume
+	mu           sync.Mutex
+	socket       *Socket       // nil while there is none
+	changed      chan struct{} // closed and renewed when it changes
+	waiters      map[string]chan postResult
+	cursors      map[topology.ChannelID]topology.Rev
+	shouldResume bool // a hello was had: from then on sockets resume
 }
 
 const (
-	// openFirst is how long an edge has to open a socket and say hello, before the
+	// initialOpenTimeout is how long an edge has to open a socket and say hello, before the
 	// next one is tried: one that hangs accepts and says nothing. Two ways across an
 	// ocean and back, and a take-over in the cell, fit in. When no edge is that quick
 	// they are all busy, and get twice the time at the next round, up to openMax.
-	openFirst = 4 * time.Second
-	openMax   = 15 * time.Second
+	initialOpenTimeout = 4 * time.Second
+	maxOpenTimeout     = 15 * time.Second
 )
 
-// openWait is how long the next edge has.
-func (s *Stream) openWait() time.Duration {
-	return min(openMax, openFirst<<min(s.mute/len(s.edges), 8))
+// openTimeout is how long the next edge has.
+func (s *Stream) openTimeout() time.Duration {
+	return min(maxOpenTimeout, initialOpenTimeout<<min(s.timeouts/len(s.edges), 8))
 }
 
 // streamQueueMax bounds events that were read and not yet taken by Next.
@@ -70,8 +70,8 @@ func NewStream(edges []*Client, cursors map[topology.ChannelID]topology.Rev, log
 		log = slog.New(slog.DiscardHandler)
 	}
 	s := &Stream{
-		edges: edges, log: log, out: make(chan Event, streamQueueMax), observer: silent{},
-		changed: make(chan struct{}), waiters: map[string]chan answer{}, cursors: maps.Clone(cursors), began: cursors != nil,
+		edges: edges, log: log, out: make(chan Event, streamQueueMax), observer: nopObserver{},
+		changed: make(chan struct{}), waiters: map[string]chan postResult{}, cursors: maps.Clone(cursors), shouldResume: cursors != nil,
 	}
 	if s.cursors == nil {
 		s.cursors = make(map[topology.ChannelID]topology.Rev)
@@ -104,9 +104,9 @@ func (s *Stream) Send(f chat.ClientFrame) error {
 func (s *Stream) Run(ctx context.Context) error {
 	defer close(s.out)
 	failures := 0
-	var at way // the first edge
+	var target dialTarget // the first edge
 	for {
-		held, next, err := s.serve(ctx, at)
+		received, next, err := s.serve(ctx, target)
 		if ctx.Err() != nil {
 			if next.socket != nil {
 				_ = next.socket.Close() // nobody will read it
@@ -117,11 +117,11 @@ func (s *Stream) Run(ctx context.Context) error {
 			return err
 		}
 		s.log.Info("socket ended; connecting again", "err", err)
-		if at = next; at.socket != nil {
+		if target = next; target.socket != nil {
 			failures = 0
 			continue
 		}
-		if failures++; held {
+		if failures++; received {
 			failures = 0
 		}
 		if err := sleep.For(ctx, backoff(failures)); err != nil {
@@ -130,18 +130,18 @@ func (s *Stream) Run(ctx context.Context) error {
 	}
 }
 
-func (s *Stream) edge(at int) *Client { return s.edges[at%len(s.edges)] }
+func (s *Stream) edge(index int) *Client { return s.edges[index%len(s.edges)] }
 
 // serve holds one socket, dialling it unless it is there; held says that it worked
 // for a while, and next where to go on: when the edge asked to be left, a socket may
 // be there already.
-func (s *Stream) serve(ctx context.Context, at way) (held bool, next way, err error) {
-	next = way{at: at.at + 1}
+func (s *Stream) serve(ctx context.Context, target dialTarget) (received bool, next dialTarget, err error) {
+	next = dialTarget{index: target.index + 1}
 	s.mu.Lock()
-	resume := s.began
+	resume := s.shouldResume
 	s.mu.Unlock()
-	edge := s.edge(at.at)
-	socket, err := s.open(ctx, edge, resume, at.socket)
+	edge := s.edge(target.index)
+	socket, err := s.open(ctx, edge, resume, target.socket)
 	if err != nil {
 		return false, next, err
 	}
@@ -158,66 +158,66 @@ func (s *Stream) serve(ctx context.Context, at way) (held bool, next way, err er
 			return false, next, err
 		}
 	}
-	s.hold(socket)
-	defer s.hold(nil)
-	own, cancel := context.WithCancel(ctx)
+	s.setSocket(socket)
+	defer s.setSocket(nil)
+	socketCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	go heartbeat(own, socket)
-	var made chan way // once the edge has asked to be left
-	held, err = s.follow(ctx, socket, resume, func(goaway []byte) {
-		if made != nil {
+	go heartbeat(socketCtx, socket)
+	var replacement chan dialTarget // once the edge has asked to be left
+	received, err = s.readLoop(ctx, socket, resume, func(goaway []byte) {
+		if replacement != nil {
 			return
 		}
-		made = make(chan way, 1)
+		replacement = make(chan dialTarget, 1)
 		go func() {
-			made <- s.leave(ctx, own, at.at, goaway)
+			replacement <- s.handleGoaway(ctx, socketCtx, target.index, goaway)
 			_ = socket.Close() // its reader goes on with the new one
 		}()
 	})
-	if made != nil {
+	if replacement != nil {
 		cancel()
-		next = <-made
+		next = <-replacement
 		for _, f := range next.failed {
 			s.observer.Failed(f.edge.base.String(), f.err)
 		}
 	}
-	return held, next, err
+	return received, next, err
 }
 
-// follow hands over what a socket says until it ends; held says that there was
+// readLoop hands over what a socket says until it ends; held says that there was
 // something.
-func (s *Stream) follow(ctx context.Context, socket *Socket, resumed bool, leave func(goaway []byte)) (held bool, err error) {
+func (s *Stream) readLoop(ctx context.Context, socket *Socket, resumed bool, onGoaway func(goaway []byte)) (received bool, err error) {
 	for {
-		raw, e, err := s.read(socket, !held)
+		raw, e, err := s.read(socket, !received)
 		if err != nil {
-			return held, err
+			return received, err
 		}
 		s.observer.Came(s.sockets, raw)
 		if e.Type == chat.TypeGoaway {
-			leave(raw)
+			onGoaway(raw)
 			continue
 		}
-		if err := s.take(ctx, Event{Envelope: e, Raw: raw}, resumed); err != nil {
-			return held, err
+		if err := s.handleEvent(ctx, Event{Envelope: e, Raw: raw}, resumed); err != nil {
+			return received, err
 		}
-		held = true
+		received = true
 	}
 }
 
 // open dials an edge unless a socket is there, and sets the time for its hello.
 func (s *Stream) open(ctx context.Context, edge *Client, resume bool, socket *Socket) (*Socket, error) {
-	hello := time.Now().Add(s.openWait())
+	deadline := time.Now().Add(s.openTimeout())
 	if socket == nil {
 		var err error
-		if socket, err = dialBy(ctx, edge, resume, hello); err != nil {
-			if !time.Now().Before(hello) {
-				s.mute++
+		if socket, err = dialWithDeadline(ctx, edge, resume, deadline); err != nil {
+			if !time.Now().Before(deadline) {
+				s.timeouts++
 			}
 			s.observer.Failed(edge.base.String(), err)
 			return nil, err
 		}
 	}
-	socket.silence = max(time.Until(hello), time.Millisecond)
+	socket.readTimeout = max(time.Until(deadline), time.Millisecond)
 	return socket, nil
 }
 
@@ -226,60 +226,60 @@ func (s *Stream) read(socket *Socket, first bool) ([]byte, chat.Envelope, error)
 	raw, e, err := socket.Read()
 	switch {
 	case err == nil:
-		socket.silence, s.mute = silenceMax, 0
+		socket.readTimeout, s.timeouts = idleTimeout, 0
 	case first && timedOut(err):
-		s.mute++
+		s.timeouts++
 	}
 	return raw, e, err
 }
 
-// dialBy opens a socket, or gives up at a time.
-func dialBy(ctx context.Context, edge *Client, resume bool, t time.Time) (*Socket, error) {
+// dialWithDeadline opens a socket, or gives up at a time.
+func dialWithDeadline(ctx context.Context, edge *Client, resume bool, t time.Time) (*Socket, error) {
 	ctx, cancel := context.WithDeadline(ctx, t)
 	defer cancel()
 	return edge.Dial(ctx, resume)
 }
 
-// take hands one event over, if it is new, and moves its cursor.
-func (s *Stream) take(ctx context.Context, e Event, resumed bool) error {
+// handleEvent hands one event over, if it is new, and moves its cursor.
+func (s *Stream) handleEvent(ctx context.Context, e Event, resumed bool) error {
 	key, rev := e.ChannelID, e.Rev
 	if e.URev != 0 && e.Type == chat.TypeChannel {
 		key, rev = chat.UserCursor, topology.Rev(e.URev)
 	}
 	s.mu.Lock()
-	at, known := s.cursors[key]
+	cursor, known := s.cursors[key]
 	s.mu.Unlock()
 	switch {
 	case e.Type == chat.TypeHello:
-		return s.hello(ctx, e, resumed)
+		return s.handleHello(ctx, e, resumed)
 	case e.Type == chat.TypeAck, e.Type == chat.TypeError: // an answer's rev is no change
-		if s.answered(e) {
+		if s.resolveWaiter(e) {
 			return nil
 		}
-		return s.hand(ctx, e)
+		return s.deliver(ctx, e)
 	case e.Type == chat.TypeResumed, e.Type == chat.TypeReset:
 	case rev == 0:
-		return s.hand(ctx, e)
-	case known && rev <= at:
+		return s.deliver(ctx, e)
+	case known && rev <= cursor:
 		return nil
-	case known && rev > at+1 && key != chat.UserCursor:
-		return problem.New(problem.Unavailable, "channel %s went from rev %d to %d; resuming", key, at, rev)
+	case known && rev > cursor+1 && key != chat.UserCursor:
+		return problem.New(problem.Unavailable, "channel %s went from rev %d to %d; resuming", key, cursor, rev)
 	}
-	if err := s.hand(ctx, e); err != nil {
+	if err := s.deliver(ctx, e); err != nil {
 		return err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if lost(e) {
+	if isChannelLost(e) {
 		delete(s.cursors, e.ChannelID)
 	}
 	s.cursors[key] = rev
 	return nil
 }
 
-// lost reports whether an event says that the user has lost a channel: its revs
+// isChannelLost reports whether an event says that the user has lost a channel: its revs
 // go on without the user, and begin anew when the channel is gained again.
-func lost(e Event) bool {
+func isChannelLost(e Event) bool {
 	if e.Type != chat.TypeChannel || e.URev == 0 {
 		return false
 	}
@@ -287,13 +287,13 @@ func lost(e Event) bool {
 	return json.Unmarshal(e.Raw, &c) == nil && c.Event == chat.ChannelLost
 }
 
-// hello starts the cursors with the first hello; later ones only pass through.
-func (s *Stream) hello(ctx context.Context, e Event, resumed bool) error {
+// handleHello starts the cursors with the first hello; later ones only pass through.
+func (s *Stream) handleHello(ctx context.Context, e Event, resumed bool) error {
 	var h chat.Hello
 	if err := json.Unmarshal(e.Raw, &h); err != nil {
 		return problem.Wrap(err, problem.Internal, "the hello can't be decoded")
 	}
-	if err := s.hand(ctx, e); err != nil {
+	if err := s.deliver(ctx, e); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -304,11 +304,11 @@ func (s *Stream) hello(ctx context.Context, e Event, resumed bool) error {
 			s.cursors[c.ID] = c.Rev
 		}
 	}
-	s.began = true
+	s.shouldResume = true
 	return nil
 }
 
-func (s *Stream) hand(ctx context.Context, e Event) error {
+func (s *Stream) deliver(ctx context.Context, e Event) error {
 	select {
 	case s.out <- e:
 		return nil
@@ -319,7 +319,7 @@ func (s *Stream) hand(ctx context.Context, e Event) error {
 
 // heartbeat tells the edge that the user's client lives.
 func heartbeat(ctx context.Context, s *Socket) {
-	t := time.NewTicker(heartbeatEvery)
+	t := time.NewTicker(heartbeatInterval)
 	defer t.Stop()
 	for {
 		select {
@@ -333,4 +333,4 @@ func heartbeat(ctx context.Context, s *Socket) {
 	}
 }
 
-const heartbeatEvery = 10 * time.Second
+const heartbeatInterval = 10 * time.Second

@@ -17,8 +17,8 @@ type Memory struct {
 }
 
 type lease struct {
-	until time.Time
-	users map[userKey]Status
+	expiresAt time.Time
+	users     map[userKey]Status
 }
 
 type userKey struct {
@@ -39,12 +39,12 @@ func (m *Memory) Set(_ context.Context, g topology.GatewayID, cs []Change) (bool
 	defer m.mu.Unlock()
 	now := m.now()
 	l := m.leases[g]
-	kept := l != nil && now.Before(l.until)
+	kept := l != nil && now.Before(l.expiresAt)
 	if !kept {
 		l = &lease{users: make(map[userKey]Status)}
 		m.leases[g] = l
 	}
-	l.until = now.Add(LeaseTTL)
+	l.expiresAt = now.Add(LeaseTTL)
 	for _, c := range cs {
 		if c.Status == Offline {
 			delete(l.users, userKey{c.Place, c.User})
@@ -72,7 +72,7 @@ func (m *Memory) Read(_ context.Context, p topology.Place, us []topology.UserID)
 	for _, u := range us {
 		out[u] = Offline
 		for _, l := range m.leases {
-			if now.Before(l.until) {
+			if now.Before(l.expiresAt) {
 				out[u] = max(out[u], l.users[userKey{p, u}])
 			}
 		}
@@ -87,7 +87,7 @@ func (m *Memory) Present(_ context.Context, p topology.Place, limit int) (map[to
 	now := m.now()
 	out := map[topology.UserID]Status{}
 	for _, l := range m.leases {
-		if !now.Before(l.until) {
+		if !now.Before(l.expiresAt) {
 			continue
 		}
 		for u, s := range l.users {

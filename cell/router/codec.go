@@ -33,13 +33,13 @@ func (e Event) Encode() []byte {
 
 // DecodeEvent reads an event. Its payload is part of b.
 func DecodeEvent(b []byte) (Event, error) {
-	d := decoder{rest: b}
+	d := decoder{buf: b}
 	d.version()
 	e := Event{
 		Channel: d.ref(), Token: topology.Token(d.number()), From: topology.Rev(d.number()), To: topology.Rev(d.number()),
 		Joined: d.users(), Left: d.users(), Payload: d.bytes(payloadBytesMax),
 	}
-	return e, d.end("event")
+	return e, d.finish("event")
 }
 
 // EncodeBeacons is beacons as they are published.
@@ -63,7 +63,7 @@ func EncodeBeacons(bs []Beacon) []byte {
 
 // DecodeBeacons reads beacons.
 func DecodeBeacons(b []byte) ([]Beacon, error) {
-	d := decoder{rest: b}
+	d := decoder{buf: b}
 	d.version()
 	n := d.count(topology.Shards)
 	out := make([]Beacon, 0, n)
@@ -85,7 +85,7 @@ func DecodeBeacons(b []byte) ([]Beacon, error) {
 		}
 		out = append(out, x)
 	}
-	if err := d.end("beacons"); err != nil {
+	if err := d.finish("beacons"); err != nil {
 		return nil, err
 	}
 	return out, nil
@@ -114,10 +114,10 @@ func (n Notice) Encode() []byte {
 
 // DecodeNotice reads a notice.
 func DecodeNotice(b []byte) (Notice, error) {
-	d := decoder{rest: b}
+	d := decoder{buf: b}
 	d.version()
 	n := Notice{Kind: NoticeKind(d.byte()), Channel: topology.ChannelID(d.bytes(idBytesMax))}
-	return n, d.end("notice")
+	return n, d.finish("notice")
 }
 
 // Arrivals are people who will open sessions as soon as their workspace is this cell's.
@@ -134,10 +134,10 @@ func (a Arrivals) Encode() []byte {
 
 // DecodeArrivals reads arrivals.
 func DecodeArrivals(b []byte) (Arrivals, error) {
-	d := decoder{rest: b}
+	d := decoder{buf: b}
 	d.version()
 	a := Arrivals{Place: d.ref().Place, Users: d.users()}
-	return a, d.end("arrivals")
+	return a, d.finish("arrivals")
 }
 
 func appendString(b, s []byte) []byte {
@@ -160,17 +160,17 @@ func appendUsers(b []byte, us []topology.UserID) []byte {
 
 // decoder reads fields off a payload; after the first fault it reads nothing.
 type decoder struct {
-	rest []byte
-	bad  bool
+	buf []byte
+	bad bool
 }
 
 func (d *decoder) byte() byte {
-	if len(d.rest) == 0 {
+	if len(d.buf) == 0 {
 		d.bad = true
 		return 0
 	}
-	v := d.rest[0]
-	d.rest = d.rest[1:]
+	v := d.buf[0]
+	d.buf = d.buf[1:]
 	return v
 }
 
@@ -181,12 +181,12 @@ func (d *decoder) version() {
 }
 
 func (d *decoder) number() uint64 {
-	v, n := binary.Uvarint(d.rest)
+	v, n := binary.Uvarint(d.buf)
 	if n <= 0 || d.bad {
 		d.bad = true
 		return 0
 	}
-	d.rest = d.rest[n:]
+	d.buf = d.buf[n:]
 	return v
 }
 
@@ -202,14 +202,14 @@ func (d *decoder) count(limit uint64) int {
 
 func (d *decoder) bytes(limit uint64) []byte {
 	n := d.count(limit)
-	if n > len(d.rest) {
+	if n > len(d.buf) {
 		d.bad = true
 	}
 	if d.bad {
 		return nil
 	}
-	v := d.rest[:n:n]
-	d.rest = d.rest[n:]
+	v := d.buf[:n:n]
+	d.buf = d.buf[n:]
 	return v
 }
 
@@ -222,8 +222,8 @@ func (d *decoder) ref() topology.ChannelRef {
 
 func (d *decoder) users() []topology.UserID {
 	n := d.count(usersMax)
-	if n == 0 || n > len(d.rest) { // each takes a byte at least
-		d.bad = d.bad || n > len(d.rest)
+	if n == 0 || n > len(d.buf) { // each takes a byte at least
+		d.bad = d.bad || n > len(d.buf)
 		return nil
 	}
 	out := make([]topology.UserID, 0, n)
@@ -233,8 +233,8 @@ func (d *decoder) users() []topology.UserID {
 	return out
 }
 
-func (d *decoder) end(what string) error {
-	if d.bad || len(d.rest) > 0 {
+func (d *decoder) finish(what string) error {
+	if d.bad || len(d.buf) > 0 {
 		return problem.New(problem.Invalid, "the %s on the router can't be decoded", what)
 	}
 	return nil

@@ -15,8 +15,8 @@ type LocalConfig struct {
 }
 
 const (
-	queueNormal = 16 << 10
-	topicShards = 64
+	defaultQueueMax = 16 << 10
+	topicShards     = 64
 )
 
 // Local is the router of a cell that is one process. Invariants: L1 an attachment's
@@ -38,7 +38,7 @@ type topicShard struct {
 // NewLocal makes a router.
 func NewLocal(cfg LocalConfig) *Local {
 	if cfg.QueueMax <= 0 {
-		cfg.QueueMax = queueNormal
+		cfg.QueueMax = defaultQueueMax
 	}
 	l := &Local{queueMax: cfg.QueueMax, seed: maphash.MakeSeed()}
 	for i := range l.shards {
@@ -58,14 +58,14 @@ func (l *Local) Publish(topic string, payload []byte) {
 	defer s.mu.RUnlock()
 	for _, a := range s.topics[topic] {
 		a.push(Message{Topic: topic, Payload: payload})
-		a.rouse()
+		a.notify()
 	}
 }
 
 // PublishAll implements Joiner. Who follows several of the topics is woken once.
 func (l *Local) PublishAll(ps []Publication) {
-	var room [8]*attachment // enough for the gateways of most cells
-	woken := room[:0]
+	var buf [8]*attachment // enough for the gateways of most cells
+	woken := buf[:0]
 	for i := range ps {
 		p := &ps[i]
 		s := l.shard(p.Topic)
@@ -79,7 +79,7 @@ func (l *Local) PublishAll(ps []Publication) {
 		s.mu.RUnlock()
 	}
 	for _, a := range woken {
-		a.rouse()
+		a.notify()
 	}
 }
 
@@ -91,7 +91,7 @@ func (l *Local) Lose(topic string) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for _, a := range s.topics[topic] {
-		a.lose()
+		a.markLost()
 	}
 }
 
@@ -111,8 +111,8 @@ type attachment struct {
 	done     chan struct{} // closed by Close
 	ended    chan struct{} // closed by run
 
-	following sync.Mutex
-	topics    map[string]struct{} // nil after Close
+	topicsMu sync.Mutex
+	topics   map[string]struct{} // nil after Close
 
 	mu    sync.Mutex
 	queue []Message
@@ -130,14 +130,14 @@ func (a *attachment) push(m Message) {
 	a.mu.Unlock()
 }
 
-func (a *attachment) lose() {
+func (a *attachment) markLost() {
 	a.mu.Lock()
 	a.lost = true
 	a.mu.Unlock()
-	a.rouse()
+	a.notify()
 }
 
-func (a *attachment) rouse() {
+func (a *attachment) notify() {
 	select {
 	case a.wake <- struct{}{}:
 	default: // it is awake
@@ -171,8 +171,8 @@ func (a *attachment) run() {
 
 // Follow takes effect before it returns.
 func (a *attachment) Follow(topic string) {
-	a.following.Lock()
-	defer a.following.Unlock()
+	a.topicsMu.Lock()
+	defer a.topicsMu.Unlock()
 	if a.topics == nil {
 		return
 	}
@@ -189,45 +189,45 @@ func (a *attachment) Follow(topic string) {
 
 // Unfollow ends a Follow; what is queued may still be delivered.
 func (a *attachment) Unfollow(topic string) {
-	a.following.Lock()
-	defer a.following.Unlock()
+	a.topicsMu.Lock()
+	defer a.topicsMu.Unlock()
 	if _, ok := a.topics[topic]; !ok {
 		return
 	}
 	delete(a.topics, topic)
-	a.leave(topic)
+	a.removeFromTopic(topic)
 }
 
-func (a *attachment) leave(topic string) {
+func (a *attachment) removeFromTopic(topic string) {
 	s := a.bus.shard(topic)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	rest := make([]*attachment, 0, len(s.topics[topic])-1)
+	others := make([]*attachment, 0, len(s.topics[topic])-1)
 	for _, other := range s.topics[topic] {
 		if other != a {
-			rest = append(rest, other)
+			others = append(others, other)
 		}
 	}
-	if len(rest) == 0 {
+	if len(others) == 0 {
 		delete(s.topics, topic)
 	} else {
-		s.topics[topic] = rest
+		s.topics[topic] = others
 	}
 }
 
 // Close ends all follows and waits for a Deliver under way; it must not be called
 // from the receiver.
 func (a *attachment) Close() {
-	a.following.Lock()
+	a.topicsMu.Lock()
 	topics := a.topics
 	a.topics = nil
-	a.following.Unlock()
+	a.topicsMu.Unlock()
 	if topics == nil {
 		<-a.ended
 		return
 	}
 	for t := range topics {
-		a.leave(t)
+		a.removeFromTopic(t)
 	}
 	close(a.done)
 	<-a.ended

@@ -13,7 +13,7 @@ import (
 
 // Harness makes an empty store and lets its clock go on.
 type Harness struct {
-	New func(t *testing.T) (s presence.Store, pass func(time.Duration))
+	New func(t *testing.T) (s presence.Store, advance func(time.Duration))
 }
 
 // Run runs one subtest per clause of the contract.
@@ -47,7 +47,7 @@ func Run(t *testing.T, h Harness) {
 		set(t, s, "g1", ann(presence.Offline))
 		want(t, s, acme, presence.Offline, presence.Away)
 	})
-	t.Run("1 whether the lease was kept", func(t *testing.T) { testKept(t, h) })
+	t.Run("1 whether the lease was kept", func(t *testing.T) { testLeaseValidity(t, h) })
 	t.Run("2 the highest of all gateways counts", func(t *testing.T) {
 		s, _ := h.New(t)
 		set(t, s, "g1", ann(presence.Away))
@@ -57,13 +57,13 @@ func Run(t *testing.T, h Harness) {
 		want(t, s, acme, presence.Away, presence.Away)
 	})
 	t.Run("3 leases end", func(t *testing.T) {
-		s, pass := h.New(t)
+		s, advance := h.New(t)
 		set(t, s, "g1", ann(presence.Online))
 		set(t, s, "g2", bob(presence.Online))
-		pass(presence.LeaseTTL - time.Second)
+		advance(presence.LeaseTTL - time.Second)
 		set(t, s, "g2")
 		want(t, s, acme, presence.Online, presence.Online)
-		pass(2 * time.Second)
+		advance(2 * time.Second)
 		want(t, s, acme, presence.Offline, presence.Online)
 		set(t, s, "g1")
 		want(t, s, acme, presence.Offline, presence.Online)
@@ -82,7 +82,7 @@ func Run(t *testing.T, h Harness) {
 
 func testPresent(t *testing.T, h Harness) {
 	t.Helper()
-	s, pass := h.New(t)
+	s, advance := h.New(t)
 	acme, other := topology.Place{Workspace: "W1", Generation: 1}, topology.Place{Workspace: "W1", Generation: 2}
 	set := func(g topology.GatewayID, p topology.Place, u topology.UserID, status presence.Status) {
 		t.Helper()
@@ -100,7 +100,7 @@ func testPresent(t *testing.T, h Harness) {
 	}
 	set("g1", acme, "ann", presence.Away)
 	set("g1", other, "zoe", presence.Online)
-	pass(presence.LeaseTTL - time.Second)
+	advance(presence.LeaseTTL - time.Second)
 	set("g2", acme, "ann", presence.Online)
 	set("g2", acme, "bob", presence.Away)
 	if d := cmp.Diff(map[topology.UserID]presence.Status{"ann": presence.Online, "bob": presence.Away}, present(acme, 10)); d != "" {
@@ -109,7 +109,7 @@ func testPresent(t *testing.T, h Harness) {
 	if got := present(acme, 1); len(got) != 1 {
 		t.Errorf("of two, at most one: %v", got)
 	}
-	pass(2 * time.Second)
+	advance(2 * time.Second)
 	set("g2", acme, "ann", presence.Offline)
 	if d := cmp.Diff(map[topology.UserID]presence.Status{"bob": presence.Away}, present(acme, 10)); d != "" {
 		t.Error(d)
@@ -119,9 +119,9 @@ func testPresent(t *testing.T, h Harness) {
 	}
 }
 
-func testKept(t *testing.T, h Harness) {
+func testLeaseValidity(t *testing.T, h Harness) {
 	t.Helper()
-	s, pass := h.New(t)
+	s, advance := h.New(t)
 	acme := topology.Place{Workspace: "W1", Generation: 1}
 	kept := func(want bool, us ...topology.UserID) {
 		t.Helper()
@@ -145,9 +145,9 @@ func testKept(t *testing.T, h Harness) {
 	}
 	kept(false, "ann")
 	kept(true)
-	pass(presence.LeaseTTL - time.Second)
+	advance(presence.LeaseTTL - time.Second)
 	kept(true)
-	pass(presence.LeaseTTL + time.Second)
+	advance(presence.LeaseTTL + time.Second)
 	kept(false, "bob")
 	want(presence.Offline, presence.Away)
 	kept(true, "ann")

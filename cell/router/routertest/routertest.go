@@ -37,8 +37,8 @@ func Run(t *testing.T, h Harness) {
 		name string
 		run  func(*testing.T, Instance)
 	}{
-		{"C1_OrderPerTopicAndPublisher", order},
-		{"C1_SlowReceiverBlocksNobody", slowBlocksNobody},
+		{"C1_OrderPerTopicAndPublisher", preservesOrder},
+		{"C1_SlowReceiverBlocksNobody", slowReceiverDoesNotBlock},
 		{"C1_LostComesBeforeWhatIsLater", lostBeforeLater},
 		{"C2_FollowTakesEffect", followTakesEffect},
 		{"C2_FollowTwiceIsOnce", followTwice},
@@ -47,7 +47,7 @@ func Run(t *testing.T, h Harness) {
 		{"C3_NeverConcurrently", neverConcurrently},
 		{"C4_NothingAfterClose", nothingAfterClose},
 		{"C5_PayloadIsShared", payloadIsShared},
-		{"Joiner_KeepsOrder", joined},
+		{"Joiner_KeepsOrder", batchPreservesOrder},
 	} {
 		t.Run(s.name, func(t *testing.T) {
 			in, err := h(64)
@@ -64,31 +64,31 @@ func Run(t *testing.T, h Harness) {
 	}
 }
 
-const patience = 20 * time.Second
+const waitTimeout = 20 * time.Second
 
 // listener notes what it gets. While its gate is locked it takes nothing.
 type listener struct {
-	gate sync.Mutex
-	in   atomic.Int32
-	most atomic.Int32
+	gate      sync.Mutex
+	active    atomic.Int32
+	maxActive atomic.Int32
 
-	mu   sync.Mutex
-	got  []router.Message
-	lost int
-	at   []int // how many messages had come when each Lost did
-	news chan struct{}
+	mu      sync.Mutex
+	got     []router.Message
+	lost    int
+	lostAt  []int // how many messages had come when each Lost did
+	changed chan struct{}
 }
 
-func newListener() *listener { return &listener{news: make(chan struct{}, 1)} }
+func newListener() *listener { return &listener{changed: make(chan struct{}, 1)} }
 
 func (l *listener) enter() func() {
-	l.most.Store(max(l.most.Load(), l.in.Add(1)))
+	l.maxActive.Store(max(l.maxActive.Load(), l.active.Add(1)))
 	l.gate.Lock()
 	return func() {
 		l.gate.Unlock()
-		l.in.Add(-1)
+		l.active.Add(-1)
 		select {
-		case l.news <- struct{}{}:
+		case l.changed <- struct{}{}:
 		default:
 		}
 	}
@@ -108,7 +108,7 @@ func (l *listener) Lost() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.lost++
-	l.at = append(l.at, len(l.got))
+	l.lostAt = append(l.lostAt, len(l.got))
 }
 
 func (l *listener) state() (got []string, lost int) {
@@ -122,11 +122,11 @@ func (l *listener) state() (got []string, lost int) {
 
 func (l *listener) await(t *testing.T, what string, ok func(got []string, lost int) bool) {
 	t.Helper()
-	late := time.After(patience)
+	timeout := time.After(waitTimeout)
 	for !ok(l.state()) {
 		select {
-		case <-l.news:
-		case <-late:
+		case <-l.changed:
+		case <-timeout:
 			got, lost := l.state()
 			t.Fatalf("waited in vain for %s; got %d messages, %d times lost", what, len(got), lost)
 		}
@@ -151,7 +151,7 @@ func attach(t *testing.T, b router.Bus, topics ...string) (*listener, router.Att
 	return l, a
 }
 
-func order(t *testing.T, in Instance) {
+func preservesOrder(t *testing.T, in Instance) {
 	const publishers, each = 4, 200
 	l, _ := attach(t, in.Bus(), "a", "b")
 	var wg sync.WaitGroup
@@ -186,8 +186,8 @@ func order(t *testing.T, in Instance) {
 	}
 }
 
-// joined publishes some one by one and some together: both come in one order.
-func joined(t *testing.T, in Instance) {
+// batchPreservesOrder publishes some one by one and some together: both come in one order.
+func batchPreservesOrder(t *testing.T, in Instance) {
 	all, ok := in.Bus().(router.Joiner)
 	if !ok {
 		t.Skip("the bus takes events one by one")
@@ -196,14 +196,14 @@ func joined(t *testing.T, in Instance) {
 	event := func(rev topology.Rev) router.Event {
 		return router.Event{From: rev, To: rev, Joined: []topology.UserID{"u"}, Payload: []byte("x")}
 	}
-	const turns = 10
-	for i := range topology.Rev(turns) {
+	const rounds = 10
+	for i := range topology.Rev(rounds) {
 		in.Bus().Publish("a", event(3*i+1).Encode())
 		all.PublishAll([]router.Publication{
 			{Topic: "a", Event: event(3*i + 2)}, {Topic: "other", Event: event(1)}, {Topic: "b", Event: event(i + 1)}, {Topic: "a", Event: event(3*i + 3)},
 		})
 	}
-	l.await(t, "all events", func(got []string, lost int) bool { return len(got) == 4*turns && lost == 0 })
+	l.await(t, "all events", func(got []string, lost int) bool { return len(got) == 4*rounds && lost == 0 })
 	next := map[string]topology.Rev{"a": 1, "b": 1}
 	for _, m := range l.got {
 		e := m.Event
@@ -221,9 +221,9 @@ func joined(t *testing.T, in Instance) {
 	}
 }
 
-func slowBlocksNobody(t *testing.T, in Instance) {
+func slowReceiverDoesNotBlock(t *testing.T, in Instance) {
 	slow, _ := attach(t, in.Bus(), "a")
-	quick, _ := attach(t, in.Bus(), "a")
+	fast, _ := attach(t, in.Bus(), "a")
 	slow.gate.Lock()
 	total := 10 * in.QueueMax()
 	done := make(chan struct{})
@@ -232,16 +232,16 @@ func slowBlocksNobody(t *testing.T, in Instance) {
 		for i := range total {
 			in.Bus().Publish("a", fmt.Append(nil, i))
 			if i%(in.QueueMax()/2) == 0 { // do not flood the quick one
-				quick.await(t, "the quick one", func(got []string, _ int) bool { return len(got) == i+1 })
+				fast.await(t, "the quick one", func(got []string, _ int) bool { return len(got) == i+1 })
 			}
 		}
 	}()
 	select {
 	case <-done:
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatal("Publish blocks on a slow receiver")
 	}
-	quick.await(t, "everything", func(got []string, lost int) bool { return len(got) == total && lost == 0 })
+	fast.await(t, "everything", func(got []string, lost int) bool { return len(got) == total && lost == 0 })
 	slow.gate.Unlock()
 	slow.await(t, "Lost", func(_ []string, lost int) bool { return lost > 0 })
 }
@@ -250,21 +250,21 @@ func lostBeforeLater(t *testing.T, in Instance) {
 	l, _ := attach(t, in.Bus(), "a")
 	for round := range 5 {
 		// Another one tells when they have come: the gate is not opened too early.
-		quick, a := attach(t, in.Bus(), "a")
-		come := func(n int) func([]string, int) bool {
+		fast, a := attach(t, in.Bus(), "a")
+		received := func(n int) func([]string, int) bool {
 			return func(got []string, lost int) bool {
-				of := slices.DeleteFunc(got, func(m string) bool { return !strings.HasPrefix(m, fmt.Sprintf("a=r%d-", round)) })
-				return lost > 0 || len(of) == n
+				thisRound := slices.DeleteFunc(got, func(m string) bool { return !strings.HasPrefix(m, fmt.Sprintf("a=r%d-", round)) })
+				return lost > 0 || len(thisRound) == n
 			}
 		}
 		l.gate.Lock()
 		for i := range 4 * in.QueueMax() {
 			in.Bus().Publish("a", fmt.Appendf(nil, "r%d-%d", round, i))
 			if i%(in.QueueMax()/2) == 0 {
-				quick.await(t, "the quick one", come(i+1))
+				fast.await(t, "the quick one", received(i+1))
 			}
 		}
-		quick.await(t, "the quick one", come(4*in.QueueMax()))
+		fast.await(t, "the quick one", received(4*in.QueueMax()))
 		a.Close()
 		l.gate.Unlock()
 		last := fmt.Sprintf("a=after-%d", round)
@@ -277,10 +277,10 @@ func lostBeforeLater(t *testing.T, in Instance) {
 		}
 		l.mu.Lock()
 		at := slices.IndexFunc(l.got, func(m router.Message) bool { return "a="+string(m.Payload) == last })
-		if len(l.at) == 0 || !slices.ContainsFunc(l.at, func(n int) bool { return n <= at }) {
+		if len(l.lostAt) == 0 || !slices.ContainsFunc(l.lostAt, func(n int) bool { return n <= at }) {
 			t.Errorf("round %d: a message came that was published after what was lost, and before Lost", round)
 		}
-		l.got, l.at = nil, nil
+		l.got, l.lostAt = nil, nil
 		l.mu.Unlock()
 	}
 }
@@ -327,7 +327,7 @@ func unfollow(t *testing.T, in Instance) {
 // followWhilePublishing has attachments come and go beside one that stays: it
 // must not miss anything.
 func followWhilePublishing(t *testing.T, in Instance) {
-	stays, _ := attach(t, in.Bus(), "a")
+	stable, _ := attach(t, in.Bus(), "a")
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
 	for range 4 {
@@ -348,7 +348,7 @@ func followWhilePublishing(t *testing.T, in Instance) {
 	}
 	for i := range 500 {
 		in.Bus().Publish("a", []byte("x"))
-		stays.await(t, "each message", func(got []string, lost int) bool { return len(got) == i+1 && lost == 0 })
+		stable.await(t, "each message", func(got []string, lost int) bool { return len(got) == i+1 && lost == 0 })
 	}
 	close(stop)
 	wg.Wait()
@@ -366,7 +366,7 @@ func neverConcurrently(t *testing.T, in Instance) {
 	}
 	wg.Wait()
 	l.await(t, "something", func(got []string, _ int) bool { return len(got) > 0 })
-	if n := l.most.Load(); n > 1 {
+	if n := l.maxActive.Load(); n > 1 {
 		t.Errorf("%d calls of one receiver at once", n)
 	}
 }
