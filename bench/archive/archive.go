@@ -30,12 +30,12 @@ type Config struct {
 
 // Shape of the conversations.
 const (
-	people     = 200
-	members    = 50 // of each channel
-	replyOneIn = 5
-	replyTo    = 20 // of the last so many messages one is replied to
-	began      = 1_500_000_000
-	apart      = 60 // seconds between two messages
+	userCount   = 200
+	members     = 50 // of each channel
+	replyOneIn  = 5
+	replyWindow = 20 // of the last so many messages one is replied to
+	startUnix   = 1_500_000_000
+	gapSeconds  = 60 // seconds between two messages
 )
 
 type object = map[string]any
@@ -56,7 +56,7 @@ func Write(file string, c Config) (err error) {
 	_, _ = io.WriteString(seed, c.Name) // a hash takes everything
 	w := writer{Config: c, zip: z, random: rand.New(rand.NewPCG(seed.Sum64(), 1))}
 	w.words = rand.NewZipf(w.random, 1.2, 8, 60_000)
-	return w.all()
+	return w.writeAll()
 }
 
 type writer struct {
@@ -67,8 +67,8 @@ type writer struct {
 	words  *rand.Zipf
 }
 
-func (w *writer) all() error {
-	users := make([]object, people)
+func (w *writer) writeAll() error {
+	users := make([]object, userCount)
 	for i := range users {
 		name := fmt.Sprintf("archivist-%d", i+1)
 		users[i] = object{"id": user(i), "team_id": "TARCHIVE", "name": name, "profile": object{"real_name": name, "email": name + "@archive.example"}}
@@ -79,23 +79,23 @@ func (w *writer) all() error {
 		for n := range in {
 			in[n] = user(i*members + n)
 		}
-		channels[i] = object{"id": fmt.Sprintf("C%s%d", strings.ToUpper(w.Name), i+1), "name": w.channel(i), "created": began - 1, "members": in}
+		channels[i] = object{"id": fmt.Sprintf("C%s%d", strings.ToUpper(w.Name), i+1), "name": w.channel(i), "created": startUnix - 1, "members": in}
 	}
-	if err := w.put("users.json", users); err != nil {
+	if err := w.writeJSON("users.json", users); err != nil {
 		return err
 	}
-	if err := w.put("channels.json", channels); err != nil {
+	if err := w.writeJSON("channels.json", channels); err != nil {
 		return err
 	}
 	for i := range channels {
-		if err := w.put(w.channel(i)+"/2017-07-14.json", w.talk(i)); err != nil {
+		if err := w.writeJSON(w.channel(i)+"/2017-07-14.json", w.messages(i)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func user(n int) string { return fmt.Sprintf("UARCHIVE%d", n%people+1) }
+func user(n int) string { return fmt.Sprintf("UARCHIVE%d", n%userCount+1) }
 
 func (c Config) channel(n int) string { return fmt.Sprintf("archive-%s-%d", c.Name, n+1) }
 
@@ -108,32 +108,32 @@ func (c Config) Last() map[string]string {
 	return out
 }
 
-func (w *writer) put(name string, what any) error {
+func (w *writer) writeJSON(name string, value any) error {
 	f, err := w.zip.Create(name)
 	if err == nil {
-		err = json.NewEncoder(f).Encode(what)
+		err = json.NewEncoder(f).Encode(value)
 	}
 	return err
 }
 
-// talk is what is said in a channel.
-func (w *writer) talk(channel int) []object {
-	said := make([]object, w.Messages/w.Channels)
-	var tops []string // the times of what can be replied to
-	for i := range said {
-		ts := fmt.Sprintf("%d.%06d", began+i*apart, channel)
+// messages is what is said in a channel.
+func (w *writer) messages(channel int) []object {
+	msgs := make([]object, w.Messages/w.Channels)
+	var roots []string // the times of what can be replied to
+	for i := range msgs {
+		ts := fmt.Sprintf("%d.%06d", startUnix+i*gapSeconds, channel)
 		text := w.text()
-		if i == len(said)-1 {
+		if i == len(msgs)-1 {
 			text += " " + w.Last()[w.channel(channel)]
 		}
-		said[i] = object{"type": "message", "user": user(channel*members + w.random.IntN(members)), "text": text, "ts": ts}
-		if len(tops) > 0 && w.random.IntN(replyOneIn) == 0 {
-			said[i]["thread_ts"] = tops[len(tops)-1-w.random.IntN(min(replyTo, len(tops)))]
+		msgs[i] = object{"type": "message", "user": user(channel*members + w.random.IntN(members)), "text": text, "ts": ts}
+		if len(roots) > 0 && w.random.IntN(replyOneIn) == 0 {
+			msgs[i]["thread_ts"] = roots[len(roots)-1-w.random.IntN(min(replyWindow, len(roots)))]
 			continue
 		}
-		tops = append(tops, ts)
+		roots = append(roots, ts)
 	}
-	return said
+	return msgs
 }
 
 // text is some words.
@@ -143,13 +143,13 @@ func (w *writer) text() string {
 		if b.Len() > 0 {
 			b.WriteByte(' ')
 		}
-		word(&b, w.words.Uint64())
+		writeWord(&b, w.words.Uint64())
 	}
 	return b.String()
 }
 
-// word is the nth commonest: the commoner, the shorter.
-func word(b *strings.Builder, n uint64) {
+// writeWord is the nth commonest: the commoner, the shorter.
+func writeWord(b *strings.Builder, n uint64) {
 	const first, second = "bdfghklmnprstvwz", "aeiou"
 	const syllables = uint64(len(first) * len(second))
 	for {

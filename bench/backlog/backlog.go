@@ -45,23 +45,23 @@ const workerLag = "parley_worker_lag_events"
 
 // Bounds of settling.
 const (
-	settleMax = 15 * time.Minute
-	askEvery  = 250 * time.Millisecond
+	settleTimeout = 15 * time.Minute
+	pollInterval  = 250 * time.Millisecond
 )
 
 // Settle asks until no more than most waits. say, if not nil, is told what still does.
-func Settle(ctx context.Context, most float64, behind func(context.Context) (float64, error), say func(behind float64)) error {
-	ctx, cancel := context.WithTimeout(ctx, settleMax)
+func Settle(ctx context.Context, limit float64, behind func(context.Context) (float64, error), progress func(behind float64)) error {
+	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
-	t := time.NewTicker(askEvery)
+	t := time.NewTicker(pollInterval)
 	defer t.Stop()
 	for {
 		n, err := behind(ctx)
-		if err == nil && n <= most {
+		if err == nil && n <= limit {
 			return nil
 		}
-		if say != nil {
-			say(n)
+		if progress != nil {
+			progress(n)
 		}
 		select {
 		case <-ctx.Done():

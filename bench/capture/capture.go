@@ -96,13 +96,13 @@ func (t *Tap) run() {
 			continue
 		}
 		if ll, ok := from.(*unix.SockaddrLinklayer); ok && ll.Pkttype == unix.PACKET_HOST {
-			t.take(head[:n])
+			t.countPacket(head[:n])
 		}
 	}
 }
 
-// take counts one packet: IPv4 without options, UDP.
-func (t *Tap) take(b []byte) {
+// countPacket counts one packet: IPv4 without options, UDP.
+func (t *Tap) countPacket(b []byte) {
 	if len(b) < ipBytes+udpBytes || b[0] != 0x45 || b[9] != unix.IPPROTO_UDP {
 		return
 	}

@@ -38,20 +38,20 @@ type Config struct {
 // Cluster is a running Parley.
 type Cluster struct {
 	*process.Process
-	cfg  Config
-	info devcluster.Info
-	told int // how many lags the cell has told at once
+	cfg       Config
+	info      devcluster.Info
+	lagSeries int // how many lags the cell has told at once
 }
 
 // Limits of calls to the cluster.
 const (
-	startMax   = 2 * time.Minute
-	seedMax    = 5 * time.Minute
-	importMax  = 10 * time.Minute
-	findMax    = time.Minute
-	findEvery  = 100 * time.Millisecond
-	profileMax = 2 * time.Minute
-	callMax    = 10 * time.Second
+	startTimeout   = 2 * time.Minute
+	seedTimeout    = 5 * time.Minute
+	importTimeout  = 10 * time.Minute
+	findTimeout    = time.Minute
+	findInterval   = 100 * time.Millisecond
+	profileTimeout = 2 * time.Minute
+	callTimeout    = 10 * time.Second
 )
 
 // Start runs the cluster and waits until it serves.
@@ -65,7 +65,7 @@ func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 	c.Process = process.New(process.Config{
 		Name: "parley dev", Binary: cfg.Binary, Args: args, LogFile: log, Ready: process.Line(log, "Ctrl-C", new(string)),
 	})
-	serve, cancel := context.WithTimeout(ctx, startMax)
+	serve, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	if err := c.Start(serve); err != nil {
 		c.Stop()
@@ -150,21 +150,21 @@ func (s Seed) Args() []string {
 // the users.
 func (c *Cluster) Seed(ctx context.Context, s Seed) (People, error) {
 	var p People
-	err := c.tool(ctx, seedMax, &p, append([]string{"seed"}, s.Args()...)...)
+	err := c.workspaceCommand(ctx, seedTimeout, &p, append([]string{"seed"}, s.Args()...)...)
 	return p, err
 }
 
-// tool runs a command of parley's on the first workspace, and reads what it prints.
-func (c *Cluster) tool(ctx context.Context, most time.Duration, into any, args ...string) error {
+// workspaceCommand runs a command of parley's on the first workspace, and reads what it prints.
+func (c *Cluster) workspaceCommand(ctx context.Context, timeout time.Duration, into any, args ...string) error {
 	if len(c.info.Workspaces) == 0 {
 		return problem.New(problem.Internal, "the cluster has no workspace")
 	}
-	return c.command(ctx, most, into, append(args, "--workspace", c.info.Workspaces[0].Slug)...)
+	return c.command(ctx, timeout, into, append(args, "--workspace", c.info.Workspaces[0].Slug)...)
 }
 
 // command runs a command of parley's, and reads what it prints.
-func (c *Cluster) command(ctx context.Context, most time.Duration, into any, args ...string) error {
-	ctx, cancel := context.WithTimeout(ctx, most)
+func (c *Cluster) command(ctx context.Context, timeout time.Duration, into any, args ...string) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	args = append(args, "--dev-file", c.infoFile(), "-o", "json")
 	cmd := exec.CommandContext(ctx, c.cfg.Binary, args...) //nolint:gosec // the operator names it
@@ -196,7 +196,7 @@ func (c *Cluster) Profile(ctx context.Context, d time.Duration, file string) (bo
 		return false, nil
 	}
 	seconds := strconv.Itoa(max(int(d.Seconds()), 1))
-	b, err := get(ctx, profileMax, c.admin()+"/debug/pprof/profile?seconds="+seconds)
+	b, err := get(ctx, profileTimeout, c.admin()+"/debug/pprof/profile?seconds="+seconds)
 	if err != nil {
 		return false, err
 	}
@@ -213,15 +213,15 @@ func (c *Cluster) Collect(ctx context.Context) error {
 		if c.admin() == "" {
 			return nil
 		}
-		if _, err := get(ctx, callMax, c.admin()+"/debug/pprof/heap?gc=1"); err != nil {
+		if _, err := get(ctx, callTimeout, c.admin()+"/debug/pprof/heap?gc=1"); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func get(ctx context.Context, most time.Duration, url string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, most)
+func get(ctx context.Context, timeout time.Duration, url string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {

@@ -19,7 +19,7 @@ type Imported struct {
 // Import brings a Slack export into the workspace, as an operator does.
 func (c *Cluster) Import(ctx context.Context, file string) ([]Imported, error) {
 	var made []Imported
-	err := c.tool(ctx, importMax, &made, "import", "slack", file)
+	err := c.workspaceCommand(ctx, importTimeout, &made, "import", "slack", file)
 	return made, err
 }
 
@@ -29,47 +29,47 @@ func (c *Cluster) Behind(ctx context.Context) (w backlog.Waiting, err error) {
 		if len(c.info.Workspaces) == 0 || a.Name != string(c.info.Workspaces[0].Cell) {
 			continue
 		}
-		page, err := get(ctx, callMax, a.URL+"/metrics")
+		page, err := get(ctx, callTimeout, a.URL+"/metrics")
 		if err != nil {
 			return w, err
 		}
 		w, err = backlog.Read(string(page))
-		if err == nil && (w.Told == 0 || w.Told < c.told) {
-			err = problem.New(problem.Unavailable, "the cell tells %d of %d lags", w.Told, c.told)
+		if err == nil && (w.Told == 0 || w.Told < c.lagSeries) {
+			err = problem.New(problem.Unavailable, "the cell tells %d of %d lags", w.Told, c.lagSeries)
 		}
-		c.told = max(c.told, w.Told)
+		c.lagSeries = max(c.lagSeries, w.Told)
 		return w, err
 	}
 	return w, problem.New(problem.Unsupported, "this parley has no admin listener that tells what waits in its cell")
 }
 
 // Settle waits until no more than most changes and events wait.
-func (c *Cluster) Settle(ctx context.Context, most float64, say func(behind float64)) error {
-	return backlog.Settle(ctx, most, func(ctx context.Context) (float64, error) {
+func (c *Cluster) Settle(ctx context.Context, limit float64, progress func(behind float64)) error {
+	return backlog.Settle(ctx, limit, func(ctx context.Context) (float64, error) {
 		w, err := c.Behind(ctx)
 		return w.All, err
-	}, say)
+	}, progress)
 }
 
 // Find waits until search finds a word in a public channel, for somebody who joins it.
 func (c *Cluster) Find(ctx context.Context, ch topology.ChannelID, word string) error {
-	ctx, cancel := context.WithTimeout(ctx, findMax)
+	ctx, cancel := context.WithTimeout(ctx, findTimeout)
 	defer cancel()
 	if len(c.info.Edges) == 0 || len(c.info.Workspaces) == 0 || len(c.info.Workspaces[0].Users) == 0 {
 		return problem.New(problem.Internal, "the cluster has nobody who could search")
 	}
-	who, err := client.New(client.Config{URL: c.info.Edges[0].URL, Token: c.info.Workspaces[0].Users[0].Token})
+	searcher, err := client.New(client.Config{URL: c.info.Edges[0].URL, Token: c.info.Workspaces[0].Users[0].Token})
 	if err != nil {
 		return err
 	}
-	defer who.Close()
-	if _, err := who.Join(ctx, ch); err != nil {
+	defer searcher.Close()
+	if _, err := searcher.Join(ctx, ch); err != nil {
 		return err
 	}
-	t := time.NewTicker(findEvery)
+	t := time.NewTicker(findInterval)
 	defer t.Stop()
 	for {
-		page, err := who.Search(ctx, client.SearchQuery{Text: word, Channel: ch})
+		page, err := searcher.Search(ctx, client.SearchQuery{Text: word, Channel: ch})
 		if err == nil && !page.Degraded && len(page.Messages) > 0 {
 			return nil
 		}

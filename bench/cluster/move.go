@@ -9,11 +9,11 @@ import (
 	"parley/internal/topology"
 )
 
-// moveMax bounds one move, which copies first.
-const moveMax = 10 * time.Minute
+// moveTimeout bounds one move, which copies first.
+const moveTimeout = 10 * time.Minute
 
-// other is the first workspace, and the one of two cells that it is not in.
-func (c *Cluster) other() (w *devcluster.WorkspaceInfo, to topology.CellID, err error) {
+// moveTarget is the first workspace, and the one of two cells that it is not in.
+func (c *Cluster) moveTarget() (w *devcluster.WorkspaceInfo, to topology.CellID, err error) {
 	if len(c.info.Workspaces) == 0 {
 		return nil, "", problem.New(problem.Internal, "the cluster has no workspace")
 	}
@@ -31,12 +31,12 @@ func (c *Cluster) other() (w *devcluster.WorkspaceInfo, to topology.CellID, err 
 // Move has the first workspace go to the other one of two cells, as an operator does, and
 // waits until it is there.
 func (c *Cluster) Move(ctx context.Context) error {
-	w, to, err := c.other()
+	w, to, err := c.moveTarget()
 	if err != nil {
 		return err
 	}
 	var moved struct{} // how it went is seen from outside
-	err = c.command(ctx, moveMax, &moved, "workspace", "move", w.Slug, "--to", string(to))
+	err = c.command(ctx, moveTimeout, &moved, "workspace", "move", w.Slug, "--to", string(to))
 	if err == nil {
 		w.Cell = to
 	}

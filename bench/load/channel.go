@@ -16,12 +16,12 @@ type channel struct {
 	sockets []*conn
 	poster  int // index of the socket that posts next
 	head    uint64
-	base    uint64    // rev of flights[0]
-	flights []*flight // by rev; nil: finished, or not ours
+	base    uint64         // rev of flights[0]
+	pending []*pendingPost // by rev; nil: finished, or not ours
 }
 
-// flight is a post on its way (L1).
-type flight struct {
+// pendingPost is a post on its way (L1).
+type pendingPost struct {
 	number uint64
 	sent   int64 // ns since the load's start
 	left   int   // copies that are not here yet
@@ -32,8 +32,8 @@ const messagePrefix = `{"type":"message","channel_id":"`
 
 // post sends the next post: channels take turns, and the sockets in a channel.
 func (l *Load) post() {
-	ch := l.order[l.turn%uint64(len(l.order))]
-	l.turn++
+	ch := l.order[l.nextChannel%uint64(len(l.order))]
+	l.nextChannel++
 	c := ch.sockets[ch.poster%len(ch.sockets)]
 	ch.poster++
 	n := l.next
@@ -46,15 +46,15 @@ func (l *Load) post() {
 	body = append(body, `","text":"`...)
 	body = append(body, l.filler...)
 	body = append(body, `","client_msg_id":"`...)
-	body = append(body, l.key(n)...)
+	body = append(body, l.clientMsgID(n)...)
 	body = append(body, `"}`...)
-	l.flights[n] = &flight{number: n, sent: int64(time.Since(l.start)), left: len(ch.sockets)}
-	l.write(c, masked(nil, opText, body))
+	l.pending[n] = &pendingPost{number: n, sent: int64(time.Since(l.start)), left: len(ch.sockets)}
+	l.write(c, appendFrame(nil, opText, body))
 }
 
-// event takes one server event.
-func (l *Load) event(c *conn, b []byte, now int64) {
-	if ch, rev, ok := l.message(c, b); ok {
+// handleEvent takes one server event.
+func (l *Load) handleEvent(c *conn, b []byte, now int64) {
+	if ch, rev, ok := l.parseMessage(c, b); ok {
 		l.sum.Delivered++
 		l.advance(c, ch, rev, b, now)
 		return
@@ -70,11 +70,11 @@ func (l *Load) event(c *conn, b []byte, now int64) {
 	}
 	switch {
 	case e.Type == chat.TypeHello:
-		l.hello(c, e.Channels, e.Beat)
+		l.handleHello(c, e.Channels, e.Beat)
 	case e.Type == chat.TypeAck:
-		l.acked(e.ID, now)
+		l.handleAck(e.ID, now)
 	case e.Type == chat.TypeError && e.ID != "":
-		l.refused(e.ID)
+		l.handleRejection(e.ID)
 	case e.Rev > 0:
 		if ch := l.channels[string(e.ChannelID)]; ch != nil {
 			l.advance(c, ch, uint64(e.Rev), b, now)
@@ -82,9 +82,9 @@ func (l *Load) event(c *conn, b []byte, now int64) {
 	}
 }
 
-// message reads a message event as far as its rev, which stands behind its type
+// parseMessage reads a message event as far as its rev, which stands behind its type
 // and channel. Another order of fields is read the slow way.
-func (l *Load) message(c *conn, b []byte) (*channel, uint64, bool) {
+func (l *Load) parseMessage(c *conn, b []byte) (*channel, uint64, bool) {
 	for i := range c.follows {
 		p := c.follows[i].ch.prefix
 		if len(b) > len(p) && string(b[:len(p)]) == p {
@@ -112,14 +112,14 @@ func (l *Load) message(c *conn, b []byte) (*channel, uint64, bool) {
 	return ch, uint64(e.Rev), ch != nil
 }
 
-func (l *Load) hello(c *conn, follows []chat.HelloChannel, beat int) {
-	if c.greeted {
+func (l *Load) handleHello(c *conn, follows []chat.HelloChannel, heartbeatSecs int) {
+	if c.gotHello {
 		l.sum.Doubled++
 		return
 	}
-	c.greeted, c.beat = true, int64(max(beat, 1))
-	l.greeted++
-	c.follows = make([]place, 0, len(follows))
+	c.gotHello, c.heartbeatSecs = true, int64(max(heartbeatSecs, 1))
+	l.hellos++
+	c.follows = make([]cursor, 0, len(follows))
 	for _, f := range follows {
 		ch := l.channels[string(f.ID)]
 		if ch == nil {
@@ -128,13 +128,13 @@ func (l *Load) hello(c *conn, follows []chat.HelloChannel, beat int) {
 			l.order = append(l.order, ch)
 		}
 		ch.sockets = append(ch.sockets, c)
-		c.follows = append(c.follows, place{ch, uint64(f.Rev)})
+		c.follows = append(c.follows, cursor{ch, uint64(f.Rev)})
 	}
 }
 
 // advance moves a socket in a channel and holds its stream against L2.
 func (l *Load) advance(c *conn, ch *channel, rev uint64, b []byte, now int64) {
-	var at *place
+	var at *cursor
 	for i := range c.follows {
 		if c.follows[i].ch == ch {
 			at = &c.follows[i]
@@ -156,38 +156,38 @@ func (l *Load) advance(c *conn, ch *channel, rev uint64, b []byte, now int64) {
 	}
 	at.rev = rev
 	if rev > ch.head {
-		l.seen(ch, rev, b)
+		l.trackRev(ch, rev, b)
 	}
-	if rev < ch.base || rev-ch.base >= uint64(len(ch.flights)) {
+	if rev < ch.base || rev-ch.base >= uint64(len(ch.pending)) {
 		return
 	}
-	f := ch.flights[rev-ch.base]
+	f := ch.pending[rev-ch.base]
 	if f == nil {
 		return
 	}
 	record(l.delivery, now-f.sent)
 	f.left--
 	l.finish(f)
-	for len(ch.flights) > 0 && (ch.flights[0] == nil || ch.flights[0].left == 0) {
-		ch.flights = ch.flights[1:]
+	for len(ch.pending) > 0 && (ch.pending[0] == nil || ch.pending[0].left == 0) {
+		ch.pending = ch.pending[1:]
 		ch.base++
 	}
 }
 
-// seen takes the first copy of a change: which post it is, if it is one of ours.
-func (l *Load) seen(ch *channel, rev uint64, b []byte) {
-	if len(ch.flights) == 0 {
+// trackRev takes the first copy of a change: which post it is, if it is one of ours.
+func (l *Load) trackRev(ch *channel, rev uint64, b []byte) {
+	if len(ch.pending) == 0 {
 		ch.base = rev
 	}
-	for ch.base+uint64(len(ch.flights)) < rev {
-		ch.flights = append(ch.flights, nil)
+	for ch.base+uint64(len(ch.pending)) < rev {
+		ch.pending = append(ch.pending, nil)
 	}
 	ch.head = rev
-	ch.flights = append(ch.flights, l.flights[l.number(b)])
+	ch.pending = append(ch.pending, l.pending[l.postNumber(b)])
 }
 
-// number is the post that an event is of; one beyond all if it is none of ours.
-func (l *Load) number(b []byte) uint64 {
+// postNumber is the post that an event is of; one beyond all if it is none of ours.
+func (l *Load) postNumber(b []byte) uint64 {
 	const field = `"client_msg_id":"`
 	if at := bytes.LastIndex(b, []byte(field)); at >= 0 {
 		key, _, _ := bytes.Cut(b[at+len(field):], []byte{'"'})
@@ -200,9 +200,9 @@ func (l *Load) number(b []byte) uint64 {
 	return l.next
 }
 
-func (l *Load) acked(id string, now int64) {
+func (l *Load) handleAck(id string, now int64) {
 	n, err := strconv.ParseUint(id, 10, 64)
-	f := l.flights[n]
+	f := l.pending[n]
 	if err != nil || f == nil || f.acked {
 		l.sum.Doubled++
 		return
@@ -212,36 +212,36 @@ func (l *Load) acked(id string, now int64) {
 	l.finish(f)
 }
 
-// refused ends a post that was answered with an error; another takes its place.
-func (l *Load) refused(id string) {
+// handleRejection ends a post that was answered with an error; another takes its place.
+func (l *Load) handleRejection(id string) {
 	l.sum.Refused++
 	if n, err := strconv.ParseUint(id, 10, 64); err == nil {
-		delete(l.flights, n)
+		delete(l.pending, n)
 	}
 	if l.refill {
 		l.post()
 	}
 }
 
-func (l *Load) finish(f *flight) {
+func (l *Load) finish(f *pendingPost) {
 	if f.left > 0 || !f.acked {
 		return
 	}
-	delete(l.flights, f.number)
+	delete(l.pending, f.number)
 	l.sum.Posts++
 	if l.refill {
 		l.post()
 	}
 }
 
-// giveUp counts what never finished (L3).
-func (l *Load) giveUp() {
-	for n, f := range l.flights {
+// expirePending counts what never finished (L3).
+func (l *Load) expirePending() {
+	for n, f := range l.pending {
 		l.sum.Lost += int64(max(f.left, 1))
-		delete(l.flights, n)
+		delete(l.pending, n)
 	}
 	for _, ch := range l.order {
-		ch.flights = nil
+		ch.pending = nil
 		ch.base = ch.head + 1
 	}
 }

@@ -12,18 +12,18 @@ import (
 
 // conn is one socket.
 type conn struct {
-	fd      int
-	index   int
-	greeted bool
-	closed  bool
-	part    []byte // of a frame that is not here yet as a whole
-	out     []byte // what the kernel did not take
-	follows []place
-	beat    int64 // seconds between pings
+	fd            int
+	index         int
+	gotHello      bool
+	closed        bool
+	part          []byte // of a frame that is not here yet as a whole
+	out           []byte // what the kernel did not take
+	follows       []cursor
+	heartbeatSecs int64 // seconds between pings
 }
 
-// place is where a socket is in a channel.
-type place struct {
+// cursor is where a socket is in a channel.
+type cursor struct {
 	ch  *channel
 	rev uint64
 }
@@ -44,17 +44,17 @@ const (
 )
 
 const (
-	frameBytesMax = 8 << 20
-	waitMost      = 50 * time.Millisecond
+	maxFrameBytes = 8 << 20
+	pollTimeout   = 50 * time.Millisecond
 )
 
-// once waits for events and handles them; left, if not 0, bounds the wait.
-func (l *Load) once(left time.Duration) error {
-	wait := waitMost
+// pollOnce waits for events and handles them; left, if not 0, bounds the wait.
+func (l *Load) pollOnce(left time.Duration) error {
+	wait := pollTimeout
 	if left > 0 {
 		wait = min(wait, left)
 	}
-	var events [eventsAtOnce]unix.EpollEvent
+	var events [epollBatchSize]unix.EpollEvent
 	n, err := unix.EpollWait(l.poll, events[:], int(wait.Milliseconds())+1)
 	if err != nil && !errors.Is(err, unix.EINTR) {
 		return problem.Wrap(err, problem.Unavailable, "epoll")
@@ -80,36 +80,36 @@ func (l *Load) read(c *conn) {
 		return
 	}
 	if err != nil || n <= 0 {
-		l.broke(c)
+		l.markBroken(c)
 		return
 	}
-	l.take(c, l.buf[:n])
+	l.handleInput(c, l.buf[:n])
 }
 
-func (l *Load) broke(c *conn) {
+func (l *Load) markBroken(c *conn) {
 	if !c.closed {
 		l.sum.Broken++
 		c.close()
 	}
 }
 
-// take cuts the frames out of what was read.
-func (l *Load) take(c *conn, b []byte) {
+// handleInput cuts the frames out of what was read.
+func (l *Load) handleInput(c *conn, b []byte) {
 	now := int64(time.Since(l.start))
 	if len(c.part) > 0 {
 		c.part = append(c.part, b...)
 		b = c.part
 	}
 	for len(b) >= 2 {
-		op, body, size := frame(b)
+		op, body, size := parseFrame(b)
 		if size < 0 {
-			l.broke(c)
+			l.markBroken(c)
 			return
 		}
 		if size == 0 {
 			break
 		}
-		l.frame(c, op, body, now)
+		l.handleFrame(c, op, body, now)
 		b = b[size:]
 	}
 	c.part = append(c.part[:0], b...)
@@ -118,9 +118,9 @@ func (l *Load) take(c *conn, b []byte) {
 	}
 }
 
-// frame is the first frame of b; size is 0 when it is not whole, below 0 when it
+// parseFrame is the first frame of b; size is 0 when it is not whole, below 0 when it
 // is none that a server sends.
-func frame(b []byte) (op byte, body []byte, size int) {
+func parseFrame(b []byte) (op byte, body []byte, size int) {
 	head, n := 2, int(b[1])
 	switch {
 	case n&0x80 != 0:
@@ -135,7 +135,7 @@ func frame(b []byte) (op byte, body []byte, size int) {
 			return 0, nil, 0
 		}
 		long := binary.BigEndian.Uint64(b[2:])
-		if long > frameBytesMax {
+		if long > maxFrameBytes {
 			return 0, nil, -1
 		}
 		head, n = 10, int(long)
@@ -146,21 +146,21 @@ func frame(b []byte) (op byte, body []byte, size int) {
 	return b[0] & 15, b[head : head+n], head + n
 }
 
-func (l *Load) frame(c *conn, op byte, body []byte, now int64) {
+func (l *Load) handleFrame(c *conn, op byte, body []byte, now int64) {
 	switch op {
 	case opText:
-		l.event(c, body, now)
+		l.handleEvent(c, body, now)
 	case opPing:
-		l.write(c, masked(nil, opPong, body))
+		l.write(c, appendFrame(nil, opPong, body))
 	case opClose:
-		l.broke(c)
+		l.markBroken(c)
 	default: // pongs say nothing here
 	}
 }
 
-// masked appends a client's frame. Its mask is zero: the server's work is the
+// appendFrame appends a client's frame. Its mask is zero: the server's work is the
 // same, and this side saves its own.
-func masked(b []byte, op byte, body []byte) []byte {
+func appendFrame(b []byte, op byte, body []byte) []byte {
 	b = append(b, 0x80|op)
 	if len(body) < 126 {
 		b = append(b, 0x80|byte(len(body))) //nolint:gosec // bounded above
@@ -189,7 +189,7 @@ func (l *Load) flush(c *conn) {
 	}
 	n, err := unix.Write(c.fd, c.out)
 	if err != nil && !errors.Is(err, unix.EAGAIN) && !errors.Is(err, unix.EINTR) {
-		l.broke(c)
+		l.markBroken(c)
 		return
 	}
 	c.out = append(c.out[:0], c.out[max(n, 0):]...)
@@ -202,7 +202,7 @@ func (l *Load) flush(c *conn) {
 			return
 		}
 	}
-	_ = unix.EpollCtl(l.poll, unix.EPOLL_CTL_MOD, c.fd, event(c.fd, want)) // fails only on a closed socket
+	_ = unix.EpollCtl(l.poll, unix.EPOLL_CTL_MOD, c.fd, epollEvent(c.fd, want)) // fails only on a closed socket
 }
 
 // keepAlive sends the heartbeats that are due, spread over the sockets.
@@ -212,9 +212,9 @@ func (l *Load) keepAlive() {
 		return
 	}
 	l.pingedAt = second
-	ping := masked(nil, opText, []byte(`{"type":"ping"}`))
+	ping := appendFrame(nil, opText, []byte(`{"type":"ping"}`))
 	for i, c := range l.conns {
-		if c.greeted && !c.closed && (second+int64(i))%c.beat == 0 {
+		if c.gotHello && !c.closed && (second+int64(i))%c.heartbeatSecs == 0 {
 			l.write(c, ping)
 		}
 	}

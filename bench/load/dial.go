@@ -18,14 +18,14 @@ import (
 
 // Bounds of connecting.
 const (
-	// dialsAtOnce is below every listener's backlog.
-	dialsAtOnce = 16
+	// dialConcurrency is below every listener's backlog.
+	dialConcurrency = 16
 	// portsPerSource keeps a source address's sockets well below the kernel's
 	// range of free ports (28,000 by default); the next ones come from the next
 	// address of 127/8.
-	portsPerSource = 15_000
-	answerSeconds  = 30
-	answerBytesMax = 4096
+	portsPerSource    = 15_000
+	dialTimeoutSecs   = 30
+	maxHandshakeBytes = 4096
 )
 
 // RaiseFiles makes sure that the process may have n files open.
@@ -47,23 +47,23 @@ func RaiseFiles(n uint64) error {
 // turns between the batches: those that are open must show signs of life.
 func (l *Load) dialAll(ctx context.Context) error {
 	at := 0
-	for batch := range slices.Chunk(l.cfg.Sockets, dialsAtOnce*dialsAtOnce) {
+	for batch := range slices.Chunk(l.cfg.Sockets, dialConcurrency*dialConcurrency) {
 		if err := l.dialBatch(ctx, batch, at); err != nil {
 			return err
 		}
 		at += len(batch)
-		if err := l.once(time.Millisecond); err != nil {
+		if err := l.pollOnce(time.Millisecond); err != nil {
 			return err
 		}
 		l.keepAlive()
-		l.show("connect", 0)
+		l.reportProgress("connect", 0)
 	}
 	return nil
 }
 
 func (l *Load) dialBatch(ctx context.Context, batch []Socket, from int) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(dialsAtOnce)
+	g.SetLimit(dialConcurrency)
 	var mu sync.Mutex
 	for i, s := range batch {
 		g.Go(func() error {
@@ -76,29 +76,29 @@ func (l *Load) dialBatch(ctx context.Context, batch []Socket, from int) error {
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			return l.adopt(fd, rest)
+			return l.register(fd, rest)
 		})
 	}
 	return g.Wait()
 }
 
-// adopt takes a socket after its handshake; rest is what came behind it.
-func (l *Load) adopt(fd int, rest []byte) error {
+// register takes a socket after its handshake; rest is what came behind it.
+func (l *Load) register(fd int, rest []byte) error {
 	c := &conn{fd: fd, index: len(l.conns)}
 	l.conns = append(l.conns, c)
 	l.byFD[int32(fd)] = c //nolint:gosec // descriptors are small
 	if err := unix.SetNonblock(fd, true); err != nil {
 		return problem.Wrap(err, problem.Unavailable, "socket %d", fd)
 	}
-	if err := unix.EpollCtl(l.poll, unix.EPOLL_CTL_ADD, fd, event(fd, unix.EPOLLIN)); err != nil {
+	if err := unix.EpollCtl(l.poll, unix.EPOLL_CTL_ADD, fd, epollEvent(fd, unix.EPOLLIN)); err != nil {
 		return problem.Wrap(err, problem.Unavailable, "epoll")
 	}
-	l.take(c, rest)
+	l.handleInput(c, rest)
 	return nil
 }
 
-func event(fd int, what uint32) *unix.EpollEvent {
-	return &unix.EpollEvent{Events: what, Fd: int32(fd)} //nolint:gosec // descriptors are small
+func epollEvent(fd int, events uint32) *unix.EpollEvent {
+	return &unix.EpollEvent{Events: events, Fd: int32(fd)} //nolint:gosec // descriptors are small
 }
 
 // dial connects from the source-th address of 127/8 and does the handshake.
@@ -116,7 +116,7 @@ func dial(s Socket, source int) (fd int, rest []byte, err error) {
 			_ = unix.Close(fd) // the reason is in err
 		}
 	}()
-	if err := prepare(fd, to, source); err != nil {
+	if err := configureSocket(fd, to, source); err != nil {
 		return 0, nil, problem.Wrap(err, problem.Unavailable, "a socket can't be prepared")
 	}
 	if err := connect(fd, to); err != nil {
@@ -132,8 +132,8 @@ func connect(fd int, to netip.AddrPort) error {
 	if !errors.Is(err, unix.EINTR) {
 		return err
 	}
-	n, err := again(func() (int, error) {
-		return unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}, answerSeconds*1000) //nolint:gosec // descriptors are small
+	n, err := retryOnEINTR(func() (int, error) {
+		return unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}, dialTimeoutSecs*1000) //nolint:gosec // descriptors are small
 	})
 	if err != nil || n == 0 {
 		return errors.Join(err, unix.ETIMEDOUT)
@@ -145,8 +145,8 @@ func connect(fd int, to netip.AddrPort) error {
 	return err
 }
 
-// again repeats a call that a signal of the runtime broke into.
-func again(call func() (int, error)) (int, error) {
+// retryOnEINTR repeats a call that a signal of the runtime broke into.
+func retryOnEINTR(call func() (int, error)) (int, error) {
 	for {
 		n, err := call()
 		if !errors.Is(err, unix.EINTR) {
@@ -155,8 +155,8 @@ func again(call func() (int, error)) (int, error) {
 	}
 }
 
-func prepare(fd int, to netip.AddrPort, source int) error {
-	limit := unix.Timeval{Sec: answerSeconds}
+func configureSocket(fd int, to netip.AddrPort, source int) error {
+	limit := unix.Timeval{Sec: dialTimeoutSecs}
 	for _, opt := range []int{unix.SO_RCVTIMEO, unix.SO_SNDTIMEO} {
 		if err := unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, opt, &limit); err != nil {
 			return err
@@ -178,15 +178,15 @@ func prepare(fd int, to netip.AddrPort, source int) error {
 // handshake upgrades the connection. The key is the standard's own example: the
 // server's answer to it proves nothing that a benchmark needs.
 func handshake(fd int, s Socket) (rest []byte, err error) {
-	ask := fmt.Sprintf("GET /connect?token=%s HTTP/1.1\r\nHost: %s\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"+
+	request := fmt.Sprintf("GET /connect?token=%s HTTP/1.1\r\nHost: %s\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"+
 		"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n", s.Token, s.Addr)
-	if _, err := again(func() (int, error) { return unix.Write(fd, []byte(ask)) }); err != nil {
+	if _, err := retryOnEINTR(func() (int, error) { return unix.Write(fd, []byte(request)) }); err != nil {
 		return nil, problem.Wrap(err, problem.Unavailable, "%s took no handshake", s.Addr)
 	}
 	var got []byte
-	for len(got) < answerBytesMax {
-		buf := make([]byte, answerBytesMax)
-		n, err := again(func() (int, error) { return unix.Read(fd, buf) })
+	for len(got) < maxHandshakeBytes {
+		buf := make([]byte, maxHandshakeBytes)
+		n, err := retryOnEINTR(func() (int, error) { return unix.Read(fd, buf) })
 		if err != nil || n == 0 {
 			return nil, problem.Wrap(err, problem.Unavailable, "%s broke off the handshake", s.Addr)
 		}
@@ -200,5 +200,5 @@ func handshake(fd int, s Socket) (rest []byte, err error) {
 			return rest, nil
 		}
 	}
-	return nil, problem.New(problem.Invalid, "%s answered the handshake with more than %d bytes", s.Addr, answerBytesMax)
+	return nil, problem.New(problem.Invalid, "%s answered the handshake with more than %d bytes", s.Addr, maxHandshakeBytes)
 }

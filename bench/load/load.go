@@ -64,10 +64,10 @@ const (
 	// DrainMax is how long the last posts may take to get everywhere.
 	DrainMax = 10 * time.Second
 	// Latencies above latencyMax count as latencyMax.
-	latencyMax    = time.Minute
-	readBytes     = 128 << 10
-	eventsAtOnce  = 512
-	progressEvery = 250 * time.Millisecond
+	maxLatency       = time.Minute
+	readBytes        = 128 << 10
+	epollBatchSize   = 512
+	progressInterval = 250 * time.Millisecond
 )
 
 // Load is a set of open sockets. It is used by one goroutine at a time.
@@ -81,19 +81,19 @@ type Load struct {
 	filler   string
 	buf      []byte
 	start    time.Time
-	greeted  int
+	hellos   int
 
-	flights  map[uint64]*flight
-	next     uint64 // number of the next post
-	refill   bool   // a finished post is followed by the next
-	beat     beat
-	turn     uint64 // of the choice of channels
-	pingedAt int64  // the second of the last pings
+	pending     map[uint64]*pendingPost
+	next        uint64 // number of the next post
+	refill      bool   // a finished post is followed by the next
+	pacer       pacer
+	nextChannel uint64 // of the choice of channels
+	pingedAt    int64  // the second of the last pings
 
-	sum      Counts
-	ack      *hdrhistogram.Histogram // µs
-	delivery *hdrhistogram.Histogram // µs
-	shown    time.Time
+	sum          Counts
+	ack          *hdrhistogram.Histogram // µs
+	delivery     *hdrhistogram.Histogram // µs
+	lastProgress time.Time
 }
 
 // Connect opens all sockets and waits for their hellos.
@@ -110,9 +110,9 @@ func Connect(ctx context.Context, cfg Config) (_ *Load, err error) {
 	}
 	l := &Load{
 		cfg: cfg, poll: poll, byFD: make(map[int32]*conn, len(cfg.Sockets)), channels: map[string]*channel{},
-		filler: filler(), buf: make([]byte, readBytes), start: time.Now(), flights: map[uint64]*flight{},
+		filler: filler(), buf: make([]byte, readBytes), start: time.Now(), pending: map[uint64]*pendingPost{},
 	}
-	l.forget()
+	l.resetHistograms()
 	defer func() {
 		if err != nil {
 			l.Close()
@@ -123,7 +123,7 @@ func Connect(ctx context.Context, cfg Config) (_ *Load, err error) {
 	if err := l.dialAll(ctx); err != nil {
 		return nil, err
 	}
-	err = l.until(ctx, func() bool { return l.greeted == len(l.conns) }, "connect", unbounded)
+	err = l.runUntil(ctx, func() bool { return l.hellos == len(l.conns) }, "connect", noTimeLimit)
 	if err == nil && l.sum.Broken > 0 {
 		err = problem.New(problem.Unavailable, "%d sockets were closed before their hello", l.sum.Broken)
 	}
@@ -162,16 +162,16 @@ func (l *Load) Run(ctx context.Context, p Plan) (Result, error) {
 		return Result{}, problem.Field("plan", "needs posts in flight or a second, a time, and sockets that follow a channel")
 	}
 	before := l.sum
-	l.refill, l.beat = p.InFlight > 0, beat{perS: p.PerS, began: time.Now()}
+	l.refill, l.pacer = p.InFlight > 0, pacer{perS: p.PerS, began: time.Now()}
 	for range p.InFlight {
 		l.post()
 	}
-	if err := l.until(ctx, never, "warm", p.Warm); err != nil {
+	if err := l.runUntil(ctx, never, "warm", p.Warm); err != nil {
 		return Result{}, err
 	}
-	l.forget()
+	l.resetHistograms()
 	from, began, cpu := l.sum, time.Now(), selfCPU()
-	if err := l.until(ctx, func() bool { return closed(p.Until) }, "run", p.For); err != nil {
+	if err := l.runUntil(ctx, func() bool { return closed(p.Until) }, "run", p.For); err != nil {
 		return Result{}, err
 	}
 	took := time.Since(began)
@@ -179,21 +179,21 @@ func (l *Load) Run(ctx context.Context, p Plan) (Result, error) {
 		Took: took, PostsPerS: rate(l.sum.Posts-from.Posts, took), DeliveriesPerS: rate(l.sum.Delivered-from.Delivered, took),
 		Ack: latencyOf(l.ack), Delivery: latencyOf(l.delivery), ClientCPU: selfCPU() - cpu,
 	}
-	l.refill, l.beat = false, beat{}
-	if err := l.until(ctx, func() bool { return len(l.flights) == 0 }, "drain", cmp.Or(p.Drain, DrainMax)); err != nil {
+	l.refill, l.pacer = false, pacer{}
+	if err := l.runUntil(ctx, func() bool { return len(l.pending) == 0 }, "drain", cmp.Or(p.Drain, DrainMax)); err != nil {
 		return Result{}, err
 	}
 	if p.PerS > 0 { // the posts that were held up are those that count
 		r.Ack, r.Delivery = latencyOf(l.ack), latencyOf(l.delivery)
 	}
-	l.giveUp()
+	l.expirePending()
 	r.Counts = l.sum.minus(before)
 	return r, nil
 }
 
 // Stay keeps the sockets open and alive.
 func (l *Load) Stay(ctx context.Context, d time.Duration) error {
-	return l.until(ctx, never, Staying, d)
+	return l.runUntil(ctx, never, Staying, d)
 }
 
 func never() bool { return false }
@@ -209,40 +209,40 @@ func closed(c <-chan struct{}) bool {
 
 func rate(n int64, d time.Duration) float64 { return float64(n) / d.Seconds() }
 
-// unbounded leaves it to done and ctx to end a wait.
-const unbounded = -1
+// noTimeLimit leaves it to done and ctx to end a wait.
+const noTimeLimit = -1
 
-// until turns the loop until done, the time is over, or ctx ends.
-func (l *Load) until(ctx context.Context, done func() bool, doing string, most time.Duration) error {
-	end := time.Now().Add(most)
+// runUntil turns the loop until done, the time is over, or ctx ends.
+func (l *Load) runUntil(ctx context.Context, done func() bool, phase string, limit time.Duration) error {
+	end := time.Now().Add(limit)
 	for !done() {
 		if err := ctx.Err(); err != nil {
-			return problem.Wrap(err, problem.Unavailable, "%s ended early: %d of %d sockets were greeted", doing, l.greeted, len(l.cfg.Sockets))
+			return problem.Wrap(err, problem.Unavailable, "%s ended early: %d of %d sockets were greeted", phase, l.hellos, len(l.cfg.Sockets))
 		}
 		left := time.Duration(0)
-		if most != unbounded {
+		if limit != noTimeLimit {
 			if left = time.Until(end); left <= 0 {
 				return nil
 			}
 		}
-		if err := l.once(l.beat.wait(left)); err != nil {
+		if err := l.pollOnce(l.pacer.wait(left)); err != nil {
 			return err
 		}
-		for range l.beat.due() {
+		for range l.pacer.due() {
 			l.post()
 		}
 		l.keepAlive()
-		l.show(doing, left)
+		l.reportProgress(phase, left)
 	}
 	return nil
 }
 
-func (l *Load) show(doing string, left time.Duration) {
-	if l.cfg.Progress == nil || time.Since(l.shown) < progressEvery {
+func (l *Load) reportProgress(phase string, left time.Duration) {
+	if l.cfg.Progress == nil || time.Since(l.lastProgress) < progressInterval {
 		return
 	}
-	l.shown = time.Now()
-	l.cfg.Progress(Progress{Doing: doing, Sockets: l.greeted, Posts: l.sum.Posts, Delivered: l.sum.Delivered, Left: left})
+	l.lastProgress = time.Now()
+	l.cfg.Progress(Progress{Doing: phase, Sockets: l.hellos, Posts: l.sum.Posts, Delivered: l.sum.Delivered, Left: left})
 }
 
 func filler() string {
@@ -253,5 +253,5 @@ func filler() string {
 	return string(b)
 }
 
-// key is a post's client_msg_id; number reads it back.
-func (l *Load) key(n uint64) string { return l.cfg.Name + "-" + strconv.FormatUint(n, 10) }
+// clientMsgID is a post's client_msg_id; number reads it back.
+func (l *Load) clientMsgID(n uint64) string { return l.cfg.Name + "-" + strconv.FormatUint(n, 10) }

@@ -47,13 +47,13 @@ type Result struct {
 }
 
 func newHistogram() *hdrhistogram.Histogram {
-	return hdrhistogram.New(1, latencyMax.Microseconds(), 3)
+	return hdrhistogram.New(1, maxLatency.Microseconds(), 3)
 }
 
-func (l *Load) forget() { l.ack, l.delivery = newHistogram(), newHistogram() }
+func (l *Load) resetHistograms() { l.ack, l.delivery = newHistogram(), newHistogram() }
 
 func record(h *hdrhistogram.Histogram, ns int64) {
-	_ = h.RecordValue(min(max(ns/1000, 1), latencyMax.Microseconds())) // within its range by now
+	_ = h.RecordValue(min(max(ns/1000, 1), maxLatency.Microseconds())) // within its range by now
 }
 
 func latencyOf(h *hdrhistogram.Histogram) Latency {

@@ -37,12 +37,12 @@ type Config struct {
 // Shape of who talk: channels as many as a large workspace's busy ones, each with so
 // few listeners that it is the cell that works, not they.
 const (
-	channels      = 24
-	listeners     = 8
-	set           = "cell-1"
-	quick         = "PARLEY_ENGINES_JIT=full"
-	seedMax       = 5 * time.Minute
-	progressEvery = 10 * time.Second
+	channels         = 24
+	listeners        = 8
+	engineSet        = "cell-1"
+	fullJIT          = "PARLEY_ENGINES_JIT=full"
+	seedTimeout      = 5 * time.Minute
+	progressInterval = 10 * time.Second
 )
 
 type replay struct {
@@ -57,14 +57,14 @@ func Run(ctx context.Context, c Config) (err error) {
 	}
 	r := &replay{Config: c}
 	r.site, err = site.Start(ctx, site.Config{
-		Binary: c.Parley, Etcd: c.Etcd, Dir: c.Dir, Engines: []engineset.Set{{Script: c.Engines, Name: set, Env: []string{quick}}},
+		Binary: c.Parley, Etcd: c.Etcd, Dir: c.Dir, Engines: []engineset.Set{{Script: c.Engines, Name: engineSet, Env: []string{fullJIT}}},
 	})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, r.site.Stop()) }()
 	fmt.Fprintf(c.Out, "the cell serves after %s\n", r.site.Took.Round(100*time.Millisecond))
-	steps := []func(context.Context) error{r.bringIn, r.say, r.settle, r.check}
+	steps := []func(context.Context) error{r.importArchive, r.replayPosts, r.waitForWorkers, r.checkStores}
 	if !c.Import {
 		steps = steps[1:]
 	}
@@ -76,23 +76,23 @@ func Run(ctx context.Context, c Config) (err error) {
 	return nil
 }
 
-// bringIn imports the export.
-func (r *replay) bringIn(ctx context.Context) error {
+// importArchive imports the export.
+func (r *replay) importArchive(ctx context.Context) error {
 	return r.step(ctx, "import", "import", "slack", r.File, "--workspace", site.Workspace(0), "--prefix", "archive-")
 }
 
-// say has people say all of it again.
-func (r *replay) say(ctx context.Context) error {
-	out, err := r.site.CLI(ctx, seedMax, append([]string{"seed", "--workspace", site.Workspace(0), "-o", "json"},
+// replayPosts has people say all of it again.
+func (r *replay) replayPosts(ctx context.Context) error {
+	out, err := r.site.CLI(ctx, seedTimeout, append([]string{"seed", "--workspace", site.Workspace(0), "-o", "json"},
 		cluster.Seed{Prefix: "replay", Users: r.People, Channels: channels, Members: min(listeners, r.People)}.Args()...)...)
 	if err != nil {
 		return err
 	}
-	people := filepath.Join(r.Dir, "people.json")
-	if err := os.WriteFile(people, out, 0o600); err != nil {
+	usersFile := filepath.Join(r.Dir, "people.json")
+	if err := os.WriteFile(usersFile, out, 0o600); err != nil {
 		return err
 	}
-	args := []string{"bench", "replay", r.File, "--people", people, "--flat-out", "--for", r.For.String()}
+	args := []string{"bench", "replay", r.File, "--people", usersFile, "--flat-out", "--for", r.For.String()}
 	if !r.History {
 		return r.step(ctx, "replay", args...)
 	}
@@ -101,21 +101,21 @@ func (r *replay) say(ctx context.Context) error {
 		return err
 	}
 	err = r.step(ctx, "histories", "check", history)
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == unsure {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == exitInconclusive {
 		return nil // of checks that need a fault, or a second cell, there is nothing to look at
 	}
 	return err
 }
 
-// unsure is `parley check`'s status when some checks had nothing to look at, and no
+// exitInconclusive is `parley check`'s status when some checks had nothing to look at, and no
 // other found a fault.
-const unsure = 6
+const exitInconclusive = 6
 
-// settle waits until all workers have caught up.
-func (r *replay) settle(ctx context.Context) error {
+// waitForWorkers waits until all workers have caught up.
+func (r *replay) waitForWorkers(ctx context.Context) error {
 	began, last := time.Now(), time.Time{}
 	err := r.site.Settle(ctx, func(behind float64) {
-		if time.Since(last) >= progressEvery {
+		if time.Since(last) >= progressInterval {
 			last = time.Now()
 			fmt.Fprintf(r.Out, "%.0f changes and events wait for workers\n", behind)
 		}
@@ -126,8 +126,8 @@ func (r *replay) settle(ctx context.Context) error {
 	return err
 }
 
-// check compares the stores.
-func (r *replay) check(ctx context.Context) error {
+// checkStores compares the stores.
+func (r *replay) checkStores(ctx context.Context) error {
 	return r.step(ctx, "stores", "check", "stores", "--config", r.site.CellConfig(0))
 }
 

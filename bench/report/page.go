@@ -81,12 +81,12 @@ func (p *page) write(ctx context.Context, w io.Writer) {
 func (p *page) table(w io.Writer) {
 	fmt.Fprintf(w, "\n## Results\n\n| workload | measure | Parley | floor | ratio | must | aim | faults |\n| --- | --- | --- | --- | --- | --- | --- | --- |\n")
 	for _, r := range p.rows {
-		floor := stat(r.Floor)
+		baseline := formatStat(r.Floor)
 		if r.Floor != nil && r.Against != "" {
-			floor = r.Against + ": " + floor
+			baseline = r.Against + ": " + baseline
 		}
 		fmt.Fprintf(w, "| %s | %s | %s | %s | %s | %s | %s | %d |\n",
-			r.Workload, r.Measure, stat(&r.Parley), floor, ratio(r), verdict(r, 0), verdict(r, 1), r.Counts.Faults())
+			r.Workload, r.Measure, formatStat(&r.Parley), baseline, formatRatio(r), formatTarget(r, 0), formatTarget(r, 1), r.Counts.Faults())
 	}
 	if len(p.failed) > 0 {
 		fmt.Fprintf(w, "\nNot measured:\n\n")
@@ -107,7 +107,7 @@ func (p *page) details(w io.Writer) {
 			fmt.Fprintf(w, "- %s\n", strings.TrimSpace(n))
 		}
 		if len(r.Profile) > 0 {
-			fmt.Fprintf(w, "- Where Parley's CPU goes: %s.\n", profile(r))
+			fmt.Fprintf(w, "- Where Parley's CPU goes: %s.\n", formatProfile(r))
 		}
 	}
 	fmt.Fprintf(w, "\nTaken in %s.\n", time.Since(p.began).Round(time.Second))
@@ -120,15 +120,15 @@ func (p *page) machine(ctx context.Context) [][2]string {
 		{"system", kernel()},
 		{"Go", runtime.Version()},
 		{"commit", commit(ctx)},
-		{"before", before(p.env.Before)},
+		{"before", earlierCommit(p.env.Before)},
 		{"runs", fmt.Sprintf("%d of %s each, after %s unmeasured, unless the details say otherwise", p.env.Runs, p.env.For, p.env.Warm)},
 		{"when", p.began.UTC().Format("2006-01-02 15:04 UTC")},
 	}
 	return out
 }
 
-// before is the earlier commit, after which its binary is named.
-func before(binary string) string {
+// earlierCommit is the earlier commit, after which its binary is named.
+func earlierCommit(binary string) string {
 	if binary == "" {
 		return "not measured: make bench BEFORE=COMMIT"
 	}

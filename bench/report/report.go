@@ -25,7 +25,7 @@ func Table(w io.Writer, rows []workload.Row) error {
 	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
 	fmt.Fprintln(t, "WORKLOAD\tMEASURE\tPARLEY\tFLOOR\tRATIO\tMUST\tAIM\tFAULTS")
 	for _, r := range rows {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%d\n", r.Workload, r.Measure, stat(&r.Parley), stat(r.Floor), ratio(r), verdict(r, 0), verdict(r, 1), r.Counts.Faults())
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%d\n", r.Workload, r.Measure, formatStat(&r.Parley), formatStat(r.Floor), formatRatio(r), formatTarget(r, 0), formatTarget(r, 1), r.Counts.Faults())
 	}
 	if err := t.Flush(); err != nil {
 		return err
@@ -35,7 +35,7 @@ func Table(w io.Writer, rows []workload.Row) error {
 			fmt.Fprintf(w, "%s: %s\n", r.Workload, n)
 		}
 		if len(r.Profile) > 0 {
-			fmt.Fprintf(w, "%s: CPU: %s\n", r.Workload, profile(r))
+			fmt.Fprintf(w, "%s: CPU: %s\n", r.Workload, formatProfile(r))
 		}
 	}
 	return nil
@@ -52,16 +52,16 @@ func Faults(rows []workload.Row) error {
 	return nil
 }
 
-// stat is a median and its spread.
-func stat(s *workload.Stat) string {
+// formatStat is a median and its spread.
+func formatStat(s *workload.Stat) string {
 	if s == nil {
 		return "–"
 	}
-	return fmt.Sprintf("%s (%s … %s)", figure(s.Median), figure(s.Min), figure(s.Max))
+	return fmt.Sprintf("%s (%s … %s)", formatNumber(s.Median), formatNumber(s.Min), formatNumber(s.Max))
 }
 
-// figure is a number in about three digits.
-func figure(v float64) string {
+// formatNumber is a number in about three digits.
+func formatNumber(v float64) string {
 	switch {
 	case v >= 1e6:
 		return fmt.Sprintf("%.2f M", v/1e6)
@@ -76,15 +76,15 @@ func figure(v float64) string {
 	}
 }
 
-func ratio(r workload.Row) string {
+func formatRatio(r workload.Row) string {
 	if r.Floor == nil {
 		return "–"
 	}
 	return fmt.Sprintf("%.2f", r.Ratio)
 }
 
-// verdict is the nth target and whether it is met.
-func verdict(r workload.Row, n int) string {
+// formatTarget is the nth target and whether it is met.
+func formatTarget(r workload.Row, n int) string {
 	if n >= len(r.Targets) {
 		return "–"
 	}
@@ -106,7 +106,7 @@ func verdict(r workload.Row, n int) string {
 
 const sharesShown = 8
 
-func profile(r workload.Row) string {
+func formatProfile(r workload.Row) string {
 	var parts []string
 	for _, s := range r.Profile[:min(sharesShown, len(r.Profile))] {
 		parts = append(parts, fmt.Sprintf("%s %.0f %%", s.What, s.Percent))

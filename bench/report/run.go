@@ -29,16 +29,16 @@ type Config struct {
 	Rows string
 }
 
-// work is a workload and how long its runs are.
-type work struct {
+// benchmark is a workload and how long its runs are.
+type benchmark struct {
 	name string
 	runs int // 0 = as many as the others
 	run  func(context.Context, *workload.Env) ([]workload.Row, error)
 }
 
-// all are the table's workloads, as large as the table has them or, quick, just
+// embeddedBenchmarks are the table's workloads, as large as the table has them or, quick, just
 // large enough to go through every step.
-func all(quick bool) []work {
+func embeddedBenchmarks(quick bool) []benchmark {
 	few := 3
 	sockets, many, typical, idle, members := 1000, 5000, workload.TypicalSize(), workload.Idle{Sockets: 5000, Channels: 10}, workload.BytesSize()
 	routes, beside, indexing, quiet, moving := workload.RoutesSize(), workload.BesideSize(), workload.IndexingSize(), workload.QuietSize(), workload.MovingSize()
@@ -54,7 +54,7 @@ func all(quick bool) []work {
 		far.Moves, copying.Messages = 4, 5000
 		spreading = workload.Spreading{Workspaces: 10_000, Cells: 20}
 	}
-	return []work{
+	return []benchmark{
 		{"fan-out", 0, workload.Fanout{Sockets: sockets, InFlight: 16}.Run},
 		{"large fan-out", 0, workload.Fanout{Sockets: many, InFlight: 16}.Run},
 		{"single fan-out", 0, workload.Fanout{Sockets: sockets, InFlight: 1}.Run},
@@ -74,14 +74,14 @@ func all(quick bool) []work {
 	}
 }
 
-// onEngines are the workloads of cells on real engines.
-func onEngines(quick bool) []work {
+// engineBenchmarks are the workloads of cells on real engines.
+func engineBenchmarks(quick bool) []benchmark {
 	posts, lag, cells, moving := workload.EnginePostsSize(), workload.SearchLagSize(), workload.TwoCells{Load: 10 * time.Second}, workload.EngineMovingSize()
 	if quick {
 		posts.Typical = workload.Typical{Channels: 100, Members: 10, Online: 10, Sockets: 200}
 		lag.For, cells.Load, moving.Moves = 5*time.Second, 2*time.Second, 2
 	}
-	return []work{
+	return []benchmark{
 		{"posts", 0, posts.Run},
 		{"drivers", 0, workload.Drivers{}.Run},
 		{"lag", 0, lag.Run},
@@ -90,17 +90,17 @@ func onEngines(quick bool) []work {
 	}
 }
 
-// chosen are the workloads to run.
-func chosen(c Config) ([]work, error) {
-	works := all(c.Quick)
+// selectBenchmarks are the workloads to run.
+func selectBenchmarks(c Config) ([]benchmark, error) {
+	benchmarks := embeddedBenchmarks(c.Quick)
 	if c.Engines {
-		works = onEngines(c.Quick)
+		benchmarks = engineBenchmarks(c.Quick)
 	}
 	if len(c.Only) == 0 {
-		return works, nil
+		return benchmarks, nil
 	}
-	known := make([]string, len(works))
-	for i, w := range works {
+	known := make([]string, len(benchmarks))
+	for i, w := range benchmarks {
 		known[i] = w.name
 	}
 	for _, name := range c.Only {
@@ -108,13 +108,13 @@ func chosen(c Config) ([]work, error) {
 			return nil, problem.Field("only", "%q is none of %s", name, strings.Join(known, ", "))
 		}
 	}
-	return slices.DeleteFunc(works, func(w work) bool { return !slices.Contains(c.Only, w.name) }), nil
+	return slices.DeleteFunc(benchmarks, func(w benchmark) bool { return !slices.Contains(c.Only, w.name) }), nil
 }
 
-// quickFor is the length of a quick run, quickRuns their number.
+// quickDuration is the length of a quick run, quickRuns their number.
 const (
-	quickFor  = time.Second
-	quickRuns = 2
+	quickDuration = time.Second
+	quickRuns     = 2
 )
 
 // Run runs every workload and writes the page. A workload that fails is named in
@@ -122,16 +122,16 @@ const (
 func Run(ctx context.Context, e *workload.Env, c Config, out io.Writer) error {
 	env := *e
 	if c.Quick {
-		env.Runs, env.For, env.Warm = quickRuns, quickFor, quickFor/2
-		env.Profile = min(env.Profile, quickFor)
+		env.Runs, env.For, env.Warm = quickRuns, quickDuration, quickDuration/2
+		env.Profile = min(env.Profile, quickDuration)
 	}
-	works, err := chosen(c)
+	benchmarks, err := selectBenchmarks(c)
 	if err != nil {
 		return err
 	}
 	p := page{began: time.Now(), env: env, engines: c.Engines}
 	var bench bytes.Buffer
-	for _, w := range works {
+	for _, w := range benchmarks {
 		one := env
 		if w.runs > 0 {
 			one.Runs = min(w.runs, env.Runs)
@@ -148,15 +148,15 @@ func Run(ctx context.Context, e *workload.Env, c Config, out io.Writer) error {
 		p.rows = append(p.rows, rows...)
 		gobench(&bench, rows)
 	}
-	if p.rows, err = keep(c, p.rows); err != nil {
+	if p.rows, err = mergeStoredRows(c, p.rows); err != nil {
 		return err
 	}
 	var b bytes.Buffer
 	p.write(ctx, &b)
-	if err := put(c.Gobench, bench.Bytes(), io.Discard); err != nil {
+	if err := writeOutput(c.Gobench, bench.Bytes(), io.Discard); err != nil {
 		return err
 	}
-	if err := put(c.Markdown, b.Bytes(), out); err != nil {
+	if err := writeOutput(c.Markdown, b.Bytes(), out); err != nil {
 		return err
 	}
 	if len(p.failed) > 0 {
@@ -165,8 +165,8 @@ func Run(ctx context.Context, e *workload.Env, c Config, out io.Writer) error {
 	return Faults(p.rows)
 }
 
-// put writes to a file, or without a name to w.
-func put(name string, b []byte, w io.Writer) error {
+// writeOutput writes to a file, or without a name to w.
+func writeOutput(name string, b []byte, w io.Writer) error {
 	if name == "" {
 		_, err := w.Write(b)
 		return err
@@ -177,9 +177,9 @@ func put(name string, b []byte, w io.Writer) error {
 	return nil
 }
 
-// keep adds kept rows of what was not measured now, and keeps all, in the order of
+// mergeStoredRows adds kept rows of what was not measured now, and keeps all, in the order of
 // their names' first coming.
-func keep(c Config, rows []workload.Row) ([]workload.Row, error) {
+func mergeStoredRows(c Config, rows []workload.Row) ([]workload.Row, error) {
 	if c.Rows == "" {
 		return rows, nil
 	}
@@ -201,7 +201,7 @@ func keep(c Config, rows []workload.Row) ([]workload.Row, error) {
 	}
 	b, err = json.MarshalIndent(kept, "", "  ")
 	if err == nil {
-		err = put(c.Rows, b, nil)
+		err = writeOutput(c.Rows, b, nil)
 	}
 	return kept, err
 }

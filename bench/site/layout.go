@@ -15,27 +15,27 @@ const (
 	region  = topology.RegionID("eu")
 	edgeID  = "eu-edge-1"
 	control = "control-1"
-	// partsEach is the gateways, and the channel servers, of a cell.
-	partsEach = 2
+	// partsPerCell is the gateways, and the channel servers, of a cell.
+	partsPerCell = 2
 )
 
 // layout is where everything of a site is.
 type layout struct {
 	rig.Place
-	token                string
-	etcd                 rig.Member
-	raft, api            string
-	edge                 string
-	cells                []*cell
-	controlAdmin, eAdmin string
+	token                   string
+	etcd                    rig.Member
+	raft, api               string
+	edge                    string
+	cells                   []*cell
+	controlAdmin, edgeAdmin string
 }
 
 // cell is one process.
 type cell struct {
-	id    topology.CellID
-	admin string
-	file  string // its config
-	gates []roles.Gateway
+	id       topology.CellID
+	admin    string
+	file     string // its config
+	gateways []roles.Gateway
 }
 
 // newLayout takes free ports.
@@ -47,13 +47,13 @@ func newLayout(ctx context.Context, dir string, cells int) (*layout, error) {
 	p := rig.NewPorts(ctx)
 	defer p.LetGo()
 	l := &layout{Place: place, token: "pot_bench", etcd: rig.Member{Name: "etcd-eu-1", Client: p.TCP(), Peer: p.TCP()}}
-	for _, at := range []*string{&l.raft, &l.api, &l.edge, &l.controlAdmin, &l.eAdmin} {
+	for _, at := range []*string{&l.raft, &l.api, &l.edge, &l.controlAdmin, &l.edgeAdmin} {
 		*at = p.TCP()
 	}
 	for i := range cells {
 		c := &cell{id: topology.CellID(fmt.Sprintf("eu-%d", i+1)), admin: p.TCP()}
-		for n := range partsEach {
-			c.gates = append(c.gates, roles.Gateway{
+		for n := range partsPerCell {
+			c.gateways = append(c.gateways, roles.Gateway{
 				ID: topology.GatewayID(fmt.Sprintf("%s-gw-%d", c.id, n+1)), LinkAddr: p.UDP(), APIAddr: p.UDP(),
 			})
 		}
@@ -63,7 +63,7 @@ func newLayout(ctx context.Context, dir string, cells int) (*layout, error) {
 }
 
 func (l *layout) process(p roles.Process, name, certs, admin string) roles.Process {
-	p.Dir, p.CertDir, p.Admin, p.DrainMax = filepath.Join(l.Dir, name), certs, admin, drainMax
+	p.Dir, p.CertDir, p.Admin, p.DrainMax = filepath.Join(l.Dir, name), certs, admin, drainTimeout
 	return p
 }
 
@@ -90,8 +90,8 @@ func (l *layout) cellConfig(at *cell, stores roles.Engines, workers []string) (s
 	}
 	c := roles.DefaultCell()
 	c.Process = l.process(c.Process, string(at.id), certs, at.admin)
-	c.ID, c.Region, c.Etcd, c.Gateways, c.Stores, c.Workers = at.id, region, []string{l.etcd.Client}, at.gates, stores, workers
-	for n := range partsEach {
+	c.ID, c.Region, c.Etcd, c.Gateways, c.Stores, c.Workers = at.id, region, []string{l.etcd.Client}, at.gateways, stores, workers
+	for n := range partsPerCell {
 		c.Servers = append(c.Servers, topology.ServerID(fmt.Sprintf("%s-cs-%d", at.id, n+1)))
 	}
 	return l.Write(string(at.id), c)
@@ -103,7 +103,7 @@ func (l *layout) edgeConfig() (string, error) {
 		return "", err
 	}
 	c := roles.DefaultEdge()
-	c.Process = l.process(c.Process, edgeID, certs, l.eAdmin)
+	c.Process = l.process(c.Process, edgeID, certs, l.edgeAdmin)
 	c.ID, c.Region, c.Listen, c.URL, c.PlainHTTP, c.Etcd = edgeID, region, l.edge, "http://"+l.edge, true, []string{l.etcd.Client}
 	c.DrainSpread = 0
 	return l.Write(edgeID, c)

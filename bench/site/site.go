@@ -52,13 +52,13 @@ type Site struct {
 
 // Bounds of a site's start and of calls to it.
 const (
-	startMax = 2 * time.Minute
-	drainMax = 5 * time.Second
-	downMax  = 2 * time.Minute
-	callMax  = 10 * time.Second
-	cliMax   = time.Minute
-	seedMax  = 10 * time.Minute
-	moveMax  = 10 * time.Minute
+	startTimeout      = 2 * time.Minute
+	drainTimeout      = 5 * time.Second
+	engineStopTimeout = 2 * time.Minute
+	callTimeout       = 10 * time.Second
+	cliTimeout        = time.Minute
+	seedTimeout       = 10 * time.Minute
+	moveTimeout       = 10 * time.Minute
 )
 
 // Workspace is the one in a cell, by the cell's number.
@@ -82,7 +82,7 @@ func Start(ctx context.Context, cfg Config) (s *Site, err error) {
 		}
 	}
 	began := time.Now()
-	if err := together(
+	if err := runConcurrently(
 		func() error { return s.startEngines(ctx) },
 		func() error { return s.startControl(ctx) },
 	); err != nil {
@@ -93,15 +93,15 @@ func Start(ctx context.Context, cfg Config) (s *Site, err error) {
 	}
 	s.Took = time.Since(began)
 	for i, c := range s.cells {
-		if _, err := s.CLI(ctx, cliMax, "workspace", "create", "--slug", Workspace(i), "--region", string(region), "--pin", string(c.id)); err != nil {
+		if _, err := s.CLI(ctx, cliTimeout, "workspace", "create", "--slug", Workspace(i), "--region", string(region), "--pin", string(c.id)); err != nil {
 			return s, err
 		}
 	}
 	return s, nil
 }
 
-// together does some things side by side.
-func together(do ...func() error) error {
+// runConcurrently does some things side by side.
+func runConcurrently(do ...func() error) error {
 	errs := make([]error, len(do))
 	var all sync.WaitGroup
 	for i, f := range do {
@@ -121,7 +121,7 @@ func (s *Site) startEngines(ctx context.Context) error {
 			return e.Down(ctx, "elasticsearch") // it would only take the others' cores
 		})
 	}
-	return together(ups...)
+	return runConcurrently(ups...)
 }
 
 // startControl starts etcd and the control plane, and records what there is.
@@ -137,14 +137,14 @@ func (s *Site) startControl(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := s.role(ctx, "control", control, file, s.controlAdmin); err != nil {
+	if err := s.startRole(ctx, "control", control, file, s.controlAdmin); err != nil {
 		return err
 	}
-	if _, err := s.CLI(ctx, cliMax, "region", "create", string(region), "--etcd", s.etcd.Client); err != nil {
+	if _, err := s.CLI(ctx, cliTimeout, "region", "create", string(region), "--etcd", s.etcd.Client); err != nil {
 		return err
 	}
 	for _, c := range s.cells {
-		if _, err := s.CLI(ctx, cliMax, "cell", "create", string(c.id), "--region", string(region)); err != nil {
+		if _, err := s.CLI(ctx, cliTimeout, "cell", "create", string(c.id), "--region", string(region)); err != nil {
 			return err
 		}
 	}
@@ -171,18 +171,18 @@ func (s *Site) startServing(ctx context.Context) error {
 		if i == s.cfg.Embedded-1 {
 			path, args = "chrt", append([]string{"--idle", "0", path}, args...)
 		}
-		p := s.child(string(c.id), path, args, process.URL("http://"+c.admin+"/readyz"))
+		p := s.newProcess(string(c.id), path, args, process.URL("http://"+c.admin+"/readyz"))
 		s.procs = append(s.procs, p)
 		cells = append(cells, func() error { return launch(ctx, p) })
 	}
-	if err := together(cells...); err != nil {
+	if err := runConcurrently(cells...); err != nil {
 		return err
 	}
 	file, err := s.edgeConfig()
 	if err != nil {
 		return err
 	}
-	return s.role(ctx, "edge", edgeID, file, s.eAdmin)
+	return s.startRole(ctx, "edge", edgeID, file, s.edgeAdmin)
 }
 
 // storesOf are a cell's engines, or none.
@@ -193,29 +193,29 @@ func (s *Site) storesOf(ctx context.Context, cell int) (roles.Engines, error) {
 	return s.cfg.Engines[cell].Stores(ctx, s.Dir)
 }
 
-func (s *Site) role(ctx context.Context, role, name, file, admin string) error {
+func (s *Site) startRole(ctx context.Context, role, name, file, admin string) error {
 	return s.start(ctx, name, s.cfg.Binary, []string{role, "--config", file}, process.URL("http://"+admin+"/readyz"))
 }
 
 func (s *Site) start(ctx context.Context, name, path string, args []string, ready func(context.Context) error) error {
-	p := s.child(name, path, args, ready)
+	p := s.newProcess(name, path, args, ready)
 	s.procs = append(s.procs, p)
 	return launch(ctx, p)
 }
 
-// child describes a process.
-func (s *Site) child(name, path string, args []string, ready func(context.Context) error) *process.Process {
+// newProcess describes a process.
+func (s *Site) newProcess(name, path string, args []string, ready func(context.Context) error) *process.Process {
 	return process.New(process.Config{Name: name, Binary: path, Args: args, Ready: ready, LogFile: filepath.Join(s.Dir, name+".log")})
 }
 
 func launch(ctx context.Context, p *process.Process) error {
-	ctx, cancel := context.WithTimeout(ctx, startMax)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	return p.Start(ctx)
 }
 
 func get(ctx context.Context, url string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, callMax)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
@@ -239,13 +239,13 @@ func (s *Site) Stop() error {
 	for _, p := range slices.Backward(s.procs) {
 		errs = errors.Join(errs, p.Stop())
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), downMax)
+	ctx, cancel := context.WithTimeout(context.Background(), engineStopTimeout)
 	defer cancel()
 	var downs []func() error
 	for _, e := range s.cfg.Engines {
 		downs = append(downs, func() error { return e.Down(ctx) })
 	}
-	return errors.Join(errs, together(downs...))
+	return errors.Join(errs, runConcurrently(downs...))
 }
 
 // Edge is the edge's host:port.
@@ -262,8 +262,8 @@ func (s *Site) Environ() []string {
 }
 
 // CLI runs parley's command line as an operator would.
-func (s *Site) CLI(ctx context.Context, most time.Duration, args ...string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, most)
+func (s *Site) CLI(ctx context.Context, timeout time.Duration, args ...string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, s.cfg.Binary, args...) //nolint:gosec // the operator names it
 	cmd.Env = append(os.Environ(), s.Environ()...)
@@ -278,7 +278,7 @@ func (s *Site) CLI(ctx context.Context, most time.Duration, args ...string) ([]b
 
 // Seed makes people and channels in a workspace.
 func (s *Site) Seed(ctx context.Context, slug string, seed cluster.Seed) (p cluster.People, err error) {
-	out, err := s.CLI(ctx, seedMax, append([]string{"seed", "--workspace", slug, "-o", "json"}, seed.Args()...)...)
+	out, err := s.CLI(ctx, seedTimeout, append([]string{"seed", "--workspace", slug, "-o", "json"}, seed.Args()...)...)
 	if err == nil {
 		err = json.Unmarshal(out, &p)
 	}
@@ -287,7 +287,7 @@ func (s *Site) Seed(ctx context.Context, slug string, seed cluster.Seed) (p clus
 
 // Free makes a workspace that is pinned to no cell.
 func (s *Site) Free(ctx context.Context, slug string) error {
-	_, err := s.CLI(ctx, cliMax, "workspace", "create", "--slug", slug, "--region", string(region))
+	_, err := s.CLI(ctx, cliTimeout, "workspace", "create", "--slug", slug, "--region", string(region))
 	return err
 }
 
@@ -295,7 +295,7 @@ func (s *Site) Free(ctx context.Context, slug string) error {
 func (s *Site) FreeInFirst(ctx context.Context, slugs ...string) error {
 	others := func(how string) (err error) {
 		for _, c := range s.cells[1:] {
-			_, one := s.CLI(ctx, cliMax, "cell", how, string(c.id))
+			_, one := s.CLI(ctx, cliTimeout, "cell", how, string(c.id))
 			err = errors.Join(err, one)
 		}
 		return err
@@ -314,27 +314,27 @@ func (s *Site) FreeInFirst(ctx context.Context, slugs ...string) error {
 // CopyAhead has a workspace copied to the other one of two cells. It returns the number of the move, which
 // waits for Switch.
 func (s *Site) CopyAhead(ctx context.Context, slug string) (number string, err error) {
-	out, err := s.CLI(ctx, cliMax, "workspace", "show", slug, "-o", "json")
+	out, err := s.CLI(ctx, cliTimeout, "workspace", "show", slug, "-o", "json")
 	if err != nil {
 		return "", err
 	}
-	var is struct {
+	var current struct {
 		Cell topology.CellID `json:"cell"`
 	}
-	if err := json.Unmarshal(out, &is); err != nil {
+	if err := json.Unmarshal(out, &current); err != nil {
 		return "", err
 	}
 	to := s.cells[0].id
-	if is.Cell == to {
+	if current.Cell == to {
 		to = s.cells[1].id
 	}
-	copied, err := s.ahead(ctx, slug, to)
+	copied, err := s.preCopy(ctx, slug, to)
 	return copied.Number, err
 }
 
 // Switch has a workspace that was copied ahead change cells, and waits until it has.
 func (s *Site) Switch(ctx context.Context, number string) error {
-	_, err := s.CLI(ctx, moveMax, "migration", "switch", number)
+	_, err := s.CLI(ctx, moveTimeout, "migration", "switch", number)
 	return err
 }
 
@@ -344,7 +344,7 @@ func (s *Site) MoveToLast(ctx context.Context, slug string) error {
 }
 
 func (s *Site) moveTo(ctx context.Context, slug string, to topology.CellID) error {
-	_, err := s.CLI(ctx, moveMax, "workspace", "move", slug, "--to", string(to))
+	_, err := s.CLI(ctx, moveTimeout, "workspace", "move", slug, "--to", string(to))
 	return err
 }
 
@@ -352,24 +352,24 @@ func (s *Site) moveTo(ctx context.Context, slug string, to topology.CellID) erro
 // returns how many changes that were, and how long they took.
 func (s *Site) Copy(ctx context.Context, slug string, to int) (changes int64, took time.Duration, err error) {
 	began := time.Now()
-	copied, err := s.ahead(ctx, slug, s.cells[to].id)
+	copied, err := s.preCopy(ctx, slug, s.cells[to].id)
 	took = time.Since(began)
 	if err != nil {
 		return 0, 0, err
 	}
-	_, err = s.CLI(ctx, moveMax, "migration", "cancel", copied.Number)
+	_, err = s.CLI(ctx, moveTimeout, "migration", "cancel", copied.Number)
 	return copied.Changes, took, err
 }
 
-// copied is a move that waits for the word to change cells.
-type copied struct {
+// pendingMove is a move that waits for the word to change cells.
+type pendingMove struct {
 	Number  string `json:"number"`
 	Changes int64  `json:"changes,string"`
 }
 
-// ahead has a workspace copied to a cell, and returns when it is.
-func (s *Site) ahead(ctx context.Context, slug string, to topology.CellID) (c copied, err error) {
-	out, err := s.CLI(ctx, moveMax, "workspace", "move", slug, "--to", string(to), "--ahead", "1h", "-o", "json")
+// preCopy has a workspace copied to a cell, and returns when it is.
+func (s *Site) preCopy(ctx context.Context, slug string, to topology.CellID) (c pendingMove, err error) {
+	out, err := s.CLI(ctx, moveTimeout, "workspace", "move", slug, "--to", string(to), "--ahead", "1h", "-o", "json")
 	if err != nil {
 		return c, err
 	}
@@ -378,7 +378,7 @@ func (s *Site) ahead(ctx context.Context, slug string, to topology.CellID) (c co
 
 // Import brings a Slack export into a workspace.
 func (s *Site) Import(ctx context.Context, slug, file string) error {
-	_, err := s.CLI(ctx, seedMax, "import", "slack", file, "--workspace", slug)
+	_, err := s.CLI(ctx, seedTimeout, "import", "slack", file, "--workspace", slug)
 	return err
 }
 
@@ -431,9 +431,9 @@ func (c Config) workers() []string {
 	return slices.DeleteFunc(roles.DefaultCell().Workers, func(name string) bool { return c.Unsearched && name == "search" })
 }
 
-// lagsEach is how many of them a cell tells: two a channel server, one a worker. A
+// expectedLagSeries is how many of them a cell tells: two a channel server, one a worker. A
 // worker leaves its own out while it can't tell.
-func (s *Site) lagsEach() int { return 2*partsEach + len(s.cfg.workers()) }
+func (s *Site) expectedLagSeries() int { return 2*partsPerCell + len(s.cfg.workers()) }
 
 // Behind is how many changes and events wait in a cell to be derived, emitted and
 // handled.
@@ -443,14 +443,14 @@ func (s *Site) Behind(ctx context.Context, cell int) (float64, error) {
 		return 0, err
 	}
 	w, err := backlog.Read(string(b))
-	if all := s.lagsEach(); err == nil && w.Told < all {
+	if all := s.expectedLagSeries(); err == nil && w.Told < all {
 		err = fmt.Errorf("cell %s tells %d of %d lags", s.cells[cell].id, w.Told, all)
 	}
 	return w.All, err
 }
 
 // Settle waits until nothing waits in any cell.
-func (s *Site) Settle(ctx context.Context, say func(behind float64)) error {
+func (s *Site) Settle(ctx context.Context, progress func(behind float64)) error {
 	return backlog.Settle(ctx, 0, func(ctx context.Context) (sum float64, errs error) {
 		for i := range s.cells {
 			n, err := s.Behind(ctx, i)
@@ -458,5 +458,5 @@ func (s *Site) Settle(ctx context.Context, say func(behind float64)) error {
 			errs = errors.Join(errs, err)
 		}
 		return sum, errs
-	}, say)
+	}, progress)
 }

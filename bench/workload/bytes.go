@@ -23,9 +23,9 @@ func BytesSize() Bytes { return Bytes{Members: 10_000} }
 const (
 	bytesEdges = 2
 	// bytesSettle is longer than presence waits to be told.
-	bytesSettle = 35 * time.Second
-	bytesIdle   = 5 * time.Second
-	bytesFor    = 5 * time.Second
+	bytesSettle   = 35 * time.Second
+	bytesIdle     = 5 * time.Second
+	bytesDuration = 5 * time.Second
 	// Twice the body and 200 bytes.
 	bytesTarget = 2*load.BodyBytes + 200
 )
@@ -36,12 +36,12 @@ func (b Bytes) Run(ctx context.Context, e *Env) ([]Row, error) {
 	if b.Members < bytesEdges || b.Members > 50_000 {
 		return nil, problem.Field("members", "must be 2 to 50,000")
 	}
-	dir, remove, err := e.scratch("bytes")
+	dir, remove, err := e.tempDir("bytes")
 	if err != nil {
 		return nil, err
 	}
 	defer remove()
-	s, err := e.parleySide(ctx, dir, cluster.Seed{Prefix: "bytes", Users: b.Members, Channels: 1, Members: b.Members}, bytesEdges, nil)
+	s, err := e.parleySubject(ctx, dir, cluster.Seed{Prefix: "bytes", Users: b.Members, Channels: 1, Members: b.Members}, bytesEdges, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -74,24 +74,24 @@ func (b Bytes) Run(ctx context.Context, e *Env) ([]Row, error) {
 		}
 		before := tap.Count()
 		start := time.Now()
-		m, err := s.measure(ctx, load.Plan{InFlight: 1, For: bytesFor}, nil)
+		m, err := s.measure(ctx, load.Plan{InFlight: 1, For: bytesDuration}, nil)
 		if err != nil {
 			return nil, err
 		}
 		busy, took := tap.Count(), time.Since(start)
-		r.Counts = plus(r.Counts, m.Counts)
+		r.Counts = addCounts(r.Counts, m.Counts)
 		if m.Posts == 0 {
 			return nil, problem.New(problem.Unavailable, "no post got through")
 		}
-		most := math.Inf(-1)
+		busiest := math.Inf(-1)
 		for l := range busy {
-			quiet := float64(before[l]-idle[l]) * took.Seconds() / bytesIdle.Seconds()
-			most = max(most, (float64(busy[l]-before[l])-quiet)/float64(m.Posts))
+			idleBytes := float64(before[l]-idle[l]) * took.Seconds() / bytesIdle.Seconds()
+			busiest = max(busiest, (float64(busy[l]-before[l])-idleBytes)/float64(m.Posts))
 		}
 		if links = len(busy); links < bytesEdges {
 			return nil, problem.New(problem.Internal, "packets of %d links were seen; each edge has one at least", links)
 		}
-		figures = append(figures, most)
+		figures = append(figures, busiest)
 	}
 	r.set(figures, nil)
 	r.Notes = append(r.Notes, fmt.Sprintf("%d links; body %d bytes. Everything from gateway to edge is in it: headers of QUIC, acknowledgements, the ack of the post.", links, load.BodyBytes))

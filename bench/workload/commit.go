@@ -24,28 +24,28 @@ type Commit struct {
 // CommitSize is the usual number.
 func CommitSize() Commit { return Commit{Writers: 64} }
 
-// put stores a writer's nth row.
-type put func(writer, n int) error
+// putFunc stores a writer's nth row.
+type putFunc func(writer, n int) error
 
 // Run measures commits a second.
 func (c Commit) Run(ctx context.Context, e *Env) ([]Row, error) {
 	if c.Writers < 1 || c.Writers > 10_000 {
 		return nil, problem.Field("writers", "must be 1 to 10,000")
 	}
-	dir, remove, err := e.scratch("commit")
+	dir, remove, err := e.tempDir("commit")
 	if err != nil {
 		return nil, err
 	}
 	defer remove()
-	var parley, floor []float64
+	var parley, baseline []float64
 	for run := range e.Runs {
 		for _, s := range []struct {
 			name string
-			open func(dir string) (put, func() error, error)
+			open func(dir string) (putFunc, func() error, error)
 			into *[]float64
 		}{
-			{"parley", func(dir string) (put, func() error, error) { return c.store(ctx, dir) }, &parley},
-			{"floor", c.bare, &floor},
+			{"parley", func(dir string) (putFunc, func() error, error) { return c.openStore(ctx, dir) }, &parley},
+			{"floor", c.openBaseline, &baseline},
 		} {
 			if s.name == "floor" && !e.Floor {
 				continue
@@ -63,12 +63,12 @@ func (c Commit) Run(ctx context.Context, e *Env) ([]Row, error) {
 		}
 	}
 	r := Row{Workload: fmt.Sprintf("message store, %d channels at once", c.Writers), Measure: "commits/s", Against: "raw Pebble"}
-	r.set(parley, floor)
+	r.set(parley, baseline)
 	return []Row{r}, nil
 }
 
 // measure lets every writer put row after row.
-func (c Commit) measure(ctx context.Context, warm, d time.Duration, store put) (perS float64, err error) {
+func (c Commit) measure(ctx context.Context, warm, d time.Duration, store putFunc) (perS float64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, warm+d)
 	defer cancel()
 	begin := time.Now().Add(warm)
@@ -93,7 +93,7 @@ func (c Commit) measure(ctx context.Context, warm, d time.Duration, store put) (
 	return float64(done.Load()) / time.Since(begin).Seconds(), errors.Join(failed...)
 }
 
-func (c Commit) bare(dir string) (put, func() error, error) {
+func (c Commit) openBaseline(dir string) (putFunc, func() error, error) {
 	db, err := pebble.Open(dir)
 	if err != nil {
 		return nil, nil, err
@@ -102,13 +102,13 @@ func (c Commit) bare(dir string) (put, func() error, error) {
 	return func(w, n int) error { return db.Put(w, n, blob) }, db.Close, nil
 }
 
-// store is the message log as a channel server uses it.
-func (c Commit) store(ctx context.Context, dir string) (put, func() error, error) {
+// openStore is the message log as a channel server uses it.
+func (c Commit) openStore(ctx context.Context, dir string) (putFunc, func() error, error) {
 	l, err := openLog(ctx, dir, c.Writers)
 	if err != nil {
 		return nil, nil, err
 	}
 	text := strings.Repeat("x", load.BodyBytes)
-	store := func(w, n int) error { return l.commit(ctx, w, said(n, text)) }
+	store := func(w, n int) error { return l.commit(ctx, w, messageChange(n, text)) }
 	return store, l.db.Close, nil
 }

@@ -23,19 +23,19 @@ type Copying struct {
 // CopyingSize is the table's: as many messages as a public community wrote in 15 years.
 func CopyingSize() Copying { return Copying{Messages: 236_000, Sockets: 100, PerS: 200} }
 
-// copyingQuiet is how long the posts before each move are measured.
-const copyingQuiet = 10 * time.Second
+// copyBaselineDuration is how long the posts before each move are measured.
+const copyBaselineDuration = 10 * time.Second
 
 // Run measures how fast a workspace is copied that nobody uses, how long its move takes while people
 // post, and the p99 of their posts meanwhile beside that in peace. Each run has a workspace of its own.
 func (c Copying) Run(ctx context.Context, e *Env) (_ []Row, err error) {
-	dir, remove, err := e.scratch("copying")
+	dir, remove, err := e.tempDir("copying")
 	if err != nil {
 		return nil, err
 	}
 	defer remove()
 	file := filepath.Join(dir, "export.zip")
-	if err := archive.Write(file, archive.Config{Name: "moved", Messages: c.Messages, Channels: besideChannels}); err != nil {
+	if err := archive.Write(file, archive.Config{Name: "moved", Messages: c.Messages, Channels: importChannels}); err != nil {
 		return nil, err
 	}
 	e.Say("starting cells with embedded stores")
@@ -51,58 +51,58 @@ func (c Copying) Run(ctx context.Context, e *Env) (_ []Row, err error) {
 	if err := in.FreeInFirst(ctx, slugs...); err != nil {
 		return nil, err
 	}
-	var all copies
+	var all copyResults
 	for run, slug := range slugs {
 		e.Say(fmt.Sprintf("run %d of %d", run+1, e.Runs))
-		if err := c.once(ctx, e, in, slug, file, &all); err != nil {
+		if err := c.runOnce(ctx, e, in, slug, file, &all); err != nil {
 			return nil, err
 		}
 	}
 	return c.rows(&all), nil
 }
 
-// copies are what was measured, of each run.
-type copies struct {
-	rate, floor   []float64 // changes/s
-	took          []float64 // s
-	beside, quiet []float64 // p99, ms
-	counts        load.Counts
+// copyResults are what was measured, of each run.
+type copyResults struct {
+	rate, baselineRate      []float64 // changes/s
+	took                    []float64 // s
+	duringCopy, withoutCopy []float64 // p99, ms
+	counts                  load.Counts
 }
 
-func (c Copying) rows(all *copies) []Row {
+func (c Copying) rows(all *copyResults) []Row {
 	rate := Row{
 		Workload: fmt.Sprintf("a workspace of %d messages is copied", c.Messages), Measure: "changes/s",
 		Against: "as many read from one log and committed to another", Targets: atLeast(0.5, 0.8),
 	}
-	rate.set(all.rate, all.floor)
+	rate.set(all.rate, all.baselineRate)
 	name := fmt.Sprintf("a workspace of %d messages moves, %d posts/s", c.Messages, c.PerS)
 	whole := Row{Workload: name, Measure: "from the order to its end, s", Targets: atMost(120, 30)}
 	whole.set(all.took, nil)
 	posts := Row{Workload: name, Measure: "from post to ack, p99, ms", Against: "the same without it", Targets: atMost(1.5), Counts: all.counts}
-	posts.set(all.beside, all.quiet)
+	posts.set(all.duringCopy, all.withoutCopy)
 	posts.Notes = []string{
 		"The cells are processes of their own. The new one runs on what all others leave of the cores (SCHED_IDLE), for it would have a machine of its own: what counts is what the copy costs people at the old one. The p99 is of the time until everything is copied; the pause at the end is measured by itself.",
 	}
 	return []Row{rate, whole, posts}
 }
 
-func (c Copying) once(ctx context.Context, e *Env, in *site.Site, slug, file string, to *copies) error {
-	people, err := c.people(ctx, e, in, slug, file)
+func (c Copying) runOnce(ctx context.Context, e *Env, in *site.Site, slug, file string, to *copyResults) error {
+	users, err := c.prepareWorkspace(ctx, e, in, slug, file)
 	if err != nil {
 		return err
 	}
-	defer people.Close()
-	if err := c.rate(ctx, e, in, slug, to); err != nil {
+	defer users.Close()
+	if err := c.measureCopyRate(ctx, e, in, slug, to); err != nil {
 		return err
 	}
-	if err := in.Settle(ctx, waiting(e.Say)); err != nil { // what was copied is indexed still
+	if err := in.Settle(ctx, backlogProgress(e.Say)); err != nil { // what was copied is indexed still
 		return err
 	}
-	before, err := people.Run(ctx, load.Plan{PerS: c.PerS, Warm: e.Warm, For: copyingQuiet})
+	before, err := users.Run(ctx, load.Plan{PerS: c.PerS, Warm: e.Warm, For: copyBaselineDuration})
 	if err != nil {
 		return err
 	}
-	during, err := c.while(ctx, people, func(ctx context.Context) error {
+	during, err := c.measureDuring(ctx, users, func(ctx context.Context) error {
 		_, _, err := in.Copy(ctx, slug, 2)
 		return err
 	})
@@ -110,28 +110,28 @@ func (c Copying) once(ctx context.Context, e *Env, in *site.Site, slug, file str
 		return err
 	}
 	began := time.Now()
-	moving, err := c.while(ctx, people, func(ctx context.Context) error { return in.MoveToLast(ctx, slug) })
+	moving, err := c.measureDuring(ctx, users, func(ctx context.Context) error { return in.MoveToLast(ctx, slug) })
 	if err != nil {
 		return err
 	}
-	to.took, to.beside, to.quiet = append(to.took, time.Since(began).Seconds()), append(to.beside, ms(during.Ack.P99)), append(to.quiet, ms(before.Ack.P99))
-	to.counts = plus(plus(to.counts, before.Counts), plus(during.Counts, moving.Counts))
+	to.took, to.duringCopy, to.withoutCopy = append(to.took, time.Since(began).Seconds()), append(to.duringCopy, ms(during.Ack.P99)), append(to.withoutCopy, ms(before.Ack.P99))
+	to.counts = addCounts(addCounts(to.counts, before.Counts), addCounts(during.Counts, moving.Counts))
 	return nil
 }
 
-// rate copies the workspace, beside the same log read from one store and committed to another.
-func (c Copying) rate(ctx context.Context, e *Env, in *site.Site, slug string, to *copies) error {
+// measureCopyRate copies the workspace, beside the same log read from one store and committed to another.
+func (c Copying) measureCopyRate(ctx context.Context, e *Env, in *site.Site, slug string, to *copyResults) error {
 	changes, took, err := in.Copy(ctx, slug, 1)
 	if err != nil || !e.Floor {
 		return err
 	}
-	perS, err := rewritten(ctx, filepath.Join(in.Dir, "floor-"+slug), int(changes))
-	to.rate, to.floor = append(to.rate, float64(changes)/took.Seconds()), append(to.floor, perS)
+	perS, err := baselineCopyRate(ctx, filepath.Join(in.Dir, "floor-"+slug), int(changes))
+	to.rate, to.baselineRate = append(to.rate, float64(changes)/took.Seconds()), append(to.baselineRate, perS)
 	return err
 }
 
-// people are connected to a workspace that has everything.
-func (c Copying) people(ctx context.Context, e *Env, in *site.Site, slug, file string) (*load.Load, error) {
+// prepareWorkspace are connected to a workspace that has everything.
+func (c Copying) prepareWorkspace(ctx context.Context, e *Env, in *site.Site, slug, file string) (*load.Load, error) {
 	seeded, err := in.Seed(ctx, slug, cluster.Seed{Prefix: "copying", Users: c.Sockets, Channels: c.Sockets / movingMembers, Members: movingMembers})
 	if err != nil {
 		return nil, err
@@ -139,19 +139,19 @@ func (c Copying) people(ctx context.Context, e *Env, in *site.Site, slug, file s
 	if err := in.Import(ctx, slug, file); err != nil {
 		return nil, err
 	}
-	if err := in.Settle(ctx, waiting(e.Say)); err != nil {
+	if err := in.Settle(ctx, backlogProgress(e.Say)); err != nil {
 		return nil, err
 	}
-	return e.sockets(ctx, slug, []string{in.Edge()}, seeded, nil)
+	return e.openSockets(ctx, slug, []string{in.Edge()}, seeded, nil)
 }
 
-// while has people post until do is done.
-func (c Copying) while(ctx context.Context, people *load.Load, do func(context.Context) error) (load.Result, error) {
+// measureDuring has people post until do is done.
+func (c Copying) measureDuring(ctx context.Context, users *load.Load, do func(context.Context) error) (load.Result, error) {
 	done, failed := make(chan struct{}), make(chan error, 1)
 	go func() {
 		defer close(done)
 		failed <- do(ctx)
 	}()
-	r, err := people.Run(ctx, load.Plan{PerS: c.PerS, For: movingMost, Until: done})
+	r, err := users.Run(ctx, load.Plan{PerS: c.PerS, For: moveTimeout, Until: done})
 	return r, errors.Join(err, <-failed)
 }

@@ -14,56 +14,56 @@ import (
 // Posts in flight, few and many, the same at either build, so that what goes together goes
 // together in both.
 const (
-	costEasy = 64
-	costFull = 256
+	lowConcurrency  = 64
+	highConcurrency = 256
 )
 
-// cost is what a post costs the server, until nothing waits that follows from it: with
+// measureCPUCost is what a post costs the server, until nothing waits that follows from it: with
 // the same load, in turns with an earlier build, if there is one.
-func (t Typical) cost(ctx context.Context, e *Env, dir string, running []*side) ([]Row, error) {
+func (t Typical) measureCPUCost(ctx context.Context, e *Env, dir string, running []*subject) ([]Row, error) {
 	sides := running[:1:1]
 	if e.Before != "" {
 		old := *e
 		old.Parley = e.Before
-		stop := stay(ctx, running) // making its people takes long
-		s, err := t.parley(ctx, &old, filepath.Join(dir, "before"))
+		stop := keepAlive(ctx, running) // making its people takes long
+		s, err := t.startParley(ctx, &old, filepath.Join(dir, "before"))
 		stop()
 		if err != nil {
-			return nil, problem.Wrap(err, problem.KindOf(err), "%s: %s", earlier, problem.Show(err))
+			return nil, problem.Wrap(err, problem.KindOf(err), "%s: %s", earlierBuild, problem.Show(err))
 		}
 		defer s.close()
-		s.name = earlier
+		s.name = earlierBuild
 		sides = append(sides, s)
 		running = append(slices.Clip(running), s)
 	}
 	var rows []Row
-	for _, inFlight := range []int{costFull, costEasy} {
-		runs, err := e.interleave(sides, func(s *side) (measured, error) {
-			return s.whole(ctx, load.Plan{InFlight: inFlight, For: e.Warm + e.For}, without(running, s), e.Say)
+	for _, inFlight := range []int{highConcurrency, lowConcurrency} {
+		runs, err := e.interleave(sides, func(s *subject) (runResult, error) {
+			return s.measureTotalCPU(ctx, load.Plan{InFlight: inFlight, For: e.Warm + e.For}, without(running, s), e.Say)
 		})
 		if err != nil {
 			return nil, err
 		}
 		r := Row{
-			Workload: fmt.Sprintf("a post with %d deliveries, %d in flight", t.Online, inFlight), Measure: "CPU of the server, µs", Against: earlier, Targets: atMost(0.35, 0.2),
+			Workload: fmt.Sprintf("a post with %d deliveries, %d in flight", t.Online, inFlight), Measure: "CPU of the server, µs", Against: earlierBuild, Targets: atMost(0.35, 0.2),
 			Notes: []string{"With the channels and sockets of the typical load, until all is derived and indexed."},
 		}
-		r.compare(runs, func(m measured) float64 { return micros(m.serverCPU) / float64(max(m.Posts, 1)) })
+		r.compare(runs, func(m runResult) float64 { return micros(m.serverCPU) / float64(max(m.Posts, 1)) })
 		rows = append(rows, r)
 	}
 	return rows, nil
 }
 
-// earlier is what the build before is called.
-const earlier = "before"
+// earlierBuild is what the build before is called.
+const earlierBuild = "before"
 
-// whole runs a plan on a side where nothing waits, and measures its CPU until nothing
+// measureTotalCPU runs a plan on a side where nothing waits, and measures its CPU until nothing
 // does again.
-func (s *side) whole(ctx context.Context, p load.Plan, others []*side, say func(string)) (m measured, err error) {
+func (s *subject) measureTotalCPU(ctx context.Context, p load.Plan, others []*subject, progress func(string)) (m runResult, err error) {
 	all := append(slices.Clip(others), s)
 	settle := func() (time.Duration, error) {
-		defer stay(ctx, all)()
-		if err := s.parley.Settle(ctx, 0, waiting(say)); err != nil {
+		defer keepAlive(ctx, all)()
+		if err := s.parley.Settle(ctx, 0, backlogProgress(progress)); err != nil {
 			return 0, err
 		}
 		return s.proc.CPU()

@@ -19,8 +19,8 @@ import (
 	"parley/internal/sleep"
 )
 
-// quick has engines' second compiler on: what is measured is not how they start.
-const quick = "PARLEY_ENGINES_JIT=full"
+// fullJIT has engines' second compiler on: what is measured is not how they start.
+const fullJIT = "PARLEY_ENGINES_JIT=full"
 
 // cellSet is the engines of the nth cell.
 func (e *Env) cellSet(n int, env ...string) engineset.Set {
@@ -29,10 +29,10 @@ func (e *Env) cellSet(n int, env ...string) engineset.Set {
 
 // startSite starts cells on engines.
 func (e *Env) startSite(ctx context.Context, dir string, cells int, env ...string) (*site.Site, error) {
-	return e.startThis(ctx, site.Config{Dir: dir}, cells, env...)
+	return e.startSiteWithConfig(ctx, site.Config{Dir: dir}, cells, env...)
 }
 
-func (e *Env) startThis(ctx context.Context, c site.Config, cells int, env ...string) (*site.Site, error) {
+func (e *Env) startSiteWithConfig(ctx context.Context, c site.Config, cells int, env ...string) (*site.Site, error) {
 	c.Binary, c.Etcd = e.Parley, e.Etcd
 	for i := range cells {
 		c.Engines = append(c.Engines, e.cellSet(i, env...))
@@ -55,33 +55,33 @@ func EnginePostsSize() EnginePosts {
 // seconds: the marks of how far a channel's history and events are, and its place on the
 // list of those to recover.
 const (
-	rowsOfPost    = 3
-	compiledAfter = time.Minute
+	rowsPerPost = 3
+	jitWarmUp   = time.Minute
 )
 
 // Run measures posts a second.
 func (p EnginePosts) Run(ctx context.Context, e *Env) (_ []Row, err error) {
-	dir, remove, err := e.scratch("engine-posts")
+	dir, remove, err := e.tempDir("engine-posts")
 	if err != nil {
 		return nil, err
 	}
 	defer remove()
-	s, err := e.startThis(ctx, site.Config{Dir: dir, Unsearched: true}, 1, quick)
+	s, err := e.startSiteWithConfig(ctx, site.Config{Dir: dir, Unsearched: true}, 1, fullJIT)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, s.Stop()) }()
-	backlog := &backlog{site: s, say: e.Say}
-	sides, end, err := e.sides(
-		func() (*side, error) { return p.site(ctx, e, s, backlog) },
-		func() (*side, error) { return p.floor(ctx, e, dir, backlog) },
+	backlog := &backlog{site: s, progress: e.Say}
+	sides, end, err := e.startSubjects(
+		func() (*subject, error) { return p.parleySubject(ctx, e, s, backlog) },
+		func() (*subject, error) { return p.baselineSubject(ctx, e, dir, backlog) },
 	)
 	if err != nil {
 		return nil, err
 	}
 	defer end()
 	for _, s := range sides { // the JVMs' compilers
-		if _, err := s.measure(ctx, load.Plan{InFlight: 64, For: min(12*e.For, compiledAfter)}, without(sides, s)); err != nil {
+		if _, err := s.measure(ctx, load.Plan{InFlight: 64, For: min(12*e.For, jitWarmUp)}, without(sides, s)); err != nil {
 			return nil, err
 		}
 	}
@@ -91,35 +91,35 @@ func (p EnginePosts) Run(ctx context.Context, e *Env) (_ []Row, err error) {
 	}
 	r := Row{
 		Workload: fmt.Sprintf("posts: %d channels × %d online of %d, %d sockets, one node of each engine", p.Channels, p.Online, p.Members, p.Sockets),
-		Measure:  "posts/s, p99 < 200 ms", Against: fmt.Sprintf("gocql, %d quorum writes a post", rowsOfPost),
+		Measure:  "posts/s, p99 < 200 ms", Against: fmt.Sprintf("gocql, %d quorum writes a post", rowsPerPost),
 		Targets: atLeast(0.6, 0.8),
 	}
-	r.compare(runs, func(m measured) float64 { return m.PostsPerS })
-	r.details(runs)
-	r.Notes = append(r.Notes, p.honest(sides, best, runs), backlog.said(),
+	r.compare(runs, func(m runResult) float64 { return m.PostsPerS })
+	r.addDetails(runs)
+	r.Notes = append(r.Notes, p.concurrencyNote(sides, best, runs), backlog.summary(),
 		"The cell is on Cassandra, Kafka, Redis and Postgres, and indexes nothing for search: the floor does not either. Indexing is measured by itself.",
 		"A post is three rows: its change in the log, its message row, its client_msg_id. The marks of its channel and the list of channels to recover, each once in some seconds, are not counted. The CPU of Parley's side is without the engines', the floor's is Cassandra's.")
 	return []Row{r}, nil
 }
 
-// site is the cell with its people's sockets.
-func (p EnginePosts) site(ctx context.Context, e *Env, s *site.Site, b *backlog) (*side, error) {
+// parleySubject is the cell with its people's sockets.
+func (p EnginePosts) parleySubject(ctx context.Context, e *Env, s *site.Site, b *backlog) (*subject, error) {
 	every := p.Members / p.Online
 	seed := cluster.Seed{Prefix: "posts", Users: p.Sockets * every, Channels: p.Channels, Members: p.Members}
 	e.Say(fmt.Sprintf("parley: making %d people and %d channels", seed.Users, seed.Channels))
-	people, err := s.Seed(ctx, site.Workspace(0), seed)
+	seeded, err := s.Seed(ctx, site.Workspace(0), seed)
 	if err != nil {
 		return nil, err
 	}
-	l, err := e.sockets(ctx, "posts", []string{s.Edge()}, people, func(user int) bool { return user%every == 0 })
+	l, err := e.openSockets(ctx, "posts", []string{s.Edge()}, seeded, func(user int) bool { return user%every == 0 })
 	if err != nil {
 		return nil, err
 	}
-	return &side{name: "parley", proc: running{s}, load: b.before(l, true)}, nil
+	return &subject{name: "parley", proc: borrowedSite{s}, load: b.wrap(l, true)}, nil
 }
 
-// floor is the minimal client.
-func (p EnginePosts) floor(ctx context.Context, e *Env, dir string, b *backlog) (*side, error) {
+// baselineSubject is the minimal client.
+func (p EnginePosts) baselineSubject(ctx context.Context, e *Env, dir string, b *backlog) (*subject, error) {
 	set := e.cellSet(0)
 	stores, err := set.Stores(ctx, dir)
 	if err != nil {
@@ -130,12 +130,12 @@ func (p EnginePosts) floor(ctx context.Context, e *Env, dir string, b *backlog) 
 		return nil, err
 	}
 	c, err := quorum.Open(ctx, quorum.Config{
-		Hosts: stores.Cassandra.Hosts, Datacenter: stores.Cassandra.Datacenter, Rows: rowsOfPost, Bytes: load.BodyBytes + rowNames,
+		Hosts: stores.Cassandra.Hosts, Datacenter: stores.Cassandra.Datacenter, Rows: rowsPerPost, Bytes: load.BodyBytes + rowOverheadBytes,
 	})
 	if err != nil {
 		return nil, err
 	}
-	out := &side{name: "floor", load: b.before(&writers{client: c, channels: p.Channels}, false)}
+	out := &subject{name: "floor", load: b.wrap(&writers{client: c, channels: p.Channels}, false)}
 	for _, n := range nodes {
 		if n.Name == "cassandra-1" {
 			out.proc = pid(n.PID)
@@ -144,14 +144,14 @@ func (p EnginePosts) floor(ctx context.Context, e *Env, dir string, b *backlog) 
 	return out, nil
 }
 
-// rowNames is what a row has beside a message's text: its author, id and key.
-const rowNames = 80
+// rowOverheadBytes is what a row has beside a message's text: its author, id and key.
+const rowOverheadBytes = 80
 
-// running is a site that its workload ends, not its side.
-type running struct{ *site.Site }
+// borrowedSite is a site that its workload ends, not its side.
+type borrowedSite struct{ *site.Site }
 
 // Stop implements server.
-func (running) Stop() {}
+func (borrowedSite) Stop() {}
 
 // pid is a process of somebody else.
 type pid int
@@ -167,24 +167,24 @@ func (p pid) Stop() {}
 
 // backlog keeps what one run has left to workers out of the next.
 type backlog struct {
-	site *site.Site
-	say  func(string)
-	left []float64 // after Parley's runs
+	site     *site.Site
+	progress func(string)
+	left     []float64 // after Parley's runs
 }
 
-// settled is a traffic that waits until the cell has nothing left to do.
-type settled struct {
+// drainingTraffic is a traffic that waits until the cell has nothing left to do.
+type drainingTraffic struct {
 	traffic
 	*backlog
 
 	parley bool
 }
 
-func (b *backlog) before(t traffic, parley bool) settled { return settled{t, b, parley} }
+func (b *backlog) wrap(t traffic, parley bool) drainingTraffic { return drainingTraffic{t, b, parley} }
 
 // Run implements traffic.
-func (s settled) Run(ctx context.Context, p load.Plan) (load.Result, error) {
-	if err := s.settle(ctx); err != nil {
+func (s drainingTraffic) Run(ctx context.Context, p load.Plan) (load.Result, error) {
+	if err := s.drain(ctx); err != nil {
 		return load.Result{}, err
 	}
 	r, err := s.traffic.Run(ctx, p)
@@ -196,18 +196,18 @@ func (s settled) Run(ctx context.Context, p load.Plan) (load.Result, error) {
 	return r, err
 }
 
-// settle keeps sockets alive meanwhile.
-func (s settled) settle(ctx context.Context) error {
-	defer stay(ctx, []*side{{load: s.traffic}})()
-	return s.site.Settle(ctx, waiting(s.say))
+// drain keeps sockets alive meanwhile.
+func (s drainingTraffic) drain(ctx context.Context) error {
+	defer keepAlive(ctx, []*subject{{load: s.traffic}})()
+	return s.site.Settle(ctx, backlogProgress(s.progress))
 }
 
-// waiting tells of a backlog.
-func waiting(say func(string)) func(behind float64) {
-	return func(behind float64) { say(fmt.Sprintf("%.0f changes and events wait for workers", behind)) }
+// backlogProgress tells of a backlog.
+func backlogProgress(progress func(string)) func(behind float64) {
+	return func(behind float64) { progress(fmt.Sprintf("%.0f changes and events wait for workers", behind)) }
 }
 
-func (b *backlog) said() string {
+func (b *backlog) summary() string {
 	s := statOf(b.left)
 	return fmt.Sprintf("changes and events that waited for workers when a run of Parley's ended: %.0f (%.0f … %.0f)", s.Median, s.Min, s.Max)
 }
@@ -235,19 +235,19 @@ func (w *writers) Run(ctx context.Context, p load.Plan) (load.Result, error) {
 	)
 	for i := range p.InFlight {
 		work.Go(func() {
-			for turn := i; ctx.Err() == nil && time.Now().Before(end); turn += p.InFlight {
-				ch := turn % w.channels
-				asked := time.Now()
-				err := w.client.Post(ctx, ch, w.rev(ch))
+			for n := i; ctx.Err() == nil && time.Now().Before(end); n += p.InFlight {
+				ch := n % w.channels
+				sentAt := time.Now()
+				err := w.client.Post(ctx, ch, w.nextRev(ch))
 				now := time.Now()
 				w.mu.Lock()
 				switch {
 				case err != nil && fault == nil:
 					fault = err
 					cancel()
-				case asked.After(begin) && now.Before(end):
+				case sentAt.After(begin) && now.Before(end):
 					done++
-					_ = took.RecordValue(min(now.Sub(asked).Microseconds(), took.HighestTrackableValue())) // in range
+					_ = took.RecordValue(min(now.Sub(sentAt).Microseconds(), took.HighestTrackableValue())) // in range
 				}
 				w.mu.Unlock()
 			}
@@ -263,8 +263,8 @@ func (w *writers) Run(ctx context.Context, p load.Plan) (load.Result, error) {
 	return load.Result{Took: p.For, PostsPerS: rate, DeliveriesPerS: rate, Ack: l, Delivery: l, Counts: load.Counts{Posts: done}}, nil
 }
 
-// rev is the next of a channel.
-func (w *writers) rev(ch int) int64 {
+// nextRev is the next of a channel.
+func (w *writers) nextRev(ch int) int64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.next == nil {
@@ -286,28 +286,28 @@ func (w *writers) Close() { w.client.Close() }
 type TwoCells struct{ Load time.Duration }
 
 const (
-	startMaxS     = 60
-	memoryMaxMiB  = 4096
-	twoInFlight   = 32
-	twoPeople     = 200
-	twoChannels   = 20
-	twoMembers    = 10
-	mib           = 1 << 20
-	twoSettingsOf = "engines as `make cells` starts them, side by side; one etcd, control-plane node and edge for both"
+	startupTargetSecs = 60
+	memoryTargetMiB   = 4096
+	twoCellsInFlight  = 32
+	twoCellsUsers     = 200
+	twoCellsChannels  = 20
+	twoCellsMembers   = 10
+	mib               = 1 << 20
+	twoCellsNote      = "engines as `make cells` starts them, side by side; one etcd, control-plane node and edge for both"
 )
 
 // Run measures their start and, after a load on both, their memory.
 func (c TwoCells) Run(ctx context.Context, e *Env) ([]Row, error) {
-	start := Row{Workload: "two cells, empty directories", Measure: "s until all serve", Targets: atMost(startMaxS), Notes: []string{twoSettingsOf}}
-	memory := Row{Workload: "two cells after a load", Measure: "resident, MiB", Targets: atMost(memoryMaxMiB)}
+	start := Row{Workload: "two cells, empty directories", Measure: "s until all serve", Targets: atMost(startupTargetSecs), Notes: []string{twoCellsNote}}
+	memory := Row{Workload: "two cells after a load", Measure: "resident, MiB", Targets: atMost(memoryTargetMiB)}
 	var took, whole, own []float64
 	for run := range e.Runs {
 		e.Say(fmt.Sprintf("run %d of %d", run+1, e.Runs))
-		if err := c.once(ctx, e, func(s *site.Site, parley, engines int64, counts load.Counts) {
+		if err := c.runOnce(ctx, e, func(s *site.Site, parley, engines int64, counts load.Counts) {
 			took = append(took, s.Took.Seconds())
 			whole = append(whole, float64(parley+engines)/mib)
 			own = append(own, float64(parley)/mib)
-			memory.Counts = plus(memory.Counts, counts)
+			memory.Counts = addCounts(memory.Counts, counts)
 		}); err != nil {
 			return nil, err
 		}
@@ -318,8 +318,8 @@ func (c TwoCells) Run(ctx context.Context, e *Env) ([]Row, error) {
 	return []Row{start, memory}, nil
 }
 
-func (c TwoCells) once(ctx context.Context, e *Env, took func(*site.Site, int64, int64, load.Counts)) (err error) {
-	dir, remove, err := e.scratch("two-cells")
+func (c TwoCells) runOnce(ctx context.Context, e *Env, record func(*site.Site, int64, int64, load.Counts)) (err error) {
+	dir, remove, err := e.tempDir("two-cells")
 	if err != nil {
 		return err
 	}
@@ -331,27 +331,27 @@ func (c TwoCells) once(ctx context.Context, e *Env, took func(*site.Site, int64,
 	defer func() { err = errors.Join(err, s.Stop()) }()
 	var counts load.Counts
 	for cell := range 2 {
-		people, err := s.Seed(ctx, site.Workspace(cell), cluster.Seed{Prefix: "two", Users: twoPeople, Channels: twoChannels, Members: twoMembers})
+		seeded, err := s.Seed(ctx, site.Workspace(cell), cluster.Seed{Prefix: "two", Users: twoCellsUsers, Channels: twoCellsChannels, Members: twoCellsMembers})
 		if err != nil {
 			return err
 		}
-		l, err := e.sockets(ctx, fmt.Sprintf("two-%d", cell), []string{s.Edge()}, people, nil)
+		l, err := e.openSockets(ctx, fmt.Sprintf("two-%d", cell), []string{s.Edge()}, seeded, nil)
 		if err != nil {
 			return err
 		}
-		r, err := l.Run(ctx, load.Plan{InFlight: twoInFlight, For: c.Load})
+		r, err := l.Run(ctx, load.Plan{InFlight: twoCellsInFlight, For: c.Load})
 		l.Close()
 		if err != nil {
 			return err
 		}
-		counts = plus(counts, r.Counts)
+		counts = addCounts(counts, r.Counts)
 	}
 	if err := s.Settle(ctx, nil); err != nil {
 		return err
 	}
 	parley, engines, err := s.Memory(ctx)
 	if err == nil {
-		took(s, parley, engines, counts)
+		record(s, parley, engines, counts)
 	}
 	return err
 }

@@ -22,28 +22,28 @@ func (f Fanout) Run(ctx context.Context, e *Env) ([]Row, error) {
 	if f.Sockets < 1 || f.Sockets > 50_000 || f.InFlight < 1 || f.InFlight > 10_000 {
 		return nil, problem.Field("sockets", "must be 1 to 50,000, and posts in flight 1 to 10,000")
 	}
-	dir, remove, err := e.scratch("fanout")
+	dir, remove, err := e.tempDir("fanout")
 	if err != nil {
 		return nil, err
 	}
 	defer remove()
-	sides, end, err := e.sides(
-		func() (*side, error) {
-			return e.parleySide(ctx, dir, cluster.Seed{Prefix: "fanout", Users: f.Sockets, Channels: 1, Members: f.Sockets}, 1, nil)
+	sides, end, err := e.startSubjects(
+		func() (*subject, error) {
+			return e.parleySubject(ctx, dir, cluster.Seed{Prefix: "fanout", Users: f.Sockets, Channels: 1, Members: f.Sockets}, 1, nil)
 		},
-		func() (*side, error) {
+		func() (*subject, error) {
 			follows := make([][]int, f.Sockets)
 			for i := range follows {
 				follows[i] = []int{1}
 			}
-			return e.hubSide(ctx, dir, false, follows)
+			return e.hubSubject(ctx, dir, false, follows)
 		},
 	)
 	if err != nil {
 		return nil, err
 	}
 	defer end()
-	runs, err := e.interleave(sides, func(s *side) (measured, error) {
+	runs, err := e.interleave(sides, func(s *subject) (runResult, error) {
 		return s.measure(ctx, load.Plan{InFlight: f.InFlight, Warm: e.Warm, For: e.For}, without(sides, s))
 	})
 	if err != nil {
@@ -53,8 +53,8 @@ func (f Fanout) Run(ctx context.Context, e *Env) ([]Row, error) {
 		Workload: fmt.Sprintf("fan-out, %d sockets, %d in flight", f.Sockets, f.InFlight), Measure: "deliveries/s", Against: "raw hub",
 		Targets: f.targets(),
 	}
-	r.compare(runs, func(m measured) float64 { return m.DeliveriesPerS })
-	r.details(runs)
+	r.compare(runs, func(m runResult) float64 { return m.DeliveriesPerS })
+	r.addDetails(runs)
 	r.Profile, err = e.profile(ctx, sides[0], load.Plan{InFlight: f.InFlight, Warm: e.Warm / 2}, filepath.Join(dir, fmt.Sprintf("fanout-%dx%d.pprof", f.Sockets, f.InFlight)))
 	return []Row{r}, err
 }
@@ -73,14 +73,14 @@ func (f Fanout) targets() []Target {
 	}
 }
 
-// sides starts Parley and, if it is asked for, the floor.
-func (e *Env) sides(parley, floor func() (*side, error)) (sides []*side, end func(), err error) {
+// startSubjects starts Parley and, if it is asked for, the floor.
+func (e *Env) startSubjects(parley, baseline func() (*subject, error)) (sides []*subject, end func(), err error) {
 	end = func() {
 		for _, s := range sides {
 			s.close()
 		}
 	}
-	for i, start := range []func() (*side, error){parley, floor} {
+	for i, start := range []func() (*subject, error){parley, baseline} {
 		if i == 1 && !e.Floor {
 			break
 		}
@@ -96,7 +96,7 @@ func (e *Env) sides(parley, floor func() (*side, error)) (sides []*side, end fun
 
 // profile makes an extra run of Parley with its CPU profiled: a profile costs a
 // little, so it stays out of the figures.
-func (e *Env) profile(ctx context.Context, s *side, p load.Plan, file string) ([]Share, error) {
+func (e *Env) profile(ctx context.Context, s *subject, p load.Plan, file string) ([]Share, error) {
 	if e.Profile <= 0 {
 		return nil, nil
 	}
@@ -104,14 +104,14 @@ func (e *Env) profile(ctx context.Context, s *side, p load.Plan, file string) ([
 	if e.Profiles != "" {
 		file = filepath.Join(e.Profiles, filepath.Base(file))
 	}
-	type made struct {
+	type result struct {
 		ok  bool
 		err error
 	}
-	done := make(chan made, 1)
+	done := make(chan result, 1)
 	go func() {
 		ok, err := s.parley.Profile(ctx, e.Profile, file)
-		done <- made{ok, err}
+		done <- result{ok, err}
 	}()
 	e.Say("parley: profiling")
 	_, err := s.measure(ctx, p, nil)
@@ -124,5 +124,5 @@ func (e *Env) profile(ctx context.Context, s *side, p load.Plan, file string) ([
 	case !m.ok:
 		return nil, nil
 	}
-	return shares(ctx, file)
+	return profileShares(ctx, file)
 }

@@ -18,61 +18,61 @@ import (
 // and the bare engine in one run.
 type Drivers struct{}
 
-// driver is one of them.
-type driver struct {
-	pkg, bench     string
-	workload       string
-	measure, floor string
-	targets        []Target
-	ours, theirs   figure
+// driverBenchmark is one of them.
+type driverBenchmark struct {
+	pkg, bench              string
+	workload                string
+	measure, baseline       string
+	targets                 []Target
+	driverMetric, rawMetric benchMetric
 }
 
-// figure is where a benchmark tells one: the sub-benchmark ("" = itself) and the unit.
-type figure struct{ sub, unit string }
+// benchMetric is where a benchmark tells one: the sub-benchmark ("" = itself) and the unit.
+type benchMetric struct{ sub, unit string }
 
-func drivers() []driver {
-	return []driver{
+func driverBenchmarks() []driverBenchmark {
+	return []driverBenchmark{
 		{
 			"cell/cassandra", "BenchmarkPage", "history page of 50, Cassandra", "p50, ms", "one raw range read",
 			atMost(1.5),
-			figure{"/driver", "p50-ms"},
-			figure{"/raw", "p50-ms"},
+			benchMetric{"/driver", "p50-ms"},
+			benchMetric{"/raw", "p50-ms"},
 		},
 		{
 			"cell/redisdb", "BenchmarkMarks", "read-state marks, Redis", "marks/s", "raw pipelined writes",
 			atLeast(0.6),
-			figure{"", "marks/s"},
-			figure{"", "raw/s"},
+			benchMetric{"", "marks/s"},
+			benchMetric{"", "raw/s"},
 		},
 		{
 			"cell/search/elastic", "BenchmarkPut", "indexing, Elasticsearch", "documents/s", "raw bulks",
 			atLeast(0.7),
-			figure{"", "docs/s"},
-			figure{"", "raw-docs/s"},
+			benchMetric{"", "docs/s"},
+			benchMetric{"", "raw-docs/s"},
 		},
 	}
 }
 
 // Bounds of a benchmark.
 const (
-	buildMax   = 8 * time.Minute
-	driverMax  = 3 * time.Minute
-	driverTime = "2s"
+	buildTimeout  = 8 * time.Minute
+	driverTimeout = 3 * time.Minute
+	driverTime    = "2s"
 )
 
 // Run runs each benchmark a few times, on engines without a cell.
 func (Drivers) Run(ctx context.Context, e *Env) (rows []Row, err error) {
-	dir, remove, err := e.scratch("drivers")
+	dir, remove, err := e.tempDir("drivers")
 	if err != nil {
 		return nil, err
 	}
 	defer remove()
-	set := e.cellSet(0, quick)
-	bins := make([]string, len(drivers()))
-	for i, d := range drivers() { // before the engines: compilers take what memory and time there is
+	set := e.cellSet(0, fullJIT)
+	bins := make([]string, len(driverBenchmarks()))
+	for i, d := range driverBenchmarks() { // before the engines: compilers take what memory and time there is
 		e.Say("building " + d.bench)
 		bins[i] = filepath.Join(dir, d.bench)
-		if err := e.build(ctx, d, bins[i]); err != nil {
+		if err := e.buildBenchmark(ctx, d, bins[i]); err != nil {
 			return nil, err
 		}
 	}
@@ -96,8 +96,8 @@ func (Drivers) Run(ctx context.Context, e *Env) (rows []Row, err error) {
 	for name, value := range at {
 		env = append(env, name+"="+value)
 	}
-	for i, d := range drivers() {
-		row, err := e.driver(ctx, d, bins[i], env)
+	for i, d := range driverBenchmarks() {
+		row, err := e.measureDriver(ctx, d, bins[i], env)
 		if err != nil {
 			return nil, err
 		}
@@ -106,8 +106,8 @@ func (Drivers) Run(ctx context.Context, e *Env) (rows []Row, err error) {
 	return rows, nil
 }
 
-func (e *Env) build(ctx context.Context, d driver, to string) error {
-	ctx, cancel := context.WithTimeout(ctx, buildMax)
+func (e *Env) buildBenchmark(ctx context.Context, d driverBenchmark, to string) error {
+	ctx, cancel := context.WithTimeout(ctx, buildTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "go", "test", "-tags", "engines", "-c", "-o", to, "./"+d.pkg) //nolint:gosec // a package of ours
 	cmd.Dir = e.Root
@@ -117,25 +117,25 @@ func (e *Env) build(ctx context.Context, d driver, to string) error {
 	return nil
 }
 
-func (e *Env) driver(ctx context.Context, d driver, bin string, env []string) (Row, error) {
+func (e *Env) measureDriver(ctx context.Context, d driverBenchmark, bin string, env []string) (Row, error) {
 	row := Row{
-		Workload: d.workload, Measure: d.measure, Against: d.floor, Targets: d.targets,
+		Workload: d.workload, Measure: d.measure, Against: d.baseline, Targets: d.targets,
 		Notes: []string{fmt.Sprintf("%s of %s, %s each time", d.bench, d.pkg, driverTime)},
 	}
 	var ours, theirs []float64
 	for run := range e.Runs {
 		e.Say(fmt.Sprintf("run %d of %d: %s", run+1, e.Runs, d.bench))
-		said, err := e.bench(ctx, d, bin, env)
+		output, err := e.runBenchmark(ctx, d, bin, env)
 		if err != nil {
 			return row, err
 		}
 		for _, f := range []struct {
-			figure
+			benchMetric
 			into *[]float64
-		}{{d.ours, &ours}, {d.theirs, &theirs}} {
-			v, ok := f.of(d.bench, said)
+		}{{d.driverMetric, &ours}, {d.rawMetric, &theirs}} {
+			v, ok := f.parse(d.bench, output)
 			if !ok {
-				return row, problem.New(problem.Internal, "%s%s does not tell %s:\n%s", d.bench, f.sub, f.unit, said)
+				return row, problem.New(problem.Internal, "%s%s does not tell %s:\n%s", d.bench, f.sub, f.unit, output)
 			}
 			*f.into = append(*f.into, v)
 		}
@@ -144,8 +144,8 @@ func (e *Env) driver(ctx context.Context, d driver, bin string, env []string) (R
 	return row, nil
 }
 
-func (e *Env) bench(ctx context.Context, d driver, bin string, env []string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, driverMax)
+func (e *Env) runBenchmark(ctx context.Context, d driverBenchmark, bin string, env []string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, driverTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, bin, "-test.run", "^$", "-test.bench", "^"+d.bench+"$", "-test.benchtime", driverTime) //nolint:gosec // built by us
 	cmd.Dir, cmd.Env = filepath.Join(e.Root, d.pkg), env
@@ -157,10 +157,10 @@ func (e *Env) bench(ctx context.Context, d driver, bin string, env []string) (st
 	return out.String(), nil
 }
 
-// of reads the figure from what a benchmark has printed: lines of a name, a count,
+// parse reads the figure from what a benchmark has printed: lines of a name, a count,
 // and values with their units.
-func (f figure) of(bench, said string) (float64, bool) {
-	for line := range strings.Lines(said) {
+func (f benchMetric) parse(bench, output string) (float64, bool) {
+	for line := range strings.Lines(output) {
 		words := strings.Fields(line)
 		if len(words) < 4 {
 			continue

@@ -34,12 +34,12 @@ func (i Idle) Run(ctx context.Context, e *Env) ([]Row, error) {
 	if i.Sockets < idleMembers || i.Sockets > 50_000 || i.Sockets%idleMembers != 0 || i.Channels < 1 || i.Channels > 100 {
 		return nil, problem.Field("sockets", "must be a multiple of %d up to 50,000, in 1 to 100 channels each", idleMembers)
 	}
-	dir, remove, err := e.scratch("idle")
+	dir, remove, err := e.tempDir("idle")
 	if err != nil {
 		return nil, err
 	}
 	defer remove()
-	people, err := i.seed(ctx, e, dir)
+	seeded, err := i.seed(ctx, e, dir)
 	if err != nil {
 		return nil, err
 	}
@@ -47,23 +47,23 @@ func (i Idle) Run(ctx context.Context, e *Env) ([]Row, error) {
 		Workload: fmt.Sprintf("idle, %d sockets with %d channels each", i.Sockets, i.Channels), Measure: "edge + cell RSS per socket, KB",
 		Targets: atMost(10, 6.5),
 	}
-	var parley, floor, peaks []float64
+	var parley, baseline, peaks []float64
 	for run := range e.Runs {
 		e.Say(fmt.Sprintf("run %d of %d", run+1, e.Runs))
-		kb, peak, counts, err := i.parley(ctx, e, dir, people)
+		kb, peak, counts, err := i.measureParley(ctx, e, dir, seeded)
 		if err != nil {
 			return nil, err
 		}
-		parley, peaks, r.Counts = append(parley, kb), append(peaks, peak), plus(r.Counts, counts)
+		parley, peaks, r.Counts = append(parley, kb), append(peaks, peak), addCounts(r.Counts, counts)
 		if !e.Floor {
 			continue
 		}
-		if kb, err = i.hub(ctx, e, dir); err != nil {
+		if kb, err = i.measureHub(ctx, e, dir); err != nil {
 			return nil, err
 		}
-		floor = append(floor, kb)
+		baseline = append(baseline, kb)
 	}
-	r.set(parley, floor)
+	r.set(parley, baseline)
 	r.Notes = append(r.Notes, fmt.Sprintf("Right after connecting, garbage included: %.1f KB per socket. The kernel's buffers are not in it.", statOf(peaks).Median))
 	if r.Floor != nil {
 		r.Notes = append(r.Notes, "The floor is the raw hub's memory per socket; the target is absolute.")
@@ -81,8 +81,8 @@ func (i Idle) seed(ctx context.Context, e *Env, dir string) (cluster.People, err
 	return c.Seed(ctx, cluster.Seed{Prefix: "idle", Users: i.Sockets, Channels: i.Sockets * i.Channels / idleMembers, Members: idleMembers})
 }
 
-// parley starts the cluster again and measures it without and with sockets.
-func (i Idle) parley(ctx context.Context, e *Env, dir string, people cluster.People) (kb, peak float64, sum load.Counts, err error) {
+// measureParley starts the cluster again and measures it without and with sockets.
+func (i Idle) measureParley(ctx context.Context, e *Env, dir string, seeded cluster.People) (kb, peak float64, sum load.Counts, err error) {
 	c, err := cluster.Start(ctx, cluster.Config{Binary: e.Parley, Dir: filepath.Join(dir, "data")})
 	if err != nil {
 		return 0, 0, sum, err
@@ -98,7 +98,7 @@ func (i Idle) parley(ctx context.Context, e *Env, dir string, people cluster.Peo
 	if err != nil {
 		return 0, 0, sum, err
 	}
-	l, err := e.connect(ctx, c, people, nil)
+	l, err := e.connect(ctx, c, seeded, nil)
 	if err != nil {
 		return 0, 0, sum, err
 	}
@@ -120,10 +120,10 @@ func (i Idle) parley(ctx context.Context, e *Env, dir string, people cluster.Peo
 		return 0, 0, sum, err
 	}
 	after, err := c.RSS()
-	return i.per(after - before), i.per(full - before), l.Counts(), err
+	return i.kbPerSocket(after - before), i.kbPerSocket(full - before), l.Counts(), err
 }
 
-func (i Idle) hub(ctx context.Context, e *Env, dir string) (kb float64, err error) {
+func (i Idle) measureHub(ctx context.Context, e *Env, dir string) (kb float64, err error) {
 	p, addr, err := e.startHub(ctx, dir, false)
 	if err != nil {
 		return 0, err
@@ -150,7 +150,7 @@ func (i Idle) hub(ctx context.Context, e *Env, dir string) (kb float64, err erro
 		return 0, err
 	}
 	after, err := p.RSS()
-	return i.per(after - before), err
+	return i.kbPerSocket(after - before), err
 }
 
-func (i Idle) per(bytes int64) float64 { return float64(bytes) / float64(i.Sockets) / 1024 }
+func (i Idle) kbPerSocket(bytes int64) float64 { return float64(bytes) / float64(i.Sockets) / 1024 }

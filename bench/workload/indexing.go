@@ -26,7 +26,7 @@ func (i Indexing) Run(ctx context.Context, e *Env) (_ []Row, err error) {
 	if i.Messages < indexingChannels {
 		return nil, problem.Field("messages", "must be at least %d", indexingChannels)
 	}
-	dir, remove, err := e.scratch("indexing")
+	dir, remove, err := e.tempDir("indexing")
 	if err != nil {
 		return nil, err
 	}
@@ -52,8 +52,8 @@ func (i Indexing) Run(ctx context.Context, e *Env) (_ []Row, err error) {
 			return nil, err
 		}
 		for n, c := range cells {
-			e.Say(fmt.Sprintf("run %d of %d: %s", run+1, e.Runs, [...]string{"parley", earlier}[n]))
-			s, err := bringIn(ctx, c, a, file, e.Say)
+			e.Say(fmt.Sprintf("run %d of %d: %s", run+1, e.Runs, [...]string{"parley", earlierBuild}[n]))
+			s, err := measureImport(ctx, c, a, file, e.Say)
 			if err != nil {
 				return nil, err
 			}
@@ -62,25 +62,25 @@ func (i Indexing) Run(ctx context.Context, e *Env) (_ []Row, err error) {
 		}
 	}
 	const measure = "CPU of the server a message, µs"
-	indexing := Row{Workload: "indexing an import", Measure: measure, Against: earlier, Targets: atMost(0.4)}
+	indexing := Row{Workload: "indexing an import", Measure: measure, Against: earlierBuild, Targets: atMost(0.4)}
 	indexing.set(index[0], index[1])
 	indexing.Notes = []string{fmt.Sprintf("%d messages, of which those count that wait when the import ends, until a search finds the last of each channel.", i.Messages)}
-	whole := Row{Workload: "an import until all is found", Measure: measure, Against: earlier}
+	whole := Row{Workload: "an import until all is found", Measure: measure, Against: earlierBuild}
 	whole.set(all[0], all[1])
 	return []Row{indexing, whole}, nil
 }
 
 func micros(d time.Duration) float64 { return float64(d.Nanoseconds()) / 1000 }
 
-// spent is the server's CPU for an import.
-type spent struct {
+// importCost is the server's CPU for an import.
+type importCost struct {
 	importing, indexing time.Duration
 	left                float64 // messages to be indexed when the import ended
 }
 
-// bringIn imports an export into a cell where nothing waits, and ends when all is found.
-func bringIn(ctx context.Context, c *cluster.Cluster, a archive.Config, file string, say func(string)) (s spent, err error) {
-	if err := c.Settle(ctx, 0, waiting(say)); err != nil {
+// measureImport imports an export into a cell where nothing waits, and ends when all is found.
+func measureImport(ctx context.Context, c *cluster.Cluster, a archive.Config, file string, progress func(string)) (s importCost, err error) {
+	if err := c.Settle(ctx, 0, backlogProgress(progress)); err != nil {
 		return s, err
 	}
 	began, err := c.CPU()
@@ -100,7 +100,7 @@ func bringIn(ctx context.Context, c *cluster.Cluster, a archive.Config, file str
 		return s, err
 	}
 	s.left = left.Search
-	if err := c.Settle(ctx, 0, waiting(say)); err != nil {
+	if err := c.Settle(ctx, 0, backlogProgress(progress)); err != nil {
 		return s, err
 	}
 	for _, ch := range made {

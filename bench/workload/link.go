@@ -42,7 +42,7 @@ func (l Link) Run(ctx context.Context, e *Env) ([]Row, error) {
 			return nil, problem.Field("rate", "must be 1 to 1,000,000 messages a second")
 		}
 	}
-	dir, remove, err := e.scratch("link")
+	dir, remove, err := e.tempDir("link")
 	if err != nil {
 		return nil, err
 	}
@@ -51,13 +51,13 @@ func (l Link) Run(ctx context.Context, e *Env) ([]Row, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &wire{}
+	w := &rttMeter{}
 	sides := []struct {
 		name string
 		dial func() (echo, error)
 	}{
-		{"link", func() (echo, error) { return dialLink(ctx, ca, w.back) }},
-		{"raw quic-go", func() (echo, error) { return dialRaw(ctx, ca, w.back) }},
+		{"link", func() (echo, error) { return dialLink(ctx, ca, w.onEcho) }},
+		{"raw quic-go", func() (echo, error) { return dialRaw(ctx, ca, w.onEcho) }},
 	}
 	if !e.Floor {
 		sides = sides[:1]
@@ -73,7 +73,7 @@ func (l Link) Run(ctx context.Context, e *Env) ([]Row, error) {
 				if err != nil {
 					return nil, err
 				}
-				p50[i], p99[i] = append(p50[i], half(h, 50)), append(p99[i], half(h, 99))
+				p50[i], p99[i] = append(p50[i], oneWayMicros(h, 50)), append(p99[i], oneWayMicros(h, 99))
 				lost += missing
 			}
 		}
@@ -94,16 +94,16 @@ func (l Link) Run(ctx context.Context, e *Env) ([]Row, error) {
 	return rows, nil
 }
 
-func half(h *hdrhistogram.Histogram, q float64) float64 {
+func oneWayMicros(h *hdrhistogram.Histogram, q float64) float64 {
 	return float64(h.ValueAtPercentile(q)) / 2000
 }
 
-func dialRaw(ctx context.Context, ca *pki.Authority, back func([]byte)) (echo, error) { //nolint:ireturn // one of two
+func dialRaw(ctx context.Context, ca *pki.Authority, onEcho func([]byte)) (echo, error) { //nolint:ireturn // one of two
 	server, client, err := identities(ca)
 	if err != nil {
 		return nil, err
 	}
-	return floor.Dial(ctx, server.Server(pki.RoleEdge), client.Client(pki.RoleGateway), linkBytes, back)
+	return floor.Dial(ctx, server.Server(pki.RoleEdge), client.Client(pki.RoleGateway), linkBytes, onEcho)
 }
 
 func identities(ca *pki.Authority) (gateway, edge *pki.Bundle, err error) {

@@ -55,35 +55,35 @@ func (l *channelLog) commit(ctx context.Context, channel int, cs ...change.Chang
 	return l.held[ch.Shard()].Commit(context.WithoutCancel(ctx), []msglog.Batch{{Channel: ch, Changes: cs}})
 }
 
-// said is a channel's nth message.
-func said(n int, text string) change.Change {
+// messageChange is a channel's nth message.
+func messageChange(n int, text string) change.Change {
 	return change.Change{Rev: topology.Rev(n), Kind: change.Message, Seq: topology.Seq(n), Author: "U1", Text: text} //nolint:gosec // counts up from 1
 }
 
 // What a cell reads and commits at once when it copies.
 const (
-	copiedChannels = 64
-	copiedPage     = 256
-	copiedAtOnce   = 32
+	copyChannels    = 64
+	copyPageSize    = 256
+	copyConcurrency = 32
 )
 
-// rewritten fills a log, and gives how many of its changes a second are read and committed to another.
-func rewritten(ctx context.Context, dir string, changes int) (perS float64, err error) {
-	from, err := openLog(ctx, filepath.Join(dir, "from"), copiedChannels)
+// baselineCopyRate fills a log, and gives how many of its changes a second are read and committed to another.
+func baselineCopyRate(ctx context.Context, dir string, changes int) (perS float64, err error) {
+	from, err := openLog(ctx, filepath.Join(dir, "from"), copyChannels)
 	if err != nil {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, from.db.Close()) }()
-	to, err := openLog(ctx, filepath.Join(dir, "to"), copiedChannels)
+	to, err := openLog(ctx, filepath.Join(dir, "to"), copyChannels)
 	if err != nil {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, to.db.Close()) }()
-	each, text := changes/copiedChannels, strings.Repeat("x", load.BodyBytes)
-	if err := onChannels(func(i int) error {
-		page := make([]change.Change, 0, copiedPage)
+	each, text := changes/copyChannels, strings.Repeat("x", load.BodyBytes)
+	if err := forEachChannel(func(i int) error {
+		page := make([]change.Change, 0, copyPageSize)
 		for n := 1; n <= each; n++ {
-			if page = append(page, said(n, text)); len(page) == copiedPage || n == each {
+			if page = append(page, messageChange(n, text)); len(page) == copyPageSize || n == each {
 				if err := from.commit(ctx, i, page...); err != nil {
 					return err
 				}
@@ -95,14 +95,14 @@ func rewritten(ctx context.Context, dir string, changes int) (perS float64, err 
 		return 0, err
 	}
 	began := time.Now()
-	err = onChannels(func(i int) error { return copyChannel(ctx, from, to, i) })
-	return float64(each*copiedChannels) / time.Since(began).Seconds(), err
+	err = forEachChannel(func(i int) error { return copyChannel(ctx, from, to, i) })
+	return float64(each*copyChannels) / time.Since(began).Seconds(), err
 }
 
-func onChannels(do func(channel int) error) error {
+func forEachChannel(do func(channel int) error) error {
 	var g errgroup.Group
-	g.SetLimit(copiedAtOnce)
-	for i := range copiedChannels {
+	g.SetLimit(copyConcurrency)
+	for i := range copyChannels {
 		g.Go(func() error { return do(i) })
 	}
 	return g.Wait()
@@ -110,7 +110,7 @@ func onChannels(do func(channel int) error) error {
 
 func copyChannel(ctx context.Context, from, to *channelLog, channel int) error {
 	for next := topology.Rev(1); ; {
-		rows, err := from.db.Log().Tail(ctx, from.chs[channel], next, copiedPage)
+		rows, err := from.db.Log().Tail(ctx, from.chs[channel], next, copyPageSize)
 		if err != nil || len(rows) == 0 {
 			return err
 		}

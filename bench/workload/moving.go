@@ -39,15 +39,15 @@ const (
 	// posts, and nobody types faster than a person can.
 	probesPerS = 200
 	probes     = 100
-	// movingQuiet is about as long as a move takes. After each the probes rest for a moment:
+	// moveBaselineDuration is about as long as a move takes. After each the probes rest for a moment:
 	// what is measured next is not this move's.
-	movingQuiet = 5 * time.Second
-	movingRest  = 500 * time.Millisecond
-	movingMost  = 10 * time.Minute // as a move may take
+	moveBaselineDuration = 5 * time.Second
+	moveCooldown         = 500 * time.Millisecond
+	moveTimeout          = 10 * time.Minute // as a move may take
 )
 
-// mobile is a running Parley whose workspace can move.
-type mobile struct {
+// moveEnv is a running Parley whose workspace can move.
+type moveEnv struct {
 	seed  func(context.Context, cluster.Seed) (cluster.People, error)
 	edges []string
 	copy  func(context.Context) error // to the other cell, where move has it change cells then; nil: move does both
@@ -64,20 +64,20 @@ func (m Moving) Run(ctx context.Context, e *Env) ([]Row, error) {
 		if m.Fresh > 0 {
 			one.Moves = min(one.Moves, m.Fresh)
 		}
-		if err := one.once(ctx, e, &all); err != nil {
+		if err := one.runOnNewCluster(ctx, e, &all); err != nil {
 			return nil, err
 		}
 	}
 	if m.Apart > 0 {
-		away := ms(m.Apart)
-		return m.rows(all, atMost(4*away+100, away+50), nil), nil
+		rtt := ms(m.Apart)
+		return m.rows(all, atMost(4*rtt+100, rtt+50), nil), nil
 	}
 	return m.rows(all, atMost(50), atMost(150, 50)), nil
 }
 
-// once moves the workspace of a new cluster.
-func (m Moving) once(ctx context.Context, e *Env, to *pauses) error {
-	dir, remove, err := e.scratch("moving")
+// runOnNewCluster moves the workspace of a new cluster.
+func (m Moving) runOnNewCluster(ctx context.Context, e *Env, to *pauses) error {
+	dir, remove, err := e.tempDir("moving")
 	if err != nil {
 		return err
 	}
@@ -96,7 +96,7 @@ func (m Moving) once(ctx context.Context, e *Env, to *pauses) error {
 	if err != nil {
 		return err
 	}
-	return m.measure(ctx, e, mobile{seed: c.Seed, edges: edges, move: c.Move}, to)
+	return m.measure(ctx, e, moveEnv{seed: c.Seed, edges: edges, move: c.Move}, to)
 }
 
 // EngineMoving is the same between two cells on real engines.
@@ -109,7 +109,7 @@ func EngineMovingSize() EngineMoving {
 
 // Run is Moving's.
 func (m EngineMoving) Run(ctx context.Context, e *Env) (_ []Row, err error) {
-	dir, remove, err := e.scratch("engine-moving")
+	dir, remove, err := e.tempDir("engine-moving")
 	if err != nil {
 		return nil, err
 	}
@@ -125,7 +125,7 @@ func (m EngineMoving) Run(ctx context.Context, e *Env) (_ []Row, err error) {
 	}
 	var all pauses
 	var number string
-	err = m.measure(ctx, e, mobile{
+	err = m.measure(ctx, e, moveEnv{
 		seed:  func(ctx context.Context, seed cluster.Seed) (cluster.People, error) { return s.Seed(ctx, slug, seed) },
 		edges: []string{s.Edge()},
 		copy:  func(ctx context.Context) (err error) { number, err = s.CopyAhead(ctx, slug); return err },
@@ -140,29 +140,29 @@ func (m EngineMoving) Run(ctx context.Context, e *Env) (_ []Row, err error) {
 // pauses are the longest waits of people, in ms: while nothing moved, during each move, and before it
 // while the workspace was copied.
 type pauses struct {
-	quiet, moving, copying []float64
-	counts                 load.Counts
+	baseline, moving, copying []float64
+	counts                    load.Counts
 }
 
 func (p *pauses) moves() int { return len(p.moving) }
 
-func (m Moving) measure(ctx context.Context, e *Env, in mobile, to *pauses) error {
+func (m Moving) measure(ctx context.Context, e *Env, in moveEnv, to *pauses) error {
 	if m.Sockets < movingMembers || m.Sockets%movingMembers != 0 || m.PerS < 1 || m.Moves < 1 || m.Every < 1 {
 		return problem.Field("sockets", "must be a multiple of %d, with at least 1 post a second and 1 move", movingMembers)
 	}
-	people, err := m.people(ctx, e, in, cluster.Seed{Prefix: "moving", Users: m.Sockets, Channels: m.Sockets / movingMembers, Members: movingMembers})
+	users, err := m.connectUsers(ctx, e, in, cluster.Seed{Prefix: "moving", Users: m.Sockets, Channels: m.Sockets / movingMembers, Members: movingMembers})
 	if err != nil {
 		return err
 	}
-	defer people.Close()
-	probe, err := m.people(ctx, e, in, cluster.Seed{Prefix: "probe", Users: probes, Channels: probes / 2, Members: 2})
+	defer users.Close()
+	probe, err := m.connectUsers(ctx, e, in, cluster.Seed{Prefix: "probe", Users: probes, Channels: probes / 2, Members: 2})
 	if err != nil {
 		return err
 	}
 	defer probe.Close()
-	t := &typing{people: people, probe: probe, perS: m.PerS}
-	peace := func(ctx context.Context) error { return sleep.For(ctx, movingQuiet) }
-	if _, err := t.while(ctx, peace); err != nil { // all has just begun
+	t := &moveLoad{users: users, probe: probe, perS: m.PerS}
+	noMove := func(ctx context.Context) error { return sleep.For(ctx, moveBaselineDuration) }
+	if _, err := t.maxLatencyDuring(ctx, noMove); err != nil { // all has just begun
 		return err
 	}
 	for n := range m.Before {
@@ -173,40 +173,40 @@ func (m Moving) measure(ctx context.Context, e *Env, in mobile, to *pauses) erro
 	}
 	for n := range m.Moves {
 		if n%m.Every == 0 { // the machine is not always as fast
-			longest, err := t.while(ctx, peace)
+			longest, err := t.maxLatencyDuring(ctx, noMove)
 			if err != nil {
 				return err
 			}
-			to.quiet = append(to.quiet, longest)
+			to.baseline = append(to.baseline, longest)
 		}
 		e.Say(fmt.Sprintf("move %d of %d", n+1, m.Moves))
 		if err := t.move(ctx, in, to); err != nil {
 			return err
 		}
 	}
-	to.counts = plus(to.counts, t.counts)
+	to.counts = addCounts(to.counts, t.counts)
 	return nil
 }
 
-func (m Moving) people(ctx context.Context, e *Env, in mobile, s cluster.Seed) (*load.Load, error) {
+func (m Moving) connectUsers(ctx context.Context, e *Env, in moveEnv, s cluster.Seed) (*load.Load, error) {
 	p, err := in.seed(ctx, s)
 	if err != nil {
 		return nil, err
 	}
-	return e.sockets(ctx, s.Prefix, in.edges, p, nil)
+	return e.openSockets(ctx, s.Prefix, in.edges, p, nil)
 }
 
-func (m Moving) rows(p pauses, half, most []Target) []Row {
-	peace := statOf(p.quiet)
+func (m Moving) rows(p pauses, medianTargets, p99Targets []Target) []Row {
+	baseline := statOf(p.baseline)
 	over := make([]float64, len(p.moving))
 	for i, longest := range p.moving {
-		over[i] = max(longest-peace.Median, 0)
+		over[i] = max(longest-baseline.Median, 0)
 	}
 	name := fmt.Sprintf("a move to another cell, %d sockets, %d posts/s", m.Sockets, m.PerS)
 	if m.Apart > 0 {
 		name = fmt.Sprintf("a move to another region, %s there and back, %d sockets, %d posts/s", m.Apart, m.Sockets, m.PerS)
 	}
-	each := Row{Workload: name, Measure: "pause seen by people, ms", Targets: half, Counts: p.counts}
+	each := Row{Workload: name, Measure: "pause seen by people, ms", Targets: medianTargets, Counts: p.counts}
 	each.set(over, nil)
 	if m.Before > 0 {
 		each.Notes = []string{fmt.Sprintf("Before, %d moves went to and fro that don't count: engines that have just started compile what they run.", m.Before)}
@@ -218,63 +218,63 @@ func (m Moving) rows(p pauses, half, most []Target) []Row {
 	}
 	each.Notes = append(each.Notes,
 		fmt.Sprintf("%d moves to and fro. The pause is the longest that a post or a delivery took while a move went on, seen by %d posts a second of %d people beside, less the %.1f ms that the longest takes in as much time without a move.",
-			m.Moves, probesPerS, probes, peace.Median))
+			m.Moves, probesPerS, probes, baseline.Median))
 	if m.Apart > 0 {
 		each.Notes = append(each.Notes, "Half of the people are in the other region, before and after.")
 	}
-	longest := Row{Workload: name, Measure: "the same, p99 of the moves, ms", Targets: most}
+	longest := Row{Workload: name, Measure: "the same, p99 of the moves, ms", Targets: p99Targets}
 	longest.set([]float64{quantile(over, 0.99)}, nil)
 	return []Row{each, longest}
 }
 
-// typing is people who post at an even rate, and a probe beside.
-type typing struct {
-	people, probe *load.Load
-	perS          int
-	counts        load.Counts
+// moveLoad is people who post at an even rate, and a probe beside.
+type moveLoad struct {
+	users, probe *load.Load
+	perS         int
+	counts       load.Counts
 }
 
 // move moves the workspace once.
-func (t *typing) move(ctx context.Context, in mobile, to *pauses) error {
+func (t *moveLoad) move(ctx context.Context, in moveEnv, to *pauses) error {
 	if in.copy != nil {
-		longest, err := t.while(ctx, in.copy)
+		longest, err := t.maxLatencyDuring(ctx, in.copy)
 		if err != nil {
 			return err
 		}
 		to.copying = append(to.copying, longest)
 	}
-	longest, err := t.while(ctx, in.move)
+	longest, err := t.maxLatencyDuring(ctx, in.move)
 	to.moving = append(to.moving, longest)
 	return err
 }
 
-// while gives the longest that a post or a delivery takes until do is done, in ms.
-func (t *typing) while(ctx context.Context, do func(context.Context) error) (longest float64, err error) {
+// maxLatencyDuring gives the longest that a post or a delivery takes until do is done, in ms.
+func (t *moveLoad) maxLatencyDuring(ctx context.Context, do func(context.Context) error) (longest float64, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	done, rested := make(chan error, 1), make(chan struct{})
+	done, finished := make(chan error, 1), make(chan struct{})
 	go func() {
-		defer close(rested)
+		defer close(finished)
 		err := do(ctx)
 		if err == nil {
-			err = sleep.For(ctx, movingRest)
+			err = sleep.For(ctx, moveCooldown)
 		}
 		done <- err
 	}()
-	type end struct {
+	type outcome struct {
 		load.Result
 		err error
 	}
-	ends := make(chan end, 1)
+	ends := make(chan outcome, 1)
 	go func() {
-		r, err := t.people.Run(ctx, load.Plan{PerS: t.perS, For: movingMost, Until: rested})
-		ends <- end{r, err}
+		r, err := t.users.Run(ctx, load.Plan{PerS: t.perS, For: moveTimeout, Until: finished})
+		ends <- outcome{r, err}
 	}()
-	seen, err := t.probe.Run(ctx, load.Plan{PerS: probesPerS, For: movingMost, Until: rested})
+	seen, err := t.probe.Run(ctx, load.Plan{PerS: probesPerS, For: moveTimeout, Until: finished})
 	if err != nil {
 		cancel()
 	}
 	others := <-ends
-	t.counts = plus(t.counts, plus(seen.Counts, others.Counts))
+	t.counts = addCounts(t.counts, addCounts(seen.Counts, others.Counts))
 	return max(ms(seen.Ack.Max), ms(seen.Delivery.Max)), errors.Join(err, others.err, <-done)
 }

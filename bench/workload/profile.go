@@ -12,7 +12,7 @@ import (
 )
 
 // rule puts a sample under a name if any function of its stack has the text.
-type rule struct{ text, what string }
+type rule struct{ text, category string }
 
 // rules are tried in order: what is told apart first stands first.
 func rules() []rule {
@@ -51,23 +51,23 @@ func rules() []rule {
 	}
 }
 
-const toolMax = time.Minute
+const pprofTimeout = time.Minute
 
-// shares sorts a CPU profile's samples by what the program was doing. It needs
+// profileShares sorts a CPU profile's samples by what the program was doing. It needs
 // the go tool; without it there is no profile.
-func shares(ctx context.Context, file string) ([]Share, error) {
-	ctx, cancel := context.WithTimeout(ctx, toolMax)
+func profileShares(ctx context.Context, file string) ([]Share, error) {
+	ctx, cancel := context.WithTimeout(ctx, pprofTimeout)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, "go", "tool", "pprof", "-traces", file).Output() //nolint:gosec // a file of ours
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Unavailable, "go tool pprof can't read the profile")
 	}
-	return sharesOf(out), nil
+	return parseTraces(out), nil
 }
 
-// sharesOf reads what `go tool pprof -traces` prints: a line of dashes, then a
+// parseTraces reads what `go tool pprof -traces` prints: a line of dashes, then a
 // stack, whose first line begins with the time spent in it.
-func sharesOf(traces []byte) []Share {
+func parseTraces(traces []byte) []Share {
 	var (
 		sum   = map[string]time.Duration{}
 		total time.Duration
@@ -76,7 +76,7 @@ func sharesOf(traces []byte) []Share {
 	)
 	flush := func() {
 		if spent > 0 {
-			sum[nameOf(stack.String())] += spent
+			sum[categoryOf(stack.String())] += spent
 			total += spent
 		}
 		spent = 0
@@ -109,10 +109,10 @@ func sharesOf(traces []byte) []Share {
 	return out
 }
 
-func nameOf(stack string) string {
+func categoryOf(stack string) string {
 	for _, r := range rules() {
 		if strings.Contains(stack, r.text) {
-			return r.what
+			return r.category
 		}
 	}
 	return "the rest"

@@ -28,13 +28,13 @@ type Routes struct {
 func RoutesSize() Routes { return Routes{Table: 1_000_000, Published: 100_000, Changes: 200} }
 
 const (
-	lookups    = 5_000_000
-	askedMax   = 1 << 18
-	oftenAsked = 4096
-	stride     = 1_005_713 // a prime
-	cellsInUse = 20
-	changeMax  = 10 * time.Second
-	changeGap  = 10 * time.Millisecond
+	lookups            = 5_000_000
+	maxLookupKeys      = 1 << 18
+	hotLookupKeys      = 4096
+	stride             = 1_005_713 // a prime
+	cellsInUse         = 20
+	propagationTimeout = 10 * time.Second
+	changeGap          = 10 * time.Millisecond
 )
 
 // Run measures lookups and memory in a table alone, then changes from the
@@ -47,11 +47,11 @@ func (r Routes) Run(ctx context.Context, e *Env) ([]Row, error) {
 	for i := range all {
 		all[i] = topology.Route{Workspace: topology.WorkspaceID(ids.New(ids.Workspace)), Cell: cellOf(i), Epoch: 1}
 	}
-	rows, err := r.lookups(e, all)
+	rows, err := r.measureLookups(e, all)
 	if err != nil {
 		return nil, err
 	}
-	change, err := r.changes(ctx, e, all[:r.Published])
+	change, err := r.measurePropagation(ctx, e, all[:r.Published])
 	return append(rows, change), err
 }
 
@@ -59,13 +59,13 @@ func cellOf(i int) topology.CellID {
 	return topology.CellID(fmt.Sprintf("eu-%d", 1+i%cellsInUse))
 }
 
-func (r Routes) lookups(e *Env, all []topology.Route) ([]Row, error) {
+func (r Routes) measureLookups(e *Env, all []topology.Route) ([]Row, error) {
 	what := fmt.Sprintf("routes, %d workspaces", r.Table)
 	speed := Row{Workload: what, Measure: "lookup, ns", Targets: atMost(200, 100)}
 	garbage := Row{Workload: what, Measure: "allocations per lookup", Targets: atMost(0, 0)}
 	memory := Row{Workload: what, Measure: "memory, bytes each", Targets: atMost(150, 100)}
 	var ns, often, allocs, bytes []float64
-	asked := strangers(all)
+	keys := lookupKeys(all)
 	for run := range e.Runs {
 		e.Say(fmt.Sprintf("run %d of %d: lookups", run+1, e.Runs))
 		before := heap()
@@ -74,15 +74,15 @@ func (r Routes) lookups(e *Env, all []topology.Route) ([]Row, error) {
 		bytes = append(bytes, float64(heap().HeapAlloc-before.HeapAlloc)/float64(len(all)))
 		var from, to runtime.MemStats
 		runtime.ReadMemStats(&from)
-		far, err := perLookup(t, asked)
+		cold, err := perLookup(t, keys)
 		if err != nil {
 			return nil, err
 		}
-		near, err := perLookup(t, asked[:min(oftenAsked, len(asked))])
+		hot, err := perLookup(t, keys[:min(hotLookupKeys, len(keys))])
 		if err != nil {
 			return nil, err
 		}
-		ns, often = append(ns, far), append(often, near)
+		ns, often = append(ns, cold), append(often, hot)
 		runtime.ReadMemStats(&to)
 		// A lookup that allocates does so every time: less is the runtime's own.
 		allocs = append(allocs, float64((to.Mallocs-from.Mallocs)/(2*lookups)))
@@ -90,16 +90,16 @@ func (r Routes) lookups(e *Env, all []topology.Route) ([]Row, error) {
 	}
 	speed.set(ns, nil)
 	speed.Notes = append(speed.Notes, fmt.Sprintf("Each lookup is of another workspace, %d in all: most are not in the CPU's caches. With %d that come back: %.0f ns.",
-		len(asked), oftenAsked, statOf(often).Median))
+		len(keys), hotLookupKeys, statOf(often).Median))
 	garbage.set(allocs, nil)
 	memory.set(bytes, nil)
 	return []Row{speed, garbage, memory}, nil
 }
 
-// strangers are ids as tokens bring them: each far from the last one in the table,
+// lookupKeys are ids as tokens bring them: each far from the last one in the table,
 // so that the table is out of the caches, but themselves at hand.
-func strangers(all []topology.Route) []topology.WorkspaceID {
-	out := make([]topology.WorkspaceID, min(askedMax, len(all)))
+func lookupKeys(all []topology.Route) []topology.WorkspaceID {
+	out := make([]topology.WorkspaceID, min(maxLookupKeys, len(all)))
 	at := 0
 	for i := range out {
 		at = (at + stride) % len(all)
@@ -109,10 +109,10 @@ func strangers(all []topology.Route) []topology.WorkspaceID {
 }
 
 // perLookup is how many ns a lookup of these takes.
-func perLookup(t *regions.Table, asked []topology.WorkspaceID) (float64, error) {
+func perLookup(t *regions.Table, keys []topology.WorkspaceID) (float64, error) {
 	start := time.Now()
-	for left := lookups; left > 0; left -= len(asked) {
-		for _, ws := range asked[:min(left, len(asked))] {
+	for left := lookups; left > 0; left -= len(keys) {
+		for _, ws := range keys[:min(left, len(keys))] {
 			if _, ok := t.Route(ws); !ok {
 				return 0, problem.New(problem.Internal, "the table has lost a route")
 			}
@@ -128,14 +128,14 @@ func heap() (m runtime.MemStats) {
 	return m
 }
 
-// changes moves workspaces one after the other and looks until the registry, as
+// measurePropagation moves workspaces one after the other and looks until the registry, as
 // an edge has it, knows.
-func (r Routes) changes(ctx context.Context, e *Env, published []topology.Route) (Row, error) {
+func (r Routes) measurePropagation(ctx context.Context, e *Env, published []topology.Route) (Row, error) {
 	row := Row{
 		Workload: fmt.Sprintf("routes, a change among %d in etcd", len(published)), Measure: "until an edge has it, p99, ms",
 		Targets: atMost(500, 100),
 	}
-	dir, remove, err := e.scratch("routes")
+	dir, remove, err := e.tempDir("routes")
 	if err != nil {
 		return row, err
 	}
@@ -156,7 +156,7 @@ func (r Routes) changes(ctx context.Context, e *Env, published []topology.Route)
 	}}); err != nil {
 		return row, err
 	}
-	if err := w.follow(ctx, filepath.Join(dir, "edge")); err != nil {
+	if err := w.startRegistry(ctx, filepath.Join(dir, "edge")); err != nil {
 		return row, err
 	}
 	var p99, all []float64
@@ -168,7 +168,7 @@ func (r Routes) changes(ctx context.Context, e *Env, published []topology.Route)
 			rt := &published[(run*r.Changes+i*31)%len(published)]
 			rt.Epoch++
 			rt.Cell = cellOf(i + run)
-			d, err := w.change(ctx, index, *rt)
+			d, err := w.timeUpdate(ctx, index, *rt)
 			if err != nil {
 				return row, err
 			}
@@ -220,8 +220,8 @@ func freeAddr(ctx context.Context) (string, error) {
 	return l.Addr().String(), l.Close()
 }
 
-// follow starts the registry and waits until it has loaded.
-func (w *region) follow(ctx context.Context, dir string) (err error) {
+// startRegistry starts the registry and waits until it has loaded.
+func (w *region) startRegistry(ctx context.Context, dir string) (err error) {
 	w.registry, err = regions.Open(regions.Config{Region: "eu", Endpoints: []string{w.etcd.Endpoint()}, Dir: dir, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return err
@@ -241,8 +241,8 @@ func (w *region) follow(ctx context.Context, dir string) (err error) {
 	}
 }
 
-func (w *region) change(ctx context.Context, index uint64, r topology.Route) (time.Duration, error) {
-	ctx, cancel := context.WithTimeout(ctx, changeMax)
+func (w *region) timeUpdate(ctx context.Context, index uint64, r topology.Route) (time.Duration, error) {
+	ctx, cancel := context.WithTimeout(ctx, propagationTimeout)
 	defer cancel()
 	if err := sleep.For(ctx, changeGap); err != nil {
 		return 0, err
@@ -259,7 +259,7 @@ func (w *region) change(ctx context.Context, index uint64, r topology.Route) (ti
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return 0, problem.New(problem.Unavailable, "a change of a route did not arrive within %s", changeMax)
+			return 0, problem.New(problem.Unavailable, "a change of a route did not arrive within %s", propagationTimeout)
 		}
 	}
 }

@@ -22,10 +22,10 @@ func statOf(vs []float64) Stat {
 		return Stat{}
 	}
 	sorted := slices.Sorted(slices.Values(vs))
-	return Stat{Median: middle(sorted), Min: sorted[0], Max: sorted[len(sorted)-1], Runs: vs}
+	return Stat{Median: medianOfSorted(sorted), Min: sorted[0], Max: sorted[len(sorted)-1], Runs: vs}
 }
 
-func middle(sorted []float64) float64 {
+func medianOfSorted(sorted []float64) float64 {
 	n := len(sorted)
 	return (sorted[(n-1)/2] + sorted[n/2]) / 2
 }
@@ -52,9 +52,9 @@ func atLeast(values ...float64) []Target { return targets(false, values) }
 // atMost is the same for what must stay low.
 func atMost(values ...float64) []Target { return targets(true, values) }
 
-func targets(most bool, values []float64) (out []Target) {
+func targets(upperBound bool, values []float64) (out []Target) {
 	for i, v := range values {
-		out = append(out, Target{Name: [...]string{"must", "aim"}[i], Value: v, AtMost: most})
+		out = append(out, Target{Name: [...]string{"must", "aim"}[i], Value: v, AtMost: upperBound})
 	}
 	return out
 }
@@ -91,12 +91,12 @@ func (r *Row) Held() float64 {
 func (r *Row) Judged() bool { return len(r.Targets) > 0 && (r.Against == "" || r.Floor != nil) }
 
 // set fills in the figures.
-func (r *Row) set(parley, floor []float64) {
+func (r *Row) set(parley, baseline []float64) {
 	r.Parley = statOf(parley)
-	if len(floor) == 0 {
+	if len(baseline) == 0 {
 		return
 	}
-	f := statOf(floor)
+	f := statOf(baseline)
 	r.Floor = &f
 	if f.Median > 0 {
 		r.Ratio = r.Parley.Median / f.Median
@@ -104,42 +104,42 @@ func (r *Row) set(parley, floor []float64) {
 }
 
 // compare fills in the figures of interleaved runs, Parley's first.
-func (r *Row) compare(runs [][]measured, of func(measured) float64) {
+func (r *Row) compare(runs [][]runResult, of func(runResult) float64) {
 	figures := make([][]float64, 2)
 	for i, ms := range runs {
 		for _, m := range ms {
 			figures[i] = append(figures[i], of(m))
-			r.Counts = plus(r.Counts, m.Counts)
+			r.Counts = addCounts(r.Counts, m.Counts)
 		}
 	}
 	r.set(figures[0], figures[1])
 }
 
-func plus(a, b load.Counts) load.Counts {
+func addCounts(a, b load.Counts) load.Counts {
 	return load.Counts{
 		Posts: a.Posts + b.Posts, Delivered: a.Delivered + b.Delivered, Refused: a.Refused + b.Refused, Lost: a.Lost + b.Lost,
 		Doubled: a.Doubled + b.Doubled, Disorder: a.Disorder + b.Disorder, Broken: a.Broken + b.Broken,
 	}
 }
 
-// details notes latencies and what server and generator cost.
-func (r *Row) details(runs [][]measured) {
+// addDetails notes latencies and what server and generator cost.
+func (r *Row) addDetails(runs [][]runResult) {
 	for i, ms := range runs {
 		name := [...]string{"Parley", "floor"}[i]
 		r.Notes = append(r.Notes, fmt.Sprintf("%s: %.0f posts/s; delivery p50 %s, p99 %s; ack p50 %s, p99 %s; CPU of the server %s, of the generator %s per delivery",
-			name, median(ms, func(m measured) float64 { return m.PostsPerS }),
-			span(ms, func(m measured) time.Duration { return m.Delivery.P50 }), span(ms, func(m measured) time.Duration { return m.Delivery.P99 }),
-			span(ms, func(m measured) time.Duration { return m.Ack.P50 }), span(ms, func(m measured) time.Duration { return m.Ack.P99 }),
-			span(ms, func(m measured) time.Duration { return perDelivery(m, m.serverCPU) }),
-			span(ms, func(m measured) time.Duration { return perDelivery(m, m.ClientCPU) })))
+			name, median(ms, func(m runResult) float64 { return m.PostsPerS }),
+			formatMedian(ms, func(m runResult) time.Duration { return m.Delivery.P50 }), formatMedian(ms, func(m runResult) time.Duration { return m.Delivery.P99 }),
+			formatMedian(ms, func(m runResult) time.Duration { return m.Ack.P50 }), formatMedian(ms, func(m runResult) time.Duration { return m.Ack.P99 }),
+			formatMedian(ms, func(m runResult) time.Duration { return perDelivery(m, m.serverCPU) }),
+			formatMedian(ms, func(m runResult) time.Duration { return perDelivery(m, m.ClientCPU) })))
 	}
 }
 
-func perDelivery(m measured, cpu time.Duration) time.Duration {
+func perDelivery(m runResult, cpu time.Duration) time.Duration {
 	return time.Duration(float64(cpu) / max(m.DeliveriesPerS*m.Took.Seconds(), 1))
 }
 
-func median(ms []measured, of func(measured) float64) float64 {
+func median(ms []runResult, of func(runResult) float64) float64 {
 	vs := make([]float64, len(ms))
 	for i, m := range ms {
 		vs[i] = of(m)
@@ -147,9 +147,9 @@ func median(ms []measured, of func(measured) float64) float64 {
 	return statOf(vs).Median
 }
 
-// span is the median of durations, in three digits.
-func span(ms []measured, of func(measured) time.Duration) string {
-	return Short(time.Duration(median(ms, func(m measured) float64 { return float64(of(m)) })))
+// formatMedian is the median of durations, in three digits.
+func formatMedian(ms []runResult, of func(runResult) time.Duration) string {
+	return Short(time.Duration(median(ms, func(m runResult) float64 { return float64(of(m)) })))
 }
 
 // Short is a duration in about three digits.

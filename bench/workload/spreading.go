@@ -18,23 +18,23 @@ func SpreadingSize() Spreading { return Spreading{Workspaces: 1_000_000, Cells: 
 func (s Spreading) Run(_ context.Context, e *Env) ([]Row, error) {
 	what := fmt.Sprintf("load of %d workspaces is spread over %d cells", s.Workspaces, s.Cells)
 	took := Row{Workload: what, Measure: "all plans until nothing is left to move, s", Targets: atMost(30, 10)}
-	heat := Row{Workload: what, Measure: "busiest cell, times the mean", Targets: atMost(1.25, 1.1)}
+	imbalance := Row{Workload: what, Measure: "busiest cell, times the mean", Targets: atMost(1.25, 1.1)}
 	share := Row{Workload: what, Measure: "workspaces that move, %", Targets: atMost(1)}
-	var times, heats, shares []float64
+	var times, imbalances, shares []float64
 	for run := range e.Runs {
 		e.Say(fmt.Sprintf("run %d of %d", run+1, e.Runs))
 		f := fleet.New(uint64(run), s.Cells, s.Workspaces)
 		began := time.Now()
-		is, err := f.EvenOut()
+		result, err := f.EvenOut()
 		if err != nil {
 			return nil, err
 		}
-		times, heats = append(times, time.Since(began).Seconds()), append(heats, is.After)
-		shares = append(shares, 100*float64(is.Moves)/float64(s.Workspaces))
-		heat.Notes = []string{fmt.Sprintf("Thrown into cells by chance, with loads as Zipf has them (exponent 0.7); the busiest had %.2f times the mean before.", is.Before)}
+		times, imbalances = append(times, time.Since(began).Seconds()), append(imbalances, result.After)
+		shares = append(shares, 100*float64(result.Moves)/float64(s.Workspaces))
+		imbalance.Notes = []string{fmt.Sprintf("Thrown into cells by chance, with loads as Zipf has them (exponent 0.7); the busiest had %.2f times the mean before.", result.Before)}
 	}
 	took.set(times, nil)
-	heat.set(heats, nil)
+	imbalance.set(imbalances, nil)
 	share.set(shares, nil)
-	return []Row{took, heat, share}, nil
+	return []Row{took, imbalance, share}, nil
 }

@@ -57,8 +57,8 @@ func (e *Env) Validate() error {
 	return nil
 }
 
-// scratch makes a directory of one workload; remove ends it.
-func (e *Env) scratch(name string) (dir string, remove func(), err error) {
+// tempDir makes a directory of one workload; remove ends it.
+func (e *Env) tempDir(name string) (dir string, remove func(), err error) {
 	dir, err = os.MkdirTemp(e.Dir, "parley-bench-"+name+"-")
 	if err != nil {
 		return "", nil, problem.Wrap(err, problem.Unavailable, "no directory for data")
@@ -66,8 +66,8 @@ func (e *Env) scratch(name string) (dir string, remove func(), err error) {
 	return dir, func() { _ = os.RemoveAll(dir) }, nil // what can't be removed is the system's to clean
 }
 
-// side is a server under measurement and the load on it.
-type side struct {
+// subject is a server under measurement and the load on it.
+type subject struct {
 	name   string
 	proc   server
 	load   traffic
@@ -88,7 +88,7 @@ type traffic interface {
 	Close()
 }
 
-func (s *side) close() {
+func (s *subject) close() {
 	if s.load != nil {
 		s.load.Close()
 	}
@@ -97,15 +97,15 @@ func (s *side) close() {
 	}
 }
 
-// measured is one run.
-type measured struct {
+// runResult is one run.
+type runResult struct {
 	load.Result
 	serverCPU time.Duration
 }
 
 // measure runs a plan on a side, while the others only stay alive.
-func (s *side) measure(ctx context.Context, p load.Plan, others []*side) (m measured, err error) {
-	defer stay(ctx, others)()
+func (s *subject) measure(ctx context.Context, p load.Plan, others []*subject) (m runResult, err error) {
+	defer keepAlive(ctx, others)()
 	before, err := s.proc.CPU()
 	if err != nil {
 		return m, err
@@ -118,13 +118,13 @@ func (s *side) measure(ctx context.Context, p load.Plan, others []*side) (m meas
 	return m, err
 }
 
-// stay keeps the sides' sockets alive until it is stopped. One that breaks meanwhile
+// keepAlive keeps the sides' sockets alive until it is stopped. One that breaks meanwhile
 // shows in its own run.
-func stay(ctx context.Context, sides []*side) (stop func()) {
+func keepAlive(ctx context.Context, sides []*subject) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	stayed := make(chan struct{})
+	done := make(chan struct{})
 	go func() {
-		defer close(stayed)
+		defer close(done)
 		for ctx.Err() == nil && len(sides) > 0 {
 			for _, s := range sides {
 				_ = s.load.Stay(ctx, 100*time.Millisecond)
@@ -133,13 +133,13 @@ func stay(ctx context.Context, sides []*side) (stop func()) {
 	}()
 	return func() {
 		cancel()
-		<-stayed
+		<-done
 	}
 }
 
 // interleave measures all sides in turns.
-func (e *Env) interleave(sides []*side, measure func(*side) (measured, error)) ([][]measured, error) {
-	out := make([][]measured, len(sides))
+func (e *Env) interleave(sides []*subject, measure func(*subject) (runResult, error)) ([][]runResult, error) {
+	out := make([][]runResult, len(sides))
 	for run := range e.Runs {
 		for i, s := range sides {
 			e.Say(fmt.Sprintf("run %d of %d: %s", run+1, e.Runs, s.name))
@@ -153,7 +153,7 @@ func (e *Env) interleave(sides []*side, measure func(*side) (measured, error)) (
 	return out, nil
 }
 
-func without(sides []*side, s *side) (out []*side) {
+func without(sides []*subject, s *subject) (out []*subject) {
 	for _, o := range sides {
 		if o != s {
 			out = append(out, o)
@@ -181,7 +181,7 @@ func (e *Env) startHub(ctx context.Context, dir string, durable bool) (h hub, ad
 	}
 	out := filepath.Join(dir, "hub.out")
 	h.Process = process.New(process.Config{Name: "the hub", Binary: e.Hub[0], Args: args, LogFile: out, Ready: process.Line(out, "hub at ", &addr)})
-	ctx, cancel := context.WithTimeout(ctx, hubMax)
+	ctx, cancel := context.WithTimeout(ctx, hubStartTimeout)
 	defer cancel()
 	if err := h.Start(ctx); err != nil {
 		h.Stop()
@@ -190,8 +190,8 @@ func (e *Env) startHub(ctx context.Context, dir string, durable bool) (h hub, ad
 	return h, addr, nil
 }
 
-// hubMax is how long the hub may take to start, with `go run` before it.
-const hubMax = 2 * time.Minute
+// hubStartTimeout is how long the hub may take to start, with `go run` before it.
+const hubStartTimeout = 2 * time.Minute
 
 // hub is the floor hub.
 type hub struct{ *process.Process }
@@ -199,9 +199,9 @@ type hub struct{ *process.Process }
 // Stop implements server.
 func (h hub) Stop() { _ = h.Process.Stop() } // what it has is not wanted any more
 
-// hubSide is a hub with sockets that follow channels by number.
-func (e *Env) hubSide(ctx context.Context, dir string, durable bool, follows [][]int) (_ *side, err error) {
-	s := &side{name: "floor"}
+// hubSubject is a hub with sockets that follow channels by number.
+func (e *Env) hubSubject(ctx context.Context, dir string, durable bool, follows [][]int) (_ *subject, err error) {
+	s := &subject{name: "floor"}
 	defer func() {
 		if err != nil {
 			s.close()
@@ -220,20 +220,20 @@ func (e *Env) hubSide(ctx context.Context, dir string, durable bool, follows [][
 		}
 		cfg.Sockets = append(cfg.Sockets, load.Socket{Addr: addr, Token: strings.Join(ids, ".")})
 	}
-	return s, s.connected(load.Connect(ctx, cfg))
+	return s, s.setLoad(load.Connect(ctx, cfg))
 }
 
-// connected takes a load, unless there is none.
-func (s *side) connected(l *load.Load, err error) error {
+// setLoad takes a load, unless there is none.
+func (s *subject) setLoad(l *load.Load, err error) error {
 	if err == nil {
 		s.load = l
 	}
 	return err
 }
 
-// parleySide is a cluster with seeded people, of whom some have sockets.
-func (e *Env) parleySide(ctx context.Context, dir string, seed cluster.Seed, edges int, online func(user int) bool) (_ *side, err error) {
-	s := &side{name: "parley"}
+// parleySubject is a cluster with seeded people, of whom some have sockets.
+func (e *Env) parleySubject(ctx context.Context, dir string, seed cluster.Seed, edges int, online func(user int) bool) (_ *subject, err error) {
+	s := &subject{name: "parley"}
 	defer func() {
 		if err != nil {
 			s.close()
@@ -246,26 +246,26 @@ func (e *Env) parleySide(ctx context.Context, dir string, seed cluster.Seed, edg
 	}
 	s.proc = s.parley
 	e.Say("parley: making " + strconv.Itoa(seed.Users) + " people and " + strconv.Itoa(seed.Channels) + " channels")
-	people, err := s.parley.Seed(ctx, seed)
+	seeded, err := s.parley.Seed(ctx, seed)
 	if err != nil {
 		return nil, err
 	}
-	return s, s.connected(e.connect(ctx, s.parley, people, online))
+	return s, s.setLoad(e.connect(ctx, s.parley, seeded, online))
 }
 
 // connect opens a socket for each user that is online, at the edges in turns.
-func (e *Env) connect(ctx context.Context, c *cluster.Cluster, people cluster.People, online func(user int) bool) (*load.Load, error) {
+func (e *Env) connect(ctx context.Context, c *cluster.Cluster, seeded cluster.People, online func(user int) bool) (*load.Load, error) {
 	edges, err := c.Edges()
 	if err != nil {
 		return nil, err
 	}
-	return e.sockets(ctx, "bench", edges, people, online)
+	return e.openSockets(ctx, "bench", edges, seeded, online)
 }
 
-// sockets opens them; name is unique among the loads of one server.
-func (e *Env) sockets(ctx context.Context, name string, edges []string, people cluster.People, online func(user int) bool) (*load.Load, error) {
+// openSockets opens them; name is unique among the loads of one server.
+func (e *Env) openSockets(ctx context.Context, name string, edges []string, seeded cluster.People, online func(user int) bool) (*load.Load, error) {
 	cfg := load.Config{Name: name, Progress: e.progress("parley")}
-	for i, u := range people.Users {
+	for i, u := range seeded.Users {
 		if online == nil || online(i) {
 			cfg.Sockets = append(cfg.Sockets, load.Socket{Addr: edges[len(cfg.Sockets)%len(edges)], Token: u.Token})
 		}

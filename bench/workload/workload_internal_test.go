@@ -28,11 +28,11 @@ func TestStat_MedianAndSpread(t *testing.T) {
 }
 
 func TestRow_CompareAddsCountsOfBothSides(t *testing.T) {
-	run := func(perS float64, lost int64) measured {
-		return measured{Result: load.Result{DeliveriesPerS: perS, Counts: load.Counts{Posts: 10, Lost: lost}}}
+	run := func(perS float64, lost int64) runResult {
+		return runResult{Result: load.Result{DeliveriesPerS: perS, Counts: load.Counts{Posts: 10, Lost: lost}}}
 	}
 	var r Row
-	r.compare([][]measured{{run(50, 0), run(70, 1)}, {run(100, 0), run(140, 2)}}, func(m measured) float64 { return m.DeliveriesPerS })
+	r.compare([][]runResult{{run(50, 0), run(70, 1)}, {run(100, 0), run(140, 2)}}, func(m runResult) float64 { return m.DeliveriesPerS })
 	if r.Parley.Median != 60 || r.Floor.Median != 120 || r.Ratio != 0.5 || r.Counts.Posts != 40 || r.Counts.Lost != 3 {
 		t.Errorf("%+v", r)
 	}
@@ -75,7 +75,7 @@ Duration: 1s, Total samples = 100ms
 
 func TestShares_OfWhatTheProgramWasDoing(t *testing.T) {
 	want := []Share{{"edge: writing to the client sockets", 60}, {"directory (SQLite)", 30}, {"the rest", 10}}
-	if diff := cmp.Diff(want, sharesOf([]byte(traces))); diff != "" {
+	if diff := cmp.Diff(want, parseTraces([]byte(traces))); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
@@ -83,7 +83,7 @@ func TestShares_OfWhatTheProgramWasDoing(t *testing.T) {
 // The floor's sockets follow channels as Parley's online members do.
 func TestTypical_FloorHasTheSameShape(t *testing.T) {
 	w := TypicalSize()
-	follows := w.follows()
+	follows := w.subscriptions()
 	members := map[int]int{}
 	for _, chs := range follows {
 		for _, ch := range chs {
@@ -182,7 +182,7 @@ func TestRoutes_SmallTable(t *testing.T) {
 // post in flight and that does no more posts from 40 on.
 func TestClimb(t *testing.T) {
 	for from, want := range map[int]int{8: 40, 27: 40, 40: 40, 49: 49, 90: 40} {
-		m, at, err := climb(from, func(n int) (m measured, err error) {
+		m, at, err := climb(from, func(n int) (m runResult, err error) {
 			m.PostsPerS, m.Delivery.P99 = float64(min(n, 40)), time.Duration(n)*4*time.Millisecond
 			m.Posts = 1
 			return m, nil

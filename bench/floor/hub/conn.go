@@ -17,13 +17,13 @@ import (
 
 // conn is one socket. One that is idle owns no buffer.
 type conn struct {
-	fd      int
-	greeted bool
-	dirty   bool
-	part    []byte   // of a request or frame that is not here yet as a whole
-	pending [][]byte // frames for the end of the turn
-	blocked []byte   // what the kernel did not take
-	follows []*channel
+	fd       int
+	upgraded bool
+	dirty    bool
+	part     []byte   // of a request or frame that is not here yet as a whole
+	pending  [][]byte // frames for the end of the turn
+	blocked  []byte   // what the kernel did not take
+	follows  []*channel
 }
 
 func (h *hub) accept() {
@@ -69,7 +69,7 @@ func (h *hub) read(c *conn) {
 		c.part = append(c.part, b...)
 		b = c.part
 	}
-	rest, ok := h.take(c, b)
+	rest, ok := h.handleInput(c, b)
 	if !ok {
 		h.drop(c)
 		return
@@ -81,14 +81,14 @@ func (h *hub) read(c *conn) {
 	c.part = append(c.part[:0], rest...)
 }
 
-// take handles what is whole in b and returns the rest.
-func (h *hub) take(c *conn, b []byte) (rest []byte, ok bool) {
-	if !c.greeted {
+// handleInput handles what is whole in b and returns the rest.
+func (h *hub) handleInput(c *conn, b []byte) (rest []byte, ok bool) {
+	if !c.upgraded {
 		head, rest, whole := bytes.Cut(b, []byte("\r\n\r\n"))
 		if !whole {
-			return b, len(b) < requestMax
+			return b, len(b) < maxRequestBytes
 		}
-		if !h.greet(c, string(head)) {
+		if !h.upgrade(c, string(head)) {
 			return nil, false
 		}
 		b = rest
@@ -101,7 +101,7 @@ func (h *hub) take(c *conn, b []byte) (rest []byte, ok bool) {
 		case size == 0:
 			return b, true
 		case op == 1:
-			h.post(c, body)
+			h.handleFrame(c, body)
 		}
 		b = b[size:]
 	}
@@ -134,9 +134,9 @@ func unmask(b []byte) (body []byte, op byte, size int) {
 
 const websocketGUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
 
-// greet answers the handshake. The token names the channels that the socket
+// upgrade answers the handshake. The token names the channels that the socket
 // follows, with dots between them.
-func (h *hub) greet(c *conn, head string) bool {
+func (h *hub) upgrade(c *conn, head string) bool {
 	lines := strings.Split(head, "\r\n")
 	_, token, ok := strings.Cut(lines[0], "token=")
 	token, _, _ = strings.Cut(token, " ")
@@ -150,7 +150,7 @@ func (h *hub) greet(c *conn, head string) bool {
 		return false
 	}
 	sum := sha1.Sum([]byte(key + websocketGUID)) //nolint:gosec // RFC 6455 asks for it
-	answer := fmt.Appendf(nil, "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: %s\r\n\r\n",
+	response := fmt.Appendf(nil, "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: %s\r\n\r\n",
 		base64.StdEncoding.EncodeToString(sum[:]))
 	hello := chat.Hello{Type: chat.TypeHello, SessionID: "hub", HeartbeatS: heartbeatSecs}
 	for id := range strings.SplitSeq(token, ".") {
@@ -163,12 +163,12 @@ func (h *hub) greet(c *conn, head string) bool {
 		c.follows = append(c.follows, ch)
 		hello.Channels = append(hello.Channels, chat.HelloChannel{ID: topology.ChannelID(id), Rev: topology.Rev(ch.rev)})
 	}
-	c.greeted = true
-	h.push(c, append(answer, framed(chat.Encode(hello))...))
+	c.upgraded = true
+	h.push(c, append(response, textFrame(chat.Encode(hello))...))
 	return true
 }
 
-func framed(body []byte) []byte {
+func textFrame(body []byte) []byte {
 	b := make([]byte, 0, len(body)+10)
 	switch {
 	case len(body) < 126:
@@ -212,7 +212,7 @@ func (h *hub) flush(c *conn) {
 	c.pending = c.pending[:0]
 	if len(c.blocked) > 0 {
 		c.blocked = append(c.blocked, b...)
-		if len(c.blocked) > blockedMax {
+		if len(c.blocked) > maxUnsentBytes {
 			h.drop(c)
 		}
 		return
@@ -224,7 +224,7 @@ func (h *hub) flush(c *conn) {
 	}
 	if n = max(n, 0); n < len(b) {
 		c.blocked = append(c.blocked, b[n:]...)
-		h.arm(c, unix.EPOLLIN|unix.EPOLLOUT)
+		h.setEvents(c, unix.EPOLLIN|unix.EPOLLOUT)
 	}
 }
 
@@ -237,12 +237,12 @@ func (h *hub) unblock(c *conn) {
 	c.blocked = append(c.blocked[:0], c.blocked[max(n, 0):]...)
 	if len(c.blocked) == 0 {
 		c.blocked = nil
-		h.arm(c, unix.EPOLLIN)
+		h.setEvents(c, unix.EPOLLIN)
 	}
 }
 
-func (h *hub) arm(c *conn, what uint32) {
-	if unix.EpollCtl(h.poll, unix.EPOLL_CTL_MOD, c.fd, event(c.fd, what)) != nil {
+func (h *hub) setEvents(c *conn, events uint32) {
+	if unix.EpollCtl(h.poll, unix.EPOLL_CTL_MOD, c.fd, epollEvent(c.fd, events)) != nil {
 		h.drop(c)
 	}
 }

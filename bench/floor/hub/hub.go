@@ -29,14 +29,14 @@ type Config struct {
 
 // Bounds of the hub.
 const (
-	filesMax      = 16 << 10
-	backlog       = 1024
-	eventsAtOnce  = 512
-	readBytes     = 64 << 10
-	joinBytes     = 256 << 10
-	blockedMax    = 8 << 20 // what may wait for a socket that doesn't read; it is closed then
-	requestMax    = 8 << 10
-	heartbeatSecs = 10
+	maxOpenFiles    = 16 << 10
+	backlog         = 1024
+	epollBatchSize  = 512
+	readBytes       = 64 << 10
+	joinBytes       = 256 << 10
+	maxUnsentBytes  = 8 << 20 // what may wait for a socket that doesn't read; it is closed then
+	maxRequestBytes = 8 << 10
+	heartbeatSecs   = 10
 )
 
 type hub struct {
@@ -44,7 +44,7 @@ type hub struct {
 	conns                map[int32]*conn
 	channels             map[string]*channel
 	buf, scratch         []byte
-	turn                 []post // read in this turn
+	batch                []post // read in this turn
 	dirty                []*conn
 	disk                 *disk // nil: nothing is stored
 }
@@ -59,7 +59,7 @@ type channel struct {
 // Run serves until ctx ends, and calls ready with its address.
 func Run(ctx context.Context, cfg Config, ready func(addr string)) error {
 	h := &hub{conns: map[int32]*conn{}, channels: map[string]*channel{}, buf: make([]byte, readBytes), scratch: make([]byte, 0, joinBytes)}
-	if err := load.RaiseFiles(filesMax); err != nil {
+	if err := load.RaiseFiles(maxOpenFiles); err != nil {
 		return err
 	}
 	addr, err := h.open(cfg)
@@ -67,16 +67,16 @@ func Run(ctx context.Context, cfg Config, ready func(addr string)) error {
 		return err
 	}
 	defer h.close()
-	defer context.AfterFunc(ctx, h.rouse)()
+	defer context.AfterFunc(ctx, h.wakeUp)()
 	if cfg.Sync != "" {
-		if h.disk, err = openDisk(cfg.Sync, h.rouse); err != nil {
+		if h.disk, err = openDisk(cfg.Sync, h.wakeUp); err != nil {
 			return err
 		}
 		defer h.disk.close()
 	}
 	ready(addr)
 	for ctx.Err() == nil {
-		if err := h.once(); err != nil {
+		if err := h.pollOnce(); err != nil {
 			return err
 		}
 	}
@@ -120,15 +120,15 @@ func (h *hub) open(cfg Config) (string, error) {
 }
 
 func (h *hub) watch(fd int) error {
-	return unix.EpollCtl(h.poll, unix.EPOLL_CTL_ADD, fd, event(fd, unix.EPOLLIN))
+	return unix.EpollCtl(h.poll, unix.EPOLL_CTL_ADD, fd, epollEvent(fd, unix.EPOLLIN))
 }
 
-func event(fd int, what uint32) *unix.EpollEvent {
-	return &unix.EpollEvent{Events: what, Fd: int32(fd)} //nolint:gosec // descriptors are small
+func epollEvent(fd int, events uint32) *unix.EpollEvent {
+	return &unix.EpollEvent{Events: events, Fd: int32(fd)} //nolint:gosec // descriptors are small
 }
 
-// rouse ends a wait of the loop.
-func (h *hub) rouse() {
+// wakeUp ends a wait of the loop.
+func (h *hub) wakeUp() {
 	var one [8]byte
 	binary.NativeEndian.PutUint64(one[:], 1)
 	_, _ = unix.Write(h.wake, one[:]) // a full counter is a wake-up, too
@@ -143,9 +143,9 @@ func (h *hub) close() {
 	}
 }
 
-// once is a turn: read everything, then write.
-func (h *hub) once() error {
-	var events [eventsAtOnce]unix.EpollEvent
+// pollOnce is a turn: read everything, then write.
+func (h *hub) pollOnce() error {
+	var events [epollBatchSize]unix.EpollEvent
 	n, err := unix.EpollWait(h.poll, events[:], -1)
 	if err != nil && !errors.Is(err, unix.EINTR) {
 		return problem.Wrap(err, problem.Unavailable, "epoll")
@@ -168,11 +168,11 @@ func (h *hub) once() error {
 		}
 	}
 	if h.disk != nil {
-		h.turn = h.disk.exchange(h.turn)
+		h.batch = h.disk.exchange(h.batch)
 	}
-	h.show(h.turn)
-	clear(h.turn)
-	h.turn = h.turn[:0]
+	h.publish(h.batch)
+	clear(h.batch)
+	h.batch = h.batch[:0]
 	for _, c := range h.dirty {
 		h.flush(c)
 	}

@@ -20,13 +20,13 @@ type post struct {
 	text, clientMsgID []byte
 }
 
-// post takes a client's frame, if it is a post.
-func (h *hub) post(c *conn, body []byte) {
+// handleFrame takes a client's frame, if it is a post.
+func (h *hub) handleFrame(c *conn, body []byte) {
 	if !bytes.HasPrefix(body, []byte(`{"type":"post"`)) {
 		return
 	}
 	raw := bytes.Clone(body)
-	h.turn = append(h.turn, post{
+	h.batch = append(h.batch, post{
 		from: c, raw: raw, id: field(raw, `"id":"`), channel: field(raw, `"channel_id":"`),
 		text: field(raw, `"text":"`), clientMsgID: field(raw, `"client_msg_id":"`),
 	})
@@ -46,8 +46,8 @@ const (
 	fakeTime = "2026-01-02T15:04:05.000000Z"
 )
 
-// show numbers posts, acks them and gives them to every socket of their channel.
-func (h *hub) show(ps []post) {
+// publish numbers posts, acks them and gives them to every socket of their channel.
+func (h *hub) publish(ps []post) {
 	for _, p := range ps {
 		ch := h.channels[string(p.channel)]
 		if ch == nil {
@@ -56,7 +56,7 @@ func (h *hub) show(ps []post) {
 		ch.rev++
 		rev := strconv.FormatUint(ch.rev, 10)
 		message := fmt.Sprintf("%026d", ch.rev)
-		h.push(p.from, framed(fmt.Appendf(nil, `{"type":"ack","id":"%s","channel_id":"%s","message_id":"%s","ts":"%s","seq":%s,"rev":%s}`,
+		h.push(p.from, textFrame(fmt.Appendf(nil, `{"type":"ack","id":"%s","channel_id":"%s","message_id":"%s","ts":"%s","seq":%s,"rev":%s}`,
 			p.id, ch.id, message, fakeTime, rev, rev)))
 		b := make([]byte, 0, len(p.text)+512)
 		for _, part := range [...]string{
@@ -68,7 +68,7 @@ func (h *hub) show(ps []post) {
 		b = append(b, p.text...)
 		b = append(b, `","thread_root":null,"reply_count":0,"last_reply_ts":null,"client_msg_id":"`...)
 		b = append(b, p.clientMsgID...)
-		f := framed(append(b, `"}}`...))
+		f := textFrame(append(b, `"}}`...))
 		for _, c := range ch.conns {
 			h.push(c, f)
 		}
@@ -78,10 +78,10 @@ func (h *hub) show(ps []post) {
 // disk commits posts in groups: one write and one fdatasync for what has come in
 // during the last.
 type disk struct {
-	file  *os.File
-	rouse func()
-	work  chan []post // holds one group; closed by close
-	ended sync.WaitGroup
+	file   *os.File
+	wakeUp func()
+	work   chan []post // holds one group; closed by close
+	ended  sync.WaitGroup
 
 	waiting []post // the loop's
 	mu      sync.Mutex
@@ -89,12 +89,12 @@ type disk struct {
 	done    []post
 }
 
-func openDisk(name string, rouse func()) (*disk, error) {
+func openDisk(name string, wakeUp func()) (*disk, error) {
 	f, err := os.OpenFile(name, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Unavailable, "--sync: %s can't be written", name)
 	}
-	d := &disk{file: f, rouse: rouse, work: make(chan []post, 1)}
+	d := &disk{file: f, wakeUp: wakeUp, work: make(chan []post, 1)}
 	d.ended.Go(d.run)
 	return d, nil
 }
@@ -122,20 +122,20 @@ func (d *disk) run() {
 			d.done = append(d.done, ps...)
 		}
 		d.mu.Unlock()
-		d.rouse()
+		d.wakeUp()
 	}
 }
 
 // exchange takes new posts and gives back those that are safe by now.
-func (d *disk) exchange(in []post) (safe []post) {
+func (d *disk) exchange(in []post) (durable []post) {
 	d.waiting = append(d.waiting, in...)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	safe, d.done = d.done, in[:0]
+	durable, d.done = d.done, in[:0]
 	if !d.busy && len(d.waiting) > 0 {
 		d.busy = true
 		d.work <- d.waiting
 		d.waiting = nil
 	}
-	return safe
+	return durable
 }

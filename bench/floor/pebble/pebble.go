@@ -18,7 +18,7 @@ type DB struct{ p *pebble.DB }
 
 // Open makes a database in a directory.
 func Open(dir string) (*DB, error) {
-	p, err := pebble.Open(dir, &pebble.Options{FS: vfs.Default, FormatMajorVersion: pebble.FormatNewest, MemTableSize: memTableBytes, Logger: silent{}})
+	p, err := pebble.Open(dir, &pebble.Options{FS: vfs.Default, FormatMajorVersion: pebble.FormatNewest, MemTableSize: memTableBytes, Logger: nopLogger{}})
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Unavailable, "the floor's database can't be opened")
 	}
@@ -33,14 +33,14 @@ func (d *DB) Put(writer, n int, blob []byte) error {
 // Close closes it.
 func (d *DB) Close() error { return d.p.Close() }
 
-// silent keeps Pebble's chatter out of the table.
-type silent struct{}
+// nopLogger keeps Pebble's chatter out of the table.
+type nopLogger struct{}
 
 // Infof implements pebble.Logger.
-func (silent) Infof(string, ...any) {}
+func (nopLogger) Infof(string, ...any) {}
 
 // Errorf implements pebble.Logger.
-func (silent) Errorf(string, ...any) {}
+func (nopLogger) Errorf(string, ...any) {}
 
 // Fatalf implements pebble.Logger. The write that failed says so itself.
-func (silent) Fatalf(string, ...any) {}
+func (nopLogger) Fatalf(string, ...any) {}

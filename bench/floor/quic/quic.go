@@ -40,7 +40,7 @@ func config() *quic.Config {
 
 // Dial makes an echo and a connection to it. Messages have a fixed size; back
 // gets each as it returns, and must not keep it.
-func Dial(ctx context.Context, server, client *tls.Config, size int, back func([]byte)) (_ *Echo, err error) {
+func Dial(ctx context.Context, server, client *tls.Config, size int, onEcho func([]byte)) (_ *Echo, err error) {
 	e := &Echo{}
 	defer func() {
 		if err != nil {
@@ -48,21 +48,21 @@ func Dial(ctx context.Context, server, client *tls.Config, size int, back func([
 			err = problem.Wrap(err, problem.Unavailable, "the raw echo can't be set up")
 		}
 	}()
-	there, err := e.transport()
+	serverSide, err := e.transport()
 	if err != nil {
 		return nil, err
 	}
-	listener, err := there.Listen(named(server), config())
+	listener, err := serverSide.Listen(withALPN(server), config())
 	if err != nil {
 		return nil, err
 	}
 	e.release = append(e.release, func() { _ = listener.Close() })
 	e.work.Go(func() { serve(ctx, listener) })
-	here, err := e.transport()
+	clientSide, err := e.transport()
 	if err != nil {
 		return nil, err
 	}
-	if e.conn, err = here.Dial(ctx, there.Conn.LocalAddr(), named(client), config()); err != nil {
+	if e.conn, err = clientSide.Dial(ctx, serverSide.Conn.LocalAddr(), withALPN(client), config()); err != nil {
 		return nil, err
 	}
 	if e.stream, err = e.conn.OpenStreamSync(ctx); err != nil {
@@ -74,7 +74,7 @@ func Dial(ctx context.Context, server, client *tls.Config, size int, back func([
 			if _, err := io.ReadFull(e.stream, b); err != nil {
 				return // Close ends it so
 			}
-			back(b)
+			onEcho(b)
 		}
 	})
 	return e, nil
@@ -90,7 +90,7 @@ func (e *Echo) transport() (*quic.Transport, error) {
 	return t, nil
 }
 
-func named(c *tls.Config) *tls.Config {
+func withALPN(c *tls.Config) *tls.Config {
 	c = c.Clone()
 	c.NextProtos = []string{alpn}
 	c.MinVersion = tls.VersionTLS13

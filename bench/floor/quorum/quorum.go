@@ -30,9 +30,9 @@ type Client struct {
 
 // Bounds of the client's work, and its settings: those of the store.
 const (
-	openMax  = time.Minute
-	writeMax = 10 * time.Second
-	conns    = 2
+	openTimeout  = time.Minute
+	writeTimeout = 10 * time.Second
+	conns        = 2
 )
 
 const insert = `INSERT INTO post (channel, kind, rev, body) VALUES (?, ?, ?, ?)`
@@ -40,7 +40,7 @@ const insert = `INSERT INTO post (channel, kind, rev, body) VALUES (?, ?, ?, ?)`
 // Open connects, and makes a keyspace with one table.
 func Open(ctx context.Context, cfg Config) (*Client, error) {
 	c := &Client{cfg: cfg, blob: []byte(strings.Repeat("x", cfg.Bytes))}
-	ctx, cancel := context.WithTimeout(ctx, openMax)
+	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
 	first, err := cfg.session("")
 	if err != nil {
@@ -65,7 +65,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 // session connects. Each has its own policy: it can't be shared.
 func (c Config) session(keyspace string) (*gocql.Session, error) {
 	cl := gocql.NewCluster(c.Hosts...)
-	cl.Keyspace, cl.Consistency, cl.Timeout, cl.NumConns = keyspace, gocql.Quorum, writeMax, conns
+	cl.Keyspace, cl.Consistency, cl.Timeout, cl.NumConns = keyspace, gocql.Quorum, writeTimeout, conns
 	cl.PoolConfig.HostSelectionPolicy = gocql.TokenAwareHostPolicy(gocql.DCAwareRoundRobinPolicy(c.Datacenter))
 	return cl.CreateSession()
 }

@@ -24,7 +24,7 @@ func (q Quiet) Run(ctx context.Context, e *Env) ([]Row, error) {
 	if q.Settle < 0 || q.For < time.Second {
 		return nil, problem.Field("for", "must be at least 1 s")
 	}
-	dir, remove, err := e.scratch("quiet")
+	dir, remove, err := e.tempDir("quiet")
 	if err != nil {
 		return nil, err
 	}

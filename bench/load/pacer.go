@@ -2,8 +2,8 @@ package load
 
 import "time"
 
-// beat is an even rate of posts; the zero value has none due.
-type beat struct {
+// pacer is an even rate of posts; the zero value has none due.
+type pacer struct {
 	perS  int
 	began time.Time
 	sent  int
@@ -11,7 +11,7 @@ type beat struct {
 
 // due is how many posts are due, which then count as sent. One that comes late, because
 // this process had to wait for a core, is sent with the next.
-func (b *beat) due() int {
+func (b *pacer) due() int {
 	if b.perS == 0 {
 		return 0
 	}
@@ -21,7 +21,7 @@ func (b *beat) due() int {
 }
 
 // wait is the time until the next is due, if that is sooner than left; 0 is no bound.
-func (b *beat) wait(left time.Duration) time.Duration {
+func (b *pacer) wait(left time.Duration) time.Duration {
 	if b.perS == 0 {
 		return left
 	}

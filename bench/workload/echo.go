@@ -15,21 +15,21 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// wire measures echoes. Messages carry their time of sending in ns.
-type wire struct {
-	mu    sync.Mutex
-	start time.Time
-	from  int64 // what was sent before is not measured
-	hist  *hdrhistogram.Histogram
-	owed  int64         // sent and not back
-	news  chan struct{} // holds one: something came back
+// rttMeter measures echoes. Messages carry their time of sending in ns.
+type rttMeter struct {
+	mu          sync.Mutex
+	start       time.Time
+	from        int64 // what was sent before is not measured
+	hist        *hdrhistogram.Histogram
+	outstanding int64         // sent and not back
+	received    chan struct{} // holds one: something came back
 }
 
 // measure sends at a rate, what is due at each tick in one go, and waits for it
 // all to be back.
-func (w *wire) measure(ctx context.Context, dial func() (echo, error), rate int, e *Env) (*hdrhistogram.Histogram, int64, error) {
+func (w *rttMeter) measure(ctx context.Context, dial func() (echo, error), rate int, e *Env) (*hdrhistogram.Histogram, int64, error) {
 	w.mu.Lock()
-	w.start, w.from, w.owed, w.news = time.Now(), int64(e.Warm), 0, make(chan struct{}, 1)
+	w.start, w.from, w.outstanding, w.received = time.Now(), int64(e.Warm), 0, make(chan struct{}, 1)
 	w.hist = hdrhistogram.New(1, linkLatencyUs*1000, 3)
 	w.mu.Unlock()
 	c, err := dial()
@@ -40,7 +40,7 @@ func (w *wire) measure(ctx context.Context, dial func() (echo, error), rate int,
 	err = pace.Run(ctx, linkTick, rate, e.Warm+e.For, func(n int) error {
 		batch := make([][]byte, n)
 		w.mu.Lock()
-		w.owed += int64(n)
+		w.outstanding += int64(n)
 		w.mu.Unlock()
 		for i := range batch {
 			batch[i] = make([]byte, linkBytes)
@@ -55,36 +55,36 @@ func (w *wire) measure(ctx context.Context, dial func() (echo, error), rate int,
 }
 
 // drain waits for what is under way, and returns what never came.
-func (w *wire) drain(ctx context.Context) int64 {
+func (w *rttMeter) drain(ctx context.Context) int64 {
 	ctx, cancel := context.WithTimeout(ctx, linkDrain)
 	defer cancel()
 	for {
 		w.mu.Lock()
-		owed := w.owed
+		outstanding := w.outstanding
 		w.mu.Unlock()
-		if owed == 0 {
+		if outstanding == 0 {
 			return 0
 		}
 		select {
-		case <-w.news:
+		case <-w.received:
 		case <-ctx.Done():
-			return owed
+			return outstanding
 		}
 	}
 }
 
-// back takes a message that has returned.
-func (w *wire) back(b []byte) {
+// onEcho takes a message that has returned.
+func (w *rttMeter) onEcho(b []byte) {
 	now := int64(time.Since(w.start))
 	sent := int64(binary.BigEndian.Uint64(b)) //nolint:gosec // as it was written
 	w.mu.Lock()
-	w.owed--
+	w.outstanding--
 	if sent >= w.from {
 		_ = w.hist.RecordValue(min(max(now-sent, 1), linkLatencyUs*1000)) // within its range
 	}
 	w.mu.Unlock()
 	select {
-	case w.news <- struct{}{}:
+	case w.received <- struct{}{}:
 	default:
 	}
 }
@@ -96,7 +96,7 @@ type linkEcho struct {
 	done chan struct{}
 }
 
-func dialLink(ctx context.Context, ca *pki.Authority, back func([]byte)) (echo, error) { //nolint:ireturn // one of two
+func dialLink(ctx context.Context, ca *pki.Authority, onEcho func([]byte)) (echo, error) { //nolint:ireturn // one of two
 	gateway, edge, err := identities(ca)
 	if err != nil {
 		return nil, err
@@ -104,7 +104,7 @@ func dialLink(ctx context.Context, ca *pki.Authority, back func([]byte)) (echo, 
 	s, err := link.NewServer(link.ServerConfig{
 		Addr: "127.0.0.1:0", TLS: gateway.Server(pki.RoleEdge),
 		Accept: func(frame.Hello, pki.Identity) (frame.Welcome, link.Handler, error) {
-			return frame.Welcome{Gateway: "gw-1", Cell: "eu-1", Incarnation: 1}, mirror{}, nil
+			return frame.Welcome{Gateway: "gw-1", Cell: "eu-1", Incarnation: 1}, echoHandler{}, nil
 		},
 	})
 	if err != nil {
@@ -124,7 +124,7 @@ func dialLink(ctx context.Context, ca *pki.Authority, back func([]byte)) (echo, 
 		return nil, err
 	}
 	l.conn, _, err = link.Dial(ctx, link.DialConfig{
-		Addr: s.Addr(), TLS: edge.Client(pki.RoleGateway), Hello: frame.Hello{Edge: "edge-1", Region: "eu", Incarnation: 1}, Handler: catcher{back},
+		Addr: s.Addr(), TLS: edge.Client(pki.RoleGateway), Hello: frame.Hello{Edge: "edge-1", Region: "eu", Incarnation: 1}, Handler: echoReceiver{onEcho},
 	})
 	if err != nil {
 		cancel()
@@ -153,30 +153,30 @@ func (l *linkEcho) Close() {
 	<-l.done
 }
 
-// mirror is the other end.
-type mirror struct{}
+// echoHandler is the other end.
+type echoHandler struct{}
 
 // Frames implements link.Handler.
-func (mirror) Frames(c *link.Conn, lane int, fs []frame.Frame) {
+func (echoHandler) Frames(c *link.Conn, lane int, fs []frame.Frame) {
 	if c.Send(lane, fs...) == nil { // else the link has ended, and the count shows it
 		c.Flush()
 	}
 }
 
 // Closed implements link.Handler.
-func (mirror) Closed(*link.Conn, error) {}
+func (echoHandler) Closed(*link.Conn, error) {}
 
-// catcher takes what comes back.
-type catcher struct{ back func([]byte) }
+// echoReceiver takes what comes back.
+type echoReceiver struct{ onEcho func([]byte) }
 
 // Frames implements link.Handler.
-func (c catcher) Frames(_ *link.Conn, _ int, fs []frame.Frame) {
+func (c echoReceiver) Frames(_ *link.Conn, _ int, fs []frame.Frame) {
 	for _, f := range fs {
 		if g, ok := f.(frame.GroupFrame); ok && len(g.Payload) >= 8 {
-			c.back(g.Payload)
+			c.onEcho(g.Payload)
 		}
 	}
 }
 
 // Closed implements link.Handler.
-func (catcher) Closed(*link.Conn, error) {}
+func (echoReceiver) Closed(*link.Conn, error) {}
