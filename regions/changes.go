@@ -22,31 +22,31 @@ type Change struct {
 
 // PutRoute publishes a workspace's route.
 func PutRoute(r topology.Route) Change {
-	c := Change{key: underRoutes + string(r.Workspace), value: routeText(r)}
+	c := Change{key: routesPrefix + string(r.Workspace), value: routeText(r)}
 	c.err = checkIDs("workspace", string(r.Workspace), "cell", string(r.Cell))
 	return c
 }
 
 // DeleteRoute withdraws a workspace's route.
 func DeleteRoute(ws topology.WorkspaceID) Change {
-	return Change{key: underRoutes + string(ws), delete: true, err: checkIDs("workspace", string(ws))}
+	return Change{key: routesPrefix + string(ws), delete: true, err: checkIDs("workspace", string(ws))}
 }
 
 // PutCell publishes a cell.
 func PutCell(c Cell) Change {
-	ch := putJSON(underCells+string(c.ID), c)
+	ch := putJSON(cellsPrefix+string(c.ID), c)
 	ch.err = checkIDs("cell", string(c.ID))
 	return ch
 }
 
 // DeleteCell withdraws a cell.
 func DeleteCell(id topology.CellID) Change {
-	return Change{key: underCells + string(id), delete: true, err: checkIDs("cell", string(id))}
+	return Change{key: cellsPrefix + string(id), delete: true, err: checkIDs("cell", string(id))}
 }
 
 // PutKey publishes the public half of a signing key.
 func PutKey(k token.Key) Change {
-	ch := putJSON(underKeys+k.KID, publicOf(k))
+	ch := putJSON(keysPrefix+k.KID, publicOf(k))
 	if ch.err = checkIDs("kid", k.KID); ch.err == nil && len(k.Public) != ed25519.PublicKeySize {
 		ch.err = problem.Field("public", "has %d bytes, an Ed25519 public key has %d", len(k.Public), ed25519.PublicKeySize)
 	}
@@ -55,7 +55,7 @@ func PutKey(k token.Key) Change {
 
 // DeleteKey withdraws a signing key.
 func DeleteKey(kid string) Change {
-	return Change{key: underKeys + kid, delete: true, err: checkIDs("kid", kid)}
+	return Change{key: keysPrefix + kid, delete: true, err: checkIDs("kid", kid)}
 }
 
 // PutEdges publishes the list of the edges of all regions.
@@ -74,7 +74,7 @@ func putJSON(key string, v any) Change {
 	return Change{key: key, value: string(b)}
 }
 
-func (c Change) ofRoute() bool { return strings.HasPrefix(c.key, underRoutes) }
+func (c Change) isRoute() bool { return strings.HasPrefix(c.key, routesPrefix) }
 
 func (c Change) op() clientv3.Op {
 	if c.delete {

@@ -18,13 +18,13 @@ import (
 	"parley/internal/problem"
 )
 
-// versionLeast is the oldest etcd that speaks what the client library does.
-const versionLeast = "3.4"
+// minEtcdVersion is the oldest etcd that speaks what the client library does.
+const minEtcdVersion = "3.4"
 
 // Check asks each endpoint of a region's etcd what it is, and changes nothing. It
 // tells those that don't answer from what must be mended: what is no etcd, or one
 // that can't be used with this certificate.
-func Check(ctx context.Context, endpoints []string, conf *tls.Config) (away, faults []error) {
+func Check(ctx context.Context, endpoints []string, conf *tls.Config) (unavailable, faults []error) {
 	errs := make([]error, len(endpoints))
 	var all sync.WaitGroup
 	for i, e := range endpoints {
@@ -39,16 +39,16 @@ func Check(ctx context.Context, endpoints []string, conf *tls.Config) (away, fau
 		switch {
 		case err == nil:
 		case problem.Is(err, problem.Unavailable):
-			away = append(away, err)
+			unavailable = append(unavailable, err)
 		default:
 			faults = append(faults, err)
 		}
 	}
-	return away, faults
+	return unavailable, faults
 }
 
 func checkEndpoint(ctx context.Context, endpoint string, conf *tls.Config) error {
-	if err := shake(ctx, endpoint, conf); err != nil {
+	if err := checkConnection(ctx, endpoint, conf); err != nil {
 		return err
 	}
 	client, err := dial([]string{endpoint}, conf, network.Network{})
@@ -58,7 +58,7 @@ func checkEndpoint(ctx context.Context, endpoint string, conf *tls.Config) error
 	defer func() { _ = client.Close() }() // it has said what it was asked
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	said, err := client.Status(ctx, endpoint)
+	resp, err := client.Status(ctx, endpoint)
 	switch {
 	case err == nil:
 	case status.Code(err) == codes.Unimplemented:
@@ -66,13 +66,13 @@ func checkEndpoint(ctx context.Context, endpoint string, conf *tls.Config) error
 	default:
 		return problem.Wrap(err, problem.Unavailable, "etcd at %s: does not say how it is; has its cluster a quorum?", endpoint)
 	}
-	if older(said.Version, versionLeast) {
-		return problem.New(problem.Unsupported, "etcd at %s: is version %s; %s or later is needed", endpoint, said.Version, versionLeast)
+	if older(resp.Version, minEtcdVersion) {
+		return problem.New(problem.Unsupported, "etcd at %s: is version %s; %s or later is needed", endpoint, resp.Version, minEtcdVersion)
 	}
-	if said.Leader == 0 {
+	if resp.Leader == 0 {
 		return problem.New(problem.Unavailable, "etcd at %s: its cluster has no leader; start the other members", endpoint)
 	}
-	for _, alarm := range said.Errors {
+	for _, alarm := range resp.Errors {
 		if strings.Contains(alarm, noSpace) {
 			return problem.New(problem.Full, "etcd at %s: is full and takes no writes; compact and defragment it, then etcdctl alarm disarm", endpoint)
 		}
@@ -80,8 +80,8 @@ func checkEndpoint(ctx context.Context, endpoint string, conf *tls.Config) error
 	return nil
 }
 
-// shake connects as the client does, which itself would try again without a word.
-func shake(ctx context.Context, endpoint string, conf *tls.Config) error {
+// checkConnection connects as the client does, which itself would try again without a word.
+func checkConnection(ctx context.Context, endpoint string, conf *tls.Config) error {
 	addr := endpoint
 	if _, rest, ok := strings.Cut(endpoint, "://"); ok {
 		addr = rest
@@ -94,7 +94,7 @@ func shake(ctx context.Context, endpoint string, conf *tls.Config) error {
 	}
 	defer func() { _ = c.Close() }() // it has said what it was asked
 	if conf == nil {
-		return greet(ctx, c, endpoint)
+		return checkHTTP2(ctx, c, endpoint)
 	}
 	conf = conf.Clone()
 	conf.NextProtos = []string{"h2"}
@@ -103,14 +103,14 @@ func shake(ctx context.Context, endpoint string, conf *tls.Config) error {
 	}
 	secure := tls.Client(c, conf)
 	err = secure.HandshakeContext(ctx)
-	var ours *problem.Error
+	var verifyErr *problem.Error
 	switch {
 	case err == nil:
-		return greet(ctx, secure, endpoint)
+		return checkHTTP2(ctx, secure, endpoint)
 	case errors.As(err, new(tls.RecordHeaderError)):
 		return problem.Wrap(err, problem.Invalid, "etcd at %s: what answers speaks no TLS; name etcd's client port, and run it with --cert-file and --client-cert-auth", endpoint)
-	case errors.As(err, &ours):
-		return problem.Wrap(err, problem.Unauthentic, "etcd at %s: %s; give it one by `parley pki issue --role etcd`, from the same authority", endpoint, ours.Msg)
+	case errors.As(err, &verifyErr):
+		return problem.Wrap(err, problem.Unauthentic, "etcd at %s: %s; give it one by `parley pki issue --role etcd`, from the same authority", endpoint, verifyErr.Msg)
 	case ctx.Err() != nil:
 		return problem.Wrap(err, problem.Unavailable, "etcd at %s: takes the connection and does not answer; does it hang, or is it something else?", endpoint)
 	default:
@@ -118,9 +118,9 @@ func shake(ctx context.Context, endpoint string, conf *tls.Config) error {
 	}
 }
 
-// greet begins HTTP/2, as etcd speaks it. A server judges our certificate only after
+// checkHTTP2 begins HTTP/2, as etcd speaks it. A server judges our certificate only after
 // the handshake, and in place of its own beginning it says so, or hangs up.
-func greet(ctx context.Context, c net.Conn, endpoint string) error {
+func checkHTTP2(ctx context.Context, c net.Conn, endpoint string) error {
 	_, secure := c.(*tls.Conn)
 	if until, ok := ctx.Deadline(); ok {
 		if err := c.SetDeadline(until); err != nil {
@@ -148,9 +148,9 @@ func greet(ctx context.Context, c net.Conn, endpoint string) error {
 }
 
 // older compares two versions by their first two numbers. What is no version is old.
-func older(version, least string) bool {
+func older(version, minimum string) bool {
 	var major, minor, majorLeast, minorLeast int
 	_, err := fmt.Sscanf(version, "%d.%d", &major, &minor)
-	_, errLeast := fmt.Sscanf(least, "%d.%d", &majorLeast, &minorLeast)
+	_, errLeast := fmt.Sscanf(minimum, "%d.%d", &majorLeast, &minorLeast)
 	return errors.Join(err, errLeast) != nil || major < majorLeast || major == majorLeast && minor < minorLeast
 }

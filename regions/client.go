@@ -21,25 +21,25 @@ type client struct {
 	conf      *tls.Config
 	via       network.Network
 
-	mu      sync.Mutex
-	present *connection
-	renewed time.Time
-	ending  sync.WaitGroup // of those before
-	closed  chan struct{}
+	mu            sync.Mutex
+	conn          *connection
+	lastReconnect time.Time
+	draining      sync.WaitGroup // of those before
+	closed        chan struct{}
 }
 
 // connection is one to all members. Streams of it have to go on at another once it is left.
 type connection struct {
 	*clientv3.Client
-	left chan struct{} // closed when there is a newer one
+	replaced chan struct{} // closed when there is a newer one
 }
 
 const (
-	// renewMin is the least time between two connections: an etcd that is slow for everybody
+	// minReconnectInterval is the least time between two connections: an etcd that is slow for everybody
 	// must not have to greet everybody again and again.
-	renewMin = 10 * time.Second
-	// leftMax is how long calls that are under way may go on after that: as long as any has.
-	leftMax = syncCall
+	minReconnectInterval = 10 * time.Second
+	// connDrainTimeout is how long calls that are under way may go on after that: as long as any has.
+	connDrainTimeout = syncRequestTimeout
 )
 
 func newClient(endpoints []string, conf *tls.Config, via network.Network) (*client, error) {
@@ -47,44 +47,44 @@ func newClient(endpoints []string, conf *tls.Config, via network.Network) (*clie
 	if err != nil {
 		return nil, err
 	}
-	return &client{endpoints: endpoints, conf: conf, via: via, present: &connection{first, make(chan struct{})}, closed: make(chan struct{})}, nil
+	return &client{endpoints: endpoints, conf: conf, via: via, conn: &connection{first, make(chan struct{})}, closed: make(chan struct{})}, nil
 }
 
-// now is the present connection.
-func (c *client) now() *connection {
+// current is the present connection.
+func (c *client) current() *connection {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.present
+	return c.conn
 }
 
-// silent takes that somebody has waited in vain on a connection.
-func (c *client) silent(on *connection) {
+// reportTimeout takes that somebody has waited in vain on a connection.
+func (c *client) reportTimeout(conn *connection) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.present != on || time.Since(c.renewed) < renewMin || c.isClosed() {
+	if c.conn != conn || time.Since(c.lastReconnect) < minReconnectInterval || c.isClosed() {
 		return
 	}
 	next, err := dial(c.endpoints, c.conf, c.via)
 	if err != nil {
 		return // never: the first was made of the same
 	}
-	c.present, c.renewed = &connection{next, make(chan struct{})}, time.Now()
-	close(on.left)
-	c.ending.Go(func() {
-		t := time.NewTimer(leftMax)
+	c.conn, c.lastReconnect = &connection{next, make(chan struct{})}, time.Now()
+	close(conn.replaced)
+	c.draining.Go(func() {
+		t := time.NewTimer(connDrainTimeout)
 		defer t.Stop()
 		select {
 		case <-t.C:
 		case <-c.closed:
 		}
-		_ = on.Close() // nobody waits for it any more
+		_ = conn.Close() // nobody waits for it any more
 	})
 }
 
-// heard passes on the error of a call, and takes note if it has waited in vain.
-func (c *client) heard(on *connection, err error) error {
+// checkTimeout passes on the error of a call, and takes note if it has waited in vain.
+func (c *client) checkTimeout(conn *connection, err error) error {
 	if errors.Is(err, context.DeadlineExceeded) {
-		c.silent(on)
+		c.reportTimeout(conn)
 	}
 	return err
 }
@@ -95,17 +95,17 @@ func (c *client) watch(ctx context.Context, from, end string, after int64) <-cha
 	out := make(chan clientv3.WatchResponse)
 	go func() { // ends with ctx at the latest; who has called sees out closed then
 		defer close(out)
-		for c.watchOn(ctx, c.now(), from, end, &after, out) {
+		for c.watchOn(ctx, c.current(), from, end, &after, out) {
 		}
 	}()
 	return out
 }
 
 // watchOn watches on one connection, and reports whether to go on at another.
-func (c *client) watchOn(ctx context.Context, on *connection, from, end string, after *int64, out chan<- clientv3.WatchResponse) (again bool) {
+func (c *client) watchOn(ctx context.Context, conn *connection, from, end string, after *int64, out chan<- clientv3.WatchResponse) (resume bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	events := on.Watch(ctx, from, clientv3.WithRange(end), clientv3.WithRev(*after+1))
+	events := conn.Watch(ctx, from, clientv3.WithRange(end), clientv3.WithRev(*after+1))
 	for {
 		select {
 		case resp, ok := <-events:
@@ -123,7 +123,7 @@ func (c *client) watchOn(ctx context.Context, on *connection, from, end string, 
 			if resp.Err() != nil {
 				return false
 			}
-		case <-on.left:
+		case <-conn.replaced:
 			return true
 		case <-ctx.Done():
 			return false
@@ -146,8 +146,8 @@ func (c *client) close() error {
 	if !c.isClosed() {
 		close(c.closed)
 	}
-	last := c.present
+	last := c.conn
 	c.mu.Unlock()
-	c.ending.Wait()
+	c.draining.Wait()
 	return last.Close()
 }

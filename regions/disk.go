@@ -23,16 +23,16 @@ import (
 // entries, one record a route, an end tag and a hash of all of it. It is replaced
 // as a whole by a rename, so that there is always the last good one.
 const (
-	copyName  = "registry.copy"
-	copyMagic = "parley registry copy 1\n"
-	// maxCopy and maxHeader bound what is read back.
-	maxCopy   = 1 << 30
-	maxHeader = 64 << 20
-	// saveShare keeps the time spent on saving below a hundredth.
-	saveShare = 100
+	cacheName  = "registry.copy"
+	cacheMagic = "parley registry copy 1\n"
+	// maxCacheSize and maxHeader bound what is read back.
+	maxCacheSize = 1 << 30
+	maxHeader    = 64 << 20
+	// saveDelayFactor keeps the time spent on saving below a hundredth.
+	saveDelayFactor = 100
 
 	tagPacked = 0x00 // 16 bytes of id follow
-	tagOdd    = 0x01 // length and text of the id follow
+	tagText   = 0x01 // length and text of the id follow
 	tagEnd    = 0xff
 )
 
@@ -75,7 +75,7 @@ func (h header) contents() (Contents, error) {
 	return c, nil
 }
 
-func (r *Registry) copyPath() string { return filepath.Join(r.cfg.Dir, copyName) }
+func (r *Registry) cachePath() string { return filepath.Join(r.cfg.Dir, cacheName) }
 
 // loadDisk fills the table from the disk copy. A missing one is normal; a
 // damaged one is as good as missing, but is told of.
@@ -84,13 +84,13 @@ func (r *Registry) loadDisk() {
 		return
 	}
 	began := time.Now()
-	saved, err := readCopy(r.copyPath(), r.Table)
+	saved, err := readCache(r.cachePath(), r.Table)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 	case err != nil:
-		r.log.Error("the disk copy of the registry is unusable; starting without it", "path", r.copyPath(), "err", err)
+		r.log.Error("the disk copy of the registry is unusable; starting without it", "path", r.cachePath(), "err", err)
 	default:
-		r.whole.Store(true)
+		r.complete.Store(true)
 		r.log.Info("read the disk copy of the registry", "routes", r.Len(), "saved_at", saved, "dur", time.Since(began))
 	}
 }
@@ -98,7 +98,7 @@ func (r *Registry) loadDisk() {
 // saveLoop writes the disk copy some time after each change, and at the end;
 // saved is the count of changes that the copy on disk has.
 func (r *Registry) saveLoop(ctx context.Context, saved uint64) {
-	every := r.cfg.SaveEvery
+	interval := r.cfg.SaveEvery
 	for {
 		changed := r.Changed()
 		if ctx.Err() == nil && r.durableChanges() == saved {
@@ -108,16 +108,16 @@ func (r *Registry) saveLoop(ctx context.Context, saved uint64) {
 			case <-ctx.Done():
 			}
 		}
-		_ = sleep.For(ctx, every)
+		_ = sleep.For(ctx, interval)
 		version := r.durableChanges()
-		if version != saved && r.whole.Load() {
+		if version != saved && r.complete.Load() {
 			began := time.Now()
-			if err := writeCopy(r.copyPath(), headerOf(r.cfg.Region, r.Contents()), r.routes); err != nil {
-				r.log.Error("the disk copy of the registry was not written; the one before stays", "path", r.copyPath(), "err", err)
+			if err := writeCache(r.cachePath(), headerOf(r.cfg.Region, r.Contents()), r.routes); err != nil {
+				r.log.Error("the disk copy of the registry was not written; the one before stays", "path", r.cachePath(), "err", err)
 			} else {
 				saved = version
 			}
-			every = max(r.cfg.SaveEvery, saveShare*time.Since(began))
+			interval = max(r.cfg.SaveEvery, saveDelayFactor*time.Since(began))
 		}
 		if ctx.Err() != nil {
 			return
@@ -125,12 +125,12 @@ func (r *Registry) saveLoop(ctx context.Context, saved uint64) {
 	}
 }
 
-// writeCopy replaces the copy at path.
-func writeCopy(path string, h header, rs *routes) (err error) {
+// writeCache replaces the copy at path.
+func writeCache(path string, h header, rs *routes) (err error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), copyName+".*.tmp")
+	f, err := os.CreateTemp(filepath.Dir(path), cacheName+".*.tmp")
 	if err != nil {
 		return err
 	}
@@ -139,7 +139,7 @@ func writeCopy(path string, h header, rs *routes) (err error) {
 			err = errors.Join(err, f.Close(), os.Remove(f.Name()))
 		}
 	}()
-	if err := encodeCopy(f, h, rs); err != nil {
+	if err := encodeCache(f, h, rs); err != nil {
 		return err
 	}
 	if err := f.Sync(); err != nil {
@@ -160,14 +160,14 @@ func syncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-func encodeCopy(f io.Writer, h header, rs *routes) error {
+func encodeCache(f io.Writer, h header, rs *routes) error {
 	hash := xxhash.New()
 	w := bufio.NewWriterSize(io.MultiWriter(f, hash), 1<<18)
 	head, err := json.Marshal(h)
 	if err != nil {
 		return err
 	}
-	_, _ = w.WriteString(copyMagic) // bufio keeps the first error for Flush
+	_, _ = w.WriteString(cacheMagic) // bufio keeps the first error for Flush
 	b := binary.AppendUvarint(nil, uint64(len(head)))
 	_, _ = w.Write(append(b, head...))
 	cells := map[topology.CellID]uint64{}
@@ -189,7 +189,7 @@ func appendRoute(b []byte, d *digits, cells map[topology.CellID]uint64, rt topol
 	if p, ok := d.pack(rt.Workspace); ok {
 		b = p.append(append(b, tagPacked))
 	} else {
-		b = appendText(append(b, tagOdd), string(rt.Workspace))
+		b = appendText(append(b, tagText), string(rt.Workspace))
 	}
 	b = binary.AppendUvarint(b, uint64(rt.Epoch))
 	n, known := cells[rt.Cell]
@@ -205,15 +205,15 @@ func appendText(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
-// readCopy fills t from the copy at path, or leaves it as it is: the hash is
+// readCache fills t from the copy at path, or leaves it as it is: the hash is
 // checked before anything is taken.
-func readCopy(path string, t *Table) (saved time.Time, err error) {
+func readCache(path string, t *Table) (saved time.Time, err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return saved, err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	size, err := checkCopy(f)
+	size, err := checkCache(f)
 	if err != nil {
 		return saved, err
 	}
@@ -221,29 +221,29 @@ func readCopy(path string, t *Table) (saved time.Time, err error) {
 		return saved, err
 	}
 	in := bufio.NewReaderSize(io.LimitReader(f, size), 1<<18)
-	return decodeCopy(in, t)
+	return decodeCache(in, t)
 }
 
-// checkCopy verifies magic, size and hash, and returns the size without the hash.
-func checkCopy(f *os.File) (int64, error) {
+// checkCache verifies magic, size and hash, and returns the size without the hash.
+func checkCache(f *os.File) (int64, error) {
 	st, err := f.Stat()
 	if err != nil {
 		return 0, err
 	}
 	size := st.Size() - 8
-	if size < int64(len(copyMagic)) || size > maxCopy {
+	if size < int64(len(cacheMagic)) || size > maxCacheSize {
 		return 0, fmt.Errorf("its size of %d bytes is impossible", st.Size())
 	}
-	magic := make([]byte, len(copyMagic))
+	magic := make([]byte, len(cacheMagic))
 	if _, err := io.ReadFull(f, magic); err != nil {
 		return 0, err
 	}
-	if !bytes.Equal(magic, []byte(copyMagic)) {
+	if !bytes.Equal(magic, []byte(cacheMagic)) {
 		return 0, errors.New("it is not a registry copy of this version")
 	}
 	hash := xxhash.New()
 	_, _ = hash.Write(magic)
-	if _, err := io.CopyN(hash, f, size-int64(len(copyMagic))); err != nil {
+	if _, err := io.CopyN(hash, f, size-int64(len(cacheMagic))); err != nil {
 		return 0, err
 	}
 	var sum [8]byte
@@ -256,9 +256,9 @@ func checkCopy(f *os.File) (int64, error) {
 	return size, nil
 }
 
-func decodeCopy(in *bufio.Reader, t *Table) (time.Time, error) {
+func decodeCache(in *bufio.Reader, t *Table) (time.Time, error) {
 	var h header
-	if _, err := in.Discard(len(copyMagic)); err != nil {
+	if _, err := in.Discard(len(cacheMagic)); err != nil {
 		return h.SavedAt, err
 	}
 	n, err := binary.ReadUvarint(in)
@@ -279,7 +279,7 @@ func decodeCopy(in *bufio.Reader, t *Table) (time.Time, error) {
 	if err != nil {
 		return h.SavedAt, err
 	}
-	d := copyDecoder{in: in}
+	d := cacheDecoder{in: in}
 	for {
 		rt, more, err := d.route()
 		if err != nil {
@@ -288,19 +288,19 @@ func decodeCopy(in *bufio.Reader, t *Table) (time.Time, error) {
 		if !more {
 			break
 		}
-		t.routes.published(rt, 0, false)
+		t.routes.putPublished(rt, 0, false)
 	}
 	t.Fill(c)
 	return h.SavedAt, nil
 }
 
-// copyDecoder reads the records of routes.
-type copyDecoder struct {
+// cacheDecoder reads the records of routes.
+type cacheDecoder struct {
 	in    *bufio.Reader
 	cells []topology.CellID
 }
 
-func (d *copyDecoder) route() (rt topology.Route, more bool, err error) {
+func (d *cacheDecoder) route() (rt topology.Route, more bool, err error) {
 	tag, err := d.in.ReadByte()
 	if err != nil || tag == tagEnd {
 		return rt, false, err
@@ -311,8 +311,8 @@ func (d *copyDecoder) route() (rt topology.Route, more bool, err error) {
 		if _, err := io.ReadFull(d.in, b[:]); err != nil {
 			return rt, false, err
 		}
-		rt.Workspace = unpacked(b).id()
-	case tagOdd:
+		rt.Workspace = decodePackedID(b).id()
+	case tagText:
 		s, err := d.text()
 		if err != nil {
 			return rt, false, err
@@ -330,7 +330,7 @@ func (d *copyDecoder) route() (rt topology.Route, more bool, err error) {
 	return rt, err == nil, err
 }
 
-func (d *copyDecoder) cell() (topology.CellID, error) {
+func (d *cacheDecoder) cell() (topology.CellID, error) {
 	n, err := binary.ReadUvarint(d.in)
 	if err != nil {
 		return "", err
@@ -349,7 +349,7 @@ func (d *copyDecoder) cell() (topology.CellID, error) {
 // maxText bounds one id in the copy.
 const maxText = 1 << 12
 
-func (d *copyDecoder) text() (string, error) {
+func (d *cacheDecoder) text() (string, error) {
 	n, err := binary.ReadUvarint(d.in)
 	if err != nil {
 		return "", err

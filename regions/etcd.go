@@ -50,8 +50,8 @@ type Etcd struct {
 	broken   atomic.Bool // it would have ended the process, and may hold locks
 	close    sync.Once
 
-	asked   sync.RWMutex // held while somebody is told how it is
-	stopped bool         // under asked
+	statusMu sync.RWMutex // held while somebody is told how it is
+	stopped  bool         // under asked
 }
 
 // Endpoint is where clients reach it.
@@ -83,9 +83,9 @@ func (e *Etcd) Close() {
 		if e.broken.Load() {
 			return
 		}
-		e.asked.Lock()
+		e.statusMu.Lock()
 		e.stopped = true
-		e.asked.Unlock()
+		e.statusMu.Unlock()
 		// First the store: an orderly stop waits for the watches of clients, and
 		// meanwhile leases would end whose renewals it no longer takes.
 		e.server.Server.HardStop()
@@ -94,14 +94,14 @@ func (e *Etcd) Close() {
 	})
 }
 
-// status answers how the etcd is until it stops: then etcd would look into its closed store, which
+// guardStatus answers how the etcd is until it stops: then etcd would look into its closed store, which
 // ends the process.
-func (e *Etcd) status(ctx context.Context, req any, call *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+func (e *Etcd) guardStatus(ctx context.Context, req any, call *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 	if call.FullMethod != etcdserverpb.Maintenance_Status_FullMethodName {
 		return handle(ctx, req)
 	}
-	e.asked.RLock()
-	defer e.asked.RUnlock()
+	e.statusMu.RLock()
+	defer e.statusMu.RUnlock()
 	if e.stopped {
 		return nil, rpctypes.ErrGRPCStopped
 	}
@@ -124,7 +124,7 @@ func StartEtcd(ctx context.Context, cfg EtcdConfig) (*Etcd, error) {
 	if err != nil {
 		return nil, err
 	}
-	conf.GRPCAdditionalServerOptions = append(conf.GRPCAdditionalServerOptions, grpc.ChainUnaryInterceptor(e.status))
+	conf.GRPCAdditionalServerOptions = append(conf.GRPCAdditionalServerOptions, grpc.ChainUnaryInterceptor(e.guardStatus))
 	server, err := e.start(conf)
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Unavailable, "the embedded etcd in %s cannot start on %s: %v", cfg.Dir, cfg.ClientAddr, err)
@@ -133,7 +133,7 @@ func StartEtcd(ctx context.Context, cfg EtcdConfig) (*Etcd, error) {
 	go e.watch() // ends with the server
 	select {
 	case <-server.Server.ReadyNotify():
-		go (&room{etcd: e, dir: conf.Dir, free: cfg.free}).keep() // ends with the server
+		go (&diskMonitor{etcd: e, dir: conf.Dir, free: cfg.free}).run() // ends with the server
 		return e, nil
 	case err = <-e.failed:
 	case <-server.Server.StopNotify():

@@ -23,9 +23,9 @@ const (
 // errReload ends a watch that cannot go on: everything must be read again.
 var errReload = errors.New("the registry must be read again")
 
-// point is the moment of etcd that a load saw. A later answer from before it
+// etcdPosition is the moment of etcd that a load saw. A later answer from before it
 // means that etcd has lost data.
-type point struct {
+type etcdPosition struct {
 	cluster  uint64
 	revision int64
 	term     uint64
@@ -51,15 +51,15 @@ func (r *Registry) follow(ctx context.Context, loaded chan<- struct{}) {
 		}
 		r.setConnected(false)
 		r.log.Debug("reading the region's etcd again", "err", err)
-		if !pause(ctx, &wait) {
+		if !sleepBackoff(ctx, &wait) {
 			return
 		}
 	}
 }
 
-// pause waits, with jitter, and doubles the next wait up to backoffMax. It
+// sleepBackoff waits, with jitter, and doubles the next wait up to backoffMax. It
 // reports whether ctx still lives.
-func pause(ctx context.Context, wait *time.Duration) bool {
+func sleepBackoff(ctx context.Context, wait *time.Duration) bool {
 	d := *wait/2 + rand.N(*wait)
 	*wait = min(*wait*2, backoffMax)
 	return sleep.For(ctx, d) == nil
@@ -68,33 +68,33 @@ func pause(ctx context.Context, wait *time.Duration) bool {
 // rangeEnd is the end of the range of keys that this registry reads.
 func (r *Registry) rangeEnd() string {
 	if r.cfg.WithoutRoutes {
-		return prefix + underRoutes
+		return prefix + routesPrefix
 	}
 	return clientv3.GetPrefixRangeEnd(prefix)
 }
 
 // load reads everything page by page at one revision, and sweeps what is gone.
-func (r *Registry) load(ctx context.Context) (point, error) {
+func (r *Registry) load(ctx context.Context) (etcdPosition, error) {
 	began := time.Now()
-	r.begin()
-	var at point
+	r.beginLoad()
+	var at etcdPosition
 	from, keys := prefix, 0
 	for {
-		resp, err := r.page(ctx, from, at.revision)
+		resp, err := r.readPage(ctx, from, at.revision)
 		if err != nil {
 			return at, err
 		}
 		if at.revision == 0 {
-			at = point{cluster: resp.Header.ClusterId, revision: resp.Header.Revision, term: resp.Header.RaftTerm}
+			at = etcdPosition{cluster: resp.Header.ClusterId, revision: resp.Header.Revision, term: resp.Header.RaftTerm}
 		}
 		us := make([]update, len(resp.Kvs))
 		for i, kv := range resp.Kvs {
 			us[i] = update{key: strings.TrimPrefix(string(kv.Key), prefix), value: kv.Value}
 			if us[i].key == keyProof {
-				r.signs.Store(true)
+				r.requireSignature.Store(true)
 			}
 		}
-		r.take(us)
+		r.applyUpdates(us)
 		r.pages.Add(1)
 		keys += len(us)
 		if !resp.More || len(us) == 0 {
@@ -103,24 +103,24 @@ func (r *Registry) load(ctx context.Context) (point, error) {
 		from = string(resp.Kvs[len(us)-1].Key) + "\x00"
 	}
 	swept := r.sweepPublished(!r.cfg.WithoutRoutes)
-	r.whole.Store(true)
+	r.complete.Store(true)
 	r.setConnected(true)
 	r.log.Info("loaded the region's registry", "rev", at.revision, "keys", keys, "swept", swept, "dur", time.Since(began))
 	return at, nil
 }
 
-func (r *Registry) page(ctx context.Context, from string, rev int64) (*clientv3.GetResponse, error) {
+func (r *Registry) readPage(ctx context.Context, from string, rev int64) (*clientv3.GetResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	via := r.client.now()
+	via := r.client.current()
 	resp, err := via.Get(ctx, from, clientv3.WithRange(r.rangeEnd()), clientv3.WithLimit(int64(r.cfg.PageSize)), clientv3.WithRev(rev))
-	if r.client.heard(via, err) != nil {
+	if r.client.checkTimeout(via, err) != nil {
 		return nil, problem.Wrap(err, problem.Unavailable, "region %s's etcd cannot be read", r.cfg.Region)
 	}
 	return resp, nil
 }
 
-func (r *Registry) take(us []update) {
+func (r *Registry) applyUpdates(us []update) {
 	for _, key := range r.apply(us) {
 		r.log.Error("unreadable entry in the region's etcd; keeping what was known of it", "key", key)
 	}
@@ -128,7 +128,7 @@ func (r *Registry) take(us []update) {
 
 // watch applies what happens after at until it cannot go on, and notices when
 // etcd is away or has lost data.
-func (r *Registry) watch(ctx context.Context, at point) error {
+func (r *Registry) watch(ctx context.Context, at etcdPosition) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	lost := make(chan struct{})
@@ -155,7 +155,7 @@ func (r *Registry) watch(ctx context.Context, at point) error {
 			if err := resp.Err(); err != nil {
 				return err
 			}
-			r.takeEvents(resp.Events)
+			r.applyEvents(resp.Events)
 		case <-grace.C:
 			// Only while etcd is there: its lack of an entry must mean something.
 			if r.Connected() {
@@ -171,33 +171,33 @@ func (r *Registry) watch(ctx context.Context, at point) error {
 	}
 }
 
-func (r *Registry) takeEvents(events []*clientv3.Event) {
+func (r *Registry) applyEvents(events []*clientv3.Event) {
 	var us []update
 	for _, t := range transactions(events) {
-		us = append(us, r.believed(t)...)
+		us = append(us, r.filterUnsigned(t)...)
 	}
-	r.take(us)
+	r.applyUpdates(us)
 }
 
-// believed leaves out of a transaction the known routes that somebody else than the control plane
+// filterUnsigned leaves out of a transaction the known routes that somebody else than the control plane
 // has changed. An earlier build of it signs nothing: all count until its first signature was seen.
-func (r *Registry) believed(us []update) []update {
+func (r *Registry) filterUnsigned(us []update) []update {
 	if r.cfg.Verify == nil || len(workspacesOf(us)) == 0 {
 		return us
 	}
-	err := proven(r.cfg.Region, us, r.cfg.Verify)
+	err := verifyRoutes(r.cfg.Region, us, r.cfg.Verify)
 	if err == nil {
-		r.signs.Store(true)
+		r.requireSignature.Store(true)
 		for i := range us {
-			us[i].proven = true
+			us[i].signed = true
 		}
 		return us
 	}
-	if !r.signs.Load() {
+	if !r.requireSignature.Load() {
 		return us
 	}
 	return slices.DeleteFunc(us, func(u update) bool {
-		ws, isRoute := strings.CutPrefix(u.key, underRoutes)
+		ws, isRoute := strings.CutPrefix(u.key, routesPrefix)
 		if _, known := r.Route(topology.WorkspaceID(ws)); !isRoute || !known {
 			return false
 		}
@@ -210,8 +210,8 @@ func (r *Registry) believed(us []update) []update {
 // returns when ctx ends, or when etcd turns out to be another one than at: wiped
 // or restored from a backup, so that the watch would wait for revisions that
 // were already given out.
-func (r *Registry) probe(ctx context.Context, at point) {
-	tick := time.NewTicker(probeEvery)
+func (r *Registry) probe(ctx context.Context, at etcdPosition) {
+	tick := time.NewTicker(probeInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -219,7 +219,7 @@ func (r *Registry) probe(ctx context.Context, at point) {
 			return
 		case <-tick.C:
 		}
-		now, err := r.look(ctx)
+		now, err := r.readPosition(ctx)
 		if ctx.Err() != nil {
 			return
 		}
@@ -236,14 +236,14 @@ func (r *Registry) probe(ctx context.Context, at point) {
 	}
 }
 
-// look is a linearizable read of one key: only a majority can answer it.
-func (r *Registry) look(ctx context.Context) (point, error) {
+// readPosition is a linearizable read of one key: only a majority can answer it.
+func (r *Registry) readPosition(ctx context.Context) (etcdPosition, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	via := r.client.now()
+	via := r.client.current()
 	resp, err := via.Get(ctx, prefix+keyMeta, clientv3.WithCountOnly())
-	if r.client.heard(via, err) != nil {
-		return point{}, err
+	if r.client.checkTimeout(via, err) != nil {
+		return etcdPosition{}, err
 	}
-	return point{cluster: resp.Header.ClusterId, revision: resp.Header.Revision, term: resp.Header.RaftTerm}, nil
+	return etcdPosition{cluster: resp.Header.ClusterId, revision: resp.Header.Revision, term: resp.Header.RaftTerm}, nil
 }

@@ -11,7 +11,7 @@ import (
 
 // Foreign tells of workspaces whose routes somebody else than the control plane has changed from now
 // on, until ctx ends or etcd forgets what happened since: then only Sync finds it.
-func (p *Publisher) Foreign(ctx context.Context, tell chan<- []topology.WorkspaceID) error {
+func (p *Publisher) Foreign(ctx context.Context, out chan<- []topology.WorkspaceID) error {
 	if p.verify == nil {
 		<-ctx.Done()
 		return ctx.Err()
@@ -25,19 +25,19 @@ func (p *Publisher) Foreign(ctx context.Context, tell chan<- []topology.Workspac
 	defer cancel()
 	for resp := range p.client.watch(ctx, prefix+keyProof, clientv3.GetPrefixRangeEnd(prefix), now) {
 		if err := resp.Err(); err != nil {
-			return p.failed(err)
+			return p.writeError(err)
 		}
-		var theirs []topology.WorkspaceID
+		var unsigned []topology.WorkspaceID
 		for _, us := range transactions(resp.Events) {
-			if ids := workspacesOf(us); len(ids) > 0 && proven(p.region, us, p.verify) != nil {
-				theirs = append(theirs, ids...)
+			if ids := workspacesOf(us); len(ids) > 0 && verifyRoutes(p.region, us, p.verify) != nil {
+				unsigned = append(unsigned, ids...)
 			}
 		}
-		if len(theirs) == 0 {
+		if len(unsigned) == 0 {
 			continue
 		}
 		select {
-		case tell <- theirs:
+		case out <- unsigned:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -51,9 +51,9 @@ func (p *Publisher) Foreign(ctx context.Context, tell chan<- []topology.Workspac
 func (p *Publisher) revision(ctx context.Context) (int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	via := p.client.now()
+	via := p.client.current()
 	resp, err := via.Get(ctx, prefix+keyMeta, clientv3.WithCountOnly())
-	if p.client.heard(via, err) != nil {
+	if p.client.checkTimeout(via, err) != nil {
 		return 0, problem.Wrap(err, problem.Unavailable, "region %s's etcd cannot be read", p.region)
 	}
 	return resp.Header.Revision, nil

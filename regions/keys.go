@@ -16,18 +16,18 @@ import (
 // The layout of a region's etcd. Routes sort last, so that a reader without
 // interest in them reads the range before.
 const (
-	prefix         = "/parley/v1/"
-	keyMeta        = "meta"
-	keyEdges       = "edges-all"
-	keyProof       = "proof"
-	underCells     = "cells/"
-	underKeys      = "keys/"
-	underGateways  = "live/gateways/"
-	underServers   = "live/servers/"
-	underLiveEdges = "live/edges/"
-	underLoads     = "live/cells/"
-	underLive      = "live/"
-	underRoutes    = "routes/"
+	prefix          = "/parley/v1/"
+	keyMeta         = "meta"
+	keyEdges        = "edges-all"
+	keyProof        = "proof"
+	cellsPrefix     = "cells/"
+	keysPrefix      = "keys/"
+	gatewaysPrefix  = "live/gateways/"
+	serversPrefix   = "live/servers/"
+	liveEdgesPrefix = "live/edges/"
+	loadsPrefix     = "live/cells/"
+	livePrefix      = "live/"
+	routesPrefix    = "routes/"
 )
 
 // meta is the value of the key meta. Its text begins with the index in 20
@@ -101,47 +101,47 @@ func (k publicKey) key() (token.Key, error) {
 	return token.Key{KID: k.KID, Public: ed25519.PublicKey(k.Public), NotBefore: k.NotBefore, NotAfter: k.NotAfter, Signer: k.Signer, Signature: k.Signature}, nil
 }
 
-// farewell is what a holder that leaves in order writes before it revokes its
+// leaveMarker is what a holder that leaves in order writes before it revokes its
 // lease, so that its going is told from its falling silent.
-const farewell = `{"left":true}`
+const leaveMarker = `{"left":true}`
 
-func isFarewell(key string, value []byte) bool {
-	return strings.HasPrefix(key, underLive) && string(value) == farewell
+func isLeaveMarker(key string, value []byte) bool {
+	return strings.HasPrefix(key, livePrefix) && string(value) == leaveMarker
 }
 
-func gatewayKey(g Gateway) string { return underGateways + string(g.Cell) + "/" + string(g.ID) }
-func serverKey(s Server) string   { return underServers + string(s.Cell) + "/" + string(s.ID) }
+func gatewayKey(g Gateway) string { return gatewaysPrefix + string(g.Cell) + "/" + string(g.ID) }
+func serverKey(s Server) string   { return serversPrefix + string(s.Cell) + "/" + string(s.ID) }
 
 func loadKey(l Load) string {
 	if l.Process == "" {
-		return underLoads + string(l.Cell)
+		return loadsPrefix + string(l.Cell)
 	}
-	return underLoads + string(l.Cell) + "/" + l.Process
+	return loadsPrefix + string(l.Cell) + "/" + l.Process
 }
 
-// parseFact decodes the value of a key (without the prefix) other than a route.
+// parseRecord decodes the value of a key (without the prefix) other than a route.
 // An unknown key gives nil: a later version may have written it.
-func parseFact(key string, b []byte) (any, error) {
+func parseRecord(key string, b []byte) (any, error) {
 	switch {
 	case key == keyMeta:
 		return parseMeta(b)
 	case key == keyEdges:
 		return parseJSON[[]Edge](b)
-	case strings.HasPrefix(key, underCells):
+	case strings.HasPrefix(key, cellsPrefix):
 		return parseJSON[Cell](b)
-	case strings.HasPrefix(key, underKeys):
+	case strings.HasPrefix(key, keysPrefix):
 		k, err := parseJSON[publicKey](b)
 		if err != nil {
 			return nil, err
 		}
 		return k.(publicKey).key()
-	case strings.HasPrefix(key, underGateways):
+	case strings.HasPrefix(key, gatewaysPrefix):
 		return parseJSON[Gateway](b)
-	case strings.HasPrefix(key, underServers):
+	case strings.HasPrefix(key, serversPrefix):
 		return parseJSON[Server](b)
-	case strings.HasPrefix(key, underLiveEdges):
+	case strings.HasPrefix(key, liveEdgesPrefix):
 		return parseJSON[Edge](b)
-	case strings.HasPrefix(key, underLoads):
+	case strings.HasPrefix(key, loadsPrefix):
 		return parseJSON[Load](b)
 	default:
 		return nil, nil //nolint:nilnil // documented

@@ -78,7 +78,7 @@ func (r *Registry) RegisterEdge(ctx context.Context, e Edge) (*Registration, err
 	if e.Region != r.cfg.Region {
 		return nil, problem.Field("region", "is %q; an edge registers in its own region's etcd, here %q", e.Region, r.cfg.Region)
 	}
-	return r.register(ctx, underLiveEdges+string(e.ID), e, 0)
+	return r.register(ctx, liveEdgesPrefix+string(e.ID), e, 0)
 }
 
 // UpdateGateway changes a registered gateway's entry, to say that it drains.
@@ -107,7 +107,7 @@ func (r *Registry) ReportLoad(l Load) error {
 	if g != nil {
 		return g.set(l, 0)
 	}
-	g, err := r.register(r.life, key, l, 0)
+	g, err := r.register(r.runCtx, key, l, 0)
 	if err != nil {
 		return err
 	}
@@ -142,9 +142,9 @@ func (r *Registry) register(ctx context.Context, key string, v any, inc topology
 		return nil, problem.New(problem.Exhausted, "a registry keeps at most %d registrations", maxRegistrations)
 	}
 	r.leases++
-	r.holders.Go(func() {
+	r.keepAlives.Go(func() {
 		defer close(g.done)
-		r.hold(ctx, g)
+		r.keepRegistered(ctx, g)
 		r.mu.Lock()
 		r.leases--
 		r.mu.Unlock()
@@ -152,11 +152,11 @@ func (r *Registry) register(ctx context.Context, key string, v any, inc topology
 	return g, nil
 }
 
-// hold keeps g registered until ctx or Run ends.
-func (r *Registry) hold(ctx context.Context, g *Registration) {
+// keepRegistered keeps g registered until ctx or Run ends.
+func (r *Registry) keepRegistered(ctx context.Context, g *Registration) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(r.life, cancel)()
+	defer context.AfterFunc(r.runCtx, cancel)()
 	select {
 	case <-r.opened:
 	case <-ctx.Done():
@@ -164,41 +164,41 @@ func (r *Registry) hold(ctx context.Context, g *Registration) {
 	}
 	wait := backoffMin
 	for {
-		lease, err := r.holdOnce(ctx, g, &wait)
+		lease, err := r.runLease(ctx, g, &wait)
 		if ctx.Err() != nil {
-			r.leave(ctx, g, lease)
+			r.deregister(ctx, g, lease)
 			return
 		}
 		r.log.Warn("registration lost; registering again", "entry", g.key, "err", err)
-		if !pause(ctx, &wait) {
+		if !sleepBackoff(ctx, &wait) {
 			return
 		}
 	}
 }
 
-// errLeft says that a lease has to be renewed over another connection.
-var errLeft = errors.New("there is a new connection")
+// errConnReplaced says that a lease has to be renewed over another connection.
+var errConnReplaced = errors.New("there is a new connection")
 
-// holdOnce registers g under a new lease and keeps it until that is lost.
-func (r *Registry) holdOnce(ctx context.Context, g *Registration, wait *time.Duration) (clientv3.LeaseID, error) {
+// runLease registers g under a new lease and keeps it until that is lost.
+func (r *Registry) runLease(ctx context.Context, g *Registration, wait *time.Duration) (clientv3.LeaseID, error) {
 	lease, err := r.grant(ctx)
 	if err != nil {
 		return 0, err
 	}
 	for written := false; ; written = true {
-		err := r.holdOn(ctx, r.client.now(), g, lease, written, wait)
-		if !errors.Is(err, errLeft) {
+		err := r.keepAlive(ctx, r.client.current(), g, lease, written, wait)
+		if !errors.Is(err, errConnReplaced) {
 			return lease, err
 		}
 	}
 }
 
-// holdOn keeps a lease over one connection.
-func (r *Registry) holdOn(ctx context.Context, on *connection, g *Registration, lease clientv3.LeaseID, written bool, wait *time.Duration) error {
+// keepAlive keeps a lease over one connection.
+func (r *Registry) keepAlive(ctx context.Context, conn *connection, g *Registration, lease clientv3.LeaseID, written bool, wait *time.Duration) error {
 	// A context of its own, so that the client forgets the lease with this call.
-	own, cancel := context.WithCancel(ctx)
+	renewCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	alive, err := on.KeepAlive(own, lease)
+	alive, err := conn.KeepAlive(renewCtx, lease)
 	if err != nil {
 		return err
 	}
@@ -212,18 +212,18 @@ func (r *Registry) holdOn(ctx context.Context, on *connection, g *Registration, 
 			}
 			*wait = backoffMin
 		}
-		if err := r.keepUntilWoken(ctx, on, g, alive); err != nil {
+		if err := r.awaitUpdate(ctx, conn, g, alive); err != nil {
 			return err
 		}
 		written = false
 	}
 }
 
-// keepUntilWoken returns nil when the value changed, and an error when the lease
+// awaitUpdate returns nil when the value changed, and an error when the lease
 // was lost, has to be renewed over another connection, or ctx ended.
-func (r *Registry) keepUntilWoken(ctx context.Context, on *connection, g *Registration, alive <-chan *clientv3.LeaseKeepAliveResponse) error {
-	silence := r.cfg.LeaseTTL / 2 // it is renewed three times in its life
-	late := time.NewTimer(silence)
+func (r *Registry) awaitUpdate(ctx context.Context, conn *connection, g *Registration, alive <-chan *clientv3.LeaseKeepAliveResponse) error {
+	timeout := r.cfg.LeaseTTL / 2 // it is renewed three times in its life
+	late := time.NewTimer(timeout)
 	defer late.Stop()
 	for {
 		select {
@@ -231,12 +231,12 @@ func (r *Registry) keepUntilWoken(ctx context.Context, on *connection, g *Regist
 			if !ok {
 				return errors.New("the lease has expired")
 			}
-			late.Reset(silence)
+			late.Reset(timeout)
 		case <-late.C:
-			r.client.silent(on)
-			late.Reset(silence)
-		case <-on.left:
-			return errLeft
+			r.client.reportTimeout(conn)
+			late.Reset(timeout)
+		case <-conn.replaced:
+			return errConnReplaced
 		case <-g.wake:
 			return nil
 		case <-ctx.Done():
@@ -248,9 +248,9 @@ func (r *Registry) keepUntilWoken(ctx context.Context, on *connection, g *Regist
 func (r *Registry) grant(ctx context.Context) (clientv3.LeaseID, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	via := r.client.now()
+	via := r.client.current()
 	resp, err := via.Grant(ctx, int64(r.cfg.LeaseTTL/time.Second))
-	if r.client.heard(via, err) != nil {
+	if r.client.checkTimeout(via, err) != nil {
 		return 0, err
 	}
 	return resp.ID, nil
@@ -263,9 +263,9 @@ func (r *Registry) putLeased(ctx context.Context, g *Registration, lease clientv
 	defer cancel()
 	key := prefix + g.key
 	value, inc := g.get()
-	via := r.client.now()
+	via := r.client.current()
 	old, err := via.Get(ctx, key)
-	if r.client.heard(via, err) != nil {
+	if r.client.checkTimeout(via, err) != nil {
 		return err
 	}
 	seen := int64(0)
@@ -278,7 +278,7 @@ func (r *Registry) putLeased(ctx context.Context, g *Registration, lease clientv
 	resp, err := via.Txn(ctx).
 		If(clientv3.Compare(clientv3.ModRevision(key), "=", seen)).
 		Then(clientv3.OpPut(key, string(value), clientv3.WithLease(lease))).Commit()
-	if r.client.heard(via, err) != nil {
+	if r.client.checkTimeout(via, err) != nil {
 		return err
 	}
 	if !resp.Succeeded {
@@ -297,21 +297,21 @@ func incarnationOf(b []byte) topology.Incarnation {
 	return v.Incarnation
 }
 
-// leaveMax bounds the calls at the end of a registration.
-const leaveMax = time.Second
+// deregisterTimeout bounds the calls at the end of a registration.
+const deregisterTimeout = time.Second
 
-// leave ends a registration in order: others see at once that the holder left,
+// deregister ends a registration in order: others see at once that the holder left,
 // and did not just fall silent.
-func (r *Registry) leave(ctx context.Context, g *Registration, lease clientv3.LeaseID) {
+func (r *Registry) deregister(ctx context.Context, g *Registration, lease clientv3.LeaseID) {
 	if lease == 0 || failpoint.Crashed(ctx) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveMax)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deregisterTimeout)
 	defer cancel()
 	key := prefix + g.key
 	// Only while the entry is this holder's: a later run may have taken it over.
-	_, err := r.client.now().Txn(ctx).If(clientv3.Compare(clientv3.LeaseValue(key), "=", lease)).
-		Then(clientv3.OpPut(key, farewell, clientv3.WithLease(lease))).Commit()
+	_, err := r.client.current().Txn(ctx).If(clientv3.Compare(clientv3.LeaseValue(key), "=", lease)).
+		Then(clientv3.OpPut(key, leaveMarker, clientv3.WithLease(lease))).Commit()
 	if err != nil {
 		r.log.Debug("leaving without a farewell", "entry", g.key, "err", err)
 		return // the lease will expire
@@ -321,9 +321,9 @@ func (r *Registry) leave(ctx context.Context, g *Registration, lease clientv3.Le
 
 // revoke gives a lease back.
 func (r *Registry) revoke(ctx context.Context, g *Registration, lease clientv3.LeaseID) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveMax)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deregisterTimeout)
 	defer cancel()
-	if _, err := r.client.now().Revoke(ctx, lease); err != nil {
+	if _, err := r.client.current().Revoke(ctx, lease); err != nil {
 		r.log.Debug("lease not revoked; it will expire", "entry", g.key, "err", err)
 	}
 }

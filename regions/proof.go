@@ -28,7 +28,7 @@ type proof struct {
 func statement(region topology.RegionID, changes []update) []byte {
 	b := []byte("parley routes 1\n" + region + "\n")
 	for _, u := range changes {
-		if !strings.HasPrefix(u.key, underRoutes) {
+		if !strings.HasPrefix(u.key, routesPrefix) {
 			continue
 		}
 		b = append(b, u.key...)
@@ -46,26 +46,26 @@ func (p *Publisher) proofOf(changes []Change) (clientv3.Op, error) {
 	for i, c := range changes {
 		us[i] = update{key: c.key, value: []byte(c.value), deleted: c.delete}
 	}
-	var own proof
+	var sig proof
 	var err error
-	if own.Signer, own.Signature, err = p.sign(statement(p.region, us)); err != nil {
+	if sig.Signer, sig.Signature, err = p.sign(statement(p.region, us)); err != nil {
 		return clientv3.Op{}, err
 	}
-	b, err := json.Marshal(own)
+	b, err := json.Marshal(sig)
 	return clientv3.OpPut(prefix+keyProof, string(b)), err
 }
 
-// proven says why the routes among the changes of one transaction are not the control plane's, or nil.
-func proven(region topology.RegionID, changes []update, verify Verify) error {
+// verifyRoutes says why the routes among the changes of one transaction are not the control plane's, or nil.
+func verifyRoutes(region topology.RegionID, changes []update, verify Verify) error {
 	for _, u := range changes {
 		if u.key != keyProof || u.deleted {
 			continue
 		}
-		var own proof
-		if err := json.Unmarshal(u.value, &own); err != nil {
+		var sig proof
+		if err := json.Unmarshal(u.value, &sig); err != nil {
 			return problem.Wrap(err, problem.Unauthentic, "the signature of routes can't be read")
 		}
-		return verify(statement(region, changes), own.Signer, own.Signature)
+		return verify(statement(region, changes), sig.Signer, sig.Signature)
 	}
 	return problem.New(problem.Unauthentic, "routes were changed without a signature")
 }
@@ -93,7 +93,7 @@ func transactions(events []*clientv3.Event) [][]update {
 func workspacesOf(changes []update) []topology.WorkspaceID {
 	var out []topology.WorkspaceID
 	for _, u := range changes {
-		if ws, ok := strings.CutPrefix(u.key, underRoutes); ok {
+		if ws, ok := strings.CutPrefix(u.key, routesPrefix); ok {
 			out = append(out, topology.WorkspaceID(ws))
 		}
 	}

@@ -49,20 +49,20 @@ const (
 	txnOps = 120
 	// syncWriters is how many transactions of a Sync are under way at once.
 	syncWriters = 4
-	// syncCall bounds one transaction or page of a Sync.
-	syncCall = 10 * time.Second
+	// syncRequestTimeout bounds one transaction or page of a Sync.
+	syncRequestTimeout = 10 * time.Second
 )
 
 // Publisher is the control-plane leader's hand in one region's etcd. Every write
 // of it compares the Raft index there first, so that a deposed leader cannot
 // undo what a later one wrote. Safe for concurrent use; calls take turns.
 type Publisher struct {
-	region topology.RegionID
-	client *client
-	page   int
-	sign   Sign
-	verify Verify
-	log    *slog.Logger
+	region   topology.RegionID
+	client   *client
+	pageSize int
+	sign     Sign
+	verify   Verify
+	log      *slog.Logger
 
 	mu     sync.Mutex
 	synced bool // etcd holds exactly what this Publisher wrote
@@ -90,7 +90,7 @@ func NewPublisher(cfg PublisherConfig) (*Publisher, error) {
 		return nil, err
 	}
 	return &Publisher{
-		region: cfg.Region, client: client, page: orDefault(cfg.PageSize, DefaultPageSize),
+		region: cfg.Region, client: client, pageSize: orDefault(cfg.PageSize, DefaultPageSize),
 		sign: cfg.Sign, verify: cfg.Verify, log: cfg.Log.With("region", cfg.Region),
 	}, nil
 }
@@ -166,11 +166,11 @@ func (p *Publisher) Sync(ctx context.Context, s Snapshot) (SyncReport, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.synced = false
-	want, err := wantedOf(s)
+	want, err := newDesiredState(s)
 	if err != nil {
 		return SyncReport{}, err
 	}
-	if err := p.raise(ctx, s.Index); err != nil {
+	if err := p.advanceIndex(ctx, s.Index); err != nil {
 		return SyncReport{}, err
 	}
 	w := &syncWriter{publisher: p, index: s.Index}
@@ -192,26 +192,26 @@ func (p *Publisher) Sync(ctx context.Context, s Snapshot) (SyncReport, error) {
 	return w.report, nil
 }
 
-// raise writes the index before anything else, so that an older leader's writes
+// advanceIndex writes the index before anything else, so that an older leader's writes
 // are refused from here on.
-func (p *Publisher) raise(ctx context.Context, index uint64) error {
+func (p *Publisher) advanceIndex(ctx context.Context, index uint64) error {
 	old, exists, err := p.readMeta(ctx)
 	if err != nil {
 		return err
 	}
 	if !exists {
-		ctx, cancel := context.WithTimeout(ctx, syncCall)
+		ctx, cancel := context.WithTimeout(ctx, syncRequestTimeout)
 		defer cancel()
 		// Whoever comes first makes it; the comparison in write decides the rest.
-		via := p.client.now()
+		via := p.client.current()
 		_, err := via.Txn(ctx).If(clientv3.Compare(clientv3.CreateRevision(prefix+keyMeta), "=", 0)).
 			Then(clientv3.OpPut(prefix+keyMeta, meta{}.text())).Commit()
-		if p.client.heard(via, err) != nil {
-			return p.failed(err)
+		if p.client.checkTimeout(via, err) != nil {
+			return p.writeError(err)
 		}
 	}
 	if old.Index > index {
-		return p.refused(index)
+		return p.conflictError(index)
 	}
 	// The entries of a complete publication stay good while they are brought up
 	// to date; readers must not take them for an unfinished first one.
@@ -222,13 +222,13 @@ func (p *Publisher) raise(ctx context.Context, index uint64) error {
 // write commits changes if etcd reflects no higher index, with m as the new meta
 // unless nil.
 func (p *Publisher) write(ctx context.Context, index uint64, m *meta, changes []Change) error {
-	ctx, cancel := context.WithTimeout(ctx, syncCall)
+	ctx, cancel := context.WithTimeout(ctx, syncRequestTimeout)
 	defer cancel()
 	ops := make([]clientv3.Op, 0, len(changes)+2)
 	for _, c := range changes {
 		ops = append(ops, c.op())
 	}
-	if p.sign != nil && slices.ContainsFunc(changes, Change.ofRoute) {
+	if p.sign != nil && slices.ContainsFunc(changes, Change.isRoute) {
 		op, err := p.proofOf(changes)
 		if err != nil {
 			return err
@@ -239,22 +239,22 @@ func (p *Publisher) write(ctx context.Context, index uint64, m *meta, changes []
 		ops = append(ops, clientv3.OpPut(prefix+keyMeta, m.text()))
 	}
 	// Compares text: meta's begins with 20 digits, so this is "index there <= index".
-	via := p.client.now()
+	via := p.client.current()
 	resp, err := via.Txn(ctx).If(clientv3.Compare(clientv3.Value(prefix+keyMeta), "<", indexText(index+1))).Then(ops...).Commit()
-	if p.client.heard(via, err) != nil {
-		return p.failed(err)
+	if p.client.checkTimeout(via, err) != nil {
+		return p.writeError(err)
 	}
 	if !resp.Succeeded {
-		return p.refused(index)
+		return p.conflictError(index)
 	}
 	return nil
 }
 
-func (p *Publisher) refused(index uint64) error {
+func (p *Publisher) conflictError(index uint64) error {
 	return problem.New(problem.Conflict, "region %s's etcd reflects a Raft index above %d, or was wiped; another leader writes there, or Sync is due", p.region, index)
 }
 
-func (p *Publisher) failed(err error) error {
+func (p *Publisher) writeError(err error) error {
 	return problem.Wrap(err, problem.Unknown, "region %s's etcd did not answer; the write may have been done", p.region)
 }
 
@@ -274,7 +274,7 @@ func (p *Publisher) readMeta(ctx context.Context) (m meta, exists bool, err erro
 // the publication old or unfinished: by them a new leader knows what lived in a
 // region that it can't look at.
 func (p *Publisher) Published(ctx context.Context) (cells []Cell, edges []Edge, err error) {
-	kvs, err := p.read(ctx, underCells, clientv3.WithPrefix(), clientv3.WithLimit(entriesMax))
+	kvs, err := p.read(ctx, cellsPrefix, clientv3.WithPrefix(), clientv3.WithLimit(entriesMax))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -282,7 +282,7 @@ func (p *Publisher) Published(ctx context.Context) (cells []Cell, edges []Edge, 
 	if err != nil {
 		return nil, nil, err
 	}
-	for _, v := range p.facts(append(kvs, all...)) {
+	for _, v := range p.decodeRecords(append(kvs, all...)) {
 		switch v := v.(type) {
 		case Cell:
 			cells = append(cells, v)
@@ -305,13 +305,13 @@ type Live struct {
 // Snapshot.
 func (p *Publisher) Live(ctx context.Context) (Live, error) {
 	// The servers sort last.
-	kvs, err := p.read(ctx, underLoads, clientv3.WithRange(prefix+underServers), clientv3.WithLimit(entriesMax))
+	kvs, err := p.read(ctx, loadsPrefix, clientv3.WithRange(prefix+serversPrefix), clientv3.WithLimit(entriesMax))
 	if err != nil {
 		return Live{}, err
 	}
 	var live Live
 	var parts []Load
-	for _, v := range p.facts(kvs) {
+	for _, v := range p.decodeRecords(kvs) {
 		switch v := v.(type) {
 		case Edge:
 			live.Edges = append(live.Edges, v)
@@ -351,23 +351,23 @@ const entriesMax = 30_000
 func (p *Publisher) read(ctx context.Context, from string, opts ...clientv3.OpOption) ([]*mvccpb.KeyValue, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	via := p.client.now()
+	via := p.client.current()
 	resp, err := via.Get(ctx, prefix+from, opts...)
-	if p.client.heard(via, err) != nil {
+	if p.client.checkTimeout(via, err) != nil {
 		return nil, problem.Wrap(err, problem.Unavailable, "region %s's etcd cannot be read", p.region)
 	}
 	return resp.Kvs, nil
 }
 
-// facts decodes entries; those that can't be read are left out.
-func (p *Publisher) facts(kvs []*mvccpb.KeyValue) []any {
+// decodeRecords decodes entries; those that can't be read are left out.
+func (p *Publisher) decodeRecords(kvs []*mvccpb.KeyValue) []any {
 	out := make([]any, 0, len(kvs))
 	for _, kv := range kvs {
 		key := strings.TrimPrefix(string(kv.Key), prefix)
-		if isFarewell(key, kv.Value) {
+		if isLeaveMarker(key, kv.Value) {
 			continue
 		}
-		v, err := parseFact(key, kv.Value)
+		v, err := parseRecord(key, kv.Value)
 		if err != nil {
 			p.log.Error("unreadable entry in the region's etcd; left out", "key", string(kv.Key), "err", err)
 			continue

@@ -55,12 +55,12 @@ const (
 const (
 	// callTimeout bounds one call to etcd.
 	callTimeout = 3 * time.Second
-	// probeEvery is how often Registry asks whether etcd is there.
-	probeEvery   = 2 * time.Second
-	probeTimeout = time.Second
-	// reconnectMax bounds the wait between two attempts to connect; gRPC's own
+	// probeInterval is how often Registry asks whether etcd is there.
+	probeInterval = 2 * time.Second
+	probeTimeout  = time.Second
+	// maxDialBackoff bounds the wait between two attempts to connect; gRPC's own
 	// two minutes would be the time to find an etcd that came back.
-	reconnectMax = 2 * time.Second
+	maxDialBackoff = 2 * time.Second
 	// maxRegistrations bounds the registrations of one Registry.
 	maxRegistrations = 64
 )
@@ -70,24 +70,24 @@ const (
 type Registry struct {
 	*Table
 
-	cfg       Config
-	log       *slog.Logger
-	connected atomic.Bool
-	whole     atomic.Bool   // the table was complete once, from disk or etcd: worth a disk copy
-	signs     atomic.Bool   // the control plane signs routes
-	pages     atomic.Uint64 // read so far
+	cfg              Config
+	log              *slog.Logger
+	connected        atomic.Bool
+	complete         atomic.Bool   // the table was complete once, from disk or etcd: worth a disk copy
+	requireSignature atomic.Bool   // the control plane signs routes
+	pages            atomic.Uint64 // read so far
 
 	opened chan struct{} // closed when client is set
 	client *client
-	life   context.Context //nolint:containedctx // of the registrations: ends with Run
-	end    context.CancelFunc
+	runCtx context.Context //nolint:containedctx // of the registrations: ends with Run
+	cancel context.CancelFunc
 
-	mu      sync.Mutex // guards what follows
-	started bool
-	closing bool
-	leases  int
-	loads   map[string]*Registration // by key
-	holders sync.WaitGroup
+	mu         sync.Mutex // guards what follows
+	started    bool
+	closing    bool
+	leases     int
+	loads      map[string]*Registration // by key
+	keepAlives sync.WaitGroup
 }
 
 // Open checks the configuration and makes a Registry; it touches nothing before
@@ -109,9 +109,9 @@ func Open(cfg Config) (*Registry, error) {
 	if cfg.LeaseTTL < time.Second {
 		return nil, problem.Field("lease_ttl", "is %s; etcd counts leases in whole seconds, use at least 1s", cfg.LeaseTTL)
 	}
-	life, end := context.WithCancel(context.Background())
+	runCtx, cancel := context.WithCancel(context.Background())
 	return &Registry{
-		life: life, end: end,
+		runCtx: runCtx, cancel: cancel,
 		Table: NewTable(cfg.Region), cfg: cfg, log: cfg.Log.With("region", cfg.Region),
 		opened: make(chan struct{}),
 		loads:  map[string]*Registration{},
@@ -162,7 +162,7 @@ func (r *Registry) Run(ctx context.Context, ready func()) error {
 	if err := r.start(); err != nil {
 		return err
 	}
-	defer r.end()
+	defer r.cancel()
 	r.loadDisk()
 	saved := r.durableChanges()
 	client, err := newClient(r.cfg.Endpoints, r.cfg.TLS, network.Network{})
@@ -186,9 +186,9 @@ func (r *Registry) Run(ctx context.Context, ready func()) error {
 	r.mu.Lock()
 	r.closing = true
 	r.mu.Unlock()
-	r.end()
+	r.cancel()
 	wg.Wait()
-	r.holders.Wait()
+	r.keepAlives.Wait()
 	r.connected.Store(false)
 	if err := client.close(); err != nil && !errors.Is(err, context.Canceled) {
 		return problem.Wrap(err, problem.Internal, "closing the client of region %s's etcd failed", r.cfg.Region)
@@ -218,7 +218,7 @@ func (r *Registry) awaitLoaded(ctx context.Context, loaded <-chan struct{}) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			if r.whole.Load() || r.pages.Load() == pages {
+			if r.complete.Load() || r.pages.Load() == pages {
 				r.log.Warn("region's etcd did not answer in time; starting with what is known", "known", r.Known(), "routes", r.Len())
 				return
 			}
@@ -230,7 +230,7 @@ func (r *Registry) awaitLoaded(ctx context.Context, loaded <-chan struct{}) {
 // gRPC finds dead ones within 12 s; client is quicker.
 func dial(endpoints []string, conf *tls.Config, via network.Network) (*clientv3.Client, error) {
 	opts := []grpc.DialOption{grpc.WithConnectParams(grpc.ConnectParams{
-		Backoff:           backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: reconnectMax},
+		Backoff:           backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: maxDialBackoff},
 		MinConnectTimeout: callTimeout,
 	})}
 	if via.Dial != nil {

@@ -21,7 +21,7 @@ import (
 func TestEtcd_OutlastsAFullDisk(t *testing.T) {
 	t.Parallel()
 	var free atomic.Uint64
-	free.Store(roomMin)
+	free.Store(minFreeBytes)
 	var said lines
 	etcd, err := StartEtcd(t.Context(), EtcdConfig{
 		Dir: t.TempDir(), ClientAddr: someAddr(t), PeerAddr: someAddr(t),
@@ -56,12 +56,12 @@ func TestEtcd_OutlastsAFullDisk(t *testing.T) {
 	}
 	until(nil)
 	for range 2 {
-		free.Store(roomMin - 1)
+		free.Store(minFreeBytes - 1)
 		until(rpctypes.ErrNoSpace)
 		if got, err := client.Get(ctx, "k"); err != nil || len(got.Kvs) != 1 {
 			t.Errorf("a read while the disk is full: %v, %v", got, err)
 		}
-		free.Store(roomMin)
+		free.Store(minFreeBytes)
 		until(nil)
 	}
 	etcd.Close()

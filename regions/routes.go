@@ -65,7 +65,7 @@ func (p packedID) append(b []byte) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, p.hi), p.lo)
 }
 
-func unpacked(b [packedBytes]byte) packedID {
+func decodePackedID(b [packedBytes]byte) packedID {
 	return packedID{hi: binary.BigEndian.Uint64(b[:8]), lo: binary.BigEndian.Uint64(b[8:])}
 }
 
@@ -100,10 +100,10 @@ const (
 )
 
 type routeShard struct {
-	mu  sync.RWMutex // not needed to look something up in m
-	m   slots
-	odd map[topology.WorkspaceID]entry // ids of another form; none in practice
-	_   [64]byte                       // a cache line each: readers of one shard don't slow those of another
+	mu       sync.RWMutex // not needed to look something up in m
+	m        slots
+	fallback map[topology.WorkspaceID]entry // ids of another form; none in practice
+	_        [64]byte                       // a cache line each: readers of one shard don't slow those of another
 }
 
 // routes is the route table: sharded tables of small values without pointers, so
@@ -138,7 +138,7 @@ func (r *routes) get(ws topology.WorkspaceID) (topology.Route, bool) {
 	} else {
 		s := &r.shards[0]
 		s.mu.RLock()
-		e, ok = s.odd[ws]
+		e, ok = s.fallback[ws]
 		s.mu.RUnlock()
 	}
 	if !ok {
@@ -151,7 +151,7 @@ func (s *routeShard) find(p packedID, packed bool, ws topology.WorkspaceID) (ent
 	if packed {
 		return s.m.get(p)
 	}
-	e, ok := s.odd[ws]
+	e, ok := s.fallback[ws]
 	return e, ok
 }
 
@@ -160,10 +160,10 @@ func (s *routeShard) set(p packedID, packed bool, ws topology.WorkspaceID, e ent
 		s.m.set(p, e)
 		return
 	}
-	if s.odd == nil {
-		s.odd = map[topology.WorkspaceID]entry{}
+	if s.fallback == nil {
+		s.fallback = map[topology.WorkspaceID]entry{}
 	}
-	s.odd[ws] = e
+	s.fallback[ws] = e
 }
 
 func (s *routeShard) drop(p packedID, packed bool, ws topology.WorkspaceID) {
@@ -171,7 +171,7 @@ func (s *routeShard) drop(p packedID, packed bool, ws topology.WorkspaceID) {
 		s.m.drop(p)
 		return
 	}
-	delete(s.odd, ws)
+	delete(s.fallback, ws)
 }
 
 func (r *routes) cell(i uint32) topology.CellID { return (*r.cells.Load())[i] }
@@ -195,13 +195,13 @@ func (r *routes) intern(c topology.CellID) uint32 {
 	return i
 }
 
-// published stores a route that etcd has, as seen by load round. A higher epoch
+// putPublished stores a route that etcd has, as seen by load round. A higher epoch
 // stays, if a cell told it or the control plane's hand is not proven. It reports
 // whether the route changed.
-func (r *routes) published(rt topology.Route, round uint16, proven bool) bool {
+func (r *routes) putPublished(rt topology.Route, round uint16, signed bool) bool {
 	return r.store(rt, func(old entry, had bool) (entry, bool) {
 		e := entry{epoch: rt.Epoch, round: round}
-		if had && old.epoch > rt.Epoch && (old.learned || !proven) {
+		if had && old.epoch > rt.Epoch && (old.learned || !signed) {
 			old.round = round
 			return old, true
 		}
@@ -209,9 +209,9 @@ func (r *routes) published(rt topology.Route, round uint16, proven bool) bool {
 	})
 }
 
-// prefer stores a route that a cell told, if its epoch is higher than the known
+// putLearned stores a route that a cell told, if its epoch is higher than the known
 // one's.
-func (r *routes) prefer(rt topology.Route) bool {
+func (r *routes) putLearned(rt topology.Route) bool {
 	return r.store(rt, func(old entry, had bool) (entry, bool) {
 		if had && old.epoch >= rt.Epoch {
 			return old, false
@@ -249,11 +249,11 @@ func (r *routes) store(rt topology.Route, decide func(old entry, had bool) (entr
 		e.cell = cell
 	}
 	s.set(p, packed, rt.Workspace, e)
-	r.tally(had, old.learned, e.learned)
+	r.countStored(had, old.learned, e.learned)
 	return !had || e.epoch != old.epoch || e.cell != old.cell
 }
 
-func (r *routes) tally(had, wasLearned, isLearned bool) {
+func (r *routes) countStored(had, wasLearned, isLearned bool) {
 	if had && wasLearned == isLearned {
 		return
 	}
@@ -283,11 +283,11 @@ func (r *routes) remove(ws topology.WorkspaceID) bool {
 		return false
 	}
 	s.drop(p, packed, ws)
-	r.untally(e)
+	r.countRemoved(e)
 	return true
 }
 
-func (r *routes) untally(e entry) {
+func (r *routes) countRemoved(e entry) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.count--
@@ -308,17 +308,17 @@ func (r *routes) sweep(round uint16) int {
 		for p, e := range s.m.each() {
 			if stale(e) {
 				gone = append(gone, p)
-				r.untally(e)
+				r.countRemoved(e)
 			}
 		}
 		for _, p := range gone {
 			s.m.drop(p)
 		}
 		n += len(gone)
-		for ws, e := range s.odd {
+		for ws, e := range s.fallback {
 			if stale(e) {
-				delete(s.odd, ws)
-				r.untally(e)
+				delete(s.fallback, ws)
+				r.countRemoved(e)
 				n++
 			}
 		}
@@ -350,13 +350,13 @@ func (r *routes) all() iter.Seq[topology.Route] {
 func (r *routes) copyShard(s *routeShard, wanted func(entry) bool) []topology.Route {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	out := make([]topology.Route, 0, s.m.used+len(s.odd))
+	out := make([]topology.Route, 0, s.m.used+len(s.fallback))
 	for p, e := range s.m.each() {
 		if wanted(e) {
 			out = append(out, topology.Route{Workspace: p.id(), Cell: r.cell(e.cell), Epoch: e.epoch})
 		}
 	}
-	for ws, e := range s.odd {
+	for ws, e := range s.fallback {
 		if wanted(e) {
 			out = append(out, topology.Route{Workspace: ws, Cell: r.cell(e.cell), Epoch: e.epoch})
 		}

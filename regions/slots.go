@@ -15,13 +15,13 @@ import (
 // while something changes, and read again if it moved (a seqlock). Who changes
 // excludes others who do. No id is all zeros: that marks a free slot.
 type slots struct {
-	changes atomic.Uint64
-	table   atomic.Pointer[[]slot] // a power of two; nil at first
-	used    int                    // the writers'
+	seq   atomic.Uint64
+	table atomic.Pointer[[]slot] // a power of two; nil at first
+	used  int                    // the writers'
 }
 
 // slot is an id and its entry, in words that are read and written one by one.
-type slot struct{ hi, lo, epoch, rest atomic.Uint64 }
+type slot struct{ hi, lo, epoch, fields atomic.Uint64 }
 
 func (s *slot) id() packedID { return packedID{hi: s.hi.Load(), lo: s.lo.Load()} }
 
@@ -30,19 +30,19 @@ func (s *slot) free() bool { return s.hi.Load()|s.lo.Load() == 0 }
 const learnedBit = 1 << 48
 
 func (s *slot) entry() entry {
-	rest := s.rest.Load()
+	fields := s.fields.Load()
 	return entry{
-		epoch: topology.Epoch(s.epoch.Load()), cell: uint32(rest), round: uint16(rest >> 32), learned: rest&learnedBit != 0, //nolint:gosec // its parts
+		epoch: topology.Epoch(s.epoch.Load()), cell: uint32(fields), round: uint16(fields >> 32), learned: fields&learnedBit != 0, //nolint:gosec // its parts
 	}
 }
 
 func (s *slot) put(id packedID, e entry) {
-	rest := uint64(e.cell) | uint64(e.round)<<32
+	fields := uint64(e.cell) | uint64(e.round)<<32
 	if e.learned {
-		rest |= learnedBit
+		fields |= learnedBit
 	}
 	s.epoch.Store(uint64(e.epoch))
-	s.rest.Store(rest)
+	s.fields.Store(fields)
 	s.hi.Store(id.hi)
 	s.lo.Store(id.lo)
 }
@@ -51,9 +51,9 @@ func (s *slot) copyTo(to *slot) { to.put(s.id(), s.entry()) }
 
 const slotsMin = 8
 
-// home is where an id's probing begins: Fibonacci hashing (Knuth, TAOCP 6.4), since
+// homeSlot is where an id's probing begins: Fibonacci hashing (Knuth, TAOCP 6.4), since
 // ids that are made in one millisecond follow each other.
-func home(all []slot, id packedID) int {
+func homeSlot(all []slot, id packedID) int {
 	return int((id.hi ^ id.lo) * 0x9E3779B97F4A7C15 >> (64 - bits.TrailingZeros(uint(len(all))))) //nolint:gosec // below len(all)
 }
 
@@ -61,7 +61,7 @@ func home(all []slot, id packedID) int {
 // changed meanwhile may have neither: -1.
 func find(all []slot, id packedID) (i int, ok bool) {
 	mask := len(all) - 1
-	i = home(all, id)
+	i = homeSlot(all, id)
 	for range all {
 		a, b := all[i].hi.Load(), all[i].lo.Load()
 		switch {
@@ -77,7 +77,7 @@ func find(all []slot, id packedID) (i int, ok bool) {
 
 func (t *slots) get(id packedID) (e entry, ok bool) {
 	for {
-		before := t.changes.Load()
+		before := t.seq.Load()
 		all := t.table.Load()
 		if all == nil {
 			return entry{}, false
@@ -86,17 +86,17 @@ func (t *slots) get(id packedID) (e entry, ok bool) {
 		if i, ok = find(*all, id); ok {
 			e = (*all)[i].entry()
 		}
-		if before&1 == 0 && t.changes.Load() == before {
+		if before&1 == 0 && t.seq.Load() == before {
 			return e, ok
 		}
 	}
 }
 
-// change makes readers read again.
-func (t *slots) change(do func()) {
-	t.changes.Add(1)
+// write makes readers read again.
+func (t *slots) write(do func()) {
+	t.seq.Add(1)
 	do()
-	t.changes.Add(1)
+	t.seq.Add(1)
 }
 
 func (t *slots) rows() []slot {
@@ -115,7 +115,7 @@ func (t *slots) set(id packedID, e entry) {
 	if !ok {
 		t.used++
 	}
-	t.change(func() { all[i].put(id, e) })
+	t.write(func() { all[i].put(id, e) })
 }
 
 func (t *slots) grow() {
@@ -139,10 +139,10 @@ func (t *slots) drop(id packedID) {
 		return
 	}
 	t.used--
-	t.change(func() {
+	t.write(func() {
 		mask := len(all) - 1
 		for i := (free + 1) & mask; !all[i].free(); i = (i + 1) & mask {
-			if (i-home(all, all[i].id()))&mask >= (i-free)&mask {
+			if (i-homeSlot(all, all[i].id()))&mask >= (i-free)&mask {
 				all[i].copyTo(&all[free])
 				free = i
 			}

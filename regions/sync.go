@@ -11,21 +11,21 @@ import (
 	"parley/internal/topology"
 )
 
-// wanted is what etcd should hold: routes in the compact form, in which a route
+// desiredState is what etcd should hold: routes in the compact form, in which a route
 // that etcd has gets round 1, and the rest by key.
-type wanted struct {
-	routes *routes
-	small  map[string]Change
+type desiredState struct {
+	routes  *routes
+	records map[string]Change
 }
 
-func wantedOf(s Snapshot) (*wanted, error) {
-	w := &wanted{routes: newRoutes(), small: map[string]Change{}}
+func newDesiredState(s Snapshot) (*desiredState, error) {
+	w := &desiredState{routes: newRoutes(), records: map[string]Change{}}
 	if s.Routes != nil {
 		for r := range s.Routes {
 			if err := PutRoute(r).err; err != nil {
 				return nil, err
 			}
-			w.routes.published(r, 0, false)
+			w.routes.putPublished(r, 0, false)
 		}
 	}
 	changes := []Change{PutEdges(s.Edges)}
@@ -39,13 +39,13 @@ func wantedOf(s Snapshot) (*wanted, error) {
 		if c.err != nil {
 			return nil, c.err
 		}
-		w.small[c.key] = c
+		w.records[c.key] = c
 	}
 	return w, nil
 }
 
 // reconcile reads what etcd has, page by page, and hands the differences to w.
-func (p *Publisher) reconcile(w *syncWriter, want *wanted) error {
+func (p *Publisher) reconcile(w *syncWriter, want *desiredState) error {
 	// Each page as of its own moment: nobody else writes these keys by now.
 	from := prefix
 	for {
@@ -61,7 +61,7 @@ func (p *Publisher) reconcile(w *syncWriter, want *wanted) error {
 		}
 		from = string(resp.Kvs[len(resp.Kvs)-1].Key) + "\x00"
 	}
-	for _, c := range want.small {
+	for _, c := range want.records {
 		w.add(c)
 	}
 	for r := range want.routes.unseen(1) {
@@ -72,11 +72,11 @@ func (p *Publisher) reconcile(w *syncWriter, want *wanted) error {
 }
 
 func (p *Publisher) readPage(ctx context.Context, from string) (*clientv3.GetResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, syncCall)
+	ctx, cancel := context.WithTimeout(ctx, syncRequestTimeout)
 	defer cancel()
-	via := p.client.now()
-	resp, err := via.Get(ctx, from, clientv3.WithRange(clientv3.GetPrefixRangeEnd(prefix)), clientv3.WithLimit(int64(p.page)))
-	if p.client.heard(via, err) != nil {
+	via := p.client.current()
+	resp, err := via.Get(ctx, from, clientv3.WithRange(clientv3.GetPrefixRangeEnd(prefix)), clientv3.WithLimit(int64(p.pageSize)))
+	if p.client.checkTimeout(via, err) != nil {
 		return nil, problem.Wrap(err, problem.Unavailable, "region %s's etcd cannot be read", p.region)
 	}
 	return resp, nil
@@ -94,27 +94,27 @@ type syncWriter struct {
 }
 
 // compare looks at one entry that etcd has.
-func (w *syncWriter) compare(want *wanted, key, value string) {
-	if key == keyMeta || key == keyProof || strings.HasPrefix(key, underLive) {
+func (w *syncWriter) compare(want *desiredState, key, value string) {
+	if key == keyMeta || key == keyProof || strings.HasPrefix(key, livePrefix) {
 		return
 	}
-	if ws, ok := strings.CutPrefix(key, underRoutes); ok {
+	if ws, ok := strings.CutPrefix(key, routesPrefix); ok {
 		r, ok := want.routes.get(topology.WorkspaceID(ws))
 		switch {
 		case !ok:
 			w.add(Change{key: key, delete: true})
 		case routeText(r) == value:
-			want.routes.published(r, 1, false)
+			want.routes.putPublished(r, 1, false)
 			w.report.Same++
 		}
 		return
 	}
-	c, ok := want.small[key]
+	c, ok := want.records[key]
 	switch {
 	case !ok:
 		w.add(Change{key: key, delete: true})
 	case c.value == value:
-		delete(want.small, key)
+		delete(want.records, key)
 		w.report.Same++
 	}
 }

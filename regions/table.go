@@ -20,25 +20,25 @@ type Table struct {
 	view   atomic.Pointer[view]
 
 	mu      sync.Mutex // guards what follows
-	facts   map[string]fact
+	records map[string]record
 	round   uint16 // of the present or last load
 	changed chan struct{}
 	known   bool
 	durable uint64 // counts changes that are worth a new disk copy
 }
 
-// fact is one small entry: anything but a route.
-type fact struct {
+// record is one small entry: anything but a route.
+type record struct {
 	value any
 	round uint16
-	// silent is when the lease of a gateway or channel server ended without its
+	// expiredAt is when the lease of a gateway or channel server ended without its
 	// holder having left in order; zero while it lives.
-	silent time.Time
+	expiredAt time.Time
 }
 
 // NewTable makes an empty table of a region.
 func NewTable(region topology.RegionID) *Table {
-	t := &Table{region: region, routes: newRoutes(), facts: map[string]fact{}, changed: make(chan struct{})}
+	t := &Table{region: region, routes: newRoutes(), records: map[string]record{}, changed: make(chan struct{})}
 	t.view.Store(&view{})
 	return t
 }
@@ -63,7 +63,7 @@ func (t *Table) Prefer(r topology.Route) bool { return t.Merge([]topology.Route{
 func (t *Table) Merge(rs []topology.Route) int {
 	n := 0
 	for _, r := range rs {
-		if r.Workspace != "" && r.Cell != "" && t.routes.prefer(r) {
+		if r.Workspace != "" && r.Cell != "" && t.routes.putLearned(r) {
 			n++
 		}
 	}
@@ -133,8 +133,8 @@ func (t *Table) notify(durable bool) {
 func (t *Table) Fill(c Contents) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	clear(t.facts)
-	put := func(key string, v any) { t.facts[key] = fact{value: v, round: t.round} }
+	clear(t.records)
+	put := func(key string, v any) { t.records[key] = record{value: v, round: t.round} }
 	if c.Index > 0 {
 		put(keyMeta, meta{Index: c.Index, Complete: true})
 	}
@@ -145,16 +145,16 @@ func (t *Table) Fill(c Contents) {
 		put(serverKey(s), s)
 	}
 	for _, e := range c.Live {
-		put(underLiveEdges+string(e.ID), e)
+		put(liveEdgesPrefix+string(e.ID), e)
 	}
 	if len(c.Edges) > 0 {
 		put(keyEdges, c.Edges)
 	}
 	for _, k := range c.Keys {
-		put(underKeys+k.KID, k)
+		put(keysPrefix+k.KID, k)
 	}
 	for _, cell := range c.Cells {
-		put(underCells+string(cell.ID), cell)
+		put(cellsPrefix+string(cell.ID), cell)
 	}
 	for _, l := range c.Loads {
 		put(loadKey(l), l)
@@ -172,11 +172,11 @@ type update struct {
 	key     string
 	value   []byte
 	deleted bool
-	proven  bool // the control plane has signed it
+	signed  bool // the control plane has signed it
 }
 
-// begin starts a load: entries seen from now on carry its round.
-func (t *Table) begin() {
+// beginLoad starts a load: entries seen from now on carry its round.
+func (t *Table) beginLoad() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.round++
@@ -187,9 +187,9 @@ func (t *Table) begin() {
 func (t *Table) apply(us []update) (bad []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	changed, small, durable := false, false, false
+	changed, recordsChanged, durable := false, false, false
 	for _, u := range us {
-		ws, isRoute := strings.CutPrefix(u.key, underRoutes)
+		ws, isRoute := strings.CutPrefix(u.key, routesPrefix)
 		switch {
 		case isRoute && u.deleted:
 			changed = t.routes.remove(topology.WorkspaceID(ws)) || changed
@@ -197,52 +197,52 @@ func (t *Table) apply(us []update) (bad []string) {
 			r, err := parseRoute(ws, u.value)
 			if err != nil {
 				bad = append(bad, u.key)
-				t.keep(u.key)
+				t.markSeen(u.key)
 				continue
 			}
-			changed = t.routes.published(r, t.round, u.proven) || changed
+			changed = t.routes.putPublished(r, t.round, u.signed) || changed
 		case u.deleted:
-			t.lose(u.key)
-			small, durable = true, true
-		case isFarewell(u.key, u.value):
-			delete(t.facts, u.key)
-			small, durable = true, true
+			t.expire(u.key)
+			recordsChanged, durable = true, true
+		case isLeaveMarker(u.key, u.value):
+			delete(t.records, u.key)
+			recordsChanged, durable = true, true
 		default:
-			v, err := parseFact(u.key, u.value)
+			v, err := parseRecord(u.key, u.value)
 			if err != nil {
 				bad = append(bad, u.key)
-				t.keep(u.key)
+				t.markSeen(u.key)
 				continue
 			}
 			if v != nil {
-				t.facts[u.key] = fact{value: remember(t.facts[u.key].value, v), round: t.round}
-				small = true
+				t.records[u.key] = record{value: retainGateways(t.records[u.key].value, v), round: t.round}
+				recordsChanged = true
 				// Reports come every few seconds from every cell, and age as fast.
-				durable = durable || !strings.HasPrefix(u.key, underLoads)
+				durable = durable || !strings.HasPrefix(u.key, loadsPrefix)
 			}
 		}
 	}
-	if small {
+	if recordsChanged {
 		t.rebuild()
 	}
-	if small || changed {
+	if recordsChanged || changed {
 		t.known = true
 		t.notify(durable || changed)
 	}
 	return bad
 }
 
-// keep marks what is known of a key with an unreadable value as seen, so that
+// markSeen marks what is known of a key with an unreadable value as seen, so that
 // the sweep after a load spares it. Callers hold t.mu.
-func (t *Table) keep(key string) {
-	if f, ok := t.facts[key]; ok {
+func (t *Table) markSeen(key string) {
+	if f, ok := t.records[key]; ok {
 		f.round = t.round
-		t.facts[key] = f
+		t.records[key] = f
 		return
 	}
-	if ws, ok := strings.CutPrefix(key, underRoutes); ok {
+	if ws, ok := strings.CutPrefix(key, routesPrefix); ok {
 		if r, ok := t.routes.get(topology.WorkspaceID(ws)); ok {
-			t.routes.published(r, t.round, false)
+			t.routes.putPublished(r, t.round, false)
 		}
 	}
 }
@@ -254,11 +254,11 @@ func (t *Table) keep(key string) {
 func (t *Table) sweepPublished(withRoutes bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	m, ok := t.facts[keyMeta]
+	m, ok := t.records[keyMeta]
 	if !ok || m.round != t.round || !m.value.(meta).Complete {
 		return false
 	}
-	n := t.sweep(func(key string) bool { return !strings.HasPrefix(key, underLive) })
+	n := t.sweep(func(key string) bool { return !strings.HasPrefix(key, livePrefix) })
 	if withRoutes {
 		n += t.routes.sweep(t.round)
 	}
@@ -275,17 +275,17 @@ func (t *Table) sweepPublished(withRoutes bool) bool {
 func (t *Table) sweepLive() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.sweep(func(key string) bool { return strings.HasPrefix(key, underLive) }) > 0 {
+	if t.sweep(func(key string) bool { return strings.HasPrefix(key, livePrefix) }) > 0 {
 		t.rebuild()
 		t.notify(true)
 	}
 }
 
-func (t *Table) sweep(mine func(key string) bool) int {
+func (t *Table) sweep(match func(key string) bool) int {
 	n := 0
-	for key, f := range t.facts {
-		if f.round != t.round && f.silent.IsZero() && mine(key) {
-			t.lose(key)
+	for key, f := range t.records {
+		if f.round != t.round && f.expiredAt.IsZero() && match(key) {
+			t.expire(key)
 			n++
 		}
 	}

@@ -53,7 +53,7 @@ func TestRoutesAgainstModel(t *testing.T) {
 		t.Repeat(map[string]func(*rapid.T){
 			"published": func(*rapid.T) {
 				r := draw()
-				rs.published(r, round, false)
+				rs.putPublished(r, round, false)
 				old := model[r.Workspace]
 				if old.Epoch > r.Epoch {
 					old.round = round
@@ -65,7 +65,7 @@ func TestRoutesAgainstModel(t *testing.T) {
 			"prefer": func(t *rapid.T) {
 				r := draw()
 				old := model[r.Workspace]
-				if won := rs.prefer(r); won != (old.Epoch < r.Epoch) {
+				if won := rs.putLearned(r); won != (old.Epoch < r.Epoch) {
 					t.Fatalf("prefer %+v over %+v: %v", r, old, won)
 				} else if won {
 					model[r.Workspace] = known{Route: r, learned: true, round: old.round}
@@ -80,7 +80,7 @@ func TestRoutesAgainstModel(t *testing.T) {
 				round++
 				for ws, k := range model {
 					if rapid.Bool().Draw(t, "seen") {
-						rs.published(k.Route, round, false)
+						rs.putPublished(k.Route, round, false)
 						model[ws] = known{Route: k.Route, round: round}
 					} else if !k.learned {
 						delete(model, ws)
@@ -115,12 +115,12 @@ func TestRoutesAgainstModel(t *testing.T) {
 }
 
 func TestDamagedCopyIsNotTaken(t *testing.T) {
-	path := filepath.Join(t.TempDir(), copyName)
+	path := filepath.Join(t.TempDir(), cacheName)
 	from := NewTable("eu")
 	for _, r := range []topology.Route{{Workspace: "Wodd", Cell: "a", Epoch: 1}, {Workspace: "W01ARZ3NDEKTSV4RRFFQ69G5FAV", Cell: "b", Epoch: 2}} {
-		from.routes.published(r, 0, false)
+		from.routes.putPublished(r, 0, false)
 	}
-	if err := writeCopy(path, headerOf("eu", Contents{Index: 4, Cells: []Cell{{ID: "a"}}}), from.routes); err != nil {
+	if err := writeCache(path, headerOf("eu", Contents{Index: 4, Cells: []Cell{{ID: "a"}}}), from.routes); err != nil {
 		t.Fatal(err)
 	}
 	good, err := os.ReadFile(path)
@@ -128,7 +128,7 @@ func TestDamagedCopyIsNotTaken(t *testing.T) {
 		t.Fatal(err)
 	}
 	if to := NewTable("eu"); true {
-		if _, err := readCopy(path, to); err != nil || to.Len() != 2 || to.Index() != 4 {
+		if _, err := readCache(path, to); err != nil || to.Len() != 2 || to.Index() != 4 {
 			t.Fatalf("the good copy: %v, %d routes", err, to.Len())
 		}
 	}
@@ -137,7 +137,7 @@ func TestDamagedCopyIsNotTaken(t *testing.T) {
 			t.Fatal(err)
 		}
 		to := NewTable("eu")
-		if _, err := readCopy(path, to); err == nil || to.Known() || to.Len() != 0 {
+		if _, err := readCache(path, to); err == nil || to.Known() || to.Len() != 0 {
 			t.Errorf("%s: taken, %d routes, %v", name, to.Len(), err)
 		}
 	}
@@ -152,7 +152,7 @@ func TestDamagedCopyIsNotTaken(t *testing.T) {
 	if err := os.WriteFile(path, good, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := readCopy(path, other); err == nil || other.Len() != 0 {
+	if _, err := readCache(path, other); err == nil || other.Len() != 0 {
 		t.Errorf("another region's copy was taken: %d routes, %v", other.Len(), err)
 	}
 }
@@ -173,7 +173,7 @@ func FuzzEntries(f *testing.F) {
 		}
 		table.apply([]update{{key: key, deleted: true}})
 		if liveGroup(key) != "" { // silent, not gone
-			table.apply([]update{{key: key, value: []byte(farewell)}})
+			table.apply([]update{{key: key, value: []byte(leaveMarker)}})
 		}
 		if c := table.Contents(); table.Len() != 0 || len(c.Gateways)+len(c.Cells)+len(c.Keys)+len(c.Live)+len(c.Servers)+len(c.Loads) != 0 {
 			t.Errorf("%q: left after its delete: %+v", key, c)
@@ -193,7 +193,7 @@ func BenchmarkRoute1M(b *testing.B) {
 	runtime.ReadMemStats(&before)
 	t := NewTable("eu")
 	for n := range benchRoutes {
-		t.routes.published(topology.Route{Workspace: benchID(n), Cell: topology.CellID("eu-" + string(rune('a'+n%20))), Epoch: 3}, 1, false)
+		t.routes.putPublished(topology.Route{Workspace: benchID(n), Cell: topology.CellID("eu-" + string(rune('a'+n%20))), Epoch: 3}, 1, false)
 	}
 	runtime.GC()
 	runtime.ReadMemStats(&after)

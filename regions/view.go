@@ -23,15 +23,15 @@ type view struct {
 // rebuild makes the view of the facts. Callers hold t.mu.
 func (t *Table) rebuild() {
 	v := &view{gateways: map[topology.CellID][]Gateway{}, servers: map[topology.CellID][]Server{}}
-	alive := t.alive()
+	alive := t.liveGroups()
 	now := time.Now()
-	for key, f := range t.facts {
+	for key, f := range t.records {
 		group := liveGroup(key)
 		switch {
-		case f.silent.IsZero() || !alive[group]:
+		case f.expiredAt.IsZero() || !alive[group]:
 			v.add(f.value)
-		case now.Sub(f.silent) > silentMax:
-			delete(t.facts, key)
+		case now.Sub(f.expiredAt) > expiredRetention:
+			delete(t.records, key)
 		}
 	}
 	slices.SortFunc(v.all.Gateways, func(a, b Gateway) int { return cmp.Compare(a.ID, b.ID) })
@@ -66,27 +66,27 @@ func (t *Table) rebuild() {
 	t.view.Store(v)
 }
 
-// remember keeps a cell's gateways when the control plane, or its view of that
+// retainGateways keeps a cell's gateways when the control plane, or its view of that
 // region, knows none: silence is not death.
-func remember(old, now any) any {
-	was, _ := old.(Cell)
-	is, ok := now.(Cell)
-	if ok && len(is.Gateways) == 0 {
-		is.Gateways = was.Gateways
-		return is
+func retainGateways(old, updated any) any {
+	prev, _ := old.(Cell)
+	cell, ok := updated.(Cell)
+	if ok && len(cell.Gateways) == 0 {
+		cell.Gateways = prev.Gateways
+		return cell
 	}
-	return now
+	return updated
 }
 
-// silentMax is how long a silent gateway or channel server is remembered while
+// expiredRetention is how long a silent gateway or channel server is remembered while
 // others of its cell live: if those fall silent soon after, all are shown again.
-const silentMax = time.Minute
+const expiredRetention = time.Minute
 
-// alive tells which groups have an entry that is not silent. Callers hold t.mu.
-func (t *Table) alive() map[string]bool {
+// liveGroups tells which groups have an entry that is not silent. Callers hold t.mu.
+func (t *Table) liveGroups() map[string]bool {
 	groups := map[string]bool{}
-	for key, f := range t.facts {
-		if g := liveGroup(key); g != "" && f.silent.IsZero() {
+	for key, f := range t.records {
+		if g := liveGroup(key); g != "" && f.expiredAt.IsZero() {
 			groups[g] = true
 		}
 	}
@@ -96,22 +96,22 @@ func (t *Table) alive() map[string]bool {
 // liveGroup is what a gateway or channel server stands in for the others of: its
 // kind and cell. "" for every other key.
 func liveGroup(key string) string {
-	if !strings.HasPrefix(key, underGateways) && !strings.HasPrefix(key, underServers) {
+	if !strings.HasPrefix(key, gatewaysPrefix) && !strings.HasPrefix(key, serversPrefix) {
 		return ""
 	}
 	return key[:strings.LastIndexByte(key, '/')]
 }
 
-// lose takes an entry away, or marks it as silent. Callers hold t.mu.
-func (t *Table) lose(key string) {
-	f, ok := t.facts[key]
+// expire takes an entry away, or marks it as silent. Callers hold t.mu.
+func (t *Table) expire(key string) {
+	f, ok := t.records[key]
 	switch {
 	case !ok:
 	case liveGroup(key) == "":
-		delete(t.facts, key)
-	case f.silent.IsZero():
-		f.silent = time.Now()
-		t.facts[key] = f
+		delete(t.records, key)
+	case f.expiredAt.IsZero():
+		f.expiredAt = time.Now()
+		t.records[key] = f
 	}
 }
 

@@ -46,11 +46,11 @@ func (c *slogCore) With(fs []zapcore.Field) zapcore.Core { //nolint:ireturn // a
 	return &slogCore{log: c.log, fields: append(slices.Clip(c.fields), fs...)}
 }
 
-// early is what a new etcd may say once, when its first term is not on disk yet. It tries again by itself.
-const early = "failed to update storage version"
+// benignStartupMessage is what a new etcd may say once, when its first term is not on disk yet. It tries again by itself.
+const benignStartupMessage = "failed to update storage version"
 
 func (c *slogCore) Check(e zapcore.Entry, ce *zapcore.CheckedEntry) *zapcore.CheckedEntry {
-	if c.Enabled(e.Level) && e.Message != early {
+	if c.Enabled(e.Level) && e.Message != benignStartupMessage {
 		return ce.AddCore(e, c)
 	}
 	return ce

@@ -16,29 +16,29 @@ import (
 // its own quota: reads, watches and renewals of leases go on, changes are refused. It
 // ends the alarm when there is room again, which takes nobody's help.
 const (
-	// roomMin is what etcd takes at once when it begins another file of its log.
-	roomMin = 64 << 20
+	// minFreeBytes is what etcd takes at once when it begins another file of its log.
+	minFreeBytes = 64 << 20
 	// reserve beyond the database's end is for what is written between two looks, and
 	// under the alarm: renewals, ends of leases, compactions. bbolt grows in steps of 16 MiB.
-	reserve  = 16 << 20
-	roomLook = 500 * time.Millisecond
-	alarmMax = 2 * time.Second
+	reserve           = 16 << 20
+	diskCheckInterval = 500 * time.Millisecond
+	alarmTimeout      = 2 * time.Second
 )
 
-// room keeps an eye on the disk of an embedded etcd.
-type room struct {
+// diskMonitor keeps an eye on the disk of an embedded etcd.
+type diskMonitor struct {
 	etcd *Etcd
 	dir  string
 	free func(dir string) (uint64, error)
 	used int64 // by the database, when it was last seen to that the reserve is there
 }
 
-// keep looks until the server stops.
-func (r *room) keep() {
-	t := time.NewTicker(roomLook)
+// run looks until the server stops.
+func (r *diskMonitor) run() {
+	t := time.NewTicker(diskCheckInterval)
 	defer t.Stop()
 	for {
-		r.look()
+		r.check()
 		select {
 		case <-t.C:
 		case <-r.etcd.server.Server.StopNotify():
@@ -47,17 +47,17 @@ func (r *room) keep() {
 	}
 }
 
-func (r *room) look() {
+func (r *diskMonitor) check() {
 	free, err := r.free(r.dir)
 	if err != nil {
 		return // a file system that can't tell is taken to have room
 	}
-	full := free < roomMin
+	full := free < minFreeBytes
 	if !full {
-		r.takeReserve()
+		r.preallocate()
 	}
-	own := r.etcd.server.Server.Backend().Size() >= etcdQuota
-	if on := r.alarm(); on == full || (on && own) {
+	overQuota := r.etcd.server.Server.Backend().Size() >= etcdQuota
+	if on := r.alarmActive(); on == full || (on && overQuota) {
 		return
 	}
 	if r.setAlarm(full) != nil {
@@ -70,9 +70,9 @@ func (r *room) look() {
 	}
 }
 
-// takeReserve has the disk keep blocks for the database up to beyond its end. Those of
+// preallocate has the disk keep blocks for the database up to beyond its end. Those of
 // a hole in it count, too.
-func (r *room) takeReserve() {
+func (r *diskMonitor) preallocate() {
 	used := r.etcd.server.Server.Backend().Size()
 	if used <= r.used {
 		return // its file has not grown either
@@ -88,7 +88,7 @@ func (r *room) takeReserve() {
 	}
 }
 
-func (r *room) alarm() bool {
+func (r *diskMonitor) alarmActive() bool {
 	for _, a := range r.etcd.server.Server.Alarms() {
 		if a.Alarm == pb.AlarmType_NOSPACE {
 			return true
@@ -97,8 +97,8 @@ func (r *room) alarm() bool {
 	return false
 }
 
-func (r *room) setAlarm(on bool) error {
-	ctx, cancel := context.WithTimeout(context.Background(), alarmMax)
+func (r *diskMonitor) setAlarm(on bool) error {
+	ctx, cancel := context.WithTimeout(context.Background(), alarmTimeout)
 	defer cancel()
 	s := r.etcd.server.Server
 	req := &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, MemberID: uint64(s.MemberID()), Alarm: pb.AlarmType_NOSPACE}

@@ -39,16 +39,16 @@ func Guard(ctx context.Context, endpoints []string, conf *tls.Config, holders []
 		return err
 	}
 	defer func() { _ = c.Close() }() // all is done or failed by then
-	if err := missing(ctx, c, holders); err != nil {
+	if err := checkNoLockout(ctx, c, holders); err != nil {
 		return err
 	}
-	if err := added(c.UserAddWithOptions(ctx, etcdRoot, "", &clientv3.UserAddOptions{NoPassword: true})); err != nil {
+	if err := ignoreExists(c.UserAddWithOptions(ctx, etcdRoot, "", &clientv3.UserAddOptions{NoPassword: true})); err != nil {
 		return err
 	}
-	if err := added(c.RoleAdd(ctx, etcdRoot)); err != nil {
+	if err := ignoreExists(c.RoleAdd(ctx, etcdRoot)); err != nil {
 		return err
 	}
-	if err := added(c.UserGrantRole(ctx, etcdRoot, etcdRoot)); err != nil {
+	if err := ignoreExists(c.UserGrantRole(ctx, etcdRoot, etcdRoot)); err != nil {
 		return err
 	}
 	for _, h := range holders {
@@ -56,7 +56,7 @@ func Guard(ctx context.Context, endpoints []string, conf *tls.Config, holders []
 			return err
 		}
 	}
-	return added(c.AuthEnable(ctx))
+	return ignoreExists(c.AuthEnable(ctx))
 }
 
 // Unguard has it let every holder of a certificate write everything, as before.
@@ -66,11 +66,11 @@ func Unguard(ctx context.Context, endpoints []string, conf *tls.Config) error {
 		return err
 	}
 	defer func() { _ = c.Close() }() // as above
-	return added(c.AuthDisable(ctx))
+	return ignoreExists(c.AuthDisable(ctx))
 }
 
-// added takes what is there already for done.
-func added[T any](_ T, err error) error {
+// ignoreExists takes what is there already for done.
+func ignoreExists[T any](_ T, err error) error {
 	if err == nil || errors.Is(err, rpctypes.ErrUserAlreadyExist) || errors.Is(err, rpctypes.ErrRoleAlreadyExist) {
 		return nil
 	}
@@ -79,23 +79,23 @@ func added[T any](_ T, err error) error {
 
 // grant gives a holder a user and a role of its own.
 func grant(ctx context.Context, c *clientv3.Client, h Holder) error {
-	if err := added(c.UserAddWithOptions(ctx, h.CommonName, "", &clientv3.UserAddOptions{NoPassword: true})); err != nil {
+	if err := ignoreExists(c.UserAddWithOptions(ctx, h.CommonName, "", &clientv3.UserAddOptions{NoPassword: true})); err != nil {
 		return err
 	}
 	role := h.CommonName
 	if h.Role == pki.RoleControl {
 		role = etcdRoot
-	} else if err := permit(ctx, c, h); err != nil {
+	} else if err := createRole(ctx, c, h); err != nil {
 		return err
 	}
-	return added(c.UserGrantRole(ctx, h.CommonName, role))
+	return ignoreExists(c.UserGrantRole(ctx, h.CommonName, role))
 }
 
-func permit(ctx context.Context, c *clientv3.Client, h Holder) error {
-	if err := added(c.RoleAdd(ctx, h.CommonName)); err != nil {
+func createRole(ctx context.Context, c *clientv3.Client, h Holder) error {
+	if err := ignoreExists(c.RoleAdd(ctx, h.CommonName)); err != nil {
 		return err
 	}
-	if err := added(c.RoleGrantPermission(ctx, h.CommonName, prefix, clientv3.GetPrefixRangeEnd(prefix), clientv3.PermissionType(clientv3.PermRead))); err != nil {
+	if err := ignoreExists(c.RoleGrantPermission(ctx, h.CommonName, prefix, clientv3.GetPrefixRangeEnd(prefix), clientv3.PermissionType(clientv3.PermRead))); err != nil {
 		return err
 	}
 	for _, own := range ownKeys(h) {
@@ -103,7 +103,7 @@ func permit(ctx context.Context, c *clientv3.Client, h Holder) error {
 		if strings.HasSuffix(own, "/") {
 			end = clientv3.GetPrefixRangeEnd(prefix + own)
 		}
-		if err := added(c.RoleGrantPermission(ctx, h.CommonName, prefix+own, end, clientv3.PermissionType(clientv3.PermReadWrite))); err != nil {
+		if err := ignoreExists(c.RoleGrantPermission(ctx, h.CommonName, prefix+own, end, clientv3.PermissionType(clientv3.PermReadWrite))); err != nil {
 			return err
 		}
 	}
@@ -114,12 +114,12 @@ func permit(ctx context.Context, c *clientv3.Client, h Holder) error {
 func ownKeys(h Holder) []string {
 	switch h.Role {
 	case pki.RoleEdge:
-		return []string{underLiveEdges + h.Name}
+		return []string{liveEdgesPrefix + h.Name}
 	case pki.RoleGateway, pki.RoleCell:
 		cell := string(h.Cell)
-		own := []string{underServers + cell + "/", underLoads + cell, underLoads + cell + "/"}
+		own := []string{serversPrefix + cell + "/", loadsPrefix + cell, loadsPrefix + cell + "/"}
 		if h.Role == pki.RoleGateway {
-			own = append(own, underGateways+cell+"/")
+			own = append(own, gatewaysPrefix+cell+"/")
 		}
 		return own
 	default:
@@ -127,23 +127,23 @@ func ownKeys(h Holder) []string {
 	}
 }
 
-// missing names what is registered and would be locked out.
-func missing(ctx context.Context, c *clientv3.Client, holders []Holder) error {
+// checkNoLockout names what is registered and would be locked out.
+func checkNoLockout(ctx context.Context, c *clientv3.Client, holders []Holder) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	res, err := c.Get(ctx, prefix+underLive, clientv3.WithPrefix(), clientv3.WithKeysOnly())
+	res, err := c.Get(ctx, prefix+livePrefix, clientv3.WithPrefix(), clientv3.WithKeysOnly())
 	if err != nil {
 		return problem.Wrap(err, problem.Unavailable, "the region's etcd does not answer: %v", err)
 	}
-	may := func(key string) bool {
+	writable := func(key string) bool {
 		return slices.ContainsFunc(holders, func(h Holder) bool {
 			return slices.ContainsFunc(ownKeys(h), func(own string) bool { return key == own || strings.HasSuffix(own, "/") && strings.HasPrefix(key, own) })
 		})
 	}
 	var out []string
 	for _, kv := range res.Kvs {
-		if key := strings.TrimPrefix(string(kv.Key), prefix); !may(key) {
-			out = append(out, strings.TrimPrefix(key, underLive))
+		if key := strings.TrimPrefix(string(kv.Key), prefix); !writable(key) {
+			out = append(out, strings.TrimPrefix(key, livePrefix))
 		}
 	}
 	if len(out) > 0 {

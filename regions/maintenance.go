@@ -20,32 +20,32 @@ type Condition struct {
 	Full bool
 }
 
-// conditionMax bounds the look at one member.
-const conditionMax = time.Second
+// statusTimeout bounds the look at one member.
+const statusTimeout = time.Second
 
 // noSpace is how etcd names the alarm.
 const noSpace = "NOSPACE"
 
 // Condition asks each member; those that don't answer are left out.
 func (p *Publisher) Condition(ctx context.Context) (c Condition, err error) {
-	answered := false
+	responded := false
 	for _, member := range p.client.endpoints {
-		ctx, cancel := context.WithTimeout(ctx, conditionMax)
-		said, failed := p.client.now().Status(ctx, member)
+		ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+		resp, failed := p.client.current().Status(ctx, member)
 		cancel()
 		if failed != nil {
 			err = failed
 			continue
 		}
-		answered = true
-		if said.DbSize > c.Bytes {
-			c.Bytes, c.Used = said.DbSize, said.DbSizeInUse
+		responded = true
+		if resp.DbSize > c.Bytes {
+			c.Bytes, c.Used = resp.DbSize, resp.DbSizeInUse
 		}
-		for _, alarm := range said.Errors {
+		for _, alarm := range resp.Errors {
 			c.Full = c.Full || strings.Contains(alarm, noSpace)
 		}
 	}
-	if !answered {
+	if !responded {
 		return c, problem.Wrap(err, problem.Unavailable, "region %s's etcd does not say how it is", p.region)
 	}
 	return c, nil
@@ -58,12 +58,12 @@ func (p *Publisher) Compact(ctx context.Context, upTo int64) (now int64, err err
 	if now, err = p.revision(ctx); err != nil || upTo == 0 || upTo > now { // it went back to a backup
 		return now, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, syncCall)
+	ctx, cancel := context.WithTimeout(ctx, syncRequestTimeout)
 	defer cancel()
-	via := p.client.now()
+	via := p.client.current()
 	_, err = via.Compact(ctx, upTo)
 	if err != nil && !errors.Is(err, rpctypes.ErrCompacted) { // that has been done
-		return upTo, p.failed(p.client.heard(via, err))
+		return upTo, p.writeError(p.client.checkTimeout(via, err))
 	}
 	return now, nil
 }
