@@ -40,52 +40,52 @@ type Plan struct {
 // would not be cool then. Between the two nothing begins, and who has moved stays, so that nothing moves to
 // and fro.
 const (
-	hot  = 1.25
-	cool = 1.1
-	// gain is how hot another cell may be made by a workspace that heats any, beside its own.
-	gain = 0.8
+	triggerLoad = 1.25
+	targetLoad  = 1.1
+	// maxTargetRatio is how hot another cell may be made by a workspace that heats any, beside its own.
+	maxTargetRatio = 0.8
 )
 
 // Balance plans at most so many moves. It is as pure as Decide.
-func Balance(s State, tenants []Tenant, most int) Plan {
+func Balance(s State, tenants []Tenant, limit int) Plan {
 	var p Plan
-	for _, r := range districts(s, tenants) {
+	for _, r := range groupByRegion(s, tenants) {
 		first := len(p.Cells)
-		for _, at := range r.spots {
-			p.Cells = append(p.Cells, Heat{Cell: at.ID, Before: r.heat(at)})
+		for _, at := range r.cells {
+			p.Cells = append(p.Cells, Heat{Cell: at.ID, Before: r.relativeLoad(at)})
 		}
-		seen := map[*spot]bool{}
-		for at := r.next(seen); at != nil; at = r.next(seen) {
+		seen := map[*cellModel]bool{}
+		for at := r.nextOverloaded(seen); at != nil; at = r.nextOverloaded(seen) {
 			seen[at] = true
-			p.Steps = append(p.Steps, r.relieve(at, most-len(p.Steps))...)
+			p.Steps = append(p.Steps, r.offload(at, limit-len(p.Steps))...)
 		}
-		for i, at := range r.spots {
-			p.Cells[first+i].After = r.heat(at)
+		for i, at := range r.cells {
+			p.Cells[first+i].After = r.relativeLoad(at)
 		}
 	}
 	slices.SortFunc(p.Cells, func(a, b Heat) int { return cmp.Compare(a.Cell, b.Cell) })
 	return p
 }
 
-// next is the hottest cell that was not seen yet and is to be relieved; nil if there is none.
-func (r *district) next(seen map[*spot]bool) (next *spot) {
-	least := hot
-	if r.stirred || len(seen) > 0 {
-		least = cool
+// nextOverloaded is the hottest cell that was not seen yet and is to be relieved; nil if there is none.
+func (r *regionModel) nextOverloaded(seen map[*cellModel]bool) (next *cellModel) {
+	threshold := triggerLoad
+	if r.rebalancing || len(seen) > 0 {
+		threshold = targetLoad
 	}
-	for _, at := range r.spots {
-		if !seen[at] && r.heat(at) > least && (next == nil || r.heat(at) > r.heat(next)) {
+	for _, at := range r.cells {
+		if !seen[at] && r.relativeLoad(at) > threshold && (next == nil || r.relativeLoad(at) > r.relativeLoad(next)) {
 			next = at
 		}
 	}
 	return next
 }
 
-// relieve moves workspaces out of a cell until it is cool: as few as can be.
-func (r *district) relieve(from *spot, most int) (steps []Step) {
-	sorted := measure(-1)
-	for r.heat(from) > cool && len(steps) < most {
-		in := r.hottest(from)
+// offload moves workspaces out of a cell until it is cool: as few as can be.
+func (r *regionModel) offload(from *cellModel, limit int) (steps []Step) {
+	sorted := metric(-1)
+	for r.relativeLoad(from) > targetLoad && len(steps) < limit {
+		in := r.dominantMetric(from)
 		if in != sorted {
 			slices.SortStableFunc(from.tenants, func(a, b *Tenant) int { return cmp.Compare(in.of(b.Expected), in.of(a.Expected)) })
 			sorted = in
@@ -97,30 +97,30 @@ func (r *district) relieve(from *spot, most int) (steps []Step) {
 		t := from.tenants[i]
 		steps = append(steps, Step{
 			Workspace: t.Workspace, From: from.ID, To: to.ID, Load: t.Expected,
-			Why: fmt.Sprintf("%s has %s times the mean of its region in %s, %s %s", from.ID, number(r.heat(from)), in, to.ID, number(r.heat(to))),
+			Why: fmt.Sprintf("%s has %s times the mean of its region in %s, %s %s", from.ID, formatNumber(r.relativeLoad(from)), in, to.ID, formatNumber(r.relativeLoad(to))),
 		})
 		from.tenants = slices.Delete(from.tenants, i, i+1)
-		from.lose(t)
-		to.gain(t)
+		from.remove(t)
+		to.add(t)
 	}
 	return steps
 }
 
-// triesMost is how many workspaces of a cell are looked at for one move: where rules keep so many in
+// maxCandidates is how many workspaces of a cell are looked at for one move: where rules keep so many in
 // it, they keep the others, too.
-const triesMost = 200
+const maxCandidates = 200
 
 // choose finds the workspace whose leaving cools a cell with the fewest moves: the least of those
 // that are enough, else the next larger one, else the largest that is not.
-func (r *district) choose(from *spot, in measure) (i int, to *spot) {
-	surplus := in.of(from.Load) - cool*r.mean[in]*from.size(r, in)
+func (r *regionModel) choose(from *cellModel, in metric) (i int, to *cellModel) {
+	surplus := in.of(from.Load) - targetLoad*r.mean[in]*from.size(r, in)
 	enough, _ := slices.BinarySearchFunc(from.tenants, surplus, func(t *Tenant, least float64) int {
 		if in.of(t.Expected) >= least {
 			return -1
 		}
 		return 1
 	})
-	for tried := range min(len(from.tenants), triesMost) {
+	for tried := range min(len(from.tenants), maxCandidates) {
 		if i = enough - 1 - tried; i < 0 {
 			i = tried
 		}
@@ -128,29 +128,29 @@ func (r *district) choose(from *spot, in measure) (i int, to *spot) {
 		if in.of(t.Expected) <= 0 {
 			break
 		}
-		if to = r.coolest(from, t); to != nil {
+		if to = r.bestTarget(from, t); to != nil {
 			return i, to
 		}
 	}
 	return 0, nil
 }
 
-// coolest is the cell that a workspace would heat least, of those that may have it.
-func (r *district) coolest(from *spot, t *Tenant) *spot {
-	type place struct {
-		*spot
+// bestTarget is the cell that a workspace would heat least, of those that may have it.
+func (r *regionModel) bestTarget(from *cellModel, t *Tenant) *cellModel {
+	type candidate struct {
+		*cellModel
 		heat float64
 	}
-	var places []place
-	for _, at := range r.spots {
-		if h := r.heatOf(at, at.Load.Plus(t.Expected)); at != from && (h <= cool || h < gain*r.heat(from)) {
-			places = append(places, place{at, h})
+	var candidates []candidate
+	for _, at := range r.cells {
+		if h := r.relativeLoadWith(at, at.Load.Plus(t.Expected)); at != from && (h <= targetLoad || h < maxTargetRatio*r.relativeLoad(from)) {
+			candidates = append(candidates, candidate{at, h})
 		}
 	}
-	slices.SortStableFunc(places, func(a, b place) int { return cmp.Compare(a.heat, b.heat) })
-	for _, p := range places {
-		if judge(r.rules, r.state, t.Request, p.Cell).OK {
-			return p.spot
+	slices.SortStableFunc(candidates, func(a, b candidate) int { return cmp.Compare(a.heat, b.heat) })
+	for _, p := range candidates {
+		if evaluate(r.rules, r.state, t.Request, p.Cell).OK {
+			return p.cellModel
 		}
 	}
 	return nil

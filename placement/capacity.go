@@ -9,7 +9,7 @@ import (
 type dimension struct {
 	name                 string
 	used, expected, size float64
-	least                float64 // is always let in: headroom must not make a small cell a useless one
+	minLimit             float64 // is always let in: headroom must not make a small cell a useless one
 }
 
 func dimensions(r Request, c Cell) []dimension {
@@ -20,8 +20,8 @@ func dimensions(r Request, c Cell) []dimension {
 	}
 }
 
-// share is how full the dimension would be; 0 without a limit.
-func (d dimension) share() float64 {
+// utilization is how full the dimension would be; 0 without a limit.
+func (d dimension) utilization() float64 {
 	if d.size <= 0 {
 		return 0
 	}
@@ -47,21 +47,21 @@ func capacity(s State, r Request, c Cell) []string {
 	free := s.headroom()
 	for _, d := range dimensions(r, c) {
 		limit := d.size * (1 - free)
-		why := fmt.Sprintf("%s less %s%% headroom", number(d.size), number(free*100))
-		if limit < d.least {
-			limit, why = d.least, why+", but never below "+number(d.least)
+		why := fmt.Sprintf("%s less %s%% headroom", formatNumber(d.size), formatNumber(free*100))
+		if limit < d.minLimit {
+			limit, why = d.minLimit, why+", but never below "+formatNumber(d.minLimit)
 		}
 		if d.size <= 0 || d.used+d.expected <= limit {
 			continue
 		}
 		reasons = append(reasons, fmt.Sprintf("%s: %s in use and %s expected are above %s (%s)",
-			d.name, number(d.used), number(d.expected), number(limit), why))
+			d.name, formatNumber(d.used), formatNumber(d.expected), formatNumber(limit), why))
 	}
 	return reasons
 }
 
-// number shows at most two decimals, without trailing zeros.
-func number(f float64) string {
+// formatNumber shows at most two decimals, without trailing zeros.
+func formatNumber(f float64) string {
 	r, err := strconv.ParseFloat(strconv.FormatFloat(f, 'f', 2, 64), 64)
 	if err != nil {
 		r = f // out of range: as it is

@@ -120,9 +120,9 @@ func (d Decision) Why() string {
 		case !v.OK:
 			b.WriteString(": no, " + strings.Join(v.Reasons, "; "))
 		case v.Cell == d.Cell:
-			b.WriteString(": chosen, score " + number(v.Score))
+			b.WriteString(": chosen, score " + formatNumber(v.Score))
 		default:
-			b.WriteString(": possible, score " + number(v.Score))
+			b.WriteString(": possible, score " + formatNumber(v.Score))
 		}
 		b.WriteByte('\n')
 	}
@@ -143,7 +143,7 @@ func Decide(s State, r Request) Decision {
 	d := Decision{Verdicts: make([]Verdict, 0, len(s.Cells))}
 	chain := rules()
 	for _, c := range s.Cells {
-		d.Verdicts = append(d.Verdicts, judge(chain, s, r, c))
+		d.Verdicts = append(d.Verdicts, evaluate(chain, s, r, c))
 	}
 	slices.SortFunc(d.Verdicts, func(a, b Verdict) int { return cmp.Compare(a.Cell, b.Cell) })
 	best := -1
@@ -158,7 +158,7 @@ func Decide(s State, r Request) Decision {
 	return d
 }
 
-func judge(chain []rule, s State, r Request, c Cell) Verdict {
+func evaluate(chain []rule, s State, r Request, c Cell) Verdict {
 	v := Verdict{Cell: c.ID}
 	for _, allowed := range chain {
 		v.Reasons = append(v.Reasons, allowed(s, r, c)...)
@@ -174,10 +174,10 @@ func better(r Request, a, b Verdict) bool {
 	if a.Score != b.Score {
 		return a.Score > b.Score
 	}
-	return tie(r.Workspace, a.Cell) > tie(r.Workspace, b.Cell)
+	return tiebreak(r.Workspace, a.Cell) > tiebreak(r.Workspace, b.Cell)
 }
 
-func tie(ws topology.WorkspaceID, c topology.CellID) uint64 {
+func tiebreak(ws topology.WorkspaceID, c topology.CellID) uint64 {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(ws)) // a hash's Write never fails
 	_, _ = h.Write([]byte{0})

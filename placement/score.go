@@ -9,8 +9,8 @@ const (
 	weightSpread  = 0.1
 	// spreadHalf is the count of workspaces at which the spread term is a half.
 	spreadHalf = 100
-	// silentCost is more than all the rest can make up for.
-	silentCost = 2
+	// noReportPenalty is more than all the rest can make up for.
+	noReportPenalty = 2
 )
 
 // score is 1 for an empty cell, lower for a fuller one, by the cell as it would
@@ -22,8 +22,8 @@ func score(r Request, c Cell) float64 {
 			continue
 		}
 		limited++
-		sum += d.share()
-		fullest = max(fullest, d.share())
+		sum += d.utilization()
+		fullest = max(fullest, d.utilization())
 	}
 	mean := 0.0
 	if limited > 0 {
@@ -32,7 +32,7 @@ func score(r Request, c Cell) float64 {
 	n := float64(c.Workspaces)
 	total := 1 - weightFullest*fullest - weightMean*mean - weightSpread*n/(n+spreadHalf)
 	if c.Silent {
-		total -= silentCost
+		total -= noReportPenalty
 	}
 	return total
 }

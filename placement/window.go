@@ -13,20 +13,20 @@ type Window struct {
 	from, to int     // minutes of the day; to is on the next day if it is not above from
 }
 
-const day = 24 * 60
+const minutesPerDay = 24 * 60
 
 // ParseWindow reads "22:00-06:00", or "Sat,Sun 00:00-24:00" for some days only.
 func ParseWindow(s string) (w Window, err error) {
-	days, hours, some := strings.Cut(strings.TrimSpace(s), " ")
-	if !some {
+	days, hours, hasDays := strings.Cut(strings.TrimSpace(s), " ")
+	if !hasDays {
 		days, hours = "", days
 	}
-	from, to, two := strings.Cut(strings.TrimSpace(hours), "-")
-	w.from, err = minute(from)
+	from, to, hasRange := strings.Cut(strings.TrimSpace(hours), "-")
+	w.from, err = parseTimeOfDay(from)
 	if err == nil {
-		w.to, err = minute(to)
+		w.to, err = parseTimeOfDay(to)
 	}
-	if !two || err != nil || w.from == day || w.from == w.to {
+	if !hasRange || err != nil || w.from == minutesPerDay || w.from == w.to {
 		return w, fmt.Errorf("%.40q is no window: write it like 22:00-06:00 or Sat,Sun 00:00-24:00, in UTC", s)
 	}
 	for name := range strings.SplitSeq(days, ",") {
@@ -48,7 +48,7 @@ func ParseWindow(s string) (w Window, err error) {
 	return w, nil
 }
 
-func minute(s string) (int, error) {
+func parseTimeOfDay(s string) (int, error) {
 	h, m, _ := strings.Cut(strings.TrimSpace(s), ":")
 	hours, err := strconv.ParseUint(h, 10, 8)
 	if err != nil {
@@ -58,7 +58,7 @@ func minute(s string) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	if at := int(hours*60 + minutes); len(m) == 2 && minutes < 60 && at <= day {
+	if at := int(hours*60 + minutes); len(m) == 2 && minutes < 60 && at <= minutesPerDay {
 		return at, nil
 	}
 	return 0, strconv.ErrRange

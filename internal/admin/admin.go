@@ -48,9 +48,9 @@ func (s *Server) set(st lifecycle.State) {
 }
 
 const (
-	stopMax   = 2 * time.Second
-	headerMax = 5 * time.Second
-	orderMax  = time.Minute
+	shutdownTimeout = 2 * time.Second
+	headerTimeout   = 5 * time.Second
+	commandTimeout  = time.Minute
 )
 
 // Run serves until ctx ends. It is the first part of a role to start and the last
@@ -66,7 +66,7 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 	if err != nil {
 		return problem.Wrap(err, problem.Unavailable, "admin: %s can't be listened on: is another process using it?", s.Addr)
 	}
-	srv := &http.Server{Handler: s.routes(), ReadHeaderTimeout: headerMax}
+	srv := &http.Server{Handler: s.routes(), ReadHeaderTimeout: headerTimeout}
 	served := make(chan error, 1)
 	go func() { served <- srv.Serve(ln) }()
 	ready()
@@ -75,7 +75,7 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 		return err
 	case <-ctx.Done():
 	}
-	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopMax)
+	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
 	if srv.Shutdown(stop) != nil {
 		_ = srv.Close() // who still reads is cut
@@ -88,11 +88,11 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 
 func (s *Server) routes() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { answer(w, map[string]string{"status": "ok"}) })
-	mux.HandleFunc("GET /readyz", s.ready)
+	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, map[string]string{"status": "ok"}) })
+	mux.HandleFunc("GET /readyz", s.handleReady)
 	mux.Handle("GET /metrics", promhttp.HandlerFor(s.Metrics, promhttp.HandlerOpts{}))
-	mux.HandleFunc("GET /parts", s.parts)
-	mux.HandleFunc("POST /parts/{name}/{order}", s.order)
+	mux.HandleFunc("GET /parts", s.handleParts)
+	mux.HandleFunc("POST /parts/{name}/{order}", s.handleCommand)
 	mux.HandleFunc("/debug/pprof/", pprof.Index)
 	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
@@ -109,21 +109,21 @@ func (s *Server) routes() http.Handler {
 	})
 }
 
-func (s *Server) ready(w http.ResponseWriter, _ *http.Request) {
+func (s *Server) handleReady(w http.ResponseWriter, _ *http.Request) {
 	s.mu.Lock()
 	state := s.state
 	s.mu.Unlock()
-	var why error
+	var checkErr error
 	if s.Check != nil {
-		why = s.Check()
+		checkErr = s.Check()
 	}
 	switch {
 	case state != lifecycle.Serving:
 		problem.Write(w, problem.New(problem.Unavailable, "the role is %s", state))
-	case why != nil:
-		problem.Write(w, problem.New(problem.Unavailable, "%s", problem.Show(why)))
+	case checkErr != nil:
+		problem.Write(w, problem.New(problem.Unavailable, "%s", problem.Show(checkErr)))
 	default:
-		answer(w, map[string]string{"status": "ready"})
+		writeJSON(w, map[string]string{"status": "ready"})
 	}
 }
 
@@ -140,17 +140,17 @@ func (s *Server) switches() []*lifecycle.Switch {
 	return s.Switches()
 }
 
-func (s *Server) parts(w http.ResponseWriter, _ *http.Request) {
+func (s *Server) handleParts(w http.ResponseWriter, _ *http.Request) {
 	out := []part{}
 	for _, sw := range s.switches() {
 		out = append(out, part{sw.Name(), sw.State()})
 	}
-	answer(w, out)
+	writeJSON(w, out)
 }
 
-// order stops, starts or, in builds that can, crashes one part, and waits for it.
-func (s *Server) order(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := context.WithTimeout(r.Context(), orderMax)
+// handleCommand stops, starts or, in builds that can, crashes one part, and waits for it.
+func (s *Server) handleCommand(w http.ResponseWriter, r *http.Request) {
+	ctx, cancel := context.WithTimeout(r.Context(), commandTimeout)
 	defer cancel()
 	for _, sw := range s.switches() {
 		if sw.Name() != r.PathValue("name") {
@@ -165,13 +165,13 @@ func (s *Server) order(w http.ResponseWriter, r *http.Request) {
 			problem.Write(w, err)
 			return
 		}
-		answer(w, part{sw.Name(), sw.State()})
+		writeJSON(w, part{sw.Name(), sw.State()})
 		return
 	}
 	problem.Write(w, problem.New(problem.NotFound, "there is no part %q; GET /parts lists them", r.PathValue("name")))
 }
 
-func answer(w http.ResponseWriter, v any) {
+func writeJSON(w http.ResponseWriter, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(v) // the peer may be gone
 }

@@ -53,23 +53,23 @@ type Files struct {
 // renewed one counts without a restart.
 func (f Files) TLS() (*tls.Config, error) {
 	conf := &tls.Config{MinVersion: tls.VersionTLS12}
-	var faults []error
+	var errs []error
 	if f.CA != "" {
-		pool, err := authorities(f.CA)
-		conf.RootCAs, faults = pool, append(faults, err)
+		pool, err := loadCAs(f.CA)
+		conf.RootCAs, errs = pool, append(errs, err)
 	}
 	if f.Cert != "" {
-		pair, err := f.pair()
-		conf.GetClientCertificate, faults = (&renewed{files: f, last: pair}).get, append(faults, err)
+		pair, err := f.loadKeyPair()
+		conf.GetClientCertificate, errs = (&certReloader{files: f, last: pair}).get, append(errs, err)
 	}
-	if err := errors.Join(faults...); err != nil {
+	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
 	return conf, nil
 }
 
-// renewed is a certificate that others write anew before it ends.
-type renewed struct {
+// certReloader is a certificate that others write anew before it ends.
+type certReloader struct {
 	files Files
 
 	mu   sync.Mutex
@@ -77,17 +77,17 @@ type renewed struct {
 }
 
 // get is the certificate as it is now; while the files are being written, as it was.
-func (r *renewed) get(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+func (r *certReloader) get(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if pair, err := r.files.pair(); err == nil {
+	if pair, err := r.files.loadKeyPair(); err == nil {
 		r.last = pair
 	}
 	now := r.last
 	return &now, nil
 }
 
-func authorities(file string) (*x509.CertPool, error) {
+func loadCAs(file string) (*x509.CertPool, error) {
 	b, err := read("ca_file", file, pemBytesMax)
 	if err != nil {
 		return nil, err
@@ -99,7 +99,7 @@ func authorities(file string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-func (f Files) pair() (tls.Certificate, error) {
+func (f Files) loadKeyPair() (tls.Certificate, error) {
 	cert, err := read("cert_file", f.Cert, pemBytesMax)
 	if err != nil {
 		return tls.Certificate{}, err
@@ -110,29 +110,29 @@ func (f Files) pair() (tls.Certificate, error) {
 	}
 	pair, err := tls.X509KeyPair(cert, key)
 	if err != nil {
-		return tls.Certificate{}, caused(err, "cert_file", "%s and the key_file %s are no certificate and its key in PEM", f.Cert, f.Key)
+		return tls.Certificate{}, wrapField(err, "cert_file", "%s and the key_file %s are no certificate and its key in PEM", f.Cert, f.Key)
 	}
 	return pair, nil
 }
 
-func read(field, file string, most int64) ([]byte, error) {
+func read(field, file string, limit int64) ([]byte, error) {
 	in, err := os.Open(file)
 	if err != nil {
-		return nil, caused(err, field, "%s can't be read (%v)", file, errors.Unwrap(err))
+		return nil, wrapField(err, field, "%s can't be read (%v)", file, errors.Unwrap(err))
 	}
 	defer func() { _ = in.Close() }() // it was only read
-	b, err := io.ReadAll(io.LimitReader(in, most+1))
+	b, err := io.ReadAll(io.LimitReader(in, limit+1))
 	if err != nil {
-		return nil, caused(err, field, "%s can't be read (%v)", file, errors.Unwrap(err))
+		return nil, wrapField(err, field, "%s can't be read (%v)", file, errors.Unwrap(err))
 	}
-	if int64(len(b)) > most {
-		return nil, problem.Field(field, "%s has more than %d bytes: it is another file", file, most)
+	if int64(len(b)) > limit {
+		return nil, problem.Field(field, "%s has more than %d bytes: it is another file", file, limit)
 	}
 	return b, nil
 }
 
-// caused is a field's fault with its cause.
-func caused(cause error, field, format string, args ...any) error {
+// wrapField is a field's fault with its cause.
+func wrapField(cause error, field, format string, args ...any) error {
 	e := problem.Field(field, format, args...)
 	e.Cause = cause
 	return e

@@ -28,8 +28,8 @@ type Config struct {
 
 // Bounds of one call, and of reaching one node.
 const (
-	callMax = 30 * time.Second
-	dialMax = 5 * time.Second
+	callTimeout = 30 * time.Second
+	dialTimeout = 5 * time.Second
 )
 
 // New is a client that asks one node after the other. It connects with the first call.
@@ -51,10 +51,10 @@ func New(c Config, o ...connect.ClientOption) (controlv1connect.ControlServiceCl
 		urls: c.URLs, next: &http.Transport{
 			TLSClientConfig: c.TLS, ForceAttemptHTTP2: true,
 			// A node whose host is gone must not eat the time that the next one needs.
-			DialContext: (&net.Dialer{Timeout: dialMax}).DialContext, TLSHandshakeTimeout: dialMax,
+			DialContext: (&net.Dialer{Timeout: dialTimeout}).DialContext, TLSHandshakeTimeout: dialTimeout,
 		},
 	}}
-	return controlv1connect.NewControlServiceClient(web, "https://control.invalid", append(o, connect.WithInterceptors(authorise{c.Token}))...), nil
+	return controlv1connect.NewControlServiceClient(web, "https://control.invalid", append(o, connect.WithInterceptors(authInterceptor{c.Token}))...), nil
 }
 
 // failover sends a request to the first node that can be reached and takes it. One
@@ -85,7 +85,7 @@ func (f *failover) RoundTrip(r *http.Request) (*http.Response, error) {
 			req.Body, _ = req.GetBody()
 		}
 		res, err := f.next.RoundTrip(req)
-		if err == nil && (!refused(res) || stream || i == len(f.urls)-1) {
+		if err == nil && (!isUnavailable(res) || stream || i == len(f.urls)-1) {
 			return res, nil
 		}
 		if err == nil { // another may know a leader, or have a disk that works
@@ -93,7 +93,7 @@ func (f *failover) RoundTrip(r *http.Request) (*http.Response, error) {
 			continue
 		}
 		last = err
-		if stream || !mayRepeat(r, err) {
+		if stream || !canRetry(r, err) {
 			last = fmt.Errorf("the connection broke before the answer came, and it may have been done: look before you repeat it (%w)", err)
 			break
 		}
@@ -101,12 +101,12 @@ func (f *failover) RoundTrip(r *http.Request) (*http.Response, error) {
 	return nil, last
 }
 
-// refused reports whether a node says that it did nothing, and can't now.
-func refused(r *http.Response) bool {
+// isUnavailable reports whether a node says that it did nothing, and can't now.
+func isUnavailable(r *http.Response) bool {
 	return r.StatusCode == http.StatusServiceUnavailable && problem.Kind(r.Header.Get(HeaderKind)) == problem.Unavailable
 }
 
-func mayRepeat(r *http.Request, err error) bool {
+func canRetry(r *http.Request, err error) bool {
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
 		return true // nothing was sent
 	}
@@ -114,21 +114,21 @@ func mayRepeat(r *http.Request, err error) bool {
 	return strings.HasPrefix(name, "Get") || strings.HasPrefix(name, "List") || strings.HasPrefix(name, "Explain")
 }
 
-// authorise puts the operator token into every call, and a deadline over it.
-type authorise struct{ token string }
+// authInterceptor puts the operator token into every call, and a deadline over it.
+type authInterceptor struct{ token string }
 
 // WrapUnary implements connect.Interceptor.
-func (a authorise) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
+func (a authInterceptor) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, r connect.AnyRequest) (connect.AnyResponse, error) {
 		r.Header().Set("Authorization", "Bearer "+a.token)
-		ctx, cancel := context.WithTimeout(ctx, callMax)
+		ctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
 		return next(ctx, r)
 	}
 }
 
 // WrapStreamingClient implements connect.Interceptor.
-func (a authorise) WrapStreamingClient(next connect.StreamingClientFunc) connect.StreamingClientFunc {
+func (a authInterceptor) WrapStreamingClient(next connect.StreamingClientFunc) connect.StreamingClientFunc {
 	return func(ctx context.Context, s connect.Spec) connect.StreamingClientConn {
 		c := next(ctx, s)
 		c.RequestHeader().Set("Authorization", "Bearer "+a.token)
@@ -137,6 +137,6 @@ func (a authorise) WrapStreamingClient(next connect.StreamingClientFunc) connect
 }
 
 // WrapStreamingHandler implements connect.Interceptor.
-func (a authorise) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
+func (a authInterceptor) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
 	return next
 }

@@ -78,7 +78,7 @@ func TestFailover_TellsWhatTheLastNodeSaid(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = res.Body.Close() }()
-	if !refused(res) {
+	if !isUnavailable(res) {
 		t.Fatalf("answered %d", res.StatusCode)
 	}
 }

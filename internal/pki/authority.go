@@ -31,9 +31,9 @@ const (
 // Lives of certificates. Clocks of two hosts may differ: a certificate counts
 // from an hour before it was made.
 const (
-	caLife   = 10 * 365 * 24 * time.Hour
-	leafLife = 365 * 24 * time.Hour
-	backdate = time.Hour
+	caLifetime   = 10 * 365 * 24 * time.Hour
+	leafLifetime = 365 * 24 * time.Hour
+	backdate     = time.Hour
 )
 
 // Authority is a certificate authority for development and tests. In production
@@ -81,7 +81,7 @@ func makeAuthority(dir string) (*Authority, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := template(caLife)
+	t := template(caLifetime)
 	t.Subject = pkix.Name{CommonName: "Parley development CA"}
 	t.IsCA, t.BasicConstraintsValid = true, true
 	t.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
@@ -127,7 +127,7 @@ func (a *Authority) Issue(id Identity, hosts []string) (*Bundle, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := template(leafLife)
+	t := template(leafLifetime)
 	t.Subject = pkix.Name{CommonName: string(id.Role) + " " + id.Name}
 	t.URIs = []*url.URL{uri}
 	t.KeyUsage = x509.KeyUsageDigitalSignature
@@ -150,13 +150,13 @@ func (a *Authority) Issue(id Identity, hosts []string) (*Bundle, error) {
 	return newBundle(a.pem, encodeCert(der), keyPEM)
 }
 
-func template(life time.Duration) *x509.Certificate {
+func template(lifetime time.Duration) *x509.Certificate {
 	now := time.Now()
 	serial := make([]byte, 16)
 	_, _ = rand.Read(serial) // crypto/rand's Read never fails
 	return &x509.Certificate{
 		SerialNumber: new(big.Int).SetBytes(serial),
-		NotBefore:    now.Add(-backdate), NotAfter: now.Add(life),
+		NotBefore:    now.Add(-backdate), NotAfter: now.Add(lifetime),
 	}
 }
 

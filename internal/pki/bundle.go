@@ -17,12 +17,12 @@ import (
 // the authority's certificate. The TLS configs that it gives have what it holds at the
 // time of each handshake, so that Renew changes nothing for connections that are open.
 type Bundle struct {
-	dir string // it was loaded from; "" = it was issued here
-	now atomic.Pointer[papers]
+	dir     string // it was loaded from; "" = it was issued here
+	current atomic.Pointer[keyMaterial]
 }
 
-// papers are what a Bundle holds at a time; they are not changed.
-type papers struct {
+// keyMaterial are what a Bundle holds at a time; they are not changed.
+type keyMaterial struct {
 	identity      Identity
 	ca, cert, key []byte // PEM
 	pool          *x509.CertPool
@@ -30,17 +30,17 @@ type papers struct {
 }
 
 func newBundle(ca, cert, key []byte) (*Bundle, error) {
-	p, err := newPapers(ca, cert, key)
+	p, err := newKeyMaterial(ca, cert, key)
 	if err != nil {
 		return nil, err
 	}
 	b := &Bundle{}
-	b.now.Store(p)
+	b.current.Store(p)
 	return b, nil
 }
 
-func newPapers(ca, cert, key []byte) (*papers, error) {
-	p := &papers{ca: ca, cert: cert, key: key, pool: x509.NewCertPool()}
+func newKeyMaterial(ca, cert, key []byte) (*keyMaterial, error) {
+	p := &keyMaterial{ca: ca, cert: cert, key: key, pool: x509.NewCertPool()}
 	if !p.pool.AppendCertsFromPEM(ca) {
 		return nil, problem.New(problem.Invalid, "%s holds no certificate", caFile)
 	}
@@ -56,16 +56,16 @@ func newPapers(ca, cert, key []byte) (*papers, error) {
 
 // LoadBundle reads what Write has written.
 func LoadBundle(dir string) (*Bundle, error) {
-	p, err := loadPapers(dir)
+	p, err := loadKeyMaterial(dir)
 	if err != nil {
 		return nil, err
 	}
 	b := &Bundle{dir: dir}
-	b.now.Store(p)
+	b.current.Store(p)
 	return b, nil
 }
 
-func loadPapers(dir string) (*papers, error) {
+func loadKeyMaterial(dir string) (*keyMaterial, error) {
 	var parts [3][]byte
 	for i, name := range []string{caFile, certFile, keyFile} {
 		var err error
@@ -73,7 +73,7 @@ func loadPapers(dir string) (*papers, error) {
 			return nil, problem.Wrap(err, problem.Invalid, "%s can't be read: give the directory of this role's certificate", filepath.Join(dir, name))
 		}
 	}
-	return newPapers(parts[0], parts[1], parts[2])
+	return newKeyMaterial(parts[0], parts[1], parts[2])
 }
 
 // Renew reads the files again and reports whether they were new. What is broken, half written or
@@ -82,45 +82,45 @@ func (b *Bundle) Renew() (renewed bool, err error) {
 	if b.dir == "" {
 		return false, nil
 	}
-	p, err := loadPapers(b.dir)
+	p, err := loadKeyMaterial(b.dir)
 	if err != nil {
 		return false, err
 	}
-	was := b.now.Load()
+	was := b.current.Load()
 	if bytes.Equal(p.ca, was.ca) && bytes.Equal(p.cert, was.cert) && bytes.Equal(p.key, was.key) {
 		return false, nil
 	}
 	if p.identity != was.identity {
 		return false, problem.New(problem.Conflict, "the certificate in %s is that of %s, and not of %s", b.dir, p.identity.URI(), was.identity.URI())
 	}
-	b.now.Store(p)
+	b.current.Store(p)
 	return true, nil
 }
 
 // Write stores the bundle as ca.pem, cert.pem and key.pem (mode 0600).
 func (b *Bundle) Write(dir string) error {
-	p := b.now.Load()
+	p := b.current.Load()
 	return writeFiles(dir, file{caFile, p.ca, 0o644}, file{certFile, p.cert, 0o644}, file{keyFile, p.key, 0o600})
 }
 
 // Identity is who the certificate says its holder is.
-func (b *Bundle) Identity() Identity { return b.now.Load().identity }
+func (b *Bundle) Identity() Identity { return b.current.Load().identity }
 
 // Ends is until when the certificate is good, and until when those are that vouch for it; zero if
 // it is not from our authority.
-func (b *Bundle) Ends() (own, above time.Time) {
-	p := b.now.Load()
-	leaf, between := p.keyPair.Leaf, x509.NewCertPool()
+func (b *Bundle) Ends() (own, issuer time.Time) {
+	p := b.current.Load()
+	leaf, intermediates := p.keyPair.Leaf, x509.NewCertPool()
 	for _, der := range p.keyPair.Certificate[1:] {
 		if c, err := x509.ParseCertificate(der); err == nil {
-			between.AddCert(c)
+			intermediates.AddCert(c)
 		}
 	}
 	chains, err := leaf.Verify(x509.VerifyOptions{
-		Roots: p.pool, Intermediates: between, CurrentTime: leaf.NotBefore, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
+		Roots: p.pool, Intermediates: intermediates, CurrentTime: leaf.NotBefore, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
 	})
 	if err != nil {
-		return leaf.NotAfter, above
+		return leaf.NotAfter, issuer
 	}
 	for _, chain := range chains {
 		first := chain[len(chain)-1].NotAfter
@@ -129,41 +129,41 @@ func (b *Bundle) Ends() (own, above time.Time) {
 				first = c.NotAfter
 			}
 		}
-		if first.After(above) {
-			above = first
+		if first.After(issuer) {
+			issuer = first
 		}
 	}
-	return leaf.NotAfter, above
+	return leaf.NotAfter, issuer
 }
 
 // CAPool holds the authority's certificate.
-func (b *Bundle) CAPool() *x509.CertPool { return b.now.Load().pool }
+func (b *Bundle) CAPool() *x509.CertPool { return b.current.Load().pool }
 
 // CAPEM is the authority's certificate, for those who have to trust it.
-func (b *Bundle) CAPEM() []byte { return slices.Clone(b.now.Load().ca) }
+func (b *Bundle) CAPEM() []byte { return slices.Clone(b.current.Load().ca) }
 
-// shown is the certificate for a handshake with somebody who came to us.
-func (b *Bundle) shown(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-	return &b.now.Load().keyPair, nil
+// getCertificate is the certificate for a handshake with somebody who came to us.
+func (b *Bundle) getCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+	return &b.current.Load().keyPair, nil
 }
 
 // Server is mutual TLS 1.3 that lets in only the roles named.
 func (b *Bundle) Server(accept ...Role) *tls.Config {
 	return &tls.Config{
-		MinVersion: tls.VersionTLS13, GetCertificate: b.shown,
+		MinVersion: tls.VersionTLS13, GetCertificate: b.getCertificate,
 		ClientAuth: tls.RequireAnyClientCert, // VerifyConnection checks it, with the authority of now
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			if err := b.verifyChain(cs, x509.ExtKeyUsageClientAuth); err != nil {
 				return err
 			}
-			return expect(cs, accept)
+			return requireRole(cs, accept)
 		},
 	}
 }
 
 // Public is TLS for those who have no certificate of ours: people's clients.
 func (b *Bundle) Public() *tls.Config {
-	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: b.shown}
+	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: b.getCertificate}
 }
 
 // Open is Public, and takes certificates of ours: who shows another is refused.
@@ -184,13 +184,13 @@ func (b *Bundle) Open() *tls.Config {
 func (b *Bundle) Client(want ...Role) *tls.Config {
 	return &tls.Config{
 		MinVersion:           tls.VersionTLS13,
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return b.shown(nil) },
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return b.getCertificate(nil) },
 		InsecureSkipVerify:   true, //nolint:gosec // VerifyConnection checks chain and identity; only the host name is not
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			if err := b.verifyChain(cs, x509.ExtKeyUsageServerAuth); err != nil {
 				return err
 			}
-			return expect(cs, want)
+			return requireRole(cs, want)
 		},
 	}
 }
@@ -199,12 +199,12 @@ func (b *Bundle) verifyChain(cs tls.ConnectionState, usage x509.ExtKeyUsage) err
 	if len(cs.PeerCertificates) == 0 {
 		return problem.New(problem.Unauthentic, "the peer showed no certificate")
 	}
-	between := x509.NewCertPool()
+	intermediates := x509.NewCertPool()
 	for _, c := range cs.PeerCertificates[1:] {
-		between.AddCert(c)
+		intermediates.AddCert(c)
 	}
 	_, err := cs.PeerCertificates[0].Verify(x509.VerifyOptions{
-		Roots: b.CAPool(), Intermediates: between, KeyUsages: []x509.ExtKeyUsage{usage},
+		Roots: b.CAPool(), Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{usage},
 	})
 	if err != nil {
 		return problem.Wrap(err, problem.Unauthentic, "the peer's certificate is not from our authority")
@@ -212,7 +212,7 @@ func (b *Bundle) verifyChain(cs tls.ConnectionState, usage x509.ExtKeyUsage) err
 	return nil
 }
 
-func expect(cs tls.ConnectionState, want []Role) error {
+func requireRole(cs tls.ConnectionState, want []Role) error {
 	id, err := PeerIdentity(cs)
 	if err != nil {
 		return err

@@ -16,12 +16,12 @@ import (
 // Sign signs a statement with the bundle's key. Its certificate, with those between it and the
 // authority, tells others who did.
 func (b *Bundle) Sign(statement []byte) (signer, signature []byte, err error) {
-	pair := b.now.Load().keyPair
+	pair := b.current.Load().keyPair
 	key, ok := pair.PrivateKey.(crypto.Signer)
 	if !ok {
 		return nil, nil, problem.New(problem.Internal, "the certificate's key can't sign")
 	}
-	if _, whole := key.Public().(ed25519.PublicKey); whole {
+	if _, isEd25519 := key.Public().(ed25519.PublicKey); isEd25519 {
 		signature, err = key.Sign(nil, statement, crypto.Hash(0))
 	} else {
 		sum := sha256.Sum256(statement)
@@ -46,7 +46,7 @@ func (b *Bundle) SignedBy(by ...Role) func(statement, signer, signature []byte) 
 		mu.Lock()
 		defer mu.Unlock()
 		if cert == nil || !bytes.Equal(last, signer) {
-			found, err := b.signer(signer, by)
+			found, err := b.verifySigner(signer, by)
 			if err != nil {
 				return err
 			}
@@ -59,26 +59,26 @@ func (b *Bundle) SignedBy(by ...Role) func(statement, signer, signature []byte) 
 	}
 }
 
-// signer is the certificate of who signed, if it is one of some roles of our authority.
-func (b *Bundle) signer(chain []byte, of []Role) (*x509.Certificate, error) {
+// verifySigner is the certificate of who signed, if it is one of some roles of our authority.
+func (b *Bundle) verifySigner(chain []byte, allowed []Role) (*x509.Certificate, error) {
 	cs, err := x509.ParseCertificates(chain)
 	if err != nil || len(cs) == 0 {
 		return nil, problem.Wrap(err, problem.Unauthentic, "the signature names no certificate")
 	}
-	between := x509.NewCertPool()
+	intermediates := x509.NewCertPool()
 	for _, c := range cs[1:] {
-		between.AddCert(c)
+		intermediates.AddCert(c)
 	}
 	cert := cs[0]
-	if _, err := cert.Verify(x509.VerifyOptions{Roots: b.CAPool(), Intermediates: between, CurrentTime: cert.NotAfter, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err != nil {
+	if _, err := cert.Verify(x509.VerifyOptions{Roots: b.CAPool(), Intermediates: intermediates, CurrentTime: cert.NotAfter, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err != nil {
 		return nil, problem.Wrap(err, problem.Unauthentic, "the signature's certificate is not from our authority")
 	}
 	id, err := identityOf(cert)
 	if err != nil {
 		return nil, err
 	}
-	if !slices.Contains(of, id.Role) {
-		return nil, problem.New(problem.Denied, "the signature is a %s's; expected %v", id.Role, of)
+	if !slices.Contains(allowed, id.Role) {
+		return nil, problem.New(problem.Denied, "the signature is a %s's; expected %v", id.Role, allowed)
 	}
 	return cert, nil
 }

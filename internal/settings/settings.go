@@ -46,7 +46,7 @@ func fields(into any) []field {
 			switch {
 			case options == "inline":
 				walk(v.Field(i))
-			case key != "" && key != "-" && simple(t.Type):
+			case key != "" && key != "-" && isFlagType(t.Type):
 				out = append(out, field{key, t.Tag.Get("doc"), v.Field(i)})
 			}
 		}
@@ -55,7 +55,7 @@ func fields(into any) []field {
 	return out
 }
 
-func simple(t reflect.Type) bool {
+func isFlagType(t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.String, reflect.Bool, reflect.Int, reflect.Int64, reflect.Uint64:
 		return true
@@ -70,7 +70,7 @@ func simple(t reflect.Type) bool {
 func AddFlags(fs *pflag.FlagSet, into any) {
 	for _, f := range fields(into) {
 		usage := f.doc + " ($" + f.env() + ")"
-		if now := show(f.value); now != "" && now != "false" && now != "0" {
+		if now := formatDefault(f.value); now != "" && now != "false" && now != "0" {
 			usage += "; default " + now
 		}
 		fs.String(f.flag(), "", usage)
@@ -93,16 +93,16 @@ func Load(file string, into any, flags *pflag.FlagSet, env func(string) string) 
 			return err
 		}
 	}
-	var faults []error
+	var errs []error
 	for _, f := range fields(into) {
 		if v := env(f.env()); v != "" {
-			faults = append(faults, f.set("$"+f.env(), v))
+			errs = append(errs, f.set("$"+f.env(), v))
 		}
 		if flag := flags.Lookup(f.flag()); flag != nil && flag.Changed {
-			faults = append(faults, f.set("--"+f.flag(), flag.Value.String()))
+			errs = append(errs, f.set("--"+f.flag(), flag.Value.String()))
 		}
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
 func loadFile(file string, into any) error {
@@ -118,7 +118,7 @@ func loadFile(file string, into any) error {
 		return problem.Wrap(err, problem.Invalid, "config: %s can't be read", file)
 	}
 	if err := yaml.UnmarshalWithOptions(b, into, yaml.Strict()); err != nil {
-		return problem.Wrap(err, problem.Invalid, "%s: %s", file, fault(err))
+		return problem.Wrap(err, problem.Invalid, "%s: %s", file, formatYAMLError(err))
 	}
 	return nil
 }
@@ -162,7 +162,7 @@ func (f field) set(from, v string) error {
 	return nil
 }
 
-func show(v reflect.Value) string {
+func formatDefault(v reflect.Value) string {
 	if v.Kind() == reflect.Slice {
 		return ""
 	}

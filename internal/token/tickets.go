@@ -17,8 +17,8 @@ const (
 // Tickets are one-time words that stand for tokens, so that a long-lived one need not stand in a
 // URL, where proxies log it. The zero value has none.
 type Tickets struct {
-	mu   sync.Mutex
-	open map[string]ticket
+	mu      sync.Mutex
+	pending map[string]ticket
 }
 
 type ticket struct {
@@ -27,32 +27,32 @@ type ticket struct {
 }
 
 // Keep keeps a word for its use.
-func (t *Tickets) Keep(word string, c Claims, now time.Time) error {
+func (t *Tickets) Keep(secret string, c Claims, now time.Time) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.open) >= ticketsMax {
-		for w, k := range t.open {
+	if len(t.pending) >= ticketsMax {
+		for w, k := range t.pending {
 			if now.After(k.expires) {
-				delete(t.open, w)
+				delete(t.pending, w)
 			}
 		}
 	}
-	if len(t.open) >= ticketsMax {
+	if len(t.pending) >= ticketsMax {
 		return &problem.Error{Kind: problem.Exhausted, Msg: "too many tickets wait for their use", RetryAfter: TicketLife}
 	}
-	if t.open == nil {
-		t.open = map[string]ticket{}
+	if t.pending == nil {
+		t.pending = map[string]ticket{}
 	}
-	t.open[word] = ticket{claims: c, expires: now.Add(TicketLife)}
+	t.pending[secret] = ticket{claims: c, expires: now.Add(TicketLife)}
 	return nil
 }
 
 // Redeem uses a ticket up.
-func (t *Tickets) Redeem(word string, now time.Time) (Claims, error) {
+func (t *Tickets) Redeem(secret string, now time.Time) (Claims, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	k, ok := t.open[word]
-	delete(t.open, word)
+	k, ok := t.pending[secret]
+	delete(t.pending, secret)
 	if !ok || now.After(k.expires) {
 		return Claims{}, ErrTicket()
 	}

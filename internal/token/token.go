@@ -93,7 +93,7 @@ type wireClaims struct {
 
 // Sign makes a token.
 func Sign(k Key, c Claims, now time.Time) (string, error) {
-	if err := check(c); err != nil {
+	if err := validateClaims(c); err != nil {
 		return "", err
 	}
 	if c.ID == "" {
@@ -114,7 +114,7 @@ func Sign(k Key, c Claims, now time.Time) (string, error) {
 	return s, nil
 }
 
-func check(c Claims) error {
+func validateClaims(c Claims) error {
 	switch {
 	case c.Workspace == "":
 		return problem.Field("ws", "a token must name a workspace")
@@ -171,7 +171,7 @@ func (v *Verifier) Verify(s string, now time.Time) (Claims, error) {
 	case w.IssuedAt != nil:
 		c.Issued = w.IssuedAt.Time
 	}
-	if err := check(c); err != nil {
+	if err := validateClaims(c); err != nil {
 		return Claims{}, problem.Wrap(err, problem.Unauthentic, "the token lacks a claim: %s", problem.Show(err))
 	}
 	return c, nil

@@ -15,13 +15,13 @@ type Fleet struct {
 	placement.State
 	Tenants []placement.Tenant
 
-	at map[topology.WorkspaceID]int // in Tenants
+	index map[topology.WorkspaceID]int // in Tenants
 }
 
 // New throws workspaces into cells, whose load falls off as Zipf has it, with an exponent of 0.7.
 func New(seed uint64, cells, workspaces int) *Fleet {
 	rnd := rand.New(rand.NewPCG(seed, 1))
-	f := &Fleet{State: placement.State{Cells: make([]placement.Cell, cells), Headroom: -1}, Tenants: make([]placement.Tenant, workspaces), at: make(map[topology.WorkspaceID]int, workspaces)}
+	f := &Fleet{State: placement.State{Cells: make([]placement.Cell, cells), Headroom: -1}, Tenants: make([]placement.Tenant, workspaces), index: make(map[topology.WorkspaceID]int, workspaces)}
 	for i := range f.Cells {
 		f.Cells[i] = placement.Cell{ID: cellName(i), Region: "eu", State: placement.Active}
 	}
@@ -33,35 +33,35 @@ func New(seed uint64, cells, workspaces int) *Fleet {
 		}}
 		f.Cells[at].Load.PostsPerS += l.PostsPerS
 		f.Cells[at].Workspaces++
-		f.at[f.Tenants[i].Workspace] = i
+		f.index[f.Tenants[i].Workspace] = i
 	}
 	return f
 }
 
 func cellName(i int) topology.CellID { return topology.CellID(fmt.Sprintf("eu-%03d", i)) }
 
-// named is how many workspaces a cell's reports name.
-const named = 50
+// reportedPerCell is how many workspaces a cell's reports name.
+const reportedPerCell = 50
 
 // heaviest are those of each cell that its reports name.
 func (f *Fleet) heaviest() (out []placement.Tenant) {
 	in := map[topology.CellID]int{}
 	for _, t := range f.Tenants {
-		if in[t.Cell]++; in[t.Cell] <= named {
+		if in[t.Cell]++; in[t.Cell] <= reportedPerCell {
 			out = append(out, t)
 		}
 	}
 	return out
 }
 
-// carryOut has the fleet as a plan wants it.
-func (f *Fleet) carryOut(p placement.Plan) error {
+// apply has the fleet as a plan wants it.
+func (f *Fleet) apply(p placement.Plan) error {
 	in := map[topology.CellID]*placement.Cell{}
 	for i := range f.Cells {
 		in[f.Cells[i].ID] = &f.Cells[i]
 	}
 	for _, m := range p.Steps {
-		i, ok := f.at[m.Workspace]
+		i, ok := f.index[m.Workspace]
 		if !ok || f.Tenants[i].Cell != m.From {
 			return fmt.Errorf("%s is moved from %s, where it is not", m.Workspace, m.From)
 		}
@@ -84,11 +84,11 @@ type Evened struct {
 func (f *Fleet) EvenOut() (e Evened, err error) {
 	moved := map[topology.WorkspaceID]bool{}
 	for {
-		named := f.heaviest()
-		for i := range named {
-			named[i].Stays = moved[named[i].Workspace]
+		reported := f.heaviest()
+		for i := range reported {
+			reported[i].Stays = moved[reported[i].Workspace]
 		}
-		p := placement.Balance(f.State, named, len(f.Tenants))
+		p := placement.Balance(f.State, reported, len(f.Tenants))
 		e.Plans++
 		before := 0.0
 		e.After = 0
@@ -108,7 +108,7 @@ func (f *Fleet) EvenOut() (e Evened, err error) {
 			}
 			moved[m.Workspace] = true
 		}
-		if err := f.carryOut(p); err != nil {
+		if err := f.apply(p); err != nil {
 			return e, err
 		}
 	}

@@ -21,16 +21,16 @@ func write(w io.Writer) {
 	fmt.Fprintln(w, "export type Digits = string")
 	for _, f := range []protoreflect.FileDescriptor{controlv1.File_parley_control_v1_control_proto, controlv1.File_parley_control_v1_console_proto} {
 		for i := range f.Services().Len() {
-			service(w, f.Services().Get(i))
+			writeService(w, f.Services().Get(i))
 		}
 		for i := range f.Messages().Len() {
-			message(w, f.Messages().Get(i))
+			writeMessage(w, f.Messages().Get(i))
 		}
 	}
 }
 
-// service has the request and the answer of each call, but for streams, which browsers can't speak.
-func service(w io.Writer, s protoreflect.ServiceDescriptor) {
+// writeService has the request and the answer of each call, but for streams, which browsers can't speak.
+func writeService(w io.Writer, s protoreflect.ServiceDescriptor) {
 	fmt.Fprintf(w, "\n/** Calls of %s. */\nexport interface %s {\n", s.FullName(), s.Name())
 	for i := range s.Methods().Len() {
 		if m := s.Methods().Get(i); !m.IsStreamingClient() && !m.IsStreamingServer() {
@@ -40,7 +40,7 @@ func service(w io.Writer, s protoreflect.ServiceDescriptor) {
 	fmt.Fprintln(w, "}")
 }
 
-func message(w io.Writer, m protoreflect.MessageDescriptor) {
+func writeMessage(w io.Writer, m protoreflect.MessageDescriptor) {
 	if m.Fields().Len() == 0 {
 		fmt.Fprintf(w, "\nexport type %s = Record<string, never>\n", m.Name())
 		return
@@ -58,13 +58,13 @@ func typeOf(f protoreflect.FieldDescriptor) string {
 	case f.IsMap():
 		return "Record<string, " + typeOf(f.MapValue()) + ">"
 	case f.IsList():
-		return single(f) + "[]"
+		return elementType(f) + "[]"
 	default:
-		return single(f)
+		return elementType(f)
 	}
 }
 
-func single(f protoreflect.FieldDescriptor) string {
+func elementType(f protoreflect.FieldDescriptor) string {
 	switch k := f.Kind(); {
 	case k == protoreflect.MessageKind:
 		return string(f.Message().Name())

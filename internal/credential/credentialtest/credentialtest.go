@@ -142,7 +142,7 @@ func (a *Authority) Front(listen, engine string) (addr string) {
 	if err != nil {
 		a.tb.Fatal(err)
 	}
-	f := &front{engine: engine, conf: a.Server(host), open: map[net.Conn]bool{}}
+	f := &tlsProxy{engine: engine, conf: a.Server(host), open: map[net.Conn]bool{}}
 	f.work.Go(func() { f.accept(l) })
 	a.tb.Cleanup(func() {
 		_ = l.Close() // ends accept
@@ -152,8 +152,8 @@ func (a *Authority) Front(listen, engine string) (addr string) {
 	return l.Addr().String()
 }
 
-// front is a proxy.
-type front struct {
+// tlsProxy is a proxy.
+type tlsProxy struct {
 	engine string
 	conf   *tls.Config
 	work   sync.WaitGroup
@@ -163,7 +163,7 @@ type front struct {
 	open   map[net.Conn]bool
 }
 
-func (f *front) accept(l net.Listener) {
+func (f *tlsProxy) accept(l net.Listener) {
 	for {
 		c, err := l.Accept()
 		if err != nil {
@@ -174,11 +174,11 @@ func (f *front) accept(l net.Listener) {
 }
 
 // serve copies both ways until one side ends. What fails shows at the client.
-func (f *front) serve(c net.Conn) {
-	if !f.keep(c) {
+func (f *tlsProxy) serve(c net.Conn) {
+	if !f.track(c) {
 		return
 	}
-	defer f.drop(c)
+	defer f.release(c)
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	in := tls.Server(c, f.conf)
@@ -186,10 +186,10 @@ func (f *front) serve(c net.Conn) {
 		return
 	}
 	out, err := (&net.Dialer{}).DialContext(ctx, "tcp", f.engine)
-	if err != nil || !f.keep(out) {
+	if err != nil || !f.track(out) {
 		return
 	}
-	defer f.drop(out)
+	defer f.release(out)
 	back := make(chan struct{})
 	go func() {
 		defer close(back)
@@ -201,7 +201,7 @@ func (f *front) serve(c net.Conn) {
 	<-back
 }
 
-func (f *front) keep(c net.Conn) bool {
+func (f *tlsProxy) track(c net.Conn) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.closed {
@@ -212,14 +212,14 @@ func (f *front) keep(c net.Conn) bool {
 	return true
 }
 
-func (f *front) drop(c net.Conn) {
+func (f *tlsProxy) release(c net.Conn) {
 	_ = c.Close()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	delete(f.open, c)
 }
 
-func (f *front) closeAll() {
+func (f *tlsProxy) closeAll() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.closed = true

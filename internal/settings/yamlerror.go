@@ -11,31 +11,31 @@ import (
 	"github.com/goccy/go-yaml/printer"
 )
 
-// fault is what is wrong with a file, with its place and lines, in the words of who wrote it: they
+// formatYAMLError is what is wrong with a file, with its place and lines, in the words of who wrote it: they
 // know nothing of this program's types.
-func fault(err error) string {
-	said := strings.TrimSpace(yaml.FormatError(err, false, true))
+func formatYAMLError(err error) string {
+	fallback := strings.TrimSpace(yaml.FormatError(err, false, true))
 	found, ok := errors.AsType[yaml.Error](err)
 	if !ok || found.GetToken() == nil {
-		return said
+		return fallback
 	}
 	var text string
 	at := found.GetToken()
 	if wrong, ok := errors.AsType[*yaml.TypeError](err); ok {
-		text = "this must be " + wanted(wrong.DstType)
+		text = "this must be " + describeType(wrong.DstType)
 	} else if wrong, ok := errors.AsType[*yaml.OverflowError](err); ok {
-		text = wrong.SrcNum + " is too large, or below what is possible, for " + wanted(wrong.DstType)
+		text = wrong.SrcNum + " is too large, or below what is possible, for " + describeType(wrong.DstType)
 	} else if wrong, ok := errors.AsType[*yaml.UnexpectedNodeTypeError](err); ok {
 		text = "this is a " + strings.ToLower(wrong.Actual.YAMLName()) + ", and must be a " + strings.ToLower(wrong.Expected.YAMLName())
 	} else {
-		return said
+		return fallback
 	}
 	var p printer.Printer
 	return strings.TrimSpace(fmt.Sprintf("[%d:%d] %s\n%s", at.Position.Line, at.Position.Column, text, p.PrintErrorToken(at, false)))
 }
 
-// wanted is what a setting takes.
-func wanted(t reflect.Type) string {
+// describeType is what a setting takes.
+func describeType(t reflect.Type) string {
 	if t == nil {
 		return "something else"
 	}
@@ -51,7 +51,7 @@ func wanted(t reflect.Type) string {
 	case t.Kind() == reflect.Map, t.Kind() == reflect.Struct:
 		return "a section with settings of its own"
 	case t.Kind() == reflect.Pointer:
-		return wanted(t.Elem())
+		return describeType(t.Elem())
 	case t.Kind() == reflect.Float64, t.Kind() == reflect.Float32:
 		return "a number"
 	default:

@@ -5,12 +5,12 @@ import "math"
 // Room is how many more workspaces, and connections, a cell takes besides its headroom; -1 = no limit.
 func (s State) Room(c Cell) (workspaces, connections int) {
 	d := dimensions(Request{}, c)
-	return d[0].room(s.headroom()), d[1].room(s.headroom())
+	return d[0].remaining(s.headroom()), d[1].remaining(s.headroom())
 }
 
-func (d dimension) room(headroom float64) int {
+func (d dimension) remaining(headroom float64) int {
 	if d.size <= 0 {
 		return -1
 	}
-	return max(0, int(math.Floor(max(d.size*(1-headroom), d.least)-d.used)))
+	return max(0, int(math.Floor(max(d.size*(1-headroom), d.minLimit)-d.used)))
 }

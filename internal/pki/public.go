@@ -11,8 +11,8 @@ import (
 
 // Shown is a certificate of others' authorities that people's clients see, with its key.
 type Shown struct {
-	dir string
-	now atomic.Pointer[tls.Certificate]
+	dir     string
+	current atomic.Pointer[tls.Certificate]
 }
 
 // LoadShown reads cert.pem and key.pem in a directory.
@@ -29,18 +29,18 @@ func (s *Shown) Renew() (renewed bool, err error) {
 	if err != nil {
 		return false, problem.Wrap(err, problem.Invalid, "no certificate can be read from %s", s.dir)
 	}
-	was := s.now.Load()
+	was := s.current.Load()
 	if was != nil && was.Leaf.Equal(cert.Leaf) && len(was.Certificate) == len(cert.Certificate) {
 		return false, nil
 	}
-	s.now.Store(&cert)
+	s.current.Store(&cert)
 	return was != nil, nil
 }
 
 // Ends is until when it is good.
-func (s *Shown) Ends() time.Time { return s.now.Load().Leaf.NotAfter }
+func (s *Shown) Ends() time.Time { return s.current.Load().Leaf.NotAfter }
 
 // Public is TLS with it.
 func (s *Shown) Public() *tls.Config {
-	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return s.now.Load(), nil }}
+	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return s.current.Load(), nil }}
 }

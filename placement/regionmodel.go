@@ -1,0 +1,150 @@
+package placement
+
+import (
+	"cmp"
+	"slices"
+
+	"parley/internal/topology"
+)
+
+// regionModel is a region's cells while a plan is made.
+type regionModel struct {
+	state State
+	rules []rule
+	cells []*cellModel
+	// rebalancing says that workspaces are moving, or have just moved: what began is brought to its end,
+	// though each plan knows only the workspaces that are the heaviest then.
+	rebalancing bool
+	sized       [numMetrics]bool    // all cells say what they were built for
+	mean        [numMetrics]float64 // of the cells' load, for one unit of their size
+}
+
+// cellModel is a cell with its workspaces.
+type cellModel struct {
+	Cell
+	tenants []*Tenant // that may leave
+}
+
+// metric is one of the things that load is made of.
+type metric int
+
+const (
+	connections metric = iota
+	posts
+	searches
+	deliveries
+	stored
+	numMetrics = 5
+)
+
+func (m metric) String() string {
+	return [numMetrics]string{"connections", "posts/s", "searches/s", "deliveries/s", "bytes stored"}[m]
+}
+
+func (m metric) of(l Load) float64 {
+	return [numMetrics]float64{float64(l.Connections), l.PostsPerS, l.SearchesPerS, l.DeliveriesPerS, float64(l.BytesStored)}[m]
+}
+
+func (m metric) capacity(c Capacity) float64 {
+	return [numMetrics]float64{float64(c.Connections), c.PostsPerS, 0, 0, 0}[m]
+}
+
+// minMean is the mean load of cells below which nobody is served better by a move.
+func (m metric) minMean() float64 { return [numMetrics]float64{100, 5, 5, 500, 10 << 30}[m] }
+
+// groupByRegion sorts cells by region, and their workspaces. Silent cells take no part: nobody knows how
+// they are.
+func groupByRegion(s State, tenants []Tenant) (out []*regionModel) {
+	byRegion := map[topology.RegionID]*regionModel{}
+	byID := map[topology.CellID]*cellModel{}
+	cells := slices.SortedFunc(slices.Values(s.Cells), func(a, b Cell) int { return cmp.Compare(a.ID, b.ID) })
+	for _, c := range cells {
+		if c.Silent || c.Unseen {
+			continue
+		}
+		r := byRegion[c.Region]
+		if r == nil {
+			r = &regionModel{state: s, rules: rules()}
+			byRegion[c.Region], out = r, append(out, r)
+		}
+		c.Groups = slices.Clone(c.Groups)
+		byID[c.ID] = &cellModel{Cell: c}
+		r.cells = append(r.cells, byID[c.ID])
+	}
+	for i := range tenants {
+		if at := byID[tenants[i].Cell]; at != nil && tenants[i].Stays {
+			byRegion[at.Region].rebalancing = true
+		}
+		if at := byID[tenants[i].Cell]; at != nil && !tenants[i].Stays && tenants[i].Pin == "" {
+			at.tenants = append(at.tenants, &tenants[i])
+		}
+	}
+	for _, r := range out {
+		r.computeMeans()
+	}
+	return out
+}
+
+// computeMeans sets the means.
+func (r *regionModel) computeMeans() {
+	for m := range metric(numMetrics) {
+		r.sized[m] = !slices.ContainsFunc(r.cells, func(at *cellModel) bool { return m.capacity(at.Capacity) <= 0 })
+		load, size := 0.0, 0.0
+		for _, at := range r.cells {
+			load, size = load+m.of(at.Load), size+at.size(r, m)
+		}
+		if load >= m.minMean()*float64(len(r.cells)) {
+			r.mean[m] = load / size
+		}
+	}
+}
+
+// size is what a cell was built for, if that is known of all, else the same for each.
+func (at *cellModel) size(r *regionModel, m metric) float64 {
+	if r.sized[m] {
+		return m.capacity(at.Capacity)
+	}
+	return 1
+}
+
+func (r *regionModel) relativeLoad(at *cellModel) float64 { return r.relativeLoadWith(at, at.Load) }
+
+// relativeLoadWith is how hot a cell would be with some load, in what it has most of.
+func (r *regionModel) relativeLoadWith(at *cellModel, l Load) (highest float64) {
+	for m := range metric(numMetrics) {
+		highest = max(highest, r.ratioToMean(at, l, m))
+	}
+	return highest
+}
+
+func (r *regionModel) dominantMetric(at *cellModel) (in metric) {
+	for m := range metric(numMetrics) {
+		if r.ratioToMean(at, at.Load, m) > r.ratioToMean(at, at.Load, in) {
+			in = m
+		}
+	}
+	return in
+}
+
+func (r *regionModel) ratioToMean(at *cellModel, l Load, m metric) float64 {
+	if r.mean[m] == 0 {
+		return 0
+	}
+	return m.of(l) / at.size(r, m) / r.mean[m]
+}
+
+func (at *cellModel) remove(t *Tenant) {
+	at.Load = at.Load.Less(t.Expected)
+	at.Workspaces--
+	if i := slices.Index(at.Groups, t.AntiAffinity); i >= 0 {
+		at.Groups = slices.Delete(at.Groups, i, i+1)
+	}
+}
+
+func (at *cellModel) add(t *Tenant) {
+	at.Load = at.Load.Plus(t.Expected)
+	at.Workspaces++
+	if t.AntiAffinity != "" {
+		at.Groups = append(at.Groups, t.AntiAffinity)
+	}
+}
