@@ -8,32 +8,32 @@ import (
 	"parley/internal/topology"
 )
 
-// latencyTarget is after how long what was due counts as missing: a post, a delivery.
+// latencyTarget is the latency above which a pending post or delivery counts as downtime.
 const latencyTarget = 2 * time.Second
 
-// wait is a time in which a client went without something.
+// wait is an interval during which a client waited for an ack or a delivery.
 type wait struct{ from, to int64 } // µs
 
-// avail: during each fault enough was posted to tell, and no client went without
-// for longer than the fault's budget.
+// checkAvailability verifies that enough posts were acked during each fault for a verdict, and that
+// client pauses stayed within the fault's budget.
 func checkAvailability(r *Run, o Options, f *finding) {
 	for _, s := range r.faults {
 		acked := 0
 		for _, p := range r.posts {
-			if p.ok() && p.client.role != history.RoleControl && p.end.AtUS >= s.begin && p.begin.AtUS <= r.recoveryDeadline(s) { // under way in it
+			if p.ok() && p.client.role != history.RoleControl && p.end.AtUS >= s.begin && p.begin.AtUS <= r.recoveryDeadline(s) { // in flight during the fault
 				acked++
 			}
 		}
 		f.examined += acked
 		if acked < o.MinPosts {
-			f.inconclusive("only %d posts were acked during %s; %d are needed to tell", acked, s.name, o.MinPosts)
+			f.inconclusive("only %d posts were acked during %s; a verdict needs at least %d", acked, s.name, o.MinPosts)
 		}
 		b, ok := o.Budgets[s.name]
 		if !ok {
 			continue
 		}
 		if p := r.pause(s); p.P99 > b.P99 || p.Max > b.Max {
-			f.tooSlow("%s: clients went without for p99 %s, max %s; the budget is %s, %s; the longest: %s", s.name,
+			f.tooSlow("%s: client pause of p99 %s, max %s exceeds the budget of p99 %s, max %s; longest pause: %s", s.name,
 				round(p.P99), round(p.Max), b.P99, b.Max, r.describeLongestWait(s))
 		}
 	}
@@ -41,8 +41,9 @@ func checkAvailability(r *Run, o Options, f *finding) {
 
 func round(d time.Duration) time.Duration { return d.Round(time.Millisecond) }
 
-// waits are all times in which a person went without: from a post to its ack, over
-// refusals, and from a change's commit to its arrival.
+// waits returns the intervals during which a client waited, and the record that ended each. An
+// interval runs from a post to its ack, including any failed posts just before it, or from a
+// change's commit to its delivery.
 func (r *Run) waits(p *clientLog) (out []wait, endedBy []*Line) {
 	refusedSince := int64(0)
 	for _, l := range p.lines {
@@ -50,7 +51,7 @@ func (r *Run) waits(p *clientLog) (out []wait, endedBy []*Line) {
 		if o == nil || o.begin.Do != history.DoPost || l.Kind == history.Invoke {
 			continue
 		}
-		switch l.Kind { //nolint:exhaustive // others are no end
+		switch l.Kind { //nolint:exhaustive // other kinds do not end an operation
 		case history.OK:
 			from := o.begin.AtUS
 			if refusedSince > 0 {
@@ -75,7 +76,8 @@ func (r *Run) waits(p *clientLog) (out []wait, endedBy []*Line) {
 	return out, endedBy
 }
 
-// commitTimes is when each message was confirmed, or, without an append log, acked.
+// commitTimes returns the time at which each message was confirmed, falling back to the ack time if
+// there is no append log.
 func (r *Run) commitTimes() map[topology.MessageID]int64 {
 	if r.committed != nil {
 		return r.committed
@@ -94,8 +96,7 @@ func (r *Run) commitTimes() map[topology.MessageID]int64 {
 	return r.committed
 }
 
-// pause is how long the swarm's clients went without, at the longest, of what
-// became due in a fault.
+// pause returns percentiles of the longest wait of each swarm client during a fault.
 func (r *Run) pause(s faultSpan) Pause {
 	var all []time.Duration
 	r.eachClient(func(p *clientLog) {
@@ -125,9 +126,9 @@ func longestWait(ws []wait, begin, end int64) (longest time.Duration, found bool
 	return longest, found
 }
 
-// describeLongestWait names the longest wait of a fault.
+// describeLongestWait describes the longest client wait during a fault.
 func (r *Run) describeLongestWait(s faultSpan) string {
-	longest, out := time.Duration(0), "nobody waited"
+	longest, out := time.Duration(0), "no client waited"
 	r.eachClient(func(p *clientLog) {
 		if p.role == history.RoleControl {
 			return
@@ -148,8 +149,8 @@ func (r *Run) describeLongestWait(s faultSpan) string {
 	return out
 }
 
-// availability is the share of the swarm's user-seconds in which everything that was due
-// came in time.
+// availability returns the fraction of the swarm's user-seconds in which no ack or delivery was
+// overdue.
 func (r *Run) availability() float64 {
 	total, bad := 0.0, 0.0
 	r.eachClient(func(p *clientLog) {
@@ -181,10 +182,10 @@ func (r *Run) availability() float64 {
 	return 1 - bad/total
 }
 
-// live: once everything is healed everybody gets on: posts are acked, events come.
+// checkLiveness verifies that posts are acked and events are delivered once all faults have ended.
 func checkLiveness(r *Run, o Options, f *finding) {
 	if r.healed == 0 {
-		f.inconclusive("nothing says when all was healed")
+		f.inconclusive("the history has no healed record to mark the end of the faults")
 		return
 	}
 	r.eachClient(func(p *clientLog) {
@@ -197,7 +198,7 @@ func checkLiveness(r *Run, o Options, f *finding) {
 			if l.AtUS > r.end {
 				break
 			}
-			switch l.Kind { //nolint:exhaustive // the rest says nothing of it
+			switch l.Kind { //nolint:exhaustive // other kinds do not affect liveness
 			case history.Open:
 				socket = l.Socket
 			case history.Close:
@@ -208,22 +209,22 @@ func checkLiveness(r *Run, o Options, f *finding) {
 		}
 		switch {
 		case socket == 0:
-			f.violate("%s has no open socket in the end (%s)", p.name, p.lines[len(p.lines)-1].at())
+			f.violate("%s has no open socket at the end of the run (%s)", p.name, p.lines[len(p.lines)-1].at())
 		case !received:
-			f.violate("%s was given no message after all was healed (%s)", p.name, p.lines[len(p.lines)-1].at())
+			f.violate("%s received no message after all faults ended (%s)", p.name, p.lines[len(p.lines)-1].at())
 		}
 	})
 	for _, op := range r.posts {
 		if op.begin.AtUS >= r.healed && op.client.role != history.RoleControl {
 			f.examined++
 			if !op.ok() {
-				f.violate("a post of %s after all was healed was not acked (%s)", op.client.name, op.begin.at())
+				f.violate("a post sent by %s after all faults ended was not acked (%s)", op.client.name, op.begin.at())
 			}
 		}
 	}
 }
 
-// everConnected reports whether a person ever opened a socket.
+// everConnected reports whether the client ever opened a socket.
 func (p *clientLog) everConnected() bool {
 	return slices.ContainsFunc(p.lines, func(l *Line) bool { return l.Kind == history.Open })
 }

@@ -8,8 +8,8 @@ import (
 	"parley/chaos/history"
 )
 
-// Verdict is what a check says. Inconclusive is not OK: there was too little to
-// be sure.
+// Verdict is the outcome of a check. Inconclusive means that there was too little data, and does
+// not count as a pass.
 type Verdict string
 
 // Verdicts.
@@ -19,17 +19,17 @@ const (
 	Inconclusive Verdict = "inconclusive"
 )
 
-// Budget bounds the pauses of a fault's clients.
+// Budget limits client pauses during a fault.
 type Budget struct{ P99, Max time.Duration }
 
-// Options are what a run should keep to.
+// Options configures the checks and their limits.
 type Options struct {
-	Key      string            // of the seals; see history.Sealer
+	Key      string            // MAC key; see history.Sealer
 	Budgets  map[string]Budget // by fault; a fault without one is only measured
-	MinPosts int               // acked during a fault, or it is inconclusive; 0 = 20
-	// Quiet says that nobody talks after the run was healed.
+	MinPosts int               // acked posts per fault needed for a verdict; 0 = 20
+	// Quiet indicates that clients post nothing after the faults have ended.
 	Quiet bool
-	// ControlMax bounds a control client's operations; 0 = 2 s.
+	// ControlMax is the latency limit for operations of control-group clients; 0 = 2 s.
 	ControlMax time.Duration
 	Only       []string // names of checks; empty = all
 }
@@ -39,16 +39,16 @@ const (
 	defaultControlLatencyLimit = 2 * time.Second
 )
 
-// Result is one check's.
+// Result is the result of one check.
 type Result struct {
 	Name     string  `json:"name"`
 	Verdict  Verdict `json:"verdict"`
-	Examined int     `json:"examined"`        // how many things of its kind it looked at
-	First    string  `json:"first,omitempty"` // the first violation with its evidence, or what was missing
-	Late     bool    `json:"late,omitempty"`  // nothing is wrong but that it took too long
+	Examined int     `json:"examined"`        // number of items examined
+	First    string  `json:"first,omitempty"` // first violation and its evidence, or the missing data
+	Late     bool    `json:"late,omitempty"`  // only a latency limit was violated
 }
 
-// Pause is how long the clients of a fault went without.
+// Pause summarizes the longest wait of each client during a fault.
 type Pause struct {
 	P50     time.Duration `json:"p50"`
 	P99     time.Duration `json:"p99"`
@@ -56,15 +56,15 @@ type Pause struct {
 	Clients int           `json:"clients"`
 }
 
-// Report is what all checks said.
+// Report holds the results of all checks.
 type Report struct {
 	Checks []Result         `json:"checks"`
 	Pauses map[string]Pause `json:"pauses"` // by fault
 	Closes map[string]int   `json:"closes"` // sockets of the swarm that closed during a fault
-	Good   float64          `json:"good"`   // share of user-seconds in which everything due was in time
+	Good   float64          `json:"good"`   // fraction of user-seconds with no overdue ack or delivery
 }
 
-// Verdict is the worst of a report's.
+// Verdict returns the worst verdict in the report.
 func (r Report) Verdict() Verdict {
 	v := OK
 	for _, c := range r.Checks {
@@ -79,7 +79,7 @@ func (r Report) Verdict() Verdict {
 	return v
 }
 
-// finding collects what a check sees.
+// finding accumulates the observations of one check.
 type finding struct {
 	examined int
 	first    string
@@ -87,14 +87,14 @@ type finding struct {
 	missing  string
 }
 
-// violate notes a violation; only the first is kept.
+// violate records a violation. Only the first is kept.
 func (f *finding) violate(format string, args ...any) {
 	if f.first == "" {
 		f.first = fmt.Sprintf(format, args...)
 	}
 }
 
-// tooSlow notes what only took too long: it counts when nothing worse is found.
+// tooSlow records an exceeded latency limit, which is reported only if there is no other violation.
 func (f *finding) tooSlow(format string, args ...any) {
 	if f.slow == "" {
 		f.slow = fmt.Sprintf(format, args...)
@@ -116,13 +116,13 @@ func (f *finding) result(name string) Result {
 	case f.missing != "":
 		return Result{Name: name, Verdict: Inconclusive, Examined: f.examined, First: f.missing}
 	case f.examined == 0:
-		return Result{Name: name, Verdict: Inconclusive, First: "there was nothing to look at"}
+		return Result{Name: name, Verdict: Inconclusive, First: "the history has no records relevant to this check"}
 	default:
 		return Result{Name: name, Verdict: OK, Examined: f.examined}
 	}
 }
 
-// Names are the checks, in the order in which they are made.
+// Names returns the names of the checks in execution order.
 func Names() []string {
 	var out []string
 	for _, c := range checks() {
@@ -153,7 +153,7 @@ func checks() []check {
 	}
 }
 
-// Check makes the checks.
+// Check runs the checks selected by o.
 func (r *Run) Check(o Options) Report {
 	if o.MinPosts == 0 {
 		o.MinPosts = defaultMinPosts
@@ -178,7 +178,8 @@ func (r *Run) Check(o Options) Report {
 	return out
 }
 
-// closedSockets counts the swarm's sockets that closed in a fault, or until all was healed.
+// closedSockets counts the swarm's sockets that closed between the start of a fault and its
+// recovery deadline.
 func (r *Run) closedSockets(s faultSpan) (n int) {
 	r.eachClient(func(p *clientLog) {
 		for _, l := range p.lines {
@@ -190,7 +191,7 @@ func (r *Run) closedSockets(s faultSpan) (n int) {
 	return n
 }
 
-// recoveryDeadline is when a fault's effects have to be over.
+// recoveryDeadline returns the time by which the effects of a fault must have ended.
 func (r *Run) recoveryDeadline(s faultSpan) int64 {
 	if r.healed > s.begin {
 		return r.healed

@@ -10,9 +10,9 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// owner: at most one channel server writes a channel under a token, tokens do not
-// go back, a rev is one change, and nothing was acked that was not confirmed. Each cell
-// has its own tokens; a rev is the same change in all.
+// checkOwnership verifies that at most one channel server writes a channel under a fencing token,
+// that tokens never decrease, that each rev identifies one change, and that every acked post was
+// confirmed. Tokens are local to a cell, but a rev identifies the same change in all cells.
 func checkOwnership(r *Run, _ Options, f *finding) {
 	type copied struct {
 		channel topology.ChannelID
@@ -30,7 +30,7 @@ func checkOwnership(r *Run, _ Options, f *finding) {
 		in := copied{l.Channel, l.Epoch}
 		t := term{in, l.Token}
 		if old := servers[t]; old != nil && old.By != l.By {
-			f.violate("%s and %s wrote channel %s under the token %d (%s, %s)", old.By, l.By, l.Channel, l.Token, old.at(), l.at())
+			f.violate("%s and %s both wrote channel %s under fencing token %d (%s, %s)", old.By, l.By, l.Channel, l.Token, old.at(), l.at())
 		}
 		servers[t] = l
 		if confirmed[l.Channel] == nil {
@@ -44,7 +44,7 @@ func checkOwnership(r *Run, _ Options, f *finding) {
 			continue
 		}
 		if last := newest[in]; last != nil && l.Token < last.Token {
-			f.violate("rev %d of channel %s has token %d (%s), rev %d before it %d (%s)", l.Rev, l.Channel, l.Token, l.at(), last.Rev, last.Token, last.at())
+			f.violate("rev %d of channel %s has fencing token %d (%s), but the earlier rev %d has the higher token %d (%s)", l.Rev, l.Channel, l.Token, l.at(), last.Rev, last.Token, last.at())
 		}
 		newest[in] = l
 	}
@@ -57,20 +57,20 @@ func checkOwnership(r *Run, _ Options, f *finding) {
 		}
 		f.examined++
 		if l := confirmed[o.begin.Channel][o.end.Rev]; l == nil || l.MessageID != o.end.MessageID {
-			f.violate("message %s was acked at rev %d (%s), and no channel server has confirmed that", o.end.MessageID, o.end.Rev, o.end.at())
+			f.violate("message %s was acked at rev %d (%s), but no channel server confirmed it", o.end.MessageID, o.end.Rev, o.end.at())
 		}
 	}
 }
 
-// registry: placements' epochs only rise, and a workspace is written by the cell
-// that has it.
+// checkPlacement verifies that placement epochs only increase and that a single cell writes a
+// workspace in each epoch.
 func checkPlacement(r *Run, _ Options, f *finding) {
 	epochs := map[topology.WorkspaceID]*Line{}
 	for _, l := range r.placed {
 		f.examined++
 		old := epochs[l.Workspace]
 		if old != nil && (l.Epoch < old.Epoch || l.Epoch == old.Epoch && l.Cell != old.Cell) {
-			f.violate("workspace %s went from cell %s epoch %d (%s) to cell %s epoch %d (%s)", l.Workspace, old.Cell, old.Epoch, old.at(), l.Cell, l.Epoch, l.at())
+			f.violate("workspace %s changed from cell %s epoch %d (%s) to cell %s epoch %d (%s) without an epoch increase", l.Workspace, old.Cell, old.Epoch, old.at(), l.Cell, l.Epoch, l.at())
 		}
 		epochs[l.Workspace] = l
 	}
@@ -83,17 +83,17 @@ func checkPlacement(r *Run, _ Options, f *finding) {
 		f.examined++
 		k := workspaceEpoch{l.Workspace, l.Epoch}
 		if old := cells[k]; old != nil && old.Cell != l.Cell {
-			f.violate("workspace %s was written by cell %s (%s) and by cell %s (%s) at one epoch", l.Workspace, old.Cell, old.at(), l.Cell, l.at())
+			f.violate("workspace %s was written by cell %s (%s) and by cell %s (%s) in the same epoch", l.Workspace, old.Cell, old.at(), l.Cell, l.at())
 		}
 		cells[k] = l
 	}
 }
 
-// sealPattern finds every seal in a client's bytes, wherever it stands.
+// sealPattern matches a history.Sealer seal anywhere in a frame.
 var sealPattern = regexp.MustCompile(`⟦(\S+) (\S+) (\S+) ([0-9a-f]+)⟧`)
 
-// leak: every byte that a client got is one that it may have: of its workspace,
-// and of a private channel only up to the rev at which it left.
+// checkLeaks verifies that a client receives data only from its own workspace, and from a private
+// channel only while it is a member.
 func checkLeaks(r *Run, o Options, f *finding) {
 	seal := history.NewSealer(o.Key)
 	members := buildMemberships(r)
@@ -102,31 +102,32 @@ func checkLeaks(r *Run, o Options, f *finding) {
 			for _, m := range sealPattern.FindAllSubmatch(l.Raw, -1) {
 				f.examined++
 				if ws := topology.WorkspaceID(m[1]); ws != p.workspace {
-					f.violate("%s of workspace %s got bytes of workspace %s (%s)", p.name, p.workspace, ws, l.at())
+					f.violate("%s of workspace %s received data from workspace %s (%s)", p.name, p.workspace, ws, l.at())
 				}
 				if ch := topology.ChannelID(m[2]); ch != l.Event.ChannelID {
-					f.violate("%s got bytes of channel %s in an event of channel %s (%s)", p.name, ch, l.Event.ChannelID, l.at())
+					f.violate("%s received data from channel %s in an event for channel %s (%s)", p.name, ch, l.Event.ChannelID, l.at())
 				}
 			}
 			if m := l.Event.Message; m != nil {
 				if _, _, ok := seal.Unseal(m.Text); !ok && sealPattern.MatchString(m.Text) {
-					f.violate("%s got message %s with a seal that is not its own (%s)", p.name, m.MessageID, l.at())
+					f.violate("%s received message %s whose MAC does not match its text (%s)", p.name, m.MessageID, l.at())
 				}
 			}
 			if !members.canRead(p.user, l.Event.ChannelID, l.Event.Rev) {
-				f.violate("%s got rev %d of private channel %s (%s), in which it was no member then", p.name, l.Event.Rev, l.Event.ChannelID, l.at())
+				f.violate("%s received rev %d of private channel %s (%s), but was not a member at that rev", p.name, l.Event.Rev, l.Event.ChannelID, l.at())
 			}
 			return true
 		})
 	})
 }
 
-// memberships are who was in which private channel, from which rev to which.
+// memberships holds the rev ranges during which each user was a member of each private channel.
 type memberships map[topology.ChannelID]map[topology.UserID][]revRange
 
-type revRange struct{ from, to topology.Rev } // to 0 = to the end
+type revRange struct{ from, to topology.Rev } // to is 0 if the user never left
 
-// buildMemberships is what the private channels' own events and their final members say.
+// buildMemberships reconstructs private channel membership from channel events and final member
+// lists.
 func buildMemberships(r *Run) memberships {
 	out := memberships{}
 	for id, c := range r.channels {
@@ -154,7 +155,7 @@ func buildMemberships(r *Run) memberships {
 					if n := len(users[u]); n > 0 {
 						users[u][n-1].to = rev
 					} else {
-						users[u] = []revRange{{1, rev}} // it was in before anybody here looked
+						users[u] = []revRange{{1, rev}} // the user joined before recording began
 					}
 				} else {
 					users[u] = append(users[u], revRange{from: rev})
@@ -178,7 +179,7 @@ func (j memberships) canRead(u topology.UserID, ch topology.ChannelID, rev topol
 	return slices.ContainsFunc(users[u], func(s revRange) bool { return rev >= s.from && (s.to == 0 || rev <= s.to) })
 }
 
-// walls: the control swarm, in another cell, felt nothing.
+// checkCellIsolation verifies that the control group, which uses another cell, was unaffected.
 func checkCellIsolation(r *Run, o Options, f *finding) {
 	r.eachClient(func(p *clientLog) {
 		if p.role != history.RoleControl {
@@ -189,12 +190,12 @@ func checkCellIsolation(r *Run, o Options, f *finding) {
 				break
 			}
 			f.examined++
-			switch l.Kind { //nolint:exhaustive // the rest is well
+			switch l.Kind { //nolint:exhaustive // other kinds indicate no failure
 			case history.Fail, history.Unknown, history.Close, history.Down:
-				f.violate("%s of the control swarm had a %s (%s): %s", p.name, l.Kind, l.at(), l.Why)
+				f.violate("control-group client %s has an unexpected %s record (%s): %s", p.name, l.Kind, l.at(), l.Why)
 			case history.OK:
 				if took := time.Duration(l.AtUS-p.ops[l.Op].begin.AtUS) * time.Microsecond; took > o.ControlMax {
-					f.tooSlow("an operation of %s of the control swarm took %s (%s)", p.name, took, l.at())
+					f.tooSlow("an operation of control-group client %s took %s, which exceeds the limit (%s)", p.name, took, l.at())
 				}
 			}
 		}

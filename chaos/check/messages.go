@@ -15,8 +15,8 @@ type idempotencyKey struct {
 	key     string
 }
 
-// kept: what was acked is in the final history, once, as it was said; what was
-// refused is not; what is unknown is there at most once.
+// checkDurability verifies that the final history contains each acked post exactly once and
+// unchanged, no rejected post, and each post with an unknown outcome at most once.
 func checkDurability(r *Run, _ Options, f *finding) {
 	finals := map[idempotencyKey][]*Line{}
 	for _, c := range r.channels {
@@ -30,7 +30,7 @@ func checkDurability(r *Run, _ Options, f *finding) {
 	for _, o := range r.posts {
 		k := idempotencyKey{o.begin.Channel, o.client.user, o.begin.ClientMsgID}
 		if o.ok() && repeated[k] {
-			continue // that it gave the same message back is retry's
+			continue // checkIdempotency covers repeated keys
 		}
 		repeated[k] = repeated[k] || o.ok()
 		f.examined++
@@ -43,12 +43,12 @@ func checkDurability(r *Run, _ Options, f *finding) {
 			f.violate("client_msg_id %q is in channel %s %d times: %s (%s) and %s (%s)", o.begin.ClientMsgID, o.begin.Channel, len(got),
 				got[0].MessageID, got[0].at(), got[1].MessageID, got[1].at())
 		case o.rejected() && len(got) > 0:
-			f.violate("a post that was refused (%s: %s) is in history as %s (%s)", o.end.at(), o.end.Why, got[0].MessageID, got[0].at())
+			f.violate("a rejected post (%s: %s) appears in history as %s (%s)", o.end.at(), o.end.Why, got[0].MessageID, got[0].at())
 		case !o.ok():
 		case len(got) == 0:
 			f.violate("acked message %s of channel %s (%s) is not in history", o.end.MessageID, o.begin.Channel, o.end.at())
 		case got[0].MessageID != o.end.MessageID || got[0].Text != o.begin.Text || got[0].Seq != o.end.Seq:
-			f.violate("acked message %s seq %d (%s) is in history as %s seq %d (%s), or with another text", o.end.MessageID, o.end.Seq, o.end.at(),
+			f.violate("acked message %s seq %d (%s) differs in ID, seq or text from stored message %s seq %d (%s)", o.end.MessageID, o.end.Seq, o.end.at(),
 				got[0].MessageID, got[0].Seq, got[0].at())
 		}
 		if o.ok() {
@@ -60,7 +60,8 @@ func checkDurability(r *Run, _ Options, f *finding) {
 	}
 }
 
-// order: one order, the same in every view, without gaps, and true to real time.
+// checkOrder verifies that each channel has a single gapless order that is the same in every view
+// and consistent with real time.
 func checkOrder(r *Run, _ Options, f *finding) {
 	for _, id := range sortedKeys(r.channels) {
 		c := r.channels[id]
@@ -70,7 +71,8 @@ func checkOrder(r *Run, _ Options, f *finding) {
 	checkRealTimeOrder(r, f)
 }
 
-// finalOrder: seqs are dense and ids rise, in the channel and in each thread.
+// checkFinalOrder verifies that seqs are consecutive and IDs increase, in the channel and in each
+// thread.
 func checkFinalOrder(c *channel, f *finding) {
 	last := map[topology.MessageID]*Line{} // by root; "" = the channel
 	for _, m := range c.msgs {
@@ -81,24 +83,23 @@ func checkFinalOrder(c *channel, f *finding) {
 			want = before.Seq + 1
 		}
 		if m.Seq != want {
-			f.violate("history of channel %s goes to seq %d (%s) where %d is next", m.Channel, m.Seq, m.at(), want)
+			f.violate("history of channel %s has seq %d (%s), expected %d", m.Channel, m.Seq, m.at(), want)
 		}
 		if before != nil && m.MessageID <= before.MessageID {
-			f.violate("id %s (%s) does not rise after %s (%s)", m.MessageID, m.at(), before.MessageID, before.at())
+			f.violate("message ID %s (%s) is not greater than the preceding ID %s (%s)", m.MessageID, m.at(), before.MessageID, before.at())
 		}
 		last[m.Root] = m
 	}
 }
 
-// viewsAgree: a rev is the same message in every ack and frame, with the same seq
-// and text.
+// checkViews verifies that a rev maps to the same message and seq in every ack and frame.
 func checkViews(r *Run, id topology.ChannelID, c *channel, f *finding) {
 	byRev := map[topology.Rev]*Line{}
 	revOf := map[topology.MessageID]topology.Rev{}
 	observe := func(l *Line, rev topology.Rev, m topology.MessageID, seq topology.Seq) {
 		f.examined++
 		if old, ok := revOf[m]; ok && old != rev {
-			f.violate("message %s is at rev %d and, in %s, at rev %d", m, old, l.at(), rev)
+			f.violate("message %s has rev %d, but %s reports rev %d", m, old, l.at(), rev)
 		}
 		revOf[m] = rev
 		if old := byRev[rev]; old != nil && idOf(old) != m {
@@ -131,7 +132,7 @@ func idOf(l *Line) topology.MessageID {
 	return l.MessageID
 }
 
-// realTime: what was acked before another was invoked comes before it.
+// checkRealTimeOrder verifies that a post acked before another was sent has the lower rev.
 func checkRealTimeOrder(r *Run, f *finding) {
 	byChannel := map[topology.ChannelID][]*op{}
 	for _, o := range r.posts {
@@ -145,7 +146,7 @@ func checkRealTimeOrder(r *Run, f *finding) {
 		for _, o := range ops { // from the highest rev down
 			f.examined++
 			if o.begin.AtUS > soonest && at.end.Rev > o.end.Rev {
-				f.violate("message %s (rev %d, %s) was acked before %s (rev %d, %s) was posted, and comes after it",
+				f.violate("message %s (rev %d, %s) was acked before %s (rev %d, %s) was posted, but is ordered after it",
 					at.end.MessageID, at.end.Rev, at.end.at(), o.end.MessageID, o.end.Rev, o.begin.at())
 			}
 			if o.end.AtUS < soonest {
@@ -155,7 +156,7 @@ func checkRealTimeOrder(r *Run, f *finding) {
 	}
 }
 
-// published: nobody was shown what history does not have.
+// checkPublished verifies that every delivered message is in the final history.
 func checkPublished(r *Run, _ Options, f *finding) {
 	r.eachClient(func(p *clientLog) {
 		p.frames(func(l *Line) bool {
@@ -172,19 +173,19 @@ func checkPublished(r *Run, _ Options, f *finding) {
 			final := c.byID[m.MessageID]
 			switch {
 			case final == nil:
-				f.violate("%s was shown message %s (%s), which history does not have", p.name, m.MessageID, l.at())
+				f.violate("%s received message %s (%s), which is missing from history", p.name, m.MessageID, l.at())
 			case final.Text != m.Text || final.User != m.UserID:
-				f.violate("%s was shown message %s (%s) with another text or author than history's (%s)", p.name, m.MessageID, l.at(), final.at())
+				f.violate("%s received message %s (%s) with a different text or author than in history (%s)", p.name, m.MessageID, l.at(), final.at())
 			case l.Event.Rev > c.head.Rev:
-				f.violate("%s was shown rev %d (%s), beyond the final head %d (%s)", p.name, l.Event.Rev, l.at(), c.head.Rev, c.head.at())
+				f.violate("%s received rev %d (%s), beyond the final head %d (%s)", p.name, l.Event.Rev, l.at(), c.head.Rev, c.head.at())
 			}
 			return true
 		})
 	})
 }
 
-// retry: a key repeated by the same author in the same channel gives the same
-// message back.
+// checkIdempotency verifies that a post retried with the same key, author and channel returns the
+// same message.
 func checkIdempotency(r *Run, _ Options, f *finding) {
 	first := map[idempotencyKey]*op{}
 	for _, o := range r.posts {
@@ -195,13 +196,14 @@ func checkIdempotency(r *Run, _ Options, f *finding) {
 		k := idempotencyKey{o.begin.Channel, o.client.user, o.begin.ClientMsgID}
 		old := first[k]
 		if old != nil && old.end.MessageID != o.end.MessageID {
-			f.violate("client_msg_id %q gave %s (%s) and, repeated, %s (%s)", k.key, old.end.MessageID, old.end.at(), o.end.MessageID, o.end.at())
+			f.violate("client_msg_id %q returned message %s (%s), but its retry returned %s (%s)", k.key, old.end.MessageID, old.end.at(), o.end.MessageID, o.end.at())
 		}
 		first[k] = o
 	}
 }
 
-// readstate: marks only rise, and the last one is kept.
+// checkReadState verifies that read positions only advance and that the highest acked one is
+// stored.
 func checkReadState(r *Run, _ Options, f *finding) {
 	highest := map[readPositionKey]*Line{}
 	r.eachClient(func(p *clientLog) {
@@ -219,7 +221,7 @@ func checkReadState(r *Run, _ Options, f *finding) {
 			}
 			if l.Kind == history.Frame {
 				if id < seen[ch] {
-					f.violate("the mark of %s in channel %s went back from %s to %s (%s)", p.name, ch, seen[ch], id, l.at())
+					f.violate("read position of %s in channel %s moved back from %s to %s (%s)", p.name, ch, seen[ch], id, l.at())
 				}
 				seen[ch] = id
 			}
@@ -228,12 +230,12 @@ func checkReadState(r *Run, _ Options, f *finding) {
 	for k, l := range highest {
 		final := r.final[k]
 		if final == nil || final.MessageID < l.MessageID {
-			f.violate("%s's mark in channel %s was acked at %s (%s) and is not there in the end", k.user, k.channel, l.MessageID, l.at())
+			f.violate("read position of %s in channel %s was acked at %s (%s), but the final position is older or missing", k.user, k.channel, l.MessageID, l.at())
 		}
 	}
 }
 
-// readPositionOf is the mark that a line tells of.
+// readPositionOf returns the read position that a record reports, or empty values if it has none.
 func readPositionOf(p *clientLog, l *Line) (topology.ChannelID, topology.MessageID) {
 	switch {
 	case l.Kind == history.Frame && l.Event.LastRead != nil:

@@ -1,7 +1,6 @@
-// Package check reads the histories of a run and says whether what was promised
-// was kept: each check is a function of what clients saw, of how everything stood
-// in the end, and of what the channel servers wrote down. A channel is a
-// partition, its rev an offset, a session a consumer.
+// Package check verifies Parley's invariants against the histories of a test run. The checks use
+// the clients' observations, the final state and the channel servers' append logs. In Kafka terms,
+// a channel is a partition, a rev is an offset and a session is a consumer.
 package check
 
 import (
@@ -15,17 +14,17 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// Line is a record, and where it stands: evidence names it.
+// Line is a record with its file position, which violation messages cite.
 type Line struct {
 	history.Record
 	File  string
 	No    int
-	Event *event // of a frame
+	Event *event // set for frames only
 }
 
 func (l *Line) at() string { return fmt.Sprintf("%s:%d", l.File, l.No) }
 
-// event is what checks need of a server event.
+// event holds the fields of a server event that the checks use.
 type event struct {
 	chat.Envelope
 	Event    string              `json:"event"`
@@ -40,15 +39,15 @@ type event struct {
 type op struct {
 	client *clientLog
 	begin  *Line
-	end    *Line // nil: it never ended
+	end    *Line // nil if the operation never completed
 }
 
 func (o *op) ok() bool { return o.end != nil && o.end.Kind == history.OK }
 
-// rejected reports whether it is known that nothing was done.
+// rejected reports whether the operation was definitely not applied.
 func (o *op) rejected() bool { return o.end != nil && o.end.Kind == history.Fail }
 
-// clientLog is one client and its records, in order.
+// clientLog holds one client's records, in order.
 type clientLog struct {
 	name      string
 	role      string
@@ -58,23 +57,23 @@ type clientLog struct {
 	ops       map[uint64]*op
 }
 
-// faultSpan is a fault, from its beginning to its end, and when all was healed.
+// faultSpan is the interval during which a fault was active.
 type faultSpan struct {
 	name       string
 	begin, end int64 // µs
 }
 
-// channel is how a channel stood in the end.
+// channel is the final state of a channel.
 type channel struct {
 	head *Line
 	msgs []*Line
 	byID map[topology.MessageID]*Line
 }
 
-// Run is a run's histories, put together.
+// Run holds the merged histories of one test run.
 type Run struct {
 	clients  map[string]*clientLog
-	names    []string // of people, sorted
+	names    []string // sorted client names
 	posts    []*op
 	marks    []*op
 	faults   []faultSpan
@@ -82,8 +81,8 @@ type Run struct {
 	final    map[readPositionKey]*Line
 	appends  []*Line
 	placed   []*Line
-	healed   int64 // 0 = never said
-	// committed is made when it is first asked for.
+	healed   int64 // 0 if there is no Healed record
+	// committed caches the result of commitTimes.
 	committed map[topology.MessageID]int64
 	end       int64
 }
@@ -93,8 +92,7 @@ type readPositionKey struct {
 	channel topology.ChannelID
 }
 
-// Load reads the histories of one run. A file holds a client's records in order;
-// a client is in one file.
+// Load reads the histories of one run. All records of a client must be in a single file, in order.
 func Load(files ...string) (*Run, error) {
 	r := &Run{clients: map[string]*clientLog{}, channels: map[topology.ChannelID]*channel{}, final: map[readPositionKey]*Line{}}
 	for _, f := range files {
@@ -160,20 +158,20 @@ func (r *Run) addFault(l *Line) {
 
 func (r *Run) addClientRecord(l *Line) error {
 	if l.Client == "" {
-		return fmt.Errorf("client: a record of kind %q must name who wrote it", l.Kind)
+		return fmt.Errorf("client: required in a record of kind %q", l.Kind)
 	}
 	p := r.clients[l.Client]
 	if p == nil {
 		p = &clientLog{name: l.Client, ops: map[uint64]*op{}}
 		r.clients[l.Client] = p
 	}
-	switch l.Kind { //nolint:exhaustive // the rest is only kept
+	switch l.Kind { //nolint:exhaustive // other kinds are only stored
 	case history.Client:
 		p.role, p.workspace, p.user = l.Role, l.Workspace, l.User
 	case history.Frame:
 		l.Event = new(event)
 		if err := json.Unmarshal(l.Raw, l.Event); err != nil {
-			return fmt.Errorf("raw: is no server event: %w", err)
+			return fmt.Errorf("raw: invalid server event: %w", err)
 		}
 	case history.Invoke:
 		p.ops[l.Op] = &op{client: p, begin: l}
@@ -186,7 +184,7 @@ func (r *Run) addClientRecord(l *Line) error {
 	case history.OK, history.Fail, history.Unknown:
 		o := p.ops[l.Op]
 		if o == nil || o.end != nil {
-			return fmt.Errorf("op: %d of %s ends without having begun, or twice", l.Op, l.Client)
+			return fmt.Errorf("op: operation %d of %s has no invocation or completes twice", l.Op, l.Client)
 		}
 		o.end = l
 	}
@@ -194,7 +192,7 @@ func (r *Run) addClientRecord(l *Line) error {
 	return nil
 }
 
-// finalize puts what was read into order.
+// finalize sorts the loaded records and derives the end time if none was recorded.
 func (r *Run) finalize() {
 	for name := range r.clients {
 		r.names = append(r.names, name)
@@ -210,14 +208,14 @@ func (r *Run) finalize() {
 	}
 }
 
-// eachClient calls do with every person, in the order of names.
+// eachClient calls do for every client, in name order.
 func (r *Run) eachClient(do func(p *clientLog)) {
 	for _, n := range r.names {
 		do(r.clients[n])
 	}
 }
 
-// frames calls do with every frame of a person, until it is false.
+// frames calls do for each frame that the client received, until do returns false.
 func (p *clientLog) frames(do func(l *Line) bool) {
 	for _, l := range p.lines {
 		if l.Kind == history.Frame && !do(l) {

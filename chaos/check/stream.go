@@ -8,12 +8,12 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// resetAfter is how far behind a cursor may be before a reset is in order.
+// resetAfter is the minimum cursor lag, in revs, at which the server may send a reset.
 const resetAfter = 10_000
 
-// stream: per client and channel, from the first hello on, every rev once and in
-// order, over however many sockets; to the head, if the last one was open in the
-// end.
+// checkStream verifies that after its first hello each client receives every rev of its channels
+// once and in order, across reconnects. A client that is connected at the end of the run must have
+// reached each channel's head.
 func checkStream(r *Run, _ Options, f *finding) {
 	r.eachClient(func(p *clientLog) {
 		c := consumer{r: r, p: p, f: f, cursors: map[topology.ChannelID]topology.Rev{}}
@@ -27,7 +27,7 @@ func checkStream(r *Run, _ Options, f *finding) {
 	})
 }
 
-// consumer follows what one client was given.
+// consumer tracks the revs that one client has received.
 type consumer struct {
 	r       *Run
 	p       *clientLog
@@ -40,7 +40,7 @@ type consumer struct {
 }
 
 func (c *consumer) process(l *Line) {
-	switch l.Kind { //nolint:exhaustive // the rest is no stream
+	switch l.Kind { //nolint:exhaustive // other kinds are not part of the event stream
 	case history.Open:
 		c.socket, c.resume = l.Socket, l.Resumed
 	case history.Close:
@@ -48,7 +48,7 @@ func (c *consumer) process(l *Line) {
 	case history.Resume:
 		for ch, rev := range l.Cursors {
 			if seen, ok := c.cursors[ch]; ok && rev > seen {
-				c.f.violate("%s resumed channel %s at rev %d (%s), having been given %d", c.p.name, ch, rev, l.at(), seen)
+				c.f.violate("%s resumed channel %s at rev %d (%s), but had only received rev %d", c.p.name, ch, rev, l.at(), seen)
 			}
 			c.cursors[ch] = rev
 		}
@@ -69,7 +69,7 @@ func (c *consumer) frame(l *Line) {
 		c.began = true
 	case e.Type == chat.TypeMessage, e.Type == chat.TypeChannel && e.Rev != 0:
 		c.advance(l, e.ChannelID, e.Rev)
-		if e.Event == chat.MemberLeft && slices.Contains(e.UserIDs, c.p.user) { // its "lost" may have come before
+		if e.Event == chat.MemberLeft && slices.Contains(e.UserIDs, c.p.user) { // the ChannelLost event may have arrived earlier
 			delete(c.cursors, e.ChannelID)
 		}
 	case e.Type == chat.TypeChannel && e.URev != 0:
@@ -80,7 +80,7 @@ func (c *consumer) frame(l *Line) {
 	case e.Type == chat.TypeResumed:
 		c.f.examined++
 		if seen, ok := c.cursors[e.ChannelID]; ok && seen != e.Rev && e.ChannelID != chat.UserCursor {
-			c.f.violate("%s was told that channel %s is resumed to rev %d (%s), having been given %d", c.p.name, e.ChannelID, e.Rev, l.at(), seen)
+			c.f.violate("%s received a resumed event for channel %s at rev %d (%s), but its last received rev is %d", c.p.name, e.ChannelID, e.Rev, l.at(), seen)
 		}
 	case e.Type == chat.TypeReset:
 		if seen, ok := c.cursors[e.ChannelID]; ok && e.Rev < seen+resetAfter {
@@ -90,20 +90,21 @@ func (c *consumer) frame(l *Line) {
 	}
 }
 
-// advance is one rev given.
+// advance moves the channel's cursor to rev and reports duplicates and gaps.
 func (c *consumer) advance(l *Line, ch topology.ChannelID, rev topology.Rev) {
 	c.f.examined++
 	seen, known := c.cursors[ch]
 	switch {
 	case known && rev <= seen:
-		c.f.violate("%s was given rev %d of %s again (%s), after %d", c.p.name, rev, ch, l.at(), seen)
+		c.f.violate("%s received rev %d of %s again (%s), after rev %d", c.p.name, rev, ch, l.at(), seen)
 	case known && rev > seen+1:
-		c.f.violate("%s was given rev %d of %s (%s) after %d: %d are missing", c.p.name, rev, ch, l.at(), seen, rev-seen-1)
+		c.f.violate("%s received rev %d of %s (%s) after rev %d: %d revs are missing", c.p.name, rev, ch, l.at(), seen, rev-seen-1)
 	}
 	c.cursors[ch] = rev
 }
 
-// tail: who was there in the end has everything.
+// checkCaughtUp verifies that a client still connected at the end of the run has received every
+// rev.
 func (c *consumer) checkCaughtUp() {
 	if c.socket == 0 || !c.began {
 		return
@@ -115,7 +116,7 @@ func (c *consumer) checkCaughtUp() {
 		}
 		c.f.examined++
 		if rev < final.head.Rev {
-			c.f.violate("%s was given channel %s up to rev %d only; its head is %d (%s)", c.p.name, ch, rev, final.head.Rev, final.head.at())
+			c.f.violate("%s received channel %s only up to rev %d; its head is %d (%s)", c.p.name, ch, rev, final.head.Rev, final.head.at())
 		}
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"parley/internal/topology"
 )
 
-// startCluster starts the whole cluster, and makes its two workspaces.
+// startCluster starts all processes and creates the test workspaces.
 func startCluster(ctx context.Context, cfg Config) (w *cluster, err error) {
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, err
@@ -60,11 +60,11 @@ func startCluster(ctx context.Context, cfg Config) (w *cluster, err error) {
 			return w, err
 		}
 	}
-	fmt.Fprintf(cfg.Out, "the cluster is up after %.1f s\n", time.Since(began).Seconds())
+	fmt.Fprintf(cfg.Out, "cluster started in %.1f s\n", time.Since(began).Seconds())
 	return w, nil
 }
 
-// defineProcesses describes every process.
+// defineProcesses configures every process without starting it.
 func (w *cluster) defineProcesses() error {
 	for _, r := range w.regions {
 		if err := w.defineEtcd(r); err != nil {
@@ -102,7 +102,7 @@ func (w *cluster) defineProcess(name, role, file, admin string) {
 	})
 }
 
-// defineEtcd describes a region's etcd.
+// defineEtcd configures the etcd members of a region.
 func (w *cluster) defineEtcd(r region) error {
 	for _, m := range r.etcd {
 		args, err := w.EtcdArgs(m, r.etcd, pki.Identity{Region: r.id, Role: pki.RoleEtcd, Name: m.Name})
@@ -116,8 +116,8 @@ func (w *cluster) defineEtcd(r region) error {
 	return nil
 }
 
-// startProxies puts a relay before each gateway, and a wire before each node of the
-// target's engines.
+// startProxies puts a UDP proxy in front of each gateway and a TCP proxy in front of each engine
+// node of the target cell.
 func (w *cluster) startProxies() error {
 	for _, c := range w.cells() {
 		for _, g := range c.gateways {
@@ -138,7 +138,7 @@ func (w *cluster) startProxies() error {
 	return nil
 }
 
-// createRegions records the regions and their first cells.
+// createRegions registers each region and its first cell with the control plane.
 func (w *cluster) createRegions(ctx context.Context) error {
 	for _, r := range w.regions {
 		if _, err := w.cli(ctx, "region", "create", string(r.id), "--etcd", strings.Join(r.etcdClients(), ",")); err != nil {
@@ -151,14 +151,15 @@ func (w *cluster) createRegions(ctx context.Context) error {
 	return nil
 }
 
-// startSpares records the spare cells and starts them. Only drills that move workspaces through
-// all cells do so, and they come last: the others have the machine for themselves.
+// startSpares registers and starts the spare cells. Only drills that move workspaces through all
+// cells need them. Those run last, so that the spare cells do not compete with other drills for the
+// machine.
 func (w *cluster) startSpares(ctx context.Context) error {
 	var names []string
 	for _, r := range w.regions {
 		for _, c := range r.spare {
 			names = append(names, c.names()...)
-			if _, err := w.cli(ctx, "cell", "show", string(c.id)); err == nil { // the drill is run again
+			if _, err := w.cli(ctx, "cell", "show", string(c.id)); err == nil { // registered by an earlier attempt
 				continue
 			}
 			if _, err := w.cli(ctx, "cell", "create", string(c.id), "--region", string(r.id)); err != nil {
@@ -169,8 +170,8 @@ func (w *cluster) startSpares(ctx context.Context) error {
 	return w.start(ctx, names...)
 }
 
-// createWorkspaces places the swarm's workspace and its noisy neighbour, and, apart
-// from them, the control's.
+// createWorkspaces creates the swarm's workspace and its noisy neighbour in the first region, and
+// the control group's workspace in the second.
 func (w *cluster) createWorkspaces(ctx context.Context) error {
 	for slug, r := range map[string]region{swarmWorkspace: w.regions[0], controlWorkspace: w.regions[1], noisyWorkspace: w.regions[0]} {
 		if _, err := w.cli(ctx, "workspace", "create", "--slug", slug, "--region", string(r.id)); err != nil {
@@ -180,7 +181,8 @@ func (w *cluster) createWorkspaces(ctx context.Context) error {
 	return nil
 }
 
-// stop kills every process and ends the relays and wires: what a drill has left is nobody's.
+// stop kills all processes and closes the proxies. The cluster's data is disposable, so no graceful
+// shutdown is needed.
 func (w *cluster) stop() error {
 	var errs []error
 	for _, p := range w.procs {

@@ -22,32 +22,32 @@ import (
 	"parley/internal/topology"
 )
 
-// cluster is the cluster under drill: its processes, the relays between edges and
-// cells, the wires between a cell and its engines, and what operators do to it.
+// cluster is the cluster under test: its processes and the fault-injecting proxies between edges,
+// cells and engines. Its methods also run operator commands.
 type cluster struct {
 	*layout
 	cfg     Config
 	procs   map[string]*process.Process
 	relays  map[topology.GatewayID]*fault.Relay
-	proxies map[string]*fault.Wire // by engine and node, as cassandra-1
+	proxies map[string]*fault.Wire // by node name, such as cassandra-1
 	web     *http.Client
 
 	mu            sync.Mutex
-	cancelPosting context.CancelFunc // ends the talk of the drill under way
-	swarm         *workload          // of the drill under way
-	storm         *stormResult       // of the drill under way
-	apiLatency    time.Duration      // the longest operator's write of the drill under way
-	violations    []check.Result     // what the drill under way found wrong by itself, beside the checks of its history
+	cancelPosting context.CancelFunc // stops the current drill's scripted posts
+	swarm         *workload          // the current drill's workload
+	storm         *stormResult       // the current drill's reconnect times, if measured
+	apiLatency    time.Duration      // highest control plane write latency in the current drill
+	violations    []check.Result     // detected by the current drill itself, outside the history checks
 }
 
 const (
 	drainTimeout = 15 * time.Second
 	drainSpread  = 6 * time.Second
-	startTimeout = 3 * time.Minute // three new nodes of Cassandra take a minute for their tables on a busy machine
+	startTimeout = 3 * time.Minute // three new Cassandra nodes need a minute to create their tables on a busy machine
 	adminTimeout = 30 * time.Second
 )
 
-// scaled is a long time, shorter in the short form.
+// scaled returns d, or a third of d in short mode.
 func (w *cluster) scaled(d time.Duration) time.Duration {
 	if w.cfg.Short {
 		return d / 3
@@ -55,7 +55,7 @@ func (w *cluster) scaled(d time.Duration) time.Duration {
 	return d
 }
 
-// rounds is how often something is done again, less often in the short form.
+// rounds returns the repeat count n, reduced in short mode.
 func (w *cluster) rounds(n int) int {
 	if w.cfg.Short {
 		return max(n/5, 1)
@@ -63,7 +63,8 @@ func (w *cluster) rounds(n int) int {
 	return n
 }
 
-// reportViolation notes a broken promise. What only came late, with late, is for the full form to judge.
+// reportViolation records an invariant violation. late marks a latency violation, which short mode
+// ignores.
 func (w *cluster) reportViolation(name string, late bool, format string, args ...any) {
 	if late && w.cfg.Short {
 		return
@@ -76,7 +77,7 @@ func (w *cluster) reportViolation(name string, late bool, format string, args ..
 func (w *cluster) proc(name string) (*process.Process, error) {
 	p := w.procs[name]
 	if p == nil {
-		return nil, fmt.Errorf("there is no process %s", name)
+		return nil, fmt.Errorf("unknown process %s", name)
 	}
 	return p, nil
 }
@@ -94,7 +95,8 @@ func (w *cluster) kill(names ...string) error {
 	return nil
 }
 
-// cells are all cells, in the order in which workspaces go round them: from region to region.
+// cells returns all cells in the order in which workspaces move through them, alternating between
+// regions.
 func (w *cluster) cells() (out []cell) {
 	for i := range w.regions[0].cells() {
 		for _, r := range w.regions {
@@ -104,7 +106,7 @@ func (w *cluster) cells() (out []cell) {
 	return out
 }
 
-// servingNames are the processes of all edges, and of all cells but the spare ones.
+// servingNames returns the process names of all edges and all cells except the spare ones.
 func (w *cluster) servingNames() (out []string) {
 	for _, r := range w.regions {
 		out = append(append(out, r.cell.names()...), string(r.edge.id))
@@ -112,8 +114,8 @@ func (w *cluster) servingNames() (out []string) {
 	return out
 }
 
-// start starts processes that have ended, all at once: some are ready only when
-// the others are there.
+// start starts stopped processes concurrently, because some become ready only when the others are
+// running.
 func (w *cluster) start(ctx context.Context, names ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
@@ -132,7 +134,7 @@ func (w *cluster) start(ctx context.Context, names ...string) error {
 	return errors.Join(errs...)
 }
 
-// killAndRestart kills processes, and starts them again after a while.
+// killAndRestart kills processes and restarts them after the given delay.
 func (w *cluster) killAndRestart(ctx context.Context, after time.Duration, names ...string) error {
 	if err := w.kill(names...); err != nil {
 		return err
@@ -154,7 +156,7 @@ func (w *cluster) terminateAndRestart(ctx context.Context, name string) error {
 	return w.start(ctx, name)
 }
 
-// whileDown has something done while processes are gone.
+// whileDown kills the named processes, waits, calls do and then restarts them.
 func (w *cluster) whileDown(ctx context.Context, names []string, do func() error) error {
 	if err := w.kill(names...); err != nil {
 		return err
@@ -184,7 +186,7 @@ func (w *cluster) etcdNames(region topology.RegionID) (out []string) {
 	return out
 }
 
-// killAndWipe kills a process and removes what it keeps.
+// killAndWipe kills a process and deletes its data directory.
 func (w *cluster) killAndWipe(name string) error {
 	if err := w.kill(name); err != nil {
 		return err
@@ -192,7 +194,7 @@ func (w *cluster) killAndWipe(name string) error {
 	return os.RemoveAll(filepath.Join(w.Dir, name))
 }
 
-// adminURL is where a process takes orders.
+// adminURL returns the base URL of a process's admin listener.
 func (w *cluster) adminURL(name string) string {
 	for _, c := range w.cells() {
 		for _, u := range c.processes {
@@ -214,7 +216,7 @@ func (w *cluster) adminURL(name string) string {
 	return ""
 }
 
-// call asks a process's admin listener.
+// call sends a request to a process's admin listener and returns the response body.
 func (w *cluster) call(ctx context.Context, method, name, path string, body any) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
@@ -232,10 +234,10 @@ func (w *cluster) call(ctx context.Context, method, name, path string, body any)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = res.Body.Close() }() // it was read
+	defer func() { _ = res.Body.Close() }() // the body has been read
 	out, err := io.ReadAll(io.LimitReader(res.Body, 1<<20))
 	if err == nil && res.StatusCode >= http.StatusMultipleChoices {
-		err = fmt.Errorf("%s %s of %s: %s: %s", method, path, name, res.Status, out)
+		err = fmt.Errorf("%s %s on %s: %s: %s", method, path, name, res.Status, out)
 	}
 	return out, err
 }
@@ -258,11 +260,11 @@ func (w *cluster) restartPart(ctx context.Context, part, action string, after ti
 	return w.controlPart(ctx, part, "start")
 }
 
-// cli runs parley's command line as an operator would.
+// cli runs a parley command with operator credentials and returns its standard output.
 func (w *cluster) cli(ctx context.Context, args ...string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, w.cfg.Binary, args...) //nolint:gosec // drills say what to run
+	cmd := exec.CommandContext(ctx, w.cfg.Binary, args...) //nolint:gosec // the command comes from the drill configuration
 	var edges []string
 	for _, r := range w.regions {
 		edges = append(edges, r.edge.url())
@@ -279,7 +281,7 @@ func (w *cluster) cli(ctx context.Context, args ...string) ([]byte, error) {
 	return out, nil
 }
 
-// leader is the name of the control node that leads.
+// leader returns the name of the control plane's Raft leader.
 func (w *cluster) leader(ctx context.Context) (string, error) {
 	out, err := w.cli(ctx, "raft", "list-peers", "-o", "json")
 	if err != nil {
@@ -299,14 +301,14 @@ func (w *cluster) leader(ctx context.Context) (string, error) {
 			return p.ID, nil
 		}
 	}
-	return "", errors.New("no control node leads")
+	return "", errors.New("the control plane has no leader")
 }
 
-// slowAttemptThreshold is when a failed try of an operator's command is worth a line.
+// slowAttemptThreshold is the duration above which a failed CLI attempt is printed.
 const slowAttemptThreshold = 5 * time.Second
 
-// measureControlWrite is an operator's write; how long it took until it was taken counts against the
-// drill.
+// measureControlWrite performs a control plane write and records its latency, including retries,
+// for comparison with the drill's budget.
 func (w *cluster) measureControlWrite(ctx context.Context) error {
 	began := time.Now()
 	if err := w.retryCLI(ctx, "cell", "cordon", "us-1"); err != nil {
@@ -318,7 +320,7 @@ func (w *cluster) measureControlWrite(ctx context.Context) error {
 	return w.retryCLI(ctx, "cell", "uncordon", "us-1")
 }
 
-// retryCLI repeats an operator's command until it succeeds.
+// retryCLI retries a parley command until it succeeds or startTimeout has elapsed.
 func (w *cluster) retryCLI(ctx context.Context, args ...string) error {
 	began := time.Now()
 	for {
@@ -328,7 +330,7 @@ func (w *cluster) retryCLI(ctx context.Context, args ...string) error {
 			return err
 		}
 		if d := time.Since(tried); d > slowAttemptThreshold {
-			fmt.Fprintf(w.cfg.Out, "\n  a try of %s failed: %v ", d.Round(time.Millisecond), err)
+			fmt.Fprintf(w.cfg.Out, "\n  attempt failed after %s: %v ", d.Round(time.Millisecond), err)
 		}
 		if err := sleep.For(ctx, 50*time.Millisecond); err != nil {
 			return err

@@ -11,28 +11,27 @@ import (
 	"parley/internal/sleep"
 )
 
-// Drill is one fault, what it is done with, and the longest that a correct client
-// may go without.
+// Drill defines a fault, how to inject it, and the longest pause that a correct client may see.
 type Drill struct {
 	Name  string
-	Title string // what is done, in words
-	Short bool   // is in the short form on engines, too: what embedded stores show as well is not
-	Quiet bool   // nobody talks after its fault began
-	// Speed is how fast the swarm talks, beside other drills; 0 = as fast.
+	Title string // human-readable description of the fault
+	Short bool   // also runs in short mode on engines; unset if embedded stores cover the fault equally well
+	Quiet bool   // clients stop posting once the fault has begun
+	// Speed scales the swarm's post rate for this drill; 0 means 1.
 	Speed float64
-	// Engines says that it is for cells on real engines, Embedded that it is not.
+	// Engines restricts the drill to cells on external database servers, and Embedded to cells on
+	// embedded stores.
 	Engines, Embedded bool
 	// P99 and Max bound the pauses of the swarm's clients.
 	P99, Max time.Duration
-	// Control bounds one operation of the control swarm; 0 = 2 s.
+	// Control is the latency limit for operations of the control group; 0 = 2 s.
 	Control time.Duration
-	// API bounds how long an operator's write may wait; 0 = it is not asked.
+	// API is the latency limit for a control plane write; 0 = not checked.
 	API time.Duration
 	Do  func(ctx context.Context, w *cluster) error
 }
 
-// The parts and processes that faults hit. The control swarm lives in the
-// other region.
+// Components that faults are injected into. The control group uses the other region.
 const (
 	targetEdge = "eu-edge-1"
 	gatewayOne = "eu-1-gw-1"
@@ -40,7 +39,7 @@ const (
 	serverTwo  = "eu-1-cs-2"
 )
 
-// Drills are all of them, in the order in which they are run.
+// Drills returns all drills in execution order.
 func Drills() []Drill {
 	engines := append(engineOutageDrills(), engineNetworkDrills()...)
 	for i := range engines {
@@ -49,40 +48,40 @@ func Drills() []Drill {
 	return append(coreDrills(), engines...)
 }
 
-func coreDrills() []Drill { //nolint:funlen // a table
+func coreDrills() []Drill { //nolint:funlen // table of drills
 	return []Drill{
 		{
-			Name: "gateway-crash", Title: "one gateway of two falls dead", P99: 1500 * time.Millisecond, Max: 3 * time.Second,
+			Name: "gateway-crash", Title: "one of two gateways crashes", P99: 1500 * time.Millisecond, Max: 3 * time.Second,
 			Do: func(ctx context.Context, w *cluster) error { return w.crashAndRestart(ctx, gatewayOne, 6*time.Second) },
 		}, {
-			Name: "gateway-drain", Title: "one gateway of two is drained", P99: 200 * time.Millisecond, Max: time.Second,
+			Name: "gateway-drain", Title: "one of two gateways is drained", P99: 200 * time.Millisecond, Max: time.Second,
 			Do: func(ctx context.Context, w *cluster) error { return w.stopAndRestart(ctx, gatewayOne, 3*time.Second) },
 		}, {
-			Name: "server-crash", Title: "one channel server of two falls dead", Short: true, P99: 4 * time.Second, Max: 6 * time.Second,
+			Name: "server-crash", Title: "one of two channel servers crashes", Short: true, P99: 4 * time.Second, Max: 6 * time.Second,
 			Do: func(ctx context.Context, w *cluster) error { return w.crashAndRestart(ctx, serverOne, 6*time.Second) },
 		}, {
-			Name: "server-handover", Title: "one channel server of two hands its shards over", P99: 300 * time.Millisecond, Max: time.Second,
+			Name: "server-handover", Title: "one of two channel servers hands over its shards", P99: 300 * time.Millisecond, Max: time.Second,
 			Do: func(ctx context.Context, w *cluster) error { return w.stopAndRestart(ctx, serverOne, 3*time.Second) },
 		}, {
-			Name: "server-pause", Title: "a channel server stands still while another takes over, then goes on", P99: 4 * time.Second, Max: 6 * time.Second,
+			Name: "server-pause", Title: "a channel server hangs, another takes over, and the first resumes", P99: 4 * time.Second, Max: 6 * time.Second,
 			Do: func(ctx context.Context, w *cluster) error { return w.pauseServer(ctx, false) },
 		}, {
-			Name: "server-pause-clock", Title: "the same, and its clock stood still, too", P99: 4 * time.Second, Max: 6 * time.Second,
+			Name: "server-pause-clock", Title: "same as server-pause, with the server's clock frozen too", P99: 4 * time.Second, Max: 6 * time.Second,
 			Do: func(ctx context.Context, w *cluster) error { return w.pauseServer(ctx, true) },
 		}, {
-			Name: "lost-publish", Title: "exactly one event is lost, then silence: a beacon repairs it", Quiet: true, P99: 3 * time.Second, Max: 3 * time.Second,
+			Name: "lost-publish", Title: "one event is lost and posting stops; the periodic beacon must reveal the gap", Quiet: true, P99: 3 * time.Second, Max: 3 * time.Second,
 			Do: losePublish,
 		}, {
-			Name: "lost-notice", Title: "the notice of a new private channel is lost: urev repairs it", P99: 2 * time.Second, Max: 2 * time.Second,
+			Name: "lost-notice", Title: "the notification of a new private channel is lost; the urev check must recover it", P99: 2 * time.Second, Max: 2 * time.Second,
 			Do: loseNotice,
 		}, {
-			Name: "removal", Title: "somebody is removed from a private channel under load", P99: 2 * time.Second, Max: 2 * time.Second,
+			Name: "removal", Title: "a user is removed from a private channel under load", P99: 2 * time.Second, Max: 2 * time.Second,
 			Do: removeUnderLoad,
 		}, {
-			Name: "deactivation", Title: "somebody is signed out, and deactivated, while connected to both regions", P99: 2 * time.Second, Max: 2 * time.Second,
+			Name: "deactivation", Title: "a user is signed out and deactivated while connected to both regions", P99: 2 * time.Second, Max: 2 * time.Second,
 			Do: revokeUnderLoad,
 		}, {
-			Name: "cell-kill", Title: "a whole cell is killed and started again", Short: true, P99: 15 * time.Second, Max: 30 * time.Second,
+			Name: "cell-kill", Title: "a whole cell is killed and restarted", Short: true, P99: 15 * time.Second, Max: 30 * time.Second,
 			Do: func(ctx context.Context, w *cluster) error {
 				return w.killAndRestart(ctx, 0, w.targetCell().names()...)
 			},
@@ -109,38 +108,38 @@ func coreDrills() []Drill { //nolint:funlen // a table
 				return w.whileDown(ctx, w.etcdNames("eu"), func() error { return w.connectNewClients(ctx, targetEdge) })
 			},
 		}, {
-			Name: "all-gone", Title: "control plane and etcd gone, a gateway and a channel server dead, an edge started cold, new users",
+			Name: "all-gone", Title: "the control plane, etcd, a gateway and a channel server are down; an edge cold-starts and new users log in",
 			P99: 4 * time.Second, Max: 8 * time.Second, Do: combinedOutage,
 		}, {
-			Name: "wan", Title: "200 ± 50 ms and 1 % loss between edges and the cell", P99: 2 * time.Second, Max: 2 * time.Second,
+			Name: "wan", Title: "200 ± 50 ms round-trip time and 1 % packet loss between the edges and the cell", P99: 2 * time.Second, Max: 2 * time.Second,
 			Do: slowLink,
 		}, {
-			Name: "one-way-cut", Title: "nothing comes from one gateway to the edges any more", P99: 4 * time.Second, Max: 6 * time.Second,
+			Name: "one-way-cut", Title: "all packets from one gateway to the edges are dropped", P99: 4 * time.Second, Max: 6 * time.Second,
 			Do: cutOneWay,
 		}, {
-			Name: "reconnect-storm", Title: "all clients of an edge lose it at once", P99: 10 * time.Second, Max: 20 * time.Second,
+			Name: "reconnect-storm", Title: "all clients of an edge are disconnected simultaneously", P99: 10 * time.Second, Max: 20 * time.Second,
 			Do: reconnectStorm,
 		}, {
 			Name: "slow-readers", Title: "500 sockets of a hot channel stop reading", P99: 2 * time.Second, Max: 2 * time.Second,
 			Do: slowReaders,
 		}, {
-			Name: "noisy-workspace", Title: "another workspace of the cell posts many times its quota", P99: time.Second, Max: 2 * time.Second,
+			Name: "noisy-workspace", Title: "another workspace in the cell posts at many times its rate limit", P99: time.Second, Max: 2 * time.Second,
 			Do: noisyNeighbour,
 		}, {
 			Name: "clock-steps", Title: "the channel servers' clocks step by +10 min and −10 min", P99: 2 * time.Second, Max: 2 * time.Second,
 			Do: stepClocks,
 		}, {
-			Name: "move", Title: "a busy workspace moves to another region and back, again and again", Short: true, P99: 500 * time.Millisecond, Max: time.Second,
+			Name: "move", Title: "a busy workspace repeatedly moves to another region and back", Short: true, P99: 500 * time.Millisecond, Max: time.Second,
 			Do: moveAndBack,
 		}, {
-			Name: "drain", Title: "all workspaces of a cell are moved to another region at once, and come back", P99: 500 * time.Millisecond, Max: time.Second,
+			Name: "drain", Title: "all workspaces of a cell move to another region concurrently, then move back", P99: 500 * time.Millisecond, Max: time.Second,
 			Do: drainAndReturn,
 		}, {
 			Name: "disk-full", Embedded: true, Title: "the cell's disk is full for 5 s", P99: 15 * time.Second, Max: 15 * time.Second,
 			Do: fillDisk,
-		}, { // the last of ours: it starts two more cells
-			Name: "move-faults", Title: "a busy workspace and 50 small ones (on engines 4) go round four cells (on engines two), to and fro; every second time a cell, the Raft leader or an edge is killed, stands still or is cut off on the way", P99: 20 * time.Second, Max: 40 * time.Second, Control: 40 * time.Second,
-			Speed: 0.4, // each move copies all that was ever said
+		}, { // must be last in this list, because it starts two more cells
+			Name: "move-faults", Title: "a busy workspace and 50 small ones (4 on engines) move among four cells (two on engines); in every second round a cell, the Raft leader or an edge is killed, suspended or partitioned", P99: 20 * time.Second, Max: 40 * time.Second, Control: 40 * time.Second,
+			Speed: 0.4, // each move copies the entire message history
 			Do:    moveUnderFaults,
 		},
 	}
@@ -168,8 +167,8 @@ func loseNotice(ctx context.Context, w *cluster) error {
 	return w.waitForChannel(ctx, 1, ch, 15*time.Second)
 }
 
-// removeUnderLoad takes a member out of a private channel while others post to it;
-// that nothing reaches it afterwards is the checker's to see.
+// removeUnderLoad removes a member from a private channel while others post to it. The leak check
+// later verifies that the member received nothing after the removal.
 func removeUnderLoad(ctx context.Context, w *cluster) error {
 	ch, err := w.createPrivateChannel(ctx, 0, []int{1, 2, 3})
 	if err != nil {
@@ -225,7 +224,7 @@ func stallLeader(ctx context.Context, w *cluster) error {
 }
 
 func combinedOutage(ctx context.Context, w *cluster) error {
-	if err := w.killAndWipe(targetEdge); err != nil { // it was stopped for that, and is still down
+	if err := w.killAndWipe(targetEdge); err != nil { // also kills the edge and leaves it down
 		return err
 	}
 	return w.whileDown(ctx, append(w.controlNames(), w.etcdNames("eu")...), func() error {
@@ -267,13 +266,13 @@ func fillDisk(ctx context.Context, w *cluster) error {
 	return errors.Join(w.waitForFailpointHit(ctx), w.clearFailpoints(ctx))
 }
 
-// countHits is how often the failpoints of a process were used.
+// countHits sums the hit counts in a process's /failpoints response.
 func countHits(b []byte) (n int, err error) {
 	var list []struct {
 		Hits int `json:"hits"`
 	}
 	if err := json.Unmarshal(b, &list); err != nil {
-		return 0, fmt.Errorf("failpoints: %w", err)
+		return 0, fmt.Errorf("decode failpoint list: %w", err)
 	}
 	for _, l := range list {
 		n += l.Hits

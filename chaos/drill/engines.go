@@ -12,16 +12,16 @@ import (
 	"parley/internal/sleep"
 )
 
-// engineSets are the sets of engines that the cells store in, in the order of the
-// regions; see tools/engines. They must be up, and empty.
+// engineSets names the set of database servers of each region's cell; see tools/engines. They must
+// be running and empty.
 var engineSets = [...]string{"cell-1", "cell-2"} //nolint:gochecknoglobals // a constant table
 
-// engines is what a cell's config says of a set's engines.
+// engines returns the store configuration for a set of engines.
 func (l *layout) engines(ctx context.Context, script, set string) (roles.Engines, error) {
 	return engineset.Set{Script: script, Name: set}.Stores(ctx, l.Dir)
 }
 
-// outageLength is how long an engine is away in a drill that has it be away for d.
+// outageLength returns the effective length of an engine outage whose default length is d.
 func (w *cluster) outageLength(d time.Duration) time.Duration {
 	if w.cfg.Away > 0 {
 		return w.cfg.Away
@@ -29,31 +29,33 @@ func (w *cluster) outageLength(d time.Duration) time.Duration {
 	return w.scaled(d)
 }
 
-// consistencyTimeout is how long the target's workers may take to catch up after the last drill.
+// consistencyTimeout is how long the target cell's workers may take to catch up after the last
+// drill.
 const (
 	consistencyTimeout  = 3 * time.Minute
 	consistencyInterval = 5 * time.Second
 )
 
-// waitForConsistentStores compares the target's stores after all drills, until they agree: what
-// was acked is in the log and, once the workers have caught up, everywhere else, once.
+// waitForConsistentStores repeats the consistency check of the target cell's stores until it
+// passes. Every acked post must be in the log and, once the workers have caught up, exactly once in
+// every other store.
 func (w *cluster) waitForConsistentStores(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, consistencyTimeout)
 	defer cancel()
 	for {
 		out, err := w.cli(ctx, "check", "stores", "--config", w.ConfigFile(w.targetCell().processes[0].name))
 		if err == nil {
-			fmt.Fprintf(w.cfg.Out, "the stores of %s agree:\n%s", w.targetCell().id, out)
+			fmt.Fprintf(w.cfg.Out, "the stores of %s are consistent:\n%s", w.targetCell().id, out)
 			return nil
 		}
 		if sleep.For(ctx, consistencyInterval) != nil {
-			return fmt.Errorf("the stores of %s do not agree: %w: %s", w.targetCell().id, err, out)
+			return fmt.Errorf("consistency check of the stores of %s failed: %w: %s", w.targetCell().id, err, out)
 		}
 	}
 }
 
-// controlEngine does something to an engine of the target, or to one of its nodes. Who
-// dials one that was killed is refused, as without a wire.
+// controlEngine applies an action of the engines script to an engine of the target cell, or to one
+// of its nodes. The proxy of a killed node refuses connections, as the node's own port would.
 func (w *cluster) controlEngine(ctx context.Context, action, target string) error {
 	ctx, cancel := context.WithTimeout(ctx, engineCommandTimeout)
 	defer cancel()
@@ -64,8 +66,8 @@ func (w *cluster) controlEngine(ctx context.Context, action, target string) erro
 			}
 		}
 	}
-	cmd := exec.CommandContext(ctx, w.cfg.Engines, action, engineSets[0], target) //nolint:gosec // drills say what to run
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }      // it takes down what it was starting
+	cmd := exec.CommandContext(ctx, w.cfg.Engines, action, engineSets[0], target) //nolint:gosec // the command comes from the drill configuration
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }      // lets the script stop what it was starting
 	cmd.WaitDelay = adminTimeout
 	out, err := cmd.CombinedOutput()
 	if err != nil {

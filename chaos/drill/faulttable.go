@@ -13,13 +13,14 @@ import (
 	"parley/internal/sleep"
 )
 
-// moveFault is what may befall a move.
+// moveFault is a fault that can be injected during a move.
 type moveFault struct {
 	name string
 	do   func(ctx context.Context, w *cluster, from, to cell) error
 }
 
-// cellHangDuration is longer than a switch may take, and cutFor than a link lives without an answer.
+// cellHangDuration exceeds the cutover timeout, and partitionDuration exceeds the idle timeout of
+// an edge-to-gateway link.
 const (
 	cellHangDuration  = 6 * time.Second
 	partitionDuration = 3 * time.Second
@@ -32,25 +33,25 @@ func moveFaults() []moveFault {
 		}
 	}
 	return []moveFault{
-		{"old cell killed", kill(func(from, _ cell) []string { return from.names() })},
-		{"new cell killed", kill(func(_, to cell) []string { return to.names() })},
+		{"source cell killed", kill(func(from, _ cell) []string { return from.names() })},
+		{"target cell killed", kill(func(_, to cell) []string { return to.names() })},
 		{"Raft leader killed", func(ctx context.Context, w *cluster, _, _ cell) error {
 			leader, err := w.leader(ctx)
 			return errors.Join(err, w.killAndRestart(ctx, time.Second, leader))
 		}},
 		{"edge killed", kill(func(cell, cell) []string { return []string{targetEdge} })},
-		{"old cell stands still", func(ctx context.Context, w *cluster, from, _ cell) error {
+		{"source cell hangs", func(ctx context.Context, w *cluster, from, _ cell) error {
 			return w.pauseProcess(ctx, from.names()[0], cellHangDuration)
 		}},
-		{"new cell stands still", func(ctx context.Context, w *cluster, _, to cell) error {
+		{"target cell hangs", func(ctx context.Context, w *cluster, _, to cell) error {
 			return w.pauseProcess(ctx, to.names()[0], cellHangDuration)
 		}},
-		{"old cell cut off", func(ctx context.Context, w *cluster, from, _ cell) error { return w.partition(ctx, from) }},
-		{"new cell cut off", func(ctx context.Context, w *cluster, _, to cell) error { return w.partition(ctx, to) }},
+		{"source cell partitioned", func(ctx context.Context, w *cluster, from, _ cell) error { return w.partition(ctx, from) }},
+		{"target cell partitioned", func(ctx context.Context, w *cluster, _, to cell) error { return w.partition(ctx, to) }},
 	}
 }
 
-// partition has nothing pass between a cell's gateways and all others for a while.
+// partition drops all traffic to and from a cell's gateways for partitionDuration.
 func (w *cluster) partition(ctx context.Context, c cell) error {
 	for _, g := range c.gateways {
 		w.relays[g.id].Set(fault.Both, fault.Conditions{Cut: true})
@@ -62,7 +63,7 @@ func (w *cluster) partition(ctx context.Context, c cell) error {
 	return err
 }
 
-// phaseAt is what a move was at when something befell it.
+// phaseAt returns the phase that the move was in at time t.
 func (m moveStatus) phaseAt(t time.Time) string {
 	at := t.UnixMicro()
 	switch {
@@ -75,21 +76,21 @@ func (m moveStatus) phaseAt(t time.Time) string {
 	case at < m.Ended:
 		return "committed"
 	default:
-		return "over"
+		return "after"
 	}
 }
 
-// faultTable counts how moves ended, by what befell them in which phase.
+// faultTable counts move outcomes by fault and by the phase in which the fault was injected.
 type faultTable struct {
-	counts map[string]map[string]outcomes // by name, then phase
+	counts map[string]map[string]outcomes // by fault name, then phase
 }
 
 type outcomes struct{ moved, aborted int }
 
-// totalLabel is the phase, and the name, under which all are counted.
-const totalLabel = "together"
+// totalLabel labels the row and the column of totals.
+const totalLabel = "total"
 
-// record counts a move. Nothing befell it at the time zero.
+// record counts a move. at is the time of the fault, or zero if none was injected.
 func (t *faultTable) record(name string, m moveStatus, at time.Time) {
 	phases := []string{totalLabel}
 	if !at.IsZero() {
@@ -114,7 +115,7 @@ func (t *faultTable) record(name string, m moveStatus, at time.Time) {
 	}
 }
 
-// write shows the table: of each name and phase moved/stayed.
+// write prints the number of completed and aborted moves for each fault and phase.
 func (t *faultTable) write(out io.Writer) error {
 	var names []string
 	for name := range t.counts {
@@ -123,9 +124,9 @@ func (t *faultTable) write(out io.Writer) error {
 		}
 	}
 	slices.Sort(names)
-	phases := []string{"before", "copying", "switching", "committed", "over", totalLabel}
+	phases := []string{"before", "copying", "switching", "committed", "after", totalLabel}
 	tw := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprint(tw, "\n  moved/stayed, by what befell it in which phase")
+	fmt.Fprint(tw, "\n  moves completed/aborted, by fault and phase")
 	for _, p := range phases {
 		fmt.Fprintf(tw, "\t%s", p)
 	}

@@ -13,16 +13,16 @@ import (
 	"parley/internal/topology"
 )
 
-// layout is every process of a drill's cluster with its address: two regions,
-// each with an etcd of three, a cell, a spare one and an edge, and a control plane of three.
-// Edges reach cells through relays, one per gateway, so that either way between
-// them can be slowed and cut; the first region's cell reaches its engines by wires.
+// layout lists the processes and addresses of the drill cluster: three control nodes and two
+// regions, each with three etcd members, a cell, a spare cell and an edge. Edges reach each gateway
+// through a UDP proxy that can delay or block either direction. The first region's cell reaches its
+// engines through TCP proxies.
 type layout struct {
 	rig.Place
 	regions []region
 	control []controlNode
 	token   string
-	quota   int64 // of a workspace, at each channel server
+	quota   int64 // posts per second, per workspace and channel server
 }
 
 type region struct {
@@ -33,25 +33,25 @@ type region struct {
 	edge  edge
 }
 
-// cells are all of a region's, whether they are up or not.
+// cells returns all cells of the region, running or not.
 func (r region) cells() []cell { return append([]cell{r.cell}, r.spare...) }
 
 type cell struct {
 	id        topology.CellID
 	processes []cellProcess
 	stores    roles.Engines
-	proxies   []engineProxy // to the nodes of its engines
+	proxies   []engineProxy // one per engine node
 	gateways  []gateway
 	servers   []topology.ServerID
 }
 
-// cellProcess is one process of a cell, and what is in it.
+// cellProcess describes one process of a cell and the components that it hosts.
 type cellProcess struct {
 	name, admin string
 	gateways    []gateway
 	servers     []topology.ServerID
 	workers     []string
-	serverAddr  string // where other processes of the cell reach the servers; "" = there are none
+	serverAddr  string // channel server address for the cell's other processes; "" = none
 }
 
 // hosts reports whether a gateway or channel server is in the process.
@@ -67,7 +67,8 @@ func (c cell) names() (out []string) {
 	return out
 }
 
-// gateway's addresses are where it listens; the relayed ones where edges reach it.
+// gateway holds a gateway's listen addresses and the proxy addresses (linkVia, apiVia) that edges
+// dial.
 type gateway struct {
 	id        topology.GatewayID
 	link, api string
@@ -88,7 +89,7 @@ const (
 	serversPerCell  = 2
 )
 
-// newLayout takes free ports, and asks where the cells' engines are, if they have any.
+// newLayout allocates ports and looks up the addresses of the cells' engines, if any.
 func newLayout(ctx context.Context, dir string, cfg Config) (*layout, error) {
 	engines := cfg.Engines
 	p := ports{rig.NewPorts(ctx)}
@@ -132,10 +133,10 @@ func newLayout(ctx context.Context, dir string, cfg Config) (*layout, error) {
 	return l, p.Err
 }
 
-// ports finds free ones, and with them whole cells.
+// ports allocates free ports for the cluster's components.
 type ports struct{ *rig.Ports }
 
-// cell is a cell in one process.
+// cell lays out a single-process cell.
 func (p ports) cell(id topology.CellID) cell {
 	c := cell{id: id}
 	for i := range gatewaysPerCell {
@@ -150,8 +151,8 @@ func (p ports) cell(id topology.CellID) cell {
 	return c
 }
 
-// split is a cell in which each part has a process for itself, the workers one
-// together.
+// split lays out a cell with one process per gateway, one per channel server and one for all
+// workers.
 func (p ports) split(c cell) (out []cellProcess) {
 	for _, s := range c.servers {
 		out = append(out, cellProcess{name: string(s), admin: p.TCP(), servers: []topology.ServerID{s}, serverAddr: p.TCP()})

@@ -16,7 +16,7 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// Slow and cut links between the edges and the target's gateways.
+// Network faults between the edges and the target cell's gateways.
 
 func slowLink(ctx context.Context, w *cluster) error {
 	conditions := fault.Conditions{Delay: 100 * time.Millisecond, Jitter: 25 * time.Millisecond, Loss: 0.005} // each way
@@ -38,17 +38,17 @@ func cutOneWay(ctx context.Context, w *cluster) error {
 	return err
 }
 
-// stormSockets is how many sockets lose their edge at once.
+// stormSockets is the number of sockets in the reconnect storm.
 const stormSockets = 480
 
-// stormResult is how long it took until the sockets of a storm were back.
+// stormResult holds the reconnect times of a reconnect storm.
 type stormResult struct {
 	Sockets  int
 	P99, Max time.Duration
 }
 
-// reconnectStorm kills an edge under many sockets, and waits until all are back through
-// the other.
+// reconnectStorm kills an edge with many open sockets and waits until all have reconnected through
+// the other edge.
 func reconnectStorm(ctx context.Context, w *cluster) error {
 	listen, disconnect := context.WithCancel(ctx)
 	defer disconnect()
@@ -70,7 +70,7 @@ func reconnectStorm(ctx context.Context, w *cluster) error {
 	if err := w.waitForHellos(ctx, clients, began); err != nil {
 		return err
 	}
-	// A busy edge sends some on to the other one, and those lose nothing now.
+	// A busy edge redirects some clients to the other edge. The kill does not affect those.
 	clients = slices.DeleteFunc(clients, func(b *passiveClient) bool { return b.edge() != w.regions[0].edge.url() })
 	if len(clients) == 0 {
 		return fmt.Errorf("none of %d sockets is open at %s", stormSockets, targetEdge)
@@ -93,7 +93,7 @@ func reconnectStorm(ctx context.Context, w *cluster) error {
 	return errors.Join(err, w.start(ctx, targetEdge))
 }
 
-// waitForHellos waits until every socket was opened, and served, after a time.
+// waitForHellos waits until every client has received a hello event after the given time.
 func (w *cluster) waitForHellos(ctx context.Context, clients []*passiveClient, after time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
@@ -108,19 +108,19 @@ func (w *cluster) waitForHellos(ctx context.Context, clients []*passiveClient, a
 			return nil
 		}
 		if sleep.For(ctx, 20*time.Millisecond) != nil {
-			return fmt.Errorf("%d of %d sockets are open after %s", back, len(clients), startTimeout)
+			return fmt.Errorf("only %d of %d sockets connected within %s", back, len(clients), startTimeout)
 		}
 	}
 }
 
-// passiveClient is a client that only listens.
+// passiveClient is a client that only receives events.
 type passiveClient struct {
 	stream *client.Stream
 	edges  []*client.Client
 
 	mu      sync.Mutex
-	edgeURL string    // the edge of its last socket
-	hello   time.Time // when that was served
+	edgeURL string    // edge of the most recent socket
+	hello   time.Time // time of the most recent hello event
 }
 
 func newPassiveClient(token string, edges ...string) (*passiveClient, error) {
@@ -141,9 +141,9 @@ func newPassiveClient(token string, edges ...string) (*passiveClient, error) {
 }
 
 func (b *passiveClient) run(ctx context.Context) {
-	go func() { _ = b.stream.Run(ctx) }() // ends with ctx, and closes the events
+	go func() { _ = b.stream.Run(ctx) }() // stops with ctx and closes the event channel
 	for e := range b.stream.Events() {
-		if e.Type == chat.TypeHello { // not only open: served
+		if e.Type == chat.TypeHello { // a gateway now serves the session
 			b.mu.Lock()
 			b.hello = time.Now()
 			b.mu.Unlock()
@@ -151,7 +151,7 @@ func (b *passiveClient) run(ctx context.Context) {
 	}
 }
 
-// Opened notes where its socket is; a bird observes nothing else of its stream.
+// Opened records the edge that the socket is connected to. The other observer methods do nothing.
 func (b *passiveClient) Opened(_ uint64, edge string, _ bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -181,15 +181,15 @@ func (b *passiveClient) close() {
 	}
 }
 
-// slowSockets is how many sockets of a hot channel do not read.
+// slowSockets is the number of sockets that never read in the slow-readers drill.
 const slowSockets = 500
 
-// slowReaders opens sockets that never read, and has their channel be busy.
+// slowReaders opens sockets that never read and then posts a burst of messages to their channel.
 func slowReaders(ctx context.Context, w *cluster) error {
 	var held []*client.Socket
 	defer func() {
 		for _, s := range held {
-			_ = s.Close() // it was meant to be bad
+			_ = s.Close() // errors are expected on a stalled socket
 		}
 	}()
 	for i := range slowSockets {

@@ -16,51 +16,52 @@ import (
 	"parley/internal/sleep"
 )
 
-// minCopyDuration is about how long a move copies at least, since the old cell's processes have to learn
-// that the workspace may leave, and moveFor how long all of it takes on a quiet machine.
+// minCopyDuration approximates the shortest copy phase, during which the source cell's processes
+// must learn of the move. typicalMoveDuration is the duration of a whole move on an idle machine.
 //
-// A workspace that was copied ahead changes hands within 20 ms, which nothing would ever befall. So
-// the Raft leader's disk is slow then, each phase lasts as long as a write, and something befalls it
-// once a phase is seen.
+// A pre-copied workspace cuts over within 20 ms, too fast for a fault to hit. The drill therefore
+// delays the Raft leader's disk writes by slowWrite, so that each phase lasts as long as a write,
+// and injects the fault when it observes the chosen phase.
 const (
 	minCopyDuration     = 3 * time.Second
 	typicalMoveDuration = 5 * time.Second
 	slowWrite           = "300ms"
 )
 
-// The tour's legs come in threes: one for which the swarm's workspace is copied ahead, so that it
-// changes hands at a known moment; one that moves it at once; and one that goes back. Every second
-// leg meets a mishap, each time another. With those beside it that makes 200 moves.
+// Rounds come in groups of three. The first pre-copies the swarm's workspace, so that cutover
+// happens at a known time; the second moves it without a pre-copy; the third rolls that move back.
+// Every second round injects the next fault. With the small workspaces, this makes about 200 moves.
 const (
 	fullRounds         = 33
 	shortRounds        = 3
 	roundsPerFault     = 2
-	maxSmallPerRound   = 5                // small workspaces that go along
-	moveDrillTimeLimit = 12 * time.Minute // on a slow machine there are fewer legs
+	maxSmallPerRound   = 5                // small workspaces moved in each round
+	moveDrillTimeLimit = 12 * time.Minute // a slow machine runs fewer rounds
 )
 
-// moveDrill is the way of the swarm's workspace round all cells. On each leg some small ones go along.
+// moveDrill moves the swarm's workspace through all cells. Each round also moves some small
+// workspaces.
 type moveDrill struct {
 	*cluster
 	small   []*smallWorkspace
-	batch   []*smallWorkspace // of the last leg
-	last    moveStatus        // the swarm's workspace's
+	batch   []*smallWorkspace // small workspaces of the latest round
+	last    moveStatus        // latest move of the swarm's workspace
 	rng     *rand.Rand
 	results faultTable
 }
 
-// moveRound is one of its parts: who goes where, and what is to befall them.
+// moveRound describes one round: the source cell, the target cell and an optional fault.
 type moveRound struct {
 	from, to     cell
-	preCopy      bool // the swarm's workspace is copied before it is to change hands
-	rollbackNext bool // the next leg goes back
-	rollback     bool // by reversing the moves of the leg before
+	preCopy      bool // copy the swarm's workspace in advance of cutover
+	rollbackNext bool // the next round rolls this one back
+	rollback     bool // reverse the moves of the previous round
 	fault        *moveFault
 }
 
-// moveUnderFaults has workspaces move about, and every second time something befalls them: while
-// they copy, or about when the swarm's changes hands. Whatever it is, each move ends, here or there,
-// by itself, and what could be read before can be read after it.
+// moveUnderFaults moves workspaces between cells and injects a fault in every second round, either
+// during the copy or around the cutover of the swarm's workspace. Each move must complete or abort
+// without intervention, and all messages must remain readable.
 func moveUnderFaults(ctx context.Context, w *cluster) error {
 	if err := w.startSpares(ctx); err != nil {
 		return err
@@ -70,7 +71,7 @@ func moveUnderFaults(ctx context.Context, w *cluster) error {
 		return err
 	}
 	defer all.close()
-	t := moveDrill{cluster: w, small: all.workspaces, rng: rand.New(rand.NewPCG(1, 2))} // the same moments in every run
+	t := moveDrill{cluster: w, small: all.workspaces, rng: rand.New(rand.NewPCG(1, 2))} // fixed seed for reproducible fault timing
 	rounds := fullRounds
 	if w.cfg.Short {
 		rounds = shortRounds
@@ -84,7 +85,7 @@ func moveUnderFaults(ctx context.Context, w *cluster) error {
 	if err := t.results.write(w.cfg.Out); err != nil {
 		return err
 	}
-	if home := string(w.regions[0].cell.id); w.cfg.Engines != "" && t.last.finalCell() != home { // their own drills follow, and break that cell
+	if home := string(w.regions[0].cell.id); w.cfg.Engines != "" && t.last.finalCell() != home { // the engine drills that follow target that cell
 		if err := w.move(ctx, swarmWorkspace, home); err != nil {
 			return err
 		}
@@ -92,7 +93,7 @@ func moveUnderFaults(ctx context.Context, w *cluster) error {
 	return w.verifySmallWorkspaces(ctx, all)
 }
 
-// plan says what the next leg is.
+// plan returns the plan for round i.
 func (t *moveDrill) plan(i int, at map[string]placement) moveRound {
 	cells := t.cells()
 	named := func(id string) int { return slices.IndexFunc(cells, func(c cell) bool { return string(c.id) == id }) }
@@ -115,8 +116,8 @@ func (t *moveDrill) plan(i int, at map[string]placement) moveRound {
 	return l
 }
 
-// selectBatch says who goes along: those who came with the swarm's workspace, if it goes back, else those
-// of its cell that have been there for longest.
+// selectBatch returns the small workspaces to move. For a rollback these are the ones that moved in
+// the previous round; otherwise, the ones that have been in the source cell longest.
 func (t *moveDrill) selectBatch(l moveRound, at map[string]placement) []*smallWorkspace {
 	if l.rollback {
 		return slices.DeleteFunc(t.batch, func(s *smallWorkspace) bool { return !s.last.moved() })
@@ -126,7 +127,7 @@ func (t *moveDrill) selectBatch(l moveRound, at map[string]placement) []*smallWo
 	return here[:min(len(here), maxSmallPerRound)]
 }
 
-// runRound makes the next leg.
+// runRound runs round i and records the outcomes of its moves.
 func (t *moveDrill) runRound(ctx context.Context, i int) error {
 	at, err := t.placements(ctx)
 	if err != nil {
@@ -140,14 +141,14 @@ func (t *moveDrill) runRound(ctx context.Context, i int) error {
 		moves.Go(func() error { return errors.Join(sleep.For(ctx, delay), t.moveSmall(ctx, s, l)) })
 	}
 	waitForFaultTime, cleanup, err := t.startSwarmMove(ctx, l, &moves)
-	injectedAt, name := time.Time{}, "nothing"
+	injectedAt, name := time.Time{}, "no fault"
 	if err == nil && l.fault != nil {
 		err = waitForFaultTime()
 		injectedAt, name = time.Now(), l.fault.name
 		err = errors.Join(err, l.fault.do(ctx, t.cluster, l.from, l.to))
 	}
 	if err := errors.Join(err, moves.Wait(), cleanup()); err != nil {
-		return fmt.Errorf("%s on leg %d: %w", name, i, err)
+		return fmt.Errorf("%s in round %d: %w", name, i, err)
 	}
 	t.results.record(name, t.last, injectedAt)
 	for _, s := range t.batch {
@@ -156,13 +157,14 @@ func (t *moveDrill) runRound(ctx context.Context, i int) error {
 	return nil
 }
 
-// randomDelay is some time below d.
+// randomDelay returns a random duration less than d.
 func (t *moveDrill) randomDelay(d time.Duration) time.Duration {
 	return time.Duration(t.rng.Int64N(int64(d)))
 }
 
-// startSwarmMove begins the move of the swarm's workspace. due waits until something should befall it, and mend
-// is for when all is over. Where l.ahead says so it is copied first.
+// startSwarmMove starts moving the swarm's workspace, after a pre-copy if l.preCopy is set.
+// waitForFaultTime blocks until the fault should be injected. The caller must call cleanup at the
+// end of the round.
 func (t *moveDrill) startSwarmMove(ctx context.Context, l moveRound, moves *errgroup.Group) (waitForFaultTime, cleanup func() error, err error) {
 	cleanup = func() error { return nil }
 	if !l.preCopy {
@@ -198,7 +200,7 @@ func (t *moveDrill) startSwarmMove(ctx context.Context, l moveRound, moves *errg
 	return func() error { return t.waitForPhase(ctx, m.Number, phase) }, func() error { return t.clearFailpoints(ctx, leader) }, nil
 }
 
-// waitForPhase waits until a move is seen in a phase, or has left it behind.
+// waitForPhase waits until a move has reached or passed a phase.
 func (w *cluster) waitForPhase(ctx context.Context, number uint64, phase string) error {
 	for began := time.Now(); time.Since(began) < startTimeout; {
 		m, err := w.getMove(ctx, number)
@@ -209,11 +211,11 @@ func (w *cluster) waitForPhase(ctx context.Context, number uint64, phase string)
 			return err
 		}
 	}
-	return nil // what befalls it then tells why
+	return nil // a later step reports why the move is stuck
 }
 
-// runMove has an operator's command move a workspace, and waits until the move is over. The command
-// may end sooner: its control node may just be killed.
+// runMove moves a workspace with the CLI and waits until the move ends. The command may exit
+// earlier, because the drill may kill its control node.
 func (t *moveDrill) runMove(ctx context.Context, workspace string, last moveStatus, l moveRound) (m moveStatus, err error) {
 	args := []string{"workspace", "move", workspace, "--to", string(l.to.id)}
 	switch {
@@ -241,7 +243,8 @@ func (t *moveDrill) runMove(ctx context.Context, workspace string, last moveStat
 	}
 }
 
-// requestCutover says so until the control plane has heard it: its leader may just be killed.
+// requestCutover requests cutover and retries until the control plane accepts it, because the drill
+// may kill the leader.
 func (w *cluster) requestCutover(ctx context.Context, number uint64) {
 	for ctx.Err() == nil {
 		if _, err := w.cli(ctx, "migration", "switch", strconv.FormatUint(number, 10)); err == nil {
@@ -250,6 +253,6 @@ func (w *cluster) requestCutover(ctx context.Context, number uint64) {
 		if m, err := w.getMove(ctx, number); err == nil && (m.AheadUntil == 0 || m.Phase != "copying") {
 			return
 		}
-		_ = sleep.For(ctx, 200*time.Millisecond) // with ctx the loop ends
+		_ = sleep.For(ctx, 200*time.Millisecond) // the loop condition checks ctx
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"parley/internal/topology"
 )
 
-// The swarm's workspace comes to every cell, and meets every mishap in more than one way.
-func TestTour_MeetsEverythingEverywhere(t *testing.T) {
+// The swarm's workspace visits every cell, and every fault occurs in more than one kind of round.
+func TestMoveDrill_CoversAllCellsAndFaults(t *testing.T) {
 	w := &cluster{layout: &layout{}}
 	for _, id := range []topology.RegionID{"eu", "us"} {
 		w.regions = append(w.regions, region{id: id, cell: cell{id: topology.CellID(id + "-1")}, spare: []cell{{id: topology.CellID(id + "-2")}}})
@@ -22,7 +22,7 @@ func TestTour_MeetsEverythingEverywhere(t *testing.T) {
 	for i := range fullRounds {
 		l := tr.plan(i, map[string]placement{swarmWorkspace: {Cell: tr.last.finalCell()}})
 		if l.from.id == l.to.id || l.rollback && string(l.to.id) != tr.last.From {
-			t.Fatalf("leg %d goes from %s to %s, back: %v", i, l.from.id, l.to.id, l.rollback)
+			t.Fatalf("round %d goes from %s to %s, back: %v", i, l.from.id, l.to.id, l.rollback)
 		}
 		been[l.to.id]++
 		if l.fault != nil {

@@ -12,7 +12,7 @@ import (
 	"parley/internal/topology"
 )
 
-// moveAndBack moves the swarm's workspace while its people type.
+// moveAndBack moves the swarm's workspace back and forth while its users post.
 func moveAndBack(ctx context.Context, w *cluster) error {
 	for range w.rounds(5) {
 		for _, r := range []region{w.regions[1], w.regions[0]} {
@@ -24,7 +24,7 @@ func moveAndBack(ctx context.Context, w *cluster) error {
 	return nil
 }
 
-// drainAndReturn empties the swarm's cell as operators do, and has its workspaces come back.
+// drainAndReturn drains the swarm's cell with the CLI and then moves its workspaces back.
 func drainAndReturn(ctx context.Context, w *cluster) error {
 	home := string(w.regions[0].cell.id)
 	for try := 1; ; try++ {
@@ -37,7 +37,7 @@ func drainAndReturn(ctx context.Context, w *cluster) error {
 		}
 	}
 	if at, err := w.swarmCell(ctx); err != nil || at == home {
-		return errors.Join(err, fmt.Errorf("cell %s was drained, and the workspace is in %s", home, at))
+		return errors.Join(err, fmt.Errorf("cell %s was drained, but the workspace is in %s", home, at))
 	}
 	if _, err := w.cli(ctx, "cell", "undrain", home); err != nil {
 		return err
@@ -48,14 +48,14 @@ func drainAndReturn(ctx context.Context, w *cluster) error {
 	return w.move(ctx, swarmWorkspace, home)
 }
 
-// Moves end by themselves, also on a machine that is busy with others' work; there one may also be
-// given up, which breaks no promise, and is begun again.
+// A move must end without intervention, even on a busy shared machine. There it may abort, which
+// violates no invariant, so short mode retries it.
 const (
 	moveTimeout     = 5 * time.Minute
 	maxMoveAttempts = 5
 )
 
-// move moves a workspace.
+// move moves a workspace and waits for completion. In short mode it retries aborted moves.
 func (w *cluster) move(ctx context.Context, workspace, to string) error {
 	for try := 1; ; try++ {
 		m, err := w.beginMove(ctx, workspace, to)
@@ -66,12 +66,12 @@ func (w *cluster) move(ctx context.Context, workspace, to string) error {
 			return err
 		}
 		if !w.cfg.Short || try == maxMoveAttempts {
-			return fmt.Errorf("move %d: the workspace stays in %s: %s", m.Number, m.From, m.Why)
+			return fmt.Errorf("move %d was aborted and the workspace remains in %s: %s", m.Number, m.From, m.Why)
 		}
 	}
 }
 
-// moveStatus is a move as the command line tells it.
+// moveStatus is the CLI's JSON representation of a move.
 type moveStatus struct {
 	Number uint64 `json:"number,string"`
 	From   string `json:"from"`
@@ -89,13 +89,14 @@ type moveStatus struct {
 	Ended    int64 `json:"ended_us,string"`
 }
 
-// moved reports whether the workspace came to the new cell; the old one may have dropped its copy.
+// moved reports whether the workspace reached the target cell. The source cell may already have
+// deleted its copy.
 func (m moveStatus) moved() bool { return m.Phase == "moved" || m.Phase == "finished" }
 
-// done reports whether it is certain, and known to both cells, where the workspace is.
+// done reports whether the outcome of the move is final and known to both cells.
 func (m moveStatus) done() bool { return m.moved() || m.Phase == "stayed" }
 
-// finalCell is the cell of the workspace after a move that is over.
+// finalCell returns the cell that hosts the workspace after the move has ended.
 func (m moveStatus) finalCell() string {
 	if m.moved() {
 		return m.To
@@ -103,20 +104,20 @@ func (m moveStatus) finalCell() string {
 	return m.From
 }
 
-// swarmCell is the cell of the swarm's workspace.
+// swarmCell returns the cell that hosts the swarm's workspace.
 func (w *cluster) swarmCell(ctx context.Context) (string, error) {
 	at, err := w.placements(ctx)
 	return at[swarmWorkspace].Cell, err
 }
 
-// placement is where the control plane has a workspace.
+// placement is the control plane's assignment of a workspace to a cell.
 type placement struct {
 	ID   topology.WorkspaceID `json:"id"`
 	Slug string               `json:"slug"`
 	Cell string               `json:"cell"`
 }
 
-// placements is where all workspaces are, by slug.
+// placements returns the placement of every workspace, by slug.
 func (w *cluster) placements(ctx context.Context) (map[string]placement, error) {
 	var list struct {
 		Workspaces []placement `json:"workspaces"`
@@ -132,8 +133,8 @@ func (w *cluster) placements(ctx context.Context) (map[string]placement, error) 
 	return at, err
 }
 
-// beginMove begins a move and does not wait for its end. A cell that was killed before has to be
-// heard of first.
+// beginMove starts a move without waiting for it to end. It retries, because the control plane may
+// not yet know that a restarted cell is available.
 func (w *cluster) beginMove(ctx context.Context, workspace, to string, flags ...string) (m moveStatus, err error) {
 	for began := time.Now(); ; {
 		out, err := w.cli(ctx, append([]string{"workspace", "move", workspace, "--to", to, "--detach", "-o", "json"}, flags...)...)
@@ -149,7 +150,7 @@ func (w *cluster) beginMove(ctx context.Context, workspace, to string, flags ...
 	}
 }
 
-// getMove is how a move stands.
+// getMove returns the status of a move.
 func (w *cluster) getMove(ctx context.Context, number uint64) (m moveStatus, err error) {
 	out, err := w.cli(ctx, "migration", "show", strconv.FormatUint(number, 10), "-o", "json")
 	if err == nil {
@@ -158,7 +159,7 @@ func (w *cluster) getMove(ctx context.Context, number uint64) (m moveStatus, err
 	return m, err
 }
 
-// latestMove is the last move of a workspace, but for copies ahead.
+// latestMove returns the most recent move of a workspace, ignoring pre-copies.
 func (w *cluster) latestMove(ctx context.Context, workspace string) (m moveStatus, err error) {
 	var list struct {
 		Migrations []moveStatus `json:"migrations"`
@@ -175,7 +176,7 @@ func (w *cluster) latestMove(ctx context.Context, workspace string) (m moveStatu
 	return m, err
 }
 
-// waitForMove waits until a move is over, whatever its outcome.
+// waitForMove waits until a move has completed or aborted.
 func (w *cluster) waitForMove(ctx context.Context, number uint64) (m moveStatus, err error) {
 	for began := time.Now(); ; {
 		m, err = w.getMove(ctx, number)
@@ -183,9 +184,9 @@ func (w *cluster) waitForMove(ctx context.Context, number uint64) (m moveStatus,
 			return m, nil
 		}
 		if time.Since(began) > moveTimeout {
-			return m, errors.Join(fmt.Errorf("after %s move %d is still %s", moveTimeout, number, m.Phase), err)
+			return m, errors.Join(fmt.Errorf("timed out after %s waiting for move %d, which is still %s", moveTimeout, number, m.Phase), err)
 		}
-		_, _ = w.cli(ctx, "migration", "watch", strconv.FormatUint(number, 10)) // it may end before the move does
+		_, _ = w.cli(ctx, "migration", "watch", strconv.FormatUint(number, 10)) // the command may exit before the move ends
 		if err := sleep.For(ctx, 200*time.Millisecond); err != nil {
 			return m, err
 		}

@@ -18,15 +18,15 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// The noisy workspace posts many times its quota.
+// Size and duration of the load from the workspace that exceeds its rate limit.
 const (
 	noisyUsers    = 8
 	noiseDuration = 8 * time.Second
 )
 
-// quota is how many posts a second each channel server of the drills' cells takes from a
-// workspace: less than what both together can do while they share the machine with all
-// of the drill, and with engines if there are any.
+// quota returns the rate limit in posts per second, per workspace and channel server. It is below
+// the capacity of the two servers when they share the machine with the rest of the drill and any
+// engines.
 func (c Config) quota() int64 {
 	if c.Engines != "" {
 		return 25
@@ -34,9 +34,9 @@ func (c Config) quota() int64 {
 	return 200
 }
 
-// noisyLoad is how many sockets each noisy person has, and how many posts a second of each:
-// an edge lets 45 pass. A socket's posts are taken one after the other, so that it takes
-// more sockets where an ack takes longer.
+// noisyLoad returns the number of sockets per noisy user and the posts per second on each; an edge
+// allows 45. A socket's posts are processed sequentially, so a higher ack latency requires more
+// sockets.
 func (c Config) noisyLoad() (sockets, rate int) {
 	if c.Engines != "" {
 		return 6, 8
@@ -44,14 +44,14 @@ func (c Config) noisyLoad() (sockets, rate int) {
 	return 4, 45
 }
 
-// noise is how the posts of a workspace fared that posts without measure.
+// noise counts the outcomes of the noisy workspace's posts.
 type noise struct {
 	sockets                     sync.WaitGroup
 	sent, acked, limited, other atomic.Int64
 }
 
-// noisyNeighbour has a workspace in the swarm's cell post more than its quota, and
-// sees that it is refused what is above, and nothing below.
+// noisyNeighbour makes a workspace in the swarm's cell exceed its rate limit, and verifies that
+// only the excess posts are rejected.
 func noisyNeighbour(ctx context.Context, w *cluster) error {
 	in, err := w.seed(ctx, noisyWorkspace, fmt.Sprintf("noisy-%d", time.Now().Unix()), noisyUsers, noisyUsers, 2)
 	if err != nil {
@@ -65,7 +65,7 @@ func noisyNeighbour(ctx context.Context, w *cluster) error {
 	for _, p := range in.People(history.RoleSwarm, func(int) []string { return []string{w.regions[0].edge.url()} }) {
 		for range sockets {
 			if err := n.add(noiseCtx, p, rate); err != nil {
-				return fmt.Errorf("a socket of %s: %w", p.Name, err)
+				return fmt.Errorf("open socket for %s: %w", p.Name, err)
 			}
 		}
 	}
@@ -77,7 +77,7 @@ func noisyNeighbour(ctx context.Context, w *cluster) error {
 	return n.verify(w.cfg.quota(), time.Since(began))
 }
 
-// add has one more socket of a person post, so many times a second, until ctx ends.
+// add opens a socket for a user and sends rate posts per second on it until ctx is done.
 func (n *noise) add(ctx context.Context, p swarm.Person, rate int) error {
 	c, err := client.New(client.Config{URL: p.Edges[0], Token: p.Token})
 	if err != nil {
@@ -87,7 +87,7 @@ func (n *noise) add(ctx context.Context, p swarm.Person, rate int) error {
 	if err != nil {
 		return err
 	}
-	context.AfterFunc(ctx, func() { _ = s.Close() }) // its reader returns
+	context.AfterFunc(ctx, func() { _ = s.Close() }) // unblocks the reader
 	n.sockets.Go(func() { n.read(s) })
 	n.sockets.Go(func() { n.post(ctx, s, p.Channels, rate) })
 	return nil
@@ -128,18 +128,18 @@ func (n *noise) read(s *client.Socket) {
 	}
 }
 
-// verify says what is not as the quota says. The channels may be at one server or at
-// two: each lets the quota pass, and twice of it at once.
+// verify returns an error if the counts do not match the rate limit. The channels may be on one
+// server or two, and each server allows quota posts per second with a burst of twice that.
 func (n *noise) verify(quota int64, took time.Duration) error {
 	minAcked, maxAcked := quota*int64(noiseDuration/time.Second), 2*quota*int64(took/time.Second+3)
 	sent, acked := n.sent.Load(), n.acked.Load()
 	switch {
 	case n.other.Load() > 0:
-		return fmt.Errorf("of %d posts %d were refused for another reason than the quota", sent, n.other.Load())
+		return fmt.Errorf("of %d posts, %d were rejected for a reason other than the rate limit", sent, n.other.Load())
 	case n.limited.Load() == 0:
-		return fmt.Errorf("%d posts were sent, and none was limited", sent)
+		return fmt.Errorf("none of the %d posts sent was rate limited", sent)
 	case acked < minAcked*8/10 || acked > maxAcked:
-		return fmt.Errorf("%d posts were acked; at %d a second %d to %d were due", acked, quota, minAcked, maxAcked)
+		return fmt.Errorf("%d posts were acked; at a limit of %d per second, expected %d to %d", acked, quota, minAcked, maxAcked)
 	}
 	return nil
 }

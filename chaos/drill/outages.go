@@ -10,23 +10,23 @@ import (
 	"parley/internal/sleep"
 )
 
-// engineCommandTimeout bounds one order to the script of the engines: Cassandra takes half a
-// minute to start, and two on a busy machine.
+// engineCommandTimeout limits one call of the engines script. Cassandra takes 30 s to start, or 2
+// minutes on a busy machine.
 const engineCommandTimeout = 6 * time.Minute
 
-// Spans of the engines' drills; longer ones are a third in the short form.
+// Durations of engine outages. Short mode divides them by three.
 const (
 	outageDuration      = 15 * time.Second
 	hangDuration        = 30 * time.Second
 	kafkaOutageDuration = 60 * time.Second
 )
 
-// postgresHangBudget is what a post may wait when Postgres falls silent: each process finds
-// that out by itself, by a look a second and two seconds for the answer, and a post may
-// meet two of them that have not yet.
+// postgresHangBudget is how long a post may wait when Postgres stops responding. Each process
+// detects the outage independently, with one probe per second and a 2 s timeout, and a post may
+// pass through two processes that have not detected it yet.
 const postgresHangBudget = 5 * time.Second
 
-// engineOutageDrills are the drills in which an engine of the target goes away.
+// engineOutageDrills returns the drills that make a database server of the target cell unavailable.
 func engineOutageDrills() []Drill {
 	return []Drill{
 		{
@@ -35,7 +35,7 @@ func engineOutageDrills() []Drill {
 				return w.killAndRestartEngine(ctx, "cassandra-2", outageDuration)
 			},
 		}, {
-			Name: "cassandra-node-stands", Title: "one of three Cassandra nodes stands still for 30 s", P99: 4 * time.Second, Max: 6 * time.Second,
+			Name: "cassandra-node-stands", Title: "one of three Cassandra nodes hangs for 30 s", P99: 4 * time.Second, Max: 6 * time.Second,
 			Do: func(ctx context.Context, w *cluster) error { return w.suspendEngine(ctx, "cassandra-2") },
 		}, {
 			Name: "cassandra-quorum-gone", Title: "two of three Cassandra nodes are killed", P99: time.Minute, Max: time.Minute,
@@ -58,10 +58,10 @@ func engineOutageDrills() []Drill {
 				return w.killAndRestartEngine(ctx, "redis", outageDuration)
 			},
 		}, {
-			Name: "redis-stands", Title: "Redis stands still for 30 s", P99: 5 * time.Second, Max: 12 * time.Second,
+			Name: "redis-stands", Title: "Redis hangs for 30 s", P99: 5 * time.Second, Max: 12 * time.Second,
 			Do: func(ctx context.Context, w *cluster) error { return w.suspendEngine(ctx, "redis") },
 		}, {
-			Name: "redis-empty", Title: "Redis is killed and comes back empty", P99: 5 * time.Second, Max: 12 * time.Second,
+			Name: "redis-empty", Title: "Redis is killed and restarts without its data", P99: 5 * time.Second, Max: 12 * time.Second,
 			Do: func(ctx context.Context, w *cluster) error {
 				return errors.Join(w.controlEngine(ctx, "wipe", "redis"), sleep.For(ctx, w.outageLength(outageDuration)))
 			},
@@ -71,7 +71,7 @@ func engineOutageDrills() []Drill {
 				return w.killAndRestartEngine(ctx, "postgres", outageDuration)
 			},
 		}, {
-			Name: "postgres-stands", Title: "Postgres stands still for 30 s", P99: postgresHangBudget, Max: 6 * time.Second,
+			Name: "postgres-stands", Title: "Postgres hangs for 30 s", P99: postgresHangBudget, Max: 6 * time.Second,
 			Do: func(ctx context.Context, w *cluster) error { return w.suspendEngine(ctx, "postgres") },
 		}, {
 			Name: "elasticsearch-kill", Title: "Elasticsearch is killed", Short: true, P99: 2 * time.Second, Max: 2 * time.Second,
@@ -79,7 +79,7 @@ func engineOutageDrills() []Drill {
 				return w.searchDuring(ctx, true, func() error { return w.killAndRestartEngine(ctx, "elasticsearch", outageDuration) })
 			},
 		}, {
-			Name: "elasticsearch-stands", Title: "Elasticsearch stands still for 30 s", P99: 2 * time.Second, Max: 2 * time.Second,
+			Name: "elasticsearch-stands", Title: "Elasticsearch hangs for 30 s", P99: 2 * time.Second, Max: 2 * time.Second,
 			Do: func(ctx context.Context, w *cluster) error {
 				return w.searchDuring(ctx, true, func() error { return w.suspendEngine(ctx, "elasticsearch") })
 			},
@@ -87,7 +87,7 @@ func engineOutageDrills() []Drill {
 	}
 }
 
-// killAndRestartEngine kills an engine, or a node of it, and starts it again after a while.
+// killAndRestartEngine kills an engine, or one of its nodes, and restarts it after the outage.
 func (w *cluster) killAndRestartEngine(ctx context.Context, target string, d time.Duration) error {
 	if err := w.controlEngine(ctx, "kill", target); err != nil {
 		return err
@@ -96,7 +96,7 @@ func (w *cluster) killAndRestartEngine(ctx context.Context, target string, d tim
 	return errors.Join(err, w.controlEngine(ctx, "start", target))
 }
 
-// suspendEngine lets an engine, or a node of it, stand still for a while.
+// suspendEngine suspends an engine, or one of its nodes, and resumes it after the outage.
 func (w *cluster) suspendEngine(ctx context.Context, target string) error {
 	if err := w.controlEngine(ctx, "stop", target); err != nil {
 		return err
@@ -105,16 +105,16 @@ func (w *cluster) suspendEngine(ctx context.Context, target string) error {
 	return errors.Join(err, w.controlEngine(ctx, "cont", target))
 }
 
-// searchInterval is how often somebody searches while the index is away, and searchMax
-// how long an answer may take; searchLate is for the short form, which judges no slowness.
+// Interval and timeouts of the searches sent during a search index fault. Short mode does not check
+// latency, so it uses the longer timeout.
 const (
 	searchInterval         = 500 * time.Millisecond
 	searchTimeout          = 2 * time.Second
 	shortModeSearchTimeout = 15 * time.Second
 )
 
-// searchDuring has somebody search while do lasts: every search must be answered in
-// time, and, if the index is away, some must say that they only cover what is recent.
+// searchDuring sends searches while do runs. Every search must succeed within its timeout. If
+// wantDegraded is set, at least one response must be degraded, that is, cover only recent messages.
 func (w *cluster) searchDuring(ctx context.Context, wantDegraded bool, do func() error) error {
 	c, _, err := w.client(0)
 	if err != nil {
@@ -134,7 +134,7 @@ func (w *cluster) searchDuring(ctx context.Context, wantDegraded bool, do func()
 		page, err := c.Search(searchCtx, client.SearchQuery{Text: "the"})
 		cancel()
 		if err != nil {
-			return errors.Join(fmt.Errorf("a search after %s: %w", time.Since(began), err), <-done)
+			return errors.Join(fmt.Errorf("search failed after %s: %w", time.Since(began), err), <-done)
 		}
 		if page.Degraded {
 			degraded++
@@ -142,7 +142,7 @@ func (w *cluster) searchDuring(ctx context.Context, wantDegraded bool, do func()
 		select {
 		case err := <-done:
 			if err == nil && wantDegraded && degraded == 0 {
-				err = errors.New("no search said that the index was away")
+				err = errors.New("no search response was marked degraded while the index was unavailable")
 			}
 			return err
 		case <-time.After(searchInterval):

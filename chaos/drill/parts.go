@@ -11,10 +11,10 @@ import (
 	"parley/internal/sleep"
 )
 
-// targetCell is the cell that faults hit.
+// targetCell returns the cell that faults are injected into.
 func (w *cluster) targetCell() cell { return w.regions[0].cell }
 
-// host is the process of the target that a gateway or channel server is in.
+// host returns the process of the target cell that hosts a gateway or channel server.
 func (w *cluster) host(part string) (cellProcess, error) {
 	for _, u := range w.targetCell().processes {
 		if u.hosts(part) {
@@ -24,10 +24,11 @@ func (w *cluster) host(part string) (cellProcess, error) {
 	return cellProcess{}, fmt.Errorf("no process of the cell hosts %s", part)
 }
 
-// dedicated reports whether a part has its process for itself: then faults hit that.
+// dedicated reports whether the process hosts a single component. Faults then apply to the whole
+// process.
 func (u cellProcess) dedicated() bool { return len(u.gateways)+len(u.servers) == 1 }
 
-// controlPart stops, starts or crashes a part of the target.
+// controlPart stops, starts or crashes a gateway or channel server of the target cell.
 func (w *cluster) controlPart(ctx context.Context, part, action string) error {
 	u, err := w.host(part)
 	if err != nil {
@@ -51,8 +52,8 @@ func (w *cluster) controlPart(ctx context.Context, part, action string) error {
 	}
 }
 
-// failpointProcesses are the processes that a failpoint of the target is set in: that of its
-// part, or all.
+// failpointProcesses returns the process that hosts part or, if there is none, all processes of the
+// target cell.
 func (w *cluster) failpointProcesses(part string) []string {
 	if u, err := w.host(part); err == nil {
 		return []string{u.name}
@@ -60,7 +61,7 @@ func (w *cluster) failpointProcesses(part string) []string {
 	return w.targetCell().names()
 }
 
-// setFailpoint sets a failpoint in the target.
+// setFailpoint sets a failpoint in the target cell.
 func (w *cluster) setFailpoint(ctx context.Context, o failpoint.Order) error {
 	for _, name := range w.failpointProcesses(o.Of) {
 		if err := w.setFailpointIn(ctx, name, o); err != nil {
@@ -70,13 +71,14 @@ func (w *cluster) setFailpoint(ctx context.Context, o failpoint.Order) error {
 	return nil
 }
 
-// setFailpointIn sets a failpoint in a process.
+// setFailpointIn sets a failpoint in the named process.
 func (w *cluster) setFailpointIn(ctx context.Context, name string, o failpoint.Order) error {
 	_, err := w.call(ctx, http.MethodPost, name, "/failpoints", o)
 	return err
 }
 
-// clearFailpoints takes all failpoints of processes back; those of the target, if none is named.
+// clearFailpoints clears all failpoints in the named processes, by default those of the target
+// cell.
 func (w *cluster) clearFailpoints(ctx context.Context, names ...string) error {
 	if len(names) == 0 {
 		names = w.targetCell().names()
@@ -89,8 +91,8 @@ func (w *cluster) clearFailpoints(ctx context.Context, names ...string) error {
 	return nil
 }
 
-// waitForFailpointHit waits until a failpoint of one of the processes was used; of the target,
-// if none is named. A fault that nobody met shows nothing.
+// waitForFailpointHit waits until a failpoint has fired in one of the named processes, by default
+// those of the target cell. A drill whose fault never fires proves nothing.
 func (w *cluster) waitForFailpointHit(ctx context.Context, names ...string) error {
 	if len(names) == 0 {
 		names = w.targetCell().names()
@@ -113,11 +115,11 @@ func (w *cluster) waitForFailpointHit(ctx context.Context, names ...string) erro
 	}
 }
 
-// serverPauseDuration is how long a channel server stands still: longer than it takes others to
-// find out.
+// serverPauseDuration is how long a channel server is suspended. It exceeds the failure detection
+// time.
 const serverPauseDuration = 7 * time.Second
 
-// pauseServer lets a channel server stand still.
+// pauseServer temporarily suspends a channel server and optionally freezes its clock.
 func (w *cluster) pauseServer(ctx context.Context, freezeClock bool) error {
 	u, err := w.host(serverOne)
 	if err != nil {
@@ -140,7 +142,7 @@ func (w *cluster) pauseServer(ctx context.Context, freezeClock bool) error {
 	return errors.Join(w.waitForFailpointHit(ctx), w.clearFailpoints(ctx))
 }
 
-// pauseProcess stops a process where it stands, and lets it go on.
+// pauseProcess suspends a process for d and then resumes it.
 func (w *cluster) pauseProcess(ctx context.Context, name string, d time.Duration) error {
 	p, err := w.proc(name)
 	if err != nil {

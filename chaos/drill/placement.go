@@ -14,8 +14,8 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// checkPlacement sees that each workspace is open in the cell where the control plane has it, and in
-// no other: the cells are asked as edges ask them.
+// checkPlacement verifies that each workspace is open only in the cell that the control plane
+// assigned it to. It queries the cells the same way as an edge.
 func (w *cluster) checkPlacement(ctx context.Context) error {
 	certs, err := w.Certs(pki.Identity{Region: w.regions[0].id, Role: pki.RoleEdge, Name: "asker"})
 	if err != nil {
@@ -26,13 +26,13 @@ func (w *cluster) checkPlacement(ctx context.Context) error {
 		return err
 	}
 	requests := link.NewRequests(bundle.Client(pki.RoleGateway), network.Network{})
-	defer func() { _ = requests.Close() }() // nothing is under way
+	defer func() { _ = requests.Close() }() // no request is in flight
 	web := &http.Client{Transport: requests, Timeout: adminTimeout}
 	open := map[topology.WorkspaceID][]topology.CellID{}
 	for _, c := range w.cells() {
 		routes, err := fetchRoutes(ctx, web, c.gateways[0])
 		if err != nil {
-			return fmt.Errorf("cell %s says nothing of its workspaces: %w", c.id, err)
+			return fmt.Errorf("list workspaces of cell %s: %w", c.id, err)
 		}
 		for _, r := range routes {
 			open[r.Workspace] = append(open[r.Workspace], c.id)
@@ -41,13 +41,13 @@ func (w *cluster) checkPlacement(ctx context.Context) error {
 	at, err := w.placements(ctx)
 	for slug, p := range at {
 		if in := open[p.ID]; len(in) != 1 || string(in[0]) != p.Cell {
-			w.reportViolation("one cell", false, "workspace %s is open in %v; the control plane has it in %s", slug, in, p.Cell)
+			w.reportViolation("one cell", false, "workspace %s is open in %v, but the control plane assigned it to %s", slug, in, p.Cell)
 		}
 	}
 	return err
 }
 
-// fetchRoutes are the workspaces that are open in a gateway's cell.
+// fetchRoutes returns the workspaces that are open in a gateway's cell.
 func fetchRoutes(ctx context.Context, web *http.Client, g gateway) (routes []cellapi.Route, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+g.api+cellapi.PathWorkspaces, nil)
 	if err != nil {

@@ -14,11 +14,11 @@ import (
 	"parley/internal/sleep"
 )
 
-// engineProxy is a way through this process to a node of an engine.
+// engineProxy describes a TCP proxy in this process that forwards to one engine node.
 type engineProxy struct{ node, target, listen string }
 
-// engineProxies are the ways to all nodes of a cell's engines, named as tools/engines names
-// them.
+// engineProxies allocates a proxy address for each engine node of a cell. Node names match those in
+// tools/engines.
 func (p ports) engineProxies(e roles.Engines) (out []engineProxy) {
 	add := func(engine string, addrs ...string) {
 		for i, addr := range addrs {
@@ -46,7 +46,7 @@ func (p ports) engineProxies(e roles.Engines) (out []engineProxy) {
 	return out
 }
 
-// proxiesFor are those to an engine, or to one node of it.
+// proxiesFor returns the proxies of an engine, or of one of its nodes.
 func (w *cluster) proxiesFor(target string) (out []*fault.Wire) {
 	for node, to := range w.proxies {
 		if node == target || strings.HasPrefix(node, target+"-") {
@@ -56,22 +56,22 @@ func (w *cluster) proxiesFor(target string) (out []*fault.Wire) {
 	return out
 }
 
-// addedLatency is how much later a slow engine answers.
+// addedLatency is the response delay of a slow engine.
 const addedLatency = 500 * time.Millisecond
 
-// budget is what a spell may cost: p99 and longest pause.
+// budget limits the p99 and maximum client pause during a network fault.
 type budget struct{ p99, max time.Duration }
 
-// engineNetworkDrills are the drills of slow and broken networks between the target's
-// processes and one of its engines, all its nodes at once. An engine that can't be
-// heard is one that stands still; for the rest:
+// engineNetworkDrills returns the drills that degrade the network between the target cell and all
+// nodes of one engine. An unreachable engine is budgeted like a hung one. The other budgets are
+// derived as follows:
 //
-//   - Behind a slow Cassandra a turn of posts takes three half seconds: it is written, waits
-//     until the read of the fence that is under way is over, and for its own; and a post
-//     may come when another turn has just begun. That makes 3 s. Behind a slow Postgres a
-//     fresh look at a membership takes a few answers.
-//   - Resets cost no more than the loss of a node or server that comes back: what was
-//     under way is made again on another connection.
+//   - With slow Cassandra, a group commit takes three 500 ms round trips: the write, the fence read
+//     already in flight, and its own fence read. A post may also arrive just after another group
+//     commit has begun, for a total of 3 s. With slow Postgres, an uncached membership lookup takes
+//     a few round trips.
+//   - Resets cost no more than a restart of a node or server, because requests in flight are retried
+//     on another connection.
 func engineNetworkDrills() (out []Drill) {
 	const second = time.Second
 	for _, e := range []struct {
@@ -90,9 +90,9 @@ func engineNetworkDrills() (out []Drill) {
 			duration    time.Duration
 			budget      budget
 		}{
-			{"slow", "each answer of %s comes 500 ms later", fault.Weather{Delay: addedLatency}, outageDuration, e.slow},
-			{"resets", "1 %% of the packets between the cell and %s meet a reset", fault.Weather{Reset: 0.01}, outageDuration, e.resets},
-			{"blackhole", "nothing passes between the cell and %s for 30 s", fault.Weather{Cut: true}, hangDuration, e.unreachable},
+			{"slow", "every response from %s is delayed by 500 ms", fault.Weather{Delay: addedLatency}, outageDuration, e.slow},
+			{"resets", "1 %% of the packets between the cell and %s trigger a connection reset", fault.Weather{Reset: 0.01}, outageDuration, e.resets},
+			{"blackhole", "all traffic between the cell and %s is dropped for 30 s", fault.Weather{Cut: true}, hangDuration, e.unreachable},
 		} {
 			out = append(out, Drill{
 				Name: e.name + "-" + s.name, Title: fmt.Sprintf(s.title, e.title), P99: s.budget.p99, Max: s.budget.max,
@@ -109,7 +109,8 @@ func engineNetworkDrills() (out []Drill) {
 	return out
 }
 
-// injectNetworkFaults lets the wires to an engine have weather for a while.
+// injectNetworkFaults temporarily applies faults to an engine's proxies. It fails if no traffic was
+// affected.
 func (w *cluster) injectNetworkFaults(ctx context.Context, engine string, faults fault.Weather, d time.Duration) error {
 	proxies := w.proxiesFor(engine)
 	for _, to := range proxies {
@@ -121,7 +122,7 @@ func (w *cluster) injectNetworkFaults(ctx context.Context, engine string, faults
 		affected += to.Set(fault.Weather{})
 	}
 	if err == nil && affected == 0 {
-		err = fmt.Errorf("nothing on its way to or from %s met the weather", engine)
+		err = fmt.Errorf("the injected network fault affected no traffic to or from %s", engine)
 	}
 	return err
 }

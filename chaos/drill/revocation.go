@@ -12,11 +12,11 @@ import (
 	"parley/internal/problem"
 )
 
-// revocationTimeout is how soon nothing is open any more to somebody who was signed out or deactivated.
+// revocationTimeout is the time within which a signed-out or deactivated user must lose all access.
 const revocationTimeout = 2 * time.Second
 
-// revokeUnderLoad has a guest connect to both regions, and then not be allowed to, while the others
-// chat on.
+// revokeUnderLoad connects a user to both regions and revokes the user's access while the others
+// keep posting.
 func revokeUnderLoad(ctx context.Context, w *cluster) error {
 	var guest struct {
 		ID string `json:"id"`
@@ -72,7 +72,8 @@ func (w *cluster) revoke(ctx context.Context, guest, action string) error {
 	return nil
 }
 
-// watchRevocation opens a socket, and says when it has ended and the token is good for nothing.
+// watchRevocation opens a socket. When the socket closes, it sends nil on ended if the token is now
+// rejected, and an error otherwise.
 func watchRevocation(ctx context.Context, url, token string, ended chan<- error) (disconnect func(), err error) {
 	c, err := client.New(client.Config{URL: url, Token: token})
 	if err != nil {
@@ -88,12 +89,12 @@ func watchRevocation(ctx context.Context, url, token string, ended chan<- error)
 		disconnect()
 		return nil, err
 	}
-	go func() { // ends with the socket
+	go func() { // exits when the socket closes
 		for err == nil {
 			_, _, err = s.Read()
 		}
 		if _, err := c.Me(ctx); !problem.Is(err, problem.Unauthentic) {
-			ended <- fmt.Errorf("the socket ended, and a request is answered: %w", err)
+			ended <- fmt.Errorf("the socket closed, but a request with the revoked token was not rejected as unauthenticated: %w", err)
 			return
 		}
 		ended <- nil

@@ -1,6 +1,6 @@
-// Package drill breaks a cluster of real processes, one fault after the other,
-// under the load of a swarm, and checks after each that no promise was broken and
-// no pause was longer than its budget.
+// Package drill injects faults, one at a time, into a cluster of real processes under simulated
+// user load. After each fault it verifies that no invariant was violated and that client pauses
+// stayed within budget.
 package drill
 
 import (
@@ -23,50 +23,51 @@ import (
 	"parley/internal/sleep"
 )
 
-// Config says what is drilled, and with what.
+// Config selects the drills and configures their cluster.
 type Config struct {
 	Binary string // parley, built with the tag failpoints
 	Etcd   string // etcd, built from its Go module
-	// Engines is the script tools/engines/engines: the cells store in its sets, and
-	// the first one's parts are processes. "" = embedded stores.
+	// Engines is the path of the tools/engines/engines script. If it is set, the cells use the
+	// script's database servers and the first cell runs its components as separate processes. If it
+	// is empty, the cells use embedded stores.
 	Engines string
 	Dir     string // for data, logs and histories
-	Short   bool   // shorter waits, pauses not judged, and on engines only what stores meet
+	Short   bool   // short mode: shorter waits, no pause budgets, and on engines only drills that exercise the stores
 	Only    []string
 	Script  swarm.Script
 	Speed   float64
-	Away    time.Duration // how long an engine is away, in its drills; 0 = as long as each says
-	Out     io.Writer     // for people
+	Away    time.Duration // duration of engine outages; 0 = each drill's default
+	Out     io.Writer     // human-readable progress output
 	Log     *slog.Logger
 }
 
-// Result is what one drill found.
+// Result is the outcome of one drill.
 type Result struct {
 	Drill   Drill
 	Took    time.Duration
-	Err     error // of the drill itself
+	Err     error // failure to run the drill
 	Report  check.Report
-	API     time.Duration // the longest operator's write
+	API     time.Duration // highest latency of a control plane write
 	Control swarm.Progress
 	Swarm   swarm.Progress
 	Storm   *stormResult
-	Stood   time.Duration // the longest that the machine did nothing at all meanwhile
+	Stood   time.Duration // longest stall of the whole machine during the drill
 }
 
-// Spans of a drill: the steady state before its fault, and after it.
+// Durations and timeouts of the phases before and after a fault.
 const (
 	steadyDuration   = 3 * time.Second
 	recoveryDuration = 4 * time.Second
 	connectTimeout   = 30 * time.Second
 	quietPeriod      = 1500 * time.Millisecond
 	quietTimeout     = 60 * time.Second
-	// warmUpDuration is how long people talk to engines that have just started before the first
-	// fault: their compilers take the machine for a minute or two.
+	// warmUpDuration is how long newly started engines receive load before the first fault. Their
+	// JIT compilers saturate the machine for a minute or two.
 	warmUpDuration = 90 * time.Second
 )
 
-// Run runs the drills, and returns what each found. The error is of the cluster
-// itself; whether the drills went well, the results say.
+// Run runs the drills and returns their results. The error reports a failure of the cluster itself;
+// failed drills are reported in the results.
 func Run(ctx context.Context, cfg Config) (results []Result, err error) {
 	drills, err := cfg.drills()
 	if err != nil {
@@ -78,29 +79,29 @@ func Run(ctx context.Context, cfg Config) (results []Result, err error) {
 	}
 	defer func() { err = errors.Join(err, w.stop()) }()
 	if cfg.Engines != "" {
-		fmt.Fprintln(cfg.Out, "warming the engines up")
+		fmt.Fprintln(cfg.Out, "warming up the engines")
 		warm := Drill{Name: "warm-up", Do: func(ctx context.Context, w *cluster) error { return sleep.For(ctx, w.scaled(warmUpDuration)) }}
 		if r := w.run(ctx, warm, warm.Name); r.Err != nil {
-			return nil, fmt.Errorf("before the first drill: %w", r.Err)
+			return nil, fmt.Errorf("warm up engines: %w", r.Err)
 		}
 	}
 	for _, d := range drills {
 		fmt.Fprintf(cfg.Out, "%-23s %s … ", d.Name, d.Title)
 		r := w.run(ctx, d, d.Name)
 		for try := 2; try <= maxAttempts && r.explainedByStall() && ctx.Err() == nil; try++ {
-			fmt.Fprintf(cfg.Out, "%s; the machine stood still for %s: again … ", r.summary(), formatDuration(r.Stood))
+			fmt.Fprintf(cfg.Out, "%s; the machine stalled for %s, retrying … ", r.summary(), formatDuration(r.Stood))
 			if err := w.waitForRecovery(ctx); err != nil {
-				return results, fmt.Errorf("after %s the cluster does not heal: %w", d.Name, err)
+				return results, fmt.Errorf("cluster did not recover after drill %s: %w", d.Name, err)
 			}
 			r = w.run(ctx, d, fmt.Sprintf("%s-%d", d.Name, try))
 		}
-		if ctx.Err() != nil { // it says nothing of the drill
+		if ctx.Err() != nil { // the result of a canceled drill is meaningless
 			return results, ctx.Err()
 		}
 		fmt.Fprintln(cfg.Out, r.summary())
 		results = append(results, r)
 		if err := w.waitForRecovery(ctx); err != nil {
-			return results, fmt.Errorf("after %s the cluster does not heal: %w", d.Name, err)
+			return results, fmt.Errorf("cluster did not recover after drill %s: %w", d.Name, err)
 		}
 	}
 	if cfg.Engines != "" {
@@ -109,17 +110,17 @@ func Run(ctx context.Context, cfg Config) (results []Result, err error) {
 	return results, nil
 }
 
-// engineAckBaseline is what one ack of a hundred takes without any fault when a machine of
-// two cores has a dozen engines on it. Budgets are for what faults add.
+// engineAckBaseline is the p99 ack latency without faults on a two-core machine that runs a dozen
+// database servers. It is added to the budgets, which cover only the latency caused by a fault.
 //
-// The short form runs wherever tests do, also on a machine that is busy with others'
-// work: there it looks for broken promises, and for what takes so long that it hangs.
+// Short mode runs wherever tests do, including busy shared machines. It therefore only detects
+// invariant violations and waits longer than hangThreshold.
 const (
 	engineAckBaseline = 500 * time.Millisecond
 	hangThreshold     = 40 * time.Second
 )
 
-// applicable are the drills that suit the cells' stores.
+// applicable returns the drills that apply to the configured stores, with their budgets adjusted.
 func (c Config) applicable() (out []Drill) {
 	for _, d := range Drills() {
 		switch {
@@ -138,8 +139,8 @@ func (c Config) applicable() (out []Drill) {
 	return out
 }
 
-// inShortMode says that the short form has a drill. On embedded stores it has all; on engines
-// those whose faults stores meet.
+// inShortMode reports whether short mode includes d. It includes all drills on embedded stores, and
+// on engines those that exercise the stores.
 func (c Config) inShortMode(d Drill) bool { return d.Short || c.Engines == "" }
 
 func (c Config) drills() ([]Drill, error) {
@@ -152,14 +153,14 @@ func (c Config) drills() ([]Drill, error) {
 	}
 	for _, name := range c.Only {
 		if !slices.ContainsFunc(out, func(d Drill) bool { return d.Name == name }) {
-			return nil, fmt.Errorf("there is no drill %q; `parley chaos list` names them", name)
+			return nil, fmt.Errorf("no drill %q for the configured stores; run `parley chaos list` to see the drills", name)
 		}
 	}
 	return out, nil
 }
 
-// run runs one drill from its steady state to its verdict. Its people, channels and files
-// are called by name.
+// run runs one drill and checks its history. name is the prefix of the drill's users, channels and
+// files.
 func (w *cluster) run(ctx context.Context, d Drill, name string) (r Result) {
 	began := time.Now()
 	r = Result{Drill: d}
@@ -192,12 +193,12 @@ func (w *cluster) run(ctx context.Context, d Drill, name string) (r Result) {
 	return r
 }
 
-// runPhases is the drill's story: steady state, fault, recovery.
+// runPhases runs the phases of a drill: steady state, fault and recovery.
 func (w *cluster) runPhases(ctx context.Context, d Drill, c *workload) error {
 	settle, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	if err := c.Settle(settle); err != nil {
-		return fmt.Errorf("before the fault: %w", err)
+		return fmt.Errorf("connect clients before the fault: %w", err)
 	}
 	if err := sleep.For(ctx, steadyDuration); err != nil {
 		return err
@@ -206,7 +207,7 @@ func (w *cluster) runPhases(ctx context.Context, d Drill, c *workload) error {
 	err := d.Do(ctx, w)
 	c.rec.Add(history.Record{Kind: history.Fault, Name: d.Name, State: history.Ended})
 	if err != nil {
-		return fmt.Errorf("the fault could not be made, or undone: %w", err)
+		return fmt.Errorf("inject or revert the fault: %w", err)
 	}
 	if err := sleep.For(ctx, recoveryDuration); err != nil {
 		return err
@@ -215,7 +216,7 @@ func (w *cluster) runPhases(ctx context.Context, d Drill, c *workload) error {
 	return sleep.For(ctx, steadyDuration)
 }
 
-// waitForQuiet waits until everything that is on its way has arrived.
+// waitForQuiet waits until no post is in flight and events have stopped arriving.
 func (w *cluster) waitForQuiet(ctx context.Context, c *workload) {
 	until := time.Now().Add(quietTimeout)
 	last, since := int64(-1), time.Now()
@@ -229,7 +230,7 @@ func (w *cluster) waitForQuiet(ctx context.Context, c *workload) {
 	}
 }
 
-// checkHistories checks a drill's histories.
+// checkHistories runs the checker on a drill's history files, using the drill's budgets.
 func checkHistories(d Drill, files ...string) (check.Report, error) {
 	run, err := check.Load(files...)
 	if err != nil {
@@ -242,7 +243,8 @@ func checkHistories(d Drill, files ...string) (check.Report, error) {
 	return run.Check(o), nil
 }
 
-// waitForRecovery waits until every process and part is there again.
+// waitForRecovery waits until the cells, edges and control nodes are ready, and verifies that there
+// is a Raft leader.
 func (w *cluster) waitForRecovery(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
@@ -267,10 +269,11 @@ func (w *cluster) waitForReady(ctx context.Context, name string) error {
 	}
 }
 
-// appendFile is the append log of a cell's process, which a test build writes.
+// appendFile returns the path of a cell process's append log, which only test builds write.
 func (w *cluster) appendFile(name string) string { return filepath.Join(w.Dir, name, "append.jsonl") }
 
-// appendOffsets is how far the cells' append logs have come; a cell that was never up has none yet.
+// appendOffsets returns the current size of each cell process's append log, or 0 for a process that
+// has never run.
 func (w *cluster) appendOffsets() map[string]int64 {
 	out := map[string]int64{}
 	for _, c := range w.cells() {
@@ -284,7 +287,8 @@ func (w *cluster) appendOffsets() map[string]int64 {
 	return out
 }
 
-// copyAppends writes what the cells appended since into one file of the drill.
+// copyAppends copies the append logs, starting at the given offsets, into a single file for the
+// drill.
 func (w *cluster) copyAppends(name string, from map[string]int64) (file string, err error) {
 	file = filepath.Join(w.cfg.Dir, name+".append.jsonl")
 	out, err := os.Create(file)
@@ -306,7 +310,7 @@ func copyFrom(out io.Writer, file string, at int64) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = in.Close() }() // only read
+	defer func() { _ = in.Close() }() // read-only file
 	if _, err := in.Seek(at, io.SeekStart); err != nil {
 		return err
 	}

@@ -19,27 +19,27 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// How many small workspaces there are, what is in each, and how much all of them talk.
+// Number, size and combined post rate of the small workspaces.
 const (
 	smallCount        = 50
-	smallCountReduced = 4 // in the short form, and beside engines
+	smallCountReduced = 4 // in short mode and on engines
 	smallUsers        = 3
 	smallChannels     = 2
 	smallLines        = 10_000
 	smallPerS         = 10
-	smallConcurrency  = 4 // are made, or looked at
+	smallConcurrency  = 4 // workspaces created or verified concurrently
 )
 
-// smallWorkspace is a workspace of a few people.
+// smallWorkspace is a workspace with a few users.
 type smallWorkspace struct {
 	slug    string
 	user    swarm.Person
-	clients []*client.Client              // of who, through each edge
-	texts   map[topology.MessageID]string // the texts that could be read
+	clients []*client.Client              // the user's clients, one per edge
+	texts   map[topology.MessageID]string // message texts from the last successful read
 	last    moveStatus
 }
 
-// smallWorkspaces are all of them, and their people, who talk.
+// smallWorkspaces holds all small workspaces and their shared workload.
 type smallWorkspaces struct {
 	*workload
 	workspaces []*smallWorkspace
@@ -47,7 +47,7 @@ type smallWorkspaces struct {
 }
 
 func (s smallWorkspaces) close() {
-	_ = s.finish() // after a drill that went well it has been called
+	_ = s.finish() // already called if the drill succeeded
 	for _, one := range s.workspaces {
 		for _, c := range one.clients {
 			c.Close()
@@ -55,7 +55,7 @@ func (s smallWorkspaces) close() {
 	}
 }
 
-// startSmallWorkspaces makes the small workspaces, and has their people talk.
+// startSmallWorkspaces creates the small workspaces and starts their workload.
 func (w *cluster) startSmallWorkspaces(ctx context.Context) (all smallWorkspaces, err error) {
 	count := smallCount
 	if w.cfg.Short || w.cfg.Engines != "" {
@@ -87,7 +87,7 @@ func (w *cluster) startSmallWorkspaces(ctx context.Context) (all smallWorkspaces
 	return all, nil
 }
 
-// createSmallWorkspace makes a small workspace, with some messages in each channel.
+// createSmallWorkspace creates a small workspace with a few messages in each channel.
 func (w *cluster) createSmallWorkspace(ctx context.Context, slug string, r region) (*smallWorkspace, []swarm.Person, error) {
 	if _, err := w.cli(ctx, "workspace", "create", "--slug", slug, "--region", string(r.id)); err != nil {
 		return nil, nil, err
@@ -114,8 +114,8 @@ func (w *cluster) createSmallWorkspace(ctx context.Context, slug string, r regio
 	return s, members, err
 }
 
-// withFailover has who do something through one edge after the other, as good clients do, until it is
-// done, refused, or too late.
+// withFailover calls do with the client of each edge in turn until it succeeds, fails permanently
+// or times out.
 func (s *smallWorkspace) withFailover(ctx context.Context, do func(ctx context.Context, c *client.Client) error) error {
 	ctx, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
@@ -127,7 +127,7 @@ func (s *smallWorkspace) withFailover(ctx context.Context, do func(ctx context.C
 	}
 }
 
-// isTransient reports whether another try may help: people are shown no such error.
+// isTransient reports whether a retry may succeed. Real clients do not show such errors to users.
 func isTransient(err error) bool {
 	switch problem.KindOf(err) {
 	case problem.Unavailable, problem.Unknown, problem.Exhausted:
@@ -137,7 +137,7 @@ func isTransient(err error) bool {
 	}
 }
 
-// postToAll posts a text into every channel.
+// postToAll posts text to every channel.
 func (s *smallWorkspace) postToAll(ctx context.Context, text string) error {
 	for _, ch := range s.user.Channels {
 		err := s.withFailover(ctx, func(ctx context.Context, c *client.Client) error {
@@ -145,13 +145,14 @@ func (s *smallWorkspace) postToAll(ctx context.Context, text string) error {
 			return err
 		})
 		if err != nil {
-			return fmt.Errorf("%s posts: %w", s.slug, err)
+			return fmt.Errorf("post to workspace %s: %w", s.slug, err)
 		}
 	}
 	return nil
 }
 
-// read is the texts of all channels. What is in threads the checks of the history see to.
+// read returns the texts of the top-level messages in all channels. The history checks cover thread
+// replies.
 func (s *smallWorkspace) read(ctx context.Context) (texts map[topology.MessageID]string, err error) {
 	texts = map[topology.MessageID]string{}
 	for _, ch := range s.user.Channels {
@@ -165,17 +166,18 @@ func (s *smallWorkspace) read(ctx context.Context) (texts map[topology.MessageID
 				return err
 			})
 			if err != nil {
-				return nil, fmt.Errorf("%s reads: %w", s.slug, err)
+				return nil, fmt.Errorf("read messages of workspace %s: %w", s.slug, err)
 			}
 		}
 	}
 	return texts, nil
 }
 
-// smallCheck is the name under which the drill reports what is wrong with small workspaces.
+// smallCheck is the check name for violations in small workspaces.
 const smallCheck = "small workspaces"
 
-// verifyMessages reads a small workspace again, and sees that what could be read before still can.
+// verifyMessages rereads a small workspace and verifies that all previously read messages are
+// present and unchanged.
 func (w *cluster) verifyMessages(ctx context.Context, s *smallWorkspace) {
 	now, err := s.read(ctx)
 	if ctx.Err() != nil {
@@ -187,17 +189,17 @@ func (w *cluster) verifyMessages(ctx context.Context, s *smallWorkspace) {
 	}
 	for id, text := range s.texts {
 		if got, ok := now[id]; !ok || got != text {
-			w.reportViolation(smallCheck, false, "message %s of %s could be read as %q, and now as %q", id, s.slug, text, got)
+			w.reportViolation(smallCheck, false, "message %s in workspace %s was lost or changed: text was %q, now %q", id, s.slug, text, got)
 			return
 		}
 	}
 	s.texts = now
 }
 
-// verifyInterval is how often somebody reads all of a small workspace that is on its way.
+// verifyInterval is the interval between full reads of a small workspace during its move.
 const verifyInterval = time.Second
 
-// moveSmall has a small workspace go along, while somebody reads in it.
+// moveSmall moves a small workspace while repeatedly verifying its messages.
 func (t *moveDrill) moveSmall(ctx context.Context, s *smallWorkspace, l moveRound) (err error) {
 	done := make(chan struct{})
 	go func() {
@@ -215,8 +217,8 @@ func (t *moveDrill) moveSmall(ctx context.Context, s *smallWorkspace, l moveRoun
 	}
 }
 
-// verifySmallWorkspaces sees that each small workspace has all that it had, and is served in the cell where it
-// should be and nowhere else; and that its people missed nothing.
+// verifySmallWorkspaces verifies that each small workspace has all its messages and is served only
+// by its assigned cell, and that its users missed no events.
 func (w *cluster) verifySmallWorkspaces(ctx context.Context, all smallWorkspaces) error {
 	g, groupCtx := errgroup.WithContext(ctx)
 	g.SetLimit(smallConcurrency)
@@ -232,8 +234,8 @@ func (w *cluster) verifySmallWorkspaces(ctx context.Context, all smallWorkspaces
 	if err := errors.Join(g.Wait(), all.finish()); err != nil {
 		return err
 	}
-	if p := all.Progress(""); p.Failed+p.Unknown > 0 { // those that took too long are among both
-		w.reportViolation(smallCheck, true, "of %d posts %d were refused, and %d never answered", p.OK+p.Failed+p.Unknown, p.Failed, p.Unknown)
+	if p := all.Progress(""); p.Failed+p.Unknown > 0 { // either count can include timeouts
+		w.reportViolation(smallCheck, true, "of %d posts, %d were rejected and %d got no response", p.OK+p.Failed+p.Unknown, p.Failed, p.Unknown)
 	}
 	run, err := check.Load(all.file)
 	if err != nil {

@@ -6,17 +6,16 @@ import (
 	"parley/chaos/check"
 )
 
-// Machines that are shared stand still at times, for seconds, with all that runs on them.
-// A drill that was too slow then is run again, triesMax times in all: its budgets are for
-// what faults do.
+// Shared machines sometimes stall completely for seconds. Budgets cover only the effects of faults,
+// so a drill that was too slow during a stall is retried, for at most maxAttempts runs in total.
 const (
 	maxAttempts        = 3
 	stallThreshold     = 500 * time.Millisecond
 	stallProbeInterval = 20 * time.Millisecond
 )
 
-// monitorStalls begins to watch the machine. The function that it gives ends that, and says
-// for how long at most nothing ran: so much later than it should a sleeper woke.
+// monitorStalls starts measuring machine stalls by how late a timer fires. The returned function
+// stops the monitor and returns the longest stall.
 func monitorStalls() (longest func() time.Duration) {
 	stop, done := make(chan struct{}), make(chan time.Duration, 1)
 	go func() {
@@ -40,8 +39,8 @@ func monitorStalls() (longest func() time.Duration) {
 	}
 }
 
-// saysNothing: the machine stood still, and nothing went wrong but what that explains. A
-// broken promise counts at any time.
+// explainedByStall reports whether the drill failed only in ways that a machine stall explains. A
+// stall never excuses an invariant violation.
 func (r Result) explainedByStall() bool {
 	if r.OK() || r.Stood < stallThreshold {
 		return false

@@ -20,8 +20,8 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// Sizes of a drill's swarm, and its pace. The control swarm lives in the other
-// cell and comes in through its own region's edge.
+// Size and post rate of a drill's swarm. The control group uses the other cell and connects through
+// the edge of that cell's region.
 const (
 	users             = 24
 	channels          = 12
@@ -34,7 +34,7 @@ const (
 	noisyWorkspace    = "initech" // in the swarm's cell
 )
 
-// workload is the people of one drill: the swarm, and the history that it writes.
+// workload holds the simulated users of one drill and the history that they write.
 type workload struct {
 	*swarm.Swarm
 	users  []swarm.Person
@@ -54,7 +54,7 @@ func (w *cluster) seed(ctx context.Context, workspace, prefix string, users, cha
 	return swarm.ReadSeeded(b)
 }
 
-// newWorkload makes a drill's people and channels, all new.
+// newWorkload creates new users and channels for a drill.
 func (w *cluster) newWorkload(ctx context.Context, d Drill, name string) (*workload, error) {
 	in, err := w.seed(ctx, swarmWorkspace, name, users, channels, membersPerChannel)
 	if err != nil {
@@ -70,14 +70,15 @@ func (w *cluster) newWorkload(ctx context.Context, d Drill, name string) (*workl
 	return c, c.initSwarm(w.cfg.Script, w.cfg.Speed*cmp.Or(d.Speed, 1))
 }
 
-// edgesForUser has every second person prefer the other region's edge.
+// edgesForUser returns both edge URLs in order of preference. Every second user prefers the second
+// region.
 func (w *cluster) edgesForUser(i int) []string {
 	return []string{w.regions[i%2].edge.url(), w.regions[(i+1)%2].edge.url()}
 }
 
-// initSwarm makes a swarm of the crew's people, and the file of its history.
+// initSwarm creates the workload's history file and swarm.
 func (c *workload) initSwarm(script swarm.Script, speed float64) (err error) {
-	_ = os.Remove(c.file) // of a former run
+	_ = os.Remove(c.file) // left by an earlier run
 	if c.rec, err = history.Create(c.file); err != nil {
 		return err
 	}
@@ -85,8 +86,8 @@ func (c *workload) initSwarm(script swarm.Script, speed float64) (err error) {
 	return err
 }
 
-// startWorkload has a crew talk until silence, and listen until leave, which waits for what is on its
-// way, and writes down how everything stands then.
+// startWorkload starts the users. They post until stopPosting is called and receive events until
+// finish is called. finish waits for traffic in flight and records the final state.
 func (w *cluster) startWorkload(ctx context.Context, c *workload) (stopPosting context.CancelFunc, finish func() error) {
 	listen, disconnect := context.WithCancel(ctx)
 	postCtx, stopPosting := context.WithCancel(listen)
@@ -102,14 +103,14 @@ func (w *cluster) startWorkload(ctx context.Context, c *workload) (stopPosting c
 	}
 }
 
-// client is a client of the swarm's person i.
+// client returns a new API client for swarm user i.
 func (w *cluster) client(i int) (*client.Client, swarm.Person, error) {
 	p := w.swarm.users[i]
 	c, err := client.New(client.Config{URL: p.Edges[0], Token: p.Token})
 	return c, p, err
 }
 
-// createPrivateChannel has a person make a private channel and invite others.
+// createPrivateChannel creates a private channel as one user and adds the given members.
 func (w *cluster) createPrivateChannel(ctx context.Context, by int, members []int) (topology.ChannelID, error) {
 	c, p, err := w.client(by)
 	if err != nil {
@@ -118,7 +119,7 @@ func (w *cluster) createPrivateChannel(ctx context.Context, by int, members []in
 	defer c.Close()
 	ch, err := c.CreateChannel(ctx, chat.CreateChannelRequest{Name: fmt.Sprintf("private-%d", time.Now().UnixNano()), Private: true})
 	if err != nil {
-		return "", fmt.Errorf("%s makes a private channel: %w", p.Name, err)
+		return "", fmt.Errorf("create private channel as %s: %w", p.Name, err)
 	}
 	var us []topology.UserID
 	for _, i := range members {
@@ -138,8 +139,7 @@ func (w *cluster) removeMember(ctx context.Context, by int, ch topology.ChannelI
 	return err
 }
 
-// postMessages has a person post n messages into a channel, one after the other, on
-// the record.
+// postMessages posts n messages sequentially as one user and records them in the history.
 func (w *cluster) postMessages(ctx context.Context, by int, ch topology.ChannelID, n int) error {
 	c, p, err := w.client(by)
 	if err != nil {
@@ -169,14 +169,14 @@ func (w *cluster) postMessages(ctx context.Context, by int, ch topology.ChannelI
 	return nil
 }
 
-// stopPosting ends the talk of the drill under way.
+// stopPosting stops the scripted posts of the current drill.
 func (w *cluster) stopPosting() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.cancelPosting()
 }
 
-// waitForChannel waits until a person's sockets were told of a channel.
+// waitForChannel waits until a user has been notified of its membership in ch.
 func (w *cluster) waitForChannel(ctx context.Context, user int, ch topology.ChannelID, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -190,13 +190,13 @@ func (w *cluster) waitForChannel(ctx context.Context, user int, ch topology.Chan
 			return nil
 		}
 		if sleep.For(ctx, 20*time.Millisecond) != nil {
-			return fmt.Errorf("%s was not told of channel %s within %s", p.Name, ch, timeout)
+			return fmt.Errorf("%s was not notified of channel %s within %s", p.Name, ch, timeout)
 		}
 	}
 }
 
-// connectNewClients has users who were never seen before open sockets at an edge, be told
-// hello, and read a page.
+// connectNewClients verifies that new clients can open a socket at the named edge, receive the
+// hello event and read a page of history.
 func (w *cluster) connectNewClients(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
@@ -214,7 +214,7 @@ func (w *cluster) connectNewClients(ctx context.Context, name string) error {
 	return nil
 }
 
-// publicURL is where clients reach an edge.
+// publicURL returns the client-facing URL of the named edge.
 func (w *cluster) publicURL(name string) string {
 	for _, r := range w.regions {
 		if string(r.edge.id) == name {

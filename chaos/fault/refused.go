@@ -5,5 +5,5 @@ import (
 	"syscall"
 )
 
-// isRefused reports whether the kernel passed an ICMP "port unreachable" on.
+// isRefused reports whether err was caused by an ICMP "port unreachable" message.
 func isRefused(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }

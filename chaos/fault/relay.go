@@ -1,6 +1,6 @@
-// Package fault breaks networks between processes of one machine: a Relay stands
-// between edges and a gateway, a Wire between a cell and an engine. They delay, lose,
-// reset or cut what passes.
+// Package fault injects network faults between processes on one machine. A Relay proxies UDP
+// between edges and a gateway, and a Wire proxies TCP between a cell and a database server. They
+// can delay, drop, reset or block traffic.
 package fault
 
 import (
@@ -13,35 +13,36 @@ import (
 	"time"
 )
 
-// Direction is a way through a Relay.
+// Direction is the direction of traffic through a Relay.
 type Direction int
 
-// Directions: up is from clients to the target, down its answers.
+// Directions. Up is from the clients to the target, and Down is the reverse.
 const (
 	Up Direction = iota
 	Down
 	Both
 )
 
-// Conditions are what happens to datagrams of one direction. Zero passes all.
+// Conditions describes the faults applied to datagrams in one direction. The zero value applies
+// none.
 type Conditions struct {
 	Delay  time.Duration
-	Jitter time.Duration // Delay varies by up to this, either way; order is kept
+	Jitter time.Duration // maximum deviation from Delay; order is preserved
 	Loss   float64       // 0 to 1
-	Cut    bool          // nothing passes
+	Cut    bool          // drop all datagrams
 }
 
 const (
 	maxDatagramBytes = 1 << 16
 	maxFlows         = 1024
-	// maxQueued bounds the datagrams that are delayed at once, per direction of a flow.
+	// maxQueued limits the number of delayed datagrams per flow and direction.
 	maxQueued = 1 << 14
-	// idleTimeout is after how long without an answer a flow is forgotten.
+	// idleTimeout is how long a flow is kept without a response from the target.
 	idleTimeout = 60 * time.Second
 )
 
-// Relay passes UDP datagrams on: each client has a flow with a socket of its own
-// towards the target, so that answers find back.
+// Relay is a fault-injecting UDP proxy. It opens a separate socket to the target for each client,
+// so that it can route responses back.
 type Relay struct {
 	mu          sync.Mutex
 	byDirection [2]Conditions
@@ -50,7 +51,7 @@ type Relay struct {
 	work        sync.WaitGroup
 }
 
-// endpoint is one address that the relay listens at, and its target.
+// endpoint is a listen address of the relay and its target.
 type endpoint struct {
 	r      *Relay
 	listen *net.UDPConn
@@ -65,8 +66,8 @@ type flow struct {
 	up, down *delayQueue
 }
 
-// NewRelay listens at the keys of targets (host:port, UDP) and passes on to their
-// values. Close ends it.
+// NewRelay listens on each key of targets (a UDP host:port) and forwards datagrams to its value.
+// The caller must call Close.
 func NewRelay(targets map[string]string) (*Relay, error) {
 	r := &Relay{close: make(chan struct{})}
 	for from, to := range targets {
@@ -83,11 +84,11 @@ func NewRelay(targets map[string]string) (*Relay, error) {
 func (r *Relay) add(from, to string) error {
 	target, err := net.ResolveUDPAddr("udp", to)
 	if err != nil {
-		return fmt.Errorf("relay: the target %q: %w", to, err)
+		return fmt.Errorf("relay: resolve target %q: %w", to, err)
 	}
 	addr, err := net.ResolveUDPAddr("udp", from)
 	if err != nil {
-		return fmt.Errorf("relay: the address %q: %w", from, err)
+		return fmt.Errorf("relay: resolve listen address %q: %w", from, err)
 	}
 	conn, err := net.ListenUDP("udp", addr)
 	if err != nil {
@@ -97,7 +98,7 @@ func (r *Relay) add(from, to string) error {
 	return nil
 }
 
-// Set changes the conditions of a direction, from now on.
+// Set changes the conditions for subsequent datagrams in direction d.
 func (r *Relay) Set(d Direction, c Conditions) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -114,7 +115,7 @@ func (r *Relay) conditions(d Direction) Conditions {
 	return r.byDirection[d]
 }
 
-// Close ends the relay and waits for its goroutines.
+// Close stops the relay and waits for its goroutines.
 func (r *Relay) Close() error {
 	r.mu.Lock()
 	select {
@@ -138,7 +139,7 @@ func (r *Relay) Close() error {
 	return errors.Join(errs...)
 }
 
-// forwardRequests takes what clients send.
+// forwardRequests forwards datagrams from clients until the listener is closed.
 func (e *endpoint) forwardRequests() {
 	buf := make([]byte, maxDatagramBytes)
 	for {
@@ -152,7 +153,8 @@ func (e *endpoint) forwardRequests() {
 	}
 }
 
-// flow finds or makes a client's flow; nil when there are too many.
+// flow returns a client's flow, creating it if needed. It returns nil if there are too many flows
+// or the dial fails.
 func (e *endpoint) flow(from netip.AddrPort) *flow {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -167,7 +169,7 @@ func (e *endpoint) flow(from netip.AddrPort) *flow {
 		return nil
 	}
 	f := &flow{conn: conn}
-	f.up = newDelayQueue(e.r, Up, func(b []byte) { _, _ = conn.Write(b) })                            // a lost datagram is a lost datagram
+	f.up = newDelayQueue(e.r, Up, func(b []byte) { _, _ = conn.Write(b) })                            // a failed write is packet loss
 	f.down = newDelayQueue(e.r, Down, func(b []byte) { _, _ = e.listen.WriteToUDPAddrPort(b, from) }) // as above
 	e.flows[from] = f
 	e.r.work.Go(func() { e.forwardResponses(from, f) })
@@ -176,41 +178,41 @@ func (e *endpoint) flow(from netip.AddrPort) *flow {
 	return f
 }
 
-// forwardResponses takes what the target sends to one client, until it is idle.
+// forwardResponses forwards datagrams from the target to one client until the flow is idle.
 func (e *endpoint) forwardResponses(from netip.AddrPort, f *flow) {
 	buf := make([]byte, maxDatagramBytes)
 	for {
-		_ = f.conn.SetReadDeadline(time.Now().Add(idleTimeout)) // fails only when closed, as the read will
+		_ = f.conn.SetReadDeadline(time.Now().Add(idleTimeout)) // fails only if closed, and then Read fails too
 		n, err := f.conn.Read(buf)
 		switch {
 		case err == nil:
 			f.down.forward(buf[:n])
 			continue
-		case isRefused(err): // nobody listens there now: it may again
+		case isRefused(err): // the target is down but may restart
 			continue
 		}
 		e.mu.Lock()
 		delete(e.flows, from)
 		e.mu.Unlock()
-		_ = f.conn.Close() // as it is, mostly
+		_ = f.conn.Close() // usually closed already
 		close(f.up.stop)
 		close(f.down.stop)
 		return
 	}
 }
 
-// delayQueue is one direction of a flow. What is not delayed passes at once; the rest
-// queues, in order.
+// delayQueue carries one direction of a flow. It queues delayed datagrams in order and sends the
+// others immediately.
 type delayQueue struct {
 	r         *Relay
 	direction Direction
 	send      func([]byte)
-	wake      chan struct{} // holds one
+	wake      chan struct{} // capacity 1
 	stop      chan struct{}
 
 	mu    sync.Mutex
 	queue []delayedDatagram
-	last  time.Time // when the last one queued is due
+	last  time.Time // send time of the last queued datagram
 }
 
 type delayedDatagram struct {
@@ -252,7 +254,7 @@ func (l *delayQueue) forward(b []byte) {
 	}
 }
 
-// run sends what is late when it is due.
+// run sends each queued datagram when its delay has elapsed.
 func (l *delayQueue) run() {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()

@@ -15,44 +15,45 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// Weather is what happens to streams. Zero passes all.
+// Weather describes the network faults applied to TCP streams. The zero value applies none.
 type Weather struct {
-	// Delay is by how much later each answer of the target comes.
+	// Delay is the latency added to each response from the target.
 	Delay time.Duration
-	// Reset is how likely, 0 to 1, each piece that passes, either way, meets a reset of
-	// its connection instead. A piece is what one read of a socket gives: a request or
-	// an answer, or several that were sent as one.
+	// Reset is the probability, from 0 to 1, that a chunk in either direction triggers a connection
+	// reset instead of being forwarded. A chunk is the result of one socket read: a request, a
+	// response, or several sent together.
 	Reset float64
-	// Cut lets nothing pass, the end of a stream neither; connections are taken, and are
-	// silent. Those that lost something in a cut are reset when it is over.
+	// Cut drops all traffic, including EOF. New connections are accepted but receive nothing.
+	// Connections that lost data are reset when Cut is cleared.
 	Cut bool
 }
 
-// writeTimeout is how long a side may leave what is sent to it unread before its
-// connection is reset: longer than any engine stands still.
+// writeTimeout is how long a peer may leave data unread before its connection is reset. It exceeds
+// the time for which any drill suspends a database server.
 const writeTimeout = 2 * time.Minute
 
-// Wire passes TCP connections on to a target, through a toxiproxy whose one toxic
-// is the weather. It is in the chain from the beginning: to take a toxic out of a
-// chain can hang for ever while a connection breaks (Shopify/toxiproxy#558).
+// Wire is a fault-injecting TCP proxy built on toxiproxy. One permanently installed toxic applies
+// all faults, because removing a toxic while a connection breaks can hang forever
+// (Shopify/toxiproxy#558).
 type Wire struct {
 	proxy *toxiproxy.Proxy
 
 	mu       sync.Mutex
 	faults   Weather
-	changed  chan struct{} // closed and renewed by Set
-	affected atomic.Int64  // pieces that the weather did something to
+	changed  chan struct{} // closed and replaced by Set
+	affected atomic.Int64  // chunks delayed, dropped or reset
 }
 
-// NewWire listens at one address (host:port) and passes on to another. Close ends it.
+// NewWire listens on listen (host:port) and forwards connections to target. The caller must call
+// Close.
 func NewWire(listen, target string) (*Wire, error) {
 	w := &Wire{changed: make(chan struct{})}
 	toxics.Register("weather", new(toxic))
 	server := toxiproxy.NewServer(toxiproxy.NewMetricsContainer(nil), zerolog.Nop())
 	w.proxy = toxiproxy.NewProxy(server, target, listen, target)
 	for _, direction := range []stream.Direction{stream.Upstream, stream.Downstream} {
-		// With this one in the chain toxiproxy ends connections by a reset; it does
-		// nothing else where it is never toxic.
+		// The presence of reset_peer makes toxiproxy close connections with a TCP reset. At
+		// toxicity 0 it has no other effect.
 		if err := w.add(direction, "reset_peer", 0, nil); err != nil {
 			return nil, err
 		}
@@ -66,12 +67,12 @@ func NewWire(listen, target string) (*Wire, error) {
 	return w, nil
 }
 
-// add puts a toxic into the chain; it becomes t, if that is not nil.
+// add installs a toxic. If t is not nil, it replaces the instance that toxiproxy created.
 func (w *Wire) add(direction stream.Direction, kind string, toxicity float64, t *toxic) error {
 	spec := fmt.Sprintf(`{"type": %q, "stream": %q, "toxicity": %v}`, kind, direction, toxicity)
 	in, err := w.proxy.Toxics.AddToxicJson(strings.NewReader(spec))
 	if err != nil {
-		return fmt.Errorf("wire: %s: %w", spec, err)
+		return fmt.Errorf("wire: add toxic %s: %w", spec, err)
 	}
 	if t != nil {
 		in.Toxic = t
@@ -79,7 +80,7 @@ func (w *Wire) add(direction stream.Direction, kind string, toxicity float64, t 
 	return nil
 }
 
-// Set changes the weather, from now on, and tells how many pieces met the former.
+// Set replaces the active faults and returns the number of chunks that the previous ones affected.
 func (w *Wire) Set(faults Weather) (affected int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -95,8 +96,7 @@ func (w *Wire) current() (Weather, <-chan struct{}) {
 	return w.faults, w.changed
 }
 
-// Refuse ends all connections and takes no new ones, as when nobody listens at the
-// target.
+// Refuse closes all connections and refuses new ones, as if the target were not listening.
 func (w *Wire) Refuse() { w.proxy.Stop() }
 
 // Accept undoes Refuse.
@@ -107,20 +107,19 @@ func (w *Wire) Accept() error {
 	return nil
 }
 
-// Close ends the wire and its connections.
+// Close stops the proxy and closes its connections.
 func (w *Wire) Close() {
 	w.Set(Weather{})
 	w.proxy.Stop()
 }
 
-// toxic is the weather of one way through a wire, for all connections.
+// toxic applies a Wire's faults to one direction of all its connections.
 type toxic struct {
 	wire       *Wire
 	downstream bool
 }
 
-// Pipe implements toxics.Toxic: it takes one way of one connection from its beginning
-// to its end.
+// Pipe implements toxics.Toxic. It handles one direction of one connection until that closes.
 func (t *toxic) Pipe(stub *toxics.ToxicStub) {
 	in, lost := stub.Input, false
 	for open := true; open; {
@@ -129,7 +128,7 @@ func (t *toxic) Pipe(stub *toxics.ToxicStub) {
 			break
 		}
 		select {
-		case <-stub.Interrupt: // toxiproxy wants the chain to change
+		case <-stub.Interrupt: // toxiproxy is changing the toxic chain
 			return
 		case <-changed:
 		case c := <-in:
@@ -139,7 +138,7 @@ func (t *toxic) Pipe(stub *toxics.ToxicStub) {
 			}
 			lost = true
 			t.wire.affected.Add(1)
-			if c == nil { // the end, of which nobody is told
+			if c == nil { // EOF, which is not forwarded
 				in = nil
 			}
 		}
@@ -150,7 +149,8 @@ func (t *toxic) Pipe(stub *toxics.ToxicStub) {
 	}
 }
 
-// forward sends a piece on when it is due; false if the connection ends in its place.
+// forward sends a chunk after any configured delay. It returns false if the connection must be
+// closed instead.
 func (t *toxic) forward(stub *toxics.ToxicStub, c *stream.StreamChunk, faults Weather) bool {
 	if faults.Reset > 0 && rand.Float64() < faults.Reset {
 		t.wire.affected.Add(1)
@@ -165,5 +165,6 @@ func (t *toxic) forward(stub *toxics.ToxicStub, c *stream.StreamChunk, faults We
 	return stub.WriteOutput(c, writeTimeout) == nil
 }
 
-// GetBufferSize implements toxics.BufferedToxic: so many pieces are delayed at once.
+// GetBufferSize implements toxics.BufferedToxic. It returns the number of chunks that can be
+// delayed concurrently.
 func (*toxic) GetBufferSize() int { return 1024 }

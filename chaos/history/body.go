@@ -9,19 +9,19 @@ import (
 	"parley/internal/topology"
 )
 
-// Sealer puts into each message's text where it belongs and a MAC over all of
-// it, so that its origin can be proven from its bytes wherever they turn up.
+// Sealer appends a seal to a message text: the message's origin and a MAC over both. The checker
+// can then verify where the text was posted, wherever its bytes appear.
 //
 //	‹text› ⟦workspace channel client_msg_id mac⟧
 type Sealer struct{ key []byte }
 
-// DefaultKey is the key of seals where nobody names another.
+// DefaultKey is the MAC key used when no other is configured.
 const DefaultKey = "parley"
 
-// NewSealer makes a Sealer; a run's swarm and its checker share the key.
+// NewSealer returns a Sealer. The swarm and the checker of a run must use the same key.
 func NewSealer(key string) Sealer { return Sealer{[]byte(key)} }
 
-// Origin is where a text says that it belongs.
+// Origin identifies the post that a sealed text was created for.
 type Origin struct {
 	Workspace   topology.WorkspaceID
 	Channel     topology.ChannelID
@@ -33,12 +33,12 @@ const (
 	sealSuffix = "⟧"
 )
 
-// Seal is a text with its origin.
+// Seal returns text with its origin and MAC appended.
 func (s Sealer) Seal(text string, o Origin) string {
 	return text + sealPrefix + strings.Join([]string{string(o.Workspace), string(o.Channel), o.ClientMsgID, s.mac(text, o)}, " ") + sealSuffix
 }
 
-// Unseal reads a sealed text; ok is false when it carries no seal, or a false one.
+// Unseal parses a sealed text. ok is false if the seal is missing or invalid.
 func (s Sealer) Unseal(sealed string) (text string, o Origin, ok bool) {
 	body, found := strings.CutSuffix(sealed, sealSuffix)
 	at := strings.LastIndex(body, sealPrefix)
@@ -53,13 +53,14 @@ func (s Sealer) Unseal(sealed string) (text string, o Origin, ok bool) {
 	return text, o, hmac.Equal([]byte(parts[3]), []byte(s.mac(text, o)))
 }
 
-// macBytes of a SHA-256 are plenty against accidents, which is all that a test has.
+// macBytes is the length of the truncated HMAC-SHA256. It only has to detect accidental corruption
+// in tests.
 const macBytes = 8
 
 func (s Sealer) mac(text string, o Origin) string {
 	h := hmac.New(sha256.New, s.key)
 	for _, part := range []string{string(o.Workspace), string(o.Channel), o.ClientMsgID, text} {
-		_, _ = h.Write(append([]byte(part), 0)) // a hash never fails
+		_, _ = h.Write(append([]byte(part), 0)) // hash writes never fail
 	}
 	return hex.EncodeToString(h.Sum(nil)[:macBytes])
 }

@@ -11,8 +11,7 @@ import (
 	"time"
 )
 
-// Recorder writes a history. It may be used from any goroutine; the first error
-// of the file is kept and told by Close.
+// Recorder writes a history. It is safe for concurrent use. Close returns the first write error.
 type Recorder struct {
 	now func() time.Time
 
@@ -23,7 +22,7 @@ type Recorder struct {
 	err error
 }
 
-// Create makes a history's file, which must not exist.
+// Create returns a Recorder that writes to a new file. The file must not exist.
 func Create(name string) (*Recorder, error) {
 	f, err := os.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -32,7 +31,7 @@ func Create(name string) (*Recorder, error) {
 	return NewRecorder(f, f), nil
 }
 
-// NewRecorder writes to w, and closes c, if not nil, in the end.
+// NewRecorder returns a Recorder that writes to w. Its Close method closes c, unless c is nil.
 func NewRecorder(w io.Writer, c io.Closer) *Recorder {
 	out := bufio.NewWriterSize(w, 256<<10)
 	enc := json.NewEncoder(out)
@@ -40,19 +39,19 @@ func NewRecorder(w io.Writer, c io.Closer) *Recorder {
 	return &Recorder{now: time.Now, out: out, enc: enc, f: c}
 }
 
-// Add writes a record down, at the present time if it has none.
+// Add appends a record, stamping it with the current time if it has no timestamp.
 func (r *Recorder) Add(rec Record) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if rec.AtUS == 0 {
-		rec.AtUS = r.now().UnixMicro() // under the lock: lines and times rise together
+		rec.AtUS = r.now().UnixMicro() // under the lock, so timestamps follow line order
 	}
 	if err := r.enc.Encode(rec); err != nil && r.err == nil {
 		r.err = err
 	}
 }
 
-// Close writes out what is left.
+// Close flushes buffered records and closes the output.
 func (r *Recorder) Close() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -63,22 +62,22 @@ func (r *Recorder) Close() error {
 	return err
 }
 
-// maxLineBytes bounds a line: the largest event is a hello of 10,000 channels.
+// maxLineBytes limits the line length. The largest event is a hello with 10,000 channels.
 const maxLineBytes = 8 << 20
 
-// Read calls do with each record of a history, in order, until it fails.
+// Read calls do for each record of a history file, in order, and stops at the first error.
 func Read(name string, do func(Record) error) error {
 	f, err := os.Open(name)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = f.Close() }() // only read
+	defer func() { _ = f.Close() }() // read-only file
 	lines := bufio.NewScanner(f)
 	lines.Buffer(make([]byte, 0, 64<<10), maxLineBytes)
 	for n := 1; lines.Scan(); n++ {
 		var r Record
 		if err := json.Unmarshal(lines.Bytes(), &r); err != nil {
-			return fmt.Errorf("%s:%d: is no record of a history: %w", name, n, err)
+			return fmt.Errorf("%s:%d: invalid history record: %w", name, n, err)
 		}
 		if err := do(r); err != nil {
 			return fmt.Errorf("%s:%d: %w", name, n, err)

@@ -1,10 +1,9 @@
-// Package history is what a client swarm, the drills and our own processes write
-// down while they run, and what the checker reads afterwards: one JSON object a
-// line, each line a Record.
+// Package history defines the log that simulated clients, drills and Parley processes write during
+// a test run and that the checker reads afterwards. Each line is a JSON-encoded Record.
 //
-// A client's records are in the order in which things happened to it. Times are
-// of one machine's clock and are compared between clients only where RELIABILITY
-// asks for real time (an ack before an invocation).
+// Each client's records are in the order in which it observed them. Timestamps come from a single
+// machine's clock and are compared across clients only where an invariant requires real-time order
+// (an ack before an invocation).
 package history
 
 import (
@@ -13,56 +12,54 @@ import (
 	"parley/internal/topology"
 )
 
-// Kind says which fields of a Record count.
+// Kind is the type of a Record. It determines which fields are set.
 type Kind string
 
-// What a client writes.
+// Record kinds written by clients. Each comment lists the fields that are set.
 const (
 	// Client introduces a client: Client, Workspace, User, Role.
 	Client Kind = "client"
-	// Invoke begins an operation: Op, Do, Channel; of a post ClientMsgID, Root, Text;
-	// of a mark_read MessageID.
+	// Invoke starts an operation: Op, Do, Channel. A post also sets ClientMsgID, Root and Text; a
+	// mark_read sets MessageID.
 	Invoke Kind = "invoke"
-	// OK ends it well: Op; of a post MessageID, Seq, Rev; of a mark_read MessageID (where
-	// the mark stands now) and Seq.
+	// OK ends a successful operation: Op. A post also sets MessageID, Seq and Rev; a mark_read sets
+	// MessageID (the resulting read position) and Seq.
 	OK Kind = "ok"
-	// Fail ends it: nothing was done, for sure. Op, Status, Why.
+	// Fail ends an operation that was definitely not applied: Op, Status, Why.
 	Fail Kind = "fail"
-	// Unknown ends it: it may have been done, or may still be. Op, Status, Why.
+	// Unknown ends an operation that may have been applied or may still be: Op, Status, Why.
 	Unknown Kind = "unknown"
-	// Open is a socket that opened: Socket, Edge, Resumed (it will resume).
+	// Open records a new socket: Socket, Edge, Resumed (whether the client will resume on it).
 	Open Kind = "open"
-	// Resume is what it resumed with: Socket, Cursors.
+	// Resume records the cursors that the client resumed from: Socket, Cursors.
 	Resume Kind = "resume"
-	// Frame is an event that came: Socket, Raw.
+	// Frame records a received event: Socket, Raw.
 	Frame Kind = "frame"
-	// Close is a socket's end: Socket, Why.
+	// Close records that a socket closed: Socket, Why.
 	Close Kind = "close"
-	// Down is a stretch in which a client had no socket or could not open one: a
-	// failed attempt. Why.
+	// Down records a failed connection attempt, which leaves the client without a socket: Why.
 	Down Kind = "down"
 )
 
-// What is written of the run, and of its end.
+// Record kinds that describe the run and its final state.
 const (
-	// Fault begins (State "begin") or ends ("end") a fault: Name.
+	// Fault records the start (State "begin") or end (State "end") of a fault: Name.
 	Fault Kind = "fault"
-	// Placed says which cell has a workspace from now on: Workspace, Cell, Epoch.
+	// Placed records a workspace's new placement: Workspace, Cell, Epoch.
 	Placed Kind = "placed"
-	// Final is one message of a channel's history when all was over, in the order in
-	// which pages gave it: Workspace, Channel, MessageID, Seq, User, Text, Root,
-	// ClientMsgID, Replies.
+	// Final records one message of a channel's final history, in pagination order: Workspace,
+	// Channel, MessageID, Seq, User, Text, Root, ClientMsgID, Replies.
 	Final Kind = "final"
-	// FinalHead is a channel when all was over: Workspace, Channel, Rev (its head),
-	// Seq (the last message's), Private, Members.
+	// FinalHead records a channel's final state: Workspace, Channel, Rev (its head), Seq (of the
+	// last message), Private, Members.
 	FinalHead Kind = "final_head"
-	// FinalMark is a user's mark when all was over: Workspace, User, Channel, MessageID, Seq.
+	// FinalMark records a user's final read position: Workspace, User, Channel, MessageID, Seq.
 	FinalMark Kind = "final_mark"
-	// Append is a change that a channel server committed and confirmed, from the tap
-	// of a test build: Workspace, Cell, Channel, Rev, Token, Server, MessageID, Epoch;
-	// State is Recovered if an older owner had written it.
+	// Append records a change that a channel server committed and confirmed: Workspace, Cell,
+	// Channel, Rev, Token, Server, MessageID, Epoch. Only test builds write it. State is Recovered
+	// if a previous shard owner wrote the change.
 	Append Kind = "append"
-	// Healed says that no fault is left; from here on everybody has to progress.
+	// Healed records that all faults have ended. From then on every client must make progress.
 	Healed Kind = "healed"
 	// End is the end of the run.
 	End Kind = "end"
@@ -78,20 +75,20 @@ const (
 
 // Roles of clients.
 const (
-	RoleSwarm   = "swarm"   // lives where the faults are
-	RoleControl = "control" // lives in another cell, where nothing may be felt
+	RoleSwarm   = "swarm"   // uses the cell in which faults are injected
+	RoleControl = "control" // uses another cell and must be unaffected
 )
 
-// Record is one line of a history. Which fields count depends on Kind.
+// Record is one line of a history. Kind determines which fields are set.
 type Record struct {
-	AtUS   int64  `json:"at_us"` // µs since 1970, of the writer's clock
+	AtUS   int64  `json:"at_us"` // Unix time in µs, on the writer's clock
 	Kind   Kind   `json:"kind"`
-	Client string `json:"client,omitempty"` // who wrote it; unique in a run
+	Client string `json:"client,omitempty"` // client name, unique within a run
 	Role   string `json:"role,omitempty"`
 
 	Op     uint64 `json:"op,omitempty"` // unique for its client
 	Do     string `json:"do,omitempty"`
-	Status int    `json:"status,omitempty"` // HTTP, 0 = no answer
+	Status int    `json:"status,omitempty"` // HTTP status; 0 = no response
 	Why    string `json:"why,omitempty"`
 
 	Socket  uint64                              `json:"socket,omitempty"` // unique for its client
@@ -121,7 +118,7 @@ type Record struct {
 	By    topology.ServerID `json:"server,omitempty"`
 }
 
-// Recovered is the State of an Append that was found in a takeover.
+// Recovered is the State of an Append that a new shard owner found during takeover.
 const Recovered = "recovered"
 
 // States of a fault.

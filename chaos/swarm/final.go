@@ -13,8 +13,8 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// Conclude writes down how everything stands when all is over: the history of
-// every channel page by page, its head and members, and everybody's marks.
+// Conclude records the final state: the history, head and members of every channel, and the read
+// positions of every user.
 func (s *Swarm) Conclude(ctx context.Context) error {
 	seen := map[topology.ChannelID]bool{}
 	for _, p := range s.cfg.People {
@@ -25,7 +25,7 @@ func (s *Swarm) Conclude(ctx context.Context) error {
 		err = s.recordFinalState(ctx, c, p, seen)
 		c.Close()
 		if err != nil {
-			return fmt.Errorf("final state, as %s: %w", p.Name, err)
+			return fmt.Errorf("read final state as %s: %w", p.Name, err)
 		}
 	}
 	return nil
@@ -34,7 +34,7 @@ func (s *Swarm) Conclude(ctx context.Context) error {
 func (s *Swarm) recordFinalState(ctx context.Context, c *client.Client, p Person, seen map[topology.ChannelID]bool) error {
 	heads, err := channelHeads(ctx, c)
 	if err != nil {
-		return fmt.Errorf("hello: %w", err)
+		return fmt.Errorf("read channel heads: %w", err)
 	}
 	for ch, rev := range heads {
 		if seen[ch] {
@@ -47,7 +47,7 @@ func (s *Swarm) recordFinalState(ctx context.Context, c *client.Client, p Person
 	}
 	unread, err := c.Unread(ctx)
 	if err != nil {
-		return fmt.Errorf("unread: %w", err)
+		return fmt.Errorf("get unread counts: %w", err)
 	}
 	for _, u := range unread.Channels {
 		if u.LastReadMessageID != nil {
@@ -59,13 +59,14 @@ func (s *Swarm) recordFinalState(ctx context.Context, c *client.Client, p Person
 	return nil
 }
 
-// channelHeads is where the user's channels stand, by a new socket's hello.
+// channelHeads opens a socket and returns the head revs of the user's channels from its hello
+// event.
 func channelHeads(ctx context.Context, c *client.Client) (map[topology.ChannelID]topology.Rev, error) {
 	socket, err := c.Dial(ctx, false)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = socket.Close() }() // all was read
+	defer func() { _ = socket.Close() }() // only used for reading
 	raw, _, err := socket.Read()
 	if err != nil {
 		return nil, err
@@ -84,7 +85,7 @@ func channelHeads(ctx context.Context, c *client.Client) (map[topology.ChannelID
 func (s *Swarm) recordChannel(ctx context.Context, c *client.Client, p Person, ch topology.ChannelID, rev topology.Rev) error {
 	info, err := c.Channel(ctx, ch)
 	if err != nil {
-		return fmt.Errorf("its row: %w", err)
+		return fmt.Errorf("get channel: %w", err)
 	}
 	head := history.Record{Kind: history.FinalHead, Workspace: p.Workspace, Channel: ch, Rev: rev, Private: info.Private}
 	if head.Members, err = members(ctx, c, ch); err != nil {
@@ -94,7 +95,7 @@ func (s *Swarm) recordChannel(ctx context.Context, c *client.Client, p Person, c
 	for {
 		page, err := c.After(ctx, ch, after, chat.PageMax)
 		if err != nil {
-			return fmt.Errorf("its page after %s: %w", after, err)
+			return fmt.Errorf("list messages after %s: %w", after, err)
 		}
 		for _, m := range page.Messages {
 			head.Seq = m.Seq
@@ -151,7 +152,7 @@ func (s *Swarm) recordThread(ctx context.Context, c *client.Client, p Person, ro
 func (s *Swarm) recordMessage(p Person, m chat.Message) {
 	r := history.Record{
 		Kind: history.Final, Workspace: p.Workspace, Channel: m.ChannelID, MessageID: m.MessageID, Seq: m.Seq, User: m.UserID, Text: m.Text,
-		ClientMsgID: m.ClientMsgID, Replies: int(m.ReplyCount), //nolint:gosec // far below
+		ClientMsgID: m.ClientMsgID, Replies: int(m.ReplyCount), //nolint:gosec // reply counts fit in an int
 	}
 	if m.ThreadRoot != nil {
 		r.Root = *m.ThreadRoot
@@ -159,14 +160,14 @@ func (s *Swarm) recordMessage(p Person, m chat.Message) {
 	s.cfg.History.Add(r)
 }
 
-// Settle waits until every person's socket is open, or ctx ends.
+// Settle waits until every user has an open socket or ctx is done.
 func (s *Swarm) Settle(ctx context.Context) error {
 	t := time.NewTicker(50 * time.Millisecond)
 	defer t.Stop()
 	for int(s.open.Load()) < len(s.users) {
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%d of %d sockets are open: %w", s.open.Load(), len(s.users), ctx.Err())
+			return fmt.Errorf("only %d of %d sockets opened: %w", s.open.Load(), len(s.users), ctx.Err())
 		case <-t.C:
 		}
 	}

@@ -12,27 +12,27 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// Line is one message that somebody is to post.
+// Line is one scripted message.
 type Line struct {
-	At      time.Duration // after the start of the script, at speed 1
-	Author  int           // person, modulo how many there are
-	Channel int           // channel, modulo how many there are
+	At      time.Duration // offset from the start of the script, at speed 1
+	Author  int           // user index, modulo the number of users
+	Channel int           // channel index, modulo the number of channels
 	Text    string
 	Root    int // the line replied to; -1 = none
 }
 
-// Script is what people say, in order of time.
+// Script is a list of messages to post, in chronological order.
 type Script []Line
 
-// maxTextRunes bounds a line's text in runes: what a seal adds must fit, too.
+// maxTextRunes limits a line's text, leaving room for the suffix that history.Sealer appends.
 const maxTextRunes = 2000
 
-// maxGap bounds the silences of a script, at speed 1: a community sleeps, a test
-// need not.
+// maxGap caps the time between a channel's messages at speed 1, so that a replay skips long idle
+// periods.
 const maxGap = 30 * time.Second
 
-// Replay is the conversations of an export's channels, interleaved by how long
-// after its channel's beginning each message came, with threads.
+// Replay builds a script from a Slack export, preserving threads. It interleaves the channels by
+// each message's offset from the start of its channel.
 func Replay(e *slack.Export) (Script, error) {
 	type exportedLine struct {
 		Line
@@ -55,7 +55,7 @@ func Replay(e *slack.Export) (Script, error) {
 		}
 	}
 	slices.SortStableFunc(all, func(a, b exportedLine) int { return cmp.Compare(a.At, b.At) })
-	lines := make([]map[chat.Timestamp]int, len(e.Channels)) // of the messages that have been said, by channel
+	lines := make([]map[chat.Timestamp]int, len(e.Channels)) // line index by channel and timestamp
 	out := make(Script, len(all))
 	for i, s := range all {
 		if lines[s.Channel] == nil {
@@ -81,7 +81,8 @@ func normalizeText(text string) string {
 	return text
 }
 
-// Chatter is a script of n lines at a pace, a fifth of them replies, from a seed.
+// Chatter generates a script of n lines at perS lines per second from a random seed. About a fifth
+// are replies.
 func Chatter(seed uint64, n int, perS float64) Script {
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	out := make(Script, 0, n)

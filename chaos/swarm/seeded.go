@@ -8,8 +8,8 @@ import (
 	"parley/internal/topology"
 )
 
-// Seeded is what `parley seed -o json` says: people with tokens, and channels with
-// their members.
+// Seeded is the output of `parley seed -o json`: users with their tokens, and channels with their
+// members.
 type Seeded struct {
 	Workspace topology.WorkspaceID `json:"workspace"`
 	Users     []struct {
@@ -23,16 +23,16 @@ type Seeded struct {
 	} `json:"channels"`
 }
 
-// ReadSeeded reads it.
+// ReadSeeded parses the output of `parley seed -o json`.
 func ReadSeeded(b []byte) (s Seeded, err error) {
 	if err := json.Unmarshal(b, &s); err != nil || len(s.Users) == 0 {
-		return s, problem.New(problem.Invalid, "that is not what `parley seed -o json` says")
+		return s, problem.New(problem.Invalid, "invalid seed data: expected the output of `parley seed -o json` with at least one user")
 	}
 	return s, nil
 }
 
-// People are those of them who are in a channel, each with the edges that edges
-// gives the i-th. Names carry the role, so that they are unique in a run.
+// People returns the seeded users that belong to at least one channel. edges(i) supplies the edge
+// URLs of user i. Names include the role, so that they are unique within a run.
 func (s Seeded) People(role string, edges func(i int) []string) (out []Person) {
 	for i, u := range s.Users {
 		p := Person{Name: u.Name + "@" + role, Role: role, Workspace: s.Workspace, User: u.ID, Token: u.Token, Edges: edges(i)}

@@ -1,6 +1,6 @@
-// Package swarm is many people at once: each holds a socket through the edges
-// that it prefers, posts lines of a script, reads, marks as read, reconnects as a
-// good client does, and has everything written down.
+// Package swarm simulates many concurrent users. Each keeps a socket open through its preferred
+// edges, posts scripted messages, receives events, marks messages as read and reconnects like a
+// real client. All activity is recorded in a history.
 package swarm
 
 import (
@@ -23,7 +23,7 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// Person is one member of the swarm.
+// Person describes one simulated user.
 type Person struct {
 	Name      string // unique in the run
 	Role      string // history.RoleSwarm or RoleControl
@@ -31,44 +31,44 @@ type Person struct {
 	User      topology.UserID
 	Token     string
 	Edges     []string             // URLs, in order of preference
-	Channels  []topology.ChannelID // in which it talks
+	Channels  []topology.ChannelID // channels that the user posts to
 }
 
-// Config is a swarm's.
+// Config configures a Swarm.
 type Config struct {
 	People []Person
 	Script Script
-	Speed  float64 // how many times faster than the script
-	Loop   bool    // begin anew at the script's end
-	// FlatOut hands a line out as soon as its speaker has room for it, whatever its
-	// time: nothing is left unsaid, and the answers set the pace.
+	Speed  float64 // playback speed multiplier
+	Loop   bool    // restart the script when it ends
+	// FlatOut ignores the script's timing and dispatches each line as soon as its author's queue
+	// has room. No line is skipped, and response latency determines the rate.
 	FlatOut bool
 	History *history.Recorder
 	Seal    history.Sealer
 	TLS     *tls.Config
-	Dial    func(ctx context.Context, network, addr string) (net.Conn, error) // nil: the operating system's
-	// OpMax bounds one operation with all its repeats: 1 s to 5 min. What is not
-	// known by then is written down as unknown.
+	Dial    func(ctx context.Context, network, addr string) (net.Conn, error) // nil = the default dialer
+	// OpMax is the timeout of one operation including retries, from 1 s to 5 min. An operation
+	// whose outcome is still open by then is recorded as unknown.
 	OpMax time.Duration
-	// MarkEvery is how often a person marks what it has seen as read; 0 = 3 s.
+	// MarkEvery is the interval at which each user marks received messages as read; 0 = 3 s.
 	MarkEvery time.Duration
 }
 
-// Swarm is a swarm at work. New, then Run once.
+// Swarm is a group of simulated users. Create it with New and call Run once.
 type Swarm struct {
 	cfg      Config
 	users    []*simUser
 	open     atomic.Int64
 	frames   atomic.Int64
 	inFlight atomic.Int64
-	// scriptDone is set when every line was handed out.
+	// scriptDone is set when no more lines will be dispatched.
 	scriptDone atomic.Bool
 	keys       atomic.Uint64
 	run        int64
 
 	mu       sync.Mutex
 	posts    map[string]*postStats // by role
-	lines    map[int]postedMessage // by line: what may be replied to
+	lines    map[int]postedMessage // possible thread roots, by line index
 	skipped  int
 	scripted int
 }
@@ -78,17 +78,17 @@ type postedMessage struct {
 	id      topology.MessageID
 }
 
-// postStats is the posts of one role.
+// postStats holds the post outcomes and latencies of one role.
 type postStats struct {
 	ok, failed, unknown int64
 	latency             *hdrhistogram.Histogram // µs
 }
 
-// New checks its arguments and connects to nothing.
+// New validates cfg and returns a Swarm. It opens no connections.
 func New(cfg Config) (*Swarm, error) {
 	switch {
 	case len(cfg.People) == 0:
-		return nil, problem.Field("people", "there are none")
+		return nil, problem.Field("people", "at least one user is required")
 	case len(cfg.Script) == 0:
 		return nil, problem.Field("script", "is empty")
 	case cfg.Speed <= 0:
@@ -99,7 +99,7 @@ func New(cfg Config) (*Swarm, error) {
 	s := &Swarm{cfg: cfg, posts: map[string]*postStats{}, lines: map[int]postedMessage{}, run: time.Now().UnixMilli()}
 	for i, p := range cfg.People {
 		if len(p.Channels) == 0 {
-			return nil, problem.Field("people", "%s has no channel to talk in", p.Name)
+			return nil, problem.Field("people", "user %s has no channel to post to", p.Name)
 		}
 		made, err := newSimUser(s, p, i)
 		if err != nil {
@@ -110,8 +110,7 @@ func New(cfg Config) (*Swarm, error) {
 	return s, nil
 }
 
-// Run connects everybody and has them talk until talk ends; they listen until
-// ctx ends.
+// Run connects all users. They post until postCtx is done and receive events until ctx is done.
 func (s *Swarm) Run(ctx, postCtx context.Context) {
 	var all sync.WaitGroup
 	for _, p := range s.users {
@@ -124,8 +123,8 @@ func (s *Swarm) Run(ctx, postCtx context.Context) {
 	}
 }
 
-// playScript hands the lines out, each in its time. Who is behind leaves lines unsaid:
-// what is measured must not depend on how slow the answers are.
+// playScript dispatches each line at its scheduled time. Lines of a user that has fallen behind are
+// skipped, so that the schedule does not depend on response latency.
 func (s *Swarm) playScript(ctx context.Context) {
 	began := time.Now()
 	defer s.scriptDone.Store(true)
@@ -147,7 +146,8 @@ func (s *Swarm) playScript(ctx context.Context) {
 	}
 }
 
-// dispatch gives a person a line, if there is room for it; flat out it waits for that.
+// dispatch queues a line for a user. If the queue is full, it skips the line, or blocks if
+// Config.FlatOut is set.
 func (s *Swarm) dispatch(ctx context.Context, p *simUser, t task) {
 	select {
 	case p.queue <- t:
@@ -173,15 +173,15 @@ func (s *Swarm) count(scripted, skipped int) {
 	s.skipped += skipped
 }
 
-// newClientMsgID is a client_msg_id that no other message of any run has.
+// newClientMsgID returns a client_msg_id that is unique across runs.
 func (s *Swarm) newClientMsgID(name string) string {
 	return fmt.Sprintf("%s-%d-%d", name, s.run, s.keys.Add(1))
 }
 
-// maxThreadRoots bounds what is remembered to be replied to.
+// maxThreadRoots limits the number of messages retained as possible thread roots.
 const maxThreadRoots = 100_000
 
-// addThreadRoot remembers a top-level message.
+// addThreadRoot stores the ID of a top-level message so that later lines can reply to it.
 func (s *Swarm) addThreadRoot(line int, ch topology.ChannelID, id topology.MessageID, top bool) {
 	if !top {
 		return
@@ -194,7 +194,7 @@ func (s *Swarm) addThreadRoot(line int, ch topology.ChannelID, id topology.Messa
 	s.lines[line%len(s.cfg.Script)] = postedMessage{ch, id}
 }
 
-// rootOf is the message that a line became, if it was said in the channel.
+// rootOf returns the message ID of a script line, if the line was posted to ch.
 func (s *Swarm) rootOf(line int, ch topology.ChannelID) (topology.MessageID, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -202,7 +202,7 @@ func (s *Swarm) rootOf(line int, ch topology.ChannelID) (topology.MessageID, boo
 	return at.id, ok && at.channel == ch
 }
 
-// observePost notes how a post went.
+// observePost records the outcome and latency of a post.
 func (s *Swarm) observePost(role string, d time.Duration, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -214,7 +214,7 @@ func (s *Swarm) observePost(role string, d time.Duration, err error) {
 	switch {
 	case err == nil:
 		t.ok++
-		_ = t.latency.RecordValue(min(d.Microseconds(), t.latency.HighestTrackableValue())) // in range
+		_ = t.latency.RecordValue(min(d.Microseconds(), t.latency.HighestTrackableValue())) // the value is clamped to the valid range
 	case isRejected(err):
 		t.failed++
 	default:
@@ -222,18 +222,20 @@ func (s *Swarm) observePost(role string, d time.Duration, err error) {
 	}
 }
 
-// MarkRead has one of the people mark now what it has seen last, and waits for the answer.
+// MarkRead makes the user with the given index mark its latest message in one channel as read, and
+// waits for the response.
 func (s *Swarm) MarkRead(ctx context.Context, user int) { s.users[user].markLatestRead(ctx) }
 
-// Recited reports whether every line was handed out, and taken up by its speaker.
+// Recited reports whether the script has finished and every user's queue is empty.
 func (s *Swarm) Recited() bool {
 	return s.scriptDone.Load() && !slices.ContainsFunc(s.users, func(p *simUser) bool { return len(p.queue) > 0 })
 }
 
-// Idle reports whether nobody has a post under way.
+// Idle reports whether no post is in flight.
 func (s *Swarm) Idle() bool { return s.inFlight.Load() == 0 }
 
-// Knows reports whether a person was told of a channel since it connected.
+// Knows reports whether the named user has received a membership notification for ch since
+// connecting.
 func (s *Swarm) Knows(name string, ch topology.ChannelID) bool {
 	for _, p := range s.users {
 		if p.Name == name {
@@ -245,7 +247,7 @@ func (s *Swarm) Knows(name string, ch topology.ChannelID) bool {
 	return false
 }
 
-// Progress is how a swarm fares.
+// Progress is a snapshot of a swarm's counters and post latencies.
 type Progress struct {
 	Open     int64 `json:"open"`
 	Frames   int64 `json:"frames"`
@@ -253,13 +255,14 @@ type Progress struct {
 	Failed   int64 `json:"failed"`
 	Unknown  int64 `json:"unknown"`
 	Scripted int   `json:"scripted"`
-	Unsaid   int   `json:"unsaid"` // lines whose speaker was still busy
+	Unsaid   int   `json:"unsaid"` // lines skipped because the author's queue was full
 	P50US    int64 `json:"p50_us"`
 	P99US    int64 `json:"p99_us"`
 	MaxUS    int64 `json:"max_us"`
 }
 
-// Progress tells of the posts of a role ("" = all; the latencies are a role's).
+// Progress returns the statistics of a role. An empty role sums the counters of all roles and takes
+// the highest of their latencies.
 func (s *Swarm) Progress(role string) Progress {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -278,7 +281,7 @@ func (s *Swarm) Progress(role string) Progress {
 	return out
 }
 
-// messageOf reads a message event's id, and whether it is top-level.
+// messageOf returns the message ID in a message event and whether the message is top-level.
 func messageOf(raw []byte) (topology.MessageID, bool) {
 	var m chat.MessageEvent
 	if json.Unmarshal(raw, &m) != nil {

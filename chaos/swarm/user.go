@@ -14,20 +14,21 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// simUser is one user at work: a stream that is kept open and read, and a queue of
-// lines that are posted one after the other.
+// simUser is a simulated user. It keeps an event stream open and posts its queued script lines
+// sequentially.
 type simUser struct {
 	Person
 	s         *Swarm
 	stream    *client.Stream
 	https     []*client.Client
 	queue     chan task
-	useSocket bool // posts over its socket; else over HTTP
+	useSocket bool // post over the socket instead of HTTP
 
 	mu   sync.Mutex
 	op   uint64
 	last map[topology.ChannelID]topology.MessageID // to be marked read
-	// gained are the channels that it was told of since it connected.
+	// gained holds the channels for which the user has received a membership notification since
+	// connecting.
 	gained map[topology.ChannelID]bool
 }
 
@@ -36,7 +37,7 @@ type task struct {
 	Line
 }
 
-// maxQueuedPosts bounds what a person has still to say; more is left unsaid.
+// maxQueuedPosts limits a user's queue. Further lines are skipped unless Config.FlatOut is set.
 const maxQueuedPosts = 64
 
 func newSimUser(s *Swarm, p Person, index int) (*simUser, error) {
@@ -62,12 +63,12 @@ func (p *simUser) record(r history.Record) {
 	p.s.cfg.History.Add(r)
 }
 
-// run keeps the person at work until ctx ends.
+// run posts until postCtx is done and receives events until ctx is done.
 func (p *simUser) run(ctx, postCtx context.Context) {
 	p.record(history.Record{Kind: history.Client, Workspace: p.Workspace, User: p.User, Role: p.Role})
 	var all sync.WaitGroup
 	defer all.Wait()
-	all.Go(func() { _ = p.stream.Run(ctx) }) // its end is ctx's, or in the history
+	all.Go(func() { _ = p.stream.Run(ctx) }) // stops with ctx; other errors are recorded in the history
 	all.Go(func() {
 		for e := range p.stream.Events() {
 			p.handleEvent(e)
@@ -91,7 +92,8 @@ func (p *simUser) nextOp() uint64 {
 	return p.op
 }
 
-// post says one line. One that is under way when the talk ends is carried on.
+// post sends one script line and records the outcome. A post in flight continues when the posting
+// phase ends.
 func (p *simUser) post(ctx context.Context, t task) {
 	ch := p.Channels[t.Channel%len(p.Channels)]
 	req := chat.PostRequest{ClientMsgID: p.s.newClientMsgID(p.Name)}
@@ -130,7 +132,7 @@ func (p *simUser) post(ctx context.Context, t task) {
 	p.record(rec)
 }
 
-// send posts over the socket, or over HTTP at one edge after the other.
+// send posts over the socket, or over HTTP with failover between the edges.
 func (p *simUser) send(ctx context.Context, ch topology.ChannelID, req chat.PostRequest) (posted chat.Posted, err error) {
 	if p.useSocket {
 		return p.stream.Post(ctx, ch, req)
@@ -151,7 +153,7 @@ func (p *simUser) send(ctx context.Context, ch topology.ChannelID, req chat.Post
 	return posted, err
 }
 
-// isRejected reports whether an error is a refusal: nothing was done.
+// isRejected reports whether err guarantees that the request was not applied.
 func isRejected(err error) bool {
 	switch problem.KindOf(err) {
 	case problem.Unknown, problem.Internal:
@@ -161,8 +163,8 @@ func isRejected(err error) bool {
 	}
 }
 
-// handleEvent notes the newest top-level message of each channel, to be marked read, and
-// the channels gained.
+// handleEvent tracks the user's new channels and the newest top-level message of each channel,
+// which is later marked as read.
 func (p *simUser) handleEvent(e client.Event) {
 	switch {
 	case e.Type == chat.TypeMessage:
@@ -178,10 +180,11 @@ func (p *simUser) handleEvent(e client.Event) {
 	}
 }
 
-// defaultMarkReadInterval is how often a person marks what it has seen as read, if nobody says otherwise.
+// defaultMarkReadInterval is the default for Config.MarkEvery.
 const defaultMarkReadInterval = 3 * time.Second
 
-// markReadLoop marks until the talk ends; a mark under way then is carried on.
+// markReadLoop periodically advances a read position until postCtx is done. A request in flight at
+// that point continues.
 func (p *simUser) markReadLoop(ctx, postCtx context.Context) {
 	t := time.NewTicker(cmp.Or(p.s.cfg.MarkEvery, defaultMarkReadInterval))
 	defer t.Stop()
@@ -195,7 +198,7 @@ func (p *simUser) markReadLoop(ctx, postCtx context.Context) {
 	}
 }
 
-// markLatestRead marks what it has seen last in one of its channels.
+// markLatestRead marks the latest message received in one of the user's channels as read.
 func (p *simUser) markLatestRead(ctx context.Context) {
 	p.mu.Lock()
 	var ch topology.ChannelID
@@ -238,7 +241,7 @@ func (p *simUser) close() {
 	}
 }
 
-// observer writes down what happens on a person's sockets.
+// observer records a user's socket events in the history.
 type observer struct{ p *simUser }
 
 func (o observer) Opened(n uint64, edge string, resume bool) {

@@ -9,7 +9,7 @@ import (
 )
 
 // Only lateness on a machine that stood still is worth another run.
-func TestResult_SaysNothing(t *testing.T) {
+func TestResult_ExplainedByStall(t *testing.T) {
 	late := check.Result{Name: "avail", Verdict: check.Violated, Late: true}
 	broken := check.Result{Name: "kept", Verdict: check.Violated}
 	few := check.Result{Name: "avail", Verdict: check.Inconclusive}

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// A move counts under what befell it, in the phase in which it was then.
-func TestMishapTable_CountsByPhase(t *testing.T) {
+// A move is counted under its fault and the phase in which the fault was injected.
+func TestFaultTable_CountsByPhase(t *testing.T) {
 	moved := moveStatus{Phase: "finished", Begun: 10, Switched: 20, Decided: 30, Ended: 40}
 	stayed := moveStatus{Phase: "stayed", Begun: 10, Decided: 30, Ended: 40} // it was given up while it copied
 	var table faultTable
@@ -15,7 +15,7 @@ func TestMishapTable_CountsByPhase(t *testing.T) {
 		table.record("edge killed", moved, time.UnixMicro(at))
 	}
 	table.record("edge killed", stayed, time.UnixMicro(15))
-	table.record("nothing", moved, time.Time{})
+	table.record("no fault", moved, time.Time{})
 	var out strings.Builder
 	if err := table.write(&out); err != nil {
 		t.Fatal(err)
@@ -27,10 +27,10 @@ func TestMishapTable_CountsByPhase(t *testing.T) {
 		}
 	}
 	want := []string{
-		"moved/stayed, by what befell it in which phase before copying switching committed over together",
+		"moves completed/aborted, by fault and phase before copying switching committed after total",
 		"edge killed 1/0 1/1 1/0 1/0 1/0 5/1",
-		"nothing 0/0 0/0 0/0 0/0 0/0 1/0",
-		"together 1/0 1/1 1/0 1/0 1/0 6/1",
+		"no fault 0/0 0/0 0/0 0/0 0/0 1/0",
+		"total 1/0 1/1 1/0 1/0 1/0 6/1",
 	}
 	if got := strings.Join(rows, "\n"); got != strings.Join(want, "\n") {
 		t.Errorf("got\n%s\nwant\n%s", got, strings.Join(want, "\n"))
