@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds parley as it was at a commit, unless that was done before, and says where it is.
+# Builds parley at the given commit, unless that binary already exists, and prints its path.
 #
 #   bash bench/build.sh COMMIT
 set -euo pipefail

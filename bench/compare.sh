@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Measures two commits in turns with this tree's benchmarks, and has benchstat
-# compare them: what the machine's neighbours do, they do to both. WORKLOADS are
-# those that run a cluster (fan-out, large fan-out, single fan-out, typical, idle,
-# bytes); link, routes and commit run this tree's own code, whatever the commits.
+# Benchmarks two commits with this tree's harness and compares them with benchstat.
+# Runs alternate, so that noise on the machine affects both. WORKLOADS should be ones
+# that start a cluster (fan-out, large fan-out, single fan-out, typical, idle, bytes);
+# link, routes and commit always measure this tree's code, regardless of the commits.
 #
 #   bash bench/compare.sh BASE HEAD ROUNDS WORKLOADS
 set -euo pipefail
@@ -21,7 +21,7 @@ done
 for round in $(seq "$rounds"); do
 	for side in base head; do
 		echo "round $round of $rounds: $side (${!side})" >&2
-		# The floor runs, too: if it moved between the sides, the machine did.
+		# The baseline also runs: a difference in its results indicates machine noise.
 		"$tmp/bench" bench report --only "$only" --runs 1 --parley "${parley[$side]}" --gobench "$tmp/one" >/dev/null
 		cat "$tmp/one" >>"$tmp/$side.txt"
 	done

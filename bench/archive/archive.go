@@ -1,9 +1,8 @@
-// Package archive writes Slack exports of made-up conversations, to be imported while
-// something is measured.
+// Package archive generates synthetic Slack exports for benchmarks to import.
 //
-// Their texts are as those of real ones to an index: 11 words a message, half of them no
-// more than 8; the commonest word is one in thirty, and most of all words are rare. One
-// message in five is a reply. The same name gives the same export.
+// The texts load a search index like real ones: a message has 11 words on average and a median of
+// 8, the most common word accounts for one word in thirty, and most words are rare. One message in
+// five is a reply. The output is deterministic for a given name.
 package archive
 
 import (
@@ -20,20 +19,20 @@ import (
 	"parley/internal/problem"
 )
 
-// Config is an export's. Two of one name are the same to an importer, two of other names
-// have other channels of the same people.
+// Config describes an export. The importer treats exports with the same name as identical. Exports
+// with different names have the same users but different channels.
 type Config struct {
-	Name     string // of small letters and digits
+	Name     string // lowercase letters and digits
 	Messages int
-	Channels int // each has as many messages
+	Channels int // messages are divided evenly among the channels
 }
 
 // Shape of the conversations.
 const (
 	userCount   = 200
-	members     = 50 // of each channel
+	members     = 50 // per channel
 	replyOneIn  = 5
-	replyWindow = 20 // of the last so many messages one is replied to
+	replyWindow = 20 // number of recent top-level messages that a reply can target
 	startUnix   = 1_500_000_000
 	gapSeconds  = 60 // seconds between two messages
 )
@@ -43,17 +42,17 @@ type object = map[string]any
 // Write writes an export into a file.
 func Write(file string, c Config) (err error) {
 	if c.Name == "" || c.Channels < 1 || c.Messages < c.Channels {
-		return problem.Field("messages", "must be at least one a channel, and the export have a name")
+		return problem.Field("messages", "the export needs a name, at least one channel and at least one message per channel")
 	}
 	f, err := os.Create(file)
 	if err != nil {
-		return problem.Wrap(err, problem.Unavailable, "%s can't be written", file)
+		return problem.Wrap(err, problem.Unavailable, "cannot create %s", file)
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	z := zip.NewWriter(f)
 	defer func() { err = errors.Join(err, z.Close()) }()
 	seed := fnv.New64a()
-	_, _ = io.WriteString(seed, c.Name) // a hash takes everything
+	_, _ = io.WriteString(seed, c.Name) // hash writes never fail
 	w := writer{Config: c, zip: z, random: rand.New(rand.NewPCG(seed.Sum64(), 1))}
 	w.words = rand.NewZipf(w.random, 1.2, 8, 60_000)
 	return w.writeAll()
@@ -99,7 +98,7 @@ func user(n int) string { return fmt.Sprintf("UARCHIVE%d", n%userCount+1) }
 
 func (c Config) channel(n int) string { return fmt.Sprintf("archive-%s-%d", c.Name, n+1) }
 
-// Last is a word that only the last message of a channel has, by the channel's name.
+// Last maps each channel name to a word that occurs only in that channel's last message.
 func (c Config) Last() map[string]string {
 	out := map[string]string{}
 	for i := range c.Channels {
@@ -116,10 +115,10 @@ func (w *writer) writeJSON(name string, value any) error {
 	return err
 }
 
-// messages is what is said in a channel.
+// messages generates the messages of a channel.
 func (w *writer) messages(channel int) []object {
 	msgs := make([]object, w.Messages/w.Channels)
-	var roots []string // the times of what can be replied to
+	var roots []string // timestamps of possible thread roots
 	for i := range msgs {
 		ts := fmt.Sprintf("%d.%06d", startUnix+i*gapSeconds, channel)
 		text := w.text()
@@ -136,7 +135,7 @@ func (w *writer) messages(channel int) []object {
 	return msgs
 }
 
-// text is some words.
+// text returns a random message text.
 func (w *writer) text() string {
 	var b strings.Builder
 	for range 1 + int(w.random.ExpFloat64()*10.5) {
@@ -148,7 +147,7 @@ func (w *writer) text() string {
 	return b.String()
 }
 
-// writeWord is the nth commonest: the commoner, the shorter.
+// writeWord writes the nth most common word to b. More common words are shorter.
 func writeWord(b *strings.Builder, n uint64) {
 	const first, second = "bdfghklmnprstvwz", "aeiou"
 	const syllables = uint64(len(first) * len(second))

@@ -1,5 +1,5 @@
-// Package backlog tells how much waits in a cell: changes to be derived and to go into
-// the event log, and events that no worker has handled yet.
+// Package backlog measures a cell's pending background work: changes not yet written to history or
+// to the event log, and events that workers have not processed.
 package backlog
 
 import (
@@ -13,14 +13,14 @@ import (
 	"parley/internal/problem"
 )
 
-// Waiting is what waits in a cell.
+// Waiting is the size of a cell's backlog.
 type Waiting struct {
-	All    float64 // changes and events; one that waits for two workers counts twice
-	Search float64 // of these, those that are not in the index yet
-	Told   int     // how many metrics there were: a worker leaves its own out while it can't tell
+	All    float64 // pending changes and events; an event pending for two workers counts twice
+	Search float64 // the part of All that is not yet in the search index
+	Told   int     // number of lag series found; a worker omits its series while its lag is unknown
 }
 
-// Read sums up what a page of metrics tells.
+// Read sums the lag metrics in a Prometheus text response.
 func Read(page string) (w Waiting, err error) {
 	for line := range strings.Lines(page) {
 		name, _, _ := strings.Cut(line, "{")
@@ -43,13 +43,14 @@ func Read(page string) (w Waiting, err error) {
 
 const workerLag = "parley_worker_lag_events"
 
-// Bounds of settling.
+// Timeout and poll interval of Settle.
 const (
 	settleTimeout = 15 * time.Minute
 	pollInterval  = 250 * time.Millisecond
 )
 
-// Settle asks until no more than most waits. say, if not nil, is told what still does.
+// Settle polls behind until the backlog is at most limit. If progress is not nil, it receives the
+// remaining backlog after each unsuccessful poll.
 func Settle(ctx context.Context, limit float64, behind func(context.Context) (float64, error), progress func(behind float64)) error {
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
@@ -65,7 +66,7 @@ func Settle(ctx context.Context, limit float64, behind func(context.Context) (fl
 		}
 		select {
 		case <-ctx.Done():
-			return problem.Wrap(errors.Join(err, ctx.Err()), problem.Unavailable, "%.0f changes and events still wait to be worked on", n)
+			return problem.Wrap(errors.Join(err, ctx.Err()), problem.Unavailable, "backlog did not drain: %.0f changes and events are still pending", n)
 		case <-t.C:
 		}
 	}

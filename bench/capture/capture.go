@@ -1,5 +1,5 @@
-// Package capture counts the UDP bytes that come over loopback from given ports,
-// per pair of ports. A tap on one protocol sees each packet once, as it arrives.
+// Package capture counts UDP bytes sent over loopback from given ports, by source and destination
+// port. The capture socket is bound to a single protocol, so it sees each packet once, on arrival.
 package capture
 
 import (
@@ -14,7 +14,7 @@ import (
 	"parley/internal/problem"
 )
 
-// Pair is one direction of a link.
+// Pair holds the source and destination ports of one direction of a connection.
 type Pair struct{ From, To uint16 }
 
 // Tap is an open capture.
@@ -29,17 +29,17 @@ type Tap struct {
 
 const (
 	bufferBytes = 32 << 20
-	headBytes   = 64 // of a packet: its IP and UDP headers
+	headBytes   = 64 // enough for a packet's IP and UDP headers
 	ipBytes     = 20
 	udpBytes    = 8
 	waitMs      = 100
 )
 
-// Open starts counting. It needs the right to read packets (CAP_NET_RAW).
+// Open starts counting packets from the given ports. It requires CAP_NET_RAW.
 func Open(from []uint16) (*Tap, error) {
 	lo, err := net.InterfaceByName("lo")
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Unavailable, "there is no loopback")
+		return nil, problem.Wrap(err, problem.Unavailable, "cannot find the loopback interface")
 	}
 	const ip = 0x0008 // ETH_P_IP in network order
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, ip)
@@ -51,8 +51,8 @@ func Open(from []uint16) (*Tap, error) {
 		unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: ip, Ifindex: lo.Index}),
 	)
 	if err != nil {
-		_ = unix.Close(fd) // the reason is in err
-		return nil, problem.Wrap(err, problem.Unavailable, "packets can't be counted")
+		_ = unix.Close(fd) // err already describes the failure
+		return nil, problem.Wrap(err, problem.Unavailable, "cannot configure the packet capture socket")
 	}
 	t := &Tap{fd: fd, from: map[uint16]bool{}, ended: make(chan struct{}), bytes: map[Pair]int64{}}
 	for _, p := range from {
@@ -64,16 +64,16 @@ func Open(from []uint16) (*Tap, error) {
 
 // Close ends the capture.
 func (t *Tap) Close() {
-	_ = unix.Shutdown(t.fd, unix.SHUT_RDWR) // not every kernel can; the loop looks at fd, too
+	_ = unix.Shutdown(t.fd, unix.SHUT_RDWR) // not supported by every kernel; the loop also checks fd
 	t.mu.Lock()
 	fd := t.fd
 	t.fd = -1
 	t.mu.Unlock()
 	<-t.ended
-	_ = unix.Close(fd) // nothing depends on it any more
+	_ = unix.Close(fd) // best-effort cleanup
 }
 
-// Count is the UDP payload so far, per pair.
+// Count returns the UDP payload bytes captured so far, by port pair.
 func (t *Tap) Count() map[Pair]int64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -92,7 +92,7 @@ func (t *Tap) run() {
 		}
 		n, from, err := unix.Recvfrom(fd, head[:], 0)
 		if err != nil {
-			_, _ = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, waitMs) //nolint:gosec // descriptors are small
+			_, _ = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, waitMs) //nolint:gosec // file descriptors fit in an int32
 			continue
 		}
 		if ll, ok := from.(*unix.SockaddrLinklayer); ok && ll.Pkttype == unix.PACKET_HOST {
@@ -101,7 +101,8 @@ func (t *Tap) run() {
 	}
 }
 
-// countPacket counts one packet: IPv4 without options, UDP.
+// countPacket counts a packet if it is UDP over IPv4 without options and comes from a monitored
+// port.
 func (t *Tap) countPacket(b []byte) {
 	if len(b) < ipBytes+udpBytes || b[0] != 0x45 || b[9] != unix.IPPROTO_UDP {
 		return

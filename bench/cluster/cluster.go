@@ -1,5 +1,5 @@
-// Package cluster runs a whole Parley as a child process, with people and
-// channels in it, to be measured.
+// Package cluster runs `parley dev` as a child process for benchmarks and seeds it with users and
+// channels.
 package cluster
 
 import (
@@ -22,28 +22,28 @@ import (
 	"parley/internal/topology"
 )
 
-// Config is a cluster's.
+// Config configures a Cluster.
 type Config struct {
-	Binary string // of parley
-	Dir    string // for its data
+	Binary string // path of the parley binary
+	Dir    string // data directory
 	Edges  int    // 0 = 1
-	Cells  int    // 0 = 1; in each region
-	// Apart is how long it takes from one of two regions to the other and back; 0 = there is one region.
+	Cells  int    // per region; 0 = 1
+	// Apart is the simulated round-trip time between two regions; 0 = a single region.
 	Apart time.Duration
-	// Plain starts it as people do, by `parley dev`: two regions with two cells each, and
-	// no admin listeners.
+	// Plain uses the defaults of `parley dev`: two regions with two cells each and no admin
+	// listeners.
 	Plain bool
 }
 
-// Cluster is a running Parley.
+// Cluster is a running `parley dev` process.
 type Cluster struct {
 	*process.Process
 	cfg       Config
 	info      devcluster.Info
-	lagSeries int // how many lags the cell has told at once
+	lagSeries int // highest number of lag series seen in one scrape
 }
 
-// Limits of calls to the cluster.
+// Timeouts and poll interval of cluster operations.
 const (
 	startTimeout   = 2 * time.Minute
 	seedTimeout    = 5 * time.Minute
@@ -54,7 +54,7 @@ const (
 	callTimeout    = 10 * time.Second
 )
 
-// Start runs the cluster and waits until it serves.
+// Start starts the cluster and waits until it is ready.
 func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 	args, err := cfg.args(ctx)
 	if err != nil {
@@ -78,10 +78,12 @@ func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 	return c, nil
 }
 
-// Stop ends the cluster, by force if need be: nothing that it has is wanted any more.
+// Stop stops the cluster, killing it if necessary. Errors are ignored because its data is
+// disposable.
 func (c *Cluster) Stop() { _ = c.Process.Stop() }
 
-// args are what the binary is told, whose version may be another.
+// args returns the arguments for `parley dev`. The binary may be an older build with different
+// flags.
 func (cfg Config) args(ctx context.Context) ([]string, error) {
 	args := []string{"dev", "--data", cfg.Dir, "--port-base", "0", "--log", "error"}
 	if cfg.Plain {
@@ -93,11 +95,11 @@ func (cfg Config) args(ctx context.Context) ([]string, error) {
 		args = append(args, "--round-trip", cfg.Apart.String())
 	}
 	args = append(args, "--regions", regions, "--cells", strconv.Itoa(max(cfg.Cells, 1)), "--edges", strconv.Itoa(max(cfg.Edges, 1)))
-	// Nothing but the profiles and metrics depends on the admin listener.
-	help, err := exec.CommandContext(ctx, cfg.Binary, "dev", "--help").CombinedOutput() //nolint:gosec // the operator names it
+	// Only profiles and metrics need the admin listener.
+	help, err := exec.CommandContext(ctx, cfg.Binary, "dev", "--help").CombinedOutput() //nolint:gosec // the operator chooses the binary
 	switch {
 	case err != nil:
-		return nil, problem.Wrap(err, problem.Unavailable, "%s is no parley: %s; make build makes one", cfg.Binary, help)
+		return nil, problem.Wrap(err, problem.Unavailable, "cannot run `%s dev --help`: %s; run `make build` to build parley", cfg.Binary, help)
 	case bytes.Contains(help, []byte("--admin-base")):
 		args = append(args, "--admin-base", "0")
 	case bytes.Contains(help, []byte("--admin ")):
@@ -108,20 +110,20 @@ func (cfg Config) args(ctx context.Context) ([]string, error) {
 
 func (c *Cluster) infoFile() string { return filepath.Join(c.cfg.Dir, devcluster.InfoFile) }
 
-// Edges are the edges' host:port.
+// Edges returns the host:port of each edge.
 func (c *Cluster) Edges() ([]string, error) {
 	out := make([]string, 0, len(c.info.Edges))
 	for _, e := range c.info.Edges {
 		u, err := url.Parse(e.URL)
 		if err != nil {
-			return nil, problem.Wrap(err, problem.Invalid, "edge address %q", e.URL)
+			return nil, problem.Wrap(err, problem.Invalid, "invalid edge address %q", e.URL)
 		}
 		out = append(out, u.Host)
 	}
 	return out, nil
 }
 
-// People are users with tokens, and the channels that they are in.
+// People holds the seeded users, with their tokens, and their channels.
 type People struct {
 	Users []struct {
 		ID    topology.UserID `json:"id"`
@@ -133,28 +135,29 @@ type People struct {
 	} `json:"channels"`
 }
 
-// Seed is how many of them to make; the prefix keeps one seed's from another's.
+// Seed specifies how many users and channels to create. Prefix keeps the names of different seeds
+// distinct.
 type Seed struct {
 	Prefix                   string
 	Users, Channels, Members int
 }
 
-// Args are what `parley seed` is told.
+// Args returns the arguments for `parley seed`.
 func (s Seed) Args() []string {
 	return []string{
 		"--prefix", s.Prefix, "--users", strconv.Itoa(s.Users), "--channels", strconv.Itoa(s.Channels), "--members-per-channel", strconv.Itoa(s.Members),
 	}
 }
 
-// Seed makes people and channels. Each channel's members are the next stretch of
-// the users.
+// Seed creates users and channels. Each channel gets the next consecutive range of users as
+// members.
 func (c *Cluster) Seed(ctx context.Context, s Seed) (People, error) {
 	var p People
 	err := c.workspaceCommand(ctx, seedTimeout, &p, append([]string{"seed"}, s.Args()...)...)
 	return p, err
 }
 
-// workspaceCommand runs a command of parley's on the first workspace, and reads what it prints.
+// workspaceCommand runs a parley command on the first workspace and decodes its JSON output.
 func (c *Cluster) workspaceCommand(ctx context.Context, timeout time.Duration, into any, args ...string) error {
 	if len(c.info.Workspaces) == 0 {
 		return problem.New(problem.Internal, "the cluster has no workspace")
@@ -162,12 +165,12 @@ func (c *Cluster) workspaceCommand(ctx context.Context, timeout time.Duration, i
 	return c.command(ctx, timeout, into, append(args, "--workspace", c.info.Workspaces[0].Slug)...)
 }
 
-// command runs a command of parley's, and reads what it prints.
+// command runs a parley command and decodes its JSON output.
 func (c *Cluster) command(ctx context.Context, timeout time.Duration, into any, args ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	args = append(args, "--dev-file", c.infoFile(), "-o", "json")
-	cmd := exec.CommandContext(ctx, c.cfg.Binary, args...) //nolint:gosec // the operator names it
+	cmd := exec.CommandContext(ctx, c.cfg.Binary, args...) //nolint:gosec // the operator chooses the binary
 	var errs bytes.Buffer
 	cmd.Stderr = &errs
 	out, err := cmd.Output()
@@ -175,13 +178,13 @@ func (c *Cluster) command(ctx context.Context, timeout time.Duration, into any, 
 		return problem.Wrap(err, problem.Unavailable, "parley %s: %s", args[0], strings.TrimSpace(errs.String()))
 	}
 	if err := json.Unmarshal(out, into); err != nil {
-		return problem.Wrap(err, problem.Internal, "parley %s said something else: %.200s", args[0], out)
+		return problem.Wrap(err, problem.Internal, "cannot decode the output of parley %s: %.200s", args[0], out)
 	}
 	return nil
 }
 
-// admin is the first admin listener, "" without one. All roles of a development
-// cluster are one process, so one profile has them all.
+// admin returns the URL of the first admin listener, or "" if there is none. A development cluster
+// runs all roles in one process, so one profile covers them all.
 func (c *Cluster) admin() string {
 	if len(c.info.Admin) == 0 {
 		return ""
@@ -189,8 +192,8 @@ func (c *Cluster) admin() string {
 	return c.info.Admin[0].URL
 }
 
-// Profile writes the next d of CPU profile to a file; false says that this
-// parley has no admin listener.
+// Profile records a CPU profile for d and writes it to file. It returns false if this build has no
+// admin listener.
 func (c *Cluster) Profile(ctx context.Context, d time.Duration, file string) (bool, error) {
 	if c.admin() == "" {
 		return false, nil
@@ -201,13 +204,13 @@ func (c *Cluster) Profile(ctx context.Context, d time.Duration, file string) (bo
 		return false, err
 	}
 	if err := os.WriteFile(file, b, 0o600); err != nil {
-		return false, problem.Wrap(err, problem.Unavailable, "%s can't be written", file)
+		return false, problem.Wrap(err, problem.Unavailable, "cannot write %s", file)
 	}
 	return true, nil
 }
 
-// Collect has the cluster's garbage collected twice, where it can be asked to:
-// the second time what finalizers held is free, too.
+// Collect triggers two garbage collections if the cluster has an admin listener. The second frees
+// memory that was held for finalizers.
 func (c *Cluster) Collect(ctx context.Context) error {
 	for range 2 {
 		if c.admin() == "" {
@@ -230,17 +233,17 @@ func get(ctx context.Context, timeout time.Duration, url string) ([]byte, error)
 	web := &http.Client{}
 	res, err := web.Do(req)
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Unavailable, "the admin listener does not answer")
+		return nil, problem.Wrap(err, problem.Unavailable, "request to the admin listener failed")
 	}
-	defer func() { _ = res.Body.Close() }() // it was read
+	defer func() { _ = res.Body.Close() }() // the body has been read
 	b, err := io.ReadAll(io.LimitReader(res.Body, 64<<20))
 	if err == nil && res.StatusCode != http.StatusOK {
-		err = problem.New(problem.Unavailable, "%s answers %s: %.200s", url, res.Status, b)
+		err = problem.New(problem.Unavailable, "GET %s returned %s: %.200s", url, res.Status, b)
 	}
 	return b, err
 }
 
-// LinkPorts are the UDP ports on which the gateways take links.
+// LinkPorts returns the UDP ports on which the gateways accept links from edges.
 func (c *Cluster) LinkPorts() ([]uint16, error) {
 	b, err := os.ReadFile(filepath.Join(c.cfg.Dir, "ports.json"))
 	var all map[string]uint16
@@ -248,7 +251,7 @@ func (c *Cluster) LinkPorts() ([]uint16, error) {
 		err = json.Unmarshal(b, &all)
 	}
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Invalid, "the cluster's ports can't be read")
+		return nil, problem.Wrap(err, problem.Invalid, "cannot read the cluster's ports.json")
 	}
 	var out []uint16
 	for name, port := range all {

@@ -10,20 +10,20 @@ import (
 	"parley/internal/topology"
 )
 
-// Imported is a channel that an import made.
+// Imported is a channel created by an import.
 type Imported struct {
 	Name string             `json:"channel"`
 	ID   topology.ChannelID `json:"id"`
 }
 
-// Import brings a Slack export into the workspace, as an operator does.
+// Import imports a Slack export into the first workspace with the CLI.
 func (c *Cluster) Import(ctx context.Context, file string) ([]Imported, error) {
 	var made []Imported
 	err := c.workspaceCommand(ctx, importTimeout, &made, "import", "slack", file)
 	return made, err
 }
 
-// Behind is what waits to be derived, emitted and handled.
+// Behind returns the backlog of background work in the first workspace's cell.
 func (c *Cluster) Behind(ctx context.Context) (w backlog.Waiting, err error) {
 	for _, a := range c.info.Admin {
 		if len(c.info.Workspaces) == 0 || a.Name != string(c.info.Workspaces[0].Cell) {
@@ -35,15 +35,15 @@ func (c *Cluster) Behind(ctx context.Context) (w backlog.Waiting, err error) {
 		}
 		w, err = backlog.Read(string(page))
 		if err == nil && (w.Told == 0 || w.Told < c.lagSeries) {
-			err = problem.New(problem.Unavailable, "the cell tells %d of %d lags", w.Told, c.lagSeries)
+			err = problem.New(problem.Unavailable, "incomplete metrics: the cell reports %d of %d lag series", w.Told, c.lagSeries)
 		}
 		c.lagSeries = max(c.lagSeries, w.Told)
 		return w, err
 	}
-	return w, problem.New(problem.Unsupported, "this parley has no admin listener that tells what waits in its cell")
+	return w, problem.New(problem.Unsupported, "cannot read the backlog: this parley build has no admin listener for the cell")
 }
 
-// Settle waits until no more than most changes and events wait.
+// Settle waits until at most limit changes and events are pending.
 func (c *Cluster) Settle(ctx context.Context, limit float64, progress func(behind float64)) error {
 	return backlog.Settle(ctx, limit, func(ctx context.Context) (float64, error) {
 		w, err := c.Behind(ctx)
@@ -51,12 +51,13 @@ func (c *Cluster) Settle(ctx context.Context, limit float64, progress func(behin
 	}, progress)
 }
 
-// Find waits until search finds a word in a public channel, for somebody who joins it.
+// Find joins a public channel as the first user and waits until a search of the index finds word in
+// it.
 func (c *Cluster) Find(ctx context.Context, ch topology.ChannelID, word string) error {
 	ctx, cancel := context.WithTimeout(ctx, findTimeout)
 	defer cancel()
 	if len(c.info.Edges) == 0 || len(c.info.Workspaces) == 0 || len(c.info.Workspaces[0].Users) == 0 {
-		return problem.New(problem.Internal, "the cluster has nobody who could search")
+		return problem.New(problem.Internal, "cannot search: the cluster has no edge, workspace or user")
 	}
 	searcher, err := client.New(client.Config{URL: c.info.Edges[0].URL, Token: c.info.Workspaces[0].Users[0].Token})
 	if err != nil {
@@ -75,7 +76,7 @@ func (c *Cluster) Find(ctx context.Context, ch topology.ChannelID, word string) 
 		}
 		select {
 		case <-ctx.Done():
-			return problem.Wrap(err, problem.Unavailable, "%q is not found in channel %s", word, ch)
+			return problem.Wrap(err, problem.Unavailable, "search did not find %q in channel %s", word, ch)
 		case <-t.C:
 		}
 	}

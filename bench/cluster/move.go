@@ -9,10 +9,10 @@ import (
 	"parley/internal/topology"
 )
 
-// moveTimeout bounds one move, which copies first.
+// moveTimeout limits one move, including its copy phase.
 const moveTimeout = 10 * time.Minute
 
-// moveTarget is the first workspace, and the one of two cells that it is not in.
+// moveTarget returns the first workspace and whichever of the two cells does not host it.
 func (c *Cluster) moveTarget() (w *devcluster.WorkspaceInfo, to topology.CellID, err error) {
 	if len(c.info.Workspaces) == 0 {
 		return nil, "", problem.New(problem.Internal, "the cluster has no workspace")
@@ -28,14 +28,13 @@ func (c *Cluster) moveTarget() (w *devcluster.WorkspaceInfo, to topology.CellID,
 	return w, to, nil
 }
 
-// Move has the first workspace go to the other one of two cells, as an operator does, and
-// waits until it is there.
+// Move moves the first workspace to the other cell with the CLI and waits for completion.
 func (c *Cluster) Move(ctx context.Context) error {
 	w, to, err := c.moveTarget()
 	if err != nil {
 		return err
 	}
-	var moved struct{} // how it went is seen from outside
+	var moved struct{} // ignored: the benchmark measures the move from the client side
 	err = c.command(ctx, moveTimeout, &moved, "workspace", "move", w.Slug, "--to", string(to))
 	if err == nil {
 		w.Cell = to

@@ -9,28 +9,28 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// channel is one that sockets follow.
+// channel tracks a channel's subscribed sockets and its posts in flight.
 type channel struct {
 	id      string
-	prefix  string // of its message events
+	prefix  string // common prefix of the channel's message events
 	sockets []*conn
 	poster  int // index of the socket that posts next
 	head    uint64
-	base    uint64         // rev of flights[0]
-	pending []*pendingPost // by rev; nil: finished, or not ours
+	base    uint64         // rev of pending[0]
+	pending []*pendingPost // by rev; nil if finished or not posted by this load
 }
 
-// pendingPost is a post on its way (L1).
+// pendingPost is a post in flight (invariant L1).
 type pendingPost struct {
 	number uint64
 	sent   int64 // ns since the load's start
-	left   int   // copies that are not here yet
+	left   int   // outstanding deliveries
 	acked  bool
 }
 
 const messagePrefix = `{"type":"message","channel_id":"`
 
-// post sends the next post: channels take turns, and the sockets in a channel.
+// post sends the next post, choosing the channel and then one of its sockets round-robin.
 func (l *Load) post() {
 	ch := l.order[l.nextChannel%uint64(len(l.order))]
 	l.nextChannel++
@@ -52,7 +52,7 @@ func (l *Load) post() {
 	l.write(c, appendFrame(nil, opText, body))
 }
 
-// handleEvent takes one server event.
+// handleEvent processes one server event.
 func (l *Load) handleEvent(c *conn, b []byte, now int64) {
 	if ch, rev, ok := l.parseMessage(c, b); ok {
 		l.sum.Delivered++
@@ -65,7 +65,7 @@ func (l *Load) handleEvent(c *conn, b []byte, now int64) {
 		Beat     int                 `json:"heartbeat_s"`
 	}
 	if json.Unmarshal(b, &e) != nil {
-		l.sum.Lost++ // whatever it was, it did not arrive
+		l.sum.Lost++ // an undecodable event counts as lost
 		return
 	}
 	switch {
@@ -82,8 +82,8 @@ func (l *Load) handleEvent(c *conn, b []byte, now int64) {
 	}
 }
 
-// parseMessage reads a message event as far as its rev, which stands behind its type
-// and channel. Another order of fields is read the slow way.
+// parseMessage returns the channel and rev of a message event. The fast path expects type, channel
+// and rev in that order; any other order falls back to JSON decoding.
 func (l *Load) parseMessage(c *conn, b []byte) (*channel, uint64, bool) {
 	for i := range c.follows {
 		p := c.follows[i].ch.prefix
@@ -95,7 +95,7 @@ func (l *Load) parseMessage(c *conn, b []byte) (*channel, uint64, bool) {
 				}
 				rev = rev*10 + uint64(d-'0')
 			}
-			if i > 0 { // a channel that talks will talk again
+			if i > 0 { // move to front: an active channel is likely to match again
 				c.follows[0], c.follows[i] = c.follows[i], c.follows[0]
 			}
 			return c.follows[0].ch, rev, true
@@ -132,7 +132,8 @@ func (l *Load) handleHello(c *conn, follows []chat.HelloChannel, heartbeatSecs i
 	}
 }
 
-// advance moves a socket in a channel and holds its stream against L2.
+// advance moves a socket's cursor in a channel to rev and counts gaps, duplicates and reordering
+// (invariant L2).
 func (l *Load) advance(c *conn, ch *channel, rev uint64, b []byte, now int64) {
 	var at *cursor
 	for i := range c.follows {
@@ -143,7 +144,7 @@ func (l *Load) advance(c *conn, ch *channel, rev uint64, b []byte, now int64) {
 	}
 	switch {
 	case at == nil:
-		l.sum.Disorder++ // of a channel that it does not follow
+		l.sum.Disorder++ // the socket is not subscribed to this channel
 		return
 	case rev == at.rev:
 		l.sum.Doubled++
@@ -174,7 +175,7 @@ func (l *Load) advance(c *conn, ch *channel, rev uint64, b []byte, now int64) {
 	}
 }
 
-// trackRev takes the first copy of a change: which post it is, if it is one of ours.
+// trackRev handles the first delivery of a rev by linking it to this load's pending post, if any.
 func (l *Load) trackRev(ch *channel, rev uint64, b []byte) {
 	if len(ch.pending) == 0 {
 		ch.base = rev
@@ -186,7 +187,8 @@ func (l *Load) trackRev(ch *channel, rev uint64, b []byte) {
 	ch.pending = append(ch.pending, l.pending[l.postNumber(b)])
 }
 
-// postNumber is the post that an event is of; one beyond all if it is none of ours.
+// postNumber returns the number of the post in an event, or an unused number if this load did not
+// send it.
 func (l *Load) postNumber(b []byte) uint64 {
 	const field = `"client_msg_id":"`
 	if at := bytes.LastIndex(b, []byte(field)); at >= 0 {
@@ -212,7 +214,8 @@ func (l *Load) handleAck(id string, now int64) {
 	l.finish(f)
 }
 
-// handleRejection ends a post that was answered with an error; another takes its place.
+// handleRejection discards a post that got an error response. In a closed-loop run it sends a
+// replacement.
 func (l *Load) handleRejection(id string) {
 	l.sum.Refused++
 	if n, err := strconv.ParseUint(id, 10, 64); err == nil {
@@ -234,7 +237,7 @@ func (l *Load) finish(f *pendingPost) {
 	}
 }
 
-// expirePending counts what never finished (L3).
+// expirePending counts all unfinished posts as lost (invariant L3).
 func (l *Load) expirePending() {
 	for n, f := range l.pending {
 		l.sum.Lost += int64(max(f.left, 1))

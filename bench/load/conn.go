@@ -16,13 +16,13 @@ type conn struct {
 	index         int
 	gotHello      bool
 	closed        bool
-	part          []byte // of a frame that is not here yet as a whole
-	out           []byte // what the kernel did not take
+	part          []byte // incomplete frame
+	out           []byte // bytes that did not fit in the socket buffer
 	follows       []cursor
 	heartbeatSecs int64 // seconds between pings
 }
 
-// cursor is where a socket is in a channel.
+// cursor is the last rev that a socket received in a channel.
 type cursor struct {
 	ch  *channel
 	rev uint64
@@ -31,7 +31,7 @@ type cursor struct {
 func (c *conn) close() {
 	if !c.closed {
 		c.closed = true
-		_ = unix.Close(c.fd) // nothing depends on it any more
+		_ = unix.Close(c.fd) // best-effort cleanup
 	}
 }
 
@@ -48,7 +48,7 @@ const (
 	pollTimeout   = 50 * time.Millisecond
 )
 
-// pollOnce waits for events and handles them; left, if not 0, bounds the wait.
+// pollOnce waits for socket events and handles them. A nonzero left limits the wait.
 func (l *Load) pollOnce(left time.Duration) error {
 	wait := pollTimeout
 	if left > 0 {
@@ -57,7 +57,7 @@ func (l *Load) pollOnce(left time.Duration) error {
 	var events [epollBatchSize]unix.EpollEvent
 	n, err := unix.EpollWait(l.poll, events[:], int(wait.Milliseconds())+1)
 	if err != nil && !errors.Is(err, unix.EINTR) {
-		return problem.Wrap(err, problem.Unavailable, "epoll")
+		return problem.Wrap(err, problem.Unavailable, "epoll_wait failed")
 	}
 	for _, e := range events[:max(n, 0)] {
 		c := l.byFD[e.Fd]
@@ -93,7 +93,7 @@ func (l *Load) markBroken(c *conn) {
 	}
 }
 
-// handleInput cuts the frames out of what was read.
+// handleInput processes the complete frames received so far and buffers the remainder.
 func (l *Load) handleInput(c *conn, b []byte) {
 	now := int64(time.Since(l.start))
 	if len(c.part) > 0 {
@@ -118,8 +118,8 @@ func (l *Load) handleInput(c *conn, b []byte) {
 	}
 }
 
-// parseFrame is the first frame of b; size is 0 when it is not whole, below 0 when it
-// is none that a server sends.
+// parseFrame parses the first frame in b. size is 0 if the frame is incomplete and negative if it
+// is not a valid server frame.
 func parseFrame(b []byte) (op byte, body []byte, size int) {
 	head, n := 2, int(b[1])
 	switch {
@@ -154,23 +154,23 @@ func (l *Load) handleFrame(c *conn, op byte, body []byte, now int64) {
 		l.write(c, appendFrame(nil, opPong, body))
 	case opClose:
 		l.markBroken(c)
-	default: // pongs say nothing here
+	default: // pongs are ignored
 	}
 }
 
-// appendFrame appends a client's frame. Its mask is zero: the server's work is the
-// same, and this side saves its own.
+// appendFrame appends a client frame to b. It uses a zero mask, which costs the server the same but
+// saves the load generator the masking.
 func appendFrame(b []byte, op byte, body []byte) []byte {
 	b = append(b, 0x80|op)
 	if len(body) < 126 {
-		b = append(b, 0x80|byte(len(body))) //nolint:gosec // bounded above
+		b = append(b, 0x80|byte(len(body))) //nolint:gosec // the length is below 126
 	} else {
-		b = binary.BigEndian.AppendUint16(append(b, 0x80|126), uint16(len(body))) //nolint:gosec // posts are short
+		b = binary.BigEndian.AppendUint16(append(b, 0x80|126), uint16(len(body))) //nolint:gosec // post lengths fit in a uint16
 	}
 	return append(append(b, 0, 0, 0, 0), body...)
 }
 
-// write sends a frame now, or when the kernel takes it.
+// write sends a frame, buffering it if the socket is not writable.
 func (l *Load) write(c *conn, b []byte) {
 	if c.closed {
 		return
@@ -198,7 +198,7 @@ func (l *Load) flush(c *conn) {
 		want |= unix.EPOLLOUT
 	} else {
 		c.out = nil
-		if n == had { // it never waited, so the kernel need not be told
+		if n == had { // a complete write needs no epoll update
 			return
 		}
 	}

@@ -16,35 +16,34 @@ import (
 	"parley/internal/problem"
 )
 
-// Bounds of connecting.
+// Connection limits.
 const (
-	// dialConcurrency is below every listener's backlog.
+	// dialConcurrency is smaller than the accept backlog of every server under test.
 	dialConcurrency = 16
-	// portsPerSource keeps a source address's sockets well below the kernel's
-	// range of free ports (28,000 by default); the next ones come from the next
-	// address of 127/8.
+	// portsPerSource keeps the number of sockets per source address well below the kernel's
+	// ephemeral port range (28,000 by default). Further sockets use the next address in 127/8.
 	portsPerSource    = 15_000
 	dialTimeoutSecs   = 30
 	maxHandshakeBytes = 4096
 )
 
-// RaiseFiles makes sure that the process may have n files open.
+// RaiseFiles raises the process's open file limit to at least n.
 func RaiseFiles(n uint64) error {
 	var r unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &r); err != nil {
-		return problem.Wrap(err, problem.Unavailable, "the limit of open files can't be read")
+		return problem.Wrap(err, problem.Unavailable, "cannot read the open file limit")
 	}
 	if r.Cur >= n {
 		return nil
 	}
 	if err := unix.Setrlimit(unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: n, Max: max(n, r.Max)}); err != nil {
-		return problem.Wrap(err, problem.Unavailable, "%d open files are needed, %d allowed: ulimit -n %d", n, r.Max, n)
+		return problem.Wrap(err, problem.Unavailable, "cannot raise the open file limit to %d (hard limit %d); run `ulimit -n %d`", n, r.Max, n)
 	}
 	return nil
 }
 
-// dialAll opens the sockets a few at a time and hands them to the loop, which
-// turns between the batches: those that are open must show signs of life.
+// dialAll opens the sockets in batches. It runs the event loop between batches, because open
+// sockets must keep sending heartbeats.
 func (l *Load) dialAll(ctx context.Context) error {
 	at := 0
 	for batch := range slices.Chunk(l.cfg.Sockets, dialConcurrency*dialConcurrency) {
@@ -82,26 +81,27 @@ func (l *Load) dialBatch(ctx context.Context, batch []Socket, from int) error {
 	return g.Wait()
 }
 
-// register takes a socket after its handshake; rest is what came behind it.
+// register adds a socket to the event loop. rest holds any bytes received after the handshake
+// response.
 func (l *Load) register(fd int, rest []byte) error {
 	c := &conn{fd: fd, index: len(l.conns)}
 	l.conns = append(l.conns, c)
-	l.byFD[int32(fd)] = c //nolint:gosec // descriptors are small
+	l.byFD[int32(fd)] = c //nolint:gosec // file descriptors fit in an int32
 	if err := unix.SetNonblock(fd, true); err != nil {
-		return problem.Wrap(err, problem.Unavailable, "socket %d", fd)
+		return problem.Wrap(err, problem.Unavailable, "cannot make socket %d non-blocking", fd)
 	}
 	if err := unix.EpollCtl(l.poll, unix.EPOLL_CTL_ADD, fd, epollEvent(fd, unix.EPOLLIN)); err != nil {
-		return problem.Wrap(err, problem.Unavailable, "epoll")
+		return problem.Wrap(err, problem.Unavailable, "cannot register the socket with epoll")
 	}
 	l.handleInput(c, rest)
 	return nil
 }
 
 func epollEvent(fd int, events uint32) *unix.EpollEvent {
-	return &unix.EpollEvent{Events: events, Fd: int32(fd)} //nolint:gosec // descriptors are small
+	return &unix.EpollEvent{Events: events, Fd: int32(fd)} //nolint:gosec // file descriptors fit in an int32
 }
 
-// dial connects from the source-th address of 127/8 and does the handshake.
+// dial connects and performs the WebSocket handshake. source selects the local address in 127/8.
 func dial(s Socket, source int) (fd int, rest []byte, err error) {
 	to, err := netip.ParseAddrPort(s.Addr)
 	if err != nil || !to.Addr().Is4() {
@@ -109,31 +109,32 @@ func dial(s Socket, source int) (fd int, rest []byte, err error) {
 	}
 	fd, err = unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
-		return 0, nil, problem.Wrap(err, problem.Unavailable, "no socket")
+		return 0, nil, problem.Wrap(err, problem.Unavailable, "cannot create a socket")
 	}
 	defer func() {
 		if err != nil {
-			_ = unix.Close(fd) // the reason is in err
+			_ = unix.Close(fd) // err already describes the failure
 		}
 	}()
 	if err := configureSocket(fd, to, source); err != nil {
-		return 0, nil, problem.Wrap(err, problem.Unavailable, "a socket can't be prepared")
+		return 0, nil, problem.Wrap(err, problem.Unavailable, "cannot configure the socket")
 	}
 	if err := connect(fd, to); err != nil {
-		return 0, nil, problem.Wrap(err, problem.Unavailable, "%s can't be reached", s.Addr)
+		return 0, nil, problem.Wrap(err, problem.Unavailable, "cannot connect to %s", s.Addr)
 	}
 	rest, err = handshake(fd, s)
 	return fd, rest, err
 }
 
-// connect goes on waiting where a signal of the runtime broke into it.
+// connect connects fd. If a Go runtime signal interrupts the call, it polls until the connection
+// attempt completes.
 func connect(fd int, to netip.AddrPort) error {
 	err := unix.Connect(fd, &unix.SockaddrInet4{Port: int(to.Port()), Addr: to.Addr().As4()})
 	if !errors.Is(err, unix.EINTR) {
 		return err
 	}
 	n, err := retryOnEINTR(func() (int, error) {
-		return unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}, dialTimeoutSecs*1000) //nolint:gosec // descriptors are small
+		return unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}, dialTimeoutSecs*1000) //nolint:gosec // file descriptors fit in an int32
 	})
 	if err != nil || n == 0 {
 		return errors.Join(err, unix.ETIMEDOUT)
@@ -145,7 +146,7 @@ func connect(fd int, to netip.AddrPort) error {
 	return err
 }
 
-// retryOnEINTR repeats a call that a signal of the runtime broke into.
+// retryOnEINTR retries a system call that was interrupted by a signal.
 func retryOnEINTR(call func() (int, error)) (int, error) {
 	for {
 		n, err := call()
@@ -168,37 +169,37 @@ func configureSocket(fd int, to netip.AddrPort, source int) error {
 	if !to.Addr().IsLoopback() {
 		return nil
 	}
-	// The port is chosen at connect, when the kernel knows the whole pair.
+	// Defer port selection until connect, when the kernel knows both addresses.
 	if err := unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1); err != nil {
 		return err
 	}
-	return unix.Bind(fd, &unix.SockaddrInet4{Addr: [4]byte{127, 0, byte(source >> 8), byte(2 + source)}}) //nolint:gosec // a handful of sources
+	return unix.Bind(fd, &unix.SockaddrInet4{Addr: [4]byte{127, 0, byte(source >> 8), byte(2 + source)}}) //nolint:gosec // source is a small index
 }
 
-// handshake upgrades the connection. The key is the standard's own example: the
-// server's answer to it proves nothing that a benchmark needs.
+// handshake upgrades the connection to WebSocket. It uses the example key from RFC 6455, because a
+// benchmark need not verify Sec-WebSocket-Accept.
 func handshake(fd int, s Socket) (rest []byte, err error) {
 	request := fmt.Sprintf("GET /connect?token=%s HTTP/1.1\r\nHost: %s\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"+
 		"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n", s.Token, s.Addr)
 	if _, err := retryOnEINTR(func() (int, error) { return unix.Write(fd, []byte(request)) }); err != nil {
-		return nil, problem.Wrap(err, problem.Unavailable, "%s took no handshake", s.Addr)
+		return nil, problem.Wrap(err, problem.Unavailable, "cannot send the WebSocket handshake to %s", s.Addr)
 	}
 	var got []byte
 	for len(got) < maxHandshakeBytes {
 		buf := make([]byte, maxHandshakeBytes)
 		n, err := retryOnEINTR(func() (int, error) { return unix.Read(fd, buf) })
 		if err != nil || n == 0 {
-			return nil, problem.Wrap(err, problem.Unavailable, "%s broke off the handshake", s.Addr)
+			return nil, problem.Wrap(err, problem.Unavailable, "cannot read the WebSocket handshake response from %s", s.Addr)
 		}
 		got = append(got, buf[:n]...)
 		head, rest, whole := bytes.Cut(got, []byte("\r\n\r\n"))
 		switch {
 		case !whole:
 		case !bytes.HasPrefix(head, []byte("HTTP/1.1 101")):
-			return nil, problem.New(problem.Unavailable, "%s refused a socket: %.300s", s.Addr, got)
+			return nil, problem.New(problem.Unavailable, "%s rejected the WebSocket upgrade: %.300s", s.Addr, got)
 		default:
 			return rest, nil
 		}
 	}
-	return nil, problem.New(problem.Invalid, "%s answered the handshake with more than %d bytes", s.Addr, maxHandshakeBytes)
+	return nil, problem.New(problem.Invalid, "the handshake response from %s exceeds %d bytes", s.Addr, maxHandshakeBytes)
 }

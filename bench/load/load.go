@@ -1,21 +1,19 @@
-// Package load puts sockets on a server and messages through them, and checks
-// every event that comes back. Parley's edge and the floor programs get the same
-// load from the same code, so that the client costs the same on both sides.
+// Package load is a WebSocket load generator that verifies every event it receives. The same code
+// drives Parley's edge and the baseline servers, so the client overhead is equal for both.
 //
-// It is one epoll loop with hand-made RFC 6455 framing: the machine is shared
-// with the server that is measured, and a generator that costs as much as the
-// server would measure itself. A message event is read as far as its rev; only
-// the first copy of a change is looked at closely.
+// It uses a single epoll loop and custom RFC 6455 framing, because it shares the machine with the
+// server and would distort the results if it used as much CPU. Message events are parsed only up to
+// their rev, except for the first delivery of each change.
 //
 // Invariants:
 //
-//	L1 A post is in flight until it is acked and every socket that follows its
-//	   channel has it. The plan's number of posts is in flight at all times, or a
-//	   post is sent whenever the plan's rate has one due, whatever came of the others.
-//	L2 Per socket and channel the revs are c+1, c+2 … from the hello on; anything
-//	   else is counted as lost, doubled or out of order, and fails the run.
-//	L3 A post without its ack or with a delivery missing, DrainMax after the last
-//	   one was sent, is lost.
+//   - L1: A post is in flight until it is acked and delivered to every socket subscribed to its
+//     channel. The generator either keeps a fixed number of posts in flight (closed loop) or posts
+//     at a fixed rate regardless of responses (open loop).
+//   - L2: After a hello at rev c, each socket receives revs c+1, c+2 … of a channel. Any deviation
+//     counts as lost, duplicated or out of order and fails the run.
+//   - L3: A post counts as lost if its ack or a delivery is still missing DrainMax after the last
+//     post was sent.
 package load
 
 import (
@@ -36,48 +34,48 @@ type Socket struct {
 	Token string
 }
 
-// Config is a load's.
+// Config configures a Load.
 type Config struct {
 	Sockets []Socket
-	Name    string // unique among the loads of one server: it is part of the posts' keys
+	Name    string // client_msg_id prefix; must be unique among the loads on a server
 	// Progress, if not nil, is called a few times a second from the loop.
 	Progress func(Progress)
 }
 
-// Progress is how far a load is.
+// Progress is a snapshot of a running load.
 type Progress struct {
-	Doing            string // connect, warm, run, drain, or Staying
+	Doing            string // phase: connect, warm, run, drain or Staying
 	Sockets          int
 	Posts, Delivered int64
-	Left             time.Duration // of what it does; 0 = until it is done
+	Left             time.Duration // time left in the phase; 0 = no time limit
 }
 
-// Staying is what a load does that only keeps its sockets alive.
+// Staying is the idle phase, in which a load only keeps its sockets alive.
 const Staying = "stay"
 
-// Bounds of a load.
+// Sizes and timeouts.
 const (
-	// BodyBytes is the normal message.
+	// BodyBytes is the size of a message text.
 	BodyBytes = 300
-	// ConnectMax bounds opening all sockets up to the last hello.
+	// ConnectMax is the timeout for opening all sockets and receiving their hello events.
 	ConnectMax = 2 * time.Minute
-	// DrainMax is how long the last posts may take to get everywhere.
+	// DrainMax is the timeout for the last posts to be acked and delivered.
 	DrainMax = 10 * time.Second
-	// Latencies above latencyMax count as latencyMax.
+	// Recorded latencies are capped at maxLatency.
 	maxLatency       = time.Minute
 	readBytes        = 128 << 10
 	epollBatchSize   = 512
 	progressInterval = 250 * time.Millisecond
 )
 
-// Load is a set of open sockets. It is used by one goroutine at a time.
+// Load is a set of open sockets. It is not safe for concurrent use.
 type Load struct {
 	cfg      Config
 	poll     int
 	conns    []*conn
 	byFD     map[int32]*conn
 	channels map[string]*channel
-	order    []*channel // in the order of the hellos
+	order    []*channel // in order of first appearance in a hello event
 	filler   string
 	buf      []byte
 	start    time.Time
@@ -85,10 +83,10 @@ type Load struct {
 
 	pending     map[uint64]*pendingPost
 	next        uint64 // number of the next post
-	refill      bool   // a finished post is followed by the next
+	refill      bool   // closed loop: each finished post triggers the next
 	pacer       pacer
-	nextChannel uint64 // of the choice of channels
-	pingedAt    int64  // the second of the last pings
+	nextChannel uint64 // round-robin counter
+	pingedAt    int64  // time of the last pings, in seconds since start
 
 	sum          Counts
 	ack          *hdrhistogram.Histogram // µs
@@ -99,14 +97,14 @@ type Load struct {
 // Connect opens all sockets and waits for their hellos.
 func Connect(ctx context.Context, cfg Config) (_ *Load, err error) {
 	if len(cfg.Sockets) == 0 {
-		return nil, problem.Field("sockets", "at least one is needed")
+		return nil, problem.Field("sockets", "at least one socket is required")
 	}
 	if err := RaiseFiles(uint64(len(cfg.Sockets)) + 256); err != nil {
 		return nil, err
 	}
 	poll, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Unavailable, "no epoll")
+		return nil, problem.Wrap(err, problem.Unavailable, "cannot create an epoll instance")
 	}
 	l := &Load{
 		cfg: cfg, poll: poll, byFD: make(map[int32]*conn, len(cfg.Sockets)), channels: map[string]*channel{},
@@ -125,7 +123,7 @@ func Connect(ctx context.Context, cfg Config) (_ *Load, err error) {
 	}
 	err = l.runUntil(ctx, func() bool { return l.hellos == len(l.conns) }, "connect", noTimeLimit)
 	if err == nil && l.sum.Broken > 0 {
-		err = problem.New(problem.Unavailable, "%d sockets were closed before their hello", l.sum.Broken)
+		err = problem.New(problem.Unavailable, "%d sockets were closed before receiving the hello event", l.sum.Broken)
 	}
 	return l, err
 }
@@ -135,10 +133,10 @@ func (l *Load) Close() {
 	for _, c := range l.conns {
 		c.close()
 	}
-	_ = unix.Close(l.poll) // nothing depends on it any more
+	_ = unix.Close(l.poll) // best-effort cleanup
 }
 
-// Channels are the ids of all channels that the sockets follow.
+// Channels returns the IDs of all channels that the sockets are subscribed to.
 func (l *Load) Channels() []string {
 	out := make([]string, len(l.order))
 	for i, c := range l.order {
@@ -147,19 +145,19 @@ func (l *Load) Channels() []string {
 	return out
 }
 
-// Plan is one run.
+// Plan holds the parameters of one run.
 type Plan struct {
-	InFlight  int             // posts in flight over all channels (L1)
-	PerS      int             // or, without InFlight, posts a second
-	Warm, For time.Duration   // what is measured begins after Warm and lasts For
-	Until     <-chan struct{} // if it is closed before, what is measured ends there
-	Drain     time.Duration   // for the last posts; 0 takes DrainMax
+	InFlight  int             // closed loop: posts in flight across all channels (L1)
+	PerS      int             // open loop: posts per second; excludes InFlight
+	Warm, For time.Duration   // durations of the warm-up and the measurement
+	Until     <-chan struct{} // closing it ends the measurement early
+	Drain     time.Duration   // timeout for the last posts; 0 = DrainMax
 }
 
-// Run keeps posts in flight, or a rate of them, in channels taken in turns, and measures.
+// Run posts to the channels round-robin according to p and measures throughput and latency.
 func (l *Load) Run(ctx context.Context, p Plan) (Result, error) {
 	if (p.InFlight < 1) == (p.PerS < 1) || p.For <= 0 || len(l.order) == 0 {
-		return Result{}, problem.Field("plan", "needs posts in flight or a second, a time, and sockets that follow a channel")
+		return Result{}, problem.Field("plan", "requires exactly one of InFlight and PerS, a positive duration, and a socket subscribed to a channel")
 	}
 	before := l.sum
 	l.refill, l.pacer = p.InFlight > 0, pacer{perS: p.PerS, began: time.Now()}
@@ -183,7 +181,7 @@ func (l *Load) Run(ctx context.Context, p Plan) (Result, error) {
 	if err := l.runUntil(ctx, func() bool { return len(l.pending) == 0 }, "drain", cmp.Or(p.Drain, DrainMax)); err != nil {
 		return Result{}, err
 	}
-	if p.PerS > 0 { // the posts that were held up are those that count
+	if p.PerS > 0 { // include posts that finished during the drain, which are the delayed ones
 		r.Ack, r.Delivery = latencyOf(l.ack), latencyOf(l.delivery)
 	}
 	l.expirePending()
@@ -191,7 +189,7 @@ func (l *Load) Run(ctx context.Context, p Plan) (Result, error) {
 	return r, nil
 }
 
-// Stay keeps the sockets open and alive.
+// Stay keeps the sockets alive for d without posting.
 func (l *Load) Stay(ctx context.Context, d time.Duration) error {
 	return l.runUntil(ctx, never, Staying, d)
 }
@@ -209,15 +207,15 @@ func closed(c <-chan struct{}) bool {
 
 func rate(n int64, d time.Duration) float64 { return float64(n) / d.Seconds() }
 
-// noTimeLimit leaves it to done and ctx to end a wait.
+// noTimeLimit makes runUntil stop only on its done function or context.
 const noTimeLimit = -1
 
-// runUntil turns the loop until done, the time is over, or ctx ends.
+// runUntil runs the event loop until done returns true, limit has elapsed or ctx is done.
 func (l *Load) runUntil(ctx context.Context, done func() bool, phase string, limit time.Duration) error {
 	end := time.Now().Add(limit)
 	for !done() {
 		if err := ctx.Err(); err != nil {
-			return problem.Wrap(err, problem.Unavailable, "%s ended early: %d of %d sockets were greeted", phase, l.hellos, len(l.cfg.Sockets))
+			return problem.Wrap(err, problem.Unavailable, "%s phase was interrupted; %d of %d sockets had received the hello event", phase, l.hellos, len(l.cfg.Sockets))
 		}
 		left := time.Duration(0)
 		if limit != noTimeLimit {
@@ -253,5 +251,5 @@ func filler() string {
 	return string(b)
 }
 
-// clientMsgID is a post's client_msg_id; number reads it back.
+// clientMsgID returns the client_msg_id of post n. postNumber parses it.
 func (l *Load) clientMsgID(n uint64) string { return l.cfg.Name + "-" + strconv.FormatUint(n, 10) }

@@ -2,15 +2,15 @@ package load
 
 import "time"
 
-// pacer is an even rate of posts; the zero value has none due.
+// pacer schedules posts at a constant rate. The zero value schedules none.
 type pacer struct {
 	perS  int
 	began time.Time
 	sent  int
 }
 
-// due is how many posts are due, which then count as sent. One that comes late, because
-// this process had to wait for a core, is sent with the next.
+// due returns the number of posts that are due and counts them as sent. Posts missed while the
+// process waited for a CPU are included.
 func (b *pacer) due() int {
 	if b.perS == 0 {
 		return 0
@@ -20,7 +20,7 @@ func (b *pacer) due() int {
 	return n
 }
 
-// wait is the time until the next is due, if that is sooner than left; 0 is no bound.
+// wait returns the time until the next post is due, capped at left unless left is 0.
 func (b *pacer) wait(left time.Duration) time.Duration {
 	if b.perS == 0 {
 		return left

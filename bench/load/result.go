@@ -7,12 +7,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Counts is what came back.
+// Counts holds the success and error counters of a load.
 type Counts struct {
 	Posts     int64 `json:"posts"`     // finished: acked and delivered everywhere
 	Delivered int64 `json:"delivered"` // message events read
-	Refused   int64 `json:"refused"`   // posts answered with an error
-	Lost      int64 `json:"lost"`      // revs that a socket never had, and posts that never finished
+	Refused   int64 `json:"refused"`   // posts that got an error response
+	Lost      int64 `json:"lost"`      // revs that a socket missed, and posts that never finished
 	Doubled   int64 `json:"doubled"`
 	Disorder  int64 `json:"disorder"`
 	Broken    int64 `json:"broken"` // sockets that the server closed
@@ -25,23 +25,23 @@ func (c Counts) minus(o Counts) Counts {
 	}
 }
 
-// Faults is how much of what must be 0 is not.
+// Faults returns the total number of errors, which must be 0 in a valid run.
 func (c Counts) Faults() int64 { return c.Refused + c.Lost + c.Doubled + c.Disorder + c.Broken }
 
-// Latency is the essence of a histogram.
+// Latency summarizes a latency histogram.
 type Latency struct {
 	P50 time.Duration `json:"p50_ns"`
 	P99 time.Duration `json:"p99_ns"`
 	Max time.Duration `json:"max_ns"`
 }
 
-// Result is one run's.
+// Result holds the measurements of one run.
 type Result struct {
 	Took           time.Duration `json:"took_ns"`
 	PostsPerS      float64       `json:"posts_per_s"`
 	DeliveriesPerS float64       `json:"deliveries_per_s"`
 	Ack            Latency       `json:"ack"`      // from post to ack
-	Delivery       Latency       `json:"delivery"` // from post to each socket's copy
+	Delivery       Latency       `json:"delivery"` // from post to delivery on each socket
 	ClientCPU      time.Duration `json:"client_cpu_ns"`
 	Counts
 }
@@ -53,7 +53,7 @@ func newHistogram() *hdrhistogram.Histogram {
 func (l *Load) resetHistograms() { l.ack, l.delivery = newHistogram(), newHistogram() }
 
 func record(h *hdrhistogram.Histogram, ns int64) {
-	_ = h.RecordValue(min(max(ns/1000, 1), maxLatency.Microseconds())) // within its range by now
+	_ = h.RecordValue(min(max(ns/1000, 1), maxLatency.Microseconds())) // the value is clamped to the valid range
 }
 
 func latencyOf(h *hdrhistogram.Histogram) Latency {
@@ -61,8 +61,8 @@ func latencyOf(h *hdrhistogram.Histogram) Latency {
 	return Latency{P50: us(h.ValueAtPercentile(50)), P99: us(h.ValueAtPercentile(99)), Max: us(h.Max())}
 }
 
-// selfCPU is the CPU time of this process, which is the generator's alone: the
-// servers are processes of their own.
+// selfCPU returns the CPU time of this process. It covers only the load generator, because the
+// servers run in separate processes.
 func selfCPU() time.Duration {
 	var u unix.Rusage
 	if err := unix.Getrusage(unix.RUSAGE_SELF, &u); err != nil {
@@ -71,5 +71,5 @@ func selfCPU() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// Counts is all that came back so far.
+// Counts returns the counters accumulated since Connect.
 func (l *Load) Counts() Counts { return l.sum }

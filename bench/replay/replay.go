@@ -1,6 +1,5 @@
-// Package replay brings a community's conversations into a cell on real engines, as
-// an import and again through people's sockets, and then asks the cell's stores
-// whether they agree.
+// Package replay loads a Slack export into a cell on external database servers, first as an import
+// and then as live posts by simulated users, and checks the cell's stores for consistency.
 package replay
 
 import (
@@ -20,22 +19,22 @@ import (
 	"parley/internal/problem"
 )
 
-// Config says what to replay, and on what.
+// Config configures a replay.
 type Config struct {
 	Parley  string // the binary
 	Etcd    string
 	Engines string        // tools/engines/engines
-	Dir     string        // for data, histories and logs; kept
+	Dir     string        // for data, histories and logs; not deleted afterwards
 	File    string        // a Slack export
-	People  int           // who say it; each has a socket
-	For     time.Duration // of the replay at most; 0 = to the end of the export
-	Import  bool          // import it first
-	History bool          // write down and check what every client saw: some 5 KB a message
+	People  int           // number of simulated users, each with one socket
+	For     time.Duration // time limit of the replay; 0 = replay the whole export
+	Import  bool          // import the export before replaying it
+	History bool          // record and check every client's history; about 5 KB per message
 	Out     io.Writer
 }
 
-// Shape of who talk: channels as many as a large workspace's busy ones, each with so
-// few listeners that it is the cell that works, not they.
+// The channel count matches the busy channels of a large workspace. Each has few members, so that
+// the load falls on the cell rather than on the clients.
 const (
 	channels         = 24
 	listeners        = 8
@@ -50,7 +49,8 @@ type replay struct {
 	site *site.Site
 }
 
-// Run starts the cell, replays, and checks. The engines are taken down again.
+// Run starts the cell, replays the export and checks the stores. It stops the engines before
+// returning.
 func Run(ctx context.Context, c Config) (err error) {
 	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
 		return err
@@ -63,7 +63,7 @@ func Run(ctx context.Context, c Config) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, r.site.Stop()) }()
-	fmt.Fprintf(c.Out, "the cell serves after %s\n", r.site.Took.Round(100*time.Millisecond))
+	fmt.Fprintf(c.Out, "cell started in %s\n", r.site.Took.Round(100*time.Millisecond))
 	steps := []func(context.Context) error{r.importArchive, r.replayPosts, r.waitForWorkers, r.checkStores}
 	if !c.Import {
 		steps = steps[1:]
@@ -76,12 +76,11 @@ func Run(ctx context.Context, c Config) (err error) {
 	return nil
 }
 
-// importArchive imports the export.
 func (r *replay) importArchive(ctx context.Context) error {
 	return r.step(ctx, "import", "import", "slack", r.File, "--workspace", site.Workspace(0), "--prefix", "archive-")
 }
 
-// replayPosts has people say all of it again.
+// replayPosts seeds users and has them post the messages of the export.
 func (r *replay) replayPosts(ctx context.Context) error {
 	out, err := r.site.CLI(ctx, seedTimeout, append([]string{"seed", "--workspace", site.Workspace(0), "-o", "json"},
 		cluster.Seed{Prefix: "replay", Users: r.People, Channels: channels, Members: min(listeners, r.People)}.Args()...)...)
@@ -102,13 +101,13 @@ func (r *replay) replayPosts(ctx context.Context) error {
 	}
 	err = r.step(ctx, "histories", "check", history)
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == exitInconclusive {
-		return nil // of checks that need a fault, or a second cell, there is nothing to look at
+		return nil // checks that need a fault or a second cell have no data here
 	}
 	return err
 }
 
-// exitInconclusive is `parley check`'s status when some checks had nothing to look at, and no
-// other found a fault.
+// exitInconclusive is the exit code of `parley check` when some checks lacked data and none found a
+// violation.
 const exitInconclusive = 6
 
 // waitForWorkers waits until all workers have caught up.
@@ -117,7 +116,7 @@ func (r *replay) waitForWorkers(ctx context.Context) error {
 	err := r.site.Settle(ctx, func(behind float64) {
 		if time.Since(last) >= progressInterval {
 			last = time.Now()
-			fmt.Fprintf(r.Out, "%.0f changes and events wait for workers\n", behind)
+			fmt.Fprintf(r.Out, "worker backlog: %.0f changes and events\n", behind)
 		}
 	})
 	if err == nil {
@@ -126,15 +125,15 @@ func (r *replay) waitForWorkers(ctx context.Context) error {
 	return err
 }
 
-// checkStores compares the stores.
+// checkStores runs the consistency check on the cell's stores.
 func (r *replay) checkStores(ctx context.Context) error {
 	return r.step(ctx, "stores", "check", "stores", "--config", r.site.CellConfig(0))
 }
 
-// step runs a command of parley's; what it says is shown.
+// step runs a parley command, sending its stdout to r.Out and its stderr to a log file.
 func (r *replay) step(ctx context.Context, name string, args ...string) error {
 	began := time.Now()
-	cmd := exec.CommandContext(ctx, r.Parley, args...) //nolint:gosec // the operator names it
+	cmd := exec.CommandContext(ctx, r.Parley, args...) //nolint:gosec // the operator chooses the binary
 	cmd.Env = append(os.Environ(), r.site.Environ()...)
 	log, err := os.OpenFile(filepath.Join(r.Dir, name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -144,7 +143,7 @@ func (r *replay) step(ctx context.Context, name string, args ...string) error {
 	err = errors.Join(cmd.Run(), log.Close())
 	took := time.Since(began).Round(100 * time.Millisecond)
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		return problem.Wrap(exit, problem.Internal, "parley %s ended with status %d after %s: %s", strings.Join(args, " "), exit.ExitCode(), took, tail(log.Name()))
+		return problem.Wrap(exit, problem.Internal, "parley %s exited with status %d after %s: %s", strings.Join(args, " "), exit.ExitCode(), took, tail(log.Name()))
 	}
 	if err == nil {
 		fmt.Fprintf(r.Out, "%s: %s\n", name, took)
@@ -154,7 +153,7 @@ func (r *replay) step(ctx context.Context, name string, args ...string) error {
 
 const tailBytes = 2 << 10
 
-// tail is the end of a log.
+// tail returns the last tailBytes of a log file.
 func tail(file string) string {
 	b, err := os.ReadFile(file)
 	if err != nil {

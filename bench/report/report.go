@@ -1,5 +1,5 @@
-// Package report writes what workloads have measured: as a table, as JSON, as a
-// page of the documentation, and in Go's benchmark format for benchstat.
+// Package report formats benchmark results as a table, as JSON, as a documentation page, and in
+// Go's benchmark format for benchstat.
 package report
 
 import (
@@ -13,7 +13,7 @@ import (
 	"parley/internal/problem"
 )
 
-// JSON writes rows as they are.
+// JSON writes rows as indented JSON.
 func JSON(w io.Writer, rows []workload.Row) error {
 	e := json.NewEncoder(w)
 	e.SetIndent("", "  ")
@@ -23,7 +23,7 @@ func JSON(w io.Writer, rows []workload.Row) error {
 // Table writes rows for a terminal.
 func Table(w io.Writer, rows []workload.Row) error {
 	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-	fmt.Fprintln(t, "WORKLOAD\tMEASURE\tPARLEY\tFLOOR\tRATIO\tMUST\tAIM\tFAULTS")
+	fmt.Fprintln(t, "WORKLOAD\tMETRIC\tPARLEY\tBASELINE\tRATIO\tREQUIRED\tGOAL\tERRORS")
 	for _, r := range rows {
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%d\n", r.Workload, r.Measure, formatStat(&r.Parley), formatStat(r.Floor), formatRatio(r), formatTarget(r, 0), formatTarget(r, 1), r.Counts.Faults())
 	}
@@ -41,18 +41,19 @@ func Table(w io.Writer, rows []workload.Row) error {
 	return nil
 }
 
-// Faults is an error if anything was lost, doubled or out of order.
+// Faults returns an error if any message was lost, duplicated, reordered or rejected, or if a
+// socket broke.
 func Faults(rows []workload.Row) error {
 	for _, r := range rows {
 		if c := r.Counts; c.Faults() > 0 {
-			return problem.New(problem.Internal, "%s: %d lost, %d doubled, %d out of order, %d refused, %d sockets broken: all must be 0",
+			return problem.New(problem.Internal, "%s: %d lost, %d duplicated, %d out of order, %d rejected, %d broken sockets; all must be 0",
 				r.Workload, c.Lost, c.Doubled, c.Disorder, c.Refused, c.Broken)
 		}
 	}
 	return nil
 }
 
-// formatStat is a median and its spread.
+// formatStat formats a median with its minimum and maximum.
 func formatStat(s *workload.Stat) string {
 	if s == nil {
 		return "–"
@@ -60,7 +61,7 @@ func formatStat(s *workload.Stat) string {
 	return fmt.Sprintf("%s (%s … %s)", formatNumber(s.Median), formatNumber(s.Min), formatNumber(s.Max))
 }
 
-// formatNumber is a number in about three digits.
+// formatNumber formats v with about three significant digits.
 func formatNumber(v float64) string {
 	switch {
 	case v >= 1e6:
@@ -83,7 +84,7 @@ func formatRatio(r workload.Row) string {
 	return fmt.Sprintf("%.2f", r.Ratio)
 }
 
-// formatTarget is the nth target and whether it is met.
+// formatTarget formats the nth target of a row and whether it was met.
 func formatTarget(r workload.Row, n int) string {
 	if n >= len(r.Targets) {
 		return "–"

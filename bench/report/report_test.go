@@ -89,7 +89,7 @@ func TestRun_WritesThePageAndTheBenchmarkLines(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"# Benchmarks", "| Go | go1", "| message store, 64 channels at once | commits/s |", "raw Pebble: "} {
+	for _, want := range []string{"# Benchmarks", "| Go | go1", "| message store, 64 concurrent channels | commits/s |", "raw Pebble: "} {
 		if !strings.Contains(string(page), want) {
 			t.Errorf("%q is not in the page:\n%s", want, page)
 		}
@@ -145,7 +145,7 @@ func TestRun_KeepsRowsOfOtherParts(t *testing.T) {
 		if err := report.Run(t.Context(), e, report.Config{Only: []string{"commit"}, Rows: rows}, &page); err != nil {
 			t.Fatal(err)
 		}
-		for _, want := range []string{"| fan-out, 2 sockets |", "| message store, 64 channels at once |"} {
+		for _, want := range []string{"| fan-out, 2 sockets |", "| message store, 64 concurrent channels |"} {
 			if n := strings.Count(page.String(), want); n != 1 {
 				t.Errorf("%q is there %d times:\n%s", want, n, page.String())
 			}

@@ -17,27 +17,27 @@ import (
 	"parley/internal/problem"
 )
 
-// Config says what to run and where to write it.
+// Config selects the workloads and the output files.
 type Config struct {
 	Quick    bool
-	Markdown string   // file of the page; "" = standard output
+	Markdown string   // path of the Markdown report; "" = standard output
 	Gobench  string   // file in Go's benchmark format; "" = none
 	Only     []string // names of workloads; none = all
-	Engines  bool     // the workloads of cells on real engines, in place of the others
-	// Rows, if not "", is a file that rows are kept in: the page has those of workloads
-	// that did not run this time, too, so that it can be made in parts.
+	Engines  bool     // run the workloads for external database servers instead
+	// Rows is an optional file that stores results between invocations. The report includes the
+	// stored rows of workloads that were not rerun, so it can be built incrementally.
 	Rows string
 }
 
-// benchmark is a workload and how long its runs are.
+// benchmark is a named workload with an optional limit on its number of runs.
 type benchmark struct {
 	name string
-	runs int // 0 = as many as the others
+	runs int // 0 = Env.Runs
 	run  func(context.Context, *workload.Env) ([]workload.Row, error)
 }
 
-// embeddedBenchmarks are the table's workloads, as large as the table has them or, quick, just
-// large enough to go through every step.
+// embeddedBenchmarks returns the workloads of docs/benchmarks.md. With quick, they are just large
+// enough to exercise every step.
 func embeddedBenchmarks(quick bool) []benchmark {
 	few := 3
 	sockets, many, typical, idle, members := 1000, 5000, workload.TypicalSize(), workload.Idle{Sockets: 5000, Channels: 10}, workload.BytesSize()
@@ -61,7 +61,7 @@ func embeddedBenchmarks(quick bool) []benchmark {
 		{"typical", 0, typical.Run},
 		{"beside import", few, beside.Run},
 		{"indexing", few, indexing.Run},
-		{"idle", few, idle.Run}, // each a cold start, and memory hardly varies
+		{"idle", few, idle.Run}, // each run is a cold start, and memory use hardly varies
 		{"idle cluster", few, quiet.Run},
 		{"moves", 0, moving.Run},
 		{"far moves", 0, far.Run},
@@ -74,7 +74,7 @@ func embeddedBenchmarks(quick bool) []benchmark {
 	}
 }
 
-// engineBenchmarks are the workloads of cells on real engines.
+// engineBenchmarks returns the workloads for cells on external database servers.
 func engineBenchmarks(quick bool) []benchmark {
 	posts, lag, cells, moving := workload.EnginePostsSize(), workload.SearchLagSize(), workload.TwoCells{Load: 10 * time.Second}, workload.EngineMovingSize()
 	if quick {
@@ -90,7 +90,7 @@ func engineBenchmarks(quick bool) []benchmark {
 	}
 }
 
-// selectBenchmarks are the workloads to run.
+// selectBenchmarks returns the workloads that c selects.
 func selectBenchmarks(c Config) ([]benchmark, error) {
 	benchmarks := embeddedBenchmarks(c.Quick)
 	if c.Engines {
@@ -105,20 +105,20 @@ func selectBenchmarks(c Config) ([]benchmark, error) {
 	}
 	for _, name := range c.Only {
 		if !slices.Contains(known, name) {
-			return nil, problem.Field("only", "%q is none of %s", name, strings.Join(known, ", "))
+			return nil, problem.Field("only", "unknown workload %q; choose from: %s", name, strings.Join(known, ", "))
 		}
 	}
 	return slices.DeleteFunc(benchmarks, func(w benchmark) bool { return !slices.Contains(c.Only, w.name) }), nil
 }
 
-// quickDuration is the length of a quick run, quickRuns their number.
+// Duration and number of runs in quick mode.
 const (
 	quickDuration = time.Second
 	quickRuns     = 2
 )
 
-// Run runs every workload and writes the page. A workload that fails is named in
-// the page, and the others go on.
+// Run runs the selected workloads and writes the report. A failed workload is listed in the report
+// and does not stop the others.
 func Run(ctx context.Context, e *workload.Env, c Config, out io.Writer) error {
 	env := *e
 	if c.Quick {
@@ -165,20 +165,20 @@ func Run(ctx context.Context, e *workload.Env, c Config, out io.Writer) error {
 	return Faults(p.rows)
 }
 
-// writeOutput writes to a file, or without a name to w.
+// writeOutput writes b to the named file, or to w if name is empty.
 func writeOutput(name string, b []byte, w io.Writer) error {
 	if name == "" {
 		_, err := w.Write(b)
 		return err
 	}
-	if err := os.WriteFile(name, b, 0o644); err != nil { //nolint:gosec // a page for everybody
-		return problem.Wrap(err, problem.Unavailable, "%s can't be written", name)
+	if err := os.WriteFile(name, b, 0o644); err != nil { //nolint:gosec // reports are meant to be world-readable
+		return problem.Wrap(err, problem.Unavailable, "cannot write %s", name)
 	}
 	return nil
 }
 
-// mergeStoredRows adds kept rows of what was not measured now, and keeps all, in the order of
-// their names' first coming.
+// mergeStoredRows merges rows into the file c.Rows and returns all its rows, in order of first
+// appearance. Rows are matched by workload and metric name.
 func mergeStoredRows(c Config, rows []workload.Row) ([]workload.Row, error) {
 	if c.Rows == "" {
 		return rows, nil
@@ -189,7 +189,7 @@ func mergeStoredRows(c Config, rows []workload.Row) ([]workload.Row, error) {
 		err = json.Unmarshal(b, &kept)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, problem.Wrap(err, problem.Invalid, "%s holds no rows", c.Rows)
+		return nil, problem.Wrap(err, problem.Invalid, "cannot read stored results from %s", c.Rows)
 	}
 	for _, r := range rows {
 		i := slices.IndexFunc(kept, func(k workload.Row) bool { return k.Workload == r.Workload && k.Measure == r.Measure })

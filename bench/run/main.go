@@ -1,5 +1,5 @@
-// Command run is `parley bench` as a program of its own: make bench-compare
-// measures binaries of other commits with it.
+// Command run is a standalone build of `parley bench`. `make bench-compare` uses it to measure
+// binaries from other commits.
 package main
 
 import (
@@ -17,7 +17,7 @@ import (
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	root := &cobra.Command{Use: "run", SilenceUsage: true, SilenceErrors: true}
-	root.PersistentFlags().StringP("output", "o", "table", "table or json")
+	root.PersistentFlags().StringP("output", "o", "table", "output format: table or json")
 	root.AddCommand(command.Command())
 	err := root.ExecuteContext(ctx)
 	stop()

@@ -15,11 +15,11 @@ const (
 	region  = topology.RegionID("eu")
 	edgeID  = "eu-edge-1"
 	control = "control-1"
-	// partsPerCell is the gateways, and the channel servers, of a cell.
+	// partsPerCell is the number of gateways, and of channel servers, in a cell.
 	partsPerCell = 2
 )
 
-// layout is where everything of a site is.
+// layout holds the directories and addresses of a site's processes.
 type layout struct {
 	rig.Place
 	token                   string
@@ -30,15 +30,15 @@ type layout struct {
 	controlAdmin, edgeAdmin string
 }
 
-// cell is one process.
+// cell describes a single-process cell.
 type cell struct {
 	id       topology.CellID
 	admin    string
-	file     string // its config
+	file     string // config file
 	gateways []roles.Gateway
 }
 
-// newLayout takes free ports.
+// newLayout allocates free ports for all processes.
 func newLayout(ctx context.Context, dir string, cells int) (*layout, error) {
 	place, err := rig.Open(dir)
 	if err != nil {

@@ -1,5 +1,5 @@
-// Package site runs cells, on real engines or with embedded stores, an edge, etcd and a
-// control plane, each a process of its own, to be measured.
+// Package site runs a multi-process deployment for benchmarks: cells on external database servers
+// or embedded stores, an edge, etcd and a control node.
 package site
 
 import (
@@ -27,30 +27,31 @@ import (
 	"parley/internal/topology"
 )
 
-// Config is a site's.
+// Config configures a Site.
 type Config struct {
-	Binary  string          // of parley
-	Etcd    string          // the etcd to run
+	Binary  string          // path of the parley binary
+	Etcd    string          // path of the etcd binary
 	Dir     string          // for data, configs and logs; it must be empty
 	Engines []engineset.Set // one for each cell
-	// Embedded is how many cells have embedded stores, if there are no engines. The last runs on what
-	// all others leave of the machine's cores, as if it had a machine of its own.
+	// Embedded is the number of cells with embedded stores, used if Engines is empty. The last cell
+	// runs under SCHED_IDLE so that, as on a separate machine, it takes no CPU from the others.
 	Embedded int
-	// Unsearched has cells index nothing, in Elasticsearch or elsewhere.
+	// Unsearched disables search indexing in all cells.
 	Unsearched bool
 }
 
-// Site is a running one.
+// Site is a running deployment.
 type Site struct {
 	*layout
 
 	cfg   Config
-	procs []*process.Process // in the order of their start
-	// Took is from the engines' start in empty directories until everything serves.
+	procs []*process.Process // in start order
+	// Took is the time from starting the engines with empty directories until all processes were
+	// ready.
 	Took time.Duration
 }
 
-// Bounds of a site's start and of calls to it.
+// Timeouts of site operations.
 const (
 	startTimeout      = 2 * time.Minute
 	drainTimeout      = 5 * time.Second
@@ -61,11 +62,11 @@ const (
 	moveTimeout       = 10 * time.Minute
 )
 
-// Workspace is the one in a cell, by the cell's number.
+// Workspace returns the slug of the workspace pinned to the cell with the given index.
 func Workspace(cell int) string { return fmt.Sprintf("bench-%d", cell+1) }
 
-// Start wipes the engines, starts them and everything on them, and makes a
-// workspace in each cell.
+// Start wipes and starts the engines, starts all Parley processes and creates a workspace in each
+// cell.
 func Start(ctx context.Context, cfg Config) (s *Site, err error) {
 	s = &Site{cfg: cfg}
 	if s.layout, err = newLayout(ctx, cfg.Dir, len(cfg.Engines)+cfg.Embedded); err != nil {
@@ -100,7 +101,7 @@ func Start(ctx context.Context, cfg Config) (s *Site, err error) {
 	return s, nil
 }
 
-// runConcurrently does some things side by side.
+// runConcurrently runs the functions concurrently and joins their errors.
 func runConcurrently(do ...func() error) error {
 	errs := make([]error, len(do))
 	var all sync.WaitGroup
@@ -118,13 +119,13 @@ func (s *Site) startEngines(ctx context.Context) error {
 			if err := e.Up(ctx); err != nil || !s.cfg.Unsearched {
 				return err
 			}
-			return e.Down(ctx, "elasticsearch") // it would only take the others' cores
+			return e.Down(ctx, "elasticsearch") // unused, and would compete for CPU
 		})
 	}
 	return runConcurrently(ups...)
 }
 
-// startControl starts etcd and the control plane, and records what there is.
+// startControl starts etcd and the control plane, and registers the region and its cells.
 func (s *Site) startControl(ctx context.Context) error {
 	args, err := s.etcdArgs()
 	if err != nil {
@@ -151,7 +152,7 @@ func (s *Site) startControl(ctx context.Context) error {
 	return nil
 }
 
-// startServing starts the cells, side by side, and then the edge.
+// startServing starts the cells concurrently, and then the edge.
 func (s *Site) startServing(ctx context.Context) error {
 	for i, c := range s.cells {
 		stores, err := s.storesOf(ctx, i)
@@ -185,7 +186,7 @@ func (s *Site) startServing(ctx context.Context) error {
 	return s.startRole(ctx, "edge", edgeID, file, s.edgeAdmin)
 }
 
-// storesOf are a cell's engines, or none.
+// storesOf returns a cell's engine configuration, which is empty for embedded stores.
 func (s *Site) storesOf(ctx context.Context, cell int) (roles.Engines, error) {
 	if len(s.cfg.Engines) == 0 {
 		return roles.Engines{}, nil
@@ -203,7 +204,7 @@ func (s *Site) start(ctx context.Context, name, path string, args []string, read
 	return launch(ctx, p)
 }
 
-// newProcess describes a process.
+// newProcess configures a child process without starting it.
 func (s *Site) newProcess(name, path string, args []string, ready func(context.Context) error) *process.Process {
 	return process.New(process.Config{Name: name, Binary: path, Args: args, Ready: ready, LogFile: filepath.Join(s.Dir, name+".log")})
 }
@@ -233,7 +234,7 @@ func get(ctx context.Context, url string) ([]byte, error) {
 	return b.Bytes(), err
 }
 
-// Stop stops everything, in the reverse order of its start.
+// Stop stops the processes in reverse start order, and then the engines.
 func (s *Site) Stop() error {
 	var errs error
 	for _, p := range slices.Backward(s.procs) {
@@ -248,24 +249,24 @@ func (s *Site) Stop() error {
 	return errors.Join(errs, runConcurrently(downs...))
 }
 
-// Edge is the edge's host:port.
+// Edge returns the edge's host:port.
 func (s *Site) Edge() string { return s.edge }
 
-// CellConfig is the file of a cell's config.
+// CellConfig returns the path of a cell's config file.
 func (s *Site) CellConfig(cell int) string { return s.cells[cell].file }
 
-// Environ is what parley's commands need to find the site.
+// Environ returns the environment variables that point the parley CLI at the site.
 func (s *Site) Environ() []string {
 	return []string{
 		"PARLEY_CONTROL=https://" + s.api, "PARLEY_TOKEN=" + s.token, "PARLEY_CA=" + s.CAFile(), "PARLEY_EDGE=http://" + s.edge,
 	}
 }
 
-// CLI runs parley's command line as an operator would.
+// CLI runs a parley command with operator credentials and returns its standard output.
 func (s *Site) CLI(ctx context.Context, timeout time.Duration, args ...string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, s.cfg.Binary, args...) //nolint:gosec // the operator names it
+	cmd := exec.CommandContext(ctx, s.cfg.Binary, args...) //nolint:gosec // the operator chooses the binary
 	cmd.Env = append(os.Environ(), s.Environ()...)
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
@@ -276,7 +277,7 @@ func (s *Site) CLI(ctx context.Context, timeout time.Duration, args ...string) (
 	return out, nil
 }
 
-// Seed makes people and channels in a workspace.
+// Seed creates users and channels in a workspace.
 func (s *Site) Seed(ctx context.Context, slug string, seed cluster.Seed) (p cluster.People, err error) {
 	out, err := s.CLI(ctx, seedTimeout, append([]string{"seed", "--workspace", slug, "-o", "json"}, seed.Args()...)...)
 	if err == nil {
@@ -285,13 +286,13 @@ func (s *Site) Seed(ctx context.Context, slug string, seed cluster.Seed) (p clus
 	return p, err
 }
 
-// Free makes a workspace that is pinned to no cell.
+// Free creates a workspace that is not pinned to a cell.
 func (s *Site) Free(ctx context.Context, slug string) error {
 	_, err := s.CLI(ctx, cliTimeout, "workspace", "create", "--slug", slug, "--region", string(region))
 	return err
 }
 
-// FreeInFirst makes some in the first cell.
+// FreeInFirst creates unpinned workspaces in the first cell by temporarily cordoning the others.
 func (s *Site) FreeInFirst(ctx context.Context, slugs ...string) error {
 	others := func(how string) (err error) {
 		for _, c := range s.cells[1:] {
@@ -311,8 +312,8 @@ func (s *Site) FreeInFirst(ctx context.Context, slugs ...string) error {
 	return others("uncordon")
 }
 
-// CopyAhead has a workspace copied to the other one of two cells. It returns the number of the move, which
-// waits for Switch.
+// CopyAhead pre-copies a workspace to the other of two cells and returns the move number. The move
+// waits for Switch before cutting over.
 func (s *Site) CopyAhead(ctx context.Context, slug string) (number string, err error) {
 	out, err := s.CLI(ctx, cliTimeout, "workspace", "show", slug, "-o", "json")
 	if err != nil {
@@ -332,13 +333,13 @@ func (s *Site) CopyAhead(ctx context.Context, slug string) (number string, err e
 	return copied.Number, err
 }
 
-// Switch has a workspace that was copied ahead change cells, and waits until it has.
+// Switch cuts over a pre-copied workspace and waits for completion.
 func (s *Site) Switch(ctx context.Context, number string) error {
 	_, err := s.CLI(ctx, moveTimeout, "migration", "switch", number)
 	return err
 }
 
-// MoveToLast has it go to the last cell.
+// MoveToLast moves a workspace to the last cell.
 func (s *Site) MoveToLast(ctx context.Context, slug string) error {
 	return s.moveTo(ctx, slug, s.cells[len(s.cells)-1].id)
 }
@@ -348,8 +349,8 @@ func (s *Site) moveTo(ctx context.Context, slug string, to topology.CellID) erro
 	return err
 }
 
-// Copy has a workspace copied to another cell, by that one's number, and the copy dropped again. It
-// returns how many changes that were, and how long they took.
+// Copy pre-copies a workspace to the cell with index to and then cancels the move, which deletes
+// the copy. It returns the number of changes copied and the duration of the copy.
 func (s *Site) Copy(ctx context.Context, slug string, to int) (changes int64, took time.Duration, err error) {
 	began := time.Now()
 	copied, err := s.preCopy(ctx, slug, s.cells[to].id)
@@ -361,13 +362,13 @@ func (s *Site) Copy(ctx context.Context, slug string, to int) (changes int64, to
 	return copied.Changes, took, err
 }
 
-// pendingMove is a move that waits for the word to change cells.
+// pendingMove is a pre-copied move that is waiting for cutover.
 type pendingMove struct {
 	Number  string `json:"number"`
 	Changes int64  `json:"changes,string"`
 }
 
-// preCopy has a workspace copied to a cell, and returns when it is.
+// preCopy copies a workspace to a cell without cutting over, and waits for the copy to finish.
 func (s *Site) preCopy(ctx context.Context, slug string, to topology.CellID) (c pendingMove, err error) {
 	out, err := s.CLI(ctx, moveTimeout, "workspace", "move", slug, "--to", string(to), "--ahead", "1h", "-o", "json")
 	if err != nil {
@@ -376,13 +377,13 @@ func (s *Site) preCopy(ctx context.Context, slug string, to topology.CellID) (c 
 	return c, json.Unmarshal(out, &c)
 }
 
-// Import brings a Slack export into a workspace.
+// Import imports a Slack export into a workspace.
 func (s *Site) Import(ctx context.Context, slug, file string) error {
 	_, err := s.CLI(ctx, seedTimeout, "import", "slack", file, "--workspace", slug)
 	return err
 }
 
-// Alive is nil while all of its processes run.
+// Alive returns an error if any of the site's processes has exited.
 func (s *Site) Alive() error {
 	for _, p := range s.procs {
 		if err := p.Alive(); err != nil {
@@ -392,7 +393,7 @@ func (s *Site) Alive() error {
 	return nil
 }
 
-// CPU is what Parley's processes have used.
+// CPU returns the total CPU time of the site's processes, excluding the engines.
 func (s *Site) CPU() (sum time.Duration, err error) {
 	for _, p := range s.procs {
 		d, err := p.CPU()
@@ -404,8 +405,8 @@ func (s *Site) CPU() (sum time.Duration, err error) {
 	return sum, nil
 }
 
-// Memory is what is resident, in bytes: of Parley's processes, and of the engines.
-// Pages that Postgres's processes share count in each.
+// Memory returns the resident memory, in bytes, of Parley's processes and of the engines. Pages
+// shared by Postgres processes are counted once per process.
 func (s *Site) Memory(ctx context.Context) (parley, engines int64, err error) {
 	for _, p := range s.procs {
 		n, err := p.RSS()
@@ -426,17 +427,16 @@ func (s *Site) Memory(ctx context.Context) (parley, engines int64, err error) {
 	return parley, engines, nil
 }
 
-// workers are a cell's.
+// workers returns the worker groups that each cell runs.
 func (c Config) workers() []string {
 	return slices.DeleteFunc(roles.DefaultCell().Workers, func(name string) bool { return c.Unsearched && name == "search" })
 }
 
-// expectedLagSeries is how many of them a cell tells: two a channel server, one a worker. A
-// worker leaves its own out while it can't tell.
+// expectedLagSeries returns the number of lag metrics per cell: two per channel server and one per
+// worker. A worker omits its series while its lag is unknown.
 func (s *Site) expectedLagSeries() int { return 2*partsPerCell + len(s.cfg.workers()) }
 
-// Behind is how many changes and events wait in a cell to be derived, emitted and
-// handled.
+// Behind returns the number of changes and events awaiting background processing in a cell.
 func (s *Site) Behind(ctx context.Context, cell int) (float64, error) {
 	b, err := get(ctx, "http://"+s.cells[cell].admin+"/metrics")
 	if err != nil {
@@ -444,12 +444,12 @@ func (s *Site) Behind(ctx context.Context, cell int) (float64, error) {
 	}
 	w, err := backlog.Read(string(b))
 	if all := s.expectedLagSeries(); err == nil && w.Told < all {
-		err = fmt.Errorf("cell %s tells %d of %d lags", s.cells[cell].id, w.Told, all)
+		err = fmt.Errorf("incomplete metrics: cell %s reports %d of %d lag series", s.cells[cell].id, w.Told, all)
 	}
 	return w.All, err
 }
 
-// Settle waits until nothing waits in any cell.
+// Settle waits until no cell has a backlog.
 func (s *Site) Settle(ctx context.Context, progress func(behind float64)) error {
 	return backlog.Settle(ctx, 0, func(ctx context.Context) (sum float64, errs error) {
 		for i := range s.cells {

@@ -12,26 +12,26 @@ import (
 	"parley/internal/problem"
 )
 
-// Bytes is what one post to a large channel costs on the links.
+// Bytes measures the gateway-to-edge traffic caused by one post to a large channel.
 type Bytes struct {
 	Members int
 }
 
-// BytesSize is the table's.
+// BytesSize returns the parameters used for the published results.
 func BytesSize() Bytes { return Bytes{Members: 10_000} }
 
 const (
 	bytesEdges = 2
-	// bytesSettle is longer than presence waits to be told.
+	// bytesSettle exceeds the delay before presence updates are sent.
 	bytesSettle   = 35 * time.Second
 	bytesIdle     = 5 * time.Second
 	bytesDuration = 5 * time.Second
-	// Twice the body and 200 bytes.
+	// The target is twice the body size plus 200 bytes.
 	bytesTarget = 2*load.BodyBytes + 200
 )
 
-// Run counts the UDP bytes from the gateways to the edges with one post in
-// flight at a time, less what the idle links carry, per post and link.
+// Run measures the UDP bytes sent from gateways to edges per post and link, with one post in
+// flight. It subtracts the idle traffic of the links.
 func (b Bytes) Run(ctx context.Context, e *Env) ([]Row, error) {
 	if b.Members < bytesEdges || b.Members > 50_000 {
 		return nil, problem.Field("members", "must be 2 to 50,000")
@@ -59,8 +59,8 @@ func (b Bytes) Run(ctx context.Context, e *Env) ([]Row, error) {
 		Workload: fmt.Sprintf("one post to %d members at %d edges", b.Members, bytesEdges), Measure: "UDP bytes on the busiest link",
 		Targets: atMost(bytesTarget, bytesTarget),
 	}
-	// Joins, and the presence of all who came, go out first.
-	e.Say("waiting for the links to calm down")
+	// Wait until join and presence events have been sent.
+	e.Say("waiting for the links to become idle")
 	if err := s.load.Stay(ctx, bytesSettle); err != nil {
 		return nil, err
 	}
@@ -81,7 +81,7 @@ func (b Bytes) Run(ctx context.Context, e *Env) ([]Row, error) {
 		busy, took := tap.Count(), time.Since(start)
 		r.Counts = addCounts(r.Counts, m.Counts)
 		if m.Posts == 0 {
-			return nil, problem.New(problem.Unavailable, "no post got through")
+			return nil, problem.New(problem.Unavailable, "no post completed during the run")
 		}
 		busiest := math.Inf(-1)
 		for l := range busy {
@@ -89,11 +89,11 @@ func (b Bytes) Run(ctx context.Context, e *Env) ([]Row, error) {
 			busiest = max(busiest, (float64(busy[l]-before[l])-idleBytes)/float64(m.Posts))
 		}
 		if links = len(busy); links < bytesEdges {
-			return nil, problem.New(problem.Internal, "packets of %d links were seen; each edge has one at least", links)
+			return nil, problem.New(problem.Internal, "captured packets on only %d links; expected at least one link per edge", links)
 		}
 		figures = append(figures, busiest)
 	}
 	r.set(figures, nil)
-	r.Notes = append(r.Notes, fmt.Sprintf("%d links; body %d bytes. Everything from gateway to edge is in it: headers of QUIC, acknowledgements, the ack of the post.", links, load.BodyBytes))
+	r.Notes = append(r.Notes, fmt.Sprintf("%d links; message body of %d bytes. Includes all gateway-to-edge traffic (QUIC headers, QUIC acknowledgements and the post's ack), minus the link's idle traffic.", links, load.BodyBytes))
 	return []Row{r}, nil
 }

@@ -15,19 +15,19 @@ import (
 	"parley/internal/problem"
 )
 
-// Commit is changes that many channels commit at the same time, each on disk and
-// its fence read before it counts, beside bare synced sets of the same bytes.
+// Commit measures concurrent commits to the message store, each including the sync and the fence
+// check. The baseline is synced Pebble writes of the same bytes.
 type Commit struct {
-	Writers int // channels that commit one change after the other
+	Writers int // number of channels; each commits sequentially
 }
 
-// CommitSize is the usual number.
+// CommitSize returns the parameters used for the published results.
 func CommitSize() Commit { return Commit{Writers: 64} }
 
 // putFunc stores a writer's nth row.
 type putFunc func(writer, n int) error
 
-// Run measures commits a second.
+// Run measures commits per second.
 func (c Commit) Run(ctx context.Context, e *Env) ([]Row, error) {
 	if c.Writers < 1 || c.Writers > 10_000 {
 		return nil, problem.Field("writers", "must be 1 to 10,000")
@@ -45,9 +45,9 @@ func (c Commit) Run(ctx context.Context, e *Env) ([]Row, error) {
 			into *[]float64
 		}{
 			{"parley", func(dir string) (putFunc, func() error, error) { return c.openStore(ctx, dir) }, &parley},
-			{"floor", c.openBaseline, &baseline},
+			{"baseline", c.openBaseline, &baseline},
 		} {
-			if s.name == "floor" && !e.Floor {
+			if s.name == "baseline" && !e.Floor {
 				continue
 			}
 			e.Say(fmt.Sprintf("run %d of %d: %s", run+1, e.Runs, s.name))
@@ -62,12 +62,12 @@ func (c Commit) Run(ctx context.Context, e *Env) ([]Row, error) {
 			*s.into = append(*s.into, perS)
 		}
 	}
-	r := Row{Workload: fmt.Sprintf("message store, %d channels at once", c.Writers), Measure: "commits/s", Against: "raw Pebble"}
+	r := Row{Workload: fmt.Sprintf("message store, %d concurrent channels", c.Writers), Measure: "commits/s", Against: "raw Pebble"}
 	r.set(parley, baseline)
 	return []Row{r}, nil
 }
 
-// measure lets every writer put row after row.
+// measure runs all writers concurrently and returns the rows stored per second.
 func (c Commit) measure(ctx context.Context, warm, d time.Duration, store putFunc) (perS float64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, warm+d)
 	defer cancel()
@@ -102,7 +102,7 @@ func (c Commit) openBaseline(dir string) (putFunc, func() error, error) {
 	return func(w, n int) error { return db.Put(w, n, blob) }, db.Close, nil
 }
 
-// openStore is the message log as a channel server uses it.
+// openStore opens the message log and returns a function that commits to it like a channel server.
 func (c Commit) openStore(ctx context.Context, dir string) (putFunc, func() error, error) {
 	l, err := openLog(ctx, dir, c.Writers)
 	if err != nil {

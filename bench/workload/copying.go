@@ -13,21 +13,22 @@ import (
 	"parley/bench/site"
 )
 
-// Copying is a large workspace that goes from cell to cell while its people type.
+// Copying measures the move of a large workspace between cells while its users post.
 type Copying struct {
 	Messages int
 	Sockets  int
-	PerS     int // posts
+	PerS     int // posts per second
 }
 
-// CopyingSize is the table's: as many messages as a public community wrote in 15 years.
+// CopyingSize returns the parameters used for the published results. The message count equals 15
+// years of one public community.
 func CopyingSize() Copying { return Copying{Messages: 236_000, Sockets: 100, PerS: 200} }
 
-// copyBaselineDuration is how long the posts before each move are measured.
+// copyBaselineDuration is how long post latency is measured before each move.
 const copyBaselineDuration = 10 * time.Second
 
-// Run measures how fast a workspace is copied that nobody uses, how long its move takes while people
-// post, and the p99 of their posts meanwhile beside that in peace. Each run has a workspace of its own.
+// Run measures the copy throughput of an idle workspace, the duration of a move under load, and the
+// p99 ack latency with and without a concurrent copy. Each run uses a new workspace.
 func (c Copying) Run(ctx context.Context, e *Env) (_ []Row, err error) {
 	dir, remove, err := e.tempDir("copying")
 	if err != nil {
@@ -58,10 +59,10 @@ func (c Copying) Run(ctx context.Context, e *Env) (_ []Row, err error) {
 			return nil, err
 		}
 	}
-	return c.rows(&all), nil
+	return e.markTmpfs(c.rows(&all)), nil
 }
 
-// copyResults are what was measured, of each run.
+// copyResults holds one value per run for each metric.
 type copyResults struct {
 	rate, baselineRate      []float64 // changes/s
 	took                    []float64 // s
@@ -71,17 +72,17 @@ type copyResults struct {
 
 func (c Copying) rows(all *copyResults) []Row {
 	rate := Row{
-		Workload: fmt.Sprintf("a workspace of %d messages is copied", c.Messages), Measure: "changes/s",
-		Against: "as many read from one log and committed to another", Targets: atLeast(0.5, 0.8),
+		Workload: fmt.Sprintf("copy of a workspace with %d messages", c.Messages), Measure: "changes/s",
+		Against: "direct log-to-log copy", Targets: atLeast(0.5, 0.8),
 	}
 	rate.set(all.rate, all.baselineRate)
-	name := fmt.Sprintf("a workspace of %d messages moves, %d posts/s", c.Messages, c.PerS)
-	whole := Row{Workload: name, Measure: "from the order to its end, s", Targets: atMost(120, 30)}
+	name := fmt.Sprintf("move of a workspace with %d messages, %d posts/s", c.Messages, c.PerS)
+	whole := Row{Workload: name, Measure: "total duration, s", Targets: atMost(120, 30)}
 	whole.set(all.took, nil)
-	posts := Row{Workload: name, Measure: "from post to ack, p99, ms", Against: "the same without it", Targets: atMost(1.5), Counts: all.counts}
+	posts := Row{Workload: name, Measure: "ack latency p99, ms", Against: "without the move", Targets: atMost(1.5), Counts: all.counts}
 	posts.set(all.duringCopy, all.withoutCopy)
 	posts.Notes = []string{
-		"The cells are processes of their own. The new one runs on what all others leave of the cores (SCHED_IDLE), for it would have a machine of its own: what counts is what the copy costs people at the old one. The p99 is of the time until everything is copied; the pause at the end is measured by itself.",
+		"Each cell is a separate process. The target cell runs under SCHED_IDLE, because in production it would have its own machine and the benchmark measures the impact on users of the source cell. The p99 covers the copy phase only; the cutover pause is measured separately.",
 	}
 	return []Row{rate, whole, posts}
 }
@@ -95,7 +96,7 @@ func (c Copying) runOnce(ctx context.Context, e *Env, in *site.Site, slug, file 
 	if err := c.measureCopyRate(ctx, e, in, slug, to); err != nil {
 		return err
 	}
-	if err := in.Settle(ctx, backlogProgress(e.Say)); err != nil { // what was copied is indexed still
+	if err := in.Settle(ctx, backlogProgress(e.Say)); err != nil { // the copied messages are still being indexed
 		return err
 	}
 	before, err := users.Run(ctx, load.Plan{PerS: c.PerS, Warm: e.Warm, For: copyBaselineDuration})
@@ -119,7 +120,8 @@ func (c Copying) runOnce(ctx context.Context, e *Env, in *site.Site, slug, file 
 	return nil
 }
 
-// measureCopyRate copies the workspace, beside the same log read from one store and committed to another.
+// measureCopyRate measures the copy throughput and its baseline, which reads the same number of
+// changes from one log and commits them to another.
 func (c Copying) measureCopyRate(ctx context.Context, e *Env, in *site.Site, slug string, to *copyResults) error {
 	changes, took, err := in.Copy(ctx, slug, 1)
 	if err != nil || !e.Floor {
@@ -130,7 +132,8 @@ func (c Copying) measureCopyRate(ctx context.Context, e *Env, in *site.Site, slu
 	return err
 }
 
-// prepareWorkspace are connected to a workspace that has everything.
+// prepareWorkspace seeds a workspace, imports the export, waits for background work and connects
+// the users.
 func (c Copying) prepareWorkspace(ctx context.Context, e *Env, in *site.Site, slug, file string) (*load.Load, error) {
 	seeded, err := in.Seed(ctx, slug, cluster.Seed{Prefix: "copying", Users: c.Sockets, Channels: c.Sockets / movingMembers, Members: movingMembers})
 	if err != nil {
@@ -145,7 +148,7 @@ func (c Copying) prepareWorkspace(ctx context.Context, e *Env, in *site.Site, sl
 	return e.openSockets(ctx, slug, []string{in.Edge()}, seeded, nil)
 }
 
-// measureDuring has people post until do is done.
+// measureDuring posts at a constant rate until do returns.
 func (c Copying) measureDuring(ctx context.Context, users *load.Load, do func(context.Context) error) (load.Result, error) {
 	done, failed := make(chan struct{}), make(chan error, 1)
 	go func() {

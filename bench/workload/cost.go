@@ -11,21 +11,21 @@ import (
 	"parley/internal/problem"
 )
 
-// Posts in flight, few and many, the same at either build, so that what goes together goes
-// together in both.
+// Numbers of posts in flight. Both builds use the same values, so that they have the same
+// opportunity to batch.
 const (
 	lowConcurrency  = 64
 	highConcurrency = 256
 )
 
-// measureCPUCost is what a post costs the server, until nothing waits that follows from it: with
-// the same load, in turns with an earlier build, if there is one.
+// measureCPUCost measures the server CPU time per post, including the background work that the post
+// causes. If an earlier build is configured, runs alternate between the builds under the same load.
 func (t Typical) measureCPUCost(ctx context.Context, e *Env, dir string, running []*subject) ([]Row, error) {
-	sides := running[:1:1]
+	subjects := running[:1:1]
 	if e.Before != "" {
 		old := *e
 		old.Parley = e.Before
-		stop := keepAlive(ctx, running) // making its people takes long
+		stop := keepAlive(ctx, running) // seeding the earlier build is slow
 		s, err := t.startParley(ctx, &old, filepath.Join(dir, "before"))
 		stop()
 		if err != nil {
@@ -33,20 +33,20 @@ func (t Typical) measureCPUCost(ctx context.Context, e *Env, dir string, running
 		}
 		defer s.close()
 		s.name = earlierBuild
-		sides = append(sides, s)
+		subjects = append(subjects, s)
 		running = append(slices.Clip(running), s)
 	}
 	var rows []Row
 	for _, inFlight := range []int{highConcurrency, lowConcurrency} {
-		runs, err := e.interleave(sides, func(s *subject) (runResult, error) {
+		runs, err := e.interleave(subjects, func(s *subject) (runResult, error) {
 			return s.measureTotalCPU(ctx, load.Plan{InFlight: inFlight, For: e.Warm + e.For}, without(running, s), e.Say)
 		})
 		if err != nil {
 			return nil, err
 		}
 		r := Row{
-			Workload: fmt.Sprintf("a post with %d deliveries, %d in flight", t.Online, inFlight), Measure: "CPU of the server, µs", Against: earlierBuild, Targets: atMost(0.35, 0.2),
-			Notes: []string{"With the channels and sockets of the typical load, until all is derived and indexed."},
+			Workload: fmt.Sprintf("post with %d deliveries, %d in flight", t.Online, inFlight), Measure: "server CPU time, µs", Against: earlierBuild, Targets: atMost(0.35, 0.2),
+			Notes: []string{"Uses the channels and sockets of the typical workload. Includes all background work, such as history writes and indexing."},
 		}
 		r.compare(runs, func(m runResult) float64 { return micros(m.serverCPU) / float64(max(m.Posts, 1)) })
 		rows = append(rows, r)
@@ -54,11 +54,11 @@ func (t Typical) measureCPUCost(ctx context.Context, e *Env, dir string, running
 	return rows, nil
 }
 
-// earlierBuild is what the build before is called.
-const earlierBuild = "before"
+// earlierBuild labels the results of the build in Env.Before.
+const earlierBuild = "earlier build"
 
-// measureTotalCPU runs a plan on a side where nothing waits, and measures its CPU until nothing
-// does again.
+// measureTotalCPU runs a plan and measures the server's CPU time from an empty backlog until the
+// backlog is empty again.
 func (s *subject) measureTotalCPU(ctx context.Context, p load.Plan, others []*subject, progress func(string)) (m runResult, err error) {
 	all := append(slices.Clip(others), s)
 	settle := func() (time.Duration, error) {

@@ -15,18 +15,19 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// rttMeter measures echoes. Messages carry their time of sending in ns.
+// rttMeter measures the round-trip time of echoed messages. Each message carries its send time in
+// ns.
 type rttMeter struct {
 	mu          sync.Mutex
 	start       time.Time
-	from        int64 // what was sent before is not measured
+	from        int64 // end of the warm-up; earlier messages are not measured
 	hist        *hdrhistogram.Histogram
-	outstanding int64         // sent and not back
-	received    chan struct{} // holds one: something came back
+	outstanding int64         // messages sent but not yet echoed
+	received    chan struct{} // capacity 1; signals that an echo arrived
 }
 
-// measure sends at a rate, what is due at each tick in one go, and waits for it
-// all to be back.
+// measure sends messages at the given rate, one batch per tick, and waits for their echoes. It
+// returns the round-trip times and the number of lost messages.
 func (w *rttMeter) measure(ctx context.Context, dial func() (echo, error), rate int, e *Env) (*hdrhistogram.Histogram, int64, error) {
 	w.mu.Lock()
 	w.start, w.from, w.outstanding, w.received = time.Now(), int64(e.Warm), 0, make(chan struct{}, 1)
@@ -44,17 +45,17 @@ func (w *rttMeter) measure(ctx context.Context, dial func() (echo, error), rate 
 		w.mu.Unlock()
 		for i := range batch {
 			batch[i] = make([]byte, linkBytes)
-			binary.BigEndian.PutUint64(batch[i], uint64(time.Since(w.start))) //nolint:gosec // not below 0
+			binary.BigEndian.PutUint64(batch[i], uint64(time.Since(w.start))) //nolint:gosec // elapsed time is never negative
 		}
 		return c.Send(batch)
 	})
 	if err != nil {
-		return nil, 0, problem.Wrap(err, problem.Unavailable, "the echo broke off")
+		return nil, 0, problem.Wrap(err, problem.Unavailable, "cannot send to the echo server")
 	}
 	return w.hist, w.drain(ctx), nil
 }
 
-// drain waits for what is under way, and returns what never came.
+// drain waits for outstanding echoes and returns the number that never arrived.
 func (w *rttMeter) drain(ctx context.Context) int64 {
 	ctx, cancel := context.WithTimeout(ctx, linkDrain)
 	defer cancel()
@@ -73,14 +74,14 @@ func (w *rttMeter) drain(ctx context.Context) int64 {
 	}
 }
 
-// onEcho takes a message that has returned.
+// onEcho records the round-trip time of an echoed message.
 func (w *rttMeter) onEcho(b []byte) {
 	now := int64(time.Since(w.start))
-	sent := int64(binary.BigEndian.Uint64(b)) //nolint:gosec // as it was written
+	sent := int64(binary.BigEndian.Uint64(b)) //nolint:gosec // the value was encoded from an int64
 	w.mu.Lock()
 	w.outstanding--
 	if sent >= w.from {
-		_ = w.hist.RecordValue(min(max(now-sent, 1), linkLatencyUs*1000)) // within its range
+		_ = w.hist.RecordValue(min(max(now-sent, 1), linkLatencyUs*1000)) // the value is clamped to the valid range
 	}
 	w.mu.Unlock()
 	select {
@@ -96,7 +97,7 @@ type linkEcho struct {
 	done chan struct{}
 }
 
-func dialLink(ctx context.Context, ca *pki.Authority, onEcho func([]byte)) (echo, error) { //nolint:ireturn // one of two
+func dialLink(ctx context.Context, ca *pki.Authority, onEcho func([]byte)) (echo, error) { //nolint:ireturn // echo has two implementations
 	gateway, edge, err := identities(ca)
 	if err != nil {
 		return nil, err
@@ -153,12 +154,12 @@ func (l *linkEcho) Close() {
 	<-l.done
 }
 
-// echoHandler is the other end.
+// echoHandler is the server side of the link. It sends every frame back.
 type echoHandler struct{}
 
 // Frames implements link.Handler.
 func (echoHandler) Frames(c *link.Conn, lane int, fs []frame.Frame) {
-	if c.Send(lane, fs...) == nil { // else the link has ended, and the count shows it
+	if c.Send(lane, fs...) == nil { // otherwise the link is closed and the messages count as lost
 		c.Flush()
 	}
 }
@@ -166,7 +167,7 @@ func (echoHandler) Frames(c *link.Conn, lane int, fs []frame.Frame) {
 // Closed implements link.Handler.
 func (echoHandler) Closed(*link.Conn, error) {}
 
-// echoReceiver takes what comes back.
+// echoReceiver passes echoed payloads to a callback.
 type echoReceiver struct{ onEcho func([]byte) }
 
 // Frames implements link.Handler.

@@ -19,15 +19,16 @@ import (
 	"parley/internal/sleep"
 )
 
-// fullJIT has engines' second compiler on: what is measured is not how they start.
+// fullJIT enables the JVM's optimizing (C2) compiler in the engines, for benchmarks of steady state
+// rather than startup.
 const fullJIT = "PARLEY_ENGINES_JIT=full"
 
-// cellSet is the engines of the nth cell.
+// cellSet returns the engines of the nth cell.
 func (e *Env) cellSet(n int, env ...string) engineset.Set {
 	return engineset.Set{Script: e.Engines, Name: fmt.Sprintf("cell-%d", n+1), Env: env}
 }
 
-// startSite starts cells on engines.
+// startSite starts cells on external database servers.
 func (e *Env) startSite(ctx context.Context, dir string, cells int, env ...string) (*site.Site, error) {
 	return e.startSiteWithConfig(ctx, site.Config{Dir: dir}, cells, env...)
 }
@@ -37,29 +38,29 @@ func (e *Env) startSiteWithConfig(ctx context.Context, c site.Config, cells int,
 	for i := range cells {
 		c.Engines = append(c.Engines, e.cellSet(i, env...))
 	}
-	e.Say("starting engines, and cells on them")
+	e.Say("starting engines and cells")
 	return site.Start(ctx, c)
 }
 
-// EnginePosts is the typical load on a cell on engines, beside a minimal client of
-// the same Cassandra that writes as many rows.
+// EnginePosts runs the typical workload on a cell with external database servers. The baseline is a
+// minimal client that writes the same number of rows to the same Cassandra.
 type EnginePosts struct{ Typical }
 
-// EnginePostsSize is the table's: as Typical's, with fewer who are not online.
+// EnginePostsSize returns the parameters used for the published results: those of TypicalSize
+// without the offline members.
 func EnginePostsSize() EnginePosts {
 	return EnginePosts{Typical{Channels: 1000, Members: 10, Online: 10, Sockets: 2000}}
 }
 
-// A post's rows: its change in the log, its message row, and the key that makes it safe to
-// repeat. Two are left out, to the floor's advantage, for they are written once in some
-// seconds: the marks of how far a channel's history and events are, and its place on the
-// list of those to recover.
+// A post writes three rows: the log entry, the message row and the idempotency key. The baseline
+// omits two more, to its advantage, because they are written only every few seconds: the channel's
+// history and event checkpoints, and its entry in the list of channels to recover.
 const (
 	rowsPerPost = 3
 	jitWarmUp   = time.Minute
 )
 
-// Run measures posts a second.
+// Run measures posts per second.
 func (p EnginePosts) Run(ctx context.Context, e *Env) (_ []Row, err error) {
 	dir, remove, err := e.tempDir("engine-posts")
 	if err != nil {
@@ -72,7 +73,7 @@ func (p EnginePosts) Run(ctx context.Context, e *Env) (_ []Row, err error) {
 	}
 	defer func() { err = errors.Join(err, s.Stop()) }()
 	backlog := &backlog{site: s, progress: e.Say}
-	sides, end, err := e.startSubjects(
+	subjects, end, err := e.startSubjects(
 		func() (*subject, error) { return p.parleySubject(ctx, e, s, backlog) },
 		func() (*subject, error) { return p.baselineSubject(ctx, e, dir, backlog) },
 	)
@@ -80,33 +81,33 @@ func (p EnginePosts) Run(ctx context.Context, e *Env) (_ []Row, err error) {
 		return nil, err
 	}
 	defer end()
-	for _, s := range sides { // the JVMs' compilers
-		if _, err := s.measure(ctx, load.Plan{InFlight: 64, For: min(12*e.For, jitWarmUp)}, without(sides, s)); err != nil {
+	for _, s := range subjects { // warm up the JIT compilers
+		if _, err := s.measure(ctx, load.Plan{InFlight: 64, For: min(12*e.For, jitWarmUp)}, without(subjects, s)); err != nil {
 			return nil, err
 		}
 	}
-	best, runs, err := p.measure(ctx, e, sides)
+	best, runs, err := p.measure(ctx, e, subjects)
 	if err != nil {
 		return nil, err
 	}
 	r := Row{
 		Workload: fmt.Sprintf("posts: %d channels × %d online of %d, %d sockets, one node of each engine", p.Channels, p.Online, p.Members, p.Sockets),
-		Measure:  "posts/s, p99 < 200 ms", Against: fmt.Sprintf("gocql, %d quorum writes a post", rowsPerPost),
+		Measure:  "posts/s, p99 < 200 ms", Against: fmt.Sprintf("gocql, %d quorum writes per post", rowsPerPost),
 		Targets: atLeast(0.6, 0.8),
 	}
 	r.compare(runs, func(m runResult) float64 { return m.PostsPerS })
 	r.addDetails(runs)
-	r.Notes = append(r.Notes, p.concurrencyNote(sides, best, runs), backlog.summary(),
-		"The cell is on Cassandra, Kafka, Redis and Postgres, and indexes nothing for search: the floor does not either. Indexing is measured by itself.",
-		"A post is three rows: its change in the log, its message row, its client_msg_id. The marks of its channel and the list of channels to recover, each once in some seconds, are not counted. The CPU of Parley's side is without the engines', the floor's is Cassandra's.")
+	r.Notes = append(r.Notes, p.concurrencyNote(subjects, best, runs), backlog.summary(),
+		"The cell uses Cassandra, Kafka, Redis and Postgres. Search indexing is off, as in the baseline, and is measured separately.",
+		"A post writes three rows: the log entry, the message row and the client_msg_id. Channel checkpoints and the list of channels to recover are written only every few seconds and are not counted. Server CPU excludes the engines for Parley, and is Cassandra's CPU for the baseline.")
 	return []Row{r}, nil
 }
 
-// parleySubject is the cell with its people's sockets.
+// parleySubject seeds the cell and connects its users.
 func (p EnginePosts) parleySubject(ctx context.Context, e *Env, s *site.Site, b *backlog) (*subject, error) {
 	every := p.Members / p.Online
 	seed := cluster.Seed{Prefix: "posts", Users: p.Sockets * every, Channels: p.Channels, Members: p.Members}
-	e.Say(fmt.Sprintf("parley: making %d people and %d channels", seed.Users, seed.Channels))
+	e.Say(fmt.Sprintf("parley: creating %d users and %d channels", seed.Users, seed.Channels))
 	seeded, err := s.Seed(ctx, site.Workspace(0), seed)
 	if err != nil {
 		return nil, err
@@ -118,7 +119,7 @@ func (p EnginePosts) parleySubject(ctx context.Context, e *Env, s *site.Site, b 
 	return &subject{name: "parley", proc: borrowedSite{s}, load: b.wrap(l, true)}, nil
 }
 
-// baselineSubject is the minimal client.
+// baselineSubject connects the minimal Cassandra client.
 func (p EnginePosts) baselineSubject(ctx context.Context, e *Env, dir string, b *backlog) (*subject, error) {
 	set := e.cellSet(0)
 	stores, err := set.Stores(ctx, dir)
@@ -135,7 +136,7 @@ func (p EnginePosts) baselineSubject(ctx context.Context, e *Env, dir string, b 
 	if err != nil {
 		return nil, err
 	}
-	out := &subject{name: "floor", load: b.wrap(&writers{client: c, channels: p.Channels}, false)}
+	out := &subject{name: "baseline", load: b.wrap(&writers{client: c, channels: p.Channels}, false)}
 	for _, n := range nodes {
 		if n.Name == "cassandra-1" {
 			out.proc = pid(n.PID)
@@ -144,16 +145,16 @@ func (p EnginePosts) baselineSubject(ctx context.Context, e *Env, dir string, b 
 	return out, nil
 }
 
-// rowOverheadBytes is what a row has beside a message's text: its author, id and key.
+// rowOverheadBytes is the size of a row's author, ID and key, in addition to the message text.
 const rowOverheadBytes = 80
 
-// borrowedSite is a site that its workload ends, not its side.
+// borrowedSite is a server whose Stop does nothing, because the workload stops the site itself.
 type borrowedSite struct{ *site.Site }
 
 // Stop implements server.
 func (borrowedSite) Stop() {}
 
-// pid is a process of somebody else.
+// pid is a server process that is managed elsewhere.
 type pid int
 
 // CPU implements server.
@@ -165,14 +166,14 @@ func (p pid) Alive() error { return nil }
 // Stop implements server.
 func (p pid) Stop() {}
 
-// backlog keeps what one run has left to workers out of the next.
+// backlog tracks the worker backlog, so that work left by one run does not affect the next.
 type backlog struct {
 	site     *site.Site
 	progress func(string)
-	left     []float64 // after Parley's runs
+	left     []float64 // backlog size after each Parley run
 }
 
-// drainingTraffic is a traffic that waits until the cell has nothing left to do.
+// drainingTraffic is a load generator that waits for an empty backlog before each run.
 type drainingTraffic struct {
 	traffic
 	*backlog
@@ -196,23 +197,23 @@ func (s drainingTraffic) Run(ctx context.Context, p load.Plan) (load.Result, err
 	return r, err
 }
 
-// drain keeps sockets alive meanwhile.
+// drain waits for an empty backlog while keeping the sockets alive.
 func (s drainingTraffic) drain(ctx context.Context) error {
 	defer keepAlive(ctx, []*subject{{load: s.traffic}})()
 	return s.site.Settle(ctx, backlogProgress(s.progress))
 }
 
-// backlogProgress tells of a backlog.
+// backlogProgress returns a callback that reports the backlog size as a progress line.
 func backlogProgress(progress func(string)) func(behind float64) {
-	return func(behind float64) { progress(fmt.Sprintf("%.0f changes and events wait for workers", behind)) }
+	return func(behind float64) { progress(fmt.Sprintf("worker backlog: %.0f changes and events", behind)) }
 }
 
 func (b *backlog) summary() string {
 	s := statOf(b.left)
-	return fmt.Sprintf("changes and events that waited for workers when a run of Parley's ended: %.0f (%.0f … %.0f)", s.Median, s.Min, s.Max)
+	return fmt.Sprintf("Worker backlog at the end of a Parley run: %.0f (%.0f … %.0f) changes and events.", s.Median, s.Min, s.Max)
 }
 
-// writers are posts in flight at a minimal client.
+// writers generates closed-loop load with the minimal Cassandra client.
 type writers struct {
 	client   *quorum.Client
 	channels int
@@ -247,7 +248,7 @@ func (w *writers) Run(ctx context.Context, p load.Plan) (load.Result, error) {
 					cancel()
 				case sentAt.After(begin) && now.Before(end):
 					done++
-					_ = took.RecordValue(min(now.Sub(sentAt).Microseconds(), took.HighestTrackableValue())) // in range
+					_ = took.RecordValue(min(now.Sub(sentAt).Microseconds(), took.HighestTrackableValue())) // the value is clamped to the valid range
 				}
 				w.mu.Unlock()
 			}
@@ -255,7 +256,7 @@ func (w *writers) Run(ctx context.Context, p load.Plan) (load.Result, error) {
 	}
 	work.Wait()
 	if fault != nil {
-		return load.Result{}, problem.Wrap(fault, problem.Unavailable, "the floor's client failed: %v", fault)
+		return load.Result{}, problem.Wrap(fault, problem.Unavailable, "baseline write to Cassandra failed: %v", fault)
 	}
 	us := func(q float64) time.Duration { return time.Duration(took.ValueAtPercentile(q)) * time.Microsecond }
 	l := load.Latency{P50: us(50), P99: us(99), Max: us(100)}
@@ -263,7 +264,7 @@ func (w *writers) Run(ctx context.Context, p load.Plan) (load.Result, error) {
 	return load.Result{Took: p.For, PostsPerS: rate, DeliveriesPerS: rate, Ack: l, Delivery: l, Counts: load.Counts{Posts: done}}, nil
 }
 
-// nextRev is the next of a channel.
+// nextRev allocates the next rev of a channel.
 func (w *writers) nextRev(ch int) int64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -274,7 +275,7 @@ func (w *writers) nextRev(ch int) int64 {
 	return w.next[ch]
 }
 
-// Stay implements traffic: a client's connections need nobody.
+// Stay implements traffic. It only sleeps, because the driver keeps its own connections alive.
 func (w *writers) Stay(ctx context.Context, d time.Duration) error {
 	return sleep.For(ctx, d)
 }
@@ -282,7 +283,7 @@ func (w *writers) Stay(ctx context.Context, d time.Duration) error {
 // Close implements traffic.
 func (w *writers) Close() { w.client.Close() }
 
-// TwoCells is two whole cells, each with engines of its own, from empty directories.
+// TwoCells starts two complete cells, each with its own engines, from empty directories.
 type TwoCells struct{ Load time.Duration }
 
 const (
@@ -293,13 +294,13 @@ const (
 	twoCellsChannels  = 20
 	twoCellsMembers   = 10
 	mib               = 1 << 20
-	twoCellsNote      = "engines as `make cells` starts them, side by side; one etcd, control-plane node and edge for both"
+	twoCellsNote      = "The engines start concurrently, with the settings of `make cells`. Both cells share one etcd, control node and edge."
 )
 
-// Run measures their start and, after a load on both, their memory.
+// Run measures the startup time, and the memory use after both cells have served load.
 func (c TwoCells) Run(ctx context.Context, e *Env) ([]Row, error) {
-	start := Row{Workload: "two cells, empty directories", Measure: "s until all serve", Targets: atMost(startupTargetSecs), Notes: []string{twoCellsNote}}
-	memory := Row{Workload: "two cells after a load", Measure: "resident, MiB", Targets: atMost(memoryTargetMiB)}
+	start := Row{Workload: "two cells, empty directories", Measure: "startup time, s", Targets: atMost(startupTargetSecs), Notes: []string{twoCellsNote}}
+	memory := Row{Workload: "two cells after load", Measure: "resident memory, MiB", Targets: atMost(memoryTargetMiB)}
 	var took, whole, own []float64
 	for run := range e.Runs {
 		e.Say(fmt.Sprintf("run %d of %d", run+1, e.Runs))
@@ -314,7 +315,7 @@ func (c TwoCells) Run(ctx context.Context, e *Env) ([]Row, error) {
 	}
 	start.set(took, nil)
 	memory.set(whole, nil)
-	memory.Notes = append(memory.Notes, fmt.Sprintf("of these, Parley's processes: %.0f MiB (two cells, edge, control-plane node, etcd)", statOf(own).Median))
+	memory.Notes = append(memory.Notes, fmt.Sprintf("Parley's processes (two cells, edge, control node, etcd) account for %.0f MiB.", statOf(own).Median))
 	return []Row{start, memory}, nil
 }
 

@@ -11,13 +11,13 @@ import (
 	"parley/internal/problem"
 )
 
-// Fanout is one channel that everybody follows.
+// Fanout measures delivery to a single channel that all sockets are subscribed to.
 type Fanout struct {
 	Sockets  int
 	InFlight int
 }
 
-// Run measures deliveries a second.
+// Run measures deliveries per second.
 func (f Fanout) Run(ctx context.Context, e *Env) ([]Row, error) {
 	if f.Sockets < 1 || f.Sockets > 50_000 || f.InFlight < 1 || f.InFlight > 10_000 {
 		return nil, problem.Field("sockets", "must be 1 to 50,000, and posts in flight 1 to 10,000")
@@ -27,7 +27,7 @@ func (f Fanout) Run(ctx context.Context, e *Env) ([]Row, error) {
 		return nil, err
 	}
 	defer remove()
-	sides, end, err := e.startSubjects(
+	subjects, end, err := e.startSubjects(
 		func() (*subject, error) {
 			return e.parleySubject(ctx, dir, cluster.Seed{Prefix: "fanout", Users: f.Sockets, Channels: 1, Members: f.Sockets}, 1, nil)
 		},
@@ -43,8 +43,8 @@ func (f Fanout) Run(ctx context.Context, e *Env) ([]Row, error) {
 		return nil, err
 	}
 	defer end()
-	runs, err := e.interleave(sides, func(s *subject) (runResult, error) {
-		return s.measure(ctx, load.Plan{InFlight: f.InFlight, Warm: e.Warm, For: e.For}, without(sides, s))
+	runs, err := e.interleave(subjects, func(s *subject) (runResult, error) {
+		return s.measure(ctx, load.Plan{InFlight: f.InFlight, Warm: e.Warm, For: e.For}, without(subjects, s))
 	})
 	if err != nil {
 		return nil, err
@@ -55,11 +55,11 @@ func (f Fanout) Run(ctx context.Context, e *Env) ([]Row, error) {
 	}
 	r.compare(runs, func(m runResult) float64 { return m.DeliveriesPerS })
 	r.addDetails(runs)
-	r.Profile, err = e.profile(ctx, sides[0], load.Plan{InFlight: f.InFlight, Warm: e.Warm / 2}, filepath.Join(dir, fmt.Sprintf("fanout-%dx%d.pprof", f.Sockets, f.InFlight)))
+	r.Profile, err = e.profile(ctx, subjects[0], load.Plan{InFlight: f.InFlight, Warm: e.Warm / 2}, filepath.Join(dir, fmt.Sprintf("fanout-%dx%d.pprof", f.Sockets, f.InFlight)))
 	return []Row{r}, err
 }
 
-// targets are the table's where it has this size.
+// targets returns the performance targets, which exist only for the published sizes.
 func (f Fanout) targets() []Target {
 	switch f {
 	case Fanout{1000, 16}:
@@ -73,10 +73,10 @@ func (f Fanout) targets() []Target {
 	}
 }
 
-// startSubjects starts Parley and, if it is asked for, the floor.
-func (e *Env) startSubjects(parley, baseline func() (*subject, error)) (sides []*subject, end func(), err error) {
+// startSubjects starts Parley and, if enabled, the baseline.
+func (e *Env) startSubjects(parley, baseline func() (*subject, error)) (subjects []*subject, end func(), err error) {
 	end = func() {
-		for _, s := range sides {
+		for _, s := range subjects {
 			s.close()
 		}
 	}
@@ -89,13 +89,13 @@ func (e *Env) startSubjects(parley, baseline func() (*subject, error)) (sides []
 			end()
 			return nil, nil, err
 		}
-		sides = append(sides, s)
+		subjects = append(subjects, s)
 	}
-	return sides, end, nil
+	return subjects, end, nil
 }
 
-// profile makes an extra run of Parley with its CPU profiled: a profile costs a
-// little, so it stays out of the figures.
+// profile records a CPU profile of Parley in an extra run, so that profiling overhead does not
+// affect the results.
 func (e *Env) profile(ctx context.Context, s *subject, p load.Plan, file string) ([]Share, error) {
 	if e.Profile <= 0 {
 		return nil, nil

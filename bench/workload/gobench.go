@@ -14,11 +14,11 @@ import (
 	"parley/internal/problem"
 )
 
-// Drivers are the benchmarks that lie beside the drivers: each measures its driver
-// and the bare engine in one run.
+// Drivers runs the Go benchmarks in the storage driver packages. Each measures its driver and
+// direct use of the database in the same run.
 type Drivers struct{}
 
-// driverBenchmark is one of them.
+// driverBenchmark describes the Go benchmark of one driver.
 type driverBenchmark struct {
 	pkg, bench              string
 	workload                string
@@ -27,7 +27,7 @@ type driverBenchmark struct {
 	driverMetric, rawMetric benchMetric
 }
 
-// benchMetric is where a benchmark tells one: the sub-benchmark ("" = itself) and the unit.
+// benchMetric identifies a value in benchmark output by sub-benchmark ("" = top level) and unit.
 type benchMetric struct{ sub, unit string }
 
 func driverBenchmarks() []driverBenchmark {
@@ -39,13 +39,13 @@ func driverBenchmarks() []driverBenchmark {
 			benchMetric{"/raw", "p50-ms"},
 		},
 		{
-			"cell/redisdb", "BenchmarkMarks", "read-state marks, Redis", "marks/s", "raw pipelined writes",
+			"cell/redisdb", "BenchmarkMarks", "read position updates, Redis", "updates/s", "raw pipelined writes",
 			atLeast(0.6),
 			benchMetric{"", "marks/s"},
 			benchMetric{"", "raw/s"},
 		},
 		{
-			"cell/search/elastic", "BenchmarkPut", "indexing, Elasticsearch", "documents/s", "raw bulks",
+			"cell/search/elastic", "BenchmarkPut", "indexing, Elasticsearch", "documents/s", "raw bulk requests",
 			atLeast(0.7),
 			benchMetric{"", "docs/s"},
 			benchMetric{"", "raw-docs/s"},
@@ -53,7 +53,7 @@ func driverBenchmarks() []driverBenchmark {
 	}
 }
 
-// Bounds of a benchmark.
+// Timeouts and -benchtime of the driver benchmarks.
 const (
 	buildTimeout  = 8 * time.Minute
 	driverTimeout = 3 * time.Minute
@@ -69,7 +69,7 @@ func (Drivers) Run(ctx context.Context, e *Env) (rows []Row, err error) {
 	defer remove()
 	set := e.cellSet(0, fullJIT)
 	bins := make([]string, len(driverBenchmarks()))
-	for i, d := range driverBenchmarks() { // before the engines: compilers take what memory and time there is
+	for i, d := range driverBenchmarks() { // build before starting the engines, because compiling uses all available memory and CPU
 		e.Say("building " + d.bench)
 		bins[i] = filepath.Join(dir, d.bench)
 		if err := e.buildBenchmark(ctx, d, bins[i]); err != nil {
@@ -109,10 +109,10 @@ func (Drivers) Run(ctx context.Context, e *Env) (rows []Row, err error) {
 func (e *Env) buildBenchmark(ctx context.Context, d driverBenchmark, to string) error {
 	ctx, cancel := context.WithTimeout(ctx, buildTimeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "go", "test", "-tags", "engines", "-c", "-o", to, "./"+d.pkg) //nolint:gosec // a package of ours
+	cmd := exec.CommandContext(ctx, "go", "test", "-tags", "engines", "-c", "-o", to, "./"+d.pkg) //nolint:gosec // the package path is a constant
 	cmd.Dir = e.Root
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return problem.Wrap(err, problem.Unavailable, "%s can't be built in %s: %s", d.pkg, e.Root, out)
+		return problem.Wrap(err, problem.Unavailable, "cannot build %s in %s: %s", d.pkg, e.Root, out)
 	}
 	return nil
 }
@@ -120,7 +120,7 @@ func (e *Env) buildBenchmark(ctx context.Context, d driverBenchmark, to string) 
 func (e *Env) measureDriver(ctx context.Context, d driverBenchmark, bin string, env []string) (Row, error) {
 	row := Row{
 		Workload: d.workload, Measure: d.measure, Against: d.baseline, Targets: d.targets,
-		Notes: []string{fmt.Sprintf("%s of %s, %s each time", d.bench, d.pkg, driverTime)},
+		Notes: []string{fmt.Sprintf("%s in %s, %s per run", d.bench, d.pkg, driverTime)},
 	}
 	var ours, theirs []float64
 	for run := range e.Runs {
@@ -135,7 +135,7 @@ func (e *Env) measureDriver(ctx context.Context, d driverBenchmark, bin string, 
 		}{{d.driverMetric, &ours}, {d.rawMetric, &theirs}} {
 			v, ok := f.parse(d.bench, output)
 			if !ok {
-				return row, problem.New(problem.Internal, "%s%s does not tell %s:\n%s", d.bench, f.sub, f.unit, output)
+				return row, problem.New(problem.Internal, "the output of %s%s has no %s metric:\n%s", d.bench, f.sub, f.unit, output)
 			}
 			*f.into = append(*f.into, v)
 		}
@@ -147,7 +147,7 @@ func (e *Env) measureDriver(ctx context.Context, d driverBenchmark, bin string, 
 func (e *Env) runBenchmark(ctx context.Context, d driverBenchmark, bin string, env []string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, driverTimeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, bin, "-test.run", "^$", "-test.bench", "^"+d.bench+"$", "-test.benchtime", driverTime) //nolint:gosec // built by us
+	cmd := exec.CommandContext(ctx, bin, "-test.run", "^$", "-test.bench", "^"+d.bench+"$", "-test.benchtime", driverTime) //nolint:gosec // the binary was built by buildBenchmark
 	cmd.Dir, cmd.Env = filepath.Join(e.Root, d.pkg), env
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
@@ -157,8 +157,8 @@ func (e *Env) runBenchmark(ctx context.Context, d driverBenchmark, bin string, e
 	return out.String(), nil
 }
 
-// parse reads the figure from what a benchmark has printed: lines of a name, a count,
-// and values with their units.
+// parse extracts the metric from Go benchmark output, whose lines hold a name, an iteration count
+// and value-unit pairs.
 func (f benchMetric) parse(bench, output string) (float64, bool) {
 	for line := range strings.Lines(output) {
 		words := strings.Fields(line)
@@ -166,7 +166,7 @@ func (f benchMetric) parse(bench, output string) (float64, bool) {
 			continue
 		}
 		name := words[0]
-		if i := strings.LastIndexByte(name, '-'); i > 0 { // the number of CPUs
+		if i := strings.LastIndexByte(name, '-'); i > 0 { // strip the GOMAXPROCS suffix
 			name = name[:i]
 		}
 		if name != bench+f.sub {

@@ -13,23 +13,22 @@ import (
 	"parley/internal/sleep"
 )
 
-// Idle is sockets that say nothing but their heartbeats.
+// Idle measures the memory used by connections that send only heartbeats.
 type Idle struct {
 	Sockets  int
-	Channels int // that each socket follows
+	Channels int // subscriptions per socket
 }
 
 const (
-	idleMembers = 100 // of each channel
-	// idleSettle lets the people be told who is there, and the server give back what
-	// connecting needed for a moment: it is idle only then.
+	idleMembers = 100 // per channel
+	// idleSettle is the time allowed for the server to become idle: it must send presence updates
+	// and release the memory used temporarily for connecting.
 	idleSettle = 30 * time.Second
 	idleWait   = 5 * time.Second
 )
 
-// Run measures the memory of the whole process, edge and cell, with the sockets
-// against without. Each run is a new process, so that what seeding left behind
-// can't hold sockets later.
+// Run measures how much the sockets increase the memory of the process that hosts edge and cell.
+// Each run starts a new process, so that the sockets cannot reuse memory left over from seeding.
 func (i Idle) Run(ctx context.Context, e *Env) ([]Row, error) {
 	if i.Sockets < idleMembers || i.Sockets > 50_000 || i.Sockets%idleMembers != 0 || i.Channels < 1 || i.Channels > 100 {
 		return nil, problem.Field("sockets", "must be a multiple of %d up to 50,000, in 1 to 100 channels each", idleMembers)
@@ -64,15 +63,15 @@ func (i Idle) Run(ctx context.Context, e *Env) ([]Row, error) {
 		baseline = append(baseline, kb)
 	}
 	r.set(parley, baseline)
-	r.Notes = append(r.Notes, fmt.Sprintf("Right after connecting, garbage included: %.1f KB per socket. The kernel's buffers are not in it.", statOf(peaks).Median))
+	r.Notes = append(r.Notes, fmt.Sprintf("Immediately after connecting, including uncollected garbage: %.1f KB per socket. Kernel buffers are not counted.", statOf(peaks).Median))
 	if r.Floor != nil {
-		r.Notes = append(r.Notes, "The floor is the raw hub's memory per socket; the target is absolute.")
+		r.Notes = append(r.Notes, "The baseline is the raw hub's memory per socket. The targets apply to the absolute value, not the ratio.")
 	}
 	return []Row{r}, nil
 }
 
 func (i Idle) seed(ctx context.Context, e *Env, dir string) (cluster.People, error) {
-	e.Say("parley: making people")
+	e.Say("parley: creating users")
 	c, err := cluster.Start(ctx, cluster.Config{Binary: e.Parley, Dir: filepath.Join(dir, "data")})
 	if err != nil {
 		return cluster.People{}, err
@@ -81,7 +80,8 @@ func (i Idle) seed(ctx context.Context, e *Env, dir string) (cluster.People, err
 	return c.Seed(ctx, cluster.Seed{Prefix: "idle", Users: i.Sockets, Channels: i.Sockets * i.Channels / idleMembers, Members: idleMembers})
 }
 
-// measureParley starts the cluster again and measures it without and with sockets.
+// measureParley restarts the cluster and measures its memory before and after connecting the
+// sockets.
 func (i Idle) measureParley(ctx context.Context, e *Env, dir string, seeded cluster.People) (kb, peak float64, sum load.Counts, err error) {
 	c, err := cluster.Start(ctx, cluster.Config{Binary: e.Parley, Dir: filepath.Join(dir, "data")})
 	if err != nil {
@@ -116,7 +116,7 @@ func (i Idle) measureParley(ctx context.Context, e *Env, dir string, seeded clus
 	if err := l.Stay(ctx, idleSettle); err != nil {
 		return 0, 0, sum, err
 	}
-	if err := c.Collect(ctx); err != nil { // as without sockets
+	if err := c.Collect(ctx); err != nil { // as for the measurement without sockets
 		return 0, 0, sum, err
 	}
 	after, err := c.RSS()
@@ -133,7 +133,7 @@ func (i Idle) measureHub(ctx context.Context, e *Env, dir string) (kb float64, e
 	if err != nil {
 		return 0, err
 	}
-	cfg := load.Config{Name: "floor", Progress: e.progress("floor")}
+	cfg := load.Config{Name: "floor", Progress: e.progress("baseline")}
 	for n := range i.Sockets {
 		ids := make([]string, i.Channels)
 		for ch := range ids {

@@ -10,16 +10,16 @@ import (
 	"parley/internal/sleep"
 )
 
-// Quiet is a whole cluster with nobody there, as `parley dev` starts it.
+// Quiet measures an idle `parley dev` cluster with default settings and no clients.
 type Quiet struct {
-	Settle time.Duration // after its start
-	For    time.Duration // of all runs together
+	Settle time.Duration // delay between startup and the first run
+	For    time.Duration // total duration of all runs
 }
 
-// QuietSize is the table's.
+// QuietSize returns the parameters used for the published results.
 func QuietSize() Quiet { return Quiet{Settle: 20 * time.Second, For: 30 * time.Second} }
 
-// Run measures the CPU that it takes, in percent of a core.
+// Run measures the cluster's CPU use as a percentage of one core.
 func (q Quiet) Run(ctx context.Context, e *Env) ([]Row, error) {
 	if q.Settle < 0 || q.For < time.Second {
 		return nil, problem.Field("for", "must be at least 1 s")
@@ -54,7 +54,7 @@ func (q Quiet) Run(ctx context.Context, e *Env) ([]Row, error) {
 		}
 		percent = append(percent, 100*float64(after-before)/float64(time.Since(began)))
 	}
-	r := Row{Workload: "two regions, nobody there", Measure: "CPU of `parley dev`, % of a core", Targets: atMost(3)}
+	r := Row{Workload: "idle cluster, two regions", Measure: "CPU of `parley dev`, % of a core", Targets: atMost(3)}
 	r.set(percent, nil)
 	return []Row{r}, nil
 }

@@ -12,34 +12,34 @@ import (
 	"parley/internal/problem"
 )
 
-// Beside is people who post at an even rate while an export is imported, and while its
-// messages are indexed afterwards.
+// Beside measures the latency of posts sent at a constant rate during an import and the indexing
+// that follows it.
 type Beside struct {
 	Typical
 
-	PerS     int // posts
-	Messages int // of the export
+	PerS     int // posts per second
+	Messages int // messages in the export
 }
 
-// BesideSize is the table's.
+// BesideSize returns the parameters used for the published results.
 func BesideSize() Beside { return Beside{Typical: TypicalSize(), PerS: 200, Messages: 60_000} }
 
 const (
 	importChannels         = 20
 	importBaselineDuration = 10 * time.Second
-	// importMeasureLimit is how long posts are measured beside an import at most, and besideLeast how
-	// many of them there must be for a p99.
+	// importMeasureLimit caps the measurement during an import. minPostsForP99 is the sample size
+	// needed for a p99.
 	importMeasureLimit = 2 * time.Minute
 	minPostsForP99     = 500
-	// liveBacklogSecs is of how many seconds people's own posts may still wait to be indexed when
-	// the import's messages are done with.
+	// liveBacklogSecs is the backlog, in seconds of live posts, at which the import counts as fully
+	// indexed.
 	liveBacklogSecs = 3
 )
 
-// Run measures the p99 of posts beside an import, and on the same cell in peace.
+// Run measures the p99 ack latency with and without a concurrent import, on the same cell.
 func (b Beside) Run(ctx context.Context, e *Env) ([]Row, error) {
 	if b.PerS < 1 || b.Messages < importChannels {
-		return nil, problem.Field("messages", "must be at least %d, and posts a second at least 1", importChannels)
+		return nil, problem.Field("messages", "must be at least %d, with at least 1 post per second", importChannels)
 	}
 	dir, remove, err := e.tempDir("beside")
 	if err != nil {
@@ -52,8 +52,8 @@ func (b Beside) Run(ctx context.Context, e *Env) ([]Row, error) {
 	}
 	defer s.close()
 	r := Row{
-		Workload: fmt.Sprintf("%d posts/s beside an import", b.PerS), Measure: "from post to ack, p99, ms",
-		Against: "the same without it", Targets: atMost(3, 1.5),
+		Workload: fmt.Sprintf("%d posts/s during an import", b.PerS), Measure: "ack latency p99, ms",
+		Against: "without the import", Targets: atMost(3, 1.5),
 	}
 	var worse, baseline []float64
 	for run := range e.Runs {
@@ -69,25 +69,25 @@ func (b Beside) Run(ctx context.Context, e *Env) ([]Row, error) {
 		r.Notes = append(r.Notes, fmt.Sprintf("run %d: %s", run+1, &t))
 	}
 	r.set(worse, baseline)
-	r.Notes = append(r.Notes, fmt.Sprintf("Each run imports %d messages with `parley import`. The worse of both times counts: until the import ends, and from then until its messages are indexed.", b.Messages))
+	r.Notes = append(r.Notes, fmt.Sprintf("Each run imports %d messages with `parley import`. The result is the higher p99 of two phases: the import, and the indexing that follows it.", b.Messages))
 	return []Row{r}, nil
 }
 
-// importRun are one run's.
+// importRun holds the measurements of one run.
 type importRun struct {
 	baseline            runResult
 	importing, indexing importPhase
 }
 
-// importPhase is people's posts while something else goes on.
+// importPhase holds the measurements of live posts during one phase of background work.
 type importPhase struct {
 	runResult
 
-	took      time.Duration // what went on
+	took      time.Duration // duration of the background work
 	processed float64       // messages
 }
 
-// hasP99 reports whether there were posts enough to speak of their p99.
+// hasP99 reports whether there were enough posts for a meaningful p99.
 func (b *importPhase) hasP99() bool { return b.Posts >= minPostsForP99 }
 
 func (t *importRun) worstP99() time.Duration {
@@ -97,15 +97,16 @@ func (t *importRun) worstP99() time.Duration {
 	return t.importing.Ack.P99
 }
 
-// String tells of all three, and whether import and indexing went on.
+// String describes the latencies of all three phases and the throughput of the import and the
+// indexing.
 func (t *importRun) String() string {
 	format := func(m *runResult) string {
 		return fmt.Sprintf("ack p99 %s, delivery p99 %s", Short(m.Ack.P99), Short(m.Delivery.P99))
 	}
-	summary := fmt.Sprintf("quiet: %s; import: %s, %.0f messages/s for %s",
+	summary := fmt.Sprintf("baseline: %s; import: %s, %.0f messages/s for %s",
 		format(&t.baseline), format(&t.importing.runResult), t.importing.processed/t.importing.took.Seconds(), Short(t.importing.took))
 	if !t.indexing.hasP99() {
-		return summary + fmt.Sprintf("; then %.0f were left to index, done in %s", t.indexing.processed, Short(t.indexing.took))
+		return summary + fmt.Sprintf("; remaining %.0f messages indexed in %s", t.indexing.processed, Short(t.indexing.took))
 	}
 	return summary + fmt.Sprintf("; indexing: %s, %.0f messages/s for %s",
 		format(&t.indexing.runResult), t.indexing.processed/t.indexing.took.Seconds(), Short(t.indexing.took))
@@ -138,7 +139,7 @@ func (b Beside) runOnce(ctx context.Context, e *Env, s *subject, c archive.Confi
 	return t, err
 }
 
-// measureDuring measures people's posts until do is done.
+// measureDuring measures live posts until do returns.
 func (b Beside) measureDuring(ctx context.Context, s *subject, do func(context.Context) error) (m importPhase, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

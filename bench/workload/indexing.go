@@ -13,15 +13,15 @@ import (
 	"parley/internal/problem"
 )
 
-// Indexing is what it costs a server to make an import's messages findable.
+// Indexing measures the server CPU time needed to index imported messages for search.
 type Indexing struct{ Messages int }
 
-// IndexingSize is the table's.
+// IndexingSize returns the parameters used for the published results.
 func IndexingSize() Indexing { return Indexing{Messages: 20_000} }
 
 const indexingChannels = 20
 
-// Run measures the server's CPU, in turns with an earlier build, if there is one.
+// Run measures server CPU time, alternating with an earlier build if one is configured.
 func (i Indexing) Run(ctx context.Context, e *Env) (_ []Row, err error) {
 	if i.Messages < indexingChannels {
 		return nil, problem.Field("messages", "must be at least %d", indexingChannels)
@@ -31,7 +31,7 @@ func (i Indexing) Run(ctx context.Context, e *Env) (_ []Row, err error) {
 		return nil, err
 	}
 	defer remove()
-	var cells []*cluster.Cluster // this build's, and the earlier one's
+	var cells []*cluster.Cluster // the current build, then the earlier one
 	defer func() {
 		for _, c := range cells {
 			c.Stop()
@@ -61,24 +61,25 @@ func (i Indexing) Run(ctx context.Context, e *Env) (_ []Row, err error) {
 			all[n] = append(all[n], micros(s.importing+s.indexing)/float64(i.Messages))
 		}
 	}
-	const measure = "CPU of the server a message, µs"
+	const measure = "server CPU time per message, µs"
 	indexing := Row{Workload: "indexing an import", Measure: measure, Against: earlierBuild, Targets: atMost(0.4)}
 	indexing.set(index[0], index[1])
-	indexing.Notes = []string{fmt.Sprintf("%d messages, of which those count that wait when the import ends, until a search finds the last of each channel.", i.Messages)}
-	whole := Row{Workload: "an import until all is found", Measure: measure, Against: earlierBuild}
+	indexing.Notes = []string{fmt.Sprintf("Imports %d messages. Counts only those not yet indexed when the import ends, and measures until search finds the last message of each channel.", i.Messages)}
+	whole := Row{Workload: "import and indexing combined", Measure: measure, Against: earlierBuild}
 	whole.set(all[0], all[1])
 	return []Row{indexing, whole}, nil
 }
 
 func micros(d time.Duration) float64 { return float64(d.Nanoseconds()) / 1000 }
 
-// importCost is the server's CPU for an import.
+// importCost is the server CPU time used by an import.
 type importCost struct {
 	importing, indexing time.Duration
 	left                float64 // messages to be indexed when the import ended
 }
 
-// measureImport imports an export into a cell where nothing waits, and ends when all is found.
+// measureImport waits for an empty backlog, imports an export and waits until all of it is
+// searchable.
 func measureImport(ctx context.Context, c *cluster.Cluster, a archive.Config, file string, progress func(string)) (s importCost, err error) {
 	if err := c.Settle(ctx, 0, backlogProgress(progress)); err != nil {
 		return s, err

@@ -18,15 +18,16 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// SearchLag is how long it takes from a post's ack until a search finds the message,
-// while others post at a steady pace.
+// SearchLag measures the time from a post's ack until search finds the message, under a constant
+// post rate.
 type SearchLag struct {
-	PerS   int           // posts
-	Sample int           // of so many one is searched for
-	For    time.Duration // of a run
+	PerS   int           // posts per second
+	Sample int           // search for one in every Sample posts
+	For    time.Duration // duration of a run
 }
 
-// SearchLagSize is the table's: some 125 samples a run.
+// SearchLagSize returns the parameters used for the published results, which give about 125 samples
+// per run.
 func SearchLagSize() SearchLag { return SearchLag{PerS: 200, Sample: 32, For: 20 * time.Second} }
 
 const (
@@ -34,19 +35,19 @@ const (
 	lagChannels  = 50
 	lagMembers   = 10
 	lagWarm      = 3 * time.Second
-	lagJITWarmUp = 50 * time.Second // three times
+	lagJITWarmUp = 50 * time.Second // for each of three warm-up runs
 	lagTargetMS  = 2000
-	// lagInitialDelay and lagEvery are when a sample is searched for, and then after each further
-	// lagPart of its time: the longer it takes, the more samples are searched for at once,
-	// and their searches must not be what it takes so long for.
+	// The first search for a sample is sent after lagInitialDelay. Retries wait for the elapsed
+	// time divided by lagBackoffDivisor, and at least lagPollInterval. A higher lag means more
+	// concurrent searches, and the backoff keeps them from adding to the lag.
 	lagInitialDelay   = 400 * time.Millisecond
 	lagPollInterval   = 100 * time.Millisecond
 	lagBackoffDivisor = 10
-	lagTimeout        = 30 * time.Second // then it is lost
-	lagMaxInFlight    = 1000             // posts without an answer; more, and the cell can't keep the pace
+	lagTimeout        = 30 * time.Second // a sample not found by then counts as lost
+	lagMaxInFlight    = 1000             // reached only if the cell cannot sustain the rate
 )
 
-// Run measures each run's p99.
+// Run measures the p99 indexing lag of each run.
 func (l SearchLag) Run(ctx context.Context, e *Env) (_ []Row, err error) {
 	dir, remove, err := e.tempDir("search-lag")
 	if err != nil {
@@ -68,10 +69,10 @@ func (l SearchLag) Run(ctx context.Context, e *Env) (_ []Row, err error) {
 	}
 	defer pool.close()
 	row := Row{
-		Workload: fmt.Sprintf("search at %d posts/s", l.PerS), Measure: "from ack until found, p99, ms", Targets: atMost(lagTargetMS),
+		Workload: fmt.Sprintf("search at %d posts/s", l.PerS), Measure: "indexing lag (ack to searchable) p99, ms", Targets: atMost(lagTargetMS),
 	}
 	e.Say("warming up")
-	for _, rate := range []int{l.PerS / 2, l.PerS, l.PerS} { // the JVMs' compilers: at full pace only what they have begun to compile keeps up
+	for _, rate := range []int{l.PerS / 2, l.PerS, l.PerS} { // start at half rate: the JVMs sustain the full rate only after some JIT compilation
 		warm := l
 		warm.PerS, warm.For = rate, max(lagJITWarmUp, l.For)
 		if _, err := warm.runOnce(ctx, pool); err != nil {
@@ -90,18 +91,18 @@ func (l SearchLag) Run(ctx context.Context, e *Env) (_ []Row, err error) {
 		}
 		p99, p50, ack = append(p99, quantile(got.found, 0.99)), append(p50, quantile(got.found, 0.5)), append(ack, quantile(got.acks, 0.99))
 		row.Counts = addCounts(row.Counts, load.Counts{Posts: int64(len(got.acks)), Lost: got.lost})
-		row.Notes = append(row.Notes, fmt.Sprintf("run %d: %d posts (%.0f/s), %d searched for, p50 %.0f ms, p99 %.0f ms", run+1, len(got.acks), float64(len(got.acks))/l.For.Seconds(), len(got.found), quantile(got.found, 0.5), quantile(got.found, 0.99)))
+		row.Notes = append(row.Notes, fmt.Sprintf("run %d: %d posts (%.0f/s), %d sampled, p50 %.0f ms, p99 %.0f ms", run+1, len(got.acks), float64(len(got.acks))/l.For.Seconds(), len(got.found), quantile(got.found, 0.5), quantile(got.found, 0.99)))
 	}
 	row.set(p99, nil)
-	row.Notes = append(row.Notes, fmt.Sprintf("p50 %.0f ms; ack p99 %.0f ms; searched for from %s after the ack on, every %s or tenth of the time that it takes, through GET /api/v1/search at the edge", statOf(p50).Median, statOf(ack).Median, lagInitialDelay, lagPollInterval))
+	row.Notes = append(row.Notes, fmt.Sprintf("Lag p50 %.0f ms; ack p99 %.0f ms. The client polls GET /api/v1/search at the edge, starting %s after the ack, at intervals of %s or a tenth of the elapsed time, whichever is longer.", statOf(p50).Median, statOf(ack).Median, lagInitialDelay, lagPollInterval))
 	return []Row{row}, nil
 }
 
-// posters are people with clients, who post in turns.
+// posters holds the API clients of users that post round-robin.
 type posters struct {
 	clients  []*client.Client
 	channels []topology.ChannelID
-	members  [][]int // by channel: its members' clients
+	members  [][]int // indexes into clients, by channel
 }
 
 func newPosters(s *site.Site, seeded cluster.People) (*posters, error) {
@@ -132,14 +133,14 @@ func (t *posters) close() {
 	}
 }
 
-// pick is the nth; the channel and its member change with every one.
+// pick returns the client and channel for post n, rotating through the channels and their members.
 func (t *posters) pick(n int) (*client.Client, topology.ChannelID) {
 	ch := n % len(t.channels)
 	of := t.members[ch]
 	return t.clients[of[n/len(t.channels)%len(of)]], t.channels[ch]
 }
 
-// lagSamples are a run's, in ms.
+// lagSamples holds the latencies of one run, in ms.
 type lagSamples struct {
 	mu          sync.Mutex
 	acks, found []float64
@@ -166,7 +167,7 @@ func (l SearchLag) runOnce(ctx context.Context, t *posters) (*lagSamples, error)
 		case <-tick.C:
 		case <-ctx.Done():
 		}
-		// A late tick has the posts of those that were left out.
+		// A late tick also sends the posts of the missed ticks.
 		for due := int(time.Since(begin).Seconds() * float64(l.PerS)); sent < min(due, total); sent++ {
 			n := sent
 			slots <- struct{}{}
@@ -192,7 +193,7 @@ func (o *lagSamples) recordError(err error, cancel func()) {
 	cancel()
 }
 
-// postAndSample posts, and searches for some of the posts.
+// postAndSample sends post n and, if it is a sample, searches until it is found.
 func (l SearchLag) postAndSample(ctx context.Context, t *posters, n int, record bool, out *lagSamples) error {
 	c, ch := t.pick(n)
 	word := "lag" + strings.ToLower(rand.Text())
@@ -222,14 +223,14 @@ func (l SearchLag) postAndSample(ctx context.Context, t *posters, n int, record 
 	return err
 }
 
-// filler makes a message of the usual size.
+// filler pads a message to the usual size.
 const filler = "the quick brown fox jumps over the lazy dog and runs on through the wood to where the others wait for it in the shade of an old oak, " +
 	"which has seen many foxes come and go, and dogs, too, most of them asleep; nobody there has ever asked why any of them was in such a hurry"
 
 func ms(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-// waitUntilIndexed looks for a message until the index has it. What is found without the index
-// does not count.
+// waitUntilIndexed searches until the index returns the message. Degraded results, which bypass the
+// index, do not count.
 func waitUntilIndexed(ctx context.Context, c *client.Client, word string, id topology.MessageID, acked time.Time) (bool, error) {
 	t := time.NewTimer(lagInitialDelay)
 	defer t.Stop()

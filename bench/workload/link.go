@@ -7,18 +7,17 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
-	floor "parley/bench/floor/quic"
+	baseline "parley/bench/floor/quic"
 	"parley/internal/pki"
 	"parley/internal/problem"
 )
 
-// Link is one message's way to the other end of a QUIC connection and back, over
-// internal/link and over a raw stream beside it.
+// Link measures message latency over internal/link, with a raw QUIC stream as the baseline.
 type Link struct {
-	Rates []int // messages a second
+	Rates []int // messages per second
 }
 
-// LinkSize is the table's.
+// LinkSize returns the parameters used for the published results.
 func LinkSize() Link { return Link{Rates: []int{1000, 10_000}} }
 
 const (
@@ -30,16 +29,16 @@ const (
 
 // echo is a connection whose other end sends everything back.
 type echo interface {
-	// Send puts messages on their way in one go; each begins with its time.
+	// Send sends messages as one batch. Each starts with its send timestamp.
 	Send(messages [][]byte) error
 	Close()
 }
 
-// Run measures half the time there and back.
+// Run measures one-way latency as half the round-trip time.
 func (l Link) Run(ctx context.Context, e *Env) ([]Row, error) {
 	for _, r := range l.Rates {
 		if r < 1 || r > 1_000_000 {
-			return nil, problem.Field("rate", "must be 1 to 1,000,000 messages a second")
+			return nil, problem.Field("rate", "must be 1 to 1,000,000 messages per second")
 		}
 	}
 	dir, remove, err := e.tempDir("link")
@@ -52,7 +51,7 @@ func (l Link) Run(ctx context.Context, e *Env) ([]Row, error) {
 		return nil, err
 	}
 	w := &rttMeter{}
-	sides := []struct {
+	subjects := []struct {
 		name string
 		dial func() (echo, error)
 	}{
@@ -60,14 +59,14 @@ func (l Link) Run(ctx context.Context, e *Env) ([]Row, error) {
 		{"raw quic-go", func() (echo, error) { return dialRaw(ctx, ca, w.onEcho) }},
 	}
 	if !e.Floor {
-		sides = sides[:1]
+		subjects = subjects[:1]
 	}
 	var rows []Row
 	for _, rate := range l.Rates {
 		p50, p99 := make([][]float64, 2), make([][]float64, 2)
 		lost := int64(0)
 		for run := range e.Runs {
-			for i, s := range sides {
+			for i, s := range subjects {
 				e.Say(fmt.Sprintf("run %d of %d: %s at %d/s", run+1, e.Runs, s.name, rate))
 				h, missing, err := w.measure(ctx, s.dial, rate, e)
 				if err != nil {
@@ -83,7 +82,7 @@ func (l Link) Run(ctx context.Context, e *Env) ([]Row, error) {
 			must, aim float64
 		}{{"p50", p50, 2, 1.4}, {"p99", p99, 2, 1.5}} {
 			r := Row{
-				Workload: fmt.Sprintf("the hop, %d messages/s", rate), Measure: "one way " + of.name + ", µs", Against: "raw quic-go stream",
+				Workload: fmt.Sprintf("edge-gateway link, %d messages/s", rate), Measure: "one-way latency " + of.name + ", µs", Against: "raw quic-go stream",
 				Targets: atMost(of.must, of.aim),
 			}
 			r.set(of.figures[0], of.figures[1])
@@ -98,12 +97,12 @@ func oneWayMicros(h *hdrhistogram.Histogram, q float64) float64 {
 	return float64(h.ValueAtPercentile(q)) / 2000
 }
 
-func dialRaw(ctx context.Context, ca *pki.Authority, onEcho func([]byte)) (echo, error) { //nolint:ireturn // one of two
+func dialRaw(ctx context.Context, ca *pki.Authority, onEcho func([]byte)) (echo, error) { //nolint:ireturn // echo has two implementations
 	server, client, err := identities(ca)
 	if err != nil {
 		return nil, err
 	}
-	return floor.Dial(ctx, server.Server(pki.RoleEdge), client.Client(pki.RoleGateway), linkBytes, onEcho)
+	return baseline.Dial(ctx, server.Server(pki.RoleEdge), client.Client(pki.RoleGateway), linkBytes, onEcho)
 }
 
 func identities(ca *pki.Authority) (gateway, edge *pki.Bundle, err error) {

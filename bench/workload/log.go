@@ -17,7 +17,7 @@ import (
 	"parley/internal/topology"
 )
 
-// channelLog is the embedded message log under the hand of one owner, with some channels.
+// channelLog is an embedded message log with a set of channels whose shards have a single owner.
 type channelLog struct {
 	db   *pebbledb.DB
 	held map[topology.Shard]*msglog.Hold
@@ -51,23 +51,24 @@ func openLog(ctx context.Context, dir string, channels int) (*channelLog, error)
 // commit adds changes to a channel.
 func (l *channelLog) commit(ctx context.Context, channel int, cs ...change.Change) error {
 	ch := l.chs[channel]
-	// Not the run's ctx: a commit that is cut short has an unknown outcome.
+	// Ignore cancellation, because an interrupted commit has an unknown outcome.
 	return l.held[ch.Shard()].Commit(context.WithoutCancel(ctx), []msglog.Batch{{Channel: ch, Changes: cs}})
 }
 
-// messageChange is a channel's nth message.
+// messageChange returns the change for a channel's nth message.
 func messageChange(n int, text string) change.Change {
-	return change.Change{Rev: topology.Rev(n), Kind: change.Message, Seq: topology.Seq(n), Author: "U1", Text: text} //nolint:gosec // counts up from 1
+	return change.Change{Rev: topology.Rev(n), Kind: change.Message, Seq: topology.Seq(n), Author: "U1", Text: text} //nolint:gosec // n is positive
 }
 
-// What a cell reads and commits at once when it copies.
+// Batch sizes and concurrency that mirror how a cell copies a workspace.
 const (
 	copyChannels    = 64
 	copyPageSize    = 256
 	copyConcurrency = 32
 )
 
-// baselineCopyRate fills a log, and gives how many of its changes a second are read and committed to another.
+// baselineCopyRate fills a log, copies it directly to another and returns the changes copied per
+// second.
 func baselineCopyRate(ctx context.Context, dir string, changes int) (perS float64, err error) {
 	from, err := openLog(ctx, filepath.Join(dir, "from"), copyChannels)
 	if err != nil {

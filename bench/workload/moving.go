@@ -13,49 +13,49 @@ import (
 	"parley/internal/sleep"
 )
 
-// Moving is people who type while their workspace goes from cell to cell.
+// Moving measures the pause that users see while their workspace moves between cells.
 type Moving struct {
 	Sockets int
-	PerS    int // posts of theirs
+	PerS    int // total posts per second on those sockets
 	Moves   int
-	Fresh   int // so many moves go on one cluster, whose workspace grows meanwhile; 0 = all
-	Before  int // moves that don't count: engines that have just started compile what they run
-	Every   int // after so many moves it is measured again how people fare without one
-	// Apart is how long it takes from one of two regions to the other and back; 0 = it moves within one.
+	Fresh   int // moves before starting a new cluster, since the workspace keeps growing; 0 = no limit
+	Before  int // unmeasured moves that warm up the engines' JIT compilers
+	Every   int // moves between measurements of the baseline latency
+	// Apart is the simulated round-trip time between two regions; 0 = move within one region.
 	Apart time.Duration
 }
 
-// MovingSize is the table's.
+// MovingSize returns the parameters used for the published results.
 func MovingSize() Moving { return Moving{Sockets: 500, PerS: 20, Moves: 100, Fresh: 10, Every: 10} }
 
-// FarMovingSize is the table's for moves between regions.
+// FarMovingSize returns the parameters used for the published results of cross-region moves.
 func FarMovingSize() Moving {
 	return Moving{Sockets: 500, PerS: 20, Moves: 20, Fresh: 10, Every: 2, Apart: 90 * time.Millisecond}
 }
 
 const (
-	movingMembers = 10 // of each channel
-	// probesPerS are posts of more people, in channels of two, so that no pause falls between
-	// posts, and nobody types faster than a person can.
+	movingMembers = 10 // per channel
+	// Additional probe users, in channels of two, post probesPerS messages per second in total. No
+	// pause can then fall between two posts, and no single user exceeds a human rate.
 	probesPerS = 200
 	probes     = 100
-	// moveBaselineDuration is about as long as a move takes. After each the probes rest for a moment:
-	// what is measured next is not this move's.
+	// moveBaselineDuration approximates the duration of a move. Each measurement continues for
+	// moveCooldown, so that the effects of a move do not spill into the next one.
 	moveBaselineDuration = 5 * time.Second
 	moveCooldown         = 500 * time.Millisecond
-	moveTimeout          = 10 * time.Minute // as a move may take
+	moveTimeout          = 10 * time.Minute
 )
 
-// moveEnv is a running Parley whose workspace can move.
+// moveEnv is a running deployment with a workspace that can be moved.
 type moveEnv struct {
 	seed  func(context.Context, cluster.Seed) (cluster.People, error)
 	edges []string
-	copy  func(context.Context) error // to the other cell, where move has it change cells then; nil: move does both
+	copy  func(context.Context) error // pre-copies the workspace, so that move only cuts over; if nil, move does both
 	move  func(context.Context) error
 }
 
-// Run measures how long the longest post or delivery takes while the workspace moves, over
-// what it takes in peace.
+// Run measures the maximum ack or delivery latency during each move, minus a baseline: the median
+// of the same maximum in windows without a move.
 func (m Moving) Run(ctx context.Context, e *Env) ([]Row, error) {
 	var all pauses
 	for all.moves() < m.Moves {
@@ -70,12 +70,12 @@ func (m Moving) Run(ctx context.Context, e *Env) ([]Row, error) {
 	}
 	if m.Apart > 0 {
 		rtt := ms(m.Apart)
-		return m.rows(all, atMost(4*rtt+100, rtt+50), nil), nil
+		return e.markTmpfs(m.rows(all, atMost(4*rtt+100, rtt+50), nil)), nil
 	}
-	return m.rows(all, atMost(50), atMost(150, 50)), nil
+	return e.markTmpfs(m.rows(all, atMost(50), atMost(150, 50))), nil
 }
 
-// runOnNewCluster moves the workspace of a new cluster.
+// runOnNewCluster starts a cluster and measures m.Moves moves on it.
 func (m Moving) runOnNewCluster(ctx context.Context, e *Env, to *pauses) error {
 	dir, remove, err := e.tempDir("moving")
 	if err != nil {
@@ -99,15 +99,15 @@ func (m Moving) runOnNewCluster(ctx context.Context, e *Env, to *pauses) error {
 	return m.measure(ctx, e, moveEnv{seed: c.Seed, edges: edges, move: c.Move}, to)
 }
 
-// EngineMoving is the same between two cells on real engines.
+// EngineMoving is the Moving workload for two cells on external database servers.
 type EngineMoving struct{ Moving }
 
-// EngineMovingSize is the table's.
+// EngineMovingSize returns the parameters used for the published results.
 func EngineMovingSize() EngineMoving {
 	return EngineMoving{Moving{Sockets: 500, PerS: 20, Moves: 8, Before: 2, Every: 2}}
 }
 
-// Run is Moving's.
+// Run measures the pause like Moving.Run, but pre-copies the workspace before each move.
 func (m EngineMoving) Run(ctx context.Context, e *Env) (_ []Row, err error) {
 	dir, remove, err := e.tempDir("engine-moving")
 	if err != nil {
@@ -137,8 +137,7 @@ func (m EngineMoving) Run(ctx context.Context, e *Env) (_ []Row, err error) {
 	return m.rows(all, atMost(300, 100), nil), nil
 }
 
-// pauses are the longest waits of people, in ms: while nothing moved, during each move, and before it
-// while the workspace was copied.
+// pauses holds the maximum latency, in ms, of each baseline window, move and pre-copy.
 type pauses struct {
 	baseline, moving, copying []float64
 	counts                    load.Counts
@@ -148,7 +147,7 @@ func (p *pauses) moves() int { return len(p.moving) }
 
 func (m Moving) measure(ctx context.Context, e *Env, in moveEnv, to *pauses) error {
 	if m.Sockets < movingMembers || m.Sockets%movingMembers != 0 || m.PerS < 1 || m.Moves < 1 || m.Every < 1 {
-		return problem.Field("sockets", "must be a multiple of %d, with at least 1 post a second and 1 move", movingMembers)
+		return problem.Field("sockets", "must be a multiple of %d, with at least 1 post per second and 1 move", movingMembers)
 	}
 	users, err := m.connectUsers(ctx, e, in, cluster.Seed{Prefix: "moving", Users: m.Sockets, Channels: m.Sockets / movingMembers, Members: movingMembers})
 	if err != nil {
@@ -162,17 +161,17 @@ func (m Moving) measure(ctx context.Context, e *Env, in moveEnv, to *pauses) err
 	defer probe.Close()
 	t := &moveLoad{users: users, probe: probe, perS: m.PerS}
 	noMove := func(ctx context.Context) error { return sleep.For(ctx, moveBaselineDuration) }
-	if _, err := t.maxLatencyDuring(ctx, noMove); err != nil { // all has just begun
+	if _, err := t.maxLatencyDuring(ctx, noMove); err != nil { // warm-up
 		return err
 	}
 	for n := range m.Before {
-		e.Say(fmt.Sprintf("move %d of %d that don't count", n+1, m.Before))
+		e.Say(fmt.Sprintf("warm-up move %d of %d", n+1, m.Before))
 		if err := t.move(ctx, in, &pauses{}); err != nil {
 			return err
 		}
 	}
 	for n := range m.Moves {
-		if n%m.Every == 0 { // the machine is not always as fast
+		if n%m.Every == 0 { // resample the baseline, because machine speed varies
 			longest, err := t.maxLatencyDuring(ctx, noMove)
 			if err != nil {
 				return err
@@ -202,32 +201,33 @@ func (m Moving) rows(p pauses, medianTargets, p99Targets []Target) []Row {
 	for i, longest := range p.moving {
 		over[i] = max(longest-baseline.Median, 0)
 	}
-	name := fmt.Sprintf("a move to another cell, %d sockets, %d posts/s", m.Sockets, m.PerS)
+	name := fmt.Sprintf("move to another cell, %d sockets, %d posts/s", m.Sockets, m.PerS)
 	if m.Apart > 0 {
-		name = fmt.Sprintf("a move to another region, %s there and back, %d sockets, %d posts/s", m.Apart, m.Sockets, m.PerS)
+		name = fmt.Sprintf("move to another region, %s round-trip time, %d sockets, %d posts/s", m.Apart, m.Sockets, m.PerS)
 	}
-	each := Row{Workload: name, Measure: "pause seen by people, ms", Targets: medianTargets, Counts: p.counts}
+	each := Row{Workload: name, Measure: "pause minus baseline, ms", Targets: medianTargets, Counts: p.counts}
 	each.set(over, nil)
 	if m.Before > 0 {
-		each.Notes = []string{fmt.Sprintf("Before, %d moves went to and fro that don't count: engines that have just started compile what they run.", m.Before)}
+		each.Notes = []string{fmt.Sprintf("%d unmeasured moves ran first to warm up the engines' JIT compilers.", m.Before)}
 	}
 	if len(p.copying) > 0 {
 		copying := statOf(p.copying)
-		each.Notes = append(each.Notes, fmt.Sprintf("The workspace is copied ahead. While it is, both cells' engines are busy on the same cores: the longest that a post or a delivery took then was %.0f (%.0f … %.0f) ms.",
+		each.Notes = append(each.Notes, fmt.Sprintf("The workspace is pre-copied, and the pause excludes that phase. During the pre-copy the engines of both cells compete for the same cores, and the maximum ack or delivery latency was %.0f (%.0f … %.0f) ms, with nothing subtracted.",
 			copying.Median, copying.Min, copying.Max))
 	}
 	each.Notes = append(each.Notes,
-		fmt.Sprintf("%d moves to and fro. The pause is the longest that a post or a delivery took while a move went on, seen by %d posts a second of %d people beside, less the %.1f ms that the longest takes in as much time without a move.",
-			m.Moves, probesPerS, probes, baseline.Median))
+		fmt.Sprintf("%d moves back and forth. The pause is the maximum ack or delivery latency during a move, sampled with %d posts/s from %d additional users, minus a %.1f ms baseline: the median of the maximum latencies in %.1f s windows without a move.",
+			m.Moves, probesPerS, probes, baseline.Median, (moveBaselineDuration+moveCooldown).Seconds()))
 	if m.Apart > 0 {
-		each.Notes = append(each.Notes, "Half of the people are in the other region, before and after.")
+		each.Notes = append(each.Notes, "Half of the users connect from the remote region, both before and after the move.")
 	}
-	longest := Row{Workload: name, Measure: "the same, p99 of the moves, ms", Targets: p99Targets}
+	longest := Row{Workload: name, Measure: "pause minus baseline, p99 of all moves, ms", Targets: p99Targets}
 	longest.set([]float64{quantile(over, 0.99)}, nil)
 	return []Row{each, longest}
 }
 
-// moveLoad is people who post at an even rate, and a probe beside.
+// moveLoad is the load during a move: users that post at a constant rate, and probe users that
+// sample latency.
 type moveLoad struct {
 	users, probe *load.Load
 	perS         int
@@ -248,7 +248,8 @@ func (t *moveLoad) move(ctx context.Context, in moveEnv, to *pauses) error {
 	return err
 }
 
-// maxLatencyDuring gives the longest that a post or a delivery takes until do is done, in ms.
+// maxLatencyDuring returns the probes' maximum ack or delivery latency, in ms, while do runs and
+// for moveCooldown afterwards.
 func (t *moveLoad) maxLatencyDuring(ctx context.Context, do func(context.Context) error) (longest float64, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -11,10 +11,10 @@ import (
 	"parley/internal/problem"
 )
 
-// rule puts a sample under a name if any function of its stack has the text.
+// rule assigns a profile sample to a category if a function name in its stack contains text.
 type rule struct{ text, category string }
 
-// rules are tried in order: what is told apart first stands first.
+// rules returns the classification rules. The first match wins, so specific rules come first.
 func rules() []rule {
 	return []rule{
 		{"runtime.gcBgMarkWorker", "garbage collection"},
@@ -41,32 +41,31 @@ func rules() []rule {
 		{"pebble", "message store (Pebble)"},
 		{"parley/cell/channel", "channel server"},
 		{"parley/cell/gateway", "gateway"},
-		{"parley/cell", "cell, the rest"},
-		{"parley/edge", "edge, the rest"},
+		{"parley/cell", "cell: other"},
+		{"parley/edge", "edge: other"},
 		{"hashicorp/raft", "control plane"},
 		{"go.etcd.io", "etcd"},
-		{"runtime.schedule", "the Go scheduler (looking for work, sleeping, waking)"},
-		{"runtime.mcall", "the Go scheduler (looking for work, sleeping, waking)"},
-		{"runtime.mstart", "the Go scheduler (looking for work, sleeping, waking)"},
+		{"runtime.schedule", "Go scheduler"},
+		{"runtime.mcall", "Go scheduler"},
+		{"runtime.mstart", "Go scheduler"},
 	}
 }
 
 const pprofTimeout = time.Minute
 
-// profileShares sorts a CPU profile's samples by what the program was doing. It needs
-// the go tool; without it there is no profile.
+// profileShares breaks a CPU profile down by category. It requires the go tool.
 func profileShares(ctx context.Context, file string) ([]Share, error) {
 	ctx, cancel := context.WithTimeout(ctx, pprofTimeout)
 	defer cancel()
-	out, err := exec.CommandContext(ctx, "go", "tool", "pprof", "-traces", file).Output() //nolint:gosec // a file of ours
+	out, err := exec.CommandContext(ctx, "go", "tool", "pprof", "-traces", file).Output() //nolint:gosec // the benchmark wrote this file
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Unavailable, "go tool pprof can't read the profile")
+		return nil, problem.Wrap(err, problem.Unavailable, "cannot read the CPU profile with go tool pprof")
 	}
 	return parseTraces(out), nil
 }
 
-// parseTraces reads what `go tool pprof -traces` prints: a line of dashes, then a
-// stack, whose first line begins with the time spent in it.
+// parseTraces parses the output of `go tool pprof -traces`: stacks separated by lines of dashes,
+// each starting with its CPU time.
 func parseTraces(traces []byte) []Share {
 	var (
 		sum   = map[string]time.Duration{}
@@ -115,5 +114,5 @@ func categoryOf(stack string) string {
 			return r.category
 		}
 	}
-	return "the rest"
+	return "other"
 }

@@ -17,14 +17,14 @@ import (
 	"parley/regions"
 )
 
-// Routes is a region's route table, and the way of a change to it.
+// Routes measures a region's route table and the propagation of route updates.
 type Routes struct {
 	Table     int // workspaces in the table whose lookups are measured
 	Published int // workspaces in etcd while changes are measured
 	Changes   int
 }
 
-// RoutesSize is the table's.
+// RoutesSize returns the parameters used for the published results.
 func RoutesSize() Routes { return Routes{Table: 1_000_000, Published: 100_000, Changes: 200} }
 
 const (
@@ -37,8 +37,8 @@ const (
 	changeGap          = 10 * time.Millisecond
 )
 
-// Run measures lookups and memory in a table alone, then changes from the
-// publisher over a real etcd into a registry.
+// Run measures the lookup time and memory of a standalone table, and then the propagation of
+// updates from the publisher through a real etcd to a registry.
 func (r Routes) Run(ctx context.Context, e *Env) ([]Row, error) {
 	if r.Table < 1 || r.Table > 10_000_000 || r.Published < 1 || r.Published > r.Table || r.Changes < 1 {
 		return nil, problem.Field("workspaces", "must be 1 to 10,000,000, and at least as many as are published")
@@ -63,7 +63,7 @@ func (r Routes) measureLookups(e *Env, all []topology.Route) ([]Row, error) {
 	what := fmt.Sprintf("routes, %d workspaces", r.Table)
 	speed := Row{Workload: what, Measure: "lookup, ns", Targets: atMost(200, 100)}
 	garbage := Row{Workload: what, Measure: "allocations per lookup", Targets: atMost(0, 0)}
-	memory := Row{Workload: what, Measure: "memory, bytes each", Targets: atMost(150, 100)}
+	memory := Row{Workload: what, Measure: "memory per route, bytes", Targets: atMost(150, 100)}
 	var ns, often, allocs, bytes []float64
 	keys := lookupKeys(all)
 	for run := range e.Runs {
@@ -84,20 +84,21 @@ func (r Routes) measureLookups(e *Env, all []topology.Route) ([]Row, error) {
 		}
 		ns, often = append(ns, cold), append(often, hot)
 		runtime.ReadMemStats(&to)
-		// A lookup that allocates does so every time: less is the runtime's own.
+		// Round down: a lookup that allocates does so every time, so any fraction comes from the
+		// runtime.
 		allocs = append(allocs, float64((to.Mallocs-from.Mallocs)/(2*lookups)))
 		runtime.KeepAlive(t)
 	}
 	speed.set(ns, nil)
-	speed.Notes = append(speed.Notes, fmt.Sprintf("Each lookup is of another workspace, %d in all: most are not in the CPU's caches. With %d that come back: %.0f ns.",
+	speed.Notes = append(speed.Notes, fmt.Sprintf("Lookups cycle through %d workspaces, so most miss the CPU caches. With a working set of %d workspaces: %.0f ns.",
 		len(keys), hotLookupKeys, statOf(often).Median))
 	garbage.set(allocs, nil)
 	memory.set(bytes, nil)
 	return []Row{speed, garbage, memory}, nil
 }
 
-// lookupKeys are ids as tokens bring them: each far from the last one in the table,
-// so that the table is out of the caches, but themselves at hand.
+// lookupKeys returns freshly allocated workspace IDs, like those parsed from tokens. Consecutive
+// IDs are far apart in the table, so table entries miss the CPU caches while the keys do not.
 func lookupKeys(all []topology.Route) []topology.WorkspaceID {
 	out := make([]topology.WorkspaceID, min(maxLookupKeys, len(all)))
 	at := 0
@@ -108,13 +109,13 @@ func lookupKeys(all []topology.Route) []topology.WorkspaceID {
 	return out
 }
 
-// perLookup is how many ns a lookup of these takes.
+// perLookup returns the mean time to look up one of keys, in ns.
 func perLookup(t *regions.Table, keys []topology.WorkspaceID) (float64, error) {
 	start := time.Now()
 	for left := lookups; left > 0; left -= len(keys) {
 		for _, ws := range keys[:min(left, len(keys))] {
 			if _, ok := t.Route(ws); !ok {
-				return 0, problem.New(problem.Internal, "the table has lost a route")
+				return 0, problem.New(problem.Internal, "route lookup failed for a workspace that was added to the table")
 			}
 		}
 	}
@@ -128,11 +129,11 @@ func heap() (m runtime.MemStats) {
 	return m
 }
 
-// measurePropagation moves workspaces one after the other and looks until the registry, as
-// an edge has it, knows.
+// measurePropagation updates routes one at a time and measures how long each update takes to reach
+// a registry like an edge's.
 func (r Routes) measurePropagation(ctx context.Context, e *Env, published []topology.Route) (Row, error) {
 	row := Row{
-		Workload: fmt.Sprintf("routes, a change among %d in etcd", len(published)), Measure: "until an edge has it, p99, ms",
+		Workload: fmt.Sprintf("route update, %d routes in etcd", len(published)), Measure: "propagation to an edge p99, ms",
 		Targets: atMost(500, 100),
 	}
 	dir, remove, err := e.tempDir("routes")
@@ -181,7 +182,7 @@ func (r Routes) measurePropagation(ctx context.Context, e *Env, published []topo
 	return row, nil
 }
 
-// region is an etcd, the control plane's writer of it, and an edge's reader.
+// region bundles an etcd server, the control plane's publisher and an edge's registry.
 type region struct {
 	etcd      *regions.Etcd
 	publisher *regions.Publisher
@@ -220,7 +221,7 @@ func freeAddr(ctx context.Context) (string, error) {
 	return l.Addr().String(), l.Close()
 }
 
-// startRegistry starts the registry and waits until it has loaded.
+// startRegistry starts the registry and waits until it has loaded the routes.
 func (w *region) startRegistry(ctx context.Context, dir string) (err error) {
 	w.registry, err = regions.Open(regions.Config{Region: "eu", Endpoints: []string{w.etcd.Endpoint()}, Dir: dir, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
@@ -259,7 +260,7 @@ func (w *region) timeUpdate(ctx context.Context, index uint64, r topology.Route)
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return 0, problem.New(problem.Unavailable, "a change of a route did not arrive within %s", propagationTimeout)
+			return 0, problem.New(problem.Unavailable, "route update did not reach the registry within %s", propagationTimeout)
 		}
 	}
 }
@@ -270,7 +271,7 @@ func (w *region) close() {
 		<-w.done
 	}
 	if w.publisher != nil {
-		_ = w.publisher.Close() // nothing depends on it any more
+		_ = w.publisher.Close() // best-effort cleanup
 	}
 	w.etcd.Close()
 }

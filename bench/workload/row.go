@@ -9,7 +9,7 @@ import (
 	"parley/bench/load"
 )
 
-// Stat is the median of runs and their spread.
+// Stat holds the median, minimum and maximum of a set of runs.
 type Stat struct {
 	Median float64   `json:"median"`
 	Min    float64   `json:"min"`
@@ -30,15 +30,15 @@ func medianOfSorted(sorted []float64) float64 {
 	return (sorted[(n-1)/2] + sorted[n/2]) / 2
 }
 
-// Target is what a row is held against: the ratio to the floor, or without one
-// the figure itself.
+// Target is a performance target. It applies to a row's ratio to the baseline or, if there is no
+// baseline, to the measured value.
 type Target struct {
-	Name   string  `json:"name"` // must or aim
+	Name   string  `json:"name"` // "must" (required) or "aim" (goal)
 	Value  float64 `json:"value"`
-	AtMost bool    `json:"at_most"` // else at least
+	AtMost bool    `json:"at_most"` // Value is an upper bound rather than a lower bound
 }
 
-// Met reports whether a figure meets the target.
+// Met reports whether v meets the target.
 func (t Target) Met(v float64) bool {
 	if t.AtMost {
 		return v <= t.Value
@@ -46,10 +46,10 @@ func (t Target) Met(v float64) bool {
 	return v >= t.Value
 }
 
-// atLeast is what a row must reach and, if there is a second value, aims at.
+// atLeast returns lower-bound targets: the required value and, optionally, a goal.
 func atLeast(values ...float64) []Target { return targets(false, values) }
 
-// atMost is the same for what must stay low.
+// atMost returns upper-bound targets: the required value and, optionally, a goal.
 func atMost(values ...float64) []Target { return targets(true, values) }
 
 func targets(upperBound bool, values []float64) (out []Target) {
@@ -59,13 +59,13 @@ func targets(upperBound bool, values []float64) (out []Target) {
 	return out
 }
 
-// Share is a part of a CPU profile, in words.
+// Share is one category's percentage of a CPU profile.
 type Share struct {
 	What    string  `json:"what"`
 	Percent float64 `json:"percent"`
 }
 
-// Row is a line of the table.
+// Row is one row of the results table. Floor holds the baseline's results and Against its name.
 type Row struct {
 	Workload string      `json:"workload"`
 	Measure  string      `json:"measure"`
@@ -74,12 +74,12 @@ type Row struct {
 	Floor    *Stat       `json:"floor,omitempty"`
 	Ratio    float64     `json:"ratio,omitempty"` // of the medians
 	Targets  []Target    `json:"targets,omitempty"`
-	Counts   load.Counts `json:"counts"` // of Parley's and the floor's runs together
+	Counts   load.Counts `json:"counts"` // summed over Parley and baseline runs
 	Notes    []string    `json:"notes,omitempty"`
 	Profile  []Share     `json:"profile,omitempty"`
 }
 
-// Held is what the targets are held against.
+// Held returns the value that is compared with the targets.
 func (r *Row) Held() float64 {
 	if r.Against != "" {
 		return r.Ratio
@@ -87,10 +87,10 @@ func (r *Row) Held() float64 {
 	return r.Parley.Median
 }
 
-// Judged reports whether there is anything to hold against the targets.
+// Judged reports whether the row has targets and the measurements needed to evaluate them.
 func (r *Row) Judged() bool { return len(r.Targets) > 0 && (r.Against == "" || r.Floor != nil) }
 
-// set fills in the figures.
+// set computes the row's statistics and ratio from per-run values.
 func (r *Row) set(parley, baseline []float64) {
 	r.Parley = statOf(parley)
 	if len(baseline) == 0 {
@@ -103,7 +103,8 @@ func (r *Row) set(parley, baseline []float64) {
 	}
 }
 
-// compare fills in the figures of interleaved runs, Parley's first.
+// compare fills in the row from interleaved runs. runs[0] holds Parley's and runs[1], if present,
+// the baseline's.
 func (r *Row) compare(runs [][]runResult, of func(runResult) float64) {
 	figures := make([][]float64, 2)
 	for i, ms := range runs {
@@ -122,11 +123,11 @@ func addCounts(a, b load.Counts) load.Counts {
 	}
 }
 
-// addDetails notes latencies and what server and generator cost.
+// addDetails adds notes on latency and on the CPU time of the server and the load generator.
 func (r *Row) addDetails(runs [][]runResult) {
 	for i, ms := range runs {
-		name := [...]string{"Parley", "floor"}[i]
-		r.Notes = append(r.Notes, fmt.Sprintf("%s: %.0f posts/s; delivery p50 %s, p99 %s; ack p50 %s, p99 %s; CPU of the server %s, of the generator %s per delivery",
+		name := [...]string{"Parley", "baseline"}[i]
+		r.Notes = append(r.Notes, fmt.Sprintf("%s: %.0f posts/s; delivery p50 %s, p99 %s; ack p50 %s, p99 %s; CPU per delivery: server %s, load generator %s",
 			name, median(ms, func(m runResult) float64 { return m.PostsPerS }),
 			formatMedian(ms, func(m runResult) time.Duration { return m.Delivery.P50 }), formatMedian(ms, func(m runResult) time.Duration { return m.Delivery.P99 }),
 			formatMedian(ms, func(m runResult) time.Duration { return m.Ack.P50 }), formatMedian(ms, func(m runResult) time.Duration { return m.Ack.P99 }),
@@ -147,12 +148,12 @@ func median(ms []runResult, of func(runResult) float64) float64 {
 	return statOf(vs).Median
 }
 
-// formatMedian is the median of durations, in three digits.
+// formatMedian formats the median of a duration across runs.
 func formatMedian(ms []runResult, of func(runResult) time.Duration) string {
 	return Short(time.Duration(median(ms, func(m runResult) float64 { return float64(of(m)) })))
 }
 
-// Short is a duration in about three digits.
+// Short formats a duration with about three significant digits.
 func Short(d time.Duration) string {
 	for _, unit := range []time.Duration{time.Second, time.Millisecond, time.Microsecond} {
 		if d >= unit {
@@ -162,12 +163,12 @@ func Short(d time.Duration) string {
 	return d.String()
 }
 
-// sortShares puts the largest first.
+// sortShares sorts by descending percentage.
 func sortShares(s []Share) {
 	slices.SortFunc(s, func(a, b Share) int { return cmp.Compare(b.Percent, a.Percent) })
 }
 
-// quantile is a value of a sorted copy.
+// quantile returns the q-quantile of vs without modifying vs.
 func quantile(vs []float64, q float64) float64 {
 	if len(vs) == 0 {
 		return 0

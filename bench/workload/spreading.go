@@ -8,18 +8,19 @@ import (
 	"parley/placement/fleet"
 )
 
-// Spreading plans moves until no cell of a made-up region is much busier than the others.
+// Spreading measures rebalancing: it plans moves until the cells of a synthetic region are about
+// equally loaded.
 type Spreading struct{ Workspaces, Cells int }
 
-// SpreadingSize is the table's.
+// SpreadingSize returns the parameters used for the published results.
 func SpreadingSize() Spreading { return Spreading{Workspaces: 1_000_000, Cells: 200} }
 
-// Run measures how long all plans take together, and what they come to.
+// Run measures the total planning time, the resulting balance and the share of workspaces moved.
 func (s Spreading) Run(_ context.Context, e *Env) ([]Row, error) {
-	what := fmt.Sprintf("load of %d workspaces is spread over %d cells", s.Workspaces, s.Cells)
-	took := Row{Workload: what, Measure: "all plans until nothing is left to move, s", Targets: atMost(30, 10)}
-	imbalance := Row{Workload: what, Measure: "busiest cell, times the mean", Targets: atMost(1.25, 1.1)}
-	share := Row{Workload: what, Measure: "workspaces that move, %", Targets: atMost(1)}
+	what := fmt.Sprintf("rebalancing %d workspaces over %d cells", s.Workspaces, s.Cells)
+	took := Row{Workload: what, Measure: "total planning time, s", Targets: atMost(30, 10)}
+	imbalance := Row{Workload: what, Measure: "busiest cell's load relative to the mean", Targets: atMost(1.25, 1.1)}
+	share := Row{Workload: what, Measure: "workspaces moved, %", Targets: atMost(1)}
 	var times, imbalances, shares []float64
 	for run := range e.Runs {
 		e.Say(fmt.Sprintf("run %d of %d", run+1, e.Runs))
@@ -31,7 +32,7 @@ func (s Spreading) Run(_ context.Context, e *Env) ([]Row, error) {
 		}
 		times, imbalances = append(times, time.Since(began).Seconds()), append(imbalances, result.After)
 		shares = append(shares, 100*float64(result.Moves)/float64(s.Workspaces))
-		imbalance.Notes = []string{fmt.Sprintf("Thrown into cells by chance, with loads as Zipf has them (exponent 0.7); the busiest had %.2f times the mean before.", result.Before)}
+		imbalance.Notes = []string{fmt.Sprintf("Workspaces start in random cells, with Zipf-distributed load (exponent 0.7). Before rebalancing, the busiest cell had %.2f times the mean load.", result.Before)}
 	}
 	took.set(times, nil)
 	imbalance.set(imbalances, nil)

@@ -13,33 +13,33 @@ import (
 	"parley/internal/problem"
 )
 
-// Typical is many channels of which each has a few members online, every message
-// on disk before it is acked or shown.
+// Typical is a workload of many channels with a few online members each. Every message is synced
+// before it is acked or delivered.
 type Typical struct {
 	Channels int
-	Members  int // of each channel
-	Online   int // of them
+	Members  int // per channel
+	Online   int // connected members per channel
 	Sockets  int
 }
 
-// TypicalSize is the table's.
+// TypicalSize returns the parameters used for the published results.
 func TypicalSize() Typical { return Typical{Channels: 1000, Members: 50, Online: 10, Sockets: 2000} }
 
-// typicalP99Limit is what people still take for at once.
+// typicalP99Limit is the highest latency that users still perceive as instant.
 const typicalP99Limit = 200 * time.Millisecond
 
-// Run measures posts a second at the most posts in flight that keep the p99 of
-// delivery below its bound.
+// Run measures the highest throughput, in posts per second, at which the p99 delivery latency stays
+// below 200 ms.
 func (t Typical) Run(ctx context.Context, e *Env) ([]Row, error) {
 	if t.Channels < 1 || t.Online < 1 || t.Online > t.Members || t.Sockets < t.Online || t.Sockets*t.Members%t.Online != 0 {
-		return nil, problem.Field("sockets", "must be at least the members online per channel, and divide evenly")
+		return nil, problem.Field("sockets", "must be at least the number of online members per channel, and sockets × members must be divisible by that number")
 	}
 	dir, remove, err := e.tempDir("typical")
 	if err != nil {
 		return nil, err
 	}
 	defer remove()
-	sides, end, err := e.startSubjects(
+	subjects, end, err := e.startSubjects(
 		func() (*subject, error) { return t.startParley(ctx, e, dir) },
 		func() (*subject, error) { return e.hubSubject(ctx, dir, true, t.subscriptions()) },
 	)
@@ -47,7 +47,7 @@ func (t Typical) Run(ctx context.Context, e *Env) ([]Row, error) {
 		return nil, err
 	}
 	defer end()
-	best, runs, err := t.measure(ctx, e, sides)
+	best, runs, err := t.measure(ctx, e, subjects)
 	if err != nil {
 		return nil, err
 	}
@@ -60,38 +60,39 @@ func (t Typical) Run(ctx context.Context, e *Env) ([]Row, error) {
 	}
 	r.compare(runs, func(m runResult) float64 { return m.PostsPerS })
 	r.addDetails(runs)
-	r.Notes = append(r.Notes, t.concurrencyNote(sides, best, runs))
-	r.Profile, err = e.profile(ctx, sides[0], load.Plan{InFlight: best[sides[0]], Warm: e.Warm / 2}, filepath.Join(dir, "typical.pprof"))
+	r.Notes = append(r.Notes, t.concurrencyNote(subjects, best, runs))
+	r.Profile, err = e.profile(ctx, subjects[0], load.Plan{InFlight: best[subjects[0]], Warm: e.Warm / 2}, filepath.Join(dir, "typical.pprof"))
 	if err != nil {
 		return nil, err
 	}
-	cost, err := t.measureCPUCost(ctx, e, dir, sides)
+	cost, err := t.measureCPUCost(ctx, e, dir, subjects)
 	return append([]Row{r}, cost...), err
 }
 
-// measure searches each side's best, and measures it in turns with the others'.
-func (t Typical) measure(ctx context.Context, e *Env, sides []*subject) (best map[*subject]int, runs [][]runResult, err error) {
+// measure finds the best concurrency for each subject and then measures the subjects in alternating
+// runs.
+func (t Typical) measure(ctx context.Context, e *Env, subjects []*subject) (best map[*subject]int, runs [][]runResult, err error) {
 	best = map[*subject]int{}
-	for _, s := range sides {
-		if best[s], err = t.findConcurrency(ctx, e, s, without(sides, s)); err != nil {
+	for _, s := range subjects {
+		if best[s], err = t.findConcurrency(ctx, e, s, without(subjects, s)); err != nil {
 			return nil, nil, err
 		}
 	}
-	runs, err = e.interleave(sides, func(s *subject) (m runResult, err error) {
+	runs, err = e.interleave(subjects, func(s *subject) (m runResult, err error) {
 		m, best[s], err = climb(best[s], func(n int) (runResult, error) {
-			return s.measure(ctx, load.Plan{InFlight: n, Warm: e.Warm, For: e.For}, without(sides, s))
+			return s.measure(ctx, load.Plan{InFlight: n, Warm: e.Warm, For: e.For}, without(subjects, s))
 		})
 		return m, err
 	})
 	return best, runs, err
 }
 
-// maxClimbSteps bounds the steps of one run, up or down.
+// maxClimbSteps limits the concurrency adjustments in one run.
 const maxClimbSteps = 4
 
-// climb is one run: the most posts a second with a p99 below its bound. It begins at the
-// load that was best last, and looks again whether more or less is better: the machine is
-// not always as fast. Whatever goes wrong on the way counts.
+// climb performs one run, hill-climbing to the highest throughput within the p99 limit. It starts
+// at the previous best concurrency and adjusts it, because machine speed varies. The result
+// includes the error counts of all steps.
 func climb(from int, measure func(inFlight int) (runResult, error)) (best runResult, at int, err error) {
 	var counts load.Counts
 	fits := func(n int) (m runResult, ok bool) {
@@ -119,23 +120,24 @@ func climb(from int, measure func(inFlight int) (runResult, error)) (best runRes
 	return best, at, err
 }
 
-// concurrencyNote says what was in flight, and in how many runs the bound was broken.
-func (t Typical) concurrencyNote(sides []*subject, best map[*subject]int, runs [][]runResult) string {
+// concurrencyNote describes each subject's final concurrency and how many of its runs exceeded the
+// p99 limit.
+func (t Typical) concurrencyNote(subjects []*subject, best map[*subject]int, runs [][]runResult) string {
 	var notes []string
-	for i, side := range sides {
+	for i, s := range subjects {
 		over := 0
 		for _, m := range runs[i] {
 			if m.Delivery.P99 >= typicalP99Limit {
 				over++
 			}
 		}
-		notes = append(notes, fmt.Sprintf("%s: %d posts in flight in the last run, p99 of delivery over 200 ms in %d of %d runs", side.name, best[side], over, len(runs[i])))
+		notes = append(notes, fmt.Sprintf("%s: %d posts in flight in the last run, delivery p99 above 200 ms in %d of %d runs", s.name, best[side], over, len(runs[i])))
 	}
 	return strings.Join(notes, "; ")
 }
 
-// startParley makes Members ÷ Online times as many people as sockets, each in as many
-// channels, and every so-manieth comes online: each channel has Online of them.
+// startParley starts a cluster with n = Members ÷ Online users per socket, spread evenly over the
+// channels. It connects every nth user, so each channel has Online connected members.
 func (t Typical) startParley(ctx context.Context, e *Env, dir string) (*subject, error) {
 	users := t.Sockets * t.Members / t.Online
 	every := t.Members / t.Online
@@ -143,8 +145,8 @@ func (t Typical) startParley(ctx context.Context, e *Env, dir string) (*subject,
 	return e.parleySubject(ctx, dir, seed, 1, func(user int) bool { return user%every == 0 })
 }
 
-// subscriptions is the same for the floor: channel c has the Online sockets from
-// c × Online on.
+// subscriptions returns the equivalent channel list for each baseline socket. Channel c has Online
+// consecutive sockets, starting at c × Online.
 func (t Typical) subscriptions() [][]int {
 	follows := make([][]int, t.Sockets)
 	for ch := range t.Channels {
@@ -156,8 +158,8 @@ func (t Typical) subscriptions() [][]int {
 	return slices.DeleteFunc(follows, func(chs []int) bool { return len(chs) == 0 })
 }
 
-// Bounds of the search: in steps of half as many more, from a quiet hour to more than any
-// server takes.
+// The concurrency search rises in steps of 50 %, from a light load to more than any server can
+// handle.
 const (
 	minInFlight    = 16
 	maxInFlight    = 8192
@@ -165,16 +167,16 @@ const (
 	searchDuration = 1500 * time.Millisecond
 )
 
-// findConcurrency finds about the posts in flight that give the most posts a second below the
-// bound of latency.
+// findConcurrency estimates the number of posts in flight that maximizes throughput within the p99
+// limit.
 func (t Typical) findConcurrency(ctx context.Context, e *Env, s *subject, others []*subject) (best int, err error) {
 	bestRate := 0.0
 	best = minInFlight
 	for n := minInFlight; n <= maxInFlight; n += n / 2 {
-		e.Say(fmt.Sprintf("%s: searching, %d in flight", s.name, n))
+		e.Say(fmt.Sprintf("%s: tuning concurrency, %d in flight", s.name, n))
 		plan := load.Plan{InFlight: n, Warm: searchWarm, For: searchDuration}
 		m, err := s.measure(ctx, plan, others)
-		if err == nil && m.Delivery.P99 >= typicalP99Limit { // once may be the machine's fault
+		if err == nil && m.Delivery.P99 >= typicalP99Limit { // retry once, since the machine may have stalled
 			m, err = s.measure(ctx, plan, others)
 		}
 		if err != nil {

@@ -1,8 +1,8 @@
-// Package workload is the benchmarks themselves: each sets up a server and its
-// floor, measures them in turns, and returns rows of a table.
+// Package workload implements the benchmarks. Each starts Parley and a baseline, measures both and
+// returns result rows.
 //
-// Floor and Parley are measured A B A B … in one run on one machine: what the
-// neighbours do to one they do to the other, and only the ratio counts.
+// Runs alternate between Parley and the baseline (A B A B …) on one machine, so that noise from
+// other tenants affects both. The ratio is therefore the meaningful result.
 package workload
 
 import (
@@ -21,27 +21,27 @@ import (
 	"parley/internal/process"
 )
 
-// Env is what workloads run with.
+// Env holds the settings shared by all workloads.
 type Env struct {
-	Parley string   // the binary
-	Before string   // that of an earlier commit, for the workloads that compare; "" = none
-	Hub    []string // the command that runs the floor hub
-	// Etcd and Engines are what cells on real engines need beside: the etcd to run, and
-	// tools/engines/engines. Root is the source tree's, whose Go benchmarks are run.
+	Parley string   // path of the parley binary
+	Before string   // binary of an earlier commit to compare with; "" = none
+	Hub    []string // command that runs the baseline hub
+	// Etcd and Engines are the paths of the etcd binary and the tools/engines/engines script, which
+	// cells on external database servers need. Root is the source tree whose Go benchmarks are run.
 	Etcd, Engines, Root string
-	Dir                 string // for data; on the disk that is to be measured
+	Dir                 string // data directory; its file system is part of the measurement
 	Runs                int    // pairs of runs
 	Warm                time.Duration
-	For                 time.Duration // of each run
-	Floor               bool          // measure the floor, too
+	For                 time.Duration // duration of each run
+	Floor               bool          // also measure the baseline
 	// Profile, if not 0, is how long Parley's CPU is profiled in an extra run.
 	Profile  time.Duration
 	Profiles string // a directory to keep the profiles in; "" = they are not kept
-	// Say tells what is going on, in a line that the next replaces.
+	// Say prints a progress line, which replaces the previous one.
 	Say func(line string)
 }
 
-// Validate finds what no workload can run with.
+// Validate checks the settings and sets Say to a no-op if it is nil.
 func (e *Env) Validate() error {
 	switch {
 	case e.Runs < 1 || e.Runs > 100:
@@ -57,31 +57,31 @@ func (e *Env) Validate() error {
 	return nil
 }
 
-// tempDir makes a directory of one workload; remove ends it.
+// tempDir creates a data directory for one workload. remove deletes it.
 func (e *Env) tempDir(name string) (dir string, remove func(), err error) {
 	dir, err = os.MkdirTemp(e.Dir, "parley-bench-"+name+"-")
 	if err != nil {
-		return "", nil, problem.Wrap(err, problem.Unavailable, "no directory for data")
+		return "", nil, problem.Wrap(err, problem.Unavailable, "cannot create a temporary data directory")
 	}
-	return dir, func() { _ = os.RemoveAll(dir) }, nil // what can't be removed is the system's to clean
+	return dir, func() { _ = os.RemoveAll(dir) }, nil // best-effort cleanup
 }
 
-// subject is a server under measurement and the load on it.
+// subject is a system under test, Parley or a baseline, with its load generator.
 type subject struct {
 	name   string
 	proc   server
 	load   traffic
-	parley *cluster.Cluster // nil for a floor, and for cells on engines
+	parley *cluster.Cluster // nil for a baseline and for cells on engines
 }
 
-// server is what is measured: a process, or several.
+// server is the process, or group of processes, under test.
 type server interface {
 	CPU() (time.Duration, error)
 	Alive() error
 	Stop()
 }
 
-// traffic is the load on a server: sockets, or calls of it.
+// traffic generates load on a server, through sockets or direct calls.
 type traffic interface {
 	Run(ctx context.Context, p load.Plan) (load.Result, error)
 	Stay(ctx context.Context, d time.Duration) error
@@ -97,13 +97,13 @@ func (s *subject) close() {
 	}
 }
 
-// runResult is one run.
+// runResult holds the measurements of one run.
 type runResult struct {
 	load.Result
 	serverCPU time.Duration
 }
 
-// measure runs a plan on a side, while the others only stay alive.
+// measure runs a plan on s while keeping the sockets of the other subjects alive.
 func (s *subject) measure(ctx context.Context, p load.Plan, others []*subject) (m runResult, err error) {
 	defer keepAlive(ctx, others)()
 	before, err := s.proc.CPU()
@@ -118,15 +118,15 @@ func (s *subject) measure(ctx context.Context, p load.Plan, others []*subject) (
 	return m, err
 }
 
-// keepAlive keeps the sides' sockets alive until it is stopped. One that breaks meanwhile
-// shows in its own run.
-func keepAlive(ctx context.Context, sides []*subject) (stop func()) {
+// keepAlive sends heartbeats on the subjects' sockets until stop is called. It ignores errors: a
+// broken socket surfaces in that subject's own run.
+func keepAlive(ctx context.Context, subjects []*subject) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		for ctx.Err() == nil && len(sides) > 0 {
-			for _, s := range sides {
+		for ctx.Err() == nil && len(subjects) > 0 {
+			for _, s := range subjects {
 				_ = s.load.Stay(ctx, 100*time.Millisecond)
 			}
 		}
@@ -137,11 +137,11 @@ func keepAlive(ctx context.Context, sides []*subject) (stop func()) {
 	}
 }
 
-// interleave measures all sides in turns.
-func (e *Env) interleave(sides []*subject, measure func(*subject) (runResult, error)) ([][]runResult, error) {
-	out := make([][]runResult, len(sides))
+// interleave measures each subject e.Runs times, alternating between them.
+func (e *Env) interleave(subjects []*subject, measure func(*subject) (runResult, error)) ([][]runResult, error) {
+	out := make([][]runResult, len(subjects))
 	for run := range e.Runs {
-		for i, s := range sides {
+		for i, s := range subjects {
 			e.Say(fmt.Sprintf("run %d of %d: %s", run+1, e.Runs, s.name))
 			m, err := measure(s)
 			if err != nil {
@@ -153,8 +153,8 @@ func (e *Env) interleave(sides []*subject, measure func(*subject) (runResult, er
 	return out, nil
 }
 
-func without(sides []*subject, s *subject) (out []*subject) {
-	for _, o := range sides {
+func without(subjects []*subject, s *subject) (out []*subject) {
+	for _, o := range subjects {
 		if o != s {
 			out = append(out, o)
 		}
@@ -162,10 +162,10 @@ func without(sides []*subject, s *subject) (out []*subject) {
 	return out
 }
 
-// progress turns a load's progress into lines.
+// progress returns a callback that prints a load's progress.
 func (e *Env) progress(name string) func(load.Progress) {
 	return func(p load.Progress) {
-		if p.Doing == load.Staying { // while another side is measured
+		if p.Doing == load.Staying { // idle while another subject is measured
 			return
 		}
 		e.Say(fmt.Sprintf("%s: %s, %d sockets, %d posts, %d deliveries, %s left",
@@ -173,14 +173,14 @@ func (e *Env) progress(name string) func(load.Progress) {
 	}
 }
 
-// startHub runs the floor hub; its store is a file in dir, if it is to have one.
+// startHub starts the baseline hub. If durable is set, the hub syncs posts to a file in dir.
 func (e *Env) startHub(ctx context.Context, dir string, durable bool) (h hub, addr string, err error) {
 	args := append([]string(nil), e.Hub[1:]...)
 	if durable {
 		args = append(args, "--sync", filepath.Join(dir, "hub.log"))
 	}
 	out := filepath.Join(dir, "hub.out")
-	h.Process = process.New(process.Config{Name: "the hub", Binary: e.Hub[0], Args: args, LogFile: out, Ready: process.Line(out, "hub at ", &addr)})
+	h.Process = process.New(process.Config{Name: "baseline hub", Binary: e.Hub[0], Args: args, LogFile: out, Ready: process.Line(out, "hub at ", &addr)})
 	ctx, cancel := context.WithTimeout(ctx, hubStartTimeout)
 	defer cancel()
 	if err := h.Start(ctx); err != nil {
@@ -190,18 +190,19 @@ func (e *Env) startHub(ctx context.Context, dir string, durable bool) (h hub, ad
 	return h, addr, nil
 }
 
-// hubStartTimeout is how long the hub may take to start, with `go run` before it.
+// hubStartTimeout limits the hub's startup, including compilation by `go run`.
 const hubStartTimeout = 2 * time.Minute
 
-// hub is the floor hub.
+// hub is the baseline server process.
 type hub struct{ *process.Process }
 
 // Stop implements server.
-func (h hub) Stop() { _ = h.Process.Stop() } // what it has is not wanted any more
+func (h hub) Stop() { _ = h.Process.Stop() } // its data is disposable
 
-// hubSubject is a hub with sockets that follow channels by number.
+// hubSubject starts a hub and connects one socket per element of follows, subscribed to the listed
+// channel numbers.
 func (e *Env) hubSubject(ctx context.Context, dir string, durable bool, follows [][]int) (_ *subject, err error) {
-	s := &subject{name: "floor"}
+	s := &subject{name: "baseline"}
 	defer func() {
 		if err != nil {
 			s.close()
@@ -216,14 +217,14 @@ func (e *Env) hubSubject(ctx context.Context, dir string, durable bool, follows 
 	for _, chs := range follows {
 		ids := make([]string, len(chs))
 		for i, n := range chs {
-			ids[i] = fmt.Sprintf("C%026d", n) // as long as the real ones
+			ids[i] = fmt.Sprintf("C%026d", n) // same length as real channel IDs
 		}
 		cfg.Sockets = append(cfg.Sockets, load.Socket{Addr: addr, Token: strings.Join(ids, ".")})
 	}
 	return s, s.setLoad(load.Connect(ctx, cfg))
 }
 
-// setLoad takes a load, unless there is none.
+// setLoad stores l if err is nil, and returns err.
 func (s *subject) setLoad(l *load.Load, err error) error {
 	if err == nil {
 		s.load = l
@@ -231,7 +232,7 @@ func (s *subject) setLoad(l *load.Load, err error) error {
 	return err
 }
 
-// parleySubject is a cluster with seeded people, of whom some have sockets.
+// parleySubject starts a cluster, seeds it and connects the users selected by online.
 func (e *Env) parleySubject(ctx context.Context, dir string, seed cluster.Seed, edges int, online func(user int) bool) (_ *subject, err error) {
 	s := &subject{name: "parley"}
 	defer func() {
@@ -245,7 +246,7 @@ func (e *Env) parleySubject(ctx context.Context, dir string, seed cluster.Seed, 
 		return nil, err
 	}
 	s.proc = s.parley
-	e.Say("parley: making " + strconv.Itoa(seed.Users) + " people and " + strconv.Itoa(seed.Channels) + " channels")
+	e.Say("parley: creating " + strconv.Itoa(seed.Users) + " users and " + strconv.Itoa(seed.Channels) + " channels")
 	seeded, err := s.parley.Seed(ctx, seed)
 	if err != nil {
 		return nil, err
@@ -253,7 +254,7 @@ func (e *Env) parleySubject(ctx context.Context, dir string, seed cluster.Seed, 
 	return s, s.setLoad(e.connect(ctx, s.parley, seeded, online))
 }
 
-// connect opens a socket for each user that is online, at the edges in turns.
+// connect opens a socket for each online user, distributed round-robin over the cluster's edges.
 func (e *Env) connect(ctx context.Context, c *cluster.Cluster, seeded cluster.People, online func(user int) bool) (*load.Load, error) {
 	edges, err := c.Edges()
 	if err != nil {
@@ -262,7 +263,8 @@ func (e *Env) connect(ctx context.Context, c *cluster.Cluster, seeded cluster.Pe
 	return e.openSockets(ctx, "bench", edges, seeded, online)
 }
 
-// openSockets opens them; name is unique among the loads of one server.
+// openSockets opens a socket for each online user at the given edges. name must be unique among the
+// loads on a server.
 func (e *Env) openSockets(ctx context.Context, name string, edges []string, seeded cluster.People, online func(user int) bool) (*load.Load, error) {
 	cfg := load.Config{Name: name, Progress: e.progress("parley")}
 	for i, u := range seeded.Users {

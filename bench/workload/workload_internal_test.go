@@ -74,7 +74,7 @@ Duration: 1s, Total samples = 100ms
 `
 
 func TestShares_OfWhatTheProgramWasDoing(t *testing.T) {
-	want := []Share{{"edge: writing to the client sockets", 60}, {"directory (SQLite)", 30}, {"the rest", 10}}
+	want := []Share{{"edge: writing to the client sockets", 60}, {"directory (SQLite)", 30}, {"other", 10}}
 	if diff := cmp.Diff(want, parseTraces([]byte(traces))); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}

@@ -2,7 +2,7 @@ package hub
 
 import (
 	"bytes"
-	"crypto/sha1" //nolint:gosec // RFC 6455 asks for it
+	"crypto/sha1" //nolint:gosec // required by RFC 6455
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
@@ -15,14 +15,14 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// conn is one socket. One that is idle owns no buffer.
+// conn is a client connection. An idle connection holds no buffer.
 type conn struct {
 	fd       int
 	upgraded bool
 	dirty    bool
-	part     []byte   // of a request or frame that is not here yet as a whole
-	pending  [][]byte // frames for the end of the turn
-	blocked  []byte   // what the kernel did not take
+	part     []byte   // incomplete request or frame
+	pending  [][]byte // frames to write at the end of the loop iteration
+	blocked  []byte   // bytes that did not fit in the socket buffer
 	follows  []*channel
 }
 
@@ -30,19 +30,19 @@ func (h *hub) accept() {
 	for {
 		fd, _, err := unix.Accept4(h.listener, unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC)
 		if err != nil {
-			return // none left, or no descriptor: the client will see
+			return // no pending connection, or out of descriptors, which the client detects
 		}
 		if unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, 1) != nil || h.watch(fd) != nil {
-			_ = unix.Close(fd) // the client will see
+			_ = unix.Close(fd) // the client detects the closed connection
 			continue
 		}
-		h.conns[int32(fd)] = &conn{fd: fd} //nolint:gosec // descriptors are small
+		h.conns[int32(fd)] = &conn{fd: fd} //nolint:gosec // file descriptors fit in an int32
 	}
 }
 
 func (h *hub) drop(c *conn) {
-	delete(h.conns, int32(c.fd)) //nolint:gosec // descriptors are small
-	_ = unix.Close(c.fd)         // nothing depends on it any more
+	delete(h.conns, int32(c.fd)) //nolint:gosec // file descriptors fit in an int32
+	_ = unix.Close(c.fd)         // best-effort cleanup
 	for _, ch := range c.follows {
 		for i, o := range ch.conns {
 			if o == c {
@@ -81,7 +81,8 @@ func (h *hub) read(c *conn) {
 	c.part = append(c.part[:0], rest...)
 }
 
-// handleInput handles what is whole in b and returns the rest.
+// handleInput processes the handshake and all complete frames in b, and returns the remaining
+// bytes.
 func (h *hub) handleInput(c *conn, b []byte) (rest []byte, ok bool) {
 	if !c.upgraded {
 		head, rest, whole := bytes.Cut(b, []byte("\r\n\r\n"))
@@ -108,11 +109,12 @@ func (h *hub) handleInput(c *conn, b []byte) (rest []byte, ok bool) {
 	return b, true
 }
 
-// unmask is the first frame of b, unmasked in place.
+// unmask parses the first frame in b and unmasks it in place. size is 0 if the frame is incomplete
+// and negative if it is invalid.
 func unmask(b []byte) (body []byte, op byte, size int) {
 	head, n := 2, int(b[1]&0x7f)
 	switch {
-	case b[1]&0x80 == 0 || n == 127: // clients mask, and posts are short
+	case b[1]&0x80 == 0 || n == 127: // client frames must be masked, and posts never need a 64-bit length
 		return nil, 0, -1
 	case n == 126:
 		if len(b) < 4 {
@@ -134,8 +136,8 @@ func unmask(b []byte) (body []byte, op byte, size int) {
 
 const websocketGUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
 
-// upgrade answers the handshake. The token names the channels that the socket
-// follows, with dots between them.
+// upgrade completes the WebSocket handshake and queues the hello event. The token is a
+// dot-separated list of the channels to subscribe to.
 func (h *hub) upgrade(c *conn, head string) bool {
 	lines := strings.Split(head, "\r\n")
 	_, token, ok := strings.Cut(lines[0], "token=")
@@ -149,7 +151,7 @@ func (h *hub) upgrade(c *conn, head string) bool {
 	if !ok || key == "" {
 		return false
 	}
-	sum := sha1.Sum([]byte(key + websocketGUID)) //nolint:gosec // RFC 6455 asks for it
+	sum := sha1.Sum([]byte(key + websocketGUID)) //nolint:gosec // required by RFC 6455
 	response := fmt.Appendf(nil, "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: %s\r\n\r\n",
 		base64.StdEncoding.EncodeToString(sum[:]))
 	hello := chat.Hello{Type: chat.TypeHello, SessionID: "hub", HeartbeatS: heartbeatSecs}
@@ -172,9 +174,9 @@ func textFrame(body []byte) []byte {
 	b := make([]byte, 0, len(body)+10)
 	switch {
 	case len(body) < 126:
-		b = append(b, 0x81, byte(len(body))) //nolint:gosec // bounded above
+		b = append(b, 0x81, byte(len(body))) //nolint:gosec // the case checks the range
 	case len(body) <= 0xffff:
-		b = binary.BigEndian.AppendUint16(append(b, 0x81, 126), uint16(len(body))) //nolint:gosec // bounded above
+		b = binary.BigEndian.AppendUint16(append(b, 0x81, 126), uint16(len(body))) //nolint:gosec // the case checks the range
 	default:
 		b = binary.BigEndian.AppendUint64(append(b, 0x81, 127), uint64(len(body)))
 	}
@@ -192,7 +194,7 @@ func (h *hub) push(c *conn, f []byte) {
 	}
 }
 
-// flush writes what is pending: one frame without a copy, several joined.
+// flush writes the pending frames in one call. A single frame is written without copying.
 func (h *hub) flush(c *conn) {
 	c.dirty = false
 	var b []byte

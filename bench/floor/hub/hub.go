@@ -1,12 +1,11 @@
-// Package hub is the floor of the fan-out benchmarks: a websocket server that
-// does what every chat server must do on a socket, and nothing else. No auth, no
-// rooms that change, no store but, with Sync, one file.
+// Package hub is the baseline for the fan-out benchmarks: a WebSocket server that does only the
+// socket work required of any chat server. It has no authentication, no membership changes and no
+// storage, except for one file if Config.Sync is set.
 //
-// It is one epoll loop. A turn reads all posts that are there before it touches
-// a socket, builds one frame per post that all sockets share, and then gives
-// every socket what is pending for it in one write: a single frame as it is,
-// several as one joined copy. With Sync a post is acked and shown only after an
-// fdatasync that covers it; what comes in meanwhile goes with the next.
+// It runs a single epoll loop. Each iteration reads all available posts, builds one shared frame
+// per post, and then sends each socket its pending frames in one write, copying them only if there
+// are several. With Sync, a post is acked and delivered only after an fdatasync that covers it.
+// Posts that arrive during a sync join the next group commit.
 package hub
 
 import (
@@ -21,20 +20,20 @@ import (
 	"parley/internal/problem"
 )
 
-// Config is a hub's.
+// Config configures the hub.
 type Config struct {
-	Addr string // IPv4 host:port; port 0 takes any
-	Sync string // the file that posts are synced to before they are shown; "" = none
+	Addr string // IPv4 host:port; port 0 picks a free port
+	Sync string // file that posts are synced to before delivery; "" = none
 }
 
-// Bounds of the hub.
+// Limits and buffer sizes.
 const (
 	maxOpenFiles    = 16 << 10
 	backlog         = 1024
 	epollBatchSize  = 512
 	readBytes       = 64 << 10
 	joinBytes       = 256 << 10
-	maxUnsentBytes  = 8 << 20 // what may wait for a socket that doesn't read; it is closed then
+	maxUnsentBytes  = 8 << 20 // a socket with more unsent data is closed
 	maxRequestBytes = 8 << 10
 	heartbeatSecs   = 10
 )
@@ -44,12 +43,12 @@ type hub struct {
 	conns                map[int32]*conn
 	channels             map[string]*channel
 	buf, scratch         []byte
-	batch                []post // read in this turn
+	batch                []post // posts read in this loop iteration
 	dirty                []*conn
 	disk                 *disk // nil: nothing is stored
 }
 
-// channel is a channel and the sockets that follow it.
+// channel holds a channel's head rev and its subscribed sockets.
 type channel struct {
 	id    string
 	rev   uint64
@@ -97,7 +96,7 @@ func (h *hub) open(cfg Config) (string, error) {
 		func() (int, error) { return unix.Eventfd(0, unix.EFD_NONBLOCK|unix.EFD_CLOEXEC) },
 	} {
 		if *fds[i], err = open(); err != nil {
-			return "", problem.Wrap(err, problem.Unavailable, "the hub has no descriptor")
+			return "", problem.Wrap(err, problem.Unavailable, "cannot create the hub's file descriptors")
 		}
 	}
 	err = errors.Join(
@@ -106,7 +105,7 @@ func (h *hub) open(cfg Config) (string, error) {
 		unix.Listen(h.listener, backlog), h.watch(h.listener), h.watch(h.wake),
 	)
 	if err != nil {
-		return "", problem.Wrap(err, problem.Unavailable, "%s can't be listened on", cfg.Addr)
+		return "", problem.Wrap(err, problem.Unavailable, "cannot listen on %s", cfg.Addr)
 	}
 	name, err := unix.Getsockname(h.listener)
 	if err != nil {
@@ -116,7 +115,7 @@ func (h *hub) open(cfg Config) (string, error) {
 	if !ok {
 		return "", problem.New(problem.Internal, "the hub has no IPv4 address")
 	}
-	return netip.AddrPortFrom(netip.AddrFrom4(own.Addr), uint16(own.Port)).String(), nil //nolint:gosec // a port
+	return netip.AddrPortFrom(netip.AddrFrom4(own.Addr), uint16(own.Port)).String(), nil //nolint:gosec // ports fit in a uint16
 }
 
 func (h *hub) watch(fd int) error {
@@ -124,31 +123,31 @@ func (h *hub) watch(fd int) error {
 }
 
 func epollEvent(fd int, events uint32) *unix.EpollEvent {
-	return &unix.EpollEvent{Events: events, Fd: int32(fd)} //nolint:gosec // descriptors are small
+	return &unix.EpollEvent{Events: events, Fd: int32(fd)} //nolint:gosec // file descriptors fit in an int32
 }
 
-// wakeUp ends a wait of the loop.
+// wakeUp interrupts the loop's epoll wait.
 func (h *hub) wakeUp() {
 	var one [8]byte
 	binary.NativeEndian.PutUint64(one[:], 1)
-	_, _ = unix.Write(h.wake, one[:]) // a full counter is a wake-up, too
+	_, _ = unix.Write(h.wake, one[:]) // if the counter is full, a wake-up is already pending
 }
 
 func (h *hub) close() {
 	for _, c := range h.conns {
-		_ = unix.Close(c.fd) // on the way out
+		_ = unix.Close(c.fd) // best-effort cleanup
 	}
 	for _, fd := range []int{h.listener, h.wake, h.poll} {
-		_ = unix.Close(fd) // on the way out
+		_ = unix.Close(fd) // best-effort cleanup
 	}
 }
 
-// pollOnce is a turn: read everything, then write.
+// pollOnce runs one loop iteration: it reads from all ready sockets and then writes.
 func (h *hub) pollOnce() error {
 	var events [epollBatchSize]unix.EpollEvent
 	n, err := unix.EpollWait(h.poll, events[:], -1)
 	if err != nil && !errors.Is(err, unix.EINTR) {
-		return problem.Wrap(err, problem.Unavailable, "epoll")
+		return problem.Wrap(err, problem.Unavailable, "epoll_wait failed")
 	}
 	for _, e := range events[:max(n, 0)] {
 		switch c := h.conns[e.Fd]; {
@@ -156,7 +155,7 @@ func (h *hub) pollOnce() error {
 			h.accept()
 		case int(e.Fd) == h.wake:
 			var b [8]byte
-			_, _ = unix.Read(h.wake, b[:]) // empty: someone was faster
+			_, _ = unix.Read(h.wake, b[:]) // fails if the counter was already reset
 		case c == nil:
 		default:
 			if e.Events&unix.EPOLLOUT != 0 {

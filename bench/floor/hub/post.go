@@ -12,7 +12,7 @@ import (
 	"parley/internal/problem"
 )
 
-// post is one post and who sent it.
+// post is a parsed post and the connection that sent it.
 type post struct {
 	from              *conn
 	raw               []byte
@@ -20,7 +20,7 @@ type post struct {
 	text, clientMsgID []byte
 }
 
-// handleFrame takes a client's frame, if it is a post.
+// handleFrame adds a client frame to the current batch if it is a post.
 func (h *hub) handleFrame(c *conn, body []byte) {
 	if !bytes.HasPrefix(body, []byte(`{"type":"post"`)) {
 		return
@@ -32,21 +32,21 @@ func (h *hub) handleFrame(c *conn, body []byte) {
 	})
 }
 
-// field cuts a string out of an object as the load generator writes it: no
-// escaped quotes, each name once.
+// field extracts a string value from a JSON object. It relies on the load generator's format: no
+// escaped quotes and no repeated names.
 func field(b []byte, name string) []byte {
 	_, rest, _ := bytes.Cut(b, []byte(name))
 	value, _, _ := bytes.Cut(rest, []byte{'"'})
 	return value
 }
 
-// Stand-ins as long as the real thing.
+// Placeholders with the same length as real values.
 const (
 	fakeUser = "U01ARZ3NDEKTSV4RRFFQ69G5FAV"
 	fakeTime = "2026-01-02T15:04:05.000000Z"
 )
 
-// publish numbers posts, acks them and gives them to every socket of their channel.
+// publish assigns revs to posts, acks them and queues them for every socket of their channel.
 func (h *hub) publish(ps []post) {
 	for _, p := range ps {
 		ch := h.channels[string(p.channel)]
@@ -75,15 +75,15 @@ func (h *hub) publish(ps []post) {
 	}
 }
 
-// disk commits posts in groups: one write and one fdatasync for what has come in
-// during the last.
+// disk implements group commit: one write and one fdatasync for all posts that arrived during the
+// previous sync.
 type disk struct {
 	file   *os.File
 	wakeUp func()
 	work   chan []post // holds one group; closed by close
 	ended  sync.WaitGroup
 
-	waiting []post // the loop's
+	waiting []post // accessed only by the epoll loop
 	mu      sync.Mutex
 	busy    bool
 	done    []post
@@ -92,7 +92,7 @@ type disk struct {
 func openDisk(name string, wakeUp func()) (*disk, error) {
 	f, err := os.OpenFile(name, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Unavailable, "--sync: %s can't be written", name)
+		return nil, problem.Wrap(err, problem.Unavailable, "--sync: cannot open %s for writing", name)
 	}
 	d := &disk{file: f, wakeUp: wakeUp, work: make(chan []post, 1)}
 	d.ended.Go(d.run)
@@ -102,7 +102,7 @@ func openDisk(name string, wakeUp func()) (*disk, error) {
 func (d *disk) close() {
 	close(d.work)
 	d.ended.Wait()
-	_ = d.file.Close() // what counts is synced
+	_ = d.file.Close() // all acked posts are already synced
 }
 
 func (d *disk) run() {
@@ -118,7 +118,7 @@ func (d *disk) run() {
 		}
 		d.mu.Lock()
 		d.busy = false
-		if err == nil { // else nothing of it is ever shown, and the run shows the loss
+		if err == nil { // otherwise the posts are never delivered and the run reports them as lost
 			d.done = append(d.done, ps...)
 		}
 		d.mu.Unlock()
@@ -126,7 +126,7 @@ func (d *disk) run() {
 	}
 }
 
-// exchange takes new posts and gives back those that are safe by now.
+// exchange queues new posts for commit and returns those that have become durable.
 func (d *disk) exchange(in []post) (durable []post) {
 	d.waiting = append(d.waiting, in...)
 	d.mu.Lock()

@@ -1,4 +1,4 @@
-// Package pace sends at an even rate.
+// Package pace generates load at a constant rate.
 package pace
 
 import (
@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Run calls send at every tick with how many are due, for a time. A tick that
-// comes late brings what is due since: the rate holds, and who is slow pays.
+// Run calls send on every tick, for the duration d, with the number of messages due. A late tick
+// includes the missed messages, so a slow receiver does not lower the rate.
 func Run(ctx context.Context, tick time.Duration, perS int, d time.Duration, send func(n int) error) error {
 	t := time.NewTicker(tick)
 	defer t.Stop()

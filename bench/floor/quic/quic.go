@@ -1,5 +1,5 @@
-// Package quic is the floor of the link: one stream of a raw quic-go connection
-// over loopback, whose other end writes back what it reads. No frames, no lanes.
+// Package quic is the baseline for the edge-to-gateway link benchmark: an echo over a single raw
+// quic-go stream on loopback, without framing or multiplexing.
 package quic
 
 import (
@@ -21,7 +21,7 @@ const (
 	connBytes   = 16 << 20
 )
 
-// Echo is a connection to an echo.
+// Echo is a connection to an in-process echo server.
 type Echo struct {
 	conn    *quic.Conn
 	stream  *quic.Stream
@@ -30,7 +30,7 @@ type Echo struct {
 	joined  []byte
 }
 
-// config has the windows of the links.
+// config returns a QUIC configuration with the same flow control windows as Parley's links.
 func config() *quic.Config {
 	return &quic.Config{
 		InitialStreamReceiveWindow: streamBytes, MaxStreamReceiveWindow: streamBytes,
@@ -38,14 +38,14 @@ func config() *quic.Config {
 	}
 }
 
-// Dial makes an echo and a connection to it. Messages have a fixed size; back
-// gets each as it returns, and must not keep it.
+// Dial starts an echo server and connects to it. All messages have the given size. onEcho receives
+// each echoed message and must not retain it.
 func Dial(ctx context.Context, server, client *tls.Config, size int, onEcho func([]byte)) (_ *Echo, err error) {
 	e := &Echo{}
 	defer func() {
 		if err != nil {
 			e.Close()
-			err = problem.Wrap(err, problem.Unavailable, "the raw echo can't be set up")
+			err = problem.Wrap(err, problem.Unavailable, "cannot set up the baseline QUIC echo")
 		}
 	}()
 	serverSide, err := e.transport()
@@ -72,7 +72,7 @@ func Dial(ctx context.Context, server, client *tls.Config, size int, onEcho func
 		b := make([]byte, size)
 		for {
 			if _, err := io.ReadFull(e.stream, b); err != nil {
-				return // Close ends it so
+				return // expected after Close
 			}
 			onEcho(b)
 		}
@@ -100,7 +100,7 @@ func withALPN(c *tls.Config) *tls.Config {
 func serve(ctx context.Context, l *quic.Listener) {
 	c, err := l.Accept(ctx)
 	if err != nil {
-		return // the dialler says why
+		return // the client side reports the error
 	}
 	s, err := c.AcceptStream(ctx)
 	if err != nil {
@@ -115,12 +115,12 @@ func serve(ctx context.Context, l *quic.Listener) {
 			}
 		}
 		if err != nil {
-			return // Close ends it so
+			return // expected after Close
 		}
 	}
 }
 
-// Send writes messages in one go.
+// Send sends the messages in a single write.
 func (e *Echo) Send(messages [][]byte) error {
 	e.joined = e.joined[:0]
 	for _, m := range messages {
@@ -130,10 +130,10 @@ func (e *Echo) Send(messages [][]byte) error {
 	return err
 }
 
-// Close ends the connection and its other end, and waits for both.
+// Close closes the connection and the server, and waits for their goroutines.
 func (e *Echo) Close() {
 	if e.conn != nil {
-		_ = e.conn.CloseWithError(0, "") // nothing depends on it any more
+		_ = e.conn.CloseWithError(0, "") // best-effort cleanup
 	}
 	for _, release := range e.release {
 		release()

@@ -1,5 +1,5 @@
-// Package quorum is the floor of a cell on Cassandra: a client that writes rows, each
-// in a plain quorum write, and does nothing else.
+// Package quorum is the baseline for a cell on Cassandra: a minimal client that inserts each row
+// with a plain quorum write.
 package quorum
 
 import (
@@ -13,22 +13,22 @@ import (
 	"parley/internal/problem"
 )
 
-// Config is a client's.
+// Config configures a Client.
 type Config struct {
-	Hosts      []string // of the nodes, host:port
+	Hosts      []string // host:port of each node
 	Datacenter string
-	Rows       int // of each post, each in a partition of its own
-	Bytes      int // of each row's blob
+	Rows       int // rows per post, each in a separate partition
+	Bytes      int // blob size per row
 }
 
-// Client is a connected client. It may be used from any goroutine.
+// Client is a connected baseline client. It is safe for concurrent use.
 type Client struct {
 	cfg  Config
 	s    *gocql.Session
 	blob []byte
 }
 
-// Bounds of the client's work, and its settings: those of the store.
+// Timeouts and connection count. The settings match those of the Cassandra store.
 const (
 	openTimeout  = time.Minute
 	writeTimeout = 10 * time.Second
@@ -37,14 +37,14 @@ const (
 
 const insert = `INSERT INTO post (channel, kind, rev, body) VALUES (?, ?, ?, ?)`
 
-// Open connects, and makes a keyspace with one table.
+// Open connects to Cassandra and creates a keyspace with one table.
 func Open(ctx context.Context, cfg Config) (*Client, error) {
 	c := &Client{cfg: cfg, blob: []byte(strings.Repeat("x", cfg.Bytes))}
 	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
 	first, err := cfg.session("")
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Unavailable, "the floor's Cassandra can't be reached")
+		return nil, problem.Wrap(err, problem.Unavailable, "the baseline client cannot connect to Cassandra")
 	}
 	err = first.Query(fmt.Sprintf(`CREATE KEYSPACE IF NOT EXISTS floor WITH replication = {'class': 'NetworkTopologyStrategy', '%s': %d}`,
 		cfg.Datacenter, len(cfg.Hosts))).WithContext(ctx).Exec()
@@ -57,12 +57,12 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		c.s, err = cfg.session("floor")
 	}
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Unavailable, "the floor's table can't be made")
+		return nil, problem.Wrap(err, problem.Unavailable, "cannot create the baseline table")
 	}
 	return c, nil
 }
 
-// session connects. Each has its own policy: it can't be shared.
+// session opens a session with a new host selection policy, because sessions cannot share one.
 func (c Config) session(keyspace string) (*gocql.Session, error) {
 	cl := gocql.NewCluster(c.Hosts...)
 	cl.Keyspace, cl.Consistency, cl.Timeout, cl.NumConns = keyspace, gocql.Quorum, writeTimeout, conns
@@ -70,8 +70,8 @@ func (c Config) session(keyspace string) (*gocql.Session, error) {
 	return cl.CreateSession()
 }
 
-// Post writes the rows of a channel's nth post, side by side; it returns when all
-// are at quorum.
+// Post writes the rows of a channel's nth post concurrently and waits until all have reached a
+// quorum.
 func (c *Client) Post(ctx context.Context, channel int, n int64) error {
 	errs := make(chan error, c.cfg.Rows)
 	for kind := range c.cfg.Rows {
