@@ -89,35 +89,35 @@ func (r *Report) add(store string, ch topology.ChannelID, format string, args ..
 	}
 }
 
-// comparison is one run. It holds some 40 bytes for each message of one channel,
+// checker is one run. It holds some 40 bytes for each message of one channel,
 // and one counter for each mentioned user of a workspace and channel.
-type comparison struct {
+type checker struct {
 	Stores
 	report Report
-	events map[topology.ChannelRef]*reach
+	events map[topology.ChannelRef]*eventHead
 	// expired are partitions whose first events retention took.
 	expired [topology.Shards]bool
 	began   time.Time
 	// behind are channels whose marks were below their log's head.
 	behind map[topology.ChannelRef]topology.Rev
-	known  known
+	known  knownChannels
 	// progress is told after each channel.
 	progress func(Counts)
 }
 
-// page is how many rows are asked for at once.
-const page = 500
+// pageSize is how many rows are asked for at once.
+const pageSize = 500
 
 // Compare compares everything in the cell. progress may be nil.
 func Compare(ctx context.Context, s Stores, progress func(Counts)) (Report, error) {
 	if progress == nil {
 		progress = func(Counts) {}
 	}
-	c := &comparison{
-		Stores: s, events: map[topology.ChannelRef]*reach{}, progress: progress, report: Report{Differences: []Difference{}, Waiting: []Waiting{}},
+	c := &checker{
+		Stores: s, events: map[topology.ChannelRef]*eventHead{}, progress: progress, report: Report{Differences: []Difference{}, Waiting: []Waiting{}},
 		began: time.Now(), behind: map[topology.ChannelRef]topology.Rev{},
 	}
-	if err := c.readKnown(ctx); err != nil {
+	if err := c.loadPurges(ctx); err != nil {
 		return c.report, err
 	}
 	if err := c.readEvents(ctx); err != nil {
@@ -125,44 +125,44 @@ func Compare(ctx context.Context, s Stores, progress func(Counts)) (Report, erro
 	}
 	var after topology.WorkspaceID
 	for {
-		rows, err := c.Directory.Workspaces(ctx, after, page)
+		rows, err := c.Directory.Workspaces(ctx, after, pageSize)
 		if err != nil {
 			return c.report, err
 		}
 		if len(rows) == 0 {
-			if err := c.compareKeepers(ctx); err != nil {
+			if err := c.findOrphans(ctx); err != nil {
 				return c.report, err
 			}
-			return c.report, c.marksFollow(ctx)
+			return c.report, c.awaitCheckpoints(ctx)
 		}
 		for _, w := range rows {
 			after = w.ID
-			if !isCompared(w) {
+			if !shouldCheck(w) {
 				continue
 			}
-			if err := c.workspace(ctx, w.Place()); err != nil {
+			if err := c.checkWorkspace(ctx, w.Place()); err != nil {
 				return c.report, err
 			}
 		}
 	}
 }
 
-func (c *comparison) workspace(ctx context.Context, p topology.Place) error {
+func (c *checker) checkWorkspace(ctx context.Context, p topology.Place) error {
 	c.report.Workspaces++
-	if err := c.know(ctx, p); err != nil {
+	if err := c.loadChannels(ctx, p); err != nil {
 		return err
 	}
-	m := mentioned{}
+	m := workspaceMentions{}
 	for after := ""; ; {
-		chs, err := c.Directory.ListChannels(ctx, p, "", true, after, page)
+		chs, err := c.Directory.ListChannels(ctx, p, "", true, after, pageSize)
 		if err != nil {
 			return err
 		}
 		if len(chs) == 0 {
-			return c.readStates(ctx, p, m)
+			return c.checkReadStates(ctx, p, m)
 		}
 		for _, ch := range chs {
-			if err := c.channel(ctx, topology.ChannelRef{Place: p, Channel: ch.ID}, m); err != nil {
+			if err := c.checkChannel(ctx, topology.ChannelRef{Place: p, Channel: ch.ID}, m); err != nil {
 				return err
 			}
 			c.progress(c.report.Counts)

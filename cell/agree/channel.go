@@ -9,10 +9,10 @@ import (
 	"parley/internal/topology"
 )
 
-// channel compares one channel.
-func (c *comparison) channel(ctx context.Context, ref topology.ChannelRef, m mentioned) error {
+// checkChannel compares one channel.
+func (c *checker) checkChannel(ctx context.Context, ref topology.ChannelRef, m workspaceMentions) error {
 	c.report.Channels++
-	l := &logged{ref: ref, replies: map[topology.Seq][]digest{}, report: &c.report, mentions: m.of(ref.Channel)}
+	l := &logSummary{ref: ref, replies: map[topology.Seq][]digest{}, report: &c.report, mentions: m.addChannel(ref.Channel)}
 	if err := c.readLog(ctx, l); err != nil {
 		return err
 	}
@@ -30,8 +30,8 @@ func (c *comparison) channel(ctx context.Context, ref topology.ChannelRef, m men
 	if mark.Emitted > l.head { // it may lag
 		c.report.add(InEvents, ref.Channel, "events are marked as emitted up to rev %d, the log ends at %d", mark.Emitted, l.head)
 	}
-	if r := c.events[ref]; l.head > 0 && r.at() != l.head && !c.mayBeGone(ref, l) {
-		c.report.add(InEvents, ref.Channel, "its last event is of rev %d, the log ends at %d", r.at(), l.head)
+	if r := c.events[ref]; l.head > 0 && r.rev() != l.head && !c.mayHaveExpired(ref, l) {
+		c.report.add(InEvents, ref.Channel, "its last event is of rev %d, the log ends at %d", r.rev(), l.head)
 	}
 	if err := c.comparePages(ctx, l); err != nil {
 		return err
@@ -42,12 +42,12 @@ func (c *comparison) channel(ctx context.Context, ref topology.ChannelRef, m men
 	return c.compareIndex(ctx, l)
 }
 
-// marksFollow looks at those marks again that were behind.
-func (c *comparison) marksFollow(ctx context.Context) error {
-	tick := time.NewTicker(marksEvery)
+// awaitCheckpoints looks at those marks again that were behind.
+func (c *checker) awaitCheckpoints(ctx context.Context) error {
+	tick := time.NewTicker(checkpointPollInterval)
 	defer tick.Stop()
-	for last := time.Now().Add(c.Patience); ; {
-		late := !time.Now().Before(last)
+	for deadline := time.Now().Add(c.Patience); ; {
+		late := !time.Now().Before(deadline)
 		for ref, head := range c.behind {
 			mark, err := c.History.Mark(ctx, ref)
 			if err != nil {
@@ -72,8 +72,8 @@ func (c *comparison) marksFollow(ctx context.Context) error {
 	}
 }
 
-// marksEvery is how often that is.
-const marksEvery = 500 * time.Millisecond
+// checkpointPollInterval is how often that is.
+const checkpointPollInterval = 500 * time.Millisecond
 
 // digest is a message in few bytes: its body, author, key, id and time.
 type digest struct {
@@ -87,8 +87,8 @@ func digestOf(ch *change.Change) digest {
 	return digest{body, ch.TS, ch.ID}
 }
 
-// logged is what a channel's log says.
-type logged struct {
+// logSummary is what a channel's log says.
+type logSummary struct {
 	ref      topology.ChannelRef
 	report   *Report
 	first    topology.Rev // the oldest that is kept; 0 = none
@@ -97,18 +97,18 @@ type logged struct {
 	before   topology.Seq // top-level messages older than the log
 	top      []digest     // the message of seq before+1+i
 	replies  map[topology.Seq][]digest
-	mentions *counted
+	mentions *channelMentions
 }
 
 // readLog reads the channel's log from where it begins: revs and seqs are without
 // gaps.
-func (c *comparison) readLog(ctx context.Context, l *logged) error {
+func (c *checker) readLog(ctx context.Context, l *logSummary) error {
 	from, err := c.Log.Oldest(ctx, l.ref)
 	if err != nil {
 		return err
 	}
 	for ; ; from = l.head + 1 {
-		rows, err := c.Log.Tail(ctx, l.ref, from, page)
+		rows, err := c.Log.Tail(ctx, l.ref, from, pageSize)
 		if err != nil || len(rows) == 0 {
 			return err
 		}
@@ -119,12 +119,12 @@ func (c *comparison) readLog(ctx context.Context, l *logged) error {
 				l.head = row.Rev
 				continue
 			}
-			l.take(row.Rev, &ch)
+			l.add(row.Rev, &ch)
 		}
 	}
 }
 
-func (l *logged) take(rev topology.Rev, ch *change.Change) {
+func (l *logSummary) add(rev topology.Rev, ch *change.Change) {
 	switch {
 	case l.first == 0:
 		l.first = rev
@@ -162,13 +162,13 @@ func (l *logged) take(rev topology.Rev, ch *change.Change) {
 	}
 }
 
-func (l *logged) headSeq() topology.Seq { return l.before + topology.Seq(len(l.top)) }
+func (l *logSummary) headSeq() topology.Seq { return l.before + topology.Seq(len(l.top)) }
 
 // comparePages compares the top-level messages, page by page.
-func (c *comparison) comparePages(ctx context.Context, l *logged) error {
+func (c *checker) comparePages(ctx context.Context, l *logSummary) error {
 	at := l.before
 	for {
-		ms, err := c.History.Page(ctx, l.ref, history.PageQuery{Forward: true, After: at, Limit: page})
+		ms, err := c.History.Page(ctx, l.ref, history.PageQuery{Forward: true, After: at, Limit: pageSize})
 		if err != nil {
 			return err
 		}
@@ -190,7 +190,7 @@ func (c *comparison) comparePages(ctx context.Context, l *logged) error {
 	return nil
 }
 
-func (l *logged) compare(m *history.Message) {
+func (l *logSummary) compare(m *history.Message) {
 	if m.Seq <= l.before || m.Seq > l.headSeq() {
 		l.report.add(InHistory, l.ref.Channel, "the log has no message of seq %d", m.Seq)
 		return
@@ -204,7 +204,7 @@ func (l *logged) compare(m *history.Message) {
 }
 
 // compareThreads compares the replies. Those older than the log are not compared.
-func (c *comparison) compareThreads(ctx context.Context, l *logged) error {
+func (c *checker) compareThreads(ctx context.Context, l *logSummary) error {
 	for root, want := range l.replies {
 		id := topology.MessageID("")
 		if root > l.before && root <= l.headSeq() {
@@ -228,9 +228,9 @@ func (c *comparison) compareThreads(ctx context.Context, l *logged) error {
 }
 
 // thread reads a thread, page by page.
-func (c *comparison) thread(ctx context.Context, ref topology.ChannelRef, root topology.Seq) (all []digest, err error) {
+func (c *checker) thread(ctx context.Context, ref topology.ChannelRef, root topology.Seq) (all []digest, err error) {
 	for after := topology.Seq(0); ; {
-		ms, err := c.History.Thread(ctx, ref, root, after, page)
+		ms, err := c.History.Thread(ctx, ref, root, after, pageSize)
 		if err != nil || len(ms) == 0 {
 			return all, err
 		}

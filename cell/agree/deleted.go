@@ -23,17 +23,17 @@ type Waiting struct {
 	Stores    []string             `json:"stores"` // that still have something of it
 }
 
-// known is what the directory has, and what it has deleted.
-type known struct {
+// knownChannels is what the directory has, and what it has deleted.
+type knownChannels struct {
 	channels map[topology.ChannelRef]struct{}
 	deleted  map[topology.ChannelRef]int // where in the report's Waiting
 }
 
-// readKnown is before all else: what is deleted is not compared.
-func (c *comparison) readKnown(ctx context.Context) error {
-	c.known = known{channels: map[topology.ChannelRef]struct{}{}, deleted: map[topology.ChannelRef]int{}}
+// loadPurges is before all else: what is deleted is not compared.
+func (c *checker) loadPurges(ctx context.Context) error {
+	c.known = knownChannels{channels: map[topology.ChannelRef]struct{}{}, deleted: map[topology.ChannelRef]int{}}
 	for after := uint64(0); ; {
-		ps, err := c.Directory.Purges(ctx, after, page)
+		ps, err := c.Directory.Purges(ctx, after, pageSize)
 		if err != nil {
 			return err
 		}
@@ -48,10 +48,10 @@ func (c *comparison) readKnown(ctx context.Context) error {
 	}
 }
 
-// know notes all channels of a workspace, those that an import fills among them.
-func (c *comparison) know(ctx context.Context, p topology.Place) error {
+// loadChannels notes all channels of a workspace, those that an import fills among them.
+func (c *checker) loadChannels(ctx context.Context, p topology.Place) error {
 	for after := topology.ChannelID(""); ; {
-		chs, err := c.Directory.ChannelIDs(ctx, p, after, page)
+		chs, err := c.Directory.ChannelIDs(ctx, p, after, pageSize)
 		if err != nil || len(chs) == 0 {
 			return err
 		}
@@ -62,9 +62,9 @@ func (c *comparison) know(ctx context.Context, p topology.Place) error {
 	}
 }
 
-// waits is where in the report's Waiting a deleted channel is, by itself or with its
+// pendingPurge is where in the report's Waiting a deleted channel is, by itself or with its
 // workspace.
-func (k *known) waits(ref topology.ChannelRef) (int, bool) {
+func (k *knownChannels) pendingPurge(ref topology.ChannelRef) (int, bool) {
 	if i, ok := k.deleted[ref]; ok {
 		return i, true
 	}
@@ -72,22 +72,22 @@ func (k *known) waits(ref topology.ChannelRef) (int, bool) {
 	return i, ok
 }
 
-// compareKeepers finds what stores have of channels that the directory does not.
-func (c *comparison) compareKeepers(ctx context.Context) error {
+// findOrphans finds what stores have of channels that the directory does not.
+func (c *checker) findOrphans(ctx context.Context) error {
 	for _, k := range c.Keepers {
-		told := map[topology.ChannelRef]struct{}{}
+		reported := map[topology.ChannelRef]struct{}{}
 		err := k.Each(ctx, func(ref topology.ChannelRef) error {
 			if _, ok := c.known.channels[ref]; ok {
 				return nil
 			}
-			if i, ok := c.known.waits(ref); ok {
+			if i, ok := c.known.pendingPurge(ref); ok {
 				if w := &c.report.Waiting[i]; !slices.Contains(w.Stores, k.Name) {
 					w.Stores = append(w.Stores, k.Name)
 				}
 				return nil
 			}
-			if _, again := told[ref]; !again {
-				told[ref] = struct{}{}
+			if _, again := reported[ref]; !again {
+				reported[ref] = struct{}{}
 				c.report.add(k.Name, ref.Channel, "it has something of this channel of workspace %s (generation %d), which the directory does not know", ref.Workspace, ref.Generation)
 			}
 			return nil
@@ -99,5 +99,5 @@ func (c *comparison) compareKeepers(ctx context.Context) error {
 	return nil
 }
 
-// isCompared reports whether the cell still has a workspace.
-func isCompared(w directory.Workspace) bool { return w.State != directory.StateDeleted }
+// shouldCheck reports whether the cell still has a workspace.
+func shouldCheck(w directory.Workspace) bool { return w.State != directory.StateDeleted }

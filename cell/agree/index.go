@@ -9,7 +9,7 @@ import (
 
 // compareIndex finds all that the index has of a channel: the messages and replies of
 // its log, each once, and those older than that.
-func (c *comparison) compareIndex(ctx context.Context, l *logged) error {
+func (c *checker) compareIndex(ctx context.Context, l *logSummary) error {
 	missing := map[topology.MessageID]struct{}{}
 	for _, d := range l.top {
 		missing[d.id] = struct{}{}
@@ -19,7 +19,7 @@ func (c *comparison) compareIndex(ctx context.Context, l *logged) error {
 			missing[d.id] = struct{}{}
 		}
 	}
-	q := search.Query{Place: l.ref.Place, Channels: []topology.ChannelID{l.ref.Channel}, Everything: true, Limit: page}
+	q := search.Query{Place: l.ref.Place, Channels: []topology.ChannelID{l.ref.Channel}, Everything: true, Limit: pageSize}
 	for {
 		hits, err := c.Index.Find(ctx, q)
 		if err != nil {

@@ -9,8 +9,8 @@ import (
 	"parley/internal/topology"
 )
 
-// counted is who is mentioned how often in a channel, as its log says.
-type counted struct {
+// channelMentions is who is mentioned how often in a channel, as its log says.
+type channelMentions struct {
 	tally
 	// older are those in replies to messages that are older than the log. What an earlier
 	// version stored of them can't be told from what is older itself, and is not counted.
@@ -34,7 +34,7 @@ func newTally() tally {
 }
 
 // add counts a change that is, or replies to, the message of seq.
-func (n *counted) add(ch *change.Change, seq topology.Seq) {
+func (n *channelMentions) add(ch *change.Change, seq topology.Seq) {
 	if seq <= n.before {
 		n.older.add(ch)
 		return
@@ -55,32 +55,32 @@ func (n *tally) add(ch *change.Change) {
 	}
 }
 
-func (n *tally) of(u topology.UserID) uint64 { return n.direct[u] + n.all - n.allBy[u] }
+func (n *tally) count(u topology.UserID) uint64 { return n.direct[u] + n.all - n.allBy[u] }
 
-// of is what the badge of a user would count who has read nothing that is in the log.
-func (n *counted) of(u topology.UserID) (least, most uint64) {
-	least = n.tally.of(u)
-	return min(least, readstate.MentionsMax), min(least+n.older.of(u), readstate.MentionsMax)
+// expected is what the badge of a user would count who has read nothing that is in the log.
+func (n *channelMentions) expected(u topology.UserID) (lo, hi uint64) {
+	lo = n.tally.count(u)
+	return min(lo, readstate.MentionsMax), min(lo+n.older.count(u), readstate.MentionsMax)
 }
 
-// mentioned is a workspace's channels.
-type mentioned map[topology.ChannelID]*counted
+// workspaceMentions is a workspace's channels.
+type workspaceMentions map[topology.ChannelID]*channelMentions
 
-func (m mentioned) of(ch topology.ChannelID) *counted {
-	n := &counted{tally: newTally(), older: newTally()}
+func (m workspaceMentions) addChannel(ch topology.ChannelID) *channelMentions {
+	n := &channelMentions{tally: newTally(), older: newTally()}
 	m[ch] = n
 	return n
 }
 
-// readStates compares the marks and mentions of everybody.
-func (c *comparison) readStates(ctx context.Context, p topology.Place, m mentioned) error {
+// checkReadStates compares the marks and mentions of everybody.
+func (c *checker) checkReadStates(ctx context.Context, p topology.Place, m workspaceMentions) error {
 	for after := topology.UserID(""); ; {
-		us, err := c.Directory.Users(ctx, p, after, page)
+		us, err := c.Directory.Users(ctx, p, after, pageSize)
 		if err != nil || len(us) == 0 {
 			return err
 		}
 		for _, u := range us {
-			if err := c.readState(ctx, readstate.User{Place: p, ID: u.ID}, m); err != nil {
+			if err := c.checkReadState(ctx, readstate.User{Place: p, ID: u.ID}, m); err != nil {
 				return err
 			}
 			after = u.ID
@@ -88,7 +88,7 @@ func (c *comparison) readStates(ctx context.Context, p topology.Place, m mention
 	}
 }
 
-func (c *comparison) readState(ctx context.Context, u readstate.User, m mentioned) error {
+func (c *checker) checkReadState(ctx context.Context, u readstate.User, m workspaceMentions) error {
 	c.report.Users++
 	marks, err := c.Marks.Marks(ctx, u)
 	if err != nil {
@@ -97,7 +97,7 @@ func (c *comparison) readState(ctx context.Context, u readstate.User, m mentione
 	for ch, mark := range marks {
 		c.report.Marks++
 		n := m[ch]
-		_, deleted := c.known.waits(topology.ChannelRef{Place: u.Place, Channel: ch})
+		_, deleted := c.known.pendingPurge(topology.ChannelRef{Place: u.Place, Channel: ch})
 		switch {
 		case n == nil && deleted: // it will be forgotten
 		case n == nil:
@@ -126,8 +126,8 @@ func (c *comparison) readState(ctx context.Context, u readstate.User, m mentione
 	}
 	for ch := range from {
 		c.report.Mentions += counts[ch]
-		if least, most := m[ch].of(u.ID); counts[ch] < least || counts[ch] > most {
-			c.report.add(InReadState, ch, "user %s is mentioned %d times, in the log %d times", u.ID, counts[ch], most)
+		if lo, hi := m[ch].expected(u.ID); counts[ch] < lo || counts[ch] > hi {
+			c.report.add(InReadState, ch, "user %s is mentioned %d times, in the log %d times", u.ID, counts[ch], hi)
 		}
 	}
 	return nil

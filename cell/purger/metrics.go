@@ -23,7 +23,7 @@ func newMetrics() *metrics {
 	}
 }
 
-func (m *metrics) waiting(all []directory.Purge, now time.Time) {
+func (m *metrics) setPending(all []directory.Purge, now time.Time) {
 	m.count.Set(float64(len(all)))
 	m.oldest.Set(0)
 	if len(all) > 0 {

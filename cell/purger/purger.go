@@ -35,7 +35,7 @@ import (
 // Directory is what is asked of the cell's directory.
 type Directory interface {
 	Purges(ctx context.Context, after uint64, limit int) ([]directory.Purge, error)
-	PurgeLooked(ctx context.Context, p directory.Purge, looks int, due time.Time) error
+	PurgeLooked(ctx context.Context, p directory.Purge, passes int, due time.Time) error
 	ForgetRows(ctx context.Context, p directory.Purge, limit int) (more bool, err error)
 	ForgetOver(ctx context.Context, now time.Time, limit int) error
 	ChannelIDs(ctx context.Context, p topology.Place, after topology.ChannelID, limit int) ([]topology.ChannelID, error)
@@ -66,9 +66,9 @@ type Config struct {
 	Every time.Duration
 }
 
-func orElse(v *time.Duration, normal time.Duration) {
+func setDefault(v *time.Duration, def time.Duration) {
 	if *v <= 0 {
-		*v = normal
+		*v = def
 	}
 }
 
@@ -82,42 +82,42 @@ type Purger struct {
 	log     *slog.Logger
 	metrics *metrics
 
-	leased  time.Time            // when the lease was had last
-	cleared time.Time            // when ways in that are over were forgotten last
-	told    map[uint64]time.Time // entries that wait for long: when that was last told
-	dropped map[uint64]struct{}  // entries of channels that have no members any more
+	leased   time.Time            // when the lease was had last
+	cleared  time.Time            // when ways in that are over were forgotten last
+	warnedAt map[uint64]time.Time // entries that wait for long: when that was last told
+	dropped  map[uint64]struct{}  // entries of channels that have no members any more
 }
 
 // New makes a Purger.
 func New(cfg Config, d Directory, r Roster, s Stores, now func() time.Time, log *slog.Logger) *Purger {
-	orElse(&cfg.Every, 10*time.Second)
-	return &Purger{cfg: cfg, dir: d, roster: r, stores: s, now: now, log: log, metrics: newMetrics(), told: map[uint64]time.Time{}, dropped: map[uint64]struct{}{}}
+	setDefault(&cfg.Every, 10*time.Second)
+	return &Purger{cfg: cfg, dir: d, roster: r, stores: s, now: now, log: log, metrics: newMetrics(), warnedAt: map[uint64]time.Time{}, dropped: map[uint64]struct{}{}}
 }
 
 const (
-	// quietFor is how long after its deletion something is forgotten: above a minute, which a
+	// gracePeriod is how long after its deletion something is forgotten: above a minute, which a
 	// worker's batch may take.
-	quietFor = 2 * time.Minute
-	// againAfter is how long after that it is forgotten once more.
-	againAfter = 15 * time.Minute
-	// lateAfter is when what waits for its channel to be quiet is told of in the log.
-	lateAfter = time.Hour
-	// clearEvery is how often links, sign-ins and keys are looked for that are over.
-	clearEvery = time.Minute
-	// page is how many rows are read, or forgotten, at a time.
-	page = 500
-	// leaseSteps is how many looks a process may miss before another takes over.
-	leaseSteps = 6
+	gracePeriod = 2 * time.Minute
+	// secondPassDelay is how long after that it is forgotten once more.
+	secondPassDelay = 15 * time.Minute
+	// overdueAfter is when what waits for its channel to be quiet is told of in the log.
+	overdueAfter = time.Hour
+	// expiryInterval is how often links, sign-ins and keys are looked for that are over.
+	expiryInterval = time.Minute
+	// pageSize is how many rows are read, or forgotten, at a time.
+	pageSize = 500
+	// leaseIntervals is how many looks a process may miss before another takes over.
+	leaseIntervals = 6
 	// After a step it rests restTimes as long as that took, restMax at most.
-	restTimes = 4
-	restMax   = time.Second
-	// stepMax ends a step that hangs. The longest read all of a large cell's journal, or
+	stepDelayFactor = 4
+	maxStepDelay    = time.Second
+	// stepTimeout ends a step that hangs. The longest read all of a large cell's journal, or
 	// take out a channel of a million threads: minutes.
-	stepMax = time.Hour
+	stepTimeout = time.Hour
 )
 
-// errNotMine ends a look of a process that has lost its lease.
-var errNotMine = errors.New("another process purges")
+// errNotLeaseholder ends a look of a process that has lost its lease.
+var errNotLeaseholder = errors.New("another process purges")
 
 // Run forgets what is deleted, until ctx ends.
 func (g *Purger) Run(ctx context.Context, ready func()) error {
@@ -125,7 +125,7 @@ func (g *Purger) Run(ctx context.Context, ready func()) error {
 	tick := time.NewTicker(g.cfg.Every)
 	defer tick.Stop()
 	for {
-		if err := g.look(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, errNotMine) {
+		if err := g.runOnce(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, errNotLeaseholder) {
 			g.log.Warn("what is deleted is not forgotten yet; trying again", "err", err)
 		}
 		select {
@@ -138,22 +138,22 @@ func (g *Purger) Run(ctx context.Context, ready func()) error {
 
 // step does one step of a purge, and rests.
 func (g *Purger) step(ctx context.Context, do func(ctx context.Context) error) error {
-	if err := g.mine(ctx); err != nil {
+	if err := g.ensureLease(ctx); err != nil {
 		return err
 	}
-	defer g.keep(ctx)()
+	defer g.keepAlive(ctx)()
 	began := time.Now()
-	limited, cancel := context.WithTimeout(ctx, stepMax)
+	limited, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	if err := do(limited); err != nil {
 		return err
 	}
-	return sleep.For(ctx, min(restTimes*time.Since(began), restMax))
+	return sleep.For(ctx, min(stepDelayFactor*time.Since(began), maxStepDelay))
 }
 
-// keep renews the lease until stop: a step may take longer than that lasts. Else another
+// keepAlive renews the lease until stop: a step may take longer than that lasts. Else another
 // process begins anew meanwhile, loses it in the same step, and neither ever gets further.
-func (g *Purger) keep(ctx context.Context) (stop func()) {
+func (g *Purger) keepAlive(ctx context.Context) (stop func()) {
 	if g.cfg.Name == "" {
 		return func() {}
 	}
@@ -167,22 +167,22 @@ func (g *Purger) keep(ctx context.Context) (stop func()) {
 			case <-ctx.Done():
 				return
 			case <-tick.C:
-				_ = g.mine(ctx) // the next step asks, too
+				_ = g.ensureLease(ctx) // the next step asks, too
 			}
 		}
 	})
 	return func() { cancel(); work.Wait() }
 }
 
-// mine reports, with errNotMine, that another process purges. The lease is renewed in time.
-func (g *Purger) mine(ctx context.Context) error {
+// ensureLease reports, with errNotMine, that another process purges. The lease is renewed in time.
+func (g *Purger) ensureLease(ctx context.Context) error {
 	now := g.now()
 	if g.cfg.Name == "" || now.Sub(g.leased) < g.cfg.Every/2 {
 		return nil
 	}
-	mine, err := g.dir.Lease(ctx, "purge", g.cfg.Name, now, leaseSteps*g.cfg.Every)
-	if err == nil && !mine {
-		err = errNotMine
+	acquired, err := g.dir.Lease(ctx, "purge", g.cfg.Name, now, leaseIntervals*g.cfg.Every)
+	if err == nil && !acquired {
+		err = errNotLeaseholder
 	}
 	if err == nil {
 		g.leased = now
@@ -190,35 +190,35 @@ func (g *Purger) mine(ctx context.Context) error {
 	return err
 }
 
-// look goes over all that waits, once.
-func (g *Purger) look(ctx context.Context) (err error) {
-	if err := g.mine(ctx); err != nil {
-		g.metrics.waiting(nil, g.now()) // the other one tells
+// runOnce goes over all that waits, once.
+func (g *Purger) runOnce(ctx context.Context) (err error) {
+	if err := g.ensureLease(ctx); err != nil {
+		g.metrics.setPending(nil, g.now()) // the other one tells
 		return err
 	}
-	if now := g.now(); now.Sub(g.cleared) >= clearEvery {
-		if err := g.dir.ForgetOver(ctx, now, page); err != nil {
+	if now := g.now(); now.Sub(g.cleared) >= expiryInterval {
+		if err := g.dir.ForgetOver(ctx, now, pageSize); err != nil {
 			return err
 		}
 		g.cleared = now
 	}
 	var all []directory.Purge
 	for after := uint64(0); ; after = all[len(all)-1].Entry {
-		some, err := g.dir.Purges(ctx, after, page)
+		some, err := g.dir.Purges(ctx, after, pageSize)
 		if err != nil {
 			return err
 		}
 		all = append(all, some...)
-		if len(some) < page {
+		if len(some) < pageSize {
 			break
 		}
 	}
-	g.metrics.waiting(all, g.now())
+	g.metrics.setPending(all, g.now())
 	byPlace := map[topology.Place][]directory.Purge{}
 	var order []topology.Place
 	for _, p := range all {
 		if p.Channel == "" {
-			err = errors.Join(err, g.workspace(ctx, p))
+			err = errors.Join(err, g.purgeWorkspace(ctx, p))
 			continue
 		}
 		if byPlace[p.Place] == nil {
@@ -227,7 +227,7 @@ func (g *Purger) look(ctx context.Context) (err error) {
 		byPlace[p.Place] = append(byPlace[p.Place], p)
 	}
 	for _, place := range order {
-		err = errors.Join(err, g.channels(ctx, place, byPlace[place]))
+		err = errors.Join(err, g.purgeChannels(ctx, place, byPlace[place]))
 	}
 	return err
 }
@@ -235,12 +235,12 @@ func (g *Purger) look(ctx context.Context) (err error) {
 // isDue reports whether it is time for something's next look.
 func (g *Purger) isDue(p directory.Purge) bool {
 	now := g.now()
-	return !now.Before(p.Due) && now.Sub(p.Since) >= quietFor
+	return !now.Before(p.Due) && now.Sub(p.Since) >= gracePeriod
 }
 
-// isQuiet is the second half of P1: everything up to the log's end is derived and told of. It
+// isQuiescent is the second half of P1: everything up to the log's end is derived and told of. It
 // is so again when the log, or both, are forgotten.
-func (g *Purger) isQuiet(ctx context.Context, ch topology.ChannelRef) (bool, error) {
+func (g *Purger) isQuiescent(ctx context.Context, ch topology.ChannelRef) (bool, error) {
 	m, err := g.stores.History.Mark(ctx, ch)
 	if err != nil || m.Emitted < m.Applied {
 		return false, err
@@ -249,42 +249,42 @@ func (g *Purger) isQuiet(ctx context.Context, ch topology.ChannelRef) (bool, err
 	return len(rows) == 0, err
 }
 
-// late tells of what can't be forgotten for long: without an owner that derives it, it waits.
-func (g *Purger) late(p directory.Purge, ch topology.ChannelID) {
+// warnIfOverdue tells of what can't be forgotten for long: without an owner that derives it, it waits.
+func (g *Purger) warnIfOverdue(p directory.Purge, ch topology.ChannelID) {
 	now := g.now()
-	if now.Sub(p.Since) < lateAfter || now.Sub(g.told[p.Entry]) < lateAfter {
+	if now.Sub(p.Since) < overdueAfter || now.Sub(g.warnedAt[p.Entry]) < overdueAfter {
 		return
 	}
-	g.told[p.Entry] = now
+	g.warnedAt[p.Entry] = now
 	g.log.Warn("a deleted channel is not derived yet, and waits to be forgotten", "workspace", p.Place.Workspace, "channel", ch, "dur", now.Sub(p.Since))
 }
 
-// looked notes a look; after the second one the directory forgets, too.
-func (g *Purger) looked(ctx context.Context, p directory.Purge) error {
+// finishPass notes a look; after the second one the directory forgets, too.
+func (g *Purger) finishPass(ctx context.Context, p directory.Purge) error {
 	if p.Looks == 0 {
-		return g.dir.PurgeLooked(ctx, p, 1, g.now().Add(againAfter))
+		return g.dir.PurgeLooked(ctx, p, 1, g.now().Add(secondPassDelay))
 	}
 	for more := true; more; {
 		err := g.step(ctx, func(ctx context.Context) (err error) {
-			more, err = g.dir.ForgetRows(ctx, p, page)
+			more, err = g.dir.ForgetRows(ctx, p, pageSize)
 			return err
 		})
 		if err != nil {
 			return err
 		}
 	}
-	delete(g.told, p.Entry)
+	delete(g.warnedAt, p.Entry)
 	delete(g.dropped, p.Entry)
 	g.metrics.done.Inc()
 	g.log.Info("forgot what was deleted", "workspace", p.Place.Workspace, "channel", p.Channel, "dur", g.now().Sub(p.Since))
 	return nil
 }
 
-// forgetLogs forgets a channel's log and history (P2), if it is quiet.
-func (g *Purger) forgetLogs(ctx context.Context, p directory.Purge, ch topology.ChannelRef) (done bool, err error) {
+// purgeLogs forgets a channel's log and history (P2), if it is quiet.
+func (g *Purger) purgeLogs(ctx context.Context, p directory.Purge, ch topology.ChannelRef) (done bool, err error) {
 	if p.Looks == 0 {
-		if quiet, err := g.isQuiet(ctx, ch); err != nil || !quiet {
-			g.late(p, ch.Channel)
+		if quiet, err := g.isQuiescent(ctx, ch); err != nil || !quiet {
+			g.warnIfOverdue(p, ch.Channel)
 			return false, err
 		}
 	}
@@ -296,11 +296,11 @@ func (g *Purger) forgetLogs(ctx context.Context, p directory.Purge, ch topology.
 	return true, nil
 }
 
-// forgetReading forgets what people have read, in some channels or, without any, in all.
-func (g *Purger) forgetReading(ctx context.Context, p topology.Place, chs []topology.ChannelID) error {
+// purgeReadState forgets what people have read, in some channels or, without any, in all.
+func (g *Purger) purgeReadState(ctx context.Context, p topology.Place, chs []topology.ChannelID) error {
 	ids := []topology.UserID{change.MentionAll}
 	for after := topology.UserID(""); ; {
-		us, err := g.dir.Users(ctx, p, after, page)
+		us, err := g.dir.Users(ctx, p, after, pageSize)
 		if err != nil {
 			return err
 		}
@@ -308,7 +308,7 @@ func (g *Purger) forgetReading(ctx context.Context, p topology.Place, chs []topo
 			ids = append(ids, u.ID)
 			after = u.ID
 		}
-		if err := g.step(ctx, func(ctx context.Context) error { return g.stores.Reading.ForgetReading(ctx, p, ids, chs) }); err != nil || len(us) < page {
+		if err := g.step(ctx, func(ctx context.Context) error { return g.stores.Reading.ForgetReading(ctx, p, ids, chs) }); err != nil || len(us) < pageSize {
 			return err
 		}
 		ids = ids[:0]
@@ -328,9 +328,9 @@ func (g *Purger) dropMembers(ctx context.Context, p directory.Purge) error {
 	return nil
 }
 
-// channels forgets deleted channels of a place: those that are due, and quiet.
-func (g *Purger) channels(ctx context.Context, place topology.Place, ps []directory.Purge) (err error) {
-	var forgotten []directory.Purge
+// purgeChannels forgets deleted channels of a place: those that are due, and quiet.
+func (g *Purger) purgeChannels(ctx context.Context, place topology.Place, ps []directory.Purge) (err error) {
+	var purged []directory.Purge
 	var chs []topology.ChannelID
 	for _, p := range ps {
 		if e := g.dropMembers(ctx, p); e != nil {
@@ -340,54 +340,54 @@ func (g *Purger) channels(ctx context.Context, place topology.Place, ps []direct
 		if !g.isDue(p) {
 			continue
 		}
-		done, e := g.forgetLogs(ctx, p, p.Ref())
+		done, e := g.purgeLogs(ctx, p, p.Ref())
 		if err = errors.Join(err, e); !done {
 			continue
 		}
-		forgotten = append(forgotten, p)
+		purged = append(purged, p)
 		chs = append(chs, p.Channel)
 	}
 	if len(chs) == 0 {
 		return err
 	}
-	e := g.forgetReading(ctx, place, chs)
+	e := g.purgeReadState(ctx, place, chs)
 	if e == nil {
 		e = g.step(ctx, func(ctx context.Context) error { return g.stores.Index.ForgetDocs(ctx, place, chs) })
 	}
 	if e != nil {
 		return errors.Join(err, e)
 	}
-	for _, p := range forgotten {
-		err = errors.Join(err, g.looked(ctx, p))
+	for _, p := range purged {
+		err = errors.Join(err, g.finishPass(ctx, p))
 	}
 	return err
 }
 
-// workspace forgets all of a place.
-func (g *Purger) workspace(ctx context.Context, p directory.Purge) error {
+// purgeWorkspace forgets all of a place.
+func (g *Purger) purgeWorkspace(ctx context.Context, p directory.Purge) error {
 	if !g.isDue(p) {
 		return nil
 	}
 	for after := topology.ChannelID(""); ; {
-		chs, err := g.dir.ChannelIDs(ctx, p.Place, after, page)
+		chs, err := g.dir.ChannelIDs(ctx, p.Place, after, pageSize)
 		if err != nil {
 			return err
 		}
 		for _, ch := range chs {
-			if done, err := g.forgetLogs(ctx, p, topology.ChannelRef{Place: p.Place, Channel: ch}); !done {
+			if done, err := g.purgeLogs(ctx, p, topology.ChannelRef{Place: p.Place, Channel: ch}); !done {
 				return err
 			}
 			after = ch
 		}
-		if len(chs) < page {
+		if len(chs) < pageSize {
 			break
 		}
 	}
-	if err := g.forgetReading(ctx, p.Place, nil); err != nil {
+	if err := g.purgeReadState(ctx, p.Place, nil); err != nil {
 		return err
 	}
 	if err := g.step(ctx, func(ctx context.Context) error { return g.stores.Index.ForgetDocs(ctx, p.Place, nil) }); err != nil {
 		return err
 	}
-	return g.looked(ctx, p)
+	return g.finishPass(ctx, p)
 }

@@ -8,9 +8,9 @@ import (
 	"parley/internal/topology"
 )
 
-// dropAtOnce is how many members are taken out of a deleted channel in one transaction: the
+// dropBatchSize is how many members are taken out of a deleted channel in one transaction: the
 // cell's other changes of members wait for some ten milliseconds.
-const dropAtOnce = 500
+const dropBatchSize = 500
 
 // Delete deletes a channel: when it returns, it is there for nobody, and nothing after its
 // last rev reaches anybody. With a rev it is a Conflict unless the channel is at that one.
@@ -25,10 +25,10 @@ func (r *Roster) Delete(ctx context.Context, ch topology.ChannelRef, atRev topol
 		return err
 	}
 	if e.ID != 0 {
-		_, err = r.carryOut(ctx, ch, e.ID)
+		_, err = r.applyOutbox(ctx, ch, e.ID)
 	}
 	if err == nil {
-		err = r.gone(ctx, ch)
+		err = r.checkDeleted(ctx, ch)
 	}
 	if err == nil {
 		err = r.DropMembers(ctx, ch)
@@ -39,8 +39,8 @@ func (r *Roster) Delete(ctx context.Context, ch topology.ChannelRef, atRev topol
 	return err
 }
 
-// gone says why a channel is there still whose deletion is pending no more.
-func (r *Roster) gone(ctx context.Context, ch topology.ChannelRef) error {
+// checkDeleted says why a channel is there still whose deletion is pending no more.
+func (r *Roster) checkDeleted(ctx context.Context, ch topology.ChannelRef) error {
 	deleted, err := r.dir.IsDeleted(ctx, ch)
 	if err == nil && !deleted {
 		return problem.New(problem.Conflict, "the channel is at another rev: look at what came since, and delete it at that")
@@ -48,9 +48,9 @@ func (r *Roster) gone(ctx context.Context, ch topology.ChannelRef) error {
 	return err
 }
 
-// notDeleted is for a deletion that the channel's log did not take. One that it never will is
+// handleDeleteError is for a deletion that the channel's log did not take. One that it never will is
 // withdrawn; one that another process has carried out meanwhile is done.
-func (r *Roster) notDeleted(ctx context.Context, e directory.Entry, err error) error {
+func (r *Roster) handleDeleteError(ctx context.Context, e directory.Entry, err error) error {
 	switch problem.KindOf(err) {
 	case problem.Conflict:
 		return r.dir.OutboxRefused(ctx, e)
@@ -66,10 +66,10 @@ func (r *Roster) notDeleted(ctx context.Context, e directory.Entry, err error) e
 // DropMembers takes everybody out of a deleted channel, and tells them.
 func (r *Roster) DropMembers(ctx context.Context, ch topology.ChannelRef) error {
 	for {
-		us, err := r.dir.DropMembers(ctx, ch, dropAtOnce)
+		us, err := r.dir.DropMembers(ctx, ch, dropBatchSize)
 		if err != nil || len(us) == 0 {
 			return err
 		}
-		r.tell(ch.Channel, us)
+		r.notify(ch.Channel, us)
 	}
 }

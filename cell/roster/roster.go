@@ -76,8 +76,8 @@ type Roster struct {
 	bus      router.Bus
 	now      func() time.Time
 	log      *slog.Logger
-	turns    turns
-	refused  map[topology.ChannelRef]refusal // the sweep's alone
+	locks    channelLocks
+	backoffs map[topology.ChannelRef]backoff // the sweep's alone
 }
 
 // New makes a Roster.
@@ -85,7 +85,7 @@ func New(cfg Config, d Directory, m Members, b router.Bus, now func() time.Time,
 	if cfg.Every <= 0 {
 		cfg.Every = 5 * time.Second
 	}
-	return &Roster{cfg: cfg, dir: d, channels: m, bus: b, now: now, log: log, refused: map[topology.ChannelRef]refusal{}}
+	return &Roster{cfg: cfg, dir: d, channels: m, bus: b, now: now, log: log, backoffs: map[topology.ChannelRef]backoff{}}
 }
 
 // Create makes a channel with its first members.
@@ -126,9 +126,9 @@ func (r *Roster) finish(ctx context.Context, p topology.Place, ch topology.Chann
 		upTo = math.MaxInt64 // R2
 	}
 	ref := topology.ChannelRef{Place: p, Channel: ch}
-	last, err := r.carryOut(ctx, ref, upTo)
+	last, err := r.applyOutbox(ctx, ref, upTo)
 	if err == nil && e.ID != 0 && last.entry != e.ID {
-		last.rev, err = r.carriedOut(ctx, ref, e)
+		last.rev, err = r.appliedRev(ctx, ref, e)
 	}
 	switch {
 	case problem.Is(err, problem.Unavailable):
@@ -140,43 +140,43 @@ func (r *Roster) finish(ctx context.Context, p topology.Place, ch topology.Chann
 	return last.rev, nil
 }
 
-// carriedOut is the rev of an entry that another call has carried out with its own: the
+// appliedRev is the rev of an entry that another call has carried out with its own: the
 // log gives it back. Others' changes of the channel go on before or after, not meanwhile.
-func (r *Roster) carriedOut(ctx context.Context, ref topology.ChannelRef, e directory.Entry) (topology.Rev, error) {
-	leave, err := r.turns.take(ctx, ref)
+func (r *Roster) appliedRev(ctx context.Context, ref topology.ChannelRef, e directory.Entry) (topology.Rev, error) {
+	unlock, err := r.locks.lock(ctx, ref)
 	if err != nil {
 		return 0, err
 	}
-	defer leave()
-	done, err := r.channels.Member(ctx, member(e))
+	defer unlock()
+	done, err := r.channels.Member(ctx, memberRequest(e))
 	return done.Rev, err
 }
 
-// carried is an entry that is done, and the rev of its change.
-type carried struct {
+// appliedEntry is an entry that is done, and the rev of its change.
+type appliedEntry struct {
 	entry uint64
 	rev   topology.Rev
 }
 
-// carryOut carries out a channel's pending entries up to one, in their order
+// applyOutbox carries out a channel's pending entries up to one, in their order
 // (R1), and returns the last of them.
-func (r *Roster) carryOut(ctx context.Context, ref topology.ChannelRef, upTo uint64) (last carried, err error) {
-	leave, err := r.turns.take(ctx, ref)
+func (r *Roster) applyOutbox(ctx context.Context, ref topology.ChannelRef, upTo uint64) (last appliedEntry, err error) {
+	unlock, err := r.locks.lock(ctx, ref)
 	if err != nil {
-		return carried{}, err
+		return appliedEntry{}, err
 	}
-	defer leave()
+	defer unlock()
 	for {
 		es, err := r.dir.OutboxOf(ctx, ref.Place, ref.Channel, upTo, outboxBatch)
 		if err != nil {
 			return last, err
 		}
 		for _, e := range es {
-			rev, err := r.carryOutOne(ctx, e)
+			rev, err := r.applyEntry(ctx, e)
 			if err != nil {
 				return last, err
 			}
-			last = carried{e.ID, rev}
+			last = appliedEntry{e.ID, rev}
 		}
 		if len(es) < outboxBatch {
 			return last, nil
@@ -184,12 +184,12 @@ func (r *Roster) carryOut(ctx context.Context, ref topology.ChannelRef, upTo uin
 	}
 }
 
-// carryOutOne puts an outbox entry into the channel's log and tells the users.
+// applyEntry puts an outbox entry into the channel's log and tells the users.
 // Each step is safe to repeat.
-func (r *Roster) carryOutOne(ctx context.Context, e directory.Entry) (topology.Rev, error) {
-	done, err := r.channels.Member(ctx, member(e))
+func (r *Roster) applyEntry(ctx context.Context, e directory.Entry) (topology.Rev, error) {
+	done, err := r.channels.Member(ctx, memberRequest(e))
 	if e.Kind == change.Deleted && err != nil {
-		return 0, r.notDeleted(ctx, e, err)
+		return 0, r.handleDeleteError(ctx, e, err)
 	}
 	if err != nil {
 		return 0, err
@@ -197,12 +197,12 @@ func (r *Roster) carryOutOne(ctx context.Context, e directory.Entry) (topology.R
 	if err := r.dir.OutboxDone(ctx, e, done.Rev, done.HeadSeq); err != nil {
 		return 0, err
 	}
-	r.tell(e.Channel, e.Subjects)
+	r.notify(e.Channel, e.Subjects)
 	return done.Rev, nil
 }
 
-// tell has the gateways look at the lists of channels of users.
-func (r *Roster) tell(ch topology.ChannelID, us []topology.UserID) {
+// notify has the gateways look at the lists of channels of users.
+func (r *Roster) notify(ch topology.ChannelID, us []topology.UserID) {
 	notice := router.Notice{Kind: router.NoticeURev, Channel: ch}.Encode()
 	for _, u := range us {
 		if failpoint.Drop(failpoint.RosterNotice, string(u)) {
@@ -212,7 +212,7 @@ func (r *Roster) tell(ch topology.ChannelID, us []topology.UserID) {
 	}
 }
 
-func member(e directory.Entry) channel.Member {
+func memberRequest(e directory.Entry) channel.Member {
 	return channel.Member{
 		Channel: topology.ChannelRef{Place: e.Place, Channel: e.Channel}, Kind: e.Kind, Author: e.Author,
 		Subjects: e.Subjects, Key: e.Key(), AtRev: e.AtRev,

@@ -12,20 +12,20 @@ import (
 const (
 	// outboxBatch bounds what one look at the outbox takes.
 	outboxBatch = 100
-	// sweepers is how many channels a sweep carries on at once: one without an
+	// sweepConcurrency is how many channels a sweep carries on at once: one without an
 	// owner takes a sweep's whole step.
-	sweepers = 8
-	// refusalsMax bounds the refusals kept; one that is not is tried each time.
-	refusalsMax = 10_000
-	// patienceMax bounds, in sweeps, how long a channel that refuses is left alone.
-	patienceMax = 64
+	sweepConcurrency = 8
+	// maxBackoffEntries bounds the refusals kept; one that is not is tried each time.
+	maxBackoffEntries = 10_000
+	// maxBackoffSweeps bounds, in sweeps, how long a channel that refuses is left alone.
+	maxBackoffSweeps = 64
 	// leaseSweeps is how many sweeps a process may miss before another takes over.
 	leaseSweeps = 3
 )
 
-// refusal says that a channel refused an entry for good, as far as can be told,
+// backoff says that a channel refused an entry for good, as far as can be told,
 // and when to ask it again. It may have been mended by then.
-type refusal struct {
+type backoff struct {
 	next time.Time
 	wait time.Duration
 }
@@ -48,9 +48,9 @@ func (r *Roster) Run(ctx context.Context, ready func()) error {
 	}
 }
 
-// mySweep reports whether this process is to sweep. Two at once do no harm (R1), but
+// acquireSweepLease reports whether this process is to sweep. Two at once do no harm (R1), but
 // all at once are that many times the load just when something is wrong.
-func (r *Roster) mySweep(ctx context.Context, now time.Time) (bool, error) {
+func (r *Roster) acquireSweepLease(ctx context.Context, now time.Time) (bool, error) {
 	if r.cfg.Name == "" {
 		return true, nil
 	}
@@ -60,7 +60,7 @@ func (r *Roster) mySweep(ctx context.Context, now time.Time) (bool, error) {
 // sweep goes over the whole outbox once.
 func (r *Roster) sweep(ctx context.Context) error {
 	now := r.now()
-	if mine, err := r.mySweep(ctx, now); err != nil || !mine {
+	if acquired, err := r.acquireSweepLease(ctx, now); err != nil || !acquired {
 		return err
 	}
 	var first error
@@ -74,12 +74,12 @@ func (r *Roster) sweep(ctx context.Context) error {
 		for _, e := range es {
 			after = e.ID
 			ref := topology.ChannelRef{Place: e.Place, Channel: e.Channel}
-			if now.Sub(e.At) >= r.cfg.Every && !now.Before(r.refused[ref].next) {
+			if now.Sub(e.At) >= r.cfg.Every && !now.Before(r.backoffs[ref].next) {
 				upTo[ref] = e.ID
 			}
 		}
 		for ref, err := range r.sweepChannels(ctx, upTo) {
-			r.note(ref, err, now)
+			r.updateBackoff(ref, err, now)
 			if err != nil && first == nil {
 				first = err
 			}
@@ -96,7 +96,7 @@ func (r *Roster) sweepChannels(ctx context.Context, upTo map[topology.ChannelRef
 		wg   sync.WaitGroup
 		mu   sync.Mutex
 		out  = make(map[topology.ChannelRef]error, len(upTo))
-		free = make(chan struct{}, sweepers)
+		free = make(chan struct{}, sweepConcurrency)
 	)
 	for ref, id := range upTo {
 		free <- struct{}{}
@@ -104,7 +104,7 @@ func (r *Roster) sweepChannels(ctx context.Context, upTo map[topology.ChannelRef
 			defer func() { <-free }()
 			step, cancel := context.WithTimeout(ctx, r.cfg.Every)
 			defer cancel()
-			_, err := r.carryOut(step, ref, id)
+			_, err := r.applyOutbox(step, ref, id)
 			mu.Lock()
 			defer mu.Unlock()
 			out[ref] = err
@@ -114,23 +114,23 @@ func (r *Roster) sweepChannels(ctx context.Context, upTo map[topology.ChannelRef
 	return out
 }
 
-// note leaves a channel that refuses alone for a while, twice as long each time (R3).
-func (r *Roster) note(ref topology.ChannelRef, err error, now time.Time) {
-	if !forGood(err) {
-		delete(r.refused, ref)
+// updateBackoff leaves a channel that refuses alone for a while, twice as long each time (R3).
+func (r *Roster) updateBackoff(ref topology.ChannelRef, err error, now time.Time) {
+	if !isPermanent(err) {
+		delete(r.backoffs, ref)
 		return
 	}
-	f := r.refused[ref]
-	f.wait = min(max(2*f.wait, r.cfg.Every), patienceMax*r.cfg.Every)
+	f := r.backoffs[ref]
+	f.wait = min(max(2*f.wait, r.cfg.Every), maxBackoffSweeps*r.cfg.Every)
 	f.next = now.Add(f.wait)
-	if _, ok := r.refused[ref]; ok || len(r.refused) < refusalsMax {
-		r.refused[ref] = f
+	if _, ok := r.backoffs[ref]; ok || len(r.backoffs) < maxBackoffEntries {
+		r.backoffs[ref] = f
 	}
 	r.log.Error("a channel refuses a change of its members", "workspace", ref.Workspace, "channel", ref.Channel, "err", err)
 }
 
-// forGood reports whether trying again soon is of no use.
-func forGood(err error) bool {
+// isPermanent reports whether trying again soon is of no use.
+func isPermanent(err error) bool {
 	if err == nil {
 		return false
 	}

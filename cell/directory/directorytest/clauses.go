@@ -13,7 +13,7 @@ import (
 	"parley/internal/topology"
 )
 
-func workspaces(t *testing.T, w *world) {
+func workspaces(t *testing.T, w *fixture) {
 	d := w.Directory()
 	got, err := d.Workspace(bg(), "W1")
 	first := directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen, Slug: "slug", Name: "Name"}
@@ -44,7 +44,7 @@ func workspaces(t *testing.T, w *world) {
 	}
 }
 
-func epochNeverGoesBack(t *testing.T, w *world) {
+func epochNeverGoesBack(t *testing.T, w *fixture) {
 	d := w.Directory()
 	w.put(t, topology.Place{Workspace: "W1", Generation: 5}, 7, directory.StateCopy)
 	stored, err := d.Workspace(bg(), "W1")
@@ -90,8 +90,8 @@ func writes(d *directory.Directory, p topology.Place, pending directory.Entry) m
 	}
 }
 
-func closedIsRefused(t *testing.T, w *world) {
-	w.people(t, w.place, "U1", "U2")
+func closedRejectsWrites(t *testing.T, w *fixture) {
+	w.addUsers(t, w.place, "U1", "U2")
 	e := w.channel(t, w.place, "C1", "U1")
 	before := w.snapshot(t, w.place)
 	next := topology.Place{Workspace: "W1", Generation: 2}
@@ -117,13 +117,13 @@ func closedIsRefused(t *testing.T, w *world) {
 	want(t, "generation of the past", before, w.snapshot(t, w.place))
 }
 
-func placesApart(t *testing.T, w *world) {
+func workspacesAreIsolated(t *testing.T, w *fixture) {
 	places := []topology.Place{w.place, {Workspace: "W2", Generation: 1}, {Workspace: "W1", Generation: 2}}
 	before := make([]snapshot, len(places))
 	for i, p := range places {
 		w.open(t, p, topology.Epoch(i+1))
 		// The same names and ids everywhere.
-		w.people(t, p, "U1", "U2")
+		w.addUsers(t, p, "U1", "U2")
 		w.channel(t, p, "C1", "U1")
 		if i > 0 {
 			w.add(t, p, "C1", "U2")
@@ -143,7 +143,7 @@ func placesApart(t *testing.T, w *world) {
 	}
 }
 
-func putUsers(t *testing.T, w *world) {
+func putUsers(t *testing.T, w *fixture) {
 	d := w.Directory()
 	first := []directory.User{{ID: "U2", Name: "bob", DisplayName: "Bob", Admin: true}, {ID: "U1", Name: "ann"}}
 	got, err := d.PutUsers(bg(), w.place, first)
@@ -159,7 +159,7 @@ func putUsers(t *testing.T, w *world) {
 	}
 	third := directory.User{ID: "U3", Name: "Ann"}
 	want(t, "repeated", []directory.User{first[1], third, first[0], third}, got)
-	us, err := d.Users(bg(), w.place, "", all)
+	us, err := d.Users(bg(), w.place, "", allRows)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -175,8 +175,8 @@ func putUsers(t *testing.T, w *world) {
 	}
 }
 
-func putUsersAllOrNothing(t *testing.T, w *world) {
-	w.people(t, w.place, "U1")
+func putUsersAllOrNothing(t *testing.T, w *fixture) {
+	w.addUsers(t, w.place, "U1")
 	before := w.snapshot(t, w.place)
 	_, err := w.Directory().PutUsers(bg(), w.place, []directory.User{{ID: "U2", Name: "bob"}, {ID: "U1", Name: "an id that is taken"}})
 	if err == nil {
@@ -185,7 +185,7 @@ func putUsersAllOrNothing(t *testing.T, w *world) {
 	want(t, "after a fault", before, w.snapshot(t, w.place))
 }
 
-func usersByName(t *testing.T, w *world) {
+func usersByName(t *testing.T, w *fixture) {
 	d := w.Directory()
 	// U2's name is U1's id: it must not take U1's mentions.
 	if _, err := d.PutUsers(bg(), w.place, []directory.User{{ID: "U1", Name: "ann"}, {ID: "U2", Name: "U1"}, {ID: "U3", Name: "zoë 'x'"}}); err != nil {
@@ -211,8 +211,8 @@ func usersByName(t *testing.T, w *world) {
 	}
 }
 
-func createChannel(t *testing.T, w *world) {
-	w.people(t, w.place, "U1", "U2")
+func createChannel(t *testing.T, w *fixture) {
+	w.addUsers(t, w.place, "U1", "U2")
 	d := w.Directory()
 	in := directory.Channel{ID: "C1", Name: "général", Topic: "on topic", Private: true, CreatedBy: "U1", CreatedTS: 42}
 	ch, e, err := d.CreateChannel(bg(), w.place, in, []topology.UserID{"U2", "U1", "U2"})
@@ -256,8 +256,8 @@ func createChannel(t *testing.T, w *world) {
 	}
 }
 
-func createChannelConflict(t *testing.T, w *world) {
-	w.people(t, w.place, "U1")
+func createChannelConflict(t *testing.T, w *fixture) {
+	w.addUsers(t, w.place, "U1")
 	w.channel(t, w.place, "C1", "U1")
 	before := w.snapshot(t, w.place)
 	for name, c := range map[string]struct {
@@ -276,14 +276,14 @@ func createChannelConflict(t *testing.T, w *world) {
 	}
 }
 
-func importing(t *testing.T, w *world) {
-	w.people(t, w.place, "U1", "U2")
+func importing(t *testing.T, w *fixture) {
+	w.addUsers(t, w.place, "U1", "U2")
 	d := w.Directory()
 	row, _, err := d.CreateChannel(bg(), w.place, directory.Channel{ID: "C1", Name: "old", Importing: true, ImportDigest: "abc", CreatedBy: "U1"}, nil)
 	if err != nil || !row.Importing {
 		t.Fatalf("%+v, %v", row, err)
 	}
-	if cs, err := d.ListChannels(bg(), w.place, "U1", true, "", all); len(cs) > 0 || err != nil {
+	if cs, err := d.ListChannels(bg(), w.place, "U1", true, "", allRows); len(cs) > 0 || err != nil {
 		t.Errorf("a channel being imported is listed: %v, %v", cs, err)
 	}
 	if got, err := d.ChannelByName(bg(), w.place, "old"); err != nil || got != row {
@@ -300,7 +300,7 @@ func importing(t *testing.T, w *world) {
 	}
 	w.add(t, w.place, "C1", "U1")
 	row.Importing = false
-	cs, err := d.ListChannels(bg(), w.place, "U2", false, "", all)
+	cs, err := d.ListChannels(bg(), w.place, "U2", false, "", allRows)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -308,8 +308,8 @@ func importing(t *testing.T, w *world) {
 	wantKind(t, "unknown", d.FinishImport(bg(), w.place, "C2"), problem.NotFound)
 }
 
-func endedContext(t *testing.T, w *world) {
-	w.people(t, w.place, "U1")
+func canceledContext(t *testing.T, w *fixture) {
+	w.addUsers(t, w.place, "U1")
 	before := w.snapshot(t, w.place)
 	ctx, cancel := context.WithCancel(bg())
 	cancel()

@@ -37,60 +37,60 @@ func Run(t *testing.T, h Harness) {
 	t.Helper()
 	for _, s := range []struct {
 		name string
-		run  func(*testing.T, *world)
+		run  func(*testing.T, *fixture)
 	}{
 		{"C1_Workspaces", workspaces},
 		{"C1_D3_EpochNeverGoesBack", epochNeverGoesBack},
 		{"C1_D3_EpochsRace", epochsRace},
-		{"C2_D1_ClosedIsRefused", closedIsRefused},
-		{"C2_D1_NothingIsWrittenAfterClosing", nothingAfterClosing},
-		{"C2_PlacesApart", placesApart},
+		{"C2_D1_ClosedIsRefused", closedRejectsWrites},
+		{"C2_D1_NothingIsWrittenAfterClosing", noWritesAfterFence},
+		{"C2_PlacesApart", workspacesAreIsolated},
 		{"C3_PutUsersIsRepeatable", putUsers},
 		{"C3_PutUsersIsAllOrNothing", putUsersAllOrNothing},
-		{"C3_PeopleByOrigin", peopleByOrigin},
-		{"C3_PeopleAreAllOrNothing", peopleAllOrNothing},
-		{"C3_NamesRunOut", namesRunOut},
+		{"C3_PeopleByOrigin", usersByOrigin},
+		{"C3_PeopleAreAllOrNothing", putPeopleIsAtomic},
+		{"C3_NamesRunOut", nameCollisions},
 		{"C3_UsersByName", usersByName},
-		{"C3_NamesAlike", namesAlike},
+		{"C3_NamesAlike", nameFolding},
 		{"C4_CreateChannel", createChannel},
 		{"C4_CreateChannelConflict", createChannelConflict},
 		{"C4_Importing", importing},
 		{"C4_Imports", imports},
 		{"C5_Members", members},
-		{"C5_D2_RefusedMeansNothingDone", refusedMeansNothing},
+		{"C5_D2_RefusedMeansNothingDone", rejectedWritesHaveNoEffect},
 		{"C6_OutboxOrder", outboxOrder},
-		{"C6_OutboxDoneSettlesItsOwnRows", outboxDoneSettlesItsOwn},
+		{"C6_OutboxDoneSettlesItsOwnRows", outboxDoneUpdatesOwnRows},
 		{"C6_OutboxLeavesOutWhatIsClosed", outboxClosed},
 		{"C7_D2_UserChangesAreDense", userChangesAreDense},
 		{"C8_ListChannels", listChannels},
 		{"C9_Pages", pages},
 		{"C9_LimitsAndCursorsAreBounded", bounds},
-		{"C10_CrashKeepsWhatWasAnswered", crashKeeps},
-		{"C11_WritersAtOnce", writersAtOnce},
+		{"C10_CrashKeepsWhatWasAnswered", ackedWritesSurviveCrash},
+		{"C11_WritersAtOnce", concurrentWriters},
 		{"C11_ReadersSeeWholeTransactions", readersSeeWhole},
 		{"C11_ReadYourWrites", readYourWrites},
-		{"C11_AskedTogether", askedTogether},
-		{"C12_EndedContext", endedContext},
+		{"C11_AskedTogether", concurrentLookups},
+		{"C12_EndedContext", canceledContext},
 		{"C13_TextIsChecked", textIsChecked},
 		{"C14_Lease", lease},
-		{"C14_LeaseIsOnes", leaseIsOnes},
+		{"C14_LeaseIsOnes", leaseIsExclusive},
 		{"C15_DeleteChannel", deleteChannel},
 		{"C15_ADeletionMayBeRefused", deletionRefused},
 		{"C16_C17_DeleteWorkspace", deleteWorkspace},
 		{"C18_MovesInOrder", movesInOrder},
-		{"C18_D1_ClosingTakesNothingNew", closingTakesNothingNew},
+		{"C18_D1_ClosingTakesNothingNew", closingRejectsWrites},
 		{"C19_Copies", copies},
 		{"C19_CopiesAreClaimed", copiesAreClaimed},
 		{"C19_CopiesBack", copiesBack},
-		{"C20_Standing", standing},
+		{"C20_Standing", accountStatus},
 		{"C21_SignIns", signIns},
 		{"C21_LinksAreUsedOnce", linksAreUsedOnce},
-		{"C21_SignInsEnd", signInsEnd},
+		{"C21_SignInsEnd", signInRevocation},
 		{"C21_SecretsAreNotStored", secretsAreNotStored},
 	} {
-		t.Run(s.name, func(t *testing.T) { s.run(t, newWorld(t, h)) })
+		t.Run(s.name, func(t *testing.T) { s.run(t, newFixture(t, h)) })
 	}
-	t.Run("Model", func(t *testing.T) { runModel(t, newWorld(t, h)) })
+	t.Run("Model", func(t *testing.T) { runModel(t, newFixture(t, h)) })
 }
 
 // tb is the part of testing.TB that rapid.T has, too.
@@ -103,13 +103,13 @@ type tb interface {
 // start is when the tests begin; their clock moves by hand.
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC) //nolint:gochecknoglobals // a constant
 
-// world is a directory with workspace W1 open.
-type world struct {
+// fixture is a directory with workspace W1 open.
+type fixture struct {
 	Instance
 	place topology.Place
 }
 
-func newWorld(t *testing.T, h Harness) *world {
+func newFixture(t *testing.T, h Harness) *fixture {
 	t.Helper()
 	in, err := h(func() time.Time { return start })
 	if err != nil {
@@ -120,19 +120,19 @@ func newWorld(t *testing.T, h Harness) *world {
 			t.Errorf("close: %v", err)
 		}
 	})
-	w := &world{Instance: in, place: topology.Place{Workspace: "W1", Generation: 1}}
+	w := &fixture{Instance: in, place: topology.Place{Workspace: "W1", Generation: 1}}
 	w.open(t, w.place, 1)
 	return w
 }
 
 func bg() context.Context { return context.Background() }
 
-func (w *world) open(t tb, p topology.Place, epoch topology.Epoch) {
+func (w *fixture) open(t tb, p topology.Place, epoch topology.Epoch) {
 	t.Helper()
 	w.put(t, p, epoch, directory.StateOpen)
 }
 
-func (w *world) put(t tb, p topology.Place, epoch topology.Epoch, s directory.State) {
+func (w *fixture) put(t tb, p topology.Place, epoch topology.Epoch, s directory.State) {
 	t.Helper()
 	err := w.Directory().PutWorkspace(bg(), directory.Workspace{
 		ID: p.Workspace, Epoch: epoch, Generation: p.Generation, State: s, Slug: "slug", Name: "Name",
@@ -142,8 +142,8 @@ func (w *world) put(t tb, p topology.Place, epoch topology.Epoch, s directory.St
 	}
 }
 
-// people adds users named like their ids.
-func (w *world) people(t tb, p topology.Place, us ...topology.UserID) {
+// addUsers adds users named like their ids.
+func (w *fixture) addUsers(t tb, p topology.Place, us ...topology.UserID) {
 	t.Helper()
 	rows := make([]directory.User, len(us))
 	for i, u := range us {
@@ -155,7 +155,7 @@ func (w *world) people(t tb, p topology.Place, us ...topology.UserID) {
 }
 
 // channel makes a channel named like its id.
-func (w *world) channel(t tb, p topology.Place, ch topology.ChannelID, us ...topology.UserID) directory.Entry {
+func (w *fixture) channel(t tb, p topology.Place, ch topology.ChannelID, us ...topology.UserID) directory.Entry {
 	t.Helper()
 	_, e, err := w.Directory().CreateChannel(bg(), p, directory.Channel{ID: ch, Name: "name-" + string(ch), CreatedBy: "U1", CreatedTS: 7}, us)
 	if err != nil {
@@ -164,7 +164,7 @@ func (w *world) channel(t tb, p topology.Place, ch topology.ChannelID, us ...top
 	return e
 }
 
-func (w *world) add(t tb, p topology.Place, ch topology.ChannelID, us ...topology.UserID) directory.Entry {
+func (w *fixture) add(t tb, p topology.Place, ch topology.ChannelID, us ...topology.UserID) directory.Entry {
 	t.Helper()
 	e, err := w.Directory().AddMembers(bg(), p, ch, us, "U1", start)
 	if err != nil {
@@ -173,7 +173,7 @@ func (w *world) add(t tb, p topology.Place, ch topology.ChannelID, us ...topolog
 	return e
 }
 
-func (w *world) remove(t tb, p topology.Place, ch topology.ChannelID, u topology.UserID) directory.Entry {
+func (w *fixture) remove(t tb, p topology.Place, ch topology.ChannelID, u topology.UserID) directory.Entry {
 	t.Helper()
 	e, err := w.Directory().RemoveMember(bg(), p, ch, u, "U1", start)
 	if err != nil {
@@ -208,10 +208,10 @@ type snapshot struct {
 	Outbox   map[topology.ChannelID][]directory.Entry
 }
 
-// all is beyond every test's number of rows.
-const all = 1000
+// allRows is beyond every test's number of rows.
+const allRows = 1000
 
-func (w *world) snapshot(t tb, p topology.Place) snapshot {
+func (w *fixture) snapshot(t tb, p topology.Place) snapshot {
 	t.Helper()
 	d := w.Directory()
 	s := snapshot{
@@ -226,22 +226,22 @@ func (w *world) snapshot(t tb, p topology.Place) snapshot {
 			t.Fatalf("read: %v", err)
 		}
 	}
-	s.Users, err = d.Users(bg(), p, "", all)
+	s.Users, err = d.Users(bg(), p, "", allRows)
 	check()
-	s.Channels, err = d.ListChannels(bg(), p, "", true, "", all)
+	s.Channels, err = d.ListChannels(bg(), p, "", true, "", allRows)
 	check()
 	for _, c := range s.Channels {
-		s.Members[c.ID], err = d.Members(bg(), p, c.ID, "", all)
+		s.Members[c.ID], err = d.Members(bg(), p, c.ID, "", allRows)
 		check()
 		s.Counts[c.ID], err = d.MemberCount(bg(), p, c.ID)
 		check()
-		s.Outbox[c.ID], err = d.OutboxOf(bg(), p, c.ID, 1<<62, all)
+		s.Outbox[c.ID], err = d.OutboxOf(bg(), p, c.ID, 1<<62, allRows)
 		check()
 	}
 	var us []topology.UserID
 	for _, u := range s.Users {
 		us = append(us, u.ID)
-		s.Changes[u.ID], err = d.UserChanges(bg(), p, u.ID, 0, all)
+		s.Changes[u.ID], err = d.UserChanges(bg(), p, u.ID, 0, allRows)
 		check()
 		s.Of[u.ID], err = d.ChannelsOf(bg(), p, u.ID)
 		check()
@@ -264,7 +264,7 @@ func (s snapshot) consistent(t tb) {
 		}
 	}
 	for _, u := range s.Users {
-		in := s.told(t, u.ID)
+		in := s.replayChanges(t, u.ID)
 		var of []topology.ChannelID
 		for _, m := range s.Of[u.ID] {
 			of = append(of, m.Channel)
@@ -277,9 +277,9 @@ func (s snapshot) consistent(t tb) {
 	}
 }
 
-// told is which channels a user has by the changes that the user was told of,
+// replayChanges is which channels a user has by the changes that the user was told of,
 // which are numbered without gaps and alternate.
-func (s snapshot) told(t tb, u topology.UserID) map[topology.ChannelID]bool {
+func (s snapshot) replayChanges(t tb, u topology.UserID) map[topology.ChannelID]bool {
 	t.Helper()
 	cs := s.Changes[u]
 	if s.URevs[u] != topology.URev(len(cs)) {

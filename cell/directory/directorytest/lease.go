@@ -9,11 +9,11 @@ import (
 	"time"
 )
 
-func lease(t *testing.T, w *world) {
+func lease(t *testing.T, w *fixture) {
 	for _, c := range []struct {
 		name, holder string
 		after        time.Duration
-		mine         bool
+		acquired     bool
 	}{
 		{"sweep", "a", 0, true},
 		{"sweep", "b", 0, false},
@@ -24,30 +24,30 @@ func lease(t *testing.T, w *world) {
 		{"sweep", "b", 19 * time.Second, true},
 		{"sweep", "a", 20 * time.Second, false},
 	} {
-		mine, err := w.Directory().Lease(bg(), c.name, c.holder, start.Add(c.after), 10*time.Second)
-		if err != nil || mine != c.mine {
-			t.Fatalf("%s for %s after %v: %v, %v", c.name, c.holder, c.after, mine, err)
+		acquired, err := w.Directory().Lease(bg(), c.name, c.holder, start.Add(c.after), 10*time.Second)
+		if err != nil || acquired != c.acquired {
+			t.Fatalf("%s for %s after %v: %v, %v", c.name, c.holder, c.after, acquired, err)
 		}
 	}
 	if err := w.Crash(); err != nil {
 		t.Fatal(err)
 	}
-	if mine, err := w.Directory().Lease(bg(), "sweep", "a", start.Add(20*time.Second), time.Second); mine || err != nil {
-		t.Errorf("after a crash another has it: %v, %v", mine, err)
+	if acquired, err := w.Directory().Lease(bg(), "sweep", "a", start.Add(20*time.Second), time.Second); acquired || err != nil {
+		t.Errorf("after a crash another has it: %v, %v", acquired, err)
 	}
 }
 
-func leaseIsOnes(t *testing.T, w *world) {
+func leaseIsExclusive(t *testing.T, w *fixture) {
 	for round := range 5 {
 		var holders atomic.Int32
 		var wg sync.WaitGroup
 		for g := range 8 {
 			wg.Go(func() {
-				mine, err := w.Directory().Lease(bg(), fmt.Sprintf("round %d", round), fmt.Sprintf("holder %d", g), start, time.Minute)
+				acquired, err := w.Directory().Lease(bg(), fmt.Sprintf("round %d", round), fmt.Sprintf("holder %d", g), start, time.Minute)
 				if err != nil {
 					t.Error(err)
 				}
-				if mine {
+				if acquired {
 					holders.Add(1)
 				}
 			})

@@ -12,8 +12,8 @@ import (
 	"parley/internal/topology"
 )
 
-func members(t *testing.T, w *world) {
-	w.people(t, w.place, "U1", "U2", "U3", "U4")
+func members(t *testing.T, w *fixture) {
+	w.addUsers(t, w.place, "U1", "U2", "U3", "U4")
 	w.channel(t, w.place, "C1", "U1")
 	d := w.Directory()
 	at := start.Add(time.Minute)
@@ -53,8 +53,8 @@ func members(t *testing.T, w *world) {
 	}
 }
 
-func refusedMeansNothing(t *testing.T, w *world) {
-	w.people(t, w.place, "U1", "U2")
+func rejectedWritesHaveNoEffect(t *testing.T, w *fixture) {
+	w.addUsers(t, w.place, "U1", "U2")
 	w.channel(t, w.place, "C1", "U1")
 	before := w.snapshot(t, w.place)
 	d := w.Directory()
@@ -69,15 +69,15 @@ func refusedMeansNothing(t *testing.T, w *world) {
 
 func pending(t tb, d *directory.Directory) []directory.Entry {
 	t.Helper()
-	es, err := d.OutboxPending(bg(), 0, all)
+	es, err := d.OutboxPending(bg(), 0, allRows)
 	if err != nil {
 		t.Fatalf("OutboxPending: %v", err)
 	}
 	return es
 }
 
-func outboxOrder(t *testing.T, w *world) {
-	w.people(t, w.place, "U1", "U2")
+func outboxOrder(t *testing.T, w *fixture) {
+	w.addUsers(t, w.place, "U1", "U2")
 	d := w.Directory()
 	es := []directory.Entry{w.channel(t, w.place, "C1", "U1"), w.channel(t, w.place, "C2")}
 	es = append(es, w.add(t, w.place, "C1", "U2"), w.add(t, w.place, "C2", "U2"), w.remove(t, w.place, "C1", "U2"))
@@ -95,7 +95,7 @@ func outboxOrder(t *testing.T, w *world) {
 		t.Fatal(err)
 	}
 	want(t, "a page", es[2:4], utc(some))
-	of, err := d.OutboxOf(bg(), w.place, "C1", es[3].ID, all)
+	of, err := d.OutboxOf(bg(), w.place, "C1", es[3].ID, allRows)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -125,8 +125,8 @@ func utc(es []directory.Entry) []directory.Entry {
 	return es
 }
 
-func outboxDoneSettlesItsOwn(t *testing.T, w *world) {
-	w.people(t, w.place, "U1", "U2")
+func outboxDoneUpdatesOwnRows(t *testing.T, w *fixture) {
+	w.addUsers(t, w.place, "U1", "U2")
 	d := w.Directory()
 	created := w.channel(t, w.place, "C1", "U1")
 	first := w.add(t, w.place, "C1", "U2")
@@ -170,10 +170,10 @@ func outboxDoneSettlesItsOwn(t *testing.T, w *world) {
 	want(t, "ChannelsOf", []directory.Membership{{Channel: "C1", JoinedSeq: 5, JoinedRev: 9}}, of)
 }
 
-func outboxClosed(t *testing.T, w *world) {
+func outboxClosed(t *testing.T, w *fixture) {
 	other := topology.Place{Workspace: "W2", Generation: 1}
 	w.open(t, other, 1)
-	w.people(t, w.place, "U1")
+	w.addUsers(t, w.place, "U1")
 	e := w.channel(t, w.place, "C1", "U1")
 	kept := w.channel(t, other, "C2")
 	w.put(t, w.place, 2, directory.StateFenced)
@@ -184,8 +184,8 @@ func outboxClosed(t *testing.T, w *world) {
 	want(t, "another generation", []directory.Entry{kept}, utc(pending(t, w.Directory())))
 }
 
-func userChangesAreDense(t *testing.T, w *world) {
-	w.people(t, w.place, "U1", "U2", "U3")
+func userChangesAreDense(t *testing.T, w *fixture) {
+	w.addUsers(t, w.place, "U1", "U2", "U3")
 	w.channel(t, w.place, "C1", "U1", "U2")
 	w.channel(t, w.place, "C2", "U2")
 	w.remove(t, w.place, "C1", "U2")
@@ -215,8 +215,8 @@ func userChangesAreDense(t *testing.T, w *world) {
 	want(t, "urevs", map[topology.UserID]topology.URev{"U1": 1, "U2": 5, "U3": 1}, revs)
 }
 
-func listChannels(t *testing.T, w *world) {
-	w.people(t, w.place, "U1", "U2")
+func listChannels(t *testing.T, w *fixture) {
+	w.addUsers(t, w.place, "U1", "U2")
 	w.channel(t, w.place, "C1")
 	for _, c := range []struct {
 		id topology.ChannelID
@@ -238,7 +238,7 @@ func listChannels(t *testing.T, w *world) {
 		{"U2", true, []topology.ChannelID{"C1", "C2", "C3"}},
 		{"", true, []topology.ChannelID{"C1", "C2", "C3"}},
 	} {
-		rows, err := w.Directory().ListChannels(bg(), w.place, c.user, c.admin, "", all)
+		rows, err := w.Directory().ListChannels(bg(), w.place, c.user, c.admin, "", allRows)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -249,7 +249,7 @@ func listChannels(t *testing.T, w *world) {
 		want(t, fmt.Sprintf("%q sees (admin %v)", c.user, c.admin), c.see, see)
 	}
 	w.remove(t, w.place, "C2", "U1")
-	if rows, err := w.Directory().ListChannels(bg(), w.place, "U1", false, "", all); len(rows) != 1 || err != nil {
+	if rows, err := w.Directory().ListChannels(bg(), w.place, "U1", false, "", allRows); len(rows) != 1 || err != nil {
 		t.Errorf("after leaving: %v, %v", rows, err)
 	}
 }

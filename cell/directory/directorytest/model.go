@@ -31,14 +31,14 @@ func (m *model) record(e directory.Entry, kind string) {
 
 // runModel compares random histories, crashes among them, with the model. Each
 // has a workspace of its own: to open a directory takes longer.
-func runModel(t *testing.T, w *world) {
+func runModel(t *testing.T, w *fixture) {
 	histories := 0
 	rapid.Check(t, func(t *rapid.T) {
 		histories++
-		w := &world{Instance: w.Instance, place: topology.Place{Workspace: topology.WorkspaceID(fmt.Sprintf("Wm%d", histories)), Generation: 1}}
+		w := &fixture{Instance: w.Instance, place: topology.Place{Workspace: topology.WorkspaceID(fmt.Sprintf("Wm%d", histories)), Generation: 1}}
 		w.open(t, w.place, 1)
 		us := []topology.UserID{"U1", "U2", "U3", "U4"}
-		w.people(t, w.place, us...)
+		w.addUsers(t, w.place, us...)
 		m := &model{members: map[topology.ChannelID]map[topology.UserID]bool{}, changes: map[topology.UserID][]string{}}
 		for range rapid.IntRange(1, 30).Draw(t, "steps") {
 			switch rapid.IntRange(0, 20).Draw(t, "step") {
@@ -64,7 +64,7 @@ func drawChannel(t *rapid.T) topology.ChannelID {
 	return rapid.SampledFrom([]topology.ChannelID{"C1", "C2", "C3"}).Draw(t, "channel")
 }
 
-func (m *model) create(t *rapid.T, w *world, us []topology.UserID) {
+func (m *model) create(t *rapid.T, w *fixture, us []topology.UserID) {
 	ch := drawChannel(t)
 	first := rapid.SliceOfDistinct(rapid.SampledFrom(us), func(u topology.UserID) topology.UserID { return u }).Draw(t, "members")
 	_, e, err := w.Directory().CreateChannel(bg(), w.place, directory.Channel{ID: ch, Name: "name-" + string(ch), CreatedBy: "U1"}, first)
@@ -83,7 +83,7 @@ func (m *model) create(t *rapid.T, w *world, us []topology.UserID) {
 	m.record(e, directory.Gained)
 }
 
-func (m *model) add(t *rapid.T, w *world, us []topology.UserID) {
+func (m *model) add(t *rapid.T, w *fixture, us []topology.UserID) {
 	ch := drawChannel(t)
 	some := rapid.SliceOfN(rapid.SampledFrom(us), 1, 5).Draw(t, "users")
 	e, err := w.Directory().AddMembers(bg(), w.place, ch, some, "U1", start)
@@ -107,7 +107,7 @@ func (m *model) add(t *rapid.T, w *world, us []topology.UserID) {
 	}
 }
 
-func (m *model) remove(t *rapid.T, w *world, us []topology.UserID) {
+func (m *model) remove(t *rapid.T, w *fixture, us []topology.UserID) {
 	ch, u := drawChannel(t), rapid.SampledFrom(us).Draw(t, "user")
 	e, err := w.Directory().RemoveMember(bg(), w.place, ch, u, "U1", start)
 	if m.members[ch] == nil {
@@ -123,7 +123,7 @@ func (m *model) remove(t *rapid.T, w *world, us []topology.UserID) {
 	}
 }
 
-func (m *model) done(t *rapid.T, w *world) {
+func (m *model) done(t *rapid.T, w *fixture) {
 	if len(m.outbox) == 0 {
 		return
 	}
@@ -134,7 +134,7 @@ func (m *model) done(t *rapid.T, w *world) {
 	m.outbox = slices.Delete(m.outbox, i, i+1)
 }
 
-func (m *model) compare(t *rapid.T, w *world, us []topology.UserID) {
+func (m *model) compare(t *rapid.T, w *fixture, us []topology.UserID) {
 	s := w.snapshot(t, w.place)
 	s.consistent(t)
 	for ch, in := range m.members {

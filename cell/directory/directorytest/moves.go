@@ -28,7 +28,7 @@ func order(step directory.Step, m topology.Move) directory.Order {
 
 // movesInOrder gives orders that come in time, late, twice or without those before them. Each
 // line is what the row is after them.
-func movesInOrder(t *testing.T, w *world) {
+func movesInOrder(t *testing.T, w *fixture) {
 	const lend, copying, closing, fence, reopen, open, moved, drop = directory.StepLend, directory.StepCopy, directory.StepClosing,
 		directory.StepFence, directory.StepReopen, directory.StepOpen, directory.StepMoved, directory.StepDrop
 	type step struct {
@@ -75,12 +75,12 @@ func movesInOrder(t *testing.T, w *world) {
 		if err != nil || stored != got {
 			t.Errorf("%s: the answer was %+v, the row is %+v, %v", c.name, got, stored, err)
 		}
-		is := fmt.Sprintf("%s %d epoch %d", got.State, got.Move, got.Epoch)
+		summary := fmt.Sprintf("%s %d epoch %d", got.State, got.Move, got.Epoch)
 		if got.Owner != "" {
-			is += " of " + string(got.Owner)
+			summary += " of " + string(got.Owner)
 		}
-		if is != c.want {
-			t.Errorf("%s: %s, not %s", c.name, is, c.want)
+		if summary != c.want {
+			t.Errorf("%s: %s, not %s", c.name, summary, c.want)
 		}
 	}
 	_, err := w.Directory().Move(bg(), directory.Order{Workspace: "W9", Move: 7, Step: closing, Epoch: 1, Owner: "old"})
@@ -98,9 +98,9 @@ func movesInOrder(t *testing.T, w *world) {
 
 // closingTakesNothingNew: only what is in the outbox is carried out, and a late order to open
 // the workspace does not undo it.
-func closingTakesNothingNew(t *testing.T, w *world) {
+func closingRejectsWrites(t *testing.T, w *fixture) {
 	d := w.Directory()
-	w.people(t, w.place, "U1", "U2")
+	w.addUsers(t, w.place, "U1", "U2")
 	_, e, err := d.CreateChannel(bg(), w.place, directory.Channel{ID: "C1", Name: "one", CreatedBy: "U1"}, []topology.UserID{"U1"})
 	if err != nil {
 		t.Fatal(err)
@@ -131,18 +131,18 @@ func closingTakesNothingNew(t *testing.T, w *world) {
 type twoCells struct {
 	t     *testing.T
 	d     *directory.Directory
-	here  topology.Place
+	src   topology.Place
 	other *directory.Directory
-	there topology.Place
+	dst   topology.Place
 	claim uint64
 }
 
-func newTwoCells(t *testing.T, w *world) *twoCells {
-	c := &twoCells{t: t, d: w.Directory(), here: w.place, there: topology.Place{Workspace: "W1", Generation: 7}}
-	w.people(t, w.place, "U1", "U2", "U3")
+func newTwoCells(t *testing.T, w *fixture) *twoCells {
+	c := &twoCells{t: t, d: w.Directory(), src: w.place, dst: topology.Place{Workspace: "W1", Generation: 7}}
+	w.addUsers(t, w.place, "U1", "U2", "U3")
 	for _, ch := range []string{"one", "two", "gone"} {
 		_, e, err := c.d.CreateChannel(bg(), w.place, directory.Channel{ID: topology.ChannelID("C" + ch), Name: ch, Private: ch == "two", CreatedBy: "U1"}, []topology.UserID{"U1", "U2"})
-		c.carryOut(e, err)
+		c.complete(e, err)
 	}
 	var err error
 	if c.other, err = directory.Open(bg(), filepath.Join(t.TempDir(), "other.db"), func() time.Time { return start }, nil); err != nil {
@@ -154,13 +154,13 @@ func newTwoCells(t *testing.T, w *world) *twoCells {
 		}
 	})
 	c.move(c.other, order(directory.StepCopy, 7))
-	if c.claim, err = c.other.ClaimCopy(bg(), c.there); err != nil {
+	if c.claim, err = c.other.ClaimCopy(bg(), c.dst); err != nil {
 		t.Fatal(err)
 	}
 	return c
 }
 
-func (c *twoCells) carryOut(e directory.Entry, err error) {
+func (c *twoCells) complete(e directory.Entry, err error) {
 	c.t.Helper()
 	if err == nil {
 		err = c.d.OutboxDone(bg(), e, 1, 0)
@@ -180,12 +180,12 @@ func (c *twoCells) move(d *directory.Directory, orders ...directory.Order) {
 }
 
 // copies: a copy is the same as what it was made of, also when that has changed since.
-func copies(t *testing.T, w *world) {
+func copies(t *testing.T, w *fixture) {
 	c := newTwoCells(t, w)
-	if n := copyAll(t, c.d, c.here, c.other, c.there, c.claim); n == 0 {
+	if n := copyAll(t, c.d, c.src, c.other, c.dst, c.claim); n == 0 {
 		t.Error("nothing was copied")
 	}
-	if n := copyAll(t, c.d, c.here, c.other, c.there, c.claim); n != 0 {
+	if n := copyAll(t, c.d, c.src, c.other, c.dst, c.claim); n != 0 {
 		t.Errorf("copied again, %d rows changed", n)
 	}
 	before, err := c.d.Writes(bg(), "W1")
@@ -193,28 +193,28 @@ func copies(t *testing.T, w *world) {
 		t.Fatal(err)
 	}
 	// A name goes to another channel, somebody leaves, and somebody comes.
-	c.carryOut(c.d.DeleteChannel(bg(), c.here, "Cone", 0, "U1", start))
-	_, e, err := c.d.CreateChannel(bg(), c.here, directory.Channel{ID: "Ca", Name: "one", CreatedBy: "U3"}, []topology.UserID{"U3"})
-	c.carryOut(e, err)
-	c.carryOut(c.d.RemoveMember(bg(), c.here, "Ctwo", "U2", "U1", start))
+	c.complete(c.d.DeleteChannel(bg(), c.src, "Cone", 0, "U1", start))
+	_, e, err := c.d.CreateChannel(bg(), c.src, directory.Channel{ID: "Ca", Name: "one", CreatedBy: "U3"}, []topology.UserID{"U3"})
+	c.complete(e, err)
+	c.complete(c.d.RemoveMember(bg(), c.src, "Ctwo", "U2", "U1", start))
 	if after, err := c.d.Writes(bg(), "W1"); err != nil || after <= before {
 		t.Errorf("the count of changes went from %d to %d, %v", before, after, err)
 	}
-	copyAll(t, c.d, c.here, c.other, c.there, c.claim)
-	want, got := dump(t, c.d, c.here), dump(t, c.other, c.there)
+	copyAll(t, c.d, c.src, c.other, c.dst, c.claim)
+	want, got := dump(t, c.d, c.src), dump(t, c.other, c.dst)
 	if want != got || !strings.Contains(got, "Ctwo") {
 		t.Errorf("the copy differs:\n%s\nfrom\n%s", got, want)
 	}
 }
 
 // copiesAreClaimed: only who claimed a copy last fills it, and only while it is one.
-func copiesAreClaimed(t *testing.T, w *world) {
+func copiesAreClaimed(t *testing.T, w *fixture) {
 	c := newTwoCells(t, w)
 	put := func() error {
-		_, err := c.other.PutTable(bg(), c.there, c.claim, directory.TablePage{Table: "users", Columns: []string{"id"}})
+		_, err := c.other.PutTable(bg(), c.dst, c.claim, directory.TablePage{Table: "users", Columns: []string{"id"}})
 		return err
 	}
-	if _, err := c.other.ClaimCopy(bg(), c.there); err != nil {
+	if _, err := c.other.ClaimCopy(bg(), c.dst); err != nil {
 		t.Fatal(err)
 	}
 	wantKind(t, "a copier that was replaced", put(), problem.Conflict)
@@ -224,10 +224,10 @@ func copiesAreClaimed(t *testing.T, w *world) {
 
 // copiesBack: a workspace that comes back is the same, and what the directory had of its former
 // generation is to be forgotten.
-func copiesBack(t *testing.T, w *world) {
+func copiesBack(t *testing.T, w *fixture) {
 	c := newTwoCells(t, w)
-	want := dump(t, c.d, c.here)
-	copyAll(t, c.d, c.here, c.other, c.there, c.claim)
+	want := dump(t, c.d, c.src)
+	copyAll(t, c.d, c.src, c.other, c.dst, c.claim)
 	back := order(directory.StepCopy, 9)
 	back.Epoch = 2
 	c.move(c.d, order(directory.StepClosing, 7), order(directory.StepFence, 7), order(directory.StepMoved, 7), back)
@@ -236,14 +236,14 @@ func copiesBack(t *testing.T, w *world) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	copyAll(t, c.other, c.there, c.d, again, claim)
+	copyAll(t, c.other, c.dst, c.d, again, claim)
 	if got := dump(t, c.d, again); got != want {
 		t.Errorf("back again it differs:\n%s\nfrom\n%s", got, want)
 	}
 	former := false
 	purges, err := c.d.Purges(bg(), 0, 100)
 	for _, p := range purges {
-		former = former || p.Place == c.here && p.Channel == ""
+		former = former || p.Place == c.src && p.Channel == ""
 	}
 	if err != nil || !former {
 		t.Errorf("the former generation is not among %+v, %v", purges, err)
@@ -251,7 +251,7 @@ func copiesBack(t *testing.T, w *world) {
 }
 
 // copyAll copies every table as two cells do it, by way of JSON, and counts what changed.
-func copyAll(t *testing.T, from *directory.Directory, p topology.Place, to *directory.Directory, there topology.Place, claim uint64) (changed int) {
+func copyAll(t *testing.T, from *directory.Directory, p topology.Place, to *directory.Directory, dst topology.Place, claim uint64) (changed int) {
 	t.Helper()
 	for _, table := range directory.CopiedTables() {
 		var after []any
@@ -264,21 +264,21 @@ func copyAll(t *testing.T, from *directory.Directory, p topology.Place, to *dire
 			if err != nil {
 				t.Fatal(err)
 			}
-			var came directory.TablePage
+			var received directory.TablePage
 			dec := json.NewDecoder(strings.NewReader(string(b)))
 			dec.UseNumber()
-			if err := dec.Decode(&came); err != nil {
+			if err := dec.Decode(&received); err != nil {
 				t.Fatal(err)
 			}
-			n, err := to.PutTable(bg(), there, claim, came)
+			n, err := to.PutTable(bg(), dst, claim, received)
 			if err != nil {
 				t.Fatalf("%s: %v", table, err)
 			}
 			changed += n
-			if after, err = came.Last(); err != nil {
+			if after, err = received.Last(); err != nil {
 				t.Fatal(err)
 			}
-			more = came.More
+			more = received.More
 		}
 	}
 	return changed

@@ -17,7 +17,7 @@ func ref(p topology.Place, ch topology.ChannelID) topology.ChannelRef {
 }
 
 // delete begins the deletion of the channel C1.
-func (w *world) delete(t tb) directory.Entry {
+func (w *fixture) delete(t tb) directory.Entry {
 	t.Helper()
 	e, err := w.Directory().DeleteChannel(bg(), w.place, "C1", 5, "U1", start)
 	if err != nil {
@@ -26,17 +26,17 @@ func (w *world) delete(t tb) directory.Entry {
 	return e
 }
 
-func (w *world) purges(t tb) []directory.Purge {
+func (w *fixture) purges(t tb) []directory.Purge {
 	t.Helper()
-	ps, err := w.Directory().Purges(bg(), 0, all)
+	ps, err := w.Directory().Purges(bg(), 0, allRows)
 	if err != nil {
 		t.Fatalf("Purges: %v", err)
 	}
 	return ps
 }
 
-func deleteChannel(t *testing.T, w *world) {
-	w.people(t, w.place, "U1", "U2", "U3")
+func deleteChannel(t *testing.T, w *fixture) {
+	w.addUsers(t, w.place, "U1", "U2", "U3")
 	w.channel(t, w.place, "C1", "U1", "U2", "U3")
 	w.channel(t, w.place, "C2", "U2")
 	d := w.Directory()
@@ -87,15 +87,15 @@ func deleteChannel(t *testing.T, w *world) {
 	if got := w.purges(t); len(got) != 1 || got[0].Looks != 1 || !got[0].Due.Equal(due) {
 		t.Fatalf("after a look: %+v", got)
 	}
-	if more, err := d.ForgetRows(bg(), ps[0], all); more || err != nil {
+	if more, err := d.ForgetRows(bg(), ps[0], allRows); more || err != nil {
 		t.Fatalf("more %v, %v", more, err)
 	}
 	want(t, "purges afterwards", []directory.Purge(nil), w.purges(t))
 	want(t, "nothing else was done", s, w.snapshot(t, w.place))
 }
 
-func deletionRefused(t *testing.T, w *world) {
-	w.people(t, w.place, "U1")
+func deletionRefused(t *testing.T, w *fixture) {
+	w.addUsers(t, w.place, "U1")
 	w.channel(t, w.place, "C1", "U1")
 	before := w.snapshot(t, w.place)
 	e := w.delete(t)
@@ -112,12 +112,12 @@ func deletionRefused(t *testing.T, w *world) {
 	want(t, "it still is", before, w.snapshot(t, w.place))
 }
 
-func deleteWorkspace(t *testing.T, w *world) {
+func deleteWorkspace(t *testing.T, w *fixture) {
 	d := w.Directory()
 	other := topology.Place{Workspace: "W2", Generation: 1}
 	w.open(t, other, 1)
 	for _, p := range []topology.Place{w.place, other} {
-		w.people(t, p, "U1", "U2", "U3")
+		w.addUsers(t, p, "U1", "U2", "U3")
 		for i := range 5 {
 			w.channel(t, p, topology.ChannelID(fmt.Sprint("C", i)), "U1", "U2", "U3")
 		}
@@ -146,7 +146,7 @@ func deleteWorkspace(t *testing.T, w *world) {
 		t.Fatal(err)
 	}
 	again := topology.Place{Workspace: "W1", Generation: 4}
-	w.people(t, again, "U1")
+	w.addUsers(t, again, "U1")
 	w.channel(t, again, "C1", "U1")
 	fresh := w.snapshot(t, again)
 	calls := 1
@@ -163,7 +163,7 @@ func deleteWorkspace(t *testing.T, w *world) {
 	want(t, "the new generation", fresh, w.snapshot(t, again))
 	want(t, "another workspace", before, w.snapshot(t, other))
 	want(t, "purges afterwards", []directory.Purge(nil), w.purges(t))
-	if more, err := d.ForgetRows(bg(), directory.Purge{Entry: 1, Place: other}, all); more || err != nil { // nobody deleted that
+	if more, err := d.ForgetRows(bg(), directory.Purge{Entry: 1, Place: other}, allRows); more || err != nil { // nobody deleted that
 		t.Fatal(more, err)
 	}
 	want(t, "what is not deleted", before, w.snapshot(t, other))

@@ -13,7 +13,7 @@ import (
 	"parley/internal/topology"
 )
 
-func pages(t *testing.T, w *world) {
+func pages(t *testing.T, w *fixture) {
 	d := w.Directory()
 	names := []string{"B", "a", "a b", "aa", "z", "{", "é", "中"} // by bytes: upper case first, other scripts last
 	for i, n := range names {
@@ -83,8 +83,8 @@ func walk(t *testing.T, limit int, page func(after string) ([]string, error)) (o
 	}
 }
 
-func bounds(t *testing.T, w *world) {
-	w.people(t, w.place, "U1", "U2", "U3")
+func bounds(t *testing.T, w *fixture) {
+	w.addUsers(t, w.place, "U1", "U2", "U3")
 	w.channel(t, w.place, "C1", "U1", "U2", "U3")
 	w.channel(t, w.place, "C2", "U1")
 	d := w.Directory()
@@ -127,8 +127,8 @@ func bounds(t *testing.T, w *world) {
 	}
 }
 
-func crashKeeps(t *testing.T, w *world) {
-	w.people(t, w.place, "U1", "U2")
+func ackedWritesSurviveCrash(t *testing.T, w *fixture) {
+	w.addUsers(t, w.place, "U1", "U2")
 	w.channel(t, w.place, "C0", "U1")
 	for i := range 8 {
 		ch := topology.ChannelID(fmt.Sprintf("C%d", i+1))
@@ -156,11 +156,11 @@ func crashKeeps(t *testing.T, w *world) {
 	}
 }
 
-// writersAtOnce lets many change the same and different things.
-func writersAtOnce(t *testing.T, w *world) {
+// concurrentWriters lets many change the same and different things.
+func concurrentWriters(t *testing.T, w *fixture) {
 	const writers, rounds = 8, 25
 	us := []topology.UserID{"U0", "U1", "U2", "U3"}
-	w.people(t, w.place, us...)
+	w.addUsers(t, w.place, us...)
 	w.channel(t, w.place, "C0", "U0")
 	w.channel(t, w.place, "C1", "U0")
 	errs := make(chan error, writers)
@@ -199,9 +199,9 @@ func writersAtOnce(t *testing.T, w *world) {
 
 // readersSeeWhole makes channels with two members: a reader must never see one
 // of them alone, nor the channel without them.
-func readersSeeWhole(t *testing.T, w *world) {
+func readersSeeWhole(t *testing.T, w *fixture) {
 	const rounds = 40
-	w.people(t, w.place, "U1", "U2")
+	w.addUsers(t, w.place, "U1", "U2")
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
 	for g := range 4 {
@@ -215,7 +215,7 @@ func readersSeeWhole(t *testing.T, w *world) {
 				ch := topology.ChannelID(fmt.Sprintf("Cx%d", i%rounds))
 				d := w.Directory()
 				_, missing := d.Channel(bg(), w.place, ch)
-				us, err := d.Members(bg(), w.place, ch, "", all)
+				us, err := d.Members(bg(), w.place, ch, "", allRows)
 				if err != nil || len(us) == 1 || (missing == nil && len(us) == 0) {
 					t.Errorf("members %v, %v; the channel: %v", us, err, missing)
 					return
@@ -230,14 +230,14 @@ func readersSeeWhole(t *testing.T, w *world) {
 	wg.Wait()
 }
 
-func readYourWrites(t *testing.T, w *world) {
-	w.people(t, w.place, "U1")
+func readYourWrites(t *testing.T, w *fixture) {
+	w.addUsers(t, w.place, "U1")
 	w.channel(t, w.place, "C1")
 	var wg sync.WaitGroup
 	for g := range 4 {
 		wg.Go(func() {
 			u := topology.UserID(fmt.Sprintf("Ug%d", g))
-			w.people(t, w.place, u)
+			w.addUsers(t, w.place, u)
 			for range 20 {
 				w.add(t, w.place, "C1", u)
 				if _, ok, err := w.Directory().Member(bg(), w.place, "C1", u); !ok || err != nil {
@@ -256,11 +256,11 @@ func readYourWrites(t *testing.T, w *world) {
 	w.snapshot(t, w.place).consistent(t)
 }
 
-// nothingAfterClosing closes the workspace among writers: what is written when that
+// noWritesAfterFence closes the workspace among writers: what is written when that
 // has been answered is all there ever is.
-func nothingAfterClosing(t *testing.T, w *world) {
+func noWritesAfterFence(t *testing.T, w *fixture) {
 	const writers, rounds = 6, 8
-	w.people(t, w.place, "U1", "U2", "U3")
+	w.addUsers(t, w.place, "U1", "U2", "U3")
 	w.channel(t, w.place, "C1", "U1")
 	epoch := topology.Epoch(1)
 	for range rounds {
@@ -270,10 +270,10 @@ func nothingAfterClosing(t *testing.T, w *world) {
 		for g := range writers {
 			wg.Go(func() {
 				u := topology.UserID(fmt.Sprintf("U%d", 1+g%3))
-				err := w.comeAndGo(u)
+				err := w.joinAndLeave(u)
 				begun <- struct{}{}
 				for err == nil {
-					err = w.comeAndGo(u)
+					err = w.joinAndLeave(u)
 				}
 				if !problem.Is(err, problem.Moved) {
 					t.Error(err)
@@ -292,7 +292,7 @@ func nothingAfterClosing(t *testing.T, w *world) {
 	}
 }
 
-func (w *world) comeAndGo(u topology.UserID) error {
+func (w *fixture) joinAndLeave(u topology.UserID) error {
 	if _, err := w.Directory().AddMembers(bg(), w.place, "C1", []topology.UserID{u}, "U1", start); err != nil {
 		return err
 	}
@@ -301,7 +301,7 @@ func (w *world) comeAndGo(u topology.UserID) error {
 }
 
 // epochsRace puts many epochs at once: the highest stays.
-func epochsRace(t *testing.T, w *world) {
+func epochsRace(t *testing.T, w *fixture) {
 	var wg sync.WaitGroup
 	for e := range topology.Epoch(24) {
 		wg.Go(func() {

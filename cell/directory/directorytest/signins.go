@@ -14,41 +14,41 @@ import (
 	"parley/internal/topology"
 )
 
-func (w *world) link(t *testing.T, u topology.UserID, secret string) {
+func (w *fixture) link(t *testing.T, u topology.UserID, secret string) {
 	t.Helper()
 	if err := w.Directory().PutLink(bg(), w.place, secret, directory.Link{Person: u, Until: start.Add(24 * time.Hour).UnixMicro()}); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func (w *world) signIn(t *testing.T, u topology.UserID, id string, at time.Time) {
+func (w *fixture) signIn(t *testing.T, u topology.UserID, id string, at time.Time) {
 	t.Helper()
 	w.link(t, u, "link of "+id)
-	is, err := w.Directory().BeginSignIn(bg(), w.place, "link of "+id, "secret of "+id, directory.SignIn{ID: id, Device: "Firefox"}, at)
-	if err != nil || is.ID != id || is.Person != u || is.Until != at.Add(directory.SignInLife).UnixMicro() {
-		t.Fatalf("%+v, %v", is, err)
+	got, err := w.Directory().BeginSignIn(bg(), w.place, "link of "+id, "secret of "+id, directory.SignIn{ID: id, Device: "Firefox"}, at)
+	if err != nil || got.ID != id || got.Person != u || got.Until != at.Add(directory.SignInLife).UnixMicro() {
+		t.Fatalf("%+v, %v", got, err)
 	}
 }
 
-// signInIs looks whether a secret opens a sign-in.
-func (w *world) signInIs(t *testing.T, what string, open bool, id, secret string, at time.Time) {
+// checkSignIn looks whether a secret opens a sign-in.
+func (w *fixture) checkSignIn(t *testing.T, what string, valid bool, id, secret string, at time.Time) {
 	t.Helper()
-	is, _, err := w.Directory().SignInBy(bg(), w.place, id, secret, at)
-	if open && (err != nil || is.ID != id) || !open && !problem.Is(err, problem.Unauthentic) {
-		t.Errorf("%s: %+v, %v", what, is, err)
+	got, _, err := w.Directory().SignInBy(bg(), w.place, id, secret, at)
+	if valid && (err != nil || got.ID != id) || !valid && !problem.Is(err, problem.Unauthentic) {
+		t.Errorf("%s: %+v, %v", what, got, err)
 	}
 }
 
 // signIns goes on as long as a sign-in is used, by its secret or by a key.
-func signIns(t *testing.T, w *world) {
-	w.people(t, w.place, "U1", "U2")
+func signIns(t *testing.T, w *fixture) {
+	w.addUsers(t, w.place, "U1", "U2")
 	w.signIn(t, "U1", "S1", start)
 	if err := w.Crash(); err != nil {
 		t.Fatal(err)
 	}
-	w.signInIs(t, "at first", true, "S1", "secret of S1", start.Add(time.Minute))
-	w.signInIs(t, "a wrong secret", false, "S1", "secret of S2", start.Add(time.Minute))
-	w.signInIs(t, "an id that can't be", false, "\x00", "secret of S1", start.Add(time.Minute))
+	w.checkSignIn(t, "at first", true, "S1", "secret of S1", start.Add(time.Minute))
+	w.checkSignIn(t, "a wrong secret", false, "S1", "secret of S2", start.Add(time.Minute))
+	w.checkSignIn(t, "an id that can't be", false, "\x00", "secret of S1", start.Add(time.Minute))
 	if err := w.Directory().PutKey(bg(), w.place, "U1", "S1", "key", start.Add(time.Hour), start); err != nil {
 		t.Fatal(err)
 	}
@@ -58,18 +58,18 @@ func signIns(t *testing.T, w *world) {
 	if _, until, err := w.Directory().SignInBy(bg(), w.place, "S1", "key", start); err != nil || until != start.Add(time.Hour).UnixMicro() {
 		t.Errorf("by a key: until %d, %v", until, err)
 	}
-	w.signInIs(t, "a key that is over", false, "S1", "key", start.Add(time.Hour))
+	w.checkSignIn(t, "a key that is over", false, "S1", "key", start.Add(time.Hour))
 	at := start
 	for range 5 { // each use is good for as long again
 		at = at.Add(directory.SignInLife - time.Minute)
-		w.signInIs(t, "in use", true, "S1", "secret of S1", at)
+		w.checkSignIn(t, "in use", true, "S1", "secret of S1", at)
 	}
-	w.signInIs(t, "not used for long", false, "S1", "secret of S1", at.Add(directory.SignInLife))
+	w.checkSignIn(t, "not used for long", false, "S1", "secret of S1", at.Add(directory.SignInLife))
 }
 
 // linksAreUsedOnce has many use one link at once.
-func linksAreUsedOnce(t *testing.T, w *world) {
-	w.people(t, w.place, "U1")
+func linksAreUsedOnce(t *testing.T, w *fixture) {
+	w.addUsers(t, w.place, "U1")
 	w.link(t, "U1", "L1")
 	for range 2 { // a look changes nothing
 		if l, err := w.Directory().LinkOf(bg(), w.place, "L1", start); err != nil || l.Person != "U1" {
@@ -106,9 +106,9 @@ func linksAreUsedOnce(t *testing.T, w *world) {
 	}
 }
 
-// signInsEnd ends them one by one, by a sign-out, and by their time.
-func signInsEnd(t *testing.T, w *world) {
-	w.people(t, w.place, "U1", "U2")
+// signInRevocation ends them one by one, by a sign-out, and by their time.
+func signInRevocation(t *testing.T, w *fixture) {
+	w.addUsers(t, w.place, "U1", "U2")
 	for _, id := range []string{"S1", "S2", "S3"} {
 		w.signIn(t, "U1", id, start)
 	}
@@ -120,8 +120,8 @@ func signInsEnd(t *testing.T, w *world) {
 	if err := d.EndSignIn(bg(), w.place, "U1", "S1", at); err != nil {
 		t.Fatal(err)
 	}
-	w.signInIs(t, "ended", false, "S1", "secret of S1", at)
-	w.signInIs(t, "another of the same", true, "S2", "secret of S2", at)
+	w.checkSignIn(t, "ended", false, "S1", "secret of S1", at)
+	w.checkSignIn(t, "another of the same", true, "S2", "secret of S2", at)
 	if u, err := d.User(bg(), w.place, "U1"); err != nil || !problem.Is(u.AdmitsSignIn("S1", start), problem.Unauthentic) || u.AdmitsSignIn("S2", start) != nil {
 		t.Errorf("%+v, %v", u, err)
 	}
@@ -132,8 +132,8 @@ func signInsEnd(t *testing.T, w *world) {
 	if _, err := d.PutStanding(bg(), w.place, "U1", directory.SignOut, at); err != nil {
 		t.Fatal(err)
 	}
-	w.signInIs(t, "signed out", false, "S2", "secret of S2", at)
-	w.signInIs(t, "somebody else", true, "S4", "secret of S4", at)
+	w.checkSignIn(t, "signed out", false, "S2", "secret of S2", at)
+	w.checkSignIn(t, "somebody else", true, "S4", "secret of S4", at)
 	if _, err := d.LinkOf(bg(), w.place, "waits", at); !problem.Is(err, problem.Unauthentic) {
 		t.Errorf("a link of before: %v", err)
 	}
@@ -147,8 +147,8 @@ func signInsEnd(t *testing.T, w *world) {
 	}
 }
 
-func secretsAreNotStored(t *testing.T, w *world) {
-	w.people(t, w.place, "U1")
+func secretsAreNotStored(t *testing.T, w *fixture) {
+	w.addUsers(t, w.place, "U1")
 	w.signIn(t, "U1", "S1", start)
 	if err := w.Directory().PutKey(bg(), w.place, "U1", "S1", "a key", start.Add(time.Hour), start); err != nil {
 		t.Fatal(err)

@@ -11,8 +11,8 @@ import (
 	"parley/internal/topology"
 )
 
-func textIsChecked(t *testing.T, w *world) {
-	w.people(t, w.place, "U1")
+func textIsChecked(t *testing.T, w *fixture) {
+	w.addUsers(t, w.place, "U1")
 	w.channel(t, w.place, "C1", "U1")
 	before := w.snapshot(t, w.place)
 	d := w.Directory()
@@ -48,7 +48,7 @@ func textIsChecked(t *testing.T, w *world) {
 				t.Errorf("%s: %v names another field than %s", name, c.err, c.field)
 			}
 		}
-		nobodyHas(t, w, bad)
+		lookUpInvalidText(t, w, bad)
 		want(t, "nothing was done", before, w.snapshot(t, w.place))
 	}
 	long := strings.Repeat("x", 801)
@@ -56,8 +56,8 @@ func textIsChecked(t *testing.T, w *world) {
 	wantKind(t, "a name that no index takes", err, problem.Invalid)
 }
 
-// nobodyHas asks for a text that can't be stored.
-func nobodyHas(t *testing.T, w *world, bad string) {
+// lookUpInvalidText asks for a text that can't be stored.
+func lookUpInvalidText(t *testing.T, w *fixture, bad string) {
 	d := w.Directory()
 	_, err := d.Channel(bg(), w.place, topology.ChannelID(bad))
 	wantKind(t, "Channel", err, problem.NotFound)
@@ -87,6 +87,6 @@ func nobodyHas(t *testing.T, w *world, bad string) {
 	if err != nil || len(revs) != 1 {
 		t.Errorf("URevs: %v, %v", revs, err)
 	}
-	_, err = d.Users(bg(), w.place, topology.UserID(bad), all)
+	_, err = d.Users(bg(), w.place, topology.UserID(bad), allRows)
 	wantKind(t, "a cursor", err, problem.Invalid)
 }

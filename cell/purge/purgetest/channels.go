@@ -51,7 +51,7 @@ func Log(t *testing.T, h msglogtest.Harness) {
 		// A token so high that the rows' times are above any clock's.
 		token := topology.Token(1)
 		for ; token < 2000; token++ {
-			_, err := in.Store().Raise(contextOf(t), "cs", []msglog.Claim{{Shard: shard, From: token - 1}})
+			_, err := in.Store().Raise(callContext(t), "cs", []msglog.Claim{{Shard: shard, From: token - 1}})
 			must(t, err)
 		}
 		token--
@@ -61,18 +61,18 @@ func Log(t *testing.T, h msglogtest.Harness) {
 		}
 		wantFound(t, as[purge.Channels](t, in.Store()).EachChannel, refs)
 		for range 2 {
-			must(t, as[purge.Channels](t, in.Store()).ForgetChannel(contextOf(t), refs[0]))
+			must(t, as[purge.Channels](t, in.Store()).ForgetChannel(callContext(t), refs[0]))
 			wantFound(t, as[purge.Channels](t, in.Store()).EachChannel, refs[1:])
 			must(t, in.Crash())
 		}
 		wantFound(t, as[purge.Channels](t, in.Store()).EachChannel, refs[1:])
 		for i, ref := range refs {
-			rows, err := in.Store().Tail(contextOf(t), ref, 4990, 100)
+			rows, err := in.Store().Tail(callContext(t), ref, 4990, 100)
 			if err != nil || (len(rows) == 0) != (i == 0) {
 				t.Errorf("%v: %d rows, %v", ref, len(rows), err)
 			}
 		}
-		dirty, err := in.Store().Dirty(contextOf(t), shard)
+		dirty, err := in.Store().Dirty(callContext(t), shard)
 		if err != nil || len(dirty) != len(refs)-1 {
 			t.Errorf("dirty: %v, %v", dirty, err)
 		}
@@ -80,18 +80,18 @@ func Log(t *testing.T, h msglogtest.Harness) {
 	t.Run("1 what an overtaken owner writes does not come up", func(t *testing.T) {
 		in := open(t)
 		s, ref := in.Store(), neighbours()[0]
-		_, err := s.Raise(contextOf(t), "old", []msglog.Claim{{Shard: shard, From: 0}})
+		_, err := s.Raise(callContext(t), "old", []msglog.Claim{{Shard: shard, From: 0}})
 		must(t, err)
 		appendLog(t, s, 1, ref, 3)
-		_, err = s.Raise(contextOf(t), "new", []msglog.Claim{{Shard: shard, From: 1}})
+		_, err = s.Raise(callContext(t), "new", []msglog.Claim{{Shard: shard, From: 1}})
 		must(t, err)
-		must(t, as[purge.Channels](t, s).ForgetChannel(contextOf(t), ref))
+		must(t, as[purge.Channels](t, s).ForgetChannel(callContext(t), ref))
 		late := []msglog.Write{{Channel: ref, Rows: []msglog.Row{{Rev: 4, Time: msglog.Time(1, 9), Blob: []byte("late")}}}}
-		_ = s.Append(contextOf(t), shard, 1, late) // it may be refused, or be born dead
-		if rows, err := s.Tail(contextOf(t), ref, 1, 10); err != nil || len(rows) > 0 {
+		_ = s.Append(callContext(t), shard, 1, late) // it may be refused, or be born dead
+		if rows, err := s.Tail(callContext(t), ref, 1, 10); err != nil || len(rows) > 0 {
 			t.Errorf("the log has %d rows again, %v", len(rows), err)
 		}
-		must(t, as[purge.Channels](t, s).ForgetChannel(contextOf(t), ref)) // a list may name it until then
+		must(t, as[purge.Channels](t, s).ForgetChannel(callContext(t), ref)) // a list may name it until then
 		wantFound(t, as[purge.Channels](t, s).EachChannel, nil)
 	})
 }
@@ -104,7 +104,7 @@ func appendLog(t *testing.T, s msglog.Store, token topology.Token, ref topology.
 		for _, c := range cs[from:min(from+1000, n)] {
 			rows = append(rows, msglog.Row{Rev: c.Rev, Time: msglog.Time(token, uint64(from+1)), Blob: c.Append(nil)})
 		}
-		must(t, s.Append(contextOf(t), shard, token, []msglog.Write{{Channel: ref, Rows: rows}}))
+		must(t, s.Append(callContext(t), shard, token, []msglog.Write{{Channel: ref, Rows: rows}}))
 	}
 }
 
@@ -118,13 +118,13 @@ func History(t *testing.T, h historytest.Harness) {
 		refs, cs := neighbours(), changes(5000)
 		for _, ref := range refs {
 			for from := 0; from < len(cs); from += 1000 {
-				must(t, in.Store().Apply(contextOf(t), []history.Batch{{Channel: ref, Changes: cs[from : from+1000]}}))
+				must(t, in.Store().Apply(callContext(t), []history.Batch{{Channel: ref, Changes: cs[from : from+1000]}}))
 			}
-			must(t, in.Store().SetEmitted(contextOf(t), ref, 5000))
+			must(t, in.Store().SetEmitted(callContext(t), ref, 5000))
 		}
 		wantFound(t, as[purge.Channels](t, in.Store()).EachChannel, refs)
 		for range 2 {
-			must(t, as[purge.Channels](t, in.Store()).ForgetChannel(contextOf(t), refs[0]))
+			must(t, as[purge.Channels](t, in.Store()).ForgetChannel(callContext(t), refs[0]))
 			wantFound(t, as[purge.Channels](t, in.Store()).EachChannel, refs[1:])
 			wantHistory(t, in.Store(), refs)
 			must(t, in.Crash())
@@ -138,15 +138,15 @@ func History(t *testing.T, h historytest.Harness) {
 func wantHistory(t *testing.T, s history.Store, refs []topology.ChannelRef) {
 	t.Helper()
 	for i, ref := range refs {
-		m, err := s.Mark(contextOf(t), ref)
+		m, err := s.Mark(callContext(t), ref)
 		if err != nil || (m == history.Mark{}) != (i == 0) {
 			t.Errorf("%v: mark %+v, %v", ref, m, err)
 		}
-		page, err := s.Page(contextOf(t), ref, history.PageQuery{Limit: 10})
+		page, err := s.Page(callContext(t), ref, history.PageQuery{Limit: 10})
 		if err != nil || (len(page) == 0) != (i == 0) {
 			t.Errorf("%v: %d messages, %v", ref, len(page), err)
 		}
-		thread, err := s.Thread(contextOf(t), ref, 1, 0, 10)
+		thread, err := s.Thread(callContext(t), ref, 1, 0, 10)
 		if err != nil || (len(thread) == 0) != (i == 0) {
 			t.Errorf("%v: %d replies, %v", ref, len(thread), err)
 		}

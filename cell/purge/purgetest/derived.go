@@ -24,25 +24,25 @@ func Reading(t *testing.T, h readstatetest.Harness) {
 		refs := neighbours()
 		for _, ref := range refs {
 			for _, u := range []topology.UserID{"ann", "anna", change.MentionAll} {
-				who := readstate.User{Place: ref.Place, ID: u}
+				user := readstate.User{Place: ref.Place, ID: u}
 				if u != change.MentionAll {
-					_, err := in.Store().Put(contextOf(t), who, ref.Channel, readstate.Mark{Seq: 1, Message: "m"})
+					_, err := in.Store().Put(callContext(t), user, ref.Channel, readstate.Mark{Seq: 1, Message: "m"})
 					must(t, err)
 				}
-				must(t, in.Store().AddMentions(contextOf(t), []readstate.Mention{{User: who, Channel: ref.Channel, Seq: 2, Rev: 3, Author: "bob"}}))
+				must(t, in.Store().AddMentions(callContext(t), []readstate.Mention{{User: user, Channel: ref.Channel, Seq: 2, Rev: 3, Author: "bob"}}))
 			}
 		}
 		wantFound(t, as[purge.Reading](t, in.Store()).EachReading, refs)
 		return in, refs
 	}
-	everybody := []topology.UserID{"ann", "anna", change.MentionAll}
+	allUsers := []topology.UserID{"ann", "anna", change.MentionAll}
 	t.Run("1 a channel is forgotten for good, 2 and no other, 3 which is named", func(t *testing.T) {
 		in, refs := filled(t)
-		forget := func() {
-			must(t, as[purge.Reading](t, in.Store()).ForgetReading(contextOf(t), refs[0].Place, everybody, []topology.ChannelID{refs[0].Channel, "Cnone"}))
+		purgeChannel := func() {
+			must(t, as[purge.Reading](t, in.Store()).ForgetReading(callContext(t), refs[0].Place, allUsers, []topology.ChannelID{refs[0].Channel, "Cnone"}))
 		}
 		for range 2 {
-			forget()
+			purgeChannel()
 			wantFound(t, as[purge.Reading](t, in.Store()).EachReading, refs[1:])
 			must(t, in.Crash())
 		}
@@ -55,29 +55,29 @@ func Reading(t *testing.T, h readstatetest.Harness) {
 	t.Run("1 without channels all are meant, 2 of those users", func(t *testing.T) {
 		in, refs := filled(t)
 		p := refs[0].Place
-		must(t, as[purge.Reading](t, in.Store()).ForgetReading(contextOf(t), p, []topology.UserID{"ann", change.MentionAll, "nobody"}, nil))
+		must(t, as[purge.Reading](t, in.Store()).ForgetReading(callContext(t), p, []topology.UserID{"ann", change.MentionAll, "nobody"}, nil))
 		must(t, in.Crash())
 		for _, ref := range refs {
 			wantReading(t, in.Store(), ref, "ann", ref.Place != p)
 			wantReading(t, in.Store(), ref, "anna", true)
 		}
-		must(t, as[purge.Reading](t, in.Store()).ForgetReading(contextOf(t), p, everybody, nil))
+		must(t, as[purge.Reading](t, in.Store()).ForgetReading(callContext(t), p, allUsers, nil))
 		wantFound(t, as[purge.Reading](t, in.Store()).EachReading, refs[2:])
 	})
 }
 
 // wantReading expects a user's mark and mentions, or none.
-func wantReading(t *testing.T, s readstate.Store, ref topology.ChannelRef, u topology.UserID, there bool) {
+func wantReading(t *testing.T, s readstate.Store, ref topology.ChannelRef, u topology.UserID, present bool) {
 	t.Helper()
-	who := readstate.User{Place: ref.Place, ID: u}
-	marks, err := s.Marks(contextOf(t), who)
+	user := readstate.User{Place: ref.Place, ID: u}
+	marks, err := s.Marks(callContext(t), user)
 	must(t, err)
-	if _, ok := marks[ref.Channel]; ok != there {
+	if _, ok := marks[ref.Channel]; ok != present {
 		t.Errorf("%v: %s has the mark: %v", ref, u, ok)
 	}
-	n, err := s.Mentions(contextOf(t), who, map[topology.ChannelID]readstate.From{ref.Channel: {}})
+	n, err := s.Mentions(callContext(t), user, map[topology.ChannelID]readstate.From{ref.Channel: {}})
 	must(t, err)
-	if (n[ref.Channel] > 0) != there {
+	if (n[ref.Channel] > 0) != present {
 		t.Errorf("%v: %s has %d mentions", ref, u, n[ref.Channel])
 	}
 }
@@ -97,7 +97,7 @@ func Index(t *testing.T, open func(t *testing.T) searchtest.Harness) {
 			gone := time.Date(2022, 3, i+1, 0, 0, 0, 0, time.UTC).UnixMicro()
 			docs = append(docs, search.Doc{Channel: ref, ID: change.NewID(gone/1000, uint64(i+1), 1, 0), Version: 1, TS: gone, Seq: 1, Author: "ann", Gone: true})
 		}
-		must(t, h.Index.Put(contextOf(t), docs))
+		must(t, h.Index.Put(callContext(t), docs))
 		refresh(t, h)
 		wantFound(t, as[purge.Index](t, h.Index).EachIndexed, refs)
 		return h, refs
@@ -114,7 +114,7 @@ func Index(t *testing.T, open func(t *testing.T) searchtest.Harness) {
 		t.Run(name, func(t *testing.T) {
 			h, refs := filled(t)
 			for range 2 {
-				must(t, as[purge.Index](t, h.Index).ForgetDocs(contextOf(t), refs[0].Place, c.chs(refs)))
+				must(t, as[purge.Index](t, h.Index).ForgetDocs(callContext(t), refs[0].Place, c.chs(refs)))
 				refresh(t, h)
 				wantFound(t, as[purge.Index](t, h.Index).EachIndexed, refs[c.left:])
 			}
@@ -130,10 +130,10 @@ func Index(t *testing.T, open func(t *testing.T) searchtest.Harness) {
 }
 
 // wantDocs expects a channel's three messages, or none.
-func wantDocs(t *testing.T, index search.Index, ref topology.ChannelRef, there bool) {
+func wantDocs(t *testing.T, index search.Index, ref topology.ChannelRef, present bool) {
 	t.Helper()
-	hits, err := index.Find(contextOf(t), search.Query{Place: ref.Place, Channels: []topology.ChannelID{ref.Channel}, Everything: true, Limit: 10})
-	if err != nil || there != (len(hits) == 3) || !there && len(hits) > 0 {
+	hits, err := index.Find(callContext(t), search.Query{Place: ref.Place, Channels: []topology.ChannelID{ref.Channel}, Everything: true, Limit: 10})
+	if err != nil || present != (len(hits) == 3) || !present && len(hits) > 0 {
 		t.Errorf("%v: %d hits, %v", ref, len(hits), err)
 	}
 }

@@ -14,12 +14,12 @@ import (
 	"parley/internal/topology"
 )
 
-// callMax bounds a call of a store in these tests.
-const callMax = 20 * time.Second
+// callTimeout bounds a call of a store in these tests.
+const callTimeout = 20 * time.Second
 
-func contextOf(t *testing.T) context.Context {
+func callContext(t *testing.T) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), callMax)
+	ctx, cancel := context.WithTimeout(t.Context(), callTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -81,7 +81,7 @@ func neighbours() []topology.ChannelRef {
 func wantFound(t *testing.T, each func(context.Context, func(topology.ChannelRef) error) error, want []topology.ChannelRef) {
 	t.Helper()
 	got := []topology.ChannelRef{}
-	must(t, each(contextOf(t), func(ref topology.ChannelRef) error {
+	must(t, each(callContext(t), func(ref topology.ChannelRef) error {
 		if !slices.Contains(got, ref) {
 			got = append(got, ref)
 		}

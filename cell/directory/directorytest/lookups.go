@@ -11,21 +11,21 @@ import (
 	"parley/internal/topology"
 )
 
-// askedTogether has many ask for people and their channels at once, as when a gateway's
+// concurrentLookups has many ask for people and their channels at once, as when a gateway's
 // sessions come to another one: each gets their own, as it was when they asked.
-func askedTogether(t *testing.T, w *world) {
+func concurrentLookups(t *testing.T, w *fixture) {
 	t.Helper()
-	const people = 150
+	const numUsers = 150
 	other := topology.Place{Workspace: "W2", Generation: 1}
 	w.open(t, other, 1)
-	us := make([]topology.UserID, people)
+	us := make([]topology.UserID, numUsers)
 	for i := range us {
 		us[i] = topology.UserID(fmt.Sprintf("U%03d", i))
 	}
-	w.people(t, w.place, us...)
-	w.people(t, other, us[0])
-	w.channel(t, w.place, "C1", us[:people/2]...)
-	w.channel(t, w.place, "C2", us[people/3:]...)
+	w.addUsers(t, w.place, us...)
+	w.addUsers(t, other, us[0])
+	w.channel(t, w.place, "C1", us[:numUsers/2]...)
+	w.channel(t, w.place, "C2", us[numUsers/3:]...)
 	w.channel(t, w.place, "C3")
 	w.channel(t, other, "C4", us[0])
 	var all sync.WaitGroup
@@ -33,33 +33,33 @@ func askedTogether(t *testing.T, w *world) {
 		all.Go(func() {
 			in := []topology.ChannelID{"C1", "C2"}
 			switch {
-			case i < people/3:
+			case i < numUsers/3:
 				in = in[:1]
-			case i >= people/2:
+			case i >= numUsers/2:
 				in = in[1:]
 			}
-			w.knows(t, w.place, u, in...)
+			w.checkUser(t, w.place, u, in...)
 			if i%10 > 0 {
 				return
 			}
 			if _, err := w.Directory().AddMembers(bg(), w.place, "C3", []topology.UserID{u}, u, start); err != nil {
 				t.Error(err)
 			}
-			w.knows(t, w.place, u, append(slices.Clip(in), "C3")...)
+			w.checkUser(t, w.place, u, append(slices.Clip(in), "C3")...)
 		})
 		all.Go(func() {
-			w.knowsNot(t, "U"+u, "\x00", "\xff")
-			w.knows(t, other, us[0], "C4")
+			w.checkUnknownUsers(t, "U"+u, "\x00", "\xff")
+			w.checkUser(t, other, us[0], "C4")
 		})
 	}
 	all.Wait()
 }
 
-// knows checks a person's row and channels.
-func (w *world) knows(t *testing.T, p topology.Place, u topology.UserID, in ...topology.ChannelID) {
+// checkUser checks a person's row and channels.
+func (w *fixture) checkUser(t *testing.T, p topology.Place, u topology.UserID, in ...topology.ChannelID) {
 	t.Helper()
-	if is, err := w.Directory().User(bg(), p, u); err != nil || is.ID != u {
-		t.Errorf("%s: %+v, %v", u, is, err)
+	if user, err := w.Directory().User(bg(), p, u); err != nil || user.ID != u {
+		t.Errorf("%s: %+v, %v", u, user, err)
 	}
 	ms, err := w.Directory().ChannelsOf(bg(), p, u)
 	var got []topology.ChannelID
@@ -71,11 +71,11 @@ func (w *world) knows(t *testing.T, p topology.Place, u topology.UserID, in ...t
 	}
 }
 
-func (w *world) knowsNot(t *testing.T, us ...topology.UserID) {
+func (w *fixture) checkUnknownUsers(t *testing.T, us ...topology.UserID) {
 	t.Helper()
 	for _, u := range us {
-		if is, err := w.Directory().User(bg(), w.place, u); !problem.Is(err, problem.NotFound) {
-			t.Errorf("%q: %+v, %v, want none", u, is, err)
+		if user, err := w.Directory().User(bg(), w.place, u); !problem.Is(err, problem.NotFound) {
+			t.Errorf("%q: %+v, %v, want none", u, user, err)
 		}
 		if ms, err := w.Directory().ChannelsOf(bg(), w.place, u); len(ms) > 0 || err != nil {
 			t.Errorf("%q is in %v, %v", u, ms, err)

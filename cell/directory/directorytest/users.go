@@ -12,15 +12,15 @@ import (
 	"parley/internal/topology"
 )
 
-// from is a person who comes from elsewhere.
-func from(id topology.UserID, origin, name, email string) directory.Person {
+// imported is a person who comes from elsewhere.
+func imported(id topology.UserID, origin, name, email string) directory.Person {
 	return directory.Person{User: directory.User{ID: id, Name: name, DisplayName: "The " + name}, Origin: origin, Email: email}
 }
 
-// placed is whom people became, as "outcome id name".
-func (w *world) placed(t *testing.T, dryRun bool, people ...directory.Person) (out []string) {
+// resolve is whom people became, as "outcome id name".
+func (w *fixture) resolve(t *testing.T, dryRun bool, users ...directory.Person) (out []string) {
 	t.Helper()
-	got, err := w.Directory().PutPeople(bg(), w.place, people, dryRun)
+	got, err := w.Directory().PutPeople(bg(), w.place, users, dryRun)
 	if err != nil {
 		t.Fatalf("PutPeople: %v", err)
 	}
@@ -30,29 +30,29 @@ func (w *world) placed(t *testing.T, dryRun bool, people ...directory.Person) (o
 	return out
 }
 
-func peopleByOrigin(t *testing.T, w *world) {
-	w.people(t, w.place, "U1")
-	is := from("x", "slack:T3/A", "whoever", "third@example.org")
-	is.Is = "U1"
+func usersByOrigin(t *testing.T, w *fixture) {
+	w.addUsers(t, w.place, "U1")
+	mapped := imported("x", "slack:T3/A", "whoever", "third@example.org")
+	mapped.Is = "U1"
 	in := []directory.Person{
-		from("U10", "slack:T1/A", "mia", "mia@one.example"),
-		from("U11", "slack:T1/B", "Mia", "other@one.example"), // the name proves nothing
-		from("U12", "slack:T2/A", "mia", ""),
-		from("x", "slack:T2/B", "m.lang", " Mia@ONE.example "), // the address does, in another team
-		from("U14", "slack:T1/C", "mia-two", "mia@one.example"),
-		from("U15", "slack:T4/A", "mia", "mia@one.example"), // two have it now
-		is,
-		from("x", "slack:T5/A", "third", "third@example.org"), // what U1 is known by since
+		imported("U10", "slack:T1/A", "mia", "mia@one.example"),
+		imported("U11", "slack:T1/B", "Mia", "other@one.example"), // the name proves nothing
+		imported("U12", "slack:T2/A", "mia", ""),
+		imported("x", "slack:T2/B", "m.lang", " Mia@ONE.example "), // the address does, in another team
+		imported("U14", "slack:T1/C", "mia-two", "mia@one.example"),
+		imported("U15", "slack:T4/A", "mia", "mia@one.example"), // two have it now
+		mapped,
+		imported("x", "slack:T5/A", "third", "third@example.org"), // what U1 is known by since
 	}
 	want(t, "dry run", []string{
 		"added  mia", "added  Mia-2", "added  mia-3", "joined  mia", "added  mia-two", "added  mia-4", "joined U1 name-U1", "joined U1 name-U1",
-	}, w.placed(t, true, in...))
-	if us, err := w.Directory().Users(bg(), w.place, "", all); err != nil || len(us) != 1 {
+	}, w.resolve(t, true, in...))
+	if us, err := w.Directory().Users(bg(), w.place, "", allRows); err != nil || len(us) != 1 {
 		t.Fatalf("after a dry run: %v, %v", us, err)
 	}
 	want(t, "first", []string{
 		"added U10 mia", "added U11 Mia-2", "added U12 mia-3", "joined U10 mia", "added U14 mia-two", "added U15 mia-4", "joined U1 name-U1", "joined U1 name-U1",
-	}, w.placed(t, false, in...))
+	}, w.resolve(t, false, in...))
 	again := []string{
 		"found U10 mia", "found U11 Mia-2", "found U12 mia-3", "found U10 mia", "found U14 mia-two", "found U15 mia-4", "found U1 name-U1", "found U1 name-U1",
 	}
@@ -60,38 +60,38 @@ func peopleByOrigin(t *testing.T, w *world) {
 		in[i].ID = topology.UserID(fmt.Sprintf("again%d", i))
 		in[i].Name, in[i].Email, in[i].Is = "renamed", "", ""
 	}
-	want(t, "dry run again", again, w.placed(t, true, in...))
+	want(t, "dry run again", again, w.resolve(t, true, in...))
 	if err := w.Crash(); err != nil {
 		t.Fatal(err)
 	}
-	want(t, "again", again, w.placed(t, false, in...))
-	us, err := w.Directory().Users(bg(), w.place, "", all)
+	want(t, "again", again, w.resolve(t, false, in...))
+	us, err := w.Directory().Users(bg(), w.place, "", allRows)
 	if err != nil || len(us) != 6 {
 		t.Errorf("%v, %v", us, err)
 	}
-	mended := []directory.Person{from("x", "slack:T1/A", "mia", ""), from("x", "slack:T1/A", "mia", "")}
-	mended[0].Is, mended[1].Is = "U14", "U1" // an admin knows better, twice
-	want(t, "mended", []string{"joined U14 mia-two", "joined U1 name-U1"}, w.placed(t, false, mended...))
-	want(t, "since then", []string{"found U1 name-U1"}, w.placed(t, false, from("x", "slack:T1/A", "mia", "")))
+	remapped := []directory.Person{imported("x", "slack:T1/A", "mia", ""), imported("x", "slack:T1/A", "mia", "")}
+	remapped[0].Is, remapped[1].Is = "U14", "U1" // an admin knows better, twice
+	want(t, "mended", []string{"joined U14 mia-two", "joined U1 name-U1"}, w.resolve(t, false, remapped...))
+	want(t, "since then", []string{"found U1 name-U1"}, w.resolve(t, false, imported("x", "slack:T1/A", "mia", "")))
 	// The same origin in another workspace is somebody else.
 	w.open(t, topology.Place{Workspace: "W2", Generation: 1}, 1)
 	w.place.Workspace = "W2"
-	want(t, "another workspace", []string{"added U10 mia"}, w.placed(t, false, from("U10", "slack:T1/A", "mia", "mia@one.example")))
+	want(t, "another workspace", []string{"added U10 mia"}, w.resolve(t, false, imported("U10", "slack:T1/A", "mia", "mia@one.example")))
 }
 
-func peopleAllOrNothing(t *testing.T, w *world) {
-	w.people(t, w.place, "U1")
-	first := from("U2", "slack:T1/A", "mia", "mia@one.example")
+func putPeopleIsAtomic(t *testing.T, w *fixture) {
+	w.addUsers(t, w.place, "U1")
+	first := imported("U2", "slack:T1/A", "mia", "mia@one.example")
 	for name, c := range map[string]struct {
 		bad   directory.Person
 		field string
 	}{
 		"nobody":           {directory.Person{User: directory.User{ID: "U3", Name: "x"}, Origin: "slack:T1/B", Is: "U9"}, "users[1].user_id"},
 		"no origin":        {directory.Person{User: directory.User{ID: "U3", Name: "x"}, Is: "U1"}, "users[1].user_id"},
-		"no slash":         {from("U3", "slack", "x", ""), "users[1].origin"},
-		"nothing behind":   {from("U3", "slack:T1/", "x", ""), "users[1].origin"},
-		"long origin":      {from("U3", "slack:T1/"+strings.Repeat("x", 800), "x", ""), "users[1].origin"},
-		"unstorable email": {from("U3", "slack:T1/B", "x", "a\x00b"), "users[1].email"},
+		"no slash":         {imported("U3", "slack", "x", ""), "users[1].origin"},
+		"nothing behind":   {imported("U3", "slack:T1/", "x", ""), "users[1].origin"},
+		"long origin":      {imported("U3", "slack:T1/"+strings.Repeat("x", 800), "x", ""), "users[1].origin"},
+		"unstorable email": {imported("U3", "slack:T1/B", "x", "a\x00b"), "users[1].email"},
 	} {
 		_, err := w.Directory().PutPeople(bg(), w.place, []directory.Person{first, c.bad}, false)
 		wantKind(t, name, err, problem.Invalid)
@@ -99,30 +99,30 @@ func peopleAllOrNothing(t *testing.T, w *world) {
 			t.Errorf("%s: %v names another field than %s", name, err, c.field)
 		}
 	}
-	want(t, "afterwards", []string{"added U2 mia"}, w.placed(t, false, first))
+	want(t, "afterwards", []string{"added U2 mia"}, w.resolve(t, false, first))
 }
 
-// namesRunOut has many people of one name, and names as long as they may be.
-func namesRunOut(t *testing.T, w *world) {
+// nameCollisions has many people of one name, and names as long as they may be.
+func nameCollisions(t *testing.T, w *fixture) {
 	long := strings.Repeat("ß", 79) + "x"
 	var in []directory.Person
 	for i := range 120 {
-		in = append(in, from(topology.UserID(fmt.Sprintf("Ua%d", i)), fmt.Sprintf("slack:T1/a%d", i), "USER", ""))
+		in = append(in, imported(topology.UserID(fmt.Sprintf("Ua%d", i)), fmt.Sprintf("slack:T1/a%d", i), "USER", ""))
 	}
-	in = append(in, from("Ub1", "slack:T1/b1", long, ""), from("Ub2", "slack:T1/b2", long, ""))
-	w.placed(t, false, in[60:]...)
-	got := w.placed(t, false, in[:60]...)
+	in = append(in, imported("Ub1", "slack:T1/b1", long, ""), imported("Ub2", "slack:T1/b2", long, ""))
+	w.resolve(t, false, in[60:]...)
+	got := w.resolve(t, false, in[:60]...)
 	want(t, "the first that is free", "added Ua0 USER-61", got[0])
 	want(t, "the last", "added Ua59 USER-120", got[59])
-	w.placed(t, false, directory.Person{User: directory.User{ID: "Uc", Name: "user-121"}})
-	want(t, "in another spelling", []string{"added Ud user-122"}, w.placed(t, false, from("Ud", "slack:T1/d", "user", "")))
+	w.resolve(t, false, directory.Person{User: directory.User{ID: "Uc", Name: "user-121"}})
+	want(t, "in another spelling", []string{"added Ud user-122"}, w.resolve(t, false, imported("Ud", "slack:T1/d", "user", "")))
 	u, err := w.Directory().User(bg(), w.place, "Ub2")
 	if err != nil || u.Name != strings.Repeat("ß", 78)+"-2" {
 		t.Errorf("%+v, %v", u, err)
 	}
 }
 
-func namesAlike(t *testing.T, w *world) {
+func nameFolding(t *testing.T, w *fixture) {
 	d := w.Directory()
 	// Without an origin names are unique by their bytes.
 	us := []directory.User{
@@ -145,12 +145,12 @@ func namesAlike(t *testing.T, w *world) {
 		}
 	}
 	want(t, "with an origin", []string{"added U7 ørJAN-2", "added U8 zo\u00eb-2"},
-		w.placed(t, false, from("U7", "slack:T1/A", "ørJAN", ""), from("U8", "slack:T1/B", "zo\u00eb", "")))
+		w.resolve(t, false, imported("U7", "slack:T1/A", "ørJAN", ""), imported("U8", "slack:T1/B", "zo\u00eb", "")))
 }
 
 // imports pages the channels that imports made.
-func imports(t *testing.T, w *world) {
-	w.people(t, w.place, "U1")
+func imports(t *testing.T, w *fixture) {
+	w.addUsers(t, w.place, "U1")
 	w.channel(t, w.place, "C0", "U1")
 	d := w.Directory()
 	var all []directory.Channel

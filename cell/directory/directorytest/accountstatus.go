@@ -1,0 +1,68 @@
+//nolint:thelper // clauses are tests, whose lines should be told
+package directorytest
+
+import (
+	"testing"
+	"time"
+
+	"parley/cell/directory"
+	"parley/internal/problem"
+)
+
+// accountStatus deactivates, restores and signs out: what was made before does not count any more.
+func accountStatus(t *testing.T, w *fixture) {
+	w.addUsers(t, w.place, "U1", "U2")
+	issued := start.Add(time.Minute)
+	checkToken := func(what string, valid bool, issued time.Time) {
+		t.Helper()
+		u, err := w.Directory().User(bg(), w.place, "U1")
+		if err == nil {
+			err = u.Admits(issued)
+		}
+		if valid && err != nil || !valid && !problem.Is(err, problem.Unauthentic) {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+	checkToken("at first", true, issued)
+	for i, s := range []directory.Standing{directory.SignOut, directory.Deactivate, directory.Restore} {
+		at := issued.Add(time.Duration(i) * time.Second)
+		u, err := w.Directory().PutStanding(bg(), w.place, "U1", s, at)
+		if err != nil || u.Inactive != (s == directory.Deactivate) || u.SignedOut != at.UnixMicro() {
+			t.Fatalf("%s: %+v, %v", s, u, err)
+		}
+		checkToken(string(s)+", a token of before", false, at)
+		checkToken(string(s)+", a new token", s != directory.Deactivate, at.Add(time.Microsecond))
+	}
+	if err := w.Crash(); err != nil {
+		t.Fatal(err)
+	}
+	checkToken("after a crash", false, issued)
+	statusOfOtherUsers(t, w, issued)
+	serviceTokensRevoked(t, w, issued)
+}
+
+func statusOfOtherUsers(t *testing.T, w *fixture, issued time.Time) {
+	t.Helper()
+	if u, err := w.Directory().User(bg(), w.place, "U2"); err != nil || u.Admits(start) != nil {
+		t.Errorf("somebody else is %+v, %v", u, err)
+	}
+	if _, err := w.Directory().PutStanding(bg(), w.place, "U9", directory.SignOut, issued); !problem.Is(err, problem.NotFound) {
+		t.Errorf("nobody: %v", err)
+	}
+	if _, err := w.Directory().PutStanding(bg(), w.place, "U1", "fire", issued); !problem.Is(err, problem.Invalid) {
+		t.Errorf("no standing: %v", err)
+	}
+}
+
+func serviceTokensRevoked(t *testing.T, w *fixture, issued time.Time) {
+	t.Helper()
+	for _, at := range []time.Time{issued, start} { // an earlier one changes nothing
+		if err := w.Directory().SignOutTools(bg(), w.place, at); err != nil {
+			t.Fatal(err)
+		}
+	}
+	row, err := w.Directory().Workspace(bg(), w.place.Workspace)
+	if err != nil || row.AdmitsTool(issued) == nil || row.AdmitsTool(issued.Add(time.Second)) != nil {
+		t.Errorf("tools: %+v, %v", row, err)
+	}
+}
