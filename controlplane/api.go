@@ -24,45 +24,44 @@ import (
 	"parley/internal/problem"
 )
 
-// Headers of the API beside connect's own.
+// API headers in addition to those of the Connect protocol.
 const (
-	// HeaderConsistency with the value "stale" lets the node that was asked
-	// answer from its own state.
+	// HeaderConsistency set to "stale" lets the receiving node serve a read from its local state.
 	HeaderConsistency = "Parley-Consistency"
-	// headerFrom is from where a request came that another node passed on.
+	// headerFrom carries the original client address of a forwarded request.
 	headerFrom = "Parley-From"
 )
 
-// Limits of the API.
+// API limits and timeouts.
 const (
 	messageBytesMax = 4 << 20
 	headerBytesMax  = 64 << 10
 	headerTimeout   = 5 * time.Second
-	progressTimeout = 30 * time.Second // how long a peer may neither send nor take a byte that is due
+	progressTimeout = 30 * time.Second // for a single read or write of a message
 	pingAfter       = 15 * time.Second
 	idleTimeout     = 2 * time.Minute
 	shutdownTimeout = 3 * time.Second
 )
 
-// api serves the operators' API.
+// api serves the control API.
 type api struct {
 	n        *Node
 	errors   *connect.ErrorWriter
 	proxy    *http.Transport
-	scopes   map[string]state.Scope // by call
-	stopping chan struct{}          // closed when the server is to end: streams have to
+	scopes   map[string]state.Scope // by RPC name
+	stopping chan struct{}          // closed at shutdown to end open streams
 	plans    planCache
 	batches  batchList
-	service  http.Handler // ControlService, for who may call it
+	service  http.Handler // ControlService, wrapped in authentication and authorization
 }
 
-// What package operator has now, for programs that took it from here.
+// Aliases of constants that moved to package operator, kept for compatibility.
 const (
 	HeaderKind  = operator.HeaderKind
 	HeaderField = operator.HeaderField
 )
 
-// KindOf is operator.KindOf.
+// KindOf calls operator.KindOf.
 func KindOf(err error) problem.Kind { return operator.KindOf(err) }
 
 func (n *Node) newAPI() *api {
@@ -71,7 +70,7 @@ func (n *Node) newAPI() *api {
 		proxy: &http.Transport{
 			TLSClientConfig: n.deps.Identity.Client(pki.RoleControl), ForceAttemptHTTP2: true,
 			DialContext: n.dial, TLSHandshakeTimeout: headerTimeout, IdleConnTimeout: idleTimeout,
-			HTTP2: &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingAfter}, // finds a leader whose host is gone
+			HTTP2: &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingAfter}, // detects a leader whose host has failed
 		},
 	}
 	_, service := controlv1connect.NewControlServiceHandler(a, n.handlerOptions()...)
@@ -94,12 +93,12 @@ func (a *api) run(ctx context.Context, listening func()) error {
 	tlsConfig := a.n.deps.Identity.Open()
 	l, err := a.n.deps.Net.ListenTCP(ctx, a.n.cfg.APIAddr)
 	if err != nil {
-		return problem.Wrap(err, problem.Unavailable, "%s can't be listened on: is another process using it?", a.n.cfg.APIAddr)
+		return problem.Wrap(err, problem.Unavailable, "cannot listen on %s: is another process using it?", a.n.cfg.APIAddr)
 	}
 	srv := &http.Server{
 		Handler: a.handler(), TLSConfig: tlsConfig, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: headerBytesMax,
-		HTTP2:    &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingAfter}, // ends the watches of hosts that are gone
-		ErrorLog: slog.NewLogLogger(a.n.log.Handler(), slog.LevelDebug),                 // strangers' faults
+		HTTP2:    &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingAfter}, // ends the watches of failed hosts
+		ErrorLog: slog.NewLogLogger(a.n.log.Handler(), slog.LevelDebug),                 // these errors are caused by unauthenticated clients
 	}
 	served := make(chan error, 1)
 	if a.n.cfg.PlainHTTP {
@@ -119,7 +118,7 @@ func (a *api) run(ctx context.Context, listening func()) error {
 	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
 	if err := srv.Shutdown(stop); err != nil {
-		_ = srv.Close() // what would not end is cut
+		_ = srv.Close() // force-close the remaining connections
 	}
 	if err := <-served; !errors.Is(err, http.ErrServerClosed) {
 		return err
@@ -129,8 +128,7 @@ func (a *api) run(ctx context.Context, listening func()) error {
 
 func (a *api) handler() http.Handler {
 	mux := http.NewServeMux()
-	// The leader knows all tokens, a follower perhaps not yet the newest: who answers
-	// a call looks who makes it.
+	// Authenticate after forwarding, because a follower may not have the newest tokens yet.
 	mux.Handle("/"+controlv1connect.ControlServiceName+"/", a.withCORS(a.forwardToLeader(a.service)))
 	path, console := controlv1connect.NewConsoleServiceHandler(&consoleAPI{api: a}, a.n.handlerOptions()...)
 	mux.Handle(path, a.withCORS(a.forwardToLeader(withClientAddr(console))))
@@ -159,11 +157,12 @@ func (a *api) handler() http.Handler {
 type callerKey struct{}
 
 func callerOf(ctx context.Context) callerInfo {
-	who, _ := ctx.Value(callerKey{}).(callerInfo) // identify ran before every call
+	who, _ := ctx.Value(callerKey{}).(callerInfo) // authenticate sets it for every RPC
 	return who
 }
 
-// authenticate lets in who shows an operator token, or what the console has in its place.
+// authenticate is middleware that requires an operator token or console credential with the scope
+// for the RPC.
 func (a *api) authenticate(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		t, who, err := a.identifyCaller(r)
@@ -179,7 +178,8 @@ func (a *api) authenticate(next http.Handler) http.Handler {
 	})
 }
 
-// identifyCaller is the operator token by whose rights a call is made.
+// identifyCaller returns the caller of a request and the operator token that grants its
+// permissions.
 func (a *api) identifyCaller(r *http.Request) (t state.OperatorToken, who callerInfo, err error) {
 	secret, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	who.from = clientAddr(r)
@@ -195,10 +195,10 @@ func (a *api) identifyCaller(r *http.Request) (t state.OperatorToken, who caller
 		who.console = true
 		_, t, err = a.n.sessionOf(r.Header)
 	case !ok:
-		err = problem.New(problem.Unauthentic, "an operator token is needed: Authorization: Bearer …")
+		err = problem.New(problem.Unauthentic, "an operator token is required: Authorization: Bearer …")
 	default:
 		if a.n.fsm.read(func(s *state.State) { t, ok = s.Operator(secret) }); !ok {
-			err = problem.New(problem.Unauthentic, "there is no such operator token, or it was revoked")
+			err = problem.New(problem.Unauthentic, "unknown or revoked operator token")
 		}
 	}
 	who.actor, who.token = t.Name, t.ID
@@ -207,14 +207,14 @@ func (a *api) identifyCaller(r *http.Request) (t state.OperatorToken, who caller
 
 func (a *api) writeError(w http.ResponseWriter, r *http.Request, err error) {
 	if a.errors.IsSupported(r) {
-		maps.Copy(w.Header(), problem.Headers(err)) // not as the error's own: gRPC would make trailers of them
-		_ = a.errors.Write(w, r, connectError(err)) // the peer may be gone
+		maps.Copy(w.Header(), problem.Headers(err)) // not as error metadata, which gRPC would send as trailers
+		_ = a.errors.Write(w, r, connectError(err)) // the client may have disconnected
 		return
 	}
 	problem.Write(w, err)
 }
 
-// readBarrier makes reads linearizable, unless the caller asked for less.
+// readBarrier makes subsequent reads linearizable, unless the request allows stale reads.
 func (a *api) readBarrier(h http.Header) error {
 	if h.Get(HeaderConsistency) == "stale" {
 		return nil
@@ -222,8 +222,8 @@ func (a *api) readBarrier(h http.Header) error {
 	return a.n.linearizable()
 }
 
-// errorInterceptor gives every error of a call connect's form, and logs what only we can
-// mend.
+// errorInterceptor converts RPC errors to Connect errors and logs them. Only internal errors are
+// logged at error level.
 type errorInterceptor struct{ log *slog.Logger }
 
 // WrapUnary implements connect.Interceptor.
@@ -243,7 +243,7 @@ func (p errorInterceptor) WrapStreamingClient(next connect.StreamingClientFunc) 
 func (p errorInterceptor) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
 	return func(ctx context.Context, c connect.StreamingHandlerConn) error {
 		err := p.convert(ctx, c.Spec().Procedure, next(ctx, c))
-		if e, ok := errors.AsType[*connect.Error](err); ok { // a stream's error does not come with the answer's headers
+		if e, ok := errors.AsType[*connect.Error](err); ok { // a stream error does not include the response headers
 			e.Meta().Set(operator.HeaderRequest, requestID(ctx))
 		}
 		return err
@@ -258,10 +258,10 @@ func (p errorInterceptor) convert(ctx context.Context, procedure string, err err
 		return nil
 	case !known && problem.Is(err, problem.Internal):
 		level = slog.LevelError
-	case isReadOnly(procedure): // who waits for something asks again and again
+	case isReadOnly(procedure): // polling clients would flood the log
 		level = slog.LevelDebug
 	}
-	p.log.Log(ctx, level, "a call failed", "call", path.Base(procedure), "request", requestID(ctx), "by", callerOf(ctx).actor, "err", err)
+	p.log.Log(ctx, level, "RPC failed", "call", path.Base(procedure), "request", requestID(ctx), "by", callerOf(ctx).actor, "err", err)
 	return connectError(err)
 }
 
@@ -281,7 +281,7 @@ func connectError(err error) error {
 	return e
 }
 
-// parsePage is a page's bounds.
+// parsePage returns the start token and size of the requested page.
 func parsePage(p *controlv1.Page) (after string, size int, err error) {
 	const defaultSize, maxSize = 100, 1000
 	switch n := p.GetSize(); {
@@ -295,7 +295,7 @@ func parsePage(p *controlv1.Page) (after string, size int, err error) {
 	return p.GetToken(), size, nil
 }
 
-// trimPage takes the one beyond a page off and gives the token of the next.
+// trimPage truncates all to size items and returns the token of the next page, if any.
 func trimPage[T any](all []T, size int, id func(T) string) ([]T, string) {
 	if len(all) <= size {
 		return all, ""

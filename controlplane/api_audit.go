@@ -13,7 +13,7 @@ import (
 	"parley/internal/problem"
 )
 
-// ListAudit implements the service.
+// ListAudit implements ControlService.
 func (a *api) ListAudit(_ context.Context, r *connect.Request[controlv1.ListAuditRequest]) (*connect.Response[controlv1.ListAuditResponse], error) {
 	after, size, err := parsePage(r.Msg.GetPage())
 	if err == nil {
@@ -25,14 +25,14 @@ func (a *api) ListAudit(_ context.Context, r *connect.Request[controlv1.ListAudi
 	before := ^uint64(0)
 	if after != "" {
 		if before, err = strconv.ParseUint(after, 10, 64); err != nil {
-			return nil, problem.Field("page.token", "is not from a page before")
+			return nil, problem.Field("page.token", "must be a token returned with a previous page")
 		}
 	}
 	out := &controlv1.ListAuditResponse{}
 	a.n.fsm.read(func(s *state.State) {
 		matches := auditFilter(s, r.Msg)
 		for _, e := range slices.Backward(s.Audits) {
-			if e.At < r.Msg.GetFromUs() { // they are in order, but for what a new leader's clock makes of it
+			if e.At < r.Msg.GetFromUs() { // do not stop early: timestamps can go backward after a leader change
 				continue
 			}
 			if e.Index >= before || !matches(e) {
@@ -50,7 +50,8 @@ func (a *api) ListAudit(_ context.Context, r *connect.Request[controlv1.ListAudi
 	return connect.NewResponse(out), nil
 }
 
-// auditFilter says which records are asked for. A workspace is known by its id there; people know its slug.
+// auditFilter returns a predicate for the requested records. It resolves a workspace slug to the ID
+// that the records contain.
 func auditFilter(s *state.State, q *controlv1.ListAuditRequest) func(state.Audit) bool {
 	object := q.GetObject()
 	if w, err := s.Workspace(object); err == nil {

@@ -10,7 +10,7 @@ import (
 	"parley/internal/problem"
 )
 
-// requiredScopes is the scope that each call takes.
+// requiredScopes returns the scope that each RPC requires.
 func requiredScopes() map[string]state.Scope {
 	out := map[string]state.Scope{}
 	for scope, calls := range map[state.Scope][]string{
@@ -37,12 +37,12 @@ func requiredScopes() map[string]state.Scope {
 	return out
 }
 
-// issuesSecret reports whether a call gives a secret that outlives a session of the console.
+// issuesSecret reports whether an RPC yields a secret that would outlive a console session.
 func issuesSecret(call string) bool {
 	return slices.Contains([]string{"CreateOperatorToken", "CreateConsoleLink", "IssueToken", "SaveSnapshot", "RestoreSnapshot"}, call)
 }
 
-// authorize says why an operator token is not good for a call, or nil.
+// authorize returns an error unless token t permits the request.
 func (a *api) authorize(t state.OperatorToken, who callerInfo, r *http.Request) error {
 	call := path.Base(r.URL.Path)
 	scope, ok := a.scopes[call]
@@ -52,21 +52,21 @@ func (a *api) authorize(t state.OperatorToken, who callerInfo, r *http.Request) 
 	now := a.n.deps.Now()
 	switch {
 	case t.Ended(now.UnixMicro()):
-		return problem.New(problem.Unauthentic, "operator token %s ended on %s", t.Name, time.UnixMicro(t.Ends).UTC().Format(time.DateOnly))
-	case call == "SetCellState" && t.May(state.ScopeMove): // a drain begins with it
+		return problem.New(problem.Unauthentic, "operator token %s expired on %s", t.Name, time.UnixMicro(t.Ends).UTC().Format(time.DateOnly))
+	case call == "SetCellState" && t.May(state.ScopeMove): // a drain starts by cordoning the cell
 	case who.console && issuesSecret(call):
-		return problem.New(problem.Denied, "the console can't do this, as it would outlive a session: use the command line, with the operator token")
+		return problem.New(problem.Denied, "this operation is not allowed in the console because its result would outlive the session; use the CLI with an operator token")
 	case !t.May(scope):
-		return problem.New(problem.Denied, "operator token %s may not do this: it takes one with the scope %s", t.Name, scope)
+		return problem.New(problem.Denied, "operator token %s lacks the required scope %s", t.Name, scope)
 	}
 	a.n.lead.recordTokenUse(t, now)
 	return nil
 }
 
-// lastUsedResolution is how exactly it is known when a token was used last.
+// lastUsedResolution is the granularity of a token's last-used time.
 const lastUsedResolution = time.Hour
 
-// recordTokenUse notes that a token was used, for the next writeUses.
+// recordTokenUse buffers a use of t for the next flushTokenUses.
 func (l *leader) recordTokenUse(t state.OperatorToken, now time.Time) {
 	if now.Sub(time.UnixMicro(t.Used)) < lastUsedResolution {
 		return
@@ -85,8 +85,8 @@ func (l *leader) usedAt(token string) int64 {
 	return l.uses[token]
 }
 
-// flushTokenUses puts into the log when tokens were used last. Nodes of an earlier build could not read
-// that; there is none once a token has a scope.
+// flushTokenUses writes the buffered last-used times to the Raft log. Older builds cannot read that
+// entry, so it waits until a scoped token exists, which shows that they have been upgraded.
 func (l *leader) flushTokenUses() error {
 	scoped := false
 	l.n.fsm.read(func(s *state.State) {

@@ -15,25 +15,26 @@ import (
 	"parley/migration/convoy"
 )
 
-// batchesKept is how many are told of: those under way, and the last ones that ended.
+// batchesKept is the number of migration batches to retain for listing. Running batches are never
+// evicted.
 const batchesKept = 50
 
-// batchList are those that this node has begun as the leader.
+// batchList holds the migration batches that this node started as leader.
 type batchList struct {
-	next chan *migrationBatch // to keepConvoys
+	next chan *migrationBatch // received by runBatches
 
 	mu  sync.Mutex
-	all []*migrationBatch // the oldest first
+	all []*migrationBatch // oldest first
 }
 
-// migrationBatch is a convoy, until it has ended and after.
+// migrationBatch is a running or finished migration batch.
 type migrationBatch struct {
 	plan *convoy.Plan
-	stop chan struct{} // closed by who has no other move begin
+	stop chan struct{} // closed to prevent further moves from starting
 
 	mu        sync.Mutex
 	status    *controlv1.Convoy
-	stoppedBy string // by whom; "" = nobody
+	stoppedBy string // operator who stopped the batch, if any
 }
 
 func (u *migrationBatch) snapshot() *controlv1.Convoy {
@@ -64,7 +65,7 @@ func (c *batchList) add(u *migrationBatch) {
 	}
 }
 
-// find is the one that fits, the newest first.
+// find returns the newest matching batch, or nil.
 func (c *batchList) find(match func(*controlv1.Convoy) bool) *migrationBatch {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -76,7 +77,8 @@ func (c *batchList) find(match func(*controlv1.Convoy) bool) *migrationBatch {
 	return nil
 }
 
-// runBatches carries them out while this node leads. The next leader knows nothing of them.
+// runBatches runs migration batches while this node is the leader. Batches are held in memory and
+// do not survive a leader change.
 func (a *api) runBatches(ctx context.Context) {
 	var work sync.WaitGroup
 	defer func() {
@@ -100,7 +102,7 @@ func (a *api) runBatch(ctx context.Context, u *migrationBatch) {
 	defer cancel()
 	over := make(chan struct{})
 	defer close(over)
-	go func() { // ends with this function
+	go func() { // exits when runBatch returns
 		select {
 		case <-u.stop:
 			cancel()
@@ -122,13 +124,13 @@ func (a *api) runBatch(ctx context.Context, u *migrationBatch) {
 		u.status.Halted = "stopped by " + u.stoppedBy
 	case err != nil:
 		u.status.Halted = problem.Show(err)
-		if h, ok := err.(*convoy.Halt); ok { //nolint:errorlint // Run gives it as it is
+		if h, ok := err.(*convoy.Halt); ok { //nolint:errorlint // Run returns it unwrapped
 			u.status.Halted = h.Error()
 		}
 	}
 }
 
-// StartConvoy implements the service.
+// StartConvoy starts a migration batch for a drain or a rebalance plan.
 func (a *api) StartConvoy(ctx context.Context, r *connect.Request[controlv1.StartConvoyRequest]) (*connect.Response[controlv1.StartConvoyResponse], error) {
 	if err := a.n.linearizable(); err != nil {
 		return nil, err
@@ -141,7 +143,7 @@ func (a *api) StartConvoy(ctx context.Context, r *connect.Request[controlv1.Star
 	if u := a.batches.find(func(c *controlv1.Convoy) bool {
 		return c.GetEndedUs() == 0 && c.GetCell() == status.GetCell() && c.GetRegion() == status.GetRegion() && c.GetPlan() == status.GetPlan()
 	}); u != nil && !r.Msg.GetMutation().GetDryRun() {
-		return nil, problem.New(problem.Conflict, "that is under way already: %s began it", u.snapshot().GetActor())
+		return nil, problem.New(problem.Conflict, "this migration batch is already running; it was started by %s", u.snapshot().GetActor())
 	}
 	plan, err := a.planBatch(ctx, status, who)
 	if err != nil {
@@ -167,10 +169,10 @@ func (a *api) StartConvoy(ctx context.Context, r *connect.Request[controlv1.Star
 	case <-ctx.Done():
 	case <-wait.C:
 	}
-	return nil, problem.New(problem.Unavailable, "this node does not lead now; try again")
+	return nil, problem.New(problem.Unavailable, "this node is not the leader; try again")
 }
 
-// planBatch says what moves, and changes nothing.
+// planBatch plans the moves of a batch without changing anything.
 func (a *api) planBatch(ctx context.Context, spec *controlv1.Convoy, who callerInfo) (*convoy.Plan, error) {
 	pace := convoy.Pace{AtOnce: int(spec.GetAtOnce()), PauseMax: time.Duration(spec.GetPauseMaxUs()) * time.Microsecond, BytesPerS: spec.GetMaxBytesPerS()}
 	client := a.inProcessClient(who)
@@ -178,7 +180,7 @@ func (a *api) planBatch(ctx context.Context, spec *controlv1.Convoy, who callerI
 		return convoy.Drain{Client: client, Cell: spec.GetCell(), Region: spec.GetRegion(), ToRegion: spec.GetToRegion(), Pace: pace}.Plan(ctx)
 	}
 	if spec.GetCell() != "" || spec.GetRegion() != "" || spec.GetToRegion() != "" {
-		return nil, problem.Field("plan", "says itself what moves where: name no cell and no region")
+		return nil, problem.Field("plan", "cannot be combined with a cell or region; the plan already specifies the moves")
 	}
 	p, err := a.plans.find(spec.GetPlan(), a.n.deps.Now())
 	if err != nil {
@@ -187,7 +189,7 @@ func (a *api) planBatch(ctx context.Context, spec *controlv1.Convoy, who callerI
 	return convoy.Rebalance(ctx, client, p, pace)
 }
 
-// ListConvoys implements the service.
+// ListConvoys lists the migration batches of this leader, newest first.
 func (a *api) ListConvoys(_ context.Context, r *connect.Request[controlv1.ListConvoysRequest]) (*connect.Response[controlv1.ListConvoysResponse], error) {
 	if err := a.readBarrier(r.Header()); err != nil {
 		return nil, err
@@ -201,14 +203,14 @@ func (a *api) ListConvoys(_ context.Context, r *connect.Request[controlv1.ListCo
 	return connect.NewResponse(out), nil
 }
 
-// StopConvoy implements the service.
+// StopConvoy stops a migration batch from starting further moves.
 func (a *api) StopConvoy(ctx context.Context, r *connect.Request[controlv1.StopConvoyRequest]) (*connect.Response[controlv1.StopConvoyResponse], error) {
 	if err := a.n.linearizable(); err != nil {
 		return nil, err
 	}
 	u := a.batches.find(func(c *controlv1.Convoy) bool { return c.GetId() == r.Msg.GetId() })
 	if u == nil {
-		return nil, problem.New(problem.NotFound, "there is no convoy %.80q, or another node leads since: then it has stopped", r.Msg.GetId())
+		return nil, problem.New(problem.NotFound, "migration batch %.80q not found; if the leader has changed, the batch has already stopped", r.Msg.GetId())
 	}
 	if !r.Msg.GetMutation().GetDryRun() {
 		u.requestStop(callerOf(ctx).actor)
@@ -216,7 +218,7 @@ func (a *api) StopConvoy(ctx context.Context, r *connect.Request[controlv1.StopC
 	return connect.NewResponse(&controlv1.StopConvoyResponse{Convoy: u.snapshot()}), nil
 }
 
-// Undrain implements the service.
+// Undrain implements ControlService.
 func (a *api) Undrain(ctx context.Context, r *connect.Request[controlv1.UndrainRequest]) (*connect.Response[controlv1.UndrainResponse], error) {
 	if err := a.n.linearizable(); err != nil {
 		return nil, err
@@ -230,7 +232,7 @@ func (a *api) Undrain(ctx context.Context, r *connect.Request[controlv1.UndrainR
 	if u := a.batches.find(func(c *controlv1.Convoy) bool {
 		return c.GetEndedUs() == 0 && c.GetPlan() == "" && c.GetCell() == d.Cell && c.GetRegion() == d.Region
 	}); u != nil {
-		u.requestStop(who.actor) // else it would go on with the next workspace
+		u.requestStop(who.actor) // otherwise the drain would continue with the next workspace
 	}
 	moves, err := d.Undo(ctx, func(*controlv1.Done, string) {})
 	return connect.NewResponse(&controlv1.UndrainResponse{Migrations: moves}), err

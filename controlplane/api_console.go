@@ -17,8 +17,8 @@ import (
 	"parley/internal/problem"
 )
 
-// Lives of what a browser shows. A session that was stolen with a browser's files is over by the next day; a key is
-// only for the time until its page asks for another.
+// Lifetimes of console credentials. A stolen session cookie expires by the next day. A key only has
+// to last until the page renews it.
 const (
 	defaultLinkTTL = 10 * time.Minute
 	maxLinkTTL     = 24 * time.Hour
@@ -27,25 +27,26 @@ const (
 )
 
 const (
-	// HeaderConsole comes with every request that a session's cookie speaks for. Other sites can send the cookie
-	// along, but not this.
+	// HeaderConsole must accompany every cookie-authenticated request. It prevents CSRF: another
+	// site can make the browser send the cookie, but not this header.
 	HeaderConsole = "Parley-Console"
 	cookieName    = "parley_console"
 )
 
-// The audit log's records of a session's begin, by which a link opens only one.
+// Audit actions for sign-in links. Their records make each link single-use.
 const (
 	actionLinkCreated = "console.link"
 	actionLinkUsed    = "console.sign_in"
 )
 
-// consoleAPI lets browsers in.
+// consoleAPI implements browser sign-in for the console.
 type consoleAPI struct {
 	*api
-	signIns sync.Mutex // one after the other: the second use of a link sees the first
+	signIns sync.Mutex // serializes sign-ins so that a link cannot be used twice
 }
 
-// verifyPass reads a pass, and finds the operator token whose rights it has.
+// verifyPass verifies a console credential and returns the operator token that grants its
+// permissions.
 func (n *Node) verifyPass(secret string, use pass.Use) (p pass.Pass, t state.OperatorToken, err error) {
 	now := n.deps.Now()
 	known := false
@@ -57,12 +58,13 @@ func (n *Node) verifyPass(secret string, use pass.Use) (p pass.Pass, t state.Ope
 		return p, t, err
 	}
 	if !known || t.Ended(now.UnixMicro()) {
-		return p, t, problem.New(problem.Unauthentic, "the operator token of this %s was revoked, or has ended", use)
+		return p, t, problem.New(problem.Unauthentic, "the operator token of this %s was revoked or has expired", use)
 	}
 	return p, t, nil
 }
 
-// signPass makes a pass one of an operator token. It ends no later than that.
+// signPass binds a console credential to token t and signs it. The credential expires no later than
+// t.
 func (n *Node) signPass(p pass.Pass, t state.OperatorToken) (string, pass.Pass, error) {
 	p.Token = t.ID
 	if t.Ends != 0 {
@@ -72,14 +74,14 @@ func (n *Node) signPass(p pass.Pass, t state.OperatorToken) (string, pass.Pass, 
 	ok := false
 	n.fsm.read(func(s *state.State) { key, ok = s.Key(n.deps.Now().UnixMicro()) })
 	if !ok {
-		return "", p, problem.New(problem.Unavailable, "no signing key is in use now; look at the nodes' clocks")
+		return "", p, problem.New(problem.Unavailable, "no signing key is currently valid; check the clocks of the control nodes")
 	}
 	p.KID = key.KID
 	secret, err := pass.Sign(p, key.Seed)
 	return secret, p, err
 }
 
-// CreateConsoleLink implements the service.
+// CreateConsoleLink implements ControlService.
 func (a *api) CreateConsoleLink(ctx context.Context, r *connect.Request[controlv1.CreateConsoleLinkRequest]) (*connect.Response[controlv1.CreateConsoleLinkResponse], error) {
 	if err := a.n.linearizable(); err != nil {
 		return nil, err
@@ -108,8 +110,8 @@ func (a *api) CreateConsoleLink(ctx context.Context, r *connect.Request[controlv
 	}), nil
 }
 
-// linkUnused reports whether a link has opened nothing yet. The audit log tells, which all nodes have; a link whose own
-// record is no longer there counts as used.
+// linkUnused reports whether a sign-in link is still unused, according to the replicated audit log.
+// A link whose creation record has been trimmed counts as used.
 func (n *Node) linkUnused(link string) (ok bool) {
 	n.fsm.read(func(s *state.State) {
 		for _, e := range slices.Backward(s.Audits) {
@@ -130,12 +132,12 @@ func (c *consoleAPI) verifyLink(secret string) (p pass.Pass, t state.OperatorTok
 		return p, t, err
 	}
 	if p, t, err = c.n.verifyPass(secret, pass.Link); err == nil && !c.n.linkUnused(p.ID) {
-		err = problem.New(problem.Unauthentic, "this link was used: parley console makes a new one")
+		err = problem.New(problem.Unauthentic, "this link has already been used; run parley console to create a new one")
 	}
 	return p, t, err
 }
 
-// LookAtLink implements the service.
+// LookAtLink previews a sign-in link without consuming it.
 func (c *consoleAPI) LookAtLink(_ context.Context, r *connect.Request[controlv1.LookAtLinkRequest]) (*connect.Response[controlv1.LookAtLinkResponse], error) {
 	p, t, err := c.verifyLink(r.Msg.GetSecret())
 	if err != nil {
@@ -148,7 +150,7 @@ func operatorProto(t state.OperatorToken) *controlv1.Operator {
 	return &controlv1.Operator{Name: t.Name, Scopes: tokenProto(t).GetScopes()}
 }
 
-// SignIn implements the service.
+// SignIn consumes a sign-in link and sets the session cookie.
 func (c *consoleAPI) SignIn(ctx context.Context, r *connect.Request[controlv1.SignInRequest]) (*connect.Response[controlv1.SignInResponse], error) {
 	c.signIns.Lock()
 	defer c.signIns.Unlock()
@@ -169,14 +171,14 @@ func (c *consoleAPI) SignIn(ctx context.Context, r *connect.Request[controlv1.Si
 }
 
 func cookie(value string, ttl time.Duration) string {
-	k := http.Cookie{Name: cookieName, Value: value, Path: "/", MaxAge: int(ttl.Seconds()), Secure: true, HttpOnly: true, SameSite: http.SameSiteStrictMode} //nolint:gosec // it has all three
+	k := http.Cookie{Name: cookieName, Value: value, Path: "/", MaxAge: int(ttl.Seconds()), Secure: true, HttpOnly: true, SameSite: http.SameSiteStrictMode} //nolint:gosec // Secure, HttpOnly and SameSite are all set
 	if ttl <= 0 {
 		k.MaxAge = -1
 	}
 	return k.String()
 }
 
-// GetSession implements the service.
+// GetSession returns the current console session.
 func (c *consoleAPI) GetSession(_ context.Context, r *connect.Request[controlv1.GetSessionRequest]) (*connect.Response[controlv1.GetSessionResponse], error) {
 	p, t, err := c.n.sessionOf(r.Header())
 	if err != nil {
@@ -185,13 +187,13 @@ func (c *consoleAPI) GetSession(_ context.Context, r *connect.Request[controlv1.
 	return connect.NewResponse(&controlv1.GetSessionResponse{Operator: operatorProto(t), ExpiresUs: p.Ends}), nil
 }
 
-// CreateKey implements the service.
+// CreateKey issues a short-lived bearer credential for the current session.
 func (c *consoleAPI) CreateKey(_ context.Context, r *connect.Request[controlv1.CreateKeyRequest]) (*connect.Response[controlv1.CreateKeyResponse], error) {
 	s, t, err := c.n.sessionOf(r.Header())
 	if err != nil {
 		return nil, err
 	}
-	until := cmp.Or(s.Until, s.Ends) // a page that has only a key left renews it
+	until := cmp.Or(s.Until, s.Ends) // a key can renew itself until its session expires
 	secret, p, err := c.n.signPass(pass.Pass{Use: pass.Key, ID: s.ID, Ends: min(until, c.n.deps.Now().Add(consoleKeyTTL).UnixMicro()), Until: until}, t)
 	if err != nil {
 		return nil, err
@@ -199,7 +201,7 @@ func (c *consoleAPI) CreateKey(_ context.Context, r *connect.Request[controlv1.C
 	return connect.NewResponse(&controlv1.CreateKeyResponse{Key: secret, ExpiresUs: p.Ends}), nil
 }
 
-// SignOut implements the service.
+// SignOut clears the session cookie.
 func (c *consoleAPI) SignOut(_ context.Context, r *connect.Request[controlv1.SignOutRequest]) (*connect.Response[controlv1.SignOutResponse], error) {
 	if r.Header().Get(HeaderConsole) == "" {
 		return nil, errMissingConsoleHeader()
@@ -210,11 +212,12 @@ func (c *consoleAPI) SignOut(_ context.Context, r *connect.Request[controlv1.Sig
 }
 
 func errMissingConsoleHeader() error {
-	return problem.New(problem.Unauthentic, "the header %s is missing: a cookie alone opens nothing", HeaderConsole)
+	return problem.New(problem.Unauthentic, "the %s header is required with cookie authentication", HeaderConsole)
 }
 
-// sessionOf is the session whose cookie, or whose key, came with a request. Every node can tell that one is good; that
-// it is not, only who surely knows all tokens: a node that has just started knows none before there is a leader.
+// sessionOf returns the session for the request's cookie or key. Any node can accept a credential,
+// but rejecting one requires a linearizable read: a node that has just started has no tokens until
+// a leader is elected.
 func (n *Node) sessionOf(h http.Header) (p pass.Pass, t state.OperatorToken, err error) {
 	secret, use, err := passFromHeader(h)
 	if err != nil {
@@ -229,14 +232,14 @@ func (n *Node) sessionOf(h http.Header) (p pass.Pass, t state.OperatorToken, err
 	return n.verifyPass(secret, use)
 }
 
-// passFromHeader is the pass that a page shows with a request.
+// passFromHeader extracts the console credential from the request headers.
 func passFromHeader(h http.Header) (secret string, use pass.Use, err error) {
 	if key, ok := strings.CutPrefix(h.Get("Authorization"), "Bearer "); ok {
 		return key, pass.Key, nil
 	}
 	c, err := (&http.Request{Header: h}).Cookie(cookieName)
 	if err != nil {
-		return "", "", problem.New(problem.Unauthentic, "nobody is signed in here: parley console makes a link")
+		return "", "", problem.New(problem.Unauthentic, "not signed in; run parley console to create a sign-in link")
 	}
 	if h.Get(HeaderConsole) == "" {
 		return "", "", errMissingConsoleHeader()
@@ -246,7 +249,7 @@ func passFromHeader(h http.Header) (secret string, use pass.Use, err error) {
 
 type clientAddrKey struct{}
 
-// clientAddrOf is a caller's address, where nobody has to be known to call.
+// clientAddrOf returns the address that withClientAddr stored for an unauthenticated RPC.
 func clientAddrOf(ctx context.Context) string {
 	addr, _ := ctx.Value(clientAddrKey{}).(string)
 	return addr
@@ -258,7 +261,7 @@ func withClientAddr(next http.Handler) http.Handler {
 	})
 }
 
-// isNodeOrigin reports whether a page of that origin is from a control node.
+// isNodeOrigin reports whether origin belongs to a control node.
 func (a *api) isNodeOrigin(origin string) bool {
 	if a.n.cfg.PlainHTTP {
 		origin = strings.Replace(origin, "http://", "https://", 1)
@@ -266,8 +269,8 @@ func (a *api) isNodeOrigin(origin string) bool {
 	return origin != "" && slices.ContainsFunc(a.n.cfg.Peers, func(p Peer) bool { return strings.TrimSuffix(p.APIURL, "/") == origin })
 }
 
-// withCORS answers the pages of other control nodes, which go on here when their own node is gone: with a key, never
-// with a cookie.
+// withCORS allows requests from console pages served by other control nodes, so that a page can
+// fail over to this node. Such requests authenticate with a key, never with a cookie.
 func (a *api) withCORS(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		origin := r.Header.Get("Origin")

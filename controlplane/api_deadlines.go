@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// withDeadlines cuts off who stalls in the middle of a message, in either direction,
-// and leaves alone who only waits: a watch may be silent for days.
+// withDeadlines disconnects a client that stalls while sending or receiving a message. Idle streams
+// are unaffected, because a watch can be idle for days.
 func withDeadlines(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		l := &deadlines{c: http.NewResponseController(w)}
@@ -18,10 +18,9 @@ func withDeadlines(next http.Handler) http.Handler {
 	})
 }
 
-// deadlines sets the deadlines of a call's connection, as long as it is the call's:
-// who forwards a call may read its body for a moment after the handler has
-// returned, when a deadline would be somebody else's, or nobody's. They can't be
-// set where there is no connection, as in a test's recorder.
+// deadlines sets a connection's deadlines until the handler returns. The reverse proxy may read the
+// body shortly after that, when the connection may be idle or serving another request. Errors are
+// ignored because some writers, such as a test recorder, have no connection.
 type deadlines struct {
 	c *http.ResponseController
 
@@ -43,7 +42,7 @@ func (l *deadlines) set(setDeadline func(time.Time) error, at time.Time) {
 	}
 }
 
-// deadlineBody bounds each read.
+// deadlineBody applies a deadline to each read.
 type deadlineBody struct {
 	io.ReadCloser
 	l *deadlines
@@ -56,7 +55,7 @@ func (b deadlineBody) Read(p []byte) (int, error) {
 	return b.ReadCloser.Read(p)
 }
 
-// deadlineWriter bounds each write.
+// deadlineWriter applies a deadline to each write.
 type deadlineWriter struct {
 	http.ResponseWriter
 	l *deadlines
@@ -69,12 +68,12 @@ func (w deadlineWriter) Write(p []byte) (int, error) {
 	return w.ResponseWriter.Write(p)
 }
 
-// Flush implements http.Flusher, which connect asks for.
+// Flush implements http.Flusher, which Connect requires.
 func (w deadlineWriter) Flush() {
 	w.l.set(w.l.c.SetWriteDeadline, time.Now().Add(progressTimeout))
 	defer w.l.set(w.l.c.SetWriteDeadline, time.Time{})
-	_ = w.l.c.Flush() // the next write tells
+	_ = w.l.c.Flush() // the next write reports the error
 }
 
-// Unwrap lets an http.ResponseController through.
+// Unwrap returns the underlying writer for http.ResponseController.
 func (w deadlineWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }

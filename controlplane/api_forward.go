@@ -15,14 +15,14 @@ import (
 	"parley/internal/problem"
 )
 
-// forwardedFor reports whether another node sent a request on, and for whom: only a
-// node's word counts.
+// forwardedFor returns the original client address of a forwarded request. The header is trusted
+// only from control nodes.
 func forwardedFor(r *http.Request) (from string, ok bool) {
 	from = r.Header.Get(headerFrom)
 	return from, from != "" && fromControlNode(r)
 }
 
-// fromControlNode reports whether another node of the control plane asks.
+// fromControlNode reports whether the request was sent with a control node's certificate.
 func fromControlNode(r *http.Request) bool {
 	if r.TLS == nil || len(r.TLS.PeerCertificates) == 0 {
 		return false
@@ -31,7 +31,7 @@ func fromControlNode(r *http.Request) bool {
 	return err == nil && id.Role == pki.RoleControl
 }
 
-// clientAddr is the caller's address.
+// clientAddr returns the address of the original client.
 func clientAddr(r *http.Request) string {
 	if addr, ok := forwardedFor(r); ok {
 		return addr
@@ -43,12 +43,12 @@ func clientAddr(r *http.Request) string {
 	return host
 }
 
-// forwardToLeader passes on to the leader what this node can't answer itself.
+// forwardToLeader proxies the requests that this node cannot serve to the leader.
 func (a *api) forwardToLeader(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, id := a.n.raft.LeaderWithID()
 		if a.n.stall.active() && !servedLocally(r) {
-			a.writeError(w, r, problem.New(problem.Unavailable, "this node's disk stalls; ask another"))
+			a.writeError(w, r, problem.New(problem.Unavailable, "this node's disk is stalled; try another node"))
 			return
 		}
 		if servedLocally(r) || string(id) == a.n.cfg.ID {
@@ -57,9 +57,9 @@ func (a *api) forwardToLeader(next http.Handler) http.Handler {
 		}
 		p, ok := a.n.cfg.peer(string(id))
 		target, err := url.Parse(p.APIURL)
-		_, forwarded := forwardedFor(r) // two nodes that take each other for the leader
+		_, forwarded := forwardedFor(r) // prevents a loop between two nodes that each consider the other the leader
 		if !ok || err != nil || forwarded {
-			a.writeError(w, r, problem.New(problem.Unavailable, "there is no leader now; try again"))
+			a.writeError(w, r, problem.New(problem.Unavailable, "there is no leader at the moment; try again"))
 			return
 		}
 		proxy := httputil.ReverseProxy{
@@ -67,15 +67,15 @@ func (a *api) forwardToLeader(next http.Handler) http.Handler {
 			Rewrite: func(p *httputil.ProxyRequest) {
 				p.SetURL(target)
 				p.Out.Header.Set(headerFrom, clientAddr(p.In))
-				p.Out.Header.Del("Origin") // who was asked has answered for it
+				p.Out.Header.Del("Origin") // this node has already handled CORS
 				p.Out.Header.Set(operator.HeaderRequest, requestID(p.In.Context()))
 			},
 			ModifyResponse: func(r *http.Response) error {
-				r.Header.Del(operator.HeaderRequest) // it is in the answer already
+				r.Header.Del(operator.HeaderRequest) // this node has already set it on the response
 				return nil
 			},
 			ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
-				a.n.log.Warn("a call could not be passed on", "call", path.Base(r.URL.Path), "request", requestID(r.Context()), "leader", p.ID, "err", err)
+				a.n.log.Warn("failed to forward request to leader", "call", path.Base(r.URL.Path), "request", requestID(r.Context()), "leader", p.ID, "err", err)
 				a.writeError(w, r, proxyError(err))
 			},
 		}
@@ -85,12 +85,12 @@ func (a *api) forwardToLeader(next http.Handler) http.Handler {
 
 func proxyError(err error) error {
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" { // no byte was sent
-		return problem.Wrap(err, problem.Unavailable, "the leader can't be reached; try again")
+		return problem.Wrap(err, problem.Unavailable, "cannot reach the leader; try again")
 	}
-	return problem.Wrap(err, problem.Unknown, "the leader did not answer; look whether the change is there")
+	return problem.Wrap(err, problem.Unknown, "the leader did not respond; the change may have been applied, so check before retrying")
 }
 
-// servedLocally reports whether a call needs no leader.
+// servedLocally reports whether a request can be served without the leader.
 func servedLocally(r *http.Request) bool {
 	switch r.URL.Path {
 	case controlv1connect.ControlServiceGetStatusProcedure, controlv1connect.ControlServiceWatchProcedure,
@@ -100,7 +100,7 @@ func servedLocally(r *http.Request) bool {
 	return r.Header.Get(HeaderConsistency) == "stale" && isReadOnly(r.URL.Path)
 }
 
-// isReadOnly reports whether a call changes nothing: its name says so.
+// isReadOnly reports whether an RPC is read-only, based on its name.
 func isReadOnly(procedure string) bool {
 	name := procedure[strings.LastIndexByte(procedure, '/')+1:]
 	for _, verb := range []string{"Get", "List", "Explain"} {

@@ -10,7 +10,7 @@ import (
 	"parley/internal/problem"
 )
 
-// ListSigningKeys implements the service.
+// ListSigningKeys implements ControlService.
 func (a *api) ListSigningKeys(_ context.Context, r *connect.Request[controlv1.ListSigningKeysRequest]) (*connect.Response[controlv1.ListSigningKeysResponse], error) {
 	if err := a.readBarrier(r.Header()); err != nil {
 		return nil, err
@@ -25,7 +25,7 @@ func (a *api) ListSigningKeys(_ context.Context, r *connect.Request[controlv1.Li
 	return connect.NewResponse(out), nil
 }
 
-// DropSigningKey implements the service.
+// DropSigningKey implements ControlService.
 func (a *api) DropSigningKey(ctx context.Context, r *connect.Request[controlv1.DropSigningKeyRequest]) (*connect.Response[controlv1.DropSigningKeyResponse], error) {
 	if err := a.n.linearizable(); err != nil {
 		return nil, err
@@ -39,7 +39,7 @@ func (a *api) DropSigningKey(ctx context.Context, r *connect.Request[controlv1.D
 		}
 	})
 	if !found {
-		return nil, problem.New(problem.NotFound, "there is no signing key %q", id)
+		return nil, problem.New(problem.NotFound, "signing key %q not found", id)
 	}
 	if m.GetDryRun() {
 		return connect.NewResponse(&controlv1.DropSigningKeyResponse{Done: &controlv1.Done{}}), nil

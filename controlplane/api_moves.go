@@ -17,7 +17,7 @@ import (
 	"parley/placement"
 )
 
-// MoveWorkspace implements the service.
+// MoveWorkspace implements ControlService.
 func (a *api) MoveWorkspace(ctx context.Context, r *connect.Request[controlv1.MoveWorkspaceRequest]) (*connect.Response[controlv1.MoveWorkspaceResponse], error) {
 	if err := a.n.linearizable(); err != nil {
 		return nil, err
@@ -30,7 +30,7 @@ func (a *api) MoveWorkspace(ctx context.Context, r *connect.Request[controlv1.Mo
 	if err != nil {
 		return nil, err
 	}
-	if precopy, ready := a.precopyMove(row.ID); ready && pace.AheadUntil == 0 && precopy.To == r.Msg.GetToCell() { // it only waited for this word
+	if precopy, ready := a.precopyMove(row.ID); ready && pace.AheadUntil == 0 && precopy.To == r.Msg.GetToCell() { // a pre-copy to this cell exists: let it cut over
 		m, done, err := a.tune(ctx, r.Msg.GetMutation(), migration.Tune{Number: precopy.Number, AheadUntil: new(int64)})
 		return connect.NewResponse(&controlv1.MoveWorkspaceResponse{Migration: a.moveProto(m), Done: done}), err
 	}
@@ -63,11 +63,11 @@ func (a *api) MoveWorkspace(ctx context.Context, r *connect.Request[controlv1.Mo
 	return connect.NewResponse(out), nil
 }
 
-// moveEntryTypes is what all nodes have to read for a move.
+// moveEntryTypes returns the entry types that all nodes must support for a move with settings p.
 func moveEntryTypes(p migration.Pace) []state.Type {
 	needs := []state.Type{state.BeginMove, state.AdvanceMove, state.DropMove}
 	if p != (migration.Pace{}) {
-		needs = append(needs, state.TuneMove) // who knows that one knows a pace
+		needs = append(needs, state.TuneMove) // builds that support TuneMove also support Pace
 	}
 	if p.AheadUntil != 0 {
 		needs = append(needs, state.AheadMove)
@@ -75,7 +75,8 @@ func moveEntryTypes(p migration.Pace) []state.Type {
 	return needs
 }
 
-// maxScheduleAhead is how far ahead a move can be ordered: its place in the new cell is kept for it.
+// maxScheduleAhead limits how far ahead a move can be scheduled, because it holds a slot in the
+// target cell meanwhile.
 const maxScheduleAhead = 31 * 24 * time.Hour
 
 func (a *api) checkPace(p migration.Pace) error {
@@ -97,18 +98,20 @@ func (a *api) checkPrecopyDeadline(until int64) error {
 	return nil
 }
 
-// precopyMove is a workspace's move that only waits for an operator.
+// precopyMove returns the workspace's move if it is a pre-copy, which waits for an operator before
+// cutover.
 func (a *api) precopyMove(workspace string) (m migration.Move, ok bool) {
 	a.n.fsm.read(func(s *state.State) { m, ok = s.MoveOf(workspace) })
 	return m, ok && m.Ahead()
 }
 
-// destination is the cell that a workspace is to move to, or why there is none.
+// destination chooses the target cell of a move, or returns an error that explains why no cell is
+// eligible.
 func (a *api) destination(row state.Workspace, cell, region string) (string, placement.Decision, error) {
 	moved := row
 	switch {
 	case (cell == "") == (region == ""):
-		return "", placement.Decision{}, problem.Field("to_cell", "name a cell or a region: one of the two")
+		return "", placement.Decision{}, problem.Field("to_cell", "specify exactly one of a target cell and a target region")
 	case cell != "":
 		c, err := a.cell(cell)
 		if err != nil {
@@ -122,18 +125,18 @@ func (a *api) destination(row state.Workspace, cell, region string) (string, pla
 		moved.HomeRegion = region
 	}
 	if cell == row.Cell {
-		return "", placement.Decision{}, problem.New(problem.Conflict, "workspace %s is in cell %s already", row.Slug, cell)
+		return "", placement.Decision{}, problem.New(problem.Conflict, "workspace %s is already in cell %s", row.Slug, cell)
 	}
 	d := a.decide(moved)
 	loads := a.n.lead.loads()
 	best := -1
 	for i := range d.Verdicts {
 		v := &d.Verdicts[i]
-		if _, ok := loads[v.Cell]; !ok && v.OK { // it would have to begin at once
-			v.OK, v.Score, v.Reasons = false, 0, []string{"it has not reported for " + loadReportTTL.String()}
+		if _, ok := loads[v.Cell]; !ok && v.OK { // the target must be able to start copying immediately
+			v.OK, v.Score, v.Reasons = false, 0, []string{"it has not reported its load for " + loadReportTTL.String()}
 		}
 		if string(v.Cell) == row.Cell {
-			v.OK, v.Score, v.Reasons = false, 0, []string{"the workspace is in it"}
+			v.OK, v.Score, v.Reasons = false, 0, []string{"the workspace is already in it"}
 		}
 		if cell != "" && string(v.Cell) != cell || !v.OK {
 			continue
@@ -144,13 +147,13 @@ func (a *api) destination(row state.Workspace, cell, region string) (string, pla
 	}
 	if best < 0 {
 		d.Cell = ""
-		return "", d, problem.New(problem.Conflict, "no cell may take workspace %s:\n%s", row.Slug, explainRejection(d, cell))
+		return "", d, problem.New(problem.Conflict, "no cell can accept workspace %s:\n%s", row.Slug, explainRejection(d, cell))
 	}
 	d.Cell = d.Verdicts[best].Cell
 	return string(d.Cell), d, nil
 }
 
-// explainRejection explains a decision about one cell, or about all.
+// explainRejection explains the decision for one cell, or for all cells if cell is empty.
 func explainRejection(d placement.Decision, cell string) string {
 	if cell != "" {
 		d.Verdicts = slices.DeleteFunc(slices.Clone(d.Verdicts), func(v placement.Verdict) bool { return v.Cell != topology.CellID(cell) })
@@ -162,7 +165,7 @@ func (a *api) move(number uint64) (m migration.Move, err error) {
 	ok := false
 	a.n.fsm.read(func(s *state.State) { m, ok = s.Moves[number] })
 	if !ok {
-		err = problem.New(problem.NotFound, "there is no migration %d", number)
+		err = problem.New(problem.NotFound, "migration %d not found", number)
 	}
 	return m, err
 }
@@ -178,7 +181,7 @@ func (a *api) moveProto(m migration.Move) *controlv1.Migration {
 	}
 }
 
-// ListMigrations implements the service.
+// ListMigrations implements ControlService.
 func (a *api) ListMigrations(_ context.Context, r *connect.Request[controlv1.ListMigrationsRequest]) (*connect.Response[controlv1.ListMigrationsResponse], error) {
 	token, size, err := parsePage(r.Msg.GetPage())
 	if err == nil {
@@ -190,7 +193,7 @@ func (a *api) ListMigrations(_ context.Context, r *connect.Request[controlv1.Lis
 	before := ^uint64(0)
 	if token != "" {
 		if before, err = strconv.ParseUint(token, 10, 64); err != nil {
-			return nil, problem.Field("page.token", "is not from a page before")
+			return nil, problem.Field("page.token", "must be a token returned with a previous page")
 		}
 	}
 	workspaceID := ""
@@ -218,7 +221,7 @@ func (a *api) ListMigrations(_ context.Context, r *connect.Request[controlv1.Lis
 	return connect.NewResponse(out), nil
 }
 
-// GetMigration implements the service.
+// GetMigration implements ControlService.
 func (a *api) GetMigration(_ context.Context, r *connect.Request[controlv1.GetMigrationRequest]) (*connect.Response[controlv1.GetMigrationResponse], error) {
 	if err := a.readBarrier(r.Header()); err != nil {
 		return nil, err
@@ -230,14 +233,14 @@ func (a *api) GetMigration(_ context.Context, r *connect.Request[controlv1.GetMi
 	return connect.NewResponse(&controlv1.GetMigrationResponse{Migration: a.moveProto(m)}), nil
 }
 
-// CancelMigration implements the service.
+// CancelMigration implements ControlService.
 func (a *api) CancelMigration(ctx context.Context, r *connect.Request[controlv1.CancelMigrationRequest]) (*connect.Response[controlv1.CancelMigrationResponse], error) {
 	m, err := a.move(r.Msg.GetNumber())
 	if err != nil {
 		return nil, err
 	}
 	if !m.Undecided() && m.Phase != migration.Aborted {
-		return nil, problem.New(problem.Conflict, "migration %d is %s: it can't be cancelled any more%s", m.Number, m.Phase, rollbackHint(m))
+		return nil, problem.New(problem.Conflict, "migration %d is in phase %s and can no longer be cancelled%s", m.Number, m.Phase, rollbackHint(m))
 	}
 	done, err := a.mutate(ctx, r.Msg.GetMutation(), state.AdvanceMove, migration.Advance{
 		Workspace: m.Workspace, Number: m.Number, To: migration.Aborted, Why: "cancelled by " + callerOf(ctx).actor,
@@ -251,23 +254,23 @@ func (a *api) CancelMigration(ctx context.Context, r *connect.Request[controlv1.
 	return connect.NewResponse(&controlv1.CancelMigrationResponse{Migration: a.moveProto(m), Done: done}), nil
 }
 
-// rollbackHint names what can be done in place of cancelling.
+// rollbackHint returns an error suffix with the command that moves the workspace back.
 func rollbackHint(m migration.Move) string {
 	if m.Phase == migration.Stayed {
 		return ""
 	}
-	return "; to go back: parley workspace move " + m.Slug + " --to " + m.From
+	return "; to roll back, run: parley workspace move " + m.Slug + " --to " + m.From
 }
 
-// TuneMigration implements the service.
+// TuneMigration implements ControlService.
 func (a *api) TuneMigration(ctx context.Context, r *connect.Request[controlv1.TuneMigrationRequest]) (*connect.Response[controlv1.TuneMigrationResponse], error) {
 	m, err := a.move(r.Msg.GetNumber())
 	if err != nil {
 		return nil, err
 	}
-	t := migration.Tune{Number: m.Number, Paused: r.Msg.Paused, Rate: r.Msg.MaxBytesPerS, AheadUntil: r.Msg.AheadUntilUs} //nolint:protogetter // they tell nothing from no
+	t := migration.Tune{Number: m.Number, Paused: r.Msg.Paused, Rate: r.Msg.MaxBytesPerS, AheadUntil: r.Msg.AheadUntilUs} //nolint:protogetter // getters cannot distinguish unset from zero
 	if t == (migration.Tune{Number: m.Number}) {
-		return nil, problem.Field("paused", "say what is to change: this, max_bytes_per_s or ahead_until_us")
+		return nil, problem.Field("paused", "set at least one of paused, max_bytes_per_s and ahead_until_us")
 	}
 	m, done, err := a.tune(ctx, r.Msg.GetMutation(), t)
 	if err != nil {
@@ -276,11 +279,11 @@ func (a *api) TuneMigration(ctx context.Context, r *connect.Request[controlv1.Tu
 	return connect.NewResponse(&controlv1.TuneMigrationResponse{Migration: a.moveProto(m), Done: done}), nil
 }
 
-// tune changes how a move goes on, and gives it as it is then.
+// tune changes a move's settings and returns the updated move.
 func (a *api) tune(ctx context.Context, mutation *controlv1.Mutation, t migration.Tune) (m migration.Move, done *controlv1.Done, err error) {
 	need := state.TuneMove
 	if t.AheadUntil != nil {
-		need = state.AheadMove // who knows that one knows that
+		need = state.AheadMove // builds that support AheadMove also support TuneMove
 		if *t.AheadUntil != 0 {
 			if err := a.checkPrecopyDeadline(*t.AheadUntil); err != nil {
 				return m, nil, err
@@ -297,7 +300,7 @@ func (a *api) tune(ctx context.Context, mutation *controlv1.Mutation, t migratio
 	return m, done, err
 }
 
-// FinalizeMigration implements the service.
+// FinalizeMigration implements ControlService.
 func (a *api) FinalizeMigration(ctx context.Context, r *connect.Request[controlv1.FinalizeMigrationRequest]) (*connect.Response[controlv1.FinalizeMigrationResponse], error) {
 	m, err := a.move(r.Msg.GetNumber())
 	if err != nil {

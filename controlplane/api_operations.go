@@ -13,10 +13,10 @@ import (
 	"parley/internal/sleep"
 )
 
-// GetStatus implements the service.
+// GetStatus implements ControlService.
 func (a *api) GetStatus(context.Context, *connect.Request[controlv1.GetStatusRequest]) (*connect.Response[controlv1.GetStatusResponse], error) {
 	_, leader := a.n.raft.LeaderWithID()
-	var applied uint64 // Raft's own index is ahead of the state, and a watch from there would miss something
+	var applied uint64 // Raft's applied index can be ahead of the state, so a watch from it could miss changes
 	a.n.fsm.read(func(s *state.State) { applied = s.Index })
 	return connect.NewResponse(&controlv1.GetStatusResponse{
 		Node: a.n.cfg.ID, Leader: string(leader), Role: a.n.raft.State().String(), AppliedIndex: applied,
@@ -24,7 +24,7 @@ func (a *api) GetStatus(context.Context, *connect.Request[controlv1.GetStatusReq
 	}), nil
 }
 
-// ListOperatorTokens implements the service.
+// ListOperatorTokens implements ControlService.
 func (a *api) ListOperatorTokens(_ context.Context, r *connect.Request[controlv1.ListOperatorTokensRequest]) (*connect.Response[controlv1.ListOperatorTokensResponse], error) {
 	after, size, err := parsePage(r.Msg.GetPage())
 	if err == nil {
@@ -55,12 +55,12 @@ func tokenProto(t state.OperatorToken) *controlv1.OperatorToken {
 	return &controlv1.OperatorToken{Id: t.ID, Name: t.Name, Version: t.Version, CreatedUs: t.Created, Scopes: scopes, EndsUs: t.Ends, UsedUs: t.Used}
 }
 
-// defaultScopes are those of a token that was asked for without any.
+// defaultScopes returns the scopes of a token that is requested without any.
 func defaultScopes() []state.Scope {
 	return []state.Scope{state.ScopeRead, state.ScopePlace, state.ScopeMove, state.ScopeIssue}
 }
 
-// CreateOperatorToken implements the service.
+// CreateOperatorToken implements ControlService.
 func (a *api) CreateOperatorToken(ctx context.Context, r *connect.Request[controlv1.CreateOperatorTokenRequest]) (*connect.Response[controlv1.CreateOperatorTokenResponse], error) {
 	secret := newSecret()
 	t := state.OperatorToken{ID: ids.New(ids.Operator), Name: r.Msg.GetName(), Hash: state.HashSecret(secret), Scopes: defaultScopes(), Ends: r.Msg.GetEndsUs()}
@@ -88,7 +88,7 @@ func (a *api) CreateOperatorToken(ctx context.Context, r *connect.Request[contro
 	return connect.NewResponse(&controlv1.CreateOperatorTokenResponse{OperatorToken: tokenProto(t), Secret: secret, Done: done}), nil
 }
 
-// RevokeOperatorToken implements the service.
+// RevokeOperatorToken implements ControlService.
 func (a *api) RevokeOperatorToken(ctx context.Context, r *connect.Request[controlv1.RevokeOperatorTokenRequest]) (*connect.Response[controlv1.RevokeOperatorTokenResponse], error) {
 	m := r.Msg.GetMutation()
 	done, err := a.mutate(ctx, m, state.RevokeToken, state.RevokeBody{ID: r.Msg.GetId(), Expected: m.GetExpectedVersion()})
@@ -98,14 +98,14 @@ func (a *api) RevokeOperatorToken(ctx context.Context, r *connect.Request[contro
 	return connect.NewResponse(&controlv1.RevokeOperatorTokenResponse{Done: done}), nil
 }
 
-// TransferLeader implements the service.
+// TransferLeader implements ControlService.
 func (a *api) TransferLeader(ctx context.Context, r *connect.Request[controlv1.TransferLeaderRequest]) (*connect.Response[controlv1.TransferLeaderResponse], error) {
 	to := r.Msg.GetTo()
 	if to == a.n.cfg.ID {
-		return nil, problem.New(problem.Conflict, "node %s leads already", to)
+		return nil, problem.New(problem.Conflict, "node %s is already the leader", to)
 	}
 	if _, ok := a.n.cfg.peer(to); to != "" && !ok {
-		return nil, problem.New(problem.NotFound, "there is no node %.80q", to)
+		return nil, problem.New(problem.NotFound, "node %.80q not found", to)
 	}
 	if _, _, err := a.n.propose(state.Note, callerOf(ctx), state.NoteBody{Action: "raft.transfer_leader", Object: to}); err != nil {
 		return nil, err
@@ -114,16 +114,16 @@ func (a *api) TransferLeader(ctx context.Context, r *connect.Request[controlv1.T
 	if to == "" {
 		f = a.n.raft.LeadershipTransfer()
 	} else {
-		p, _ := a.n.cfg.peer(to) // looked up above
+		p, _ := a.n.cfg.peer(to) // checked above
 		f = a.n.raft.LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(p.RaftAddr))
 	}
 	if err := f.Error(); err != nil {
-		return nil, problem.Wrap(err, problem.Unavailable, "leadership was not handed over: %v", err)
+		return nil, problem.Wrap(err, problem.Unavailable, "leadership transfer failed: %v", err)
 	}
 	return connect.NewResponse(&controlv1.TransferLeaderResponse{Leader: a.awaitNewLeader(ctx)}), nil
 }
 
-// awaitNewLeader waits a little for the one that was elected in this node's place.
+// awaitNewLeader waits briefly for another node to be elected and returns the leader's ID.
 func (a *api) awaitNewLeader(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, 2*a.n.cfg.Election)
 	defer cancel()
@@ -135,9 +135,9 @@ func (a *api) awaitNewLeader(ctx context.Context) string {
 	}
 }
 
-// Watch implements the service.
+// Watch implements ControlService.
 func (a *api) Watch(ctx context.Context, r *connect.Request[controlv1.WatchRequest], to *connect.ServerStream[controlv1.WatchResponse]) error {
-	if err := to.Send(nil); err != nil { // the headers: callers wait for them, and the first change may be far off
+	if err := to.Send(nil); err != nil { // flush the headers: clients block on them, and the first change may take a long time
 		return err
 	}
 	at, token := r.Msg.GetAfterIndex(), callerOf(ctx).token
@@ -149,7 +149,7 @@ func (a *api) Watch(ctx context.Context, r *connect.Request[controlv1.WatchReque
 		}
 		changes, grown, ok := a.n.fsm.changesAfter(at)
 		if !ok {
-			return problem.New(problem.Precond, "what changed after index %d is no longer known: list again, then watch", at)
+			return problem.New(problem.Precond, "changes after index %d are no longer available; list again, then watch", at)
 		}
 		for _, c := range changes {
 			at = c.index
@@ -164,7 +164,7 @@ func (a *api) Watch(ctx context.Context, r *connect.Request[controlv1.WatchReque
 		select {
 		case <-grown:
 		case <-a.stopping:
-			return problem.New(problem.Unavailable, "this node stops; watch at another from index %d on", at)
+			return problem.New(problem.Unavailable, "this node is shutting down; resume the watch on another node from index %d", at)
 		case <-ctx.Done():
 			return nil
 		}

@@ -14,7 +14,7 @@ import (
 	"parley/internal/problem"
 )
 
-// How a node is, as Peer.health has it.
+// Values of Peer.health.
 const (
 	healthOK          = "well"
 	healthNoLeader    = "apart"
@@ -24,26 +24,26 @@ const (
 	healthUnreachable = "silent"
 )
 
-// maxHealthyLag is how many entries a node may lack and count as well: under load it lacks some
-// hundred for a moment.
+// maxHealthyLag is the number of entries that a healthy node may lag by. Under load, a node briefly
+// lags by a few hundred.
 const maxHealthyLag = 1000
 
-// nodeStatus is how a node is, as it tells the others.
+// nodeStatus is the status that a node reports to its peers.
 type nodeStatus struct {
 	Health    string `json:"health"`
-	Since     int64  `json:"since_us"` // it runs
+	Since     int64  `json:"since_us"` // start time of the node
 	Applied   uint64 `json:"applied_index"`
 	Committed uint64 `json:"commit_index"`
 
 	// Only the leader has these.
-	Unheard   map[string]int64  `json:"unheard_us,omitempty"` // since when it has not heard a node
+	Unheard   map[string]int64  `json:"unheard_us,omitempty"` // last contact with each unreachable node
 	Published map[string]uint64 `json:"published,omitempty"`
 }
 
 const (
-	pathPeer     = "/peerz" // where nodes ask each other how they are
+	pathPeer     = "/peerz" // serves nodeStatus to peers
 	peerBytesMax = 1 << 20
-	healthLegacy = healthOK // what answers and can't say more
+	healthLegacy = healthOK // assumed for an older build that responds but lacks the endpoint
 )
 
 func (n *Node) status() nodeStatus {
@@ -69,10 +69,10 @@ func (a *api) handlePeerStatus(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(a.n.status()) // the peer may be gone
+	_ = json.NewEncoder(w).Encode(a.n.status()) // the peer may have disconnected
 }
 
-// fetchPeerStatus asks another node how it is.
+// fetchPeerStatus requests the status of another node.
 func (a *api) fetchPeerStatus(ctx context.Context, url string) nodeStatus {
 	unreachable := nodeStatus{Health: healthUnreachable}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
@@ -85,7 +85,7 @@ func (a *api) fetchPeerStatus(ctx context.Context, url string) nodeStatus {
 	if err != nil {
 		return unreachable
 	}
-	defer func() { _ = res.Body.Close() }() // it was only read
+	defer func() { _ = res.Body.Close() }() // a close error is harmless after reading
 	if res.StatusCode != http.StatusOK {
 		return nodeStatus{Health: healthLegacy}
 	}
@@ -96,11 +96,11 @@ func (a *api) fetchPeerStatus(ctx context.Context, url string) nodeStatus {
 	return c
 }
 
-// ListPeers implements the service.
+// ListPeers implements ControlService.
 func (a *api) ListPeers(ctx context.Context, _ *connect.Request[controlv1.ListPeersRequest]) (*connect.Response[controlv1.ListPeersResponse], error) {
 	f := a.n.raft.GetConfiguration()
 	if err := f.Error(); err != nil {
-		return nil, problem.Wrap(err, problem.Unavailable, "the configuration can't be read")
+		return nil, problem.Wrap(err, problem.Unavailable, "cannot read the Raft configuration")
 	}
 	servers := f.Configuration().Servers
 	statuses := make([]nodeStatus, len(servers))
@@ -110,7 +110,7 @@ func (a *api) ListPeers(ctx context.Context, _ *connect.Request[controlv1.ListPe
 			statuses[i] = a.n.status()
 			continue
 		}
-		p, _ := a.n.cfg.peer(string(s.ID)) // one that this node's config lacks has no URL here, and is silent
+		p, _ := a.n.cfg.peer(string(s.ID)) // a node missing from the config has no URL and is reported as unreachable
 		all.Go(func() { statuses[i] = a.fetchPeerStatus(ctx, p.APIURL) })
 	}
 	all.Wait()
@@ -147,14 +147,14 @@ func (a *api) ListPeers(ctx context.Context, _ *connect.Request[controlv1.ListPe
 	return connect.NewResponse(out), nil
 }
 
-// contactTracker is since when a leader has not heard its followers.
+// contactTracker records the leader's last contact with each follower whose heartbeats are failing.
 type contactTracker struct {
 	mu    sync.Mutex
 	since map[string]int64 // µs
 }
 
-// watch notes what Raft sees. The observer's filter is called for each observation, and lets none
-// through: so nobody has to read them.
+// watch observes Raft's heartbeats. It does its work in the observer's filter, which rejects every
+// observation, so no goroutine has to drain a channel.
 func (u *contactTracker) watch(r *raft.Raft) {
 	r.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
 		u.mu.Lock()
@@ -167,7 +167,7 @@ func (u *contactTracker) watch(r *raft.Raft) {
 			u.since[string(seen.PeerID)] = seen.LastContact.UnixMicro()
 		case raft.ResumedHeartbeatObservation:
 			delete(u.since, string(seen.PeerID))
-		case raft.RaftState: // another term: who was silent then may have been back since
+		case raft.RaftState: // new term: unreachable followers may have recovered since
 			clear(u.since)
 		}
 		return false
@@ -179,7 +179,7 @@ func (u *contactTracker) all() map[string]int64 {
 	defer u.mu.Unlock()
 	out := make(map[string]int64, len(u.since))
 	for id, at := range u.since {
-		if at > 0 { // else it was never heard
+		if at > 0 { // skip followers that were never reached
 			out[id] = at
 		}
 	}

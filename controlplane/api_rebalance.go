@@ -18,20 +18,20 @@ import (
 	"parley/regions"
 )
 
-// Bounds of plans.
+// Limits on rebalance plans.
 const (
 	defaultPlanMoves = 20
 	maxPlanMoves     = 1000
 	plansKept        = 50
 	planTTL          = time.Hour
-	// moveCooldown is how long a workspace that has moved stays where it is.
+	// moveCooldown is how long a workspace is excluded from plans after a move.
 	moveCooldown = time.Hour
 )
 
-// planCache are those that were made lately, so that what an operator has read is what is done.
+// planCache holds recent plans, so that an operator applies exactly the plan that they reviewed.
 type planCache struct {
 	mu  sync.Mutex
-	all []*controlv1.PlanRebalanceResponse // the oldest first
+	all []*controlv1.PlanRebalanceResponse // oldest first
 }
 
 func (p *planCache) add(r *controlv1.PlanRebalanceResponse) {
@@ -49,12 +49,12 @@ func (p *planCache) find(id string, now time.Time) (*controlv1.PlanRebalanceResp
 		return r.GetId() == id && now.Sub(time.UnixMicro(r.GetMadeUs())) < planTTL
 	})
 	if i < 0 {
-		return nil, problem.New(problem.NotFound, "there is no plan %s, or it was made over an hour ago or by another leader: make a new one", id)
+		return nil, problem.New(problem.NotFound, "plan %s not found; plans expire after an hour or when the leader changes, so create a new one", id)
 	}
 	return p.all[i], nil
 }
 
-// PlanRebalance implements the service.
+// PlanRebalance implements ControlService.
 func (a *api) PlanRebalance(ctx context.Context, r *connect.Request[controlv1.PlanRebalanceRequest]) (*connect.Response[controlv1.PlanRebalanceResponse], error) {
 	if err := a.n.linearizable(); err != nil {
 		return nil, err
@@ -92,7 +92,7 @@ func (a *api) plan(limit int, now time.Time) *controlv1.PlanRebalanceResponse {
 			busy := trends.busiest(c.ID)
 			for _, id := range slices.Sorted(maps.Keys(busy)) {
 				w, ok := s.Workspaces[string(id)]
-				if !ok || w.State != state.WorkspaceActive || w.Cell != string(c.ID) { // it has just left
+				if !ok || w.State != state.WorkspaceActive || w.Cell != string(c.ID) { // the workspace has just left the cell
 					continue
 				}
 				m, moved := s.MoveOf(w.ID)

@@ -10,14 +10,14 @@ import (
 
 type requestKey struct{}
 
-// requestID is the id of the call that ctx belongs to; "" if it is none.
+// requestID returns the request ID in ctx, or "" if there is none.
 func requestID(ctx context.Context) string {
 	id, _ := ctx.Value(requestKey{}).(string)
 	return id
 }
 
-// withRequestID gives every call an id, and tells the caller. A call that another node passes on keeps its
-// own. What the call changes has the same id in the audit log.
+// withRequestID assigns an ID to each request and returns it in a response header. A forwarded
+// request keeps its ID. The request's audit records use the same ID.
 func withRequestID(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		id := r.Header.Get(operator.HeaderRequest)

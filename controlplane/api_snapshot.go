@@ -15,10 +15,10 @@ import (
 	"parley/internal/problem"
 )
 
-// snapshotChunkSize is how much of a snapshot goes in one message.
+// snapshotChunkSize is the number of snapshot bytes per message.
 const snapshotChunkSize = 1 << 20
 
-// SaveSnapshot implements the service: the state as of now, in pieces.
+// SaveSnapshot streams a snapshot of the current state in chunks.
 func (a *api) SaveSnapshot(ctx context.Context, _ *connect.Request[controlv1.SaveSnapshotRequest], to *connect.ServerStream[controlv1.SaveSnapshotResponse]) error {
 	if err := a.n.linearizable(); err != nil {
 		return err
@@ -32,7 +32,7 @@ func (a *api) SaveSnapshot(ctx context.Context, _ *connect.Request[controlv1.Sav
 	})
 	r, w := io.Pipe()
 	go func() { _ = w.CloseWithError(s.Write(w)) }() // never fails
-	defer func() { _ = r.Close() }()                 // ends the writer
+	defer func() { _ = r.Close() }()                 // unblocks the writer
 	buf := make([]byte, snapshotChunkSize)
 	for {
 		n, err := io.ReadFull(r, buf)
@@ -50,13 +50,12 @@ func (a *api) SaveSnapshot(ctx context.Context, _ *connect.Request[controlv1.Sav
 	}
 }
 
-// snapshotBytesMax bounds a snapshot that is handed in: a million workspaces have
-// about 400 MB.
+// snapshotBytesMax limits the size of an uploaded snapshot. A million workspaces take about 400 MB.
 const snapshotBytesMax = 2 << 30
 
-// RestoreSnapshot implements the service: all nodes go back to a snapshot.
+// RestoreSnapshot replaces the state of all nodes with an uploaded snapshot.
 func (a *api) RestoreSnapshot(ctx context.Context, from *connect.ClientStream[controlv1.RestoreSnapshotRequest]) (*connect.Response[controlv1.RestoreSnapshotResponse], error) {
-	s, err := snapshotFrom(from) // before the others see it
+	s, err := snapshotFrom(from) // validate before replicating
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +75,7 @@ func (a *api) RestoreSnapshot(ctx context.Context, from *connect.ClientStream[co
 	return connect.NewResponse(&controlv1.RestoreSnapshotResponse{Done: &controlv1.Done{AuditId: audit, Index: index}}), nil
 }
 
-// CompareSnapshot implements the service: what a restore would change.
+// CompareSnapshot reports what restoring an uploaded snapshot would change.
 func (a *api) CompareSnapshot(_ context.Context, from *connect.ClientStream[controlv1.CompareSnapshotRequest]) (*connect.Response[controlv1.CompareSnapshotResponse], error) {
 	then, err := snapshotFrom(from)
 	if err == nil {
@@ -86,7 +85,7 @@ func (a *api) CompareSnapshot(_ context.Context, from *connect.ClientStream[cont
 		return nil, err
 	}
 	out := &controlv1.CompareSnapshotResponse{Index: then.Index}
-	if n := len(then.Audits); n > 0 { // to save it is noted
+	if n := len(then.Audits); n > 0 { // the last audit record is that of the save itself
 		out.AtUs = then.Audits[n-1].At
 	}
 	a.n.fsm.read(func(now *state.State) {
@@ -101,7 +100,8 @@ func (a *api) CompareSnapshot(_ context.Context, from *connect.ClientStream[cont
 	return connect.NewResponse(out), nil
 }
 
-// completeKeys gives a snapshot, which has no secrets, the signing keys that are here, or a new one.
+// completeKeys copies this cluster's private signing keys into s, because snapshots omit them. It
+// adds a new key if none can sign.
 func (a *api) completeKeys(ctx context.Context, s *state.State) error {
 	a.n.fsm.read(func(now *state.State) { s.TakeSeeds(now) })
 	now, publicOnly, signs := a.n.deps.Now(), false, false
@@ -109,7 +109,7 @@ func (a *api) completeKeys(ctx context.Context, s *state.State) error {
 		publicOnly = publicOnly || len(k.Seed) == 0
 		signs = signs || k.Signs(now.UnixMicro())
 	}
-	if publicOnly { // an earlier build can't have such a key
+	if publicOnly { // older builds reject keys without a seed
 		if err := a.checkEntrySupport(ctx, state.LimitToken); err != nil {
 			return err
 		}
@@ -125,28 +125,28 @@ func (a *api) completeKeys(ctx context.Context, s *state.State) error {
 	return nil
 }
 
-// snapshotChunk is a message that brings a part of a snapshot.
+// snapshotChunk is a message that carries part of a snapshot.
 type snapshotChunk[T any] interface {
 	*T
 	GetData() []byte
 }
 
-// snapshotFrom reads a snapshot that is handed in, and refuses what can't be one's.
+// snapshotFrom reads and validates an uploaded snapshot.
 func snapshotFrom[T any, M snapshotChunk[T]](from *connect.ClientStream[T]) (*state.State, error) {
 	s, err := state.Read(&chunkReader[T, M]{from: from})
 	if failed := from.Err(); failed != nil {
-		return nil, failed // not the snapshot's fault
+		return nil, failed // a transport error, not an invalid snapshot
 	}
 	if err != nil {
 		return nil, err
 	}
 	if !s.Initialised() || len(s.Tokens) == 0 {
-		return nil, problem.New(problem.Invalid, "the snapshot is of a control plane that was never started")
+		return nil, problem.New(problem.Invalid, "the snapshot is from a control plane that was never initialized")
 	}
 	return s, nil
 }
 
-// chunkReader is the bytes of a snapshot that is handed in.
+// chunkReader adapts a stream of snapshot chunks to io.Reader.
 type chunkReader[T any, M snapshotChunk[T]] struct {
 	from   *connect.ClientStream[T]
 	unread []byte
@@ -161,7 +161,7 @@ func (r *chunkReader[T, M]) Read(p []byte) (int, error) {
 		}
 		r.unread = M(r.from.Msg()).GetData()
 		if r.size += int64(len(r.unread)); r.size > snapshotBytesMax {
-			return 0, problem.New(problem.TooLarge, "the snapshot has more than %d bytes", int64(snapshotBytesMax))
+			return 0, problem.New(problem.TooLarge, "the snapshot exceeds %d bytes", int64(snapshotBytesMax))
 		}
 	}
 	n := copy(p, r.unread)
@@ -169,7 +169,8 @@ func (r *chunkReader[T, M]) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// restoreFiles are restore's; one that a crash left holds signing keys.
+// restoreFiles matches the temporary files of restore. A file left by a crash contains signing keys
+// and must be removed.
 const restoreFiles = "restore-*"
 
 func removeRestoreFiles(dir string) error {
@@ -180,32 +181,32 @@ func removeRestoreFiles(dir string) error {
 	return err
 }
 
-// restoreIndexGap is how far above its log the leader puts a restored state: what is
-// proposed until Raft takes it must stay below.
+// restoreIndexGap is the distance from the end of the log to the index of a restored state. Entries
+// proposed before Raft installs the snapshot must fit in the gap.
 const restoreIndexGap = 1 << 16
 
-// restore takes all nodes to a state, as of an index that is higher than any before,
-// here and where the state comes from. So watchers and publishers see that time went
-// on, and no object's version comes twice.
+// restore installs s on all nodes, at an index higher than any used by this cluster or by the
+// snapshot's source. Watchers and publishers therefore see the index advance, and no object version
+// is reused.
 func (n *Node) restore(s *state.State) (err error) {
 	meta := &raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Index: max(s.Index, n.raft.LastIndex()) + restoreIndexGap, Term: 1}
-	s.Index = meta.Index + 1 // Raft adds the one
+	s.Index = meta.Index + 1 // Raft restores at meta.Index + 1
 	f, err := os.CreateTemp(n.cfg.Dir, restoreFiles)
 	if err != nil {
-		return problem.Wrap(err, problem.Internal, "the snapshot can't be stored")
+		return problem.Wrap(err, problem.Internal, "cannot store the snapshot")
 	}
 	defer func() { err = errors.Join(err, f.Close(), os.Remove(f.Name())) }()
 	if err := s.Write(f); err != nil {
-		return problem.Wrap(err, problem.Internal, "the snapshot can't be stored")
+		return problem.Wrap(err, problem.Internal, "cannot store the snapshot")
 	}
 	if meta.Size, err = f.Seek(0, io.SeekCurrent); err == nil {
 		_, err = f.Seek(0, io.SeekStart)
 	}
 	if err != nil {
-		return problem.Wrap(err, problem.Internal, "the snapshot can't be stored")
+		return problem.Wrap(err, problem.Internal, "cannot store the snapshot")
 	}
 	if err := n.raft.Restore(meta, f, 2*raftIOTimeout); err != nil {
-		return problem.Wrap(err, problem.Unknown, "the snapshot was not restored: %v", err)
+		return problem.Wrap(err, problem.Unknown, "failed to restore the snapshot: %v", err)
 	}
 	return nil
 }

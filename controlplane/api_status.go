@@ -12,7 +12,7 @@ import (
 	"parley/internal/topology"
 )
 
-// ListSightings implements the service.
+// ListSightings returns the status of each region as last observed by the leader.
 func (a *api) ListSightings(_ context.Context, r *connect.Request[controlv1.ListSightingsRequest]) (*connect.Response[controlv1.ListSightingsResponse], error) {
 	if err := a.readBarrier(r.Header()); err != nil {
 		return nil, err
@@ -44,7 +44,7 @@ func (a *api) ListSightings(_ context.Context, r *connect.Request[controlv1.List
 	return connect.NewResponse(out), nil
 }
 
-// ListTrends implements the service.
+// ListTrends implements ControlService.
 func (a *api) ListTrends(_ context.Context, r *connect.Request[controlv1.ListTrendsRequest]) (*connect.Response[controlv1.ListTrendsResponse], error) {
 	if err := a.readBarrier(r.Header()); err != nil {
 		return nil, err

@@ -13,15 +13,15 @@ import (
 	"parley/regions"
 )
 
-// create carries out the mutation that makes an object.
+// create is like mutate for an entry that creates an object.
 func (a *api) create(ctx context.Context, m *controlv1.Mutation, t state.Type, body any) (*controlv1.Done, error) {
 	if m.GetExpectedVersion() != 0 {
-		return nil, problem.Field("mutation.expected_version", "must be 0: what is to be created has no version yet")
+		return nil, problem.Field("mutation.expected_version", "must be 0 when creating an object")
 	}
 	return a.mutate(ctx, m, t, body)
 }
 
-// mutate carries out a mutation, or only tries it on a copy of the state.
+// mutate proposes an entry or, for a dry run, only validates it.
 func (a *api) mutate(ctx context.Context, m *controlv1.Mutation, t state.Type, body any) (*controlv1.Done, error) {
 	if m.GetDryRun() {
 		return &controlv1.Done{}, a.dryRun(t, body)
@@ -36,7 +36,7 @@ func (a *api) mutate(ctx context.Context, m *controlv1.Mutation, t state.Type, b
 	return &controlv1.Done{AuditId: audit, Index: index}, nil
 }
 
-// dryRun tells whether the state would take a change.
+// dryRun applies an entry to a copy of the state and returns the resulting error.
 func (a *api) dryRun(t state.Type, body any) error {
 	if err := a.n.linearizable(); err != nil {
 		return err
@@ -50,7 +50,7 @@ func (a *api) dryRun(t state.Type, body any) error {
 	return trial.Apply(trial.Index+1, e)
 }
 
-// ListRegions implements the service.
+// ListRegions implements ControlService.
 func (a *api) ListRegions(_ context.Context, r *connect.Request[controlv1.ListRegionsRequest]) (*connect.Response[controlv1.ListRegionsResponse], error) {
 	after, size, err := parsePage(r.Msg.GetPage())
 	if err == nil {
@@ -73,7 +73,7 @@ func regionProto(r state.Region) *controlv1.Region {
 	return &controlv1.Region{Id: r.ID, EtcdEndpoints: r.Etcd, Version: r.Version, CreatedUs: r.Created}
 }
 
-// GetRegion implements the service.
+// GetRegion implements ControlService.
 func (a *api) GetRegion(_ context.Context, r *connect.Request[controlv1.GetRegionRequest]) (*connect.Response[controlv1.GetRegionResponse], error) {
 	if err := a.readBarrier(r.Header()); err != nil {
 		return nil, err
@@ -89,12 +89,12 @@ func (a *api) region(id string) (row state.Region, err error) {
 	ok := false
 	a.n.fsm.read(func(s *state.State) { row, ok = s.Regions[id] })
 	if !ok {
-		err = problem.New(problem.NotFound, "there is no region %q", id)
+		err = problem.New(problem.NotFound, "region %q not found", id)
 	}
 	return row, err
 }
 
-// CreateRegion implements the service.
+// CreateRegion implements ControlService.
 func (a *api) CreateRegion(ctx context.Context, r *connect.Request[controlv1.CreateRegionRequest]) (*connect.Response[controlv1.CreateRegionResponse], error) {
 	in := r.Msg.GetRegion()
 	row := state.Region{ID: in.GetId(), Etcd: in.GetEtcdEndpoints()}
@@ -108,12 +108,12 @@ func (a *api) CreateRegion(ctx context.Context, r *connect.Request[controlv1.Cre
 	return connect.NewResponse(&controlv1.CreateRegionResponse{Region: regionProto(row), Done: done}), nil
 }
 
-// DeleteRegion implements the service. An etcd that does not answer is no reason to
-// keep its region: it may have been named wrongly, or be gone for good.
+// DeleteRegion implements ControlService. An unreachable etcd does not block the deletion, because
+// its endpoints may be wrong or it may be permanently lost.
 func (a *api) DeleteRegion(ctx context.Context, r *connect.Request[controlv1.DeleteRegionRequest]) (*connect.Response[controlv1.DeleteRegionResponse], error) {
 	m := r.Msg.GetMutation()
 	body := state.DeleteBody{ID: r.Msg.GetId(), Expected: m.GetExpectedVersion()}
-	if err := a.dryRun(state.DeleteRegion, body); err != nil { // before its etcd is waited for
+	if err := a.dryRun(state.DeleteRegion, body); err != nil { // fail fast, before waiting for etcd
 		return nil, err
 	}
 	row, err := a.region(body.ID)
@@ -122,10 +122,10 @@ func (a *api) DeleteRegion(ctx context.Context, r *connect.Request[controlv1.Del
 	}
 	edges, err := a.n.lead.liveEdges(ctx, row)
 	if err != nil {
-		a.n.log.Warn("a region is to be deleted whose etcd does not say which edges live there", "region", row.ID, "err", err)
+		a.n.log.Warn("failed to list live edges before deleting region", "region", row.ID, "err", err)
 	}
 	if len(edges) > 0 {
-		return nil, problem.New(problem.Conflict, "region %s is in use (edges: %d, %s among them); stop them first", row.ID, len(edges), edges[0].ID)
+		return nil, problem.New(problem.Conflict, "region %s is in use (running edges: %d, including %s); stop them first", row.ID, len(edges), edges[0].ID)
 	}
 	done, err := a.mutate(ctx, m, state.DeleteRegion, body)
 	if err != nil {
@@ -134,7 +134,7 @@ func (a *api) DeleteRegion(ctx context.Context, r *connect.Request[controlv1.Del
 	return connect.NewResponse(&controlv1.DeleteRegionResponse{Done: done}), nil
 }
 
-// ListCells implements the service.
+// ListCells implements ControlService.
 func (a *api) ListCells(_ context.Context, r *connect.Request[controlv1.ListCellsRequest]) (*connect.Response[controlv1.ListCellsResponse], error) {
 	after, size, err := parsePage(r.Msg.GetPage())
 	if err == nil {
@@ -187,12 +187,12 @@ func (a *api) cell(id string) (row state.Cell, err error) {
 	ok := false
 	a.n.fsm.read(func(s *state.State) { row, ok = s.Cells[id] })
 	if !ok {
-		err = problem.New(problem.NotFound, "there is no cell %q", id)
+		err = problem.New(problem.NotFound, "cell %q not found", id)
 	}
 	return row, err
 }
 
-// GetCell implements the service.
+// GetCell implements ControlService.
 func (a *api) GetCell(_ context.Context, r *connect.Request[controlv1.GetCellRequest]) (*connect.Response[controlv1.GetCellResponse], error) {
 	if err := a.readBarrier(r.Header()); err != nil {
 		return nil, err
@@ -204,7 +204,7 @@ func (a *api) GetCell(_ context.Context, r *connect.Request[controlv1.GetCellReq
 	return connect.NewResponse(&controlv1.GetCellResponse{Cell: a.cellProto(row)}), nil
 }
 
-// CreateCell implements the service.
+// CreateCell implements ControlService.
 func (a *api) CreateCell(ctx context.Context, r *connect.Request[controlv1.CreateCellRequest]) (*connect.Response[controlv1.CreateCellResponse], error) {
 	in := r.Msg.GetCell()
 	row := state.Cell{
@@ -232,7 +232,7 @@ func capacityOf(c *controlv1.Capacity) state.Capacity {
 	return state.Capacity{Workspaces: c.GetWorkspaces(), Connections: c.GetConnections(), PostsPerS: c.GetPostsPerS()}
 }
 
-// SetCellState implements the service.
+// SetCellState implements ControlService.
 func (a *api) SetCellState(ctx context.Context, r *connect.Request[controlv1.SetCellStateRequest]) (*connect.Response[controlv1.SetCellStateResponse], error) {
 	m := r.Msg.GetMutation()
 	body := state.CellStateBody{ID: r.Msg.GetId(), State: r.Msg.GetState(), Expected: m.GetExpectedVersion()}
@@ -250,7 +250,7 @@ func (a *api) SetCellState(ctx context.Context, r *connect.Request[controlv1.Set
 	return connect.NewResponse(&controlv1.SetCellStateResponse{Cell: a.cellProto(row), Done: done}), nil
 }
 
-// DeleteCell implements the service.
+// DeleteCell implements ControlService.
 func (a *api) DeleteCell(ctx context.Context, r *connect.Request[controlv1.DeleteCellRequest]) (*connect.Response[controlv1.DeleteCellResponse], error) {
 	m := r.Msg.GetMutation()
 	done, err := a.mutate(ctx, m, state.DeleteCell, state.DeleteBody{ID: r.Msg.GetId(), Expected: m.GetExpectedVersion()})

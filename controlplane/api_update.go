@@ -9,7 +9,7 @@ import (
 	controlv1 "parley/internal/gen/parley/control/v1"
 )
 
-// update carries out a change that earlier builds can't read.
+// update is like mutate for an entry type that older builds do not support.
 func (a *api) update(ctx context.Context, m *controlv1.Mutation, t state.Type, body any) (*controlv1.Done, error) {
 	if err := a.checkEntrySupport(ctx, t); err != nil {
 		return nil, err
@@ -17,7 +17,7 @@ func (a *api) update(ctx context.Context, m *controlv1.Mutation, t state.Type, b
 	return a.mutate(ctx, m, t, body)
 }
 
-// UpdateRegion implements the service.
+// UpdateRegion implements ControlService.
 func (a *api) UpdateRegion(ctx context.Context, r *connect.Request[controlv1.UpdateRegionRequest]) (*connect.Response[controlv1.UpdateRegionResponse], error) {
 	m := r.Msg.GetMutation()
 	done, err := a.update(ctx, m, state.UpdateRegion, state.UpdateRegionBody{
@@ -33,7 +33,7 @@ func (a *api) UpdateRegion(ctx context.Context, r *connect.Request[controlv1.Upd
 	return connect.NewResponse(&controlv1.UpdateRegionResponse{Region: regionProto(row), Done: done}), nil
 }
 
-// UpdateCell implements the service.
+// UpdateCell implements ControlService.
 func (a *api) UpdateCell(ctx context.Context, r *connect.Request[controlv1.UpdateCellRequest]) (*connect.Response[controlv1.UpdateCellResponse], error) {
 	m := r.Msg.GetMutation()
 	body := state.UpdateCellBody{ID: r.Msg.GetId(), Protected: r.Msg.Protected, Expected: m.GetExpectedVersion()}
@@ -55,7 +55,8 @@ func (a *api) UpdateCell(ctx context.Context, r *connect.Request[controlv1.Updat
 	return connect.NewResponse(&controlv1.UpdateCellResponse{Cell: a.cellProto(row), Done: done}), nil
 }
 
-// nonNilMap is a map that says that there are none, where nil says nothing.
+// nonNilMap converts nil to an empty map. In an update, an empty map clears the field and nil
+// leaves it unchanged.
 func nonNilMap(m map[string]string) map[string]string {
 	if m == nil {
 		return map[string]string{}
@@ -63,7 +64,7 @@ func nonNilMap(m map[string]string) map[string]string {
 	return m
 }
 
-// UpdateWorkspace implements the service.
+// UpdateWorkspace implements ControlService.
 func (a *api) UpdateWorkspace(ctx context.Context, r *connect.Request[controlv1.UpdateWorkspaceRequest]) (*connect.Response[controlv1.UpdateWorkspaceResponse], error) {
 	if err := a.n.linearizable(); err != nil {
 		return nil, err
@@ -89,7 +90,7 @@ func (a *api) UpdateWorkspace(ctx context.Context, r *connect.Request[controlv1.
 	return connect.NewResponse(&controlv1.UpdateWorkspaceResponse{Workspace: workspaceProto(row), Done: done}), nil
 }
 
-// GetPlacementPolicy implements the service.
+// GetPlacementPolicy implements ControlService.
 func (a *api) GetPlacementPolicy(_ context.Context, r *connect.Request[controlv1.GetPlacementPolicyRequest]) (*connect.Response[controlv1.GetPlacementPolicyResponse], error) {
 	if err := a.readBarrier(r.Header()); err != nil {
 		return nil, err
@@ -97,7 +98,7 @@ func (a *api) GetPlacementPolicy(_ context.Context, r *connect.Request[controlv1
 	return connect.NewResponse(&controlv1.GetPlacementPolicyResponse{Policy: policyProto(a.n.policy())}), nil
 }
 
-// SetPlacementPolicy implements the service.
+// SetPlacementPolicy implements ControlService.
 func (a *api) SetPlacementPolicy(ctx context.Context, r *connect.Request[controlv1.SetPlacementPolicyRequest]) (*connect.Response[controlv1.SetPlacementPolicyResponse], error) {
 	in, m := r.Msg.GetPolicy(), r.Msg.GetMutation()
 	done, err := a.update(ctx, m, state.SetPolicy, state.PolicyBody{Expected: m.GetExpectedVersion(), Policy: state.Policy{

@@ -19,7 +19,7 @@ import (
 	"parley/regions"
 )
 
-// ListWorkspaces implements the service.
+// ListWorkspaces implements ControlService.
 func (a *api) ListWorkspaces(_ context.Context, r *connect.Request[controlv1.ListWorkspacesRequest]) (*connect.Response[controlv1.ListWorkspacesResponse], error) {
 	after, size, err := parsePage(r.Msg.GetPage())
 	if err == nil {
@@ -47,7 +47,7 @@ func (a *api) ListWorkspaces(_ context.Context, r *connect.Request[controlv1.Lis
 	return connect.NewResponse(out), nil
 }
 
-// filterWorkspaces are the workspaces that a list is to have.
+// filterWorkspaces returns the workspaces that match the request's filters.
 func filterWorkspaces(all map[string]state.Workspace, r *controlv1.ListWorkspacesRequest) map[string]state.Workspace {
 	text := strings.ToLower(strings.TrimSpace(r.GetSearch()))
 	if text == "" && r.GetCell() == "" && r.GetHomeRegion() == "" {
@@ -76,7 +76,7 @@ func (a *api) workspace(name string) (row state.Workspace, err error) {
 	return row, err
 }
 
-// GetWorkspace implements the service.
+// GetWorkspace implements ControlService.
 func (a *api) GetWorkspace(_ context.Context, r *connect.Request[controlv1.GetWorkspaceRequest]) (*connect.Response[controlv1.GetWorkspaceResponse], error) {
 	if err := a.readBarrier(r.Header()); err != nil {
 		return nil, err
@@ -88,11 +88,11 @@ func (a *api) GetWorkspace(_ context.Context, r *connect.Request[controlv1.GetWo
 	return connect.NewResponse(&controlv1.GetWorkspaceResponse{Workspace: workspaceProto(row)}), nil
 }
 
-// placementAttempts is how often a workspace's place is chosen anew because others were
-// placed meanwhile.
+// placementAttempts limits how often placement runs for one workspace when it conflicts with
+// concurrent placements.
 const placementAttempts = 5
 
-// CreateWorkspace implements the service.
+// CreateWorkspace implements ControlService.
 func (a *api) CreateWorkspace(ctx context.Context, r *connect.Request[controlv1.CreateWorkspaceRequest]) (*connect.Response[controlv1.CreateWorkspaceResponse], error) {
 	if err := a.n.linearizable(); err != nil {
 		return nil, err
@@ -114,13 +114,13 @@ func (a *api) CreateWorkspace(ctx context.Context, r *connect.Request[controlv1.
 		row.Name = row.Slug
 	}
 	if _, err := a.region(row.HomeRegion); err != nil {
-		return nil, problem.Field("workspace.home_region", "there is no region %q", row.HomeRegion)
+		return nil, problem.Field("workspace.home_region", "region %q not found", row.HomeRegion)
 	}
 	var decision placement.Decision
 	var done *controlv1.Done
 	for try := 1; ; try++ {
 		if decision = a.decide(row); decision.Cell == "" {
-			return nil, problem.New(problem.Conflict, "no cell may take the workspace:\n%s", decision.Why())
+			return nil, problem.New(problem.Conflict, "no cell can accept the workspace:\n%s", decision.Why())
 		}
 		row.Cell = string(decision.Cell)
 		var err error
@@ -128,7 +128,7 @@ func (a *api) CreateWorkspace(ctx context.Context, r *connect.Request[controlv1.
 		if err == nil {
 			break
 		}
-		if try == placementAttempts || !problem.Is(err, problem.Unavailable) { // else another workspace took the place
+		if try == placementAttempts || !problem.Is(err, problem.Unavailable) { // Unavailable means that another workspace took the slot
 			return nil, err
 		}
 	}
@@ -140,11 +140,11 @@ func (a *api) CreateWorkspace(ctx context.Context, r *connect.Request[controlv1.
 	}), nil
 }
 
-// decide asks placement, on the state and the cells' last reports.
+// decide runs placement for w, using the state and the latest load reports.
 func (a *api) decide(w state.Workspace) placement.Decision {
 	in := a.placementState(loadOf)
 	for i := range in.Cells {
-		if c := &in.Cells[i]; w.Cell == string(c.ID) { // it does not stand in its own way
+		if c := &in.Cells[i]; w.Cell == string(c.ID) { // do not count the workspace against itself
 			c.Workspaces--
 			c.Groups = without(c.Groups, w.AntiAffinity)
 		}
@@ -152,17 +152,17 @@ func (a *api) decide(w state.Workspace) placement.Decision {
 	return placement.Decide(in, placementRequest(w))
 }
 
-// placementState is all cells as placement has them.
+// placementState returns all cells as input for placement.
 func (a *api) placementState(cellLoad func(regions.Load) placement.Load) (in placement.State) {
 	loads := a.n.lead.loads()
 	_, gateways, _, _ := a.n.lead.liveEndpoints()
 	a.n.fsm.read(func(s *state.State) {
 		if free := s.Rules().Headroom; free != nil {
 			if in.Headroom = *free; *free == 0 {
-				in.Headroom = -1 // none, which placement has 0 for its own
+				in.Headroom = -1 // no headroom; 0 would select the default
 			}
 		}
-		started, partial := map[string]bool{}, map[topology.RegionID]bool{} // regions
+		started, partial := map[string]bool{}, map[topology.RegionID]bool{} // by region
 		for id := range gateways {
 			started[s.Cells[string(id)].Region] = true
 		}
@@ -178,7 +178,7 @@ func (a *api) placementState(cellLoad func(regions.Load) placement.Load) (in pla
 				Workspaces: n, Groups: groups,
 			})
 		}
-		for i := range in.Cells { // what one cell does not tell says nothing of the others
+		for i := range in.Cells { // compare these metrics only if every cell in the region reports them
 			if c := &in.Cells[i]; partial[c.Region] {
 				c.Load.DeliveriesPerS, c.Load.BytesStored = 0, 0
 			}
@@ -187,7 +187,7 @@ func (a *api) placementState(cellLoad func(regions.Load) placement.Load) (in pla
 	return in
 }
 
-// placementRequest is what a workspace asks of a cell.
+// placementRequest returns the placement constraints of w.
 func placementRequest(w state.Workspace) placement.Request {
 	req := placement.Request{
 		Workspace: topology.WorkspaceID(w.ID), HomeRegion: topology.RegionID(w.HomeRegion), Pin: topology.CellID(w.Pin), AntiAffinity: w.AntiAffinity,
@@ -217,7 +217,7 @@ func verdicts(d placement.Decision) []*controlv1.Verdict {
 	return out
 }
 
-// ExplainPlacement implements the service.
+// ExplainPlacement implements ControlService.
 func (a *api) ExplainPlacement(_ context.Context, r *connect.Request[controlv1.ExplainPlacementRequest]) (*connect.Response[controlv1.ExplainPlacementResponse], error) {
 	if err := a.readBarrier(r.Header()); err != nil {
 		return nil, err
@@ -231,7 +231,7 @@ func (a *api) ExplainPlacement(_ context.Context, r *connect.Request[controlv1.E
 	}), nil
 }
 
-// DeleteWorkspace implements the service.
+// DeleteWorkspace implements ControlService.
 func (a *api) DeleteWorkspace(ctx context.Context, r *connect.Request[controlv1.DeleteWorkspaceRequest]) (*connect.Response[controlv1.DeleteWorkspaceResponse], error) {
 	if err := a.n.linearizable(); err != nil {
 		return nil, err
@@ -256,25 +256,25 @@ func (a *api) DeleteWorkspace(ctx context.Context, r *connect.Request[controlv1.
 	return connect.NewResponse(&controlv1.DeleteWorkspaceResponse{Workspace: workspaceProto(row), Done: done}), nil
 }
 
-// Lives of users' tokens.
+// Lifetimes of user tokens.
 const (
 	defaultTokenTTL = 24 * time.Hour
 	maxTokenTTL     = 365 * 24 * time.Hour
 )
 
-const userBytesMax = 64 // ours have 27
+const userBytesMax = 64 // Parley's user IDs are 27 bytes
 
-// purposeRunesMax is room for what a tool does, and the name of a file.
+// purposeRunesMax limits a token's purpose. It fits a short description and a file name.
 const purposeRunesMax = 300
 
 func checkPurpose(s string) error {
 	if utf8.RuneCountInString(s) > purposeRunesMax || strings.ContainsFunc(s, unicode.IsControl) {
-		return problem.Field("purpose", "must have at most %d characters, none of them a control character", purposeRunesMax)
+		return problem.Field("purpose", "must have at most %d characters and no control characters", purposeRunesMax)
 	}
 	return nil
 }
 
-// IssueToken implements the service.
+// IssueToken implements ControlService.
 func (a *api) IssueToken(ctx context.Context, r *connect.Request[controlv1.IssueTokenRequest]) (*connect.Response[controlv1.IssueTokenResponse], error) {
 	if err := a.n.linearizable(); err != nil {
 		return nil, err
@@ -285,7 +285,7 @@ func (a *api) IssueToken(ctx context.Context, r *connect.Request[controlv1.Issue
 		return nil, err
 	}
 	if row.State == state.WorkspaceDeleting {
-		return nil, problem.New(problem.Conflict, "workspace %s is being deleted: no token opens it", row.Slug)
+		return nil, problem.New(problem.Conflict, "cannot issue a token: workspace %s is being deleted", row.Slug)
 	}
 	ttl := time.Duration(in.GetTtlSeconds()) * time.Second
 	if ttl == 0 {
@@ -309,7 +309,7 @@ func (a *api) IssueToken(ctx context.Context, r *connect.Request[controlv1.Issue
 	ok := false
 	a.n.fsm.read(func(s *state.State) { key, ok = s.Key(now.UnixMicro()) })
 	if !ok {
-		return nil, problem.New(problem.Unavailable, "no signing key is in use now; look at the nodes' clocks")
+		return nil, problem.New(problem.Unavailable, "no signing key is currently valid; check the clocks of the control nodes")
 	}
 	claims := token.Claims{
 		User: topology.UserID(in.GetUserId()), Workspace: topology.WorkspaceID(row.ID), Role: role, Expires: now.Add(ttl),

@@ -14,28 +14,30 @@ import (
 	"parley/placement"
 )
 
-// policyActor is who asks for the moves that the placement policy makes.
+// policyActor is the actor recorded for automatic moves. It is stored and compared, so it must not
+// change.
 const policyActor = "placement policy"
 
 const (
-	// A leader looks at its cells so many times before it believes what it sees, and then after each
-	// so many: normally that is half a minute, and ten seconds.
+	// The delay before a new leader first rebalances, and the interval after that, in multiples of
+	// GatherEvery: 30 s and 10 s by default.
 	balanceWarmupPolls   = 30
 	balanceIntervalPolls = 10
 	maxConcurrentMoves   = 2
 )
 
-// runBalancer carries out plans by itself, as the placement policy says, while this node leads.
+// runBalancer rebalances workspaces according to the placement policy while this node is the
+// leader.
 func (a *api) runBalancer(ctx context.Context) {
 	interval := a.n.cfg.GatherEvery
 	for wait := balanceWarmupPolls * interval; sleep.For(ctx, wait) == nil; wait = balanceIntervalPolls * interval {
 		if err := a.balance(ctx); err != nil && ctx.Err() == nil {
-			a.n.log.Warn("load is not spread now; trying again", "err", err)
+			a.n.log.Warn("automatic rebalancing failed; retrying", "err", err)
 		}
 	}
 }
 
-// balance begins the next moves of a new plan, if the policy has room for any.
+// balance computes a plan and starts as many moves as the policy allows.
 func (a *api) balance(ctx context.Context) error {
 	p, now := a.n.policy(), a.n.deps.Now()
 	if !p.Automatic || p.Halted != "" || !inWindow(p.Windows, now) {
@@ -65,8 +67,8 @@ func inWindow(windows []string, now time.Time) bool {
 	})
 }
 
-// recentMoves counts the policy's moves of the last hour, and those under way. bad is one that says
-// that no other should follow.
+// recentMoves counts the automatic moves started in the last hour and those still running.
+// haltReason is set if a move was aborted or exceeded the write pause limit.
 func (a *api) recentMoves(p state.Policy, now time.Time) (recent, running int, haltReason string) {
 	a.n.fsm.read(func(s *state.State) {
 		for n, m := range s.Moves {
@@ -80,18 +82,18 @@ func (a *api) recentMoves(p state.Policy, now time.Time) (recent, running int, h
 			switch {
 			case !m.Over():
 				running++
-			case n < p.Version: // an operator has seen it
+			case n < p.Version: // an operator has set the policy since this move
 			case m.Phase == migration.Stayed:
-				haltReason = fmt.Sprintf("workspace %s stayed in cell %s: %s (migration %d)", m.Slug, m.From, m.Why, n)
+				haltReason = fmt.Sprintf("the move of workspace %s from cell %s was aborted: %s (migration %d)", m.Slug, m.From, m.Why, n)
 			case paused && to.Sub(from).Microseconds() > p.PauseMax:
-				haltReason = fmt.Sprintf("nobody was answered in workspace %s for %s (migration %d)", m.Slug, to.Sub(from), n)
+				haltReason = fmt.Sprintf("workspace %s had a write pause of %s, above the limit (migration %d)", m.Slug, to.Sub(from), n)
 			}
 		}
 	})
 	return recent, running, haltReason
 }
 
-// startPlannedMove begins one move of a plan.
+// startPlannedMove starts one move of a plan.
 func (a *api) startPlannedMove(ctx context.Context, m *controlv1.PlannedMove, p state.Policy) error {
 	pace := migration.Pace{PauseMax: p.PauseMax}
 	for _, t := range moveEntryTypes(pace) {
@@ -100,11 +102,11 @@ func (a *api) startPlannedMove(ctx context.Context, m *controlv1.PlannedMove, p 
 		}
 	}
 	_, _, err := a.n.propose(state.BeginMove, callerInfo{actor: policyActor}, state.MoveBody{ID: m.GetWorkspace(), To: m.GetTo(), Actor: policyActor, Pace: pace})
-	if problem.Is(err, problem.Conflict) || problem.Is(err, problem.Unavailable) || problem.Is(err, problem.NotFound) { // it has changed since
+	if problem.Is(err, problem.Conflict) || problem.Is(err, problem.Unavailable) || problem.Is(err, problem.NotFound) { // the state has changed since planning
 		return nil
 	}
 	if err == nil {
-		a.n.log.Info("a workspace moves to spread the load", "workspace", m.GetWorkspace(), "from", m.GetFrom(), "to", m.GetTo(), "why", m.GetWhy())
+		a.n.log.Info("moving workspace to rebalance load", "workspace", m.GetWorkspace(), "from", m.GetFrom(), "to", m.GetTo(), "why", m.GetWhy())
 	}
 	return err
 }

@@ -22,12 +22,12 @@ import (
 	"parley/regions"
 )
 
-// cellCommand is what a cell is told about a workspace.
+// cellCommand instructs a cell to open or delete a workspace.
 type cellCommand struct {
 	workspace topology.WorkspaceID
 	cell      topology.CellID
 	body      cellapi.Order
-	done      state.Type // what is recorded when the cell has answered
+	done      state.Type // entry to propose once the cell acknowledges
 }
 
 func openCommand(w state.Workspace) cellCommand {
@@ -44,12 +44,11 @@ func deleteCommand(d state.Deleted) cellCommand {
 	}, state.WorkspaceGone}
 }
 
-// runCommands tells cells to open the workspaces that were placed in them, and to
-// delete those that were deleted, until each has said that it did. Each cell has a task
-// of its own: one that does not answer must not hold up the others.
+// runCommands sends open and delete commands to cells until they are acknowledged. Each cell has
+// its own goroutine, so that an unresponsive cell does not block the others.
 func (l *leader) runCommands(ctx context.Context) {
 	requests := link.NewRequests(l.n.deps.Identity.Client(pki.RoleGateway), l.n.deps.Net)
-	defer func() { _ = requests.Close() }() // nothing is under way
+	defer func() { _ = requests.Close() }() // no requests are in flight
 	web := &http.Client{Transport: requests, Timeout: commandTimeout}
 	running := map[string]bool{}
 	var all sync.WaitGroup
@@ -73,12 +72,12 @@ func (l *leader) runCommands(ctx context.Context) {
 }
 
 const (
-	commandTimeout    = 5 * time.Second // one order to a gateway
+	commandTimeout    = 5 * time.Second // per request to a gateway
 	commandBackoffMin = 100 * time.Millisecond
 	commandBackoffMax = 5 * time.Second
 )
 
-// runCellCommands gives a cell its orders, as they come, until ctx ends.
+// runCellCommands sends one cell's commands as they become pending, until ctx is done.
 func (l *leader) runCellCommands(ctx context.Context, web *http.Client, cell string) {
 	wait := commandBackoffMin
 	for {
@@ -107,11 +106,11 @@ func (l *leader) runCellCommands(ctx context.Context, web *http.Client, cell str
 	}
 }
 
-// errRejected is a cell's answer that it does not do as it is told.
-var errRejected = errors.New("the cell refused")
+// errRejected indicates that a cell responded to a command with an error.
+var errRejected = errors.New("the cell rejected the command")
 
-// sendPending gives each order once, and reports whether all are done. A cell that does
-// not answer for one is not asked about the rest.
+// sendPending attempts each pending command once and reports whether all succeeded. It stops early
+// if the cell does not respond.
 func (l *leader) sendPending(ctx context.Context, web *http.Client, cell string) (all bool) {
 	var todo []cellCommand
 	l.n.fsm.read(func(s *state.State) {
@@ -132,7 +131,7 @@ func (l *leader) sendPending(ctx context.Context, web *http.Client, cell string)
 		if ctx.Err() != nil {
 			break
 		}
-		l.n.log.Info("a cell has not done yet as it was told about a workspace; trying again", "workspace", o.workspace, "cell", cell, "state", o.body.State, "err", err)
+		l.n.log.Info("workspace command to cell failed; retrying", "workspace", o.workspace, "cell", cell, "state", o.body.State, "err", err)
 		if !errors.Is(err, errRejected) {
 			break
 		}
@@ -140,15 +139,15 @@ func (l *leader) sendPending(ctx context.Context, web *http.Client, cell string)
 	return all
 }
 
-// executeCommand gives an order to the cell's gateways, one after the other until one has
-// taken it, and records that.
+// executeCommand tries the cell's gateways in turn until one accepts the command, and records the
+// acknowledgment in the log.
 func (l *leader) executeCommand(ctx context.Context, web *http.Client, o cellCommand) error {
 	_, gateways, _, _ := l.liveEndpoints()
 	body, err := json.Marshal(o.body)
 	if err != nil {
 		return err
 	}
-	err = problem.New(problem.Unavailable, "no gateway of the cell is registered")
+	err = problem.New(problem.Unavailable, "the cell has no registered gateway")
 	for _, g := range gateways[o.cell] {
 		if err = sendCommand(ctx, web, g, o.workspace, body); err == nil {
 			break
@@ -161,7 +160,7 @@ func (l *leader) executeCommand(ctx context.Context, web *http.Client, o cellCom
 	return err
 }
 
-// maxCommandResponseBytes bounds what is read of a cell's answer.
+// maxCommandResponseBytes limits how much of a cell's response is read.
 const maxCommandResponseBytes = 4 << 10
 
 func sendCommand(ctx context.Context, web *http.Client, g regions.Gateway, workspace topology.WorkspaceID, body []byte) (err error) {
@@ -186,18 +185,18 @@ func sendCommand(ctx context.Context, web *http.Client, g regions.Gateway, works
 	return verifyResponder(res, g.Cell)
 }
 
-// verifyResponder finds out that the address of a gateway has another tenant now: its answer
-// says nothing about what the cell that was meant has done.
+// verifyResponder returns an error if the response came from a different cell, which can happen
+// when a gateway's address is reused.
 func verifyResponder(res *http.Response, cell topology.CellID) error {
 	if res.TLS == nil {
-		return problem.New(problem.Internal, "the answer came without TLS")
+		return problem.New(problem.Internal, "the response was not sent over TLS")
 	}
 	id, err := pki.PeerIdentity(*res.TLS)
 	if err != nil {
 		return err
 	}
 	if id.Cell != "" && id.Cell != cell {
-		return problem.New(problem.Unavailable, "a gateway of cell %s answers there", id.Cell)
+		return problem.New(problem.Unavailable, "the gateway at this address belongs to another cell, %s", id.Cell)
 	}
 	return nil
 }

@@ -9,16 +9,16 @@ import (
 	"parley/regions"
 )
 
-// How often a region's etcd is looked after, in gatherings: each half minute, and compacted every
-// five.
+// Intervals of etcd maintenance. By default, storage usage is checked every 30 s (30 times
+// GatherEvery), and etcd is compacted every 5 minutes.
 const (
 	usageCheckPolls     = 30
-	checksPerCompaction = 10 // of the former
+	checksPerCompaction = 10
 )
 
-// maintainEtcd keeps a region's etcd from filling up. With its defaults etcd keeps every value that a key has ever
-// had, and 2 GB at most; each process of a cell writes its load every three seconds. After
-// some weeks it would take no routes and no registrations any more.
+// maintainEtcd compacts a region's etcd and monitors its storage usage. By default, etcd keeps
+// every revision and has a 2 GB quota. Each cell process writes its load every three seconds, so
+// without compaction etcd would start rejecting routes and registrations after a few weeks.
 func (l *leader) maintainEtcd(ctx context.Context, r state.Region, p *regions.Publisher) {
 	log := l.n.log.With("region", r.ID)
 	var upTo int64
@@ -27,14 +27,14 @@ func (l *leader) maintainEtcd(ctx context.Context, r state.Region, p *regions.Pu
 		if n%checksPerCompaction == 0 {
 			now, err := p.Compact(ctx, upTo)
 			if err != nil && ctx.Err() == nil {
-				log.Warn("the region's etcd can't be compacted; trying again", "err", err)
+				log.Warn("failed to compact the region's etcd; retrying", "err", err)
 			} else {
 				upTo = now
 			}
 		}
 		if c, err := p.Condition(ctx); err == nil {
 			if c.Full && !full {
-				log.Error("the region's etcd is full and takes no writes: docs/runbooks/registry-full.md says how to mend it", "bytes", c.Bytes)
+				log.Error("the region's etcd is full and rejects writes; see docs/runbooks/registry-full.md", "bytes", c.Bytes)
 			}
 			full = c.Full
 			l.mu.Lock()
@@ -47,7 +47,7 @@ func (l *leader) maintainEtcd(ctx context.Context, r state.Region, p *regions.Pu
 	}
 }
 
-// etcdUsage is how each region's etcd was when it last said so.
+// etcdUsage returns the last known storage usage of each region's etcd.
 func (l *leader) etcdUsage() map[string]regions.Condition {
 	l.mu.Lock()
 	defer l.mu.Unlock()

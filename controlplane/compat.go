@@ -8,21 +8,21 @@ import (
 	"parley/internal/problem"
 )
 
-// pathKnows is where nodes ask each other whether they can read a type of entry.
+// pathKnows is the endpoint that reports to peers whether this node supports an entry type.
 const pathKnows = "/knows/"
 
 func (a *api) handleEntrySupport(w http.ResponseWriter, r *http.Request) {
 	if !state.Knows(state.Type(r.PathValue("type"))) {
-		http.NotFound(w, r) // as a build does that lacks the question, too
+		http.NotFound(w, r) // same response as from a build without this endpoint
 		return
 	}
 	w.WriteHeader(http.StatusOK)
 }
 
-// checkEntrySupport refuses an entry of a newer type while a node can't read it: that node would
-// stop at it, and in the middle of an upgrade most of them would. One that does not
-// answer is no reason, as long as most do; if it comes back with an old build it stops,
-// says so, and takes nobody with it.
+// checkEntrySupport returns an error if any node reports that it does not support entry type t.
+// Such a node would stop at the entry, which could cost the quorum during a rolling upgrade.
+// Unreachable nodes are ignored if a majority supports t: one that returns with an old build stops
+// with an error and does not affect the others.
 func (a *api) checkEntrySupport(ctx context.Context, t state.Type) error {
 	type result struct {
 		status int
@@ -35,7 +35,7 @@ func (a *api) checkEntrySupport(ctx context.Context, t state.Type) error {
 			results[i] <- result{status: http.StatusOK}
 			continue
 		}
-		go func() { // ends within askMax, and is waited for below
+		go func() { // finishes within probeTimeout and is awaited below
 			status, err := a.probePeer(ctx, p, pathKnows+string(t))
 			results[i] <- result{status, err}
 		}()
@@ -52,9 +52,9 @@ func (a *api) checkEntrySupport(ctx context.Context, t state.Type) error {
 	}
 	switch {
 	case old != "":
-		return problem.New(problem.Precond, "node %s runs a build that can't read this change and would stop at it: upgrade it first", old)
+		return problem.New(problem.Precond, "node %s runs an older build that does not support this change and would stop; upgrade it first", old)
 	case yes <= len(a.n.cfg.Peers)/2:
-		return problem.New(problem.Unavailable, "too few nodes answer whether they can read this change; try again")
+		return problem.New(problem.Unavailable, "too few nodes confirmed that they support this change; try again")
 	default:
 		return nil
 	}

@@ -1,11 +1,11 @@
-// Package controlplane keeps the record of truth in Raft, serves the operators'
-// API on every node, and, on the leader, places workspaces, opens them in their
-// cells, and publishes routes to the regions. Nothing on the data path waits for
-// it.
+// Package controlplane stores the authoritative cluster state in Raft and serves the control API on
+// every node. The leader places workspaces, opens them in their cells and publishes routes to the
+// regions. The data path never waits for the control plane.
 //
-// Invariants: P1 every change is one entry of the log, applied alike on all nodes.
-// P2 what a region's etcd reflects never goes back: writes carry the Raft index.
-// P3 an entry that this build does not know stops the node before it is applied.
+// Invariants:
+//   - P1: every change is one log entry, applied identically on all nodes.
+//   - P2: a region's etcd never regresses, because writes carry the Raft index.
+//   - P3: a node stops before applying an entry that its build does not support.
 package controlplane
 
 import (
@@ -29,43 +29,43 @@ type Peer struct {
 	APIURL   string // https://host:port
 }
 
-// Config is a node's settings.
+// Config configures a Node.
 type Config struct {
 	ID       string
-	RaftAddr string // host:port to listen on, and how peers reach it
+	RaftAddr string // host:port to listen on and advertise to peers
 	APIAddr  string // host:port to listen on
-	Peers    []Peer // all voters, this node among them: what a first start begins with
+	Peers    []Peer // all voters, including this node; the initial Raft configuration
 	Dir      string
 	// BootstrapToken becomes the first operator token, on the very first start of
 	// the cluster. Ignored later.
 	BootstrapToken string
 
-	// Election is how long followers wait for a leader: 100 ms to 10 s, default
-	// 1 s. Less finds a dead leader sooner and mistakes a slow disk for one.
+	// Election is the Raft election timeout: 100 ms to 10 s, default 1 s. A lower value detects a
+	// failed leader sooner, but may mistake a slow disk for a failure.
 	Election time.Duration
-	// OneProcess says that all nodes run in this process, as those of `parley dev` do. None of
-	// them can be missed, so they are heard a third as often once there is a leader.
+	// OneProcess indicates that all nodes run in this process, as in `parley dev`. They cannot fail
+	// independently, so heartbeats are sent a third as often once a leader is elected.
 	OneProcess bool
-	// PlainHTTP has the API take plain HTTP, too, from this machine: a browser there then needs not trust
-	// the authority of `parley dev`.
+	// PlainHTTP makes the API also accept plain HTTP from loopback, so that a local browser does
+	// not have to trust the CA of `parley dev`.
 	PlainHTTP bool
-	// SnapshotEvery is after how many entries a snapshot is taken; default 8,192.
+	// SnapshotEvery is the number of entries between snapshots; default 8,192.
 	SnapshotEvery uint64
-	// GatherEvery is how often the leader looks which edges and gateways live;
-	// default 1 s.
+	// GatherEvery is the interval at which the leader polls for live edges and gateways; default 1
+	// s.
 	GatherEvery time.Duration
 }
 
-// Deps is what a node works on.
+// Deps holds a Node's dependencies.
 type Deps struct {
-	Identity *pki.Bundle // role control; its hosts are those of the API's URL
+	Identity *pki.Bundle // certificate with the control role, valid for the host of the API URL
 	Now      func() time.Time
 	Log      *slog.Logger
 	Metrics  *prometheus.Registry
 	Net      network.Network
-	Free     func(dir string) (uint64, error) // bytes that the disk still takes; default disk.Free
-	Console  http.Handler                     // the operators' console, for browsers; nil = none
-	Tracer   *tracing.Tracer                  // of moves; nil: nothing is traced
+	Free     func(dir string) (uint64, error) // returns the free disk space in bytes; default disk.Free
+	Console  http.Handler                     // serves the web console; nil disables it
+	Tracer   *tracing.Tracer                  // traces moves; nil disables tracing
 }
 
 const (
@@ -98,9 +98,9 @@ func (c Config) validate(d Deps) error {
 	check(c.RaftAddr != "" && c.APIAddr != "", "raft_addr, api_addr", "must be host:port")
 	check(c.Dir != "", "dir", "must name a directory")
 	check(c.Election >= 100*time.Millisecond && c.Election <= 10*time.Second, "election", "must be 100 ms to 10 s")
-	check(len(c.Peers)%2 == 1 && len(c.Peers) <= 7, "peers", "must be 1, 3, 5 or 7, this node among them")
+	check(len(c.Peers)%2 == 1 && len(c.Peers) <= 7, "peers", "must list 1, 3, 5 or 7 nodes, including this one")
 	_, ok := c.peer(c.ID)
-	check(ok, "peers", "must name this node, too")
+	check(ok, "peers", "must include this node")
 	check(d.Identity != nil, "identity", "is missing")
 	return errors.Join(errs...)
 }

@@ -10,23 +10,23 @@ import (
 	"parley/internal/problem"
 )
 
-// minFreeBytes is what the disk must have left for an operator's change: the next segment of
-// the Raft log takes 64 MiB at once, and a snapshot is written beside the older ones.
-// What the control plane itself notes, and what operators only leave a trace of, goes
-// on: it is little, and the present segment has its room already.
+// minFreeBytes is the free disk space required for an operator's change: a new Raft log segment
+// preallocates 64 MiB, and a snapshot is written before older ones are removed. Internal and
+// audit-only entries are exempt, because they are small and the current segment is already
+// allocated.
 const minFreeBytes = 128 << 20
 
-// checkDiskSpace refuses with kind Full when the disk is nearly full. One that can't tell is
-// taken to have room.
+// checkDiskSpace returns a Full error if the disk is nearly full. It returns nil if the free space
+// cannot be determined.
 func (n *Node) checkDiskSpace() error {
 	if free, err := n.deps.Free(n.cfg.Dir); err == nil && free < minFreeBytes {
-		return problem.New(problem.Full, "the control plane's disk is nearly full: free space, or add some")
+		return problem.New(problem.Full, "the control plane's disk is nearly full; free up space or enlarge the disk")
 	}
 	return nil
 }
 
-// admit refuses a change when the disk is nearly full. If another node's is not, that
-// one leads from then on.
+// admit rejects a change if the disk is nearly full. If another node has free space, it transfers
+// leadership to that node.
 func (a *api) admit(ctx context.Context) error {
 	full := a.n.checkDiskSpace()
 	if full == nil {
@@ -37,16 +37,16 @@ func (a *api) admit(ctx context.Context) error {
 			continue
 		}
 		err := a.n.await(a.n.raft.LeadershipTransferToServer(raft.ServerID(p.ID), raft.ServerAddress(p.RaftAddr)))
-		if err == nil || problem.Is(raftError(err), problem.Unavailable) { // or another call did it
-			a.n.log.Warn("the disk is nearly full: another node leads", "leader", a.awaitNewLeader(ctx))
-			return problem.New(problem.Unavailable, "the leader's disk is nearly full, and another node takes over; try again")
+		if err == nil || problem.Is(raftError(err), problem.Unavailable) { // Unavailable: a concurrent request started the transfer
+			a.n.log.Warn("disk is nearly full; transferred leadership", "leader", a.awaitNewLeader(ctx))
+			return problem.New(problem.Unavailable, "the leader's disk is nearly full and another node is taking over; try again")
 		}
 	}
 	return full
 }
 
 const (
-	pathDiskSpace = "/roomz" // where nodes ask each other whether they have room
+	pathDiskSpace = "/roomz" // reports to peers whether this node has free disk space
 	probeTimeout  = time.Second
 )
 
@@ -63,7 +63,7 @@ func (a *api) peerHasDiskSpace(ctx context.Context, p Peer) bool {
 	return err == nil && status == http.StatusOK
 }
 
-// probePeer asks another node something that it answers by a status.
+// probePeer sends a GET request to another node and returns the HTTP status.
 func (a *api) probePeer(ctx context.Context, p Peer, path string) (status int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -75,6 +75,6 @@ func (a *api) probePeer(ctx context.Context, p Peer, path string) (status int, e
 	if err != nil {
 		return 0, err
 	}
-	_ = res.Body.Close() // its status says all
+	_ = res.Body.Close() // only the status is needed
 	return res.StatusCode, nil
 }

@@ -14,12 +14,13 @@ import (
 )
 
 const (
-	forecastTimeout     = 2 * time.Second // a cell that takes longer to count is not waited for
+	forecastTimeout     = 2 * time.Second // for a cell to report a workspace's size
 	forecastConcurrency = 8
-	forecastSampleSize  = 50 // moves
+	forecastSampleSize  = 50 // number of recent moves
 )
 
-// forecast is what a move of a workspace will be like; nil if its cell can't tell.
+// forecast estimates the size, copy time and write pause of moving w. It returns nil if the cell
+// does not report the size.
 func (a *api) forecast(ctx context.Context, w state.Workspace, last moveStats) *controlv1.MoveForecast {
 	l := a.n.lead
 	l.mu.Lock()
@@ -32,7 +33,7 @@ func (a *api) forecast(ctx context.Context, w state.Workspace, last moveStats) *
 	defer cancel()
 	res, err := orders.Order(ctx, migration.Move{Workspace: w.ID, From: w.Cell}, w.Cell, cellapi.MoveOrder{Step: cellapi.StepSize})
 	if err != nil || res.Size == nil {
-		a.n.log.Debug("a cell does not tell how large a workspace is", "workspace", w.ID, "cell", w.Cell, "err", err)
+		a.n.log.Debug("failed to get workspace size from cell", "workspace", w.ID, "cell", w.Cell, "err", err)
 		return nil
 	}
 	return &controlv1.MoveForecast{
@@ -41,10 +42,10 @@ func (a *api) forecast(ctx context.Context, w state.Workspace, last moveStats) *
 	}
 }
 
-// moveStats is what there is to learn from the last moves.
+// moveStats summarizes recent moves.
 type moveStats struct {
-	perByte float64 // µs that a byte took to copy
-	pause   int64   // µs for which nobody was answered in half of them
+	perByte float64 // copy time per byte, in µs
+	pause   int64   // median write pause, in µs
 }
 
 func (n *Node) recentMoveStats() moveStats {
@@ -72,7 +73,7 @@ func (n *Node) recentMoveStats() moveStats {
 	return moveStats{perByte: took / bytes, pause: pauses[len(pauses)/2]}
 }
 
-// addForecasts adds to a plan what its moves will be like.
+// addForecasts adds a forecast to each move of a plan.
 func (a *api) addForecasts(ctx context.Context, p *controlv1.PlanRebalanceResponse) {
 	ctx, cancel := context.WithTimeout(ctx, forecastTimeout)
 	defer cancel()

@@ -15,35 +15,34 @@ import (
 	"parley/internal/problem"
 )
 
-// change is what an entry changed, for watchers and the publisher.
+// change describes an applied entry to watchers and publishers.
 type change struct {
 	index    uint64
 	kind, id string
 	action   string
-	reset    bool // a restore: anything may have changed
+	reset    bool // a snapshot was restored, so anything may have changed
 }
 
-// changesMax is how many changes are remembered at least, and twice that at most:
-// who is further behind reads everything anew.
+// changesMax is the minimum number of changes retained; the maximum is twice that. A reader that
+// falls further behind must reload the full state.
 const changesMax = 10_000
 
-// fsm is Raft's state machine: it keeps the state and tells who waits that it
-// changed.
+// fsm implements raft.FSM. It holds the state and notifies watchers of changes.
 type fsm struct {
 	mu      sync.RWMutex
 	state   *state.State
-	stopped error         // why nothing is applied any more (P3)
-	halt    chan struct{} // closed with stopped
-	changed chan struct{} // closed and renewed by each change
-	changes []change      // the last ones, rising
-	since   uint64        // every change after this index is among them
+	stopped error         // error that stopped the application of entries (P3)
+	halt    chan struct{} // closed when stopped is set
+	changed chan struct{} // closed and replaced on each change
+	changes []change      // recent changes in index order
+	since   uint64        // changes is complete after this index
 }
 
 func newFSM() *fsm {
 	return &fsm{state: state.New(), halt: make(chan struct{}), changed: make(chan struct{})}
 }
 
-// applyResult is an entry's outcome.
+// applyResult is the result of applying an entry.
 type applyResult struct{ err error }
 
 // Apply implements raft.FSM.
@@ -63,19 +62,19 @@ func (f *fsm) Apply(l *raft.Log) any {
 		return applyResult{err}
 	}
 	if e.Type == state.Note {
-		return applyResult{} // nothing that anybody waits for
+		return applyResult{} // audit-only entries are not sent to watchers
 	}
 	kind, action, _ := strings.Cut(string(e.Type), ".")
 	f.recordChange(change{index: l.Index, kind: kind, action: action, id: objectID(e)})
 	return applyResult{}
 }
 
-// recordChange remembers a change and wakes who waits. The caller holds f.mu.
+// recordChange appends a change and wakes watchers. The caller must hold f.mu.
 func (f *fsm) recordChange(c change) {
 	f.changes = append(f.changes, c)
 	if over := len(f.changes) - changesMax; over >= changesMax {
 		f.since = f.changes[over-1].index
-		f.changes = slices.Clone(f.changes[over:]) // readers hold the old ones
+		f.changes = slices.Clone(f.changes[over:]) // readers may still hold the old slice
 	}
 	close(f.changed)
 	f.changed = make(chan struct{})
@@ -83,12 +82,12 @@ func (f *fsm) recordChange(c change) {
 
 // Snapshot implements raft.FSM.
 //
-//nolint:ireturn // Raft asks for it
+//nolint:ireturn // required by Raft
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	if f.stopped != nil {
-		return nil, f.stopped // it would claim entries that were not applied
+		return nil, f.stopped // the snapshot's index would cover unapplied entries
 	}
 	return fsmSnapshot{f.state.Clone()}, nil
 }
@@ -106,30 +105,30 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	return nil
 }
 
-// err is the error that stopped it, if one has.
+// err returns the error that stopped the state machine, if any.
 func (f *fsm) err() error {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.stopped
 }
 
-// nextChange is closed at the next change. Take it before reading, so that no change
-// is missed.
+// nextChange returns a channel that is closed on the next change. Call it before reading the state
+// to avoid missing a change.
 func (f *fsm) nextChange() <-chan struct{} {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.changed
 }
 
-// read gives what do needs of the state.
+// read calls do with the state under the read lock.
 func (f *fsm) read(do func(s *state.State)) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	do(f.state)
 }
 
-// changesAfter is the changes after an index, and what to wait for; ok is false if they
-// are no longer known.
+// changesAfter returns the changes after index and a channel that is closed on the next change. ok
+// is false if those changes are no longer retained.
 func (f *fsm) changesAfter(index uint64) (cs []change, changed <-chan struct{}, ok bool) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
@@ -146,7 +145,7 @@ type fsmSnapshot struct{ state *state.State }
 // Persist implements raft.FSMSnapshot.
 func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	if err := s.state.Write(sink); err != nil {
-		return problem.Wrap(errors.Join(err, sink.Cancel()), problem.Internal, "the snapshot can't be written")
+		return problem.Wrap(errors.Join(err, sink.Cancel()), problem.Internal, "cannot write the snapshot")
 	}
 	return sink.Close()
 }

@@ -11,8 +11,8 @@ import (
 	"parley/internal/gen/parley/control/v1/controlv1connect"
 )
 
-// inProcessTransport is a client of this node's own service, for what the leader does in an operator's name. Each call is
-// let in or refused as one of that operator's, so that it ends with the token.
+// inProcessTransport calls this node's own service on behalf of an operator. Each call is
+// authorized as that operator, so the work stops when the token expires or is revoked.
 type inProcessTransport struct {
 	service http.Handler
 	caller  callerInfo
@@ -20,7 +20,7 @@ type inProcessTransport struct {
 
 type inProcessKey struct{}
 
-func (a *api) inProcessClient(who callerInfo) controlv1connect.ControlServiceClient { //nolint:ireturn // what connect generates is an interface
+func (a *api) inProcessClient(who callerInfo) controlv1connect.ControlServiceClient { //nolint:ireturn // the generated client is an interface
 	return controlv1connect.NewControlServiceClient(&http.Client{Transport: inProcessTransport{a.service, who}}, "http://inside", connect.WithReadMaxBytes(0))
 }
 
@@ -38,7 +38,7 @@ func (i inProcessTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	}, r.Context().Err()
 }
 
-// responseBuffer keeps what a handler writes.
+// responseBuffer records a handler's response.
 type responseBuffer struct {
 	status int
 	header http.Header

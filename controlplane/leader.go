@@ -21,31 +21,31 @@ import (
 	"parley/regions"
 )
 
-// leader is what only the leader does, while it leads: keys, publishing, opening and
+// leader runs the leader-only tasks, such as rotating keys, publishing routes, and opening and
 // deleting workspaces in their cells.
 type leader struct {
 	n *Node
 
 	signedMu sync.Mutex
-	signed   map[string]token.Key // by kid, as published
+	signed   map[string]token.Key // published keys by key ID
 
-	mu            sync.Mutex                   // locked before the state, never after
-	seen          map[string]regionStatus      // by region, since this node leads
-	inherited     map[string]regionStatus      // by region: what an earlier leader had published
-	statusVersion uint64                       // counts changes of the two
-	statusChanged chan struct{}                // closed and renewed with sightings
+	mu            sync.Mutex                   // lock order: mu before fsm.mu
+	seen          map[string]regionStatus      // by region: observed since this node became leader
+	inherited     map[string]regionStatus      // by region: published by a previous leader
+	statusVersion uint64                       // incremented when seen or inherited changes
+	statusChanged chan struct{}                // closed and replaced when statusVersion changes
 	published     map[string]uint64            // by region: the index its etcd reflects
-	conditions    map[string]regions.Condition // by region: how full its etcd is
-	uses          map[string]int64             // by operator token: when it was used, unless the log knows
-	driver        *migration.Driver            // nil while this node does not lead
-	orders        *MoveOrders                  // nil as long
+	conditions    map[string]regions.Condition // by region: etcd storage usage
+	uses          map[string]int64             // by operator token: last use not yet written to the log
+	driver        *migration.Driver            // nil unless this node is the leader
+	orders        *MoveOrders                  // nil unless this node is the leader
 
 	trends  trends
-	balance func(context.Context) // spreads load by itself
-	batches func(context.Context) // moves many workspaces for an operator
+	balance func(context.Context) // runs automatic rebalancing
+	batches func(context.Context) // runs migration batches
 }
 
-// regionStatus is what lives in a region, as its etcd last told.
+// regionStatus holds the live edges, gateways and load reports last read from a region's etcd.
 type regionStatus struct {
 	edges    []regions.Edge
 	gateways map[topology.CellID][]regions.Gateway
@@ -59,7 +59,7 @@ func newLeader(n *Node) *leader {
 	return l
 }
 
-// reset drops what was seen while this node led: it is old when it leads again.
+// reset discards all observations, which would be stale in a later term.
 func (l *leader) reset() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -67,8 +67,8 @@ func (l *leader) reset() {
 	l.conditions = map[string]regions.Condition{}
 }
 
-// dropRegion drops what was seen of a region that is no longer published to; of
-// one that was deleted also what an earlier leader knew, and the others are told.
+// dropRegion discards the observed status of a region whose publisher has stopped. For a deleted
+// region, it also discards the inherited status and notifies the other publishers.
 func (l *leader) dropRegion(id string, deleted bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -81,7 +81,7 @@ func (l *leader) dropRegion(id string, deleted bool) {
 	}
 }
 
-// run runs the tasks while this node leads, until ctx ends.
+// run starts and stops the leader tasks as leadership changes, until ctx is done.
 func (l *leader) run(ctx context.Context, elected <-chan bool) {
 	stop := func() {}
 	defer func() { stop() }()
@@ -93,15 +93,15 @@ func (l *leader) run(ctx context.Context, elected <-chan bool) {
 			stop()
 			stop = func() {}
 			if leads {
-				l.n.log.Info("leading")
+				l.n.log.Info("became leader")
 				stop = l.start(ctx)
 			}
 		}
 	}
 }
 
-// start begins the tasks, once the state holds what earlier leaders recorded; stop
-// ends them and waits.
+// start launches the leader tasks once all entries of earlier terms are applied. stop cancels the
+// tasks and waits for them.
 func (l *leader) start(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	l.reset()
@@ -124,7 +124,7 @@ func (l *leader) start(ctx context.Context) (stop func()) {
 	}
 }
 
-// catchUp waits until the state is that of the log's end; false if ctx ended first.
+// catchUp waits until the whole log is applied. It returns false if ctx is done first.
 func (l *leader) catchUp(ctx context.Context) bool {
 	for l.n.linearizable() != nil {
 		if sleep.For(ctx, l.n.cfg.Election) != nil {
@@ -134,9 +134,9 @@ func (l *leader) catchUp(ctx context.Context) bool {
 	return ctx.Err() == nil
 }
 
-// Lives of signing keys. The next one is published a week before it signs, so
-// that every edge has it by then, also after days without etcd. A key's tokens
-// outlive it by their own life at most, and so does its public half.
+// Signing key rotation. The next key is published a week before it is used, so that every edge has
+// it even after days without etcd. A retired key's public key is kept for the maximum token
+// lifetime.
 const (
 	keyLifetime      = 90 * 24 * time.Hour
 	keyLeadTime      = 7 * 24 * time.Hour
@@ -144,13 +144,13 @@ const (
 	retryDelay       = time.Second
 )
 
-// runKeyRotation initialises the cluster once and has the next signing key ready in time.
+// runKeyRotation initializes the cluster if necessary and rotates the signing keys.
 func (l *leader) runKeyRotation(ctx context.Context) {
 	for {
 		err := l.rotateKeys()
 		wait := keyCheckInterval
 		if err != nil {
-			l.n.log.Warn("signing keys not tended; trying again", "err", err)
+			l.n.log.Warn("failed to rotate signing keys; retrying", "err", err)
 			wait = retryDelay
 		}
 		if sleep.For(ctx, wait) != nil {
@@ -177,7 +177,7 @@ func (l *leader) rotateKeys() error {
 				old = append(old, kid)
 			}
 		}
-		next = initialised && time.UnixMicro(last).Add(-keyLeadTime-keyCheckInterval).Before(now) // a look early, so that no look is late
+		next = initialised && time.UnixMicro(last).Add(-keyLeadTime-keyCheckInterval).Before(now) // one interval early, so that the key is never late
 	})
 	if !initialised {
 		_, _, err := l.n.propose(state.Initialise, callerInfo{}, l.firstEntry(now))
@@ -207,11 +207,11 @@ func (l *leader) firstEntry(now time.Time) state.InitBody {
 	secret := l.n.cfg.BootstrapToken
 	if secret == "" {
 		secret = newSecret()
-		l.n.log.Warn("no bootstrap token is configured, and this is the first start: no operator will ever get in; stop all nodes, empty their directories, and start with one")
+		l.n.log.Warn("first start without a bootstrap token: no operator will be able to authenticate; stop all nodes, empty their data directories and restart with a bootstrap token")
 	}
 	k, err := newSigningKey(now)
 	if err != nil {
-		k = state.SigningKey{} // refused by the state: tried again
+		k = state.SigningKey{} // the state machine rejects it, and the caller retries
 	}
 	return state.InitBody{
 		Token: state.OperatorToken{ID: ids.New(ids.Operator), Name: "bootstrap", Hash: state.HashSecret(secret)},
@@ -229,26 +229,26 @@ func newSigningKey(from time.Time) (state.SigningKey, error) {
 	}, nil
 }
 
-// newSecret is an operator token's secret: 256 random bits in letters and digits.
+// newSecret returns an operator token secret: 256 random bits in base 62.
 func newSecret() string {
 	b := make([]byte, 32)
 	_, _ = rand.Read(b) // crypto/rand's Read never fails
 	return "pot_" + new(big.Int).SetBytes(b).Text(62)
 }
 
-// tokenKey is a state's key as package token has it.
+// tokenKey converts a stored signing key to a token.Key.
 func tokenKey(k state.SigningKey) token.Key {
 	out := token.Key{KID: k.KID, Public: k.Public, NotBefore: time.UnixMicro(k.NotBefore), NotAfter: time.UnixMicro(k.NotAfter)}
 	if len(k.Seed) > 0 {
 		out.Private = ed25519.NewKeyFromSeed(k.Seed)
-		out.Public, _ = out.Private.Public().(ed25519.PublicKey) // by its making
+		out.Public, _ = out.Private.Public().(ed25519.PublicKey) // the assertion holds for any Ed25519 key
 	}
 	return out
 }
 
-// observe notes what lives in a region. Where all edges of the region, or all gateways
-// of a cell, are gone at once, those that were there last are kept: an etcd that was
-// wiped, or a cell that is cut off from it, looks the same, and silence is not death.
+// observe records a region's status. If all edges of the region or all gateways of a cell disappear
+// together, it keeps the last known ones. They may still be serving, because a wiped etcd or a
+// partition from etcd has the same symptom.
 func (l *leader) observe(region string, s regionStatus) {
 	l.trends.record(s.loads)
 	l.mu.Lock()
@@ -272,16 +272,17 @@ func (l *leader) observe(region string, s regionStatus) {
 	l.notifyStatusChange()
 }
 
-// notifyStatusChange wakes who waits for what lives. The caller holds l.mu.
+// notifyStatusChange wakes the tasks that wait for region status changes. The caller must hold
+// l.mu.
 func (l *leader) notifyStatusChange() {
 	l.statusVersion++
 	close(l.statusChanged)
 	l.statusChanged = make(chan struct{})
 }
 
-// inherit takes what an etcd holds of an earlier leader's publication for what lives
-// in regions that were not looked at yet: without it, a leader that can't reach one
-// region's etcd would tell the other regions that nothing lives there.
+// inherit uses the cells and edges published by a previous leader as the status of regions that
+// have not been polled yet. Otherwise, a leader that cannot reach one region's etcd would publish
+// that region as empty to the others.
 func (l *leader) inherit(cells []regions.Cell, edges []regions.Edge) {
 	found := map[string]regionStatus{}
 	of := func(region topology.RegionID) regionStatus {
@@ -317,8 +318,9 @@ func (l *leader) inherit(cells []regions.Cell, edges []regions.Edge) {
 	}
 }
 
-// liveEndpoints is the edges of all regions that are known, and each cell's gateways. What
-// lived in a region or cell that was deleted since may still be among what was seen.
+// liveEndpoints returns the edges of all regions, the gateways of each cell, the status version,
+// and a channel that is closed when it changes. It filters out regions and cells that were deleted
+// after being observed.
 func (l *leader) liveEndpoints() (edges []regions.Edge, gateways map[topology.CellID][]regions.Gateway, n uint64, changed <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -341,10 +343,10 @@ func (l *leader) liveEndpoints() (edges []regions.Edge, gateways map[topology.Ce
 	return edges, gateways, l.statusVersion, l.statusChanged
 }
 
-// loadReportTTL is how old a cell's report may be before the cell counts as silent.
+// loadReportTTL is the age at which a cell's load report is considered stale.
 const loadReportTTL = 30 * time.Second
 
-// loads are the cells' reports that are not old.
+// loads returns the load reports that are not stale, by cell.
 func (l *leader) loads() map[topology.CellID]regions.Load {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -12,7 +12,8 @@ import (
 	"parley/migration"
 )
 
-// movePauses are those of moves. Every node has them from its log, so that none is lost with a leader.
+// movePauses returns the write pauses of recent moves. They come from the replicated state, so they
+// survive a leader change.
 func (n *Node) movePauses(now time.Time) (out []pauses.Pause) {
 	n.fsm.read(func(s *state.State) {
 		for _, m := range s.Moves {
@@ -24,8 +25,8 @@ func (n *Node) movePauses(now time.Time) (out []pauses.Pause) {
 	return out
 }
 
-// leaderCollector is what only the leader sees: who has not reported, how long moves take, and how full
-// the regions' etcds are.
+// leaderCollector exports the leader-only metrics: cells that have stopped reporting, move
+// durations and etcd storage usage.
 type leaderCollector struct {
 	n                         *Node
 	silent, placed, oldest    *prometheus.Desc
@@ -35,16 +36,16 @@ type leaderCollector struct {
 func newLeaderCollector(n *Node) *leaderCollector {
 	return &leaderCollector{
 		n: n,
-		silent: prometheus.NewDesc("parley_control_cell_silent", "1 for a cell that has not reported for half a minute. Only the leader has it.",
+		silent: prometheus.NewDesc("parley_control_cell_silent", "1 if the cell has not reported its load for 30 seconds. Exported by the leader only.",
 			[]string{"cell"}, nil),
-		placed: prometheus.NewDesc("parley_control_cell_workspaces", "How many workspaces are placed in a cell. Only the leader has it.", []string{"cell"}, nil),
-		oldest: prometheus.NewDesc("parley_control_move_phase_seconds", "How long a move has been in its phase: the one that has been there longest, but for those that an operator has wait. Only the leader has it.",
+		placed: prometheus.NewDesc("parley_control_cell_workspaces", "Number of workspaces placed in the cell. Exported by the leader only.", []string{"cell"}, nil),
+		oldest: prometheus.NewDesc("parley_control_move_phase_seconds", "Longest time that any current move has spent in the phase, excluding moves held by an operator. Exported by the leader only.",
 			[]string{"phase"}, nil),
-		etcdFull: prometheus.NewDesc("parley_control_etcd_full", "1 for a region whose etcd has reached its quota: it takes no routes and no registrations. Only the leader has it.",
+		etcdFull: prometheus.NewDesc("parley_control_etcd_full", "1 if the region's etcd has reached its quota and rejects routes and registrations. Exported by the leader only.",
 			[]string{"region"}, nil),
-		etcdSize: prometheus.NewDesc("parley_control_etcd_size_bytes", "The file of a region's etcd, as etcd's quota counts it. Only the leader has it.",
+		etcdSize: prometheus.NewDesc("parley_control_etcd_size_bytes", "Size of the region's etcd database file, as counted against its quota. Exported by the leader only.",
 			[]string{"region"}, nil),
-		inUse: prometheus.NewDesc("parley_control_etcd_used_bytes", "What is in use of that. Only the leader has it.",
+		inUse: prometheus.NewDesc("parley_control_etcd_used_bytes", "Bytes in use in the region's etcd database file. Exported by the leader only.",
 			[]string{"region"}, nil),
 	}
 }

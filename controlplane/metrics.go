@@ -12,34 +12,34 @@ import (
 	"parley/migration"
 )
 
-// metrics are a node's.
+// metrics holds a node's Prometheus metrics.
 type metrics struct {
 	proposals *prometheus.HistogramVec // seconds, by outcome
-	moves     *prometheus.CounterVec   // that this node carried out, by outcome
+	moves     *prometheus.CounterVec   // moves completed by this node, by outcome
 	pauses    prometheus.Histogram     // seconds
 }
 
 func newMetrics() *metrics {
 	m := &metrics{
 		proposals: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "parley_control_proposal_seconds", Help: "From a change's proposal to its answer, by outcome.",
+			Name: "parley_control_proposal_seconds", Help: "Latency of Raft proposals, by outcome.",
 			Buckets: prometheus.ExponentialBuckets(0.001, 2, 14),
 		}, []string{"outcome"}),
 		moves: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "parley_control_moves_total", Help: "Moves of workspaces that this node has carried out, by outcome: moved or stayed.",
+			Name: "parley_control_moves_total", Help: "Workspace moves completed by this node, by outcome: moved, or stayed (aborted).",
 		}, []string{"outcome"}),
 		pauses: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "parley_control_move_pause_seconds", Help: "For how long nobody was answered in a workspace that moved.",
+			Name: "parley_control_move_pause_seconds", Help: "Duration of the write pause of successful workspace moves.",
 			Buckets: prometheus.ExponentialBuckets(0.005, 2, 12),
 		}),
 	}
 	for _, outcome := range []migration.Phase{migration.Moved, migration.Stayed} {
-		m.moves.WithLabelValues(string(outcome)) // else the first would be no increase
+		m.moves.WithLabelValues(string(outcome)) // start at zero so that the first move shows as an increase
 	}
 	return m
 }
 
-// register adds the metrics, once Raft runs.
+// register registers the metrics. Raft must be running.
 func (n *Node) register(r *prometheus.Registry) error {
 	if r == nil {
 		return nil
@@ -59,14 +59,14 @@ func (n *Node) register(r *prometheus.Registry) error {
 	var errs []error
 	for _, c := range []prometheus.Collector{
 		n.metrics.proposals, n.metrics.moves, n.metrics.pauses,
-		gauge("moves", "Moves of workspaces that are under way.", n.activeMoves),
-		gauge("is_leader", "1 on the leader.", func() float64 { return boolToFloat(n.raft.State() == raft.Leader) }),
-		gauge("disk_stalls", "1 while a write to the Raft log takes too long.", func() float64 { return boolToFloat(n.stall.active()) }),
-		gauge("term", "Raft's term.", func() float64 { return float64(n.raft.CurrentTerm()) }),
-		gauge("commit_index", "The last entry that is committed.", func() float64 { return float64(n.raft.CommitIndex()) }),
-		gauge("applied_index", "The last entry that the state has.", func() float64 { return float64(n.raft.AppliedIndex()) }),
-		gauge("snapshot_index", "The last entry that a snapshot has.", stat("last_snapshot_index")),
-		gauge("fsm_pending", "Entries that wait to be applied.", stat("fsm_pending")),
+		gauge("moves", "Number of workspace moves in progress.", n.activeMoves),
+		gauge("is_leader", "1 if this node is the Raft leader, otherwise 0.", func() float64 { return boolToFloat(n.raft.State() == raft.Leader) }),
+		gauge("disk_stalls", "1 while a write to the Raft log is stalled, otherwise 0.", func() float64 { return boolToFloat(n.stall.active()) }),
+		gauge("term", "Current Raft term.", func() float64 { return float64(n.raft.CurrentTerm()) }),
+		gauge("commit_index", "Index of the last committed Raft entry.", func() float64 { return float64(n.raft.CommitIndex()) }),
+		gauge("applied_index", "Index of the last Raft entry applied to the state machine.", func() float64 { return float64(n.raft.AppliedIndex()) }),
+		gauge("snapshot_index", "Index of the last Raft entry included in a snapshot.", stat("last_snapshot_index")),
+		gauge("fsm_pending", "Number of Raft entries waiting to be applied.", stat("fsm_pending")),
 		newLeaderCollector(n), pauses.NewCollector(n.deps.Now, n.movePauses),
 	} {
 		errs = append(errs, r.Register(c))
@@ -74,7 +74,7 @@ func (n *Node) register(r *prometheus.Registry) error {
 	return errors.Join(errs...)
 }
 
-// activeMoves counts the moves that are not over.
+// activeMoves returns the number of moves in progress.
 func (n *Node) activeMoves() (count float64) {
 	n.fsm.read(func(s *state.State) {
 		for _, m := range s.Moves {

@@ -17,21 +17,21 @@ import (
 	"parley/regions"
 )
 
-// MoveOrders takes orders about moves to cells.
+// MoveOrders sends move commands to cells.
 type MoveOrders struct {
 	client    *http.Client
-	gateways  func() map[topology.CellID][]regions.Gateway // as they were seen last
-	preferred sync.Map                                     // cell → the gateway that did last: it is asked first
-	// Tracer tells of the orders of moves; nil: nothing is traced.
+	gateways  func() map[topology.CellID][]regions.Gateway // returns the last observed gateways
+	preferred sync.Map                                     // cell → gateway that last responded, which is tried first
+	// Tracer traces move commands; nil disables tracing.
 	Tracer *tracing.Tracer
 }
 
-// NewMoveOrders makes a MoveOrders.
+// NewMoveOrders returns a MoveOrders that sends commands over transport.
 func NewMoveOrders(transport http.RoundTripper, gateways func() map[topology.CellID][]regions.Gateway) *MoveOrders {
 	return &MoveOrders{client: &http.Client{Transport: transport, Timeout: commandTimeout}, gateways: gateways}
 }
 
-// Order implements migration.World: it asks the cell's gateways until one answers.
+// Order implements migration.World. It tries the cell's gateways in turn until one succeeds.
 func (w *MoveOrders) Order(ctx context.Context, m migration.Move, cell string, o cellapi.MoveOrder) (out cellapi.MoveState, err error) {
 	gateways := w.gateways()
 	if o.Step == "copy" || o.Step == cellapi.StepCompare {
@@ -43,7 +43,7 @@ func (w *MoveOrders) Order(ctx context.Context, m migration.Move, cell string, o
 	if err != nil {
 		return out, err
 	}
-	err = problem.New(problem.Unavailable, "no gateway of the cell is registered")
+	err = problem.New(problem.Unavailable, "the cell has no registered gateway")
 	last, _ := w.preferred.Load(cell)
 	gs := slices.Clone(gateways[topology.CellID(cell)])
 	slices.SortStableFunc(gs, func(a, b regions.Gateway) int {
@@ -81,9 +81,9 @@ func (w *MoveOrders) send(ctx context.Context, g regions.Gateway, ws topology.Wo
 	}
 	res, err := w.client.Do(q)
 	if err != nil {
-		return out, problem.Wrap(err, problem.Unavailable, "gateway %s does not answer", g.ID)
+		return out, problem.Wrap(err, problem.Unavailable, "gateway %s did not respond", g.ID)
 	}
-	defer func() { _ = res.Body.Close() }() // read as far as it counts
+	defer func() { _ = res.Body.Close() }() // a close error is harmless after reading
 	text, err := io.ReadAll(io.LimitReader(res.Body, maxCommandResponseBytes))
 	if err != nil {
 		return out, err
@@ -94,10 +94,10 @@ func (w *MoveOrders) send(ctx context.Context, g regions.Gateway, ws topology.Wo
 	if res.StatusCode != http.StatusOK {
 		var d problem.Document
 		if json.Unmarshal(text, &d) != nil || d.Kind == "" {
-			return out, problem.New(problem.Unavailable, "gateway %s answers %s", g.ID, res.Status)
+			return out, problem.New(problem.Unavailable, "gateway %s returned %s", g.ID, res.Status)
 		}
 		if d.Kind == problem.NotFound || d.Kind == problem.Method {
-			return out, problem.New(problem.Unsupported, "its build can't move workspaces: upgrade it first")
+			return out, problem.New(problem.Unsupported, "the cell's build does not support moves; upgrade it first")
 		}
 		return out, problem.New(d.Kind, "%s", d.Detail)
 	}

@@ -12,10 +12,10 @@ import (
 	"parley/regions"
 )
 
-// runMoves carries moves out while this node leads.
+// runMoves drives workspace moves while this node is the leader.
 func (l *leader) runMoves(ctx context.Context) {
 	requests := link.NewRequests(l.n.deps.Identity.Client(pki.RoleGateway), l.n.deps.Net)
-	defer func() { _ = requests.Close() }() // nothing is under way
+	defer func() { _ = requests.Close() }() // no requests are in flight
 	orders := NewMoveOrders(requests, func() map[topology.CellID][]regions.Gateway {
 		_, gateways, _, _ := l.liveEndpoints()
 		return gateways
@@ -27,14 +27,15 @@ func (l *leader) runMoves(ctx context.Context) {
 	d.Run(ctx)
 }
 
-// setDriver notes who knows how far moves are, and who asks cells about workspaces.
+// setDriver stores the move driver and the cell client, which the API uses for progress and
+// forecasts.
 func (l *leader) setDriver(d *migration.Driver, o *MoveOrders) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.driver, l.orders = d, o
 }
 
-// moveProgress is what the cells have said of a move last.
+// moveProgress returns the progress that the cells last reported for a move.
 func (l *leader) moveProgress(number uint64) migration.Known {
 	l.mu.Lock()
 	d := l.driver
@@ -65,8 +66,8 @@ func (w *moveEnv) Move(number uint64) (m migration.Move, known bool, changed <-c
 	return m, known, changed
 }
 
-// Record implements migration.World. What became of a move is told in the audit log as its
-// actor's.
+// Record implements migration.World. The audit log attributes a move's outcome to the actor who
+// started it.
 func (w *moveEnv) Record(_ context.Context, a migration.Advance) error {
 	m, _, _ := w.Move(a.Number)
 	who := callerInfo{}

@@ -21,7 +21,7 @@ import (
 	"parley/internal/problem"
 )
 
-// Node is one node of the control plane. New, then Run once.
+// Node is a control plane node. Create it with New and call Run once.
 type Node struct {
 	cfg  Config
 	deps Deps
@@ -29,18 +29,18 @@ type Node struct {
 	fsm  *fsm
 	raft *raft.Raft // set by Run
 	lead *leader    // set by Run
-	// stall is whether the disk of the Raft log stalls.
+	// stall tracks whether the Raft log's disk is stalled.
 	stall     *stall
 	metrics   *metrics
 	up        atomic.Bool // raft is set
 	startedAt time.Time   // set by Run
 	contacts  contactTracker
-	// caughtUp is the term in which this node, leading, has applied everything
-	// that was committed in the terms before.
+	// caughtUp is the last term in which this node, as leader, applied all entries committed in
+	// earlier terms.
 	caughtUp atomic.Uint64
 }
 
-// New checks the config; it touches nothing.
+// New validates the config and returns a Node. It performs no I/O.
 func New(cfg Config, deps Deps) (*Node, error) {
 	cfg = cfg.withDefaults()
 	if deps.Now == nil {
@@ -58,7 +58,7 @@ func New(cfg Config, deps Deps) (*Node, error) {
 	return &Node{cfg: cfg, deps: deps, log: deps.Log.With("node", cfg.ID), fsm: newFSM(), stall: newStall(), metrics: newMetrics()}, nil
 }
 
-// Bounds of Raft's work.
+// Raft limits and timeouts.
 const (
 	snapshotsKept    = 3
 	connsPerPeer     = 3
@@ -68,9 +68,9 @@ const (
 	notifyBufferSize = 16
 )
 
-// Run joins the others, serves the API, and calls ready once there is a leader. It
-// ends with ctx, handing leadership over first, or with an error when the log
-// holds what this build does not know.
+// Run joins the cluster, serves the API and calls ready once there is a leader. When ctx is done,
+// it transfers leadership and returns. It returns an error if the log contains an entry that this
+// build does not support.
 func (n *Node) Run(ctx context.Context, ready func()) (err error) {
 	stopRaft, elected, err := n.startRaft()
 	if err != nil {
@@ -95,7 +95,7 @@ func (n *Node) Run(ctx context.Context, ready func()) (err error) {
 	}()
 	n.up.Store(true)
 	if err := n.register(n.deps.Metrics); err != nil {
-		return problem.Wrap(err, problem.Internal, "the metrics can't be registered")
+		return problem.Wrap(err, problem.Internal, "cannot register metrics")
 	}
 	if err := n.waitForLeader(ctx, listening, served); err != nil {
 		return err
@@ -117,24 +117,24 @@ func (n *Node) Run(ctx context.Context, ready func()) (err error) {
 	}
 }
 
-// startRaft opens the log and starts Raft; stop hands leadership over and ends it.
+// startRaft opens the log and starts Raft. stop transfers leadership and shuts Raft down.
 func (n *Node) startRaft() (stop func() error, elected <-chan bool, err error) {
 	dir := filepath.Join(n.cfg.Dir, "log")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, nil, problem.Wrap(err, problem.Internal, "the directory %s can't be made", dir)
+		return nil, nil, problem.Wrap(err, problem.Internal, "cannot create directory %s", dir)
 	}
 	if err := removeRestoreFiles(n.cfg.Dir); err != nil {
-		return nil, nil, problem.Wrap(err, problem.Internal, "what a restore left in %s can't be removed", n.cfg.Dir)
+		return nil, nil, problem.Wrap(err, problem.Internal, "cannot remove temporary restore files in %s", n.cfg.Dir)
 	}
 	full := disk.NewPatience(n.log.With("dir", dir))
 	log, err := openLog(dir, fs.New(), &metadb.BoltMetaDB{}, full)
 	if err != nil {
-		return nil, nil, problem.Wrap(err, problem.Internal, "the Raft log in %s can't be opened", dir)
+		return nil, nil, problem.Wrap(err, problem.Internal, "cannot open the Raft log in %s", dir)
 	}
 	logger := raftLogger(n.log)
 	snaps, err := raft.NewFileSnapshotStoreWithLogger(n.cfg.Dir, snapshotsKept, logger)
 	if err != nil {
-		return nil, nil, errors.Join(problem.Wrap(err, problem.Internal, "the snapshots in %s can't be opened", n.cfg.Dir), log.Close())
+		return nil, nil, errors.Join(problem.Wrap(err, problem.Internal, "cannot open the snapshot store in %s", n.cfg.Dir), log.Close())
 	}
 	layer, err := listen(n.deps.Net, n.cfg.RaftAddr, n.deps.Identity)
 	if err != nil {
@@ -151,7 +151,7 @@ func (n *Node) startRaft() (stop func() error, elected <-chan bool, err error) {
 		n.raft, err = raft.NewRaft(conf, n.fsm, watched, log, snaps, transport)
 	}
 	if err != nil {
-		return nil, nil, errors.Join(problem.Wrap(err, problem.Internal, "Raft can't be started"), transport.Close(), log.Close())
+		return nil, nil, errors.Join(problem.Wrap(err, problem.Internal, "cannot start Raft"), transport.Close(), log.Close())
 	}
 	watching, unwatch := context.WithCancel(context.Background())
 	watcher := make(chan struct{})
@@ -161,13 +161,13 @@ func (n *Node) startRaft() (stop func() error, elected <-chan bool, err error) {
 		<-watcher
 		if n.raft.State() == raft.Leader && len(n.cfg.Peers) > 1 {
 			if err := n.await(n.raft.LeadershipTransfer()); err != nil {
-				n.log.Info("leadership was not handed over", "err", err)
+				n.log.Info("failed to transfer leadership", "err", err)
 			}
 		}
 		err := shutdownRaft(n.raft, full)
-		transport.CloseStreams() // those to peers; Close leaves them open
+		transport.CloseStreams() // Close leaves outgoing connections open
 		if err != nil {
-			return errors.Join(err, transport.Close()) // the log is in use
+			return errors.Join(err, transport.Close()) // Raft may still be using the log, so leave it open
 		}
 		return errors.Join(err, transport.Close(), log.Close())
 	}, notify, nil
@@ -178,8 +178,9 @@ func (n *Node) raftConfig(notify chan bool) *raft.Config {
 	c.LocalID = raft.ServerID(n.cfg.ID)
 	c.HeartbeatTimeout, c.ElectionTimeout = n.cfg.Election, n.cfg.Election
 	c.LeaderLeaseTimeout = n.cfg.Election / 2
-	// After a lull followers learn only so late that the last entry is committed. They serve
-	// what may be old; the leader tells nothing else in so many messages all day.
+	// In an idle cluster, followers learn of the last commit only after CommitTimeout. A long
+	// timeout is acceptable because followers serve only stale reads, and it avoids a constant
+	// stream of empty messages.
 	c.CommitTimeout = n.cfg.Election / 2
 	if n.cfg.OneProcess {
 		c.LeaderLeaseTimeout, c.CommitTimeout = n.cfg.Election, n.cfg.Election
@@ -189,19 +190,19 @@ func (n *Node) raftConfig(notify chan bool) *raft.Config {
 	return c
 }
 
-// slowHeartbeats has heartbeats come every 0.3 to 0.6 of the first election's time, which stays
-// below the leader's lease.
+// slowHeartbeats raises the heartbeat interval to between 0.3 and 0.6 of the initial election
+// timeout, which is still below the leader lease.
 func (n *Node) slowHeartbeats() error {
 	c := n.raft.ReloadableConfig()
 	c.HeartbeatTimeout, c.ElectionTimeout = 3*n.cfg.Election, 3*n.cfg.Election
 	if err := n.raft.ReloadConfig(c); err != nil {
-		return problem.Wrap(err, problem.Internal, "Raft refuses its settings")
+		return problem.Wrap(err, problem.Internal, "cannot reload the Raft configuration")
 	}
 	return nil
 }
 
-// bootstrap begins a cluster on its very first start. All nodes begin with the
-// same configuration, so that it does not matter who is first.
+// bootstrap initializes Raft on the first start. All nodes use the same configuration, so they can
+// start in any order.
 func (n *Node) bootstrap(log *wal.WAL, snaps raft.SnapshotStore, t raft.Transport, conf *raft.Config) error {
 	has, err := raft.HasExistingState(log, log, snaps)
 	if err != nil || has {
@@ -241,22 +242,22 @@ func (n *Node) waitForLeader(ctx context.Context, listening <-chan struct{}, ser
 		case <-n.fsm.halt:
 			return n.fsm.err()
 		case <-limit.C:
-			n.log.Warn("no leader yet; serving what needs none", "dur", leaderWait)
+			n.log.Warn("no leader elected yet; serving only requests that do not need one", "dur", leaderWait)
 			return nil
 		}
 	}
 }
 
-// callerInfo is who asks for a change, and from where.
+// callerInfo identifies the originator of a request.
 type callerInfo struct {
 	actor, from string
-	token       string // id of the operator token
-	console     bool   // by a session of the console, or its key
-	request     string // id of the call; "" if it is none
+	token       string // operator token ID
+	console     bool   // authenticated with a console session or key
+	request     string // request ID, if any
 }
 
-// propose puts an entry into the log and waits until it is applied here. The audit
-// id is the entry's.
+// propose appends an entry to the log and waits until this node has applied it. It returns the
+// entry's audit ID and index.
 func (n *Node) propose(t state.Type, who callerInfo, body any) (audit string, index uint64, err error) {
 	e, err := state.NewEntry(t, n.deps.Now(), body)
 	if err != nil {
@@ -268,7 +269,7 @@ func (n *Node) propose(t state.Type, who callerInfo, body any) (audit string, in
 	}
 	b, err := e.Encode()
 	if err != nil {
-		return "", 0, problem.Wrap(err, problem.Internal, "the entry can't be encoded")
+		return "", 0, problem.Wrap(err, problem.Internal, "cannot encode log entry")
 	}
 	f := n.raft.Apply(b, proposeTimeout)
 	began := time.Now()
@@ -294,15 +295,15 @@ func raftError(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrEnqueueTimeout), errors.Is(err, raft.ErrLeadershipTransferInProgress), errors.Is(err, raft.ErrRaftShutdown):
 		return errNotLeader(err)
-	default: // leadership lost: it may have been committed
-		return problem.Wrap(err, problem.Unknown, "the control plane lost its leader on the way; look whether the change is there")
+	default: // leadership was lost, but the entry may have been committed
+		return problem.Wrap(err, problem.Unknown, "the control plane lost its leader during the request; the change may have been applied, so check before retrying")
 	}
 }
 
-// linearizable returns when this node's state holds everything that was answered
-// before the call. In its own term a leader has applied whatever it answered; what
-// earlier leaders answered it has applied once a barrier of its term is through.
-// So a read costs a round of heartbeats, and only a term's first an entry.
+// linearizable returns once this node's state includes every write acknowledged before the call. A
+// leader applies its own writes before acknowledging them, and one barrier per term covers the
+// writes of earlier leaders. A read therefore costs one round of heartbeats, and only the first
+// read of a term appends an entry.
 func (n *Node) linearizable() error {
 	term := n.raft.CurrentTerm()
 	if n.caughtUp.Load() != term {
@@ -313,7 +314,7 @@ func (n *Node) linearizable() error {
 	if err := n.await(n.raft.VerifyLeader()); err != nil {
 		return errNotLeader(err)
 	}
-	if n.raft.CurrentTerm() != term { // it may have lost and regained the lead meanwhile
+	if n.raft.CurrentTerm() != term { // leadership may have been lost and regained
 		return errNotLeader(raft.ErrLeadershipLost)
 	}
 	n.caughtUp.Store(term)
@@ -321,5 +322,5 @@ func (n *Node) linearizable() error {
 }
 
 func errNotLeader(err error) error {
-	return problem.Wrap(err, problem.Unavailable, "this node does not lead now; try again")
+	return problem.Wrap(err, problem.Unavailable, "this node is not the leader; try again")
 }

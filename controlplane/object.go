@@ -6,7 +6,8 @@ import (
 	"parley/controlplane/state"
 )
 
-// objectID is the id of what an entry is about: every body has it as id or kid.
+// objectID returns the ID of the object that an entry affects, from the id or kid field of its
+// body.
 func objectID(e state.Entry) string {
 	var body struct {
 		ID  string `json:"id"`

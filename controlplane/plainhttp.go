@@ -8,20 +8,21 @@ import (
 	"time"
 )
 
-// dualListener takes plain HTTP beside TLS, from this machine: a browser there needs not know the authority.
+// dualListener accepts TLS from any address and plain HTTP from loopback, so that a local browser
+// does not have to trust the CA.
 type dualListener struct {
 	net.Listener
 	tls *tls.Config
 
 	conns chan net.Conn
-	ended chan struct{} // closed with why
+	ended chan struct{} // closed after err is set
 	err   error
 	work  sync.WaitGroup
 }
 
 func newDualListener(l net.Listener, conf *tls.Config) *dualListener {
 	e := &dualListener{Listener: l, tls: conf, conns: make(chan net.Conn), ended: make(chan struct{})}
-	go func() { // until Close
+	go func() { // runs until Close
 		defer close(e.ended)
 		for {
 			c, err := l.Accept()
@@ -35,7 +36,7 @@ func newDualListener(l net.Listener, conf *tls.Config) *dualListener {
 	return e
 }
 
-// tlsHandshake is the first byte of a connection that speaks TLS.
+// tlsHandshake is the first byte that a TLS client sends.
 const tlsHandshake = 0x16
 
 func (e *dualListener) detectProtocol(c net.Conn) {
@@ -45,7 +46,7 @@ func (e *dualListener) detectProtocol(c net.Conn) {
 		_, err = c.Read(b)
 	}
 	if err = errors.Join(err, c.SetReadDeadline(time.Time{})); err != nil {
-		_ = c.Close() // it said nothing
+		_ = c.Close() // the client sent nothing
 		return
 	}
 	var out net.Conn = &peekedConn{Conn: c, first: b}
@@ -55,7 +56,7 @@ func (e *dualListener) detectProtocol(c net.Conn) {
 	select {
 	case e.conns <- out:
 	case <-e.ended:
-		_ = c.Close() // nobody serves it
+		_ = c.Close() // the listener is closed
 	}
 }
 
@@ -82,7 +83,7 @@ func (e *dualListener) Close() error {
 	return err
 }
 
-// peekedConn is a connection of which some bytes were read.
+// peekedConn replays the bytes that were read for protocol detection.
 type peekedConn struct {
 	net.Conn
 	first []byte

@@ -18,14 +18,14 @@ import (
 	"parley/regions"
 )
 
-// publishTask is the publisher of a region, at work.
+// publishTask is the running publisher of one region.
 type publishTask struct {
 	etcd []string
-	stop func() // waits
+	stop func() // cancels the task and waits for it
 }
 
-// runPublishers runs a publisher per region, as regions come and go; a restored
-// snapshot may also move them.
+// runPublishers runs one publisher per region. It restarts a publisher when the region's etcd
+// endpoints change, for example after a snapshot restore.
 func (l *leader) runPublishers(ctx context.Context) {
 	running := map[string]publishTask{}
 	defer func() {
@@ -67,17 +67,17 @@ func (l *leader) startPublisher(ctx context.Context, r state.Region) publishTask
 	}}
 }
 
-// publishTo keeps one region's etcd equal to the state, until ctx ends.
+// publishTo keeps one region's etcd in sync with the state until ctx is done.
 func (l *leader) publishTo(ctx context.Context, r state.Region) {
 	log := l.n.log.With("region", r.ID)
 	p, err := l.publisher(r)
 	if err != nil {
-		log.Error("the region can't be published to", "err", err)
+		log.Error("failed to create publisher for region", "err", err)
 		return
 	}
 	defer func() {
 		if err := p.Close(); err != nil {
-			log.Debug("publisher not closed cleanly", "err", err)
+			log.Debug("failed to close publisher", "err", err)
 		}
 	}()
 	var all sync.WaitGroup
@@ -86,7 +86,7 @@ func (l *leader) publishTo(ctx context.Context, r state.Region) {
 	defer all.Wait()
 	for {
 		if err := l.publish(ctx, r, p); ctx.Err() == nil {
-			log.Warn("publishing was interrupted; comparing everything again", "err", err)
+			log.Warn("publishing failed; retrying with a full sync", "err", err)
 			l.logIfEtcdAhead(ctx, p, log)
 		}
 		if sleep.For(ctx, retryDelay) != nil {
@@ -102,29 +102,29 @@ func (l *leader) publisher(r state.Region) (*regions.Publisher, error) {
 	})
 }
 
-// logIfEtcdAhead says it loudly if a region's etcd is ahead of this log though this node
-// leads: that does not mend itself.
+// logIfEtcdAhead logs an error if this node is the leader but a region's etcd is ahead of its log.
+// Only an operator can resolve that.
 func (l *leader) logIfEtcdAhead(ctx context.Context, p *regions.Publisher, log *slog.Logger) {
 	index, _, err := p.Index(ctx)
 	if err == nil && index > l.n.raft.LastIndex() && l.n.linearizable() == nil {
-		log.Error("the region's etcd was published to by another control plane, or by this one before it was set up anew; "+
-			"if this one is to be believed, delete the key /parley/v1/meta there", "index", index)
+		log.Error("the region's etcd was written by another control plane, or by this one before it was reinitialized; "+
+			"if this control plane is authoritative, delete the key /parley/v1/meta from that etcd", "index", index)
 	}
 }
 
-// etcdTimeout bounds one call to a region's etcd; a full comparison reads all of it.
+// Timeouts for a single etcd request and for a full sync, which reads every key.
 const (
 	etcdTimeout = 5 * time.Second
 	syncTimeout = 5 * time.Minute
 )
 
-// pollRegion looks again and again at what lives in a region.
+// pollRegion periodically reads a region's status until ctx is done.
 func (l *leader) pollRegion(ctx context.Context, r state.Region, p *regions.Publisher) {
 	for {
 		if s, err := l.fetchRegionStatus(ctx, r, p); err == nil {
 			l.observe(r.ID, s)
 		} else if ctx.Err() == nil {
-			l.n.log.Warn("a region can't be looked at; what was seen last counts", "region", r.ID, "err", err)
+			l.n.log.Warn("failed to poll region; using its last known status", "region", r.ID, "err", err)
 		}
 		if sleep.For(ctx, l.n.cfg.GatherEvery) != nil {
 			return
@@ -132,8 +132,8 @@ func (l *leader) pollRegion(ctx context.Context, r state.Region, p *regions.Publ
 	}
 }
 
-// liveEdges asks a region's etcd which edges are registered there now: what was seen
-// last may be of edges that are gone.
+// liveEdges reads the registered edges directly from a region's etcd, because the cached status may
+// include edges that have stopped.
 func (l *leader) liveEdges(ctx context.Context, r state.Region) ([]regions.Edge, error) {
 	p, err := l.publisher(r)
 	if err != nil {
@@ -142,7 +142,7 @@ func (l *leader) liveEdges(ctx context.Context, r state.Region) ([]regions.Edge,
 	ctx, cancel := context.WithTimeout(ctx, etcdTimeout)
 	defer cancel()
 	es, err := p.LiveEdges(ctx)
-	_ = p.Close() // it has answered, or will not
+	_ = p.Close() // the request has finished
 	return es, err
 }
 
@@ -165,8 +165,8 @@ func (l *leader) fetchRegionStatus(ctx context.Context, r state.Region, p *regio
 	return s, nil
 }
 
-// publish compares everything once, then passes on what changes; it returns with
-// the first failure.
+// publish performs a full sync and then publishes changes incrementally. It returns on the first
+// error.
 func (l *leader) publish(ctx context.Context, r state.Region, p *regions.Publisher) error {
 	cells, edges, err := p.Published(ctx)
 	if err != nil {
@@ -187,16 +187,16 @@ func (l *leader) publish(ctx context.Context, r state.Region, p *regions.Publish
 		return err
 	}
 	l.setPublished(r.ID, snap.Index)
-	l.n.log.Debug("region compared", "region", r.ID, "puts", report.Puts, "deletes", report.Deletes)
+	l.n.log.Debug("region synced", "region", r.ID, "puts", report.Puts, "deletes", report.Deletes)
 	at, wrote := snap.Index, snap.Index
-	var repair []topology.WorkspaceID // whose routes have to be put right
+	var repair []topology.WorkspaceID // workspaces whose routes must be rewritten
 	check := time.NewTicker(indexCheckPolls * l.n.cfg.GatherEvery)
 	defer check.Stop()
 	for {
 		_, _, n, statusChanged := l.liveEndpoints()
 		changes, grown, ok := l.n.fsm.changesAfter(at)
 		if !ok {
-			return problem.New(problem.Precond, "what changed since index %d is no longer known", at)
+			return problem.New(problem.Precond, "changes after index %d are no longer available", at)
 		}
 		out, index := l.changesOf(changes, at)
 		if n != seen {
@@ -223,7 +223,7 @@ func (l *leader) publish(ctx context.Context, r state.Region, p *regions.Publish
 		case <-grown:
 		case <-statusChanged:
 		case repair = <-foreign:
-			l.n.log.Error("somebody else changed routes in the region's etcd; they are written again", "region", r.ID, "workspaces", repair)
+			l.n.log.Error("another client modified routes in the region's etcd; restoring them", "region", r.ID, "workspaces", repair)
 		case <-check.C:
 			if err := checkPublishedIndex(ctx, p, wrote); err != nil {
 				return err
@@ -234,23 +234,22 @@ func (l *leader) publish(ctx context.Context, r state.Region, p *regions.Publish
 	}
 }
 
-// indexCheckPolls is after how many gatherings a region's etcd is asked whether it still
-// is the one that was written to.
+// indexCheckPolls is the interval of checkPublishedIndex, in multiples of GatherEvery.
 const indexCheckPolls = 5
 
-// checkPublishedIndex finds an etcd that was wiped, or went back to a backup, also when nothing
-// is due to be written. One that does not answer is left in peace: it is asked again.
+// checkPublishedIndex detects an etcd that was wiped or restored from a backup, even when there is
+// nothing to publish. An unreachable etcd is not an error; the next check retries.
 func checkPublishedIndex(ctx context.Context, p *regions.Publisher, wrote uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, etcdTimeout)
 	defer cancel()
 	index, complete, err := p.Index(ctx)
 	if err == nil && (index != wrote || !complete) {
-		return problem.New(problem.Conflict, "the region's etcd reflects index %d, not %d as it was told", index, wrote)
+		return problem.New(problem.Conflict, "the region's etcd is at index %d, but the last published index is %d", index, wrote)
 	}
 	return nil
 }
 
-// snapshot is everything to publish, as of one index.
+// snapshot returns everything to publish as of one Raft index, and the status version.
 func (l *leader) snapshot() (regions.Snapshot, uint64) {
 	edges, gateways, n, _ := l.liveEndpoints()
 	var s *state.State
@@ -258,7 +257,7 @@ func (l *leader) snapshot() (regions.Snapshot, uint64) {
 	return regions.Snapshot{Index: s.Index, Routes: routes(s), Cells: cells(s, gateways), Keys: l.publicKeys(s), Edges: edges}, n
 }
 
-// routes are those of workspaces whose cell has opened them, and of deleted ones.
+// routes yields the routes of active and deleted workspaces.
 func routes(s *state.State) iter.Seq[topology.Route] {
 	return func(yield func(topology.Route) bool) {
 		for _, w := range s.Workspaces {
@@ -274,8 +273,8 @@ func routes(s *state.State) iter.Seq[topology.Route] {
 	}
 }
 
-// tombstoneRoute makes edges close a workspace, whatever they had heard of it: they know
-// it by its epoch for the newest word.
+// tombstoneRoute returns the route that makes edges close a deleted workspace. Its higher epoch
+// supersedes any route that they have cached.
 func tombstoneRoute(d state.Deleted) topology.Route {
 	return topology.Route{Workspace: topology.WorkspaceID(d.ID), Cell: regions.Nowhere, Epoch: topology.Epoch(d.Epoch)}
 }
@@ -284,7 +283,7 @@ func routeOf(w state.Workspace) topology.Route {
 	return topology.Route{Workspace: topology.WorkspaceID(w.ID), Cell: topology.CellID(w.Cell), Epoch: topology.Epoch(w.Epoch)}
 }
 
-// lookupRoute is the route of a workspace, if its cell has opened it or it was deleted.
+// lookupRoute returns the route of a workspace that is active or deleted.
 func lookupRoute(s *state.State, id string) (topology.Route, bool) {
 	if d, ok := s.Deleted[id]; ok {
 		return tombstoneRoute(d), true
@@ -310,17 +309,18 @@ func (l *leader) publicKeys(s *state.State) []token.Key {
 	return out
 }
 
-// publicKey is what edges verify tokens with, signed: they believe nobody else about it.
+// publicKey returns the key that edges verify tokens with. It is signed because edges accept keys
+// only from the control plane.
 func (l *leader) publicKey(k state.SigningKey) token.Key {
 	l.signedMu.Lock()
 	defer l.signedMu.Unlock()
-	if known, ok := l.signed[k.KID]; ok { // each signature is another, and what has not changed is not written again
+	if known, ok := l.signed[k.KID]; ok { // signatures are randomized, so signing again would rewrite an unchanged key
 		return known
 	}
 	out := tokenKey(k).WithoutPrivate()
 	var err error
 	if out.Signer, out.Signature, err = l.n.deps.Identity.Sign(out.Statement()); err != nil {
-		l.n.log.Warn("a signing key is published without a signature", "kid", k.KID, "err", err)
+		l.n.log.Warn("failed to sign public key; publishing it unsigned", "kid", k.KID, "err", err)
 		return out
 	}
 	if l.signed == nil {
@@ -330,7 +330,7 @@ func (l *leader) publicKey(k state.SigningKey) token.Key {
 	return out
 }
 
-// changesOf is what changed entries mean to a region, and the last one's index.
+// changesOf converts state changes to registry changes and returns the index of the last one.
 func (l *leader) changesOf(changes []change, at uint64) ([]regions.Change, uint64) {
 	var out []regions.Change
 	_, gateways, _, _ := l.liveEndpoints()
@@ -360,7 +360,8 @@ func (l *leader) changesOf(changes []change, at uint64) ([]regions.Change, uint6
 	return out, at
 }
 
-// routesOf are the routes of some workspaces as they should be, or their going.
+// routesOf returns the changes that restore the correct routes of the given workspaces, or delete
+// routes that should not exist.
 func (l *leader) routesOf(ids []topology.WorkspaceID) []regions.Change {
 	out := make([]regions.Change, 0, len(ids))
 	l.n.fsm.read(func(s *state.State) {
@@ -375,7 +376,7 @@ func (l *leader) routesOf(ids []topology.WorkspaceID) []regions.Change {
 	return out
 }
 
-// cellsAndEdges is what lives, as it is told to other regions.
+// cellsAndEdges returns the changes that publish the live edges and gateways of all regions.
 func (l *leader) cellsAndEdges() []regions.Change {
 	edges, gateways, _, _ := l.liveEndpoints()
 	out := []regions.Change{regions.PutEdges(edges)}

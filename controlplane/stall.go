@@ -13,30 +13,29 @@ import (
 	"parley/internal/problem"
 )
 
-// Raft's heartbeats go on while its leader's disk hangs (hashicorp/raft#503): the
-// others follow a leader that commits nothing, for ever. So each node watches its
-// own log. While a write has been under way for diskStallMax the node is mute: its
-// peers hear nothing of it and elect another, and who asks it is sent elsewhere.
-// When the write is through it hears of the new term, and follows. A write that waits
-// for room on a full disk counts at once.
+// A Raft leader keeps sending heartbeats while its disk hangs (hashicorp/raft#503), so followers
+// would wait forever on a leader that commits nothing. Each node therefore monitors its own log.
+// When a write takes longer than diskStallThreshold, the node disconnects from its peers, which
+// elect a new leader, and tells clients to try another node. Once the write completes, it rejoins
+// as a follower. A write blocked on a full disk counts as a stall immediately.
 //
-// diskStallMax is far beyond a slow write (an fsync's p99 is some 10 ms) and, with an
-// election of a second or two, within what operators wait for.
+// diskStallThreshold is far above a slow write (the p99 of fsync is about 10 ms), and short enough
+// that failover, with an election of 1 to 2 s, is acceptable to operators.
 const (
 	diskStallThreshold = 2 * time.Second
 	diskPollInterval   = 100 * time.Millisecond
-	// diskIdlePollInterval is for the time without writes to the log: only Raft's term and vote may
-	// find the disk full then.
+	// diskIdlePollInterval applies while the log is idle, when only writes of Raft's term and vote
+	// can hit a full disk.
 	diskIdlePollInterval = time.Second
 )
 
-// watchedLog is Raft's log, and since when a write to it has been under way.
+// watchedLog wraps the Raft log and records when the current write started.
 type watchedLog struct {
 	raft.LogStore
 	node  string
 	full  *disk.Patience
-	began atomic.Int64  // unix ns; 0 = none
-	busy  chan struct{} // one slot: a write has begun
+	began atomic.Int64  // Unix ns; 0 if no write is in progress
+	busy  chan struct{} // capacity 1; signals the start of a write
 }
 
 // StoreLog implements raft.LogStore.
@@ -48,7 +47,7 @@ func (l *watchedLog) StoreLogs(es []*raft.Log) error {
 	defer l.began.Store(0)
 	select {
 	case l.busy <- struct{}{}:
-	default: // it is known
+	default: // already signaled
 	}
 	if err := failpoint.Hang(failpoint.RaftAppend, l.node); err != nil {
 		return err
@@ -56,10 +55,10 @@ func (l *watchedLog) StoreLogs(es []*raft.Log) error {
 	return l.LogStore.StoreLogs(es)
 }
 
-// IsMonotonic tells Raft that the log can't have holes, as that of raft-wal.
+// IsMonotonic tells Raft that the log does not allow gaps, as raft-wal requires.
 func (l *watchedLog) IsMonotonic() bool { return true }
 
-// stalled reports whether a write has been under way for too long, or waits for room.
+// stalled reports whether a write is taking too long or is blocked on a full disk.
 func (l *watchedLog) stalled(now time.Time) bool {
 	if l.full.Waits() {
 		return true
@@ -68,11 +67,11 @@ func (l *watchedLog) stalled(now time.Time) bool {
 	return began != 0 && now.UnixNano()-began > int64(diskStallThreshold)
 }
 
-// stall is whether the node's disk stalls now.
+// stall tracks whether the node's disk is stalled.
 type stall struct {
 	mu  sync.Mutex
 	on  bool
-	hit chan struct{} // closed when it begins; renewed when it ends
+	hit chan struct{} // closed when a stall begins; replaced when it ends
 }
 
 func newStall() *stall { return &stall{hit: make(chan struct{})} }
@@ -92,7 +91,7 @@ func (s *stall) set(on bool) (changed bool) {
 	return true
 }
 
-// signal is closed while the disk stalls.
+// signal returns a channel that is closed when the disk stalls.
 func (s *stall) signal() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -105,11 +104,11 @@ func (s *stall) active() bool {
 	return s.on
 }
 
-// monitorDisk mutes the node while its log stalls, until ctx ends.
+// monitorDisk isolates the node from its peers while its log is stalled. It runs until ctx is done.
 func (n *Node) monitorDisk(ctx context.Context, log *watchedLog, layer *streamLayer) {
 	t := time.NewTimer(diskPollInterval)
 	defer t.Stop()
-	var writes <-chan struct{} // nil while it looks often anyway
+	var writes <-chan struct{} // nil while polling at the short interval
 	for {
 		select {
 		case <-ctx.Done():
@@ -131,16 +130,16 @@ func (n *Node) monitorDisk(ctx context.Context, log *watchedLog, layer *streamLa
 			}
 			layer.setIsolated(on)
 			if on {
-				n.log.Error("the disk of the Raft log stalls; this node is silent until it goes on", "dur", diskStallThreshold)
+				n.log.Error("Raft log disk is stalled; disconnecting from peers until it recovers", "dur", diskStallThreshold)
 			} else {
-				n.log.Warn("the disk of the Raft log goes on; this node is back")
+				n.log.Warn("Raft log disk recovered; rejoining the cluster")
 			}
 		}
 	}
 }
 
-// await waits for one of Raft's answers, at most proposeMax, and not for a disk
-// that stalls.
+// await waits for a Raft future. It returns errStalled after proposeTimeout, or as soon as the disk
+// stalls.
 func (n *Node) await(f raft.Future) error {
 	done := make(chan error, 1)
 	go func() { done <- f.Error() }()
@@ -156,12 +155,12 @@ func (n *Node) await(f raft.Future) error {
 	}
 }
 
-var errStalled = problem.New(problem.Unknown, "this node's disk stalls")
+var errStalled = problem.New(problem.Unknown, "this node's disk is stalled")
 
-// Ready says why the node can't serve now; nil when it can.
+// Ready returns nil if the node can serve requests, or an error that explains why not.
 func (n *Node) Ready() error {
 	if n.stall.active() {
-		return problem.New(problem.Unavailable, "the disk of the Raft log stalls")
+		return problem.New(problem.Unavailable, "the Raft log's disk is stalled")
 	}
 	if !n.up.Load() {
 		return problem.New(problem.Unavailable, "Raft is starting")

@@ -9,7 +9,7 @@ import (
 	"parley/migration"
 )
 
-// moveTrace is the trace of a move. Each leader that drives it tells of the same one.
+// moveTrace returns the trace of a move. Every leader that drives the move adds to the same trace.
 func moveTrace(t *tracing.Tracer, m migration.Move) *tracing.Story {
 	if t == nil || m.Number == 0 {
 		return nil
@@ -17,7 +17,7 @@ func moveTrace(t *tracing.Tracer, m migration.Move) *tracing.Story {
 	return t.Story(fmt.Sprintf("move %d of %s, begun %d", m.Number, m.Workspace, m.Begun))
 }
 
-// startCommandSpan begins the trace of an order to a cell.
+// startCommandSpan starts the span of a command to a cell.
 func startCommandSpan(t *tracing.Tracer, m migration.Move, cell, step string) *tracing.Span {
 	s := moveTrace(t, m).Begin("order: " + step)
 	if s != nil {
@@ -26,8 +26,8 @@ func startCommandSpan(t *tracing.Tracer, m migration.Move, cell, step string) *t
 	return s
 }
 
-// traceMove tells of the phase that a move has left, and, when it is decided and done, of the
-// whole move. That its old copy is kept for a day is no part of it.
+// traceMove records a span for the phase that a move has just left, and the root span once the move
+// has ended. The one-day rollback window is not part of the trace.
 func traceMove(t *tracing.Tracer, left migration.Phase, m migration.Move) {
 	s := moveTrace(t, m)
 	if s == nil {
@@ -50,13 +50,13 @@ func traceMove(t *tracing.Tracer, left migration.Phase, m migration.Move) {
 		tracing.Number("changes", m.Changes), tracing.Number("bytes", m.Bytes))
 }
 
-// phaseTimes is when a move came into the phase that it has left, and when it left it, in µs;
-// zero for one that is no part of the trace.
+// phaseTimes returns the start and end of the phase that a move has left, in Unix µs. It returns
+// zeros for a phase that is not traced.
 func phaseTimes(left migration.Phase, m migration.Move) (began, ended int64) {
 	switch left {
 	case migration.Copying:
 		ended = m.Switched
-		if ended == 0 { // given up while it copied
+		if ended == 0 { // aborted while copying
 			ended = m.Decided
 		}
 		return max(m.Begun, min(m.NotBefore, ended)), ended

@@ -20,20 +20,20 @@ import (
 	"parley/internal/problem"
 )
 
-// streamLayer is Raft's transport: TCP with mutual TLS between nodes of the role
-// control. It ends what it accepted when it is closed, which Raft leaves undone.
+// streamLayer is Raft's transport: TCP with mutual TLS between control nodes. Close also closes the
+// accepted connections, which Raft does not do.
 type streamLayer struct {
 	net.Listener
 	via    network.Network
 	client *tls.Config
 
 	mu       sync.Mutex
-	accepted map[*inboundConn]struct{} // nil = closed
+	accepted map[*inboundConn]struct{} // nil after Close
 	dialled  map[*outboundConn]struct{}
 	isolated bool
 }
 
-// outboundConn is a connection that this node has opened.
+// outboundConn is a connection opened by this node.
 type outboundConn struct {
 	net.Conn
 	layer *streamLayer
@@ -47,7 +47,8 @@ func (c *outboundConn) Close() error {
 	return c.Conn.Close()
 }
 
-// setIsolated cuts all connections and makes no new ones until it is taken back.
+// setIsolated turns isolation on or off. An isolated node closes all its connections and refuses
+// new ones.
 func (s *streamLayer) setIsolated(on bool) {
 	s.mu.Lock()
 	s.isolated = on
@@ -62,11 +63,11 @@ func (s *streamLayer) setIsolated(on bool) {
 	}
 	s.mu.Unlock()
 	for _, c := range all {
-		_ = c.Close() // whoever uses it is told
+		_ = c.Close() // Raft gets an error on its next read or write
 	}
 }
 
-// inboundConn is a connection that a peer has opened.
+// inboundConn is a connection opened by a peer.
 type inboundConn struct {
 	net.Conn
 	layer     *streamLayer
@@ -74,11 +75,11 @@ type inboundConn struct {
 	err       error
 }
 
-// handshakeTimeout bounds the TLS handshake of a peer.
+// handshakeTimeout limits the TLS handshake of an inbound connection.
 const handshakeTimeout = 5 * time.Second
 
-// Read implements net.Conn. The first one shakes hands: a peer that connects and
-// says nothing is let go.
+// Read implements net.Conn. The first call performs the TLS handshake with a timeout, so that a
+// peer that sends nothing is disconnected.
 func (c *inboundConn) Read(b []byte) (int, error) {
 	c.handshake.Do(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout)
@@ -114,7 +115,7 @@ func (s *streamLayer) Accept() (net.Conn, error) {
 		return nil, errors.Join(net.ErrClosed, conn.Close())
 	}
 	if s.isolated {
-		_ = conn.Close() // whoever reads it is told
+		_ = conn.Close() // Raft gets an error on its first read
 	}
 	s.accepted[c] = struct{}{}
 	return c, nil
@@ -128,15 +129,15 @@ func (s *streamLayer) Close() error {
 	s.accepted = nil
 	s.mu.Unlock()
 	for _, c := range all {
-		_ = c.Conn.Close() // the peer is told; no more can be done
+		_ = c.Conn.Close() // best effort
 	}
 	return err
 }
 
 func listen(via network.Network, addr string, id *pki.Bundle) (*streamLayer, error) {
-	l, err := via.ListenTCP(context.Background(), addr) // listening waits for nothing
+	l, err := via.ListenTCP(context.Background(), addr) // does not block
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Unavailable, "%s can't be listened on: is another process using it?", addr)
+		return nil, problem.Wrap(err, problem.Unavailable, "cannot listen on %s: is another process using it?", addr)
 	}
 	return &streamLayer{
 		Listener: tls.NewListener(l, id.Server(pki.RoleControl)), via: via, client: id.Client(pki.RoleControl),
@@ -166,7 +167,7 @@ func (s *streamLayer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.
 	return c, nil
 }
 
-// clientHandshake begins TLS with the node at addr.
+// clientHandshake performs the TLS handshake with the node at addr.
 func clientHandshake(ctx context.Context, plain net.Conn, addr string, cfg *tls.Config) (*tls.Conn, error) {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -178,8 +179,8 @@ func clientHandshake(ctx context.Context, plain net.Conn, addr string, cfg *tls.
 	return conn, conn.HandshakeContext(ctx)
 }
 
-// raftLogger passes what Raft logs on to slog.
-func raftLogger(log *slog.Logger) hclog.Logger { //nolint:ireturn // Raft asks for it
+// raftLogger returns a logger that forwards Raft's logs to slog.
+func raftLogger(log *slog.Logger) hclog.Logger { //nolint:ireturn // required by Raft
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "raft", Level: hclog.Info, Output: io.Discard})
 	l.RegisterSink(sink{log})
 	return l
@@ -187,14 +188,14 @@ func raftLogger(log *slog.Logger) hclog.Logger { //nolint:ireturn // Raft asks f
 
 type sink struct{ log *slog.Logger }
 
-// Accept implements hclog.SinkAdapter. What is routine to Raft is debugging to us.
+// Accept implements hclog.SinkAdapter. It lowers each of Raft's log levels by one step.
 func (s sink) Accept(name string, level hclog.Level, msg string, args ...any) {
 	at := slog.LevelDebug
 	switch {
 	case level >= hclog.Error:
-		at = slog.LevelWarn // a peer that is away is no error of this node's
+		at = slog.LevelWarn // an unavailable peer is not an error on this node
 	case level == hclog.Warn:
 		at = slog.LevelInfo
 	}
-	s.log.Log(context.Background(), at, "raft says", append([]any{"part", name, "said", msg}, args...)...)
+	s.log.Log(context.Background(), at, "raft library message", append([]any{"part", name, "said", msg}, args...)...)
 }

@@ -11,8 +11,8 @@ import (
 	"parley/regions"
 )
 
-// trends are how busy cells and their workspaces have been lately. One report is of three seconds:
-// what moves a workspace should last for longer.
+// trends tracks the smoothed load of cells and workspaces. A single report covers three seconds,
+// which is too short to justify a move.
 type trends struct {
 	mu    sync.Mutex
 	cells map[topology.CellID]cellTrend
@@ -22,18 +22,19 @@ type cellTrend struct {
 	trend
 	workspaces map[topology.WorkspaceID]trend
 	peaks      [peakHours]peak
-	minutes    []minuteBucket // the last hour, the oldest first
+	minutes    []minuteBucket // the last hour, oldest first
 }
 
-// minuteBucket is what a cell reported in one: sums.
+// minuteBucket holds the sums of a cell's reports in one minute.
 type minuteBucket struct {
-	at                                    int64 // since 1970
+	at                                    int64 // minutes since the Unix epoch
 	reports, connections, posts, searches float64
 }
 
 const historyMinutes = 60
 
-// recordMinute adds a report. Who was given the minutes keeps them as they were.
+// recordMinute adds a report to its bucket. It copies the slice because readers may still hold the
+// old one.
 func (c *cellTrend) recordMinute(l regions.Load) {
 	at := l.At.Unix() / 60
 	all := slices.Clone(c.minutes)
@@ -45,7 +46,8 @@ func (c *cellTrend) recordMinute(l regions.Load) {
 	c.minutes = all[max(0, len(all)-historyMinutes):]
 }
 
-// lastHour is a cell's last one, as far as this node has led: minutes without a report are missing.
+// lastHour returns a cell's buckets for the last hour. Minutes in which this node was not the
+// leader or received no report are missing.
 func (t *trends) lastHour(id topology.CellID, now time.Time) []minuteBucket {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -57,13 +59,13 @@ func (t *trends) lastHour(id topology.CellID, now time.Time) []minuteBucket {
 	return all[i:]
 }
 
-// peak is the most that there was of each thing in an hour.
+// peak holds the maximum of each load metric in one hour.
 type peak struct {
-	hour int64 // since 1970
+	hour int64 // hours since the Unix epoch
 	placement.Load
 }
 
-// peakHours is how far peaks go back.
+// peakHours is the number of hourly peaks retained.
 const peakHours = 24
 
 func (c *cellTrend) recordPeak() {
@@ -82,16 +84,17 @@ func maxLoad(a, b placement.Load) placement.Load {
 	}
 }
 
-// trend is a mean in which what was trendFades ago counts a third.
+// trend is an exponentially weighted moving average. A sample's weight falls to about a third after
+// trendTimeConstant.
 type trend struct {
-	at                                               time.Time // of the last report
+	at                                               time.Time // time of the last report
 	connections, posts, searches, deliveries, stored float64
 }
 
 const trendTimeConstant = 30 * time.Second
 
 func (t trend) update(at time.Time, l placement.Load) trend {
-	if !at.After(t.at) { // the same report again
+	if !at.After(t.at) { // duplicate report
 		return t
 	}
 	weight := 1.0
@@ -111,27 +114,27 @@ func (t trend) load() placement.Load {
 	}
 }
 
-// negligible is a workspace whose trend is forgotten.
+// negligible reports whether the load is too low to keep tracking.
 func (t trend) negligible() bool {
 	return t.connections < 0.5 && t.posts < 0.01 && t.searches < 0.01 && t.deliveries < 0.1 && t.stored < 1<<20
 }
 
-// loadOf is a cell's report as placement has it.
+// loadOf converts a cell's load report to a placement.Load.
 func loadOf(l regions.Load) placement.Load {
 	return placement.Load{
 		Connections: l.Connections, PostsPerS: l.PostsPerS, SearchesPerS: l.SearchesPerS, DeliveriesPerS: l.DeliveriesPerS, BytesStored: l.BytesStored,
 	}
 }
 
-// loadOfWorkspace is what a report says of one workspace.
+// loadOfWorkspace converts a workspace's entry in a report to a placement.Load.
 func loadOfWorkspace(w regions.TopWorkspace) placement.Load {
 	return placement.Load{
 		Connections: w.Connections, PostsPerS: w.PostsPerS, SearchesPerS: w.SearchesPerS, DeliveriesPerS: w.DeliveriesPerS, BytesStored: w.BytesStored,
 	}
 }
 
-// record takes the cells' reports. A workspace that one does not name has nothing to do: so a cell and
-// its workspaces fade alike.
+// record adds the cells' reports. A workspace that is missing from a report counts as idle, so that
+// the averages of a cell and its workspaces decay at the same rate.
 func (t *trends) record(loads []regions.Load) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -172,7 +175,8 @@ func (t *trends) cell(id topology.CellID) placement.Load {
 	return t.cells[id].load()
 }
 
-// peak is the most that a cell has had of each thing in the last day, as far as this node has led.
+// peak returns the maximum of each load metric of a cell in the last 24 hours, as observed while
+// this node was the leader.
 func (t *trends) peak(id topology.CellID) (l placement.Load) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -186,7 +190,7 @@ func (t *trends) peak(id topology.CellID) (l placement.Load) {
 	return l
 }
 
-// busiest are the workspaces that a cell has most to do for, with their loads.
+// busiest returns the smoothed loads of a cell's busiest workspaces.
 func (t *trends) busiest(id topology.CellID) map[topology.WorkspaceID]placement.Load {
 	t.mu.Lock()
 	defer t.mu.Unlock()

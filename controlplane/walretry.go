@@ -12,14 +12,14 @@ import (
 	"parley/internal/problem"
 )
 
-// openLog opens the Raft log, whose writes wait while the disk is full. Raft ends the
-// process when it can't store its term, and a log that could not begin its next segment
-// takes nothing more until a restart. So neither sees a write fail for want of room.
+// openLog opens the Raft log with writes that block and retry while the disk is full. Such writes
+// must not fail: Raft terminates the process if it cannot store its term, and a WAL that fails to
+// create a segment rejects all writes until a restart.
 func openLog(dir string, files types.VFS, meta types.MetaStore, full *disk.Patience) (*wal.WAL, error) {
 	return wal.Open(dir, wal.WithMetaStore(retryMetaStore{meta, full}), wal.WithSegmentFiler(segment.NewFiler(dir, retryFS{files, full})))
 }
 
-// retryMetaStore keeps the list of segments, and Raft's term and vote.
+// retryMetaStore stores the segment list and Raft's term and vote, retrying on a full disk.
 type retryMetaStore struct {
 	types.MetaStore
 
@@ -36,19 +36,19 @@ func (m retryMetaStore) SetStable(key, value []byte) error {
 	return m.full.Do(func() error { return m.MetaStore.SetStable(key, value) })
 }
 
-// retryFS holds the segments.
+// retryFS stores the segment files, retrying on a full disk.
 type retryFS struct {
 	types.VFS
 
 	full *disk.Patience
 }
 
-// Create implements types.VFS. It takes all of a segment's room from the disk.
-func (p retryFS) Create(dir, name string, size uint64) (types.WritableFile, error) { //nolint:ireturn // as types.VFS asks
+// Create implements types.VFS. It preallocates the whole segment.
+func (p retryFS) Create(dir, name string, size uint64) (types.WritableFile, error) { //nolint:ireturn // required by types.VFS
 	var f types.WritableFile
 	err := p.full.Do(func() (err error) {
 		if f, err = p.VFS.Create(dir, name, size); disk.IsFull(err) {
-			_ = p.Delete(dir, name) // what was begun is in the next try's way, if it is there
+			_ = p.Delete(dir, name) // a partial file would make the retry fail
 		}
 		return err
 	})
@@ -59,7 +59,7 @@ func (p retryFS) Create(dir, name string, size uint64) (types.WritableFile, erro
 }
 
 // OpenWriter implements types.VFS.
-func (p retryFS) OpenWriter(dir, name string) (types.WritableFile, error) { //nolint:ireturn // as types.VFS asks
+func (p retryFS) OpenWriter(dir, name string) (types.WritableFile, error) { //nolint:ireturn // required by types.VFS
 	f, err := p.VFS.OpenWriter(dir, name)
 	if err != nil {
 		return nil, err
@@ -67,8 +67,8 @@ func (p retryFS) OpenWriter(dir, name string) (types.WritableFile, error) { //no
 	return retryFile{f, p.full}, nil
 }
 
-// retryFile is a segment. Its writes need room where a file system can't give it
-// beforehand.
+// retryFile is a segment file that retries writes on a full disk, which matters on file systems
+// without preallocation.
 type retryFile struct {
 	types.WritableFile
 
@@ -85,7 +85,8 @@ func (f retryFile) WriteAt(b []byte, at int64) (n int, err error) {
 	return n, err
 }
 
-// shutdownRaft ends Raft, but does not wait for a write that waits for room: no answer hangs on it.
+// shutdownRaft shuts Raft down without waiting for a write that is blocked on a full disk. No
+// acknowledgment depends on that write.
 func shutdownRaft(r *raft.Raft, full *disk.Patience) error {
 	ended := make(chan error, 1)
 	go func() { ended <- r.Shutdown().Error() }()
@@ -97,7 +98,7 @@ func shutdownRaft(r *raft.Raft, full *disk.Patience) error {
 			return err
 		case <-t.C:
 			if full.Waits() {
-				return problem.New(problem.Full, "the disk of the Raft log is full: a write that waits is given up")
+				return problem.New(problem.Full, "the Raft log's disk is full; abandoned a blocked write at shutdown")
 			}
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// antiAffinity: workspaces of one group are never together in a cell.
+// antiAffinity rejects a cell that already has a workspace of the same group.
 func antiAffinity(_ State, r Request, c Cell) []string {
 	if r.AntiAffinity == "" || !slices.Contains(c.Groups, r.AntiAffinity) {
 		return nil

@@ -8,45 +8,46 @@ import (
 	"parley/internal/topology"
 )
 
-// Tenant is a workspace in its cell. Expected is what it adds to the cell's load now.
+// Tenant is a placed workspace. Expected is its current contribution to the cell's load.
 type Tenant struct {
 	Request
 	Cell  topology.CellID
-	Stays bool // it is being moved, or has just been
+	Stays bool // not eligible to move, because it is moving or has just moved
 }
 
 // Step is one move of a plan.
 type Step struct {
 	Workspace topology.WorkspaceID
 	From, To  topology.CellID
-	Load      Load // that goes with it
+	Load      Load // load that moves with the workspace
 	Why       string
 }
 
-// Heat is how busy a cell is beside the other cells of its region, before a plan and after it.
-// 1 is their mean, by what the cell was built for if that is known.
+// Heat is a cell's load relative to its region, before and after a plan. A value of 1 is the
+// regional mean, weighted by capacity if capacities are known.
 type Heat struct {
 	Cell          topology.CellID
 	Before, After float64
 }
 
-// Plan is moves that spread the load of each region over its cells.
+// Plan is a list of moves that balance the load across the cells of each region.
 type Plan struct {
 	Steps []Step
-	Cells []Heat // by id
+	Cells []Heat // sorted by cell ID
 }
 
-// Once a cell is hot, its region is evened out until all cells are cool, and nothing comes to a cell that
-// would not be cool then. Between the two nothing begins, and who has moved stays, so that nothing moves to
-// and fro.
+// Relative load thresholds. Rebalancing starts when a cell exceeds triggerLoad and continues until
+// all cells in its region are at most targetLoad, which target cells should not exceed either. This
+// hysteresis, and the exclusion of recently moved workspaces, prevent oscillation.
 const (
 	triggerLoad = 1.25
 	targetLoad  = 1.1
-	// maxTargetRatio is how hot another cell may be made by a workspace that heats any, beside its own.
+	// maxTargetRatio lets a large workspace push its target cell above targetLoad, as long as the
+	// target stays below this fraction of the source cell's load.
 	maxTargetRatio = 0.8
 )
 
-// Balance plans at most so many moves. It is as pure as Decide.
+// Balance plans up to limit moves. Like Decide, it is a pure function.
 func Balance(s State, tenants []Tenant, limit int) Plan {
 	var p Plan
 	for _, r := range groupByRegion(s, tenants) {
@@ -67,7 +68,7 @@ func Balance(s State, tenants []Tenant, limit int) Plan {
 	return p
 }
 
-// nextOverloaded is the hottest cell that was not seen yet and is to be relieved; nil if there is none.
+// nextOverloaded returns the busiest overloaded cell that is not in seen, or nil.
 func (r *regionModel) nextOverloaded(seen map[*cellModel]bool) (next *cellModel) {
 	threshold := triggerLoad
 	if r.rebalancing || len(seen) > 0 {
@@ -81,7 +82,7 @@ func (r *regionModel) nextOverloaded(seen map[*cellModel]bool) (next *cellModel)
 	return next
 }
 
-// offload moves workspaces out of a cell until it is cool: as few as can be.
+// offload plans as few moves as possible to bring a cell down to targetLoad.
 func (r *regionModel) offload(from *cellModel, limit int) (steps []Step) {
 	sorted := metric(-1)
 	for r.relativeLoad(from) > targetLoad && len(steps) < limit {
@@ -97,7 +98,7 @@ func (r *regionModel) offload(from *cellModel, limit int) (steps []Step) {
 		t := from.tenants[i]
 		steps = append(steps, Step{
 			Workspace: t.Workspace, From: from.ID, To: to.ID, Load: t.Expected,
-			Why: fmt.Sprintf("%s has %s times the mean of its region in %s, %s %s", from.ID, formatNumber(r.relativeLoad(from)), in, to.ID, formatNumber(r.relativeLoad(to))),
+			Why: fmt.Sprintf("%s has %s times the regional mean in %s, while %s is at %s", from.ID, formatNumber(r.relativeLoad(from)), in, to.ID, formatNumber(r.relativeLoad(to))),
 		})
 		from.tenants = slices.Delete(from.tenants, i, i+1)
 		from.remove(t)
@@ -106,12 +107,13 @@ func (r *regionModel) offload(from *cellModel, limit int) (steps []Step) {
 	return steps
 }
 
-// maxCandidates is how many workspaces of a cell are looked at for one move: where rules keep so many in
-// it, they keep the others, too.
+// maxCandidates limits the workspaces considered for one move. If the rules block that many, they
+// probably block the rest too.
 const maxCandidates = 200
 
-// choose finds the workspace whose leaving cools a cell with the fewest moves: the least of those
-// that are enough, else the next larger one, else the largest that is not.
+// choose picks the workspace to move and its target cell. To minimize the number of moves, it tries
+// the smallest workspace that removes the surplus, then larger ones, then the rest from largest to
+// smallest.
 func (r *regionModel) choose(from *cellModel, in metric) (i int, to *cellModel) {
 	surplus := in.of(from.Load) - targetLoad*r.mean[in]*from.size(r, in)
 	enough, _ := slices.BinarySearchFunc(from.tenants, surplus, func(t *Tenant, least float64) int {
@@ -135,7 +137,7 @@ func (r *regionModel) choose(from *cellModel, in metric) (i int, to *cellModel) 
 	return 0, nil
 }
 
-// bestTarget is the cell that a workspace would heat least, of those that may have it.
+// bestTarget returns the eligible cell that would have the lowest relative load with t, or nil.
 func (r *regionModel) bestTarget(from *cellModel, t *Tenant) *cellModel {
 	type candidate struct {
 		*cellModel

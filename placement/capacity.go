@@ -5,11 +5,11 @@ import (
 	"strconv"
 )
 
-// dimension is one way in which a cell can be full.
+// dimension is one capacity limit of a cell.
 type dimension struct {
 	name                 string
 	used, expected, size float64
-	minLimit             float64 // is always let in: headroom must not make a small cell a useless one
+	minLimit             float64 // always admitted, so that headroom cannot make a small cell unusable
 }
 
 func dimensions(r Request, c Cell) []dimension {
@@ -20,7 +20,7 @@ func dimensions(r Request, c Cell) []dimension {
 	}
 }
 
-// utilization is how full the dimension would be; 0 without a limit.
+// utilization returns the fraction of the capacity that would be used, or 0 if there is no limit.
 func (d dimension) utilization() float64 {
 	if d.size <= 0 {
 		return 0
@@ -28,7 +28,7 @@ func (d dimension) utilization() float64 {
 	return (d.used + d.expected) / d.size
 }
 
-// headroom is the share to leave free.
+// headroom returns the fraction of capacity to leave free.
 func (s State) headroom() float64 {
 	switch {
 	case s.Headroom == 0:
@@ -40,31 +40,31 @@ func (s State) headroom() float64 {
 	}
 }
 
-// capacity: with the workspace in it, a cell still has its headroom. Workspaces come
-// whole: a cell built for one takes one.
+// capacity rejects a cell that would lose its headroom by accepting the workspace. Workspaces are
+// indivisible, so a cell with a capacity of one still accepts one.
 func capacity(s State, r Request, c Cell) []string {
 	var reasons []string
 	free := s.headroom()
 	for _, d := range dimensions(r, c) {
 		limit := d.size * (1 - free)
-		why := fmt.Sprintf("%s less %s%% headroom", formatNumber(d.size), formatNumber(free*100))
+		why := fmt.Sprintf("%s minus %s%% headroom", formatNumber(d.size), formatNumber(free*100))
 		if limit < d.minLimit {
 			limit, why = d.minLimit, why+", but never below "+formatNumber(d.minLimit)
 		}
 		if d.size <= 0 || d.used+d.expected <= limit {
 			continue
 		}
-		reasons = append(reasons, fmt.Sprintf("%s: %s in use and %s expected are above %s (%s)",
+		reasons = append(reasons, fmt.Sprintf("%s: %s in use plus %s expected exceeds %s (%s)",
 			d.name, formatNumber(d.used), formatNumber(d.expected), formatNumber(limit), why))
 	}
 	return reasons
 }
 
-// formatNumber shows at most two decimals, without trailing zeros.
+// formatNumber formats f with at most two decimals and no trailing zeros.
 func formatNumber(f float64) string {
 	r, err := strconv.ParseFloat(strconv.FormatFloat(f, 'f', 2, 64), 64)
 	if err != nil {
-		r = f // out of range: as it is
+		r = f // out of range; do not round
 	}
 	return strconv.FormatFloat(r, 'f', -1, 64)
 }

@@ -2,13 +2,13 @@ package placement
 
 import "fmt"
 
-// cordon: only an active cell takes workspaces.
+// cordon rejects a cell that is not active.
 func cordon(_ State, _ Request, c Cell) []string {
 	if c.State == Active {
 		return nil
 	}
 	if c.State == "" {
-		return []string{"its state is not known, only active cells take workspaces"}
+		return []string{"its state is unknown, and only active cells accept workspaces"}
 	}
-	return []string{fmt.Sprintf("it is %s, only active cells take workspaces", c.State)}
+	return []string{fmt.Sprintf("it is %s, and only active cells accept workspaces", c.State)}
 }

@@ -2,7 +2,7 @@ package placement
 
 import "fmt"
 
-// pin: a pinned workspace lives in the cell it is pinned to.
+// pin rejects every cell except the one that the workspace is pinned to.
 func pin(_ State, r Request, c Cell) []string {
 	if r.Pin == "" || r.Pin == c.ID {
 		return nil

@@ -1,11 +1,9 @@
-// Package placement decides which cell a workspace should live in. It is pure:
-// the same state and request always give the same decision, with its reasons.
+// Package placement chooses the cell for a workspace. It is deterministic: the same state and
+// request always produce the same decision and reasons.
 //
-// Hard rules, each in a file of its own, say which cells are allowed: region,
-// residency, pin, cordon, capacity with headroom, anti-affinity. Among those the
-// score decides: load on several dimensions, and spread. A cell's verdict depends
-// on that cell and the request alone, so that it can be shown and trusted without
-// the rest.
+// Hard rules, one per file, filter the cells: region, residency, pin, cordon, capacity with
+// headroom, and anti-affinity. The remaining cells are scored by load and workspace count. A cell's
+// verdict depends only on that cell and the request, so it can be shown on its own.
 package placement
 
 import (
@@ -17,44 +15,44 @@ import (
 	"parley/internal/topology"
 )
 
-// CellState says whether a cell takes workspaces.
+// CellState determines whether a cell accepts workspaces.
 type CellState string
 
-// The states. Any other word is treated as one that takes nothing.
+// Cell states. A cell in an unknown state accepts no workspaces.
 const (
 	Active   CellState = "active"
-	Cordoned CellState = "cordoned" // keeps what it has, takes nothing new
-	Draining CellState = "draining" // gives away what it has
+	Cordoned CellState = "cordoned" // keeps its workspaces but accepts no new ones
+	Draining CellState = "draining" // its workspaces are being moved out
 )
 
-// DefaultHeadroom is the share of each capacity that placement leaves free.
+// DefaultHeadroom is the default fraction of each capacity that placement leaves free.
 const DefaultHeadroom = 0.2
 
-// State is all that a decision looks at besides the request.
+// State is the cluster state that placement works from.
 type State struct {
-	Cells []Cell // each id once, in any order
-	// Headroom is the share of each capacity to leave free, 0 … 1. 0 means
-	// DefaultHeadroom; a negative one means none.
+	Cells []Cell // unique IDs, in any order
+	// Headroom is the fraction of each capacity to leave free, from 0 to 1. Zero selects
+	// DefaultHeadroom, and a negative value means none.
 	Headroom float64
 }
 
-// Capacity is what a cell was built for; a dimension of 0 has no limit.
+// Capacity is the load that a cell is provisioned for. Zero means no limit.
 type Capacity struct {
 	Workspaces  int
 	Connections int
 	PostsPerS   float64
 }
 
-// Load is what a cell carries, or what a workspace is expected to add.
+// Load is the current load of a cell or the expected load of a workspace.
 type Load struct {
 	Connections    int
 	PostsPerS      float64
 	SearchesPerS   float64
-	DeliveriesPerS float64 // posts, times who is told of each at once
+	DeliveriesPerS float64 // posts multiplied by their online recipients
 	BytesStored    int64
 }
 
-// Plus is both loads together.
+// Plus returns l + o.
 func (l Load) Plus(o Load) Load {
 	return Load{
 		Connections: l.Connections + o.Connections, PostsPerS: l.PostsPerS + o.PostsPerS, SearchesPerS: l.SearchesPerS + o.SearchesPerS,
@@ -62,56 +60,57 @@ func (l Load) Plus(o Load) Load {
 	}
 }
 
-// Less is what is left of a load without another.
+// Less returns l - o.
 func (l Load) Less(o Load) Load {
 	return l.Plus(Load{
 		Connections: -o.Connections, PostsPerS: -o.PostsPerS, SearchesPerS: -o.SearchesPerS, DeliveriesPerS: -o.DeliveriesPerS, BytesStored: -o.BytesStored,
 	})
 }
 
-// Cell is one candidate.
+// Cell is a candidate for placement.
 type Cell struct {
 	ID     topology.CellID
 	Region topology.RegionID
 	State  CellState
-	// Silent says that the cell has not reported of late. It may still be
-	// healthy: a silent cell is allowed, but every other is better.
+	// Silent is set if the cell has no recent load report. It may still be healthy, so it is
+	// eligible but ranks below all others.
 	Silent bool
-	// Unseen says that no process of the cell was ever seen, though other cells of its
-	// region were: it was recorded, and not started yet.
+	// Unseen is set if the cell was created but has not started: none of its processes has
+	// registered, although other cells in its region have.
 	Unseen     bool
 	Capacity   Capacity
 	Load       Load
-	Workspaces int      // placed there, by the control plane's own count
+	Workspaces int      // number placed in the cell, according to the control plane
 	Groups     []string // anti-affinity groups of the workspaces there
 }
 
-// Request is a workspace that looks for a cell.
+// Request describes a workspace to place.
 type Request struct {
 	Workspace    topology.WorkspaceID
 	HomeRegion   topology.RegionID   // "" = any
-	Residency    []topology.RegionID // regions its data may be in; empty = all
+	Residency    []topology.RegionID // regions that may store its data; empty = all
 	Pin          topology.CellID     // only this cell; "" = any
-	AntiAffinity string              // never in a cell with another of this group; "" = none
-	Expected     Load                // what it will add
+	AntiAffinity string              // workspaces of the same group never share a cell; "" = none
+	Expected     Load                // load that the workspace will add
 }
 
-// Verdict is what one cell means for the request.
+// Verdict is the result of evaluating one cell for a request.
 type Verdict struct {
 	Cell    topology.CellID
 	OK      bool
-	Reasons []string // why not, all of them; empty if OK
+	Reasons []string // all reasons for rejection; empty if OK
 	Score   float64  // higher is better; 0 if not OK
 }
 
-// Decision is the chosen cell, "" if none is allowed, and the verdicts on all
-// cells, in the order of their ids.
+// Decision holds the chosen cell, or "" if none is eligible, and the verdicts for all cells, sorted
+// by ID.
 type Decision struct {
 	Cell     topology.CellID
 	Verdicts []Verdict
 }
 
-// Why explains the decision to an operator, a line a cell.
+// Why explains the decision to an operator, one line per cell. The CLI and package convoy parse the
+// separators ": no, " and "; ", so those must not change.
 func (d Decision) Why() string {
 	var b strings.Builder
 	for _, v := range d.Verdicts {
@@ -129,16 +128,16 @@ func (d Decision) Why() string {
 	return b.String()
 }
 
-// rule gives the reasons why a cell is not allowed; none = allowed.
+// rule returns the reasons for rejecting a cell, or nil if it is eligible.
 type rule func(s State, r Request, c Cell) []string
 
-// rules is the chain of hard rules, in the order in which reasons are shown.
+// rules returns the hard rules in the order in which their reasons are shown.
 func rules() []rule {
 	return []rule{region, residency, pin, cordon, unseen, capacity, antiAffinity}
 }
 
-// Decide picks the allowed cell of the highest score. Equal scores are broken by
-// a hash of workspace and cell, so that ties spread, and then by id.
+// Decide picks the eligible cell with the highest score. Ties are broken by a hash of workspace and
+// cell, which spreads workspaces evenly, and then by ID.
 func Decide(s State, r Request) Decision {
 	d := Decision{Verdicts: make([]Verdict, 0, len(s.Cells))}
 	chain := rules()
@@ -169,7 +168,7 @@ func evaluate(chain []rule, s State, r Request, c Cell) Verdict {
 	return v
 }
 
-// better reports whether a beats b, which comes before it by id.
+// better reports whether a ranks above b. On a complete tie, b wins because it has the lower ID.
 func better(r Request, a, b Verdict) bool {
 	if a.Score != b.Score {
 		return a.Score > b.Score

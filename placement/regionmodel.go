@@ -7,25 +7,26 @@ import (
 	"parley/internal/topology"
 )
 
-// regionModel is a region's cells while a plan is made.
+// regionModel is the working state of a region's cells during planning.
 type regionModel struct {
 	state State
 	rules []rule
 	cells []*cellModel
-	// rebalancing says that workspaces are moving, or have just moved: what began is brought to its end,
-	// though each plan knows only the workspaces that are the heaviest then.
+	// rebalancing is set if workspaces are moving or have just moved. Planning then continues down
+	// to targetLoad. That can take several plans, because each sees only the currently busiest
+	// workspaces.
 	rebalancing bool
-	sized       [numMetrics]bool    // all cells say what they were built for
-	mean        [numMetrics]float64 // of the cells' load, for one unit of their size
+	sized       [numMetrics]bool    // every cell has a configured capacity
+	mean        [numMetrics]float64 // mean load per unit of capacity
 }
 
-// cellModel is a cell with its workspaces.
+// cellModel is a cell and its workspaces during planning.
 type cellModel struct {
 	Cell
-	tenants []*Tenant // that may leave
+	tenants []*Tenant // workspaces eligible to move
 }
 
-// metric is one of the things that load is made of.
+// metric is one component of load.
 type metric int
 
 const (
@@ -49,11 +50,11 @@ func (m metric) capacity(c Capacity) float64 {
 	return [numMetrics]float64{float64(c.Connections), c.PostsPerS, 0, 0, 0}[m]
 }
 
-// minMean is the mean load of cells below which nobody is served better by a move.
+// minMean returns the mean load per cell below which rebalancing has no benefit.
 func (m metric) minMean() float64 { return [numMetrics]float64{100, 5, 5, 500, 10 << 30}[m] }
 
-// groupByRegion sorts cells by region, and their workspaces. Silent cells take no part: nobody knows how
-// they are.
+// groupByRegion groups cells and their workspaces by region. It excludes cells without a recent
+// report, because their load is unknown.
 func groupByRegion(s State, tenants []Tenant) (out []*regionModel) {
 	byRegion := map[topology.RegionID]*regionModel{}
 	byID := map[topology.CellID]*cellModel{}
@@ -85,7 +86,7 @@ func groupByRegion(s State, tenants []Tenant) (out []*regionModel) {
 	return out
 }
 
-// computeMeans sets the means.
+// computeMeans computes the regional mean of each metric.
 func (r *regionModel) computeMeans() {
 	for m := range metric(numMetrics) {
 		r.sized[m] = !slices.ContainsFunc(r.cells, func(at *cellModel) bool { return m.capacity(at.Capacity) <= 0 })
@@ -99,7 +100,7 @@ func (r *regionModel) computeMeans() {
 	}
 }
 
-// size is what a cell was built for, if that is known of all, else the same for each.
+// size returns the cell's capacity for m if all cells in the region have one, and otherwise 1.
 func (at *cellModel) size(r *regionModel, m metric) float64 {
 	if r.sized[m] {
 		return m.capacity(at.Capacity)
@@ -109,7 +110,7 @@ func (at *cellModel) size(r *regionModel, m metric) float64 {
 
 func (r *regionModel) relativeLoad(at *cellModel) float64 { return r.relativeLoadWith(at, at.Load) }
 
-// relativeLoadWith is how hot a cell would be with some load, in what it has most of.
+// relativeLoadWith returns the cell's highest relative load across all metrics, assuming load l.
 func (r *regionModel) relativeLoadWith(at *cellModel, l Load) (highest float64) {
 	for m := range metric(numMetrics) {
 		highest = max(highest, r.ratioToMean(at, l, m))

@@ -2,7 +2,8 @@ package placement
 
 import "math"
 
-// Room is how many more workspaces, and connections, a cell takes besides its headroom; -1 = no limit.
+// Room returns how many more workspaces and connections a cell can accept while keeping its
+// headroom, or -1 if there is no limit.
 func (s State) Room(c Cell) (workspaces, connections int) {
 	d := dimensions(Request{}, c)
 	return d[0].remaining(s.headroom()), d[1].remaining(s.headroom())

@@ -1,20 +1,20 @@
 package placement
 
-// The weights of the score. The fullest dimension counts most, because it is the
-// one that will hurt; the mean keeps the others in view; the count of workspaces
-// spreads them where no capacity is known. Together they are 1.
+// Score weights, which sum to 1. The fullest dimension has the most weight because it is the
+// bottleneck. The mean accounts for the other dimensions, and the workspace count spreads
+// workspaces when no capacity is configured.
 const (
 	weightFullest = 0.6
 	weightMean    = 0.3
 	weightSpread  = 0.1
-	// spreadHalf is the count of workspaces at which the spread term is a half.
+	// spreadHalf is the workspace count at which the spread term is 0.5.
 	spreadHalf = 100
-	// noReportPenalty is more than all the rest can make up for.
+	// noReportPenalty outweighs all other terms combined.
 	noReportPenalty = 2
 )
 
-// score is 1 for an empty cell, lower for a fuller one, by the cell as it would
-// be with the workspace in it.
+// score rates a cell as it would be after placing the workspace: 1 for an empty cell and less for a
+// fuller one.
 func score(r Request, c Cell) float64 {
 	fullest, sum, limited := 0.0, 0.0, 0
 	for _, d := range dimensions(r, c) {

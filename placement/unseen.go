@@ -1,10 +1,10 @@
 package placement
 
-// unseen keeps workspaces out of a cell that has yet to be started: they would wait
-// for it. Who pins one to it knows.
+// unseen rejects a cell that has never started, because the workspace would be unavailable until it
+// does. A pin overrides this rule.
 func unseen(_ State, r Request, c Cell) []string {
 	if c.Unseen && r.Pin != c.ID {
-		return []string{"none of its processes was ever seen: start it, or pin the workspace to it"}
+		return []string{"none of its processes has ever registered: start the cell, or pin the workspace to it"}
 	}
 	return nil
 }

@@ -7,15 +7,16 @@ import (
 	"time"
 )
 
-// Window is a part of the week, in UTC.
+// Window is a weekly recurring time window in UTC.
 type Window struct {
-	days     [7]bool // on which it begins
-	from, to int     // minutes of the day; to is on the next day if it is not above from
+	days     [7]bool // weekdays on which the window opens
+	from, to int     // minutes since midnight; if to <= from, the window closes the next day
 }
 
 const minutesPerDay = 24 * 60
 
-// ParseWindow reads "22:00-06:00", or "Sat,Sun 00:00-24:00" for some days only.
+// ParseWindow parses a daily window such as "22:00-06:00", or one for specific days such as
+// "Sat,Sun 00:00-24:00".
 func ParseWindow(s string) (w Window, err error) {
 	days, hours, hasDays := strings.Cut(strings.TrimSpace(s), " ")
 	if !hasDays {
@@ -27,7 +28,7 @@ func ParseWindow(s string) (w Window, err error) {
 		w.to, err = parseTimeOfDay(to)
 	}
 	if !hasRange || err != nil || w.from == minutesPerDay || w.from == w.to {
-		return w, fmt.Errorf("%.40q is no window: write it like 22:00-06:00 or Sat,Sun 00:00-24:00, in UTC", s)
+		return w, fmt.Errorf("invalid window %.40q: use a form such as 22:00-06:00 or Sat,Sun 00:00-24:00, in UTC", s)
 	}
 	for name := range strings.SplitSeq(days, ",") {
 		if days == "" {
@@ -41,7 +42,7 @@ func ParseWindow(s string) (w Window, err error) {
 			}
 		}
 		if i < 0 {
-			return w, fmt.Errorf("%.40q is no day: write Mon, Tue, Wed, Thu, Fri, Sat or Sun", name)
+			return w, fmt.Errorf("invalid day %.40q: use Mon, Tue, Wed, Thu, Fri, Sat or Sun", name)
 		}
 		w.days[i] = true
 	}

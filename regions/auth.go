@@ -16,29 +16,30 @@ import (
 	"parley/internal/topology"
 )
 
-// Holder is a certificate that a process of Parley shows to a region's etcd, which knows it by its
-// common name.
+// Holder describes the client certificate of a Parley process. etcd uses its common name as the
+// user name.
 type Holder struct {
 	pki.Identity
 
 	CommonName string
 }
 
-// etcdRoot is etcd's own name for who may do everything.
+// etcdRoot is the name of etcd's superuser and of its role.
 const etcdRoot = "root"
 
-// Guard has a region's etcd let each holder write only what is its own to say: the control plane all,
-// an edge and a cell what registers them. It refuses to lock out what is registered now. The caller's
-// certificate has to be a control node's, and among the holders. Again, it adds what is new.
+// Guard enables access control on a region's etcd. Control nodes may write every key, and edges and
+// cells only their own registrations. Guard fails if it would lock out a registered process. The
+// caller must use a control node's certificate that is among holders. Calling it again adds new
+// holders.
 func Guard(ctx context.Context, endpoints []string, conf *tls.Config, holders []Holder) error {
 	if !slices.ContainsFunc(holders, func(h Holder) bool { return h.Role == pki.RoleControl }) {
-		return problem.Field("certs", "hold no control node's certificate: nobody could publish routes")
+		return problem.Field("certs", "must include a control node's certificate, which is needed to publish routes")
 	}
 	c, err := dial(endpoints, conf, network.Network{})
 	if err != nil {
 		return err
 	}
-	defer func() { _ = c.Close() }() // all is done or failed by then
+	defer func() { _ = c.Close() }() // all requests have finished
 	if err := checkNoLockout(ctx, c, holders); err != nil {
 		return err
 	}
@@ -59,25 +60,25 @@ func Guard(ctx context.Context, endpoints []string, conf *tls.Config, holders []
 	return ignoreExists(c.AuthEnable(ctx))
 }
 
-// Unguard has it let every holder of a certificate write everything, as before.
+// Unguard disables access control, so that any client with a valid certificate can write every key.
 func Unguard(ctx context.Context, endpoints []string, conf *tls.Config) error {
 	c, err := dial(endpoints, conf, network.Network{})
 	if err != nil {
 		return err
 	}
-	defer func() { _ = c.Close() }() // as above
+	defer func() { _ = c.Close() }() // the request has finished
 	return ignoreExists(c.AuthDisable(ctx))
 }
 
-// ignoreExists takes what is there already for done.
+// ignoreExists wraps the error of an etcd auth request, treating "already exists" as success.
 func ignoreExists[T any](_ T, err error) error {
 	if err == nil || errors.Is(err, rpctypes.ErrUserAlreadyExist) || errors.Is(err, rpctypes.ErrRoleAlreadyExist) {
 		return nil
 	}
-	return problem.Wrap(err, problem.Unavailable, "the region's etcd did not take it: %v", err)
+	return problem.Wrap(err, problem.Unavailable, "cannot update access control in the region's etcd: %v", err)
 }
 
-// grant gives a holder a user and a role of its own.
+// grant creates an etcd user for h and assigns its role.
 func grant(ctx context.Context, c *clientv3.Client, h Holder) error {
 	if err := ignoreExists(c.UserAddWithOptions(ctx, h.CommonName, "", &clientv3.UserAddOptions{NoPassword: true})); err != nil {
 		return err
@@ -110,7 +111,7 @@ func createRole(ctx context.Context, c *clientv3.Client, h Holder) error {
 	return nil
 }
 
-// ownKeys are what a process registers itself under; those with a slash at the end are prefixes.
+// ownKeys returns the keys under which a process registers. A trailing slash denotes a prefix.
 func ownKeys(h Holder) []string {
 	switch h.Role {
 	case pki.RoleEdge:
@@ -127,13 +128,13 @@ func ownKeys(h Holder) []string {
 	}
 }
 
-// checkNoLockout names what is registered and would be locked out.
+// checkNoLockout returns an error that lists the current registrations that no holder could write.
 func checkNoLockout(ctx context.Context, c *clientv3.Client, holders []Holder) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	res, err := c.Get(ctx, prefix+livePrefix, clientv3.WithPrefix(), clientv3.WithKeysOnly())
 	if err != nil {
-		return problem.Wrap(err, problem.Unavailable, "the region's etcd does not answer: %v", err)
+		return problem.Wrap(err, problem.Unavailable, "cannot list the registrations in the region's etcd: %v", err)
 	}
 	writable := func(key string) bool {
 		return slices.ContainsFunc(holders, func(h Holder) bool {
@@ -147,16 +148,16 @@ func checkNoLockout(ctx context.Context, c *clientv3.Client, holders []Holder) e
 		}
 	}
 	if len(out) > 0 {
-		return problem.New(problem.Conflict, "these are registered, and no certificate among those given is theirs; nothing was changed: %s", strings.Join(out, ", "))
+		return problem.New(problem.Conflict, "nothing was changed, because these registrations match none of the given certificates and would be locked out: %s", strings.Join(out, ", "))
 	}
 	return nil
 }
 
-// HolderOf reads a certificate.
+// HolderOf parses a PEM certificate into a Holder.
 func HolderOf(certificate []byte) (Holder, error) {
 	id, name, err := pki.ReadCertificate(certificate)
 	if err == nil && (id.Role == pki.RoleGateway || id.Role == pki.RoleCell) && id.Cell == topology.CellID("") {
-		err = problem.New(problem.Invalid, "the certificate of %s names no cell", id.Name)
+		err = problem.New(problem.Invalid, "the certificate of %s does not specify a cell", id.Name)
 	}
 	return Holder{id, name}, err
 }

@@ -12,7 +12,7 @@ import (
 	"parley/internal/topology"
 )
 
-// Change is one published entry to put or delete.
+// Change is a put or delete of one published entry.
 type Change struct {
 	key    string // without the prefix
 	value  string
@@ -44,11 +44,11 @@ func DeleteCell(id topology.CellID) Change {
 	return Change{key: cellsPrefix + string(id), delete: true, err: checkIDs("cell", string(id))}
 }
 
-// PutKey publishes the public half of a signing key.
+// PutKey publishes the public part of a signing key.
 func PutKey(k token.Key) Change {
 	ch := putJSON(keysPrefix+k.KID, publicOf(k))
 	if ch.err = checkIDs("kid", k.KID); ch.err == nil && len(k.Public) != ed25519.PublicKeySize {
-		ch.err = problem.Field("public", "has %d bytes, an Ed25519 public key has %d", len(k.Public), ed25519.PublicKeySize)
+		ch.err = problem.Field("public", "has %d bytes, but an Ed25519 public key has %d", len(k.Public), ed25519.PublicKeySize)
 	}
 	return ch
 }
@@ -69,7 +69,7 @@ func PutEdges(es []Edge) Change {
 func putJSON(key string, v any) Change {
 	b, err := json.Marshal(v)
 	if err != nil {
-		return Change{err: problem.Wrap(err, problem.Invalid, "the entry %s cannot be encoded", key)}
+		return Change{err: problem.Wrap(err, problem.Invalid, "cannot encode entry %s", key)}
 	}
 	return Change{key: key, value: string(b)}
 }

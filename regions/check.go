@@ -18,12 +18,12 @@ import (
 	"parley/internal/problem"
 )
 
-// minEtcdVersion is the oldest etcd that speaks what the client library does.
+// minEtcdVersion is the oldest etcd version that the client library supports.
 const minEtcdVersion = "3.4"
 
-// Check asks each endpoint of a region's etcd what it is, and changes nothing. It
-// tells those that don't answer from what must be mended: what is no etcd, or one
-// that can't be used with this certificate.
+// Check runs a read-only diagnosis of each etcd endpoint. It separates unavailable endpoints from
+// faults that an operator must fix, such as an endpoint that is not etcd or that rejects the
+// certificate.
 func Check(ctx context.Context, endpoints []string, conf *tls.Config) (unavailable, faults []error) {
 	errs := make([]error, len(endpoints))
 	var all sync.WaitGroup
@@ -55,32 +55,33 @@ func checkEndpoint(ctx context.Context, endpoint string, conf *tls.Config) error
 	if err != nil {
 		return err
 	}
-	defer func() { _ = client.Close() }() // it has said what it was asked
+	defer func() { _ = client.Close() }() // the request has finished
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	resp, err := client.Status(ctx, endpoint)
 	switch {
 	case err == nil:
 	case status.Code(err) == codes.Unimplemented:
-		return problem.Wrap(err, problem.Invalid, "etcd at %s: what answers is not etcd; name its client port", endpoint)
+		return problem.Wrap(err, problem.Invalid, "etcd at %s: the server is not etcd; specify etcd's client port", endpoint)
 	default:
-		return problem.Wrap(err, problem.Unavailable, "etcd at %s: does not say how it is; has its cluster a quorum?", endpoint)
+		return problem.Wrap(err, problem.Unavailable, "etcd at %s: status request failed; does the cluster have a quorum?", endpoint)
 	}
 	if older(resp.Version, minEtcdVersion) {
-		return problem.New(problem.Unsupported, "etcd at %s: is version %s; %s or later is needed", endpoint, resp.Version, minEtcdVersion)
+		return problem.New(problem.Unsupported, "etcd at %s: version %s is not supported; %s or later is required", endpoint, resp.Version, minEtcdVersion)
 	}
 	if resp.Leader == 0 {
-		return problem.New(problem.Unavailable, "etcd at %s: its cluster has no leader; start the other members", endpoint)
+		return problem.New(problem.Unavailable, "etcd at %s: the cluster has no leader; start the other members", endpoint)
 	}
 	for _, alarm := range resp.Errors {
 		if strings.Contains(alarm, noSpace) {
-			return problem.New(problem.Full, "etcd at %s: is full and takes no writes; compact and defragment it, then etcdctl alarm disarm", endpoint)
+			return problem.New(problem.Full, "etcd at %s: the database is full and rejects writes; compact and defragment it, then run etcdctl alarm disarm", endpoint)
 		}
 	}
 	return nil
 }
 
-// checkConnection connects as the client does, which itself would try again without a word.
+// checkConnection connects directly to diagnose the errors that the etcd client would silently
+// retry.
 func checkConnection(ctx context.Context, endpoint string, conf *tls.Config) error {
 	addr := endpoint
 	if _, rest, ok := strings.Cut(endpoint, "://"); ok {
@@ -90,9 +91,9 @@ func checkConnection(ctx context.Context, endpoint string, conf *tls.Config) err
 	defer cancel()
 	c, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)
 	if err != nil {
-		return problem.Wrap(err, problem.Unavailable, "etcd at %s: can't be reached; start it, or mend the address", endpoint)
+		return problem.Wrap(err, problem.Unavailable, "etcd at %s: cannot connect; start etcd or correct the address", endpoint)
 	}
-	defer func() { _ = c.Close() }() // it has said what it was asked
+	defer func() { _ = c.Close() }() // the check has finished
 	if conf == nil {
 		return checkHTTP2(ctx, c, endpoint)
 	}
@@ -108,27 +109,27 @@ func checkConnection(ctx context.Context, endpoint string, conf *tls.Config) err
 	case err == nil:
 		return checkHTTP2(ctx, secure, endpoint)
 	case errors.As(err, new(tls.RecordHeaderError)):
-		return problem.Wrap(err, problem.Invalid, "etcd at %s: what answers speaks no TLS; name etcd's client port, and run it with --cert-file and --client-cert-auth", endpoint)
+		return problem.Wrap(err, problem.Invalid, "etcd at %s: the server does not use TLS; specify etcd's client port and run etcd with --cert-file and --client-cert-auth", endpoint)
 	case errors.As(err, &verifyErr):
-		return problem.Wrap(err, problem.Unauthentic, "etcd at %s: %s; give it one by `parley pki issue --role etcd`, from the same authority", endpoint, verifyErr.Msg)
+		return problem.Wrap(err, problem.Unauthentic, "etcd at %s: %s; issue it a certificate from the same CA with `parley pki issue --role etcd`", endpoint, verifyErr.Msg)
 	case ctx.Err() != nil:
-		return problem.Wrap(err, problem.Unavailable, "etcd at %s: takes the connection and does not answer; does it hang, or is it something else?", endpoint)
+		return problem.Wrap(err, problem.Unavailable, "etcd at %s: the server accepted the connection but did not respond; check that it is etcd and is not hung", endpoint)
 	default:
-		return problem.Wrap(err, problem.Invalid, "etcd at %s: no TLS with it (%v); is it etcd's client port, and does that speak TLS?", endpoint, err)
+		return problem.Wrap(err, problem.Invalid, "etcd at %s: TLS handshake failed (%v); check that this is etcd's client port and that it uses TLS", endpoint, err)
 	}
 }
 
-// checkHTTP2 begins HTTP/2, as etcd speaks it. A server judges our certificate only after
-// the handshake, and in place of its own beginning it says so, or hangs up.
+// checkHTTP2 sends the HTTP/2 preface and expects a SETTINGS frame. A rejected client certificate
+// shows up only here, after the handshake, as an alert or a closed connection.
 func checkHTTP2(ctx context.Context, c net.Conn, endpoint string) error {
 	_, secure := c.(*tls.Conn)
 	if until, ok := ctx.Deadline(); ok {
 		if err := c.SetDeadline(until); err != nil {
-			return problem.Wrap(err, problem.Internal, "etcd at %s: the connection takes no deadline", endpoint)
+			return problem.Wrap(err, problem.Internal, "etcd at %s: cannot set the connection deadline", endpoint)
 		}
 	}
 	const preface, settings = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", 4
-	frame := [9]byte{3: settings} // an empty one
+	frame := [9]byte{3: settings} // empty SETTINGS frame
 	_, err := c.Write(append([]byte(preface), frame[:]...))
 	if err == nil {
 		_, err = io.ReadFull(c, frame[:])
@@ -137,17 +138,18 @@ func checkHTTP2(ctx context.Context, c net.Conn, endpoint string) error {
 	case err == nil && frame[3] == settings:
 		return nil
 	case err == nil:
-		return problem.New(problem.Invalid, "etcd at %s: what answers is not etcd; name its client port", endpoint)
+		return problem.New(problem.Invalid, "etcd at %s: the server is not etcd; specify etcd's client port", endpoint)
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return problem.Wrap(err, problem.Unavailable, "etcd at %s: takes the connection and does not answer; does it hang, or is it something else?", endpoint)
+		return problem.Wrap(err, problem.Unavailable, "etcd at %s: the server accepted the connection but did not respond; check that it is etcd and is not hung", endpoint)
 	case secure:
-		return problem.Wrap(err, problem.Unauthentic, "etcd at %s: refuses this role's certificate (%v); its --trusted-ca-file must be the ca.pem of cert_dir", endpoint, err)
+		return problem.Wrap(err, problem.Unauthentic, "etcd at %s: the server rejected this role's certificate (%v); its --trusted-ca-file must be the ca.pem in cert_dir", endpoint, err)
 	default:
-		return problem.Wrap(err, problem.Invalid, "etcd at %s: hangs up; is it etcd's client port, and does it want a certificate?", endpoint)
+		return problem.Wrap(err, problem.Invalid, "etcd at %s: the server closed the connection; check that this is etcd's client port and whether it requires a certificate", endpoint)
 	}
 }
 
-// older compares two versions by their first two numbers. What is no version is old.
+// older reports whether version is below minimum, comparing major and minor only. An unparsable
+// version counts as older.
 func older(version, minimum string) bool {
 	var major, minor, majorLeast, minorLeast int
 	_, err := fmt.Sscanf(version, "%d.%d", &major, &minor)

@@ -12,10 +12,10 @@ import (
 	"parley/internal/network"
 )
 
-// client is the way to a region's etcd. A member that takes connections and answers nothing
-// is found by gRPC's pings after 12 s only, whatever is set: they are 10 s apart at least. Leases
-// last 5. So who has waited in vain says so, and a new connection takes the place of the old one:
-// it goes to no member that has not spoken on it first.
+// client is an etcd client that fails over quickly from a hung member. gRPC pings are at least 10 s
+// apart, so they take 12 s to detect a member that accepts connections but does not respond, while
+// leases last only 5 s. Callers therefore report timeouts, and the client replaces its connection.
+// The new connection uses only members that complete a handshake.
 type client struct {
 	endpoints []string
 	conf      *tls.Config
@@ -24,21 +24,23 @@ type client struct {
 	mu            sync.Mutex
 	conn          *connection
 	lastReconnect time.Time
-	draining      sync.WaitGroup // of those before
+	draining      sync.WaitGroup // goroutines that close replaced connections
 	closed        chan struct{}
 }
 
-// connection is one to all members. Streams of it have to go on at another once it is left.
+// connection is a connection to all members. When it is replaced, its streams must resume on the
+// new one.
 type connection struct {
 	*clientv3.Client
-	replaced chan struct{} // closed when there is a newer one
+	replaced chan struct{} // closed when a newer connection takes over
 }
 
 const (
-	// minReconnectInterval is the least time between two connections: an etcd that is slow for everybody
-	// must not have to greet everybody again and again.
+	// minReconnectInterval rate-limits reconnects, so that an overloaded etcd is not also flooded
+	// with handshakes.
 	minReconnectInterval = 10 * time.Second
-	// connDrainTimeout is how long calls that are under way may go on after that: as long as any has.
+	// connDrainTimeout is how long a replaced connection stays open for requests in flight. It
+	// equals the longest request timeout.
 	connDrainTimeout = syncRequestTimeout
 )
 
@@ -50,14 +52,15 @@ func newClient(endpoints []string, conf *tls.Config, via network.Network) (*clie
 	return &client{endpoints: endpoints, conf: conf, via: via, conn: &connection{first, make(chan struct{})}, closed: make(chan struct{})}, nil
 }
 
-// current is the present connection.
+// current returns the active connection.
 func (c *client) current() *connection {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.conn
 }
 
-// reportTimeout takes that somebody has waited in vain on a connection.
+// reportTimeout replaces conn after a timeout, unless it has already been replaced or the last
+// reconnect was too recent.
 func (c *client) reportTimeout(conn *connection) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -66,7 +69,7 @@ func (c *client) reportTimeout(conn *connection) {
 	}
 	next, err := dial(c.endpoints, c.conf, c.via)
 	if err != nil {
-		return // never: the first was made of the same
+		return // unreachable: the first dial succeeded with the same arguments
 	}
 	c.conn, c.lastReconnect = &connection{next, make(chan struct{})}, time.Now()
 	close(conn.replaced)
@@ -77,11 +80,11 @@ func (c *client) reportTimeout(conn *connection) {
 		case <-t.C:
 		case <-c.closed:
 		}
-		_ = conn.Close() // nobody waits for it any more
+		_ = conn.Close() // no requests remain
 	})
 }
 
-// checkTimeout passes on the error of a call, and takes note if it has waited in vain.
+// checkTimeout returns err, after calling reportTimeout if it is a timeout.
 func (c *client) checkTimeout(conn *connection, err error) error {
 	if errors.Is(err, context.DeadlineExceeded) {
 		c.reportTimeout(conn)
@@ -89,11 +92,11 @@ func (c *client) checkTimeout(conn *connection, err error) error {
 	return err
 }
 
-// watch gives what happens after a revision to keys from one up to another, whatever becomes of a
-// connection meanwhile. It ends with ctx, or after a response that is an error.
+// watch streams the events after a revision for the key range [from, end), and resumes across
+// reconnects. The channel is closed when ctx is done or after an error response.
 func (c *client) watch(ctx context.Context, from, end string, after int64) <-chan clientv3.WatchResponse {
 	out := make(chan clientv3.WatchResponse)
-	go func() { // ends with ctx at the latest; who has called sees out closed then
+	go func() { // exits when ctx is done, if not earlier
 		defer close(out)
 		for c.watchOn(ctx, c.current(), from, end, &after, out) {
 		}
@@ -101,7 +104,7 @@ func (c *client) watch(ctx context.Context, from, end string, after int64) <-cha
 	return out
 }
 
-// watchOn watches on one connection, and reports whether to go on at another.
+// watchOn watches on one connection and reports whether the watch should resume on a new one.
 func (c *client) watchOn(ctx context.Context, conn *connection, from, end string, after *int64, out chan<- clientv3.WatchResponse) (resume bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -140,7 +143,7 @@ func (c *client) isClosed() bool {
 	}
 }
 
-// close ends all connections.
+// close closes all connections.
 func (c *client) close() error {
 	c.mu.Lock()
 	if !c.isClosed() {

@@ -19,24 +19,24 @@ import (
 	"parley/internal/topology"
 )
 
-// The disk copy is a magic line, a length-prefixed JSON header with the small
-// entries, one record a route, an end tag and a hash of all of it. It is replaced
-// as a whole by a rename, so that there is always the last good one.
+// The disk cache consists of a magic line, a length-prefixed JSON header with all entries except
+// routes, one record per route, an end tag and a checksum. It is replaced atomically by a rename,
+// so the last good version always exists.
 const (
 	cacheName  = "registry.copy"
 	cacheMagic = "parley registry copy 1\n"
-	// maxCacheSize and maxHeader bound what is read back.
+	// Size limits enforced when reading the cache.
 	maxCacheSize = 1 << 30
 	maxHeader    = 64 << 20
-	// saveDelayFactor keeps the time spent on saving below a hundredth.
+	// saveDelayFactor keeps the time spent saving below 1%.
 	saveDelayFactor = 100
 
-	tagPacked = 0x00 // 16 bytes of id follow
-	tagText   = 0x01 // length and text of the id follow
+	tagPacked = 0x00 // followed by a 16-byte ID
+	tagText   = 0x01 // followed by a length-prefixed ID
 	tagEnd    = 0xff
 )
 
-// header is the small entries as they are on disk: of keys the public half only.
+// header is the on-disk form of all entries except routes. It holds only the public part of keys.
 type header struct {
 	Region   topology.RegionID `json:"region"`
 	SavedAt  time.Time         `json:"saved_at"`
@@ -77,8 +77,8 @@ func (h header) contents() (Contents, error) {
 
 func (r *Registry) cachePath() string { return filepath.Join(r.cfg.Dir, cacheName) }
 
-// loadDisk fills the table from the disk copy. A missing one is normal; a
-// damaged one is as good as missing, but is told of.
+// loadDisk fills the table from the disk cache. A missing cache is normal; a corrupt one is logged
+// and ignored.
 func (r *Registry) loadDisk() {
 	if r.cfg.Dir == "" {
 		return
@@ -88,15 +88,15 @@ func (r *Registry) loadDisk() {
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 	case err != nil:
-		r.log.Error("the disk copy of the registry is unusable; starting without it", "path", r.cachePath(), "err", err)
+		r.log.Error("failed to load registry disk cache; starting without it", "path", r.cachePath(), "err", err)
 	default:
 		r.complete.Store(true)
-		r.log.Info("read the disk copy of the registry", "routes", r.Len(), "saved_at", saved, "dur", time.Since(began))
+		r.log.Info("loaded registry from disk cache", "routes", r.Len(), "saved_at", saved, "dur", time.Since(began))
 	}
 }
 
-// saveLoop writes the disk copy some time after each change, and at the end;
-// saved is the count of changes that the copy on disk has.
+// saveLoop writes the disk cache after changes, with a delay, and at shutdown. saved is the value
+// of durableChanges that the file reflects.
 func (r *Registry) saveLoop(ctx context.Context, saved uint64) {
 	interval := r.cfg.SaveEvery
 	for {
@@ -113,7 +113,7 @@ func (r *Registry) saveLoop(ctx context.Context, saved uint64) {
 		if version != saved && r.complete.Load() {
 			began := time.Now()
 			if err := writeCache(r.cachePath(), headerOf(r.cfg.Region, r.Contents()), r.routes); err != nil {
-				r.log.Error("the disk copy of the registry was not written; the one before stays", "path", r.cachePath(), "err", err)
+				r.log.Error("failed to write registry disk cache; keeping the previous one", "path", r.cachePath(), "err", err)
 			} else {
 				saved = version
 			}
@@ -125,7 +125,7 @@ func (r *Registry) saveLoop(ctx context.Context, saved uint64) {
 	}
 }
 
-// writeCache replaces the copy at path.
+// writeCache atomically replaces the cache at path.
 func writeCache(path string, h header, rs *routes) (err error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
@@ -183,8 +183,8 @@ func encodeCache(f io.Writer, h header, rs *routes) error {
 	return err
 }
 
-// appendRoute adds one record: id, epoch and the number of its cell, followed by
-// the cell's name at its first use.
+// appendRoute appends one record: workspace ID, epoch and cell index. The cell's name follows the
+// first use of its index.
 func appendRoute(b []byte, d *digits, cells map[topology.CellID]uint64, rt topology.Route) []byte {
 	if p, ok := d.pack(rt.Workspace); ok {
 		b = p.append(append(b, tagPacked))
@@ -205,8 +205,8 @@ func appendText(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
-// readCache fills t from the copy at path, or leaves it as it is: the hash is
-// checked before anything is taken.
+// readCache fills t from the cache at path. It verifies the checksum first, so a corrupt file
+// leaves t unchanged.
 func readCache(path string, t *Table) (saved time.Time, err error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -224,7 +224,7 @@ func readCache(path string, t *Table) (saved time.Time, err error) {
 	return decodeCache(in, t)
 }
 
-// checkCache verifies magic, size and hash, and returns the size without the hash.
+// checkCache verifies the magic line, size and checksum, and returns the size without the checksum.
 func checkCache(f *os.File) (int64, error) {
 	st, err := f.Stat()
 	if err != nil {
@@ -232,14 +232,14 @@ func checkCache(f *os.File) (int64, error) {
 	}
 	size := st.Size() - 8
 	if size < int64(len(cacheMagic)) || size > maxCacheSize {
-		return 0, fmt.Errorf("its size of %d bytes is impossible", st.Size())
+		return 0, fmt.Errorf("invalid cache file size of %d bytes", st.Size())
 	}
 	magic := make([]byte, len(cacheMagic))
 	if _, err := io.ReadFull(f, magic); err != nil {
 		return 0, err
 	}
 	if !bytes.Equal(magic, []byte(cacheMagic)) {
-		return 0, errors.New("it is not a registry copy of this version")
+		return 0, errors.New("not a registry cache file, or an unsupported version")
 	}
 	hash := xxhash.New()
 	_, _ = hash.Write(magic)
@@ -251,7 +251,7 @@ func checkCache(f *os.File) (int64, error) {
 		return 0, err
 	}
 	if binary.BigEndian.Uint64(sum[:]) != hash.Sum64() {
-		return 0, errors.New("its checksum is wrong")
+		return 0, errors.New("cache file checksum mismatch")
 	}
 	return size, nil
 }
@@ -263,7 +263,7 @@ func decodeCache(in *bufio.Reader, t *Table) (time.Time, error) {
 	}
 	n, err := binary.ReadUvarint(in)
 	if err != nil || n > maxHeader {
-		return h.SavedAt, fmt.Errorf("a header of %d bytes: %w", n, err)
+		return h.SavedAt, fmt.Errorf("invalid cache header length %d: %w", n, err)
 	}
 	head := make([]byte, n)
 	if _, err := io.ReadFull(in, head); err != nil {
@@ -273,7 +273,7 @@ func decodeCache(in *bufio.Reader, t *Table) (time.Time, error) {
 		return h.SavedAt, err
 	}
 	if h.Region != t.region {
-		return h.SavedAt, fmt.Errorf("it is of region %q, this is %q", h.Region, t.region)
+		return h.SavedAt, fmt.Errorf("cache file belongs to region %q, expected %q", h.Region, t.region)
 	}
 	c, err := h.contents()
 	if err != nil {
@@ -283,7 +283,7 @@ func decodeCache(in *bufio.Reader, t *Table) (time.Time, error) {
 	for {
 		rt, more, err := d.route()
 		if err != nil {
-			return h.SavedAt, fmt.Errorf("after %d routes: %w", t.Len(), err)
+			return h.SavedAt, fmt.Errorf("cannot decode cache file after %d routes: %w", t.Len(), err)
 		}
 		if !more {
 			break
@@ -294,7 +294,7 @@ func decodeCache(in *bufio.Reader, t *Table) (time.Time, error) {
 	return h.SavedAt, nil
 }
 
-// cacheDecoder reads the records of routes.
+// cacheDecoder decodes route records.
 type cacheDecoder struct {
 	in    *bufio.Reader
 	cells []topology.CellID
@@ -339,14 +339,14 @@ func (d *cacheDecoder) cell() (topology.CellID, error) {
 		return d.cells[n], nil
 	}
 	if n > uint64(len(d.cells)) {
-		return "", fmt.Errorf("cell %d of %d", n, len(d.cells))
+		return "", fmt.Errorf("cell index %d is out of range (%d cells)", n, len(d.cells))
 	}
 	s, err := d.text()
 	d.cells = append(d.cells, topology.CellID(s))
 	return topology.CellID(s), err
 }
 
-// maxText bounds one id in the copy.
+// maxText limits the length of an ID in the cache.
 const maxText = 1 << 12
 
 func (d *cacheDecoder) text() (string, error) {
@@ -355,7 +355,7 @@ func (d *cacheDecoder) text() (string, error) {
 		return "", err
 	}
 	if n > maxText {
-		return "", fmt.Errorf("an id of %d bytes", n)
+		return "", fmt.Errorf("ID length %d exceeds the limit", n)
 	}
 	b := make([]byte, n)
 	_, err = io.ReadFull(d.in, b)

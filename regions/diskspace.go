@@ -10,30 +10,30 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/fileutil"
 )
 
-// etcd ends itself at the first write that finds no room on the disk. So the embedded
-// one never comes to that: what its database may need soon is taken from the disk
-// beforehand, and when the disk is nearly full it raises the alarm that etcd knows for
-// its own quota: reads, watches and renewals of leases go on, changes are refused. It
-// ends the alarm when there is room again, which takes nobody's help.
+// etcd exits when a write fails on a full disk. To prevent that, the embedded server preallocates
+// space for its database and raises etcd's NOSPACE alarm when the disk is nearly full. Reads,
+// watches and lease renewals then continue, while writes are rejected. The alarm is cleared
+// automatically once space is available.
 const (
-	// minFreeBytes is what etcd takes at once when it begins another file of its log.
+	// minFreeBytes is the space that etcd preallocates for a new WAL file.
 	minFreeBytes = 64 << 20
-	// reserve beyond the database's end is for what is written between two looks, and
-	// under the alarm: renewals, ends of leases, compactions. bbolt grows in steps of 16 MiB.
+	// reserve is preallocated past the end of the database. It covers writes between two checks and
+	// those allowed during the alarm: lease renewals, expiries and compactions. bbolt grows in
+	// steps of 16 MiB.
 	reserve           = 16 << 20
 	diskCheckInterval = 500 * time.Millisecond
 	alarmTimeout      = 2 * time.Second
 )
 
-// diskMonitor keeps an eye on the disk of an embedded etcd.
+// diskMonitor monitors the free disk space of an embedded etcd.
 type diskMonitor struct {
 	etcd *Etcd
 	dir  string
 	free func(dir string) (uint64, error)
-	used int64 // by the database, when it was last seen to that the reserve is there
+	used int64 // database size at the last preallocation
 }
 
-// run looks until the server stops.
+// run checks the disk periodically until the server stops.
 func (r *diskMonitor) run() {
 	t := time.NewTicker(diskCheckInterval)
 	defer t.Stop()
@@ -50,7 +50,7 @@ func (r *diskMonitor) run() {
 func (r *diskMonitor) check() {
 	free, err := r.free(r.dir)
 	if err != nil {
-		return // a file system that can't tell is taken to have room
+		return // assume that there is space if the file system cannot report it
 	}
 	full := free < minFreeBytes
 	if !full {
@@ -61,21 +61,20 @@ func (r *diskMonitor) check() {
 		return
 	}
 	if r.setAlarm(full) != nil {
-		return // the next look tries again
+		return // the next check retries
 	}
 	if full {
-		r.etcd.log.Error("the disk is nearly full: the embedded etcd takes no changes until space is freed", "free_bytes", free)
+		r.etcd.log.Error("disk is nearly full; the embedded etcd rejects writes until space is freed", "free_bytes", free)
 	} else {
-		r.etcd.log.Warn("the disk has room again: the embedded etcd takes changes")
+		r.etcd.log.Warn("disk space is available again; the embedded etcd accepts writes")
 	}
 }
 
-// preallocate has the disk keep blocks for the database up to beyond its end. Those of
-// a hole in it count, too.
+// preallocate allocates disk blocks for the whole database file, including holes, plus reserve.
 func (r *diskMonitor) preallocate() {
 	used := r.etcd.server.Server.Backend().Size()
 	if used <= r.used {
-		return // its file has not grown either
+		return // the file has not grown
 	}
 	f, err := os.OpenFile(filepath.Join(r.dir, "member", "snap", "db"), os.O_RDWR, 0)
 	if err != nil {

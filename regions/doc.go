@@ -1,16 +1,13 @@
-// Package regions is a region's registry: what edges and cells know of where
-// things are. Each region has an etcd of its own. The control plane's leader
-// writes routes, cells, signing keys and the list of edges into it (Publisher);
-// gateways, channel servers, edges and cells register themselves there under
-// leases; everybody else follows it with a Registry, which keeps all of it in
-// memory and the last good copy on disk.
+// Package regions implements the regional registry, which edges and cells use for routing and
+// service discovery. Each region has its own etcd. The control plane leader writes routes, cells,
+// signing keys and the edge list to it with a Publisher. Gateways, channel servers, edges and cells
+// register themselves under leases. Readers watch it with a Registry, which caches everything in
+// memory and on disk.
 //
-// Nothing on the data path waits for etcd. A registry that cannot reach it goes
-// on with what it last knew, leased entries included: silence is not death. Nor
-// does it forget the gateways and channel servers of a cell whose leases all
-// ended without a farewell: the cell may be cut off from etcd only.
-// Routes only say where to ask; a cell itself knows whether a workspace is its
-// own.
+// The data path never waits for etcd. If etcd is unreachable, a Registry keeps serving the last
+// known data, including leased entries. It also keeps a cell's gateways and channel servers if all
+// their leases expire without a graceful deregistration, because the cell may only be partitioned
+// from etcd. Routes are hints; each cell decides whether it owns a workspace.
 //
 // # Keys
 //
@@ -21,7 +18,7 @@
 //	cells/{cell}                  JSON Cell
 //	keys/{kid}                    JSON public signing key
 //	edges-all                     JSON list of the edges of all regions
-//	proof                         JSON signature of the routes that the last transaction with any changed
+//	proof                         JSON signature of the last transaction that changed routes
 //	live/gateways/{cell}/{id}     JSON Gateway, leased
 //	live/servers/{cell}/{id}      JSON Server, leased
 //	live/edges/{id}               JSON Edge, leased
@@ -30,13 +27,14 @@
 //
 // # Size
 //
-// One route is a key of 45 bytes and a value of about 8 in etcd, some 200 bytes
-// on its disk with the index: 0.2 GB for a million, a tenth of etcd's default
-// quota. In memory a route is a 16-byte id (the ULID, unpacked from its 27
-// characters) and 16 bytes of epoch, cell index and marks; Go's map adds a
-// control byte a slot and is between 44 and 88 % full, which gives 38 to 75 bytes
-// a route, and with the allocator's rounding up to 85: 84 MB were measured for a
-// million, without pointers for the garbage collector to follow. The disk copy
-// takes 19 bytes a route: 19 MB. Loading reads 5,000 keys a page, about 0.5 MB,
-// one page in memory at a time.
+// In etcd, a route has a 45-byte key and a value of about 8 bytes, and takes about 200 bytes on
+// disk with the index. A million routes take 0.2 GB, a tenth of etcd's default quota.
+//
+// In memory, a route is a 16-byte ID (the ULID, decoded from the 27-character ID) plus 16 bytes for
+// the epoch, cell index and flags, with no pointers for the garbage collector to scan. In a Go map,
+// with one control byte per slot and a load factor of 44% to 88%, that is 38 to 75 bytes per route,
+// or up to 85 with allocator rounding; a million routes measured 84 MB.
+//
+// The disk cache takes 19 bytes per route, or 19 MB per million. Loading from etcd holds one page
+// of 5,000 keys (about 0.5 MB) in memory at a time.
 package regions

@@ -11,11 +11,11 @@ import (
 type Gateway struct {
 	ID          topology.GatewayID   `json:"id"`
 	Cell        topology.CellID      `json:"cell"`
-	LinkAddr    string               `json:"link_addr"` // QUIC links of edges
+	LinkAddr    string               `json:"link_addr"` // accepts QUIC links from edges
 	APIAddr     string               `json:"api_addr"`  // HTTP/3
 	Incarnation topology.Incarnation `json:"incarnation"`
-	// Draining has edges prefer others. Parley's own gateways leave it false, and tell the
-	// edges that are linked to them.
+	// Draining makes edges prefer other gateways. Parley's own gateways leave it false and notify
+	// the connected edges directly.
 	Draining bool `json:"draining,omitempty"`
 }
 
@@ -24,7 +24,7 @@ type Server struct {
 	ID          topology.ServerID    `json:"id"`
 	Cell        topology.CellID      `json:"cell"`
 	Incarnation topology.Incarnation `json:"incarnation"`
-	// Addr is where the cell's other processes reach it, TCP; "" = there are none.
+	// Addr is the TCP address for the cell's other processes; empty in a single-process cell.
 	Addr string `json:"addr,omitempty"`
 }
 
@@ -35,20 +35,20 @@ type Edge struct {
 	URL    string            `json:"url"`
 }
 
-// Cell is what the control plane says of a cell.
+// Cell is a cell's record as published by the control plane.
 type Cell struct {
 	ID     topology.CellID   `json:"id"`
 	Region topology.RegionID `json:"region"`
-	State  string            `json:"state"` // active, cordoned, …: the control plane's word
-	// Gateways are those the control plane's leader last saw registered in the
-	// cell's own region: by them the other regions' edges find it.
+	State  string            `json:"state"` // set by the control plane, such as active or cordoned
+	// Gateways are those that the control plane leader last saw registered in the cell's region.
+	// Edges in other regions use them to reach the cell.
 	Gateways []Gateway `json:"gateways,omitempty"`
 }
 
-// Load is a cell's report of how busy it is, or one process's part of it.
+// Load is the load report of a cell or of one of its processes.
 type Load struct {
 	Cell topology.CellID `json:"cell"`
-	// Process names the process whose part it is; "" = the cell is one process.
+	// Process names the reporting process; empty in a single-process cell.
 	Process        string         `json:"process,omitempty"`
 	Connections    int            `json:"connections"`
 	PostsPerS      float64        `json:"posts_per_s"`
@@ -59,8 +59,8 @@ type Load struct {
 	BytesStored    int64          `json:"bytes_stored,omitempty"`
 	Top            []TopWorkspace `json:"top,omitempty"`
 	At             time.Time      `json:"at"`
-	// Whole says that BytesStored is known, and that DeliveriesPerS counts who is told, not only
-	// edges: earlier builds did, and a cell has not counted its bytes right after its start.
+	// Whole is set if BytesStored is known and DeliveriesPerS counts recipients. Older builds count
+	// deliveries per edge, and a cell that has just started has not measured its storage yet.
 	Whole bool `json:"whole,omitempty"`
 }
 
@@ -79,13 +79,12 @@ type TopWorkspace struct {
 // maxTop bounds Load.Top, so that a report stays a few kilobytes.
 const maxTop = 50
 
-// Contents is everything of a table but its routes: small, a few hundred
-// entries.
+// Contents holds all of a Table's entries except routes, typically a few hundred.
 type Contents struct {
 	Index    uint64 // the Raft index that the published entries reflect
 	Gateways []Gateway
 	Servers  []Server
-	Live     []Edge // the edges of this region that are registered
+	Live     []Edge // edges registered in this region
 	Edges    []Edge // the published edges of all regions
 	Keys     []token.Key
 	Cells    []Cell

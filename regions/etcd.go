@@ -21,24 +21,24 @@ import (
 	"parley/internal/problem"
 )
 
-// EtcdConfig describes an etcd of one member inside this process, for
-// development and tests. Regions in earnest run an etcd of their own.
+// EtcdConfig configures an embedded single-member etcd for development and tests. Production
+// regions run an external etcd.
 type EtcdConfig struct {
 	Dir        string
 	ClientAddr string // host:port
-	PeerAddr   string // host:port; must be set though a single member has no peers
-	// TLSDir holds ca.pem, cert.pem and key.pem; clients must then show a
-	// certificate of that authority. "" = plain text, for tests.
+	PeerAddr   string // host:port; required even though there are no peers
+	// TLSDir holds ca.pem, cert.pem and key.pem. If it is set, clients must present a certificate
+	// from that CA. If it is empty, TLS is disabled, for tests.
 	TLSDir string
 	Log    *slog.Logger
 
-	free func(dir string) (uint64, error) // tests'; default disk.Free
+	free func(dir string) (uint64, error) // overridden in tests; default disk.Free
 }
 
-// Store is the directory in Dir that holds what etcd keeps.
+// Store returns etcd's data directory inside Dir.
 func (c EtcdConfig) Store() string { return filepath.Join(c.Dir, "etcd") }
 
-// etcdQuota bounds the embedded etcd's disk: enough for a million routes.
+// etcdQuota is the embedded etcd's storage quota, enough for a million routes.
 const etcdQuota = 1 << 30
 
 // Etcd is a running embedded etcd.
@@ -47,20 +47,20 @@ type Etcd struct {
 	server   *embed.Etcd
 	log      *slog.Logger
 	failed   chan error
-	broken   atomic.Bool // it would have ended the process, and may hold locks
+	broken   atomic.Bool // etcd hit a fatal error and may still hold locks
 	close    sync.Once
 
-	statusMu sync.RWMutex // held while somebody is told how it is
-	stopped  bool         // under asked
+	statusMu sync.RWMutex // read-locked during Status requests
+	stopped  bool         // guarded by statusMu
 }
 
-// Endpoint is where clients reach it.
+// Endpoint returns the client URL.
 func (e *Etcd) Endpoint() string { return e.endpoint }
 
-// Err gives the errors that end the server by itself.
+// Err returns a channel that receives the error if the server fails.
 func (e *Etcd) Err() <-chan error { return e.failed }
 
-// watch passes on why the server ended by itself.
+// watch forwards a server failure to Err.
 func (e *Etcd) watch() {
 	select {
 	case err := <-e.server.Err():
@@ -72,12 +72,12 @@ func (e *Etcd) watch() {
 func (e *Etcd) fail(err error) {
 	select {
 	case e.failed <- err:
-	default: // the first says why
+	default: // keep the first error
 	}
 }
 
-// Close stops it and waits until it has stopped. What it holds stays in Dir. One that has
-// failed is left as it is.
+// Close stops the server and waits for it. The data remains in Dir. Close does nothing after a
+// fatal error.
 func (e *Etcd) Close() {
 	e.close.Do(func() {
 		if e.broken.Load() {
@@ -86,16 +86,16 @@ func (e *Etcd) Close() {
 		e.statusMu.Lock()
 		e.stopped = true
 		e.statusMu.Unlock()
-		// First the store: an orderly stop waits for the watches of clients, and
-		// meanwhile leases would end whose renewals it no longer takes.
+		// Stop the store first. A graceful stop waits for client watches, and meanwhile leases
+		// would expire because renewals are no longer accepted.
 		e.server.Server.HardStop()
 		e.server.Close()
 		<-e.server.Server.StopNotify()
 	})
 }
 
-// guardStatus answers how the etcd is until it stops: then etcd would look into its closed store, which
-// ends the process.
+// guardStatus rejects Status requests once the server is stopping. etcd would otherwise read its
+// closed store and crash the process.
 func (e *Etcd) guardStatus(ctx context.Context, req any, call *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 	if call.FullMethod != etcdserverpb.Maintenance_Status_FullMethodName {
 		return handle(ctx, req)
@@ -108,7 +108,7 @@ func (e *Etcd) guardStatus(ctx context.Context, req any, call *grpc.UnaryServerI
 	return handle(ctx, req)
 }
 
-// StartEtcd starts an etcd and waits until it serves.
+// StartEtcd starts an embedded etcd and waits until it is ready.
 func StartEtcd(ctx context.Context, cfg EtcdConfig) (*Etcd, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
@@ -119,7 +119,7 @@ func StartEtcd(ctx context.Context, cfg EtcdConfig) (*Etcd, error) {
 	e := &Etcd{log: cfg.Log.With("dir", cfg.Dir), failed: make(chan error, 1)}
 	conf, err := embedConfig(cfg, func(err error) {
 		e.broken.Store(true)
-		e.fail(problem.Wrap(err, problem.Unavailable, "the embedded etcd in %s can't go on: %v", cfg.Dir, err))
+		e.fail(problem.Wrap(err, problem.Unavailable, "the embedded etcd in %s failed: %v", cfg.Dir, err))
 	})
 	if err != nil {
 		return nil, err
@@ -130,14 +130,14 @@ func StartEtcd(ctx context.Context, cfg EtcdConfig) (*Etcd, error) {
 		return nil, problem.Wrap(err, problem.Unavailable, "the embedded etcd in %s cannot start on %s: %v", cfg.Dir, cfg.ClientAddr, err)
 	}
 	e.endpoint, e.server = conf.AdvertiseClientUrls[0].String(), server
-	go e.watch() // ends with the server
+	go e.watch() // exits when the server stops
 	select {
 	case <-server.Server.ReadyNotify():
-		go (&diskMonitor{etcd: e, dir: conf.Dir, free: cfg.free}).run() // ends with the server
+		go (&diskMonitor{etcd: e, dir: conf.Dir, free: cfg.free}).run() // exits when the server stops
 		return e, nil
 	case err = <-e.failed:
 	case <-server.Server.StopNotify():
-		err = problem.New(problem.Unavailable, "it stopped")
+		err = problem.New(problem.Unavailable, "the server stopped")
 	case <-ctx.Done():
 		err = ctx.Err()
 	}
@@ -145,8 +145,8 @@ func StartEtcd(ctx context.Context, cfg EtcdConfig) (*Etcd, error) {
 	return nil, problem.Wrap(err, problem.Unavailable, "the embedded etcd in %s did not become ready", cfg.Dir)
 }
 
-// start starts the server in a goroutine of its own, which is ended by what would end the
-// process.
+// start starts the server in a separate goroutine, because the hook for fatal errors exits the
+// calling goroutine.
 func (e *Etcd) start(conf *embed.Config) (*embed.Etcd, error) {
 	type started struct {
 		server *embed.Etcd
@@ -191,20 +191,20 @@ func embedConfig(cfg EtcdConfig, fatal func(error)) (*embed.Config, error) {
 	conf.QuotaBackendBytes = etcdQuota
 	conf.SnapshotCount = 10_000
 	conf.AutoCompactionMode, conf.AutoCompactionRetention = "periodic", "10m"
-	conf.TickMs, conf.ElectionMs = 250, 1250 // one member: its ticks find nobody missing, and its first election takes a second
-	conf.BackendBatchInterval = time.Second  // what the log of it has needs no haste into the database
+	conf.TickMs, conf.ElectionMs = 250, 1250 // a single member needs no fast failure detection; its first election takes about 1 s
+	conf.BackendBatchInterval = time.Second  // writes are already durable in the WAL
 	conf.ZapLoggerBuilder = embed.NewZapLoggerBuilder(newZap(cfg.Log, fatal))
 	conf.LogLevel = zapcore.WarnLevel.String()
 	return conf, nil
 }
 
-// serveOnlyGRPC takes HTTP off the address of the clients. With both on one address each
-// call goes through net/http, which costs more than the call. etcd does so only if HTTP has
-// an address of its own: it gets one that nobody is told, on loopback and with the same TLS.
+// serveOnlyGRPC makes the client address serve gRPC only. If it also served HTTP, every call would
+// go through net/http, which costs more than the call itself. etcd separates them only if HTTP has
+// its own address, so HTTP gets an unadvertised loopback port with the same TLS settings.
 func serveOnlyGRPC(conf *embed.Config, scheme string) {
 	conf.ListenClientHttpUrls = []url.URL{{Scheme: scheme, Host: "127.0.0.1:0"}}
 	conf.EnableGRPCGateway = false
-	// Clients ping every 10 s, also while they ask for nothing.
+	// Clients ping every 10 s, even when idle.
 	conf.GRPCAdditionalServerOptions = []grpc.ServerOption{
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
 	}

@@ -20,20 +20,19 @@ const (
 	backoffMax = 2 * time.Second
 )
 
-// errReload ends a watch that cannot go on: everything must be read again.
-var errReload = errors.New("the registry must be read again")
+// errReload indicates that a watch cannot continue and the registry needs a full reload.
+var errReload = errors.New("the registry must be reloaded")
 
-// etcdPosition is the moment of etcd that a load saw. A later answer from before it
-// means that etcd has lost data.
+// etcdPosition identifies a point in etcd's history. A response from an earlier position than one
+// already seen means that etcd has lost data.
 type etcdPosition struct {
 	cluster  uint64
 	revision int64
 	term     uint64
 }
 
-// follow loads and watches until ctx ends; loaded is closed after the first
-// load. Each return of the watch, whatever the cause, means to load again: that
-// is always right, and rare.
+// follow loads and watches the registry until ctx is done, and closes loaded after the first load.
+// It reloads whenever the watch ends, which is always safe and rarely needed.
 func (r *Registry) follow(ctx context.Context, loaded chan<- struct{}) {
 	first, wait := true, backoffMin
 	for ctx.Err() == nil {
@@ -50,22 +49,22 @@ func (r *Registry) follow(ctx context.Context, loaded chan<- struct{}) {
 			return
 		}
 		r.setConnected(false)
-		r.log.Debug("reading the region's etcd again", "err", err)
+		r.log.Debug("reloading registry from etcd", "err", err)
 		if !sleepBackoff(ctx, &wait) {
 			return
 		}
 	}
 }
 
-// sleepBackoff waits, with jitter, and doubles the next wait up to backoffMax. It
-// reports whether ctx still lives.
+// sleepBackoff sleeps with jitter and doubles the next delay, up to backoffMax. It returns false if
+// ctx is done.
 func sleepBackoff(ctx context.Context, wait *time.Duration) bool {
 	d := *wait/2 + rand.N(*wait)
 	*wait = min(*wait*2, backoffMax)
 	return sleep.For(ctx, d) == nil
 }
 
-// rangeEnd is the end of the range of keys that this registry reads.
+// rangeEnd returns the end of the key range that this registry reads.
 func (r *Registry) rangeEnd() string {
 	if r.cfg.WithoutRoutes {
 		return prefix + routesPrefix
@@ -73,7 +72,7 @@ func (r *Registry) rangeEnd() string {
 	return clientv3.GetPrefixRangeEnd(prefix)
 }
 
-// load reads everything page by page at one revision, and sweeps what is gone.
+// load reads all keys in pages at a single revision, then removes the entries that no longer exist.
 func (r *Registry) load(ctx context.Context) (etcdPosition, error) {
 	began := time.Now()
 	r.beginLoad()
@@ -122,17 +121,17 @@ func (r *Registry) readPage(ctx context.Context, from string, rev int64) (*clien
 
 func (r *Registry) applyUpdates(us []update) {
 	for _, key := range r.apply(us) {
-		r.log.Error("unreadable entry in the region's etcd; keeping what was known of it", "key", key)
+		r.log.Error("failed to decode etcd entry; keeping the previous value", "key", key)
 	}
 }
 
-// watch applies what happens after at until it cannot go on, and notices when
-// etcd is away or has lost data.
+// watch applies the events after position at until the watch fails. It also detects when etcd is
+// unavailable or has lost data.
 func (r *Registry) watch(ctx context.Context, at etcdPosition) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	lost := make(chan struct{})
-	go func() { // ends with cancel, and is waited for below
+	go func() { // stopped and awaited by the deferred function below
 		defer close(lost)
 		r.probe(ctx, at)
 	}()
@@ -140,7 +139,7 @@ func (r *Registry) watch(ctx context.Context, at etcdPosition) error {
 	defer func() {
 		cancel()
 		<-lost
-		for range events { // until it has ended, too
+		for range events { // wait for the watch goroutine to exit
 		}
 	}()
 
@@ -157,7 +156,7 @@ func (r *Registry) watch(ctx context.Context, at etcdPosition) error {
 			}
 			r.applyEvents(resp.Events)
 		case <-grace.C:
-			// Only while etcd is there: its lack of an entry must mean something.
+			// Sweep only while connected, because otherwise a missing entry proves nothing.
 			if r.Connected() {
 				r.sweepLive()
 			} else {
@@ -179,8 +178,9 @@ func (r *Registry) applyEvents(events []*clientv3.Event) {
 	r.applyUpdates(us)
 }
 
-// filterUnsigned leaves out of a transaction the known routes that somebody else than the control plane
-// has changed. An earlier build of it signs nothing: all count until its first signature was seen.
+// filterUnsigned removes a transaction's changes to known routes unless the control plane signed
+// them. Older control planes do not sign, so all changes are accepted until the first signature is
+// seen.
 func (r *Registry) filterUnsigned(us []update) []update {
 	if r.cfg.Verify == nil || len(workspacesOf(us)) == 0 {
 		return us
@@ -201,15 +201,14 @@ func (r *Registry) filterUnsigned(us []update) []update {
 		if _, known := r.Route(topology.WorkspaceID(ws)); !isRoute || !known {
 			return false
 		}
-		r.log.Warn("a route is not taken", "workspace", ws, "err", err)
+		r.log.Warn("ignoring route change without a valid signature", "workspace", ws, "err", err)
 		return true
 	})
 }
 
-// probe asks etcd every probeEvery whether it is there, and keeps Connected. It
-// returns when ctx ends, or when etcd turns out to be another one than at: wiped
-// or restored from a backup, so that the watch would wait for revisions that
-// were already given out.
+// probe checks etcd every probeInterval and updates Connected. It returns when ctx is done, or when
+// etcd has been wiped or restored from a backup, because the watch would then miss the reused
+// revisions.
 func (r *Registry) probe(ctx context.Context, at etcdPosition) {
 	tick := time.NewTicker(probeInterval)
 	defer tick.Stop()
@@ -228,7 +227,7 @@ func (r *Registry) probe(ctx context.Context, at etcdPosition) {
 			continue
 		}
 		if now.cluster != at.cluster || now.revision < at.revision || now.term < at.term {
-			r.log.Warn("region's etcd has lost data; reading it again", "rev", now.revision, "before", at.revision)
+			r.log.Warn("region's etcd has lost data; reloading", "rev", now.revision, "before", at.revision)
 			return
 		}
 		at = now
@@ -236,7 +235,7 @@ func (r *Registry) probe(ctx context.Context, at etcdPosition) {
 	}
 }
 
-// readPosition is a linearizable read of one key: only a majority can answer it.
+// readPosition returns etcd's position from a linearizable read, which succeeds only with a quorum.
 func (r *Registry) readPosition(ctx context.Context) (etcdPosition, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()

@@ -9,8 +9,9 @@ import (
 	"parley/internal/topology"
 )
 
-// Foreign tells of workspaces whose routes somebody else than the control plane has changed from now
-// on, until ctx ends or etcd forgets what happened since: then only Sync finds it.
+// Foreign watches for route changes that the control plane did not sign, and sends the affected
+// workspaces to out. It returns when ctx is done or the watch is compacted; only Sync detects the
+// changes that it then misses.
 func (p *Publisher) Foreign(ctx context.Context, out chan<- []topology.WorkspaceID) error {
 	if p.verify == nil {
 		<-ctx.Done()
@@ -20,7 +21,8 @@ func (p *Publisher) Foreign(ctx context.Context, out chan<- []topology.Workspace
 	if err != nil {
 		return err
 	}
-	// From the proof on: what lives sorts before it, and changes all the time.
+	// Start at the proof key to skip the leased entries, which sort before it and change
+	// constantly.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	for resp := range p.client.watch(ctx, prefix+keyProof, clientv3.GetPrefixRangeEnd(prefix), now) {
@@ -45,7 +47,7 @@ func (p *Publisher) Foreign(ctx context.Context, out chan<- []topology.Workspace
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	return problem.New(problem.Unavailable, "region %s's etcd ended a watch", p.region)
+	return problem.New(problem.Unavailable, "region %s's etcd closed the watch", p.region)
 }
 
 func (p *Publisher) revision(ctx context.Context) (int64, error) {

@@ -13,8 +13,8 @@ import (
 	"parley/internal/topology"
 )
 
-// The layout of a region's etcd. Routes sort last, so that a reader without
-// interest in them reads the range before.
+// Key layout of a region's etcd. Routes sort last, so that a reader can skip them with a single
+// range.
 const (
 	prefix          = "/parley/v1/"
 	keyMeta         = "meta"
@@ -30,11 +30,11 @@ const (
 	routesPrefix    = "routes/"
 )
 
-// meta is the value of the key meta. Its text begins with the index in 20
-// digits, so that etcd itself can compare two of them in a transaction.
+// meta is the value of the meta key. Its encoding starts with the index, zero-padded to 20 digits,
+// so that an etcd transaction can compare indexes as strings.
 type meta struct {
 	Index    uint64 `json:"-"`
-	Complete bool   `json:"complete"` // false while the first full write of an index goes on
+	Complete bool   `json:"complete"` // false until the first full sync finishes
 	Routes   int    `json:"routes"`
 	Cells    int    `json:"cells"`
 }
@@ -50,7 +50,7 @@ func (m meta) text() string {
 
 func parseMeta(b []byte) (meta, error) {
 	if len(b) < indexDigits {
-		return meta{}, errors.New("meta shorter than its index")
+		return meta{}, errors.New("meta value is too short to contain an index")
 	}
 	index, err := strconv.ParseUint(string(b[:indexDigits]), 10, 64)
 	if err != nil {
@@ -71,7 +71,7 @@ func routeText(r topology.Route) string {
 func parseRoute(ws string, b []byte) (topology.Route, error) {
 	epoch, cell, ok := strings.Cut(string(b), " ")
 	if !ok || cell == "" || ws == "" {
-		return topology.Route{}, errors.New(`route is not "epoch cell"`)
+		return topology.Route{}, errors.New(`route value must have the form "epoch cell"`)
 	}
 	n, err := strconv.ParseUint(epoch, 10, 64)
 	if err != nil {
@@ -80,7 +80,7 @@ func parseRoute(ws string, b []byte) (topology.Route, error) {
 	return topology.Route{Workspace: topology.WorkspaceID(ws), Cell: topology.CellID(cell), Epoch: topology.Epoch(n)}, nil
 }
 
-// publicKey is a signing key as it is published: never the private half.
+// publicKey is the published form of a signing key, without the private key.
 type publicKey struct {
 	KID       string    `json:"kid"`
 	Public    []byte    `json:"public"`
@@ -96,13 +96,13 @@ func publicOf(k token.Key) publicKey {
 
 func (k publicKey) key() (token.Key, error) {
 	if k.KID == "" || len(k.Public) != ed25519.PublicKeySize {
-		return token.Key{}, errors.New("signing key without kid or of a wrong length")
+		return token.Key{}, errors.New("signing key has no ID or an invalid length")
 	}
 	return token.Key{KID: k.KID, Public: ed25519.PublicKey(k.Public), NotBefore: k.NotBefore, NotAfter: k.NotAfter, Signer: k.Signer, Signature: k.Signature}, nil
 }
 
-// leaveMarker is what a holder that leaves in order writes before it revokes its
-// lease, so that its going is told from its falling silent.
+// leaveMarker is the value that a process writes before revoking its lease, so that readers can
+// distinguish a graceful shutdown from a lease expiry.
 const leaveMarker = `{"left":true}`
 
 func isLeaveMarker(key string, value []byte) bool {
@@ -119,8 +119,8 @@ func loadKey(l Load) string {
 	return loadsPrefix + string(l.Cell) + "/" + l.Process
 }
 
-// parseRecord decodes the value of a key (without the prefix) other than a route.
-// An unknown key gives nil: a later version may have written it.
+// parseRecord decodes the value of a non-route key, given without the prefix. It returns nil for an
+// unknown key, which a newer version may have written.
 func parseRecord(key string, b []byte) (any, error) {
 	switch {
 	case key == keyMeta:
@@ -144,7 +144,7 @@ func parseRecord(key string, b []byte) (any, error) {
 	case strings.HasPrefix(key, loadsPrefix):
 		return parseJSON[Load](b)
 	default:
-		return nil, nil //nolint:nilnil // documented
+		return nil, nil //nolint:nilnil // nil means an unknown key
 	}
 }
 

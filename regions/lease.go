@@ -20,28 +20,28 @@ import (
 type Registration struct {
 	key  string // without the prefix
 	done chan struct{}
-	wake chan struct{} // one slot: the value changed
+	wake chan struct{} // capacity 1; signals a new value
 
 	mu    sync.Mutex
 	value []byte
 	inc   topology.Incarnation
 }
 
-// Done is closed when the registration has ended: its ctx ended, or the
-// Registry's Run, and the entry was revoked if etcd could be reached.
+// Done returns a channel that is closed when the registration has ended, because its context was
+// canceled or Run returned. By then the lease has been revoked, if etcd was reachable.
 func (g *Registration) Done() <-chan struct{} { return g.done }
 
 func (g *Registration) set(v any, inc topology.Incarnation) error {
 	b, err := json.Marshal(v)
 	if err != nil {
-		return problem.Wrap(err, problem.Internal, "the entry %s cannot be encoded", g.key)
+		return problem.Wrap(err, problem.Internal, "cannot encode entry %s", g.key)
 	}
 	g.mu.Lock()
 	g.value, g.inc = b, inc
 	g.mu.Unlock()
 	select {
 	case g.wake <- struct{}{}:
-	default: // a wake is pending; its reader will see the new value
+	default: // a signal is already pending, and the receiver will read the new value
 	}
 	return nil
 }
@@ -52,9 +52,8 @@ func (g *Registration) get() ([]byte, topology.Incarnation) {
 	return g.value, g.inc
 }
 
-// RegisterGateway keeps a gateway's entry alive, in the background, until ctx
-// ends; then it is revoked. It works through any absence of etcd. Its Update
-// changes the entry.
+// RegisterGateway keeps a gateway registered in the background until ctx is done, then revokes the
+// lease. It registers again after etcd outages. Use UpdateGateway to change the entry.
 func (r *Registry) RegisterGateway(ctx context.Context, g Gateway) (*Registration, error) {
 	if err := checkIDs("gateway", string(g.ID), "cell", string(g.Cell)); err != nil {
 		return nil, err
@@ -62,7 +61,7 @@ func (r *Registry) RegisterGateway(ctx context.Context, g Gateway) (*Registratio
 	return r.register(ctx, gatewayKey(g), g, g.Incarnation)
 }
 
-// RegisterServer does so for a channel server.
+// RegisterServer is like RegisterGateway for a channel server.
 func (r *Registry) RegisterServer(ctx context.Context, s Server) (*Registration, error) {
 	if err := checkIDs("server", string(s.ID), "cell", string(s.Cell)); err != nil {
 		return nil, err
@@ -70,28 +69,27 @@ func (r *Registry) RegisterServer(ctx context.Context, s Server) (*Registration,
 	return r.register(ctx, serverKey(s), s, s.Incarnation)
 }
 
-// RegisterEdge does so for an edge of this region.
+// RegisterEdge is like RegisterGateway for an edge in this region.
 func (r *Registry) RegisterEdge(ctx context.Context, e Edge) (*Registration, error) {
 	if err := checkIDs("edge", string(e.ID), "url", e.URL); err != nil {
 		return nil, err
 	}
 	if e.Region != r.cfg.Region {
-		return nil, problem.Field("region", "is %q; an edge registers in its own region's etcd, here %q", e.Region, r.cfg.Region)
+		return nil, problem.Field("region", "is %q, but this registry is for region %q; an edge must register in its own region", e.Region, r.cfg.Region)
 	}
 	return r.register(ctx, liveEdgesPrefix+string(e.ID), e, 0)
 }
 
-// UpdateGateway changes a registered gateway's entry, to say that it drains.
+// UpdateGateway updates a registered gateway's entry, for example to mark it as draining.
 func (g *Registration) UpdateGateway(v Gateway) error {
 	if gatewayKey(v) != g.key {
-		return problem.Field("gateway", "is %s of %s; this registration is for %s", v.ID, v.Cell, g.key)
+		return problem.Field("gateway", "is %s in cell %s, but this registration is for %s", v.ID, v.Cell, g.key)
 	}
 	return g.set(v, v.Incarnation)
 }
 
-// ReportLoad takes the latest report of a cell, or of one of its processes, and
-// writes it in the background; a report not yet written is replaced. The entry
-// lives until Run ends.
+// ReportLoad publishes the load report of a cell or one of its processes in the background,
+// replacing any report that has not been written yet. The entry exists until Run returns.
 func (r *Registry) ReportLoad(l Load) error {
 	if err := checkIDs("cell", string(l.Cell)); err != nil {
 		return err
@@ -117,7 +115,7 @@ func (r *Registry) ReportLoad(l Load) error {
 	return nil
 }
 
-// checkIDs checks pairs of a field and the id in it.
+// checkIDs validates IDs, given as alternating field names and values.
 func checkIDs(pairs ...string) error {
 	for pair := range slices.Chunk(pairs, 2) {
 		field, v := pair[0], pair[1]
@@ -139,7 +137,7 @@ func (r *Registry) register(ctx context.Context, key string, v any, inc topology
 	case r.closing:
 		return nil, problem.New(problem.Unavailable, "the registry of region %s is closed", r.cfg.Region)
 	case r.leases == maxRegistrations:
-		return nil, problem.New(problem.Exhausted, "a registry keeps at most %d registrations", maxRegistrations)
+		return nil, problem.New(problem.Exhausted, "too many registrations; the limit is %d per registry", maxRegistrations)
 	}
 	r.leases++
 	r.keepAlives.Go(func() {
@@ -152,7 +150,7 @@ func (r *Registry) register(ctx context.Context, key string, v any, inc topology
 	return g, nil
 }
 
-// keepRegistered keeps g registered until ctx or Run ends.
+// keepRegistered keeps g registered until ctx is done or Run returns.
 func (r *Registry) keepRegistered(ctx context.Context, g *Registration) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -176,10 +174,10 @@ func (r *Registry) keepRegistered(ctx context.Context, g *Registration) {
 	}
 }
 
-// errConnReplaced says that a lease has to be renewed over another connection.
-var errConnReplaced = errors.New("there is a new connection")
+// errConnReplaced indicates that lease renewal must move to the new connection.
+var errConnReplaced = errors.New("the etcd connection was replaced")
 
-// runLease registers g under a new lease and keeps it until that is lost.
+// runLease registers g under a new lease and renews the lease until it is lost.
 func (r *Registry) runLease(ctx context.Context, g *Registration, wait *time.Duration) (clientv3.LeaseID, error) {
 	lease, err := r.grant(ctx)
 	if err != nil {
@@ -193,9 +191,9 @@ func (r *Registry) runLease(ctx context.Context, g *Registration, wait *time.Dur
 	}
 }
 
-// keepAlive keeps a lease over one connection.
+// keepAlive renews a lease and writes g's updates for as long as conn is in use.
 func (r *Registry) keepAlive(ctx context.Context, conn *connection, g *Registration, lease clientv3.LeaseID, written bool, wait *time.Duration) error {
-	// A context of its own, so that the client forgets the lease with this call.
+	// Use a separate context so that renewal stops when this function returns.
 	renewCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	alive, err := conn.KeepAlive(renewCtx, lease)
@@ -219,10 +217,10 @@ func (r *Registry) keepAlive(ctx context.Context, conn *connection, g *Registrat
 	}
 }
 
-// awaitUpdate returns nil when the value changed, and an error when the lease
-// was lost, has to be renewed over another connection, or ctx ended.
+// awaitUpdate returns nil when g's value changes. It returns an error if the lease is lost, the
+// connection is replaced or ctx is done.
 func (r *Registry) awaitUpdate(ctx context.Context, conn *connection, g *Registration, alive <-chan *clientv3.LeaseKeepAliveResponse) error {
-	timeout := r.cfg.LeaseTTL / 2 // it is renewed three times in its life
+	timeout := r.cfg.LeaseTTL / 2 // renewals are expected every third of the TTL
 	late := time.NewTimer(timeout)
 	defer late.Stop()
 	for {
@@ -256,8 +254,8 @@ func (r *Registry) grant(ctx context.Context) (clientv3.LeaseID, error) {
 	return resp.ID, nil
 }
 
-// putLeased writes g's entry, unless a later run of the same process is there:
-// a process that was thought dead must not push its successor out.
+// putLeased writes g's entry unless a newer incarnation is registered, so that a process that was
+// presumed dead cannot displace its replacement.
 func (r *Registry) putLeased(ctx context.Context, g *Registration, lease clientv3.LeaseID) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -272,7 +270,7 @@ func (r *Registry) putLeased(ctx context.Context, g *Registration, lease clientv
 	if len(old.Kvs) > 0 {
 		seen = old.Kvs[0].ModRevision
 		if later := incarnationOf(old.Kvs[0].Value); later > inc {
-			return problem.New(problem.Conflict, "a later run (incarnation %d) of %s is registered; this one is %d", later, g.key, inc)
+			return problem.New(problem.Conflict, "newer incarnation %d of %s is already registered; this is incarnation %d", later, g.key, inc)
 		}
 	}
 	resp, err := via.Txn(ctx).
@@ -282,7 +280,7 @@ func (r *Registry) putLeased(ctx context.Context, g *Registration, lease clientv
 		return err
 	}
 	if !resp.Succeeded {
-		return problem.New(problem.Conflict, "the entry %s was written by another process at the same time", g.key)
+		return problem.New(problem.Conflict, "entry %s was modified concurrently by another process", g.key)
 	}
 	return nil
 }
@@ -297,11 +295,11 @@ func incarnationOf(b []byte) topology.Incarnation {
 	return v.Incarnation
 }
 
-// deregisterTimeout bounds the calls at the end of a registration.
+// deregisterTimeout limits each request that ends a registration.
 const deregisterTimeout = time.Second
 
-// deregister ends a registration in order: others see at once that the holder left,
-// and did not just fall silent.
+// deregister ends a registration gracefully, so that readers remove the entry immediately instead
+// of treating it as an expired lease.
 func (r *Registry) deregister(ctx context.Context, g *Registration, lease clientv3.LeaseID) {
 	if lease == 0 || failpoint.Crashed(ctx) {
 		return
@@ -309,21 +307,21 @@ func (r *Registry) deregister(ctx context.Context, g *Registration, lease client
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deregisterTimeout)
 	defer cancel()
 	key := prefix + g.key
-	// Only while the entry is this holder's: a later run may have taken it over.
+	// Write only if the entry still has our lease, because a newer incarnation may own it.
 	_, err := r.client.current().Txn(ctx).If(clientv3.Compare(clientv3.LeaseValue(key), "=", lease)).
 		Then(clientv3.OpPut(key, leaveMarker, clientv3.WithLease(lease))).Commit()
 	if err != nil {
-		r.log.Debug("leaving without a farewell", "entry", g.key, "err", err)
+		r.log.Debug("failed to deregister; the lease will expire", "entry", g.key, "err", err)
 		return // the lease will expire
 	}
 	r.revoke(ctx, g, lease)
 }
 
-// revoke gives a lease back.
+// revoke revokes a lease on a best-effort basis.
 func (r *Registry) revoke(ctx context.Context, g *Registration, lease clientv3.LeaseID) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deregisterTimeout)
 	defer cancel()
 	if _, err := r.client.current().Revoke(ctx, lease); err != nil {
-		r.log.Debug("lease not revoked; it will expire", "entry", g.key, "err", err)
+		r.log.Debug("failed to revoke lease; it will expire", "entry", g.key, "err", err)
 	}
 }

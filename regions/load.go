@@ -7,9 +7,9 @@ import (
 	"parley/internal/topology"
 )
 
-// sumLoads makes one report per cell out of those of its processes, in the order of
-// their names. Every process counts the cell's workspaces and what is stored of them, all of
-// it; what else there is adds up.
+// sumLoads merges per-process reports into one report per cell, sorted by cell ID. Every process
+// reports the whole cell's workspace count and stored bytes, so those use the maximum; the other
+// values are summed.
 func sumLoads(parts []Load) []Load {
 	cells := map[topology.CellID]Load{}
 	for _, p := range parts {
@@ -61,8 +61,8 @@ func addLoad(sum, p Load) Load {
 	return sum
 }
 
-// Busiest are the workspaces that a report names, those with most posts and searches first. Where
-// there are more than it has room for, they are those with most of each thing that load is made of.
+// Busiest returns the workspaces to include in a report, sorted by descending post and search rate.
+// If there are too many, it keeps the top workspaces for each load metric.
 func Busiest(all []TopWorkspace) []TopWorkspace {
 	byPosts := func(a, b TopWorkspace) int {
 		return cmp.Or(cmp.Compare(b.PostsPerS+b.SearchesPerS, a.PostsPerS+a.SearchesPerS), cmp.Compare(b.Connections, a.Connections), cmp.Compare(a.Workspace, b.Workspace))
@@ -76,7 +76,7 @@ func Busiest(all []TopWorkspace) []TopWorkspace {
 			func(a, b TopWorkspace) int { return cmp.Compare(b.BytesStored, a.BytesStored) },
 		}
 		first := 0
-		for i, order := range by { // each takes its part of the room from what the others have left
+		for i, order := range by { // each metric fills an equal share from the remaining workspaces
 			slices.SortFunc(all[first:], func(a, b TopWorkspace) int { return cmp.Or(order(a, b), byPosts(a, b)) })
 			first = maxTop * (i + 1) / len(by)
 		}

@@ -11,22 +11,22 @@ import (
 	"parley/internal/problem"
 )
 
-// Condition is how full a region's etcd is.
+// Condition is the storage usage of a region's etcd.
 type Condition struct {
-	Bytes int64 // of the largest member's file
-	Used  int64 // of those: the rest is free for what is written next
-	// Full: etcd has reached its quota, and takes no writes and no leases until it was
-	// compacted and defragmented and its alarm disarmed.
+	Bytes int64 // size of the largest member's database file
+	Used  int64 // bytes in use in that file; the rest is reusable
+	// Full is set if etcd has reached its quota. It then rejects writes and new leases until it is
+	// compacted and defragmented and its alarm is disarmed.
 	Full bool
 }
 
-// statusTimeout bounds the look at one member.
+// statusTimeout limits the status request to one member.
 const statusTimeout = time.Second
 
-// noSpace is how etcd names the alarm.
+// noSpace is the name of etcd's quota alarm.
 const noSpace = "NOSPACE"
 
-// Condition asks each member; those that don't answer are left out.
+// Condition returns etcd's storage usage, ignoring members that do not respond.
 func (p *Publisher) Condition(ctx context.Context) (c Condition, err error) {
 	responded := false
 	for _, member := range p.client.endpoints {
@@ -46,23 +46,23 @@ func (p *Publisher) Condition(ctx context.Context) (c Condition, err error) {
 		}
 	}
 	if !responded {
-		return c, problem.Wrap(err, problem.Unavailable, "region %s's etcd does not say how it is", p.region)
+		return c, problem.Wrap(err, problem.Unavailable, "cannot get the status of region %s's etcd", p.region)
 	}
 	return c, nil
 }
 
-// Compact drops what was overwritten up to a revision (0: nothing), and gives the present one: that is
-// for the next call, so that who reads or follows the registry finds what has happened
-// meanwhile. etcd does so by itself only if it is told to.
+// Compact compacts etcd's history up to a revision (0 skips compaction) and returns the current
+// revision. Pass that to the next call, so that readers and watchers keep one interval of history.
+// By default, etcd does not compact automatically.
 func (p *Publisher) Compact(ctx context.Context, upTo int64) (now int64, err error) {
-	if now, err = p.revision(ctx); err != nil || upTo == 0 || upTo > now { // it went back to a backup
+	if now, err = p.revision(ctx); err != nil || upTo == 0 || upTo > now { // upTo > now means that etcd was restored from a backup
 		return now, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, syncRequestTimeout)
 	defer cancel()
 	via := p.client.current()
 	_, err = via.Compact(ctx, upTo)
-	if err != nil && !errors.Is(err, rpctypes.ErrCompacted) { // that has been done
+	if err != nil && !errors.Is(err, rpctypes.ErrCompacted) { // ErrCompacted means already done
 		return upTo, p.writeError(p.client.checkTimeout(via, err))
 	}
 	return now, nil

@@ -10,21 +10,21 @@ import (
 	"parley/internal/topology"
 )
 
-// Sign signs a statement; signer is the certificate by which others know who did.
+// Sign signs a statement and returns the signer's certificate with the signature.
 type Sign func(statement []byte) (signer, signature []byte, err error)
 
-// Verify says why a signature is not the control plane's, or nil.
+// Verify returns an error unless the signature was made by the control plane.
 type Verify func(statement, signer, signature []byte) error
 
-// proof is the control plane's signature of the routes that one transaction changed. Each such
-// transaction writes it anew: whoever watches gets all that a transaction did in one piece, so that
-// a million routes need no signature each.
+// proof is the control plane's signature over the routes changed in one transaction. Every such
+// transaction overwrites it. Watchers receive a transaction's events together, so individual routes
+// need no signature.
 type proof struct {
 	Signer    []byte `json:"signer"`
 	Signature []byte `json:"signature"`
 }
 
-// statement is what a proof signs: the changed routes, in the order in which they were written.
+// statement returns the bytes to sign: the changed routes in write order.
 func statement(region topology.RegionID, changes []update) []byte {
 	b := []byte("parley routes 1\n" + region + "\n")
 	for _, u := range changes {
@@ -40,7 +40,7 @@ func statement(region topology.RegionID, changes []update) []byte {
 	return b
 }
 
-// proofOf is the write that proves a transaction's routes.
+// proofOf returns the operation that stores the signature of a transaction's routes.
 func (p *Publisher) proofOf(changes []Change) (clientv3.Op, error) {
 	us := make([]update, len(changes))
 	for i, c := range changes {
@@ -55,7 +55,7 @@ func (p *Publisher) proofOf(changes []Change) (clientv3.Op, error) {
 	return clientv3.OpPut(prefix+keyProof, string(b)), err
 }
 
-// verifyRoutes says why the routes among the changes of one transaction are not the control plane's, or nil.
+// verifyRoutes returns an error unless the control plane signed the route changes of a transaction.
 func verifyRoutes(region topology.RegionID, changes []update, verify Verify) error {
 	for _, u := range changes {
 		if u.key != keyProof || u.deleted {
@@ -63,7 +63,7 @@ func verifyRoutes(region topology.RegionID, changes []update, verify Verify) err
 		}
 		var sig proof
 		if err := json.Unmarshal(u.value, &sig); err != nil {
-			return problem.Wrap(err, problem.Unauthentic, "the signature of routes can't be read")
+			return problem.Wrap(err, problem.Unauthentic, "cannot decode the route signature")
 		}
 		return verify(statement(region, changes), sig.Signer, sig.Signature)
 	}
@@ -74,8 +74,8 @@ func updateOf(e *clientv3.Event) update {
 	return update{key: strings.TrimPrefix(string(e.Kv.Key), prefix), value: e.Kv.Value, deleted: e.Type == clientv3.EventTypeDelete}
 }
 
-// transactions cuts the events of a watch where one transaction ends and the next begins: it gives
-// each of them whole.
+// transactions groups watch events by transaction. etcd never splits a transaction across
+// responses.
 func transactions(events []*clientv3.Event) [][]update {
 	var out [][]update
 	revision := int64(0)
@@ -89,7 +89,7 @@ func transactions(events []*clientv3.Event) [][]update {
 	return out
 }
 
-// workspacesOf are those whose routes changed.
+// workspacesOf returns the workspaces whose routes changed.
 func workspacesOf(changes []update) []topology.WorkspaceID {
 	var out []topology.WorkspaceID
 	for _, u := range changes {

@@ -20,13 +20,14 @@ import (
 	"parley/internal/topology"
 )
 
-// PublisherConfig is what a Publisher needs to know.
+// PublisherConfig configures a Publisher.
 type PublisherConfig struct {
 	Region    topology.RegionID
 	Endpoints []string
 	TLS       *tls.Config
-	PageSize  int // keys per read of Sync. Default 5,000
-	// Sign signs what changes routes, and Verify knows such a signature again; nil = nothing is signed.
+	PageSize  int // keys per read during Sync; default 5,000
+	// Sign signs route changes, and Verify checks those signatures. If they are nil, nothing is
+	// signed.
 	Sign   Sign
 	Verify Verify
 	Log    *slog.Logger
@@ -44,18 +45,18 @@ type Snapshot struct {
 }
 
 const (
-	// txnOps is how many entries go into one transaction, below etcd's default
-	// limit of 128 operations.
+	// txnOps is the number of entries per transaction, below etcd's default limit of 128
+	// operations.
 	txnOps = 120
-	// syncWriters is how many transactions of a Sync are under way at once.
+	// syncWriters is the number of concurrent transactions during Sync.
 	syncWriters = 4
-	// syncRequestTimeout bounds one transaction or page of a Sync.
+	// syncRequestTimeout limits one transaction or page read during Sync.
 	syncRequestTimeout = 10 * time.Second
 )
 
-// Publisher is the control-plane leader's hand in one region's etcd. Every write
-// of it compares the Raft index there first, so that a deposed leader cannot
-// undo what a later one wrote. Safe for concurrent use; calls take turns.
+// Publisher writes the control plane leader's state to one region's etcd. Every write is
+// conditional on the Raft index stored there, so a deposed leader cannot overwrite a newer one. It
+// is safe for concurrent use; Apply and Sync are serialized.
 type Publisher struct {
 	region   topology.RegionID
 	client   *client
@@ -66,18 +67,18 @@ type Publisher struct {
 
 	mu     sync.Mutex
 	synced bool // etcd holds exactly what this Publisher wrote
-	last   meta // what it wrote last
+	last   meta // last meta value written
 }
 
-// SyncReport says what a Sync found and did.
+// SyncReport counts the entries that Sync left unchanged, wrote and deleted.
 type SyncReport struct {
 	Same, Puts, Deletes int
 }
 
-// NewPublisher makes a Publisher. It does not wait for etcd. Close it.
+// NewPublisher returns a Publisher without waiting for etcd. The caller must close it.
 func NewPublisher(cfg PublisherConfig) (*Publisher, error) {
 	if cfg.Region == "" {
-		return nil, problem.Field("region", "is empty; name the region whose etcd this is")
+		return nil, problem.Field("region", "is empty; specify the region that this etcd belongs to")
 	}
 	if err := checkEndpoints(cfg.Endpoints); err != nil {
 		return nil, err
@@ -98,25 +99,24 @@ func NewPublisher(cfg PublisherConfig) (*Publisher, error) {
 // Close releases the connection.
 func (p *Publisher) Close() error { return p.client.close() }
 
-// Synced reports whether etcd holds what this Publisher wrote: false before the
-// first Sync and after any failed call, and then only Sync helps.
+// Synced reports whether etcd is known to hold what this Publisher wrote. It is false initially and
+// after a failed write, until Sync succeeds.
 func (p *Publisher) Synced() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.synced
 }
 
-// Index is the Raft index that etcd's entries reflect, and whether a Sync of it
-// has ended; 0 if nothing was ever published. It tells a wiped etcd, too.
+// Index returns the Raft index that etcd's entries reflect and whether a Sync has completed. The
+// index is 0 if nothing has been published or etcd was wiped.
 func (p *Publisher) Index(ctx context.Context) (index uint64, complete bool, err error) {
 	m, _, err := p.readMeta(ctx)
 	return m.Index, m.Complete, err
 }
 
-// Apply publishes changes as of a Raft index, without reading the rest. The
-// indexes of successive calls must not fall. After an error, of any kind, the
-// Publisher is in doubt and refuses to Apply before the next Sync. An etcd that
-// reflects a higher index gives kind Conflict.
+// Apply publishes incremental changes as of a Raft index, which must not decrease between calls.
+// After a failed write, etcd's contents are unknown and Apply fails until the next Sync. It returns
+// a Conflict error if etcd is at a higher index.
 func (p *Publisher) Apply(ctx context.Context, index uint64, changes ...Change) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -126,7 +126,7 @@ func (p *Publisher) Apply(ctx context.Context, index uint64, changes ...Change) 
 		}
 	}
 	if !p.synced {
-		return problem.New(problem.Precond, "the publisher of region %s is in doubt of what etcd holds; call Sync first", p.region)
+		return problem.New(problem.Precond, "the publisher of region %s is not in sync with etcd; call Sync first", p.region)
 	}
 	p.synced = false
 	for rest := lastPerKey(changes); len(rest) > 0; {
@@ -143,8 +143,8 @@ func (p *Publisher) Apply(ctx context.Context, index uint64, changes ...Change) 
 	return nil
 }
 
-// lastPerKey drops changes that a later one of the same entry overtakes: etcd takes
-// each key once in a transaction.
+// lastPerKey keeps only the last change of each key, because etcd rejects duplicate keys in a
+// transaction.
 func lastPerKey(changes []Change) []Change {
 	last := make(map[string]int, len(changes))
 	for i, c := range changes {
@@ -159,9 +159,9 @@ func lastPerKey(changes []Change) []Change {
 	return out
 }
 
-// Sync makes etcd's published entries equal to s: it reads them page by page,
-// writes what differs and deletes what s lacks. Leased entries are not touched.
-// An etcd that reflects a higher index gives kind Conflict and stays as it is.
+// Sync makes etcd's published entries equal to s. It reads them in pages, writes those that differ
+// and deletes those not in s. Leased entries are not affected. If etcd is at a higher index, Sync
+// changes nothing and returns a Conflict error.
 func (p *Publisher) Sync(ctx context.Context, s Snapshot) (SyncReport, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -188,12 +188,11 @@ func (p *Publisher) Sync(ctx context.Context, s Snapshot) (SyncReport, error) {
 		return w.report, err
 	}
 	p.last, p.synced = m, true
-	p.log.Info("published the registry in full", "index", s.Index, "same", w.report.Same, "puts", w.report.Puts, "deletes", w.report.Deletes)
+	p.log.Info("completed full registry sync", "index", s.Index, "same", w.report.Same, "puts", w.report.Puts, "deletes", w.report.Deletes)
 	return w.report, nil
 }
 
-// advanceIndex writes the index before anything else, so that an older leader's writes
-// are refused from here on.
+// advanceIndex writes the index before any data, which fences off older leaders.
 func (p *Publisher) advanceIndex(ctx context.Context, index uint64) error {
 	old, exists, err := p.readMeta(ctx)
 	if err != nil {
@@ -202,7 +201,7 @@ func (p *Publisher) advanceIndex(ctx context.Context, index uint64) error {
 	if !exists {
 		ctx, cancel := context.WithTimeout(ctx, syncRequestTimeout)
 		defer cancel()
-		// Whoever comes first makes it; the comparison in write decides the rest.
+		// Create the key if it is absent. The comparison in write resolves any race.
 		via := p.client.current()
 		_, err := via.Txn(ctx).If(clientv3.Compare(clientv3.CreateRevision(prefix+keyMeta), "=", 0)).
 			Then(clientv3.OpPut(prefix+keyMeta, meta{}.text())).Commit()
@@ -213,14 +212,13 @@ func (p *Publisher) advanceIndex(ctx context.Context, index uint64) error {
 	if old.Index > index {
 		return p.conflictError(index)
 	}
-	// The entries of a complete publication stay good while they are brought up
-	// to date; readers must not take them for an unfinished first one.
+	// Preserve Complete: the existing entries remain valid during the update, and readers must not
+	// mistake it for an unfinished initial sync.
 	old.Index = index
 	return p.write(ctx, index, &old, nil)
 }
 
-// write commits changes if etcd reflects no higher index, with m as the new meta
-// unless nil.
+// write commits changes unless etcd is at a higher index. It also stores m if it is not nil.
 func (p *Publisher) write(ctx context.Context, index uint64, m *meta, changes []Change) error {
 	ctx, cancel := context.WithTimeout(ctx, syncRequestTimeout)
 	defer cancel()
@@ -238,7 +236,8 @@ func (p *Publisher) write(ctx context.Context, index uint64, m *meta, changes []
 	if m != nil {
 		ops = append(ops, clientv3.OpPut(prefix+keyMeta, m.text()))
 	}
-	// Compares text: meta's begins with 20 digits, so this is "index there <= index".
+	// The meta value starts with 20 digits, so this string comparison means "stored index <=
+	// index".
 	via := p.client.current()
 	resp, err := via.Txn(ctx).If(clientv3.Compare(clientv3.Value(prefix+keyMeta), "<", indexText(index+1))).Then(ops...).Commit()
 	if p.client.checkTimeout(via, err) != nil {
@@ -251,11 +250,11 @@ func (p *Publisher) write(ctx context.Context, index uint64, m *meta, changes []
 }
 
 func (p *Publisher) conflictError(index uint64) error {
-	return problem.New(problem.Conflict, "region %s's etcd reflects a Raft index above %d, or was wiped; another leader writes there, or Sync is due", p.region, index)
+	return problem.New(problem.Conflict, "region %s's etcd is at a Raft index above %d or was wiped; either another leader is publishing or a full sync is needed", p.region, index)
 }
 
 func (p *Publisher) writeError(err error) error {
-	return problem.Wrap(err, problem.Unknown, "region %s's etcd did not answer; the write may have been done", p.region)
+	return problem.Wrap(err, problem.Unknown, "region %s's etcd did not respond; the write may have been applied", p.region)
 }
 
 func (p *Publisher) readMeta(ctx context.Context) (m meta, exists bool, err error) {
@@ -265,14 +264,13 @@ func (p *Publisher) readMeta(ctx context.Context) (m meta, exists bool, err erro
 	}
 	m, err = parseMeta(kvs[0].Value)
 	if err != nil {
-		return m, true, problem.Wrap(err, problem.Internal, "the key %s%s of region %s's etcd is damaged; delete it to have all published again", prefix, keyMeta, p.region)
+		return m, true, problem.Wrap(err, problem.Internal, "key %s%s in region %s's etcd is corrupt; delete it to trigger a full sync", prefix, keyMeta, p.region)
 	}
 	return m, true, nil
 }
 
-// Published are the cells and the edges of all regions as this etcd holds them, be
-// the publication old or unfinished: by them a new leader knows what lived in a
-// region that it can't look at.
+// Published returns the cells and edges of all regions as stored in this etcd, even if they are
+// stale or incomplete. A new leader uses them for regions that it cannot reach.
 func (p *Publisher) Published(ctx context.Context) (cells []Cell, edges []Edge, err error) {
 	kvs, err := p.read(ctx, cellsPrefix, clientv3.WithPrefix(), clientv3.WithLimit(entriesMax))
 	if err != nil {
@@ -293,16 +291,15 @@ func (p *Publisher) Published(ctx context.Context) (cells []Cell, edges []Edge, 
 	return cells, edges, nil
 }
 
-// Live is what is registered in a region.
+// Live holds a region's current registrations.
 type Live struct {
 	Edges    []Edge
 	Gateways []Gateway
-	Loads    []Load // one per cell, the sum of those of its processes
+	Loads    []Load // one per cell, summed over its processes
 }
 
-// Live reads in one call what is registered in this region but the channel servers: the
-// leader looks every second, and puts what it saw of all regions into each region's
-// Snapshot.
+// Live reads all of this region's registrations, except channel servers, in one request. The leader
+// polls it every second and includes the results of all regions in each region's Snapshot.
 func (p *Publisher) Live(ctx context.Context) (Live, error) {
 	// The servers sort last.
 	kvs, err := p.read(ctx, loadsPrefix, clientv3.WithRange(prefix+serversPrefix), clientv3.WithLimit(entriesMax))
@@ -325,29 +322,28 @@ func (p *Publisher) Live(ctx context.Context) (Live, error) {
 	return live, nil
 }
 
-// LiveEdges are the edges that are registered in this region.
+// LiveEdges returns the edges registered in this region.
 func (p *Publisher) LiveEdges(ctx context.Context) ([]Edge, error) {
 	live, err := p.Live(ctx)
 	return live.Edges, err
 }
 
-// Gateways are the registered gateways of a cell of this region.
+// Gateways returns the registered gateways of a cell in this region.
 func (p *Publisher) Gateways(ctx context.Context, cell topology.CellID) ([]Gateway, error) {
 	live, err := p.Live(ctx)
 	return slices.DeleteFunc(live.Gateways, func(g Gateway) bool { return g.Cell != cell }), err
 }
 
-// Loads are the last reports of this region's cells, each the sum of those of its
-// processes.
+// Loads returns the latest load report of each cell in this region, summed over its processes.
 func (p *Publisher) Loads(ctx context.Context) ([]Load, error) {
 	live, err := p.Live(ctx)
 	return live.Loads, err
 }
 
-// entriesMax bounds how many entries are read at once.
+// entriesMax limits the number of entries per read.
 const entriesMax = 30_000
 
-// read gives the entries from a key on, as the options say.
+// read gets a key, or a range starting at it, relative to the registry prefix.
 func (p *Publisher) read(ctx context.Context, from string, opts ...clientv3.OpOption) ([]*mvccpb.KeyValue, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -359,7 +355,7 @@ func (p *Publisher) read(ctx context.Context, from string, opts ...clientv3.OpOp
 	return resp.Kvs, nil
 }
 
-// decodeRecords decodes entries; those that can't be read are left out.
+// decodeRecords decodes entries and skips invalid ones.
 func (p *Publisher) decodeRecords(kvs []*mvccpb.KeyValue) []any {
 	out := make([]any, 0, len(kvs))
 	for _, kv := range kvs {
@@ -369,7 +365,7 @@ func (p *Publisher) decodeRecords(kvs []*mvccpb.KeyValue) []any {
 		}
 		v, err := parseRecord(key, kv.Value)
 		if err != nil {
-			p.log.Error("unreadable entry in the region's etcd; left out", "key", string(kv.Key), "err", err)
+			p.log.Error("failed to decode etcd entry; skipping it", "key", string(kv.Key), "err", err)
 			continue
 		}
 		out = append(out, v)

@@ -20,26 +20,25 @@ import (
 	"parley/internal/topology"
 )
 
-// Config is what a Registry needs to know.
+// Config configures a Registry.
 type Config struct {
 	Region    topology.RegionID
-	Endpoints []string    // of the region's etcd, host:port or URLs
-	TLS       *tls.Config // of the client; nil = plain text, for tests
-	Dir       string      // of the disk copy; "" = none
-	// WithoutRoutes leaves the routes alone: for those that only register
-	// themselves or want the small entries, as the control plane does.
+	Endpoints []string    // etcd endpoints, as host:port or URLs
+	TLS       *tls.Config // client TLS; nil disables TLS, for tests
+	Dir       string      // directory of the disk cache; empty disables the cache
+	// WithoutRoutes skips loading routes, for processes that only register themselves or need only
+	// the other entries, such as the control plane.
 	WithoutRoutes bool
-	// ReadyWait bounds how long Run waits for etcd before it is ready with what
-	// the disk gave, be that nothing. Default 2 s.
+	// ReadyWait limits how long Run waits for etcd before it reports ready with the disk cache, if
+	// any. Default 2 s.
 	ReadyWait time.Duration
-	// SaveEvery is the least time between two disk copies. Default 5 s.
+	// SaveEvery is the minimum interval between writes of the disk cache. Default 5 s.
 	SaveEvery time.Duration
-	// LeaseTTL is how long a registration outlives its holder, in whole
-	// seconds. Default 5 s.
+	// LeaseTTL is how long a registration outlives its process, in whole seconds. Default 5 s.
 	LeaseTTL time.Duration
 	PageSize int // keys per read when loading. Default 5,000
-	// Verify says who signed a change of routes: once the control plane has signed one, others
-	// can't change a known route. nil = all are taken.
+	// Verify checks the signature of route changes. Once the control plane has signed a change,
+	// unsigned changes to known routes are ignored. If it is nil, all changes are accepted.
 	Verify Verify
 	Log    *slog.Logger
 }
@@ -55,34 +54,34 @@ const (
 const (
 	// callTimeout bounds one call to etcd.
 	callTimeout = 3 * time.Second
-	// probeInterval is how often Registry asks whether etcd is there.
+	// probeInterval is the interval between etcd health checks.
 	probeInterval = 2 * time.Second
 	probeTimeout  = time.Second
-	// maxDialBackoff bounds the wait between two attempts to connect; gRPC's own
-	// two minutes would be the time to find an etcd that came back.
+	// maxDialBackoff caps the delay between connection attempts. With gRPC's default, reconnecting
+	// to a recovered etcd could take two minutes.
 	maxDialBackoff = 2 * time.Second
 	// maxRegistrations bounds the registrations of one Registry.
 	maxRegistrations = 64
 )
 
-// Registry follows a region's etcd into a Table, and registers this process in
-// it. Safe for concurrent use.
+// Registry mirrors a region's etcd in a Table and maintains this process's registrations. It is
+// safe for concurrent use.
 type Registry struct {
 	*Table
 
 	cfg              Config
 	log              *slog.Logger
 	connected        atomic.Bool
-	complete         atomic.Bool   // the table was complete once, from disk or etcd: worth a disk copy
+	complete         atomic.Bool   // the table was fully loaded from disk or etcd, so it can be saved
 	requireSignature atomic.Bool   // the control plane signs routes
-	pages            atomic.Uint64 // read so far
+	pages            atomic.Uint64 // number of pages read so far
 
 	opened chan struct{} // closed when client is set
 	client *client
-	runCtx context.Context //nolint:containedctx // of the registrations: ends with Run
+	runCtx context.Context //nolint:containedctx // scopes the registrations; canceled when Run returns
 	cancel context.CancelFunc
 
-	mu         sync.Mutex // guards what follows
+	mu         sync.Mutex // guards the fields below
 	started    bool
 	closing    bool
 	leases     int
@@ -90,11 +89,10 @@ type Registry struct {
 	keepAlives sync.WaitGroup
 }
 
-// Open checks the configuration and makes a Registry; it touches nothing before
-// Run.
+// Open validates cfg and returns a Registry. No I/O happens until Run.
 func Open(cfg Config) (*Registry, error) {
 	if cfg.Region == "" {
-		return nil, problem.Field("region", "is empty; name the region whose etcd this is")
+		return nil, problem.Field("region", "is empty; specify the region that this etcd belongs to")
 	}
 	if err := checkEndpoints(cfg.Endpoints); err != nil {
 		return nil, err
@@ -107,7 +105,7 @@ func Open(cfg Config) (*Registry, error) {
 	cfg.LeaseTTL = orDefault(cfg.LeaseTTL, DefaultLeaseTTL)
 	cfg.PageSize = orDefault(cfg.PageSize, DefaultPageSize)
 	if cfg.LeaseTTL < time.Second {
-		return nil, problem.Field("lease_ttl", "is %s; etcd counts leases in whole seconds, use at least 1s", cfg.LeaseTTL)
+		return nil, problem.Field("lease_ttl", "is %s; it must be at least 1s, because etcd lease TTLs are whole seconds", cfg.LeaseTTL)
 	}
 	runCtx, cancel := context.WithCancel(context.Background())
 	return &Registry{
@@ -120,7 +118,7 @@ func Open(cfg Config) (*Registry, error) {
 
 func checkEndpoints(endpoints []string) error {
 	if len(endpoints) == 0 {
-		return problem.Field("endpoints", "is empty; name at least one etcd address, such as 127.0.0.1:2379")
+		return problem.Field("endpoints", "is empty; specify at least one etcd address, such as 127.0.0.1:2379")
 	}
 	if slices.Contains(endpoints, "") {
 		return problem.Field("endpoints", "has an empty address")
@@ -135,29 +133,28 @@ func orDefault[T time.Duration | int](v, def T) T {
 	return v
 }
 
-// Connected reports whether the table follows etcd at this time. If not, it
-// holds what was last known.
+// Connected reports whether the table is receiving updates from etcd. If not, it holds the last
+// known data.
 func (r *Registry) Connected() bool { return r.connected.Load() }
 
-// setConnected notes whether etcd is there, and wakes the waiters of Changed on
-// a change.
+// setConnected records whether etcd is reachable and signals Changed on a transition.
 func (r *Registry) setConnected(up bool) {
 	if r.connected.Swap(up) == up {
 		return
 	}
 	if up {
-		r.log.Info("following the region's etcd")
+		r.log.Info("connected to the region's etcd")
 	} else {
-		r.log.Warn("region's etcd is away; going on with what was last known")
+		r.log.Warn("region's etcd is unavailable; using the last known registry")
 	}
 	r.Table.mu.Lock()
 	r.notify(false)
 	r.Table.mu.Unlock()
 }
 
-// Run follows etcd until ctx ends. It is ready once the table is loaded, or
-// after ReadyWait with what the disk copy gave. Registrations that outlive ctx
-// end with it. A Registry runs once.
+// Run watches etcd until ctx is done, and then ends all remaining registrations. It calls ready
+// once the table is loaded, or after ReadyWait with the contents of the disk cache. Run may be
+// called only once.
 func (r *Registry) Run(ctx context.Context, ready func()) error {
 	if err := r.start(); err != nil {
 		return err
@@ -191,7 +188,7 @@ func (r *Registry) Run(ctx context.Context, ready func()) error {
 	r.keepAlives.Wait()
 	r.connected.Store(false)
 	if err := client.close(); err != nil && !errors.Is(err, context.Canceled) {
-		return problem.Wrap(err, problem.Internal, "closing the client of region %s's etcd failed", r.cfg.Region)
+		return problem.Wrap(err, problem.Internal, "failed to close the etcd client of region %s", r.cfg.Region)
 	}
 	return nil
 }
@@ -200,14 +197,14 @@ func (r *Registry) start() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.started {
-		return problem.New(problem.Conflict, "a Registry runs once; open another one")
+		return problem.New(problem.Conflict, "Run was already called on this Registry; open a new one")
 	}
 	r.started = true
 	return nil
 }
 
-// awaitLoaded waits for the first load, but no longer than ReadyWait if the disk
-// gave a copy, or if no page came within that time.
+// awaitLoaded waits for the first load. It gives up after ReadyWait if the disk cache was loaded or
+// if loading made no progress in that time.
 func (r *Registry) awaitLoaded(ctx context.Context, loaded <-chan struct{}) {
 	tick := time.NewTicker(r.cfg.ReadyWait)
 	defer tick.Stop()
@@ -219,15 +216,15 @@ func (r *Registry) awaitLoaded(ctx context.Context, loaded <-chan struct{}) {
 			return
 		case <-tick.C:
 			if r.complete.Load() || r.pages.Load() == pages {
-				r.log.Warn("region's etcd did not answer in time; starting with what is known", "known", r.Known(), "routes", r.Len())
+				r.log.Warn("timed out loading the registry from etcd; starting with cached data", "known", r.Known(), "routes", r.Len())
 				return
 			}
 		}
 	}
 }
 
-// dial makes a client of a region's etcd. It does not wait for a connection.
-// gRPC finds dead ones within 12 s; client is quicker.
+// dial creates an etcd client without waiting for a connection. gRPC detects a dead connection
+// within 12 s; type client detects it sooner.
 func dial(endpoints []string, conf *tls.Config, via network.Network) (*clientv3.Client, error) {
 	opts := []grpc.DialOption{grpc.WithConnectParams(grpc.ConnectParams{
 		Backoff:           backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: maxDialBackoff},
@@ -242,7 +239,7 @@ func dial(endpoints []string, conf *tls.Config, via network.Network) (*clientv3.
 		DialOptions: opts, Logger: zap.NewNop(),
 	})
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Invalid, "the etcd endpoints %v cannot be used: %v", endpoints, err)
+		return nil, problem.Wrap(err, problem.Invalid, "invalid etcd endpoints %v: %v", endpoints, err)
 	}
 	return client, nil
 }

@@ -10,12 +10,12 @@ import (
 	"parley/internal/topology"
 )
 
-// Ring picks a user's gateway among a cell's: rendezvous hashing, so that a
-// gateway's coming or going moves only the users that it gains or loses. It
-// remembers which gateways did not answer of late. Safe for concurrent use.
+// Ring assigns users to a cell's gateways by rendezvous hashing, so that adding or removing a
+// gateway moves only that gateway's users. It avoids gateways that recently failed to respond. It
+// is safe for concurrent use.
 //
-// It is for programs that find gateways in a registry of their own; Parley's edges rank
-// them beside what they know of their links.
+// Ring is for external programs that run their own Registry. Parley's edges rank gateways
+// themselves, using the state of their links.
 type Ring struct {
 	now func() time.Time
 
@@ -23,10 +23,10 @@ type Ring struct {
 	suspects map[topology.GatewayID]time.Time
 }
 
-// maxSuspects bounds the suspects; beyond it the ended ones are dropped.
+// maxSuspects limits the number of suspected gateways. Expired entries are evicted at the limit.
 const maxSuspects = 1024
 
-// NewRing makes a Ring with no suspects; now is the clock, nil = time.Now.
+// NewRing returns an empty Ring. If now is nil, it uses time.Now.
 func NewRing(now func() time.Time) *Ring {
 	if now == nil {
 		now = time.Now
@@ -34,8 +34,7 @@ func NewRing(now func() time.Time) *Ring {
 	return &Ring{now: now, suspects: map[topology.GatewayID]time.Time{}}
 }
 
-// Suspect skips a gateway until then: it did not answer, though it may still be
-// registered.
+// Suspect marks a gateway as unresponsive until the given time, even if it is still registered.
 func (r *Ring) Suspect(id topology.GatewayID, until time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -47,22 +46,21 @@ func (r *Ring) Suspect(id topology.GatewayID, until time.Time) {
 			}
 		}
 		if len(r.suspects) >= maxSuspects {
-			return // a suspicion is an optimization
+			return // safe to skip, because suspicion is only an optimization
 		}
 	}
 	r.suspects[id] = until
 }
 
-// Trust ends a suspicion: the gateway answered.
+// Trust clears the suspicion of a gateway that has responded.
 func (r *Ring) Trust(id topology.GatewayID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.suspects, id)
 }
 
-// Pick is the user's gateway among gs: the one of highest weight that neither
-// drains nor is suspected. If there is none, suspects are better than nobody, and
-// draining ones are the last resort. False only if gs is empty.
+// Pick returns the user's highest-weighted gateway that is neither draining nor suspected. It falls
+// back to suspected gateways and then to draining ones. It returns false only if gs is empty.
 func (r *Ring) Pick(user topology.UserID, gs []Gateway) (Gateway, bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()

@@ -10,8 +10,8 @@ import (
 	"parley/internal/topology"
 )
 
-// packedID is a workspace id of the usual form, W and a ULID, in two words: they
-// travel in registers, where an array is written to memory and read again.
+// packedID is a standard workspace ID (W and a ULID) packed into two words. Unlike an array, the
+// struct is passed in registers.
 type packedID struct{ hi, lo uint64 }
 
 // crockford is the alphabet of ULIDs.
@@ -19,8 +19,8 @@ const crockford = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
 
 const idLen = 27
 
-// digits maps a character to its value in crockford, 0xff if it has none. Only
-// upper case: two spellings of an id are two ids.
+// digits maps a character to its Crockford base 32 value, or to 0xff if it is invalid. Only
+// uppercase is valid, because IDs are case-sensitive.
 type digits [256]byte
 
 func newDigits() *digits {
@@ -34,13 +34,13 @@ func newDigits() *digits {
 	return &d
 }
 
-// pack packs an id; false if it is not W and a canonical ULID, or is all zeros.
+// pack packs a workspace ID. It returns false unless ws is W followed by a canonical, nonzero ULID.
 func (d *digits) pack(ws topology.WorkspaceID) (p packedID, ok bool) {
 	if len(ws) != idLen || ws[0] != 'W' || ws[1] > '7' {
 		return p, false
 	}
-	// Two halves of twelve characters with one between them, so that the halves do
-	// not wait for each other; 3 + 12 × 5, 5 and 12 × 5 bits.
+	// Decode two independent 12-character halves, so that the CPU can overlap them. The high half,
+	// middle character and low half have 3 + 12 × 5, 5 and 12 × 5 bits.
 	const half = 12
 	mid := d[ws[half+2]]
 	hi, lo := uint64(d[ws[1]]), uint64(0)
@@ -50,17 +50,17 @@ func (d *digits) pack(ws topology.WorkspaceID) (p packedID, ok bool) {
 		hi, lo = hi<<5|uint64(a), lo<<5|uint64(b)
 		seen |= a | b
 	}
-	if seen >= 32 { // one has no value
+	if seen >= 32 { // invalid character
 		return p, false
 	}
 	p = packedID{hi: hi<<1 | uint64(mid)>>4, lo: uint64(mid)<<60 | lo}
 	return p, p != packedID{}
 }
 
-// packedBytes is what append adds.
+// packedBytes is the encoded size of a packedID.
 const packedBytes = 16
 
-// append adds an id to b, as unpacked reads it.
+// append appends the encoding of p to b. decodePackedID reverses it.
 func (p packedID) append(b []byte) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, p.hi), p.lo)
 }
@@ -81,40 +81,40 @@ func (p packedID) id() topology.WorkspaceID {
 	return topology.WorkspaceID(b[:])
 }
 
-// Nowhere is the cell in the route of a workspace that was deleted: such a route tells
-// it from one that is not known yet. No cell can have the name.
+// Nowhere is the cell ID in the route of a deleted workspace. It distinguishes a deleted workspace
+// from one whose route has not arrived yet, and is not a valid cell name.
 const Nowhere topology.CellID = "-"
 
 // entry is a route without its workspace: 16 bytes.
 type entry struct {
 	epoch   topology.Epoch
 	cell    uint32 // index into routes.cells
-	round   uint16 // the load that last saw it
-	learned bool   // from a cell's answer, not (yet) from etcd
+	round   uint16 // the full load in which it was last seen
+	learned bool   // learned from a cell's response and not yet confirmed by etcd
 }
 
 const (
 	routeShards = 64
-	// maxLearned bounds the routes that only a cell's answer vouches for.
+	// maxLearned limits the number of routes known only from cell responses.
 	maxLearned = 1 << 21
 )
 
 type routeShard struct {
-	mu       sync.RWMutex // not needed to look something up in m
+	mu       sync.RWMutex // not needed for lookups in m
 	m        slots
-	fallback map[topology.WorkspaceID]entry // ids of another form; none in practice
-	_        [64]byte                       // a cache line each: readers of one shard don't slow those of another
+	fallback map[topology.WorkspaceID]entry // IDs that cannot be packed; none in practice
+	_        [64]byte                       // padding against false sharing between shards
 }
 
-// routes is the route table: sharded tables of small values without pointers, so
-// that a million of them cost the garbage collector nothing.
+// routes is the route table. Its shards hold small pointer-free values, so the garbage collector
+// does not have to scan them.
 type routes struct {
 	digits *digits
 	shards [routeShards]routeShard
 
-	cells atomic.Pointer[[]topology.CellID] // never changed, but replaced under mu
+	cells atomic.Pointer[[]topology.CellID] // copy-on-write; replaced under mu
 
-	mu      sync.RWMutex // guards what follows; taken after a shard's
+	mu      sync.RWMutex // guards the fields below; lock order: a shard's mu first
 	byName  map[topology.CellID]uint32
 	learned int
 	count   int
@@ -189,15 +189,15 @@ func (r *routes) intern(c topology.CellID) uint32 {
 		return i
 	}
 	cells := append(slices.Clone(*r.cells.Load()), c)
-	i = uint32(len(cells) - 1) //nolint:gosec // cells are few
+	i = uint32(len(cells) - 1) //nolint:gosec // the number of cells is small
 	r.cells.Store(&cells)
 	r.byName[c] = i
 	return i
 }
 
-// putPublished stores a route that etcd has, as seen by load round. A higher epoch
-// stays, if a cell told it or the control plane's hand is not proven. It reports
-// whether the route changed.
+// putPublished stores a route read from etcd during the given load round, and reports whether the
+// route changed. An existing route with a higher epoch is kept if it was learned from a cell or if
+// the new route is unsigned.
 func (r *routes) putPublished(rt topology.Route, round uint16, signed bool) bool {
 	return r.store(rt, func(old entry, had bool) (entry, bool) {
 		e := entry{epoch: rt.Epoch, round: round}
@@ -209,8 +209,7 @@ func (r *routes) putPublished(rt topology.Route, round uint16, signed bool) bool
 	})
 }
 
-// putLearned stores a route that a cell told, if its epoch is higher than the known
-// one's.
+// putLearned stores a route reported by a cell if its epoch is higher than that of the known route.
 func (r *routes) putLearned(rt topology.Route) bool {
 	return r.store(rt, func(old entry, had bool) (entry, bool) {
 		if had && old.epoch >= rt.Epoch {
@@ -229,8 +228,8 @@ func (r *routes) full() bool {
 	return r.learned >= maxLearned
 }
 
-// store lets decide make the new entry out of the old one. An entry that keeps
-// the old epoch keeps its cell, unless decide made it afresh.
+// store replaces an entry with the result of decide and reports whether the route changed. The
+// entry gets rt's cell only if it has rt's epoch.
 func (r *routes) store(rt topology.Route, decide func(old entry, had bool) (entry, bool)) bool {
 	cell := r.intern(rt.Cell)
 	p, packed := r.digits.pack(rt.Workspace)
@@ -296,8 +295,8 @@ func (r *routes) countRemoved(e entry) {
 	}
 }
 
-// sweep removes the routes that load round did not see, but not the learned
-// ones: a cell vouched for them.
+// sweep removes the routes that were not seen in the given load round, except those learned from
+// cells.
 func (r *routes) sweep(round uint16) int {
 	n := 0
 	stale := func(e entry) bool { return e.round != round && !e.learned }
@@ -364,7 +363,7 @@ func (r *routes) copyShard(s *routeShard, wanted func(entry) bool) []topology.Ro
 	return out
 }
 
-// unseen yields the routes whose round is not round.
+// unseen yields the routes that were not seen in the given round.
 func (r *routes) unseen(round uint16) iter.Seq[topology.Route] {
 	return func(yield func(topology.Route) bool) {
 		for i := range r.shards {

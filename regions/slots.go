@@ -8,19 +8,19 @@ import (
 	"parley/internal/topology"
 )
 
-// slots is a hash table from ids to entries by linear probing: what a lookup needs
-// of it is in one cache line as a rule, where a map of Go takes two or three.
-// Readers take no lock, so that the memory accesses of one lookup need not wait for
-// those of the one before: they read between two looks at a counter that is odd
-// while something changes, and read again if it moved (a seqlock). Who changes
-// excludes others who do. No id is all zeros: that marks a free slot.
+// slots is a linear-probing hash table from IDs to entries. A lookup usually touches one cache
+// line, compared with two or three for a Go map.
+//
+// Reads are lock-free, so the memory accesses of successive lookups can overlap. They use a
+// seqlock: the counter is odd during a write, and a reader retries if it was odd or has changed.
+// The caller must serialize writes. The all-zero ID marks a free slot.
 type slots struct {
 	seq   atomic.Uint64
-	table atomic.Pointer[[]slot] // a power of two; nil at first
-	used  int                    // the writers'
+	table atomic.Pointer[[]slot] // length is a power of two; initially nil
+	used  int                    // not accessed by lock-free readers
 }
 
-// slot is an id and its entry, in words that are read and written one by one.
+// slot stores an ID and its entry in individually atomic words.
 type slot struct{ hi, lo, epoch, fields atomic.Uint64 }
 
 func (s *slot) id() packedID { return packedID{hi: s.hi.Load(), lo: s.lo.Load()} }
@@ -32,7 +32,7 @@ const learnedBit = 1 << 48
 func (s *slot) entry() entry {
 	fields := s.fields.Load()
 	return entry{
-		epoch: topology.Epoch(s.epoch.Load()), cell: uint32(fields), round: uint16(fields >> 32), learned: fields&learnedBit != 0, //nolint:gosec // its parts
+		epoch: topology.Epoch(s.epoch.Load()), cell: uint32(fields), round: uint16(fields >> 32), learned: fields&learnedBit != 0, //nolint:gosec // extracts bit fields
 	}
 }
 
@@ -51,14 +51,14 @@ func (s *slot) copyTo(to *slot) { to.put(s.id(), s.entry()) }
 
 const slotsMin = 8
 
-// homeSlot is where an id's probing begins: Fibonacci hashing (Knuth, TAOCP 6.4), since
-// ids that are made in one millisecond follow each other.
+// homeSlot returns the first slot to probe for id. It uses Fibonacci hashing (Knuth, TAOCP 6.4),
+// because IDs created in the same millisecond are consecutive.
 func homeSlot(all []slot, id packedID) int {
-	return int((id.hi ^ id.lo) * 0x9E3779B97F4A7C15 >> (64 - bits.TrailingZeros(uint(len(all))))) //nolint:gosec // below len(all)
+	return int((id.hi ^ id.lo) * 0x9E3779B97F4A7C15 >> (64 - bits.TrailingZeros(uint(len(all))))) //nolint:gosec // the result is less than len(all)
 }
 
-// find is the index of an id, or of the free slot where it would be. One that is
-// changed meanwhile may have neither: -1.
+// find returns the index of id, or of the free slot where it belongs. It may return -1 if the table
+// is modified concurrently.
 func find(all []slot, id packedID) (i int, ok bool) {
 	mask := len(all) - 1
 	i = homeSlot(all, id)
@@ -92,7 +92,7 @@ func (t *slots) get(id packedID) (e entry, ok bool) {
 	}
 }
 
-// write makes readers read again.
+// write runs do under the seqlock, so that concurrent readers retry.
 func (t *slots) write(do func()) {
 	t.seq.Add(1)
 	do()
@@ -130,8 +130,8 @@ func (t *slots) grow() {
 	t.table.Store(&all)
 }
 
-// drop frees an id's slot and moves those behind it that would not be found any
-// more (Knuth, TAOCP 6.4, algorithm R).
+// drop frees the slot of id and shifts back the entries that would become unreachable (Knuth, TAOCP
+// 6.4, algorithm R).
 func (t *slots) drop(id packedID) {
 	all := t.rows()
 	free, ok := find(all, id)
@@ -151,7 +151,7 @@ func (t *slots) drop(id packedID) {
 	})
 }
 
-// each yields all; the table must not be changed meanwhile.
+// each yields all entries. The table must not be modified during iteration.
 func (t *slots) each() iter.Seq2[packedID, entry] {
 	return func(yield func(packedID, entry) bool) {
 		all := t.rows()

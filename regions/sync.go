@@ -11,8 +11,8 @@ import (
 	"parley/internal/topology"
 )
 
-// desiredState is what etcd should hold: routes in the compact form, in which a route
-// that etcd has gets round 1, and the rest by key.
+// desiredState is what etcd should contain. Routes use the compact table, where round 1 marks those
+// that etcd already has. Other entries are indexed by key.
 type desiredState struct {
 	routes  *routes
 	records map[string]Change
@@ -44,9 +44,9 @@ func newDesiredState(s Snapshot) (*desiredState, error) {
 	return w, nil
 }
 
-// reconcile reads what etcd has, page by page, and hands the differences to w.
+// reconcile reads etcd in pages and passes the differences to w.
 func (p *Publisher) reconcile(w *syncWriter, want *desiredState) error {
-	// Each page as of its own moment: nobody else writes these keys by now.
+	// The pages need not share a revision, because other writers are fenced off by now.
 	from := prefix
 	for {
 		resp, err := p.readPage(w.ctx, from)
@@ -82,18 +82,18 @@ func (p *Publisher) readPage(ctx context.Context, from string) (*clientv3.GetRes
 	return resp, nil
 }
 
-// syncWriter gathers the differences into transactions. All are of one index, so
-// their order does not matter and several may be under way.
+// syncWriter batches differences into transactions. They all have the same Raft index, so they can
+// run concurrently and in any order.
 type syncWriter struct {
 	publisher *Publisher
 	index     uint64
 	group     *errgroup.Group
-	ctx       context.Context //nolint:containedctx // the group's, for its writes
+	ctx       context.Context //nolint:containedctx // the errgroup's context, used for its writes
 	batch     []Change
 	report    SyncReport
 }
 
-// compare looks at one entry that etcd has.
+// compare checks one etcd entry against the desired state.
 func (w *syncWriter) compare(want *desiredState, key, value string) {
 	if key == keyMeta || key == keyProof || strings.HasPrefix(key, livePrefix) {
 		return

@@ -11,55 +11,53 @@ import (
 	"parley/internal/topology"
 )
 
-// Table is what is known of a region, in memory. Safe for concurrent use; reads
-// don't wait for writers of other shards, and Route makes no garbage. The
-// slices that reads return are shared: don't change them.
+// Table is the in-memory copy of a region's registry. It is safe for concurrent use. Reads do not
+// wait for writers of other shards, and Route does not allocate. Callers must not modify the
+// returned slices.
 type Table struct {
 	region topology.RegionID
 	routes *routes
 	view   atomic.Pointer[view]
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	records map[string]record
-	round   uint16 // of the present or last load
+	round   uint16 // number of the current or last full load
 	changed chan struct{}
 	known   bool
-	durable uint64 // counts changes that are worth a new disk copy
+	durable uint64 // number of changes that require saving the disk cache
 }
 
-// record is one small entry: anything but a route.
+// record is a registry entry other than a route.
 type record struct {
 	value any
 	round uint16
-	// expiredAt is when the lease of a gateway or channel server ended without its
-	// holder having left in order; zero while it lives.
+	// expiredAt is when the lease of a gateway or channel server expired without a graceful
+	// deregistration. It is zero while the lease is live.
 	expiredAt time.Time
 }
 
-// NewTable makes an empty table of a region.
+// NewTable returns an empty table for a region.
 func NewTable(region topology.RegionID) *Table {
 	t := &Table{region: region, routes: newRoutes(), records: map[string]record{}, changed: make(chan struct{})}
 	t.view.Store(&view{})
 	return t
 }
 
-// Route is the best known route of a workspace.
+// Route returns the best known route of a workspace.
 func (t *Table) Route(ws topology.WorkspaceID) (topology.Route, bool) { return t.routes.get(ws) }
 
-// Routes yields all routes, in no order.
+// Routes yields all routes in unspecified order.
 func (t *Table) Routes() iter.Seq[topology.Route] { return t.routes.all() }
 
-// Len is how many routes are known.
+// Len returns the number of routes.
 func (t *Table) Len() int { return t.routes.len() }
 
-// Prefer takes a route that a cell told in an answer. If its epoch is higher
-// than the known one's it wins, until etcd has caught up with it; else it is
-// dropped. It reports whether the route changed.
+// Prefer adds a route reported by a cell and reports whether the route changed. If its epoch is
+// higher than the known one, it takes precedence until etcd catches up. Otherwise it is ignored.
 func (t *Table) Prefer(r topology.Route) bool { return t.Merge([]topology.Route{r}) == 1 }
 
-// Merge takes many routes as Prefer does, for an edge that started with an empty
-// disk and no etcd and asked the cells of its config itself. It returns how many
-// routes changed.
+// Merge is like Prefer for many routes and returns the number that changed. It serves an edge that
+// starts with neither a disk cache nor etcd, and queries its configured cells directly.
 func (t *Table) Merge(rs []topology.Route) int {
 	n := 0
 	for _, r := range rs {
@@ -76,51 +74,51 @@ func (t *Table) Merge(rs []topology.Route) int {
 	return n
 }
 
-// Gateways are the live gateways of a cell, draining ones included. If all of
-// them fell silent, which looks the same as a cell that is cut off from etcd but
-// not from its edges, they are those that were there last: silence is not death.
+// Gateways returns the live gateways of a cell, including draining ones. If all their leases have
+// expired, it returns the last known ones, because the cell may be partitioned from etcd but still
+// reachable from edges.
 func (t *Table) Gateways(cell topology.CellID) []Gateway { return t.view.Load().gateways[cell] }
 
-// Servers are the channel servers of a cell, in the same way.
+// Servers is like Gateways for channel servers.
 func (t *Table) Servers(cell topology.CellID) []Server { return t.view.Load().servers[cell] }
 
-// Edges are the edges of all regions: those of this region as they register
-// themselves, the others as the control plane published them.
+// Edges returns the edges of all regions. Local edges come from their registrations, and the others
+// from the control plane.
 func (t *Table) Edges() []Edge { return t.view.Load().edges }
 
-// LiveEdges are the edges that are registered in this region.
+// LiveEdges returns the edges registered in this region.
 func (t *Table) LiveEdges() []Edge { return t.view.Load().all.Live }
 
-// Keys are the public signing keys, past and coming ones included.
+// Keys returns the public signing keys, including retired and upcoming ones.
 func (t *Table) Keys() []token.Key { return t.view.Load().all.Keys }
 
-// Cells are the cells of all regions.
+// Cells returns the cells of all regions.
 func (t *Table) Cells() []Cell { return t.view.Load().all.Cells }
 
-// Loads are the last reports of this region's cells, each the sum of those of its
-// processes. A cell without one is silent, which does not mean dead.
+// Loads returns the latest load report of each cell in this region, summed over its processes. A
+// cell without a report is not necessarily down.
 func (t *Table) Loads() []Load { return t.view.Load().loads }
 
-// Index is the Raft index that the published entries reflect.
+// Index returns the Raft index that the published entries reflect.
 func (t *Table) Index() uint64 { return t.view.Load().all.Index }
 
-// Known reports whether the table ever got anything: from disk, etcd or Merge.
+// Known reports whether the table has received any data from disk, etcd or Merge.
 func (t *Table) Known() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.known
 }
 
-// Changed gives a channel that is closed at the next change of anything in the
-// table. Take it before reading, so that no change is missed.
+// Changed returns a channel that is closed on the next change to the table. Call it before reading
+// to avoid missing a change.
 func (t *Table) Changed() <-chan struct{} {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.changed
 }
 
-// notify wakes the waiters of Changed; durable says whether the change is worth
-// a new disk copy. Callers hold t.mu.
+// notify signals Changed. If durable is set, the disk cache needs saving. The caller must hold
+// t.mu.
 func (t *Table) notify(durable bool) {
 	if durable {
 		t.durable++
@@ -129,7 +127,7 @@ func (t *Table) notify(durable bool) {
 	t.changed = make(chan struct{})
 }
 
-// Fill replaces everything but the routes.
+// Fill replaces all entries except routes.
 func (t *Table) Fill(c Contents) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -164,10 +162,10 @@ func (t *Table) Fill(c Contents) {
 	t.notify(true)
 }
 
-// Contents is everything but the routes.
+// Contents returns all entries except routes.
 func (t *Table) Contents() Contents { return t.view.Load().all }
 
-// update is one key of etcd, without the prefix, that was put or deleted.
+// update is a put or delete of one etcd key. The key omits the registry prefix.
 type update struct {
 	key     string
 	value   []byte
@@ -175,15 +173,15 @@ type update struct {
 	signed  bool // the control plane has signed it
 }
 
-// beginLoad starts a load: entries seen from now on carry its round.
+// beginLoad starts a new load round. Entries seen from now on are marked with it.
 func (t *Table) beginLoad() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.round++
 }
 
-// apply takes a page or a batch of watch events. It returns the keys whose
-// values it could not read; what was known of those stays.
+// apply applies a page of keys or a batch of watch events. It returns the keys that it could not
+// decode, which keep their previous values.
 func (t *Table) apply(us []update) (bad []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -217,7 +215,7 @@ func (t *Table) apply(us []update) (bad []string) {
 			if v != nil {
 				t.records[u.key] = record{value: retainGateways(t.records[u.key].value, v), round: t.round}
 				recordsChanged = true
-				// Reports come every few seconds from every cell, and age as fast.
+				// Load reports are superseded every few seconds, so they do not trigger a save.
 				durable = durable || !strings.HasPrefix(u.key, loadsPrefix)
 			}
 		}
@@ -232,8 +230,8 @@ func (t *Table) apply(us []update) (bad []string) {
 	return bad
 }
 
-// markSeen marks what is known of a key with an unreadable value as seen, so that
-// the sweep after a load spares it. Callers hold t.mu.
+// markSeen marks a key with an undecodable value as seen, so that the sweep after a load keeps its
+// previous value. The caller must hold t.mu.
 func (t *Table) markSeen(key string) {
 	if f, ok := t.records[key]; ok {
 		f.round = t.round
@@ -247,10 +245,9 @@ func (t *Table) markSeen(key string) {
 	}
 }
 
-// sweepPublished ends a load: published entries that it did not see are gone.
-// If etcd holds no complete publication (it is new, or was wiped and is being
-// filled again) its lack of an entry says nothing, and all stay. It reports
-// whether it swept.
+// sweepPublished finishes a load by removing the published entries that it did not see, and reports
+// whether it swept. It keeps everything if etcd has not completed a full sync, for example because
+// it is new or was wiped.
 func (t *Table) sweepPublished(withRoutes bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -269,9 +266,9 @@ func (t *Table) sweepPublished(withRoutes bool) bool {
 	return true
 }
 
-// sweepLive drops the leased entries that neither the last load nor the watch
-// since has seen. It is called some time after the load, so that holders whose
-// leases were lost with etcd's data can register again first.
+// sweepLive removes the leased entries that have not been seen since the last load began. It runs
+// after a grace period, so that processes whose leases were lost with etcd's data can register
+// again.
 func (t *Table) sweepLive() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -292,7 +289,7 @@ func (t *Table) sweep(match func(key string) bool) int {
 	return n
 }
 
-// durableChanges counts the changes so far that are worth a new disk copy.
+// durableChanges returns the number of changes so far that require saving the disk cache.
 func (t *Table) durableChanges() uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()

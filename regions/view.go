@@ -10,17 +10,17 @@ import (
 	"parley/internal/topology"
 )
 
-// view is the small entries, sorted and grouped, rebuilt at each change.
+// view holds the non-route entries, sorted and grouped. It is rebuilt on each change.
 type view struct {
 	all Contents
 
 	gateways map[topology.CellID][]Gateway
 	servers  map[topology.CellID][]Server
 	edges    []Edge
-	loads    []Load // of whole cells
+	loads    []Load // summed per cell
 }
 
-// rebuild makes the view of the facts. Callers hold t.mu.
+// rebuild recomputes the view from the records. The caller must hold t.mu.
 func (t *Table) rebuild() {
 	v := &view{gateways: map[topology.CellID][]Gateway{}, servers: map[topology.CellID][]Server{}}
 	alive := t.liveGroups()
@@ -57,7 +57,7 @@ func (t *Table) rebuild() {
 	}
 	v.edges = append(v.edges, v.all.Live...)
 	for _, e := range v.all.Edges {
-		// Of its own region the registrations are fresher than the union.
+		// For the local region, registrations are more current than the published list.
 		if e.Region != t.region || len(v.all.Live) == 0 {
 			v.edges = append(v.edges, e)
 		}
@@ -66,8 +66,8 @@ func (t *Table) rebuild() {
 	t.view.Store(v)
 }
 
-// retainGateways keeps a cell's gateways when the control plane, or its view of that
-// region, knows none: silence is not death.
+// retainGateways keeps a cell's previous gateways if its new record lists none. The control plane
+// may simply be unable to observe that region.
 func retainGateways(old, updated any) any {
 	prev, _ := old.(Cell)
 	cell, ok := updated.(Cell)
@@ -78,11 +78,11 @@ func retainGateways(old, updated any) any {
 	return updated
 }
 
-// expiredRetention is how long a silent gateway or channel server is remembered while
-// others of its cell live: if those fall silent soon after, all are shown again.
+// expiredRetention is how long an expired gateway or channel server is retained while others in its
+// cell are live. If those also expire within that time, all of them are listed again.
 const expiredRetention = time.Minute
 
-// liveGroups tells which groups have an entry that is not silent. Callers hold t.mu.
+// liveGroups returns the groups that have an unexpired entry. The caller must hold t.mu.
 func (t *Table) liveGroups() map[string]bool {
 	groups := map[string]bool{}
 	for key, f := range t.records {
@@ -93,8 +93,8 @@ func (t *Table) liveGroups() map[string]bool {
 	return groups
 }
 
-// liveGroup is what a gateway or channel server stands in for the others of: its
-// kind and cell. "" for every other key.
+// liveGroup returns the key prefix (kind and cell) shared by interchangeable gateways or channel
+// servers, or "" for any other key.
 func liveGroup(key string) string {
 	if !strings.HasPrefix(key, gatewaysPrefix) && !strings.HasPrefix(key, serversPrefix) {
 		return ""
@@ -102,7 +102,8 @@ func liveGroup(key string) string {
 	return key[:strings.LastIndexByte(key, '/')]
 }
 
-// expire takes an entry away, or marks it as silent. Callers hold t.mu.
+// expire marks a gateway or channel server as expired, and removes any other entry. The caller must
+// hold t.mu.
 func (t *Table) expire(key string) {
 	f, ok := t.records[key]
 	switch {

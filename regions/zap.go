@@ -12,16 +12,16 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// slogCore hands etcd's warnings and errors to slog, a step milder: they are about
-// a development server. The rest is noise.
+// slogCore forwards etcd's warnings and errors to slog one level lower, because they concern a
+// development server. It drops other messages.
 type slogCore struct {
 	log    *slog.Logger
 	fields []zapcore.Field
 }
 
-// etcd calls Fatal or Panic where it would end the process, as when its disk is full. fatal hears
-// of that instead, and the goroutine ends: who embeds etcd has more in this process, and
-// its people want to know why it ends.
+// newZap returns a logger for the embedded etcd. etcd logs at Fatal or Panic level to terminate the
+// process, for example on a full disk. This logger instead calls fatal and exits only the
+// goroutine, so that the process can shut down its other components and report the cause.
 func newZap(log *slog.Logger, fatal func(error)) *zap.Logger {
 	return zap.New(&slogCore{log: log}, zap.WithFatalHook(fatalHook(fatal)), zap.WithPanicHook(fatalHook(fatal)))
 }
@@ -42,11 +42,12 @@ func (h fatalHook) OnWrite(e *zapcore.CheckedEntry, fs []zapcore.Field) {
 
 func (c *slogCore) Enabled(l zapcore.Level) bool { return l >= zapcore.WarnLevel }
 
-func (c *slogCore) With(fs []zapcore.Field) zapcore.Core { //nolint:ireturn // as zapcore.Core asks
+func (c *slogCore) With(fs []zapcore.Field) zapcore.Core { //nolint:ireturn // required by zapcore.Core
 	return &slogCore{log: c.log, fields: append(slices.Clip(c.fields), fs...)}
 }
 
-// benignStartupMessage is what a new etcd may say once, when its first term is not on disk yet. It tries again by itself.
+// benignStartupMessage may be logged once by a new etcd before its first term is on disk. etcd
+// retries automatically.
 const benignStartupMessage = "failed to update storage version"
 
 func (c *slogCore) Check(e zapcore.Entry, ce *zapcore.CheckedEntry) *zapcore.CheckedEntry {
@@ -73,7 +74,7 @@ func (c *slogCore) Write(e zapcore.Entry, fs []zapcore.Field) error {
 	for k, v := range enc.Fields {
 		attrs = append(attrs, slog.Any(k, v))
 	}
-	c.log.LogAttrs(context.Background(), level, "etcd has a complaint", attrs...)
+	c.log.LogAttrs(context.Background(), level, "embedded etcd reported a problem", attrs...)
 	return nil
 }
 

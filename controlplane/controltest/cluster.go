@@ -1,6 +1,5 @@
-// Package controltest runs a control plane of three nodes with an etcd per region
-// and a cell that opens what it is told to, all in the test's process and over TLS
-// on loopback, for the tests of who serves and who calls the control plane.
+// Package controltest runs a three-node control plane, an etcd per region and fake cells in the
+// test process, over TLS on loopback. It is for tests of the control plane and its clients.
 package controltest
 
 import (
@@ -30,20 +29,20 @@ import (
 )
 
 const (
-	// Patience bounds every wait.
+	// Patience is the timeout for every wait.
 	Patience = 20 * time.Second
 	// Secret is the first operator token.
 	Secret = "pot_test"
 
 	nodes = 3
-	// A leader that is not heard for as long is deposed: a machine that is busy with other
-	// tests stands still for 200 ms now and then.
+	// The election timeout is generous because a machine that runs other tests occasionally stalls
+	// for 200 ms.
 	electionTimeout    = 800 * time.Millisecond
 	pollInterval       = 5 * time.Millisecond
 	regionPollInterval = 50 * time.Millisecond
 )
 
-// Cluster is the nodes with what they need.
+// Cluster is a set of control nodes and their CA.
 type Cluster struct {
 	tb        testing.TB
 	CA        *pki.Authority
@@ -52,10 +51,10 @@ type Cluster struct {
 	transport *http.Transport
 
 	mu          sync.Mutex
-	clockOffset time.Duration // of the nodes' clock
+	clockOffset time.Duration // added to the nodes' clock
 }
 
-// Node is one node, running or not.
+// Node is a control node that a test can start and stop.
 type Node struct {
 	*controlplane.Node
 
@@ -64,7 +63,7 @@ type Node struct {
 	cert   *pki.Bundle
 	cancel context.CancelFunc
 	ended  chan error
-	full   atomic.Bool // the disk
+	full   atomic.Bool // simulates a full disk
 }
 
 // Start runs three nodes until the test ends, and waits until they have a leader.
@@ -78,7 +77,7 @@ func Start(tb testing.TB) *Cluster {
 	return c
 }
 
-// Prepare makes what Start runs.
+// Prepare creates a cluster without starting its nodes.
 func Prepare(tb testing.TB) *Cluster {
 	tb.Helper()
 	c := &Cluster{tb: tb, CADir: tb.TempDir()}
@@ -110,7 +109,7 @@ func Prepare(tb testing.TB) *Cluster {
 	return c
 }
 
-// Cert is a certificate that is good on loopback.
+// Cert issues a certificate that is valid for loopback.
 func (c *Cluster) Cert(id pki.Identity) *pki.Bundle {
 	c.tb.Helper()
 	b, err := c.CA.Issue(id, []string{"127.0.0.1", "localhost"})
@@ -120,21 +119,21 @@ func (c *Cluster) Cert(id pki.Identity) *pki.Bundle {
 	return b
 }
 
-// Now is the nodes' clock.
+// Now returns the time on the nodes' clock.
 func (c *Cluster) Now() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return time.Now().Add(c.clockOffset)
 }
 
-// Advance puts the nodes' clock forward.
+// Advance moves the nodes' clock forward.
 func (c *Cluster) Advance(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.clockOffset += d
 }
 
-// Start runs the node; it does not wait.
+// Start starts the node without waiting for it to be ready.
 func (n *Node) Start() {
 	n.c.tb.Helper()
 	var err error
@@ -148,7 +147,7 @@ func (n *Node) Start() {
 	go func() { ended <- node.Run(ctx, func() {}) }()
 }
 
-// FillDisk lets the node's disk be full, or have room again.
+// FillDisk sets whether the node's disk appears full.
 func (n *Node) FillDisk(full bool) { n.full.Store(full) }
 
 func (n *Node) free(string) (uint64, error) {
@@ -164,22 +163,22 @@ func (n *Node) cancelIfUp() {
 	}
 }
 
-// Stop ends the node, if it runs, and waits.
+// Stop stops the node if it is running and waits for it to exit.
 func (n *Node) Stop() {
 	n.c.tb.Helper()
 	if n.cancel == nil {
 		return
 	}
 	n.cancel()
-	if err := n.Ended(); err != nil && !errors.Is(err, state.ErrUnknownEntry) { // whose test looks itself
+	if err := n.Ended(); err != nil && !errors.Is(err, state.ErrUnknownEntry) { // tests that cause this error check it themselves
 		n.c.tb.Errorf("node %s: Run: %v", n.Config.ID, err)
 	}
 }
 
-// HasEnded reports whether the node has ended by itself. Ended gives the error.
+// HasEnded reports whether the node has exited. Ended returns its error.
 func (n *Node) HasEnded() bool { return n.cancel == nil || len(n.ended) > 0 }
 
-// Ended waits until the node has ended by itself, and gives what it ended with.
+// Ended waits for the node to exit and returns the error from Run.
 func (n *Node) Ended() error {
 	n.c.tb.Helper()
 	defer func() { n.cancel = nil }()
@@ -188,15 +187,15 @@ func (n *Node) Ended() error {
 	case err := <-n.ended:
 		return err
 	case <-time.After(Patience):
-		n.c.tb.Fatalf("node %s does not end", n.Config.ID)
+		n.c.tb.Fatalf("timed out waiting for node %s to exit", n.Config.ID)
 		return nil
 	}
 }
 
-// URL is the node's API.
+// URL returns the base URL of the node's API.
 func (n *Node) URL() string { return "https://" + n.Config.APIAddr }
 
-// Leader waits until the nodes that run agree on a leader among them and answer.
+// Leader waits until the running nodes agree on a leader that serves requests, and returns it.
 func (c *Cluster) Leader() *Node {
 	c.tb.Helper()
 	var leader *Node
@@ -211,7 +210,7 @@ func (c *Cluster) Leader() *Node {
 	return leader
 }
 
-// agreedLeader is the node that leads and that all who run take for the leader, or nil.
+// agreedLeader returns the leader if all running nodes agree on it, or nil.
 func (c *Cluster) agreedLeader() *Node {
 	var leader *Node
 	reported := map[string]bool{}
@@ -234,7 +233,7 @@ func (c *Cluster) agreedLeader() *Node {
 	return leader
 }
 
-// Follower is a node that runs and does not lead.
+// Follower returns a running node that is not the leader.
 func (c *Cluster) Follower() *Node {
 	c.tb.Helper()
 	leader := c.Leader()
@@ -243,22 +242,22 @@ func (c *Cluster) Follower() *Node {
 			return n
 		}
 	}
-	c.tb.Fatal("no follower runs")
+	c.tb.Fatal("no follower is running")
 	return nil
 }
 
-// ctx is good while the test's cleanups run, too.
+// ctx returns a context that remains valid during test cleanup.
 func (c *Cluster) ctx() context.Context { return context.WithoutCancel(c.tb.Context()) }
 
-// Client is a client of this node alone, with a token; "" = without.
+// Client returns a client for this node only. An empty secret sends no token.
 //
-//nolint:ireturn // what connect generates is an interface
+//nolint:ireturn // the generated client is an interface
 func (n *Node) Client(secret string, more ...connect.Interceptor) controlv1connect.ControlServiceClient {
 	web := &http.Client{Transport: n.c.transport}
 	return controlv1connect.NewControlServiceClient(web, n.URL(), connect.WithInterceptors(append(more, Bearer(secret))...))
 }
 
-// Web is a client's side of TLS and HTTP, without a certificate.
+// Web returns an HTTP transport that trusts the cluster's CA and has no client certificate.
 func (c *Cluster) Web() *http.Transport { return c.transport }
 
 // Await waits until cond holds.
@@ -281,12 +280,12 @@ func Await(tb testing.TB, what string, cond func() bool) {
 		case <-poll.C:
 		case <-limit.C:
 			poll.Stop()
-			tb.Fatalf("waited in vain until %s", what)
+			tb.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }
 
-// FreeTCP is a loopback address that nobody listens at.
+// FreeTCP returns an unused loopback TCP address.
 func FreeTCP(tb testing.TB) string {
 	tb.Helper()
 	port, err := freeport.Next(context.WithoutCancel(tb.Context()))
@@ -296,13 +295,13 @@ func FreeTCP(tb testing.TB) string {
 	return net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
 }
 
-// FreeUDP is the same for UDP.
+// FreeUDP returns an unused loopback UDP address.
 func FreeUDP(tb testing.TB) string {
 	tb.Helper()
 	return FreeTCP(tb)
 }
 
-// Log shows what a failed test's parts said.
+// Log returns a logger that writes to the test's output.
 func Log(tb testing.TB) *slog.Logger {
 	tb.Helper()
 	return slog.New(slog.NewTextHandler(tb.Output(), &slog.HandlerOptions{Level: slog.LevelInfo}))

@@ -20,14 +20,14 @@ import (
 	"parley/regions"
 )
 
-// Etcd is a region's etcd, that a test can stop, wipe and start again.
+// Etcd is a region's etcd, which a test can stop, wipe and restart.
 type Etcd struct {
 	tb   testing.TB
 	c    *Cluster
 	conf regions.EtcdConfig
 	etcd *regions.Etcd
 
-	rawClient *clientv3.Client // of Put and Get
+	rawClient *clientv3.Client // used by Put and Get
 
 	Region string
 }
@@ -47,7 +47,7 @@ func (c *Cluster) Etcd(region string) *Etcd {
 	return e
 }
 
-// Start starts it.
+// Start starts the etcd server.
 func (e *Etcd) Start() {
 	e.tb.Helper()
 	var err error
@@ -56,7 +56,7 @@ func (e *Etcd) Start() {
 	}
 }
 
-// Stop stops it.
+// Stop stops the etcd server.
 func (e *Etcd) Stop() {
 	if e.etcd != nil {
 		e.etcd.Close()
@@ -64,7 +64,7 @@ func (e *Etcd) Stop() {
 	}
 }
 
-// Wipe takes it all it knows; it runs again then.
+// Wipe restarts the server with an empty data directory.
 func (e *Etcd) Wipe() {
 	e.tb.Helper()
 	e.Stop()
@@ -72,7 +72,7 @@ func (e *Etcd) Wipe() {
 	e.Start()
 }
 
-// Put writes an entry as somebody who has a certificate of a gateway, and no business to.
+// Put writes a key with a gateway's certificate, to simulate an unauthorized writer.
 func (e *Etcd) Put(key, value string) {
 	e.tb.Helper()
 	if _, err := e.client().Put(e.tb.Context(), key, value); err != nil {
@@ -80,7 +80,7 @@ func (e *Etcd) Put(key, value string) {
 	}
 }
 
-// Get reads an entry; "" = there is none.
+// Get returns the value of a key, or "" if it does not exist.
 func (e *Etcd) Get(key string) string {
 	e.tb.Helper()
 	r, err := e.client().Get(e.tb.Context(), key)
@@ -107,10 +107,10 @@ func (e *Etcd) client() *clientv3.Client {
 	return e.rawClient
 }
 
-// Addr is where clients reach it.
+// Addr returns the server's client address.
 func (e *Etcd) Addr() string { return e.conf.ClientAddr }
 
-// Registry follows the etcd until the test, or a call of stop, ends it.
+// Registry starts a registry that watches this etcd until the test ends or stop is called.
 func (e *Etcd) Registry(id pki.Identity) (r *regions.Registry, stop func()) {
 	e.tb.Helper()
 	cert := e.c.Cert(id)
@@ -124,7 +124,7 @@ func (e *Etcd) Registry(id pki.Identity) (r *regions.Registry, stop func()) {
 	return r, background(e.tb, func(ctx context.Context, ready func()) error { return r.Run(ctx, ready) })
 }
 
-// background runs something until the test, or a call of stop, ends it.
+// background calls run in a goroutine until the test ends or stop is called.
 func background(tb testing.TB, run func(ctx context.Context, ready func()) error) (stop func()) {
 	tb.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -133,26 +133,26 @@ func background(tb testing.TB, run func(ctx context.Context, ready func()) error
 	stop = sync.OnceFunc(func() {
 		cancel()
 		if err := <-ended; err != nil {
-			tb.Errorf("in the background: %v", err)
+			tb.Errorf("background task failed: %v", err)
 		}
 	})
 	tb.Cleanup(stop)
 	select {
 	case <-up:
 	case <-time.After(Patience):
-		tb.Fatal("waited in vain for something in the background")
+		tb.Fatal("timed out waiting for a background task to become ready")
 	}
 	return stop
 }
 
-// Cell is a gateway of a cell that writes down what it is told about workspaces.
+// Cell is a fake gateway that records the workspace commands it receives.
 type Cell struct {
-	*regions.Registry // of its region
+	*regions.Registry // registry of the cell's region
 
 	mu      sync.Mutex
 	orders  map[string][]cellapi.Order // by workspace
 	refuses bool
-	slow    chan struct{} // closed when it answers again; nil = it does
+	slow    chan struct{} // if not nil, responses block until it is closed
 }
 
 // Cell starts a gateway and registers it in the region's etcd.
@@ -190,19 +190,19 @@ func (c *Cell) handleCommand(w http.ResponseWriter, r *http.Request) {
 	}
 	c.mu.Unlock()
 	if refuses {
-		http.Error(w, "not now", http.StatusServiceUnavailable)
+		http.Error(w, "cell unavailable", http.StatusServiceUnavailable)
 		return
 	}
 	if slow != nil {
 		select {
 		case <-slow:
-		case <-r.Context().Done(): // who asked waits no more; it is done all the same
+		case <-r.Context().Done(): // the caller gave up, but the command is already recorded
 		}
 	}
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// Opened is the last order about a workspace.
+// Opened returns the last command received for a workspace.
 func (c *Cell) Opened(workspace string) (cellapi.Order, bool) {
 	os := c.Orders(workspace)
 	if len(os) == 0 {
@@ -211,14 +211,14 @@ func (c *Cell) Opened(workspace string) (cellapi.Order, bool) {
 	return os[len(os)-1], true
 }
 
-// Orders are all orders about a workspace, as they came.
+// Orders returns all commands for a workspace in the order received.
 func (c *Cell) Orders(workspace string) []cellapi.Order {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.orders[workspace])
 }
 
-// Stall makes the cell do as it is told and not answer, until the call of go on.
+// Stall makes the cell record commands but withhold its responses until resume is called.
 func (c *Cell) Stall() (resume func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -232,15 +232,15 @@ func (c *Cell) Stall() (resume func()) {
 	}
 }
 
-// Refuse makes the cell answer 503, or no longer.
+// Refuse sets whether the cell responds with 503.
 func (c *Cell) Refuse(on bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.refuses = on
 }
 
-// Bearer puts an operator token into calls; "" = none.
-func Bearer(secret string) connect.Interceptor { return bearer(secret) } //nolint:ireturn // as connect takes it
+// Bearer returns an interceptor that adds an operator token to requests, unless secret is empty.
+func Bearer(secret string) connect.Interceptor { return bearer(secret) } //nolint:ireturn // required by Connect
 
 type bearer string
 

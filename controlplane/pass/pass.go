@@ -1,6 +1,7 @@
-// Package pass makes and reads what a browser shows to come into the operators' console, and to stay in: a few facts
-// and a code over them by a key that only control nodes have. So nothing of a session is stored, and every node can
-// tell whether one is genuine; whether its operator token still counts is the caller's to look up.
+// Package pass signs and verifies the credentials that browsers use for the operator console. A
+// pass is a few claims and an HMAC under a key that only control nodes have, so sessions are
+// stateless and any node can verify them. The caller must check that the pass's operator token is
+// still valid.
 package pass
 
 import (
@@ -15,27 +16,27 @@ import (
 	"parley/internal/problem"
 )
 
-// Use is what a pass is good for. One of one use is never taken for another.
+// Use is the purpose of a pass. A pass is never accepted for another purpose.
 type Use string
 
-// The uses.
+// Purposes of a pass.
 const (
-	Link    Use = "link"    // opens a session, once
-	Session Use = "session" // in a cookie
-	Key     Use = "key"     // for a while in place of the cookie, at nodes that the browser sends it not
+	Link    Use = "link"    // single-use sign-in link
+	Session Use = "session" // session cookie
+	Key     Use = "key"     // short-lived bearer credential for nodes that do not receive the cookie
 )
 
-// Pass is what is signed.
+// Pass holds the signed claims of a console credential.
 type Pass struct {
 	Use   Use
-	Token string // id of the operator token whose rights it has
-	Ends  int64  // µs
-	ID    string // the audit record of the link that it began with
-	KID   string // the signing key of which its own key is made
-	Until int64  // of a key: when its session ends, µs
+	Token string // ID of the operator token that grants its permissions
+	Ends  int64  // expiry in Unix µs
+	ID    string // audit record ID of the original sign-in link
+	KID   string // ID of the signing key that the HMAC key is derived from
+	Until int64  // for a Key: the session's expiry in Unix µs
 }
 
-// payload is a pass without its code. Ids have letters and digits only.
+// payload encodes the claims. IDs are alphanumeric, so they need no escaping.
 func (p Pass) payload() string {
 	return strings.Join([]string{string(p.Use), p.Token, p.ID, p.KID, strconv.FormatInt(p.Ends, 36), strconv.FormatInt(p.Until, 36)}, ".")
 }
@@ -50,12 +51,12 @@ func parse(payload string) (p Pass, ok bool) {
 	return Pass{Use: Use(f[0]), Token: f[1], ID: f[2], KID: f[3], Ends: ends, Until: until}, err == nil && err2 == nil
 }
 
-const prefix = "pop_" // tells it from an operator token, which begins with pot_
+const prefix = "pop_" // distinguishes a pass from an operator token, which starts with pot_
 
 // Is reports whether a secret has the form of a pass.
 func Is(secret string) bool { return strings.HasPrefix(secret, prefix) }
 
-// Sign is a pass as it is shown. Seed is that of the signing key p.KID.
+// Sign encodes and signs p. seed must be the seed of signing key p.KID.
 func Sign(p Pass, seed []byte) (string, error) {
 	payload := p.payload()
 	mac, err := computeMAC(payload, seed)
@@ -65,11 +66,12 @@ func Sign(p Pass, seed []byte) (string, error) {
 	return prefix + payload + "." + base64.RawURLEncoding.EncodeToString(mac), nil
 }
 
-// secretMax is far more than a pass has.
+// secretMax limits the input length. A valid pass is much shorter.
 const secretMax = 1 << 10
 
-// Read checks a pass for a use. seed gives a signing key's, or none. Whatever is wrong, the error is of kind
-// Unauthentic and tells a stranger nothing.
+// Read verifies a pass for the given use. seed returns a signing key's seed, or nil if the key is
+// unknown. All errors are of kind Unauthentic and reveal nothing about why a forged pass was
+// rejected.
 func Read(secret string, use Use, now time.Time, seed func(kid string) []byte) (Pass, error) {
 	text, ok := strings.CutPrefix(secret, prefix)
 	at := strings.LastIndexByte(text, '.')
@@ -86,16 +88,17 @@ func Read(secret string, use Use, now time.Time, seed func(kid string) []byte) (
 		return Pass{}, errInvalid(use)
 	}
 	if now.UnixMicro() >= p.Ends {
-		return Pass{}, problem.New(problem.Unauthentic, "this %s has ended: parley console makes a new link", use)
+		return Pass{}, problem.New(problem.Unauthentic, "this %s has expired; run parley console to create a new link", use)
 	}
 	return p, nil
 }
 
 func errInvalid(use Use) error {
-	return problem.New(problem.Unauthentic, "this %s is not good here: parley console makes a new link", use)
+	return problem.New(problem.Unauthentic, "this %s is not valid; run parley console to create a new link", use)
 }
 
-// computeMAC is by a key of its own, so that what signs people's tokens signs nothing else.
+// computeMAC returns the HMAC of payload. It uses a derived key, so that the key for user tokens
+// signs nothing else.
 func computeMAC(payload string, seed []byte) ([]byte, error) {
 	key, err := hkdf.Key(sha256.New, seed, nil, "parley operators' console", sha256.Size)
 	if err != nil {

@@ -14,9 +14,12 @@ import (
 	"parley/internal/problem"
 )
 
-// applier changes the state by one entry, or refuses it and changes nothing. It
-// returns what the audit log is to name: the object's id, and what became of it
-// where the entry's type does not say.
+// applier applies one entry to the state, or rejects it and leaves the state unchanged. It returns
+// the object field of the audit record: the object's ID, plus the outcome if the entry type does
+// not imply it.
+//
+// That text is part of the replicated state. Rewording it makes nodes on different versions store
+// different audit records for the same entry.
 type applier func(s *State, index uint64, e Entry) (object string, err error)
 
 func appliers() map[Type]applier {
@@ -37,14 +40,14 @@ func withBody[B any](do func(s *State, index uint64, at int64, body B) (string, 
 		var body B
 		d := json.NewDecoder(bytes.NewReader(e.Body))
 		if err := d.Decode(&body); err != nil {
-			return "", problem.Wrap(err, problem.Invalid, "the entry's body can't be decoded")
+			return "", problem.Wrap(err, problem.Invalid, "cannot decode entry body")
 		}
 		return do(s, index, e.At, body)
 	}
 }
 
-// Apply applies the entry at a Raft index. A refused entry changes nothing but
-// the index, on every node alike.
+// Apply applies the entry at the given Raft index. A rejected entry only advances the index, and
+// every node rejects the same entries.
 func (s *State) Apply(index uint64, e Entry) error {
 	do, ok := appliers()[e.Type]
 	if !ok {
@@ -70,9 +73,9 @@ func (s *State) Apply(index uint64, e Entry) error {
 
 func initialise(s *State, index uint64, at int64, b InitBody) (string, error) {
 	if s.Initialised() {
-		return "", problem.New(problem.Conflict, "the control plane is initialised already")
+		return "", problem.New(problem.Conflict, "the control plane is already initialized")
 	}
-	if err := validKey(b.Key); err != nil { // before the token is in: all or nothing
+	if err := validKey(b.Key); err != nil { // validate before adding the token, so that the entry is atomic
 		return "", err
 	}
 	if _, err := createToken(s, index, at, b.Token); err != nil {
@@ -81,7 +84,7 @@ func initialise(s *State, index uint64, at int64, b InitBody) (string, error) {
 	return addKey(s, index, at, b.Key)
 }
 
-// Limits of what a region names: no etcd has more members, no host name is longer.
+// Limits on a region's etcd endpoints: the largest practical cluster and the longest host:port.
 const (
 	etcdMembersMax = 9
 	addrBytesMax   = 253 + len(":65535")
@@ -92,7 +95,7 @@ func createRegion(s *State, index uint64, at int64, r Region) (string, error) {
 		return "", err
 	}
 	if _, ok := s.Regions[r.ID]; ok {
-		return "", problem.New(problem.Conflict, "region %s exists", r.ID)
+		return "", problem.New(problem.Conflict, "region %s already exists", r.ID)
 	}
 	if err := validEtcd("region.etcd_endpoints", r.Etcd); err != nil {
 		return "", err
@@ -104,7 +107,7 @@ func createRegion(s *State, index uint64, at int64, r Region) (string, error) {
 
 func validEtcd(field string, members []string) error {
 	if n := len(members); n < 1 || n > etcdMembersMax {
-		return problem.Field(field, "must name 1 to %d members", etcdMembersMax)
+		return problem.Field(field, "must list 1 to %d members", etcdMembersMax)
 	}
 	for i, member := range members {
 		host, port, err := net.SplitHostPort(member)
@@ -115,11 +118,11 @@ func validEtcd(field string, members []string) error {
 	return nil
 }
 
-// deleteRegion forgets a region that nothing here refers to any more.
+// deleteRegion deletes a region that no cell or workspace refers to.
 func deleteRegion(s *State, _ uint64, _ int64, b DeleteBody) (string, error) {
 	r, ok := s.Regions[b.ID]
 	if !ok {
-		return "", problem.New(problem.NotFound, "there is no region %q", b.ID)
+		return "", problem.New(problem.NotFound, "region %q not found", b.ID)
 	}
 	if err := checkVersion(b.Expected, r.Version); err != nil {
 		return "", err
@@ -136,10 +139,10 @@ func createCell(s *State, index uint64, at int64, c Cell) (string, error) {
 		return "", err
 	}
 	if _, ok := s.Cells[c.ID]; ok {
-		return "", problem.New(problem.Conflict, "cell %s exists", c.ID)
+		return "", problem.New(problem.Conflict, "cell %s already exists", c.ID)
 	}
 	if _, ok := s.Regions[c.Region]; !ok {
-		return "", problem.Field("cell.region", "there is no region %q", c.Region)
+		return "", problem.Field("cell.region", "region %q not found", c.Region)
 	}
 	if err := c.Capacity.check("cell.capacity"); err != nil {
 		return "", err
@@ -155,7 +158,7 @@ func createCell(s *State, index uint64, at int64, c Cell) (string, error) {
 func setCellState(s *State, index uint64, _ int64, b CellStateBody) (string, error) {
 	c, ok := s.Cells[b.ID]
 	if !ok {
-		return "", problem.New(problem.NotFound, "there is no cell %q", b.ID)
+		return "", problem.New(problem.NotFound, "cell %q not found", b.ID)
 	}
 	if err := checkVersion(b.Expected, c.Version); err != nil {
 		return "", err
@@ -168,17 +171,17 @@ func setCellState(s *State, index uint64, _ int64, b CellStateBody) (string, err
 	return b.ID + " " + b.State, nil
 }
 
-// deleteCell forgets a cell in which no workspace is placed.
+// deleteCell deletes a cell that has no workspaces.
 func deleteCell(s *State, _ uint64, _ int64, b DeleteBody) (string, error) {
 	c, ok := s.Cells[b.ID]
 	if !ok {
-		return "", problem.New(problem.NotFound, "there is no cell %q", b.ID)
+		return "", problem.New(problem.NotFound, "cell %q not found", b.ID)
 	}
 	if err := checkVersion(b.Expected, c.Version); err != nil {
 		return "", err
 	}
 	if c.Protected {
-		return "", problem.New(problem.Conflict, "cell %s is protected; first: parley cell update %s --protected=false", b.ID, b.ID)
+		return "", problem.New(problem.Conflict, "cell %s is protected from deletion; first run: parley cell update %s --protected=false", b.ID, b.ID)
 	}
 	if err := s.cellInUse(b.ID); err != nil {
 		return "", err
@@ -191,12 +194,12 @@ func deleteCell(s *State, _ uint64, _ int64, b DeleteBody) (string, error) {
 
 func checkVersion(expected, version uint64) error {
 	if expected != 0 && expected != version {
-		return problem.New(problem.Precond, "the version is %d, not %d: somebody has changed it; look again", version, expected)
+		return problem.New(problem.Precond, "version is %d, expected %d: the object was modified; read it again and retry", version, expected)
 	}
 	return nil
 }
 
-// Limits of what an operator writes about a workspace.
+// Limits on operator-supplied workspace fields.
 const (
 	nameRunesMax = 80
 	residencyMax = 32
@@ -204,22 +207,22 @@ const (
 
 func createWorkspace(s *State, index uint64, at int64, w Workspace) (string, error) {
 	if !ids.Valid(ids.Workspace, w.ID) {
-		return "", problem.Field("workspace.id", "%q is no id", w.ID)
+		return "", problem.Field("workspace.id", "%q is not a valid ID", w.ID)
 	}
 	if err := validName("workspace.slug", w.Slug); err != nil {
 		return "", err
 	}
 	if _, ok := s.slugs[w.Slug]; ok {
-		return "", problem.New(problem.Conflict, "a workspace with the slug %s exists", w.Slug)
+		return "", problem.New(problem.Conflict, "a workspace with slug %s already exists", w.Slug)
 	}
 	if _, ok := s.Workspaces[w.ID]; ok {
-		return "", problem.New(problem.Conflict, "workspace %s exists", w.ID)
+		return "", problem.New(problem.Conflict, "workspace %s already exists", w.ID)
 	}
 	if _, ok := s.Deleted[w.ID]; ok {
 		return "", problem.New(problem.Conflict, "workspace %s was deleted", w.ID)
 	}
 	if _, ok := s.Regions[w.HomeRegion]; !ok {
-		return "", problem.Field("workspace.home_region", "there is no region %.80q", w.HomeRegion)
+		return "", problem.Field("workspace.home_region", "region %.80q not found", w.HomeRegion)
 	}
 	if err := s.validateWorkspace(w); err != nil {
 		return "", err
@@ -233,7 +236,7 @@ func createWorkspace(s *State, index uint64, at int64, w Workspace) (string, err
 	return w.ID, nil
 }
 
-// validateWorkspace looks at what an operator writes about a workspace.
+// validateWorkspace validates the operator-supplied fields of w.
 func (s *State) validateWorkspace(w Workspace) error {
 	if err := validText("workspace.name", w.Name, 1); err != nil {
 		return err
@@ -242,31 +245,31 @@ func (s *State) validateWorkspace(w Workspace) error {
 		return err
 	}
 	if len(w.Residency) > residencyMax {
-		return problem.Field("workspace.residency", "must name at most %d regions", residencyMax)
+		return problem.Field("workspace.residency", "must list at most %d regions", residencyMax)
 	}
 	for i, r := range w.Residency {
 		if _, ok := s.Regions[r]; !ok {
-			return problem.Field(fmt.Sprintf("workspace.residency[%d]", i), "there is no region %.80q", r)
+			return problem.Field(fmt.Sprintf("workspace.residency[%d]", i), "region %.80q not found", r)
 		}
 	}
 	return nil
 }
 
-// checkPlacement looks whether the cell that placement chose may still take a workspace:
-// placement decides before the entry has its place in the log, and two decisions
-// at once don't see each other. The kind is Unavailable: deciding again helps.
+// checkPlacement verifies that the chosen cell can still accept w. Placement runs before the entry
+// is appended to the log, so concurrent decisions can conflict. A conflict is an Unavailable error,
+// which tells the caller to run placement again.
 func (s *State) checkPlacement(w Workspace) error {
 	c, ok := s.Cells[w.Cell]
 	n, groups := s.placed[w.Cell], s.groups[w.Cell]
 	switch {
 	case !ok || c.State != CellActive:
-		return problem.New(problem.Unavailable, "cell %q takes no workspaces now; try again", w.Cell)
+		return problem.New(problem.Unavailable, "cell %q is not accepting workspaces; try again", w.Cell)
 	case w.Pin != "" && w.Pin != w.Cell:
 		return problem.Field("workspace.pin", "the workspace is pinned to %.80q, not to %q", w.Pin, w.Cell)
 	case c.Capacity.Workspaces > 0 && int64(n) >= c.Capacity.Workspaces:
 		return problem.New(problem.Unavailable, "cell %q has become full; try again", w.Cell)
 	case w.AntiAffinity != "" && slices.Contains(groups, w.AntiAffinity):
-		return problem.New(problem.Unavailable, "cell %q has got another workspace of group %q; try again", w.Cell, w.AntiAffinity)
+		return problem.New(problem.Unavailable, "cell %q now has another workspace of anti-affinity group %q; try again", w.Cell, w.AntiAffinity)
 	}
 	return nil
 }
@@ -274,10 +277,10 @@ func (s *State) checkPlacement(w Workspace) error {
 func activate(s *State, index uint64, _ int64, b ActivateBody) (string, error) {
 	w, ok := s.Workspaces[b.ID]
 	if !ok {
-		return "", problem.New(problem.NotFound, "there is no workspace %q", b.ID)
+		return "", problem.New(problem.NotFound, "workspace %q not found", b.ID)
 	}
 	if w.Epoch != b.Epoch {
-		return "", problem.New(problem.Conflict, "the epoch is %d, not %d", w.Epoch, b.Epoch)
+		return "", problem.New(problem.Conflict, "epoch is %d, expected %d", w.Epoch, b.Epoch)
 	}
 	if w.State == WorkspaceDeleting {
 		return "", problem.New(problem.Conflict, "workspace %s is being deleted", b.ID)
@@ -299,13 +302,13 @@ func createToken(s *State, index uint64, at int64, t OperatorToken) (string, err
 		return "", err
 	}
 	if t.ID == "" || t.Hash == "" {
-		return "", problem.Field("token", "must have an id and a hash")
+		return "", problem.Field("token", "must have an ID and a hash")
 	}
 	if _, ok := s.Tokens[t.ID]; ok {
-		return "", problem.New(problem.Conflict, "operator token %s exists", t.ID)
+		return "", problem.New(problem.Conflict, "operator token %s already exists", t.ID)
 	}
 	if _, ok := s.hashes[t.Hash]; ok {
-		return "", problem.New(problem.Conflict, "an operator token with this secret exists")
+		return "", problem.New(problem.Conflict, "an operator token with this secret already exists")
 	}
 	t.Version, t.Created = index, at
 	s.Tokens[t.ID] = t
@@ -316,20 +319,21 @@ func createToken(s *State, index uint64, at int64, t OperatorToken) (string, err
 func revokeToken(s *State, _ uint64, at int64, b RevokeBody) (string, error) {
 	t, ok := s.Tokens[b.ID]
 	if !ok {
-		return "", problem.New(problem.NotFound, "there is no operator token %q", b.ID)
+		return "", problem.New(problem.NotFound, "operator token %q not found", b.ID)
 	}
 	if err := checkVersion(b.Expected, t.Version); err != nil {
 		return "", err
 	}
 	if t.May(ScopeAll) && !s.hasOtherAdminToken(at, b.ID) {
-		return "", problem.New(problem.Conflict, "this is the last operator token that may make others: create another first, with --scope all")
+		return "", problem.New(problem.Conflict, "cannot revoke the last operator token that can create tokens; first create another with --scope all")
 	}
 	delete(s.Tokens, b.ID)
 	delete(s.hashes, t.Hash)
 	return b.ID, nil
 }
 
-// hasOtherAdminToken reports whether somebody can make operator tokens without one of them.
+// hasOtherAdminToken reports whether any unexpired token other than except can create operator
+// tokens.
 func (s *State) hasOtherAdminToken(at int64, except string) bool {
 	for id, t := range s.Tokens {
 		if id != except && t.May(ScopeAll) && !t.Ended(at) {
@@ -346,7 +350,7 @@ func addKey(s *State, _ uint64, _ int64, k SigningKey) (string, error) {
 		return "", err
 	}
 	if _, ok := s.Keys[k.KID]; ok {
-		return "", problem.New(problem.Conflict, "signing key %s exists", k.KID)
+		return "", problem.New(problem.Conflict, "signing key %s already exists", k.KID)
 	}
 	s.Keys[k.KID] = k
 	return k.KID, nil
@@ -355,17 +359,17 @@ func addKey(s *State, _ uint64, _ int64, k SigningKey) (string, error) {
 func validKey(k SigningKey) error {
 	known := len(k.Seed) == seedBytes || len(k.Seed) == 0 && len(k.Public) == ed25519.PublicKeySize
 	if k.KID == "" || !known || k.NotAfter <= k.NotBefore {
-		return problem.Field("key", "must have an id, a seed of %d bytes, and a time", seedBytes)
+		return problem.Field("key", "must have an ID, a %d-byte seed and a validity period", seedBytes)
 	}
 	return nil
 }
 
 func dropKey(s *State, _ uint64, _ int64, b RevokeBody) (string, error) {
 	if _, ok := s.Keys[b.ID]; !ok {
-		return "", problem.New(problem.NotFound, "there is no signing key %q", b.ID)
+		return "", problem.New(problem.NotFound, "signing key %q not found", b.ID)
 	}
 	if len(s.Keys) == 1 {
-		return "", problem.New(problem.Conflict, "this is the last signing key")
+		return "", problem.New(problem.Conflict, "cannot drop the last signing key")
 	}
 	delete(s.Keys, b.ID)
 	return b.ID, nil

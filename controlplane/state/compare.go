@@ -7,20 +7,22 @@ import (
 	"parley/migration"
 )
 
-// Difference is what another state has otherwise of one kind of object.
+// Difference describes how two states differ for one kind of object. Now and Then are the object
+// counts. Forgotten objects exist only in the current state, Returning objects exist only in the
+// other, and Reverted objects differ between them.
 type Difference struct {
 	Kind                           string
 	Now, Then                      int
 	Forgotten, Returning, Reverted Names
 }
 
-// Names are objects: how many, and the first of them.
+// Names holds the number of objects in a set and the first few of their names.
 type Names struct {
 	Count int
 	First []string
 }
 
-// namesMax is how many of them are named.
+// namesMax is the maximum length of Names.First.
 const namesMax = 10
 
 func namesOf(all []string) Names {
@@ -28,7 +30,8 @@ func namesOf(all []string) Names {
 	return Names{Count: len(all), First: slices.Clip(all[:min(len(all), namesMax)])}
 }
 
-// Compare tells what a state would be without, have again, and have as it was, if it became then.
+// Compare returns the objects that would be removed, re-created or reverted if s were replaced by
+// the state then.
 func (s *State) Compare(then *State) []Difference {
 	return []Difference{
 		compare("region", s.Regions, then.Regions, func(r Region) (string, uint64) { return r.ID, r.Version }),
@@ -37,7 +40,7 @@ func (s *State) Compare(then *State) []Difference {
 		compare("operator_token", s.Tokens, then.Tokens, func(t OperatorToken) (string, uint64) { return t.Name, t.Version }),
 		compare("signing_key", s.Keys, then.Keys, func(k SigningKey) (string, uint64) { return k.KID, 0 }),
 		compare("migration", s.Moves, then.Moves, func(m migration.Move) (string, uint64) {
-			over := uint64(0) // its phase is what there is to go back to
+			over := uint64(0) // moves have no version, so compare whether they have ended
 			if m.Over() {
 				over = 1
 			}

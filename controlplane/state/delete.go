@@ -11,33 +11,33 @@ import (
 	"parley/migration"
 )
 
-// tombstoneTTL is how long a deleted workspace is remembered after its cell has heard of
-// it: a day longer than any token of it can be good.
+// tombstoneTTL is the minimum time a deleted workspace's tombstone is kept: one day more than the
+// maximum token lifetime. It is removed only after the cell has acknowledged the deletion.
 const tombstoneTTL = 366 * 24 * time.Hour
 
-// deleteWorkspace closes a workspace for good. It keeps its place, name and slug until
-// its cell has answered, unless that cell is said to be gone. The epoch rises, so that
-// an order to open it that comes late opens nothing. Asked again, it changes nothing
-// but that the cell may be gone by now.
+// deleteWorkspace permanently deletes a workspace. The workspace keeps its slot, name and slug
+// until its cell acknowledges the deletion, unless CellIsGone is set. The epoch is incremented so
+// that a delayed open command has no effect. The entry is idempotent, except that a repeat may set
+// CellIsGone.
 func deleteWorkspace(s *State, index uint64, at int64, b DeleteWorkspaceBody) (string, error) {
 	w, ok := s.Workspaces[b.ID]
 	if !ok {
-		return "", problem.New(problem.NotFound, "there is no workspace %q", b.ID)
+		return "", problem.New(problem.NotFound, "workspace %q not found", b.ID)
 	}
 	if err := checkVersion(b.Expected, w.Version); err != nil {
 		return "", err
 	}
 	if w.Protected && w.State != WorkspaceDeleting {
-		return "", problem.New(problem.Conflict, "workspace %s is protected; first: parley workspace update %s --protected=false", w.Slug, w.Slug)
+		return "", problem.New(problem.Conflict, "workspace %s is protected from deletion; first run: parley workspace update %s --protected=false", w.Slug, w.Slug)
 	}
 	if m, waits := s.precopyMove(w.ID); waits {
 		if err := s.abortMove(m, at, "the workspace is deleted"); err != nil {
 			return "", err
 		}
 	} else if m, ok := s.MoveOf(w.ID); ok && !m.Over() {
-		return "", problem.New(problem.Conflict, "workspace %s is being moved; first: parley migration cancel %d", w.Slug, m.Number)
+		return "", problem.New(problem.Conflict, "workspace %s is being moved; first run: parley migration cancel %d", w.Slug, m.Number)
 	}
-	for n, m := range s.Moves { // what cells have kept of it goes, too
+	for n, m := range s.Moves { // also drop the copies that source cells have retained
 		if m.Workspace == w.ID && m.Phase == migration.Moved {
 			m.Drop = true
 			s.Moves[n] = m
@@ -58,15 +58,15 @@ func deleteWorkspace(s *State, index uint64, at int64, b DeleteWorkspaceBody) (s
 	return w.ID + " " + w.Slug, nil
 }
 
-// workspaceGone notes that a deleted workspace's cell has heard of it: nothing of it is
-// in the way any more.
+// workspaceGone records that the cell has acknowledged a workspace's deletion, and frees the
+// workspace's slot and slug.
 func workspaceGone(s *State, _ uint64, _ int64, b ActivateBody) (string, error) {
 	d, ok := s.Deleted[b.ID]
 	if !ok {
-		return "", problem.New(problem.NotFound, "no workspace %q was deleted", b.ID)
+		return "", problem.New(problem.NotFound, "deleted workspace %q not found", b.ID)
 	}
 	if d.Epoch != b.Epoch {
-		return "", problem.New(problem.Conflict, "the epoch is %d, not %d", d.Epoch, b.Epoch)
+		return "", problem.New(problem.Conflict, "epoch is %d, expected %d", d.Epoch, b.Epoch)
 	}
 	d.Told = true
 	s.Deleted[b.ID] = d
@@ -77,15 +77,16 @@ func workspaceGone(s *State, _ uint64, _ int64, b ActivateBody) (string, error) 
 	return b.ID, nil
 }
 
-// cellInUse names what keeps a cell, and how to be rid of it.
+// cellInUse returns an error that names what prevents deleting the cell and how to remove it, or
+// nil if the cell is unused.
 func (s *State) cellInUse(cell string) error {
 	for _, m := range Sorted(s.Moves, 0, len(s.Moves)) {
 		if m.Active() && (m.From == cell || m.To == cell) {
-			remedy := "wait for its end: parley migration watch"
+			remedy := "wait for the move to finish: parley migration watch"
 			if m.Phase == migration.Moved {
-				remedy = "have it dropped: parley migration finalize"
+				remedy = "drop the copy: parley migration finalize"
 			}
-			return problem.New(problem.Conflict, "cell %s has a copy of workspace %s, by a move that is %s; %s %d", cell, m.Slug, m.Phase, remedy, m.Number)
+			return problem.New(problem.Conflict, "cell %s has a copy of workspace %s from a move in phase %s; %s %d", cell, m.Slug, m.Phase, remedy, m.Number)
 		}
 	}
 	if s.placed[cell] == 0 {
@@ -93,13 +94,14 @@ func (s *State) cellInUse(cell string) error {
 	}
 	live, deleting := s.slugsOf(func(w Workspace) bool { return w.Cell == cell })
 	if len(live) > 0 {
-		return problem.New(problem.Conflict, "cell %s is in use by %s; delete first what is in it: parley workspace delete %s", cell, formatNames("workspace", live), live[0])
+		return problem.New(problem.Conflict, "cell %s is in use by %s; delete its workspaces first: parley workspace delete %s", cell, formatNames("workspace", live), live[0])
 	}
-	return problem.New(problem.Conflict, "cell %s has not answered yet that it deletes %s; try again, or if the cell is gone for good: parley workspace delete %s --cell-is-gone",
+	return problem.New(problem.Conflict, "cell %s has not yet acknowledged the deletion of %s; try again or, if the cell is permanently lost, run: parley workspace delete %s --cell-is-gone",
 		cell, formatNames("workspace", deleting), deleting[0])
 }
 
-// regionInUse does the same for a region. Who only names it keeps it, too.
+// regionInUse is like cellInUse for a region. A workspace also uses its home region and the regions
+// in its residency list.
 func (s *State) regionInUse(region string) error {
 	var cells, blockers, commands []string
 	for _, c := range s.Cells {
@@ -124,13 +126,14 @@ func (s *State) regionInUse(region string) error {
 	case len(blockers) == 0:
 		return nil
 	case len(commands) == 0:
-		return problem.New(problem.Conflict, "region %s is in use by %s; try again when that is done", region, blockers[0])
+		return problem.New(problem.Conflict, "region %s is in use by %s; try again when the deletion has finished", region, blockers[0])
 	default:
-		return problem.New(problem.Conflict, "region %s is in use by %s; delete that first: %s", region, strings.Join(blockers, ", and by "), strings.Join(commands, ", then "))
+		return problem.New(problem.Conflict, "region %s is in use by %s; first run: %s", region, strings.Join(blockers, ", and by "), strings.Join(commands, ", then "))
 	}
 }
 
-// slugsOf names workspaces in order, those apart that are being deleted.
+// slugsOf returns the sorted slugs of the matching workspaces, split by whether they are being
+// deleted.
 func (s *State) slugsOf(match func(Workspace) bool) (live, deleting []string) {
 	for _, w := range s.Workspaces {
 		switch {
@@ -146,7 +149,7 @@ func (s *State) slugsOf(match func(Workspace) bool) (live, deleting []string) {
 	return live, deleting
 }
 
-// formatNames names things, the first few of many.
+// formatNames formats a list of objects for an error message, truncating a long list.
 func formatNames(kind string, names []string) string {
 	const limit = 3
 	switch n := len(names); {

@@ -1,6 +1,6 @@
-// Package state is the control plane's record of truth: a pure function of its
-// log. Every entry carries its time, ids and randomness, put there by the leader,
-// so that all nodes come to the same state; nothing here looks at a clock.
+// Package state implements the control plane's replicated state machine. The state is a pure
+// function of the Raft log: the leader puts timestamps, IDs and random values into each entry, and
+// this package never reads a clock, so all nodes reach the same state.
 package state
 
 import (
@@ -15,76 +15,76 @@ import (
 // Version is the entry format that this build writes and the highest it reads.
 const Version = 1
 
-// ErrUnknownEntry is an entry of a type or version that this build does not know:
-// a newer build wrote it. The node must stop before it, not skip it.
-var ErrUnknownEntry = errors.New("the log holds an entry that this build does not know: run the newer build")
+// ErrUnknownEntry indicates an entry with an unknown type or version, written by a newer build. The
+// node must stop at such an entry rather than skip it.
+var ErrUnknownEntry = errors.New("the Raft log contains an entry that this build does not support; upgrade this node")
 
-// Type names what an entry does. Append-only.
+// Type identifies the operation of an entry. Types may be added but never changed or removed.
 type Type string
 
-// The types.
+// Entry types.
 const (
 	Initialise      Type = "init"
 	CreateRegion    Type = "region.create"
 	UpdateRegion    Type = "region.update"
 	DeleteRegion    Type = "region.delete"
 	CreateCell      Type = "cell.create"
-	DefineCell      Type = "cell.create_labelled" // with labels or protection
+	DefineCell      Type = "cell.create_labelled" // creates a cell with labels or deletion protection
 	UpdateCell      Type = "cell.update"
 	SetCellState    Type = "cell.state"
 	DeleteCell      Type = "cell.delete"
 	CreateWorkspace Type = "workspace.create"
 	GuardWorkspace  Type = "workspace.create_protected"
 	UpdateWorkspace Type = "workspace.update"
-	Activate        Type = "workspace.active" // its cell has opened it, or heard its new name
+	Activate        Type = "workspace.active" // the cell has opened the workspace or applied its new name
 	DeleteWorkspace Type = "workspace.delete"
-	WorkspaceGone   Type = "workspace.gone" // its cell has said so
+	WorkspaceGone   Type = "workspace.gone" // the cell has acknowledged the deletion
 	BeginMove       Type = "workspace.move"
 	AdvanceMove     Type = "workspace.move_phase"
-	DropMove        Type = "workspace.move_drop" // the old cell need not keep its copy
+	DropMove        Type = "workspace.move_drop" // lets the source cell drop its copy
 	TuneMove        Type = "workspace.move_tune"
-	AheadMove       Type = "workspace.move_ahead" // begins a move that waits for an operator once all is copied
+	AheadMove       Type = "workspace.move_ahead" // begins a pre-copy: the move waits for an operator before cutover
 	SetPolicy       Type = "policy.set"
 	HaltPolicy      Type = "policy.halt"
 	CreateToken     Type = "operator_token.create"
-	LimitToken      Type = "operator_token.create_limited" // with scopes or an end
+	LimitToken      Type = "operator_token.create_limited" // creates a token with scopes or an expiry
 	TokensUsed      Type = "operator_token.used"
 	RevokeToken     Type = "operator_token.revoke"
 	AddKey          Type = "signing_key.add"
 	DropKey         Type = "signing_key.drop"
-	Note            Type = "note" // changes nothing but the audit log
+	Note            Type = "note" // only adds an audit record
 )
 
-// Entry is one entry of the log.
+// Entry is a Raft log entry.
 type Entry struct {
 	V     int             `json:"v"`
 	Type  Type            `json:"type"`
-	At    int64           `json:"at"`    // µs since 1970, the leader's clock
-	Audit string          `json:"audit"` // id of the audit record; "" = none is kept
-	Actor string          `json:"actor"` // who
-	From  string          `json:"from"`  // from where
+	At    int64           `json:"at"`    // Unix µs on the leader's clock
+	Audit string          `json:"audit"` // audit record ID; empty if the entry is not audited
+	Actor string          `json:"actor"` // name of the caller
+	From  string          `json:"from"`  // address of the caller
 	Body  json.RawMessage `json:"body"`
 }
 
-// Knows reports whether this build reads entries of a type.
+// Knows reports whether this build supports entries of type t.
 func Knows(t Type) bool {
 	_, ok := appliers()[t]
 	return ok
 }
 
-// NewEntry makes an entry.
+// NewEntry returns an entry with body encoded as JSON.
 func NewEntry(t Type, at time.Time, body any) (Entry, error) {
 	b, err := json.Marshal(body)
 	if err != nil {
-		return Entry{}, problem.Wrap(err, problem.Internal, "the entry can't be encoded")
+		return Entry{}, problem.Wrap(err, problem.Internal, "cannot encode log entry")
 	}
 	return Entry{V: Version, Type: t, At: at.UnixMicro(), Body: b}, nil
 }
 
-// Encode is the entry as it stands in the log.
+// Encode serializes the entry for the Raft log.
 func (e Entry) Encode() ([]byte, error) { return json.Marshal(e) }
 
-// DecodeEntry reads an entry; ErrUnknownEntry for one that this build does not know.
+// DecodeEntry parses an entry. It returns ErrUnknownEntry if this build does not support it.
 func DecodeEntry(b []byte) (Entry, error) {
 	var e Entry
 	if err := json.Unmarshal(b, &e); err != nil {
@@ -101,39 +101,39 @@ func DecodeEntry(b []byte) (Entry, error) {
 
 // Bodies of entries whose body is not the object itself.
 type (
-	// InitBody is Initialise's: the first operator token and signing key.
+	// InitBody is the body of Initialise: the first operator token and signing key.
 	InitBody struct {
 		Token OperatorToken `json:"token"`
 		Key   SigningKey    `json:"key"`
 	}
-	// CellStateBody is SetCellState's.
+	// CellStateBody is the body of SetCellState.
 	CellStateBody struct {
 		ID       string `json:"id"`
 		State    string `json:"state"`
 		Expected uint64 `json:"expected"` // version; 0 = any
 	}
-	// ActivateBody is Activate's and WorkspaceGone's.
+	// ActivateBody is the body of Activate and WorkspaceGone.
 	ActivateBody struct {
 		ID    string `json:"id"`
 		Epoch uint64 `json:"epoch"`
 	}
-	// RevokeBody is RevokeToken's and DropKey's.
+	// RevokeBody is the body of RevokeToken and DropKey.
 	RevokeBody struct {
 		ID       string `json:"id"`
 		Expected uint64 `json:"expected"`
 	}
-	// DeleteBody is DeleteRegion's and DeleteCell's.
+	// DeleteBody is the body of DeleteRegion and DeleteCell.
 	DeleteBody struct {
 		ID       string `json:"id"`
 		Expected uint64 `json:"expected"` // version; 0 = any
 	}
-	// DeleteWorkspaceBody is DeleteWorkspace's.
+	// DeleteWorkspaceBody is the body of DeleteWorkspace.
 	DeleteWorkspaceBody struct {
 		ID         string `json:"id"`
 		Expected   uint64 `json:"expected"`     // version; 0 = any
-		CellIsGone bool   `json:"cell_is_gone"` // nobody waits for its answer
+		CellIsGone bool   `json:"cell_is_gone"` // do not wait for the cell's acknowledgment
 	}
-	// MoveBody is BeginMove's and AheadMove's.
+	// MoveBody is the body of BeginMove and AheadMove.
 	MoveBody struct {
 		ID       string `json:"id"`
 		To       string `json:"to"`
@@ -141,7 +141,7 @@ type (
 		Expected uint64 `json:"expected"` // version of the workspace; 0 = any
 		migration.Pace
 	}
-	// NoteBody is Note's.
+	// NoteBody is the body of Note.
 	NoteBody struct {
 		Action string `json:"action"`
 		Object string `json:"object"`

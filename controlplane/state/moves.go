@@ -8,33 +8,33 @@ import (
 	"parley/migration"
 )
 
-// movesKept is how many moves that are over are remembered; they go a tenth at a time.
+// movesKept is the number of completed moves to retain. They are pruned in batches of one tenth.
 const movesKept = 10_000
 
-// MoveOf is the newest move of a workspace.
+// MoveOf returns the most recent move of a workspace.
 func (s *State) MoveOf(workspace string) (migration.Move, bool) {
 	m, ok := s.Moves[s.latestMove[workspace]]
 	return m, ok
 }
 
-// beginMove begins a move. Its place in the new cell is taken from now on.
+// beginMove starts a move and reserves a slot in the target cell.
 func beginMove(s *State, index uint64, at int64, b MoveBody) (string, error) {
 	w, ok := s.Workspaces[b.ID]
 	if !ok {
-		return "", problem.New(problem.NotFound, "there is no workspace %q", b.ID)
+		return "", problem.New(problem.NotFound, "workspace %q not found", b.ID)
 	}
 	if err := checkVersion(b.Expected, w.Version); err != nil {
 		return "", err
 	}
 	if w.State != WorkspaceActive {
-		return "", problem.New(problem.Conflict, "workspace %s is %s: it can't be moved", w.Slug, w.State)
+		return "", problem.New(problem.Conflict, "cannot move workspace %s in state %s", w.Slug, w.State)
 	}
 	if w.Cell == b.To {
-		return "", problem.New(problem.Conflict, "workspace %s is in cell %s already", w.Slug, b.To)
+		return "", problem.New(problem.Conflict, "workspace %s is already in cell %s", w.Slug, b.To)
 	}
 	was, waits := s.precopyMove(w.ID)
 	if m, ok := s.MoveOf(w.ID); ok && !m.Over() && (!waits || m.To == b.To) {
-		return "", problem.New(problem.Conflict, "workspace %s is being moved to cell %s already, by move %d", w.Slug, m.To, m.Number)
+		return "", problem.New(problem.Conflict, "workspace %s is already being moved to cell %s by move %d", w.Slug, m.To, m.Number)
 	}
 	moved := w
 	moved.Cell = b.To
@@ -59,13 +59,14 @@ func beginMove(s *State, index uint64, at int64, b MoveBody) (string, error) {
 	return fmt.Sprintf("%s %s to %s", w.ID, m.From, m.To), nil
 }
 
-// precopyMove is a workspace's move that only waits for an operator.
+// precopyMove returns the workspace's move if it is a pre-copy, which waits for an operator before
+// cutover.
 func (s *State) precopyMove(workspace string) (migration.Move, bool) {
 	m, ok := s.MoveOf(workspace)
 	return m, ok && m.Ahead()
 }
 
-// abortMove has a workspace stay where it is.
+// abortMove aborts m and releases its slot in the target cell.
 func (s *State) abortMove(m migration.Move, at int64, reason string) error {
 	m, err := m.After(migration.Advance{To: migration.Aborted, Why: reason}, at)
 	if err != nil {
@@ -76,11 +77,11 @@ func (s *State) abortMove(m migration.Move, at int64, reason string) error {
 	return nil
 }
 
-// advanceMove notes what became of a move. With Committed the workspace is the new cell's.
+// advanceMove records a move's phase change. Committed transfers the workspace to the target cell.
 func advanceMove(s *State, index uint64, at int64, a migration.Advance) (string, error) {
 	was, ok := s.Moves[a.Number]
 	if !ok || was.Workspace != a.Workspace {
-		return "", problem.New(problem.NotFound, "there is no move %d of workspace %q", a.Number, a.Workspace)
+		return "", problem.New(problem.NotFound, "move %d of workspace %q not found", a.Number, a.Workspace)
 	}
 	m, err := was.After(a, at)
 	if err != nil {
@@ -88,7 +89,7 @@ func advanceMove(s *State, index uint64, at int64, a migration.Advance) (string,
 	}
 	s.Moves[a.Number] = m
 	w := s.Workspaces[m.Workspace]
-	switch m.Phase { //nolint:exhaustive // the others change nothing about it
+	switch m.Phase { //nolint:exhaustive // other phases do not affect placement
 	case migration.Aborted:
 		s.releaseSlot(m.To, w.AntiAffinity)
 	case migration.Committed:
@@ -105,11 +106,11 @@ func advanceMove(s *State, index uint64, at int64, a migration.Advance) (string,
 	return fmt.Sprintf("%s %s to %s: %s", m.Workspace, m.From, m.To, m.Report()), nil
 }
 
-// tuneMove changes how a move copies.
+// tuneMove changes a move's copy settings.
 func tuneMove(s *State, _ uint64, _ int64, t migration.Tune) (string, error) {
 	m, ok := s.Moves[t.Number]
 	if !ok {
-		return "", problem.New(problem.NotFound, "there is no move %d", t.Number)
+		return "", problem.New(problem.NotFound, "move %d not found", t.Number)
 	}
 	m, err := m.Tuned(t)
 	if err != nil {
@@ -119,21 +120,21 @@ func tuneMove(s *State, _ uint64, _ int64, t migration.Tune) (string, error) {
 	return fmt.Sprintf("%s %s to %s: %s", m.Workspace, m.From, m.To, t), nil
 }
 
-// dropMove has the old cell drop its copy now.
+// dropMove ends the rollback window, so that the source cell drops its copy now.
 func dropMove(s *State, _ uint64, _ int64, a migration.Advance) (string, error) {
 	m, ok := s.Moves[a.Number]
 	if !ok {
-		return "", problem.New(problem.NotFound, "there is no move %d", a.Number)
+		return "", problem.New(problem.NotFound, "move %d not found", a.Number)
 	}
 	if m.Phase != migration.Moved {
-		return "", problem.New(problem.Conflict, "move %d is %s: no cell keeps a copy of it that could be dropped", m.Number, m.Phase)
+		return "", problem.New(problem.Conflict, "cannot finalize move %d in phase %s: there is no retained copy to drop", m.Number, m.Phase)
 	}
 	m.Drop = true
 	s.Moves[a.Number] = m
 	return fmt.Sprintf("%s %s", m.Workspace, m.From), nil
 }
 
-// pruneMoves makes room: of moves that are over the oldest go.
+// pruneMoves removes the oldest completed moves once there are too many.
 func (s *State) pruneMoves() {
 	if len(s.Moves) < movesKept+movesKept/10 {
 		return

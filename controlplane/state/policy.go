@@ -9,18 +9,19 @@ import (
 	"parley/placement"
 )
 
-// Policy says how workspaces are spread. Its absence is that nothing moves by itself.
+// Policy configures placement and automatic rebalancing. Without a policy, no workspace is moved
+// automatically.
 type Policy struct {
 	Automatic    bool     `json:"automatic"`
 	MovesPerHour int      `json:"moves_per_hour"`
-	Headroom     *float64 `json:"headroom"` // share of each capacity that placement leaves free; nil = placement's own
+	Headroom     *float64 `json:"headroom"` // fraction of each capacity to leave free; nil = placement.DefaultHeadroom
 	Windows      []string `json:"windows,omitempty"`
 	PauseMax     int64    `json:"pause_max_us"`
 	Version      uint64   `json:"version"`
-	Halted       string   `json:"halted,omitempty"` // why nothing moves by itself until it is set again
+	Halted       string   `json:"halted,omitempty"` // why automatic moves are halted; cleared when the policy is set again
 }
 
-// Bounds of policies.
+// Policy defaults and limits.
 const (
 	defaultMovesPerHour = 20
 	maxMovesPerHour     = 10_000
@@ -28,16 +29,16 @@ const (
 	windowsMax          = 50
 )
 
-// PauseMaxNormal is how long a workspace's people may wait when nobody says otherwise.
+// PauseMaxNormal is the default limit on the write pause of a move.
 const PauseMaxNormal = 2 * time.Second
 
-// PolicyBody is SetPolicy's and HaltPolicy's.
+// PolicyBody is the body of SetPolicy and HaltPolicy.
 type PolicyBody struct {
 	Policy
 	Expected uint64 `json:"expected"` // version; 0 = any
 }
 
-// Rules is the policy that holds.
+// Rules returns the current policy, or the default if none is set.
 func (s *State) Rules() Policy {
 	if s.Policy == nil {
 		return Policy{MovesPerHour: defaultMovesPerHour, PauseMax: PauseMaxNormal.Microseconds()}
@@ -60,9 +61,9 @@ func setPolicy(s *State, index uint64, _ int64, b PolicyBody) (string, error) {
 	case p.MovesPerHour < 0 || p.MovesPerHour > maxMovesPerHour:
 		return "", problem.Field("policy.moves_per_hour", "must be 1 to %d, or 0 for %d", maxMovesPerHour, defaultMovesPerHour)
 	case p.Headroom != nil && !(*p.Headroom >= 0 && *p.Headroom <= maxHeadroom):
-		return "", problem.Field("policy.headroom", "must be 0 to %v: the share of a cell's capacity that stays free", maxHeadroom)
+		return "", problem.Field("policy.headroom", "must be 0 to %v: the fraction of a cell's capacity to leave free", maxHeadroom)
 	case len(p.Windows) > windowsMax:
-		return "", problem.Field("policy.windows", "must be at most %d", windowsMax)
+		return "", problem.Field("policy.windows", "must have at most %d entries", windowsMax)
 	}
 	if err := (migration.Pace{PauseMax: p.PauseMax}).Check(); err != nil {
 		return "", err
@@ -80,7 +81,7 @@ func setPolicy(s *State, index uint64, _ int64, b PolicyBody) (string, error) {
 	return fmt.Sprintf("automatic, %d moves an hour", p.MovesPerHour), nil
 }
 
-// haltPolicy has nothing move by itself until an operator has looked.
+// haltPolicy stops automatic moves until an operator sets the policy again.
 func haltPolicy(s *State, index uint64, _ int64, b PolicyBody) (string, error) {
 	p := s.Rules()
 	if err := checkVersion(b.Expected, p.Version); err != nil {

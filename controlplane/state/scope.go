@@ -6,42 +6,42 @@ import (
 	"parley/internal/problem"
 )
 
-// Scope is a part of what operators do.
+// Scope is a set of permissions granted to an operator token.
 type Scope string
 
-// The scopes.
+// Operator token scopes.
 const (
-	ScopeRead  Scope = "read"  // look at everything but secrets
-	ScopePlace Scope = "place" // regions, cells and workspaces
-	ScopeMove  Scope = "move"  // moves of workspaces, and which cells take them
-	ScopeIssue Scope = "issue" // tokens of people and tools, which open their workspaces
-	ScopeAll   Scope = "all"   // these, and operator tokens, signing keys, snapshots
+	ScopeRead  Scope = "read"  // read everything except secrets
+	ScopePlace Scope = "place" // manage regions, cells and workspaces
+	ScopeMove  Scope = "move"  // move workspaces and cordon cells
+	ScopeIssue Scope = "issue" // issue user and service tokens, which grant access to workspaces
+	ScopeAll   Scope = "all"   // all of the above, plus operator tokens, signing keys and snapshots
 )
 
-// Scopes are all of them.
+// Scopes returns all scopes.
 func Scopes() []Scope { return []Scope{ScopeRead, ScopePlace, ScopeMove, ScopeIssue, ScopeAll} }
 
-// May reports whether a token is good for something.
+// May reports whether the token grants scope s.
 func (t OperatorToken) May(s Scope) bool {
 	return len(t.Scopes) == 0 || slices.Contains(t.Scopes, s) || slices.Contains(t.Scopes, ScopeAll)
 }
 
-// Ended reports whether its time is over.
+// Ended reports whether the token has expired at the given time.
 func (t OperatorToken) Ended(at int64) bool { return t.Ends != 0 && at >= t.Ends }
 
 func (t OperatorToken) validateLimits(at int64) error {
 	for _, s := range t.Scopes {
 		if !slices.Contains(Scopes(), s) {
-			return problem.Field("scopes", "%.40q is none: %v are", s, Scopes())
+			return problem.Field("scopes", "unknown scope %.40q; valid scopes are %v", s, Scopes())
 		}
 	}
 	if t.Ends != 0 && t.Ends <= at {
-		return problem.Field("ends_us", "must be in the future, or 0 for never")
+		return problem.Field("ends_us", "must be in the future, or 0 for no expiry")
 	}
 	return nil
 }
 
-// UsedBody is TokensUsed's: when tokens were last used, in µs, by id.
+// UsedBody is the body of TokensUsed. It maps token IDs to their last use in Unix µs.
 type UsedBody struct {
 	At map[string]int64 `json:"at"`
 }
@@ -56,7 +56,7 @@ func tokensUsed(s *State, _ uint64, _ int64, b UsedBody) (string, error) {
 	return "", nil
 }
 
-// WithoutSeeds is a copy that may leave the control plane: whoever has it can sign nothing.
+// WithoutSeeds returns a copy without private signing keys, which is safe to export.
 func (s *State) WithoutSeeds(public func(SigningKey) []byte) *State {
 	out := s.Clone()
 	for kid, k := range out.Keys {
@@ -66,7 +66,7 @@ func (s *State) WithoutSeeds(public func(SigningKey) []byte) *State {
 	return out
 }
 
-// TakeSeeds adds the private halves that another state has of the same keys.
+// TakeSeeds fills in missing private keys from the matching keys of another state.
 func (s *State) TakeSeeds(from *State) {
 	for kid, k := range s.Keys {
 		if known, ok := from.Keys[kid]; ok && len(k.Seed) == 0 {

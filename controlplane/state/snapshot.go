@@ -11,9 +11,10 @@ import (
 	"parley/internal/problem"
 )
 
-// SnapshotVersion is the highest format that Read takes: a line of JSON, then a line
-// with its SHA-256 in hex. Write writes the lowest that has all: a build that does not
-// know what was deleted, moves, or what operators note must refuse such a state, and may have every other.
+// SnapshotVersion is the highest format version that Read accepts. A snapshot is one line of JSON
+// followed by a line with its hex SHA-256. Write uses the lowest version that can represent the
+// state, so that an older build rejects a snapshot only if it would lose data: tombstones, moves or
+// operator settings.
 const (
 	SnapshotVersion         = 4
 	snapshotWithoutSettings = 3
@@ -26,7 +27,7 @@ type snapshot struct {
 	State *State `json:"state"`
 }
 
-// Write writes the whole state.
+// Write writes a snapshot of the state to w.
 func (s *State) Write(w io.Writer) error {
 	h := sha256.New()
 	v := SnapshotVersion
@@ -46,7 +47,8 @@ func (s *State) Write(w io.Writer) error {
 	return err
 }
 
-// hasSettings reports whether there is anything that a build without updates would drop.
+// hasSettings reports whether the state has labels, deletion protection, pending renames or a
+// policy, which older builds would drop.
 func (s *State) hasSettings() bool {
 	if s == nil {
 		return false
@@ -64,8 +66,8 @@ func (s *State) hasSettings() bool {
 	return s.Policy != nil
 }
 
-// Read reads what Write has written, and refuses whatever is not whole: a state
-// that breaks a rule would stop every node that applies the next entry to it.
+// Read parses a snapshot produced by Write. It rejects a corrupt or inconsistent snapshot, because
+// a state that violates an invariant would stop every node that applies the next entry.
 func Read(r io.Reader) (*State, error) {
 	br := bufio.NewReader(r)
 	h := sha256.New()
@@ -73,24 +75,24 @@ func Read(r io.Reader) (*State, error) {
 	snap := snapshot{State: New()}
 	d := json.NewDecoder(line)
 	if err := d.Decode(&snap); err != nil {
-		return nil, invalidSnapshot(err, "this is no snapshot of a control plane")
+		return nil, invalidSnapshot(err, "not a control plane snapshot")
 	}
 	if snap.V < snapshotWithoutDeleted || snap.V > SnapshotVersion {
-		return nil, problem.New(problem.Unsupported, "the snapshot has version %d, this build reads %d to %d", snap.V, snapshotWithoutDeleted, SnapshotVersion)
+		return nil, problem.New(problem.Unsupported, "unsupported snapshot version %d; this build supports %d to %d", snap.V, snapshotWithoutDeleted, SnapshotVersion)
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return nil, invalidSnapshot(err, "the snapshot has more in its first line than a state")
+		return nil, invalidSnapshot(err, "the snapshot has unexpected data after the state")
 	}
 	const checksumLen = int64(2*sha256.Size + len("\n"))
 	sum, err := io.ReadAll(io.LimitReader(br, checksumLen+1))
 	if err != nil {
-		return nil, invalidSnapshot(err, "the snapshot can't be read to its end")
+		return nil, invalidSnapshot(err, "cannot read the snapshot checksum")
 	}
 	if string(sum) != hex.EncodeToString(h.Sum(nil))+"\n" {
-		return nil, invalidSnapshot(nil, "the snapshot is damaged or cut off: its checksum is wrong")
+		return nil, invalidSnapshot(nil, "the snapshot is corrupt or truncated: checksum mismatch")
 	}
 	if snap.State == nil {
-		return nil, invalidSnapshot(nil, "the snapshot holds no state")
+		return nil, invalidSnapshot(nil, "the snapshot contains no state")
 	}
 	snap.State.initMaps()
 	if err := snap.State.check(); err != nil {
@@ -104,7 +106,7 @@ func invalidSnapshot(err error, msg string) error {
 	return problem.Wrap(err, problem.Invalid, "%s", msg)
 }
 
-// firstLine reads to the end of a line, that included.
+// firstLine reads up to and including the first newline.
 type firstLine struct {
 	r     *bufio.Reader
 	ended bool
@@ -118,7 +120,7 @@ func (l *firstLine) Read(p []byte) (int, error) {
 	if _, err := l.r.Peek(1); err != nil {
 		return 0, err
 	}
-	b, _ := l.r.Peek(min(l.r.Buffered(), len(p))) // what is buffered is there
+	b, _ := l.r.Peek(min(l.r.Buffered(), len(p))) // cannot fail for buffered bytes
 	n := copy(p, b)
 	for i, c := range p[:n] {
 		if c == '\n' {
@@ -129,7 +131,7 @@ func (l *firstLine) Read(p []byte) (int, error) {
 	return l.r.Discard(n)
 }
 
-// initMaps makes the maps that a snapshot may lack.
+// initMaps allocates the maps that a snapshot may omit.
 func (s *State) initMaps() {
 	initMap(&s.Regions)
 	initMap(&s.Cells)
@@ -146,17 +148,17 @@ func initMap[K comparable, V any](m *map[K]V) {
 	}
 }
 
-// check holds a state against the rules that the appliers keep.
+// check verifies the invariants that the appliers maintain.
 func (s *State) check() error {
 	hashes := map[string]bool{}
 	for id, r := range s.Regions {
 		if r.ID != id || len(r.Etcd) == 0 {
-			return problem.Field("regions", "region %.80q is not as it can be", id)
+			return problem.Field("regions", "invalid record for region %.80q", id)
 		}
 	}
 	for id, c := range s.Cells {
 		if _, ok := s.Regions[c.Region]; !ok || c.ID != id {
-			return problem.Field("cells", "cell %.80q is not as it can be", id)
+			return problem.Field("cells", "invalid record for cell %.80q", id)
 		}
 	}
 	if err := errors.Join(s.checkWorkspaces(), s.checkMoves()); err != nil {
@@ -164,13 +166,13 @@ func (s *State) check() error {
 	}
 	for id, t := range s.Tokens {
 		if t.ID != id || t.Hash == "" || hashes[t.Hash] {
-			return problem.Field("tokens", "operator token %.80q is not as it can be", id)
+			return problem.Field("tokens", "invalid record for operator token %.80q", id)
 		}
 		hashes[t.Hash] = true
 	}
 	for id, k := range s.Keys {
 		if k.KID != id || validKey(k) != nil {
-			return problem.Field("keys", "signing key %.80q is not as it can be", id)
+			return problem.Field("keys", "invalid record for signing key %.80q", id)
 		}
 	}
 	return nil
@@ -181,13 +183,13 @@ func (s *State) checkWorkspaces() error {
 	for id, w := range s.Workspaces {
 		d, deleted := s.Deleted[id]
 		if _, ok := s.Cells[w.Cell]; !ok || w.ID != id || slugs[w.Slug] || deleted != (w.State == WorkspaceDeleting) || d.Told {
-			return problem.Field("workspaces", "workspace %.80q is not as it can be", id)
+			return problem.Field("workspaces", "invalid record for workspace %.80q", id)
 		}
 		slugs[w.Slug] = true
 	}
 	for id, d := range s.Deleted {
 		if d.ID != id || d.Cell == "" || d.Epoch == 0 {
-			return problem.Field("deleted", "deleted workspace %.80q is not as it can be", id)
+			return problem.Field("deleted", "invalid record for deleted workspace %.80q", id)
 		}
 	}
 	return nil
@@ -198,7 +200,7 @@ func (s *State) checkMoves() error {
 		_, from := s.Cells[m.From]
 		_, to := s.Cells[m.To]
 		if m.Number != n || m.Phase == "" || m.Active() && (!from || !to) || m.Undecided() && s.Workspaces[m.Workspace].Cell != m.From {
-			return problem.Field("moves", "move %d is not as it can be", n)
+			return problem.Field("moves", "invalid record for move %d", n)
 		}
 	}
 	return nil

@@ -14,7 +14,7 @@ import (
 	"parley/migration"
 )
 
-// Region is a place with an etcd of its own.
+// Region is a location with its own etcd cluster.
 type Region struct {
 	ID      string   `json:"id"`
 	Etcd    []string `json:"etcd"` // host:port of the members
@@ -22,7 +22,7 @@ type Region struct {
 	Created int64    `json:"created"` // µs
 }
 
-// Capacity is what a cell was built for; 0 = no limit.
+// Capacity is the load that a cell is provisioned for. Zero means no limit.
 type Capacity struct {
 	Workspaces  int64   `json:"workspaces"`
 	Connections int64   `json:"connections"`
@@ -35,7 +35,7 @@ const (
 	CellCordoned = "cordoned"
 )
 
-// Cell is a cell's record.
+// Cell is the control plane's record of a cell.
 type Cell struct {
 	ID       string   `json:"id"`
 	Region   string   `json:"region"`
@@ -45,14 +45,14 @@ type Cell struct {
 	Created  int64    `json:"created"`
 
 	Labels    map[string]string `json:"labels,omitempty"`
-	Protected bool              `json:"protected,omitempty"` // it can't be deleted
+	Protected bool              `json:"protected,omitempty"` // deletion protection
 }
 
 // States of a workspace.
 const (
 	WorkspaceCreating = "creating" // placed; its cell has not opened it yet
 	WorkspaceActive   = "active"
-	WorkspaceDeleting = "deleting" // nobody is let in; its cell has not said yet that it knows
+	WorkspaceDeleting = "deleting" // access is blocked; the cell has not acknowledged the deletion yet
 )
 
 // Workspace is a workspace with its placement.
@@ -71,39 +71,39 @@ type Workspace struct {
 	Version      uint64   `json:"version"`
 	Created      int64    `json:"created"`
 
-	Protected bool `json:"protected,omitempty"` // it can't be deleted
-	Renamed   bool `json:"renamed,omitempty"`   // its cell has not heard its name yet
+	Protected bool `json:"protected,omitempty"` // deletion protection
+	Renamed   bool `json:"renamed,omitempty"`   // the cell has not applied the new name yet
 }
 
-// Deleted is what is kept of a workspace that is being deleted, or was. Its cell has
-// to hear of it, however late it comes back, and edges have to know it from one that
-// they have not heard of yet, as long as a token of it can be good.
+// Deleted is the tombstone of a workspace. It lets the leader deliver the deletion however long the
+// cell is unavailable. It also lets edges distinguish a deleted workspace from one whose route has
+// not arrived yet, for as long as any of its tokens can be valid.
 type Deleted struct {
 	ID         string `json:"id"`
 	Slug       string `json:"slug"`
 	Name       string `json:"name"`
 	Cell       string `json:"cell"`
-	Epoch      uint64 `json:"epoch"` // above that of any order to open it
+	Epoch      uint64 `json:"epoch"` // higher than the epoch of any open command
 	Generation uint64 `json:"generation"`
 	At         int64  `json:"at"`
-	Told       bool   `json:"told"` // the cell has answered
+	Told       bool   `json:"told"` // the cell has acknowledged the deletion
 }
 
-// OperatorToken lets an operator in. The secret itself is nowhere.
+// OperatorToken authenticates an operator. Only a hash of the secret is stored.
 type OperatorToken struct {
 	ID      string `json:"id"`
 	Name    string `json:"name"`
-	Hash    string `json:"hash"` // HashSecret of it
+	Hash    string `json:"hash"` // see HashSecret
 	Version uint64 `json:"version"`
 	Created int64  `json:"created"`
 
-	Scopes []Scope `json:"scopes,omitempty"` // none = all, as tokens had that were made before there were scopes
-	Ends   int64   `json:"ends,omitempty"`   // µs; 0 = never
-	Used   int64   `json:"used,omitempty"`   // µs: about when it was last
+	Scopes []Scope `json:"scopes,omitempty"` // empty = all, for tokens that predate scopes
+	Ends   int64   `json:"ends,omitempty"`   // expiry in Unix µs; 0 = never
+	Used   int64   `json:"used,omitempty"`   // approximate last use in Unix µs
 }
 
-// HashSecret is what is kept of a token's secret. Secrets are random, so that a
-// plain hash is enough.
+// HashSecret returns the stored hash of a token's secret. Secrets are random, so an unsalted hash
+// is sufficient.
 func HashSecret(secret string) string {
 	h := sha256.Sum256([]byte(secret))
 	return hex.EncodeToString(h[:])
@@ -112,13 +112,13 @@ func HashSecret(secret string) string {
 // SigningKey signs users' tokens from NotBefore to NotAfter (µs).
 type SigningKey struct {
 	KID       string `json:"kid"`
-	Seed      []byte `json:"seed"`             // private half of the Ed25519 key; none: it signs nothing here …
-	Public    []byte `json:"public,omitempty"` // … but what it has signed counts. Empty if there is a seed, which yields it
+	Seed      []byte `json:"seed"`             // Ed25519 private key seed; if empty, the key can only verify
+	Public    []byte `json:"public,omitempty"` // empty if Seed is set, because it is derived from the seed
 	NotBefore int64  `json:"not_before"`
 	NotAfter  int64  `json:"not_after"`
 }
 
-// Signs reports whether it may sign at a time.
+// Signs reports whether the key can sign at the given time.
 func (k SigningKey) Signs(at int64) bool {
 	return k.NotBefore <= at && at < k.NotAfter && len(k.Seed) > 0
 }
@@ -134,14 +134,14 @@ type Audit struct {
 	Index  uint64 `json:"index"`
 }
 
-// AuditMax is how many audit records are kept at least: months of an operators'
-// team. They are cut a tenth at a time, so that an entry need not move them all.
+// AuditMax is the minimum number of audit records retained, enough for months of operator activity.
+// Records are trimmed in batches of one tenth to avoid shifting the slice on every entry.
 const AuditMax = 100_000
 
-// State is everything. It is not safe for concurrent use; what its methods return
-// must not be changed.
+// State is the complete replicated state. It is not safe for concurrent use, and callers must not
+// modify the values that its methods return.
 type State struct {
-	Index      uint64                    `json:"index"` // of the last entry applied
+	Index      uint64                    `json:"index"` // Raft index of the last applied entry
 	Regions    map[string]Region         `json:"regions"`
 	Cells      map[string]Cell           `json:"cells"`
 	Workspaces map[string]Workspace      `json:"workspaces"`
@@ -152,17 +152,17 @@ type State struct {
 	Moves      map[uint64]migration.Move `json:"moves,omitempty"` // by number
 	Policy     *Policy                   `json:"policy,omitempty"`
 
-	// Derived from the rest by index, kept up by the appliers.
+	// Secondary indexes, built by buildIndexes and maintained by the appliers.
 	slugs          map[string]string   // slug → workspace id
 	hashes         map[string]string   // hash → token id
-	creating       map[string]string   // workspace id → cell, of those that it has still to open, or to hear the name of
-	pendingDeletes map[string]string   // workspace id → cell, of those in Deleted whose cell was not told
-	placed         map[string]int      // cell → how many workspaces
+	creating       map[string]string   // workspace ID → cell that has yet to open or rename it
+	pendingDeletes map[string]string   // workspace ID → cell that has yet to acknowledge its deletion
+	placed         map[string]int      // cell → workspace count
 	groups         map[string][]string // cell → anti-affinity groups; never changed in place
-	latestMove     map[string]uint64   // workspace id → its newest move
+	latestMove     map[string]uint64   // workspace ID → number of its most recent move
 }
 
-// New is the state before the first entry.
+// New returns an empty state.
 func New() *State {
 	s := &State{
 		Regions: map[string]Region{}, Cells: map[string]Cell{}, Workspaces: map[string]Workspace{}, Deleted: map[string]Deleted{},
@@ -172,7 +172,7 @@ func New() *State {
 	return s
 }
 
-// buildIndexes makes what is derived from the rest.
+// buildIndexes rebuilds the secondary indexes.
 func (s *State) buildIndexes() {
 	s.slugs = make(map[string]string, len(s.Workspaces))
 	s.creating, s.placed, s.groups = map[string]string{}, map[string]int{}, map[string][]string{}
@@ -182,7 +182,7 @@ func (s *State) buildIndexes() {
 	s.latestMove = map[string]uint64{}
 	for n, m := range s.Moves {
 		s.latestMove[m.Workspace] = max(s.latestMove[m.Workspace], n)
-		if m.Undecided() { // its place in the new cell is taken already
+		if m.Undecided() { // the move holds a slot in the target cell
 			s.reserveSlot(m.To, s.Workspaces[m.Workspace].AntiAffinity)
 		}
 	}
@@ -198,7 +198,7 @@ func (s *State) buildIndexes() {
 	}
 }
 
-// indexWorkspace notes where a new workspace is.
+// indexWorkspace adds w to the secondary indexes.
 func (s *State) indexWorkspace(w Workspace) {
 	s.slugs[w.Slug] = w.ID
 	if w.State == WorkspaceCreating || w.Renamed {
@@ -207,7 +207,7 @@ func (s *State) indexWorkspace(w Workspace) {
 	s.reserveSlot(w.Cell, w.AntiAffinity)
 }
 
-// reserveSlot takes a place in a cell, for a workspace of a group or of none.
+// reserveSlot counts a workspace and its anti-affinity group, if any, against a cell.
 func (s *State) reserveSlot(cell, group string) {
 	s.placed[cell]++
 	if group != "" {
@@ -215,7 +215,7 @@ func (s *State) reserveSlot(cell, group string) {
 	}
 }
 
-// releaseSlot gives a place back.
+// releaseSlot undoes reserveSlot.
 func (s *State) releaseSlot(cell, group string) {
 	if s.placed[cell]--; s.placed[cell] == 0 {
 		delete(s.placed, cell)
@@ -228,7 +228,7 @@ func (s *State) releaseSlot(cell, group string) {
 	}
 }
 
-// removeWorkspace forgets a workspace and where it was.
+// removeWorkspace removes w from the state and releases its slot.
 func (s *State) removeWorkspace(w Workspace) {
 	delete(s.Workspaces, w.ID)
 	delete(s.slugs, w.Slug)
@@ -236,8 +236,8 @@ func (s *State) removeWorkspace(w Workspace) {
 	s.releaseSlot(w.Cell, w.AntiAffinity)
 }
 
-// Clone is a copy that later entries don't change. Values are never changed in
-// place, so that copying the maps is enough.
+// Clone returns a copy that later entries do not affect. Values are never modified in place, so
+// shallow copies of the maps are sufficient.
 func (s *State) Clone() *State {
 	return &State{
 		Index: s.Index, Regions: maps.Clone(s.Regions), Cells: maps.Clone(s.Cells), Workspaces: maps.Clone(s.Workspaces), Deleted: maps.Clone(s.Deleted),
@@ -247,7 +247,7 @@ func (s *State) Clone() *State {
 	}
 }
 
-// Initialised reports whether the first entry is in.
+// Initialised reports whether the Initialise entry has been applied.
 func (s *State) Initialised() bool { return len(s.Keys) > 0 }
 
 // Workspace finds a workspace by id or slug.
@@ -258,16 +258,17 @@ func (s *State) Workspace(name string) (Workspace, error) {
 	if w, ok := s.Workspaces[s.slugs[name]]; ok {
 		return w, nil
 	}
-	return Workspace{}, problem.New(problem.NotFound, "there is no workspace %q", name)
+	return Workspace{}, problem.New(problem.NotFound, "workspace %q not found", name)
 }
 
-// Operator is the token that a secret belongs to.
+// Operator returns the operator token with the given secret.
 func (s *State) Operator(secret string) (OperatorToken, bool) {
 	t, ok := s.Tokens[s.hashes[HashSecret(secret)]]
 	return t, ok && secret != ""
 }
 
-// Key is the key that signs at a time: of several, the one begun last.
+// Key returns the signing key to use at the given time. If several are valid, it returns the one
+// with the latest NotBefore.
 func (s *State) Key(at int64) (SigningKey, bool) {
 	var best SigningKey
 	for _, k := range s.Keys {
@@ -278,12 +279,12 @@ func (s *State) Key(at int64) (SigningKey, bool) {
 	return best, best.KID != ""
 }
 
-// PlacedIn counts a cell's workspaces and names their anti-affinity groups.
+// PlacedIn returns the number of workspaces in a cell and their anti-affinity groups.
 func (s *State) PlacedIn(cell string) (n int, groups []string) {
 	return s.placed[cell], slices.Sorted(slices.Values(s.groups[cell]))
 }
 
-// Creating is the workspaces that a cell has still to open, or to hear the name of, by id.
+// Creating returns the workspaces that a cell has yet to open or rename, sorted by ID.
 func (s *State) Creating(cell string) []Workspace {
 	var out []Workspace
 	for id, in := range s.creating {
@@ -295,8 +296,8 @@ func (s *State) Creating(cell string) []Workspace {
 	return out
 }
 
-// Owed is the deleted workspaces that a cell has still to hear of, by id; none for a
-// cell that is not here, since nobody knows where it is.
+// Owed returns the deletions that a cell has yet to acknowledge, sorted by ID. It returns nil for
+// an unknown cell, which the leader cannot contact.
 func (s *State) Owed(cell string) []Deleted {
 	if _, ok := s.Cells[cell]; !ok {
 		return nil
@@ -311,8 +312,8 @@ func (s *State) Owed(cell string) []Deleted {
 	return out
 }
 
-// Sorted is a map's values after a key, by key, at most limit. Of a large map and
-// a small limit it keeps no more keys than twice the limit.
+// Sorted returns up to limit values whose keys are greater than after, in key order. It buffers at
+// most 2*limit keys, regardless of the size of the map.
 func Sorted[K cmp.Ordered, V any](m map[K]V, after K, limit int) []V {
 	if limit <= 0 {
 		return nil
@@ -337,20 +338,20 @@ func Sorted[K cmp.Ordered, V any](m map[K]V, after K, limit int) []V {
 	return out
 }
 
-// validName is the form of ids and slugs that people give.
+// validName validates an operator-supplied ID or slug.
 func validName(field, s string) error {
 	const maxLen = 40
 	if l := len(s); l < 1 || l > maxLen || strings.Trim(s, "abcdefghijklmnopqrstuvwxyz0123456789-") != "" || s[0] == '-' {
-		return problem.Field(field, "%q must have 1 to %d lower-case letters, digits and -", s, maxLen)
+		return problem.Field(field, "%q must consist of 1 to %d lowercase letters, digits and hyphens", s, maxLen)
 	}
 	return nil
 }
 
-// validText is the form of names that people read: a control character would
-// break a table, or a terminal.
+// validText validates a display name. Control characters are rejected because they would corrupt
+// tables and terminals.
 func validText(field, s string, minLen int) error {
 	if n := utf8.RuneCountInString(s); n < minLen || n > nameRunesMax || !utf8.ValidString(s) || strings.ContainsFunc(s, unicode.IsControl) {
-		return problem.Field(field, "must have %d to %d characters, none of them a control character", minLen, nameRunesMax)
+		return problem.Field(field, "must have %d to %d characters and no control characters", minLen, nameRunesMax)
 	}
 	return nil
 }

@@ -8,15 +8,16 @@ import (
 	"parley/internal/problem"
 )
 
-// Bodies of changes to what is there. What is nil stays as it is; Expected is the version, 0 = any.
+// Bodies of update entries. A nil field is left unchanged. Expected is the expected version, or 0
+// for any.
 type (
-	// UpdateRegionBody is UpdateRegion's.
+	// UpdateRegionBody is the body of UpdateRegion.
 	UpdateRegionBody struct {
 		ID       string   `json:"id"`
 		Etcd     []string `json:"etcd"`
 		Expected uint64   `json:"expected"`
 	}
-	// UpdateCellBody is UpdateCell's.
+	// UpdateCellBody is the body of UpdateCell.
 	UpdateCellBody struct {
 		ID        string            `json:"id"`
 		Capacity  *Capacity         `json:"capacity"`
@@ -24,7 +25,7 @@ type (
 		Protected *bool             `json:"protected"`
 		Expected  uint64            `json:"expected"`
 	}
-	// UpdateWorkspaceBody is UpdateWorkspace's.
+	// UpdateWorkspaceBody is the body of UpdateWorkspace.
 	UpdateWorkspaceBody struct {
 		ID           string   `json:"id"`
 		Name         *string  `json:"name"`
@@ -39,7 +40,7 @@ type (
 func updateRegion(s *State, index uint64, _ int64, b UpdateRegionBody) (string, error) {
 	r, ok := s.Regions[b.ID]
 	if !ok {
-		return "", problem.New(problem.NotFound, "there is no region %q", b.ID)
+		return "", problem.New(problem.NotFound, "region %q not found", b.ID)
 	}
 	if err := checkVersion(b.Expected, r.Version); err != nil {
 		return "", err
@@ -58,7 +59,7 @@ func updateRegion(s *State, index uint64, _ int64, b UpdateRegionBody) (string, 
 func updateCell(s *State, index uint64, _ int64, b UpdateCellBody) (string, error) {
 	c, ok := s.Cells[b.ID]
 	if !ok {
-		return "", problem.New(problem.NotFound, "there is no cell %q", b.ID)
+		return "", problem.New(problem.NotFound, "cell %q not found", b.ID)
 	}
 	if err := checkVersion(b.Expected, c.Version); err != nil {
 		return "", err
@@ -68,7 +69,7 @@ func updateCell(s *State, index uint64, _ int64, b UpdateCellBody) (string, erro
 			return "", err
 		}
 		if limit, n := b.Capacity.Workspaces, int64(s.placed[c.ID]); limit > 0 && limit < n {
-			return "", problem.Field("capacity.workspaces", "cell %s has %d workspaces: move some away first, or give it room for them", c.ID, n)
+			return "", problem.Field("capacity.workspaces", "cell %s already has %d workspaces; move some out first or set a higher capacity", c.ID, n)
 		}
 		c.Capacity = *b.Capacity
 	}
@@ -87,20 +88,20 @@ func updateCell(s *State, index uint64, _ int64, b UpdateCellBody) (string, erro
 }
 
 func (c Capacity) check(field string) error {
-	if c.Workspaces < 0 || c.Connections < 0 || !(c.PostsPerS >= 0) { // no number is no capacity, either
+	if c.Workspaces < 0 || c.Connections < 0 || !(c.PostsPerS >= 0) { // also rejects NaN
 		return problem.Field(field, "must not be negative; 0 means no limit")
 	}
 	return nil
 }
 
-// labelsMax is how many labels a cell has at most.
+// labelsMax is the maximum number of labels on a cell.
 const labelsMax = 64
 
 func validLabels(field string, labels map[string]string) error {
 	if len(labels) > labelsMax {
-		return problem.Field(field, "must be at most %d", labelsMax)
+		return problem.Field(field, "must have at most %d entries", labelsMax)
 	}
-	for _, k := range slices.Sorted(maps.Keys(labels)) { // the same fault on every node
+	for _, k := range slices.Sorted(maps.Keys(labels)) { // sorted so that every node returns the same error
 		if err := validText(field, k, 1); err != nil {
 			return err
 		}
@@ -111,12 +112,12 @@ func validLabels(field string, labels map[string]string) error {
 	return nil
 }
 
-// updateWorkspace changes what an operator wrote about a workspace. Where it is has to suit it
-// afterwards, too, and where it is on its way to.
+// updateWorkspace updates a workspace's operator-supplied fields. Its current cell, and the target
+// cell of a move in progress, must satisfy the new constraints.
 func updateWorkspace(s *State, index uint64, _ int64, b UpdateWorkspaceBody) (string, error) {
 	was, ok := s.Workspaces[b.ID]
 	if !ok {
-		return "", problem.New(problem.NotFound, "there is no workspace %q", b.ID)
+		return "", problem.New(problem.NotFound, "workspace %q not found", b.ID)
 	}
 	if err := checkVersion(b.Expected, was.Version); err != nil {
 		return "", err
@@ -161,20 +162,21 @@ func updateWorkspace(s *State, index uint64, _ int64, b UpdateWorkspaceBody) (st
 	return w.ID, nil
 }
 
-// checkConstraints looks whether a workspace may stay in a cell after a change.
+// checkConstraints verifies that cell satisfies the placement constraints that changed from old to
+// w.
 func (s *State) checkConstraints(old, w Workspace, cell string) error {
 	region := s.Cells[cell].Region
 	switch {
 	case w.Pin != "" && w.Pin != old.Pin && w.Pin != cell:
 		if _, ok := s.Cells[w.Pin]; !ok {
-			return problem.Field("pin", "there is no cell %.80q", w.Pin)
+			return problem.Field("pin", "cell %.80q not found", w.Pin)
 		}
 		return problem.New(problem.Conflict, "workspace %s is in cell %s: move it first, then pin it: parley workspace move %s --to %s", w.Slug, cell, w.Slug, w.Pin)
 	case !slices.Equal(w.Residency, old.Residency) && len(w.Residency) > 0 && !slices.Contains(w.Residency, region):
-		return problem.New(problem.Conflict, "workspace %s lies in region %s, where it may not be then: move it first: parley workspace move %s --to-region %s",
+		return problem.New(problem.Conflict, "workspace %s is in region %s, which the new residency excludes; move it first: parley workspace move %s --to-region %s",
 			w.Slug, region, w.Slug, w.Residency[0])
 	case w.AntiAffinity != "" && w.AntiAffinity != old.AntiAffinity && slices.Contains(s.groups[cell], w.AntiAffinity):
-		return problem.New(problem.Conflict, "cell %s has another workspace of group %q: move one of them first", cell, w.AntiAffinity)
+		return problem.New(problem.Conflict, "cell %s has another workspace of anti-affinity group %q; move one of them first", cell, w.AntiAffinity)
 	}
 	return nil
 }

@@ -1,7 +1,6 @@
-// Package admin serves what operators and their tools ask of one process: does it
-// live, is it ready, its metrics and profiles, and the parts in it that can be
-// stopped and started. It has no password: bind it to loopback or to a network of
-// operators.
+// Package admin serves a process's admin endpoints: liveness, readiness, metrics, profiles, and
+// stopping and starting its components (parts). It has no authentication, so bind it to loopback or
+// a management network.
 package admin
 
 import (
@@ -24,21 +23,21 @@ import (
 
 // Server is a process's admin listener.
 type Server struct {
-	Addr     string // host:port, TCP; "" serves nothing
+	Addr     string // TCP host:port; empty disables the listener
 	Metrics  prometheus.Gatherer
 	Switches func() []*lifecycle.Switch // nil = none
-	// Check says why the role is not ready; nil, or an answer of nil, = it is, once
-	// MarkReady was called.
+	// Check is an optional readiness check. The role is ready once MarkReady has been called and
+	// Check returns nil.
 	Check func() error
 
 	mu    sync.Mutex
 	state lifecycle.State
 }
 
-// MarkReady says that the role serves.
+// MarkReady marks the role as serving.
 func (s *Server) MarkReady() { s.set(lifecycle.Serving) }
 
-// MarkDraining says that the role takes nothing new.
+// MarkDraining marks the role as no longer accepting new work.
 func (s *Server) MarkDraining() { s.set(lifecycle.Draining) }
 
 func (s *Server) set(st lifecycle.State) {
@@ -64,7 +63,7 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 	}
 	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", s.Addr)
 	if err != nil {
-		return problem.Wrap(err, problem.Unavailable, "admin: %s can't be listened on: is another process using it?", s.Addr)
+		return problem.Wrap(err, problem.Unavailable, "admin: cannot listen on %s: is another process using it?", s.Addr)
 	}
 	srv := &http.Server{Handler: s.routes(), ReadHeaderTimeout: headerTimeout}
 	served := make(chan error, 1)
@@ -78,7 +77,7 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
 	if srv.Shutdown(stop) != nil {
-		_ = srv.Close() // who still reads is cut
+		_ = srv.Close() // force-close the remaining connections
 	}
 	if err := <-served; !errors.Is(err, http.ErrServerClosed) {
 		return err
@@ -102,7 +101,7 @@ func (s *Server) routes() http.Handler {
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Origin") != "" {
-			problem.Write(w, problem.New(problem.Denied, "this is no place for browsers"))
+			problem.Write(w, problem.New(problem.Denied, "the admin endpoint does not accept browser requests"))
 			return
 		}
 		mux.ServeHTTP(w, r)
@@ -127,7 +126,7 @@ func (s *Server) handleReady(w http.ResponseWriter, _ *http.Request) {
 	}
 }
 
-// part is a line of GET /parts.
+// part is an element of the GET /parts response.
 type part struct {
 	Name  string          `json:"name"`
 	State lifecycle.State `json:"state"`
@@ -148,7 +147,8 @@ func (s *Server) handleParts(w http.ResponseWriter, _ *http.Request) {
 	writeJSON(w, out)
 }
 
-// handleCommand stops, starts or, in builds that can, crashes one part, and waits for it.
+// handleCommand stops, starts or, in builds with failpoints, crashes one part, and waits for the
+// result.
 func (s *Server) handleCommand(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), commandTimeout)
 	defer cancel()
@@ -158,7 +158,7 @@ func (s *Server) handleCommand(w http.ResponseWriter, r *http.Request) {
 		}
 		do, ok := map[string]func(context.Context) error{"stop": sw.Stop, "start": sw.Start, "crash": sw.Crash}[r.PathValue("order")]
 		if !ok {
-			problem.Write(w, problem.New(problem.NotFound, "a part can stop, start or crash, not %q", r.PathValue("order")))
+			problem.Write(w, problem.New(problem.NotFound, "unknown command %q; use stop, start or crash", r.PathValue("order")))
 			return
 		}
 		if err := do(ctx); err != nil {
@@ -168,10 +168,10 @@ func (s *Server) handleCommand(w http.ResponseWriter, r *http.Request) {
 		writeJSON(w, part{sw.Name(), sw.State()})
 		return
 	}
-	problem.Write(w, problem.New(problem.NotFound, "there is no part %q; GET /parts lists them", r.PathValue("name")))
+	problem.Write(w, problem.New(problem.NotFound, "part %q not found; GET /parts lists the parts", r.PathValue("name")))
 }
 
 func writeJSON(w http.ResponseWriter, v any) {
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(v) // the peer may be gone
+	_ = json.NewEncoder(w).Encode(v) // the client may have disconnected
 }

@@ -1,5 +1,5 @@
-// Package credential reads the files that an engine's config names: with what a
-// driver shows who it is, and whom it trusts.
+// Package credential loads the passwords, client certificates and CA certificates that drivers use
+// to connect to external databases.
 package credential
 
 import (
@@ -15,14 +15,14 @@ import (
 )
 
 const (
-	// secretBytesMax bounds a password or key: what is longer is another file.
+	// secretBytesMax limits a password or key file. A larger file is probably the wrong one.
 	secretBytesMax = 4 << 10
-	// pemBytesMax bounds certificates: a system's authorities take some 250 KB.
+	// pemBytesMax limits a certificate file. A system CA bundle is about 250 KB.
 	pemBytesMax = 4 << 20
 )
 
-// Secret is what a field's file holds, without its trailing line end; "" for no
-// file.
+// Secret returns the contents of file without the trailing newline, or "" if no file is given.
+// field names the config key in errors.
 func Secret(field, file string) (string, error) {
 	if file == "" {
 		return "", nil
@@ -34,23 +34,22 @@ func Secret(field, file string) (string, error) {
 	s := strings.TrimRight(string(b), "\r\n")
 	switch {
 	case s == "":
-		return "", problem.Field(field, "%s is empty: it should hold a password and nothing else", file)
+		return "", problem.Field(field, "%s is empty; it must contain only the password", file)
 	case strings.ContainsAny(s, "\r\n"):
-		return "", problem.Field(field, "%s has more than one line: it should hold a password and nothing else", file)
+		return "", problem.Field(field, "%s has more than one line; it must contain only the password", file)
 	default:
 		return s, nil
 	}
 }
 
-// Files are those that TLS needs, in the fields ca_file, cert_file and key_file.
+// Files holds the TLS file paths from the config keys ca_file, cert_file and key_file.
 type Files struct {
-	CA        string // whom to trust; "" = whom the system trusts
-	Cert, Key string // our own; "" = none
+	CA        string // trusted CAs; empty = the system's
+	Cert, Key string // client certificate and key; optional
 }
 
-// TLS is a client's config, without a server's name. Its error tells of all files
-// that are no good. Our own certificate is read again for each connection, so that a
-// renewed one counts without a restart.
+// TLS returns a client config without a server name. The error covers all invalid files. The client
+// certificate is reloaded for each connection, so a renewal needs no restart.
 func (f Files) TLS() (*tls.Config, error) {
 	conf := &tls.Config{MinVersion: tls.VersionTLS12}
 	var errs []error
@@ -68,7 +67,7 @@ func (f Files) TLS() (*tls.Config, error) {
 	return conf, nil
 }
 
-// certReloader is a certificate that others write anew before it ends.
+// certReloader reloads a certificate that is renewed externally.
 type certReloader struct {
 	files Files
 
@@ -76,7 +75,7 @@ type certReloader struct {
 	last tls.Certificate
 }
 
-// get is the certificate as it is now; while the files are being written, as it was.
+// get returns the certificate on disk, or the last valid one while the files are being rewritten.
 func (r *certReloader) get(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -94,7 +93,7 @@ func loadCAs(file string) (*x509.CertPool, error) {
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(b) {
-		return nil, problem.Field("ca_file", "%s holds no certificate in PEM", file)
+		return nil, problem.Field("ca_file", "%s contains no PEM certificate", file)
 	}
 	return pool, nil
 }
@@ -110,7 +109,7 @@ func (f Files) loadKeyPair() (tls.Certificate, error) {
 	}
 	pair, err := tls.X509KeyPair(cert, key)
 	if err != nil {
-		return tls.Certificate{}, wrapField(err, "cert_file", "%s and the key_file %s are no certificate and its key in PEM", f.Cert, f.Key)
+		return tls.Certificate{}, wrapField(err, "cert_file", "%s and key_file %s are not a matching PEM certificate and key", f.Cert, f.Key)
 	}
 	return pair, nil
 }
@@ -118,20 +117,20 @@ func (f Files) loadKeyPair() (tls.Certificate, error) {
 func read(field, file string, limit int64) ([]byte, error) {
 	in, err := os.Open(file)
 	if err != nil {
-		return nil, wrapField(err, field, "%s can't be read (%v)", file, errors.Unwrap(err))
+		return nil, wrapField(err, field, "cannot read %s: %v", file, errors.Unwrap(err))
 	}
-	defer func() { _ = in.Close() }() // it was only read
+	defer func() { _ = in.Close() }() // a close error is harmless after reading
 	b, err := io.ReadAll(io.LimitReader(in, limit+1))
 	if err != nil {
-		return nil, wrapField(err, field, "%s can't be read (%v)", file, errors.Unwrap(err))
+		return nil, wrapField(err, field, "cannot read %s: %v", file, errors.Unwrap(err))
 	}
 	if int64(len(b)) > limit {
-		return nil, problem.Field(field, "%s has more than %d bytes: it is another file", file, limit)
+		return nil, problem.Field(field, "%s is larger than %d bytes; check that it is the right file", file, limit)
 	}
 	return b, nil
 }
 
-// wrapField is a field's fault with its cause.
+// wrapField returns a field error with an underlying cause.
 func wrapField(cause error, field, format string, args ...any) error {
 	e := problem.Field(field, format, args...)
 	e.Cause = cause

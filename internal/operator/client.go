@@ -19,46 +19,46 @@ import (
 	"parley/internal/problem"
 )
 
-// Config says where the control plane is and who asks.
+// Config holds the control plane's addresses and the caller's credentials.
 type Config struct {
-	URLs  []string // https://host:port of its nodes
+	URLs  []string // https://host:port of each control node
 	Token string
-	TLS   *tls.Config // nil: the system's authorities are trusted
+	TLS   *tls.Config // nil trusts the system's CAs
 }
 
-// Bounds of one call, and of reaching one node.
+// Timeouts for a unary RPC and for connecting to one node.
 const (
 	callTimeout = 30 * time.Second
 	dialTimeout = 5 * time.Second
 )
 
-// New is a client that asks one node after the other. It connects with the first call.
+// New returns a client that fails over between the control nodes. It connects on the first call.
 //
-//nolint:ireturn // what connect generates is an interface
+//nolint:ireturn // the generated client is an interface
 func New(c Config, o ...connect.ClientOption) (controlv1connect.ControlServiceClient, error) {
 	if len(c.URLs) == 0 {
-		return nil, problem.Field("control", "no control plane is known")
+		return nil, problem.Field("control", "no control plane URL is configured")
 	}
 	for _, u := range c.URLs {
-		if !strings.HasPrefix(u, "https://") { // a token never goes out in the clear
+		if !strings.HasPrefix(u, "https://") { // never send a token in plaintext
 			return nil, problem.Field("control", "%q must be https://host:port", u)
 		}
 	}
 	if c.Token == "" {
-		return nil, problem.Field("token", "no operator token is known")
+		return nil, problem.Field("token", "no operator token is configured")
 	}
 	web := &http.Client{Transport: &failover{
 		urls: c.URLs, next: &http.Transport{
 			TLSClientConfig: c.TLS, ForceAttemptHTTP2: true,
-			// A node whose host is gone must not eat the time that the next one needs.
+			// An unreachable node must not use up the time needed to try the next one.
 			DialContext: (&net.Dialer{Timeout: dialTimeout}).DialContext, TLSHandshakeTimeout: dialTimeout,
 		},
 	}}
 	return controlv1connect.NewControlServiceClient(web, "https://control.invalid", append(o, connect.WithInterceptors(authInterceptor{c.Token}))...), nil
 }
 
-// failover sends a request to the first node that can be reached and takes it. One
-// that broke off may have carried it out: what changes something is not sent again.
+// failover sends a request to the first node that is reachable and accepts it. Mutations are not
+// retried after a broken connection, because they may have been applied.
 type failover struct {
 	urls []string
 	next http.RoundTripper
@@ -67,20 +67,20 @@ type failover struct {
 // RoundTrip implements http.RoundTripper.
 func (f *failover) RoundTrip(r *http.Request) (*http.Response, error) {
 	var sent []byte
-	stream := r.Body != nil && r.GetBody == nil // can be sent once
+	stream := r.Body != nil && r.GetBody == nil // a streamed body cannot be replayed
 	if r.Body != nil && !stream {
 		var err error
 		if sent, err = io.ReadAll(r.Body); err != nil {
 			return nil, err
 		}
-		_ = r.Body.Close() // it is read
+		_ = r.Body.Close() // fully read
 	}
 	var last error
 	for i, base := range f.urls {
 		req := r.Clone(r.Context())
-		scheme, host, _ := strings.Cut(strings.TrimSuffix(base, "/"), "://") // New looked at it
+		scheme, host, _ := strings.Cut(strings.TrimSuffix(base, "/"), "://") // validated by New
 		req.URL.Scheme, req.URL.Host, req.Host = scheme, host, host
-		if r.Body != nil && !stream { // its own: a node that answers early leaves the last one's being read
+		if r.Body != nil && !stream { // use a new reader: after an early response, the previous one may still be in use
 			req.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(sent)), nil }
 			req.Body, _ = req.GetBody()
 		}
@@ -88,20 +88,20 @@ func (f *failover) RoundTrip(r *http.Request) (*http.Response, error) {
 		if err == nil && (!isUnavailable(res) || stream || i == len(f.urls)-1) {
 			return res, nil
 		}
-		if err == nil { // another may know a leader, or have a disk that works
-			_ = res.Body.Close() // it was not wanted
+		if err == nil { // another node may know the leader or have a working disk
+			_ = res.Body.Close() // discard the response
 			continue
 		}
 		last = err
 		if stream || !canRetry(r, err) {
-			last = fmt.Errorf("the connection broke before the answer came, and it may have been done: look before you repeat it (%w)", err)
+			last = fmt.Errorf("connection lost before the response arrived; the change may have been applied, so check before retrying (%w)", err)
 			break
 		}
 	}
 	return nil, last
 }
 
-// isUnavailable reports whether a node says that it did nothing, and can't now.
+// isUnavailable reports whether the node rejected the request as unavailable, without applying it.
 func isUnavailable(r *http.Response) bool {
 	return r.StatusCode == http.StatusServiceUnavailable && problem.Kind(r.Header.Get(HeaderKind)) == problem.Unavailable
 }
@@ -114,7 +114,7 @@ func canRetry(r *http.Request, err error) bool {
 	return strings.HasPrefix(name, "Get") || strings.HasPrefix(name, "List") || strings.HasPrefix(name, "Explain")
 }
 
-// authInterceptor puts the operator token into every call, and a deadline over it.
+// authInterceptor adds the operator token to every RPC and a timeout to unary RPCs.
 type authInterceptor struct{ token string }
 
 // WrapUnary implements connect.Interceptor.

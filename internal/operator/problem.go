@@ -1,5 +1,5 @@
-// Package operator is the control plane's API as operators' programs meet it: a client that finds
-// a node which answers, and what the API's errors say.
+// Package operator provides a control API client with failover, and functions for interpreting the
+// API's errors.
 package operator
 
 import (
@@ -10,15 +10,16 @@ import (
 	"parley/internal/problem"
 )
 
-// Headers of the API's answers.
+// Response headers of the control API.
 const (
 	HeaderKind  = "Parley-Kind"
 	HeaderField = "Parley-Field"
-	// HeaderRequest is on every answer: what the nodes' logs and the audit log call the call.
+	// HeaderRequest is set on every response. The node logs and the audit log use the same request
+	// ID.
 	HeaderRequest = "Parley-Request-Id"
 )
 
-// RequestOf is the id of the call that an error is of; "" if no node answered.
+// RequestOf returns the request ID of a failed RPC, or "" if no node responded.
 func RequestOf(err error) string {
 	if e, ok := errors.AsType[*connect.Error](err); ok {
 		return e.Meta().Get(HeaderRequest)
@@ -26,7 +27,7 @@ func RequestOf(err error) string {
 	return ""
 }
 
-// Code is connect's word for a kind of error.
+// Code returns the Connect code for an error kind.
 func Code(k problem.Kind) connect.Code {
 	switch k {
 	case problem.Invalid, problem.TooLarge:
@@ -52,7 +53,7 @@ func Code(k problem.Kind) connect.Code {
 	}
 }
 
-// KindOf is the kind of an error of a call.
+// KindOf returns the kind of an RPC error.
 func KindOf(err error) problem.Kind {
 	var e *connect.Error
 	if !errors.As(err, &e) {
@@ -71,14 +72,14 @@ func KindOf(err error) problem.Kind {
 	}
 	switch e.Code() {
 	case connect.CodeUnknown, connect.CodeCanceled, connect.CodeDeadlineExceeded, connect.CodeAborted, connect.CodeInternal, connect.CodeDataLoss:
-		return problem.Unavailable // a node's own errors name their kind: the connection broke, or took too long
+		return problem.Unavailable // errors from a node carry a kind, so this is a connection failure or timeout
 	default:
 		return problem.Internal
 	}
 }
 
-// Silent reports whether an error is that no node answered a call, or that its answer was lost: the
-// call may have been carried out.
+// Silent reports whether err means that no response was received. The request may still have been
+// applied.
 func Silent(err error) bool {
 	var e *connect.Error
 	return errors.As(err, &e) && e.Meta().Get(HeaderKind) == "" && KindOf(err) == problem.Unavailable

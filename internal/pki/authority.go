@@ -20,7 +20,7 @@ import (
 	"parley/internal/problem"
 )
 
-// Names of the files in an authority's directory, and in a Bundle's.
+// File names in CA and Bundle directories.
 const (
 	caFile    = "ca.pem"
 	caKeyFile = "ca-key.pem"
@@ -28,50 +28,49 @@ const (
 	keyFile   = "key.pem"
 )
 
-// Lives of certificates. Clocks of two hosts may differ: a certificate counts
-// from an hour before it was made.
+// Certificate lifetimes. Certificates are backdated by an hour to tolerate clock skew.
 const (
 	caLifetime   = 10 * 365 * 24 * time.Hour
 	leafLifetime = 365 * 24 * time.Hour
 	backdate     = time.Hour
 )
 
-// Authority is a certificate authority for development and tests. In production
-// the certificates come from the operator's own.
+// Authority is a certificate authority (CA) for development and tests. In production, operators use
+// their own CA.
 type Authority struct {
 	cert *x509.Certificate
 	key  crypto.Signer
 	pem  []byte
 }
 
-// OpenAuthority loads the authority in a directory, or makes one there.
+// OpenAuthority loads the CA in dir, creating it if necessary.
 func OpenAuthority(dir string) (*Authority, error) {
 	certPEM, err := os.ReadFile(filepath.Join(dir, caFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return makeAuthority(dir)
 	}
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Internal, "the authority in %s can't be read", dir)
+		return nil, problem.Wrap(err, problem.Internal, "cannot read the CA certificate in %s", dir)
 	}
 	keyPEM, err := os.ReadFile(filepath.Join(dir, caKeyFile))
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Internal, "the authority in %s has no key", dir)
+		return nil, problem.Wrap(err, problem.Internal, "cannot read the CA key in %s", dir)
 	}
 	cert, err := parseCert(certPEM)
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Internal, "%s in %s is no certificate", caFile, dir)
+		return nil, problem.Wrap(err, problem.Internal, "%s in %s is not a valid certificate", caFile, dir)
 	}
 	block, _ := pem.Decode(keyPEM)
 	if block == nil {
-		return nil, problem.New(problem.Internal, "%s in %s is no key", caKeyFile, dir)
+		return nil, problem.New(problem.Internal, "%s in %s is not a valid private key", caKeyFile, dir)
 	}
 	key, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Internal, "%s in %s is no key", caKeyFile, dir)
+		return nil, problem.Wrap(err, problem.Internal, "%s in %s is not a valid private key", caKeyFile, dir)
 	}
 	signer, ok := key.(crypto.Signer)
 	if !ok {
-		return nil, problem.New(problem.Internal, "%s in %s can't sign", caKeyFile, dir)
+		return nil, problem.New(problem.Internal, "%s in %s is not a signing key", caKeyFile, dir)
 	}
 	return &Authority{cert: cert, key: signer, pem: certPEM}, nil
 }
@@ -98,27 +97,28 @@ func makeAuthority(dir string) (*Authority, error) {
 		return nil, err
 	}
 	a := &Authority{cert: cert, key: key, pem: encodeCert(der)}
-	// The key first: a certificate without its key would look like an authority.
+	// Write the key first, because OpenAuthority assumes that the CA exists if its certificate
+	// does.
 	if err := writeFiles(dir, file{caKeyFile, keyPEM, 0o600}, file{caFile, a.pem, 0o644}); err != nil {
 		return nil, err
 	}
 	return a, nil
 }
 
-// CAPool holds the authority's certificate.
+// CAPool returns a pool that contains the CA certificate.
 func (a *Authority) CAPool() *x509.CertPool {
 	pool := x509.NewCertPool()
 	pool.AddCert(a.cert)
 	return pool
 }
 
-// Issue makes a certificate for a role, for client and server use, good for a
-// year. hosts are its DNS names and addresses; roles check each other by identity,
-// so only what people's browsers reach needs any.
+// Issue issues a client and server certificate for a role, valid for one year. hosts lists its DNS
+// names and IP addresses. Roles verify each other by identity, so only servers that browsers
+// connect to need hosts.
 func (a *Authority) Issue(id Identity, hosts []string) (*Bundle, error) {
 	uri, err := url.Parse(id.URI())
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Invalid, "identity %q can't be a URI", id.URI())
+		return nil, problem.Wrap(err, problem.Invalid, "identity %q is not a valid URI", id.URI())
 	}
 	if _, err := ParseURI(uri.String()); err != nil {
 		return nil, err
@@ -163,7 +163,7 @@ func template(lifetime time.Duration) *x509.Certificate {
 func parseCert(b []byte) (*x509.Certificate, error) {
 	block, _ := pem.Decode(b)
 	if block == nil {
-		return nil, errors.New("not PEM")
+		return nil, errors.New("no PEM block found")
 	}
 	return x509.ParseCertificate(block.Bytes)
 }
@@ -188,11 +188,11 @@ type file struct {
 
 func writeFiles(dir string, files ...file) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return problem.Wrap(err, problem.Internal, "the directory %s can't be made", dir)
+		return problem.Wrap(err, problem.Internal, "cannot create directory %s", dir)
 	}
 	for _, f := range files {
 		if err := os.WriteFile(filepath.Join(dir, f.name), f.data, f.mode); err != nil {
-			return problem.Wrap(err, problem.Internal, "%s can't be written in %s", f.name, dir)
+			return problem.Wrap(err, problem.Internal, "cannot write %s in %s", f.name, dir)
 		}
 	}
 	return nil

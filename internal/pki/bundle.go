@@ -13,15 +13,15 @@ import (
 	"parley/internal/problem"
 )
 
-// Bundle is what a process shows and trusts: its certificate with its key, and
-// the authority's certificate. The TLS configs that it gives have what it holds at the
-// time of each handshake, so that Renew changes nothing for connections that are open.
+// Bundle holds a process's certificate and key and the CA certificate. Its TLS configs use the
+// current contents at each handshake, so Renew applies to new connections without affecting open
+// ones.
 type Bundle struct {
-	dir     string // it was loaded from; "" = it was issued here
+	dir     string // source directory; empty if issued in this process
 	current atomic.Pointer[keyMaterial]
 }
 
-// keyMaterial are what a Bundle holds at a time; they are not changed.
+// keyMaterial is an immutable version of a Bundle's contents.
 type keyMaterial struct {
 	identity      Identity
 	ca, cert, key []byte // PEM
@@ -42,11 +42,11 @@ func newBundle(ca, cert, key []byte) (*Bundle, error) {
 func newKeyMaterial(ca, cert, key []byte) (*keyMaterial, error) {
 	p := &keyMaterial{ca: ca, cert: cert, key: key, pool: x509.NewCertPool()}
 	if !p.pool.AppendCertsFromPEM(ca) {
-		return nil, problem.New(problem.Invalid, "%s holds no certificate", caFile)
+		return nil, problem.New(problem.Invalid, "%s contains no certificate", caFile)
 	}
 	var err error
 	if p.keyPair, err = tls.X509KeyPair(cert, key); err != nil {
-		return nil, problem.Wrap(err, problem.Invalid, "%s and %s are no pair", certFile, keyFile)
+		return nil, problem.Wrap(err, problem.Invalid, "%s and %s are not a matching certificate and key", certFile, keyFile)
 	}
 	if p.identity, err = identityOf(p.keyPair.Leaf); err != nil {
 		return nil, err
@@ -54,7 +54,7 @@ func newKeyMaterial(ca, cert, key []byte) (*keyMaterial, error) {
 	return p, nil
 }
 
-// LoadBundle reads what Write has written.
+// LoadBundle loads a bundle from the files that Write creates.
 func LoadBundle(dir string) (*Bundle, error) {
 	p, err := loadKeyMaterial(dir)
 	if err != nil {
@@ -70,14 +70,14 @@ func loadKeyMaterial(dir string) (*keyMaterial, error) {
 	for i, name := range []string{caFile, certFile, keyFile} {
 		var err error
 		if parts[i], err = os.ReadFile(filepath.Join(dir, name)); err != nil {
-			return nil, problem.Wrap(err, problem.Invalid, "%s can't be read: give the directory of this role's certificate", filepath.Join(dir, name))
+			return nil, problem.Wrap(err, problem.Invalid, "cannot read %s; specify the directory that contains this role's certificate", filepath.Join(dir, name))
 		}
 	}
 	return newKeyMaterial(parts[0], parts[1], parts[2])
 }
 
-// Renew reads the files again and reports whether they were new. What is broken, half written or
-// somebody else's is refused, and changes nothing.
+// Renew reloads the files and reports whether they changed. If they are invalid, partially written
+// or for another identity, it returns an error and keeps the current certificate.
 func (b *Bundle) Renew() (renewed bool, err error) {
 	if b.dir == "" {
 		return false, nil
@@ -91,7 +91,7 @@ func (b *Bundle) Renew() (renewed bool, err error) {
 		return false, nil
 	}
 	if p.identity != was.identity {
-		return false, problem.New(problem.Conflict, "the certificate in %s is that of %s, and not of %s", b.dir, p.identity.URI(), was.identity.URI())
+		return false, problem.New(problem.Conflict, "the certificate in %s has identity %s, expected %s", b.dir, p.identity.URI(), was.identity.URI())
 	}
 	b.current.Store(p)
 	return true, nil
@@ -103,11 +103,11 @@ func (b *Bundle) Write(dir string) error {
 	return writeFiles(dir, file{caFile, p.ca, 0o644}, file{certFile, p.cert, 0o644}, file{keyFile, p.key, 0o600})
 }
 
-// Identity is who the certificate says its holder is.
+// Identity returns the identity in the certificate.
 func (b *Bundle) Identity() Identity { return b.current.Load().identity }
 
-// Ends is until when the certificate is good, and until when those are that vouch for it; zero if
-// it is not from our authority.
+// Ends returns the expiry times of the certificate and of its issuer chain. issuer is zero if the
+// certificate was not issued by the trusted CA.
 func (b *Bundle) Ends() (own, issuer time.Time) {
 	p := b.current.Load()
 	leaf, intermediates := p.keyPair.Leaf, x509.NewCertPool()
@@ -136,22 +136,22 @@ func (b *Bundle) Ends() (own, issuer time.Time) {
 	return leaf.NotAfter, issuer
 }
 
-// CAPool holds the authority's certificate.
+// CAPool returns a pool that contains the CA certificate.
 func (b *Bundle) CAPool() *x509.CertPool { return b.current.Load().pool }
 
-// CAPEM is the authority's certificate, for those who have to trust it.
+// CAPEM returns the PEM-encoded CA certificate.
 func (b *Bundle) CAPEM() []byte { return slices.Clone(b.current.Load().ca) }
 
-// getCertificate is the certificate for a handshake with somebody who came to us.
+// getCertificate returns the current certificate for a TLS handshake.
 func (b *Bundle) getCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	return &b.current.Load().keyPair, nil
 }
 
-// Server is mutual TLS 1.3 that lets in only the roles named.
+// Server returns a mutual TLS 1.3 server config that accepts only the given roles.
 func (b *Bundle) Server(accept ...Role) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, GetCertificate: b.getCertificate,
-		ClientAuth: tls.RequireAnyClientCert, // VerifyConnection checks it, with the authority of now
+		ClientAuth: tls.RequireAnyClientCert, // VerifyConnection verifies it against the current CA
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			if err := b.verifyChain(cs, x509.ExtKeyUsageClientAuth); err != nil {
 				return err
@@ -161,12 +161,13 @@ func (b *Bundle) Server(accept ...Role) *tls.Config {
 	}
 }
 
-// Public is TLS for those who have no certificate of ours: people's clients.
+// Public returns a server config for end-user clients, which have no client certificate.
 func (b *Bundle) Public() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: b.getCertificate}
 }
 
-// Open is Public, and takes certificates of ours: who shows another is refused.
+// Open is like Public but accepts an optional client certificate, which must be issued by the
+// trusted CA.
 func (b *Bundle) Open() *tls.Config {
 	c := b.Public()
 	c.ClientAuth = tls.RequestClientCert
@@ -179,13 +180,13 @@ func (b *Bundle) Open() *tls.Config {
 	return c
 }
 
-// Client is mutual TLS 1.3 towards the roles named. The peer is known by its
-// identity, not by its host name, so that it may be reached at any address.
+// Client returns a mutual TLS 1.3 client config for servers with the given roles. It verifies the
+// server's identity instead of its host name, so the server can be reached at any address.
 func (b *Bundle) Client(want ...Role) *tls.Config {
 	return &tls.Config{
 		MinVersion:           tls.VersionTLS13,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return b.getCertificate(nil) },
-		InsecureSkipVerify:   true, //nolint:gosec // VerifyConnection checks chain and identity; only the host name is not
+		InsecureSkipVerify:   true, //nolint:gosec // VerifyConnection verifies the chain and identity; only the host name check is skipped
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			if err := b.verifyChain(cs, x509.ExtKeyUsageServerAuth); err != nil {
 				return err
@@ -197,7 +198,7 @@ func (b *Bundle) Client(want ...Role) *tls.Config {
 
 func (b *Bundle) verifyChain(cs tls.ConnectionState, usage x509.ExtKeyUsage) error {
 	if len(cs.PeerCertificates) == 0 {
-		return problem.New(problem.Unauthentic, "the peer showed no certificate")
+		return problem.New(problem.Unauthentic, "the peer presented no certificate")
 	}
 	intermediates := x509.NewCertPool()
 	for _, c := range cs.PeerCertificates[1:] {
@@ -207,7 +208,7 @@ func (b *Bundle) verifyChain(cs tls.ConnectionState, usage x509.ExtKeyUsage) err
 		Roots: b.CAPool(), Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{usage},
 	})
 	if err != nil {
-		return problem.Wrap(err, problem.Unauthentic, "the peer's certificate is not from our authority")
+		return problem.Wrap(err, problem.Unauthentic, "the peer's certificate cannot be verified against the trusted CA")
 	}
 	return nil
 }
@@ -218,7 +219,7 @@ func requireRole(cs tls.ConnectionState, want []Role) error {
 		return err
 	}
 	if !slices.Contains(want, id.Role) {
-		return problem.New(problem.Denied, "the peer is a %s; expected %v", id.Role, want)
+		return problem.New(problem.Denied, "the peer has role %s; expected one of %v", id.Role, want)
 	}
 	return nil
 }

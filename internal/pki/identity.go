@@ -1,6 +1,6 @@
-// Package pki is who our roles are to each other: certificates that name a role
-// by a SPIFFE id, mutual TLS 1.3 that accepts only the roles it expects, and the
-// certificate authority that a development cluster makes on first start.
+// Package pki authenticates Parley's processes to each other. It provides certificates that
+// identify a role by SPIFFE ID, mutual TLS 1.3 restricted to the expected roles, and the CA that a
+// development cluster creates on first start.
 package pki
 
 import (
@@ -15,10 +15,10 @@ import (
 	"parley/internal/topology"
 )
 
-// Role is what a process does.
+// Role is the function of a process in the cluster.
 type Role string
 
-// The roles.
+// Process roles.
 const (
 	RoleControl       Role = "control"
 	RoleGateway       Role = "gateway"
@@ -34,8 +34,8 @@ func roles() []Role {
 
 const trustDomain = "parley"
 
-// Identity is who a certificate says its holder is. Region and Cell are empty
-// for a role that belongs to none.
+// Identity is the subject of a certificate. Region and Cell are empty for roles that do not belong
+// to one.
 type Identity struct {
 	Region topology.RegionID
 	Cell   topology.CellID
@@ -43,8 +43,8 @@ type Identity struct {
 	Name   string
 }
 
-// URI is the SPIFFE id: spiffe://parley/region/R/cell/C/role/ROLE/NAME, with "-"
-// for no region or cell.
+// URI returns the SPIFFE ID, spiffe://parley/region/R/cell/C/role/ROLE/NAME, with "-" for an empty
+// region or cell.
 func (id Identity) URI() string {
 	return "spiffe://" + trustDomain + "/region/" + orDash(string(id.Region)) + "/cell/" + orDash(string(id.Cell)) +
 		"/role/" + string(id.Role) + "/" + id.Name
@@ -64,14 +64,14 @@ func fromDash(s string) string {
 	return s
 }
 
-// ParseURI reads a SPIFFE id of ours.
+// ParseURI parses a Parley SPIFFE ID.
 func ParseURI(s string) (Identity, error) {
 	bad := func(why string) (Identity, error) {
 		return Identity{}, problem.New(problem.Unauthentic, "the identity %q %s", s, why)
 	}
 	u, err := url.Parse(s)
 	if err != nil || u.Scheme != "spiffe" || u.Host != trustDomain {
-		return bad("is not of this installation")
+		return bad("is not a SPIFFE ID in Parley's trust domain")
 	}
 	p := strings.Split(strings.TrimPrefix(u.Path, "/"), "/")
 	if len(p) != 7 || p[0] != "region" || p[2] != "cell" || p[4] != "role" || slices.Contains(p, "") {
@@ -82,35 +82,36 @@ func ParseURI(s string) (Identity, error) {
 		Role: Role(p[5]), Name: p[6],
 	}
 	if !slices.Contains(roles(), id.Role) {
-		return bad("names no role that is known")
+		return bad("has an unknown role")
 	}
 	return id, nil
 }
 
-// PeerIdentity is who the peer of a connection has proven to be.
+// PeerIdentity returns the identity in the certificate of a connection's peer.
 func PeerIdentity(cs tls.ConnectionState) (Identity, error) {
 	if len(cs.PeerCertificates) == 0 {
-		return Identity{}, problem.New(problem.Unauthentic, "the peer showed no certificate")
+		return Identity{}, problem.New(problem.Unauthentic, "the peer presented no certificate")
 	}
 	return identityOf(cs.PeerCertificates[0])
 }
 
 func identityOf(c *x509.Certificate) (Identity, error) {
 	if len(c.URIs) != 1 {
-		return Identity{}, problem.New(problem.Unauthentic, "the certificate must name exactly one identity, not %d", len(c.URIs))
+		return Identity{}, problem.New(problem.Unauthentic, "the certificate must have exactly one URI identity, but has %d", len(c.URIs))
 	}
 	return ParseURI(c.URIs[0].String())
 }
 
-// ReadCertificate is who a certificate in PEM names, and its common name, by which etcd knows its holder.
+// ReadCertificate returns the identity and common name of a PEM certificate. etcd uses the common
+// name as the user name.
 func ReadCertificate(certificate []byte) (id Identity, commonName string, err error) {
 	block, _ := pem.Decode(certificate)
 	if block == nil {
-		return id, "", problem.New(problem.Invalid, "there is no certificate in it")
+		return id, "", problem.New(problem.Invalid, "no PEM certificate found")
 	}
 	c, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
-		return id, "", problem.Wrap(err, problem.Invalid, "the certificate can't be read")
+		return id, "", problem.Wrap(err, problem.Invalid, "cannot parse the certificate")
 	}
 	id, err = identityOf(c)
 	return id, c.Subject.CommonName, err

@@ -9,7 +9,8 @@ import (
 	"parley/internal/problem"
 )
 
-// Shown is a certificate of others' authorities that people's clients see, with its key.
+// Shown is a public-facing server certificate and key, issued by an external CA and presented to
+// end-user clients.
 type Shown struct {
 	dir     string
 	current atomic.Pointer[tls.Certificate]
@@ -22,12 +23,12 @@ func LoadShown(dir string) (*Shown, error) {
 	return s, err
 }
 
-// Renew reads the files again and reports whether they were new. What is broken or half written is
-// refused, and changes nothing.
+// Renew reloads the files and reports whether they changed. If they are invalid or partially
+// written, it returns an error and keeps the current certificate.
 func (s *Shown) Renew() (renewed bool, err error) {
 	cert, err := tls.LoadX509KeyPair(filepath.Join(s.dir, certFile), filepath.Join(s.dir, keyFile))
 	if err != nil {
-		return false, problem.Wrap(err, problem.Invalid, "no certificate can be read from %s", s.dir)
+		return false, problem.Wrap(err, problem.Invalid, "cannot load a certificate from %s", s.dir)
 	}
 	was := s.current.Load()
 	if was != nil && was.Leaf.Equal(cert.Leaf) && len(was.Certificate) == len(cert.Certificate) {
@@ -37,10 +38,10 @@ func (s *Shown) Renew() (renewed bool, err error) {
 	return was != nil, nil
 }
 
-// Ends is until when it is good.
+// Ends returns the certificate's expiry time.
 func (s *Shown) Ends() time.Time { return s.current.Load().Leaf.NotAfter }
 
-// Public is TLS with it.
+// Public returns a server config that presents the current certificate.
 func (s *Shown) Public() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return s.current.Load(), nil }}
 }

@@ -13,13 +13,13 @@ import (
 	"parley/internal/problem"
 )
 
-// Sign signs a statement with the bundle's key. Its certificate, with those between it and the
-// authority, tells others who did.
+// Sign signs a statement with the bundle's key. signer is the certificate chain, including
+// intermediates, that identifies the signer.
 func (b *Bundle) Sign(statement []byte) (signer, signature []byte, err error) {
 	pair := b.current.Load().keyPair
 	key, ok := pair.PrivateKey.(crypto.Signer)
 	if !ok {
-		return nil, nil, problem.New(problem.Internal, "the certificate's key can't sign")
+		return nil, nil, problem.New(problem.Internal, "the certificate's key does not support signing")
 	}
 	if _, isEd25519 := key.Public().(ed25519.PublicKey); isEd25519 {
 		signature, err = key.Sign(nil, statement, crypto.Hash(0))
@@ -30,14 +30,14 @@ func (b *Bundle) Sign(statement []byte) (signer, signature []byte, err error) {
 	return slices.Concat(pair.Certificate...), signature, err
 }
 
-// Signed says why a signature is not that of one of some roles of our authority, or nil. A certificate that
-// has run out since is still good for what was signed by it.
+// Signed verifies that a signature was made with a certificate that the trusted CA issued for one
+// of the given roles. Signatures remain valid after the certificate expires.
 func (b *Bundle) Signed(statement, signer, signature []byte, by ...Role) error {
 	return b.SignedBy(by...)(statement, signer, signature)
 }
 
-// SignedBy is Signed for some roles. It remembers the last signer: to look at a certificate costs ten
-// times as much as to look at a signature.
+// SignedBy returns a function that works like Signed for the given roles. It caches the last
+// signer, because verifying a certificate costs ten times as much as verifying a signature.
 func (b *Bundle) SignedBy(by ...Role) func(statement, signer, signature []byte) error {
 	var mu sync.Mutex
 	var last []byte
@@ -53,17 +53,18 @@ func (b *Bundle) SignedBy(by ...Role) func(statement, signer, signature []byte) 
 			last, cert = signer, found
 		}
 		if err := cert.CheckSignature(algorithm(cert), statement, signature); err != nil {
-			return problem.Wrap(err, problem.Unauthentic, "the signature is broken")
+			return problem.Wrap(err, problem.Unauthentic, "invalid signature")
 		}
 		return nil
 	}
 }
 
-// verifySigner is the certificate of who signed, if it is one of some roles of our authority.
+// verifySigner returns the leaf certificate of chain if the trusted CA issued it for one of the
+// allowed roles.
 func (b *Bundle) verifySigner(chain []byte, allowed []Role) (*x509.Certificate, error) {
 	cs, err := x509.ParseCertificates(chain)
 	if err != nil || len(cs) == 0 {
-		return nil, problem.Wrap(err, problem.Unauthentic, "the signature names no certificate")
+		return nil, problem.Wrap(err, problem.Unauthentic, "the signature has no valid signer certificate")
 	}
 	intermediates := x509.NewCertPool()
 	for _, c := range cs[1:] {
@@ -71,19 +72,19 @@ func (b *Bundle) verifySigner(chain []byte, allowed []Role) (*x509.Certificate, 
 	}
 	cert := cs[0]
 	if _, err := cert.Verify(x509.VerifyOptions{Roots: b.CAPool(), Intermediates: intermediates, CurrentTime: cert.NotAfter, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err != nil {
-		return nil, problem.Wrap(err, problem.Unauthentic, "the signature's certificate is not from our authority")
+		return nil, problem.Wrap(err, problem.Unauthentic, "the signer's certificate cannot be verified against the trusted CA")
 	}
 	id, err := identityOf(cert)
 	if err != nil {
 		return nil, err
 	}
 	if !slices.Contains(allowed, id.Role) {
-		return nil, problem.New(problem.Denied, "the signature is a %s's; expected %v", id.Role, allowed)
+		return nil, problem.New(problem.Denied, "the signer has role %s; expected one of %v", id.Role, allowed)
 	}
 	return cert, nil
 }
 
-// algorithm is how a certificate's key signs in Sign.
+// algorithm returns the signature algorithm that Sign uses for the certificate's key.
 func algorithm(c *x509.Certificate) x509.SignatureAlgorithm {
 	switch c.PublicKeyAlgorithm {
 	case x509.RSA:

@@ -13,15 +13,15 @@ import (
 // field and outcome.
 type Document struct {
 	Type    string `json:"type" doc:"urn:parley:problem: followed by the kind"`
-	Title   string `json:"title" doc:"the status in words"`
-	Status  int    `json:"status" doc:"the HTTP status"`
-	Detail  string `json:"detail,omitempty" doc:"what is wrong and how to mend it"`
-	Kind    Kind   `json:"kind" doc:"stable name of the kind of error"`
-	Field   string `json:"field,omitempty" doc:"the field at fault"`
-	Outcome string `json:"outcome,omitempty" enum:"not_done,unknown" doc:"for 503: whether the change may have been made"`
+	Title   string `json:"title" doc:"the HTTP status text"`
+	Status  int    `json:"status" doc:"the HTTP status code"`
+	Detail  string `json:"detail,omitempty" doc:"what went wrong and how to fix it"`
+	Kind    Kind   `json:"kind" doc:"stable, machine-readable error kind"`
+	Field   string `json:"field,omitempty" doc:"the request field that caused the error"`
+	Outcome string `json:"outcome,omitempty" enum:"not_done,unknown" doc:"for status 503: not_done if the change was not applied, unknown if it may have been"`
 }
 
-// DocumentOf is the document that shows err.
+// DocumentOf returns the problem document for err.
 func DocumentOf(err error) Document {
 	k := KindOf(err)
 	d := Document{
@@ -36,32 +36,32 @@ func DocumentOf(err error) Document {
 		d.Outcome = "not_done"
 	case Unknown:
 		d.Outcome = "unknown"
-	default: // the kind says it
+	default: // other kinds imply the outcome
 	}
 	return d
 }
 
-// Error makes a document an error: the client library returns it.
+// Error implements error, so that the client library can return a Document.
 func (d *Document) Error() string { return string(d.Kind) + ": " + d.Detail }
 
-// GetStatus is the HTTP status, as huma asks for it.
+// GetStatus returns the HTTP status. It is used by huma.
 func (d *Document) GetStatus() int { return d.Status }
 
-// ContentType is that of problem documents, as huma asks for it.
+// ContentType returns the media type of problem documents. It is used by huma.
 func (d *Document) ContentType(string) string { return "application/problem+json" }
 
-// Write answers an HTTP request with err's document and headers.
+// Write writes the HTTP error response for err.
 func Write(w http.ResponseWriter, err error) {
 	d := DocumentOf(err)
 	w.Header().Set("Content-Type", d.ContentType(""))
 	maps.Copy(w.Header(), Headers(err))
 	w.WriteHeader(d.Status)
-	_ = json.NewEncoder(w).Encode(d) // the peer may be gone; nothing to do about it
+	_ = json.NewEncoder(w).Encode(d) // the client may have disconnected
 }
 
-// Headers are those that HTTP wants beside err's document, in whatever form that goes out:
-// Retry-After (whole seconds, rounded up) where err says it or the status calls for one, and with
-// a 401 how to say who one is (RFC 9110, 11.6.1).
+// Headers returns the HTTP headers of an error response, whatever its body format: Retry-After (in
+// seconds, rounded up) if err or its status calls for one, and WWW-Authenticate for a 401 (RFC
+// 9110, 11.6.1).
 func Headers(err error) http.Header {
 	h := http.Header{}
 	if s := RetryAfterSeconds(err); s > 0 {
@@ -73,7 +73,7 @@ func Headers(err error) http.Header {
 	return h
 }
 
-// RetryAfterSeconds is what Retry-After should say about err; 0 = no header.
+// RetryAfterSeconds returns the Retry-After value for err, or 0 to omit the header.
 func RetryAfterSeconds(err error) int {
 	var e *Error
 	if errors.As(err, &e) && e.RetryAfter > 0 {

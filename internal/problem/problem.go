@@ -1,7 +1,6 @@
-// Package problem holds the errors that cross a boundary: each has a kind, a
-// message that is safe to show, and a cause for the log. A kind is chosen where
-// the fact is known and mapped once per boundary (HTTP status, socket error,
-// exit code).
+// Package problem defines the errors that cross API boundaries. Each has a kind, a message that is
+// safe to show to users, and a cause for the log. The code that detects an error chooses its kind,
+// and each boundary maps kinds in one place (HTTP status, socket error, exit code).
 package problem
 
 import (
@@ -12,30 +11,30 @@ import (
 	"time"
 )
 
-// Kind sorts errors by what the caller can do about them. The list is
-// append-only: kinds cross the wire by name.
+// Kind classifies an error by how the caller should handle it. Kinds are sent over the wire by
+// name, so they may be added but never changed or removed.
 type Kind string
 
-// The kinds, with their HTTP status.
+// Error kinds and their HTTP statuses.
 const (
-	Internal    Kind = "internal"     // 500: our fault
-	Invalid     Kind = "invalid"      // 400: mend the request
+	Internal    Kind = "internal"     // 500: server error
+	Invalid     Kind = "invalid"      // 400: the client must fix the request
 	Unauthentic Kind = "unauthentic"  // 401: no valid token
-	Denied      Kind = "denied"       // 403: a valid token that may not
-	NotFound    Kind = "not_found"    // 404: or must not be known to exist
-	Conflict    Kind = "conflict"     // 409: the state is another; read it again
+	Denied      Kind = "denied"       // 403: the token is valid but lacks permission
+	NotFound    Kind = "not_found"    // 404: does not exist, or is hidden from the caller
+	Conflict    Kind = "conflict"     // 409: conflicts with the current state; read it again
 	TooLarge    Kind = "too_large"    // 413
 	Exhausted   Kind = "exhausted"    // 429: retry after RetryAfter
 	Moved       Kind = "moved"        // 421: another cell owns the workspace
-	Unavailable Kind = "unavailable"  // 503: nothing was done; retry
-	Unknown     Kind = "unknown"      // 503: may have been done; repeat with the same key
-	Fenced      Kind = "fenced"       // never leaves a cell: a newer owner exists
-	NotOwner    Kind = "not_owner"    // never leaves a cell: ask the shard's owner
+	Unavailable Kind = "unavailable"  // 503: not applied; safe to retry
+	Unknown     Kind = "unknown"      // 503: may have been applied; retry with the same idempotency key
+	Fenced      Kind = "fenced"       // cell-internal: the shard has a newer owner
+	NotOwner    Kind = "not_owner"    // cell-internal: retry at the shard's owner
 	Full        Kind = "full"         // 507: the disk is nearly full
-	Unsupported Kind = "unsupported"  // 501: version or feature this peer lacks
-	Precond     Kind = "precondition" // 412: the version named is not the present one
-	Method      Kind = "method"       // 405: the path has other methods
-	MediaType   Kind = "media_type"   // 415: the body is in a form that is not taken
+	Unsupported Kind = "unsupported"  // 501: unsupported version or feature
+	Precond     Kind = "precondition" // 412: the expected version is not the current one
+	Method      Kind = "method"       // 405: method not allowed for this path
+	MediaType   Kind = "media_type"   // 415: unsupported content type
 )
 
 var statuses = map[Kind]int{ //nolint:gochecknoglobals // a constant table
@@ -46,7 +45,7 @@ var statuses = map[Kind]int{ //nolint:gochecknoglobals // a constant table
 	Method: http.StatusMethodNotAllowed, MediaType: http.StatusUnsupportedMediaType, Full: http.StatusInsufficientStorage, Unsupported: http.StatusNotImplemented, Precond: http.StatusPreconditionFailed,
 }
 
-// Status is the kind's HTTP status; 500 for one that should not have left.
+// Status returns the kind's HTTP status, or 500 for a kind that should not reach clients.
 func (k Kind) Status() int {
 	if s, ok := statuses[k]; ok {
 		return s
@@ -54,7 +53,7 @@ func (k Kind) Status() int {
 	return http.StatusInternalServerError
 }
 
-// KindForStatus is the kind a bare HTTP status stands for; Internal if none.
+// KindForStatus returns the kind for an HTTP status, or Internal if there is none.
 func KindForStatus(status int) Kind {
 	if status == http.StatusServiceUnavailable {
 		return Unavailable
@@ -72,12 +71,12 @@ func KindForStatus(status int) Kind {
 type Error struct {
 	Kind       Kind
 	Msg        string
-	Field      string        // the field at fault, "" if none
-	RetryAfter time.Duration // with Exhausted, Unavailable and Unknown; 0 = not said
+	Field      string        // the invalid field, if any
+	RetryAfter time.Duration // for Exhausted, Unavailable and Unknown; 0 = unspecified
 	Cause      error
 }
 
-// Error is for the log: it includes the cause.
+// Error returns the message for logs, which includes the cause.
 func (e *Error) Error() string {
 	s := string(e.Kind) + ": " + e.Msg
 	if e.Cause != nil {
@@ -86,26 +85,26 @@ func (e *Error) Error() string {
 	return s
 }
 
-// Unwrap gives the cause.
+// Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Cause }
 
-// New makes an error whose formatted message is safe to show.
+// New returns an error of kind k. The message must be safe to show to users.
 func New(k Kind, format string, args ...any) *Error {
 	return &Error{Kind: k, Msg: fmt.Sprintf(format, args...)}
 }
 
-// Field makes an Invalid error about one field of the request.
+// Field returns an Invalid error for one request field.
 func Field(field, format string, args ...any) *Error {
 	return &Error{Kind: Invalid, Field: field, Msg: field + ": " + fmt.Sprintf(format, args...)}
 }
 
-// Wrap makes an error with a cause that only the log sees.
+// Wrap is like New, with a cause that appears only in logs.
 func Wrap(cause error, k Kind, format string, args ...any) *Error {
 	return &Error{Kind: k, Msg: fmt.Sprintf(format, args...), Cause: cause}
 }
 
-// KindOf is the kind of err: of the outermost Error in its chain, else
-// Unavailable for an ended context, else Internal.
+// KindOf returns the kind of the outermost Error in err's chain. If there is none, it returns
+// Unavailable for a context error and Internal otherwise.
 func KindOf(err error) Kind {
 	var e *Error
 	switch {
@@ -121,13 +120,13 @@ func KindOf(err error) Kind {
 // Is reports whether err is of kind k.
 func Is(err error, k Kind) bool { return err != nil && KindOf(err) == k }
 
-// Show is the message that is safe to show for err.
+// Show returns a message for err that is safe to show to users.
 func Show(err error) string {
 	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Msg
 	}
 	if KindOf(err) == Unavailable {
-		return "the request took too long; try again"
+		return "the request timed out; try again"
 	}
 	return "internal error"
 }

@@ -1,7 +1,7 @@
-// Package settings reads a role's config: defaults, below its file, below the
-// environment, below flags. The struct is the one place that names a setting: its
-// yaml tag gives the file's key, the variable PARLEY_KEY and the flag --key, its
-// doc tag the help.
+// Package settings loads a role's config. Flags override the environment, which overrides the file,
+// which overrides the defaults. Each setting is declared once, as a struct field: its yaml tag
+// defines the file key, the variable PARLEY_KEY and the flag --key, and its doc tag is the help
+// text.
 package settings
 
 import (
@@ -21,11 +21,11 @@ import (
 	"parley/internal/problem"
 )
 
-// fileBytesMax bounds a config file: a cell of eight gateways has some 2 KB.
+// fileBytesMax limits the size of a config file. A cell with eight gateways needs about 2 KB.
 const fileBytesMax = 1 << 20
 
-// field is one setting that fits on a line: strings, numbers, switches, times and
-// lists of strings. What is nested stands in the file only.
+// field is a setting that a flag or environment variable can set: a string, number, boolean,
+// duration or string list. Nested settings can be set only in the file.
 type field struct {
 	key, doc string
 	value    reflect.Value
@@ -34,8 +34,8 @@ type field struct {
 func (f field) flag() string { return strings.ReplaceAll(f.key, "_", "-") }
 func (f field) env() string  { return "PARLEY_" + strings.ToUpper(f.key) }
 
-// fields are the settings of the struct that into points to, also of those that
-// are inlined in it.
+// fields returns the settings of the struct that into points to, including those of inlined
+// structs.
 func fields(into any) []field {
 	var out []field
 	var walk func(v reflect.Value)
@@ -66,7 +66,7 @@ func isFlagType(t reflect.Type) bool {
 	}
 }
 
-// AddFlags adds a flag for each setting; its help shows the default that into has.
+// AddFlags adds a flag for each setting. The help shows the current value in into as the default.
 func AddFlags(fs *pflag.FlagSet, into any) {
 	for _, f := range fields(into) {
 		usage := f.doc + " ($" + f.env() + ")"
@@ -80,13 +80,13 @@ func AddFlags(fs *pflag.FlagSet, into any) {
 	}
 }
 
-// Given reports whether the environment has any of the settings of what into points to.
+// Given reports whether any setting of into is set in the environment.
 func Given(into any, env func(string) string) bool {
 	return slices.ContainsFunc(fields(into), func(f field) bool { return env(f.env()) != "" })
 }
 
-// Load reads a config into what into points to, which holds the defaults. The
-// file may be "".
+// Load loads a config into the struct that into points to, which holds the defaults. file may be
+// empty.
 func Load(file string, into any, flags *pflag.FlagSet, env func(string) string) error {
 	if file != "" {
 		if err := loadFile(file, into); err != nil {
@@ -108,14 +108,14 @@ func Load(file string, into any, flags *pflag.FlagSet, env func(string) string) 
 func loadFile(file string, into any) error {
 	info, err := os.Stat(file)
 	if err == nil && info.Size() > fileBytesMax {
-		return problem.Field("config", "%s has %d bytes; a config has at most %d", file, info.Size(), fileBytesMax)
+		return problem.Field("config", "%s has %d bytes; the limit for a config file is %d", file, info.Size(), fileBytesMax)
 	}
 	b, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
-		return problem.Field("config", "there is no file %s", file)
+		return problem.Field("config", "file %s does not exist", file)
 	}
 	if err != nil {
-		return problem.Wrap(err, problem.Invalid, "config: %s can't be read", file)
+		return problem.Wrap(err, problem.Invalid, "config: cannot read %s", file)
 	}
 	if err := yaml.UnmarshalWithOptions(b, into, yaml.Strict()); err != nil {
 		return problem.Wrap(err, problem.Invalid, "%s: %s", file, formatYAMLError(err))

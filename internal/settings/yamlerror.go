@@ -11,8 +11,8 @@ import (
 	"github.com/goccy/go-yaml/printer"
 )
 
-// formatYAMLError is what is wrong with a file, with its place and lines, in the words of who wrote it: they
-// know nothing of this program's types.
+// formatYAMLError describes a config file error with its position and source lines. It avoids Go
+// type names, which mean nothing to the file's author.
 func formatYAMLError(err error) string {
 	fallback := strings.TrimSpace(yaml.FormatError(err, false, true))
 	found, ok := errors.AsType[yaml.Error](err)
@@ -24,9 +24,9 @@ func formatYAMLError(err error) string {
 	if wrong, ok := errors.AsType[*yaml.TypeError](err); ok {
 		text = "this must be " + describeType(wrong.DstType)
 	} else if wrong, ok := errors.AsType[*yaml.OverflowError](err); ok {
-		text = wrong.SrcNum + " is too large, or below what is possible, for " + describeType(wrong.DstType)
+		text = wrong.SrcNum + " is out of range for " + describeType(wrong.DstType)
 	} else if wrong, ok := errors.AsType[*yaml.UnexpectedNodeTypeError](err); ok {
-		text = "this is a " + strings.ToLower(wrong.Actual.YAMLName()) + ", and must be a " + strings.ToLower(wrong.Expected.YAMLName())
+		text = "this is a " + strings.ToLower(wrong.Actual.YAMLName()) + ", but must be a " + strings.ToLower(wrong.Expected.YAMLName())
 	} else {
 		return fallback
 	}
@@ -34,10 +34,10 @@ func formatYAMLError(err error) string {
 	return strings.TrimSpace(fmt.Sprintf("[%d:%d] %s\n%s", at.Position.Line, at.Position.Column, text, p.PrintErrorToken(at, false)))
 }
 
-// describeType is what a setting takes.
+// describeType describes the values that a setting of type t accepts.
 func describeType(t reflect.Type) string {
 	if t == nil {
-		return "something else"
+		return "a different type"
 	}
 	switch {
 	case t == reflect.TypeFor[time.Duration]():
@@ -45,11 +45,11 @@ func describeType(t reflect.Type) string {
 	case t.Kind() == reflect.Bool:
 		return "true or false"
 	case t.Kind() == reflect.String:
-		return "a text"
+		return "a string"
 	case t.Kind() == reflect.Slice:
 		return "a list, like [a, b]"
 	case t.Kind() == reflect.Map, t.Kind() == reflect.Struct:
-		return "a section with settings of its own"
+		return "a section of nested settings"
 	case t.Kind() == reflect.Pointer:
 		return describeType(t.Elem())
 	case t.Kind() == reflect.Float64, t.Kind() == reflect.Float32:

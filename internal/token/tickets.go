@@ -8,14 +8,14 @@ import (
 )
 
 const (
-	// TicketLife is how long a ticket may be used, once.
+	// TicketLife is the time after which an unused ticket expires.
 	TicketLife = 30 * time.Second
-	// ticketsMax bounds the tickets that wait for their use: 3,000 a second.
+	// ticketsMax limits the number of unredeemed tickets. It allows about 3,000 per second.
 	ticketsMax = 100_000
 )
 
-// Tickets are one-time words that stand for tokens, so that a long-lived one need not stand in a
-// URL, where proxies log it. The zero value has none.
+// Tickets stores single-use substitutes for tokens. They keep long-lived tokens out of URLs, which
+// proxies log. The zero value is ready to use.
 type Tickets struct {
 	mu      sync.Mutex
 	pending map[string]ticket
@@ -26,7 +26,7 @@ type ticket struct {
 	expires time.Time
 }
 
-// Keep keeps a word for its use.
+// Keep stores a ticket until it is redeemed or expires.
 func (t *Tickets) Keep(secret string, c Claims, now time.Time) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -38,7 +38,7 @@ func (t *Tickets) Keep(secret string, c Claims, now time.Time) error {
 		}
 	}
 	if len(t.pending) >= ticketsMax {
-		return &problem.Error{Kind: problem.Exhausted, Msg: "too many tickets wait for their use", RetryAfter: TicketLife}
+		return &problem.Error{Kind: problem.Exhausted, Msg: "too many unredeemed tickets; try again later", RetryAfter: TicketLife}
 	}
 	if t.pending == nil {
 		t.pending = map[string]ticket{}
@@ -47,7 +47,7 @@ func (t *Tickets) Keep(secret string, c Claims, now time.Time) error {
 	return nil
 }
 
-// Redeem uses a ticket up.
+// Redeem consumes a ticket and returns its claims.
 func (t *Tickets) Redeem(secret string, now time.Time) (Claims, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -59,7 +59,7 @@ func (t *Tickets) Redeem(secret string, now time.Time) (Claims, error) {
 	return k.claims, nil
 }
 
-// ErrTicket is what a ticket gets that is none.
+// ErrTicket returns the error for an invalid ticket.
 func ErrTicket() error {
 	return problem.New(problem.Unauthentic, "the ticket is unknown, used or older than %s; get another from POST /api/v1/tickets", TicketLife)
 }

@@ -1,17 +1,16 @@
-// Package topology is Parley's vocabulary: the ids and counters that every
-// other package speaks in. Read it first. It imports the standard library only.
+// Package topology defines the ID and counter types that all other packages share, and is a good
+// place to start reading. It imports only the standard library.
 package topology
 
 import "hash/fnv"
 
-// Ids are opaque strings with a type of their own, so that one can't be passed
-// for another. Workspace, channel and user ids are a letter (W, C, U) and a
-// 26-character ULID; region, cell, edge, gateway and server ids are the names
-// that operators give ("eu", "eu-1", "eu-edge-1", "eu-1-gw-1", "eu-1-cs-1").
+// IDs are opaque and have distinct types, so that they cannot be mixed up. Workspace, channel and
+// user IDs are a letter (W, C, U) followed by a 26-character ULID. Operators choose region, cell,
+// edge, gateway and server IDs ("eu", "eu-1", "eu-edge-1", "eu-1-gw-1", "eu-1-cs-1").
 type (
 	// RegionID names a region, such as "eu".
 	RegionID string
-	// CellID names a cell, unique over all regions.
+	// CellID names a cell. It is unique across regions.
 	CellID string
 	// EdgeID names an edge proxy.
 	EdgeID string
@@ -21,32 +20,33 @@ type (
 	ServerID string
 	// NodeID names a control-plane node, a Raft voter.
 	NodeID string
-	// WorkspaceID is a tenant.
+	// WorkspaceID identifies a workspace, the unit of tenancy.
 	WorkspaceID string
-	// ChannelID is a channel of one workspace; unique over all workspaces.
+	// ChannelID identifies a channel. It is unique across workspaces.
 	ChannelID string
-	// UserID is a member of one workspace; unique over all workspaces.
+	// UserID identifies a member of one workspace. It is unique across workspaces.
 	UserID string
-	// MessageID is a ULID that names its channel and place; see package change.
+	// MessageID is a ULID that encodes a message's channel and position; see package change.
 	MessageID string
-	// SessionID is one client socket, unique within its edge's incarnation.
+	// SessionID identifies a client connection. It is unique within an incarnation of an edge.
 	SessionID uint64
-	// Incarnation tells one run of a process from the next: higher is later.
+	// Incarnation distinguishes the runs of a process. It increases with each restart.
 	Incarnation uint64
 )
 
-// Counters. None of them ever goes back.
+// Monotonic counters.
 type (
-	// Epoch counts a workspace's changes of cell. Raft's: it says which cell.
+	// Epoch increases when a workspace changes cell. The control plane assigns it through Raft, and
+	// it determines which cell owns the workspace.
 	Epoch uint64
-	// Generation is the move (or the creation) that brought a workspace to a
-	// cell; part of every partition key of its rows.
+	// Generation identifies the move, or the creation, that brought a workspace to a cell. It is
+	// part of every partition key of the workspace's rows.
 	Generation uint64
-	// Move numbers the moves of all workspaces: the Raft index of the move's first
-	// entry. It is the generation of the copy that the move makes.
+	// Move identifies a workspace move by the Raft index of its first entry. It becomes the
+	// generation of the copy in the target cell.
 	Move uint64
-	// Token is a shard's owner number, counted in the message store. It says
-	// which process, and never leaves its store's cell.
+	// Token is a shard's fencing token, kept in the message store. It determines which process may
+	// write, and is never used outside its cell.
 	Token uint64
 	// Rev numbers every change of a channel: 1, 2, 3 ….
 	Rev uint64
@@ -61,26 +61,27 @@ type (
 // inside a cell: 0 … Shards-1.
 type Shard uint16
 
-// Shards is how many a cell has. 128 lets a cell grow to some tens of channel
-// servers with an even spread, and keeps all fence rows in one small partition.
+// Shards is the number of shards per cell. 128 spreads evenly over a few dozen channel servers and
+// keeps all fence rows in one small partition.
 const Shards = 128
 
-// ShardOf is the shard of a channel, the same in every cell.
+// ShardOf returns the shard of a channel, which is the same in every cell.
 func ShardOf(ch ChannelID) Shard {
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(ch)) // a hash's Write never fails
 	return Shard(h.Sum32() % Shards)
 }
 
-// Route says which cell a workspace lives in. A route only says where to ask:
-// the cell itself knows whether the workspace is its own.
+// Route maps a workspace to its cell. It is only a hint; the cell decides whether it owns the
+// workspace.
 type Route struct {
 	Workspace WorkspaceID
 	Cell      CellID
 	Epoch     Epoch
 }
 
-// Place is a workspace as its cell stores it: part of every partition key.
+// Place identifies one generation of a workspace in a cell's stores. It is part of every partition
+// key.
 type Place struct {
 	Workspace  WorkspaceID
 	Generation Generation
@@ -92,5 +93,5 @@ type ChannelRef struct {
 	Channel ChannelID
 }
 
-// Shard is the shard that the channel belongs to.
+// Shard returns the channel's shard.
 func (r ChannelRef) Shard() Shard { return ShardOf(r.Channel) }

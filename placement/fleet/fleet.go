@@ -1,4 +1,4 @@
-// Package fleet makes up regions full of workspaces, on which plans can be tried and measured.
+// Package fleet generates synthetic regions for testing and benchmarking rebalance plans.
 package fleet
 
 import (
@@ -10,15 +10,16 @@ import (
 	"parley/placement"
 )
 
-// Fleet is the cells of a region, and the workspaces in them, the busiest first.
+// Fleet holds the cells of a region and their workspaces, busiest first.
 type Fleet struct {
 	placement.State
 	Tenants []placement.Tenant
 
-	index map[topology.WorkspaceID]int // in Tenants
+	index map[topology.WorkspaceID]int // index into Tenants
 }
 
-// New throws workspaces into cells, whose load falls off as Zipf has it, with an exponent of 0.7.
+// New assigns workspaces to cells at random. Workspace load follows a Zipf distribution with
+// exponent 0.7.
 func New(seed uint64, cells, workspaces int) *Fleet {
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	f := &Fleet{State: placement.State{Cells: make([]placement.Cell, cells), Headroom: -1}, Tenants: make([]placement.Tenant, workspaces), index: make(map[topology.WorkspaceID]int, workspaces)}
@@ -40,10 +41,10 @@ func New(seed uint64, cells, workspaces int) *Fleet {
 
 func cellName(i int) topology.CellID { return topology.CellID(fmt.Sprintf("eu-%03d", i)) }
 
-// reportedPerCell is how many workspaces a cell's reports name.
+// reportedPerCell is the number of workspaces in a cell's load report.
 const reportedPerCell = 50
 
-// heaviest are those of each cell that its reports name.
+// heaviest returns the workspaces that would appear in the cells' load reports.
 func (f *Fleet) heaviest() (out []placement.Tenant) {
 	in := map[topology.CellID]int{}
 	for _, t := range f.Tenants {
@@ -54,7 +55,7 @@ func (f *Fleet) heaviest() (out []placement.Tenant) {
 	return out
 }
 
-// apply has the fleet as a plan wants it.
+// apply performs the moves of a plan.
 func (f *Fleet) apply(p placement.Plan) error {
 	in := map[topology.CellID]*placement.Cell{}
 	for i := range f.Cells {
@@ -63,7 +64,7 @@ func (f *Fleet) apply(p placement.Plan) error {
 	for _, m := range p.Steps {
 		i, ok := f.index[m.Workspace]
 		if !ok || f.Tenants[i].Cell != m.From {
-			return fmt.Errorf("%s is moved from %s, where it is not", m.Workspace, m.From)
+			return fmt.Errorf("plan moves workspace %s from cell %s, but it is not in that cell", m.Workspace, m.From)
 		}
 		f.Tenants[i].Cell = m.To
 		from, to := in[m.From], in[m.To]
@@ -73,14 +74,14 @@ func (f *Fleet) apply(p placement.Plan) error {
 	return nil
 }
 
-// Evened is what plans have come to.
+// Evened is the result of EvenOut.
 type Evened struct {
-	Before, After float64 // how busy the busiest cell is, 1 being the mean
+	Before, After float64 // load of the busiest cell relative to the mean
 	Plans, Moves  int
 }
 
-// EvenOut carries out one plan after the other, as each cell's reports name the workspaces that are its
-// heaviest then, until there is nothing to do. No workspace may move twice.
+// EvenOut applies successive plans until no moves remain. Each plan sees only the currently busiest
+// workspaces of each cell. It returns an error if a workspace moves twice.
 func (f *Fleet) EvenOut() (e Evened, err error) {
 	moved := map[topology.WorkspaceID]bool{}
 	for {
@@ -104,7 +105,7 @@ func (f *Fleet) EvenOut() (e Evened, err error) {
 		}
 		for _, m := range p.Steps {
 			if moved[m.Workspace] {
-				return e, fmt.Errorf("%s moves again, from %s to %s", m.Workspace, m.From, m.To)
+				return e, fmt.Errorf("plan moves workspace %s a second time, from %s to %s", m.Workspace, m.From, m.To)
 			}
 			moved[m.Workspace] = true
 		}

@@ -1,5 +1,5 @@
-// Package credentialtest makes authorities and certificates, and puts TLS in front
-// of engines that have none, for tests of what drivers check.
+// Package credentialtest creates CAs, certificates and TLS-terminating proxies for testing the TLS
+// handling of drivers.
 package credentialtest
 
 import (
@@ -23,14 +23,14 @@ import (
 	"parley/internal/credential"
 )
 
-// Authority signs certificates for a test.
+// Authority is a CA for tests.
 type Authority struct {
 	tb   testing.TB
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 }
 
-// New makes an authority.
+// New creates a CA.
 func New(tb testing.TB) *Authority {
 	tb.Helper()
 	a := &Authority{tb: tb}
@@ -48,7 +48,7 @@ func newKey(tb testing.TB) *ecdsa.PrivateKey {
 	return key
 }
 
-// sign gives a certificate for a key; the authority's own signs itself.
+// sign issues a certificate for key. The first one, the CA's own, is self-signed.
 func (a *Authority) sign(c *x509.Certificate, key *ecdsa.PrivateKey) *x509.Certificate {
 	a.tb.Helper()
 	c.SerialNumber = new(big.Int).SetBytes([]byte(rand.Text()))
@@ -68,7 +68,7 @@ func (a *Authority) sign(c *x509.Certificate, key *ecdsa.PrivateKey) *x509.Certi
 	return signed
 }
 
-// leaf is a certificate, for either side, of hosts or of somebody.
+// leaf issues a client and server certificate for a common name and optional hosts.
 func (a *Authority) leaf(name string, hosts ...string) (*x509.Certificate, *ecdsa.PrivateKey) {
 	a.tb.Helper()
 	c := &x509.Certificate{
@@ -86,10 +86,11 @@ func (a *Authority) leaf(name string, hosts ...string) (*x509.Certificate, *ecds
 	return a.sign(c, key), key
 }
 
-// File holds the authority's certificate.
+// File writes the CA certificate to a file and returns its path.
 func (a *Authority) File() string { return a.write("ca.pem", "CERTIFICATE", a.cert.Raw) }
 
-// Files are a client's: the authority, and a certificate of a name with its key.
+// Files writes the CA certificate, and a client certificate and key for name, and returns their
+// paths.
 func (a *Authority) Files(name string) credential.Files {
 	a.tb.Helper()
 	f := credential.Files{CA: a.File()}
@@ -97,7 +98,7 @@ func (a *Authority) Files(name string) credential.Files {
 	return f
 }
 
-// Pair is the files of a certificate and its key, of a name and of hosts.
+// Pair writes a certificate and key for name and hosts, and returns their paths.
 func (a *Authority) Pair(name string, hosts ...string) (certFile, keyFile string) {
 	a.tb.Helper()
 	cert, key := a.leaf(name, hosts...)
@@ -117,8 +118,7 @@ func (a *Authority) write(name, kind string, der []byte) string {
 	return file
 }
 
-// Server is the config of a server of such hosts, which asks for a certificate of
-// the same authority.
+// Server returns a server config for hosts that requires a client certificate from this CA.
 func (a *Authority) Server(hosts ...string) *tls.Config {
 	a.tb.Helper()
 	cert, key := a.leaf(hosts[0], hosts...)
@@ -130,8 +130,8 @@ func (a *Authority) Server(hosts ...string) *tls.Config {
 	}
 }
 
-// Front ends TLS on an address, with the authority's certificate for its host, and
-// passes what comes on to an engine without. It lives as long as the test.
+// Front starts a proxy that terminates TLS on listen, with a certificate from this CA, and forwards
+// plaintext to engine. It runs until the test ends.
 func (a *Authority) Front(listen, engine string) (addr string) {
 	a.tb.Helper()
 	host, _, err := net.SplitHostPort(listen)
@@ -145,14 +145,14 @@ func (a *Authority) Front(listen, engine string) (addr string) {
 	f := &tlsProxy{engine: engine, conf: a.Server(host), open: map[net.Conn]bool{}}
 	f.work.Go(func() { f.accept(l) })
 	a.tb.Cleanup(func() {
-		_ = l.Close() // ends accept
+		_ = l.Close() // stops the accept loop
 		f.closeAll()
 		f.work.Wait()
 	})
 	return l.Addr().String()
 }
 
-// tlsProxy is a proxy.
+// tlsProxy is the proxy started by Front.
 type tlsProxy struct {
 	engine string
 	conf   *tls.Config
@@ -173,7 +173,7 @@ func (f *tlsProxy) accept(l net.Listener) {
 	}
 }
 
-// serve copies both ways until one side ends. What fails shows at the client.
+// serve copies in both directions until one side closes. Errors surface at the client.
 func (f *tlsProxy) serve(c net.Conn) {
 	if !f.track(c) {
 		return
