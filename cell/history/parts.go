@@ -46,17 +46,17 @@ func (r *Reader) Read(c *change.Change) (Reading, error) {
 	switch c.Kind { //nolint:exhaustive // other kinds leave no message
 	case change.Message:
 		r.buf = c.Append(r.buf)
-		r.part(0, Part{Seq: c.Seq, Name: Body, Rev: c.Rev})
+		r.addPart(0, Part{Seq: c.Seq, Name: Body, Rev: c.Rev})
 	case change.Reply:
 		root, err := change.ParseID(c.Root)
 		if err != nil || root.Seq == 0 {
 			return Reading{}, problem.New(problem.Internal, "rev %d replies to %q, which is no top-level message", c.Rev, c.Root)
 		}
 		r.buf = c.Append(r.buf)
-		r.part(0, Part{Root: root.Seq, Seq: c.Seq, Name: Body, Rev: c.Rev})
+		r.addPart(0, Part{Root: root.Seq, Seq: c.Seq, Name: Body, Rev: c.Rev})
 		from := len(r.buf) // nothing is counted: replies are numbered without gaps
 		r.buf = binary.AppendVarint(binary.AppendUvarint(r.buf, uint64(c.Seq)), c.TS)
-		r.part(from, Part{Seq: root.Seq, Name: Thread, Rev: c.Rev})
+		r.addPart(from, Part{Seq: root.Seq, Name: Thread, Rev: c.Rev})
 	}
 	if c.ClientMsgID == "" {
 		return Reading{Parts: r.parts}, nil
@@ -66,8 +66,8 @@ func (r *Reader) Read(c *change.Change) (Reading, error) {
 	return Reading{Parts: r.parts, Key: r.buf[from:len(r.buf):len(r.buf)]}, nil
 }
 
-// part adds a part whose value is in the buffer. It stays good when that grows.
-func (r *Reader) part(from int, p Part) {
+// addPart adds a part whose value is in the buffer. It stays good when that grows.
+func (r *Reader) addPart(from int, p Part) {
 	p.Value = r.buf[from:len(r.buf):len(r.buf)]
 	r.parts = append(r.parts, p)
 }
@@ -75,8 +75,8 @@ func (r *Reader) part(from int, p Part) {
 // Draft puts the parts of one message together. They may come in any order, and one of
 // an earlier rev beside a later one.
 type Draft struct {
-	m    Message
-	body bool
+	m       Message
+	hasBody bool
 }
 
 // Add takes a part. It keeps nothing of the value's memory.
@@ -84,10 +84,10 @@ func (d *Draft) Add(name string, value []byte) (err error) {
 	switch name {
 	case Body:
 		d.m.Change, err = change.Decode(value)
-		d.body = true
+		d.hasBody = true
 		return err
 	case Thread:
-		count, last, n := facts(value)
+		count, last, n := decodeThread(value)
 		if n != len(value) {
 			return problem.New(problem.Internal, "what a thread adds to its message can't be decoded")
 		}
@@ -99,10 +99,10 @@ func (d *Draft) Add(name string, value []byte) (err error) {
 }
 
 // Message is the message, if its body is there.
-func (d *Draft) Message() (Message, bool) { return d.m, d.body }
+func (d *Draft) Message() (Message, bool) { return d.m, d.hasBody }
 
-// facts reads a Thread part at the front of b; n is 0 if there is none.
-func facts(b []byte) (count uint64, last int64, n int) {
+// decodeThread reads a Thread part at the front of b; n is 0 if there is none.
+func decodeThread(b []byte) (count uint64, last int64, n int) {
 	count, i := binary.Uvarint(b)
 	if i <= 0 {
 		return 0, 0, 0
@@ -116,7 +116,7 @@ func facts(b []byte) (count uint64, last int64, n int) {
 
 // CutThread parts a Thread part from what follows it: embedded stores had both in one row.
 func CutThread(b []byte) (thread, rest []byte) {
-	_, _, n := facts(b)
+	_, _, n := decodeThread(b)
 	return b[:n], b[n:]
 }
 

@@ -9,35 +9,35 @@ import (
 	"parley/internal/topology"
 )
 
-// authors remembers who wrote the newest top-level messages of channels. That never
+// authorCache remembers who wrote the newest top-level messages of channels. That never
 // changes, and is asked for by all who have not read them, often by all at once: when a
 // gateway has died, each of its sessions is told anew what is unread.
 //
 // It holds two halves. When the younger one is full it becomes the older, and what was the
 // older is forgotten: what is asked for stays.
-type authors struct {
+type authorCache struct {
 	channels Channels
 
 	mu         sync.Mutex
-	young, old map[topology.ChannelRef]*written
+	young, old map[topology.ChannelRef]*channelAuthors
 }
 
 const (
-	// writtenHalf channels are in a half: 5 MB at 100 messages in each.
-	writtenHalf = 5000
-	// writtenPage is how many messages are asked for at a time.
-	writtenPage = 100
+	// generationSize channels are in a half: 5 MB at 100 messages in each.
+	generationSize = 5000
+	// authorPageSize is how many messages are asked for at a time.
+	authorPageSize = 100
 )
 
-// written is a channel's newest messages without gaps. Who has put something into turn may
+// channelAuthors is a channel's newest messages without gaps. Who has put something into turn may
 // use the rest.
-type written struct {
-	turn chan struct{}
-	top  topology.Seq
-	by   []unique.Handle[topology.UserID] // of top, top − 1, …
+type channelAuthors struct {
+	lock  chan struct{}
+	top   topology.Seq
+	users []unique.Handle[topology.UserID] // of top, top − 1, …
 }
 
-func (a *authors) of(ch topology.ChannelRef) *written {
+func (a *authorCache) entry(ch topology.ChannelRef) *channelAuthors {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	w := a.young[ch]
@@ -45,41 +45,41 @@ func (a *authors) of(ch topology.ChannelRef) *written {
 		return w
 	}
 	if w = a.old[ch]; w == nil {
-		w = &written{turn: make(chan struct{}, 1)}
+		w = &channelAuthors{lock: make(chan struct{}, 1)}
 	}
-	if len(a.young) >= writtenHalf || a.young == nil {
-		a.young, a.old = map[topology.ChannelRef]*written{}, a.young
+	if len(a.young) >= generationSize || a.young == nil {
+		a.young, a.old = map[topology.ChannelRef]*channelAuthors{}, a.young
 	}
 	a.young[ch] = w
 	return w
 }
 
-// remembered is own if nobody has to be asked.
-func (a *authors) remembered(ch topology.ChannelRef, u topology.UserID, read, head topology.Seq) (own uint64, ok bool) {
-	w := a.of(ch)
+// countOwnCached is own if nobody has to be asked.
+func (a *authorCache) countOwnCached(ch topology.ChannelRef, u topology.UserID, read, head topology.Seq) (own uint64, ok bool) {
+	w := a.entry(ch)
 	select {
-	case w.turn <- struct{}{}:
+	case w.lock <- struct{}{}:
 	default:
 		return 0, false
 	}
-	defer func() { <-w.turn }()
+	defer func() { <-w.lock }()
 	if w.top < head {
 		return 0, false
 	}
 	return w.count(u, read, head)
 }
 
-// own counts a user's own messages above one seq, up to another, newest first. It ends
+// countOwn counts a user's own messages above one seq, up to another, newest first. It ends
 // early when enough are by others, and when it can't go on.
-func (a *authors) own(ctx context.Context, ch topology.ChannelRef, u topology.UserID, read, head topology.Seq) uint64 {
-	w := a.of(ch)
+func (a *authorCache) countOwn(ctx context.Context, ch topology.ChannelRef, u topology.UserID, read, head topology.Seq) uint64 {
+	w := a.entry(ch)
 	select {
-	case w.turn <- struct{}{}:
+	case w.lock <- struct{}{}:
 	case <-ctx.Done():
 		return 0
 	}
-	defer func() { <-w.turn }()
-	if !w.reach(ctx, a.channels, ch, head) {
+	defer func() { <-w.lock }()
+	if !w.extendTo(ctx, a.channels, ch, head) {
 		return 0
 	}
 	for {
@@ -87,24 +87,24 @@ func (a *authors) own(ctx context.Context, ch topology.ChannelRef, u topology.Us
 		if done {
 			return own
 		}
-		next := w.top - topology.Seq(len(w.by))
-		older, ok := pageOf(ctx, a.channels, ch, next, min(writtenPage, next-read))
+		next := w.top - topology.Seq(len(w.users))
+		older, ok := fetchAuthors(ctx, a.channels, ch, next, min(authorPageSize, next-read))
 		if !ok {
 			return own
 		}
-		w.by = append(w.by, older...)
+		w.users = append(w.users, older...)
 	}
 }
 
 // count is own as far as is known; done says that no more has to be.
-func (w *written) count(u topology.UserID, read, head topology.Seq) (own uint64, done bool) {
+func (w *channelAuthors) count(u topology.UserID, read, head topology.Seq) (own uint64, done bool) {
 	me, others := unique.Make(u), 0
-	for seq := head; seq > read && head-seq < lookedAtMax && others < othersEnough; seq-- {
+	for seq := head; seq > read && head-seq < maxScanned && others < exactCountLimit; seq-- {
 		at := w.top - seq
-		if at >= topology.Seq(len(w.by)) {
+		if at >= topology.Seq(len(w.users)) {
 			return own, false
 		}
-		if w.by[at] == me {
+		if w.users[at] == me {
 			own++
 		} else {
 			others++
@@ -113,26 +113,26 @@ func (w *written) count(u topology.UserID, read, head topology.Seq) (own uint64,
 	return own, true
 }
 
-// reach has the newest message known up to head.
-func (w *written) reach(ctx context.Context, c Channels, ch topology.ChannelRef, head topology.Seq) bool {
+// extendTo has the newest message known up to head.
+func (w *channelAuthors) extendTo(ctx context.Context, c Channels, ch topology.ChannelRef, head topology.Seq) bool {
 	missing := head - min(w.top, head)
 	if missing == 0 {
 		return true
 	}
-	if missing > writtenPage || len(w.by) == 0 {
-		w.top, w.by = head, nil // it begins anew from there
+	if missing > authorPageSize || len(w.users) == 0 {
+		w.top, w.users = head, nil // it begins anew from there
 		return true
 	}
-	newer, ok := pageOf(ctx, c, ch, head, missing)
+	newer, ok := fetchAuthors(ctx, c, ch, head, missing)
 	if !ok {
 		return false
 	}
-	w.top, w.by = head, append(newer, w.by[:min(len(w.by), lookedAtMax)]...)
+	w.top, w.users = head, append(newer, w.users[:min(len(w.users), maxScanned)]...)
 	return true
 }
 
-// pageOf is who wrote n messages, from one down.
-func pageOf(ctx context.Context, c Channels, ch topology.ChannelRef, from, n topology.Seq) ([]unique.Handle[topology.UserID], bool) {
+// fetchAuthors is who wrote n messages, from one down.
+func fetchAuthors(ctx context.Context, c Channels, ch topology.ChannelRef, from, n topology.Seq) ([]unique.Handle[topology.UserID], bool) {
 	ms, err := c.Page(ctx, ch, history.PageQuery{Before: from + 1, Limit: int(n)}) //nolint:gosec // at most writtenPage
 	if err != nil || len(ms) != int(n) || ms[0].Seq != from {                      //nolint:gosec // as above
 		return nil, false

@@ -44,14 +44,14 @@ type Channels interface {
 type Counter struct {
 	members  Members
 	channels Channels
-	marks    readstate.Store
+	store    readstate.Store
 	bus      router.Bus
-	authors  authors
+	authors  authorCache
 }
 
 // New makes a Counter.
 func New(m Members, c Channels, s readstate.Store, b router.Bus) *Counter {
-	return &Counter{members: m, channels: c, marks: s, bus: b, authors: authors{channels: c}}
+	return &Counter{members: m, channels: c, store: s, bus: b, authors: authorCache{channels: c}}
 }
 
 // MarkRead moves the user's mark in a channel to a message, or to a reply, and returns the
@@ -65,17 +65,17 @@ func (c *Counter) MarkRead(ctx context.Context, p topology.Place, u topology.Use
 	if !ok {
 		return chat.ReadState{}, problem.New(problem.Denied, "you are not a member of this channel")
 	}
-	mark, err := markAt(m)
+	pos, err := positionAt(m)
 	if err != nil {
 		return chat.ReadState{}, err
 	}
-	if err := c.exists(ctx, topology.ChannelRef{Place: p, Channel: ch}, m); err != nil {
+	if err := c.checkExists(ctx, topology.ChannelRef{Place: p, Channel: ch}, m); err != nil {
 		return chat.ReadState{}, err
 	}
-	if err := c.put(ctx, p, u, ch, mark); err != nil {
+	if err := c.put(ctx, p, u, ch, pos); err != nil {
 		return chat.ReadState{}, err
 	}
-	states, err := c.derive(ctx, p, u, []directory.Membership{ms})
+	states, err := c.computeStates(ctx, p, u, []directory.Membership{ms})
 	if err != nil {
 		return chat.ReadState{}, err
 	}
@@ -85,33 +85,33 @@ func (c *Counter) MarkRead(ctx context.Context, p topology.Place, u topology.Use
 // MarkAllRead moves the marks of many members to a message of their channel, or to a
 // reply, as an import does with what it brought.
 func (c *Counter) MarkAllRead(ctx context.Context, p topology.Place, ch topology.ChannelID, us []topology.UserID, m topology.MessageID) error {
-	mark, err := markAt(m)
+	pos, err := positionAt(m)
 	if err != nil {
 		return err
 	}
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(marksAtOnce)
+	g.SetLimit(putConcurrency)
 	for _, u := range us {
-		g.Go(func() error { return c.put(ctx, p, u, ch, mark) })
+		g.Go(func() error { return c.put(ctx, p, u, ch, pos) })
 	}
 	return g.Wait()
 }
 
-// marksAtOnce is how many marks share a store's syncs.
-const marksAtOnce = 64
+// putConcurrency is how many marks share a store's syncs.
+const putConcurrency = 64
 
 // put stores a mark and tells the user's sessions.
 func (c *Counter) put(ctx context.Context, p topology.Place, u topology.UserID, ch topology.ChannelID, m readstate.Mark) error {
-	if _, err := c.marks.Put(ctx, readstate.User{Place: p, ID: u}, ch, m); err != nil {
+	if _, err := c.store.Put(ctx, readstate.User{Place: p, ID: u}, ch, m); err != nil {
 		return err
 	}
 	c.bus.Publish(router.UserTopic(u), router.Notice{Kind: router.NoticeReadState, Channel: ch}.Encode())
 	return nil
 }
 
-// markAt is what is read by who has read a message. To read a reply is not to read the
+// positionAt is what is read by who has read a message. To read a reply is not to read the
 // channel's messages: it says nothing of them.
-func markAt(m topology.MessageID) (readstate.Mark, error) {
+func positionAt(m topology.MessageID) (readstate.Mark, error) {
 	if m == "" {
 		return readstate.Mark{}, problem.Field("last_read_message_id", "must name a message")
 	}
@@ -126,32 +126,32 @@ func markAt(m topology.MessageID) (readstate.Mark, error) {
 	}
 }
 
-// exists refuses the id of a message that the channel does not have.
-func (c *Counter) exists(ctx context.Context, ch topology.ChannelRef, m topology.MessageID) error {
-	none := problem.Field("last_read_message_id", "this channel has no such message")
+// checkExists refuses the id of a message that the channel does not have.
+func (c *Counter) checkExists(ctx context.Context, ch topology.ChannelRef, m topology.MessageID) error {
+	notFound := problem.Field("last_read_message_id", "this channel has no such message")
 	id, err := change.ParseID(m)
 	if err != nil {
-		return none
+		return notFound
 	}
 	if id.ReplyRev == 0 {
 		_, err := c.channels.Get(ctx, ch, m)
 		if problem.Is(err, problem.NotFound) {
-			return none
+			return notFound
 		}
 		return err
 	}
 	at, err := c.channels.Changes(ctx, ch, id.ReplyRev-1, 1)
 	if problem.Is(err, problem.Conflict) { // above the head, or older than is kept for catching up
-		return c.mayHaveHad(ctx, ch, id, none)
+		return c.checkPlausibleReply(ctx, ch, id, notFound)
 	}
 	if err == nil && (len(at) == 0 || at[0].ID != m) {
-		return none
+		return notFound
 	}
 	return err
 }
 
-// mayHaveHad refuses the id of a reply that can't be an old one of the channel.
-func (c *Counter) mayHaveHad(ctx context.Context, ch topology.ChannelRef, id change.ID, none error) error {
+// checkPlausibleReply refuses the id of a reply that can't be an old one of the channel.
+func (c *Counter) checkPlausibleReply(ctx context.Context, ch topology.ChannelRef, id change.ID, notFound error) error {
 	heads, err := c.channels.Heads(ctx, []topology.ChannelRef{ch})
 	if err != nil {
 		return err
@@ -161,10 +161,10 @@ func (c *Counter) mayHaveHad(ctx context.Context, ch topology.ChannelRef, id cha
 		return err
 	}
 	if id.ReplyRev > heads[0].Rev || len(newest) == 0 {
-		return none
+		return notFound
 	}
 	if n, err := change.ParseID(newest[0].ID); err != nil || n.Number != id.Number {
-		return none
+		return notFound
 	}
 	return nil
 }
@@ -178,7 +178,7 @@ func (c *Counter) State(ctx context.Context, p topology.Place, u topology.UserID
 	if !ok {
 		return chat.ReadState{}, problem.New(problem.Denied, "you are not a member of this channel")
 	}
-	states, err := c.derive(ctx, p, u, []directory.Membership{ms})
+	states, err := c.computeStates(ctx, p, u, []directory.Membership{ms})
 	if err != nil {
 		return chat.ReadState{}, err
 	}
@@ -191,10 +191,10 @@ func (c *Counter) All(ctx context.Context, p topology.Place, u topology.UserID) 
 	if err != nil {
 		return nil, err
 	}
-	return c.derive(ctx, p, u, ms)
+	return c.computeStates(ctx, p, u, ms)
 }
 
-func (c *Counter) derive(ctx context.Context, p topology.Place, u topology.UserID, ms []directory.Membership) ([]chat.ReadState, error) {
+func (c *Counter) computeStates(ctx context.Context, p topology.Place, u topology.UserID, ms []directory.Membership) ([]chat.ReadState, error) {
 	user := readstate.User{Place: p, ID: u}
 	refs := make([]topology.ChannelRef, len(ms))
 	for i, m := range ms {
@@ -204,7 +204,7 @@ func (c *Counter) derive(ctx context.Context, p topology.Place, u topology.UserI
 	if err != nil {
 		return nil, err
 	}
-	marks, err := c.marks.Marks(ctx, user)
+	marks, err := c.store.Marks(ctx, user)
 	if err != nil {
 		return nil, err
 	}
@@ -213,7 +213,7 @@ func (c *Counter) derive(ctx context.Context, p topology.Place, u topology.UserI
 		mark := marks[m.Channel]
 		from[m.Channel] = readstate.From{Seq: max(mark.Seq, m.JoinedSeq), Rev: max(mark.Rev, m.JoinedRev)}
 	}
-	mentions, err := c.marks.Mentions(ctx, user, from)
+	mentions, err := c.store.Mentions(ctx, user, from)
 	if err != nil {
 		return nil, err
 	}
@@ -224,21 +224,21 @@ func (c *Counter) derive(ctx context.Context, p topology.Place, u topology.UserI
 			out[i].LastReadMessageID = &last
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookMax)
+	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
 	defer cancel()
 	var g errgroup.Group
-	g.SetLimit(looksAtOnce)
+	g.SetLimit(scanConcurrency)
 	for i, ref := range refs {
 		read := from[ref.Channel].Seq
 		if heads[i].Seq <= read {
 			continue
 		}
-		own, ok := c.authors.remembered(ref, u, read, heads[i].Seq)
+		own, ok := c.authors.countOwnCached(ref, u, read, heads[i].Seq)
 		if out[i].UnreadCount = uint64(heads[i].Seq-read) - own; ok {
 			continue
 		}
 		g.Go(func() error {
-			out[i].UnreadCount = uint64(heads[i].Seq-read) - c.authors.own(ctx, ref, u, read, heads[i].Seq)
+			out[i].UnreadCount = uint64(heads[i].Seq-read) - c.authors.countOwn(ctx, ref, u, read, heads[i].Seq)
 			return nil
 		})
 	}
@@ -247,11 +247,11 @@ func (c *Counter) derive(ctx context.Context, p topology.Place, u topology.UserI
 
 // Bounds of the look for one's own messages.
 const (
-	// othersEnough unread messages by others end it: badges say 99+ then.
-	othersEnough = 100
-	// lookedAtMax ends it for who writes alone.
-	lookedAtMax = 1000
-	looksAtOnce = 8
-	// lookMax is for all of a user's channels. What was not looked at by then counts.
-	lookMax = time.Second
+	// exactCountLimit unread messages by others end it: badges say 99+ then.
+	exactCountLimit = 100
+	// maxScanned ends it for who writes alone.
+	maxScanned      = 1000
+	scanConcurrency = 8
+	// scanTimeout is for all of a user's channels. What was not looked at by then counts.
+	scanTimeout = time.Second
 )

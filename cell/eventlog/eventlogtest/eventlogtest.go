@@ -46,18 +46,18 @@ func Run(t *testing.T, h Harness) {
 	}{
 		{"C1_AppendKeepsOrder", appendKeepsOrder},
 		{"C1_AppendAgain", appendAgain},
-		{"C1_PartitionsApart", partitionsApart},
+		{"C1_PartitionsApart", partitionsAreIsolated},
 		{"C1_ConcurrentAppends", concurrentAppends},
 		{"C1_CrashLosesASuffix", crashLosesSuffix},
 		{"C1_AppendAll", appendAll},
 		{"C2_ReadLimits", readLimits},
-		{"C2_ReadOfNothing", readOfNothing},
+		{"C2_ReadOfNothing", readEmptyPartition},
 		{"C2_Retention", retention},
 		{"C3_CommitIsDurable", commitIsDurable},
 		{"C3_CommittedEventsAreDurable", committedEventsAreDurable},
-		{"C3_GroupsApart", groupsApart},
+		{"C3_GroupsApart", groupsAreIsolated},
 		{"C4_WaitReturnsOnAppend", waitReturnsOnAppend},
-		{"C4_WaitReturnsAtOnce", waitReturnsAtOnce},
+		{"C4_WaitReturnsAtOnce", waitReturnsImmediately},
 		{"C4_WaitEndsWithContext", waitEndsWithContext},
 		{"C5_EndIsTheNewest", endIsTheNewest},
 	} {
@@ -184,7 +184,7 @@ func appendAgain(t *testing.T, in Instance) {
 	wantAll(t, in.Log(), 0, 4, append(append([]eventlog.Event{}, es...), es[5:]...))
 }
 
-func partitionsApart(t *testing.T, in Instance) {
+func partitionsAreIsolated(t *testing.T, in Instance) {
 	for p := range topology.Shard(topology.Shards) {
 		add(t, in.Log(), p, events(int(p), 3))
 	}
@@ -273,7 +273,7 @@ func readLimits(t *testing.T, in Instance) {
 	}
 }
 
-func readOfNothing(t *testing.T, in Instance) {
+func readEmptyPartition(t *testing.T, in Instance) {
 	es, last := read(t, in.Log(), 7, 0, 10)
 	if len(es) != 0 || last != 0 {
 		t.Fatalf("an empty partition: %d events, last %d", len(es), last)
@@ -282,7 +282,7 @@ func readOfNothing(t *testing.T, in Instance) {
 }
 
 func retention(t *testing.T, in Instance) {
-	old, young := events(0, 700), events(700, 30)
+	old, recent := events(0, 700), events(700, 30)
 	add(t, in.Log(), 5, old)
 	add(t, in.Log(), 6, old) // nothing follows here
 	commit(t, in.Log(), "g", 5, 3)
@@ -293,16 +293,16 @@ func retention(t *testing.T, in Instance) {
 		t.Fatalf("Age: %v", err)
 	}
 	wantAll(t, in.Log(), 5, 100, old) // within the retention nothing goes
-	add(t, in.Log(), 5, young)
+	add(t, in.Log(), 5, recent)
 	if err := in.Age(context.Background(), 2*time.Hour); err != nil {
 		t.Fatalf("Age: %v", err)
 	}
 	// Old ones may be gone, young ones not, and positions stay what they were.
 	es, last := read(t, in.Log(), 5, 0, limit)
-	if len(es) < len(young) || int(last) != len(old)+len(young) {
-		t.Fatalf("read %d events up to %d; want at least %d up to %d", len(es), last, len(young), len(old)+len(young))
+	if len(es) < len(recent) || int(last) != len(old)+len(recent) {
+		t.Fatalf("read %d events up to %d; want at least %d up to %d", len(es), last, len(recent), len(old)+len(recent))
 	}
-	if d := cmp.Diff(young, es[len(es)-len(young):]); d != "" {
+	if d := cmp.Diff(recent, es[len(es)-len(recent):]); d != "" {
 		t.Fatalf("young events (-want +got):\n%s", d)
 	}
 	wantCommitted(t, in.Log(), "g", 5, 3)
@@ -311,7 +311,7 @@ func retention(t *testing.T, in Instance) {
 	crash(t, in)
 	for range 2 {
 		_, before := read(t, in.Log(), 6, 0, limit)
-		add(t, in.Log(), 6, young[:1])
+		add(t, in.Log(), 6, recent[:1])
 		if _, after := read(t, in.Log(), 6, eventlog.Position(len(old)), limit); before != 0 && after <= before {
 			t.Fatalf("position went from %d to %d", before, after)
 		}
@@ -340,7 +340,7 @@ func committedEventsAreDurable(t *testing.T, in Instance) {
 	wantAll(t, in.Log(), 4, 7, want)
 }
 
-func groupsApart(t *testing.T, in Instance) {
+func groupsAreIsolated(t *testing.T, in Instance) {
 	groups := []string{"a", "aa", "b"}
 	add(t, in.Log(), 0, events(0, 9))
 	add(t, in.Log(), 1, events(0, 9))

@@ -10,11 +10,11 @@ import (
 	"parley/cell/eventlog"
 )
 
-// patience bounds waits that should end at once.
-const patience = 20 * time.Second
+// waitTimeout bounds waits that should end at once.
+const waitTimeout = 20 * time.Second
 
 func waitReturnsOnAppend(t *testing.T, in Instance) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	const waiters = 10
 	for round := range eventlog.Position(20) {
@@ -34,9 +34,9 @@ func waitReturnsOnAppend(t *testing.T, in Instance) {
 	}
 }
 
-func waitReturnsAtOnce(t *testing.T, in Instance) {
+func waitReturnsImmediately(t *testing.T, in Instance) {
 	add(t, in.Log(), 8, events(0, 3))
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	for after := range eventlog.Position(3) {
 		if err := in.Log().Wait(ctx, 8, after); err != nil {
@@ -56,7 +56,7 @@ func waitEndsWithContext(t *testing.T, in Instance) {
 		if !errors.Is(err, context.Canceled) {
 			t.Fatalf("Wait = %v, want context canceled", err)
 		}
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatal("Wait goes on after its context ended")
 	}
 }

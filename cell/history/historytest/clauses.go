@@ -30,7 +30,7 @@ func conversation(ch topology.ChannelRef, n int) *channelLog {
 	return l
 }
 
-func applyIsRepeatable(t *testing.T, in Instance) {
+func applyIsIdempotent(t *testing.T, in Instance) {
 	l := conversation(general(), 20)
 	s := in.Store()
 	apply(t, s, l.batch(1, 10))
@@ -45,7 +45,7 @@ func applyIsRepeatable(t *testing.T, in Instance) {
 	wantView(t, s, l.ref, derive(l.changes))
 }
 
-func gapIsRefused(t *testing.T, in Instance) {
+func gapIsRejected(t *testing.T, in Instance) {
 	l := conversation(general(), 12)
 	s := in.Store()
 	holed := l.all()
@@ -104,12 +104,12 @@ func concurrentOverlaps(t *testing.T, in Instance) {
 	}
 	wg.Wait()
 	wantView(t, s, l.ref, derive(l.changes))
-	if got := mark(t, s, l.ref).Emitted; got != head {
+	if got := checkpoint(t, s, l.ref).Emitted; got != head {
 		t.Errorf("emitted = %d, want %d", got, head)
 	}
 }
 
-func crashKeepsUpToMark(t *testing.T, in Instance) {
+func crashKeepsCheckpointedRows(t *testing.T, in Instance) {
 	l := conversation(general(), 40)
 	head := topology.Rev(len(l.changes))
 	for applied := topology.Rev(0); applied < head; {
@@ -118,7 +118,7 @@ func crashKeepsUpToMark(t *testing.T, in Instance) {
 		if err := in.Crash(); err != nil {
 			t.Fatalf("crash: %v", err)
 		}
-		m := mark(t, in.Store(), l.ref)
+		m := checkpoint(t, in.Store(), l.ref)
 		if m.Applied > to {
 			t.Fatalf("applied = %d after a crash, never above %d before", m.Applied, to)
 		}
@@ -131,7 +131,7 @@ func crashKeepsUpToMark(t *testing.T, in Instance) {
 
 // setEmittedKeepsTheMark: what was applied before a mark of what is emitted outlives
 // the process with it.
-func setEmittedKeepsTheMark(t *testing.T, in Instance) {
+func setEmittedPersistsApplied(t *testing.T, in Instance) {
 	l := conversation(general(), 20)
 	apply(t, in.Store(), l.all())
 	if err := in.Store().SetEmitted(context.Background(), l.ref, 3); err != nil {
@@ -140,12 +140,12 @@ func setEmittedKeepsTheMark(t *testing.T, in Instance) {
 	if err := in.Crash(); err != nil {
 		t.Fatalf("crash: %v", err)
 	}
-	if m := mark(t, in.Store(), l.ref); m.Emitted > 0 && m.Applied < topology.Rev(len(l.changes)) {
+	if m := checkpoint(t, in.Store(), l.ref); m.Emitted > 0 && m.Applied < topology.Rev(len(l.changes)) {
 		t.Fatalf("the mark of what is emitted was kept, but not that of what was applied before: %+v", m)
 	}
 }
 
-func emittedOnlyRises(t *testing.T, in Instance) {
+func emittedIsMonotonic(t *testing.T, in Instance) {
 	s := in.Store()
 	wantMark(t, s, general(), history.Mark{})
 	for _, rev := range []topology.Rev{5, 3, 9, 0, 9, 1} {
@@ -163,7 +163,7 @@ func emittedAndApply(t *testing.T, in Instance) {
 		t.Fatalf("SetEmitted: %v", err)
 	}
 	apply(t, s, l.all())
-	want := derive(l.changes).mark
+	want := derive(l.changes).checkpoint
 	want.Emitted = 4
 	wantMark(t, s, l.ref, want)
 	if err := s.SetEmitted(context.Background(), l.ref, 8); err != nil {
@@ -317,9 +317,9 @@ func sweepKeepsWindow(t *testing.T, in Instance) {
 	wantPage(t, in.Store(), l.ref, history.PageQuery{Limit: 200}, v) // messages stay for good
 }
 
-// partitionsApart uses ids of which one begins like the other, and generations
+// partitionsAreIsolated uses ids of which one begins like the other, and generations
 // and numbers at the edges of their encodings.
-func partitionsApart(t *testing.T, in Instance) {
+func partitionsAreIsolated(t *testing.T, in Instance) {
 	var logs []*channelLog
 	for i, r := range []topology.ChannelRef{
 		ref("W", 1, "C"), ref("W", 2, "C"), ref("W", 256, "C"), ref("W", 1<<63, "C"),

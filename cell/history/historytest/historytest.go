@@ -40,13 +40,13 @@ func Run(t *testing.T, h Harness) {
 		name string
 		run  func(*testing.T, Instance)
 	}{
-		{"C1_ApplyIsRepeatable", applyIsRepeatable},
-		{"C1_GapIsRefused", gapIsRefused},
+		{"C1_ApplyIsRepeatable", applyIsIdempotent},
+		{"C1_GapIsRefused", gapIsRejected},
 		{"C1_ManyChannelsInOneCall", manyChannels},
 		{"C1_ConcurrentOverlaps", concurrentOverlaps},
-		{"C2_CrashLosesOnlyWhatIsAboveTheMark", crashKeepsUpToMark},
-		{"C3_EmittedOnlyRises", emittedOnlyRises},
-		{"C3_MarkIsKeptWithWhatWasAppliedBefore", setEmittedKeepsTheMark},
+		{"C2_CrashLosesOnlyWhatIsAboveTheMark", crashKeepsCheckpointedRows},
+		{"C3_EmittedOnlyRises", emittedIsMonotonic},
+		{"C3_MarkIsKeptWithWhatWasAppliedBefore", setEmittedPersistsApplied},
 		{"C3_EmittedAndApplyAreIndependent", emittedAndApply},
 		{"C4_Pages", pages},
 		{"C4_PageSeesWholeBatchesOnly", pageSeesWholeBatches},
@@ -55,7 +55,7 @@ func Run(t *testing.T, h Harness) {
 		{"C7_DedupeWindow", dedupeWindow},
 		{"C7_DedupeKeyIsPerAuthorAndChannel", dedupeScope},
 		{"C7_SweepKeepsTheWindow", sweepKeepsWindow},
-		{"NoLeakBetweenPartitions", partitionsApart},
+		{"NoLeakBetweenPartitions", partitionsAreIsolated},
 	} {
 		t.Run(s.name, func(t *testing.T) { s.run(t, open(t, h)) })
 	}
@@ -99,7 +99,7 @@ func apply(t tb, s history.Store, bs ...history.Batch) {
 	}
 }
 
-func mark(t tb, s history.Store, ch topology.ChannelRef) history.Mark {
+func checkpoint(t tb, s history.Store, ch topology.ChannelRef) history.Mark {
 	t.Helper()
 	m, err := s.Mark(context.Background(), ch)
 	if err != nil {
@@ -110,7 +110,7 @@ func mark(t tb, s history.Store, ch topology.ChannelRef) history.Mark {
 
 func wantMark(t tb, s history.Store, ch topology.ChannelRef, want history.Mark) {
 	t.Helper()
-	if d := cmp.Diff(want, mark(t, s, ch)); d != "" {
+	if d := cmp.Diff(want, checkpoint(t, s, ch)); d != "" {
 		t.Fatalf("mark (-want +got):\n%s", d)
 	}
 }
@@ -189,9 +189,9 @@ func wantRows(t tb, s history.Store, ch topology.ChannelRef, v view) {
 // is no part of it.
 func wantView(t tb, s history.Store, ch topology.ChannelRef, v view) {
 	t.Helper()
-	got := mark(t, s, ch)
+	got := checkpoint(t, s, ch)
 	got.Emitted = 0
-	if d := cmp.Diff(v.mark, got); d != "" {
+	if d := cmp.Diff(v.checkpoint, got); d != "" {
 		t.Fatalf("mark (-want +got):\n%s", d)
 	}
 	all := len(v.messages) + 1

@@ -74,10 +74,10 @@ func (l *channelLog) all() history.Batch { return l.batch(1, topology.Rev(len(l.
 // view is what a naive reader derives from the first changes of a log: the model
 // that a driver is compared with.
 type view struct {
-	mark     history.Mark
-	messages []history.Message // by seq
-	threads  map[topology.Seq][]history.Message
-	keys     map[dedupeKey]history.Deduped
+	checkpoint history.Mark
+	messages   []history.Message // by seq
+	threads    map[topology.Seq][]history.Message
+	keys       map[dedupeKey]history.Deduped
 }
 
 type dedupeKey struct {
@@ -88,11 +88,11 @@ type dedupeKey struct {
 func derive(changes []change.Change) view {
 	v := view{threads: map[topology.Seq][]history.Message{}, keys: map[dedupeKey]history.Deduped{}}
 	for _, c := range changes {
-		v.mark.Applied, v.mark.TS = c.Rev, c.TS
+		v.checkpoint.Applied, v.checkpoint.TS = c.Rev, c.TS
 		switch c.Kind { //nolint:exhaustive // the others leave no message
 		case change.Message:
 			v.messages = append(v.messages, history.Message{Change: c})
-			v.mark.Seq = c.Seq
+			v.checkpoint.Seq = c.Seq
 		case change.Reply:
 			for i := range v.messages {
 				if v.messages[i].ID == c.Root {

@@ -129,7 +129,7 @@ func (m *machine) crash(t *rapid.T) {
 		t.Fatalf("crash: %v", err)
 	}
 	for _, c := range m.channels {
-		got := mark(t, m.in.Store(), c.ref)
+		got := checkpoint(t, m.in.Store(), c.ref)
 		if got.Applied > c.applied || got.Emitted > c.emitted {
 			t.Fatalf("mark %+v after a crash, was %d and %d", got, c.applied, c.emitted)
 		}
@@ -143,7 +143,7 @@ func (m *machine) crash(t *rapid.T) {
 
 func (m *machine) check(t *rapid.T) {
 	for _, c := range m.channels {
-		if got := mark(t, m.in.Store(), c.ref).Emitted; got != c.emitted {
+		if got := checkpoint(t, m.in.Store(), c.ref).Emitted; got != c.emitted {
 			t.Fatalf("emitted = %d, want %d", got, c.emitted)
 		}
 		wantView(t, m.in.Store(), c.ref, derive(c.changes[:c.applied]))

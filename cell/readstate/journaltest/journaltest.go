@@ -18,8 +18,8 @@ import (
 	"parley/cell/readstate"
 )
 
-// patience bounds calls that should end soon.
-const patience = 30 * time.Second
+// callTimeout bounds calls that should end soon.
+const callTimeout = 30 * time.Second
 
 // Run runs the contract. open gives an empty journal; the driver's test closes it.
 func Run(t *testing.T, open func(t *testing.T) readstate.Journal) {
@@ -28,16 +28,16 @@ func Run(t *testing.T, open func(t *testing.T) readstate.Journal) {
 		name string
 		run  func(*testing.T, readstate.Journal)
 	}{
-		{"J1_AppendIsThereAtOnce", appendIsThere},
+		{"J1_AppendIsThereAtOnce", appendIsVisible},
 		{"J1_OrderPerKey", orderPerKey},
 		{"J1_ConcurrentAppends", concurrentAppends},
 		{"J1_AppendAgain", appendAgain},
 		{"J1_EmptyValuesStay", emptyValues},
-		{"J2_NothingIsNothing", nothing},
+		{"J2_NothingIsNothing", replayEmpty},
 		{"J2_FirstErrorEndsIt", firstError},
 		{"J2_EndsWhileOthersAppend", endsWhileOthersAppend},
 		{"J2_EndsWithContext", endsWithContext},
-		{"J3_ForgottenKeysEnd", forgottenKeysEnd},
+		{"J3_ForgottenKeysEnd", forgetDeletesKeys},
 	} {
 		t.Run(s.name, func(t *testing.T) { s.run(t, open(t)) })
 	}
@@ -49,7 +49,7 @@ func entry(key, value string) readstate.Entry {
 
 func add(t *testing.T, j readstate.Journal, es ...readstate.Entry) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), callTimeout)
 	defer cancel()
 	if err := j.Append(ctx, es); err != nil {
 		t.Fatalf("Append: %v", err)
@@ -59,7 +59,7 @@ func add(t *testing.T, j readstate.Journal, es ...readstate.Entry) {
 // replay gives what a replay hands over, by key, in its order.
 func replay(t *testing.T, j readstate.Journal) map[string][]string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), callTimeout)
 	defer cancel()
 	got := map[string][]string{}
 	err := j.Replay(ctx, func(es []readstate.Entry) error {
@@ -93,7 +93,7 @@ func wantLast(t *testing.T, j readstate.Journal, want map[string]string) {
 	}
 }
 
-func appendIsThere(t *testing.T, j readstate.Journal) {
+func appendIsVisible(t *testing.T, j readstate.Journal) {
 	want := map[string]string{}
 	for i := range 20 {
 		k, v := fmt.Sprintf("user%d", i%7), strconv.Itoa(i)
@@ -164,7 +164,7 @@ func emptyValues(t *testing.T, j readstate.Journal) {
 	wantLast(t, j, map[string]string{"a": "", "b": ""})
 }
 
-func nothing(t *testing.T, j readstate.Journal) {
+func replayEmpty(t *testing.T, j readstate.Journal) {
 	if got := replay(t, j); len(got) != 0 {
 		t.Fatalf("an empty journal has %v", got)
 	}
@@ -176,11 +176,11 @@ func nothing(t *testing.T, j readstate.Journal) {
 
 func firstError(t *testing.T, j readstate.Journal) {
 	add(t, j, entry("a", "1"), entry("b", "1"), entry("c", "1"))
-	errHere := errors.New("enough")
+	errStop := errors.New("enough")
 	calls := 0
-	err := j.Replay(t.Context(), func([]readstate.Entry) error { calls++; return errHere })
-	if !errors.Is(err, errHere) || calls != 1 {
-		t.Fatalf("Replay = %v after %d calls, want %v after one", err, calls, errHere)
+	err := j.Replay(t.Context(), func([]readstate.Entry) error { calls++; return errStop })
+	if !errors.Is(err, errStop) || calls != 1 {
+		t.Fatalf("Replay = %v after %d calls, want %v after one", err, calls, errStop)
 	}
 }
 

@@ -51,7 +51,7 @@ func drawChannel(t *rapid.T) topology.ChannelID {
 
 func (m *machine) put(t *rapid.T) {
 	u, ch := drawUser(t, "U", "U1"), drawChannel(t)
-	put := mark(rapid.Uint64Range(1, 3).Draw(t, "version"), topology.Seq(rapid.Uint64Range(1, 20).Draw(t, "seq")))
+	put := position(rapid.Uint64Range(1, 3).Draw(t, "version"), topology.Seq(rapid.Uint64Range(1, 20).Draw(t, "seq")))
 	if rapid.Bool().Draw(t, "reply") {
 		put = readstate.Mark{Version: put.Version, Rev: topology.Rev(rapid.Uint64Range(1, 20).Draw(t, "rev"))}
 	}
@@ -93,15 +93,15 @@ func (m *machine) count(t *rapid.T) {
 			Seq: topology.Seq(rapid.IntRange(0, 12).Draw(t, "seq")), Rev: topology.Rev(rapid.IntRange(0, 21).Draw(t, "above")),
 		}
 	}
-	type place struct {
+	type changeID struct {
 		ch  topology.ChannelID
 		rev topology.Rev
 	}
-	seen := map[place]bool{}
+	seen := map[changeID]bool{}
 	for one := range m.mentions {
-		at, asked := from[one.Channel]
+		at, requested := from[one.Channel]
 		mine := one.User.Place == u.Place && (one.User.ID == u.ID || one.User.ID == change.MentionAll) && one.Author != u.ID
-		if p := (place{one.Channel, one.Rev}); asked && mine && at.Counts(one.Seq, one.StoredRev()) && !seen[p] {
+		if p := (changeID{one.Channel, one.Rev}); requested && mine && at.Counts(one.Seq, one.StoredRev()) && !seen[p] {
 			seen[p] = true
 			want[one.Channel]++
 		}

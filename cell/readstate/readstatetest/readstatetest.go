@@ -40,18 +40,18 @@ func Run(t *testing.T, h Harness) {
 		name string
 		run  func(*testing.T, Instance)
 	}{
-		{"C1_PutOnlyRises", putOnlyRises},
-		{"C1_PutJoins", putJoins},
+		{"C1_PutOnlyRises", putIsMonotonic},
+		{"C1_PutJoins", putMerges},
 		{"C1_PutIsDurable", putIsDurable},
 		{"C1_ConcurrentPuts", concurrentPuts},
 		{"C1_ConcurrentPutsThenCrash", concurrentPutsThenCrash},
 		{"C2_MarksByChannel", marksByChannel},
-		{"C2_UsersApart", usersApart},
-		{"C3_AddMentionsIsRepeatable", addMentionsIsRepeatable},
+		{"C2_UsersApart", usersAreIsolated},
+		{"C3_AddMentionsIsRepeatable", addMentionsIsIdempotent},
 		{"C3_AddMentionsAfterCrash", addMentionsAfterCrash},
 		{"C4_MentionsFrom", mentionsFrom},
-		{"C4_EverybodyAndUserIsOne", everybodyAndUserIsOne},
-		{"C4_NotOnesOwn", notOnesOwn},
+		{"C4_EverybodyAndUserIsOne", doubleMentionCountsOnce},
+		{"C4_NotOnesOwn", ownMentionsAreExcluded},
 		{"C4_AtMostMentionsMax", atMostMentionsMax},
 	} {
 		t.Run(s.name, func(t *testing.T) {
@@ -96,13 +96,13 @@ func sibling(u readstate.User, id topology.UserID) readstate.User {
 	return readstate.User{Place: u.Place, ID: id}
 }
 
-// mark is one at a top-level message.
-func mark(version uint64, seq topology.Seq) readstate.Mark {
+// position is one at a top-level message.
+func position(version uint64, seq topology.Seq) readstate.Mark {
 	return readstate.Mark{Version: version, Seq: seq, Message: topology.MessageID(fmt.Sprintf("%d-%d", version, seq))}
 }
 
-// at is a mark as it is after a reply of that rev was read, too.
-func at(m readstate.Mark, rev topology.Rev) readstate.Mark {
+// withRev is a mark as it is after a reply of that rev was read, too.
+func withRev(m readstate.Mark, rev topology.Rev) readstate.Mark {
 	m.Rev = rev
 	return m
 }
@@ -146,7 +146,7 @@ func wantMentions(t tb, s readstate.Store, u readstate.User, from froms, want co
 		t.Fatalf("Mentions(%v): %v", u, err)
 	}
 	for ch, n := range got {
-		if _, asked := from[ch]; !asked {
+		if _, requested := from[ch]; !requested {
 			t.Errorf("Mentions names channel %s that nobody asked for (%d)", ch, n)
 		}
 	}
@@ -164,43 +164,43 @@ func crash(t tb, in Instance) {
 	}
 }
 
-func putOnlyRises(t *testing.T, in Instance) {
+func putIsMonotonic(t *testing.T, in Instance) {
 	s := in.Store()
-	put(t, s, ann(), "C1", mark(1, 5), mark(1, 5))
-	put(t, s, ann(), "C1", mark(1, 4), mark(1, 5))
-	put(t, s, ann(), "C1", mark(0, 99), mark(1, 5))
-	put(t, s, ann(), "C1", mark(1, 5), mark(1, 5))
-	put(t, s, ann(), "C1", mark(1, 6), mark(1, 6))
-	put(t, s, ann(), "C1", mark(2, 2), mark(2, 2)) // marked unread
-	put(t, s, ann(), "C1", mark(1, 7), mark(2, 2))
-	other := mark(2, 2)
+	put(t, s, ann(), "C1", position(1, 5), position(1, 5))
+	put(t, s, ann(), "C1", position(1, 4), position(1, 5))
+	put(t, s, ann(), "C1", position(0, 99), position(1, 5))
+	put(t, s, ann(), "C1", position(1, 5), position(1, 5))
+	put(t, s, ann(), "C1", position(1, 6), position(1, 6))
+	put(t, s, ann(), "C1", position(2, 2), position(2, 2)) // marked unread
+	put(t, s, ann(), "C1", position(1, 7), position(2, 2))
+	other := position(2, 2)
 	other.Message = "another"
-	put(t, s, ann(), "C1", other, mark(2, 2)) // not higher: the first stays
-	put(t, s, ann(), "C2", mark(1<<63, 1<<62), mark(1<<63, 1<<62))
-	wantMarks(t, s, ann(), marks{"C1": mark(2, 2), "C2": mark(1<<63, 1<<62)})
+	put(t, s, ann(), "C1", other, position(2, 2)) // not higher: the first stays
+	put(t, s, ann(), "C2", position(1<<63, 1<<62), position(1<<63, 1<<62))
+	wantMarks(t, s, ann(), marks{"C1": position(2, 2), "C2": position(1<<63, 1<<62)})
 }
 
 // putJoins: the top-level messages and the replies that were read are kept apart.
-func putJoins(t *testing.T, in Instance) {
+func putMerges(t *testing.T, in Instance) {
 	s := in.Store()
 	reply := func(rev topology.Rev) readstate.Mark { return readstate.Mark{Version: 1, Rev: rev} }
 	put(t, s, ann(), "C1", reply(7), reply(7)) // nothing else was read yet
-	put(t, s, ann(), "C1", mark(1, 2), at(mark(1, 2), 7))
-	put(t, s, ann(), "C1", reply(6), at(mark(1, 2), 7))
-	put(t, s, ann(), "C1", at(mark(1, 1), 1<<38+5), at(mark(1, 2), 1<<38+5))
-	put(t, s, ann(), "C1", mark(1, 4), at(mark(1, 4), 1<<38+5))
-	put(t, s, ann(), "C1", at(mark(1, 4), 1<<38+5), at(mark(1, 4), 1<<38+5))
-	put(t, s, ann(), "C1", mark(2, 1), mark(2, 1)) // another version is another story
-	put(t, s, ann(), "C1", reply(1<<39-1), mark(2, 1))
+	put(t, s, ann(), "C1", position(1, 2), withRev(position(1, 2), 7))
+	put(t, s, ann(), "C1", reply(6), withRev(position(1, 2), 7))
+	put(t, s, ann(), "C1", withRev(position(1, 1), 1<<38+5), withRev(position(1, 2), 1<<38+5))
+	put(t, s, ann(), "C1", position(1, 4), withRev(position(1, 4), 1<<38+5))
+	put(t, s, ann(), "C1", withRev(position(1, 4), 1<<38+5), withRev(position(1, 4), 1<<38+5))
+	put(t, s, ann(), "C1", position(2, 1), position(2, 1)) // another version is another story
+	put(t, s, ann(), "C1", reply(1<<39-1), position(2, 1))
 	crash(t, in)
-	wantMarks(t, in.Store(), ann(), marks{"C1": mark(2, 1)})
+	wantMarks(t, in.Store(), ann(), marks{"C1": position(2, 1)})
 }
 
 func putIsDurable(t *testing.T, in Instance) {
 	for seq := topology.Seq(1); seq <= 5; seq++ {
-		put(t, in.Store(), ann(), "C1", mark(1, seq), mark(1, seq))
+		put(t, in.Store(), ann(), "C1", position(1, seq), position(1, seq))
 		crash(t, in)
-		wantMarks(t, in.Store(), ann(), marks{"C1": mark(1, seq)})
+		wantMarks(t, in.Store(), ann(), marks{"C1": position(1, seq)})
 	}
 }
 
@@ -215,9 +215,9 @@ func concurrentPuts(t *testing.T, in Instance) {
 			rnd := rand.New(rand.NewPCG(1, uint64(w)))
 			last := readstate.Mark{}
 			for i := range each {
-				m := mark(1, topology.Seq(rnd.IntN(1000)+1))
+				m := position(1, topology.Seq(rnd.IntN(1000)+1))
 				if i == each-1 {
-					m = mark(1, topology.Seq(2000+w))
+					m = position(1, topology.Seq(2000+w))
 				}
 				got, err := s.Put(context.Background(), ann(), "C1", m)
 				if err != nil {
@@ -232,7 +232,7 @@ func concurrentPuts(t *testing.T, in Instance) {
 		})
 	}
 	wg.Wait()
-	wantMarks(t, s, ann(), marks{"C1": mark(1, 2000+writers-1)})
+	wantMarks(t, s, ann(), marks{"C1": position(1, 2000+writers-1)})
 }
 
 // concurrentPutsThenCrash wants what any Put answered to be there afterwards, also
@@ -241,15 +241,15 @@ func concurrentPutsThenCrash(t *testing.T, in Instance) {
 	for round := range 5 {
 		const writers = 8
 		var wg sync.WaitGroup
-		answers := make([]readstate.Mark, writers)
+		results := make([]readstate.Mark, writers)
 		for w := range writers {
 			wg.Go(func() {
-				m := mark(uint64(round+1), topology.Seq(w+1))
+				m := position(uint64(round+1), topology.Seq(w+1))
 				got, err := in.Store().Put(context.Background(), ann(), "C1", m)
 				if err != nil {
 					t.Errorf("Put: %v", err)
 				}
-				answers[w] = got
+				results[w] = got
 			})
 		}
 		wg.Wait()
@@ -258,7 +258,7 @@ func concurrentPutsThenCrash(t *testing.T, in Instance) {
 		if err != nil {
 			t.Fatalf("Marks: %v", err)
 		}
-		for _, a := range answers {
+		for _, a := range results {
 			if got["C1"].With(a) != got["C1"] {
 				t.Fatalf("mark %v after a crash, answered was %v", got["C1"], a)
 			}
@@ -271,14 +271,14 @@ func marksByChannel(t *testing.T, in Instance) {
 	wantMarks(t, s, ann(), nil)
 	want := marks{}
 	for i := range 300 {
-		ch, m := topology.ChannelID(fmt.Sprintf("C%d", i)), mark(1, topology.Seq(i+1))
+		ch, m := topology.ChannelID(fmt.Sprintf("C%d", i)), position(1, topology.Seq(i+1))
 		put(t, s, ann(), ch, m, m)
 		want[ch] = m
 	}
 	wantMarks(t, s, ann(), want)
 }
 
-func usersApart(t *testing.T, in Instance) {
+func usersAreIsolated(t *testing.T, in Instance) {
 	users := []readstate.User{
 		user("W", 1, "U"), user("W", 2, "U"), user("W", 256, "U"), user("W1", 1, "U"),
 		user("W", 1, "U1"), user("WU", 1, "U"), user("W", 1, "UU"), ann(),
@@ -287,7 +287,7 @@ func usersApart(t *testing.T, in Instance) {
 	for i, u := range users {
 		want[u] = marks{}
 		for _, ch := range []topology.ChannelID{"C", "C1", "UC"} {
-			m := mark(1, topology.Seq(i+1))
+			m := position(1, topology.Seq(i+1))
 			put(t, in.Store(), u, ch, m, m)
 			want[u][ch] = m
 			mention(t, in.Store(), readstate.Mention{User: u, Channel: ch, Seq: topology.Seq(i + 1), Rev: 1})
@@ -306,7 +306,7 @@ func usersApart(t *testing.T, in Instance) {
 	}
 }
 
-func addMentionsIsRepeatable(t *testing.T, in Instance) {
+func addMentionsIsIdempotent(t *testing.T, in Instance) {
 	s := in.Store()
 	var ms []readstate.Mention
 	for rev := topology.Rev(1); rev <= 9; rev++ { // three under each seq
@@ -317,9 +317,9 @@ func addMentionsIsRepeatable(t *testing.T, in Instance) {
 	mention(t, s, ms...)
 	mention(t, s, ms[2:5]...)
 	mention(t, s, append(ms[:1:1], ms[0])...)
-	earlier := ms[8]
-	earlier.Seq, earlier.Reply = 1, false
-	mention(t, s, earlier)
+	legacy := ms[8]
+	legacy.Seq, legacy.Reply = 1, false
+	mention(t, s, legacy)
 	wantMentions(t, s, ann(), froms{"C1": {}}, counts{"C1": 9})
 }
 
@@ -363,7 +363,7 @@ func mentionsFrom(t *testing.T, in Instance) {
 	wantMentions(t, s, ann(), nil, nil)
 }
 
-func everybodyAndUserIsOne(t *testing.T, in Instance) {
+func doubleMentionCountsOnce(t *testing.T, in Instance) {
 	s := in.Store()
 	everybody := sibling(ann(), change.MentionAll)
 	mention(t, s,
@@ -376,7 +376,7 @@ func everybodyAndUserIsOne(t *testing.T, in Instance) {
 	wantMentions(t, s, sibling(ann(), "Ubob"), froms{"C1": {}}, counts{"C1": 2})
 }
 
-func notOnesOwn(t *testing.T, in Instance) {
+func ownMentionsAreExcluded(t *testing.T, in Instance) {
 	s := in.Store()
 	everybody := sibling(ann(), change.MentionAll)
 	mention(t, s,

@@ -6,7 +6,7 @@ import (
 	"parley/cell/readstate"
 )
 
-func forgottenKeysEnd(t *testing.T, j readstate.Journal) {
+func forgetDeletesKeys(t *testing.T, j readstate.Journal) {
 	t.Helper()
 	add(t, j, entry("a", "1"), entry("b", "1"), entry("c", ""), entry("a", "2"))
 	for range 2 {
@@ -15,13 +15,13 @@ func forgottenKeysEnd(t *testing.T, j readstate.Journal) {
 		}
 	}
 	add(t, j)
-	wantEnded(t, j, map[string]bool{"a": true, "b": false, "c": false, "never": true})
+	wantDeleted(t, j, map[string]bool{"a": true, "b": false, "c": false, "never": true})
 	add(t, j, entry("a", "3"))
-	wantEnded(t, j, map[string]bool{"a": false, "b": false, "c": false, "never": true})
+	wantDeleted(t, j, map[string]bool{"a": false, "b": false, "c": false, "never": true})
 }
 
-// wantEnded compares which keys have ended; of one that has, the journal may know nothing.
-func wantEnded(t *testing.T, j readstate.Journal, want map[string]bool) {
+// wantDeleted compares which keys have ended; of one that has, the journal may know nothing.
+func wantDeleted(t *testing.T, j readstate.Journal, want map[string]bool) {
 	t.Helper()
 	got := map[string]bool{}
 	err := j.Replay(t.Context(), func(es []readstate.Entry) error {
@@ -33,9 +33,9 @@ func wantEnded(t *testing.T, j readstate.Journal, want map[string]bool) {
 	if err != nil {
 		t.Fatalf("Replay: %v", err)
 	}
-	for key, ended := range want {
-		if is, known := got[key]; is != ended && (known || !ended) {
-			t.Errorf("key %s has ended: %v, want %v", key, is, ended)
+	for key, wantGone := range want {
+		if gone, known := got[key]; gone != wantGone && (known || !wantGone) {
+			t.Errorf("key %s has ended: %v, want %v", key, gone, wantGone)
 		}
 	}
 }
