@@ -20,15 +20,15 @@ import (
 	"parley/regions"
 )
 
-// drainMax bounds an orderly stop's hand-overs: on one machine nobody else is left
+// drainTimeout bounds an orderly stop's hand-overs: on one machine nobody else is left
 // to take anything.
-const drainMax = 2 * time.Second
+const drainTimeout = 2 * time.Second
 
 // cluster is a cluster being put together.
 type cluster struct {
 	Config
 	plan     plan
-	apart    *distance.Regions
+	latency  *distance.Regions
 	ca       *pki.Authority
 	operator string
 	log      *slog.Logger
@@ -50,8 +50,8 @@ func Run(ctx context.Context, c Config, log *slog.Logger, ready func(Info)) (err
 		return err
 	}
 	defer unlock()
-	w := &cluster{Config: c, ready: ready, stopping: new(atomic.Bool), apart: distance.New(c.RoundTrip)}
-	w.log = slog.New(hushed{log.Handler(), w.stopping})
+	w := &cluster{Config: c, ready: ready, stopping: new(atomic.Bool), latency: distance.New(c.RoundTrip)}
+	w.log = slog.New(shutdownFilter{log.Handler(), w.stopping})
 	defer context.AfterFunc(ctx, func() { w.stopping.Store(true) })()
 	if w.plan, err = newPlan(ctx, c, log); err != nil {
 		return err
@@ -62,33 +62,33 @@ func Run(ctx context.Context, c Config, log *slog.Logger, ready func(Info)) (err
 	if w.ca, err = pki.OpenAuthority(filepath.Join(c.Data, "ca")); err != nil {
 		return err
 	}
-	release, err := w.ownEtcds()
+	release, err := w.lockEtcdDirs()
 	if err != nil {
 		return err
 	}
 	defer release()
 	parts := []lifecycle.Part{
-		{Name: "etcd", Run: w.together(w.etcdParts()...)},
-		{Name: "control plane", Run: w.together(w.controlParts()...)},
-		{Name: "cells and edges", Run: w.together(append(w.cellParts(), w.edgeParts()...)...)},
-		{Name: "demo", Run: w.together(w.demo)},
+		{Name: "etcd", Run: w.parallel(w.etcdParts()...)},
+		{Name: "control plane", Run: w.parallel(w.controlParts()...)},
+		{Name: "cells and edges", Run: w.parallel(append(w.cellParts(), w.edgeParts()...)...)},
+		{Name: "demo", Run: w.parallel(w.demo)},
 	}
-	return lifecycle.Run(ctx, func() {}, drainMax, log, parts...)
+	return lifecycle.Run(ctx, func() {}, drainTimeout, log, parts...)
 }
 
 func (w *cluster) operatorFile() string { return filepath.Join(w.Data, "operator-token") }
 
 // process is what all roles' configs have.
 func (w *cluster) process(name, certs string, in topology.RegionID) roles.Process {
-	return roles.Process{Dir: filepath.Join(w.Data, name), CertDir: certs, DrainMax: drainMax, Admin: w.plan.admin[name], Net: w.apart.From(in)}
+	return roles.Process{Dir: filepath.Join(w.Data, name), CertDir: certs, DrainMax: drainTimeout, Admin: w.plan.admin[name], Net: w.latency.From(in)}
 }
 
 // runner is a part's Run.
 type runner func(ctx context.Context, ready func()) error
 
-// together runs parts side by side: ready when all are, ended when all have. The
+// parallel runs parts side by side: ready when all are, ended when all have. The
 // first that fails ends the others.
-func (w *cluster) together(rs ...runner) runner {
+func (w *cluster) parallel(rs ...runner) runner {
 	return func(ctx context.Context, ready func()) error {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
@@ -117,14 +117,14 @@ func (w *cluster) together(rs ...runner) runner {
 	}
 }
 
-// certLeast is how long a certificate must be good for that a start keeps.
-const certLeast = 60 * 24 * time.Hour
+// minCertValidity is how long a certificate must be good for that a start keeps.
+const minCertValidity = 60 * 24 * time.Hour
 
-// certs makes sure that a role has a certificate, and says where it is.
-func (w *cluster) certs(name string, id pki.Identity) (string, error) {
+// ensureCert makes sure that a role has a certificate, and says where it is.
+func (w *cluster) ensureCert(name string, id pki.Identity) (string, error) {
 	dir := filepath.Join(w.Data, "certs", name)
 	if b, err := pki.LoadBundle(dir); err == nil {
-		if own, _ := b.Ends(); time.Until(own) > certLeast {
+		if own, _ := b.Ends(); time.Until(own) > minCertValidity {
 			return dir, nil
 		}
 	}
@@ -139,8 +139,8 @@ func (w *cluster) etcd(r regionPlan) regions.EtcdConfig {
 	return regions.EtcdConfig{Dir: filepath.Join(w.Data, "etcd-"+string(r.id)), ClientAddr: r.etcdClient, PeerAddr: r.etcdPeer, Log: w.log}
 }
 
-// ownEtcds takes the directories of the regions' etcds, as each role takes its own.
-func (w *cluster) ownEtcds() (release func(), err error) {
+// lockEtcdDirs takes the directories of the regions' etcds, as each role takes its own.
+func (w *cluster) lockEtcdDirs() (release func(), err error) {
 	var all []func()
 	release = func() {
 		for _, one := range all {
@@ -162,11 +162,11 @@ func (w *cluster) etcdParts() []runner {
 	var out []runner
 	for _, r := range w.plan.regions {
 		out = append(out, func(ctx context.Context, ready func()) error {
-			dir, err := w.certs("etcd-"+string(r.id), pki.Identity{Region: r.id, Role: pki.RoleEtcd, Name: "etcd-" + string(r.id)})
+			dir, err := w.ensureCert("etcd-"+string(r.id), pki.Identity{Region: r.id, Role: pki.RoleEtcd, Name: "etcd-" + string(r.id)})
 			if err != nil {
 				return err
 			}
-			if err := w.apart.Place(r.etcdClient, r.id); err != nil {
+			if err := w.latency.Place(r.etcdClient, r.id); err != nil {
 				return err
 			}
 			conf := w.etcd(r)
@@ -196,12 +196,12 @@ func (w *cluster) controlParts() []runner {
 	var out []runner
 	for _, n := range w.plan.control {
 		out = append(out, func(ctx context.Context, ready func()) error {
-			dir, err := w.certs(n.id, pki.Identity{Role: pki.RoleControl, Name: n.id})
+			dir, err := w.ensureCert(n.id, pki.Identity{Role: pki.RoleControl, Name: n.id})
 			if err != nil {
 				return err
 			}
 			c := roles.DefaultControl()
-			c.Process = w.process(n.id, dir, n.in)
+			c.Process = w.process(n.id, dir, n.region)
 			c.ID, c.RaftAddr, c.APIAddr, c.Peers, c.BootstrapTokenFile = n.id, n.raft, n.api, peers, w.operatorFile()
 			c.OneProcess, c.PlainHTTP = true, true
 			return roles.RunControl(ctx, ready, c, w.log)
@@ -215,7 +215,7 @@ func (w *cluster) cellParts() []runner {
 	for _, r := range w.plan.regions {
 		for _, c := range r.cells {
 			out = append(out, func(ctx context.Context, ready func()) error {
-				dir, err := w.certs(string(c.id), pki.Identity{Region: r.id, Cell: c.id, Role: pki.RoleGateway, Name: string(c.id)})
+				dir, err := w.ensureCert(string(c.id), pki.Identity{Region: r.id, Cell: c.id, Role: pki.RoleGateway, Name: string(c.id)})
 				if err != nil {
 					return err
 				}
@@ -241,13 +241,13 @@ func (w *cluster) edgeParts() []runner {
 	for _, r := range w.plan.regions {
 		for _, e := range r.edges {
 			out = append(out, func(ctx context.Context, ready func()) error {
-				dir, err := w.certs(string(e.id), pki.Identity{Region: r.id, Role: pki.RoleEdge, Name: string(e.id)})
+				dir, err := w.ensureCert(string(e.id), pki.Identity{Region: r.id, Role: pki.RoleEdge, Name: string(e.id)})
 				if err != nil {
 					return err
 				}
 				return roles.RunEdge(ctx, ready, roles.Edge{
 					Process: w.process(string(e.id), dir, r.id), ID: e.id, Region: r.id, Listen: e.addr,
-					URL: scheme + "://" + e.addr, PlainHTTP: !w.TLS, Etcd: []string{r.etcdClient}, ColdCells: w.seeds(), DrainSpread: drainMax / 2,
+					URL: scheme + "://" + e.addr, PlainHTTP: !w.TLS, Etcd: []string{r.etcdClient}, ColdCells: w.seeds(), DrainSpread: drainTimeout / 2,
 				}, w.log)
 			})
 		}

@@ -37,20 +37,20 @@ func demos() []demoWorkspace {
 }
 
 const (
-	demoMax  = 2 * time.Minute
-	demoTry  = 5 * time.Second // of one call: on a busy machine one met an edge that waited 30 s for its cell
-	demoTTL  = 30 * 24 * time.Hour
-	linkTTL  = 24 * time.Hour
-	demoLook = 20 * time.Millisecond
+	setupTimeout   = 2 * time.Minute
+	attemptTimeout = 5 * time.Second // of one call: on a busy machine one met an edge that waited 30 s for its cell
+	demoTTL        = 30 * 24 * time.Hour
+	linkTTL        = 24 * time.Hour
+	retryDelay     = 20 * time.Millisecond
 )
 
 // demo tells the control plane of the regions and cells, makes the demo
 // workspaces, and writes dev.json; all of it finds what a former start has made.
 func (w *cluster) demo(ctx context.Context, ready func()) error {
 	d := &demo{cluster: w}
-	most, cancel := context.WithTimeout(ctx, demoMax)
+	setupCtx, cancel := context.WithTimeout(ctx, setupTimeout)
 	defer cancel()
-	info, err := d.make(most)
+	info, err := d.setup(setupCtx)
 	if err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ type demo struct {
 	tls     *tls.Config
 }
 
-func (d *demo) make(ctx context.Context) (Info, error) {
+func (d *demo) setup(ctx context.Context) (Info, error) {
 	d.tls = &tls.Config{RootCAs: d.ca.CAPool(), MinVersion: tls.VersionTLS12}
 	web := &http.Client{Transport: &http.Transport{TLSClientConfig: d.tls, ForceAttemptHTTP2: true}}
 	defer web.CloseIdleConnections()
@@ -81,10 +81,10 @@ func (d *demo) make(ctx context.Context) (Info, error) {
 		info.CA = abs
 	}
 	info.PlainHTTP = true
-	if err := d.places(ctx); err != nil {
+	if err := d.registerTopology(ctx); err != nil {
 		return info, err
 	}
-	if err := again(ctx, func(ctx context.Context) error {
+	if err := retry(ctx, func(ctx context.Context) error {
 		r, err := d.control.CreateConsoleLink(ctx, connect.NewRequest(&controlv1.CreateConsoleLinkRequest{TtlSeconds: int64(linkTTL.Seconds())}))
 		if err == nil {
 			info.Console = info.ConsoleURL(info.Control[0], r.Msg.GetSecret())
@@ -99,7 +99,7 @@ func (d *demo) make(ctx context.Context) (Info, error) {
 	for i, ws := range demos() {
 		g.Go(func() error {
 			home := d.plan.regions[i%len(d.plan.regions)]
-			made, err := d.workspace(all, ws, home)
+			made, err := d.ensureWorkspace(all, ws, home)
 			mu.Lock()
 			defer mu.Unlock()
 			info.Workspaces[i] = made
@@ -109,7 +109,7 @@ func (d *demo) make(ctx context.Context) (Info, error) {
 	if err := g.Wait(); err != nil {
 		return info, err
 	}
-	return info, d.seen(ctx)
+	return info, d.waitForCells(ctx)
 }
 
 func bearer(token string) connect.UnaryInterceptorFunc {
@@ -121,16 +121,16 @@ func bearer(token string) connect.UnaryInterceptorFunc {
 	}
 }
 
-// again repeats a call until it succeeds, exists already, or can't succeed: a
+// retry repeats a call until it succeeds, exists already, or can't succeed: a
 // cluster that has just started is still finding its leader.
-func again(ctx context.Context, do func(context.Context) error) error {
+func retry(ctx context.Context, do func(context.Context) error) error {
 	for {
-		try, cancel := context.WithTimeout(ctx, demoTry)
+		try, cancel := context.WithTimeout(ctx, attemptTimeout)
 		err := do(try)
-		late := try.Err() != nil
+		timedOut := try.Err() != nil
 		cancel()
 		switch kind := operator.KindOf(err); {
-		case err != nil && late: // whoever was asked may have been a moment too early, too
+		case err != nil && timedOut: // whoever was asked may have been a moment too early, too
 		case kind == problem.Unavailable, kind == problem.Unknown, kind == problem.Moved, kind == problem.Unauthentic:
 			// Unauthentic: the edge has not seen the signing key yet.
 		case kind == problem.Conflict:
@@ -141,16 +141,16 @@ func again(ctx context.Context, do func(context.Context) error) error {
 		if err == nil {
 			return nil
 		}
-		if sleep.For(ctx, demoLook) != nil {
+		if sleep.For(ctx, retryDelay) != nil {
 			return err
 		}
 	}
 }
 
-// places records the regions and cells.
-func (d *demo) places(ctx context.Context) error {
+// registerTopology records the regions and cells.
+func (d *demo) registerTopology(ctx context.Context) error {
 	for _, r := range d.plan.regions {
-		err := again(ctx, func(ctx context.Context) error {
+		err := retry(ctx, func(ctx context.Context) error {
 			_, err := d.control.CreateRegion(ctx, connect.NewRequest(&controlv1.CreateRegionRequest{
 				Region: &controlv1.Region{Id: string(r.id), EtcdEndpoints: []string{r.etcdClient}},
 			}))
@@ -160,7 +160,7 @@ func (d *demo) places(ctx context.Context) error {
 			return err
 		}
 		for _, c := range r.cells {
-			err := again(ctx, func(ctx context.Context) error {
+			err := retry(ctx, func(ctx context.Context) error {
 				_, err := d.control.CreateCell(ctx, connect.NewRequest(&controlv1.CreateCellRequest{
 					Cell: &controlv1.Cell{Id: string(c.id), Region: string(r.id)},
 				}))
@@ -174,9 +174,9 @@ func (d *demo) places(ctx context.Context) error {
 	return nil
 }
 
-// seen waits until the control plane has seen all cells: it moves nothing to others.
-func (d *demo) seen(ctx context.Context) error {
-	return again(ctx, func(ctx context.Context) error {
+// waitForCells waits until the control plane has seen all cells: it moves nothing to others.
+func (d *demo) waitForCells(ctx context.Context) error {
+	return retry(ctx, func(ctx context.Context) error {
 		r, err := d.control.ListSightings(ctx, connect.NewRequest(&controlv1.ListSightingsRequest{}))
 		if err != nil {
 			return err
@@ -196,10 +196,10 @@ func (d *demo) seen(ctx context.Context) error {
 	})
 }
 
-// workspace makes one workspace with its people and channels, or finds them.
-func (d *demo) workspace(ctx context.Context, ws demoWorkspace, home regionPlan) (WorkspaceInfo, error) {
+// ensureWorkspace makes one workspace with its people and channels, or finds them.
+func (d *demo) ensureWorkspace(ctx context.Context, ws demoWorkspace, home regionPlan) (WorkspaceInfo, error) {
 	out := WorkspaceInfo{Slug: ws.slug}
-	err := again(ctx, func(ctx context.Context) error {
+	err := retry(ctx, func(ctx context.Context) error {
 		_, err := d.control.CreateWorkspace(ctx, connect.NewRequest(&controlv1.CreateWorkspaceRequest{
 			Workspace: &controlv1.Workspace{Slug: ws.slug, Name: ws.name, HomeRegion: string(home.id)},
 		}))
@@ -228,14 +228,14 @@ func (d *demo) workspace(ctx context.Context, ws demoWorkspace, home regionPlan)
 		return out, err
 	}
 	defer c.Close()
-	if err := d.people(ctx, c, ws, &out); err != nil {
+	if err := d.createUsers(ctx, c, ws, &out); err != nil {
 		return out, err
 	}
-	return out, d.channels(ctx, c, ws, &out)
+	return out, d.createChannels(ctx, c, ws, &out)
 }
 
 func (d *demo) token(ctx context.Context, workspace string, user topology.UserID, role string) (token string, err error) {
-	err = again(ctx, func(ctx context.Context) error {
+	err = retry(ctx, func(ctx context.Context) error {
 		r, err := d.control.IssueToken(ctx, connect.NewRequest(&controlv1.IssueTokenRequest{
 			Workspace: workspace, UserId: string(user), Role: role, TtlSeconds: int64(demoTTL.Seconds()),
 		}))
@@ -247,15 +247,15 @@ func (d *demo) token(ctx context.Context, workspace string, user topology.UserID
 	return token, err
 }
 
-// people makes the users. The first call also waits until the edge knows the
+// createUsers makes the users. The first call also waits until the edge knows the
 // workspace's route and the signing key.
-func (d *demo) people(ctx context.Context, c *client.Client, ws demoWorkspace, out *WorkspaceInfo) error {
+func (d *demo) createUsers(ctx context.Context, c *client.Client, ws demoWorkspace, out *WorkspaceInfo) error {
 	var want []chat.NewUser
 	for i, name := range ws.users {
 		want = append(want, chat.NewUser{Name: name, DisplayName: name, Admin: i == 0})
 	}
 	var made []chat.User
-	err := again(ctx, func(ctx context.Context) (err error) {
+	err := retry(ctx, func(ctx context.Context) (err error) {
 		made, err = c.PutUsers(ctx, want)
 		if problem.Is(err, problem.NotFound) {
 			return problem.Wrap(err, problem.Unavailable, "the edge does not know workspace %s yet", ws.slug)
@@ -270,7 +270,7 @@ func (d *demo) people(ctx context.Context, c *client.Client, ws demoWorkspace, o
 		if err != nil {
 			return err
 		}
-		link, err := d.link(ctx, token, len(out.Users))
+		link, err := d.createLink(ctx, token, len(out.Users))
 		if err != nil {
 			return err
 		}
@@ -279,22 +279,22 @@ func (d *demo) people(ctx context.Context, c *client.Client, ws demoWorkspace, o
 	return nil
 }
 
-// link is a way in for somebody's browser: people take turns at the edges.
-func (d *demo) link(ctx context.Context, token string, turn int) (string, error) {
+// createLink is a way in for somebody's browser: people take turns at the edges.
+func (d *demo) createLink(ctx context.Context, token string, n int) (string, error) {
 	edges := d.plan.edgeURLs(d.Config)
-	c, err := client.New(client.Config{URL: edges[turn%len(edges)].URL, Token: token, TLS: d.tls})
+	c, err := client.New(client.Config{URL: edges[n%len(edges)].URL, Token: token, TLS: d.tls})
 	if err != nil {
 		return "", err
 	}
 	defer c.Close()
 	var made chat.LinkResponse
-	err = again(ctx, func(ctx context.Context) (err error) { made, err = c.Link(ctx, demoTTL); return err })
+	err = retry(ctx, func(ctx context.Context) (err error) { made, err = c.Link(ctx, demoTTL); return err })
 	return c.LinkAt(made.Link), err
 }
 
-// channels makes the channels: everybody is in the first one, and two in each of
+// createChannels makes the channels: everybody is in the first one, and two in each of
 // the others.
-func (d *demo) channels(ctx context.Context, c *client.Client, ws demoWorkspace, out *WorkspaceInfo) error {
+func (d *demo) createChannels(ctx context.Context, c *client.Client, ws demoWorkspace, out *WorkspaceInfo) error {
 	for i, name := range ws.channels {
 		members := out.Users
 		if i > 0 {
@@ -304,7 +304,7 @@ func (d *demo) channels(ctx context.Context, c *client.Client, ws demoWorkspace,
 		for _, u := range members {
 			req.Members = append(req.Members, u.ID)
 		}
-		err := again(ctx, func(ctx context.Context) error {
+		err := retry(ctx, func(ctx context.Context) error {
 			_, err := c.AdminCreateChannel(ctx, req)
 			return err
 		})
@@ -312,7 +312,7 @@ func (d *demo) channels(ctx context.Context, c *client.Client, ws demoWorkspace,
 			return err
 		}
 		var ch chat.AdminChannel
-		if err := again(ctx, func(ctx context.Context) (err error) { ch, err = c.AdminChannel(ctx, name); return err }); err != nil {
+		if err := retry(ctx, func(ctx context.Context) (err error) { ch, err = c.AdminChannel(ctx, name); return err }); err != nil {
 			return err
 		}
 		out.Channels = append(out.Channels, ChannelInfo{ID: ch.ID, Name: name})

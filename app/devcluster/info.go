@@ -96,7 +96,7 @@ func (i Info) write(file string) error {
 }
 
 // Print tells a newcomer what is where, and what to type next to a program that is called so.
-func (i Info) Print(w io.Writer, called, dataDir string) {
+func (i Info) Print(w io.Writer, program, dataDir string) {
 	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
 	fmt.Fprintln(t, "\nParley is up.")
 	for _, e := range i.Edges {
@@ -124,7 +124,7 @@ func (i Info) Print(w io.Writer, called, dataDir string) {
 		}
 	}
 	if i.Console != "" {
-		fmt.Fprintf(w, "The operators' console, once (then: %s console):\n  %s\n", called, i.Console)
+		fmt.Fprintf(w, "The operators' console, once (then: %s console):\n  %s\n", program, i.Console)
 	}
 	fmt.Fprintf(w, "Tokens and ids are in %s/%s. Talk, in two terminals:\n", dataDir, InfoFile)
 	if len(i.Workspaces) > 0 && len(i.Workspaces[0].Users) > 1 {
@@ -135,7 +135,7 @@ func (i Info) Print(w io.Writer, called, dataDir string) {
 		}
 		for n, u := range ws.Users[:2] {
 			region := i.Edges[n%len(i.Edges)].Region
-			fmt.Fprintf(w, "  %s chat --workspace %s --user %s --region %s%s\n", called, ws.Slug, u.Name, region, at)
+			fmt.Fprintf(w, "  %s chat --workspace %s --user %s --region %s%s\n", program, ws.Slug, u.Name, region, at)
 		}
 	}
 	fmt.Fprintln(w, "Ctrl-C ends it.")

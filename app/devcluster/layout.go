@@ -12,12 +12,12 @@ import (
 	"parley/internal/topology"
 )
 
-// allRun refuses a cluster without cells that Data holds: their workspaces would be
+// checkExistingCells refuses a cluster without cells that Data holds: their workspaces would be
 // out of reach, and a start would wait for them. Edges keep nothing, and may go.
-func (p *ports) allRun(c Config) error {
+func (p *ports) checkExistingCells(c Config) error {
 	cells, regions := c.Cells, slices.Clone(c.Regions)
 	for name := range p.taken {
-		cell, ok := strings.CutSuffix(name, firstGateway+linkPart)
+		cell, ok := strings.CutSuffix(name, firstGateway+linkSuffix)
 		i := strings.LastIndexByte(cell, '-')
 		if _, err := os.Stat(filepath.Join(p.data, cell)); !ok || i < 0 || err != nil {
 			continue
@@ -29,18 +29,18 @@ func (p *ports) allRun(c Config) error {
 			cells = max(cells, n)
 		}
 	}
-	var faults []error
+	var errs []error
 	if given := len(c.Regions); len(regions) > given {
 		slices.Sort(regions[given:])
-		faults = append(faults, problem.Field("regions", "%s holds cells of other regions, too: give --regions %s, or another --data", p.data, joined(regions)))
+		errs = append(errs, problem.Field("regions", "%s holds cells of other regions, too: give --regions %s, or another --data", p.data, joinRegions(regions)))
 	}
 	if cells > c.Cells {
-		faults = append(faults, problem.Field("cells", "%s holds %d cells per region: give --cells %d, or another --data", p.data, cells, cells))
+		errs = append(errs, problem.Field("cells", "%s holds %d cells per region: give --cells %d, or another --data", p.data, cells, cells))
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
-func joined(regions []topology.RegionID) string {
+func joinRegions(regions []topology.RegionID) string {
 	names := make([]string, len(regions))
 	for i, r := range regions {
 		names[i] = string(r)

@@ -78,14 +78,14 @@ func runEtcds(t *testing.T, conf Config) error {
 	if w.ca, err = pki.OpenAuthority(filepath.Join(conf.Data, "ca")); err != nil {
 		t.Fatal(err)
 	}
-	release, err := w.ownEtcds()
+	release, err := w.lockEtcdDirs()
 	if err != nil {
 		return err
 	}
 	defer release()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	return w.together(w.etcdParts()...)(ctx, cancel)
+	return w.parallel(w.etcdParts()...)(ctx, cancel)
 }
 
 // TestEtcd_OfAnotherRegionIsRefused: a directory that lies in another's place is not

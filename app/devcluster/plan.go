@@ -46,19 +46,19 @@ func Default() Config {
 }
 
 const (
-	sizeMax      = 8
-	roundTripMax = 2 * time.Second // by satellite
+	maxSize      = 8
+	maxRoundTrip = 2 * time.Second // by satellite
 )
 
 // Validate lists every fault at once.
 func (c Config) Validate() error {
-	var faults []error
+	var errs []error
 	check := func(ok bool, field, format string, args ...any) {
 		if !ok {
-			faults = append(faults, problem.Field(field, format, args...))
+			errs = append(errs, problem.Field(field, format, args...))
 		}
 	}
-	check(len(c.Regions) >= 1 && len(c.Regions) <= sizeMax, "regions", "must name 1 to %d", sizeMax)
+	check(len(c.Regions) >= 1 && len(c.Regions) <= maxSize, "regions", "must name 1 to %d", maxSize)
 	seen := map[topology.RegionID]bool{}
 	for _, r := range c.Regions {
 		check(r != "" && strings.Trim(string(r), "abcdefghijklmnopqrstuvwxyz0123456789-") == "", "regions", "%q must have lower-case letters, digits and - only", r)
@@ -69,12 +69,12 @@ func (c Config) Validate() error {
 		field string
 		value int
 	}{{"cells", c.Cells}, {"edges", c.Edges}, {"gateways", c.Gateways}, {"servers", c.Servers}} {
-		check(n.value >= 1 && n.value <= sizeMax, n.field, "must be 1 to %d, not %d", sizeMax, n.value)
+		check(n.value >= 1 && n.value <= maxSize, n.field, "must be 1 to %d, not %d", maxSize, n.value)
 	}
 	check(c.PortBase == 0 || (c.PortBase >= 1024 && c.PortBase <= 65000), "port-base", "must be 0 or 1024 to 65000")
-	check(c.RoundTrip >= 0 && c.RoundTrip <= roundTripMax, "round-trip", "must be 0 to %s", roundTripMax)
+	check(c.RoundTrip >= 0 && c.RoundTrip <= maxRoundTrip, "round-trip", "must be 0 to %s", maxRoundTrip)
 	check(c.Data != "", "data", "must name a directory")
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
 // controlNodes is how many control-plane nodes there are: the least that stands
@@ -90,7 +90,7 @@ type plan struct {
 
 type controlPlan struct {
 	id, raft, api string
-	in            topology.RegionID
+	region        topology.RegionID
 }
 
 type regionPlan struct {
@@ -133,14 +133,14 @@ func newPlan(ctx context.Context, c Config, log *slog.Logger) (plan, error) {
 	}
 	for n := range controlNodes {
 		id := fmt.Sprintf("control-%d", n+1)
-		p.control = append(p.control, controlPlan{id: id, api: ports.tcp(id + "/api"), in: c.Regions[n%len(c.Regions)]})
+		p.control = append(p.control, controlPlan{id: id, api: ports.tcp(id + "/api"), region: c.Regions[n%len(c.Regions)]})
 	}
 	for n := range p.control {
-		p.control[n].raft = ports.tcp(p.control[n].id + raftPart)
+		p.control[n].raft = ports.tcp(p.control[n].id + raftSuffix)
 	}
 	for i := range p.regions {
 		r := &p.regions[i]
-		r.etcdClient, r.etcdPeer = ports.tcp(string(r.id)+etcdPart), ports.tcp(string(r.id)+"/etcd-peer")
+		r.etcdClient, r.etcdPeer = ports.tcp(string(r.id)+etcdSuffix), ports.tcp(string(r.id)+"/etcd-peer")
 		for n := range c.Cells {
 			r.cells = append(r.cells, planCell(c, fmt.Sprintf("%s-%d", r.id, n+1), ports))
 		}
@@ -180,7 +180,7 @@ func planCell(c Config, id string, ports *ports) cellPlan {
 	cell := cellPlan{id: topology.CellID(id)}
 	for n := range c.Gateways {
 		g := fmt.Sprintf("%s-gw-%d", id, n+1)
-		cell.gateways = append(cell.gateways, gatewayPlan{topology.GatewayID(g), ports.udp(g + linkPart), ports.udp(g + "/api")})
+		cell.gateways = append(cell.gateways, gatewayPlan{topology.GatewayID(g), ports.udp(g + linkSuffix), ports.udp(g + "/api")})
 	}
 	for n := range c.Servers {
 		cell.servers = append(cell.servers, topology.ServerID(fmt.Sprintf("%s-cs-%d", id, n+1)))

@@ -32,13 +32,13 @@ type ports struct {
 // What the control plane has in its log stays where it is: each node's address for
 // its peers, and each region's etcd.
 const (
-	raftPart = "/raft"
-	etcdPart = "/etcd"
+	raftSuffix = "/raft"
+	etcdSuffix = "/etcd"
 )
 
-// linkPart follows the name of a gateway; each cell has a first one.
+// linkSuffix follows the name of a gateway; each cell has a first one.
 const (
-	linkPart     = "/link"
+	linkSuffix   = "/link"
 	firstGateway = "-gw-1"
 )
 
@@ -48,7 +48,7 @@ type listener struct{ name, network, addr string }
 const (
 	portsFile = "ports.json"
 	baseKey   = "port-base" // in the file, beside the parts' names
-	portMax   = 65535
+	maxPort   = 65535
 )
 
 // openPorts reads which ports the parts had. Those remembered make way for a
@@ -65,33 +65,33 @@ func openPorts(ctx context.Context, c Config) (*ports, error) {
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Invalid, "%s can't be read; is --data a directory of another program?", p.file())
 	}
-	if err := p.allRun(c); err != nil {
+	if err := p.checkExistingCells(c); err != nil {
 		return nil, err
 	}
 	was, known := p.taken[baseKey]
 	delete(p.taken, baseKey)
 	switch {
 	case c.PortBaseGiven && (!known || was != c.PortBase):
-		p.move()
+		p.reset()
 	case known:
 		p.base, p.next = was, was
 	}
 	return p, nil
 }
 
-// move forgets all ports that can be.
-func (p *ports) move() {
+// reset forgets all ports that can be.
+func (p *ports) reset() {
 	p.moved = true
 	for name := range p.taken {
-		if !p.bound(name) {
+		if !p.pinned(name) {
 			delete(p.taken, name)
 		}
 	}
 }
 
-// bound reports whether a port is in the control plane's log already.
-func (p *ports) bound(name string) bool {
-	if !strings.HasSuffix(name, raftPart) && !strings.HasSuffix(name, etcdPart) {
+// pinned reports whether a port is in the control plane's log already.
+func (p *ports) pinned(name string) bool {
+	if !strings.HasSuffix(name, raftSuffix) && !strings.HasSuffix(name, etcdSuffix) {
 		return false
 	}
 	_, err := os.Stat(filepath.Join(p.data, "control-1"))
@@ -109,8 +109,8 @@ func (p *ports) addr(name, network string) string {
 	port, ok := p.taken[name]
 	for !ok && p.err == nil {
 		switch {
-		case p.next > portMax:
-			p.err = problem.Field("port-base", "%d leaves too few ports up to %d for this cluster: give a lower number", p.base, portMax)
+		case p.next > maxPort:
+			p.err = problem.Field("port-base", "%d leaves too few ports up to %d for this cluster: give a lower number", p.base, maxPort)
 		case p.next > 0:
 			port, p.next = p.next, p.next+1
 		default:
@@ -145,7 +145,7 @@ func (p *ports) save() error {
 	if p.err != nil {
 		return problem.Wrap(p.err, problem.Unavailable, "no free port was found")
 	}
-	if err := p.allFree(); err != nil {
+	if err := p.checkFree(); err != nil {
 		return err
 	}
 	p.taken[baseKey] = p.base
@@ -156,21 +156,21 @@ func (p *ports) save() error {
 	return writeFile(p.file(), b, 0o644)
 }
 
-// inUseMax is how many of the ports in use are told.
-const inUseMax = 5
+// maxReportedPorts is how many of the ports in use are told.
+const maxReportedPorts = 5
 
-// allFree checks that nobody else listens where the cluster will.
-func (p *ports) allFree() error {
+// checkFree checks that nobody else listens where the cluster will.
+func (p *ports) checkFree() error {
 	var used []string
 	hint := "Give --port-base another number"
 	for _, l := range p.listen {
-		if free(p.ctx, l) == nil {
+		if tryBind(p.ctx, l) == nil {
 			continue
 		}
-		if p.bound(l.name) {
+		if p.pinned(l.name) {
 			hint = "The ports of Raft and etcd can't move: end the program that has them, or give another --data"
 		}
-		if used = append(used, fmt.Sprintf("%s (%s, %s)", l.addr, l.network, l.name)); len(used) == inUseMax {
+		if used = append(used, fmt.Sprintf("%s (%s, %s)", l.addr, l.network, l.name)); len(used) == maxReportedPorts {
 			break
 		}
 	}
@@ -180,7 +180,7 @@ func (p *ports) allFree() error {
 	return problem.New(problem.Conflict, "in use: %s. Is another `parley dev` running? %s", strings.Join(used, ", "), hint)
 }
 
-func free(ctx context.Context, l listener) error {
+func tryBind(ctx context.Context, l listener) error {
 	c, err := network.Hold(ctx, l.network, l.addr)
 	if err != nil {
 		return err

@@ -31,7 +31,7 @@ func freeBase(t *testing.T, n int) int {
 		ok := true
 		for port := base; ok && port < base+n; port++ {
 			addr := net.JoinHostPort(loopback, strconv.Itoa(port))
-			ok = free(t.Context(), listener{network: "tcp", addr: addr}) == nil && free(t.Context(), listener{network: "udp", addr: addr}) == nil
+			ok = tryBind(t.Context(), listener{network: "tcp", addr: addr}) == nil && tryBind(t.Context(), listener{network: "udp", addr: addr}) == nil
 		}
 		if ok {
 			return base

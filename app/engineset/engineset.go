@@ -27,15 +27,15 @@ type Set struct {
 
 // Bounds of the script's calls. An up has a deadline of its own for each node.
 const (
-	upMax   = 5 * time.Minute
-	callMax = time.Minute
+	upTimeout   = 5 * time.Minute
+	callTimeout = time.Minute
 )
 
 // datacenter is Cassandra's name of where the sets' nodes are.
 const datacenter = "dc1"
 
-func (s Set) call(ctx context.Context, most time.Duration, args ...string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, most)
+func (s Set) call(ctx context.Context, timeout time.Duration, args ...string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, s.Script, args...) //nolint:gosec // the operator names it
 	cmd.Env = append(os.Environ(), s.Env...)
@@ -50,19 +50,19 @@ func (s Set) call(ctx context.Context, most time.Duration, args ...string) ([]by
 
 // Up starts the set and waits until all of it answers.
 func (s Set) Up(ctx context.Context) error {
-	_, err := s.call(ctx, upMax, "up", s.Name)
+	_, err := s.call(ctx, upTimeout, "up", s.Name)
 	return err
 }
 
 // Down stops all of it, or some of its engines; data and logs are kept.
 func (s Set) Down(ctx context.Context, engines ...string) error {
-	_, err := s.call(ctx, callMax, slices.Concat([]string{"down", s.Name}, engines)...)
+	_, err := s.call(ctx, callTimeout, slices.Concat([]string{"down", s.Name}, engines)...)
 	return err
 }
 
 // Wipe stops it and removes its data.
 func (s Set) Wipe(ctx context.Context) error {
-	_, err := s.call(ctx, callMax, "wipe", s.Name)
+	_, err := s.call(ctx, callTimeout, "wipe", s.Name)
 	return err
 }
 
@@ -73,13 +73,13 @@ type Node struct {
 	KiB  int64  `json:"rss_kib"` // resident, that of its children included
 }
 
-// someDown is the script's exit code when a node of a set doesn't run.
-const someDown = 3
+// exitNodeDown is the script's exit code when a node of a set doesn't run.
+const exitNodeDown = 3
 
 // Nodes are the set's that run.
 func (s Set) Nodes(ctx context.Context) ([]Node, error) {
-	out, err := s.call(ctx, callMax, "status", s.Name, "-o", "json")
-	if ended, ok := errors.AsType[*exec.ExitError](err); err != nil && (!ok || ended.ExitCode() != someDown) {
+	out, err := s.call(ctx, callTimeout, "status", s.Name, "-o", "json")
+	if ended, ok := errors.AsType[*exec.ExitError](err); err != nil && (!ok || ended.ExitCode() != exitNodeDown) {
 		return nil, err
 	}
 	var ns []Node
@@ -91,40 +91,40 @@ func (s Set) Nodes(ctx context.Context) ([]Node, error) {
 
 // Variables are what tests read: PARLEY_TEST_….
 func (s Set) Variables(ctx context.Context) (map[string]string, error) {
-	out, err := s.call(ctx, callMax, "env", s.Name)
+	out, err := s.call(ctx, callTimeout, "env", s.Name)
 	if err != nil {
 		return nil, fmt.Errorf("%w: are the engines up?", err)
 	}
-	at := map[string]string{}
+	vars := map[string]string{}
 	for line := range strings.Lines(string(out)) {
 		name, value, _ := strings.Cut(strings.TrimPrefix(strings.TrimSpace(line), "export "), "=")
-		at[name] = strings.Trim(value, `"'`)
+		vars[name] = strings.Trim(value, `"'`)
 	}
-	return at, nil
+	return vars, nil
 }
 
 // Stores is what the config of a cell on these engines says of them. Postgres's
 // password goes into a file in dir.
 func (s Set) Stores(ctx context.Context, dir string) (roles.Engines, error) {
 	e := roles.DefaultCell().Stores
-	at, err := s.Variables(ctx)
+	vars, err := s.Variables(ctx)
 	if err != nil {
 		return e, err
 	}
-	list := func(name string) []string { return strings.Split(at["PARLEY_TEST_"+name], ",") }
+	list := func(name string) []string { return strings.Split(vars["PARLEY_TEST_"+name], ",") }
 	e.Cassandra.Hosts, e.Cassandra.Datacenter = list("CASSANDRA"), datacenter
 	e.Cassandra.Replication = len(e.Cassandra.Hosts)
 	e.Kafka.Brokers = list("KAFKA")
 	e.Kafka.Replication = len(e.Kafka.Brokers)
 	e.Redis.Addrs, e.Redis.KeyPrefix = list("REDIS"), "parley"
 	e.Elasticsearch.Addresses, e.Elasticsearch.Replicas = list("ELASTICSEARCH"), new(int)
-	u, err := url.Parse(at["PARLEY_TEST_POSTGRES"])
+	u, err := url.Parse(vars["PARLEY_TEST_POSTGRES"])
 	if err != nil {
 		return e, fmt.Errorf("where is the Postgres of %s? %w", s.Name, err)
 	}
-	if word, ok := u.User.Password(); ok { // no config holds one
+	if password, ok := u.User.Password(); ok { // no config holds one
 		e.Postgres.PasswordFile = filepath.Join(dir, s.Name+"-postgres-password")
-		if err := os.WriteFile(e.Postgres.PasswordFile, []byte(word), 0o600); err != nil {
+		if err := os.WriteFile(e.Postgres.PasswordFile, []byte(password), 0o600); err != nil {
 			return e, err
 		}
 		u.User = url.User(u.User.Username())

@@ -10,8 +10,8 @@ import (
 // a busy link fills within a millisecond; what comes then is lost, and sent again later.
 const linkBuffers = 7 << 20
 
-// smallBuffers says if the system gives the links' sockets less than they want.
-func smallBuffers(want int) []string {
+// udpBufferWarnings says if the system gives the links' sockets less than they want.
+func udpBufferWarnings(want int) []string {
 	receive, send, err := network.Buffers(want)
 	if err != nil || receive >= want && send >= want {
 		return nil

@@ -80,40 +80,40 @@ type Gateway struct {
 
 // DefaultCell is a Cell without names and addresses.
 func DefaultCell() Cell {
-	return Cell{Process: Process{DrainMax: drainNormal}, Workers: workers(), WorkspacePostsPerS: quotaNormal, SessionsMax: 100_000, Stores: defaultEngines()}
+	return Cell{Process: Process{DrainMax: defaultDrainTimeout}, Workers: workers(), WorkspacePostsPerS: defaultPostRate, SessionsMax: 100_000, Stores: defaultEngines()}
 }
 
-// quotaNormal is some 30 times what a community of 100,000 people posts at its
+// defaultPostRate is some 30 times what a community of 100,000 people posts at its
 // busiest.
 const (
-	quotaNormal = 10_000
-	quotaMost   = 100_000
+	defaultPostRate = 10_000
+	maxPostRate     = 100_000
 )
 
-// partsMax bounds the gateways, and the channel servers, of one process.
-const partsMax = 64
+// maxComponents bounds the gateways, and the channel servers, of one process.
+const maxComponents = 64
 
 // Validate lists every fault at once.
 func (c Cell) Validate() error {
-	var f faults
+	var f validator
 	c.validate(&f)
 	f.check(c.ID != "", "id", "must name the cell")
 	f.check(c.Region != "", "region", "must name the region")
 	f.check(len(c.Etcd) > 0, "etcd", "must name the region's etcd")
-	c.validateShape(&f)
+	c.validateComponents(&f)
 	c.Stores.validate(&f)
-	f.check(c.WorkspacePostsPerS >= 0 && c.WorkspacePostsPerS <= quotaMost, "workspace_posts_per_s", "must be 0 to %d", quotaMost)
+	f.check(c.WorkspacePostsPerS >= 0 && c.WorkspacePostsPerS <= maxPostRate, "workspace_posts_per_s", "must be 0 to %d", maxPostRate)
 	f.check(c.SessionsMax >= 0 && c.SessionsMax <= 1_000_000, "sessions_max", "must be 1 to 1000000")
 	names := map[string]bool{}
-	once := func(field, name string) {
+	checkUnique := func(field, name string) {
 		f.check(name != "" && !names[name], field, "%q is empty or there twice", name)
 		names[name] = true
 	}
 	for _, s := range c.Servers {
-		once("servers", string(s))
+		checkUnique("servers", string(s))
 	}
 	for _, g := range c.Gateways {
-		once("gateways.id", string(g.ID))
+		checkUnique("gateways.id", string(g.ID))
 		f.addr("gateways.link_addr", g.LinkAddr)
 		f.addr("gateways.api_addr", g.APIAddr)
 	}
@@ -137,16 +137,16 @@ type cell struct {
 	servers  *channel.Cluster
 	unread   *unread.Counter
 	roster   *roster.Roster
-	searches searches
+	searches searchCounter
 	sizes    sizes
 	handler  http.Handler
 	tap      tap
 	parts    []lifecycle.Part
 	switches []*lifecycle.Switch
 
-	mu       sync.Mutex
-	gateways map[topology.GatewayID]*gateway.Gateway // the present ones
-	present  map[topology.ServerID]*channel.Server   // the same of servers
+	mu           sync.Mutex
+	gateways     map[topology.GatewayID]*gateway.Gateway // the present ones
+	localServers map[topology.ServerID]*channel.Server   // the same of servers
 }
 
 // pacer is the process's: what one cell of several in it does slows down the others' people, too.
@@ -156,12 +156,12 @@ var pacer = sync.OnceValue(pace.ForProcess) //nolint:gochecknoglobals // there i
 func RunCell(ctx context.Context, ready func(), c Cell, log *slog.Logger) (err error) {
 	w := &cell{
 		Cell: c, log: log.With("cell", string(c.ID)), metrics: newMetricSet(), pacer: pacer(),
-		gateways: map[topology.GatewayID]*gateway.Gateway{}, present: map[topology.ServerID]*channel.Server{},
+		gateways: map[topology.GatewayID]*gateway.Gateway{}, localServers: map[topology.ServerID]*channel.Server{},
 	}
 	if err := c.Validate(); err != nil {
 		return err
 	}
-	release, err := own(c.Dir, c.who(), log)
+	release, err := lockPrivateDir(c.Dir, c.dirOwner(), log)
 	if err != nil {
 		return err
 	}
@@ -183,8 +183,8 @@ func RunCell(ctx context.Context, ready func(), c Cell, log *slog.Logger) (err e
 	}
 	w.add(lifecycle.Part{Name: "traces", Run: w.tracer.Run})
 	certs := certificatesOf(w.identity)
-	c.watchUpkeep(w.metrics.process, certs)
-	w.add(renewing(certs, w.log))
+	c.registerHostMetrics(w.metrics.process, certs)
+	w.add(certReloader(certs, w.log))
 	if err := c.readyEtcd(ctx, w.identity, w.log); err != nil {
 		return err
 	}
@@ -254,14 +254,14 @@ func (w *cell) makeServer(id topology.ServerID) ([]lifecycle.Part, error) {
 	s, err := channel.New(cfg, channel.Deps{
 		Log: msglog.Breakable(w.messages, id), History: w.history, Events: w.events, Bus: w.bus,
 		Directory: directory.ForChannels(w.cached.Fresh()), Peers: w.servers, Live: w.liveServers, Now: failpoint.Clock(string(id)), Logger: w.log,
-		Metrics: w.metrics.of(string(id)), Tap: w.tap.of(id), Pacer: w.pacer,
+		Metrics: w.metrics.newRegistry(string(id)), Tap: w.tap.forServer(id), Pacer: w.pacer,
 	})
 	if err != nil {
 		return nil, err
 	}
 	w.servers.Add(s)
 	w.mu.Lock()
-	w.present[id] = s
+	w.localServers[id] = s
 	w.mu.Unlock()
 	register := untilDone(func(ctx context.Context) (func(), error) {
 		g, err := w.registry.RegisterServer(ctx, regions.Server{ID: id, Cell: w.ID, Incarnation: w.run, Addr: w.ServerAddr})
@@ -303,7 +303,7 @@ func (w *cell) wireServices() error {
 	w.roster = roster.New(w.rosterConfig(), w.cached, w.servers, w.bus, time.Now, w.log)
 	w.add(lifecycle.Part{Name: "roster", Run: w.roster.Run})
 	moves, source := w.wireMoves(marks, readers)
-	w.searches.Finder = w.finder()
+	w.searches.Finder = w.newFinder()
 	w.handler = api.Handler(api.Deps{
 		Cell: w.ID, Directory: w.cached, Roster: w.roster, Channels: w.servers, Unread: w.unread,
 		Marks: marks, Search: &w.searches, Rebuild: w.rebuilder(w.index), Keys: w.registry.Keys, Now: time.Now, Log: w.log,
@@ -330,17 +330,17 @@ func (w *cell) makeGateway(g Gateway) ([]lifecycle.Part, error) {
 	if err != nil {
 		return nil, err
 	}
-	turns := 0
+	concurrency := 0
 	if !w.Stores.postgres() { // who opens a session asks the directory more than all others
-		turns = max(1, runtime.GOMAXPROCS(0)/2)
+		concurrency = max(1, runtime.GOMAXPROCS(0)/2)
 	}
 	gw, err := gateway.New(gateway.Config{
-		ID: g.ID, Cell: w.ID, Region: w.Region, Incarnation: run, Listen: cmp.Or(g.LinkListen, g.LinkAddr), ResetKey: w.resetKey, TurnsMax: turns,
+		ID: g.ID, Cell: w.ID, Region: w.Region, Incarnation: run, Listen: cmp.Or(g.LinkListen, g.LinkAddr), ResetKey: w.resetKey, TurnsMax: concurrency,
 		SessionsMax: w.SessionsMax, Net: w.Net,
 	}, gateway.Deps{
 		TLS: w.identity.Server(pki.RoleEdge), Directory: w.cached.Fresh(), Servers: w.servers, Bus: w.bus, Unread: w.unread,
 		Presence: w.presence, Now: time.Now, Log: w.log, Tracer: w.tracer,
-		Metrics: prometheus.WrapRegistererWith(prometheus.Labels{"gateway": string(g.ID)}, w.metrics.of(string(g.ID))),
+		Metrics: prometheus.WrapRegistererWith(prometheus.Labels{"gateway": string(g.ID)}, w.metrics.newRegistry(string(g.ID))),
 	})
 	if err != nil {
 		return nil, err

@@ -12,8 +12,8 @@ import (
 	"parley/internal/pki"
 )
 
-// peersMax bounds the static addresses of other processes.
-const peersMax = 256
+// maxPeers bounds the static addresses of other processes.
+const maxPeers = 256
 
 // sharedStores reports whether the cell's stores are such that several processes
 // can use them at once.
@@ -22,18 +22,18 @@ func (c Cell) sharedStores() bool { return c.shared != nil || c.Stores.shared() 
 // name is the process's, unique in the cell.
 func (c Cell) name() string { return cmp.Or(c.ProcessID, string(c.ID)) }
 
-// who is to whom the process's directory belongs.
-func (c Cell) who() string {
+// dirOwner is to whom the process's directory belongs.
+func (c Cell) dirOwner() string {
 	if c.name() == string(c.ID) {
 		return "cell " + string(c.ID)
 	}
 	return "process " + c.name() + " of cell " + string(c.ID)
 }
 
-// validateShape checks what of the cell runs in the process.
-func (c Cell) validateShape(f *faults) {
-	f.check(len(c.Servers) <= partsMax, "servers", "must name at most %d channel servers", partsMax)
-	f.check(len(c.Gateways) <= partsMax, "gateways", "must name at most %d gateways", partsMax)
+// validateComponents checks what of the cell runs in the process.
+func (c Cell) validateComponents(f *validator) {
+	f.check(len(c.Servers) <= maxComponents, "servers", "must name at most %d channel servers", maxComponents)
+	f.check(len(c.Gateways) <= maxComponents, "gateways", "must name at most %d gateways", maxComponents)
 	for _, w := range c.Workers {
 		f.check(slices.Contains(workers(), w), "workers", "%q is none; there are %s", w, strings.Join(workers(), " and "))
 	}
@@ -45,7 +45,7 @@ func (c Cell) validateShape(f *faults) {
 		f.addr("server_listen", c.ServerListen)
 		f.check(c.ServerAddr != "", "server_listen", "needs server_addr, where others reach it")
 	}
-	f.check(len(c.Peers) <= peersMax, "peers", "must name at most %d addresses", peersMax)
+	f.check(len(c.Peers) <= maxPeers, "peers", "must name at most %d addresses", maxPeers)
 	for _, p := range c.Peers {
 		f.addr("peers", p)
 	}
@@ -54,16 +54,16 @@ func (c Cell) validateShape(f *faults) {
 		f.check(len(c.Servers) == 0 || len(c.Gateways) > 0 || c.ServerAddr != "", "server_addr", "must say where the gateways' processes reach these channel servers")
 		return
 	}
-	const alone = "on embedded stores a cell is one process"
-	f.check(len(c.Servers) > 0, "servers", "must name 1 to %d channel servers: %s", partsMax, alone)
-	f.check(len(c.Gateways) > 0, "gateways", "must name 1 to %d gateways: %s", partsMax, alone)
-	f.check(c.ServerAddr == "", "server_addr", "is for other processes: %s", alone)
-	f.check(len(c.Peers) == 0, "peers", "are other processes: %s", alone)
+	const singleProcess = "on embedded stores a cell is one process"
+	f.check(len(c.Servers) > 0, "servers", "must name 1 to %d channel servers: %s", maxComponents, singleProcess)
+	f.check(len(c.Gateways) > 0, "gateways", "must name 1 to %d gateways: %s", maxComponents, singleProcess)
+	f.check(c.ServerAddr == "", "server_addr", "is for other processes: %s", singleProcess)
+	f.check(len(c.Peers) == 0, "peers", "are other processes: %s", singleProcess)
 }
 
 // checkIdentity refuses a certificate that the process's peers would refuse.
 func (c Cell) checkIdentity(id pki.Identity) error {
-	var f faults
+	var f validator
 	f.check(len(c.Gateways) == 0 || id.Role == pki.RoleGateway, "cert_dir",
 		"the certificate is a %s's; a process with gateways needs --role %s", id.Role, pki.RoleGateway)
 	f.check(id.Role == pki.RoleGateway || id.Role == pki.RoleCell, "cert_dir",
@@ -80,7 +80,7 @@ func (c Cell) checkIdentity(id pki.Identity) error {
 // and after the last has handed its shards over.
 func (w *cell) wireCluster() error {
 	w.servers = channel.NewCluster(channel.ClusterConfig{Cell: w.ID, Logger: w.log})
-	w.cached = directory.NewCache(w.rows, directory.CacheConfig{})
+	w.cached = directory.NewCache(w.directory, directory.CacheConfig{})
 	if !w.sharedStores() || len(w.Servers)+len(w.Gateways) == 0 {
 		return nil
 	}
@@ -94,7 +94,7 @@ func (w *cell) wireCluster() error {
 		w.add(lifecycle.Part{Name: "channel network", Run: s.Run})
 	}
 	peers, err := channelnet.NewPeers(channelnet.PeersConfig{
-		Cell: w.ID, Process: w.name(), Self: w.ServerAddr, Identity: w.identity, Static: w.Peers, Log: w.log, Metrics: w.metrics.of("peers"),
+		Cell: w.ID, Process: w.name(), Self: w.ServerAddr, Identity: w.identity, Static: w.Peers, Log: w.log, Metrics: w.metrics.newRegistry("peers"),
 	}, w.servers, w.registry)
 	if err != nil {
 		return err

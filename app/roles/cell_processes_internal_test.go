@@ -90,7 +90,7 @@ func (c *cellOfProcesses) config(name string, role pki.Role, change func(*Cell))
 	cfg.ID, cfg.ProcessID, cfg.Region, cfg.Etcd, cfg.Workers = "eu-1", name, "eu", []string{c.etcd}, nil
 	cfg.shared = func(context.Context, *slog.Logger) (*stores, error) {
 		s := *c.stores
-		s.closes = nil // the test's
+		s.closers = nil // the test's
 		return &s, nil
 	}
 	change(&cfg)
@@ -157,8 +157,8 @@ func TestCell_AsProcesses(t *testing.T) {
 	t.Cleanup(func() { goleak.VerifyNone(t, before) }) // the last, when all has stopped
 	c := newCellOfProcesses(t)
 	place := topology.Place{Workspace: "W1", Generation: 1}
-	must(t, c.stores.rows.PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen, Slug: "acme", Name: "Acme"}))
-	_, err := c.stores.rows.PutUsers(t.Context(), place, []directory.User{{ID: "U1", Name: "ada"}})
+	must(t, c.stores.directory.PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen, Slug: "acme", Name: "Acme"}))
+	_, err := c.stores.directory.PutUsers(t.Context(), place, []directory.User{{ID: "U1", Name: "ada"}})
 	must(t, err)
 	servers := func(name string, id topology.ServerID) Cell {
 		return c.config(name, pki.RoleCell, func(cfg *Cell) { cfg.Servers, cfg.ServerAddr = []topology.ServerID{id}, freeTCP(t) })

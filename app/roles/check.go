@@ -23,7 +23,7 @@ func (c Control) Check(context.Context) error {
 	}
 	_, identity := c.identity(pki.RoleControl)
 	_, token := c.bootstrapToken()
-	return errors.Join(identity, token, checkDir(c.Dir, c.who()))
+	return errors.Join(identity, token, checkDir(c.Dir, c.dirOwner()))
 }
 
 // Check reads every file that a start needs, asks the region's etcd, and changes nothing.
@@ -37,9 +37,9 @@ func (c Edge) Check(ctx context.Context) error {
 	}
 	if !c.PlainHTTP && c.PublicCerts != "" {
 		_, public := pki.LoadShown(c.PublicCerts)
-		err = errors.Join(err, under("public_cert_dir", public))
+		err = errors.Join(err, withSection("public_cert_dir", public))
 	}
-	return errors.Join(err, checkDir(c.Dir, c.who()))
+	return errors.Join(err, checkDir(c.Dir, c.dirOwner()))
 }
 
 // Check asks every server that the config names, changes nothing, and tells all
@@ -52,22 +52,22 @@ func (c Cell) Check(ctx context.Context) error {
 	if err == nil {
 		err = checkEtcd(ctx, c.Etcd, identity)
 	}
-	return errors.Join(err, checkDir(c.Dir, c.who()), c.askEngines(ctx, slog.New(slog.DiscardHandler), func(g engine) func(context.Context) error { return g.check }))
+	return errors.Join(err, checkDir(c.Dir, c.dirOwner()), c.probeEngines(ctx, slog.New(slog.DiscardHandler), func(g engine) func(context.Context) error { return g.check }))
 }
 
 func checkEtcd(ctx context.Context, etcd []string, identity *pki.Bundle) error {
-	away, faults := regions.Check(ctx, etcd, identity.Client(pki.RoleEtcd))
-	return under("etcd", errors.Join(append(away, faults...)...))
+	unavailable, errs := regions.Check(ctx, etcd, identity.Client(pki.RoleEtcd))
+	return withSection("etcd", errors.Join(append(unavailable, errs...)...))
 }
 
 // identity is the certificate of a process that is of one role only.
-func (p Process) identity(as pki.Role) (*pki.Bundle, error) {
+func (p Process) identity(want pki.Role) (*pki.Bundle, error) {
 	b, err := pki.LoadBundle(p.CertDir)
 	if err != nil {
-		return nil, under("cert_dir", err)
+		return nil, withSection("cert_dir", err)
 	}
-	if is := b.Identity().Role; is != as {
-		return nil, problem.Field("cert_dir", "the certificate is a %s's, and this takes one of --role %s", is, as)
+	if got := b.Identity().Role; got != want {
+		return nil, problem.Field("cert_dir", "the certificate is a %s's, and this takes one of --role %s", got, want)
 	}
 	return b, nil
 }
@@ -79,11 +79,11 @@ func (c Control) bootstrapToken() (string, error) {
 		return "", nil
 	}
 	b, err := os.ReadFile(c.BootstrapTokenFile)
-	if errors.Is(err, fs.ErrNotExist) && c.begun() {
+	if errors.Is(err, fs.ErrNotExist) && c.initialized() {
 		return "", nil
 	}
 	if err != nil {
-		return "", problem.Wrap(err, problem.Invalid, "bootstrap_token_file: %s can't be read (%v)", c.BootstrapTokenFile, cause(err))
+		return "", problem.Wrap(err, problem.Invalid, "bootstrap_token_file: %s can't be read (%v)", c.BootstrapTokenFile, unwrapPathError(err))
 	}
 	token := strings.TrimSpace(string(b))
 	if token == "" {
@@ -92,8 +92,8 @@ func (c Control) bootstrapToken() (string, error) {
 	return token, nil
 }
 
-// begun reports whether the node has run in its directory.
-func (c Control) begun() bool {
+// initialized reports whether the node has run in its directory.
+func (c Control) initialized() bool {
 	_, err := os.Stat(filepath.Join(c.Dir, raftLog))
 	return err == nil
 }
@@ -101,8 +101,8 @@ func (c Control) begun() bool {
 // raftLog is what a control-plane node makes in its directory at its first start.
 const raftLog = "log"
 
-// cause is what the system says of a file, without the name that the message has already.
-func cause(err error) error {
+// unwrapPathError is what the system says of a file, without the name that the message has already.
+func unwrapPathError(err error) error {
 	if p, ok := errors.AsType[*fs.PathError](err); ok {
 		return p.Err
 	}
@@ -110,18 +110,18 @@ func cause(err error) error {
 }
 
 // checkDir says why a start could not take a directory, or nil.
-func checkDir(dir, who string) error {
+func checkDir(dir, node string) error {
 	at := filepath.Clean(dir)
 	for {
-		is, err := os.Stat(at)
+		info, err := os.Stat(at)
 		if errors.Is(err, fs.ErrNotExist) && at != filepath.Dir(at) { // the start makes it
 			at = filepath.Dir(at)
 			continue
 		}
 		if err != nil {
-			return problem.Wrap(err, problem.Invalid, "dir: %s can't be read (%v)", at, cause(err))
+			return problem.Wrap(err, problem.Invalid, "dir: %s can't be read (%v)", at, unwrapPathError(err))
 		}
-		if !is.IsDir() {
+		if !info.IsDir() {
 			return problem.Field("dir", "%s is no directory", at)
 		}
 		break
@@ -130,8 +130,8 @@ func checkDir(dir, who string) error {
 		return problem.Wrap(err, problem.Invalid, "dir: this user can't write to %s (%v)", at, err)
 	}
 	was, err := os.ReadFile(filepath.Join(dir, ownerFile))
-	if owner := strings.TrimSpace(string(was)); err == nil && owner != "" && owner != who {
-		return notTheirs(dir, owner, who)
+	if owner := strings.TrimSpace(string(was)); err == nil && owner != "" && owner != node {
+		return wrongOwnerError(dir, owner, node)
 	}
 	return nil
 }

@@ -9,8 +9,8 @@ import (
 	"parley/cell/agree"
 )
 
-// marksMax is twice the time after which a quiet cell has written all marks.
-const marksMax = 20 * time.Second
+// checkpointTimeout is twice the time after which a quiet cell has written all marks.
+const checkpointTimeout = 20 * time.Second
 
 // CompareStores compares what the stores of a cell say of each other. Embedded ones
 // belong to one process, so their cell must not run meanwhile; nobody should write
@@ -20,7 +20,7 @@ func CompareStores(ctx context.Context, c Cell, log *slog.Logger, progress func(
 		return agree.Report{}, err
 	}
 	if !c.sharedStores() {
-		unlock, err := lock(c.Dir, c.who())
+		unlock, err := lock(c.Dir, c.dirOwner())
 		if err != nil {
 			return agree.Report{}, err
 		}
@@ -31,12 +31,12 @@ func CompareStores(ctx context.Context, c Cell, log *slog.Logger, progress func(
 		return agree.Report{}, err
 	}
 	defer func() { err = errors.Join(err, s.closeAll()) }()
-	f, err := s.forgetting()
+	f, err := s.purgeStores()
 	if err != nil {
 		return agree.Report{}, err
 	}
 	return agree.Compare(ctx, agree.Stores{
-		Directory: s.rows, Log: s.messages, History: s.history, Events: s.events, Marks: s.marks, Index: s.index, Patience: marksMax,
+		Directory: s.directory, Log: s.messages, History: s.history, Events: s.events, Marks: s.marks, Index: s.index, Patience: checkpointTimeout,
 		Keepers: []agree.Keeper{
 			{Name: agree.InLog, Each: f.Forgetting[0].EachChannel},
 			{Name: agree.InHistory, Each: f.Forgetting[1].EachChannel},

@@ -38,12 +38,12 @@ type Peer struct {
 
 // DefaultControl is a Control without names and addresses.
 func DefaultControl() Control {
-	return Control{Process: Process{DrainMax: drainNormal}, Election: time.Second}
+	return Control{Process: Process{DrainMax: defaultDrainTimeout}, Election: time.Second}
 }
 
 // Validate lists every fault at once.
 func (c Control) Validate() error {
-	var f faults
+	var f validator
 	c.validate(&f)
 	f.check(c.ID != "", "id", "must name the node")
 	f.addr("raft_addr", c.RaftAddr)
@@ -66,7 +66,7 @@ func (c Control) origins() (out []string) {
 	}
 	return out
 }
-func (c Control) who() string { return "control-plane node " + c.ID }
+func (c Control) dirOwner() string { return "control-plane node " + c.ID }
 
 // RunControl runs a control-plane node until ctx ends.
 func RunControl(ctx context.Context, ready func(), c Control, log *slog.Logger) error {
@@ -77,7 +77,7 @@ func RunControl(ctx context.Context, ready func(), c Control, log *slog.Logger) 
 	if err != nil {
 		return err
 	}
-	release, err := own(c.Dir, c.who(), log)
+	release, err := lockPrivateDir(c.Dir, c.dirOwner(), log)
 	if err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func RunControl(ctx context.Context, ready func(), c Control, log *slog.Logger) 
 	}
 	metrics := newMetrics()
 	certs := certificatesOf(identity)
-	c.watchUpkeep(metrics, certs)
+	c.registerHostMetrics(metrics, certs)
 	tracer, err := c.tracer("control", c.ID, 0, log)
 	if err != nil {
 		return err
@@ -111,7 +111,7 @@ func RunControl(ctx context.Context, ready func(), c Control, log *slog.Logger) 
 		return err
 	}
 	return c.serve(ctx, ready, &admin.Server{Metrics: metrics, Check: n.Ready}, log, []lifecycle.Part{
-		renewing(certs, log),
+		certReloader(certs, log),
 		{Name: "traces", Run: tracer.Run},
 		{Name: "control plane", Run: n.Run},
 	})

@@ -17,31 +17,31 @@ import (
 
 // Own makes a node's directory, and takes it for this process and this node alone,
 // until release.
-func Own(dir, who string) (release func(), err error) {
+func Own(dir, node string) (release func(), err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, problem.Wrap(err, problem.Internal, "the directory %s can't be made", dir)
 	}
-	return lock(dir, who)
+	return lock(dir, node)
 }
 
-// own is Own for a role, whose files hold conversations and keys: they are nobody else's to read.
-func own(dir, who string, log *slog.Logger) (release func(), err error) {
-	if release, err = Own(dir, who); err != nil {
+// lockPrivateDir is Own for a role, whose files hold conversations and keys: they are nobody else's to read.
+func lockPrivateDir(dir, node string, log *slog.Logger) (release func(), err error) {
+	if release, err = Own(dir, node); err != nil {
 		return nil, err
 	}
-	if err := keepPrivate(dir); err != nil {
+	if err := restrictPermissions(dir); err != nil {
 		log.Warn("other users of this machine can read what is in the role's directory, and that can't be changed: make the role's user its owner", "dir", dir, "err", err)
 	}
 	return release, nil
 }
 
-// private is what others may not do.
-const private = 0o077
+// groupOtherPerms is what others may not do.
+const groupOtherPerms = 0o077
 
-// keepPrivate has the process make no files that others can read, and closes those of a directory
+// restrictPermissions has the process make no files that others can read, and closes those of a directory
 // that an earlier build has made.
-func keepPrivate(dir string) error {
-	unix.Umask(private)
+func restrictPermissions(dir string) error {
+	unix.Umask(groupOtherPerms)
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
@@ -49,9 +49,9 @@ func keepPrivate(dir string) error {
 	defer func() { _ = root.Close() }() // it was only looked through
 	return fs.WalkDir(root.FS(), ".", func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.Type()&fs.ModeSymlink == 0 {
-			var is fs.FileInfo
-			if is, err = d.Info(); err == nil && is.Mode().Perm()&private != 0 {
-				err = root.Chmod(path, is.Mode().Perm()&^private)
+			var info fs.FileInfo
+			if info, err = d.Info(); err == nil && info.Mode().Perm()&groupOtherPerms != 0 {
+				err = root.Chmod(path, info.Mode().Perm()&^groupOtherPerms)
 			}
 		}
 		if errors.Is(err, fs.ErrNotExist) { // it has gone meanwhile
@@ -64,13 +64,13 @@ func keepPrivate(dir string) error {
 // ownerFile names the node that a directory belongs to.
 const ownerFile = "owner"
 
-func notTheirs(dir, owner, who string) error {
-	return problem.Field("dir", "%s belongs to %s, and this is %s: give each its own, or an empty one", dir, owner, who)
+func wrongOwnerError(dir, owner, node string) error {
+	return problem.Field("dir", "%s belongs to %s, and this is %s: give each its own, or an empty one", dir, owner, node)
 }
 
 // lock takes a directory that is there: two of one kind on a directory would undo
 // each other's work, and a directory of another node holds another node's past.
-func lock(dir, who string) (unlock func(), err error) {
+func lock(dir, node string) (unlock func(), err error) {
 	file := filepath.Join(dir, ownerFile)
 	f, err := os.OpenFile(file, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -88,14 +88,14 @@ func lock(dir, who string) (unlock func(), err error) {
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Internal, "dir: %s can't be read", file)
 	}
-	switch was := strings.TrimSpace(string(b)); was {
-	case who:
+	switch owner := strings.TrimSpace(string(b)); owner {
+	case node:
 	case "":
-		if _, err := f.WriteString(who + "\n"); err != nil {
+		if _, err := f.WriteString(node + "\n"); err != nil {
 			return nil, problem.Wrap(err, problem.Internal, "dir: %s can't be written", file)
 		}
 	default:
-		return nil, notTheirs(dir, was, who)
+		return nil, wrongOwnerError(dir, owner, node)
 	}
 	return func() { _ = f.Close() }, nil // which lets go of the lock
 }

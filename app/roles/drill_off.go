@@ -12,7 +12,7 @@ type tap struct{}
 
 func openTap(string, topology.CellID) (tap, error) { return tap{}, nil }
 
-func (tap) of(topology.ServerID) func(topology.ChannelRef, topology.Token, []change.Change, bool) {
+func (tap) forServer(topology.ServerID) func(topology.ChannelRef, topology.Token, []change.Change, bool) {
 	return nil
 }
 

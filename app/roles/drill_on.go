@@ -29,7 +29,7 @@ func openTap(dir string, cell topology.CellID) (tap, error) {
 	return tap{cell, f, new(sync.Mutex)}, err
 }
 
-type appended struct {
+type appendRecord struct {
 	AtUS      int64                `json:"at_us"`
 	Kind      string               `json:"kind"`
 	Workspace topology.WorkspaceID `json:"workspace"`
@@ -44,7 +44,7 @@ type appended struct {
 	State     string              `json:"state,omitempty"`
 }
 
-func (t tap) of(id topology.ServerID) func(topology.ChannelRef, topology.Token, []change.Change, bool) {
+func (t tap) forServer(id topology.ServerID) func(topology.ChannelRef, topology.Token, []change.Change, bool) {
 	return func(ch topology.ChannelRef, token topology.Token, cs []change.Change, recovered bool) {
 		state := ""
 		if recovered {
@@ -52,7 +52,7 @@ func (t tap) of(id topology.ServerID) func(topology.ChannelRef, topology.Token, 
 		}
 		var out []byte
 		for _, c := range cs {
-			b, err := json.Marshal(appended{
+			b, err := json.Marshal(appendRecord{
 				AtUS: time.Now().UnixMicro(), Kind: "append", Workspace: ch.Workspace, Cell: t.cell, Epoch: ch.Generation, Channel: ch.Channel,
 				Rev: c.Rev, Token: token, Server: id, MessageID: c.ID, State: state,
 			})

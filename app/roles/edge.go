@@ -49,16 +49,16 @@ type ColdCell struct {
 // DefaultEdge is an Edge without names and addresses.
 func DefaultEdge() Edge {
 	return Edge{
-		Process: Process{DrainMax: drainNormal}, DrainSpread: 20 * time.Second, SocketsMax: 50_000, TraceOneIn: traceOneIn,
+		Process: Process{DrainMax: defaultDrainTimeout}, DrainSpread: 20 * time.Second, SocketsMax: 50_000, TraceOneIn: defaultTraceOneIn,
 	}
 }
 
-// traceOneIn leaves a few traces a minute of a busy community, and some each second of many.
-const traceOneIn = 1000
+// defaultTraceOneIn leaves a few traces a minute of a busy community, and some each second of many.
+const defaultTraceOneIn = 1000
 
 // Validate lists every fault at once.
 func (c Edge) Validate() error {
-	var f faults
+	var f validator
 	c.validate(&f)
 	f.check(c.ID != "", "id", "must name the edge")
 	f.check(c.Region != "", "region", "must name the region")
@@ -69,7 +69,7 @@ func (c Edge) Validate() error {
 	f.check(c.SocketsMax >= 0 && c.SocketsMax <= 1_000_000, "sockets_max", "must be 1 to 1000000")
 	f.check(c.TraceOneIn >= 0, "trace_one_in", "must be 0 or more")
 	for _, p := range c.Proxies {
-		_, err := prefixOf(p)
+		_, err := parsePrefix(p)
 		f.check(err == nil, "trusted_proxies", "%q is no address like 10.0.0.1 or network like 10.0.0.0/8", p)
 	}
 	for _, cell := range c.ColdCells {
@@ -78,8 +78,8 @@ func (c Edge) Validate() error {
 	return f.err()
 }
 
-// prefixOf reads an address or a network.
-func prefixOf(s string) (netip.Prefix, error) {
+// parsePrefix reads an address or a network.
+func parsePrefix(s string) (netip.Prefix, error) {
 	if ip, err := netip.ParseAddr(s); err == nil {
 		return netip.PrefixFrom(ip, ip.BitLen()), nil
 	}
@@ -91,7 +91,7 @@ func RunEdge(ctx context.Context, ready func(), c Edge, log *slog.Logger) error 
 	if err := c.Validate(); err != nil {
 		return err
 	}
-	release, err := own(c.Dir, c.who(), log)
+	release, err := lockPrivateDir(c.Dir, c.dirOwner(), log)
 	if err != nil {
 		return err
 	}
@@ -116,14 +116,14 @@ func RunEdge(ctx context.Context, ready func(), c Edge, log *slog.Logger) error 
 	})
 	return c.serve(ctx, ready, &admin.Server{Metrics: metrics, Check: e.Ready}, log, []lifecycle.Part{
 		{Name: "traces", Run: tracer.Run},
-		renewing(certs, log),
+		certReloader(certs, log),
 		{Name: "registry", Run: registry.Run},
 		{Name: "edge", Run: e.Run, Drain: e.Drain},
 		{Name: "registration", Run: register},
 	})
 }
 
-func (c Edge) who() string { return "edge " + string(c.ID) }
+func (c Edge) dirOwner() string { return "edge " + string(c.ID) }
 
 func (c Edge) wire(tracer *tracing.Tracer, log *slog.Logger) (*edge.Edge, *regions.Registry, *prometheus.Registry, []certificate, error) {
 	run, err := incarnation(c.Dir, time.Now())
@@ -151,15 +151,15 @@ func (c Edge) wire(tracer *tracing.Tracer, log *slog.Logger) (*edge.Edge, *regio
 	}
 	certs := certificatesOf(identity)
 	if !c.PlainHTTP {
-		shown, err := c.public(identity)
+		cert, err := c.loadPublicCert(identity)
 		if err != nil {
 			return nil, nil, nil, nil, err
 		}
-		cfg.TLS = shown.Public()
-		certs = append(certs, certificate{"clients", "public_cert_dir", shown.Ends, shown.Renew})
+		cfg.TLS = cert.Public()
+		certs = append(certs, certificate{"clients", "public_cert_dir", cert.Ends, cert.Renew})
 	}
 	for _, p := range c.Proxies {
-		if in, err := prefixOf(p); err == nil { // Validate has looked
+		if in, err := parsePrefix(p); err == nil { // Validate has looked
 			cfg.Proxies = append(cfg.Proxies, in)
 		}
 	}
@@ -167,33 +167,33 @@ func (c Edge) wire(tracer *tracing.Tracer, log *slog.Logger) (*edge.Edge, *regio
 		cfg.ColdCells = append(cfg.ColdCells, edge.CellSeed(cell))
 	}
 	metrics := newMetrics()
-	c.watchUpkeep(metrics, certs)
+	c.registerHostMetrics(metrics, certs)
 	e, err := edge.New(cfg, edge.Deps{Routes: registry, Identity: identity, Metrics: metrics, Log: log, Tracer: tracer})
 	return e, registry, metrics, certs, err
 }
 
-// shown is a certificate that clients see.
-type shown interface {
+// publicCert is a certificate that clients see.
+type publicCert interface {
 	Public() *tls.Config
 	Ends() time.Time
 	Renew() (renewed bool, err error)
 }
 
-// public is what clients see: a certificate of their own authorities, or the
+// loadPublicCert is what clients see: a certificate of their own authorities, or the
 // role's own.
-func (c Edge) public(identity *pki.Bundle) (shown, error) { //nolint:ireturn // one of two
+func (c Edge) loadPublicCert(identity *pki.Bundle) (publicCert, error) { //nolint:ireturn // one of two
 	if c.PublicCerts == "" {
-		return ownShown{identity}, nil
+		return roleCert{identity}, nil
 	}
 	s, err := pki.LoadShown(c.PublicCerts)
 	if err != nil {
-		return nil, under("public_cert_dir", err)
+		return nil, withSection("public_cert_dir", err)
 	}
 	return s, nil
 }
 
-// ownShown is the role's certificate, where clients see that.
-type ownShown struct{ *pki.Bundle }
+// roleCert is the role's certificate, where clients see that.
+type roleCert struct{ *pki.Bundle }
 
 // Ends implements shown.
-func (s ownShown) Ends() time.Time { own, _ := s.Bundle.Ends(); return own }
+func (s roleCert) Ends() time.Time { own, _ := s.Bundle.Ends(); return own }

@@ -32,8 +32,8 @@ type Engines struct {
 	Via detour.Map `yaml:"via"`
 }
 
-// routed are the engines with what leads to them.
-func (e Engines) routed() Engines {
+// withVia are the engines with what leads to them.
+func (e Engines) withVia() Engines {
 	e.Cassandra.Via, e.Kafka.Via, e.Redis.Via, e.Postgres.Via, e.Elasticsearch.Via = e.Via, e.Via, e.Via, e.Via, e.Via
 	return e
 }
@@ -64,7 +64,7 @@ type engine struct {
 }
 
 func (e Engines) all(log *slog.Logger) []engine {
-	e = e.routed()
+	e = e.withVia()
 	redis := func(ctx context.Context) error { return redisdb.Check(ctx, e.Redis) }
 	postgres := func(ctx context.Context) error { return directory.Check(ctx, e.Postgres) }
 	return []engine{
@@ -89,25 +89,25 @@ func (e Engines) all(log *slog.Logger) []engine {
 }
 
 // validate checks what can be checked without the servers.
-func (e Engines) validate(f *faults) {
+func (e Engines) validate(f *validator) {
 	f.check(e.cassandra() == e.kafka(), "stores.kafka", "and stores.cassandra go together: what is marked as emitted in the one is in the other")
 	f.check(!e.redis() || e.kafka(), "stores.redis", "needs stores.kafka, from which read state is filled again when Redis has lost it")
-	f.within("stores", e.Via.Validate())
+	f.addSection("stores", e.Via.Validate())
 	for _, g := range e.all(nil) {
 		if g.used {
-			f.within("stores."+g.name, g.validate())
+			f.addSection("stores."+g.name, g.validate())
 		}
 	}
 }
 
-// engineCheckMax bounds the look at one engine: they all have it at once.
-const engineCheckMax = 15 * time.Second
+// engineCheckTimeout bounds the look at one engine: they all have it at once.
+const engineCheckTimeout = 15 * time.Second
 
 // loadIdentity reads the cell's certificate.
 func (c Cell) loadIdentity() (*pki.Bundle, error) {
 	b, err := pki.LoadBundle(c.CertDir)
 	if err != nil {
-		return nil, under("cert_dir", err)
+		return nil, withSection("cert_dir", err)
 	}
 	return b, c.checkIdentity(b.Identity())
 }
@@ -115,11 +115,11 @@ func (c Cell) loadIdentity() (*pki.Bundle, error) {
 // readyEtcd refuses what is there and can't be the region's etcd. One that is away
 // may come: until then a cell goes by what it last knew.
 func (c Cell) readyEtcd(ctx context.Context, identity *pki.Bundle, log *slog.Logger) error {
-	away, faults := regions.Check(ctx, c.Etcd, identity.Client(pki.RoleEtcd))
-	if len(faults) > 0 && len(away)+len(faults) == len(c.Etcd) {
-		return under("etcd", errors.Join(append(away, faults...)...))
+	unavailable, errs := regions.Check(ctx, c.Etcd, identity.Client(pki.RoleEtcd))
+	if len(errs) > 0 && len(unavailable)+len(errs) == len(c.Etcd) {
+		return withSection("etcd", errors.Join(append(unavailable, errs...)...))
 	}
-	for _, err := range append(away, faults...) {
+	for _, err := range append(unavailable, errs...) {
 		log.Warn("an etcd can't be used for now", "err", err)
 	}
 	return nil
@@ -128,10 +128,10 @@ func (c Cell) readyEtcd(ctx context.Context, identity *pki.Bundle, log *slog.Log
 // readyEngines asks all engines, so that what is wrong with one is told before
 // anything is made in another.
 func (c Cell) readyEngines(ctx context.Context, log *slog.Logger) error {
-	return c.askEngines(ctx, log, func(g engine) func(context.Context) error { return g.ready })
+	return c.probeEngines(ctx, log, func(g engine) func(context.Context) error { return g.ready })
 }
 
-func (c Cell) askEngines(ctx context.Context, log *slog.Logger, how func(engine) func(context.Context) error) error {
+func (c Cell) probeEngines(ctx context.Context, log *slog.Logger, probe func(engine) func(context.Context) error) error {
 	engines := c.Stores.all(log)
 	errs := make([]error, len(engines))
 	var all sync.WaitGroup
@@ -140,25 +140,25 @@ func (c Cell) askEngines(ctx context.Context, log *slog.Logger, how func(engine)
 			continue
 		}
 		all.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, engineCheckMax)
+			ctx, cancel := context.WithTimeout(ctx, engineCheckTimeout)
 			defer cancel()
-			errs[i] = under("stores."+g.name, how(g)(ctx))
+			errs[i] = withSection("stores."+g.name, probe(g)(ctx))
 		})
 	}
 	all.Wait()
 	return errors.Join(errs...)
 }
 
-// under names, in each of the errors joined in err, the section of the config that
+// withSection names, in each of the errors joined in err, the section of the config that
 // it is about.
-func under(section string, err error) error {
+func withSection(section string, err error) error {
 	if err == nil {
 		return nil
 	}
 	if many, ok := err.(interface{ Unwrap() []error }); ok {
 		var out []error
 		for _, e := range many.Unwrap() {
-			out = append(out, under(section, e))
+			out = append(out, withSection(section, e))
 		}
 		return errors.Join(out...)
 	}
@@ -176,8 +176,8 @@ func under(section string, err error) error {
 	return &named
 }
 
-func (f *faults) within(section string, err error) {
-	if err := under(section, err); err != nil {
+func (f *validator) addSection(section string, err error) {
+	if err := withSection(section, err); err != nil {
 		f.list = append(f.list, err)
 	}
 }

@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	// loadEvery is how often a cell reports how busy it is: placement looks at trends
+	// loadInterval is how often a cell reports how busy it is: placement looks at trends
 	// of minutes.
-	loadEvery = 3 * time.Second
-	// loadRepeat is after how many of those a report is made that says nothing new. The
+	loadInterval = 3 * time.Second
+	// loadHeartbeatTicks is after how many of those a report is made that says nothing new. The
 	// control plane takes a cell for silent after 30 s.
-	loadRepeat = 4
+	loadHeartbeatTicks = 4
 )
 
 // workspacesPage is how many rows are counted at once.
@@ -26,27 +26,27 @@ const workspacesPage = 1000
 // part of it, until ctx ends.
 func (w *cell) reportLoad(ctx context.Context, ready func()) error {
 	ready()
-	t := time.NewTicker(loadEvery)
+	t := time.NewTicker(loadInterval)
 	defer t.Stop()
 	var last load
 	at := time.Now()
 	for beat := 0; ; beat++ {
-		now, said, asked, told := w.connections(), w.said(), w.searches.take(), w.told()
+		conns, posts, queries, deliveries := w.connections(), w.collectPosts(), w.searches.collect(), w.collectDeliveries()
 		took := max(time.Since(at), time.Millisecond).Seconds()
-		next := load{connections: now}
-		for _, n := range told {
+		next := load{connections: conns}
+		for _, n := range deliveries {
 			next.deliveries += float64(n) / took
 		}
-		for _, n := range said {
+		for _, n := range posts {
 			next.posts += float64(n) / took
 		}
-		for _, n := range asked {
+		for _, n := range queries {
 			next.searches += float64(n) / took
 		}
 		at = time.Now()
-		if next != last || beat%loadRepeat == 0 {
+		if next != last || beat%loadHeartbeatTicks == 0 {
 			last = next
-			w.report(ctx, next, w.busiest(said, asked, told, took))
+			w.report(ctx, next, w.busiest(posts, queries, deliveries, took))
 		}
 		select {
 		case <-ctx.Done():
@@ -78,15 +78,15 @@ func (w *cell) report(ctx context.Context, l load, top []regions.TopWorkspace) {
 	}
 }
 
-// busiestMost is how many workspaces each gateway names.
-const busiestMost = 50
+// maxTopWorkspaces is how many workspaces each gateway names.
+const maxTopWorkspaces = 50
 
-// said is how many changes people have made in each workspace since this was asked last.
-func (w *cell) said() map[topology.WorkspaceID]int {
+// collectPosts is how many changes people have made in each workspace since this was asked last.
+func (w *cell) collectPosts() map[topology.WorkspaceID]int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	sum := map[topology.WorkspaceID]int{}
-	for _, s := range w.present {
+	for _, s := range w.localServers {
 		for ws, n := range s.Said() {
 			sum[ws] += n
 		}
@@ -95,19 +95,19 @@ func (w *cell) said() map[topology.WorkspaceID]int {
 }
 
 // busiest are the workspaces that give this process most to do.
-func (w *cell) busiest(said, asked map[topology.WorkspaceID]int, told map[topology.WorkspaceID]int64, took float64) []regions.TopWorkspace {
+func (w *cell) busiest(posts, queries map[topology.WorkspaceID]int, deliveries map[topology.WorkspaceID]int64, seconds float64) []regions.TopWorkspace {
 	sum := map[topology.WorkspaceID]regions.TopWorkspace{}
-	for ws, n := range said {
-		sum[ws] = regions.TopWorkspace{Workspace: ws, PostsPerS: float64(n) / took}
+	for ws, n := range posts {
+		sum[ws] = regions.TopWorkspace{Workspace: ws, PostsPerS: float64(n) / seconds}
 	}
-	for ws, n := range asked {
+	for ws, n := range queries {
 		t := sum[ws]
-		t.Workspace, t.SearchesPerS = ws, float64(n)/took
+		t.Workspace, t.SearchesPerS = ws, float64(n)/seconds
 		sum[ws] = t
 	}
-	for ws, n := range told {
+	for ws, n := range deliveries {
 		t := sum[ws]
-		t.Workspace, t.DeliveriesPerS = ws, float64(n)/took
+		t.Workspace, t.DeliveriesPerS = ws, float64(n)/seconds
 		sum[ws] = t
 	}
 	for ws, n := range w.sizes.all() {
@@ -117,7 +117,7 @@ func (w *cell) busiest(said, asked map[topology.WorkspaceID]int, told map[topolo
 	}
 	w.mu.Lock()
 	for _, g := range w.gateways {
-		for ws, n := range g.Busiest(busiestMost) {
+		for ws, n := range g.Busiest(maxTopWorkspaces) {
 			t := sum[ws]
 			t.Workspace, t.Connections = ws, t.Connections+n
 			sum[ws] = t
@@ -137,8 +137,8 @@ func (w *cell) connections() (n int) {
 	return n
 }
 
-// told is what their sessions have been told in each workspace since this was asked last.
-func (w *cell) told() map[topology.WorkspaceID]int64 {
+// collectDeliveries is what their sessions have been told in each workspace since this was asked last.
+func (w *cell) collectDeliveries() map[topology.WorkspaceID]int64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	sum := map[topology.WorkspaceID]int64{}
@@ -151,14 +151,14 @@ func (w *cell) told() map[topology.WorkspaceID]int64 {
 }
 
 func (w *cell) countWorkspaces(ctx context.Context) (n int) {
-	rows, err := w.rows.Workspaces(ctx, "", workspacesPage)
+	rows, err := w.directory.Workspaces(ctx, "", workspacesPage)
 	for err == nil && len(rows) > 0 {
 		for _, row := range rows {
 			if row.Open() {
 				n++
 			}
 		}
-		rows, err = w.rows.Workspaces(ctx, rows[len(rows)-1].ID, workspacesPage)
+		rows, err = w.directory.Workspaces(ctx, rows[len(rows)-1].ID, workspacesPage)
 	}
 	return n
 }

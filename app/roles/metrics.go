@@ -22,8 +22,8 @@ func newMetricSet() *metricSet {
 	return &metricSet{process: newMetrics(), parts: map[string]*prometheus.Registry{}}
 }
 
-// of is a new registry for a part, in place of what it had.
-func (m *metricSet) of(part string) *prometheus.Registry {
+// newRegistry is a new registry for a part, in place of what it had.
+func (m *metricSet) newRegistry(part string) *prometheus.Registry {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r := prometheus.NewRegistry()

@@ -19,7 +19,7 @@ func (w *cell) wireMoves(marks readstate.Store, readers *replica.Readers) (*repl
 	}
 	requests := link.NewRequests(w.identity.Client(pki.RoleGateway), w.Net)
 	orders := replica.NewOrders(replica.Target{
-		Directory: w.cached, Channels: w.servers, Marks: marks, Web: requests, Waiting: w.waiting, Own: source, Log: w.log,
+		Directory: w.cached, Channels: w.servers, Marks: marks, Web: requests, Waiting: w.workerBacklog, Own: source, Log: w.log,
 	}, w.bus)
 	w.add(lifecycle.Part{Name: "moves", Run: func(ctx context.Context, ready func()) error {
 		defer func() { _ = requests.Close() }() // nothing is under way
@@ -27,15 +27,15 @@ func (w *cell) wireMoves(marks readstate.Store, readers *replica.Readers) (*repl
 	}})
 	w.add(lifecycle.Part{Name: "sizes", Run: func(ctx context.Context, ready func()) error {
 		ready()
-		w.keepSizes(ctx, orders)
+		w.scanSizes(ctx, orders)
 		return nil
 	}})
 	return orders, source
 }
 
-// waiting counts the events that the cell's workers, whichever processes they are in, have still
+// workerBacklog counts the events that the cell's workers, whichever processes they are in, have still
 // to handle.
-func (w *cell) waiting(ctx context.Context) (all uint64, err error) {
+func (w *cell) workerBacklog(ctx context.Context) (all uint64, err error) {
 	for _, group := range workers() {
 		n, err := worker.Waiting(ctx, w.events, group)
 		if err != nil {

@@ -32,18 +32,18 @@ func (c Edge) listeners() []listener {
 func (c Cell) listeners() []listener {
 	all := c.Process.listeners()
 	// at prefers the address to listen at over the one to be reached at.
-	at := func(protocol, reached, addr, listen, listenAddr string) {
+	add := func(protocol, key, addr, listenKey, listenAddr string) {
 		if listenAddr != "" {
-			reached = listen
+			key = listenKey
 		}
-		all = append(all, listener{reached, protocol, cmp.Or(listenAddr, addr)})
+		all = append(all, listener{key, protocol, cmp.Or(listenAddr, addr)})
 	}
 	if c.ServerAddr != "" {
-		at("tcp", "server_addr", c.ServerAddr, "server_listen", c.ServerListen)
+		add("tcp", "server_addr", c.ServerAddr, "server_listen", c.ServerListen)
 	}
 	for _, g := range c.Gateways {
-		at("udp", "gateways.link_addr", g.LinkAddr, "gateways.link_listen", g.LinkListen)
-		at("udp", "gateways.api_addr", g.APIAddr, "gateways.api_listen", g.APIListen)
+		add("udp", "gateways.link_addr", g.LinkAddr, "gateways.link_listen", g.LinkListen)
+		add("udp", "gateways.api_addr", g.APIAddr, "gateways.api_listen", g.APIListen)
 	}
 	return all
 }
@@ -53,23 +53,23 @@ func (c Cell) listeners() []listener {
 // were told of the role. It has all of them at once for a moment, so that two
 // settings with one address are found, too.
 func checkFree(ctx context.Context, all []listener) error {
-	var faults []error
+	var errs []error
 	var held []io.Closer
 	for i, l := range all {
 		c, err := network.Hold(ctx, l.protocol, l.addr)
 		if err != nil {
-			faults = append(faults, l.fault(err, all[:i]))
+			errs = append(errs, l.bindError(err, all[:i]))
 			continue
 		}
 		held = append(held, c)
 	}
 	for _, c := range held {
-		faults = append(faults, c.Close())
+		errs = append(errs, c.Close())
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
-func (l listener) fault(err error, before []listener) error {
+func (l listener) bindError(err error, before []listener) error {
 	for _, b := range before {
 		if b.protocol == l.protocol && b.addr == l.addr {
 			return problem.Field(l.setting, "%s is that of %s already: give each a port of its own", l.addr, b.setting)

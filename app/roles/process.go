@@ -34,30 +34,30 @@ type Process struct {
 }
 
 const (
-	drainNormal = 30 * time.Second
-	drainMost   = 5 * time.Minute
+	defaultDrainTimeout = 30 * time.Second
+	maxDrainTimeout     = 5 * time.Minute
 )
 
-// faults collects what is wrong with a config, so that all of it is told at once.
-type faults struct{ list []error }
+// validator collects what is wrong with a config, so that all of it is told at once.
+type validator struct{ list []error }
 
-func (f *faults) check(ok bool, field, format string, args ...any) {
+func (f *validator) check(ok bool, field, format string, args ...any) {
 	if !ok {
 		f.list = append(f.list, problem.Field(field, format, args...))
 	}
 }
 
-func (f *faults) addr(field, addr string) {
+func (f *validator) addr(field, addr string) {
 	_, _, err := net.SplitHostPort(addr)
 	f.check(err == nil, field, "%q must be host:port", addr)
 }
 
-func (f *faults) err() error { return errors.Join(f.list...) }
+func (f *validator) err() error { return errors.Join(f.list...) }
 
-func (p Process) validate(f *faults) {
+func (p Process) validate(f *validator) {
 	f.check(p.Dir != "", "dir", "must name a directory")
 	f.check(p.CertDir != "", "cert_dir", "must name the directory of ca.pem, cert.pem and key.pem; `parley pki issue` makes them")
-	f.check(p.DrainMax >= 0 && p.DrainMax <= drainMost, "drain_max", "must be 0 to %s", drainMost)
+	f.check(p.DrainMax >= 0 && p.DrainMax <= maxDrainTimeout, "drain_max", "must be 0 to %s", maxDrainTimeout)
 	if p.Admin != "" {
 		f.addr("admin", p.Admin)
 	}
@@ -76,14 +76,14 @@ func (p Process) tracer(service, instance string, oneIn int, log *slog.Logger) (
 
 // risks says what is not wrong, but opens more than most people mean to.
 func (p Process) risks() (out []string) {
-	if p.Admin != "" && !local(p.Admin) {
+	if p.Admin != "" && !isLoopback(p.Admin) {
 		out = append(out, "admin: "+p.Admin+" can be reached from other machines, and whoever reaches it can stop parts of this process and read its memory: 127.0.0.1 is for this machine alone")
 	}
 	return out
 }
 
-// local reports whether only this machine reaches an address.
-func local(addr string) bool {
+// isLoopback reports whether only this machine reaches an address.
+func isLoopback(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	ip := net.ParseIP(host)
 	return err == nil && (host == "localhost" || ip != nil && ip.IsLoopback())
@@ -92,7 +92,7 @@ func local(addr string) bool {
 // Risks implements what --check-config and a start tell of.
 func (c Control) Risks() []string {
 	out := c.risks()
-	if c.BootstrapTokenFile == "" && !c.begun() {
+	if c.BootstrapTokenFile == "" && !c.initialized() {
 		out = append(out, "bootstrap_token_file: is not given: if this is the first start of the control plane, no operator will ever get in")
 	}
 	return out
@@ -103,13 +103,13 @@ func (c Cell) Risks() []string {
 	if len(c.Gateways) == 0 {
 		return c.risks()
 	}
-	return append(c.risks(), smallBuffers(linkBuffers)...)
+	return append(c.risks(), udpBufferWarnings(linkBuffers)...)
 }
 
 // Risks does the same for an edge.
 func (c Edge) Risks() []string {
-	out := append(c.risks(), smallBuffers(linkBuffers)...)
-	if c.PlainHTTP && !local(c.Listen) {
+	out := append(c.risks(), udpBufferWarnings(linkBuffers)...)
+	if c.PlainHTTP && !isLoopback(c.Listen) {
 		out = append(out, "plain_http: tokens and messages travel in the clear to "+c.Listen+": only a load balancer that ends TLS may reach it")
 	}
 	if slices.Contains(c.Origins, "*") {

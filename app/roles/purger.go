@@ -9,9 +9,9 @@ import (
 	"parley/internal/problem"
 )
 
-// forgetting is the cell's stores as those that forget. Their drivers' suites see to it that
+// purgeStores is the cell's stores as those that forget. Their drivers' suites see to it that
 // each is one.
-func (s *stores) forgetting() (purger.Stores, error) {
+func (s *stores) purgeStores() (purger.Stores, error) {
 	out := purger.Stores{Log: s.messages, History: s.history}
 	log, ok1 := s.messages.(purge.Channels)
 	history, ok2 := s.history.(purge.Channels)
@@ -28,13 +28,13 @@ func (s *stores) forgetting() (purger.Stores, error) {
 // wirePurger makes what takes deleted channels and workspaces out of the stores: in each
 // process with gateways, of which one does it.
 func (w *cell) wirePurger() error {
-	s, err := w.forgetting()
+	s, err := w.purgeStores()
 	if err != nil {
 		return err
 	}
 	cfg := purger.Config{Name: w.rosterConfig().Name}
 	p := purger.New(cfg, w.cached, w.roster, s, time.Now, w.log)
-	if err := w.metrics.of("purge").Register(p); err != nil {
+	if err := w.metrics.newRegistry("purge").Register(p); err != nil {
 		return err
 	}
 	w.add(lifecycle.Part{Name: "purge", Run: p.Run})

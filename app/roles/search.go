@@ -14,49 +14,49 @@ import (
 	"parley/internal/topology"
 )
 
-// searches counts what people search for in each workspace.
-type searches struct {
+// searchCounter counts what people search for in each workspace.
+type searchCounter struct {
 	*finder.Finder
 
-	mu    sync.Mutex
-	asked map[topology.WorkspaceID]int
+	mu     sync.Mutex
+	counts map[topology.WorkspaceID]int
 }
 
 // Find implements api.Search.
-func (s *searches) Find(ctx context.Context, a finder.Asker, r finder.Request) (finder.Page, error) {
+func (s *searchCounter) Find(ctx context.Context, a finder.Asker, r finder.Request) (finder.Page, error) {
 	s.mu.Lock()
-	if s.asked == nil {
-		s.asked = map[topology.WorkspaceID]int{}
+	if s.counts == nil {
+		s.counts = map[topology.WorkspaceID]int{}
 	}
-	s.asked[a.Workspace]++
+	s.counts[a.Workspace]++
 	s.mu.Unlock()
 	return s.Finder.Find(ctx, a, r)
 }
 
-// take is how many searches there were in each workspace since this was asked last.
-func (s *searches) take() map[topology.WorkspaceID]int {
+// collect is how many searches there were in each workspace since this was asked last.
+func (s *searchCounter) collect() map[topology.WorkspaceID]int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	asked := s.asked
-	s.asked = nil
-	return asked
+	counts := s.counts
+	s.counts = nil
+	return counts
 }
 
-// finder answers searches, on the cell's index.
-func (w *cell) finder() *finder.Finder {
+// newFinder answers searches, on the cell's index.
+func (w *cell) newFinder() *finder.Finder {
 	return finder.New(finder.Deps{
 		Index: w.index, Directory: w.cached, Messages: w.servers, Now: time.Now, Log: w.log,
 	})
 }
 
-// yielding is an index that gets what nobody waits for.
-type yielding struct {
+// pacedIndex is an index that gets what nobody waits for.
+type pacedIndex struct {
 	search.Index
 
 	pacer *pace.Pacer
 }
 
-func (y yielding) Put(ctx context.Context, docs []search.Doc) error {
+func (y pacedIndex) Put(ctx context.Context, docs []search.Doc) error {
 	done, err := y.pacer.Turn(ctx, pace.Old)
 	if err != nil {
 		return err
@@ -66,11 +66,11 @@ func (y yielding) Put(ctx context.Context, docs []search.Doc) error {
 }
 
 func (w *cell) rebuilder(index search.Index) *rebuild.Rebuilder {
-	return rebuild.New(w.cached, w.servers, yielding{index, w.pacer}, time.Now)
+	return rebuild.New(w.cached, w.servers, pacedIndex{index, w.pacer}, time.Now)
 }
 
-// upgradePause is between the tries to make an index of an earlier build anew.
-const upgradePause = 5 * time.Second
+// upgradeRetryInterval is between the tries to make an index of an earlier build anew.
+const upgradeRetryInterval = 5 * time.Second
 
 // wireUpgrade has the index of an earlier build made anew, if there is one.
 func (w *cell) wireUpgrade() {
@@ -79,7 +79,7 @@ func (w *cell) wireUpgrade() {
 		return
 	}
 	r := w.rebuilder(x.Store)
-	again := func(ctx context.Context, p topology.Place) error {
+	reindex := func(ctx context.Context, p topology.Place) error {
 		for cursor, done := "", false; !done; {
 			step, err := r.Step(ctx, p, cursor)
 			if err != nil {
@@ -91,10 +91,10 @@ func (w *cell) wireUpgrade() {
 	}
 	w.add(lifecycle.Part{Name: "search upgrade", Run: func(ctx context.Context, ready func()) error {
 		ready()
-		tick := time.NewTicker(upgradePause)
+		tick := time.NewTicker(upgradeRetryInterval)
 		defer tick.Stop()
 		for {
-			err := x.Finish(ctx, again)
+			err := x.Finish(ctx, reindex)
 			if err == nil {
 				w.log.Info("the search index of an earlier version was made anew")
 				<-ctx.Done()

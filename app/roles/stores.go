@@ -31,22 +31,22 @@ import (
 
 // stores are a cell's engines. Who uses them does not know which drivers they are.
 type stores struct {
-	messages msglog.Store
-	history  history.Store
-	events   eventlog.Log
-	marks    readstate.Store
-	bus      router.Bus
-	presence presence.Store
-	rows     *directory.Directory
-	index    search.Index
+	messages  msglog.Store
+	history   history.Store
+	events    eventlog.Log
+	marks     readstate.Store
+	bus       router.Bus
+	presence  presence.Store
+	directory *directory.Directory
+	index     search.Index
 
-	failed func() <-chan struct{} // closed when one has failed for good; nil = none can
-	why    func() error           // then
-	closes []func() error
+	failed  func() <-chan struct{} // closed when one has failed for good; nil = none can
+	failure func() error           // then
+	closers []func() error
 }
 
-// opening is stores being opened.
-type opening struct {
+// storeOpener is stores being opened.
+type storeOpener struct {
 	*stores
 	c       Cell
 	log     *slog.Logger
@@ -57,8 +57,8 @@ type opening struct {
 
 // openStores opens the drivers that the config names, all or none.
 func (c Cell) openStores(ctx context.Context, log *slog.Logger, metrics *metricSet, pacer *pace.Pacer) (_ *stores, err error) {
-	c.Stores = c.Stores.routed()
-	o := opening{stores: &stores{}, c: c, log: log, metrics: metrics, pacer: pacer}
+	c.Stores = c.Stores.withVia()
+	o := storeOpener{stores: &stores{}, c: c, log: log, metrics: metrics, pacer: pacer}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, o.closeAll())
@@ -76,7 +76,7 @@ func (c Cell) openStores(ctx context.Context, log *slog.Logger, metrics *metricS
 }
 
 // openEmbedded opens Pebble for what no engine is named for.
-func (o *opening) openEmbedded(context.Context) error {
+func (o *storeOpener) openEmbedded(context.Context) error {
 	if e := o.c.Stores; e.cassandra() && e.kafka() && e.redis() {
 		return nil
 	}
@@ -84,72 +84,72 @@ func (o *opening) openEmbedded(context.Context) error {
 	if err != nil {
 		return err
 	}
-	o.closes = append(o.closes, db.Close)
+	o.closers = append(o.closers, db.Close)
 	o.messages, o.history, o.events, o.marks = db.Log(), db.History(), db.Events(), db.ReadState()
-	o.failed, o.why = db.Failed, db.Err
+	o.failed, o.failure = db.Failed, db.Err
 	o.bus, o.presence = router.NewLocal(router.LocalConfig{}), presence.NewMemory(time.Now)
 	return nil
 }
 
-func (o *opening) openKafka(ctx context.Context) error {
+func (o *storeOpener) openKafka(ctx context.Context) error {
 	if !o.c.Stores.kafka() {
 		return nil
 	}
-	db, err := kafka.Open(ctx, o.c.Stores.Kafka, o.log, o.metrics.of("kafka"))
+	db, err := kafka.Open(ctx, o.c.Stores.Kafka, o.log, o.metrics.newRegistry("kafka"))
 	if err != nil {
-		return under("stores.kafka", err)
+		return withSection("stores.kafka", err)
 	}
-	o.closes = append(o.closes, func() error { db.Close(); return nil })
+	o.closers = append(o.closers, func() error { db.Close(); return nil })
 	o.events, o.journal = db.Events(), db.Journal()
 	return nil
 }
 
-func (o *opening) openCassandra(ctx context.Context) error {
+func (o *storeOpener) openCassandra(ctx context.Context) error {
 	if !o.c.Stores.cassandra() {
 		return nil
 	}
-	db, err := cassandra.Open(ctx, o.c.Stores.Cassandra, o.c.ID, o.log, o.metrics.of("cassandra"))
+	db, err := cassandra.Open(ctx, o.c.Stores.Cassandra, o.c.ID, o.log, o.metrics.newRegistry("cassandra"))
 	if err != nil {
-		return under("stores.cassandra", err)
+		return withSection("stores.cassandra", err)
 	}
-	o.closes = append(o.closes, db.Close)
+	o.closers = append(o.closers, db.Close)
 	o.messages, o.history = db.Log(), db.History()
 	return nil
 }
 
-func (o *opening) openRedis(ctx context.Context) error {
+func (o *storeOpener) openRedis(ctx context.Context) error {
 	if !o.c.Stores.redis() {
 		return nil
 	}
-	db, err := redisdb.Open(ctx, o.c.Stores.Redis, redisdb.Deps{Name: o.c.name(), Journal: o.journal, Log: o.log, Metrics: o.metrics.of("redis")})
+	db, err := redisdb.Open(ctx, o.c.Stores.Redis, redisdb.Deps{Name: o.c.name(), Journal: o.journal, Log: o.log, Metrics: o.metrics.newRegistry("redis")})
 	if err != nil {
-		return under("stores.redis", err)
+		return withSection("stores.redis", err)
 	}
-	o.closes = append(o.closes, db.Close)
+	o.closers = append(o.closers, db.Close)
 	o.bus, o.presence, o.marks = db.Bus(), db.Presence(), db.ReadState()
 	return nil
 }
 
-func (o *opening) openDirectory(ctx context.Context) (err error) {
+func (o *storeOpener) openDirectory(ctx context.Context) (err error) {
 	if o.c.Stores.postgres() {
-		o.rows, err = directory.OpenPostgres(ctx, o.c.Stores.Postgres, time.Now, o.log)
-		err = under("stores.postgres", err)
+		o.directory, err = directory.OpenPostgres(ctx, o.c.Stores.Postgres, time.Now, o.log)
+		err = withSection("stores.postgres", err)
 	} else {
-		o.rows, err = directory.Open(ctx, filepath.Join(o.c.Dir, "directory.db"), time.Now, o.log)
+		o.directory, err = directory.Open(ctx, filepath.Join(o.c.Dir, "directory.db"), time.Now, o.log)
 	}
 	if err == nil {
-		o.closes = append(o.closes, o.rows.Close)
+		o.closers = append(o.closers, o.directory.Close)
 	}
 	return err
 }
 
-func (o *opening) openIndex(ctx context.Context) error {
+func (o *storeOpener) openIndex(ctx context.Context) error {
 	if o.c.Stores.elasticsearch() {
 		db, err := elastic.Open(ctx, o.c.Stores.Elasticsearch, o.log)
 		if err != nil {
-			return under("stores.elasticsearch", err)
+			return withSection("stores.elasticsearch", err)
 		}
-		o.index, o.closes = db, append(o.closes, db.Close)
+		o.index, o.closers = db, append(o.closers, db.Close)
 		return nil
 	}
 	turn := func(ctx context.Context) (func(), error) { return o.pacer.Turn(ctx, pace.Old) }
@@ -157,7 +157,7 @@ func (o *opening) openIndex(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	o.index, o.closes = db, append(o.closes, db.Close)
+	o.index, o.closers = db, append(o.closers, db.Close)
 	former := filepath.Join(o.c.Dir, "search") // where earlier builds had it
 	if err := os.Remove(former); err == nil || errors.Is(err, fs.ErrNotExist) {
 		return nil // nothing is in it
@@ -166,16 +166,16 @@ func (o *opening) openIndex(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	o.index, o.closes = upgrade.New(db, old), append(o.closes, old.Close)
+	o.index, o.closers = upgrade.New(db, old), append(o.closers, old.Close)
 	return nil
 }
 
 // closeAll closes what is open, in reverse.
 func (s *stores) closeAll() (err error) {
-	for _, c := range slices.Backward(s.closes) {
+	for _, c := range slices.Backward(s.closers) {
 		err = errors.Join(err, c())
 	}
-	s.closes = nil
+	s.closers = nil
 	return err
 }
 
@@ -189,7 +189,7 @@ func (s *stores) watchStores(ctx context.Context, ready func()) error {
 	}
 	select {
 	case <-failed:
-		return s.why()
+		return s.failure()
 	case <-ctx.Done():
 		return nil
 	}

@@ -32,7 +32,7 @@ func (w *cell) wireWorkers() error {
 		if err != nil {
 			return err
 		}
-		if err := w.metrics.of(name).Register(made); err != nil {
+		if err := w.metrics.newRegistry(name).Register(made); err != nil {
 			return err
 		}
 		w.add(lifecycle.Part{Name: name, Run: made.Run})

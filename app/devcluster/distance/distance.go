@@ -15,10 +15,10 @@ import (
 
 // Regions are so far apart. Those of nil are in one place.
 type Regions struct {
-	half time.Duration // of a round trip
+	delay time.Duration // of a round trip
 
-	mu    sync.RWMutex
-	where map[port]topology.RegionID
+	mu     sync.RWMutex
+	byPort map[port]topology.RegionID
 }
 
 // port is somebody's on this machine, where all are.
@@ -32,11 +32,11 @@ func New(roundTrip time.Duration) *Regions {
 	if roundTrip <= 0 {
 		return nil
 	}
-	return &Regions{half: roundTrip / 2, where: map[port]topology.RegionID{}}
+	return &Regions{delay: roundTrip / 2, byPort: map[port]topology.RegionID{}}
 }
 
 // From is the network as a region sees it. Who listens and dials with it is known to be there.
-func (r *Regions) From(here topology.RegionID) network.Network {
+func (r *Regions) From(local topology.RegionID) network.Network {
 	if r == nil {
 		return network.Network{}
 	}
@@ -47,7 +47,7 @@ func (r *Regions) From(here topology.RegionID) network.Network {
 			if err != nil {
 				return nil, err
 			}
-			r.note(l.Addr(), here)
+			r.register(l.Addr(), local)
 			return l, nil
 		},
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
@@ -55,59 +55,59 @@ func (r *Regions) From(here topology.RegionID) network.Network {
 			if err != nil {
 				return nil, err
 			}
-			if !r.apart(here, to) {
+			if !r.isRemote(local, to) {
 				return plain.DialTCP(ctx, addr)
 			}
-			if err := sleep.For(ctx, 2*r.half); err != nil { // TCP greets first
+			if err := sleep.For(ctx, 2*r.delay); err != nil { // TCP greets first
 				return nil, err
 			}
-			far, err := plain.DialTCP(ctx, addr)
+			remote, err := plain.DialTCP(ctx, addr)
 			if err != nil {
 				return nil, err
 			}
-			return r.stream(far), nil
+			return r.stream(remote), nil
 		},
 		Packets: func(addr *net.UDPAddr) (net.PacketConn, error) {
 			c, err := net.ListenUDP("udp", addr)
 			if err != nil {
 				return nil, err
 			}
-			r.note(c.LocalAddr(), here)
-			return &socket{UDPConn: c, regions: r, here: here, sent: make(chan datagram, sentMax), closing: make(chan struct{})}, nil
+			r.register(c.LocalAddr(), local)
+			return &socket{UDPConn: c, regions: r, region: local, sent: make(chan datagram, maxQueuedDatagrams), closing: make(chan struct{})}, nil
 		},
 	}
 }
 
 // Place says where somebody is who listens by himself, at host:port for TCP.
-func (r *Regions) Place(addr string, in topology.RegionID) error {
+func (r *Regions) Place(addr string, region topology.RegionID) error {
 	if r == nil {
 		return nil
 	}
 	at, err := net.ResolveTCPAddr("tcp", addr)
 	if err == nil {
-		r.note(at, in)
+		r.register(at, region)
 	}
 	return err
 }
 
-func (r *Regions) note(at net.Addr, in topology.RegionID) {
+func (r *Regions) register(at net.Addr, region topology.RegionID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.where[portOf(at)] = in
+	r.byPort[portOf(at)] = region
 }
 
-func (r *Regions) forget(at net.Addr) {
+func (r *Regions) unregister(at net.Addr) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.where, portOf(at))
+	delete(r.byPort, portOf(at))
 }
 
-// apart reports whether an address is in another region.
-func (r *Regions) apart(here topology.RegionID, to net.Addr) bool {
+// isRemote reports whether an address is in another region.
+func (r *Regions) isRemote(local topology.RegionID, to net.Addr) bool {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	there, known := r.where[portOf(to)]
-	return known && there != here
+	there, known := r.byPort[portOf(to)]
+	return known && there != local
 }
 
 func portOf(a net.Addr) port {

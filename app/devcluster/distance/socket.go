@@ -9,18 +9,18 @@ import (
 	"parley/internal/topology"
 )
 
-// sentMax bounds the datagrams of a socket that are on their way; more are lost, as with a
+// maxQueuedDatagrams bounds the datagrams of a socket that are on their way; more are lost, as with a
 // router whose queue is full.
-const sentMax = 1 << 14
+const maxQueuedDatagrams = 1 << 14
 
 // socket is a UDP socket. QUIC sends by WriteMsgUDP, with the kernel's help as on any other.
 type socket struct {
 	*net.UDPConn
 	regions *Regions
-	here    topology.RegionID
+	region  topology.RegionID
 
 	start   sync.Once // of carry
-	carried sync.WaitGroup
+	wg      sync.WaitGroup
 	sent    chan datagram
 	close   sync.Once
 	closing chan struct{}
@@ -34,17 +34,17 @@ type datagram struct {
 
 // WriteMsgUDP implements what quic-go asks of a socket.
 func (s *socket) WriteMsgUDP(b, oob []byte, to *net.UDPAddr) (n, oobn int, err error) {
-	if !s.regions.apart(s.here, to) {
+	if !s.regions.isRemote(s.region, to) {
 		return s.UDPConn.WriteMsgUDP(b, oob, to)
 	}
-	s.start.Do(func() { s.carried.Go(s.carry) })
+	s.start.Do(func() { s.wg.Go(s.sendLoop) })
 	select {
 	case <-s.closing:
 		return 0, 0, net.ErrClosed
 	default:
 	}
 	select {
-	case s.sent <- datagram{time.Now().Add(s.regions.half), bytes.Clone(b), bytes.Clone(oob), to}:
+	case s.sent <- datagram{time.Now().Add(s.regions.delay), bytes.Clone(b), bytes.Clone(oob), to}:
 	default:
 	}
 	return len(b), len(oob), nil
@@ -60,8 +60,8 @@ func (s *socket) WriteTo(b []byte, to net.Addr) (int, error) {
 	return n, err
 }
 
-// carry delivers what was sent when it is due.
-func (s *socket) carry() {
+// sendLoop delivers what was sent when it is due.
+func (s *socket) sendLoop() {
 	for {
 		select {
 		case d := <-s.sent:
@@ -90,7 +90,7 @@ func (s *socket) deliver(d datagram) {
 func (s *socket) Close() error {
 	s.close.Do(func() { close(s.closing) })
 	s.start.Do(func() {})
-	s.carried.Wait()
-	s.regions.forget(s.LocalAddr())
+	s.wg.Wait()
+	s.regions.unregister(s.LocalAddr())
 	return s.UDPConn.Close()
 }

@@ -9,41 +9,41 @@ import (
 // later.
 type stream struct {
 	net.Conn
-	far net.Conn
+	remote net.Conn
 }
 
 // LocalAddr implements net.Conn.
-func (s stream) LocalAddr() net.Addr { return s.far.LocalAddr() }
+func (s stream) LocalAddr() net.Addr { return s.remote.LocalAddr() }
 
 // RemoteAddr implements net.Conn.
-func (s stream) RemoteAddr() net.Addr { return s.far.RemoteAddr() }
+func (s stream) RemoteAddr() net.Addr { return s.remote.RemoteAddr() }
 
 const (
-	pieceMax  = 32 << 10
-	piecesMax = 256 // on their way at once; more wait
+	chunkSize = 32 << 10
+	maxChunks = 256 // on their way at once; more wait
 )
 
-type piece struct {
+type chunk struct {
 	due  time.Time
 	data []byte
 }
 
-func (r *Regions) stream(far net.Conn) net.Conn {
+func (r *Regions) stream(remote net.Conn) net.Conn {
 	near, end := net.Pipe()
-	go r.carry(end, far) // both end with either connection
-	go r.carry(far, end)
-	return stream{near, far}
+	go r.relay(end, remote) // both end with either connection
+	go r.relay(remote, end)
+	return stream{near, remote}
 }
 
-// carry has one way's bytes arrive later, until one side ends.
-func (r *Regions) carry(from, to net.Conn) {
-	sent := make(chan piece, piecesMax)
+// relay has one way's bytes arrive later, until one side ends.
+func (r *Regions) relay(from, to net.Conn) {
+	sent := make(chan chunk, maxChunks)
 	go func() {
 		defer close(sent)
 		for {
-			b := make([]byte, pieceMax)
+			b := make([]byte, chunkSize)
 			n, err := from.Read(b)
-			sent <- piece{time.Now().Add(r.half), b[:n]}
+			sent <- chunk{time.Now().Add(r.delay), b[:n]}
 			if err != nil {
 				return
 			}

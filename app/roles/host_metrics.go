@@ -6,30 +6,30 @@ import (
 	"parley/internal/disk"
 )
 
-// watchUpkeep adds what somebody has to look after before it ends: the disk and the certificates.
-func (p Process) watchUpkeep(r *prometheus.Registry, certs []certificate) {
-	r.MustRegister(&room{
+// registerHostMetrics adds what somebody has to look after before it ends: the disk and the certificates.
+func (p Process) registerHostMetrics(r *prometheus.Registry, certs []certificate) {
+	r.MustRegister(&diskCollector{
 		dir:  p.Dir,
 		free: prometheus.NewDesc("parley_disk_free_bytes", "What can still be written to the disk that the role's directory is on.", nil, nil),
 		size: prometheus.NewDesc("parley_disk_size_bytes", "The size of that disk.", nil, nil),
 	})
-	tellEnds(r, certs)
+	registerExpiryMetrics(r, certs)
 }
 
-// room is the disk as it is when somebody asks.
-type room struct {
+// diskCollector is the disk as it is when somebody asks.
+type diskCollector struct {
 	dir        string
 	free, size *prometheus.Desc
 }
 
 // Describe implements prometheus.Collector.
-func (r *room) Describe(to chan<- *prometheus.Desc) {
+func (r *diskCollector) Describe(to chan<- *prometheus.Desc) {
 	to <- r.free
 	to <- r.size
 }
 
 // Collect implements prometheus.Collector. A disk that can't be asked is left out.
-func (r *room) Collect(to chan<- prometheus.Metric) {
+func (r *diskCollector) Collect(to chan<- prometheus.Metric) {
 	free, size, err := disk.Room(r.dir)
 	if err != nil {
 		return
