@@ -27,12 +27,12 @@ type eventLog struct {
 // partition is the end of one partition; the newest event is never trimmed, so
 // that positions go on after it.
 type partition struct {
-	mu     sync.Mutex
-	known  bool
-	last   eventlog.Position
-	recent []eventlog.Event // up to last: see remember
-	added  int              // since the last trim
-	grown  chan struct{}    // closed at the next append; nil while nobody waits
+	mu       sync.Mutex
+	loaded   bool
+	last     eventlog.Position
+	recent   []eventlog.Event // up to last: see remember
+	added    int              // since the last trim
+	appended chan struct{}    // closed at the next append; nil while nobody waits
 }
 
 var (
@@ -45,11 +45,11 @@ var (
 //nolint:ireturn // the driver's type is nobody's business
 func (d *DB) Events() eventlog.Log { return d.events }
 
-// trimEvery is after how many events a partition looks for old ones, trimMax how
+// eventsPerTrim is after how many events a partition looks for old ones, trimMax how
 // many rows it drops at once: more, so that it keeps up.
 const (
-	trimEvery = 1000
-	trimMax   = 4000
+	eventsPerTrim = 1000
+	maxTrimRows   = 4000
 )
 
 func partitionKey(p topology.Shard) []byte { return appendShard([]byte{prefixEvent}, p) }
@@ -71,7 +71,7 @@ func (l *eventLog) partition(p topology.Shard) (*partition, error) {
 
 // load finds the end of a partition; its lock is held.
 func (l *eventLog) load(p topology.Shard, part *partition) error {
-	if part.known {
+	if part.loaded {
 		return nil
 	}
 	prefix := partitionKey(p)
@@ -79,8 +79,8 @@ func (l *eventLog) load(p topology.Shard, part *partition) error {
 		part.last = eventlog.Position(binary.BigEndian.Uint64(k[len(prefix):]))
 		return false, nil
 	})
-	part.known = err == nil
-	part.added = trimEvery // a short run would never come to a trim
+	part.loaded = err == nil
+	part.added = eventsPerTrim // a short run would never come to a trim
 	return err
 }
 
@@ -116,7 +116,7 @@ func (l *eventLog) AppendAll(ctx context.Context, entries []eventlog.Entry) (err
 		return err
 	}
 	for _, e := range entries {
-		l.partitions[e.Partition].grow(e.Events)
+		l.partitions[e.Partition].recordAppend(e.Events)
 	}
 	return nil
 }
@@ -147,18 +147,18 @@ func (l *eventLog) add(b *pebble.Batch, part *partition, e eventlog.Entry) error
 		return err
 	}
 	at, now := part.last, l.db.now().UnixMicro()
-	for some := range slices.Chunk(e.Events, rowEvents) {
-		at += eventlog.Position(len(some))
-		if err := b.Set(eventKey(e.Partition, at), encodeEvents(some, now), nil); err != nil {
+	for chunk := range slices.Chunk(e.Events, rowEvents) {
+		at += eventlog.Position(len(chunk))
+		if err := b.Set(eventKey(e.Partition, at), encodeEvents(chunk, now), nil); err != nil {
 			return err
 		}
 	}
-	return l.trimSometimes(e.Partition, part, b, len(e.Events))
+	return l.maybeTrim(e.Partition, part, b, len(e.Events))
 }
 
-// trimSometimes drops events that are older than the retention.
-func (l *eventLog) trimSometimes(p topology.Shard, part *partition, b *pebble.Batch, added int) error {
-	if part.added += added; part.added < trimEvery {
+// maybeTrim drops events that are older than the retention.
+func (l *eventLog) maybeTrim(p topology.Shard, part *partition, b *pebble.Batch, added int) error {
+	if part.added += added; part.added < eventsPerTrim {
 		return nil
 	}
 	part.added = 0
@@ -170,7 +170,7 @@ func (l *eventLog) trim(p topology.Shard, part *partition, b *pebble.Batch) erro
 	var keep []byte
 	n := 0 // old rows, and the one that ends them
 	err := l.db.scan(partitionKey(p), eventKey(p, part.last), func(k, v []byte) (bool, error) {
-		if n++; timeOfEvents(v) >= oldest || n > trimMax {
+		if n++; eventRowTime(v) >= oldest || n > maxTrimRows {
 			keep = append(keep, k...)
 			return false, nil
 		}
@@ -218,7 +218,7 @@ func (l *eventLog) Read(ctx context.Context, p topology.Shard, after eventlog.Po
 	if err != nil || limit <= 0 {
 		return nil, after, err
 	}
-	if out, ok := part.remembered(after, limit); ok {
+	if out, ok := part.readCached(after, limit); ok {
 		return out, after + eventlog.Position(len(out)), nil
 	}
 	prefix := partitionKey(p)
@@ -286,8 +286,8 @@ func (l *eventLog) Committed(ctx context.Context, group string, p topology.Shard
 }
 
 func checkGroup(group string) error {
-	if l := len(group); l == 0 || l > nameMax {
-		return problem.Field("group", "must have 1 to %d bytes, not %d", nameMax, l)
+	if l := len(group); l == 0 || l > maxNameLen {
+		return problem.Field("group", "must have 1 to %d bytes, not %d", maxNameLen, l)
 	}
 	return nil
 }
@@ -303,18 +303,18 @@ func (l *eventLog) Wait(ctx context.Context, p topology.Shard, after eventlog.Po
 	}
 	part.mu.Lock()
 	err = l.load(p, part)
-	there := part.last > after
-	if part.grown == nil {
-		part.grown = make(chan struct{})
+	available := part.last > after
+	if part.appended == nil {
+		part.appended = make(chan struct{})
 	}
-	grown := part.grown
+	appended := part.appended
 	part.mu.Unlock()
 	l.db.end()
-	if err != nil || there {
+	if err != nil || available {
 		return err
 	}
 	select {
-	case <-grown:
+	case <-appended:
 		return nil
 	case <-ctx.Done():
 		return problem.Wrap(ctx.Err(), problem.Unavailable, "no event came")

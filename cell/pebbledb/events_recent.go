@@ -11,8 +11,8 @@ import (
 // cost more than the append. All partitions together have 15 MB at most.
 const recentEvents = 1024
 
-// grow notes what was appended, and wakes who waits for it; the lock is held.
-func (p *partition) grow(events []eventlog.Event) {
+// recordAppend notes what was appended, and wakes who waits for it; the lock is held.
+func (p *partition) recordAppend(events []eventlog.Event) {
 	if len(events) == 0 {
 		return
 	}
@@ -20,18 +20,18 @@ func (p *partition) grow(events []eventlog.Event) {
 	if p.recent = append(p.recent, events...); len(p.recent) > 2*recentEvents {
 		p.recent = slices.Clone(p.recent[len(p.recent)-recentEvents:])
 	}
-	if p.grown != nil {
-		close(p.grown)
-		p.grown = nil
+	if p.appended != nil {
+		close(p.appended)
+		p.appended = nil
 	}
 }
 
-// remembered are events after a position, if all that there are of them up to the
+// readCached are events after a position, if all that there are of them up to the
 // limit are in memory.
-func (p *partition) remembered(after eventlog.Position, limit int) ([]eventlog.Event, bool) {
+func (p *partition) readCached(after eventlog.Position, limit int) ([]eventlog.Event, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.known {
+	if !p.loaded {
 		return nil, false
 	}
 	if after >= p.last {

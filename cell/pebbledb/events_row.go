@@ -50,7 +50,7 @@ func encodeEvents(events []eventlog.Event, now int64) []byte {
 }
 
 func decodeEvents(v []byte) ([]eventlog.Event, error) {
-	f := fields{rest: v}
+	f := decoder{rest: v}
 	if f.varint() != 0 {
 		e := eventlog.Event{Channel: f.ref()}
 		e.Rev = topology.Rev(f.uvarint())
@@ -77,31 +77,31 @@ func decodeEvents(v []byte) ([]eventlog.Event, error) {
 	return out, f.err("event")
 }
 
-// timeOfEvents is when a row was written, in µs.
-func timeOfEvents(v []byte) int64 {
-	f := fields{rest: v}
+// eventRowTime is when a row was written, in µs.
+func eventRowTime(v []byte) int64 {
+	f := decoder{rest: v}
 	if t := f.varint(); t != 0 {
 		return t
 	}
 	return f.varint()
 }
 
-func (f *fields) name() string {
+func (f *decoder) name() string {
 	s, rest, ok := cutName(f.rest)
 	f.rest, f.bad = rest, f.bad || !ok
 	return s
 }
 
-func (f *fields) place() topology.Place {
+func (f *decoder) place() topology.Place {
 	ws := topology.WorkspaceID(f.name())
 	var gen uint64
-	if b := f.take(8); b != nil {
+	if b := f.readBytes(8); b != nil {
 		gen = binary.BigEndian.Uint64(b)
 	}
 	return topology.Place{Workspace: ws, Generation: topology.Generation(gen)}
 }
 
-func (f *fields) ref() topology.ChannelRef {
+func (f *decoder) ref() topology.ChannelRef {
 	return topology.ChannelRef{Place: f.place(), Channel: topology.ChannelID(f.name())}
 }
 

@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	// unkeptMax changes are derived before the marks are written that lack them: so many are
+	// maxUnsavedChanges changes are derived before the marks are written that lack them: so many are
 	// derived again after a crash, in some tenths of a second.
-	unkeptMax = 4096
-	// marksMax bounds the marks in memory: some 15 MiB.
-	marksMax = 1 << 16
+	maxUnsavedChanges = 4096
+	// maxCachedCheckpoints bounds the marks in memory: some 15 MiB.
+	maxCachedCheckpoints = 1 << 16
 )
 
 // historyStore keeps derived rows. Nothing is synced: the database keeps its writes'
@@ -34,28 +34,28 @@ const (
 type historyStore struct {
 	db *DB
 
-	writing sync.Mutex // held by whoever writes rows or marks, until that is done
-	staged  []*progress
-	unkept  []*progress // of which the stored marks lack something
-	lacking int         // changes that stored marks lack
-	reader  history.Reader
-	key     []byte
-	value   []byte
+	writeMu        sync.Mutex // held by whoever writes rows or marks, until that is done
+	staged         []*checkpointState
+	unsaved        []*checkpointState // of which the stored marks lack something
+	unsavedChanges int                // changes that stored marks lack
+	reader         history.Reader
+	key            []byte
+	value          []byte
 
-	mu    sync.Mutex // to change known and the marks in it, with writing; to read them, either
-	known map[topology.ChannelRef]*progress
+	mu          sync.Mutex // to change known and the marks in it, with writing; to read them, either
+	checkpoints map[topology.ChannelRef]*checkpointState
 
 	hours atomic.Pointer[keyHours]
 }
 
-// progress is how far a channel is.
-type progress struct {
-	ch     topology.ChannelRef
-	mark   history.Mark
-	kept   topology.Rev // the stored mark's Applied
-	next   history.Mark // mark after the write under way
-	staged bool
-	unkept bool
+// checkpointState is how far a channel is.
+type checkpointState struct {
+	ch       topology.ChannelRef
+	current  history.Mark
+	savedRev topology.Rev // the stored mark's Applied
+	next     history.Mark // mark after the write under way
+	staged   bool
+	unsaved  bool
 }
 
 var _ history.Store = (*historyStore)(nil)
@@ -71,11 +71,11 @@ func (h *historyStore) Apply(ctx context.Context, batches []history.Batch) error
 		return err
 	}
 	defer h.db.end()
-	h.writing.Lock()
-	defer h.writing.Unlock()
+	h.writeMu.Lock()
+	defer h.writeMu.Unlock()
 	b := h.db.pebble.NewBatch()
-	keep := h.lacking >= unkeptMax || len(h.known) >= marksMax
-	err := h.stage(b, keep, batches)
+	flush := h.unsavedChanges >= maxUnsavedChanges || len(h.checkpoints) >= maxCachedCheckpoints
+	err := h.stage(b, flush, batches)
 	if err == nil && b.Empty() {
 		err = b.Close()
 	} else if err == nil {
@@ -83,14 +83,14 @@ func (h *historyStore) Apply(ctx context.Context, batches []history.Batch) error
 	} else {
 		_ = b.Close() // nothing of it was written
 	}
-	h.settle(err == nil, keep)
+	h.finishWrite(err == nil, flush)
 	return err
 }
 
 // stage puts all that a call writes into b: marks that have waited, then rows.
-func (h *historyStore) stage(b *pebble.Batch, keep bool, batches []history.Batch) error {
-	if keep {
-		if err := h.stageMarks(b); err != nil {
+func (h *historyStore) stage(b *pebble.Batch, flush bool, batches []history.Batch) error {
+	if flush {
+		if err := h.stageCheckpoints(b); err != nil {
 			return err
 		}
 	}
@@ -102,9 +102,9 @@ func (h *historyStore) stage(b *pebble.Batch, keep bool, batches []history.Batch
 	return nil
 }
 
-func (h *historyStore) stageMarks(b *pebble.Batch) error {
-	for _, p := range h.unkept {
-		if err := b.Set(refKey(prefixMark, p.ch), encodeMark(p.mark), nil); err != nil {
+func (h *historyStore) stageCheckpoints(b *pebble.Batch) error {
+	for _, p := range h.unsaved {
+		if err := b.Set(refKey(prefixCheckpoint, p.ch), encodeCheckpoint(p.current), nil); err != nil {
 			return err
 		}
 	}
@@ -112,16 +112,16 @@ func (h *historyStore) stageMarks(b *pebble.Batch) error {
 }
 
 // stageBatch puts what is new of one batch into b.
-func (h *historyStore) stageBatch(b *pebble.Batch, of *history.Batch) error {
-	p, err := h.at(of.Channel)
+func (h *historyStore) stageBatch(b *pebble.Batch, batch *history.Batch) error {
+	p, err := h.loadCheckpoint(batch.Channel)
 	if err != nil {
 		return err
 	}
 	if !p.staged {
-		p.staged, p.next = true, p.mark
+		p.staged, p.next = true, p.current
 		h.staged = append(h.staged, p)
 	}
-	changes, next, err := p.next.Next(of.Changes)
+	changes, next, err := p.next.Next(batch.Changes)
 	if err != nil {
 		return err
 	}
@@ -132,14 +132,14 @@ func (h *historyStore) stageBatch(b *pebble.Batch, of *history.Batch) error {
 			return err
 		}
 		for j := range r.Parts {
-			if err := h.stagePart(b, of.Channel, &r.Parts[j]); err != nil {
+			if err := h.stagePart(b, batch.Channel, &r.Parts[j]); err != nil {
 				return err
 			}
 		}
 		if r.Key == nil {
 			continue
 		}
-		if err := h.stageKey(b, of.Channel, c, r.Key); err != nil {
+		if err := h.stageKey(b, batch.Channel, c, r.Key); err != nil {
 			return err
 		}
 	}
@@ -162,71 +162,71 @@ func (h *historyStore) stagePart(b *pebble.Batch, ch topology.ChannelRef, p *his
 	return b.Set(h.key, value, nil)
 }
 
-// settle ends a write: what it staged holds now, or never was.
-func (h *historyStore) settle(written, kept bool) {
+// finishWrite ends a write: what it staged holds now, or never was.
+func (h *historyStore) finishWrite(written, flushed bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if written && kept {
-		for _, p := range h.unkept {
-			p.kept, p.unkept = p.mark.Applied, false
+	if written && flushed {
+		for _, p := range h.unsaved {
+			p.savedRev, p.unsaved = p.current.Applied, false
 		}
-		h.unkept, h.lacking = h.unkept[:0], 0
+		h.unsaved, h.unsavedChanges = h.unsaved[:0], 0
 	}
 	for _, p := range h.staged {
-		if p.staged = false; !written || p.next == p.mark {
+		if p.staged = false; !written || p.next == p.current {
 			continue
 		}
-		h.lacking += int(p.next.Applied - p.mark.Applied) //nolint:gosec // as many as came in one call
-		if p.mark = p.next; !p.unkept {
-			p.unkept = true
-			h.unkept = append(h.unkept, p)
+		h.unsavedChanges += int(p.next.Applied - p.current.Applied) //nolint:gosec // as many as came in one call
+		if p.current = p.next; !p.unsaved {
+			p.unsaved = true
+			h.unsaved = append(h.unsaved, p)
 		}
 	}
 	h.staged = h.staged[:0]
-	if len(h.known) < marksMax {
+	if len(h.checkpoints) < maxCachedCheckpoints {
 		return
 	}
-	for ch, p := range h.known {
-		if !p.unkept {
-			delete(h.known, ch)
+	for ch, p := range h.checkpoints {
+		if !p.unsaved {
+			delete(h.checkpoints, ch)
 		}
 	}
 }
 
-// at is how far a channel is. The caller writes.
-func (h *historyStore) at(ch topology.ChannelRef) (*progress, error) {
-	if p := h.known[ch]; p != nil {
+// loadCheckpoint is how far a channel is. The caller writes.
+func (h *historyStore) loadCheckpoint(ch topology.ChannelRef) (*checkpointState, error) {
+	if p := h.checkpoints[ch]; p != nil {
 		return p, nil
 	}
 	if err := checkRef(ch); err != nil {
 		return nil, err
 	}
-	m, err := h.storedMark(ch)
+	m, err := h.storedCheckpoint(ch)
 	if err != nil {
 		return nil, err
 	}
-	p := &progress{ch: ch, mark: m, kept: m.Applied}
+	p := &checkpointState{ch: ch, current: m, savedRev: m.Applied}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.known == nil {
-		h.known = make(map[topology.ChannelRef]*progress)
+	if h.checkpoints == nil {
+		h.checkpoints = make(map[topology.ChannelRef]*checkpointState)
 	}
-	h.known[ch] = p
+	h.checkpoints[ch] = p
 	return p, nil
 }
 
-// storedMark is a channel's mark in the database; the zero Mark if it has none.
-func (h *historyStore) storedMark(ch topology.ChannelRef) (history.Mark, error) {
-	v, err := h.db.get(refKey(prefixMark, ch))
+// storedCheckpoint is a channel's mark in the database; the zero Mark if it has none.
+func (h *historyStore) storedCheckpoint(ch topology.ChannelRef) (history.Mark, error) {
+	v, err := h.db.get(refKey(prefixCheckpoint, ch))
 	if err != nil || v == nil {
 		return history.Mark{}, err
 	}
-	f := fields{rest: v}
+	f := decoder{rest: v}
 	m := history.Mark{Applied: topology.Rev(f.uvarint()), Emitted: topology.Rev(f.uvarint()), Seq: topology.Seq(f.uvarint()), TS: f.varint()}
 	return m, f.err("mark")
 }
 
-func encodeMark(m history.Mark) []byte {
+func encodeCheckpoint(m history.Mark) []byte {
 	b := make([]byte, 0, 4*binary.MaxVarintLen64)
 	b = binary.AppendUvarint(b, uint64(m.Applied))
 	b = binary.AppendUvarint(b, uint64(m.Emitted))
@@ -244,12 +244,12 @@ func (h *historyStore) Mark(ctx context.Context, ch topology.ChannelRef) (histor
 		return history.Mark{}, err
 	}
 	h.mu.Lock()
-	if p := h.known[ch]; p != nil {
+	if p := h.checkpoints[ch]; p != nil {
 		defer h.mu.Unlock()
-		return p.mark, nil
+		return p.current, nil
 	}
 	h.mu.Unlock()
-	return h.storedMark(ch) // all of it, since what is not stored is known
+	return h.storedCheckpoint(ch) // all of it, since what is not stored is known
 }
 
 // SetEmitted implements history.Store. It writes the whole mark: whoever takes the channel
@@ -259,18 +259,18 @@ func (h *historyStore) SetEmitted(ctx context.Context, ch topology.ChannelRef, r
 		return err
 	}
 	defer h.db.end()
-	h.writing.Lock()
-	defer h.writing.Unlock()
-	p, err := h.at(ch)
+	h.writeMu.Lock()
+	defer h.writeMu.Unlock()
+	p, err := h.loadCheckpoint(ch)
 	if err != nil {
 		return err
 	}
-	m := p.mark
-	if m.Emitted = max(m.Emitted, rev); m == p.mark && p.kept == m.Applied {
+	m := p.current
+	if m.Emitted = max(m.Emitted, rev); m == p.current && p.savedRev == m.Applied {
 		return nil
 	}
 	b := h.db.pebble.NewBatch()
-	if err := b.Set(refKey(prefixMark, ch), encodeMark(m), nil); err != nil {
+	if err := b.Set(refKey(prefixCheckpoint, ch), encodeCheckpoint(m), nil); err != nil {
 		return errors.Join(err, b.Close())
 	}
 	if err := h.db.commit(b, false); err != nil {
@@ -278,17 +278,17 @@ func (h *historyStore) SetEmitted(ctx context.Context, ch topology.ChannelRef, r
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.lacking -= int(m.Applied - p.kept) //nolint:gosec // it was counted
-	p.mark, p.kept = m, m.Applied
+	h.unsavedChanges -= int(m.Applied - p.savedRev) //nolint:gosec // it was counted
+	p.current, p.savedRev = m, m.Applied
 	return nil
 }
 
 // close writes the marks that wait.
 func (h *historyStore) close() error {
-	h.writing.Lock()
-	defer h.writing.Unlock()
+	h.writeMu.Lock()
+	defer h.writeMu.Unlock()
 	b := h.db.pebble.NewBatch()
-	if err := h.stageMarks(b); err != nil || b.Empty() {
+	if err := h.stageCheckpoints(b); err != nil || b.Empty() {
 		return errors.Join(err, b.Close())
 	}
 	return h.db.commit(b, false)

@@ -18,8 +18,8 @@ import (
 // keyHours says in which hours there are dedupe keys. They lie by the hour of their change,
 // so that those out of the window go by one deletion, which reads nothing.
 type keyHours struct {
-	rising  []uint32 // since 1970
-	earlier bool     // there may be rows of earlier builds
+	buckets   []uint32 // since 1970
+	hasLegacy bool     // there may be rows of earlier builds
 }
 
 // hourOf is the hour of a time in µs; times are after 1970.
@@ -41,13 +41,13 @@ func (h *historyStore) stageKey(b *pebble.Batch, ch topology.ChannelRef, c *chan
 	if err != nil {
 		return err
 	}
-	if at, there := slices.BinarySearch(hs.rising, hour); !there {
+	if at, found := slices.BinarySearch(hs.buckets, hour); !found {
 		now := h.db.now()
 		if hour < hourOf(now.Add(-history.Window).UnixMicro()) {
 			return nil // of an import: nobody finds it any more
 		}
-		hs = &keyHours{rising: slices.Insert(slices.Clone(hs.rising), at, hour), earlier: hs.earlier}
-		if hs, err = h.forgetKeys(b, hs, now); err != nil {
+		hs = &keyHours{buckets: slices.Insert(slices.Clone(hs.buckets), at, hour), hasLegacy: hs.hasLegacy}
+		if hs, err = h.expireKeys(b, hs, now); err != nil {
 			return err
 		}
 		h.hours.Store(hs) // should the write fail, an hour too many is named, and one too few that nobody asks for
@@ -56,17 +56,17 @@ func (h *historyStore) stageKey(b *pebble.Batch, ch topology.ChannelRef, c *chan
 	return b.Set(h.key, value, nil)
 }
 
-// forgetKeys puts the deletion of keys out of the window at now into b, and gives what is
+// expireKeys puts the deletion of keys out of the window at now into b, and gives what is
 // left.
-func (h *historyStore) forgetKeys(b *pebble.Batch, hs *keyHours, now time.Time) (*keyHours, error) {
+func (h *historyStore) expireKeys(b *pebble.Batch, hs *keyHours, now time.Time) (*keyHours, error) {
 	since := now.Add(-history.Window).UnixMicro()
-	if n, _ := slices.BinarySearch(hs.rising, hourOf(since)); n > 0 {
+	if n, _ := slices.BinarySearch(hs.buckets, hourOf(since)); n > 0 {
 		if err := b.DeleteRange(hourKey(0), hourKey(hourOf(since)), nil); err != nil {
 			return nil, err
 		}
-		hs = &keyHours{rising: slices.Clone(hs.rising[n:]), earlier: hs.earlier}
+		hs = &keyHours{buckets: slices.Clone(hs.buckets[n:]), hasLegacy: hs.hasLegacy}
 	}
-	if !hs.earlier {
+	if !hs.hasLegacy {
 		return hs, nil
 	}
 	newest := int64(0)
@@ -80,7 +80,7 @@ func (h *historyStore) forgetKeys(b *pebble.Batch, hs *keyHours, now time.Time) 
 	if err != nil || newest > since {
 		return hs, err
 	}
-	return &keyHours{rising: hs.rising}, errors.Join(dropAll(b, []byte{prefixDedupe}), dropAll(b, []byte{prefixDedupeTS}))
+	return &keyHours{buckets: hs.buckets}, errors.Join(deletePrefix(b, []byte{prefixDedupe}), deletePrefix(b, []byte{prefixDedupeTS}))
 }
 
 // keyHours looks for the hours when it is first asked.
@@ -90,17 +90,17 @@ func (h *historyStore) keyHours() (*keyHours, error) {
 	}
 	it, err := h.db.pebble.NewIter(nil)
 	if err != nil {
-		return nil, h.db.read(err)
+		return nil, h.db.readError(err)
 	}
 	var hs keyHours
 	for ok := it.SeekGE(hourKey(0)); ok && len(it.Key()) > 5 && it.Key()[0] == prefixHourKey; {
 		hour := binary.BigEndian.Uint32(it.Key()[1:])
-		hs.rising = append(hs.rising, hour)
+		hs.buckets = append(hs.buckets, hour)
 		ok = it.SeekGE(hourKey(hour + 1))
 	}
-	hs.earlier = it.SeekGE([]byte{prefixDedupe}) && it.Key()[0] == prefixDedupe
+	hs.hasLegacy = it.SeekGE([]byte{prefixDedupe}) && it.Key()[0] == prefixDedupe
 	if err := errors.Join(it.Error(), it.Close()); err != nil {
-		return nil, h.db.read(err)
+		return nil, h.db.readError(err)
 	}
 	h.hours.CompareAndSwap(nil, &hs) // who writes has added to it meanwhile
 	return h.hours.Load(), nil
@@ -113,14 +113,14 @@ func (h *historyStore) Sweep(ctx context.Context, now time.Time) error {
 		return err
 	}
 	defer h.db.end()
-	h.writing.Lock()
-	defer h.writing.Unlock()
+	h.writeMu.Lock()
+	defer h.writeMu.Unlock()
 	hs, err := h.keyHours()
 	if err != nil {
 		return err
 	}
 	b := h.db.pebble.NewBatch()
-	if hs, err = h.forgetKeys(b, hs, now); err != nil || b.Empty() {
+	if hs, err = h.expireKeys(b, hs, now); err != nil || b.Empty() {
 		return errors.Join(err, b.Close())
 	}
 	h.hours.Store(hs)
@@ -138,7 +138,7 @@ func (h *historyStore) Deduped(ctx context.Context, ch topology.ChannelRef, auth
 	if err := checkRef(ch); err != nil {
 		return none, false, err
 	}
-	v, err := h.keyed(ch, author, key, hourOf(now.Add(-history.Window).UnixMicro()))
+	v, err := h.findKey(ch, author, key, hourOf(now.Add(-history.Window).UnixMicro()))
 	if err != nil || v == nil {
 		return none, false, err
 	}
@@ -149,20 +149,20 @@ func (h *historyStore) Deduped(ctx context.Context, ch topology.ChannelRef, auth
 	return d, true, nil
 }
 
-// keyed is the newest row of a key since an hour, nil without one.
-func (h *historyStore) keyed(ch topology.ChannelRef, author topology.UserID, key string, since uint32) ([]byte, error) {
+// findKey is the newest row of a key since an hour, nil without one.
+func (h *historyStore) findKey(ch topology.ChannelRef, author topology.UserID, key string, since uint32) ([]byte, error) {
 	hs, err := h.keyHours()
 	if err != nil {
 		return nil, err
 	}
 	k := appendHourKey(nil, 0, ch, author, key)
-	for i := len(hs.rising) - 1; i >= 0 && hs.rising[i] >= since; i-- {
-		binary.BigEndian.PutUint32(k[1:], hs.rising[i])
+	for i := len(hs.buckets) - 1; i >= 0 && hs.buckets[i] >= since; i-- {
+		binary.BigEndian.PutUint32(k[1:], hs.buckets[i])
 		if v, err := h.db.get(k); err != nil || v != nil {
 			return v, err
 		}
 	}
-	if !hs.earlier {
+	if !hs.hasLegacy {
 		return nil, nil
 	}
 	return h.db.get(append(appendName(refKey(prefixDedupe, ch), author), key...))

@@ -10,31 +10,31 @@ import (
 	"parley/internal/topology"
 )
 
-// page puts messages together from their parts, which lie beside each other.
-type page struct {
-	prefix int // bytes of a key before the message's number
-	front  bool
-	limit  int
+// pageBuilder puts messages together from their parts, which lie beside each other.
+type pageBuilder struct {
+	prefix   int // bytes of a key before the message's number
+	topLevel bool
+	limit    int
 
 	seq   topology.Seq
 	draft history.Draft
 	out   []history.Message
 }
 
-// take is for scan: it ends when there are enough.
-func (p *page) take(k, v []byte) (bool, error) {
+// addRow is for scan: it ends when there are enough.
+func (p *pageBuilder) addRow(k, v []byte) (bool, error) {
 	if len(k) < p.prefix+8 {
 		return false, problem.New(problem.Internal, "a message's key in the database is damaged")
 	}
 	seq := topology.Seq(binary.BigEndian.Uint64(k[p.prefix:]))
 	if seq != p.seq {
-		if p.end(); len(p.out) == p.limit {
+		if p.finishMessage(); len(p.out) == p.limit {
 			return false, nil
 		}
 		p.seq = seq
 	}
 	name := string(k[p.prefix+8:])
-	if p.front && name == history.Body { // earlier builds kept the thread's part in front of it
+	if p.topLevel && name == history.Body { // earlier builds kept the thread's part in front of it
 		var thread []byte
 		if thread, v = history.CutThread(v); len(thread) > 0 {
 			if err := p.draft.Add(history.Thread, thread); err != nil {
@@ -45,8 +45,8 @@ func (p *page) take(k, v []byte) (bool, error) {
 	return true, p.draft.Add(name, v)
 }
 
-// end ends a message.
-func (p *page) end() {
+// finishMessage ends a message.
+func (p *pageBuilder) finishMessage() {
 	if m, ok := p.draft.Message(); ok && len(p.out) < p.limit {
 		p.out = append(p.out, m)
 	}
@@ -54,14 +54,14 @@ func (p *page) end() {
 }
 
 // messages reads top-level messages with keys from lower up to upper.
-func (h *historyStore) messages(ch topology.ChannelRef, lower, upper []byte, back bool, limit int) ([]history.Message, error) {
+func (h *historyStore) messages(ch topology.ChannelRef, lower, upper []byte, reverse bool, limit int) ([]history.Message, error) {
 	scan := h.db.scan
-	if back {
+	if reverse {
 		scan = h.db.scanBack
 	}
-	p := page{prefix: len(refKey(prefixMessage, ch)), front: true, limit: limit}
-	err := scan(lower, upper, p.take)
-	p.end()
+	p := pageBuilder{prefix: len(refKey(prefixMessage, ch)), topLevel: true, limit: limit}
+	err := scan(lower, upper, p.addRow)
+	p.finishMessage()
 	return p.out, err
 }
 
@@ -119,8 +119,8 @@ func (h *historyStore) Thread(ctx context.Context, ch topology.ChannelRef, root,
 		return nil, err
 	}
 	thread := appendUint64(refKey(prefixThread, ch), root)
-	p := page{prefix: len(thread), limit: limit}
-	err := h.db.scan(appendUint64(slices.Clip(thread), after+1), keyEnd(thread), p.take)
-	p.end()
+	p := pageBuilder{prefix: len(thread), limit: limit}
+	err := h.db.scan(appendUint64(slices.Clip(thread), after+1), keyEnd(thread), p.addRow)
+	p.finishMessage()
 	return p.out, err
 }

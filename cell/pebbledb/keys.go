@@ -26,28 +26,28 @@ import (
 //	r  read state      user, channel                   → mark (read state)
 //	n  mentions        user, channel, seq, rev         → author (read state)
 const (
-	prefixFence    byte = 'f'
-	prefixLog      byte = 'l'
-	prefixDirty    byte = 'd'
-	prefixMark     byte = 'm'
-	prefixMessage  byte = 'h'
-	prefixThread   byte = 't'
-	prefixHourKey  byte = 'u'
-	prefixDedupe   byte = 'k'
-	prefixDedupeTS byte = 'x'
-	prefixEvent    byte = 'e'
-	prefixOffset   byte = 'o'
-	prefixRead     byte = 'r'
-	prefixMention  byte = 'n'
+	prefixFence      byte = 'f'
+	prefixLog        byte = 'l'
+	prefixDirty      byte = 'd'
+	prefixCheckpoint byte = 'm'
+	prefixMessage    byte = 'h'
+	prefixThread     byte = 't'
+	prefixHourKey    byte = 'u'
+	prefixDedupe     byte = 'k'
+	prefixDedupeTS   byte = 'x'
+	prefixEvent      byte = 'e'
+	prefixOffset     byte = 'o'
+	prefixRead       byte = 'r'
+	prefixMention    byte = 'n'
 )
 
-// nameMax bounds a name in a key: its length is one byte.
-const nameMax = 255
+// maxNameLen bounds a name in a key: its length is one byte.
+const maxNameLen = 255
 
 // appendName appends a length and a name; the name must be checked by checkRef
 // or be short by its making: a longer one is cut.
 func appendName[S ~string](b []byte, s S) []byte {
-	n := min(len(s), nameMax)
+	n := min(len(s), maxNameLen)
 	return append(append(b, byte(n)), s[:n]...)
 }
 
@@ -117,11 +117,11 @@ func keyEnd(prefix []byte) []byte {
 
 // checkRef refuses names that no key can hold.
 func checkRef(ch topology.ChannelRef) error {
-	if l := len(ch.Workspace); l == 0 || l > nameMax {
-		return problem.Field("workspace", "must have 1 to %d bytes, not %d", nameMax, l)
+	if l := len(ch.Workspace); l == 0 || l > maxNameLen {
+		return problem.Field("workspace", "must have 1 to %d bytes, not %d", maxNameLen, l)
 	}
-	if l := len(ch.Channel); l == 0 || l > nameMax {
-		return problem.Field("channel", "must have 1 to %d bytes, not %d", nameMax, l)
+	if l := len(ch.Channel); l == 0 || l > maxNameLen {
+		return problem.Field("channel", "must have 1 to %d bytes, not %d", maxNameLen, l)
 	}
 	return nil
 }

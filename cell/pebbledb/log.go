@@ -35,28 +35,28 @@ type logStore struct {
 	db     *DB
 	shards [topology.Shards]shardState
 
-	listing sync.Mutex // to change list; taken after shards
-	list    atomic.Pointer[[]msglog.Fence]
+	listMu sync.Mutex // to change list; taken after shards
+	list   atomic.Pointer[[]msglog.Fence]
 }
 
 type shardState struct {
-	mu    sync.Mutex
-	fence atomic.Pointer[msglog.Fence] // changed under mu; nil: never raised
-	known map[topology.ChannelRef]known
+	mu       sync.Mutex
+	fence    atomic.Pointer[msglog.Fence] // changed under mu; nil: never raised
+	channels map[topology.ChannelRef]channelState
 }
 
-// known is what need not be read again: a post would take a third longer.
-type known struct {
+// channelState is what need not be read again: a post would take a third longer.
+type channelState struct {
 	head  topology.Rev // no row of the channel is above it
 	dirty bool         // it is on the list of Dirty
 }
 
-// knownMax bounds the channels of a shard that are remembered: 64k of a cell, in
+// maxCachedChannels bounds the channels of a shard that are remembered: 64k of a cell, in
 // some 10 MiB.
-const knownMax = 512
+const maxCachedChannels = 512
 
-// at is the present fence; Token 0 if it was never raised.
-func (l *logStore) at(s topology.Shard) msglog.Fence {
+// currentFence is the present fence; Token 0 if it was never raised.
+func (l *logStore) currentFence(s topology.Shard) msglog.Fence {
 	if f := l.shards[s].fence.Load(); f != nil {
 		return *f
 	}
@@ -68,9 +68,9 @@ func (d *DB) Log() msglog.Store { return d.logStore } //nolint:ireturn // the dr
 
 func openLog(d *DB) (*logStore, error) {
 	l := &logStore{db: d}
-	it, err := d.pebble.NewIter(span([]byte{prefixFence}))
+	it, err := d.pebble.NewIter(prefixBounds([]byte{prefixFence}))
 	if err != nil {
-		return nil, d.read(err)
+		return nil, d.readError(err)
 	}
 	for ok := it.First(); ok; ok = it.Next() {
 		f, good := decodeFence(it.Key(), it.Value())
@@ -79,8 +79,8 @@ func openLog(d *DB) (*logStore, error) {
 		}
 		l.shards[f.Shard].fence.Store(&f)
 	}
-	l.relist()
-	return l, d.read(it.Close())
+	l.rebuildFenceList()
+	return l, d.readError(it.Close())
 }
 
 // Raise moves fences (clause 1): each claim at its turn, all in one batch.
@@ -92,19 +92,19 @@ func (l *logStore) Raise(ctx context.Context, owner topology.ServerID, claims []
 		}
 		shards = append(shards, c.Shard)
 	}
-	if owner == "" || len(owner) > nameMax {
-		return nil, problem.New(problem.Invalid, "an owner's id has 1 to %d bytes, not %d", nameMax, len(owner))
+	if owner == "" || len(owner) > maxNameLen {
+		return nil, problem.New(problem.Invalid, "an owner's id has 1 to %d bytes, not %d", maxNameLen, len(owner))
 	}
 	if err := l.db.begin(ctx); err != nil {
 		return nil, err
 	}
 	defer l.db.end()
 	b := l.db.pebble.NewBatch()
-	now, err := l.raise(b, owner, claims, shards)
+	fences, err := l.raise(b, owner, claims, shards)
 	if err != nil {
 		return nil, err
 	}
-	return now, l.db.synced(b)
+	return fences, l.db.waitSync(b)
 }
 
 func (l *logStore) raise(b *pebble.Batch, owner topology.ServerID, claims []msglog.Claim, shards []topology.Shard) ([]msglog.Fence, error) {
@@ -114,12 +114,12 @@ func (l *logStore) raise(b *pebble.Batch, owner topology.ServerID, claims []msgl
 		l.shards[s].mu.Lock()
 		defer l.shards[s].mu.Unlock()
 	}
-	now := make([]msglog.Fence, len(claims))
+	fences := make([]msglog.Fence, len(claims))
 	next := make(map[topology.Shard]msglog.Fence, len(shards))
 	for i, c := range claims {
 		f, ok := next[c.Shard]
 		if !ok {
-			f = l.at(c.Shard)
+			f = l.currentFence(c.Shard)
 		}
 		if f.Token == c.From {
 			f.Token, f.Owner = c.From+1, owner
@@ -127,7 +127,7 @@ func (l *logStore) raise(b *pebble.Batch, owner topology.ServerID, claims []msgl
 				return nil, problem.Wrap(err, problem.Internal, "can't stage a fence")
 			}
 		}
-		next[c.Shard], now[i] = f, f
+		next[c.Shard], fences[i] = f, f
 	}
 	if err := l.db.apply(b); err != nil {
 		return nil, err
@@ -135,8 +135,8 @@ func (l *logStore) raise(b *pebble.Batch, owner topology.ServerID, claims []msgl
 	for s, f := range next {
 		l.shards[s].fence.Store(&f)
 	}
-	l.relist()
-	return now, nil
+	l.rebuildFenceList()
+	return fences, nil
 }
 
 // Fences reads fence rows (clause 2): all of them, since they are in memory.
@@ -148,10 +148,10 @@ func (l *logStore) Fences(ctx context.Context, _ ...topology.Shard) ([]msglog.Fe
 	return *l.list.Load(), nil
 }
 
-// relist makes the list of Fences anew after a change: every commit reads it.
-func (l *logStore) relist() {
-	l.listing.Lock()
-	defer l.listing.Unlock()
+// rebuildFenceList makes the list of Fences anew after a change: every commit reads it.
+func (l *logStore) rebuildFenceList() {
+	l.listMu.Lock()
+	defer l.listMu.Unlock()
 	fences := make([]msglog.Fence, 0, topology.Shards)
 	for i := range l.shards {
 		if f := l.shards[i].fence.Load(); f != nil {
@@ -169,10 +169,10 @@ func (l *logStore) Append(ctx context.Context, s topology.Shard, t topology.Toke
 	if err != nil {
 		return err
 	}
-	if err := l.db.room.take(size); err != nil {
+	if err := l.db.space.admit(size); err != nil {
 		return err
 	}
-	return l.change(ctx, s, t, func(b *pebble.Batch) error { return l.putAll(b, s, writes) })
+	return l.fencedWrite(ctx, s, t, func(b *pebble.Batch) error { return l.putAll(b, s, writes) })
 }
 
 // Repair carries out seals (clause 5), all of a call in one batch.
@@ -193,7 +193,7 @@ func (l *logStore) Repair(ctx context.Context, s topology.Shard, t topology.Toke
 	if err := checkChannels(s, writes); err != nil {
 		return err
 	}
-	return l.change(ctx, s, t, func(b *pebble.Batch) error {
+	return l.fencedWrite(ctx, s, t, func(b *pebble.Batch) error {
 		for _, seal := range seals {
 			if err := l.seal(b, seal); err != nil {
 				return err
@@ -206,36 +206,36 @@ func (l *logStore) Repair(ctx context.Context, s topology.Shard, t topology.Toke
 	})
 }
 
-// change makes a synced write to a shard if the token is the present one: invariant 1.
-func (l *logStore) change(ctx context.Context, s topology.Shard, t topology.Token, stage func(*pebble.Batch) error) error {
+// fencedWrite makes a synced write to a shard if the token is the present one: invariant 1.
+func (l *logStore) fencedWrite(ctx context.Context, s topology.Shard, t topology.Token, stage func(*pebble.Batch) error) error {
 	if err := l.db.begin(ctx); err != nil {
 		return err
 	}
 	defer l.db.end()
 	b := l.db.pebble.NewBatch()
-	if err := l.applyUnder(s, t, b, stage); err != nil {
+	if err := l.applyIfOwner(s, t, b, stage); err != nil {
 		return err
 	}
-	return l.db.synced(b)
+	return l.db.waitSync(b)
 }
 
-// present refuses a token that is not the shard's present one.
-func (l *logStore) present(s topology.Shard, t topology.Token) error {
-	if f := l.at(s); f.Token != t {
+// checkToken refuses a token that is not the shard's present one.
+func (l *logStore) checkToken(s topology.Shard, t topology.Token) error {
+	if f := l.currentFence(s); f.Token != t {
 		return problem.New(problem.Fenced, "shard %d is at token %d, not %d", s, f.Token, t)
 	}
 	return nil
 }
 
-func (l *logStore) applyUnder(s topology.Shard, t topology.Token, b *pebble.Batch, stage func(*pebble.Batch) error) error {
+func (l *logStore) applyIfOwner(s topology.Shard, t topology.Token, b *pebble.Batch, stage func(*pebble.Batch) error) error {
 	st := &l.shards[s]
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	if err := l.present(s, t); err != nil {
+	if err := l.checkToken(s, t); err != nil {
 		return err
 	}
 	if err := stage(b); err != nil {
-		clear(st.known) // put notes what it stages
+		clear(st.channels) // put notes what it stages
 		return err
 	}
 	return l.db.apply(b)
@@ -248,20 +248,20 @@ func (l *logStore) put(b *pebble.Batch, s topology.Shard, ch topology.ChannelRef
 		return nil
 	}
 	key := refKey(prefixLog, ch)
-	k, err := l.lookUp(s, ch, key)
+	k, err := l.loadChannel(s, ch, key)
 	if err != nil {
 		return err
 	}
-	var there map[topology.Rev]uint64
+	var existing map[topology.Rev]uint64
 	first, last := rows[0].Rev, rows[len(rows)-1].Rev
 	if first <= k.head { // a repeat, or a takeover
-		if there, err = l.times(key, first, last); err != nil {
+		if existing, err = l.writeTimes(key, first, last); err != nil {
 			return err
 		}
 	}
 	for i := range rows {
 		r := &rows[i]
-		if at, ok := there[r.Rev]; ok && at >= r.Time {
+		if at, ok := existing[r.Rev]; ok && at >= r.Time {
 			continue
 		}
 		op := b.SetDeferred(len(key)+8, 8+len(r.Blob)) // copies nothing twice
@@ -277,49 +277,49 @@ func (l *logStore) put(b *pebble.Batch, s topology.Shard, ch topology.ChannelRef
 			return problem.Wrap(err, problem.Internal, "can't stage a dirty channel")
 		}
 	}
-	l.shards[s].known[ch] = known{head: max(k.head, last), dirty: true}
+	l.shards[s].channels[ch] = channelState{head: max(k.head, last), dirty: true}
 	return nil
 }
 
-// lookUp is what is known of a channel; what is not, is read.
-func (l *logStore) lookUp(s topology.Shard, ch topology.ChannelRef, key []byte) (known, error) {
+// loadChannel is what is known of a channel; what is not, is read.
+func (l *logStore) loadChannel(s topology.Shard, ch topology.ChannelRef, key []byte) (channelState, error) {
 	st := &l.shards[s]
-	if k, ok := st.known[ch]; ok {
+	if k, ok := st.channels[ch]; ok {
 		return k, nil
 	}
-	it, err := l.db.pebble.NewIter(span(key))
+	it, err := l.db.pebble.NewIter(prefixBounds(key))
 	if err != nil {
-		return known{}, l.db.read(err)
+		return channelState{}, l.db.readError(err)
 	}
-	var k known
+	var k channelState
 	if it.Last() {
 		if n := len(it.Key()); n == len(key)+8 {
 			k.head = topology.Rev(binary.BigEndian.Uint64(it.Key()[len(key):]))
 		}
 	}
 	if err := it.Close(); err != nil {
-		return known{}, l.db.read(err)
+		return channelState{}, l.db.readError(err)
 	}
-	if st.known == nil {
-		st.known = make(map[topology.ChannelRef]known)
+	if st.channels == nil {
+		st.channels = make(map[topology.ChannelRef]channelState)
 	}
-	for old := range st.known { // any one makes room
-		if len(st.known) < knownMax {
+	for old := range st.channels { // any one makes room
+		if len(st.channels) < maxCachedChannels {
 			break
 		}
-		delete(st.known, old)
+		delete(st.channels, old)
 	}
 	return k, nil
 }
 
-// times are those of the rows with revs first to last.
-func (l *logStore) times(key []byte, first, last topology.Rev) (map[topology.Rev]uint64, error) {
-	there := make(map[topology.Rev]uint64)
-	err := l.rows(key, first, last, func(r msglog.Row, _ []byte) (bool, error) {
-		there[r.Rev] = r.Time
+// writeTimes are those of the rows with revs first to last.
+func (l *logStore) writeTimes(key []byte, first, last topology.Rev) (map[topology.Rev]uint64, error) {
+	existing := make(map[topology.Rev]uint64)
+	err := l.scanRows(key, first, last, func(r msglog.Row, _ []byte) (bool, error) {
+		existing[r.Rev] = r.Time
 		return true, nil
 	})
-	return there, err
+	return existing, err
 }
 
 // seal stages the deletion of the rows above a seal that are older than it. They
@@ -328,7 +328,7 @@ func (l *logStore) seal(b *pebble.Batch, s msglog.Seal) error {
 	if s.Above == ^topology.Rev(0) {
 		return nil
 	}
-	return l.rows(refKey(prefixLog, s.Channel), s.Above+1, ^topology.Rev(0), func(r msglog.Row, key []byte) (bool, error) {
+	return l.scanRows(refKey(prefixLog, s.Channel), s.Above+1, ^topology.Rev(0), func(r msglog.Row, key []byte) (bool, error) {
 		if r.Time < s.Time {
 			if err := b.Delete(key, nil); err != nil {
 				return false, problem.Wrap(err, problem.Internal, "can't stage a seal")

@@ -26,11 +26,11 @@ func (l *logStore) Tail(ctx context.Context, ch topology.ChannelRef, from topolo
 	}
 	defer l.db.end()
 	var rows []msglog.Row
-	var blobs pages
-	err := l.rows(refKey(prefixLog, ch), from, ^topology.Rev(0), func(r msglog.Row, _ []byte) (bool, error) {
-		r.Blob = blobs.keep(r.Blob)
+	var blobs arena
+	err := l.scanRows(refKey(prefixLog, ch), from, ^topology.Rev(0), func(r msglog.Row, _ []byte) (bool, error) {
+		r.Blob = blobs.clone(r.Blob)
 		if len(rows) == cap(rows) {
-			rows = slices.Grow(rows, min(limit-len(rows), max(len(rows), rowsFirst)))
+			rows = slices.Grow(rows, min(limit-len(rows), max(len(rows), initialRows)))
 		}
 		rows = append(rows, r)
 		return len(rows) < limit, ctx.Err()
@@ -41,16 +41,16 @@ func (l *logStore) Tail(ctx context.Context, ch topology.ChannelRef, from topolo
 	return rows, nil
 }
 
-// rows visits the rows of a channel with revs first to last, rising, until visit
+// scanRows visits the rows of a channel with revs first to last, rising, until visit
 // says no more. The row's blob and the key are valid during the visit.
-func (l *logStore) rows(prefix []byte, first, last topology.Rev, visit func(r msglog.Row, key []byte) (bool, error)) error {
+func (l *logStore) scanRows(prefix []byte, first, last topology.Rev, visit func(r msglog.Row, key []byte) (bool, error)) error {
 	o := &pebble.IterOptions{LowerBound: appendUint64(slices.Clip(prefix), first), UpperBound: keyEnd(prefix)}
 	if last != ^topology.Rev(0) {
 		o.UpperBound = appendUint64(slices.Clip(prefix), last+1)
 	}
 	it, err := l.db.pebble.NewIter(o)
 	if err != nil {
-		return l.db.read(err)
+		return l.db.readError(err)
 	}
 	more := true
 	for ok := it.First(); ok && more; ok = it.Next() {
@@ -68,7 +68,7 @@ func (l *logStore) rows(prefix []byte, first, last topology.Rev, visit func(r ms
 		}
 	}
 	if closeErr := it.Close(); err == nil {
-		err = l.db.read(closeErr)
+		err = l.db.readError(closeErr)
 	}
 	return err
 }
@@ -85,9 +85,9 @@ func (l *logStore) Dirty(ctx context.Context, s topology.Shard) ([]topology.Chan
 	}
 	defer l.db.end()
 	prefix := appendShard([]byte{prefixDirty}, s)
-	it, err := l.db.pebble.NewIter(span(prefix))
+	it, err := l.db.pebble.NewIter(prefixBounds(prefix))
 	if err != nil {
-		return nil, l.db.read(err)
+		return nil, l.db.readError(err)
 	}
 	var refs []topology.ChannelRef
 	for ok := it.First(); ok; ok = it.Next() {
@@ -99,7 +99,7 @@ func (l *logStore) Dirty(ctx context.Context, s topology.Shard) ([]topology.Chan
 		refs = append(refs, ch)
 	}
 	if err := it.Close(); err != nil {
-		return nil, l.db.read(err)
+		return nil, l.db.readError(err)
 	}
 	return refs, nil
 }
@@ -118,12 +118,12 @@ func (l *logStore) Clean(ctx context.Context, s topology.Shard, t topology.Token
 	st := &l.shards[s]
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	if err := l.present(s, t); err != nil {
+	if err := l.checkToken(s, t); err != nil {
 		return err
 	}
 	above := false
 	if upTo < ^topology.Rev(0) {
-		err := l.rows(refKey(prefixLog, ch), upTo+1, ^topology.Rev(0), func(msglog.Row, []byte) (bool, error) {
+		err := l.scanRows(refKey(prefixLog, ch), upTo+1, ^topology.Rev(0), func(msglog.Row, []byte) (bool, error) {
 			above = true
 			return false, nil
 		})
@@ -138,13 +138,13 @@ func (l *logStore) Clean(ctx context.Context, s topology.Shard, t topology.Token
 	if err := b.Delete(dirtyKey(s, ch), nil); err != nil {
 		return problem.Wrap(err, problem.Internal, "can't stage a clean channel")
 	}
-	if k, ok := st.known[ch]; ok {
-		st.known[ch] = known{head: k.head}
+	if k, ok := st.channels[ch]; ok {
+		st.channels[ch] = channelState{head: k.head}
 	}
 	return l.db.commit(b, false)
 }
 
-func span(prefix []byte) *pebble.IterOptions {
+func prefixBounds(prefix []byte) *pebble.IterOptions {
 	return &pebble.IterOptions{LowerBound: prefix, UpperBound: keyEnd(prefix)}
 }
 
@@ -212,21 +212,21 @@ func checkChannels(s topology.Shard, writes []msglog.Write) error {
 	return nil
 }
 
-// rowsFirst is for how many rows there is room at first: most pages have few.
-const rowsFirst = 16
+// initialRows is for how many rows there is room at first: most pages have few.
+const initialRows = 16
 
-// pages keep copies of many small values in few pieces of memory, which live as long as any of
+// arena keep copies of many small values in few pieces of memory, which live as long as any of
 // the values. Each piece is twice the one before, up to pageBytes.
-type pages struct{ last []byte }
+type arena struct{ last []byte }
 
-const pageBytes = 64 << 10
+const maxChunkBytes = 64 << 10
 
-func (p *pages) keep(v []byte) []byte {
+func (p *arena) clone(v []byte) []byte {
 	if len(v) > cap(p.last)-len(p.last) {
-		if len(v) >= pageBytes/4 {
+		if len(v) >= maxChunkBytes/4 {
 			return bytes.Clone(v)
 		}
-		p.last = make([]byte, 0, max(len(v), min(2*cap(p.last), pageBytes)))
+		p.last = make([]byte, 0, max(len(v), min(2*cap(p.last), maxChunkBytes)))
 	}
 	from := len(p.last)
 	p.last = append(p.last, v...)

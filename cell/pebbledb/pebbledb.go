@@ -28,12 +28,12 @@ import (
 // 15,000 messages; Pebble keeps up to four before it makes writers wait.
 const (
 	memTableBytes = 16 << 20
-	// tablesWait is how many flushed memtables wait, at most, until they are merged into
+	// l0CompactTables is how many flushed memtables wait, at most, until they are merged into
 	// what is there, all together: with two at a time that was a tenth of a post's CPU. A
 	// read looks at each, or at its filter. Writers wait at tablesMost.
-	tablesWait = 8
-	tablesMost = 6 * tablesWait
-	cacheBytes = 32 << 20
+	l0CompactTables = 8
+	l0StallTables   = 6 * l0CompactTables
+	cacheBytes      = 32 << 20
 	// filterBits a key make one look in a hundred needless.
 	filterBits = 10
 )
@@ -66,14 +66,14 @@ type DB struct {
 	failed  chan struct{}         // closed with it
 	stuck   atomic.Bool           // see hand
 
-	lineMu sync.Mutex // see line; taken last
+	applyMu sync.Mutex // see line; taken last
 
 	mu       sync.RWMutex // held for reading by each call, for writing by Close
 	closed   bool
 	closeErr error
 
-	patience  *disk.Patience
-	room      *room
+	retrier   *disk.Patience
+	space     *spaceMonitor
 	logStore  *logStore
 	history   *historyStore
 	events    *eventLog
@@ -96,17 +96,17 @@ func Open(cfg Config) (*DB, error) {
 	d := &DB{log: cfg.Log, failed: make(chan struct{}), clock: cfg.Now}
 	d.history, d.events = &historyStore{db: d}, &eventLog{db: d}
 	d.readState = &readStateStore{db: d, seed: maphash.MakeSeed()}
-	d.patience = disk.NewPatience(cfg.Log.With("dir", cfg.Dir))
-	d.room = newRoom(cfg.FS, filepath.Clean(cfg.Dir), d.patience)
+	d.retrier = disk.NewPatience(cfg.Log.With("dir", cfg.Dir))
+	d.space = newSpaceMonitor(cfg.FS, filepath.Clean(cfg.Dir), d.retrier)
 	opts := &pebble.Options{
-		FS:                 patientFS{cfg.FS, d.patience},
+		FS:                 retryFS{cfg.FS, d.retrier},
 		Logger:             pebbleLogger{d},
 		FormatMajorVersion: pebble.FormatNewest,
 		MemTableSize:       memTableBytes,
 		CacheSize:          cacheBytes,
 
-		L0CompactionThreshold: 2 * tablesWait, // counted double
-		L0StopWritesThreshold: tablesMost,
+		L0CompactionThreshold: 2 * l0CompactTables, // counted double
+		L0StopWritesThreshold: l0StallTables,
 	}
 	// Most reads of single keys ask whether a client_msg_id was there before, and
 	// it was not: the filter knows without a look at the tables. Other levels take
@@ -141,7 +141,7 @@ func openKind(err error) problem.Kind {
 // when the process ends. So it may be with one whose disk is full: what waits for
 // room then is given up.
 func (d *DB) Close() error {
-	d.patience.End()
+	d.retrier.End()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.closed {
@@ -202,36 +202,36 @@ func (d *DB) commit(b *pebble.Batch, sync bool) error {
 		if err := d.apply(b); err != nil {
 			return err
 		}
-		return d.synced(b)
+		return d.waitSync(b)
 	}
-	if err := d.line(b, pebble.NoSync); err != nil {
+	if err := d.submit(b, pebble.NoSync); err != nil {
 		return err
 	}
-	return d.written(b.Close())
+	return d.checkWrite(b.Close())
 }
 
 // apply makes a batch visible and puts it in line for the next sync, without
 // waiting for that: the caller lets go of its locks and calls synced, if there
 // was no error. Batches reach the disk in the order of their applies.
-func (d *DB) apply(b *pebble.Batch) error { return d.line(b, pebble.Sync) }
+func (d *DB) apply(b *pebble.Batch) error { return d.submit(b, pebble.Sync) }
 
-// line hands a batch to Pebble. After a failed write Pebble's line of batches
+// submit hands a batch to Pebble. After a failed write Pebble's line of batches
 // stands still, and whoever joins it waits for ever; so batches join one at a
 // time, each after a look at the latch (invariant 2). That costs little: they
 // take turns in Pebble, too, and the syncs are waited for outside. A batch that
 // has failed is left to the collector: Pebble may still be using it.
-func (d *DB) line(b *pebble.Batch, o *pebble.WriteOptions) error {
-	d.lineMu.Lock()
-	defer d.lineMu.Unlock()
+func (d *DB) submit(b *pebble.Batch, o *pebble.WriteOptions) error {
+	d.applyMu.Lock()
+	defer d.applyMu.Unlock()
 	if err := d.err(); err != nil {
 		return err
 	}
-	return d.written(d.hand(b, o))
+	return d.checkWrite(d.safeApply(b, o))
 }
 
-// hand is the call itself. Pebble panics when its log can't be written, with its
+// safeApply is the call itself. Pebble panics when its log can't be written, with its
 // line locked for good: the database has failed, and can't even be closed.
-func (d *DB) hand(b *pebble.Batch, o *pebble.WriteOptions) (err error) {
+func (d *DB) safeApply(b *pebble.Batch, o *pebble.WriteOptions) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			d.stuck.Store(true)
@@ -245,15 +245,15 @@ func (d *DB) hand(b *pebble.Batch, o *pebble.WriteOptions) (err error) {
 	return d.pebble.Apply(b, o)
 }
 
-// synced waits until an applied batch is on disk, and closes it.
-func (d *DB) synced(b *pebble.Batch) error {
-	if err := d.written(b.SyncWait()); err != nil {
+// waitSync waits until an applied batch is on disk, and closes it.
+func (d *DB) waitSync(b *pebble.Batch) error {
+	if err := d.checkWrite(b.SyncWait()); err != nil {
 		return err
 	}
-	return d.written(b.Close())
+	return d.checkWrite(b.Close())
 }
 
-func (d *DB) written(err error) error {
+func (d *DB) checkWrite(err error) error {
 	d.fail(err)
 	cause := d.failure.Load()
 	if cause == nil {
@@ -262,8 +262,8 @@ func (d *DB) written(err error) error {
 	return problem.Wrap(*cause, problem.Unknown, "the write may not have reached the disk")
 }
 
-// read maps an error of a read. Pebble's NotFound is not one: look for it first.
-func (d *DB) read(err error) error {
+// readError maps an error of a read. Pebble's NotFound is not one: look for it first.
+func (d *DB) readError(err error) error {
 	if err == nil {
 		return nil
 	}

@@ -36,30 +36,30 @@ func userPrefix(prefix byte, u readstate.User) []byte {
 }
 
 func checkUser(u readstate.User, ch topology.ChannelID) error {
-	if l := len(u.ID); l == 0 || l > nameMax {
-		return problem.Field("user", "must have 1 to %d bytes, not %d", nameMax, l)
+	if l := len(u.ID); l == 0 || l > maxNameLen {
+		return problem.Field("user", "must have 1 to %d bytes, not %d", maxNameLen, l)
 	}
 	return checkRef(topology.ChannelRef{Place: u.Place, Channel: ch})
 }
 
-// markEnd ends a mark's message if a rev follows. Earlier versions, which know none, take
+// revSeparator ends a mark's message if a rev follows. Earlier versions, which know none, take
 // it for a part of the message.
-const markEnd = "\x00"
+const revSeparator = "\x00"
 
-func encodeReadMark(m readstate.Mark) []byte {
+func encodeReadPosition(m readstate.Mark) []byte {
 	b := binary.AppendUvarint(nil, m.Version)
 	b = binary.AppendUvarint(b, uint64(m.Seq))
 	b = append(b, m.Message...)
 	if m.Rev == 0 {
 		return b
 	}
-	return binary.AppendUvarint(append(b, markEnd...), uint64(m.Rev))
+	return binary.AppendUvarint(append(b, revSeparator...), uint64(m.Rev))
 }
 
-func decodeReadMark(v []byte) (readstate.Mark, error) {
-	f := fields{rest: v}
+func decodeReadPosition(v []byte) (readstate.Mark, error) {
+	f := decoder{rest: v}
 	m := readstate.Mark{Version: f.uvarint(), Seq: topology.Seq(f.uvarint())}
-	message, rev, hasRev := bytes.Cut(f.rest, []byte(markEnd))
+	message, rev, hasRev := bytes.Cut(f.rest, []byte(revSeparator))
 	m.Message = topology.MessageID(message)
 	if hasRev {
 		f.rest = rev
@@ -88,7 +88,7 @@ func (s *readStateStore) Put(ctx context.Context, u readstate.User, ch topology.
 		return readstate.Mark{}, err
 	}
 	if v != nil {
-		stored, err := decodeReadMark(v)
+		stored, err := decodeReadPosition(v)
 		if err != nil {
 			return stored, err
 		}
@@ -96,11 +96,11 @@ func (s *readStateStore) Put(ctx context.Context, u readstate.User, ch topology.
 			return stored, nil
 		}
 	}
-	if err := s.db.room.take(len(key)); err != nil {
+	if err := s.db.space.admit(len(key)); err != nil {
 		return readstate.Mark{}, err
 	}
 	b := s.db.pebble.NewBatch()
-	if err := b.Set(key, encodeReadMark(m), nil); err != nil {
+	if err := b.Set(key, encodeReadPosition(m), nil); err != nil {
 		return readstate.Mark{}, errors.Join(err, b.Close())
 	}
 	return m, s.db.commit(b, true)
@@ -117,9 +117,9 @@ func (s *readStateStore) Marks(ctx context.Context, u readstate.User) (map[topol
 	err := s.db.scan(prefix, keyEnd(prefix), func(k, v []byte) (bool, error) {
 		name, _, ok := cutName(k[len(prefix):])
 		if !ok {
-			return false, (&fields{bad: true}).err("read state")
+			return false, (&decoder{bad: true}).err("read state")
 		}
-		m, err := decodeReadMark(v)
+		m, err := decodeReadPosition(v)
 		out[topology.ChannelID(name)] = m
 		return true, err
 	})
@@ -173,8 +173,8 @@ func (s *readStateStore) Mentions(ctx context.Context, u readstate.User, from ma
 	out := make(map[topology.ChannelID]uint64, len(from))
 	for ch, at := range from {
 		seen := make(map[topology.Rev]struct{}) // revs: a change that mentions twice is one
-		for _, who := range []topology.UserID{u.ID, change.MentionAll} {
-			if err := s.count(readstate.User{Place: u.Place, ID: who}, u.ID, ch, at, seen); err != nil {
+		for _, target := range []topology.UserID{u.ID, change.MentionAll} {
+			if err := s.collectMentions(readstate.User{Place: u.Place, ID: target}, u.ID, ch, at, seen); err != nil {
 				return nil, err
 			}
 		}
@@ -185,12 +185,12 @@ func (s *readStateStore) Mentions(ctx context.Context, u readstate.User, from ma
 	return out, nil
 }
 
-// count adds the revs of the mentions of one user, or of everybody, to seen.
-func (s *readStateStore) count(of readstate.User, reader topology.UserID, ch topology.ChannelID, from readstate.From, seen map[topology.Rev]struct{}) error {
+// collectMentions adds the revs of the mentions of one user, or of everybody, to seen.
+func (s *readStateStore) collectMentions(target readstate.User, reader topology.UserID, ch topology.ChannelID, from readstate.From, seen map[topology.Rev]struct{}) error {
 	if len(seen) >= readstate.MentionsMax {
 		return nil
 	}
-	prefix := mentionPrefix(of, ch)
+	prefix := mentionPrefix(target, ch)
 	first := appendUint64(appendUint64(prefix, from.Seq), (from.Rev|readstate.ReplyBit)+1) // of its seq only replies count
 	return s.db.scan(first, keyEnd(prefix), func(k, v []byte) (bool, error) {
 		seq := topology.Seq(binary.BigEndian.Uint64(k[len(k)-16:]))

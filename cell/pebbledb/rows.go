@@ -17,13 +17,13 @@ func (d *DB) get(key []byte) ([]byte, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, d.read(err)
+		return nil, d.readError(err)
 	}
 	out := slices.Clone(v)
 	if out == nil {
 		out = []byte{}
 	}
-	return out, d.read(closer.Close())
+	return out, d.readError(closer.Close())
 }
 
 // scan calls do with the rows from lower up to upper (nil = the end), rising, as
@@ -40,29 +40,29 @@ func (d *DB) scanBack(lower, upper []byte, do func(k, v []byte) (bool, error)) e
 func (d *DB) walk(lower, upper []byte, first, next func(*pebble.Iterator) bool, do func(k, v []byte) (bool, error)) (err error) {
 	it, err := d.pebble.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
-		return d.read(err)
+		return d.readError(err)
 	}
-	defer func() { err = errors.Join(err, d.read(it.Close())) }()
+	defer func() { err = errors.Join(err, d.readError(it.Close())) }()
 	for ok := first(it); ok; ok = next(it) {
 		v, err := it.ValueAndErr()
 		if err != nil {
-			return d.read(err)
+			return d.readError(err)
 		}
 		more, err := do(it.Key(), v)
 		if err != nil || !more {
 			return err
 		}
 	}
-	return d.read(it.Error())
+	return d.readError(it.Error())
 }
 
-// fields reads the fields of a row's value. After a fault every field is zero.
-type fields struct {
+// decoder reads the fields of a row's value. After a fault every field is zero.
+type decoder struct {
 	rest []byte
 	bad  bool
 }
 
-func (f *fields) uvarint() uint64 {
+func (f *decoder) uvarint() uint64 {
 	v, n := binary.Uvarint(f.rest)
 	if n <= 0 {
 		f.bad = true
@@ -74,7 +74,7 @@ func (f *fields) uvarint() uint64 {
 	return v
 }
 
-func (f *fields) varint() int64 {
+func (f *decoder) varint() int64 {
 	v, n := binary.Varint(f.rest)
 	if n <= 0 {
 		f.bad = true
@@ -86,7 +86,7 @@ func (f *fields) varint() int64 {
 	return v
 }
 
-func (f *fields) take(n int) []byte {
+func (f *decoder) readBytes(n int) []byte {
 	if len(f.rest) < n {
 		f.bad = true
 	}
@@ -98,15 +98,15 @@ func (f *fields) take(n int) []byte {
 	return v
 }
 
-func (f *fields) byte() byte {
-	if b := f.take(1); b != nil {
+func (f *decoder) byte() byte {
+	if b := f.readBytes(1); b != nil {
 		return b[0]
 	}
 	return 0
 }
 
 // err tells of a row that was not written by this program, or by another version.
-func (f *fields) err(what string) error {
+func (f *decoder) err(what string) error {
 	if f.bad {
 		return problem.New(problem.Internal, "a %s row in the database can't be decoded", what)
 	}

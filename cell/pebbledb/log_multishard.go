@@ -24,11 +24,11 @@ func (l *logStore) AppendAll(ctx context.Context, entries []msglog.Entry) []erro
 		errs[i] = err
 		size += n
 	}
-	return others(errs, l.appendAll(ctx, entries, errs, size))
+	return fillErrors(errs, l.appendAll(ctx, entries, errs, size))
 }
 
-// others gives all entries that have no fault of their own the error that they share.
-func others(errs []error, shared error) []error {
+// fillErrors gives all entries that have no fault of their own the error that they share.
+func fillErrors(errs []error, shared error) []error {
 	for i := range errs {
 		if errs[i] == nil {
 			errs[i] = shared
@@ -38,7 +38,7 @@ func others(errs []error, shared error) []error {
 }
 
 func (l *logStore) appendAll(ctx context.Context, entries []msglog.Entry, errs []error, size int) error {
-	if err := l.db.room.take(size); err != nil {
+	if err := l.db.space.admit(size); err != nil {
 		return err
 	}
 	if err := l.db.begin(ctx); err != nil {
@@ -53,7 +53,7 @@ func (l *logStore) appendAll(ctx context.Context, entries []msglog.Entry, errs [
 	if !staged {
 		return b.Close()
 	}
-	return l.db.synced(b)
+	return l.db.waitSync(b)
 }
 
 // applyAll applies what entries without a fault write: invariant 1, for many shards.
@@ -81,7 +81,7 @@ func (l *logStore) applyAll(b *pebble.Batch, entries []msglog.Entry, errs []erro
 		st := &l.shards[e.Shard]
 		st.mu.Lock()
 		locked = append(locked, st)
-		if errs[i] = l.present(e.Shard, e.Token); errs[i] != nil {
+		if errs[i] = l.checkToken(e.Shard, e.Token); errs[i] != nil {
 			continue
 		}
 		staged = true
@@ -94,7 +94,7 @@ func (l *logStore) applyAll(b *pebble.Batch, entries []msglog.Entry, errs []erro
 	}
 	if err != nil {
 		for _, st := range locked {
-			clear(st.known) // put notes what it stages
+			clear(st.channels) // put notes what it stages
 		}
 		err = errors.Join(err, b.Close())
 	}

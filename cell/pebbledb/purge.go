@@ -30,18 +30,18 @@ func (l *logStore) ForgetChannel(ctx context.Context, ch topology.ChannelRef) er
 	}
 	defer l.db.end()
 	b := l.db.pebble.NewBatch()
-	if err := errors.Join(dropAll(b, refKey(prefixLog, ch)), b.Delete(dirtyKey(ch.Shard(), ch), nil)); err != nil {
+	if err := errors.Join(deletePrefix(b, refKey(prefixLog, ch)), b.Delete(dirtyKey(ch.Shard(), ch), nil)); err != nil {
 		return errors.Join(err, b.Close())
 	}
 	st := &l.shards[ch.Shard()]
 	st.mu.Lock()
-	delete(st.known, ch)
+	delete(st.channels, ch)
 	err := l.db.apply(b)
 	st.mu.Unlock()
 	if err != nil {
 		return err
 	}
-	return l.db.synced(b)
+	return l.db.waitSync(b)
 }
 
 // EachChannel implements purge.Channels.
@@ -66,17 +66,17 @@ func (h *historyStore) ForgetChannel(ctx context.Context, ch topology.ChannelRef
 		return err
 	}
 	defer h.db.end()
-	h.writing.Lock()
-	defer h.writing.Unlock()
+	h.writeMu.Lock()
+	defer h.writeMu.Unlock()
 	b := h.db.pebble.NewBatch()
-	if err := errors.Join(h.dropKeys(b, ch), dropAll(b, refKey(prefixMessage, ch)), dropAll(b, refKey(prefixThread, ch)), dropAll(b, refKey(prefixMark, ch))); err != nil {
+	if err := errors.Join(h.dropKeys(b, ch), deletePrefix(b, refKey(prefixMessage, ch)), deletePrefix(b, refKey(prefixThread, ch)), deletePrefix(b, refKey(prefixCheckpoint, ch))); err != nil {
 		return errors.Join(err, b.Close())
 	}
-	if p := h.known[ch]; p != nil { // it may still be on the list of those to write
+	if p := h.checkpoints[ch]; p != nil { // it may still be on the list of those to write
 		h.mu.Lock()
-		h.lacking -= int(p.mark.Applied - p.kept) //nolint:gosec // it was counted
-		h.unkept = slices.DeleteFunc(h.unkept, func(o *progress) bool { return o == p })
-		delete(h.known, ch)
+		h.unsavedChanges -= int(p.current.Applied - p.savedRev) //nolint:gosec // it was counted
+		h.unsaved = slices.DeleteFunc(h.unsaved, func(o *checkpointState) bool { return o == p })
+		delete(h.checkpoints, ch)
 		h.mu.Unlock()
 	}
 	return h.db.commit(b, true)
@@ -91,17 +91,17 @@ func (h *historyStore) dropKeys(b *pebble.Batch, ch topology.ChannelRef) error {
 	}
 	it, err := h.db.pebble.NewIter(nil)
 	if err != nil {
-		return h.db.read(err)
+		return h.db.readError(err)
 	}
-	for _, hour := range hs.rising {
-		err = errors.Join(err, dropIfAny(b, it, appendRef(hourKey(hour), ch)))
+	for _, hour := range hs.buckets {
+		err = errors.Join(err, deletePrefixIfPresent(b, it, appendRef(hourKey(hour), ch)))
 	}
-	return errors.Join(err, dropIfAny(b, it, refKey(prefixDedupe, ch)), h.db.read(it.Close()))
+	return errors.Join(err, deletePrefixIfPresent(b, it, refKey(prefixDedupe, ch)), h.db.readError(it.Close()))
 }
 
 // EachChannel implements purge.Channels.
 func (h *historyStore) EachChannel(ctx context.Context, found func(topology.ChannelRef) error) error {
-	for _, prefix := range []byte{prefixMark, prefixMessage, prefixThread, prefixDedupe} {
+	for _, prefix := range []byte{prefixCheckpoint, prefixMessage, prefixThread, prefixDedupe} {
 		if err := h.db.eachRef(ctx, prefix, cutRef, found); err != nil {
 			return err
 		}
@@ -122,21 +122,21 @@ func (s *readStateStore) ForgetReading(ctx context.Context, p topology.Place, us
 	defer s.db.end()
 	it, err := s.db.pebble.NewIter(nil)
 	if err != nil {
-		return s.db.read(err)
+		return s.db.readError(err)
 	}
 	b := s.db.pebble.NewBatch()
 	for _, u := range us {
 		for _, prefix := range []byte{prefixRead, prefixMention} {
 			user := appendName(appendPlace([]byte{prefix}, p), u)
 			if chs == nil {
-				err = errors.Join(err, dropIfAny(b, it, user))
+				err = errors.Join(err, deletePrefixIfPresent(b, it, user))
 			}
 			for _, ch := range chs {
-				err = errors.Join(err, dropIfAny(b, it, appendName(bytes.Clone(user), ch)))
+				err = errors.Join(err, deletePrefixIfPresent(b, it, appendName(bytes.Clone(user), ch)))
 			}
 		}
 	}
-	if err = errors.Join(err, s.db.read(it.Close())); err != nil || b.Empty() {
+	if err = errors.Join(err, s.db.readError(it.Close())); err != nil || b.Empty() {
 		return errors.Join(err, b.Close())
 	}
 	return s.db.commit(b, true)
@@ -147,8 +147,8 @@ func (s *readStateStore) EachReading(ctx context.Context, found func(topology.Ch
 	for _, prefix := range []byte{prefixRead, prefixMention} {
 		err := s.db.eachRef(ctx, prefix, func(b []byte) (topology.ChannelRef, []byte, bool) {
 			user, rest, ok := cutRef(b) // keys are of a place and a user, then the channel
-			ch, rest, also := cutName(rest)
-			return topology.ChannelRef{Place: user.Place, Channel: topology.ChannelID(ch)}, rest, ok && also
+			ch, rest, chOK := cutName(rest)
+			return topology.ChannelRef{Place: user.Place, Channel: topology.ChannelID(ch)}, rest, ok && chOK
 		}, found)
 		if err != nil {
 			return err
@@ -157,18 +157,20 @@ func (s *readStateStore) EachReading(ctx context.Context, found func(topology.Ch
 	return nil
 }
 
-func dropAll(b *pebble.Batch, prefix []byte) error { return b.DeleteRange(prefix, keyEnd(prefix), nil) }
+func deletePrefix(b *pebble.Batch, prefix []byte) error {
+	return b.DeleteRange(prefix, keyEnd(prefix), nil)
+}
 
-// dropIfAny is dropAll for what mostly is not there: a deleted range costs later readers.
-func dropIfAny(b *pebble.Batch, it *pebble.Iterator, prefix []byte) error {
+// deletePrefixIfPresent is dropAll for what mostly is not there: a deleted range costs later readers.
+func deletePrefixIfPresent(b *pebble.Batch, it *pebble.Iterator, prefix []byte) error {
 	if !it.SeekGE(prefix) || !bytes.HasPrefix(it.Key(), prefix) {
 		return it.Error()
 	}
-	return dropAll(b, prefix)
+	return deletePrefix(b, prefix)
 }
 
-// refsAtOnce is how many channels are looked up before they are handed over.
-const refsAtOnce = 500
+// refPageSize is how many channels are looked up before they are handed over.
+const refPageSize = 500
 
 // eachRef names the channels in the keys of a kind. cut reads one from a key without its
 // first byte, and gives what follows it.
@@ -176,7 +178,7 @@ func (d *DB) eachRef(ctx context.Context, prefix byte, cut func([]byte) (topolog
 	for next := []byte{prefix}; next != nil; {
 		var refs []topology.ChannelRef
 		var err error
-		if refs, next, err = d.someRefs(ctx, prefix, next, cut); err != nil {
+		if refs, next, err = d.readRefPage(ctx, prefix, next, cut); err != nil {
 			return err
 		}
 		for _, ref := range refs {
@@ -188,16 +190,16 @@ func (d *DB) eachRef(ctx context.Context, prefix byte, cut func([]byte) (topolog
 	return nil
 }
 
-// someRefs skips from one channel's first key to the next one's. next is where to go on,
+// readRefPage skips from one channel's first key to the next one's. next is where to go on,
 // nil at the end.
-func (d *DB) someRefs(ctx context.Context, prefix byte, from []byte, cut func([]byte) (topology.ChannelRef, []byte, bool)) (refs []topology.ChannelRef, next []byte, err error) {
+func (d *DB) readRefPage(ctx context.Context, prefix byte, from []byte, cut func([]byte) (topology.ChannelRef, []byte, bool)) (refs []topology.ChannelRef, next []byte, err error) {
 	if err := d.begin(ctx); err != nil {
 		return nil, nil, err
 	}
 	defer d.end()
-	it, err := d.pebble.NewIter(span([]byte{prefix}))
+	it, err := d.pebble.NewIter(prefixBounds([]byte{prefix}))
 	if err != nil {
-		return nil, nil, d.read(err)
+		return nil, nil, d.readError(err)
 	}
 	for ok := it.SeekGE(from); ok; ok = it.SeekGE(next) {
 		k := it.Key()
@@ -207,9 +209,9 @@ func (d *DB) someRefs(ctx context.Context, prefix byte, from []byte, cut func([]
 		}
 		refs = append(refs, ref)
 		next = keyEnd(k[:len(k)-len(rest)])
-		if len(refs) == refsAtOnce {
-			return refs, next, d.read(it.Close())
+		if len(refs) == refPageSize {
+			return refs, next, d.readError(it.Close())
 		}
 	}
-	return refs, nil, d.read(errors.Join(it.Error(), it.Close()))
+	return refs, nil, d.readError(errors.Join(it.Error(), it.Close()))
 }
