@@ -95,22 +95,22 @@ type Options struct {
 type Importer struct {
 	Options
 
-	api      API
-	export   *slack.Export
-	progress *Progress
-	people   []Person
+	api         API
+	export      *slack.Export
+	progress    *Progress
+	userResults []Person
 
 	users    map[string]topology.UserID    // by their ids in the export
 	channels map[string]topology.ChannelID // as above
-	names    names
+	names    nameAllocator
 
 	mu    sync.Mutex
 	notes []slack.Note
 }
 
-// channelsAtOnce is how many channels are filled side by side: enough that their
+// channelConcurrency is how many channels are filled side by side: enough that their
 // commits share the disk's syncs.
-const channelsAtOnce = 4
+const channelConcurrency = 4
 
 // New makes an importer.
 func New(api API, e *slack.Export, o Options) *Importer {
@@ -133,22 +133,22 @@ func (im *Importer) Source() string {
 	if team == "" { // nothing says that another file's U1 is the same person
 		team = "file-" + im.export.Digest[:12]
 	}
-	return "slack:" + idPart(team)
+	return "slack:" + escapeID(team)
 }
 
-// idMax is how long an id may be in an origin: Slack's have some ten characters.
-const idMax = 80
+// maxIDLen is how long an id may be in an origin: Slack's have some ten characters.
+const maxIDLen = 80
 
-// idPart is an id as a part of an origin. Exports that other tools made may have any.
-func idPart(id string) string {
-	if len(id) > idMax || strings.TrimSpace(id) != id || strings.Contains(id, "\x00") {
+// escapeID is an id as a part of an origin. Exports that other tools made may have any.
+func escapeID(id string) string {
+	if len(id) > maxIDLen || strings.TrimSpace(id) != id || strings.Contains(id, "\x00") {
 		sum := sha256.Sum256([]byte(id))
 		return hex.EncodeToString(sum[:])
 	}
 	return strings.NewReplacer("%", "%25", "/", "%2F").Replace(id)
 }
 
-func (im *Importer) origin(id string) string { return im.Source() + "/" + idPart(id) }
+func (im *Importer) origin(id string) string { return im.Source() + "/" + escapeID(id) }
 
 // Run imports what is not in yet and returns a result per channel, in the order
 // of the file. Everything that can be refused is before a channel is filled, and every
@@ -159,25 +159,25 @@ func (im *Importer) Run(ctx context.Context) ([]Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(all) > 0 && !slices.ContainsFunc(all, func(c *channel) bool { return !c.earlier() }) {
-		return im.foresee(all) // its people are here by their names alone: they would all come again
+	if len(all) > 0 && !slices.ContainsFunc(all, func(c *channel) bool { return !c.isLegacy() }) {
+		return im.preview(all) // its people are here by their names alone: they would all come again
 	}
-	if err := im.putPeople(ctx, false); err != nil {
+	if err := im.putUsers(ctx, false); err != nil {
 		return nil, err
 	}
-	if err := forEach(ctx, all, im.drop); err != nil {
+	if err := forEach(ctx, all, im.dropStale); err != nil {
 		return nil, err
 	}
-	if err := forEach(ctx, all, im.make); err != nil {
+	if err := forEach(ctx, all, im.createStaging); err != nil {
 		return nil, err
 	}
 	for _, c := range all { // before the first text that may speak of it
-		im.channels[c.ID] = c.main().ID
+		im.channels[c.ID] = c.primary().ID
 	}
-	if err := forEach(ctx, all, im.fill); err != nil {
+	if err := forEach(ctx, all, im.importMessages); err != nil {
 		return nil, err
 	}
-	return im.results(all), forEach(ctx, all, im.show)
+	return im.results(all), forEach(ctx, all, im.publish)
 }
 
 // Plan is Run that changes nothing.
@@ -186,10 +186,10 @@ func (im *Importer) Plan(ctx context.Context) ([]Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := im.putPeople(ctx, true); err != nil {
+	if err := im.putUsers(ctx, true); err != nil {
 		return nil, err
 	}
-	return im.foresee(all)
+	return im.preview(all)
 }
 
 // plan looks at what the workspace has, and chooses names.
@@ -197,28 +197,28 @@ func (im *Importer) plan(ctx context.Context) ([]*channel, error) {
 	if err := Fits(im.export, im.Prefix); err != nil {
 		return nil, err
 	}
-	made, err := im.list(ctx)
+	made, err := im.listImported(ctx)
 	if err != nil {
 		return nil, err
 	}
 	all := make([]*channel, len(im.export.Channels))
 	for i := range all {
-		all[i] = &channel{Channel: &im.export.Channels[i], brought: map[topology.ChannelID]int{}}
+		all[i] = &channel{Channel: &im.export.Channels[i], added: map[topology.ChannelID]int{}}
 	}
-	err = forEach(ctx, all, func(ctx context.Context, c *channel) error { return im.look(ctx, c, made) })
+	err = forEach(ctx, all, func(ctx context.Context, c *channel) error { return im.planChannel(ctx, c, made) })
 	if err != nil {
 		return nil, err
 	}
-	im.survivors(all, made)
+	im.indexExisting(all, made)
 	return all, im.chooseNames(ctx, all, made)
 }
 
-// survivors notes what other exports of the workspace brought: texts may speak of it, and
+// indexExisting notes what other exports of the workspace brought: texts may speak of it, and
 // some of it may wait for the end of its import.
-func (im *Importer) survivors(all []*channel, made map[string][]chat.AdminChannel) {
+func (im *Importer) indexExisting(all []*channel, made map[string][]chat.AdminChannel) {
 	needed := map[string]bool{}
 	for _, c := range all {
-		needed[im.origin(c.ID)] = c.needs
+		needed[im.origin(c.ID)] = c.needsStaging
 	}
 	for origin, as := range made {
 		id, ok := strings.CutPrefix(origin, im.Source()+"/")
@@ -230,14 +230,14 @@ func (im *Importer) survivors(all []*channel, made map[string][]chat.AdminChanne
 				im.channels[id] = a.ID
 			}
 			if a.Importing && !needed[origin] {
-				im.tellAt(unfinished, 1, "", 0, a.Name)
+				im.warnAt(warnUnfinished, 1, "", 0, a.Name)
 			}
 		}
 	}
 }
 
-// list finds the channels that imports made, by their origins.
-func (im *Importer) list(ctx context.Context) (map[string][]chat.AdminChannel, error) {
+// listImported finds the channels that imports made, by their origins.
+func (im *Importer) listImported(ctx context.Context) (map[string][]chat.AdminChannel, error) {
 	all, err := Imports(ctx, im.api)
 	if err != nil {
 		return nil, err
@@ -270,7 +270,7 @@ func Imports(ctx context.Context, api Channels) ([]chat.AdminChannel, error) {
 // forEach works on several channels at once and stops at the first error.
 func forEach(ctx context.Context, channels []*channel, do func(context.Context, *channel) error) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(channelsAtOnce)
+	g.SetLimit(channelConcurrency)
 	for _, c := range channels {
 		g.Go(func() error { return do(ctx, c) })
 	}

@@ -24,23 +24,23 @@ type Is struct {
 	Person topology.UserID // "" = not said
 }
 
-// isNew is the word for somebody who is nobody that is here.
-const isNew = "new"
+// newUserKeyword is the word for somebody who is nobody that is here.
+const newUserKeyword = "new"
 
 // Columns of a file of people. Only slack_id and parley are read.
 const (
-	colID      = "slack_id"
-	colName    = "slack_name"
-	colEmail   = "email"
-	colDisplay = "display_name"
-	colOutcome = "outcome"
-	colAs      = "name_here"
-	colSame    = "same_name_here"
-	colIs      = "parley"
+	colID        = "slack_id"
+	colName      = "slack_name"
+	colEmail     = "email"
+	colDisplay   = "display_name"
+	colOutcome   = "outcome"
+	colLocalName = "name_here"
+	colSame      = "same_name_here"
+	colTarget    = "parley"
 )
 
-// faultsMax is how many wrong rows are told at once.
-const faultsMax = 20
+// maxRowErrors is how many wrong rows are told at once.
+const maxRowErrors = 20
 
 // ReadMapping reads a file of people and finds those whom it names.
 func ReadMapping(ctx context.Context, api People, file string, e *slack.Export) (Mapping, error) {
@@ -48,11 +48,11 @@ func ReadMapping(ctx context.Context, api People, file string, e *slack.Export) 
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Invalid, "%s can't be read: %v", file, errors.Unwrap(err))
 	}
-	rows, err := readSheet(file, data, colID, colIs)
+	rows, err := readCSV(file, data, colID, colTarget)
 	if err != nil {
 		return nil, err
 	}
-	us, err := everybody(ctx, api)
+	us, err := listUsers(ctx, api)
 	if err != nil {
 		return nil, err
 	}
@@ -60,42 +60,42 @@ func ReadMapping(ctx context.Context, api People, file string, e *slack.Export) 
 	for i := range e.Users {
 		known[e.Users[i].ID] = true
 	}
-	here, out := newRegister(us), Mapping{}
+	index, out := newUserIndex(us), Mapping{}
 	lines := map[string]int{}
-	var faults []error
+	var errs []error
 	for _, r := range rows {
-		id, who := r.cells[0], r.cells[1]
-		is, err := here.find(who)
+		id, target := r.cells[0], r.cells[1]
+		is, err := index.find(target)
 		switch first, twice := lines[id]; {
-		case who == "":
+		case target == "":
 			continue
 		case id == "":
-			err = problem.New(problem.Invalid, "%s: is empty, so nothing says who %q is: put the id in that the person has in Slack", colID, who)
+			err = problem.New(problem.Invalid, "%s: is empty, so nothing says who %q is: put the id in that the person has in Slack", colID, target)
 		case !known[id]:
 			err = problem.New(problem.Invalid, "%s: nobody in the export has the id %q: mend it, or take the row out", colID, id)
 		case twice && out[id] != is:
 			err = problem.New(problem.Invalid, "%s: %s is somebody else in line %d: take one of the rows out", colID, id, first)
 		}
 		if err != nil {
-			if faults = append(faults, problem.New(problem.Invalid, "%s:%d: %s", file, r.line, problem.Show(err))); len(faults) == faultsMax {
+			if errs = append(errs, problem.New(problem.Invalid, "%s:%d: %s", file, r.line, problem.Show(err))); len(errs) == maxRowErrors {
 				break
 			}
 			continue
 		}
 		out[id], lines[id] = is, r.line
 	}
-	return out, errors.Join(faults...)
+	return out, errors.Join(errs...)
 }
 
-// register finds people of the workspace by what an operator writes.
-type register struct {
+// userIndex finds people of the workspace by what an operator writes.
+type userIndex struct {
 	ids     map[topology.UserID]bool
 	names   map[string][]chat.User // folded
 	display map[string][]chat.User // as above
 }
 
-func newRegister(us []chat.User) *register {
-	r := &register{ids: make(map[topology.UserID]bool, len(us)), names: map[string][]chat.User{}, display: map[string][]chat.User{}}
+func newUserIndex(us []chat.User) *userIndex {
+	r := &userIndex{ids: make(map[topology.UserID]bool, len(us)), names: map[string][]chat.User{}, display: map[string][]chat.User{}}
 	for _, u := range us {
 		r.ids[u.ID] = true
 		name, shown := markup.Fold(u.Name), markup.Fold(u.DisplayName)
@@ -111,36 +111,36 @@ func newRegister(us []chat.User) *register {
 func label(u chat.User) string { return u.Name + " (" + string(u.ID) + ")" }
 
 // find reads a name, an id, a label, or the word for nobody.
-func (r *register) find(who string) (Is, error) {
-	if who == "" || markup.Fold(who) == isNew {
-		return Is{New: who != ""}, nil
+func (r *userIndex) find(target string) (Is, error) {
+	if target == "" || markup.Fold(target) == newUserKeyword {
+		return Is{New: target != ""}, nil
 	}
-	if id := topology.UserID(who); r.ids[id] {
+	if id := topology.UserID(target); r.ids[id] {
 		return Is{Person: id}, nil
 	}
-	if i := strings.LastIndex(who, " ("); i > 0 && strings.HasSuffix(who, ")") {
-		if id := topology.UserID(who[i+2 : len(who)-1]); r.ids[id] {
+	if i := strings.LastIndex(target, " ("); i > 0 && strings.HasSuffix(target, ")") {
+		if id := topology.UserID(target[i+2 : len(target)-1]); r.ids[id] {
 			return Is{Person: id}, nil
 		}
 	}
-	same := r.names[markup.Fold(who)]
+	same := r.names[markup.Fold(target)]
 	if len(same) == 0 {
-		same = r.names[markup.Fold(strings.TrimPrefix(who, "@"))]
+		same = r.names[markup.Fold(strings.TrimPrefix(target, "@"))]
 	}
 	for _, u := range same {
-		if u.Name == who || len(same) == 1 {
+		if u.Name == target || len(same) == 1 {
 			return Is{Person: u.ID}, nil
 		}
 	}
-	like := append(same, r.display[markup.Fold(who)]...)
+	like := append(same, r.display[markup.Fold(target)]...)
 	if len(like) == 0 {
-		return Is{}, problem.New(problem.Invalid, "%s: nobody here has the name or id %q: put in one that somebody has, %q for a new person, or nothing", colIs, who, isNew)
+		return Is{}, problem.New(problem.Invalid, "%s: nobody here has the name or id %q: put in one that somebody has, %q for a new person, or nothing", colTarget, target, newUserKeyword)
 	}
-	return Is{}, problem.New(problem.Invalid, "%s: %q is no name or id here: put in %s", colIs, who, labels(like, " or "))
+	return Is{}, problem.New(problem.Invalid, "%s: %q is no name or id here: put in %s", colTarget, target, labels(like, " or "))
 }
 
-// same is who has a person's name here, or is shown by the same one.
-func (r *register) same(u *slack.User) []chat.User {
+// nameMatches is who has a person's name here, or is shown by the same one.
+func (r *userIndex) nameMatches(u *slack.User) []chat.User {
 	var out []chat.User
 	seen := map[topology.UserID]bool{}
 	for _, us := range [][]chat.User{r.names[markup.Fold(u.Name)], r.display[markup.Fold(u.DisplayName)], r.names[markup.Fold(u.DisplayName)]} {
@@ -154,12 +154,12 @@ func (r *register) same(u *slack.User) []chat.User {
 	return out
 }
 
-// labelsMax is how many people of one name are named.
-const labelsMax = 5
+// maxLabels is how many people of one name are named.
+const maxLabels = 5
 
 func labels(us []chat.User, between string) string {
 	var out []string
-	for _, u := range us[:min(len(us), labelsMax)] {
+	for _, u := range us[:min(len(us), maxLabels)] {
 		out = append(out, label(u))
 	}
 	return strings.Join(out, between)
@@ -169,18 +169,18 @@ func labels(us []chat.User, between string) string {
 // same name here. Those about whom there is something to say come first. It returns how
 // many they are.
 func (im *Importer) Draft(ctx context.Context, file string) (int, error) {
-	us, err := everybody(ctx, im.api)
+	us, err := listUsers(ctx, im.api)
 	if err != nil {
 		return 0, err
 	}
-	here := newRegister(us)
-	rows := [][]string{{colOutcome, colID, colName, colEmail, colDisplay, colAs, colSame, colIs}}
+	index := newUserIndex(us)
+	rows := [][]string{{colOutcome, colID, colName, colEmail, colDisplay, colLocalName, colSame, colTarget}}
 	var rest [][]string
-	for i := range im.people {
-		u, is := &im.export.Users[i], &im.people[i]
+	for i := range im.userResults {
+		u, is := &im.export.Users[i], &im.userResults[i]
 		same := ""
 		if is.Outcome != chat.UserJoined {
-			same = labels(slices.DeleteFunc(here.same(u), func(u chat.User) bool { return u.ID == is.ID }), ", ")
+			same = labels(slices.DeleteFunc(index.nameMatches(u), func(u chat.User) bool { return u.ID == is.ID }), ", ")
 		}
 		row := []string{is.Outcome, u.ID, u.Name, u.Email, u.DisplayName, is.Name, same, ""}
 		if same != "" {
@@ -189,9 +189,9 @@ func (im *Importer) Draft(ctx context.Context, file string) (int, error) {
 			rest = append(rest, row)
 		}
 	}
-	asked := len(rows) - 1
-	if err := writeSheet(file, append(rows, rest...)); err != nil {
+	conflicts := len(rows) - 1
+	if err := writeCSV(file, append(rows, rest...)); err != nil {
 		return 0, fmt.Errorf("%s: %w", file, err)
 	}
-	return asked, nil
+	return conflicts, nil
 }

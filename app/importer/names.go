@@ -22,20 +22,20 @@ func Fits(e *slack.Export, prefix string) error {
 	return nil
 }
 
-// names are those of the workspace's channels, and those that this import will take.
-type names struct {
+// nameAllocator are those of the workspace's channels, and those that this import will take.
+type nameAllocator struct {
 	mu    sync.Mutex
 	taken map[string]bool
 }
 
 // choose takes a name: the one wished for, or the first that is free behind it.
-func (n *names) choose(wish string) string {
+func (n *nameAllocator) choose(preferred string) string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	name := wish
+	name := preferred
 	for i := 2; n.taken[name]; i++ {
 		end := "-" + strconv.Itoa(i)
-		runes := []rune(wish)
+		runes := []rune(preferred)
 		name = string(runes[:min(len(runes), chat.NameRunesMax-len(end))]) + end
 	}
 	n.taken[name] = true
@@ -70,12 +70,12 @@ func (im *Importer) chooseNames(ctx context.Context, all []*channel, made map[st
 	}
 	var rest []*channel
 	for _, c := range all {
-		switch wish := im.Prefix + c.Name; {
-		case !c.needs || c.beside != nil:
-		case im.names.taken[wish]:
+		switch preferred := im.Prefix + c.Name; {
+		case !c.needsStaging || c.staging != nil:
+		case im.names.taken[preferred]:
 			rest = append(rest, c)
 		default:
-			c.name = im.names.choose(wish)
+			c.name = im.names.choose(preferred)
 		}
 	}
 	for _, c := range rest {

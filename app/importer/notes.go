@@ -7,11 +7,11 @@ import (
 	"parley/internal/slack"
 )
 
-// oddity is a kind of what an import tells beside what the export's reader does.
-type oddity struct {
-	kind string
-	left bool
-	what string
+// warning is a kind of what an import tells beside what the export's reader does.
+type warning struct {
+	kind    string
+	skipped bool
+	text    string
 }
 
 // NoteNamesake is the kind of a note about people who may be here under their names.
@@ -19,26 +19,26 @@ const NoteNamesake = "person-namesake"
 
 //nolint:gochecknoglobals // constants
 var (
-	edited     = oddity{"edited-since", true, "messages that were edited in Slack after an earlier import brought them; they keep their first text"}
-	begunAnew  = oddity{"begun-anew", false, "channels that an import of another file had begun and nobody had seen yet, begun anew"}
-	renamed    = oddity{"channel-renamed", false, "channels whose names are taken here, and which have others now"}
-	posted     = oddity{"channel-beside", false, "channels in which people have posted since the last import: what is new is in a channel beside"}
-	closed     = oddity{"channel-beside-private", false, "channels that have become private, or public, since the last import: what is new is in a channel beside"}
-	older      = oddity{"channel-beside-older", false, "channels that lacked messages older than their newest ones: those are in a channel beside"}
-	left       = oddity{"member-left", false, "members of private channels who have left those in Slack since the last import, and are taken out here"}
-	earlier    = oddity{"earlier-version", false, "channels that an earlier version of Parley imported; drop them and import again to have names and links in texts"}
-	unfinished = oddity{"unfinished", true, "channels of another export, whose import was cut off: nobody sees them until it is run again; or drop them"}
-	namesake   = oddity{NoteNamesake, false, "people whose names others have here already, and who are new people here"}
-	settled    = oddity{"person-settled", false, "people who are new by --people, but are known from an earlier import: they stay who they are; only another person's name or id changes that"}
-	renumbered = oddity{"person-renamed", false, "people who have one name in Slack with others, and got another one here"}
+	warnEdited            = warning{"edited-since", true, "messages that were edited in Slack after an earlier import brought them; they keep their first text"}
+	warnRestarted         = warning{"begun-anew", false, "channels that an import of another file had begun and nobody had seen yet, begun anew"}
+	warnChannelRenamed    = warning{"channel-renamed", false, "channels whose names are taken here, and which have others now"}
+	warnNewPosts          = warning{"channel-beside", false, "channels in which people have posted since the last import: what is new is in a channel beside"}
+	warnVisibilityChanged = warning{"channel-beside-private", false, "channels that have become private, or public, since the last import: what is new is in a channel beside"}
+	warnOlderMessages     = warning{"channel-beside-older", false, "channels that lacked messages older than their newest ones: those are in a channel beside"}
+	warnMemberLeft        = warning{"member-left", false, "members of private channels who have left those in Slack since the last import, and are taken out here"}
+	warnLegacyImport      = warning{"earlier-version", false, "channels that an earlier version of Parley imported; drop them and import again to have names and links in texts"}
+	warnUnfinished        = warning{"unfinished", true, "channels of another export, whose import was cut off: nobody sees them until it is run again; or drop them"}
+	warnNameConflict      = warning{NoteNamesake, false, "people whose names others have here already, and who are new people here"}
+	warnAlreadyMapped     = warning{"person-settled", false, "people who are new by --people, but are known from an earlier import: they stay who they are; only another person's name or id changes that"}
+	warnUserRenamed       = warning{"person-renamed", false, "people who have one name in Slack with others, and got another one here"}
 )
 
-// tell counts an oddity of a channel.
-func (im *Importer) tell(o oddity, n int, ch *slack.Channel, example string) {
-	im.tellAt(o, n, ch.File, ch.Line, example)
+// warn counts an oddity of a channel.
+func (im *Importer) warn(o warning, n int, ch *slack.Channel, example string) {
+	im.warnAt(o, n, ch.File, ch.Line, example)
 }
 
-func (im *Importer) tellAt(o oddity, n int, file string, line int, example string) {
+func (im *Importer) warnAt(o warning, n int, file string, line int, example string) {
 	im.mu.Lock()
 	defer im.mu.Unlock()
 	i := slices.IndexFunc(im.notes, func(n slack.Note) bool { return n.Kind == o.kind })
@@ -46,7 +46,7 @@ func (im *Importer) tellAt(o oddity, n int, file string, line int, example strin
 		im.notes[i].Count += n
 		return
 	}
-	im.notes = append(im.notes, slack.Note{Kind: o.kind, Left: o.left, What: o.what, Count: n, File: file, Line: line, Example: example})
+	im.notes = append(im.notes, slack.Note{Kind: o.kind, Left: o.skipped, What: o.text, Count: n, File: file, Line: line, Example: example})
 }
 
 // Notes is what the export's reader and the import have to tell, the most important

@@ -22,19 +22,19 @@ type part struct {
 	chat.AdminChannel
 
 	// whole: it was made from this very file, all of whose messages are in.
-	whole bool
-	// tops are the times of its top-level messages, rising: the first has seq 1.
-	tops []chat.Timestamp
-	// said is what imports brought, by time.
-	said []stamp
-	// under says, by their own times, where messages stand that are not at those: first
+	complete bool
+	// topLevel are the times of its top-level messages, rising: the first has seq 1.
+	topLevel []chat.Timestamp
+	// existing is what imports brought, by time.
+	existing []fingerprint
+	// retimed says, by their own times, where messages stand that are not at those: first
 	// messages of threads that were told again, and what is shifted.
-	under map[chat.Timestamp]chat.Timestamp
+	retimed map[chat.Timestamp]chat.Timestamp
 	// pages are the messages before each page of tops, to find one again.
 	pages []topology.MessageID
-	// near are messages of the pages that were read last to find one again: threads that go
+	// rootCache are messages of the pages that were read last to find one again: threads that go
 	// on mostly began at about the same time.
-	near []chat.Message
+	rootCache []chat.Message
 
 	counts counts // of the export's messages here
 }
@@ -58,30 +58,30 @@ func (c *counts) add(m *slack.Message) {
 	c.threads[m.Root] = struct{}{}
 }
 
-// stamp is a message that was read back. Texts are not kept.
-type stamp struct {
+// fingerprint is a message that was read back. Texts are not kept.
+type fingerprint struct {
 	ts   chat.Timestamp
 	root uint32 // seq of the message replied to; 0 = top-level
 	// Sums, of the author, the text, and its words: the text without who and what is
 	// mentioned in it, so that it is the same here and in every export.
-	by, text, words uint32
+	author, text, words uint32
 }
 
-func stampOf(m *chat.Message, root int) stamp {
-	return stamp{ts: m.TS, root: uint32(root), by: sum(string(m.UserID)), text: sum(m.Text), words: words(m.Text)} //nolint:gosec // a channel has fewer
+func fingerprintOf(m *chat.Message, root int) fingerprint {
+	return fingerprint{ts: m.TS, root: uint32(root), author: hashString(string(m.UserID)), text: hashString(m.Text), words: hashWords(m.Text)} //nolint:gosec // a channel has fewer
 }
 
-func sum(s string) uint32 {
+func hashString(s string) uint32 {
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(s)) // it can't fail
 	return h.Sum32()
 }
 
-func words(text string) uint32 {
+func hashWords(text string) uint32 {
 	if !strings.Contains(text, "<") {
-		return sum(text)
+		return hashString(text)
 	}
-	return sum(markup.Rewrite(text, func(s markup.Span) string {
+	return hashString(markup.Rewrite(text, func(s markup.Span) string {
 		if s.Kind == markup.Person || s.Kind == markup.Channel {
 			return s.Raw[:2]
 		}
@@ -89,51 +89,51 @@ func words(text string) uint32 {
 	}))
 }
 
-// shifted is how far a message may stand from its own time. No two of a channel have one
+// maxShift is how far a message may stand from its own time. No two of a channel have one
 // time, so of those that had, in chats with whole seconds, some stand later: how much
 // depends on what else an export has.
-const shifted = chat.Timestamp(1000)
+const maxShift = chat.Timestamp(1000)
 
 // find is a message that an import brought before this run.
-func (p *part) find(m *slack.Message) (stamp, bool) {
-	i, exact := slices.BinarySearchFunc(p.said, m.TS, func(s stamp, ts chat.Timestamp) int { return cmp.Compare(s.ts, ts) })
-	w := words(m.Text)
-	if exact && p.said[i].words == w {
-		return p.said[i], true
+func (p *part) find(m *slack.Message) (fingerprint, bool) {
+	i, exact := slices.BinarySearchFunc(p.existing, m.TS, func(s fingerprint, ts chat.Timestamp) int { return cmp.Compare(s.ts, ts) })
+	w := hashWords(m.Text)
+	if exact && p.existing[i].words == w {
+		return p.existing[i], true
 	}
 	alone := true
-	for from := i; from > 0 && m.TS-p.said[from-1].ts <= shifted; from-- {
-		if alone = false; p.said[from-1].words == w {
-			return p.stands(m.TS, p.said[from-1]), true
+	for from := i; from > 0 && m.TS-p.existing[from-1].ts <= maxShift; from-- {
+		if alone = false; p.existing[from-1].words == w {
+			return p.recordShift(m.TS, p.existing[from-1]), true
 		}
 	}
-	for _, s := range p.said[i:] {
-		if s.ts-m.TS > shifted {
+	for _, s := range p.existing[i:] {
+		if s.ts-m.TS > maxShift {
 			break
 		}
 		if s.words == w {
-			return p.stands(m.TS, s), true
+			return p.recordShift(m.TS, s), true
 		}
 		alone = alone && s.ts == m.TS
 	}
 	if exact && alone { // it was edited since
-		return p.said[i], true
+		return p.existing[i], true
 	}
-	return stamp{}, false
+	return fingerprint{}, false
 }
 
-// stands notes that a message stands under another time.
-func (p *part) stands(own chat.Timestamp, s stamp) stamp {
-	p.under[own] = s.ts
+// recordShift notes that a message stands under another time.
+func (p *part) recordShift(original chat.Timestamp, s fingerprint) fingerprint {
+	p.retimed[original] = s.ts
 	return s
 }
 
 // seq is the number of the top-level message of a time; 0 = there is none.
-func (p *part) seq(own chat.Timestamp) topology.Seq {
-	if at, ok := p.under[own]; ok {
-		own = at
+func (p *part) seq(original chat.Timestamp) topology.Seq {
+	if at, ok := p.retimed[original]; ok {
+		original = at
 	}
-	if i, ok := slices.BinarySearch(p.tops, own); ok {
+	if i, ok := slices.BinarySearch(p.topLevel, original); ok {
 		return topology.Seq(i + 1) //nolint:gosec // an index
 	}
 	return 0
@@ -142,20 +142,20 @@ func (p *part) seq(own chat.Timestamp) topology.Seq {
 // last is the time of the newest message.
 func (p *part) last() chat.Timestamp {
 	var ts chat.Timestamp
-	if n := len(p.tops); n > 0 {
-		ts = p.tops[n-1]
+	if n := len(p.topLevel); n > 0 {
+		ts = p.topLevel[n-1]
 	}
-	if n := len(p.said); n > 0 {
-		ts = max(ts, p.said[n-1].ts)
+	if n := len(p.existing); n > 0 {
+		ts = max(ts, p.existing[n-1].ts)
 	}
 	return ts
 }
 
-// threadsAtOnce is how many threads of a channel are read side by side.
-const threadsAtOnce = 4
+// threadConcurrency is how many threads of a channel are read side by side.
+const threadConcurrency = 4
 
-// askToRead lets the import read a private channel that people see. A cell of an earlier build asks for none.
-func (im *Importer) askToRead(ctx context.Context, ch chat.AdminChannel) error {
+// requestAccess lets the import read a private channel that people see. A cell of an earlier build asks for none.
+func (im *Importer) requestAccess(ctx context.Context, ch chat.AdminChannel) error {
 	if !ch.Private || ch.Importing {
 		return nil
 	}
@@ -170,7 +170,7 @@ func (im *Importer) askToRead(ctx context.Context, ch chat.AdminChannel) error {
 // messages ends it.
 func (im *Importer) read(ctx context.Context, ch chat.AdminChannel) (*part, error) {
 	p := newPart(ch)
-	if err := im.askToRead(ctx, ch); err != nil {
+	if err := im.requestAccess(ctx, ch); err != nil {
 		return nil, err
 	}
 	for after, more := topology.MessageID("0"), true; more; {
@@ -183,18 +183,18 @@ func (im *Importer) read(ctx context.Context, ch chat.AdminChannel) (*part, erro
 		if i := slices.IndexFunc(ms, func(m chat.Message) bool { return m.ClientMsgID != "" }); i >= 0 {
 			ms, page.HasMore = ms[:i], false
 		}
-		threads := make([][]stamp, len(ms))
+		threads := make([][]fingerprint, len(ms))
 		g, ctx := errgroup.WithContext(ctx)
-		g.SetLimit(threadsAtOnce)
+		g.SetLimit(threadConcurrency)
 		for i := range ms {
 			m := &ms[i]
-			p.tops = append(p.tops, m.TS)
-			if own, ok := ownTime(m.Text); ok {
-				p.under[own] = m.TS
+			p.topLevel = append(p.topLevel, m.TS)
+			if own, ok := parseOriginalTime(m.Text); ok {
+				p.retimed[own] = m.TS
 			} else {
-				p.said = append(p.said, stampOf(m, 0))
+				p.existing = append(p.existing, fingerprintOf(m, 0))
 			}
-			if seq := len(p.tops); m.ReplyCount > 0 {
+			if seq := len(p.topLevel); m.ReplyCount > 0 {
 				g.Go(func() (err error) {
 					threads[i], err = im.readThread(ctx, m, seq)
 					return err
@@ -205,14 +205,14 @@ func (im *Importer) read(ctx context.Context, ch chat.AdminChannel) (*part, erro
 		if err := g.Wait(); err != nil {
 			return nil, err
 		}
-		p.said = append(p.said, slices.Concat(threads...)...)
+		p.existing = append(p.existing, slices.Concat(threads...)...)
 		more = page.HasMore
 	}
-	slices.SortFunc(p.said, func(a, b stamp) int { return cmp.Compare(a.ts, b.ts) })
+	slices.SortFunc(p.existing, func(a, b fingerprint) int { return cmp.Compare(a.ts, b.ts) })
 	return p, nil
 }
 
-func (im *Importer) readThread(ctx context.Context, root *chat.Message, seq int) (out []stamp, err error) {
+func (im *Importer) readThread(ctx context.Context, root *chat.Message, seq int) (out []fingerprint, err error) {
 	for after, more := topology.MessageID(""), true; more; {
 		page, err := im.api.Replies(ctx, root.ChannelID, root.MessageID, after, chat.PageMax)
 		if err != nil {
@@ -223,7 +223,7 @@ func (im *Importer) readThread(ctx context.Context, root *chat.Message, seq int)
 			if m.ClientMsgID != "" {
 				return out, nil
 			}
-			out = append(out, stampOf(m, seq))
+			out = append(out, fingerprintOf(m, seq))
 			after = m.MessageID
 		}
 		more = page.HasMore
@@ -231,14 +231,14 @@ func (im *Importer) readThread(ctx context.Context, root *chat.Message, seq int)
 	return out, nil
 }
 
-// nearMax is how many messages near keeps.
-const nearMax = 8 * chat.PageMax
+// rootCacheSize is how many messages near keeps.
+const rootCacheSize = 8 * chat.PageMax
 
-// top reads a top-level message again.
-func (im *Importer) top(ctx context.Context, p *part, seq topology.Seq) (chat.Message, error) {
+// fetchTopLevel reads a top-level message again.
+func (im *Importer) fetchTopLevel(ctx context.Context, p *part, seq topology.Seq) (chat.Message, error) {
 	wanted := func(m chat.Message) bool { return m.Seq == seq }
-	if i := slices.IndexFunc(p.near, wanted); i >= 0 {
-		return p.near[i], nil
+	if i := slices.IndexFunc(p.rootCache, wanted); i >= 0 {
+		return p.rootCache[i], nil
 	}
 	at := int(seq-1) / chat.PageMax //nolint:gosec // below len(tops)
 	for len(p.pages) <= at {        // of a channel that this run fills
@@ -260,11 +260,11 @@ func (im *Importer) top(ctx context.Context, p *part, seq topology.Seq) (chat.Me
 		if err != nil {
 			return chat.Message{}, err
 		}
-		p.near = append(p.near, page.Messages...)
-		p.near = slices.Delete(p.near, 0, max(0, len(p.near)-nearMax))
+		p.rootCache = append(p.rootCache, page.Messages...)
+		p.rootCache = slices.Delete(p.rootCache, 0, max(0, len(p.rootCache)-rootCacheSize))
 		if i := slices.IndexFunc(page.Messages, wanted); i >= 0 {
 			return page.Messages[i], nil
 		}
 	}
-	return chat.Message{}, differs("channel %s: message %d can't be read back", p.Name, seq)
+	return chat.Message{}, mismatchf("channel %s: message %d can't be read back", p.Name, seq)
 }

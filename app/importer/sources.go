@@ -59,20 +59,20 @@ func sourceOf(a *chat.AdminChannel) string {
 }
 
 // Find is the channels of a source, or the one channel of a name or id.
-func Find(all []Source, what string) ([]Made, error) {
+func Find(all []Source, ref string) ([]Made, error) {
 	for _, s := range all {
-		if s.Source == what {
+		if s.Source == ref {
 			return s.Channels, nil
 		}
 	}
 	for _, s := range all {
 		for _, ch := range s.Channels {
-			if ch.Channel == what || ch.Channel == strings.TrimPrefix(what, "#") || string(ch.ID) == what {
+			if ch.Channel == ref || ch.Channel == strings.TrimPrefix(ref, "#") || string(ch.ID) == ref {
 				return []Made{ch}, nil
 			}
 		}
 	}
-	return nil, problem.New(problem.NotFound, "no import made %q: `parley import list` names sources and channels", what)
+	return nil, problem.New(problem.NotFound, "no import made %q: `parley import list` names sources and channels", ref)
 }
 
 // Drop deletes a channel that an import made, unless somebody has posted there: false is

@@ -9,9 +9,9 @@ import (
 	"parley/internal/wire/markup"
 )
 
-// text is a text of the export with the people and channels of the workspace. Who is
+// rewriteMentions is a text of the export with the people and channels of the workspace. Who is
 // meant but not known here stays as the export has it: clients show the name.
-func (im *Importer) text(s string) string {
+func (im *Importer) rewriteMentions(s string) string {
 	if !strings.Contains(s, "<") {
 		return s
 	}
@@ -44,33 +44,33 @@ func (im *Importer) text(s string) string {
 // A message that stands under another time than its own says so in its last line. That is
 // for people, and for the next import, which finds the thread by it.
 const (
-	ownBefore = "\n_("
-	ownAfter  = ")_"
-	ownLayout = "2006-01-02 15:04:05.000000 UTC"
+	timePrefix = "\n_("
+	timeSuffix = ")_"
+	timeLayout = "2006-01-02 15:04:05.000000 UTC"
 )
 
-// withOwnTime is the text of a message that is told again under another time.
-func withOwnTime(text string, own chat.Timestamp) string {
-	if _, ok := ownTime(text); ok {
+// withOriginalTime is the text of a message that is told again under another time.
+func withOriginalTime(text string, original chat.Timestamp) string {
+	if _, ok := parseOriginalTime(text); ok {
 		return text // it has been told again before
 	}
-	end := ownBefore + own.Time().Format(ownLayout) + ownAfter
+	end := timePrefix + original.Time().Format(timeLayout) + timeSuffix
 	if room := chat.TextRunesMax - len(end); utf8.RuneCountInString(text) > room {
 		text = string([]rune(text)[:room-1]) + "…"
 	}
 	return text + end
 }
 
-// ownTime is the time in the last line of such a text.
-func ownTime(text string) (chat.Timestamp, bool) {
-	const length = len(ownBefore) + len(ownLayout) + len(ownAfter)
-	if len(text) < length || !strings.HasSuffix(text, ownAfter) {
+// parseOriginalTime is the time in the last line of such a text.
+func parseOriginalTime(text string) (chat.Timestamp, bool) {
+	const length = len(timePrefix) + len(timeLayout) + len(timeSuffix)
+	if len(text) < length || !strings.HasSuffix(text, timeSuffix) {
 		return 0, false
 	}
-	line, ok := strings.CutPrefix(text[len(text)-length:len(text)-len(ownAfter)], ownBefore)
+	line, ok := strings.CutPrefix(text[len(text)-length:len(text)-len(timeSuffix)], timePrefix)
 	if !ok {
 		return 0, false
 	}
-	t, err := time.Parse(ownLayout, line)
+	t, err := time.Parse(timeLayout, line)
 	return chat.Timestamp(t.UnixMicro()), err == nil
 }

@@ -12,35 +12,35 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// errMoved is that a channel which people see is no longer as it was looked at.
-var errMoved = errors.New("somebody has changed the channel meanwhile")
+// errChannelChanged is that a channel which people see is no longer as it was looked at.
+var errChannelChanged = errors.New("somebody has changed the channel meanwhile")
 
-// unclearMax bounds how often a channel is looked at again, and one batch's outcome may
+// maxAttempts bounds how often a channel is looked at again, and one batch's outcome may
 // be unclear.
-const unclearMax = 8
+const maxAttempts = 8
 
-// fill brings what a channel lacks.
-func (im *Importer) fill(ctx context.Context, c *channel) error {
-	for range unclearMax {
+// importMessages brings what a channel lacks.
+func (im *Importer) importMessages(ctx context.Context, c *channel) error {
+	for range maxAttempts {
 		err := im.stream(ctx, c)
-		if !errors.Is(err, errMoved) {
+		if !errors.Is(err, errChannelChanged) {
 			return err
 		}
-		made, err := im.list(ctx)
+		made, err := im.listImported(ctx)
 		if err != nil {
 			return err
 		}
 		im.progress.done.Add(-int64(c.done))
-		if err := im.look(ctx, c, made); err != nil {
+		if err := im.planChannel(ctx, c, made); err != nil {
 			return err
 		}
-		if err := im.drop(ctx, c); err != nil {
+		if err := im.dropStale(ctx, c); err != nil {
 			return err
 		}
-		if c.needs && c.beside == nil {
+		if c.needsStaging && c.staging == nil {
 			c.name = im.names.choose(im.Prefix + c.Name)
 		}
-		if err := im.make(ctx, c); err != nil {
+		if err := im.createStaging(ctx, c); err != nil {
 			return err
 		}
 	}
@@ -53,27 +53,27 @@ type writer struct {
 	c      *channel
 	absent map[chat.Timestamp]slack.Message // what stands for first messages that the export lacks
 
-	to   *part
-	out  []line // the next batch
-	size int
-	at   int            // messages that were given to a part that nobody sees, sent or not
-	last chat.Timestamp // that a message in the part has
+	to     *part
+	out    []pendingMessage // the next batch
+	size   int
+	offset int            // messages that were given to a part that nobody sees, sent or not
+	last   chat.Timestamp // that a message in the part has
 }
 
-// line is a message on its way.
-type line struct {
+// pendingMessage is a message on its way.
+type pendingMessage struct {
 	chat.ImportMessage
 
-	root  chat.Timestamp // under which the message replied to stands in its channel; 0 = top-level
-	again bool           // told again: it is no message of the export's
+	root   chat.Timestamp // under which the message replied to stands in its channel; 0 = top-level
+	copied bool           // told again: it is no message of the export's
 }
 
 // Batches hold about batchMax messages and at most batchBytesMax of text, which JSON
 // may escape to six times its size: below the API's 8 MiB. People's posts wait while one is
 // committed: with 1000 messages for 60 ms, and the import is no quicker.
 const (
-	batchMax      = 200
-	batchBytesMax = 1 << 20
+	maxBatchMessages = 200
+	maxBatchBytes    = 1 << 20
 )
 
 func (im *Importer) stream(ctx context.Context, c *channel) error {
@@ -82,7 +82,7 @@ func (im *Importer) stream(ctx context.Context, c *channel) error {
 		if err != nil {
 			return err
 		}
-		if err := w.take(ctx, &m); err != nil {
+		if err := w.write(ctx, &m); err != nil {
 			return err
 		}
 	}
@@ -90,22 +90,22 @@ func (im *Importer) stream(ctx context.Context, c *channel) error {
 		return err
 	}
 	if c.edits > 0 {
-		im.tell(edited, c.edits, c.Channel, c.main().Name)
+		im.warn(warnEdited, c.edits, c.Channel, c.primary().Name)
 	}
 	return nil
 }
 
-// take brings a message on its way, unless it is there.
-func (w *writer) take(ctx context.Context, m *slack.Message) error {
+// write brings a message on its way, unless it is there.
+func (w *writer) write(ctx context.Context, m *slack.Message) error {
 	if m.Absent != 0 { // it goes with the first reply that needs it
 		w.absent[m.TS] = *m
-		w.done(1)
+		w.addProgress(1)
 		return nil
 	}
-	if p, s, in := w.c.has(m); in {
+	if p, s, in := w.c.findExisting(m); in {
 		p.counts.add(m)
-		w.done(1)
-		if !p.whole && s.words != words(m.Text) {
+		w.addProgress(1)
+		if !p.complete && s.words != hashWords(m.Text) {
 			w.c.edits++
 		}
 		return nil
@@ -114,33 +114,33 @@ func (w *writer) take(ctx context.Context, m *slack.Message) error {
 		if err := w.flush(ctx); err != nil {
 			return err
 		}
-		w.to, w.at, w.last = to, 0, to.last()
-		if err := w.enter(ctx); err != nil {
+		w.to, w.offset, w.last = to, 0, to.last()
+		if err := w.syncMembers(ctx); err != nil {
 			return err
 		}
 	}
-	l := line{ImportMessage: chat.ImportMessage{UserID: w.im.users[m.User], TS: m.TS, Text: w.im.text(m.Text)}}
+	l := pendingMessage{ImportMessage: chat.ImportMessage{UserID: w.im.users[m.User], TS: m.TS, Text: w.im.rewriteMentions(m.Text)}}
 	if m.Root != 0 {
 		var err error
-		if l.root, err = w.root(ctx, m); err != nil {
+		if l.root, err = w.ensureRoot(ctx, m); err != nil {
 			return err
 		}
 	}
 	w.to.counts.add(m)
 	if l.TS <= w.last {
 		l.TS = w.last + 1
-		w.to.under[m.TS] = l.TS
+		w.to.retimed[m.TS] = l.TS
 	}
 	return w.add(ctx, l)
 }
 
-// enter makes the members of a channel that people see those of the export, before anything
+// syncMembers makes the members of a channel that people see those of the export, before anything
 // new is there: if this run is cut off, the next one may have nothing more to bring.
-func (w *writer) enter(ctx context.Context) error {
+func (w *writer) syncMembers(ctx context.Context) error {
 	if w.to.Importing {
 		return nil
 	}
-	if err := w.im.takeOut(ctx, w.c, w.to.ID); err != nil {
+	if err := w.im.removeFormerMembers(ctx, w.c, w.to.ID); err != nil {
 		return err
 	}
 	if err := w.im.addMembers(ctx, w.c, w.to.ID, true); err != nil {
@@ -149,14 +149,14 @@ func (w *writer) enter(ctx context.Context) error {
 	return w.refresh(ctx)
 }
 
-func (w *writer) done(n int) {
+func (w *writer) addProgress(n int) {
 	w.c.done += n
 	w.im.progress.done.Add(int64(n))
 }
 
 // add puts a message into the batch.
-func (w *writer) add(ctx context.Context, l line) error {
-	if len(w.out) >= batchMax || (w.size+len(l.Text) > batchBytesMax && len(w.out) > 0) {
+func (w *writer) add(ctx context.Context, l pendingMessage) error {
+	if len(w.out) >= maxBatchMessages || (w.size+len(l.Text) > maxBatchBytes && len(w.out) > 0) {
 		if err := w.flush(ctx); err != nil {
 			return err
 		}
@@ -167,59 +167,59 @@ func (w *writer) add(ctx context.Context, l line) error {
 	return nil
 }
 
-// root is the time under which the first message of m's thread stands where m goes. It is
+// ensureRoot is the time under which the first message of m's thread stands where m goes. It is
 // told again there if it isn't there.
-func (w *writer) root(ctx context.Context, m *slack.Message) (chat.Timestamp, error) {
-	own := m.Root
-	first, lacking := w.absent[own]
+func (w *writer) ensureRoot(ctx context.Context, m *slack.Message) (chat.Timestamp, error) {
+	original := m.Root
+	first, lacking := w.absent[original]
 	if lacking {
-		own = first.Absent
+		original = first.Absent
 	}
-	if at := w.standing(own); at != 0 {
+	if at := w.storedTime(original); at != 0 {
 		return at, nil
 	}
-	again, err := w.again(ctx, own)
+	root, err := w.findRoot(ctx, original)
 	if err != nil {
 		return 0, err
 	}
-	if again.Text == "" {
+	if root.Text == "" {
 		if !lacking {
-			first = slack.Message{User: m.User, Text: elsewhere}
+			first = slack.Message{User: m.User, Text: rootPlaceholder}
 		}
-		again = chat.ImportMessage{UserID: w.im.users[first.User], Text: w.im.text(first.Text)}
+		root = chat.ImportMessage{UserID: w.im.users[first.User], Text: w.im.rewriteMentions(first.Text)}
 	}
-	again.Text, again.TS = withOwnTime(again.Text, own), max(m.TS-1, w.last+1)
-	w.to.under[own] = again.TS
-	return again.TS, w.add(ctx, line{ImportMessage: again, again: true})
+	root.Text, root.TS = withOriginalTime(root.Text, original), max(m.TS-1, w.last+1)
+	w.to.retimed[original] = root.TS
+	return root.TS, w.add(ctx, pendingMessage{ImportMessage: root, copied: true})
 }
 
-// elsewhere stands for a first message that must not be told where its reply goes.
-const elsewhere = "(the first message of this thread is in another channel)"
+// rootPlaceholder stands for a first message that must not be told where its reply goes.
+const rootPlaceholder = "(the first message of this thread is in another channel)"
 
-// standing is the time under which a top-level message stands in the present part; 0 = it
+// storedTime is the time under which a top-level message stands in the present part; 0 = it
 // isn't there.
-func (w *writer) standing(own chat.Timestamp) chat.Timestamp {
-	at, moved := w.to.under[own]
+func (w *writer) storedTime(original chat.Timestamp) chat.Timestamp {
+	at, moved := w.to.retimed[original]
 	if !moved {
-		at = own
+		at = original
 	}
-	if w.to.seq(own) != 0 {
+	if w.to.seq(original) != 0 {
 		return at
 	}
-	if i, ok := slices.BinarySearchFunc(w.out, at, func(l line, ts chat.Timestamp) int { return cmp.Compare(l.TS, ts) }); ok && w.out[i].root == 0 {
+	if i, ok := slices.BinarySearchFunc(w.out, at, func(l pendingMessage, ts chat.Timestamp) int { return cmp.Compare(l.TS, ts) }); ok && w.out[i].root == 0 {
 		return at
 	}
 	return 0
 }
 
-// again finds a first message in the other parts. What was said in private isn't told to all.
-func (w *writer) again(ctx context.Context, own chat.Timestamp) (chat.ImportMessage, error) {
+// findRoot finds a first message in the other parts. What was said in private isn't told to all.
+func (w *writer) findRoot(ctx context.Context, original chat.Timestamp) (chat.ImportMessage, error) {
 	for _, p := range w.c.all() {
-		seq := p.seq(own)
+		seq := p.seq(original)
 		if p == w.to || seq == 0 || (p.Private && !w.to.Private) {
 			continue
 		}
-		m, err := w.im.top(ctx, p, seq)
+		m, err := w.im.fetchTopLevel(ctx, p, seq)
 		return chat.ImportMessage{UserID: m.UserID, Text: m.Text}, err
 	}
 	return chat.ImportMessage{}, nil
@@ -234,43 +234,43 @@ func (w *writer) flush(ctx context.Context) error {
 	for i := range w.out {
 		l := &w.out[i]
 		if l.root == 0 {
-			w.to.tops = append(w.to.tops, l.TS)
+			w.to.topLevel = append(w.to.topLevel, l.TS)
 		} else {
-			i, _ := slices.BinarySearch(w.to.tops, l.root)
+			i, _ := slices.BinarySearch(w.to.topLevel, l.root)
 			l.RootSeq = topology.Seq(i + 1) //nolint:gosec // an index
 		}
 		batch[i] = l.ImportMessage
 	}
-	send := w.sendSeen
+	send := w.sendVisible
 	if w.to.Importing {
 		send = w.sendHidden
 	}
 	if err := send(ctx, batch); err != nil {
 		return err
 	}
-	w.done(own(w.out))
+	w.addProgress(countExported(w.out))
 	w.out, w.size = w.out[:0], 0
 	return nil
 }
 
-// own counts the messages of the export.
-func own(ls []line) (n int) {
+// countExported counts the messages of the export.
+func countExported(ls []pendingMessage) (n int) {
 	for i := range ls {
-		if !ls[i].again {
+		if !ls[i].copied {
 			n++
 		}
 	}
 	return n
 }
 
-// sendSeen sends a batch to a channel that people see, if nobody has said anything there
+// sendVisible sends a batch to a channel that people see, if nobody has said anything there
 // since it was looked at.
-func (w *writer) sendSeen(ctx context.Context, batch []chat.ImportMessage) error {
-	for range unclearMax {
+func (w *writer) sendVisible(ctx context.Context, batch []chat.ImportMessage) error {
+	for range maxAttempts {
 		done, err := w.im.api.Import(ctx, w.to.ID, chat.ImportRequest{AtRev: w.to.Rev, Messages: batch})
 		if err == nil {
-			w.to.Rev, w.to.Seq = done.Rev, topology.Seq(len(w.to.tops))
-			w.c.brought[w.to.ID] += own(w.out)
+			w.to.Rev, w.to.Seq = done.Rev, topology.Seq(len(w.to.topLevel))
+			w.c.added[w.to.ID] += countExported(w.out)
 			return nil
 		}
 		p, _ := errors.AsType[*problem.Error](err)
@@ -280,19 +280,19 @@ func (w *writer) sendSeen(ctx context.Context, batch []chat.ImportMessage) error
 				return err
 			}
 		case problem.Is(err, problem.Unknown) && ctx.Err() == nil, p != nil && p.Field == "messages[0].ts":
-			return errMoved // it may be in, by this try or by another import
+			return errChannelChanged // it may be in, by this try or by another import
 		default:
 			return err
 		}
 	}
-	return errMoved
+	return errChannelChanged
 }
 
 // refresh asks where the channel is now. Only its members may have changed.
 func (w *writer) refresh(ctx context.Context) error {
 	now, err := w.im.api.AdminChannel(ctx, w.to.Name)
 	if problem.Is(err, problem.NotFound) || (err == nil && (now.ID != w.to.ID || now.Posted || now.Seq != w.to.Seq)) {
-		return errMoved
+		return errChannelChanged
 	}
 	w.to.Rev = now.Rev
 	return err
@@ -301,17 +301,17 @@ func (w *writer) refresh(ctx context.Context) error {
 // sendHidden sends what is not in yet. When the outcome is unclear, the channel itself
 // knows.
 func (w *writer) sendHidden(ctx context.Context, batch []chat.ImportMessage) error {
-	from := w.at
-	w.at += len(batch)
-	for range unclearMax {
+	from := w.offset
+	w.offset += len(batch)
+	for range maxAttempts {
 		in := int(w.to.Imported) //nolint:gosec // at most what was sent
-		if in >= w.at {
+		if in >= w.offset {
 			return nil
 		}
 		rest := max(0, in-from)
 		done, err := w.im.api.Import(ctx, w.to.ID, chat.ImportRequest{From: w.to.Imported, Messages: batch[rest:]})
 		if err == nil {
-			w.c.brought[w.to.ID] += own(w.out[rest:])
+			w.c.added[w.to.ID] += countExported(w.out[rest:])
 			w.to.Imported = done.Imported
 			continue
 		}
@@ -323,7 +323,7 @@ func (w *writer) sendHidden(ctx context.Context, batch []chat.ImportMessage) err
 			return err
 		}
 		if now.ID != w.to.ID || !now.Importing {
-			return anotherRuns(w.to.Name)
+			return concurrentImportError(w.to.Name)
 		}
 		w.to.Imported = now.Imported
 	}

@@ -21,10 +21,10 @@ type row struct {
 	cells []string
 }
 
-// readSheet reads a CSV file as spreadsheets save it: with any of their separators,
+// readCSV reads a CSV file as spreadsheets save it: with any of their separators,
 // encodings and line ends, and columns in any order.
-func readSheet(file string, data []byte, columns ...string) ([]row, error) {
-	text, err := decoded(data)
+func readCSV(file string, data []byte, columns ...string) ([]row, error) {
+	text, err := decodeText(data)
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Invalid, "%s: is no text: save it as CSV", file)
 	}
@@ -62,7 +62,7 @@ func readSheet(file string, data []byte, columns ...string) ([]row, error) {
 		r := row{line: lines[i+1] + skipped, cells: make([]string, len(columns))}
 		for c, n := range at {
 			if n < len(record) {
-				r.cells[c] = strings.TrimSpace(shownText(record[n]))
+				r.cells[c] = strings.TrimSpace(unescapeFormula(record[n]))
 			}
 		}
 		out = append(out, r)
@@ -87,7 +87,7 @@ func records(r *csv.Reader) (all [][]string, lines []int, err error) {
 // column finds a column by its name, however that is written.
 func column(head []string, want string) int {
 	plain := func(s string) string {
-		return strings.NewReplacer(" ", "", "_", "", "-", "").Replace(strings.ToLower(shownText(s)))
+		return strings.NewReplacer(" ", "", "_", "", "-", "").Replace(strings.ToLower(unescapeFormula(s)))
 	}
 	for i, name := range head {
 		if plain(name) == plain(want) {
@@ -108,8 +108,8 @@ func separator(head string) rune {
 	return best
 }
 
-// decoded is a text in any encoding that spreadsheets save in.
-func decoded(data []byte) (string, error) {
+// decodeText is a text in any encoding that spreadsheets save in.
+func decodeText(data []byte) (string, error) {
 	enc := unicode.UTF8BOM
 	switch {
 	case bytes.HasPrefix(data, []byte{0xff, 0xfe}), len(data) > 1 && data[0] != 0 && data[1] == 0:
@@ -126,21 +126,21 @@ func decoded(data []byte) (string, error) {
 	return strings.TrimPrefix(string(out), "\ufeff"), err
 }
 
-// risky is what a text begins with that a spreadsheet would run, and the mark that keeps
+// formulaPrefixes is what a text begins with that a spreadsheet would run, and the mark that keeps
 // it from that.
-const risky = "=+-@\t\r＝＋－＠'"
+const formulaPrefixes = "=+-@\t\r＝＋－＠'"
 
-// safeText is a text that a spreadsheet shows and doesn't run.
-func safeText(s string) string {
-	if s != "" && strings.ContainsRune(risky, firstRune(s)) {
+// escapeFormula is a text that a spreadsheet shows and doesn't run.
+func escapeFormula(s string) string {
+	if s != "" && strings.ContainsRune(formulaPrefixes, firstRune(s)) {
 		return "'" + s
 	}
 	return s
 }
 
-// shownText is the text that safeText was given.
-func shownText(s string) string {
-	if rest, ok := strings.CutPrefix(s, "'"); ok && rest != "" && strings.ContainsRune(risky, firstRune(rest)) {
+// unescapeFormula is the text that safeText was given.
+func unescapeFormula(s string) string {
+	if rest, ok := strings.CutPrefix(s, "'"); ok && rest != "" && strings.ContainsRune(formulaPrefixes, firstRune(rest)) {
 		return rest
 	}
 	return s
@@ -151,15 +151,15 @@ func firstRune(s string) rune {
 	return r
 }
 
-// writeSheet writes a new file. One with other letters than English ones says its
+// writeCSV writes a new file. One with other letters than English ones says its
 // encoding, which Excel needs.
-func writeSheet(file string, rows [][]string) error {
+func writeCSV(file string, rows [][]string) error {
 	var b bytes.Buffer
 	w := csv.NewWriter(&b)
 	for _, r := range rows {
 		safe := make([]string, len(r))
 		for i, s := range r {
-			safe[i] = safeText(s)
+			safe[i] = escapeFormula(s)
 		}
 		if err := w.Write(safe); err != nil {
 			return err

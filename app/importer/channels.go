@@ -9,30 +9,30 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// drop deletes channels that other imports have begun and nobody has ever seen, if this
+// dropStale deletes channels that other imports have begun and nobody has ever seen, if this
 // one needs their place.
-func (im *Importer) drop(ctx context.Context, c *channel) error {
+func (im *Importer) dropStale(ctx context.Context, c *channel) error {
 	for _, a := range c.stale {
 		if err := remove(ctx, im.api, a.ID, a.Name, 0); err != nil {
 			return err
 		}
-		if _, own := c.brought[a.ID]; !own {
-			im.tell(begunAnew, 1, c.Channel, a.Name)
+		if _, own := c.added[a.ID]; !own {
+			im.warn(warnRestarted, 1, c.Channel, a.Name)
 		}
-		delete(c.brought, a.ID)
+		delete(c.added, a.ID)
 	}
 	c.stale = nil
 	return nil
 }
 
-// make makes the channel that nobody sees yet, if one is needed.
-func (im *Importer) make(ctx context.Context, c *channel) error {
-	for tries := 0; c.needs && c.beside == nil; tries++ {
+// createStaging makes the channel that nobody sees yet, if one is needed.
+func (im *Importer) createStaging(ctx context.Context, c *channel) error {
+	for tries := 0; c.needsStaging && c.staging == nil; tries++ {
 		created := c.Created
 		a, err := im.api.AdminCreateChannel(ctx, chat.AdminChannelRequest{
 			Name: c.name, Topic: c.Topic, Private: c.Private, CreatedTS: &created, ImportDigest: c.digest, Origin: im.origin(c.ID),
 		})
-		if problem.Is(err, problem.Conflict) && tries < namesTried { // somebody was quicker
+		if problem.Is(err, problem.Conflict) && tries < maxNameAttempts { // somebody was quicker
 			c.name = im.names.choose(im.Prefix + c.Name)
 			continue
 		}
@@ -40,72 +40,72 @@ func (im *Importer) make(ctx context.Context, c *channel) error {
 			return err
 		}
 		if !a.Importing {
-			return anotherRuns(a.Name)
+			return concurrentImportError(a.Name)
 		}
-		c.beside = newPart(a)
-		c.brought[a.ID] = 0
+		c.staging = newPart(a)
+		c.added[a.ID] = 0
 	}
-	im.tellPlace(c)
+	im.warnDestination(c)
 	return nil
 }
 
-func anotherRuns(channel string) error {
+func concurrentImportError(channel string) error {
 	return problem.New(problem.Conflict, "channel %s is no longer being imported: does another import run?", channel)
 }
 
-// tellPlace tells if a channel is not where people look for it.
-func (im *Importer) tellPlace(c *channel) {
-	if c.earlier() {
-		im.tell(earlier, 1, c.Channel, c.main().Name)
+// warnDestination tells if a channel is not where people look for it.
+func (im *Importer) warnDestination(c *channel) {
+	if c.isLegacy() {
+		im.warn(warnLegacyImport, 1, c.Channel, c.primary().Name)
 	}
-	if !c.needs || c.told {
+	if !c.needsStaging || c.warned {
 		return
 	}
-	c.told = true
+	c.warned = true
 	if len(c.parts) == 0 {
-		if wish := im.Prefix + c.Name; c.name != "" && c.name != wish {
-			im.tell(renamed, 1, c.Channel, wish+" → "+c.name)
+		if preferred := im.Prefix + c.Name; c.name != "" && c.name != preferred {
+			im.warn(warnChannelRenamed, 1, c.Channel, preferred+" → "+c.name)
 		}
 		return
 	}
 	last := c.parts[len(c.parts)-1]
-	why := older
+	why := warnOlderMessages
 	switch {
 	case last.Private != c.Private:
-		why = closed
+		why = warnVisibilityChanged
 	case last.Posted:
-		why = posted
+		why = warnNewPosts
 	}
-	im.tell(why, 1, c.Channel, last.Name+" → "+c.besideName())
+	im.warn(why, 1, c.Channel, last.Name+" → "+c.stagingName())
 }
 
-func (c *channel) besideName() string {
-	if c.beside != nil {
-		return c.beside.Name
+func (c *channel) stagingName() string {
+	if c.staging != nil {
+		return c.staging.Name
 	}
 	return c.name
 }
 
-// namesTried bounds how often a name may be taken between the look and the making.
-const namesTried = 100
+// maxNameAttempts bounds how often a name may be taken between the look and the making.
+const maxNameAttempts = 100
 
-// main is the part that mentions of the channel lead to.
-func (c *channel) main() *part {
+// primary is the part that mentions of the channel lead to.
+func (c *channel) primary() *part {
 	if len(c.parts) > 0 {
 		return c.parts[0]
 	}
-	return c.beside
+	return c.staging
 }
 
-// show lets people see what is new, and puts the members in. Where an import went on, they
+// publish lets people see what is new, and puts the members in. Where an import went on, they
 // are in: that comes before the messages.
-func (im *Importer) show(ctx context.Context, c *channel) error {
+func (im *Importer) publish(ctx context.Context, c *channel) error {
 	for _, p := range c.all() {
-		touched := p.counts.messages > 0 || p.Importing || p.whole
+		touched := p.counts.messages > 0 || p.Importing || p.complete
 		if !touched || p.Posted || p.Origin == "" {
 			continue
 		}
-		if !p.whole {
+		if !p.complete {
 			if _, err := im.api.FinishImport(ctx, p.ID); err != nil {
 				return err
 			}
@@ -119,10 +119,10 @@ func (im *Importer) show(ctx context.Context, c *channel) error {
 
 // all is the parts, with the one that nobody sees yet.
 func (c *channel) all() []*part {
-	if c.beside == nil {
+	if c.staging == nil {
 		return c.parts
 	}
-	return append(slices.Clip(c.parts), c.beside)
+	return append(slices.Clip(c.parts), c.staging)
 }
 
 // addMembers puts the channel's members in. Where nothing is new, an import may have been
@@ -131,7 +131,7 @@ func (c *channel) all() []*part {
 func (im *Importer) addMembers(ctx context.Context, c *channel, id topology.ChannelID, all bool) error {
 	there := map[topology.UserID]bool{}
 	if !all {
-		us, err := im.membersOf(ctx, id)
+		us, err := im.listMembers(ctx, id)
 		if err != nil {
 			return err
 		}
@@ -150,8 +150,8 @@ func (im *Importer) addMembers(ctx context.Context, c *channel, id topology.Chan
 	return nil
 }
 
-// membersOf are those who are in a channel of the workspace.
-func (im *Importer) membersOf(ctx context.Context, id topology.ChannelID) (all []topology.UserID, err error) {
+// listMembers are those who are in a channel of the workspace.
+func (im *Importer) listMembers(ctx context.Context, id topology.ChannelID) (all []topology.UserID, err error) {
 	for after := ""; ; {
 		page, err := im.api.Members(ctx, id, after, chat.BulkMax)
 		if err != nil {
@@ -164,14 +164,14 @@ func (im *Importer) membersOf(ctx context.Context, id topology.ChannelID) (all [
 	}
 }
 
-// takeOut takes those out of a private channel who have left it in Slack: what comes now was
+// removeFormerMembers takes those out of a private channel who have left it in Slack: what comes now was
 // said without them. Who isn't in Slack was let in here, and stays. An export that names no
 // members says nothing of them.
-func (im *Importer) takeOut(ctx context.Context, c *channel, id topology.ChannelID) error {
+func (im *Importer) removeFormerMembers(ctx context.Context, c *channel, id topology.ChannelID) error {
 	if !c.Private || len(c.Members) == 0 {
 		return nil
 	}
-	there, err := im.membersOf(ctx, id)
+	there, err := im.listMembers(ctx, id)
 	if err != nil {
 		return err
 	}
@@ -189,7 +189,7 @@ func (im *Importer) takeOut(ctx context.Context, c *channel, id topology.Channel
 		if _, err := im.api.RemoveMember(ctx, id, u); err != nil && !problem.Is(err, problem.NotFound) {
 			return err
 		}
-		im.tell(left, 1, c.Channel, c.Name)
+		im.warn(warnMemberLeft, 1, c.Channel, c.Name)
 	}
 	return nil
 }
@@ -228,7 +228,7 @@ func (im *Importer) results(all []*channel) []Result {
 			if p.counts.messages == 0 && (i < len(parts)-1 || len(out) > before) {
 				continue
 			}
-			added := c.brought[p.ID]
+			added := c.added[p.ID]
 			out = append(out, Result{
 				Channel: p.Name, ID: p.ID, Messages: p.counts.messages, Threads: len(p.counts.threads), Replies: p.counts.replies,
 				Members: im.memberCount(c), Already: !p.Importing && added == 0, Added: added, From: c.Name,
