@@ -20,9 +20,9 @@ type connection struct {
 	small *lane // what is urgent; the callee's holdings come on it
 	large *lane
 
-	heard  atomic.Int64 // ns since began: when the peer last said anything
-	began  time.Time
-	cancel context.CancelCauseFunc
+	lastReceived atomic.Int64 // ns since began: when the peer last said anything
+	began        time.Time
+	cancel       context.CancelCauseFunc
 }
 
 // stream is the calling side of ChannelService.Serve.
@@ -32,7 +32,7 @@ type stream = connect.BidiStreamForClient[cellv1.ServeRequest, cellv1.ServeRespo
 func (p *process) connect(ctx context.Context) (c *connection, streams [2]*stream, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	c = &connection{p: p, small: newLane(), large: newLane(), began: time.Now(), cancel: cancel}
-	limit := time.AfterFunc(handshakeMax, func() { cancel(errors.New("no welcome in time")) })
+	limit := time.AfterFunc(handshakeTimeout, func() { cancel(errors.New("no welcome in time")) })
 	defer limit.Stop()
 	for i := range streams {
 		if streams[i], err = p.open(ctx, i == 0); err != nil {
@@ -50,7 +50,7 @@ func (p *process) connect(ctx context.Context) (c *connection, streams [2]*strea
 // open opens a stream and exchanges Hello and Welcome.
 func (p *process) open(ctx context.Context, first bool) (*stream, error) {
 	s := p.client.Serve(ctx)
-	hello := &cellv1.Hello{Version: p.version(), Cell: []byte(p.of.cfg.Cell), Process: []byte(p.of.cfg.Process), Holdings: first}
+	hello := &cellv1.Hello{Version: p.version(), Cell: []byte(p.peers.cfg.Cell), Process: []byte(p.peers.cfg.Process), Holdings: first}
 	if err := s.Send(&cellv1.ServeRequest{Hello: hello}); err != nil {
 		if _, cause := s.Receive(); cause != nil { // why the callee ended it
 			err = cause
@@ -62,14 +62,14 @@ func (p *process) open(ctx context.Context, first bool) (*stream, error) {
 		return nil, err
 	}
 	if m.GetRefused() != nil {
-		return nil, errorOf(m.GetRefused())
+		return nil, decodeError(m.GetRefused())
 	}
 	w := m.GetWelcome()
 	switch {
 	case w.GetVersion() != p.version():
 		return nil, problem.New(problem.Unsupported, "the process %s at %s speaks version %d of the cell's protocol, this one version %d",
 			w.GetProcess(), p.addr, w.GetVersion(), p.version())
-	case string(w.GetProcess()) == p.of.cfg.Process:
+	case string(w.GetProcess()) == p.peers.cfg.Process:
 		return nil, problem.New(problem.Conflict, "the process at %s calls itself %s, as this one does: give each process of a cell a name of its own", p.addr, w.GetProcess())
 	}
 	return s, nil
@@ -80,7 +80,7 @@ func (c *connection) run(ctx context.Context, streams [2]*stream) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stop := c.cancel
-	c.heard.Store(int64(time.Since(c.began)))
+	c.lastReceived.Store(int64(time.Since(c.began)))
 	fail := func(err error) {
 		cancel(err)
 		stop(err)
@@ -91,7 +91,7 @@ func (c *connection) run(ctx context.Context, streams [2]*stream) error {
 		s := streams[i]
 		work.Go(func() {
 			fail(l.send(ctx, func(m *cellv1.ServeRequest) error {
-				c.p.of.metrics.messages.Inc()
+				c.p.peers.metrics.messages.Inc()
 				return s.Send(m)
 			}))
 			_ = s.CloseRequest() // the stream is over
@@ -101,7 +101,7 @@ func (c *connection) run(ctx context.Context, streams [2]*stream) error {
 			_ = s.CloseResponse()
 		})
 	}
-	work.Go(func() { fail(c.watch(ctx)) })
+	work.Go(func() { fail(c.keepalive(ctx)) })
 	work.Wait()
 	return context.Cause(ctx)
 }
@@ -112,26 +112,26 @@ func (c *connection) receive(s *stream, l *lane) error {
 		if err != nil {
 			return err
 		}
-		c.heard.Store(int64(time.Since(c.began)))
+		c.lastReceived.Store(int64(time.Since(c.began)))
 		l.deliver(m.GetAnswers())
 		if m.GetHoldings() == nil {
 			continue
 		}
-		h, err := holdingsOf(m.GetHoldings())
+		h, err := decodeHoldings(m.GetHoldings())
 		if err != nil {
 			return err
 		}
-		c.p.tell(h)
+		c.p.updateHoldings(h)
 	}
 }
 
-// watch asks whether the peer lives, and ends the connection if it is silent for
+// keepalive asks whether the peer lives, and ends the connection if it is silent for
 // too long (N3).
-func (c *connection) watch(ctx context.Context) error {
-	tick := time.NewTicker(c.p.of.pace.pingEvery)
+func (c *connection) keepalive(ctx context.Context) error {
+	tick := time.NewTicker(c.p.peers.keepalive.interval)
 	defer tick.Stop()
-	var asking sync.WaitGroup
-	defer asking.Wait()
+	var pings sync.WaitGroup
+	defer pings.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	for {
@@ -140,20 +140,20 @@ func (c *connection) watch(ctx context.Context) error {
 			return ctx.Err()
 		case <-tick.C:
 		}
-		if quiet := time.Since(c.began) - time.Duration(c.heard.Load()); quiet > c.p.of.pace.deadAfter {
-			return fmt.Errorf("the process has answered nothing for %s", quiet.Round(time.Millisecond))
+		if idle := time.Since(c.began) - time.Duration(c.lastReceived.Load()); idle > c.p.peers.keepalive.timeout {
+			return fmt.Errorf("the process has answered nothing for %s", idle.Round(time.Millisecond))
 		}
-		asking.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, c.p.of.pace.deadAfter)
+		pings.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, c.p.peers.keepalive.timeout)
 			defer cancel()
-			_, _ = c.small.ask(ctx, &cellv1.Call{Ask: &cellv1.Call_Ping{Ping: &cellv1.Ping{}}}, false) // receive notes the answer
+			_, _ = c.small.roundTrip(ctx, &cellv1.Call{Ask: &cellv1.Call_Ping{Ping: &cellv1.Ping{}}}, false) // receive notes the answer
 		})
 	}
 }
 
-// end cuts what is under way, once run has returned or the connection was never
+// failPending cuts what is under way, once run has returned or the connection was never
 // run.
-func (c *connection) end(why error) {
-	c.small.end(why)
-	c.large.end(why)
+func (c *connection) failPending(cause error) {
+	c.small.close(cause)
+	c.large.close(cause)
 }

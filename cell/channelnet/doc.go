@@ -38,43 +38,43 @@ const Version = 1
 
 // Limits of a connection.
 const (
-	// requestBytesMax bounds a message of requests, and so the largest request: an
+	// maxRequestBytes bounds a message of requests, and so the largest request: an
 	// import of 8 MiB, or a channel's creation with 100,000 members.
-	requestBytesMax = 16 << 20
-	// answerBytesMax bounds a message of answers, and so the largest answer: 201
+	maxRequestBytes = 16 << 20
+	// maxResponseBytes bounds a message of answers, and so the largest answer: 201
 	// messages of 160 KB make 32 MiB.
-	answerBytesMax = 64 << 20
-	// slackBytes is what a message has beside the one large thing in it.
-	slackBytes = 64 << 10
+	maxResponseBytes = 64 << 20
+	// overheadBytes is what a message has beside the one large thing in it.
+	overheadBytes = 64 << 10
 	// batchBytes is where a message is full, unless one thing alone is larger.
 	batchBytes = 1 << 20
-	// waitingMax bounds the requests on a stream that wait or are under way, at both
+	// maxPendingCalls bounds the requests on a stream that wait or are under way, at both
 	// ends; what is above is refused as a channel server with a full queue does.
-	waitingMax = 16 << 10
-	// largeMax bounds the large answers of a stream that are being made or wait to be
+	maxPendingCalls = 16 << 10
+	// maxLargeResponses bounds the large answers of a stream that are being made or wait to be
 	// sent, so that a caller that stands still does not fill the callee's memory.
-	largeMax = 64
-	// askMax bounds a request whose caller sets no deadline.
-	askMax = time.Minute
-	// freeMax bounds the wait for an answer to Free, whose loss costs a grace period.
-	freeMax = 500 * time.Millisecond
+	maxLargeResponses = 64
+	// maxCallTimeout bounds a request whose caller sets no deadline.
+	maxCallTimeout = time.Minute
+	// freeTimeout bounds the wait for an answer to Free, whose loss costs a grace period.
+	freeTimeout = 500 * time.Millisecond
 )
 
 // Pace of connections.
 const (
-	dialMax      = 2 * time.Second
-	handshakeMax = 5 * time.Second
-	pingEvery    = 500 * time.Millisecond
-	deadAfter    = 4 * time.Second // as the slowest link of an edge
-	backoffMin   = 20 * time.Millisecond
-	backoffMax   = time.Second
-	wakeGap      = 25 * time.Millisecond // many who wait for an owner cost few reminders
-	stopMax      = 2 * time.Second
+	dialTimeout      = 2 * time.Second
+	handshakeTimeout = 5 * time.Second
+	pingInterval     = 500 * time.Millisecond
+	keepaliveTimeout = 4 * time.Second // as the slowest link of an edge
+	backoffMin       = 20 * time.Millisecond
+	backoffMax       = time.Second
+	minWakeInterval  = 25 * time.Millisecond // many who wait for an owner cost few reminders
+	stopTimeout      = 2 * time.Second
 )
 
-// inCell is a TLS config that, beside what it checks already, lets only the
+// restrictToCell is a TLS config that, beside what it checks already, lets only the
 // processes of one cell in (N4).
-func inCell(tc *tls.Config, self pki.Identity) *tls.Config {
+func restrictToCell(tc *tls.Config, self pki.Identity) *tls.Config {
 	tc = tc.Clone()
 	tc.NextProtos = []string{"h2"}
 	before := tc.VerifyConnection

@@ -18,117 +18,117 @@ import (
 type lane struct {
 	wake chan struct{} // capacity 1: the sender should look
 
-	mu      sync.Mutex
-	waiting []*asked
-	bytes   int                 // of waiting
-	gone    []uint64            // given up by their callers after they were sent
-	sent    map[uint64]*asked   // unanswered
-	number  uint64              // the last that was given
-	wakes   map[string]struct{} // servers to remind
-	ended   error               // set once: the connection is gone
+	mu       sync.Mutex
+	waiting  []*pendingCall
+	bytes    int                     // of waiting
+	canceled []uint64                // given up by their callers after they were sent
+	sent     map[uint64]*pendingCall // unanswered
+	number   uint64                  // the last that was given
+	wakes    map[string]struct{}     // servers to remind
+	closeErr error                   // set once: the connection is gone
 }
 
-// asked is a request on its way.
-type asked struct {
+// pendingCall is a request on its way.
+type pendingCall struct {
 	call    *cellv1.Call
 	size    int
-	changes bool // it is no mere reading
+	mutates bool // it is no mere reading
 	done    chan outcome
 }
 
 type outcome struct {
-	answer *cellv1.Answer
-	err    error
+	response *cellv1.Answer
+	err      error
 }
 
 func newLane() *lane {
-	return &lane{wake: make(chan struct{}, 1), sent: map[uint64]*asked{}, wakes: map[string]struct{}{}}
+	return &lane{wake: make(chan struct{}, 1), sent: map[uint64]*pendingCall{}, wakes: map[string]struct{}{}}
 }
 
-func (l *lane) nudge() {
+func (l *lane) notify() {
 	select {
 	case l.wake <- struct{}{}:
 	default: // it will look, already
 	}
 }
 
-// ask sends a call and waits for its answer within ctx. An error of the channel
+// roundTrip sends a call and waits for its answer within ctx. An error of the channel
 // server comes back as it was.
-func (l *lane) ask(ctx context.Context, call *cellv1.Call, changes bool) (*cellv1.Answer, error) {
+func (l *lane) roundTrip(ctx context.Context, call *cellv1.Call, mutates bool) (*cellv1.Answer, error) {
 	if ctx.Err() != nil {
-		return nil, errLeft(false, ctx.Err())
+		return nil, errTimeout(false, ctx.Err())
 	}
 	if until, ok := ctx.Deadline(); ok {
 		call.WaitUs = micros(time.Until(until))
 	}
-	r := &asked{call: call, size: proto.Size(call), changes: changes, done: make(chan outcome, 1)}
-	if r.size > requestBytesMax-slackBytes {
-		return nil, problem.New(problem.TooLarge, "the request has %d bytes; at most %d can be passed on", r.size, requestBytesMax-slackBytes)
+	r := &pendingCall{call: call, size: proto.Size(call), mutates: mutates, done: make(chan outcome, 1)}
+	if r.size > maxRequestBytes-overheadBytes {
+		return nil, problem.New(problem.TooLarge, "the request has %d bytes; at most %d can be passed on", r.size, maxRequestBytes-overheadBytes)
 	}
 	if err := l.enqueue(r); err != nil {
 		return nil, err
 	}
 	select {
 	case o := <-r.done:
-		return o.answer, o.err
+		return o.response, o.err
 	case <-ctx.Done():
-		o := l.giveUp(r, ctx.Err())
-		return o.answer, o.err
+		o := l.cancelCall(r, ctx.Err())
+		return o.response, o.err
 	}
 }
 
-func (l *lane) enqueue(r *asked) error {
+func (l *lane) enqueue(r *pendingCall) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
-	case l.ended != nil:
-		return errAway(l.ended)
-	case len(l.waiting)+len(l.sent) >= waitingMax, l.bytes > requestBytesMax:
+	case l.closeErr != nil:
+		return errUnreachable(l.closeErr)
+	case len(l.waiting)+len(l.sent) >= maxPendingCalls, l.bytes > maxRequestBytes:
 		return errBusy()
 	}
 	l.number++
 	r.call.Number = l.number
 	l.waiting = append(l.waiting, r)
 	l.bytes += r.size
-	l.nudge()
+	l.notify()
 	return nil
 }
 
-// giveUp is for a caller whose ctx has ended: what has not left is taken back.
-func (l *lane) giveUp(r *asked, why error) outcome {
+// cancelCall is for a caller whose ctx has ended: what has not left is taken back.
+func (l *lane) cancelCall(r *pendingCall, cause error) outcome {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if _, left := l.sent[r.call.GetNumber()]; left {
+	if _, wasSent := l.sent[r.call.GetNumber()]; wasSent {
 		delete(l.sent, r.call.GetNumber())
-		l.gone = append(l.gone, r.call.GetNumber())
-		l.nudge()
-		return outcome{err: errLeft(r.changes, why)}
+		l.canceled = append(l.canceled, r.call.GetNumber())
+		l.notify()
+		return outcome{err: errTimeout(r.mutates, cause)}
 	}
 	if i := slices.Index(l.waiting, r); i >= 0 {
 		l.waiting = slices.Delete(l.waiting, i, i+1)
 		l.bytes -= r.size
-		return outcome{err: errLeft(false, why)}
+		return outcome{err: errTimeout(false, cause)}
 	}
 	return <-r.done // answered, or cut, in this moment
 }
 
-// remind sends a Wake, of which many are one.
-func (l *lane) remind(server string) {
+// queueWake sends a Wake, of which many are one.
+func (l *lane) queueWake(server string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.wakes[server] = struct{}{}
-	l.nudge()
+	l.notify()
 }
 
 // next is the next message to send, or nil if nothing waits.
 func (l *lane) next() *cellv1.ServeRequest {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.waiting)+len(l.gone)+len(l.wakes) == 0 {
+	if len(l.waiting)+len(l.canceled)+len(l.wakes) == 0 {
 		return nil
 	}
-	m := &cellv1.ServeRequest{GivenUp: l.gone}
-	l.gone = nil
+	m := &cellv1.ServeRequest{GivenUp: l.canceled}
+	l.canceled = nil
 	for server := range l.wakes {
 		m.Calls = append(m.Calls, &cellv1.Call{Server: []byte(server), Ask: &cellv1.Call_Wake{Wake: &cellv1.Wake{}}})
 	}
@@ -179,27 +179,27 @@ func (l *lane) deliver(as []*cellv1.Answer) {
 			continue
 		}
 		delete(l.sent, a.GetNumber())
-		o := outcome{answer: a}
+		o := outcome{response: a}
 		if p := a.GetProblem(); p != nil {
-			o = outcome{err: errorOf(p)}
+			o = outcome{err: decodeError(p)}
 		}
 		r.done <- o
 	}
 }
 
-// end cuts what waits and what is under way (N1).
-func (l *lane) end(why error) {
-	if why == nil {
-		why = errors.New("the connection ended")
+// close cuts what waits and what is under way (N1).
+func (l *lane) close(cause error) {
+	if cause == nil {
+		cause = errors.New("the connection ended")
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.ended = why
+	l.closeErr = cause
 	for _, r := range l.waiting {
-		r.done <- outcome{err: errAway(why)}
+		r.done <- outcome{err: errUnreachable(cause)}
 	}
 	for _, r := range l.sent {
-		r.done <- outcome{err: errCut(r.changes, why)}
+		r.done <- outcome{err: errConnectionLost(r.mutates, cause)}
 	}
 	l.waiting, l.bytes = nil, 0
 	clear(l.sent)

@@ -17,7 +17,7 @@ func ping() *cellv1.Call { return &cellv1.Call{Ask: &cellv1.Call_Ping{Ping: &cel
 func (l *lane) asking(ctx context.Context, changes bool) chan error {
 	done := make(chan error, 1)
 	go func() {
-		_, err := l.ask(ctx, ping(), changes)
+		_, err := l.roundTrip(ctx, ping(), changes)
 		done <- err
 	}()
 	synctest.Wait()
@@ -39,7 +39,7 @@ func TestLane_OneWhatACutMeans(t *testing.T) {
 			t.Fatalf("%d calls in one message", len(m.GetCalls()))
 		}
 		unsent := l.asking(t.Context(), true)
-		l.end(errors.New("cut"))
+		l.close(errors.New("cut"))
 		want(t, "a reading that has left", <-read, problem.NotOwner)
 		want(t, "a change that has left", <-change, problem.Unknown)
 		want(t, "a change that has not left", <-unsent, problem.NotOwner)
@@ -71,9 +71,9 @@ func TestLane_OneWhatGivingUpMeans(t *testing.T) {
 func TestLane_ManyRemindersAreOne(t *testing.T) {
 	l := newLane()
 	for range 1000 {
-		l.remind("cs-1")
+		l.queueWake("cs-1")
 	}
-	l.remind("cs-2")
+	l.queueWake("cs-2")
 	if n := len(l.next().GetCalls()); n != 2 {
 		t.Errorf("%d reminders", n)
 	}
@@ -87,16 +87,16 @@ func TestLane_IsBounded(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		l := newLane()
 		var all []chan error
-		for range waitingMax {
+		for range maxPendingCalls {
 			done := make(chan error, 1)
-			go func() { _, err := l.ask(ctx, ping(), true); done <- err }()
+			go func() { _, err := l.roundTrip(ctx, ping(), true); done <- err }()
 			all = append(all, done)
 		}
 		synctest.Wait()
 		want(t, "one too many", <-l.asking(ctx, true), problem.Unavailable)
 		big := ping()
-		big.Server = make([]byte, requestBytesMax)
-		_, err := l.ask(ctx, big, true)
+		big.Server = make([]byte, maxRequestBytes)
+		_, err := l.roundTrip(ctx, big, true)
 		want(t, "one too large", err, problem.TooLarge)
 		cancel()
 		for _, done := range all {

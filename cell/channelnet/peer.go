@@ -16,96 +16,96 @@ var _ channel.Peer = (*peer)(nil)
 
 // peer is a channel server of another process.
 type peer struct {
-	id   topology.ServerID
-	p    *process
-	woke atomic.Int64 // ns since 1970: the last reminder
+	id       topology.ServerID
+	p        *process
+	lastWake atomic.Int64 // ns since 1970: the last reminder
 }
 
 // ID implements channel.Peer.
 func (s *peer) ID() topology.ServerID { return s.id }
 
-// ask sends a call on the stream for what is small, or for what is large.
-func (s *peer) ask(ctx context.Context, call *cellv1.Call, large, changes bool) (*cellv1.Answer, error) {
+// roundTrip sends a call on the stream for what is small, or for what is large.
+func (s *peer) roundTrip(ctx context.Context, call *cellv1.Call, large, mutates bool) (*cellv1.Answer, error) {
 	c := s.p.current()
 	if c == nil {
-		return nil, errAway(errDown)
+		return nil, errUnreachable(errDown)
 	}
 	call.Server = []byte(s.id)
 	l := c.small
 	if large {
 		l = c.large
 	}
-	s.p.of.metrics.calls.Inc()
-	return l.ask(ctx, call, changes)
+	s.p.peers.metrics.calls.Inc()
+	return l.roundTrip(ctx, call, mutates)
 }
 
 // Ping implements channel.Peer. A connection that broke is tried again first: a
 // process is not dead because a connection was cut.
 func (s *peer) Ping(ctx context.Context) (channel.Status, error) {
-	if _, err := s.p.reach(ctx); err != nil {
+	if _, err := s.p.ensureConnected(ctx); err != nil {
 		return channel.Status{}, err
 	}
-	a, err := s.ask(ctx, &cellv1.Call{Ask: &cellv1.Call_Ping{Ping: &cellv1.Ping{}}}, false, false)
+	a, err := s.roundTrip(ctx, &cellv1.Call{Ask: &cellv1.Call_Ping{Ping: &cellv1.Ping{}}}, false, false)
 	return channel.Status{Draining: a.GetDraining()}, err
 }
 
 // Wake implements channel.Peer.
 func (s *peer) Wake() {
 	now := time.Now().UnixNano()
-	if last := s.woke.Load(); now-last < int64(wakeGap) || !s.woke.CompareAndSwap(last, now) {
+	if last := s.lastWake.Load(); now-last < int64(minWakeInterval) || !s.lastWake.CompareAndSwap(last, now) {
 		return
 	}
 	if c := s.p.current(); c != nil {
-		c.small.remind(string(s.id))
+		c.small.queueWake(string(s.id))
 	} else {
-		s.p.dial()
+		s.p.requestDial()
 	}
 }
 
 // Free implements channel.Peer.
 func (s *peer) Free(ctx context.Context, shards map[topology.Shard]topology.Token) {
-	ctx, cancel := context.WithTimeout(ctx, freeMax)
+	ctx, cancel := context.WithTimeout(ctx, freeTimeout)
 	defer cancel()
-	ids, ts := tokens(shards)
-	if _, err := s.ask(ctx, &cellv1.Call{Ask: &cellv1.Call_Free{Free: &cellv1.Free{Shards: ids, Tokens: ts}}}, false, true); err != nil {
-		s.p.of.log.Debug("a hand-over was not told; the grace period ends it", "server", s.id, "err", err)
+	ids, ts := encodeTokens(shards)
+	if _, err := s.roundTrip(ctx, &cellv1.Call{Ask: &cellv1.Call_Free{Free: &cellv1.Free{Shards: ids, Tokens: ts}}}, false, true); err != nil {
+		s.p.peers.log.Debug("a hand-over was not told; the grace period ends it", "server", s.id, "err", err)
 	}
 }
 
 // Post implements channel.Peer.
 func (s *peer) Post(ctx context.Context, p channel.Post) (change.Change, error) {
-	return changed(s.ask(ctx, askPost(p), false, true))
+	return decodeChange(s.roundTrip(ctx, postRequest(p), false, true))
 }
 
 // Member implements channel.Peer.
 func (s *peer) Member(ctx context.Context, m channel.Member) (change.Change, error) {
-	return changed(s.ask(ctx, askMember(m), false, true))
+	return decodeChange(s.roundTrip(ctx, memberRequest(m), false, true))
 }
 
-func changed(a *cellv1.Answer, err error) (change.Change, error) {
+func decodeChange(a *cellv1.Answer, err error) (change.Change, error) {
 	if err != nil {
 		return change.Change{}, err
 	}
 	c, err := change.Decode(a.GetChange())
 	if err != nil { // it is done, whatever it is
-		return change.Change{}, errLeft(true, err)
+		return change.Change{}, errTimeout(true, err)
 	}
 	return c, nil
 }
 
 // Import implements channel.Peer.
 func (s *peer) Import(ctx context.Context, im channel.Import) (uint64, error) {
-	a, err := s.ask(ctx, askImport(im), true, true)
+	a, err := s.roundTrip(ctx, importRequest(im), true, true)
 	return a.GetCount(), err
 }
 
 // Adopt implements channel.Peer.
 func (s *peer) Adopt(ctx context.Context, c channel.Copied) (channel.Head, error) {
-	a, err := s.ask(ctx, askAdopt(c), true, true)
+	a, err := s.roundTrip(ctx, adoptRequest(c), true, true)
 	if err != nil {
 		return channel.Head{}, err
 	}
-	hs, err := headsOf(a, 1)
+	hs, err := decodeHeads(a, 1)
 	if err != nil {
 		return channel.Head{}, err
 	}
@@ -114,58 +114,58 @@ func (s *peer) Adopt(ctx context.Context, c channel.Copied) (channel.Head, error
 
 // Shut implements channel.Peer.
 func (s *peer) Shut(ctx context.Context, chs []topology.ChannelRef) ([]channel.OwnedHead, error) {
-	a, err := s.ask(ctx, &cellv1.Call{Ask: &cellv1.Call_Shut{Shut: &cellv1.Heads{Channels: channelsOf(chs)}}}, false, false)
+	a, err := s.roundTrip(ctx, &cellv1.Call{Ask: &cellv1.Call_Shut{Shut: &cellv1.Heads{Channels: encodeRefs(chs)}}}, false, false)
 	if err != nil {
 		return nil, err
 	}
-	return headsOf(a, len(chs))
+	return decodeHeads(a, len(chs))
 }
 
 // Heads implements channel.Peer.
 func (s *peer) Heads(ctx context.Context, chs []topology.ChannelRef) ([]channel.OwnedHead, error) {
-	a, err := s.ask(ctx, &cellv1.Call{Ask: &cellv1.Call_Heads{Heads: &cellv1.Heads{Channels: channelsOf(chs)}}}, false, false)
+	a, err := s.roundTrip(ctx, &cellv1.Call{Ask: &cellv1.Call_Heads{Heads: &cellv1.Heads{Channels: encodeRefs(chs)}}}, false, false)
 	if err != nil {
 		return nil, err
 	}
-	return headsOf(a, len(chs))
+	return decodeHeads(a, len(chs))
 }
 
 // Changes implements channel.Peer.
 func (s *peer) Changes(ctx context.Context, ch topology.ChannelRef, after topology.Rev, limit int) ([]channel.Event, error) {
-	a, err := s.ask(ctx, &cellv1.Call{Ask: &cellv1.Call_Changes{Changes: &cellv1.Changes{
-		Channel: channelOf(ch), After: uint64(after), Limit: limitOf(limit),
+	a, err := s.roundTrip(ctx, &cellv1.Call{Ask: &cellv1.Call_Changes{Changes: &cellv1.Changes{
+		Channel: encodeRef(ch), After: uint64(after), Limit: encodeLimit(limit),
 	}}}, true, false)
 	if err != nil {
 		return nil, err
 	}
-	return eventsOf(a)
+	return decodeEvents(a)
 }
 
 // Page implements channel.Peer.
 func (s *peer) Page(ctx context.Context, ch topology.ChannelRef, q history.PageQuery) ([]history.Message, error) {
-	a, err := s.ask(ctx, askPage(ch, q), true, false)
+	a, err := s.roundTrip(ctx, pageRequest(ch, q), true, false)
 	if err != nil {
 		return nil, err
 	}
-	return messagesOf(a)
+	return decodeMessages(a)
 }
 
 // Thread implements channel.Peer.
 func (s *peer) Thread(ctx context.Context, ch topology.ChannelRef, root topology.MessageID, after topology.Seq, limit int) ([]history.Message, error) {
-	a, err := s.ask(ctx, &cellv1.Call{Ask: &cellv1.Call_Thread{Thread: &cellv1.Thread{
-		Channel: channelOf(ch), Root: []byte(root), After: uint64(after), Limit: limitOf(limit),
+	a, err := s.roundTrip(ctx, &cellv1.Call{Ask: &cellv1.Call_Thread{Thread: &cellv1.Thread{
+		Channel: encodeRef(ch), Root: []byte(root), After: uint64(after), Limit: encodeLimit(limit),
 	}}}, true, false)
 	if err != nil {
 		return nil, err
 	}
-	return messagesOf(a)
+	return decodeMessages(a)
 }
 
 // Get implements channel.Peer.
 func (s *peer) Get(ctx context.Context, ch topology.ChannelRef, id topology.MessageID) (history.Message, error) {
-	a, err := s.ask(ctx, &cellv1.Call{Ask: &cellv1.Call_Get{Get: &cellv1.Get{Channel: channelOf(ch), Message: []byte(id)}}}, true, false)
+	a, err := s.roundTrip(ctx, &cellv1.Call{Ask: &cellv1.Call_Get{Get: &cellv1.Get{Channel: encodeRef(ch), Message: []byte(id)}}}, true, false)
 	if err != nil {
 		return history.Message{}, err
 	}
-	return messageOf(a)
+	return decodeMessage(a)
 }

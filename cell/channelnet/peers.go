@@ -37,20 +37,20 @@ type Registry interface {
 	Changed() <-chan struct{}
 }
 
-// pace is how fast connections are found dead; tests have less time.
-type pace struct{ pingEvery, deadAfter time.Duration }
+// keepaliveConfig is how fast connections are found dead; tests have less time.
+type keepaliveConfig struct{ interval, timeout time.Duration }
 
 // Peers keeps a connection to each other process of the cell that has channel
 // servers, and their channel servers in a Cluster.
 type Peers struct {
-	cfg      PeersConfig
-	tls      *tls.Config
-	cluster  *channel.Cluster
-	registry Registry
-	log      *slog.Logger
-	metrics  *metrics
-	pace     pace
-	version  uint32
+	cfg       PeersConfig
+	tls       *tls.Config
+	cluster   *channel.Cluster
+	registry  Registry
+	log       *slog.Logger
+	metrics   *metrics
+	keepalive keepaliveConfig
+	version   uint32
 
 	processes map[string]*process // Run's alone
 	running   sync.WaitGroup
@@ -58,22 +58,22 @@ type Peers struct {
 
 // NewPeers checks its arguments and touches nothing.
 func NewPeers(cfg PeersConfig, c *channel.Cluster, r Registry) (*Peers, error) {
-	var faults []error
+	var errs []error
 	if cfg.Process == "" {
-		faults = append(faults, problem.Field("process", "must name this process"))
+		errs = append(errs, problem.Field("process", "must name this process"))
 	}
 	if cfg.Identity == nil || cfg.Identity.Identity().Cell != cfg.Cell {
-		faults = append(faults, problem.Field("cert_dir", "the certificate must be of cell %q: issue one with --cell %s", cfg.Cell, cfg.Cell))
+		errs = append(errs, problem.Field("cert_dir", "the certificate must be of cell %q: issue one with --cell %s", cfg.Cell, cfg.Cell))
 	}
-	if err := errors.Join(faults...); err != nil {
+	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
 	return &Peers{
-		cfg: cfg, tls: inCell(cfg.Identity.Client(pki.RoleGateway, pki.RoleCell), cfg.Identity.Identity()), cluster: c, registry: r,
-		log: cfg.Log, metrics: newMetrics(cfg.Metrics), pace: pace{pingEvery, deadAfter}, version: Version,
+		cfg: cfg, tls: restrictToCell(cfg.Identity.Client(pki.RoleGateway, pki.RoleCell), cfg.Identity.Identity()), cluster: c, registry: r,
+		log: cfg.Log, metrics: newMetrics(cfg.Metrics), keepalive: keepaliveConfig{pingInterval, keepaliveTimeout}, version: Version,
 		processes: map[string]*process{},
 	}, nil
 }
@@ -84,7 +84,7 @@ func (p *Peers) Run(ctx context.Context, ready func()) error {
 	defer p.running.Wait()
 	for {
 		changed := p.registry.Changed()
-		p.follow(ctx)
+		p.reconcile(ctx)
 		if ready != nil {
 			ready()
 			ready = nil
@@ -97,32 +97,32 @@ func (p *Peers) Run(ctx context.Context, ready func()) error {
 	}
 }
 
-// follow compares the processes with those that the registry and the config name.
-func (p *Peers) follow(ctx context.Context) {
-	named := map[string][]topology.ServerID{}
+// reconcile compares the processes with those that the registry and the config name.
+func (p *Peers) reconcile(ctx context.Context) {
+	desired := map[string][]topology.ServerID{}
 	for _, addr := range p.cfg.Static {
-		named[addr] = nil
+		desired[addr] = nil
 	}
 	for _, s := range p.registry.Servers(p.cfg.Cell) {
 		if s.Addr != "" {
-			named[s.Addr] = append(named[s.Addr], s.ID)
+			desired[s.Addr] = append(desired[s.Addr], s.ID)
 		}
 	}
-	delete(named, p.cfg.Self)
-	for addr, ids := range named {
+	delete(desired, p.cfg.Self)
+	for addr, ids := range desired {
 		q := p.processes[addr]
-		if q == nil || q.ended() {
+		if q == nil || q.stopped() {
 			q = p.start(ctx, addr)
 		}
-		q.list(ids, false)
+		q.setListed(ids, false)
 	}
 	for addr, q := range p.processes {
-		if _, still := named[addr]; still {
+		if _, still := desired[addr]; still {
 			continue
 		}
 		// Silence in the registry is not death: who answers stays.
-		q.list(nil, true)
-		if q.ended() {
+		q.setListed(nil, true)
+		if q.stopped() {
 			delete(p.processes, addr)
 		}
 	}
@@ -139,7 +139,7 @@ func (p *Peers) start(ctx context.Context, addr string) *process {
 	return q
 }
 
-func (p *process) ended() bool {
+func (p *process) stopped() bool {
 	select {
 	case <-p.done:
 		return true

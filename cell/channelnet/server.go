@@ -38,38 +38,38 @@ type ServerConfig struct {
 
 // Server serves the channel servers of this process to the cell's other ones.
 type Server struct {
-	cfg     ServerConfig
-	tls     *tls.Config
-	cluster *channel.Cluster
-	log     *slog.Logger
-	places  *places
-	version uint32
+	cfg        ServerConfig
+	tls        *tls.Config
+	cluster    *channel.Cluster
+	log        *slog.Logger
+	workspaces *workspaceCache
+	version    uint32
 }
 
 // NewServer checks its arguments and touches nothing.
 func NewServer(cfg ServerConfig, c *channel.Cluster) (*Server, error) {
-	var faults []error
+	var errs []error
 	if cfg.Process == "" {
-		faults = append(faults, problem.Field("process", "must name this process"))
+		errs = append(errs, problem.Field("process", "must name this process"))
 	}
 	if cfg.Listen == "" {
-		faults = append(faults, problem.Field("server_addr", "must be host:port"))
+		errs = append(errs, problem.Field("server_addr", "must be host:port"))
 	}
 	if cfg.Identity == nil || cfg.Identity.Identity().Cell != cfg.Cell {
-		faults = append(faults, problem.Field("cert_dir", "the certificate must be of cell %q: issue one with --cell %s", cfg.Cell, cfg.Cell))
+		errs = append(errs, problem.Field("cert_dir", "the certificate must be of cell %q: issue one with --cell %s", cfg.Cell, cfg.Cell))
 	}
 	if cfg.Known == nil {
-		faults = append(faults, errors.New("channelnet: needs to know the cell's workspaces"))
+		errs = append(errs, errors.New("channelnet: needs to know the cell's workspaces"))
 	}
-	if err := errors.Join(faults...); err != nil {
+	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
 	return &Server{
-		cfg: cfg, tls: inCell(cfg.Identity.Server(pki.RoleGateway, pki.RoleCell), cfg.Identity.Identity()),
-		cluster: c, log: cfg.Log, places: newPlaces(cfg.Known), version: Version,
+		cfg: cfg, tls: restrictToCell(cfg.Identity.Server(pki.RoleGateway, pki.RoleCell), cfg.Identity.Identity()),
+		cluster: c, log: cfg.Log, workspaces: newWorkspaceCache(cfg.Known), version: Version,
 	}, nil
 }
 
@@ -82,13 +82,13 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 	}
 	mux := http.NewServeMux()
 	var streams sync.WaitGroup
-	path, handler := cellv1connect.NewChannelServiceHandler(&service{s, &streams}, connect.WithReadMaxBytes(requestBytesMax))
-	mux.Handle(path, identified(handler))
+	path, handler := cellv1connect.NewChannelServiceHandler(&service{s, &streams}, connect.WithReadMaxBytes(maxRequestBytes))
+	mux.Handle(path, withIdentity(handler))
 	srv := &http.Server{
-		Handler: mux, TLSConfig: s.tls, Protocols: new(http.Protocols), ReadHeaderTimeout: handshakeMax,
+		Handler: mux, TLSConfig: s.tls, Protocols: new(http.Protocols), ReadHeaderTimeout: handshakeTimeout,
 		ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelWarn),
 		HTTP2: &http.HTTP2Config{
-			SendPingTimeout: deadAfter, PingTimeout: deadAfter, MaxReadFrameSize: 256 << 10,
+			SendPingTimeout: keepaliveTimeout, PingTimeout: keepaliveTimeout, MaxReadFrameSize: 256 << 10,
 			MaxReceiveBufferPerConnection: 4<<20 - 1, MaxReceiveBufferPerStream: 1 << 20,
 		},
 	}
@@ -126,19 +126,19 @@ func (s *service) Serve(ctx context.Context, st *connect.BidiStream[cellv1.Serve
 	if err != nil {
 		return err
 	}
-	who, err := s.greet(ctx, m.GetHello())
+	role, err := s.checkHello(ctx, m.GetHello())
 	if err != nil {
 		s.log.Warn("another process of the cell is refused", "process", string(m.GetHello().GetProcess()), "err", err)
-		return st.Send(&cellv1.ServeResponse{Refused: problemOf(err)})
+		return st.Send(&cellv1.ServeResponse{Refused: encodeError(err)})
 	}
 	if err := st.Send(&cellv1.ServeResponse{Welcome: &cellv1.Welcome{Version: s.version, Process: []byte(s.cfg.Process)}}); err != nil {
 		return err
 	}
-	return newServing(s.Server, who, m.GetHello().GetHoldings()).run(ctx, st)
+	return newServerStream(s.Server, role, m.GetHello().GetHoldings()).run(ctx, st)
 }
 
-// greet decides about a caller whose certificate was looked at already.
-func (s *Server) greet(ctx context.Context, h *cellv1.Hello) (pki.Role, error) {
+// checkHello decides about a caller whose certificate was looked at already.
+func (s *Server) checkHello(ctx context.Context, h *cellv1.Hello) (pki.Role, error) {
 	if h.GetVersion() != s.version {
 		return "", problem.New(problem.Unsupported, "the process %s speaks version %d of the cell's protocol, the process %s version %d",
 			h.GetProcess(), h.GetVersion(), s.cfg.Process, s.version)

@@ -10,14 +10,14 @@ import (
 	"parley/internal/topology"
 )
 
-// same reports whether two states of this process are one.
-func same(a, b channel.Holdings) bool {
+// equalHoldings reports whether two states of this process are one.
+func equalHoldings(a, b channel.Holdings) bool {
 	return maps.EqualFunc(a, b, func(x, y map[topology.Shard]topology.Token) bool { return maps.Equal(x, y) })
 }
 
-// perform asks the channel server that a call names.
-func (v *serving) perform(ctx context.Context, c *cellv1.Call) (*cellv1.Answer, error) {
-	if err := allowed(v.role, c); err != nil {
+// dispatch asks the channel server that a call names.
+func (v *serverStream) dispatch(ctx context.Context, c *cellv1.Call) (*cellv1.Answer, error) {
+	if err := authorize(v.role, c); err != nil {
 		return nil, err
 	}
 	if _, ping := c.GetAsk().(*cellv1.Call_Ping); ping && len(c.GetServer()) == 0 {
@@ -32,7 +32,7 @@ func (v *serving) perform(ctx context.Context, c *cellv1.Call) (*cellv1.Answer, 
 		st, err := s.Ping(ctx)
 		return &cellv1.Answer{Draining: st.Draining}, err
 	case *cellv1.Call_Free:
-		held, err := heldOf(ask.Free.GetShards(), ask.Free.GetTokens())
+		held, err := decodeTokens(ask.Free.GetShards(), ask.Free.GetTokens())
 		if err == nil {
 			s.Free(ctx, held)
 		}
@@ -52,8 +52,8 @@ func (v *serving) perform(ctx context.Context, c *cellv1.Call) (*cellv1.Answer, 
 	}
 }
 
-func (v *serving) adopt(ctx context.Context, s *channel.Server, m *cellv1.Adopt) (*cellv1.Answer, error) {
-	in, err := copiedOf(m)
+func (v *serverStream) adopt(ctx context.Context, s *channel.Server, m *cellv1.Adopt) (*cellv1.Answer, error) {
+	in, err := decodeAdopt(m)
 	if err != nil {
 		return nil, err
 	}
@@ -61,11 +61,11 @@ func (v *serving) adopt(ctx context.Context, s *channel.Server, m *cellv1.Adopt)
 	if err != nil {
 		return nil, err
 	}
-	return headsAnswer([]channel.OwnedHead{{Head: h, Owned: true}}), nil
+	return headsResponse([]channel.OwnedHead{{Head: h, Owned: true}}), nil
 }
 
-func (v *serving) post(ctx context.Context, s *channel.Server, m *cellv1.Post) (*cellv1.Answer, error) {
-	p, err := postOf(m)
+func (v *serverStream) post(ctx context.Context, s *channel.Server, m *cellv1.Post) (*cellv1.Answer, error) {
+	p, err := decodePost(m)
 	if err != nil {
 		return nil, err
 	}
@@ -75,11 +75,11 @@ func (v *serving) post(ctx context.Context, s *channel.Server, m *cellv1.Post) (
 	if err != nil {
 		return nil, err
 	}
-	return changeAnswer(c), nil
+	return changeResponse(c), nil
 }
 
-func (v *serving) member(ctx context.Context, s *channel.Server, m *cellv1.Member) (*cellv1.Answer, error) {
-	in, err := memberOf(m)
+func (v *serverStream) member(ctx context.Context, s *channel.Server, m *cellv1.Member) (*cellv1.Answer, error) {
+	in, err := decodeMember(m)
 	if err != nil {
 		return nil, err
 	}
@@ -87,11 +87,11 @@ func (v *serving) member(ctx context.Context, s *channel.Server, m *cellv1.Membe
 	if err != nil {
 		return nil, err
 	}
-	return changeAnswer(c), nil
+	return changeResponse(c), nil
 }
 
-func (v *serving) importBatch(ctx context.Context, s *channel.Server, m *cellv1.Import) (*cellv1.Answer, error) {
-	in, err := importOf(m)
+func (v *serverStream) importBatch(ctx context.Context, s *channel.Server, m *cellv1.Import) (*cellv1.Answer, error) {
+	in, err := decodeImport(m)
 	if err != nil {
 		return nil, err
 	}
@@ -101,64 +101,64 @@ func (v *serving) importBatch(ctx context.Context, s *channel.Server, m *cellv1.
 
 // read carries out what only reads: the workspace is checked here, since the
 // channel server leaves that to the gateway that asks.
-func (v *serving) read(ctx context.Context, s *channel.Server, c *cellv1.Call) (*cellv1.Answer, error) {
+func (v *serverStream) read(ctx context.Context, s *channel.Server, c *cellv1.Call) (*cellv1.Answer, error) {
 	switch ask := c.GetAsk().(type) {
 	case *cellv1.Call_Heads:
 		return v.heads(ctx, s.Heads, ask.Heads)
 	case *cellv1.Call_Changes:
-		ref, err := v.mayRead(ctx, ask.Changes.GetChannel())
+		ref, err := v.checkReadable(ctx, ask.Changes.GetChannel())
 		if err != nil {
 			return nil, err
 		}
 		es, err := s.Changes(ctx, ref, topology.Rev(ask.Changes.GetAfter()), int(ask.Changes.GetLimit()))
-		return eventsAnswer(es), err
+		return eventsResponse(es), err
 	case *cellv1.Call_Page:
-		ref, err := v.mayRead(ctx, ask.Page.GetChannel())
+		ref, err := v.checkReadable(ctx, ask.Page.GetChannel())
 		if err != nil {
 			return nil, err
 		}
-		ms, err := s.Page(ctx, ref, queryOf(ask.Page))
-		return messagesAnswer(ms...), err
+		ms, err := s.Page(ctx, ref, decodePageQuery(ask.Page))
+		return messagesResponse(ms...), err
 	case *cellv1.Call_Thread:
-		ref, err := v.mayRead(ctx, ask.Thread.GetChannel())
+		ref, err := v.checkReadable(ctx, ask.Thread.GetChannel())
 		if err != nil {
 			return nil, err
 		}
 		ms, err := s.Thread(ctx, ref, topology.MessageID(ask.Thread.GetRoot()), topology.Seq(ask.Thread.GetAfter()), int(ask.Thread.GetLimit()))
-		return messagesAnswer(ms...), err
+		return messagesResponse(ms...), err
 	case *cellv1.Call_Get:
-		ref, err := v.mayRead(ctx, ask.Get.GetChannel())
+		ref, err := v.checkReadable(ctx, ask.Get.GetChannel())
 		if err != nil {
 			return nil, err
 		}
 		m, err := s.Get(ctx, ref, topology.MessageID(ask.Get.GetMessage()))
-		return messagesAnswer(m), err
+		return messagesResponse(m), err
 	default:
 		return nil, problem.New(problem.Unsupported, "this process does not know such a call")
 	}
 }
 
-func (v *serving) mayRead(ctx context.Context, c *cellv1.Channel) (topology.ChannelRef, error) {
-	ref, err := refOf(c)
+func (v *serverStream) checkReadable(ctx context.Context, c *cellv1.Channel) (topology.ChannelRef, error) {
+	ref, err := decodeRef(c)
 	if err != nil {
 		return ref, err
 	}
-	return ref, v.s.places.check(ctx, ref.Place)
+	return ref, v.s.workspaces.check(ctx, ref.Place)
 }
 
-func (v *serving) heads(ctx context.Context, of func(context.Context, []topology.ChannelRef) ([]channel.OwnedHead, error), m *cellv1.Heads) (*cellv1.Answer, error) {
-	refs, err := refsOf(m.GetChannels())
+func (v *serverStream) heads(ctx context.Context, fetch func(context.Context, []topology.ChannelRef) ([]channel.OwnedHead, error), m *cellv1.Heads) (*cellv1.Answer, error) {
+	refs, err := decodeRefs(m.GetChannels())
 	if err != nil {
 		return nil, err
 	}
 	for _, r := range refs {
-		if err := v.s.places.check(ctx, r.Place); err != nil {
+		if err := v.s.workspaces.check(ctx, r.Place); err != nil {
 			return nil, err
 		}
 	}
-	hs, err := of(ctx, refs)
+	hs, err := fetch(ctx, refs)
 	if err != nil {
 		return nil, err
 	}
-	return headsAnswer(hs), nil
+	return headsResponse(hs), nil
 }

@@ -9,9 +9,9 @@ import (
 	"parley/internal/topology"
 )
 
-func changeAnswer(c change.Change) *cellv1.Answer { return &cellv1.Answer{Change: c.Append(nil)} }
+func changeResponse(c change.Change) *cellv1.Answer { return &cellv1.Answer{Change: c.Append(nil)} }
 
-func headsAnswer(hs []channel.OwnedHead) *cellv1.Answer {
+func headsResponse(hs []channel.OwnedHead) *cellv1.Answer {
 	a := &cellv1.Answer{Heads: make([]*cellv1.Head, len(hs))}
 	for i, h := range hs {
 		a.Heads[i] = &cellv1.Head{Owned: h.Owned, Rev: uint64(h.Rev), Seq: uint64(h.Seq), Ts: h.TS}
@@ -19,8 +19,8 @@ func headsAnswer(hs []channel.OwnedHead) *cellv1.Answer {
 	return a
 }
 
-// headsOf are the heads of an answer to a call for n.
-func headsOf(a *cellv1.Answer, n int) ([]channel.OwnedHead, error) {
+// decodeHeads are the heads of an answer to a call for n.
+func decodeHeads(a *cellv1.Answer, n int) ([]channel.OwnedHead, error) {
 	if len(a.GetHeads()) != n {
 		return nil, problem.New(problem.Internal, "a channel server answered with %d heads in place of %d", len(a.GetHeads()), n)
 	}
@@ -31,7 +31,7 @@ func headsOf(a *cellv1.Answer, n int) ([]channel.OwnedHead, error) {
 	return out, nil
 }
 
-func eventsAnswer(es []channel.Event) *cellv1.Answer {
+func eventsResponse(es []channel.Event) *cellv1.Answer {
 	a := &cellv1.Answer{Events: make([]*cellv1.Event, len(es))}
 	for i := range es {
 		a.Events[i] = &cellv1.Event{Change: es[i].Append(nil), Payload: es[i].Payload}
@@ -39,7 +39,7 @@ func eventsAnswer(es []channel.Event) *cellv1.Answer {
 	return a
 }
 
-func eventsOf(a *cellv1.Answer) ([]channel.Event, error) {
+func decodeEvents(a *cellv1.Answer) ([]channel.Event, error) {
 	var out []channel.Event
 	for _, e := range a.GetEvents() {
 		c, err := change.Decode(e.GetChange())
@@ -51,7 +51,7 @@ func eventsOf(a *cellv1.Answer) ([]channel.Event, error) {
 	return out, nil
 }
 
-func messagesAnswer(ms ...history.Message) *cellv1.Answer {
+func messagesResponse(ms ...history.Message) *cellv1.Answer {
 	a := &cellv1.Answer{Messages: make([]*cellv1.Message, len(ms))}
 	for i := range ms {
 		a.Messages[i] = &cellv1.Message{Change: ms[i].Append(nil), ReplyCount: ms[i].ReplyCount, LastReplyTs: ms[i].LastReplyTS}
@@ -59,7 +59,7 @@ func messagesAnswer(ms ...history.Message) *cellv1.Answer {
 	return a
 }
 
-func messagesOf(a *cellv1.Answer) ([]history.Message, error) {
+func decodeMessages(a *cellv1.Answer) ([]history.Message, error) {
 	var out []history.Message
 	for _, m := range a.GetMessages() {
 		c, err := change.Decode(m.GetChange())
@@ -71,8 +71,8 @@ func messagesOf(a *cellv1.Answer) ([]history.Message, error) {
 	return out, nil
 }
 
-func messageOf(a *cellv1.Answer) (history.Message, error) {
-	ms, err := messagesOf(a)
+func decodeMessage(a *cellv1.Answer) (history.Message, error) {
+	ms, err := decodeMessages(a)
 	if err == nil && len(ms) != 1 {
 		err = problem.New(problem.Internal, "a channel server answered with %d messages in place of one", len(ms))
 	}
@@ -82,29 +82,29 @@ func messageOf(a *cellv1.Answer) (history.Message, error) {
 	return ms[0], nil
 }
 
-func holdingsMessage(h channel.Holdings) *cellv1.Holdings {
+func encodeHoldings(h channel.Holdings) *cellv1.Holdings {
 	out := &cellv1.Holdings{}
 	for id, held := range h {
-		shards, ts := tokens(held)
+		shards, ts := encodeTokens(held)
 		out.Servers = append(out.Servers, &cellv1.Held{Server: []byte(id), Shards: shards, Tokens: ts})
 	}
 	return out
 }
 
-// serversMax bounds the channel servers of one process.
-const serversMax = 1024
+// maxServers bounds the channel servers of one process.
+const maxServers = 1024
 
-func holdingsOf(m *cellv1.Holdings) (channel.Holdings, error) {
-	if len(m.GetServers()) > serversMax {
+func decodeHoldings(m *cellv1.Holdings) (channel.Holdings, error) {
+	if len(m.GetServers()) > maxServers {
 		return nil, problem.New(problem.Invalid, "a process with %d channel servers", len(m.GetServers()))
 	}
 	out := channel.Holdings{}
 	for _, s := range m.GetServers() {
-		held, err := heldOf(s.GetShards(), s.GetTokens())
+		held, err := decodeTokens(s.GetShards(), s.GetTokens())
 		if err != nil {
 			return nil, err
 		}
-		if len(s.GetServer()) == 0 || len(s.GetServer()) > idBytesMax {
+		if len(s.GetServer()) == 0 || len(s.GetServer()) > maxIDBytes {
 			return nil, problem.New(problem.Invalid, "a channel server without a name, or with a very long one")
 		}
 		out[topology.ServerID(s.GetServer())] = held

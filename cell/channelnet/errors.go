@@ -8,26 +8,26 @@ import (
 	"parley/internal/problem"
 )
 
-// causeMax bounds what the log of one process says of an error of another.
-const causeMax = 300
+// maxCauseBytes bounds what the log of one process says of an error of another.
+const maxCauseBytes = 300
 
-// problemOf is an error as it crosses: its kind, what may be shown, and its cause
+// encodeError is an error as it crosses: its kind, what may be shown, and its cause
 // for the log of whom it reaches.
-func problemOf(err error) *cellv1.Problem {
+func encodeError(err error) *cellv1.Problem {
 	p := &cellv1.Problem{Kind: []byte(problem.KindOf(err)), Text: []byte(problem.Show(err))}
 	if e, ok := errors.AsType[*problem.Error](err); ok {
 		p.Field, p.RetryAfterUs = []byte(e.Field), micros(e.RetryAfter)
 		err = e.Cause
 	}
 	if err != nil {
-		why := err.Error()
-		p.Cause = []byte(why[:min(len(why), causeMax)])
+		cause := err.Error()
+		p.Cause = []byte(cause[:min(len(cause), maxCauseBytes)])
 	}
 	return p
 }
 
-// errorOf is the error that crossed as p.
-func errorOf(p *cellv1.Problem) error {
+// decodeError is the error that crossed as p.
+func decodeError(p *cellv1.Problem) error {
 	e := &problem.Error{
 		Kind: problem.Kind(p.GetKind()), Msg: string(p.GetText()), Field: string(p.GetField()),
 		RetryAfter: duration(p.GetRetryAfterUs()),
@@ -54,27 +54,27 @@ func duration(us uint64) time.Duration {
 	return time.Duration(min(us, uint64(time.Hour/time.Microsecond))) * time.Microsecond
 }
 
-// errAway says that a request has not left for a peer: another owner, or the same
+// errUnreachable says that a request has not left for a peer: another owner, or the same
 // one later, is to be asked.
-func errAway(why error) error {
-	return problem.Wrap(why, problem.NotOwner, "the channel server's process can't be reached")
+func errUnreachable(cause error) error {
+	return problem.Wrap(cause, problem.NotOwner, "the channel server's process can't be reached")
 }
 
-// errCut says of a request that has left, and whose connection broke, what its
+// errConnectionLost says of a request that has left, and whose connection broke, what its
 // caller may count on (N1).
-func errCut(changes bool, why error) error {
-	if changes {
-		return problem.Wrap(why, problem.Unknown, "the connection to the channel server broke: the request may have been done; repeat it with the same key")
+func errConnectionLost(mutates bool, cause error) error {
+	if mutates {
+		return problem.Wrap(cause, problem.Unknown, "the connection to the channel server broke: the request may have been done; repeat it with the same key")
 	}
-	return errAway(why)
+	return errUnreachable(cause)
 }
 
-// errLeft is errCut for a caller who waits no more.
-func errLeft(changes bool, why error) error {
-	if changes {
-		return problem.Wrap(why, problem.Unknown, "the request took too long and may have been done; repeat it with the same key")
+// errTimeout is errCut for a caller who waits no more.
+func errTimeout(maybeApplied bool, cause error) error {
+	if maybeApplied {
+		return problem.Wrap(cause, problem.Unknown, "the request took too long and may have been done; repeat it with the same key")
 	}
-	return problem.Wrap(why, problem.Unavailable, "the request took too long; try again")
+	return problem.Wrap(cause, problem.Unavailable, "the request took too long; try again")
 }
 
 func errBusy() error {

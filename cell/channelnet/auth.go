@@ -14,8 +14,8 @@ import (
 
 type identityKey struct{}
 
-// identified lets the handler know whose certificate it was.
-func identified(next http.Handler) http.Handler {
+// withIdentity lets the handler know whose certificate it was.
+func withIdentity(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.TLS == nil {
 			problem.Write(w, problem.New(problem.Unauthentic, "a certificate is needed"))
@@ -38,9 +38,9 @@ func roleOf(ctx context.Context) (pki.Role, error) {
 	return id.Role, nil
 }
 
-// allowed says what a role may ask (N4): who has no gateways has no users to ask
+// authorize says what a role may ask (N4): who has no gateways has no users to ask
 // for, and speaks of ownership only.
-func allowed(r pki.Role, c *cellv1.Call) error {
+func authorize(r pki.Role, c *cellv1.Call) error {
 	switch c.GetAsk().(type) {
 	case *cellv1.Call_Ping, *cellv1.Call_Wake, *cellv1.Call_Free:
 		return nil
@@ -53,44 +53,44 @@ func allowed(r pki.Role, c *cellv1.Call) error {
 }
 
 const (
-	placesTTL = 2 * time.Second
-	placesMax = 1 << 16
-	// placesWait bounds the question: the directory's outages must not become those
+	workspaceCacheTTL   = 2 * time.Second
+	maxCachedWorkspaces = 1 << 16
+	// workspaceLookupTimeout bounds the question: the directory's outages must not become those
 	// of reading.
-	placesWait = 250 * time.Millisecond
+	workspaceLookupTimeout = 250 * time.Millisecond
 )
 
-// places remembers for a while which workspaces the cell has.
-type places struct {
+// workspaceCache remembers for a while which workspaces the cell has.
+type workspaceCache struct {
 	known func(context.Context, topology.Place) (bool, error)
 
-	mu sync.Mutex
-	at map[topology.Place]time.Time // let through then
+	mu        sync.Mutex
+	checkedAt map[topology.Place]time.Time // let through then
 }
 
-func newPlaces(known func(context.Context, topology.Place) (bool, error)) *places {
-	return &places{known: known, at: map[topology.Place]time.Time{}}
+func newWorkspaceCache(known func(context.Context, topology.Place) (bool, error)) *workspaceCache {
+	return &workspaceCache{known: known, checkedAt: map[topology.Place]time.Time{}}
 }
 
 // check refuses with kind Moved what is of no workspace of this cell at its present
 // generation.
-func (p *places) check(ctx context.Context, place topology.Place) error {
+func (p *workspaceCache) check(ctx context.Context, place topology.Place) error {
 	p.mu.Lock()
-	at, ok := p.at[place]
+	at, ok := p.checkedAt[place]
 	p.mu.Unlock()
-	if ok && time.Since(at) < placesTTL {
+	if ok && time.Since(at) < workspaceCacheTTL {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, placesWait)
+	ctx, cancel := context.WithTimeout(ctx, workspaceLookupTimeout)
 	defer cancel()
 	if known, err := p.known(ctx, place); err == nil && !known {
 		return problem.New(problem.Moved, "the workspace is not open in this cell")
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.at) >= placesMax {
-		clear(p.at)
+	if len(p.checkedAt) >= maxCachedWorkspaces {
+		clear(p.checkedAt)
 	}
-	p.at[place] = time.Now()
+	p.checkedAt[place] = time.Now()
 	return nil
 }
