@@ -26,27 +26,27 @@ func (c cells) wrap(l typeset.Line, columns int) [][]typeset.Letter {
 	gap, before := -1, 0     // the last place where it may end, and what is used before that
 	last := rune(0)          // of the letter before
 	wide, room := 0, columns // columns of that
-	said := false            // whether there is more than spaces in it
+	hasText := false         // whether there is more than spaces in it
 	for at := 0; at < len(l.Letters); {
 		cluster, width := ansi.FirstGraphemeCluster(text, c.Method)
 		r, _ := utf8.DecodeRuneInString(cluster)
 		space := isSpace(r) && !block
-		if !space && said && at > max(start, l.Hang) && parted(l.Letters[at], last, wide, width) {
+		if !space && hasText && at > max(start, l.Hang) && canBreakBefore(l.Letters[at], last, wide, width) {
 			gap, before = at, used
 		}
 		for used+width > room && at > start && !space {
 			if gap <= start || block {
 				gap, before = at, used
 			}
-			rows = append(rows, trimmed(l.Letters[start:gap], block))
-			start, used, room, said = gap, used-before, max(columns-c.hang(l), 1), gap < at
+			rows = append(rows, trimTrailingSpace(l.Letters[start:gap], block))
+			start, used, room, hasText = gap, used-before, max(columns-c.hang(l), 1), gap < at
 		}
-		used, said = used+width, said || !space
+		used, hasText = used+width, hasText || !space
 		at += utf8.RuneCountInString(cluster)
 		text = text[len(cluster):]
 		last, wide = r, width
 	}
-	return append(rows, trimmed(l.Letters[start:], block))
+	return append(rows, trimTrailingSpace(l.Letters[start:], block))
 }
 
 // hang is how many columns the mark of a list takes.
@@ -54,9 +54,9 @@ func (c cells) hang(l typeset.Line) int {
 	return c.StringWidth(typeset.Line{Letters: l.Letters[:l.Hang]}.String())
 }
 
-// parted reports whether a row may end before a letter: behind a space or a hyphen, and
+// canBreakBefore reports whether a row may end before a letter: behind a space or a hyphen, and
 // around the letters of scripts that put no spaces between words.
-func parted(l typeset.Letter, last rune, wide, width int) bool {
+func canBreakBefore(l typeset.Letter, last rune, wide, width int) bool {
 	switch {
 	case isSpace(last):
 		return true
@@ -70,7 +70,7 @@ func parted(l typeset.Letter, last rune, wide, width int) bool {
 
 func isSpace(r rune) bool { return unicode.IsSpace(r) && r != '\u00a0' }
 
-func trimmed(l []typeset.Letter, block bool) []typeset.Letter {
+func trimTrailingSpace(l []typeset.Letter, block bool) []typeset.Letter {
 	for !block && len(l) > 0 && isSpace(l[len(l)-1].Rune) {
 		l = l[:len(l)-1]
 	}

@@ -14,7 +14,7 @@ import (
 // TestWrap: no row is wider than there is room, and of the letters only spaces go.
 func TestWrap(t *testing.T) {
 	pieces := []string{"a", "word", " ", "  ", "-", "- ", "• ", "山", "田。", "👩‍👩‍👧‍👦", "🇪🇺", "é", "\u00a0", "\u3000", "`x  y`", "<https://x.org/a-b|c d>", "<@U2>", "> ", "\n", "```\nif  x {\n```"}
-	d := &drawer{styles: newStyles(), names: typeset.NewNames("U1")}
+	d := &renderer{styles: newStyles(), names: typeset.NewNames("U1")}
 	d.names.AddPeople(chat.User{ID: "U2", Name: "山田 さん"})
 	rapid.Check(t, func(t *rapid.T) {
 		text := strings.Join(rapid.SliceOf(rapid.SampledFrom(pieces)).Draw(t, "text"), "")

@@ -23,28 +23,28 @@ type line struct {
 	When, Who, Text string // Who "" = a notice
 }
 
-// note is something to know, and maybe the text of a message behind it.
-type note struct {
-	text, said string
-	leads      *found // Enter opens it
+// notice is something to know, and maybe the text of a message behind it.
+type notice struct {
+	text, body string
+	result     *searchResult // Enter opens it
 }
 
-// found is a message somewhere, and its channel.
-type found struct {
+// searchResult is a message somewhere, and its channel.
+type searchResult struct {
 	msg     chat.Message
 	channel chat.Channel
 }
 
-func notes(lines ...string) []note {
-	var all []note
+func notices(lines ...string) []notice {
+	var all []notice
 	for _, l := range lines {
-		all = append(all, note{text: l})
+		all = append(all, notice{text: l})
 	}
 	return all
 }
 
-// clock is a message's time as it is shown.
-func clock(t chat.Timestamp) string { return t.Time().Local().Format("15:04") }
+// formatClock is a message's time as it is shown.
+func formatClock(t chat.Timestamp) string { return t.Time().Local().Format("15:04") }
 
-// day is a message's day as it is shown.
-func day(t chat.Timestamp) string { return t.Time().Local().Format("Monday, 2 January 2006") }
+// formatDay is a message's day as it is shown.
+func formatDay(t chat.Timestamp) string { return t.Time().Local().Format("Monday, 2 January 2006") }

@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	// searchShown is how many messages /search shows.
-	searchShown = 20
-	// othersShown is how many channels to join /channels shows.
-	othersShown = 50
+	// maxSearchResults is how many messages /search shows.
+	maxSearchResults = 20
+	// maxJoinableChannels is how many channels to join /channels shows.
+	maxJoinableChannels = 50
 )
 
 // helpText is what /help says everywhere; helpKeys what it adds on a screen.
@@ -36,13 +36,13 @@ PgUp PgDn scroll; Esc goes back, and in the end to the newest messages
 /quit or Ctrl-C leaves`
 )
 
-// slashed is a text of one line that begins as a command does. What else begins with a
+// commandPattern is a text of one line that begins as a command does. What else begins with a
 // slash is code, a path or a drawing.
-var slashed = regexp.MustCompile(`^/+\pL.*$`)
+var commandPattern = regexp.MustCompile(`^/+\pL.*$`)
 
-// command splits what was typed if it looks like a command; else post is the message.
-func command(typed string) (name, arg, post string) {
-	if !slashed.MatchString(typed) {
+// parseInput splits what was typed if it looks like a command; else post is the message.
+func parseInput(typed string) (name, arg, post string) {
+	if !commandPattern.MatchString(typed) {
 		return "", "", typed
 	}
 	if strings.HasPrefix(typed, "//") {
@@ -52,9 +52,9 @@ func command(typed string) (name, arg, post string) {
 	return name, strings.TrimSpace(arg), ""
 }
 
-// retyped is what has to be typed for a message.
-func retyped(post string) string {
-	if slashed.MatchString(post) {
+// escapeInput is what has to be typed for a message.
+func escapeInput(post string) string {
+	if commandPattern.MatchString(post) {
 		return "/" + post
 	}
 	return post
@@ -69,30 +69,30 @@ func commands() map[string]bool {
 	}
 }
 
-// isCommand refuses what only looks like a command.
-func isCommand(name, arg string) error {
-	words, ok := commands()[name]
+// validateCommand refuses what only looks like a command.
+func validateCommand(name, arg string) error {
+	takesArg, ok := commands()[name]
 	switch {
 	case !ok:
 		return problem.New(problem.Invalid, "Begin with // to post it: there is no command %s (/help lists them)", typeset.Printable(name))
-	case !words && arg != "":
+	case !takesArg && arg != "":
 		return problem.New(problem.Invalid, "Begin with // to post it: the command %s stands alone", name)
 	}
 	return nil
 }
 
-// answer is what a command that only shows something has to say.
-func (s *session) answer(ctx context.Context, name, arg string) ([]note, error) {
-	if err := isCommand(name, arg); err != nil {
+// runCommand is what a command that only shows something has to say.
+func (s *session) runCommand(ctx context.Context, name, arg string) ([]notice, error) {
+	if err := validateCommand(name, arg); err != nil {
 		return nil, err
 	}
 	switch name {
 	case "/help":
-		return notes(strings.Split(helpText, "\n")...), nil
+		return notices(strings.Split(helpText, "\n")...), nil
 	case "/search":
 		return s.search(ctx, arg)
 	case "/channels":
-		return s.listing(ctx)
+		return s.channelsCommand(ctx)
 	case "/join": // a screen goes there itself
 		return s.join(ctx, arg)
 	default:
@@ -100,43 +100,43 @@ func (s *session) answer(ctx context.Context, name, arg string) ([]note, error) 
 	}
 }
 
-func (s *session) join(ctx context.Context, name string) ([]note, error) {
+func (s *session) join(ctx context.Context, name string) ([]notice, error) {
 	if name == "" {
 		return nil, problem.New(problem.Invalid, "/join needs the name of a channel")
 	}
-	ch, err := s.enter(ctx, name)
+	ch, err := s.ensureJoined(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	return notes(fmt.Sprintf("you are in #%s: parley chat --channel %s talks there", ch.Name, ch.Name)), nil
+	return notices(fmt.Sprintf("you are in #%s: parley chat --channel %s talks there", ch.Name, ch.Name)), nil
 }
 
-func (s *session) search(ctx context.Context, words string) ([]note, error) {
+func (s *session) search(ctx context.Context, words string) ([]notice, error) {
 	if words == "" {
 		return nil, problem.New(problem.Invalid, "/search needs words to look for")
 	}
-	page, err := asked(ctx, s, func(ctx context.Context, c *client.Client) (chat.SearchPage, error) {
-		return c.Search(ctx, client.SearchQuery{Text: words, Limit: searchShown})
+	page, err := withFailover(ctx, s, func(ctx context.Context, c *client.Client) (chat.SearchPage, error) {
+		return c.Search(ctx, client.SearchQuery{Text: words, Limit: maxSearchResults})
 	})
 	if err != nil {
 		return nil, err
 	}
-	places := map[topology.ChannelID]chat.Channel{}
-	err = s.channels(ctx, func(ch chat.Channel) bool { places[ch.ID] = ch; return false })
+	channels := map[topology.ChannelID]chat.Channel{}
+	err = s.forEachChannel(ctx, func(ch chat.Channel) bool { channels[ch.ID] = ch; return false })
 	if err != nil {
 		return nil, err
 	}
 	for _, m := range page.Messages {
-		s.meet(ctx, s.names.Strangers(m.Message)...)
+		s.resolveUsers(ctx, s.names.Strangers(m.Message)...)
 	}
 	slices.Reverse(page.Messages) // the newest nearest to the cursor, as everywhere
-	var all []note
+	var all []notice
 	for _, m := range page.Messages {
-		ch := places[m.ChannelID]
+		ch := channels[m.ChannelID]
 		head := fmt.Sprintf("%s #%s %s: ", m.TS.Time().Local().Format("2006-01-02 15:04"), ch.Name, s.name(m.UserID))
-		n := note{text: head, said: m.Text}
+		n := notice{text: head, body: m.Text}
 		if ch.ID != "" {
-			n.leads = &found{m.Message, ch}
+			n.result = &searchResult{m.Message, ch}
 		}
 		all = append(all, n)
 	}
@@ -147,11 +147,11 @@ func (s *session) search(ctx context.Context, words string) ([]note, error) {
 	if page.Degraded {
 		end += "; the search index is away, so only the newest messages were looked at"
 	}
-	return append(all, note{text: end}), nil
+	return append(all, notice{text: end}), nil
 }
 
-func (s *session) listing(ctx context.Context) ([]note, error) {
-	list, others, err := s.list(ctx)
+func (s *session) channelsCommand(ctx context.Context) ([]notice, error) {
+	list, others, err := s.listChannels(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -159,17 +159,17 @@ func (s *session) listing(ctx context.Context) ([]note, error) {
 	if err != nil {
 		return nil, err
 	}
-	list.read(state)
+	list.setAll(state)
 	var lines []string
-	for _, p := range list.places {
-		lines = append(lines, strings.TrimSpace("#"+p.channel.Name+" "+p.count()))
+	for _, p := range list.entries {
+		lines = append(lines, strings.TrimSpace("#"+p.channel.Name+" "+p.badge()))
 	}
 	slices.SortFunc(others, func(a, b chat.Channel) int { return strings.Compare(a.Name, b.Name) })
-	for _, ch := range others[:min(len(others), othersShown)] {
-		lines = append(lines, fmt.Sprintf("#%s · %s · /join %s", ch.Name, members(ch.MemberCount), ch.Name))
+	for _, ch := range others[:min(len(others), maxJoinableChannels)] {
+		lines = append(lines, fmt.Sprintf("#%s · %s · /join %s", ch.Name, formatMemberCount(ch.MemberCount), ch.Name))
 	}
-	if more := len(others) - othersShown; more > 0 {
+	if more := len(others) - maxJoinableChannels; more > 0 {
 		lines = append(lines, fmt.Sprintf("and %d more that you may join", more))
 	}
-	return notes(lines...), nil
+	return notices(lines...), nil
 }

@@ -18,8 +18,8 @@ type completion struct {
 	from  int // where it begins in the input
 }
 
-// others are the next few.
-func (c completion) others() string {
+// preview are the next few.
+func (c completion) preview() string {
 	const shown = 5
 	if len(c.words) < 2 {
 		return ""
@@ -41,34 +41,34 @@ func (m *screen) complete() {
 		return
 	}
 	if !m.input.replace(m.tab.from, m.tab.words[m.tab.n]+" ") {
-		m.full()
+		m.showTooLong()
 	}
 }
 
 func (m *screen) completions() completion {
-	before := string(m.input.text[:m.input.at])
+	before := string(m.input.text[:m.input.pos])
 	from := strings.LastIndexFunc(before, unicode.IsSpace) + 1
 	word := before[from:]
 	var words []string
 	switch mark := strings.LastIndexAny(word, "@#"); {
 	case from == 0 && strings.HasPrefix(word, "/"):
-		words = starting(word, slices.Collect(maps.Keys(commands())))
+		words = matchPrefix(word, slices.Collect(maps.Keys(commands())))
 	case mark >= 0 && word[mark] == '@':
 		from += mark
 		words = m.s.names.People(word[mark+1:])
 	case mark >= 0:
 		from += mark
-		words = starting(word[mark:], m.s.names.Channels())
+		words = matchPrefix(word[mark:], m.s.names.Channels())
 	case slices.Contains([]string{"/join ", "/channel ", "/leave "}, before[:from]):
-		words = starting("#"+word, m.s.names.Channels())
+		words = matchPrefix("#"+word, m.s.names.Channels())
 	}
 	return completion{words: words, from: len([]rune(before[:from]))}
 }
 
-// starting are the words that begin so, the shortest first.
-func starting(with string, words []string) []string {
-	with = markup.Fold(with)
-	words = slices.DeleteFunc(words, func(w string) bool { return !strings.HasPrefix(markup.Fold(w), with) })
+// matchPrefix are the words that begin so, the shortest first.
+func matchPrefix(prefix string, words []string) []string {
+	prefix = markup.Fold(prefix)
+	words = slices.DeleteFunc(words, func(w string) bool { return !strings.HasPrefix(markup.Fold(w), prefix) })
 	slices.SortFunc(words, func(a, b string) int { return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a, b)) })
 	return words
 }

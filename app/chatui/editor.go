@@ -18,22 +18,22 @@ const tabColumns = 4
 // one to it, too. It is no widget of a library: those turn tabs into spaces and take
 // joined emoji apart.
 type editor struct {
-	text  []rune
-	at    int // the cursor is before this one
-	first int // the first row that is seen
-	aim   int // the column from which it went up or down
-	max   int // characters
-	cells cells
+	text       []rune
+	pos        int // the cursor is before this one
+	first      int // the first row that is seen
+	goalColumn int // the column from which it went up or down
+	max        int // characters
+	cells      cells
 
-	drawn   []stretch // the rows for this width; nil = the text has changed
+	wrapped []span // the rows for this width; nil = the text has changed
 	columns int
 }
 
-// stretch is a part of the text that is one row.
-type stretch struct{ from, to int }
+// span is a part of the text that is one row.
+type span struct{ from, to int }
 
-// typable is a text as an editor takes it: terminals paste \r for the end of a line.
-func typable(s string) string {
+// sanitizeInput is a text as an editor takes it: terminals paste \r for the end of a line.
+func sanitizeInput(s string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) && r != '\n' && r != '\t' {
 			return -1
@@ -44,20 +44,20 @@ func typable(s string) string {
 
 // insert adds a text at the cursor; it takes all of it or nothing.
 func (e *editor) insert(s string) bool {
-	added := []rune(typable(s))
+	added := []rune(sanitizeInput(s))
 	if len(e.text)+len(added) > e.max {
 		return false
 	}
-	e.text = slices.Insert(e.text, e.at, added...)
-	e.at += len(added)
-	e.drawn = nil
+	e.text = slices.Insert(e.text, e.pos, added...)
+	e.pos += len(added)
+	e.wrapped = nil
 	return true
 }
 
 // replace puts a word, with the space behind it, in the place of what is between a place and
 // the cursor, if there is room for it.
 func (e *editor) replace(from int, word string) bool {
-	to := e.at
+	to := e.pos
 	if to < len(e.text) && e.text[to] == ' ' {
 		to++
 	}
@@ -66,14 +66,14 @@ func (e *editor) replace(from int, word string) bool {
 		return false
 	}
 	e.text = slices.Replace(e.text, from, to, added...)
-	e.at, e.drawn = from+len(added), nil
+	e.pos, e.wrapped = from+len(added), nil
 	return true
 }
 
 // set puts another text in the place of this one.
 func (e *editor) set(s string) {
-	e.text = []rune(typable(s))
-	e.at, e.first, e.drawn = len(e.text), 0, nil
+	e.text = []rune(sanitizeInput(s))
+	e.pos, e.first, e.wrapped = len(e.text), 0, nil
 }
 
 func (e *editor) value() string { return string(e.text) }
@@ -83,37 +83,37 @@ func (e *editor) empty() bool { return len(e.text) == 0 }
 // cut takes out a part, where the cursor goes.
 func (e *editor) cut(from, to int) {
 	e.text = slices.Delete(e.text, from, to)
-	e.at, e.drawn = from, nil
+	e.pos, e.wrapped = from, nil
 }
 
-// key takes a key that edits or moves; false if it is none, or if the text is full.
-func (e *editor) key(k tea.KeyPressMsg) bool {
-	e.aim = 0
+// handleKey takes a key that edits or moves; false if it is none, or if the text is full.
+func (e *editor) handleKey(k tea.KeyPressMsg) bool {
+	e.goalColumn = 0
 	switch k.String() {
 	case "left", "ctrl+b":
-		e.at = e.before(e.at)
+		e.pos = e.prevChar(e.pos)
 	case "right", "ctrl+f":
-		e.at = e.behind(e.at)
+		e.pos = e.nextChar(e.pos)
 	case "alt+left", "ctrl+left", "alt+b":
-		e.at = e.wordBefore()
+		e.pos = e.prevWord()
 	case "alt+right", "ctrl+right", "alt+f":
-		e.at = e.wordBehind()
+		e.pos = e.nextWord()
 	case "home", "ctrl+a":
-		e.at = e.lineStart(e.at)
+		e.pos = e.lineStart(e.pos)
 	case "end", "ctrl+e":
-		e.at = e.lineEnd()
+		e.pos = e.lineEnd()
 	case "backspace", "ctrl+h":
-		e.cut(e.before(e.at), e.at)
+		e.cut(e.prevChar(e.pos), e.pos)
 	case "delete", "ctrl+d":
-		e.cut(e.at, e.behind(e.at))
+		e.cut(e.pos, e.nextChar(e.pos))
 	case "ctrl+w", "alt+backspace", "ctrl+backspace":
-		e.cut(e.wordBefore(), e.at)
+		e.cut(e.prevWord(), e.pos)
 	case "alt+d", "alt+delete", "ctrl+delete":
-		e.cut(e.at, e.wordBehind())
+		e.cut(e.pos, e.nextWord())
 	case "ctrl+u":
-		e.cut(e.upTo(e.lineStart(e.at), e.before), e.at)
+		e.cut(e.killBoundary(e.lineStart(e.pos), e.prevChar), e.pos)
 	case "ctrl+k":
-		e.cut(e.at, e.upTo(e.lineEnd(), e.behind))
+		e.cut(e.pos, e.killBoundary(e.lineEnd(), e.nextChar))
 	case "alt+enter", "shift+enter", "ctrl+j":
 		return e.insert("\n")
 	default:
@@ -122,9 +122,9 @@ func (e *editor) key(k tea.KeyPressMsg) bool {
 	return true
 }
 
-// upTo is a line's edge; from there, the next character beyond: the line's end.
-func (e *editor) upTo(edge int, beyond func(int) int) int {
-	if edge == e.at {
+// killBoundary is a line's edge; from there, the next character beyond: the line's end.
+func (e *editor) killBoundary(edge int, beyond func(int) int) int {
+	if edge == e.pos {
 		return beyond(edge)
 	}
 	return edge
@@ -138,14 +138,14 @@ func (e *editor) lineStart(at int) int {
 }
 
 func (e *editor) lineEnd() int {
-	if n := slices.Index(e.text[e.at:], '\n'); n >= 0 {
-		return e.at + n
+	if n := slices.Index(e.text[e.pos:], '\n'); n >= 0 {
+		return e.pos + n
 	}
 	return len(e.text)
 }
 
-// before is where the character before a place begins.
-func (e *editor) before(at int) int {
+// prevChar is where the character before a place begins.
+func (e *editor) prevChar(at int) int {
 	start := e.lineStart(at)
 	if start == at {
 		return max(0, at-1)
@@ -153,13 +153,13 @@ func (e *editor) before(at int) int {
 	last := start
 	for start < at {
 		last = start
-		start = e.behind(start)
+		start = e.nextChar(start)
 	}
 	return last
 }
 
-// behind is where the character at a place ends.
-func (e *editor) behind(at int) int {
+// nextChar is where the character at a place ends.
+func (e *editor) nextChar(at int) int {
 	if at == len(e.text) {
 		return at
 	}
@@ -168,8 +168,8 @@ func (e *editor) behind(at int) int {
 	return at + utf8.RuneCountInString(cluster)
 }
 
-func (e *editor) wordBefore() int {
-	at := e.at
+func (e *editor) prevWord() int {
+	at := e.pos
 	for at > 0 && unicode.IsSpace(e.text[at-1]) {
 		at--
 	}
@@ -179,8 +179,8 @@ func (e *editor) wordBefore() int {
 	return at
 }
 
-func (e *editor) wordBehind() int {
-	at := e.at
+func (e *editor) nextWord() int {
+	at := e.pos
 	for at < len(e.text) && unicode.IsSpace(e.text[at]) {
 		at++
 	}
@@ -191,38 +191,38 @@ func (e *editor) wordBehind() int {
 }
 
 // rows divides the text into rows of at most so many columns, behind spaces where it can.
-func (e *editor) rows(columns int) []stretch {
-	if e.drawn != nil && e.columns == columns {
-		return e.drawn
+func (e *editor) rows(columns int) []span {
+	if e.wrapped != nil && e.columns == columns {
+		return e.wrapped
 	}
-	var rows []stretch
+	var rows []span
 	text := string(e.text)
-	start, used := 0, 0    // of the row
-	gap, behindGap := 0, 0 // the last place where it may end, and the columns used since
+	start, used := 0, 0   // of the row
+	gap, afterGap := 0, 0 // the last place where it may end, and the columns used since
 	for at := 0; at < len(e.text); {
 		cluster, width := e.cluster(text)
 		text = text[len(cluster):]
 		if cluster == "\n" {
-			rows = append(rows, stretch{start, at})
+			rows = append(rows, span{start, at})
 			at++
-			start, gap, used, behindGap = at, at, 0, 0
+			start, gap, used, afterGap = at, at, 0, 0
 			continue
 		}
 		if used+width > columns && at > start {
 			if gap == start {
-				gap, behindGap = at, 0
+				gap, afterGap = at, 0
 			}
-			rows = append(rows, stretch{start, gap})
-			start, used = gap, behindGap
+			rows = append(rows, span{start, gap})
+			start, used = gap, afterGap
 		}
 		at += utf8.RuneCountInString(cluster)
-		used, behindGap = used+width, behindGap+width
+		used, afterGap = used+width, afterGap+width
 		if cluster == " " || cluster == "\t" {
-			gap, behindGap = at, 0
+			gap, afterGap = at, 0
 		}
 	}
-	e.drawn, e.columns = append(rows, stretch{start, len(e.text)}), columns
-	return e.drawn
+	e.wrapped, e.columns = append(rows, span{start, len(e.text)}), columns
+	return e.wrapped
 }
 
 func (e *editor) cluster(text string) (string, int) {
@@ -235,31 +235,31 @@ func (e *editor) cluster(text string) (string, int) {
 // cursor is the row and the column where the cursor is.
 func (e *editor) cursor(columns int) (row, column int) {
 	rows := e.rows(columns)
-	for row = len(rows) - 1; row > 0 && rows[row].from > e.at; {
+	for row = len(rows) - 1; row > 0 && rows[row].from > e.pos; {
 		row--
 	}
-	return row, e.cells.StringWidth(tabless(string(e.text[rows[row].from:e.at])))
+	return row, e.cells.StringWidth(expandTabs(string(e.text[rows[row].from:e.pos])))
 }
 
-// climb moves the cursor by a row up (-1) or down (1); false if there is none.
-func (e *editor) climb(step, columns int) bool {
+// moveRow moves the cursor by a row up (-1) or down (1); false if there is none.
+func (e *editor) moveRow(step, columns int) bool {
 	rows := e.rows(columns)
 	row, column := e.cursor(columns)
 	if row += step; row < 0 || row >= len(rows) {
 		return false
 	}
-	e.aim = max(e.aim, column)
+	e.goalColumn = max(e.goalColumn, column)
 	to := rows[row]
 	last := to.to
 	if row+1 < len(rows) && rows[row+1].from == last { // there the next row begins
-		last = e.before(last)
+		last = e.prevChar(last)
 	}
-	for e.at = to.from; e.at < last; {
-		next := e.behind(e.at)
-		if e.cells.StringWidth(tabless(string(e.text[to.from:next]))) > e.aim {
+	for e.pos = to.from; e.pos < last; {
+		next := e.nextChar(e.pos)
+		if e.cells.StringWidth(expandTabs(string(e.text[to.from:next]))) > e.goalColumn {
 			break
 		}
-		e.at = next
+		e.pos = next
 	}
 	return true
 }
@@ -271,7 +271,7 @@ func (e *editor) view(columns, height int) (seen []string, row, column int) {
 	height = min(height, len(rows))
 	e.first = min(max(e.first, row-height+1), row, len(rows)-height)
 	for _, r := range rows[e.first : e.first+height] {
-		seen = append(seen, tabless(string(e.text[r.from:r.to])))
+		seen = append(seen, expandTabs(string(e.text[r.from:r.to])))
 	}
 	return seen, row - e.first, column
 }

@@ -11,22 +11,22 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// event takes what the stream says. What can't be decoded is of a later version,
+// handleEvent takes what the stream says. What can't be decoded is of a later version,
 // and nothing to a reader.
-func (m *screen) event(e client.Event) tea.Cmd {
-	open := e.ChannelID == m.at.channel.ID
+func (m *screen) handleEvent(e client.Event) tea.Cmd {
+	open := e.ChannelID == m.current.channel.ID
 	switch e.Type {
 	case chat.TypeHello: // of a new socket: other sessions may have read, and what failed may work
 		m.marked, m.status = "", ""
-		m.at.pane.stalled, m.pane().stalled = false, false
-		if m.at.thread != nil {
-			m.at.thread.marked = ""
+		m.current.pane.stalled, m.pane().stalled = false, false
+		if m.current.thread != nil {
+			m.current.thread.marked = ""
 		}
-		return m.askUnread()
+		return m.fetchUnread()
 	case chat.TypeMessage:
 		var v chat.MessageEvent
 		if json.Unmarshal(e.Raw, &v) == nil {
-			return tea.Batch(m.message(v.Message, open), m.meet(nil, m.s.names.Strangers(v.Message)...))
+			return tea.Batch(m.handleMessage(v.Message, open), m.resolveUsers(nil, m.s.names.Strangers(v.Message)...))
 		}
 	case chat.TypeReadState:
 		var v chat.ReadStateEvent
@@ -36,47 +36,47 @@ func (m *screen) event(e client.Event) tea.Cmd {
 	case chat.TypeTyping:
 		var v chat.TypingEvent
 		if open && json.Unmarshal(e.Raw, &v) == nil && v.UserID != m.s.me.ID {
-			return tea.Batch(m.typing.start(m.ctx, v.UserID), m.meet(nil, v.UserID))
+			return tea.Batch(m.typing.start(m.ctx, v.UserID), m.resolveUsers(nil, v.UserID))
 		}
 	case chat.TypeChannel:
 		var v chat.ChannelEvent
 		if json.Unmarshal(e.Raw, &v) == nil {
-			if meet := m.meet(&e, v.UserIDs...); meet != nil {
-				return meet
+			if fetch := m.resolveUsers(&e, v.UserIDs...); fetch != nil {
+				return fetch
 			}
-			return m.channelEvent(v, open)
+			return m.handleChannelEvent(v, open)
 		}
 	case chat.TypeReset: // more was missed than is told
 		if open {
 			m.reopen()
 		}
-		return m.askUnread()
+		return m.fetchUnread()
 	}
 	return nil
 }
 
-// metMsg says that people were asked for, and what is to be told now that they have names.
-type metMsg struct{ then *client.Event }
+// usersLoadedMsg says that people were asked for, and what is to be told now that they have names.
+type usersLoadedMsg struct{ then *client.Event }
 
-// meet asks for people who are not known, if there are any among these.
-func (m *screen) meet(then *client.Event, ids ...topology.UserID) tea.Cmd {
-	if !m.s.strange(ids) {
+// resolveUsers asks for people who are not known, if there are any among these.
+func (m *screen) resolveUsers(then *client.Event, ids ...topology.UserID) tea.Cmd {
+	if !m.s.needsLookup(ids) {
 		return nil
 	}
 	return func() tea.Msg {
-		m.s.load(m.ctx)
-		return metMsg{then}
+		m.s.refreshUsers(m.ctx)
+		return usersLoadedMsg{then}
 	}
 }
 
-// message takes a new message. The bell rings for one that calls the user elsewhere.
-func (m *screen) message(msg chat.Message, open bool) (cmd tea.Cmd) {
+// handleMessage takes a new message. The bell rings for one that calls the user elsewhere.
+func (m *screen) handleMessage(msg chat.Message, open bool) (cmd tea.Cmd) {
 	if msg.UserID == m.s.me.ID {
-		m.out.seen(msg)
+		m.out.observe(msg)
 	} else {
-		calls := m.s.names.Calls(msg.Text)
-		m.list.came(msg, calls)
-		if calls && !open && m.list.of(msg.ChannelID) != nil {
+		mentioned := m.s.names.Calls(msg.Text)
+		m.list.countMessage(msg, mentioned)
+		if mentioned && !open && m.list.get(msg.ChannelID) != nil {
 			cmd = m.ring()
 		}
 	}
@@ -87,7 +87,7 @@ func (m *screen) message(msg chat.Message, open bool) (cmd tea.Cmd) {
 	return cmd
 }
 
-func (m *screen) channelEvent(v chat.ChannelEvent, open bool) tea.Cmd {
+func (m *screen) handleChannelEvent(v chat.ChannelEvent, open bool) tea.Cmd {
 	switch v.Event {
 	case chat.ChannelGained:
 		if v.Channel != nil {
@@ -97,30 +97,30 @@ func (m *screen) channelEvent(v chat.ChannelEvent, open bool) tea.Cmd {
 			m.s.names.AddChannels(ch)
 		}
 	case chat.ChannelLost, chat.ChannelDeleted: // both come of a deletion
-		had := m.list.of(v.ChannelID) != nil
+		had := m.list.get(v.ChannelID) != nil
 		m.list.remove(v.ChannelID)
 		switch {
 		case !open || !had:
 		case v.Event == chat.ChannelDeleted:
-			m.at.pane.note(m.s.changed(v), true)
+			m.current.pane.addText(m.s.describeEvent(v), true)
 		default:
-			m.at.pane.note("you are no longer in this channel", true)
+			m.current.pane.addText("you are no longer in this channel", true)
 		}
 	default:
 		if slices.Contains(v.UserIDs, m.s.me.ID) { // the user knows, and is counted
 			return nil
 		}
-		m.count(v)
+		m.updateMemberCount(v)
 		if open {
-			m.at.pane.note(m.s.changed(v), false)
+			m.current.pane.addText(m.s.describeEvent(v), false)
 		}
 	}
 	return nil
 }
 
-// count keeps a channel's number of members right.
-func (m *screen) count(v chat.ChannelEvent) {
-	p := m.list.of(v.ChannelID)
+// updateMemberCount keeps a channel's number of members right.
+func (m *screen) updateMemberCount(v chat.ChannelEvent) {
+	p := m.list.get(v.ChannelID)
 	if p == nil {
 		return
 	}
@@ -131,5 +131,5 @@ func (m *screen) count(v chat.ChannelEvent) {
 	case chat.MemberLeft:
 		ch.MemberCount -= len(v.UserIDs)
 	}
-	m.known(ch)
+	m.updateChannel(ch)
 }

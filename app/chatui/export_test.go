@@ -19,7 +19,7 @@ func NewScreen(ctx context.Context, g *errgroup.Group, cfg Config) (tea.Model, f
 // Held is how many items the open channel's pane has: no text shows it.
 func Held(m tea.Model) int {
 	if s, ok := m.(*screen); ok {
-		return len(s.at.pane.items)
+		return len(s.current.pane.items)
 	}
 	return -1
 }

@@ -13,11 +13,11 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// key takes a key: those that steer, and those that are typed.
-func (m *screen) key(k tea.KeyPressMsg) tea.Cmd {
-	m.pressed++
+// handleKey takes a key: those that steer, and those that are typed.
+func (m *screen) handleKey(k tea.KeyPressMsg) tea.Cmd {
+	m.inputSeq++
 	p := m.pane()
-	p.aim = ""
+	p.scrollTo = ""
 	if k.String() != "tab" {
 		m.tab = completion{}
 	}
@@ -27,27 +27,27 @@ func (m *screen) key(k tea.KeyPressMsg) tea.Cmd {
 	case "esc":
 		m.back()
 	case "up":
-		if p.selected != nil || !m.input.climb(-1, m.columns()) {
-			p.choose(-1)
+		if p.selected != nil || !m.input.moveRow(-1, m.columns()) {
+			p.moveSelection(-1)
 		}
 	case "down":
-		if p.selected != nil || !m.input.climb(1, m.columns()) {
-			p.choose(1)
+		if p.selected != nil || !m.input.moveRow(1, m.columns()) {
+			p.moveSelection(1)
 		}
 	case "pgup":
 		p.scroll(p.height - 1)
 	case "pgdown":
 		p.scroll(1 - p.height)
 	case "ctrl+n":
-		return m.beside(1)
+		return m.cycleChannel(1)
 	case "ctrl+p":
-		return m.beside(-1)
+		return m.cycleChannel(-1)
 	case "tab":
 		m.complete()
 	case "enter":
-		return m.enterKey()
+		return m.handleEnter()
 	default:
-		return m.typed(k)
+		return m.handleEditKey(k)
 	}
 	return nil
 }
@@ -58,44 +58,44 @@ func (m *screen) back() {
 	switch p := m.pane(); {
 	case p.selected != nil:
 		p.selected = nil
-	case m.at.thread != nil:
+	case m.current.thread != nil:
 		m.closeThread()
 	default:
-		m.toEnd()
+		m.scrollToEnd()
 	}
 }
 
-func (m *screen) typed(k tea.KeyPressMsg) tea.Cmd {
-	m.leaving = false
+func (m *screen) handleEditKey(k tea.KeyPressMsg) tea.Cmd {
+	m.quitPending = false
 	if k.String() == "ctrl+v" {
-		return pasted
+		return readClipboard
 	}
-	if !m.input.key(k) && k.Text != "" {
-		m.full()
+	if !m.input.handleKey(k) && k.Text != "" {
+		m.showTooLong()
 	}
 	if m.input.empty() {
 		m.status = "" // what was wrong with the text is gone with it
 	}
-	return m.tell()
+	return m.notifyTyping()
 }
 
-// write adds a text that was pasted, if there is room for all of it.
-func (m *screen) write(text string) tea.Cmd {
-	m.leaving, m.tab = false, completion{}
+// paste adds a text that was pasted, if there is room for all of it.
+func (m *screen) paste(text string) tea.Cmd {
+	m.quitPending, m.tab = false, completion{}
 	if !m.input.insert(text) {
-		m.full()
+		m.showTooLong()
 	}
-	return m.tell()
+	return m.notifyTyping()
 }
 
-func (m *screen) full() {
-	m.complain(problem.New(problem.Exhausted, "Not added: a message has at most %d characters", chat.TextRunesMax))
+func (m *screen) showTooLong() {
+	m.showError(problem.New(problem.Exhausted, "Not added: a message has at most %d characters", chat.TextRunesMax))
 }
 
-// pasted is what is on the system's clipboard, where a program can ask for it.
+// readClipboard is what is on the system's clipboard, where a program can ask for it.
 //
 //nolint:ireturn // bubbletea asks for it
-func pasted() tea.Msg {
+func readClipboard() tea.Msg {
 	text, err := clipboard.ReadAll()
 	if err != nil {
 		return nil
@@ -103,65 +103,65 @@ func pasted() tea.Msg {
 	return tea.PasteMsg{Content: text}
 }
 
-// tell lets others know that the user types a message.
-func (m *screen) tell() tea.Cmd {
-	if m.input.empty() || m.input.text[0] == '/' || time.Since(m.told) < typingEvery {
+// notifyTyping lets others know that the user types a message.
+func (m *screen) notifyTyping() tea.Cmd {
+	if m.input.empty() || m.input.text[0] == '/' || time.Since(m.lastTyping) < typingInterval {
 		return nil
 	}
-	m.told = time.Now()
-	ch := m.at.channel.ID
-	return func() tea.Msg { m.s.typing(ch); return nil }
+	m.lastTyping = time.Now()
+	ch := m.current.channel.ID
+	return func() tea.Msg { m.s.sendTyping(ch); return nil }
 }
 
 // quit leaves, but says once that messages would be lost.
 func (m *screen) quit() tea.Cmd {
-	if n := len(m.out.pending()); n > 0 && !m.leaving {
-		m.leaving = true
-		m.complain(problem.New(problem.Unavailable, "Ctrl-C again leaves all the same: %d not sent yet", n))
+	if n := len(m.out.pending()); n > 0 && !m.quitPending {
+		m.quitPending = true
+		m.showError(problem.New(problem.Unavailable, "Ctrl-C again leaves all the same: %d not sent yet", n))
 		return nil
 	}
 	return tea.Quit
 }
 
-// beside goes to the next channel of the list, or the one before.
-func (m *screen) beside(step int) tea.Cmd {
-	n := len(m.list.places)
+// cycleChannel goes to the next channel of the list, or the one before.
+func (m *screen) cycleChannel(step int) tea.Cmd {
+	n := len(m.list.entries)
 	if n == 0 {
 		return nil
 	}
-	at := max(m.list.index(m.at.channel.ID), 0)
-	return m.goTo(m.list.places[(at+step+n)%n].channel)
+	at := max(m.list.index(m.current.channel.ID), 0)
+	return m.goTo(m.list.entries[(at+step+n)%n].channel)
 }
 
-// enterKey sends what is typed; with nothing typed it opens the selected message.
-func (m *screen) enterKey() tea.Cmd {
-	typed := message(m.input.value())
+// handleEnter sends what is typed; with nothing typed it opens the selected message.
+func (m *screen) handleEnter() tea.Cmd {
+	typed := trimMessage(m.input.value())
 	if typed == "" {
 		return m.openSelected()
 	}
 	m.status = ""
-	name, arg, post := command(typed)
+	name, arg, post := parseInput(typed)
 	if name != "" {
-		if err := isCommand(name, arg); err != nil {
-			m.complain(err)
+		if err := validateCommand(name, arg); err != nil {
+			m.showError(err)
 			return nil
 		}
 		m.input.set("")
-		return m.command(name, arg)
+		return m.runCommand(name, arg)
 	}
 	if !m.out.add(m.target(), post) {
-		m.complain(problem.New(problem.Exhausted, "%d messages wait already: this one stays here", outboxMax))
+		m.showError(problem.New(problem.Exhausted, "%d messages wait already: this one stays here", maxOutbox))
 		return nil
 	}
 	m.input.set("")
-	m.at.pane.unread = "" // who answers has read
-	m.toEnd()
+	m.current.pane.unread = "" // who answers has read
+	m.scrollToEnd()
 	return nil
 }
 
-// message is a text without the space around it. The first of several lines keeps what
+// trimMessage is a text without the space around it. The first of several lines keeps what
 // it is indented by.
-func message(typed string) string {
+func trimMessage(typed string) string {
 	typed = strings.TrimRightFunc(typed, unicode.IsSpace)
 	if !strings.Contains(typed, "\n") {
 		return strings.TrimSpace(typed)
@@ -180,42 +180,42 @@ func (m *screen) openSelected() tea.Cmd {
 	switch {
 	case it == nil:
 		return nil
-	case it.notice.leads != nil:
-		return m.openFound(*it.notice.leads)
-	case m.at.thread != nil:
+	case it.notice.result != nil:
+		return m.openSearchResult(*it.notice.result)
+	case m.current.thread != nil:
 		return nil
 	default:
 		return m.openThreadOf(it.msg)
 	}
 }
 
-func (m *screen) command(name, arg string) tea.Cmd {
+func (m *screen) runCommand(name, arg string) tea.Cmd {
 	switch name {
 	case "/quit":
 		return m.quit()
 	case "/join", "/channel":
-		return m.enter(name, arg)
+		return m.joinChannel(name, arg)
 	case "/leave":
 		return m.leaveChannel(arg)
 	case "/thread":
 		return m.threadCommand()
 	}
-	m.toEnd() // what a command says comes there
+	m.scrollToEnd() // what a command says comes there
 	p := m.pane()
 	if name == "/help" {
 		for _, l := range slices.Concat(strings.Split(helpText, "\n"), strings.Split(helpKeys, "\n")) {
-			p.note(l, false)
+			p.addText(l, false)
 		}
 		return nil
 	}
 	return func() tea.Msg {
-		lines, err := m.s.answer(m.ctx, name, arg)
-		return answerMsg{p, name + " " + arg, lines, err}
+		lines, err := m.s.runCommand(m.ctx, name, arg)
+		return commandResultMsg{p, name + " " + arg, lines, err}
 	}
 }
 
 func (m *screen) threadCommand() tea.Cmd {
-	p := m.at.pane
+	p := m.current.pane
 	if p.selected != nil {
 		return m.openSelected()
 	}
@@ -223,6 +223,6 @@ func (m *screen) threadCommand() tea.Cmd {
 		m.openThread(newest)
 		return nil
 	}
-	p.note("there is no message here yet", true)
+	p.addText("there is no message here yet", true)
 	return nil
 }

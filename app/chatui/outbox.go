@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	// postMax bounds one go at posting; one whose outcome is unknown is repeated
+	// postTimeout bounds one go at posting; one whose outcome is unknown is repeated
 	// under the same key.
-	postMax = time.Minute
-	// outboxMax bounds the messages that wait.
-	outboxMax = 32
+	postTimeout = time.Minute
+	// maxOutbox bounds the messages that wait.
+	maxOutbox = 32
 )
 
 // target is where what is typed goes: a channel, or a thread in it.
@@ -31,14 +31,14 @@ type target struct {
 type outgoing struct {
 	target
 	text, key string
-	came      bool // it was seen in its channel, so it has been posted
+	echoed    bool // it was seen in its channel, so it has been posted
 }
 
 // outbox is the messages on their way. They go one after the other: posted at
 // once, they could change places.
 type outbox struct {
-	waiting []*outgoing
-	busy    bool
+	queue []*outgoing
+	busy  bool
 }
 
 type postedMsg struct {
@@ -49,60 +49,60 @@ type postedMsg struct {
 
 // add takes a message, unless too many wait.
 func (o *outbox) add(to target, text string) bool {
-	if len(o.waiting) >= outboxMax {
+	if len(o.queue) >= maxOutbox {
 		return false
 	}
-	o.waiting = append(o.waiting, &outgoing{target: to, text: text, key: ulid.Make().String()})
+	o.queue = append(o.queue, &outgoing{target: to, text: text, key: ulid.Make().String()})
 	return true
 }
 
 // pending is what has not been posted as far as is known.
 func (o *outbox) pending() []*outgoing {
-	if len(o.waiting) > 0 && o.waiting[0].came {
-		return o.waiting[1:]
+	if len(o.queue) > 0 && o.queue[0].echoed {
+		return o.queue[1:]
 	}
-	return o.waiting
+	return o.queue
 }
 
-// seen notes a message that came in, live or on a page: it may be one of these.
-func (o *outbox) seen(m chat.Message) {
-	if len(o.waiting) > 0 && m.ClientMsgID == o.waiting[0].key {
-		o.waiting[0].came = true
+// observe notes a message that came in, live or on a page: it may be one of these.
+func (o *outbox) observe(m chat.Message) {
+	if len(o.queue) > 0 && m.ClientMsgID == o.queue[0].key {
+		o.queue[0].echoed = true
 	}
 }
 
 // next posts the first that waits, if none is under way.
 func (o *outbox) next(ctx context.Context, s *session) tea.Cmd {
-	if o.busy || len(o.waiting) == 0 {
+	if o.busy || len(o.queue) == 0 {
 		return nil
 	}
 	o.busy = true
-	p := o.waiting[0]
+	p := o.queue[0]
 	return func() tea.Msg {
-		own, cancel := context.WithTimeout(ctx, postMax)
+		postCtx, cancel := context.WithTimeout(ctx, postTimeout)
 		defer cancel()
 		r := chat.PostRequest{Text: p.text, ClientMsgID: p.key}
 		if p.root != "" {
 			r.ThreadRoot = &p.root
 		}
-		posted, err := s.stream.Post(own, p.channel, r)
+		posted, err := s.stream.Post(postCtx, p.channel, r)
 		return postedMsg{p, posted, err}
 	}
 }
 
-// posted takes the answer to a post.
-func (m *screen) posted(a postedMsg) {
+// handlePosted takes the answer to a post.
+func (m *screen) handlePosted(a postedMsg) {
 	m.out.busy = false
-	if away(a.err) {
-		m.complain(problem.Wrap(a.err, problem.KindOf(a.err), "not sent yet, trying again: %s", problem.Show(a.err)))
+	if isRetryable(a.err) {
+		m.showError(problem.Wrap(a.err, problem.KindOf(a.err), "not sent yet, trying again: %s", problem.Show(a.err)))
 		return
 	}
-	m.out.waiting = m.out.waiting[1:]
+	m.out.queue = m.out.queue[1:]
 	if a.err != nil {
-		m.refused(a.post, a.err)
+		m.restoreRejected(a.post, a.err)
 		return
 	}
-	if a.post.came || a.post.channel != m.at.channel.ID {
+	if a.post.echoed || a.post.channel != m.current.channel.ID {
 		return
 	}
 	made := chat.Message{
@@ -115,15 +115,15 @@ func (m *screen) posted(a postedMsg) {
 	m.show(made)
 }
 
-// refused gives a text back: into the input if that is empty, else onto the screen.
-func (m *screen) refused(p *outgoing, err error) {
-	m.complain(problem.Wrap(err, problem.KindOf(err), "not posted: %s", problem.Show(err)))
+// restoreRejected gives a text back: into the input if that is empty, else onto the screen.
+func (m *screen) restoreRejected(p *outgoing, err error) {
+	m.showError(problem.Wrap(err, problem.KindOf(err), "not posted: %s", problem.Show(err)))
 	switch {
 	case p.target == m.target() && m.input.empty():
-		m.input.set(retyped(p.text))
+		m.input.set(escapeInput(p.text))
 	case p.target != m.target() && m.drafts[p.target] == "":
-		m.drafts[p.target] = retyped(p.text)
+		m.drafts[p.target] = escapeInput(p.text)
 	default:
-		m.pane().note("not posted: "+typeset.Printable(p.text), true)
+		m.pane().addText("not posted: "+typeset.Printable(p.text), true)
 	}
 }

@@ -20,9 +20,9 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// drainMax is how long messages that come in are still shown after the input has
+// drainTimeout is how long messages that come in are still shown after the input has
 // ended, so that a pipe sees the echo of what it wrote.
-const drainMax = 2 * time.Second
+const drainTimeout = 2 * time.Second
 
 // Plain posts every line of in and prints what is said, until in ends or ctx.
 func Plain(ctx context.Context, cfg Config, in io.Reader, out io.Writer) error {
@@ -34,11 +34,11 @@ func Plain(ctx context.Context, cfg Config, in io.Reader, out io.Writer) error {
 		cancel()
 		return errors.Join(err, g.Wait())
 	}
-	fmt.Fprintf(out, "#%s · %s · you are %s\n", p.channel.Name, members(p.channel.MemberCount), p.name(p.me.ID))
+	fmt.Fprintf(out, "#%s · %s · you are %s\n", p.channel.Name, formatMemberCount(p.channel.MemberCount), p.name(p.me.ID))
 	p.print(old...)
 	g.Go(func() error {
 		for e := range p.stream.Events() {
-			if l, ok := p.take(ctx, e); ok {
+			if l, ok := p.formatEvent(ctx, e); ok {
 				p.print(l)
 			}
 		}
@@ -50,7 +50,7 @@ func Plain(ctx context.Context, cfg Config, in io.Reader, out io.Writer) error {
 	select {
 	case err = <-posted:
 		if err == nil {
-			t := time.NewTimer(drainMax)
+			t := time.NewTimer(drainTimeout)
 			defer t.Stop()
 			select {
 			case <-t.C:
@@ -82,7 +82,7 @@ func openPlain(ctx context.Context, g *errgroup.Group, cfg Config, out io.Writer
 	if p.session, p.channel, err = open(ctx, g, cfg); err != nil {
 		return nil, nil, err
 	}
-	if err = p.channels(ctx, func(chat.Channel) bool { return false }); err != nil { // for their names
+	if err = p.forEachChannel(ctx, func(chat.Channel) bool { return false }); err != nil { // for their names
 		return nil, nil, err
 	}
 	page, err := p.before(ctx, p.channel.ID, "", historyPage)
@@ -92,13 +92,13 @@ func openPlain(ctx context.Context, g *errgroup.Group, cfg Config, out io.Writer
 	slices.Reverse(page.Messages)
 	var lines []line
 	for _, m := range page.Messages {
-		lines = append(lines, p.message(ctx, m))
+		lines = append(lines, p.formatMessage(ctx, m))
 	}
 	return p, lines, nil
 }
 
-// take turns an event into what is to be printed; ok is false if nothing is.
-func (p *plain) take(ctx context.Context, e client.Event) (line, bool) {
+// formatEvent turns an event into what is to be printed; ok is false if nothing is.
+func (p *plain) formatEvent(ctx context.Context, e client.Event) (line, bool) {
 	if e.ChannelID != p.channel.ID {
 		return line{}, false
 	}
@@ -108,38 +108,38 @@ func (p *plain) take(ctx context.Context, e client.Event) (line, bool) {
 		if json.Unmarshal(e.Raw, &m) != nil || p.shown[m.Message.MessageID] {
 			return line{}, false
 		}
-		return p.message(ctx, m.Message), true
+		return p.formatMessage(ctx, m.Message), true
 	case chat.TypeTyping:
 		var t chat.TypingEvent
 		if json.Unmarshal(e.Raw, &t) != nil || t.UserID == p.me.ID {
 			return line{}, false
 		}
-		p.meet(ctx, t.UserID)
+		p.resolveUsers(ctx, t.UserID)
 		return line{Text: p.name(t.UserID) + " is typing"}, true
 	case chat.TypeChannel:
 		var c chat.ChannelEvent
 		if json.Unmarshal(e.Raw, &c) != nil {
 			return line{}, false
 		}
-		p.meet(ctx, c.UserIDs...)
-		return line{Text: p.changed(c)}, true
+		p.resolveUsers(ctx, c.UserIDs...)
+		return line{Text: p.describeEvent(c)}, true
 	case chat.TypeReset:
 		return line{Text: "you were away for long: older messages are in the history"}, true
 	}
 	return line{}, false
 }
 
-func (p *plain) message(ctx context.Context, m chat.Message) line {
+func (p *plain) formatMessage(ctx context.Context, m chat.Message) line {
 	p.shown[m.MessageID] = true
-	p.meet(ctx, p.names.Strangers(m)...)
+	p.resolveUsers(ctx, p.names.Strangers(m)...)
 	text := p.names.Plain(m.Text)
 	if m.ThreadRoot != nil {
 		text = "↳ " + text
 	}
 	if m.ReplyCount > 0 {
-		text += "  " + replies(m.ReplyCount)
+		text += "  " + formatReplyCount(m.ReplyCount)
 	}
-	return line{When: clock(m.TS), Who: p.name(m.UserID), Text: text}
+	return line{When: formatClock(m.TS), Who: p.name(m.UserID), Text: text}
 }
 
 func (p *plain) postLines(ctx context.Context, in io.Reader) error {
@@ -151,7 +151,7 @@ func (p *plain) postLines(ctx context.Context, in io.Reader) error {
 		if s.Text() == "" {
 			continue
 		}
-		if err := p.say(ctx, s.Text()); err != nil {
+		if err := p.handleLine(ctx, s.Text()); err != nil {
 			return err
 		}
 	}
@@ -165,35 +165,35 @@ func (p *plain) postLines(ctx context.Context, in io.Reader) error {
 	return nil
 }
 
-// say posts a line, or answers it if it is a command.
-func (p *plain) say(ctx context.Context, typed string) error {
-	name, arg, post := command(typed)
+// handleLine posts a line, or answers it if it is a command.
+func (p *plain) handleLine(ctx context.Context, typed string) error {
+	name, arg, post := parseInput(typed)
 	if name == "" {
-		own, cancel := context.WithTimeout(ctx, postMax)
+		postCtx, cancel := context.WithTimeout(ctx, postTimeout)
 		defer cancel()
-		_, err := p.stream.Post(own, p.channel.ID, chat.PostRequest{Text: post})
+		_, err := p.stream.Post(postCtx, p.channel.ID, chat.PostRequest{Text: post})
 		return err
 	}
-	answer, err := p.answer(ctx, name, arg)
+	output, err := p.runCommand(ctx, name, arg)
 	if problem.Is(err, problem.Invalid) || problem.Is(err, problem.NotFound) {
-		answer, err = notes(problem.Show(err)), nil
+		output, err = notices(problem.Show(err)), nil
 	}
-	for _, a := range answer {
-		p.print(line{Text: a.text + p.names.Plain(a.said)})
+	for _, a := range output {
+		p.print(line{Text: a.text + p.names.Plain(a.body)})
 	}
 	return err
 }
 
-// below stands before the further lines of a message: nobody writes a line there that
+// continuationPrefix stands before the further lines of a message: nobody writes a line there that
 // looks like somebody else's.
-const below = "\n      | "
+const continuationPrefix = "\n      | "
 
 // print prints lines whole, whoever they come from.
 func (p *plain) print(lines ...line) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, l := range lines {
-		l.Text = strings.ReplaceAll(l.Text, "\n", below)
+		l.Text = strings.ReplaceAll(l.Text, "\n", continuationPrefix)
 		if l.Who == "" {
 			fmt.Fprintf(p.out, "      * %s\n", l.Text)
 			continue

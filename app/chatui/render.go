@@ -12,35 +12,35 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// rowsMax is how many rows a message has in its channel; its thread shows all.
-const rowsMax = 30
+// maxMessageRows is how many rows a message has in its channel; its thread shows all.
+const maxMessageRows = 30
 
 // Looks of what is not said: who says it, and what there is to know.
 const (
-	them typeset.Look = typeset.Free << iota
-	me
-	dim
-	bad
+	styleAuthor typeset.Look = typeset.Free << iota
+	styleOwnAuthor
+	styleDim
+	styleError
 )
 
-type styles struct{ title, who, mine, dim, bad, here, them, me, code lipgloss.Style }
+type styles struct{ title, author, ownAuthor, dim, alert, selected, mention, ownMention, code lipgloss.Style }
 
 func newStyles() styles {
 	return styles{
-		title: lipgloss.NewStyle().Bold(true).Reverse(true).Padding(0, 1),
-		who:   lipgloss.NewStyle().Bold(true).Foreground(lipgloss.Color("6")),
-		mine:  lipgloss.NewStyle().Bold(true).Foreground(lipgloss.Color("2")),
-		dim:   lipgloss.NewStyle().Faint(true),
-		bad:   lipgloss.NewStyle().Foreground(lipgloss.Color("1")),
-		here:  lipgloss.NewStyle().Reverse(true),
-		them:  lipgloss.NewStyle().Foreground(lipgloss.Color("6")),
-		me:    lipgloss.NewStyle().Bold(true).Reverse(true).Foreground(lipgloss.Color("3")),
-		code:  lipgloss.NewStyle().Foreground(lipgloss.Color("5")),
+		title:      lipgloss.NewStyle().Bold(true).Reverse(true).Padding(0, 1),
+		author:     lipgloss.NewStyle().Bold(true).Foreground(lipgloss.Color("6")),
+		ownAuthor:  lipgloss.NewStyle().Bold(true).Foreground(lipgloss.Color("2")),
+		dim:        lipgloss.NewStyle().Faint(true),
+		alert:      lipgloss.NewStyle().Foreground(lipgloss.Color("1")),
+		selected:   lipgloss.NewStyle().Reverse(true),
+		mention:    lipgloss.NewStyle().Foreground(lipgloss.Color("6")),
+		ownMention: lipgloss.NewStyle().Bold(true).Reverse(true).Foreground(lipgloss.Color("3")),
+		code:       lipgloss.NewStyle().Foreground(lipgloss.Color("5")),
 	}
 }
 
-// drawer draws items for one reader.
-type drawer struct {
+// renderer draws items for one reader.
+type renderer struct {
 	styles
 	cells
 	names *typeset.Names
@@ -49,32 +49,32 @@ type drawer struct {
 }
 
 // item wraps an item.
-func (d *drawer) item(it *item, width int) []string {
+func (d *renderer) item(it *item, width int) []string {
 	switch {
 	case it.msg.MessageID == "":
-		look := dim
-		if it.bad {
-			look = bad
+		style := styleDim
+		if it.isError {
+			style = styleError
 		}
-		lines := behind(typeset.Spell(it.notice.text, look), dimmed(d.names.Set(it.notice.said, d.links)))
-		return d.rows(d.paint(typeset.Spell("      · ", look)), lines, width)
-	case it.brief:
-		said := typeset.Row(dimmed(d.said(it.msg))).Letters
-		row := slices.Concat(typeset.Spell("    ↳ "+d.names.Person(it.msg.UserID)+": ", dim), said)
+		lines := prepend(typeset.Spell(it.notice.text, style), dimmed(d.names.Set(it.notice.body, d.links)))
+		return d.rows(d.paint(typeset.Spell("      · ", style)), lines, width)
+	case it.preview:
+		body := typeset.Row(dimmed(d.body(it.msg))).Letters
+		row := slices.Concat(typeset.Spell("    ↳ "+d.names.Person(it.msg.UserID)+": ", styleDim), body)
 		return []string{" " + d.fit(d.paint(row[:min(len(row), width)]), max(width-1, 1))}
 	}
-	rows := d.rows(d.dim.Render(clock(it.msg.TS))+" ", d.signed(it.msg), width)
-	if more := len(rows) - rowsMax; more > 0 && !it.whole {
-		rows = append(rows[:rowsMax:rowsMax], d.row(fmt.Sprintf("      … %d more lines: its thread shows them", more), width))
+	rows := d.rows(d.dim.Render(formatClock(it.msg.TS))+" ", d.withAuthor(it.msg), width)
+	if more := len(rows) - maxMessageRows; more > 0 && !it.expanded {
+		rows = append(rows[:maxMessageRows:maxMessageRows], d.infoRow(fmt.Sprintf("      … %d more lines: its thread shows them", more), width))
 	}
 	if it.msg.ReplyCount > 0 {
-		rows = append(rows, d.row("      "+replies(it.msg.ReplyCount), width))
+		rows = append(rows, d.infoRow("      "+formatReplyCount(it.msg.ReplyCount), width))
 	}
 	return rows
 }
 
-// said is a message's text. Nobody calls themselves.
-func (d *drawer) said(m chat.Message) []typeset.Line {
+// body is a message's text. Nobody calls themselves.
+func (d *renderer) body(m chat.Message) []typeset.Line {
 	lines := d.names.Set(m.Text, d.links)
 	if m.UserID == d.me {
 		for _, l := range lines {
@@ -89,24 +89,24 @@ func (d *drawer) said(m chat.Message) []typeset.Line {
 func dimmed(lines []typeset.Line) []typeset.Line {
 	for _, l := range lines {
 		for n := range l.Letters {
-			l.Letters[n].Look |= dim
+			l.Letters[n].Look |= styleDim
 		}
 	}
 	return lines
 }
 
-// signed is a message behind its author's name.
-func (d *drawer) signed(m chat.Message) []typeset.Line {
-	look := them
+// withAuthor is a message behind its author's name.
+func (d *renderer) withAuthor(m chat.Message) []typeset.Line {
+	style := styleAuthor
 	if m.UserID == d.me {
-		look = me
+		style = styleOwnAuthor
 	}
-	who := typeset.Spell(d.names.Person(m.UserID), look)
-	return behind(append(who, typeset.Spell(" ", 0)...), d.said(m))
+	author := typeset.Spell(d.names.Person(m.UserID), style)
+	return prepend(append(author, typeset.Spell(" ", 0)...), d.body(m))
 }
 
-// behind is a text after something else: in the same line, if it begins with words.
-func behind(head []typeset.Letter, lines []typeset.Line) []typeset.Line {
+// prepend is a text after something else: in the same line, if it begins with words.
+func prepend(head []typeset.Letter, lines []typeset.Line) []typeset.Line {
 	if first := &lines[0]; first.Form == typeset.Words && first.Hang == 0 {
 		first.Letters = slices.Concat(head, first.Letters)
 		return lines
@@ -116,7 +116,7 @@ func behind(head []typeset.Letter, lines []typeset.Line) []typeset.Line {
 
 // rows wraps lines behind a head; the rows after the first leave room for that. Each row
 // begins with a space for the mark of the selected one.
-func (d *drawer) rows(head string, lines []typeset.Line, width int) []string {
+func (d *renderer) rows(head string, lines []typeset.Line, width int) []string {
 	var rows []string
 	indent := d.StringWidth(head)
 	for _, l := range lines {
@@ -144,7 +144,7 @@ func (d *drawer) rows(head string, lines []typeset.Line, width int) []string {
 }
 
 // paint gives letters their colours, those that look alike together.
-func (d *drawer) paint(l []typeset.Letter) string {
+func (d *renderer) paint(l []typeset.Letter) string {
 	var b strings.Builder
 	for from := 0; from < len(l); {
 		to := from + 1
@@ -157,22 +157,22 @@ func (d *drawer) paint(l []typeset.Letter) string {
 	return b.String()
 }
 
-func (d *drawer) style(l typeset.Letter) lipgloss.Style {
-	is := func(look typeset.Look) bool { return l.Look&look != 0 }
+func (d *renderer) style(l typeset.Letter) lipgloss.Style {
+	is := func(style typeset.Look) bool { return l.Look&style != 0 }
 	s := lipgloss.NewStyle()
 	switch {
 	case is(typeset.Mine):
-		return d.styles.me
+		return d.styles.ownMention
 	case is(typeset.Call):
-		s = d.them
+		s = d.mention
 	case is(typeset.Code):
 		s = d.code
-	case is(them):
-		s = d.who
-	case is(me):
-		s = d.mine
-	case is(bad):
-		s = d.bad
+	case is(styleAuthor):
+		s = d.author
+	case is(styleOwnAuthor):
+		s = d.ownAuthor
+	case is(styleError):
+		s = d.alert
 	}
 	if is(typeset.Bold) {
 		s = s.Bold(true)
@@ -183,20 +183,20 @@ func (d *drawer) style(l typeset.Letter) lipgloss.Style {
 	if is(typeset.Struck) {
 		s = s.Strikethrough(true)
 	}
-	if is(dim) {
+	if is(styleDim) {
 		s = s.Faint(true)
 	}
 	if is(typeset.Link) {
 		s = s.Underline(true)
 		if d.links {
-			s = s.Hyperlink(escaped(l.Address))
+			s = s.Hyperlink(escapeURL(l.Address))
 		}
 	}
 	return s
 }
 
-// escaped is an address as terminals take it, in ASCII alone.
-func escaped(address string) string {
+// escapeURL is an address as terminals take it, in ASCII alone.
+func escapeURL(address string) string {
 	var b strings.Builder
 	for _, c := range []byte(address) {
 		if c > ' ' && c < 0x7f {
@@ -208,28 +208,30 @@ func escaped(address string) string {
 	return b.String()
 }
 
-// day is the row above the first message of a day.
-func (d *drawer) day(name string, width int) string { return d.row("── "+name+" ──", width) }
-
-// fresh is the row above the first unread message.
-func (d *drawer) fresh(width int) string {
-	return " " + d.fit(d.bad.Render("── new "+strings.Repeat("─", max(width-9, 0))), max(width-1, 1))
+// dayDivider is the row above the first message of a day.
+func (d *renderer) dayDivider(name string, width int) string {
+	return d.infoRow("── "+name+" ──", width)
 }
 
-// row is one that says something about messages.
-func (d *drawer) row(text string, width int) string {
+// unreadDivider is the row above the first unread message.
+func (d *renderer) unreadDivider(width int) string {
+	return " " + d.fit(d.alert.Render("── new "+strings.Repeat("─", max(width-9, 0))), max(width-1, 1))
+}
+
+// infoRow is one that says something about messages.
+func (d *renderer) infoRow(text string, width int) string {
 	return " " + d.fit(d.dim.Render(text), max(width-1, 1))
 }
 
-func replies(n uint64) string {
+func formatReplyCount(n uint64) string {
 	if n == 1 {
 		return "[1 reply]"
 	}
 	return fmt.Sprintf("[%d replies]", n)
 }
 
-// tabless is s with spaces for tabs, whose width a terminal alone knows.
-func tabless(s string) string { return strings.ReplaceAll(s, "\t", "    ") }
+// expandTabs is s with spaces for tabs, whose width a terminal alone knows.
+func expandTabs(s string) string { return strings.ReplaceAll(s, "\t", "    ") }
 
 // oneLine is the start of a text in one row.
 func oneLine(s string) string {
@@ -238,5 +240,5 @@ func oneLine(s string) string {
 	if r := []rune(s); len(r) > runes {
 		s = string(r[:runes]) + "…"
 	}
-	return tabless(typeset.Printable(s))
+	return expandTabs(typeset.Printable(s))
 }

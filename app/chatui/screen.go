@@ -16,8 +16,8 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// ringEvery bounds how often the bell rings.
-const ringEvery = 2 * time.Second
+// bellInterval bounds how often the bell rings.
+const bellInterval = 2 * time.Second
 
 // Screen runs on a terminal until the user leaves or ctx ends.
 func Screen(ctx context.Context, cfg Config, in io.Reader, out io.Writer) error {
@@ -52,36 +52,36 @@ type screen struct {
 	ctx   context.Context //nolint:containedctx // bubbletea calls Update without one
 	s     *session
 	style styles
-	draw  *drawer
+	draw  *renderer
 	input *editor
 
 	width, height int
 
-	list    *channelList
-	at      opened
-	pressed int               // keys so far
-	drafts  map[target]string // typed and not sent, where it was typed
-	kept    kept
-	tab     completion
-	out     outbox
-	typing  typists
-	told    time.Time // when others were told last that the user types
-	rang    time.Time // the bell, last
-	offline bool
-	status  string // what went wrong last
-	leaving bool   // to leave was asked for while messages wait
+	list        *channelList
+	current     location
+	inputSeq    int               // keys so far
+	drafts      map[target]string // typed and not sent, where it was typed
+	cache       viewCache
+	tab         completion
+	out         outbox
+	typing      typingUsers
+	lastTyping  time.Time // when others were told last that the user types
+	lastBell    time.Time // the bell, last
+	offline     bool
+	status      string // what went wrong last
+	quitPending bool   // to leave was asked for while messages wait
 
 	marking bool
 	marked  topology.MessageID // the mark that was tried last
 }
 
 type (
-	eventMsg  client.Event
-	linkMsg   bool
-	answerMsg struct { // a command's
+	eventMsg         client.Event
+	connectedMsg     bool
+	commandResultMsg struct { // a command's
 		to    *pane
 		typed string
-		lines []note
+		lines []notice
 		err   error
 	}
 	unreadMsg struct {
@@ -102,10 +102,10 @@ func newScreen(ctx context.Context, g *errgroup.Group, cfg Config) (*screen, err
 	}
 	m := &screen{
 		ctx: ctx, s: s, style: newStyles(), input: &editor{max: chat.TextRunesMax},
-		drafts: map[target]string{}, typing: typists{},
+		drafts: map[target]string{}, typing: typingUsers{},
 	}
-	m.draw = &drawer{styles: m.style, names: s.names, me: s.me.ID, links: cfg.Links}
-	if m.list, _, err = s.list(ctx); err != nil {
+	m.draw = &renderer{styles: m.style, names: s.names, me: s.me.ID, links: cfg.Links}
+	if m.list, _, err = s.listChannels(ctx); err != nil {
 		return nil, err
 	}
 	m.list.add(ch)
@@ -113,8 +113,8 @@ func newScreen(ctx context.Context, g *errgroup.Group, cfg Config) (*screen, err
 	if err != nil {
 		return nil, err
 	}
-	m.list.read(unread)
-	m.at = opened{channel: ch, pane: newPane(m.draw)}
+	m.list.setAll(unread)
+	m.current = location{channel: ch, pane: newPane(m.draw)}
 	return m, nil
 }
 
@@ -127,14 +127,14 @@ func (m *screen) pump(send func(tea.Msg)) {
 				return
 			}
 			send(eventMsg(e))
-		case up := <-m.s.link.news:
-			send(linkMsg(up))
+		case up := <-m.s.conn.updates:
+			send(connectedMsg(up))
 		}
 	}
 }
 
 // Init opens the channel.
-func (m *screen) Init() tea.Cmd { return m.goTo(m.at.channel) }
+func (m *screen) Init() tea.Cmd { return m.goTo(m.current.channel) }
 
 // Update takes keys, sizes, events and answers.
 //
@@ -145,104 +145,104 @@ func (m *screen) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	case tea.WindowSizeMsg:
 		m.width, m.height = msg.Width, msg.Height
 	case tea.KeyPressMsg:
-		cmd = m.key(msg)
+		cmd = m.handleKey(msg)
 	case tea.PasteMsg:
-		m.pressed++
-		cmd = m.write(msg.Content)
+		m.inputSeq++
+		cmd = m.paste(msg.Content)
 	case eventMsg:
-		cmd = m.event(client.Event(msg))
-	case linkMsg:
+		cmd = m.handleEvent(client.Event(msg))
+	case connectedMsg:
 		m.offline = !bool(msg)
 	case tea.ModeReportMsg:
-		m.measure(msg)
-	case quietMsg:
-		m.typing.quiet()
+		m.handleModeReport(msg)
+	case typingExpiredMsg:
+		m.typing.expire()
 	default:
-		cmd = m.answered(msg)
+		cmd = m.handleResult(msg)
 	}
-	m.size()
-	return m, tea.Batch(cmd, m.settle())
+	m.layout()
+	return m, tea.Batch(cmd, m.reconcile())
 }
 
-// answered takes what a command of ours found out.
-func (m *screen) answered(msg tea.Msg) tea.Cmd {
+// handleResult takes what a command of ours found out.
+func (m *screen) handleResult(msg tea.Msg) tea.Cmd {
 	var cmd tea.Cmd
 	switch msg := msg.(type) {
 	case postedMsg:
-		m.posted(msg)
+		m.handlePosted(msg)
 	case pageMsg:
-		cmd = m.loaded(msg)
+		cmd = m.handlePage(msg)
 	case repliesMsg:
-		cmd = m.repliesLoaded(msg)
+		cmd = m.handleReplies(msg)
 	case rootMsg:
 		switch {
 		case msg.err != nil:
-			m.complain(msg.err)
-		case m.waits(msg.pressed):
+			m.showError(msg.err)
+		case m.noInputSince(msg.inputSeq):
 			m.openThreadAt(msg.msg, msg.reply)
 		}
 	case channelMsg:
-		m.known(chat.Channel(msg))
-	case enteredMsg:
-		cmd = m.entered(msg)
-	case answerMsg:
+		m.updateChannel(chat.Channel(msg))
+	case joinedMsg:
+		cmd = m.handleJoined(msg)
+	case commandResultMsg:
 		for _, l := range msg.lines {
-			msg.to.tell(l, false)
+			msg.to.addNotice(l, false)
 		}
 		if msg.err != nil {
-			m.failed(msg.typed, msg.err)
+			m.commandFailed(msg.typed, msg.err)
 		}
 	case unreadMsg:
 		if msg.err != nil {
-			m.complain(msg.err)
+			m.showError(msg.err)
 			break
 		}
-		before := m.list.calls(m.at.channel.ID)
-		m.list.read(msg.state)
-		if m.list.calls(m.at.channel.ID) > before {
+		before := m.list.mentionsExcept(m.current.channel.ID)
+		m.list.setAll(msg.state)
+		if m.list.mentionsExcept(m.current.channel.ID) > before {
 			cmd = m.ring()
 		}
-	case metMsg:
+	case usersLoadedMsg:
 		if msg.then != nil {
-			cmd = m.event(*msg.then)
+			cmd = m.handleEvent(*msg.then)
 		}
 	case leftMsg:
-		cmd = m.left(msg)
+		cmd = m.handleLeft(msg)
 	case markedMsg:
 		m.marking = false
 		switch {
 		case msg.err != nil:
-		case !m.list.cameSince(msg.state): // what was marked
+		case !m.list.countsStale(msg.state): // what was marked
 			m.list.set(msg.state)
 		case msg.thread:
-			cmd = m.askUnread()
+			cmd = m.fetchUnread()
 		}
 	}
 	return cmd
 }
 
-// settle does what a change calls for: it posts what waits, loads what is scrolled
+// reconcile does what a change calls for: it posts what waits, loads what is scrolled
 // to, and marks as read what is seen.
-func (m *screen) settle() tea.Cmd {
+func (m *screen) reconcile() tea.Cmd {
 	cmds := []tea.Cmd{m.out.next(m.ctx, m.s)}
-	p := m.at.pane
+	p := m.current.pane
 	if m.height > 0 {
-		m.pane().reach()
+		m.pane().scrollToTarget()
 	}
 	switch {
 	case p.loading:
-	case !p.begun && !p.stalled:
-		cmds = append(cmds, m.begin())
-	case m.height == 0 || !p.begun: // nobody sees anything yet
-	case m.at.thread != nil:
-	case p.cut && !p.stalled && p.up < p.height:
-		cmds = append(cmds, m.load(true))
-	case p.older && !p.stalled && p.top():
-		cmds = append(cmds, m.load(false))
+	case !p.loaded && !p.stalled:
+		cmds = append(cmds, m.loadInitial())
+	case m.height == 0 || !p.loaded: // nobody sees anything yet
+	case m.current.thread != nil:
+	case p.hasNewer && !p.stalled && p.offset < p.height:
+		cmds = append(cmds, m.loadPage(true))
+	case p.hasOlder && !p.stalled && p.top():
+		cmds = append(cmds, m.loadPage(false))
 	default:
 		cmds = append(cmds, m.markRead())
 	}
-	if m.at.thread != nil && m.height > 0 {
+	if m.current.thread != nil && m.height > 0 {
 		cmds = append(cmds, m.loadReplies(), m.markThread())
 	}
 	return tea.Batch(cmds...)
@@ -250,61 +250,61 @@ func (m *screen) settle() tea.Cmd {
 
 // markRead moves the user's mark to the newest message that has been seen.
 func (m *screen) markRead() tea.Cmd {
-	p, at := m.at.pane, m.list.of(m.at.channel.ID)
-	seen, ok := p.seenUpTo()
-	if !ok || at == nil || m.marking || p.aim != "" || seen.MessageID <= max(at.marked, m.marked) {
+	p, at := m.current.pane, m.list.get(m.current.channel.ID)
+	seen, ok := p.lastVisible()
+	if !ok || at == nil || m.marking || p.scrollTo != "" || seen.MessageID <= max(at.lastRead, m.marked) {
 		return nil
 	}
 	m.marked = seen.MessageID
-	if p.up == 0 && !p.cut {
+	if p.offset == 0 && !p.hasNewer {
 		at.unread, at.mentions = 0, 0
 	}
-	return m.mark(seen, at)
+	return m.sendMarkRead(seen, at)
 }
 
 // markThread marks the newest reply of the open thread as read when that is seen, if a
 // mention may be among them: nothing else of a thread counts as unread.
 func (m *screen) markThread() tea.Cmd {
-	t, at := m.at.thread, m.list.of(m.at.channel.ID)
+	t, at := m.current.thread, m.list.get(m.current.channel.ID)
 	newest, ok := t.pane.newest()
-	if !ok || at == nil || at.mentions == 0 || m.marking || t.more || t.pane.up > 0 || newest.ThreadRoot == nil || newest.MessageID == t.marked {
+	if !ok || at == nil || at.mentions == 0 || m.marking || t.more || t.pane.offset > 0 || newest.ThreadRoot == nil || newest.MessageID == t.marked {
 		return nil
 	}
 	t.marked = newest.MessageID
-	return m.mark(newest, at)
+	return m.sendMarkRead(newest, at)
 }
 
-func (m *screen) mark(read chat.Message, at *place) tea.Cmd {
-	m.marking, at.came = true, false
+func (m *screen) sendMarkRead(read chat.Message, at *channelEntry) tea.Cmd {
+	m.marking, at.dirty = true, false
 	return func() tea.Msg {
-		state, err := asked(m.ctx, m.s, func(ctx context.Context, c *client.Client) (chat.ReadState, error) {
+		state, err := withFailover(m.ctx, m.s, func(ctx context.Context, c *client.Client) (chat.ReadState, error) {
 			return c.MarkRead(ctx, read.ChannelID, read.MessageID)
 		})
 		return markedMsg{state, read.ThreadRoot != nil, err}
 	}
 }
 
-func (m *screen) askUnread() tea.Cmd {
+func (m *screen) fetchUnread() tea.Cmd {
 	return func() tea.Msg {
 		state, err := m.s.unread(m.ctx)
 		return unreadMsg{state, err}
 	}
 }
 
-// failed tells why a command failed, and gives it back to be mended or repeated.
-func (m *screen) failed(typed string, err error) {
-	if m.complain(err); m.input.empty() {
+// commandFailed tells why a command failed, and gives it back to be mended or repeated.
+func (m *screen) commandFailed(typed string, err error) {
+	if m.showError(err); m.input.empty() {
 		m.input.set(typed)
 	}
 }
 
 // ring rings the terminal's bell, once for all that comes at once.
 func (m *screen) ring() tea.Cmd {
-	if time.Since(m.rang) < ringEvery {
+	if time.Since(m.lastBell) < bellInterval {
 		return nil
 	}
-	m.rang = time.Now()
+	m.lastBell = time.Now()
 	return tea.Raw("\a")
 }
 
-func (m *screen) complain(err error) { m.status = typeset.Printable(problem.Show(err)) }
+func (m *screen) showError(err error) { m.status = typeset.Printable(problem.Show(err)) }

@@ -13,44 +13,44 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// typingEvery is how often typing is told: a typing event counts for longer.
-const typingEvery = 3 * time.Second
+// typingInterval is how often typing is told: a typing event counts for longer.
+const typingInterval = 3 * time.Second
 
-// typists are the others who type in the open channel, and until when that counts.
-type typists map[topology.UserID]time.Time
+// typingUsers are the others who type in the open channel, and until when that counts.
+type typingUsers map[topology.UserID]time.Time
 
-// quietMsg says that somebody may have stopped.
-type quietMsg struct{}
+// typingExpiredMsg says that somebody may have stopped.
+type typingExpiredMsg struct{}
 
-func (t typists) start(ctx context.Context, u topology.UserID) tea.Cmd {
+func (t typingUsers) start(ctx context.Context, u topology.UserID) tea.Cmd {
 	t[u] = time.Now().Add(chat.TypingTTL)
-	return after(ctx, chat.TypingTTL, quietMsg{})
+	return after(ctx, chat.TypingTTL, typingExpiredMsg{})
 }
 
-// quiet forgets those who have not typed for a while.
-func (t typists) quiet() {
+// expire forgets those who have not typed for a while.
+func (t typingUsers) expire() {
 	now := time.Now()
 	maps.DeleteFunc(t, func(_ topology.UserID, until time.Time) bool { return !now.Before(until) })
 }
 
-// stop forgets all.
-func (t typists) stop() { clear(t) }
+// reset forgets all.
+func (t typingUsers) reset() { clear(t) }
 
-func (t typists) say(name func(topology.UserID) string) string {
-	var who []string
+func (t typingUsers) format(name func(topology.UserID) string) string {
+	var names []string
 	for u := range t {
-		who = append(who, name(u))
+		names = append(names, name(u))
 	}
-	slices.Sort(who)
+	slices.Sort(names)
 	switch {
-	case len(who) == 0:
+	case len(names) == 0:
 		return ""
-	case len(who) == 1:
-		return who[0] + " is typing"
-	case len(who) > 3:
+	case len(names) == 1:
+		return names[0] + " is typing"
+	case len(names) > 3:
 		return "several people are typing"
 	default:
-		return strings.Join(who, ", ") + " are typing"
+		return strings.Join(names, ", ") + " are typing"
 	}
 }
 

@@ -13,50 +13,50 @@ import (
 
 const (
 	// listWidth is how wide the list of channels is, on a screen of at least wideMin.
-	listWidth = 24
-	wideMin   = 80
+	listWidth      = 24
+	minWideColumns = 80
 	// prompt is before what is typed; its further rows stand behind as many spaces.
 	prompt = "> "
-	// inputMax and statusMax bound the rows of what is typed and of what went wrong.
-	inputMax  = 10
-	statusMax = 3
+	// maxInputRows and statusMax bound the rows of what is typed and of what went wrong.
+	maxInputRows  = 10
+	maxStatusRows = 3
 )
 
-// size fits what is open to the screen, beside title, status, input and keys.
-func (m *screen) size() {
+// layout fits what is open to the screen, beside title, status, input and keys.
+func (m *screen) layout() {
 	width, height := m.width, m.height-2-len(m.statusRows())-m.inputHeight()
 	if m.wide() {
 		width -= listWidth + 1
 	}
-	panes := []*pane{m.at.pane}
-	if m.at.thread != nil {
-		panes = append(panes, m.at.thread.pane)
+	panes := []*pane{m.current.pane}
+	if m.current.thread != nil {
+		panes = append(panes, m.current.thread.pane)
 	}
 	for _, p := range panes {
 		p.width, p.height = max(width, 2), max(height, 1)
 	}
 }
 
-func (m *screen) wide() bool { return m.width >= wideMin }
+func (m *screen) wide() bool { return m.width >= minWideColumns }
 
 // columns is how wide the rows of the input are. One more is the cursor's.
 func (m *screen) columns() int { return max(m.width-len(prompt)-1, 1) }
 
 // inputHeight is how many rows of the input are seen.
 func (m *screen) inputHeight() int {
-	return max(1, min(len(m.input.rows(m.columns())), inputMax, m.height/3))
+	return max(1, min(len(m.input.rows(m.columns())), maxInputRows, m.height/3))
 }
 
-// measure takes what the terminal says of its modes: bubbletea draws joined emoji as
+// handleModeReport takes what the terminal says of its modes: bubbletea draws joined emoji as
 // one from then on, where it knows them.
-func (m *screen) measure(report tea.ModeReportMsg) {
+func (m *screen) handleModeReport(report tea.ModeReportMsg) {
 	if report.Mode != ansi.ModeUnicodeCore {
 		return
 	}
 	switch report.Value {
 	case ansi.ModeReset, ansi.ModeSet, ansi.ModePermanentlySet:
 		m.draw.cells = cells{ansi.GraphemeWidth}
-		m.input.cells, m.input.drawn = m.draw.cells, nil
+		m.input.cells, m.input.wrapped = m.draw.cells, nil
 	case ansi.ModeNotRecognized, ansi.ModePermanentlyReset:
 	}
 }
@@ -78,7 +78,7 @@ func (m *screen) View() tea.View {
 	input, row, column := m.inputRows()
 	cursor := tea.NewCursor(len(prompt)+column, len(all)+row)
 	all = append(all, input...)
-	all = append(all, m.style.dim.Render(m.keys()))
+	all = append(all, m.style.dim.Render(m.footer()))
 	v := tea.NewView(strings.Join(all, "\n"))
 	v.AltScreen, v.Cursor = true, cursor
 	return v
@@ -99,21 +99,21 @@ func (m *screen) inputRows() (rows []string, row, column int) {
 }
 
 func (m *screen) placeholder() string {
-	if m.at.thread != nil {
-		return "answer " + m.s.name(m.at.thread.root.UserID)
+	if m.current.thread != nil {
+		return "answer " + m.s.name(m.current.thread.root.UserID)
 	}
-	return "write to #" + typeset.Printable(m.at.channel.Name)
+	return "write to #" + typeset.Printable(m.current.channel.Name)
 }
 
 func (m *screen) title() string {
-	ch := m.at.channel
-	if m.at.thread != nil {
-		root := m.at.thread.root
-		return fmt.Sprintf("#%s · thread of %s: %s", typeset.Printable(ch.Name), m.s.name(root.UserID), m.at.thread.title)
+	ch := m.current.channel
+	if m.current.thread != nil {
+		root := m.current.thread.root
+		return fmt.Sprintf("#%s · thread of %s: %s", typeset.Printable(ch.Name), m.s.name(root.UserID), m.current.thread.title)
 	}
-	t := fmt.Sprintf("#%s · %s · you are %s", typeset.Printable(ch.Name), members(ch.MemberCount), m.s.name(m.s.me.ID))
+	t := fmt.Sprintf("#%s · %s · you are %s", typeset.Printable(ch.Name), formatMemberCount(ch.MemberCount), m.s.name(m.s.me.ID))
 	if !ch.IsMember {
-		t = fmt.Sprintf("#%s · /join %s to take part · %s", typeset.Printable(ch.Name), typeset.Printable(ch.Name), members(ch.MemberCount))
+		t = fmt.Sprintf("#%s · /join %s to take part · %s", typeset.Printable(ch.Name), typeset.Printable(ch.Name), formatMemberCount(ch.MemberCount))
 	}
 	if ch.Topic != "" {
 		t += " · " + oneLine(ch.Topic)
@@ -123,28 +123,28 @@ func (m *screen) title() string {
 
 // listRows is the list of channels around the open one.
 func (m *screen) listRows(height int) []string {
-	at := m.list.index(m.at.channel.ID)
-	first := max(0, min(at-height/2, len(m.list.places)-height))
+	at := m.list.index(m.current.channel.ID)
+	first := max(0, min(at-height/2, len(m.list.entries)-height))
 	rows := make([]string, height)
 	for n := range rows {
-		if first+n >= len(m.list.places) {
+		if first+n >= len(m.list.entries) {
 			rows[n] = strings.Repeat(" ", listWidth)
 			continue
 		}
-		p := m.list.places[first+n]
-		count := p.count()
-		if first+n == at && m.at.thread == nil && m.at.pane.up == 0 && !m.at.pane.cut {
+		p := m.list.entries[first+n]
+		count := p.badge()
+		if first+n == at && m.current.thread == nil && m.current.pane.offset == 0 && !m.current.pane.hasNewer {
 			count = "" // it is being read: the mark is under way
-			if p.mentions > 0 && !m.marking && !m.at.pane.loading {
+			if p.mentions > 0 && !m.marking && !m.current.pane.loading {
 				count = fmt.Sprintf("@%d", p.mentions) // in threads
 			}
 		}
 		row := m.draw.pad(" #"+typeset.Printable(p.channel.Name), listWidth-len(count)-1) + count + " "
 		switch {
 		case first+n == at:
-			row = m.style.here.Render(row)
+			row = m.style.selected.Render(row)
 		case p.mentions > 0:
-			row = m.style.bad.Bold(true).Render(row)
+			row = m.style.alert.Bold(true).Render(row)
 		case p.unread > 0:
 			row = m.style.title.UnsetReverse().UnsetPadding().Render(row)
 		}
@@ -155,29 +155,29 @@ func (m *screen) listRows(height int) []string {
 
 // statusRows are what is to be known now, the worst first. What went wrong is told whole.
 func (m *screen) statusRows() []string {
-	now, width := m.now(), max(m.width, 1)
+	now, width := m.activity(), max(m.width, 1)
 	if m.status == "" {
 		return []string{m.draw.fit(now, width)}
 	}
 	if both := m.status + " · " + now; now != "" && m.draw.StringWidth(both) <= width {
-		return []string{m.style.bad.Render(m.status) + " · " + now}
+		return []string{m.style.alert.Render(m.status) + " · " + now}
 	}
 	var rows []string
 	for _, r := range m.draw.wrap(typeset.Line{Letters: typeset.Spell(m.status, 0)}, width) {
-		rows = append(rows, m.style.bad.Render(typeset.Line{Letters: r}.String()))
+		rows = append(rows, m.style.alert.Render(typeset.Line{Letters: r}.String()))
 	}
-	rows = rows[:min(len(rows), statusMax, max(1, m.height/4))]
+	rows = rows[:min(len(rows), maxStatusRows, max(1, m.height/4))]
 	if now != "" {
 		rows = append(rows, m.draw.fit(now, width))
 	}
 	return rows
 }
 
-// now is what goes on.
-func (m *screen) now() string {
+// activity is what goes on.
+func (m *screen) activity() string {
 	var parts []string
 	if m.offline {
-		parts = append(parts, m.style.bad.Render("not connected; connecting again"))
+		parts = append(parts, m.style.alert.Render("not connected; connecting again"))
 	}
 	if p := m.out.pending(); len(p) > 0 {
 		what := "sending: " + oneLine(p[0].text)
@@ -186,36 +186,36 @@ func (m *screen) now() string {
 		}
 		parts = append(parts, m.style.dim.Render(what))
 	}
-	if others := m.tab.others(); others != "" {
+	if others := m.tab.preview(); others != "" {
 		parts = append(parts, m.style.dim.Render("Tab again: "+others))
 	}
 	if m.pane().loading {
 		parts = append(parts, m.style.dim.Render("loading"))
 	}
-	if t := m.typing.say(m.s.name); t != "" {
+	if t := m.typing.format(m.s.name); t != "" {
 		parts = append(parts, m.style.dim.Render(t))
 	}
-	if n := m.list.elsewhere(m.at.channel.ID); n > 0 && !m.wide() {
+	if n := m.list.unreadExcept(m.current.channel.ID); n > 0 && !m.wide() {
 		parts = append(parts, fmt.Sprintf("%d unread elsewhere: /channels", n))
 	}
-	if m.pane().up > 0 {
+	if m.pane().offset > 0 {
 		parts = append(parts, m.style.dim.Render("scrolled back"))
 	}
 	return strings.Join(parts, " · ")
 }
 
-// keys is the footer: what to do here first, then as much as fits.
-func (m *screen) keys() string {
+// footer is the footer: what to do here first, then as much as fits.
+func (m *screen) footer() string {
 	var all []string
 	at := m.pane().selected
 	switch {
-	case at != nil && at.notice.leads != nil:
+	case at != nil && at.notice.result != nil:
 		all = []string{"Enter open it there", "Esc back", "↑↓ select"}
-	case m.at.thread != nil:
+	case m.current.thread != nil:
 		all = []string{"Enter answer", "Esc back to the channel", "PgUp PgDn scroll", "Alt-Enter new line"}
 	case at != nil:
 		all = []string{"Enter open the thread", "Esc back", "↑↓ select"}
-	case m.pane().up > 0:
+	case m.pane().offset > 0:
 		all = []string{"PgDn go on", "Esc to the newest", "Enter send", "↑↓ select"}
 	default:
 		all = []string{"Enter send", "Ctrl-N Ctrl-P channel", "↑↓ select", "PgUp scroll", "Alt-Enter new line"}
@@ -232,7 +232,7 @@ func (m *screen) keys() string {
 	return row
 }
 
-func members(n int) string {
+func formatMemberCount(n int) string {
 	if n == 1 {
 		return "1 member"
 	}

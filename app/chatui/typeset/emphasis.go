@@ -5,10 +5,10 @@ import (
 	"unicode"
 )
 
-// marks are the characters around emphasized words.
-const marks = "*_~"
+// delimiters are the characters around emphasized words.
+const delimiters = "*_~"
 
-func meaning(mark rune) Look {
+func delimiterStyle(mark rune) Look {
 	switch mark {
 	case '*':
 		return Bold
@@ -19,23 +19,23 @@ func meaning(mark rune) Look {
 	}
 }
 
-// emphasized takes the marks out of a line that emphasize, and gives what is between
+// applyEmphasis takes the marks out of a line that emphasize, and gives what is between
 // them its look. A mark does so around words only: what is part of a word, a sum, a
 // path or a pattern stays as it was typed.
-func emphasized(l []Letter) []Letter {
+func applyEmphasis(l []Letter) []Letter {
 	gone := map[int]bool{}
-	alone := map[rune]bool{} // marks without another that could end them
+	unmatched := map[rune]bool{} // marks without another that could end them
 	for i, c := range l {
-		if gone[i] || alone[c.Rune] || !isMark(c) || c.Look&meaning(c.Rune) != 0 || !opens(l, i) {
+		if gone[i] || unmatched[c.Rune] || !isDelimiter(c) || c.Look&delimiterStyle(c.Rune) != 0 || !opens(l, i) {
 			continue
 		}
-		end := closing(l, i)
+		end := findClosing(l, i)
 		if end < 0 {
-			alone[c.Rune] = true
+			unmatched[c.Rune] = true
 			continue
 		}
 		for n := i + 1; n < end; n++ {
-			l[n].Look |= meaning(c.Rune)
+			l[n].Look |= delimiterStyle(c.Rune)
 		}
 		gone[i], gone[end] = true, true
 	}
@@ -51,45 +51,45 @@ func emphasized(l []Letter) []Letter {
 	return kept
 }
 
-func isMark(c Letter) bool { return !c.fixed && strings.ContainsRune(marks, c.Rune) }
+func isDelimiter(c Letter) bool { return !c.literal && strings.ContainsRune(delimiters, c.Rune) }
 
-// closing is where the mark at i ends, with a word between; -1 = nowhere.
-func closing(l []Letter, i int) int {
+// findClosing is where the mark at i ends, with a word between; -1 = nowhere.
+func findClosing(l []Letter, i int) int {
 	word := false
 	for n := i + 1; n < len(l); n++ {
-		if word && isMark(l[n]) && l[n].Rune == l[i].Rune && closes(l, n) {
+		if word && isDelimiter(l[n]) && l[n].Rune == l[i].Rune && closes(l, n) {
 			return n
 		}
-		word = word || l[n].fixed || unicode.IsLetter(l[n].Rune) || unicode.IsDigit(l[n].Rune)
+		word = word || l[n].literal || unicode.IsLetter(l[n].Rune) || unicode.IsDigit(l[n].Rune)
 	}
 	return -1
 }
 
 // opens reports whether a mark stands before a word and behind none.
 func opens(l []Letter, i int) bool {
-	if i+1 == len(l) || l[i+1].Rune == l[i].Rune || !l[i+1].fixed && (unicode.IsSpace(l[i+1].Rune) || ends(l[i+1].Rune) || l[i+1].Rune == '/') {
+	if i+1 == len(l) || l[i+1].Rune == l[i].Rune || !l[i+1].literal && (unicode.IsSpace(l[i+1].Rune) || isClosingPunct(l[i+1].Rune) || l[i+1].Rune == '/') {
 		return false
 	}
-	return edge(l, i, -1, func(r rune) bool { return unicode.In(r, unicode.Ps, unicode.Pi) || strings.ContainsRune(`"'—–`, r) })
+	return atWordBoundary(l, i, -1, func(r rune) bool { return unicode.In(r, unicode.Ps, unicode.Pi) || strings.ContainsRune(`"'—–`, r) })
 }
 
 // closes reports whether a mark stands behind a word and before none.
 func closes(l []Letter, i int) bool {
-	if l[i-1].Rune == l[i].Rune || !l[i-1].fixed && unicode.IsSpace(l[i-1].Rune) {
+	if l[i-1].Rune == l[i].Rune || !l[i-1].literal && unicode.IsSpace(l[i-1].Rune) {
 		return false
 	}
-	return edge(l, i, 1, func(r rune) bool { return ends(r) || strings.ContainsRune(`"'—–`, r) })
+	return atWordBoundary(l, i, 1, func(r rune) bool { return isClosingPunct(r) || strings.ContainsRune(`"'—–`, r) })
 }
 
-func ends(r rune) bool {
+func isClosingPunct(r rune) bool {
 	return unicode.In(r, unicode.Pe, unicode.Pf) || strings.ContainsRune(".,;:!?…。、，！？：", r)
 }
 
-// edge reports whether words end at a mark, seen in a direction: other marks may stand
+// atWordBoundary reports whether words end at a mark, seen in a direction: other marks may stand
 // between.
-func edge(l []Letter, i, step int, mark func(rune) bool) bool {
+func atWordBoundary(l []Letter, i, step int, isPunct func(rune) bool) bool {
 	at := i + step
-	for at >= 0 && at < len(l) && isMark(l[at]) {
+	for at >= 0 && at < len(l) && isDelimiter(l[at]) {
 		if l[at].Rune == l[i].Rune {
 			return false
 		}
@@ -99,5 +99,5 @@ func edge(l []Letter, i, step int, mark func(rune) bool) bool {
 		return true
 	}
 	r := l[at].Rune
-	return unicode.IsSpace(r) || mark(r) || unicode.Is(unicode.So, r) || r == '\ufe0f' // emoji
+	return unicode.IsSpace(r) || isPunct(r) || unicode.Is(unicode.So, r) || r == '\ufe0f' // emoji
 }

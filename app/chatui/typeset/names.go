@@ -13,22 +13,22 @@ import (
 // Names are the people and channels of a workspace as one of the people knows them. They
 // may be used from any goroutine.
 type Names struct {
-	mu       sync.RWMutex
-	me       topology.UserID
-	people   map[topology.UserID]chat.User
-	spelled  map[string]topology.UserID // by name
-	folded   map[string]topology.UserID // by name, as names are compared
-	shown    map[string]int             // how many have a display name, as names are compared
-	channels map[topology.ChannelID]string
-	newest   topology.UserID
-	edition  int
+	mu           sync.RWMutex
+	me           topology.UserID
+	users        map[topology.UserID]chat.User
+	byName       map[string]topology.UserID // by name
+	folded       map[string]topology.UserID // by name, as names are compared
+	displayCount map[string]int             // how many have a display name, as names are compared
+	channels     map[topology.ChannelID]string
+	newest       topology.UserID
+	version      int
 }
 
 // NewNames are none yet, for a reader.
 func NewNames(me topology.UserID) *Names {
 	return &Names{
-		me: me, people: map[topology.UserID]chat.User{}, spelled: map[string]topology.UserID{}, folded: map[string]topology.UserID{},
-		shown: map[string]int{}, channels: map[topology.ChannelID]string{},
+		me: me, users: map[topology.UserID]chat.User{}, byName: map[string]topology.UserID{}, folded: map[string]topology.UserID{},
+		displayCount: map[string]int{}, channels: map[topology.ChannelID]string{},
 	}
 }
 
@@ -37,19 +37,19 @@ func (n *Names) AddPeople(us ...chat.User) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, u := range us {
-		u.Name, u.DisplayName = line(u.Name), line(u.DisplayName)
-		if was, ok := n.people[u.ID]; ok {
-			n.shown[markup.Fold(was.DisplayName)]--
+		u.Name, u.DisplayName = sanitizeName(u.Name), sanitizeName(u.DisplayName)
+		if was, ok := n.users[u.ID]; ok {
+			n.displayCount[markup.Fold(was.DisplayName)]--
 		}
-		n.people[u.ID] = u
-		n.spelled[u.Name] = u.ID
+		n.users[u.ID] = u
+		n.byName[u.Name] = u.ID
 		if key := markup.Fold(u.Name); n.folded[key] == "" {
 			n.folded[key] = u.ID
 		}
-		n.shown[markup.Fold(u.DisplayName)]++
+		n.displayCount[markup.Fold(u.DisplayName)]++
 		n.newest = max(n.newest, u.ID)
 	}
-	n.edition++
+	n.version++
 }
 
 // AddChannels adds channels that the reader may see.
@@ -57,9 +57,9 @@ func (n *Names) AddChannels(chs ...chat.Channel) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, ch := range chs {
-		if name := line(ch.Name); n.channels[ch.ID] != name {
+		if name := sanitizeName(ch.Name); n.channels[ch.ID] != name {
 			n.channels[ch.ID] = name
-			n.edition++
+			n.version++
 		}
 	}
 }
@@ -68,7 +68,7 @@ func (n *Names) AddChannels(chs ...chat.Channel) {
 func (n *Names) Edition() int {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
-	return n.edition
+	return n.version
 }
 
 // Newest is the last person of all, by id: who comes to a workspace comes behind.
@@ -81,16 +81,16 @@ func (n *Names) Newest() topology.UserID {
 // Person is how somebody is shown: by display name, and where that could be somebody
 // else's, by name, too. Who isn't known has their id.
 func (n *Names) Person(id topology.UserID) string {
-	if name, ok := n.person(id); ok {
+	if name, ok := n.displayName(id); ok {
 		return name
 	}
-	return line(string(id))
+	return sanitizeName(string(id))
 }
 
-func (n *Names) person(id topology.UserID) (string, bool) {
+func (n *Names) displayName(id topology.UserID) (string, bool) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
-	u, ok := n.people[id]
+	u, ok := n.users[id]
 	if !ok || u.DisplayName == "" {
 		return u.Name, ok
 	}
@@ -98,7 +98,7 @@ func (n *Names) person(id topology.UserID) (string, bool) {
 	if key == markup.Fold(u.Name) {
 		return u.DisplayName, true
 	}
-	if other := n.folded[key]; n.shown[key] > 1 || other != "" {
+	if other := n.folded[key]; n.displayCount[key] > 1 || other != "" {
 		return u.DisplayName + " (" + u.Name + ")", true
 	}
 	return u.DisplayName, true
@@ -111,7 +111,7 @@ func (n *Names) People(prefix string) []string {
 	defer n.mu.RUnlock()
 	prefix = markup.Fold(prefix)
 	var found []chat.User
-	for _, u := range n.people {
+	for _, u := range n.users {
 		if !u.Inactive && (strings.HasPrefix(markup.Fold(u.Name), prefix) || strings.HasPrefix(markup.Fold(u.DisplayName), prefix)) {
 			found = append(found, u)
 		}
@@ -153,16 +153,16 @@ func (n *Names) Channel(id topology.ChannelID) (string, bool) {
 	return "#" + name, ok
 }
 
-// called is which of the names behind an @ counts, and whether that calls the reader;
+// resolveMention is which of the names behind an @ counts, and whether that calls the reader;
 // "" = nobody has any.
-func (n *Names) called(names []string) (name string, mine bool) {
+func (n *Names) resolveMention(names []string) (name string, mine bool) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	for _, name := range names {
 		if markup.IsEveryone(name) {
 			return name, true
 		}
-		id := n.spelled[name]
+		id := n.byName[name]
 		if id == "" {
 			id = n.folded[markup.Fold(name)]
 		}
@@ -197,14 +197,14 @@ func (n *Names) Calls(text string) bool {
 	if !strings.Contains(text, "@") && !strings.Contains(text, "<!") {
 		return false // as most
 	}
-	return slices.ContainsFunc(n.parts(text, false), func(p part) bool { return p.look&Mine != 0 })
+	return slices.ContainsFunc(n.parts(text, false), func(p part) bool { return p.style&Mine != 0 })
 }
 
 // Knows reports whether somebody is known.
 func (n *Names) Knows(id topology.UserID) bool {
-	_, ok := n.person(id)
+	_, ok := n.displayName(id)
 	return ok
 }
 
-// line is a name in one line, without what would steer a terminal.
-func line(name string) string { return strings.Join(strings.Fields(Printable(name)), " ") }
+// sanitizeName is a name in one line, without what would steer a terminal.
+func sanitizeName(name string) string { return strings.Join(strings.Fields(Printable(name)), " ") }

@@ -13,7 +13,7 @@ import (
 // part is a piece of a message as it is shown, and the characters that it stands for.
 type part struct {
 	text     string
-	look     Look
+	style    Look
 	address  string
 	kind     markup.Kind
 	from, to int  // in the message; none for what it doesn't have
@@ -32,18 +32,18 @@ func (n *Names) parts(text string, links bool) []part {
 		case markup.Person:
 			whole = n.mention(s, whole)
 		case markup.Name:
-			name, mine := n.called(s.Names)
+			name, mine := n.resolveMention(s.Names)
 			if name == "" {
 				whole.kind = markup.Plain
 				break
 			}
-			call := whole
-			call.text, call.look = "@"+name, calling(mine)
-			call.to = at + utf8.RuneCountInString(call.text)
-			out = append(out, call)
-			whole = part{text: s.Raw[len(call.text):], from: call.to, to: end, exact: true}
+			mention := whole
+			mention.text, mention.style = "@"+name, mentionStyle(mine)
+			mention.to = at + utf8.RuneCountInString(mention.text)
+			out = append(out, mention)
+			whole = part{text: s.Raw[len(mention.text):], from: mention.to, to: end, exact: true}
 		case markup.Everyone:
-			whole.text, whole.look, whole.exact = "@"+markup.Fold(s.ID), Call|Mine, false
+			whole.text, whole.style, whole.exact = "@"+markup.Fold(s.ID), Call|Mine, false
 		case markup.Channel:
 			name, ok := n.Channel(topology.ChannelID(s.ID))
 			switch {
@@ -52,7 +52,7 @@ func (n *Names) parts(text string, links bool) []part {
 			case !ok:
 				name = "#" + s.Label
 			}
-			whole.text, whole.look, whole.exact = name, Call, false
+			whole.text, whole.style, whole.exact = name, Call, false
 		case markup.Link:
 			out = append(out, link(s, at, links)...)
 			at = end
@@ -65,7 +65,7 @@ func (n *Names) parts(text string, links bool) []part {
 	return out
 }
 
-func calling(mine bool) Look {
+func mentionStyle(mine bool) Look {
 	if mine {
 		return Call | Mine
 	}
@@ -74,21 +74,21 @@ func calling(mine bool) Look {
 
 // mention is a person by name. Who is unknown and has no label stays as it was typed.
 func (n *Names) mention(s markup.Span, p part) part {
-	name, ok := n.person(topology.UserID(s.ID))
+	name, ok := n.displayName(topology.UserID(s.ID))
 	if !ok {
 		name = strings.TrimPrefix(s.Label, "@")
 	}
 	if name == "" {
 		return p
 	}
-	p.text, p.look, p.exact = "@"+name, calling(topology.UserID(s.ID) == n.me), false
+	p.text, p.style, p.exact = "@"+name, mentionStyle(topology.UserID(s.ID) == n.me), false
 	return p
 }
 
 // link is an address, or words with an address behind them. Words that look like an
 // address themselves never hide another one.
 func link(s markup.Span, at int, links bool) []part {
-	address := part{text: s.ID, look: Link, kind: markup.Link, address: s.ID, from: at, exact: true}
+	address := part{text: s.ID, style: Link, kind: markup.Link, address: s.ID, from: at, exact: true}
 	if strings.HasPrefix(s.Raw, "<") {
 		address.from++
 	}
@@ -99,15 +99,15 @@ func link(s markup.Span, at int, links bool) []part {
 	words := address
 	words.text, words.from = s.Label, address.to+1
 	words.to = words.from + utf8.RuneCountInString(s.Label)
-	same := bare(s.Label) == bare(s.ID)
+	same := normalizeURL(s.Label) == normalizeURL(s.ID)
 	if same || links && !strings.Contains(s.Label, ".") {
 		return []part{words}
 	}
 	return []part{words, {text: " (", kind: markup.Link}, address, {text: ")", kind: markup.Link}}
 }
 
-// bare is an address without what people leave out.
-func bare(address string) string {
+// normalizeURL is an address without what people leave out.
+func normalizeURL(address string) string {
 	address = strings.ToLower(strings.TrimSpace(address))
 	for _, scheme := range []string{"https://", "http://", "mailto:"} {
 		address = strings.TrimPrefix(address, scheme)

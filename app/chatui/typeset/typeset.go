@@ -31,7 +31,7 @@ type Letter struct {
 	Rune    rune
 	Look    Look
 	Address string
-	fixed   bool // it stands for itself, whatever it marks elsewhere
+	literal bool // it stands for itself, whatever it marks elsewhere
 }
 
 // Form is what a line is.
@@ -52,9 +52,9 @@ type Line struct {
 }
 
 // Spell makes letters of a text that stands for itself.
-func Spell(text string, look Look) []Letter {
-	var s setter
-	s.add(part{text: strings.ReplaceAll(text, "\n", " "), kind: markup.Code, look: look})
+func Spell(text string, style Look) []Letter {
+	var s lineBuilder
+	s.add(part{text: strings.ReplaceAll(text, "\n", " "), kind: markup.Code, style: style})
 	return s.open
 }
 
@@ -70,13 +70,13 @@ func (l Line) String() string {
 // Set sets a text. With links, the words of a link stand for its address: who draws them
 // makes them lead there.
 func (n *Names) Set(text string, links bool) []Line {
-	var s setter
+	var s lineBuilder
 	for _, p := range n.parts(text, links) {
 		switch {
 		case p.kind == markup.Code && strings.HasPrefix(p.text, "```"):
 			s.block(p.text)
 		case p.kind == markup.Code:
-			s.add(part{text: strings.Trim(p.text, "`"), kind: p.kind, look: Code})
+			s.add(part{text: strings.Trim(p.text, "`"), kind: p.kind, style: Code})
 		default:
 			s.add(p)
 		}
@@ -95,64 +95,64 @@ func Row(lines []Line) Line {
 	return Line{}
 }
 
-// setter collects lines.
-type setter struct {
-	lines   []Line
-	open    []Letter // the line that has not ended
-	blocked bool     // there is nothing in it, and a block before
+// lineBuilder collects lines.
+type lineBuilder struct {
+	lines      []Line
+	open       []Letter // the line that has not ended
+	afterBlock bool     // there is nothing in it, and a block before
 }
 
-func (s *setter) add(p part) {
+func (s *lineBuilder) add(p part) {
 	for _, c := range strings.ReplaceAll(Printable(p.text), "\t", "    ") {
 		if c == '\n' {
 			s.end()
 			continue
 		}
-		if c == ' ' && s.blocked && len(s.open) == 0 {
+		if c == ' ' && s.afterBlock && len(s.open) == 0 {
 			continue
 		}
-		s.open = append(s.open, Letter{Rune: c, Look: p.look, Address: p.address, fixed: p.kind != markup.Plain})
+		s.open = append(s.open, Letter{Rune: c, Look: p.style, Address: p.address, literal: p.kind != markup.Plain})
 	}
 }
 
 // end ends a line. What follows a block begins a line anyway.
-func (s *setter) end() {
-	if len(s.open) > 0 || !s.blocked {
-		s.lines = append(s.lines, form(s.open))
+func (s *lineBuilder) end() {
+	if len(s.open) > 0 || !s.afterBlock {
+		s.lines = append(s.lines, parseLine(s.open))
 	}
-	s.open, s.blocked = nil, false
+	s.open, s.afterBlock = nil, false
 }
 
-func (s *setter) block(code string) {
+func (s *lineBuilder) block(code string) {
 	if len(s.open) > 0 {
 		s.end()
 	}
 	code = strings.TrimSuffix(strings.TrimPrefix(code, "```"), "```")
 	code = strings.TrimSuffix(strings.TrimPrefix(Printable(code), "\n"), "\n")
 	for text := range strings.SplitSeq(code, "\n") {
-		s.add(part{text: text, kind: markup.Code, look: Code})
+		s.add(part{text: text, kind: markup.Code, style: Code})
 		s.lines = append(s.lines, Line{Form: Block, Letters: s.open})
 		s.open = nil
 	}
-	s.blocked = true
+	s.afterBlock = true
 }
 
-// form finds out what a line is.
-func form(l []Letter) Line {
+// parseLine finds out what a line is.
+func parseLine(l []Letter) Line {
 	line := Line{Letters: l}
-	if len(l) > 0 && l[0].Rune == '>' && !l[0].fixed && (len(l) == 1 || l[1].Rune == ' ') {
+	if len(l) > 0 && l[0].Rune == '>' && !l[0].literal && (len(l) == 1 || l[1].Rune == ' ') {
 		line.Form, line.Letters = Quote, l[min(2, len(l)):]
 	}
-	line.Hang = listed(line.Letters)
-	line.Letters = emphasized(line.Letters)
+	line.Hang = listMarkerLen(line.Letters)
+	line.Letters = applyEmphasis(line.Letters)
 	return line
 }
 
-// listed is how many letters the mark of a list takes, with the spaces around it.
-func listed(l []Letter) int {
+// listMarkerLen is how many letters the mark of a list takes, with the spaces around it.
+func listMarkerLen(l []Letter) int {
 	at := 0
 	skip := func(is func(rune) bool) (n int) {
-		for at < len(l) && !l[at].fixed && is(l[at].Rune) {
+		for at < len(l) && !l[at].literal && is(l[at].Rune) {
 			at, n = at+1, n+1
 		}
 		return n
