@@ -263,7 +263,7 @@ func (c *cell) fill(ch topology.ChannelID) topology.ChannelRef {
 // left is in which stores there is something of a channel.
 func (c *cell) left(ref topology.ChannelRef) (in []string) {
 	c.t.Helper()
-	look := func(name string, each func(context.Context, func(topology.ChannelRef) error) error) {
+	collect := func(name string, each func(context.Context, func(topology.ChannelRef) error) error) {
 		found := false
 		c.must(each(c.t.Context(), func(r topology.ChannelRef) error { found = found || r == ref; return nil }))
 		if found {
@@ -273,11 +273,11 @@ func (c *cell) left(ref topology.ChannelRef) (in []string) {
 	for name, s := range map[string]any{"log": c.db.Log(), "history": c.db.History(), "read state": c.db.ReadState(), "index": c.index} {
 		switch s := s.(type) {
 		case purge.Channels:
-			look(name, s.EachChannel)
+			collect(name, s.EachChannel)
 		case purge.Reading:
-			look(name, s.EachReading)
+			collect(name, s.EachReading)
 		case purge.Index:
-			look(name, s.EachIndexed)
+			collect(name, s.EachIndexed)
 		default:
 			c.t.Errorf("%s can't forget", name)
 		}
