@@ -19,13 +19,13 @@ func TestWaits(t *testing.T) {
 		say  string // "" = it does not wait
 	}{
 		"a short pass":           {copying(0), cellapi.CopyProgress{Level: cellapi.CopyOnce, PassUS: 200_000, Behind: 400, Waiting: 400}, ""},
-		"a longer one":           {copying(0), cellapi.CopyProgress{Level: cellapi.CopyOnce, PassUS: 600_000, Passes: 3}, "took 600ms: it waits for a moment in which people would wait for 250ms"},
+		"a longer one":           {copying(0), cellapi.CopyProgress{Level: cellapi.CopyOnce, PassUS: 600_000, Passes: 3}, "took 600ms; waiting until the expected write pause is at most 250ms"},
 		"the same, later":        {copying(0), cellapi.CopyProgress{Level: cellapi.CopyOnce, PassUS: 600_000, Passes: 8}, ""},
-		"some events":            {copying(0), cellapi.CopyProgress{Level: cellapi.CopyOnce, Waiting: 3000, Passes: 4}, "until those are 1000 at most"},
+		"some events":            {copying(0), cellapi.CopyProgress{Level: cellapi.CopyOnce, Waiting: 3000, Passes: 4}, "until it is at most 1000"},
 		"the same, much later":   {copying(0), cellapi.CopyProgress{Level: cellapi.CopyOnce, Waiting: 3000, Passes: 1000}, ""},
-		"longer than people may": {copying(200_000), cellapi.CopyProgress{Level: cellapi.CopyOnce, PassUS: 300_000}, "took 300ms, and people may wait for 200ms"},
+		"longer than people may": {copying(200_000), cellapi.CopyProgress{Level: cellapi.CopyOnce, PassUS: 300_000}, "took 300ms, but the write pause is limited to 200ms"},
 		"much is new":            {copying(0), cellapi.CopyProgress{Level: cellapi.CopyOnce, Behind: 90_000}, "90000 changes"},
-		"much is not indexed":    {copying(0), cellapi.CopyProgress{Level: cellapi.CopyOnce, Waiting: 70_000}, "70000 events have still to be indexed for search in cell eu-2"},
+		"much is not indexed":    {copying(0), cellapi.CopyProgress{Level: cellapi.CopyOnce, Waiting: 70_000}, "70000 events remain to be indexed for search in cell eu-2"},
 		"it waits for a word":    {migration.Move{Number: 7, Phase: migration.Copying, Pace: migration.Pace{AheadUntil: 1}}, cellapi.CopyProgress{Level: cellapi.CopyOnce}, "parley migration switch 7"},
 		"the first pass":         {copying(0), cellapi.CopyProgress{PassUS: 9_000_000, Behind: 90_000}, ""},
 		"it is decided":          {migration.Move{Phase: migration.Moved}, cellapi.CopyProgress{Level: cellapi.CopyWhole, PassUS: 9_000_000}, ""},

@@ -1,6 +1,6 @@
-// Package agree compares what a cell's stores say of each other: the channels' logs
-// are the truth, and history, the event log, the search index and the read state
-// must say the same. It reads only, and expects that nobody writes meanwhile.
+// Package agree checks the consistency of a cell's stores. The channel logs are the source of
+// truth, and history, the event log, the search index and read state must match them. The check is
+// read-only and assumes that there are no concurrent writes.
 package agree
 
 import (
@@ -17,7 +17,7 @@ import (
 	"parley/internal/topology"
 )
 
-// Directory is what is asked of the cell's directory.
+// Directory is the subset of the cell's directory that the check uses.
 type Directory interface {
 	Workspaces(ctx context.Context, after topology.WorkspaceID, limit int) ([]directory.Workspace, error)
 	ListChannels(ctx context.Context, p topology.Place, u topology.UserID, admin bool, after string, limit int) ([]directory.Channel, error)
@@ -27,7 +27,7 @@ type Directory interface {
 	Purges(ctx context.Context, after uint64, limit int) ([]directory.Purge, error)
 }
 
-// Stores are what is compared.
+// Stores holds the stores to check.
 type Stores struct {
 	Directory Directory
 	Log       msglog.Store
@@ -35,9 +35,9 @@ type Stores struct {
 	Events    eventlog.Log
 	Marks     readstate.Store
 	Index     search.Index
-	Keepers   []Keeper // are looked through for channels that are not there
-	// Patience is how long history's marks may take to say what its rows do: an owner
-	// writes them every ten seconds.
+	Keepers   []Keeper // scanned for orphaned channel data
+	// Patience is how long to wait for history checkpoints to catch up with history rows. A shard
+	// owner writes checkpoints every ten seconds.
 	Patience time.Duration
 }
 
@@ -50,14 +50,14 @@ const (
 	InIndex     = "search index"
 )
 
-// Difference is one thing that two stores do not agree on.
+// Difference is one inconsistency between two stores.
 type Difference struct {
-	Store   string             `json:"store"` // the one that is wrong, as the message log has it
+	Store   string             `json:"store"` // the store that disagrees with the message log
 	Channel topology.ChannelID `json:"channel,omitempty"`
 	What    string             `json:"what"`
 }
 
-// Counts is how much was compared.
+// Counts holds the number of items checked.
 type Counts struct {
 	Workspaces int    `json:"workspaces"`
 	Channels   int    `json:"channels"`
@@ -71,15 +71,16 @@ type Counts struct {
 	Mentions   uint64 `json:"mentions"`
 }
 
-// Report is what was found. Differences holds the first DifferencesMax of Differ.
+// Report is the result of a check. Differ counts all inconsistencies, and Differences lists the
+// first DifferencesMax.
 type Report struct {
 	Counts
 	Differ      uint64       `json:"differ"`
 	Differences []Difference `json:"differences"`
-	Waiting     []Waiting    `json:"waiting"` // deleted, and to be forgotten: no difference
+	Waiting     []Waiting    `json:"waiting"` // pending purges, which are not inconsistencies
 }
 
-// DifferencesMax bounds those that are told: one cause makes thousands.
+// DifferencesMax limits the inconsistencies listed, because one cause can produce thousands.
 const DifferencesMax = 100
 
 func (r *Report) add(store string, ch topology.ChannelID, format string, args ...any) {
@@ -89,26 +90,26 @@ func (r *Report) add(store string, ch topology.ChannelID, format string, args ..
 	}
 }
 
-// checker is one run. It holds some 40 bytes for each message of one channel,
-// and one counter for each mentioned user of a workspace and channel.
+// checker is the state of one run. It holds about 40 bytes per message of one channel, and one
+// counter per mentioned user and channel of a workspace.
 type checker struct {
 	Stores
 	report Report
 	events map[topology.ChannelRef]*eventHead
-	// expired are partitions whose first events retention took.
+	// expired marks the partitions whose oldest events were removed by retention.
 	expired [topology.Shards]bool
 	began   time.Time
-	// behind are channels whose marks were below their log's head.
+	// behind holds the log heads of channels whose checkpoints were lagging.
 	behind map[topology.ChannelRef]topology.Rev
 	known  knownChannels
-	// progress is told after each channel.
+	// progress is called after each channel.
 	progress func(Counts)
 }
 
-// pageSize is how many rows are asked for at once.
+// pageSize is the number of rows per read.
 const pageSize = 500
 
-// Compare compares everything in the cell. progress may be nil.
+// Compare checks all data in the cell. progress may be nil.
 func Compare(ctx context.Context, s Stores, progress func(Counts)) (Report, error) {
 	if progress == nil {
 		progress = func(Counts) {}

@@ -9,7 +9,7 @@ import (
 	"parley/internal/topology"
 )
 
-// checkChannel compares one channel.
+// checkChannel compares one channel's derived data with its log.
 func (c *checker) checkChannel(ctx context.Context, ref topology.ChannelRef, m workspaceMentions) error {
 	c.report.Channels++
 	l := &logSummary{ref: ref, replies: map[topology.Seq][]digest{}, report: &c.report, mentions: m.addChannel(ref.Channel)}
@@ -23,15 +23,15 @@ func (c *checker) checkChannel(ctx context.Context, ref topology.ChannelRef, m w
 	}
 	switch {
 	case mark.Applied > l.head:
-		c.report.add(InHistory, ref.Channel, "it is marked up to rev %d, the log ends at %d", mark.Applied, l.head)
+		c.report.add(InHistory, ref.Channel, "the checkpoint is at rev %d, but the log ends at %d", mark.Applied, l.head)
 	case mark.Applied < l.head:
 		c.behind[ref] = l.head
 	}
-	if mark.Emitted > l.head { // it may lag
-		c.report.add(InEvents, ref.Channel, "events are marked as emitted up to rev %d, the log ends at %d", mark.Emitted, l.head)
+	if mark.Emitted > l.head { // lagging behind the log is allowed
+		c.report.add(InEvents, ref.Channel, "events are marked as emitted up to rev %d, but the log ends at %d", mark.Emitted, l.head)
 	}
 	if r := c.events[ref]; l.head > 0 && r.rev() != l.head && !c.mayHaveExpired(ref, l) {
-		c.report.add(InEvents, ref.Channel, "its last event is of rev %d, the log ends at %d", r.rev(), l.head)
+		c.report.add(InEvents, ref.Channel, "the last event has rev %d, but the log ends at %d", r.rev(), l.head)
 	}
 	if err := c.comparePages(ctx, l); err != nil {
 		return err
@@ -42,7 +42,8 @@ func (c *checker) checkChannel(ctx context.Context, ref topology.ChannelRef, m w
 	return c.compareIndex(ctx, l)
 }
 
-// awaitCheckpoints looks at those marks again that were behind.
+// awaitCheckpoints polls the lagging checkpoints, and reports those that do not catch up within
+// Patience.
 func (c *checker) awaitCheckpoints(ctx context.Context) error {
 	tick := time.NewTicker(checkpointPollInterval)
 	defer tick.Stop()
@@ -57,7 +58,7 @@ func (c *checker) awaitCheckpoints(ctx context.Context) error {
 				continue
 			}
 			if mark.Applied < head {
-				c.report.add(InHistory, ref.Channel, "it is marked up to rev %d, the log ends at %d", mark.Applied, head)
+				c.report.add(InHistory, ref.Channel, "the checkpoint is at rev %d, but the log ends at %d", mark.Applied, head)
 			}
 			delete(c.behind, ref)
 		}
@@ -72,10 +73,9 @@ func (c *checker) awaitCheckpoints(ctx context.Context) error {
 	}
 }
 
-// checkpointPollInterval is how often that is.
 const checkpointPollInterval = 500 * time.Millisecond
 
-// digest is a message in few bytes: its body, author, key, id and time.
+// digest is a compact fingerprint of a message's body, author, idempotency key, ID and timestamp.
 type digest struct {
 	body [16]byte
 	ts   int64
@@ -87,21 +87,20 @@ func digestOf(ch *change.Change) digest {
 	return digest{body, ch.TS, ch.ID}
 }
 
-// logSummary is what a channel's log says.
+// logSummary holds the expected contents of a channel, computed from its log.
 type logSummary struct {
 	ref      topology.ChannelRef
 	report   *Report
-	first    topology.Rev // the oldest that is kept; 0 = none
+	first    topology.Rev // oldest retained rev; 0 if the log is empty
 	head     topology.Rev
-	last     int64        // when the last change was made, in µs
-	before   topology.Seq // top-level messages older than the log
-	top      []digest     // the message of seq before+1+i
+	last     int64        // time of the last change, in µs
+	before   topology.Seq // number of top-level messages older than the retained log
+	top      []digest     // top[i] is the message with seq before+1+i
 	replies  map[topology.Seq][]digest
 	mentions *channelMentions
 }
 
-// readLog reads the channel's log from where it begins: revs and seqs are without
-// gaps.
+// readLog reads a channel's retained log and checks that revs and seqs have no gaps.
 func (c *checker) readLog(ctx context.Context, l *logSummary) error {
 	from, err := c.Log.Oldest(ctx, l.ref)
 	if err != nil {
@@ -115,7 +114,7 @@ func (c *checker) readLog(ctx context.Context, l *logSummary) error {
 		for _, row := range rows {
 			ch, err := change.Decode(row.Blob)
 			if err != nil {
-				l.report.add(InLog, l.ref.Channel, "rev %d can't be read: %v", row.Rev, err)
+				l.report.add(InLog, l.ref.Channel, "cannot decode rev %d: %v", row.Rev, err)
 				l.head = row.Rev
 				continue
 			}
@@ -134,10 +133,10 @@ func (l *logSummary) add(rev topology.Rev, ch *change.Change) {
 		}
 		l.mentions.before, l.mentions.first = l.before, rev
 	case rev != l.head+1:
-		l.report.add(InLog, l.ref.Channel, "rev %d follows rev %d", rev, l.head)
+		l.report.add(InLog, l.ref.Channel, "gap in the log: rev %d follows rev %d", rev, l.head)
 	}
 	if ch.Rev != rev {
-		l.report.add(InLog, l.ref.Channel, "the row of rev %d holds rev %d", rev, ch.Rev)
+		l.report.add(InLog, l.ref.Channel, "the row for rev %d contains a change with rev %d", rev, ch.Rev)
 	}
 	l.head, l.last = rev, ch.TS
 	l.report.Changes++
@@ -145,7 +144,7 @@ func (l *logSummary) add(rev topology.Rev, ch *change.Change) {
 	case change.Message:
 		l.report.Messages++
 		if want := l.headSeq() + 1; ch.Seq != want {
-			l.report.add(InLog, l.ref.Channel, "rev %d has seq %d where %d is next", rev, ch.Seq, want)
+			l.report.add(InLog, l.ref.Channel, "rev %d has seq %d, expected %d", rev, ch.Seq, want)
 		}
 		l.top = append(l.top, digestOf(ch))
 		l.mentions.add(ch, ch.Seq)
@@ -153,12 +152,12 @@ func (l *logSummary) add(rev topology.Rev, ch *change.Change) {
 		l.report.Replies++
 		root, err := change.ParseID(ch.Root)
 		if err != nil {
-			l.report.add(InLog, l.ref.Channel, "rev %d replies to %q, which is no message", rev, ch.Root)
+			l.report.add(InLog, l.ref.Channel, "rev %d replies to %q, which is not a valid message ID", rev, ch.Root)
 			return
 		}
 		l.replies[root.Seq] = append(l.replies[root.Seq], digestOf(ch))
 		l.mentions.add(ch, root.Seq)
-	case change.Created, change.Joined, change.Left, change.Deleted, change.Forgotten: // no message
+	case change.Created, change.Joined, change.Left, change.Deleted, change.Forgotten: // not messages
 	}
 }
 
@@ -178,28 +177,28 @@ func (c *checker) comparePages(ctx context.Context, l *logSummary) error {
 		for i := range ms {
 			m := &ms[i]
 			if m.Seq != at+1 {
-				c.report.add(InHistory, l.ref.Channel, "seq %d follows seq %d", m.Seq, at)
+				c.report.add(InHistory, l.ref.Channel, "gap in history: seq %d follows seq %d", m.Seq, at)
 			}
 			at = m.Seq
 			l.compare(m)
 		}
 	}
 	if at != l.headSeq() {
-		c.report.add(InHistory, l.ref.Channel, "its last message is seq %d, the log's %d", at, l.headSeq())
+		c.report.add(InHistory, l.ref.Channel, "the last message has seq %d, but the log ends at seq %d", at, l.headSeq())
 	}
 	return nil
 }
 
 func (l *logSummary) compare(m *history.Message) {
 	if m.Seq <= l.before || m.Seq > l.headSeq() {
-		l.report.add(InHistory, l.ref.Channel, "the log has no message of seq %d", m.Seq)
+		l.report.add(InHistory, l.ref.Channel, "the log has no message with seq %d", m.Seq)
 		return
 	}
 	if digestOf(&m.Change) != l.top[m.Seq-l.before-1] {
-		l.report.add(InHistory, l.ref.Channel, "the message of seq %d is another than in the log", m.Seq)
+		l.report.add(InHistory, l.ref.Channel, "the message with seq %d differs from the log", m.Seq)
 	}
 	if n := uint64(len(l.replies[m.Seq])); l.before == 0 && m.ReplyCount != n {
-		l.report.add(InHistory, l.ref.Channel, "the thread of seq %d counts %d replies, the log has %d", m.Seq, m.ReplyCount, n)
+		l.report.add(InHistory, l.ref.Channel, "the thread at seq %d has reply count %d, but the log has %d replies", m.Seq, m.ReplyCount, n)
 	}
 }
 
@@ -215,12 +214,12 @@ func (c *checker) compareThreads(ctx context.Context, l *logSummary) error {
 			return err
 		}
 		if older := len(got) - len(want); older < 0 || (l.before == 0 && older > 0) {
-			c.report.add(InHistory, l.ref.Channel, "the thread of %s (seq %d) has %d replies, the log %d", id, root, len(got), len(want))
+			c.report.add(InHistory, l.ref.Channel, "the thread of %s (seq %d) has %d replies, but the log has %d", id, root, len(got), len(want))
 			continue
 		}
 		for i, older := 0, len(got)-len(want); i < len(want); i++ {
 			if got[older+i] != want[i] {
-				c.report.add(InHistory, l.ref.Channel, "reply %d of the thread of seq %d is another than in the log", older+i+1, root)
+				c.report.add(InHistory, l.ref.Channel, "reply %d in the thread at seq %d differs from the log", older+i+1, root)
 			}
 		}
 	}

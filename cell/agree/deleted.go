@@ -9,27 +9,29 @@ import (
 	"parley/internal/topology"
 )
 
-// Keeper is a store that names the channels that it has something of.
+// Keeper is a store that can list the channels for which it has data.
 type Keeper struct {
 	Name string
 	Each func(ctx context.Context, found func(topology.ChannelRef) error) error
 }
 
-// Waiting is something deleted that stores have not forgotten yet. The cell will see to it.
+// Waiting is a deleted channel or workspace that is not fully purged yet. The cell purges it
+// automatically.
 type Waiting struct {
 	Workspace topology.WorkspaceID `json:"workspace"`
-	Channel   topology.ChannelID   `json:"channel,omitempty"` // none = all of the workspace
+	Channel   topology.ChannelID   `json:"channel,omitempty"` // empty for a whole workspace
 	Since     time.Time            `json:"since"`
-	Stores    []string             `json:"stores"` // that still have something of it
+	Stores    []string             `json:"stores"` // the stores that still have its data
 }
 
-// knownChannels is what the directory has, and what it has deleted.
+// knownChannels holds the directory's live channels and pending purges.
 type knownChannels struct {
 	channels map[topology.ChannelRef]struct{}
-	deleted  map[topology.ChannelRef]int // where in the report's Waiting
+	deleted  map[topology.ChannelRef]int // index into Report.Waiting
 }
 
-// loadPurges is before all else: what is deleted is not compared.
+// loadPurges reads the pending purges. It runs first, because deleted data is excluded from the
+// check.
 func (c *checker) loadPurges(ctx context.Context) error {
 	c.known = knownChannels{channels: map[topology.ChannelRef]struct{}{}, deleted: map[topology.ChannelRef]int{}}
 	for after := uint64(0); ; {
@@ -48,7 +50,7 @@ func (c *checker) loadPurges(ctx context.Context) error {
 	}
 }
 
-// loadChannels notes all channels of a workspace, those that an import fills among them.
+// loadChannels records all channels of a workspace, including those being imported.
 func (c *checker) loadChannels(ctx context.Context, p topology.Place) error {
 	for after := topology.ChannelID(""); ; {
 		chs, err := c.Directory.ChannelIDs(ctx, p, after, pageSize)
@@ -62,7 +64,7 @@ func (c *checker) loadChannels(ctx context.Context, p topology.Place) error {
 	}
 }
 
-// pendingPurge is where in the report's Waiting a deleted channel is, by itself or with its
+// pendingPurge returns the index in Report.Waiting of the purge that covers a channel or its
 // workspace.
 func (k *knownChannels) pendingPurge(ref topology.ChannelRef) (int, bool) {
 	if i, ok := k.deleted[ref]; ok {
@@ -72,7 +74,7 @@ func (k *knownChannels) pendingPurge(ref topology.ChannelRef) (int, bool) {
 	return i, ok
 }
 
-// findOrphans finds what stores have of channels that the directory does not.
+// findOrphans reports stored data for channels that are not in the directory.
 func (c *checker) findOrphans(ctx context.Context) error {
 	for _, k := range c.Keepers {
 		reported := map[topology.ChannelRef]struct{}{}
@@ -88,7 +90,7 @@ func (c *checker) findOrphans(ctx context.Context) error {
 			}
 			if _, again := reported[ref]; !again {
 				reported[ref] = struct{}{}
-				c.report.add(k.Name, ref.Channel, "it has something of this channel of workspace %s (generation %d), which the directory does not know", ref.Workspace, ref.Generation)
+				c.report.add(k.Name, ref.Channel, "orphaned data: the directory has no such channel in workspace %s (generation %d)", ref.Workspace, ref.Generation)
 			}
 			return nil
 		})
@@ -99,5 +101,5 @@ func (c *checker) findOrphans(ctx context.Context) error {
 	return nil
 }
 
-// shouldCheck reports whether the cell still has a workspace.
+// shouldCheck reports whether a workspace has not been deleted.
 func shouldCheck(w directory.Workspace) bool { return w.State != directory.StateDeleted }

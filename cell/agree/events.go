@@ -10,7 +10,7 @@ import (
 	"parley/internal/topology"
 )
 
-// eventHead is how far a channel's events go.
+// eventHead is the last rev of a channel in the event log.
 type eventHead struct{ last topology.Rev }
 
 func (r *eventHead) rev() topology.Rev {
@@ -20,8 +20,8 @@ func (r *eventHead) rev() topology.Rev {
 	return r.last
 }
 
-// readEvents reads the whole event log: per channel revs rise by one. A feeder that
-// crashed appends again, so what was there may come again.
+// readEvents reads the whole event log and checks that each channel's revs increase by one.
+// Duplicates are allowed, because a producer appends events again after a crash.
 func (c *checker) readEvents(ctx context.Context) error {
 	for p := range topology.Shard(topology.Shards) {
 		end, err := c.Events.End(ctx, p)
@@ -46,8 +46,8 @@ func (c *checker) readEvents(ctx context.Context) error {
 	return nil
 }
 
-// readAfter reads what follows a position. Nothing is the end only from the known one on: a
-// store whose partition has just got another leader may not give all at once.
+// readAfter reads the events after a position. It retries an empty read before the known end,
+// because a partition that has just changed leader may not serve all of its events yet.
 func (c *checker) readAfter(ctx context.Context, p topology.Shard, at, end eventlog.Position) ([]eventlog.Event, eventlog.Position, error) {
 	for deadline := time.Now().Add(c.Patience); ; {
 		es, upTo, err := c.Events.Read(ctx, p, at, pageSize)
@@ -55,7 +55,7 @@ func (c *checker) readAfter(ctx context.Context, p topology.Shard, at, end event
 			return es, upTo, err
 		}
 		if !time.Now().Before(deadline) {
-			return nil, at, problem.New(problem.Unavailable, "partition %d of the event log ends at %d, and gives nothing after %d; try again", p, end, at)
+			return nil, at, problem.New(problem.Unavailable, "event log partition %d ends at position %d but returned no events after %d; try again", p, end, at)
 		}
 		if err := sleep.For(ctx, eventRetryInterval); err != nil {
 			return nil, at, err
@@ -63,11 +63,11 @@ func (c *checker) readAfter(ctx context.Context, p topology.Shard, at, end event
 	}
 }
 
-// eventRetryInterval is how often a store is asked that does not give all of its events yet.
+// eventRetryInterval is the delay between retries of an empty read.
 const eventRetryInterval = 100 * time.Millisecond
 
-// mayHaveExpired says whether retention may have taken a channel's events, all of them:
-// some of the partition are gone, and it is as long ago that the channel changed.
+// mayHaveExpired reports whether retention may have removed all of a channel's events: its
+// partition has expired events, and its last change is older than the retention period.
 func (c *checker) mayHaveExpired(ref topology.ChannelRef, l *logSummary) bool {
 	return c.events[ref] == nil && c.expired[ref.Shard()] && l.last < c.began.Add(-eventlog.Retention).UnixMicro()
 }
@@ -79,12 +79,12 @@ func (c *checker) checkEvent(p topology.Shard, e eventlog.Event) {
 	}
 	r := c.events[e.Channel]
 	switch {
-	case r == nil: // the log keeps a week: the first may have any rev
+	case r == nil: // retention is one week, so the first event can have any rev
 		c.events[e.Channel] = &eventHead{e.Rev}
 	case e.Rev == r.last+1:
 		r.last = e.Rev
 	case e.Rev > r.last:
-		c.report.add(InEvents, e.Channel.Channel, "the event of rev %d follows that of rev %d", e.Rev, r.last)
+		c.report.add(InEvents, e.Channel.Channel, "gap in events: rev %d follows rev %d", e.Rev, r.last)
 		r.last = e.Rev
 	}
 }

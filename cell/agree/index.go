@@ -7,8 +7,8 @@ import (
 	"parley/internal/topology"
 )
 
-// compareIndex finds all that the index has of a channel: the messages and replies of
-// its log, each once, and those older than that.
+// compareIndex checks that the index has every message and reply in a channel's log exactly once.
+// It allows messages older than the retained log.
 func (c *checker) compareIndex(ctx context.Context, l *logSummary) error {
 	missing := map[topology.MessageID]struct{}{}
 	for _, d := range l.top {
@@ -31,14 +31,14 @@ func (c *checker) compareIndex(ctx context.Context, l *logSummary) error {
 		for _, h := range hits {
 			c.report.Documents++
 			if _, ok := missing[h.ID]; !ok && l.before == 0 {
-				c.report.add(InIndex, l.ref.Channel, "message %s is found, and is not in the log, or twice in the index", h.ID)
+				c.report.add(InIndex, l.ref.Channel, "message %s is indexed but not in the log, or is indexed twice", h.ID)
 			}
 			delete(missing, h.ID)
 		}
 		q.After = &hits[len(hits)-1].Point
 	}
 	for id := range missing {
-		c.report.add(InIndex, l.ref.Channel, "message %s is not found", id)
+		c.report.add(InIndex, l.ref.Channel, "message %s is missing from the index", id)
 	}
 	return nil
 }

@@ -9,11 +9,12 @@ import (
 	"parley/internal/topology"
 )
 
-// channelMentions is who is mentioned how often in a channel, as its log says.
+// channelMentions holds a channel's mention counts per user, computed from its log.
 type channelMentions struct {
 	tally
-	// older are those in replies to messages that are older than the log. What an earlier
-	// version stored of them can't be told from what is older itself, and is not counted.
+	// older counts mentions in replies to messages that predate the retained log. The store may not
+	// count those written by an earlier version, which cannot be distinguished from mentions that
+	// predate the log.
 	older tally
 
 	top    []digest
@@ -24,16 +25,16 @@ type channelMentions struct {
 
 // tally counts mentions.
 type tally struct {
-	direct map[topology.UserID]uint64 // by others, in changes that do not mention everybody
-	all    uint64                     // changes that mention everybody
-	allBy  map[topology.UserID]uint64 // those, by author
+	direct map[topology.UserID]uint64 // mentions by other users, in changes that do not mention the whole channel
+	all    uint64                     // changes that mention the whole channel
+	allBy  map[topology.UserID]uint64 // whole-channel mentions by author
 }
 
 func newTally() tally {
 	return tally{direct: map[topology.UserID]uint64{}, allBy: map[topology.UserID]uint64{}}
 }
 
-// add counts a change that is, or replies to, the message of seq.
+// add counts the mentions in the message at seq or in a reply to it.
 func (n *channelMentions) add(ch *change.Change, seq topology.Seq) {
 	if seq <= n.before {
 		n.older.add(ch)
@@ -57,13 +58,14 @@ func (n *tally) add(ch *change.Change) {
 
 func (n *tally) count(u topology.UserID) uint64 { return n.direct[u] + n.all - n.allBy[u] }
 
-// expected is what the badge of a user would count who has read nothing that is in the log.
+// expected returns the range of valid mention counts for a user who has read none of the retained
+// log.
 func (n *channelMentions) expected(u topology.UserID) (lo, hi uint64) {
 	lo = n.tally.count(u)
 	return min(lo, readstate.MentionsMax), min(lo+n.older.count(u), readstate.MentionsMax)
 }
 
-// workspaceMentions is a workspace's channels.
+// workspaceMentions holds the mention counts for each channel of a workspace.
 type workspaceMentions map[topology.ChannelID]*channelMentions
 
 func (m workspaceMentions) addChannel(ch topology.ChannelID) *channelMentions {
@@ -72,7 +74,7 @@ func (m workspaceMentions) addChannel(ch topology.ChannelID) *channelMentions {
 	return n
 }
 
-// checkReadStates compares the marks and mentions of everybody.
+// checkReadStates checks every user's read positions and mention counts.
 func (c *checker) checkReadStates(ctx context.Context, p topology.Place, m workspaceMentions) error {
 	for after := topology.UserID(""); ; {
 		us, err := c.Directory.Users(ctx, p, after, pageSize)
@@ -99,15 +101,15 @@ func (c *checker) checkReadState(ctx context.Context, u readstate.User, m worksp
 		n := m[ch]
 		_, deleted := c.known.pendingPurge(topology.ChannelRef{Place: u.Place, Channel: ch})
 		switch {
-		case n == nil && deleted: // it will be forgotten
+		case n == nil && deleted: // a pending purge will remove it
 		case n == nil:
-			c.report.add(InReadState, ch, "user %s has a mark in a channel that is not there", u.ID)
+			c.report.add(InReadState, ch, "user %s has a read position in a channel that does not exist", u.ID)
 		case mark.Seq > n.before+topology.Seq(len(n.top)):
-			c.report.add(InReadState, ch, "user %s has read up to seq %d, the log ends at %d", u.ID, mark.Seq, n.before+topology.Seq(len(n.top)))
+			c.report.add(InReadState, ch, "user %s has read up to seq %d, but the log ends at %d", u.ID, mark.Seq, n.before+topology.Seq(len(n.top)))
 		case mark.Rev > n.head:
-			c.report.add(InReadState, ch, "user %s has read replies up to rev %d, the log ends at %d", u.ID, mark.Rev, n.head)
+			c.report.add(InReadState, ch, "user %s has read replies up to rev %d, but the log ends at %d", u.ID, mark.Rev, n.head)
 		case mark.Seq > n.before && n.top[mark.Seq-n.before-1].id != mark.Message:
-			c.report.add(InReadState, ch, "user %s's mark at seq %d names message %s", u.ID, mark.Seq, mark.Message)
+			c.report.add(InReadState, ch, "user %s's read position at seq %d refers to the wrong message, %s", u.ID, mark.Seq, mark.Message)
 		}
 	}
 	in, err := c.Directory.ChannelsOf(ctx, u.Place, u.ID)
@@ -117,7 +119,7 @@ func (c *checker) checkReadState(ctx context.Context, u readstate.User, m worksp
 	from := make(map[topology.ChannelID]readstate.From, len(in))
 	for _, ms := range in {
 		if n := m[ms.Channel]; n != nil {
-			from[ms.Channel] = readstate.From{Seq: n.before, Rev: n.first - min(n.first, 1)} // what is older than the log can't be counted
+			from[ms.Channel] = readstate.From{Seq: n.before, Rev: n.first - min(n.first, 1)} // mentions older than the retained log cannot be verified
 		}
 	}
 	counts, err := c.Marks.Mentions(ctx, u, from)
@@ -127,7 +129,7 @@ func (c *checker) checkReadState(ctx context.Context, u readstate.User, m worksp
 	for ch := range from {
 		c.report.Mentions += counts[ch]
 		if lo, hi := m[ch].expected(u.ID); counts[ch] < lo || counts[ch] > hi {
-			c.report.add(InReadState, ch, "user %s is mentioned %d times, in the log %d times", u.ID, counts[ch], hi)
+			c.report.add(InReadState, ch, "user %s has %d mentions, but the log has %d", u.ID, counts[ch], hi)
 		}
 	}
 	return nil

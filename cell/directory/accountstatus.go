@@ -12,25 +12,27 @@ import (
 	"parley/internal/topology"
 )
 
-// Standing is what an admin says about whether somebody may come in.
+// Standing is a change that an admin makes to a user's account status.
 type Standing string
 
-// The standings.
+// The account status changes. Each one revokes the user's existing tokens.
 const (
-	Deactivate Standing = "deactivate" // not at all
-	Restore    Standing = "restore"    // again, with a new token
-	SignOut    Standing = "sign_out"   // with a new token only
+	Deactivate Standing = "deactivate" // the user cannot sign in
+	Restore    Standing = "restore"    // the user can sign in again with a new token
+	SignOut    Standing = "sign_out"   // the user needs a new token
 )
 
-// Admits says why a token that was made at a time does not let the person in, or nil.
+// Admits returns an error if the user is deactivated or a token issued at the given time is
+// revoked.
 func (u User) Admits(issued time.Time) error {
 	if u.Inactive {
-		return problem.New(problem.Unauthentic, "this person is deactivated; an admin of the workspace can restore them")
+		return problem.New(problem.Unauthentic, "this account is deactivated; a workspace admin can restore it")
 	}
 	return checkNotRevoked(u.SignedOut, issued)
 }
 
-// AdmitsSignIn is the same for a sign-in that began at a time.
+// AdmitsSignIn is like Admits for a sign-in created at since. It also rejects a sign-in that was
+// revoked individually.
 func (u User) AdmitsSignIn(id string, since time.Time) error {
 	if id != "" && slices.Contains(strings.Fields(u.Ended), id) {
 		return errSignIn()
@@ -38,7 +40,7 @@ func (u User) AdmitsSignIn(id string, since time.Time) error {
 	return u.Admits(since)
 }
 
-// AdmitsTool is the same for a token that names nobody.
+// AdmitsTool returns an error if a service token issued at the given time is revoked.
 func (w Workspace) AdmitsTool(issued time.Time) error { return checkNotRevoked(w.ToolsSince, issued) }
 
 func checkNotRevoked(revokedAt int64, issued time.Time) error {
@@ -48,7 +50,7 @@ func checkNotRevoked(revokedAt int64, issued time.Time) error {
 	return nil
 }
 
-// PutStanding changes whether somebody may come in, and gives the person as they are then.
+// PutStanding changes a user's account status and returns the updated user.
 func (d *Directory) PutStanding(ctx context.Context, p topology.Place, u topology.UserID, s Standing, now time.Time) (user User, err error) {
 	set := `signed_out = $5`
 	switch s {
@@ -58,7 +60,7 @@ func (d *Directory) PutStanding(ctx context.Context, p topology.Place, u topolog
 		set += `, inactive = 0`
 	case SignOut:
 	default:
-		return User{}, problem.Field("standing", "%q is none", s)
+		return User{}, problem.Field("standing", "unknown account status change %q", s)
 	}
 	err = d.tx(ctx, func(tx *txn) error {
 		if err := lockForWrite(ctx, tx, p); err != nil {
@@ -83,12 +85,12 @@ func (d *Directory) PutStanding(ctx context.Context, p topology.Place, u topolog
 	return user, err
 }
 
-// Standings are the people whose standing was ever changed in this cell.
+// Standings returns the users whose account status has ever been changed in this cell.
 func (d *Directory) Standings(ctx context.Context, p topology.Place) ([]User, error) {
 	return queryAll(ctx, d, scanUser, `SELECT `+userColumns+` FROM users WHERE workspace = $1 AND generation = $2 AND entry > 0`, p.Workspace, p.Generation)
 }
 
-// SignOutTools ends the tokens of a workspace's tools that were made up to a time.
+// SignOutTools revokes the workspace's service tokens issued up to now.
 func (d *Directory) SignOutTools(ctx context.Context, p topology.Place, now time.Time) error {
 	return d.tx(ctx, func(tx *txn) error {
 		if err := lockInState(ctx, tx, p, StateOpen, StateCopy); err != nil {
@@ -103,14 +105,14 @@ func (d *Directory) SignOutTools(ctx context.Context, p topology.Place, now time
 	})
 }
 
-// statusListeners tells those who want to know that somebody's standing has changed.
+// statusListeners holds the callbacks for account status changes.
 type statusListeners struct {
 	mu        sync.Mutex
 	callbacks map[*func(topology.Place, topology.UserID)]struct{}
 }
 
-// OnStanding has do called when somebody's standing has changed, through any process, soon after,
-// until stop is called. Without a user anybody's may have. It must not block.
+// OnStanding calls do shortly after any process changes a user's account status, until stop is
+// called. An empty user ID means that any user may have changed. do must not block.
 func (c *Cache) OnStanding(do func(p topology.Place, u topology.UserID)) (stop func()) {
 	c.statusListeners.mu.Lock()
 	defer c.statusListeners.mu.Unlock()
@@ -136,7 +138,7 @@ func (c *Cache) notifyStatusChange(k userKey) {
 	}
 }
 
-// PutStanding changes whether somebody may come in.
+// PutStanding changes a user's account status.
 func (c *Cache) PutStanding(ctx context.Context, p topology.Place, u topology.UserID, s Standing, now time.Time) (User, error) {
 	user, err := c.Directory.PutStanding(ctx, p, u, s, now)
 	if mayHaveApplied(err) {
@@ -145,7 +147,7 @@ func (c *Cache) PutStanding(ctx context.Context, p topology.Place, u topology.Us
 	return user, err
 }
 
-// SignOutTools ends the tokens of a workspace's tools.
+// SignOutTools revokes the workspace's service tokens.
 func (c *Cache) SignOutTools(ctx context.Context, p topology.Place, now time.Time) error {
 	err := c.Directory.SignOutTools(ctx, p, now)
 	if mayHaveApplied(err) {

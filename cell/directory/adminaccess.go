@@ -7,17 +7,17 @@ import (
 	"parley/internal/topology"
 )
 
-// Look is an admin, or a tool of theirs, who reads a private channel without being in it. Its members
-// can see that.
+// Look records audited admin access: an admin or a service token reads a private channel without
+// being a member. The channel's members can see the record.
 type Look struct {
 	Channel topology.ChannelID
-	Person  topology.UserID // "" = a tool
+	Person  topology.UserID // empty for a service token
 	Since   int64           // µs
 	Until   int64
 	Why     string
 }
 
-// PutLook notes a look, which allows the reading from then on.
+// PutLook records audited admin access, which grants read access to the channel.
 func (d *Directory) PutLook(ctx context.Context, p topology.Place, l Look) error {
 	if err := validateText("why", l.Why); err != nil {
 		return err
@@ -34,7 +34,7 @@ func (d *Directory) PutLook(ctx context.Context, p topology.Place, l Look) error
 	})
 }
 
-// Looks are those into a channel, the newest first.
+// Looks returns a channel's admin access records, newest first.
 func (d *Directory) Looks(ctx context.Context, p topology.Place, ch topology.ChannelID, limit int) ([]Look, error) {
 	scan := func(s scanner) (l Look, err error) {
 		err = s.Scan(&l.Channel, &l.Person, &l.Since, &l.Until, &l.Why)
@@ -44,7 +44,7 @@ func (d *Directory) Looks(ctx context.Context, p topology.Place, ch topology.Cha
 		WHERE workspace = $1 AND generation = $2 AND channel = $3 ORDER BY since DESC, person LIMIT $4`, p.Workspace, p.Generation, ch, clampLimit(limit))
 }
 
-// MayLook reports whether somebody may read a channel now by such a look.
+// MayLook reports whether a user has unexpired audited admin access to a channel.
 func (d *Directory) MayLook(ctx context.Context, p topology.Place, ch topology.ChannelID, u topology.UserID, now time.Time) (bool, error) {
 	scan := func(s scanner) (n int, err error) { err = s.Scan(&n); return n, err }
 	ns, err := queryAll(ctx, d, scan, `SELECT 1 FROM looks WHERE workspace = $1 AND generation = $2 AND channel = $3 AND person = $4 AND until > $5 LIMIT 1`,

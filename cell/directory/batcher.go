@@ -9,14 +9,14 @@ import (
 	"parley/internal/topology"
 )
 
-// When a gateway ends, or a workspace comes from another cell, hundreds of sessions open at once,
-// and each asks the same of its own user. together has the engine asked once for many of them.
+// batcher combines concurrent per-user lookups into one query. After a gateway failure or a move,
+// hundreds of sessions open concurrently, and each runs the same query for its own user.
 type batcher[V any] struct {
 	load func(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID]V, error)
 
 	mu       sync.Mutex
-	inFlight int               // questions
-	waiters  []*batchWaiter[V] // who came since
+	inFlight int               // number of running queries
+	waiters  []*batchWaiter[V] // callers waiting for the next query
 }
 
 type batchWaiter[V any] struct {
@@ -28,16 +28,16 @@ type batchWaiter[V any] struct {
 }
 
 const (
-	// maxInFlight is how many are under way before others wait and go together.
+	// maxInFlight is the number of concurrent queries beyond which callers are batched.
 	maxInFlight = 2
-	// maxBatchSize is how many users one question is about.
+	// maxBatchSize limits the number of IDs in one batched query.
 	maxBatchSize = 64
-	// batchTimeout bounds it: whoever asked may have gone.
+	// batchTimeout limits a batched query, which can outlive its callers.
 	batchTimeout = 10 * time.Second
 )
 
-// get answers for a user, by a question that begins after this call; ok is false if there is no
-// answer.
+// get returns the value for a user, from a query that starts after this call. ok is false if the
+// query returns nothing for the user.
 func (t *batcher[V]) get(ctx context.Context, p topology.Place, u topology.UserID) (v V, ok bool, err error) {
 	t.mu.Lock()
 	if t.inFlight < maxInFlight {
@@ -55,11 +55,12 @@ func (t *batcher[V]) get(ctx context.Context, p topology.Place, u topology.UserI
 	case <-q.done:
 		return q.v, q.ok, q.err
 	case <-ctx.Done():
-		return v, false, problem.Wrap(ctx.Err(), problem.Unavailable, "the request took too long; try again")
+		return v, false, problem.Wrap(ctx.Err(), problem.Unavailable, "the request timed out or was canceled; try again")
 	}
 }
 
-// startNext has those who wait asked for, or ends a question.
+// startNext starts a query for the next batch of waiters, or releases the query slot if there are
+// none.
 func (t *batcher[V]) startNext(ctx context.Context) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -77,7 +78,7 @@ func (t *batcher[V]) startNext(ctx context.Context) {
 		}
 	}
 	t.waiters = remaining
-	go t.runBatch(context.WithoutCancel(ctx), p, batch) // ends within togetherMax
+	go t.runBatch(context.WithoutCancel(ctx), p, batch) // exits within batchTimeout
 }
 
 func (t *batcher[V]) runBatch(ctx context.Context, p topology.Place, qs []*batchWaiter[V]) {

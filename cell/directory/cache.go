@@ -10,43 +10,44 @@ import (
 	"parley/internal/topology"
 )
 
-// CacheConfig is a Cache's.
+// CacheConfig configures a Cache.
 type CacheConfig struct {
-	// TTL is how old an answer may be: 0 to 2 s, the bound on how long a person
-	// taken out of a channel may still read. Default 2 s; less costs queries.
+	// TTL is the maximum staleness of a cached result, up to 2 s. It bounds how long a user removed
+	// from a channel can still read it. The default is 2 s; lower values cause more queries.
 	TTL time.Duration
-	// EntriesMax bounds each kind of answer. Default 50,000, some 10 MB; lists of
-	// channels have ten times as many rows in all, some 40 MB.
+	// EntriesMax limits the entries of each kind. The default is 50,000, about 10 MB. Users'
+	// channel lists may hold ten times as many rows in total, about 40 MB.
 	EntriesMax int
 }
 
 const (
 	maxTTL         = 2 * time.Second
 	defaultEntries = 50_000
-	// listRowsPerEntry is how many rows of lists are kept for each entry.
+	// listRowsPerEntry is the capacity of the channel list cache in rows, as a multiple of
+	// EntriesMax.
 	listRowsPerEntry = 10
-	// warmQueueSize lists, and as many rows, wait to be asked for, and are in a watchEvery.
+	// warmQueueSize is the capacity of each cache warming queue. The queues are drained every
+	// watchInterval.
 	warmQueueSize = 1024
 )
 
-// Cache is a Directory whose most asked questions are answered from memory for a
-// short time. What this process writes itself shows at once.
+// Cache wraps a Directory and briefly caches its most frequent queries. Writes made by this process
+// are visible immediately.
 //
-// While the engine is away (Config.StaleMax bounds it) it answers what it was asked
-// before. That leaks nothing: a change of who may read what has to go through the
-// engine, so none is made while that is away; and what was changed before that, by
-// any process, is dropped from here within a second (see watch), which is sooner
-// than an answer may be old at any time. Two things can't be known: what another
-// process changed in the last second before, and what others change while it is
-// this process alone that can't reach the engine. StaleMax bounds both.
+// While the database is unavailable, the cache serves earlier results for up to Config.StaleMax.
+// This does not leak data: every permission change goes through the database, so none happens
+// during the outage, and earlier changes by any process are invalidated within a second (see
+// watcher), which is less than the TTL. The cache can miss two kinds of change: those that another
+// process made in the last second before the outage, and those made while only this process cannot
+// reach the database. StaleMax bounds both.
 //
-//	S1 An answer from memory that is older than TTL is given only when the engine
-//	   could not be reached, never when it answered; or when all changes of its kind up
-//	   to a TTL ago are known, which goes for memberships, workspaces, people and channels.
-//	S2 It is given for at most StaleMax from when the engine was last heard of, also
-//	   by those who keep it for a time.
-//	S3 Only what allows something is: a refusal is asked for again.
-//	S4 What others changed before the outage is not.
+//	S1 An entry older than TTL is served only if the database is unreachable, or if
+//	   all changes of its kind up to one TTL ago have been received. Changes are
+//	   tracked for memberships, workspaces, users and channels.
+//	S2 A stale entry is used for at most StaleMax after the last contact with the
+//	   database, including any time for which the caller caches it.
+//	S3 Only entries that grant access are served stale; a denial is queried again.
+//	S4 Entries that other processes changed before the outage are not served.
 type Cache struct {
 	*Directory
 
@@ -54,13 +55,13 @@ type Cache struct {
 	users      *ttlCache[userKey, User]
 	channels   *ttlCache[channelKey, Channel]
 	members    *ttlCache[memberKey, member]
-	// These are always asked for; they are kept for an outage.
+	// These are normally read from the database, and are cached for use during an outage.
 	lists  *ttlCache[userKey, []Membership]
 	urevs  *ttlCache[userKey, topology.URev]
 	names  *ttlCache[nameKey, nameMatch]
 	counts *ttlCache[channelKey, int]
-	// What is to be known when the engine goes away, and was not asked for: lists that
-	// were known until somebody changed them, and rows of channels that are in lists.
+	// Keys to load in the background so that they are available during an outage: channel lists
+	// that were invalidated, and uncached channels that appear in lists.
 	warmLists    chan userKey
 	warmChannels chan channelKey
 
@@ -97,7 +98,7 @@ type (
 
 func always[V any](V) bool { return true }
 
-// NewCache puts a cache before a directory.
+// NewCache returns a Cache in front of d.
 func NewCache(d *Directory, cfg CacheConfig) *Cache {
 	if cfg.TTL <= 0 || cfg.TTL > maxTTL {
 		cfg.TTL = maxTTL
@@ -112,17 +113,17 @@ func NewCache(d *Directory, cfg CacheConfig) *Cache {
 		workspaces: newTTLCache[topology.WorkspaceID](cfg, d, Workspace.Open),
 		users:      newTTLCache[userKey](cfg, d, always[User]),
 		channels:   newTTLCache[channelKey](cfg, d, func(c Channel) bool { return !c.Importing && !c.Deleting }),
-		members:    newTTLCache[memberKey](cfg, d, func(member) bool { return false }), // see known
+		members:    newTTLCache[memberKey](cfg, d, func(member) bool { return false }), // see memberFallback
 		lists:      newTTLCache[userKey](rows, d, always[[]Membership]),
 		urevs:      newTTLCache[userKey](cfg, d, always[topology.URev]),
 		names:      newTTLCache[nameKey](cfg, d, always[nameMatch]),
 		counts:     newTTLCache[channelKey](cfg, d, always[int]),
 	}
 	c.workspaces.tracked = func(Workspace) bool { return d.watcher.syncedWithin(cfg.TTL) }
-	// A channel's row is written once it is shown: there are no changes of it but its deletion.
+	// Once a channel is visible, the only change to its row is deletion.
 	c.users.tracked = func(User) bool { return d.watcher.syncedWithin(cfg.TTL) }
 	c.channels.tracked = func(ch Channel) bool { return !ch.Importing && !ch.Deleting && d.watcher.syncedWithin(cfg.TTL) }
-	c.members.tracked = func(m member) bool { // where somebody joined is not told again when it is known
+	c.members.tracked = func(m member) bool { // no invalidation is sent when a pending JoinedSeq is filled in
 		return m.JoinedSeq != pendingSeq && d.watcher.syncedWithin(cfg.TTL)
 	}
 	c.lists.size = func(ms []Membership) int { return 1 + len(ms) }
@@ -132,8 +133,9 @@ func NewCache(d *Directory, cfg CacheConfig) *Cache {
 	return c
 }
 
-// warmLoop asks what an outage would leave unknown: somebody joins a channel and asks
-// for nothing since; somebody connects and then is the first here to open a channel.
+// warmLoop periodically loads entries that would otherwise be missing during an outage: the channel
+// list of a user who joined a channel and has been idle since, or a channel that no user of this
+// process has opened yet.
 func (c *Cache) warmLoop(ctx context.Context) {
 	tick := time.NewTicker(watchInterval)
 	defer tick.Stop()
@@ -147,8 +149,8 @@ func (c *Cache) warmLoop(ctx context.Context) {
 	}
 }
 
-// warm asks for what has come so far; what comes meanwhile has the next turn. It
-// gives up when the engine is away.
+// warm loads the keys queued so far and leaves later ones for the next call. It stops if the
+// database is unreachable.
 func (c *Cache) warm(ctx context.Context) {
 	for range len(c.warmLists) {
 		k := <-c.warmLists
@@ -170,7 +172,7 @@ func (c *Cache) warm(ctx context.Context) {
 	}
 }
 
-// tryEnqueue has something asked ahead, or, if much is, not before it is needed.
+// tryEnqueue queues k for cache warming. If the queue is full, k is loaded on demand instead.
 func tryEnqueue[K any](queue chan K, k K) {
 	select {
 	case queue <- k:
@@ -178,18 +180,18 @@ func tryEnqueue[K any](queue chan K, k K) {
 	}
 }
 
-// Fresh is the cache for those who must not have an old answer while there is a
-// new one: it asks the engine each time.
+// Fresh returns a view of the cache that queries the database on every call, for callers that need
+// current data whenever it is available.
 func (c *Cache) Fresh() *Fresh { return &Fresh{Cache: c} }
 
-// Workspace is the workspace's row.
+// Workspace returns the workspace's row.
 func (c *Cache) Workspace(ctx context.Context, ws topology.WorkspaceID) (Workspace, error) {
 	return c.workspaces.get(ws, func() (Workspace, error) { return c.Directory.Workspace(ctx, ws) })
 }
 
-// beginWorkspaceWrite is for a write of a workspace's row. Without a watch the memory is what tells this
-// process of it, and another cell that has seen a fence goes by it at once. An engine's row is asked
-// for in time: see Serving.
+// beginWorkspaceWrite bypasses the cache for a workspace row until done is called. Without a
+// watcher this process relies on the cache alone, and another cell acts on a fence as soon as it
+// sees it. With an external database this is a no-op, because Serving rereads the row.
 func (c *Cache) beginWorkspaceWrite(ws topology.WorkspaceID) (done func()) {
 	if c.watcher != nil {
 		return func() {}
@@ -207,7 +209,7 @@ func (c *Cache) PutWorkspace(ctx context.Context, w Workspace) error {
 	return err
 }
 
-// Move carries out a step of a workspace's move.
+// Move applies a step of a workspace's move.
 func (c *Cache) Move(ctx context.Context, o Order) (Workspace, error) {
 	defer c.beginWorkspaceWrite(o.Workspace)()
 	w, err := c.Directory.Move(ctx, o)
@@ -218,22 +220,22 @@ func (c *Cache) Move(ctx context.Context, o Order) (Workspace, error) {
 	return w, err
 }
 
-// mayHaveApplied reports whether a write may have changed something: the failed ones
-// too, but not those that were refused since the engine is away. Who tries in vain
-// to join must not be forgotten as a member.
+// mayHaveApplied reports whether a write that returned err may have changed data. That includes
+// failed writes, except those rejected because the database is unavailable: a failed join during an
+// outage must not evict the user's cached memberships.
 func mayHaveApplied(err error) bool { return !isUnreachable(err) || problem.Is(err, problem.Unknown) }
 
-// User is one person.
+// User returns one user.
 func (c *Cache) User(ctx context.Context, p topology.Place, u topology.UserID) (User, error) {
 	return c.users.get(userKey{p, u}, func() (User, error) { return c.Directory.User(ctx, p, u) })
 }
 
-// Channel is a channel's row.
+// Channel returns a channel's row.
 func (c *Cache) Channel(ctx context.Context, p topology.Place, ch topology.ChannelID) (Channel, error) {
 	return c.channels.get(channelKey{p, ch}, func() (Channel, error) { return c.Directory.Channel(ctx, p, ch) })
 }
 
-// FinishImport shows an imported channel.
+// FinishImport makes an imported channel visible.
 func (c *Cache) FinishImport(ctx context.Context, p topology.Place, ch topology.ChannelID) error {
 	err := c.Directory.FinishImport(ctx, p, ch)
 	if mayHaveApplied(err) {
@@ -242,7 +244,7 @@ func (c *Cache) FinishImport(ctx context.Context, p topology.Place, ch topology.
 	return err
 }
 
-// Member is a user's membership.
+// Member returns a user's membership of a channel.
 func (c *Cache) Member(ctx context.Context, p topology.Place, ch topology.ChannelID, u topology.UserID) (Membership, bool, error) {
 	k := memberKey{p, ch, u}
 	return c.memberFallback(k, 0)(c.members.get(k, c.memberLoader(ctx, k)))
@@ -260,8 +262,9 @@ func (c *Cache) memberLoader(ctx context.Context, k memberKey) func() (member, e
 	}
 }
 
-// memberFallback answers while the engine is away by what was heard last of a membership:
-// itself, or the user's list.
+// memberFallback returns a function that passes a membership lookup's result through. If the
+// database is unreachable, the function uses the cached membership or the user's cached channel
+// list, whichever is newer.
 func (c *Cache) memberFallback(k memberKey, callerTTL time.Duration) func(m member, err error) (Membership, bool, error) {
 	return func(m member, err error) (Membership, bool, error) {
 		if err == nil || !isUnreachable(err) || !c.watcher.mayServeStale(callerTTL) {
@@ -282,13 +285,13 @@ func (c *Cache) memberFallback(k memberKey, callerTTL time.Duration) func(m memb
 	}
 }
 
-// MemberCount is how many members a channel has.
+// MemberCount returns the number of members of a channel.
 func (c *Cache) MemberCount(ctx context.Context, p topology.Place, ch topology.ChannelID) (int, error) {
 	return c.counts.refresh(channelKey{p, ch}, 0, func() (int, error) { return c.Directory.MemberCount(ctx, p, ch) })
 }
 
-// ChannelsOf are all of a user's memberships, by channel. The caller does not
-// change them.
+// ChannelsOf returns all of a user's memberships, sorted by channel. The caller must not modify the
+// result.
 func (c *Cache) ChannelsOf(ctx context.Context, p topology.Place, u topology.UserID) ([]Membership, error) {
 	k := userKey{p, u}
 	ms, err := c.lists.refresh(k, 0, func() ([]Membership, error) {
@@ -300,7 +303,7 @@ func (c *Cache) ChannelsOf(ctx context.Context, p topology.Place, u topology.Use
 	if err != nil || c.watcher == nil {
 		return ms, err
 	}
-	if !c.lists.has(k) { // something changed meanwhile
+	if !c.lists.has(k) { // a concurrent write prevented caching
 		tryEnqueue(c.warmLists, k)
 	}
 	for _, m := range ms {
@@ -311,7 +314,7 @@ func (c *Cache) ChannelsOf(ctx context.Context, p topology.Place, u topology.Use
 	return ms, nil
 }
 
-// LatelyChannelsOf is ChannelsOf for who can do with an answer up to a TTL old.
+// LatelyChannelsOf is like ChannelsOf, but may return a cached result up to one TTL old.
 func (c *Cache) LatelyChannelsOf(ctx context.Context, p topology.Place, u topology.UserID) ([]Membership, error) {
 	k := userKey{p, u}
 	if got, ok := c.lists.lookup(k); ok && c.lists.now().Before(got.expires) {
@@ -320,8 +323,8 @@ func (c *Cache) LatelyChannelsOf(ctx context.Context, p topology.Place, u topolo
 	return c.ChannelsOf(ctx, p, u)
 }
 
-// URevs are the urevs of users; who is not known is left out. While the engine is
-// away all have to have been asked for before.
+// URevs returns the urevs of the given users, omitting unknown users. While the database is
+// unavailable, it succeeds only if all of them are cached.
 func (c *Cache) URevs(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID]topology.URev, error) {
 	version := c.urevs.currentVersion()
 	out, err := c.loadURevs(ctx, p, us)
@@ -343,7 +346,7 @@ func (c *Cache) URevs(ctx context.Context, p topology.Place, us []topology.UserI
 }
 
 func (c *Cache) loadURevs(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID]topology.URev, error) {
-	if len(us) == 1 { // who opens a session
+	if len(us) == 1 { // typically a user who is opening a session
 		if known, ok := c.prefetchedUser(ctx, userKey{p, us[0]}); ok {
 			return map[topology.UserID]topology.URev{us[0]: known.urev}, nil
 		}
@@ -351,7 +354,7 @@ func (c *Cache) loadURevs(ctx context.Context, p topology.Place, us []topology.U
 	return c.Directory.URevs(ctx, p, us)
 }
 
-// ListOf is a user's list of channels, and a urev that is not above its own.
+// ListOf returns a user's channel list, and a urev that is no newer than the list.
 func (c *Cache) ListOf(ctx context.Context, p topology.Place, u topology.UserID) (topology.URev, []Membership, error) {
 	k := userKey{p, u}
 	asOf, version := c.now().Add(c.lists.ttl), c.lists.currentVersion()
@@ -367,8 +370,8 @@ func (c *Cache) ListOf(ctx context.Context, p topology.Place, u topology.UserID)
 	return urevs[u], ms, err
 }
 
-// UserChanges are the changes of a user's list of channels after a urev, rising.
-// Who has had all of them can be told so while the engine is away.
+// UserChanges returns the changes to a user's channel list after a urev, in ascending order. While
+// the database is unavailable, it succeeds only if the caller is already up to date.
 func (c *Cache) UserChanges(ctx context.Context, p topology.Place, u topology.UserID, after topology.URev, limit int) ([]UserChange, error) {
 	if known, ok := c.prefetchedUser(ctx, userKey{p, u}); ok && after >= known.urev {
 		return nil, nil
@@ -383,32 +386,31 @@ func (c *Cache) UserChanges(ctx context.Context, p topology.Place, u topology.Us
 	return nil, err
 }
 
-// PutPeople finds people, or adds them.
+// PutPeople finds or creates users.
 func (c *Cache) PutPeople(ctx context.Context, p topology.Place, people []Person, dryRun bool) ([]Placed, error) {
 	placed, err := c.Directory.PutPeople(ctx, p, people, dryRun)
 	c.invalidateNames(err)
 	return placed, err
 }
 
-// PutUsers finds people by their names, or adds them.
+// PutUsers finds users by name, or creates them.
 func (c *Cache) PutUsers(ctx context.Context, p topology.Place, us []User) ([]User, error) {
 	out, err := c.Directory.PutUsers(ctx, p, us)
 	c.invalidateNames(err)
 	return out, err
 }
 
-// invalidateNames is for the time after people were added: another spelling of a name may mean
-// one of them.
+// invalidateNames clears the name cache after users were added, because an inexact name may now
+// match one of them.
 func (c *Cache) invalidateNames(err error) {
 	if mayHaveApplied(err) {
 		c.names.invalidateAll()
 	}
 }
 
-// UsersByName finds people by name or by id; who is not found is left out. A name as it is
-// spelled is its user's for good, so only those are asked for that are not known; whom
-// another spelling means is asked for after a TTL. While the engine is away they are left
-// out: a post goes on without a mention rather than not at all.
+// UsersByName resolves user names or IDs, omitting those without a match. Exact matches never
+// change and are not queried again. Inexact matches expire after the TTL. While the database is
+// unavailable, uncached names are omitted, so that a post loses a mention instead of failing.
 func (c *Cache) UsersByName(ctx context.Context, p topology.Place, names []string) (map[string]topology.UserID, error) {
 	found := make(map[string]topology.UserID, len(names))
 	var unknown []string
@@ -441,38 +443,38 @@ func (c *Cache) UsersByName(ctx context.Context, p topology.Place, names []strin
 	return found, nil
 }
 
-// CreateChannel makes a channel.
+// CreateChannel creates a channel.
 func (c *Cache) CreateChannel(ctx context.Context, p topology.Place, ch Channel, members []topology.UserID) (Channel, Entry, error) {
 	row, e, err := c.Directory.CreateChannel(ctx, p, ch, members)
 	c.invalidateMembers(p, ch.ID, members, err)
 	return row, e, err
 }
 
-// AddMembers makes users members.
+// AddMembers adds users to a channel.
 func (c *Cache) AddMembers(ctx context.Context, p topology.Place, ch topology.ChannelID, us []topology.UserID, by topology.UserID, now time.Time) (Entry, error) {
 	e, err := c.Directory.AddMembers(ctx, p, ch, us, by, now)
 	c.invalidateMembers(p, ch, us, err)
 	return e, err
 }
 
-// RemoveMember takes a user out.
+// RemoveMember removes a user from a channel.
 func (c *Cache) RemoveMember(ctx context.Context, p topology.Place, ch topology.ChannelID, u, by topology.UserID, now time.Time) (Entry, error) {
 	e, err := c.Directory.RemoveMember(ctx, p, ch, u, by, now)
 	c.invalidateMembers(p, ch, []topology.UserID{u}, err)
 	return e, err
 }
 
-// OutboxDone takes an entry out of the outbox.
+// OutboxDone removes a completed entry from the outbox.
 func (c *Cache) OutboxDone(ctx context.Context, e Entry, rev topology.Rev, seq topology.Seq) error {
 	err := c.Directory.OutboxDone(ctx, e, rev, seq)
 	if e.Kind == change.Deleted && mayHaveApplied(err) {
 		c.invalidateChannel(channelKey{e.Place, e.Channel})
 	}
-	c.invalidateMembers(e.Place, e.Channel, e.Subjects, err) // where they joined
+	c.invalidateMembers(e.Place, e.Channel, e.Subjects, err) // their join positions are now set
 	return err
 }
 
-// DropMembers takes people out of a channel that is gone.
+// DropMembers removes members from a deleted channel.
 func (c *Cache) DropMembers(ctx context.Context, ch topology.ChannelRef, limit int) ([]topology.UserID, error) {
 	us, err := c.Directory.DropMembers(ctx, ch, limit)
 	c.invalidateMembers(ch.Place, ch.Channel, us, err)
@@ -484,7 +486,7 @@ func (c *Cache) invalidateChannel(k channelKey) {
 	c.counts.invalidate(k)
 }
 
-// invalidateMembers follows every write.
+// invalidateMembers evicts the given memberships. It must be called after every membership write.
 func (c *Cache) invalidateMembers(p topology.Place, ch topology.ChannelID, us []topology.UserID, err error) {
 	if !mayHaveApplied(err) {
 		return
@@ -504,7 +506,7 @@ func (c *Cache) invalidateMember(k memberKey) {
 	c.counts.invalidate(channelKey{k.Place, k.channel})
 }
 
-// changed drops what this or another process changed (S4).
+// changed invalidates the entries that this or another process changed (S4).
 func (c *Cache) changed(what changes) {
 	for _, ws := range what.workspaces {
 		c.workspaces.invalidate(ws)
@@ -520,7 +522,7 @@ func (c *Cache) changed(what changes) {
 	}
 }
 
-// changedAny drops all that can change.
+// changedAny invalidates all mutable entries.
 func (c *Cache) changedAny() {
 	c.workspaces.invalidateAll()
 	c.users.invalidateAll()
@@ -532,23 +534,24 @@ func (c *Cache) changedAny() {
 	c.counts.invalidateAll()
 }
 
-// Fresh is a Cache that asks the engine each time, and has an old answer only while
-// that is away.
+// Fresh is a view of a Cache that queries the database on every call, and serves stale entries only
+// while the database is unavailable.
 type Fresh struct {
 	*Cache
 
-	callerTTL time.Duration // how long whoever asks goes by the answer
+	callerTTL time.Duration // how long the caller caches a result
 }
 
-// Workspace is the workspace's row. Hundreds of sessions may ask for it at once.
+// Workspace returns the workspace's row. Concurrent calls, which may come from hundreds of
+// sessions, share a query.
 func (f *Fresh) Workspace(ctx context.Context, ws topology.WorkspaceID) (Workspace, error) {
-	if f.watcher == nil { // all changes come through this cache
+	if f.watcher == nil { // all writes go through this cache
 		return f.Cache.Workspace(ctx, ws)
 	}
 	return f.workspaces.refresh(ws, f.callerTTL, func() (Workspace, error) { return f.workspaceReads.do(ctx, ws, f.Directory.Workspace) })
 }
 
-// User is one person.
+// User returns one user.
 func (f *Fresh) User(ctx context.Context, p topology.Place, u topology.UserID) (User, error) {
 	k := userKey{p, u}
 	return f.users.refresh(k, f.callerTTL, func() (User, error) {
@@ -559,7 +562,7 @@ func (f *Fresh) User(ctx context.Context, p topology.Place, u topology.UserID) (
 	})
 }
 
-// Channel is a channel's row.
+// Channel returns a channel's row.
 func (f *Fresh) Channel(ctx context.Context, p topology.Place, ch topology.ChannelID) (Channel, error) {
 	return f.channels.refresh(channelKey{p, ch}, f.callerTTL, func() (Channel, error) {
 		if known, ok := f.prefetchedChannel(ctx, p, ch); ok {
@@ -569,14 +572,14 @@ func (f *Fresh) Channel(ctx context.Context, p topology.Place, ch topology.Chann
 	})
 }
 
-// Member is a user's membership.
+// Member returns a user's membership of a channel.
 func (f *Fresh) Member(ctx context.Context, p topology.Place, ch topology.ChannelID, u topology.UserID) (Membership, bool, error) {
 	k := memberKey{p, ch, u}
 	return f.memberFallback(k, f.callerTTL)(f.members.refresh(k, f.callerTTL, f.memberLoader(ctx, k)))
 }
 
-// ensureListCached sees to it that the user's list of channels is known. It is for an outage:
-// without one a failure tells nothing.
+// ensureListCached loads the user's channel list unless it is cached. It only prepares for an
+// outage, so it ignores errors.
 func (f *Fresh) ensureListCached(ctx context.Context, p topology.Place, u topology.UserID) {
 	if _, known := f.lists.lookup(userKey{p, u}); f.watcher == nil || known {
 		return

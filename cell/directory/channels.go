@@ -22,8 +22,8 @@ func scanChannel(s scanner) (c Channel, err error) {
 // numberBits is the size of a channel's number in a message id.
 const numberBits = 40
 
-// CreateChannel makes a channel with its first members and gives it its number. A
-// name that is taken is a Conflict.
+// CreateChannel creates a channel with its initial members and assigns its number. It returns
+// Conflict if the name is taken.
 func (d *Directory) CreateChannel(ctx context.Context, p topology.Place, ch Channel, members []topology.UserID) (Channel, Entry, error) {
 	err := errors.Join(validateKey("id", string(ch.ID)), validateKey("name", ch.Name), validateText("topic", ch.Topic), validateText("import_digest", ch.ImportDigest), validateText("origin", ch.Origin), validateKey("created_by", string(ch.CreatedBy)))
 	if err != nil {
@@ -65,8 +65,8 @@ func (d *Directory) CreateChannel(ctx context.Context, p topology.Place, ch Chan
 	return ch, e, nil
 }
 
-// freeNumber is a random number that no channel of the workspace has. At 100,000
-// channels one try in ten million meets another.
+// freeNumber returns a random number that no channel of the workspace uses. With 100,000 channels,
+// one attempt in ten million collides.
 func freeNumber(ctx context.Context, tx *txn, p topology.Place) (uint64, error) {
 	for {
 		var b [8]byte
@@ -84,13 +84,13 @@ func freeNumber(ctx context.Context, tx *txn, p topology.Place) (uint64, error) 
 	}
 }
 
-// Channel is one channel's row, also while it is being imported.
+// Channel returns a channel's row, even while the channel is being imported.
 func (d *Directory) Channel(ctx context.Context, p topology.Place, ch topology.ChannelID) (Channel, error) {
 	return queryOne(ctx, d, scanDeleting, "no such channel",
 		`SELECT `+channelColumns+`, `+isDeleting+` FROM channels c WHERE workspace = $1 AND generation = $2 AND id = $3`, p.Workspace, p.Generation, ch)
 }
 
-// channelsByID are the rows of some channels; what is not there is left out.
+// channelsByID returns the rows of the given channels, omitting those that do not exist.
 func (d *Directory) channelsByID(ctx context.Context, p topology.Place, ids []topology.ChannelID) ([]Channel, error) {
 	args := []any{p.Workspace, p.Generation}
 	return queryAll(ctx, d, scanDeleting,
@@ -103,23 +103,23 @@ func (d *Directory) ChannelByName(ctx context.Context, p topology.Place, name st
 		`SELECT `+channelColumns+` FROM channels WHERE workspace = $1 AND generation = $2 AND name = $3`, p.Workspace, p.Generation, name)
 }
 
-// ChannelFilter says which channels are asked for.
+// ChannelFilter selects the channels that FindChannels returns.
 type ChannelFilter struct {
-	All  bool   // private ones, too, that the user is not in
-	Mine bool   // only those that the user is in
-	Name string // only those whose names have this in them
+	All  bool   // include private channels that the user is not a member of
+	Mine bool   // only channels that the user is a member of
+	Name string // only channels whose name contains this string
 }
 
-// ListChannels pages, by name, the channels that a user may see: public ones and
-// the user's own; all for an admin. Channels being imported are nobody's.
+// ListChannels returns a page of the channels visible to a user, sorted by name: public channels
+// and the user's own, or all channels for an admin. It omits channels that are being imported.
 func (d *Directory) ListChannels(ctx context.Context, p topology.Place, u topology.UserID, admin bool, after string, limit int) ([]Channel, error) {
 	return d.FindChannels(ctx, p, u, ChannelFilter{All: admin}, after, limit)
 }
 
-// likeEscaper hides what LIKE takes for more than itself.
+// likeEscaper escapes the wildcards of a LIKE pattern.
 var likeEscaper = strings.NewReplacer(`!`, `!!`, `%`, `!%`, `_`, `!_`) //nolint:gochecknoglobals // a constant table
 
-// FindChannels is ListChannels for some of them.
+// FindChannels is like ListChannels, but applies a filter.
 func (d *Directory) FindChannels(ctx context.Context, p topology.Place, u topology.UserID, f ChannelFilter, after string, limit int) ([]Channel, error) {
 	const own = `EXISTS (SELECT 1 FROM members m
 		      WHERE m.workspace = c.workspace AND m.generation = c.generation AND m.channel = c.id AND m.member = $5)`
@@ -136,14 +136,14 @@ func (d *Directory) FindChannels(ctx context.Context, p topology.Place, u topolo
 		`SELECT `+channelColumns+` FROM channels c WHERE workspace = $1 AND generation = $2 AND name > $3 AND importing = 0`+which+` ORDER BY name LIMIT $6`, args...)
 }
 
-// Imports pages, by name, the channels that imports made or are filling.
+// Imports returns a page of the channels created by finished or running imports, sorted by name.
 func (d *Directory) Imports(ctx context.Context, p topology.Place, after string, limit int) ([]Channel, error) {
 	return queryAll(ctx, d, scanChannel,
 		`SELECT `+channelColumns+` FROM channels WHERE workspace = $1 AND generation = $2 AND name > $3 AND import_digest <> '' ORDER BY name LIMIT $4`,
 		p.Workspace, p.Generation, after, clampLimit(limit))
 }
 
-// FinishImport shows an imported channel; one that is shown stays so.
+// FinishImport makes an imported channel visible. It is idempotent.
 func (d *Directory) FinishImport(ctx context.Context, p topology.Place, ch topology.ChannelID) error {
 	return d.tx(ctx, func(tx *txn) error {
 		if err := lockForWrite(ctx, tx, p); err != nil {
@@ -164,7 +164,7 @@ func (d *Directory) FinishImport(ctx context.Context, p topology.Place, ch topol
 	})
 }
 
-// unique drops repeats and keeps the order.
+// unique removes duplicates, preserving order.
 func unique(us []topology.UserID) []topology.UserID {
 	seen := make(map[topology.UserID]bool, len(us))
 	var out []topology.UserID

@@ -8,7 +8,7 @@ import (
 	"parley/internal/topology"
 )
 
-// Rows is what channel servers ask for: a Directory, or a Cache's Fresh.
+// Rows is the set of queries that channel servers need. Directory and Fresh implement it.
 type Rows interface {
 	Workspace(ctx context.Context, ws topology.WorkspaceID) (Workspace, error)
 	Channel(ctx context.Context, p topology.Place, ch topology.ChannelID) (Channel, error)
@@ -17,14 +17,14 @@ type Rows interface {
 	UsersByName(ctx context.Context, p topology.Place, names []string) (map[string]topology.UserID, error)
 }
 
-// channelAdapter answers what channel servers ask.
+// channelAdapter implements channel.Directory on top of Rows.
 type channelAdapter struct{ Rows }
 
-// ForChannels is the directory as channel servers see it: asked each time, save for
-// whether a workspace is open, since they keep answers themselves for as long as is
-// allowed. What they get from memory while the engine is away is that much younger (S2).
+// ForChannels adapts r for channel servers. They cache results themselves for the maximum allowed
+// time, so calls go to the database, except for checking whether a workspace is open. During an
+// outage, the allowed staleness is reduced by the servers' own cache time (S2).
 //
-//nolint:ireturn // it is the consumer's interface
+//nolint:ireturn // the consumer defines this interface
 func ForChannels(r Rows) channel.Directory {
 	if f, ok := r.(*Fresh); ok {
 		r = &Fresh{Cache: f.Cache, callerTTL: channel.KnownMax}
@@ -32,8 +32,8 @@ func ForChannels(r Rows) channel.Directory {
 	return channelAdapter{r}
 }
 
-// Open reports whether the workspace is open at the place's generation. Unless it has to
-// be fresh, a yes may be as old as a Cache's answers; a no is always the engine's.
+// Open reports whether the workspace is open at p's generation. Unless fresh is set, a true result
+// may come from the cache. A false result always comes from the database.
 func (f channelAdapter) Open(ctx context.Context, p topology.Place, fresh bool) (bool, error) {
 	if known, ok := f.Rows.(*Fresh); ok && !fresh {
 		if open, err := openAt(p)(known.Cache.Workspace(ctx, p.Workspace)); open || err != nil {
@@ -43,11 +43,11 @@ func (f channelAdapter) Open(ctx context.Context, p topology.Place, fresh bool) 
 	return openAt(p)(f.Workspace(ctx, p.Workspace))
 }
 
-// Copying reports whether the place is being copied to this cell.
+// Copying reports whether the workspace generation is being copied to this cell.
 func (f channelAdapter) Copying(ctx context.Context, p topology.Place) (bool, error) {
 	load := f.Workspace
 	if known, ok := f.Rows.(*Fresh); ok {
-		load = known.Cache.Workspace // each page of a copy asks; one that comes late finds nothing to add
+		load = known.Cache.Workspace // called for every copied page; a late page has nothing new to add
 	}
 	w, err := load(ctx, p.Workspace)
 	if problem.Is(err, problem.NotFound) {
@@ -65,9 +65,8 @@ func openAt(p topology.Place) func(Workspace, error) (bool, error) {
 	}
 }
 
-// Known reports whether the cell has the workspace at its generation, open or not. It is
-// for the network between channel servers, whose every request asks; a no is always the
-// engine's.
+// Known reports whether the cell has the workspace at p's generation, open or not. It is called for
+// every RPC between channel servers. A false result always comes from the database.
 func (c *Cache) Known(ctx context.Context, p topology.Place) (bool, error) {
 	w, err := c.Workspace(ctx, p.Workspace)
 	if err == nil && w.Generation != p.Generation {
@@ -79,15 +78,15 @@ func (c *Cache) Known(ctx context.Context, p topology.Place) (bool, error) {
 	return err == nil && w.Generation == p.Generation, err
 }
 
-// ChannelInfo is the channel's row.
+// ChannelInfo returns the channel's metadata.
 func (f channelAdapter) ChannelInfo(ctx context.Context, ch topology.ChannelRef) (channel.Info, error) {
 	c, err := f.Channel(ctx, ch.Place, ch.Channel)
 	return channel.Info{Number: c.Number, Importing: c.Importing, Deleting: c.Deleting, Private: c.Private}, err
 }
 
-// IsMember reports whether the user is a member. The first question about a user has
-// the whole list kept: who has posted in one channel may then post in all of theirs
-// while the engine is away, also at a process that serves no sessions.
+// IsMember reports whether the user is a member. The first call for a user caches their whole
+// channel list, so that a user who has posted in one channel can post in all of their channels
+// during a database outage, even through a process that serves no sessions.
 func (f channelAdapter) IsMember(ctx context.Context, ch topology.ChannelRef, u topology.UserID) (bool, error) {
 	if fresh, ok := f.Rows.(*Fresh); ok {
 		fresh.ensureListCached(ctx, ch.Place, u)
@@ -96,7 +95,8 @@ func (f channelAdapter) IsMember(ctx context.Context, ch topology.ChannelRef, u 
 	return ok, err
 }
 
-// Members are the channel's members. No cache keeps them.
+// Members returns the channel's members, uncached. If there are more than limit, it returns none
+// and all is false.
 func (f channelAdapter) Members(ctx context.Context, ch topology.ChannelRef, limit int) (us []topology.UserID, all bool, err error) {
 	if us, err = f.Rows.Members(ctx, ch.Place, ch.Channel, "", limit+1); err != nil || len(us) > limit {
 		return nil, false, err

@@ -9,42 +9,43 @@ import (
 	"parley/internal/topology"
 )
 
-// While a workspace moves, who serves it is decided elsewhere, within milliseconds. Many wait
-// for that at once: the row is read for all of them together.
+// During cutover, the control plane decides within milliseconds which cell serves the workspace.
+// Many requests wait for that decision, so they share reads of the row.
 const (
-	minMovePollInterval  = 2 * time.Millisecond // at first; each next pause is longer
+	minMovePollInterval  = 2 * time.Millisecond // grows after each poll
 	maxMovePollInterval  = 50 * time.Millisecond
-	coalescedReadTimeout = 5 * time.Second // one read of the row
+	coalescedReadTimeout = 5 * time.Second
 	moveWaitTimeout      = time.Minute
 )
 
-// Leaving reports whether another cell may copy the workspace at the moment: only then can it
-// be elsewhere within the time that an answer from memory may be old.
+// Leaving reports whether another cell may currently be copying the workspace. Only then can it
+// change owner within the cache TTL.
 func (w Workspace) Leaving() bool { return w.Reading > w.Move || w.State != StateOpen }
 
-// Serving is the workspace's row for who has read something of it and is about to answer: a
-// cell that has lost a workspace must not tell of it what is not true any more. The row is as
-// old as the question at most, or the workspace can't have left since.
+// Serving returns the workspace's row for the ownership check between reading data and responding,
+// so that a cell that has lost the workspace does not return stale data. The row is read after the
+// call begins, unless the workspace cannot have moved since it was cached.
 func (c *Cache) Serving(ctx context.Context, ws topology.WorkspaceID) (Workspace, error) {
 	w, err := c.Workspace(ctx, ws)
-	if err != nil || c.watcher == nil || !w.Leaving() { // without a watch all changes come through this cache
+	if err != nil || c.watcher == nil || !w.Leaving() { // without a watcher, all writes go through this cache
 		return w, err
 	}
 	return c.workspaceReads.do(ctx, ws, c.Directory.Workspace)
 }
 
-// Settled is the workspace's row once it is decided where the workspace is, and whether it
-// takes everything there.
+// Settled waits until the workspace is no longer closing, fenced or being copied, and returns its
+// row.
 func (c *Cache) Settled(ctx context.Context, ws topology.WorkspaceID) (Workspace, error) {
 	return c.moveWaiters.wait(ctx, ws, c.Directory.Workspace)
 }
 
 type readRow = func(context.Context, topology.WorkspaceID) (Workspace, error)
 
-// coalescer joins questions about a workspace: one is answered by a read that begins after it.
+// coalescer merges concurrent reads for one workspace. Each caller gets the result of a read that
+// started after its call.
 type coalescer[V any] struct {
 	mu   sync.Mutex
-	next map[topology.WorkspaceID]*sharedRead[V] // that has not begun
+	next map[topology.WorkspaceID]*sharedRead[V] // the read that has not started yet
 	busy map[topology.WorkspaceID]bool
 }
 
@@ -55,8 +56,8 @@ type sharedRead[V any] struct {
 }
 
 func (l *coalescer[V]) do(ctx context.Context, ws topology.WorkspaceID, read func(context.Context, topology.WorkspaceID) (V, error)) (zero V, _ error) {
-	if err := ctx.Err(); err != nil { // else an answer could still win
-		return zero, problem.Wrap(err, problem.Unavailable, "the request took too long; try again")
+	if err := ctx.Err(); err != nil { // otherwise the select below could still pick a result
+		return zero, problem.Wrap(err, problem.Unavailable, "the request timed out or was canceled; try again")
 	}
 	l.mu.Lock()
 	n := l.next[ws]
@@ -68,7 +69,7 @@ func (l *coalescer[V]) do(ctx context.Context, ws topology.WorkspaceID, read fun
 		l.next[ws] = n
 		if !l.busy[ws] {
 			l.busy[ws] = true
-			go l.readLoop(context.WithoutCancel(ctx), ws, read) // ends with the last question, within lookMax
+			go l.readLoop(context.WithoutCancel(ctx), ws, read) // exits after the last queued read, each of which has a timeout
 		}
 	}
 	l.mu.Unlock()
@@ -76,7 +77,7 @@ func (l *coalescer[V]) do(ctx context.Context, ws topology.WorkspaceID, read fun
 	case <-n.done:
 		return n.row, n.err
 	case <-ctx.Done():
-		return zero, problem.Wrap(ctx.Err(), problem.Unavailable, "the request took too long; try again")
+		return zero, problem.Wrap(ctx.Err(), problem.Unavailable, "the request timed out or was canceled; try again")
 	}
 }
 
@@ -98,14 +99,14 @@ func (l *coalescer[V]) readLoop(ctx context.Context, ws topology.WorkspaceID, re
 	}
 }
 
-// moveWaiters is the workspaces that somebody waits for.
+// moveWaiters tracks the workspaces for which callers await the outcome of a move.
 type moveWaiters struct {
 	mu  sync.Mutex
 	all map[topology.WorkspaceID]*moveWait
 }
 
 type moveWait struct {
-	sharedRead[Workspace] // of the row that ended it
+	sharedRead[Workspace] // the final read, which ended the wait
 	wake                  chan struct{}
 }
 
@@ -118,7 +119,7 @@ func (s *moveWaiters) wait(ctx context.Context, ws topology.WorkspaceID, read re
 		}
 		w = &moveWait{sharedRead: sharedRead[Workspace]{done: make(chan struct{})}, wake: make(chan struct{}, 1)}
 		s.all[ws] = w
-		go s.poll(context.WithoutCancel(ctx), ws, w, read) // ends within settleMax
+		go s.poll(context.WithoutCancel(ctx), ws, w, read) // exits within moveWaitTimeout
 	}
 	s.mu.Unlock()
 	select {
@@ -129,7 +130,7 @@ func (s *moveWaiters) wait(ctx context.Context, ws topology.WorkspaceID, read re
 	}
 }
 
-// poll reads a row until it is settled. An engine that does not answer is asked again.
+// poll reads the row until the move is committed or aborted. It retries after database errors.
 func (s *moveWaiters) poll(ctx context.Context, ws topology.WorkspaceID, w *moveWait, read readRow) {
 	ctx, cancel := context.WithTimeout(ctx, moveWaitTimeout)
 	defer cancel()
@@ -154,7 +155,7 @@ func (s *moveWaiters) poll(ctx context.Context, ws topology.WorkspaceID, w *move
 	close(w.done)
 }
 
-// changed has a row read at once that this process has changed.
+// changed triggers an immediate poll of a row that this process has written.
 func (s *moveWaiters) changed(ws topology.WorkspaceID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

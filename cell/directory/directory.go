@@ -1,15 +1,14 @@
-// Package directory keeps what a cell knows of its workspaces beside their
-// messages: the workspace's own row, people, channels, who is in which, and the
-// outbox of changes of membership that are not in their channel's log yet.
+// Package directory stores a cell's workspace metadata: the workspace row, users, channels,
+// memberships, and the outbox of membership changes that are not yet in their channel's log.
 //
 // Invariants:
 //
-//	D1 Every write of a workspace's content looks at the workspace's row in the same
-//	   transaction, and is refused (kind Moved) unless that is open at the
-//	   writer's generation. While it is closing, only what is in the outbox is carried out.
-//	D2 A change of membership, its outbox entry and the next urev of everybody it
-//	   concerns are one transaction.
-//	D3 A workspace's epoch never goes back.
+//	D1 Every write to a workspace's data checks the workspace row in the same
+//	   transaction, and fails with kind Moved unless the workspace is open at the
+//	   writer's generation. A closing workspace only completes its outbox entries.
+//	D2 A membership change, its outbox entry and the next urev of every affected
+//	   user are written in one transaction.
+//	D3 A workspace's epoch never decreases.
 package directory
 
 import (
@@ -28,22 +27,24 @@ import (
 	"parley/internal/topology"
 )
 
-// State says whether a cell serves a workspace.
+// State determines whether a cell serves a workspace.
 type State string
 
-// The states. What leads from one to another when a workspace moves says Order.
+// The workspace states. Order.After defines the transitions during a move.
 const (
 	StateOpen State = "open"
-	// StateClosing is served, but nothing new comes into the directory: it is moving away.
+	// StateClosing means that the workspace is moving out: it is served, but its directory is
+	// closed to writes.
 	StateClosing State = "closing"
-	StateFenced  State = "fenced" // moving away: nobody is answered until that is decided
-	StateMoved   State = "moved"  // another cell has it
+	StateFenced  State = "fenced" // moving out: requests wait until the move commits or aborts
+	StateMoved   State = "moved"  // another cell owns the workspace
 	StateCopy    State = "copy"   // moving in: not served yet
-	// StateDeleted is for good at the row's generation: what was stored of it goes.
+	// StateDeleted is permanent for the row's generation, whose data is purged.
 	StateDeleted State = "deleted"
 )
 
-// Workspace is a cell's own row about a workspace: by it alone it serves.
+// Workspace is a cell's local row for a workspace. This row alone determines whether the cell
+// serves it.
 type Workspace struct {
 	ID         topology.WorkspaceID
 	Epoch      topology.Epoch
@@ -51,12 +52,12 @@ type Workspace struct {
 	State      State
 	Slug, Name string
 
-	Move    topology.Move   // the newest that the cell has heard of; 0 = none
-	Owner   topology.CellID // whose it is, if it is not this cell's
-	Reader  topology.CellID // which cell may copy it …
-	Reading topology.Move   // … for which move
+	Move    topology.Move   // the latest move known to this cell; 0 if none
+	Owner   topology.CellID // the owning cell, if it is not this one
+	Reader  topology.CellID // the cell that may copy the workspace
+	Reading topology.Move   // the move for which Reader has access
 
-	ToolsSince int64 // µs: tokens of tools that were made up to then don't count
+	ToolsSince int64 // service tokens issued up to this time (µs) are revoked
 }
 
 // Open reports whether the cell serves the workspace.
@@ -65,31 +66,32 @@ func (w Workspace) Open() bool { return w.State == StateOpen || w.State == State
 // Serves reports whether the cell serves the workspace at an epoch.
 func (w Workspace) Serves(e topology.Epoch) bool { return w.Open() && w.Epoch == e }
 
-// MayServe reports whether the cell may serve it at that epoch soon: it is moving to here, and
-// who asks has heard first, or away, which is not decided.
+// MayServe reports whether the cell may soon serve the workspace at epoch e. Either the workspace
+// is moving in and the caller learned of the commit first, or it is moving out and the move can
+// still be aborted.
 func (w Workspace) MayServe(e topology.Epoch) bool {
 	return w.State == StateFenced && w.Epoch == e || w.State == StateCopy && w.Epoch < e
 }
 
-// Undecided reports whether something that can't be done now may be possible soon, here or
-// elsewhere: the workspace is moving.
+// Undecided reports whether the workspace is moving, so that a request rejected now may soon
+// succeed in this or another cell.
 func (w Workspace) Undecided() bool {
 	return w.State == StateClosing || w.State == StateFenced || w.State == StateCopy
 }
 
-// Place is the workspace as its rows are keyed.
+// Place returns the workspace ID and generation, which key the workspace's rows.
 func (w Workspace) Place() topology.Place {
 	return topology.Place{Workspace: w.ID, Generation: w.Generation}
 }
 
-// User is a person of a workspace.
+// User is a user account in a workspace.
 type User struct {
 	ID                topology.UserID
 	Name, DisplayName string
 	Admin             bool
 	Inactive          bool
-	SignedOut         int64  // µs: tokens that were made up to then don't count
-	Ended             string // the sign-ins that were ended lately, with spaces between
+	SignedOut         int64  // tokens issued up to this time (µs) are revoked
+	Ended             string // space-separated IDs of recently revoked sign-ins
 }
 
 // Channel is a channel's row.
@@ -98,10 +100,10 @@ type Channel struct {
 	Number       uint64 // 40 bits, unique in the workspace; part of message ids
 	Name, Topic  string
 	Private      bool
-	Importing    bool // being filled: nobody sees it
-	Deleting     bool // its deletion is under way; only Channel tells
+	Importing    bool // an import is in progress and the channel is hidden
+	Deleting     bool // a deletion is in progress; set only by the Channel method
 	ImportDigest string
-	Origin       string // which channel it is where it comes from; imports only
+	Origin       string // the channel's ID in the system it was imported from
 	CreatedBy    topology.UserID
 	CreatedTS    int64 // µs
 }
@@ -109,28 +111,27 @@ type Channel struct {
 // Membership is a user in a channel.
 type Membership struct {
 	Channel topology.ChannelID
-	// JoinedSeq and JoinedRev are where the channel was when the user joined:
-	// what is older is not unread. Until the joining is in the channel's log,
-	// JoinedSeq is above every seq.
+	// JoinedSeq and JoinedRev are the channel's head when the user joined. Older messages do not
+	// count as unread. Until the join is in the channel's log, JoinedSeq is greater than every seq.
 	JoinedSeq topology.Seq
 	JoinedRev topology.Rev
 }
 
-// Entry is a change of membership that is to be put into its channel's log.
+// Entry is an outbox entry: a membership change that must be appended to its channel's log.
 type Entry struct {
-	ID       uint64 // rising; 0 = nothing is to be done
+	ID       uint64 // increasing; 0 means that there is nothing to do
 	Place    topology.Place
 	Channel  topology.ChannelID
 	Kind     change.Kind
 	Author   topology.UserID
 	Subjects []topology.UserID
 	At       time.Time
-	AtRev    topology.Rev // of a deletion: where the channel has to be; 0 = anywhere
+	AtRev    topology.Rev // for a deletion, the required head rev; 0 means any
 }
 
-// Key makes the entry's change in the channel's log safe to repeat. A log that was copied from
-// another cell has that cell's keys, and its counter meets this one's: so the generation is in
-// them, but for the first, whose keys are in logs without.
+// Key returns the entry's idempotency key in the channel's log. A log copied from another cell
+// contains keys from that cell's counter, which could collide with ours, so the key includes the
+// generation. The first generation omits it, to match the keys in existing logs.
 func (e Entry) Key() string {
 	key := "outbox-" + strconv.FormatUint(e.ID, 10)
 	if e.Place.Generation > 1 && !failpoint.Mutant(failpoint.OldKeys) {
@@ -139,7 +140,7 @@ func (e Entry) Key() string {
 	return key
 }
 
-// What a UserChange is.
+// The values of UserChange.Kind.
 const (
 	Gained = "gained"
 	Lost   = "lost"
@@ -154,97 +155,92 @@ type UserChange struct {
 	At      int64 // µs
 }
 
-// Directory is a cell's directory. The SQL is the same for every engine, so there
-// is no interface between: an engine is another way to open one. The contract is
-// run by directorytest, against each:
+// Directory is a cell's metadata store. All databases use the same SQL, so there is one concrete
+// type with a constructor per database. Package directorytest verifies this contract against each:
 //
-//  1. PutWorkspace stores a row. The same epoch again may change state and names;
-//     a lower one, or another generation at the same epoch, is a Conflict (D3).
-//  2. Every other write is refused with kind Moved, and does nothing, unless the
-//     workspace is open at the place's generation (D1). Reads answer in any state,
-//     and only for their place: nothing of another workspace or generation shows.
-//  3. PutPeople returns people in the order given, all or nothing. Without an origin a
-//     name that exists, by its bytes, gives who has it, unchanged. With one, in this
-//     order: Is names the person, whose the origin is from now on; the origin is known,
-//     and gives its person; exactly one person has the address, and no other origin of
-//     the same team; else somebody is added, under a name that nobody has in any
-//     spelling. A dry run answers the same and changes nothing. What is stored of a
-//     person stays as it is.
-//  4. CreateChannel gives a number of 40 bits, not 0, that no other channel of the
-//     workspace has. A name or id that is taken is a Conflict; a first member who is
-//     not of the workspace is Invalid. A channel being imported is in no list, and
-//     its members can't be changed (Conflict) until FinishImport.
-//  5. AddMembers and RemoveMember change rows, count, outbox and urevs together (D2).
-//     The entry names exactly those whose membership changed; if there are none, it
-//     is the zero Entry and nothing was done.
-//  6. Outbox ids rise in the order of commits. OutboxPending leaves out what is not
-//     open here. OutboxDone notes where the channel was in the rows that this very
-//     entry made, and takes the entry out; once, however often it is called.
-//  7. A user's changes are numbered 1, 2, 3 … without gaps, over all channels, and
-//     the user's urev is the last of them.
-//  8. ListChannels shows public channels, the user's own, and all to an admin.
-//  9. Pages rise, by bytes, from after the cursor on; a limit below 1 gives nothing,
-//     one above 10,000 gives 10,000.
-//  10. What was answered is kept, also over a crash or the loss of power; of a write
-//     that was not answered, all is there or nothing.
-//  11. Writers may come at once; readers see whole transactions, and every write
-//     that was answered before they asked.
-//  12. A context that has ended gives kind Unavailable.
-//  13. Text that is not valid UTF-8, or has a NUL, is Invalid with its field in a
-//     write. Nobody has it: who asks for it finds nothing, or has an Invalid cursor.
-//  14. A Lease is one holder's until it ends by a holder's clock, and may be renewed
-//     by that one before.
-//  15. DeleteChannel gives an entry, the same again while it is pending. OutboxDone makes
-//     the channel gone in one transaction: no read knows it, its name is free, and it is
-//     among the Purges. OutboxRefused leaves it as it was. DropMembers takes its members out
-//     some at a time, each with their next urev (D2).
-//  16. A workspace that is put with StateDeleted, at a higher epoch, is among the Purges with
-//     all of its generation. Its row stays: nothing but a higher epoch with a higher
-//     generation opens it again. The same deletion again changes nothing.
-//  17. ForgetRows drops the rows of what is among the Purges and nothing else, some at a time,
-//     and its entry with the last of them.
-//  18. Move carries out a step of a move only if the row is as Order.After says, and gives the
-//     row as it is then. Whatever a former generation has is among the Purges.
-//  19. Table pages all that a place has, PutTable makes the same of a copy, and only the last one
-//     that claimed the copy may.
-//  20. PutStanding decides from when on somebody's tokens count, and takes out their links and
-//     sign-ins.
-//  21. A link becomes one sign-in, whatever comes at once; who repeats the request soon gets the same.
-//     A sign-in goes on until SignInLife after its last use, or until it is ended: User tells of that
-//     for EndedFor. No secret can be read from the tables.
+//  1. PutWorkspace stores a row. A write with the same epoch may change the state and names. A
+//     lower epoch, or a different generation at the same epoch, is a Conflict (D3).
+//  2. Every other write fails with kind Moved and has no effect unless the workspace is open at the
+//     given generation (D1). Reads work in any state, and never return data of another workspace or
+//     generation.
+//  3. PutPeople is atomic and returns users in input order. Without an origin, a byte-identical
+//     name returns the existing user, unchanged. With an origin, the first matching rule applies:
+//     Is names a user, who is linked to the origin from then on; the origin is already linked to a
+//     user; exactly one user has the email address, and has no other origin in the same team;
+//     otherwise a user is created, with a name that is unique after case and Unicode folding. A dry
+//     run returns the same result and changes nothing. Existing users are never modified.
+//  4. CreateChannel assigns a non-zero 40-bit number that is unique in the workspace. A duplicate
+//     name or ID is a Conflict, and an initial member from outside the workspace is Invalid. Until
+//     FinishImport, a channel being imported is not listed and changing its members is a Conflict.
+//  5. AddMembers and RemoveMember update the rows, member count, outbox and urevs atomically (D2).
+//     The entry lists exactly the users whose membership changed. If there are none, the call has
+//     no effect and returns the zero Entry.
+//  6. Outbox IDs increase in commit order. OutboxPending omits workspaces that are not open in this
+//     cell. OutboxDone records the join position in the rows that this particular entry created,
+//     and removes the entry. It is idempotent.
+//  7. A user's changes are numbered 1, 2, 3 and so on without gaps, across all channels. The user's
+//     urev is the latest number.
+//  8. ListChannels returns public channels and the user's own, or all channels for an admin.
+//  9. Pages are in ascending byte order and start after the cursor. A limit below 1 returns
+//     nothing, and limits are capped at 10,000.
+//  10. Acknowledged writes survive a crash or power loss. An unacknowledged write is applied
+//     completely or not at all.
+//  11. Concurrent writers are safe. Readers see whole transactions, and every write acknowledged
+//     before the read began.
+//  12. A canceled or expired context results in kind Unavailable.
+//  13. Writing text that is not valid UTF-8 or contains NUL is Invalid, and the error names the
+//     field. Looking up such text finds nothing, and using it as a cursor is Invalid.
+//  14. A Lease belongs to one holder until it expires by the caller's clock. The holder may renew
+//     it before then.
+//  15. DeleteChannel returns an entry, and returns the same one again while it is pending.
+//     OutboxDone deletes the channel in one transaction: reads no longer find it, its name is free,
+//     and Purges lists it. OutboxRefused leaves the channel unchanged. DropMembers removes its
+//     members in batches and increments each one's urev (D2).
+//  16. Storing a workspace with StateDeleted at a higher epoch adds its whole generation to Purges.
+//     Its row remains, and only a higher epoch with a higher generation reopens it. Repeating the
+//     deletion has no effect.
+//  17. ForgetRows deletes only rows that a pending purge covers, in batches, and removes the purge
+//     entry with the last batch.
+//  18. Move applies a step only if Order.After allows it, and returns the resulting row. A replaced
+//     generation is added to Purges.
+//  19. Table pages through all data of a workspace generation, and PutTable writes the same data to
+//     a copy. Only the latest claimant of the copy may write.
+//  20. PutStanding revokes the tokens issued to a user so far, and deletes the user's sign-in links
+//     and sign-ins.
+//  21. A link creates exactly one sign-in, even under concurrent requests, and a prompt retry
+//     returns the same one. A sign-in lasts until SignInLife after its last use, or until it is
+//     revoked. User reports a revocation for EndedFor. Secrets cannot be recovered from the tables.
 type Directory struct {
 	engine      engine
 	write       *sql.DB
 	read        *sql.DB
-	queries     querier // read, or what keeps its questions compiled
+	queries     querier // the read pool, or a prepared statement cache around it
 	listBatcher batcher[[]Membership]
 	userBatcher batcher[User]
-	watcher     *watcher // nil if the engine is in this process: it can't be away
+	watcher     *watcher // nil for an embedded database, which is always reachable
 	now         func() time.Time
 	log         *slog.Logger
 }
 
-// initBatchers is the directory once it can be asked.
+// initBatchers connects the query batchers to d and returns d.
 func (d *Directory) initBatchers() *Directory {
 	d.listBatcher.load, d.userBatcher.load = d.loadMemberships, d.loadUsers
 	return d
 }
 
-// Close waits for what is under way and closes the directory.
+// Close waits for in-flight queries and closes the directory.
 func (d *Directory) Close() error {
 	return errors.Join(d.watcher.stop(), d.read.Close(), d.write.Close())
 }
 
-// pendingSeq stands for the seq of a joining that is not in the log yet.
+// pendingSeq is the JoinedSeq of a join that is not in the channel's log yet.
 const pendingSeq = topology.Seq(math.MaxInt64)
 
-// lockForWrite is D1. The row stays locked until the transaction ends: nobody closes
-// the workspace meanwhile, and its writers go one after the other. On an engine
-// where each statement sees what was committed before it (Postgres's READ
-// COMMITTED) that is all it takes: whatever a writer looks at in its workspace after
-// this is as the last writer left it and stays so. Writers of different workspaces
-// share the counter alone, which each locks after its workspace: no two can wait
-// for each other.
+// lockForWrite enforces D1. The workspace row stays locked until the transaction ends, which keeps
+// the workspace from being closed and serializes its writers. That is sufficient if each statement
+// sees all earlier commits (READ COMMITTED in Postgres): whatever the transaction reads in its
+// workspace afterwards is current and cannot change. Writers of different workspaces share only the
+// change counter, which they always lock after their workspace, so they cannot deadlock.
 func lockForWrite(ctx context.Context, tx *txn, p topology.Place) error {
 	if failpoint.Mutant(failpoint.WriteClosing) {
 		return lockForOutbox(ctx, tx, p)
@@ -252,7 +248,8 @@ func lockForWrite(ctx context.Context, tx *txn, p topology.Place) error {
 	return lockInState(ctx, tx, p, StateOpen)
 }
 
-// lockForOutbox is mayWrite for what the outbox has.
+// lockForOutbox is like lockForWrite, but also accepts a closing workspace, whose outbox must still
+// drain.
 func lockForOutbox(ctx context.Context, tx *txn, p topology.Place) error {
 	return lockInState(ctx, tx, p, StateOpen, StateClosing)
 }
@@ -270,8 +267,8 @@ func lockInState(ctx context.Context, tx *txn, p topology.Place, states ...State
 	return err
 }
 
-// nextChangeID raises the cell's counter of changes. The row stays locked until the
-// transaction ends, so that numbers rise in the order of commits.
+// nextChangeID increments the cell's change counter. The row stays locked until the transaction
+// ends, so IDs increase in commit order.
 func nextChangeID(ctx context.Context, tx *txn) (n uint64, err error) {
 	err = tx.QueryRowContext(ctx, `UPDATE counters SET value = value + 1 WHERE name = 'outbox' RETURNING value`).Scan(&n)
 	return n, err

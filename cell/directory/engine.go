@@ -11,24 +11,25 @@ import (
 	"parley/internal/sleep"
 )
 
-// engine is where SQLite and Postgres differ. The SQL, the migrations and all else
-// are the same.
+// engine abstracts the differences between SQLite and Postgres. They share all other SQL and the
+// migrations.
 type engine interface {
-	// forUpdate ends a query whose row nobody else may change, nor ask for in this
-	// way, until the transaction ends.
+	// forUpdate returns the query suffix that locks the selected rows until the transaction ends.
 	forUpdate() string
-	// inList has an UPDATE change the rows in which a column has one of many values, given as
-	// placeholders: what follows on SET, and what is added to WHERE.
+	// inList returns SQL fragments that restrict an UPDATE to rows whose column matches one of the
+	// given placeholders. from goes after the SET clause, and the other fragment extends the WHERE
+	// clause.
 	inList(column, values string) (from, and string)
-	// classify gives an error of the engine its kind.
+	// classify maps a database error to an error with a problem kind.
 	classify(err error) error
-	// rolledBack reports whether a COMMIT that failed has certainly done nothing.
+	// rolledBack reports whether a failed COMMIT definitely had no effect.
 	rolledBack(err error) bool
-	// retryable reports whether what failed has done nothing and may go well at once.
+	// retryable reports whether the failed operation had no effect and may succeed if retried
+	// immediately.
 	retryable(err error) bool
 }
 
-// txn is a transaction.
+// txn is a transaction with the database's SQL dialect helpers.
 type txn struct {
 	*sql.Tx
 
@@ -37,15 +38,14 @@ type txn struct {
 }
 
 const (
-	// maxAttempts bounds how often a transaction is begun: two that lock each other
-	// out are rare, since all lock in one order.
+	// maxAttempts limits the attempts per transaction. Deadlocks are rare, because all transactions
+	// lock in the same order.
 	maxAttempts = 4
-	// initialBackoff is the first pause between two; each next one is twice as long.
+	// initialBackoff is the delay before the first retry. It doubles with each attempt.
 	initialBackoff = 5 * time.Millisecond
 )
 
-// call runs do within the time that a call may take. What did nothing and may go
-// well now is tried again.
+// call runs do under the call timeout and retries it after retryable errors.
 func (d *Directory) call(ctx context.Context, do func(ctx context.Context) error) error {
 	ctx, finish, err := d.beginCall(ctx)
 	if err != nil {
@@ -61,8 +61,8 @@ func (d *Directory) call(ctx context.Context, do func(ctx context.Context) error
 	}
 }
 
-// beginCall begins a call, unless the engine is known to be away; leave ends it and
-// gives its error a kind.
+// beginCall starts a call, or fails fast if the database is known to be unavailable. finish ends
+// the call and classifies its error.
 func (d *Directory) beginCall(ctx context.Context) (_ context.Context, finish func(error) error, _ error) {
 	if d.watcher == nil {
 		return ctx, d.engine.classify, nil
@@ -83,8 +83,8 @@ func (d *Directory) beginCall(ctx context.Context) (_ context.Context, finish fu
 	}, nil
 }
 
-// tx runs do in a transaction, maybe more than once: do starts afresh each time. A
-// transaction that failed did nothing, save one of kind Unknown.
+// tx runs do in a transaction. It may retry, so do must reset its state on each run. A failed
+// transaction has no effect, unless the error is of kind Unknown.
 func (d *Directory) tx(ctx context.Context, do func(*txn) error) error {
 	return d.call(ctx, func(ctx context.Context) error { return d.txOnce(ctx, do) })
 }
@@ -96,55 +96,57 @@ func (d *Directory) txOnce(ctx context.Context, do func(*txn) error) error {
 	}
 	err = do(&txn{tx, d.engine.forUpdate(), d.engine.inList})
 	if err == nil {
-		err = ctx.Err() // from here on its end would leave the outcome open
+		err = ctx.Err() // after this point, cancellation would leave the outcome unknown
 	}
 	if err != nil {
-		_ = tx.Rollback() // the failure is what to report
+		_ = tx.Rollback() // report the original error
 		return err
 	}
 	if err = tx.Commit(); err != nil && !d.engine.rolledBack(err) {
 		return &problem.Error{
-			Kind: problem.Unknown, Msg: "the change may have been made, or not; look, or try again", RetryAfter: retryAfter,
+			Kind: problem.Unknown, Msg: "the commit was not confirmed and the change may have been applied; check its result or try again", RetryAfter: retryAfter,
 			Cause: errors.Join(errUnreachable, err),
 		}
 	}
 	return err
 }
 
-// errUnreachable marks errors that say nothing but that nobody answered.
-var errUnreachable = errors.New("the directory's engine can't be reached")
+// errUnreachable marks errors that only mean that the database did not respond.
+var errUnreachable = errors.New("the directory database is unreachable")
 
 func isUnreachable(err error) bool { return errors.Is(err, errUnreachable) }
 
-// retryAfter is when a caller may come again: the engine is looked at each second.
+// retryAfter is the retry delay suggested to callers. The database is polled every second.
 const retryAfter = 2 * time.Second
 
-// unreachable is the error of a call that did nothing since nobody answered.
+// unreachable returns the error for a call that had no effect because the database did not respond.
 func unreachable(cause error) error {
 	return &problem.Error{
-		Kind: problem.Unavailable, Msg: "the directory can't be used now; try again", RetryAfter: retryAfter,
+		Kind: problem.Unavailable, Msg: "the directory database is unavailable; try again", RetryAfter: retryAfter,
 		Cause: errors.Join(errUnreachable, cause),
 	}
 }
 
-// isClassified reports whether an error has a kind already.
+// isClassified reports whether err already has a problem kind.
 func isClassified(err error) bool {
 	_, ok := errors.AsType[*problem.Error](err)
 	return ok
 }
 
-// classifyCommon gives the errors that all engines have a kind, and leaves ours alone.
+// classifyCommon classifies errors that are not specific to one database. It returns already
+// classified errors unchanged.
 func classifyCommon(err error) error {
 	switch {
 	case err == nil, isClassified(err):
 		return err
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
-		return problem.Wrap(err, problem.Unavailable, "the request took too long; try again")
+		return problem.Wrap(err, problem.Unavailable, "the request timed out or was canceled; try again")
 	}
-	return problem.Wrap(err, problem.Unavailable, "the directory can't be used now; try again")
+	return problem.Wrap(err, problem.Unavailable, "the directory database is unavailable; try again")
 }
 
-// queryOne asks for a row, or says NotFound: also of a key that no row can have.
+// queryOne returns the first row of a query. It returns NotFound if there is none, or if an
+// argument is text that cannot be stored.
 func queryOne[T any](ctx context.Context, d *Directory, scan func(scanner) (T, error), notFoundMsg, query string, args ...any) (v T, err error) {
 	if unstorable(args) {
 		return v, problem.New(problem.NotFound, "%s", notFoundMsg)
@@ -162,11 +164,11 @@ func queryOne[T any](ctx context.Context, d *Directory, scan func(scanner) (T, e
 	return v, err
 }
 
-// queryAll asks for all rows of a query. Of what a query is given, only the cursor comes
-// from outside as it is.
+// queryAll returns all rows of a query. It reports invalid text as a bad cursor, because the cursor
+// is the only argument that is unvalidated client input.
 func queryAll[T any](ctx context.Context, d *Directory, scan func(scanner) (T, error), query string, args ...any) (out []T, err error) {
 	if unstorable(args) {
-		return nil, problem.Field("after", "is no cursor: it must be the next of the page before")
+		return nil, problem.Field("after", "is not a valid cursor; use the next value of the previous page")
 	}
 	err = d.call(ctx, func(ctx context.Context) (err error) {
 		out, err = queryRows(ctx, d.queries, scan, query, args...)
@@ -185,7 +187,7 @@ func queryRows[T any](ctx context.Context, db querier, scan func(scanner) (T, er
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = rows.Close() }() // Err tells what went wrong
+	defer func() { _ = rows.Close() }() // rows.Err reports any failure
 	var out []T
 	for rows.Next() {
 		v, err := scan(rows)
@@ -195,11 +197,11 @@ func queryRows[T any](ctx context.Context, db querier, scan func(scanner) (T, er
 		out = append(out, v)
 	}
 	if cap(out) > len(out) {
-		out = append(make([]T, 0, len(out)), out...) // lists are kept for long: see Cache
+		out = append(make([]T, 0, len(out)), out...) // trim spare capacity: Cache retains these slices
 	}
 	return out, rows.Err()
 }
 
-// intern is the same id as others have in memory: each person's list of channels is kept,
-// and each channel's list of people.
+// intern returns the canonical copy of id. This saves memory, because every user's channel list and
+// every channel's member list is cached.
 func intern[T ~string](id T) T { return T(interned.Make(string(id)).Value()) }

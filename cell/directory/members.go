@@ -15,8 +15,8 @@ import (
 	"parley/internal/topology"
 )
 
-// AddMembers makes users members. The entry names those who were not; it is the
-// zero Entry if all were.
+// AddMembers adds users to a channel. The returned entry lists those who were not already members.
+// If all were, it is the zero Entry.
 func (d *Directory) AddMembers(ctx context.Context, p topology.Place, ch topology.ChannelID, us []topology.UserID, by topology.UserID, now time.Time) (Entry, error) {
 	if err := validateKey("by", string(by)); err != nil {
 		return Entry{}, err
@@ -46,7 +46,8 @@ func (d *Directory) AddMembers(ctx context.Context, p topology.Place, ch topolog
 	return e, nil
 }
 
-// RemoveMember takes a user out; the zero Entry if the user was no member.
+// RemoveMember removes a user from a channel. It returns the zero Entry if the user was not a
+// member.
 func (d *Directory) RemoveMember(ctx context.Context, p topology.Place, ch topology.ChannelID, u, by topology.UserID, now time.Time) (Entry, error) {
 	if err := validateKey("by", string(by)); err != nil {
 		return Entry{}, err
@@ -76,7 +77,8 @@ func (d *Directory) RemoveMember(ctx context.Context, p topology.Place, ch topol
 	return e, nil
 }
 
-// lockForMembership is mayWrite, for a channel that people can be in.
+// lockForMembership is like lockForWrite, and also checks that the channel exists and is not being
+// imported.
 func lockForMembership(ctx context.Context, tx *txn, p topology.Place, ch topology.ChannelID) error {
 	if err := lockForWrite(ctx, tx, p); err != nil {
 		return err
@@ -91,12 +93,12 @@ func lockForMembership(ctx context.Context, tx *txn, p topology.Place, ch topolo
 		return problem.New(problem.NotFound, "no such channel")
 	}
 	if importing {
-		return problem.New(problem.Conflict, "the channel is being imported: add people when that is finished")
+		return problem.New(problem.Conflict, "cannot change members while the channel is being imported; try again when the import finishes")
 	}
 	return err
 }
 
-// nonMembers are those of us who are not members, in their order.
+// nonMembers returns the given users who are not members of the channel, in input order.
 func nonMembers(ctx context.Context, tx *txn, p topology.Place, ch topology.ChannelID, us []topology.UserID) ([]topology.UserID, error) {
 	in := make(map[topology.UserID]bool)
 	scan := func(s scanner) (u topology.UserID, err error) { err = s.Scan(&u); return u, err }
@@ -119,7 +121,7 @@ func nonMembers(ctx context.Context, tx *txn, p topology.Place, ch topology.Chan
 	return out, nil
 }
 
-// insertMembers makes a recorded entry's subjects members.
+// insertMembers inserts a member row for each subject of an outbox entry.
 func insertMembers(ctx context.Context, tx *txn, e Entry) error {
 	for part := range slices.Chunk(e.Subjects, maxQueryValues) {
 		args := []any{e.Place.Workspace, e.Place.Generation, e.Channel, e.pendingMarker()}
@@ -136,8 +138,8 @@ func insertMembers(ctx context.Context, tx *txn, e Entry) error {
 	return adjustMemberCount(ctx, tx, e.Place, e.Channel, len(e.Subjects))
 }
 
-// pendingMarker stands in a member's row until the entry is done.
-func (e Entry) pendingMarker() int64 { return -int64(e.ID) } //nolint:gosec // a counter of SQL's, below 2^63
+// pendingMarker returns the joined_seq value that member rows hold until the entry is completed.
+func (e Entry) pendingMarker() int64 { return -int64(e.ID) } //nolint:gosec // the SQL counter stays below 2^63
 
 func adjustMemberCount(ctx context.Context, tx *txn, p topology.Place, ch topology.ChannelID, delta int) error {
 	_, err := tx.ExecContext(ctx, `UPDATE channels SET members = members + $4 WHERE workspace = $1 AND generation = $2 AND id = $3`,
@@ -145,7 +147,8 @@ func adjustMemberCount(ctx context.Context, tx *txn, p topology.Place, ch topolo
 	return err
 }
 
-// appendOutbox writes an entry into the outbox, gives it its id, and announces it (D2).
+// appendOutbox assigns e an ID, inserts it into the outbox and records the change for the affected
+// users (D2).
 func appendOutbox(ctx context.Context, tx *txn, e *Entry, kind string) error {
 	subjects, err := json.Marshal(e.Subjects)
 	if err != nil {
@@ -162,7 +165,8 @@ func appendOutbox(ctx context.Context, tx *txn, e *Entry, kind string) error {
 	return recordUserChanges(ctx, tx, *e, kind)
 }
 
-// recordUserChanges raises the urev of everybody whom an entry concerns.
+// recordUserChanges increments the urev of each user that an entry affects, and records the change
+// under it.
 func recordUserChanges(ctx context.Context, tx *txn, e Entry, kind string) error {
 	for part := range slices.Chunk(e.Subjects, maxQueryValues) {
 		urevs, err := incrementURevs(ctx, tx, e.Place, part)
@@ -183,7 +187,7 @@ func recordUserChanges(ctx context.Context, tx *txn, e Entry, kind string) error
 	return nil
 }
 
-// incrementURevs gives users their next urevs.
+// incrementURevs increments and returns the urevs of the given users.
 func incrementURevs(ctx context.Context, tx *txn, p topology.Place, us []topology.UserID) ([]userURev, error) {
 	args := []any{p.Workspace, p.Generation}
 	from, and := tx.inList("id", placeholders(&args, us))
@@ -201,11 +205,11 @@ func scanMembership(s scanner) (Membership, error) {
 	return m.membership(), err
 }
 
-// memberRow is a membership's columns, and whose it is.
+// memberRow is a row of the members table.
 type memberRow struct {
 	user    topology.UserID
 	channel topology.ChannelID
-	seq     int64 // below 0: not known yet
+	seq     int64 // negative while the join is pending
 	rev     topology.Rev
 }
 
@@ -217,20 +221,20 @@ func (m memberRow) membership() Membership {
 	return out
 }
 
-// ChannelsOf are all of a user's memberships, by channel.
+// ChannelsOf returns all of a user's memberships, sorted by channel.
 func (d *Directory) ChannelsOf(ctx context.Context, p topology.Place, u topology.UserID) ([]Membership, error) {
 	ms, _, err := d.listBatcher.get(ctx, p, u)
 	return ms, err
 }
 
-// loadMemberships are the memberships of some users.
+// loadMemberships returns the memberships of the given users.
 func (d *Directory) loadMemberships(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID][]Membership, error) {
 	us = filterStorable(us)
 	out := make(map[topology.UserID][]Membership, len(us))
 	switch len(us) {
 	case 0:
 		return out, nil
-	case 1: // as most are
+	case 1: // the common case
 		ms, err := queryAll(ctx, d, scanMembership,
 			`SELECT channel, joined_seq, joined_rev FROM members WHERE workspace = $1 AND generation = $2 AND member = $3 ORDER BY channel LIMIT $4`,
 			p.Workspace, p.Generation, us[0], maxPageSize)
@@ -248,7 +252,7 @@ func (d *Directory) loadMemberships(ctx context.Context, p topology.Place, us []
 		for n < len(rows) && rows[n].user == u {
 			n++
 		}
-		ms := make([]Membership, min(n, maxPageSize)) // of its own: lists are kept for long
+		ms := make([]Membership, min(n, maxPageSize)) // allocate per user, because the cache retains each list
 		for i := range ms {
 			ms[i] = rows[i].membership()
 		}
@@ -257,9 +261,9 @@ func (d *Directory) loadMemberships(ctx context.Context, p topology.Place, us []
 	return out, err
 }
 
-// Member is a user's membership of a channel; false without one.
+// Member returns a user's membership of a channel, or false if the user is not a member.
 func (d *Directory) Member(ctx context.Context, p topology.Place, ch topology.ChannelID, u topology.UserID) (Membership, bool, error) {
-	m, err := queryOne(ctx, d, scanMembership, "no member",
+	m, err := queryOne(ctx, d, scanMembership, "not a member",
 		`SELECT channel, joined_seq, joined_rev FROM members WHERE workspace = $1 AND generation = $2 AND channel = $3 AND member = $4`,
 		p.Workspace, p.Generation, ch, u)
 	if problem.Is(err, problem.NotFound) {
@@ -268,7 +272,7 @@ func (d *Directory) Member(ctx context.Context, p topology.Place, ch topology.Ch
 	return m, err == nil, err
 }
 
-// Members pages a channel's members by id.
+// Members returns a page of a channel's members, sorted by ID.
 func (d *Directory) Members(ctx context.Context, p topology.Place, ch topology.ChannelID, after topology.UserID, limit int) ([]topology.UserID, error) {
 	scan := func(s scanner) (u topology.UserID, err error) { err = s.Scan(&u); return intern(u), err }
 	return queryAll(ctx, d, scan,
@@ -276,7 +280,7 @@ func (d *Directory) Members(ctx context.Context, p topology.Place, ch topology.C
 		p.Workspace, p.Generation, ch, after, clampLimit(limit))
 }
 
-// MemberCount is how many members a channel has.
+// MemberCount returns the number of members of a channel.
 func (d *Directory) MemberCount(ctx context.Context, p topology.Place, ch topology.ChannelID) (int, error) {
 	scan := func(s scanner) (n int, err error) { err = s.Scan(&n); return n, err }
 	return queryOne(ctx, d, scan, "no such channel",

@@ -14,7 +14,7 @@ import (
 //go:embed migrations/*.sql
 var migrations embed.FS
 
-// migrate brings the tables up to date.
+// migrate applies pending schema migrations.
 func migrate(ctx context.Context, dialect goose.Dialect, db *sql.DB, from fs.FS, options ...goose.ProviderOption) error {
 	sub, err := fs.Sub(from, "migrations")
 	if err != nil {
@@ -28,13 +28,13 @@ func migrate(ctx context.Context, dialect goose.Dialect, db *sql.DB, from fs.FS,
 	return err
 }
 
-// rewriteFS is a file system whose files are read through an edit.
+// rewriteFS is a file system that applies text replacements to its SQL files.
 type rewriteFS struct {
 	fs.FS
 	edit *strings.Replacer
 }
 
-// Open opens a file.
+// Open implements fs.FS.
 func (e rewriteFS) Open(name string) (fs.File, error) {
 	f, err := e.FS.Open(name)
 	if err != nil || !strings.HasSuffix(name, ".sql") {
@@ -42,7 +42,7 @@ func (e rewriteFS) Open(name string) (fs.File, error) {
 	}
 	b, err := io.ReadAll(f)
 	if err != nil {
-		_ = f.Close() // the failure is what to report
+		_ = f.Close() // report the original error
 		return nil, err
 	}
 	return rewrittenFile{f, strings.NewReader(e.edit.Replace(string(b)))}, nil

@@ -7,24 +7,24 @@ import (
 	"parley/internal/topology"
 )
 
-// Step is one of the things that a cell is told about a move of a workspace.
+// Step identifies a command that a cell receives during a workspace move.
 type Step string
 
-// The steps. Each is carried out only if the row is as Order.After says: orders come late,
-// twice or never, and any other order changes nothing.
+// The steps of a move. Commands can be delayed, duplicated or lost, so a step has an effect only if
+// the workspace row allows it; see Order.After.
 const (
-	StepLend    Step = "lend"    // another cell may read it, to copy it
-	StepCopy    Step = "copy"    // it is being copied to here
-	StepClosing Step = "closing" // nothing new into the directory
-	StepFence   Step = "fence"   // nothing that anybody is answered
-	StepReopen  Step = "reopen"  // it stays here after all
-	StepOpen    Step = "open"    // it is here now
-	StepMoved   Step = "moved"   // it is elsewhere now
-	StepDrop    Step = "drop"    // what is stored of it here is not needed any more
+	StepLend    Step = "lend"    // allow the target cell to read the workspace
+	StepCopy    Step = "copy"    // start copying the workspace to this cell
+	StepClosing Step = "closing" // close the directory to writes
+	StepFence   Step = "fence"   // stop serving requests
+	StepReopen  Step = "reopen"  // resume serving after an aborted move
+	StepOpen    Step = "open"    // start serving in the target cell
+	StepMoved   Step = "moved"   // record that another cell owns the workspace
+	StepDrop    Step = "drop"    // delete this cell's copy
 )
 
-// Order is a step of a move. Epoch is that of the workspace when the step is done, and
-// Owner the cell whose it is then; of StepLend it is the cell that may read.
+// Order is a command to apply one step of a move. Epoch and Owner are the workspace's epoch and
+// owning cell after the step. For StepLend, Owner is the cell that gets read access.
 type Order struct {
 	Workspace  topology.WorkspaceID
 	Move       topology.Move
@@ -38,14 +38,14 @@ func (o Order) check() error {
 	switch o.Step {
 	case StepLend, StepCopy, StepClosing, StepFence, StepReopen, StepOpen, StepMoved, StepDrop:
 	default:
-		return problem.Field("step", "%q is not a step", o.Step)
+		return problem.Field("step", "unknown move step %q", o.Step)
 	}
 	switch {
 	case o.Workspace == "":
 		return problem.Field("id", "must name a workspace")
-	case o.Move == 0 || clampInt64(o.Move) != int64(o.Move): //nolint:gosec // that is what is looked at
+	case o.Move == 0 || clampInt64(o.Move) != int64(o.Move): //nolint:gosec // this is the overflow check
 		return problem.Field("move", "must be above 0 and below 2^63")
-	case o.Epoch == 0 || clampInt64(o.Epoch) != int64(o.Epoch): //nolint:gosec // as above
+	case o.Epoch == 0 || clampInt64(o.Epoch) != int64(o.Epoch): //nolint:gosec // this is the overflow check
 		return problem.Field("epoch", "must be above 0 and below 2^63")
 	case o.Owner == "":
 		return problem.Field("owner", "must name a cell")
@@ -61,7 +61,7 @@ func (o Order) check() error {
 	return validateText("name", o.Name)
 }
 
-// After is the row once the order is carried out, or as it is if it can't be.
+// After returns the row with the command applied, or unchanged if the row does not allow it.
 func (o Order) After(w Workspace) Workspace {
 	if !o.appliesTo(w) {
 		return w
@@ -90,8 +90,8 @@ func (o Order) After(w Workspace) Workspace {
 	return next
 }
 
-// appliesTo reports whether the row allows the order. What breaks without each condition stands in
-// docs/adr/0021-moves.md.
+// appliesTo reports whether the row allows the command. docs/adr/0021-moves.md explains why each
+// condition is needed.
 func (o Order) appliesTo(w Workspace) bool {
 	newer, same := o.Move > w.Move, o.Move == w.Move
 	serves := w.State == StateOpen || w.State == StateClosing || w.State == StateFenced
@@ -104,21 +104,21 @@ func (o Order) appliesTo(w Workspace) bool {
 		return newer && serves
 	case StepFence:
 		return same && w.State == StateClosing
-	case StepReopen: // one that is open notes the number: the fence may still be on its way
+	case StepReopen: // an open row records the move too: the fence command may still be in flight
 		return (newer || same) && serves
 	case StepOpen:
 		return same && w.State == StateCopy
 	case StepMoved:
 		return same && w.State == StateFenced
-	case StepDrop: // of a copy that may still be on its way, or of what an earlier move has left
+	case StepDrop: // also covers a copy command still in flight, and data left by an earlier move
 		return (newer || same) && (w.State == StateCopy || w.State == StateMoved) || newer && w.State == StateFenced
 	default:
 		return false
 	}
 }
 
-// alreadyCopying reports whether a workspace is being copied already as an order says: that comes again and
-// again, and people wait for the last one.
+// alreadyCopying reports whether o is a copy command that has already been applied. This avoids a
+// transaction: the command is sent repeatedly, the last time during the write pause.
 func (d *Directory) alreadyCopying(ctx context.Context, o Order) (w Workspace, done bool) {
 	if o.Step != StepCopy {
 		return w, false
@@ -127,9 +127,9 @@ func (d *Directory) alreadyCopying(ctx context.Context, o Order) (w Workspace, d
 	return w, err == nil && w.Move == o.Move && o.After(w) == w
 }
 
-// Move carries out a step of a move if the workspace's row allows it, and gives the row as it
-// is then: whoever gave the order sees by it what became of that. A workspace that this cell
-// never had is NotFound, unless it is to be copied to here, or no more.
+// Move applies a step of a move if the workspace's row allows it. It returns the resulting row,
+// which tells the caller whether the step took effect. It returns NotFound for a workspace that
+// this cell never had, except for StepCopy and StepDrop.
 func (d *Directory) Move(ctx context.Context, o Order) (w Workspace, err error) {
 	if err := o.check(); err != nil {
 		return Workspace{}, err
@@ -138,7 +138,7 @@ func (d *Directory) Move(ctx context.Context, o Order) (w Workspace, err error) 
 		return w, nil
 	}
 	err = d.tx(ctx, func(tx *txn) error {
-		if o.Step == StepCopy || o.Step == StepDrop { // of two processes that put the first row one finds the other's
+		if o.Step == StepCopy || o.Step == StepDrop { // if two processes race to insert the row, the loser uses the winner's
 			_, err := tx.ExecContext(ctx, `INSERT INTO workspaces (id, epoch, generation, state, slug, name) VALUES ($1, $2, 0, $3, $4, $5) ON CONFLICT (id) DO NOTHING`,
 				o.Workspace, o.Epoch, StateMoved, o.Slug, o.Name)
 			if err != nil {

@@ -10,20 +10,20 @@ import (
 	"parley/internal/wire/markup"
 )
 
-// maxQueryValues bounds one question for names: those of one message.
+// maxQueryValues limits the names or IDs in one query, and so the names resolved for one message.
 const maxQueryValues = 500
 
-// nameMatch is who is meant by a name.
+// nameMatch is the user that a name resolves to.
 type nameMatch struct {
 	id topology.UserID
-	// exact: it is the name as it is spelled, or the id, which is so for good. Another
-	// spelling may come to mean somebody else, or nobody.
+	// exact is set for a match on the exact name or the ID, which is permanent. An inexact match
+	// may later resolve to another user or to none.
 	exact bool
 }
 
-// UsersByName finds people by id or by name; who is not found is left out. Nobody is
-// called by mistake: a name means who is spelled just so, else the one person whose name
-// differs from it in case or Unicode form alone, and nobody if there are several.
+// UsersByName resolves user IDs or names, omitting those without a match. To avoid mentioning the
+// wrong user, it prefers an exact match. Otherwise it accepts a name that differs only in case or
+// Unicode form, provided that exactly one user matches.
 func (d *Directory) UsersByName(ctx context.Context, p topology.Place, names []string) (map[string]topology.UserID, error) {
 	found, err := d.resolveNames(ctx, p, names)
 	if err != nil {
@@ -48,8 +48,8 @@ func (d *Directory) resolveNames(ctx context.Context, p topology.Place, names []
 	}
 	args := []any{p.Workspace, p.Generation}
 	spelled, alike := placeholders(&args, names), placeholders(&args, folded)
-	// Names are asked for, too: a process of an earlier version may add people meanwhile
-	// whose folded names are not there yet.
+	// Match on name too: a process running an older version may be adding users without folded
+	// names.
 	us, err := queryAll(ctx, d, scanUser, `SELECT `+userColumns+` FROM users WHERE workspace = $1 AND generation = $2
 		AND (name IN (`+spelled+`) OR id IN (`+spelled+`) OR folded IN (`+alike+`))`, args...)
 	if err != nil {
@@ -68,13 +68,13 @@ func (d *Directory) resolveNames(ctx context.Context, p topology.Place, names []
 	for _, u := range us {
 		out[u.Name] = nameMatch{u.ID, true}
 	}
-	for _, u := range us { // last: nobody takes another's id by a name
+	for _, u := range us { // IDs go last, so that a name cannot shadow another user's ID
 		out[string(u.ID)] = nameMatch{u.ID, true}
 	}
 	return out, nil
 }
 
-// unfoldedUser is a person whose name was stored without its folded form.
+// unfoldedUser is a user whose name was stored without its folded form.
 type unfoldedUser struct {
 	topology.Place
 	id   topology.UserID
@@ -86,9 +86,9 @@ func scanUnfolded(s scanner) (u unfoldedUser, err error) {
 	return u, err
 }
 
-// foldNames gives people of earlier versions their folded names. Processes that start at
-// once may all do it: a name has one folded form. The counter's row keeps them from
-// waiting for each other's rows.
+// foldNames backfills folded names for users created by older versions. Folding is deterministic,
+// so several starting processes may run it concurrently. Locking the counter row keeps them from
+// deadlocking on user rows.
 func (d *Directory) foldNames(ctx context.Context) error {
 	for more := true; more; {
 		err := d.tx(ctx, func(tx *txn) error {
@@ -111,8 +111,8 @@ func (d *Directory) foldNames(ctx context.Context) error {
 	return nil
 }
 
-// foldWorkspaceNames does the same for a workspace that is locked: a process of an earlier
-// version may have added people since.
+// foldWorkspaceNames backfills folded names in one locked workspace, where a process running an
+// older version may have added users since startup.
 func foldWorkspaceNames(ctx context.Context, tx *txn, p topology.Place) error {
 	us, err := queryRows(ctx, tx, scanUnfolded,
 		`SELECT workspace, generation, id, name FROM users WHERE folded IS NULL AND workspace = $1 AND generation = $2`, p.Workspace, p.Generation)
@@ -127,11 +127,11 @@ func storeFoldedNames(ctx context.Context, tx *txn, us []unfoldedUser) error {
 		var args []any
 		var rows []string
 		for _, u := range part {
-			args = append(args, u.Workspace, int64(u.Generation), u.id, markup.Fold(u.name)) //nolint:gosec // from a row
+			args = append(args, u.Workspace, int64(u.Generation), u.id, markup.Fold(u.name)) //nolint:gosec // the value was read from a BIGINT column
 			n := len(args)
 			rows = append(rows, `($`+strconv.Itoa(n-3)+`, CAST($`+strconv.Itoa(n-2)+` AS BIGINT), $`+strconv.Itoa(n-1)+`, $`+strconv.Itoa(n)+`)`)
 		}
-		// Both engines call the columns of VALUES column1, column2 …
+		// Both databases name the columns of VALUES column1, column2 and so on.
 		_, err := tx.ExecContext(ctx, `UPDATE users SET folded = v.column4 FROM (VALUES `+strings.Join(rows, ", ")+`) AS v
 			WHERE users.workspace = v.column1 AND users.generation = v.column2 AND users.id = v.column3`, args...)
 		if err != nil {

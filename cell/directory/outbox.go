@@ -11,16 +11,16 @@ import (
 	"parley/internal/topology"
 )
 
-// OutboxPending are the entries after one that are not done, oldest first. Those
-// of a workspace that is not open here are not among them: nobody may carry them out.
+// OutboxPending returns the pending entries after the given ID, oldest first. It omits workspaces
+// that are not open in this cell, because their entries must not be applied.
 func (d *Directory) OutboxPending(ctx context.Context, after uint64, limit int) ([]Entry, error) {
 	return queryAll(ctx, d, scanEntry, `SELECT `+entryColumns+` FROM outbox o WHERE id > $1 AND EXISTS (SELECT 1 FROM workspaces w
 		WHERE w.id = o.workspace AND w.generation = o.generation AND w.state IN ($2, $3)) ORDER BY id LIMIT $4`,
 		clampInt64(after), StateOpen, StateClosing, clampLimit(limit))
 }
 
-// OutboxOf are a channel's entries up to one, oldest first: what has to be done
-// before it, and itself unless it is done.
+// OutboxOf returns a channel's pending entries up to and including upTo, oldest first, which is the
+// order in which they must be applied.
 func (d *Directory) OutboxOf(ctx context.Context, p topology.Place, ch topology.ChannelID, upTo uint64, limit int) ([]Entry, error) {
 	return queryAll(ctx, d, scanEntry, `SELECT `+entryColumns+` FROM outbox
 		WHERE workspace = $1 AND generation = $2 AND channel = $3 AND id <= $4 ORDER BY id LIMIT $5`,
@@ -39,8 +39,8 @@ func scanEntry(s scanner) (e Entry, err error) {
 	return e, json.Unmarshal([]byte(subjects), &e.Subjects)
 }
 
-// OutboxDone takes an entry out of the outbox: its change is in the channel's log
-// at rev, with seq top-level messages up to it. Doing so twice is the same.
+// OutboxDone removes an entry whose change is in the channel's log at rev. seq is the number of
+// top-level messages up to that rev. OutboxDone is idempotent.
 func (d *Directory) OutboxDone(ctx context.Context, e Entry, rev topology.Rev, seq topology.Seq) error {
 	return d.tx(ctx, func(tx *txn) error {
 		if err := lockForOutbox(ctx, tx, e.Place); err != nil {
@@ -60,7 +60,7 @@ func (d *Directory) OutboxDone(ctx context.Context, e Entry, rev topology.Rev, s
 	})
 }
 
-// setJoinPosition notes in the rows that an entry made where the channel was.
+// setJoinPosition records the channel's seq and rev in the member rows that an entry created.
 func setJoinPosition(ctx context.Context, tx *txn, e Entry, rev topology.Rev, seq topology.Seq) error {
 	if e.Kind == change.Left {
 		return nil
@@ -77,9 +77,9 @@ func setJoinPosition(ctx context.Context, tx *txn, e Entry, rev topology.Rev, se
 	return nil
 }
 
-// Lease gives a name to a holder for a time by now, the holder's clock, and again
-// to the holder that has it. Of several processes it picks the one that does what
-// need not be done by all: nothing may break if two do.
+// Lease acquires or renews the named lease for holder, using now as the holder's clock. It elects
+// one process for work that only one needs to do. It does not guarantee mutual exclusion, so the
+// work must be safe to run concurrently.
 func (d *Directory) Lease(ctx context.Context, name, holder string, now time.Time, ttl time.Duration) (acquired bool, err error) {
 	if err := errors.Join(validateKey("name", name), validateKey("holder", holder)); err != nil {
 		return false, err
@@ -99,7 +99,7 @@ func (d *Directory) Lease(ctx context.Context, name, holder string, now time.Tim
 	return acquired && err == nil, err
 }
 
-// OutboxOfPlace reports whether something of a place is to be put into its channels' logs.
+// OutboxOfPlace reports whether a workspace generation has pending outbox entries.
 func (d *Directory) OutboxOfPlace(ctx context.Context, p topology.Place) (pending bool, err error) {
 	scan := func(s scanner) (id uint64, err error) { err = s.Scan(&id); return id, err }
 	ids, err := queryAll(ctx, d, scan, `SELECT id FROM outbox WHERE workspace = $1 AND generation = $2 LIMIT 1`, p.Workspace, p.Generation)

@@ -17,20 +17,20 @@ import (
 	"parley/internal/problem"
 )
 
-// collateC makes Postgres order and compare text as SQLite does, whatever the
-// database's own collation is.
+// collateC makes Postgres sort and compare text bytewise like SQLite, regardless of the database's
+// collation.
 var collateC = strings.NewReplacer(" TEXT ", ` TEXT COLLATE "C" `) //nolint:gochecknoglobals // a constant table
 
 const (
-	// migrateTimeout bounds the wait for another process's migration, and for one's own.
+	// migrateTimeout limits a schema migration, including the wait for another process's migration.
 	migrateTimeout = 5 * time.Minute
-	// connMaxLifetime ends a connection, so that a server's memory for it is given back,
-	// and that a new address of the server is found.
+	// connMaxLifetime recycles connections, which frees their server memory and picks up a change
+	// of the server's address.
 	connMaxLifetime = 30 * time.Minute
 )
 
-// OpenPostgres opens the directory in a Postgres database. It refuses what Check
-// does, makes or changes the tables if they are behind, and serves until Close.
+// OpenPostgres opens the directory in a Postgres database. It runs the same checks as Check, then
+// creates or migrates the tables as needed. The caller must call Close.
 func OpenPostgres(ctx context.Context, cfg Config, now func() time.Time, log *slog.Logger) (*Directory, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -46,9 +46,9 @@ func OpenPostgres(ctx context.Context, cfg Config, now func() time.Time, log *sl
 	if err := cfg.migrate(ctx, cc, log); err != nil {
 		return nil, err
 	}
-	// What waits for a lock must not keep reads from a connection.
+	// Use separate pools, so that writes waiting for a lock cannot starve reads.
 	d := &Directory{engine: postgres{}, write: newPool(cc, cfg.MaxConns/2), read: newPool(cc, cfg.MaxConns-cfg.MaxConns/2), now: now, log: log}
-	d.initBatchers().queries = d.read // its driver keeps them
+	d.initBatchers().queries = d.read // pgx caches prepared statements itself
 	d.watcher = &watcher{
 		db: newPool(cc, 1, stdlib.OptionShouldPing(neverPing)), callTimeout: cfg.CallMax, pollTimeout: cfg.AwayAfter, staleTTL: cfg.StaleMax, now: now, log: log,
 		closeIdle: func() {
@@ -73,8 +73,8 @@ func newPool(cc *pgx.ConnConfig, conns int, opts ...stdlib.OptionOpenDB) *sql.DB
 	return db
 }
 
-// neverPing is for a connection whose every use is a look whether the server is there: a
-// ping before it would double the time that takes, and so how old its answer is.
+// neverPing disables the ping before each use of the watcher's connection. Every poll is already a
+// health check, and a ping would double its latency and so the staleness of its result.
 func neverPing(context.Context, stdlib.ShouldPingParams) bool { return false }
 
 // closeIdle closes a pool's idle connections.
@@ -83,8 +83,8 @@ func closeIdle(db *sql.DB, conns int) {
 	db.SetMaxIdleConns(conns)
 }
 
-// migrate checks the database and brings its tables up to date: one process at a
-// time, without the limits that a call has.
+// migrate checks the database and applies pending schema migrations. Only one process migrates at a
+// time, and the normal call timeouts do not apply.
 func (c Config) migrate(ctx context.Context, cc *pgx.ConnConfig, log *slog.Logger) error {
 	ctx, cancel := context.WithTimeout(ctx, migrateTimeout)
 	defer cancel()
@@ -95,8 +95,8 @@ func (c Config) migrate(ctx context.Context, cc *pgx.ConnConfig, log *slog.Logge
 		}
 		return setSessionParams(map[string]string{"statement_timeout": ms(migrateTimeout), "lock_timeout": ms(migrateTimeout)})(ctx, conn)
 	}
-	db := newPool(own, minConns)      // goose's lock takes one
-	defer func() { _ = db.Close() }() // nothing is under way
+	db := newPool(own, minConns)      // goose's lock needs its own connection
+	defer func() { _ = db.Close() }() // no queries are in flight
 	version, err := c.inspect(ctx, db)
 	if err != nil || version == schemaVersion {
 		return err
@@ -105,29 +105,29 @@ func (c Config) migrate(ctx context.Context, cc *pgx.ConnConfig, log *slog.Logge
 	if err != nil {
 		return err
 	}
-	log.Info("the directory's tables are brought up to date", "from", version, "to", schemaVersion)
+	log.Info("migrating directory schema", "from", version, "to", schemaVersion)
 	if err := migrate(ctx, goose.DialectPostgres, db, rewriteFS{migrations, collateC}, goose.WithSessionLocker(locker)); err != nil {
-		return problem.Wrap(err, problem.Unavailable, "postgres %s: the tables can't be brought up to date", c.describe())
+		return problem.Wrap(err, problem.Unavailable, "postgres %s: schema migration failed", c.describe())
 	}
 	_, err = c.inspect(ctx, db)
 	return err
 }
 
-// postgres is the engine.
+// postgres implements engine for Postgres.
 type postgres struct{}
 
 func (postgres) forUpdate() string { return ` FOR UPDATE` }
 
-// inList joins: IN may compare all rows with all values, as lookedUp says.
+// inList uses a join, because IN may compare every row with every value; see lookupClause.
 func (postgres) inList(column, values string) (from, and string) {
 	return ` FROM ` + valuesTable(values), ` AND ` + column + ` = wanted.column1`
 }
 
-// SQLSTATEs, and their classes, that are told apart.
+// The SQLSTATE codes and classes that get special handling.
 const (
 	stateUnique     = "23505"
 	stateEncoding   = "22021" // not UTF-8, or a NUL
-	stateTooLong    = "54000" // for an index
+	stateTooLong    = "54000" // value too long for an index
 	stateSerialize  = "40001"
 	stateDeadlock   = "40P01"
 	stateCanceled   = "57014" // by statement_timeout
@@ -136,7 +136,7 @@ const (
 	stateCrash      = "57P02"
 	stateStarting   = "57P03"
 	stateIdle       = "25P03" // idle_in_transaction_session_timeout
-	stateReadOnly   = "25006" // it has become a standby
+	stateReadOnly   = "25006" // the server has become a standby
 	stateFull       = "53100"
 	stateManyConns  = "53300"
 	classConnection = "08"
@@ -149,7 +149,7 @@ func sqlState(err error) string {
 	return ""
 }
 
-// classify maps each SQLSTATE to a kind; what has none comes from the connection.
+// classify maps SQLSTATE codes to problem kinds. An error without a code is a connection error.
 func (postgres) classify(err error) error {
 	if err == nil || isClassified(err) {
 		return err
@@ -160,17 +160,17 @@ func (postgres) classify(err error) error {
 	case state == stateUnique:
 		return errDuplicate(err)
 	case state == stateEncoding, state == stateTooLong:
-		return problem.Wrap(err, problem.Invalid, "a text can't be stored: it is too long, not valid UTF-8, or has a NUL")
+		return problem.Wrap(err, problem.Invalid, "cannot store text that is too long, is not valid UTF-8 or contains NUL")
 	case state == stateFull:
 		return errDiskFull(err)
 	case state == stateCanceled, state == stateLocked, state == stateSerialize, state == stateDeadlock:
-		return &problem.Error{Kind: problem.Unavailable, Msg: "the directory is busy; try again", RetryAfter: retryAfter, Cause: err}
+		return &problem.Error{Kind: problem.Unavailable, Msg: "the directory database is busy; try again", RetryAfter: retryAfter, Cause: err}
 	default:
 		return classifyCommon(err)
 	}
 }
 
-// isConnectionLost reports whether an error says that the server, or the way to it, is gone.
+// isConnectionLost reports whether err means that the server is down or unreachable.
 func isConnectionLost(err error) bool {
 	if _, ok := errors.AsType[*pgconn.ConnectError](err); ok {
 		return true
@@ -189,7 +189,7 @@ func isConnectionLost(err error) bool {
 	}
 }
 
-// undone: only the server's word that it rolled back says so.
+// rolledBack returns true only if the server reported a rollback.
 func (postgres) rolledBack(err error) bool {
 	switch sqlState(err) {
 	case stateSerialize, stateDeadlock, stateUnique:
@@ -199,8 +199,8 @@ func (postgres) rolledBack(err error) bool {
 	}
 }
 
-// again: a transaction that the server gave up in favour of another, or a
-// connection that was found dead before anything went over it.
+// retryable returns true if the server aborted the transaction in favour of another, or if the
+// connection failed before anything was sent.
 func (postgres) retryable(err error) bool {
 	if isClassified(err) {
 		return false
@@ -208,7 +208,7 @@ func (postgres) retryable(err error) bool {
 	switch sqlState(err) {
 	case stateSerialize, stateDeadlock:
 		return true
-	case stateShutdown: // this connection was ended; a new one may be had
+	case stateShutdown: // this connection was terminated; a new one may succeed
 		return true
 	default:
 		return pgconn.SafeToRetry(err)

@@ -19,14 +19,14 @@ import (
 )
 
 const (
-	// schemaVersion is the newest version of the tables that this program knows.
+	// schemaVersion is the latest schema version that this build supports.
 	schemaVersion = 7
-	// minPostgresVersion is the oldest Postgres that its makers keep.
+	// minPostgresVersion is the oldest Postgres release with upstream support.
 	minPostgresVersion = 14_00_00
 )
 
-// Check connects to the database and says all that keeps a directory from being
-// opened there. It changes nothing.
+// Check connects to the database and reports every problem that would prevent opening a directory
+// there. It changes nothing.
 func Check(ctx context.Context, cfg Config) error {
 	if err := cfg.Validate(); err != nil {
 		return err
@@ -39,12 +39,12 @@ func Check(ctx context.Context, cfg Config) error {
 	ctx, cancel := context.WithTimeout(ctx, cfg.ConnectTimeout+cfg.CallMax)
 	defer cancel()
 	db := newPool(cc, 1)
-	defer func() { _ = db.Close() }() // nothing is under way
+	defer func() { _ = db.Close() }() // no queries are in flight
 	_, err = cfg.inspect(ctx, db)
 	return err
 }
 
-// describe names the database for people.
+// describe identifies the database in error messages.
 func (c Config) describe() string {
 	cc, err := c.connConfig()
 	if err != nil {
@@ -53,8 +53,8 @@ func (c Config) describe() string {
 	return fmt.Sprintf("%s:%d/%s", cc.Host, cc.Port, cc.Database)
 }
 
-// inspect looks at the server and at the tables, and returns their version; 0 says
-// that there are none yet.
+// inspect validates the server and the tables. It returns the schema version, or 0 if there are no
+// tables yet.
 func (c Config) inspect(ctx context.Context, db *sql.DB) (version int64, err error) {
 	fault := func(format string, args ...any) error {
 		return problem.New(problem.Precond, "postgres %s: %s", c.describe(), fmt.Sprintf(format, args...))
@@ -64,12 +64,12 @@ func (c Config) inspect(ctx context.Context, db *sql.DB) (version int64, err err
 	}
 	s, err := c.loadServerInfo(ctx, db)
 	if err != nil {
-		return 0, problem.Wrap(err, problem.Unavailable, "postgres %s: can't be looked at", c.describe())
+		return 0, problem.Wrap(err, problem.Unavailable, "postgres %s: failed to read the server settings and schema", c.describe())
 	}
 	return s.version, errors.Join(append(c.checkServer(s, fault), c.checkTables(s, fault)...)...)
 }
 
-// connectError says why there is no connection.
+// connectError wraps a connection failure with its likely cause and remedy.
 func (c Config) connectError(err error) error {
 	user := c.User
 	if cc, err := c.connConfig(); err == nil {
@@ -80,19 +80,19 @@ func (c Config) connectError(err error) error {
 	}
 	switch state := sqlState(err); {
 	case state == "28P01":
-		return wrap("refuses the password of %s; mend password_file, or make the role", user)
+		return wrap("password authentication failed for %s; check password_file, or create the role", user)
 	case state == "28000":
-		return wrap("does not let %s in (%s); make the role, or allow it in pg_hba.conf", user, messageOf(err))
+		return wrap("login denied for %s (%s); create the role, or allow it in pg_hba.conf", user, messageOf(err))
 	case state == "3D000":
-		return wrap("has no such database; make it with CREATE DATABASE")
+		return wrap("no such database; create it with CREATE DATABASE")
 	case state == "42501":
-		return wrap("%s may not connect to the database; GRANT CONNECT ON DATABASE to it", user)
+		return wrap("%s is not allowed to connect to the database; GRANT CONNECT ON DATABASE to the role", user)
 	case state == stateManyConns:
-		return wrap("has no connection free; raise its max_connections, or lower max_conns")
+		return wrap("too many connections; raise the server's max_connections, or lower max_conns")
 	case state == stateStarting:
-		return wrap("is starting up; wait a moment")
+		return wrap("the server is starting up; try again shortly")
 	case state != "":
-		return wrap("refuses to connect: %s", messageOf(err))
+		return wrap("the server rejected the connection: %s", messageOf(err))
 	}
 	var dns *net.DNSError
 	var unknown x509.UnknownAuthorityError
@@ -100,21 +100,21 @@ func (c Config) connectError(err error) error {
 	var cert *tls.CertificateVerificationError
 	switch {
 	case errors.As(err, &dns):
-		return wrap("the host is not known; mend host or the name service")
+		return wrap("cannot resolve the host name; check host and DNS")
 	case errors.As(err, &unknown), errors.As(err, &name), errors.As(err, &cert):
-		return wrap("the server's certificate is not trusted; mend ca_file, or the server's certificate")
+		return wrap("the server's certificate is not trusted; check ca_file and the server's certificate")
 	case strings.Contains(err.Error(), "remote error: tls:"), strings.Contains(err.Error(), "unknown certificate authority"):
-		return wrap("refuses the certificate of this side; mend cert_file and key_file, or the server's ssl_ca_file")
+		return wrap("the server rejected the client certificate; check cert_file and key_file, or the server's ssl_ca_file")
 	case strings.Contains(err.Error(), "server refused TLS"):
-		return wrap("the server has no TLS; set ssl = on there, or leave ca_file out")
-	case c.CertFile != "" && isClosedByPeer(err): // its alert may come too late to be read
-		return wrap("hangs up on the certificate of this side, or before it; mend cert_file and key_file, or the server's ssl_ca_file")
+		return wrap("the server does not accept TLS; set ssl = on in its configuration, or remove ca_file")
+	case c.CertFile != "" && isClosedByPeer(err): // the connection may close before the TLS alert is read
+		return wrap("the server closed the connection and may have rejected the client certificate; check cert_file and key_file, or the server's ssl_ca_file")
 	case strings.Contains(err.Error(), "read only connection"):
-		return wrap("is a standby, or read-only; name the primary")
+		return wrap("the server is a standby or read-only; connect to the primary")
 	case errors.Is(err, context.DeadlineExceeded), isTimeout(err):
-		return wrap("does not answer within %v; is it Postgres, and does it run?", c.ConnectTimeout)
+		return wrap("no response within %v; check that Postgres is running at this address", c.ConnectTimeout)
 	default:
-		return wrap("can't be reached, or does not speak Postgres's protocol; mend host and port, and see that it runs")
+		return wrap("the server is unreachable or is not Postgres; check host and port, and that the server is running")
 	}
 }
 

@@ -42,24 +42,24 @@ func TestPostgres_CheckRefuses(t *testing.T) {
 		say    []string
 	}{
 		"no database":     {cfg: func(c *directory.Config) { c.URL = withDatabase(t, c.URL, "not_here") }, say: []string{"no such database", "CREATE DATABASE"}},
-		"no role":         {cfg: func(c *directory.Config) { c.URL = withUser(t, c.URL, "nobody_here") }, say: []string{"nobody_here", "make the role"}},
-		"no schema":       {cfg: func(c *directory.Config) { c.Schema = "cell_7" }, say: []string{"no schema cell_7", "CREATE SCHEMA"}},
+		"no role":         {cfg: func(c *directory.Config) { c.URL = withUser(t, c.URL, "nobody_here") }, say: []string{"nobody_here", "create the role"}},
+		"no schema":       {cfg: func(c *directory.Config) { c.Schema = "cell_7" }, say: []string{"schema cell_7 does not exist", "CREATE SCHEMA"}},
 		"schema not ours": {do: []string{"CREATE SCHEMA cell_8"}, cfg: func(c *directory.Config) { c.Schema = "cell_8"; asRole(c) }, say: []string{"GRANT USAGE, CREATE ON SCHEMA cell_8"}},
 		"no tables may be made": {
 			do: []string{"CREATE SCHEMA cell_8", "GRANT USAGE ON SCHEMA cell_8 TO " + role}, cfg: func(c *directory.Config) { c.Schema = "cell_8"; asRole(c) },
 			say: []string{"GRANT CREATE ON SCHEMA cell_8"},
 		},
 		"tables denied":    {tables: true, do: []string{"GRANT SELECT ON users TO " + role}, cfg: asRole, say: []string{"public.users", "public.counters", "GRANT SELECT, INSERT, UPDATE, DELETE"}},
-		"from the future":  {tables: true, do: []string{"INSERT INTO goose_db_version (version_id, is_applied) VALUES (99, true)"}, say: []string{"version 99", "later Parley"}},
-		"foreign table":    {do: []string{"CREATE TABLE users (login TEXT)"}, say: []string{"public.users", "of its own"}},
+		"from the future":  {tables: true, do: []string{"INSERT INTO goose_db_version (version_id, is_applied) VALUES (99, true)"}, say: []string{"version 99", "newer Parley"}},
+		"foreign table":    {do: []string{"CREATE TABLE users (login TEXT)"}, say: []string{"public.users", "dedicated database or schema"}},
 		"missing table":    {tables: true, do: []string{"DROP TABLE outbox"}, say: []string{"public.outbox is missing"}},
 		"missing column":   {tables: true, do: []string{"ALTER TABLE channels DROP COLUMN topic", "ALTER TABLE users DROP COLUMN urev"}, say: []string{"public.channels has no column topic", "public.users has no column urev"}},
 		"other type":       {tables: true, do: []string{"ALTER TABLE users ALTER COLUMN urev TYPE INTEGER"}, say: []string{"urev of public.users is integer, not bigint"}},
 		"other collation":  {tables: true, do: []string{`ALTER TABLE channels ALTER COLUMN name TYPE TEXT COLLATE "POSIX"`}, say: []string{"name of public.channels is text collated POSIX"}},
-		"read-only":        {do: []string{"ALTER DATABASE %s SET default_transaction_read_only = on"}, say: []string{"standby, or read-only"}},
+		"read-only":        {do: []string{"ALTER DATABASE %s SET default_transaction_read_only = on"}, say: []string{"standby or read-only"}},
 		"commits not kept": {do: []string{"ALTER DATABASE %s SET synchronous_commit = off"}, say: []string{"synchronous_commit is off"}},
-		"too many":         {cfg: func(c *directory.Config) { c.MaxConns = 400 }, say: []string{"lower max_conns (400)"}},
-		"no server":        {cfg: func(c *directory.Config) { c.URL = portOne.ReplaceAllString(c.URL, "127.0.0.1:1/") }, say: []string{"can't be reached", "host and port"}},
+		"too many":         {cfg: func(c *directory.Config) { c.MaxConns = 400 }, say: []string{"lower the per-process max_conns (400)"}},
+		"no server":        {cfg: func(c *directory.Config) { c.URL = portOne.ReplaceAllString(c.URL, "127.0.0.1:1/") }, say: []string{"is unreachable", "host and port"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := database(t)

@@ -71,15 +71,15 @@ func TestCheck_SaysWhyThereIsNoConnection(t *testing.T) {
 		server func(net.Conn)
 		say    string
 	}{
-		"wrong password":  {refusing("28P01", "password authentication failed"), "mend password_file"},
+		"wrong password":  {refusing("28P01", "password authentication failed"), "check password_file"},
 		"not let in":      {refusing("28000", "no pg_hba.conf entry for host"), "pg_hba.conf"},
 		"no database":     {refusing("3D000", "database does not exist"), "CREATE DATABASE"},
 		"no privilege":    {refusing("42501", "permission denied for database"), "GRANT CONNECT"},
 		"all taken":       {refusing("53300", "too many clients already"), "max_connections"},
 		"starting":        {refusing("57P03", "the database system is starting up"), "starting up"},
 		"something else":  {refusing("XX000", "the moon is full"), "the moon is full"},
-		"another service": {func(c net.Conn) { _, _ = c.Write([]byte("HTTP/1.1 400 Bad Request\r\n\r\n")) }, "does not speak Postgres's protocol"},
-		"silence":         {func(c net.Conn) { _, _ = c.Read(make([]byte, 1000)); _, _ = c.Read(make([]byte, 1)) }, "does not answer within 200ms"},
+		"another service": {func(c net.Conn) { _, _ = c.Write([]byte("HTTP/1.1 400 Bad Request\r\n\r\n")) }, "is not Postgres"},
+		"silence":         {func(c net.Conn) { _, _ = c.Read(make([]byte, 1000)); _, _ = c.Read(make([]byte, 1)) }, "no response within 200ms"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := answering(t, c.server)
@@ -109,7 +109,7 @@ func TestConfig_Validate(t *testing.T) {
 		t.Fatal("no fault is found")
 	}
 	for _, field := range []string{
-		"url: says host", "url: must not hold a password", "schema", "cert_file", "ca_file", "max_conns", "connect_timeout", "statement_timeout",
+		"url: cannot be combined with host", "url: must not contain a password", "schema", "cert_file", "ca_file", "max_conns", "connect_timeout", "statement_timeout",
 		"lock_timeout", "idle_in_transaction_session_timeout", "call_timeout", "away_after", "stale_max",
 	} {
 		if !strings.Contains(err.Error(), field) {
@@ -196,9 +196,9 @@ func TestCheck_TLS(t *testing.T) {
 		server func(net.Conn)
 		say    string
 	}{
-		"no TLS":            {withTLS('N', func(net.Conn) {}), "has no TLS"},
-		"another authority": {withTLS('S', over(strange)), "mend ca_file"},
-		"ours":              {withTLS('S', over(ours)), "mend password_file"},
+		"no TLS":            {withTLS('N', func(net.Conn) {}), "does not accept TLS"},
+		"another authority": {withTLS('S', over(strange)), "check ca_file"},
+		"ours":              {withTLS('S', over(ours)), "check password_file"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := answering(t, c.server)

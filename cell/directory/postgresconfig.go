@@ -22,61 +22,63 @@ import (
 	"parley/internal/problem"
 )
 
-// Config is a directory's on Postgres, 14 or later. Zero fields take the defaults
-// of DefaultConfig, but for StaleMax.
+// Config configures a directory on Postgres 14 or later. Zero fields other than StaleMax use the
+// values of DefaultConfig.
 type Config struct {
-	// URL is the database as libpq writes it, postgres://user@host:5432/database,
-	// without a password; several hosts, comma-separated, are tried for the primary.
-	// The five fields after it are its parts, for those who would rather name them.
+	// URL is a libpq connection URL without a password, such as postgres://user@host:5432/database.
+	// Comma-separated hosts are tried in turn to find the primary. Alternatively, set Host, Port,
+	// Database and User.
 	URL      string `yaml:"url"`
 	Host     string `yaml:"host"`
 	Port     int    `yaml:"port"` // default 5432
 	Database string `yaml:"database"`
 	User     string `yaml:"user"`
-	// Schema is where the tables are, default public. It must exist; a cell of its own
-	// schema, or database, shares nothing with another.
+	// Schema is the schema that holds the tables; the default is public. It must exist. Cells with
+	// separate schemas or databases share no data.
 	Schema string `yaml:"schema"`
 
-	PasswordFile string `yaml:"password_file"` // holds the password; none if the server asks for none
-	CAFile       string `yaml:"ca_file"`       // whom to trust with TLS; without it the connection is not encrypted, unless the URL says so
-	CertFile     string `yaml:"cert_file"`     // the client's certificate, if the server asks for one,
-	KeyFile      string `yaml:"key_file"`      // and its key
+	PasswordFile string `yaml:"password_file"` // file containing the password; omit if the server requires none
+	CAFile       string `yaml:"ca_file"`       // CA certificates for TLS; without it, TLS is off unless the URL enables it
+	CertFile     string `yaml:"cert_file"`     // client certificate, if the server requires one
+	KeyFile      string `yaml:"key_file"`      // private key of the client certificate
 
-	// ApplicationName is how the process shows in pg_stat_activity. Default parley.
+	// ApplicationName identifies the process in pg_stat_activity. The default is parley.
 	ApplicationName string `yaml:"application_name"`
-	// MaxConns is how many connections this process may have, 2 to 500, default 16;
-	// half of them are for reads. Fewer make calls wait for each other, more cost the
-	// server some 5 MB each. One more looks whether the server is there.
+	// MaxConns limits this process's pooled connections, from 2 to 500; the default is 16. Half are
+	// for reads. Too few make calls queue, and each costs the server about 5 MB. One additional
+	// connection is used for health checks.
 	MaxConns int `yaml:"max_conns"`
-	// ConnectTimeout bounds one try to connect, 100 ms to 1 min, default 3 s.
+	// ConnectTimeout limits one connection attempt, from 100 ms to 1 min; the default is 3 s.
 	ConnectTimeout time.Duration `yaml:"connect_timeout"`
-	// StatementTimeout is when the server ends a statement, 100 ms to 1 min, default
-	// 5 s. Less refuses what is slow under load, more lets it pile up.
+	// StatementTimeout is the server-side statement timeout, from 100 ms to 1 min; the default is 5
+	// s. Lower values reject queries that are slow under load, and higher values let them pile up.
 	StatementTimeout time.Duration `yaml:"statement_timeout"`
-	// LockTimeout is how long a change waits for another of its workspace, 100 ms to
-	// StatementTimeout, default 3 s.
+	// LockTimeout is how long a write waits for another write to the same workspace, from 100 ms to
+	// StatementTimeout; the default is 3 s.
 	LockTimeout time.Duration `yaml:"lock_timeout"`
-	// IdleTimeout is when the server ends a transaction that does nothing, whose
-	// process is paused or gone: it may hold a workspace's lock. 1 s to 1 min, default 10 s.
+	// IdleTimeout is how long a transaction may be idle before the server terminates it, from 1 s
+	// to 1 min; the default is 10 s. It releases workspace locks held by a stalled or crashed
+	// process.
 	IdleTimeout time.Duration `yaml:"idle_in_transaction_session_timeout"`
-	// CallMax bounds a call with all its statements, StatementTimeout to 1 min, default
-	// 8 s, as long as a client's request.
+	// CallMax is the timeout for a call including all of its statements, from StatementTimeout to 1
+	// min. The default is 8 s, the same as for a client request.
 	CallMax time.Duration `yaml:"call_timeout"`
-	// AwayAfter is how long the server may be silent before it counts as away: then
-	// calls are refused, or answered from memory, at once. 200 ms to 1 min, default 2 s.
-	// Less takes a slow network for an outage, more makes people wait when one begins.
+	// AwayAfter is how long the server may be unresponsive before it is considered unavailable,
+	// from 200 ms to 1 min; the default is 2 s. Calls then fail fast or are served from the cache.
+	// Lower values can mistake a slow network for an outage, and higher values make users wait
+	// longer when an outage begins.
 	AwayAfter time.Duration `yaml:"away_after"`
-	// StaleMax is how long answers from memory may be given while the server is away,
-	// 0 (not at all) to 1 h; DefaultConfig has 10 min. More keeps people chatting
-	// longer; but a process that alone can't reach the server, while others change
-	// who may read what, hears of it only when that time is over.
+	// StaleMax is how long cached results may be served while the server is unavailable, from 0
+	// (never) to 1 h; DefaultConfig uses 10 min. Higher values keep chat working for longer, but a
+	// process that is partitioned from the server misses other processes' permission changes for up
+	// to this long.
 	StaleMax time.Duration `yaml:"stale_max"`
-	// Via leads to servers by other addresses than they go by; set by the stores'
-	// config.
+	// Via maps server addresses to the addresses that are actually dialed. It is set from the
+	// stores configuration.
 	Via detour.Map `yaml:"-"`
 }
 
-// DefaultConfig is a Config without a database.
+// DefaultConfig returns the default settings, with no database specified.
 func DefaultConfig() Config { return Config{StaleMax: 10 * time.Minute}.withDefaults() }
 
 func (c Config) withDefaults() Config {
@@ -100,10 +102,10 @@ const (
 	maxTimeout   = time.Minute
 )
 
-// schemaName is a name that needs no quotes.
+// schemaName matches identifiers that need no quoting.
 var schemaName = regexp.MustCompile(`^[a-z_][a-z0-9_]{0,62}$`)
 
-// Validate lists every fault.
+// Validate returns an error that lists every invalid field.
 func (c Config) Validate() error {
 	c = c.withDefaults()
 	var faults []error
@@ -113,26 +115,26 @@ func (c Config) Validate() error {
 		}
 	}
 	within := func(field string, d, lo, hi time.Duration) {
-		check(d >= lo && d <= hi, field, "must be %v to %v", lo, hi)
+		check(d >= lo && d <= hi, field, "must be between %v and %v", lo, hi)
 	}
 	if c.URL != "" {
-		check(c.Host == "" && c.Database == "" && c.User == "", "url", "says host, database and user: leave those fields out")
+		check(c.Host == "" && c.Database == "" && c.User == "", "url", "cannot be combined with host, database or user; remove those fields")
 		u, err := url.Parse(c.URL)
-		check(err == nil && (u.Scheme == "postgres" || u.Scheme == "postgresql") && u.Host != "", "url", "must be like postgres://user@host:5432/database")
+		check(err == nil && (u.Scheme == "postgres" || u.Scheme == "postgresql") && u.Host != "", "url", "must have the form postgres://user@host:5432/database")
 		if err == nil {
 			_, has := u.User.Password()
-			check(!has && !u.Query().Has("password"), "url", "must not hold a password: put it into a file and name that in password_file")
+			check(!has && !u.Query().Has("password"), "url", "must not contain a password; use password_file instead")
 		}
 	} else {
-		check(c.Host != "", "host", "must name Postgres's host, or url the database")
+		check(c.Host != "", "host", "is required unless url is set")
 		check(c.Database != "", "database", "must name the database")
 		check(c.User != "", "user", "must name the role to connect as")
-		check(c.Port > 0 && c.Port < 1<<16, "port", "must be 1 to 65535")
+		check(c.Port > 0 && c.Port < 1<<16, "port", "must be between 1 and 65535")
 	}
-	check(schemaName.MatchString(c.Schema), "schema", "must have lower-case letters, digits and _ only")
-	check((c.CertFile == "") == (c.KeyFile == ""), "cert_file", "and key_file go together")
-	check(c.CertFile == "" || c.CAFile != "", "ca_file", "must name whom to trust when there is a cert_file")
-	check(c.MaxConns >= minConns && c.MaxConns <= maxConns, "max_conns", "must be %d to %d", minConns, maxConns)
+	check(schemaName.MatchString(c.Schema), "schema", "may contain only lower-case letters, digits and _")
+	check((c.CertFile == "") == (c.KeyFile == ""), "cert_file", "must be set together with key_file")
+	check(c.CertFile == "" || c.CAFile != "", "ca_file", "is required when cert_file is set")
+	check(c.MaxConns >= minConns && c.MaxConns <= maxConns, "max_conns", "must be between %d and %d", minConns, maxConns)
 	within("connect_timeout", c.ConnectTimeout, 100*time.Millisecond, maxTimeout)
 	within("statement_timeout", c.StatementTimeout, 100*time.Millisecond, maxTimeout)
 	within("lock_timeout", c.LockTimeout, 100*time.Millisecond, c.StatementTimeout)
@@ -143,7 +145,7 @@ func (c Config) Validate() error {
 	return errors.Join(faults...)
 }
 
-// connConfig is how to connect, with the files read.
+// connConfig builds the pgx configuration, reading the password and TLS files.
 func (c Config) connConfig() (*pgx.ConnConfig, error) {
 	dsn := c.URL
 	if dsn == "" {
@@ -154,13 +156,13 @@ func (c Config) connConfig() (*pgx.ConnConfig, error) {
 	}
 	if u, err := url.Parse(dsn); err == nil && !u.Query().Has("sslmode") && c.CAFile == "" {
 		q := u.Query()
-		q.Set("sslmode", "disable") // else each connection is tried twice
+		q.Set("sslmode", "disable") // otherwise each connection is attempted twice
 		u.RawQuery = q.Encode()
 		dsn = u.String()
 	}
 	cc, err := pgx.ParseConfig(dsn)
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Invalid, "url: can't be read as a Postgres URL")
+		return nil, problem.Wrap(err, problem.Invalid, "url: not a valid Postgres URL")
 	}
 	if c.PasswordFile != "" {
 		if cc.Password, err = credential.Secret("password_file", c.PasswordFile); err != nil {
@@ -177,20 +179,20 @@ func (c Config) connConfig() (*pgx.ConnConfig, error) {
 	resolve := cc.LookupFunc
 	cc.LookupFunc = func(ctx context.Context, host string) ([]string, error) {
 		if c.Via.Leads(host) {
-			return []string{host}, nil // the dialer must see it as it is named
+			return []string{host}, nil // the dialer needs the unresolved name
 		}
 		return resolve(ctx, host)
 	}
-	// A standby that a name or a list of hosts leads to would refuse each write.
+	// A DNS name or host list may lead to a standby, which would reject all writes.
 	cc.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsReadWrite
 	cc.RuntimeParams["application_name"], cc.RuntimeParams["client_encoding"] = c.ApplicationName, "UTF8"
 	sessionParams := map[string]string{
 		"search_path": c.Schema, "statement_timeout": ms(c.StatementTimeout), "lock_timeout": ms(c.LockTimeout),
 		"idle_in_transaction_session_timeout": ms(c.IdleTimeout),
-		// What mayWrite says holds on this level.
+		// lockForWrite relies on this isolation level.
 		"default_transaction_isolation": "read committed",
 	}
-	for name, value := range cc.RuntimeParams { // the URL's
+	for name, value := range cc.RuntimeParams { // parameters from the URL
 		if _, ours := sessionParams[name]; !ours && !slices.Contains(startupParams, name) {
 			sessionParams[name] = value
 		}
@@ -200,13 +202,13 @@ func (c Config) connConfig() (*pgx.ConnConfig, error) {
 	return cc, nil
 }
 
-// startupParams are the settings that may come with the start of a session. Others a pooler before the server
-// refuses there, or drops.
+// startupParams are the settings that may be sent in the startup message. A connection pooler
+// rejects or ignores any others.
 var startupParams = []string{ //nolint:gochecknoglobals // a constant list
 	"application_name", "client_encoding", "datestyle", "timezone", "standard_conforming_strings", "options", "replication",
 }
 
-// setSessionParams makes settings of a session once it is there.
+// setSessionParams returns a hook that applies settings to a newly opened connection.
 func setSessionParams(values map[string]string) pgconn.AfterConnectFunc {
 	quoted := func(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'" }
 	calls := make([]string, 0, len(values))
@@ -230,7 +232,7 @@ func (c Config) useTLS(cc *pgx.ConnConfig) error {
 	cc.TLSConfig = with(cc.Host)
 	hosts := map[string]bool{}
 	var others []*pgconn.FallbackConfig
-	for _, f := range cc.Fallbacks { // one host is there with and without TLS
+	for _, f := range cc.Fallbacks { // each host can appear twice, with and without TLS
 		at := net.JoinHostPort(f.Host, strconv.Itoa(int(f.Port)))
 		if !hosts[at] && (f.Host != cc.Host || f.Port != cc.Port) {
 			hosts[at] = true

@@ -8,19 +8,19 @@ import (
 	"strings"
 )
 
-// serverInfo is what is there before anything is changed.
+// serverInfo holds the server settings and schema as found before any migration.
 type serverInfo struct {
-	encoding, schema        string // encoding; "" if the schema is missing
+	encoding, schema        string // schema is empty if it does not exist
 	serverVersion, maxConns int
 	synchronous, fsync      string
 	mayUse, mayCreate       bool
 	version                 int64
-	columns                 map[string]map[string]string // by table and name: type and collation
-	denied                  []string                     // tables that may not be read and written
+	columns                 map[string]map[string]string // type and collation, by table and column name
+	denied                  []string                     // tables on which the role lacks read or write privileges
 }
 
-// expectedTables are the tables of the latest version; types are as information_schema
-// names them.
+// expectedTables returns the columns of each table in the latest schema, with information_schema
+// type names.
 func expectedTables() map[string]string {
 	return map[string]string{
 		"workspaces":   "id text, epoch bigint, generation bigint, state text, slug text, name text, last_move text, changed bigint",
@@ -40,15 +40,14 @@ func expectedTables() map[string]string {
 	}
 }
 
-// loadServerInfo looks at everything as of one moment: another process may be making the
-// tables, and neither their version nor their columns may be of an earlier state than
-// the other's.
+// loadServerInfo reads everything from one snapshot. Another process may be creating the tables,
+// and the schema version must be consistent with the columns.
 func (c Config) loadServerInfo(ctx context.Context, pool *sql.DB) (s serverInfo, err error) {
 	db, err := pool.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelRepeatableRead, ReadOnly: true})
 	if err != nil {
 		return s, err
 	}
-	defer func() { _ = db.Rollback() }() // it has only read
+	defer func() { _ = db.Rollback() }() // the transaction is read-only
 	err = db.QueryRowContext(ctx, `SELECT current_setting('server_version_num')::int, current_setting('server_encoding'),
 		current_setting('synchronous_commit'), current_setting('fsync'),
 		current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int,
@@ -72,7 +71,7 @@ func (c Config) loadServerInfo(ctx context.Context, pool *sql.DB) (s serverInfo,
 	return s, err
 }
 
-// readColumns reads the catalogue, which shows what may not be read, too.
+// readColumns queries the system catalog, which also lists tables that the role cannot read.
 func (s *serverInfo) readColumns(ctx context.Context, db *sql.Tx) error {
 	type column struct {
 		table, name, kind string
@@ -110,45 +109,45 @@ func (s *serverInfo) readColumns(ctx context.Context, db *sql.Tx) error {
 	return nil
 }
 
-// checkServer are what is wrong with the server's settings.
+// checkServer returns the problems with the server's settings.
 func (c Config) checkServer(s serverInfo, fault func(string, ...any) error) (out []error) {
 	check := func(ok bool, format string, args ...any) {
 		if !ok {
 			out = append(out, fault(format, args...))
 		}
 	}
-	check(s.serverVersion >= minPostgresVersion, "is version %d; 14 or later is needed", s.serverVersion/10_000)
-	check(s.encoding == "UTF8", "the database's encoding is %s; make it with ENCODING 'UTF8'", s.encoding)
-	check(s.synchronous != "off", "synchronous_commit is off, so a crash loses changes that were answered; set it to on")
+	check(s.serverVersion >= minPostgresVersion, "the server is version %d; 14 or later is required", s.serverVersion/10_000)
+	check(s.encoding == "UTF8", "the database's encoding is %s; create it with ENCODING 'UTF8'", s.encoding)
+	check(s.synchronous != "off", "synchronous_commit is off, so a crash can lose acknowledged writes; set it to on")
 	check(s.fsync == "on", "fsync is off, so a crash can destroy the database; set it to on")
-	check(s.maxConns > c.MaxConns, "has %d connections for everybody; lower max_conns (%d), of each process, or raise max_connections", s.maxConns, c.MaxConns)
+	check(s.maxConns > c.MaxConns, "the server allows only %d connections in total; lower the per-process max_conns (%d), or raise max_connections", s.maxConns, c.MaxConns)
 	return out
 }
 
-// checkTables are what is wrong with the tables.
+// checkTables returns the problems with the schema and its tables.
 func (c Config) checkTables(s serverInfo, fault func(string, ...any) error) (out []error) {
 	add := func(format string, args ...any) { out = append(out, fault(format, args...)) }
 	switch {
 	case s.schema == "":
-		add("has no schema %s; make it with CREATE SCHEMA", c.Schema)
+		add("schema %s does not exist; create it with CREATE SCHEMA", c.Schema)
 		return out
 	case !s.mayUse:
-		add("the schema %s may not be used; GRANT USAGE, CREATE ON SCHEMA %s to the role", c.Schema, c.Schema)
+		add("permission denied for schema %s; GRANT USAGE, CREATE ON SCHEMA %s to the role", c.Schema, c.Schema)
 		return out
 	}
 	for _, t := range s.denied {
-		add("the table %s.%s may not be read and written; GRANT SELECT, INSERT, UPDATE, DELETE on it, or make the role its owner", c.Schema, t)
+		add("permission denied for table %s.%s; GRANT SELECT, INSERT, UPDATE, DELETE on it, or make the role its owner", c.Schema, t)
 	}
 	switch {
 	case len(s.denied) > 0:
 	case s.version > schemaVersion:
-		add("the tables are of version %d, from a later Parley; this one knows %d: run that later one", s.version, schemaVersion)
+		add("schema version %d is from a newer Parley, and this build supports up to %d; upgrade Parley", s.version, schemaVersion)
 	case s.version < schemaVersion && !s.mayCreate:
-		add("tables may not be made in the schema %s; GRANT CREATE ON SCHEMA %s to the role", c.Schema, c.Schema)
+		add("permission denied to create tables in schema %s; GRANT CREATE ON SCHEMA %s to the role", c.Schema, c.Schema)
 	case s.version == 0:
 		for _, t := range slices.Sorted(maps.Keys(expectedTables())) {
 			if s.columns[t] != nil {
-				add("a table %s.%s is there that Parley did not make; give the directory a database, or a schema, of its own", c.Schema, t)
+				add("table %s.%s exists but was not created by Parley; use a dedicated database or schema for the directory", c.Schema, t)
 			}
 		}
 	case s.version == schemaVersion:
@@ -171,7 +170,7 @@ func (c Config) checkColumns(s serverInfo, fault func(string, ...any) error) (ou
 			case "":
 				out = append(out, fault("the table %s.%s has no column %s; restore the database from a backup", c.Schema, t, name))
 			default:
-				out = append(out, fault("the column %s of %s.%s is %s, not %s; somebody has changed it: change it back", name, c.Schema, t, got, kind))
+				out = append(out, fault("the column %s of %s.%s is %s, not %s; it was altered outside Parley, so restore its type", name, c.Schema, t, got, kind))
 			}
 		}
 	}

@@ -110,9 +110,9 @@ func TestPostgres_TLS(t *testing.T) {
 		edit func(*directory.Config)
 		says string
 	}{
-		"another authority":          {func(c *directory.Config) { c.CAFile = other.File() }, "mend ca_file"},
-		"another name":               {func(c *directory.Config) { c.URL = strings.Replace(c.URL, u.Host, front.Host, 1) }, "mend ca_file"},
-		"a certificate of another's": {func(c *directory.Config) { c.CertFile, c.KeyFile = other.Pair("parley") }, "mend cert_file"},
+		"another authority":          {func(c *directory.Config) { c.CAFile = other.File() }, "check ca_file"},
+		"another name":               {func(c *directory.Config) { c.URL = strings.Replace(c.URL, u.Host, front.Host, 1) }, "check ca_file"},
+		"a certificate of another's": {func(c *directory.Config) { c.CertFile, c.KeyFile = other.Pair("parley") }, "check cert_file"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bad := good

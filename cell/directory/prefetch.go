@@ -10,19 +10,20 @@ import (
 	"parley/internal/topology"
 )
 
-// prefetchCache is what is asked first for each of the people who come with a workspace from another
-// cell, hundreds at once. It is read while the workspace is a copy here whose directory changes
-// no more. From its opening on each change takes out whom it concerns. Those of other processes
-// are seen by the count of writes, which one question tells to all who ask at once.
+// prefetchCache holds the data needed to open sessions for the users of an incoming workspace,
+// hundreds of whom resume concurrently. It is loaded while the workspace is still a copy and its
+// directory no longer changes. After the workspace opens, each local write evicts the users it
+// affects. Writes by other processes are detected through the write counter, which concurrent
+// callers read with one shared query.
 type prefetchCache struct {
 	mu         sync.Mutex
 	workspaces map[topology.Place]prefetchedWorkspace
 }
 
 type prefetchedWorkspace struct {
-	writes   uint64 // of the directory, ever, when they were read
+	writes   uint64 // the workspace's write counter at load time
 	users    map[topology.UserID]prefetchedUser
-	channels map[topology.ChannelID]Channel // of theirs
+	channels map[topology.ChannelID]Channel // the channels that those users are in
 }
 
 type prefetchedUser struct {
@@ -31,10 +32,11 @@ type prefetchedUser struct {
 	memberships []Membership
 }
 
-// prefetchTTL is how long a workspace may take to come, with its people.
+// prefetchTTL is how long prefetched data waits for the workspace and its users to arrive.
 const prefetchTTL = time.Minute
 
-// Foresee gets ready for people who are about to open sessions, and gives the channels that they are in.
+// Foresee prefetches the data of users who are about to open sessions, and returns the channels
+// that they are in.
 func (c *Cache) Foresee(ctx context.Context, p topology.Place, us []topology.UserID) ([]topology.ChannelID, error) {
 	writes, err := c.Writes(ctx, p.Workspace)
 	if err != nil {
@@ -65,13 +67,13 @@ func (c *Cache) Foresee(ctx context.Context, p topology.Place, us []topology.Use
 	c.prefetched.put(p, data)
 	time.AfterFunc(prefetchTTL, func() { c.prefetched.drop(p) })
 	if row, err := c.Directory.Workspace(ctx, p.Workspace); err != nil || row.State != StateCopy || row.Place() != p {
-		c.prefetched.drop(p) // something may have changed before they were put there
+		c.prefetched.drop(p) // a write may have happened before the data was cached
 		return nil, err
 	}
 	return chs, nil
 }
 
-// prefetchUsers adds some people, and the names of their channels.
+// prefetchUsers loads a batch of users and the IDs of their channels into dst.
 func (c *Cache) prefetchUsers(ctx context.Context, p topology.Place, us []topology.UserID, dst prefetchedWorkspace) error {
 	rows, err := c.loadUsers(ctx, p, us)
 	if err != nil {
@@ -91,7 +93,7 @@ func (c *Cache) prefetchUsers(ctx context.Context, p topology.Place, us []topolo
 	return err
 }
 
-// prefetchedUser is what is known of somebody who comes, if that is still so.
+// prefetchedUser returns a user's prefetched data if it is still current.
 func (c *Cache) prefetchedUser(ctx context.Context, k userKey) (prefetchedUser, bool) {
 	data, ok := c.prefetched.workspace(k.Place)
 	if !ok {
@@ -101,16 +103,16 @@ func (c *Cache) prefetchedUser(ctx context.Context, k userKey) (prefetchedUser, 
 	return known, ok && c.unchanged(ctx, k.Place, data)
 }
 
-// prefetchedChannel is the same of a channel of theirs.
+// prefetchedChannel returns a prefetched channel row if it is still current.
 func (c *Cache) prefetchedChannel(ctx context.Context, p topology.Place, ch topology.ChannelID) (Channel, bool) {
 	data, ok := c.prefetched.workspace(p)
-	known := data.channels[ch] // written no more
+	known := data.channels[ch] // the map is immutable, so no lock is needed
 	return known, ok && c.watcher != nil && known.ID != "" && c.unchanged(ctx, p, data)
 }
 
-// unchanged reports whether the directory has had no other write since people were looked at.
+// unchanged reports whether the workspace has had no writes since the prefetch.
 func (c *Cache) unchanged(ctx context.Context, p topology.Place, data prefetchedWorkspace) bool {
-	if c.watcher == nil { // all changes come through this cache
+	if c.watcher == nil { // all writes go through this cache
 		return true
 	}
 	now, err := c.writeCountReads.do(ctx, p.Workspace, c.Writes)
@@ -120,8 +122,8 @@ func (c *Cache) unchanged(ctx context.Context, p topology.Place, data prefetched
 	return err == nil && now == data.writes
 }
 
-// has reports whether people were looked at after so many writes of the directory, and gives their
-// channels.
+// has reports whether all the users were prefetched at the given write count, and returns the
+// prefetched channels.
 func (f *prefetchCache) has(p topology.Place, writes uint64, us []topology.UserID) (chs []topology.ChannelID, ok bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -161,14 +163,14 @@ func (f *prefetchCache) user(k userKey) (a prefetchedUser, ok bool) {
 	return a, ok
 }
 
-// invalidate forgets what a write may have changed.
+// invalidate evicts a user whom a write may have affected.
 func (f *prefetchCache) invalidate(k userKey) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	delete(f.workspaces[k.Place].users, k.user)
 }
 
-// PutTable makes a part of a copy the same as a page of Table.
+// PutTable writes a page returned by Table to a copy, and discards prefetched data.
 func (c *Cache) PutTable(ctx context.Context, p topology.Place, claim uint64, r TablePage) (changed int, err error) {
 	defer c.prefetched.drop(p)
 	return c.Directory.PutTable(ctx, p, claim, r)

@@ -11,26 +11,27 @@ import (
 	"parley/internal/topology"
 )
 
-// Purge is something that is deleted, and that the cell's stores have not all forgotten yet.
+// Purge is a deleted channel or workspace generation whose data has not yet been removed from all
+// of the cell's stores.
 type Purge struct {
-	Entry   uint64 // rising
+	Entry   uint64 // increasing ID
 	Place   topology.Place
-	Channel topology.ChannelID // "" = all of the place
+	Channel topology.ChannelID // empty for a whole workspace generation
 	By      topology.UserID
 	Since   time.Time
-	Looks   int       // how often the stores were told to forget it
-	Due     time.Time // when to tell them next
+	Looks   int       // number of purge passes over the stores so far
+	Due     time.Time // time of the next pass
 }
 
-// Ref is the channel that is to be forgotten.
+// Ref returns the channel to purge.
 func (p Purge) Ref() topology.ChannelRef {
 	return topology.ChannelRef{Place: p.Place, Channel: p.Channel}
 }
 
-// DeleteChannel begins a channel's deletion: the entry is to be put into the channel's log,
-// and OutboxDone then makes the channel gone, or OutboxRefused leaves it there. Until then
-// nobody writes to it. One that is under way is gone on with; of a channel that is gone, and
-// not forgotten yet, it is the zero Entry.
+// DeleteChannel starts deleting a channel. The caller appends the returned entry to the channel's
+// log, then calls OutboxDone to complete the deletion or OutboxRefused to cancel it. The channel
+// accepts no writes in between. If a deletion is already pending, DeleteChannel returns its entry.
+// If the channel is deleted but not yet purged, it returns the zero Entry.
 func (d *Directory) DeleteChannel(ctx context.Context, p topology.Place, ch topology.ChannelID, atRev topology.Rev, by topology.UserID, now time.Time) (e Entry, err error) {
 	if err := validateKey("by", string(by)); err != nil {
 		return Entry{}, err
@@ -63,7 +64,8 @@ func (d *Directory) DeleteChannel(ctx context.Context, p topology.Place, ch topo
 		if err := appendOutbox(ctx, tx, &e, Lost); err != nil {
 			return err
 		}
-		// It concerns nobody yet. Caches that hear of a change, and not of what, forget everything.
+		// No user is affected yet. Mark the workspace as changed, because caches that see the
+		// counter advance without a matching change invalidate everything.
 		_, err = tx.ExecContext(ctx, `UPDATE workspaces SET changed = $2 WHERE id = $1`, p.Workspace, clampInt64(e.ID))
 		return err
 	})
@@ -73,7 +75,7 @@ func (d *Directory) DeleteChannel(ctx context.Context, p topology.Place, ch topo
 	return e, nil
 }
 
-// OutboxRefused takes a deletion out of the outbox that the channel's log refuses.
+// OutboxRefused removes from the outbox a deletion that the channel's log rejected.
 func (d *Directory) OutboxRefused(ctx context.Context, e Entry) error {
 	return d.tx(ctx, func(tx *txn) error {
 		if err := lockForOutbox(ctx, tx, e.Place); err != nil {
@@ -84,8 +86,8 @@ func (d *Directory) OutboxRefused(ctx context.Context, e Entry) error {
 	})
 }
 
-// finishDeletion makes a channel gone whose log has ended. No log takes changes of its members that
-// came after the deletion.
+// finishDeletion deletes the row of a channel whose log has ended, and queues its purge. It also
+// drops later outbox entries, which the log would reject.
 func finishDeletion(ctx context.Context, tx *txn, e Entry, now time.Time) error {
 	for _, drop := range []string{
 		`DELETE FROM outbox WHERE workspace = $1 AND generation = $2 AND channel = $3`,
@@ -98,7 +100,7 @@ func finishDeletion(ctx context.Context, tx *txn, e Entry, now time.Time) error 
 	return enqueuePurge(ctx, tx, Purge{Place: e.Place, Channel: e.Channel, By: e.Author, Since: now})
 }
 
-// enqueuePurge keeps what is deleted until it is forgotten, and has caches hear of it.
+// enqueuePurge records a pending purge, which also notifies caches of the deletion.
 func enqueuePurge(ctx context.Context, tx *txn, p Purge) (err error) {
 	if p.Entry, err = nextChangeID(ctx, tx); err != nil {
 		return err
@@ -109,8 +111,8 @@ func enqueuePurge(ctx context.Context, tx *txn, p Purge) (err error) {
 	return err
 }
 
-// DropMembers takes some people out of a channel that is gone, each with their next urev,
-// and names them; nobody when all are.
+// DropMembers removes up to limit members from a deleted channel, increments their urevs and
+// returns them. The result is empty when no members remain.
 func (d *Directory) DropMembers(ctx context.Context, ch topology.ChannelRef, limit int) (us []topology.UserID, err error) {
 	err = d.tx(ctx, func(tx *txn) error {
 		us = nil
@@ -144,7 +146,7 @@ func (d *Directory) DropMembers(ctx context.Context, ch topology.ChannelRef, lim
 	return us, nil
 }
 
-// IsDeleted reports whether a channel is gone and not forgotten yet.
+// IsDeleted reports whether a channel is deleted but not yet purged.
 func (d *Directory) IsDeleted(ctx context.Context, ch topology.ChannelRef) (bool, error) {
 	_, err := queryOne(ctx, d, scanPurge, "no such deletion", `SELECT `+purgeColumns+` FROM purges WHERE workspace = $1 AND generation = $2 AND channel = $3`,
 		ch.Workspace, ch.Generation, ch.Channel)
@@ -176,7 +178,7 @@ func exists(ctx context.Context, tx *txn, query string, args ...any) (bool, erro
 	return err == nil, err
 }
 
-// extraScanner scans what a query has beside a row's own columns.
+// extraScanner scans additional columns that follow a row's own.
 type extraScanner struct {
 	scanner
 
@@ -185,8 +187,8 @@ type extraScanner struct {
 
 func (a extraScanner) Scan(to ...any) error { return a.scanner.Scan(append(to, a.extra...)...) }
 
-// isDeleting is a column that says whether a channel's deletion is under way: whether an
-// entry of kind change.Deleted, 6, is pending.
+// isDeleting is a SQL expression that is true while the channel has a pending outbox entry of kind
+// change.Deleted (6).
 const isDeleting = `EXISTS (SELECT 1 FROM outbox o WHERE o.workspace = c.workspace AND o.generation = c.generation AND o.channel = c.id AND o.kind = 6)`
 
 func scanDeleting(s scanner) (c Channel, err error) {

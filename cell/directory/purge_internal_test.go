@@ -32,7 +32,7 @@ func TestPlaceTables_AreAll(t *testing.T) {
 			}
 			found = append(found, m[1])
 			if !slices.Contains(known, m[1]) {
-				t.Errorf("%s: table %s holds rows of workspaces: add it to placeTables, so that they go with their workspace", f, m[1])
+				t.Errorf("%s: table %s holds rows of workspaces: add it to workspaceTables, so that they go with their workspace", f, m[1])
 			}
 		}
 	}

@@ -8,12 +8,12 @@ import (
 	"parley/internal/topology"
 )
 
-// Purges pages what is deleted and not forgotten yet, by entry.
+// Purges returns a page of pending purges, sorted by Entry.
 func (d *Directory) Purges(ctx context.Context, after uint64, limit int) ([]Purge, error) {
 	return queryAll(ctx, d, scanPurge, `SELECT `+purgeColumns+` FROM purges WHERE entry > $1 ORDER BY entry LIMIT $2`, clampInt64(after), clampLimit(limit))
 }
 
-// PurgeLooked notes that the stores were told to forget something, and when to tell them again.
+// PurgeLooked records the number of completed purge passes and when the next one is due.
 func (d *Directory) PurgeLooked(ctx context.Context, p Purge, passes int, due time.Time) error {
 	return d.tx(ctx, func(tx *txn) error {
 		_, err := tx.ExecContext(ctx, `UPDATE purges SET looks = $2, due = $3 WHERE entry = $1`, p.Entry, passes, due.UnixMicro())
@@ -21,22 +21,23 @@ func (d *Directory) PurgeLooked(ctx context.Context, p Purge, passes int, due ti
 	})
 }
 
-// ChannelIDs pages all channels of a place by id, whatever the state of its workspace.
+// ChannelIDs returns a sorted page of a workspace generation's channel IDs, regardless of the
+// workspace's state.
 func (d *Directory) ChannelIDs(ctx context.Context, p topology.Place, after topology.ChannelID, limit int) ([]topology.ChannelID, error) {
 	scan := func(s scanner) (ch topology.ChannelID, err error) { err = s.Scan(&ch); return ch, err }
 	return queryAll(ctx, d, scan, `SELECT id FROM channels WHERE workspace = $1 AND generation = $2 AND id > $3 ORDER BY id LIMIT $4`,
 		p.Workspace, p.Generation, after, clampLimit(limit))
 }
 
-// table holds rows of places: key is what tells them apart there, and unique are other columns
-// in which no two of a place are the same.
+// table describes a table keyed by workspace and generation. key lists the remaining primary key
+// columns, and unique lists other columns that are unique within a generation.
 type table struct {
 	name, key string
 	unique    []string
 }
 
-// workspaceTables are the tables that hold a place's rows. TestPlaceTables_AreAll holds them
-// against the migrations.
+// workspaceTables returns the tables that hold a workspace generation's rows. A test checks the
+// list against the migrations.
 func workspaceTables() []table {
 	return []table{
 		{name: "members", key: "channel, member"},
@@ -53,13 +54,13 @@ func workspaceTables() []table {
 	}
 }
 
-// ForgetRows is the last part of a purge: it drops what the directory has of it, at most so
-// many rows in a transaction, and with the last of them the entry. It reports whether there
-// may be more. What people have lost stays in their lists of changes, by its id.
+// ForgetRows performs the last step of a purge. It deletes up to limit of the purge's directory
+// rows in one transaction, and deletes the purge entry with the last batch. It reports whether rows
+// may remain. The ID of a purged channel stays in its former members' change lists.
 func (d *Directory) ForgetRows(ctx context.Context, p Purge, limit int) (more bool, err error) {
 	err = d.tx(ctx, func(tx *txn) error {
 		more = false
-		// Only what is deleted may be dropped, whoever asks.
+		// Do not trust the caller: delete only what a pending purge covers.
 		found, err := exists(ctx, tx, `SELECT 1 FROM purges WHERE entry = $1 AND workspace = $2 AND generation = $3 AND channel = $4`+tx.forUpdate,
 			p.Entry, p.Place.Workspace, p.Place.Generation, p.Channel)
 		if err != nil || !found {
@@ -76,7 +77,7 @@ func (d *Directory) ForgetRows(ctx context.Context, p Purge, limit int) (more bo
 
 func dropRows(ctx context.Context, tx *txn, p Purge, limit int) (more bool, err error) {
 	if limit <= 0 {
-		return false, problem.New(problem.Internal, "at least one row has to be dropped at a time")
+		return false, problem.New(problem.Internal, "cannot purge rows: the batch limit must be at least 1")
 	}
 	for _, t := range workspaceTables() {
 		where, args := `workspace = $1 AND generation = $2`, []any{p.Place.Workspace, p.Place.Generation, limit}

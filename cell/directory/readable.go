@@ -7,15 +7,14 @@ import (
 	"parley/internal/topology"
 )
 
-// Channels is what tells who may read a channel.
+// Channels provides the lookups needed to check read access to a channel.
 type Channels interface {
 	Channel(ctx context.Context, p topology.Place, ch topology.ChannelID) (Channel, error)
 	Member(ctx context.Context, p topology.Place, ch topology.ChannelID, u topology.UserID) (Membership, bool, error)
 }
 
-// Readable is a channel's row if somebody may know of it and read it: a member, an
-// admin, or anybody of the workspace if it is public. For all others there is no
-// such channel.
+// Readable returns a channel's row if the user may read it: the user is a member or an admin, or
+// the channel is public. Otherwise it returns NotFound, which hides the channel's existence.
 func Readable(ctx context.Context, channels Channels, p topology.Place, u topology.UserID, admin bool, ch topology.ChannelID) (Channel, error) {
 	unknown := problem.New(problem.NotFound, "no such channel")
 	row, err := channels.Channel(ctx, p, ch)

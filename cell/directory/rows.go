@@ -14,25 +14,25 @@ import (
 	"parley/internal/topology"
 )
 
-// TablePage is a page of one of the tables that hold a place's rows, as another cell's directory
-// can take it, on whichever engine.
+// TablePage is a page of a workspace generation's rows from one table, in a database-independent
+// form for copying to another cell.
 type TablePage struct {
 	Table   string   `json:"table"`
-	After   []any    `json:"after,omitempty"` // the key of the last row of the page before; nil = this is the first
+	After   []any    `json:"after,omitempty"` // key of the previous page's last row; nil for the first page
 	Columns []string `json:"columns"`
-	Rows    [][]any  `json:"rows"` // texts and whole numbers
-	More    bool     `json:"more"` // others may follow
+	Rows    [][]any  `json:"rows"` // strings and integers
+	More    bool     `json:"more"` // more pages may follow
 }
 
-// copiedTables are the tables that go with a workspace to another cell, in an order in which
-// nothing is there before what it needs. The outbox is empty by then.
+// copiedTables returns the tables that a move copies, in dependency order. It omits the outbox,
+// which is empty at cutover.
 func copiedTables() []table {
 	all := slices.DeleteFunc(workspaceTables(), func(t table) bool { return t.name == "outbox" })
 	slices.Reverse(all)
 	return append(all, table{name: "purges", key: "channel"})
 }
 
-// CopiedTables names the tables that Table pages.
+// CopiedTables returns the table names that Table accepts.
 func CopiedTables() []string {
 	var names []string
 	for _, t := range copiedTables() {
@@ -45,17 +45,18 @@ func copiedTable(name string) (table, error) {
 	all := copiedTables()
 	i := slices.IndexFunc(all, func(t table) bool { return t.name == name })
 	if i < 0 {
-		return table{}, problem.Field("table", "this cell has no table %.80q of a workspace: it runs an earlier build", name)
+		return table{}, problem.Field("table", "unknown workspace table %.80q; this cell runs an older version", name)
 	}
 	return all[i], nil
 }
 
-// entryColumn says at which of the cell's changes a row came. Another cell counts its own.
+// entryColumn holds the cell's change counter when a row was written. It is not copied, because
+// each cell has its own counter.
 const entryColumn = "entry"
 
 func (t table) keys() []string { return strings.Split(t.key, ", ") }
 
-// Table pages a table of a place by its key, from after one on.
+// Table returns a page of a workspace generation's rows in key order, starting after the given key.
 func (d *Directory) Table(ctx context.Context, p topology.Place, name string, after []any, limit int) (out TablePage, err error) {
 	t, err := copiedTable(name)
 	if err != nil {
@@ -71,7 +72,7 @@ func (d *Directory) Table(ctx context.Context, p topology.Place, name string, af
 	return out, err
 }
 
-// parseKey reads a key as it came from outside.
+// parseKey validates and normalizes a row key received from another cell.
 func (t table) parseKey(key []any) ([]any, error) {
 	if len(key) == 0 {
 		return nil, nil
@@ -81,12 +82,12 @@ func (t table) parseKey(key []any) ([]any, error) {
 	}
 	out := slices.Clone(key)
 	if err := normalizeValues(out); err != nil || unstorable(out) {
-		return nil, problem.Field("after", "is no key of a row")
+		return nil, problem.Field("after", "is not a valid row key")
 	}
 	return out, nil
 }
 
-// page is the rows after a key, up to another one if there is one.
+// page returns the rows with keys in (after, upTo]. Either bound may be nil.
 func (t table) page(ctx context.Context, db querier, p topology.Place, after, upTo []any, limit int) (TablePage, error) {
 	out := TablePage{Table: t.name, After: after}
 	args := []any{p.Workspace, p.Generation, limit}
@@ -105,12 +106,12 @@ func (t table) page(ctx context.Context, db querier, p topology.Place, after, up
 	if err != nil {
 		return out, err
 	}
-	defer func() { _ = rows.Close() }() // Err tells what went wrong
+	defer func() { _ = rows.Close() }() // rows.Err reports any failure
 	columns, err := rows.Columns()
 	if err != nil {
 		return out, err
 	}
-	carried := make([]int, 0, len(columns)) // their indexes
+	carried := make([]int, 0, len(columns)) // indexes of the columns to copy
 	for i, c := range columns {
 		if c != "workspace" && c != "generation" && c != entryColumn {
 			carried = append(carried, i)
@@ -139,7 +140,8 @@ func (t table) page(ctx context.Context, db querier, p topology.Place, after, up
 	return out, rows.Err()
 }
 
-// normalizeValues makes values texts and whole numbers, as every engine and JSON have them.
+// normalizeValues converts values in place to strings and int64, which both databases and JSON
+// support.
 func normalizeValues(row []any) error {
 	for i, v := range row {
 		switch v := v.(type) {
@@ -153,17 +155,17 @@ func normalizeValues(row []any) error {
 		case json.Number:
 			n, err := strconv.ParseInt(string(v), 10, 64)
 			if err != nil {
-				return problem.Field("rows", "%.80q is no whole number", v)
+				return problem.Field("rows", "%.80q is not an integer", v)
 			}
 			row[i] = n
 		default:
-			return problem.New(problem.Internal, "a row holds a %T, which can't be copied", v)
+			return problem.New(problem.Internal, "cannot copy a column value of type %T", v)
 		}
 	}
 	return nil
 }
 
-// Last is the key of the page's last row, after which the next one begins.
+// Last returns the key of the page's last row, which is the cursor for the next page.
 func (r TablePage) Last() ([]any, error) {
 	t, err := copiedTable(r.Table)
 	if err != nil || len(r.Rows) == 0 {
@@ -184,14 +186,15 @@ func (r TablePage) key(t table, row []any) ([]any, error) {
 	return key, nil
 }
 
-// Writes counts the changes of what a workspace's tables hold, ever: between two equal counts
-// nothing was changed.
+// Writes returns the workspace's write counter. If two calls return the same value, its data did
+// not change in between.
 func (d *Directory) Writes(ctx context.Context, ws topology.WorkspaceID) (uint64, error) {
 	scan := func(s scanner) (n uint64, err error) { err = s.Scan(&n); return n, err }
 	return queryOne(ctx, d, scan, "no such workspace in this cell", `SELECT writes FROM workspaces WHERE id = $1`, ws)
 }
 
-// ClaimCopy begins to fill a copy: whoever did it before can't any more. It gives the claim.
+// ClaimCopy makes the caller the only writer of a copy and returns its fencing token. Earlier
+// claims become invalid.
 func (d *Directory) ClaimCopy(ctx context.Context, p topology.Place) (claim uint64, err error) {
 	err = d.tx(ctx, func(tx *txn) error {
 		if err := lockInState(ctx, tx, p, StateCopy); err != nil {
@@ -202,7 +205,7 @@ func (d *Directory) ClaimCopy(ctx context.Context, p topology.Place) (claim uint
 	return claim, err
 }
 
-// check finds the page's table and where it begins, and sees to it that it is one.
+// check validates the page and returns its start key and table.
 func (r TablePage) check() (after []any, t table, err error) {
 	if t, err = copiedTable(r.Table); err != nil {
 		return nil, t, err
@@ -212,7 +215,7 @@ func (r TablePage) check() (after []any, t table, err error) {
 	}
 	for _, row := range r.Rows {
 		if len(row) != len(r.Columns) {
-			return nil, t, problem.Field("rows", "one has %d values for %d columns", len(row), len(r.Columns))
+			return nil, t, problem.Field("rows", "a row has %d values for %d columns", len(row), len(r.Columns))
 		}
 		if err := normalizeValues(row); err != nil {
 			return nil, t, err
@@ -221,8 +224,8 @@ func (r TablePage) check() (after []any, t table, err error) {
 	return after, t, nil
 }
 
-// PutTable makes a part of a copy the same as a page of Table: rows that differ are replaced,
-// and those that the page lacks are gone. It reports how many it changed.
+// PutTable makes a key range of a copy identical to a page returned by Table. It replaces rows that
+// differ, deletes rows that the page lacks, and returns the number of changes.
 func (d *Directory) PutTable(ctx context.Context, p topology.Place, claim uint64, r TablePage) (changed int, err error) {
 	after, t, err := r.check()
 	if err != nil {
@@ -244,14 +247,14 @@ func (d *Directory) PutTable(ctx context.Context, p topology.Place, claim uint64
 			return err
 		}
 		if present != claim {
-			return problem.New(problem.Conflict, "another process fills the copy")
+			return problem.New(problem.Conflict, "another process has taken over copying the workspace")
 		}
 		have, err := t.page(ctx, tx, p, after, upTo, math.MaxInt32)
 		if err != nil {
 			return err
 		}
 		if len(have.Columns) != len(r.Columns) || slices.ContainsFunc(r.Columns, func(c string) bool { return !slices.Contains(have.Columns, c) }) {
-			return problem.New(problem.Unsupported, "the two cells' builds keep different things in %s: %v here, %v there; upgrade the older one", t.name, have.Columns, r.Columns)
+			return problem.New(problem.Unsupported, "the cells have different columns in table %s: %v in the target, %v in the source; upgrade the older cell", t.name, have.Columns, r.Columns)
 		}
 		changed, err = t.replace(ctx, tx, p, have, r)
 		return err
@@ -259,16 +262,16 @@ func (d *Directory) PutTable(ctx context.Context, p topology.Place, claim uint64
 	return changed, err
 }
 
-// replace makes the rows that are there those of a page.
+// replace deletes and inserts rows so that the stored rows in have become those in want.
 func (t table) replace(ctx context.Context, tx *txn, p topology.Place, have, want TablePage) (changed int, err error) {
 	type stored struct{ key, row []any }
-	former := map[string]stored{} // by key; what stays in it goes
+	former := map[string]stored{} // by key; the rows left in this map are deleted
 	for _, row := range have.Rows {
 		key, err := have.key(t, row)
 		if err != nil {
 			return 0, err
 		}
-		same := make([]any, len(row)) // in the order of the other's columns
+		same := make([]any, len(row)) // reordered to match want.Columns
 		for i, c := range want.Columns {
 			same[i] = row[slices.Index(have.Columns, c)]
 		}
@@ -295,19 +298,19 @@ func (t table) replace(ctx context.Context, tx *txn, p topology.Place, have, wan
 	return len(former) + len(fresh), t.insert(ctx, tx, p, want.Columns, fresh)
 }
 
-// drop takes out the row that has some values in some columns.
+// drop deletes the row that has the given values in the given columns.
 func (t table) drop(ctx context.Context, tx *txn, p topology.Place, columns string, values ...any) error {
 	args := []any{p.Workspace, p.Generation}
 	_, err := tx.ExecContext(ctx, `DELETE FROM `+t.name+` WHERE workspace = $1 AND generation = $2 AND (`+columns+`) = (`+placeholders(&args, values)+`)`, args...)
 	return err
 }
 
-// copyInsertRows is how many rows go into the directory in one statement: engines bound its values, and
-// SQLite compares the name of each value with all before it.
+// copyInsertRows is the number of rows per INSERT. Databases limit the number of parameters, and
+// SQLite compares each parameter name with all earlier ones.
 const copyInsertRows = 50
 
-// insert adds rows. One that has the name of another, further down the table, takes it: the
-// other one's turn comes, and it has another name by now, or is gone.
+// insert adds rows, first deleting any row that conflicts on a unique column. Such a row has been
+// renamed or deleted in the source cell, and a later page restores it if it still exists.
 func (t table) insert(ctx context.Context, tx *txn, p topology.Place, columns []string, rows [][]any) error {
 	for _, u := range t.unique {
 		i := slices.Index(columns, u)
@@ -342,8 +345,8 @@ func (t table) insert(ctx context.Context, tx *txn, p topology.Place, columns []
 	return nil
 }
 
-// entry is when a copied row came, as this cell counts. Nobody has kept anything that a change
-// of a copy's members would outdate; what is deleted needs a number of its own.
+// entry returns the local change ID for a copied row. A purge needs a unique ID. Membership changes
+// use 0, because no cache holds entries for a copy that they could invalidate.
 func (t table) entry(ctx context.Context, tx *txn) (int64, error) {
 	if t.name != "purges" {
 		return 0, nil

@@ -13,18 +13,18 @@ import (
 	"parley/internal/topology"
 )
 
-// SignIn is a browser of somebody who came in by a link. The API calls it a session, which in here
-// is a socket.
+// SignIn is a browser session created from a sign-in link. The HTTP API calls it a session, but
+// within a cell that word means a client connection.
 type SignIn struct {
 	ID     string
 	Person topology.UserID
-	Device string // as the browser calls itself
+	Device string // as reported by the browser
 	Since  int64  // µs
-	Seen   int64  // µs: when it was used, as exactly as seenEvery
-	Until  int64  // µs: unless it is used before
+	Seen   int64  // last use in µs, accurate to lastSeenInterval
+	Until  int64  // expiry in µs; extended on use
 }
 
-// Link is a way in for somebody, once.
+// Link is a single-use sign-in link.
 type Link struct {
 	Person topology.UserID
 	Until  int64 // µs
@@ -33,34 +33,34 @@ type Link struct {
 const (
 	// SignInLife is how long a sign-in lasts from its last use.
 	SignInLife = 30 * 24 * time.Hour
-	// EndedFor is how long it is known that a sign-in was ended: longer than any edge goes by what it
-	// has heard of one before.
+	// EndedFor is how long a revoked sign-in is remembered. It exceeds the time for which any edge
+	// caches a sign-in.
 	EndedFor = 2 * time.Hour
 
-	// lastSeenInterval bounds how often a use is written down.
+	// lastSeenInterval limits how often a sign-in's last use is written.
 	lastSeenInterval = time.Hour
-	// maxLinks and signInsMax bound what one person has; the oldest goes. keysMax is of a sign-in: one for
-	// each of its pages.
+	// maxLinks and maxSignIns are per-user limits, beyond which the oldest is removed. maxKeys is
+	// per sign-in, which has one key for each browser tab.
 	maxLinks, maxSignIns, maxKeys = 100, 100, 100
-	// linkRetryWindow is how long a link that was used answers who repeats the request.
+	// linkRetryWindow is how long a redeemed link accepts retries of the same request.
 	linkRetryWindow = 10 * time.Minute
 )
 
-// hashSecret is how a secret is stored: it has enough chance in it to need no salt.
+// hashSecret returns the stored form of a secret. Secrets have enough entropy to need no salt.
 func hashSecret(secret string) string {
 	sum := sha256.Sum256([]byte(secret))
 	return hex.EncodeToString(sum[:])
 }
 
 func errLink() error {
-	return problem.New(problem.Unauthentic, "the link was used already, or is too old; ask for a new one")
+	return problem.New(problem.Unauthentic, "the sign-in link has expired or was already used; request a new one")
 }
 
 func errSignIn() error {
-	return problem.New(problem.Unauthentic, "this sign-in has ended; sign in again")
+	return problem.New(problem.Unauthentic, "this session has expired or was signed out; sign in again")
 }
 
-// PutLink makes a way in for somebody, known by a secret.
+// PutLink stores a sign-in link under the given secret.
 func (d *Directory) PutLink(ctx context.Context, p topology.Place, secret string, l Link) error {
 	return d.tx(ctx, func(tx *txn) error {
 		if err := lockForWrite(ctx, tx, p); err != nil {
@@ -86,7 +86,7 @@ const linkQuery = `SELECT person, until, signin FROM links WHERE workspace = $1 
 type storedLink struct {
 	Link
 
-	signIn string // "" = it was not used
+	signIn string // empty until the link is redeemed
 }
 
 func scanLink(s scanner) (l storedLink, err error) {
@@ -94,8 +94,8 @@ func scanLink(s scanner) (l storedLink, err error) {
 	return l, err
 }
 
-// LinkOf is the link with a secret, which that doesn't use up. One that is none, was used or is over
-// is Unauthentic.
+// LinkOf returns the link for a secret without redeeming it. It returns Unauthentic if the link is
+// unknown, used or expired.
 func (d *Directory) LinkOf(ctx context.Context, p topology.Place, secret string, now time.Time) (Link, error) {
 	ls, err := queryAll(ctx, d, scanLink, linkQuery, p.Workspace, p.Generation, hashSecret(secret), now.UnixMicro())
 	if err == nil && (len(ls) == 0 || ls[0].signIn != "") {
@@ -107,8 +107,8 @@ func (d *Directory) LinkOf(ctx context.Context, p topology.Place, secret string,
 	return ls[0].Link, nil
 }
 
-// BeginSignIn uses a link up for a sign-in with the id, device and secret given. The same secret
-// again, soon after, gives the same sign-in.
+// BeginSignIn redeems a link and creates a sign-in with the given ID, device and secret. A retry
+// with the same secret within linkRetryWindow returns the same sign-in.
 func (d *Directory) BeginSignIn(ctx context.Context, p topology.Place, link, secret string, s SignIn, now time.Time) (signIn SignIn, err error) {
 	if err := validateText("device", s.Device); err != nil {
 		return SignIn{}, err
@@ -157,7 +157,7 @@ func scanSignIn(s scanner) (signIn SignIn, err error) {
 	return signIn, err
 }
 
-// signInBySecret is the sign-in with an id and a secret.
+// signInBySecret returns the active sign-in with the given ID and secret.
 func signInBySecret(ctx context.Context, db querier, p topology.Place, id, secret string, now time.Time) (SignIn, error) {
 	rows, err := queryRows(ctx, db, scanSignIn, `SELECT `+signInColumns+` FROM signins WHERE workspace = $1 AND generation = $2 AND id = $3 AND hash = $4 AND ended = 0 AND until > $5`,
 		p.Workspace, p.Generation, id, hashSecret(secret), now.UnixMicro())
@@ -170,8 +170,8 @@ func signInBySecret(ctx context.Context, db querier, p topology.Place, id, secre
 	return rows[0], nil
 }
 
-// SignInBy is the sign-in with an id and its secret, or one of its keys; until is when the key
-// ends, or the sign-in. It counts as a use.
+// SignInBy authenticates a sign-in by its ID and either its secret or one of its keys, and records
+// the use. until is the expiry of the credential that matched.
 func (d *Directory) SignInBy(ctx context.Context, p topology.Place, id, secret string, now time.Time) (signIn SignIn, until int64, err error) {
 	if !storable(id) {
 		return SignIn{}, 0, errSignIn()
@@ -208,8 +208,8 @@ func (d *Directory) signInByKey(ctx context.Context, p topology.Place, id, secre
 	return all[0], until, nil
 }
 
-// touch notes a use. What can't be noted now, while the workspace moves or the engine is away, is
-// noted at the next one.
+// touch records a use of a sign-in and extends its expiry. If the write fails, as during a move or
+// a database outage, the next use retries it.
 func (d *Directory) touch(ctx context.Context, p topology.Place, signIn SignIn, until int64, now time.Time) (SignIn, int64) {
 	later := now.Add(SignInLife).UnixMicro()
 	err := d.tx(ctx, func(tx *txn) error {
@@ -230,13 +230,13 @@ func (d *Directory) touch(ctx context.Context, p topology.Place, signIn SignIn, 
 	return signIn, until
 }
 
-// SignIns are those of somebody, the last used first.
+// SignIns returns a user's active sign-ins, most recently used first.
 func (d *Directory) SignIns(ctx context.Context, p topology.Place, u topology.UserID, now time.Time) ([]SignIn, error) {
 	return queryAll(ctx, d, scanSignIn, `SELECT `+signInColumns+` FROM signins WHERE workspace = $1 AND generation = $2 AND person = $3 AND ended = 0 AND until > $4
 		ORDER BY seen DESC, id DESC`, p.Workspace, p.Generation, u, now.UnixMicro())
 }
 
-// PutKey makes a key for a sign-in.
+// PutKey stores a key that authenticates a sign-in at edges that do not receive its cookie.
 func (d *Directory) PutKey(ctx context.Context, p topology.Place, u topology.UserID, id, secret string, until, now time.Time) error {
 	return d.tx(ctx, func(tx *txn) error {
 		if err := lockForWrite(ctx, tx, p); err != nil {
@@ -261,7 +261,8 @@ func (d *Directory) PutKey(ctx context.Context, p topology.Place, u topology.Use
 	})
 }
 
-// EndSignIn ends one of somebody's sign-ins. One that is over, or somebody else's, is NotFound.
+// EndSignIn revokes one of a user's sign-ins. It returns NotFound if the sign-in is already revoked
+// or deleted, or belongs to another user.
 func (d *Directory) EndSignIn(ctx context.Context, p topology.Place, u topology.UserID, id string, now time.Time) error {
 	return d.tx(ctx, func(tx *txn) error {
 		if err := lockForWrite(ctx, tx, p); err != nil {
@@ -276,11 +277,11 @@ func (d *Directory) EndSignIn(ctx context.Context, p topology.Place, u topology.
 				return revokeSignIn(ctx, tx, p, u, id, now)
 			}
 		}
-		return problem.New(problem.NotFound, "there is no such session of yours")
+		return problem.New(problem.NotFound, "no such session in your account")
 	})
 }
 
-// revokeSignIn ends a sign-in, and has all processes look at its person again.
+// revokeSignIn revokes a sign-in and makes all processes reload its user.
 func revokeSignIn(ctx context.Context, tx *txn, p topology.Place, u topology.UserID, id string, now time.Time) error {
 	if _, err := tx.ExecContext(ctx, `DELETE FROM signin_keys WHERE workspace = $1 AND generation = $2 AND signin = $3`, p.Workspace, p.Generation, id); err != nil {
 		return err
@@ -297,7 +298,7 @@ func revokeSignIn(ctx context.Context, tx *txn, p topology.Place, u topology.Use
 	return err
 }
 
-// revokeOldest makes room for one more of somebody's sign-ins.
+// revokeOldest revokes a user's least recently used sign-ins to make room for a new one.
 func revokeOldest(ctx context.Context, tx *txn, p topology.Place, u topology.UserID, now time.Time) error {
 	scan := func(s scanner) (id string, err error) { err = s.Scan(&id); return id, err }
 	ids, err := queryRows(ctx, tx, scan, `SELECT id FROM signins WHERE workspace = $1 AND generation = $2 AND person = $3 AND ended = 0 ORDER BY seen DESC, id DESC LIMIT 1000 OFFSET $4`,
@@ -308,8 +309,8 @@ func revokeOldest(ctx context.Context, tx *txn, p topology.Place, u topology.Use
 	return err
 }
 
-// deleteSignIns takes out all ways in of somebody who is signed out: when that was tells of those that
-// are used still.
+// deleteSignIns deletes all links, keys and sign-ins of a signed-out user. Those still in use are
+// rejected by the user's sign-out time.
 func deleteSignIns(ctx context.Context, tx *txn, p topology.Place, u topology.UserID) error {
 	for _, drop := range []string{
 		`DELETE FROM links WHERE workspace = $1 AND generation = $2 AND person = $3`,
@@ -323,7 +324,7 @@ func deleteSignIns(ctx context.Context, tx *txn, p topology.Place, u topology.Us
 	return nil
 }
 
-// ForgetOver drops links, sign-ins and keys that are over, some at a time.
+// ForgetOver deletes a batch of expired links, sign-ins and keys.
 func (d *Directory) ForgetOver(ctx context.Context, now time.Time, limit int) error {
 	for _, t := range slices.DeleteFunc(workspaceTables(), func(t table) bool { return t.name != "links" && t.name != "signin_keys" && t.name != "signins" }) {
 		scan := func(s scanner) (p topology.Place, err error) {
@@ -352,7 +353,7 @@ func (d *Directory) ForgetOver(ctx context.Context, now time.Time, limit int) er
 	return nil
 }
 
-// EndSignIn ends one of somebody's sign-ins.
+// EndSignIn revokes one of a user's sign-ins.
 func (c *Cache) EndSignIn(ctx context.Context, p topology.Place, u topology.UserID, id string, now time.Time) error {
 	err := c.Directory.EndSignIn(ctx, p, u, id, now)
 	if mayHaveApplied(err) {
@@ -361,7 +362,7 @@ func (c *Cache) EndSignIn(ctx context.Context, p topology.Place, u topology.User
 	return err
 }
 
-// BeginSignIn uses a link up for a sign-in, which may end an old one.
+// BeginSignIn redeems a link for a new sign-in, which may revoke the user's oldest one.
 func (c *Cache) BeginSignIn(ctx context.Context, p topology.Place, link, secret string, s SignIn, now time.Time) (SignIn, error) {
 	signIn, err := c.Directory.BeginSignIn(ctx, p, link, secret, s, now)
 	if err == nil {

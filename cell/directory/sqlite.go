@@ -15,14 +15,14 @@ import (
 	"parley/internal/problem"
 )
 
-// uriPathEscaper hides what would end the path of a file's URI.
+// uriPathEscaper escapes the characters that are special in the path of a file URI.
 var uriPathEscaper = strings.NewReplacer("%", "%25", "?", "%3f", "#", "%23") //nolint:gochecknoglobals // a constant table
 
-// readConns is how many reads run side by side: SQLite reads from memory, and a
-// cell's process has few cores.
+// readConns is the number of concurrent reads. A few suffice, because SQLite reads from memory and
+// a cell process has few cores.
 const readConns = 4
 
-// Open opens the directory in a file, and makes it if there is none.
+// Open opens the directory in a SQLite file, creating the file if necessary.
 func Open(ctx context.Context, file string, now func() time.Time, log *slog.Logger) (*Directory, error) {
 	if file == "" {
 		return nil, problem.Field("file", "must name a file for the directory")
@@ -30,21 +30,21 @@ func Open(ctx context.Context, file string, now func() time.Time, log *slog.Logg
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	// FULL: a membership that was answered is kept over a power cut.
+	// synchronous(FULL) makes acknowledged writes survive a power failure.
 	dsn := "file:" + uriPathEscaper.Replace(file) + "?_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)&_pragma=busy_timeout(5000)&_txlock=immediate"
 	d := (&Directory{engine: sqliteEngine{}, now: now, log: log}).initBatchers()
 	var err error
 	if d.write, err = sql.Open("sqlite", dsn); err != nil {
-		return nil, problem.Wrap(err, problem.Internal, "can't open the directory %s", file)
+		return nil, problem.Wrap(err, problem.Internal, "failed to open directory database %s", file)
 	}
 	d.write.SetMaxOpenConns(1) // SQLite has one writer
 	if err := migrate(ctx, goose.DialectSQLite3, d.write, migrations); err != nil {
-		_ = d.write.Close() // the failure is what to report
-		return nil, problem.Wrap(err, problem.Unavailable, "can't open the directory %s", file)
+		_ = d.write.Close() // report the original error
+		return nil, problem.Wrap(err, problem.Unavailable, "failed to open directory database %s", file)
 	}
 	if d.read, err = sql.Open("sqlite", dsn+"&_pragma=query_only(1)&_pragma=cache_size(-256)"); err != nil {
-		_ = d.write.Close() // as above
-		return nil, problem.Wrap(err, problem.Internal, "can't open the directory %s", file)
+		_ = d.write.Close() // report the original error
+		return nil, problem.Wrap(err, problem.Internal, "failed to open directory database %s", file)
 	}
 	d.read.SetMaxOpenConns(readConns)
 	d.read.SetMaxIdleConns(readConns)
@@ -55,18 +55,19 @@ func Open(ctx context.Context, file string, now func() time.Time, log *slog.Logg
 	return d, nil
 }
 
-// sqliteEngine is SQLite.
+// sqliteEngine implements engine for SQLite.
 type sqliteEngine struct{}
 
-// forUpdate is nothing: a transaction that writes has the whole file.
+// forUpdate returns no suffix, because a write transaction locks the whole file.
 func (sqliteEngine) forUpdate() string { return "" }
 
-// inList looks each value up. In a join, all rows would be compared with all values.
+// inList uses IN, which does one index lookup per value. A join would compare every row with every
+// value.
 func (sqliteEngine) inList(column, values string) (from, and string) {
 	return "", ` AND ` + column + ` IN (` + values + `)`
 }
 
-// undone: a commit that SQLite could not write is rolled back.
+// rolledBack always returns true: SQLite rolls back a commit that it cannot write.
 func (sqliteEngine) rolledBack(error) bool { return true }
 
 func (sqliteEngine) retryable(error) bool { return false }
@@ -87,7 +88,7 @@ func errDiskFull(cause error) error {
 	return problem.Wrap(cause, problem.Full, "the directory's disk is full")
 }
 
-// errDuplicate is the error of a row whose id or name another has.
+// errDuplicate returns the error for a unique constraint violation.
 func errDuplicate(cause error) error {
-	return problem.Wrap(cause, problem.Conflict, "an id or a name is taken")
+	return problem.Wrap(cause, problem.Conflict, "the ID or name is already taken")
 }

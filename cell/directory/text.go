@@ -8,15 +8,15 @@ import (
 	"parley/internal/topology"
 )
 
-// maxKeyBytes bounds what is in an index: Postgres takes some 2,700 bytes for all
-// of an index's columns.
+// maxKeyBytes limits indexed values. Postgres allows about 2,700 bytes across all columns of an
+// index entry.
 const maxKeyBytes = 800
 
-// storable reports whether every engine can keep the text. SQLite would take
-// anything, so what one cell has could not be moved to another.
+// storable reports whether every supported database can store s. SQLite accepts any bytes, but such
+// data could not be moved to a cell on Postgres.
 func storable(s string) bool { return utf8.ValidString(s) && !strings.Contains(s, "\x00") }
 
-// validateText refuses what can't be kept.
+// validateText returns a field error if s is not storable.
 func validateText(field, s string) error {
 	if !storable(s) {
 		return problem.Field(field, "must be valid UTF-8 without NUL")
@@ -24,7 +24,7 @@ func validateText(field, s string) error {
 	return nil
 }
 
-// validateKey is text for what is in an index.
+// validateKey is like validateText, and also enforces the length limit for indexed values.
 func validateKey(field, s string) error {
 	if len(s) > maxKeyBytes {
 		return problem.Field(field, "must have at most %d bytes", maxKeyBytes)
@@ -32,7 +32,7 @@ func validateKey(field, s string) error {
 	return validateText(field, s)
 }
 
-// unstorable reports whether a query asks for what no row can have.
+// unstorable reports whether a query argument is text that no row can contain.
 func unstorable(args []any) bool {
 	for _, a := range args {
 		var s string
@@ -53,7 +53,7 @@ func unstorable(args []any) bool {
 	return false
 }
 
-// filterStorable leaves out what nobody can be called.
+// filterStorable returns the storable values of in. The others cannot match any row.
 func filterStorable[S ~string](in []S) []S {
 	out := make([]S, 0, len(in))
 	for _, s := range in {

@@ -7,31 +7,32 @@ import (
 	"parley/internal/problem"
 )
 
-// ttlCache keeps answers of one kind: young ones to be given again, older ones for
-// the time when the engine is away. A write under way may end between a read and
-// its being kept: drop therefore raises the version, and a read that began at an
-// older one is not kept.
+// ttlCache caches one kind of query result. Entries within their TTL are served normally, and
+// expired ones are kept for use while the database is unavailable. A write can commit between a
+// read and the caching of its result, so invalidate increments version and results read at an older
+// version are discarded.
 //
-// It holds two halves. When the younger one is full it becomes the older, and what
-// was the older is forgotten: what is asked for stays.
+// Eviction approximates LRU with two maps. When young is full it becomes old, and the previous old
+// map is dropped. A hit in old moves the entry to young.
 type ttlCache[K comparable, V any] struct {
 	ttl           time.Duration
 	youngCap      int
 	now           func() time.Time
 	mayServeStale func(callerTTL time.Duration) bool
-	// permits reports whether a value allows something: others are not given while the
-	// engine is away, since that would keep a refusal up for longer than it may be.
+	// permits reports whether a value grants access. Other values are not served during an outage,
+	// because that would prolong a denial beyond its TTL.
 	permits func(V) bool
 	size    func(V) int
-	// tracked reports whether all changes of such an answer up to a TTL ago are known
-	// here: then it is right, however old. nil = they are not followed.
+	// tracked reports whether the watcher has delivered all invalidations for a value up to one TTL
+	// ago, in which case the entry is valid regardless of its age. It is nil if changes are not
+	// tracked.
 	tracked func(V) bool
 
 	mu         sync.Mutex
 	young, old map[K]cacheEntry[V]
-	youngSize  int // the sizes in young
+	youngSize  int // total size of the entries in young
 	version    uint64
-	writing    map[K]int // writes under way: memory does not answer for these
+	writing    map[K]int // in-flight writes; these keys bypass the cache
 }
 
 type cacheEntry[V any] struct {
@@ -47,7 +48,7 @@ func newTTLCache[K comparable, V any](cfg CacheConfig, d *Directory, permits fun
 	}
 }
 
-// get answers from memory or asks.
+// get returns the cached value if it is valid, and otherwise calls load.
 func (a *ttlCache[K, V]) get(k K, load func() (V, error)) (V, error) {
 	if got, ok := a.lookup(k); ok && (a.now().Before(got.expires) || a.tracked != nil && a.tracked(got.value)) {
 		return got.value, nil
@@ -55,8 +56,8 @@ func (a *ttlCache[K, V]) get(k K, load func() (V, error)) (V, error) {
 	return a.refresh(k, 0, load)
 }
 
-// refresh asks. Only while the engine can't be reached it gives what was known then,
-// to somebody who will go by it for keptFor.
+// refresh calls load and caches the result. It falls back to a stale entry only if the database is
+// unreachable. callerTTL is how long the caller will itself cache the value.
 func (a *ttlCache[K, V]) refresh(k K, callerTTL time.Duration, load func() (V, error)) (V, error) {
 	began, version := a.now(), a.currentVersion()
 	v, err := load()
@@ -73,15 +74,15 @@ func (a *ttlCache[K, V]) refresh(k K, callerTTL time.Duration, load func() (V, e
 	return v, err
 }
 
-// currentVersion is for who asks and may keep the answer.
+// currentVersion returns the version to pass to store. Call it before reading from the database.
 func (a *ttlCache[K, V]) currentVersion() (version uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.version
 }
 
-// stale is what was known when the engine was last heard of, if err says that it
-// can't be reached now.
+// stale returns the last known value if err indicates that the database is unreachable and the
+// value may still be served.
 func (a *ttlCache[K, V]) stale(k K, callerTTL time.Duration, err error) (v V, ok bool) {
 	if !isUnreachable(err) || !a.mayServeStale(callerTTL) {
 		return v, false
@@ -118,7 +119,7 @@ func (a *ttlCache[K, V]) store(k K, v cacheEntry[V], version uint64) {
 	}
 }
 
-// put keeps an answer. The caller holds mu.
+// put adds an entry. The caller must hold mu.
 func (a *ttlCache[K, V]) put(k K, v cacheEntry[V]) {
 	a.remove(k)
 	size := a.size(v.value)
@@ -129,7 +130,7 @@ func (a *ttlCache[K, V]) put(k K, v cacheEntry[V]) {
 	a.youngSize += size
 }
 
-// remove is drop for who holds mu.
+// remove deletes an entry and reports whether it existed. The caller must hold mu.
 func (a *ttlCache[K, V]) remove(k K) bool {
 	got, young := a.young[k]
 	if young {
@@ -141,7 +142,7 @@ func (a *ttlCache[K, V]) remove(k K) bool {
 	return young || old
 }
 
-// invalidate forgets an answer, and reports whether there was one.
+// invalidate deletes an entry and reports whether it existed.
 func (a *ttlCache[K, V]) invalidate(k K) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -149,8 +150,8 @@ func (a *ttlCache[K, V]) invalidate(k K) bool {
 	return a.remove(k)
 }
 
-// beginWrite has nothing be answered from memory until done is called: others may see what is
-// written before who writes it hears that it is.
+// beginWrite makes lookups of k bypass the cache until done is called, because other readers can
+// see a write before the writer learns that it committed.
 func (a *ttlCache[K, V]) beginWrite(k K) (done func()) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

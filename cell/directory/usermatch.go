@@ -14,36 +14,35 @@ import (
 	"parley/internal/wire/markup"
 )
 
-// Person is somebody to be put into a workspace: a User as it is stored if there is no such
-// person yet.
+// Person is an input to PutPeople. The embedded User is stored if no existing user matches.
 type Person struct {
 	User
 
-	// Origin is who the person is where they come from, as slack:TEAM/USER. With it the
-	// name proves nothing.
+	// Origin is the user's external ID, such as slack:TEAM/USER. If it is set, the name is not used
+	// for matching.
 	Origin string
-	Email  string          // how else the person may be known; "" = not said
-	Is     topology.UserID // with an origin: whom an admin says that the person is; "" = not said
+	Email  string          // optional; used to match an existing user
+	Is     topology.UserID // optional; the existing user that an admin maps Origin to
 }
 
-// Outcome is how a person was come by.
+// Outcome describes whether a user was found, linked to an origin, or created.
 type Outcome string
 
-// The outcomes, as the API has them.
+// The outcomes, with the values that the API uses.
 const (
 	Found  Outcome = chat.UserFound
 	Joined Outcome = chat.UserJoined
 	Added  Outcome = chat.UserAdded
 )
 
-// Placed is a person of the workspace, and how they were come by.
+// Placed is a result of PutPeople: the user and how it was resolved.
 type Placed struct {
 	User
 
 	Outcome Outcome
 }
 
-// PutUsers is PutPeople for those who come from nowhere else.
+// PutUsers is like PutPeople, for users without an external origin.
 func (d *Directory) PutUsers(ctx context.Context, p topology.Place, us []User) ([]User, error) {
 	people := make([]Person, len(us))
 	for i, u := range us {
@@ -60,8 +59,8 @@ func (d *Directory) PutUsers(ctx context.Context, p topology.Place, us []User) (
 	return out, nil
 }
 
-// PutPeople finds people, or adds them, and returns them in the order given. A dry run
-// answers the same and changes nothing; whom it would add has no id.
+// PutPeople finds or creates users and returns them in input order. A dry run changes nothing and
+// returns the same result, except that the users it would create have no ID.
 func (d *Directory) PutPeople(ctx context.Context, p topology.Place, users []Person, dryRun bool) ([]Placed, error) {
 	for i := range users {
 		if err := users[i].check(i); err != nil {
@@ -100,15 +99,15 @@ func (u *Person) check(i int) error {
 	case err != nil:
 		return err
 	case u.Is != "" && u.Origin == "":
-		return problem.Field(field("user_id"), "says who somebody with an origin is; give the origin, too")
+		return problem.Field(field("user_id"), "can only be set together with origin")
 	case u.Origin != "" && teamOf(u.Origin) == "":
-		return problem.Field(field("origin"), "must be like slack:TEAM/USER")
+		return problem.Field(field("origin"), "must have the form slack:TEAM/USER")
 	}
 	return nil
 }
 
-// teamOf is an origin without its last part, "" if it has none: no two people of one team
-// are the same.
+// teamOf returns an origin without its last segment, or "" if it is malformed. Two origins in the
+// same team always identify different users.
 func teamOf(origin string) string {
 	i := strings.LastIndexByte(origin, '/')
 	if i == len(origin)-1 {
@@ -117,22 +116,22 @@ func teamOf(origin string) string {
 	return origin[:max(i, 0)]
 }
 
-// normalizeEmail is an address as addresses are compared.
+// normalizeEmail returns the form in which email addresses are compared.
 func normalizeEmail(email string) string { return markup.Fold(strings.TrimSpace(email)) }
 
-// userMatcher is what has to be known of a workspace to place some people: it is asked for in
-// a few questions, and kept up while they are placed.
+// userMatcher matches a batch of input users against a workspace. It loads the relevant rows in a
+// few queries and updates them in memory as it goes.
 type userMatcher struct {
 	tx *txn
 	p  topology.Place
 
 	users     map[topology.UserID]User
-	names     map[string]topology.UserID   // as they are spelled
-	taken     map[string]bool              // folded names that were asked for
-	origins   map[string]topology.UserID   // who has them
-	addresses map[string][]topology.UserID // as above
-	teams     map[topology.UserID][]string // where those who have an address come from
-	counts    map[string]int               // the last number that a folded name was given
+	names     map[string]topology.UserID   // user by exact name
+	taken     map[string]bool              // whether each queried folded name is in use
+	origins   map[string]topology.UserID   // user by origin
+	addresses map[string][]topology.UserID // users by normalized email address
+	teams     map[topology.UserID][]string // origin teams of the users matched by email address
+	counts    map[string]int               // last numeric suffix assigned to each folded name
 
 	isNew      map[topology.UserID]bool
 	added      []User
@@ -140,7 +139,7 @@ type userMatcher struct {
 	newAddress []identity
 }
 
-// identity is an origin or an address, and whose it is.
+// identity links an origin or an email address to a user.
 type identity struct {
 	value string
 	user  topology.UserID
@@ -209,7 +208,7 @@ func newUserMatcher(ctx context.Context, tx *txn, p topology.Place, users []Pers
 	return c, c.loadTaken(ctx, folded)
 }
 
-// selectIn asks a table for the rows in which a column has one of some values.
+// selectIn returns the rows of a table whose column has one of the given values.
 func selectIn[T any](ctx context.Context, c *userMatcher, scan func(scanner) (T, error), columns, table, column string, values []string) (out []T, err error) {
 	slices.Sort(values)
 	for part := range slices.Chunk(slices.Compact(values), maxQueryValues) {
@@ -223,11 +222,11 @@ func selectIn[T any](ctx context.Context, c *userMatcher, scan func(scanner) (T,
 	return out, nil
 }
 
-// loadTaken notes which folded names are taken.
+// loadTaken records which of the folded names are in use.
 func (c *userMatcher) loadTaken(ctx context.Context, folded []string) error {
 	for _, f := range folded {
 		if !c.taken[f] {
-			c.taken[f] = false // known from now on
+			c.taken[f] = false // mark the name as queried
 		}
 	}
 	scan := func(s scanner) (f string, err error) { err = s.Scan(&f); return f, err }
@@ -248,7 +247,7 @@ func (c *userMatcher) matchAll(ctx context.Context, users []Person) (out []Place
 	return out, nil
 }
 
-// clearNewIDs takes the ids off those who are not going to be stored.
+// clearNewIDs clears the IDs of new users, for results that will not be stored.
 func (c *userMatcher) clearNewIDs(us []Placed) {
 	for i := range us {
 		if c.isNew[us[i].ID] {
@@ -257,7 +256,7 @@ func (c *userMatcher) clearNewIDs(us []Placed) {
 	}
 }
 
-// match says who person i is. The rules and their order are the contract's third clause.
+// match resolves input user i by the rules in clause 3 of the Directory contract.
 func (c *userMatcher) match(ctx context.Context, i int, u *Person) (Placed, error) {
 	if u.Origin == "" {
 		if id, ok := c.names[u.Name]; ok {
@@ -270,7 +269,7 @@ func (c *userMatcher) match(ctx context.Context, i int, u *Person) (Placed, erro
 	}
 	if u.Is != "" {
 		if _, ok := c.users[u.Is]; !ok {
-			return Placed{}, problem.Field(fmt.Sprintf("users[%d].user_id", i), "names nobody of this workspace")
+			return Placed{}, problem.Field(fmt.Sprintf("users[%d].user_id", i), "is not a user of this workspace")
 		}
 		return c.join(u, u.Is), nil
 	}
@@ -299,7 +298,7 @@ func (c *userMatcher) join(u *Person, id topology.UserID) Placed {
 	return Placed{c.users[id], Joined}
 }
 
-// linkIdentities notes what a person is known by from now on.
+// linkIdentities associates u's origin and email address with the user id.
 func (c *userMatcher) linkIdentities(u *Person, id topology.UserID) {
 	if u.Origin != "" {
 		if _, moved := c.origins[u.Origin]; moved {
@@ -315,14 +314,14 @@ func (c *userMatcher) linkIdentities(u *Person, id topology.UserID) {
 	}
 }
 
-// freeName is a name that nobody has in any spelling: the one wished for, or that with
-// the lowest number that is free.
+// freeName returns a name whose folded form is unused: the requested name, or that name with the
+// lowest free numeric suffix.
 func (c *userMatcher) freeName(ctx context.Context, name string) (string, error) {
 	folded := markup.Fold(name)
 	if !c.taken[folded] {
 		return name, nil
 	}
-	batchSize := 4 // how many are asked for at once: more each time, since some names are everybody's
+	batchSize := 4 // candidates per query; doubles each time, because some names are very common
 	for n := max(c.counts[folded]+1, 2); ; n++ {
 		try := numbered(name, n)
 		taken, known := c.taken[markup.Fold(try)]
@@ -344,7 +343,7 @@ func (c *userMatcher) freeName(ctx context.Context, name string) (string, error)
 	}
 }
 
-// numbered is a name with a number, cut to a name's length.
+// numbered appends a numeric suffix to name, truncating it to fit the length limit.
 func numbered(name string, n int) string {
 	end := "-" + strconv.Itoa(n)
 	if runes := []rune(name); len(runes)+len(end) > chat.NameRunesMax {
@@ -353,7 +352,7 @@ func numbered(name string, n int) string {
 	return name + end
 }
 
-// store writes what was found out.
+// store inserts the new users, origins and email addresses.
 func (c *userMatcher) store(ctx context.Context) error {
 	users := make([][]any, len(c.added))
 	for i, u := range c.added {
@@ -377,7 +376,7 @@ func identityRows(bs []identity) [][]any {
 	return rows
 }
 
-// maxInsertRows bounds the rows of one INSERT: SQLite looks for each parameter among all.
+// maxInsertRows limits the rows per INSERT, because SQLite finds each parameter by linear search.
 const maxInsertRows = 100
 
 func (c *userMatcher) insert(ctx context.Context, into string, rows [][]any, conflict string) error {

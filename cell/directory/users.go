@@ -24,7 +24,7 @@ func boolToInt(b bool) int {
 	return 0
 }
 
-// User is one person; NotFound if there is none.
+// User returns one user, or NotFound.
 func (d *Directory) User(ctx context.Context, p topology.Place, u topology.UserID) (User, error) {
 	user, ok, err := d.userBatcher.get(ctx, p, u)
 	if err == nil && !ok {
@@ -33,7 +33,7 @@ func (d *Directory) User(ctx context.Context, p topology.Place, u topology.UserI
 	return user, err
 }
 
-// loadUsers are the rows of some people; who is not known is left out.
+// loadUsers returns the rows of the given users, omitting unknown users.
 func (d *Directory) loadUsers(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID]User, error) {
 	us = filterStorable(us)
 	out := make(map[topology.UserID]User, len(us))
@@ -48,7 +48,7 @@ func (d *Directory) loadUsers(ctx context.Context, p topology.Place, us []topolo
 	return out, err
 }
 
-// Users pages the people by id.
+// Users returns a page of users, sorted by ID.
 func (d *Directory) Users(ctx context.Context, p topology.Place, after topology.UserID, limit int) ([]User, error) {
 	return queryAll(ctx, d, scanUser,
 		`SELECT `+userColumns+` FROM users WHERE workspace = $1 AND generation = $2 AND id > $3 ORDER BY id LIMIT $4`,
@@ -62,7 +62,7 @@ type userURev struct {
 
 func scanURev(s scanner) (r userURev, err error) { err = s.Scan(&r.id, &r.urev); return r, err }
 
-// URevs are the urevs of many users; who is not known is left out.
+// URevs returns the urevs of the given users, omitting unknown users.
 func (d *Directory) URevs(ctx context.Context, p topology.Place, us []topology.UserID) (map[topology.UserID]topology.URev, error) {
 	out := make(map[topology.UserID]topology.URev, len(us))
 	us = filterStorable(us)
@@ -81,7 +81,7 @@ func (d *Directory) URevs(ctx context.Context, p topology.Place, us []topology.U
 	return out, nil
 }
 
-// UserChanges are the changes of a user's list of channels after a urev, rising.
+// UserChanges returns the changes to a user's channel list after a urev, in ascending order.
 func (d *Directory) UserChanges(ctx context.Context, p topology.Place, u topology.UserID, after topology.URev, limit int) ([]UserChange, error) {
 	scan := func(s scanner) (c UserChange, err error) {
 		err = s.Scan(&c.URev, &c.Kind, &c.Channel, &c.By, &c.At)
@@ -106,23 +106,24 @@ func placeholders[T any](args *[]any, values []T) string {
 	return b.String()
 }
 
-// lookupClause is the end of a question for a table's rows in which a column has one of some
-// values. args has the workspace and its generation, and gets the values.
+// lookupClause returns the FROM and WHERE clauses that select a table's rows whose column has one
+// of the given values. args must start with the workspace and generation, and the values are
+// appended to it.
 //
-// IN would do, but a Postgres that hasn't counted its rows yet, as in a first import, takes
-// a workspace for small and compares all its rows with all values. It does the same in a
-// plain join, which the COALESCE keeps it from making of this one.
+// IN would be simpler, but without table statistics, as during a first import, Postgres assumes
+// that the workspace is small and compares every row with every value. It does the same for an
+// inner join, and the COALESCE stops the planner from reducing this left join to one.
 func lookupClause[T any](args *[]any, values []T, table, column string) string {
 	return ` FROM ` + valuesTable(placeholders(args, values)) + ` LEFT JOIN ` + table + ` ON ` + column + ` = wanted.column1
 		AND workspace = $1 AND generation = $2 WHERE COALESCE(workspace, '') <> ''`
 }
 
-// valuesTable are values, given as placeholders, as a table.
+// valuesTable turns a list of placeholders into a one-column table named wanted.
 func valuesTable(values string) string {
 	return `(VALUES (` + strings.ReplaceAll(values, ", ", "), (") + `)) AS wanted`
 }
 
-// checkUsersExist refuses users that are not people of the workspace.
+// checkUsersExist returns an error unless all the users belong to the workspace.
 func checkUsersExist(ctx context.Context, tx *txn, p topology.Place, us []topology.UserID) error {
 	if len(filterStorable(us)) < len(us) {
 		return errUnknownUser()
@@ -144,5 +145,5 @@ func checkUsersExist(ctx context.Context, tx *txn, p topology.Place, us []topolo
 }
 
 func errUnknownUser() error {
-	return problem.Field("user_ids", "names somebody who is not in this workspace")
+	return problem.Field("user_ids", "contains a user who is not in this workspace")
 }

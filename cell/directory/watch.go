@@ -11,58 +11,57 @@ import (
 )
 
 const (
-	// watchInterval is how often the engine is asked what has changed: caches follow
-	// what other processes write that closely.
+	// watchInterval is how often the database is polled for changes. It bounds how far caches lag
+	// behind other processes' writes.
 	watchInterval = time.Second
-	// maxChangesPerPoll bounds the changes that are followed one by one. What has changed
-	// more meanwhile forgets everything.
+	// maxChangesPerPoll limits the changes that are invalidated individually. Beyond it, the caches
+	// are cleared.
 	maxChangesPerPoll = 10_000
 )
 
-// watcher asks the engine every second what has changed. The answer keeps caches up
-// to date, and it, or its absence, tells whether the engine can be reached: while it
-// can't, calls are refused at once, and those under way are ended. A call's own
-// fault only has the engine looked at sooner, since one broken connection, or one
-// slow query, is no outage.
+// watcher polls the database for changes every second. The results invalidate caches, and the poll
+// doubles as a health check: while the database is unreachable, new calls fail fast and in-flight
+// calls are canceled. A failed call only triggers an early poll, because one broken connection or
+// slow query is not an outage.
 type watcher struct {
-	db          *sql.DB       // a connection of its own: waiting calls must not look like an outage
-	callTimeout time.Duration // how long a call may take
-	pollTimeout time.Duration // silence for longer than this is an outage
-	staleTTL    time.Duration // how long caches may answer without the engine
-	closeIdle   func()        // forgets idle connections, which may be dead without knowing
+	db          *sql.DB // dedicated connection, so that a busy pool is not mistaken for an outage
+	callTimeout time.Duration
+	pollTimeout time.Duration // a poll that takes longer counts as an outage
+	staleTTL    time.Duration // how long caches may serve results during an outage
+	closeIdle   func()        // closes idle connections, which may have died unnoticed
 	now         func() time.Time
 	log         *slog.Logger
 	wake        chan struct{}
-	ctx         context.Context //nolint:containedctx // ends with stop
+	ctx         context.Context //nolint:containedctx // canceled by stop
 	cancel      context.CancelFunc
 	work        sync.WaitGroup
 
-	cursor uint64 // the counter at the last look; the looking goroutine's alone
+	cursor uint64 // the change counter at the last poll; owned by the polling goroutine
 
 	mu          sync.Mutex
-	outage      error           // nil while the engine can be reached
-	reachable   context.Context //nolint:containedctx // ends when it can't be any more
+	outage      error           // nil while the database is reachable
+	reachable   context.Context //nolint:containedctx // canceled when the database becomes unreachable
 	cancelCalls context.CancelCauseFunc
-	asOf        time.Time // when the engine was last asked of those questions that it answered
+	asOf        time.Time // start time of the last successful poll
 	listeners   []listener
 }
 
-// listener hears of changes that this or another process made.
+// listener is notified of changes made by this or another process.
 type listener interface {
 	changed(c changes)
 	changedAny()
 }
 
-// changes are what to ask for again.
+// changes lists the cache keys to invalidate.
 type changes struct {
 	workspaces []topology.WorkspaceID
 	members    []memberKey
 	deleted    []channelKey
-	users      []userKey // whose standing is another
+	users      []userKey // users whose account status changed
 }
 
-// start looks once, so that the engine's state is known and its statement prepared, and
-// then goes on.
+// start polls once, which establishes the database's state and prepares the statement, and then
+// continues polling in the background.
 func (w *watcher) start(ctx context.Context) error {
 	w.wake = make(chan struct{}, 1)
 	w.reachable, w.cancelCalls = context.WithCancelCause(context.WithoutCancel(ctx))
@@ -79,14 +78,14 @@ func (w *watcher) start(ctx context.Context) error {
 	return nil
 }
 
-// spawn has something done until the watch stops.
+// spawn runs do in a goroutine whose context is canceled when the watcher stops.
 func (w *watcher) spawn(do func(ctx context.Context)) {
 	if w != nil {
 		w.work.Go(func() { do(w.ctx) })
 	}
 }
 
-// stop ends the looking.
+// stop stops polling and closes the connection.
 func (w *watcher) stop() error {
 	if w == nil {
 		return nil
@@ -110,11 +109,11 @@ func (w *watcher) run(ctx context.Context) {
 	}
 }
 
-// pollNow has the engine asked now, not at the next second.
+// pollNow requests an immediate poll.
 func (w *watcher) pollNow() {
 	select {
 	case w.wake <- struct{}{}:
-	default: // it will be
+	default: // a poll is already pending
 	}
 }
 
@@ -123,7 +122,7 @@ func (w *watcher) poll(ctx context.Context) {
 	pollCtx, cancel := context.WithTimeout(ctx, w.pollTimeout)
 	defer cancel()
 	err := w.fetchChanges(pollCtx)
-	if err != nil && pollCtx.Err() == nil { // the connection may have been dead: a new one tells
+	if err != nil && pollCtx.Err() == nil { // the connection may have been dead; retry on a new one
 		err = w.fetchChanges(pollCtx)
 	}
 	switch {
@@ -141,7 +140,7 @@ func (w *watcher) markUnavailable(err error) {
 	if w.outage != nil {
 		return
 	}
-	w.log.Warn("the directory can't be reached; what is known is served for a while", "err", err)
+	w.log.Warn("directory database is unreachable; serving cached data for up to stale_max", "err", err)
 	w.outage = unreachable(err)
 	w.cancelCalls(w.outage)
 }
@@ -154,12 +153,13 @@ func (w *watcher) markAvailable(polledAt time.Time) {
 		return
 	}
 	w.closeIdle()
-	w.log.Info("the directory can be reached again")
+	w.log.Info("directory database is reachable again")
 	w.outage = nil
 	w.reachable, w.cancelCalls = context.WithCancelCause(context.WithoutCancel(w.reachable))
 }
 
-// beginCall begins a call that ends when the engine goes away; done is to be called.
+// beginCall returns a context that is canceled after the call timeout or when the database becomes
+// unavailable. The caller must call done.
 func (w *watcher) beginCall(ctx context.Context) (_ context.Context, done func(), _ error) {
 	w.mu.Lock()
 	outage, reachable := w.outage, w.reachable
@@ -177,7 +177,7 @@ func (w *watcher) beginCall(ctx context.Context) (_ context.Context, done func()
 	}, nil
 }
 
-// outageCause is the outage that ended a call, if one did.
+// outageCause returns the outage error that canceled ctx, if any.
 func (w *watcher) outageCause(ctx context.Context) error {
 	if err := context.Cause(ctx); isUnreachable(err) {
 		return err
@@ -185,8 +185,8 @@ func (w *watcher) outageCause(ctx context.Context) error {
 	return nil
 }
 
-// mayServeStale reports whether what was known when the engine was last heard of may be
-// an answer still, also to somebody who keeps it for a time.
+// mayServeStale reports whether data as of the last successful poll may still be served to a caller
+// that caches it for callerTTL.
 func (w *watcher) mayServeStale(callerTTL time.Duration) bool {
 	if w == nil {
 		return false
@@ -196,7 +196,7 @@ func (w *watcher) mayServeStale(callerTTL time.Duration) bool {
 	return w.now().Sub(w.asOf)+callerTTL <= w.staleTTL
 }
 
-// syncedWithin reports whether the listeners have been told of all changes up to d ago.
+// syncedWithin reports whether the listeners have been notified of all changes older than d.
 func (w *watcher) syncedWithin(d time.Duration) bool {
 	if w == nil {
 		return false
@@ -229,10 +229,10 @@ func (w *watcher) head(ctx context.Context) (head uint64, err error) {
 	return head, err
 }
 
-// fetchChanges tells the listeners what has changed since it last did. A number is seen by
-// everybody when it is committed, and they are committed in order: up to a head that
-// was read, none is missing. It asks once, however much has changed: of a server whose
-// answers are slow, more questions would take longer than answers may be old.
+// fetchChanges notifies the listeners of the changes since its last call. Change IDs are committed
+// in order, so none is missing up to the counter value that it reads. It uses a single query
+// however much has changed, because several round trips to a slow server could exceed the cache
+// TTL.
 func (w *watcher) fetchChanges(ctx context.Context) error {
 	rows, err := queryRows(ctx, w.db, scanFeedRow, feedQuery, clampInt64(w.cursor), maxChangesPerPoll+1)
 	if err != nil {
@@ -260,14 +260,14 @@ func (w *watcher) fetchChanges(ctx context.Context) error {
 		return nil
 	case head > w.cursor && head-w.cursor <= maxChangesPerPoll && largest <= maxChangesPerPoll && itemized:
 		w.notify(func(l listener) { l.changed(c) })
-	default: // too much, or the database is from a backup
+	default: // too many changes, or the database was restored from a backup
 		w.notify(listener.changedAny)
 	}
 	w.cursor = head
 	return nil
 }
 
-// The kinds of news.
+// The row kinds that feedQuery returns.
 const (
 	feedHead = iota
 	feedWorkspace
@@ -276,7 +276,7 @@ const (
 	feedUser
 )
 
-// feedQuery is one statement, so that all its rows are of one moment.
+// feedQuery reads the change feed in one statement, so that all rows come from one snapshot.
 const feedQuery = `SELECT 0, '', 0, '', '', value FROM counters WHERE name = 'outbox'
 	UNION ALL SELECT 1, id, 0, '', '', changed FROM (SELECT id, changed FROM workspaces WHERE changed > $1 LIMIT $2) AS w
 	UNION ALL SELECT 2, workspace, generation, channel, member, entry FROM

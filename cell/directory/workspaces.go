@@ -10,21 +10,21 @@ import (
 	"parley/internal/topology"
 )
 
-// maxPageSize bounds every page.
+// maxPageSize limits the rows in any page.
 const maxPageSize = 10_000
 
-// clampLimit bounds a limit; engines read a negative one as none, or refuse it.
+// clampLimit restricts a page limit to [0, maxPageSize]. Databases treat a negative limit as
+// unlimited, or reject it.
 func clampLimit(limit int) int { return max(0, min(limit, maxPageSize)) }
 
-// clampInt64 is a counter that a caller gave, as SQL takes it: engines have no
-// numbers above 2^63 - 1, and neither has a row.
+// clampInt64 converts a caller-supplied counter to a SQL integer. It saturates at 2^63 - 1, the
+// largest value that a row can hold.
 func clampInt64[N ~uint64](n N) int64 {
 	return int64(min(uint64(n), math.MaxInt64))
 }
 
-// PutWorkspace stores a workspace's row. The same epoch again changes nothing but
-// names and state; a lower one is a Conflict. With StateDeleted all that is stored of the
-// workspace is to be forgotten.
+// PutWorkspace stores a workspace's row. At the stored epoch only the names and state can change,
+// and a lower epoch is a Conflict. StateDeleted queues a purge of all the workspace's data.
 func (d *Directory) PutWorkspace(ctx context.Context, w Workspace) error {
 	switch {
 	case w.ID == "":
@@ -34,13 +34,13 @@ func (d *Directory) PutWorkspace(ctx context.Context, w Workspace) error {
 	case w.Generation > math.MaxInt64:
 		return problem.Field("generation", "must be below 2^63")
 	case w.State != StateOpen && w.State != StateFenced && w.State != StateCopy && w.State != StateDeleted:
-		return problem.Field("state", "%q is not a state", w.State)
+		return problem.Field("state", "invalid workspace state %q", w.State)
 	}
 	if err := errors.Join(validateKey("id", string(w.ID)), validateText("slug", w.Slug), validateText("name", w.Name)); err != nil {
 		return err
 	}
 	return d.tx(ctx, func(tx *txn) error {
-		// Of two processes that put the first row one finds the other's.
+		// If two processes race to insert the row, the loser uses the winner's.
 		_, err := tx.ExecContext(ctx, `INSERT INTO workspaces (id, epoch, generation, state, slug, name) VALUES ($1, $2, $3, $4, $5, $6) ON CONFLICT (id) DO NOTHING`,
 			w.ID, w.Epoch, w.Generation, w.State, w.Slug, w.Name)
 		if err != nil {
@@ -63,7 +63,7 @@ func (d *Directory) PutWorkspace(ctx context.Context, w Workspace) error {
 	})
 }
 
-// updateWorkspace stores a workspace's row that is there and locked, and has caches hear of it.
+// updateWorkspace updates an existing, locked workspace row and notifies caches.
 func updateWorkspace(ctx context.Context, tx *txn, w Workspace) error {
 	changed, err := nextChangeID(ctx, tx)
 	if err != nil {
@@ -75,7 +75,7 @@ func updateWorkspace(ctx context.Context, tx *txn, w Workspace) error {
 	return err
 }
 
-// lockWorkspace is the row, which nobody else changes until the transaction ends.
+// lockWorkspace returns the workspace's row and locks it until the transaction ends.
 func lockWorkspace(ctx context.Context, tx *txn, ws topology.WorkspaceID) (Workspace, error) {
 	w, err := scanWorkspace(tx.QueryRowContext(ctx, `SELECT `+workspaceColumns+` FROM workspaces WHERE id = $1`+tx.forUpdate, ws))
 	if errors.Is(err, sql.ErrNoRows) {
@@ -84,7 +84,7 @@ func lockWorkspace(ctx context.Context, tx *txn, ws topology.WorkspaceID) (Works
 	return w, err
 }
 
-// checkTransition is D3. It gives the row that there is.
+// checkTransition locks and returns the stored row, and checks that w may replace it (D3).
 func checkTransition(ctx context.Context, tx *txn, w Workspace) (was Workspace, err error) {
 	was, err = lockWorkspace(ctx, tx, w.ID)
 	deleted, deletes := was.State == StateDeleted, w.State == StateDeleted
@@ -92,13 +92,13 @@ func checkTransition(ctx context.Context, tx *txn, w Workspace) (was Workspace, 
 	case err != nil:
 		return was, err
 	case w.Epoch < was.Epoch:
-		return was, problem.New(problem.Conflict, "epoch %d is below the stored %d", w.Epoch, was.Epoch)
+		return was, problem.New(problem.Conflict, "epoch %d is lower than the stored epoch %d", w.Epoch, was.Epoch)
 	case w.Epoch == was.Epoch && deleted != deletes:
-		return was, problem.New(problem.Conflict, "the workspace is %s at epoch %d: it takes a higher one", was.State, was.Epoch)
+		return was, problem.New(problem.Conflict, "the workspace is %s at epoch %d; deleting or reopening it requires a higher epoch", was.State, was.Epoch)
 	case deleted && !deletes && w.Generation <= was.Generation:
-		return was, problem.New(problem.Conflict, "generation %d was deleted: it takes a higher one", was.Generation)
-	case was.Move > 0 && w.State != was.State && !deletes: // a late order to open it must not undo a fence
-		return was, problem.New(problem.Conflict, "the workspace is %s, by move %d: only that says what becomes of it", was.State, was.Move)
+		return was, problem.New(problem.Conflict, "generation %d was deleted; reopening the workspace requires a higher generation", was.Generation)
+	case was.Move > 0 && w.State != was.State && !deletes: // a delayed open command must not undo a fence
+		return was, problem.New(problem.Conflict, "cannot change workspace state %s: it is controlled by move %d", was.State, was.Move)
 	case w.Epoch == was.Epoch && w.Generation != was.Generation && !deletes:
 		return was, problem.New(problem.Conflict, "epoch %d is stored with generation %d, not %d", was.Epoch, was.Generation, w.Generation)
 	}
@@ -114,13 +114,13 @@ func scanWorkspace(s scanner) (w Workspace, err error) {
 	return w, err
 }
 
-// Workspace is a workspace's row; NotFound if this cell never had it.
+// Workspace returns a workspace's row, or NotFound if this cell never had the workspace.
 func (d *Directory) Workspace(ctx context.Context, ws topology.WorkspaceID) (Workspace, error) {
 	return queryOne(ctx, d, scanWorkspace, "no such workspace in this cell",
 		`SELECT `+workspaceColumns+` FROM workspaces WHERE id = $1`, ws)
 }
 
-// Workspaces pages the rows by id.
+// Workspaces returns a page of workspace rows, sorted by ID.
 func (d *Directory) Workspaces(ctx context.Context, after topology.WorkspaceID, limit int) ([]Workspace, error) {
 	return queryAll(ctx, d, scanWorkspace,
 		`SELECT `+workspaceColumns+` FROM workspaces WHERE id > $1 ORDER BY id LIMIT $2`, after, clampLimit(limit))

@@ -8,7 +8,7 @@ import (
 	"parley/cell/directory"
 )
 
-// metrics are a purger's measurements. Of several processes the one that purges has them.
+// metrics holds a purger's metrics. Only the process with the purge lease reports pending purges.
 type metrics struct {
 	count  prometheus.Gauge
 	oldest prometheus.Gauge
@@ -17,9 +17,9 @@ type metrics struct {
 
 func newMetrics() *metrics {
 	return &metrics{
-		count:  prometheus.NewGauge(prometheus.GaugeOpts{Name: "parley_purge_waiting", Help: "Deleted channels and workspaces that not all stores have forgotten."}),
-		oldest: prometheus.NewGauge(prometheus.GaugeOpts{Name: "parley_purge_oldest_seconds", Help: "How long the oldest of them waits."}),
-		done:   prometheus.NewCounter(prometheus.CounterOpts{Name: "parley_purge_done_total", Help: "Deleted channels and workspaces that all stores have forgotten."}),
+		count:  prometheus.NewGauge(prometheus.GaugeOpts{Name: "parley_purge_waiting", Help: "Number of deleted channels and workspaces not yet purged from all stores."}),
+		oldest: prometheus.NewGauge(prometheus.GaugeOpts{Name: "parley_purge_oldest_seconds", Help: "Age in seconds of the oldest deletion that has not been purged."}),
+		done:   prometheus.NewCounter(prometheus.CounterOpts{Name: "parley_purge_done_total", Help: "Total number of deleted channels and workspaces purged from all stores."}),
 	}
 }
 

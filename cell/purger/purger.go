@@ -1,18 +1,18 @@
-// Package purger takes what is deleted out of a cell's stores: channels, and all of a
-// workspace. The directory has said that they are gone, so nobody asks for them; one process
-// of the cell goes through what waits, with a rest after each step.
+// Package purger removes deleted channels and workspaces from a cell's stores. The directory has
+// already marked them deleted, so no requests read them. One process per cell works through the
+// pending purges, with a delay after each step.
 //
 // Invariants:
 //
-//	P1 A channel is forgotten only when nothing of it is under way any more: it was deleted
-//	   quietFor ago, longer than who was let in before may take, and all that its log has
-//	   is in history and in the event log. So no owner derives it again from a log that is
-//	   gone, and no worker waits for it.
-//	P2 The log is forgotten before what is derived from it: who opens the channel in between
-//	   finds nothing to derive.
-//	P3 All is forgotten twice, againAfter apart: what came late, from a worker or a process
-//	   that stood still, goes with the second. Only then the directory forgets.
-//	P4 Every step may be repeated, and two processes at it do no harm.
+//	P1 A channel is purged only when it has no work in flight: it was deleted at
+//	   least gracePeriod ago, which outlasts any admitted request, and its whole log
+//	   is in history and in the event log. No owner then derives data from a missing
+//	   log, and no worker waits for one.
+//	P2 The log is purged before the data derived from it, so a server that opens the
+//	   channel in between finds nothing to derive.
+//	P3 Data is purged in two passes, secondPassDelay apart. The second removes late
+//	   writes by a worker or a stalled process. Directory rows are deleted last.
+//	P4 Every step is idempotent and safe to run in two processes concurrently.
 package purger
 
 import (
@@ -32,7 +32,7 @@ import (
 	"parley/internal/topology"
 )
 
-// Directory is what is asked of the cell's directory.
+// Directory is the subset of the cell's directory that the purger uses.
 type Directory interface {
 	Purges(ctx context.Context, after uint64, limit int) ([]directory.Purge, error)
 	PurgeLooked(ctx context.Context, p directory.Purge, passes int, due time.Time) error
@@ -43,26 +43,28 @@ type Directory interface {
 	Lease(ctx context.Context, name, holder string, now time.Time, length time.Duration) (bool, error)
 }
 
-// Roster takes members out of a deleted channel; see package roster.
+// Roster removes the members of a deleted channel; see package roster.
 type Roster interface {
 	DropMembers(ctx context.Context, ch topology.ChannelRef) error
 }
 
-// Stores are those that forget. Each driver of the first four is one of purge's.
+// Stores holds the stores to purge. The drivers in the first four fields all implement an interface
+// of package purge.
 type Stores struct {
 	Log     msglog.Store
 	History history.Store
 	Reading purge.Reading
 	Index   purge.Index
-	// Forgetting are the message log and history, in this order.
+	// Forgetting holds the message log and history, in the order in which they are purged.
 	Forgetting []purge.Channels
 }
 
-// Config is a Purger's. Zero fields take the defaults in brackets.
+// Config configures a Purger.
 type Config struct {
-	// Name tells the process from others on the same stores; empty if there are none.
+	// Name identifies this process among those that share the stores. Leave it empty for a single
+	// process.
 	Name string
-	// Every is how often it looks for what is deleted [10 s].
+	// Every is the polling interval for pending purges. The default is 10 s.
 	Every time.Duration
 }
 
@@ -72,7 +74,7 @@ func setDefault(v *time.Duration, def time.Duration) {
 	}
 }
 
-// Purger forgets. New, then Run once.
+// Purger removes deleted data from a cell's stores. Create it with New and call Run once.
 type Purger struct {
 	cfg     Config
 	dir     Directory
@@ -82,51 +84,53 @@ type Purger struct {
 	log     *slog.Logger
 	metrics *metrics
 
-	leased   time.Time            // when the lease was had last
-	cleared  time.Time            // when ways in that are over were forgotten last
-	warnedAt map[uint64]time.Time // entries that wait for long: when that was last told
-	dropped  map[uint64]struct{}  // entries of channels that have no members any more
+	leased   time.Time            // when the lease was last acquired or renewed
+	cleared  time.Time            // when expired links, sign-ins and keys were last deleted
+	warnedAt map[uint64]time.Time // when each overdue purge was last logged
+	dropped  map[uint64]struct{}  // purges whose channel has no members left
 }
 
-// New makes a Purger.
+// New returns a Purger.
 func New(cfg Config, d Directory, r Roster, s Stores, now func() time.Time, log *slog.Logger) *Purger {
 	setDefault(&cfg.Every, 10*time.Second)
 	return &Purger{cfg: cfg, dir: d, roster: r, stores: s, now: now, log: log, metrics: newMetrics(), warnedAt: map[uint64]time.Time{}, dropped: map[uint64]struct{}{}}
 }
 
 const (
-	// gracePeriod is how long after its deletion something is forgotten: above a minute, which a
-	// worker's batch may take.
+	// gracePeriod is the delay between a deletion and its first purge pass. It exceeds the minute
+	// that a worker's batch may take.
 	gracePeriod = 2 * time.Minute
-	// secondPassDelay is how long after that it is forgotten once more.
+	// secondPassDelay is the time between the two purge passes.
 	secondPassDelay = 15 * time.Minute
-	// overdueAfter is when what waits for its channel to be quiet is told of in the log.
+	// overdueAfter is how long a purge may wait for its channel to quiesce before a warning is
+	// logged.
 	overdueAfter = time.Hour
-	// expiryInterval is how often links, sign-ins and keys are looked for that are over.
+	// expiryInterval is how often expired links, sign-ins and keys are deleted.
 	expiryInterval = time.Minute
-	// pageSize is how many rows are read, or forgotten, at a time.
+	// pageSize is the number of rows read or deleted at a time.
 	pageSize = 500
-	// leaseIntervals is how many looks a process may miss before another takes over.
+	// leaseIntervals is the number of polls that a process may miss before another takes over.
 	leaseIntervals = 6
-	// After a step it rests restTimes as long as that took, restMax at most.
+	// After each step, the purger sleeps for stepDelayFactor times the step's duration, up to
+	// maxStepDelay.
 	stepDelayFactor = 4
 	maxStepDelay    = time.Second
-	// stepTimeout ends a step that hangs. The longest read all of a large cell's journal, or
-	// take out a channel of a million threads: minutes.
+	// stepTimeout cancels a step that hangs. The longest steps take minutes: scanning a large
+	// cell's journal, or deleting a channel with a million threads.
 	stepTimeout = time.Hour
 )
 
-// errNotLeaseholder ends a look of a process that has lost its lease.
-var errNotLeaseholder = errors.New("another process purges")
+// errNotLeaseholder stops a process that does not hold the purge lease.
+var errNotLeaseholder = errors.New("another process holds the purge lease")
 
-// Run forgets what is deleted, until ctx ends.
+// Run purges deleted data until ctx is done.
 func (g *Purger) Run(ctx context.Context, ready func()) error {
 	ready()
 	tick := time.NewTicker(g.cfg.Every)
 	defer tick.Stop()
 	for {
 		if err := g.runOnce(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, errNotLeaseholder) {
-			g.log.Warn("what is deleted is not forgotten yet; trying again", "err", err)
+			g.log.Warn("failed to purge deleted data; will retry", "err", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -136,7 +140,7 @@ func (g *Purger) Run(ctx context.Context, ready func()) error {
 	}
 }
 
-// step does one step of a purge, and rests.
+// step runs one purge step under the lease, then sleeps to limit the load.
 func (g *Purger) step(ctx context.Context, do func(ctx context.Context) error) error {
 	if err := g.ensureLease(ctx); err != nil {
 		return err
@@ -151,8 +155,9 @@ func (g *Purger) step(ctx context.Context, do func(ctx context.Context) error) e
 	return sleep.For(ctx, min(stepDelayFactor*time.Since(began), maxStepDelay))
 }
 
-// keepAlive renews the lease until stop: a step may take longer than that lasts. Else another
-// process begins anew meanwhile, loses it in the same step, and neither ever gets further.
+// keepAlive renews the lease until stop is called, because a step can outlast it. Otherwise another
+// process would take over, restart the purge and lose the lease in the same step, and neither would
+// make progress.
 func (g *Purger) keepAlive(ctx context.Context) (stop func()) {
 	if g.cfg.Name == "" {
 		return func() {}
@@ -167,14 +172,15 @@ func (g *Purger) keepAlive(ctx context.Context) (stop func()) {
 			case <-ctx.Done():
 				return
 			case <-tick.C:
-				_ = g.ensureLease(ctx) // the next step asks, too
+				_ = g.ensureLease(ctx) // the next step checks the lease again
 			}
 		}
 	})
 	return func() { cancel(); work.Wait() }
 }
 
-// ensureLease reports, with errNotMine, that another process purges. The lease is renewed in time.
+// ensureLease acquires the lease or renews it when due. It returns errNotLeaseholder if another
+// process holds it.
 func (g *Purger) ensureLease(ctx context.Context) error {
 	now := g.now()
 	if g.cfg.Name == "" || now.Sub(g.leased) < g.cfg.Every/2 {
@@ -190,10 +196,10 @@ func (g *Purger) ensureLease(ctx context.Context) error {
 	return err
 }
 
-// runOnce goes over all that waits, once.
+// runOnce processes all pending purges once.
 func (g *Purger) runOnce(ctx context.Context) (err error) {
 	if err := g.ensureLease(ctx); err != nil {
-		g.metrics.setPending(nil, g.now()) // the other one tells
+		g.metrics.setPending(nil, g.now()) // the leaseholder reports these
 		return err
 	}
 	if now := g.now(); now.Sub(g.cleared) >= expiryInterval {
@@ -232,14 +238,14 @@ func (g *Purger) runOnce(ctx context.Context) (err error) {
 	return err
 }
 
-// isDue reports whether it is time for something's next look.
+// isDue reports whether a purge's next pass is due.
 func (g *Purger) isDue(p directory.Purge) bool {
 	now := g.now()
 	return !now.Before(p.Due) && now.Sub(p.Since) >= gracePeriod
 }
 
-// isQuiescent is the second half of P1: everything up to the log's end is derived and told of. It
-// is so again when the log, or both, are forgotten.
+// isQuiescent checks the second condition of P1: the whole log has been written to history and to
+// the event log. It also holds once the log, or both the log and history, have been purged.
 func (g *Purger) isQuiescent(ctx context.Context, ch topology.ChannelRef) (bool, error) {
 	m, err := g.stores.History.Mark(ctx, ch)
 	if err != nil || m.Emitted < m.Applied {
@@ -249,17 +255,18 @@ func (g *Purger) isQuiescent(ctx context.Context, ch topology.ChannelRef) (bool,
 	return len(rows) == 0, err
 }
 
-// warnIfOverdue tells of what can't be forgotten for long: without an owner that derives it, it waits.
+// warnIfOverdue logs a purge that has been blocked for a long time, as happens when the channel has
+// no owner to process its log.
 func (g *Purger) warnIfOverdue(p directory.Purge, ch topology.ChannelID) {
 	now := g.now()
 	if now.Sub(p.Since) < overdueAfter || now.Sub(g.warnedAt[p.Entry]) < overdueAfter {
 		return
 	}
 	g.warnedAt[p.Entry] = now
-	g.log.Warn("a deleted channel is not derived yet, and waits to be forgotten", "workspace", p.Place.Workspace, "channel", ch, "dur", now.Sub(p.Since))
+	g.log.Warn("purge is blocked until the deleted channel's log is written to history and the event log", "workspace", p.Place.Workspace, "channel", ch, "dur", now.Sub(p.Since))
 }
 
-// finishPass notes a look; after the second one the directory forgets, too.
+// finishPass records a completed pass. After the second one, it deletes the directory rows.
 func (g *Purger) finishPass(ctx context.Context, p directory.Purge) error {
 	if p.Looks == 0 {
 		return g.dir.PurgeLooked(ctx, p, 1, g.now().Add(secondPassDelay))
@@ -276,11 +283,11 @@ func (g *Purger) finishPass(ctx context.Context, p directory.Purge) error {
 	delete(g.warnedAt, p.Entry)
 	delete(g.dropped, p.Entry)
 	g.metrics.done.Inc()
-	g.log.Info("forgot what was deleted", "workspace", p.Place.Workspace, "channel", p.Channel, "dur", g.now().Sub(p.Since))
+	g.log.Info("purged deleted data", "workspace", p.Place.Workspace, "channel", p.Channel, "dur", g.now().Sub(p.Since))
 	return nil
 }
 
-// purgeLogs forgets a channel's log and history (P2), if it is quiet.
+// purgeLogs deletes a channel's log and then its history (P2), if the channel is quiescent.
 func (g *Purger) purgeLogs(ctx context.Context, p directory.Purge, ch topology.ChannelRef) (done bool, err error) {
 	if p.Looks == 0 {
 		if quiet, err := g.isQuiescent(ctx, ch); err != nil || !quiet {
@@ -296,7 +303,8 @@ func (g *Purger) purgeLogs(ctx context.Context, p directory.Purge, ch topology.C
 	return true, nil
 }
 
-// purgeReadState forgets what people have read, in some channels or, without any, in all.
+// purgeReadState deletes all users' read state in the given channels, or in every channel if chs is
+// empty.
 func (g *Purger) purgeReadState(ctx context.Context, p topology.Place, chs []topology.ChannelID) error {
 	ids := []topology.UserID{change.MentionAll}
 	for after := topology.UserID(""); ; {
@@ -315,20 +323,20 @@ func (g *Purger) purgeReadState(ctx context.Context, p topology.Place, chs []top
 	}
 }
 
-// dropMembers takes those out whom a call that died has left in.
+// dropMembers removes any members left behind by an interrupted deletion.
 func (g *Purger) dropMembers(ctx context.Context, p directory.Purge) error {
 	if _, done := g.dropped[p.Entry]; done {
 		return nil
 	}
 	err := g.roster.DropMembers(ctx, p.Ref())
-	if err != nil && !problem.Is(err, problem.Moved) { // of a workspace that is gone, too, nobody is told
+	if err != nil && !problem.Is(err, problem.Moved) { // no users need notifying if the workspace is gone too
 		return err
 	}
 	g.dropped[p.Entry] = struct{}{}
 	return nil
 }
 
-// purgeChannels forgets deleted channels of a place: those that are due, and quiet.
+// purgeChannels purges a workspace generation's deleted channels that are due and quiescent.
 func (g *Purger) purgeChannels(ctx context.Context, place topology.Place, ps []directory.Purge) (err error) {
 	var purged []directory.Purge
 	var chs []topology.ChannelID
@@ -363,7 +371,7 @@ func (g *Purger) purgeChannels(ctx context.Context, place topology.Place, ps []d
 	return err
 }
 
-// purgeWorkspace forgets all of a place.
+// purgeWorkspace purges a whole workspace generation.
 func (g *Purger) purgeWorkspace(ctx context.Context, p directory.Purge) error {
 	if !g.isDue(p) {
 		return nil

@@ -323,7 +323,7 @@ func TestCompare(t *testing.T) {
 	from.logOf(topology.ChannelRef{Place: here, Channel: from.channel(3)})
 	from.oldest.Store(4)
 	from.lost.Store(2)
-	if is := compare(); !is.Done || !strings.Contains(is.Differs, "channel C0 has other messages between rev 1 and 11 than the old cell: 10 here, 9 there") {
+	if is := compare(); !is.Done || !strings.Contains(is.Differs, "messages in channel C0 between rev 1 and 11 do not match: the target cell has 10, the source cell has 9") {
 		t.Errorf("with one message less: %+v", is)
 	}
 	from.order("drop", 7, opened)
@@ -373,7 +373,7 @@ func TestDamaged(t *testing.T) {
 		p = copyTo(cellapi.CopyUnder)
 	}
 	from.spoil.Store(0)
-	if !strings.Contains(p.Trouble, " of the workspace came damaged 3 times") || p.Hopeless {
+	if !strings.Contains(p.Trouble, ": the response was corrupt 3 times") || p.Hopeless {
 		t.Errorf("the trouble is %+v", p)
 	}
 	copyTo(cellapi.CopyOnce)
@@ -486,7 +486,7 @@ func TestTrimmed(t *testing.T) {
 func TestLost(t *testing.T) {
 	t.Parallel()
 	for why, lose := range map[string]func(from *cell, ref topology.ChannelRef){
-		"lacks rev 1": func(from *cell, ref topology.ChannelRef) {
+		"is missing rev 1": func(from *cell, ref topology.ChannelRef) {
 			log, ok := from.db.Log().(purge.Channels)
 			if !ok {
 				t.Fatal("the log forgets nothing")

@@ -8,17 +8,18 @@ import (
 	"parley/internal/topology"
 )
 
-// dropBatchSize is how many members are taken out of a deleted channel in one transaction: the
-// cell's other changes of members wait for some ten milliseconds.
+// dropBatchSize is the number of members removed from a deleted channel per transaction. Each batch
+// blocks the cell's other membership changes for tens of milliseconds.
 const dropBatchSize = 500
 
-// Delete deletes a channel: when it returns, it is there for nobody, and nothing after its
-// last rev reaches anybody. With a rev it is a Conflict unless the channel is at that one.
+// Delete deletes a channel. When it returns, no user can access the channel, and nothing after its
+// last rev is delivered. If atRev is not zero and is not the channel's head, Delete returns
+// Conflict.
 //
-// The deletion goes into the outbox, then into the channel's log, which it ends (so that
-// nothing is said after it, or it is refused), then the directory drops the channel, and last
-// its members are taken out. Who repeats it, or the sweep and the purge after a crash, go on
-// where it stopped.
+// The deletion is written to the outbox and then to the channel's log, which either rejects it or
+// accepts it as its final change. The directory then drops the channel, and finally its members are
+// removed. A retry resumes where the last attempt stopped, as do the outbox sweep and the purger
+// after a crash.
 func (r *Roster) Delete(ctx context.Context, ch topology.ChannelRef, atRev topology.Rev, by topology.UserID) error {
 	e, err := r.dir.DeleteChannel(ctx, ch.Place, ch.Channel, atRev, by, r.now())
 	if err != nil {
@@ -34,22 +35,22 @@ func (r *Roster) Delete(ctx context.Context, ch topology.ChannelRef, atRev topol
 		err = r.DropMembers(ctx, ch)
 	}
 	if problem.Is(err, problem.Unavailable) {
-		return problem.Wrap(err, problem.Unknown, "the deletion is under way, but not done yet; try again")
+		return problem.Wrap(err, problem.Unknown, "the channel deletion has started but not finished; try again")
 	}
 	return err
 }
 
-// checkDeleted says why a channel is there still whose deletion is pending no more.
+// checkDeleted returns Conflict if a channel still exists after its deletion has left the outbox.
 func (r *Roster) checkDeleted(ctx context.Context, ch topology.ChannelRef) error {
 	deleted, err := r.dir.IsDeleted(ctx, ch)
 	if err == nil && !deleted {
-		return problem.New(problem.Conflict, "the channel is at another rev: look at what came since, and delete it at that")
+		return problem.New(problem.Conflict, "the channel is not at the expected rev; review its latest changes, then delete it at the current rev")
 	}
 	return err
 }
 
-// handleDeleteError is for a deletion that the channel's log did not take. One that it never will is
-// withdrawn; one that another process has carried out meanwhile is done.
+// handleDeleteError handles a deletion that the channel's log did not accept. It withdraws a
+// permanently rejected deletion, and treats one that another process has completed as a success.
 func (r *Roster) handleDeleteError(ctx context.Context, e directory.Entry, err error) error {
 	switch problem.KindOf(err) {
 	case problem.Conflict:
@@ -63,7 +64,7 @@ func (r *Roster) handleDeleteError(ctx context.Context, e directory.Entry, err e
 	return err
 }
 
-// DropMembers takes everybody out of a deleted channel, and tells them.
+// DropMembers removes all members from a deleted channel and notifies them.
 func (r *Roster) DropMembers(ctx context.Context, ch topology.ChannelRef) error {
 	for {
 		us, err := r.dir.DropMembers(ctx, ch, dropBatchSize)

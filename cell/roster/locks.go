@@ -8,19 +8,19 @@ import (
 	"parley/internal/topology"
 )
 
-// channelLocks lets one goroutine at a time into a channel. It holds the channels that
-// somebody is in or waits for, no others: as many as there are calls under way.
+// channelLocks is a set of per-channel mutexes. It stores only locks that are held or awaited, so
+// its size is bounded by the calls in flight.
 type channelLocks struct {
 	mu    sync.Mutex
 	locks map[topology.ChannelRef]*channelLock
 }
 
 type channelLock struct {
-	free chan struct{} // holds one while nobody is in
-	refs int           // in it, or waiting
+	free chan struct{} // holds a token while unlocked
+	refs int           // the holder plus the waiters
 }
 
-// lock waits for the channel; leave is to be called once.
+// lock acquires the channel's lock. The caller must call unlock exactly once.
 func (t *channelLocks) lock(ctx context.Context, ref topology.ChannelRef) (unlock func(), err error) {
 	t.mu.Lock()
 	l := t.locks[ref]
@@ -42,7 +42,7 @@ func (t *channelLocks) lock(ctx context.Context, ref topology.ChannelRef) (unloc
 		}, nil
 	case <-ctx.Done():
 		t.unref(ref, l)
-		return nil, problem.Wrap(ctx.Err(), problem.Unavailable, "other changes of this channel's members are under way; try again")
+		return nil, problem.Wrap(ctx.Err(), problem.Unavailable, "other membership changes to this channel are still in progress; try again")
 	}
 }
 

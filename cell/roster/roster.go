@@ -1,19 +1,18 @@
-// Package roster changes who is in which channel: in the directory first, with an
-// outbox entry in the same transaction, then in the channel's log at its rev. A
-// call answers when both are done; what a crash leaves in the outbox is carried
-// on by Run.
+// Package roster changes channel memberships. A change is first written to the directory, with an
+// outbox entry in the same transaction, and then appended to the channel's log. A call returns when
+// both are done. Run applies the entries that a crash leaves in the outbox.
 //
 // Invariants:
 //
-//	R1 The changes of a channel's log are in the order of the directory's: an entry
-//	   is carried out only when every older one of its channel is, and by one
-//	   goroutine of the process at a time. Another process may be at the same
-//	   entries: it, too, begins with the oldest that is pending, and what is pending
-//	   no more is in the log. Both may hand in the same entry; the log takes it once,
-//	   by its key, for far longer than a call may take.
-//	R2 A call that succeeds leaves nothing of what it found pending in its channel,
-//	   also when it changed nothing itself: it may be the repeat of one that died.
-//	R3 A channel that refuses its entries holds up no other channel.
+//	R1 A channel's log has its changes in directory order. An entry is applied only
+//	   after all older entries of its channel, by one goroutine per process at a
+//	   time. Another process may work on the same entries: it also starts with the
+//	   oldest pending one, and entries that are no longer pending are in the log.
+//	   Both may submit the same entry. The log deduplicates it by key, for much
+//	   longer than a call can take.
+//	R2 A successful call applies all entries that it found pending in its channel,
+//	   even if it changed nothing itself, because it may be the retry of a failed call.
+//	R3 A channel that rejects its entries does not block other channels.
 package roster
 
 import (
@@ -31,7 +30,7 @@ import (
 	"parley/internal/topology"
 )
 
-// Directory is what this package asks of the directory.
+// Directory is the subset of the directory that this package uses.
 type Directory interface {
 	CreateChannel(ctx context.Context, p topology.Place, ch directory.Channel, members []topology.UserID) (directory.Channel, directory.Entry, error)
 	AddMembers(ctx context.Context, p topology.Place, ch topology.ChannelID, us []topology.UserID, by topology.UserID, now time.Time) (directory.Entry, error)
@@ -44,7 +43,7 @@ type Directory interface {
 	Lease(ctx context.Context, name, holder string, now time.Time, length time.Duration) (bool, error)
 }
 
-// Deletions is what it asks to delete channels.
+// Deletions is the subset of the directory needed to delete channels.
 type Deletions interface {
 	DeleteChannel(ctx context.Context, p topology.Place, ch topology.ChannelID, atRev topology.Rev, by topology.UserID, now time.Time) (directory.Entry, error)
 	IsDeleted(ctx context.Context, ch topology.ChannelRef) (bool, error)
@@ -52,19 +51,18 @@ type Deletions interface {
 	OutboxRefused(ctx context.Context, e directory.Entry) error
 }
 
-// Members commits a change of membership to a channel's log; the same key is
-// done once.
+// Members commits a membership change to a channel's log, deduplicating by key.
 type Members interface {
 	Member(ctx context.Context, m channel.Member) (change.Change, error)
 }
 
-// Config is a Roster's.
+// Config configures a Roster.
 type Config struct {
-	// Every is how often Run looks for entries that a crash left: long against a
-	// call's own few milliseconds, short against a person's patience.
+	// Every is the interval at which Run sweeps the outbox for entries left by a crash. It should
+	// be much longer than a call's few milliseconds, yet an acceptable delay for users.
 	Every time.Duration
-	// Name tells the process from others on the same directory: one of them carries
-	// out what was left, as long as it lives. Empty if there are no others.
+	// Name identifies this process among those that share the directory. One of them holds the
+	// sweep lease for as long as it runs. Leave it empty for a single process.
 	Name string
 }
 
@@ -77,10 +75,10 @@ type Roster struct {
 	now      func() time.Time
 	log      *slog.Logger
 	locks    channelLocks
-	backoffs map[topology.ChannelRef]backoff // the sweep's alone
+	backoffs map[topology.ChannelRef]backoff // owned by the sweep goroutine
 }
 
-// New makes a Roster.
+// New returns a Roster.
 func New(cfg Config, d Directory, m Members, b router.Bus, now func() time.Time, log *slog.Logger) *Roster {
 	if cfg.Every <= 0 {
 		cfg.Every = 5 * time.Second
@@ -88,7 +86,7 @@ func New(cfg Config, d Directory, m Members, b router.Bus, now func() time.Time,
 	return &Roster{cfg: cfg, dir: d, channels: m, bus: b, now: now, log: log, backoffs: map[topology.ChannelRef]backoff{}}
 }
 
-// Create makes a channel with its first members.
+// Create creates a channel with its initial members.
 func (r *Roster) Create(ctx context.Context, p topology.Place, ch directory.Channel, members []topology.UserID) (directory.Channel, error) {
 	row, e, err := r.dir.CreateChannel(ctx, p, ch, members)
 	if err != nil {
@@ -98,8 +96,8 @@ func (r *Roster) Create(ctx context.Context, p topology.Place, ch directory.Chan
 	return row, err
 }
 
-// Add makes users members; those who are already stay as they are. The rev is
-// that of the change in the channel's log, 0 when all were members.
+// Add adds users to a channel, ignoring existing members. It returns the rev of the change in the
+// channel's log, or 0 if all were already members.
 func (r *Roster) Add(ctx context.Context, p topology.Place, ch topology.ChannelID, us []topology.UserID, by topology.UserID) (topology.Rev, error) {
 	e, err := r.dir.AddMembers(ctx, p, ch, us, by, r.now())
 	if err != nil {
@@ -108,8 +106,8 @@ func (r *Roster) Add(ctx context.Context, p topology.Place, ch topology.ChannelI
 	return r.finish(ctx, p, ch, e)
 }
 
-// Remove takes a user out: when it returns, nothing after the rev reaches the
-// user. The rev is 0 when the user was no member.
+// Remove removes a user from a channel. Once it returns, no change after the returned rev is
+// delivered to the user. The rev is 0 if the user was not a member.
 func (r *Roster) Remove(ctx context.Context, p topology.Place, ch topology.ChannelID, u, by topology.UserID) (topology.Rev, error) {
 	e, err := r.dir.RemoveMember(ctx, p, ch, u, by, r.now())
 	if err != nil {
@@ -118,12 +116,12 @@ func (r *Roster) Remove(ctx context.Context, p topology.Place, ch topology.Chann
 	return r.finish(ctx, p, ch, e)
 }
 
-// finish carries out what the directory has, for the call that changed it: the
-// rev is that of the call's own entry, 0 without one.
+// finish applies a channel's outbox after a directory write. It returns the rev of the caller's
+// entry e, or 0 if e is the zero Entry.
 func (r *Roster) finish(ctx context.Context, p topology.Place, ch topology.ChannelID, e directory.Entry) (topology.Rev, error) {
 	upTo := e.ID
 	if upTo == 0 {
-		upTo = math.MaxInt64 // R2
+		upTo = math.MaxInt64 // apply all pending entries (R2)
 	}
 	ref := topology.ChannelRef{Place: p, Channel: ch}
 	last, err := r.applyOutbox(ctx, ref, upTo)
@@ -132,16 +130,17 @@ func (r *Roster) finish(ctx context.Context, p topology.Place, ch topology.Chann
 	}
 	switch {
 	case problem.Is(err, problem.Unavailable):
-		// The directory has the change, so it will be made: "not done" would be wrong.
-		return 0, problem.Wrap(err, problem.Unknown, "the change of members is under way, but not yet in the channel; try again")
+		// The directory has committed the change, so it will be applied. Unavailable would wrongly
+		// imply that it had no effect.
+		return 0, problem.Wrap(err, problem.Unknown, "the membership change was saved but has not been applied to the channel yet; try again")
 	case err != nil || e.ID == 0:
 		return 0, err
 	}
 	return last.rev, nil
 }
 
-// appliedRev is the rev of an entry that another call has carried out with its own: the
-// log gives it back. Others' changes of the channel go on before or after, not meanwhile.
+// appliedRev returns the rev of an entry that another call has already applied. It resubmits the
+// entry, and the log returns the original change. The channel lock excludes concurrent changes.
 func (r *Roster) appliedRev(ctx context.Context, ref topology.ChannelRef, e directory.Entry) (topology.Rev, error) {
 	unlock, err := r.locks.lock(ctx, ref)
 	if err != nil {
@@ -152,14 +151,14 @@ func (r *Roster) appliedRev(ctx context.Context, ref topology.ChannelRef, e dire
 	return done.Rev, err
 }
 
-// appliedEntry is an entry that is done, and the rev of its change.
+// appliedEntry is a completed outbox entry and the rev of its change.
 type appliedEntry struct {
 	entry uint64
 	rev   topology.Rev
 }
 
-// applyOutbox carries out a channel's pending entries up to one, in their order
-// (R1), and returns the last of them.
+// applyOutbox applies a channel's pending entries up to upTo in order (R1), and returns the last
+// one.
 func (r *Roster) applyOutbox(ctx context.Context, ref topology.ChannelRef, upTo uint64) (last appliedEntry, err error) {
 	unlock, err := r.locks.lock(ctx, ref)
 	if err != nil {
@@ -184,8 +183,8 @@ func (r *Roster) applyOutbox(ctx context.Context, ref topology.ChannelRef, upTo 
 	}
 }
 
-// applyEntry puts an outbox entry into the channel's log and tells the users.
-// Each step is safe to repeat.
+// applyEntry appends an outbox entry to the channel's log and notifies the affected users. Each
+// step is idempotent.
 func (r *Roster) applyEntry(ctx context.Context, e directory.Entry) (topology.Rev, error) {
 	done, err := r.channels.Member(ctx, memberRequest(e))
 	if e.Kind == change.Deleted && err != nil {
@@ -201,7 +200,7 @@ func (r *Roster) applyEntry(ctx context.Context, e directory.Entry) (topology.Re
 	return done.Rev, nil
 }
 
-// notify has the gateways look at the lists of channels of users.
+// notify tells the gateways to reload the users' channel lists.
 func (r *Roster) notify(ch topology.ChannelID, us []topology.UserID) {
 	notice := router.Notice{Kind: router.NoticeURev, Channel: ch}.Encode()
 	for _, u := range us {

@@ -10,35 +10,35 @@ import (
 )
 
 const (
-	// outboxBatch bounds what one look at the outbox takes.
+	// outboxBatch limits the entries read by one outbox query.
 	outboxBatch = 100
-	// sweepConcurrency is how many channels a sweep carries on at once: one without an
-	// owner takes a sweep's whole step.
+	// sweepConcurrency is the number of channels swept concurrently. A channel without an owner
+	// occupies a slot until its timeout.
 	sweepConcurrency = 8
-	// maxBackoffEntries bounds the refusals kept; one that is not is tried each time.
+	// maxBackoffEntries limits the channels tracked for backoff. Others are retried on every sweep.
 	maxBackoffEntries = 10_000
-	// maxBackoffSweeps bounds, in sweeps, how long a channel that refuses is left alone.
+	// maxBackoffSweeps is the longest backoff for a channel, in sweep intervals.
 	maxBackoffSweeps = 64
 	// leaseSweeps is how many sweeps a process may miss before another takes over.
 	leaseSweeps = 3
 )
 
-// backoff says that a channel refused an entry for good, as far as can be told,
-// and when to ask it again. It may have been mended by then.
+// backoff records when to retry a channel that rejected an entry with an apparently permanent
+// error. The cause may have been fixed by then.
 type backoff struct {
 	next time.Time
 	wait time.Duration
 }
 
-// Run carries out what calls that died have left in the outbox, until ctx ends.
-// An entry younger than Config.Every is its own call's business. It is called once.
+// Run applies the outbox entries left by failed calls until ctx is done. It leaves entries younger
+// than Config.Every to the calls that created them. Run must be called only once.
 func (r *Roster) Run(ctx context.Context, ready func()) error {
 	ready()
 	tick := time.NewTicker(r.cfg.Every)
 	defer tick.Stop()
 	for {
 		if err := r.sweep(ctx); err != nil && ctx.Err() == nil {
-			r.log.Warn("outbox not carried out; trying again", "err", err)
+			r.log.Warn("failed to apply outbox entries; will retry", "err", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -48,8 +48,8 @@ func (r *Roster) Run(ctx context.Context, ready func()) error {
 	}
 }
 
-// acquireSweepLease reports whether this process is to sweep. Two at once do no harm (R1), but
-// all at once are that many times the load just when something is wrong.
+// acquireSweepLease reports whether this process should sweep. Concurrent sweeps are safe (R1), but
+// would multiply the load exactly when the cell has a problem.
 func (r *Roster) acquireSweepLease(ctx context.Context, now time.Time) (bool, error) {
 	if r.cfg.Name == "" {
 		return true, nil
@@ -57,7 +57,7 @@ func (r *Roster) acquireSweepLease(ctx context.Context, now time.Time) (bool, er
 	return r.dir.Lease(ctx, "outbox", r.cfg.Name, now, leaseSweeps*r.cfg.Every)
 }
 
-// sweep goes over the whole outbox once.
+// sweep makes one pass over the whole outbox.
 func (r *Roster) sweep(ctx context.Context) error {
 	now := r.now()
 	if acquired, err := r.acquireSweepLease(ctx, now); err != nil || !acquired {
@@ -90,7 +90,8 @@ func (r *Roster) sweep(ctx context.Context) error {
 	}
 }
 
-// sweepChannels carries on channels, each up to an entry, and returns how it went.
+// sweepChannels applies each channel's entries up to the given ID, and returns the result per
+// channel.
 func (r *Roster) sweepChannels(ctx context.Context, upTo map[topology.ChannelRef]uint64) map[topology.ChannelRef]error {
 	var (
 		wg   sync.WaitGroup
@@ -114,7 +115,7 @@ func (r *Roster) sweepChannels(ctx context.Context, upTo map[topology.ChannelRef
 	return out
 }
 
-// updateBackoff leaves a channel that refuses alone for a while, twice as long each time (R3).
+// updateBackoff doubles a channel's backoff after a permanent error, and otherwise clears it (R3).
 func (r *Roster) updateBackoff(ref topology.ChannelRef, err error, now time.Time) {
 	if !isPermanent(err) {
 		delete(r.backoffs, ref)
@@ -126,10 +127,10 @@ func (r *Roster) updateBackoff(ref topology.ChannelRef, err error, now time.Time
 	if _, ok := r.backoffs[ref]; ok || len(r.backoffs) < maxBackoffEntries {
 		r.backoffs[ref] = f
 	}
-	r.log.Error("a channel refuses a change of its members", "workspace", ref.Workspace, "channel", ref.Channel, "err", err)
+	r.log.Error("channel rejected a membership change", "workspace", ref.Workspace, "channel", ref.Channel, "err", err)
 }
 
-// isPermanent reports whether trying again soon is of no use.
+// isPermanent reports whether a prompt retry would fail with the same error.
 func isPermanent(err error) bool {
 	if err == nil {
 		return false

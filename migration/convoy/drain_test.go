@@ -100,16 +100,16 @@ func TestDrain_Refused(t *testing.T) {
 	c.workspace("german", "eu-1", 0, "eu")
 	c.workspace("free", "eu-1", 0)
 	refused(t, convoy.Drain{Client: c, Cell: "eu-1", ToRegion: "us"}, problem.Conflict,
-		"1 of its workspaces have to stay in cell eu-1; nothing was changed:\nno cell may take workspace german", "may only be in eu")
+		"1 workspace(s) cannot be moved out of cell eu-1; nothing was changed:\nno cell may take workspace german", "may only be in eu")
 	for _, slug := range []string{"c", "d", "e", "f"} {
 		c.workspace(slug, "eu-1", 0)
 	}
-	refused(t, convoy.Drain{Client: c, Cell: "eu-1"}, problem.Conflict, "6 workspaces are to go to region eu, whose other cells have room for 4 (free: eu-2 4 of 5)")
+	refused(t, convoy.Drain{Client: c, Cell: "eu-1"}, problem.Conflict, "6 workspaces would move to region eu, whose remaining cells have capacity for 4 (free: eu-2 4 of 5)")
 	c.headroom = new(float64)
-	refused(t, convoy.Drain{Client: c, Cell: "eu-1"}, problem.Conflict, "room for 5 (free: eu-2 5 of 5)")
+	refused(t, convoy.Drain{Client: c, Cell: "eu-1"}, problem.Conflict, "capacity for 5 (free: eu-2 5 of 5)")
 	c.begin(&controlv1.Migration{Workspace: "W-c", Slug: "c", From: "eu-1", To: "eu-2", Phase: "copying", Paused: true})
-	refused(t, convoy.Drain{Client: c, Cell: "eu-1"}, problem.Conflict, "workspace c has a move that is paused: parley migration resume 1, or cancel 1")
-	refused(t, convoy.Drain{Client: c, Cell: "eu-1", Pace: convoy.Pace{AtOnce: 21}}, problem.Invalid, "1 to 20")
+	refused(t, convoy.Drain{Client: c, Cell: "eu-1"}, problem.Conflict, "workspace c has a move that is not running (paused): run parley migration resume 1, or cancel 1")
+	refused(t, convoy.Drain{Client: c, Cell: "eu-1", Pace: convoy.Pace{AtOnce: 21}}, problem.Invalid, "between 1 and 20")
 	logged(t, c)
 }
 
@@ -128,9 +128,9 @@ func TestDrain_Halts(t *testing.T) {
 				t.Errorf("it ends with %v, not %s", err, want)
 			}
 		}
-		halted("workspace a stays: cell eu-2 runs an earlier build")
+		halted("move of workspace a was aborted: cell eu-2 runs an earlier build")
 		c.stays, c.pause = nil, map[string]int64{"a": 1_500_000}
-		halted("nobody was answered in workspace a for 1.5s")
+		halted("writes to workspace a were paused for 1.5s")
 		if at := c.homes(); at != "a:eu-2 b:eu-1 " {
 			t.Errorf("they are in %s", at)
 		}
@@ -168,7 +168,7 @@ func TestDrain_Undo(t *testing.T) {
 	c.begin(&controlv1.Migration{Workspace: "W-b", Slug: "b", From: "eu-2", To: "eu-1", Phase: "copying"})
 	var notes []string
 	rows, err := convoy.Drain{Client: c, Cell: "eu-1"}.Undo(t.Context(), func(_ *controlv1.Done, what string) { notes = append(notes, what) })
-	if err != nil || len(rows) != 1 || rows[0].GetSlug() != "a" || !slices.Equal(notes, []string{"cell eu-1 takes new workspaces"}) {
+	if err != nil || len(rows) != 1 || rows[0].GetSlug() != "a" || !slices.Equal(notes, []string{"cell eu-1 accepts new workspaces"}) {
 		t.Errorf("cancelled: %v, %v; said: %q", rows, err, notes)
 	}
 	logged(t, c, "eu-1 active", "a cancelled")
@@ -182,7 +182,7 @@ func TestDrain_RefusedForTheSameReason(t *testing.T) {
 		c.workspace(fmt.Sprintf("german-%02d", n), "eu-1", 0, "eu")
 	}
 	_, err := convoy.Drain{Client: c, Cell: "eu-1", ToRegion: "us"}.Plan(t.Context())
-	if err == nil || strings.Count(err.Error(), "may only be in eu") != 1 || !strings.Contains(err.Error(), "the same goes for german-01, ") || !strings.Contains(err.Error(), " and 19 more") {
+	if err == nil || strings.Count(err.Error(), "may only be in eu") != 1 || !strings.Contains(err.Error(), "the same applies to german-01, ") || !strings.Contains(err.Error(), " and 19 more") {
 		t.Errorf("%v", err)
 	}
 }

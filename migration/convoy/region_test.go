@@ -48,28 +48,28 @@ func TestDrain_RegionRefused(t *testing.T) {
 	c := (&control{}).cell("eu-1", "eu", 0).cell("eu-2", "eu", 0).cell("us-1", "us", 5)
 	d := convoy.Drain{Client: c, Region: "eu"}
 	c.workspace("german", "eu-1", 0, "eu")
-	refused(t, d, problem.Conflict, "1 of its workspaces have to stay in region eu; nothing was changed:\nworkspace german may be in no other region", "eu")
+	refused(t, d, problem.Conflict, "1 workspace(s) cannot be moved out of region eu; nothing was changed:\nworkspace german is not allowed in any other region", "eu")
 	c.cell("ap-1", "ap", 0)
 	c.at("us-1").State, c.at("ap-1").State = "", ""
 	c.workspaces = nil
 	c.workspace("pinned", "eu-1", 0)
-	refused(t, d, problem.Conflict, "workspace pinned may be in no other region that has active cells")
+	refused(t, d, problem.Conflict, "workspace pinned is not allowed in any other region with active cells")
 	c.at("us-1").State, c.at("ap-1").State = "active", "active"
 	c.refuses = "it is too old"
-	refused(t, d, problem.Conflict, "no cell may take workspace pinned:\nap-1: no, it is too old\nnor one in region us: parley workspace move pinned --to-region us --dry-run says why")
+	refused(t, d, problem.Conflict, "no cell may take workspace pinned:\nap-1: no, it is too old\nno cell in region us can accept it either; for details, run parley workspace move pinned --to-region us --dry-run")
 	c.refuses, c.workspaces, c.cells = "", nil, c.cells[:3]
 	for _, slug := range []string{"a", "b", "c", "d", "e"} {
 		c.workspace(slug, "eu-1", 100)
 	}
-	refused(t, d, problem.Conflict, "5 workspaces are to go to region us, whose other cells have room for 4 (free: us-1 4 of 5)")
+	refused(t, d, problem.Conflict, "5 workspaces would move to region us, whose remaining cells have capacity for 4 (free: us-1 4 of 5)")
 	c.at("us-1").Capacity = &controlv1.Capacity{Connections: 600}
-	refused(t, d, problem.Conflict, "500 people are connected to the workspaces that are to go to region us, whose other cells have room for 480 (free: us-1 480 of 600)")
+	refused(t, d, problem.Conflict, "500 user connections would move to region us, whose remaining cells have capacity for 480 (free: us-1 480 of 600)")
 	c.cell("us-2", "us", 9).at("us-2").Load = nil
 	refused(t, d, problem.Conflict, "(free: us-1 480 of 600")
 	c.begin(&controlv1.Migration{Workspace: "W-a", Slug: "a", From: "eu-1", To: "eu-2", Phase: "copying"})
-	refused(t, d, problem.Conflict, "workspace a is on its way to cell eu-2: wait until it is there, or parley migration cancel 1")
-	refused(t, convoy.Drain{Client: c, Region: "eu", ToRegion: "eu"}, problem.Invalid, "is the one that is drained")
-	refused(t, convoy.Drain{Client: c}, problem.Invalid, "a cell or a region")
+	refused(t, d, problem.Conflict, "workspace a is being moved to cell eu-2: wait for the move to finish, or run parley migration cancel 1")
+	refused(t, convoy.Drain{Client: c, Region: "eu", ToRegion: "eu"}, problem.Invalid, "is the region being drained")
+	refused(t, convoy.Drain{Client: c}, problem.Invalid, "exactly one of cell and region")
 	logged(t, c)
 }
 
@@ -81,5 +81,5 @@ func TestDrain_NoRegionHasRoom(t *testing.T) {
 		c.workspace(slug, "eu-1", 0)
 	}
 	refused(t, convoy.Drain{Client: c, Region: "eu"}, problem.Conflict,
-		"2 workspaces are to go to region ap, whose other cells have room for 1 (free: ap-1 1 of 1)\n2 workspaces are to go to region us, whose other cells have room for 1 (free: us-1 1 of 1); nothing was changed")
+		"2 workspaces would move to region ap, whose remaining cells have capacity for 1 (free: ap-1 1 of 1)\n2 workspaces are to go to region us, whose other cells have room for 1 (free: us-1 1 of 1); nothing was changed")
 }

@@ -1,4 +1,4 @@
-//nolint:thelper // clauses are tests, whose lines should be told
+//nolint:thelper // these are test bodies, so failures should report their own lines
 package directorytest
 
 import (
@@ -9,7 +9,7 @@ import (
 	"parley/internal/problem"
 )
 
-// accountStatus deactivates, restores and signs out: what was made before does not count any more.
+// accountStatus checks that deactivating, restoring and signing out each revoke earlier tokens.
 func accountStatus(t *testing.T, w *fixture) {
 	w.addUsers(t, w.place, "U1", "U2")
 	issued := start.Add(time.Minute)
@@ -30,7 +30,7 @@ func accountStatus(t *testing.T, w *fixture) {
 		if err != nil || u.Inactive != (s == directory.Deactivate) || u.SignedOut != at.UnixMicro() {
 			t.Fatalf("%s: %+v, %v", s, u, err)
 		}
-		checkToken(string(s)+", a token of before", false, at)
+		checkToken(string(s)+", an earlier token", false, at)
 		checkToken(string(s)+", a new token", s != directory.Deactivate, at.Add(time.Microsecond))
 	}
 	if err := w.Crash(); err != nil {
@@ -44,25 +44,25 @@ func accountStatus(t *testing.T, w *fixture) {
 func statusOfOtherUsers(t *testing.T, w *fixture, issued time.Time) {
 	t.Helper()
 	if u, err := w.Directory().User(bg(), w.place, "U2"); err != nil || u.Admits(start) != nil {
-		t.Errorf("somebody else is %+v, %v", u, err)
+		t.Errorf("another user was affected: %+v, %v", u, err)
 	}
 	if _, err := w.Directory().PutStanding(bg(), w.place, "U9", directory.SignOut, issued); !problem.Is(err, problem.NotFound) {
-		t.Errorf("nobody: %v", err)
+		t.Errorf("unknown user: %v", err)
 	}
 	if _, err := w.Directory().PutStanding(bg(), w.place, "U1", "fire", issued); !problem.Is(err, problem.Invalid) {
-		t.Errorf("no standing: %v", err)
+		t.Errorf("invalid status change: %v", err)
 	}
 }
 
 func serviceTokensRevoked(t *testing.T, w *fixture, issued time.Time) {
 	t.Helper()
-	for _, at := range []time.Time{issued, start} { // an earlier one changes nothing
+	for _, at := range []time.Time{issued, start} { // an earlier revocation time has no effect
 		if err := w.Directory().SignOutTools(bg(), w.place, at); err != nil {
 			t.Fatal(err)
 		}
 	}
 	row, err := w.Directory().Workspace(bg(), w.place.Workspace)
 	if err != nil || row.AdmitsTool(issued) == nil || row.AdmitsTool(issued.Add(time.Second)) != nil {
-		t.Errorf("tools: %+v, %v", row, err)
+		t.Errorf("service token revocation: %+v, %v", row, err)
 	}
 }

@@ -1,4 +1,4 @@
-//nolint:thelper // clauses are tests, whose lines should be told
+//nolint:thelper // these are test bodies, so failures should report their own lines
 package directorytest
 
 import (
@@ -65,7 +65,7 @@ func epochNeverGoesBack(t *testing.T, w *fixture) {
 	w.put(t, topology.Place{Workspace: "W1", Generation: 5}, 8, directory.StateOpen)
 }
 
-// writes is every write of a workspace's content.
+// writes returns a function for each kind of write to a workspace's data.
 func writes(d *directory.Directory, p topology.Place, pending directory.Entry) map[string]func() error {
 	pending.Place = p
 	return map[string]func() error{
@@ -103,7 +103,7 @@ func closedRejectsWrites(t *testing.T, w *fixture) {
 		want(t, name, before, w.snapshot(t, w.place))
 		want(t, name+": the next generation", 0, len(w.snapshot(t, next).Users))
 	}
-	refused("generation to come", next)
+	refused("future generation", next)
 	refused("unknown workspace", topology.Place{Workspace: "W0", Generation: 1})
 	for _, s := range []directory.State{directory.StateFenced, directory.StateCopy} {
 		epoch++
@@ -112,9 +112,9 @@ func closedRejectsWrites(t *testing.T, w *fixture) {
 	}
 	w.open(t, next, epoch+1)
 	for write, do := range writes(w.Directory(), w.place, e) {
-		wantKind(t, "generation of the past: "+write, do(), problem.Moved)
+		wantKind(t, "previous generation: "+write, do(), problem.Moved)
 	}
-	want(t, "generation of the past", before, w.snapshot(t, w.place))
+	want(t, "previous generation", before, w.snapshot(t, w.place))
 }
 
 func workspacesAreIsolated(t *testing.T, w *fixture) {
@@ -122,7 +122,7 @@ func workspacesAreIsolated(t *testing.T, w *fixture) {
 	before := make([]snapshot, len(places))
 	for i, p := range places {
 		w.open(t, p, topology.Epoch(i+1))
-		// The same names and ids everywhere.
+		// Use the same names and IDs in every workspace generation.
 		w.addUsers(t, p, "U1", "U2")
 		w.channel(t, p, "C1", "U1")
 		if i > 0 {
@@ -136,10 +136,10 @@ func workspacesAreIsolated(t *testing.T, w *fixture) {
 		want(t, fmt.Sprint(p), before[i], w.snapshot(t, p))
 	}
 	if _, ok, err := w.Directory().Member(bg(), w.place, "C1", "U2"); ok || err != nil {
-		t.Errorf("a member of another generation shows: %v, %v", ok, err)
+		t.Errorf("a member of another generation is visible: %v, %v", ok, err)
 	}
 	if us, err := w.Directory().UsersByName(bg(), topology.Place{Workspace: "W3", Generation: 1}, []string{"name-U1", "U1"}); len(us) > 0 || err != nil {
-		t.Errorf("users of another workspace show: %v, %v", us, err)
+		t.Errorf("users of another workspace are visible: %v, %v", us, err)
 	}
 }
 
@@ -169,9 +169,9 @@ func putUsers(t *testing.T, w *fixture) {
 		t.Errorf("User: %+v, %v", u, err)
 	}
 	_, err = d.User(bg(), w.place, "U7")
-	wantKind(t, "who was not stored", err, problem.NotFound)
+	wantKind(t, "user that was not stored", err, problem.NotFound)
 	if got, err := d.PutUsers(bg(), w.place, nil); len(got) > 0 || err != nil {
-		t.Errorf("nobody: %v, %v", got, err)
+		t.Errorf("empty input: %v, %v", got, err)
 	}
 }
 
@@ -180,14 +180,14 @@ func putUsersAllOrNothing(t *testing.T, w *fixture) {
 	before := w.snapshot(t, w.place)
 	_, err := w.Directory().PutUsers(bg(), w.place, []directory.User{{ID: "U2", Name: "bob"}, {ID: "U1", Name: "an id that is taken"}})
 	if err == nil {
-		t.Fatal("an id was given twice")
+		t.Fatal("a duplicate ID was accepted")
 	}
-	want(t, "after a fault", before, w.snapshot(t, w.place))
+	want(t, "after a failed write", before, w.snapshot(t, w.place))
 }
 
 func usersByName(t *testing.T, w *fixture) {
 	d := w.Directory()
-	// U2's name is U1's id: it must not take U1's mentions.
+	// U2's name equals U1's ID, and must not capture U1's mentions.
 	if _, err := d.PutUsers(bg(), w.place, []directory.User{{ID: "U1", Name: "ann"}, {ID: "U2", Name: "U1"}, {ID: "U3", Name: "zoë 'x'"}}); err != nil {
 		t.Fatal(err)
 	}
@@ -201,7 +201,7 @@ func usersByName(t *testing.T, w *fixture) {
 		}
 	}
 	if id, ok := got["nobody"]; ok {
-		t.Errorf("nobody is %q", id)
+		t.Errorf("an unknown name resolved to %q", id)
 	}
 	if got, err := d.UsersByName(bg(), w.place, nil); len(got) > 0 || err != nil {
 		t.Errorf("no names: %v, %v", got, err)
@@ -220,10 +220,10 @@ func createChannel(t *testing.T, w *fixture) {
 		t.Fatal(err)
 	}
 	if ch.Number == 0 || ch.Number >= 1<<40 {
-		t.Errorf("number %d", ch.Number)
+		t.Errorf("channel number %d is out of range", ch.Number)
 	}
 	in.Number = ch.Number
-	want(t, "answer", in, ch)
+	want(t, "result", in, ch)
 	want(t, "entry", directory.Entry{
 		ID: e.ID, Place: w.place, Channel: "C1", Kind: change.Created, Author: "U1", Subjects: []topology.UserID{"U2", "U1"}, At: start,
 	}, e)
@@ -250,7 +250,7 @@ func createChannel(t *testing.T, w *fixture) {
 		w.channel(t, w.place, id)
 		row, err := d.Channel(bg(), w.place, id)
 		if err != nil || numbers[row.Number] {
-			t.Fatalf("number %d again, %v", row.Number, err)
+			t.Fatalf("duplicate channel number %d, or error: %v", row.Number, err)
 		}
 		numbers[row.Number] = true
 	}
@@ -304,7 +304,7 @@ func importing(t *testing.T, w *fixture) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want(t, "shown", []directory.Channel{row}, cs)
+	want(t, "visible channels", []directory.Channel{row}, cs)
 	wantKind(t, "unknown", d.FinishImport(bg(), w.place, "C2"), problem.NotFound)
 }
 
@@ -319,5 +319,5 @@ func canceledContext(t *testing.T, w *fixture) {
 	wantKind(t, "read", err, problem.Unavailable)
 	_, err = w.Directory().User(ctx, w.place, "U1")
 	wantKind(t, "read one", err, problem.Unavailable)
-	want(t, "after it", before, w.snapshot(t, w.place))
+	want(t, "after cancellation", before, w.snapshot(t, w.place))
 }

@@ -1,5 +1,5 @@
-// Package directorytest runs the contract of directory.Directory, clause by
-// clause, against an engine.
+// Package directorytest is the conformance suite for directory.Directory. It tests each clause of
+// the contract against a database.
 package directorytest
 
 import (
@@ -17,22 +17,23 @@ import (
 	"parley/internal/topology"
 )
 
-// Instance is one directory under test, empty at first.
+// Instance is one directory under test, initially empty.
 type Instance interface {
-	// Directory is the directory; after Crash it is another one. Several processes
-	// on one engine may be given in turn: the contract is that of all together.
+	// Directory returns the current directory, which Crash replaces. Successive calls may return
+	// different processes' directories on one database; the contract applies to all of them
+	// together.
 	Directory() *directory.Directory
-	// Crash ends the directory without warning, as kill -9 or the loss of power
-	// would, and opens again what is left. No call is under way meanwhile.
+	// Crash stops the directory abruptly, like kill -9 or a power failure, and reopens it. No calls
+	// are in flight at that time.
 	Crash() error
 	// Close releases everything.
 	Close() error
 }
 
-// Harness makes instances, each with the clock given.
+// Harness creates an instance that uses the given clock.
 type Harness func(now func() time.Time) (Instance, error)
 
-// Run runs the contract. Each subtest is named after its clause.
+// Run runs the conformance suite. Each subtest is named after the clause that it covers.
 func Run(t *testing.T, h Harness) {
 	t.Helper()
 	for _, s := range []struct {
@@ -44,48 +45,48 @@ func Run(t *testing.T, h Harness) {
 		{"C1_D3_EpochsRace", epochsRace},
 		{"C2_D1_ClosedIsRefused", closedRejectsWrites},
 		{"C2_D1_NothingIsWrittenAfterClosing", noWritesAfterFence},
-		{"C2_PlacesApart", workspacesAreIsolated},
-		{"C3_PutUsersIsRepeatable", putUsers},
+		{"C2_WorkspacesAreIsolated", workspacesAreIsolated},
+		{"C3_PutUsersIsIdempotent", putUsers},
 		{"C3_PutUsersIsAllOrNothing", putUsersAllOrNothing},
-		{"C3_PeopleByOrigin", usersByOrigin},
-		{"C3_PeopleAreAllOrNothing", putPeopleIsAtomic},
-		{"C3_NamesRunOut", nameCollisions},
+		{"C3_UsersByOrigin", usersByOrigin},
+		{"C3_PutPeopleIsAtomic", putPeopleIsAtomic},
+		{"C3_NameCollisions", nameCollisions},
 		{"C3_UsersByName", usersByName},
-		{"C3_NamesAlike", nameFolding},
+		{"C3_NameFolding", nameFolding},
 		{"C4_CreateChannel", createChannel},
 		{"C4_CreateChannelConflict", createChannelConflict},
 		{"C4_Importing", importing},
 		{"C4_Imports", imports},
 		{"C5_Members", members},
-		{"C5_D2_RefusedMeansNothingDone", rejectedWritesHaveNoEffect},
+		{"C5_D2_RejectedWritesHaveNoEffect", rejectedWritesHaveNoEffect},
 		{"C6_OutboxOrder", outboxOrder},
-		{"C6_OutboxDoneSettlesItsOwnRows", outboxDoneUpdatesOwnRows},
-		{"C6_OutboxLeavesOutWhatIsClosed", outboxClosed},
+		{"C6_OutboxDoneUpdatesItsOwnRows", outboxDoneUpdatesOwnRows},
+		{"C6_OutboxOmitsClosedWorkspaces", outboxClosed},
 		{"C7_D2_UserChangesAreDense", userChangesAreDense},
 		{"C8_ListChannels", listChannels},
 		{"C9_Pages", pages},
 		{"C9_LimitsAndCursorsAreBounded", bounds},
-		{"C10_CrashKeepsWhatWasAnswered", ackedWritesSurviveCrash},
-		{"C11_WritersAtOnce", concurrentWriters},
+		{"C10_AckedWritesSurviveCrash", ackedWritesSurviveCrash},
+		{"C11_ConcurrentWriters", concurrentWriters},
 		{"C11_ReadersSeeWholeTransactions", readersSeeWhole},
 		{"C11_ReadYourWrites", readYourWrites},
-		{"C11_AskedTogether", concurrentLookups},
-		{"C12_EndedContext", canceledContext},
+		{"C11_ConcurrentLookups", concurrentLookups},
+		{"C12_CanceledContext", canceledContext},
 		{"C13_TextIsChecked", textIsChecked},
 		{"C14_Lease", lease},
-		{"C14_LeaseIsOnes", leaseIsExclusive},
+		{"C14_LeaseIsExclusive", leaseIsExclusive},
 		{"C15_DeleteChannel", deleteChannel},
 		{"C15_ADeletionMayBeRefused", deletionRefused},
 		{"C16_C17_DeleteWorkspace", deleteWorkspace},
 		{"C18_MovesInOrder", movesInOrder},
-		{"C18_D1_ClosingTakesNothingNew", closingRejectsWrites},
+		{"C18_D1_ClosingRejectsWrites", closingRejectsWrites},
 		{"C19_Copies", copies},
 		{"C19_CopiesAreClaimed", copiesAreClaimed},
 		{"C19_CopiesBack", copiesBack},
-		{"C20_Standing", accountStatus},
+		{"C20_AccountStatus", accountStatus},
 		{"C21_SignIns", signIns},
 		{"C21_LinksAreUsedOnce", linksAreUsedOnce},
-		{"C21_SignInsEnd", signInRevocation},
+		{"C21_SignInRevocation", signInRevocation},
 		{"C21_SecretsAreNotStored", secretsAreNotStored},
 	} {
 		t.Run(s.name, func(t *testing.T) { s.run(t, newFixture(t, h)) })
@@ -93,14 +94,14 @@ func Run(t *testing.T, h Harness) {
 	t.Run("Model", func(t *testing.T) { runModel(t, newFixture(t, h)) })
 }
 
-// tb is the part of testing.TB that rapid.T has, too.
+// tb is the subset of testing.TB that rapid.T also implements.
 type tb interface {
 	Helper()
 	Fatalf(format string, args ...any)
 	Errorf(format string, args ...any)
 }
 
-// start is when the tests begin; their clock moves by hand.
+// start is the initial time of the tests' fake clock.
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC) //nolint:gochecknoglobals // a constant
 
 // fixture is a directory with workspace W1 open.
@@ -142,7 +143,7 @@ func (w *fixture) put(t tb, p topology.Place, epoch topology.Epoch, s directory.
 	}
 }
 
-// addUsers adds users named like their ids.
+// addUsers creates users with names derived from their IDs.
 func (w *fixture) addUsers(t tb, p topology.Place, us ...topology.UserID) {
 	t.Helper()
 	rows := make([]directory.User, len(us))
@@ -154,7 +155,7 @@ func (w *fixture) addUsers(t tb, p topology.Place, us ...topology.UserID) {
 	}
 }
 
-// channel makes a channel named like its id.
+// channel creates a channel with a name derived from its ID.
 func (w *fixture) channel(t tb, p topology.Place, ch topology.ChannelID, us ...topology.UserID) directory.Entry {
 	t.Helper()
 	_, e, err := w.Directory().CreateChannel(bg(), p, directory.Channel{ID: ch, Name: "name-" + string(ch), CreatedBy: "U1", CreatedTS: 7}, us)
@@ -196,7 +197,7 @@ func want(t tb, what string, want, got any) {
 	}
 }
 
-// snapshot is everything that a place's readers can see of it.
+// snapshot is everything that can be read from one workspace generation.
 type snapshot struct {
 	Users    []directory.User
 	Channels []directory.Channel
@@ -208,7 +209,7 @@ type snapshot struct {
 	Outbox   map[topology.ChannelID][]directory.Entry
 }
 
-// allRows is beyond every test's number of rows.
+// allRows is a page limit larger than any test's row count.
 const allRows = 1000
 
 func (w *fixture) snapshot(t tb, p topology.Place) snapshot {
@@ -251,13 +252,13 @@ func (w *fixture) snapshot(t tb, p topology.Place) snapshot {
 	return s
 }
 
-// consistent checks what must hold between rows at any time: D2.
+// consistent checks invariant D2 across the snapshot's rows.
 func (s snapshot) consistent(t tb) {
 	t.Helper()
 	has := map[topology.UserID][]topology.ChannelID{}
 	for ch, us := range s.Members {
 		if s.Counts[ch] != len(us) {
-			t.Fatalf("%s counts %d members and has %v", ch, s.Counts[ch], us)
+			t.Fatalf("%s has member count %d, but members %v", ch, s.Counts[ch], us)
 		}
 		for _, u := range us {
 			has[u] = append(has[u], ch)
@@ -269,7 +270,7 @@ func (s snapshot) consistent(t tb) {
 		for _, m := range s.Of[u.ID] {
 			of = append(of, m.Channel)
 			if !in[m.Channel] {
-				t.Fatalf("%s is in %s, but its changes do not say so", u.ID, m.Channel)
+				t.Fatalf("%s is a member of %s, but the user's change list does not show it", u.ID, m.Channel)
 			}
 		}
 		slices.Sort(has[u.ID])
@@ -277,8 +278,8 @@ func (s snapshot) consistent(t tb) {
 	}
 }
 
-// replayChanges is which channels a user has by the changes that the user was told of,
-// which are numbered without gaps and alternate.
+// replayChanges returns a user's channels according to their change list. It checks that urevs have
+// no gaps and that joins and leaves alternate.
 func (s snapshot) replayChanges(t tb, u topology.UserID) map[topology.ChannelID]bool {
 	t.Helper()
 	cs := s.Changes[u]
@@ -287,11 +288,11 @@ func (s snapshot) replayChanges(t tb, u topology.UserID) map[topology.ChannelID]
 	}
 	in := map[topology.ChannelID]bool{}
 	for i, c := range cs {
-		if int(c.URev) != i+1 { //nolint:gosec // small
+		if int(c.URev) != i+1 { //nolint:gosec // urevs in tests are small
 			t.Fatalf("%s: change %d has urev %d", u, i, c.URev)
 		}
 		if in[c.Channel] == (c.Kind == directory.Gained) {
-			t.Fatalf("%s: urev %d says %s of %s again", u, c.URev, c.Kind, c.Channel)
+			t.Fatalf("%s: urev %d repeats change %s for channel %s", u, c.URev, c.Kind, c.Channel)
 		}
 		in[c.Channel] = c.Kind == directory.Gained
 	}

@@ -1,4 +1,4 @@
-//nolint:thelper // clauses are tests, whose lines should be told
+//nolint:thelper // these are test bodies, so failures should report their own lines
 package directorytest
 
 import (
@@ -33,7 +33,7 @@ func lease(t *testing.T, w *fixture) {
 		t.Fatal(err)
 	}
 	if acquired, err := w.Directory().Lease(bg(), "sweep", "a", start.Add(20*time.Second), time.Second); acquired || err != nil {
-		t.Errorf("after a crash another has it: %v, %v", acquired, err)
+		t.Errorf("another holder acquired the lease after a crash: %v, %v", acquired, err)
 	}
 }
 
@@ -54,7 +54,7 @@ func leaseIsExclusive(t *testing.T, w *fixture) {
 		}
 		wg.Wait()
 		if n := holders.Load(); n != 1 {
-			t.Fatalf("round %d: %d have it", round, n)
+			t.Fatalf("round %d: %d holders acquired the lease, want 1", round, n)
 		}
 	}
 }

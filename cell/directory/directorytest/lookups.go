@@ -11,8 +11,8 @@ import (
 	"parley/internal/topology"
 )
 
-// concurrentLookups has many ask for people and their channels at once, as when a gateway's
-// sessions come to another one: each gets their own, as it was when they asked.
+// concurrentLookups reads many users and their channels concurrently, as after a gateway failover.
+// Each caller must get its own user's current data.
 func concurrentLookups(t *testing.T, w *fixture) {
 	t.Helper()
 	const numUsers = 150
@@ -55,7 +55,7 @@ func concurrentLookups(t *testing.T, w *fixture) {
 	all.Wait()
 }
 
-// checkUser checks a person's row and channels.
+// checkUser checks a user's row and channels.
 func (w *fixture) checkUser(t *testing.T, p topology.Place, u topology.UserID, in ...topology.ChannelID) {
 	t.Helper()
 	if user, err := w.Directory().User(bg(), p, u); err != nil || user.ID != u {

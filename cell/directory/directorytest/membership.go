@@ -1,4 +1,4 @@
-//nolint:thelper // clauses are tests, whose lines should be told
+//nolint:thelper // these are test bodies, so failures should report their own lines
 package directorytest
 
 import (
@@ -29,8 +29,8 @@ func members(t *testing.T, w *fixture) {
 	want(t, "members", []topology.UserID{"U1", "U2", "U3"}, s.Members["C1"])
 	want(t, "change", []directory.UserChange{{URev: 1, Kind: directory.Gained, Channel: "C1", By: "U4", At: at.UnixMicro()}}, s.Changes["U3"])
 	want(t, "all were members", directory.Entry{}, w.add(t, w.place, "C1", "U3", "U2"))
-	want(t, "nobody", directory.Entry{}, w.add(t, w.place, "C1"))
-	want(t, "nothing was done", s, w.snapshot(t, w.place))
+	want(t, "no users", directory.Entry{}, w.add(t, w.place, "C1"))
+	want(t, "state after no-op calls", s, w.snapshot(t, w.place))
 
 	left, err := d.RemoveMember(bg(), w.place, "C1", "U3", "U3", at)
 	if err != nil {
@@ -43,13 +43,13 @@ func members(t *testing.T, w *fixture) {
 	s.consistent(t)
 	want(t, "members", []topology.UserID{"U1", "U2"}, s.Members["C1"])
 	want(t, "not a member", directory.Entry{}, w.remove(t, w.place, "C1", "U3"))
-	want(t, "nobody of the workspace", directory.Entry{}, w.remove(t, w.place, "C1", "U9"))
-	want(t, "nothing was done", s, w.snapshot(t, w.place))
+	want(t, "unknown user", directory.Entry{}, w.remove(t, w.place, "C1", "U9"))
+	want(t, "state after no-op calls", s, w.snapshot(t, w.place))
 	if _, ok, err := d.Member(bg(), w.place, "C1", "U3"); ok || err != nil {
-		t.Errorf("who left is a member: %v, %v", ok, err)
+		t.Errorf("a removed user is still a member: %v, %v", ok, err)
 	}
 	if _, ok, err := d.Member(bg(), w.place, "C9", "U1"); ok || err != nil {
-		t.Errorf("a member of no channel: %v, %v", ok, err)
+		t.Errorf("found a member of a nonexistent channel: %v, %v", ok, err)
 	}
 }
 
@@ -59,12 +59,12 @@ func rejectedWritesHaveNoEffect(t *testing.T, w *fixture) {
 	before := w.snapshot(t, w.place)
 	d := w.Directory()
 	_, err := d.AddMembers(bg(), w.place, "C1", []topology.UserID{"U2", "U8"}, "U1", start)
-	wantKind(t, "somebody unknown", err, problem.Invalid)
+	wantKind(t, "unknown user", err, problem.Invalid)
 	_, err = d.AddMembers(bg(), w.place, "C8", []topology.UserID{"U2"}, "U1", start)
 	wantKind(t, "unknown channel", err, problem.NotFound)
 	_, err = d.RemoveMember(bg(), w.place, "C8", "U1", "U1", start)
 	wantKind(t, "unknown channel", err, problem.NotFound)
-	want(t, "after refusals", before, w.snapshot(t, w.place))
+	want(t, "after rejected writes", before, w.snapshot(t, w.place))
 }
 
 func pending(t tb, d *directory.Directory) []directory.Entry {
@@ -83,10 +83,10 @@ func outboxOrder(t *testing.T, w *fixture) {
 	es = append(es, w.add(t, w.place, "C1", "U2"), w.add(t, w.place, "C2", "U2"), w.remove(t, w.place, "C1", "U2"))
 	for i := range es[1:] {
 		if es[i+1].ID <= es[i].ID {
-			t.Fatalf("entry %d after %d", es[i+1].ID, es[i].ID)
+			t.Fatalf("outbox IDs do not increase: %d follows %d", es[i+1].ID, es[i].ID)
 		}
 		if es[i+1].Key() == es[i].Key() {
-			t.Fatalf("key %q twice", es[i].Key())
+			t.Fatalf("duplicate idempotency key %q", es[i].Key())
 		}
 	}
 	want(t, "pending", es, utc(pending(t, d)))
@@ -99,25 +99,25 @@ func outboxOrder(t *testing.T, w *fixture) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want(t, "of a channel", []directory.Entry{es[0], es[2]}, utc(of))
+	want(t, "entries of one channel", []directory.Entry{es[0], es[2]}, utc(of))
 	for range 2 {
 		if err := d.OutboxDone(bg(), es[0], 1, 0); err != nil {
 			t.Fatal(err)
 		}
 	}
-	want(t, "without the one done", es[1:], utc(pending(t, d)))
-	// An id is never given again, not even when the outbox was empty meanwhile.
+	want(t, "after completing the first entry", es[1:], utc(pending(t, d)))
+	// IDs are never reused, even after the outbox has been empty.
 	for _, e := range es {
 		if err := d.OutboxDone(bg(), e, 2, 0); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if e := w.add(t, w.place, "C1", "U2"); e.ID <= es[4].ID {
-		t.Errorf("id %d again", e.ID)
+		t.Errorf("outbox ID %d was reused", e.ID)
 	}
 }
 
-// utc makes times comparable: engines give them in local time.
+// utc converts the entries' times, which are returned in local time, so that they can be compared.
 func utc(es []directory.Entry) []directory.Entry {
 	for i := range es {
 		es[i].At = es[i].At.UTC()
@@ -136,11 +136,11 @@ func outboxDoneUpdatesOwnRows(t *testing.T, w *fixture) {
 		t.Helper()
 		m, ok, err := d.Member(bg(), w.place, "C1", u)
 		if err != nil || !ok {
-			t.Fatalf("%s is no member: %v", u, err)
+			t.Fatalf("%s is not a member: %v", u, err)
 		}
 		if waiting {
 			if m.JoinedSeq < 1<<62 || m.JoinedRev != 0 {
-				t.Fatalf("%s joined at %+v, though the log does not have it", u, m)
+				t.Fatalf("%s has join position %+v before the join is in the log", u, m)
 			}
 			return
 		}
@@ -156,7 +156,7 @@ func outboxDoneUpdatesOwnRows(t *testing.T, w *fixture) {
 	done(created, 1, 0)
 	membership("U1", false, 1, 0)
 	done(first, 5, 3)
-	membership("U2", true, 0, 0) // that joining is over; this one is another
+	membership("U2", true, 0, 0) // the first join must not update the row of the second
 	done(left, 6, 3)
 	membership("U2", true, 0, 0)
 	done(again, 9, 5)
@@ -203,7 +203,7 @@ func userChangesAreDense(t *testing.T, w *fixture) {
 		t.Fatal(err)
 	}
 	want(t, "a page", s.Changes["U2"][1:4], page)
-	// Urevs of many: more than one question's worth, unknown ones left out.
+	// Request more urevs than fit in one query. Unknown users are omitted.
 	us := []topology.UserID{"U1", "U3"}
 	for i := range 1200 {
 		us = append(us, topology.UserID(fmt.Sprintf("Unobody%d", i)))

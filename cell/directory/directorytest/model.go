@@ -1,4 +1,4 @@
-//nolint:thelper // it is a test
+//nolint:thelper // these are test bodies, so failures should report their own lines
 package directorytest
 
 import (
@@ -14,8 +14,8 @@ import (
 	"parley/internal/topology"
 )
 
-// model is the directory in a few maps: who is in which channel, what every user
-// went through, and the channel that each pending entry is about.
+// model is an in-memory reference directory: channel members, each user's changes, and the pending
+// outbox entries.
 type model struct {
 	members map[topology.ChannelID]map[topology.UserID]bool
 	changes map[topology.UserID][]string
@@ -29,8 +29,8 @@ func (m *model) record(e directory.Entry, kind string) {
 	}
 }
 
-// runModel compares random histories, crashes among them, with the model. Each
-// has a workspace of its own: to open a directory takes longer.
+// runModel checks random operation sequences, including crashes, against the model. Each sequence
+// uses a new workspace, which is faster than opening a new directory.
 func runModel(t *testing.T, w *fixture) {
 	histories := 0
 	rapid.Check(t, func(t *rapid.T) {

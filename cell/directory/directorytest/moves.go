@@ -1,4 +1,4 @@
-//nolint:thelper // clauses are tests, whose lines should be told
+//nolint:thelper // these are test bodies, so failures should report their own lines
 package directorytest
 
 import (
@@ -14,10 +14,10 @@ import (
 	"parley/internal/topology"
 )
 
-// order is a step of a move, as the control plane gives it to the cell it is for.
+// order builds the command that the control plane would send for a step.
 func order(step directory.Step, m topology.Move) directory.Order {
 	o := directory.Order{Workspace: "W1", Move: m, Step: step, Epoch: 1, Owner: "old", Slug: "slug", Name: "Name"}
-	switch step { //nolint:exhaustive // the others leave it as it is
+	switch step { //nolint:exhaustive // the other steps use the defaults
 	case directory.StepLend:
 		o.Owner = "new"
 	case directory.StepOpen, directory.StepMoved:
@@ -26,8 +26,8 @@ func order(step directory.Step, m topology.Move) directory.Order {
 	return o
 }
 
-// movesInOrder gives orders that come in time, late, twice or without those before them. Each
-// line is what the row is after them.
+// movesInOrder applies commands that are on time, late, duplicated or missing their predecessors.
+// Each case specifies the resulting row.
 func movesInOrder(t *testing.T, w *fixture) {
 	const lend, copying, closing, fence, reopen, open, moved, drop = directory.StepLend, directory.StepCopy, directory.StepClosing,
 		directory.StepFence, directory.StepReopen, directory.StepOpen, directory.StepMoved, directory.StepDrop
@@ -41,8 +41,8 @@ func movesInOrder(t *testing.T, w *fixture) {
 		steps []step
 		want  string
 	}{
-		{"away", false, []step{{lend, 7}, {closing, 7}, {fence, 7}, {moved, 7}}, "moved 7 epoch 2 of new"},
-		{"away, each order twice", false, []step{{closing, 7}, {closing, 7}, {fence, 7}, {fence, 7}, {moved, 7}, {moved, 7}}, "moved 7 epoch 2 of new"},
+		{"move out", false, []step{{lend, 7}, {closing, 7}, {fence, 7}, {moved, 7}}, "moved 7 epoch 2 of new"},
+		{"move out, each command twice", false, []step{{closing, 7}, {closing, 7}, {fence, 7}, {fence, 7}, {moved, 7}, {moved, 7}}, "moved 7 epoch 2 of new"},
 		{"fence without closing", false, []step{{fence, 7}}, "open 0 epoch 1"},
 		{"moved without a fence", false, []step{{closing, 7}, {moved, 7}}, "closing 7 epoch 1"},
 		{"reopened", false, []step{{closing, 7}, {fence, 7}, {reopen, 7}}, "open 7 epoch 1"},
@@ -50,13 +50,13 @@ func movesInOrder(t *testing.T, w *fixture) {
 		{"closing comes after the reopening", false, []step{{reopen, 7}, {closing, 7}}, "open 7 epoch 1"},
 		{"reopening of an earlier move", false, []step{{closing, 7}, {closing, 9}, {fence, 9}, {reopen, 7}}, "fenced 9 epoch 1"},
 		{"the next move takes over", false, []step{{closing, 7}, {fence, 7}, {closing, 9}}, "closing 9 epoch 1"},
-		{"to here", true, []step{{copying, 7}, {open, 7}}, "open 7 epoch 2"},
+		{"move in", true, []step{{copying, 7}, {open, 7}}, "open 7 epoch 2"},
 		{"opening of another move", true, []step{{copying, 7}, {open, 6}}, "copy 7 epoch 1 of old"},
 		{"copy comes after the opening", true, []step{{copying, 7}, {open, 7}, {copying, 7}}, "open 7 epoch 2"},
-		{"copy of what is here", false, []step{{copying, 7}}, "open 0 epoch 1"},
+		{"copy of an open workspace", false, []step{{copying, 7}}, "open 0 epoch 1"},
 		{"dropped", true, []step{{copying, 7}, {drop, 7}}, "moved 7 epoch 1 of old"},
 		{"copy comes after the dropping", true, []step{{drop, 7}, {copying, 7}}, "moved 7 epoch 1 of old"},
-		{"away and back", false, []step{{closing, 7}, {fence, 7}, {moved, 7}, {copying, 9}, {drop, 7}, {open, 9}}, "open 9 epoch 2"},
+		{"move out and back", false, []step{{closing, 7}, {fence, 7}, {moved, 7}, {copying, 9}, {drop, 7}, {open, 9}}, "open 9 epoch 2"},
 	} {
 		ws := topology.WorkspaceID(fmt.Sprintf("W1%02d", i))
 		if !c.fresh {
@@ -73,18 +73,18 @@ func movesInOrder(t *testing.T, w *fixture) {
 		}
 		stored, err := w.Directory().Workspace(bg(), ws)
 		if err != nil || stored != got {
-			t.Errorf("%s: the answer was %+v, the row is %+v, %v", c.name, got, stored, err)
+			t.Errorf("%s: Move returned %+v, but the stored row is %+v, %v", c.name, got, stored, err)
 		}
 		summary := fmt.Sprintf("%s %d epoch %d", got.State, got.Move, got.Epoch)
 		if got.Owner != "" {
 			summary += " of " + string(got.Owner)
 		}
 		if summary != c.want {
-			t.Errorf("%s: %s, not %s", c.name, summary, c.want)
+			t.Errorf("%s: got %s, want %s", c.name, summary, c.want)
 		}
 	}
 	_, err := w.Directory().Move(bg(), directory.Order{Workspace: "W9", Move: 7, Step: closing, Epoch: 1, Owner: "old"})
-	wantKind(t, "a workspace that was never here", err, problem.NotFound)
+	wantKind(t, "unknown workspace", err, problem.NotFound)
 	for name, spoil := range map[string]func(*directory.Order){
 		"step": func(o *directory.Order) { o.Step = "jump" }, "move": func(o *directory.Order) { o.Move = 0 },
 		"epoch": func(o *directory.Order) { o.Epoch = 0 }, "owner": func(o *directory.Order) { o.Owner = "" },
@@ -96,8 +96,8 @@ func movesInOrder(t *testing.T, w *fixture) {
 	}
 }
 
-// closingTakesNothingNew: only what is in the outbox is carried out, and a late order to open
-// the workspace does not undo it.
+// closingRejectsWrites checks that a closing workspace only completes outbox entries, and that a
+// late open command does not reopen it.
 func closingRejectsWrites(t *testing.T, w *fixture) {
 	d := w.Directory()
 	w.addUsers(t, w.place, "U1", "U2")
@@ -109,25 +109,25 @@ func closingRejectsWrites(t *testing.T, w *fixture) {
 		t.Fatal(err)
 	}
 	row := directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen, Slug: "slug", Name: "Name"}
-	wantKind(t, "a late order to open", d.PutWorkspace(bg(), row), problem.Conflict)
+	wantKind(t, "late open command", d.PutWorkspace(bg(), row), problem.Conflict)
 	_, err = d.AddMembers(bg(), w.place, "C1", []topology.UserID{"U2"}, "U1", start)
 	wantKind(t, "a new member", err, problem.Moved)
 	if pending, err := d.OutboxPending(bg(), 0, 10); err != nil || len(pending) != 1 {
 		t.Errorf("pending: %v, %v", pending, err)
 	}
 	if some, err := d.OutboxOfPlace(bg(), w.place); err != nil || !some {
-		t.Errorf("the outbox is said to be empty, %v", err)
+		t.Errorf("OutboxOfPlace reported no pending entries, err = %v", err)
 	}
 	if err := d.OutboxDone(bg(), e, 1, 0); err != nil {
-		t.Errorf("carried out: %v", err)
+		t.Errorf("OutboxDone: %v", err)
 	}
 	if some, err := d.OutboxOfPlace(bg(), w.place); err != nil || some {
-		t.Errorf("the outbox is said to hold something, %v", err)
+		t.Errorf("OutboxOfPlace reported pending entries, err = %v", err)
 	}
 }
 
-// twoCells are this directory, with some people and channels, and another one on the embedded
-// engine that begins to copy them.
+// twoCells pairs the directory under test, filled with users and channels, with a SQLite directory
+// that has started to copy it.
 type twoCells struct {
 	t     *testing.T
 	d     *directory.Directory
@@ -179,26 +179,26 @@ func (c *twoCells) move(d *directory.Directory, orders ...directory.Order) {
 	}
 }
 
-// copies: a copy is the same as what it was made of, also when that has changed since.
+// copies checks that a copy matches its source, including after the source changes.
 func copies(t *testing.T, w *fixture) {
 	c := newTwoCells(t, w)
 	if n := copyAll(t, c.d, c.src, c.other, c.dst, c.claim); n == 0 {
 		t.Error("nothing was copied")
 	}
 	if n := copyAll(t, c.d, c.src, c.other, c.dst, c.claim); n != 0 {
-		t.Errorf("copied again, %d rows changed", n)
+		t.Errorf("a repeated copy changed %d rows, want 0", n)
 	}
 	before, err := c.d.Writes(bg(), "W1")
 	if err != nil {
 		t.Fatal(err)
 	}
-	// A name goes to another channel, somebody leaves, and somebody comes.
+	// Reuse a channel name, add a member and remove another.
 	c.complete(c.d.DeleteChannel(bg(), c.src, "Cone", 0, "U1", start))
 	_, e, err := c.d.CreateChannel(bg(), c.src, directory.Channel{ID: "Ca", Name: "one", CreatedBy: "U3"}, []topology.UserID{"U3"})
 	c.complete(e, err)
 	c.complete(c.d.RemoveMember(bg(), c.src, "Ctwo", "U2", "U1", start))
 	if after, err := c.d.Writes(bg(), "W1"); err != nil || after <= before {
-		t.Errorf("the count of changes went from %d to %d, %v", before, after, err)
+		t.Errorf("the write counter did not increase: before %d, after %d, err = %v", before, after, err)
 	}
 	copyAll(t, c.d, c.src, c.other, c.dst, c.claim)
 	want, got := dump(t, c.d, c.src), dump(t, c.other, c.dst)
@@ -207,7 +207,8 @@ func copies(t *testing.T, w *fixture) {
 	}
 }
 
-// copiesAreClaimed: only who claimed a copy last fills it, and only while it is one.
+// copiesAreClaimed checks that only the latest claimant can write to a copy, and only until the
+// workspace opens.
 func copiesAreClaimed(t *testing.T, w *fixture) {
 	c := newTwoCells(t, w)
 	put := func() error {
@@ -219,11 +220,11 @@ func copiesAreClaimed(t *testing.T, w *fixture) {
 	}
 	wantKind(t, "a copier that was replaced", put(), problem.Conflict)
 	c.move(c.other, order(directory.StepOpen, 7))
-	wantKind(t, "rows for what is open", put(), problem.Moved)
+	wantKind(t, "PutTable on an open workspace", put(), problem.Moved)
 }
 
-// copiesBack: a workspace that comes back is the same, and what the directory had of its former
-// generation is to be forgotten.
+// copiesBack checks that a workspace that moves back is unchanged, and that its previous generation
+// is queued for purging.
 func copiesBack(t *testing.T, w *fixture) {
 	c := newTwoCells(t, w)
 	want := dump(t, c.d, c.src)
@@ -238,7 +239,7 @@ func copiesBack(t *testing.T, w *fixture) {
 	}
 	copyAll(t, c.other, c.dst, c.d, again, claim)
 	if got := dump(t, c.d, again); got != want {
-		t.Errorf("back again it differs:\n%s\nfrom\n%s", got, want)
+		t.Errorf("the data differs after moving back:\n%s\nwant\n%s", got, want)
 	}
 	former := false
 	purges, err := c.d.Purges(bg(), 0, 100)
@@ -246,11 +247,11 @@ func copiesBack(t *testing.T, w *fixture) {
 		former = former || p.Place == c.src && p.Channel == ""
 	}
 	if err != nil || !former {
-		t.Errorf("the former generation is not among %+v, %v", purges, err)
+		t.Errorf("the previous generation is not among the purges %+v, %v", purges, err)
 	}
 }
 
-// copyAll copies every table as two cells do it, by way of JSON, and counts what changed.
+// copyAll copies every table through JSON, as cells do, and returns the number of changed rows.
 func copyAll(t *testing.T, from *directory.Directory, p topology.Place, to *directory.Directory, dst topology.Place, claim uint64) (changed int) {
 	t.Helper()
 	for _, table := range directory.CopiedTables() {
@@ -284,7 +285,7 @@ func copyAll(t *testing.T, from *directory.Directory, p topology.Place, to *dire
 	return changed
 }
 
-// dump is all that a place has, in JSON.
+// dump returns all rows of a workspace generation as JSON.
 func dump(t *testing.T, d *directory.Directory, p topology.Place) string {
 	t.Helper()
 	var b strings.Builder

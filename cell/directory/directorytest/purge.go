@@ -1,4 +1,4 @@
-//nolint:thelper // clauses are tests, whose lines should be told
+//nolint:thelper // these are test bodies, so failures should report their own lines
 package directorytest
 
 import (
@@ -16,7 +16,7 @@ func ref(p topology.Place, ch topology.ChannelID) topology.ChannelRef {
 	return topology.ChannelRef{Place: p, Channel: ch}
 }
 
-// delete begins the deletion of the channel C1.
+// delete starts deleting channel C1.
 func (w *fixture) delete(t tb) directory.Entry {
 	t.Helper()
 	e, err := w.Directory().DeleteChannel(bg(), w.place, "C1", 5, "U1", start)
@@ -42,10 +42,10 @@ func deleteChannel(t *testing.T, w *fixture) {
 	d := w.Directory()
 	e := w.delete(t)
 	want(t, "entry", directory.Entry{ID: e.ID, Place: w.place, Channel: "C1", Kind: change.Deleted, Author: "U1", At: start, AtRev: 5}, e)
-	want(t, "the same again", e, w.delete(t))
+	want(t, "repeated pending deletion", e, w.delete(t))
 	row, err := d.Channel(bg(), w.place, "C1")
 	if err != nil || !row.Deleting {
-		t.Fatalf("while it is under way: %+v, %v", row, err)
+		t.Fatalf("channel during deletion: %+v, %v", row, err)
 	}
 	if err := d.OutboxDone(bg(), e, 5, 0); err != nil {
 		t.Fatal(err)
@@ -54,12 +54,12 @@ func deleteChannel(t *testing.T, w *fixture) {
 	_, err = d.Channel(bg(), w.place, "C1")
 	wantKind(t, "a deleted channel", err, problem.NotFound)
 	_, err = d.AddMembers(bg(), w.place, "C1", []topology.UserID{"U1"}, "U1", start)
-	wantKind(t, "joining it", err, problem.NotFound)
-	want(t, "the deletion again", directory.Entry{}, w.delete(t))
+	wantKind(t, "joining a deleted channel", err, problem.NotFound)
+	want(t, "repeated completed deletion", directory.Entry{}, w.delete(t))
 	_, err = d.DeleteChannel(bg(), w.place, "C9", 0, "U1", start)
-	wantKind(t, "one that never was", err, problem.NotFound)
+	wantKind(t, "unknown channel", err, problem.NotFound)
 	if _, _, err := d.CreateChannel(bg(), w.place, directory.Channel{ID: "C3", Name: "name-C1", CreatedBy: "U1"}, nil); err != nil {
-		t.Fatalf("its name is not free: %v", err)
+		t.Fatalf("cannot reuse the deleted channel's name: %v", err)
 	}
 	ps := w.purges(t)
 	want(t, "purges", []directory.Purge{{Entry: ps[0].Entry, Place: w.place, Channel: "C1", By: "U1", Since: start, Due: start}}, ps)
@@ -69,29 +69,29 @@ func deleteChannel(t *testing.T, w *fixture) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want(t, "members taken out", some, us)
+		want(t, "removed members", some, us)
 	}
 	s := w.snapshot(t, w.place)
 	s.consistent(t)
-	want(t, "U3 is told", []directory.UserChange{
+	want(t, "U3's changes", []directory.UserChange{
 		{URev: 1, Kind: directory.Gained, Channel: "C1", By: "U1", At: start.UnixMicro()},
 		{URev: 2, Kind: directory.Lost, Channel: "C1", By: "U1", At: start.UnixMicro()},
 	}, s.Changes["U3"])
 	_, err = d.DropMembers(bg(), ref(w.place, "C2"), 2)
-	wantKind(t, "members of a channel that is there", err, problem.NotFound)
+	wantKind(t, "DropMembers on a live channel", err, problem.NotFound)
 
 	due := start.Add(time.Hour)
 	if err := d.PurgeLooked(bg(), ps[0], 1, due); err != nil {
 		t.Fatal(err)
 	}
 	if got := w.purges(t); len(got) != 1 || got[0].Looks != 1 || !got[0].Due.Equal(due) {
-		t.Fatalf("after a look: %+v", got)
+		t.Fatalf("purges after one pass: %+v", got)
 	}
 	if more, err := d.ForgetRows(bg(), ps[0], allRows); more || err != nil {
-		t.Fatalf("more %v, %v", more, err)
+		t.Fatalf("ForgetRows = %v, %v, want false, nil", more, err)
 	}
 	want(t, "purges afterwards", []directory.Purge(nil), w.purges(t))
-	want(t, "nothing else was done", s, w.snapshot(t, w.place))
+	want(t, "other data after the purge", s, w.snapshot(t, w.place))
 }
 
 func deletionRefused(t *testing.T, w *fixture) {
@@ -102,14 +102,14 @@ func deletionRefused(t *testing.T, w *fixture) {
 	if err := w.Directory().OutboxRefused(bg(), e); err != nil {
 		t.Fatal(err)
 	}
-	want(t, "it is as it was", before, w.snapshot(t, w.place))
+	want(t, "state after the rejected deletion", before, w.snapshot(t, w.place))
 	if row, err := w.Directory().Channel(bg(), w.place, "C1"); err != nil || row.Deleting {
 		t.Errorf("%+v, %v", row, err)
 	}
-	if err := w.Directory().OutboxDone(bg(), e, 9, 0); err != nil { // another process was later
+	if err := w.Directory().OutboxDone(bg(), e, 9, 0); err != nil { // a late call from another process
 		t.Fatal(err)
 	}
-	want(t, "it still is", before, w.snapshot(t, w.place))
+	want(t, "state after a late OutboxDone", before, w.snapshot(t, w.place))
 }
 
 func deleteWorkspace(t *testing.T, w *fixture) {
@@ -134,7 +134,7 @@ func deleteWorkspace(t *testing.T, w *fixture) {
 	}
 	_, err := d.AddMembers(bg(), w.place, "C1", []topology.UserID{"U1"}, "U1", start)
 	wantKind(t, "a late writer", err, problem.Moved)
-	wantKind(t, "a late order", order(2, 1, directory.StateOpen), problem.Conflict)
+	wantKind(t, "a late open command", order(2, 1, directory.StateOpen), problem.Conflict)
 	wantKind(t, "the epoch of the deletion", order(3, 4, directory.StateOpen), problem.Conflict)
 	wantKind(t, "the generation that was deleted", order(4, 1, directory.StateOpen), problem.Conflict)
 
@@ -156,15 +156,15 @@ func deleteWorkspace(t *testing.T, w *fixture) {
 		}
 	}
 	if calls < 4 {
-		t.Errorf("all was forgotten in %d calls", calls)
+		t.Errorf("the purge took only %d calls, so the batch limit was ignored", calls)
 	}
 	want(t, "the old generation", snapshot{}.Channels, w.snapshot(t, w.place).Channels)
-	want(t, "its people", snapshot{}.Users, w.snapshot(t, w.place).Users)
+	want(t, "users of the old generation", snapshot{}.Users, w.snapshot(t, w.place).Users)
 	want(t, "the new generation", fresh, w.snapshot(t, again))
 	want(t, "another workspace", before, w.snapshot(t, other))
 	want(t, "purges afterwards", []directory.Purge(nil), w.purges(t))
-	if more, err := d.ForgetRows(bg(), directory.Purge{Entry: 1, Place: other}, allRows); more || err != nil { // nobody deleted that
+	if more, err := d.ForgetRows(bg(), directory.Purge{Entry: 1, Place: other}, allRows); more || err != nil { // this workspace was not deleted
 		t.Fatal(more, err)
 	}
-	want(t, "what is not deleted", before, w.snapshot(t, other))
+	want(t, "workspace that was not deleted", before, w.snapshot(t, other))
 }

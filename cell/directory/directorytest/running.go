@@ -1,4 +1,4 @@
-//nolint:thelper // clauses are tests, whose lines should be told
+//nolint:thelper // these are test bodies, so failures should report their own lines
 package directorytest
 
 import (
@@ -15,7 +15,7 @@ import (
 
 func pages(t *testing.T, w *fixture) {
 	d := w.Directory()
-	names := []string{"B", "a", "a b", "aa", "z", "{", "é", "中"} // by bytes: upper case first, other scripts last
+	names := []string{"B", "a", "a b", "aa", "z", "{", "é", "中"} // byte order: upper case first, non-Latin scripts last
 	for i, n := range names {
 		id := fmt.Sprintf("%03d", len(names)-i)
 		if _, err := d.PutUsers(bg(), w.place, []directory.User{{ID: topology.UserID("U" + id), Name: n}}); err != nil {
@@ -64,7 +64,7 @@ func keys[T any](in []T, key func(T) string) []string {
 	return out
 }
 
-// walk follows pages to the end.
+// walk collects all pages.
 func walk(t *testing.T, limit int, page func(after string) ([]string, error)) (out []string) {
 	after := ""
 	for {
@@ -112,18 +112,18 @@ func bounds(t *testing.T, w *fixture) {
 		count("UserChanges", len(changes), err)
 		for name, rows := range n {
 			if (limit > 0) != (rows > 0) {
-				t.Errorf("%s gives %d rows at limit %d", name, rows, limit)
+				t.Errorf("%s returned %d rows at limit %d", name, rows, limit)
 			}
 		}
 	}
-	// A cursor from the future, as a client may send it.
+	// A client may send a cursor beyond the latest change.
 	for _, after := range []topology.URev{3, math.MaxInt64, math.MaxUint64} {
 		if cs, err := d.UserChanges(bg(), w.place, "U1", after, 10); len(cs) > 0 || err != nil {
 			t.Errorf("changes after %d: %v, %v", after, cs, err)
 		}
 	}
 	if es, err := d.OutboxPending(bg(), math.MaxUint64, 10); len(es) > 0 || err != nil {
-		t.Errorf("entries after all: %v, %v", es, err)
+		t.Errorf("entries after the maximum ID: %v, %v", es, err)
 	}
 }
 
@@ -149,14 +149,14 @@ func ackedWritesSurviveCrash(t *testing.T, w *fixture) {
 		want(t, "after a crash", before, after)
 		after.consistent(t)
 	}
-	// Ids and urevs go on where they were.
+	// IDs and urevs continue from their values before the crash.
 	last := pending(t, w.Directory())
 	if e := w.add(t, w.place, "C8", "U1"); e.ID <= last[len(last)-1].ID {
-		t.Errorf("id %d again", e.ID)
+		t.Errorf("outbox ID %d was reused", e.ID)
 	}
 }
 
-// concurrentWriters lets many change the same and different things.
+// concurrentWriters runs many writers against both shared and separate rows.
 func concurrentWriters(t *testing.T, w *fixture) {
 	const writers, rounds = 8, 25
 	us := []topology.UserID{"U0", "U1", "U2", "U3"}
@@ -193,12 +193,12 @@ func concurrentWriters(t *testing.T, w *fixture) {
 	s := w.snapshot(t, w.place)
 	s.consistent(t)
 	if len(s.Users) != len(us)+rounds {
-		t.Errorf("%d users: a name was given twice", len(s.Users))
+		t.Errorf("got %d users: a name was assigned twice", len(s.Users))
 	}
 }
 
-// readersSeeWhole makes channels with two members: a reader must never see one
-// of them alone, nor the channel without them.
+// readersSeeWhole creates channels with two members. A reader must never see only one member, or
+// the channel without members.
 func readersSeeWhole(t *testing.T, w *fixture) {
 	const rounds = 40
 	w.addUsers(t, w.place, "U1", "U2")
@@ -241,7 +241,7 @@ func readYourWrites(t *testing.T, w *fixture) {
 			for range 20 {
 				w.add(t, w.place, "C1", u)
 				if _, ok, err := w.Directory().Member(bg(), w.place, "C1", u); !ok || err != nil {
-					t.Errorf("%s is no member after joining: %v", u, err)
+					t.Errorf("%s is not a member after joining: %v", u, err)
 					return
 				}
 				w.remove(t, w.place, "C1", u)
@@ -256,8 +256,8 @@ func readYourWrites(t *testing.T, w *fixture) {
 	w.snapshot(t, w.place).consistent(t)
 }
 
-// noWritesAfterFence closes the workspace among writers: what is written when that
-// has been answered is all there ever is.
+// noWritesAfterFence fences the workspace during concurrent writes, and checks that none commits
+// after the fence is acknowledged.
 func noWritesAfterFence(t *testing.T, w *fixture) {
 	const writers, rounds = 6, 8
 	w.addUsers(t, w.place, "U1", "U2", "U3")
@@ -300,7 +300,7 @@ func (w *fixture) joinAndLeave(u topology.UserID) error {
 	return err
 }
 
-// epochsRace puts many epochs at once: the highest stays.
+// epochsRace stores many epochs concurrently and checks that the highest wins.
 func epochsRace(t *testing.T, w *fixture) {
 	var wg sync.WaitGroup
 	for e := range topology.Epoch(24) {

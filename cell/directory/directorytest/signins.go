@@ -1,4 +1,4 @@
-//nolint:thelper // clauses are tests, whose lines should be told
+//nolint:thelper // these are test bodies, so failures should report their own lines
 package directorytest
 
 import (
@@ -30,7 +30,7 @@ func (w *fixture) signIn(t *testing.T, u topology.UserID, id string, at time.Tim
 	}
 }
 
-// checkSignIn looks whether a secret opens a sign-in.
+// checkSignIn checks whether a secret authenticates a sign-in.
 func (w *fixture) checkSignIn(t *testing.T, what string, valid bool, id, secret string, at time.Time) {
 	t.Helper()
 	got, _, err := w.Directory().SignInBy(bg(), w.place, id, secret, at)
@@ -39,7 +39,7 @@ func (w *fixture) checkSignIn(t *testing.T, what string, valid bool, id, secret 
 	}
 }
 
-// signIns goes on as long as a sign-in is used, by its secret or by a key.
+// signIns checks that a sign-in accepts its secret or a key, and stays valid while it is in use.
 func signIns(t *testing.T, w *fixture) {
 	w.addUsers(t, w.place, "U1", "U2")
 	w.signIn(t, "U1", "S1", start)
@@ -48,30 +48,30 @@ func signIns(t *testing.T, w *fixture) {
 	}
 	w.checkSignIn(t, "at first", true, "S1", "secret of S1", start.Add(time.Minute))
 	w.checkSignIn(t, "a wrong secret", false, "S1", "secret of S2", start.Add(time.Minute))
-	w.checkSignIn(t, "an id that can't be", false, "\x00", "secret of S1", start.Add(time.Minute))
+	w.checkSignIn(t, "an invalid ID", false, "\x00", "secret of S1", start.Add(time.Minute))
 	if err := w.Directory().PutKey(bg(), w.place, "U1", "S1", "key", start.Add(time.Hour), start); err != nil {
 		t.Fatal(err)
 	}
 	if err := w.Directory().PutKey(bg(), w.place, "U2", "S1", "another", start.Add(time.Hour), start); !problem.Is(err, problem.Unauthentic) {
-		t.Errorf("somebody else's key: %v", err)
+		t.Errorf("key for another user's sign-in: %v", err)
 	}
 	if _, until, err := w.Directory().SignInBy(bg(), w.place, "S1", "key", start); err != nil || until != start.Add(time.Hour).UnixMicro() {
 		t.Errorf("by a key: until %d, %v", until, err)
 	}
-	w.checkSignIn(t, "a key that is over", false, "S1", "key", start.Add(time.Hour))
+	w.checkSignIn(t, "an expired key", false, "S1", "key", start.Add(time.Hour))
 	at := start
-	for range 5 { // each use is good for as long again
+	for range 5 { // each use extends the expiry
 		at = at.Add(directory.SignInLife - time.Minute)
 		w.checkSignIn(t, "in use", true, "S1", "secret of S1", at)
 	}
-	w.checkSignIn(t, "not used for long", false, "S1", "secret of S1", at.Add(directory.SignInLife))
+	w.checkSignIn(t, "expired after inactivity", false, "S1", "secret of S1", at.Add(directory.SignInLife))
 }
 
-// linksAreUsedOnce has many use one link at once.
+// linksAreUsedOnce redeems one link from many goroutines.
 func linksAreUsedOnce(t *testing.T, w *fixture) {
 	w.addUsers(t, w.place, "U1")
 	w.link(t, "U1", "L1")
-	for range 2 { // a look changes nothing
+	for range 2 { // previewing a link does not redeem it
 		if l, err := w.Directory().LinkOf(bg(), w.place, "L1", start); err != nil || l.Person != "U1" {
 			t.Errorf("%+v, %v", l, err)
 		}
@@ -87,7 +87,7 @@ func linksAreUsedOnce(t *testing.T, w *fixture) {
 	won := slices.IndexFunc(errs, func(err error) bool { return err == nil })
 	for i, err := range errs {
 		if i != won && !problem.Is(err, problem.Unauthentic) {
-			t.Errorf("%d: %v, and %d has it", i, err, won)
+			t.Errorf("request %d: got %v, want Unauthentic because request %d redeemed the link", i, err, won)
 		}
 	}
 	again, err := w.Directory().BeginSignIn(bg(), w.place, "L1", fmt.Sprint("secret ", won), directory.SignIn{ID: "S9"}, start.Add(time.Minute))
@@ -99,14 +99,14 @@ func linksAreUsedOnce(t *testing.T, w *fixture) {
 	}
 	w.link(t, "U1", "L2")
 	if _, err := w.Directory().LinkOf(bg(), w.place, "L2", start.Add(24*time.Hour)); !problem.Is(err, problem.Unauthentic) {
-		t.Errorf("an old link: %v", err)
+		t.Errorf("an expired link: %v", err)
 	}
 	if err := w.Directory().PutLink(bg(), w.place, "L3", directory.Link{Person: "U9", Until: start.Add(time.Hour).UnixMicro()}); !problem.Is(err, problem.Invalid) {
-		t.Errorf("a link for nobody: %v", err)
+		t.Errorf("a link for an unknown user: %v", err)
 	}
 }
 
-// signInRevocation ends them one by one, by a sign-out, and by their time.
+// signInRevocation tests revoking one sign-in, signing a user out, and expiry.
 func signInRevocation(t *testing.T, w *fixture) {
 	w.addUsers(t, w.place, "U1", "U2")
 	for _, id := range []string{"S1", "S2", "S3"} {
@@ -115,13 +115,13 @@ func signInRevocation(t *testing.T, w *fixture) {
 	w.signIn(t, "U2", "S4", start)
 	d, at := w.Directory(), start.Add(time.Minute)
 	if err := d.EndSignIn(bg(), w.place, "U2", "S1", at); !problem.Is(err, problem.NotFound) {
-		t.Errorf("by somebody else: %v", err)
+		t.Errorf("revoking another user's sign-in: %v", err)
 	}
 	if err := d.EndSignIn(bg(), w.place, "U1", "S1", at); err != nil {
 		t.Fatal(err)
 	}
-	w.checkSignIn(t, "ended", false, "S1", "secret of S1", at)
-	w.checkSignIn(t, "another of the same", true, "S2", "secret of S2", at)
+	w.checkSignIn(t, "revoked", false, "S1", "secret of S1", at)
+	w.checkSignIn(t, "another sign-in of the same user", true, "S2", "secret of S2", at)
 	if u, err := d.User(bg(), w.place, "U1"); err != nil || !problem.Is(u.AdmitsSignIn("S1", start), problem.Unauthentic) || u.AdmitsSignIn("S2", start) != nil {
 		t.Errorf("%+v, %v", u, err)
 	}
@@ -133,9 +133,9 @@ func signInRevocation(t *testing.T, w *fixture) {
 		t.Fatal(err)
 	}
 	w.checkSignIn(t, "signed out", false, "S2", "secret of S2", at)
-	w.checkSignIn(t, "somebody else", true, "S4", "secret of S4", at)
+	w.checkSignIn(t, "another user", true, "S4", "secret of S4", at)
 	if _, err := d.LinkOf(bg(), w.place, "waits", at); !problem.Is(err, problem.Unauthentic) {
-		t.Errorf("a link of before: %v", err)
+		t.Errorf("a link issued before the sign-out: %v", err)
 	}
 	if err := d.ForgetOver(bg(), start.Add(2*directory.SignInLife), 1000); err != nil {
 		t.Fatal(err)

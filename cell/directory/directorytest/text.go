@@ -1,4 +1,4 @@
-//nolint:thelper // clauses are tests, whose lines should be told
+//nolint:thelper // these are test bodies, so failures should report their own lines
 package directorytest
 
 import (
@@ -38,25 +38,25 @@ func textIsChecked(t *testing.T, w *fixture) {
 			"user's display name": {put(directory.User{ID: "U8", Name: "x", DisplayName: bad}), "display_name"},
 			"channel's name":      {create(directory.Channel{ID: "C8", Name: bad, CreatedBy: "U1"}), "name"},
 			"channel's topic":     {create(directory.Channel{ID: "C8", Name: "x", Topic: bad, CreatedBy: "U1"}), "topic"},
-			"channel's maker":     {create(directory.Channel{ID: "C8", Name: "x", CreatedBy: topology.UserID(bad)}), "created_by"},
+			"channel's creator":   {create(directory.Channel{ID: "C8", Name: "x", CreatedBy: topology.UserID(bad)}), "created_by"},
 			"new member":          {added, "user_ids"},
-			"who adds":            {addedBy, "by"},
-			"who removes":         {removedBy, "by"},
+			"adding user":         {addedBy, "by"},
+			"removing user":       {removedBy, "by"},
 		} {
 			wantKind(t, name, c.err, problem.Invalid)
 			if p, ok := errors.AsType[*problem.Error](c.err); !ok || p.Field != c.field {
-				t.Errorf("%s: %v names another field than %s", name, c.err, c.field)
+				t.Errorf("%s: got %v, want an error for field %s", name, c.err, c.field)
 			}
 		}
 		lookUpInvalidText(t, w, bad)
-		want(t, "nothing was done", before, w.snapshot(t, w.place))
+		want(t, "state after rejected writes", before, w.snapshot(t, w.place))
 	}
 	long := strings.Repeat("x", 801)
 	_, err := d.PutUsers(bg(), w.place, []directory.User{{ID: "U8", Name: long}})
-	wantKind(t, "a name that no index takes", err, problem.Invalid)
+	wantKind(t, "a name too long to index", err, problem.Invalid)
 }
 
-// lookUpInvalidText asks for a text that can't be stored.
+// lookUpInvalidText checks lookups of text that cannot be stored.
 func lookUpInvalidText(t *testing.T, w *fixture, bad string) {
 	d := w.Directory()
 	_, err := d.Channel(bg(), w.place, topology.ChannelID(bad))
@@ -78,7 +78,7 @@ func lookUpInvalidText(t *testing.T, w *fixture, bad string) {
 	}
 	_, err = d.PutUsers(bg(), topology.Place{Workspace: topology.WorkspaceID(bad), Generation: 1}, []directory.User{{ID: "U8", Name: "x"}})
 	wantKind(t, "a workspace", err, problem.Moved)
-	// A message may say anything behind an @.
+	// A message can contain arbitrary text after an @.
 	found, err := d.UsersByName(bg(), w.place, []string{bad, "U1"})
 	if err != nil || found["U1"] != "U1" || found[bad] != "" {
 		t.Errorf("UsersByName: %v, %v", found, err)

@@ -1,4 +1,4 @@
-//nolint:thelper // clauses are tests, whose lines should be told
+//nolint:thelper // these are test bodies, so failures should report their own lines
 package directorytest
 
 import (
@@ -12,12 +12,12 @@ import (
 	"parley/internal/topology"
 )
 
-// imported is a person who comes from elsewhere.
+// imported returns a user with an external origin.
 func imported(id topology.UserID, origin, name, email string) directory.Person {
 	return directory.Person{User: directory.User{ID: id, Name: name, DisplayName: "The " + name}, Origin: origin, Email: email}
 }
 
-// resolve is whom people became, as "outcome id name".
+// resolve calls PutPeople and formats each result as "outcome id name".
 func (w *fixture) resolve(t *testing.T, dryRun bool, users ...directory.Person) (out []string) {
 	t.Helper()
 	got, err := w.Directory().PutPeople(bg(), w.place, users, dryRun)
@@ -36,13 +36,13 @@ func usersByOrigin(t *testing.T, w *fixture) {
 	mapped.Is = "U1"
 	in := []directory.Person{
 		imported("U10", "slack:T1/A", "mia", "mia@one.example"),
-		imported("U11", "slack:T1/B", "Mia", "other@one.example"), // the name proves nothing
+		imported("U11", "slack:T1/B", "Mia", "other@one.example"), // names are not used for matching
 		imported("U12", "slack:T2/A", "mia", ""),
-		imported("x", "slack:T2/B", "m.lang", " Mia@ONE.example "), // the address does, in another team
+		imported("x", "slack:T2/B", "m.lang", " Mia@ONE.example "), // email addresses match across teams
 		imported("U14", "slack:T1/C", "mia-two", "mia@one.example"),
-		imported("U15", "slack:T4/A", "mia", "mia@one.example"), // two have it now
+		imported("U15", "slack:T4/A", "mia", "mia@one.example"), // ambiguous: two users now have this address
 		mapped,
-		imported("x", "slack:T5/A", "third", "third@example.org"), // what U1 is known by since
+		imported("x", "slack:T5/A", "third", "third@example.org"), // the previous entry linked this address to U1
 	}
 	want(t, "dry run", []string{
 		"added  mia", "added  Mia-2", "added  mia-3", "joined  mia", "added  mia-two", "added  mia-4", "joined U1 name-U1", "joined U1 name-U1",
@@ -70,10 +70,10 @@ func usersByOrigin(t *testing.T, w *fixture) {
 		t.Errorf("%v, %v", us, err)
 	}
 	remapped := []directory.Person{imported("x", "slack:T1/A", "mia", ""), imported("x", "slack:T1/A", "mia", "")}
-	remapped[0].Is, remapped[1].Is = "U14", "U1" // an admin knows better, twice
-	want(t, "mended", []string{"joined U14 mia-two", "joined U1 name-U1"}, w.resolve(t, false, remapped...))
-	want(t, "since then", []string{"found U1 name-U1"}, w.resolve(t, false, imported("x", "slack:T1/A", "mia", "")))
-	// The same origin in another workspace is somebody else.
+	remapped[0].Is, remapped[1].Is = "U14", "U1" // an admin remaps the origin twice
+	want(t, "remapped", []string{"joined U14 mia-two", "joined U1 name-U1"}, w.resolve(t, false, remapped...))
+	want(t, "after remapping", []string{"found U1 name-U1"}, w.resolve(t, false, imported("x", "slack:T1/A", "mia", "")))
+	// The same origin in another workspace is a different user.
 	w.open(t, topology.Place{Workspace: "W2", Generation: 1}, 1)
 	w.place.Workspace = "W2"
 	want(t, "another workspace", []string{"added U10 mia"}, w.resolve(t, false, imported("U10", "slack:T1/A", "mia", "mia@one.example")))
@@ -86,23 +86,23 @@ func putPeopleIsAtomic(t *testing.T, w *fixture) {
 		bad   directory.Person
 		field string
 	}{
-		"nobody":           {directory.Person{User: directory.User{ID: "U3", Name: "x"}, Origin: "slack:T1/B", Is: "U9"}, "users[1].user_id"},
+		"unknown user":     {directory.Person{User: directory.User{ID: "U3", Name: "x"}, Origin: "slack:T1/B", Is: "U9"}, "users[1].user_id"},
 		"no origin":        {directory.Person{User: directory.User{ID: "U3", Name: "x"}, Is: "U1"}, "users[1].user_id"},
 		"no slash":         {imported("U3", "slack", "x", ""), "users[1].origin"},
-		"nothing behind":   {imported("U3", "slack:T1/", "x", ""), "users[1].origin"},
+		"empty user part":  {imported("U3", "slack:T1/", "x", ""), "users[1].origin"},
 		"long origin":      {imported("U3", "slack:T1/"+strings.Repeat("x", 800), "x", ""), "users[1].origin"},
 		"unstorable email": {imported("U3", "slack:T1/B", "x", "a\x00b"), "users[1].email"},
 	} {
 		_, err := w.Directory().PutPeople(bg(), w.place, []directory.Person{first, c.bad}, false)
 		wantKind(t, name, err, problem.Invalid)
 		if p, ok := errors.AsType[*problem.Error](err); !ok || p.Field != c.field {
-			t.Errorf("%s: %v names another field than %s", name, err, c.field)
+			t.Errorf("%s: got %v, want an error for field %s", name, err, c.field)
 		}
 	}
 	want(t, "afterwards", []string{"added U2 mia"}, w.resolve(t, false, first))
 }
 
-// nameCollisions has many people of one name, and names as long as they may be.
+// nameCollisions tests many users with the same name, and names of maximum length.
 func nameCollisions(t *testing.T, w *fixture) {
 	long := strings.Repeat("ß", 79) + "x"
 	var in []directory.Person
@@ -112,10 +112,10 @@ func nameCollisions(t *testing.T, w *fixture) {
 	in = append(in, imported("Ub1", "slack:T1/b1", long, ""), imported("Ub2", "slack:T1/b2", long, ""))
 	w.resolve(t, false, in[60:]...)
 	got := w.resolve(t, false, in[:60]...)
-	want(t, "the first that is free", "added Ua0 USER-61", got[0])
-	want(t, "the last", "added Ua59 USER-120", got[59])
+	want(t, "first free suffix", "added Ua0 USER-61", got[0])
+	want(t, "last suffix", "added Ua59 USER-120", got[59])
 	w.resolve(t, false, directory.Person{User: directory.User{ID: "Uc", Name: "user-121"}})
-	want(t, "in another spelling", []string{"added Ud user-122"}, w.resolve(t, false, imported("Ud", "slack:T1/d", "user", "")))
+	want(t, "suffix taken in another case", []string{"added Ud user-122"}, w.resolve(t, false, imported("Ud", "slack:T1/d", "user", "")))
 	u, err := w.Directory().User(bg(), w.place, "Ub2")
 	if err != nil || u.Name != strings.Repeat("ß", 78)+"-2" {
 		t.Errorf("%+v, %v", u, err)
@@ -124,7 +124,7 @@ func nameCollisions(t *testing.T, w *fixture) {
 
 func nameFolding(t *testing.T, w *fixture) {
 	d := w.Directory()
-	// Without an origin names are unique by their bytes.
+	// Without an origin, names only need to be bytewise unique.
 	us := []directory.User{
 		{ID: "U1", Name: "Ann"}, {ID: "U2", Name: "foo"}, {ID: "U3", Name: "Foo"}, {ID: "U4", Name: "Ørjan"}, {ID: "U5", Name: "zoe\u0308"}, {ID: "U6", Name: "ДАША"},
 	}
@@ -148,7 +148,7 @@ func nameFolding(t *testing.T, w *fixture) {
 		w.resolve(t, false, imported("U7", "slack:T1/A", "ørJAN", ""), imported("U8", "slack:T1/B", "zo\u00eb", "")))
 }
 
-// imports pages the channels that imports made.
+// imports tests the pagination of imported channels.
 func imports(t *testing.T, w *fixture) {
 	w.addUsers(t, w.place, "U1")
 	w.channel(t, w.place, "C0", "U1")

@@ -39,8 +39,8 @@ CREATE TABLE channels (
   UNIQUE (workspace, generation, number)
 );
 
--- Until the joining is in the channel's log, joined_seq is minus the id of its entry
--- in the outbox: an older entry of the same user must not settle a newer joining.
+-- Until a join is in the channel's log, joined_seq is the negated ID of its outbox entry.
+-- This keeps an older entry for the same user from completing a newer join.
 CREATE TABLE members (
   workspace  TEXT   NOT NULL,
   generation BIGINT NOT NULL,

@@ -1,5 +1,5 @@
--- Several processes may share the tables. A process that keeps answers asks what has changed since it last did: changed and
--- entry are the cell's counter at the change.
+-- Several processes may share the tables, and each polls for changes to invalidate its caches. The changed and entry
+-- columns hold the value of the cell's change counter at the time of the write.
 
 -- +goose Up
 ALTER TABLE workspaces ADD COLUMN changed BIGINT NOT NULL DEFAULT 0;

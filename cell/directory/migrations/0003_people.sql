@@ -1,6 +1,6 @@
--- People and channels may come from elsewhere: an origin says who a person is there, an address proves that two are one.
--- folded is a name as names are compared. SQL can't make it (lower() is each engine's own), so rows without one, of
--- earlier versions, get theirs when a directory is opened.
+-- Users and channels can be imported. An origin is an ID in the external system, and a shared email address identifies
+-- two accounts as the same user. folded is the normalized name used for comparisons. SQL cannot compute it, because
+-- lower() differs between databases, so rows from earlier versions are backfilled when the directory is opened.
 
 -- +goose Up
 ALTER TABLE users ADD COLUMN folded TEXT NULL;

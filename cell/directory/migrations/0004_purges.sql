@@ -1,6 +1,6 @@
--- What is deleted is gone from the other tables' point of view at once; an entry stays here until all stores of the cell
--- have forgotten it. Without a channel it is all of a workspace's generation. entry is the cell's counter at the deletion.
--- at_rev of a deletion in the outbox: the channel's head has to be there, unless it is 0.
+-- A deletion takes effect in the other tables immediately. Its row stays in purges until all of the cell's stores have
+-- removed the data. An empty channel means a whole workspace generation. entry is the cell's change counter at the deletion.
+-- outbox.at_rev is the head rev that a channel must have to be deleted, or 0 for any.
 
 -- +goose Up
 CREATE TABLE purges (

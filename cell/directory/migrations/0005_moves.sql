@@ -1,7 +1,10 @@
--- A workspace may move to another cell. move is the number of the newest move that this cell has heard of, owner whose the
--- workspace is if it is not this cell's. reader may copy it, for the move reading. copier counts who fills a copy here: only
--- the last one may. writes counts the changes of what is stored of the workspace: who has copied it all knows by it that nothing
--- is new. Generation 0 is that of a row without anything stored.
+-- Columns for moving a workspace between cells. Generation 0 marks a row with no stored data.
+--   move:    the number of the latest move known to this cell
+--   owner:   the owning cell, if it is not this one
+--   reader:  the cell that may copy the workspace
+--   reading: the move for which reader has access
+--   copier:  a fencing token, so that only the latest claimant can write to a copy
+--   writes:  a write counter, which tells the target cell whether anything changed since its last copy
 
 -- +goose Up
 ALTER TABLE workspaces ADD COLUMN move BIGINT NOT NULL DEFAULT 0;

@@ -1,6 +1,7 @@
--- People can be deactivated, and signed out: then no token counts that was made before (µs). entry is the cell's counter at the
--- last such change; 0 = there was none here. tools_since is the same for tokens that name nobody. looks are admins, or their tools
--- ('' = one), who read a private channel that they are not in: from when to when (µs), and why.
+-- Account status. Deactivating or signing out a user revokes the tokens issued up to signed_out (µs). entry is the cell's
+-- change counter at the last such change, or 0 if there was none in this cell. tools_since is the revocation time for
+-- service tokens. looks records audited admin access to private channels: the admin (empty for a service token), the
+-- start and end (µs), and the reason.
 
 -- +goose Up
 ALTER TABLE users ADD COLUMN inactive INTEGER NOT NULL DEFAULT 0;

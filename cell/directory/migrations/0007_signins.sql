@@ -1,6 +1,7 @@
--- People come in by links, each used once, and stay by sign-ins: one for each of their browsers. Secrets are here as hashes alone. A
--- used link keeps the sign-in that it became, for who repeats the request. A sign-in that was ended (µs) stays until nobody can take
--- it for live any more. Keys stand for a sign-in at edges where its cookie isn't. Each row is over at until (µs).
+-- Users authenticate with single-use links, which create one sign-in per browser. Secrets are stored only as hashes.
+-- A redeemed link records its sign-in, so that a retry gets the same result. A revoked sign-in (ended, µs) is kept until
+-- no cache can still consider it valid. Keys authenticate a sign-in at edges that do not receive its cookie.
+-- Each row expires at until (µs).
 
 -- +goose Up
 CREATE TABLE links (

@@ -13,7 +13,8 @@ import (
 	"parley/internal/topology"
 )
 
-// changes are a channel's: enough for more than one bucket of a driver that has such.
+// changes returns n changes of one channel. Tests use enough to span several buckets in drivers
+// that have them.
 func changes(n int) []change.Change {
 	id := func(seq topology.Seq, reply topology.Rev) topology.MessageID {
 		return change.NewID(1000, 7, seq, reply)
@@ -30,13 +31,13 @@ func changes(n int) []change.Change {
 			c.Seq--
 			c.ID = id(c.Seq, 0)
 		}
-		c.HeadSeq = max(topology.Seq(rev)-2, 1) // all but the first and the reply
+		c.HeadSeq = max(topology.Seq(rev)-2, 1) // counts every change except the creation and the reply
 		out = append(out, c)
 	}
 	return out
 }
 
-// Log runs the contract against a driver of msglog.Store.
+// Log runs the conformance suite against a driver of msglog.Store.
 func Log(t *testing.T, h msglogtest.Harness) {
 	t.Helper()
 	open := func(t *testing.T) msglogtest.Instance {
@@ -46,9 +47,9 @@ func Log(t *testing.T, h msglogtest.Harness) {
 		t.Cleanup(func() { must(t, in.Close()) })
 		return in
 	}
-	t.Run("1 a log is forgotten for good, 2 and no other, 3 which is named", func(t *testing.T) {
+	t.Run("1 deletion is durable, 2 other logs remain, 3 and are listed", func(t *testing.T) {
 		in := open(t)
-		// A token so high that the rows' times are above any clock's.
+		// Use a fencing token so high that the rows' write timestamps exceed any wall-clock time.
 		token := topology.Token(1)
 		for ; token < 2000; token++ {
 			_, err := in.Store().Raise(callContext(t), "cs", []msglog.Claim{{Shard: shard, From: token - 1}})
@@ -77,7 +78,7 @@ func Log(t *testing.T, h msglogtest.Harness) {
 			t.Errorf("dirty: %v, %v", dirty, err)
 		}
 	})
-	t.Run("1 what an overtaken owner writes does not come up", func(t *testing.T) {
+	t.Run("1 a stale owner's write does not restore the log", func(t *testing.T) {
 		in := open(t)
 		s, ref := in.Store(), neighbours()[0]
 		_, err := s.Raise(callContext(t), "old", []msglog.Claim{{Shard: shard, From: 0}})
@@ -87,11 +88,11 @@ func Log(t *testing.T, h msglogtest.Harness) {
 		must(t, err)
 		must(t, as[purge.Channels](t, s).ForgetChannel(callContext(t), ref))
 		late := []msglog.Write{{Channel: ref, Rows: []msglog.Row{{Rev: 4, Time: msglog.Time(1, 9), Blob: []byte("late")}}}}
-		_ = s.Append(callContext(t), shard, 1, late) // it may be refused, or be born dead
+		_ = s.Append(callContext(t), shard, 1, late) // the write may be rejected, or accepted but never visible
 		if rows, err := s.Tail(callContext(t), ref, 1, 10); err != nil || len(rows) > 0 {
-			t.Errorf("the log has %d rows again, %v", len(rows), err)
+			t.Errorf("the deleted log has %d rows, want 0; err = %v", len(rows), err)
 		}
-		must(t, as[purge.Channels](t, s).ForgetChannel(callContext(t), ref)) // a list may name it until then
+		must(t, as[purge.Channels](t, s).ForgetChannel(callContext(t), ref)) // EachChannel may list the channel until this second purge
 		wantFound(t, as[purge.Channels](t, s).EachChannel, nil)
 	})
 }
@@ -108,10 +109,10 @@ func appendLog(t *testing.T, s msglog.Store, token topology.Token, ref topology.
 	}
 }
 
-// History runs the contract against a driver of history.Store.
+// History runs the conformance suite against a driver of history.Store.
 func History(t *testing.T, h historytest.Harness) {
 	t.Helper()
-	t.Run("1 history is forgotten for good, 2 and no other, 3 which is named", func(t *testing.T) {
+	t.Run("1 deletion is durable, 2 other history remains, 3 and is listed", func(t *testing.T) {
 		in, err := h()
 		must(t, err)
 		t.Cleanup(func() { must(t, in.Close()) })
@@ -134,13 +135,13 @@ func History(t *testing.T, h historytest.Harness) {
 	})
 }
 
-// wantHistory expects all of the channels' history, and nothing of the first's.
+// wantHistory checks that the first channel has no history and that the others still have theirs.
 func wantHistory(t *testing.T, s history.Store, refs []topology.ChannelRef) {
 	t.Helper()
 	for i, ref := range refs {
 		m, err := s.Mark(callContext(t), ref)
 		if err != nil || (m == history.Mark{}) != (i == 0) {
-			t.Errorf("%v: mark %+v, %v", ref, m, err)
+			t.Errorf("%v: unexpected checkpoint %+v, %v", ref, m, err)
 		}
 		page, err := s.Page(callContext(t), ref, history.PageQuery{Limit: 10})
 		if err != nil || (len(page) == 0) != (i == 0) {

@@ -13,7 +13,7 @@ import (
 	"parley/internal/topology"
 )
 
-// Reading runs the contract against a driver of readstate.Store.
+// Reading runs the conformance suite against a driver of readstate.Store.
 func Reading(t *testing.T, h readstatetest.Harness) {
 	t.Helper()
 	filled := func(t *testing.T) (readstatetest.Instance, []topology.ChannelRef) {
@@ -36,7 +36,7 @@ func Reading(t *testing.T, h readstatetest.Harness) {
 		return in, refs
 	}
 	allUsers := []topology.UserID{"ann", "anna", change.MentionAll}
-	t.Run("1 a channel is forgotten for good, 2 and no other, 3 which is named", func(t *testing.T) {
+	t.Run("1 deletion is durable, 2 other channels remain, 3 and are listed", func(t *testing.T) {
 		in, refs := filled(t)
 		purgeChannel := func() {
 			must(t, as[purge.Reading](t, in.Store()).ForgetReading(callContext(t), refs[0].Place, allUsers, []topology.ChannelID{refs[0].Channel, "Cnone"}))
@@ -52,7 +52,7 @@ func Reading(t *testing.T, h readstatetest.Harness) {
 			wantReading(t, in.Store(), ref, "anna", i > 0)
 		}
 	})
-	t.Run("1 without channels all are meant, 2 of those users", func(t *testing.T) {
+	t.Run("1 an empty list selects all channels, 2 of the given users only", func(t *testing.T) {
 		in, refs := filled(t)
 		p := refs[0].Place
 		must(t, as[purge.Reading](t, in.Store()).ForgetReading(callContext(t), p, []topology.UserID{"ann", change.MentionAll, "nobody"}, nil))
@@ -66,14 +66,14 @@ func Reading(t *testing.T, h readstatetest.Harness) {
 	})
 }
 
-// wantReading expects a user's mark and mentions, or none.
+// wantReading checks whether a user has a read position and mentions in a channel.
 func wantReading(t *testing.T, s readstate.Store, ref topology.ChannelRef, u topology.UserID, present bool) {
 	t.Helper()
 	user := readstate.User{Place: ref.Place, ID: u}
 	marks, err := s.Marks(callContext(t), user)
 	must(t, err)
 	if _, ok := marks[ref.Channel]; ok != present {
-		t.Errorf("%v: %s has the mark: %v", ref, u, ok)
+		t.Errorf("%v: unexpected read position state for %s: present = %v", ref, u, ok)
 	}
 	n, err := s.Mentions(callContext(t), user, map[topology.ChannelID]readstate.From{ref.Channel: {}})
 	must(t, err)
@@ -82,7 +82,7 @@ func wantReading(t *testing.T, s readstate.Store, ref topology.ChannelRef, u top
 	}
 }
 
-// Index runs the contract against a driver of search.Index.
+// Index runs the conformance suite against a driver of search.Index.
 func Index(t *testing.T, open func(t *testing.T) searchtest.Harness) {
 	t.Helper()
 	filled := func(t *testing.T) (searchtest.Harness, []topology.ChannelRef) {
@@ -104,12 +104,12 @@ func Index(t *testing.T, open func(t *testing.T) searchtest.Harness) {
 	}
 	for name, c := range map[string]struct {
 		chs  func(refs []topology.ChannelRef) []topology.ChannelID
-		left int // where in refs those begin that stay
+		left int // index of the first ref that survives the purge
 	}{
-		"1 a channel is forgotten for good, 2 and no other, 3 which is named": {func(refs []topology.ChannelRef) []topology.ChannelID {
+		"1 deletion is durable, 2 other channels remain, 3 and are listed": {func(refs []topology.ChannelRef) []topology.ChannelID {
 			return []topology.ChannelID{refs[0].Channel, "Cnone"}
 		}, 1},
-		"1 without channels all are meant, 2 of that place": {func([]topology.ChannelRef) []topology.ChannelID { return nil }, 2},
+		"1 an empty list selects all channels, 2 of that generation only": {func([]topology.ChannelRef) []topology.ChannelID { return nil }, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h, refs := filled(t)
@@ -129,7 +129,7 @@ func Index(t *testing.T, open func(t *testing.T) searchtest.Harness) {
 	}
 }
 
-// wantDocs expects a channel's three messages, or none.
+// wantDocs checks that the index has either all three of a channel's messages or none.
 func wantDocs(t *testing.T, index search.Index, ref topology.ChannelRef, present bool) {
 	t.Helper()
 	hits, err := index.Find(callContext(t), search.Query{Place: ref.Place, Channels: []topology.ChannelID{ref.Channel}, Everything: true, Limit: 10})

@@ -1,5 +1,5 @@
-// Package purgetest runs the contract of purge's stores against the drivers that are one:
-// each suite takes the harness of the store's own.
+// Package purgetest is the conformance suite for the interfaces in package purge. Each test uses
+// the harness of the store's own conformance suite.
 package purgetest
 
 import (
@@ -14,7 +14,7 @@ import (
 	"parley/internal/topology"
 )
 
-// callTimeout bounds a call of a store in these tests.
+// callTimeout limits each store call in these tests.
 const callTimeout = 20 * time.Second
 
 func callContext(t *testing.T) context.Context {
@@ -31,24 +31,24 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// as is a driver as a store that can forget.
+// as asserts that a driver implements the purge interface T.
 func as[T any](t *testing.T, driver any) T {
 	t.Helper()
 	out, ok := driver.(T)
 	if !ok {
-		t.Fatalf("%T can't forget what is deleted: it must be a %T", driver, &out)
+		t.Fatalf("%T does not support purging: it must implement %T", driver, &out)
 	}
 	return out
 }
 
-// shard is that of all channels here.
+// shard is the shard of every channel in these tests.
 const shard topology.Shard = 42
 
 func place(ws topology.WorkspaceID, g topology.Generation) topology.Place {
 	return topology.Place{Workspace: ws, Generation: g}
 }
 
-// channels are some of the shard. The id of each later one begins with that of the first.
+// channels returns n channel IDs in shard. The first ID is a prefix of the others.
 func channels(n int) []topology.ChannelID {
 	var out []topology.ChannelID
 	for k := 0; len(out) < n; k++ {
@@ -63,8 +63,8 @@ func channels(n int) []topology.ChannelID {
 	return out
 }
 
-// neighbours are a channel that is to be forgotten, the first, and others that are near it
-// in every order of keys.
+// neighbours returns the channel to purge, followed by channels that are adjacent to it in any key
+// order.
 func neighbours() []topology.ChannelRef {
 	chs := channels(2)
 	return []topology.ChannelRef{
@@ -77,7 +77,7 @@ func neighbours() []topology.ChannelRef {
 	}
 }
 
-// wantFound compares what a store names with what it should.
+// wantFound checks the set of channels that a store lists.
 func wantFound(t *testing.T, each func(context.Context, func(topology.ChannelRef) error) error, want []topology.ChannelRef) {
 	t.Helper()
 	got := []topology.ChannelRef{}
@@ -88,7 +88,7 @@ func wantFound(t *testing.T, each func(context.Context, func(topology.ChannelRef
 		return nil
 	}))
 	if d := cmp.Diff(sorted(want), sorted(got)); d != "" {
-		t.Errorf("the store has something of other channels (-want +got):\n%s", d)
+		t.Errorf("the store lists the wrong channels (-want +got):\n%s", d)
 	}
 }
 
