@@ -1,15 +1,15 @@
 import type { Browser } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
-import { Cluster, Line, until } from './cluster'
-import { openBrowser, Person } from './person'
+import { Cluster, FaultProxy, until } from './cluster'
+import { openBrowser, User } from './person'
 
 const cluster = new Cluster()
 let browser: Browser
-const people: Person[] = []
+const people: User[] = []
 
 /** Lets somebody in, and out at the end of the test. */
-async function enter(name: string, region = 'eu', at = ''): Promise<Person> {
-  const p = await Person.enter(browser, await cluster.link(name, region, at))
+async function enter(name: string, region = 'eu', at = ''): Promise<User> {
+  const p = await User.createSignedIn(browser, await cluster.link(name, region, at))
   people.push(p)
   return p
 }
@@ -35,9 +35,9 @@ describe('coming in', () => {
   it('works by a link, once, and lasts over a reload; a preview does not use it up', async () => {
     const link = await cluster.link('erin')
     expect((await fetch(link)).status).toBe(200)
-    const erin = await Person.enter(browser, link)
+    const erin = await User.createSignedIn(browser, link)
     people.push(erin)
-    await erin.say('hello, I am new')
+    await erin.post('hello, I am new')
     await erin.sees('hello, I am new')
     expect(erin.page.url()).not.toContain('#in=')
     await erin.page.reload()
@@ -64,7 +64,7 @@ describe('two people in two regions', () => {
   it('talk, and answer in a thread, whose badge goes with the reading and stays away', async () => {
     const [ann, bob] = await Promise.all([enter('ann', 'eu'), enter('bob', 'us')])
     await Promise.all([ann.open('general'), bob.open('general')])
-    await ann.say('is *anybody* there?')
+    await ann.post('is *anybody* there?')
     await bob.sees('is anybody there?')
     const said = bob.messages.getByRole('article').filter({ hasText: 'is anybody there?' })
     await said.hover()
@@ -95,7 +95,7 @@ describe('somebody who looks elsewhere', () => {
     await ann.page.reload()
     await ann.open('random')
     await ann.page.evaluate(() => navigator.serviceWorker.ready)
-    await ann.lookAway()
+    await ann.blur()
     await cluster.post('bob', 'general', ['@ann, this one you miss'])
     await ann.page.getByRole('button', { name: 'Turn on' }).click()
     await cluster.post('bob', 'general', ['nobody is called', '@ann, *look* here'])
@@ -131,7 +131,7 @@ describe('a page', () => {
   it('has the letters that follow Ctrl+K in its field, and Enter leads there', async () => {
     const ann = await enter('ann')
     await ann.open('random')
-    await ann.strike('Control+k', 'gen', 'Enter')
+    await ann.pressKeys('Control+k', 'gen', 'Enter')
     await ann.page.getByRole('textbox', { name: /^Message.*general/ }).waitFor()
     expect(await ann.composer.inputValue()).toBe('')
     await ann.open('random')
@@ -141,19 +141,19 @@ describe('a page', () => {
 
 describe('a line that breaks', () => {
   it('is told after a while, and nothing written meanwhile is lost, or there twice', async () => {
-    const line = await new Line(cluster.edge('eu')).open()
+    const line = await new FaultProxy(cluster.edge('eu')).open()
     const [ann, bob] = await Promise.all([enter('ann', 'eu', line.url), enter('bob', 'us')])
     await Promise.all([ann.open('general'), bob.open('general')])
     await ann.page.evaluate(() => navigator.serviceWorker.ready)
     line.cut()
     await ann.context.setOffline(true)
-    for (const text of ['off 1', 'off 2', 'off 3']) await ann.say(text)
+    for (const text of ['off 1', 'off 2', 'off 3']) await ann.post(text)
     await ann.sees('off 3')
     await ann.page.getByText('You are offline').waitFor()
-    await bob.say('while ann was away')
+    await bob.post('while ann was away')
     await ann.page.reload().catch(() => undefined)
     await ann.sees('off 3')
-    line.mend()
+    line.restore()
     await ann.context.setOffline(false)
     await bob.sees('off 3')
     await ann.sees('while ann was away')
@@ -165,13 +165,13 @@ describe('a line that breaks', () => {
     const edge = await cluster.extraEdge()
     const [ann, bob] = await Promise.all([enter('ann', 'eu', edge.url), enter('bob', 'us')])
     await Promise.all([ann.open('general'), bob.open('general')])
-    await ann.say('before')
+    await ann.post('before')
     await bob.sees('before')
     await watchStatus(ann)
     edge.kill()
-    await ann.say('after')
+    await ann.post('after')
     await bob.sees('after')
-    await bob.say('and back')
+    await bob.post('and back')
     await ann.sees('and back')
     expect(await statuses(ann)).toEqual([])
     expect(await ann.texts(/^after$/)).toEqual(['after'])
@@ -186,7 +186,7 @@ describe('a line that breaks', () => {
     const move = cluster.run('workspace', 'move', 'acme', '--to', to).finally(() => (moved = true))
     let n = 0
     while (!moved || n < 10) {
-      await (n % 2 ? ann : bob).say(`moving ${n++}`)
+      await (n % 2 ? ann : bob).post(`moving ${n++}`)
       await ann.page.waitForTimeout(100)
     }
     await move
@@ -227,7 +227,7 @@ describe('reading', () => {
     await toEnd(ann, 'the newest')
     await cluster.post('bob', 'random', ['one more'])
     await expect.poll(() => inView(ann, 'one more'), { timeout: 10_000 }).toBe(true)
-    await ann.say('and mine')
+    await ann.post('and mine')
     await expect.poll(() => inView(ann, 'and mine'), { timeout: 10_000 }).toBe(true)
     // Up by the wheel, as people do, for some pages: whatever is loaded, a line moves only as far as the wheel says.
     await ann.messages.getByText('and mine', { exact: true }).hover()
@@ -316,7 +316,7 @@ async function wheelUp(): Promise<{ most: number; rows: number }> {
 }
 
 /** Goes to the newest message, by the button where it isn't in sight. */
-async function toEnd(p: Person, newest: string): Promise<void> {
+async function toEnd(p: User, newest: string): Promise<void> {
   const button = p.page.getByRole('button', { name: /new messages?$|Jump to latest/ })
   await until('the end is there', 40_000, async () => {
     if (await button.isVisible()) await button.click({ timeout: 5_000 }) // it may have gone just now
@@ -324,13 +324,13 @@ async function toEnd(p: Person, newest: string): Promise<void> {
   })
 }
 
-async function unread(p: Person): Promise<number> {
+async function unread(p: User): Promise<number> {
   const label = (await p.channel('general').getAttribute('aria-label')) ?? ''
   return Number(/(\d+) unread messages?/.exec(label)?.[1] ?? 0)
 }
 
 /** Whether the last message that says so can be seen now. One that isn't on the page is not waited for. */
-function inView(p: Person, text: string): Promise<boolean> {
+function inView(p: User, text: string): Promise<boolean> {
   return p.messages.getByText(text, { exact: true }).evaluateAll((all) => {
     const last = all.at(-1)
     if (!last) return false
@@ -342,15 +342,15 @@ function inView(p: Person, text: string): Promise<boolean> {
 }
 
 /** Notes whatever the page says of its connection. */
-async function watchStatus(p: Person): Promise<void> {
+async function watchStatus(p: User): Promise<void> {
   await p.page.evaluate(() => {
     const said: string[] = []
     Object.assign(window, { said })
-    const look = () => {
+    const inspect = () => {
       const found = /Connection lost[^\n]*|You are offline[^\n]*|session has ended/.exec(document.body.innerText)
       if (found && !said.includes(found[0])) said.push(found[0])
     }
-    new MutationObserver(look).observe(document.body, {
+    new MutationObserver(inspect).observe(document.body, {
       childList: true,
       subtree: true,
       characterData: true,
@@ -358,6 +358,6 @@ async function watchStatus(p: Person): Promise<void> {
   })
 }
 
-function statuses(p: Person): Promise<string[]> {
+function statuses(p: User): Promise<string[]> {
   return p.page.evaluate(() => (window as unknown as { said: string[] }).said)
 }

@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 
 const parley = process.env.PARLEY ?? fileURLToPath(new URL('../../bin/parley', import.meta.url))
-const startMax = 90_000
+const startTimeoutMs = 90_000
 
 export interface DevInfo {
   edges: { region: string; url: string }[]
@@ -32,7 +32,7 @@ export class Cluster {
     const dev = this.#run('dev', ['dev', '--data', this.dir, '--port-base', base])
     const file = join(this.dir, 'dev.json')
     const up = () => existsSync(file) && readFileSync(join(this.dir, 'dev.log'), 'utf8').includes('Parley is up')
-    await until('the cluster is up', startMax, () => {
+    await until('the cluster is up', startTimeoutMs, () => {
       if (dev.exitCode !== null) throw new Error(`parley dev exited:\n${this.log('dev')}`)
       return up()
     })
@@ -129,7 +129,7 @@ export class Cluster {
     }
     writeFileSync(join(dir, 'edge.yaml'), JSON.stringify(config)) // JSON is valid YAML
     const child = this.#run(name, ['edge', '--config', join(dir, 'edge.yaml')])
-    await until('the edge is ready and listed by the other edges', startMax, async () => {
+    await until('the edge is ready and listed by the other edges', startTimeoutMs, async () => {
       if (child.exitCode !== null) throw new Error(`the edge exited:\n${this.log(name)}`)
       const known = await fetch(`${this.edge('us')}/api/v1/edges`).then((r) => r.text())
       return known.includes(url) && (await fetch(`${url}/readyz`)).ok
@@ -149,12 +149,12 @@ export class Cluster {
   }
 }
 
-export async function until(what: string, ms: number, is: () => boolean | Promise<boolean>): Promise<void> {
+export async function until(what: string, ms: number, condition: () => boolean | Promise<boolean>): Promise<void> {
   const end = Date.now() + ms
   let last: unknown
   while (Date.now() < end) {
     try {
-      if (await is()) return
+      if (await condition()) return
     } catch (err) {
       if (err instanceof Error && err.message.includes(' exited:')) throw err
       last = err
@@ -183,7 +183,7 @@ function isFree(port: number): Promise<boolean> {
 }
 
 /** A TCP proxy to an edge that simulates faults in a user's network. A page loaded through it cannot fail over. */
-export class Line {
+export class FaultProxy {
   readonly #sockets = new Set<Socket>()
   #cut = false
   readonly #server = createServer((near) => {
@@ -218,11 +218,11 @@ export class Line {
   }
 
   /** Stalls existing connections without closing them, as after system sleep. New connections still work. */
-  hush(): void {
+  stall(): void {
     for (const s of this.#sockets) s.unpipe().pause()
   }
 
-  mend(): void {
+  restore(): void {
     this.#cut = false
   }
 

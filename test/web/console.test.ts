@@ -5,8 +5,8 @@ import { Cluster, until } from './cluster'
 import { openBrowser } from './person'
 
 /** Much longer than any of it takes: the machine may be busy. */
-const patience = 240_000
-vi.setConfig({ testTimeout: patience })
+const timeoutMs = 240_000
+vi.setConfig({ testTimeout: timeoutMs })
 
 const cluster = new Cluster()
 let browser: Browser
@@ -49,7 +49,7 @@ async function visit(url: string): Promise<Page> {
     viewport: { width: 1280, height: 800 },
   })
   open.push(context)
-  context.setDefaultTimeout(patience / 4)
+  context.setDefaultTimeout(timeoutMs / 4)
   const page = await context.newPage()
   page.on('pageerror', (err) => errors.push(String(err)))
   await page.goto(url)
@@ -106,7 +106,7 @@ describe('a drain', () => {
     await dialog.getByRole('button', { name: 'Drain cell' }).click()
     for (const tab of [page, second]) {
       const drain = tab.getByRole('article', { name: `Drain of cell ${cell}` })
-      await drain.getByText('1 of 1 workspaces moved').waitFor({ timeout: patience / 2 })
+      await drain.getByText('1 of 1 workspaces moved').waitFor({ timeout: timeoutMs / 2 })
       await drain.getByText(/^.*Completed at/).waitFor()
     }
     expect(await cellOf('acme')).not.toBe(cell)

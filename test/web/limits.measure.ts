@@ -2,8 +2,8 @@ import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, beforeAll, describe, it } from 'vitest'
-import { Cluster, Line } from './cluster'
-import { openBrowser, Person, sleep } from './person'
+import { Cluster, FaultProxy } from './cluster'
+import { openBrowser, User, sleep } from './person'
 
 // `make measure-web` prints the client's performance next to its targets. Missing a target does not fail the run.
 
@@ -37,11 +37,11 @@ it('from link to usable, cold cache', async () => {
   const work: number[] = []
   for (let n = 0; n < 7; n++) {
     const link = await cluster.link('ann')
-    const ann = await Person.sitDown(browser)
+    const ann = await User.create(browser)
     work.push(
-      await ann.work(async () => {
+      await ann.cpuTime(async () => {
         const began = performance.now()
-        await ann.comeIn(link)
+        await ann.signIn(link)
         times.push(performance.now() - began)
       }),
     )
@@ -52,7 +52,7 @@ it('from link to usable, cold cache', async () => {
 })
 
 /** Measures keystroke latency: the page's processing time (`own`) and the time until the next frame (`all`). */
-async function letters(ann: Person): Promise<{ own: number[]; all: number[] }> {
+async function keystrokeLatency(ann: User): Promise<{ own: number[]; all: number[] }> {
   await ann.composer.click()
   await ann.page.evaluate(() => {
     const spent: number[] = []
@@ -85,24 +85,24 @@ async function letters(ann: Person): Promise<{ own: number[]; all: number[] }> {
 }
 
 it('keystroke latency', async () => {
-  const ann = await Person.enter(browser, await cluster.link('ann'))
-  const { own, all } = await letters(ann)
+  const ann = await User.createSignedIn(browser, await cluster.link('ann'))
+  const { own, all } = await keystrokeLatency(ann)
   rows.push(['keystroke latency: processing', shown(own), '≤ 16 ms'])
   rows.push(['keystroke latency: until next frame', shown(all), ''])
   await ann.close()
 })
 
 it('channel switch, cached', async () => {
-  const ann = await Person.enter(browser, await cluster.link('ann'))
+  const ann = await User.createSignedIn(browser, await cluster.link('ann'))
   for (const name of ['general', 'random']) {
     await ann.open(name)
-    for (let n = 0; n < 30; n++) await ann.say(`${name} ${n}`)
+    for (let n = 0; n < 30; n++) await ann.post(`${name} ${n}`)
     await ann.sees(`${name} 29`)
   }
   const times: number[] = []
   const work: number[] = []
   for (let n = 0; n < 20; n++) {
-    work.push(await ann.work(async () => times.push(await switched(ann.page, n % 2 ? 'random' : 'general'))))
+    work.push(await ann.cpuTime(async () => times.push(await switched(ann.page, n % 2 ? 'random' : 'general'))))
     await ann.page.waitForTimeout(200) // let the overscan rows render after the first frame
   }
   rows.push(['channel switch, cached', shown(times), '≤ 50 ms'])
@@ -125,11 +125,11 @@ async function switched(page: Page, name: string): Promise<number> {
 }
 
 it('waking from sleep', async () => {
-  const line = await new Line(cluster.edge('eu')).open()
-  const ann = await Person.enter(browser, await cluster.link('ann', 'eu', line.url))
+  const line = await new FaultProxy(cluster.edge('eu')).open()
+  const ann = await User.createSignedIn(browser, await cluster.link('ann', 'eu', line.url))
   await ann.open('general')
   await ann.page.waitForTimeout(1_000)
-  line.hush()
+  line.stall()
   const night = sleep(browser, 21_000)
   await cluster.post('bob', 'random', ['and @ann'])
   await cluster.post('bob', 'general', ['after midnight'])
@@ -153,17 +153,17 @@ describe('a large account', { timeout: 900_000 }, () => {
     channels: { id: string; name: string }[]
   }
   let seeded: Seeded
-  let user: Person
+  let user: User
 
   beforeAll(async () => {
     const sizes = ['--users', '5', '--channels', '1000', '--members-per-channel', '5']
     seeded = JSON.parse(await cluster.run('seed', '--workspace', 'acme', ...sizes, '-o', 'json')) as Seeded
-    user = await Person.enter(browser, await cluster.link('seed-user-1'))
+    user = await User.createSignedIn(browser, await cluster.link('seed-user-1'))
     await user.page.waitForTimeout(3_000)
   }, 300_000)
 
   /** Posts `count` messages concurrently as the other users. */
-  async function talk(count: number, where: (n: number) => string): Promise<void> {
+  async function postMessages(count: number, where: (n: number) => string): Promise<void> {
     let next = 0
     const one = async () => {
       for (let n = next++; n < count; n = next++) {
@@ -195,23 +195,23 @@ describe('a large account', { timeout: 900_000 }, () => {
 
   it('keeps memory usage steady over a day of traffic', async () => {
     const id = (n: number) => seeded.channels[n % seeded.channels.length]?.id ?? ''
-    await talk(2_000, id)
-    const before = await user.weight()
-    await talk(8_000, id)
-    rows.push(['8,000 messages in 1,000 channels', grown(before, await user.weight()), 'steady'])
-    const { own } = await letters(user)
+    await postMessages(2_000, id)
+    const before = await user.memoryUsage()
+    await postMessages(8_000, id)
+    rows.push(['8,000 messages in 1,000 channels', grown(before, await user.memoryUsage()), 'steady'])
+    const { own } = await keystrokeLatency(user)
     rows.push(['keystroke latency after those messages', shown(own), '≤ 16 ms'])
   })
 
   it('scrolls back through a long history', async () => {
     const channel = seeded.channels[1]
-    await talk(6_000, () => channel?.id ?? '')
+    await postMessages(6_000, () => channel?.id ?? '')
     await user.open(channel?.name ?? '')
     await user.page.getByRole('button', { name: /new messages?$|Jump to latest/ }).click()
     const first = await user.page.evaluate(scrollBack, 500)
-    const before = await user.weight()
+    const before = await user.memoryUsage()
     const { times, seen } = await user.page.evaluate(scrollBack, 5_000)
-    rows.push([`scrolling back over ${first.seen + seen} messages`, grown(before, await user.weight()), 'steady'])
+    rows.push([`scrolling back over ${first.seen + seen} messages`, grown(before, await user.memoryUsage()), 'steady'])
     rows.push(['  per scroll step', shown(times), ''])
     await user.close()
   })

@@ -29,31 +29,31 @@ export async function sleep(browser: Browser, ms: number): Promise<void> {
 }
 
 /** A test user with an isolated browser context. It locates elements by their accessible names. */
-export class Person {
+export class User {
   private constructor(
     readonly context: BrowserContext,
     readonly page: Page,
   ) {}
 
-  static async enter(browser: Browser, link: string): Promise<Person> {
-    const p = await Person.sitDown(browser)
-    await p.comeIn(link)
+  static async createSignedIn(browser: Browser, link: string): Promise<User> {
+    const p = await User.create(browser)
+    await p.signIn(link)
     return p
   }
 
   /** Creates a user with a blank page. */
-  static async sitDown(browser: Browser): Promise<Person> {
+  static async create(browser: Browser): Promise<User> {
     const context = await browser.newContext({
       locale: 'en-GB',
       viewport: { width: 1280, height: 800 },
     })
     const page = await context.newPage()
-    const p = new Person(context, page)
+    const p = new User(context, page)
     page.on('pageerror', (err) => p.errors.push(String(err)))
     return p
   }
 
-  async comeIn(link: string): Promise<void> {
+  async signIn(link: string): Promise<void> {
     await this.page.goto(link)
     await this.page.getByRole('button', { name: /^Sign in to / }).click()
     await this.composer.waitFor()
@@ -86,7 +86,7 @@ export class Person {
     await this.page.getByRole('textbox', { name: new RegExp(`^Message.*${name}`) }).waitFor()
   }
 
-  async say(text: string): Promise<void> {
+  async post(text: string): Promise<void> {
     await this.composer.fill(text)
     await this.composer.press('Enter')
   }
@@ -103,7 +103,7 @@ export class Person {
   /**
    * Sends keystrokes without waiting for the page, like a fast typist. `Control+k` is one keystroke; `gen` is three.
    */
-  async strike(...texts: string[]): Promise<void> {
+  async pressKeys(...texts: string[]): Promise<void> {
     const devtools = await this.context.newCDPSession(this.page)
     const keys = texts.flatMap((text) => (/^[A-Z]/.test(text) ? [text] : [...text]))
     await Promise.all(
@@ -119,7 +119,7 @@ export class Person {
   }
 
   /** Returns the page's CPU time in ms during `run`, which is mostly independent of machine load. */
-  async work(run: () => Promise<unknown>): Promise<number> {
+  async cpuTime(run: () => Promise<unknown>): Promise<number> {
     const devtools = await this.context.newCDPSession(this.page)
     await devtools.send('Performance.enable', { timeDomain: 'threadTicks' })
     const spent = async () => {
@@ -134,7 +134,7 @@ export class Person {
   }
 
   /** Returns the JavaScript heap size in MB and the DOM node count after garbage collection. */
-  async weight(): Promise<{ mb: number; nodes: number }> {
+  async memoryUsage(): Promise<{ mb: number; nodes: number }> {
     const devtools = await this.context.newCDPSession(this.page)
     await devtools.send('HeapProfiler.enable')
     await devtools.send('HeapProfiler.collectGarbage')
@@ -145,7 +145,7 @@ export class Person {
   }
 
   /** Simulates switching to another window. */
-  async lookAway(): Promise<void> {
+  async blur(): Promise<void> {
     await this.page.evaluate(() => {
       document.hasFocus = () => false
       dispatchEvent(new Event('blur'))

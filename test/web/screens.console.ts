@@ -15,13 +15,18 @@ const acme = '/workspaces/W01M8J00000000000000000000'
 
 /** Every screen of the console. */
 export const consoleScreens: readonly Screen[] = [
-  { name: 'console-out', path: '/', control: { out: true }, steps: heading(/console$/) },
-  { name: 'console-link', path: '/#in=secret', control: { out: true }, steps: (p) => p.getByText('Sign in').waitFor() },
+  { name: 'console-out', path: '/', control: { signedOut: true }, steps: heading(/console$/) },
+  {
+    name: 'console-link',
+    path: '/#in=secret',
+    control: { signedOut: true },
+    steps: (p) => p.getByText('Sign in').waitFor(),
+  },
   { name: 'console-overview', path: '/', control: {} },
   { name: 'console-overview-german', path: '/', control: {}, german: true },
   { name: 'console-overview-empty', path: '/', control: { empty: true } },
-  { name: 'console-overview-gone', path: '/', control: { gone: true } },
-  { name: 'console-no-leader', path: '/', control: { headless: true } },
+  { name: 'console-overview-gone', path: '/', control: { outage: true } },
+  { name: 'console-no-leader', path: '/', control: { leaderless: true } },
   {
     name: 'console-lost',
     path: '/',
@@ -36,7 +41,7 @@ export const consoleScreens: readonly Screen[] = [
   },
   { name: 'console-long-names', path: '/', control: { long: true } },
   { name: 'console-cell', path: '/cells/eu-3', control: {} },
-  { name: 'console-cell-gone', path: '/cells/us-1', control: { gone: true } },
+  { name: 'console-cell-gone', path: '/cells/us-1', control: { outage: true } },
   { name: 'console-cell-none', path: '/cells/eu-9', control: {} },
   { name: 'console-workspaces', path: '/workspaces', control: { workspaces: 4000 } },
   { name: 'console-workspaces-long-names', path: '/workspaces', control: { long: true } },
@@ -46,7 +51,7 @@ export const consoleScreens: readonly Screen[] = [
   { name: 'console-moves', path: '/moves', control: {} },
   { name: 'console-moves-german', path: '/moves', control: {}, german: true },
   { name: 'console-moves-none', path: '/moves', control: { empty: true } },
-  { name: 'console-control', path: '/control', control: { long: true, gone: true } },
+  { name: 'console-control', path: '/control', control: { long: true, outage: true } },
   { name: 'console-audit', path: '/audit', control: { long: true } },
   { name: 'console-viewer', path: '/cells/eu-1', control: { scopes: ['read'] } },
   {

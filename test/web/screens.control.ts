@@ -14,13 +14,13 @@ import type {
 /** The scenario for the mock control plane. */
 export interface Control {
   /** The operator is signed out. */
-  readonly out?: boolean
+  readonly signedOut?: boolean
   /** No regions, cells or workspaces exist. */
   readonly empty?: boolean
   /** Region us and one control node are unreachable. */
-  readonly gone?: boolean
+  readonly outage?: boolean
   /** There is no leader, so nodes serve only stale reads. */
-  readonly headless?: boolean
+  readonly leaderless?: boolean
   /** After the first poll, the node that served the page stops responding, or all nodes do. */
   readonly lost?: 'own' | 'all'
   /** Uses names of the maximum length. */
@@ -37,13 +37,13 @@ const us = (ms: number) => String(Math.round(ms * 1000))
 const wave = (n: number, of: number) => Math.round(of * (0.6 + 0.3 * Math.sin(n / 9) + 0.1 * Math.sin(n * 1.7)))
 
 /** Returns a scenario's fixtures in the control API's format. */
-function facts(is: Control) {
+function fixtures(scenario: Control) {
   const now = Date.now()
   const ago = (minutes: number) => us(now - minutes * minute)
   const places = [
     ['eu', 'eu-1'],
     ['eu', 'eu-2'],
-    ['eu', is.long ? long : 'eu-3'],
+    ['eu', scenario.long ? long : 'eu-3'],
     ['us', 'us-1'],
     ['us', 'us-2'],
   ] as const
@@ -54,7 +54,7 @@ function facts(is: Control) {
   }))
   const sightings: Sighting[] = regions.map(({ id = '' }) => ({
     region: id,
-    seenUs: is.gone && id === 'us' ? ago(7) : us(now + 3_600_000),
+    seenUs: scenario.outage && id === 'us' ? ago(7) : us(now + 3_600_000),
     edges: [1, 2].map((n) => ({ id: `${id}-edge-${n}`, url: `https://chat-${n}.${id}.example.net` })),
   }))
   const cells: Cell[] = places.map(([region, id], n) => ({
@@ -66,7 +66,7 @@ function facts(is: Control) {
     version: '3',
     labels: { rack: 'b', disk: 'ssd' },
     protected: n === 0,
-    ...(is.gone && region === 'us'
+    ...(scenario.outage && region === 'us'
       ? {}
       : {
           load: { connections: String(9_000 + 8_500 * n), postsPerS: 310.4 + 900 * n, searchesPerS: 4.2 },
@@ -91,14 +91,14 @@ function facts(is: Control) {
     'مؤسسة الأفق',
     'Wayne & Söhne',
   ]
-  const workspaces: Workspace[] = Array.from({ length: is.workspaces ?? 8 }, (_, n) => {
+  const workspaces: Workspace[] = Array.from({ length: scenario.workspaces ?? 8 }, (_, n) => {
     const name = names[n % names.length] ?? ''
     const [homeRegion, cell] = places[n % places.length] ?? places[0]
     return {
       id: `W01M8J${String(n).padStart(20, '0')}`,
-      slug: n === 0 && is.long ? long : n < names.length ? `team-${n + 1}` : `team-${n + 1}-${homeRegion}`,
+      slug: n === 0 && scenario.long ? long : n < names.length ? `team-${n + 1}` : `team-${n + 1}-${homeRegion}`,
       name:
-        n === 0 && is.long
+        n === 0 && scenario.long
           ? `${long.replaceAll('-', ' ')} in northern Europe and beyond`
           : n < names.length
             ? name
@@ -167,7 +167,7 @@ function facts(is: Control) {
     id: `A${n}`,
     index: String(9000 - n),
     atUs: ago(n * 17),
-    actor: n % 3 ? 'ann' : is.long ? long : 'bootstrap',
+    actor: n % 3 ? 'ann' : scenario.long ? long : 'bootstrap',
     from: n % 4 ? '192.0.2.17' : '2001:db8:85a3::8a2e:370:7334',
     action: ['workspace.create', 'workspace.move', 'cell.cordon', 'console.sign_in'][n % 4],
     object: workspaces[n % Math.max(1, workspaces.length)]?.id,
@@ -184,10 +184,10 @@ type Body = {
 }
 
 /** Returns the mock response to an RPC. */
-function answer(is: Control, nodes: readonly string[], call: string, asked: Body): unknown {
-  const all = facts(is)
-  const some = <T>(list: T[]) => (is.empty ? [] : list)
-  const operator = { name: is.long ? long : 'ann', scopes: is.scopes ?? ['all'] }
+function respond(scenario: Control, nodes: readonly string[], call: string, body: Body): unknown {
+  const all = fixtures(scenario)
+  const some = <T>(list: T[]) => (scenario.empty ? [] : list)
+  const operator = { name: scenario.long ? long : 'ann', scopes: scenario.scopes ?? ['all'] }
   switch (call) {
     case 'GetSession':
     case 'LookAtLink':
@@ -204,7 +204,7 @@ function answer(is: Control, nodes: readonly string[], call: string, asked: Body
     case 'ListTrends':
       return { trends: some(all.trends) }
     case 'ListMigrations':
-      return { migrations: some(all.moves).filter((m) => !asked.workspace || m.workspace === asked.workspace) }
+      return { migrations: some(all.moves).filter((m) => !body.workspace || m.workspace === body.workspace) }
     case 'ListConvoys':
       return { convoys: some(all.convoys) }
     case 'GetPlacementPolicy':
@@ -219,9 +219,9 @@ function answer(is: Control, nodes: readonly string[], call: string, asked: Body
     case 'GetStatus':
       return {
         node: 'control-1',
-        leader: is.headless ? '' : 'control-2',
+        leader: scenario.leaderless ? '' : 'control-2',
         appliedIndex: '9001',
-        published: { eu: '9001', us: is.gone ? '8700' : '9001' },
+        published: { eu: '9001', us: scenario.outage ? '8700' : '9001' },
       }
     case 'ListPeers':
       return {
@@ -229,26 +229,26 @@ function answer(is: Control, nodes: readonly string[], call: string, asked: Body
           id: `control-${n}`,
           address: `control-${n}.example.net:7400`,
           apiUrl: nodes[(n - 1) % nodes.length],
-          leader: !is.headless && n === 2,
+          leader: !scenario.leaderless && n === 2,
           voter: true,
-          health: is.gone && n === 3 ? 'silent' : is.headless ? 'apart' : 'well',
-          sinceUs: all.ago(is.gone && n === 3 ? 12 : 60 * 24 * 3),
-          appliedIndex: is.gone && n === 3 ? '0' : '9001',
+          health: scenario.outage && n === 3 ? 'silent' : scenario.leaderless ? 'apart' : 'well',
+          sinceUs: all.ago(scenario.outage && n === 3 ? 12 : 60 * 24 * 3),
+          appliedIndex: scenario.outage && n === 3 ? '0' : '9001',
         })),
       }
     case 'ListWorkspaces': {
       const found = some(all.workspaces).filter(
         (w) =>
-          (!asked.cell || w.cell === asked.cell) &&
-          (!asked.homeRegion || w.homeRegion === asked.homeRegion) &&
-          `${w.name} ${w.slug} ${w.id}`.toLowerCase().includes((asked.search ?? '').toLowerCase()),
+          (!body.cell || w.cell === body.cell) &&
+          (!body.homeRegion || w.homeRegion === body.homeRegion) &&
+          `${w.name} ${w.slug} ${w.id}`.toLowerCase().includes((body.search ?? '').toLowerCase()),
       )
-      const from = Number(asked.page?.token || 0)
-      const to = from + (asked.page?.size ?? 100)
+      const from = Number(body.page?.token || 0)
+      const to = from + (body.page?.size ?? 100)
       return { workspaces: found.slice(from, to), nextPageToken: to < found.length ? String(to) : '' }
     }
     case 'ExplainPlacement':
-      return { workspace: all.workspaces.find((w) => w.id === asked.workspace), verdicts: all.verdicts }
+      return { workspace: all.workspaces.find((w) => w.id === body.workspace), verdicts: all.verdicts }
     case 'PlanRebalance':
       return {
         id: 'P1',
@@ -268,7 +268,7 @@ function answer(is: Control, nodes: readonly string[], call: string, asked: Body
           { id: 'O1', name: 'bootstrap', scopes: ['all'], createdUs: all.ago(60 * 24 * 90), usedUs: all.ago(3) },
           {
             id: 'O2',
-            name: is.long ? long : 'terraform',
+            name: scenario.long ? long : 'terraform',
             scopes: ['read', 'place', 'move'],
             createdUs: all.ago(60 * 24 * 9),
             endsUs: us(all.now + 30 * 24 * 60 * minute),
@@ -286,8 +286,8 @@ function answer(is: Control, nodes: readonly string[], call: string, asked: Body
       }
     case 'ListAudit':
       return {
-        entries: some(all.audit).filter((e) => (e.object ?? '').includes(asked.search ?? '')),
-        nextPageToken: is.empty ? '' : '50',
+        entries: some(all.audit).filter((e) => (e.object ?? '').includes(body.search ?? '')),
+        nextPageToken: scenario.empty ? '' : '50',
       }
     default:
       return {}
@@ -295,8 +295,8 @@ function answer(is: Control, nodes: readonly string[], call: string, asked: Body
 }
 
 /** Routes a console page's API requests to a mock control plane with nodes at the origins `own` and `other`. */
-export async function pretend(page: Page, is: Control, own: string, other: string): Promise<void> {
-  let looks = 0
+export async function mockControlPlane(page: Page, scenario: Control, own: string, other: string): Promise<void> {
+  let polls = 0
   await page.route('**/parley.control.v1.*/*', async (route) => {
     const request = route.request()
     const call = request.url().split('/').pop() ?? ''
@@ -304,13 +304,13 @@ export async function pretend(page: Page, is: Control, own: string, other: strin
     const headers = { 'Access-Control-Allow-Origin': own, 'Access-Control-Expose-Headers': 'Parley-Kind' }
     const refuse = (status: number, kind: string, message: string) =>
       route.fulfill({ status, headers: { ...headers, 'Parley-Kind': kind }, json: { message } })
-    if (call === 'ListRegions') looks++
-    if (is.lost && looks > 1 && (isOwn || is.lost === 'all')) return route.abort()
-    if (is.out && call === 'GetSession') return refuse(401, 'unauthentic', 'not signed in')
-    if (is.headless && !request.headers()['parley-consistency'] && !['GetStatus', 'ListPeers'].includes(call))
+    if (call === 'ListRegions') polls++
+    if (scenario.lost && polls > 1 && (isOwn || scenario.lost === 'all')) return route.abort()
+    if (scenario.signedOut && call === 'GetSession') return refuse(401, 'unauthentic', 'not signed in')
+    if (scenario.leaderless && !request.headers()['parley-consistency'] && !['GetStatus', 'ListPeers'].includes(call))
       return refuse(503, 'unavailable', 'the control plane has no leader; try again')
-    const asked = (request.postDataJSON() ?? {}) as Body
-    const json = call === 'GetStatus' && !isOwn ? { node: 'control-2' } : answer(is, [own, other], call, asked)
+    const body = (request.postDataJSON() ?? {}) as Body
+    const json = call === 'GetStatus' && !isOwn ? { node: 'control-2' } : respond(scenario, [own, other], call, body)
     return route.fulfill({ headers, json })
   })
 }

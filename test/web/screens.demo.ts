@@ -10,10 +10,10 @@ import { build } from 'vite'
 const web = fileURLToPath(new URL('../../web/', import.meta.url))
 
 /** Returns the Content Security Policy that edges and control nodes send, so that violations also fail in tests. */
-const policy = (reaches: string) =>
+const policy = (allowedOrigin: string) =>
   "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data: blob:; font-src 'self'; " +
   "manifest-src 'self'; worker-src 'self'; " +
-  `connect-src 'self' ${reaches}; base-uri 'none'; form-action 'none'`
+  `connect-src 'self' ${allowedOrigin}; base-uri 'none'; form-action 'none'`
 
 const kinds: Record<string, string> = {
   '.html': 'text/html; charset=utf-8',
@@ -35,7 +35,7 @@ const pages = {
 }
 
 /** Builds a client and serves it on a free local port. The page may also connect to `allowedOrigin`. */
-export async function serveDemo(client: keyof typeof pages = 'chat', reaches = ''): Promise<Demo> {
+export async function serveDemo(client: keyof typeof pages = 'chat', allowedOrigin = ''): Promise<Demo> {
   const folder = await mkdtemp(join(tmpdir(), 'parley-screens-'))
   await build({
     configFile: join(web, `vite.${client}.config.ts`),
@@ -54,7 +54,7 @@ export async function serveDemo(client: keyof typeof pages = 'chat', reaches = '
       response
         .writeHead(200, {
           'Content-Type': kind,
-          'Content-Security-Policy': policy(reaches),
+          'Content-Security-Policy': policy(allowedOrigin),
         })
         .end(content)
     } catch {

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test, vi } from 'vitest'
 import { openBrowser } from './person'
 import { screens, themes, widths, type Screen } from './screens'
 import { consoleScreens } from './screens.console'
-import { pretend } from './screens.control'
+import { mockControlPlane } from './screens.control'
 import { serveDemo, type Demo } from './screens.demo'
 
 /**
@@ -18,8 +18,8 @@ const shots = process.env.SHOTS
 const only = process.env.SCREEN ? process.env.SCREEN.split(',') : undefined
 
 /** Much longer than any of it takes: the machine may be busy. */
-const patience = 240_000
-vi.setConfig({ testTimeout: patience })
+const timeoutMs = 240_000
+vi.setConfig({ testTimeout: timeoutMs })
 
 let chat: Demo
 let operators: Demo
@@ -38,7 +38,7 @@ afterAll(async () => {
   operators?.close()
 })
 
-async function show(screen: Screen, width: keyof typeof widths, look: (page: Page) => Promise<void>) {
+async function show(screen: Screen, width: keyof typeof widths, inspect: (page: Page) => Promise<void>) {
   const context = await browser.newContext({
     viewport: widths[width],
     locale: screen.german ? 'de-DE' : 'en-GB',
@@ -48,7 +48,7 @@ async function show(screen: Screen, width: keyof typeof widths, look: (page: Pag
   })
   const errors: string[] = []
   try {
-    context.setDefaultTimeout(patience / 4)
+    context.setDefaultTimeout(timeoutMs / 4)
     const page = await context.newPage()
     page.on('pageerror', (err) => errors.push(String(err)))
     page.on('console', (line) => {
@@ -56,13 +56,13 @@ async function show(screen: Screen, width: keyof typeof widths, look: (page: Pag
       if (line.type() === 'error' && !(screen.control && line.text().startsWith('Failed to load resource')))
         errors.push(line.text())
     })
-    if (screen.control) await pretend(page, screen.control, operators.origin, chat.origin)
+    if (screen.control) await mockControlPlane(page, screen.control, operators.origin, chat.origin)
     await page.goto((screen.control ? operators : chat).origin + screen.path)
     await page.locator('#app > *').first().waitFor()
     if (screen.control) await page.getByRole('heading', { level: 1 }).waitFor()
     await screen.steps?.(page)
     expect(errors).toEqual([])
-    await look(page)
+    await inspect(page)
   } finally {
     await context.close()
   }

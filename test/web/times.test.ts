@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 import type { Browser } from 'playwright-core'
 import { afterAll, beforeAll, it } from 'vitest'
 import { Cluster } from './cluster'
-import { openBrowser, Person } from './person'
+import { openBrowser, User } from './person'
 
 /**
  * How long a page works until it is usable, and for a change of channels, beside the client of a commit (BASE, or the
@@ -44,8 +44,8 @@ function unpack(): boolean {
 }
 
 /** A person whose browser gets the client from a folder, and all else from the edge. */
-async function sitDown(from: string): Promise<Person> {
-  const ann = await Person.sitDown(browser)
+async function createUser(from: string): Promise<User> {
+  const ann = await User.create(browser)
   await ann.context.route('**/*', async (route) => {
     const { pathname } = new URL(route.request().url())
     const file = join(from, pathname === '/' ? 'index.html' : pathname)
@@ -63,9 +63,9 @@ const changes = 6
 
 async function once(from: string): Promise<Times> {
   const link = await cluster.link('ann')
-  const ann = await sitDown(from)
-  const usable = await ann.work(() => ann.comeIn(link))
-  const all = await ann.work(async () => {
+  const ann = await createUser(from)
+  const usable = await ann.cpuTime(() => ann.signIn(link))
+  const all = await ann.cpuTime(async () => {
     for (let n = 0; n < changes; n++) await ann.open(n % 2 ? 'general' : 'random')
   })
   await ann.close()

@@ -2,7 +2,7 @@
   import { onMount } from 'svelte'
   import Progress from '../ui/Progress.svelte'
   import Toasts from '../ui/Toasts.svelte'
-  import { Desk, setDesk } from './desk.svelte'
+  import { Navigation, setNavigation } from './desk.svelte'
   import type { App } from './model/types'
   import Shell from './Shell.svelte'
   import SignIn from './SignIn.svelte'
@@ -13,9 +13,9 @@
 
   // The model never changes during the lifetime of the page.
   // svelte-ignore state_referenced_locally
-  const desk = new Desk(app)
-  setDesk(desk)
-  onMount(desk.listen)
+  const nav = new Navigation(app)
+  setNavigation(nav)
+  onMount(nav.listen)
 
   /** Reads the sign-in link from the URL fragment, which browsers never send to a server. */
   const linkIn = () => /^#in=(.+)/.exec(location.hash)?.[1] ?? ''

@@ -1,16 +1,16 @@
 <script lang="ts">
-  import type { Person } from './model/types'
+  import type { User } from './model/types'
 
   /** Shows a user's initials on one of eight colors, derived from the user ID. `presence` adds a status dot. */
-  let { person, size = 36, presence = false }: { person: Person; size?: number; presence?: boolean } = $props()
+  let { user, size = 36, presence = false }: { user: User; size?: number; presence?: boolean } = $props()
 
   const initials = $derived.by(() => {
-    const words = person.label.split(/[\s._-]+/).filter((word) => /\p{L}|\p{N}/u.test(word))
+    const words = user.label.split(/[\s._-]+/).filter((word) => /\p{L}|\p{N}/u.test(word))
     const first = (word = '') => [...word].find((c) => /\p{L}|\p{N}/u.test(c)) ?? ''
     return (first(words[0]) + (size > 24 ? first(words[1]) : '')).toLocaleUpperCase()
   })
 
-  const hue = $derived([...person.id].reduce((sum, c) => (sum * 31 + (c.codePointAt(0) ?? 0)) % 997, 7) % 8)
+  const hue = $derived([...user.id].reduce((sum, c) => (sum * 31 + (c.codePointAt(0) ?? 0)) % 997, 7) % 8)
 </script>
 
 <span
@@ -20,7 +20,7 @@
   aria-hidden="true"
 >
   {initials}
-  {#if presence && (person.presence === 'online' || person.presence === 'away')}<i class={person.presence}></i>{/if}
+  {#if presence && (user.presence === 'online' || user.presence === 'away')}<i class={user.presence}></i>{/if}
 </span>
 
 <style>

@@ -4,17 +4,17 @@
   import Empty from '../ui/Empty.svelte'
   import Icon from '../ui/Icon.svelte'
   import Popover from '../ui/Popover.svelte'
-  import { told, toast } from '../ui/toasts.svelte'
-  import { getDesk } from './desk.svelte'
+  import { toastOnError, toast } from '../ui/toasts.svelte'
+  import { getNavigation } from './desk.svelte'
   import Composer from './messages/Composer.svelte'
   import MessageList from './messages/MessageList.svelte'
-  import type { Place, Workspace } from './model/types'
+  import type { JumpTarget, Workspace } from './model/types'
   import Status from './Status.svelte'
   import { t } from './t'
   import { dayOf } from './time'
 
   let { workspace, channelId }: { workspace: Workspace; channelId: string } = $props()
-  const desk = getDesk()
+  const nav = getNavigation()
 
   const channel = $derived(workspace.channel(channelId))
   // The parent recreates this component when the channel changes.
@@ -30,25 +30,25 @@
   let visit = 0
 
   /** Loads the messages around a target and scrolls to it. */
-  async function jump(place: Place) {
-    const turn = ++visit
+  async function jump(place: JumpTarget) {
+    const requestId = ++visit
     const landing = await workspace.jump(channelId, place)
-    if (turn !== visit) return
-    if (landing.thread) desk.openThread(channelId, landing.thread.rootId, landing.thread.replyId)
+    if (requestId !== visit) return
+    if (landing.thread) nav.openThread(channelId, landing.thread.rootId, landing.thread.replyId)
     if (landing.messageId) target = { messageId: landing.messageId, visit }
   }
 
   $effect(() => {
-    void desk.visit
-    const { messageId } = desk.spot
-    if (room && messageId) told(jump({ messageId }))
+    void nav.visit
+    const { messageId } = nav.route
+    if (room && messageId) toastOnError(jump({ messageId }))
   })
 
   const today = dayOf(Date.now())
 
   function toDate(date: string) {
     choosing = false
-    if (date) told(jump({ date }))
+    if (date) toastOnError(jump({ date }))
   }
 
   async function join() {
@@ -66,12 +66,12 @@
 {#if !room}
   <h1 class="unseen">{workspace.name}</h1>
   <Empty icon={Hash} title={workspace.channels.length > 0 ? t.chooseChannel : t.noChannels}>
-    <Button onclick={() => (desk.dialog = 'browse')}>{t.browseChannels}</Button>
+    <Button onclick={() => (nav.dialog = 'browse')}>{t.browseChannels}</Button>
   </Empty>
 {:else}
   <header>
-    {#if desk.phone}<Button kind="plain" icon={ArrowLeft} label={t.toChannels} onclick={() => desk.back()} />{/if}
-    <button class="about" onclick={() => desk.about()} title={t.aboutChannel}>
+    {#if nav.phone}<Button kind="plain" icon={ArrowLeft} label={t.toChannels} onclick={() => nav.back()} />{/if}
+    <button class="about" onclick={() => nav.toggleDetails()} title={t.aboutChannel}>
       <h1 class="cut">
         <Icon icon={channel?.private ? Lock : Hash} size={18} />
         <bdi class="cut">{channel?.name ?? t.channel}</bdi>
@@ -85,8 +85,8 @@
         icon={Users}
         title={t.members}
         aria-label={t.memberCount(channel.memberCount)}
-        aria-pressed={desk.pane?.kind === 'about'}
-        onclick={() => desk.about()}
+        aria-pressed={nav.pane?.kind === 'about'}
+        onclick={() => nav.toggleDetails()}
       >
         {channel.memberCount}
       </Button>
@@ -104,8 +104,8 @@
       kind="plain"
       icon={Search}
       label={t.search}
-      aria-pressed={desk.pane?.kind === 'search'}
-      onclick={() => (desk.pane?.kind === 'search' ? desk.closePane() : desk.search(''))}
+      aria-pressed={nav.pane?.kind === 'search'}
+      onclick={() => (nav.pane?.kind === 'search' ? nav.closePane() : nav.search(''))}
     />
   </header>
   <Status {workspace} />
@@ -132,7 +132,7 @@
       {channelId}
       timeline={room}
       label={t.writeTo(`#${channel.name}`)}
-      onpost={() => told(list?.toEnd() ?? Promise.resolve())}
+      onpost={() => toastOnError(list?.toEnd() ?? Promise.resolve())}
       onup={() => list?.focusLast()}
     />
   {:else if channel}
@@ -169,7 +169,7 @@
         kind="plain"
         onclick={() => {
           choosing = false
-          told(jump({ date: '1970-01-01' }))
+          toastOnError(jump({ date: '1970-01-01' }))
         }}
       >
         {t.toStart}

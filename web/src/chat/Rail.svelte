@@ -1,10 +1,10 @@
 <script lang="ts">
-  import { getDesk } from './desk.svelte'
+  import { getNavigation } from './desk.svelte'
   import { t } from './t'
 
   /** The workspace switcher. Ctrl+1 to Ctrl+9 also switch workspaces. */
-  const desk = getDesk()
-  const workspaces = $derived(desk.app.workspaces)
+  const nav = getNavigation()
+  const workspaces = $derived(nav.app.workspaces)
   const twice = (slug: string) => workspaces.filter((w) => w.slug === slug).length > 1
   const letters = (name: string) => [...name.trim()].slice(0, 2).join('')
 </script>
@@ -13,9 +13,9 @@
   {#each workspaces as ws (ws.id)}
     {const name = $derived(twice(ws.slug) ? `${ws.name} (${ws.me.label})` : ws.name)}
     <button
-      aria-current={ws.id === desk.workspace?.id ? 'true' : undefined}
+      aria-current={ws.id === nav.workspace?.id ? 'true' : undefined}
       title={name}
-      onclick={() => desk.openWorkspace(ws)}
+      onclick={() => nav.openWorkspace(ws)}
     >
       <span class="sign" aria-hidden="true">{letters(ws.name)}</span>
       <span class="unseen">{name}</span>

@@ -1,11 +1,11 @@
 <script lang="ts">
   import { onMount } from 'svelte'
   import ChannelPage from './ChannelPage.svelte'
-  import { getDesk } from './desk.svelte'
+  import { getNavigation } from './desk.svelte'
   import Browse from './dialogs/Browse.svelte'
   import NewChannel from './dialogs/NewChannel.svelte'
   import Switcher from './dialogs/Switcher.svelte'
-  import { watchNotices } from './notices'
+  import { watchNotifications } from './notices'
   import About from './panes/About.svelte'
   import Search from './panes/Search.svelte'
   import Thread from './panes/Thread.svelte'
@@ -15,68 +15,68 @@
   import { showBadge } from './badge'
   import { t } from './t'
 
-  const desk = getDesk()
-  const ws = $derived(desk.workspace)
-  const close = () => (desk.dialog = undefined)
+  const nav = getNavigation()
+  const ws = $derived(nav.workspace)
+  const close = () => (nav.dialog = undefined)
 
-  const title = $derived([desk.channel && `#${desk.channel.name}`, ws?.name, 'Parley'].filter(Boolean).join(' · '))
-  const mentions = $derived(desk.app.workspaces.reduce((sum, w) => sum + w.mentions, 0))
-  const unread = $derived(desk.app.workspaces.some((w) => w.unread > 0))
+  const title = $derived([nav.channel && `#${nav.channel.name}`, ws?.name, 'Parley'].filter(Boolean).join(' · '))
+  const mentions = $derived(nav.app.workspaces.reduce((sum, w) => sum + w.mentions, 0))
+  const unread = $derived(nav.app.workspaces.some((w) => w.unread > 0))
 
   $effect(() => showBadge(mentions, unread))
-  $effect(() => watchNotices(desk))
+  $effect(() => watchNotifications(nav))
   onMount(() => {
-    const keys = (event: KeyboardEvent) => shortcut(event, desk)
-    addEventListener('keydown', keys)
-    return () => removeEventListener('keydown', keys)
+    const onKeydown = (event: KeyboardEvent) => shortcut(event, nav)
+    addEventListener('keydown', onKeydown)
+    return () => removeEventListener('keydown', onKeydown)
   })
 
   /** A phone shows only one of the channel list, the channel and the side pane. */
-  const shown = $derived(desk.phone ? (desk.pane ? 'pane' : desk.channelId ? 'channel' : 'list') : 'all')
+  const shown = $derived(nav.phone ? (nav.pane ? 'pane' : nav.channelId ? 'channel' : 'list') : 'all')
 </script>
 
 <svelte:head><title>{mentions > 0 ? `(${mentions}) ` : unread ? '• ' : ''}{title}</title></svelte:head>
 
 {#if ws}
   {#if shown === 'all'}<a class="skip" href="#messages">{t.toMessages}</a>{/if}
-  <div class={['shell', { beside: desk.pane && shown === 'all' }]}>
+  <div class={['shell', { beside: nav.pane && shown === 'all' }]}>
     {#if shown === 'all' || shown === 'list'}
       <svelte:element this={shown === 'list' ? 'main' : 'div'} class="nav">
-        {#if desk.app.workspaces.length > 1}<Rail />{/if}
+        {#if nav.app.workspaces.length > 1}<Rail />{/if}
         {#key ws.id}<Sidebar workspace={ws} />{/key}
       </svelte:element>
     {/if}
     {#if shown === 'all' || shown === 'channel'}
       <main id="messages" tabindex="-1">
-        {#key `${ws.id} ${desk.channelId}`}<ChannelPage workspace={ws} channelId={desk.channelId} />{/key}
+        {#key `${ws.id} ${nav.channelId}`}<ChannelPage workspace={ws} channelId={nav.channelId} />{/key}
       </main>
     {/if}
-    {#if desk.pane && (shown === 'all' || shown === 'pane')}
-      {#if desk.pane.kind === 'thread'}
-        {#key `${ws.id} ${desk.pane.rootId}`}
-          <Thread workspace={ws} channelId={desk.channelId} rootId={desk.pane.rootId} replyId={desk.pane.replyId} />
+    {#if nav.pane && (shown === 'all' || shown === 'pane')}
+      {#if nav.pane.kind === 'thread'}
+        {#key `${ws.id} ${nav.pane.rootId}`}
+          <Thread workspace={ws} channelId={nav.channelId} rootId={nav.pane.rootId} replyId={nav.pane.replyId} />
         {/key}
-      {:else if desk.pane.kind === 'search'}
-        {#key ws.id}<Search workspace={ws} query={desk.pane.query} />{/key}
-      {:else if desk.channel}
-        {#key `${ws.id} ${desk.channelId}`}<About workspace={ws} channel={desk.channel} />{/key}
+      {:else if nav.pane.kind === 'search'}
+        {#key ws.id}<Search workspace={ws} query={nav.pane.query} />{/key}
+      {:else if nav.channel}
+        {#key `${ws.id} ${nav.channelId}`}<About workspace={ws} channel={nav.channel} />{/key}
       {/if}
     {/if}
   </div>
 
   <!-- Dialogs with text input are not lazy-loaded, so that they catch keystrokes right after their shortcut. -->
-  {#if desk.dialog === 'create'}
+  {#if nav.dialog === 'create'}
     <NewChannel workspace={ws} onclose={close} />
-  {:else if desk.dialog === 'switcher'}
+  {:else if nav.dialog === 'switcher'}
     <Switcher workspace={ws} onclose={close} />
-  {:else if desk.dialog === 'browse'}
+  {:else if nav.dialog === 'browse'}
     <Browse workspace={ws} onclose={close} />
-  {:else if desk.dialog === 'preferences'}
+  {:else if nav.dialog === 'preferences'}
     {#await import('./dialogs/Preferences.svelte') then { default: Preferences }}<Preferences
         workspace={ws}
         onclose={close}
       />{/await}
-  {:else if desk.dialog === 'keys'}
+  {:else if nav.dialog === 'keys'}
     {#await import('./dialogs/Keys.svelte') then { default: Keys }}<Keys onclose={close} />{/await}
   {/if}
 {/if}

@@ -4,14 +4,14 @@
   import Empty from '../ui/Empty.svelte'
   import Icon from '../ui/Icon.svelte'
   import Menu from '../ui/Menu.svelte'
-  import { told } from '../ui/toasts.svelte'
+  import { toastOnError } from '../ui/toasts.svelte'
   import Avatar from './Avatar.svelte'
-  import { getDesk } from './desk.svelte'
+  import { getNavigation } from './desk.svelte'
   import type { Channel, Workspace } from './model/types'
   import { t } from './t'
 
   let { workspace }: { workspace: Workspace } = $props()
-  const desk = getDesk()
+  const nav = getNavigation()
 
   const mac = navigator.platform.startsWith('Mac')
 
@@ -27,13 +27,13 @@
   }
 
   function signOut() {
-    if (confirm(t.signOutSure(workspace.name))) told(desk.app.signOut(workspace.id))
+    if (confirm(t.confirmSignOut(workspace.name))) toastOnError(nav.app.signOut(workspace.id))
   }
 </script>
 
 <section class="side" aria-label={workspace.name}>
   <header>
-    <svelte:element this={desk.phone ? 'h1' : 'h2'} class="title cut" dir="auto" title={workspace.name}>
+    <svelte:element this={nav.phone ? 'h1' : 'h2'} class="title cut" dir="auto" title={workspace.name}>
       {workspace.name}
     </svelte:element>
     <Menu
@@ -41,19 +41,19 @@
       label={t.menu}
       align="end"
       items={[
-        { label: t.preferences, onselect: () => (desk.dialog = 'preferences') },
-        { label: t.browseChannels, onselect: () => (desk.dialog = 'browse') },
-        { label: t.keys, onselect: () => (desk.dialog = 'keys') },
+        { label: t.preferences, onselect: () => (nav.dialog = 'preferences') },
+        { label: t.browseChannels, onselect: () => (nav.dialog = 'browse') },
+        { label: t.keys, onselect: () => (nav.dialog = 'keys') },
         'line',
         { label: t.signOut, onselect: signOut },
       ]}
     />
   </header>
 
-  <button class="find" onclick={() => (desk.dialog = 'switcher')}>
+  <button class="find" onclick={() => (nav.dialog = 'switcher')}>
     <Icon icon={Search} size={16} />
     <span class="cut">{t.jumpTo}</span>
-    {#if !desk.phone}<kbd>{mac ? '⌘' : 'Ctrl'} K</kbd>{/if}
+    {#if !nav.phone}<kbd>{mac ? '⌘' : 'Ctrl'} K</kbd>{/if}
   </button>
 
   <nav aria-label={t.channels}>
@@ -65,14 +65,14 @@
         align="end"
         small
         items={[
-          { label: t.browseChannels, onselect: () => (desk.dialog = 'browse') },
-          { label: t.newChannel, onselect: () => (desk.dialog = 'create') },
+          { label: t.browseChannels, onselect: () => (nav.dialog = 'browse') },
+          { label: t.newChannel, onselect: () => (nav.dialog = 'create') },
         ]}
       />
     </div>
     {#if workspace.channels.length === 0 && workspace.status !== 'starting'}
       <Empty title={t.noChannels}>
-        <Button onclick={() => (desk.dialog = 'browse')}>{t.browseChannels}</Button>
+        <Button onclick={() => (nav.dialog = 'browse')}>{t.browseChannels}</Button>
       </Empty>
     {/if}
     <ul>
@@ -80,13 +80,13 @@
         <li>
           <button
             class={['channel', { fresh: channel.unread > 0 && !channel.muted }]}
-            aria-current={channel.id === desk.channelId ? 'page' : undefined}
+            aria-current={channel.id === nav.channelId ? 'page' : undefined}
             aria-label={about(channel)}
-            onclick={() => desk.openChannel(channel.id)}
+            onclick={() => nav.openChannel(channel.id)}
           >
             <Icon icon={channel.private ? Lock : Hash} size={16} />
             <bdi class="name cut" title={channel.name}>{channel.name}</bdi>
-            {#if channel.hasDraft && channel.id !== desk.channelId}<Icon icon={Pencil} size={13} />{/if}
+            {#if channel.hasDraft && channel.id !== nav.channelId}<Icon icon={Pencil} size={13} />{/if}
             {#if channel.muted}
               <Icon icon={BellOff} size={13} />
             {:else if channel.mentions > 0}
@@ -100,10 +100,10 @@
     {#if workspace.online.length > 0}
       <div class="heading"><h2>{t.online}</h2></div>
       <ul>
-        {#each workspace.online as person (person.id)}
+        {#each workspace.online as user (user.id)}
           <li class="person">
-            <Avatar {person} size={20} presence />
-            <bdi class="cut" title="@{person.name}">{person.label}</bdi>
+            <Avatar {user} size={20} presence />
+            <bdi class="cut" title="@{user.name}">{user.label}</bdi>
           </li>
         {/each}
       </ul>
@@ -111,7 +111,7 @@
   </nav>
 
   <footer>
-    <Avatar person={workspace.me} size={28} />
+    <Avatar user={workspace.me} size={28} />
     <bdi class="cut">{workspace.me.label}</bdi>
   </footer>
 </section>

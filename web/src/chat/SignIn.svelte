@@ -3,12 +3,12 @@
   import Notice from '../ui/Notice.svelte'
   import Progress from '../ui/Progress.svelte'
   import Card from './Card.svelte'
-  import { getDesk } from './desk.svelte'
+  import { getNavigation } from './desk.svelte'
   import { t } from './t'
 
   /** Previews a sign-in link. The link is redeemed only when the user clicks the button. */
   let { link, onleave }: { link: string; onleave: () => void } = $props()
-  const desk = getDesk()
+  const nav = getNavigation()
 
   let problem = $state('')
   let busy = $state(false)
@@ -16,16 +16,16 @@
 
   const invitation = $derived.by(() => {
     void attempt
-    return desk.app.look(link)
+    return nav.app.previewLink(link)
   })
 
   async function enter() {
     busy = true
     problem = ''
     try {
-      const workspace = await desk.app.signIn(link)
+      const workspace = await nav.app.signIn(link)
       onleave()
-      desk.openWorkspace(workspace)
+      nav.openWorkspace(workspace)
     } catch (err) {
       problem = err instanceof Error ? err.message : String(err)
     } finally {
@@ -40,22 +40,22 @@
   {#await invitation}
     <h1>{t.signIn}</h1>
     <Progress label={t.loading} />
-  {:then { workspace, person }}
+  {:then { workspace, user }}
     <h1 dir="auto">{workspace.name}</h1>
     <p>
-      {t.invitedAs} <strong><bdi>{person.displayName || person.name}</bdi></strong>
-      <span>(<bdi>@{person.name}</bdi>)</span>
+      {t.invitedAs} <strong><bdi>{user.displayName || user.name}</bdi></strong>
+      <span>(<bdi>@{user.name}</bdi>)</span>
     </p>
     {#if problem}<Notice kind="bad">{problem}</Notice>{/if}
     <Button kind="primary" {busy} onclick={enter}>{t.enter(workspace.name)}</Button>
     <p class="hint">{t.linkOnce}</p>
   {:catch err}
-    <h1>{t.linkOver}</h1>
+    <h1>{t.linkInvalid}</h1>
     <p class="reason">{err instanceof Error ? err.message : String(err)}</p>
     <p class="hint">{t.linkNew}</p>
     <div class="buttons">
       <Button onclick={() => attempt++}>{t.tryAgain}</Button>
-      {#if desk.app.workspaces.length > 0}<Button kind="plain" onclick={onleave}>{t.toMyWorkspaces}</Button>{/if}
+      {#if nav.app.workspaces.length > 0}<Button kind="plain" onclick={onleave}>{t.toMyWorkspaces}</Button>{/if}
     </div>
   {/await}
 </Card>

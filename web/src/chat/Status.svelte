@@ -1,20 +1,20 @@
 <script lang="ts">
   import Button from '../ui/Button.svelte'
   import Notice from '../ui/Notice.svelte'
-  import { told } from '../ui/toasts.svelte'
-  import { getDesk } from './desk.svelte'
+  import { toastOnError } from '../ui/toasts.svelte'
+  import { getNavigation } from './desk.svelte'
   import type { Workspace } from './model/types'
   import { preferences } from './preferences.svelte'
   import { t } from './t'
 
   /** Banners for the connection status and the notification prompt. The model reports only outages longer than 3 s. */
   let { workspace }: { workspace: Workspace } = $props()
-  const desk = getDesk()
-  const waiting = $derived(workspace.waiting.length)
+  const nav = getNavigation()
+  const waiting = $derived(workspace.unsent.length)
 
   function notify(on: boolean) {
-    desk.missed = false
-    told(preferences.notify(on))
+    nav.missed = false
+    toastOnError(preferences.notify(on))
   }
 </script>
 
@@ -27,12 +27,12 @@
       {#if waiting > 0 && workspace.status !== 'signedout'}{t.waiting(waiting)}{/if}
     </Notice>
   </div>
-{:else if desk.missed}
+{:else if nav.missed}
   <div>
     <Notice>
       {t.missed}
       {#snippet actions()}
-        <Button small onclick={() => notify(true)}>{t.tellMe}</Button>
+        <Button small onclick={() => notify(true)}>{t.enableNotifications}</Button>
         <Button small kind="plain" onclick={() => notify(false)}>{t.noThanks}</Button>
       {/snippet}
     </Notice>

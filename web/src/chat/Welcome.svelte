@@ -20,7 +20,7 @@
 
 <Card>
   <h1>{t.welcome}</h1>
-  <p>{t.howIn}</p>
+  <p>{t.signInHelp}</p>
   <form onsubmit={open}>
     <Field label={t.yourLink} placeholder="https://…/#in=…" inputmode="url" dir="ltr" bind:value={address} {error} />
     <Button type="submit" kind="primary">{t.open}</Button>

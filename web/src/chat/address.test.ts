@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { nowhere, read, write, type Spot } from './address'
+import { emptyRoute, parseRoute, formatRoute, type Route } from './address'
 
-const at = (path: string) => read(new URL(path, 'https://chat.example.org'))
+const at = (path: string) => parseRoute(new URL(path, 'https://chat.example.org'))
 
-test.each<[string, Spot]>([
+test.each<[string, Route]>([
   ['/w/acme', { slug: 'acme', channelId: '', messageId: '' }],
   ['/w/acme/C1', { slug: 'acme', channelId: 'C1', messageId: '' }],
   ['/w/acme/C1/M1', { slug: 'acme', channelId: 'C1', messageId: 'M1' }],
@@ -18,11 +18,11 @@ test.each<[string, Spot]>([
   ['/w/acme/C1?about=', { slug: 'acme', channelId: 'C1', messageId: '', pane: { kind: 'about' } }],
 ])('%s is read and written', (path, spot) => {
   expect(at(path)).toEqual(spot)
-  expect(write(spot)).toBe(path)
+  expect(formatRoute(spot)).toBe(path)
 })
 
 test.each(['/', '/elsewhere/acme', '/w'])('%s is nowhere', (path) => {
-  expect(at(path)).toEqual(nowhere)
+  expect(at(path)).toEqual(emptyRoute)
 })
 
 test('a broken escape is taken as it is', () => {

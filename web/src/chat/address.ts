@@ -5,7 +5,7 @@ export type Pane =
   | { readonly kind: 'about' }
 
 /** The navigation state encoded in the URL, used for links and browser history. */
-export interface Spot {
+export interface Route {
   readonly slug: string
   readonly channelId: string
   /** The message to scroll to and highlight. */
@@ -13,20 +13,20 @@ export interface Spot {
   readonly pane?: Pane
 }
 
-export const nowhere: Spot = { slug: '', channelId: '', messageId: '' }
+export const emptyRoute: Route = { slug: '', channelId: '', messageId: '' }
 
 /** Returns the route for the current URL. */
-export function here(): Spot {
-  return read(new URL(location.href))
+export function currentRoute(): Route {
+  return parseRoute(new URL(location.href))
 }
 
 /**
  * Parses a URL such as `/w/acme/C1/M1?thread=M2&reply=M3` or `/w/acme/C1?search=deploy`. Other paths give the empty
  * route.
  */
-export function read(url: URL): Spot {
+export function parseRoute(url: URL): Route {
   const [start, slug = '', channelId = '', messageId = ''] = url.pathname.split('/').slice(1).map(decoded)
-  if (start !== 'w') return nowhere
+  if (start !== 'w') return emptyRoute
   return { slug, channelId, messageId, pane: paneOf(url.searchParams) }
 }
 
@@ -38,7 +38,7 @@ function paneOf(query: URLSearchParams): Pane | undefined {
   return query.has('about') ? { kind: 'about' } : undefined
 }
 
-export function write({ slug, channelId, messageId, pane }: Spot): string {
+export function formatRoute({ slug, channelId, messageId, pane }: Route): string {
   if (!slug) return '/'
   const path = ['w', slug, channelId, messageId].filter(Boolean).map(encodeURIComponent).join('/')
   const query = new URLSearchParams()

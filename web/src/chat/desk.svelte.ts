@@ -1,6 +1,6 @@
 import { createContext } from 'svelte'
 import { MediaQuery } from 'svelte/reactivity'
-import { here, nowhere, write, type Pane, type Spot } from './address'
+import { currentRoute, emptyRoute, formatRoute, type Pane, type Route } from './address'
 import type { App, Channel, Message, Workspace } from './model/types'
 
 export type DialogName = 'switcher' | 'browse' | 'create' | 'preferences' | 'keys'
@@ -9,8 +9,8 @@ const lastWorkspace = 'parley.workspace'
 const lastChannel = (workspaceId: string) => `parley.channel.${workspaceId}`
 
 /** The page's navigation and dialog state. It keeps the URL in sync. */
-export class Desk {
-  spot = $state.raw<Spot>(nowhere)
+export class Navigation {
+  route = $state.raw<Route>(emptyRoute)
   /** Identifies the session. The URL is ambiguous if two users are signed in to the same workspace. */
   #workspaceId = $state('')
   dialog = $state<DialogName>()
@@ -26,12 +26,12 @@ export class Desk {
   }
 
   constructor(readonly app: App) {
-    this.#follow()
+    this.#syncFromUrl()
   }
 
   readonly workspace: Workspace | undefined = $derived.by(() => {
     const { workspaces } = this.app
-    const fits = workspaces.filter((w) => !this.spot.slug || w.slug === this.spot.slug)
+    const fits = workspaces.filter((w) => !this.route.slug || w.slug === this.route.slug)
     return fits.find((w) => w.id === this.#workspaceId) ?? fits[0] ?? workspaces[0]
   })
 
@@ -39,7 +39,7 @@ export class Desk {
   readonly channelId: string = $derived.by(() => {
     const ws = this.workspace
     if (!ws) return ''
-    if (this.spot.channelId && ws.slug === this.spot.slug) return this.spot.channelId
+    if (this.route.channelId && ws.slug === this.route.slug) return this.route.channelId
     if (this.phone) return ''
     const last = localStorage.getItem(lastChannel(ws.id)) ?? ''
     return ws.channel(last)?.isMember ? last : (ws.channels[0]?.id ?? '')
@@ -48,30 +48,30 @@ export class Desk {
   readonly channel: Channel | undefined = $derived(this.workspace?.channel(this.channelId))
 
   get pane(): Pane | undefined {
-    return this.spot.pane
+    return this.route.pane
   }
 
   /** Starts following browser history navigation. Returns a function that stops it. */
   listen = (): (() => void) => {
-    const follow = () => this.#follow()
+    const follow = () => this.#syncFromUrl()
     addEventListener('popstate', follow)
     return () => removeEventListener('popstate', follow)
   }
 
-  #follow() {
+  #syncFromUrl() {
     const state = history.state as { workspaceId?: string } | null
     this.#workspaceId = state?.workspaceId ?? localStorage.getItem(lastWorkspace) ?? ''
-    this.spot = here()
+    this.route = currentRoute()
     this.visit++
   }
 
-  #go(workspace: Workspace, spot: Omit<Spot, 'slug'>, replace = false) {
+  #go(workspace: Workspace, route: Omit<Route, 'slug'>, replace = false) {
     this.#workspaceId = workspace.id
-    this.spot = { ...spot, slug: workspace.slug }
+    this.route = { ...route, slug: workspace.slug }
     this.visit++
     localStorage.setItem(lastWorkspace, workspace.id)
-    if (spot.channelId) localStorage.setItem(lastChannel(workspace.id), spot.channelId)
-    history[replace ? 'replaceState' : 'pushState']({ workspaceId: workspace.id }, '', write(this.spot))
+    if (route.channelId) localStorage.setItem(lastChannel(workspace.id), route.channelId)
+    history[replace ? 'replaceState' : 'pushState']({ workspaceId: workspace.id }, '', formatRoute(this.route))
   }
 
   openWorkspace(workspace: Workspace) {
@@ -97,18 +97,18 @@ export class Desk {
 
   search(query: string) {
     const replace = this.pane?.kind === 'search'
-    if (this.workspace) this.#beside({ kind: 'search', query }, replace)
+    if (this.workspace) this.#setPane({ kind: 'search', query }, replace)
   }
 
-  about() {
-    this.#beside(this.pane?.kind === 'about' ? undefined : { kind: 'about' })
+  toggleDetails() {
+    this.#setPane(this.pane?.kind === 'about' ? undefined : { kind: 'about' })
   }
 
   closePane() {
-    this.#beside(undefined)
+    this.#setPane(undefined)
   }
 
-  #beside(pane: Pane | undefined, replace = false) {
+  #setPane(pane: Pane | undefined, replace = false) {
     if (this.workspace) this.#go(this.workspace, { channelId: this.channelId, messageId: '', pane }, replace)
   }
 
@@ -120,11 +120,11 @@ export class Desk {
   linkTo(message: Message, workspace = this.workspace): string {
     const slug = workspace?.slug ?? ''
     const { channelId, id, threadRoot } = message
-    const spot: Spot = threadRoot
+    const route: Route = threadRoot
       ? { slug, channelId, messageId: '', pane: { kind: 'thread', rootId: threadRoot, replyId: id } }
       : { slug, channelId, messageId: id }
-    return location.origin + write(spot)
+    return location.origin + formatRoute(route)
   }
 }
 
-export const [getDesk, setDesk] = createContext<Desk>()
+export const [getNavigation, setNavigation] = createContext<Navigation>()

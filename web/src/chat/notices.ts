@@ -1,11 +1,11 @@
-import type { Desk } from './desk.svelte'
+import type { Navigation } from './desk.svelte'
 import type { Message, Notice, Workspace } from './model/types'
 import { plain } from './plain'
 import { preferences } from './preferences.svelte'
 import { t } from './t'
 
 /** The message that a notification opens. */
-export interface Way {
+export interface NotificationTarget {
   workspaceId: string
   message: Pick<Message, 'id' | 'channelId' | 'threadRoot'>
   url: string
@@ -15,11 +15,11 @@ export interface Way {
  * Shows browser notifications for mentions and replies while the page is hidden or unfocused. Mobile browsers require
  * the service worker to show them, and it reports clicks back. Returns a function that unsubscribes.
  */
-export function watchNotices(desk: Desk): () => void {
-  const stops = desk.app.workspaces.map((ws) => ws.onNotice((notice) => void tell(desk, ws, notice)))
-  const clicked = ({ data }: MessageEvent<Way>) => {
-    const workspace = desk.app.workspace(data.workspaceId)
-    if (workspace) desk.openMessage(data.message, workspace)
+export function watchNotifications(nav: Navigation): () => void {
+  const stops = nav.app.workspaces.map((ws) => ws.onNotice((notice) => void notify(nav, ws, notice)))
+  const clicked = ({ data }: MessageEvent<NotificationTarget>) => {
+    const workspace = nav.app.workspace(data.workspaceId)
+    if (workspace) nav.openMessage(data.message, workspace)
   }
   const worker = 'serviceWorker' in navigator ? navigator.serviceWorker : undefined
   worker?.addEventListener('message', clicked)
@@ -29,16 +29,16 @@ export function watchNotices(desk: Desk): () => void {
   }
 }
 
-async function tell(desk: Desk, workspace: Workspace, { kind, message, channel }: Notice) {
+async function notify(nav: Navigation, workspace: Workspace, { kind, message, channel }: Notice) {
   if (!('Notification' in window) || (document.visibilityState === 'visible' && document.hasFocus())) return
-  if (!preferences.notices && Notification.permission !== 'denied') desk.missed = true
+  if (!preferences.notices && Notification.permission !== 'denied') nav.missed = true
   if (preferences.notices !== 'mentions' || Notification.permission !== 'granted') return
   const worker = await navigator.serviceWorker?.getRegistration()
-  const who = message.author.label
-  const title = kind === 'reply' ? t.noticeReply(who, channel.name) : t.noticeMention(who, channel.name)
+  const author = message.author.label
+  const title = kind === 'reply' ? t.noticeReply(author, channel.name) : t.noticeMention(author, channel.name)
   const { id, channelId, threadRoot } = message
-  const url = desk.linkTo(message, workspace)
-  const data: Way = { workspaceId: workspace.id, message: { id, channelId, threadRoot }, url }
+  const url = nav.linkTo(message, workspace)
+  const data: NotificationTarget = { workspaceId: workspace.id, message: { id, channelId, threadRoot }, url }
   // The tag deduplicates notifications across tabs. Ignore errors, because permission may have been revoked.
   await worker
     ?.showNotification(title, { body: plain(message, workspace).slice(0, 200), tag: id, icon: '/icon-192.png', data })

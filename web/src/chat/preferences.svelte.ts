@@ -1,44 +1,44 @@
-const stored = 'parley.preferences'
+const storageKey = 'parley.preferences'
 
-interface Kept {
+interface Saved {
   /** If false, Ctrl+Enter sends and Enter inserts a newline. */
   enterSends: boolean
   /** Undefined until the user makes a choice. */
   notices?: 'mentions' | 'none'
 }
 
-const usual: Kept = { enterSends: true }
+const defaults: Saved = { enterSends: true }
 
-function kept(): Kept {
+function load(): Saved {
   try {
-    return { ...usual, ...(JSON.parse(localStorage.getItem(stored) ?? '{}') as Partial<Kept>) }
+    return { ...defaults, ...(JSON.parse(localStorage.getItem(storageKey) ?? '{}') as Partial<Saved>) }
   } catch {
-    return usual
+    return defaults
   }
 }
 
-let now = $state.raw(kept())
+let current = $state.raw(load())
 
-function keep(change: Partial<Kept>) {
-  now = { ...now, ...change }
-  localStorage.setItem(stored, JSON.stringify(now))
+function save(change: Partial<Saved>) {
+  current = { ...current, ...change }
+  localStorage.setItem(storageKey, JSON.stringify(current))
 }
 
 /** The user's preferences in this browser, other than theme and language. */
 export const preferences = {
   get enterSends() {
-    return now.enterSends
+    return current.enterSends
   },
   set enterSends(enterSends) {
-    keep({ enterSends })
+    save({ enterSends })
   },
   get notices() {
-    return now.notices
+    return current.notices
   },
   /** Turns notifications on or off, requesting browser permission if needed. Returns the permission state. */
   async notify(on: boolean): Promise<NotificationPermission> {
     const allowed = on ? await Notification.requestPermission() : Notification.permission
-    keep({ notices: on && allowed === 'granted' ? 'mentions' : 'none' })
+    save({ notices: on && allowed === 'granted' ? 'mentions' : 'none' })
     return allowed
   },
 }

@@ -1,51 +1,51 @@
-import type { Desk } from './desk.svelte'
+import type { Navigation } from './desk.svelte'
 import type { Channel } from './model/types'
 
 /** Handles global keyboard shortcuts. The message list and the composer handle their own. */
-export function shortcut(event: KeyboardEvent, desk: Desk): void {
+export function shortcut(event: KeyboardEvent, nav: Navigation): void {
   if (event.defaultPrevented || event.isComposing) return
   const command = event.ctrlKey || event.metaKey
-  if (run(event, command, desk)) event.preventDefault()
+  if (run(event, command, nav)) event.preventDefault()
 }
 
-function run(event: KeyboardEvent, command: boolean, desk: Desk): boolean {
+function run(event: KeyboardEvent, command: boolean, nav: Navigation): boolean {
   const key = event.key.toLowerCase()
   if (command && !event.altKey && !event.shiftKey) {
-    if (key === 'k') return open(desk, 'switcher')
-    if (key === '/') return open(desk, 'keys')
-    if (key === ',') return open(desk, 'preferences')
-    const workspace = /^[1-9]$/.test(key) ? desk.app.workspaces[Number(key) - 1] : undefined
-    if (workspace && desk.app.workspaces.length > 1) {
-      desk.openWorkspace(workspace)
+    if (key === 'k') return open(nav, 'switcher')
+    if (key === '/') return open(nav, 'keys')
+    if (key === ',') return open(nav, 'preferences')
+    const workspace = /^[1-9]$/.test(key) ? nav.app.workspaces[Number(key) - 1] : undefined
+    if (workspace && nav.app.workspaces.length > 1) {
+      nav.openWorkspace(workspace)
       return true
     }
   }
   if (command && event.shiftKey && key === 'f') {
-    desk.search('')
+    nav.search('')
     return true
   }
-  if (command && event.shiftKey && key === 'l') return open(desk, 'browse')
+  if (command && event.shiftKey && key === 'l') return open(nav, 'browse')
   if (event.altKey && !command && (key === 'arrowdown' || key === 'arrowup')) {
-    return toChannel(desk, key === 'arrowdown' ? 1 : -1, event.shiftKey)
+    return toChannel(nav, key === 'arrowdown' ? 1 : -1, event.shiftKey)
   }
-  if (key === '?' && !typing(event.target)) return open(desk, 'keys')
+  if (key === '?' && !typing(event.target)) return open(nav, 'keys')
   return false
 }
 
-function open(desk: Desk, dialog: Desk['dialog']): boolean {
-  desk.dialog = desk.dialog === dialog ? undefined : dialog
+function open(nav: Navigation, dialog: Navigation['dialog']): boolean {
+  nav.dialog = nav.dialog === dialog ? undefined : dialog
   return true
 }
 
 /** Opens the next or previous channel, optionally skipping those without unread messages. */
-function toChannel(desk: Desk, step: 1 | -1, unread: boolean): boolean {
-  const channels = desk.workspace?.channels ?? []
-  const at = channels.findIndex((c) => c.id === desk.channelId)
+function toChannel(nav: Navigation, step: 1 | -1, unread: boolean): boolean {
+  const channels = nav.workspace?.channels ?? []
+  const at = channels.findIndex((c) => c.id === nav.channelId)
   const fits = (c: Channel) => !unread || (c.unread > 0 && !c.muted)
   for (let n = 1; n < channels.length; n++) {
     const channel = channels[(at + step * n + channels.length * n) % channels.length]
     if (!channel || !fits(channel)) continue
-    desk.openChannel(channel.id)
+    nav.openChannel(channel.id)
     return true
   }
   return false

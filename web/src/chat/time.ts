@@ -4,10 +4,10 @@ const dayMs = 24 * 60 * 60 * 1000
 
 /** Returns a format function that caches one Intl formatter per locale, because creating them is expensive. */
 function format(options: Intl.DateTimeFormatOptions): (time: number) => string {
-  const made = new Map<string, Intl.DateTimeFormat>()
+  const cache = new Map<string, Intl.DateTimeFormat>()
   return (time) => {
-    let known = made.get(language.tag)
-    if (!known) made.set(language.tag, (known = new Intl.DateTimeFormat(language.tag, options)))
+    let known = cache.get(language.tag)
+    if (!known) cache.set(language.tag, (known = new Intl.DateTimeFormat(language.tag, options)))
     return known.format(time)
   }
 }
@@ -43,12 +43,12 @@ export function dayName(time: number, now = Date.now()): string {
 }
 
 /** Returns the full date and time, for tooltips and screen readers. */
-export function fully(time: number): string {
+export function formatFull(time: number): string {
   return full(time)
 }
 
 /** Returns the time for a timestamp from today, and the date otherwise. */
-export function briefly(time: number, now = Date.now()): string {
+export function formatShort(time: number, now = Date.now()): string {
   if (dayOf(time) === dayOf(now)) return clock(time)
   return sameYear(time, now) ? day(time) : dayWithYear(time)
 }

@@ -3,7 +3,7 @@
  * cache-first. The HTML page is served network-first. Messages are cached by the page, not here. The worker also shows
  * notifications and opens the message when one is clicked.
  */
-import type { Way } from './notices'
+import type { NotificationTarget } from './notices'
 
 interface Extended extends Event {
   waitUntil(work: Promise<unknown>): void
@@ -11,7 +11,7 @@ interface Extended extends Event {
 
 interface Fetched extends Extended {
   readonly request: Request
-  respondWith(answer: Promise<Response>): void
+  respondWith(response: Promise<Response>): void
 }
 
 interface Clicked extends Extended {
@@ -20,12 +20,12 @@ interface Clicked extends Extended {
 
 interface Page {
   focus(): Promise<unknown>
-  postMessage(way: Way): void
+  postMessage(target: NotificationTarget): void
 }
 
-const store = 'parley-1'
+const cacheName = 'parley-1'
 const page = '/'
-const patienceMs = 2_000
+const networkTimeoutMs = 2_000
 /** Enough for the assets of several client versions. */
 const filesMax = 150
 
@@ -48,51 +48,51 @@ scope.addEventListener('fetch', (e: Fetched) => {
   if (e.request.mode === 'navigate') e.respondWith(open(e.request))
   else if (url.pathname.startsWith('/assets/')) e.respondWith(file(e.request))
 })
-scope.addEventListener('notificationclick', (e: Clicked) => e.waitUntil(lead(e.notification)))
+scope.addEventListener('notificationclick', (e: Clicked) => e.waitUntil(openNotification(e.notification)))
 
-async function lead(notification: Notification): Promise<void> {
+async function openNotification(notification: Notification): Promise<void> {
   notification.close()
-  const way = notification.data as Way
-  const [there] = await scope.clients.matchAll({ type: 'window', includeUncontrolled: true })
-  if (!there) return void (await scope.clients.openWindow(way.url))
-  there.postMessage(way)
-  await there.focus()
+  const target = notification.data as NotificationTarget
+  const [client] = await scope.clients.matchAll({ type: 'window', includeUncontrolled: true })
+  if (!client) return void (await scope.clients.openWindow(target.url))
+  client.postMessage(target)
+  await client.focus()
 }
 
 async function install(): Promise<void> {
-  const cache = await caches.open(store)
-  const answer = await fetch(page, { cache: 'no-cache' })
-  const files = [...(await answer.clone().text()).matchAll(/(?:src|href)="(\/[^"]+)"/g)].map((m) => m[1] ?? page)
+  const cache = await caches.open(cacheName)
+  const response = await fetch(page, { cache: 'no-cache' })
+  const files = [...(await response.clone().text()).matchAll(/(?:src|href)="(\/[^"]+)"/g)].map((m) => m[1] ?? page)
   await cache.addAll(files)
-  await cache.put(page, answer)
+  await cache.put(page, response)
   await scope.skipWaiting()
 }
 
 /** Fetches the HTML page, falling back to the cache. All routes share one cached page. */
 async function open(request: Request): Promise<Response> {
-  const cache = await caches.open(store)
+  const cache = await caches.open(cacheName)
   try {
-    const answer = await fetch(request, { signal: AbortSignal.timeout(patienceMs) })
-    if (!answer.ok) throw new Error(answer.statusText)
-    await cache.put(page, answer.clone())
-    return answer
+    const response = await fetch(request, { signal: AbortSignal.timeout(networkTimeoutMs) })
+    if (!response.ok) throw new Error(response.statusText)
+    await cache.put(page, response.clone())
+    return response
   } catch {
     return (await cache.match(page)) ?? fetch(request)
   }
 }
 
 async function file(request: Request): Promise<Response> {
-  const cache = await caches.open(store)
-  const kept = await cache.match(request)
-  if (kept) return kept
-  const answer = await fetch(request)
-  if (answer.ok) {
-    await cache.put(request, answer.clone())
+  const cache = await caches.open(cacheName)
+  const cached = await cache.match(request)
+  if (cached) return cached
+  const response = await fetch(request)
+  if (response.ok) {
+    await cache.put(request, response.clone())
     const all = await cache.keys()
     for (const old of all.slice(0, Math.max(0, all.length - filesMax)))
       if (new URL(old.url).pathname !== page) await cache.delete(old)
   }
-  return answer
+  return response
 }
 
 export {}

@@ -17,9 +17,9 @@
   import Workspaces from './pages/Workspaces.svelte'
   import Change from './parts/Change.svelte'
   import Settings from './parts/Settings.svelte'
-  import { words } from './strings/words.svelte'
+  import { i18n } from './strings/words.svelte'
 
-  const { t, f } = $derived(words)
+  const { t, f } = $derived(i18n)
   const nav = $derived([
     { to: '/', name: t.nav.overview, of: ['', 'cells'] },
     { to: '/workspaces', name: t.nav.workspaces, of: ['workspaces'] },
@@ -29,60 +29,60 @@
   ])
   const [page = '', id = ''] = $derived(route.parts)
   const all = $derived(fleet.value)
-  const alerts = $derived(all && !fleet.old && !fleet.trouble ? alertsOf(all) : [])
-  const keyMs = 60_000
+  const alerts = $derived(all && !fleet.stale && !fleet.error ? alertsOf(all) : [])
+  const keyCheckIntervalMs = 60_000
 
-  void session.begin()
+  void session.start()
 
   $effect(() => {
     if (session.state !== 'in') return
-    const stop = fleet.follow()
-    void session.keep()
-    const keep = setInterval(() => {
-      if (!document.hidden) void session.keep()
-    }, keyMs)
+    const stop = fleet.watch()
+    void session.renewKey()
+    const keyTimer = setInterval(() => {
+      if (!document.hidden) void session.renewKey()
+    }, keyCheckIntervalMs)
     return () => {
       stop()
-      clearInterval(keep)
+      clearInterval(keyTimer)
     }
   })
   // An expired or revoked session shows up as an authentication error on the next poll.
   $effect(() => {
-    if (fleet.trouble?.kind === 'unauthentic') void session.look()
+    if (fleet.error?.kind === 'unauthentic') void session.refresh()
   })
 
   // On a phone, the current page's navigation link may be scrolled out of view.
-  let way = $state<HTMLElement>()
+  let navElement = $state<HTMLElement>()
   $effect(() => {
     void page
-    way?.querySelector('[aria-current]')?.scrollIntoView({ block: 'nearest', inline: 'nearest' })
+    navElement?.querySelector('[aria-current]')?.scrollIntoView({ block: 'nearest', inline: 'nearest' })
   })
 
-  const says = (a: Alert) =>
+  const alertText = (a: Alert) =>
     ({
-      unseen: () => t.state.unseenRegion(a.of),
-      node: () => t.state.node(a.of),
-      silent: () => t.state.silent(a.of),
-      trouble: () => t.state.trouble(a.count),
-      halted: () => t.state.halted(a.of),
-      drained: () => t.state.drained(a.of, a.count),
+      unseen: () => t.state.unreachableRegion(a.subject),
+      node: () => t.state.node(a.subject),
+      silent: () => t.state.silent(a.subject),
+      trouble: () => t.state.error(a.count),
+      halted: () => t.state.halted(a.subject),
+      drained: () => t.state.drained(a.subject, a.count),
     })[a.kind]()
 </script>
 
 <svelte:head><title>{nav.find((n) => n.of.includes(page))?.name ?? t.nav.overview} · {t.product}</title></svelte:head>
-<svelte:document onclick={route.follow} />
+<svelte:document onclick={route.onLinkClick} />
 
-{#if session.state === 'looking'}
+{#if session.state === 'loading'}
   <main class="page">
     <Progress label={t.loading} />
-    {#if session.trouble}<p class="quiet">{session.trouble}</p>{/if}
+    {#if session.error}<p class="quiet">{session.error}</p>{/if}
   </main>
 {:else if session.state === 'out' || session.link}
   <SignIn />
 {:else}
   <a class="skip" href="#main">{t.skip}</a>
   <header>
-    <nav bind:this={way} aria-label={t.menu}>
+    <nav bind:this={navElement} aria-label={t.menu}>
       {#each nav as n (n.to)}
         <a href={n.to} aria-current={n.of.includes(page) ? 'page' : undefined}>{n.name}</a>
       {/each}
@@ -90,27 +90,30 @@
     <Settings />
   </header>
   <main id="main" class="page" tabindex="-1">
-    {#if fleet.trouble || fleet.old || client.elsewhere || alerts.length}
+    {#if fleet.error || fleet.stale || client.failoverNode || alerts.length}
       <div class="notices">
-        {#if fleet.trouble?.kind === 'unreachable'}
-          <Notice kind="bad">{t.state.lost} {fleet.at ? t.state.asOf(f.exact(fleet.at * 1000)) : ''}</Notice>
-        {:else if fleet.trouble}
-          <Notice kind="bad">{fleet.trouble.message}</Notice>
-        {:else if fleet.old}
+        {#if fleet.error?.kind === 'unreachable'}
+          <Notice kind="bad">
+            {t.state.lost}
+            {fleet.updatedAt ? t.state.asOf(f.exact(fleet.updatedAt * 1000)) : ''}
+          </Notice>
+        {:else if fleet.error}
+          <Notice kind="bad">{fleet.error.message}</Notice>
+        {:else if fleet.stale}
           <Notice kind="bad">{t.state.noLeader(all?.node ?? '')}</Notice>
-        {:else if client.elsewhere}
-          <Notice kind="warn">{t.state.elsewhere(all?.node ?? '')}</Notice>
+        {:else if client.failoverNode}
+          <Notice kind="warn">{t.state.failover(all?.node ?? '')}</Notice>
         {/if}
-        {#each alerts as a (a.kind + a.of)}
+        {#each alerts as a (a.kind + a.subject)}
           <Notice kind={a.kind === 'drained' ? 'info' : 'warn'}>
-            {says(a)}
-            {#if a.to && a.to !== route.path}<a href={a.to}>{t.state.look}</a>{/if}
+            {alertText(a)}
+            {#if a.to && a.to !== route.path}<a href={a.to}>{t.state.viewDetails}</a>{/if}
           </Notice>
         {/each}
       </div>
     {/if}
     {#if !all}
-      {#if !fleet.trouble}<Progress label={t.loading} />{/if}
+      {#if !fleet.error}<Progress label={t.loading} />{/if}
     {:else if page === ''}
       <Overview f={all} />
     {:else if page === 'cells' && id}

@@ -8,7 +8,7 @@
    * The attributes forwarded to the native button. They are listed explicitly because spreading `...rest` accounted for
    * two thirds of a button's render cost, and a channel page has fifteen buttons.
    */
-  type Given =
+  type ForwardedAttribute =
     | 'class'
     | 'type'
     | 'form'
@@ -22,7 +22,7 @@
     | 'aria-haspopup'
     | 'aria-pressed'
 
-  interface Props extends Pick<HTMLButtonAttributes, Given> {
+  interface Props extends Pick<HTMLButtonAttributes, ForwardedAttribute> {
     /** Use `primary` once per page or dialog. `plain` has no border and suits toolbars and lists. */
     kind?: 'primary' | 'normal' | 'plain' | 'danger'
     icon?: IconNode
@@ -36,7 +36,7 @@
   }
 
   let {
-    class: more,
+    class: className,
     type = 'button',
     form,
     title,
@@ -44,7 +44,7 @@
     disabled,
     onclick,
     'aria-label': name,
-    'aria-disabled': unable,
+    'aria-disabled': ariaDisabled,
     'aria-expanded': expanded,
     'aria-haspopup': popup,
     'aria-pressed': pressed,
@@ -64,11 +64,11 @@
   {form}
   {tabindex}
   {onclick}
-  class={['button', kind, small && 'small', !children && 'square', more]}
+  class={['button', kind, small && 'small', !children && 'square', className]}
   disabled={disabled || busy}
   aria-busy={busy || undefined}
   aria-label={label ?? name}
-  aria-disabled={unable}
+  aria-disabled={ariaDisabled}
   aria-expanded={expanded}
   aria-haspopup={popup}
   aria-pressed={pressed}

@@ -2,7 +2,7 @@
   import { X } from 'lucide'
   import type { Snippet } from 'svelte'
   import Button from './Button.svelte'
-  import { words } from './words'
+  import { uiStrings } from './words'
 
   interface Props {
     title: string
@@ -23,7 +23,7 @@
     return () => dialog.close()
   }
 
-  let pressedBeside = false
+  let pressedBackdrop = false
 </script>
 
 <dialog
@@ -34,15 +34,15 @@
     event.preventDefault()
     onclose()
   }}
-  onpointerdown={(event) => (pressedBeside = event.target === event.currentTarget)}
+  onpointerdown={(event) => (pressedBackdrop = event.target === event.currentTarget)}
   onclick={(event) => {
-    if (pressedBeside && event.target === event.currentTarget) onclose()
+    if (pressedBackdrop && event.target === event.currentTarget) onclose()
   }}
 >
   <div class="inside">
     <header>
       <h2 id="{id}-title" class="cut">{title}</h2>
-      <Button kind="plain" icon={X} label={words.close} onclick={onclose} />
+      <Button kind="plain" icon={X} label={uiStrings.close} onclick={onclose} />
     </header>
     <div class="content">{@render children()}</div>
     {#if actions}<footer>{@render actions()}</footer>{/if}

@@ -44,7 +44,7 @@
     return [...menu.querySelectorAll<HTMLElement>('button:not(:disabled)')]
   }
 
-  function keys(event: KeyboardEvent & { currentTarget: HTMLElement }) {
+  function onKeydown(event: KeyboardEvent & { currentTarget: HTMLElement }) {
     const all = entries(event.currentTarget)
     const at = all.indexOf(document.activeElement as HTMLElement)
     const to = { ArrowDown: at + 1, ArrowUp: at - 1, Home: 0, End: all.length - 1 }[event.key]
@@ -69,7 +69,13 @@
 
 {#if open && button}
   <Popover anchor={button} {align} onclose={close}>
-    <div role="menu" tabindex="-1" aria-label={label} onkeydown={keys} {@attach (menu) => entries(menu)[0]?.focus()}>
+    <div
+      role="menu"
+      tabindex="-1"
+      aria-label={label}
+      onkeydown={onKeydown}
+      {@attach (menu) => entries(menu)[0]?.focus()}
+    >
       {#each items as item, i (i)}
         {#if item === 'line'}
           <hr />

@@ -2,7 +2,7 @@
   import { X } from 'lucide'
   import Button from './Button.svelte'
   import { toasts } from './toasts.svelte'
-  import { words } from './words'
+  import { uiStrings } from './words'
 </script>
 
 <!-- Mount once per page. The live region always exists so that screen readers announce new toasts. -->
@@ -16,14 +16,14 @@
           kind="plain"
           small
           onclick={() => {
-            toasts.drop(toast.id)
+            toasts.dismiss(toast.id)
             action.run()
           }}
         >
           {action.label}
         </Button>
       {/if}
-      <Button kind="plain" small icon={X} label={words.close} onclick={() => toasts.drop(toast.id)} />
+      <Button kind="plain" small icon={X} label={uiStrings.close} onclick={() => toasts.dismiss(toast.id)} />
     </div>
   {/each}
 </div>

@@ -2,15 +2,15 @@
 export const languages = { en: 'English', de: 'Deutsch' } as const
 export type Language = keyof typeof languages
 
-const stored = 'parley.language'
+const storageKey = 'parley.language'
 const loaders: (() => Promise<void>)[] = []
 
 let current = $state<Language>('en')
 let tag = $state('en')
 
 /** Returns the saved language, or else the first supported one of the browser's languages. */
-function wanted(): Language {
-  const own = localStorage.getItem(stored)
+function preferredLanguage(): Language {
+  const own = localStorage.getItem(storageKey)
   for (const tag of own ? [own] : navigator.languages) {
     const code = tag.slice(0, 2).toLowerCase()
     if (code in languages) return code as Language
@@ -28,15 +28,15 @@ export const language = {
   },
   /** Loads the preferred language. Call it before mounting the page. */
   async start() {
-    await show(wanted())
+    await activate(preferredLanguage())
   },
   async choose(chosen: Language) {
-    localStorage.setItem(stored, chosen)
-    await show(chosen)
+    localStorage.setItem(storageKey, chosen)
+    await activate(chosen)
   },
 }
 
-async function show(chosen: Language) {
+async function activate(chosen: Language) {
   if (chosen !== 'en') await Promise.all(loaders.map((load) => load()))
   current = chosen
   tag = navigator.languages.find((own) => own.toLowerCase().startsWith(chosen)) ?? chosen

@@ -1,25 +1,25 @@
 export type Theme = 'system' | 'light' | 'dark'
 
-const stored = 'parley.theme'
+const storageKey = 'parley.theme'
 
 let theme = $state<Theme>('system')
 
 /** The theme preference. theme.js applies it before first paint to avoid a light flash in dark mode. */
-export const look = {
+export const appearance = {
   get theme() {
     return theme
   },
   start() {
-    const own = localStorage.getItem(stored)
-    theme = own === 'light' || own === 'dark' ? own : 'system'
+    const saved = localStorage.getItem(storageKey)
+    theme = saved === 'light' || saved === 'dark' ? saved : 'system'
   },
   choose(chosen: Theme) {
     theme = chosen
     if (chosen === 'system') {
-      localStorage.removeItem(stored)
+      localStorage.removeItem(storageKey)
       delete document.documentElement.dataset.theme
     } else {
-      localStorage.setItem(stored, chosen)
+      localStorage.setItem(storageKey, chosen)
       document.documentElement.dataset.theme = chosen
     }
   },

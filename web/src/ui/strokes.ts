@@ -1,14 +1,14 @@
 import type { IconNode } from 'lucide'
 
-const made = new WeakMap<IconNode, string>()
+const cache = new WeakMap<IconNode, string>()
 
 /** Merges an icon's shapes into one SVG path, so that 1,000 channel icons need 1,000 elements instead of 5,000. */
 export function strokes(icon: IconNode): string {
-  const there = made.get(icon)
-  if (there !== undefined) return there
+  const cached = cache.get(icon)
+  if (cached !== undefined) return cached
   // Reset to the origin before each shape, because a path may start with a relative move.
   const all = icon.map(([shape, a]) => `M0 0${path(shape, a)}`).join('')
-  made.set(icon, all)
+  cache.set(icon, all)
   return all
 }
 

@@ -5,8 +5,8 @@ export interface Toast {
   readonly action?: { readonly label: string; readonly run: () => void }
 }
 
-const shownMax = 3
-const shownFor = 6_000
+const maxVisible = 3
+const durationMs = 6_000
 
 let next = 0
 let shown = $state.raw<readonly Toast[]>([])
@@ -15,7 +15,7 @@ export const toasts = {
   get shown() {
     return shown
   },
-  drop(id: number) {
+  dismiss(id: number) {
     shown = shown.filter((toast) => toast.id !== id)
   },
 }
@@ -23,12 +23,12 @@ export const toasts = {
 /** Shows a toast for a few seconds. An error toast stays until it is dismissed or displaced by newer toasts. */
 export function toast(text: string, options: { bad?: boolean; action?: Toast['action'] } = {}) {
   const id = next++
-  shown = [...shown.slice(1 - shownMax), { id, text, bad: options.bad ?? false, action: options.action }]
-  if (!options.bad) setTimeout(() => toasts.drop(id), shownFor)
+  shown = [...shown.slice(1 - maxVisible), { id, text, bad: options.bad ?? false, action: options.action }]
+  if (!options.bad) setTimeout(() => toasts.dismiss(id), durationMs)
 }
 
 /** Shows an error toast if the promise rejects. Use it for promises that are not awaited. */
-export function told(promise: Promise<unknown>) {
+export function toastOnError(promise: Promise<unknown>) {
   promise.catch((problem: unknown) =>
     toast(problem instanceof Error ? problem.message : String(problem), { bad: true }),
   )

@@ -2,4 +2,4 @@ import { strings } from './language.svelte'
 import * as en from './strings/en'
 
 /** The strings for components that both clients share. */
-export const words = strings(en.ui, async () => (await import('./strings/de')).ui)
+export const uiStrings = strings(en.ui, async () => (await import('./strings/de')).ui)

@@ -11,7 +11,7 @@ const query = new URLSearchParams(location.search)
 const number = (name: string, usual: number) => Number(query.get(name) ?? usual)
 
 const app = openFakeApp({
-  people: number('people', 30),
+  users: number('people', 30),
   channels: number('channels', 12),
   messages: number('messages', 400),
 })

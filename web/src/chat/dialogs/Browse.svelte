@@ -6,34 +6,34 @@
   import Field from '../../ui/Field.svelte'
   import Icon from '../../ui/Icon.svelte'
   import Progress from '../../ui/Progress.svelte'
-  import { told } from '../../ui/toasts.svelte'
-  import { getDesk } from '../desk.svelte'
+  import { toastOnError } from '../../ui/toasts.svelte'
+  import { getNavigation } from '../desk.svelte'
   import type { ChannelInfo, Workspace } from '../model/types'
   import { t } from '../t'
 
   let { workspace, onclose }: { workspace: Workspace; onclose: () => void } = $props()
-  const desk = getDesk()
+  const nav = getNavigation()
 
   let query = $state('')
   let channels = $state.raw<readonly ChannelInfo[]>([])
   let next = $state<string>()
   let loading = $state(true)
   let problem = $state('')
-  let turn = 0
+  let requestId = 0
 
   async function load(cursor?: string) {
-    const own = ++turn
+    const thisRequest = ++requestId
     loading = true
     problem = ''
     try {
       const page = await workspace.browse({ query: query.trim(), cursor })
-      if (own !== turn) return
+      if (thisRequest !== requestId) return
       channels = cursor ? [...channels, ...page.items] : page.items
       next = page.next
     } catch (err) {
-      if (own === turn) problem = err instanceof Error ? err.message : String(err)
+      if (thisRequest === requestId) problem = err instanceof Error ? err.message : String(err)
     } finally {
-      if (own === turn) loading = false
+      if (thisRequest === requestId) loading = false
     }
   }
 
@@ -45,7 +45,7 @@
 
   function open(channel: ChannelInfo) {
     onclose()
-    desk.openChannel(channel.id)
+    nav.openChannel(channel.id)
   }
 
   async function join(channel: ChannelInfo) {
@@ -71,7 +71,9 @@
           {#if channel.isMember}
             <span class="joined">{t.joined}</span>
           {:else}
-            <Button small aria-label={t.joinChannel(channel.name)} onclick={() => told(join(channel))}>{t.join}</Button>
+            <Button small aria-label={t.joinChannel(channel.name)} onclick={() => toastOnError(join(channel))}>
+              {t.join}
+            </Button>
           {/if}
         </li>
       {/each}
@@ -82,7 +84,7 @@
       <Button onclick={() => load(next)}>{t.more}</Button>
     {:else if channels.length === 0 && !problem}
       <Empty icon={Hash} title={t.noSuchChannel}>
-        <Button onclick={() => (desk.dialog = 'create')}>{t.newChannel}</Button>
+        <Button onclick={() => (nav.dialog = 'create')}>{t.newChannel}</Button>
       </Empty>
     {/if}
   </div>

@@ -2,12 +2,12 @@
   import Button from '../../ui/Button.svelte'
   import Dialog from '../../ui/Dialog.svelte'
   import Field from '../../ui/Field.svelte'
-  import { getDesk } from '../desk.svelte'
+  import { getNavigation } from '../desk.svelte'
   import type { Problem, Workspace } from '../model/types'
   import { t } from '../t'
 
   let { workspace, onclose }: { workspace: Workspace; onclose: () => void } = $props()
-  const desk = getDesk()
+  const nav = getNavigation()
   const id = $props.id()
 
   let name = $state('')
@@ -17,16 +17,16 @@
   let problem = $state.raw<Problem>()
 
   /** The normalized channel name, in lowercase and without spaces. The hint previews it. */
-  const proper = $derived(name.trim().toLowerCase().replace(/^#+/, '').replace(/\s+/g, '-'))
+  const normalizedName = $derived(name.trim().toLowerCase().replace(/^#+/, '').replace(/\s+/g, '-'))
 
   async function create(event: SubmitEvent) {
     event.preventDefault()
     busy = true
     problem = undefined
     try {
-      const channel = await workspace.createChannel({ name: proper, topic: topic.trim(), private: isPrivate })
+      const channel = await workspace.createChannel({ name: normalizedName, topic: topic.trim(), private: isPrivate })
       onclose()
-      desk.openChannel(channel.id)
+      nav.openChannel(channel.id)
     } catch (err) {
       problem = err as Problem
     } finally {
@@ -47,7 +47,7 @@
       placeholder={t.channelNameExample}
       bind:value={name}
       error={errorOf('name') ?? (problem && problem.field !== 'topic' ? problem.message : undefined)}
-      hint={proper && proper !== name ? t.willBe(proper) : undefined}
+      hint={normalizedName && normalizedName !== name ? t.willBe(normalizedName) : undefined}
     />
     <Field label={t.topic} placeholder={t.topicHint} maxlength={250} bind:value={topic} error={errorOf('topic')} />
     <label>
@@ -57,7 +57,7 @@
   </form>
   {#snippet actions()}
     <Button onclick={onclose}>{t.cancel}</Button>
-    <Button type="submit" form={id} kind="primary" {busy} disabled={!proper}>{t.create}</Button>
+    <Button type="submit" form={id} kind="primary" {busy} disabled={!normalizedName}>{t.create}</Button>
   {/snippet}
 </Dialog>
 

@@ -2,14 +2,14 @@
   import Button from '../../ui/Button.svelte'
   import Dialog from '../../ui/Dialog.svelte'
   import { language, languages, type Language } from '../../ui/language.svelte'
-  import { look, type Theme } from '../../ui/look.svelte'
+  import { appearance, type Theme } from '../../ui/look.svelte'
   import Notice from '../../ui/Notice.svelte'
   import Progress from '../../ui/Progress.svelte'
-  import { told } from '../../ui/toasts.svelte'
+  import { toastOnError } from '../../ui/toasts.svelte'
   import type { Device, Workspace } from '../model/types'
   import { preferences } from '../preferences.svelte'
   import { t } from '../t'
-  import { briefly } from '../time'
+  import { formatShort } from '../time'
 
   let { workspace, onclose }: { workspace: Workspace; onclose: () => void } = $props()
 
@@ -33,7 +33,7 @@
   })
 
   async function end(device: Device) {
-    await workspace.endDevice(device.id)
+    await workspace.revokeSession(device.id)
     attempt++
   }
 </script>
@@ -44,7 +44,12 @@
     <div class="choice" role="radiogroup" aria-labelledby="theme">
       {#each themes as [value, label] (value)}
         <label>
-          <input type="radio" name="theme" checked={look.theme === value} onchange={() => look.choose(value)} />
+          <input
+            type="radio"
+            name="theme"
+            checked={appearance.theme === value}
+            onchange={() => appearance.choose(value)}
+          />
           {label}
         </label>
       {/each}
@@ -56,7 +61,7 @@
       <span>{t.language}</span>
       <select
         value={language.current}
-        onchange={(event) => told(language.choose(event.currentTarget.value as Language))}
+        onchange={(event) => toastOnError(language.choose(event.currentTarget.value as Language))}
       >
         {#each Object.entries(languages) as [code, name] (code)}<option value={code} lang={code}>{name}</option>{/each}
       </select>
@@ -75,7 +80,7 @@
         role="switch"
         disabled={permission === 'denied'}
         checked={preferences.notices === 'mentions' && permission === 'granted'}
-        onchange={(event) => told(notify(event.currentTarget.checked))}
+        onchange={(event) => toastOnError(notify(event.currentTarget.checked))}
       />
     </label>
     {#if permission === 'denied'}<Notice kind="warn">{supported ? t.notifyDenied : t.notifyMissing}</Notice>{/if}
@@ -92,10 +97,12 @@
           <li>
             <span class="words">
               <bdi class="cut">{device.name || t.unknownDevice}</bdi>
-              <small>{device.here ? t.thisDevice : t.lastSeen(briefly(device.seen))}</small>
+              <small>{device.here ? t.thisDevice : t.lastSeen(formatShort(device.seen))}</small>
             </span>
             {#if !device.here}
-              <Button small aria-label={t.endDevice(device.name)} onclick={() => told(end(device))}>{t.signOut}</Button>
+              <Button small aria-label={t.endDevice(device.name)} onclick={() => toastOnError(end(device))}>
+                {t.signOut}
+              </Button>
             {/if}
           </li>
         {/each}

@@ -1,22 +1,22 @@
 <script lang="ts">
   import { Hash, Lock, MessageSquare, Search } from 'lucide'
   import Icon from '../../ui/Icon.svelte'
-  import { words } from '../../ui/words'
+  import { uiStrings } from '../../ui/words'
   import Avatar from '../Avatar.svelte'
-  import { getDesk } from '../desk.svelte'
-  import type { ChannelInfo, Found, Person, SearchHit, Workspace } from '../model/types'
+  import { getNavigation } from '../desk.svelte'
+  import type { ChannelInfo, Found, User, SearchHit, Workspace } from '../model/types'
   import { plain } from '../plain'
   import { t } from '../t'
-  import { briefly } from '../time'
+  import { formatShort } from '../time'
 
   /** The Ctrl+K quick switcher. It matches channels and users immediately and searches messages after a short delay. */
   let { workspace, onclose }: { workspace: Workspace; onclose: () => void } = $props()
-  const desk = getDesk()
+  const nav = getNavigation()
   const id = $props.id()
 
   let query = $state('')
   let channels = $state.raw<readonly ChannelInfo[]>([])
-  let people = $state.raw<readonly Person[]>([])
+  let users = $state.raw<readonly User[]>([])
   let hits = $state.raw<readonly SearchHit[]>([])
   /** The key of the selected entry. Using a key preserves the selection when late results reorder the list. */
   let chosen = $state('')
@@ -24,7 +24,7 @@
   /** The entries for an empty query: channels with mentions, then unread ones, then the most recently active. */
   const recent = $derived(
     workspace.channels
-      .filter((c) => c.id !== desk.channelId)
+      .filter((c) => c.id !== nav.channelId)
       .sort(
         (a, b) =>
           Number(b.mentions > 0) - Number(a.mentions > 0) ||
@@ -38,40 +38,40 @@
     const text = query.trim()
     chosen = ''
     if (!text) {
-      channels = people = hits = []
+      channels = users = hits = []
       return
     }
-    let over = false
+    let canceled = false
     const bare = text.replace(/^[@#]/, '')
     const kinds = text.startsWith('#')
       ? (['channel'] as const)
       : text.startsWith('@')
         ? (['person'] as const)
         : undefined
-    const take = (found: Found) => {
-      if (!over) ({ channels, people } = found)
+    const showResults = (found: Found) => {
+      if (!canceled) ({ channels, users } = found)
     }
-    void workspace.find(bare, { limit: 6, kinds, known: true }).then(take)
-    void workspace.find(bare, { limit: 6, kinds }).then(take)
+    void workspace.find(bare, { limit: 6, kinds, known: true }).then(showResults)
+    void workspace.find(bare, { limit: 6, kinds }).then(showResults)
     const wait = setTimeout(async () => {
       const page = await workspace.search(text).catch(() => undefined)
-      if (!over) hits = page?.items.slice(0, 5) ?? []
+      if (!canceled) hits = page?.items.slice(0, 5) ?? []
     }, 200)
     return () => {
-      over = true
+      canceled = true
       clearTimeout(wait)
     }
   })
 
   type Entry =
     | { key: string; kind: 'channel'; channel: ChannelInfo }
-    | { key: string; kind: 'person'; person: Person }
+    | { key: string; kind: 'person'; user: User }
     | { key: string; kind: 'hit'; hit: SearchHit }
     | { key: string; kind: 'search' }
 
   const entries = $derived<Entry[]>([
     ...(query.trim() ? channels : recent).map((channel) => ({ key: channel.id, kind: 'channel' as const, channel })),
-    ...people.map((person) => ({ key: person.id, kind: 'person' as const, person })),
+    ...users.map((user) => ({ key: user.id, kind: 'person' as const, user })),
     ...hits.map((hit) => ({ key: hit.message.id, kind: 'hit' as const, hit })),
     ...(query.trim() ? [{ key: 'search', kind: 'search' as const }] : []),
   ])
@@ -86,13 +86,13 @@
   function go(entry: Entry | undefined) {
     if (!entry) return
     onclose()
-    if (entry.kind === 'channel') desk.openChannel(entry.channel.id)
-    else if (entry.kind === 'person') desk.search(`from:${entry.person.name}`)
-    else if (entry.kind === 'hit') desk.openMessage(entry.hit.message)
-    else desk.search(query.trim())
+    if (entry.kind === 'channel') nav.openChannel(entry.channel.id)
+    else if (entry.kind === 'person') nav.search(`from:${entry.user.name}`)
+    else if (entry.kind === 'hit') nav.openMessage(entry.hit.message)
+    else nav.search(query.trim())
   }
 
-  function keys(event: KeyboardEvent) {
+  function onKeydown(event: KeyboardEvent) {
     if (event.isComposing) return
     const to = { ArrowDown: at + 1, ArrowUp: at - 1 }[event.key]
     if (to !== undefined) {
@@ -135,9 +135,9 @@
         aria-expanded={entries.length > 0}
         aria-controls={entries.length > 0 ? `${id}-list` : undefined}
         aria-activedescendant={entries.length > 0 ? `${id}-${at}` : undefined}
-        onkeydown={keys}
+        onkeydown={onKeydown}
       />
-      <button onclick={onclose}>{words.close}</button>
+      <button onclick={onclose}>{uiStrings.close}</button>
     </div>
     {#if entries.length > 0}<div role="listbox" id="{id}-list" aria-label={t.found}>
         {#each entries as entry, i (entry.key)}
@@ -156,13 +156,13 @@
               <bdi class="cut">{entry.channel.name}</bdi>
               <span class="about cut">{entry.channel.isMember ? '' : t.notJoined}</span>
             {:else if entry.kind === 'person'}
-              <Avatar person={entry.person} size={22} presence />
-              <bdi class="cut">{entry.person.label}</bdi>
+              <Avatar user={entry.user} size={22} presence />
+              <bdi class="cut">{entry.user.label}</bdi>
               <span class="about cut">{t.messagesBy}</span>
             {:else if entry.kind === 'hit'}
               <Icon icon={MessageSquare} />
               <bdi class="cut">{entry.hit.message.author.label}: {plain(entry.hit.message, workspace)}</bdi>
-              <span class="about cut">#{entry.hit.channel.name} · {briefly(entry.hit.message.time)}</span>
+              <span class="about cut">#{entry.hit.channel.name} · {formatShort(entry.hit.message.time)}</span>
             {:else}
               <Icon icon={Search} />
               <span class="cut">{t.searchFor(query.trim())}</span>

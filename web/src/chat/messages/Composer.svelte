@@ -4,12 +4,12 @@
   import Button from '../../ui/Button.svelte'
   import Popover from '../../ui/Popover.svelte'
   import Avatar from '../Avatar.svelte'
-  import { getDesk } from '../desk.svelte'
+  import { getNavigation } from '../desk.svelte'
   import type { Timeline, Workspace } from '../model/types'
   import { preferences } from '../preferences.svelte'
   import { t } from '../t'
-  import { asked, choices, linked, type Asked, type Choice } from './complete'
-  import { pasted } from './paste'
+  import { findTrigger, findSuggestions, linkChannels, type Trigger, type Suggestion } from './complete'
+  import { formatPaste } from './paste'
 
   interface Props {
     workspace: Workspace
@@ -23,22 +23,22 @@
   }
 
   let { workspace, channelId, timeline, label, onpost, onup }: Props = $props()
-  const desk = getDesk()
+  const nav = getNavigation()
   const id = $props.id()
 
   /** The server's limit on message length. */
-  const longest = 40_000
+  const maxLength = 40_000
 
   let field = $state<HTMLTextAreaElement>()
-  let smile = $state<HTMLButtonElement>()
+  let emojiButton = $state<HTMLButtonElement>()
   let picking = $state(false)
-  let question = $state.raw<Asked>()
-  let offered = $state.raw<readonly Choice[]>([])
+  let trigger = $state.raw<Trigger>()
+  let suggestions = $state.raw<readonly Suggestion[]>([])
   let chosen = $state(0)
 
   const touch = matchMedia('(pointer: coarse)').matches
   const empty = $derived(timeline.draft.trim() === '')
-  const tooLong = $derived(timeline.draft.length > longest)
+  const tooLong = $derived(timeline.draft.length > maxLength)
 
   export function focus() {
     field?.focus()
@@ -60,45 +60,45 @@
     }
   }
 
-  async function offer() {
+  async function suggest() {
     if (!field) return
-    const now = field.selectionStart === field.selectionEnd ? asked(field.value, field.selectionStart) : undefined
-    question = now
+    const now = field.selectionStart === field.selectionEnd ? findTrigger(field.value, field.selectionStart) : undefined
+    trigger = now
     if (!now) {
-      offered = []
+      suggestions = []
       return
     }
-    const first = await choices(now, desk.app, workspace, channelId, true)
-    if (question !== now) return
-    offered = first
+    const first = await findSuggestions(now, nav.app, workspace, channelId, true)
+    if (trigger !== now) return
+    suggestions = first
     chosen = 0
-    const all = await choices(now, desk.app, workspace, channelId)
-    if (question !== now || offered !== first) return
-    const taken = first[chosen]?.id
-    offered = all
+    const all = await findSuggestions(now, nav.app, workspace, channelId)
+    if (trigger !== now || suggestions !== first) return
+    const selectedId = first[chosen]?.id
+    suggestions = all
     chosen = Math.max(
       0,
-      all.findIndex((c) => c.id === taken),
+      all.findIndex((c) => c.id === selectedId),
     )
   }
 
-  function take(choice: Choice | undefined) {
-    if (question && choice) insert(choice.insert, question.start, question.end)
-    question = undefined
-    offered = []
+  function acceptSuggestion(choice: Suggestion | undefined) {
+    if (trigger && choice) insert(choice.insert, trigger.start, trigger.end)
+    trigger = undefined
+    suggestions = []
   }
 
   function post() {
     if (empty || tooLong) return
-    timeline.post(linked(timeline.draft.replace(/^\s*\n|\s+$/g, ''), workspace))
+    timeline.post(linkChannels(timeline.draft.replace(/^\s*\n|\s+$/g, ''), workspace))
     timeline.draft = ''
-    question = undefined
-    offered = []
+    trigger = undefined
+    suggestions = []
     onpost()
   }
 
   /** Adds or removes formatting markers around the selection. */
-  async function mark(before: string, after = before) {
+  async function toggleFormat(before: string, after = before) {
     if (!field) return
     const { selectionStart: from, selectionEnd: to, value } = field
     const inside = value.slice(from, to)
@@ -111,12 +111,12 @@
   }
 
   /** Adds a prefix to each selected line. */
-  function begin(lines: string) {
+  function prefixLines(prefix: string) {
     if (!field) return
     const { selectionStart, selectionEnd, value } = field
     const from = value.lastIndexOf('\n', selectionStart - 1) + 1
     const text = value.slice(from, selectionEnd)
-    insert(text.replace(/^/gm, lines), from, selectionEnd)
+    insert(text.replace(/^/gm, prefix), from, selectionEnd)
   }
 
   function inCode() {
@@ -125,14 +125,14 @@
   }
 
   function choiceKeys(event: KeyboardEvent): boolean {
-    if (offered.length === 0) return false
+    if (suggestions.length === 0) return false
     // If the user has already typed the whole suggestion, Enter sends the message.
-    const typed = question && field?.value.slice(question.start, question.end)
-    if (event.key === 'Enter' && offered[chosen]?.insert.trim() === typed) return false
+    const typed = trigger && field?.value.slice(trigger.start, trigger.end)
+    if (event.key === 'Enter' && suggestions[chosen]?.insert.trim() === typed) return false
     const to = { ArrowDown: chosen + 1, ArrowUp: chosen - 1 }[event.key]
-    if (to !== undefined) chosen = (to + offered.length) % offered.length
-    else if (event.key === 'Tab' || event.key === 'Enter') take(offered[chosen])
-    else if (event.key === 'Escape') offered = []
+    if (to !== undefined) chosen = (to + suggestions.length) % suggestions.length
+    else if (event.key === 'Tab' || event.key === 'Enter') acceptSuggestion(suggestions[chosen])
+    else if (event.key === 'Escape') suggestions = []
     else return false
     return true
   }
@@ -140,10 +140,10 @@
   function markKeys(event: KeyboardEvent): boolean {
     if (!(event.ctrlKey || event.metaKey) || event.altKey) return false
     const key = event.key.toLowerCase()
-    if (key === 'b') void mark('*')
-    else if (key === 'i') void mark('_')
-    else if (event.shiftKey && key === 'x') void mark('~')
-    else if (event.shiftKey && key === 'c') void mark('`')
+    if (key === 'b') void toggleFormat('*')
+    else if (key === 'i') void toggleFormat('_')
+    else if (event.shiftKey && key === 'x') void toggleFormat('~')
+    else if (event.shiftKey && key === 'c') void toggleFormat('`')
     else return false
     return true
   }
@@ -156,7 +156,7 @@
 
   let plainPaste = false
 
-  function keys(event: KeyboardEvent) {
+  function onKeydown(event: KeyboardEvent) {
     plainPaste = event.shiftKey
     // Leave keys to the IME during composition, for example of Chinese or Japanese text.
     if (event.isComposing) return
@@ -173,7 +173,7 @@
   function paste(event: ClipboardEvent) {
     const data = event.clipboardData
     if (!data || plainPaste || inCode()) return
-    const text = pasted({
+    const text = formatPaste({
       text: data.getData('text/plain'),
       html: data.getData('text/html'),
       fromEditor: data.types.includes('vscode-editor-data'),
@@ -184,13 +184,13 @@
     insert(`${before && !before.endsWith('\n') ? '\n' : ''}${text}\n`)
   }
 
-  const typists = $derived(timeline.typists.map((person) => person.label))
+  const typists = $derived(timeline.typists.map((user) => user.label))
 </script>
 
 <div class="composer">
-  {#if offered.length > 0}
+  {#if suggestions.length > 0}
     <div class="choices" role="listbox" id="{id}-choices" aria-label={t.suggestions}>
-      {#each offered as choice, i (choice.id)}
+      {#each suggestions as choice, i (choice.id)}
         <!-- Focus stays in the input, which handles keyboard selection. -->
         <!-- svelte-ignore a11y_click_events_have_key_events -->
         <div
@@ -199,9 +199,9 @@
           id="{id}-{i}"
           aria-selected={i === chosen}
           onpointerdown={(event) => event.preventDefault()}
-          onclick={() => take(choice)}
+          onclick={() => acceptSuggestion(choice)}
         >
-          {#if choice.personId}<Avatar person={workspace.person(choice.personId)} size={22} presence />{/if}
+          {#if choice.userId}<Avatar user={workspace.user(choice.userId)} size={22} presence />{/if}
           {#if choice.symbol}<span class="symbol">{choice.symbol}</span>{/if}
           <bdi class="cut">{choice.label}</bdi>
           {#if choice.about}<bdi class="about cut">{choice.about}</bdi>{/if}
@@ -222,27 +222,33 @@
         placeholder={label}
         aria-label={label}
         aria-autocomplete="list"
-        aria-controls={offered.length > 0 ? `${id}-choices` : undefined}
-        aria-activedescendant={offered.length > 0 ? `${id}-${chosen}` : undefined}
+        aria-controls={suggestions.length > 0 ? `${id}-choices` : undefined}
+        aria-activedescendant={suggestions.length > 0 ? `${id}-${chosen}` : undefined}
         enterkeyhint={touch ? 'enter' : 'send'}
-        onkeydown={keys}
+        onkeydown={onKeydown}
         oninput={() => {
           timeline.typing()
-          void offer()
+          void suggest()
         }}
-        onclick={offer}
-        onblur={() => (offered = [])}
+        onclick={suggest}
+        onblur={() => (suggestions = [])}
         onpaste={paste}></textarea>
     </div>
     <div class="tools" role="toolbar" aria-label={t.formatting}>
       <div class="marks">
-        <Button kind="plain" small icon={Bold} label={t.bold} onclick={() => mark('*')} />
-        <Button kind="plain" small icon={Italic} label={t.italic} onclick={() => mark('_')} />
-        <Button kind="plain" small icon={Strikethrough} label={t.struck} onclick={() => mark('~')} />
-        <Button kind="plain" small icon={Code} label={t.code} onclick={() => mark('`')} />
-        <Button kind="plain" small icon={SquareCode} label={t.codeBlock} onclick={() => mark('```\n', '\n```')} />
-        <Button kind="plain" small icon={TextQuote} label={t.quote} onclick={() => begin('> ')} />
-        <Button kind="plain" small icon={List} label={t.list} onclick={() => begin('- ')} />
+        <Button kind="plain" small icon={Bold} label={t.bold} onclick={() => toggleFormat('*')} />
+        <Button kind="plain" small icon={Italic} label={t.italic} onclick={() => toggleFormat('_')} />
+        <Button kind="plain" small icon={Strikethrough} label={t.struck} onclick={() => toggleFormat('~')} />
+        <Button kind="plain" small icon={Code} label={t.code} onclick={() => toggleFormat('`')} />
+        <Button
+          kind="plain"
+          small
+          icon={SquareCode}
+          label={t.codeBlock}
+          onclick={() => toggleFormat('```\n', '\n```')}
+        />
+        <Button kind="plain" small icon={TextQuote} label={t.quote} onclick={() => prefixLines('> ')} />
+        <Button kind="plain" small icon={List} label={t.list} onclick={() => prefixLines('- ')} />
       </div>
       <Button kind="plain" small icon={AtSign} label={t.mention} onclick={() => insert('@')} />
       <Button
@@ -250,13 +256,13 @@
         small
         icon={Smile}
         label={t.emoji}
-        bind:element={smile}
+        bind:element={emojiButton}
         aria-haspopup="dialog"
         aria-expanded={picking}
         onclick={() => (picking = !picking)}
       />
       <span class="space"></span>
-      {#if tooLong}<span class="count">{t.tooLong(timeline.draft.length - longest)}</span>{/if}
+      {#if tooLong}<span class="count">{t.tooLong(timeline.draft.length - maxLength)}</span>{/if}
       <Button
         kind={empty ? 'plain' : 'primary'}
         small
@@ -270,11 +276,11 @@
   <p class="typing cut" aria-live="off">{typists.length > 0 ? t.typing(typists) : ''}</p>
 </div>
 
-{#if picking && smile}
-  <Popover anchor={smile} onclose={() => (picking = false)}>
+{#if picking && emojiButton}
+  <Popover anchor={emojiButton} onclose={() => (picking = false)}>
     {#await import('./EmojiPicker.svelte') then { default: EmojiPicker }}
       <EmojiPicker
-        emoji={desk.app.emoji}
+        emoji={nav.app.emoji}
         onpick={(symbol) => {
           picking = false
           insert(symbol)

@@ -10,12 +10,13 @@
   const groups = $derived(query.trim() ? [{ name: t.found, emoji: emoji.find(query, 80) }] : emoji.groups)
 
   /** Handles arrow key navigation by visual row and column. The whole grid is a single tab stop. */
-  function keys(event: KeyboardEvent & { currentTarget: HTMLElement }) {
+  function onKeydown(event: KeyboardEvent & { currentTarget: HTMLElement }) {
     const all = [...event.currentTarget.querySelectorAll<HTMLElement>('.grid button')]
     const at = all.indexOf(event.target as HTMLElement)
     const step = { ArrowRight: 1, ArrowLeft: -1 }[event.key]
     let next = step && at >= 0 ? all[at + step] : undefined
-    if (event.key === 'ArrowDown' || event.key === 'ArrowUp') next = beside(all, at, event.key === 'ArrowDown')
+    if (event.key === 'ArrowDown' || event.key === 'ArrowUp')
+      next = verticalNeighbor(all, at, event.key === 'ArrowDown')
     if (event.key === 'ArrowUp' && at >= 0 && !next) next = field
     if (event.key === 'Enter' && at < 0) all[0]?.click()
     else if (next) next.focus()
@@ -23,21 +24,21 @@
     event.preventDefault()
   }
 
-  function beside(all: HTMLElement[], at: number, down: boolean) {
+  function verticalNeighbor(all: HTMLElement[], at: number, down: boolean) {
     const own = all[at]?.getBoundingClientRect()
     if (!own) return down ? all[0] : undefined
-    const there = (button: HTMLElement) => {
+    const inSameColumn = (button: HTMLElement) => {
       const other = button.getBoundingClientRect()
       return (down ? other.top > own.top : other.top < own.top) && Math.abs(other.left - own.left) < 4
     }
-    return down ? all.slice(at).find(there) : all.slice(0, at).findLast(there)
+    return down ? all.slice(at).find(inSameColumn) : all.slice(0, at).findLast(inSameColumn)
   }
 
   let field = $state<HTMLInputElement>()
 </script>
 
 <!-- svelte-ignore a11y_no_static_element_interactions -->
-<div class="picker" onkeydown={keys}>
+<div class="picker" onkeydown={onKeydown}>
   <input
     bind:this={field}
     bind:value={query}

@@ -1,15 +1,15 @@
 <script lang="ts">
   import type { Inline } from '../model/types'
-  import { getDesk } from '../desk.svelte'
+  import { getNavigation } from '../desk.svelte'
   import Line from './Line.svelte'
 
   /** Renders inline message content. All strings are inserted as text, never as HTML. */
   let { content }: { content: readonly Inline[] } = $props()
-  const desk = getDesk()
+  const nav = getNavigation()
 
-  const person = (id: string, label: string, typed?: string) => {
+  const user = (id: string, label: string, typed?: string) => {
     if (typed) return typed
-    const known = id ? desk.workspace?.person(id) : undefined
+    const known = id ? nav.workspace?.user(id) : undefined
     return known?.known ? known.label : label
   }
 </script>
@@ -21,10 +21,10 @@
 {:else if part.type === 'italic'}<em><Line content={part.content} /></em>
 {:else if part.type === 'struck'}<s><Line content={part.content} /></s>
 {:else if part.type === 'link'}<a href={part.href} target="_blank" rel="noopener noreferrer"><Line content={part.content} /></a>{#if part.address}<span class="address">&nbsp;({part.address})</span>{/if}
-{:else if part.type === 'person'}<span class={['called', { me: part.id === desk.workspace?.me.id, hit: part.hit }]}>@{person(part.id, part.label, part.typed)}</span>
+{:else if part.type === 'person'}<span class={['called', { me: part.id === nav.workspace?.me.id, hit: part.hit }]}>@{user(part.id, part.label, part.typed)}</span>
 {:else if part.type === 'everyone'}<span class={['called', 'me', { hit: part.hit }]}>{part.text}</span>
-{:else if part.type === 'channel'}{#if part.id && desk.workspace?.channel(part.id)}<button class={['called', { hit: part.hit }]} onclick={() => desk.openChannel(part.id)}>#{desk.workspace.channel(part.id)?.name}</button>{:else}<span class={['called', { hit: part.hit }]}>#{part.label}</span>{/if}
-{:else if part.type === 'emoji'}{const symbol = $derived(desk.app.emoji.symbol(part.name))}{#if symbol}<span class="emoji" role="img" aria-label=":{part.name}:" title=":{part.name}:">{symbol}</span>{:else}:{part.name}:{/if}{/if}{/each}
+{:else if part.type === 'channel'}{#if part.id && nav.workspace?.channel(part.id)}<button class={['called', { hit: part.hit }]} onclick={() => nav.openChannel(part.id)}>#{nav.workspace.channel(part.id)?.name}</button>{:else}<span class={['called', { hit: part.hit }]}>#{part.label}</span>{/if}
+{:else if part.type === 'emoji'}{const symbol = $derived(nav.app.emoji.symbol(part.name))}{#if symbol}<span class="emoji" role="img" aria-label=":{part.name}:" title=":{part.name}:">{symbol}</span>{:else}:{part.name}:{/if}{/if}{/each}
 
 <style>
   code {

@@ -2,12 +2,12 @@
   import { CircleAlert, Copy, Link, MessageSquareText, RotateCcw, Trash2 } from 'lucide'
   import Button from '../../ui/Button.svelte'
   import Icon from '../../ui/Icon.svelte'
-  import { told, toast } from '../../ui/toasts.svelte'
+  import { toastOnError, toast } from '../../ui/toasts.svelte'
   import Avatar from '../Avatar.svelte'
-  import { getDesk } from '../desk.svelte'
+  import { getNavigation } from '../desk.svelte'
   import type { Message } from '../model/types'
   import { t } from '../t'
-  import { briefly, clock, fully } from '../time'
+  import { formatShort, clock, formatFull } from '../time'
   import Body from './Body.svelte'
 
   interface Props {
@@ -23,25 +23,25 @@
   }
 
   let { message, follows = false, inThread = false, pointed = false, reachable = false }: Props = $props()
-  const desk = getDesk()
+  const nav = getNavigation()
 
   /** True on hover or focus. The toolbar is rendered only then. */
-  let near = $state(false)
+  let showToolbar = $state(false)
 
   const sent = $derived(message.state === 'sent')
 
   function openThread() {
-    if (!inThread && sent) desk.openThread(message.channelId, message.threadRoot || message.id)
+    if (!inThread && sent) nav.openThread(message.channelId, message.threadRoot || message.id)
   }
 
-  function copy(text: string, said: string) {
-    told(navigator.clipboard.writeText(text).then(() => toast(said)))
+  function copy(text: string, confirmation: string) {
+    toastOnError(navigator.clipboard.writeText(text).then(() => toast(confirmation)))
   }
 
-  function keys(event: KeyboardEvent) {
+  function onKeydown(event: KeyboardEvent) {
     if (event.target !== event.currentTarget || event.ctrlKey || event.metaKey || event.altKey) return
     if (event.key === 'Enter' || event.key === 't') openThread()
-    else if (event.key === 'l' && sent) copy(desk.linkTo(message), t.linkCopied)
+    else if (event.key === 'l' && sent) copy(nav.linkTo(message), t.linkCopied)
     else if (event.key === 'c') copy(message.text, t.textCopied)
     else return
     event.preventDefault()
@@ -53,25 +53,27 @@
 <article
   class={{ follows, pointed, mentioned: message.mentionsMe, waits: !sent }}
   tabindex={reachable ? 0 : -1}
-  aria-label={t.messageBy(message.author.label, fully(message.time))}
-  onkeydown={keys}
-  onpointerenter={() => (near = true)}
-  onpointerleave={(event) => (near = event.currentTarget.contains(document.activeElement))}
-  onfocusin={() => (near = true)}
-  onfocusout={(event) => (near = event.currentTarget.matches(':hover'))}
+  aria-label={t.messageBy(message.author.label, formatFull(message.time))}
+  onkeydown={onKeydown}
+  onpointerenter={() => (showToolbar = true)}
+  onpointerleave={(event) => (showToolbar = event.currentTarget.contains(document.activeElement))}
+  onfocusin={() => (showToolbar = true)}
+  onfocusout={(event) => (showToolbar = event.currentTarget.matches(':hover'))}
 >
   {#if follows}
-    <time class="beside" datetime={new Date(message.time).toISOString()} title={fully(message.time)}>
+    <time class="beside" datetime={new Date(message.time).toISOString()} title={formatFull(message.time)}>
       {clock(message.time)}
     </time>
   {:else}
-    <div class="face"><Avatar person={message.author} /></div>
+    <div class="face"><Avatar user={message.author} /></div>
   {/if}
   <div class="content">
     {#if !follows}
       <header>
         <bdi class="name cut" title="@{message.author.name}">{message.author.label}</bdi>
-        <time datetime={new Date(message.time).toISOString()} title={fully(message.time)}>{clock(message.time)}</time>
+        <time datetime={new Date(message.time).toISOString()} title={formatFull(message.time)}>
+          {clock(message.time)}
+        </time>
       </header>
     {/if}
     <Body body={message.body} />
@@ -90,11 +92,11 @@
         <Icon icon={MessageSquareText} size={15} />
         {t.replies(message.replyCount)}
         {#if message.newReplies > 0}<b>{t.newReplies(message.newReplies)}</b>{/if}
-        {#if message.lastReply}<span>{briefly(message.lastReply)}</span>{/if}
+        {#if message.lastReply}<span>{formatShort(message.lastReply)}</span>{/if}
       </button>
     {/if}
   </div>
-  {#if sent && near}
+  {#if sent && showToolbar}
     <div class="tools">
       {#if !inThread}<Button
           kind="plain"
@@ -110,7 +112,7 @@
         icon={Link}
         label={t.copyLink}
         tabindex={-1}
-        onclick={() => copy(desk.linkTo(message), t.linkCopied)}
+        onclick={() => copy(nav.linkTo(message), t.linkCopied)}
       />
       <Button
         kind="plain"

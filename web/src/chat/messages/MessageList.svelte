@@ -4,13 +4,13 @@
   import Button from '../../ui/Button.svelte'
   import Empty from '../../ui/Empty.svelte'
   import Progress from '../../ui/Progress.svelte'
-  import { told } from '../../ui/toasts.svelte'
-  import { getDesk } from '../desk.svelte'
+  import { toastOnError } from '../../ui/toasts.svelte'
+  import { getNavigation } from '../desk.svelte'
   import type { Message, Timeline } from '../model/types'
   import { plain } from '../plain'
   import { t } from '../t'
   import { dayName, dayOf } from '../time'
-  import { firstBelow, Hold } from './hold'
+  import { firstBelow, ScrollAnchor } from './hold'
   import MessageRow from './Message.svelte'
 
   interface Props {
@@ -30,17 +30,17 @@
   }
 
   let { timeline, label, firstUnread = '', target, inThread = false, unread = 0, start, onleave }: Props = $props()
-  const desk = getDesk()
+  const nav = getNavigation()
 
   /** The number of rows rendered per batch, and the number rendered above a jump target. */
   const step = 30
   const lead = 10
   /** The minimum and maximum content rendered above and below the viewport, in viewport heights. */
-  const ready = 1.5
-  const most = 5
+  const minOverscan = 1.5
+  const maxOverscan = 5
 
   /** Consecutive messages from one author within this time are grouped. */
-  const together = 5 * 60_000
+  const groupWindowMs = 5 * 60_000
 
   const items = $derived(timeline.items)
 
@@ -64,10 +64,10 @@
 
   let box = $state<HTMLElement>()
   let list = $state<HTMLElement>()
-  let hold: Hold | undefined
+  let anchor: ScrollAnchor | undefined
   let pointed = $state('')
   let active = $state('')
-  let away = $state(false)
+  let scrolledUp = $state(false)
   let marked = ''
   let busy = false
   let placed = false
@@ -87,17 +87,17 @@
   }
 
   /** Scrolls a message to just below the top of the viewport, or scrolls to the end if it is not loaded. */
-  async function place(messageId: string) {
+  async function scrollToMessage(messageId: string) {
     const at = indexOf(messageId)
     ;({ head, tail } = around(at))
     await tick()
-    if (!box || !hold || !list) return
+    if (!box || !anchor || !list) return
     const row = at < 0 ? undefined : list.children[at - from]
     if (row) box.scrollTop += row.getBoundingClientRect().top - box.getBoundingClientRect().top - box.clientHeight / 5
     else box.scrollTop = box.scrollHeight
-    hold.begin(complete)
+    anchor.reset(complete)
     drawn = false
-    settle()
+    scheduleUpdate()
   }
 
   // When the first messages arrive, scroll to the target, the first unread message or the end, in that order of
@@ -110,7 +110,7 @@
       placed = true
       visited = wanted?.visit
       pointed = ''
-      void place(wanted?.messageId ?? firstUnread).then(() => (pointed = wanted?.messageId ?? ''))
+      void scrollToMessage(wanted?.messageId ?? firstUnread).then(() => (pointed = wanted?.messageId ?? ''))
     })
   })
 
@@ -119,9 +119,9 @@
     void rows
     void timeline.atEnd
     untrack(() => {
-      if (!placed || !hold) return
-      hold.keep(complete)
-      settle()
+      if (!placed || !anchor) return
+      anchor.restore(complete)
+      scheduleUpdate()
     })
   })
 
@@ -132,53 +132,53 @@
   let drawn = false
 
   /** Schedules one update of the rendered range and the read position for the next frame. */
-  function settle() {
+  function scheduleUpdate() {
     frame ||= requestAnimationFrame(() => {
       frame = 0
-      if (!box || !hold || !placed) return
-      fill(box, drawn ? ready : 0)
-      see(box)
-      if (!drawn) settle()
+      if (!box || !anchor || !placed) return
+      fill(box, drawn ? minOverscan : 0)
+      markVisibleRead(box)
+      if (!drawn) scheduleUpdate()
       drawn = true
     })
   }
 
-  function fill(box: HTMLElement, ready: number) {
+  function fill(box: HTMLElement, minOverscan: number) {
     if (!list) return
     const height = box.clientHeight
     const edge = box.getBoundingClientRect()
     const above = box.scrollTop
     const under = box.scrollHeight - above - height
-    if (above <= ready * height) {
+    if (above <= minOverscan * height) {
       if (from > 0) head = items[Math.max(0, from - step)]?.key ?? ''
       else if (!timeline.atStart) load(() => timeline.older())
-    } else if (above > most * height) {
-      head = rows[firstBelow(list.children, edge.top - (most - 1) * height)]?.key ?? head
+    } else if (above > maxOverscan * height) {
+      head = rows[firstBelow(list.children, edge.top - (maxOverscan - 1) * height)]?.key ?? head
     }
-    if (under <= ready * height) {
+    if (under <= minOverscan * height) {
       if (to < items.length) tail = to + step >= items.length ? '' : (items[to - 1 + step]?.key ?? '')
       else if (!timeline.atEnd) load(() => timeline.newer())
-    } else if (under > most * height) {
-      tail = rows[firstBelow(list.children, edge.bottom + (most - 1) * height)]?.key ?? tail
+    } else if (under > maxOverscan * height) {
+      tail = rows[firstBelow(list.children, edge.bottom + (maxOverscan - 1) * height)]?.key ?? tail
     }
   }
 
   function load(more: () => Promise<void>) {
     if (busy) return
     busy = true
-    told(
+    toastOnError(
       more().finally(() => {
         busy = false
-        settle()
+        scheduleUpdate()
       }),
     )
   }
 
   /** Marks fully visible messages as read if the page is visible and focused. */
-  function see(box: HTMLElement) {
+  function markVisibleRead(box: HTMLElement) {
     if (!list) return
-    away = !(complete && hold?.atEnd)
-    timeline.atBottom = !away
+    scrolledUp = !(complete && anchor?.atEnd)
+    timeline.atBottom = !scrolledUp
     if (document.visibilityState !== 'visible' || !document.hasFocus()) return
     const seen = firstBelow(list.children, box.getBoundingClientRect().bottom + 4)
     const id = rows.slice(0, seen).findLast((m) => m.id)?.id
@@ -188,16 +188,16 @@
   }
 
   function watch(element: HTMLElement) {
-    hold = new Hold(element, () => (list ?? element).children)
+    anchor = new ScrollAnchor(element, () => (list ?? element).children)
     // Runs between layout and paint, for example when images or fonts load or the on-screen keyboard opens.
     const size = new ResizeObserver(() => {
       if (!placed) return
-      hold?.keep(complete)
-      settle()
+      anchor?.restore(complete)
+      scheduleUpdate()
     })
     size.observe(element)
     for (const part of element.children) size.observe(part)
-    const back = () => settle()
+    const back = () => scheduleUpdate()
     addEventListener('focus', back)
     document.addEventListener('visibilitychange', back)
     return () => {
@@ -211,7 +211,7 @@
 
   export async function toEnd() {
     if (!timeline.atEnd) await timeline.toEnd()
-    await place('')
+    await scrollToMessage('')
   }
 
   /** Moves focus to the last message. */
@@ -220,7 +220,7 @@
     last?.focus()
   }
 
-  function keys(event: KeyboardEvent) {
+  function onKeydown(event: KeyboardEvent) {
     const row = (event.target as Element).closest('article')
     if (!row || !list || event.ctrlKey || event.metaKey || event.altKey) return
     if (event.key === 'Escape') onleave?.()
@@ -246,17 +246,17 @@
     return (
       !!before &&
       before.author.id === message.author.id &&
-      message.time - before.time < together &&
+      message.time - before.time < groupWindowMs &&
       message.id !== firstUnread &&
       !startsDay(message, before)
     )
   }
 
   /** The newest message, if it is from another user, for screen readers to announce. */
-  const said = $derived.by(() => {
+  const announcement = $derived.by(() => {
     const last = items.at(-1)
     return placed && complete && last && !last.mine
-      ? t.saidBy(last.author.label, plain(last, desk.workspace).slice(0, 300))
+      ? t.saidBy(last.author.label, plain(last, nav.workspace).slice(0, 300))
       : ''
   })
 </script>
@@ -269,10 +269,10 @@
     {@attach watch}
     aria-label={label}
     onscroll={() => {
-      hold?.scrolled(complete)
-      settle()
+      anchor?.scrolled(complete)
+      scheduleUpdate()
     }}
-    onkeydown={keys}
+    onkeydown={onKeydown}
   >
     <div class={['top', { inThread }]}>
       {#if timeline.atStart && from === 0 && !timeline.loading}
@@ -305,7 +305,7 @@
       {#if timeline.problem}
         <Empty title={t.notLoaded}>
           <p>{timeline.problem}</p>
-          <Button onclick={() => told(timeline.reload())}>{t.tryAgain}</Button>
+          <Button onclick={() => toastOnError(timeline.reload())}>{t.tryAgain}</Button>
         </Empty>
       {:else if timeline.loading}
         <div class="loading"><Progress label={t.loading} /></div>
@@ -313,12 +313,14 @@
     {/if}
     <div class="end"></div>
   </section>
-  {#if away && items.length > 0}
+  {#if scrolledUp && items.length > 0}
     <div class="jump">
-      <Button icon={ArrowDown} onclick={() => told(toEnd())}>{unread > 0 ? t.newBelow(unread) : t.toNewest}</Button>
+      <Button icon={ArrowDown} onclick={() => toastOnError(toEnd())}>
+        {unread > 0 ? t.newBelow(unread) : t.toNewest}
+      </Button>
     </div>
   {/if}
-  <p class="unseen" aria-live="polite">{said}</p>
+  <p class="unseen" aria-live="polite">{announcement}</p>
 </div>
 
 <style>

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { Channel } from '../model/types'
-import { asked, linked } from './complete'
+import { findTrigger, linkChannels } from './complete'
 
 test.each([
   ['hello @an', '@', 'an'],
@@ -9,20 +9,20 @@ test.each([
   ['(:ta', ':', 'ta'],
   ['שלום @an', '@', 'an'],
 ])('%j asks for %s%s', (text, kind, word) => {
-  expect(asked(text, text.length)).toEqual({ kind, word, start: text.length - word.length - 1, end: text.length })
+  expect(findTrigger(text, text.length)).toEqual({ kind, word, start: text.length - word.length - 1, end: text.length })
 })
 
 test.each(['me@example', 'at 10:30', ':', 'a:b', '```\n@an', 'hello '])('%j asks for nothing', (text) => {
-  expect(asked(text, text.length)).toBeUndefined()
+  expect(findTrigger(text, text.length)).toBeUndefined()
 })
 
 test('channels are linked where they are called, and a private one keeps its name', () => {
   const channel = (id: string, name: string, isPrivate = false) => ({ id, name, private: isPrivate }) as Channel
   const ws = { channels: [channel('C1', 'deploys'), channel('C2', 'board', true)] }
-  expect(linked('look at #deploys. and #board, not #unknown', ws)).toBe(
+  expect(linkChannels('look at #deploys. and #board, not #unknown', ws)).toBe(
     'look at <#C1|deploys>. and <#C2>, not #unknown',
   )
-  expect(linked('`#deploys` https://x.org/#deploys <#C1|deploys>', ws)).toBe(
+  expect(linkChannels('`#deploys` https://x.org/#deploys <#C1|deploys>', ws)).toBe(
     '`#deploys` https://x.org/#deploys <#C1|deploys>',
   )
 })

@@ -1,5 +1,5 @@
 /** The list follows new messages while it is within this many pixels of the bottom. */
-const near = 24
+const bottomThresholdPx = 24
 
 /**
  * Keeps the scroll position stable when the layout changes, for example when history loads or the window resizes. The
@@ -10,11 +10,11 @@ const near = 24
  *
  * Native anchoring (`overflow-anchor`) is disabled: not all browsers support it, and using both would correct twice.
  */
-export class Hold {
+export class ScrollAnchor {
   /** Whether the list is scrolled to the newest message. */
   atEnd = false
   #row: Element | undefined
-  #place = 0
+  #offset = 0
   #top = 0
 
   constructor(
@@ -25,28 +25,28 @@ export class Hold {
   /** Handles a scroll event. `newest` is true if the last rendered row is the newest message. */
   scrolled(newest: boolean): void {
     if (this.atEnd && newest && this.box.scrollTop >= this.#top - 1) return
-    this.#steady()
-    this.begin(newest)
+    this.#compensate()
+    this.reset(newest)
   }
 
   /** Restores the scroll position. Call it after a DOM change and before paint. */
-  keep(newest: boolean): void {
+  restore(newest: boolean): void {
     this.atEnd &&= newest
     if (this.atEnd) this.box.scrollTop = this.box.scrollHeight
-    else this.#steady()
+    else this.#compensate()
     this.#remember()
   }
 
   /** Anchors at the current scroll position, for example after a jump. */
-  begin(newest: boolean): void {
+  reset(newest: boolean): void {
     const { scrollHeight, scrollTop, clientHeight } = this.box
-    this.atEnd = newest && scrollHeight - scrollTop - clientHeight <= near
+    this.atEnd = newest && scrollHeight - scrollTop - clientHeight <= bottomThresholdPx
     this.#remember()
   }
 
-  #steady(): void {
+  #compensate(): void {
     if (!this.#row?.isConnected) return
-    const moved = this.#placeOf(this.#row) - this.#place
+    const moved = this.#offsetOf(this.#row) - this.#offset
     if (Math.abs(moved) >= 1) this.box.scrollTop += moved
   }
 
@@ -54,10 +54,10 @@ export class Hold {
     const rows = this.rows()
     this.#top = this.box.scrollTop
     this.#row = rows[firstBelow(rows, this.box.getBoundingClientRect().top)]
-    if (this.#row) this.#place = this.#placeOf(this.#row)
+    if (this.#row) this.#offset = this.#offsetOf(this.#row)
   }
 
-  #placeOf(row: Element): number {
+  #offsetOf(row: Element): number {
     return row.getBoundingClientRect().top - this.box.getBoundingClientRect().top + this.box.scrollTop
   }
 }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { pasted } from './paste'
+import { formatPaste } from './paste'
 
-const paste = (text: string, html = '', fromEditor = false) => pasted({ text, html, fromEditor })
+const paste = (text: string, html = '', fromEditor = false) => formatPaste({ text, html, fromEditor })
 
 test('cells of a spreadsheet become a table in columns', () => {
   expect(paste('Name\tAge\nAnn\t7\nBob\t41\n')).toBe('```\nName  Age\n----  ---\nAnn     7\nBob    41\n```')

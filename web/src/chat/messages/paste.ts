@@ -1,8 +1,8 @@
 /** Formats a pasted table or code as a code block. Returns undefined if the text should be pasted unchanged. */
-export function pasted(data: { text: string; html: string; fromEditor: boolean }): string | undefined {
+export function formatPaste(data: { text: string; html: string; fromEditor: boolean }): string | undefined {
   const text = data.text.replace(/\r\n?/g, '\n')
   const rows = tableOf(data.html) ?? sheetOf(text)
-  if (rows) return fenced(drawn(rows))
+  if (rows) return fenced(formatTable(rows))
   if (text.includes('\n') && !text.includes('```') && (data.fromEditor || looksLikeCode(text))) return fenced(text)
   return undefined
 }
@@ -41,7 +41,7 @@ function isTable(rows: readonly (readonly string[])[]): boolean {
 }
 
 /** Formats rows as aligned columns with a rule under the header. Numbers are right-aligned. */
-function drawn(rows: readonly (readonly string[])[]): string {
+function formatTable(rows: readonly (readonly string[])[]): string {
   const columns = Math.max(...rows.map((row) => row.length))
   const cells = Array.from({ length: columns }, (_, c) => rows.map((row) => row[c] ?? ''))
   const widths = cells.map((column) => Math.max(...column.map(width)))
@@ -50,8 +50,8 @@ function drawn(rows: readonly (readonly string[])[]): string {
     widths
       .map((wide, c) => {
         const cell = row[c] ?? ''
-        const room = ' '.repeat(wide - width(cell))
-        return numbers[c] ? room + cell : cell + room
+        const padding = ' '.repeat(wide - width(cell))
+        return numbers[c] ? padding + cell : cell + padding
       })
       .join('  ')
       .trimEnd()

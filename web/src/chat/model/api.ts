@@ -1,15 +1,15 @@
-import { Trouble } from './problem'
+import { ApiError } from './problem'
 import type { WireSession } from './wire'
 
 /** The browser's network APIs. Tests replace them with fakes. */
-export interface Ground {
+export interface Transport {
   fetch: typeof fetch
   socket: (url: string) => WebSocket
   /** The origin of the edge that served the page. */
   origin: string
 }
 
-export const browser: Ground = {
+export const browser: Transport = {
   fetch: (input, init) => fetch(input, init),
   socket: (url) => new WebSocket(url),
   origin: typeof location === 'undefined' ? '' : location.origin,
@@ -23,8 +23,8 @@ export class Edges {
   #all: string[]
   #first = 0
 
-  constructor(readonly ground: Ground) {
-    this.#all = [ground.origin]
+  constructor(readonly transport: Transport) {
+    this.#all = [transport.origin]
   }
 
   get count(): number {
@@ -32,12 +32,12 @@ export class Edges {
   }
 
   /** Returns the edge to use for the given attempt. */
-  at(turn: number): string {
-    return this.#all[(this.#first + turn) % this.#all.length] ?? this.ground.origin
+  at(attempt: number): string {
+    return this.#all[(this.#first + attempt) % this.#all.length] ?? this.transport.origin
   }
 
   isOwn(edge: string): boolean {
-    return edge === this.ground.origin
+    return edge === this.transport.origin
   }
 
   /** Makes an edge the first choice after it has responded. */
@@ -50,51 +50,51 @@ export class Edges {
     if (this.at(0) === edge) this.#first = (this.#first + 1) % this.#all.length
   }
 
-  learn(urls: readonly string[]): void {
+  update(urls: readonly string[]): void {
     const first = this.at(0)
-    const others = urls.map((u) => u.replace(/\/+$/, '')).filter((u) => /^https?:/.test(u) && u !== this.ground.origin)
-    this.#all = [this.ground.origin, ...new Set(others)]
+    const others = urls.map((u) => u.replace(/\/+$/, '')).filter((u) => /^https?:/.test(u) && u !== this.transport.origin)
+    this.#all = [this.transport.origin, ...new Set(others)]
     this.#first = Math.max(0, this.#all.indexOf(first))
   }
 }
 
 /** The timeout per request, and the maximum number of attempts across all edges. */
-const answerMax = 8_000
-const triesMax = 6
+const requestTimeoutMs = 8_000
+const maxAttempts = 6
 
-export interface Call {
+export interface RequestOptions {
   query?: Record<string, string | number | boolean | undefined>
   body?: unknown
   /** Set to false if the request must not be retried after an unknown outcome. */
-  repeatable?: boolean
+  idempotent?: boolean
   signal?: AbortSignal
   headers?: Record<string, string>
 }
 
 /** The HTTP API for one session. */
 export class Api {
-  #key?: { key: string; renew: number; over: number }
+  #key?: { key: string; renewAt: number; expiresAt: number }
   #renewing?: Promise<void>
   /** Called when the session has ended. */
-  onOver: () => void = () => undefined
+  onSessionEnded: () => void = () => undefined
 
   constructor(
     readonly edges: Edges,
     readonly session: string,
   ) {}
 
-  get<T>(path: string, query?: Call['query'], signal?: AbortSignal): Promise<T> {
+  get<T>(path: string, query?: RequestOptions['query'], signal?: AbortSignal): Promise<T> {
     return this.call<T>('GET', path, { query, signal })
   }
 
-  post<T>(path: string, body: unknown = {}, more: Call = {}): Promise<T> {
+  post<T>(path: string, body: unknown = {}, more: RequestOptions = {}): Promise<T> {
     return this.call<T>('POST', path, { ...more, body })
   }
 
   /** Sends a request, retrying transient errors and failing over between edges. */
-  async call<T>(method: string, path: string, call: Call = {}): Promise<T> {
-    let last = new Trouble('offline', 'cannot reach the server; check your connection')
-    for (let turn = 0; turn < triesMax; turn++) {
+  async call<T>(method: string, path: string, call: RequestOptions = {}): Promise<T> {
+    let last = new ApiError('offline', 'cannot reach the server; check your connection')
+    for (let attempt = 0; attempt < maxAttempts; attempt++) {
       const edge = this.edges.at(0)
       const headers = this.credentials(edge)
       if (!headers) {
@@ -102,22 +102,22 @@ export class Api {
         continue
       }
       try {
-        return await ask<T>(this.edges.ground, edge, method, path, {
+        return await request<T>(this.edges.transport, edge, method, path, {
           ...call,
           headers: { ...headers, ...call.headers },
         })
       } catch (err) {
-        if (!(err instanceof Trouble) || call.signal?.aborted) throw err
+        if (!(err instanceof ApiError) || call.signal?.aborted) throw err
         if (err.kind === 'unauthentic') {
           if (!this.edges.isOwn(edge)) this.#key = undefined
-          else this.onOver()
+          else this.onSessionEnded()
           throw err
         }
-        if (!err.passes || (err.unknown && call.repeatable === false)) throw err
+        if (!err.retryable || (err.outcomeUnknown && call.idempotent === false)) throw err
         if (err.kind !== 'exhausted') this.edges.avoid(edge)
         last = err
-        const round = Math.floor((turn + 1) / this.edges.count)
-        if (turn + 1 < triesMax) await pause(Math.max(err.wait, round * 200 * (0.5 + Math.random())))
+        const round = Math.floor((attempt + 1) / this.edges.count)
+        if (attempt + 1 < maxAttempts) await sleep(Math.max(err.retryAfterMs, round * 200 * (0.5 + Math.random())))
       }
     }
     throw last
@@ -129,13 +129,13 @@ export class Api {
    */
   credentials(edge: string): Record<string, string> | undefined {
     if (this.edges.isOwn(edge)) return { 'Parley-Session': this.session }
-    if (this.#key && this.#key.over > Date.now()) return { Authorization: `Bearer ${this.#key.key}` }
+    if (this.#key && this.#key.expiresAt > Date.now()) return { Authorization: `Bearer ${this.#key.key}` }
     return undefined
   }
 
   /** Fetches the session key needed for failover to another edge, or renews it after half its lifetime. */
-  async keep(): Promise<void> {
-    if (this.#key && this.#key.renew > Date.now()) return
+  async renewKey(): Promise<void> {
+    if (this.#key && this.#key.renewAt > Date.now()) return
     this.#renewing ??= this.#renew().finally(() => (this.#renewing = undefined))
     return this.#renewing
   }
@@ -144,8 +144,8 @@ export class Api {
     const path = `/api/v1/sessions/${encodeURIComponent(this.session)}/keys`
     const got = await this.post<{ key: string; expires_ts: string }>(path)
     const now = Date.now()
-    const over = Date.parse(got.expires_ts)
-    this.#key = { key: got.key, over, renew: now + (over - now) / 2 }
+    const expiresAt = Date.parse(got.expires_ts)
+    this.#key = { key: got.key, expiresAt, renewAt: now + (expiresAt - now) / 2 }
   }
 
   /** Returns an edge's WebSocket URL. The edge that served the page accepts the cookie; other edges need a ticket. */
@@ -153,8 +153,8 @@ export class Api {
     const base = edge.replace(/^http/, 'ws')
     if (this.edges.isOwn(edge)) return `${base}/connect?resume=1&session=${encodeURIComponent(this.session)}`
     const headers = this.credentials(edge)
-    if (!headers) throw new Trouble('unavailable', 'cannot fail over to this edge: no session key has been issued yet')
-    const { ticket } = await ask<{ ticket: string }>(this.edges.ground, edge, 'POST', '/api/v1/tickets', {
+    if (!headers) throw new ApiError('unavailable', 'cannot fail over to this edge: no session key has been issued yet')
+    const { ticket } = await request<{ ticket: string }>(this.edges.transport, edge, 'POST', '/api/v1/tickets', {
       headers,
       body: {},
     })
@@ -163,38 +163,38 @@ export class Api {
 }
 
 /** Sends one request to one edge, without retries. */
-export async function ask<T>(ground: Ground, edge: string, method: string, path: string, call: Call = {}): Promise<T> {
+export async function request<T>(transport: Transport, edge: string, method: string, path: string, call: RequestOptions = {}): Promise<T> {
   const query = new URLSearchParams()
   for (const [name, value] of Object.entries(call.query ?? {})) if (value !== undefined) query.set(name, String(value))
-  const limit = AbortSignal.timeout(answerMax)
+  const limit = AbortSignal.timeout(requestTimeoutMs)
   let res: Response
   try {
-    res = await ground.fetch(edge + path + (query.size ? `?${query}` : ''), {
+    res = await transport.fetch(edge + path + (query.size ? `?${query}` : ''), {
       method,
       headers: { ...call.headers, ...(call.body === undefined ? {} : { 'Content-Type': 'application/json' }) },
       body: call.body === undefined ? undefined : JSON.stringify(call.body),
-      credentials: edge === ground.origin ? 'same-origin' : 'omit',
+      credentials: edge === transport.origin ? 'same-origin' : 'omit',
       cache: 'no-store',
       signal: call.signal ? AbortSignal.any([call.signal, limit]) : limit,
     })
     if (res.ok) return (res.status === 204 ? undefined : await res.json()) as T
   } catch {
-    const t = new Trouble('offline', 'cannot reach the server; check your connection')
-    t.unknown = true
+    const t = new ApiError('offline', 'cannot reach the server; check your connection')
+    t.outcomeUnknown = true
     throw t
   }
-  throw await refused(res)
+  throw await responseError(res)
 }
 
-async function refused(res: Response): Promise<Trouble> {
+async function responseError(res: Response): Promise<ApiError> {
   const d = (await res.json().catch(() => ({}))) as { kind?: string; detail?: string; field?: string; outcome?: string }
-  const t = new Trouble(
+  const t = new ApiError(
     d.kind ?? kinds[res.status] ?? (res.status >= 500 ? 'unavailable' : 'invalid'),
     d.detail ?? res.statusText,
     d.field,
   )
-  t.unknown = d.outcome === 'unknown' || (!d.kind && res.status >= 500)
-  t.wait = Math.min(Number(res.headers.get('Retry-After')) || 0, 30) * 1000
+  t.outcomeUnknown = d.outcome === 'unknown' || (!d.kind && res.status >= 500)
+  t.retryAfterMs = Math.min(Number(res.headers.get('Retry-After')) || 0, 30) * 1000
   return t
 }
 
@@ -206,29 +206,29 @@ const kinds: Record<number, string> = {
   429: 'exhausted',
 }
 
-export function pause(ms: number): Promise<void> {
+export function sleep(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms))
 }
 
 /** The API endpoints that do not require a session. */
-export class Door {
+export class PublicApi {
   constructor(readonly edges: Edges) {}
 
   sessions(): Promise<{ sessions: WireSession[] }> {
-    return ask(this.edges.ground, this.edges.ground.origin, 'GET', '/api/v1/sessions')
+    return request(this.edges.transport, this.edges.transport.origin, 'GET', '/api/v1/sessions')
   }
 
-  async learnEdges(): Promise<void> {
-    const { edges } = await ask<{ edges: { url: string }[] }>(
-      this.edges.ground,
-      this.edges.ground.origin,
+  async discoverEdges(): Promise<void> {
+    const { edges } = await request<{ edges: { url: string }[] }>(
+      this.edges.transport,
+      this.edges.transport.origin,
       'GET',
       '/api/v1/edges',
     )
-    this.edges.learn(edges.map((e) => e.url))
+    this.edges.update(edges.map((e) => e.url))
   }
 
   post<T>(path: string, body: unknown, headers: Record<string, string> = {}): Promise<T> {
-    return ask(this.edges.ground, this.edges.ground.origin, 'POST', path, { body, headers })
+    return request(this.edges.transport, this.edges.transport.origin, 'POST', path, { body, headers })
   }
 }

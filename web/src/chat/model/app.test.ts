@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { Browser, first, pass } from './testing/page'
+import { Browser, first, advance } from './testing/page'
 import { Server } from './testing/server'
 import type { Timeline } from './types'
 
@@ -33,12 +33,12 @@ describe('a channel', () => {
     fill('C1', 120)
     const ws = first(await browser.open())
     const room = ws.open('C1')
-    await pass(50)
+    await advance(50)
     expect(ws.channels.map((c) => c.name)).toEqual(['general', 'random'])
     expect(room.items.at(-1)?.text).toBe('m120')
     while (!room.atStart) {
       void room.older()
-      await pass(50)
+      await advance(50)
     }
     expect(texts(room)).toEqual(Array.from({ length: 120 }, (_, i) => `m${i + 1}`))
   })
@@ -50,12 +50,12 @@ describe('a channel', () => {
       .room
     for (let i = 0; i < 30; i++) {
       void room.older()
-      await pass(50)
+      await advance(50)
       expect(room.items.length).toBeLessThanOrEqual(300)
     }
     expect(room.atEnd).toBe(false)
     void room.toEnd()
-    await pass(50)
+    await advance(50)
     expect(room.items.at(-1)?.text).toBe('m2000')
   })
 
@@ -65,10 +65,10 @@ describe('a channel', () => {
     const ws = first(await browser.open())
     expect(ws.channel('C1')?.unread).toBe(300)
     const room = ws.open('C1')
-    await pass(100)
+    await advance(100)
     expect(room.firstUnread).toBe(all[100]?.message_id)
     expect(room.items.some((m) => m.id === room.firstUnread)).toBe(true)
-    await pass(60_000)
+    await advance(60_000)
     expect(server.state('C1', 'U1').unread_count).toBe(300)
   })
 
@@ -76,7 +76,7 @@ describe('a channel', () => {
     const all = fill('C1', 150)
     const ws = first(await browser.open())
     const room = ws.open('C1')
-    await pass(100)
+    await advance(100)
     expect(room.firstUnread).toBe(all[0]?.message_id)
     expect(room.items.some((m) => m.id === room.firstUnread)).toBe(true)
   })
@@ -90,11 +90,11 @@ describe('a channel', () => {
     const ws = first(await browser.open())
     expect(ws.channel('C1')?.unread).toBe(700 - read)
     const room = ws.open('C1')
-    await pass(200)
+    await advance(200)
     expect(room.firstUnread).toBe(all[read]?.message_id)
     expect(room.items.some((m) => m.id === room.firstUnread)).toBe(true)
     void room.toEnd()
-    await pass(100)
+    await advance(100)
     expect([room.items.at(-1)?.text, ws.channel('C1')?.unread]).toEqual(['m700', 700 - read])
   })
 
@@ -102,13 +102,13 @@ describe('a channel', () => {
     const all = fill('C1', 10)
     const ws = first(await browser.open())
     ws.open('C1')
-    await pass(1_000)
+    await advance(1_000)
     ws.open('C2')
-    await pass(1_000)
+    await advance(1_000)
     fill('C1', 400)
-    await pass(1_000)
+    await advance(1_000)
     const room = ws.open('C1')
-    await pass(1_000)
+    await advance(1_000)
     expect(room.firstUnread).toBe(all[0]?.message_id)
     expect(room.items.some((m) => m.id === room.firstUnread)).toBe(true)
   })
@@ -117,17 +117,17 @@ describe('a channel', () => {
     fill('C1', 3)
     const ws = first(await browser.open())
     let room = ws.open('C1')
-    await pass(1_000)
+    await advance(1_000)
     room.markRead(room.items.at(-1)?.id ?? '')
     ws.open('C2')
-    await pass(1_000)
+    await advance(1_000)
     const all = fill('C1', 120)
-    await pass(1_000)
+    await advance(1_000)
     expect(ws.channel('C1')?.unread).toBe(120)
     room = ws.open('C1')
     // At once, before anything is waited for.
     expect([room.items.length, room.firstUnread]).toEqual([123, all[0]?.message_id])
-    await pass(1_000)
+    await advance(1_000)
     expect([room.items.length, room.firstUnread]).toEqual([123, all[0]?.message_id])
   })
 
@@ -135,15 +135,15 @@ describe('a channel', () => {
     fill('C1', 350)
     const ws = first(await browser.open())
     const room = ws.open('C1')
-    await pass(50)
+    await advance(50)
     room.atBottom = false
     for (let i = 0; i < 6; i++) {
       void room.older()
-      await pass(50)
+      await advance(50)
     }
     const read = room.items[10]?.key
     fill('C1', 200)
-    await pass(50)
+    await advance(50)
     expect(room.items.some((m) => m.key === read)).toBe(true)
   })
 
@@ -174,24 +174,24 @@ describe('a post', () => {
   it('shows at once as sending, then as sent, with the same key', async () => {
     const ws = first(await browser.open())
     const room = ws.open('C1')
-    await pass(50)
+    await advance(50)
     room.post('hello')
     expect(room.items.map((m) => [m.text, m.state])).toEqual([['hello', 'sending']])
     const key = room.items[0]?.key
-    await pass(50)
+    await advance(50)
     expect(room.items.map((m) => [m.key, m.state, m.id !== ''])).toEqual([[key, 'sent', true]])
-    expect(ws.waiting).toEqual([])
+    expect(ws.unsent).toEqual([])
   })
 
   it('is there once when its answer was lost and it is sent again', async () => {
     const ws = first(await browser.open())
     const room = ws.open('C1')
-    await pass(50)
-    server.losesAnswers = true
+    await advance(50)
+    server.dropsAcks = true
     room.post('once')
-    await pass(300)
-    server.losesAnswers = false
-    await pass(20_000)
+    await advance(300)
+    server.dropsAcks = false
+    await advance(20_000)
     expect(texts(room)).toEqual(['once'])
     expect(room.items[0]?.state).toBe('sent')
     expect(server.rooms.get('C1')?.messages.map((m) => m.text)).toEqual(['once'])
@@ -200,20 +200,20 @@ describe('a post', () => {
   it('waits while offline, also over a reload, and goes out in order', async () => {
     const app = await browser.open()
     const room = first(app).open('C1')
-    await pass(50)
-    for (const e of server.edges) server.way(e).down = true
+    await advance(50)
+    for (const e of server.edges) server.network(e).down = true
     server.cut()
     for (const text of ['one', 'two', 'three']) room.post(text)
-    await pass(5_000)
+    await advance(5_000)
     expect(first(app).status).toBe('reconnecting')
     expect(room.items.map((m) => m.state)).toEqual(['sending', 'sending', 'sending'])
     app.close()
     const again = first(await browser.open())
     const same = again.open('C1')
-    await pass(50)
+    await advance(50)
     expect(texts(same)).toEqual(['one', 'two', 'three'])
-    for (const e of server.edges) server.way(e).down = false
-    await pass(10_000)
+    for (const e of server.edges) server.network(e).down = false
+    await advance(10_000)
     expect(server.rooms.get('C1')?.messages.map((m) => m.text)).toEqual(['one', 'two', 'three'])
     expect(same.items.map((m) => m.state)).toEqual(['sent', 'sent', 'sent'])
   })
@@ -221,20 +221,20 @@ describe('a post', () => {
   it('that is refused says why, and can be sent again or thrown away', async () => {
     const ws = first(await browser.open())
     const room = ws.open('C1')
-    await pass(50)
-    server.refuses = 'it is too long'
+    await advance(50)
+    server.rejectWith = 'it is too long'
     room.post('a')
     room.post('b')
-    await pass(100)
+    await advance(100)
     expect(room.items.map((m) => [m.state, m.problem])).toEqual([
       ['failed', 'it is too long'],
       ['failed', 'it is too long'],
     ])
-    server.refuses = ''
+    server.rejectWith = ''
     room.items[1]?.retry()
-    await pass(100)
+    await advance(100)
     room.items.find((m) => m.state === 'failed')?.discard()
-    await pass(100)
+    await advance(100)
     expect(room.items.map((m) => [m.text, m.state])).toEqual([['b', 'sent']])
   })
 
@@ -242,12 +242,12 @@ describe('a post', () => {
     const one = first(await browser.open())
     const two = first(await browser.open())
     const rooms = [one.open('C1'), two.open('C1')]
-    await pass(50)
+    await advance(50)
     for (let i = 0; i < 5; i++) rooms[i % 2]?.post(`p${i}`)
-    await pass(1_000)
+    await advance(1_000)
     for (const r of rooms) expect([...texts(r)].sort()).toEqual(['p0', 'p1', 'p2', 'p3', 'p4'])
     expect(server.rooms.get('C1')?.messages.length).toBe(5)
-    expect(one.waiting.length + two.waiting.length).toBe(0)
+    expect(one.unsent.length + two.unsent.length).toBe(0)
   })
 })
 
@@ -255,15 +255,15 @@ describe('the connection', () => {
   it('moves to the next edge when one dies, and the page shows nothing', async () => {
     const ws = first(await browser.open())
     const room = ws.open('C1')
-    await pass(1_000)
+    await advance(1_000)
     const edge = [...server.sockets][0]?.edge ?? ''
-    server.way(edge).down = true
+    server.network(edge).down = true
     server.cut(edge)
     server.post('C1', 'U2', 'while nobody listened')
     room.post('mine')
     const seen = new Set([ws.status])
     for (let i = 0; i < 50; i++) {
-      await pass(100)
+      await advance(100)
       seen.add(ws.status)
     }
     expect([...seen]).toEqual(['online'])
@@ -272,43 +272,43 @@ describe('the connection', () => {
   })
 
   it('leaves an edge that says nothing', async () => {
-    server.way('http://edge-1').mute = false
+    server.network('http://edge-1').hangs = false
     const ws = first(await browser.open())
     ws.open('C1')
-    await pass(1_000)
+    await advance(1_000)
     for (const s of server.sockets) s.dead = true
-    server.way('http://edge-1').mute = true
-    await pass(40_000)
+    server.network('http://edge-1').hangs = true
+    await advance(40_000)
     server.post('C1', 'U2', 'there?')
-    await pass(50)
+    await advance(50)
     expect(texts(ws.open('C1'))).toEqual(['there?'])
     expect([...server.sockets].filter((s) => !s.dead).map((s) => s.edge)).toEqual(['http://edge-2'])
   })
 
   it('says after 3 s that there is none, and when it is back', async () => {
     const ws = first(await browser.open())
-    for (const e of server.edges) server.way(e).down = true
+    for (const e of server.edges) server.network(e).down = true
     server.cut()
-    await pass(2_900)
+    await advance(2_900)
     expect(ws.status).toBe('online')
-    await pass(200)
+    await advance(200)
     expect(ws.status).toBe('reconnecting')
-    for (const e of server.edges) server.way(e).down = false
-    await pass(6_000)
+    for (const e of server.edges) server.network(e).down = false
+    await advance(6_000)
     expect(ws.status).toBe('online')
   })
 
   it('is right within 2 s after a night of sleep, without a reload', async () => {
     const ws = first(await browser.open())
     const room = ws.open('C1')
-    await pass(100)
+    await advance(100)
     for (const s of server.sockets) s.dead = true
     // While the machine sleeps, its clock goes on and no timer runs.
     vi.setSystemTime(Date.now() + 9 * 3_600_000)
     fill('C1', 20)
     fill('C2', 700)
     window.dispatchEvent(new Event('online'))
-    await pass(2_000)
+    await advance(2_000)
     expect(room.items.length).toBe(20)
     expect(ws.channel('C1')?.unread).toBe(20)
     expect(ws.channel('C2')?.unread).toBe(700)
@@ -318,12 +318,12 @@ describe('the connection', () => {
     fill('C1', 3)
     const ws = first(await browser.open())
     const room = ws.open('C1')
-    await pass(50)
+    await advance(50)
     server.signOut('S-U1')
-    await pass(100)
+    await advance(100)
     expect(ws.status).toBe('signedout')
     expect(texts(room)).toEqual(['m1', 'm2', 'm3'])
-    await pass(60_000)
+    await advance(60_000)
     expect(server.sockets.size).toBe(0)
   })
 })
@@ -334,15 +334,15 @@ describe('what is unread', () => {
     const other = first(await new Browser(server, 'http://edge-2').open())
     fill('C1', 3)
     server.post('C1', 'U2', 'and @ann')
-    await pass(50)
+    await advance(50)
     expect([ws.unread, ws.mentions, other.unread]).toEqual([4, 1, 4])
     const room = ws.open('C1')
-    await pass(50)
+    await advance(50)
     room.markRead(room.items.at(-2)?.id ?? '')
     expect(ws.channel('C1')?.unread).toBe(1)
     room.markRead(room.items.at(-1)?.id ?? '')
     expect([ws.unread, ws.mentions]).toEqual([0, 0])
-    await pass(50)
+    await advance(50)
     expect([ws.unread, other.unread, other.mentions]).toEqual([0, 0, 0])
   })
 
@@ -350,16 +350,16 @@ describe('what is unread', () => {
     fill('C1', 5)
     const app = await browser.open()
     const room = first(app).open('C1')
-    await pass(1_000)
-    for (const e of server.edges) server.way(e).down = true
+    await advance(1_000)
+    for (const e of server.edges) server.network(e).down = true
     server.cut()
     room.markRead(room.items.at(-1)?.id ?? '')
-    await pass(1_000)
+    await advance(1_000)
     app.close()
-    await pass(10)
-    for (const e of server.edges) server.way(e).down = false
+    await advance(10)
+    for (const e of server.edges) server.network(e).down = false
     const ws = first(await browser.open())
-    await pass(1_000)
+    await advance(1_000)
     expect(ws.channel('C1')?.unread).toBe(0)
     expect(server.state('C1', 'U1').unread_count).toBe(0)
   })
@@ -368,12 +368,12 @@ describe('what is unread', () => {
     const root = server.post('C1', 'U1', 'who has time?')
     const ws = first(await browser.open())
     ws.open('C1')
-    await pass(1_000)
+    await advance(1_000)
     server.post('C1', 'U2', '@ann, I do', root.message_id)
-    await pass(50)
+    await advance(50)
     expect([ws.unread, ws.mentions]).toEqual([0, 1])
     const thread = ws.thread('C1', root.message_id)
-    await pass(50)
+    await advance(50)
     thread.markRead(thread.items.at(-1)?.id ?? '')
     expect(ws.mentions).toBe(0)
   })
@@ -381,11 +381,11 @@ describe('what is unread', () => {
   it('is where a channel stands that was opened before anything was known of it', async () => {
     const all = fill('C1', 80)
     server.rooms.get('C1')?.read.set('U1', all[9]?.message_id ?? '')
-    server.way('http://edge-1').ms = 100
+    server.network('http://edge-1').ms = 100
     const app = await browser.open()
-    while (!app.workspaces[0]) await pass(10)
+    while (!app.workspaces[0]) await advance(10)
     const room = first(app).open('C1')
-    await pass(2_000)
+    await advance(2_000)
     expect(room.firstUnread).toBe(all[10]?.message_id)
   })
 
@@ -393,7 +393,7 @@ describe('what is unread', () => {
     const all = fill('C1', 400)
     server.rooms.get('C1')?.read.set('U1', all[99]?.message_id ?? '')
     const ws = first(await browser.open())
-    await pass(1_000)
+    await advance(1_000)
     const room = ws.open('C1')
     for (let n = 0; n < 10_000 && room.items.length === 0; n++) {
       await Promise.resolve()
@@ -406,23 +406,23 @@ describe('what is unread', () => {
     const root = server.post('C1', 'U1', 'who has time?')
     const app = await browser.open()
     const room = first(app).open('C1')
-    await pass(100)
+    await advance(100)
     const notices: string[] = []
     first(app).onNotice((n) => notices.push(`${n.kind}: ${n.message.text}`))
     server.post('C1', 'U2', 'I do', root.message_id)
     server.post('C1', 'U2', 'tomorrow', root.message_id)
-    await pass(50)
+    await advance(50)
     expect(notices).toEqual(['reply: I do', 'reply: tomorrow'])
     expect(room.items[0]).toMatchObject({ replyCount: 2, newReplies: 2 })
     const thread = first(app).thread('C1', root.message_id)
-    await pass(50)
+    await advance(50)
     expect(texts(thread)).toEqual(['I do', 'tomorrow'])
     thread.markRead(thread.items.at(-1)?.id ?? '')
     expect(room.items[0]?.newReplies).toBe(0)
-    await pass(1_000)
+    await advance(1_000)
     app.close()
     const again = first(await browser.open()).open('C1')
-    await pass(100)
+    await advance(100)
     expect(again.items[0]).toMatchObject({ replyCount: 2, newReplies: 0 })
   })
 })
@@ -433,12 +433,12 @@ describe('a reload', () => {
     server.post('C1', 'U3', 'I am the other Bob')
     const app = await browser.open()
     const room = first(app).open('C1')
-    await pass(50)
+    await advance(50)
     room.draft = 'not done y'
     room.draft = 'not done yet'
-    await pass(1_000)
+    await advance(1_000)
     app.close()
-    for (const e of server.edges) server.way(e).down = true
+    for (const e of server.edges) server.network(e).down = true
     const ws = first(await browser.open())
     expect(ws.channels.map((c) => [c.name, c.hasDraft])).toEqual([
       ['general', true],
@@ -446,7 +446,7 @@ describe('a reload', () => {
     ])
     const same = ws.open('C1')
     expect(same.draft).toBe('not done yet')
-    await pass(1_000)
+    await advance(1_000)
     expect(same.items.length).toBe(30)
     expect([same.items[0], same.items[29]].map((m) => m?.author.label)).toEqual(['Bob', 'Bob (bob-2)'])
   })
@@ -455,30 +455,30 @@ describe('a reload', () => {
     fill('C1', 30)
     const app = await browser.open()
     first(app).open('C1')
-    await pass(1_000)
+    await advance(1_000)
     app.close()
-    await pass(10)
+    await advance(10)
     server.post('C1', 'U2', 'meanwhile')
-    server.asked.length = 0
+    server.requests.length = 0
     const room = first(await browser.open()).open('C1')
-    await pass(1_000)
+    await advance(1_000)
     expect(room.items.length).toBe(31)
-    expect(server.asked.filter((a) => a.includes('/messages'))).toEqual([])
+    expect(server.requests.filter((a) => a.includes('/messages'))).toEqual([])
   })
 
   it('has no hole where more was missed than is told', async () => {
     fill('C1', 30)
     const app = await browser.open()
     first(app).open('C1')
-    await pass(1_000)
+    await advance(1_000)
     app.close()
-    await pass(10)
+    await advance(10)
     fill('C1', 800)
     const ws = first(await browser.open())
     const room = ws.open('C1')
-    await pass(1_000)
+    await advance(1_000)
     void room.toEnd()
-    await pass(100)
+    await advance(100)
     expect(room.items.at(-1)?.text).toBe('m800')
     const all = server.rooms.get('C1')?.messages.map((m) => m.message_id) ?? []
     const from = all.indexOf(room.items[0]?.id ?? '')
@@ -494,11 +494,11 @@ describe('people', () => {
     }
     const ws = first(await browser.open())
     const room = ws.open('C1')
-    await pass(100)
+    await advance(100)
     expect(room.items[0]?.author.label).toBe('p10')
-    expect(server.asked.filter((a) => a.includes('/users?')).length).toBeLessThan(4)
+    expect(server.requests.filter((a) => a.includes('/users?')).length).toBeLessThan(4)
     const found = await jump(ws.find('p3'))
-    expect(found.people.map((p) => p.name)).toContain('p35')
+    expect(found.users.map((p) => p.name)).toContain('p35')
   })
 
   it('are found by a server that only lists them', async () => {
@@ -507,10 +507,10 @@ describe('people', () => {
     server.post('C1', 'U2', 'hi')
     const ws = first(await browser.open())
     const room = ws.open('C1')
-    await pass(100)
+    await advance(100)
     expect(room.items[0]?.author.label).toBe('Bob')
     expect(ws.channels.map((c) => c.name)).toEqual(['general', 'random'])
-    expect((await jump(ws.people({ query: 'ann' }))).items.map((p) => p.name)).toEqual(['ann'])
+    expect((await jump(ws.users({ query: 'ann' }))).items.map((p) => p.name)).toEqual(['ann'])
   })
 
   it('who type are shown until they stop', async () => {
@@ -520,12 +520,12 @@ describe('people', () => {
     const bobs = (await other.open()).workspaces.find((w) => w.me.id === 'U2')
     const room = ws.open('C1')
     const bob = bobs?.open('C1')
-    await pass(50)
+    await advance(50)
     bob?.typing()
     bob?.typing()
-    await pass(50)
+    await advance(50)
     expect(room.typists.map((p) => p.name)).toEqual(['bob'])
-    await pass(5_000)
+    await advance(5_000)
     expect(room.typists).toEqual([])
     other.close()
   })
@@ -533,6 +533,6 @@ describe('people', () => {
 
 /** Waits for what needs time to pass. */
 async function jump<R>(answer: Promise<R>): Promise<R> {
-  await pass(300)
+  await advance(300)
   return answer
 }

@@ -1,4 +1,4 @@
-import type { Keep, Row, Table, Writes } from './keep'
+import type { Store, Row, Table, Writes } from './keep'
 import type { WireMessage } from './wire'
 
 /** The newest messages of a channel or thread, with no gaps. */
@@ -23,7 +23,7 @@ export function tailId(channelId: string, rootId = ''): string {
 }
 
 /** A pending cache write: a live change, or a page that was requested when the stream was at `rev`. */
-interface Step {
+interface PendingWrite {
   tail: string
   messages: WireMessage[]
   rev: number
@@ -35,8 +35,8 @@ interface Step {
  * Caches the newest messages of channels for instant and offline display. A channel's cursor and tail are written in
  * one transaction, so the next resume replays any writes lost in a page crash.
  */
-export class Archive {
-  #steps: Step[] = []
+export class MessageCache {
+  #pending: PendingWrite[] = []
   #dropped = new Set<string>()
   #touched = new Set<string>()
   #timer?: ReturnType<typeof setTimeout>
@@ -44,10 +44,10 @@ export class Archive {
   /** The cursors of the cached channels. */
   revs = new Map<string, number>()
 
-  constructor(readonly keep: Keep) {}
+  constructor(readonly store: Store) {}
 
   async open(): Promise<void> {
-    const row = await this.keep.get<Cursors>('about', 'cursors')
+    const row = await this.store.get<Cursors>('about', 'cursors')
     this.revs = new Map(Object.entries(row?.revs ?? {}))
     const old = [...this.revs.keys()].slice(0, -tailsMax)
     for (const id of old) this.drop(id)
@@ -55,11 +55,11 @@ export class Archive {
 
   async tail(id: string): Promise<Tail | undefined> {
     await this.flush()
-    return this.keep.get<Tail>('tails', id)
+    return this.store.get<Tail>('tails', id)
   }
 
   /** Caches a page of the newest messages that was requested when the stream was at `rev`. */
-  page(id: string, messages: WireMessage[], whole: boolean, rev: number): void {
+  putPage(id: string, messages: WireMessage[], whole: boolean, rev: number): void {
     const channel = channelOf(id)
     if (!this.revs.has(channel)) this.revs.set(channel, rev)
     this.#add({ tail: id, messages, whole, rev, live: false })
@@ -71,7 +71,7 @@ export class Archive {
   }
 
   /** Records a change from the stream. `message` is set if the change is a new message. */
-  note(channelId: string, rev: number, message?: WireMessage): void {
+  recordChange(channelId: string, rev: number, message?: WireMessage): void {
     if (!this.revs.has(channelId)) return
     this.revs.set(channelId, rev)
     this.#add({
@@ -85,52 +85,52 @@ export class Archive {
   /** Evicts a channel because the cache missed changes or the user lost access. */
   drop(channelId: string): void {
     this.revs.delete(channelId)
-    this.#steps = this.#steps.filter((s) => s.tail !== channelId)
+    this.#pending = this.#pending.filter((s) => s.tail !== channelId)
     this.#dropped.add(channelId)
-    this.#later()
+    this.#scheduleFlush()
   }
 
-  #add(s: Step): void {
-    this.#steps.push(s)
-    this.#later()
+  #add(s: PendingWrite): void {
+    this.#pending.push(s)
+    this.#scheduleFlush()
   }
 
-  #later(): void {
+  #scheduleFlush(): void {
     this.#timer ??= setTimeout(() => void this.flush(), flushMs)
   }
 
   flush(): Promise<void> {
     clearTimeout(this.#timer)
     this.#timer = undefined
-    if (this.#steps.length > 0 || this.#dropped.size > 0) {
-      const steps = this.#steps
+    if (this.#pending.length > 0 || this.#dropped.size > 0) {
+      const writes = this.#pending
       const dropped = this.#dropped
-      this.#steps = []
+      this.#pending = []
       this.#dropped = new Set()
-      this.#writing = this.#writing.then(() => this.#write(steps, dropped)).catch(() => undefined) // e.g. disk full
+      this.#writing = this.#writing.then(() => this.#write(writes, dropped)).catch(() => undefined) // e.g. disk full
     }
     return this.#writing
   }
 
-  async #write(steps: readonly Step[], dropped: ReadonlySet<string>): Promise<void> {
+  async #write(writes: readonly PendingWrite[], dropped: ReadonlySet<string>): Promise<void> {
     // A reply also updates its thread root in the channel's tail.
-    const ids = [...new Set(steps.flatMap((s) => [s.tail, channelOf(s.tail)]))]
+    const ids = [...new Set(writes.flatMap((s) => [s.tail, channelOf(s.tail)]))]
     const reads: [Table, string][] = [['about', 'cursors'], ...ids.map((id): [Table, string] => ['tails', id])]
-    await this.keep.change(reads, ([cursors, ...rows]): Writes => {
+    await this.store.transact(reads, ([cursors, ...rows]): Writes => {
       const revs = new Map(Object.entries((cursors as Cursors | undefined)?.revs ?? {}))
       const tails = new Map(ids.map((id, i) => [id, rows[i] as Tail | undefined]))
       for (const id of dropped) {
         revs.delete(id)
         tails.set(id, undefined)
       }
-      for (const s of steps) {
+      for (const s of writes) {
         const channel = channelOf(s.tail)
         const at = revs.get(channel)
         revs.set(channel, s.live ? Math.max(at ?? 0, s.rev) : (at ?? s.rev))
         if (s.live && s.messages.length === 0) continue
-        const there = tails.get(s.tail)
+        const existing = tails.get(s.tail)
         // Cache a thread only after the user has opened it.
-        if (there || !s.live || s.tail === channel) tails.set(s.tail, merged(there, s))
+        if (existing || !s.live || s.tail === channel) tails.set(s.tail, merged(existing, s))
         const reply = s.live && s.tail !== channel && s.messages[0]
         const root = reply && tails.get(channel)?.messages.find((m) => m.message_id === reply.thread_root)
         if (root && reply.seq > root.reply_count)
@@ -156,8 +156,8 @@ function channelOf(tail: string): string {
 }
 
 /** Merges a write into a tail and keeps the contiguous range that ends with the newest message. */
-function merged(there: Tail | undefined, s: Step): Tail {
-  const all = new Map([...(there?.messages ?? []), ...s.messages].map((m) => [m.seq, m]))
+function merged(existing: Tail | undefined, s: PendingWrite): Tail {
+  const all = new Map([...(existing?.messages ?? []), ...s.messages].map((m) => [m.seq, m]))
   const run = [...all.values()].sort((a, b) => a.seq - b.seq)
   let from = run.length - 1
   while (from > 0 && run[from - 1]?.seq === (run[from]?.seq ?? 0) - 1) from--

@@ -3,42 +3,42 @@ import type { Block, Inline, Mark } from './types'
 import type { Highlight } from './wire'
 
 /** Resolves a username to a user ID, if that user is cached. */
-export type NameOf = (name: string) => string | undefined
+export type ResolveUser = (name: string) => string | undefined
 
 /** Parses message text into blocks and highlights the given search matches. */
-export function bodyOf(text: string, nameOf: NameOf = () => undefined, found: readonly Highlight[] = []): Block[] {
+export function parseBody(text: string, resolveUser: ResolveUser = () => undefined, found: readonly Highlight[] = []): Block[] {
   const hits = new Hits(text, found)
-  const page = new Page()
+  const builder = new BlockBuilder()
   let at = 0
   for (const s of spans(text)) {
     if (s.kind === 'code' && s.raw.startsWith('```')) {
-      page.block(s.raw, hits.within(at, at + s.raw.length))
+      builder.block(s.raw, hits.within(at, at + s.raw.length))
     } else if (s.kind === 'plain') {
-      page.plain(s.raw, hits.within(at, at + s.raw.length))
+      builder.plain(s.raw, hits.within(at, at + s.raw.length))
     } else {
-      for (const p of pieces(s, at, hits, nameOf)) page.add(p)
+      for (const p of tokenize(s, at, hits, resolveUser)) builder.add(p)
     }
     at += s.raw.length
   }
-  return page.end()
+  return builder.end()
 }
 
 /** Reports whether the text mentions a user. It follows the server's rules but resolves only cached usernames. */
-export function calls(text: string, userId: string, nameOf: NameOf): boolean {
+export function mentionsUser(text: string, userId: string, resolveUser: ResolveUser): boolean {
   if (!/[@!]/.test(text)) return false
   return spans(text).some((s) => {
     if (s.kind === 'everyone') return true
     if (s.kind === 'person') return s.id === userId
-    const name = s.kind === 'name' && s.names.find((n) => isEveryone(n) || nameOf(n))
-    return !!name && (isEveryone(name) || nameOf(name) === userId)
+    const name = s.kind === 'name' && s.names.find((n) => isEveryone(n) || resolveUser(n))
+    return !!name && (isEveryone(name) || resolveUser(name) === userId)
   })
 }
 
 /** Renders blocks as one line of plain text, for example for a notification. */
-export function plainOf(blocks: readonly Block[], person: (id: string) => string): string {
+export function toPlainText(blocks: readonly Block[], user: (id: string) => string): string {
   const line = (i: Inline): string => {
     if ('content' in i) return i.content.map(line).join('')
-    if (i.type === 'person') return `@${(i.typed ?? person(i.id)) || i.label}`
+    if (i.type === 'person') return `@${(i.typed ?? user(i.id)) || i.label}`
     if (i.type === 'channel') return `#${i.label}`
     return i.type === 'emoji' ? `:${i.name}:` : i.text
   }
@@ -75,18 +75,18 @@ class Hits {
 }
 
 /** A token in a line. A `fixed` token is literal: its characters are never treated as formatting markers. */
-interface Piece {
+interface Token {
   text: string
   node: Inline
   fixed: boolean
-  look: number
+  style: number
 }
 
-function fixed(node: Inline, text: string): Piece {
-  return { text: text || ' ', node, fixed: true, look: 0 }
+function fixed(node: Inline, text: string): Token {
+  return { text: text || ' ', node, fixed: true, style: 0 }
 }
 
-function pieces(s: Exclude<Span, { kind: 'plain' }>, at: number, hits: Hits, nameOf: NameOf): Piece[] {
+function tokenize(s: Exclude<Span, { kind: 'plain' }>, at: number, hits: Hits, resolveUser: ResolveUser): Token[] {
   const end = at + s.raw.length
   const hit = hits.any(at, end)
   switch (s.kind) {
@@ -105,25 +105,25 @@ function pieces(s: Exclude<Span, { kind: 'plain' }>, at: number, hits: Hits, nam
     case 'link':
       return [link(s, at, hits)]
     case 'name': {
-      const name = s.names.find((n) => isEveryone(n) || nameOf(n))
-      if (!name) return plainPieces(s.raw, hits.within(at, end))
+      const name = s.names.find((n) => isEveryone(n) || resolveUser(n))
+      if (!name) return plainTokens(s.raw, hits.within(at, end))
       const to = at + 1 + name.length
-      const id = nameOf(name) ?? ''
-      const called = isEveryone(name)
+      const id = resolveUser(name) ?? ''
+      const mention = isEveryone(name)
         ? everyone(name, hits.any(at, to))
         : fixed({ type: 'person', id, label: name, typed: name, hit: hits.any(at, to) }, `@${name}`)
-      return [called, ...plainPieces(s.raw.slice(1 + name.length), hits.within(to, end))]
+      return [mention, ...plainTokens(s.raw.slice(1 + name.length), hits.within(to, end))]
     }
   }
 }
 
-function everyone(word: string, hit: true | undefined): Piece {
+function everyone(word: string, hit: true | undefined): Token {
   const text = `@${fold(word)}` as '@channel' | '@here' | '@everyone'
   return fixed({ type: 'everyone', text, hit }, text)
 }
 
 /** Builds a link. If the label looks like a different URL, the real target is shown too, to prevent spoofing. */
-function link(s: { raw: string; id: string; label: string }, at: number, hits: Hits): Piece {
+function link(s: { raw: string; id: string; label: string }, at: number, hits: Hits): Token {
   const words = s.label.trim() ? s.label : s.id
   const from = at + (s.label.trim() ? s.raw.length - 1 - s.label.length : s.raw.startsWith('<') ? 1 : 0)
   const content = marked(words, hits.within(from, from + words.length))
@@ -157,15 +157,15 @@ function marked(text: string, hits: readonly Mark[]): Inline[] {
 }
 
 /** Tokenizes plain text. Each formatting marker and emoji becomes a separate token. */
-function plainPieces(text: string, hits: readonly Mark[]): Piece[] {
-  const out: Piece[] = []
+function plainTokens(text: string, hits: readonly Mark[]): Token[] {
+  const out: Token[] = []
   for (const part of marked(text, hits)) {
     if (part.type !== 'text') continue
     for (const t of part.text.split(parts)) {
       if (!t) continue
       const name = emoji.exec(t)?.[1]
       if (name) out.push(fixed({ type: 'emoji', name, ...(part.hit ? { hit: true } : {}) }, '\u{1f389}'))
-      else out.push({ text: t, node: { ...part, text: t }, fixed: false, look: 0 })
+      else out.push({ text: t, node: { ...part, text: t }, fixed: false, style: 0 })
     }
   }
   return out
@@ -175,14 +175,14 @@ const parts = /(:[a-z0-9_+-]*[a-z_+-][a-z0-9_+-]*:|[*_~])/
 const emoji = /^:([a-z0-9_+-]+):$/
 
 /** Groups lines into blocks. */
-class Page {
+class BlockBuilder {
   #blocks: Block[] = []
-  #line: Piece[] = []
+  #line: Token[] = []
   /** True right after a code block. The block already ends the line, so leading spaces and one newline are skipped. */
-  #blocked = false
+  #afterCodeBlock = false
 
-  add(p: Piece): void {
-    if (this.#blocked && this.#line.length === 0 && !p.fixed) {
+  add(p: Token): void {
+    if (this.#afterCodeBlock && this.#line.length === 0 && !p.fixed) {
       const text = p.text.replace(/^ +/, '')
       if (!text) return
       p = { ...p, text, node: { ...p.node, text } as Inline }
@@ -197,7 +197,7 @@ class Page {
       const own = hits
         .filter((h) => h.start < at + text.length && h.end > at)
         .map((h) => ({ start: Math.max(0, h.start - at), end: Math.min(text.length, h.end - at) }))
-      for (const p of plainPieces(text.replace(/\r$/, ''), own)) this.add(p)
+      for (const p of plainTokens(text.replace(/\r$/, ''), own)) this.add(p)
       at += text.length + 1
     }
   }
@@ -211,7 +211,7 @@ class Page {
       .map((h) => ({ start: Math.max(0, h.start - 3 - lead), end: Math.min(text.length, h.end - 3 - lead) }))
       .filter((h) => h.start < h.end)
     this.#blocks.push({ type: 'code', text, ...(marks.length ? { marks } : {}) })
-    this.#blocked = true
+    this.#afterCodeBlock = true
   }
 
   end(): Block[] {
@@ -221,9 +221,9 @@ class Page {
 
   #close(): void {
     let line = this.#line
-    const skipped = line.length === 0 && this.#blocked
+    const skipped = line.length === 0 && this.#afterCodeBlock
     this.#line = []
-    this.#blocked = false
+    this.#afterCodeBlock = false
     if (skipped) return
     const first = line[0]
     const quoted = first && !first.fixed && /^>( |$)/.test(first.text) && (first.text.length > 1 || line.length === 1)
@@ -264,20 +264,20 @@ function joined(line: readonly Inline[]): Inline[] {
   return out
 }
 
-const looks = ['bold', 'italic', 'struck'] as const
-const lookOf: Record<string, number> = { '*': 1, _: 2, '~': 4 }
+const styles = ['bold', 'italic', 'struck'] as const
+const styleOf: Record<string, number> = { '*': 1, _: 2, '~': 4 }
 
 /** Groups adjacent tokens of the same style into nested elements, outermost style first. */
-function nested(line: readonly Piece[], depth: number): Inline[] {
-  const look = looks[depth]
-  if (!look) return joined(line.map((p) => p.node))
+function nested(line: readonly Token[], depth: number): Inline[] {
+  const style = styles[depth]
+  if (!style) return joined(line.map((p) => p.node))
   const out: Inline[] = []
   for (let i = 0; i < line.length;) {
-    const has = (n: number) => ((line[n]?.look ?? 0) >> depth) & 1
+    const has = (n: number) => ((line[n]?.style ?? 0) >> depth) & 1
     let end = i
     while (end < line.length && has(end) === has(i)) end++
     const content = nested(line.slice(i, end), depth + 1)
-    if (has(i)) out.push({ type: look, content })
+    if (has(i)) out.push({ type: style, content })
     else out.push(...content)
     i = end
   }
@@ -288,30 +288,30 @@ function nested(line: readonly Piece[], depth: number): Inline[] {
  * Applies emphasis and removes its markers. Markers count only around words, so those inside a word, formula, path or
  * pattern remain literal.
  */
-function emphasized(line: readonly Piece[]): Piece[] {
+function emphasized(line: readonly Token[]): Token[] {
   const out = line.map((p) => ({ ...p }))
-  const gone = new Set<number>()
-  const alone = new Set<string>()
+  const consumed = new Set<number>()
+  const unmatched = new Set<string>()
   for (const [i, p] of out.entries()) {
-    const look = lookOf[p.text] ?? 0
-    if (p.fixed || !look || gone.has(i) || alone.has(p.text) || p.look & look || !opens(out, i)) continue
+    const style = styleOf[p.text] ?? 0
+    if (p.fixed || !style || consumed.has(i) || unmatched.has(p.text) || p.style & style || !opens(out, i)) continue
     const end = closing(out, i)
     if (end < 0) {
-      alone.add(p.text)
+      unmatched.add(p.text)
       continue
     }
-    for (const q of out.slice(i + 1, end)) q.look |= look
-    gone.add(i).add(end)
+    for (const q of out.slice(i + 1, end)) q.style |= style
+    consumed.add(i).add(end)
   }
-  return out.filter((_, i) => !gone.has(i))
+  return out.filter((_, i) => !consumed.has(i))
 }
 
-const isMark = (p: Piece | undefined) => !!p && !p.fixed && p.text in lookOf
+const isMark = (p: Token | undefined) => !!p && !p.fixed && p.text in styleOf
 const ends = /^[\p{Pe}\p{Pf}.,;:!?…。、，！？：]/u
 const quotes = /^["'—–]/
 const space = /\s/
 
-function closing(line: readonly Piece[], i: number): number {
+function closing(line: readonly Token[], i: number): number {
   let word = false
   for (let n = i + 1; n < line.length; n++) {
     const p = line[n]
@@ -321,21 +321,21 @@ function closing(line: readonly Piece[], i: number): number {
   return -1
 }
 
-function opens(line: readonly Piece[], i: number): boolean {
+function opens(line: readonly Token[], i: number): boolean {
   const next = line[i + 1]
   if (!next || next.text === line[i]?.text) return false
   if (!next.fixed && (space.test(next.text[0] ?? '') || ends.test(next.text) || next.text[0] === '/')) return false
-  return edge(line, i, -1, (r) => /^[\p{Ps}\p{Pi}]/u.test(r) || quotes.test(r))
+  return atWordBoundary(line, i, -1, (r) => /^[\p{Ps}\p{Pi}]/u.test(r) || quotes.test(r))
 }
 
-function closes(line: readonly Piece[], i: number): boolean {
+function closes(line: readonly Token[], i: number): boolean {
   const last = line[i - 1]
   if (!last || last.text === line[i]?.text || (!last.fixed && space.test(last.text.at(-1) ?? ''))) return false
-  return edge(line, i, 1, (r) => ends.test(r) || quotes.test(r))
+  return atWordBoundary(line, i, 1, (r) => ends.test(r) || quotes.test(r))
 }
 
 /** Reports whether a marker is at a word boundary in the given direction, skipping other markers. */
-function edge(line: readonly Piece[], i: number, step: 1 | -1, mark: (r: string) => boolean): boolean {
+function atWordBoundary(line: readonly Token[], i: number, step: 1 | -1, mark: (r: string) => boolean): boolean {
   let at = i + step
   for (; isMark(line[at]); at += step) if (line[at]?.text === line[i]?.text) return false
   const p = line[at]

@@ -1,5 +1,5 @@
 import type { Api } from './api'
-import type { Keep, Row } from './keep'
+import type { Store, Row } from './keep'
 import { fold } from './spans'
 import type { Channel } from './types'
 import type { WireChannel, WireReadState } from './wire'
@@ -34,14 +34,14 @@ export class ChannelModel implements Channel {
   /** The ID of the latest message or reply received by this page that mentions the user. */
   lastMention = ''
   /** When the last message from another user arrived, by the local clock. */
-  heard = 0
+  lastReceivedAt = 0
   info?: WireChannel
   /** The JSON of the last saved row, used to skip redundant writes. */
-  #kept = ''
+  #savedJson = ''
 
   constructor(readonly id: string) {}
 
-  learn(c: WireChannel): this {
+  update(c: WireChannel): this {
     this.info = c
     this.name = c.name
     this.topic = c.topic
@@ -53,7 +53,7 @@ export class ChannelModel implements Channel {
   }
 
   /** Applies the server's read state unless it is behind the local one. Read positions only move forward. */
-  read(s: WireReadState): void {
+  applyReadState(s: WireReadState): void {
     const last = s.last_read_message_id ?? ''
     if (last < this.lastRead) return
     this.lastRead = last
@@ -63,8 +63,8 @@ export class ChannelModel implements Channel {
 
   restore(r: ChannelRow): this {
     const { unread, mentions, lastRead, muted, lastActivity } = r
-    Object.assign(this.learn(r.info), { unread, mentions, lastRead, muted, lastActivity, marks: new Map(r.marks) })
-    this.#kept = JSON.stringify(r)
+    Object.assign(this.update(r.info), { unread, mentions, lastRead, muted, lastActivity, marks: new Map(r.marks) })
+    this.#savedJson = JSON.stringify(r)
     return this
   }
 
@@ -75,8 +75,8 @@ export class ChannelModel implements Channel {
     const { id, unread, mentions, lastRead, muted, lastActivity } = this
     const row = { id, info, unread, mentions, lastRead, muted, lastActivity, marks: [...this.marks] }
     const text = JSON.stringify(row)
-    if (text === this.#kept) return undefined
-    this.#kept = text
+    if (text === this.#savedJson) return undefined
+    this.#savedJson = text
     return row
   }
 }
@@ -84,9 +84,9 @@ export class ChannelModel implements Channel {
 const order = new Intl.Collator(undefined, { numeric: true, sensitivity: 'base' })
 const pageSize = 200
 /** The server's maximum page size. */
-const mineMax = 1_000
+const maxPageSize = 1_000
 const pagesMax = 100
-const saveMs = 500
+const saveDelayMs = 500
 
 /** The channel cache. `mine` lists the channels that the user has joined. */
 export class Channels {
@@ -95,21 +95,21 @@ export class Channels {
     [...this.#all.values()].filter((c) => c.isMember).sort((a, b) => order.compare(a.name, b.name)),
   )
   /** Placeholders for channels that were referenced before their metadata loaded. */
-  #expected = new Map<string, ChannelModel>()
+  #placeholders = new Map<string, ChannelModel>()
   #loaded = false
   #loading?: Promise<void>
   /** The IDs of the user's channels according to the stream. Undefined until the first hello. */
-  #told?: Set<string>
+  #memberOf?: Set<string>
   #dirty = new Set<ChannelModel>()
   #timer?: ReturnType<typeof setTimeout>
 
   constructor(
     readonly api: Api,
-    readonly keep: Keep,
+    readonly store: Store,
   ) {}
 
   async open(): Promise<void> {
-    const rows = await this.keep.all<ChannelRow>('channels')
+    const rows = await this.store.all<ChannelRow>('channels')
     this.#all = new Map(rows.map((r) => [r.id, new ChannelModel(r.id).restore(r)]))
   }
 
@@ -117,40 +117,40 @@ export class Channels {
     return this.#all.get(id)
   }
 
-  learn(infos: readonly WireChannel[]): ChannelModel[] {
+  update(infos: readonly WireChannel[]): ChannelModel[] {
     const fresh = infos
       .filter((c) => !this.#all.has(c.id))
-      .map((c) => this.#expected.get(c.id) ?? new ChannelModel(c.id))
+      .map((c) => this.#placeholders.get(c.id) ?? new ChannelModel(c.id))
     if (fresh.length > 0) this.#all = new Map([...this.#all, ...fresh.map((c): [string, ChannelModel] => [c.id, c])])
     return infos.flatMap((info) => {
-      const c = this.#all.get(info.id)?.learn(info)
-      if (c) this.changed(c)
+      const c = this.#all.get(info.id)?.update(info)
+      if (c) this.markDirty(c)
       return c ?? []
     })
   }
 
   /** Returns a channel, or a placeholder that collects updates until its metadata loads. */
-  expect(id: string): ChannelModel {
-    const c = this.#all.get(id) ?? this.#expected.get(id) ?? new ChannelModel(id)
-    if (!c.info) this.#expected.set(id, c)
+  getOrPlaceholder(id: string): ChannelModel {
+    const c = this.#all.get(id) ?? this.#placeholders.get(id) ?? new ChannelModel(id)
+    if (!c.info) this.#placeholders.set(id, c)
     return c
   }
 
   /** Returns a channel, fetching it if it is not cached. */
-  async sure(id: string): Promise<ChannelModel> {
-    const there = this.#all.get(id)
-    if (there?.info) return there
-    const [c] = this.learn([await this.api.get<WireChannel>(`/api/v1/channels/${encodeURIComponent(id)}`)])
+  async getOrFetch(id: string): Promise<ChannelModel> {
+    const existing = this.#all.get(id)
+    if (existing?.info) return existing
+    const [c] = this.update([await this.api.get<WireChannel>(`/api/v1/channels/${encodeURIComponent(id)}`)])
     return c as ChannelModel
   }
 
   /** Applies the stream's list of the user's channels and loads any missing metadata. */
-  async are(ids: ReadonlySet<string>): Promise<void> {
-    this.#told = new Set(ids)
+  async setMemberships(ids: ReadonlySet<string>): Promise<void> {
+    this.#memberOf = new Set(ids)
     for (const c of this.#all.values()) {
       if (c.isMember === ids.has(c.id)) continue
       c.isMember = ids.has(c.id)
-      this.changed(c)
+      this.markDirty(c)
     }
     await this.#loading?.catch(() => undefined)
     // Always load once, because cached names may be stale.
@@ -159,17 +159,17 @@ export class Channels {
 
   /** Handles a stream event that adds the user to a channel. */
   async gained(id: string, info?: WireChannel): Promise<void> {
-    this.#told?.add(id)
-    if (info) this.learn([{ ...info, is_member: true }])
-    else if (this.#told) await this.are(this.#told)
+    this.#memberOf?.add(id)
+    if (info) this.update([{ ...info, is_member: true }])
+    else if (this.#memberOf) await this.setMemberships(this.#memberOf)
   }
 
   lost(id: string): void {
-    this.#told?.delete(id)
+    this.#memberOf?.delete(id)
     const c = this.#all.get(id)
     if (!c) return
     c.isMember = false
-    this.changed(c)
+    this.markDirty(c)
   }
 
   /** Fetches the current names and topics of the user's channels. */
@@ -181,9 +181,9 @@ export class Channels {
   async #load(): Promise<void> {
     let after: string | undefined
     for (let n = 0; n < pagesMax; n++) {
-      const page = await this.page({ mine: true, after }, mineMax)
+      const page = await this.page({ mine: true, after }, maxPageSize)
       // Older servers ignore `mine`, and the stream may have delivered a newer membership change.
-      this.learn(page.channels.filter((c) => c.is_member && (this.#told?.has(c.id) ?? true)))
+      this.update(page.channels.filter((c) => c.is_member && (this.#memberOf?.has(c.id) ?? true)))
       after = page.next
       if (!after) break
     }
@@ -212,9 +212,9 @@ export class Channels {
       .map((x) => x.c)
   }
 
-  changed(c: ChannelModel): void {
+  markDirty(c: ChannelModel): void {
     this.#dirty.add(c)
-    this.#timer ??= setTimeout(() => void this.save(), saveMs)
+    this.#timer ??= setTimeout(() => void this.save(), saveDelayMs)
   }
 
   async save(): Promise<void> {
@@ -222,6 +222,6 @@ export class Channels {
     this.#timer = undefined
     const rows = [...this.#dirty].map((c) => c.row()).filter((r) => r !== undefined)
     this.#dirty.clear()
-    if (rows.length > 0) await this.keep.change([], () => ({ put: rows.map((r) => ['channels', r]) }))
+    if (rows.length > 0) await this.store.transact([], () => ({ put: rows.map((r) => ['channels', r]) }))
   }
 }

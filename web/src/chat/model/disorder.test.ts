@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import { Browser, first, pass } from './testing/page'
+import { Browser, first, advance } from './testing/page'
 import { Server } from './testing/server'
 
 /** `SEEDS=1000 npm test` for more; `SEED=17` repeats one. */
@@ -36,13 +36,13 @@ it.each(seeds)('ends in what the server has, seed %i', async (seed) => {
   server.channel('C1', 'general', ['U1', 'U2'])
   server.channel('C2', 'random', ['U1', 'U2'])
   server.signIn('U1')
-  server.forgets = [10_000, 30][roll(2)] ?? 0
+  server.maxReplay = [10_000, 30][roll(2)] ?? 0
   const browser = new Browser(server)
   let app = await browser.open()
   let rooms = ['C1', 'C2'].map((id) => first(app).open(id))
   let posted = 0
   const root = server.post('C1', 'U2', 'a thread')
-  await pass(200)
+  await advance(200)
 
   const steps: (() => unknown)[] = [
     () => server.post('C1', 'U2', 'one'),
@@ -53,12 +53,12 @@ it.each(seeds)('ends in what the server has, seed %i', async (seed) => {
     () => rooms[0]?.post(`p${posted++}`),
     () => server.cut(),
     () => [...server.sockets].forEach((s) => (s.dead = true)),
-    () => (server.way(server.edges[roll(server.edges.length)] ?? '').down = true),
-    () => (server.way(server.edges[roll(server.edges.length)] ?? '').mute = true),
-    () => (server.way(server.edges[roll(server.edges.length)] ?? '').ms = 1 + roll(400)),
-    () => server.edges.forEach((e) => Object.assign(server.way(e), { down: false, mute: false })),
-    () => (server.losesAnswers = roll(2) === 0),
-    () => [...server.sockets].forEach((s) => s.say({ type: 'goaway', reason: 'draining', after_ms: 1_000 })),
+    () => (server.network(server.edges[roll(server.edges.length)] ?? '').down = true),
+    () => (server.network(server.edges[roll(server.edges.length)] ?? '').hangs = true),
+    () => (server.network(server.edges[roll(server.edges.length)] ?? '').ms = 1 + roll(400)),
+    () => server.edges.forEach((e) => Object.assign(server.network(e), { down: false, mute: false })),
+    () => (server.dropsAcks = roll(2) === 0),
+    () => [...server.sockets].forEach((s) => s.emit({ type: 'goaway', reason: 'draining', after_ms: 1_000 })),
     () => window.dispatchEvent(new Event('online')),
     () => void rooms[0]?.older().catch(() => undefined),
     () => void rooms[0]?.toEnd().catch(() => undefined),
@@ -71,18 +71,18 @@ it.each(seeds)('ends in what the server has, seed %i', async (seed) => {
   ]
   for (let n = 0; n < 40; n++) {
     await steps[roll(steps.length)]?.()
-    await pass([0, 3, 50, 700, 5_000, 40_000][roll(6)] ?? 0)
+    await advance([0, 3, 50, 700, 5_000, 40_000][roll(6)] ?? 0)
   }
 
-  server.losesAnswers = false
-  for (const e of server.edges) Object.assign(server.way(e), { down: false, mute: false, ms: 1 })
-  await pass(90_000)
+  server.dropsAcks = false
+  for (const e of server.edges) Object.assign(server.network(e), { down: false, mute: false, ms: 1 })
+  await advance(90_000)
   const ws = first(app)
   expect(ws.status).toBe('online')
   for (const id of ['C1', 'C2']) {
     const room = ws.open(id)
-    await pass(500)
-    await Promise.all([room.toEnd(), pass(500)])
+    await advance(500)
+    await Promise.all([room.toEnd(), advance(500)])
     const all = server.rooms.get(id)?.messages.map((m) => m.message_id) ?? []
     expect(room.items.map((m) => m.id)).toEqual(all.slice(all.length - room.items.length))
     expect(room.items.length).toBeGreaterThanOrEqual(Math.min(all.length, 25))
@@ -90,9 +90,9 @@ it.each(seeds)('ends in what the server has, seed %i', async (seed) => {
   }
   const own = server.rooms.get('C1')?.messages.filter((m) => m.user_id === 'U1') ?? []
   expect(own.map((m) => m.text)).toEqual(Array.from({ length: posted }, (_, i) => `p${i}`))
-  expect(ws.waiting).toEqual([])
+  expect(ws.unsent).toEqual([])
   const thread = ws.thread('C1', root.message_id)
-  await pass(500)
+  await advance(500)
   expect(thread.items.length).toBe(server.rooms.get('C1')?.replies.get(root.message_id)?.length ?? 0)
   browser.close()
 })

@@ -1,4 +1,4 @@
-const waitMs = 250
+const saveDelayMs = 250
 
 /**
  * Stores message drafts. It uses localStorage because writes complete before the page unloads and other tabs are
@@ -12,39 +12,39 @@ export class Drafts {
   /** `onChange` is called when another tab edits a draft. */
   constructor(
     readonly prefix: string,
-    readonly onChange: (place: string, text: string) => void,
+    readonly onChange: (timelineId: string, text: string) => void,
   ) {
     for (const key of keys()) {
       if (key.startsWith(prefix)) this.#texts.set(key.slice(prefix.length), read(key))
     }
-    globalThis.addEventListener?.('storage', this.#heard)
+    globalThis.addEventListener?.('storage', this.#onStorage)
     globalThis.addEventListener?.('pagehide', this.save)
     globalThis.document?.addEventListener('visibilitychange', this.save)
   }
 
-  get places(): string[] {
+  get timelineIds(): string[] {
     return [...this.#texts.keys()]
   }
 
-  get(place: string): string {
-    return this.#texts.get(place) ?? ''
+  get(timelineId: string): string {
+    return this.#texts.get(timelineId) ?? ''
   }
 
-  set(place: string, text: string): void {
-    if (text) this.#texts.set(place, text)
-    else this.#texts.delete(place)
-    this.#dirty.add(place)
-    this.#timer ??= setTimeout(this.save, waitMs)
+  set(timelineId: string, text: string): void {
+    if (text) this.#texts.set(timelineId, text)
+    else this.#texts.delete(timelineId)
+    this.#dirty.add(timelineId)
+    this.#timer ??= setTimeout(this.save, saveDelayMs)
   }
 
   save = (): void => {
     clearTimeout(this.#timer)
     this.#timer = undefined
-    for (const place of this.#dirty) {
-      const text = this.#texts.get(place)
+    for (const timelineId of this.#dirty) {
+      const text = this.#texts.get(timelineId)
       try {
-        if (text) localStorage.setItem(this.prefix + place, text)
-        else localStorage.removeItem(this.prefix + place)
+        if (text) localStorage.setItem(this.prefix + timelineId, text)
+        else localStorage.removeItem(this.prefix + timelineId)
       } catch {
         // Storage is full or blocked, so the draft stays in memory only.
       }
@@ -52,23 +52,23 @@ export class Drafts {
     this.#dirty.clear()
   }
 
-  #heard = (e: StorageEvent): void => {
+  #onStorage = (e: StorageEvent): void => {
     if (!e.key?.startsWith(this.prefix)) return
-    const place = e.key.slice(this.prefix.length)
-    if (e.newValue) this.#texts.set(place, e.newValue)
-    else this.#texts.delete(place)
-    this.onChange(place, e.newValue ?? '')
+    const timelineId = e.key.slice(this.prefix.length)
+    if (e.newValue) this.#texts.set(timelineId, e.newValue)
+    else this.#texts.delete(timelineId)
+    this.onChange(timelineId, e.newValue ?? '')
   }
 
   close(): void {
     this.save()
-    globalThis.removeEventListener?.('storage', this.#heard)
+    globalThis.removeEventListener?.('storage', this.#onStorage)
     globalThis.removeEventListener?.('pagehide', this.save)
     globalThis.document?.removeEventListener('visibilitychange', this.save)
   }
 
-  forget(): void {
-    for (const place of this.places) this.set(place, '')
+  clear(): void {
+    for (const timelineId of this.timelineIds) this.set(timelineId, '')
     this.close()
   }
 }

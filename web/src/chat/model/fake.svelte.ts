@@ -1,5 +1,5 @@
 import { SvelteMap } from 'svelte/reactivity'
-import { bodyOf } from './body'
+import { parseBody } from './body'
 import type * as T from './types'
 
 /**
@@ -7,11 +7,11 @@ import type * as T from './types'
  * number of users, channels and messages to generate.
  */
 export function openFakeApp(size: Partial<Size> = {}): T.App {
-  return new FakeApp({ people: 30, channels: 12, messages: 400, ...size })
+  return new FakeApp({ users: 30, channels: 12, messages: 400, ...size })
 }
 
 interface Size {
-  people: number
+  users: number
   channels: number
   /** Messages per channel. */
   messages: number
@@ -37,7 +37,7 @@ const sentences = [
     'We would never have caught it without the new dashboards, so thanks to everyone who helped build them.',
 ]
 
-class FakePerson implements T.Person {
+class FakeUser implements T.User {
   presence = $state<T.Presence>('offline')
   inactive = false
   known = true
@@ -86,22 +86,22 @@ class FakeMessage implements T.Message {
   constructor(
     readonly key: string,
     readonly channelId: string,
-    readonly author: T.Person,
+    readonly author: T.User,
     readonly mine: boolean,
     readonly text: string,
     readonly threadRoot: string,
   ) {}
   get body(): T.Block[] {
-    return bodyOf(this.text)
+    return parseBody(this.text)
   }
 }
 
-class FakeTimeline implements T.Room, T.Thread {
+class FakeTimeline implements T.ChannelTimeline, T.Thread {
   loading = false
   atBottom = true
   from = $state(0)
   to = $state(0)
-  typists = $state<T.Person[]>([])
+  typists = $state<T.User[]>([])
   #draft = $state('')
   version = $state(0)
   firstUnread = ''
@@ -135,17 +135,17 @@ class FakeTimeline implements T.Room, T.Thread {
     if (!this.root) this.channel.hasDraft = text.trim() !== ''
   }
   async older() {
-    await soon()
+    await simulateLatency()
     this.from = Math.max(0, this.from - page)
     this.to = Math.min(this.to, this.from + 6 * page)
   }
   async newer() {
-    await soon()
+    await simulateLatency()
     this.to = Math.min(this.all.length, this.to + page)
     this.from = Math.max(this.from, this.to - 6 * page)
   }
   async toEnd() {
-    await soon()
+    await simulateLatency()
     this.to = this.all.length
     this.from = Math.max(0, this.to - page)
   }
@@ -206,26 +206,26 @@ class FakeTimeline implements T.Room, T.Thread {
 class FakeWorkspace implements T.Workspace {
   status = $state<T.Status>('online')
   all = $state<FakeChannel[]>([])
-  everybody = new Map<string, FakePerson>()
+  userCache = new Map<string, FakeUser>()
   rooms = new SvelteMap<string, FakeTimeline>()
   listeners = new Set<(notice: T.Notice) => void>()
   count = 0
-  me: FakePerson
+  me: FakeUser
   constructor(
     readonly id: string,
     readonly slug: string,
     readonly name: string,
     size: Size,
   ) {
-    for (let i = 0; i < size.people; i++) {
+    for (let i = 0; i < size.users; i++) {
       const name = names[i % names.length]! + (i < names.length ? '' : `-${Math.floor(i / names.length) + 1}`)
       const id = `U${String(i).padStart(4, '0')}`
-      const p = new FakePerson(id, name, name[0]!.toUpperCase() + name.slice(1))
+      const p = new FakeUser(id, name, name[0]!.toUpperCase() + name.slice(1))
       p.presence = (['online', 'away', 'offline'] as const)[i % 3]!
-      this.everybody.set(id, p)
+      this.userCache.set(id, p)
     }
-    const people = [...this.everybody.values()]
-    this.me = people[0]!
+    const users = [...this.userCache.values()]
+    this.me = users[0]!
     for (let i = 0; i < size.channels; i++) {
       const c = new FakeChannel(
         `C${String(i).padStart(4, '0')}`,
@@ -234,15 +234,15 @@ class FakeWorkspace implements T.Workspace {
         i % 5 === 4,
       )
       c.topic = i % 3 === 0 ? 'Team news and announcements' : ''
-      c.memberCount = size.people - i
+      c.memberCount = size.users - i
       for (let n = 0; n < size.messages; n++) {
-        const author = people[(n * 7 + Math.floor(n / 3)) % people.length]!
+        const author = users[(n * 7 + Math.floor(n / 3)) % users.length]!
         const time = Date.now() - (size.messages - n) * 23 * minute
         const m = this.message(c, author, sentences[(n * 5 + i) % sentences.length]!, '', time)
         c.all.push(m)
         if (n % 9 === 8) {
           for (let r = 0; r < 4; r++)
-            m.replies.push(this.message(c, people[(n + r) % people.length]!, `Reply ${r + 1}`, m.id, time + r * minute))
+            m.replies.push(this.message(c, users[(n + r) % users.length]!, `Reply ${r + 1}`, m.id, time + r * minute))
           m.replyCount = 4
           m.lastReply = time + 4 * minute
         }
@@ -254,7 +254,7 @@ class FakeWorkspace implements T.Workspace {
       this.all.push(c)
     }
   }
-  message(c: FakeChannel, author: T.Person, text: string, root: string, time: number): FakeMessage {
+  message(c: FakeChannel, author: T.User, text: string, root: string, time: number): FakeMessage {
     const id = `M${String(++this.count).padStart(9, '0')}`
     const m = new FakeMessage(id, c.id, author, author === this.me, text, root)
     m.id = id
@@ -270,15 +270,15 @@ class FakeWorkspace implements T.Workspace {
   get mentions() {
     return this.channels.reduce((n, c) => n + (c.muted ? 0 : c.mentions), 0)
   }
-  waiting: T.Message[] = []
+  unsent: T.Message[] = []
   get online() {
-    return [...this.everybody.values()].filter((p) => p.presence === 'online' && p !== this.me).slice(0, 30)
+    return [...this.userCache.values()].filter((p) => p.presence === 'online' && p !== this.me).slice(0, 30)
   }
   channel(id: string) {
     return this.all.find((c) => c.id === id)
   }
-  person(id: string) {
-    return this.everybody.get(id) ?? new FakePerson(id, id, id)
+  user(id: string) {
+    return this.userCache.get(id) ?? new FakeUser(id, id, id)
   }
   open(channelId: string): FakeTimeline {
     return this.timeline(channelId, '')
@@ -298,8 +298,8 @@ class FakeWorkspace implements T.Workspace {
     }
     return room
   }
-  async jump(channelId: string, place: T.Place): Promise<T.Landing> {
-    await soon()
+  async jump(channelId: string, place: T.JumpTarget): Promise<T.JumpResult> {
+    await simulateLatency()
     const room = this.open(channelId)
     const time = 'date' in place ? new Date(place.date).getTime() : 0
     const at = room.all.findIndex((m) =>
@@ -309,7 +309,7 @@ class FakeWorkspace implements T.Workspace {
     return { room, messageId: room.all.at(at)?.id ?? '' }
   }
   async search(query: string): Promise<T.SearchPage> {
-    await soon()
+    await simulateLatency()
     const items: T.SearchHit[] = []
     for (const channel of this.channels) {
       for (const message of channel.all) {
@@ -317,7 +317,7 @@ class FakeWorkspace implements T.Workspace {
         if (at < 0) continue
         const start = [...message.text.slice(0, at)].length
         const found = [{ start, end: start + [...query].length }]
-        items.push({ message, channel, body: bodyOf(message.text, undefined, found) })
+        items.push({ message, channel, body: parseBody(message.text, undefined, found) })
       }
     }
     items.sort((a, b) => b.message.time - a.message.time)
@@ -327,20 +327,20 @@ class FakeWorkspace implements T.Workspace {
     const has = (x: { name: string }) => x.name.includes(text.toLowerCase())
     return {
       channels: kinds.includes('channel') ? this.channels.filter(has).slice(0, limit) : [],
-      people: kinds.includes('person') ? [...this.everybody.values()].filter(has).slice(0, limit) : [],
+      users: kinds.includes('person') ? [...this.userCache.values()].filter(has).slice(0, limit) : [],
     }
   }
   async browse({ query = '' } = {}) {
-    await soon()
+    await simulateLatency()
     return { items: this.all.filter((c) => c.name.includes(query)) }
   }
-  async people({ query = '' } = {}) {
-    await soon()
-    return { items: [...this.everybody.values()].filter((p) => p.name.includes(query)) }
+  async users({ query = '' } = {}) {
+    await simulateLatency()
+    return { items: [...this.userCache.values()].filter((p) => p.name.includes(query)) }
   }
   async members() {
-    await soon()
-    return { items: [...this.everybody.values()] }
+    await simulateLatency()
+    return { items: [...this.userCache.values()] }
   }
   async createChannel({
     name,
@@ -351,7 +351,7 @@ class FakeWorkspace implements T.Workspace {
     topic?: string
     private?: boolean
   }) {
-    await soon()
+    await simulateLatency()
     if (this.all.some((c) => c.name === name))
       throw new FakeProblem('conflict', `a channel named ${name} already exists`, 'name')
     const c = new FakeChannel(`C${String(this.all.length).padStart(4, '0')}`, name, isPrivate)
@@ -361,13 +361,13 @@ class FakeWorkspace implements T.Workspace {
     return c
   }
   async join(channelId: string) {
-    await soon()
+    await simulateLatency()
     const c = this.channel(channelId)!
     c.isMember = true
     return c
   }
   async leave(channelId: string) {
-    await soon()
+    await simulateLatency()
     this.channel(channelId)!.isMember = false
   }
   async invite() {}
@@ -379,7 +379,7 @@ class FakeWorkspace implements T.Workspace {
     const now = Date.now()
     return [{ id: 'S1', name: 'Firefox on Linux', here: true, created: now - 1e9, seen: now }]
   }
-  async endDevice() {}
+  async revokeSession() {}
   onNotice(listener: (notice: T.Notice) => void) {
     this.listeners.add(listener)
     return () => void this.listeners.delete(listener)
@@ -407,15 +407,15 @@ class FakeApp implements T.App {
   constructor(readonly size: Size) {
     this.workspaces = [new FakeWorkspace('W1', 'acme', 'Acme', size), new FakeWorkspace('W2', 'globex', 'Globex', size)]
     const ws = this.workspaces[0]!
-    this.timer = setInterval(() => this.live(ws), 8_000)
+    this.timer = setInterval(() => this.simulateActivity(ws), 8_000)
   }
   timer: ReturnType<typeof setInterval>
   /** Simulates another user typing and then posting in the first channel. */
-  live(ws: FakeWorkspace) {
+  simulateActivity(ws: FakeWorkspace) {
     const first = ws.all[0]
     if (!first) return
     const room = ws.open(first.id)
-    const who = ws.person('U0001')
+    const who = ws.user('U0001')
     room.typists = [who]
     setTimeout(() => {
       room.typists = []
@@ -426,17 +426,17 @@ class FakeApp implements T.App {
   workspace(id: string) {
     return this.workspaces.find((w) => w.id === id)
   }
-  async look(link: string): Promise<T.Invitation> {
-    await soon()
+  async previewLink(link: string): Promise<T.Invitation> {
+    await simulateLatency()
     if (!link.includes('.')) throw new FakeProblem('unauthentic', 'this link has expired or was already used')
     return {
       workspace: { id: 'W3', name: 'Initech' },
-      person: { name: 'ann', displayName: 'Ann' },
+      user: { name: 'ann', displayName: 'Ann' },
       expires: Date.now() + 60 * minute,
     }
   }
   async signIn(link: string) {
-    await this.look(link)
+    await this.previewLink(link)
     const ws = new FakeWorkspace('W3', 'initech', 'Initech', this.size)
     this.workspaces.push(ws)
     return ws
@@ -457,6 +457,6 @@ const table: T.Emoji[] = [
   { name: 'joy', symbol: '😂' },
 ]
 
-function soon() {
+function simulateLatency() {
   return new Promise((resolve) => setTimeout(resolve, 150))
 }

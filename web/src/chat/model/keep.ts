@@ -15,18 +15,18 @@ export interface Writes {
 }
 
 /** A workspace's local database. Everything except unsent messages is a cache of server data. */
-export interface Keep {
+export interface Store {
   get<T extends Row>(table: Table, id: string): Promise<T | undefined>
   all<T extends Row>(table: Table): Promise<T[]>
   /** Reads and writes rows in one transaction, isolated from other tabs. */
-  change(reads: readonly [Table, string][], write: (rows: (Row | undefined)[]) => Writes): Promise<void>
+  transact(reads: readonly [Table, string][], write: (rows: (Row | undefined)[]) => Writes): Promise<void>
   close(): void
 }
 
 const version = 1
 
 /** Opens the named database. Falls back to memory if IndexedDB is unavailable, as in some private windows. */
-export async function openKeep(name: string): Promise<Keep> {
+export async function openStore(name: string): Promise<Store> {
   try {
     const db = await openDB(name, version, {
       upgrade(db) {
@@ -35,17 +35,17 @@ export async function openKeep(name: string): Promise<Keep> {
       // Close the database when another tab needs to delete it (sign-out) or upgrade it.
       blocking: (_now, _next, event) => (event.target as IDBDatabase | null)?.close(),
     })
-    return new Disk(db)
+    return new IndexedDbStore(db)
   } catch {
-    return new Memory()
+    return new MemoryStore()
   }
 }
 
-export async function dropKeep(name: string): Promise<void> {
+export async function deleteStore(name: string): Promise<void> {
   await deleteDB(name).catch(() => undefined) // without IndexedDB there is nothing to delete
 }
 
-class Disk implements Keep {
+class IndexedDbStore implements Store {
   constructor(readonly db: IDBPDatabase) {}
 
   async get<T extends Row>(table: Table, id: string) {
@@ -56,7 +56,7 @@ class Disk implements Keep {
     return (await this.db.getAll(table)) as T[]
   }
 
-  async change(reads: readonly [Table, string][], write: (rows: (Row | undefined)[]) => Writes) {
+  async transact(reads: readonly [Table, string][], write: (rows: (Row | undefined)[]) => Writes) {
     // Relaxed durability is enough: data lost in an OS crash can be refetched or was never shown as sent.
     const tx = this.db.transaction(tables, 'readwrite', { durability: 'relaxed' })
     const rows = await Promise.all(reads.map(([t, id]) => tx.objectStore(t).get(id) as Promise<Row | undefined>))
@@ -71,7 +71,7 @@ class Disk implements Keep {
   }
 }
 
-export class Memory implements Keep {
+export class MemoryStore implements Store {
   #tables = new Map<Table, Map<string, Row>>(tables.map((t) => [t, new Map()]))
 
   async get<T extends Row>(table: Table, id: string) {
@@ -83,7 +83,7 @@ export class Memory implements Keep {
     return [...(this.#tables.get(table)?.values() ?? [])].map((r) => structuredClone(r) as T)
   }
 
-  async change(reads: readonly [Table, string][], write: (rows: (Row | undefined)[]) => Writes) {
+  async transact(reads: readonly [Table, string][], write: (rows: (Row | undefined)[]) => Writes) {
     const w = write(reads.map(([t, id]) => structuredClone(this.#tables.get(t)?.get(id))))
     for (const [t, row] of w.put ?? []) this.#tables.get(t)?.set(row.id, structuredClone(row))
     for (const [t, id] of w.drop ?? []) this.#tables.get(t)?.delete(id)

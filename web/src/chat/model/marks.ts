@@ -1,23 +1,23 @@
-import { pause, type Api } from './api'
+import { sleep, type Api } from './api'
 import type { ChannelModel, Channels } from './channel.svelte'
-import { troubleOf } from './problem'
-import type { Rooms } from './rooms.svelte'
+import { toApiError } from './problem'
+import type { Timelines } from './rooms.svelte'
 import type { Stream } from './stream'
 import type { Threads } from './threads'
 import type { TimelineModel } from './timeline.svelte'
 import type { WireMessage, WireReadState } from './wire'
 
 /** A server count that arrives within this time after a message may or may not include that message. */
-const closeMs = 2_000
-const checkMs = 3_000
-const restMs = 1_000
-const countMax = 600
+const raceWindowMs = 2_000
+const refetchDelayMs = 3_000
+const retryDelayMs = 1_000
+const initialLoadTimeoutMs = 600
 
 /**
  * Tracks read positions and unread counts. The server sends counts when the read position changes, and the client
  * counts new messages in between. If all unread messages are loaded, the client counts them directly.
  */
-export class Marks {
+export class ReadState {
   #sending = new Set<string>()
   #check?: ReturnType<typeof setTimeout>
 
@@ -26,7 +26,7 @@ export class Marks {
     readonly stream: Stream,
     readonly channels: Channels,
     readonly threads: Threads,
-    readonly rooms: () => Rooms,
+    readonly rooms: () => Timelines,
   ) {}
 
   /** Marks a message and all earlier ones as read. */
@@ -42,8 +42,8 @@ export class Marks {
     }
     c.marks.set(t.rootId, messageId)
     this.count(c)
-    this.#called(c, t.rootId !== '', messageId)
-    this.channels.changed(c)
+    this.#clearMentions(c, t.rootId !== '', messageId)
+    this.channels.markDirty(c)
     void this.#send(c, t.rootId)
   }
 
@@ -52,28 +52,28 @@ export class Marks {
    * request.
    */
   async #send(c: ChannelModel, rootId: string): Promise<void> {
-    const place = `${c.id}/${rootId}`
-    if (this.#sending.has(place)) return
-    this.#sending.add(place)
+    const key = `${c.id}/${rootId}`
+    if (this.#sending.has(key)) return
+    this.#sending.add(key)
     for (let id = c.marks.get(rootId); id; id = c.marks.get(rootId)) {
       try {
-        await this.stream.ask({ type: 'mark_read', channel_id: c.id, last_read_message_id: id })
+        await this.stream.request({ type: 'mark_read', channel_id: c.id, last_read_message_id: id })
       } catch (err) {
-        const t = troubleOf(err)
-        if (t.passes && !this.stream.isLive) break // resent after reconnecting
-        if (t.passes) {
-          await pause(Math.max(t.wait, restMs))
+        const t = toApiError(err)
+        if (t.retryable && !this.stream.isLive) break // resent after reconnecting
+        if (t.retryable) {
+          await sleep(Math.max(t.retryAfterMs, retryDelayMs))
           continue
         }
       }
       if (c.marks.get(rootId) === id) c.marks.delete(rootId)
     }
-    this.#sending.delete(place)
-    this.channels.changed(c)
+    this.#sending.delete(key)
+    this.channels.markDirty(c)
   }
 
   /** Resends unacknowledged read positions after a reconnect. */
-  again(): void {
+  resend(): void {
     for (const c of this.channels.mine) for (const rootId of c.marks.keys()) void this.#send(c, rootId)
   }
 
@@ -93,7 +93,7 @@ export class Marks {
    * Lowers the mention count until the server's count arrives. Reading a channel also clears mentions in older replies,
    * but reading a reply does not clear mentions in top-level messages.
    */
-  #called(c: ChannelModel, inThread: boolean, messageId: string): void {
+  #clearMentions(c: ChannelModel, inThread: boolean, messageId: string): void {
     if (messageId < c.lastMention) return
     const room = this.rooms().get(c.id)
     const left = inThread ? (room?.sent.filter((m) => m.mentionsMe && m.id > c.lastRead).length ?? c.mentions) : 0
@@ -101,31 +101,31 @@ export class Marks {
   }
 
   /** Applies a read state from the server. */
-  state(s: WireReadState): void {
-    const c = this.channels.expect(s.channel_id)
-    c.read(s)
-    if (!this.count(c) && Date.now() - c.heard < closeMs) this.#ask()
-    this.channels.changed(c)
+  apply(s: WireReadState): void {
+    const c = this.channels.getOrPlaceholder(s.channel_id)
+    c.applyReadState(s)
+    if (!this.count(c) && Date.now() - c.lastReceivedAt < raceWindowMs) this.#scheduleRefetch()
+    this.channels.markDirty(c)
   }
 
   /** Counts a new message from another user. */
-  came(m: WireMessage, c: ChannelModel, mention: boolean): void {
-    c.heard = Date.now()
+  onMessage(m: WireMessage, c: ChannelModel, mention: boolean): void {
+    c.lastReceivedAt = Date.now()
     if (!m.thread_root) c.unread++
     if (mention) {
       c.mentions++
       c.lastMention = m.message_id
     }
     this.count(c)
-    this.channels.changed(c)
+    this.channels.markDirty(c)
   }
 
   /** Schedules a refetch of counts that may have raced with incoming messages. */
-  #ask(): void {
+  #scheduleRefetch(): void {
     this.#check ??= setTimeout(() => {
       this.#check = undefined
       void this.load().catch(() => undefined)
-    }, checkMs)
+    }, refetchDelayMs)
   }
 
   #loaded = false
@@ -135,15 +135,15 @@ export class Marks {
    * Returns a promise that resolves when the initial counts load or a short timeout expires. Returns undefined after
    * that.
    */
-  counted(): Promise<void> | undefined {
+  countsReady(): Promise<void> | undefined {
     if (this.#loaded) return undefined
-    this.#first ??= Promise.race([this.load().catch(() => undefined), pause(countMax)]).then(() => void (this.#loaded = true))
+    this.#first ??= Promise.race([this.load().catch(() => undefined), sleep(initialLoadTimeoutMs)]).then(() => void (this.#loaded = true))
     return this.#first
   }
 
   async load(): Promise<void> {
     const { channels } = await this.api.get<{ channels: WireReadState[] }>('/api/v1/unread')
-    for (const s of channels) this.state(s)
+    for (const s of channels) this.apply(s)
   }
 
   stop(): void {

@@ -1,12 +1,12 @@
-import { bodyOf, calls } from './body'
-import type { PersonModel, People } from './people.svelte'
+import { parseBody, mentionsUser } from './body'
+import type { UserModel, UserCache } from './people.svelte'
 import type { Block, Message, MessageState } from './types'
 import type { Posted, WireMessage } from './wire'
 
 /** The workspace state that a message depends on. */
-export interface Home {
-  readonly everybody: People
-  readonly me: PersonModel
+export interface MessageContext {
+  readonly userCache: UserCache
+  readonly me: UserModel
   /** Returns how many of a thread's replies were read in this browser. */
   repliesRead(rootId: string, count: number): number
 }
@@ -14,7 +14,7 @@ export interface Home {
 export class MessageModel implements Message {
   readonly key: string
   readonly channelId: string
-  readonly author: PersonModel
+  readonly author: UserModel
   readonly mine: boolean
   readonly text: string
   readonly threadRoot: string
@@ -34,13 +34,13 @@ export class MessageModel implements Message {
   #mentions?: boolean
 
   constructor(
-    readonly home: Home,
+    readonly context: MessageContext,
     m: WireMessage,
   ) {
-    this.mine = m.user_id === home.me.id
+    this.mine = m.user_id === context.me.id
     this.key = (this.mine && m.client_msg_id) || m.message_id
     this.channelId = m.channel_id
-    this.author = home.everybody.get(m.user_id)
+    this.author = context.userCache.get(m.user_id)
     this.text = m.text
     this.threadRoot = m.thread_root ?? ''
     this.imported = m.imported ?? false
@@ -48,12 +48,12 @@ export class MessageModel implements Message {
   }
 
   get body(): readonly Block[] {
-    return (this.#body ??= bodyOf(this.text, this.home.everybody.nameOf))
+    return (this.#body ??= parseBody(this.text, this.context.userCache.resolveUser))
   }
 
   get mentionsMe(): boolean {
     return (this.#mentions ??=
-      !this.mine && !this.imported && calls(this.text, this.home.me.id, this.home.everybody.nameOf))
+      !this.mine && !this.imported && mentionsUser(this.text, this.context.me.id, this.context.userCache.resolveUser))
   }
 
   /** Applies the server's version of the message. */
@@ -70,7 +70,7 @@ export class MessageModel implements Message {
     if (count > this.replyCount) this.replyCount = count
     if (time > this.lastReply) this.lastReply = time
     if (this.replyCount > 0)
-      this.newReplies = Math.max(0, this.replyCount - this.home.repliesRead(this.id, this.replyCount))
+      this.newReplies = Math.max(0, this.replyCount - this.context.repliesRead(this.id, this.replyCount))
   }
 
   acked(p: Posted): void {

@@ -1,11 +1,11 @@
-import { pause } from './api'
-import type { Keep, Row } from './keep'
-import { MessageModel, type Home } from './message.svelte'
-import { troubleOf, Trouble } from './problem'
+import { sleep } from './api'
+import type { Store, Row } from './keep'
+import { MessageModel, type MessageContext } from './message.svelte'
+import { toApiError, ApiError } from './problem'
 import type { Posted, WireMessage } from './wire'
 
 /** A queued message. Its ID is both its sort key and its idempotency key. */
-interface Waiting extends Row {
+interface QueuedMessage extends Row {
   channel: string
   root: string
   text: string
@@ -16,15 +16,15 @@ interface Waiting extends Row {
 }
 
 /** The server retains idempotency keys for 24 h. A later retry of an unacknowledged message could duplicate it. */
-const rememberedMs = 23 * 3_600_000
-const restMs = 500
+const retryWindowMs = 23 * 3_600_000
+const retryDelayMs = 500
 
 /** The connection that the outbox sends messages over. */
 export interface Sender {
   readonly isLive: boolean
   /** Returns the stream's cursor for a channel. */
   rev(channelId: string): number | undefined
-  ask(frame: Record<string, unknown>): Promise<Posted>
+  request(frame: Record<string, unknown>): Promise<Posted>
 }
 
 /** Runs work under a lock that all tabs of this browser share. */
@@ -41,30 +41,30 @@ export class Outbox {
   #count = 0
 
   constructor(
-    readonly home: Home,
-    readonly keep: Keep,
+    readonly context: MessageContext,
+    readonly store: Store,
     readonly sender: Sender,
     readonly lock: Lock,
     /** Notifies other tabs that the queue has changed. */
-    readonly tell: () => void,
+    readonly notifyTabs: () => void,
   ) {}
 
   /** Loads the stored queue, including messages added by other tabs, and starts sending. */
   async load(): Promise<void> {
-    const rows = (await this.keep.all<Waiting>('outbox')).sort(byId)
-    const there = new Map(this.items.map((m) => [m.key, m]))
+    const rows = (await this.store.all<QueuedMessage>('outbox')).sort(byId)
+    const existing = new Map(this.items.map((m) => [m.key, m]))
     const acked = this.items.filter((m) => m.id)
-    this.items = [...acked, ...rows.filter((r) => !there.get(r.id)?.id).map((r) => this.#show(r, there.get(r.id)))]
+    this.items = [...acked, ...rows.filter((r) => !existing.get(r.id)?.id).map((r) => this.#toModel(r, existing.get(r.id)))]
     void this.drain()
   }
 
-  #show(r: Waiting, m?: MessageModel): MessageModel {
-    m ??= new MessageModel(this.home, {
+  #toModel(r: QueuedMessage, m?: MessageModel): MessageModel {
+    m ??= new MessageModel(this.context, {
       message_id: '',
       channel_id: r.channel,
       seq: 0,
       ts: new Date(r.time).toISOString(),
-      user_id: this.home.me.id,
+      user_id: this.context.me.id,
       text: r.text,
       thread_root: r.root || null,
       reply_count: 0,
@@ -79,45 +79,45 @@ export class Outbox {
   }
 
   /** Updates or removes a queued message and notifies other tabs. */
-  async #change(id: string, change: (row: Waiting) => Waiting | undefined): Promise<void> {
-    await this.keep.change([['outbox', id]], ([row]) => {
-      const now = row && change(row as Waiting)
+  async #change(id: string, change: (row: QueuedMessage) => QueuedMessage | undefined): Promise<void> {
+    await this.store.transact([['outbox', id]], ([row]) => {
+      const now = row && change(row as QueuedMessage)
       return now ? { put: [['outbox', now]] } : { drop: [['outbox', id]] }
     })
     await this.load()
-    this.tell()
+    this.notifyTabs()
   }
 
   add(channel: string, root: string, text: string): MessageModel {
     const now = Date.now()
     const random = crypto.getRandomValues(new Uint32Array(2)).join('-')
     const id = `${String(now).padStart(15, '0')}-${String(this.#count++).padStart(6, '0')}-${random}`
-    const row: Waiting = { id, channel, root, text, time: now }
-    const m = this.#show(row)
+    const row: QueuedMessage = { id, channel, root, text, time: now }
+    const m = this.#toModel(row)
     this.items = [...this.items, m]
-    void this.keep
-      .change([], () => ({ put: [['outbox', row]] }))
+    void this.store
+      .transact([], () => ({ put: [['outbox', row]] }))
       .then(() => this.drain())
-      .then(this.tell)
+      .then(this.notifyTabs)
     return m
   }
 
   /** Dequeues a message that the server has delivered back. Returns its existing model, if it was queued. */
-  came(m: WireMessage): MessageModel | undefined {
+  onDelivered(m: WireMessage): MessageModel | undefined {
     const key = m.client_msg_id
-    const there = key && this.items.find((i) => i.key === key)
-    if (!there) return undefined
-    this.items = this.items.filter((i) => i !== there)
-    there.update(m)
-    there.problem = undefined
-    void this.keep.change([], () => ({ drop: [['outbox', key]] }))
-    return there
+    const existing = key && this.items.find((i) => i.key === key)
+    if (!existing) return undefined
+    this.items = this.items.filter((i) => i !== existing)
+    existing.update(m)
+    existing.problem = undefined
+    void this.store.transact([], () => ({ drop: [['outbox', key]] }))
+    return existing
   }
 
   /**
    * Drops a channel's acknowledged messages before a reload. They will arrive with the history instead of the stream.
    */
-  settle(channelId: string): void {
+  dropAcked(channelId: string): void {
     this.items = this.items.filter((m) => !m.id || m.channelId !== channelId)
   }
 
@@ -128,7 +128,7 @@ export class Outbox {
     try {
       await this.lock(async () => {
         while (this.sender.isLive) {
-          const rows = (await this.keep.all<Waiting>('outbox')).sort(byId)
+          const rows = (await this.store.all<QueuedMessage>('outbox')).sort(byId)
           const next = rows.find((r) => !r.problem)
           if (!next) return
           await this.#send(next)
@@ -139,28 +139,28 @@ export class Outbox {
     }
   }
 
-  async #send(r: Waiting): Promise<void> {
+  async #send(r: QueuedMessage): Promise<void> {
     const m = this.items.find((i) => i.key === r.id)
     try {
-      if (r.tried && Date.now() - r.tried > rememberedMs) {
-        throw new Trouble('conflict', 'this message may already have been sent; check the channel before retrying')
+      if (r.tried && Date.now() - r.tried > retryWindowMs) {
+        throw new ApiError('conflict', 'this message may already have been sent; check the channel before retrying')
       }
-      if (!r.tried) await this.keep.change([], () => ({ put: [['outbox', { ...r, tried: Date.now() } as Waiting]] }))
+      if (!r.tried) await this.store.transact([], () => ({ put: [['outbox', { ...r, tried: Date.now() } as QueuedMessage]] }))
       const frame = { type: 'post', channel_id: r.channel, text: r.text, client_msg_id: r.id }
-      const posted = await this.sender.ask(r.root ? { ...frame, thread_root: r.root } : frame)
+      const posted = await this.sender.request(r.root ? { ...frame, thread_root: r.root } : frame)
       m?.acked(posted)
       // An earlier attempt succeeded, and the stream has already passed its rev.
       if (posted.rev <= (this.sender.rev(r.channel) ?? 0)) this.items = this.items.filter((i) => i !== m)
-      await this.keep.change([], () => ({ drop: [['outbox', r.id]] }))
+      await this.store.transact([], () => ({ drop: [['outbox', r.id]] }))
     } catch (err) {
-      const t = troubleOf(err)
-      if (t.passes) return pause(Math.max(t.wait, restMs))
-      await this.keep.change([], () => ({ put: [['outbox', { ...r, problem: t.message } as Waiting]] }))
+      const t = toApiError(err)
+      if (t.retryable) return sleep(Math.max(t.retryAfterMs, retryDelayMs))
+      await this.store.transact([], () => ({ put: [['outbox', { ...r, problem: t.message } as QueuedMessage]] }))
       if (m) {
         m.state = 'failed'
         m.problem = t.message
       }
-      this.tell()
+      this.notifyTabs()
     }
   }
 }

@@ -1,10 +1,10 @@
-import { pause, type Api } from './api'
-import type { Keep } from './keep'
+import { sleep, type Api } from './api'
+import type { Store } from './keep'
 import { fold } from './spans'
-import type { Person, Presence } from './types'
+import type { User, Presence } from './types'
 import type { WireUser } from './wire'
 
-export class PersonModel implements Person {
+export class UserModel implements User {
   name = $state('')
   displayName = $state('')
   label = $state('')
@@ -23,62 +23,62 @@ const idsMax = 200
 const pageSize = 1_000
 const pagesMax = 100
 /** User lookups within this window are batched. */
-const togetherMs = 15
+const batchWindowMs = 15
 const onlineMax = 31
 
 /** The user cache. A workspace can have many thousands of users, so each is loaded on first use. */
-export class People {
-  #all = new Map<string, PersonModel>()
-  #named = new Map<string, string>()
-  #shown = new Map<string, Set<string>>()
-  #wanted = new Set<string>()
+export class UserCache {
+  #all = new Map<string, UserModel>()
+  #idByName = new Map<string, string>()
+  #idsByDisplayName = new Map<string, Set<string>>()
+  #pendingIds = new Set<string>()
   #next?: Promise<void>
-  #there = new Set<string>()
-  #online = $state.raw<readonly PersonModel[]>([])
-  #told?: ReturnType<typeof setTimeout>
-  readonly online: readonly PersonModel[] = $derived([...this.#online].sort((a, b) => a.label.localeCompare(b.label)))
+  #onlineIds = new Set<string>()
+  #online = $state.raw<readonly UserModel[]>([])
+  #presenceTimer?: ReturnType<typeof setTimeout>
+  readonly online: readonly UserModel[] = $derived([...this.#online].sort((a, b) => a.label.localeCompare(b.label)))
 
   constructor(
     readonly api: Api,
-    readonly keep: Keep,
+    readonly store: Store,
   ) {}
 
-  get(id: string): PersonModel {
-    const there = this.#all.get(id)
-    if (there) return there
-    const p = new PersonModel(id)
+  get(id: string): UserModel {
+    const existing = this.#all.get(id)
+    if (existing) return existing
+    const p = new UserModel(id)
     this.#all.set(id, p)
-    void this.#want(id)
+    void this.#enqueue(id)
     return p
   }
 
   /** Returns a user after trying to load their name. */
-  async named(id: string): Promise<PersonModel> {
+  async getOrFetch(id: string): Promise<UserModel> {
     const p = this.get(id)
-    if (!p.known) await this.#want(id)
+    if (!p.known) await this.#enqueue(id)
     return p
   }
 
   /** Resolves a username to the ID of a cached user. */
-  nameOf = (name: string): string | undefined => this.#named.get(fold(name))
+  resolveUser = (name: string): string | undefined => this.#idByName.get(fold(name))
 
   /** Fetches users by ID. Older servers ignore `ids` and list all users, in which case this scans the pages. */
-  async #name(ids: Set<string>): Promise<void> {
+  async #fetch(ids: Set<string>): Promise<void> {
     let after: string | undefined
     for (let n = 0; n < pagesMax && ids.size > 0; n++) {
       const query = { ids: [...ids].join(','), limit: pageSize, after }
       const got = await this.api.get<{ users: WireUser[]; next?: string }>('/api/v1/users', query)
-      const asked = got.users.filter((u) => ids.delete(u.id))
-      this.learn(asked)
+      const requested = got.users.filter((u) => ids.delete(u.id))
+      this.update(requested)
       after = got.next
-      if (asked.length === got.users.length || !after) return
+      if (requested.length === got.users.length || !after) return
     }
   }
 
   /** Returns the cached users with a word in their name that starts with the text, best match first. */
-  find(text: string, limit: number, among: Iterable<PersonModel> = this.#all.values()): PersonModel[] {
+  find(text: string, limit: number, among: Iterable<UserModel> = this.#all.values()): UserModel[] {
     const want = fold(text)
-    const rank = (p: PersonModel) => {
+    const rank = (p: UserModel) => {
       const names = [fold(p.name), fold(p.displayName)]
       if (names.includes(want)) return 0
       if (names.some((n) => n.startsWith(want))) return 1
@@ -93,26 +93,26 @@ export class People {
       .map((x) => x.p)
   }
 
-  learn(users: readonly WireUser[], store = true): PersonModel[] {
+  update(users: readonly WireUser[], persist = true): UserModel[] {
     const out = users.map((u) => {
       let p = this.#all.get(u.id)
-      if (!p) this.#all.set(u.id, (p = new PersonModel(u.id)))
-      this.#shown.get(fold(p.displayName))?.delete(p.id)
+      if (!p) this.#all.set(u.id, (p = new UserModel(u.id)))
+      this.#idsByDisplayName.get(fold(p.displayName))?.delete(p.id)
       p.name = u.name
       p.displayName = u.display_name
       p.inactive = u.inactive ?? false
       p.known = true
-      this.#named.set(fold(u.name), u.id)
+      this.#idByName.set(fold(u.name), u.id)
       const key = fold(u.display_name)
-      const same = this.#shown.get(key) ?? new Set()
-      this.#shown.set(key, same.add(u.id))
+      const same = this.#idsByDisplayName.get(key) ?? new Set()
+      this.#idsByDisplayName.set(key, same.add(u.id))
       return p
     })
     for (const p of out) {
-      for (const id of this.#shown.get(fold(p.displayName)) ?? []) this.#label(id)
-      this.#label(this.#shown.size ? [...(this.#shown.get(fold(p.name)) ?? [])][0] : undefined)
+      for (const id of this.#idsByDisplayName.get(fold(p.displayName)) ?? []) this.#label(id)
+      this.#label(this.#idsByDisplayName.size ? [...(this.#idsByDisplayName.get(fold(p.name)) ?? [])][0] : undefined)
     }
-    if (store && users.length) void this.keep.change([], () => ({ put: users.map((u) => ['people', u]) }))
+    if (persist && users.length) void this.store.transact([], () => ({ put: users.map((u) => ['people', u]) }))
     return out
   }
 
@@ -121,8 +121,8 @@ export class People {
     const p = id && this.#all.get(id)
     if (!p) return
     const key = fold(p.displayName)
-    const other = this.#named.get(key)
-    const shared = (this.#shown.get(key)?.size ?? 0) > 1 || (other !== undefined && other !== p.id)
+    const other = this.#idByName.get(key)
+    const shared = (this.#idsByDisplayName.get(key)?.size ?? 0) > 1 || (other !== undefined && other !== p.id)
     if (!p.displayName) p.label = p.name
     else p.label = shared && key !== fold(p.name) ? `${p.displayName} (${p.name})` : p.displayName
   }
@@ -130,41 +130,41 @@ export class People {
   presence(status: Presence, id?: string): void {
     if (id) this.get(id).presence = status
     else for (const p of this.#all.values()) p.presence = status
-    if (id) this.#there.delete(id)
-    else this.#there.clear()
-    if (id && status === 'online') this.#there.add(id)
+    if (id) this.#onlineIds.delete(id)
+    else this.#onlineIds.clear()
+    if (id && status === 'online') this.#onlineIds.add(id)
     // Presence events arrive in bursts, so batch the update.
-    this.#told ??= setTimeout(() => {
-      this.#told = undefined
-      this.#online = [...this.#there].slice(0, onlineMax).map((id) => this.get(id))
-    }, togetherMs)
+    this.#presenceTimer ??= setTimeout(() => {
+      this.#presenceTimer = undefined
+      this.#online = [...this.#onlineIds].slice(0, onlineMax).map((id) => this.get(id))
+    }, batchWindowMs)
   }
 
   /** Retries the users whose names failed to load. */
   retry(): void {
-    for (const p of this.#all.values()) if (!p.known) void this.#want(p.id)
+    for (const p of this.#all.values()) if (!p.known) void this.#enqueue(p.id)
   }
 
-  #want(id: string): Promise<void> {
-    this.#wanted.add(id)
-    this.#next ??= pause(togetherMs).then(() => this.#load())
+  #enqueue(id: string): Promise<void> {
+    this.#pendingIds.add(id)
+    this.#next ??= sleep(batchWindowMs).then(() => this.#load())
     return this.#next
   }
 
   async #load(): Promise<void> {
     this.#next = undefined
-    const ids = [...this.#wanted]
-    this.#wanted.clear()
-    const kept = await Promise.all(ids.map((id) => this.keep.get<WireUser>('people', id)))
-    this.learn(
-      kept.filter((u) => u !== undefined),
+    const ids = [...this.#pendingIds]
+    this.#pendingIds.clear()
+    const stored = await Promise.all(ids.map((id) => this.store.get<WireUser>('people', id)))
+    this.update(
+      stored.filter((u) => u !== undefined),
       false,
     )
     // Names can change, so also refetch stored users once per page load.
     for (let i = 0; i < ids.length; i += idsMax) {
       const part = ids.slice(i, i + idsMax)
       try {
-        await this.#name(new Set(part))
+        await this.#fetch(new Set(part))
       } catch {
         break // retried after reconnecting
       }

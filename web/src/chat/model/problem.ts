@@ -1,12 +1,12 @@
 import type { Problem } from './types'
 
 /** An error whose message can be shown to the user. */
-export class Trouble extends Error implements Problem {
+export class ApiError extends Error implements Problem {
   override name = 'Trouble'
   /** The retry delay that the server requested, in ms. */
-  wait = 0
+  retryAfterMs = 0
   /** Whether the request may have been applied despite the error. */
-  unknown = false
+  outcomeUnknown = false
 
   constructor(
     readonly kind: string,
@@ -17,14 +17,14 @@ export class Trouble extends Error implements Problem {
   }
 
   /** Reports whether the error is transient, so that a retry may succeed. */
-  get passes(): boolean {
-    return passing.has(this.kind)
+  get retryable(): boolean {
+    return retryableKinds.has(this.kind)
   }
 }
 
-const passing = new Set(['offline', 'unavailable', 'exhausted', 'unknown', 'moved', 'full'])
+const retryableKinds = new Set(['offline', 'unavailable', 'exhausted', 'unknown', 'moved', 'full'])
 
-export function troubleOf(err: unknown): Trouble {
-  if (err instanceof Trouble) return err
-  return new Trouble('internal', err instanceof Error ? err.message : String(err))
+export function toApiError(err: unknown): ApiError {
+  if (err instanceof ApiError) return err
+  return new ApiError('internal', err instanceof Error ? err.message : String(err))
 }

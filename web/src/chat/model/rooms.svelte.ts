@@ -1,60 +1,60 @@
 import type { Api } from './api'
-import { tailId, type Archive } from './archive'
+import { tailId, type MessageCache } from './archive'
 import type { ChannelModel } from './channel.svelte'
 import type { Drafts } from './drafts'
-import { MessageModel, type Home } from './message.svelte'
+import { MessageModel, type MessageContext } from './message.svelte'
 import type { Outbox } from './outbox.svelte'
-import type { PersonModel } from './people.svelte'
+import type { UserModel } from './people.svelte'
 import type { Stream } from './stream'
-import { TimelineModel, type Source, type Stretch } from './timeline.svelte'
+import { TimelineModel, type Source, type MessageRange } from './timeline.svelte'
 import type { WireMessage, WirePage } from './wire'
 
 /** The number of timelines kept in memory, so that returning to one restores it immediately. */
-const roomsMax = 12
-const typingMs = 5_000
-const typingEvery = 3_000
+const maxTimelines = 12
+const typingTimeoutMs = 5_000
+const typingIntervalMs = 3_000
 /** The page size and page limit for threads, which the API only paginates forward. */
 const repliesPage = 200
 const repliesPagesMax = 50
 
-interface Needs {
-  home: Home
+interface Dependencies {
+  context: MessageContext
   api: Api
   stream: Stream
-  archive: Archive
+  cache: MessageCache
   outbox: Outbox
   drafts: Drafts
-  counted(channel: ChannelModel): Promise<void> | undefined
+  countsReady(channel: ChannelModel): Promise<void> | undefined
   /** Marks a message as read. */
   mark(t: TimelineModel, messageId: string): void
 }
 
 /** An LRU cache of open and recently opened timelines. */
-export class Rooms implements Source {
+export class Timelines implements Source {
   #open = new Map<string, TimelineModel>()
-  #typing = $state.raw<ReadonlyMap<string, readonly PersonModel[]>>(new Map())
-  #stops = new Map<string, ReturnType<typeof setTimeout>>()
-  #typed = 0
+  #typing = $state.raw<ReadonlyMap<string, readonly UserModel[]>>(new Map())
+  #typingTimers = new Map<string, ReturnType<typeof setTimeout>>()
+  #typingSentAt = 0
 
-  constructor(readonly needs: Needs) {}
+  constructor(readonly deps: Dependencies) {}
 
   get(channelId: string, rootId = ''): TimelineModel | undefined {
     return this.#open.get(tailId(channelId, rootId))
   }
 
   /** Returns a timeline, creating it if necessary, and marks it as recently used. */
-  enter(channel: ChannelModel, rootId = ''): TimelineModel {
+  getOrCreate(channel: ChannelModel, rootId = ''): TimelineModel {
     const id = tailId(channel.id, rootId)
     let t = this.#open.get(id)
     if (!t) {
       const rootOf = () => (rootId ? this.#root(channel.id, rootId) : undefined)
-      t = new TimelineModel(this, channel, rootId, rootOf, this.needs.drafts.get(id))
+      t = new TimelineModel(this, channel, rootId, rootOf, this.deps.drafts.get(id))
     }
     const room = t
     this.#open.delete(id)
     this.#open.set(id, room)
-    if (this.#open.size > roomsMax) this.#open.delete(this.#open.keys().next().value ?? '')
-    this.needs.archive.touch(channel.id)
+    if (this.#open.size > maxTimelines) this.#open.delete(this.#open.keys().next().value ?? '')
+    this.deps.cache.touch(channel.id)
     return room
   }
 
@@ -67,8 +67,8 @@ export class Rooms implements Source {
 
   async loadRoot(channelId: string, rootId: string): Promise<void> {
     if (this.#root(channelId, rootId)) return
-    const m = await this.needs.api.get<WireMessage>(this.#path(channelId, rootId))
-    this.#roots = new Map([...[...this.#roots].slice(1 - roomsMax), [rootId, this.model(m)]])
+    const m = await this.deps.api.get<WireMessage>(this.#path(channelId, rootId))
+    this.#roots = new Map([...[...this.#roots].slice(1 - maxTimelines), [rootId, this.model(m)]])
   }
 
   get all(): TimelineModel[] {
@@ -81,13 +81,13 @@ export class Rooms implements Source {
   }
 
   /** Handles a message from the stream. */
-  came(m: WireMessage): void {
-    const own = this.needs.outbox.came(m)
+  onMessage(m: WireMessage): void {
+    const own = this.deps.outbox.onDelivered(m)
     let made: MessageModel | undefined
     const model = () => (made ??= own ?? this.model(m))
-    this.get(m.channel_id, m.thread_root ?? '')?.came(m, model)
+    this.get(m.channel_id, m.thread_root ?? '')?.onMessage(m, model)
     if (m.thread_root) this.#root(m.channel_id, m.thread_root)?.replied(m.seq, Date.parse(m.ts))
-    this.#stop(m.channel_id, m.user_id)
+    this.#clearTyping(m.channel_id, m.user_id)
   }
 
   /**
@@ -95,24 +95,24 @@ export class Rooms implements Source {
    * the stream delivers it.
    */
   model(m: WireMessage): MessageModel {
-    return this.needs.outbox.came(m) ?? new MessageModel(this.needs.home, m)
+    return this.deps.outbox.onDelivered(m) ?? new MessageModel(this.deps.context, m)
   }
 
   pending(t: TimelineModel): readonly MessageModel[] {
-    return this.needs.outbox.items.filter((m) => m.channelId === t.channel.id && m.threadRoot === t.rootId)
+    return this.deps.outbox.items.filter((m) => m.channelId === t.channel.id && m.threadRoot === t.rootId)
   }
 
   send(t: TimelineModel, text: string): void {
-    this.needs.outbox.add(t.channel.id, t.rootId, text)
-    this.#typed = 0
+    this.deps.outbox.add(t.channel.id, t.rootId, text)
+    this.#typingSentAt = 0
   }
 
-  counted(t: TimelineModel): Promise<void> | undefined {
-    return this.needs.counted(t.channel)
+  countsReady(t: TimelineModel): Promise<void> | undefined {
+    return this.deps.countsReady(t.channel)
   }
 
-  async tail(t: TimelineModel): Promise<Stretch | undefined> {
-    const tail = await this.needs.archive.tail(tailId(t.channel.id, t.rootId))
+  async tail(t: TimelineModel): Promise<MessageRange | undefined> {
+    const tail = await this.deps.cache.tail(tailId(t.channel.id, t.rootId))
     return tail && { messages: tail.messages, before: !tail.whole, after: false }
   }
 
@@ -124,13 +124,13 @@ export class Rooms implements Source {
     t: TimelineModel,
     place: { before?: string; after?: string; around?: string },
     limit: number,
-  ): Promise<Stretch> {
-    const { api, stream, archive } = this.needs
+  ): Promise<MessageRange> {
+    const { api, stream, cache } = this.deps
     const rev = stream.rev(t.channel.id)
     const s = t.rootId ? await this.#replies(t, place, limit) : await this.#history(api, t.channel.id, place, limit)
     const isEnd = !place.before && !place.after && !place.around
     if (isEnd && rev !== undefined && t.channel.isMember)
-      archive.page(tailId(t.channel.id, t.rootId), [...s.messages], !s.before, rev)
+      cache.putPage(tailId(t.channel.id, t.rootId), [...s.messages], !s.before, rev)
     return s
   }
 
@@ -139,7 +139,7 @@ export class Rooms implements Source {
     channelId: string,
     p: { before?: string; after?: string; around?: string },
     limit: number,
-  ): Promise<Stretch> {
+  ): Promise<MessageRange> {
     const path = this.#path(channelId)
     if (p.around) {
       const [older, own, newer] = await Promise.all([
@@ -163,14 +163,14 @@ export class Rooms implements Source {
     t: TimelineModel,
     p: { before?: string; after?: string; around?: string },
     limit: number,
-  ): Promise<Stretch> {
+  ): Promise<MessageRange> {
     const path = `${this.#path(t.channel.id, t.rootId)}/replies`
     let run: WireMessage[] = []
     let before = p.after !== undefined
     let after: string | undefined = p.after
     let behind = 0
     for (let n = 0; n < repliesPagesMax; n++) {
-      const page = await this.needs.api.get<WirePage>(path, { after, limit: p.after ? limit : repliesPage })
+      const page = await this.deps.api.get<WirePage>(path, { after, limit: p.after ? limit : repliesPage })
       run.push(...page.messages)
       after = run.at(-1)?.message_id
       const goal = p.before ?? p.around
@@ -190,45 +190,45 @@ export class Rooms implements Source {
     return { messages: run, before, after: true }
   }
 
-  type(t: TimelineModel): void {
+  sendTyping(t: TimelineModel): void {
     const now = Date.now()
-    if (now - this.#typed < typingEvery) return
-    this.#typed = now
-    this.needs.stream.say({ type: 'typing_start', channel_id: t.channel.id })
+    if (now - this.#typingSentAt < typingIntervalMs) return
+    this.#typingSentAt = now
+    this.deps.stream.send({ type: 'typing_start', channel_id: t.channel.id })
   }
 
-  typists(t: TimelineModel): readonly PersonModel[] {
+  typists(t: TimelineModel): readonly UserModel[] {
     return t.rootId ? [] : (this.#typing.get(t.channel.id) ?? [])
   }
 
-  typed(channelId: string, userId: string): void {
-    const who = this.needs.home.everybody.get(userId)
-    if (who === this.needs.home.me || !this.get(channelId)) return
+  onTyping(channelId: string, userId: string): void {
+    const user = this.deps.context.userCache.get(userId)
+    if (user === this.deps.context.me || !this.get(channelId)) return
     const key = `${channelId}/${userId}`
-    clearTimeout(this.#stops.get(key))
-    this.#stops.set(
+    clearTimeout(this.#typingTimers.get(key))
+    this.#typingTimers.set(
       key,
-      setTimeout(() => this.#stop(channelId, userId), typingMs),
+      setTimeout(() => this.#clearTyping(channelId, userId), typingTimeoutMs),
     )
-    const there = this.#typing.get(channelId) ?? []
-    if (!there.includes(who)) this.#typing = new Map(this.#typing).set(channelId, [...there, who])
+    const existing = this.#typing.get(channelId) ?? []
+    if (!existing.includes(user)) this.#typing = new Map(this.#typing).set(channelId, [...existing, user])
   }
 
-  #stop(channelId: string, userId: string): void {
+  #clearTyping(channelId: string, userId: string): void {
     const key = `${channelId}/${userId}`
-    if (!this.#stops.has(key)) return
-    clearTimeout(this.#stops.get(key))
-    this.#stops.delete(key)
+    if (!this.#typingTimers.has(key)) return
+    clearTimeout(this.#typingTimers.get(key))
+    this.#typingTimers.delete(key)
     const rest = (this.#typing.get(channelId) ?? []).filter((p) => p.id !== userId)
     this.#typing = new Map(this.#typing).set(channelId, rest)
   }
 
   mark(t: TimelineModel, messageId: string): void {
-    this.needs.mark(t, messageId)
+    this.deps.mark(t, messageId)
   }
 
   draft(t: TimelineModel, text: string): void {
-    this.needs.drafts.set(tailId(t.channel.id, t.rootId), text)
+    this.deps.drafts.set(tailId(t.channel.id, t.rootId), text)
     if (!t.rootId) t.channel.hasDraft = text.trim() !== ''
   }
 }

@@ -35,7 +35,7 @@ function special(text: string, i: number): Span | undefined {
     case '<':
       return bracketed(text, i)
     case '@':
-      return mayCall(before(text, i)) ? named(text, i) : undefined
+      return canStartMention(before(text, i)) ? parseMention(text, i) : undefined
     default: {
       const r = before(text, i)
       return r && inWord(r) && !unspaced(r) ? undefined : address(text, i)
@@ -109,7 +109,7 @@ const trailingToo = /[).,;:!?'*_~]+$/
 const nameMax = 80
 const namesMax = 16
 
-function named(text: string, i: number): Span | undefined {
+function parseMention(text: string, i: number): Span | undefined {
   let ends: number[] = []
   let at = i + 1
   let last = ''
@@ -137,7 +137,7 @@ function standsAlone(rest: string): boolean {
 }
 
 /** Reports whether an @ after r can start a mention. It cannot inside a word, such as an email address. */
-function mayCall(r: string): boolean {
+function canStartMention(r: string): boolean {
   return !r || unspaced(r) || (!inWord(r) && r !== '@')
 }
 

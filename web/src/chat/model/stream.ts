@@ -1,5 +1,5 @@
 import type { Api } from './api'
-import { Trouble } from './problem'
+import { ApiError } from './problem'
 import { userCursor, type Change, type ErrorEvent, type Event, type Hello, type Posted } from './wire'
 
 /** Receives the events of a stream. */
@@ -10,50 +10,50 @@ export interface Listener {
    */
   hello(hello: Hello): Map<string, number>
   /** Handles each change exactly once, in order. `replayed` is true for missed changes delivered during catch-up. */
-  change(change: Change, caught: boolean): void
+  change(change: Change, replayed: boolean): void
   /** Called when the stream connects or disconnects. */
-  live(live: boolean): void
+  setConnected(setConnected: boolean): void
   /** Called when the user is signed out or the workspace is deleted. */
-  over(why: ErrorEvent): void
+  onSessionEnded(why: ErrorEvent): void
 }
 
 /** The timeout for connecting to an edge and receiving hello. It doubles after each round that times out. */
-const openFirst = 4_000
-const openMax = 15_000
+const initialDialTimeoutMs = 4_000
+const maxDialTimeoutMs = 15_000
 /** An urgent dial also tries the next edge after this delay. */
-const hurryMax = 1_000
-const pingEvery = 10_000
+const hedgeDelayMs = 1_000
+const pingIntervalMs = 10_000
 /** The connection is considered dead if nothing arrives for this long after a ping. */
-const silenceMax = 15_000
+const pingTimeoutMs = 15_000
 /** The shorter ping timeout used after a wake-up, when the user is waiting. */
-const probeMax = 700
+const probeTimeoutMs = 700
 /** A gap this long between timer ticks means that the page was suspended. */
-const sleepMin = 20_000
-const ackMax = 12_000
-const restMax = 5_000
+const suspendThresholdMs = 20_000
+const ackTimeoutMs = 12_000
+const maxBackoffMs = 5_000
 /** A connection that closes sooner counts as a failure, so that reconnects back off. */
-const briefMax = 5_000
+const minStableMs = 5_000
 
 /**
  * Maintains a WebSocket connection to one of the edges. It delivers each change in the user's channels exactly once and
  * in order, across reconnects.
  */
 export class Stream {
-  #line?: Line
-  #search?: Search
+  #conn?: Connection
+  #dialer?: Dialer
   #cursors = new Map<string, number>()
   #behind = new Set<string>()
-  #waiting = new Map<string, { resolve: (p: Posted) => void; reject: (t: Trouble) => void }>()
+  #pending = new Map<string, { resolve: (p: Posted) => void; reject: (t: ApiError) => void }>()
   #ids = 0
   #stopped = false
   #tick?: ReturnType<typeof setInterval>
   #ticked = 0
   /** Consecutive dial rounds that failed with a timeout. */
-  #mute = 0
+  #dialTimeouts = 0
   /** Consecutive connections that failed to open or closed early. */
   #failures = 0
-  #rest?: ReturnType<typeof setTimeout>
-  #asked?: Promise<undefined>
+  #retryTimer?: ReturnType<typeof setTimeout>
+  #sessionCheck?: Promise<undefined>
   active = true
 
   constructor(
@@ -63,18 +63,18 @@ export class Stream {
 
   start(): void {
     this.#ticked = Date.now()
-    this.#tick = setInterval(() => this.#beat(), pingEvery / 10)
-    this.#seek(false)
+    this.#tick = setInterval(() => this.#heartbeat(), pingIntervalMs / 10)
+    this.#dial(false)
   }
 
   stop(): void {
     this.#stopped = true
     clearInterval(this.#tick)
-    clearTimeout(this.#rest)
-    this.#search?.end()
-    this.#line?.close()
-    this.#line = undefined
-    this.#lose()
+    clearTimeout(this.#retryTimer)
+    this.#dialer?.end()
+    this.#conn?.close()
+    this.#conn = undefined
+    this.#rejectPending()
   }
 
   /** Returns a channel's cursor. */
@@ -83,7 +83,7 @@ export class Stream {
   }
 
   get isLive(): boolean {
-    return this.#line !== undefined
+    return this.#conn !== undefined
   }
 
   /**
@@ -92,137 +92,137 @@ export class Stream {
    */
   wake(): void {
     if (this.#stopped) return
-    const line = this.#line
-    if (!line) {
+    const conn = this.#conn
+    if (!conn) {
       this.#failures = 0
-      this.#seek(true)
+      this.#dial(true)
       return
     }
-    const heard = line.heard
-    line.ping(this.active)
+    const lastReceivedAt = conn.lastReceivedAt
+    conn.ping(this.active)
     setTimeout(() => {
-      if (this.#line === line && line.heard === heard) this.#seek(true)
-    }, probeMax)
+      if (this.#conn === conn && conn.lastReceivedAt === lastReceivedAt) this.#dial(true)
+    }, probeTimeoutMs)
   }
 
   /** Sends a frame that needs no response. The frame is dropped while disconnected. */
-  say(frame: Record<string, unknown>): void {
-    this.#line?.send(frame)
+  send(frame: Record<string, unknown>): void {
+    this.#conn?.send(frame)
   }
 
   /** Sends a frame and waits for its ack. The error has `outcomeUnknown` set if the request may have been applied. */
-  ask(frame: Record<string, unknown>): Promise<Posted> {
-    const line = this.#line
-    if (!line) return Promise.reject(new Trouble('offline', 'not connected to the server'))
+  request(frame: Record<string, unknown>): Promise<Posted> {
+    const conn = this.#conn
+    if (!conn) return Promise.reject(new ApiError('offline', 'not connected to the server'))
     const id = String(++this.#ids)
     return new Promise<Posted>((resolve, reject) => {
-      const late = setTimeout(() => this.#answer(id, unknown('timed out waiting for the server to respond')), ackMax)
-      this.#waiting.set(id, {
-        resolve: (p) => (clearTimeout(late), resolve(p)),
-        reject: (t) => (clearTimeout(late), reject(t)),
+      const timer = setTimeout(() => this.#settleRequest(id, unknown('timed out waiting for the server to respond')), ackTimeoutMs)
+      this.#pending.set(id, {
+        resolve: (p) => (clearTimeout(timer), resolve(p)),
+        reject: (t) => (clearTimeout(timer), reject(t)),
       })
-      line.send({ ...frame, id })
+      conn.send({ ...frame, id })
     })
   }
 
-  #answer(id: string, a: Trouble | Posted): void {
-    const w = this.#waiting.get(id)
-    this.#waiting.delete(id)
-    if (a instanceof Trouble) w?.reject(a)
+  #settleRequest(id: string, a: ApiError | Posted): void {
+    const w = this.#pending.get(id)
+    this.#pending.delete(id)
+    if (a instanceof ApiError) w?.reject(a)
     else w?.resolve(a)
   }
 
-  #beat(): void {
+  #heartbeat(): void {
     const now = Date.now()
-    const slept = now - this.#ticked > sleepMin
+    const slept = now - this.#ticked > suspendThresholdMs
     this.#ticked = now
-    const line = this.#line
+    const conn = this.#conn
     // Browsers often suspend timers in hidden pages. A gap in a visible page means that the socket is probably dead.
-    if (slept && globalThis.document?.visibilityState === 'visible') this.#seek(true)
+    if (slept && globalThis.document?.visibilityState === 'visible') this.#dial(true)
     else if (slept) this.wake()
-    else if (line?.isMute(now)) {
-      this.#drop(line)
-    } else if (line && now - line.pinged >= pingEvery) line.ping(this.active)
+    else if (conn?.isUnresponsive(now)) {
+      this.#drop(conn)
+    } else if (conn && now - conn.lastPingAt >= pingIntervalMs) conn.ping(this.active)
   }
 
   /** Dials the edges for a new connection. The current one stays in use until the new one receives hello. */
-  #seek(hurry: boolean): void {
-    clearTimeout(this.#rest)
+  #dial(urgent: boolean): void {
+    clearTimeout(this.#retryTimer)
     if (this.#stopped) return
-    if (this.#search) {
-      if (hurry) this.#search.hurry()
+    if (this.#dialer) {
+      if (urgent) this.#dialer.expedite()
       return
     }
-    const forget = () => (this.#asked = undefined)
-    const patience = Math.min(openMax, openFirst * 2 ** Math.min(this.#mute, 4))
-    this.#search = new Search(this.api, hurry, patience, {
-      found: (line, hello) => {
-        this.#search = undefined
-        this.#mute = 0
-        this.#take(line, hello)
+    const clearCheck = () => (this.#sessionCheck = undefined)
+    const timeoutMs = Math.min(maxDialTimeoutMs, initialDialTimeoutMs * 2 ** Math.min(this.#dialTimeouts, 4))
+    this.#dialer = new Dialer(this.api, urgent, timeoutMs, {
+      found: (conn, hello) => {
+        this.#dialer = undefined
+        this.#dialTimeouts = 0
+        this.#adopt(conn, hello)
       },
-      failed: (slow) => {
-        this.#search = undefined
-        if (slow) this.#mute++
+      failed: (timedOut) => {
+        this.#dialer = undefined
+        if (timedOut) this.#dialTimeouts++
         // Browsers hide why a WebSocket was rejected, so use an HTTP request to detect an expired session.
-        if (!this.#line) this.#asked ??= this.api.get('/api/v1/users/me').then(forget, forget)
-        this.#later()
+        if (!this.#conn) this.#sessionCheck ??= this.api.get('/api/v1/users/me').then(clearCheck, clearCheck)
+        this.#scheduleReconnect()
       },
     })
   }
 
   /** Schedules a reconnect: immediately the first time, then with exponential backoff and jitter. */
-  #later(): void {
-    const rest = this.#failures === 0 ? 0 : Math.min(restMax, 100 * 2 ** Math.min(this.#failures, 8))
+  #scheduleReconnect(): void {
+    const backoff = this.#failures === 0 ? 0 : Math.min(maxBackoffMs, 100 * 2 ** Math.min(this.#failures, 8))
     this.#failures++
-    clearTimeout(this.#rest)
-    this.#rest = setTimeout(() => this.#seek(true), rest * (0.5 + Math.random() / 2))
+    clearTimeout(this.#retryTimer)
+    this.#retryTimer = setTimeout(() => this.#dial(true), backoff * (0.5 + Math.random() / 2))
   }
 
-  #take(line: Line, hello: Hello): void {
-    const old = this.#line
-    this.#line = line
-    line.taken = Date.now()
+  #adopt(conn: Connection, hello: Hello): void {
+    const old = this.#conn
+    this.#conn = conn
+    conn.connectedAt = Date.now()
     old?.close()
-    this.#lose()
+    this.#rejectPending()
     this.#cursors = this.listener.hello(hello)
     this.#behind = new Set(this.#cursors.keys())
-    line.onEvent = (e) => this.#event(line, e)
-    line.onEnd = () => this.#drop(line)
-    line.send({ type: 'resume', cursors: Object.fromEntries(this.#cursors) })
-    this.api.edges.prefer(line.edge)
-    this.listener.live(true)
+    conn.onEvent = (e) => this.#event(conn, e)
+    conn.onEnd = () => this.#drop(conn)
+    conn.send({ type: 'resume', cursors: Object.fromEntries(this.#cursors) })
+    this.api.edges.prefer(conn.edge)
+    this.listener.setConnected(true)
   }
 
   /** Rejects all pending requests with an unknown outcome, because the server may have applied them. */
-  #lose(): void {
-    for (const id of [...this.#waiting.keys()]) this.#answer(id, unknown('connection lost before the server responded'))
+  #rejectPending(): void {
+    for (const id of [...this.#pending.keys()]) this.#settleRequest(id, unknown('connection lost before the server responded'))
   }
 
-  #drop(line: Line): void {
-    if (this.#line !== line) return
-    line.close()
-    this.#line = undefined
-    this.#lose()
-    this.api.edges.avoid(line.edge)
-    this.listener.live(false)
-    if (Date.now() - line.taken > briefMax) this.#failures = 0
-    this.#later()
+  #drop(conn: Connection): void {
+    if (this.#conn !== conn) return
+    conn.close()
+    this.#conn = undefined
+    this.#rejectPending()
+    this.api.edges.avoid(conn.edge)
+    this.listener.setConnected(false)
+    if (Date.now() - conn.connectedAt > minStableMs) this.#failures = 0
+    this.#scheduleReconnect()
   }
 
-  #event(line: Line, e: Event): void {
-    if (this.#line !== line) return
+  #event(conn: Connection, e: Event): void {
+    if (this.#conn !== conn) return
     switch (e.type) {
       case 'hello':
       case 'pong':
         return
       case 'goaway':
-        this.api.edges.avoid(line.edge)
-        return this.#seek(true)
+        this.api.edges.avoid(conn.edge)
+        return this.#dial(true)
       case 'ack':
-        return this.#answer(e.id, e as Posted)
+        return this.#settleRequest(e.id, e as Posted)
       case 'error':
-        return this.#refused(e)
+        return this.#onError(e)
       case 'resumed':
       case 'reset':
         this.#cursors.set(e.channel_id, e.rev)
@@ -230,16 +230,16 @@ export class Stream {
         if (e.type === 'reset') this.listener.change(e, true)
         return
       default:
-        return this.#change(line, e)
+        return this.#change(conn, e)
     }
   }
 
-  #refused(e: ErrorEvent): void {
+  #onError(e: ErrorEvent): void {
     if (e.id) {
-      const t = new Trouble(e.kind, e.detail, e.field)
-      t.wait = e.retry_ms ?? 0
-      t.unknown = e.outcome === 'unknown' || e.kind === 'unknown'
-      return this.#answer(e.id, t)
+      const t = new ApiError(e.kind, e.detail, e.field)
+      t.retryAfterMs = e.retry_ms ?? 0
+      t.outcomeUnknown = e.outcome === 'unknown' || e.kind === 'unknown'
+      return this.#settleRequest(e.id, t)
     }
     if (e.channel_id) {
       this.#cursors.delete(e.channel_id)
@@ -248,43 +248,43 @@ export class Stream {
     }
     if (e.kind === 'unauthentic' || e.kind === 'denied') {
       this.stop()
-      this.listener.live(false)
-      this.listener.over(e)
+      this.listener.setConnected(false)
+      this.listener.onSessionEnded(e)
     }
   }
 
   /**
    * Delivers a change, skipping duplicates. On an unexpected gap in revs, it reconnects to replay the missing changes.
    */
-  #change(line: Line, e: Change): void {
+  #change(conn: Connection, e: Change): void {
     const isList = e.type === 'channel' && e.urev !== undefined && e.urev > 0
     const rev = isList ? e.urev : 'rev' in e ? e.rev : undefined
     if (!rev || !('channel_id' in e)) return this.listener.change(e, false)
     const key = isList ? userCursor : e.channel_id
     const at = this.#cursors.get(key)
     if (at !== undefined && rev <= at) return
-    if (at !== undefined && rev > at + 1 && !isList) return this.#drop(line)
+    if (at !== undefined && rev > at + 1 && !isList) return this.#drop(conn)
     this.#cursors.set(key, rev)
     if (isList && e.event === 'lost') this.#cursors.delete(e.channel_id)
     this.listener.change(e, this.#behind.has(key))
   }
 }
 
-function unknown(why: string): Trouble {
-  const t = new Trouble('unknown', why)
-  t.unknown = true
+function unknown(why: string): ApiError {
+  const t = new ApiError('unknown', why)
+  t.outcomeUnknown = true
   return t
 }
 
 /** A single WebSocket connection, from dial to close. */
-class Line {
+class Connection {
   #socket?: WebSocket
   #closed = false
-  heard = 0
-  pinged = 0
-  taken = 0
+  lastReceivedAt = 0
+  lastPingAt = 0
+  connectedAt = 0
   /** When the oldest unanswered ping was sent. */
-  #asked = 0
+  #unansweredPingAt = 0
   onEvent: (e: Event) => void = () => undefined
   onEnd: () => void = () => undefined
 
@@ -300,11 +300,11 @@ class Line {
 
   #open(api: Api, url: string): void {
     if (this.#closed) return
-    const socket = api.edges.ground.socket(url)
+    const socket = api.edges.transport.socket(url)
     this.#socket = socket
     socket.onmessage = (m) => {
       if (this.#closed) return
-      this.heard = Date.now()
+      this.lastReceivedAt = Date.now()
       this.onEvent(JSON.parse(String(m.data)) as Event)
     }
     socket.onclose = () => this.#end()
@@ -322,13 +322,13 @@ class Line {
   }
 
   ping(active: boolean): void {
-    this.pinged = Date.now()
-    if (this.heard >= this.#asked) this.#asked = this.pinged
+    this.lastPingAt = Date.now()
+    if (this.lastReceivedAt >= this.#unansweredPingAt) this.#unansweredPingAt = this.lastPingAt
     this.send({ type: 'ping', id: 'p', active })
   }
 
-  isMute(now: number): boolean {
-    return this.#asked > this.heard && now - this.#asked > silenceMax
+  isUnresponsive(now: number): boolean {
+    return this.#unansweredPingAt > this.lastReceivedAt && now - this.#unansweredPingAt > pingTimeoutMs
   }
 
   close(): void {
@@ -338,62 +338,62 @@ class Line {
 }
 
 /** Tries each edge once, in order, until one sends hello. */
-class Search {
-  #lines = new Set<Line>()
-  #turn = 0
+class Dialer {
+  #conns = new Set<Connection>()
+  #attempt = 0
   #next?: ReturnType<typeof setTimeout>
-  #over = false
-  #slow = false
+  #finished = false
+  #timedOut = false
 
   constructor(
     readonly api: Api,
-    private hurried: boolean,
-    readonly patience: number,
-    readonly done: { found: (line: Line, hello: Hello) => void; failed: (slow: boolean) => void },
+    private urgent: boolean,
+    readonly timeoutMs: number,
+    readonly done: { found: (conn: Connection, hello: Hello) => void; failed: (timedOut: boolean) => void },
   ) {
-    this.#try()
+    this.#dialNext()
   }
 
-  hurry(): void {
-    if (this.hurried || this.#over) return
-    this.hurried = true
-    this.#try()
+  expedite(): void {
+    if (this.urgent || this.#finished) return
+    this.urgent = true
+    this.#dialNext()
   }
 
-  #try(): void {
+  #dialNext(): void {
     clearTimeout(this.#next)
-    if (this.#over || this.#turn >= this.api.edges.count) return
-    const line = new Line(this.api, this.api.edges.at(this.#turn++))
-    this.#lines.add(line)
-    const late = setTimeout(() => {
-      this.#slow = true
-      line.close()
-      this.#gone(line)
-    }, this.patience)
-    line.onEnd = () => (clearTimeout(late), this.#gone(line))
-    line.onEvent = (e) => {
+    if (this.#finished || this.#attempt >= this.api.edges.count) return
+    const conn = new Connection(this.api, this.api.edges.at(this.#attempt++))
+    this.#conns.add(conn)
+    const timer = setTimeout(() => {
+      this.#timedOut = true
+      conn.close()
+      this.#onDialFailed(conn)
+    }, this.timeoutMs)
+    conn.onEnd = () => (clearTimeout(timer), this.#onDialFailed(conn))
+    conn.onEvent = (e) => {
       if (e.type !== 'hello') return
-      clearTimeout(late)
-      this.#lines.delete(line)
+      clearTimeout(timer)
+      this.#conns.delete(conn)
       this.end()
-      this.done.found(line, e)
+      this.done.found(conn, e)
     }
-    if (this.hurried) this.#next = setTimeout(() => this.#try(), hurryMax)
+    if (this.urgent) this.#next = setTimeout(() => this.#dialNext(), hedgeDelayMs)
   }
 
-  #gone(line: Line): void {
-    this.#lines.delete(line)
-    if (this.#over) return
-    if (this.#turn < this.api.edges.count) return this.#try()
-    if (this.#lines.size > 0) return
-    this.#over = true
-    this.done.failed(this.#slow)
+  #onDialFailed(conn: Connection): void {
+    this.#conns.delete(conn)
+    if (this.#finished) return
+    if (this.#attempt < this.api.edges.count) return this.#dialNext()
+    if (this.#conns.size > 0) return
+    this.#finished = true
+    this.done.failed(this.#timedOut)
   }
 
   end(): void {
-    this.#over = true
+    this.#finished = true
     clearTimeout(this.#next)
-    for (const line of this.#lines) line.close()
-    this.#lines.clear()
+    for (const conn of this.#conns) conn.close()
+    this.#conns.clear()
   }
 }

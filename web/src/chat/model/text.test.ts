@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { bodyOf, calls, plainOf } from './body'
+import { parseBody, mentionsUser, toPlainText } from './body'
 import { spans } from './spans'
 import type { Block, Inline } from './types'
 
@@ -93,7 +93,7 @@ describe('spans', () => {
           .map((s) => s.raw)
           .join(''),
       ).toBe(text)
-      bodyOf(text, nameOf)
+      parseBody(text, nameOf)
     }
   })
 })
@@ -125,7 +125,7 @@ describe('a body', () => {
     ['a\r\nb', 'a\nb'],
     ['', ''],
   ])('of %j', (text, want) => {
-    expect(shown(bodyOf(text, nameOf))).toBe(want)
+    expect(shown(parseBody(text, nameOf))).toBe(want)
   })
 
   it.each(
@@ -135,7 +135,7 @@ describe('a body', () => {
       'it`s, don`t|``|```|```open|x ``` y|a>b|1.5 m|- |*a *b c|_a _b c_d'
     ).split('|'),
   )('keeps each letter of %j', (text) => {
-    expect(shown(bodyOf(text, nameOf))).toBe(text)
+    expect(shown(parseBody(text, nameOf))).toBe(text)
   })
 
   it.each([
@@ -151,17 +151,17 @@ describe('a body', () => {
     const [word = '', after = ''] = rest.split(']')
     const start = [...before].length
     const hits = [{ start, end: start + [...word].length }]
-    expect(shown(bodyOf(before + word + after, nameOf, hits))).toBe(want)
+    expect(shown(parseBody(before + word + after, nameOf, hits))).toBe(want)
   })
 
   it('marks what was found in a block', () => {
-    expect(bodyOf('```\ngo run\n```', nameOf, [{ start: 7, end: 10 }])).toEqual([
+    expect(parseBody('```\ngo run\n```', nameOf, [{ start: 7, end: 10 }])).toEqual([
       { type: 'code', text: 'go run', marks: [{ start: 3, end: 6 }] },
     ])
   })
 
   it('in one line has no marks', () => {
-    expect(plainOf(bodyOf('*ask* <@U2|x> in <#C1|ops>\n> `@ida`', nameOf), () => 'Sam')).toBe('ask @Sam in #ops @ida')
+    expect(toPlainText(parseBody('*ask* <@U2|x> in <#C1|ops>\n> `@ida`', nameOf), () => 'Sam')).toBe('ask @Sam in #ops @ida')
   })
 })
 
@@ -177,5 +177,5 @@ it.each([
   ['https://x.org/@ida', false],
   ['ida', false],
 ])('%s calls Ida: %s', (text, want) => {
-  expect(calls(text, 'U1', nameOf)).toBe(want)
+  expect(mentionsUser(text, 'U1', nameOf)).toBe(want)
 })

@@ -1,4 +1,4 @@
-import type { Keep, Row } from './keep'
+import type { Store, Row } from './keep'
 
 interface ThreadRow {
   /** The seq of the last reply read in this browser. */
@@ -12,7 +12,7 @@ interface ThreadsRow extends Row {
 }
 
 const threadsMax = 1_000
-const saveMs = 300
+const saveDelayMs = 300
 
 /**
  * Tracks thread read positions in this browser, because the server counts mentions in threads but not unread replies.
@@ -22,10 +22,10 @@ export class Threads {
   #all = new Map<string, ThreadRow>()
   #timer?: ReturnType<typeof setTimeout>
 
-  constructor(readonly keep: Keep) {}
+  constructor(readonly store: Store) {}
 
   async open(): Promise<void> {
-    this.#all = new Map((await this.keep.get<ThreadsRow>('about', 'threads'))?.threads)
+    this.#all = new Map((await this.store.get<ThreadsRow>('about', 'threads'))?.threads)
   }
 
   /** Returns how many of a thread's `count` replies have been read. */
@@ -57,13 +57,13 @@ export class Threads {
     this.#all.delete(rootId) // reinsert so that the most recently updated thread is evicted last
     this.#all.set(rootId, row)
     if (this.#all.size > threadsMax) this.#all.delete(this.#all.keys().next().value ?? '')
-    this.#timer ??= setTimeout(() => void this.save(), saveMs)
+    this.#timer ??= setTimeout(() => void this.save(), saveDelayMs)
   }
 
   async save(): Promise<void> {
     clearTimeout(this.#timer)
     this.#timer = undefined
     const row: ThreadsRow = { id: 'threads', threads: [...this.#all] }
-    await this.keep.change([], () => ({ put: [['about', row]] }))
+    await this.store.transact([], () => ({ put: [['about', row]] }))
   }
 }

@@ -1,12 +1,12 @@
 import type { ChannelModel } from './channel.svelte'
 import type { MessageModel } from './message.svelte'
-import type { PersonModel } from './people.svelte'
-import { troubleOf } from './problem'
-import type { Message, Room, Thread } from './types'
+import type { UserModel } from './people.svelte'
+import { toApiError } from './problem'
+import type { Message, ChannelTimeline, Thread } from './types'
 import type { WireMessage } from './wire'
 
 /** A contiguous range of messages, oldest first, and whether more exist before and after it. */
-export interface Stretch {
+export interface MessageRange {
   messages: readonly WireMessage[]
   before: boolean
   after: boolean
@@ -15,18 +15,18 @@ export interface Stretch {
 /** The workspace operations that a timeline depends on. */
 export interface Source {
   /** Loads the messages before, after or around a message. By default, it loads the newest. */
-  load(t: TimelineModel, place: { before?: string; after?: string; around?: string }, limit: number): Promise<Stretch>
+  load(t: TimelineModel, place: { before?: string; after?: string; around?: string }, limit: number): Promise<MessageRange>
   /**
    * Returns a promise while unread counts are loading. Opening at the end before then would mark everything as read.
    */
-  counted(t: TimelineModel): Promise<void> | undefined
+  countsReady(t: TimelineModel): Promise<void> | undefined
   /** Returns the newest messages from the cache. */
-  tail(t: TimelineModel): Promise<Stretch | undefined>
+  tail(t: TimelineModel): Promise<MessageRange | undefined>
   model(m: WireMessage): MessageModel
   pending(t: TimelineModel): readonly MessageModel[]
   send(t: TimelineModel, text: string): void
-  type(t: TimelineModel): void
-  typists(t: TimelineModel): readonly PersonModel[]
+  sendTyping(t: TimelineModel): void
+  typists(t: TimelineModel): readonly UserModel[]
   mark(t: TimelineModel, messageId: string): void
   draft(t: TimelineModel, text: string): void
 }
@@ -44,7 +44,7 @@ const recentMax = 100
  * A sliding window over the messages of a channel or thread. Sequence numbers are consecutive, so the timeline can
  * detect missing messages.
  */
-export class TimelineModel implements Room, Thread {
+export class TimelineModel implements ChannelTimeline, Thread {
   #sent = $state.raw<readonly MessageModel[]>([])
   atStart = $state(false)
   atEnd = $state(false)
@@ -61,7 +61,7 @@ export class TimelineModel implements Room, Thread {
   #older?: Promise<void>
   #newer?: Promise<void>
   /** Incremented when the window jumps, so that responses to earlier requests are ignored. */
-  #turn = 0
+  #generation = 0
 
   constructor(
     readonly source: Source,
@@ -87,7 +87,7 @@ export class TimelineModel implements Room, Thread {
     return this.#sent
   }
 
-  get typists(): readonly PersonModel[] {
+  get typists(): readonly UserModel[] {
     return this.source.typists(this)
   }
 
@@ -101,7 +101,7 @@ export class TimelineModel implements Room, Thread {
   }
 
   /** Applies a draft edited in another tab. */
-  takeDraft(text: string): void {
+  applyRemoteDraft(text: string): void {
     this.#draft = text
   }
 
@@ -109,21 +109,21 @@ export class TimelineModel implements Room, Thread {
    * Positions the window at the first unread message, or else at the end. Messages already in memory are available
    * synchronously, before the first await.
    */
-  async enter(): Promise<void> {
+  async open(): Promise<void> {
     this.atBottom = true
-    const counted = this.source.counted(this)
-    if (!counted && !this.channel.isMember) return this.reload() // non-members get no live updates
-    if (!counted && this.#loaded && this.atEnd && this.#findUnread()) return this.#fill()
+    const countsReady = this.source.countsReady(this)
+    if (!countsReady && !this.channel.isMember) return this.reload() // non-members get no live updates
+    if (!countsReady && this.#loaded && this.atEnd && this.#findUnread()) return this.#fill()
     // Clear the window, because the list picks its scroll position as soon as it has messages.
     this.#sent = []
     this.#loaded = false
     this.loading = true
-    const turn = ++this.#turn
-    await counted
-    if (turn !== this.#turn) return
+    const generation = ++this.#generation
+    await countsReady
+    if (generation !== this.#generation) return
     if (!this.channel.isMember) return this.reload()
     const tail = await this.source.tail(this).catch(() => undefined)
-    if (turn !== this.#turn) return
+    if (generation !== this.#generation) return
     const end = tail && (tail.messages.length > 0 || !tail.before) ? tail : undefined
     if (end && this.#reaches(end)) this.#show(end, false)
     else if (!(await this.#toUnread())) {
@@ -134,7 +134,7 @@ export class TimelineModel implements Room, Thread {
   }
 
   /** Reports whether a range starts before the first unread message. */
-  #reaches(s: Stretch): boolean {
+  #reaches(s: MessageRange): boolean {
     const { unread, lastRead } = this.channel
     if (this.rootId !== '' || unread === 0 || !s.before) return true
     return lastRead ? (s.messages[0]?.message_id ?? '') <= lastRead : s.messages.length > unread
@@ -152,29 +152,29 @@ export class TimelineModel implements Room, Thread {
 
   /** Finds the first unread message by counting back from the end, for a user who has read nothing since joining. */
   async #countBack(unread: number): Promise<void> {
-    const turn = this.#turn
+    const generation = this.#generation
     let page = await this.source.load(this, {}, Math.min(pageMax, unread + pageSize / 2))
     let left = unread - page.messages.length
-    for (let n = 1; left >= 0 && page.before && n < pagesBack && turn === this.#turn; n++) {
+    for (let n = 1; left >= 0 && page.before && n < pagesBack && generation === this.#generation; n++) {
       page = await this.source.load(this, { before: page.messages[0]?.message_id }, pageMax)
       left -= page.messages.length
     }
-    if (turn !== this.#turn) return
+    if (generation !== this.#generation) return
     this.#joinedAfter = (page.after && page.messages[-left - 1]?.message_id) || ''
     this.#show(page, false)
   }
 
   async reload(): Promise<void> {
-    const turn = ++this.#turn
+    const generation = ++this.#generation
     this.problem = undefined
     this.loading = !this.#loaded
     try {
       const newest = await this.source.load(this, {}, pageSize)
-      if (turn === this.#turn) this.#show(newest, true)
+      if (generation === this.#generation) this.#show(newest, true)
     } catch (err) {
-      if (turn !== this.#turn) return
+      if (generation !== this.#generation) return
       this.loading = false
-      if (!this.#loaded) this.problem = troubleOf(err).message
+      if (!this.#loaded) this.problem = toApiError(err).message
     }
   }
 
@@ -196,18 +196,18 @@ export class TimelineModel implements Room, Thread {
 
   /** Moves the window to a message. */
   async around(messageId: string): Promise<void> {
-    const turn = ++this.#turn
+    const generation = ++this.#generation
     const found = await this.source.load(this, { around: messageId }, pageSize)
-    if (turn === this.#turn) this.#show(found, false)
+    if (generation === this.#generation) this.#show(found, false)
   }
 
   async toEnd(): Promise<void> {
     this.atBottom = true
     if (this.atEnd) return
-    const turn = ++this.#turn
+    const generation = ++this.#generation
     const tail = await this.source.tail(this).catch(() => undefined)
     const end = tail && tail.messages.length > 0 ? tail : await this.source.load(this, {}, pageSize)
-    if (turn !== this.#turn) return
+    if (generation !== this.#generation) return
     this.#show(end, false)
     this.#fill()
   }
@@ -228,11 +228,11 @@ export class TimelineModel implements Room, Thread {
   }
 
   async #extendUp(): Promise<void> {
-    const turn = this.#turn
+    const generation = this.#generation
     const first = this.#sent[0]
     if (this.atStart || !first) return
     const p = await this.source.load(this, { before: first.id }, pageSize)
-    if (turn !== this.#turn) return
+    if (generation !== this.#generation) return
     const all = [...this.#fresh(p.messages), ...this.#sent]
     this.atStart = !p.before
     this.#sent = all.slice(0, windowMax)
@@ -240,33 +240,33 @@ export class TimelineModel implements Room, Thread {
   }
 
   async #extendDown(): Promise<void> {
-    const turn = this.#turn
+    const generation = this.#generation
     const last = this.#sent.at(-1)
     if (this.atEnd || !last) return
     const p = await this.source.load(this, { after: last.id }, pageSize)
-    if (turn !== this.#turn) return
+    if (generation !== this.#generation) return
     const all = [...this.#sent, ...this.#fresh(p.messages)]
     this.#sent = all.slice(-windowMax)
     if (all.length > windowMax) this.atStart = false
-    this.#ends(!p.after)
+    this.#setAtEnd(!p.after)
   }
 
   /** Returns models for the messages that are not in the window yet. */
   #fresh(messages: readonly WireMessage[]): MessageModel[] {
-    const there = new Set(this.#sent.map((m) => m.seq))
-    return messages.filter((m) => !there.has(m.seq)).map((m) => this.source.model(m))
+    const existing = new Set(this.#sent.map((m) => m.seq))
+    return messages.filter((m) => !existing.has(m.seq)).map((m) => this.source.model(m))
   }
 
   /** Replaces the window with a range, or merges the two if `join` is set and they are contiguous. */
-  #show(s: Stretch, join: boolean): void {
-    const there = new Map(this.#sent.map((m) => [m.seq, m]))
+  #show(s: MessageRange, join: boolean): void {
+    const existing = new Map(this.#sent.map((m) => [m.seq, m]))
     const page = s.messages.map((m) => {
-      const known = there.get(m.seq)
+      const known = existing.get(m.seq)
       known?.update(m)
       return known ?? this.source.model(m)
     })
     const [from, to] = [page[0]?.seq ?? 0, page.at(-1)?.seq ?? 0]
-    const touches = join && there.has(from - 1) // the window adjoins or overlaps the page
+    const touches = join && existing.has(from - 1) // the window adjoins or overlaps the page
     const before = touches ? this.#sent.filter((m) => m.seq < from) : []
     const all = [...before, ...page, ...(touches ? this.#sent.filter((m) => m.seq > to) : [])]
     this.#sent = all.slice(-windowMax)
@@ -275,20 +275,20 @@ export class TimelineModel implements Room, Thread {
     this.loading = false
     this.#loaded = true
     this.problem = undefined
-    this.#ends(!s.after)
+    this.#setAtEnd(!s.after)
     // Set `firstUnread` in the same update, because the list scrolls to it as soon as it has messages.
     if (first) this.#findUnread()
   }
 
   /** Records whether the window reaches the newest message and, if so, appends messages received during the load. */
-  #ends(atEnd: boolean): void {
+  #setAtEnd(atEnd: boolean): void {
     this.atEnd = atEnd
     const last = this.#sent.at(-1)?.seq ?? 0
     for (const m of this.#recent) if (m.seq > last) this.#append(m, () => this.source.model(m))
   }
 
   /** Handles a new message from the stream. */
-  came(m: WireMessage, model: () => MessageModel): void {
+  onMessage(m: WireMessage, model: () => MessageModel): void {
     this.#recent = [...this.#recent.slice(1 - recentMax), m]
     if (this.#loaded) this.#append(m, model)
   }
@@ -300,7 +300,7 @@ export class TimelineModel implements Room, Thread {
       return
     }
     if (!this.atEnd) return
-    if (m.seq !== last + 1) return void this.hole()
+    if (m.seq !== last + 1) return void this.fillGap()
     if (!this.atBottom && this.#sent.length >= windowMax) {
       this.atEnd = false // keep the messages that the user scrolled up to; newer ones load on demand
       return
@@ -311,7 +311,7 @@ export class TimelineModel implements Room, Thread {
   }
 
   /** Fetches the messages that the stream skipped. */
-  async hole(): Promise<void> {
+  async fillGap(): Promise<void> {
     if (!this.#loaded || !this.atEnd) return
     this.atEnd = false
     // If the request fails, the window is unchanged and `newer` loads the rest later.
@@ -324,7 +324,7 @@ export class TimelineModel implements Room, Thread {
   }
 
   typing(): void {
-    this.source.type(this)
+    this.source.sendTyping(this)
   }
 
   markRead(messageId: string): void {

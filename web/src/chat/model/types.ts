@@ -15,7 +15,7 @@ export interface App {
   readonly emoji: EmojiTable
   workspace(id: string): Workspace | undefined
   /** Returns the workspace and user of a sign-in link without redeeming it. */
-  look(link: string): Promise<Invitation>
+  previewLink(link: string): Promise<Invitation>
   /** Redeems a sign-in link (`WORKSPACE.SECRET`, the part of the URL after `#in=`). */
   signIn(link: string): Promise<Workspace>
   /** Ends the session and deletes the workspace's local data. */
@@ -41,7 +41,7 @@ export interface Emoji {
 
 export interface Invitation {
   readonly workspace: { readonly id: string; readonly name: string }
-  readonly person: { readonly name: string; readonly displayName: string }
+  readonly user: { readonly name: string; readonly displayName: string }
   readonly expires: number
 }
 
@@ -59,7 +59,7 @@ export interface Workspace {
   readonly id: string
   readonly slug: string
   readonly name: string
-  readonly me: Person
+  readonly me: User
   readonly status: Status
   /** The user's channels, sorted by name. */
   readonly channels: readonly Channel[]
@@ -67,27 +67,27 @@ export interface Workspace {
   readonly unread: number
   readonly mentions: number
   /** Unsent and rejected messages in all channels. */
-  readonly waiting: readonly Message[]
+  readonly unsent: readonly Message[]
   /** Up to 30 other users who are known to be online, sorted by name. */
-  readonly online: readonly Person[]
+  readonly online: readonly User[]
 
   channel(id: string): Channel | undefined
   /** Returns a user, as a placeholder with `known: false` until the name loads. */
-  person(id: string): Person
+  user(id: string): User
 
   /** Returns a channel's timeline immediately, starting with cached data. Recently opened timelines stay in memory. */
-  open(channelId: string): Room
+  open(channelId: string): ChannelTimeline
   thread(channelId: string, rootId: string): Thread
   /** Opens a channel at the given target and returns the message to scroll to. */
-  jump(channelId: string, place: Place): Promise<Landing>
+  jump(channelId: string, place: JumpTarget): Promise<JumpResult>
 
   search(query: string, options?: SearchOptions): Promise<SearchPage>
   /** Finds channels and users for autocomplete, from the cache and from the server if it responds in time. */
   find(text: string, options?: FindOptions): Promise<Found>
   /** Lists the channels that the user has joined or can join. */
   browse(options?: { query?: string; cursor?: string }): Promise<Page<ChannelInfo>>
-  people(options?: { query?: string; cursor?: string }): Promise<Page<Person>>
-  members(channelId: string, cursor?: string): Promise<Page<Person>>
+  users(options?: { query?: string; cursor?: string }): Promise<Page<User>>
+  members(channelId: string, cursor?: string): Promise<Page<User>>
 
   createChannel(channel: { name: string; topic?: string; private?: boolean }): Promise<Channel>
   join(channelId: string): Promise<Channel>
@@ -100,7 +100,7 @@ export interface Workspace {
 
   /** Lists the user's active sessions. */
   devices(): Promise<readonly Device[]>
-  endDevice(id: string): Promise<void>
+  revokeSession(id: string): Promise<void>
 
   /** Subscribes to mentions of the user and replies to their threads. Returns a function that unsubscribes. */
   onNotice(listener: (notice: Notice) => void): () => void
@@ -114,7 +114,7 @@ export interface Page<T> {
 
 export type Presence = 'online' | 'away' | 'offline' | 'unknown'
 
-export interface Person {
+export interface User {
   readonly id: string
   readonly name: string
   /** The display name, followed by the username if it is ambiguous. */
@@ -153,7 +153,7 @@ export interface Message {
   /** Empty until the server acknowledges the message. */
   readonly id: string
   readonly channelId: string
-  readonly author: Person
+  readonly author: User
   readonly mine: boolean
   readonly time: number
   readonly text: string
@@ -198,14 +198,14 @@ export interface Timeline {
   post(text: string): void
   /** Sends a rate-limited typing indicator. Call it on every keystroke. */
   typing(): void
-  readonly typists: readonly Person[]
+  readonly typists: readonly User[]
   /** The unsent text. It persists across reloads. */
   draft: string
   /** Marks everything up to this message as read. The read position only moves forward. */
   markRead(messageId: string): void
 }
 
-export interface Room extends Timeline {
+export interface ChannelTimeline extends Timeline {
   readonly channel: Channel | undefined
   /**
    * The ID of the first message that was unread when the channel was opened, or '' if there was none. The "New" divider
@@ -224,10 +224,10 @@ export interface Thread extends Timeline {
  * A jump target: a message, the first unread message, or the first message from a local date (`2026-03-01`) or
  * timestamp (ms).
  */
-export type Place = { messageId: string; threadRoot?: string } | { unread: true } | { date: string | number }
+export type JumpTarget = { messageId: string; threadRoot?: string } | { unread: true } | { date: string | number }
 
-export interface Landing {
-  readonly room: Room
+export interface JumpResult {
+  readonly room: ChannelTimeline
   /** The `id` of the message to show; empty if the channel has none. */
   readonly messageId: string
   /** Set if the target is a reply. The caller should open this thread and scroll to `replyId`. */
@@ -265,7 +265,7 @@ export interface FindOptions {
 
 export interface Found {
   readonly channels: readonly ChannelInfo[]
-  readonly people: readonly Person[]
+  readonly users: readonly User[]
 }
 
 export interface Device {

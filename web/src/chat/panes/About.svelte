@@ -3,23 +3,23 @@
   import Button from '../../ui/Button.svelte'
   import Field from '../../ui/Field.svelte'
   import Progress from '../../ui/Progress.svelte'
-  import { told, toast } from '../../ui/toasts.svelte'
+  import { toastOnError, toast } from '../../ui/toasts.svelte'
   import Avatar from '../Avatar.svelte'
-  import { getDesk } from '../desk.svelte'
-  import type { Channel, Person, Problem, Workspace } from '../model/types'
+  import { getNavigation } from '../desk.svelte'
+  import type { Channel, User, Problem, Workspace } from '../model/types'
   import { t } from '../t'
   import { dayName } from '../time'
   import Pane from './Pane.svelte'
 
   let { workspace, channel }: { workspace: Workspace; channel: Channel } = $props()
-  const desk = getDesk()
+  const nav = getNavigation()
 
-  let members = $state.raw<readonly Person[]>([])
+  let members = $state.raw<readonly User[]>([])
   let next = $state<string>()
   let loading = $state(true)
   let problem = $state('')
-  let wanted = $state('')
-  let found = $state.raw<readonly Person[]>([])
+  let inviteQuery = $state('')
+  let found = $state.raw<readonly User[]>([])
 
   async function load(cursor?: string) {
     loading = true
@@ -37,32 +37,30 @@
 
   void load()
 
-  async function look(query: string) {
-    const { people } = query.trim()
-      ? await workspace.find(query.trim(), { kinds: ['person'], limit: 6 })
-      : { people: [] }
-    if (query === wanted) found = people.filter((person) => !members.some((m) => m.id === person.id))
+  async function findUsers(query: string) {
+    const { users } = query.trim() ? await workspace.find(query.trim(), { kinds: ['person'], limit: 6 }) : { users: [] }
+    if (query === inviteQuery) found = users.filter((user) => !members.some((m) => m.id === user.id))
   }
 
   $effect(() => {
-    told(look(wanted))
+    toastOnError(findUsers(inviteQuery))
   })
 
-  async function invite(person: Person) {
-    await workspace.invite(channel.id, [person.id])
-    wanted = ''
-    toast(t.invited(person.label))
+  async function invite(user: User) {
+    await workspace.invite(channel.id, [user.id])
+    inviteQuery = ''
+    toast(t.invited(user.label))
     await load()
   }
 
-  async function remove(person: Person) {
-    if (!confirm(t.removeSure(person.label, channel.name))) return
-    await workspace.remove(channel.id, person.id)
-    members = members.filter((m) => m.id !== person.id)
+  async function remove(user: User) {
+    if (!confirm(t.confirmRemove(user.label, channel.name))) return
+    await workspace.remove(channel.id, user.id)
+    members = members.filter((m) => m.id !== user.id)
   }
 
   async function leave() {
-    if (!confirm(t.leaveSure(channel.name))) return
+    if (!confirm(t.confirmLeave(channel.name))) return
     try {
       await workspace.leave(channel.id)
     } catch (err) {
@@ -70,7 +68,7 @@
       if (!confirm(t.leaveLast(channel.name))) return
       await workspace.leave(channel.id, true)
     }
-    desk.openWorkspace(workspace)
+    nav.openWorkspace(workspace)
   }
 </script>
 
@@ -84,41 +82,41 @@
         <Button icon={channel.muted ? Bell : BellOff} onclick={() => workspace.mute(channel.id, !channel.muted)}>
           {channel.muted ? t.unmute : t.mute}
         </Button>
-        <Button icon={LogOut} onclick={() => told(leave())}>{t.leave}</Button>
+        <Button icon={LogOut} onclick={() => toastOnError(leave())}>{t.leave}</Button>
       </div>
 
-      <Field label={t.invite} placeholder={t.name} type="search" bind:value={wanted} />
+      <Field label={t.invite} placeholder={t.name} type="search" bind:value={inviteQuery} />
       {#if found.length > 0}
         <ul>
-          {#each found as person (person.id)}
+          {#each found as user (user.id)}
             <li>
-              <Avatar {person} size={28} presence />
-              <bdi class="name cut" title="@{person.name}">{person.label}</bdi>
-              <Button small icon={UserPlus} onclick={() => told(invite(person))}>{t.add}</Button>
+              <Avatar {user} size={28} presence />
+              <bdi class="name cut" title="@{user.name}">{user.label}</bdi>
+              <Button small icon={UserPlus} onclick={() => toastOnError(invite(user))}>{t.add}</Button>
             </li>
           {/each}
         </ul>
-      {:else if wanted.trim()}
-        <p class="quiet">{t.nobodyFound}</p>
+      {:else if inviteQuery.trim()}
+        <p class="quiet">{t.noUsersFound}</p>
       {/if}
     {/if}
 
     <h2>{t.memberCount(channel.memberCount)}</h2>
     {#if problem}<p class="bad" role="alert">{problem}</p>{/if}
     <ul>
-      {#each members as person (person.id)}
+      {#each members as user (user.id)}
         <li>
-          <Avatar {person} size={28} presence />
-          <bdi class="name cut" title="@{person.name}">{person.label}</bdi>
-          {#if person.id === workspace.me.id}
+          <Avatar {user} size={28} presence />
+          <bdi class="name cut" title="@{user.name}">{user.label}</bdi>
+          {#if user.id === workspace.me.id}
             <span class="quiet">{t.you}</span>
           {:else if channel.private && channel.isMember}
             <Button
               kind="plain"
               small
               icon={UserMinus}
-              label={t.removePerson(person.label)}
-              onclick={() => told(remove(person))}
+              label={t.removePerson(user.label)}
+              onclick={() => toastOnError(remove(user))}
             />
           {/if}
         </li>

@@ -2,31 +2,31 @@
   import { ArrowLeft, X } from 'lucide'
   import type { Snippet } from 'svelte'
   import Button from '../../ui/Button.svelte'
-  import { getDesk } from '../desk.svelte'
+  import { getNavigation } from '../desk.svelte'
   import { t } from '../t'
 
   /** The side pane next to the messages. On a phone, it replaces them. */
   let { title, about, children }: { title: string; about?: string; children: Snippet } = $props()
-  const desk = getDesk()
+  const nav = getNavigation()
 </script>
 
 <!-- On a phone, the pane is the only content, so it is the main landmark. -->
 <!-- svelte-ignore a11y_no_static_element_interactions -->
 <svelte:element
-  this={desk.phone ? 'main' : 'aside'}
+  this={nav.phone ? 'main' : 'aside'}
   class="pane"
   aria-label={title}
   onkeydown={(event: KeyboardEvent) => {
-    if (event.key === 'Escape' && !event.defaultPrevented) desk.closePane()
+    if (event.key === 'Escape' && !event.defaultPrevented) nav.closePane()
   }}
 >
   <header>
-    {#if desk.phone}<Button kind="plain" icon={ArrowLeft} label={t.back} onclick={() => desk.closePane()} />{/if}
-    <svelte:element this={desk.phone ? 'h1' : 'h2'} class="title cut">
+    {#if nav.phone}<Button kind="plain" icon={ArrowLeft} label={t.back} onclick={() => nav.closePane()} />{/if}
+    <svelte:element this={nav.phone ? 'h1' : 'h2'} class="title cut">
       {title}
       {#if about}<bdi>{about}</bdi>{/if}
     </svelte:element>
-    {#if !desk.phone}<Button kind="plain" icon={X} label={t.closePane} onclick={() => desk.closePane()} />{/if}
+    {#if !nav.phone}<Button kind="plain" icon={X} label={t.closePane} onclick={() => nav.closePane()} />{/if}
   </header>
   {@render children()}
 </svelte:element>

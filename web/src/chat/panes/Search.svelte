@@ -5,15 +5,15 @@
   import Notice from '../../ui/Notice.svelte'
   import Progress from '../../ui/Progress.svelte'
   import Avatar from '../Avatar.svelte'
-  import { getDesk } from '../desk.svelte'
+  import { getNavigation } from '../desk.svelte'
   import Body from '../messages/Body.svelte'
   import type { SearchHit, SearchPage, Workspace } from '../model/types'
   import { t } from '../t'
-  import { briefly, fully } from '../time'
+  import { formatShort, formatFull } from '../time'
   import Pane from './Pane.svelte'
 
   let { workspace, query }: { workspace: Workspace; query: string } = $props()
-  const desk = getDesk()
+  const nav = getNavigation()
 
   let typed = $derived(query)
   let sort = $state<'newest' | 'relevant'>('newest')
@@ -23,21 +23,21 @@
   let page = $state.raw<SearchPage>()
   let problem = $state('')
   let busy = $state(false)
-  let turn = 0
+  let requestId = 0
 
-  async function look(cursor?: string) {
-    const own = ++turn
+  async function runSearch(cursor?: string) {
+    const thisRequest = ++requestId
     problem = ''
     busy = true
     try {
       const found = await workspace.search(query, { cursor, sort })
-      if (own !== turn) return
+      if (thisRequest !== requestId) return
       page = found
       hits = cursor ? [...hits, ...found.items] : found.items
     } catch (err) {
-      if (own === turn) problem = err instanceof Error ? err.message : String(err)
+      if (thisRequest === requestId) problem = err instanceof Error ? err.message : String(err)
     } finally {
-      if (own === turn) busy = false
+      if (thisRequest === requestId) busy = false
     }
   }
 
@@ -45,7 +45,7 @@
     void sort
     hits = []
     page = undefined
-    if (query.trim()) void look()
+    if (query.trim()) void runSearch()
   })
 
   /** Appends a filter to the query text, as if the user had typed it. */
@@ -55,8 +55,8 @@
   }
 
   const filters = $derived([
-    { label: t.inThisChannel, filter: desk.channel ? `in:${desk.channel.name} ` : '' },
-    { label: t.fromSomebody, filter: 'from:' },
+    { label: t.inThisChannel, filter: nav.channel ? `in:${nav.channel.name} ` : '' },
+    { label: t.fromUser, filter: 'from:' },
     { label: t.fromMe, filter: 'from:me ' },
     { label: t.after, filter: 'after:' },
     { label: t.before, filter: 'before:' },
@@ -68,7 +68,7 @@
     role="search"
     onsubmit={(event) => {
       event.preventDefault()
-      desk.search(typed.trim())
+      nav.search(typed.trim())
     }}
   >
     <div class="field">
@@ -95,11 +95,11 @@
     {#if problem}
       <Notice kind="bad">
         {problem}
-        {#snippet actions()}<Button small onclick={() => look()}>{t.tryAgain}</Button>{/snippet}
+        {#snippet actions()}<Button small onclick={() => runSearch()}>{t.tryAgain}</Button>{/snippet}
       </Notice>
     {/if}
     {#if page?.degraded}
-      <Notice kind="warn">{t.searchDegraded(page.coveredFrom ? briefly(page.coveredFrom) : '')}</Notice>
+      <Notice kind="warn">{t.searchDegraded(page.coveredFrom ? formatShort(page.coveredFrom) : '')}</Notice>
     {/if}
     {#if hits.length > 0}
       <div class="sort">
@@ -114,19 +114,19 @@
             <!-- The whole result is clickable. The link supports keyboard use and opening in a new tab. -->
             <!-- svelte-ignore a11y_click_events_have_key_events, a11y_no_static_element_interactions -->
             <div
-              class={['hit', { here: hit.message.id === desk.spot.messageId }]}
+              class={['hit', { here: hit.message.id === nav.route.messageId }]}
               onclick={(event) => {
                 if ((event.target as Element).closest('a:not(.way), button') || event.ctrlKey || event.metaKey) return
                 event.preventDefault()
-                desk.openMessage(hit.message)
+                nav.openMessage(hit.message)
               }}
             >
               <div class="about">
-                <Avatar person={hit.message.author} size={22} />
+                <Avatar user={hit.message.author} size={22} />
                 <bdi class="name cut">{hit.message.author.label}</bdi>
-                <a class="way" href={desk.linkTo(hit.message)} title={fully(hit.message.time)}>
+                <a class="way" href={nav.linkTo(hit.message)} title={formatFull(hit.message.time)}>
                   <span class="cut">#{hit.channel.name}</span>
-                  <time datetime={new Date(hit.message.time).toISOString()}>{briefly(hit.message.time)}</time>
+                  <time datetime={new Date(hit.message.time).toISOString()}>{formatShort(hit.message.time)}</time>
                 </a>
               </div>
               <div class="text"><Body body={hit.body} /></div>
@@ -134,7 +134,9 @@
           </li>
         {/each}
       </ul>
-      {#if page?.next}<div class="more"><Button {busy} onclick={() => look(page?.next)}>{t.more}</Button></div>{/if}
+      {#if page?.next}<div class="more">
+          <Button {busy} onclick={() => runSearch(page?.next)}>{t.more}</Button>
+        </div>{/if}
     {:else if busy}
       <Progress label={t.searching} />
     {:else if page}

@@ -1,5 +1,5 @@
 <script lang="ts">
-  import { told } from '../../ui/toasts.svelte'
+  import { toastOnError } from '../../ui/toasts.svelte'
   import Composer from '../messages/Composer.svelte'
   import Message from '../messages/Message.svelte'
   import MessageList from '../messages/MessageList.svelte'
@@ -32,7 +32,7 @@
   }
 
   $effect(() => {
-    if (replyId) told(show(replyId))
+    if (replyId) toastOnError(show(replyId))
   })
 </script>
 
@@ -63,7 +63,7 @@
       {channelId}
       timeline={thread}
       label={t.reply}
-      onpost={() => told(list?.toEnd() ?? Promise.resolve())}
+      onpost={() => toastOnError(list?.toEnd() ?? Promise.resolve())}
       onup={() => list?.focusLast()}
     />
   {/if}

@@ -22,9 +22,9 @@ export interface Preview {
   count?: number
   verdicts?: Verdict[]
   /** The workspace's current cell. */
-  here?: string
+  currentCell?: string
   /** True if the change would have no effect. */
-  nothing?: boolean
+  noop?: boolean
 }
 
 /** A change that an operator can make. The console previews it with a dry run, then applies the same values. */
@@ -37,11 +37,11 @@ export interface Action {
   /** True if the action is destructive and cannot be undone. */
   danger?: boolean
   /** The name that the operator must type to confirm. */
-  typed?: string
+  confirmName?: string
   /** Applies the change, or previews it if the mutation is a dry run. */
-  run(values: Values, by: Mutation): Promise<Preview>
+  run(values: Values, mutation: Mutation): Promise<Preview>
   /** Returns the path to navigate to on success. */
-  after?: (values: Values) => string
+  redirect?: (values: Values) => string
 }
 
 export const text = (values: Values, key: string) => String(values[key] ?? '').trim()
@@ -54,7 +54,7 @@ export const digits = (values: Values, key: string) => {
 }
 
 /** Returns a time field in Unix microseconds, or undefined if it is empty. */
-export const moment = (values: Values, key: string) => {
+export const timestampUs = (values: Values, key: string) => {
   const t = text(values, key)
   return t === '' ? undefined : String(new Date(t).getTime() * 1000)
 }

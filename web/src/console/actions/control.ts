@@ -1,10 +1,10 @@
 import { call } from '../api/client'
 import type { OperatorToken, Peer, SigningKey } from '../api/types'
-import { words } from '../strings/words.svelte'
+import { i18n } from '../strings/words.svelte'
 import { text, type Action } from './action'
 
 export const transferLeader = (peers: Peer[]): Action => {
-  const { t } = words
+  const { t } = i18n
   return {
     title: t.actions.transfer,
     scope: 'all',
@@ -30,23 +30,23 @@ export const transferLeader = (peers: Peer[]): Action => {
 }
 
 export const revokeToken = (o: OperatorToken): Action => ({
-  title: words.t.actions.revoke,
+  title: i18n.t.actions.revoke,
   scope: 'all',
   danger: true,
-  typed: o.name,
+  confirmName: o.name,
   async run(_, mutation) {
     await call('RevokeOperatorToken', { id: o.id, mutation })
-    return { lines: [words.t.results.revoked(o.name ?? '')] }
+    return { lines: [i18n.t.results.revoked(o.name ?? '')] }
   },
 })
 
 export const dropKey = (k: SigningKey): Action => ({
-  title: words.t.actions.dropKey,
+  title: i18n.t.actions.dropKey,
   scope: 'all',
   danger: true,
-  typed: k.id?.slice(-6),
+  confirmName: k.id?.slice(-6),
   async run(_, mutation) {
     await call('DropSigningKey', { id: k.id, mutation })
-    return { lines: [words.t.results.keyDropped] }
+    return { lines: [i18n.t.results.keyDropped] }
   },
 })

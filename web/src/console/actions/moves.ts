@@ -1,72 +1,72 @@
 import { call } from '../api/client'
 import type { Convoy, Migration, PlacementPolicy, PlanRebalanceResponse } from '../api/types'
 import { phaseOf } from '../model/moves'
-import { readList } from '../model/format'
-import { words } from '../strings/words.svelte'
+import { parseList } from '../model/format'
+import { i18n } from '../strings/words.svelte'
 import { isSet, text, type Action } from './action'
-import { pace, paceFields, rate } from './pace'
+import { moveLimits, limitFields, rate } from './pace'
 
 const pause = (m: Migration, paused: boolean): Action => ({
-  title: paused ? words.t.actions.pause : words.t.actions.resume,
+  title: paused ? i18n.t.actions.pause : i18n.t.actions.resume,
   scope: 'move',
   async run(_, mutation) {
     await call('TuneMigration', { number: m.number, paused, mutation })
-    return { lines: [paused ? words.t.results.paused : words.t.results.resumed] }
+    return { lines: [paused ? i18n.t.results.paused : i18n.t.results.resumed] }
   },
 })
 
 const throttle = (m: Migration): Action => ({
-  title: words.t.actions.throttle,
+  title: i18n.t.actions.throttle,
   scope: 'move',
   fields: [
-    { key: 'throttle', label: words.t.fields.throttle, hint: words.t.fields.throttleHint, api: 'max_bytes_per_s' },
+    { key: 'throttle', label: i18n.t.fields.throttle, hint: i18n.t.fields.throttleHint, api: 'max_bytes_per_s' },
   ],
   values: { throttle: Number(m.maxBytesPerS ?? 0) ? `${Number(m.maxBytesPerS) / 1e6}MB` : '' },
   async run(v, mutation) {
-    const most = rate(v)
-    await call('TuneMigration', { number: m.number, maxBytesPerS: most ?? '0', mutation })
-    return { lines: [most ? words.t.results.bounded(words.f.bytes(most)) : words.t.results.unbounded] }
+    const limit = rate(v)
+    await call('TuneMigration', { number: m.number, maxBytesPerS: limit ?? '0', mutation })
+    return { lines: [limit ? i18n.t.results.bounded(i18n.f.bytes(limit)) : i18n.t.results.unbounded] }
   },
 })
 
-const switchNow = (m: Migration): Action => ({
-  title: words.t.actions.switchNow,
+const cutOverNow = (m: Migration): Action => ({
+  title: i18n.t.actions.cutOverNow,
   scope: 'move',
   async run(_, mutation) {
     await call('TuneMigration', { number: m.number, aheadUntilUs: '0', mutation })
-    return { lines: [words.t.results.switched(m.slug ?? '', m.to ?? '')] }
+    return { lines: [i18n.t.results.switched(m.slug ?? '', m.to ?? '')] }
   },
 })
 
 const cancel = (m: Migration): Action => ({
-  title: words.t.actions.cancelMove,
+  title: i18n.t.actions.cancelMove,
   scope: 'move',
   async run(_, mutation) {
     await call('CancelMigration', { number: m.number, mutation })
-    return { lines: [words.t.results.stays(m.slug ?? '', m.from ?? '')] }
+    return { lines: [i18n.t.results.stays(m.slug ?? '', m.from ?? '')] }
   },
 })
 
 const reverse = (m: Migration): Action => ({
-  title: words.t.actions.reverse,
+  title: i18n.t.actions.reverse,
   scope: 'move',
   async run(_, mutation) {
     const r = await call('MoveWorkspace', { workspace: m.workspace, toCell: m.from, mutation })
-    const is = r.migration ?? {}
+    const migration = r.migration ?? {}
     return {
-      lines: [words.t.results.moves(is.slug ?? '', is.from ?? '', is.to ?? '')],
+      lines: [i18n.t.results.moves(migration.slug ?? '', migration.from ?? '', migration.to ?? '')],
       verdicts: r.verdicts,
-      here: m.to,
+      currentCell: m.to,
     }
   },
 })
 
 const finalize = (m: Migration): Action => ({
-  title: words.t.actions.finalize,
+  title: i18n.t.actions.finalize,
   scope: 'move',
   async run(_, mutation) {
     await call('FinalizeMigration', { number: m.number, mutation })
-    return { lines: [words.t.results.dropped(m.from ?? '')] }
+    return { lines: [i18n.t.results.dropped(m.from ?? '')] }
   },
 })
 
@@ -79,7 +79,7 @@ export function actionsOf(m: Migration): Action[] {
     case 'later':
       return [pause(m, false), throttle(m), cancel(m)]
     case 'ready':
-      return [switchNow(m), cancel(m)]
+      return [cutOverNow(m), cancel(m)]
     case 'switching':
       return [cancel(m)]
     case 'moved':
@@ -91,28 +91,28 @@ export function actionsOf(m: Migration): Action[] {
   }
 }
 
-export const stopConvoy = (c: Convoy): Action => ({
-  title: words.t.actions.stopConvoy,
+export const stopBatch = (c: Convoy): Action => ({
+  title: i18n.t.actions.stopBatch,
   scope: 'move',
   async run(_, mutation) {
     await call('StopConvoy', { id: c.id, mutation })
-    return { lines: [words.t.results.convoyStops] }
+    return { lines: [i18n.t.results.batchStops] }
   },
 })
 
 /** Returns the rebalance action, which executes exactly the plan that it previewed. */
 export const rebalance = (): Action => {
   let plan: PlanRebalanceResponse | undefined
-  const { t, f } = words
+  const { t, f } = i18n
   return {
     title: t.actions.rebalance,
     scope: 'move',
-    fields: [{ key: 'atOnce', label: t.fields.atOnce, kind: 'number', api: 'at_once' }, ...paceFields()],
+    fields: [{ key: 'atOnce', label: t.fields.concurrency, kind: 'number', api: 'at_once' }, ...limitFields()],
     values: { atOnce: '2', pauseMax: '2' },
     async run(v, mutation) {
       if (mutation.dryRun) plan = await call('PlanRebalance', {})
-      if (!plan?.id) return { lines: [t.results.balanced], nothing: true }
-      const convoy = { plan: plan.id, atOnce: Number(text(v, 'atOnce')), ...pace(v) }
+      if (!plan?.id) return { lines: [t.results.balanced], noop: true }
+      const convoy = { plan: plan.id, atOnce: Number(text(v, 'atOnce')), ...moveLimits(v) }
       const r = await call('StartConvoy', { convoy, mutation })
       const count = r.convoy?.workspaces ?? 0
       const why = plan.moves?.map((m) => `${m.slug}: ${m.why}`) ?? []
@@ -122,7 +122,7 @@ export const rebalance = (): Action => {
 }
 
 export const setPolicy = (p: PlacementPolicy): Action => {
-  const { t } = words
+  const { t } = i18n
   return {
     title: t.actions.policy,
     scope: 'move',
@@ -146,7 +146,7 @@ export const setPolicy = (p: PlacementPolicy): Action => {
         movesPerHour: Number(text(v, 'perHour')),
         headroom: Number(text(v, 'headroom')) / 100,
         // Split on semicolons, because a window separates its days with commas.
-        windows: readList(text(v, 'windows'), /[;\n]/),
+        windows: parseList(text(v, 'windows'), /[;\n]/),
         pauseMaxUs: String(Math.round(Number(text(v, 'pauseMax')) * 1e6)),
       }
       await call('SetPlacementPolicy', { policy, mutation: { ...mutation, expectedVersion: p.version } })

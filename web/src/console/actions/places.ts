@@ -1,61 +1,61 @@
 import { call } from '../api/client'
 import type { Cell, Region } from '../api/types'
-import { readLabels, readList, writeLabels } from '../model/format'
-import { words } from '../strings/words.svelte'
+import { parseLabels, parseList, formatLabels } from '../model/format'
+import { i18n } from '../strings/words.svelte'
 import { digits, isSet, text, type Action, type Field, type Values } from './action'
-import { pace, paceFields } from './pace'
+import { moveLimits, limitFields } from './pace'
 
 const etcdField = (): Field => ({
   key: 'etcd',
-  label: words.t.fields.etcd,
-  hint: words.t.fields.etcdHint,
+  label: i18n.t.fields.etcd,
+  hint: i18n.t.fields.etcdHint,
   required: true,
   api: 'region.etcd_endpoints',
 })
 
 export const createRegion = (): Action => ({
-  title: words.t.actions.createRegion,
+  title: i18n.t.actions.createRegion,
   scope: 'place',
   fields: [
-    { key: 'id', label: words.t.fields.id, hint: words.t.fields.idHint, required: true, api: 'region.id' },
+    { key: 'id', label: i18n.t.fields.id, hint: i18n.t.fields.idHint, required: true, api: 'region.id' },
     etcdField(),
   ],
   async run(v, mutation) {
     const id = text(v, 'id')
-    await call('CreateRegion', { region: { id, etcdEndpoints: readList(text(v, 'etcd')) }, mutation })
-    return { lines: [words.t.results.region(id)] }
+    await call('CreateRegion', { region: { id, etcdEndpoints: parseList(text(v, 'etcd')) }, mutation })
+    return { lines: [i18n.t.results.region(id)] }
   },
 })
 
 export const updateRegion = (r: Region): Action => ({
-  title: words.t.actions.updateRegion,
+  title: i18n.t.actions.updateRegion,
   scope: 'place',
   fields: [{ ...etcdField(), api: 'etcd_endpoints' }],
   values: { etcd: (r.etcdEndpoints ?? []).join(', ') },
   async run(v, mutation) {
-    const etcdEndpoints = readList(text(v, 'etcd'))
+    const etcdEndpoints = parseList(text(v, 'etcd'))
     await call('UpdateRegion', { id: r.id, etcdEndpoints, mutation: { ...mutation, expectedVersion: r.version } })
-    return { lines: [words.t.results.changed(`${words.t.region.title} ${r.id}`)] }
+    return { lines: [i18n.t.results.changed(`${i18n.t.region.title} ${r.id}`)] }
   },
 })
 
 export const deleteRegion = (r: Region): Action => ({
-  title: words.t.actions.deleteRegion,
+  title: i18n.t.actions.deleteRegion,
   scope: 'place',
   danger: true,
-  typed: r.id,
+  confirmName: r.id,
   async run(_, mutation) {
     await call('DeleteRegion', { id: r.id, mutation })
-    return { lines: [words.t.results.gone(`${words.t.region.title} ${r.id}`)] }
+    return { lines: [i18n.t.results.gone(`${i18n.t.region.title} ${r.id}`)] }
   },
 })
 
 export const drainRegion = (id: string, others: string[]): Action =>
-  drain({ region: id }, words.t.actions.drainRegion, others)
-export const drainCell = (id: string, regions: string[]): Action => drain({ cell: id }, words.t.actions.drain, regions)
+  drain({ region: id }, i18n.t.actions.drainRegion, others)
+export const drainCell = (id: string, regions: string[]): Action => drain({ cell: id }, i18n.t.actions.drain, regions)
 
-function drain(of: { cell?: string; region?: string }, title: string, regions: string[]): Action {
-  const { t, f } = words
+function drain(target: { cell?: string; region?: string }, title: string, regions: string[]): Action {
+  const { t, f } = i18n
   return {
     title,
     scope: 'move',
@@ -64,34 +64,34 @@ function drain(of: { cell?: string; region?: string }, title: string, regions: s
         key: 'to',
         label: t.fields.toRegion,
         kind: 'select',
-        options: [['', of.cell ? t.fields.homes : t.fields.most], ...regions.map((r): [string, string] => [r, r])],
+        options: [['', target.cell ? t.fields.homes : t.fields.most], ...regions.map((r): [string, string] => [r, r])],
         api: 'to_region',
       },
-      { key: 'atOnce', label: t.fields.atOnce, kind: 'number', api: 'at_once' },
-      ...paceFields(),
+      { key: 'atOnce', label: t.fields.concurrency, kind: 'number', api: 'at_once' },
+      ...limitFields(),
     ],
     values: { to: '', atOnce: '2', pauseMax: '2' },
     async run(v, mutation) {
-      const convoy = { ...of, toRegion: text(v, 'to'), atOnce: Number(text(v, 'atOnce')), ...pace(v) }
+      const convoy = { ...target, toRegion: text(v, 'to'), atOnce: Number(text(v, 'atOnce')), ...moveLimits(v) }
       const r = await call('StartConvoy', { convoy, mutation })
       const count = r.convoy?.workspaces ?? 0
       return { lines: [count ? t.results.leave(f.count(count)) : t.results.leaveNone], moves: r.migrations, count }
     },
-    after: () => '/moves',
+    redirect: () => '/moves',
   }
 }
 
-export const undrain = (of: { cell?: string; region?: string }): Action => ({
-  title: of.cell ? words.t.actions.undrain : words.t.actions.undrainRegion,
+export const undrain = (target: { cell?: string; region?: string }): Action => ({
+  title: target.cell ? i18n.t.actions.undrain : i18n.t.actions.undrainRegion,
   scope: 'move',
   async run(_, mutation) {
-    const moves = (await call('Undrain', { ...of, mutation })).migrations ?? []
-    return { lines: [words.t.results.undrained(words.f.count(moves.length))], moves }
+    const moves = (await call('Undrain', { ...target, mutation })).migrations ?? []
+    return { lines: [i18n.t.results.undrained(i18n.f.count(moves.length))], moves }
   },
 })
 
-const builtFor = (prefix: string): Field[] => {
-  const { fields: t } = words.t
+const capacityFields = (prefix: string): Field[] => {
+  const { fields: t } = i18n.t
   return [
     { key: 'workspaces', label: t.maxWorkspaces, hint: t.zero, kind: 'number', api: `${prefix}.workspaces` },
     { key: 'connections', label: t.maxConnections, hint: t.zero, kind: 'number', api: `${prefix}.connections` },
@@ -107,7 +107,7 @@ const capacity = (v: Values) => ({
 })
 
 export const createCell = (regions: string[], region = regions[0] ?? ''): Action => {
-  const { t } = words
+  const { t } = i18n
   return {
     title: t.actions.createCell,
     scope: 'place',
@@ -120,7 +120,7 @@ export const createCell = (regions: string[], region = regions[0] ?? ''): Action
         options: regions.map((r) => [r, r]),
         api: 'cell.region',
       },
-      ...builtFor('cell.capacity'),
+      ...capacityFields('cell.capacity'),
       { key: 'protected', label: t.fields.protected, kind: 'check' },
     ],
     values: { region },
@@ -130,7 +130,7 @@ export const createCell = (regions: string[], region = regions[0] ?? ''): Action
         id,
         region,
         capacity: capacity(v),
-        labels: readLabels(text(v, 'labels')),
+        labels: parseLabels(text(v, 'labels')),
         protected: isSet(v, 'protected'),
       }
       await call('CreateCell', { cell, mutation })
@@ -140,39 +140,39 @@ export const createCell = (regions: string[], region = regions[0] ?? ''): Action
 }
 
 export const updateCell = (c: Cell): Action => ({
-  title: words.t.actions.updateCell,
+  title: i18n.t.actions.updateCell,
   scope: 'place',
-  fields: builtFor('capacity'),
+  fields: capacityFields('capacity'),
   values: {
     workspaces: c.capacity?.workspaces ?? '',
     connections: c.capacity?.connections ?? '',
     posts: String(c.capacity?.postsPerS ?? ''),
-    labels: writeLabels(c.labels),
+    labels: formatLabels(c.labels),
   },
   async run(v, mutation) {
-    const labels = { all: readLabels(text(v, 'labels')) }
+    const labels = { all: parseLabels(text(v, 'labels')) }
     await call('UpdateCell', {
       id: c.id,
       capacity: capacity(v),
       labels,
       mutation: { ...mutation, expectedVersion: c.version },
     })
-    return { lines: [words.t.results.changed(`${words.t.cell.title} ${c.id}`)] }
+    return { lines: [i18n.t.results.changed(`${i18n.t.cell.title} ${c.id}`)] }
   },
 })
 
 export const protectCell = (c: Cell): Action => ({
-  title: c.protected ? words.t.actions.unprotect : words.t.actions.protect,
+  title: c.protected ? i18n.t.actions.unprotect : i18n.t.actions.protect,
   scope: 'place',
   async run(_, mutation) {
     await call('UpdateCell', { id: c.id, protected: !c.protected, mutation })
-    return { lines: [words.t.results.changed(`${words.t.cell.title} ${c.id}`)] }
+    return { lines: [i18n.t.results.changed(`${i18n.t.cell.title} ${c.id}`)] }
   },
 })
 
 export const cordon = (c: Cell): Action => {
   const open = c.state === 'cordoned'
-  const { t } = words
+  const { t } = i18n
   return {
     title: open ? t.actions.uncordon : t.actions.cordon,
     scope: 'move',
@@ -184,13 +184,13 @@ export const cordon = (c: Cell): Action => {
 }
 
 export const deleteCell = (c: Cell): Action => ({
-  title: words.t.actions.deleteCell,
+  title: i18n.t.actions.deleteCell,
   scope: 'place',
   danger: true,
-  typed: c.id,
+  confirmName: c.id,
   async run(_, mutation) {
     await call('DeleteCell', { id: c.id, mutation })
-    return { lines: [words.t.results.gone(`${words.t.cell.title} ${c.id}`)] }
+    return { lines: [i18n.t.results.gone(`${i18n.t.cell.title} ${c.id}`)] }
   },
-  after: () => '/',
+  redirect: () => '/',
 })

@@ -1,12 +1,12 @@
 import { call } from '../api/client'
 import type { MoveForecast, Workspace } from '../api/types'
-import { readList } from '../model/format'
-import { words } from '../strings/words.svelte'
-import { isSet, moment, text, type Action, type Field } from './action'
-import { pace, paceFields } from './pace'
+import { parseList } from '../model/format'
+import { i18n } from '../strings/words.svelte'
+import { isSet, timestampUs, text, type Action, type Field } from './action'
+import { moveLimits, limitFields } from './pace'
 
-const placing = (prefix: string): Field[] => {
-  const { fields: t } = words.t
+const placementFields = (prefix: string): Field[] => {
+  const { fields: t } = i18n.t
   return [
     { key: 'residency', label: t.residency, hint: t.residencyHint, api: `${prefix}residency` },
     { key: 'pin', label: t.pin, api: `${prefix}pin` },
@@ -15,7 +15,7 @@ const placing = (prefix: string): Field[] => {
 }
 
 export const createWorkspace = (regions: string[]): Action => {
-  const { t } = words
+  const { t } = i18n
   return {
     title: t.actions.createWorkspace,
     scope: 'place',
@@ -29,7 +29,7 @@ export const createWorkspace = (regions: string[]): Action => {
         options: regions.map((r) => [r, r]),
         api: 'workspace.home_region',
       },
-      ...placing('workspace.'),
+      ...placementFields('workspace.'),
       { key: 'protected', label: t.fields.protected, kind: 'check' },
     ],
     values: { home: regions[0] ?? '' },
@@ -40,7 +40,7 @@ export const createWorkspace = (regions: string[]): Action => {
           slug,
           name: text(v, 'name'),
           homeRegion: text(v, 'home'),
-          residency: readList(text(v, 'residency')),
+          residency: parseList(text(v, 'residency')),
           pin: text(v, 'pin'),
           antiAffinity: text(v, 'group'),
           protected: isSet(v, 'protected'),
@@ -49,16 +49,16 @@ export const createWorkspace = (regions: string[]): Action => {
       })
       return { lines: [t.results.placed(slug, r.workspace?.cell ?? '')], verdicts: r.verdicts }
     },
-    after: (v) => `/workspaces/${text(v, 'slug')}`,
+    redirect: (v) => `/workspaces/${text(v, 'slug')}`,
   }
 }
 
-const named = (w: Workspace) => `${words.t.workspace.title} ${w.slug}`
+const workspaceLabel = (w: Workspace) => `${i18n.t.workspace.title} ${w.slug}`
 
 export const updateWorkspace = (w: Workspace): Action => ({
-  title: words.t.actions.updateWorkspace,
+  title: i18n.t.actions.updateWorkspace,
   scope: 'place',
-  fields: [{ key: 'name', label: words.t.fields.name, api: 'name' }, ...placing('')],
+  fields: [{ key: 'name', label: i18n.t.fields.name, api: 'name' }, ...placementFields('')],
   values: {
     name: w.name ?? '',
     residency: (w.residency ?? []).join(', '),
@@ -69,40 +69,40 @@ export const updateWorkspace = (w: Workspace): Action => ({
     await call('UpdateWorkspace', {
       workspace: w.id,
       name: text(v, 'name'),
-      residency: { ids: readList(text(v, 'residency')) },
+      residency: { ids: parseList(text(v, 'residency')) },
       pin: text(v, 'pin'),
       antiAffinity: text(v, 'group'),
       mutation: { ...mutation, expectedVersion: w.version },
     })
-    return { lines: [words.t.results.changed(named(w))] }
+    return { lines: [i18n.t.results.changed(workspaceLabel(w))] }
   },
 })
 
 export const protectWorkspace = (w: Workspace): Action => ({
-  title: w.protected ? words.t.actions.unprotect : words.t.actions.protect,
+  title: w.protected ? i18n.t.actions.unprotect : i18n.t.actions.protect,
   scope: 'place',
   async run(_, mutation) {
     await call('UpdateWorkspace', { workspace: w.id, protected: !w.protected, mutation })
-    return { lines: [words.t.results.changed(named(w))] }
+    return { lines: [i18n.t.results.changed(workspaceLabel(w))] }
   },
 })
 
 export const deleteWorkspace = (w: Workspace): Action => ({
-  title: words.t.actions.deleteWorkspace,
+  title: i18n.t.actions.deleteWorkspace,
   scope: 'place',
   danger: true,
-  typed: w.slug,
-  fields: [{ key: 'gone', label: words.t.fields.cellGone, kind: 'check' }],
+  confirmName: w.slug,
+  fields: [{ key: 'gone', label: i18n.t.fields.cellGone, kind: 'check' }],
   async run(v, mutation) {
     await call('DeleteWorkspace', { workspace: w.id, cellIsGone: isSet(v, 'gone'), mutation })
-    return { lines: [words.t.results.deleted(w.slug ?? '')] }
+    return { lines: [i18n.t.results.deleted(w.slug ?? '')] }
   },
-  after: () => '/workspaces',
+  redirect: () => '/workspaces',
 })
 
-function foretold(c: MoveForecast | undefined): string[] {
+function forecastLines(c: MoveForecast | undefined): string[] {
   if (!c) return []
-  const { t, f } = words
+  const { t, f } = i18n
   const lines = [t.results.forecast(f.count(c.changes), f.bytes(c.bytes))]
   if (Number(c.pauseUs ?? 0))
     lines.push(t.results.takes(f.time(Number(c.copyUs ?? 0) / 1000), f.time(Number(c.pauseUs) / 1000)))
@@ -110,9 +110,9 @@ function foretold(c: MoveForecast | undefined): string[] {
 }
 
 /** Returns the move action. Target options are encoded as `region/cell`, or `region/` for any cell in a region. */
-export const moveWorkspace = (w: Workspace, places: { region: string; cell: string }[]): Action => {
-  const { t } = words
-  const regions = [...new Set(places.map((p) => p.region))]
+export const moveWorkspace = (w: Workspace, cells: { region: string; cell: string }[]): Action => {
+  const { t } = i18n
+  const regions = [...new Set(cells.map((p) => p.region))]
   return {
     title: t.actions.moveWorkspace,
     scope: 'move',
@@ -123,7 +123,7 @@ export const moveWorkspace = (w: Workspace, places: { region: string; cell: stri
         kind: 'select',
         options: regions.flatMap((r): [string, string][] => [
           [`${r}/`, `${r}: ${t.fields.best}`],
-          ...places
+          ...cells
             .filter((p) => p.region === r && p.cell !== w.cell)
             .map((p): [string, string] => [`${r}/${p.cell}`, `${r}: ${p.cell}`]),
         ]),
@@ -131,7 +131,7 @@ export const moveWorkspace = (w: Workspace, places: { region: string; cell: stri
       },
       { key: 'at', label: t.fields.at, kind: 'time', api: 'not_before' },
       { key: 'ahead', label: t.fields.ahead, kind: 'number', api: 'ahead' },
-      ...paceFields(),
+      ...limitFields(),
     ],
     values: { to: `${w.homeRegion}/`, pauseMax: '5' },
     async run(v, mutation) {
@@ -140,19 +140,19 @@ export const moveWorkspace = (w: Workspace, places: { region: string; cell: stri
       const r = await call('MoveWorkspace', {
         workspace: w.id,
         ...(toCell ? { toCell } : { toRegion }),
-        ...pace(v),
-        notBeforeUs: moment(v, 'at'),
+        ...moveLimits(v),
+        notBeforeUs: timestampUs(v, 'at'),
         aheadUntilUs: hours ? String(Math.round((Date.now() + hours * 3_600_000) * 1000)) : undefined,
         forecast: mutation.dryRun,
         mutation,
       })
       const m = r.migration ?? {}
       return {
-        lines: [t.results.moves(m.slug ?? '', m.from ?? '', m.to ?? ''), ...foretold(r.forecast)],
+        lines: [t.results.moves(m.slug ?? '', m.from ?? '', m.to ?? ''), ...forecastLines(r.forecast)],
         verdicts: r.verdicts,
-        here: w.cell,
+        currentCell: w.cell,
       }
     },
-    after: () => '/moves',
+    redirect: () => '/moves',
   }
 }

@@ -1,10 +1,10 @@
-import { Refused } from '../api/client'
+import { ApiError } from '../api/client'
 import type { Action, Preview, Values } from '../actions/action'
 
 /** The delay between the last keystroke and the dry run. */
-const typedMs = 350
-const againMs = 1500
-const patienceMs = 30_000
+const debounceMs = 350
+const retryDelayMs = 1500
+const retryTimeoutMs = 30_000
 
 /**
  * The state of the action dialog. Every field edit triggers a new dry run, and the operator can confirm only values
@@ -13,66 +13,66 @@ const patienceMs = 30_000
 class Change {
   action = $state.raw<Action>()
   values = $state<Values>({})
-  typed = $state('')
+  confirmText = $state('')
   preview = $state.raw<Preview>()
-  trouble = $state.raw<Refused>()
-  state = $state<'asking' | 'shown' | 'doing'>('asking')
+  error = $state.raw<ApiError>()
+  state = $state<'previewing' | 'shown' | 'applying'>('previewing')
 
-  #asked = 0
+  #requestId = 0
   #timer: ReturnType<typeof setTimeout> | undefined
   #done: (() => void) | undefined
 
   /** True while a required field is empty, in which case no dry run is sent. */
-  lacks = $derived((this.action?.fields ?? []).some((f) => f.required && !String(this.values[f.key] ?? '').trim()))
+  incomplete = $derived((this.action?.fields ?? []).some((f) => f.required && !String(this.values[f.key] ?? '').trim()))
   ready = $derived(
     this.state === 'shown' &&
-      !this.trouble &&
-      !this.preview?.nothing &&
-      !this.lacks &&
-      (!this.action?.typed || this.typed.trim() === this.action.typed),
+      !this.error &&
+      !this.preview?.noop &&
+      !this.incomplete &&
+      (!this.action?.confirmName || this.confirmText.trim() === this.action.confirmName),
   )
 
   open = (action: Action, done?: () => void) => {
     this.action = action
     this.values = { ...action.values }
-    this.typed = ''
+    this.confirmText = ''
     this.preview = undefined
-    this.trouble = undefined
+    this.error = undefined
     this.#done = done
-    void this.#try()
+    void this.#dryRun()
   }
 
   close = () => {
-    this.#asked++
+    this.#requestId++
     clearTimeout(this.#timer)
     this.action = undefined
   }
 
   set = (key: string, value: string | boolean) => {
     this.values[key] = value
-    this.state = 'asking'
-    this.#asked++
+    this.state = 'previewing'
+    this.#requestId++
     clearTimeout(this.#timer)
-    this.#timer = setTimeout(() => void this.#try(), typedMs)
+    this.#timer = setTimeout(() => void this.#dryRun(), debounceMs)
   }
 
-  async #try() {
-    const asked = ++this.#asked
-    this.state = 'asking'
-    if (!this.action || this.lacks) {
+  async #dryRun() {
+    const requestId = ++this.#requestId
+    this.state = 'previewing'
+    if (!this.action || this.incomplete) {
       this.preview = undefined
-      this.trouble = undefined
+      this.error = undefined
       return
     }
     try {
       const preview = await this.action.run(this.values, { dryRun: true })
-      if (asked !== this.#asked) return
+      if (requestId !== this.#requestId) return
       this.preview = preview
-      this.trouble = undefined
+      this.error = undefined
     } catch (e) {
-      if (asked !== this.#asked) return
-      this.trouble = e instanceof Refused ? e : new Refused(String(e), 'internal')
-      if (this.trouble.away) this.#timer = setTimeout(() => void this.#try(), againMs)
+      if (requestId !== this.#requestId) return
+      this.error = e instanceof ApiError ? e : new ApiError(String(e), 'internal')
+      if (this.error.unavailable) this.#timer = setTimeout(() => void this.#dryRun(), retryDelayMs)
     }
     this.state = 'shown'
   }
@@ -84,25 +84,25 @@ class Change {
   confirm = async () => {
     const action = this.action
     if (!this.ready || !action) return false
-    this.state = 'doing'
-    const asked = this.#asked
-    const end = Date.now() + patienceMs
+    this.state = 'applying'
+    const requestId = this.#requestId
+    const deadline = Date.now() + retryTimeoutMs
     for (;;) {
       try {
         await action.run(this.values, {})
         this.#done?.()
         return true
       } catch (e) {
-        if (asked !== this.#asked) return false
-        const trouble = e instanceof Refused ? e : new Refused(String(e), 'internal')
-        if (trouble.kind !== 'unavailable' || Date.now() > end) {
-          this.trouble = trouble
+        if (requestId !== this.#requestId) return false
+        const error = e instanceof ApiError ? e : new ApiError(String(e), 'internal')
+        if (error.kind !== 'unavailable' || Date.now() > deadline) {
+          this.error = error
           this.state = 'shown'
           return false
         }
       }
-      await new Promise((resolve) => setTimeout(resolve, againMs))
-      if (asked !== this.#asked) return false
+      await new Promise((resolve) => setTimeout(resolve, retryDelayMs))
+      if (requestId !== this.#requestId) return false
     }
   }
 }

@@ -1,17 +1,17 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { Refused } from '../api/client'
+import { ApiError } from '../api/client'
 import type { Action } from '../actions/action'
 import { change } from './change.svelte'
 
-const unavailable = new Refused('there is no leader now; try again', 'unavailable')
-let trouble: Refused | undefined
+const unavailable = new ApiError('there is no leader now; try again', 'unavailable')
+let error: ApiError | undefined
 let made = 0
 
 const action: Action = {
   title: 'Cordon',
   scope: 'place',
   run(_, mutation) {
-    if (trouble) return Promise.reject(trouble)
+    if (error) return Promise.reject(error)
     if (!mutation.dryRun) made++
     return Promise.resolve({ lines: ['It takes no new workspaces.'] })
   },
@@ -19,7 +19,7 @@ const action: Action = {
 
 beforeEach(() => {
   vi.useFakeTimers()
-  trouble = undefined
+  error = undefined
   made = 0
 })
 
@@ -29,11 +29,11 @@ afterEach(() => {
 })
 
 test('what would happen is asked again until somebody can tell', async () => {
-  trouble = unavailable
+  error = unavailable
   change.open(action)
   await vi.advanceTimersByTimeAsync(5_000)
   expect(change.ready).toBe(false)
-  trouble = undefined
+  error = undefined
   await vi.advanceTimersByTimeAsync(2_000)
   expect(change.ready).toBe(true)
 })
@@ -41,10 +41,10 @@ test('what would happen is asked again until somebody can tell', async () => {
 test('a change waits for a leader, and is made once', async () => {
   change.open(action)
   await vi.advanceTimersByTimeAsync(0)
-  trouble = unavailable
+  error = unavailable
   const done = change.confirm()
   await vi.advanceTimersByTimeAsync(5_000)
-  trouble = undefined
+  error = undefined
   await vi.advanceTimersByTimeAsync(2_000)
   expect(await done).toBe(true)
   expect(made).toBe(1)
@@ -53,19 +53,19 @@ test('a change waits for a leader, and is made once', async () => {
 test('what may have been done is not done again, and a closed dialog does nothing more', async () => {
   change.open(action)
   await vi.advanceTimersByTimeAsync(0)
-  trouble = new Refused('the leader did not answer', 'unknown')
+  error = new ApiError('the leader did not answer', 'unknown')
   expect(await change.confirm()).toBe(false)
-  expect(change.trouble?.kind).toBe('unknown')
+  expect(change.error?.kind).toBe('unknown')
 
   change.close()
-  trouble = undefined
+  error = undefined
   change.open(action)
   await vi.advanceTimersByTimeAsync(0)
-  trouble = unavailable
+  error = unavailable
   const done = change.confirm()
   await vi.advanceTimersByTimeAsync(2_000)
   change.close()
-  trouble = undefined
+  error = undefined
   await vi.advanceTimersByTimeAsync(5_000)
   expect(await done).toBe(false)
   expect(made).toBe(0)

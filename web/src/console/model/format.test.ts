@@ -1,20 +1,20 @@
 import { expect, test } from 'vitest'
-import { formats, readBytes, readLabels, readList, writeLabels } from './format'
+import { formats, parseBytes, parseLabels, parseList, formatLabels } from './format'
 
 test('sizes are read as people write them', () => {
-  expect(readBytes('5MB')).toBe(5_000_000)
-  expect(readBytes(' 1,5 mb ')).toBe(1_500_000)
-  expect(readBytes('250000')).toBe(250_000)
-  expect(readBytes('500K')).toBe(500_000)
-  expect(readBytes('1MiB/s')).toBe(1 << 20)
-  for (const none of ['', 'fast', '5 apples', '-1MB']) expect(readBytes(none)).toBeUndefined()
+  expect(parseBytes('5MB')).toBe(5_000_000)
+  expect(parseBytes(' 1,5 mb ')).toBe(1_500_000)
+  expect(parseBytes('250000')).toBe(250_000)
+  expect(parseBytes('500K')).toBe(500_000)
+  expect(parseBytes('1MiB/s')).toBe(1 << 20)
+  for (const none of ['', 'fast', '5 apples', '-1MB']) expect(parseBytes(none)).toBeUndefined()
 })
 
 test('lists and labels come back as they were given', () => {
-  expect(readList('a:1, b:2,,\nc:3')).toEqual(['a:1', 'b:2', 'c:3'])
+  expect(parseList('a:1, b:2,,\nc:3')).toEqual(['a:1', 'b:2', 'c:3'])
   const labels = { rack: 'b', disk: 'a=b' }
-  expect(readLabels(writeLabels(labels))).toEqual(labels)
-  expect(readLabels('')).toEqual({})
+  expect(parseLabels(formatLabels(labels))).toEqual(labels)
+  expect(parseLabels('')).toEqual({})
 })
 
 test('numbers and times are those of the language', () => {

@@ -44,29 +44,29 @@ export type Formats = ReturnType<typeof formats>
 const units: Record<string, number> = { '': 1, k: 1e3, m: 1e6, g: 1e9, ki: 2 ** 10, mi: 2 ** 20, gi: 2 ** 30 }
 
 /** Parses a size such as 5MB or 1MiB/s, as the CLI does. Returns undefined for invalid input. */
-export function readBytes(text: string): number | undefined {
+export function parseBytes(text: string): number | undefined {
   const parts = /^\s*(\d+(?:[.,]\d+)?)\s*([kmg]?i?)b?(?:\/s)?\s*$/i.exec(text)
   const unit = units[(parts?.[2] ?? '').toLowerCase()]
   return parts?.[1] && unit ? Math.round(Number(parts[1].replace(',', '.')) * unit) : undefined
 }
 
 /** Parses a list separated by commas or newlines. */
-export const readList = (text: string, by = /[,\n]/) =>
+export const parseList = (text: string, by = /[,\n]/) =>
   text
     .split(by)
     .map((s) => s.trim())
     .filter(Boolean)
 
 /** Parses labels such as rack=b. */
-export const readLabels = (text: string) =>
+export const parseLabels = (text: string) =>
   Object.fromEntries(
-    readList(text).map((pair) => {
+    parseList(text).map((pair) => {
       const at = pair.indexOf('=')
       return at < 0 ? [pair, ''] : [pair.slice(0, at).trim(), pair.slice(at + 1).trim()]
     }),
   )
 
-export const writeLabels = (labels: Record<string, string> | undefined) =>
+export const formatLabels = (labels: Record<string, string> | undefined) =>
   Object.entries(labels ?? {})
     .map(([key, value]) => `${key}=${value}`)
     .join(', ')

@@ -1,48 +1,48 @@
-import { call, client, Refused, type Call } from '../api/client'
+import { call, client, ApiError, type Call } from '../api/client'
 
-type Ask = typeof call
+type Rpc = typeof call
 
 /** The backoff stops growing after this many consecutive failures. */
-const slowest = 5
+const maxBackoffSteps = 5
 
 /** Polls a value while the page is visible. It runs one request at a time and backs off after failures. */
-export class Live<T> {
+export class Poller<T> {
   value = $state.raw<T>()
   /** The error from the last poll, if it failed. */
-  trouble = $state.raw<Refused>()
+  error = $state.raw<ApiError>()
   /** When the value was last updated. */
-  at = $state(0)
+  updatedAt = $state(0)
   /** True if the value came from a stale read because the control plane has no leader. */
-  old = $state(false)
+  stale = $state(false)
 
-  #load: (ask: Ask) => Promise<T>
-  #everyMs: number
-  #users = 0
+  #load: (rpc: Rpc) => Promise<T>
+  #intervalMs: number
+  #subscribers = 0
   #timer: ReturnType<typeof setTimeout> | undefined
-  #asking: Promise<void> | undefined
-  #failed = 0
+  #inFlight: Promise<void> | undefined
+  #failures = 0
 
-  constructor(load: (ask: Ask) => Promise<T>, everyMs: number) {
+  constructor(load: (rpc: Rpc) => Promise<T>, intervalMs: number) {
     this.#load = load
-    this.#everyMs = everyMs
+    this.#intervalMs = intervalMs
   }
 
   /** Starts polling and returns a function that unsubscribes. Call it from an effect. */
-  follow = () => {
-    this.#users++
-    if (this.#users === 1) {
-      document.addEventListener('visibilitychange', this.#seen)
+  watch = () => {
+    this.#subscribers++
+    if (this.#subscribers === 1) {
+      document.addEventListener('visibilitychange', this.#onVisibilityChange)
       void this.refresh()
     }
     return () => {
-      this.#users--
-      if (this.#users > 0) return
+      this.#subscribers--
+      if (this.#subscribers > 0) return
       clearTimeout(this.#timer)
-      document.removeEventListener('visibilitychange', this.#seen)
+      document.removeEventListener('visibilitychange', this.#onVisibilityChange)
     }
   }
 
-  #seen = () => {
+  #onVisibilityChange = () => {
     if (!document.hidden) void this.refresh()
   }
 
@@ -51,37 +51,37 @@ export class Live<T> {
    * change.
    */
   refresh = async () => {
-    await this.#asking
-    this.#asking ??= this.#once().finally(() => (this.#asking = undefined))
-    await this.#asking
+    await this.#inFlight
+    this.#inFlight ??= this.#poll().finally(() => (this.#inFlight = undefined))
+    await this.#inFlight
   }
 
-  async #once() {
+  async #poll() {
     clearTimeout(this.#timer)
     try {
-      let old = false
-      const ask = (async <C extends Call>(name: C, request: Parameters<typeof call<C>>[1]) => {
-        if (!old) {
+      let stale = false
+      const rpc = (async <C extends Call>(name: C, request: Parameters<typeof call<C>>[1]) => {
+        if (!stale) {
           try {
             return await client.call(name, request)
           } catch (e) {
-            if (!(e instanceof Refused) || e.kind !== 'unavailable') throw e
-            old = true // no leader: fall back to stale reads
+            if (!(e instanceof ApiError) || e.kind !== 'unavailable') throw e
+            stale = true // no leader: fall back to stale reads
           }
         }
         return client.call(name, request, { stale: true })
-      }) as Ask
-      this.value = await this.#load(ask)
-      this.old = old
-      this.at = Date.now()
-      this.trouble = undefined
-      this.#failed = 0
+      }) as Rpc
+      this.value = await this.#load(rpc)
+      this.stale = stale
+      this.updatedAt = Date.now()
+      this.error = undefined
+      this.#failures = 0
     } catch (e) {
-      this.trouble = e instanceof Refused ? e : new Refused(String(e), 'unreachable')
-      this.#failed = Math.min(this.#failed + 1, slowest)
+      this.error = e instanceof ApiError ? e : new ApiError(String(e), 'unreachable')
+      this.#failures = Math.min(this.#failures + 1, maxBackoffSteps)
     }
-    if (this.#users > 0 && !document.hidden) {
-      this.#timer = setTimeout(() => void this.refresh(), this.#everyMs * (1 + this.#failed))
+    if (this.#subscribers > 0 && !document.hidden) {
+      this.#timer = setTimeout(() => void this.refresh(), this.#intervalMs * (1 + this.#failures))
     }
   }
 }

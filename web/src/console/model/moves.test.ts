@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { Migration } from '../api/types'
-import { convoyLeftMs, isOver, leftMs, pauseMs, phaseOf, progressOf } from './moves'
+import { batchRemainingMs, hasEnded, remainingMs, pauseMs, phaseOf, progressOf } from './moves'
 
 const now = 1_800_000_000_000
 const us = (ms: number) => String(ms * 1000)
@@ -18,9 +18,9 @@ test('a phase says why nothing is copied', () => {
 test('progress and the time that is left', () => {
   const m: Migration = { phase: 'copying', changes: '300', behind: '100', passes: 1, begunUs: us(now - 30_000) }
   expect(progressOf(m)).toBe(0.75)
-  expect(leftMs(m, now)).toBe(10_000)
-  expect(leftMs({ ...m, paused: true }, now)).toBeUndefined()
-  expect(leftMs({ ...m, changes: '0' }, now)).toBeUndefined()
+  expect(remainingMs(m, now)).toBe(10_000)
+  expect(remainingMs({ ...m, paused: true }, now)).toBeUndefined()
+  expect(remainingMs({ ...m, changes: '0' }, now)).toBeUndefined()
   expect(progressOf({ phase: 'copying' })).toBeUndefined()
   expect(progressOf({ phase: 'copying', passes: 1 })).toBe(1)
   expect(progressOf({ phase: 'moved' })).toBe(1)
@@ -36,13 +36,13 @@ test('the pause of a finished move ends when it was decided', () => {
 test('what is over', () => {
   expect(
     ['copying', 'switching', 'committed', 'aborted', 'moved', 'stayed', 'finished'].filter((phase) =>
-      isOver({ phase }),
+      hasEnded({ phase }),
     ),
   ).toEqual(['moved', 'stayed', 'finished'])
 })
 
 test('a convoy goes on as it did', () => {
-  expect(convoyLeftMs({ workspaces: 10, moved: 5, begunUs: us(now - 5000) }, now)).toBe(5000)
-  expect(convoyLeftMs({ workspaces: 10, begunUs: us(now - 5000) }, now)).toBeUndefined()
-  expect(convoyLeftMs({ workspaces: 10, moved: 5, begunUs: us(now), endedUs: us(now) }, now)).toBeUndefined()
+  expect(batchRemainingMs({ workspaces: 10, moved: 5, begunUs: us(now - 5000) }, now)).toBe(5000)
+  expect(batchRemainingMs({ workspaces: 10, begunUs: us(now - 5000) }, now)).toBeUndefined()
+  expect(batchRemainingMs({ workspaces: 10, moved: 5, begunUs: us(now), endedUs: us(now) }, now)).toBeUndefined()
 })

@@ -13,14 +13,14 @@ export function phaseOf(m: Migration, now = Date.now()): Phase {
 }
 
 /** Reports whether a move is neither committed nor aborted, so that it can still be paused or canceled. */
-export const isOpen = (m: Migration) => m.phase === 'copying' || m.phase === 'switching'
+export const isUndecided = (m: Migration) => m.phase === 'copying' || m.phase === 'switching'
 
 /** Reports whether both the source and the target cell have applied a move's outcome. */
-export const isOver = (m: Migration) => ['moved', 'stayed', 'finished'].includes(m.phase ?? '')
+export const hasEnded = (m: Migration) => ['moved', 'stayed', 'finished'].includes(m.phase ?? '')
 
 /** Returns the fraction copied, from 0 to 1, or undefined if it is not known yet. */
 export function progressOf(m: Migration): number | undefined {
-  if (!isOpen(m)) return 1
+  if (!isUndecided(m)) return 1
   const done = Number(m.changes ?? 0)
   const behind = Number(m.behind ?? 0)
   if (done + behind === 0) return m.passes ? 1 : undefined
@@ -28,7 +28,7 @@ export function progressOf(m: Migration): number | undefined {
 }
 
 /** Estimates the remaining copy time in ms from the rate so far. Returns undefined if there is no estimate. */
-export function leftMs(m: Migration, now = Date.now()): number | undefined {
+export function remainingMs(m: Migration, now = Date.now()): number | undefined {
   if (phaseOf(m, now) !== 'copying') return undefined
   const done = Number(m.changes ?? 0)
   const behind = Number(m.behind ?? 0)
@@ -45,7 +45,7 @@ export function pauseMs(m: Migration): number | undefined {
 }
 
 /** Estimates a migration batch's remaining time in ms from the workspaces moved so far. */
-export function convoyLeftMs(c: Convoy, now = Date.now()): number | undefined {
+export function batchRemainingMs(c: Convoy, now = Date.now()): number | undefined {
   const moved = c.moved ?? 0
   if (Number(c.endedUs ?? 0) || moved === 0) return undefined
   return (((c.workspaces ?? 0) - moved) * (now - Number(c.begunUs ?? 0) / 1000)) / moved

@@ -21,8 +21,8 @@ class Route {
   }
 
   /** Updates query parameters without adding a history entry, because filters change as the user types. */
-  ask = (what: Record<string, string>) => {
-    const all = Object.entries({ ...Object.fromEntries(this.query), ...what })
+  setQuery = (params: Record<string, string>) => {
+    const all = Object.entries({ ...Object.fromEntries(this.query), ...params })
     const query = new URLSearchParams(all.filter(([, value]) => value))
     const text = query.toString()
     history.replaceState(null, '', this.path + (text ? `?${text}` : ''))
@@ -30,7 +30,7 @@ class Route {
   }
 
   /** Handles clicks on internal links with client-side navigation instead of a page load. */
-  follow = (e: MouseEvent) => {
+  onLinkClick = (e: MouseEvent) => {
     const a = (e.target as Element).closest('a')
     if (!a || e.defaultPrevented || e.button !== 0 || e.metaKey || e.ctrlKey || e.shiftKey || e.altKey) return
     if (a.origin !== location.origin || a.target || a.hasAttribute('download') || a.hash) return

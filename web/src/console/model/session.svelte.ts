@@ -1,25 +1,25 @@
-import { call, client, Refused } from '../api/client'
+import { call, client, ApiError } from '../api/client'
 import type { LookAtLinkResponse, Operator } from '../api/types'
 
 export type Scope = 'read' | 'place' | 'move' | 'issue' | 'all'
 
-const againMs = 1500
+const retryDelayMs = 1500
 
-const isAway = (e: unknown) => e instanceof Refused && e.away
+const isUnavailable = (e: unknown) => e instanceof ApiError && e.unavailable
 
 /** Reports whether a failed request had no effect, so that it is safe to retry even if it is not idempotent. */
-const isUndone = (e: unknown) => e instanceof Refused && e.kind === 'unavailable'
+const wasNotApplied = (e: unknown) => e instanceof ApiError && e.kind === 'unavailable'
 
 /** The signed-in operator and their permissions. */
 class Session {
-  state = $state<'looking' | 'out' | 'in'>('looking')
+  state = $state<'loading' | 'out' | 'in'>('loading')
   operator = $state.raw<Operator>({})
-  ends = $state(0)
+  expiresAt = $state(0)
   /** The sign-in link that opened this page. It is cleared once redeemed. */
-  link = $state.raw<{ secret: string; is?: LookAtLinkResponse; trouble?: string }>()
-  trouble = $state('')
+  link = $state.raw<{ secret: string; info?: LookAtLinkResponse; error?: string }>()
+  error = $state('')
 
-  may = (scope: Scope) => {
+  hasScope = (scope: Scope) => {
     const has = this.operator.scopes ?? []
     return has.includes('all') || has.includes(scope)
   }
@@ -28,38 +28,38 @@ class Session {
    * Loads the session and any sign-in link. It removes the link's secret from the URL so that copying the URL cannot
    * leak it.
    */
-  begin = async () => {
+  start = async () => {
     const secret = new URLSearchParams(location.hash.slice(1)).get('in')
     if (secret) {
       history.replaceState(null, '', location.pathname)
       this.link = { secret }
-      void this.#lookAtLink(secret)
+      void this.#previewLink(secret)
     }
-    await this.look()
+    await this.refresh()
   }
 
-  async #lookAtLink(secret: string) {
+  async #previewLink(secret: string) {
     try {
-      const is = await this.#patiently(() => call('LookAtLink', { secret }))
-      this.link = { secret, is }
+      const info = await this.#withRetry(() => call('LookAtLink', { secret }))
+      this.link = { secret, info }
     } catch (e) {
-      this.link = { secret, trouble: (e as Error).message }
+      this.link = { secret, error: (e as Error).message }
     }
   }
 
   /** Fetches the current session, falling back to a stale read if the control plane has no leader. */
-  look = () => (this.#looking ??= this.#look().finally(() => (this.#looking = undefined)))
-  #looking: Promise<void> | undefined
+  refresh = () => (this.#inFlight ??= this.#load().finally(() => (this.#inFlight = undefined)))
+  #inFlight: Promise<void> | undefined
 
-  async #look() {
+  async #load() {
     try {
-      const is = await this.#patiently(() =>
+      const info = await this.#withRetry(() =>
         call('GetSession', {}).catch((e: unknown) => {
-          if (!isAway(e)) throw e
+          if (!isUnavailable(e)) throw e
           return call('GetSession', {}, { stale: true })
         }),
       )
-      this.#take(is)
+      this.#setSession(info)
     } catch {
       this.state = 'out'
     }
@@ -69,23 +69,23 @@ class Session {
    * Retries a request while the control plane is unavailable. An outage does not mean that a link or session is
    * invalid.
    */
-  async #patiently<T>(ask: () => Promise<T>, again = isAway): Promise<T> {
+  async #withRetry<T>(request: () => Promise<T>, shouldRetry = isUnavailable): Promise<T> {
     for (;;) {
       try {
-        const answer = await ask()
-        this.trouble = ''
-        return answer
+        const response = await request()
+        this.error = ''
+        return response
       } catch (e) {
-        this.trouble = again(e) ? (e as Error).message : ''
-        if (!this.trouble) throw e
+        this.error = shouldRetry(e) ? (e as Error).message : ''
+        if (!this.error) throw e
       }
-      await new Promise((resolve) => setTimeout(resolve, againMs))
+      await new Promise((resolve) => setTimeout(resolve, retryDelayMs))
     }
   }
 
-  #take(is: { operator?: Operator; expiresUs?: string }) {
-    this.operator = is.operator ?? {}
-    this.ends = Number(is.expiresUs ?? 0) / 1000
+  #setSession(info: { operator?: Operator; expiresUs?: string }) {
+    this.operator = info.operator ?? {}
+    this.expiresAt = Number(info.expiresUs ?? 0) / 1000
     this.state = 'in'
   }
 
@@ -93,11 +93,11 @@ class Session {
     const link = this.link
     if (!link) return
     try {
-      this.#take(await this.#patiently(() => call('SignIn', { secret: link.secret }), isUndone))
+      this.#setSession(await this.#withRetry(() => call('SignIn', { secret: link.secret }), wasNotApplied))
       this.link = undefined
     } catch (e) {
-      const trouble = (e as Error).message
-      this.link = isAway(e) ? { ...link, trouble } : { secret: link.secret, trouble }
+      const error = (e as Error).message
+      this.link = isUnavailable(e) ? { ...link, error } : { secret: link.secret, error }
     }
   }
 
@@ -107,11 +107,11 @@ class Session {
   }
 
   /** Renews the failover key, which requires a valid session. Rechecks the session if authentication fails. */
-  keep = async () => {
+  renewKey = async () => {
     try {
-      await client.prepare()
+      await client.renewKey()
     } catch (e) {
-      if (e instanceof Refused && e.kind === 'unauthentic') await this.look()
+      if (e instanceof ApiError && e.kind === 'unauthentic') await this.refresh()
     }
   }
 }

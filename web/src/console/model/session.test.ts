@@ -25,7 +25,7 @@ afterEach(() => {
 const open = async (at: string) => {
   history.replaceState(null, '', at)
   const { session } = await import('./session.svelte')
-  void session.begin()
+  void session.start()
   await vi.advanceTimersByTimeAsync(10_000)
   return session
 }
@@ -40,12 +40,12 @@ test('without a leader any node tells who is signed in', async () => {
 test('while nobody can tell, nobody is said to be signed out', async () => {
   answer = noLeader
   const session = await open('/')
-  expect(session.state).toBe('looking')
-  expect(session.trouble).toContain('no leader')
+  expect(session.state).toBe('loading')
+  expect(session.error).toContain('no leader')
   answer = ann
   await vi.advanceTimersByTimeAsync(2_000)
   expect(session.state).toBe('in')
-  expect(session.trouble).toBe('')
+  expect(session.error).toBe('')
 })
 
 test('a link waits for a leader, and is bad only when one says so', async () => {
@@ -56,12 +56,12 @@ test('a link waits for a leader, and is bad only when one says so', async () => 
   expect(session.link).toEqual({ secret: 'secret' })
   answer = (call) => (call === 'GetSession' ? nobody() : ann())
   await vi.advanceTimersByTimeAsync(2_000)
-  expect(session.link?.is?.operator?.name).toBe('ann')
+  expect(session.link?.info?.operator?.name).toBe('ann')
   answer = noLeader
   const signedIn = session.signIn()
   await vi.advanceTimersByTimeAsync(10_000)
-  expect(session.link?.is).toBeDefined()
-  expect(session.trouble).toContain('no leader')
+  expect(session.link?.info).toBeDefined()
+  expect(session.error).toContain('no leader')
   answer = () => refusal(401, 'unauthentic', 'this link was used')
   await vi.advanceTimersByTimeAsync(2_000)
   await signedIn

@@ -5,63 +5,63 @@
   import Field from '../../ui/Field.svelte'
   import Notice from '../../ui/Notice.svelte'
   import Progress from '../../ui/Progress.svelte'
-  import { told } from '../../ui/toasts.svelte'
+  import { toastOnError } from '../../ui/toasts.svelte'
   import { call } from '../api/client'
   import type { AuditEntry } from '../api/types'
-  import { Live } from '../model/live.svelte'
+  import { Poller } from '../model/live.svelte'
   import { route } from '../model/route.svelte'
-  import { words } from '../strings/words.svelte'
+  import { i18n } from '../strings/words.svelte'
   import Scroll from '../parts/Scroll.svelte'
 
   /** The audit log, newest entry first. */
-  const { t, f } = $derived(words)
+  const { t, f } = $derived(i18n)
   const pageSize = 50
-  const lookMs = 5000
-  const typedMs = 250
+  const pollIntervalMs = 5000
+  const debounceMs = 250
   const filters = ['actor', 'action', 'object'] as const
-  const wanted = $derived(
+  const filter = $derived(
     Object.fromEntries(filters.map((k) => [k, route.query.get(k) ?? ''])) as Record<(typeof filters)[number], string>,
   )
 
-  const first = $derived.by(() => {
-    const of = wanted
-    return new Live((ask) => ask('ListAudit', { ...of, page: { size: pageSize } }), lookMs)
+  const firstPage = $derived.by(() => {
+    const of = filter
+    return new Poller((rpc) => rpc('ListAudit', { ...of, page: { size: pageSize } }), pollIntervalMs)
   })
   // Set by "Show more": a snapshot of the first page (head) and the older pages loaded after it (tail).
-  let rest = $state.raw<{ head: AuditEntry[]; tail: AuditEntry[]; next: string }>()
+  let laterPages = $state.raw<{ head: AuditEntry[]; tail: AuditEntry[]; next: string }>()
   let loading = $state(false)
-  $effect(() => first.follow())
+  $effect(() => firstPage.watch())
   $effect(() => {
-    void first
-    rest = undefined
+    void firstPage
+    laterPages = undefined
   })
 
   const rows = $derived.by(() => {
-    const now = first.value?.entries ?? []
-    if (!rest) return now
-    const old = [...rest.head, ...rest.tail]
+    const now = firstPage.value?.entries ?? []
+    if (!laterPages) return now
+    const old = [...laterPages.head, ...laterPages.tail]
     const known = new Set(old.map((e) => e.index))
     return [...now.filter((e) => !known.has(e.index)), ...old]
   })
-  const token = $derived(rest ? rest.next : (first.value?.nextPageToken ?? ''))
+  const token = $derived(laterPages ? laterPages.next : (firstPage.value?.nextPageToken ?? ''))
 
-  async function more() {
+  async function loadMore() {
     loading = true
-    const of = first
-    const head = rest?.head ?? first.value?.entries ?? []
+    const of = firstPage
+    const head = laterPages?.head ?? firstPage.value?.entries ?? []
     try {
-      const r = await call('ListAudit', { ...wanted, page: { size: pageSize, token } })
-      if (of === first)
-        rest = { head, tail: [...(rest?.tail ?? []), ...(r.entries ?? [])], next: r.nextPageToken ?? '' }
+      const r = await call('ListAudit', { ...filter, page: { size: pageSize, token } })
+      if (of === firstPage)
+        laterPages = { head, tail: [...(laterPages?.tail ?? []), ...(r.entries ?? [])], next: r.nextPageToken ?? '' }
     } finally {
       loading = false
     }
   }
 
   let timer: ReturnType<typeof setTimeout>
-  function typed(key: string, text: string) {
+  function onFilterInput(key: string, text: string) {
     clearTimeout(timer)
-    timer = setTimeout(() => route.ask({ [key]: text }), typedMs)
+    timer = setTimeout(() => route.setQuery({ [key]: text }), debounceMs)
   }
   const hints = $derived({ actor: '', action: t.audit.actionHint, object: t.audit.objectHint })
 </script>
@@ -76,15 +76,15 @@
       type="search"
       autocapitalize="off"
       spellcheck="false"
-      value={wanted[key]}
-      oninput={(e) => typed(key, e.currentTarget.value)}
+      value={filter[key]}
+      oninput={(e) => onFilterInput(key, e.currentTarget.value)}
     />
   {/each}
 </div>
 
-{#if first.trouble && !first.value}
-  <Notice kind="bad">{first.trouble.message}</Notice>
-{:else if !first.value}
+{#if firstPage.error && !firstPage.value}
+  <Notice kind="bad">{firstPage.error.message}</Notice>
+{:else if !firstPage.value}
   <Progress label={t.loading} />
 {:else if !rows.length}
   <Empty icon={ScrollText} title={t.audit.none} />
@@ -110,5 +110,5 @@
       </tbody>
     </table>
   </Scroll>
-  {#if token}<div><Button busy={loading} onclick={() => told(more())}>{t.more}</Button></div>{/if}
+  {#if token}<div><Button busy={loading} onclick={() => toastOnError(loadMore())}>{t.more}</Button></div>{/if}
 {/if}

@@ -1,12 +1,12 @@
 <script lang="ts">
   import Progress from '../../ui/Progress.svelte'
   import { cordon, deleteCell, drainCell, protectCell, undrain, updateCell } from '../actions/places'
-  import { all as every } from '../api/client'
+  import { listAll as every } from '../api/client'
   import type { CellHeat, Workspace } from '../api/types'
   import { drainOf, trends, type Fleet } from '../model/fleet.svelte'
-  import { writeLabels } from '../model/format'
-  import { Live } from '../model/live.svelte'
-  import { words } from '../strings/words.svelte'
+  import { formatLabels } from '../model/format'
+  import { Poller } from '../model/live.svelte'
+  import { i18n } from '../strings/words.svelte'
   import Badge from '../parts/Badge.svelte'
   import Chart from '../parts/Chart.svelte'
   import Convoy from '../parts/Convoy.svelte'
@@ -15,7 +15,7 @@
 
   /** The cell details page: utilization, load history and busiest workspaces. */
   let { f: all, id }: { f: Fleet; id: string } = $props()
-  const { t, f } = $derived(words)
+  const { t, f } = $derived(i18n)
   const cell = $derived(all.cells.find((c) => c.id === id))
   const drain = $derived(cell && drainOf(all, cell))
   const actions = $derived(
@@ -40,16 +40,16 @@
   const hour = $derived(trends.value?.[id])
   const at = $derived((hour?.atUs ?? []).map((us) => Number(us) / 1e6))
   const busiestShown = 10
-  const slowMs = 15_000
-  $effect(trends.follow)
+  const pollIntervalMs = 15_000
+  $effect(trends.watch)
 
-  const beside = $derived.by(() => {
+  const details = $derived.by(() => {
     const of = id
-    return new Live<{ heat: CellHeat[]; busiest: Workspace[] }>(async (ask) => {
+    return new Poller<{ heat: CellHeat[]; busiest: Workspace[] }>(async (rpc) => {
       const [plan, list] = await Promise.all([
-        ask('PlanRebalance', {}),
+        rpc('PlanRebalance', {}),
         every(async (token) => {
-          const r = await ask('ListWorkspaces', { cell: of, page: { size: 1000, token } })
+          const r = await rpc('ListWorkspaces', { cell: of, page: { size: 1000, token } })
           return [r.workspaces, r.nextPageToken]
         }),
       ])
@@ -61,14 +61,14 @@
           .sort((a, b) => online(b) - online(a))
           .slice(0, busiestShown),
       }
-    }, slowMs)
+    }, pollIntervalMs)
   })
-  $effect(() => beside.follow())
-  const near = $derived(
-    (beside.value?.heat ?? []).filter((h) => all.cells.some((c) => c.id === h.cell && c.region === cell?.region)),
+  $effect(() => details.watch())
+  const regionLoad = $derived(
+    (details.value?.heat ?? []).filter((h) => all.cells.some((c) => c.id === h.cell && c.region === cell?.region)),
   )
 
-  const uses = $derived(
+  const usage = $derived(
     cell
       ? [
           {
@@ -76,33 +76,33 @@
             now: Number(cell.workspaces ?? 0),
             usual: undefined,
             peak: undefined,
-            most: Number(cell.capacity?.workspaces ?? 0),
+            limit: Number(cell.capacity?.workspaces ?? 0),
           },
           {
-            what: t.cell.people,
+            what: t.cell.connections,
             now: cell.load && Number(cell.load.connections ?? 0),
             usual: cell.usual && Number(cell.usual.connections ?? 0),
             peak: cell.peak && Number(cell.peak.connections ?? 0),
-            most: Number(cell.capacity?.connections ?? 0),
+            limit: Number(cell.capacity?.connections ?? 0),
           },
           {
             what: t.cell.posts,
             now: cell.load && (cell.load.postsPerS ?? 0),
             usual: cell.usual && (cell.usual.postsPerS ?? 0),
             peak: cell.peak && (cell.peak.postsPerS ?? 0),
-            most: cell.capacity?.postsPerS ?? 0,
+            limit: cell.capacity?.postsPerS ?? 0,
           },
           {
             what: t.cell.searches,
             now: cell.load && (cell.load.searchesPerS ?? 0),
             usual: cell.usual && (cell.usual.searchesPerS ?? 0),
             peak: cell.peak && (cell.peak.searchesPerS ?? 0),
-            most: 0,
+            limit: 0,
           },
         ]
       : [],
   )
-  const shown = (n: number | undefined) => (n === undefined ? t.none : f.rate(n))
+  const formatUsage = (n: number | undefined) => (n === undefined ? t.none : f.rate(n))
 </script>
 
 {#if !cell}
@@ -130,7 +130,7 @@
         <thead>
           <tr>
             <th scope="col"><span class="unseen">{t.cell.use}</span></th>
-            {#each [t.cell.now, t.cell.usual, t.cell.peak, t.cell.builtFor, t.cell.full] as head (head)}<th
+            {#each [t.cell.now, t.cell.usual, t.cell.peak, t.cell.capacityColumn, t.cell.full] as head (head)}<th
                 scope="col"
                 class="number"
               >
@@ -139,20 +139,20 @@
           </tr>
         </thead>
         <tbody>
-          {#each uses as u (u.what)}
+          {#each usage as u (u.what)}
             <tr>
               <th scope="row">{u.what}</th>
-              <td class="number">{shown(u.now)}</td>
-              <td class="number">{shown(u.usual)}</td>
-              <td class="number">{shown(u.peak)}</td>
-              <td class="number">{u.most ? f.rate(u.most) : t.noLimit}</td>
-              <td class="number">{u.most && u.now !== undefined ? f.percent(u.now / u.most) : t.none}</td>
+              <td class="number">{formatUsage(u.now)}</td>
+              <td class="number">{formatUsage(u.usual)}</td>
+              <td class="number">{formatUsage(u.peak)}</td>
+              <td class="number">{u.limit ? f.rate(u.limit) : t.noLimit}</td>
+              <td class="number">{u.limit && u.now !== undefined ? f.percent(u.now / u.limit) : t.none}</td>
             </tr>
           {/each}
         </tbody>
       </table>
     </Scroll>
-    {#if Object.keys(cell.labels ?? {}).length}<p class="quiet">{t.cell.labels}: {writeLabels(cell.labels)}</p>{/if}
+    {#if Object.keys(cell.labels ?? {}).length}<p class="quiet">{t.cell.labels}: {formatLabels(cell.labels)}</p>{/if}
   </section>
 
   <section class="card" aria-labelledby="hour">
@@ -160,14 +160,14 @@
     {#if at.length}
       <div class="charts">
         <figure>
-          <figcaption>{t.cell.people}</figcaption>
+          <figcaption>{t.cell.connections}</figcaption>
           <Chart
             full
             {at}
             line={{
-              label: t.cell.people,
+              label: t.cell.connections,
               values: hour?.connections ?? [],
-              most: Number(cell.capacity?.connections ?? 0),
+              limit: Number(cell.capacity?.connections ?? 0),
             }}
           />
         </figure>
@@ -176,7 +176,7 @@
           <Chart
             full
             {at}
-            line={{ label: t.cell.posts, values: hour?.postsPerS ?? [], most: cell.capacity?.postsPerS }}
+            line={{ label: t.cell.posts, values: hour?.postsPerS ?? [], limit: cell.capacity?.postsPerS }}
           />
         </figure>
       </div>
@@ -185,14 +185,18 @@
     {/if}
   </section>
 
-  {#if near.length > 1}
+  {#if regionLoad.length > 1}
     <section class="card" aria-labelledby="heat">
       <h2 id="heat">{t.cell.heat}</h2>
       <ul class="bars">
-        {#each near as h (h.cell)}
+        {#each regionLoad as h (h.cell)}
           <li>
             <span>{h.cell}</span>
-            <Progress label={h.cell ?? ''} max={Math.max(2, ...near.map((n) => n.before ?? 0))} value={h.before ?? 0} />
+            <Progress
+              label={h.cell ?? ''}
+              max={Math.max(2, ...regionLoad.map((n) => n.before ?? 0))}
+              value={h.before ?? 0}
+            />
             <span class="number">{f.rate(h.before)}</span>
           </li>
         {/each}
@@ -202,16 +206,16 @@
 
   <section class="card" aria-labelledby="busiest">
     <h2 id="busiest">{t.cell.busiest}</h2>
-    {#if beside.value?.busiest.length}
+    {#if details.value?.busiest.length}
       <ul class="rows">
-        {#each beside.value.busiest as w (w.id)}
+        {#each details.value.busiest as w (w.id)}
           <li>
             <a href="/workspaces/{w.id}">{w.name || w.slug}</a><span class="number">{f.count(w.connections)}</span>
           </li>
         {/each}
       </ul>
     {:else}
-      <p class="quiet">{t.cell.nobody}</p>
+      <p class="quiet">{t.cell.noConnections}</p>
     {/if}
     <p><a href="/workspaces?cell={encodeURIComponent(id)}">{t.cell.all}</a></p>
   </section>

@@ -2,38 +2,38 @@
   import Notice from '../../ui/Notice.svelte'
   import Progress from '../../ui/Progress.svelte'
   import { dropKey, revokeToken, transferLeader } from '../actions/control'
-  import { isIll } from '../model/fleet.svelte'
-  import { Live } from '../model/live.svelte'
-  import { words } from '../strings/words.svelte'
+  import { isUnhealthy } from '../model/fleet.svelte'
+  import { Poller } from '../model/live.svelte'
+  import { i18n } from '../strings/words.svelte'
   import Badge from '../parts/Badge.svelte'
   import Do from '../parts/Do.svelte'
   import Scroll from '../parts/Scroll.svelte'
 
   /** The control plane page: nodes, operator tokens and signing keys. */
-  const { t, f } = $derived(words)
-  const lookMs = 3000
-  const here = new Live(async (ask) => {
+  const { t, f } = $derived(i18n)
+  const pollIntervalMs = 3000
+  const poller = new Poller(async (rpc) => {
     const [peers, status, tokens, keys] = await Promise.all([
-      ask('ListPeers', {}),
-      ask('GetStatus', {}),
-      ask('ListOperatorTokens', { page: { size: 1000 } }),
-      ask('ListSigningKeys', {}),
+      rpc('ListPeers', {}),
+      rpc('GetStatus', {}),
+      rpc('ListOperatorTokens', { page: { size: 1000 } }),
+      rpc('ListSigningKeys', {}),
     ])
     return { peers: peers.peers ?? [], status, tokens: tokens.tokens ?? [], keys: keys.keys ?? [] }
-  }, lookMs)
-  $effect(here.follow)
-  const v = $derived(here.value)
+  }, pollIntervalMs)
+  $effect(poller.watch)
+  const v = $derived(poller.value)
 </script>
 
 <header class="head">
   <h1 tabindex="-1">{t.control.title}</h1>
   <div class="actions">
-    {#if v && v.peers.length > 1}<Do action={transferLeader(v.peers)} done={here.refresh} />{/if}
+    {#if v && v.peers.length > 1}<Do action={transferLeader(v.peers)} done={poller.refresh} />{/if}
   </div>
 </header>
 
 {#if !v}
-  {#if here.trouble}<Notice kind="bad">{here.trouble.message}</Notice>{:else}<Progress label={t.loading} />{/if}
+  {#if poller.error}<Notice kind="bad">{poller.error.message}</Notice>{:else}<Progress label={t.loading} />{/if}
 {:else}
   <section class="card" aria-labelledby="peers">
     <h2 id="peers">{t.control.peers}</h2>
@@ -61,13 +61,13 @@
                     tone={p.leader ? 'good' : 'plain'}
                   />
                 {/if}
-                {#if p.id === v.status.node}<span class="quiet">{t.control.answers}</span>{/if}
+                {#if p.id === v.status.node}<span class="quiet">{t.control.serving}</span>{/if}
               </td>
               <td>
                 {#if p.health}
                   <Badge
                     text={t.control.healths[p.health as keyof typeof t.control.healths] ?? p.health}
-                    tone={isIll(p) ? 'bad' : 'plain'}
+                    tone={isUnhealthy(p) ? 'bad' : 'plain'}
                   />
                   {#if p.health === 'silent' && Number(p.sinceUs ?? 0)}
                     <span class="quiet">{t.control.since(f.when(p.sinceUs))}</span>
@@ -117,7 +117,7 @@
               <td>{f.when(o.createdUs)}</td>
               <td>{f.when(o.endsUs, t.never)}</td>
               <td>{f.when(o.usedUs, t.none)}</td>
-              <td class="number"><Do action={revokeToken(o)} done={here.refresh} /></td>
+              <td class="number"><Do action={revokeToken(o)} done={poller.refresh} /></td>
             </tr>
           {/each}
         </tbody>
@@ -145,7 +145,7 @@
               </th>
               <td>{f.when(k.notBeforeUs)}</td>
               <td>{f.when(k.notAfterUs)}</td>
-              <td class="number"><Do action={dropKey(k)} done={here.refresh} /></td>
+              <td class="number"><Do action={dropKey(k)} done={poller.refresh} /></td>
             </tr>
           {/each}
         </tbody>

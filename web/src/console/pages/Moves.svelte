@@ -2,19 +2,19 @@
   import Button from '../../ui/Button.svelte'
   import { rebalance, setPolicy } from '../actions/moves'
   import type { Fleet } from '../model/fleet.svelte'
-  import { isOver } from '../model/moves'
-  import { words } from '../strings/words.svelte'
+  import { hasEnded } from '../model/moves'
+  import { i18n } from '../strings/words.svelte'
   import Convoy from '../parts/Convoy.svelte'
   import Do from '../parts/Do.svelte'
   import Move from '../parts/Move.svelte'
 
   /** The moves page: migration batches, current and past moves, and the rebalancing policy. */
   let { f: all }: { f: Fleet } = $props()
-  const { t, f } = $derived(words)
-  const convoysShown = 5
-  let overShown = $state(10)
-  const under = $derived(all.moves.filter((m) => !isOver(m)))
-  const over = $derived(all.moves.filter(isOver))
+  const { t, f } = $derived(i18n)
+  const batchesShown = 5
+  let endedShown = $state(10)
+  const active = $derived(all.moves.filter((m) => !hasEnded(m)))
+  const ended = $derived(all.moves.filter(hasEnded))
   const p = $derived(all.policy)
 </script>
 
@@ -23,16 +23,16 @@
   <div class="actions"><Do main action={rebalance()} /></div>
 </header>
 
-{#if all.convoys.length}
+{#if all.batches.length}
   <section aria-labelledby="convoys">
-    <h2 id="convoys">{t.convoy.title}</h2>
-    {#each all.convoys.slice(0, convoysShown) as convoy (convoy.id)}<Convoy {convoy} />{/each}
+    <h2 id="convoys">{t.batch.title}</h2>
+    {#each all.batches.slice(0, batchesShown) as convoy (convoy.id)}<Convoy {convoy} />{/each}
   </section>
 {/if}
 
 <section aria-labelledby="under">
-  <h2 id="under">{t.move.under}</h2>
-  {#each under as move (move.number)}<Move {move} />{:else}<p class="quiet">{t.move.none}</p>{/each}
+  <h2 id="under">{t.move.inProgress}</h2>
+  {#each active as move (move.number)}<Move {move} />{:else}<p class="quiet">{t.move.none}</p>{/each}
 </section>
 
 <section class="card" aria-labelledby="policy">
@@ -65,9 +65,9 @@
 </section>
 
 <section aria-labelledby="over">
-  <h2 id="over">{t.move.over}</h2>
-  {#each over.slice(0, overShown) as move (move.number)}<Move {move} />{:else}<p class="quiet">
-      {t.move.noneOver}
+  <h2 id="over">{t.move.history}</h2>
+  {#each ended.slice(0, endedShown) as move (move.number)}<Move {move} />{:else}<p class="quiet">
+      {t.move.noHistory}
     </p>{/each}
-  {#if over.length > overShown}<div><Button onclick={() => (overShown += 20)}>{t.more}</Button></div>{/if}
+  {#if ended.length > endedShown}<div><Button onclick={() => (endedShown += 20)}>{t.more}</Button></div>{/if}
 </section>

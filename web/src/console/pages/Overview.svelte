@@ -3,8 +3,8 @@
   import Empty from '../../ui/Empty.svelte'
   import { createCell, createRegion, deleteRegion, drainRegion, undrain, updateRegion } from '../actions/places'
   import type { Cell, Region } from '../api/types'
-  import { drainOf, isSeen, trends, type Fleet } from '../model/fleet.svelte'
-  import { words } from '../strings/words.svelte'
+  import { drainOf, isReachable, trends, type Fleet } from '../model/fleet.svelte'
+  import { i18n } from '../strings/words.svelte'
   import Badge from '../parts/Badge.svelte'
   import Chart from '../parts/Chart.svelte'
   import Actions from '../parts/Actions.svelte'
@@ -13,9 +13,9 @@
 
   /** The overview page: all regions with their cells and edges. */
   let { f: all }: { f: Fleet } = $props()
-  const { t, f } = $derived(words)
+  const { t, f } = $derived(i18n)
   const regions = $derived(all.regions.map((r) => r.id ?? ''))
-  $effect(trends.follow)
+  $effect(trends.watch)
 
   const cellsOf = (r: Region) => all.cells.filter((c) => c.region === r.id)
   const others = (r: Region) => regions.filter((id) => id !== r.id)
@@ -49,20 +49,22 @@
 {#if !regions.length}<Empty icon={Globe} title={t.region.none} />{/if}
 
 {#each all.regions as r (r.id)}
-  {const sight = $derived(all.sightings.find((s) => s.region === r.id))}
+  {const regionStatus = $derived(all.regionStatuses.find((s) => s.region === r.id))}
   {const cells = $derived(cellsOf(r))}
   <section class="card" aria-labelledby="region-{r.id}">
     <header class="head">
       <h2 id="region-{r.id}">{r.id}</h2>
-      {#if isSeen(sight)}
-        <Badge text={t.region.seen} tone="good" />
+      {#if isReachable(regionStatus)}
+        <Badge text={t.region.reachable} tone="good" />
       {:else}
         <Badge
-          text={Number(sight?.seenUs ?? 0) ? t.region.seenAt(f.when(sight?.seenUs)) : t.region.unseen}
+          text={Number(regionStatus?.seenUs ?? 0)
+            ? t.region.seenAt(f.when(regionStatus?.seenUs))
+            : t.region.unreachable}
           tone="bad"
         />
       {/if}
-      <span class="quiet">{t.region.cells(cells.length)}, {t.region.edges(sight?.edges?.length ?? 0)}</span>
+      <span class="quiet">{t.region.cells(cells.length)}, {t.region.edges(regionStatus?.edges?.length ?? 0)}</span>
       <div class="actions"><Actions shown={0} of={r.id ?? ''} actions={actionsOf(r)} /></div>
     </header>
     {#if cells.length}
@@ -73,22 +75,22 @@
               <th scope="col">{t.cell.title}</th>
               <th scope="col">{t.cell.state}</th>
               <th scope="col" class="number">{t.cell.workspaces}</th>
-              <th scope="col" class="number">{t.cell.people}</th>
+              <th scope="col" class="number">{t.cell.connections}</th>
               <th scope="col" class="number">{t.cell.posts}</th>
               <th scope="col" class="hour">{t.cell.lastHour}</th>
             </tr>
           </thead>
           <tbody>
             {#each cells as c (c.id)}
-              {const is = $derived(stateOf(c))}
+              {const badge = $derived(stateOf(c))}
               {const hour = $derived(trends.value?.[c.id ?? ''])}
               <tr>
                 <th scope="row"><a href="/cells/{c.id}">{c.id}</a></th>
-                <td><Badge text={is.text} tone={is.tone} /></td>
+                <td><Badge text={badge.text} tone={badge.tone} /></td>
                 <td class="number">
                   <Meter
                     now={Number(c.workspaces ?? 0)}
-                    most={Number(c.capacity?.workspaces ?? 0)}
+                    limit={Number(c.capacity?.workspaces ?? 0)}
                     text={f.count(c.workspaces)}
                     label="{c.id}: {t.cell.workspaces}"
                   />
@@ -96,15 +98,15 @@
                 <td class="number">
                   <Meter
                     now={Number(c.load?.connections ?? 0)}
-                    most={Number(c.capacity?.connections ?? 0)}
+                    limit={Number(c.capacity?.connections ?? 0)}
                     text={c.load ? f.count(c.load.connections) : t.none}
-                    label="{c.id}: {t.cell.people}"
+                    label="{c.id}: {t.cell.connections}"
                   />
                 </td>
                 <td class="number">
                   <Meter
                     now={c.load?.postsPerS ?? 0}
-                    most={c.capacity?.postsPerS ?? 0}
+                    limit={c.capacity?.postsPerS ?? 0}
                     text={c.load ? f.rate(c.load.postsPerS) : t.none}
                     label="{c.id}: {t.cell.posts}"
                   />
@@ -113,7 +115,7 @@
                   {#if hour?.atUs?.length}
                     <Chart
                       at={hour.atUs.map((us) => Number(us) / 1e6)}
-                      line={{ label: `${c.id}: ${t.cell.people}`, values: hour.connections ?? [] }}
+                      line={{ label: `${c.id}: ${t.cell.connections}`, values: hour.connections ?? [] }}
                     />
                   {/if}
                 </td>
@@ -132,11 +134,11 @@
           {#each r.etcdEndpoints ?? [] as e (e)}<span>{e}</span>{/each}
         </dd>
       </div>
-      {#if sight?.edges?.length}
+      {#if regionStatus?.edges?.length}
         <div>
-          <dt class="quiet">{t.region.edges(sight.edges.length)}</dt>
+          <dt class="quiet">{t.region.edges(regionStatus.edges.length)}</dt>
           <dd>
-            {#each sight.edges as e (e.id)}<a href={e.url} title={e.url}>{e.id}</a>{/each}
+            {#each regionStatus.edges as e (e.id)}<a href={e.url} title={e.url}>{e.id}</a>{/each}
           </dd>
         </div>
       {/if}

@@ -3,10 +3,10 @@
   import Notice from '../../ui/Notice.svelte'
   import Progress from '../../ui/Progress.svelte'
   import { session } from '../model/session.svelte'
-  import { words } from '../strings/words.svelte'
+  import { i18n } from '../strings/words.svelte'
 
   /** The sign-in page. Opening a link only previews it; clicking the button redeems it. */
-  const { t, f } = $derived(words)
+  const { t, f } = $derived(i18n)
   const link = $derived(session.link)
   let busy = $state(false)
 
@@ -19,19 +19,21 @@
 
 <main>
   <h1>{t.signIn.title}</h1>
-  {#if link?.is}
-    <p>{t.signIn.as(link.is.operator?.name ?? '')}</p>
-    <p class="quiet">{t.signIn.may(t.rights(link.is.operator?.scopes))}. {t.signIn.until(f.when(link.is.expiresUs))}</p>
-    {#if link.trouble}<Notice kind="bad">{link.trouble}</Notice>{:else if busy && session.trouble}
-      <p class="quiet">{session.trouble}</p>
+  {#if link?.info}
+    <p>{t.signIn.as(link.info.operator?.name ?? '')}</p>
+    <p class="quiet">
+      {t.signIn.permissions(t.rights(link.info.operator?.scopes))}. {t.signIn.until(f.when(link.info.expiresUs))}
+    </p>
+    {#if link.error}<Notice kind="bad">{link.error}</Notice>{:else if busy && session.error}
+      <p class="quiet">{session.error}</p>
     {/if}
     <Button kind="primary" {busy} onclick={signIn}>{t.signIn.button}</Button>
-  {:else if link && !link.trouble}
+  {:else if link && !link.error}
     <Progress label={t.loading} />
-    {#if session.trouble}<p class="quiet">{session.trouble}</p>{/if}
+    {#if session.error}<p class="quiet">{session.error}</p>{/if}
   {:else}
-    {#if link?.trouble}
-      <Notice kind="bad">{t.signIn.bad} {link.trouble}</Notice>
+    {#if link?.error}
+      <Notice kind="bad">{t.signIn.bad} {link.error}</Notice>
     {/if}
     <p>{t.signIn.how}</p>
     <pre><code>parley console</code></pre>

@@ -4,8 +4,8 @@
   import { deleteWorkspace, moveWorkspace, protectWorkspace, updateWorkspace } from '../actions/workspaces'
   import type { Migration, Verdict, Workspace } from '../api/types'
   import type { Fleet } from '../model/fleet.svelte'
-  import { Live } from '../model/live.svelte'
-  import { words } from '../strings/words.svelte'
+  import { Poller } from '../model/live.svelte'
+  import { i18n } from '../strings/words.svelte'
   import Badge from '../parts/Badge.svelte'
   import Actions from '../parts/Actions.svelte'
   import Move from '../parts/Move.svelte'
@@ -13,28 +13,28 @@
 
   /** The workspace details page: settings, placement and move history. */
   let { f: all, id }: { f: Fleet; id: string } = $props()
-  const { t, f } = $derived(words)
-  const lookMs = 3000
+  const { t, f } = $derived(i18n)
+  const pollIntervalMs = 3000
 
-  const found = $derived.by(() => {
+  const poller = $derived.by(() => {
     const workspace = id
-    return new Live<{ is: Workspace; verdicts: Verdict[]; moves: Migration[] }>(async (ask) => {
-      const [why, moves] = await Promise.all([
-        ask('ExplainPlacement', { workspace }),
-        ask('ListMigrations', { workspace, page: { size: 20 } }),
+    return new Poller<{ info: Workspace; verdicts: Verdict[]; moves: Migration[] }>(async (rpc) => {
+      const [placement, moves] = await Promise.all([
+        rpc('ExplainPlacement', { workspace }),
+        rpc('ListMigrations', { workspace, page: { size: 20 } }),
       ])
-      return { is: why.workspace ?? {}, verdicts: why.verdicts ?? [], moves: moves.migrations ?? [] }
-    }, lookMs)
+      return { info: placement.workspace ?? {}, verdicts: placement.verdicts ?? [], moves: moves.migrations ?? [] }
+    }, pollIntervalMs)
   })
-  $effect(() => found.follow())
-  const w = $derived(found.value?.is)
-  const places = $derived(all.cells.map((c) => ({ region: c.region ?? '', cell: c.id ?? '' })))
+  $effect(() => poller.watch())
+  const w = $derived(poller.value?.info)
+  const cells = $derived(all.cells.map((c) => ({ region: c.region ?? '', cell: c.id ?? '' })))
 </script>
 
-{#if found.trouble && !w}
+{#if poller.error && !w}
   <h1 tabindex="-1">{t.workspace.title}</h1>
-  <Notice kind="bad">{found.trouble.message}</Notice>
-{:else if !w || !found.value}
+  <Notice kind="bad">{poller.error.message}</Notice>
+{:else if !w || !poller.value}
   <Progress label={t.loading} />
 {:else}
   <header class="head">
@@ -52,8 +52,8 @@
       <Actions
         main
         of={w.slug ?? ''}
-        actions={[moveWorkspace(w, places), updateWorkspace(w), protectWorkspace(w), deleteWorkspace(w)]}
-        done={found.refresh}
+        actions={[moveWorkspace(w, cells), updateWorkspace(w), protectWorkspace(w), deleteWorkspace(w)]}
+        done={poller.refresh}
       />
     </div>
   </header>
@@ -101,12 +101,12 @@
 
   <section class="card" aria-labelledby="why">
     <h2 id="why">{t.workspace.why}</h2>
-    <Verdicts verdicts={found.value.verdicts} here={w.cell} />
+    <Verdicts verdicts={poller.value.verdicts} currentCell={w.cell} />
   </section>
 
   <section aria-labelledby="moves">
     <h2 id="moves">{t.workspace.moves}</h2>
-    {#each found.value.moves as move (move.number)}<Move {move} named={false} />{:else}<p class="quiet">
+    {#each poller.value.moves as move (move.number)}<Move {move} named={false} />{:else}<p class="quiet">
         {t.workspace.noMoves}
       </p>{/each}
   </section>

@@ -5,14 +5,14 @@
   import Field from '../../ui/Field.svelte'
   import Notice from '../../ui/Notice.svelte'
   import Progress from '../../ui/Progress.svelte'
-  import { told } from '../../ui/toasts.svelte'
+  import { toastOnError } from '../../ui/toasts.svelte'
   import { createWorkspace } from '../actions/workspaces'
   import { call } from '../api/client'
   import type { Workspace } from '../api/types'
   import { type Fleet } from '../model/fleet.svelte'
-  import { Live } from '../model/live.svelte'
+  import { Poller } from '../model/live.svelte'
   import { route } from '../model/route.svelte'
-  import { words } from '../strings/words.svelte'
+  import { i18n } from '../strings/words.svelte'
   import Badge from '../parts/Badge.svelte'
   import Choice from '../parts/Choice.svelte'
   import Do from '../parts/Do.svelte'
@@ -20,41 +20,41 @@
 
   /** The paginated workspace list. Only the first page is polled; later pages are loaded once. */
   let { f: all }: { f: Fleet } = $props()
-  const { t, f } = $derived(words)
+  const { t, f } = $derived(i18n)
   const pageSize = 50
-  const lookMs = 5000
-  const typedMs = 250
+  const pollIntervalMs = 5000
+  const debounceMs = 250
 
   const search = $derived(route.query.get('search') ?? '')
   const cell = $derived(route.query.get('cell') ?? '')
   const homeRegion = $derived(route.query.get('region') ?? '')
 
-  const first = $derived.by(() => {
-    const wanted = { search, cell, homeRegion }
-    return new Live((ask) => ask('ListWorkspaces', { ...wanted, page: { size: pageSize } }), lookMs)
+  const firstPage = $derived.by(() => {
+    const filter = { search, cell, homeRegion }
+    return new Poller((rpc) => rpc('ListWorkspaces', { ...filter, page: { size: pageSize } }), pollIntervalMs)
   })
-  let rest = $state.raw<Workspace[]>([])
+  let laterPages = $state.raw<Workspace[]>([])
   let next = $state<string>()
   let loading = $state(false)
 
-  $effect(() => first.follow())
+  $effect(() => firstPage.watch())
   $effect(() => {
-    void first
-    rest = []
+    void firstPage
+    laterPages = []
     next = undefined
   })
 
-  const rows = $derived([...(first.value?.workspaces ?? []), ...rest])
-  const token = $derived(next ?? first.value?.nextPageToken ?? '')
+  const rows = $derived([...(firstPage.value?.workspaces ?? []), ...laterPages])
+  const token = $derived(next ?? firstPage.value?.nextPageToken ?? '')
   const filtered = $derived(!!(search || cell || homeRegion))
 
-  async function more() {
+  async function loadMore() {
     loading = true
-    const of = first
+    const of = firstPage
     try {
       const r = await call('ListWorkspaces', { search, cell, homeRegion, page: { size: pageSize, token } })
-      if (of !== first) return
-      rest = [...rest, ...(r.workspaces ?? [])]
+      if (of !== firstPage) return
+      laterPages = [...laterPages, ...(r.workspaces ?? [])]
       next = r.nextPageToken ?? ''
     } finally {
       loading = false
@@ -62,9 +62,9 @@
   }
 
   let timer: ReturnType<typeof setTimeout>
-  function typed(text: string) {
+  function onFilterInput(text: string) {
     clearTimeout(timer)
-    timer = setTimeout(() => route.ask({ search: text }), typedMs)
+    timer = setTimeout(() => route.setQuery({ search: text }), debounceMs)
   }
   const stateOf = (w: Workspace) =>
     w.state === 'active'
@@ -78,7 +78,7 @@
     {#if all.regions.length}<Do
         main
         action={createWorkspace(all.regions.map((r) => r.id ?? ''))}
-        done={first.refresh}
+        done={firstPage.refresh}
       />{/if}
   </div>
 </header>
@@ -89,25 +89,25 @@
     type="search"
     spellcheck="false"
     value={search}
-    oninput={(e) => typed(e.currentTarget.value)}
+    oninput={(e) => onFilterInput(e.currentTarget.value)}
   />
   <Choice
     label={t.workspace.cell}
     value={cell}
     options={[['', t.workspace.any], ...all.cells.map((c): [string, string] => [c.id ?? '', c.id ?? ''])]}
-    onchoose={(cell) => route.ask({ cell })}
+    onchoose={(cell) => route.setQuery({ cell })}
   />
   <Choice
     label={t.workspace.region}
     value={homeRegion}
     options={[['', t.workspace.any], ...all.regions.map((r): [string, string] => [r.id ?? '', r.id ?? ''])]}
-    onchoose={(region) => route.ask({ region })}
+    onchoose={(region) => route.setQuery({ region })}
   />
 </div>
 
-{#if first.trouble && !first.value}
-  <Notice kind="bad">{first.trouble.message}</Notice>
-{:else if !first.value}
+{#if firstPage.error && !firstPage.value}
+  <Notice kind="bad">{firstPage.error.message}</Notice>
+{:else if !firstPage.value}
   <Progress label={t.loading} />
 {:else if !rows.length}
   <Empty icon={Building} title={filtered ? t.workspace.noHit : t.workspace.none} />
@@ -127,13 +127,13 @@
       </thead>
       <tbody>
         {#each rows as w (w.id)}
-          {const is = $derived(stateOf(w))}
+          {const badge = $derived(stateOf(w))}
           <tr>
             <th scope="row" class="long"><a href="/workspaces/{w.id}">{w.name || w.slug}</a></th>
             <td>{w.slug}</td>
             <td><a href="/cells/{w.cell}">{w.cell}</a></td>
             <td>{w.homeRegion}</td>
-            <td><Badge text={is.text} tone={is.tone} /></td>
+            <td><Badge text={badge.text} tone={badge.tone} /></td>
             <td class="number">{f.count(w.connections)}</td>
             <td>{f.when(w.createdUs)}</td>
           </tr>
@@ -141,5 +141,5 @@
       </tbody>
     </table>
   </Scroll>
-  {#if token}<div><Button busy={loading} onclick={() => told(more())}>{t.more}</Button></div>{/if}
+  {#if token}<div><Button busy={loading} onclick={() => toastOnError(loadMore())}>{t.more}</Button></div>{/if}
 {/if}

@@ -5,7 +5,7 @@
   import { change } from '../model/change.svelte'
   import { fleet } from '../model/fleet.svelte'
   import { session } from '../model/session.svelte'
-  import { words } from '../strings/words.svelte'
+  import { i18n } from '../strings/words.svelte'
   import Do from './Do.svelte'
 
   interface Props {
@@ -23,11 +23,11 @@
   let { actions, shown = 1, main = false, of, done }: Props = $props()
   const items = $derived(
     actions.slice(shown).map((action): MenuItem => {
-      const may = session.may(action.scope)
+      const allowed = session.hasScope(action.scope)
       return {
-        label: may ? action.title : `${action.title} (${words.t.needsShort(action.scope)})`,
+        label: allowed ? action.title : `${action.title} (${i18n.t.needsShort(action.scope)})`,
         danger: action.danger ?? false,
-        disabled: !may,
+        disabled: !allowed,
         onselect: () =>
           change.open(action, () => {
             void fleet.refresh()
@@ -40,7 +40,7 @@
 
 <div class="actions">
   {#each actions.slice(0, shown) as action, i (action.title)}<Do {action} main={main && i === 0} {done} />{/each}
-  {#if items.length}<Menu icon={Ellipsis} label="{words.t.more}: {of}" small={!main} {items} align="end" />{/if}
+  {#if items.length}<Menu icon={Ellipsis} label="{i18n.t.more}: {of}" small={!main} {items} align="end" />{/if}
 </div>
 
 <style>

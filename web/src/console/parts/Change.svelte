@@ -8,29 +8,29 @@
   import type { Action, Field as Asked } from '../actions/action'
   import { change } from '../model/change.svelte'
   import { route } from '../model/route.svelte'
-  import { words } from '../strings/words.svelte'
+  import { i18n } from '../strings/words.svelte'
   import Choice from './Choice.svelte'
   import Verdicts from './Verdicts.svelte'
 
   /** The dialog for an action: its form, the dry-run preview and the confirm button. */
   let { action }: { action: Action } = $props()
-  const { t, f } = $derived(words)
+  const { t, f } = $derived(i18n)
   const movesShown = 12
   const fields = $derived(action.fields ?? [])
-  const preview = $derived(change.trouble ? undefined : change.preview)
+  const preview = $derived(change.error ? undefined : change.preview)
   const count = $derived(preview?.count ?? preview?.moves?.length ?? 0)
 
-  const wrong = (field: Asked) =>
-    field.api && change.trouble?.field.startsWith(field.api) ? change.trouble.message : undefined
-  const placed = $derived(fields.some(wrong))
+  const fieldError = (field: Asked) =>
+    field.api && change.error?.field.startsWith(field.api) ? change.error.message : undefined
+  const hasFieldError = $derived(fields.some(fieldError))
 
   async function submit(event?: SubmitEvent) {
     event?.preventDefault()
-    const made = action // the prop is cleared when the dialog closes
+    const submitted = action // the prop is cleared when the dialog closes
     if (!(await change.confirm())) return
-    const to = made.after?.(change.values)
+    const to = submitted.redirect?.(change.values)
     change.close()
-    toast(`${made.title}: ${t.change.done}`)
+    toast(`${submitted.title}: ${t.change.done}`)
     if (to) route.go(to)
   }
 </script>
@@ -58,7 +58,7 @@
         <Field
           label={field.label}
           hint={field.hint}
-          error={wrong(field)}
+          error={fieldError(field)}
           type={field.kind === 'time' ? 'datetime-local' : 'text'}
           inputmode={field.kind === 'number' ? 'decimal' : undefined}
           autocapitalize="off"
@@ -70,14 +70,14 @@
       {/if}
     {/each}
 
-    <div class="preview" aria-live="polite" aria-busy={change.state === 'asking'}>
-      {#if change.trouble && !placed}
+    <div class="preview" aria-live="polite" aria-busy={change.state === 'previewing'}>
+      {#if change.error && !hasFieldError}
         <Notice kind="bad">
           <strong>{t.change.refused}</strong>
-          <p class="lines">{change.trouble.kind === 'unknown' ? t.change.unknown : change.trouble.message}</p>
+          <p class="lines">{change.error.kind === 'unknown' ? t.change.unknown : change.error.message}</p>
         </Notice>
       {:else if preview}
-        <h3>{t.change.would}</h3>
+        <h3>{t.change.preview}</h3>
         {#each preview.lines as line (line)}<p>{line}</p>{/each}
         {#if preview.moves?.length}
           <ul>
@@ -88,16 +88,21 @@
         {#if preview.verdicts?.length}
           <details>
             <summary>{t.workspace.why}</summary>
-            <Verdicts verdicts={preview.verdicts} here={preview.here} />
+            <Verdicts verdicts={preview.verdicts} currentCell={preview.currentCell} />
           </details>
         {/if}
-      {:else if !change.lacks && !change.trouble}
+      {:else if !change.incomplete && !change.error}
         <Progress label={t.change.trying} />
       {/if}
     </div>
 
-    {#if action.typed}
-      <Field label={t.change.type(action.typed)} autocapitalize="off" spellcheck="false" bind:value={change.typed} />
+    {#if action.confirmName}
+      <Field
+        label={t.change.type(action.confirmName)}
+        autocapitalize="off"
+        spellcheck="false"
+        bind:value={change.confirmText}
+      />
     {/if}
   </form>
   {#snippet actions()}
@@ -106,7 +111,7 @@
       kind={action.danger ? 'danger' : 'primary'}
       type="submit"
       form="change"
-      busy={change.state === 'doing'}
+      busy={change.state === 'applying'}
       disabled={!change.ready}
     >
       {action.title}

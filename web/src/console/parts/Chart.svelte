@@ -3,14 +3,14 @@
     label: string
     values: (number | null)[]
     /** The configured capacity, or 0 if there is none. */
-    most?: number
+    limit?: number
   }
 </script>
 
 <script lang="ts">
   import uPlot from 'uplot'
   import 'uplot/dist/uPlot.min.css'
-  import { words } from '../strings/words.svelte'
+  import { i18n } from '../strings/words.svelte'
 
   // A chart of one metric over the last hour. Without `full`, it is a sparkline for use in a table.
   let { at, line, full = false }: { at: number[]; line: Line; full?: boolean } = $props()
@@ -18,9 +18,9 @@
   let width = $state(0)
   let scheme = $state(0)
 
-  const top = $derived(Math.max(1, line.most ?? 0, ...line.values.map((v) => v ?? 0)))
+  const top = $derived(Math.max(1, line.limit ?? 0, ...line.values.map((v) => v ?? 0)))
   const summary = $derived.by(() => {
-    const { f, t } = words
+    const { f, t } = i18n
     const last = line.values.at(-1)
     return `${line.label}. ${t.cell.now}: ${f.rate(last ?? 0)}. ${t.cell.lastHour}: ${f.rate(Math.min(...line.values.map((v) => v ?? 0)))} – ${f.rate(Math.max(...line.values.map((v) => v ?? 0)))}`
   })
@@ -29,20 +29,20 @@
   function colour(name: string) {
     if (!box) return 'gray'
     box.style.color = `var(${name})`
-    const is = getComputedStyle(box).color
+    const resolved = getComputedStyle(box).color
     box.style.color = ''
-    return is
+    return resolved
   }
 
   // A canvas does not track CSS variables, so redraw when the theme changes.
   $effect(() => {
-    const again = () => scheme++
+    const redraw = () => scheme++
     const dark = matchMedia('(prefers-color-scheme: dark)')
-    dark.addEventListener('change', again)
-    const root = new MutationObserver(again)
+    dark.addEventListener('change', redraw)
+    const root = new MutationObserver(redraw)
     root.observe(document.documentElement, { attributes: true })
     return () => {
-      dark.removeEventListener('change', again)
+      dark.removeEventListener('change', redraw)
       root.disconnect()
     }
   })
@@ -58,7 +58,7 @@
       ticks: { stroke: grid, width: 1 },
       font: `12px ${style.fontFamily}`,
     }
-    const { f } = words
+    const { f } = i18n
     const series: uPlot.Series[] = [
       {},
       {
@@ -70,9 +70,9 @@
       },
     ]
     const data: uPlot.AlignedData = [at, line.values]
-    if (line.most && full) {
-      series.push({ label: words.t.cell.capacity, stroke: ink, width: 1, dash: [4, 4], points: { show: false } })
-      data.push(at.map(() => line.most ?? 0))
+    if (line.limit && full) {
+      series.push({ label: i18n.t.cell.capacity, stroke: ink, width: 1, dash: [4, 4], points: { show: false } })
+      data.push(at.map(() => line.limit ?? 0))
     }
     const plot = new uPlot(
       {

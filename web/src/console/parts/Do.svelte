@@ -4,7 +4,7 @@
   import { change } from '../model/change.svelte'
   import { fleet } from '../model/fleet.svelte'
   import { session } from '../model/session.svelte'
-  import { words } from '../strings/words.svelte'
+  import { i18n } from '../strings/words.svelte'
 
   interface Props {
     action: Action
@@ -17,11 +17,11 @@
    * The button for an action. If the operator lacks the required scope, it is disabled and its tooltip names the scope.
    */
   let { action, main = false, done }: Props = $props()
-  const may = $derived(session.may(action.scope))
-  const why = $derived(may ? undefined : words.t.needs(action.scope))
+  const allowed = $derived(session.hasScope(action.scope))
+  const why = $derived(allowed ? undefined : i18n.t.needs(action.scope))
 
   function open() {
-    if (!may) return
+    if (!allowed) return
     change.open(action, () => {
       void fleet.refresh()
       done?.()
@@ -32,8 +32,8 @@
 <Button
   kind={action.danger ? 'danger' : main ? 'primary' : 'normal'}
   small={!main}
-  class={may ? '' : 'denied'}
-  aria-disabled={!may || undefined}
+  class={allowed ? '' : 'denied'}
+  aria-disabled={!allowed || undefined}
   title={why}
   onclick={open}
 >

@@ -1,12 +1,12 @@
 <script lang="ts">
   /** Shows a usage figure, with a bar if it has a limit. */
-  let { now, most, text, label }: { now: number; most: number; text: string; label: string } = $props()
+  let { now, limit, text, label }: { now: number; limit: number; text: string; label: string } = $props()
 </script>
 
 <span>
   {text}
-  {#if most > 0}
-    <meter min="0" max={most} high={most * 0.8} optimum="0" value={Math.min(now, most)} aria-label={label}></meter>
+  {#if limit > 0}
+    <meter min="0" max={limit} high={limit * 0.8} optimum="0" value={Math.min(now, limit)} aria-label={label}></meter>
   {/if}
 </span>
 

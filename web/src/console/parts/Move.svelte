@@ -2,18 +2,18 @@
   import Progress from '../../ui/Progress.svelte'
   import { actionsOf } from '../actions/moves'
   import type { Migration } from '../api/types'
-  import { isOver, leftMs, pauseMs, phaseOf, progressOf, type Phase } from '../model/moves'
-  import { words } from '../strings/words.svelte'
+  import { hasEnded, remainingMs, pauseMs, phaseOf, progressOf, type Phase } from '../model/moves'
+  import { i18n } from '../strings/words.svelte'
   import Actions from './Actions.svelte'
   import Badge from './Badge.svelte'
 
   /** A card with a move's phase, progress and available actions. */
   let { move: m, named = true }: { move: Migration; named?: boolean } = $props()
-  const { t, f } = $derived(words)
+  const { t, f } = $derived(i18n)
   const phase = $derived(phaseOf(m))
-  const left = $derived(leftMs(m))
+  const left = $derived(remainingMs(m))
   const paused = $derived(pauseMs(m))
-  const trouble = $derived(m.why || m.trouble)
+  const error = $derived(m.why || m.trouble)
   const tones: Partial<Record<Phase, 'good' | 'bad' | 'warn' | 'busy'>> = {
     moved: 'good',
     finished: 'good',
@@ -28,10 +28,10 @@
   const facts = $derived(
     [
       [t.move.progress, f.bytes(m.bytes)],
-      !isOver(m) && [t.move.behind, t.move.changes(f.count(m.behind))],
+      !hasEnded(m) && [t.move.behind, t.move.changes(f.count(m.behind))],
       left !== undefined && [t.move.left, t.move.about(f.time(left))],
       paused !== undefined && [t.move.pause, f.time(paused)],
-      !isOver(m) && Number(m.maxBytesPerS ?? 0) > 0 && [t.actions.throttle, t.move.bound(f.bytes(m.maxBytesPerS))],
+      !hasEnded(m) && Number(m.maxBytesPerS ?? 0) > 0 && [t.actions.throttle, t.move.bound(f.bytes(m.maxBytesPerS))],
       [t.move.begun, f.when(phase === 'later' ? m.notBeforeUs : m.begunUs)],
       [t.move.by, m.actor ?? ''],
     ].filter((fact): fact is [string, string] => !!fact),
@@ -48,14 +48,14 @@
     <Badge text={t.move.phases[phase]} tone={tones[phase]} />
     <div class="actions"><Actions actions={actionsOf(m)} of={title} /></div>
   </header>
-  {#if !isOver(m)}<Progress label={t.move.progress} value={progressOf(m)} />{/if}
+  {#if !hasEnded(m)}<Progress label={t.move.progress} value={progressOf(m)} />{/if}
   <dl class="facts">
     {#each facts as [name, value] (name)}<div>
         <dt>{name}</dt>
         <dd>{value}</dd>
       </div>{/each}
   </dl>
-  {#if trouble}<p class="wrong">{trouble}</p>{/if}
+  {#if error}<p class="wrong">{error}</p>{/if}
 </article>
 
 <style>

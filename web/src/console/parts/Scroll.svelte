@@ -11,13 +11,13 @@
   /** A container that scrolls a wide table horizontally so that the page does not overflow. */
   let { label, class: kind = '', children }: Props = $props()
   let box = $state<HTMLDivElement>()
-  let moves = $state(false)
+  let overflows = $state(false)
 
   $effect(() => {
     if (!box) return
-    const is = box
-    const sizes = new ResizeObserver(() => (moves = is.scrollWidth > is.clientWidth))
-    for (const part of [is, ...is.children]) sizes.observe(part)
+    const element = box
+    const sizes = new ResizeObserver(() => (overflows = element.scrollWidth > element.clientWidth))
+    for (const part of [element, ...element.children]) sizes.observe(part)
     return () => sizes.disconnect()
   })
 </script>
@@ -26,9 +26,9 @@
 <div
   class={['scroll', kind]}
   bind:this={box}
-  role={moves ? 'group' : undefined}
-  aria-label={moves ? label : undefined}
-  tabindex={moves ? 0 : undefined}
+  role={overflows ? 'group' : undefined}
+  aria-label={overflows ? label : undefined}
+  tabindex={overflows ? 0 : undefined}
 >
   {@render children()}
 </div>

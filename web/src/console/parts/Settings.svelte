@@ -3,15 +3,15 @@
   import Button from '../../ui/Button.svelte'
   import Icon from '../../ui/Icon.svelte'
   import { language, languages, type Language } from '../../ui/language.svelte'
-  import { look, type Theme } from '../../ui/look.svelte'
+  import { appearance, type Theme } from '../../ui/look.svelte'
   import Popover from '../../ui/Popover.svelte'
-  import { told } from '../../ui/toasts.svelte'
+  import { toastOnError } from '../../ui/toasts.svelte'
   import { session } from '../model/session.svelte'
-  import { words } from '../strings/words.svelte'
+  import { i18n } from '../strings/words.svelte'
   import Choice from './Choice.svelte'
 
   /** The account menu: session details, language, theme and sign-out. */
-  const { t, f } = $derived(words)
+  const { t, f } = $derived(i18n)
   const themes: Theme[] = ['system', 'light', 'dark']
   let button = $state<HTMLButtonElement>()
   let open = $state(false)
@@ -30,23 +30,23 @@
   <Popover anchor={button} align="end" onclose={() => (open = false)}>
     <div>
       <p>
-        {t.signIn.asToken(session.operator.name ?? '')}. {t.signIn.may(t.rights(session.operator.scopes))}. {t.signIn.ends(
-          f.when(session.ends * 1000),
+        {t.signIn.asToken(session.operator.name ?? '')}. {t.signIn.permissions(t.rights(session.operator.scopes))}. {t.signIn.ends(
+          f.when(session.expiresAt * 1000),
         )}
       </p>
       <Choice
         label={t.language}
         value={language.current}
         options={Object.entries(languages)}
-        onchoose={(id) => told(language.choose(id as Language))}
+        onchoose={(id) => toastOnError(language.choose(id as Language))}
       />
       <Choice
         label={t.theme.title}
-        value={look.theme}
+        value={appearance.theme}
         options={themes.map((id) => [id, t.theme[id]])}
-        onchoose={(id) => look.choose(id as Theme)}
+        onchoose={(id) => appearance.choose(id as Theme)}
       />
-      <Button onclick={() => told(session.signOut())}>{t.signIn.out}</Button>
+      <Button onclick={() => toastOnError(session.signOut())}>{t.signIn.out}</Button>
     </div>
   </Popover>
 {/if}

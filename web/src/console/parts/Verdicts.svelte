@@ -1,12 +1,13 @@
 <script lang="ts">
   import type { Verdict } from '../api/types'
-  import { words } from '../strings/words.svelte'
+  import { i18n } from '../strings/words.svelte'
   import Scroll from './Scroll.svelte'
 
   // A table of each cell's eligibility and placement score for a workspace.
-  let { verdicts, here = '' }: { verdicts: Verdict[]; here?: string } = $props()
-  const { t, f } = $derived(words)
-  const says = (v: Verdict) => (v.chosen ? t.workspace.best : v.allowed ? t.workspace.allowed : t.workspace.refused)
+  let { verdicts, currentCell = '' }: { verdicts: Verdict[]; currentCell?: string } = $props()
+  const { t, f } = $derived(i18n)
+  const resultText = (v: Verdict) =>
+    v.chosen ? t.workspace.best : v.allowed ? t.workspace.allowed : t.workspace.refused
 </script>
 
 <Scroll label={t.workspace.why}>
@@ -23,7 +24,7 @@
       {#each verdicts as v (v.cell)}
         <tr>
           <th scope="row">{v.cell}</th>
-          <td>{says(v)}{v.cell === here ? `, ${t.workspace.here}` : ''}</td>
+          <td>{resultText(v)}{v.cell === currentCell ? `, ${t.workspace.here}` : ''}</td>
           <td class="number">{v.allowed ? f.rate((v.score ?? 0) * 100) : t.none}</td>
           <td class="long">{(v.reasons ?? []).join('; ') || t.none}</td>
         </tr>

@@ -33,7 +33,7 @@ export const de: Strings = {
     bad: 'Dieser Anmeldelink ist ungültig.',
     out: 'Abmelden',
     asToken: (name) => `Angemeldet mit Token ${name}`,
-    may: (scopes) => `Berechtigungen: ${scopes}`,
+    permissions: (scopes) => `Berechtigungen: ${scopes}`,
     ends: (when) => `Deine Sitzung ist gültig bis ${when}.`,
   },
 
@@ -51,25 +51,25 @@ export const de: Strings = {
   state: {
     noLeader: (node) =>
       `Die Control Plane hat keinen Leader, daher sind keine Änderungen möglich. Angezeigt wird der letzte Stand von ${node || 'einem erreichbaren Knoten'}. Der Chat ist nicht betroffen.`,
-    elsewhere: (node) =>
+    failover: (node) =>
       `Der Knoten, der diese Seite ausgeliefert hat, antwortet nicht. Die Konsole verwendet jetzt ${node}.`,
     lost: 'Kein Control-Plane-Knoten ist erreichbar. Die Daten sind veraltet; die Konsole versucht, sich neu zu verbinden. Der Chat funktioniert auch ohne die Control Plane.',
     asOf: (when) => `Stand ${when}`,
-    unseenRegion: (region) =>
+    unreachableRegion: (region) =>
       `Region ${region} ist nicht erreichbar: Ihr etcd-Cluster antwortet nicht. Die Daten ihrer Zellen und Edges können veraltet sein.`,
     silent: (cells) => `Diese Zellen haben seit 30 Sekunden keine Last gemeldet: ${cells}.`,
-    trouble: (n) => (n === 1 ? '1 Migration meldet Fehler.' : `${n} Migrationen melden Fehler.`),
+    error: (n) => (n === 1 ? '1 Migration meldet Fehler.' : `${n} Migrationen melden Fehler.`),
     node: (nodes) => `Fehlerhafte Control-Plane-Knoten: ${nodes}.`,
     halted: (why) => `Der automatische Lastausgleich wurde gestoppt: ${why}`,
     drained: (cell, n) =>
       `Zelle ${cell} ist gesperrt, aber nicht leer (verbleibende Workspaces: ${n}). Falls ein Drain unterbrochen wurde, starte ihn erneut, um den Rest zu migrieren.`,
-    look: 'Details anzeigen',
+    viewDetails: 'Details anzeigen',
   },
 
   region: {
     title: 'Region',
-    seen: 'erreichbar',
-    unseen: 'nicht erreichbar',
+    reachable: 'erreichbar',
+    unreachable: 'nicht erreichbar',
     seenAt: (when) => `zuletzt erreichbar: ${when}`,
     edges: (n) => (n === 1 ? '1 Edge' : `${n} Edges`),
     cells: (n) => (n === 1 ? '1 Zelle' : `${n} Zellen`),
@@ -89,16 +89,16 @@ export const de: Strings = {
     silent: 'keine Daten',
     protected: 'geschützt',
     workspaces: 'Workspaces',
-    people: 'Verbindungen',
+    connections: 'Verbindungen',
     posts: 'Nachrichten/s',
     searches: 'Suchanfragen/s',
     now: 'Aktuell',
     usual: 'Letzte Minute',
     peak: 'Spitze (24 h)',
-    builtFor: 'Kapazität',
+    capacityColumn: 'Kapazität',
     full: 'Belegt',
     use: 'Auslastung',
-    nobody: 'Keine aktiven Verbindungen.',
+    noConnections: 'Keine aktiven Verbindungen.',
     actions: 'Aktionen',
     lastHour: 'Letzte Stunde',
     noHour: 'Noch keine Daten. Der Lastverlauf beginnt mit der Wahl des aktuellen Leaders.',
@@ -147,10 +147,10 @@ export const de: Strings = {
   move: {
     title: 'Migrationen',
     one: (n) => `Migration ${n}`,
-    under: 'Laufend',
-    over: 'Verlauf',
+    inProgress: 'Laufend',
+    history: 'Verlauf',
     none: 'Keine laufenden Migrationen.',
-    noneOver: 'Keine früheren Migrationen.',
+    noHistory: 'Keine früheren Migrationen.',
     from: 'Quelle',
     to: 'Ziel',
     phase: 'Phase',
@@ -162,7 +162,7 @@ export const de: Strings = {
     pause: 'Schreibpause',
     begun: 'Startzeit',
     by: 'Gestartet von',
-    trouble: 'Letzter Fehler',
+    error: 'Letzter Fehler',
     bound: (rate) => `${rate}/s`,
     phases: {
       copying: 'wird kopiert',
@@ -178,7 +178,7 @@ export const de: Strings = {
     },
   },
 
-  convoy: {
+  batch: {
     title: 'Drains und Lastausgleich',
     cell: (id, over) => (over ? `Drain von Zelle ${id}` : `Drain von Zelle ${id} läuft`),
     region: (id, over) => (over ? `Drain von Region ${id}` : `Drain von Region ${id} läuft`),
@@ -220,7 +220,7 @@ export const de: Strings = {
       full: 'Datenträger fast voll',
     },
     since: (when) => `seit ${when}`,
-    answers: 'bedient diese Konsole',
+    serving: 'bedient diese Konsole',
     applied: 'Angewendeter Index',
     tokens: 'Operator-Tokens',
     scopes: 'Berechtigungen',
@@ -246,7 +246,7 @@ export const de: Strings = {
 
   change: {
     trying: 'Vorschau wird geladen …',
-    would: 'Vorschau der Änderungen',
+    preview: 'Vorschau der Änderungen',
     refused: 'Anfrage fehlgeschlagen',
     wrong: 'Bitte prüfe diesen Wert',
     type: (name) => `Gib zur Bestätigung „${name}“ ein. Dies kann nicht rückgängig gemacht werden.`,
@@ -285,7 +285,7 @@ export const de: Strings = {
     throttle: 'Maximale Kopierrate',
     throttleHint: 'Datenmenge pro Sekunde, z. B. 5MB. Leer lassen für unbegrenzt.',
     pauseMax: 'Max. Schreibpause bis zum Abbruch (Sekunden)',
-    atOnce: 'Gleichzeitige Migrationen',
+    concurrency: 'Gleichzeitige Migrationen',
     at: 'Startzeit',
     ahead: 'Vorab kopieren und auf manuelle Umschaltung warten (Stunden)',
     cellGone: 'Die Zelle des Workspaces ist dauerhaft ausgefallen',
@@ -320,11 +320,11 @@ export const de: Strings = {
     pause: 'Pausieren',
     resume: 'Fortsetzen',
     throttle: 'Drosselung',
-    switchNow: 'Jetzt umschalten',
+    cutOverNow: 'Jetzt umschalten',
     cancelMove: 'Migration abbrechen',
     reverse: 'Zurückmigrieren',
     finalize: 'Quellkopie löschen',
-    stopConvoy: 'Batch stoppen',
+    stopBatch: 'Batch stoppen',
     rebalance: 'Last jetzt ausgleichen',
     policy: 'Richtlinie bearbeiten',
     transfer: 'Leader wechseln',
@@ -357,7 +357,7 @@ export const de: Strings = {
     dropped: (cell) => `Zelle ${cell} löscht ihre Kopie sofort statt nach dem eintägigen Rollback-Fenster.`,
     undrained: (n) =>
       `Neue Workspaces werden wieder angenommen. Noch nicht umgeschaltete Migrationen (${n}) werden abgebrochen.`,
-    convoyStops: 'Laufende Migrationen werden fortgesetzt. Dieser Batch startet keine weiteren.',
+    batchStops: 'Laufende Migrationen werden fortgesetzt. Dieser Batch startet keine weiteren.',
     deleted: (slug) =>
       `Workspace ${slug} und seine Daten werden endgültig gelöscht. Alle Benutzer verlieren den Zugriff.`,
     balanced:

@@ -3,9 +3,9 @@ import { formats } from '../model/format'
 import { en } from './en'
 
 /** The console's strings and formatters for the current locale. */
-class Words {
+class I18n {
   readonly t = strings(en, async () => (await import('./de')).de)
   readonly f = $derived(formats(language.tag))
 }
 
-export const words = new Words()
+export const i18n = new I18n()

@@ -7,12 +7,12 @@ export const ui: typeof en.ui = {
   cancel: 'Abbrechen',
 }
 
-const many = (n: number, one: string, more: string) => `${n.toLocaleString('de')} ${n === 1 ? one : more}`
+const plural = (n: number, one: string, more: string) => `${n.toLocaleString('de')} ${n === 1 ? one : more}`
 
 export const chat: typeof en.chat = {
   // Sign-in
   welcome: 'Willkommen bei Parley',
-  howIn: 'Öffne zum Anmelden deinen persönlichen Anmeldelink oder füge ihn hier ein.',
+  signInHelp: 'Öffne zum Anmelden deinen persönlichen Anmeldelink oder füge ihn hier ein.',
   yourLink: 'Anmeldelink',
   noLink: 'Das ist kein Anmeldelink. Füge den vollständigen Link einschließlich #in= ein.',
   askForLink: 'Kein Link? Dein Workspace-Admin kann einen erstellen mit',
@@ -22,7 +22,7 @@ export const chat: typeof en.chat = {
   enter: (workspace) => `Bei ${workspace} anmelden`,
   linkOnce:
     'Der Link ist nur einmal verwendbar. Du bleibst in diesem Browser angemeldet, solange du Parley regelmäßig nutzt.',
-  linkOver: 'Dieser Link funktioniert nicht',
+  linkInvalid: 'Dieser Link funktioniert nicht',
   linkNew: 'Anmeldelinks sind einmal verwendbar und laufen nach einem Tag ab. Fordere einen neuen an.',
   toMyWorkspaces: 'Zu meinen Workspaces',
 
@@ -35,7 +35,7 @@ export const chat: typeof en.chat = {
   preferences: 'Einstellungen',
   keys: 'Tastenkürzel',
   signOut: 'Abmelden',
-  signOutSure: (workspace) =>
+  confirmSignOut: (workspace) =>
     `In diesem Browser von ${workspace} abmelden? Entwürfe und nicht gesendete Nachrichten werden gelöscht.`,
   jumpTo: 'Springen zu …',
   jumpHint: 'Kanäle, Personen, Nachrichten',
@@ -54,11 +54,11 @@ export const chat: typeof en.chat = {
     'Du bist offline. Du kannst weiter lesen und schreiben. Deine Nachrichten werden gesendet, sobald du wieder online bist.',
   reconnecting: 'Verbindung unterbrochen. Sie wird wiederhergestellt …',
   signedOut: 'Deine Sitzung ist beendet. Melde dich mit einem neuen Link an.',
-  waiting: (n) => `${many(n, 'Nachricht', 'Nachrichten')} noch nicht gesendet.`,
+  waiting: (n) => `${plural(n, 'Nachricht', 'Nachrichten')} noch nicht gesendet.`,
 
   // Channels
-  mentions: (n) => many(n, 'Erwähnung', 'Erwähnungen'),
-  unread: (n) => `${many(n, 'Nachricht', 'Nachrichten')} ungelesen`,
+  mentions: (n) => plural(n, 'Erwähnung', 'Erwähnungen'),
+  unread: (n) => `${plural(n, 'Nachricht', 'Nachrichten')} ungelesen`,
   draft: 'Entwurf',
   muted: 'stumm',
   privateChannel: 'privat',
@@ -86,19 +86,19 @@ export const chat: typeof en.chat = {
   publicAbout: 'Offen für alle im Workspace.',
   since: (day) => `Erstellt: ${day}.`,
   members: 'Mitglieder',
-  memberCount: (n) => many(n, 'Mitglied', 'Mitglieder'),
+  memberCount: (n) => plural(n, 'Mitglied', 'Mitglieder'),
   mute: 'Stummschalten',
   unmute: 'Stummschaltung aufheben',
   leave: 'Verlassen',
-  leaveSure: (name) => `#${name} verlassen?`,
+  confirmLeave: (name) => `#${name} verlassen?`,
   leaveLast: (name) =>
     `Du bist das letzte Mitglied von #${name}. Wenn du den Kanal verlässt, kann ihn niemand mehr lesen. Trotzdem verlassen?`,
   invite: 'Personen hinzufügen',
   invited: (name) => `${name} wurde zum Kanal hinzugefügt.`,
   add: 'Hinzufügen',
   removePerson: (name) => `${name} entfernen`,
-  removeSure: (name, channel) => `${name} aus #${channel} entfernen?`,
-  nobodyFound: 'Keine Treffer. Die Person ist möglicherweise bereits Mitglied.',
+  confirmRemove: (name, channel) => `${name} aus #${channel} entfernen?`,
+  noUsersFound: 'Keine Treffer. Die Person ist möglicherweise bereits Mitglied.',
 
   // Messages
   messagesIn: (channel) => `Nachrichten in ${channel}`,
@@ -109,7 +109,7 @@ export const chat: typeof en.chat = {
   notLoaded: 'Nachrichten konnten nicht geladen werden',
   new: 'Neu',
   newMessages: 'Neue Nachrichten',
-  newBelow: (n) => many(n, 'neue Nachricht', 'neue Nachrichten'),
+  newBelow: (n) => plural(n, 'neue Nachricht', 'neue Nachrichten'),
   toNewest: 'Zur neuesten Nachricht',
   toDate: 'Zu Datum springen',
   toStart: 'Zum Anfang',
@@ -117,7 +117,7 @@ export const chat: typeof en.chat = {
   sending: 'Wird gesendet …',
   notSent: 'Nicht gesendet',
   discard: 'Verwerfen',
-  replies: (n) => many(n, 'Antwort', 'Antworten'),
+  replies: (n) => plural(n, 'Antwort', 'Antworten'),
   newReplies: (n) => `${n} neu`,
   replyInThread: 'Im Thread antworten',
   copyLink: 'Link kopieren',
@@ -132,7 +132,7 @@ export const chat: typeof en.chat = {
   writeTo: (where) => `Nachricht an ${where}`,
   reply: 'Antworten',
   send: 'Senden',
-  tooLong: (n) => `${many(n, 'Zeichen', 'Zeichen')} zu lang`,
+  tooLong: (n) => `${plural(n, 'Zeichen', 'Zeichen')} zu lang`,
   typing: (names) =>
     names.length === 1
       ? `${names[0]} schreibt …`
@@ -165,7 +165,7 @@ export const chat: typeof en.chat = {
   nothingFoundHint: 'Versuche es mit weniger oder anderen Suchbegriffen.',
   messagesBy: 'Nachrichten anzeigen',
   inThisChannel: 'In diesem Kanal',
-  fromSomebody: 'Von …',
+  fromUser: 'Von …',
   fromMe: 'Von mir',
   after: 'Nach …',
   before: 'Vor …',
@@ -195,7 +195,7 @@ export const chat: typeof en.chat = {
 
   // Notifications
   missed: 'Du hast eine Erwähnung oder Antwort verpasst. Browser-Benachrichtigungen aktivieren?',
-  tellMe: 'Aktivieren',
+  enableNotifications: 'Aktivieren',
   noThanks: 'Nein, danke',
   noticeMention: (name, channel) => `${name} hat dich in #${channel} erwähnt`,
   noticeReply: (name, channel) => `${name} hat in #${channel} geantwortet`,

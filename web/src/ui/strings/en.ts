@@ -8,12 +8,12 @@ export const ui = {
   cancel: 'Cancel',
 }
 
-const many = (n: number, one: string, more: string) => `${n.toLocaleString('en')} ${n === 1 ? one : more}`
+const plural = (n: number, one: string, more: string) => `${n.toLocaleString('en')} ${n === 1 ? one : more}`
 
 export const chat = {
   // Sign-in
   welcome: 'Welcome to Parley',
-  howIn: 'To sign in, open your personal sign-in link or paste it here.',
+  signInHelp: 'To sign in, open your personal sign-in link or paste it here.',
   yourLink: 'Sign-in link',
   noLink: 'That isn’t a sign-in link. Paste the full link, including #in=.',
   askForLink: 'Need a link? Your workspace admin can create one with',
@@ -22,7 +22,7 @@ export const chat = {
   invitedAs: 'You’re signing in as',
   enter: (workspace: string) => `Sign in to ${workspace}`,
   linkOnce: 'This link can only be used once. You’ll stay signed in on this browser as long as you keep using Parley.',
-  linkOver: 'This link doesn’t work',
+  linkInvalid: 'This link doesn’t work',
   linkNew: 'Sign-in links can be used once and expire after a day. Ask for a new one.',
   toMyWorkspaces: 'Go to my workspaces',
 
@@ -35,7 +35,7 @@ export const chat = {
   preferences: 'Preferences',
   keys: 'Keyboard shortcuts',
   signOut: 'Sign out',
-  signOutSure: (workspace: string) =>
+  confirmSignOut: (workspace: string) =>
     `Sign out of ${workspace} on this browser? Your drafts and unsent messages will be deleted.`,
   jumpTo: 'Jump to…',
   jumpHint: 'Channels, people, messages',
@@ -53,11 +53,11 @@ export const chat = {
   offline: 'You are offline. You can keep reading and writing, and your messages will be sent when you reconnect.',
   reconnecting: 'Connection lost. Reconnecting…',
   signedOut: 'Your session has ended. Use a new sign-in link to continue.',
-  waiting: (n: number) => `${many(n, 'unsent message', 'unsent messages')}.`,
+  waiting: (n: number) => `${plural(n, 'unsent message', 'unsent messages')}.`,
 
   // Channels
-  mentions: (n: number) => many(n, 'mention', 'mentions'),
-  unread: (n: number) => many(n, 'unread message', 'unread messages'),
+  mentions: (n: number) => plural(n, 'mention', 'mentions'),
+  unread: (n: number) => plural(n, 'unread message', 'unread messages'),
   draft: 'draft',
   muted: 'muted',
   privateChannel: 'private',
@@ -85,19 +85,19 @@ export const chat = {
   publicAbout: 'Anyone in the workspace can view and join this channel.',
   since: (day: string) => `Created: ${day}.`,
   members: 'Members',
-  memberCount: (n: number) => many(n, 'member', 'members'),
+  memberCount: (n: number) => plural(n, 'member', 'members'),
   mute: 'Mute',
   unmute: 'Unmute',
   leave: 'Leave',
-  leaveSure: (name: string) => `Leave #${name}?`,
+  confirmLeave: (name: string) => `Leave #${name}?`,
   leaveLast: (name: string) =>
     `You’re the last member of #${name}. If you leave, no one will be able to read it. Leave anyway?`,
   invite: 'Add people',
   invited: (name: string) => `${name} was added to the channel.`,
   add: 'Add',
   removePerson: (name: string) => `Remove ${name}`,
-  removeSure: (name: string, channel: string) => `Remove ${name} from #${channel}?`,
-  nobodyFound: 'No matches. They may already be in this channel.',
+  confirmRemove: (name: string, channel: string) => `Remove ${name} from #${channel}?`,
+  noUsersFound: 'No matches. They may already be in this channel.',
 
   // Messages
   messagesIn: (channel: string) => `Messages in ${channel}`,
@@ -108,7 +108,7 @@ export const chat = {
   notLoaded: 'Couldn’t load messages',
   new: 'New',
   newMessages: 'New messages',
-  newBelow: (n: number) => many(n, 'new message', 'new messages'),
+  newBelow: (n: number) => plural(n, 'new message', 'new messages'),
   toNewest: 'Jump to latest',
   toDate: 'Jump to date',
   toStart: 'Jump to the beginning',
@@ -116,7 +116,7 @@ export const chat = {
   sending: 'Sending…',
   notSent: 'Not sent',
   discard: 'Discard',
-  replies: (n: number) => many(n, 'reply', 'replies'),
+  replies: (n: number) => plural(n, 'reply', 'replies'),
   newReplies: (n: number) => `${n} new`,
   replyInThread: 'Reply in thread',
   copyLink: 'Copy link',
@@ -131,7 +131,7 @@ export const chat = {
   writeTo: (where: string) => `Message ${where}`,
   reply: 'Reply',
   send: 'Send',
-  tooLong: (n: number) => `${many(n, 'character', 'characters')} over the limit`,
+  tooLong: (n: number) => `${plural(n, 'character', 'characters')} over the limit`,
   typing: (names: string[]) =>
     names.length === 1
       ? `${names[0]} is typing…`
@@ -163,7 +163,7 @@ export const chat = {
   nothingFoundHint: 'Try fewer or different keywords.',
   messagesBy: 'View messages',
   inThisChannel: 'In this channel',
-  fromSomebody: 'From…',
+  fromUser: 'From…',
   fromMe: 'From me',
   after: 'After…',
   before: 'Before…',
@@ -193,7 +193,7 @@ export const chat = {
 
   // Notifications
   missed: 'You missed a mention or reply. Turn on browser notifications?',
-  tellMe: 'Turn on',
+  enableNotifications: 'Turn on',
   noThanks: 'No, thanks',
   noticeMention: (name: string, channel: string) => `${name} mentioned you in #${channel}`,
   noticeReply: (name: string, channel: string) => `${name} replied in #${channel}`,

@@ -1,13 +1,13 @@
 import { vi } from 'vitest'
 import { AppModel } from '../app.svelte'
-import { Memory, type Keep } from '../keep'
+import { MemoryStore, type Store } from '../keep'
 import type { Tabs, WorkspaceModel } from '../workspace.svelte'
 import type { Server } from './server'
 
 /** A fake browser. Its storage outlives its pages, and its tabs can message each other. */
 export class Browser {
-  readonly keeps = new Map<string, Keep>()
-  readonly #tabs = new Set<{ name: string; hear: (word: string) => void }>()
+  readonly stores = new Map<string, Store>()
+  readonly #tabs = new Set<{ name: string; listener: (message: string) => void }>()
   readonly #locks = new Map<string, Promise<void>>()
   readonly pages: AppModel[] = []
 
@@ -19,27 +19,27 @@ export class Browser {
   /** Opens a page and advances time so that its first workspace loads. */
   async open(): Promise<AppModel> {
     const app = new AppModel({
-      ground: this.server.ground(this.origin),
-      keep: async (name) => {
-        const keep = this.keeps.get(name) ?? new Memory()
-        this.keeps.set(name, keep)
-        return keep
+      transport: this.server.transport(this.origin),
+      store: async (name) => {
+        const store = this.stores.get(name) ?? new MemoryStore()
+        this.stores.set(name, store)
+        return store
       },
-      drop: async (name) => void this.keeps.delete(name),
-      tabs: (name, hear) => this.#tab(name, hear),
+      deleteStore: async (name) => void this.stores.delete(name),
+      tabs: (name, listener) => this.#tab(name, listener),
     })
     this.pages.push(app)
     void app.start()
-    await pass(50)
+    await advance(50)
     return app
   }
 
-  #tab(name: string, hear: (word: string) => void): Tabs {
-    const tab = { name, hear }
+  #tab(name: string, listener: (message: string) => void): Tabs {
+    const tab = { name, listener }
     this.#tabs.add(tab)
     return {
-      say: (word) => {
-        for (const t of this.#tabs) if (t !== tab && t.name === name) setTimeout(() => t.hear(word), 1)
+      broadcast: (message) => {
+        for (const t of this.#tabs) if (t !== tab && t.name === name) setTimeout(() => t.listener(message), 1)
       },
       lock: async (work) => {
         const turn = (this.#locks.get(name) ?? Promise.resolve()).then(work)
@@ -59,7 +59,7 @@ export class Browser {
 }
 
 /** Advances the fake clock and runs the timers that are due. */
-export async function pass(ms: number): Promise<void> {
+export async function advance(ms: number): Promise<void> {
   await vi.advanceTimersByTimeAsync(ms)
 }
 

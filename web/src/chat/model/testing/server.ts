@@ -1,4 +1,4 @@
-import type { Ground } from '../api'
+import type { Transport } from '../api'
 import type { Change, Event, WireChannel, WireMessage, WirePage, WireReadState, WireSession, WireUser } from '../wire'
 
 interface Room {
@@ -14,11 +14,11 @@ interface Room {
 }
 
 /** The simulated network conditions between a page and an edge. */
-export interface Way {
+export interface Network {
   /** Requests and sockets are refused. */
   down: boolean
   /** Requests and sockets hang without a response. */
-  mute: boolean
+  hangs: boolean
   ms: number
 }
 
@@ -29,31 +29,31 @@ export interface Way {
  */
 export class Server {
   readonly edges: readonly string[]
-  readonly ways = new Map<string, Way>()
+  readonly networks = new Map<string, Network>()
   readonly users = new Map<string, WireUser>()
   readonly rooms = new Map<string, Room>()
   readonly sessions = new Map<string, WireSession>()
   readonly sockets = new Set<Socket>()
   /** The request log, with entries such as `GET /api/v1/…`. */
-  readonly asked: string[] = []
+  readonly requests: string[] = []
   /** If true, posts are applied but their acks are dropped. */
-  losesAnswers = false
+  dropsAcks = false
   /** If true, ignores the `ids` and `mine` parameters, as older servers do. */
   old = false
   /** If set, posts are rejected with this error message. */
-  refuses = ''
+  rejectWith = ''
   /** A cursor that is more than this many revs behind gets a reset instead of a replay. */
-  forgets = 10_000
+  maxReplay = 10_000
   #ids = 0
   now: () => number = () => Date.now()
 
   constructor(edges = ['http://edge-1', 'http://edge-2']) {
     this.edges = edges
-    for (const e of edges) this.ways.set(e, { down: false, mute: false, ms: 1 })
+    for (const e of edges) this.networks.set(e, { down: false, hangs: false, ms: 1 })
   }
 
-  way(edge: string): Way {
-    const w = this.ways.get(edge)
+  network(edge: string): Network {
+    const w = this.networks.get(edge)
     if (!w) throw new Error(`unknown edge ${edge}`)
     return w
   }
@@ -112,7 +112,7 @@ export class Server {
     for (const s of this.sockets) {
       if (s.userId !== userId) continue
       s.cursors.set(id, room.log.length)
-      s.say({ type: 'channel', event: 'gained', channel_id: id, urev: ++s.urev, channel: this.#show(room, userId) })
+      s.emit({ type: 'channel', event: 'gained', channel_id: id, urev: ++s.urev, channel: this.#show(room, userId) })
     }
   }
 
@@ -123,7 +123,7 @@ export class Server {
     for (const s of this.sockets) {
       if (s.userId !== userId) continue
       s.cursors.delete(id)
-      s.say({ type: 'channel', event: 'lost', channel_id: id, urev: ++s.urev })
+      s.emit({ type: 'channel', event: 'lost', channel_id: id, urev: ++s.urev })
     }
   }
 
@@ -191,7 +191,7 @@ export class Server {
     const room = this.#room(id)
     const isReply = !room.messages.some((m) => m.message_id === messageId)
     if (!isReply && messageId > (room.read.get(userId) ?? '')) room.read.set(userId, messageId)
-    for (const s of this.sockets) if (s.userId === userId) s.say({ type: 'read_state', ...this.state(id, userId) })
+    for (const s of this.sockets) if (s.userId === userId) s.emit({ type: 'read_state', ...this.state(id, userId) })
   }
 
   #show(room: Room, userId: string): WireChannel {
@@ -204,7 +204,7 @@ export class Server {
   }
 
   /** Returns a transport that connects a page to this server. */
-  ground(origin = this.edges[0] ?? ''): Ground {
+  transport(origin = this.edges[0] ?? ''): Transport {
     return {
       origin,
       socket: (url) => new Socket(this, url) as unknown as WebSocket,
@@ -214,24 +214,24 @@ export class Server {
 
   async #fetch(url: string, init?: RequestInit): Promise<Response> {
     const u = new URL(url)
-    const way = this.way(u.origin)
-    await new Promise((resolve) => setTimeout(resolve, way.ms))
-    if (way.mute) {
+    const network = this.network(u.origin)
+    await new Promise((resolve) => setTimeout(resolve, network.ms))
+    if (network.hangs) {
       return new Promise((_, reject) => init?.signal?.addEventListener('abort', () => reject(new Error('aborted'))))
     }
-    if (way.down) throw new TypeError('Failed to fetch')
-    this.asked.push(`${init?.method ?? 'GET'} ${u.pathname}${u.search}`)
-    const answer = this.#answer(
+    if (network.down) throw new TypeError('Failed to fetch')
+    this.requests.push(`${init?.method ?? 'GET'} ${u.pathname}${u.search}`)
+    const response = this.#handle(
       init?.method ?? 'GET',
       u,
       new Headers(init?.headers),
       JSON.parse(String(init?.body ?? '{}')),
     )
-    const status = 'kind' in answer ? (statuses[answer.kind as string] ?? 400) : 200
-    return new Response(JSON.stringify(answer), { status })
+    const status = 'kind' in response ? (statuses[response.kind as string] ?? 400) : 200
+    return new Response(JSON.stringify(response), { status })
   }
 
-  #answer(method: string, u: URL, headers: Headers, body: Record<string, unknown>): object {
+  #handle(method: string, u: URL, headers: Headers, body: Record<string, unknown>): object {
     const q = u.searchParams
     const parts = u.pathname.split('/').slice(3).map(decodeURIComponent)
     const [what, id = '', part, messageId = '', replies] = parts
@@ -247,7 +247,7 @@ export class Server {
     if (what === 'sessions') return { key: `key-${id}`, expires_ts: new Date(this.now() + 3_600_000).toISOString() }
     if (what === 'tickets') return { ticket: session }
     if (what === 'unread') return { channels: this.#mine(userId).map((r) => this.state(r.info.id, userId)) }
-    if (what === 'users') return this.#people(id, q)
+    if (what === 'users') return this.#listUsers(id, q)
     if (what === 'search') return this.#search(userId, q.get('q') ?? '')
     if (what !== 'channels') return { kind: 'not_found', detail: u.pathname }
     if (!id) return this.#channels(method, userId, q, body)
@@ -269,7 +269,7 @@ export class Server {
     return [...this.rooms.values()].filter((r) => r.members.has(userId))
   }
 
-  #people(id: string, q: URLSearchParams): object {
+  #listUsers(id: string, q: URLSearchParams): object {
     if (id) return {}
     const ids = this.old ? undefined : q.get('ids')?.split(',')
     const want = q.get('q') ?? ''
@@ -336,28 +336,28 @@ export class Socket {
     const u = new URL(url.replace(/^ws/, 'http'))
     this.edge = u.origin
     this.session = u.searchParams.get('session') ?? u.searchParams.get('ticket') ?? ''
-    const way = server.way(this.edge)
-    if (!way.mute) setTimeout(() => this.#open(), way.ms)
+    const network = server.network(this.edge)
+    if (!network.hangs) setTimeout(() => this.#open(), network.ms)
   }
 
   #open(): void {
     const userId = this.server.sessions.get(this.session)?.user.id
     if (this.readyState !== 0) return
-    if (this.server.way(this.edge).down || !userId) return this.end()
+    if (this.server.network(this.edge).down || !userId) return this.end()
     this.userId = userId
     this.readyState = 1
     this.server.sockets.add(this)
     this.onopen?.()
     const mine = [...this.server.rooms.values()].filter((r) => r.members.has(userId))
     const channels = mine.map((r) => ({ id: r.info.id, rev: r.log.length }))
-    this.say({ type: 'hello', workspace_id: 'W1', user_id: userId, urev: this.urev, channels })
+    this.emit({ type: 'hello', workspace_id: 'W1', user_id: userId, urev: this.urev, channels })
   }
 
-  say(e: Event): void {
+  emit(e: Event): void {
     const data = JSON.stringify(e)
     setTimeout(() => {
       if (this.readyState === 1 && !this.dead) this.onmessage?.({ data })
-    }, this.server.way(this.edge).ms)
+    }, this.server.network(this.edge).ms)
   }
 
   /** Sends a channel's changes after the client's cursor. */
@@ -365,43 +365,43 @@ export class Socket {
     const room = this.server.rooms.get(id)
     const at = this.cursors.get(id)
     if (!room?.members.has(this.userId) || at === undefined) return
-    for (const c of room.log.slice(at)) this.say(c)
+    for (const c of room.log.slice(at)) this.emit(c)
     this.cursors.set(id, room.log.length)
   }
 
   refuse(kind: string, detail: string): void {
-    this.say({ type: 'error', kind, detail })
-    setTimeout(() => this.end(), this.server.way(this.edge).ms + 1)
+    this.emit({ type: 'error', kind, detail })
+    setTimeout(() => this.end(), this.server.network(this.edge).ms + 1)
   }
 
   /** Called by the page. */
   send(data: string): void {
     if (this.dead) return
     const f = JSON.parse(data) as Record<string, string> & { cursors?: Record<string, number> }
-    setTimeout(() => this.readyState === 1 && this.#take(f), this.server.way(this.edge).ms)
+    setTimeout(() => this.readyState === 1 && this.#handleFrame(f), this.server.network(this.edge).ms)
   }
 
-  #take(f: Record<string, string> & { cursors?: Record<string, number> }): void {
+  #handleFrame(f: Record<string, string> & { cursors?: Record<string, number> }): void {
     const { id = '', channel_id = '' } = f
     switch (f.type) {
       case 'resume':
         return this.#resume(f.cursors ?? {})
       case 'ping':
-        return this.say({ type: 'pong', id })
+        return this.emit({ type: 'pong', id })
       case 'typing_start':
         for (const s of this.server.sockets)
-          if (s.userId !== this.userId) s.say({ type: 'typing', channel_id, user_id: this.userId })
+          if (s.userId !== this.userId) s.emit({ type: 'typing', channel_id, user_id: this.userId })
         return
       case 'mark_read':
         this.server.mark(channel_id, this.userId, f.last_read_message_id ?? '')
-        return this.say({ type: 'ack', id })
+        return this.emit({ type: 'ack', id })
       case 'post': {
-        if (this.server.refuses) return this.say({ type: 'error', id, kind: 'invalid', detail: this.server.refuses })
+        if (this.server.rejectWith) return this.emit({ type: 'error', id, kind: 'invalid', detail: this.server.rejectWith })
         const m = this.server.post(channel_id, this.userId, f.text ?? '', f.thread_root, f.client_msg_id)
-        if (this.server.losesAnswers) return this.end()
+        if (this.server.dropsAcks) return this.end()
         const log = this.server.rooms.get(channel_id)?.log ?? []
         const rev = log.findIndex((c) => c.type === 'message' && c.message.message_id === m.message_id) + 1
-        return this.say({ type: 'ack', id, message_id: m.message_id, ts: m.ts, seq: m.seq, rev })
+        return this.emit({ type: 'ack', id, message_id: m.message_id, ts: m.ts, seq: m.seq, rev })
       }
     }
   }
@@ -409,16 +409,16 @@ export class Socket {
   #resume(cursors: Record<string, number>): void {
     for (const [id, at] of Object.entries(cursors)) {
       const room = this.server.rooms.get(id)
-      if (id === '@user') this.say({ type: 'resumed', channel_id: id, rev: at })
+      if (id === '@user') this.emit({ type: 'resumed', channel_id: id, rev: at })
       if (!room?.members.has(this.userId)) continue
       const rev = room.log.length
-      const tooOld = at > rev || rev - at > this.server.forgets
+      const tooOld = at > rev || rev - at > this.server.maxReplay
       this.cursors.set(id, tooOld ? rev : at)
-      if (tooOld) this.say({ type: 'reset', channel_id: id, rev })
+      if (tooOld) this.emit({ type: 'reset', channel_id: id, rev })
       this.follow(id)
-      this.say({ type: 'resumed', channel_id: id, rev })
+      this.emit({ type: 'resumed', channel_id: id, rev })
     }
-    for (const id of this.cursors.keys()) this.say({ type: 'read_state', ...this.server.state(id, this.userId) })
+    for (const id of this.cursors.keys()) this.emit({ type: 'read_state', ...this.server.state(id, this.userId) })
   }
 
   /** Called by the page. */
