@@ -11,13 +11,13 @@ import (
 var dist embed.FS
 
 // Chat returns the built files of the chat client.
-func Chat() fs.FS { return built("chat") }
+func Chat() fs.FS { return clientFiles("chat") }
 
 // Console returns the built files of the operator console.
-func Console() fs.FS { return built("console") }
+func Console() fs.FS { return clientFiles("console") }
 
 // clientFiles returns a client's build directory, which is empty if it was never built.
-func built(name string) fs.FS {
+func clientFiles(name string) fs.FS {
 	sub, err := fs.Sub(dist, "dist/"+name)
 	if err != nil { // only if name is not a valid path
 		return embed.FS{}

@@ -21,24 +21,24 @@ const (
 	// assets is the directory of files that have a content hash in their names.
 	assets = "assets/"
 
-	cacheForGood = "public, max-age=31536000, immutable"
-	cacheNever   = "no-cache" // revalidated on each use; an unchanged file gets a 304
+	cacheImmutable  = "public, max-age=31536000, immutable"
+	cacheRevalidate = "no-cache" // revalidated on each use; an unchanged file gets a 304
 )
 
 // minGzipSize is the smallest file size worth compressing. Smaller files fit in a packet or
 // two.
-const gzipFrom = 1 << 10
+const minGzipSize = 1 << 10
 
 // site serves a built client from memory.
 type site struct {
-	files   map[string]file
-	reaches func() []string
+	files          map[string]file
+	allowedOrigins func() []string
 }
 
 type file struct {
-	kind, cache, tag string
-	plain            []byte
-	gzipped          func() []byte // computed on first use; returns nil if compression saves too little
+	contentType, cacheControl, etag string
+	plain                           []byte
+	gzipped                         func() []byte // computed on first use; returns nil if compression saves too little
 }
 
 // Option configures Handler.
@@ -47,13 +47,13 @@ type Option func(*site)
 // Reaching allows the page's scripts to connect to additional origins (the connect-src
 // directive of the Content Security Policy). The handler calls origins for each response.
 func Reaching(origins func() []string) Option {
-	return func(s *site) { s.reaches = origins }
+	return func(s *site) { s.allowedOrigins = origins }
 }
 
 // Handler serves a built client's files. It falls back to index.html for browser navigations,
 // so that client-side routes work.
 func Handler(files fs.FS, options ...Option) http.Handler {
-	s := &site{files: map[string]file{}, reaches: func() []string { return nil }}
+	s := &site{files: map[string]file{}, allowedOrigins: func() []string { return nil }}
 	for _, o := range options {
 		o(s)
 	}
@@ -84,16 +84,16 @@ const notBuilt = `<!doctype html>
 
 func prepare(name string, b []byte) file {
 	sum := sha256.Sum256(b)
-	f := file{kind: kindOf(name), cache: cacheNever, tag: `"` + hex.EncodeToString(sum[:12]) + `"`, plain: b}
+	f := file{contentType: contentTypeOf(name), cacheControl: cacheRevalidate, etag: `"` + hex.EncodeToString(sum[:12]) + `"`, plain: b}
 	if strings.HasPrefix(name, assets) {
-		f.cache = cacheForGood
+		f.cacheControl = cacheImmutable
 	}
 	f.gzipped = sync.OnceValue(func() []byte { return compress(b) })
 	return f
 }
 
 func compress(b []byte) []byte {
-	if len(b) < gzipFrom {
+	if len(b) < minGzipSize {
 		return nil
 	}
 	var out bytes.Buffer
@@ -111,7 +111,7 @@ func compress(b []byte) []byte {
 
 // contentTypeOf returns a file's MIME type. The types that browsers depend on are hard-coded
 // because the system's MIME table varies between machines.
-func kindOf(name string) string {
+func contentTypeOf(name string) string {
 	switch ext := path.Ext(name); ext {
 	case ".html":
 		return "text/html; charset=utf-8"
@@ -141,7 +141,7 @@ func kindOf(name string) string {
 func (s *site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	name := strings.TrimPrefix(path.Clean(r.URL.Path), "/")
 	f, ok := s.files[name]
-	if !ok && wantsPage(r, name) {
+	if !ok && isNavigation(r, name) {
 		f, ok = s.files[index], true
 	}
 	switch {
@@ -151,22 +151,22 @@ func (s *site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Allow", "GET, HEAD")
 		problem.Write(w, problem.New(problem.Method, "%s allows only GET and HEAD, not %s", r.URL.Path, r.Method))
 	default:
-		s.guard(w.Header())
+		s.setSecurityHeaders(w.Header())
 		f.serve(w, r)
 	}
 }
 
 // isNavigation reports whether r is a browser navigation. Requests for missing files or
 // unknown API paths must get a 404 instead of index.html.
-func wantsPage(r *http.Request, name string) bool {
+func isNavigation(r *http.Request, name string) bool {
 	return name == "" || !strings.HasPrefix(name, assets) && path.Ext(name) == "" && strings.Contains(r.Header.Get("Accept"), "text/html")
 }
 
 // setSecurityHeaders restricts the page to loading its own assets and connecting to Parley, so
 // that injected HTML cannot load or run anything.
-func (s *site) guard(h http.Header) {
+func (s *site) setSecurityHeaders(h http.Header) {
 	h.Set("Content-Security-Policy", "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data: blob:; font-src 'self'; "+
-		"manifest-src 'self'; worker-src 'self'; connect-src "+strings.Join(append([]string{"'self'"}, s.reaches()...), " ")+
+		"manifest-src 'self'; worker-src 'self'; connect-src "+strings.Join(append([]string{"'self'"}, s.allowedOrigins()...), " ")+
 		"; base-uri 'none'; form-action 'none'; frame-ancestors 'none'")
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "no-referrer")
@@ -176,21 +176,21 @@ func (s *site) guard(h http.Header) {
 
 func (f file) serve(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
-	h.Set("Cache-Control", f.cache)
-	h.Set("ETag", f.tag)
+	h.Set("Cache-Control", f.cacheControl)
+	h.Set("ETag", f.etag)
 	h.Add("Vary", "Accept-Encoding")
-	if match := r.Header.Get("If-None-Match"); match != "" && strings.Contains(match, f.tag) {
+	if match := r.Header.Get("If-None-Match"); match != "" && strings.Contains(match, f.etag) {
 		w.WriteHeader(http.StatusNotModified)
 		return
 	}
 	b := f.plain
-	if takesGzip(r) {
+	if acceptsGzip(r) {
 		if z := f.gzipped(); z != nil {
 			h.Set("Content-Encoding", "gzip")
 			b = z
 		}
 	}
-	h.Set("Content-Type", f.kind)
+	h.Set("Content-Type", f.contentType)
 	h.Set("Content-Length", strconv.Itoa(len(b)))
 	w.WriteHeader(http.StatusOK)
 	if r.Method != http.MethodHead {
@@ -198,7 +198,7 @@ func (f file) serve(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func takesGzip(r *http.Request) bool {
+func acceptsGzip(r *http.Request) bool {
 	for s := range strings.SplitSeq(r.Header.Get("Accept-Encoding"), ",") {
 		name, weight, _ := strings.Cut(strings.ReplaceAll(s, " ", ""), ";q=")
 		if strings.EqualFold(name, "gzip") {
