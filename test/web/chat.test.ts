@@ -1,7 +1,7 @@
 import type { Browser } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { Cluster, FaultProxy, until } from './cluster'
-import { openBrowser, User } from './person'
+import { openBrowser, User } from './user'
 
 const cluster = new Cluster()
 let browser: Browser

@@ -2,7 +2,7 @@ import axe from 'axe-core'
 import type { Browser, BrowserContext, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
 import { Cluster, until } from './cluster'
-import { openBrowser } from './person'
+import { openBrowser } from './user'
 
 /** Much longer than any of it takes: the machine may be busy. */
 const timeoutMs = 240_000

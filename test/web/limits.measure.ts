@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, beforeAll, describe, it } from 'vitest'
 import { Cluster, FaultProxy } from './cluster'
-import { openBrowser, User, sleep } from './person'
+import { openBrowser, User, sleep } from './user'
 
 // `make measure-web` prints the client's performance next to its targets. Missing a target does not fail the run.
 

@@ -1,6 +1,6 @@
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { openBrowser } from './person'
+import { openBrowser } from './user'
 import { serveDemo, type Demo } from './screens.demo'
 
 let demo: Demo

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 import type { Browser } from 'playwright-core'
 import { afterAll, beforeAll, it } from 'vitest'
 import { Cluster } from './cluster'
-import { openBrowser, User } from './person'
+import { openBrowser, User } from './user'
 
 /**
  * How long a page works until it is usable, and for a change of channels, beside the client of a commit (BASE, or the

@@ -2,7 +2,7 @@
   import { onMount } from 'svelte'
   import Progress from '../ui/Progress.svelte'
   import Toasts from '../ui/Toasts.svelte'
-  import { Navigation, setNavigation } from './desk.svelte'
+  import { Navigation, setNavigation } from './navigation.svelte'
   import type { App } from './model/types'
   import Shell from './Shell.svelte'
   import SignIn from './SignIn.svelte'

@@ -5,7 +5,7 @@
   import Icon from '../ui/Icon.svelte'
   import Popover from '../ui/Popover.svelte'
   import { toastOnError, toast } from '../ui/toasts.svelte'
-  import { getNavigation } from './desk.svelte'
+  import { getNavigation } from './navigation.svelte'
   import Composer from './messages/Composer.svelte'
   import MessageList from './messages/MessageList.svelte'
   import type { JumpTarget, Workspace } from './model/types'

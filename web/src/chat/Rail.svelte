@@ -1,5 +1,5 @@
 <script lang="ts">
-  import { getNavigation } from './desk.svelte'
+  import { getNavigation } from './navigation.svelte'
   import { t } from './t'
 
   /** The workspace switcher. Ctrl+1 to Ctrl+9 also switch workspaces. */

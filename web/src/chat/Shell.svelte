@@ -1,11 +1,11 @@
 <script lang="ts">
   import { onMount } from 'svelte'
   import ChannelPage from './ChannelPage.svelte'
-  import { getNavigation } from './desk.svelte'
+  import { getNavigation } from './navigation.svelte'
   import Browse from './dialogs/Browse.svelte'
   import NewChannel from './dialogs/NewChannel.svelte'
   import Switcher from './dialogs/Switcher.svelte'
-  import { watchNotifications } from './notices'
+  import { watchNotifications } from './notifications'
   import About from './panes/About.svelte'
   import Search from './panes/Search.svelte'
   import Thread from './panes/Thread.svelte'

@@ -6,7 +6,7 @@
   import Menu from '../ui/Menu.svelte'
   import { toastOnError } from '../ui/toasts.svelte'
   import Avatar from './Avatar.svelte'
-  import { getNavigation } from './desk.svelte'
+  import { getNavigation } from './navigation.svelte'
   import type { Channel, Workspace } from './model/types'
   import { t } from './t'
 

@@ -3,7 +3,7 @@
   import Notice from '../ui/Notice.svelte'
   import Progress from '../ui/Progress.svelte'
   import Card from './Card.svelte'
-  import { getNavigation } from './desk.svelte'
+  import { getNavigation } from './navigation.svelte'
   import { t } from './t'
 
   /** Previews a sign-in link. The link is redeemed only when the user clicks the button. */

@@ -2,7 +2,7 @@
   import Button from '../ui/Button.svelte'
   import Notice from '../ui/Notice.svelte'
   import { toastOnError } from '../ui/toasts.svelte'
-  import { getNavigation } from './desk.svelte'
+  import { getNavigation } from './navigation.svelte'
   import type { Workspace } from './model/types'
   import { preferences } from './preferences.svelte'
   import { t } from './t'

@@ -1,4 +1,4 @@
-import type { Navigation } from './desk.svelte'
+import type { Navigation } from './navigation.svelte'
 import type { Channel } from './model/types'
 
 /** Handles global keyboard shortcuts. The message list and the composer handle their own. */

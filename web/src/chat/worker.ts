@@ -3,7 +3,7 @@
  * cache-first. The HTML page is served network-first. Messages are cached by the page, not here. The worker also shows
  * notifications and opens the message when one is clicked.
  */
-import type { NotificationTarget } from './notices'
+import type { NotificationTarget } from './notifications'
 
 interface Extended extends Event {
   waitUntil(work: Promise<unknown>): void

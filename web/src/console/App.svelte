@@ -17,7 +17,7 @@
   import Workspaces from './pages/Workspaces.svelte'
   import Change from './parts/Change.svelte'
   import Settings from './parts/Settings.svelte'
-  import { i18n } from './strings/words.svelte'
+  import { i18n } from './strings/i18n.svelte'
 
   const { t, f } = $derived(i18n)
   const nav = $derived([

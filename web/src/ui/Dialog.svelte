@@ -2,7 +2,7 @@
   import { X } from 'lucide'
   import type { Snippet } from 'svelte'
   import Button from './Button.svelte'
-  import { uiStrings } from './words'
+  import { uiStrings } from './i18n'
 
   interface Props {
     title: string

@@ -2,7 +2,7 @@
   import { X } from 'lucide'
   import Button from './Button.svelte'
   import { toasts } from './toasts.svelte'
-  import { uiStrings } from './words'
+  import { uiStrings } from './i18n'
 </script>
 
 <!-- Mount once per page. The live region always exists so that screen readers announce new toasts. -->

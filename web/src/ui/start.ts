@@ -1,6 +1,6 @@
 import { mount, type Component } from 'svelte'
 import { language } from './language.svelte'
-import { appearance } from './look.svelte'
+import { appearance } from './appearance.svelte'
 import './theme.css'
 
 /** Mounts a client's root component with the user's theme and language. */

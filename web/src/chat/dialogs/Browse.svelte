@@ -7,7 +7,7 @@
   import Icon from '../../ui/Icon.svelte'
   import Progress from '../../ui/Progress.svelte'
   import { toastOnError } from '../../ui/toasts.svelte'
-  import { getNavigation } from '../desk.svelte'
+  import { getNavigation } from '../navigation.svelte'
   import type { ChannelInfo, Workspace } from '../model/types'
   import { t } from '../t'
 

@@ -2,7 +2,7 @@
   import Button from '../../ui/Button.svelte'
   import Dialog from '../../ui/Dialog.svelte'
   import Field from '../../ui/Field.svelte'
-  import { getNavigation } from '../desk.svelte'
+  import { getNavigation } from '../navigation.svelte'
   import type { Problem, Workspace } from '../model/types'
   import { t } from '../t'
 

@@ -2,7 +2,7 @@
   import Button from '../../ui/Button.svelte'
   import Dialog from '../../ui/Dialog.svelte'
   import { language, languages, type Language } from '../../ui/language.svelte'
-  import { appearance, type Theme } from '../../ui/look.svelte'
+  import { appearance, type Theme } from '../../ui/appearance.svelte'
   import Notice from '../../ui/Notice.svelte'
   import Progress from '../../ui/Progress.svelte'
   import { toastOnError } from '../../ui/toasts.svelte'

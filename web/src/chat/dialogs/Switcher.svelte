@@ -1,9 +1,9 @@
 <script lang="ts">
   import { Hash, Lock, MessageSquare, Search } from 'lucide'
   import Icon from '../../ui/Icon.svelte'
-  import { uiStrings } from '../../ui/words'
+  import { uiStrings } from '../../ui/i18n'
   import Avatar from '../Avatar.svelte'
-  import { getNavigation } from '../desk.svelte'
+  import { getNavigation } from '../navigation.svelte'
   import type { ChannelInfo, Found, User, SearchHit, Workspace } from '../model/types'
   import { plain } from '../plain'
   import { t } from '../t'

@@ -4,7 +4,7 @@
   import Button from '../../ui/Button.svelte'
   import Popover from '../../ui/Popover.svelte'
   import Avatar from '../Avatar.svelte'
-  import { getNavigation } from '../desk.svelte'
+  import { getNavigation } from '../navigation.svelte'
   import type { Timeline, Workspace } from '../model/types'
   import { preferences } from '../preferences.svelte'
   import { t } from '../t'

@@ -1,6 +1,6 @@
 <script lang="ts">
   import type { Inline } from '../model/types'
-  import { getNavigation } from '../desk.svelte'
+  import { getNavigation } from '../navigation.svelte'
   import Line from './Line.svelte'
 
   /** Renders inline message content. All strings are inserted as text, never as HTML. */

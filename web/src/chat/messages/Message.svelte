@@ -4,7 +4,7 @@
   import Icon from '../../ui/Icon.svelte'
   import { toastOnError, toast } from '../../ui/toasts.svelte'
   import Avatar from '../Avatar.svelte'
-  import { getNavigation } from '../desk.svelte'
+  import { getNavigation } from '../navigation.svelte'
   import type { Message } from '../model/types'
   import { t } from '../t'
   import { formatShort, clock, formatFull } from '../time'

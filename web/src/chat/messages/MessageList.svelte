@@ -5,12 +5,12 @@
   import Empty from '../../ui/Empty.svelte'
   import Progress from '../../ui/Progress.svelte'
   import { toastOnError } from '../../ui/toasts.svelte'
-  import { getNavigation } from '../desk.svelte'
+  import { getNavigation } from '../navigation.svelte'
   import type { Message, Timeline } from '../model/types'
   import { plain } from '../plain'
   import { t } from '../t'
   import { dayName, dayOf } from '../time'
-  import { firstBelow, ScrollAnchor } from './hold'
+  import { firstBelow, ScrollAnchor } from './anchor'
   import MessageRow from './Message.svelte'
 
   interface Props {

@@ -52,7 +52,9 @@ export class Edges {
 
   update(urls: readonly string[]): void {
     const first = this.at(0)
-    const others = urls.map((u) => u.replace(/\/+$/, '')).filter((u) => /^https?:/.test(u) && u !== this.transport.origin)
+    const others = urls
+      .map((u) => u.replace(/\/+$/, ''))
+      .filter((u) => /^https?:/.test(u) && u !== this.transport.origin)
     this.#all = [this.transport.origin, ...new Set(others)]
     this.#first = Math.max(0, this.#all.indexOf(first))
   }
@@ -163,7 +165,13 @@ export class Api {
 }
 
 /** Sends one request to one edge, without retries. */
-export async function request<T>(transport: Transport, edge: string, method: string, path: string, call: RequestOptions = {}): Promise<T> {
+export async function request<T>(
+  transport: Transport,
+  edge: string,
+  method: string,
+  path: string,
+  call: RequestOptions = {},
+): Promise<T> {
   const query = new URLSearchParams()
   for (const [name, value] of Object.entries(call.query ?? {})) if (value !== undefined) query.set(name, String(value))
   const limit = AbortSignal.timeout(requestTimeoutMs)

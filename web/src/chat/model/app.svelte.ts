@@ -1,6 +1,6 @@
 import { Api, browser, PublicApi, Edges, sleep, type Transport } from './api'
 import { EmojiModel } from './emoji.svelte'
-import { deleteStore, openStore, type Store } from './keep'
+import { deleteStore, openStore, type Store } from './store'
 import { toApiError, ApiError } from './problem'
 import { openTabs } from './tabs'
 import type * as T from './types'
@@ -15,7 +15,12 @@ export interface Environment {
   tabs: (name: string, listener: (message: string) => void) => Tabs
 }
 
-const browserEnvironment: Environment = { transport: browser, store: openStore, deleteStore: deleteStore, tabs: openTabs }
+const browserEnvironment: Environment = {
+  transport: browser,
+  store: openStore,
+  deleteStore: deleteStore,
+  tabs: openTabs,
+}
 
 const listKey = 'parley:sessions'
 const retryIntervalMs = 5_000
@@ -83,7 +88,9 @@ export class AppModel implements T.App {
     const ids = new Set(sessions.map((s) => s.id))
     for (const w of this.workspaces) if (!ids.has(w.sessionInfo.session)) w.onSessionEnded()
     const known = new Set(this.workspaces.map((w) => w.sessionInfo.session))
-    await Promise.all(sessions.filter((s) => !known.has(s.id) && !s.away).map((s) => this.#openWorkspace(sessionInfoOf(s))))
+    await Promise.all(
+      sessions.filter((s) => !known.has(s.id) && !s.away).map((s) => this.#openWorkspace(sessionInfoOf(s))),
+    )
     return sessions.some((s) => s.away && !known.has(s.id))
   }
 

@@ -6,7 +6,11 @@ import type { Highlight } from './wire'
 export type ResolveUser = (name: string) => string | undefined
 
 /** Parses message text into blocks and highlights the given search matches. */
-export function parseBody(text: string, resolveUser: ResolveUser = () => undefined, found: readonly Highlight[] = []): Block[] {
+export function parseBody(
+  text: string,
+  resolveUser: ResolveUser = () => undefined,
+  found: readonly Highlight[] = [],
+): Block[] {
   const hits = new Hits(text, found)
   const builder = new BlockBuilder()
   let at = 0

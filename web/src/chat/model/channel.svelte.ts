@@ -1,5 +1,5 @@
 import type { Api } from './api'
-import type { Store, Row } from './keep'
+import type { Store, Row } from './store'
 import { fold } from './spans'
 import type { Channel } from './types'
 import type { WireChannel, WireReadState } from './wire'

@@ -1,5 +1,5 @@
 import { parseBody, mentionsUser } from './body'
-import type { UserModel, UserCache } from './people.svelte'
+import type { UserModel, UserCache } from './users.svelte'
 import type { Block, Message, MessageState } from './types'
 import type { Posted, WireMessage } from './wire'
 

@@ -1,5 +1,5 @@
 import { sleep } from './api'
-import type { Store, Row } from './keep'
+import type { Store, Row } from './store'
 import { MessageModel, type MessageContext } from './message.svelte'
 import { toApiError, ApiError } from './problem'
 import type { Posted, WireMessage } from './wire'
@@ -54,7 +54,10 @@ export class Outbox {
     const rows = (await this.store.all<QueuedMessage>('outbox')).sort(byId)
     const existing = new Map(this.items.map((m) => [m.key, m]))
     const acked = this.items.filter((m) => m.id)
-    this.items = [...acked, ...rows.filter((r) => !existing.get(r.id)?.id).map((r) => this.#toModel(r, existing.get(r.id)))]
+    this.items = [
+      ...acked,
+      ...rows.filter((r) => !existing.get(r.id)?.id).map((r) => this.#toModel(r, existing.get(r.id))),
+    ]
     void this.drain()
   }
 
@@ -145,7 +148,8 @@ export class Outbox {
       if (r.tried && Date.now() - r.tried > retryWindowMs) {
         throw new ApiError('conflict', 'this message may already have been sent; check the channel before retrying')
       }
-      if (!r.tried) await this.store.transact([], () => ({ put: [['outbox', { ...r, tried: Date.now() } as QueuedMessage]] }))
+      if (!r.tried)
+        await this.store.transact([], () => ({ put: [['outbox', { ...r, tried: Date.now() } as QueuedMessage]] }))
       const frame = { type: 'post', channel_id: r.channel, text: r.text, client_msg_id: r.id }
       const posted = await this.sender.request(r.root ? { ...frame, thread_root: r.root } : frame)
       m?.acked(posted)

@@ -116,7 +116,10 @@ export class Stream {
     if (!conn) return Promise.reject(new ApiError('offline', 'not connected to the server'))
     const id = String(++this.#ids)
     return new Promise<Posted>((resolve, reject) => {
-      const timer = setTimeout(() => this.#settleRequest(id, unknown('timed out waiting for the server to respond')), ackTimeoutMs)
+      const timer = setTimeout(
+        () => this.#settleRequest(id, unknown('timed out waiting for the server to respond')),
+        ackTimeoutMs,
+      )
       this.#pending.set(id, {
         resolve: (p) => (clearTimeout(timer), resolve(p)),
         reject: (t) => (clearTimeout(timer), reject(t)),
@@ -196,7 +199,8 @@ export class Stream {
 
   /** Rejects all pending requests with an unknown outcome, because the server may have applied them. */
   #rejectPending(): void {
-    for (const id of [...this.#pending.keys()]) this.#settleRequest(id, unknown('connection lost before the server responded'))
+    for (const id of [...this.#pending.keys()])
+      this.#settleRequest(id, unknown('connection lost before the server responded'))
   }
 
   #drop(conn: Connection): void {

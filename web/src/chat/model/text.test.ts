@@ -161,7 +161,9 @@ describe('a body', () => {
   })
 
   it('in one line has no marks', () => {
-    expect(toPlainText(parseBody('*ask* <@U2|x> in <#C1|ops>\n> `@ida`', nameOf), () => 'Sam')).toBe('ask @Sam in #ops @ida')
+    expect(toPlainText(parseBody('*ask* <@U2|x> in <#C1|ops>\n> `@ida`', nameOf), () => 'Sam')).toBe(
+      'ask @Sam in #ops @ida',
+    )
   })
 })
 

@@ -1,4 +1,4 @@
-import type { Store, Row } from './keep'
+import type { Store, Row } from './store'
 
 interface ThreadRow {
   /** The seq of the last reply read in this browser. */

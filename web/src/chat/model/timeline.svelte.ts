@@ -1,6 +1,6 @@
 import type { ChannelModel } from './channel.svelte'
 import type { MessageModel } from './message.svelte'
-import type { UserModel } from './people.svelte'
+import type { UserModel } from './users.svelte'
 import { toApiError } from './problem'
 import type { Message, ChannelTimeline, Thread } from './types'
 import type { WireMessage } from './wire'
@@ -15,7 +15,11 @@ export interface MessageRange {
 /** The workspace operations that a timeline depends on. */
 export interface Source {
   /** Loads the messages before, after or around a message. By default, it loads the newest. */
-  load(t: TimelineModel, place: { before?: string; after?: string; around?: string }, limit: number): Promise<MessageRange>
+  load(
+    t: TimelineModel,
+    place: { before?: string; after?: string; around?: string },
+    limit: number,
+  ): Promise<MessageRange>
   /**
    * Returns a promise while unread counts are loading. Opening at the end before then would mark everything as read.
    */

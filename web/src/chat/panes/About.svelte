@@ -5,7 +5,7 @@
   import Progress from '../../ui/Progress.svelte'
   import { toastOnError, toast } from '../../ui/toasts.svelte'
   import Avatar from '../Avatar.svelte'
-  import { getNavigation } from '../desk.svelte'
+  import { getNavigation } from '../navigation.svelte'
   import type { Channel, User, Problem, Workspace } from '../model/types'
   import { t } from '../t'
   import { dayName } from '../time'

@@ -2,7 +2,7 @@
   import { ArrowLeft, X } from 'lucide'
   import type { Snippet } from 'svelte'
   import Button from '../../ui/Button.svelte'
-  import { getNavigation } from '../desk.svelte'
+  import { getNavigation } from '../navigation.svelte'
   import { t } from '../t'
 
   /** The side pane next to the messages. On a phone, it replaces them. */

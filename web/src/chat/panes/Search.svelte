@@ -5,7 +5,7 @@
   import Notice from '../../ui/Notice.svelte'
   import Progress from '../../ui/Progress.svelte'
   import Avatar from '../Avatar.svelte'
-  import { getNavigation } from '../desk.svelte'
+  import { getNavigation } from '../navigation.svelte'
   import Body from '../messages/Body.svelte'
   import type { SearchHit, SearchPage, Workspace } from '../model/types'
   import { t } from '../t'

@@ -1,6 +1,6 @@
 import { call } from '../api/client'
 import type { OperatorToken, Peer, SigningKey } from '../api/types'
-import { i18n } from '../strings/words.svelte'
+import { i18n } from '../strings/i18n.svelte'
 import { text, type Action } from './action'
 
 export const transferLeader = (peers: Peer[]): Action => {

@@ -2,9 +2,9 @@ import { call } from '../api/client'
 import type { Convoy, Migration, PlacementPolicy, PlanRebalanceResponse } from '../api/types'
 import { phaseOf } from '../model/moves'
 import { parseList } from '../model/format'
-import { i18n } from '../strings/words.svelte'
+import { i18n } from '../strings/i18n.svelte'
 import { isSet, text, type Action } from './action'
-import { moveLimits, limitFields, rate } from './pace'
+import { moveLimits, limitFields, rate } from './limits'
 
 const pause = (m: Migration, paused: boolean): Action => ({
   title: paused ? i18n.t.actions.pause : i18n.t.actions.resume,

@@ -1,9 +1,9 @@
 import { call } from '../api/client'
 import type { MoveForecast, Workspace } from '../api/types'
 import { parseList } from '../model/format'
-import { i18n } from '../strings/words.svelte'
+import { i18n } from '../strings/i18n.svelte'
 import { isSet, timestampUs, text, type Action, type Field } from './action'
-import { moveLimits, limitFields } from './pace'
+import { moveLimits, limitFields } from './limits'
 
 const placementFields = (prefix: string): Field[] => {
   const { fields: t } = i18n.t

@@ -1,6 +1,6 @@
 import { listAll, client } from '../api/client'
 import type { Cell, Convoy, Migration, Peer, PlacementPolicy, Region, Sighting, Trend } from '../api/types'
-import { Poller } from './live.svelte'
+import { Poller } from './poller.svelte'
 import { hasEnded } from './moves'
 
 const pollIntervalMs = 3000

@@ -8,9 +8,9 @@
   import { toastOnError } from '../../ui/toasts.svelte'
   import { call } from '../api/client'
   import type { AuditEntry } from '../api/types'
-  import { Poller } from '../model/live.svelte'
+  import { Poller } from '../model/poller.svelte'
   import { route } from '../model/route.svelte'
-  import { i18n } from '../strings/words.svelte'
+  import { i18n } from '../strings/i18n.svelte'
   import Scroll from '../parts/Scroll.svelte'
 
   /** The audit log, newest entry first. */

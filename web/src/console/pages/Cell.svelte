@@ -1,15 +1,15 @@
 <script lang="ts">
   import Progress from '../../ui/Progress.svelte'
-  import { cordon, deleteCell, drainCell, protectCell, undrain, updateCell } from '../actions/places'
-  import { listAll as every } from '../api/client'
+  import { cordon, deleteCell, drainCell, protectCell, undrain, updateCell } from '../actions/topology'
+  import { listAll } from '../api/client'
   import type { CellHeat, Workspace } from '../api/types'
   import { drainOf, trends, type Fleet } from '../model/fleet.svelte'
   import { formatLabels } from '../model/format'
-  import { Poller } from '../model/live.svelte'
-  import { i18n } from '../strings/words.svelte'
+  import { Poller } from '../model/poller.svelte'
+  import { i18n } from '../strings/i18n.svelte'
   import Badge from '../parts/Badge.svelte'
   import Chart from '../parts/Chart.svelte'
-  import Convoy from '../parts/Convoy.svelte'
+  import Batch from '../parts/Batch.svelte'
   import Actions from '../parts/Actions.svelte'
   import Scroll from '../parts/Scroll.svelte'
 
@@ -48,7 +48,7 @@
     return new Poller<{ heat: CellHeat[]; busiest: Workspace[] }>(async (rpc) => {
       const [plan, list] = await Promise.all([
         rpc('PlanRebalance', {}),
-        every(async (token) => {
+        listAll(async (token) => {
           const r = await rpc('ListWorkspaces', { cell: of, page: { size: 1000, token } })
           return [r.workspaces, r.nextPageToken]
         }),
@@ -121,7 +121,7 @@
     <div class="actions"><Actions main of={id} {actions} /></div>
   </header>
 
-  {#if drain}<Convoy convoy={drain} />{/if}
+  {#if drain}<Batch convoy={drain} />{/if}
 
   <section class="card" aria-labelledby="use">
     <h2 id="use">{t.cell.use}</h2>

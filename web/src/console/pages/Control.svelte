@@ -3,10 +3,10 @@
   import Progress from '../../ui/Progress.svelte'
   import { dropKey, revokeToken, transferLeader } from '../actions/control'
   import { isUnhealthy } from '../model/fleet.svelte'
-  import { Poller } from '../model/live.svelte'
-  import { i18n } from '../strings/words.svelte'
+  import { Poller } from '../model/poller.svelte'
+  import { i18n } from '../strings/i18n.svelte'
   import Badge from '../parts/Badge.svelte'
-  import Do from '../parts/Do.svelte'
+  import ActionButton from '../parts/ActionButton.svelte'
   import Scroll from '../parts/Scroll.svelte'
 
   /** The control plane page: nodes, operator tokens and signing keys. */
@@ -28,7 +28,7 @@
 <header class="head">
   <h1 tabindex="-1">{t.control.title}</h1>
   <div class="actions">
-    {#if v && v.peers.length > 1}<Do action={transferLeader(v.peers)} done={poller.refresh} />{/if}
+    {#if v && v.peers.length > 1}<ActionButton action={transferLeader(v.peers)} done={poller.refresh} />{/if}
   </div>
 </header>
 
@@ -117,7 +117,7 @@
               <td>{f.when(o.createdUs)}</td>
               <td>{f.when(o.endsUs, t.never)}</td>
               <td>{f.when(o.usedUs, t.none)}</td>
-              <td class="number"><Do action={revokeToken(o)} done={poller.refresh} /></td>
+              <td class="number"><ActionButton action={revokeToken(o)} done={poller.refresh} /></td>
             </tr>
           {/each}
         </tbody>
@@ -145,7 +145,7 @@
               </th>
               <td>{f.when(k.notBeforeUs)}</td>
               <td>{f.when(k.notAfterUs)}</td>
-              <td class="number"><Do action={dropKey(k)} done={poller.refresh} /></td>
+              <td class="number"><ActionButton action={dropKey(k)} done={poller.refresh} /></td>
             </tr>
           {/each}
         </tbody>

@@ -3,9 +3,9 @@
   import { rebalance, setPolicy } from '../actions/moves'
   import type { Fleet } from '../model/fleet.svelte'
   import { hasEnded } from '../model/moves'
-  import { i18n } from '../strings/words.svelte'
-  import Convoy from '../parts/Convoy.svelte'
-  import Do from '../parts/Do.svelte'
+  import { i18n } from '../strings/i18n.svelte'
+  import Batch from '../parts/Batch.svelte'
+  import ActionButton from '../parts/ActionButton.svelte'
   import Move from '../parts/Move.svelte'
 
   /** The moves page: migration batches, current and past moves, and the rebalancing policy. */
@@ -20,13 +20,13 @@
 
 <header class="head">
   <h1 tabindex="-1">{t.move.title}</h1>
-  <div class="actions"><Do main action={rebalance()} /></div>
+  <div class="actions"><ActionButton main action={rebalance()} /></div>
 </header>
 
 {#if all.batches.length}
   <section aria-labelledby="convoys">
     <h2 id="convoys">{t.batch.title}</h2>
-    {#each all.batches.slice(0, batchesShown) as convoy (convoy.id)}<Convoy {convoy} />{/each}
+    {#each all.batches.slice(0, batchesShown) as convoy (convoy.id)}<Batch {convoy} />{/each}
   </section>
 {/if}
 
@@ -38,7 +38,7 @@
 <section class="card" aria-labelledby="policy">
   <header class="head">
     <h2 id="policy">{t.balance.policy}</h2>
-    <div class="actions"><Do action={setPolicy(p)} /></div>
+    <div class="actions"><ActionButton action={setPolicy(p)} /></div>
   </header>
   <dl class="facts">
     <div>

@@ -1,10 +1,10 @@
 <script lang="ts">
   import { Globe } from 'lucide'
   import Empty from '../../ui/Empty.svelte'
-  import { createCell, createRegion, deleteRegion, drainRegion, undrain, updateRegion } from '../actions/places'
+  import { createCell, createRegion, deleteRegion, drainRegion, undrain, updateRegion } from '../actions/topology'
   import type { Cell, Region } from '../api/types'
   import { drainOf, isReachable, trends, type Fleet } from '../model/fleet.svelte'
-  import { i18n } from '../strings/words.svelte'
+  import { i18n } from '../strings/i18n.svelte'
   import Badge from '../parts/Badge.svelte'
   import Chart from '../parts/Chart.svelte'
   import Actions from '../parts/Actions.svelte'

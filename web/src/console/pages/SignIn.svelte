@@ -3,7 +3,7 @@
   import Notice from '../../ui/Notice.svelte'
   import Progress from '../../ui/Progress.svelte'
   import { session } from '../model/session.svelte'
-  import { i18n } from '../strings/words.svelte'
+  import { i18n } from '../strings/i18n.svelte'
 
   /** The sign-in page. Opening a link only previews it; clicking the button redeems it. */
   const { t, f } = $derived(i18n)

@@ -10,12 +10,12 @@
   import { call } from '../api/client'
   import type { Workspace } from '../api/types'
   import { type Fleet } from '../model/fleet.svelte'
-  import { Poller } from '../model/live.svelte'
+  import { Poller } from '../model/poller.svelte'
   import { route } from '../model/route.svelte'
-  import { i18n } from '../strings/words.svelte'
+  import { i18n } from '../strings/i18n.svelte'
   import Badge from '../parts/Badge.svelte'
   import Choice from '../parts/Choice.svelte'
-  import Do from '../parts/Do.svelte'
+  import ActionButton from '../parts/ActionButton.svelte'
   import Scroll from '../parts/Scroll.svelte'
 
   /** The paginated workspace list. Only the first page is polled; later pages are loaded once. */
@@ -75,7 +75,7 @@
 <header class="head">
   <h1 tabindex="-1">{t.nav.workspaces}</h1>
   <div class="actions">
-    {#if all.regions.length}<Do
+    {#if all.regions.length}<ActionButton
         main
         action={createWorkspace(all.regions.map((r) => r.id ?? ''))}
         done={firstPage.refresh}

@@ -5,8 +5,8 @@
   import { change } from '../model/change.svelte'
   import { fleet } from '../model/fleet.svelte'
   import { session } from '../model/session.svelte'
-  import { i18n } from '../strings/words.svelte'
-  import Do from './Do.svelte'
+  import { i18n } from '../strings/i18n.svelte'
+  import ActionButton from './ActionButton.svelte'
 
   interface Props {
     actions: Action[]
@@ -39,7 +39,11 @@
 </script>
 
 <div class="actions">
-  {#each actions.slice(0, shown) as action, i (action.title)}<Do {action} main={main && i === 0} {done} />{/each}
+  {#each actions.slice(0, shown) as action, i (action.title)}<ActionButton
+      {action}
+      main={main && i === 0}
+      {done}
+    />{/each}
   {#if items.length}<Menu icon={Ellipsis} label="{i18n.t.more}: {of}" small={!main} {items} align="end" />{/if}
 </div>
 

@@ -5,10 +5,10 @@
   import Notice from '../../ui/Notice.svelte'
   import Progress from '../../ui/Progress.svelte'
   import { toast } from '../../ui/toasts.svelte'
-  import type { Action, Field as Asked } from '../actions/action'
+  import type { Action, Field as FieldSpec } from '../actions/action'
   import { change } from '../model/change.svelte'
   import { route } from '../model/route.svelte'
-  import { i18n } from '../strings/words.svelte'
+  import { i18n } from '../strings/i18n.svelte'
   import Choice from './Choice.svelte'
   import Verdicts from './Verdicts.svelte'
 
@@ -20,7 +20,7 @@
   const preview = $derived(change.error ? undefined : change.preview)
   const count = $derived(preview?.count ?? preview?.moves?.length ?? 0)
 
-  const fieldError = (field: Asked) =>
+  const fieldError = (field: FieldSpec) =>
     field.api && change.error?.field.startsWith(field.api) ? change.error.message : undefined
   const hasFieldError = $derived(fields.some(fieldError))
 

@@ -10,7 +10,7 @@
 <script lang="ts">
   import uPlot from 'uplot'
   import 'uplot/dist/uPlot.min.css'
-  import { i18n } from '../strings/words.svelte'
+  import { i18n } from '../strings/i18n.svelte'
 
   // A chart of one metric over the last hour. Without `full`, it is a sparkline for use in a table.
   let { at, line, full = false }: { at: number[]; line: Line; full?: boolean } = $props()

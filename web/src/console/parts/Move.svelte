@@ -3,7 +3,7 @@
   import { actionsOf } from '../actions/moves'
   import type { Migration } from '../api/types'
   import { hasEnded, remainingMs, pauseMs, phaseOf, progressOf, type Phase } from '../model/moves'
-  import { i18n } from '../strings/words.svelte'
+  import { i18n } from '../strings/i18n.svelte'
   import Actions from './Actions.svelte'
   import Badge from './Badge.svelte'
 

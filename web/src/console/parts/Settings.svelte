@@ -3,11 +3,11 @@
   import Button from '../../ui/Button.svelte'
   import Icon from '../../ui/Icon.svelte'
   import { language, languages, type Language } from '../../ui/language.svelte'
-  import { appearance, type Theme } from '../../ui/look.svelte'
+  import { appearance, type Theme } from '../../ui/appearance.svelte'
   import Popover from '../../ui/Popover.svelte'
   import { toastOnError } from '../../ui/toasts.svelte'
   import { session } from '../model/session.svelte'
-  import { i18n } from '../strings/words.svelte'
+  import { i18n } from '../strings/i18n.svelte'
   import Choice from './Choice.svelte'
 
   /** The account menu: session details, language, theme and sign-out. */

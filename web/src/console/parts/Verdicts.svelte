@@ -1,6 +1,6 @@
 <script lang="ts">
   import type { Verdict } from '../api/types'
-  import { i18n } from '../strings/words.svelte'
+  import { i18n } from '../strings/i18n.svelte'
   import Scroll from './Scroll.svelte'
 
   // A table of each cell's eligibility and placement score for a workspace.

@@ -1,6 +1,6 @@
 import { vi } from 'vitest'
 import { AppModel } from '../app.svelte'
-import { MemoryStore, type Store } from '../keep'
+import { MemoryStore, type Store } from '../store'
 import type { Tabs, WorkspaceModel } from '../workspace.svelte'
 import type { Server } from './server'
 

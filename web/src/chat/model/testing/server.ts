@@ -260,9 +260,7 @@ export class Server {
     if (part === 'members') return { user_ids: [...room.members] }
     if (!messageId) return page(room.messages, q)
     if (replies) return page(room.replies.get(messageId) ?? [], new URLSearchParams([['after', '0'], ...q]))
-    return (
-      room.messages.find((m) => m.message_id === messageId) ?? { kind: 'not_found', detail: 'message not found' }
-    )
+    return room.messages.find((m) => m.message_id === messageId) ?? { kind: 'not_found', detail: 'message not found' }
   }
 
   #mine(userId: string): Room[] {
@@ -283,7 +281,9 @@ export class Server {
       this.join(id, userId)
       return this.#show(this.#room(id), userId)
     }
-    const all = [...this.rooms.values()].filter((r) => r.members.has(userId) || (!r.info.private && (this.old || !q.has('mine'))))
+    const all = [...this.rooms.values()].filter(
+      (r) => r.members.has(userId) || (!r.info.private && (this.old || !q.has('mine'))),
+    )
     return { channels: all.filter((r) => r.info.name.includes(q.get('q') ?? '')).map((r) => this.#show(r, userId)) }
   }
 
@@ -396,7 +396,8 @@ export class Socket {
         this.server.mark(channel_id, this.userId, f.last_read_message_id ?? '')
         return this.emit({ type: 'ack', id })
       case 'post': {
-        if (this.server.rejectWith) return this.emit({ type: 'error', id, kind: 'invalid', detail: this.server.rejectWith })
+        if (this.server.rejectWith)
+          return this.emit({ type: 'error', id, kind: 'invalid', detail: this.server.rejectWith })
         const m = this.server.post(channel_id, this.userId, f.text ?? '', f.thread_root, f.client_msg_id)
         if (this.server.dropsAcks) return this.end()
         const log = this.server.rooms.get(channel_id)?.log ?? []

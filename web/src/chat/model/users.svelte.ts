@@ -1,5 +1,5 @@
 import { sleep, type Api } from './api'
-import type { Store } from './keep'
+import type { Store } from './store'
 import { fold } from './spans'
 import type { User, Presence } from './types'
 import type { WireUser } from './wire'

@@ -3,8 +3,8 @@
   import { stopBatch } from '../actions/moves'
   import type { Convoy } from '../api/types'
   import { batchRemainingMs } from '../model/moves'
-  import { i18n } from '../strings/words.svelte'
-  import Do from './Do.svelte'
+  import { i18n } from '../strings/i18n.svelte'
+  import ActionButton from './ActionButton.svelte'
 
   /** A card for a migration batch: a drain or a rebalance plan. */
   let { convoy: c }: { convoy: Convoy } = $props()
@@ -24,7 +24,7 @@
   <header class="head">
     <h3>{title}</h3>
     <div class="actions">
-      {#if !ended}<Do action={stopBatch(c)} />{/if}
+      {#if !ended}<ActionButton action={stopBatch(c)} />{/if}
     </div>
   </header>
   {#if !ended}<Progress label={title} max={Math.max(1, c.workspaces ?? 0)} value={c.moved ?? 0} />{/if}

@@ -1,6 +1,6 @@
 import { createContext } from 'svelte'
 import { MediaQuery } from 'svelte/reactivity'
-import { currentRoute, emptyRoute, formatRoute, type Pane, type Route } from './address'
+import { currentRoute, emptyRoute, formatRoute, type Pane, type Route } from './route'
 import type { App, Channel, Message, Workspace } from './model/types'
 
 export type DialogName = 'switcher' | 'browse' | 'create' | 'preferences' | 'keys'

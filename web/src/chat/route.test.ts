@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { emptyRoute, parseRoute, formatRoute, type Route } from './address'
+import { emptyRoute, parseRoute, formatRoute, type Route } from './route'
 
 const at = (path: string) => parseRoute(new URL(path, 'https://chat.example.org'))
 

@@ -1,4 +1,4 @@
-import type { Navigation } from './desk.svelte'
+import type { Navigation } from './navigation.svelte'
 import type { Message, Notice, Workspace } from './model/types'
 import { plain } from './plain'
 import { preferences } from './preferences.svelte'

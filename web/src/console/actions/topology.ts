@@ -1,9 +1,9 @@
 import { call } from '../api/client'
 import type { Cell, Region } from '../api/types'
 import { parseLabels, parseList, formatLabels } from '../model/format'
-import { i18n } from '../strings/words.svelte'
+import { i18n } from '../strings/i18n.svelte'
 import { digits, isSet, text, type Action, type Field, type Values } from './action'
-import { moveLimits, limitFields } from './pace'
+import { moveLimits, limitFields } from './limits'
 
 const etcdField = (): Field => ({
   key: 'etcd',

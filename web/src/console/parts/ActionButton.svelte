@@ -4,7 +4,7 @@
   import { change } from '../model/change.svelte'
   import { fleet } from '../model/fleet.svelte'
   import { session } from '../model/session.svelte'
-  import { i18n } from '../strings/words.svelte'
+  import { i18n } from '../strings/i18n.svelte'
 
   interface Props {
     action: Action

@@ -1,4 +1,4 @@
-import type { Store, Row, Table, Writes } from './keep'
+import type { Store, Row, Table, Writes } from './store'
 import type { WireMessage } from './wire'
 
 /** The newest messages of a channel or thread, with no gaps. */

@@ -1,7 +1,7 @@
 import { sleep, type Api } from './api'
 import type { ChannelModel, Channels } from './channel.svelte'
 import { toApiError } from './problem'
-import type { Timelines } from './rooms.svelte'
+import type { Timelines } from './timelines.svelte'
 import type { Stream } from './stream'
 import type { Threads } from './threads'
 import type { TimelineModel } from './timeline.svelte'
@@ -137,7 +137,9 @@ export class ReadState {
    */
   countsReady(): Promise<void> | undefined {
     if (this.#loaded) return undefined
-    this.#first ??= Promise.race([this.load().catch(() => undefined), sleep(initialLoadTimeoutMs)]).then(() => void (this.#loaded = true))
+    this.#first ??= Promise.race([this.load().catch(() => undefined), sleep(initialLoadTimeoutMs)]).then(
+      () => void (this.#loaded = true),
+    )
     return this.#first
   }
 

@@ -1,6 +1,6 @@
 import { ApiError } from '../api/client'
 import { parseBytes } from '../model/format'
-import { i18n } from '../strings/words.svelte'
+import { i18n } from '../strings/i18n.svelte'
 import { text, type Field, type Values } from './action'
 
 /** Returns the form fields for a move's maximum write pause and copy rate limit. */
