@@ -41,7 +41,7 @@ func PhraseOf(s string) (p Phrase, ok bool) {
 func (p Phrase) In(t text.Text) (found []Span) {
 	n := len(p.Words)
 	for i := 0; n > 0 && i+n <= len(t.Words); i++ {
-		if p.at(t.Words[i : i+n]) {
+		if p.matchesWords(t.Words[i : i+n]) {
 			found = append(found, Span{t.Words[i].Start, t.Words[i+n-1].End})
 		}
 	}
@@ -53,7 +53,7 @@ func (p Phrase) In(t text.Text) (found []Span) {
 	return found
 }
 
-func (p Phrase) at(words []text.Token) bool {
+func (p Phrase) matchesWords(words []text.Token) bool {
 	for i, w := range words {
 		if w.Term != p.Words[i] {
 			return false
@@ -62,8 +62,8 @@ func (p Phrase) at(words []text.Token) bool {
 	return true
 }
 
-// merged sorts spans and joins those that touch.
-func merged(spans []Span) []Span {
+// mergeSpans sorts spans and joins those that touch.
+func mergeSpans(spans []Span) []Span {
 	slices.SortFunc(spans, func(a, b Span) int { return cmp.Or(a.Start-b.Start, a.End-b.End) })
 	out := spans[:0]
 	for _, s := range spans {

@@ -165,7 +165,7 @@ func (q *Query) Match(t text.Text) (where []Span, ok bool) {
 		}
 		where = append(where, found...)
 	}
-	return merged(where), true
+	return mergeSpans(where), true
 }
 
 // Reaches reports whether messages of a year may be found.

@@ -39,8 +39,8 @@ type Config struct {
 }
 
 const (
-	openNormal = 32
-	openMost   = 1_000
+	defaultOpenMax = 32
+	openMaxLimit   = 1_000
 	// analysers is how many documents are prepared at once, over all indexes.
 	analysers = 2
 )
@@ -51,8 +51,8 @@ func (c Config) Validate() error {
 	if c.Dir == "" {
 		faults = append(faults, problem.Field("dir", "must name a directory for the search indexes"))
 	}
-	if c.OpenMax < 0 || c.OpenMax > openMost {
-		faults = append(faults, problem.Field("open_max", "must be 1 to %d, not %d", openMost, c.OpenMax))
+	if c.OpenMax < 0 || c.OpenMax > openMaxLimit {
+		faults = append(faults, problem.Field("open_max", "must be 1 to %d, not %d", openMaxLimit, c.OpenMax))
 	}
 	return errors.Join(faults...)
 }
@@ -64,10 +64,10 @@ type DB struct {
 
 	// mu guards what follows, and is held while an index is opened or closed, so that
 	// none is open twice. Locks are taken in the order mu, part.writes.
-	mu     sync.Mutex
-	parts  map[key]*part
-	uses   uint64 // counts, for part.used
-	closed bool
+	mu      sync.Mutex
+	indexes map[key]*yearIndex
+	uses    uint64 // counts, for part.used
+	closed  bool
 }
 
 var _ search.Index = (*DB)(nil)
@@ -81,7 +81,7 @@ type key struct {
 // Open opens the directory. Indexes are opened when they are needed.
 func Open(cfg Config) (*DB, error) {
 	if cfg.OpenMax == 0 {
-		cfg.OpenMax = openNormal
+		cfg.OpenMax = defaultOpenMax
 	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
@@ -92,7 +92,7 @@ func Open(cfg Config) (*DB, error) {
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, problem.Wrap(err, problem.Internal, "the directory %s can't be made", cfg.Dir)
 	}
-	return &DB{cfg: cfg, queue: index.NewAnalysisQueue(analysers), parts: map[key]*part{}}, nil
+	return &DB{cfg: cfg, queue: index.NewAnalysisQueue(analysers), indexes: map[key]*yearIndex{}}, nil
 }
 
 // Close waits for what is under way and closes all indexes. It is called once.
@@ -101,10 +101,10 @@ func (d *DB) Close() error {
 	defer d.mu.Unlock()
 	d.closed = true
 	var err error
-	for k, p := range d.parts {
+	for k, p := range d.indexes {
 		p.idle.Wait()
 		err = errors.Join(err, p.close())
-		delete(d.parts, k)
+		delete(d.indexes, k)
 	}
 	d.queue.Close()
 	return err
@@ -112,7 +112,7 @@ func (d *DB) Close() error {
 
 func yearOf(us int64) int { return time.UnixMicro(us).UTC().Year() }
 
-func (d *DB) placeDir(p topology.Place) (string, error) {
+func (d *DB) generationDir(p topology.Place) (string, error) {
 	ws := url.PathEscape(string(p.Workspace))
 	if !filepath.IsLocal(ws) || ws == "." {
 		return "", problem.Field("workspace", "%q can't name a directory", p.Workspace)
@@ -120,10 +120,10 @@ func (d *DB) placeDir(p topology.Place) (string, error) {
 	return filepath.Join(d.cfg.Dir, ws, strconv.FormatUint(uint64(p.Generation), 10)), nil
 }
 
-// use gives an index that stays open until done is called. One that is not there
+// acquire gives an index that stays open until done is called. One that is not there
 // is made, or, without make, is nil.
-func (d *DB) use(k key, create bool) (p *part, done func(), err error) {
-	dir, err := d.placeDir(k.place)
+func (d *DB) acquire(k key, create bool) (p *yearIndex, done func(), err error) {
+	dir, err := d.generationDir(k.place)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -133,62 +133,62 @@ func (d *DB) use(k key, create bool) (p *part, done func(), err error) {
 	if d.closed {
 		return nil, nil, problem.New(problem.Unavailable, "the search index is closed")
 	}
-	if p = d.parts[k]; p != nil && p.broken.Load() {
-		if p.users > 0 {
+	if p = d.indexes[k]; p != nil && p.broken.Load() {
+		if p.refs > 0 {
 			return nil, nil, problem.New(problem.Unavailable, "the search index failed, and is opened anew when all have left it")
 		}
-		d.drop(k, p)
+		d.closeIndex(k, p)
 		p = nil
 	}
 	if p == nil {
 		if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) && !create {
 			return nil, func() {}, nil
 		}
-		d.makeRoom()
-		if p, err = openPart(dir, d.queue); err != nil {
+		d.evictIdle()
+		if p, err = openIndex(dir, d.queue); err != nil {
 			return nil, nil, problem.Wrap(err, problem.Unavailable,
 				"the search index %s can't be opened; if it is damaged, remove it and run `parley cell search rebuild`", dir)
 		}
-		d.parts[k] = p
+		d.indexes[k] = p
 	}
 	d.uses++
-	p.used = d.uses
-	p.users++
+	p.lastUsed = d.uses
+	p.refs++
 	p.idle.Add(1)
 	return p, func() { d.release(p) }, nil
 }
 
-func (d *DB) release(p *part) {
+func (d *DB) release(p *yearIndex) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	p.users--
+	p.refs--
 	p.idle.Done()
 }
 
-// makeRoom closes the index that was not used for longest, if there are too many
+// evictIdle closes the index that was not used for longest, if there are too many
 // and one is idle. mu is held.
-func (d *DB) makeRoom() {
-	for len(d.parts) >= d.cfg.OpenMax {
+func (d *DB) evictIdle() {
+	for len(d.indexes) >= d.cfg.OpenMax {
 		var oldest key
-		var found *part
-		for k, p := range d.parts {
-			if p.users == 0 && (found == nil || p.used < found.used) {
+		var found *yearIndex
+		for k, p := range d.indexes {
+			if p.refs == 0 && (found == nil || p.lastUsed < found.lastUsed) {
 				oldest, found = k, p
 			}
 		}
 		if found == nil {
 			return // all are at work: their users are bounded elsewhere
 		}
-		d.drop(oldest, found)
+		d.closeIndex(oldest, found)
 	}
 }
 
-// with does something with an index, as use gives it.
+// withIndex does something with an index, as use gives it.
 //
 // Scorch panics when it reads a segment that it could not write, as on a full disk.
 // Such an index is closed, and opened anew.
-func (d *DB) with(k key, create bool, do func(p *part) error) (err error) {
-	p, done, err := d.use(k, create)
+func (d *DB) withIndex(k key, create bool, do func(p *yearIndex) error) (err error) {
+	p, done, err := d.acquire(k, create)
 	if err != nil || p == nil {
 		return err
 	}
@@ -202,9 +202,9 @@ func (d *DB) with(k key, create bool, do func(p *part) error) (err error) {
 	return do(p)
 }
 
-// drop closes an idle index. mu is held.
-func (d *DB) drop(k key, p *part) {
-	delete(d.parts, k)
+// closeIndex closes an idle index. mu is held.
+func (d *DB) closeIndex(k key, p *yearIndex) {
+	delete(d.indexes, k)
 	if err := p.close(); err != nil {
 		d.cfg.Log.Warn("a search index was not closed cleanly", "workspace", k.place.Workspace, "err", err)
 	}
@@ -212,7 +212,7 @@ func (d *DB) drop(k key, p *part) {
 
 // years are those that a place has indexes of, newest first.
 func (d *DB) years(p topology.Place) ([]int, error) {
-	dir, err := d.placeDir(p)
+	dir, err := d.generationDir(p)
 	if err != nil {
 		return nil, err
 	}
@@ -234,21 +234,21 @@ func (d *DB) years(p topology.Place) ([]int, error) {
 // Put implements search.Index. It refuses nothing.
 func (d *DB) Put(ctx context.Context, docs []search.Doc) error {
 	var order []key
-	byPart := map[key][]*search.Doc{}
+	byIndex := map[key][]*search.Doc{}
 	for i := range docs {
 		k := key{docs[i].Channel.Place, yearOf(docs[i].TS)}
-		if byPart[k] == nil {
+		if byIndex[k] == nil {
 			order = append(order, k)
 		}
-		byPart[k] = append(byPart[k], &docs[i])
+		byIndex[k] = append(byIndex[k], &docs[i])
 	}
 	now := time.Now()
 	for _, k := range order {
 		if err := ctx.Err(); err != nil {
 			return problem.Wrap(err, problem.Unavailable, "the index was not written in the time there was")
 		}
-		err := d.with(k, true, func(p *part) error {
-			if err := p.put(byPart[k], now); err != nil {
+		err := d.withIndex(k, true, func(p *yearIndex) error {
+			if err := p.put(byIndex[k], now); err != nil {
 				return problem.Wrap(err, problem.Unavailable, "the search index can't be written")
 			}
 			return nil
@@ -270,7 +270,7 @@ func (d *DB) Sweep(ctx context.Context, place topology.Place, before time.Time, 
 		if err := ctx.Err(); err != nil {
 			return n, problem.Wrap(err, problem.Unavailable, "the index was not swept in the time there was")
 		}
-		swept, err := d.sweepPart(ctx, key{place, year}, before, limit-n)
+		swept, err := d.sweepIndex(ctx, key{place, year}, before, limit-n)
 		if n += swept; err != nil || n >= limit {
 			return n, err
 		}
@@ -278,10 +278,10 @@ func (d *DB) Sweep(ctx context.Context, place topology.Place, before time.Time, 
 	return n, nil
 }
 
-func (d *DB) sweepPart(ctx context.Context, k key, before time.Time, limit int) (int, error) {
+func (d *DB) sweepIndex(ctx context.Context, k key, before time.Time, limit int) (int, error) {
 	var n int
 	var empty bool
-	err := d.with(k, false, func(p *part) (err error) {
+	err := d.withIndex(k, false, func(p *yearIndex) (err error) {
 		if n, empty, err = p.sweep(ctx, before, limit); err != nil {
 			err = problem.Wrap(err, problem.Unavailable, "the search index can't be swept")
 		}
@@ -291,24 +291,24 @@ func (d *DB) sweepPart(ctx context.Context, k key, before time.Time, limit int) 
 		return n, err
 	}
 	if empty {
-		d.remove(k)
+		d.removeIfEmpty(k)
 	}
 	return n, nil
 }
 
-// remove takes an empty index off the disk, unless somebody uses it.
-func (d *DB) remove(k key) {
-	dir, err := d.placeDir(k.place)
+// removeIfEmpty takes an empty index off the disk, unless somebody uses it.
+func (d *DB) removeIfEmpty(k key) {
+	dir, err := d.generationDir(k.place)
 	if err != nil {
 		return
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	p := d.parts[k]
-	if p == nil || p.users > 0 || !p.empty() {
+	p := d.indexes[k]
+	if p == nil || p.refs > 0 || !p.empty() {
 		return
 	}
-	d.drop(k, p)
+	d.closeIndex(k, p)
 	if err := os.RemoveAll(filepath.Join(dir, strconv.Itoa(k.year))); err != nil {
 		d.cfg.Log.Warn("an empty search index was not removed", "workspace", k.place.Workspace, "err", err)
 	}

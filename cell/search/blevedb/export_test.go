@@ -15,7 +15,7 @@ func DocumentOf(d *search.Doc) *document.Document { return documentOf(d, time.No
 func (d *DB) Break() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, p := range d.parts {
+	for _, p := range d.indexes {
 		if err := p.engine.Close(); err != nil {
 			return err
 		}

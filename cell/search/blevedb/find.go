@@ -20,7 +20,7 @@ func (d *DB) Find(ctx context.Context, q search.Query) ([]search.Hit, error) {
 	if err != nil || q.Limit <= 0 {
 		return nil, err
 	}
-	best := top{order: q.Order, limit: q.Limit}
+	best := topHits{order: q.Order, limit: q.Limit}
 	for _, year := range years {
 		if q.Order == search.Newest && len(best.hits) == q.Limit {
 			break
@@ -35,11 +35,11 @@ func (d *DB) Find(ctx context.Context, q search.Query) ([]search.Hit, error) {
 	return best.hits, nil
 }
 
-func (d *DB) findIn(ctx context.Context, k key, q search.Query, best *top) error {
-	want := newWanted(q)
-	return d.with(k, false, func(p *part) error {
-		err := p.each(ctx, q, func(f *facts, score float64) {
-			if want.has(f, score) {
+func (d *DB) findIn(ctx context.Context, k key, q search.Query, best *topHits) error {
+	want := newFilter(q)
+	return d.withIndex(k, false, func(p *yearIndex) error {
+		err := p.each(ctx, q, func(f *docMeta, score float64) {
+			if want.accepts(f, score) {
 				best.add(search.Hit{Point: f.point(score), Channel: f.channel, Seq: f.seq, Root: f.root})
 			}
 		})
@@ -53,14 +53,14 @@ func (d *DB) findIn(ctx context.Context, k key, q search.Query, best *top) error
 	})
 }
 
-// wanted is what a query asks for beside its phrases.
-type wanted struct {
+// filter is what a query asks for beside its phrases.
+type filter struct {
 	search.Query
 	mine, channels map[topology.ChannelID]bool
 }
 
-func newWanted(q search.Query) wanted {
-	return wanted{q, set(q.Mine), set(q.Channels)}
+func newFilter(q search.Query) filter {
+	return filter{q, set(q.Mine), set(q.Channels)}
 }
 
 func set(chs []topology.ChannelID) map[topology.ChannelID]bool {
@@ -71,7 +71,7 @@ func set(chs []topology.ChannelID) map[topology.ChannelID]bool {
 	return m
 }
 
-func (w *wanted) has(f *facts, score float64) bool {
+func (w *filter) accepts(f *docMeta, score float64) bool {
 	switch {
 	case f.gone, f.ts < w.From, w.To != 0 && f.ts >= w.To:
 		return false
@@ -84,14 +84,14 @@ func (w *wanted) has(f *facts, score float64) bool {
 	}
 }
 
-// top keeps the first hits in an order.
-type top struct {
+// topHits keeps the first hits in an order.
+type topHits struct {
 	order search.Order
 	limit int
 	hits  []search.Hit
 }
 
-func (t *top) add(h search.Hit) {
+func (t *topHits) add(h search.Hit) {
 	at, _ := slices.BinarySearchFunc(t.hits, h, func(a, b search.Hit) int {
 		if t.order.Less(a.Point, b.Point) {
 			return -1
@@ -107,11 +107,11 @@ func (t *top) add(h search.Hit) {
 	t.hits = slices.Insert(t.hits, at, h)
 }
 
-// checkEvery is how many documents are looked at between looks at the clock.
-const checkEvery = 512
+// ctxCheckInterval is how many documents are looked at between looks at the clock.
+const ctxCheckInterval = 512
 
 // each hands over every document with the query's phrases and authors.
-func (p *part) each(ctx context.Context, q search.Query, take func(*facts, float64)) (err error) {
+func (p *yearIndex) each(ctx context.Context, q search.Query, visit func(*docMeta, float64)) (err error) {
 	r, err := p.engine.Reader()
 	if err != nil {
 		return err
@@ -121,7 +121,7 @@ func (p *part) each(ctx context.Context, q search.Query, take func(*facts, float
 			err = e
 		}
 	}()
-	look, err := newLookup(r)
+	metas, err := newMetaReader(r)
 	if err != nil {
 		return err
 	}
@@ -141,18 +141,18 @@ func (p *part) each(ctx context.Context, q search.Query, take func(*facts, float
 	}()
 	state := &bleve.SearchContext{DocumentMatchPool: bleve.NewDocumentMatchPool(s.DocumentMatchPoolSize()+1, 0), IndexReader: r}
 	for n := 0; ; n++ {
-		if n%checkEvery == 0 && ctx.Err() != nil {
+		if n%ctxCheckInterval == 0 && ctx.Err() != nil {
 			return ctx.Err()
 		}
 		m, err := s.Next(state)
 		if err != nil || m == nil {
 			return err
 		}
-		f, err := look.of(m.IndexInternalID)
+		f, err := metas.byInternalID(m.IndexInternalID)
 		if err != nil {
 			return err
 		}
-		take(&f, m.Score)
+		visit(&f, m.Score)
 		state.DocumentMatchPool.Put(m)
 	}
 }
@@ -165,9 +165,9 @@ type builder struct {
 	err  error
 }
 
-// channelsTerms is up to how many channels are looked up as terms; more are sorted
+// maxChannelTerms is up to how many channels are looked up as terms; more are sorted
 // out hit by hit.
-const channelsTerms = 64
+const maxChannelTerms = 64
 
 func (b *builder) query(q search.Query) (bleve.Searcher, error) { //nolint:ireturn // as keep
 	var must, not []bleve.Searcher
@@ -175,32 +175,32 @@ func (b *builder) query(q search.Query) (bleve.Searcher, error) { //nolint:iretu
 		must = append(must, b.phrase(p))
 	}
 	if len(q.Authors) > 0 {
-		must = append(must, b.anyOf(fieldAuthor, texts(q.Authors), 0))
+		must = append(must, b.anyOf(fieldAuthor, toStrings(q.Authors), 0))
 	}
-	if n := len(q.Channels); n > 0 && n <= channelsTerms {
-		must = append(must, b.anyOf(fieldChannel, texts(q.Channels), 0))
+	if n := len(q.Channels); n > 0 && n <= maxChannelTerms {
+		must = append(must, b.anyOf(fieldChannel, toStrings(q.Channels), 0))
 	}
 	for _, p := range q.None {
 		not = append(not, b.phrase(p))
 	}
 	if len(must) == 0 {
-		must = append(must, b.keep(searcher.NewMatchAllSearcher(b.ctx, b.r, 0, b.opts)))
+		must = append(must, b.check(searcher.NewMatchAllSearcher(b.ctx, b.r, 0, b.opts)))
 	}
 	if b.err != nil {
 		return nil, b.err
 	}
-	all := b.keep(searcher.NewConjunctionSearcher(b.ctx, b.r, must, b.opts))
+	all := b.check(searcher.NewConjunctionSearcher(b.ctx, b.r, must, b.opts))
 	if len(not) == 0 || b.err != nil {
 		return all, b.err
 	}
-	none := b.keep(searcher.NewDisjunctionSearcher(b.ctx, b.r, not, 1, b.opts))
+	none := b.check(searcher.NewDisjunctionSearcher(b.ctx, b.r, not, 1, b.opts))
 	if b.err != nil {
 		return nil, b.err
 	}
 	return searcher.NewBooleanSearcher(b.ctx, b.r, all, nil, none, b.opts)
 }
 
-func texts[S ~string](in []S) []string {
+func toStrings[S ~string](in []S) []string {
 	out := make([]string, len(in))
 	for i, s := range in {
 		out[i] = string(s)
@@ -208,8 +208,8 @@ func texts[S ~string](in []S) []string {
 	return out
 }
 
-// keep notes the first error.
-func (b *builder) keep(s bleve.Searcher, err error) bleve.Searcher { //nolint:ireturn // Bleve has no other type for it
+// check notes the first error.
+func (b *builder) check(s bleve.Searcher, err error) bleve.Searcher { //nolint:ireturn // Bleve has no other type for it
 	if b.err == nil {
 		b.err = err
 	}
@@ -221,9 +221,9 @@ func (b *builder) phrase(p search.Phrase) bleve.Searcher { //nolint:ireturn // a
 	switch len(p.Words) {
 	case 0:
 	case 1:
-		either = append(either, b.keep(searcher.NewTermSearcher(b.ctx, b.r, p.Words[0], fieldWords, 1, b.opts)))
+		either = append(either, b.check(searcher.NewTermSearcher(b.ctx, b.r, p.Words[0], fieldWords, 1, b.opts)))
 	default:
-		either = append(either, b.keep(searcher.NewPhraseSearcher(b.ctx, b.r, p.Words, 0, false, fieldWords, 1, b.opts)))
+		either = append(either, b.check(searcher.NewPhraseSearcher(b.ctx, b.r, p.Words, 0, false, fieldWords, 1, b.opts)))
 	}
 	if len(p.Any) > 0 {
 		either = append(either, b.anyOf(fieldExtras, p.Any, 1))
@@ -231,16 +231,16 @@ func (b *builder) phrase(p search.Phrase) bleve.Searcher { //nolint:ireturn // a
 	if len(either) == 1 || b.err != nil {
 		return either[0]
 	}
-	return b.keep(searcher.NewDisjunctionSearcher(b.ctx, b.r, either, 1, b.opts))
+	return b.check(searcher.NewDisjunctionSearcher(b.ctx, b.r, either, 1, b.opts))
 }
 
 func (b *builder) anyOf(field string, terms []string, boost float64) bleve.Searcher { //nolint:ireturn // as keep
 	var some []bleve.Searcher
 	for _, t := range terms {
-		some = append(some, b.keep(searcher.NewTermSearcher(b.ctx, b.r, t, field, boost, b.opts)))
+		some = append(some, b.check(searcher.NewTermSearcher(b.ctx, b.r, t, field, boost, b.opts)))
 	}
 	if b.err != nil {
 		return nil
 	}
-	return b.keep(searcher.NewDisjunctionSearcher(b.ctx, b.r, some, 1, b.opts))
+	return b.check(searcher.NewDisjunctionSearcher(b.ctx, b.r, some, 1, b.opts))
 }

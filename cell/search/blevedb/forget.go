@@ -21,10 +21,10 @@ import (
 var _ purge.Index = (*DB)(nil)
 
 const (
-	// forgetFound documents are looked up before they are deleted, forgetBatch at a time:
+	// deleteScanLimit documents are looked up before they are deleted, forgetBatch at a time:
 	// a put waits for that long.
-	forgetFound = 100_000
-	forgetBatch = 2000
+	deleteScanLimit = 100_000
+	deleteBatchSize = 2000
 )
 
 // ForgetDocs implements purge.Index. All of a place is its files.
@@ -38,7 +38,7 @@ func (d *DB) ForgetDocs(ctx context.Context, place topology.Place, chs []topolog
 		if chs == nil {
 			err = d.removeAll(k)
 		} else {
-			err = d.with(k, false, func(p *part) error { return p.forget(ctx, set(chs)) })
+			err = d.withIndex(k, false, func(p *yearIndex) error { return p.deleteChannels(ctx, set(chs)) })
 		}
 		if err != nil {
 			return problem.Wrap(err, problem.Unavailable, "the search index could not forget")
@@ -49,17 +49,17 @@ func (d *DB) ForgetDocs(ctx context.Context, place topology.Place, chs []topolog
 
 // removeAll takes an index off the disk. One that is used is to be tried again.
 func (d *DB) removeAll(k key) error {
-	dir, err := d.placeDir(k.place)
+	dir, err := d.generationDir(k.place)
 	if err != nil {
 		return err
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if p := d.parts[k]; p != nil {
-		if p.users > 0 {
+	if p := d.indexes[k]; p != nil {
+		if p.refs > 0 {
 			return problem.New(problem.Unavailable, "the index is used at the moment")
 		}
-		d.drop(k, p)
+		d.closeIndex(k, p)
 	}
 	if err := os.RemoveAll(filepath.Join(dir, strconv.Itoa(k.year))); err != nil {
 		return err
@@ -70,26 +70,26 @@ func (d *DB) removeAll(k key) error {
 	return nil
 }
 
-// forget deletes the documents of channels, those of deleted messages too.
-func (p *part) forget(ctx context.Context, chs map[topology.ChannelID]bool) error {
+// deleteChannels deletes the documents of channels, those of deleted messages too.
+func (p *yearIndex) deleteChannels(ctx context.Context, chs map[topology.ChannelID]bool) error {
 	for {
 		var ids []string
-		err := p.each(ctx, search.Query{Everything: true}, func(f *facts, _ float64) {
-			if chs[f.channel] && len(ids) < forgetFound {
+		err := p.each(ctx, search.Query{Everything: true}, func(f *docMeta, _ float64) {
+			if chs[f.channel] && len(ids) < deleteScanLimit {
 				ids = append(ids, string(f.id))
 			}
 		})
 		if err != nil || len(ids) == 0 {
 			return err
 		}
-		for some := range slices.Chunk(ids, forgetBatch) {
+		for some := range slices.Chunk(ids, deleteBatchSize) {
 			b := index.NewBatch()
 			for _, id := range some {
 				b.Delete(id)
 			}
-			p.writes.Lock()
+			p.writeMu.Lock()
 			err := p.engine.Batch(b)
-			p.writes.Unlock()
+			p.writeMu.Unlock()
 			if err != nil {
 				return err
 			}
@@ -99,7 +99,7 @@ func (p *part) forget(ctx context.Context, chs map[topology.ChannelID]bool) erro
 
 // EachIndexed implements purge.Index.
 func (d *DB) EachIndexed(ctx context.Context, found func(topology.ChannelRef) error) error {
-	places, err := d.places()
+	places, err := d.listGenerations()
 	if err != nil {
 		return err
 	}
@@ -110,8 +110,8 @@ func (d *DB) EachIndexed(ctx context.Context, found func(topology.ChannelRef) er
 		}
 		in := map[topology.ChannelID]bool{}
 		for _, year := range years {
-			err := d.with(key{place, year}, false, func(p *part) error {
-				return p.each(ctx, search.Query{Everything: true}, func(f *facts, _ float64) { in[f.channel] = true })
+			err := d.withIndex(key{place, year}, false, func(p *yearIndex) error {
+				return p.each(ctx, search.Query{Everything: true}, func(f *docMeta, _ float64) { in[f.channel] = true })
 			})
 			if err != nil {
 				return problem.Wrap(err, problem.Unavailable, "the search index can't be read")
@@ -126,8 +126,8 @@ func (d *DB) EachIndexed(ctx context.Context, found func(topology.ChannelRef) er
 	return nil
 }
 
-// places are those that have indexes.
-func (d *DB) places() (out []topology.Place, err error) {
+// listGenerations are those that have indexes.
+func (d *DB) listGenerations() (out []topology.Place, err error) {
 	workspaces, err := os.ReadDir(d.cfg.Dir)
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Unavailable, "the search indexes can't be listed")

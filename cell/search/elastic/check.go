@@ -14,33 +14,33 @@ import (
 	"parley/internal/problem"
 )
 
-// checkMax bounds the look at one address.
-const checkMax = 5 * time.Second
+// checkTimeout bounds the look at one address.
+const checkTimeout = 5 * time.Second
 
 // Check connects and changes nothing. It says everything that is wrong at once: of
 // the config, of each address, and, if one of them is good, of the indexes.
 func Check(ctx context.Context, cfg Config) error {
-	away, faults := look(ctx, cfg)
-	return errors.Join(append(away, faults...)...)
+	unavailable, faults := runChecks(ctx, cfg)
+	return errors.Join(append(unavailable, faults...)...)
 }
 
 // Ready is what Open asks first: as Check, but with several addresses some may be
 // away.
 func Ready(ctx context.Context, cfg Config) error {
-	away, faults := look(ctx, cfg)
-	if len(faults) > 0 || len(away) == len(cfg.Addresses) {
-		return errors.Join(append(away, faults...)...)
+	unavailable, faults := runChecks(ctx, cfg)
+	if len(faults) > 0 || len(unavailable) == len(cfg.Addresses) {
+		return errors.Join(append(unavailable, faults...)...)
 	}
 	return nil
 }
 
-// look tells addresses that don't answer from what must be mended.
-func look(ctx context.Context, cfg Config) (away, faults []error) {
+// runChecks tells addresses that don't answer from what must be mended.
+func runChecks(ctx context.Context, cfg Config) (unavailable, faults []error) {
 	cfg = cfg.defaults()
 	if err := cfg.Validate(); err != nil {
 		return nil, []error{err}
 	}
-	s, err := cfg.secrets()
+	s, err := cfg.loadSecrets()
 	if err != nil {
 		return nil, []error{err}
 	}
@@ -60,7 +60,7 @@ func look(ctx context.Context, cfg Config) (away, faults []error) {
 		case err == nil:
 			good = clients[i]
 		case problem.Is(err, problem.Unavailable):
-			away = append(away, err)
+			unavailable = append(unavailable, err)
 		default:
 			faults = append(faults, err)
 		}
@@ -75,12 +75,12 @@ func look(ctx context.Context, cfg Config) (away, faults []error) {
 			c.close()
 		}
 	}
-	return away, faults
+	return unavailable, faults
 }
 
 // checkNode looks whether an address is an Elasticsearch that we can use.
 func (c *client) checkNode(ctx context.Context, address string) error {
-	ctx, cancel := context.WithTimeout(ctx, checkMax)
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	var got struct {
 		Nodes map[string]struct {
@@ -90,7 +90,7 @@ func (c *client) checkNode(ctx context.Context, address string) error {
 	}
 	err := c.do(ctx, esapi.NodesInfoRequest{FilterPath: []string{"nodes.*.name", "nodes.*.version"}}, &got)
 	if err != nil {
-		return nodeFault(err, address)
+		return diagnose(err, address)
 	}
 	for _, n := range got.Nodes {
 		if !strings.HasPrefix(n.Version, "8.") {
@@ -103,7 +103,7 @@ func (c *client) checkNode(ctx context.Context, address string) error {
 	return nil
 }
 
-func nodeFault(err error, address string) error {
+func diagnose(err error, address string) error {
 	switch status := statusOf(err); {
 	case errors.Is(err, errNotElastic):
 		return problem.Wrap(err, problem.Invalid, "elasticsearch %s: something answers there that is not Elasticsearch; check the address", address)
@@ -128,19 +128,19 @@ func nodeFault(err error, address string) error {
 
 // checkIndexes looks whether what is there under our names is ours.
 func (c *client) checkIndexes(ctx context.Context, prefix string) error {
-	ctx, cancel := context.WithTimeout(ctx, checkMax)
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	found, err := c.schemas(ctx, prefix)
 	if err == nil { // what only has a name of ours would be written to in its time
 		var named map[string]int
-		named, err = c.schemas(ctx, prefix+quarters)
+		named, err = c.schemas(ctx, prefix+indexSuffixPattern)
 		maps.Copy(named, found)
 		found = named
 	}
 	if err != nil {
 		err = problem.Wrap(err, problem.Unavailable, "elasticsearch: can't look at the indexes of %s: %v", prefix, err)
 	} else {
-		err = foreign(found, prefix)
+		err = validateIndexes(found, prefix)
 	}
-	return errors.Join(err, c.templateFault(ctx, prefix))
+	return errors.Join(err, c.checkTemplate(ctx, prefix))
 }

@@ -18,10 +18,10 @@ import (
 
 // client speaks to one cluster.
 type client struct {
-	transport *elastictransport.Client
-	nodes     *nodes
-	web       *http.Transport
-	max       time.Duration
+	transport     *elastictransport.Client
+	nodes         *nodePool
+	httpTransport *http.Transport
+	timeout       time.Duration
 }
 
 // newClient makes a client of some of the config's addresses. It connects to
@@ -29,9 +29,9 @@ type client struct {
 // sent twice.
 func newClient(c *Config, s *secrets, addresses []string) (*client, error) {
 	web := s.transport()
-	all := &nodes{web: web}
+	all := &nodePool{transport: web}
 	opts := []elastictransport.Option{
-		elastictransport.WithTransport(all), elastictransport.WithConnectionPoolFunc(all.pool), elastictransport.WithRetryOnError(again),
+		elastictransport.WithTransport(all), elastictransport.WithConnectionPoolFunc(all.pool), elastictransport.WithRetryOnError(shouldRetry),
 	}
 	if c.Username != "" {
 		opts = append(opts, elastictransport.WithBasicAuth(c.Username, s.password))
@@ -55,29 +55,29 @@ func newClient(c *Config, s *secrets, addresses []string) (*client, error) {
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Invalid, "elasticsearch: the settings make no client")
 	}
-	return &client{transport: t, nodes: all, web: web, max: c.RequestMax}, nil
+	return &client{transport: t, nodes: all, httpTransport: web, timeout: c.RequestMax}, nil
 }
 
-func (c *client) close() { c.web.CloseIdleConnections() }
+func (c *client) close() { c.httpTransport.CloseIdleConnections() }
 
 const (
 	// productHeader is on every answer of Elasticsearch, and of nothing else.
 	productHeader = "X-Elastic-Product"
 	product       = "Elasticsearch"
-	// answerBytesMax bounds an answer: 5,000 hits of some 500 bytes are the longest.
-	answerBytesMax = 32 << 20
-	saidBytesMax   = 64 << 10
+	// responseBytesMax bounds an answer: 5,000 hits of some 500 bytes are the longest.
+	responseBytesMax = 32 << 20
+	errorBytesMax    = 64 << 10
 )
 
-// said is an answer that is a refusal.
-type said struct {
+// responseError is an answer that is a refusal.
+type responseError struct {
 	status int
 	kind   string // Elasticsearch's name of the error
 	reason string
 }
 
 // Error implements error.
-func (s *said) Error() string { return fmt.Sprintf("%d %s: %s", s.status, s.kind, s.reason) }
+func (s *responseError) Error() string { return fmt.Sprintf("%d %s: %s", s.status, s.kind, s.reason) }
 
 // request is any of esapi's.
 type request interface {
@@ -89,7 +89,7 @@ var errNotElastic = errors.New("what answers is not Elasticsearch: there is no "
 // do sends a request and decodes its answer into out (nil = dropped). Its error is
 // a *said, errNotElastic, or that of the network.
 func (c *client) do(ctx context.Context, r request, out any) error {
-	ctx, cancel := context.WithTimeout(ctx, c.max)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	res, err := r.Do(ctx, c.transport)
 	if err != nil {
@@ -100,18 +100,18 @@ func (c *client) do(ctx context.Context, r request, out any) error {
 		return errNotElastic
 	}
 	if res.IsError() {
-		return refusal(res)
+		return parseError(res)
 	}
 	if out == nil {
-		_, err = io.Copy(io.Discard, io.LimitReader(res.Body, answerBytesMax))
+		_, err = io.Copy(io.Discard, io.LimitReader(res.Body, responseBytesMax))
 		return err
 	}
-	return json.NewDecoder(io.LimitReader(res.Body, answerBytesMax)).Decode(out)
+	return json.NewDecoder(io.LimitReader(res.Body, responseBytesMax)).Decode(out)
 }
 
-func refusal(res *esapi.Response) error {
-	s := &said{status: res.StatusCode, kind: "error", reason: http.StatusText(res.StatusCode)}
-	b, err := io.ReadAll(io.LimitReader(res.Body, saidBytesMax))
+func parseError(res *esapi.Response) error {
+	s := &responseError{status: res.StatusCode, kind: "error", reason: http.StatusText(res.StatusCode)}
+	b, err := io.ReadAll(io.LimitReader(res.Body, errorBytesMax))
 	var body struct {
 		Error struct {
 			Type   string `json:"type"`
@@ -126,15 +126,15 @@ func refusal(res *esapi.Response) error {
 
 // statusOf is the status of a refusal; 0 for any other error.
 func statusOf(err error) int {
-	if s, ok := errors.AsType[*said](err); ok {
+	if s, ok := errors.AsType[*responseError](err); ok {
 		return s.status
 	}
 	return 0
 }
 
-// failed gives an error of do a kind. What Elasticsearch calls our own fault is
+// wrapError gives an error of do a kind. What Elasticsearch calls our own fault is
 // one; everything else may be over in a while.
-func failed(err error, doing string) error {
+func wrapError(err error, doing string) error {
 	if err == nil {
 		return nil
 	}

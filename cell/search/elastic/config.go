@@ -50,24 +50,24 @@ type Config struct {
 }
 
 const (
-	prefixNormal  = "parley"
-	shardsMost    = 64
-	replicasMost  = 5
-	requestNormal = 20 * time.Second
-	requestMost   = 2 * time.Minute
-	connsMax      = 16
-	dialMax       = 3 * time.Second
-	headerMax     = 30 * time.Second
-	idleMax       = time.Minute
+	defaultPrefix         = "parley"
+	maxShards             = 64
+	maxReplicas           = 5
+	defaultRequestTimeout = 20 * time.Second
+	maxRequestTimeout     = 2 * time.Minute
+	connsMax              = 16
+	dialTimeout           = 3 * time.Second
+	responseHeaderTimeout = 30 * time.Second
+	idleConnTimeout       = time.Minute
 )
 
-// names is what Elasticsearch takes as a name, and what can't be mixed up with the
+// prefixPattern is what Elasticsearch takes as a name, and what can't be mixed up with the
 // signs between the parts of an index's name.
-var names = regexp.MustCompile(`^[a-z][a-z0-9_]{0,40}(-[a-z0-9_]{1,40}){0,4}$`)
+var prefixPattern = regexp.MustCompile(`^[a-z][a-z0-9_]{0,40}(-[a-z0-9_]{1,40}){0,4}$`)
 
 func (c Config) defaults() Config {
 	if c.Prefix == "" {
-		c.Prefix = prefixNormal
+		c.Prefix = defaultPrefix
 	}
 	if c.Shards == 0 {
 		c.Shards = 1
@@ -77,7 +77,7 @@ func (c Config) defaults() Config {
 		c.Replicas = &one
 	}
 	if c.RequestMax == 0 {
-		c.RequestMax = requestNormal
+		c.RequestMax = defaultRequestTimeout
 	}
 	return c
 }
@@ -107,17 +107,17 @@ func (c Config) Validate() error {
 	if (c.CertFile == "") != (c.KeyFile == "") {
 		bad("key_file", "cert_file and key_file go together")
 	}
-	if !names.MatchString(c.Prefix) {
+	if !prefixPattern.MatchString(c.Prefix) {
 		bad("prefix", "%q must be lower-case letters, digits, _ and -, and begin with a letter", c.Prefix)
 	}
-	if c.Shards < 1 || c.Shards > shardsMost {
-		bad("shards", "must be 1 to %d, not %d", shardsMost, c.Shards)
+	if c.Shards < 1 || c.Shards > maxShards {
+		bad("shards", "must be 1 to %d, not %d", maxShards, c.Shards)
 	}
-	if *c.Replicas < 0 || *c.Replicas > replicasMost {
-		bad("replicas", "must be 0 to %d, not %d", replicasMost, *c.Replicas)
+	if *c.Replicas < 0 || *c.Replicas > maxReplicas {
+		bad("replicas", "must be 0 to %d, not %d", maxReplicas, *c.Replicas)
 	}
-	if c.RequestMax < time.Second || c.RequestMax > requestMost {
-		bad("request_max", "must be 1 s to %s, not %s", requestMost, c.RequestMax)
+	if c.RequestMax < time.Second || c.RequestMax > maxRequestTimeout {
+		bad("request_max", "must be 1 s to %s, not %s", maxRequestTimeout, c.RequestMax)
 	}
 	return errors.Join(faults...)
 }
@@ -129,7 +129,7 @@ type secrets struct {
 	dialer           *detour.Dialer
 }
 
-func (c Config) secrets() (s secrets, err error) {
+func (c Config) loadSecrets() (s secrets, err error) {
 	var faults []error
 	read := func(field, file string) string {
 		text, err := credential.Secret(field, file)
@@ -137,7 +137,7 @@ func (c Config) secrets() (s secrets, err error) {
 		return text
 	}
 	s.password, s.apiKey = read("password_file", c.PasswordFile), read("api_key_file", c.APIKeyFile)
-	s.dialer = &detour.Dialer{Via: c.Via, Net: net.Dialer{Timeout: dialMax}}
+	s.dialer = &detour.Dialer{Via: c.Via, Net: net.Dialer{Timeout: dialTimeout}}
 	s.tls, err = credential.Files{CA: c.CAFile, Cert: c.CertFile, Key: c.KeyFile}.TLS()
 	faults = append(faults, err)
 	return s, errors.Join(faults...)
@@ -145,7 +145,7 @@ func (c Config) secrets() (s secrets, err error) {
 
 func (s *secrets) transport() *http.Transport {
 	return &http.Transport{
-		DialContext: s.dialer.DialContext, TLSClientConfig: s.tls, TLSHandshakeTimeout: dialMax,
-		MaxConnsPerHost: connsMax, MaxIdleConnsPerHost: connsMax, IdleConnTimeout: idleMax, ResponseHeaderTimeout: headerMax,
+		DialContext: s.dialer.DialContext, TLSClientConfig: s.tls, TLSHandshakeTimeout: dialTimeout,
+		MaxConnsPerHost: connsMax, MaxIdleConnsPerHost: connsMax, IdleConnTimeout: idleConnTimeout, ResponseHeaderTimeout: responseHeaderTimeout,
 	}
 }

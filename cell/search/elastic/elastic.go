@@ -40,8 +40,8 @@ type DB struct {
 	cfg Config
 	log *slog.Logger
 
-	mu   sync.Mutex
-	made map[string]string // by quarter, and by its own name: the write alias that is known to be there
+	mu      sync.Mutex
+	aliases map[string]string // by quarter, and by its own name: the write alias that is known to be there
 }
 
 var _ search.Index = (*DB)(nil)
@@ -55,7 +55,7 @@ func Open(ctx context.Context, cfg Config, log *slog.Logger) (*DB, error) {
 	if err := Ready(ctx, cfg); err != nil {
 		return nil, err
 	}
-	s, err := cfg.secrets()
+	s, err := cfg.loadSecrets()
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func Open(ctx context.Context, cfg Config, log *slog.Logger) (*DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &DB{client: c, cfg: cfg, log: log, made: map[string]string{}}
+	d := &DB{client: c, cfg: cfg, log: log, aliases: map[string]string{}}
 	if err := d.putTemplate(ctx); err != nil {
 		c.close()
 		return nil, err
@@ -82,82 +82,82 @@ func (d *DB) putTemplate(ctx context.Context) error {
 	if statusOf(err) == http.StatusBadRequest {
 		return problem.Wrap(err, problem.Invalid, "elasticsearch refuses the index template %s: %v; if another template is for the same names, choose another prefix", d.cfg.Prefix, err)
 	}
-	return failed(err, "putting the index template")
+	return wrapError(err, "putting the index template")
 }
 
 // A quarter has an index of its own from its first message on, if that comes within recent.
 // Later messages of it go to its decade's.
 const (
-	recent     = 366 * 24 * time.Hour
-	spanInYear = 10
+	quarterMaxAge  = 366 * 24 * time.Hour
+	yearsPerDecade = 10
 )
 
-// quarter names the index of a time's quarter, as its write alias.
-func (d *DB) quarter(t time.Time) string {
+// quarterAlias names the index of a time's quarter, as its write alias.
+func (d *DB) quarterAlias(t time.Time) string {
 	return fmt.Sprintf("%s-%04dq%d", d.cfg.Prefix, t.Year(), (int(t.Month())+2)/3)
 }
 
-// decade names that of its decade. It has to match the pattern of the template that earlier
+// decadeAlias names that of its decade. It has to match the pattern of the template that earlier
 // releases put.
-func (d *DB) decade(t time.Time) string {
-	from := t.Year() / spanInYear * spanInYear
-	return fmt.Sprintf("%s-%04dq1to%04dq4", d.cfg.Prefix, from, from+spanInYear-1)
+func (d *DB) decadeAlias(t time.Time) string {
+	from := t.Year() / yearsPerDecade * yearsPerDecade
+	return fmt.Sprintf("%s-%04dq1to%04dq4", d.cfg.Prefix, from, from+yearsPerDecade-1)
 }
 
-// aliasOf is the write alias for messages of a time (µs). Its index is there.
-func (d *DB) aliasOf(ctx context.Context, us int64) (string, error) {
+// writeAlias is the write alias for messages of a time (µs). Its index is there.
+func (d *DB) writeAlias(ctx context.Context, us int64) (string, error) {
 	t := time.UnixMicro(us).UTC()
-	quarter := d.quarter(t)
-	if alias := d.known(quarter); alias != "" {
+	quarter := d.quarterAlias(t)
+	if alias := d.cachedAlias(quarter); alias != "" {
 		return alias, nil
 	}
 	alias := quarter
-	if time.Since(t) > recent {
+	if time.Since(t) > quarterMaxAge {
 		found, err := d.schemas(ctx, quarter)
 		if err != nil {
-			return "", failed(err, "looking at the index "+quarter)
+			return "", wrapError(err, "looking at the index "+quarter)
 		}
 		if len(found) == 0 {
-			alias = d.decade(t)
+			alias = d.decadeAlias(t)
 		}
 	}
-	if d.known(alias) == "" {
-		if err := d.ensure(ctx, alias); err != nil {
+	if d.cachedAlias(alias) == "" {
+		if err := d.ensureIndex(ctx, alias); err != nil {
 			return "", err
 		}
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.made[quarter], d.made[alias] = alias, alias
+	d.aliases[quarter], d.aliases[alias] = alias, alias
 	return alias, nil
 }
 
-func (d *DB) known(name string) string {
+func (d *DB) cachedAlias(name string) string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.made[name]
+	return d.aliases[name]
 }
 
-// ensure makes an index if there is none.
-func (d *DB) ensure(ctx context.Context, alias string) error {
+// ensureIndex makes an index if there is none.
+func (d *DB) ensureIndex(ctx context.Context, alias string) error {
 	// Whoever comes second finds it there: the name is the same for all.
-	err := d.do(ctx, esapi.IndicesCreateRequest{Index: alias + "-000001", Body: aliased(alias)}, nil)
+	err := d.do(ctx, esapi.IndicesCreateRequest{Index: alias + "-000001", Body: createIndexBody(alias)}, nil)
 	if statusOf(err) != http.StatusBadRequest {
-		return failed(err, "making the index "+alias)
+		return wrapError(err, "making the index "+alias)
 	}
-	found, look := d.schemas(ctx, alias)
-	if look != nil {
-		return failed(look, "looking at the index "+alias)
+	found, lookupErr := d.schemas(ctx, alias)
+	if lookupErr != nil {
+		return wrapError(lookupErr, "looking at the index "+alias)
 	}
 	if len(found) == 0 {
-		return failed(err, "making the index "+alias)
+		return wrapError(err, "making the index "+alias)
 	}
-	return foreign(found, d.cfg.Prefix)
+	return validateIndexes(found, d.cfg.Prefix)
 }
 
-// forget makes the next write look whether the indexes are there.
-func (d *DB) forget() {
+// clearAliasCache makes the next write look whether the indexes are there.
+func (d *DB) clearAliasCache() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	clear(d.made)
+	clear(d.aliases)
 }

@@ -14,8 +14,8 @@ func BulkBody(alias string, docs []search.Doc) string {
 	var b bulk
 	for i := range docs {
 		d := &docs[i]
-		a := action{Index: alias, ID: placeOf(d.Channel.Place) + "/" + string(d.ID), Routing: string(d.Channel.Workspace), Version: uint64(d.Version), VersionType: notOlder, RequireAlias: true}
-		if err := b.add(line{Index: &a}, d.ID, documentOf(d, time.Now())); err != nil {
+		a := action{Index: alias, ID: placeOf(d.Channel.Place) + "/" + string(d.ID), Routing: string(d.Channel.Workspace), Version: uint64(d.Version), VersionType: versionTypeGTE, RequireAlias: true}
+		if err := b.add(actionLine{Index: &a}, d.ID, documentOf(d, time.Now())); err != nil {
 			return ""
 		}
 	}
@@ -23,4 +23,4 @@ func BulkBody(alias string, docs []search.Doc) string {
 }
 
 // AliasOf is where messages of a time are written to.
-func AliasOf(ctx context.Context, d *DB, ts int64) (string, error) { return d.aliasOf(ctx, ts) }
+func AliasOf(ctx context.Context, d *DB, ts int64) (string, error) { return d.writeAlias(ctx, ts) }

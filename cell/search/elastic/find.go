@@ -17,8 +17,8 @@ import (
 // sizeMax is what Elasticsearch gives at most in one answer.
 const sizeMax = 10_000
 
-// found is an answer to a search.
-type found struct {
+// searchResponse is an answer to a search.
+type searchResponse struct {
 	TimedOut bool `json:"timed_out"`
 	Hits     struct {
 		Hits []hit `json:"hits"`
@@ -62,7 +62,7 @@ func (d *DB) Find(ctx context.Context, q search.Query) ([]search.Hit, error) {
 	}
 	hits := make([]search.Hit, len(got))
 	for i := range got {
-		if hits[i], err = got[i].hit(q.Order); err != nil {
+		if hits[i], err = got[i].decode(q.Order); err != nil {
 			return nil, problem.Wrap(err, problem.Unavailable, "the search index gives no sense; try again")
 		}
 	}
@@ -71,13 +71,13 @@ func (d *DB) Find(ctx context.Context, q search.Query) ([]search.Hit, error) {
 
 func (d *DB) search(ctx context.Context, p topology.Place, body object, doing string) ([]hit, error) {
 	yes, no := true, false
-	var got found
+	var got searchResponse
 	err := d.do(ctx, esapi.SearchRequest{
-		Index: []string{d.cfg.Prefix}, Routing: []string{string(p.Workspace)}, Body: encoded(body),
+		Index: []string{d.cfg.Prefix}, Routing: []string{string(p.Workspace)}, Body: jsonBody(body),
 		IgnoreUnavailable: &yes, AllowNoIndices: &yes, AllowPartialSearchResults: &no,
 	}, &got)
 	if err != nil {
-		return nil, failed(err, doing)
+		return nil, wrapError(err, doing)
 	}
 	if got.TimedOut {
 		return nil, problem.New(problem.Unavailable, "the search took too long; try again")
@@ -85,7 +85,7 @@ func (d *DB) search(ctx context.Context, p topology.Place, body object, doing st
 	return got.Hits.Hits, nil
 }
 
-func (h *hit) hit(order search.Order) (out search.Hit, err error) {
+func (h *hit) decode(order search.Order) (out search.Hit, err error) {
 	want := []any{&out.TS, &out.ID}
 	if order == search.Relevant {
 		want = append([]any{&out.Score}, want...)
@@ -174,7 +174,7 @@ func (d *DB) Sweep(ctx context.Context, p topology.Place, before time.Time, limi
 	yes := true
 	err = d.do(ctx, esapi.IndicesRefreshRequest{Index: []string{d.cfg.Prefix}, IgnoreUnavailable: &yes, AllowNoIndices: &yes}, nil)
 	if err != nil {
-		return 0, failed(err, "refreshing the indexes")
+		return 0, wrapError(err, "refreshing the indexes")
 	}
 	body := object{
 		"track_total_hits": false, "version": true, "sort": []object{{"ts": "desc"}, {"id": "desc"}},
@@ -191,8 +191,8 @@ func (d *DB) Sweep(ctx context.Context, p topology.Place, before time.Time, limi
 		}
 		var b bulk
 		for i := range hits {
-			a := action{Index: hits[i].Index, ID: hits[i].DocID, Routing: string(p.Workspace), Version: hits[i].Version, VersionType: notOlder}
-			if err := b.add(line{Delete: &a}, "", nil); err != nil {
+			a := action{Index: hits[i].Index, ID: hits[i].DocID, Routing: string(p.Workspace), Version: hits[i].Version, VersionType: versionTypeGTE}
+			if err := b.add(actionLine{Delete: &a}, "", nil); err != nil {
 				return n, problem.Wrap(err, problem.Internal, "a deletion can't be encoded")
 			}
 		}

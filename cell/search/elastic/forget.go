@@ -15,14 +15,14 @@ import (
 )
 
 const (
-	// forgetVersion is above every rev: what a worker puts late is refused, for as long
+	// purgeVersion is above every rev: what a worker puts late is refused, for as long
 	// as Elasticsearch remembers deletions (index.gc_deletes, a minute).
-	forgetVersion = 1 << 62
-	// forgetPasses are made at most until one finds nothing: a worker may have been
+	purgeVersion = 1 << 62
+	// maxPurgePasses are made at most until one finds nothing: a worker may have been
 	// putting documents during the first.
-	forgetPasses = 5
-	// eachPage is how many channels are named by one answer.
-	eachPage = 500
+	maxPurgePasses = 5
+	// channelPageSize is how many channels are named by one answer.
+	channelPageSize = 500
 )
 
 var _ purge.Index = (*DB)(nil)
@@ -33,22 +33,22 @@ var _ purge.Index = (*DB)(nil)
 func (d *DB) ForgetDocs(ctx context.Context, p topology.Place, chs []topology.ChannelID) error {
 	filter := []object{term("place", placeOf(p))}
 	if len(chs) == 0 {
-		return d.forgetDocs(ctx, p, filter)
+		return d.deleteMatching(ctx, p, filter)
 	}
 	for part := range slices.Chunk(chs, search.ChannelsMax) {
-		if err := d.forgetDocs(ctx, p, append(filter[:1:1], object{"terms": object{"channel": part}})); err != nil {
+		if err := d.deleteMatching(ctx, p, append(filter[:1:1], object{"terms": object{"channel": part}})); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (d *DB) forgetDocs(ctx context.Context, p topology.Place, filter []object) error {
-	for range forgetPasses {
+func (d *DB) deleteMatching(ctx context.Context, p topology.Place, filter []object) error {
+	for range maxPurgePasses {
 		if err := d.refresh(ctx); err != nil {
 			return err
 		}
-		found, err := d.forgetFound(ctx, p, filter)
+		found, err := d.deletePass(ctx, p, filter)
 		if err != nil || !found {
 			return err
 		}
@@ -60,11 +60,11 @@ func (d *DB) forgetDocs(ctx context.Context, p topology.Place, filter []object) 
 func (d *DB) refresh(ctx context.Context) error {
 	yes := true
 	err := d.do(ctx, esapi.IndicesRefreshRequest{Index: []string{d.cfg.Prefix}, IgnoreUnavailable: &yes, AllowNoIndices: &yes}, nil)
-	return failed(err, "refreshing the indexes")
+	return wrapError(err, "refreshing the indexes")
 }
 
-// forgetFound deletes what is found, page by page, and says whether there was any.
-func (d *DB) forgetFound(ctx context.Context, p topology.Place, filter []object) (found bool, err error) {
+// deletePass deletes what is found, page by page, and says whether there was any.
+func (d *DB) deletePass(ctx context.Context, p topology.Place, filter []object) (found bool, err error) {
 	body := object{
 		"size": sweepPage, "track_total_hits": false, "sort": []object{{"ts": "desc"}, {"id": "desc"}},
 		"query": object{"bool": object{"filter": filter}},
@@ -77,8 +77,8 @@ func (d *DB) forgetFound(ctx context.Context, p topology.Place, filter []object)
 		found = true
 		var b bulk
 		for i := range hits {
-			a := action{Index: hits[i].Index, ID: hits[i].DocID, Routing: string(p.Workspace), Version: forgetVersion, VersionType: notOlder}
-			if err := b.add(line{Delete: &a}, topology.MessageID(hits[i].DocID), nil); err != nil {
+			a := action{Index: hits[i].Index, ID: hits[i].DocID, Routing: string(p.Workspace), Version: purgeVersion, VersionType: versionTypeGTE}
+			if err := b.add(actionLine{Delete: &a}, topology.MessageID(hits[i].DocID), nil); err != nil {
 				return found, problem.Wrap(err, problem.Internal, "a deletion can't be encoded")
 			}
 		}
@@ -102,20 +102,20 @@ func (d *DB) EachIndexed(ctx context.Context, found func(topology.ChannelRef) er
 		return err
 	}
 	for after := topology.ChannelID(""); ; {
-		page, err := d.oneEach(ctx, object{"bool": object{"filter": []object{{"range": object{"channel": object{"gt": after}}}}}})
+		page, err := d.distinctChannels(ctx, object{"bool": object{"filter": []object{{"range": object{"channel": object{"gt": after}}}}}})
 		if err != nil || len(page) == 0 {
 			return err
 		}
 		after = page[len(page)-1].Channel
-		if err := d.eachPlace(ctx, page, found); err != nil {
+		if err := d.eachGeneration(ctx, page, found); err != nil {
 			return err
 		}
 	}
 }
 
-// eachPlace names channels with each place that has one of that id: one, as ids are
+// eachGeneration names channels with each place that has one of that id: one, as ids are
 // made, and another generation's after a move.
-func (d *DB) eachPlace(ctx context.Context, page []topology.ChannelRef, found func(topology.ChannelRef) error) error {
+func (d *DB) eachGeneration(ctx context.Context, page []topology.ChannelRef, found func(topology.ChannelRef) error) error {
 	chs := make([]topology.ChannelID, len(page))
 	for i, ref := range page {
 		chs[i] = ref.Channel
@@ -133,7 +133,7 @@ func (d *DB) eachPlace(ctx context.Context, page []topology.ChannelRef, found fu
 			not = append(not, object{"bool": object{"filter": []object{term("place", place), {"terms": object{"channel": chs}}}}})
 		}
 		var err error
-		page, err = d.oneEach(ctx, object{"bool": object{"filter": []object{{"terms": object{"channel": chs}}}, "must_not": not}})
+		page, err = d.distinctChannels(ctx, object{"bool": object{"filter": []object{{"terms": object{"channel": chs}}}, "must_not": not}})
 		if err != nil {
 			return err
 		}
@@ -141,24 +141,24 @@ func (d *DB) eachPlace(ctx context.Context, page []topology.ChannelRef, found fu
 	return nil
 }
 
-// oneEach finds one document of each channel, by rising channel.
-func (d *DB) oneEach(ctx context.Context, query object) ([]topology.ChannelRef, error) {
+// distinctChannels finds one document of each channel, by rising channel.
+func (d *DB) distinctChannels(ctx context.Context, query object) ([]topology.ChannelRef, error) {
 	yes, no := true, false
-	var got found
+	var got searchResponse
 	err := d.do(ctx, esapi.SearchRequest{
 		Index: []string{d.cfg.Prefix}, IgnoreUnavailable: &yes, AllowNoIndices: &yes, AllowPartialSearchResults: &no,
-		Body: encoded(object{
-			"size": eachPage, "track_total_hits": false, "query": query, "docvalue_fields": []string{"channel"},
+		Body: jsonBody(object{
+			"size": channelPageSize, "track_total_hits": false, "query": query, "docvalue_fields": []string{"channel"},
 			"collapse": object{"field": "channel"}, "sort": []object{{"channel": "asc"}},
 		}),
 	}, &got)
 	if err != nil {
-		return nil, failed(err, "looking for channels")
+		return nil, wrapError(err, "looking for channels")
 	}
 	refs := make([]topology.ChannelRef, len(got.Hits.Hits))
 	for i := range got.Hits.Hits {
 		h := &got.Hits.Hits[i]
-		p, ok := cutPlace(h.DocID)
+		p, ok := parsePlace(h.DocID)
 		if !ok || len(h.Fields.Channel) != 1 {
 			return nil, problem.Wrap(errHit, problem.Unavailable, "the search index gives no sense; try again")
 		}
@@ -167,8 +167,8 @@ func (d *DB) oneEach(ctx context.Context, query object) ([]topology.ChannelRef, 
 	return refs, nil
 }
 
-// cutPlace reads the place in a document's id.
-func cutPlace(id string) (topology.Place, bool) {
+// parsePlace reads the place in a document's id.
+func parsePlace(id string) (topology.Place, bool) {
 	place := id[:max(strings.LastIndexByte(id, '/'), 0)]
 	at := strings.LastIndexByte(place, '/')
 	if at < 0 {

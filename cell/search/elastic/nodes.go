@@ -10,18 +10,18 @@ import (
 )
 
 const (
-	// vainMax is for how long in all a node may be waited for in vain before it counts as away:
+	// stallTimeout is for how long in all a node may be waited for in vain before it counts as away:
 	// three searches.
-	vainMax = 2 * time.Second
-	// awayFor is for how long a node that is away is passed over.
-	awayFor = 30 * time.Second
+	stallTimeout = 2 * time.Second
+	// downCooldown is for how long a node that is away is passed over.
+	downCooldown = 30 * time.Second
 )
 
-// nodes passes over nodes that are away. The library's pool takes it for a node's fault when
+// nodePool passes over nodes that are away. The library's pool takes it for a node's fault when
 // who asked gives up: one search that was cancelled would have all nodes passed over for a
 // minute. Here a node is away if it can't be reached, or if it has answered nobody for vainMax.
-type nodes struct {
-	web http.RoundTripper
+type nodePool struct {
+	transport http.RoundTripper
 
 	mu   sync.Mutex
 	all  []*node
@@ -29,14 +29,14 @@ type nodes struct {
 }
 
 type node struct {
-	conn  *elastictransport.Connection
-	vain  time.Duration // waited for since its last answer
-	heard time.Time     // the end of what vain has in it
-	away  time.Time     // until when it is passed over
+	conn       *elastictransport.Connection
+	stalled    time.Duration // waited for since its last answer
+	lastUpdate time.Time     // the end of what vain has in it
+	skipUntil  time.Time     // until when it is passed over
 }
 
 // pool is what the library makes for its connections; all nodes are in it.
-func (n *nodes) pool(conns []*elastictransport.Connection, _ elastictransport.Selector) elastictransport.ConnectionPool { //nolint:ireturn // as the library asks for it
+func (n *nodePool) pool(conns []*elastictransport.Connection, _ elastictransport.Selector) elastictransport.ConnectionPool { //nolint:ireturn // as the library asks for it
 	for _, c := range conns {
 		n.all = append(n.all, &node{conn: c})
 	}
@@ -45,18 +45,18 @@ func (n *nodes) pool(conns []*elastictransport.Connection, _ elastictransport.Se
 
 // Next implements elastictransport.ConnectionPool: nodes take turns. If all are away it is the one
 // that has been for longest.
-func (n *nodes) Next() (*elastictransport.Connection, error) {
+func (n *nodePool) Next() (*elastictransport.Connection, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	now, best := time.Now(), (*node)(nil)
 	for i := range n.all {
 		one := n.all[(n.next+i)%len(n.all)]
-		if !one.away.After(now) {
+		if !one.skipUntil.After(now) {
 			best = one
 			n.next += i
 			break
 		}
-		if best == nil || one.away.Before(best.away) {
+		if best == nil || one.skipUntil.Before(best.skipUntil) {
 			best = one
 		}
 	}
@@ -65,14 +65,14 @@ func (n *nodes) Next() (*elastictransport.Connection, error) {
 }
 
 // RoundTrip implements http.RoundTripper, and takes note of how it went.
-func (n *nodes) RoundTrip(r *http.Request) (*http.Response, error) {
+func (n *nodePool) RoundTrip(r *http.Request) (*http.Response, error) {
 	began := time.Now()
-	res, err := n.web.RoundTrip(r)
-	n.note(r, began, err)
+	res, err := n.transport.RoundTrip(r)
+	n.record(r, began, err)
 	return res, err
 }
 
-func (n *nodes) note(r *http.Request, began time.Time, err error) {
+func (n *nodePool) record(r *http.Request, began time.Time, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	now := time.Now()
@@ -82,29 +82,29 @@ func (n *nodes) note(r *http.Request, began time.Time, err error) {
 		}
 		switch {
 		case err == nil:
-			one.vain, one.away = 0, time.Time{}
+			one.stalled, one.skipUntil = 0, time.Time{}
 		case r.Context().Err() == nil:
-			one.away = now.Add(awayFor)
+			one.skipUntil = now.Add(downCooldown)
 		default: // who asked has given up, which says little alone
-			if one.heard.After(began) { // the time until then counts already
-				began = one.heard
+			if one.lastUpdate.After(began) { // the time until then counts already
+				began = one.lastUpdate
 			}
-			if one.vain += now.Sub(began); one.vain >= vainMax {
-				one.vain, one.away = 0, now.Add(awayFor)
+			if one.stalled += now.Sub(began); one.stalled >= stallTimeout {
+				one.stalled, one.skipUntil = 0, now.Add(downCooldown)
 			}
 		}
-		one.heard = now
+		one.lastUpdate = now
 	}
 }
 
 // OnSuccess implements elastictransport.ConnectionPool; note has it all.
-func (*nodes) OnSuccess(*elastictransport.Connection) error { return nil }
+func (*nodePool) OnSuccess(*elastictransport.Connection) error { return nil }
 
 // OnFailure implements elastictransport.ConnectionPool; note has it all.
-func (*nodes) OnFailure(*elastictransport.Connection) error { return nil }
+func (*nodePool) OnFailure(*elastictransport.Connection) error { return nil }
 
 // URLs implements elastictransport.ConnectionPool.
-func (n *nodes) URLs() []*url.URL {
+func (n *nodePool) URLs() []*url.URL {
 	out := make([]*url.URL, len(n.all))
 	for i, one := range n.all {
 		out[i] = one.conn.URL
@@ -112,5 +112,5 @@ func (n *nodes) URLs() []*url.URL {
 	return out
 }
 
-// again has a request go to another node after a fault, unless nobody waits for it any more.
-func again(r *http.Request, _ error) bool { return r.Context().Err() == nil }
+// shouldRetry has a request go to another node after a fault, unless nobody waits for it any more.
+func shouldRetry(r *http.Request, _ error) bool { return r.Context().Err() == nil }

@@ -35,12 +35,12 @@ func (c *cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 // clientOf is a client of three nodes, a, b and c.
 func clientOf(t *testing.T, web http.RoundTripper) *client {
 	t.Helper()
-	cfg := Config{RequestMax: requestNormal}
+	cfg := Config{RequestMax: defaultRequestTimeout}
 	c, err := newClient(&cfg, &secrets{}, []string{"http://a", "http://b", "http://c"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.nodes.web = web
+	c.nodes.transport = web
 	return c
 }
 
@@ -89,7 +89,7 @@ func TestClient_NodeAway(t *testing.T) {
 			t.Errorf("%d of 30 searches waited for a node that hangs", vain)
 		}
 		web.hangs, web.gone = nil, map[string]bool{"c": true}
-		<-time.After(awayFor)
+		<-time.After(downCooldown)
 		web.asked = nil
 		for range 30 {
 			if err := c.ask(t.Context(), 700*time.Millisecond); err != nil {

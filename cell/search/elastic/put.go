@@ -79,8 +79,8 @@ type action struct {
 	RequireAlias bool   `json:"require_alias,omitempty"`
 }
 
-// notOlder lets a document take the place of one with the same version, too.
-const notOlder = "external_gte"
+// versionTypeGTE lets a document take the place of one with the same version, too.
+const versionTypeGTE = "external_gte"
 
 // bulk is a request in the making.
 type bulk struct {
@@ -89,8 +89,8 @@ type bulk struct {
 	ends []int // of each action, with its document, in body
 }
 
-// part is some of the actions.
-func (b *bulk) part(from, to int) *bulk {
+// slice is some of the actions.
+func (b *bulk) slice(from, to int) *bulk {
 	begin := 0
 	if from > 0 {
 		begin = b.ends[from-1]
@@ -103,14 +103,14 @@ func (b *bulk) part(from, to int) *bulk {
 	return p
 }
 
-// line is one of its pointers.
-type line struct {
+// actionLine is one of its pointers.
+type actionLine struct {
 	Index  *action `json:"index,omitempty"`
 	Delete *action `json:"delete,omitempty"`
 }
 
 // add adds an action, and the document of one that has one.
-func (b *bulk) add(l line, id topology.MessageID, doc any) error {
+func (b *bulk) add(l actionLine, id topology.MessageID, doc any) error {
 	e := json.NewEncoder(&b.body)
 	e.SetEscapeHTML(false)
 	if err := e.Encode(l); err != nil {
@@ -138,12 +138,12 @@ func (d *DB) Put(ctx context.Context, docs []search.Doc) error {
 			mu.Lock()
 			defer mu.Unlock()
 			for _, id := range refused.IDs {
-				refuse(&all, id, refused.Why)
+				addRejected(&all, id, refused.Why)
 			}
 			return err
 		})
 	}
-	err := d.cut(ctx, docs, send)
+	err := d.buildBulks(ctx, docs, send)
 	if failed := g.Wait(); failed != nil { // it may be why the other was cut short
 		return failed
 	}
@@ -153,22 +153,22 @@ func (d *DB) Put(ctx context.Context, docs []search.Doc) error {
 	return err
 }
 
-// cut makes bulks of documents.
-func (d *DB) cut(ctx context.Context, docs []search.Doc, send func(*bulk)) error {
+// buildBulks makes bulks of documents.
+func (d *DB) buildBulks(ctx context.Context, docs []search.Doc, send func(*bulk)) error {
 	now := time.Now()
 	b := &bulk{}
 	for i := range docs {
 		doc := &docs[i]
-		alias, err := d.aliasOf(ctx, doc.TS)
+		alias, err := d.writeAlias(ctx, doc.TS)
 		if err != nil {
 			return err
 		}
 		to := action{
 			Index: alias, ID: placeOf(doc.Channel.Place) + "/" + string(doc.ID), Routing: string(doc.Channel.Workspace),
-			Version: uint64(doc.Version), VersionType: notOlder, RequireAlias: true,
+			Version: uint64(doc.Version), VersionType: versionTypeGTE, RequireAlias: true,
 		}
 		from := documentOf(doc, now)
-		if err := b.add(line{Index: &to}, doc.ID, &from); err != nil {
+		if err := b.add(actionLine{Index: &to}, doc.ID, &from); err != nil {
 			return problem.Wrap(err, problem.Internal, "a document can't be encoded")
 		}
 		if b.body.Len() >= bulkBytes || len(b.ids) >= bulkDocs || i == len(docs)-1 {
@@ -179,8 +179,8 @@ func (d *DB) cut(ctx context.Context, docs []search.Doc, send func(*bulk)) error
 	return nil
 }
 
-// outcome is what became of one action.
-type outcome struct {
+// itemResult is what became of one action.
+type itemResult struct {
 	Status int    `json:"status"`
 	Result string `json:"result"`
 	Error  *struct {
@@ -194,7 +194,7 @@ type outcome struct {
 // it stands alone.
 func (d *DB) send(ctx context.Context, b *bulk, refused *search.Refused) (deleted int, err error) {
 	var got struct {
-		Items []map[string]outcome `json:"items"`
+		Items []map[string]itemResult `json:"items"`
 	}
 	err = d.do(ctx, esapi.BulkRequest{
 		Body: bytes.NewReader(b.body.Bytes()), FilterPath: []string{"items.*.status", "items.*.result", "items.*.error.type", "items.*.error.reason"},
@@ -202,7 +202,7 @@ func (d *DB) send(ctx context.Context, b *bulk, refused *search.Refused) (delete
 	n := len(b.ids)
 	switch {
 	case statusOf(err) == http.StatusBadRequest && n > 1:
-		for _, half := range []*bulk{b.part(0, n/2), b.part(n/2, n)} {
+		for _, half := range []*bulk{b.slice(0, n/2), b.slice(n/2, n)} {
 			some, err := d.send(ctx, half, refused)
 			if deleted += some; err != nil {
 				return deleted, err
@@ -210,19 +210,19 @@ func (d *DB) send(ctx context.Context, b *bulk, refused *search.Refused) (delete
 		}
 		return deleted, nil
 	case statusOf(err) == http.StatusBadRequest:
-		refuse(refused, b.ids[0], err.Error())
+		addRejected(refused, b.ids[0], err.Error())
 		return 0, nil
 	case err != nil:
-		return 0, failed(err, "writing a bulk")
+		return 0, wrapError(err, "writing a bulk")
 	case len(got.Items) != n:
 		return 0, problem.New(problem.Unavailable, "elasticsearch answered for %d of %d documents", len(got.Items), n)
 	}
 	for i, item := range got.Items {
 		for _, o := range item {
-			gone, err := o.take(b.ids[i], refused)
+			gone, err := o.check(b.ids[i], refused)
 			if err != nil {
-				d.forget() // an index may have been removed
-				return deleted, failed(err, "writing a bulk")
+				d.clearAliasCache() // an index may have been removed
+				return deleted, wrapError(err, "writing a bulk")
 			}
 			deleted += gone
 		}
@@ -230,23 +230,23 @@ func (d *DB) send(ctx context.Context, b *bulk, refused *search.Refused) (delete
 	return deleted, nil
 }
 
-// take says what became of a document. A conflict of versions is fine: what is
+// check says what became of a document. A conflict of versions is fine: what is
 // there is newer.
-func (o *outcome) take(id topology.MessageID, refused *search.Refused) (deleted int, err error) {
+func (o *itemResult) check(id topology.MessageID, refused *search.Refused) (deleted int, err error) {
 	switch {
 	case o.Result == "deleted":
 		return 1, nil
 	case o.Error == nil, o.Status == http.StatusConflict:
 		return 0, nil
 	case o.Status == http.StatusBadRequest:
-		refuse(refused, id, o.Error.Type+": "+o.Error.Reason)
+		addRejected(refused, id, o.Error.Type+": "+o.Error.Reason)
 		return 0, nil
 	default:
 		return 0, fmt.Errorf("%d %s: %s", o.Status, o.Error.Type, o.Error.Reason)
 	}
 }
 
-func refuse(r *search.Refused, id topology.MessageID, why string) {
+func addRejected(r *search.Refused, id topology.MessageID, why string) {
 	r.IDs = append(r.IDs, id)
 	if r.Why == "" {
 		r.Why = why

@@ -14,12 +14,12 @@ import (
 	"parley/internal/problem"
 )
 
-// schema is the version of the mapping. Another one gets indexes of other names, to
+// schemaVersion is the version of the mapping. Another one gets indexes of other names, to
 // be rebuilt beside the old ones.
-const schema = 1
+const schemaVersion = 1
 
-// quarters follows the prefix in the names of all indexes.
-const quarters = "-*q*-0*"
+// indexSuffixPattern follows the prefix in the names of all indexes.
+const indexSuffixPattern = "-*q*-0*"
 
 // metaKey holds it in the mapping's _meta.
 const metaKey = "parley_search_schema"
@@ -32,10 +32,10 @@ func template(c *Config) io.Reader {
 		return object{"type": "keyword", "index": indexed, "doc_values": values}
 	}
 	number := func(indexed bool) object { return object{"type": "long", "index": indexed} }
-	return encoded(object{
-		"index_patterns": []string{c.Prefix + quarters},
+	return jsonBody(object{
+		"index_patterns": []string{c.Prefix + indexSuffixPattern},
 		"priority":       500,
-		"_meta":          object{metaKey: schema},
+		"_meta":          object{metaKey: schemaVersion},
 		"template": object{
 			"aliases": object{c.Prefix: object{}},
 			"settings": object{
@@ -47,7 +47,7 @@ func template(c *Config) io.Reader {
 			},
 			"mappings": object{
 				"dynamic":  "strict",
-				"_meta":    object{metaKey: schema},
+				"_meta":    object{metaKey: schemaVersion},
 				"_routing": object{"required": true},
 				// The message store has the texts.
 				"_source": object{"enabled": false},
@@ -70,12 +70,12 @@ func template(c *Config) io.Reader {
 	})
 }
 
-// aliased is the body that makes an index with its write alias.
-func aliased(alias string) io.Reader {
-	return encoded(object{"aliases": object{alias: object{"is_write_index": true}}})
+// createIndexBody is the body that makes an index with its write alias.
+func createIndexBody(alias string) io.Reader {
+	return jsonBody(object{"aliases": object{alias: object{"is_write_index": true}}})
 }
 
-func encoded(v any) io.Reader {
+func jsonBody(v any) io.Reader {
 	b, err := json.Marshal(v)
 	if err != nil {
 		return bytes.NewReader(nil) // maps of texts and numbers are always JSON
@@ -109,8 +109,8 @@ func versionIn(meta map[string]json.RawMessage) (n int) {
 	return n
 }
 
-// foreign says what is wrong with indexes behind a name of ours.
-func foreign(found map[string]int, prefix string) error {
+// validateIndexes says what is wrong with indexes behind a name of ours.
+func validateIndexes(found map[string]int, prefix string) error {
 	for _, index := range slices.Sorted(maps.Keys(found)) {
 		v := found[index]
 		switch {
@@ -118,22 +118,22 @@ func foreign(found map[string]int, prefix string) error {
 			return problem.New(problem.Invalid, "elasticsearch: there is an index named %s, where an alias has to be: remove it, or choose another prefix", prefix)
 		case v == 0:
 			return problem.New(problem.Invalid, "elasticsearch: the index %s is not ours: its mapping has no %s; remove it from the alias, or choose another prefix than %s", index, metaKey, prefix)
-		case v != schema:
-			return problem.New(problem.Invalid, "elasticsearch: the index %s has schema %d, this release reads %d: %s", index, v, schema, advice(v))
+		case v != schemaVersion:
+			return problem.New(problem.Invalid, "elasticsearch: the index %s has schema %d, this release reads %d: %s", index, v, schemaVersion, schemaRemedy(v))
 		}
 	}
 	return nil
 }
 
-func advice(version int) string {
-	if version > schema {
+func schemaRemedy(version int) string {
+	if version > schemaVersion {
 		return "run a newer release, or choose another prefix and rebuild"
 	}
 	return "choose another prefix, rebuild each workspace, then remove the old indexes"
 }
 
-// templateFault says what is wrong with the template that is there.
-func (c *client) templateFault(ctx context.Context, name string) error {
+// checkTemplate says what is wrong with the template that is there.
+func (c *client) checkTemplate(ctx context.Context, name string) error {
 	var got struct {
 		Templates []struct {
 			Template struct {
@@ -152,8 +152,8 @@ func (c *client) templateFault(ctx context.Context, name string) error {
 		switch v := versionIn(t.Template.Meta); {
 		case v == 0:
 			return problem.New(problem.Invalid, "elasticsearch: there is an index template %s that is not ours: it has no %s in its _meta; remove it, or choose another prefix", name, metaKey)
-		case v > schema:
-			return problem.New(problem.Invalid, "elasticsearch: the index template %s has schema %d, this release has %d: %s", name, v, schema, advice(v))
+		case v > schemaVersion:
+			return problem.New(problem.Invalid, "elasticsearch: the index template %s has schema %d, this release has %d: %s", name, v, schemaVersion, schemaRemedy(v))
 		}
 	}
 	return nil

@@ -12,36 +12,36 @@ import (
 // builder turns documents into a segment. It is used again: what it has grown to is more
 // work than what is put in.
 type builder struct {
-	kinds [4]terms
+	kinds [4]termTable
 	text  text.Text // of the document at hand
-	facts []byte
+	meta  []byte
 	ends  []int // of each document's, in facts
 }
 
 // Places in builder.kinds, rising as the kinds do.
 const (
-	ofAuthor = iota
-	ofChannel
-	ofWord
-	ofExtra
+	kindAuthor = iota
+	kindChannel
+	kindWord
+	kindExtra
 )
 
-// terms are those of one kind, and all there is of them in the documents' order.
-type terms struct {
-	numbers map[string]uint32
-	names   []string
-	counts  []uint32
-	found   []occurrence
+// termTable are those of one kind, and all there is of them in the documents' order.
+type termTable struct {
+	numbers     map[string]uint32
+	names       []string
+	counts      []uint32
+	occurrences []occurrence
 
 	grouped     []occurrence
 	order, next []uint32
 	key         []byte
-	list        list
+	list        postingList
 }
 
-type occurrence struct{ term, doc, place uint32 }
+type occurrence struct{ term, doc, pos uint32 }
 
-func (t *terms) add(s string, doc uint32, place int) {
+func (t *termTable) add(s string, doc uint32, pos int) {
 	n, ok := t.numbers[s]
 	if !ok {
 		n = uint32(len(t.names)) //nolint:gosec // far below 2^32
@@ -49,7 +49,7 @@ func (t *terms) add(s string, doc uint32, place int) {
 		t.names, t.counts = append(t.names, s), append(t.counts, 0)
 	}
 	t.counts[n]++
-	t.found = append(t.found, occurrence{n, doc, uint32(place)}) //nolint:gosec // see text.tokensMax
+	t.occurrences = append(t.occurrences, occurrence{n, doc, uint32(pos)}) //nolint:gosec // see text.tokensMax
 }
 
 func newBuilder() *builder {
@@ -62,12 +62,12 @@ func newBuilder() *builder {
 
 // build writes a segment of documents that are sorted by their ids.
 func (b *builder) build(w *writer, docs []*search.Doc, now time.Time) error {
-	b.facts, b.ends = b.facts[:0], b.ends[:0]
+	b.meta, b.ends = b.meta[:0], b.ends[:0]
 	for i := range b.kinds {
 		t := &b.kinds[i]
 		clear(t.numbers)
 		clear(t.names) // or they would keep the texts
-		t.names, t.counts, t.found = t.names[:0], t.counts[:0], t.found[:0]
+		t.names, t.counts, t.occurrences = t.names[:0], t.counts[:0], t.occurrences[:0]
 	}
 	for i, d := range docs {
 		b.add(uint32(i), d, now)
@@ -84,16 +84,16 @@ func (b *builder) add(n uint32, d *search.Doc, now time.Time) {
 		t.Cut(d.Text)
 		words = len(t.Words)
 		for i := range t.Words {
-			b.kinds[ofWord].add(t.Words[i].Term, n, i)
+			b.kinds[kindWord].add(t.Words[i].Term, n, i)
 		}
 		for i := range t.Extras {
-			b.kinds[ofExtra].add(t.Extras[i].Term, n, 0)
+			b.kinds[kindExtra].add(t.Extras[i].Term, n, 0)
 		}
-		b.kinds[ofAuthor].add(string(d.Author), n, 0)
-		b.kinds[ofChannel].add(string(d.Channel.Channel), n, 0)
+		b.kinds[kindAuthor].add(string(d.Author), n, 0)
+		b.kinds[kindChannel].add(string(d.Channel.Channel), n, 0)
 	}
-	b.facts = appendFacts(b.facts, d, now, words)
-	b.ends = append(b.ends, len(b.facts))
+	b.meta = appendMeta(b.meta, d, now, words)
+	b.ends = append(b.ends, len(b.meta))
 }
 
 func (b *builder) write(w *writer) error {
@@ -102,13 +102,13 @@ func (b *builder) write(w *writer) error {
 	}
 	ids, from := make([]uint32, len(b.ends)), 0
 	for i, end := range b.ends {
-		w.fact(b.facts[from:end])
+		w.addMeta(b.meta[from:end])
 		ids[i], from = uint32(i), end
 	}
 	return w.finish(ids)
 }
 
-func (t *terms) write(w *writer, kind byte) {
+func (t *termTable) write(w *writer, kind byte) {
 	t.order, t.next = t.order[:0], slices.Grow(t.next[:0], len(t.names))[:len(t.names)]
 	for i := range t.names {
 		t.order = append(t.order, uint32(i))
@@ -120,26 +120,26 @@ func (t *terms) write(w *writer, kind byte) {
 		t.next[n] = sum
 		sum += t.counts[n]
 	}
-	t.grouped = slices.Grow(t.grouped[:0], len(t.found))[:len(t.found)]
-	for _, o := range t.found {
+	t.grouped = slices.Grow(t.grouped[:0], len(t.occurrences))[:len(t.occurrences)]
+	for _, o := range t.occurrences {
 		t.grouped[t.next[o.term]] = o
 		t.next[o.term]++
 	}
 	l := &t.list
 	for _, n := range t.order {
 		l.reset()
-		place := uint32(0)
+		pos := uint32(0)
 		for _, o := range t.grouped[t.next[n]-t.counts[n] : t.next[n]] {
 			if l.docs == 0 || o.doc != l.last {
-				l.doc(o.doc)
-				place = 0
+				l.addDoc(o.doc)
+				pos = 0
 			}
 			if kind == keyWord {
-				l.place(o.place - place)
-				place = o.place
+				l.addPosition(o.pos - pos)
+				pos = o.pos
 			}
 		}
 		t.key = append(append(t.key[:0], kind), t.names[n]...)
-		w.list(t.key, l)
+		w.addList(t.key, l)
 	}
 }

@@ -41,8 +41,8 @@ type Config struct {
 }
 
 const (
-	openNormal = 256
-	openMost   = 10_000
+	defaultOpenMax = 256
+	openMaxLimit   = 10_000
 )
 
 // Validate lists every fault at once.
@@ -51,27 +51,27 @@ func (c Config) Validate() error {
 	if c.Dir == "" {
 		faults = append(faults, problem.Field("dir", "must name a directory for the search indexes"))
 	}
-	if c.OpenMax < 0 || c.OpenMax > openMost {
-		faults = append(faults, problem.Field("open_max", "must be 1 to %d, not %d", openMost, c.OpenMax))
+	if c.OpenMax < 0 || c.OpenMax > openMaxLimit {
+		faults = append(faults, problem.Field("open_max", "must be 1 to %d, not %d", openMaxLimit, c.OpenMax))
 	}
 	return errors.Join(faults...)
 }
 
 // DB is all indexes of a cell.
 type DB struct {
-	cfg     Config
-	grown   chan struct{} // an index may have something to merge
-	stop    context.CancelFunc
-	stopped chan struct{}
+	cfg       Config
+	mergeWake chan struct{} // an index may have something to merge
+	stop      context.CancelFunc
+	stopped   chan struct{}
 
 	builders sync.Pool
 
 	// mu guards what follows, and is held while an index is opened or closed, so that
 	// none is open twice. Locks are taken in the order mu, part.writes.
-	mu     sync.Mutex
-	parts  map[key]*part
-	uses   uint64 // counts, for part.used
-	closed bool
+	mu      sync.Mutex
+	indexes map[key]*yearIndex
+	uses    uint64 // counts, for part.used
+	closed  bool
 }
 
 var _ search.Index = (*DB)(nil)
@@ -85,7 +85,7 @@ type key struct {
 // Open opens the directory. Indexes are opened when they are needed.
 func Open(cfg Config) (*DB, error) {
 	if cfg.OpenMax == 0 {
-		cfg.OpenMax = openNormal
+		cfg.OpenMax = defaultOpenMax
 	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
@@ -100,9 +100,9 @@ func Open(cfg Config) (*DB, error) {
 		return nil, problem.Wrap(err, problem.Internal, "the directory %s can't be made", cfg.Dir)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	d := &DB{cfg: cfg, grown: make(chan struct{}, 1), stop: cancel, stopped: make(chan struct{}), parts: map[key]*part{}}
+	d := &DB{cfg: cfg, mergeWake: make(chan struct{}, 1), stop: cancel, stopped: make(chan struct{}), indexes: map[key]*yearIndex{}}
 	d.builders.New = func() any { return newBuilder() }
-	go d.merging(ctx)
+	go d.mergeLoop(ctx)
 	return d, nil
 }
 
@@ -113,16 +113,16 @@ func (d *DB) Close() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.closed = true
-	for k, p := range d.parts {
+	for k, p := range d.indexes {
 		p.idle.Wait()
-		delete(d.parts, k)
+		delete(d.indexes, k)
 	}
 	return nil
 }
 
 func yearOf(us int64) int { return time.UnixMicro(us).UTC().Year() }
 
-func (d *DB) placeDir(p topology.Place) (string, error) {
+func (d *DB) generationDir(p topology.Place) (string, error) {
 	ws := url.PathEscape(string(p.Workspace))
 	if !filepath.IsLocal(ws) || ws == "." {
 		return "", problem.Field("workspace", "%q can't name a directory", p.Workspace)
@@ -130,10 +130,10 @@ func (d *DB) placeDir(p topology.Place) (string, error) {
 	return filepath.Join(d.cfg.Dir, ws, strconv.FormatUint(uint64(p.Generation), 10)), nil
 }
 
-// use gives an index that stays open until done is called. One that is not there
+// acquire gives an index that stays open until done is called. One that is not there
 // is made, or, without make, is nil.
-func (d *DB) use(k key, create bool) (p *part, done func(), err error) {
-	dir, err := d.placeDir(k.place)
+func (d *DB) acquire(k key, create bool) (p *yearIndex, done func(), err error) {
+	dir, err := d.generationDir(k.place)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -143,28 +143,28 @@ func (d *DB) use(k key, create bool) (p *part, done func(), err error) {
 	if d.closed {
 		return nil, nil, problem.New(problem.Unavailable, "the search index is closed")
 	}
-	if p = d.parts[k]; p != nil && p.broken.Load() {
-		if p.users > 0 {
+	if p = d.indexes[k]; p != nil && p.broken.Load() {
+		if p.refs > 0 {
 			return nil, nil, problem.New(problem.Unavailable, "the search index failed, and is opened anew when all have left it")
 		}
-		delete(d.parts, k)
+		delete(d.indexes, k)
 		p = nil
 	}
 	if p == nil {
 		if p, err = d.open(dir, create); p == nil {
 			return nil, func() {}, err
 		}
-		d.parts[k] = p
+		d.indexes[k] = p
 	}
 	d.uses++
-	p.used = d.uses
-	p.users++
+	p.lastUsed = d.uses
+	p.refs++
 	p.idle.Add(1)
 	return p, func() { d.release(p) }, nil
 }
 
 // open opens an index; nil without one. mu is held.
-func (d *DB) open(dir string, create bool) (*part, error) {
+func (d *DB) open(dir string, create bool) (*yearIndex, error) {
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		if !create {
 			return nil, nil //nolint:nilnil // there is none
@@ -173,8 +173,8 @@ func (d *DB) open(dir string, create bool) (*part, error) {
 			return nil, problem.Wrap(err, problem.Unavailable, "the search index %s can't be made", dir)
 		}
 	}
-	d.makeRoom()
-	p, err := openPart(dir)
+	d.evictIdle()
+	p, err := openIndex(dir)
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Unavailable,
 			"the search index %s can't be opened; if it is damaged, remove it and run `parley cell search rebuild`", dir)
@@ -191,35 +191,35 @@ func (d *DB) makeDir(dir string) error {
 	return err
 }
 
-func (d *DB) release(p *part) {
+func (d *DB) release(p *yearIndex) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	p.users--
+	p.refs--
 	p.idle.Done()
 }
 
-// makeRoom closes the index that was not used for longest, if there are too many
+// evictIdle closes the index that was not used for longest, if there are too many
 // and one is idle. mu is held.
-func (d *DB) makeRoom() {
-	for len(d.parts) >= d.cfg.OpenMax {
+func (d *DB) evictIdle() {
+	for len(d.indexes) >= d.cfg.OpenMax {
 		var oldest key
-		var found *part
-		for k, p := range d.parts {
-			if p.users == 0 && (found == nil || p.used < found.used) {
+		var found *yearIndex
+		for k, p := range d.indexes {
+			if p.refs == 0 && (found == nil || p.lastUsed < found.lastUsed) {
 				oldest, found = k, p
 			}
 		}
 		if found == nil {
 			return // all are at work: their users are bounded elsewhere
 		}
-		delete(d.parts, oldest)
+		delete(d.indexes, oldest)
 	}
 }
 
-// with does something with an index, as use gives it. Reading a damaged file panics: such
+// withIndex does something with an index, as use gives it. Reading a damaged file panics: such
 // an index is opened anew.
-func (d *DB) with(k key, create bool, do func(p *part) error) (err error) {
-	p, done, err := d.use(k, create)
+func (d *DB) withIndex(k key, create bool, do func(p *yearIndex) error) (err error) {
+	p, done, err := d.acquire(k, create)
 	if err != nil || p == nil {
 		return err
 	}
@@ -235,7 +235,7 @@ func (d *DB) with(k key, create bool, do func(p *part) error) (err error) {
 
 // years are those that a place has indexes of, newest first.
 func (d *DB) years(p topology.Place) ([]int, error) {
-	dir, err := d.placeDir(p)
+	dir, err := d.generationDir(p)
 	if err != nil {
 		return nil, err
 	}
@@ -257,25 +257,25 @@ func (d *DB) years(p topology.Place) ([]int, error) {
 // Put implements search.Index. It refuses nothing.
 func (d *DB) Put(ctx context.Context, docs []search.Doc) error {
 	var order []key
-	byPart := map[key][]*search.Doc{}
+	byIndex := map[key][]*search.Doc{}
 	for i := range docs {
 		k := key{docs[i].Channel.Place, yearOf(docs[i].TS)}
-		if byPart[k] == nil {
+		if byIndex[k] == nil {
 			order = append(order, k)
 		}
-		byPart[k] = append(byPart[k], &docs[i])
+		byIndex[k] = append(byIndex[k], &docs[i])
 	}
 	now := time.Now()
 	for _, k := range order {
 		if err := ctx.Err(); err != nil {
 			return problem.Wrap(err, problem.Unavailable, "the index was not written in the time there was")
 		}
-		err := d.with(k, true, func(p *part) error {
-			if err := p.put(byPart[k], &d.builders, now); err != nil {
+		err := d.withIndex(k, true, func(p *yearIndex) error {
+			if err := p.put(byIndex[k], &d.builders, now); err != nil {
 				return problem.Wrap(err, problem.Unavailable, "the search index can't be written")
 			}
-			if toMerge(*p.segs.Load()) != nil {
-				d.mergeSoon()
+			if pickMerge(*p.segs.Load()) != nil {
+				d.scheduleMerge()
 			}
 			return nil
 		})
@@ -286,25 +286,25 @@ func (d *DB) Put(ctx context.Context, docs []search.Doc) error {
 	return nil
 }
 
-func (d *DB) mergeSoon() {
+func (d *DB) scheduleMerge() {
 	select {
-	case d.grown <- struct{}{}:
+	case d.mergeWake <- struct{}{}:
 	default:
 	}
 }
 
-// merging is the merger: it makes one merge after the other.
-func (d *DB) merging(ctx context.Context) {
+// mergeLoop is the merger: it makes one merge after the other.
+func (d *DB) mergeLoop(ctx context.Context) {
 	defer close(d.stopped)
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-d.grown:
+		case <-d.mergeWake:
 		}
-		for k := d.due(); k != nil && ctx.Err() == nil; k = d.due() {
-			err := d.with(*k, false, func(p *part) error {
-				_, err := p.merge(&turns{ctx: ctx, take: d.cfg.Turn})
+		for k := d.nextToMerge(); k != nil && ctx.Err() == nil; k = d.nextToMerge() {
+			err := d.withIndex(*k, false, func(p *yearIndex) error {
+				_, err := p.merge(&throttle{ctx: ctx, acquire: d.cfg.Turn})
 				return err
 			})
 			if err != nil && ctx.Err() == nil { // as on a full disk; the next put has it tried again
@@ -315,12 +315,12 @@ func (d *DB) merging(ctx context.Context) {
 	}
 }
 
-// due is an open index that has something to merge; nil = none.
-func (d *DB) due() *key {
+// nextToMerge is an open index that has something to merge; nil = none.
+func (d *DB) nextToMerge() *key {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for k, p := range d.parts {
-		if !p.broken.Load() && toMerge(*p.segs.Load()) != nil {
+	for k, p := range d.indexes {
+		if !p.broken.Load() && pickMerge(*p.segs.Load()) != nil {
 			return &k
 		}
 	}
@@ -329,11 +329,11 @@ func (d *DB) due() *key {
 
 // Sweep implements search.Index.
 func (d *DB) Sweep(ctx context.Context, place topology.Place, before time.Time, limit int) (int, error) {
-	return d.drop(ctx, place, limit, func(f *facts) bool { return f.stamp < before.UnixMilli() })
+	return d.deleteDocs(ctx, place, limit, func(f *docMeta) bool { return f.stamp < before.UnixMilli() })
 }
 
-// drop takes documents out of all years of a place, at most limit.
-func (d *DB) drop(ctx context.Context, place topology.Place, limit int, which func(*facts) bool) (n int, err error) {
+// deleteDocs takes documents out of all years of a place, at most limit.
+func (d *DB) deleteDocs(ctx context.Context, place topology.Place, limit int, pred func(*docMeta) bool) (n int, err error) {
 	years, err := d.years(place)
 	if err != nil {
 		return 0, err
@@ -343,8 +343,8 @@ func (d *DB) drop(ctx context.Context, place topology.Place, limit int, which fu
 			return n, problem.Wrap(err, problem.Unavailable, "not all was taken out in the time there was")
 		}
 		empty := false
-		err := d.with(key{place, year}, false, func(p *part) error {
-			dropped, err := p.drop(ctx, limit-n, which)
+		err := d.withIndex(key{place, year}, false, func(p *yearIndex) error {
+			dropped, err := p.deleteDocs(ctx, limit-n, pred)
 			n, empty = n+dropped, p.empty()
 			if err != nil {
 				return problem.Wrap(err, problem.Unavailable, "nothing can be taken out of the search index")
@@ -355,21 +355,21 @@ func (d *DB) drop(ctx context.Context, place topology.Place, limit int, which fu
 			return n, err
 		}
 		if empty {
-			d.remove(key{place, year})
+			d.removeIfEmpty(key{place, year})
 		}
 		if n >= limit {
 			return n, nil
 		}
 	}
-	d.mergeSoon()
+	d.scheduleMerge()
 	return n, nil
 }
 
-// remove takes an empty index off the disk, unless somebody uses it.
-func (d *DB) remove(k key) {
+// removeIfEmpty takes an empty index off the disk, unless somebody uses it.
+func (d *DB) removeIfEmpty(k key) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if p := d.parts[k]; p == nil || p.users > 0 || !p.empty() {
+	if p := d.indexes[k]; p == nil || p.refs > 0 || !p.empty() {
 		return
 	}
 	if err := d.removeFiles(k); err != nil {
@@ -380,11 +380,11 @@ func (d *DB) remove(k key) {
 // removeFiles takes an index that nobody uses off the disk, and the directories above it as
 // far as nothing is in them. mu is held.
 func (d *DB) removeFiles(k key) error {
-	dir, err := d.placeDir(k.place)
+	dir, err := d.generationDir(k.place)
 	if err != nil {
 		return err
 	}
-	delete(d.parts, k)
+	delete(d.indexes, k)
 	if err := os.RemoveAll(filepath.Join(dir, strconv.Itoa(k.year))); err != nil {
 		return err
 	}

@@ -12,8 +12,8 @@ func (d *DB) StopMerging() {
 func (d *DB) AwaitMerges() {
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	for d.due() != nil {
-		d.mergeSoon()
+	for d.nextToMerge() != nil {
+		d.scheduleMerge()
 		<-tick.C
 	}
 }

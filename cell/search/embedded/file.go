@@ -44,7 +44,7 @@ type footer struct {
 	Sum            uint32 // of what is before it
 }
 
-var errDamaged = errors.New("a file of the search index is damaged")
+var errCorrupt = errors.New("a file of the search index is damaged")
 
 // file is an open segment. What is read from it is good while the file is reachable: see
 // part.view.
@@ -54,10 +54,10 @@ type file struct {
 	path   string
 	size   int64
 	lists  []byte
-	facts  []byte
+	meta   []byte
 	terms  []byte
 
-	termAt, factAt, ids []byte // uint32 each
+	termAt, metaAt, ids []byte // uint32 each
 
 	minID, maxID string
 }
@@ -75,7 +75,7 @@ func openFile(dir string, number uint64) (*file, error) {
 	}
 	n := binary.Size(footer{})
 	if st.Size() < int64(n) {
-		return nil, errDamaged
+		return nil, errCorrupt
 	}
 	data, err := unix.Mmap(int(in.Fd()), 0, int(st.Size()), unix.PROT_READ, unix.MAP_SHARED)
 	if err != nil {
@@ -94,25 +94,27 @@ func (f *file) parse(data []byte, end int) error {
 	fixed := 4 * (uint64(f.Terms) + uint64(f.Docs) + 1 + uint64(f.Docs))
 	if f.Sum != crc32.ChecksumIEEE(foot[:len(foot)-4]) || string(f.Magic[:]) != magic ||
 		f.Facts > f.TermsAt || f.TermsAt > f.OffsetsAt || f.OffsetsAt+fixed != uint64(end) || f.Docs == 0 { //nolint:gosec // a length
-		return errDamaged
+		return errCorrupt
 	}
-	f.lists, f.facts, f.terms = data[:f.Facts], data[f.Facts:f.TermsAt], data[f.TermsAt:f.OffsetsAt]
+	f.lists, f.meta, f.terms = data[:f.Facts], data[f.Facts:f.TermsAt], data[f.TermsAt:f.OffsetsAt]
 	rest := data[f.OffsetsAt:end]
 	f.termAt, rest = rest[:4*f.Terms], rest[4*f.Terms:]
-	f.factAt, f.ids = rest[:4*(f.Docs+1)], rest[4*(f.Docs+1):]
+	f.metaAt, f.ids = rest[:4*(f.Docs+1)], rest[4*(f.Docs+1):]
 	f.minID, f.maxID = string(f.id(f.byID(0))), string(f.id(f.byID(f.Docs-1)))
 	return nil
 }
 
-func at(offsets []byte, i uint32) uint32 { return binary.LittleEndian.Uint32(offsets[4*i:]) }
+func uint32At(offsets []byte, i uint32) uint32 { return binary.LittleEndian.Uint32(offsets[4*i:]) }
 
-// fact is a document's facts.
-func (f *file) fact(doc uint32) []byte { return f.facts[at(f.factAt, doc):at(f.factAt, doc+1)] }
+// rawMeta is a document's facts.
+func (f *file) rawMeta(doc uint32) []byte {
+	return f.meta[uint32At(f.metaAt, doc):uint32At(f.metaAt, doc+1)]
+}
 
-func (f *file) id(doc uint32) []byte { return idOf(f.fact(doc)) }
+func (f *file) id(doc uint32) []byte { return idOf(f.rawMeta(doc)) }
 
 // byID is the i-th document by their ids.
-func (f *file) byID(i uint32) uint32 { return at(f.ids, i) }
+func (f *file) byID(i uint32) uint32 { return uint32At(f.ids, i) }
 
 // find gives a document by its id.
 func (f *file) find(id string) (doc uint32, ok bool) {
@@ -130,9 +132,9 @@ type term struct {
 	list       []byte
 }
 
-// termNumber is the i-th term.
-func (f *file) termNumber(i uint32) (key []byte, t term) {
-	b := f.terms[at(f.termAt, i):]
+// termByIndex is the i-th term.
+func (f *file) termByIndex(i uint32) (key []byte, t term) {
+	b := f.terms[uint32At(f.termAt, i):]
 	n, w := binary.Uvarint(b)
 	key, b = b[w:w+int(n)], b[w+int(n):] //nolint:gosec // damage would panic, see DB.with
 	var v [4]uint64
@@ -147,13 +149,13 @@ func (f *file) termNumber(i uint32) (key []byte, t term) {
 func (f *file) lookup(kind byte, s string) term {
 	key := append(append(make([]byte, 0, 64), kind), s...)
 	i := sort.Search(int(f.Terms), func(i int) bool {
-		k, _ := f.termNumber(uint32(i)) //nolint:gosec // below Terms
+		k, _ := f.termByIndex(uint32(i)) //nolint:gosec // below Terms
 		return bytes.Compare(k, key) >= 0
 	})
 	if i == int(f.Terms) {
 		return term{}
 	}
-	if k, t := f.termNumber(uint32(i)); bytes.Equal(k, key) { //nolint:gosec // below Terms
+	if k, t := f.termByIndex(uint32(i)); bytes.Equal(k, key) { //nolint:gosec // below Terms
 		return t
 	}
 	return term{}

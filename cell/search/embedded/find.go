@@ -10,8 +10,8 @@ import (
 	"parley/internal/topology"
 )
 
-// checkEvery is how many documents are looked at between looks at the clock.
-const checkEvery = 4096
+// ctxCheckInterval is how many documents are looked at between looks at the clock.
+const ctxCheckInterval = 4096
 
 // Find implements search.Index. Newest first, it goes back year by year until it
 // has enough; by relevance it goes through all years.
@@ -20,7 +20,7 @@ func (d *DB) Find(ctx context.Context, q search.Query) ([]search.Hit, error) {
 	if err != nil || q.Limit <= 0 {
 		return nil, err
 	}
-	w := newWanted(q)
+	w := newCollector(q)
 	for _, year := range years {
 		if q.Order == search.Newest && len(w.best) == q.Limit {
 			break
@@ -28,7 +28,7 @@ func (d *DB) Find(ctx context.Context, q search.Query) ([]search.Hit, error) {
 		if !q.Reaches(year) {
 			continue
 		}
-		err := d.with(key{q.Place, year}, false, func(p *part) error {
+		err := d.withIndex(key{q.Place, year}, false, func(p *yearIndex) error {
 			return p.view(func(segs []*segment) error { return w.findIn(ctx, segs) })
 		})
 		if ctx.Err() != nil {
@@ -41,8 +41,8 @@ func (d *DB) Find(ctx context.Context, q search.Query) ([]search.Hit, error) {
 	return w.best, nil
 }
 
-// wanted is a query under way.
-type wanted struct {
+// collector is a query under way.
+type collector struct {
 	search.Query
 	mine, channels map[topology.ChannelID]bool
 	scored         bool
@@ -50,9 +50,9 @@ type wanted struct {
 	best []search.Hit // the first ones in the query's order, at most Limit
 }
 
-func newWanted(q search.Query) *wanted {
+func newCollector(q search.Query) *collector {
 	// Without words all are equal.
-	return &wanted{Query: q, mine: set(q.Mine), channels: set(q.Channels), scored: q.Order == search.Relevant && len(q.All) > 0}
+	return &collector{Query: q, mine: set(q.Mine), channels: set(q.Channels), scored: q.Order == search.Relevant && len(q.All) > 0}
 }
 
 func set(chs []topology.ChannelID) map[topology.ChannelID]bool {
@@ -63,12 +63,12 @@ func set(chs []topology.ChannelID) map[topology.ChannelID]bool {
 	return m
 }
 
-func (w *wanted) findIn(ctx context.Context, segs []*segment) error {
+func (w *collector) findIn(ctx context.Context, segs []*segment) error {
 	segs = slices.Clone(segs)
 	slices.SortFunc(segs, func(a, b *segment) int { return cmp.Compare(b.MaxTS, a.MaxTS) })
-	var r rarities
+	var r scoreStats
 	if w.scored {
-		r = raritiesOf(segs, w.All)
+		r = computeStats(segs, w.All)
 	}
 	for _, s := range segs {
 		if err := ctx.Err(); err != nil {
@@ -77,16 +77,16 @@ func (w *wanted) findIn(ctx context.Context, segs []*segment) error {
 		if s.MaxTS < w.From || w.To != 0 && s.MinTS >= w.To || w.isOlder(s) {
 			continue
 		}
-		matches := w.matches(s, r.phrases)
+		matches := w.matches(s, r.idf)
 		if matches == nil {
-			matches = all(s)
+			matches = matchAll(s)
 		}
 		for i, m := range matches {
-			if i%checkEvery == 0 && ctx.Err() != nil {
+			if i%ctxCheckInterval == 0 && ctx.Err() != nil {
 				return ctx.Err()
 			}
-			if !s.isDead(m.doc) {
-				w.look(s, m, r.words)
+			if !s.isDeleted(m.doc) {
+				w.collect(s, m, r.avgWords)
 			}
 		}
 	}
@@ -94,18 +94,18 @@ func (w *wanted) findIn(ctx context.Context, segs []*segment) error {
 }
 
 // isOlder reports whether a segment has nothing that would still be among the newest.
-func (w *wanted) isOlder(s *segment) bool {
+func (w *collector) isOlder(s *segment) bool {
 	return w.Order == search.Newest && len(w.best) == w.Limit && s.MaxTS < w.best[w.Limit-1].TS
 }
 
-// look adds a document to the best, if it is one of them.
-func (w *wanted) look(s *segment, m match, words float64) {
-	f := parseFacts(s.fact(m.doc))
+// collect adds a document to the best, if it is one of them.
+func (w *collector) collect(s *segment, m match, avgWords float64) {
+	f := parseMeta(s.rawMeta(m.doc))
 	score := 0.0
 	if w.scored {
-		score = m.score * short(f.words, words)
+		score = m.score * lengthNorm(f.words, avgWords)
 	}
-	if !w.has(&f, score) {
+	if !w.accepts(&f, score) {
 		return
 	}
 	h := f.hit(score)
@@ -124,8 +124,8 @@ func (w *wanted) look(s *segment, m match, words float64) {
 	w.best = slices.Insert(w.best, at, h)
 }
 
-// has checks what is not looked up as a term.
-func (w *wanted) has(f *facts, score float64) bool {
+// accepts checks what is not looked up as a term.
+func (w *collector) accepts(f *docMeta, score float64) bool {
 	switch {
 	case f.gone, f.ts < w.From, w.To != 0 && f.ts >= w.To:
 		return false

@@ -21,7 +21,7 @@ var _ purge.Index = (*DB)(nil)
 func (d *DB) ForgetDocs(ctx context.Context, place topology.Place, chs []topology.ChannelID) error {
 	if chs != nil {
 		which := set(chs)
-		_, err := d.drop(ctx, place, math.MaxInt, func(f *facts) bool { return which[topology.ChannelID(f.channel)] })
+		_, err := d.deleteDocs(ctx, place, math.MaxInt, func(f *docMeta) bool { return which[topology.ChannelID(f.channel)] })
 		return err
 	}
 	years, err := d.years(place)
@@ -40,7 +40,7 @@ func (d *DB) ForgetDocs(ctx context.Context, place topology.Place, chs []topolog
 func (d *DB) removeAll(k key) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if p := d.parts[k]; p != nil && p.users > 0 {
+	if p := d.indexes[k]; p != nil && p.refs > 0 {
 		return problem.New(problem.Unavailable, "the index is used at the moment")
 	}
 	return d.removeFiles(k)
@@ -48,7 +48,7 @@ func (d *DB) removeAll(k key) error {
 
 // EachIndexed implements purge.Index.
 func (d *DB) EachIndexed(ctx context.Context, found func(topology.ChannelRef) error) error {
-	places, err := d.places()
+	places, err := d.listGenerations()
 	if err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func (d *DB) EachIndexed(ctx context.Context, found func(topology.ChannelRef) er
 		}
 		in := map[topology.ChannelID]bool{}
 		for _, year := range years {
-			if err := d.with(key{place, year}, false, func(p *part) error { return p.channels(ctx, in) }); err != nil {
+			if err := d.withIndex(key{place, year}, false, func(p *yearIndex) error { return p.collectChannels(ctx, in) }); err != nil {
 				return problem.Wrap(err, problem.Unavailable, "the search index can't be read")
 			}
 		}
@@ -72,15 +72,15 @@ func (d *DB) EachIndexed(ctx context.Context, found func(topology.ChannelRef) er
 	return nil
 }
 
-// channels adds those of which there are documents.
-func (p *part) channels(ctx context.Context, to map[topology.ChannelID]bool) error {
+// collectChannels adds those of which there are documents.
+func (p *yearIndex) collectChannels(ctx context.Context, to map[topology.ChannelID]bool) error {
 	return p.view(func(segs []*segment) error {
 		for _, s := range segs {
 			err := s.each(func(doc uint32) error {
-				if f := parseFacts(s.fact(doc)); !to[topology.ChannelID(f.channel)] {
+				if f := parseMeta(s.rawMeta(doc)); !to[topology.ChannelID(f.channel)] {
 					to[topology.ChannelID(f.channel)] = true
 				}
-				if doc%checkEvery == 0 {
+				if doc%ctxCheckInterval == 0 {
 					return ctx.Err()
 				}
 				return nil
@@ -93,8 +93,8 @@ func (p *part) channels(ctx context.Context, to map[topology.ChannelID]bool) err
 	})
 }
 
-// places are those that have indexes.
-func (d *DB) places() (out []topology.Place, err error) {
+// listGenerations are those that have indexes.
+func (d *DB) listGenerations() (out []topology.Place, err error) {
 	workspaces, err := os.ReadDir(d.cfg.Dir)
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Unavailable, "the search indexes can't be listed")

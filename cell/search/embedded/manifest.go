@@ -20,10 +20,10 @@ import (
 const (
 	manifestName   = "manifest"
 	manifestFormat = 1
-	segmentEnding  = ".seg"
+	segmentExt     = ".seg"
 )
 
-func segmentName(n uint64) string { return fmt.Sprintf("%012x%s", n, segmentEnding) }
+func segmentName(n uint64) string { return fmt.Sprintf("%012x%s", n, segmentExt) }
 
 func saveManifest(dir string, next uint64, segs []*segment) error {
 	b := binary.AppendUvarint(nil, manifestFormat)
@@ -32,7 +32,7 @@ func saveManifest(dir string, next uint64, segs []*segment) error {
 	for _, s := range segs {
 		b = binary.AppendUvarint(b, s.number)
 		b = binary.AppendUvarint(b, uint64(s.size)) //nolint:gosec // it is positive
-		runs := s.runs()
+		runs := s.deletedRuns()
 		b = binary.AppendUvarint(b, uint64(len(runs)/2))
 		for _, n := range runs {
 			b = binary.AppendUvarint(b, uint64(n))
@@ -67,10 +67,10 @@ func syncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// runs are the dead documents: gap, length, gap, length.
-func (s *segment) runs() (out []uint32) {
+// deletedRuns are the dead documents: gap, length, gap, length.
+func (s *segment) deletedRuns() (out []uint32) {
 	for doc, end := uint32(0), uint32(0); doc < s.Docs; doc++ {
-		if !s.isDead(doc) {
+		if !s.isDeleted(doc) {
 			continue
 		}
 		if n := len(out); n > 0 && doc == end {
@@ -88,16 +88,16 @@ func (s *segment) runs() (out []uint32) {
 func loadSegments(dir string) (segs []*segment, next uint64, err error) {
 	b, err := os.ReadFile(filepath.Join(dir, manifestName))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, 1, removeOthers(dir, nil)
+		return nil, 1, removeOrphans(dir, nil)
 	}
 	if err != nil {
 		return nil, 0, err
 	}
 	end := len(b) - 4
 	if end < 0 || binary.LittleEndian.Uint32(b[end:]) != crc32.ChecksumIEEE(b[:end]) {
-		return nil, 0, errDamaged
+		return nil, 0, errCorrupt
 	}
-	r := numbers{b[:end]}
+	r := uvarintReader{b[:end]}
 	if r.next() != manifestFormat {
 		return nil, 0, errors.New("it is of another version of Parley")
 	}
@@ -109,17 +109,17 @@ func loadSegments(dir string) (segs []*segment, next uint64, err error) {
 		}
 		segs = append(segs, s)
 	}
-	return segs, next, removeOthers(dir, segs)
+	return segs, next, removeOrphans(dir, segs)
 }
 
-func loadSegment(dir string, r *numbers) (*segment, error) {
+func loadSegment(dir string, r *uvarintReader) (*segment, error) {
 	number, size := r.next(), r.next()
 	f, err := openFile(dir, number)
 	if err != nil {
 		return nil, err
 	}
 	if uint64(f.size) != size { //nolint:gosec // it is positive
-		return nil, errDamaged
+		return nil, errCorrupt
 	}
 	var dead []uint32
 	doc := uint64(0)
@@ -127,7 +127,7 @@ func loadSegment(dir string, r *numbers) (*segment, error) {
 		doc += r.next()
 		for range r.next() {
 			if doc >= uint64(f.Docs) {
-				return nil, errDamaged
+				return nil, errCorrupt
 			}
 			dead = append(dead, uint32(doc)) //nolint:gosec // below Docs
 			doc++
@@ -136,23 +136,23 @@ func loadSegment(dir string, r *numbers) (*segment, error) {
 	return (&segment{file: f}).without(dead), nil
 }
 
-// numbers reads uvarints; behind the end they are 0.
-type numbers struct{ rest []byte }
+// uvarintReader reads uvarints; behind the end they are 0.
+type uvarintReader struct{ rest []byte }
 
-func (r *numbers) next() uint64 {
+func (r *uvarintReader) next() uint64 {
 	v, n := binary.Uvarint(r.rest)
 	r.rest = r.rest[max(n, 0):]
 	return v
 }
 
-func removeOthers(dir string, segs []*segment) error {
+func removeOrphans(dir string, segs []*segment) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return err
 	}
 	for _, e := range entries {
 		named := slices.ContainsFunc(segs, func(s *segment) bool { return segmentName(s.number) == e.Name() })
-		if filepath.Ext(e.Name()) == segmentEnding && !named {
+		if filepath.Ext(e.Name()) == segmentExt && !named {
 			err = errors.Join(err, os.Remove(filepath.Join(dir, e.Name())))
 		}
 	}

@@ -14,40 +14,40 @@ type match struct {
 	score float64
 }
 
-// channelsTerms is up to how many channels are looked up as terms; more are sorted
+// maxChannelTerms is up to how many channels are looked up as terms; more are sorted
 // out hit by hit.
-const channelsTerms = 64
+const maxChannelTerms = 64
 
 // matches are the documents of a segment with the query's phrases, authors and channels,
 // rising; nil = it asks for none of these. Some may be dead.
-func (w *wanted) matches(s *segment, rare []float64) []match {
+func (w *collector) matches(s *segment, idf []float64) []match {
 	var must [][]match
 	for i, p := range w.All {
 		weight := 0.0
 		if w.scored {
-			weight = rare[i]
+			weight = idf[i]
 		}
-		must = append(must, phrase(s, p, weight))
+		must = append(must, matchPhrase(s, p, weight))
 	}
 	if len(w.Authors) > 0 {
-		must = append(must, anyOf(s, keyAuthor, w.Authors))
+		must = append(must, matchAny(s, keyAuthor, w.Authors))
 	}
-	if n := len(w.Channels); n > 0 && n <= channelsTerms {
-		must = append(must, anyOf(s, keyChannel, w.Channels))
+	if n := len(w.Channels); n > 0 && n <= maxChannelTerms {
+		must = append(must, matchAny(s, keyChannel, w.Channels))
 	}
 	if len(must) == 0 && len(w.None) == 0 {
 		return nil
 	}
 	if len(must) == 0 {
-		must = append(must, all(s))
+		must = append(must, matchAll(s))
 	}
 	slices.SortFunc(must, func(a, b []match) int { return cmp.Compare(len(a), len(b)) })
 	out := must[0]
 	for _, m := range must[1:] {
-		out = both(out, m)
+		out = intersect(out, m)
 	}
 	for _, p := range w.None {
-		out = except(out, phrase(s, p, 0))
+		out = subtract(out, matchPhrase(s, p, 0))
 	}
 	if out == nil {
 		out = []match{}
@@ -55,7 +55,7 @@ func (w *wanted) matches(s *segment, rare []float64) []match {
 	return out
 }
 
-func all(s *segment) []match {
+func matchAll(s *segment) []match {
 	out := make([]match, s.Docs)
 	for i := range out {
 		out[i].doc = uint32(i)
@@ -63,8 +63,8 @@ func all(s *segment) []match {
 	return out
 }
 
-// both keeps what is in both.
-func both(a, b []match) []match {
+// intersect keeps what is in both.
+func intersect(a, b []match) []match {
 	out := a[:0]
 	for _, m := range a {
 		for len(b) > 0 && b[0].doc < m.doc {
@@ -77,8 +77,8 @@ func both(a, b []match) []match {
 	return out
 }
 
-// either joins two.
-func either(a, b []match) []match {
+// union joins two.
+func union(a, b []match) []match {
 	if len(a) == 0 {
 		return b
 	}
@@ -97,7 +97,7 @@ func either(a, b []match) []match {
 	return append(append(out, a...), b...)
 }
 
-func except(a, b []match) []match {
+func subtract(a, b []match) []match {
 	out := a[:0]
 	for _, m := range a {
 		for len(b) > 0 && b[0].doc < m.doc {
@@ -110,41 +110,41 @@ func except(a, b []match) []match {
 	return out
 }
 
-// anyOf are the documents with one of some terms.
-func anyOf[S ~string](s *segment, kind byte, terms []S) (out []match) {
+// matchAny are the documents with one of some terms.
+func matchAny[S ~string](s *segment, kind byte, terms []S) (out []match) {
 	for _, t := range terms {
-		out = either(out, having(s, kind, string(t), 0))
+		out = union(out, matchTerm(s, kind, string(t), 0))
 	}
 	return out
 }
 
-// having are the documents with a term.
-func having(s *segment, kind byte, name string, weight float64) []match {
+// matchTerm are the documents with a term.
+func matchTerm(s *segment, kind byte, name string, weight float64) []match {
 	t := s.lookup(kind, name)
 	out := make([]match, 0, t.docs)
 	for c := (cursor{rest: t.list}); c.next(); {
-		out = append(out, match{c.doc, weight * often(c.count())})
+		out = append(out, match{c.doc, weight * tfWeight(c.count())})
 	}
 	return out
 }
 
-// phrase are the documents with a phrase.
-func phrase(s *segment, p search.Phrase, weight float64) (out []match) {
+// matchPhrase are the documents with a phrase.
+func matchPhrase(s *segment, p search.Phrase, weight float64) (out []match) {
 	switch len(p.Words) {
 	case 0:
 	case 1:
-		out = having(s, keyWord, p.Words[0], weight)
+		out = matchTerm(s, keyWord, p.Words[0], weight)
 	default:
-		out = neighbours(s, p.Words, weight)
+		out = matchAdjacent(s, p.Words, weight)
 	}
 	for _, t := range p.Any {
-		out = either(out, having(s, keyExtra, t, weight))
+		out = union(out, matchTerm(s, keyExtra, t, weight))
 	}
 	return out
 }
 
-// neighbours are the documents in which words stand beside each other.
-func neighbours(s *segment, words []string, weight float64) (out []match) {
+// matchAdjacent are the documents in which words stand beside each other.
+func matchAdjacent(s *segment, words []string, weight float64) (out []match) {
 	cs := make([]cursor, len(words))
 	for i, word := range words {
 		cs[i].rest = s.lookup(keyWord, word).list
@@ -152,16 +152,16 @@ func neighbours(s *segment, words []string, weight float64) (out []match) {
 			return nil
 		}
 	}
-	var places, next []uint32
-	for meet(cs) {
+	var positions, next []uint32
+	for align(cs) {
 		doc := cs[0].doc
-		places = cs[0].appendPlaces(places[:0])
-		for i := 1; i < len(cs) && len(places) > 0; i++ {
-			next = cs[i].appendPlaces(next[:0])
-			places = followed(places, next, uint32(i))
+		positions = cs[0].appendPositions(positions[:0])
+		for i := 1; i < len(cs) && len(positions) > 0; i++ {
+			next = cs[i].appendPositions(next[:0])
+			positions = filterByOffset(positions, next, uint32(i))
 		}
-		if len(places) > 0 {
-			out = append(out, match{doc, weight * often(len(places))})
+		if len(positions) > 0 {
+			out = append(out, match{doc, weight * tfWeight(len(positions))})
 		}
 		if !cs[0].next() {
 			break
@@ -170,9 +170,9 @@ func neighbours(s *segment, words []string, weight float64) (out []match) {
 	return out
 }
 
-// meet brings cursors to the next document that all of them have, the present one
+// align brings cursors to the next document that all of them have, the present one
 // included; false without any.
-func meet(cs []cursor) bool {
+func align(cs []cursor) bool {
 	for doc, same := cs[0].doc, 0; same < len(cs); {
 		same = 0
 		for i := range cs {
@@ -188,14 +188,14 @@ func meet(cs []cursor) bool {
 	return true
 }
 
-// followed keeps those places of which another is so far behind.
-func followed(places, others []uint32, by uint32) []uint32 {
-	out := places[:0]
-	for _, p := range places {
-		for len(others) > 0 && others[0] < p+by {
+// filterByOffset keeps those places of which another is so far behind.
+func filterByOffset(positions, others []uint32, offset uint32) []uint32 {
+	out := positions[:0]
+	for _, p := range positions {
+		for len(others) > 0 && others[0] < p+offset {
 			others = others[1:]
 		}
-		if len(others) > 0 && others[0] == p+by {
+		if len(others) > 0 && others[0] == p+offset {
 			out = append(out, p)
 		}
 	}
@@ -206,46 +206,46 @@ func followed(places, others []uint32, by uint32) []uint32 {
 // with each word: the sum over the phrases of how rare they are times how often they are
 // there, times how short it is.
 
-// often grows with a number, ever less.
-func often(n int) float64 {
+// tfWeight grows with a number, ever less.
+func tfWeight(n int) float64 {
 	f := float64(max(n, 1))
 	return f * 2.2 / (f + 1.2)
 }
 
-// short is more for short documents, with a mean of about 1.
-func short(words uint64, mean float64) float64 { return 2 / (1 + (1+float64(words))/(1+mean)) }
+// lengthNorm is more for short documents, with a mean of about 1.
+func lengthNorm(words uint64, mean float64) float64 { return 2 / (1 + (1+float64(words))/(1+mean)) }
 
-// rarities is how rare a query's phrases are, and how many words documents have on average.
-type rarities struct {
-	phrases []float64
-	words   float64
+// scoreStats is how rare a query's phrases are, and how many words documents have on average.
+type scoreStats struct {
+	idf      []float64
+	avgWords float64
 }
 
-func raritiesOf(segs []*segment, phrases []search.Phrase) (r rarities) {
+func computeStats(segs []*segment, phrases []search.Phrase) (r scoreStats) {
 	docs, words := 0.0, 0.0
 	for _, s := range segs {
 		docs += float64(s.Docs)
 		words += float64(s.Words)
 	}
-	r.words = words / max(docs, 1)
+	r.avgWords = words / max(docs, 1)
 	for _, p := range phrases {
 		n := docs
 		for _, word := range p.Words {
-			n = min(n, countOf(segs, keyWord, word))
+			n = min(n, docFreq(segs, keyWord, word))
 		}
 		if len(p.Words) == 0 {
 			n = 0
 		}
 		for _, t := range p.Any {
-			n = min(docs, n+countOf(segs, keyExtra, t))
+			n = min(docs, n+docFreq(segs, keyExtra, t))
 		}
-		r.phrases = append(r.phrases, math.Log(1+(docs-n+0.5)/(n+0.5)))
+		r.idf = append(r.idf, math.Log(1+(docs-n+0.5)/(n+0.5)))
 	}
 	return r
 }
 
-// countOf is in how many documents a term is.
-func countOf(segs []*segment, kind byte, name string) (n float64) {
+// docFreq is in how many documents a term is.
+func docFreq(segs []*segment, kind byte, name string) (n float64) {
 	for _, s := range segs {
 		n += float64(s.lookup(kind, name).docs)
 	}

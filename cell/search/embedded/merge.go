@@ -10,28 +10,28 @@ const (
 	// mergeWidth segments of about the same size become one, so that a document is written
 	// once for each time that the index has grown by so much.
 	mergeWidth = 8
-	// smallest is up to how many documents segments count as equally small.
-	smallest = 512
+	// minLevelDocs is up to how many documents segments count as equally small.
+	minLevelDocs = 512
 	// docsMax bounds a segment: offsets in its file have 32 bits.
 	docsMax = 8 << 20
-	// wornOut is the part of a segment that has to be dead before it is written anew for that.
-	wornOut = 3
-	// turnMax is how long a merge works before others have their turn.
-	turnMax = 10 * time.Millisecond
+	// rewriteDivisor is the part of a segment that has to be dead before it is written anew for that.
+	rewriteDivisor = 3
+	// timeSlice is how long a merge works before others have their turn.
+	timeSlice = 10 * time.Millisecond
 )
 
 func level(docs uint32) (n int) {
-	for ; docs >= smallest; docs /= mergeWidth {
+	for ; docs >= minLevelDocs; docs /= mergeWidth {
 		n++
 	}
 	return n
 }
 
-// toMerge gives segments that should become one; nil = all is well.
-func toMerge(segs []*segment) []*segment {
+// pickMerge gives segments that should become one; nil = all is well.
+func pickMerge(segs []*segment) []*segment {
 	levels := map[int][]*segment{}
 	for _, s := range segs {
-		if s.deads > s.Docs/wornOut {
+		if s.numDeleted > s.Docs/rewriteDivisor {
 			return []*segment{s}
 		}
 		l := level(s.live())
@@ -50,22 +50,22 @@ func toMerge(segs []*segment) []*segment {
 	return nil
 }
 
-// turns lets a merge take turns with what people wait for.
-type turns struct {
-	ctx   context.Context //nolint:containedctx // it lives as long as one merge
-	take  Turn
-	done  func()
-	began time.Time
-	steps int
+// throttle lets a merge take turns with what people wait for.
+type throttle struct {
+	ctx     context.Context //nolint:containedctx // it lives as long as one merge
+	acquire Turn
+	done    func()
+	began   time.Time
+	steps   int
 }
 
-func (t *turns) begin() (err error) {
-	t.done, err = t.take(t.ctx)
+func (t *throttle) begin() (err error) {
+	t.done, err = t.acquire(t.ctx)
 	t.began = time.Now()
 	return err
 }
 
-func (t *turns) end() {
+func (t *throttle) end() {
 	if t.done != nil {
 		t.done()
 		t.done = nil
@@ -73,8 +73,8 @@ func (t *turns) end() {
 }
 
 // step is called after each little piece of work.
-func (t *turns) step() error {
-	if t.steps++; t.steps%128 != 0 || time.Since(t.began) < turnMax {
+func (t *throttle) step() error {
+	if t.steps++; t.steps%128 != 0 || time.Since(t.began) < timeSlice {
 		return nil
 	}
 	t.end()
@@ -83,20 +83,20 @@ func (t *turns) step() error {
 
 // merge writes what counts of some segments into one file, and tells where their documents
 // are there.
-func merge(w *writer, from []*segment, t *turns) ([]moved, error) {
-	to := make([]moved, len(from))
+func merge(w *writer, from []*segment, t *throttle) ([]docMap, error) {
+	to := make([]docMap, len(from))
 	sum := uint32(0)
 	for i, s := range from {
 		to[i].base = sum
 		sum += s.live()
-		if s.deads == 0 {
+		if s.numDeleted == 0 {
 			continue
 		}
 		to[i].to = make([]uint32, s.Docs)
 		next := to[i].base
 		for doc := range s.Docs {
-			to[i].to[doc] = left
-			if !s.isDead(doc) {
+			to[i].to[doc] = droppedDoc
+			if !s.isDeleted(doc) {
 				to[i].to[doc] = next
 				next++
 			}
@@ -107,7 +107,7 @@ func merge(w *writer, from []*segment, t *turns) ([]moved, error) {
 	}
 	for _, s := range from {
 		err := s.each(func(doc uint32) error {
-			w.fact(s.fact(doc))
+			w.addMeta(s.rawMeta(doc))
 			return t.step()
 		})
 		if err != nil {
@@ -121,30 +121,30 @@ func merge(w *writer, from []*segment, t *turns) ([]moved, error) {
 	return to, w.finish(ids)
 }
 
-// head is the next term of a segment.
-type head struct {
+// termIter is the next term of a segment.
+type termIter struct {
 	f    *file
 	next uint32
 	key  []byte // nil = there is none
 	term term
 }
 
-func (h *head) step() {
+func (h *termIter) step() {
 	if h.key = nil; h.next < h.f.Terms {
-		h.key, h.term = h.f.termNumber(h.next)
+		h.key, h.term = h.f.termByIndex(h.next)
 		h.next++
 	}
 }
 
-func mergeTerms(w *writer, from []*segment, to []moved, t *turns) error {
-	heads := make([]head, len(from))
+func mergeTerms(w *writer, from []*segment, to []docMap, t *throttle) error {
+	heads := make([]termIter, len(from))
 	for i := range heads {
 		heads[i].f = from[i].file
 		heads[i].step()
 	}
-	var l list
+	var l postingList
 	for {
-		key := lowest(heads)
+		key := minKey(heads)
 		if key == nil {
 			return nil
 		}
@@ -156,7 +156,7 @@ func mergeTerms(w *writer, from []*segment, to []moved, t *turns) error {
 			}
 		}
 		if l.docs > 0 {
-			w.list(key, &l)
+			w.addList(key, &l)
 		}
 		if err := t.step(); err != nil {
 			return err
@@ -164,8 +164,8 @@ func mergeTerms(w *writer, from []*segment, to []moved, t *turns) error {
 	}
 }
 
-// lowest is the next term of all; nil at the end.
-func lowest(heads []head) (key []byte) {
+// minKey is the next term of all; nil at the end.
+func minKey(heads []termIter) (key []byte) {
 	for i := range heads {
 		if k := heads[i].key; k != nil && (key == nil || bytes.Compare(k, key) < 0) {
 			key = k
@@ -174,33 +174,33 @@ func lowest(heads []head) (key []byte) {
 	return key
 }
 
-// idHead is the next document of a segment by its id.
-type idHead struct {
+// idIter is the next document of a segment by its id.
+type idIter struct {
 	s    *segment
-	to   *moved
+	to   *docMap
 	next uint32
 	id   []byte // nil = there is none
 	doc  uint32 // where it goes
 }
 
-func (h *idHead) step() {
+func (h *idIter) step() {
 	for h.id = nil; h.id == nil && h.next < h.s.Docs; h.next++ {
-		if doc := h.s.byID(h.next); !h.s.isDead(doc) {
-			h.id, h.doc = h.s.id(doc), h.to.of(doc)
+		if doc := h.s.byID(h.next); !h.s.isDeleted(doc) {
+			h.id, h.doc = h.s.id(doc), h.to.remap(doc)
 		}
 	}
 }
 
 // mergeIDs gives the merged documents by their ids. Those of a segment mostly follow each
 // other, as ids grow with time.
-func mergeIDs(from []*segment, to []moved, t *turns) (out []uint32, err error) {
-	heads := make([]idHead, len(from))
+func mergeIDs(from []*segment, to []docMap, t *throttle) (out []uint32, err error) {
+	heads := make([]idIter, len(from))
 	for i := range heads {
-		heads[i] = idHead{s: from[i], to: &to[i]}
+		heads[i] = idIter{s: from[i], to: &to[i]}
 		heads[i].step()
 	}
 	for {
-		var first *idHead
+		var first *idIter
 		var second []byte // the first id of the others
 		for i := range heads {
 			switch h := &heads[i]; {

@@ -6,32 +6,32 @@ import "encoding/binary"
 // before; an even one, halved, how far the term's next place in that document. A list of
 // another file can so be added by changing its first number.
 
-// list is a term's list in the making.
-type list struct {
+// postingList is a term's list in the making.
+type postingList struct {
 	b          []byte
 	docs, last uint32
 }
 
-func (l *list) reset() { l.b, l.docs, l.last = l.b[:0], 0, 0 }
+func (l *postingList) reset() { l.b, l.docs, l.last = l.b[:0], 0, 0 }
 
-func (l *list) doc(n uint32) {
+func (l *postingList) addDoc(n uint32) {
 	l.b = binary.AppendUvarint(l.b, uint64(n-l.last)<<1|1)
 	l.last = n
 	l.docs++
 }
 
-func (l *list) place(delta uint32) { l.b = binary.AppendUvarint(l.b, uint64(delta)<<1) }
+func (l *postingList) addPosition(delta uint32) { l.b = binary.AppendUvarint(l.b, uint64(delta)<<1) }
 
-// moved is where documents of a file are in another: base further, or, if some were left
+// docMap is where documents of a file are in another: base further, or, if some were left
 // out, as to says.
-type moved struct {
+type docMap struct {
 	base uint32
 	to   []uint32 // nil = all are there
 }
 
-const left = ^uint32(0)
+const droppedDoc = ^uint32(0)
 
-func (m *moved) of(doc uint32) uint32 {
+func (m *docMap) remap(doc uint32) uint32 {
 	if m.to == nil {
 		return m.base + doc
 	}
@@ -39,7 +39,7 @@ func (m *moved) of(doc uint32) uint32 {
 }
 
 // add adds a term's list of a file whose documents come after all that are there.
-func (l *list) add(t term, m *moved) {
+func (l *postingList) add(t term, m *docMap) {
 	if m.to == nil {
 		first, n := binary.Uvarint(t.list)
 		l.b = binary.AppendUvarint(l.b, uint64(m.base+uint32(first>>1)-l.last)<<1|1) //nolint:gosec // as written
@@ -48,18 +48,18 @@ func (l *list) add(t term, m *moved) {
 		return
 	}
 	for c := (cursor{rest: t.list}); c.next(); {
-		if to := m.to[c.doc]; to != left {
-			l.doc(to)
-			l.b = append(l.b, c.places...)
+		if to := m.to[c.doc]; to != droppedDoc {
+			l.addDoc(to)
+			l.b = append(l.b, c.positions...)
 		}
 	}
 }
 
 // cursor goes through a list.
 type cursor struct {
-	rest   []byte
-	doc    uint32
-	places []byte // of doc, as they are stored
+	rest      []byte
+	doc       uint32
+	positions []byte // of doc, as they are stored
 }
 
 func (c *cursor) next() bool {
@@ -76,7 +76,7 @@ func (c *cursor) next() bool {
 		}
 		end++
 	}
-	c.places, c.rest = c.rest[:end], c.rest[end:]
+	c.positions, c.rest = c.rest[:end], c.rest[end:]
 	return true
 }
 
@@ -92,7 +92,7 @@ func (c *cursor) seek(doc uint32) bool {
 
 // count is how many places there are.
 func (c *cursor) count() (n int) {
-	for _, b := range c.places {
+	for _, b := range c.positions {
 		if b < 0x80 {
 			n++
 		}
@@ -100,10 +100,10 @@ func (c *cursor) count() (n int) {
 	return n
 }
 
-// appendPlaces decodes them.
-func (c *cursor) appendPlaces(to []uint32) []uint32 {
+// appendPositions decodes them.
+func (c *cursor) appendPositions(to []uint32) []uint32 {
 	var at uint32
-	for b := c.places; len(b) > 0; {
+	for b := c.positions; len(b) > 0; {
 		v, n := binary.Uvarint(b)
 		at += uint32(v >> 1) //nolint:gosec // as written
 		to, b = append(to, at), b[n:]

@@ -25,7 +25,7 @@ type writer struct {
 	foot   footer
 	terms  []byte
 	termAt []byte
-	factAt []byte
+	metaAt []byte
 }
 
 func create(path string) (*writer, error) {
@@ -49,8 +49,8 @@ func (w *writer) write(b []byte) {
 	w.err = err
 }
 
-// list writes a term's list.
-func (w *writer) list(key []byte, l *list) {
+// addList writes a term's list.
+func (w *writer) addList(key []byte, l *postingList) {
 	w.termAt = binary.LittleEndian.AppendUint32(w.termAt, uint32(len(w.terms))) //nolint:gosec // see docsMax
 	w.terms = append(binary.AppendUvarint(w.terms, uint64(len(key))), key...)
 	for _, n := range []uint64{uint64(l.docs), uint64(l.last), w.at, uint64(len(l.b))} {
@@ -60,13 +60,13 @@ func (w *writer) list(key []byte, l *list) {
 	w.write(l.b)
 }
 
-// fact writes a document's facts.
-func (w *writer) fact(b []byte) {
-	f := parseFacts(b)
+// addMeta writes a document's facts.
+func (w *writer) addMeta(b []byte) {
+	f := parseMeta(b)
 	if w.foot.Docs == 0 {
 		w.foot.Facts, w.foot.MinTS, w.foot.MaxTS = w.at, f.ts, f.ts
 	}
-	w.factAt = binary.LittleEndian.AppendUint32(w.factAt, uint32(w.at-w.foot.Facts)) //nolint:gosec // see docsMax
+	w.metaAt = binary.LittleEndian.AppendUint32(w.metaAt, uint32(w.at-w.foot.Facts)) //nolint:gosec // see docsMax
 	w.foot.Docs++
 	w.foot.Words += f.words
 	w.foot.MinTS, w.foot.MaxTS = min(w.foot.MinTS, f.ts), max(w.foot.MaxTS, f.ts)
@@ -76,12 +76,12 @@ func (w *writer) fact(b []byte) {
 // finish writes the rest, with the documents by their ids, and waits until all is on the
 // disk.
 func (w *writer) finish(ids []uint32) error {
-	w.factAt = binary.LittleEndian.AppendUint32(w.factAt, uint32(w.at-w.foot.Facts)) //nolint:gosec // see docsMax
+	w.metaAt = binary.LittleEndian.AppendUint32(w.metaAt, uint32(w.at-w.foot.Facts)) //nolint:gosec // see docsMax
 	w.foot.TermsAt = w.at
 	w.write(w.terms)
 	w.foot.OffsetsAt = w.at
 	w.write(w.termAt)
-	w.write(w.factAt)
+	w.write(w.metaAt)
 	byID := make([]byte, 0, 4*len(ids))
 	for _, n := range ids {
 		byID = binary.LittleEndian.AppendUint32(byID, n)
@@ -96,8 +96,8 @@ func (w *writer) finish(ids []uint32) error {
 	return errors.Join(err, w.err, w.buf.Flush(), w.out.Sync(), w.out.Close())
 }
 
-// abandon closes a file that is not to be.
-func (w *writer) abandon() {
+// abort closes a file that is not to be.
+func (w *writer) abort() {
 	_ = w.out.Close()
 	_ = os.Remove(w.out.Name())
 }

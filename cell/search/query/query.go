@@ -83,10 +83,10 @@ func (q *Query) check() error {
 
 // term is one part of a query.
 type term struct {
-	minus bool
-	op    string // "from", "in", "before", "after"; "" = a word or a quotation
-	value string
-	said  string // as it was typed
+	negated bool
+	op      string // "from", "in", "before", "after"; "" = a word or a quotation
+	value   string
+	raw     string // as it was typed
 }
 
 // parser cuts a query into terms.
@@ -100,7 +100,7 @@ func (p *parser) next() (t term, more bool, err error) {
 	}
 	begin := p.rest
 	if len(p.rest) > 1 && p.rest[0] == '-' && p.rest[1] != '-' {
-		t.minus, p.rest = true, p.rest[1:]
+		t.negated, p.rest = true, p.rest[1:]
 	}
 	for _, op := range []string{"from", "in", "before", "after"} {
 		if len(p.rest) > len(op) && p.rest[len(op)] == ':' && strings.EqualFold(p.rest[:len(op)], op) {
@@ -109,7 +109,7 @@ func (p *parser) next() (t term, more bool, err error) {
 		}
 	}
 	t.value, err = p.value()
-	t.said = begin[:len(begin)-len(p.rest)]
+	t.raw = begin[:len(begin)-len(p.rest)]
 	return t, true, err
 }
 
@@ -156,8 +156,8 @@ func shorten(s string) string {
 }
 
 func (q *Query) add(t term) error {
-	if t.op != "" && t.minus {
-		return problem.Field("q", "%s: only words and quotations can be left out with -", shorten(t.said))
+	if t.op != "" && t.negated {
+		return problem.Field("q", "%s: only words and quotations can be left out with -", shorten(t.raw))
 	}
 	if t.op != "" && strings.TrimSpace(t.value) == "" {
 		return problem.Field("q", "%s: names nothing; write it without a space behind the colon", t.op)
@@ -178,18 +178,18 @@ func (q *Query) add(t term) error {
 			q.Before = first
 		}
 	default:
-		q.phrase(t)
+		q.addPhrase(t)
 	}
 	return nil
 }
 
-// phrase adds a word or a quotation. What holds nothing to look for, such as a
+// addPhrase adds a word or a quotation. What holds nothing to look for, such as a
 // dash between words, is passed over.
-func (q *Query) phrase(t term) {
+func (q *Query) addPhrase(t term) {
 	p, ok := search.PhraseOf(t.value)
 	switch {
 	case !ok:
-	case t.minus:
+	case t.negated:
 		q.None = append(q.None, p)
 	default:
 		q.All = append(q.All, p)

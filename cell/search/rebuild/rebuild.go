@@ -33,16 +33,16 @@ type Messages interface {
 }
 
 const (
-	// stepMax is how long a step takes, well below the 10 s that an edge waits.
-	stepMax = 2 * time.Second
-	// page is how many messages are read and put at a time.
-	page = 200
+	// stepDuration is how long a step takes, well below the 10 s that an edge waits.
+	stepDuration = 2 * time.Second
+	// pageSize is how many messages are read and put at a time.
+	pageSize = 200
 	// sweepPage is how many documents one step takes out.
 	sweepPage = 5_000
-	// skew is how far the clocks of a cell's processes may be apart: what another one
+	// maxClockSkew is how far the clocks of a cell's processes may be apart: what another one
 	// has put during the rebuild must not be taken for older. What is stale and younger
 	// than that stays until the next rebuild, and is never shown.
-	skew = 10 * time.Minute
+	maxClockSkew = 10 * time.Minute
 )
 
 // Rebuilder rebuilds. It may be used from any goroutine.
@@ -75,13 +75,13 @@ func (r *Rebuilder) parse(s string) (c cursor, err error) {
 		return cursor{Began: now}, nil
 	}
 	b, err := base64.RawURLEncoding.DecodeString(s)
-	if err != nil || json.Unmarshal(b, &c) != nil || c.Began <= 0 || c.Began > now+skew.Milliseconds() {
+	if err != nil || json.Unmarshal(b, &c) != nil || c.Began <= 0 || c.Began > now+maxClockSkew.Milliseconds() {
 		return c, problem.Field("cursor", "is not the cursor of a rebuild's answer")
 	}
 	return c, nil
 }
 
-func (c *cursor) answer(done bool) (chat.RebuildResponse, error) {
+func (c *cursor) response(done bool) (chat.RebuildResponse, error) {
 	out := chat.RebuildResponse{Done: done, Channels: c.Channels, Messages: c.Messages, Removed: c.Removed}
 	if done {
 		return out, nil
@@ -101,24 +101,24 @@ func (r *Rebuilder) Step(ctx context.Context, p topology.Place, from string) (ch
 	if err != nil {
 		return chat.RebuildResponse{}, err
 	}
-	for end := r.now().Add(stepMax); r.now().Before(end) && !c.Sweeping; {
-		if err := r.channel(ctx, p, &c, end); err != nil {
+	for end := r.now().Add(stepDuration); r.now().Before(end) && !c.Sweeping; {
+		if err := r.indexChannel(ctx, p, &c, end); err != nil {
 			return chat.RebuildResponse{}, err
 		}
 	}
 	if !c.Sweeping {
-		return c.answer(false)
+		return c.response(false)
 	}
-	n, err := r.index.Sweep(ctx, p, time.UnixMilli(c.Began).Add(-skew), sweepPage)
+	n, err := r.index.Sweep(ctx, p, time.UnixMilli(c.Began).Add(-maxClockSkew), sweepPage)
 	c.Removed += n
 	if err != nil {
 		return chat.RebuildResponse{}, err
 	}
-	return c.answer(n < sweepPage)
+	return c.response(n < sweepPage)
 }
 
-// channel goes on with the next channel.
-func (r *Rebuilder) channel(ctx context.Context, p topology.Place, c *cursor, end time.Time) error {
+// indexChannel goes on with the next channel.
+func (r *Rebuilder) indexChannel(ctx context.Context, p topology.Place, c *cursor, end time.Time) error {
 	rows, err := r.directory.ListChannels(ctx, p, "", true, c.After, 1)
 	if err != nil {
 		return err
@@ -129,7 +129,7 @@ func (r *Rebuilder) channel(ctx context.Context, p topology.Place, c *cursor, en
 	}
 	ch := topology.ChannelRef{Place: p, Channel: rows[0].ID}
 	for r.now().Before(end) {
-		ms, err := r.messages.Page(ctx, ch, history.PageQuery{Forward: true, After: c.Seq, Limit: page})
+		ms, err := r.messages.Page(ctx, ch, history.PageQuery{Forward: true, After: c.Seq, Limit: pageSize})
 		if err != nil {
 			return err
 		}
@@ -153,7 +153,7 @@ func (r *Rebuilder) put(ctx context.Context, ch topology.ChannelRef, ms []histor
 	c.Messages += len(ms)
 	for i := range ms {
 		for after := topology.Seq(0); after < topology.Seq(ms[i].ReplyCount); {
-			replies, err := r.messages.Thread(ctx, ch, ms[i].ID, after, page)
+			replies, err := r.messages.Thread(ctx, ch, ms[i].ID, after, pageSize)
 			if err != nil {
 				return err
 			}

@@ -32,7 +32,7 @@ func (m *model) put(docs ...search.Doc) {
 // find is all that matches, newest first.
 func (m *model) find(q search.Query) (hits []search.Hit) {
 	for _, d := range m.docs {
-		if m.has(q, d) {
+		if m.matches(q, d) {
 			hits = append(hits, search.Hit{Point: search.Point{TS: d.TS, ID: d.ID}, Channel: d.Channel.Channel, Seq: d.Seq, Root: d.Root})
 		}
 	}
@@ -45,7 +45,7 @@ func (m *model) find(q search.Query) (hits []search.Hit) {
 	return hits
 }
 
-func (m *model) has(q search.Query, d search.Doc) bool {
+func (m *model) matches(q search.Query, d search.Doc) bool {
 	switch {
 	case d.Gone, d.Channel.Place != q.Place, d.TS < q.From, q.To != 0 && d.TS >= q.To:
 		return false
@@ -60,9 +60,9 @@ func (m *model) has(q search.Query, d search.Doc) bool {
 	return ok
 }
 
-// agrees holds a driver's answer against the model's: the same hits, newest first,
+// checkAgainstModel holds a driver's answer against the model's: the same hits, newest first,
 // and the same set, best first.
-func (w *world) agrees(m *model, q search.Query) {
+func (w *fixture) checkAgainstModel(m *model, q search.Query) {
 	w.t.Helper()
 	q.Limit = 10_000
 	want := m.find(q)
@@ -88,9 +88,9 @@ func sorted(hits []search.Hit) []string {
 	return out
 }
 
-// randomly writes, edits and deletes messages in random order, and asks random
+// testRandom writes, edits and deletes messages in random order, and asks random
 // questions.
-func randomly(w *world) {
+func testRandom(w *fixture) {
 	seed := rand.Uint64()
 	r := rand.New(rand.NewPCG(seed, 1))
 	var m model
@@ -107,7 +107,7 @@ func randomly(w *world) {
 		m.put(docs...)
 		w.refresh()
 		for range 40 {
-			w.agrees(&m, randomQuery(r))
+			w.checkAgainstModel(&m, randomQuery(r))
 		}
 		if w.t.Failed() {
 			w.t.Fatalf("in round %d with seed %d", round, seed)
@@ -132,7 +132,7 @@ func randomText(r *rand.Rand, n int) string {
 func randomDoc(r *rand.Rand) search.Doc {
 	n := r.Int64N(120)
 	d := search.Doc{
-		Channel: in("W1", topology.ChannelID(fmt.Sprintf("C%d", n%4))), ID: topology.MessageID(fmt.Sprintf("m%03d", n)), Version: topology.Rev(1 + r.Uint64N(1_000_000)),
+		Channel: channelRef("W1", topology.ChannelID(fmt.Sprintf("C%d", n%4))), ID: topology.MessageID(fmt.Sprintf("m%03d", n)), Version: topology.Rev(1 + r.Uint64N(1_000_000)),
 		TS: base + n/2*2*minute, Seq: topology.Seq(n), Author: topology.UserID(fmt.Sprintf("U%d", r.IntN(3))), Text: randomText(r, r.IntN(8)), Private: n%4 > 1, //nolint:gosec // n is small
 	}
 	if r.IntN(4) == 0 {
@@ -146,26 +146,26 @@ func randomDoc(r *rand.Rand) search.Doc {
 
 func randomQuery(r *rand.Rand) search.Query {
 	q := search.Query{Place: place("W1"), Everything: r.IntN(4) == 0}
-	some := func(odds int) bool { return r.IntN(odds) == 0 }
+	oneIn := func(odds int) bool { return r.IntN(odds) == 0 }
 	for range r.IntN(3) {
 		q.All = append(q.All, phrase(randomText(r, 1+r.IntN(2))))
 	}
 	for range r.IntN(2) {
 		q.None = append(q.None, phrase(randomText(r, 1+r.IntN(2))))
 	}
-	if some(3) {
+	if oneIn(3) {
 		q.Authors = []topology.UserID{topology.UserID(fmt.Sprintf("U%d", r.IntN(4)))}
 	}
-	if some(3) {
+	if oneIn(3) {
 		q.Channels = []topology.ChannelID{topology.ChannelID(fmt.Sprintf("C%d", r.IntN(5))), "C1"}
 	}
-	if some(2) {
+	if oneIn(2) {
 		q.Mine = []topology.ChannelID{topology.ChannelID(fmt.Sprintf("C%d", r.IntN(5)))}
 	}
-	if some(3) {
+	if oneIn(3) {
 		q.From = base + int64(r.IntN(120))*minute
 	}
-	if some(3) {
+	if oneIn(3) {
 		q.To = base + int64(r.IntN(120))*minute
 	}
 	return q

@@ -31,34 +31,34 @@ func Run(t *testing.T, open func(t *testing.T) Harness) {
 	t.Helper()
 	for _, c := range []struct {
 		name string
-		test func(w *world)
+		test func(w *fixture)
 	}{
-		{"1 the highest version counts", versions},
-		{"1 the same version again takes the former's place", sameVersion},
-		{"1 a deletion is a version", deletions},
-		{"1 what was put is found in time", visible},
-		{"1 what was put outlives a crash", durable},
-		{"3 phrases are found as they are in the text", phrases},
-		{"3 conditions", conditions},
-		{"3 who may find what", access},
-		{"3 thousands of channels", manyChannels},
-		{"3 the best first", relevance},
-		{"3 random conversations", randomly},
-		{"4 pages", pages},
-		{"5 sweeping", sweeping},
-		{"6 places don't touch", places},
-		{"7 an ended context", ended},
-		{"7 an engine that is away", away},
+		{"1 the highest version counts", testVersions},
+		{"1 the same version again takes the former's place", testSameVersion},
+		{"1 a deletion is a version", testDeletions},
+		{"1 what was put is found in time", testVisibility},
+		{"1 what was put outlives a crash", testDurability},
+		{"3 phrases are found as they are in the text", testPhrases},
+		{"3 conditions", testFilters},
+		{"3 who may find what", testAccess},
+		{"3 thousands of channels", testManyChannels},
+		{"3 the best first", testRelevance},
+		{"3 random conversations", testRandom},
+		{"4 pages", testPagination},
+		{"5 sweeping", testSweep},
+		{"6 places don't touch", testIsolation},
+		{"7 an ended context", testCanceledContext},
+		{"7 an engine that is away", testUnavailable},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			w := &world{t: t, Harness: open(t)}
+			w := &fixture{t: t, Harness: open(t)}
 			c.test(w)
 		})
 	}
 }
 
-// world is a driver with what a test knows of it.
-type world struct {
+// fixture is a driver with what a test knows of it.
+type fixture struct {
 	t *testing.T
 	Harness
 }
@@ -73,18 +73,18 @@ func place(ws topology.WorkspaceID) topology.Place {
 	return topology.Place{Workspace: ws, Generation: 1}
 }
 
-func in(ws topology.WorkspaceID, ch topology.ChannelID) topology.ChannelRef {
+func channelRef(ws topology.WorkspaceID, ch topology.ChannelID) topology.ChannelRef {
 	return topology.ChannelRef{Place: place(ws), Channel: ch}
 }
 
 // message is a public message n minutes after base, the first version of it.
 func message(n int, id, text string) search.Doc {
 	return search.Doc{
-		Channel: in("W1", "C1"), ID: topology.MessageID(id), Version: 1, TS: base + int64(n)*minute, Seq: topology.Seq(n + 1), Author: "Uann", Text: text, //nolint:gosec // it is small
+		Channel: channelRef("W1", "C1"), ID: topology.MessageID(id), Version: 1, TS: base + int64(n)*minute, Seq: topology.Seq(n + 1), Author: "Uann", Text: text, //nolint:gosec // it is small
 	}
 }
 
-func (w *world) put(docs ...search.Doc) {
+func (w *fixture) put(docs ...search.Doc) {
 	w.t.Helper()
 	if err := w.Index.Put(w.t.Context(), docs); err != nil {
 		w.t.Fatal(err)
@@ -92,15 +92,15 @@ func (w *world) put(docs ...search.Doc) {
 	w.refresh()
 }
 
-func (w *world) refresh() {
+func (w *fixture) refresh() {
 	w.t.Helper()
 	if w.Refresh != nil {
 		w.Refresh(w.t)
 	}
 }
 
-// asking is a query for words, newest first, in W1.
-func asking(words ...string) search.Query {
+// queryFor is a query for words, newest first, in W1.
+func queryFor(words ...string) search.Query {
 	q := search.Query{Place: place("W1"), Limit: 100}
 	for _, s := range words {
 		q.All = append(q.All, phrase(s))
@@ -113,7 +113,7 @@ func phrase(s string) search.Phrase {
 	return p
 }
 
-func (w *world) find(q search.Query) []search.Hit {
+func (w *fixture) find(q search.Query) []search.Hit {
 	w.t.Helper()
 	hits, err := w.Index.Find(w.t.Context(), q)
 	if err != nil {
@@ -129,8 +129,8 @@ func ids(hits []search.Hit) (out []string) {
 	return out
 }
 
-// wants fails unless just these hits are found, in order.
-func (w *world) wants(q search.Query, want ...string) {
+// expectHits fails unless just these hits are found, in order.
+func (w *fixture) expectHits(q search.Query, want ...string) {
 	w.t.Helper()
 	if got := ids(w.find(q)); !slices.Equal(got, want) {
 		w.t.Errorf("%+v finds %v, want %v", q, got, want)
@@ -138,7 +138,7 @@ func (w *world) wants(q search.Query, want ...string) {
 }
 
 // eventually waits for a condition, as long as the contract gives.
-func (w *world) eventually(within time.Duration, what string, ok func() bool) {
+func (w *fixture) eventually(within time.Duration, what string, ok func() bool) {
 	w.t.Helper()
 	ctx, cancel := context.WithTimeout(w.t.Context(), within)
 	defer cancel()
@@ -153,7 +153,7 @@ func (w *world) eventually(within time.Duration, what string, ok func() bool) {
 	}
 }
 
-func (w *world) unavailable(what string, err error) {
+func (w *fixture) expectUnavailable(what string, err error) {
 	w.t.Helper()
 	if !problem.Is(err, problem.Unavailable) {
 		w.t.Errorf("%s: %v, want kind unavailable", what, err)

@@ -13,20 +13,20 @@ func isWord(r rune) bool {
 	if r < utf8.RuneSelf {
 		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9'
 	}
-	return (unicode.IsLetter(r) || unicode.IsNumber(r) || unicode.Is(unicode.M, r)) && !isDense(r) && !isJoiner(r)
+	return (unicode.IsLetter(r) || unicode.IsNumber(r) || unicode.Is(unicode.M, r)) && !isUnspaced(r) && !isJoiner(r)
 }
 
-// isPlain are the ASCII bytes of words.
-var isPlain = func() (is [256]bool) { //nolint:gochecknoglobals // a constant table
+// isASCIIWord are the ASCII bytes of words.
+var isASCIIWord = func() (is [256]bool) { //nolint:gochecknoglobals // a constant table
 	for r := range rune(utf8.RuneSelf) {
 		is[r] = isWord(r)
 	}
 	return is
 }()
 
-// isDense reports whether a rune is of a script that is written without spaces
+// isUnspaced reports whether a rune is of a script that is written without spaces
 // between words. Korean has spaces, but its words end in many ways.
-func isDense(r rune) bool {
+func isUnspaced(r rune) bool {
 	return r >= 0x0e00 && unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Hangul,
 		unicode.Thai, unicode.Lao, unicode.Khmer, unicode.Myanmar) && !unicode.Is(unicode.M, r)
 }
@@ -36,8 +36,8 @@ func isJoiner(r rune) bool {
 	return r == 0x200d || r >= 0xfe00 && r <= 0xfe0f || r >= 0x1f3fb && r <= 0x1f3ff || r == 0x20e3
 }
 
-// isPicture reports whether a rune is a picture that people look for.
-func isPicture(r rune) bool {
+// isSymbol reports whether a rune is a picture that people look for.
+func isSymbol(r rune) bool {
 	return r > 0x2000 && r != utf8.RuneError && unicode.In(r, unicode.So, unicode.Sk) && !isJoiner(r)
 }
 
@@ -52,8 +52,8 @@ var accents = &unicode.RangeTable{ //nolint:gochecknoglobals // a constant table
 	},
 }
 
-// spelled are letters that no decomposition takes apart, as people type them.
-var spelled = map[rune]string{ //nolint:gochecknoglobals // a constant table
+// transliterations are letters that no decomposition takes apart, as people type them.
+var transliterations = map[rune]string{ //nolint:gochecknoglobals // a constant table
 	'ß': "ss", 'ẞ': "ss", 'æ': "ae", 'œ': "oe", 'ø': "o", 'đ': "d", 'ð': "d", 'ħ': "h", 'ı': "i", 'ł': "l", 'þ': "th", 'ŧ': "t", 'ς': "σ",
 }
 
@@ -61,19 +61,19 @@ var spelled = map[rune]string{ //nolint:gochecknoglobals // a constant table
 // accents and typographic forms.
 func Fold(s string) string {
 	if Plain(s) {
-		return cut(strings.ToLower(s))
+		return truncate(strings.ToLower(s))
 	}
 	var b strings.Builder
 	for _, r := range norm.NFKD.String(strings.ToValidUTF8(s, "")) {
 		switch r = unicode.ToLower(r); {
 		case unicode.Is(accents, r), unicode.IsSpace(r), unicode.IsControl(r), isJoiner(r):
-		case spelled[r] != "":
-			b.WriteString(spelled[r])
+		case transliterations[r] != "":
+			b.WriteString(transliterations[r])
 		default:
 			b.WriteRune(r)
 		}
 	}
-	return cut(norm.NFC.String(b.String()))
+	return truncate(norm.NFC.String(b.String()))
 }
 
 // Plain reports whether a text is ASCII: its terms stand in it as they are, but for
@@ -87,8 +87,8 @@ func Plain(s string) bool {
 	return true
 }
 
-// cut cuts a term to termRunesMax.
-func cut(s string) string {
+// truncate cuts a term to termRunesMax.
+func truncate(s string) string {
 	if len(s) <= termRunesMax {
 		return s
 	}

@@ -45,66 +45,66 @@ func Analyse(s string) Text {
 
 // Cut makes t the terms of a text, in the room of those that it had.
 func (t *Text) Cut(s string) {
-	c := cutter{s: s, out: Text{Words: t.Words[:0], Extras: t.Extras[:0]}}
+	c := tokenizer{s: s, out: Text{Words: t.Words[:0], Extras: t.Extras[:0]}}
 	for c.at < len(s) {
 		c.next()
 	}
 	*t = c.out
 }
 
-// cutter goes through a text once.
-type cutter struct {
+// tokenizer goes through a text once.
+type tokenizer struct {
 	s   string
 	at  int
 	out Text
 }
 
-func (c *cutter) next() {
-	if c.plainWord() {
+func (c *tokenizer) next() {
+	if c.scanASCIIWord() {
 		return
 	}
 	r, n := utf8.DecodeRuneInString(c.s[c.at:])
 	switch {
-	case isDense(r):
-		c.dense()
+	case isUnspaced(r):
+		c.scanUnspaced()
 	case isWord(r):
-		c.word()
+		c.scanWord()
 	case r == ':' || r == '@' || r == '#' || r == '!':
-		c.thing(r)
+		c.addEntity(r)
 		c.at++
-	case isPicture(r):
-		c.words(Fold(string(r)), c.at, c.at+n)
+	case isSymbol(r):
+		c.addWord(Fold(string(r)), c.at, c.at+n)
 		c.at += n
 	default:
 		c.at += n
 	}
 }
 
-func (c *cutter) words(term string, start, end int) {
+func (c *tokenizer) addWord(term string, start, end int) {
 	if term != "" && len(c.out.Words) < tokensMax {
 		c.out.Words = append(c.out.Words, Token{term, start, end})
 	}
 }
 
-func (c *cutter) extras(term string, start, end int) {
+func (c *tokenizer) addExtra(term string, start, end int) {
 	if term != "" && len(c.out.Extras) < tokensMax {
 		c.out.Extras = append(c.out.Extras, Token{term, start, end})
 	}
 }
 
-// word takes letters, digits and marks up to what is none of them.
-func (c *cutter) word() {
+// scanWord takes letters, digits and marks up to what is none of them.
+func (c *tokenizer) scanWord() {
 	start := c.at
-	c.at = c.while(start, isWord)
-	c.words(Fold(c.s[start:c.at]), start, c.at)
-	c.camel(start, c.at)
+	c.at = c.skipWhile(start, isWord)
+	c.addWord(Fold(c.s[start:c.at]), start, c.at)
+	c.splitCamelCase(start, c.at)
 }
 
-// plainWord takes a word that is all ASCII, as most are, as word does; ok is false if there
+// scanASCIIWord takes a word that is all ASCII, as most are, as word does; ok is false if there
 // is none.
-func (c *cutter) plainWord() (ok bool) {
+func (c *tokenizer) scanASCIIWord() (ok bool) {
 	end, capitals, inner := c.at, false, false
-	for ; end < len(c.s) && isPlain[c.s[end]]; end++ {
+	for ; end < len(c.s) && isASCIIWord[c.s[end]]; end++ {
 		if c.s[end] <= 'Z' && c.s[end] >= 'A' {
 			capitals, inner = true, inner || end > c.at
 		}
@@ -117,15 +117,15 @@ func (c *cutter) plainWord() (ok bool) {
 		term = strings.ToLower(term)
 	}
 	c.at = end
-	c.words(cut(term), start, end)
+	c.addWord(truncate(term), start, end)
 	if inner {
-		c.camel(start, end)
+		c.splitCamelCase(start, end)
 	}
 	return true
 }
 
-// while is where the runes from start on are first not as they should be.
-func (c *cutter) while(start int, ok func(rune) bool) int {
+// skipWhile is where the runes from start on are first not as they should be.
+func (c *tokenizer) skipWhile(start int, ok func(rune) bool) int {
 	for i, r := range c.s[start:] {
 		if !ok(r) {
 			return start + i
@@ -134,78 +134,78 @@ func (c *cutter) while(start int, ok func(rune) bool) int {
 	return len(c.s)
 }
 
-// camel adds the parts of a word like parseHTTPBody: parse, HTTP, Body.
-func (c *cutter) camel(start, end int) {
+// splitCamelCase adds the parts of a word like parseHTTPBody: parse, HTTP, Body.
+func (c *tokenizer) splitCamelCase(start, end int) {
 	from, prev, parts := start, rune(0), 0
 	for i, r := range c.s[start:end] {
 		at := start + i
 		if at > from && unicode.IsUpper(r) && (unicode.IsLower(prev) || c.lowerAfter(at, r, end)) {
-			c.extras(Fold(c.s[from:at]), from, at)
+			c.addExtra(Fold(c.s[from:at]), from, at)
 			from, parts = at, parts+1
 		}
 		prev = r
 	}
 	if parts > 0 {
-		c.extras(Fold(c.s[from:end]), from, end)
+		c.addExtra(Fold(c.s[from:end]), from, end)
 	}
 }
 
 // lowerAfter reports whether the rune behind r is of lower case: the last capital
 // of HTTPBody begins a word.
-func (c *cutter) lowerAfter(at int, r rune, end int) bool {
+func (c *tokenizer) lowerAfter(at int, r rune, end int) bool {
 	after, _ := utf8.DecodeRuneInString(c.s[at+utf8.RuneLen(r) : end])
 	return unicode.IsLower(after)
 }
 
-// dense takes a run of a script that is written without spaces, and gives each
+// scanUnspaced takes a run of a script that is written without spaces, and gives each
 // two neighbours as a word.
-func (c *cutter) dense() {
-	end := c.while(c.at, func(r rune) bool { return isDense(r) || unicode.Is(unicode.M, r) })
+func (c *tokenizer) scanUnspaced() {
+	end := c.skipWhile(c.at, func(r rune) bool { return isUnspaced(r) || unicode.Is(unicode.M, r) })
 	var units []Token // a character with its marks each
 	for at := c.at; at < end; {
 		_, n := utf8.DecodeRuneInString(c.s[at:])
-		to := min(end, c.while(at+n, func(r rune) bool { return !isDense(r) }))
+		to := min(end, c.skipWhile(at+n, func(r rune) bool { return !isUnspaced(r) }))
 		units = append(units, Token{Fold(c.s[at:to]), at, to})
 		at = to
 	}
 	for i, u := range units {
-		c.extras(u.Term, u.Start, u.End)
+		c.addExtra(u.Term, u.Start, u.End)
 		switch {
 		case len(units) == 1:
-			c.words(u.Term, u.Start, u.End)
+			c.addWord(u.Term, u.Start, u.End)
 		case i > 0:
-			c.words(units[i-1].Term+u.Term, units[i-1].Start, u.End)
+			c.addWord(units[i-1].Term+u.Term, units[i-1].Start, u.End)
 		}
 	}
 	c.at = end
 }
 
-// thing adds what is one thing in spite of its signs, and leaves the words in it
+// addEntity adds what is one thing in spite of its signs, and leaves the words in it
 // to be found as well: :tada:, @ann, <@U1>, <!channel>, #general, <#C1>.
-func (c *cutter) thing(sign rune) {
-	if !c.mayBegin(sign) {
+func (c *tokenizer) addEntity(sign rune) {
+	if !c.canStartEntity(sign) {
 		return
 	}
 	start := c.at
 	switch sign {
 	case ':':
-		if n := shortcode(c.s[start:]); n > 0 {
-			c.extras(Fold(c.s[start:start+n]), start, start+n)
+		if n := shortcodeLen(c.s[start:]); n > 0 {
+			c.addExtra(Fold(c.s[start:start+n]), start, start+n)
 		}
 	case '!':
-		if end := c.name(start + 1); end > start+1 {
-			c.extras("@"+Fold(c.s[start+1:end]), start, end)
+		if end := c.nameEnd(start + 1); end > start+1 {
+			c.addExtra("@"+Fold(c.s[start+1:end]), start, end)
 		}
 	default:
-		if end := c.name(start + 1); end > start+1 {
-			c.extras(string(sign)+Fold(c.s[start+1:end]), start, end)
+		if end := c.nameEnd(start + 1); end > start+1 {
+			c.addExtra(string(sign)+Fold(c.s[start+1:end]), start, end)
 		}
 	}
 }
 
-// mayBegin reports whether a thing may begin here: not within a word, as an
+// canStartEntity reports whether a thing may begin here: not within a word, as an
 // address of e-mail has it.
-func (c *cutter) mayBegin(sign rune) bool {
+func (c *tokenizer) canStartEntity(sign rune) bool {
 	before, n := utf8.DecodeLastRuneInString(c.s[:c.at])
 	if sign == '!' {
 		return before == '<'
@@ -213,15 +213,15 @@ func (c *cutter) mayBegin(sign rune) bool {
 	return n == 0 || (!isWord(before) && !strings.ContainsRune("_@#.-/&:", before))
 }
 
-// name is where a name that begins at start ends, without the signs that end a
+// nameEnd is where a name that begins at start ends, without the signs that end a
 // sentence.
-func (c *cutter) name(start int) int {
-	end := c.while(start, func(r rune) bool { return isWord(r) || isDense(r) || strings.ContainsRune("._-", r) })
+func (c *tokenizer) nameEnd(start int) int {
+	end := c.skipWhile(start, func(r rune) bool { return isWord(r) || isUnspaced(r) || strings.ContainsRune("._-", r) })
 	return start + len(strings.TrimRight(c.s[start:end], "._-"))
 }
 
-// shortcode is the length of the :name: that s begins with; 0 if it does not.
-func shortcode(s string) int {
+// shortcodeLen is the length of the :name: that s begins with; 0 if it does not.
+func shortcodeLen(s string) int {
 	for i := 1; i < len(s) && i <= termRunesMax-2; i++ {
 		switch b := s[i]; {
 		case b == ':' && i > 1:

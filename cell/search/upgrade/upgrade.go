@@ -24,8 +24,8 @@ type Store interface {
 type Index struct {
 	Store
 
-	old  Store
-	over atomic.Bool // the old one is not needed any more
+	old      Store
+	finished atomic.Bool // the old one is not needed any more
 }
 
 var _ Store = (*Index)(nil)
@@ -37,7 +37,7 @@ func New(index, old Store) *Index { return &Index{Store: index, old: old} }
 // any index that is behind.
 func (x *Index) Find(ctx context.Context, q search.Query) ([]search.Hit, error) {
 	hits, err := x.Store.Find(ctx, q)
-	if err != nil || x.over.Load() {
+	if err != nil || x.finished.Load() {
 		return hits, err
 	}
 	more, err := x.old.Find(ctx, q)
@@ -69,7 +69,7 @@ func (x *Index) Find(ctx context.Context, q search.Query) ([]search.Hit, error) 
 // Sweep implements search.Index.
 func (x *Index) Sweep(ctx context.Context, p topology.Place, before time.Time, limit int) (int, error) {
 	n, err := x.Store.Sweep(ctx, p, before, limit)
-	if err != nil || n >= limit || x.over.Load() {
+	if err != nil || n >= limit || x.finished.Load() {
 		return n, err
 	}
 	more, err := x.old.Sweep(ctx, p, before, limit-n)
@@ -78,7 +78,7 @@ func (x *Index) Sweep(ctx context.Context, p topology.Place, before time.Time, l
 
 // ForgetDocs implements purge.Index.
 func (x *Index) ForgetDocs(ctx context.Context, p topology.Place, chs []topology.ChannelID) error {
-	if !x.over.Load() {
+	if !x.finished.Load() {
 		if err := x.old.ForgetDocs(ctx, p, chs); err != nil {
 			return err
 		}
@@ -88,7 +88,7 @@ func (x *Index) ForgetDocs(ctx context.Context, p topology.Place, chs []topology
 
 // EachIndexed implements purge.Index.
 func (x *Index) EachIndexed(ctx context.Context, found func(topology.ChannelRef) error) error {
-	if x.over.Load() {
+	if x.finished.Load() {
 		return x.Store.EachIndexed(ctx, found)
 	}
 	had := map[topology.ChannelRef]bool{}
@@ -126,6 +126,6 @@ func (x *Index) Finish(ctx context.Context, rebuild func(context.Context, topolo
 			return err
 		}
 	}
-	x.over.Store(true)
+	x.finished.Store(true)
 	return nil
 }

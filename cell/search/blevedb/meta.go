@@ -14,12 +14,12 @@ import (
 
 var (
 	errNoScorch = errors.New("scorch made something else")
-	errFacts    = errors.New("a document has no facts, or damaged ones")
+	errBadMeta  = errors.New("a document has no facts, or damaged ones")
 )
 
-// facts is what an index keeps of a document beside its terms: one value, as each
+// docMeta is what an index keeps of a document beside its terms: one value, as each
 // field of its own would cost a look-up for each hit.
-type facts struct {
+type docMeta struct {
 	ts      int64
 	stamp   int64 // ms: when it was put
 	version topology.Rev
@@ -31,8 +31,8 @@ type facts struct {
 	root    topology.MessageID
 }
 
-func factsOf(d *search.Doc, now time.Time) facts {
-	return facts{
+func metaOf(d *search.Doc, now time.Time) docMeta {
+	return docMeta{
 		ts: d.TS, stamp: now.UnixMilli(), version: d.Version, private: d.Private, gone: d.Gone,
 		seq: d.Seq, id: d.ID, channel: d.Channel.Channel, root: d.Root,
 	}
@@ -41,7 +41,7 @@ func factsOf(d *search.Doc, now time.Time) facts {
 // separator is in no id.
 const separator = "\x1f"
 
-func (f *facts) append(b []byte) []byte {
+func (f *docMeta) append(b []byte) []byte {
 	for _, n := range []int64{f.ts, f.stamp} {
 		b = append(strconv.AppendInt(b, n, 36), separator...)
 	}
@@ -62,7 +62,7 @@ func flag(set bool) byte {
 	return 'n'
 }
 
-func parseFacts(s string) (f facts, ok bool) {
+func parseMeta(s string) (f docMeta, ok bool) {
 	p := strings.Split(s, separator)
 	if len(p) != 8 || len(p[4]) != 2 {
 		return f, false
@@ -80,37 +80,37 @@ func parseFacts(s string) (f facts, ok bool) {
 	return f, errors.Join(errs[:]...) == nil
 }
 
-func (f *facts) point(score float64) search.Point {
+func (f *docMeta) point(score float64) search.Point {
 	return search.Point{Score: score, TS: f.ts, ID: f.id}
 }
 
-// lookup reads facts of documents.
-type lookup struct {
+// metaReader reads facts of documents.
+type metaReader struct {
 	r      index.IndexReader
 	values index.DocValueReader
 }
 
-func newLookup(r index.IndexReader) (*lookup, error) {
-	v, err := r.DocValueReader([]string{fieldFacts})
-	return &lookup{r, v}, err
+func newMetaReader(r index.IndexReader) (*metaReader, error) {
+	v, err := r.DocValueReader([]string{fieldMeta})
+	return &metaReader{r, v}, err
 }
 
-// of are the facts of a document by its number in the index.
-func (l *lookup) of(id index.IndexInternalID) (f facts, err error) {
+// byInternalID are the facts of a document by its number in the index.
+func (l *metaReader) byInternalID(id index.IndexInternalID) (f docMeta, err error) {
 	found := false
-	err = l.values.VisitDocValues(id, func(_ string, term []byte) { f, found = parseFacts(string(term)) })
+	err = l.values.VisitDocValues(id, func(_ string, term []byte) { f, found = parseMeta(string(term)) })
 	if err == nil && !found {
-		err = errFacts
+		err = errBadMeta
 	}
 	return f, err
 }
 
 // byID are the facts of a document; false if there is none.
-func (l *lookup) byID(id string) (facts, bool, error) {
+func (l *metaReader) byID(id string) (docMeta, bool, error) {
 	at, err := l.r.InternalID(id)
 	if err != nil || at == nil {
-		return facts{}, false, err
+		return docMeta{}, false, err
 	}
-	f, err := l.of(at)
+	f, err := l.byInternalID(at)
 	return f, err == nil, err
 }

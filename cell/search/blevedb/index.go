@@ -24,21 +24,21 @@ const (
 	fieldExtras  = "extras"
 	fieldAuthor  = "author"
 	fieldChannel = "channel"
-	fieldFacts   = "facts" // all that is not searched by: see facts
+	fieldMeta    = "facts" // all that is not searched by: see facts
 )
 
-// part is one open index.
-type part struct {
+// yearIndex is one open index.
+type yearIndex struct {
 	engine *scorch.Scorch
-	// writes is held from reading the versions of what is stored until the new ones
+	// writeMu is held from reading the versions of what is stored until the new ones
 	// are: scorch itself knows no versions.
-	writes sync.Mutex
+	writeMu sync.Mutex
 
 	broken atomic.Bool // scorch has panicked: nobody is to use it again
 
-	users int            // under DB.mu
-	used  uint64         // under DB.mu
-	idle  sync.WaitGroup // counts users, for Close
+	refs     int            // under DB.mu
+	lastUsed uint64         // under DB.mu
+	idle     sync.WaitGroup // counts users, for Close
 }
 
 // mergeFloor is how many documents the smallest segments are taken to have when
@@ -46,7 +46,7 @@ type part struct {
 // nearly every batch; a live feed's batches are of this order.
 const mergeFloor = 128
 
-func openPart(dir string, queue *index.AnalysisQueue) (*part, error) {
+func openIndex(dir string, queue *index.AnalysisQueue) (*yearIndex, error) {
 	// With unsafe_batch off a batch is on the disk, synced, when it returns.
 	made, err := scorch.NewScorch(scorch.Name, map[string]any{
 		"path": dir, "unsafe_batch": false, "bolt_timeout": "5s", "scorchMergePlanOptions": map[string]any{"FloorSegmentSize": mergeFloor},
@@ -61,11 +61,11 @@ func openPart(dir string, queue *index.AnalysisQueue) (*part, error) {
 	if err := engine.Open(); err != nil {
 		return nil, err
 	}
-	return &part{engine: engine}, nil
+	return &yearIndex{engine: engine}, nil
 }
 
 // close ends the engine; of one that is broken also that may fail in any way.
-func (p *part) close() (err error) {
+func (p *yearIndex) close() (err error) {
 	defer func() {
 		if failed := recover(); failed != nil {
 			err = fmt.Errorf("%v", failed)
@@ -75,9 +75,9 @@ func (p *part) close() (err error) {
 }
 
 // put stores those documents that are not older than what is there.
-func (p *part) put(docs []*search.Doc, now time.Time) (err error) {
-	p.writes.Lock()
-	defer p.writes.Unlock()
+func (p *yearIndex) put(docs []*search.Doc, now time.Time) (err error) {
+	p.writeMu.Lock()
+	defer p.writeMu.Unlock()
 	r, err := p.engine.Reader()
 	if err != nil {
 		return err
@@ -87,7 +87,7 @@ func (p *part) put(docs []*search.Doc, now time.Time) (err error) {
 			err = e
 		}
 	}()
-	look, err := newLookup(r)
+	metas, err := newMetaReader(r)
 	if err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func (p *part) put(docs []*search.Doc, now time.Time) (err error) {
 	}
 	b := index.NewBatch()
 	for id, d := range newest {
-		had, ok, err := look.byID(id)
+		had, ok, err := metas.byID(id)
 		if err != nil {
 			return err
 		}
@@ -114,11 +114,11 @@ func (p *part) put(docs []*search.Doc, now time.Time) (err error) {
 }
 
 // sweep deletes documents that were put before a moment.
-func (p *part) sweep(ctx context.Context, before time.Time, limit int) (n int, empty bool, err error) {
-	p.writes.Lock()
-	defer p.writes.Unlock()
+func (p *yearIndex) sweep(ctx context.Context, before time.Time, limit int) (n int, empty bool, err error) {
+	p.writeMu.Lock()
+	defer p.writeMu.Unlock()
 	b := index.NewBatch()
-	err = p.each(ctx, search.Query{Everything: true}, func(f *facts, _ float64) {
+	err = p.each(ctx, search.Query{Everything: true}, func(f *docMeta, _ float64) {
 		if len(b.IndexOps) < limit && f.stamp < before.UnixMilli() {
 			b.Delete(string(f.id))
 		}
@@ -135,7 +135,7 @@ func (p *part) sweep(ctx context.Context, before time.Time, limit int) (n int, e
 }
 
 // empty reports whether nothing is in the index, as far as it can tell.
-func (p *part) empty() bool {
+func (p *yearIndex) empty() bool {
 	r, err := p.engine.Reader()
 	if err != nil {
 		return false
@@ -147,8 +147,8 @@ func (p *part) empty() bool {
 // documentOf is a document as scorch takes it.
 func documentOf(d *search.Doc, now time.Time) *document.Document {
 	out := document.NewDocument(string(d.ID))
-	f := factsOf(d, now)
-	out.AddField(document.NewTextFieldWithIndexingOptions(fieldFacts, nil, f.append(nil), index.IndexField|index.DocValues|index.SkipFreqNorm))
+	f := metaOf(d, now)
+	out.AddField(document.NewTextFieldWithIndexingOptions(fieldMeta, nil, f.append(nil), index.IndexField|index.DocValues|index.SkipFreqNorm))
 	if d.Gone {
 		return out
 	}
@@ -156,14 +156,14 @@ func documentOf(d *search.Doc, now time.Time) *document.Document {
 	term := index.IndexField | index.SkipFreqNorm
 	out.AddField(document.NewTextFieldWithIndexingOptions(fieldAuthor, nil, []byte(d.Author), term))
 	out.AddField(document.NewTextFieldWithIndexingOptions(fieldChannel, nil, []byte(d.Channel.Channel), term))
-	out.AddField(document.NewTextFieldCustom(fieldWords, nil, joined(t.Words), index.IndexField|index.IncludeTermVectors, spaces{}))
+	out.AddField(document.NewTextFieldCustom(fieldWords, nil, joinTerms(t.Words), index.IndexField|index.IncludeTermVectors, spaceAnalyzer{}))
 	if len(t.Extras) > 0 {
-		out.AddField(document.NewTextFieldCustom(fieldExtras, nil, joined(t.Extras), term, spaces{}))
+		out.AddField(document.NewTextFieldCustom(fieldExtras, nil, joinTerms(t.Extras), term, spaceAnalyzer{}))
 	}
 	return out
 }
 
-func joined(ts []text.Token) []byte {
+func joinTerms(ts []text.Token) []byte {
 	var b strings.Builder
 	for i, t := range ts {
 		if i > 0 {
@@ -174,11 +174,11 @@ func joined(ts []text.Token) []byte {
 	return []byte(b.String())
 }
 
-// spaces cuts at spaces what package text has prepared.
-type spaces struct{}
+// spaceAnalyzer cuts at spaces what package text has prepared.
+type spaceAnalyzer struct{}
 
 // Analyze implements analysis.Analyzer.
-func (spaces) Analyze(in []byte) analysis.TokenStream {
+func (spaceAnalyzer) Analyze(in []byte) analysis.TokenStream {
 	out := make(analysis.TokenStream, 0, len(in)/6+1)
 	for at := 0; at < len(in); {
 		end := at

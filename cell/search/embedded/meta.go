@@ -8,9 +8,9 @@ import (
 	"parley/internal/topology"
 )
 
-// facts is what an index keeps of a document beside its terms: in 17 bytes time, stamp and
+// docMeta is what an index keeps of a document beside its terms: in 17 bytes time, stamp and
 // flags, then id, channel, root, version, seq and number of words.
-type facts struct {
+type docMeta struct {
 	ts      int64
 	stamp   int64 // ms: when it was put
 	private bool
@@ -26,9 +26,9 @@ const (
 	flagGone
 )
 
-const factsFixed = 17
+const metaHeaderSize = 17
 
-func appendFacts(b []byte, d *search.Doc, now time.Time, words int) []byte {
+func appendMeta(b []byte, d *search.Doc, now time.Time, words int) []byte {
 	b = binary.LittleEndian.AppendUint64(b, uint64(d.TS)) //nolint:gosec // only stored
 	b = binary.LittleEndian.AppendUint64(b, uint64(now.UnixMilli()))
 	var flags byte
@@ -48,23 +48,23 @@ func appendFacts(b []byte, d *search.Doc, now time.Time, words int) []byte {
 	return b
 }
 
-func cut(b []byte) (s, rest []byte) {
+func readBytes(b []byte) (s, rest []byte) {
 	n, w := binary.Uvarint(b)
 	return b[w : w+int(n)], b[w+int(n):] //nolint:gosec // damage would panic, see DB.with
 }
 
 func idOf(b []byte) []byte {
-	id, _ := cut(b[factsFixed:])
+	id, _ := readBytes(b[metaHeaderSize:])
 	return id
 }
 
-func parseFacts(b []byte) (f facts) {
+func parseMeta(b []byte) (f docMeta) {
 	f.ts, f.stamp = int64(binary.LittleEndian.Uint64(b)), int64(binary.LittleEndian.Uint64(b[8:])) //nolint:gosec // as written
 	f.private, f.gone = b[16]&flagPrivate != 0, b[16]&flagGone != 0
-	b = b[factsFixed:]
-	f.id, b = cut(b)
-	f.channel, b = cut(b)
-	f.root, b = cut(b)
+	b = b[metaHeaderSize:]
+	f.id, b = readBytes(b)
+	f.channel, b = readBytes(b)
+	f.root, b = readBytes(b)
 	for _, n := range []*uint64{&f.version, &f.seq, &f.words} {
 		v, w := binary.Uvarint(b)
 		*n, b = v, b[w:]
@@ -72,10 +72,10 @@ func parseFacts(b []byte) (f facts) {
 	return f
 }
 
-func (f *facts) point(score float64) search.Point {
+func (f *docMeta) point(score float64) search.Point {
 	return search.Point{Score: score, TS: f.ts, ID: topology.MessageID(f.id)}
 }
 
-func (f *facts) hit(score float64) search.Hit {
+func (f *docMeta) hit(score float64) search.Hit {
 	return search.Hit{Point: f.point(score), Channel: topology.ChannelID(f.channel), Seq: topology.Seq(f.seq), Root: topology.MessageID(f.root)}
 }

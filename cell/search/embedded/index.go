@@ -14,26 +14,26 @@ import (
 	"parley/cell/search"
 )
 
-// part is one open index.
-type part struct {
-	dir    string
-	writes sync.Mutex // held while the segments change
-	segs   atomic.Pointer[[]*segment]
-	number atomic.Uint64 // of the next file
+// yearIndex is one open index.
+type yearIndex struct {
+	dir     string
+	writeMu sync.Mutex // held while the segments change
+	segs    atomic.Pointer[[]*segment]
+	number  atomic.Uint64 // of the next file
 
 	broken atomic.Bool // something has panicked: it is opened anew
 
-	users int            // under DB.mu
-	used  uint64         // under DB.mu
-	idle  sync.WaitGroup // counts users, for Close
+	refs     int            // under DB.mu
+	lastUsed uint64         // under DB.mu
+	idle     sync.WaitGroup // counts users, for Close
 }
 
-func openPart(dir string) (*part, error) {
+func openIndex(dir string) (*yearIndex, error) {
 	segs, next, err := loadSegments(dir)
 	if err != nil {
 		return nil, err
 	}
-	p := &part{dir: dir}
+	p := &yearIndex{dir: dir}
 	p.segs.Store(&segs)
 	p.number.Store(next)
 	return p, nil
@@ -41,7 +41,7 @@ func openPart(dir string) (*part, error) {
 
 // view shows what there is now. Files are mapped as long as somebody can reach them, which
 // the compiler takes to end before do does.
-func (p *part) view(do func(segs []*segment) error) error {
+func (p *yearIndex) view(do func(segs []*segment) error) error {
 	segs := *p.segs.Load()
 	defer runtime.KeepAlive(segs)
 	return do(segs)
@@ -49,7 +49,7 @@ func (p *part) view(do func(segs []*segment) error) error {
 
 // replace makes other segments those that count; those that are not among them go. The lock
 // is held.
-func (p *part) replace(segs []*segment) error {
+func (p *yearIndex) replace(segs []*segment) error {
 	segs = slices.DeleteFunc(segs, func(s *segment) bool { return s.live() == 0 })
 	if err := saveManifest(p.dir, p.number.Load(), segs); err != nil {
 		return err
@@ -65,11 +65,11 @@ func (p *part) replace(segs []*segment) error {
 }
 
 // put stores those documents that are not older than what is there.
-func (p *part) put(docs []*search.Doc, builders *sync.Pool, now time.Time) error {
+func (p *yearIndex) put(docs []*search.Doc, builders *sync.Pool, now time.Time) error {
 	// Of one id the last counts that has the highest version.
 	slices.SortStableFunc(docs, func(a, b *search.Doc) int { return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Version, b.Version)) })
-	p.writes.Lock()
-	defer p.writes.Unlock()
+	p.writeMu.Lock()
+	defer p.writeMu.Unlock()
 	segs := slices.Clone(*p.segs.Load())
 	dead := make([][]uint32, len(segs))
 	newest := docs[:0]
@@ -110,8 +110,8 @@ func (p *part) put(docs []*search.Doc, builders *sync.Pool, now time.Time) error
 // there are, and not looked for.
 func findID(segs []*segment, id string) (at int, doc uint32, version uint64, ok bool) {
 	for i, s := range segs {
-		if doc, ok := s.find(id); ok && !s.isDead(doc) {
-			f := parseFacts(s.fact(doc))
+		if doc, ok := s.find(id); ok && !s.isDeleted(doc) {
+			f := parseMeta(s.rawMeta(doc))
 			return i, doc, f.version, true
 		}
 	}
@@ -119,32 +119,32 @@ func findID(segs []*segment, id string) (at int, doc uint32, version uint64, ok 
 }
 
 // write makes a new file.
-func (p *part) write(do func(*writer) error) (*file, error) {
+func (p *yearIndex) write(do func(*writer) error) (*file, error) {
 	n := p.number.Add(1)
 	w, err := create(filepath.Join(p.dir, segmentName(n)))
 	if err != nil {
 		return nil, err
 	}
 	if err := do(w); err != nil {
-		w.abandon()
+		w.abort()
 		return nil, err
 	}
 	return openFile(p.dir, n)
 }
 
-// drop takes out documents, at most limit, and says how many.
-func (p *part) drop(ctx context.Context, limit int, which func(*facts) bool) (n int, err error) {
-	p.writes.Lock()
-	defer p.writes.Unlock()
+// deleteDocs takes out documents, at most limit, and says how many.
+func (p *yearIndex) deleteDocs(ctx context.Context, limit int, pred func(*docMeta) bool) (n int, err error) {
+	p.writeMu.Lock()
+	defer p.writeMu.Unlock()
 	segs := slices.Clone(*p.segs.Load())
 	for i, s := range segs {
 		var dead []uint32
 		err := s.each(func(doc uint32) error {
-			if f := parseFacts(s.fact(doc)); n < limit && which(&f) {
+			if f := parseMeta(s.rawMeta(doc)); n < limit && pred(&f) {
 				dead = append(dead, doc)
 				n++
 			}
-			if doc%checkEvery == 0 {
+			if doc%ctxCheckInterval == 0 {
 				return ctx.Err()
 			}
 			return nil
@@ -160,11 +160,11 @@ func (p *part) drop(ctx context.Context, limit int, which func(*facts) bool) (n 
 	return n, p.replace(segs)
 }
 
-func (p *part) empty() bool { return len(*p.segs.Load()) == 0 }
+func (p *yearIndex) empty() bool { return len(*p.segs.Load()) == 0 }
 
 // merge makes some segments one, if that is due.
-func (p *part) merge(t *turns) (merged bool, err error) {
-	from := toMerge(*p.segs.Load())
+func (p *yearIndex) merge(t *throttle) (merged bool, err error) {
+	from := pickMerge(*p.segs.Load())
 	if from == nil {
 		return false, nil
 	}
@@ -173,7 +173,7 @@ func (p *part) merge(t *turns) (merged bool, err error) {
 		return false, err
 	}
 	defer t.end()
-	var to []moved
+	var to []docMap
 	f, err := p.write(func(w *writer) (err error) {
 		to, err = merge(w, from, t)
 		return err
@@ -181,15 +181,15 @@ func (p *part) merge(t *turns) (merged bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	p.writes.Lock()
-	defer p.writes.Unlock()
+	p.writeMu.Lock()
+	defer p.writeMu.Unlock()
 	segs := slices.Clone(*p.segs.Load())
 	var dead []uint32 // since the merge began
 	for i, s := range from {
 		at := slices.IndexFunc(segs, func(o *segment) bool { return o.file == s.file })
 		_ = s.each(func(doc uint32) error {
-			if at < 0 || segs[at].isDead(doc) {
-				dead = append(dead, to[i].of(doc))
+			if at < 0 || segs[at].isDeleted(doc) {
+				dead = append(dead, to[i].remap(doc))
 			}
 			return nil
 		})
