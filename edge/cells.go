@@ -22,90 +22,90 @@ import (
 	"parley/regions"
 )
 
-// headerKey makes a post safe to repeat.
-const headerKey = "Idempotency-Key"
+// headerIdempotencyKey makes a post safe to repeat.
+const headerIdempotencyKey = "Idempotency-Key"
 
-// cells sends requests to gateways of cells, over HTTP/3.
-type cells struct {
+// cellClient sends requests to gateways of cells, over HTTP/3.
+type cellClient struct {
 	pool     *pool
-	routes   *table
+	routes   *routeTable
 	requests *link.Requests
-	// keysLearned is called when a cell has told signing keys.
-	keysLearned func()
+	// onKeysFetched is called when a cell has told signing keys.
+	onKeysFetched func()
 
 	mu       sync.Mutex
 	suspects map[topology.GatewayID]time.Time // until when; by its requests, apart from its link
 }
 
-func newCells(p *pool, id *pki.Bundle) *cells {
-	return &cells{
+func newCellClient(p *pool, id *pki.Bundle) *cellClient {
+	return &cellClient{
 		pool: p, routes: p.routes, requests: link.NewRequests(id.Client(pki.RoleGateway), p.cfg.Net),
 		suspects: map[topology.GatewayID]time.Time{},
 	}
 }
 
-func (c *cells) close() { _ = c.requests.Close() } // on the way out: nothing depends on it
+func (c *cellClient) close() { _ = c.requests.Close() } // on the way out: nothing depends on it
 
 const (
-	// tryFirst and tryMax bound one try at one gateway, when another may be asked
+	// firstAttemptTimeout and tryMax bound one try at one gateway, when another may be asked
 	// after it: the first is the likeliest to wait for the dead.
-	tryFirst = 2 * time.Second
-	tryMax   = 4 * time.Second
-	// triesMax bounds the gateways and epochs that one request goes through.
-	triesMax = 5
-	// answerBytesMax is what is read of an answer before the client gets any of
+	firstAttemptTimeout = 2 * time.Second
+	attemptTimeout      = 4 * time.Second
+	// maxAttempts bounds the gateways and epochs that one request goes through.
+	maxAttempts = 5
+	// responseBufferBytes is what is read of an answer before the client gets any of
 	// it: pages are far smaller, and up to there another gateway can take over.
-	answerBytesMax = 1 << 20
+	responseBufferBytes = 1 << 20
 )
 
-// ask is one request as it is sent, perhaps several times.
-type ask struct {
-	workspace topology.WorkspaceID
-	user      topology.UserID
-	method    string
-	uri       string // path and query
-	header    http.Header
-	body      []byte
-	again     bool // may be repeated though it may have been done
+// cellRequest is one request as it is sent, perhaps several times.
+type cellRequest struct {
+	workspace  topology.WorkspaceID
+	user       topology.UserID
+	method     string
+	uri        string // path and query
+	header     http.Header
+	body       []byte
+	idempotent bool // may be repeated though it may have been done
 }
 
-// answer is what came back: head bytes in memory, the rest to be read from body
+// cellResponse is what came back: head bytes in memory, the rest to be read from body
 // by who closes it.
-type answer struct {
+type cellResponse struct {
 	*http.Response
 	head []byte
 }
 
 // send finds the workspace's cell and one of its gateways, and tries others as
 // far as that is safe.
-func (c *cells) send(ctx context.Context, a ask) (answer, error) {
+func (c *cellClient) send(ctx context.Context, req cellRequest) (cellResponse, error) {
 	failed := map[topology.GatewayID]bool{}
-	for try := 1; ; try++ {
-		r, err := c.routes.way(a.workspace)
+	for attempt := 1; ; attempt++ {
+		r, err := c.routes.resolve(req.workspace)
 		if err != nil {
-			return answer{}, err
+			return cellResponse{}, err
 		}
-		g, others := c.choose(r.Cell, a.user, failed)
+		g, others := c.pickGateway(r.Cell, req.user, failed)
 		if g.ID == "" {
-			return answer{}, problem.New(problem.Unavailable, "no gateway is known of the workspace's cell; try again")
+			return cellResponse{}, problem.New(problem.Unavailable, "no gateway is known of the workspace's cell; try again")
 		}
-		res, err := c.try(ctx, g, r.Epoch, a, try)
-		again, wait := c.judge(&res, err, g, r, a, others)
+		res, err := c.sendOnce(ctx, g, r.Epoch, req, attempt)
+		retry, wait := c.shouldRetry(&res, err, g, r, req, others)
 		if err != nil {
-			c.pool.log.Info("a gateway did not answer a request", "gateway", string(g.ID), "addr", g.APIAddr, "try", try, "err", err)
+			c.pool.log.Info("a gateway did not answer a request", "gateway", string(g.ID), "addr", g.APIAddr, "try", attempt, "err", err)
 		}
-		if !again || try == triesMax {
-			return c.settle(res, err, a)
+		if !retry || attempt == maxAttempts {
+			return c.finalResult(res, err, req)
 		}
 		c.pool.metrics.retries.Inc()
 		if err != nil || res.StatusCode != http.StatusMisdirectedRequest {
 			failed[g.ID] = true
 		}
 		if errors.Is(err, link.ErrNotSent) {
-			c.suspect(g.ID)
+			c.markSuspect(g.ID)
 		}
-		if !c.pause(ctx, wait, a.workspace, r.Epoch) {
-			return c.settle(res, err, a)
+		if !c.waitToRetry(ctx, wait, req.workspace, r.Epoch) {
+			return c.finalResult(res, err, req)
 		}
 		if err == nil {
 			_ = res.Body.Close() // it is asked again
@@ -113,34 +113,34 @@ func (c *cells) send(ctx context.Context, a ask) (answer, error) {
 	}
 }
 
-// choose takes the user's first gateway that has not failed this request; if all
+// pickGateway takes the user's first gateway that has not failed this request; if all
 // have, the first again. others says that one would be left to fall back on.
-func (c *cells) choose(cell topology.CellID, u topology.UserID, failed map[topology.GatewayID]bool) (g regions.Gateway, others bool) {
+func (c *cellClient) pickGateway(cell topology.CellID, u topology.UserID, failed map[topology.GatewayID]bool) (g regions.Gateway, hasFallback bool) {
 	now := time.Now()
-	fresh := 0
-	ranked := rank(c.routes.gateways(cell), u, func(g regions.Gateway) bool { return c.suspected(g.ID, now) || c.pool.avoid(g, now) })
+	untried := 0
+	ranked := rank(c.routes.gateways(cell), u, func(g regions.Gateway) bool { return c.isSuspect(g.ID, now) || c.pool.shouldAvoid(g, now) })
 	for _, x := range ranked {
 		if failed[x.ID] {
 			continue
 		}
-		if fresh++; fresh == 1 {
+		if untried++; untried == 1 {
 			g = x
 		}
 	}
-	if fresh == 0 && len(ranked) > 0 {
+	if untried == 0 && len(ranked) > 0 {
 		g = ranked[0]
 	}
-	return g, fresh > 1
+	return g, untried > 1
 }
 
-// suspect makes a gateway that can't be reached the last choice for a while.
-func (c *cells) suspect(id topology.GatewayID) {
+// markSuspect makes a gateway that can't be reached the last choice for a while.
+func (c *cellClient) markSuspect(id topology.GatewayID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.suspects[id] = time.Now().Add(suspectMax)
+	c.suspects[id] = time.Now().Add(maxBackoff)
 }
 
-func (c *cells) suspected(id topology.GatewayID, now time.Time) bool {
+func (c *cellClient) isSuspect(id topology.GatewayID, now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	until, ok := c.suspects[id]
@@ -150,15 +150,15 @@ func (c *cells) suspected(id topology.GatewayID, now time.Time) bool {
 	return ok && now.Before(until)
 }
 
-func (c *cells) try(ctx context.Context, g regions.Gateway, e topology.Epoch, a ask, try int) (answer, error) {
+func (c *cellClient) sendOnce(ctx context.Context, g regions.Gateway, e topology.Epoch, req cellRequest, attempt int) (cellResponse, error) {
 	cancel := func() {}
-	if a.again {
-		within := tryMax
-		if try == 1 {
-			within = tryFirst
+	if req.idempotent {
+		timeout := attemptTimeout
+		if attempt == 1 {
+			timeout = firstAttemptTimeout
 		}
-		ctx, cancel = context.WithTimeout(ctx, within)
-		if gone := c.pool.linkEnds(g); gone != nil {
+		ctx, cancel = context.WithTimeout(ctx, timeout)
+		if gone := c.pool.linkDone(g); gone != nil {
 			go func() { // the link's pings find a dead gateway sooner than a request does
 				select {
 				case <-gone:
@@ -168,55 +168,55 @@ func (c *cells) try(ctx context.Context, g regions.Gateway, e topology.Epoch, a 
 			}()
 		}
 	}
-	q, err := http.NewRequestWithContext(ctx, a.method, "https://"+g.APIAddr+a.uri, bytes.NewReader(a.body))
+	q, err := http.NewRequestWithContext(ctx, req.method, "https://"+g.APIAddr+req.uri, bytes.NewReader(req.body))
 	if err != nil {
 		cancel()
-		return answer{}, errors.Join(link.ErrNotSent, err)
+		return cellResponse{}, errors.Join(link.ErrNotSent, err)
 	}
-	q.Header = a.header.Clone()
+	q.Header = req.header.Clone()
 	q.Header.Set(cellapi.HeaderEpoch, strconv.FormatUint(uint64(e), 10))
 	res, err := c.requests.RoundTrip(q)
 	if err == nil && res.TLS != nil {
-		if id, unnamed := pki.PeerIdentity(*res.TLS); unnamed != nil || !of(id, g.Cell) { // what it says is not the cell's word
+		if id, idErr := pki.PeerIdentity(*res.TLS); idErr != nil || !validForCell(id, g.Cell) { // what it says is not the cell's word
 			_ = res.Body.Close()
 			err = problem.New(problem.Unavailable, "a gateway of cell %s answers there", id.Cell)
 		}
 	}
 	if err != nil {
 		cancel()
-		return answer{}, err
+		return cellResponse{}, err
 	}
-	head, err := io.ReadAll(io.LimitReader(res.Body, answerBytesMax))
+	head, err := io.ReadAll(io.LimitReader(res.Body, responseBufferBytes))
 	if err != nil {
 		cancel()
 		_ = res.Body.Close() // the read has failed before
-		return answer{}, err
+		return cellResponse{}, err
 	}
-	res.Body = &cancelling{ReadCloser: res.Body, cancel: cancel}
-	return answer{Response: res, head: head}, nil
+	res.Body = &cancelOnClose{ReadCloser: res.Body, cancel: cancel}
+	return cellResponse{Response: res, head: head}, nil
 }
 
-// cancelling ends a request's context with its body.
-type cancelling struct {
+// cancelOnClose ends a request's context with its body.
+type cancelOnClose struct {
 	io.ReadCloser
 	cancel context.CancelFunc
 }
 
-func (b *cancelling) Close() error {
+func (b *cancelOnClose) Close() error {
 	defer b.cancel()
 	return b.ReadCloser.Close()
 }
 
-// judge decides whether to go on to another try, and how long to wait for a
+// shouldRetry decides whether to go on to another try, and how long to wait for a
 // change of the route before it.
-func (c *cells) judge(res *answer, err error, g regions.Gateway, r topology.Route, a ask, others bool) (again bool, wait time.Duration) {
+func (c *cellClient) shouldRetry(res *cellResponse, err error, g regions.Gateway, r topology.Route, req cellRequest, hasFallback bool) (retry bool, wait time.Duration) {
 	const soon, later = 10 * time.Millisecond, 500 * time.Millisecond
 	wait = later
-	if others {
+	if hasFallback {
 		wait = soon
 	}
 	if err != nil {
-		return a.again || errors.Is(err, link.ErrNotSent), wait
+		return req.idempotent || errors.Is(err, link.ErrNotSent), wait
 	}
 	switch res.StatusCode {
 	case http.StatusMisdirectedRequest:
@@ -228,14 +228,14 @@ func (c *cells) judge(res *answer, err error, g regions.Gateway, r topology.Rout
 		}
 		return true, later // nothing was done, and the table will know more
 	case http.StatusServiceUnavailable, http.StatusBadGateway:
-		return a.again && others, wait
+		return req.idempotent && hasFallback, wait
 	default:
 		return false, 0
 	}
 }
 
-// pause waits, at most until the route has a higher epoch.
-func (c *cells) pause(ctx context.Context, wait time.Duration, ws topology.WorkspaceID, e topology.Epoch) bool {
+// waitToRetry waits, at most until the route has a higher epoch.
+func (c *cellClient) waitToRetry(ctx context.Context, wait time.Duration, ws topology.WorkspaceID, e topology.Epoch) bool {
 	t := time.NewTimer(wait)
 	defer t.Stop()
 	for {
@@ -253,33 +253,33 @@ func (c *cells) pause(ctx context.Context, wait time.Duration, ws topology.Works
 	}
 }
 
-// settle is how the last try ends: with its answer, or with what the client is
+// finalResult is how the last try ends: with its answer, or with what the client is
 // told in its place. Which cell it should have been is no business of a client.
-func (c *cells) settle(res answer, err error, a ask) (answer, error) {
+func (c *cellClient) finalResult(res cellResponse, err error, req cellRequest) (cellResponse, error) {
 	switch {
 	case err == nil && res.StatusCode != http.StatusMisdirectedRequest:
 		return res, nil
 	case err == nil:
 		_ = res.Body.Close() // nothing in it is for the client
-		return answer{}, &problem.Error{Kind: problem.Unavailable, Msg: "the workspace is being moved; try again", RetryAfter: time.Second}
-	case a.method == http.MethodGet || a.method == http.MethodHead || errors.Is(err, link.ErrNotSent):
-		return answer{}, problem.Wrap(err, problem.Unavailable, "the workspace's cell did not answer; try again")
+		return cellResponse{}, &problem.Error{Kind: problem.Unavailable, Msg: "the workspace is being moved; try again", RetryAfter: time.Second}
+	case req.method == http.MethodGet || req.method == http.MethodHead || errors.Is(err, link.ErrNotSent):
+		return cellResponse{}, problem.Wrap(err, problem.Unavailable, "the workspace's cell did not answer; try again")
 	default:
-		return answer{}, problem.Wrap(err, problem.Unknown, "the cell did not answer in time: it may have been done")
+		return cellResponse{}, problem.Wrap(err, problem.Unknown, "the cell did not answer in time: it may have been done")
 	}
 }
 
-// anyCell asks the cells, one after the other, for something that they all know.
-func (c *cells) anyCell(ctx context.Context, uri string) (answer, error) {
+// getFromAnyCell asks the cells, one after the other, for something that they all know.
+func (c *cellClient) getFromAnyCell(ctx context.Context, uri string) (cellResponse, error) {
 	err := error(problem.New(problem.Unavailable, "no cell is known yet; try again"))
 	tried := 0
 	for _, id := range c.routes.cellIDs() {
 		for _, g := range c.routes.gateways(id) {
-			if tried++; tried > triesMax {
-				return answer{}, err
+			if tried++; tried > maxAttempts {
+				return cellResponse{}, err
 			}
-			var res answer
-			res, err = c.try(ctx, g, 0, ask{method: http.MethodGet, uri: uri, header: http.Header{}, again: true}, 1)
+			var res cellResponse
+			res, err = c.sendOnce(ctx, g, 0, cellRequest{method: http.MethodGet, uri: uri, header: http.Header{}, idempotent: true}, 1)
 			if err == nil && res.StatusCode == http.StatusOK {
 				return res, nil
 			}
@@ -291,33 +291,33 @@ func (c *cells) anyCell(ctx context.Context, uri string) (answer, error) {
 			err = problem.Wrap(err, problem.Unavailable, "no cell answered; try again")
 		}
 	}
-	return answer{}, err
+	return cellResponse{}, err
 }
 
-// coldPage is how many routes a cell is asked for at once.
+// bootstrapPageSize is how many routes a cell is asked for at once.
 const (
-	coldPage     = 1000
-	coldPagesMax = 2000 // more workspaces than a cell ever has
+	bootstrapPageSize = 1000
+	bootstrapPagesMax = 2000 // more workspaces than a cell ever has
 )
 
-// learnCold asks the cells of the config for their open workspaces, each until it
+// bootstrap asks the cells of the config for their open workspaces, each until it
 // has answered once, as long as etcd is away. Cells tell what is theirs, so this
 // does no harm beside a table from disk.
-func (c *cells) learnCold(ctx context.Context, every time.Duration) {
-	asked := map[topology.CellID]bool{}
-	tick := time.NewTicker(every)
+func (c *cellClient) bootstrap(ctx context.Context, interval time.Duration) {
+	done := map[topology.CellID]bool{}
+	tick := time.NewTicker(interval)
 	defer tick.Stop()
-	for len(asked) < len(c.routes.seeds) {
+	for len(done) < len(c.routes.seeds) {
 		for _, s := range c.routes.seeds {
-			if asked[s.Cell] || c.routes.Connected() || ctx.Err() != nil {
+			if done[s.Cell] || c.routes.Connected() || ctx.Err() != nil {
 				continue
 			}
-			n, err := c.learn(ctx, s)
+			n, err := c.bootstrapFrom(ctx, s)
 			if err != nil {
 				c.pool.log.Info("a cell of the config did not tell its workspaces", "cell", string(s.Cell), "err", err)
 				continue
 			}
-			asked[s.Cell] = true
+			done[s.Cell] = true
 			c.pool.log.Info("routes learned from a cell", "cell", string(s.Cell), "routes", n)
 		}
 		select {
@@ -328,20 +328,20 @@ func (c *cells) learnCold(ctx context.Context, every time.Duration) {
 	}
 }
 
-// learn asks one cell, by whichever of its gateways answers.
-func (c *cells) learn(ctx context.Context, s CellSeed) (n int, err error) {
+// bootstrapFrom asks one cell, by whichever of its gateways answers.
+func (c *cellClient) bootstrapFrom(ctx context.Context, s CellSeed) (n int, err error) {
 	for _, g := range s.gateways() {
-		if n, err = c.learnFrom(ctx, g); err == nil {
-			return n, c.learnKeys(ctx, g)
+		if n, err = c.fetchRoutes(ctx, g); err == nil {
+			return n, c.fetchKeys(ctx, g)
 		}
 	}
 	return 0, err
 }
 
-func (c *cells) learnFrom(ctx context.Context, g regions.Gateway) (int, error) {
+func (c *cellClient) fetchRoutes(ctx context.Context, g regions.Gateway) (int, error) {
 	after, n := topology.WorkspaceID(""), 0
-	for range coldPagesMax {
-		rows, err := c.coldPage(ctx, g, after)
+	for range bootstrapPagesMax {
+		rows, err := c.fetchRoutePage(ctx, g, after)
 		if err != nil {
 			return n, err
 		}
@@ -351,7 +351,7 @@ func (c *cells) learnFrom(ctx context.Context, g regions.Gateway) (int, error) {
 		}
 		c.routes.Merge(rs)
 		n += len(rows)
-		if len(rows) < coldPage {
+		if len(rows) < bootstrapPageSize {
 			break
 		}
 		after = rows[len(rows)-1].Workspace
@@ -359,9 +359,9 @@ func (c *cells) learnFrom(ctx context.Context, g regions.Gateway) (int, error) {
 	return n, nil
 }
 
-// learnKeys asks a gateway for the signing keys.
-func (c *cells) learnKeys(ctx context.Context, g regions.Gateway) error {
-	res, err := c.try(ctx, g, 0, ask{method: http.MethodGet, uri: cellapi.PathKeys, header: http.Header{}, again: true}, 1)
+// fetchKeys asks a gateway for the signing keys.
+func (c *cellClient) fetchKeys(ctx context.Context, g regions.Gateway) error {
+	res, err := c.sendOnce(ctx, g, 0, cellRequest{method: http.MethodGet, uri: cellapi.PathKeys, header: http.Header{}, idempotent: true}, 1)
 	if err != nil {
 		return err
 	}
@@ -380,15 +380,15 @@ func (c *cells) learnKeys(ctx context.Context, g regions.Gateway) error {
 		}
 	}
 	if len(keys) > 0 {
-		c.routes.learned.Store(&keys)
-		c.keysLearned()
+		c.routes.bootstrapKeys.Store(&keys)
+		c.onKeysFetched()
 	}
 	return nil
 }
 
-func (c *cells) coldPage(ctx context.Context, g regions.Gateway, after topology.WorkspaceID) ([]cellapi.Route, error) {
-	uri := cellapi.PathWorkspaces + "?limit=" + strconv.Itoa(coldPage) + "&after=" + string(after)
-	res, err := c.try(ctx, g, 0, ask{method: http.MethodGet, uri: uri, header: http.Header{}, again: true}, 1)
+func (c *cellClient) fetchRoutePage(ctx context.Context, g regions.Gateway, after topology.WorkspaceID) ([]cellapi.Route, error) {
+	uri := cellapi.PathWorkspaces + "?limit=" + strconv.Itoa(bootstrapPageSize) + "&after=" + string(after)
+	res, err := c.sendOnce(ctx, g, 0, cellRequest{method: http.MethodGet, uri: uri, header: http.Header{}, idempotent: true}, 1)
 	if err != nil {
 		return nil, err
 	}

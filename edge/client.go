@@ -18,49 +18,49 @@ import (
 const (
 	// idBytesMax bounds ids in client frames: ours have 27.
 	idBytesMax = 64
-	// holdBytesMax bounds the texts that one session waits for answers to.
-	holdBytesMax = 1 << 20
+	// pendingBytesMax bounds the texts that one session waits for answers to.
+	pendingBytesMax = 1 << 20
 	// floodMax frames refused in a row for their number end the session.
 	floodMax = 1000
 )
 
 const fieldCursors = "cursors" // of a resume frame
 
-// take handles one frame of the client. It is called by the reader alone.
-func (s *session) take(data []byte) {
+// handleClientFrame handles one frame of the client. It is called by the reader alone.
+func (s *session) handleClientFrame(data []byte) {
 	now := time.Now()
 	f, err := parseClient(data)
 	if s.resume && !s.resumeSeen() {
 		if err == nil {
-			err = s.takeFirst(f)
+			err = s.handleFirstFrame(f)
 		}
 		if err != nil {
-			s.end(closeMisuse, "no valid resume frame", errorEvent(f.ID, err))
+			s.close(closeMisuse, "no valid resume frame", errorEvent(f.ID, err))
 		}
 		return
 	}
-	if ok, wait := s.bucket.take(now); !ok {
+	if ok, wait := s.bucket.allow(now); !ok {
 		if s.bucket.refused > floodMax {
-			s.end(closeMisuse, "too many frames")
+			s.close(closeMisuse, "too many frames")
 			return
 		}
-		s.refuse(f.ID, &problem.Error{Kind: problem.Exhausted, Msg: "too many frames; slow down", RetryAfter: wait + time.Millisecond})
+		s.sendError(f.ID, &problem.Error{Kind: problem.Exhausted, Msg: "too many frames; slow down", RetryAfter: wait + time.Millisecond})
 		return
 	}
 	if err == nil {
-		err = s.act(f, now)
+		err = s.dispatch(f, now)
 	}
 	if err != nil {
-		s.refuse(f.ID, err)
+		s.sendError(f.ID, err)
 	}
 }
 
-// takeFirst takes the first frame of a client that has announced a resume.
-func (s *session) takeFirst(f chat.ClientFrame) error {
+// handleFirstFrame takes the first frame of a client that has announced a resume.
+func (s *session) handleFirstFrame(f chat.ClientFrame) error {
 	if f.Type != chat.TypeResume {
 		return problem.Field("type", "the first frame must be %q, as announced by resume=1", chat.TypeResume)
 	}
-	return s.takeResume(f)
+	return s.handleResume(f)
 }
 
 func (s *session) resumeSeen() bool {
@@ -93,18 +93,18 @@ func parseClient(data []byte) (chat.ClientFrame, error) {
 	return f, nil
 }
 
-func (s *session) act(f chat.ClientFrame, now time.Time) error {
+func (s *session) dispatch(f chat.ClientFrame, now time.Time) error {
 	switch f.Type {
 	case chat.TypeResume:
-		return s.takeResume(f)
+		return s.handleResume(f)
 	case chat.TypePost:
-		return s.takePost(f, now)
+		return s.handlePost(f, now)
 	case chat.TypeMarkRead:
-		return s.takeMarkRead(f, now)
+		return s.handleMarkRead(f, now)
 	case chat.TypeTypingStart:
-		return s.takeTyping(f)
+		return s.handleTyping(f)
 	case chat.TypePing:
-		s.takePing(f)
+		s.handlePing(f)
 		return nil
 	case "":
 		return problem.Field("type", "is missing")
@@ -123,8 +123,8 @@ func checkChannel(ch topology.ChannelID) error {
 	return nil
 }
 
-// takeResume passes the client's cursors on, once.
-func (s *session) takeResume(f chat.ClientFrame) error {
+// handleResume passes the client's cursors on, once.
+func (s *session) handleResume(f chat.ClientFrame) error {
 	if !s.resume {
 		return problem.Field("type", "resume must be announced: connect with resume=1")
 	}
@@ -150,12 +150,12 @@ func (s *session) takeResume(f chat.ClientFrame) error {
 		}
 	}
 	if s.att != nil {
-		s.att.wire.send(frame.Control, resumeFrames(s.att.id, cursorList(s.cursors))...)
+		s.att.link.send(frame.Control, resumeFrames(s.att.id, cursorList(s.cursors))...)
 	}
 	return nil
 }
 
-func (s *session) takePost(f chat.ClientFrame, now time.Time) error {
+func (s *session) handlePost(f chat.ClientFrame, now time.Time) error {
 	if err := checkChannel(f.ChannelID); err != nil {
 		return err
 	}
@@ -179,7 +179,7 @@ func (s *session) takePost(f chat.ClientFrame, now time.Time) error {
 	if trace != nil {
 		trace.Note(tracing.Text("workspace", s.claims.Workspace), tracing.Text("channel", f.ChannelID), tracing.Text("by", "socket"))
 	}
-	err := s.hold(f, now, trace, func(id topology.SessionID, req uint64) frame.Frame {
+	err := s.submitRequest(f, now, trace, func(id topology.SessionID, req uint64) frame.Frame {
 		p.Session, p.Req = id, req
 		return p
 	})
@@ -189,38 +189,38 @@ func (s *session) takePost(f chat.ClientFrame, now time.Time) error {
 	return err
 }
 
-func (s *session) takeMarkRead(f chat.ClientFrame, now time.Time) error {
+func (s *session) handleMarkRead(f chat.ClientFrame, now time.Time) error {
 	if err := checkChannel(f.ChannelID); err != nil {
 		return err
 	}
 	if f.LastReadMessageID == "" || len(f.LastReadMessageID) > idBytesMax {
 		return problem.Field("last_read_message_id", "must have 1 to %d bytes", idBytesMax)
 	}
-	return s.hold(f, now, nil, func(id topology.SessionID, req uint64) frame.Frame {
+	return s.submitRequest(f, now, nil, func(id topology.SessionID, req uint64) frame.Frame {
 		return frame.MarkRead{Session: id, Req: req, Channel: f.ChannelID, Message: f.LastReadMessageID}
 	})
 }
 
-// hold keeps a request until it is answered and sends it, at once or when the
+// submitRequest keeps a request until it is answered and sends it, at once or when the
 // session is open at a gateway.
-func (s *session) hold(f chat.ClientFrame, now time.Time, trace *tracing.Span, build func(topology.SessionID, uint64) frame.Frame) error {
+func (s *session) submitRequest(f chat.ClientFrame, now time.Time, trace *tracing.Span, build func(topology.SessionID, uint64) frame.Frame) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.held) >= s.owner.cfg.HoldPostsMax || len(s.held) > 0 && s.heldBytes+len(f.Text) > holdBytesMax {
+	if len(s.pending) >= s.owner.cfg.HoldPostsMax || len(s.pending) > 0 && s.pendingBytes+len(f.Text) > pendingBytesMax {
 		return &problem.Error{Kind: problem.Exhausted, Msg: "too many frames wait for their answers", RetryAfter: time.Second}
 	}
-	s.owner.pool.unanswered.Add(1)
+	s.owner.pool.inFlight.Add(1)
 	s.nextReq++
-	s.heldBytes += len(f.Text)
+	s.pendingBytes += len(f.Text)
 	req := s.nextReq
-	s.held = append(s.held, &held{
+	s.pending = append(s.pending, &pendingRequest{
 		req: req, id: f.ID, lane: frame.LaneOf(string(f.ChannelID)), bytes: len(f.Text), deadline: now.Add(s.owner.cfg.HoldMax), trace: trace,
 		build: func(id topology.SessionID) frame.Frame { return build(id, req) },
 	})
-	w := s.sendHeld()
+	w := s.sendPending()
 	switch {
 	case w == nil:
-	case s.lazy:
+	case s.deferFlush:
 		s.loop.flushLater(w)
 	default:
 		w.flush()
@@ -228,16 +228,16 @@ func (s *session) hold(f chat.ClientFrame, now time.Time, trace *tracing.Span, b
 	return nil
 }
 
-// sendHeld queues what the present gateway has not had, in order, for the caller
+// sendPending queues what the present gateway has not had, in order, for the caller
 // to flush. The caller holds s.mu.
-func (s *session) sendHeld() *wire {
+func (s *session) sendPending() *gatewayLink {
 	if s.att == nil || !s.att.opened {
 		return nil
 	}
-	w := s.att.wire
-	for _, h := range s.held {
-		if !h.here {
-			h.here, h.sent = true, true
+	w := s.att.link
+	for _, h := range s.pending {
+		if !h.sentToCurrent {
+			h.sentToCurrent, h.sent = true, true
 			w.queue(h.lane, h.frame(s.att.id, w))
 		}
 	}
@@ -247,7 +247,7 @@ func (s *session) sendHeld() *wire {
 // frame is the request as a gateway gets it, with its trace if the gateway can read that.
 //
 //nolint:ireturn // Frame is a closed sum type
-func (h *held) frame(id topology.SessionID, w *wire) frame.Frame {
+func (h *pendingRequest) frame(id topology.SessionID, w *gatewayLink) frame.Frame {
 	f := h.build(id)
 	if h.trace == nil || !w.conn.Traces() {
 		return f
@@ -259,64 +259,64 @@ func (h *held) frame(id topology.SessionID, w *wire) frame.Frame {
 	return f
 }
 
-func (s *session) takeTyping(f chat.ClientFrame) error {
+func (s *session) handleTyping(f chat.ClientFrame) error {
 	if err := checkChannel(f.ChannelID); err != nil {
 		return err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.att != nil && s.att.opened {
-		s.att.wire.send(frame.LaneOf(string(f.ChannelID)), frame.Typing{Session: s.att.id, Channel: f.ChannelID})
+		s.att.link.send(frame.LaneOf(string(f.ChannelID)), frame.Typing{Session: s.att.id, Channel: f.ChannelID})
 	}
 	return nil
 }
 
-func (s *session) takePing(f chat.ClientFrame) {
+func (s *session) handlePing(f chat.ClientFrame) {
 	if f.Active != nil {
 		s.mu.Lock()
 		if idle := !*f.Active; idle != s.idle {
 			s.idle = idle
-			s.tellActivity()
+			s.sendActivity()
 		}
 		s.mu.Unlock()
 	}
 	s.send(chat.PongEvent{Type: chat.TypePong, ID: f.ID})
 }
 
-// tellActivity tells the gateway whether the user is there. The caller holds s.mu.
-func (s *session) tellActivity() {
+// sendActivity tells the gateway whether the user is there. The caller holds s.mu.
+func (s *session) sendActivity() {
 	if s.att != nil && s.att.opened {
-		s.att.wire.send(frame.Control, frame.Activity{Session: s.att.id, Active: !s.idle})
+		s.att.link.send(frame.Control, frame.Activity{Session: s.att.id, Active: !s.idle})
 	}
 }
 
-// answer gives the client the outcome of a held request, with what else the turn has
+// handleResponse gives the client the outcome of a held request, with what else the turn has
 // for it. rehome says that the gateway no longer serves the workspace: the request
 // stays held.
-func (s *session) answer(a *attachment, f frame.Answer, t *turn) (rehome bool) {
+func (s *session) handleResponse(a *attachment, f frame.Answer, batch *frameBatch) (reattach bool) {
 	s.mu.Lock()
 	if s.att != a {
 		s.mu.Unlock()
 		return false
 	}
 	i := 0
-	for i < len(s.held) && s.held[i].req != f.Req {
+	for i < len(s.pending) && s.pending[i].req != f.Req {
 		i++
 	}
-	if i == len(s.held) || f.Body.Kind == problem.Moved {
+	if i == len(s.pending) || f.Body.Kind == problem.Moved {
 		s.mu.Unlock()
-		return i < len(s.held)
+		return i < len(s.pending)
 	}
-	h := s.held[i]
-	s.held = append(s.held[:i], s.held[i+1:]...)
-	s.heldBytes -= h.bytes
+	h := s.pending[i]
+	s.pending = append(s.pending[:i], s.pending[i+1:]...)
+	s.pendingBytes -= h.bytes
 	s.mu.Unlock()
-	s.owner.pool.unanswered.Add(-1)
+	s.owner.pool.inFlight.Add(-1)
 	b := f.Body
 	if b.Kind != "" {
 		err := &problem.Error{Kind: b.Kind, Msg: b.Detail, Field: b.Field, RetryAfter: time.Duration(b.RetryMS) * time.Millisecond} //nolint:gosec // a hint
 		h.trace.End(err)
-		s.refuse(h.id, err)
+		s.sendError(h.id, err)
 		return false
 	}
 	h.trace.End(nil)
@@ -327,30 +327,30 @@ func (s *session) answer(a *attachment, f frame.Answer, t *turn) (rehome bool) {
 	if b.Message != "" {
 		ack.Posted = &chat.Posted{MessageID: b.Message, TS: chat.Timestamp(b.TS), Seq: b.Seq, Rev: b.Rev}
 	}
-	if s.push(framed(opText, chat.Encode(ack))) {
-		t.wake = append(t.wake, s)
+	if s.push(wsFrame(opText, chat.Encode(ack))) {
+		batch.wake = append(batch.wake, s)
 	}
 	return false
 }
 
-// expireHeld answers what has waited too long. Sent or not decides whether it may
+// expirePending answers what has waited too long. Sent or not decides whether it may
 // have been done.
-func (s *session) expireHeld(now time.Time) {
+func (s *session) expirePending(now time.Time) {
 	s.mu.Lock()
-	var late []*held
-	for len(s.held) > 0 && now.After(s.held[0].deadline) {
-		late = append(late, s.held[0])
-		s.heldBytes -= s.held[0].bytes
-		s.held = s.held[1:]
+	var expired []*pendingRequest
+	for len(s.pending) > 0 && now.After(s.pending[0].deadline) {
+		expired = append(expired, s.pending[0])
+		s.pendingBytes -= s.pending[0].bytes
+		s.pending = s.pending[1:]
 	}
 	s.mu.Unlock()
-	s.owner.pool.unanswered.Add(-int64(len(late)))
-	for _, h := range late {
+	s.owner.pool.inFlight.Add(-int64(len(expired)))
+	for _, h := range expired {
 		h.trace.End(problem.New(problem.Unavailable, "no answer in time"))
 		if h.sent {
-			s.refuse(h.id, &problem.Error{Kind: problem.Unknown, Msg: "the cell did not answer in time; repeat with the same client_msg_id", RetryAfter: time.Second})
+			s.sendError(h.id, &problem.Error{Kind: problem.Unknown, Msg: "the cell did not answer in time; repeat with the same client_msg_id", RetryAfter: time.Second})
 			continue
 		}
-		s.refuse(h.id, &problem.Error{Kind: problem.Unavailable, Msg: "the workspace's cell can't be reached; try again", RetryAfter: time.Second})
+		s.sendError(h.id, &problem.Error{Kind: problem.Unavailable, Msg: "the workspace's cell can't be reached; try again", RetryAfter: time.Second})
 	}
 }

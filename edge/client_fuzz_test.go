@@ -31,12 +31,12 @@ func FuzzClientFrame(f *testing.F) {
 		k := newSockets(cfg, newPool(cfg, nil, nil, newMetrics(nil), slog.New(slog.DiscardHandler)), &token.Verifier{}, newMetrics(nil), slog.New(slog.DiscardHandler))
 		s := &session{raw: a, owner: k, resume: resume}
 		s.bucket = bucket{perS: 1, burst: 2, tokens: 2, at: time.Now()}
-		s.out = queue{conn: a, writeMax: time.Millisecond, gated: true, bytesMax: 1 << 20, framesMax: 16} // gated: queued, not written
+		s.out = sendQueue{conn: a, writeTimeout: time.Millisecond, gated: true, bytesMax: 1 << 20, framesMax: 16} // gated: queued, not written
 		for range 2 {
-			s.take(data)
+			s.handleClientFrame(data)
 		}
 		k.writers.Wait()
-		for _, h := range s.held {
+		for _, h := range s.pending {
 			got := h.build(1)
 			if _, err := frame.Append(nil, got); err != nil {
 				t.Fatalf("%+v can't be sent: %v", got, err)
@@ -52,7 +52,7 @@ func FuzzClientFrame(f *testing.F) {
 				}
 			}
 		}
-		for _, w := range s.out.waiting {
+		for _, w := range s.out.frames {
 			if w[0]&0xf == opText && !json.Valid(w[headerLen(w):]) {
 				t.Fatalf("queued %q", w)
 			}

@@ -53,12 +53,12 @@ type Config struct {
 
 const (
 	queueFramesMax = 4096             // what may wait for one socket, beside QueueBytesMax
-	writeMax       = 15 * time.Second // one write to a socket; a stuck one is cut after it
-	rehomePerS     = 5000             // sessions opened per gateway and second; more makes a storm
-	requestMax     = 10 * time.Second // one HTTP request, all tries together
+	writeTimeout   = 15 * time.Second // one write to a socket; a stuck one is cut after it
+	opensPerSecond = 5000             // sessions opened per gateway and second; more makes a storm
+	requestTimeout = 10 * time.Second // one HTTP request, all tries together
 )
 
-func orElse[T comparable](v *T, def T) {
+func setDefault[T comparable](v *T, def T) {
 	var zero T
 	if *v == zero {
 		*v = def
@@ -66,24 +66,24 @@ func orElse[T comparable](v *T, def T) {
 }
 
 func (c Config) withDefaults() Config {
-	orElse(&c.ColdEvery, 2*time.Second)
-	orElse(&c.SocketsMax, 50_000)
-	orElse(&c.QueueBytesMax, 2<<20)
-	orElse(&c.Heartbeat, 10*time.Second)
-	orElse(&c.HoldMax, 10*time.Second)
-	orElse(&c.HoldPostsMax, 256)
-	orElse(&c.HomelessMax, time.Minute)
-	orElse(&c.FramesPerS, 50)
-	orElse(&c.FramesBurst, 200)
-	orElse(&c.DrainSpread, 20*time.Second)
+	setDefault(&c.ColdEvery, 2*time.Second)
+	setDefault(&c.SocketsMax, 50_000)
+	setDefault(&c.QueueBytesMax, 2<<20)
+	setDefault(&c.Heartbeat, 10*time.Second)
+	setDefault(&c.HoldMax, 10*time.Second)
+	setDefault(&c.HoldPostsMax, 256)
+	setDefault(&c.HomelessMax, time.Minute)
+	setDefault(&c.FramesPerS, 50)
+	setDefault(&c.FramesBurst, 200)
+	setDefault(&c.DrainSpread, 20*time.Second)
 	return c
 }
 
 func (c Config) validate(d Deps) error {
-	var faults []error
-	check := func(ok bool, field, fault string) {
+	var errs []error
+	check := func(ok bool, field, msg string) {
 		if !ok {
-			faults = append(faults, problem.Field(field, "%s", fault))
+			errs = append(errs, problem.Field(field, "%s", msg))
 		}
 	}
 	check(c.ID != "", "id", "is empty")
@@ -100,5 +100,5 @@ func (c Config) validate(d Deps) error {
 		check(s.Cell != "" && len(s.APIAddrs) > 0 && len(s.APIAddrs) == len(s.LinkAddrs), "cold_cells",
 			"each needs a cell and as many api_addrs as link_addrs, at least one")
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }

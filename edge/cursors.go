@@ -11,10 +11,10 @@ import (
 // one, else at rev. It is written under both the group's lane and the session's
 // mu, so either is enough to read it; seat is the lane's alone.
 type cursor struct {
-	channel topology.ChannelID
-	rev     topology.Rev
-	group   *group
-	seat    int
+	channel     topology.ChannelID
+	rev         topology.Rev
+	group       *group
+	memberIndex int
 }
 
 // cursors are a session's, by channel: a map of a dozen would be half of what an

@@ -63,30 +63,30 @@ type Deps struct {
 
 // Edge is one edge process. New, then Run once; Drain before Run's ctx ends.
 type Edge struct {
-	cfg      Config
-	routes   *table
-	verifier *token.Verifier
-	identity *pki.Bundle
-	vouches  sync.Map    // statements of signing keys that the control plane has signed
-	signed   atomic.Bool // there is one
-	cells    *cells      // HTTP/3 to gateways
-	peers    *pool       // links to gateways
-	sockets  *sockets
-	tickets  token.Tickets
-	signIns  signIns
-	pages    sync.Map           // origins of edges that are or were registered
-	wrongs   *limits[string]    // tokens, by address
-	requests *limits[personKey] // by person
-	issues   *limits[personKey] // tickets, by person
-	metrics  *metrics
-	log      *slog.Logger
-	tracer   *tracing.Tracer
+	cfg               Config
+	routes            *routeTable
+	verifier          *token.Verifier
+	identity          *pki.Bundle
+	verifiedKeys      sync.Map    // statements of signing keys that the control plane has signed
+	sawSignedKey      atomic.Bool // there is one
+	cells             *cellClient // HTTP/3 to gateways
+	peers             *pool       // links to gateways
+	sockets           *sockets
+	tickets           token.Tickets
+	signIns           signInCache
+	edgeOrigins       sync.Map              // origins of edges that are or were registered
+	authLimiter       *rateLimiter[string]  // tokens, by address
+	requestLimiter    *rateLimiter[userKey] // by person
+	credentialLimiter *rateLimiter[userKey] // tickets, by person
+	metrics           *metrics
+	log               *slog.Logger
+	tracer            *tracing.Tracer
 
 	addr     string
 	bound    chan struct{} // closed when addr is known
 	draining atomic.Bool
 	serving  atomic.Bool
-	work     sync.WaitGroup
+	wg       sync.WaitGroup
 }
 
 // New checks the configuration; it touches nothing.
@@ -100,13 +100,13 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 	}
 	log := deps.Log.With("edge", string(cfg.ID))
 	e := &Edge{
-		cfg: cfg, routes: newTable(deps.Routes, cfg.ColdCells), verifier: &token.Verifier{}, identity: deps.Identity,
-		wrongs: newLimits[string](wrongPerS, wrongBurst), requests: newLimits[personKey](requestsPerS, requestsBurst), issues: newLimits[personKey](ticketsPerS, ticketsBurst),
+		cfg: cfg, routes: newRouteTable(deps.Routes, cfg.ColdCells), verifier: &token.Verifier{}, identity: deps.Identity,
+		authLimiter: newRateLimiter[string](authFailuresPerS, authFailuresBurst), requestLimiter: newRateLimiter[userKey](requestsPerS, requestsBurst), credentialLimiter: newRateLimiter[userKey](ticketsPerS, ticketsBurst),
 		metrics: newMetrics(deps.Metrics), log: log, bound: make(chan struct{}),
 	}
 	e.peers = newPool(cfg, e.routes, deps.Identity, e.metrics, log)
-	e.cells = newCells(e.peers, deps.Identity)
-	e.cells.keysLearned = e.loadKeys
+	e.cells = newCellClient(e.peers, deps.Identity)
+	e.cells.onKeysFetched = e.loadKeys
 	e.sockets = newSockets(cfg, e.peers, e.verifier, e.metrics, log)
 	e.tracer, e.sockets.tracer = deps.Tracer, deps.Tracer
 	return e, nil
@@ -128,17 +128,17 @@ func (e *Edge) Run(ctx context.Context, ready func()) error {
 	}
 	e.addr = ln.Addr().String()
 	close(e.bound)
-	own, cancel := context.WithCancel(context.WithoutCancel(ctx)) // links and requests end after the sockets
+	workCtx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // links and requests end after the sockets
 	defer cancel()
 	e.loadKeys()
-	e.peers.start(own)
-	e.work.Go(func() { e.followTable(own) })
-	e.work.Go(func() { e.cells.learnCold(own, e.cfg.ColdEvery) })
-	e.work.Go(func() { e.sockets.run(own) })
-	e.work.Go(func() { e.peers.run(own) })
-	srv := e.server(own)
+	e.peers.start(workCtx)
+	e.wg.Go(func() { e.watchRoutes(workCtx) })
+	e.wg.Go(func() { e.cells.bootstrap(workCtx, e.cfg.ColdEvery) })
+	e.wg.Go(func() { e.sockets.run(workCtx) })
+	e.wg.Go(func() { e.peers.run(workCtx) })
+	srv := e.newServer(workCtx)
 	failed := make(chan error, 1)
-	e.work.Go(func() {
+	e.wg.Go(func() {
 		if e.cfg.PlainHTTP {
 			failed <- srv.Serve(ln)
 			return
@@ -160,18 +160,18 @@ func (e *Edge) Run(ctx context.Context, ready func()) error {
 	return err
 }
 
-// stopMax bounds how long requests under way may take at the end.
-const stopMax = 3 * time.Second
+// shutdownTimeout bounds how long requests under way may take at the end.
+const shutdownTimeout = 3 * time.Second
 
 func (e *Edge) stop(srv *http.Server, cancel context.CancelFunc) {
-	e.sockets.closeAll(closeGoingAway, "the edge stops", writeMax)
-	ctx, done := context.WithTimeout(context.Background(), stopMax)
+	e.sockets.closeAll(closeGoingAway, "the edge stops", writeTimeout)
+	ctx, done := context.WithTimeout(context.Background(), shutdownTimeout)
 	defer done()
 	if err := srv.Shutdown(ctx); err != nil {
 		_ = srv.Close() // requests that would not end are cut
 	}
 	cancel()
-	e.work.Wait()
+	e.wg.Wait()
 	e.cells.close()
 }
 
@@ -185,44 +185,44 @@ func (e *Edge) Drain(ctx context.Context) error {
 
 // loadKeys gives the verifier the present signing keys.
 func (e *Edge) loadKeys() {
-	e.routes.unlearn()
-	e.verifier.SetKeys(append(e.vouched(e.routes.keys()), e.cfg.ColdKeys...))
+	e.routes.dropBootstrapKeys()
+	e.verifier.SetKeys(append(e.trustedKeys(e.routes.keys()), e.cfg.ColdKeys...))
 }
 
-// vouched are those signing keys that the control plane has signed. An earlier build of it signs none:
+// trustedKeys are those signing keys that the control plane has signed. An earlier build of it signs none:
 // all count until the first signature was seen, and then those that had one while a later build led.
-func (e *Edge) vouched(keys []token.Key) []token.Key {
-	var good []token.Key
+func (e *Edge) trustedKeys(keys []token.Key) []token.Key {
+	var trusted []token.Key
 	for _, k := range keys {
-		said := string(k.Statement())
-		if _, known := e.vouches.Load(said); known {
-			good = append(good, k)
+		statement := string(k.Statement())
+		if _, known := e.verifiedKeys.Load(statement); known {
+			trusted = append(trusted, k)
 			continue
 		}
 		if len(k.Signature) == 0 {
 			continue
 		}
-		if err := e.identity.Signed([]byte(said), k.Signer, k.Signature, pki.RoleControl); err != nil {
+		if err := e.identity.Signed([]byte(statement), k.Signer, k.Signature, pki.RoleControl); err != nil {
 			e.log.Warn("a signing key is not taken", "kid", k.KID, "err", err)
 			continue
 		}
-		e.vouches.Store(said, true)
-		good = append(good, k)
+		e.verifiedKeys.Store(statement, true)
+		trusted = append(trusted, k)
 	}
-	if len(good) == 0 && !e.signed.Load() {
+	if len(trusted) == 0 && !e.sawSignedKey.Load() {
 		return keys
 	}
-	e.signed.Store(true)
-	return good
+	e.sawSignedKey.Store(true)
+	return trusted
 }
 
-// followTable acts on changes of the table: new keys, other gateways.
-func (e *Edge) followTable(ctx context.Context) {
+// watchRoutes acts on changes of the table: new keys, other gateways.
+func (e *Edge) watchRoutes(ctx context.Context) {
 	for {
 		changed := e.routes.Changed()
 		e.loadKeys()
-		e.notePages()
-		e.peers.tableChanged()
+		e.recordEdgeOrigins()
+		e.peers.routesChanged()
 		select {
 		case <-ctx.Done():
 			return

@@ -62,7 +62,7 @@ func (f *flushers) flush(ss []*session) {
 
 // run serves one loop until ctx ends.
 func (l *flushLoop) run(ctx context.Context) {
-	scratch := make([]byte, 0, joinBytes)
+	scratch := make([]byte, 0, coalesceBytes)
 	var spare []*session
 	for {
 		select {
@@ -88,14 +88,14 @@ func (s *session) flush(scratch []byte) {
 	rest, done, err := s.out.tryWrite(scratch, &s.owner.buffers)
 	switch {
 	case err != nil:
-		s.cut()
+		s.abort()
 	case !done:
-		s.owner.write(func() { s.write(rest) })
+		s.owner.startWriter(func() { s.write(rest) })
 	}
 }
 
-// direct writes to a socket without waiting for it.
-type direct struct {
+// directWriter writes to a socket without waiting for it.
+type directWriter struct {
 	conn    syscall.RawConn
 	attempt func(fd uintptr) bool // made once: a closure per write would be garbage
 	data    []byte
@@ -103,8 +103,8 @@ type direct struct {
 	err     error
 }
 
-// newDirect is nil where there is no plain socket: below TLS.
-func newDirect(c net.Conn) *direct {
+// newDirectWriter is nil where there is no plain socket: below TLS.
+func newDirectWriter(c net.Conn) *directWriter {
 	plain, ok := c.(syscall.Conn)
 	if !ok {
 		return nil
@@ -113,7 +113,7 @@ func newDirect(c net.Conn) *direct {
 	if err != nil {
 		return nil
 	}
-	d := &direct{conn: conn}
+	d := &directWriter{conn: conn}
 	d.attempt = func(fd uintptr) bool {
 		for {
 			d.n, d.err = syscall.Write(int(fd), d.data)
@@ -126,7 +126,7 @@ func newDirect(c net.Conn) *direct {
 }
 
 // write writes as much as the socket takes now.
-func (d *direct) write(b []byte) (n int, err error) {
+func (d *directWriter) write(b []byte) (n int, err error) {
 	d.data = b
 	err = d.conn.Write(d.attempt)
 	d.data = nil
@@ -145,12 +145,12 @@ func (d *direct) write(b []byte) (n int, err error) {
 // tryWrite writes what waits until nothing does (done), or the socket takes no
 // more: then the caller has to see that a writer goes on, with rest first. Without
 // scratch, one of the pool is used.
-func (q *queue) tryWrite(scratch []byte, pool *sync.Pool) (rest []byte, done bool, err error) {
+func (q *sendQueue) tryWrite(scratch []byte, pool *sync.Pool) (unwritten []byte, done bool, err error) {
 	if q.direct == nil {
 		return nil, false, nil
 	}
 	for {
-		fs, ok := q.takeDirect()
+		fs, ok := q.dequeueDirect()
 		if !ok {
 			return nil, false, nil // the end of a socket is its writer's
 		}
@@ -158,39 +158,39 @@ func (q *queue) tryWrite(scratch []byte, pool *sync.Pool) (rest []byte, done boo
 			return nil, true, nil
 		}
 		if len(fs) > 1 && scratch == nil {
-			buf := borrow(pool)
+			buf := getBuffer(pool)
 			defer pool.Put(buf)
 			scratch = *buf
 		}
 		for len(fs) > 0 {
-			b, n, shared := joined(fs, scratch)
+			b, n, shared := coalesce(fs, scratch)
 			wrote, err := q.direct.write(b)
 			if err != nil {
 				return nil, false, err
 			}
-			q.wrote(wrote)
+			q.releaseBytes(wrote)
 			if wrote == len(b) {
 				fs = fs[n:]
 				continue
 			}
-			rest = b[wrote:]
+			unwritten = b[wrote:]
 			if !shared {
-				rest = append([]byte(nil), rest...)
+				unwritten = append([]byte(nil), unwritten...)
 			}
-			q.putBack(fs[n:])
-			return rest, false, nil
+			q.requeue(fs[n:])
+			return unwritten, false, nil
 		}
 	}
 }
 
-// joined is the next write: one frame as it is, or as many as fit into a write,
+// coalesce is the next write: one frame as it is, or as many as fit into a write,
 // copied into scratch. shared says that it is a frame itself, which never changes.
-func joined(fs [][]byte, scratch []byte) (b []byte, n int, shared bool) {
+func coalesce(fs [][]byte, scratch []byte) (b []byte, n int, shared bool) {
 	if len(fs) == 1 {
 		return fs[0], 1, true
 	}
 	b = append(scratch[:0], fs[0]...)
-	for n = 1; n < len(fs) && len(b)+len(fs[n]) <= joinBytes; n++ {
+	for n = 1; n < len(fs) && len(b)+len(fs[n]) <= coalesceBytes; n++ {
 		b = append(b, fs[n]...)
 	}
 	if n == 1 {
@@ -199,27 +199,27 @@ func joined(fs [][]byte, scratch []byte) (b []byte, n int, shared bool) {
 	return b, n, false
 }
 
-// takeDirect gives what waits; ok is false when the socket is being ended.
-func (q *queue) takeDirect() (fs [][]byte, ok bool) {
+// dequeueDirect gives what waits; ok is false when the socket is being ended.
+func (q *sendQueue) dequeueDirect() (fs [][]byte, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.ending {
+	if q.closing {
 		return nil, false
 	}
-	fs, q.waiting = q.waiting, nil
+	fs, q.frames = q.frames, nil
 	if len(fs) == 0 { // nobody has q.one any more
-		q.writing, q.one[0] = false, nil
-		q.waiting = q.one[:0]
+		q.writing, q.inline[0] = false, nil
+		q.frames = q.inline[:0]
 	}
 	return fs, true
 }
 
-// putBack puts frames that were taken before all others.
-func (q *queue) putBack(fs [][]byte) {
+// requeue puts frames that were taken before all others.
+func (q *sendQueue) requeue(fs [][]byte) {
 	if len(fs) == 0 {
 		return
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.waiting = append(append(make([][]byte, 0, len(fs)+len(q.waiting)), fs...), q.waiting...)
+	q.frames = append(append(make([][]byte, 0, len(fs)+len(q.frames)), fs...), q.frames...)
 }

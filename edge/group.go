@@ -12,18 +12,18 @@ import (
 type lane struct {
 	mu     sync.Mutex
 	groups map[frame.GroupID]*group
-	turn   turn // its reader's
+	batch  frameBatch // its reader's
 }
 
 // group is the sessions here that follow a channel through one gateway.
 type group struct {
-	lane    *lane
-	channel topology.ChannelID
-	rev     topology.Rev
-	members []member
-	joined  []byte    // this turn's frames, for all members
-	frames  int       // in joined
-	talked  time.Time // when the last of them came
+	lane        *lane
+	channel     topology.ChannelID
+	rev         topology.Rev
+	members     []member
+	buf         []byte    // this turn's frames, for all members
+	frames      int       // in joined
+	lastEventAt time.Time // when the last of them came
 }
 
 type member struct {
@@ -31,9 +31,9 @@ type member struct {
 	c *cursor
 }
 
-// groupFrame notes an event for all members; deliver gives it to them. E1: only the next rev may pass; a
+// handleGroupFrame notes an event for all members; deliver gives it to them. E1: only the next rev may pass; a
 // double is dropped, and a jump means that something was lost on the way.
-func (w *wire) groupFrame(g *group, f frame.GroupFrame, t *turn) {
+func (w *gatewayLink) handleGroupFrame(g *group, f frame.GroupFrame, batch *frameBatch) {
 	ephemeral := f.From == 0 && f.To == 0
 	switch {
 	case ephemeral:
@@ -41,49 +41,49 @@ func (w *wire) groupFrame(g *group, f frame.GroupFrame, t *turn) {
 		return
 	case f.From != g.rev+1:
 		w.pool.log.Warn("a group jumped; its sessions are resumed", "gateway", string(w.gateway.ID), "channel", string(g.channel), "rev", uint64(g.rev))
-		t.deliver()
-		for _, m := range g.empty() {
-			t.repair = append(t.repair, m.a)
+		batch.deliver()
+		for _, m := range g.removeAll() {
+			batch.repair = append(batch.repair, m.a)
 		}
 		g.rev = f.To
 		return
 	default:
 		g.rev = f.To
 	}
-	if len(g.joined)+headMax+len(f.Payload) > joinBytes {
-		t.deliver()
+	if len(g.buf)+headerBytesMax+len(f.Payload) > coalesceBytes {
+		batch.deliver()
 	}
 	if g.frames == 0 {
-		t.joined = append(t.joined, g)
-		g.joined = make([]byte, 0, headMax+len(f.Payload)) // new: those of former turns are still being written
+		batch.groups = append(batch.groups, g)
+		g.buf = make([]byte, 0, headerBytesMax+len(f.Payload)) // new: those of former turns are still being written
 	}
-	g.joined = appendFramed(g.joined, opText, f.Payload)
+	g.buf = appendWSFrame(g.buf, opText, f.Payload)
 	g.frames++
 	w.pool.metrics.delivered.Add(float64(len(g.members)))
 }
 
 // deliver gives each group's frames of the turn to its members: joined once, and
 // shared by all. The caller holds the lane's mu.
-func (t *turn) deliver() {
-	if len(t.joined) == 0 {
+func (b *frameBatch) deliver() {
+	if len(b.groups) == 0 {
 		return
 	}
 	now := time.Now()
-	for i, g := range t.joined {
-		ws := g.joined
-		g.joined, g.frames, g.talked = nil, 0, now
+	for i, g := range b.groups {
+		buf := g.buf
+		g.buf, g.frames, g.lastEventAt = nil, 0, now
 		for _, m := range g.members {
-			if m.a.s.push(ws) {
-				t.wake = append(t.wake, m.a.s)
+			if m.a.s.push(buf) {
+				b.wake = append(b.wake, m.a.s)
 			}
 		}
-		t.joined[i] = nil
+		b.groups[i] = nil
 	}
-	t.joined = t.joined[:0]
+	b.groups = b.groups[:0]
 }
 
-// empty takes all members out, each at the group's rev.
-func (g *group) empty() []member {
+// removeAll takes all members out, each at the group's rev.
+func (g *group) removeAll() []member {
 	ms := g.members
 	g.members = nil
 	for _, m := range ms {
@@ -97,17 +97,17 @@ func (g *group) empty() []member {
 // remove takes one member out. The caller holds the lane's mu and the session's.
 func (g *group) remove(c *cursor) {
 	last := len(g.members) - 1
-	g.members[c.seat] = g.members[last]
-	g.members[c.seat].c.seat = c.seat
+	g.members[c.memberIndex] = g.members[last]
+	g.members[c.memberIndex].c.memberIndex = c.memberIndex
 	g.members[last] = member{}
 	g.members = g.members[:last]
 	c.rev, c.group = g.rev, nil
 }
 
-func (w *wire) join(g *group, f frame.Join, t *turn) {
+func (w *gatewayLink) handleJoin(g *group, f frame.Join, batch *frameBatch) {
 	if f.Rev > g.rev { // its frames up to here did not come
-		for _, m := range g.empty() {
-			t.repair = append(t.repair, m.a)
+		for _, m := range g.removeAll() {
+			batch.repair = append(batch.repair, m.a)
 		}
 		g.rev = f.Rev
 	}
@@ -117,7 +117,7 @@ func (w *wire) join(g *group, f frame.Join, t *turn) {
 			continue
 		}
 		if !a.join(g) {
-			t.repair = append(t.repair, a)
+			batch.repair = append(batch.repair, a)
 		}
 	}
 }
@@ -143,24 +143,24 @@ func (a *attachment) join(g *group) bool {
 			"channel", string(g.channel), "rev", uint64(c.rev), "group_rev", uint64(g.rev))
 		return false
 	}
-	s.arrived(g.channel)
+	s.markResumed(g.channel)
 	c.channel = g.channel // one string for all members
-	c.group, c.seat = g, len(g.members)
+	c.group, c.memberIndex = g, len(g.members)
 	g.members = append(g.members, member{a: a, c: c})
 	return true
 }
 
-// arrived notes that the client's cursor of a channel is answered. The caller holds
+// markResumed notes that the client's cursor of a channel is answered. The caller holds
 // s.mu.
-func (s *session) arrived(ch topology.ChannelID) {
+func (s *session) markResumed(ch topology.ChannelID) {
 	if delete(s.awaiting, ch); len(s.awaiting) == 0 {
 		s.awaiting = nil
 	}
 }
 
-// leave ends a session's following of a channel: nothing after this rev reaches
+// handleLeave ends a session's following of a channel: nothing after this rev reaches
 // it, and should it come back, that is a new beginning.
-func (w *wire) leave(g *group, f frame.Leave) {
+func (w *gatewayLink) handleLeave(g *group, f frame.Leave) {
 	for _, id := range f.Sessions {
 		a := w.find(id)
 		if a == nil {

@@ -28,8 +28,8 @@ import (
 
 const apiPrefix = "/api/v1/"
 
-// server is the HTTP server for clients.
-func (e *Edge) server(ctx context.Context) *http.Server {
+// newServer is the HTTP server for clients.
+func (e *Edge) newServer(ctx context.Context) *http.Server {
 	s := &http.Server{
 		Handler: e.handler(), BaseContext: func(net.Listener) context.Context { return ctx },
 		ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 30 * time.Second, WriteTimeout: time.Minute, IdleTimeout: 2 * time.Minute,
@@ -45,21 +45,21 @@ func (e *Edge) handler() http.Handler {
 	mux := http.NewServeMux()
 	serve := func(method, path string, h http.HandlerFunc) {
 		mux.HandleFunc(method+" "+path, h)
-		mux.HandleFunc(path, otherMethod(method))
+		mux.HandleFunc(path, methodNotAllowed(method))
 	}
 	serve(http.MethodGet, "/healthz", func(w http.ResponseWriter, _ *http.Request) { writeText(w, http.StatusOK, "ok\n") })
 	serve(http.MethodGet, "/readyz", e.readyz)
 	serve(http.MethodGet, "/connect", e.connect)
-	serve(http.MethodGet, apiPrefix+"edges", e.edges)
-	serve(http.MethodPost, apiPrefix+"tickets", e.ticket)
+	serve(http.MethodGet, apiPrefix+"edges", e.listEdges)
+	serve(http.MethodPost, apiPrefix+"tickets", e.createTicket)
 	serve(http.MethodGet, apiPrefix+"openapi.json", e.openAPI)
-	serve(http.MethodPost, apiPrefix+"links/look", e.lookAtLink)
-	mux.HandleFunc("GET "+apiPrefix+"sessions", e.sessions)
-	mux.HandleFunc("POST "+apiPrefix+"sessions", e.beginSession)
+	serve(http.MethodPost, apiPrefix+"links/look", e.previewLink)
+	mux.HandleFunc("GET "+apiPrefix+"sessions", e.listSessions)
+	mux.HandleFunc("POST "+apiPrefix+"sessions", e.createSession)
 	mux.HandleFunc("DELETE "+apiPrefix+"sessions/{id}", e.endSession)
 	mux.HandleFunc(apiPrefix, e.proxy)
 	mux.Handle("/", web.Handler(web.Chat(), web.Reaching(e.origins)))
-	return e.counted(e.cors(mux))
+	return e.withMetricsAndRecovery(e.cors(mux))
 }
 
 // origins are where a page may find the other edges, for requests and for sockets.
@@ -73,18 +73,18 @@ func (e *Edge) origins() []string {
 	return out
 }
 
-// notePages remembers the origins of edges for as long as the process runs: pages of one that has died,
+// recordEdgeOrigins remembers the origins of edges for as long as the process runs: pages of one that has died,
 // and is registered no more, go on here.
-func (e *Edge) notePages() {
+func (e *Edge) recordEdgeOrigins() {
 	for _, o := range e.origins() {
 		if strings.HasPrefix(o, "http") {
-			e.pages.Store(o, true)
+			e.edgeOrigins.Store(o, true)
 		}
 	}
 }
 
-// otherMethod refuses every method but the path's own.
-func otherMethod(allow string) http.HandlerFunc {
+// methodNotAllowed refuses every method but the path's own.
+func methodNotAllowed(allow string) http.HandlerFunc {
 	if allow == http.MethodGet {
 		allow = "GET, HEAD" // as the mux has it
 	}
@@ -94,11 +94,11 @@ func otherMethod(allow string) http.HandlerFunc {
 	}
 }
 
-// counted counts answers and turns a defect into a 500.
-func (e *Edge) counted(next http.Handler) http.Handler {
+// withMetricsAndRecovery counts answers and turns a defect into a 500.
+func (e *Edge) withMetricsAndRecovery(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "no-store") // answers are for one person, errors too
-		c := &counting{ResponseWriter: w}
+		c := &statusWriter{ResponseWriter: w}
 		defer func() {
 			if v := recover(); v != nil {
 				if v == http.ErrAbortHandler { //nolint:errorlint // the very value, as net/http documents it
@@ -113,18 +113,18 @@ func (e *Edge) counted(next http.Handler) http.Handler {
 	})
 }
 
-type counting struct {
+type statusWriter struct {
 	http.ResponseWriter
 	code int
 }
 
-func (c *counting) WriteHeader(code int) {
+func (c *statusWriter) WriteHeader(code int) {
 	c.code = code
 	c.ResponseWriter.WriteHeader(code)
 }
 
 // Unwrap lets http.ResponseController and the upgrade reach the connection.
-func (c *counting) Unwrap() http.ResponseWriter { return c.ResponseWriter }
+func (c *statusWriter) Unwrap() http.ResponseWriter { return c.ResponseWriter }
 
 func writeText(w http.ResponseWriter, code int, text string) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
@@ -160,8 +160,8 @@ func (e *Edge) Ready() error {
 	}
 }
 
-// allowed reports whether a browser's page of this origin may use the edge.
-func (e *Edge) allowed(origin string, r *http.Request) bool {
+// originAllowed reports whether a browser's page of this origin may use the edge.
+func (e *Edge) originAllowed(origin string, r *http.Request) bool {
 	if slices.Contains(e.cfg.Origins, origin) || slices.Contains(e.cfg.Origins, "*") {
 		return true
 	}
@@ -169,7 +169,7 @@ func (e *Edge) allowed(origin string, r *http.Request) bool {
 	if err == nil && strings.EqualFold(u.Host, r.Host) {
 		return true
 	}
-	_, known := e.pages.Load(origin) // a page goes on at the next edge when its own has died
+	_, known := e.edgeOrigins.Load(origin) // a page goes on at the next edge when its own has died
 	return known
 }
 
@@ -183,7 +183,7 @@ func (e *Edge) cors(next http.Handler) http.Handler {
 		}
 		h := w.Header()
 		h.Add("Vary", "Origin")
-		ok := e.allowed(origin, r)
+		ok := e.originAllowed(origin, r)
 		if ok {
 			h.Set("Access-Control-Allow-Origin", origin)
 			h.Set("Access-Control-Expose-Headers", "Retry-After, "+cellapi.HeaderRequestID)
@@ -191,7 +191,7 @@ func (e *Edge) cors(next http.Handler) http.Handler {
 		if r.Method == http.MethodOptions && r.Header.Get("Access-Control-Request-Method") != "" {
 			if ok {
 				h.Set("Access-Control-Allow-Methods", "GET, POST, PUT, PATCH, DELETE")
-				h.Set("Access-Control-Allow-Headers", "Authorization, Content-Type, "+headerKey)
+				h.Set("Access-Control-Allow-Headers", "Authorization, Content-Type, "+headerIdempotencyKey)
 				h.Set("Access-Control-Max-Age", "600")
 			}
 			w.WriteHeader(http.StatusNoContent)
@@ -203,49 +203,49 @@ func (e *Edge) cors(next http.Handler) http.Handler {
 
 // bearer is the token of an Authorization header.
 func bearer(r *http.Request) string {
-	scheme, word, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	scheme, value, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if !strings.EqualFold(scheme, "Bearer") {
 		return ""
 	}
-	return strings.TrimSpace(word)
+	return strings.TrimSpace(value)
 }
 
-func (e *Edge) claims(r *http.Request) (token.Claims, error) {
-	shown, is, err := e.shown(r)
+func (e *Edge) authenticate(r *http.Request) (token.Claims, error) {
+	cred, present, err := e.sessionCredential(r)
 	var c token.Claims
 	switch {
-	case is && err == nil:
-		c, err = e.bySignIn(r, shown)
-	case !is:
+	case present && err == nil:
+		c, err = e.sessionClaims(r, cred)
+	case !present:
 		c, err = e.verifier.Verify(bearer(r), time.Now())
 	}
 	if err != nil {
-		return c, e.wrong(r, err)
+		return c, e.limitAuthFailure(r, err)
 	}
 	return c, nil
 }
 
-// connectClaims takes a token from the header, or a token, a ticket or a cookie's session from the URL.
-func (e *Edge) connectClaims(r *http.Request) (token.Claims, error) {
+// authenticateSocket takes a token from the header, or a token, a ticket or a cookie's session from the URL.
+func (e *Edge) authenticateSocket(r *http.Request) (token.Claims, error) {
 	q := r.URL.Query()
 	if t := q.Get("ticket"); t != "" {
 		return e.redeemTicket(r.Context(), t)
 	}
 	if id := q.Get("session"); id != "" {
-		c, err := e.cookie(r, id)
+		c, err := e.cookieCredential(r, id)
 		if err != nil {
 			return token.Claims{}, err
 		}
-		return e.bySignIn(r, c)
+		return e.sessionClaims(r, c)
 	}
-	word := q.Get("token")
-	if word == "" {
-		word = bearer(r)
+	raw := q.Get("token")
+	if raw == "" {
+		raw = bearer(r)
 	}
-	if c, ok := cellapi.ReadKey(word); ok {
-		return e.bySignIn(r, c)
+	if c, ok := cellapi.ReadKey(raw); ok {
+		return e.sessionClaims(r, c)
 	}
-	return e.verifier.Verify(word, time.Now())
+	return e.verifier.Verify(raw, time.Now())
 }
 
 func (e *Edge) connect(w http.ResponseWriter, r *http.Request) {
@@ -261,12 +261,12 @@ func (e *Edge) acceptSocket(w http.ResponseWriter, r *http.Request) error {
 	if !strings.EqualFold(r.Header.Get("Upgrade"), "websocket") {
 		return problem.Field("Upgrade", "/connect speaks WebSocket: send Upgrade: websocket over HTTP/1.1")
 	}
-	if o := r.Header.Get("Origin"); o != "" && !e.allowed(o, r) {
+	if o := r.Header.Get("Origin"); o != "" && !e.originAllowed(o, r) {
 		return problem.New(problem.Denied, "pages of %q may not connect; the operator can allow the origin", o)
 	}
-	c, err := e.connectClaims(r)
+	c, err := e.authenticateSocket(r)
 	if err != nil {
-		return e.wrong(r, err)
+		return e.limitAuthFailure(r, err)
 	}
 	if c.User == "" {
 		return errNoUser()
@@ -283,7 +283,7 @@ func (e *Edge) acceptSocket(w http.ResponseWriter, r *http.Request) error {
 		return problem.Field("resume", "must be 0 or 1")
 	}
 	inner := w
-	if c, ok := w.(*counting); ok { // the upgrade needs the connection itself
+	if c, ok := w.(*statusWriter); ok { // the upgrade needs the connection itself
 		c.code = http.StatusSwitchingProtocols
 		inner = c.ResponseWriter
 	}
@@ -294,7 +294,7 @@ func errNoUser() error {
 	return problem.New(problem.Denied, "the token names no user; sockets are for people")
 }
 
-func (e *Edge) edges(w http.ResponseWriter, _ *http.Request) {
+func (e *Edge) listEdges(w http.ResponseWriter, _ *http.Request) {
 	out := chat.EdgesResponse{Edges: []chat.Edge{}}
 	for _, x := range e.routes.Edges() {
 		out.Edges = append(out.Edges, chat.Edge{ID: x.ID, Region: x.Region, URL: x.URL})
@@ -302,8 +302,8 @@ func (e *Edge) edges(w http.ResponseWriter, _ *http.Request) {
 	writeJSON(w, http.StatusOK, out)
 }
 
-func (e *Edge) ticket(w http.ResponseWriter, r *http.Request) {
-	c, err := e.claims(r)
+func (e *Edge) createTicket(w http.ResponseWriter, r *http.Request) {
+	c, err := e.authenticate(r)
 	if err != nil {
 		problem.Write(w, err)
 		return
@@ -312,24 +312,24 @@ func (e *Edge) ticket(w http.ResponseWriter, r *http.Request) {
 		problem.Write(w, errNoUser())
 		return
 	}
-	if err := e.issues.take(personKey{c.Workspace, c.User}, time.Now()); err != nil {
+	if err := e.credentialLimiter.consume(userKey{c.Workspace, c.User}, time.Now()); err != nil {
 		problem.Write(w, err)
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), requestMax)
+	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
 	defer cancel()
-	word, err := e.issueTicket(ctx, c)
+	ticket, err := e.issueTicket(ctx, c)
 	if err != nil {
 		problem.Write(w, err)
 		return
 	}
-	writeJSON(w, http.StatusCreated, chat.TicketResponse{Ticket: word, ExpiresTS: chat.Timestamp(time.Now().Add(token.TicketLife).UnixMicro())})
+	writeJSON(w, http.StatusCreated, chat.TicketResponse{Ticket: ticket, ExpiresTS: chat.Timestamp(time.Now().Add(token.TicketLife).UnixMicro())})
 }
 
 func (e *Edge) openAPI(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := context.WithTimeout(r.Context(), requestMax)
+	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
 	defer cancel()
-	res, err := e.cells.anyCell(ctx, apiPrefix+"openapi.json")
+	res, err := e.cells.getFromAnyCell(ctx, apiPrefix+"openapi.json")
 	if err != nil {
 		problem.Write(w, err)
 		return
@@ -339,85 +339,85 @@ func (e *Edge) openAPI(w http.ResponseWriter, r *http.Request) {
 
 // proxy passes a request on to the caller's cell.
 func (e *Edge) proxy(w http.ResponseWriter, r *http.Request) {
-	if err := e.pass(w, r); err != nil {
+	if err := e.forwardAndRelay(w, r); err != nil {
 		e.log.Debug("a request failed", "err", err)
 		problem.Write(w, err)
 	}
 }
 
-func (e *Edge) pass(w http.ResponseWriter, r *http.Request) error {
-	return e.forward(w, r, func(res answer) { relay(w, res) })
+func (e *Edge) forwardAndRelay(w http.ResponseWriter, r *http.Request) error {
+	return e.forward(w, r, func(res cellResponse) { relay(w, res) })
 }
 
-// count refuses a person's request above their limits.
-func (e *Edge) count(r *http.Request, c token.Claims) error {
-	who, now := personKey{c.Workspace, c.User}, time.Now()
+// checkRateLimits refuses a person's request above their limits.
+func (e *Edge) checkRateLimits(r *http.Request, c token.Claims) error {
+	key, now := userKey{c.Workspace, c.User}, time.Now()
 	if r.Method == http.MethodPost && (r.URL.Path == apiPrefix+"links" || strings.HasPrefix(r.URL.Path, apiPrefix+"sessions/")) { // ways in, as tickets are
-		if err := e.issues.take(who, now); err != nil {
+		if err := e.credentialLimiter.consume(key, now); err != nil {
 			return err
 		}
 	}
 	if c.User == "" { // a tool is an admin's, and its cell knows the workspace's quota
 		return nil
 	}
-	return e.requests.take(who, now)
+	return e.requestLimiter.consume(key, now)
 }
 
 // forward has the caller's cell answer a request.
-func (e *Edge) forward(w http.ResponseWriter, r *http.Request, then func(answer)) error {
-	c, err := e.claims(r)
+func (e *Edge) forward(w http.ResponseWriter, r *http.Request, onResponse func(cellResponse)) error {
+	c, err := e.authenticate(r)
 	if err != nil {
 		return err
 	}
-	if err := e.count(r, c); err != nil {
+	if err := e.checkRateLimits(r, c); err != nil {
 		return err
 	}
 	body, err := readBody(w, r)
 	if err != nil {
 		return err
 	}
-	header := forwarded(r.Header)
-	maps.Copy(header, vouched(c))
+	header := forwardedHeaders(r.Header)
+	maps.Copy(header, identityHeaders(c))
 	id := rand.Text()
 	header.Set(cellapi.HeaderRequestID, id)
-	a := ask{
+	req := cellRequest{
 		workspace: c.Workspace, user: c.User, method: r.Method, uri: r.URL.RequestURI(), header: header, body: body,
-		again: r.Method == http.MethodGet || r.Method == http.MethodHead,
+		idempotent: r.Method == http.MethodGet || r.Method == http.MethodHead,
 	}
-	if isPost(r) {
-		a.again = true
-		if header.Get(headerKey) == "" && !hasKey(body) {
-			header.Set(headerKey, rand.Text())
+	if isMessagePost(r) {
+		req.idempotent = true
+		if header.Get(headerIdempotencyKey) == "" && !hasClientMsgID(body) {
+			header.Set(headerIdempotencyKey, rand.Text())
 		}
 	}
-	trace := e.traced(r, c, header)
-	ctx, cancel := context.WithTimeout(r.Context(), requestMax)
+	trace := e.startTrace(r, c, header)
+	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
 	defer cancel()
 	w.Header().Set(cellapi.HeaderRequestID, id)
-	res, err := e.cells.send(ctx, a)
-	trace.End(failure(res, err))
+	res, err := e.cells.send(ctx, req)
+	trace.End(spanError(res, err))
 	if err != nil {
 		return err
 	}
 	if res.StatusCode == http.StatusUnauthorized && c.SignIn() != "" {
-		if shown, is, err := e.shown(r); is && err == nil {
-			e.signIns.forget(shown)
+		if cred, present, err := e.sessionCredential(r); present && err == nil {
+			e.signIns.evict(cred)
 		}
 	}
-	then(res)
+	onResponse(res)
 	return nil
 }
 
-// traced begins the trace of a post, if it has one, and has the cell go on with it. What a
+// startTrace begins the trace of a post, if it has one, and has the cell go on with it. What a
 // client says about its own trace stays here unless the post is traced: a cell traces
 // whatever an edge names.
-func (e *Edge) traced(r *http.Request, c token.Claims, header http.Header) *tracing.Span {
-	theirs := header.Get(tracing.Header)
+func (e *Edge) startTrace(r *http.Request, c token.Claims, header http.Header) *tracing.Span {
+	clientTrace := header.Get(tracing.Header)
 	header.Del(tracing.Header)
-	if !isPost(r) {
+	if !isMessagePost(r) {
 		return nil
 	}
-	trace := e.tracer.Post("post", theirs)
+	trace := e.tracer.Post("post", clientTrace)
 	if trace != nil {
 		header.Set(tracing.Header, trace.Parent())
 		trace.Note(tracing.Text("workspace", c.Workspace), tracing.Text("by", "http"))
@@ -425,8 +425,8 @@ func (e *Edge) traced(r *http.Request, c token.Claims, header http.Header) *trac
 	return trace
 }
 
-// failure is what a trace says of an answer.
-func failure(res answer, err error) error {
+// spanError is what a trace says of an answer.
+func spanError(res cellResponse, err error) error {
 	if err == nil && res.StatusCode >= http.StatusBadRequest {
 		return problem.New(problem.KindForStatus(res.StatusCode), "the cell refused it")
 	}
@@ -448,48 +448,48 @@ func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 			Kind: problem.MediaType, Field: "Content-Encoding", Msg: fmt.Sprintf("Content-Encoding: %.40q is not taken: send the JSON as it is, without compression", c),
 		}
 	}
-	most := bodyMax(r.URL.Path)
-	if r.ContentLength > most {
-		if r.ContentLength <= 2*most { // else nothing of it is read; who is still sending may miss the answer
+	limit := bodyMax(r.URL.Path)
+	if r.ContentLength > limit {
+		if r.ContentLength <= 2*limit { // else nothing of it is read; who is still sending may miss the answer
 			_, _ = io.Copy(io.Discard, r.Body)
 		}
-		return nil, problem.New(problem.TooLarge, "the body is larger than %d bytes", most)
+		return nil, problem.New(problem.TooLarge, "the body is larger than %d bytes", limit)
 	}
 	inner := w
-	if c, ok := w.(*counting); ok { // net/http's own: told of too much, it waits for no more before it answers
+	if c, ok := w.(*statusWriter); ok { // net/http's own: told of too much, it waits for no more before it answers
 		inner = c.ResponseWriter
 	}
-	b, err := io.ReadAll(http.MaxBytesReader(inner, r.Body, most))
+	b, err := io.ReadAll(http.MaxBytesReader(inner, r.Body, limit))
 	var big *http.MaxBytesError
 	switch {
 	case errors.As(err, &big):
-		return nil, problem.New(problem.TooLarge, "the body is larger than %d bytes", most)
+		return nil, problem.New(problem.TooLarge, "the body is larger than %d bytes", limit)
 	case err != nil:
 		return nil, problem.Wrap(err, problem.Invalid, "the body could not be read")
 	}
 	return b, nil
 }
 
-// isPost recognises a post of a message: the one POST that cells answer with the
+// isMessagePost recognises a post of a message: the one POST that cells answer with the
 // same message again, given the same key.
-func isPost(r *http.Request) bool {
+func isMessagePost(r *http.Request) bool {
 	rest, ok := strings.CutPrefix(r.URL.Path, apiPrefix+"channels/")
 	channel, tail, _ := strings.Cut(rest, "/")
 	return ok && r.Method == http.MethodPost && channel != "" && tail == "messages"
 }
 
-// hasKey reports whether a message brings its own key. A body that is no JSON is
+// hasClientMsgID reports whether a message brings its own key. A body that is no JSON is
 // the cell's to refuse.
-func hasKey(body []byte) bool {
+func hasClientMsgID(body []byte) bool {
 	var m struct {
 		Key string `json:"client_msg_id"`
 	}
 	return bytes.Contains(body, []byte("client_msg_id")) && json.Unmarshal(body, &m) == nil && m.Key != ""
 }
 
-// dropped are the headers that end at the edge: those of the connection, and the
+// isStrippedHeader are the headers that end at the edge: those of the connection, and the
 // credentials, which no cell needs.
-func dropped(name string) bool {
+func isStrippedHeader(name string) bool {
 	switch name {
 	case "Connection", "Keep-Alive", "Proxy-Connection", "Proxy-Authorization", "Te", "Trailer", "Transfer-Encoding",
 		"Upgrade", "Authorization", "Cookie", "Origin", "Host", "Content-Length", "Alt-Svc":
@@ -499,13 +499,13 @@ func dropped(name string) bool {
 	}
 }
 
-// forwarded is the client's headers that a cell may see. E4: none under our names.
-func forwarded(in http.Header) http.Header {
+// forwardedHeaders is the client's headers that a cell may see. E4: none under our names.
+func forwardedHeaders(in http.Header) http.Header {
 	out := make(http.Header, len(in))
 	listed := strings.Split(in.Get("Connection"), ",")
 	for name, vs := range in {
 		canonical := http.CanonicalHeaderKey(name)
-		if dropped(canonical) || slices.ContainsFunc(listed, func(l string) bool { return strings.EqualFold(strings.TrimSpace(l), name) }) {
+		if isStrippedHeader(canonical) || slices.ContainsFunc(listed, func(l string) bool { return strings.EqualFold(strings.TrimSpace(l), name) }) {
 			continue
 		}
 		out[canonical] = vs
@@ -514,10 +514,10 @@ func forwarded(in http.Header) http.Header {
 }
 
 // relay gives a cell's answer to the client.
-func relay(w http.ResponseWriter, res answer) {
+func relay(w http.ResponseWriter, res cellResponse) {
 	defer func() { _ = res.Body.Close() }() // read as far as it counts
 	for name, vs := range res.Header {
-		if !dropped(name) {
+		if !isStrippedHeader(name) {
 			w.Header()[name] = vs
 		}
 	}
@@ -525,7 +525,7 @@ func relay(w http.ResponseWriter, res answer) {
 	if _, err := w.Write(res.head); err != nil {
 		return // the client is gone
 	}
-	if len(res.head) < answerBytesMax {
+	if len(res.head) < responseBufferBytes {
 		return
 	}
 	if _, err := io.Copy(w, res.Body); err != nil {

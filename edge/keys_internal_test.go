@@ -37,18 +37,18 @@ func TestVouched_NobodyElseNamesKeys(t *testing.T) {
 	}
 	e := &Edge{identity: bundle(pki.RoleEdge), log: slog.New(slog.DiscardHandler)}
 	bare, forged, good := key(""), key(pki.RoleCell), key(pki.RoleControl)
-	if got := e.vouched([]token.Key{bare}); len(got) != 1 {
+	if got := e.trustedKeys([]token.Key{bare}); len(got) != 1 {
 		t.Errorf("an earlier control plane's keys: %d count", len(got))
 	}
 	for _, all := range [][]token.Key{{bare, forged, good}, {bare, forged}} {
-		for _, k := range e.vouched(all) {
+		for _, k := range e.trustedKeys(all) {
 			if k.KID != good.KID {
 				t.Errorf("a key counts that the control plane has not signed: %v", k.KID == forged.KID)
 			}
 		}
 	}
 	good.Signature = nil
-	if got := e.vouched([]token.Key{bare, good}); len(got) != 1 || got[0].KID != good.KID {
+	if got := e.trustedKeys([]token.Key{bare, good}); len(got) != 1 || got[0].KID != good.KID {
 		t.Errorf("an earlier build leads for a while: %d keys count", len(got))
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// opening is one session of a batch as it stands when it is opened.
-type opening struct {
+// sessionOpen is one session of a batch as it stands when it is opened.
+type sessionOpen struct {
 	a       *attachment
 	frame   frame.Open
 	cursors []frame.Cursor
@@ -22,8 +22,8 @@ type opening struct {
 // Opens, then the cursors that several share by group, then the rest. A session
 // whose client waits for its "resumed" events is opened as the client's own
 // resume; its hello is dropped, since it has had one.
-func (w *wire) openAll(ss []*session) {
-	batch := make([]opening, 0, len(ss))
+func (w *gatewayLink) openAll(ss []*session) {
+	batch := make([]sessionOpen, 0, len(ss))
 	for _, s := range ss {
 		if o, ok := w.open(s); ok {
 			batch = append(batch, o)
@@ -41,13 +41,13 @@ func (w *wire) openAll(ss []*session) {
 		if !o.resume {
 			continue
 		}
-		rest := o.cursors[:0]
+		unshared := o.cursors[:0]
 		for _, c := range o.cursors {
 			if len(shared[o.position(c)]) == 0 {
-				rest = append(rest, c)
+				unshared = append(unshared, c)
 			}
 		}
-		w.queue(frame.Control, resumeFrames(o.a.id, rest)...)
+		w.queue(frame.Control, resumeFrames(o.a.id, unshared)...)
 	}
 	w.flush()
 }
@@ -55,22 +55,22 @@ func (w *wire) openAll(ss []*session) {
 // busiestFirst is in the order in which people would notice: those whose posts wait for an answer,
 // then those in whose channels somebody has talked last.
 func busiestFirst(ss []*session) []*session {
-	type waiting struct {
+	type entry struct {
 		*session
-		posts  bool
-		talked time.Time
+		hasPending  bool
+		lastEventAt time.Time
 	}
-	all := make([]waiting, len(ss))
+	all := make([]entry, len(ss))
 	for i, s := range ss {
 		s.mu.Lock()
-		all[i] = waiting{s, len(s.held) > 0, s.talked}
+		all[i] = entry{s, len(s.pending) > 0, s.lastEventAt}
 		s.mu.Unlock()
 	}
-	slices.SortStableFunc(all, func(a, b waiting) int {
+	slices.SortStableFunc(all, func(a, b entry) int {
 		switch {
-		case a.posts == b.posts:
-			return b.talked.Compare(a.talked)
-		case a.posts:
+		case a.hasPending == b.hasPending:
+			return b.lastEventAt.Compare(a.lastEventAt)
+		case a.hasPending:
 			return -1
 		default:
 			return 1
@@ -84,25 +84,25 @@ func busiestFirst(ss []*session) []*session {
 }
 
 // open attaches a session that is still without a gateway.
-func (w *wire) open(s *session) (opening, bool) {
+func (w *gatewayLink) open(s *session) (sessionOpen, bool) {
 	r, _ := w.pool.routes.Route(s.claims.Workspace) // none: the gateway says so
-	a := &attachment{id: topology.SessionID(w.pool.sessions.Add(1)), s: s, wire: w}
+	a := &attachment{id: topology.SessionID(w.pool.sessions.Add(1)), s: s, link: w}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed || s.att != nil {
-		return opening{}, false
+		return sessionOpen{}, false
 	}
 	if !w.add(a) { // the link has just ended
-		w.pool.seek(s)
-		return opening{}, false
+		w.pool.assignLater(s)
+		return sessionOpen{}, false
 	}
 	s.att = a
-	o := opening{a: a, frame: frame.Open{Session: a.id, Workspace: s.claims.Workspace, User: s.claims.User, Epoch: r.Epoch}}
+	o := sessionOpen{a: a, frame: frame.Open{Session: a.id, Workspace: s.claims.Workspace, User: s.claims.User, Epoch: r.Epoch}}
 	switch {
-	case s.resume && (s.greeted.IsZero() || !s.resumed || len(s.awaiting) > 0):
+	case s.resume && (s.helloAt.IsZero() || !s.resumed || len(s.awaiting) > 0):
 		o.frame.ResumeExpected = true
 		o.resume = s.resumed
-	case !s.greeted.IsZero():
+	case !s.helloAt.IsZero():
 		o.frame.Rehomed = true
 		o.resume = true
 	}
@@ -120,13 +120,13 @@ type position struct {
 	rev       topology.Rev
 }
 
-func (o opening) position(c frame.Cursor) position {
+func (o sessionOpen) position(c frame.Cursor) position {
 	return position{workspace: o.frame.Workspace, channel: c.Channel, rev: c.Rev}
 }
 
 // sharedCursors finds the positions that more than one session is at. A user's
 // own cursor is nobody else's.
-func sharedCursors(batch []opening) map[position][]topology.SessionID {
+func sharedCursors(batch []sessionOpen) map[position][]topology.SessionID {
 	shared := map[position][]topology.SessionID{}
 	for _, o := range batch {
 		for _, c := range o.cursors {

@@ -9,36 +9,38 @@ import (
 )
 
 const (
-	// waitMin is how long somebody waits before it is a pause: what is shorter is hardly
+	// minPause is how long somebody waits before it is a pause: what is shorter is hardly
 	// noticed, and moves are measured by the control plane.
-	waitMin = time.Second
-	// waitGap joins waits: less than that between two is only between two looks.
-	waitGap = 2 * sweepEvery
+	minPause = time.Second
+	// pauseMergeGap joins waits: less than that between two is only between two looks.
+	pauseMergeGap = 2 * sweepInterval
 	// pausedMax bounds the workspaces that are noted: each is a series in who scrapes.
 	pausedMax = 10_000
 )
 
-// waits are the pauses of workspaces as this edge's sockets have them. They are found by the
+// pauseTracker are the pauses of workspaces as this edge's sockets have them. They are found by the
 // sweep over all sockets, so that nothing is done for those that don't wait.
-type waits struct {
+type pauseTracker struct {
 	mu      sync.Mutex
 	all     map[topology.WorkspaceID][]pauses.Pause // in order, apart from each other
 	sockets int                                     // without a gateway, in this sweep
 }
 
-func newWaits() *waits { return &waits{all: map[topology.WorkspaceID][]pauses.Pause{}} }
+func newPauseTracker() *pauseTracker {
+	return &pauseTracker{all: map[topology.WorkspaceID][]pauses.Pause{}}
+}
 
-// note takes a wait that goes on. One that touches earlier ones makes one pause with them.
-func (w *waits) note(ws topology.WorkspaceID, why pauses.Cause, since, now time.Time) {
+// record takes a wait that goes on. One that touches earlier ones makes one pause with them.
+func (w *pauseTracker) record(ws topology.WorkspaceID, cause pauses.Cause, since, now time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	ps, known := w.all[ws]
 	if !known && len(w.all) >= pausedMax {
 		return
 	}
-	p := pauses.Pause{Workspace: ws, Cause: why, From: since, To: now}
-	for n := len(ps) - 1; n >= 0 && !ps[n].To.Add(waitGap).Before(p.From); n-- {
-		p.Cause = worse(p.Cause, ps[n].Cause)
+	p := pauses.Pause{Workspace: ws, Cause: cause, From: since, To: now}
+	for n := len(ps) - 1; n >= 0 && !ps[n].To.Add(pauseMergeGap).Before(p.From); n-- {
+		p.Cause = rootCause(p.Cause, ps[n].Cause)
 		if ps[n].From.Before(p.From) {
 			p.From = ps[n].From
 		}
@@ -47,9 +49,9 @@ func (w *waits) note(ws topology.WorkspaceID, why pauses.Cause, since, now time.
 	w.all[ws] = append(ps, p)
 }
 
-// worse is which of two causes explains the other: who has no gateway gets no answers, and
+// rootCause is which of two causes explains the other: who has no gateway gets no answers, and
 // a move has both.
-func worse(a, b pauses.Cause) pauses.Cause {
+func rootCause(a, b pauses.Cause) pauses.Cause {
 	for _, c := range []pauses.Cause{pauses.Move, pauses.Gateway} {
 		if a == c || b == c {
 			return c
@@ -58,21 +60,21 @@ func worse(a, b pauses.Cause) pauses.Cause {
 	return a
 }
 
-// look takes a socket that has waited for waitMin or more, for a gateway or for an answer.
-func (w *waits) look(ws topology.WorkspaceID, alone, asked time.Duration, now time.Time) {
-	if alone < waitMin {
-		w.note(ws, pauses.Posts, now.Add(-asked), now)
+// observeSocket takes a socket that has waited for waitMin or more, for a gateway or for an answer.
+func (w *pauseTracker) observeSocket(ws topology.WorkspaceID, gatewayWait, responseWait time.Duration, now time.Time) {
+	if gatewayWait < minPause {
+		w.record(ws, pauses.Posts, now.Add(-responseWait), now)
 		return
 	}
-	w.note(ws, pauses.Gateway, now.Add(-alone), now)
+	w.record(ws, pauses.Gateway, now.Add(-gatewayWait), now)
 	w.mu.Lock()
 	w.sockets++
 	w.mu.Unlock()
 }
 
-// swept ends a sweep: it says how many sockets wait for a gateway, and forgets what nobody
+// finishSweep ends a sweep: it says how many sockets wait for a gateway, and forgets what nobody
 // asks for any more.
-func (w *waits) swept(now time.Time) (sockets int) {
+func (w *pauseTracker) finishSweep(now time.Time) (sockets int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for ws, ps := range w.all {
@@ -88,7 +90,7 @@ func (w *waits) swept(now time.Time) (sockets int) {
 }
 
 // list is what pauses.Collector asks.
-func (w *waits) list(time.Time) (out []pauses.Pause) {
+func (w *pauseTracker) list(time.Time) (out []pauses.Pause) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, ps := range w.all {

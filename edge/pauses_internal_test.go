@@ -24,14 +24,14 @@ func TestWaits_AreOnePause(t *testing.T) {
 		"one over a lull":  {[]pauses.Pause{pause(pauses.Posts, 1, 2), pause(pauses.Posts, 5, 6), pause(pauses.Gateway, 0, 7)}, []pauses.Pause{pause(pauses.Gateway, 0, 7)}},
 		"a move ends it":   {[]pauses.Pause{pause(pauses.Posts, 0, 1), pause(pauses.Move, 1.2, 1.2), pause(pauses.Gateway, 1.2, 2.5)}, []pauses.Pause{pause(pauses.Move, 0, 2.5)}},
 	} {
-		w := newWaits()
+		w := newPauseTracker()
 		for _, p := range c.noted {
-			w.note(p.Workspace, p.Cause, p.From, p.To)
+			w.record(p.Workspace, p.Cause, p.From, p.To)
 		}
 		if diff := cmp.Diff(c.want, w.list(at(9))); diff != "" {
 			t.Errorf("%s: %s", name, diff)
 		}
-		w.swept(at(9).Add(pauses.Window))
+		w.finishSweep(at(9).Add(pauses.Window))
 		if left := w.list(at(9)); len(left) > 0 {
 			t.Errorf("%s: still known later: %v", name, left)
 		}

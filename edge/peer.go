@@ -22,63 +22,63 @@ type peer struct {
 	wake    chan struct{}
 	running bool // guarded by pool.mu
 
-	mu           sync.Mutex
-	gateway      regions.Gateway
-	wire         *wire // nil: no link
-	waiting      []*session
-	suspectUntil time.Time
-	failures     int
-	draining     bool // it said so itself
-	drainedRun   topology.Incarnation
-	idleSince    time.Time
-	expecting    bool // sessions are about to come: a link is to be made
+	mu                 sync.Mutex
+	gateway            regions.Gateway
+	link               *gatewayLink // nil: no link
+	waiting            []*session
+	backoffUntil       time.Time
+	failures           int
+	draining           bool // it said so itself
+	drainedIncarnation topology.Incarnation
+	idleSince          time.Time
+	wantLink           bool // sessions are about to come: a link is to be made
 }
 
 const (
-	// dialMax bounds one try to connect a link.
-	dialMax = 3 * time.Second
-	// suspectMin and suspectMax: how long a gateway is left alone after a
+	// dialTimeout bounds one try to connect a link.
+	dialTimeout = 3 * time.Second
+	// minBackoff and suspectMax: how long a gateway is left alone after a
 	// failure, doubling from one to the other.
-	suspectMin = 100 * time.Millisecond
-	suspectMax = 5 * time.Second
-	// steadyAfter is how long a link has to live for its end to count as the first.
-	steadyAfter = 5 * time.Second
-	// probeEvery is how often a gateway that was lost is looked at: it is given
+	minBackoff = 100 * time.Millisecond
+	maxBackoff = 5 * time.Second
+	// stableLinkAge is how long a link has to live for its end to count as the first.
+	stableLinkAge = 5 * time.Second
+	// probeInterval is how often a gateway that was lost is looked at: it is given
 	// sessions again when it has answered, or when there is no other.
-	probeEvery = 250 * time.Millisecond
+	probeInterval = 250 * time.Millisecond
 	// openBatch is how many sessions are opened in one go: few, so that those who come first are not
 	// held up by the others.
 	openBatch = 64
-	// idleMax is how long a link without sessions is kept.
-	idleMax = 2 * time.Minute
+	// linkIdleTimeout is how long a link without sessions is kept.
+	linkIdleTimeout = 2 * time.Minute
 )
 
 func (q *peer) update(g regions.Gateway) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.gateway.Incarnation != g.Incarnation { // a new process deserves a new try
-		q.failures, q.suspectUntil, q.draining = 0, time.Time{}, false
+		q.failures, q.backoffUntil, q.draining = 0, time.Time{}, false
 	}
 	q.gateway = g
 }
 
-func (q *peer) avoided(g regions.Gateway, now time.Time) bool {
+func (q *peer) shouldAvoid(g regions.Gateway, now time.Time) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if g.Incarnation != q.gateway.Incarnation {
 		return false
 	}
-	return now.Before(q.suspectUntil) || q.draining || q.onProbation()
+	return now.Before(q.backoffUntil) || q.draining || q.isDown()
 }
 
-// onProbation reports whether the gateway was lost and has not answered since:
+// isDown reports whether the gateway was lost and has not answered since:
 // whoever waited for it would wait for a dial to a dead host. The caller holds q.mu.
-func (q *peer) onProbation() bool { return q.wire == nil && q.failures > 0 }
+func (q *peer) isDown() bool { return q.link == nil && q.failures > 0 }
 
 // probe connects to a gateway that was lost, if it is due and still listed.
 func (q *peer) probe(ctx context.Context) {
 	q.mu.Lock()
-	due := q.onProbation() && !q.draining && time.Now().After(q.suspectUntil)
+	due := q.isDown() && !q.draining && time.Now().After(q.backoffUntil)
 	g := q.gateway
 	q.mu.Unlock()
 	if due && slices.ContainsFunc(q.pool.routes.gateways(g.Cell), func(o regions.Gateway) bool { return o.ID == g.ID }) {
@@ -86,10 +86,10 @@ func (q *peer) probe(ctx context.Context) {
 	}
 }
 
-func (q *peer) suspect(now time.Time) bool {
+func (q *peer) inBackoff(now time.Time) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return now.Before(q.suspectUntil)
+	return now.Before(q.backoffUntil)
 }
 
 // enqueue makes a session wait for its opening here; open begins with those that wait.
@@ -99,51 +99,51 @@ func (q *peer) enqueue(s *session) {
 	q.waiting = append(q.waiting, s)
 }
 
-func (q *peer) open() {
+func (q *peer) notify() {
 	select {
 	case q.wake <- struct{}{}:
 	default:
 	}
 }
 
-// expect has a link made before anybody waits for it.
-func (q *peer) expect() {
+// preconnect has a link made before anybody waits for it.
+func (q *peer) preconnect() {
 	q.mu.Lock()
-	q.expecting = true
+	q.wantLink = true
 	q.mu.Unlock()
-	q.open()
+	q.notify()
 }
 
-// fail leaves the gateway alone for a while. The caller holds q.mu.
-func (q *peer) fail() {
-	pause := min(suspectMin<<min(q.failures, 10), suspectMax)
+// recordFailure leaves the gateway alone for a while. The caller holds q.mu.
+func (q *peer) recordFailure() {
+	delay := min(minBackoff<<min(q.failures, 10), maxBackoff)
 	q.failures++
-	q.suspectUntil = time.Now().Add(pause/2 + rand.N(pause))
+	q.backoffUntil = time.Now().Add(delay/2 + rand.N(delay))
 }
 
-func (q *peer) lost(w *wire) {
+func (q *peer) handleLinkClosed(w *gatewayLink) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.wire != w {
+	if q.link != w {
 		return
 	}
-	q.wire = nil
+	q.link = nil
 	if w.drained.Load() {
 		return // it said so before
 	}
-	if time.Since(w.began) > steadyAfter {
+	if time.Since(w.createdAt) > stableLinkAge {
 		q.failures = 0
 	}
-	q.fail()
+	q.recordFailure()
 }
 
 // run connects when somebody waits, and opens those at the configured pace.
 func (q *peer) run(ctx context.Context) {
-	idle := time.NewTicker(idleMax / 4)
+	idle := time.NewTicker(linkIdleTimeout / 4)
 	defer idle.Stop()
-	probe := time.NewTicker(probeEvery)
+	probe := time.NewTicker(probeInterval)
 	defer probe.Stop()
-	defer q.hangUp()
+	defer q.disconnect()
 	for {
 		select {
 		case <-ctx.Done():
@@ -156,8 +156,8 @@ func (q *peer) run(ctx context.Context) {
 			q.closeIdle()
 			continue
 		}
-		for q.turn(ctx) {
-			pace := openBatch * time.Second / rehomePerS
+		for q.openNextBatch(ctx) {
+			pace := openBatch * time.Second / opensPerSecond
 			pause := time.NewTimer(pace/2 + rand.N(pace))
 			select {
 			case <-ctx.Done():
@@ -169,10 +169,10 @@ func (q *peer) run(ctx context.Context) {
 	}
 }
 
-// hangUp closes the link at the end.
-func (q *peer) hangUp() {
+// disconnect closes the link at the end.
+func (q *peer) disconnect() {
 	q.mu.Lock()
-	w := q.wire
+	w := q.link
 	q.mu.Unlock()
 	if w != nil {
 		w.conn.Close(nil)
@@ -180,18 +180,18 @@ func (q *peer) hangUp() {
 	}
 }
 
-// turn opens one batch; more says that others wait.
-func (q *peer) turn(ctx context.Context) (more bool) {
+// openNextBatch opens one batch; more says that others wait.
+func (q *peer) openNextBatch(ctx context.Context) (more bool) {
 	q.mu.Lock()
 	n := min(len(q.waiting), openBatch)
 	batch := q.waiting[:n:n]
 	q.waiting = q.waiting[n:]
 	more = len(q.waiting) > 0
-	w, expecting := q.wire, q.expecting
-	q.expecting = false
+	w, wantLink := q.link, q.wantLink
+	q.wantLink = false
 	q.mu.Unlock()
 	if n == 0 {
-		if expecting && w == nil {
+		if wantLink && w == nil {
 			q.connect(ctx)
 		}
 		return false
@@ -202,7 +202,7 @@ func (q *peer) turn(ctx context.Context) (more bool) {
 			batch = append(batch, q.waiting...)
 			q.waiting = nil
 			q.mu.Unlock()
-			q.pool.home(batch...)
+			q.pool.assign(batch...)
 			return false
 		}
 	}
@@ -210,14 +210,16 @@ func (q *peer) turn(ctx context.Context) (more bool) {
 	return more
 }
 
-// of reports whether a certificate is one of a cell, and not only its word.
-func of(id pki.Identity, cell topology.CellID) bool { return id.Cell == "" || id.Cell == cell }
+// validForCell reports whether a certificate is one of a cell, and not only its word.
+func validForCell(id pki.Identity, cell topology.CellID) bool {
+	return id.Cell == "" || id.Cell == cell
+}
 
-func (q *peer) connect(ctx context.Context) *wire {
+func (q *peer) connect(ctx context.Context) *gatewayLink {
 	q.mu.Lock()
-	w := newWire(q)
+	w := newGatewayLink(q)
 	q.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, dialMax)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	p := q.pool
 	conn, welcome, err := link.Dial(ctx, link.DialConfig{
@@ -225,7 +227,7 @@ func (q *peer) connect(ctx context.Context) *wire {
 		Hello:    frame.Hello{Edge: p.cfg.ID, Region: p.cfg.Region, Incarnation: p.cfg.Incarnation},
 		ResetKey: p.cfg.ResetKey, Liveness: p.cfg.Liveness, Net: p.cfg.Net,
 	})
-	if err == nil && (welcome.Cell != w.gateway.Cell || !of(conn.Peer(), w.gateway.Cell)) { // the address has another tenant now
+	if err == nil && (welcome.Cell != w.gateway.Cell || !validForCell(conn.Peer(), w.gateway.Cell)) { // the address has another tenant now
 		w.abandoned = true
 		close(w.ready)
 		err = problem.New(problem.Conflict, "a gateway of cell %s answers there", welcome.Cell)
@@ -233,7 +235,7 @@ func (q *peer) connect(ctx context.Context) *wire {
 	}
 	q.mu.Lock()
 	if err != nil {
-		q.fail()
+		q.recordFailure()
 		q.mu.Unlock()
 		if ctx.Err() == nil || errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			p.log.Warn("a gateway can't be reached", "gateway", string(w.gateway.ID), "addr", w.gateway.LinkAddr, "err", err)
@@ -241,8 +243,8 @@ func (q *peer) connect(ctx context.Context) *wire {
 		return nil
 	}
 	w.conn, w.incarnation = conn, welcome.Incarnation
-	q.wire = w
-	if q.draining && q.drainedRun != welcome.Incarnation {
+	q.link = w
+	if q.draining && q.drainedIncarnation != welcome.Incarnation {
 		q.draining = false // a new process
 	}
 	q.mu.Unlock()
@@ -255,7 +257,7 @@ func (q *peer) connect(ctx context.Context) *wire {
 // closeIdle ends a link that nobody has used for a while.
 func (q *peer) closeIdle() {
 	q.mu.Lock()
-	w := q.wire
+	w := q.link
 	q.mu.Unlock()
 	if w == nil {
 		return
@@ -270,42 +272,42 @@ func (q *peer) closeIdle() {
 		q.idleSince = time.Time{}
 	case q.idleSince.IsZero():
 		q.idleSince = time.Now()
-	case time.Since(q.idleSince) > idleMax:
+	case time.Since(q.idleSince) > linkIdleTimeout:
 		q.idleSince = time.Time{}
 		w.conn.Close(nil)
 	}
 }
 
-// drainingNow moves a gateway's sessions elsewhere, spread over the time it
+// handleDraining moves a gateway's sessions elsewhere, spread over the time it
 // gives.
-func (q *peer) drainingNow(w *wire, within time.Duration) {
+func (q *peer) handleDraining(w *gatewayLink, within time.Duration) {
 	q.mu.Lock()
-	q.draining, q.drainedRun = true, w.incarnation
-	again := w.drained.Swap(true)
+	q.draining, q.drainedIncarnation = true, w.incarnation
+	duplicate := w.drained.Swap(true)
 	q.mu.Unlock()
 	p := q.pool
 	p.mu.Lock()
 	ctx := p.ctx
 	p.mu.Unlock()
-	if again || ctx == nil {
+	if duplicate || ctx == nil {
 		return
 	}
 	p.log.Info("a gateway drains", "gateway", string(w.gateway.ID), "dur", within)
-	p.work.Go(func() { p.moveAway(ctx, w, within*3/4) })
+	p.wg.Go(func() { p.drainLink(ctx, w, within*3/4) })
 }
 
-// moveSteps is in how many portions a drained gateway's sessions go.
-const moveSteps = 50
+// drainSteps is in how many portions a drained gateway's sessions go.
+const drainSteps = 50
 
-func (p *pool) moveAway(ctx context.Context, w *wire, within time.Duration) {
-	tick := time.NewTicker(max(within/moveSteps, time.Millisecond))
+func (p *pool) drainLink(ctx context.Context, w *gatewayLink, within time.Duration) {
+	tick := time.NewTicker(max(within/drainSteps, time.Millisecond))
 	defer tick.Stop()
-	for left := moveSteps; ; left = max(left-1, 1) {
+	for left := drainSteps; ; left = max(left-1, 1) {
 		as := w.all()
 		if len(as) == 0 && left == 1 {
 			return // the gateway closes the link
 		}
-		p.move(as[:(len(as)+left-1)/left], true)
+		p.reattach(as[:(len(as)+left-1)/left], true)
 		select {
 		case <-ctx.Done():
 			return

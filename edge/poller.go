@@ -24,8 +24,8 @@ import (
 // kernel tells whenever something comes, also while the socket is read: its loop
 // hears of that after it has parked it, and any other has the kernel look again.
 type poller struct {
-	intakes intakes
-	work    sync.WaitGroup
+	buffers readBufferPool
+	wg      sync.WaitGroup
 
 	mu    sync.Mutex
 	loops []*pollLoop // none before the first socket
@@ -34,25 +34,25 @@ type poller struct {
 
 // pollLoop waits for some of the sockets.
 type pollLoop struct {
-	pool   *pool
-	epoll  *os.File // itself watched by the runtime: no thread waits in it
-	fd     int      // its descriptor
-	conn   syscall.RawConn
-	events [pollEvents]unix.EpollEvent
-	n      int
-	err    error
-	sent   []*wire // with frames of this turn
+	pool       *pool
+	epoll      *os.File // itself watched by the runtime: no thread waits in it
+	fd         int      // its descriptor
+	conn       syscall.RawConn
+	events     [pollEvents]unix.EpollEvent
+	n          int
+	err        error
+	dirtyLinks []*gatewayLink // with frames of this turn
 
 	mu    sync.Mutex
-	seats []*session // by what the kernel knows them by
+	slots []*session // by what the kernel knows them by
 	free  []int32
 }
 
 // pollEvents is how many sockets one look at the kernel tells of.
 const pollEvents = 128
 
-// seat gives a new session to a loop; false says that it needs a goroutine.
-func (p *poller) seat(s *session) bool {
+// register gives a new session to a loop; false says that it needs a goroutine.
+func (p *poller) register(s *session) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.loops) == 0 {
@@ -67,12 +67,12 @@ func (p *poller) seat(s *session) bool {
 	defer l.mu.Unlock()
 	s.loop = l
 	if n := len(l.free); n > 0 {
-		s.seat, l.free = l.free[n-1], l.free[:n-1]
-		l.seats[s.seat] = s
+		s.slot, l.free = l.free[n-1], l.free[:n-1]
+		l.slots[s.slot] = s
 		return true
 	}
-	s.seat = int32(len(l.seats)) //nolint:gosec // bounded by SocketsMax
-	l.seats = append(l.seats, s)
+	s.slot = int32(len(l.slots)) //nolint:gosec // bounded by SocketsMax
+	l.slots = append(l.slots, s)
 	return true
 }
 
@@ -85,7 +85,7 @@ func (p *poller) open(gateways *pool) error {
 			return err
 		}
 		p.loops = append(p.loops, l)
-		p.work.Go(l.run)
+		p.wg.Go(l.run)
 	}
 	return nil
 }
@@ -111,7 +111,7 @@ func (p *poller) stop() {
 	p.mu.Lock()
 	p.close()
 	p.mu.Unlock()
-	p.work.Wait()
+	p.wg.Wait()
 }
 
 // close ends what open has begun. The caller holds p.mu.
@@ -124,61 +124,61 @@ func (p *poller) close() {
 
 // run reads sockets until the loop's epoll instance is closed.
 func (l *pollLoop) run() {
-	var ready []arrival
-	look := l.look
+	var ready []readyEvent
+	poll := l.poll
 	pause := time.NewTimer(0)
 	defer pause.Stop()
 	for {
-		if err := l.conn.Read(look); err != nil || l.err != nil {
+		if err := l.conn.Read(poll); err != nil || l.err != nil {
 			return
 		}
 		l.mu.Lock()
 		for _, e := range l.events[:l.n] {
-			if s := l.seats[e.Fd]; s != nil {
-				ready = append(ready, arrival{s, e.Events&(unix.EPOLLRDHUP|unix.EPOLLHUP|unix.EPOLLERR) != 0})
+			if s := l.slots[e.Fd]; s != nil {
+				ready = append(ready, readyEvent{s, e.Events&(unix.EPOLLRDHUP|unix.EPOLLHUP|unix.EPOLLERR) != 0})
 			}
 		}
 		l.mu.Unlock()
 		for _, a := range ready {
 			if a.s.parked.CompareAndSwap(true, false) {
-				a.s.turn(a.last)
+				a.s.readAvailable(a.hangup)
 			}
 		}
 		clear(ready)
 		ready = ready[:0]
 		l.flush()
 		// Under load what comes next is read together.
-		if d := link.Gather(l.pool.unanswered.Load()); d > 0 {
+		if d := link.Gather(l.pool.inFlight.Load()); d > 0 {
 			pause.Reset(d)
 			<-pause.C
 		}
 	}
 }
 
-// arrival is a socket that has something, or whose end has come.
-type arrival struct {
-	s    *session
-	last bool
+// readyEvent is a socket that has something, or whose end has come.
+type readyEvent struct {
+	s      *session
+	hangup bool
 }
 
 // flushLater has a link flushed at the end of the turn: the posts of many sockets
 // go out together.
-func (l *pollLoop) flushLater(w *wire) {
-	if !slices.Contains(l.sent, w) {
-		l.sent = append(l.sent, w)
+func (l *pollLoop) flushLater(w *gatewayLink) {
+	if !slices.Contains(l.dirtyLinks, w) {
+		l.dirtyLinks = append(l.dirtyLinks, w)
 	}
 }
 
 func (l *pollLoop) flush() {
-	for _, w := range l.sent {
+	for _, w := range l.dirtyLinks {
 		w.flush()
 	}
-	clear(l.sent)
-	l.sent = l.sent[:0]
+	clear(l.dirtyLinks)
+	l.dirtyLinks = l.dirtyLinks[:0]
 }
 
-// look asks the kernel without waiting; false has the runtime wait.
-func (l *pollLoop) look(fd uintptr) bool {
+// poll asks the kernel without waiting; false has the runtime wait.
+func (l *pollLoop) poll(fd uintptr) bool {
 	l.n, l.err = unix.EpollWait(int(fd), l.events[:], 0)
 	if errors.Is(l.err, unix.EINTR) {
 		l.n, l.err = 0, nil
@@ -186,10 +186,10 @@ func (l *pollLoop) look(fd uintptr) bool {
 	return l.n > 0 || l.err != nil
 }
 
-// leave frees a session's seat; its socket is closed.
-func (l *pollLoop) leave(s *session) {
+// unregister frees a session's seat; its socket is closed.
+func (l *pollLoop) unregister(s *session) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.seats[s.seat] = nil
-	l.free = append(l.free, s.seat)
+	l.slots[s.slot] = nil
+	l.free = append(l.free, s.slot)
 }

@@ -21,35 +21,35 @@ import (
 // pool is the edge's gateways and the sessions that look for one.
 type pool struct {
 	cfg      Config
-	routes   *table
+	routes   *routeTable
 	identity *pki.Bundle
 	metrics  *metrics
 	log      *slog.Logger
 	sessions atomic.Uint64 // ids of attachments
-	// unanswered is how much all sessions hold: with few nothing waits for anything.
-	unanswered atomic.Int64
-	flushers   *flushers
-	work       sync.WaitGroup
+	// inFlight is how much all sessions hold: with few nothing waits for anything.
+	inFlight atomic.Int64
+	flushers *flushers
+	wg       sync.WaitGroup
 
-	mu      sync.Mutex
-	ctx     context.Context //nolint:containedctx // of run; nil before and after: peers are started within it
-	peers   map[topology.GatewayID]*peer
-	seekers []*session  // at no gateway, none wanted them yet
-	soon    *time.Timer // for their next look
-	wake    chan struct{}
+	mu         sync.Mutex
+	ctx        context.Context //nolint:containedctx // of run; nil before and after: peers are started within it
+	peers      map[topology.GatewayID]*peer
+	unassigned []*session  // at no gateway, none wanted them yet
+	retryTimer *time.Timer // for their next look
+	wake       chan struct{}
 }
 
-func newPool(cfg Config, t *table, id *pki.Bundle, m *metrics, log *slog.Logger) *pool {
+func newPool(cfg Config, t *routeTable, id *pki.Bundle, m *metrics, log *slog.Logger) *pool {
 	return &pool{
 		cfg: cfg, routes: t, identity: id, metrics: m, log: log, flushers: newFlushers(),
-		peers: map[topology.GatewayID]*peer{}, soon: time.NewTimer(seekEvery), wake: make(chan struct{}, 1),
+		peers: map[topology.GatewayID]*peer{}, retryTimer: time.NewTimer(assignRetryInterval), wake: make(chan struct{}, 1),
 	}
 }
 
 const (
-	// seekEvery is the pause before a session without a gateway asks again: the
+	// assignRetryInterval is the pause before a session without a gateway asks again: the
 	// table may know better by then, or a gateway be back.
-	seekEvery = 100 * time.Millisecond
+	assignRetryInterval = 100 * time.Millisecond
 	// repairsMax within repairsWindow: a session that needs more is closed and
 	// comes back with its own cursors.
 	repairsMax    = 20
@@ -65,56 +65,56 @@ func (p *pool) start(ctx context.Context) {
 
 // run homes seekers until ctx ends, then closes all links and waits.
 func (p *pool) run(ctx context.Context) {
-	defer p.soon.Stop()
+	defer p.retryTimer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			p.stop()
 			return
-		case <-p.soon.C:
+		case <-p.retryTimer.C:
 		case <-p.wake:
 		}
 		p.mu.Lock()
-		ss := p.seekers
-		p.seekers = nil
+		ss := p.unassigned
+		p.unassigned = nil
 		p.mu.Unlock()
-		p.home(ss...)
+		p.assign(ss...)
 	}
 }
 
 func (p *pool) stop() {
 	p.mu.Lock()
 	p.ctx = nil
-	p.seekers = nil
+	p.unassigned = nil
 	p.mu.Unlock()
-	p.work.Wait()
+	p.wg.Wait()
 }
 
-// tableChanged lets seekers look again at once, and peers that have left go.
-func (p *pool) tableChanged() {
+// routesChanged lets seekers look again at once, and peers that have left go.
+func (p *pool) routesChanged() {
 	select {
 	case p.wake <- struct{}{}:
 	default:
 	}
 }
 
-// home finds gateways for sessions that have none, or makes them wait. Those that go
+// assign finds gateways for sessions that have none, or makes them wait. Those that go
 // to one gateway are opened together, the busiest first, so that it resumes them by channel.
-func (p *pool) home(ss ...*session) {
+func (p *pool) assign(ss ...*session) {
 	now := time.Now()
 	var to []*peer
 	for _, s := range busiestFirst(ss) {
-		if q := p.place(s, now); q != nil && !slices.Contains(to, q) {
+		if q := p.assignOne(s, now); q != nil && !slices.Contains(to, q) {
 			to = append(to, q)
 		}
 	}
 	for _, q := range to {
-		q.open()
+		q.notify()
 	}
 }
 
-// place makes one session wait at the gateway that it is for, or for the next look: nil.
-func (p *pool) place(s *session, now time.Time) *peer {
+// assignOne makes one session wait at the gateway that it is for, or for the next look: nil.
+func (p *pool) assignOne(s *session, now time.Time) *peer {
 	s.mu.Lock()
 	skip, early := s.closed || s.att != nil, now.Before(s.notBefore)
 	s.mu.Unlock()
@@ -122,32 +122,32 @@ func (p *pool) place(s *session, now time.Time) *peer {
 		return nil
 	}
 	if early {
-		p.seek(s)
+		p.assignLater(s)
 		return nil
 	}
 	if p.routes.deleted(s.claims.Workspace) {
-		s.endDeleted()
+		s.closeDeleted()
 		return nil
 	}
 	if r, ok := p.routes.Route(s.claims.Workspace); ok {
-		ranked := rank(p.routes.gateways(r.Cell), s.claims.User, func(g regions.Gateway) bool { return p.avoid(g, now) })
-		if len(ranked) > 0 && !p.suspected(ranked[0], now) {
+		ranked := rank(p.routes.gateways(r.Cell), s.claims.User, func(g regions.Gateway) bool { return p.shouldAvoid(g, now) })
+		if len(ranked) > 0 && !p.inBackoff(ranked[0], now) {
 			q := p.peerOf(ranked[0])
 			q.enqueue(s)
 			return q
 		}
 	}
-	p.seek(s)
+	p.assignLater(s)
 	return nil
 }
 
-// expect has links made to a cell that sessions are about to be moved to.
-func (p *pool) expect(cell topology.CellID, as []*attachment) {
+// preconnect has links made to a cell that sessions are about to be moved to.
+func (p *pool) preconnect(cell topology.CellID, as []*attachment) {
 	now := time.Now()
 	known := p.routes.gateways(cell)
 	var to []*peer
 	for _, a := range as {
-		ranked := rank(known, a.s.claims.User, func(g regions.Gateway) bool { return p.avoid(g, now) })
+		ranked := rank(known, a.s.claims.User, func(g regions.Gateway) bool { return p.shouldAvoid(g, now) })
 		if len(ranked) == 0 {
 			return
 		}
@@ -156,50 +156,50 @@ func (p *pool) expect(cell topology.CellID, as []*attachment) {
 		}
 	}
 	for _, q := range to {
-		q.expect()
+		q.preconnect()
 	}
 }
 
-// seek makes a session wait for the next look.
-func (p *pool) seek(s *session) {
+// assignLater makes a session wait for the next look.
+func (p *pool) assignLater(s *session) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.ctx == nil {
 		return
 	}
-	if p.seekers = append(p.seekers, s); len(p.seekers) == 1 {
-		p.soon.Reset(seekEvery)
+	if p.unassigned = append(p.unassigned, s); len(p.unassigned) == 1 {
+		p.retryTimer.Reset(assignRetryInterval)
 	}
 }
 
-func (p *pool) known(g regions.Gateway) *peer {
+func (p *pool) findPeer(g regions.Gateway) *peer {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.peers[g.ID]
 }
 
-func (p *pool) avoid(g regions.Gateway, now time.Time) bool {
-	q := p.known(g)
-	return q != nil && q.avoided(g, now)
+func (p *pool) shouldAvoid(g regions.Gateway, now time.Time) bool {
+	q := p.findPeer(g)
+	return q != nil && q.shouldAvoid(g, now)
 }
 
-// linkEnds is closed when the present link to a gateway ends; nil if there is none.
-func (p *pool) linkEnds(g regions.Gateway) <-chan struct{} {
-	q := p.known(g)
+// linkDone is closed when the present link to a gateway ends; nil if there is none.
+func (p *pool) linkDone(g regions.Gateway) <-chan struct{} {
+	q := p.findPeer(g)
 	if q == nil {
 		return nil
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.wire == nil {
+	if q.link == nil {
 		return nil
 	}
-	return q.wire.conn.Done()
+	return q.link.conn.Done()
 }
 
-func (p *pool) suspected(g regions.Gateway, now time.Time) bool {
-	q := p.known(g)
-	return q != nil && q.suspect(now)
+func (p *pool) inBackoff(g regions.Gateway, now time.Time) bool {
+	q := p.findPeer(g)
+	return q != nil && q.inBackoff(now)
 }
 
 // peerOf is the peer of a gateway, made and started if need be.
@@ -215,7 +215,7 @@ func (p *pool) peerOf(g regions.Gateway) *peer {
 	if !q.running && p.ctx != nil {
 		q.running = true
 		ctx := p.ctx
-		p.work.Go(func() { q.run(ctx) })
+		p.wg.Go(func() { q.run(ctx) })
 	}
 	return q
 }
@@ -223,7 +223,7 @@ func (p *pool) peerOf(g regions.Gateway) *peer {
 // detach takes a session from its gateway, with its cursors as they are then.
 // tell says that the gateway lives and has to know. It reports false if another
 // did it before.
-func (p *pool) detach(a *attachment, tell bool) bool {
+func (p *pool) detach(a *attachment, sendClose bool) bool {
 	s := a.s
 	s.mu.Lock()
 	if s.att != a {
@@ -231,17 +231,17 @@ func (p *pool) detach(a *attachment, tell bool) bool {
 		return false
 	}
 	s.att = nil
-	if s.homeless.IsZero() {
-		s.homeless = time.Now()
+	if s.detachedSince.IsZero() {
+		s.detachedSince = time.Now()
 	}
-	for _, h := range s.held {
-		h.here = false
+	for _, h := range s.pending {
+		h.sentToCurrent = false
 	}
-	var in []*cursor
+	var grouped []*cursor
 	groups := make([]*group, 0, len(s.cursors))
 	for _, c := range s.cursors {
 		if c.group != nil {
-			in, groups = append(in, c), append(groups, c.group)
+			grouped, groups = append(grouped, c), append(groups, c.group)
 		}
 	}
 	if failpoint.Mutant(failpoint.TrustOldLink) { // it goes on to take what comes from there
@@ -255,17 +255,17 @@ func (p *pool) detach(a *attachment, tell bool) bool {
 		return true
 	}
 	s.mu.Unlock()
-	a.wire.drop(a)
-	if tell {
-		a.wire.send(frame.Control, frame.Close{Session: a.id})
+	a.link.drop(a)
+	if sendClose {
+		a.link.send(frame.Control, frame.Close{Session: a.id})
 	}
-	for i, c := range in {
+	for i, c := range grouped {
 		l := groups[i].lane
 		l.mu.Lock()
 		s.mu.Lock()
 		if c.group == groups[i] {
-			if at := c.group.talked; at.After(s.talked) {
-				s.talked = at
+			if at := c.group.lastEventAt; at.After(s.lastEventAt) {
+				s.lastEventAt = at
 			}
 			c.group.remove(c)
 		}
@@ -275,31 +275,31 @@ func (p *pool) detach(a *attachment, tell bool) bool {
 	return true
 }
 
-// move takes sessions from their gateway to those that the routes name now.
-func (p *pool) move(as []*attachment, tell bool) {
+// reattach takes sessions from their gateway to those that the routes name now.
+func (p *pool) reattach(as []*attachment, sendClose bool) {
 	ss := make([]*session, 0, len(as))
 	for _, a := range as {
-		if p.detach(a, tell) {
-			p.metrics.rehomed.Inc()
+		if p.detach(a, sendClose) {
+			p.metrics.reattached.Inc()
 			ss = append(ss, a.s)
 		}
 	}
-	p.home(ss...)
+	p.assign(ss...)
 }
 
-// rehome takes a session from a gateway that does not serve it, though the
+// reattachWithBackoff takes a session from a gateway that does not serve it, though the
 // routes say so. It goes on after a pause that grows, so that a gateway and a
 // table that disagree are not asked in a tight loop.
-func (p *pool) rehome(a *attachment) {
+func (p *pool) reattachWithBackoff(a *attachment) {
 	s := a.s
 	s.mu.Lock()
-	pause := min(seekEvery<<min(s.refusals, 10), suspectMax)
+	delay := min(assignRetryInterval<<min(s.refusals, 10), maxBackoff)
 	s.refusals++
-	s.notBefore = time.Now().Add(pause/2 + rand.N(pause))
+	s.notBefore = time.Now().Add(delay/2 + rand.N(delay))
 	s.mu.Unlock()
 	if p.detach(a, true) {
-		p.metrics.rehomed.Inc()
-		p.seek(s)
+		p.metrics.reattached.Inc()
+		p.assignLater(s)
 	}
 }
 
@@ -312,27 +312,27 @@ func (p *pool) repair(a *attachment) {
 		s.repairs, s.repairsAt = 0, now
 	}
 	s.repairs++
-	often := s.repairs > repairsMax
+	overLimit := s.repairs > repairsMax
 	s.mu.Unlock()
 	p.metrics.repaired.Inc()
-	if often {
-		s.end(closeResume, "repaired too often: connect again and resume")
+	if overLimit {
+		s.close(closeResume, "repaired too often: connect again and resume")
 		return
 	}
 	if p.detach(a, true) {
-		p.home(s)
+		p.assign(s)
 	}
 }
 
-// lost is the end of a link: its sessions go elsewhere.
-func (p *pool) lost(w *wire, err error) {
-	w.peer.lost(w)
+// handleLinkClosed is the end of a link: its sessions go elsewhere.
+func (p *pool) handleLinkClosed(w *gatewayLink, err error) {
+	w.peer.handleLinkClosed(w)
 	p.metrics.links.Dec()
 	as := w.all()
-	tell := p.log.Warn
+	logFn := p.log.Warn
 	if errors.Is(err, link.ErrClosed) { // on purpose: it was idle, or one side stops
-		tell = p.log.Info
+		logFn = p.log.Info
 	}
-	tell("a link ended", "gateway", string(w.gateway.ID), "err", err, "sessions", len(as))
-	p.move(as, false)
+	logFn("a link ended", "gateway", string(w.gateway.ID), "err", err, "sessions", len(as))
+	p.reattach(as, false)
 }

@@ -6,130 +6,130 @@ import (
 	"time"
 )
 
-// joinBytes is how much is joined into one write: a few packets' worth beyond
+// coalesceBytes is how much is joined into one write: a few packets' worth beyond
 // which joining wins nothing.
-const joinBytes = 64 << 10
+const coalesceBytes = 64 << 10
 
-// queue is what waits to be written to one socket. It owns no goroutine unless
+// sendQueue is what waits to be written to one socket. It owns no goroutine unless
 // the socket is slow, or below TLS: see flushers. It never blocks who fills it;
 // beyond its bounds it drops everything and ends the socket.
-type queue struct {
-	conn     net.Conn
-	direct   *direct // nil: only conn can be written to
-	writeMax time.Duration
+type sendQueue struct {
+	conn         net.Conn
+	direct       *directWriter // nil: only conn can be written to
+	writeTimeout time.Duration
 
-	mu        sync.Mutex
-	waiting   [][]byte
-	one       [1][]byte     // backs waiting while that has one frame, as it mostly has
-	bytes     int           // waiting and being written
-	gated     bool          // nothing goes out before the hello
-	writing   bool          // somebody writes, or is about to
-	ending    bool          // a close frame is the last of what waits; nothing more is taken
-	ended     bool          // the close frame was written, or never will be
-	told      chan struct{} // closed when ended becomes true; nil while nobody waits for that
-	bytesMax  int
-	framesMax int
+	mu         sync.Mutex
+	frames     [][]byte
+	inline     [1][]byte     // backs waiting while that has one frame, as it mostly has
+	bytes      int           // waiting and being written
+	gated      bool          // nothing goes out before the hello
+	writing    bool          // somebody writes, or is about to
+	closing    bool          // a close frame is the last of what waits; nothing more is taken
+	finished   bool          // the close frame was written, or never will be
+	finishedCh chan struct{} // closed when ended becomes true; nil while nobody waits for that
+	bytesMax   int
+	framesMax  int
 }
 
 // push takes a frame. wake asks the caller to see that it is written; full says that the
 // bounds are reached: the frame was not taken.
-func (q *queue) push(f []byte) (wake, full bool) {
+func (q *sendQueue) push(f []byte) (wake, full bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.ending {
+	if q.closing {
 		return false, false
 	}
-	if q.bytes+len(f) > q.bytesMax || len(q.waiting) >= q.framesMax {
+	if q.bytes+len(f) > q.bytesMax || len(q.frames) >= q.framesMax {
 		return false, true
 	}
-	q.waiting = append(q.waiting, f)
+	q.frames = append(q.frames, f)
 	q.bytes += len(f)
 	return q.start(), false
 }
 
 // open puts the hello before everything and lets it all go.
-func (q *queue) open(hello []byte) (wake bool) {
+func (q *sendQueue) open(hello []byte) (wake bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.gated = false
-	if q.ending {
+	if q.closing {
 		return q.start()
 	}
-	q.waiting = append([][]byte{hello}, q.waiting...)
+	q.frames = append([][]byte{hello}, q.frames...)
 	q.bytes += len(hello)
 	return q.start()
 }
 
-// end makes fs, a close frame being the last of them, the last frames; each
+// close makes fs, a close frame being the last of them, the last frames; each
 // portion of what waits may take within. drop forgets what waits. A socket
 // without its hello is given nothing else.
-func (q *queue) end(drop bool, within time.Duration, fs ...[]byte) (wake bool) {
+func (q *sendQueue) close(drop bool, timeout time.Duration, fs ...[]byte) (wake bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.ending {
+	if q.closing {
 		return false
 	}
 	if drop || q.gated {
-		clear(q.waiting)
-		q.waiting = q.waiting[:0]
+		clear(q.frames)
+		q.frames = q.frames[:0]
 	}
-	q.ending, q.gated = true, false
-	q.writeMax = min(q.writeMax, within)
+	q.closing, q.gated = true, false
+	q.writeTimeout = min(q.writeTimeout, timeout)
 	for _, f := range fs {
-		q.waiting = append(q.waiting, f)
+		q.frames = append(q.frames, f)
 		q.bytes += len(f)
 	}
-	_ = q.conn.SetWriteDeadline(time.Now().Add(within)) // fails only on a closed socket
+	_ = q.conn.SetWriteDeadline(time.Now().Add(timeout)) // fails only on a closed socket
 	return q.start()
 }
 
-func (q *queue) start() bool {
-	if q.gated || q.writing || len(q.waiting) == 0 {
+func (q *sendQueue) start() bool {
+	if q.gated || q.writing || len(q.frames) == 0 {
 		return false
 	}
 	q.writing = true
 	return true
 }
 
-// take gives the writer what waits; none ends it, and last says for good.
-func (q *queue) take(spare [][]byte) (fs [][]byte, writeMax time.Duration, last bool) {
+// dequeue gives the writer what waits; none ends it, and last says for good.
+func (q *sendQueue) dequeue(spare [][]byte) (fs [][]byte, timeout time.Duration, last bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	fs, q.waiting = q.waiting, spare[:0]
+	fs, q.frames = q.frames, spare[:0]
 	if len(fs) == 0 {
 		q.writing = false
-		if !q.ending && q.direct != nil {
+		if !q.closing && q.direct != nil {
 			_ = q.conn.SetWriteDeadline(time.Time{}) // direct writes have none; fails only on a closed socket
 		}
-		return nil, 0, q.ending
+		return nil, 0, q.closing
 	}
-	return fs, q.writeMax, false
+	return fs, q.writeTimeout, false
 }
 
 // written is closed when the close frame is out.
-func (q *queue) written() <-chan struct{} {
+func (q *sendQueue) written() <-chan struct{} {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.told == nil {
-		q.told = make(chan struct{})
-		if q.ended {
-			close(q.told)
+	if q.finishedCh == nil {
+		q.finishedCh = make(chan struct{})
+		if q.finished {
+			close(q.finishedCh)
 		}
 	}
-	return q.told
+	return q.finishedCh
 }
 
-// allWritten is the writer's word that it is, once.
-func (q *queue) allWritten() {
+// markFinished is the writer's word that it is, once.
+func (q *sendQueue) markFinished() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.ended = true
-	if q.told != nil {
-		close(q.told)
+	q.finished = true
+	if q.finishedCh != nil {
+		close(q.finishedCh)
 	}
 }
 
-func (q *queue) wrote(n int) {
+func (q *sendQueue) releaseBytes(n int) {
 	q.mu.Lock()
 	q.bytes -= n
 	q.mu.Unlock()
@@ -137,26 +137,26 @@ func (q *queue) wrote(n int) {
 
 // write sends rest, then what waits until nothing does. last says that the close
 // frame has gone out.
-func (q *queue) write(rest []byte, pool *sync.Pool) (last bool, err error) {
-	if len(rest) > 0 {
+func (q *sendQueue) write(unwritten []byte, pool *sync.Pool) (last bool, err error) {
+	if len(unwritten) > 0 {
 		q.mu.Lock()
-		within := q.writeMax
+		timeout := q.writeTimeout
 		q.mu.Unlock()
-		if err := q.conn.SetWriteDeadline(time.Now().Add(within)); err != nil {
+		if err := q.conn.SetWriteDeadline(time.Now().Add(timeout)); err != nil {
 			return false, err
 		}
-		if _, err := q.conn.Write(rest); err != nil {
+		if _, err := q.conn.Write(unwritten); err != nil {
 			return false, err
 		}
-		q.wrote(len(rest))
+		q.releaseBytes(len(unwritten))
 	}
 	var spare [][]byte
 	for {
-		fs, writeMax, last := q.take(spare)
+		fs, timeout, last := q.dequeue(spare)
 		if len(fs) == 0 {
 			return last, nil
 		}
-		if err := q.writeAll(fs, writeMax, pool); err != nil {
+		if err := q.writeAll(fs, timeout, pool); err != nil {
 			return false, err
 		}
 		clear(fs)
@@ -172,31 +172,31 @@ const keepFramesMax = 64
 
 // writeAll writes single frames as they are and joins several: one copy costs
 // less than a system call, or than a long writev.
-func (q *queue) writeAll(fs [][]byte, writeMax time.Duration, pool *sync.Pool) error {
+func (q *sendQueue) writeAll(fs [][]byte, timeout time.Duration, pool *sync.Pool) error {
 	for len(fs) > 0 {
 		n, size := 1, len(fs[0])
-		for n < len(fs) && size+len(fs[n]) <= joinBytes {
+		for n < len(fs) && size+len(fs[n]) <= coalesceBytes {
 			size += len(fs[n])
 			n++
 		}
-		if err := q.conn.SetWriteDeadline(time.Now().Add(writeMax)); err != nil {
+		if err := q.conn.SetWriteDeadline(time.Now().Add(timeout)); err != nil {
 			return err
 		}
-		if err := q.writeJoined(fs[:n], pool); err != nil {
+		if err := q.writeCoalesced(fs[:n], pool); err != nil {
 			return err
 		}
-		q.wrote(size)
+		q.releaseBytes(size)
 		fs = fs[n:]
 	}
 	return nil
 }
 
-func (q *queue) writeJoined(fs [][]byte, pool *sync.Pool) error {
+func (q *sendQueue) writeCoalesced(fs [][]byte, pool *sync.Pool) error {
 	if len(fs) == 1 {
 		_, err := q.conn.Write(fs[0])
 		return err
 	}
-	buf := borrow(pool)
+	buf := getBuffer(pool)
 	b := (*buf)[:0]
 	for _, f := range fs {
 		b = append(b, f...)
@@ -207,11 +207,11 @@ func (q *queue) writeJoined(fs [][]byte, pool *sync.Pool) error {
 	return err
 }
 
-// borrow takes a buffer of joinBytes out of the pool.
-func borrow(pool *sync.Pool) *[]byte {
+// getBuffer takes a buffer of joinBytes out of the pool.
+func getBuffer(pool *sync.Pool) *[]byte {
 	if buf, ok := pool.Get().(*[]byte); ok {
 		return buf
 	}
-	b := make([]byte, 0, joinBytes)
+	b := make([]byte, 0, coalesceBytes)
 	return &b
 }

@@ -18,26 +18,26 @@ import (
 func (s *session) prepareRead() {
 	s.ws.SetReadLimit(chat.SocketFrameBytesMax) // decoded bytes: compression is never negotiated
 	s.ws.SetPingHandler(func(data string) error {
-		s.pingedBy([]byte(data))
+		s.replyToPing([]byte(data))
 		return nil
 	})
 	s.ws.SetPongHandler(func(string) error {
-		s.alive()
+		s.markAlive()
 		return nil
 	})
 	s.ws.SetCloseHandler(func(int, string) error { return nil }) // answered below, in order
 }
 
-func (s *session) alive() { s.heard.Store(time.Now().UnixNano()) }
+func (s *session) markAlive() { s.lastSeen.Store(time.Now().UnixNano()) }
 
-func (s *session) pingedBy(data []byte) {
-	s.alive()
-	s.sendFrame(framed(opPong, data))
+func (s *session) replyToPing(data []byte) {
+	s.markAlive()
+	s.sendFrame(wsFrame(opPong, data))
 }
 
-// read runs until the socket ends: the reader of one below TLS, which nothing
+// readLoop runs until the socket ends: the reader of one below TLS, which nothing
 // but a read can wake.
-func (s *session) read() {
+func (s *session) readLoop() {
 	defer s.owner.remove(s)
 	s.prepareRead()
 	for s.readOne() {
@@ -51,49 +51,49 @@ func (s *session) readOne() bool {
 		s.readFailed(err)
 		return false
 	}
-	s.message(kind == websocket.TextMessage, data)
+	s.handleMessage(kind == websocket.TextMessage, data)
 	return true
 }
 
-// message acts on a client's message. It keeps nothing of data.
-func (s *session) message(text bool, data []byte) {
-	s.alive()
+// handleMessage acts on a client's message. It keeps nothing of data.
+func (s *session) handleMessage(text bool, data []byte) {
+	s.markAlive()
 	switch {
-	case s.over.Load():
+	case s.closing.Load():
 	case !text:
-		s.refuse("", problem.New(problem.Invalid, "frames must be JSON text"))
+		s.sendError("", problem.New(problem.Invalid, "frames must be JSON text"))
 	default:
-		s.take(data)
+		s.handleClientFrame(data)
 	}
 }
 
-// turn reads what a plain socket has, without waiting for more, and parks it. It
+// readAvailable reads what a plain socket has, without waiting for more, and parks it. It
 // is called by its loop, which took it out of that state; last says that the
 // kernel has told of its end.
-func (s *session) turn(last bool) {
-	in := s.owner.poller.intakes.get(s.out.direct.conn)
-	in.wait, s.lazy = false, true
-	in.lend(s.br)
-	for last || !in.emptied || s.br.Buffered() > 0 {
-		switch s.look() {
+func (s *session) readAvailable(hangup bool) {
+	in := s.owner.poller.buffers.get(s.out.direct.conn)
+	in.blocking, s.deferFlush = false, true
+	in.attach(s.br)
+	for hangup || !in.drained || s.br.Buffered() > 0 {
+		switch s.tryReadFrame() {
 		case frameNone:
 			s.park(in, false)
 			return
 		case frameDone:
 		case frameOther:
-			s.owner.work.Go(func() { s.waitOn(in) })
+			s.owner.readers.Go(func() { s.readBlocking(in) })
 			return
 		}
 	}
 	s.park(in, false)
 }
 
-// waitOn goes on where turn can't, until nothing more is there.
-func (s *session) waitOn(in *intake) {
-	in.wait, s.lazy = true, false
+// readBlocking goes on where turn can't, until nothing more is there.
+func (s *session) readBlocking(in *readBuffer) {
+	in.blocking, s.deferFlush = true, false
 	for {
-		if s.look() != frameDone && !s.readOne() {
-			s.leaveOff(in)
+		if s.tryReadFrame() != frameDone && !s.readOne() {
+			s.stopReading(in)
 			return
 		}
 		if s.br.Buffered() == 0 {
@@ -106,55 +106,55 @@ func (s *session) waitOn(in *intake) {
 // park ends reading until epoll reports that the socket has bytes or was closed. With
 // again, epoll also checks the socket as it is now: an event that was reported while
 // waitOn read has been ignored, and would not be repeated.
-func (s *session) park(in *intake, again bool) {
+func (s *session) park(in *readBuffer, rearm bool) {
 	op := unix.EPOLL_CTL_MOD
 	if !s.watched {
 		op, s.watched = unix.EPOLL_CTL_ADD, true
 	}
-	in.takeBack(s.br)
+	in.detach(s.br)
 	s.parked.Store(true) // from here on another may read it
 	var err error
-	if again {
-		err = in.arm(s.loop.fd, op, s.seat)
+	if rearm {
+		err = in.arm(s.loop.fd, op, s.slot)
 	}
-	s.owner.poller.intakes.put(in)
-	if err != nil || s.shut.Load() {
-		s.rouse() // it is closed
+	s.owner.poller.buffers.put(in)
+	if err != nil || s.aborted.Load() {
+		s.unpark() // it is closed
 	}
 }
 
-// leaveOff is the end of reading.
-func (s *session) leaveOff(in *intake) {
-	in.takeBack(s.br)
-	s.owner.poller.intakes.put(in)
+// stopReading is the end of reading.
+func (s *session) stopReading(in *readBuffer) {
+	in.detach(s.br)
+	s.owner.poller.buffers.put(in)
 	s.owner.remove(s)
 }
 
-// cut closes the socket; its reader notices and cleans up.
-func (s *session) cut() {
-	s.shut.Store(true) // first: who parks it after this looks
-	_ = s.raw.Close()  // nothing depends on it any more
-	s.rouse()
+// abort closes the socket; its reader notices and cleans up.
+func (s *session) abort() {
+	s.aborted.Store(true) // first: who parks it after this looks
+	_ = s.raw.Close()     // nothing depends on it any more
+	s.unpark()
 }
 
-// rouse has a parked socket read, whatever it has.
-func (s *session) rouse() {
+// unpark has a parked socket read, whatever it has.
+func (s *session) unpark() {
 	if s.parked.CompareAndSwap(true, false) {
-		s.owner.work.Go(func() {
-			in := s.owner.poller.intakes.get(s.out.direct.conn)
-			in.lend(s.br)
-			s.waitOn(in)
+		s.owner.readers.Go(func() {
+			in := s.owner.poller.buffers.get(s.out.direct.conn)
+			in.attach(s.br)
+			s.readBlocking(in)
 		})
 	}
 }
 
 // What a look at the next frame finds.
-type frameFound int
+type frameResult int
 
 const (
-	frameNone  frameFound = iota // nothing has come
-	frameDone                    // a message, ping or pong, which was acted on
-	frameOther                   // part of a frame, of a message, or what ends the socket
+	frameNone  frameResult = iota // nothing has come
+	frameDone                     // a message, ping or pong, which was acted on
+	frameOther                    // part of a frame, of a message, or what ends the socket
 )
 
 // RFC 6455's bits and lengths of a client's frame.
@@ -171,13 +171,13 @@ const (
 	headMinBytes = 2
 )
 
-// look acts on the next frame if it is there whole, where it lies in the buffer.
+// tryReadFrame acts on the next frame if it is there whole, where it lies in the buffer.
 // Others are gorilla's, between whose messages this one is never missed. It would
 // not come back from a ping or pong before the next message, either.
-func (s *session) look() frameFound {
+func (s *session) tryReadFrame() frameResult {
 	h, err := s.br.Peek(headMinBytes)
 	if err != nil {
-		if errors.Is(err, errNothing) && s.br.Buffered() == 0 {
+		if errors.Is(err, errWouldBlock) && s.br.Buffered() == 0 {
 			return frameNone
 		}
 		return frameOther
@@ -204,11 +204,11 @@ func (s *session) look() frameFound {
 	unmask(f[head-maskBytes:head], data)
 	switch op {
 	case opPing:
-		s.pingedBy(data)
+		s.replyToPing(data)
 	case opPong:
-		s.alive()
+		s.markAlive()
 	default:
-		s.message(op == opText, data)
+		s.handleMessage(op == opText, data)
 	}
 	_, _ = s.br.Discard(head + n) // it is there
 	return frameDone
@@ -230,26 +230,26 @@ func unmask(mask, data []byte) {
 func (s *session) readFailed(err error) {
 	var ce *websocket.CloseError
 	switch {
-	case s.over.Load(): // we closed it; this is the answer, or the end of our patience
+	case s.closing.Load(): // we closed it; this is the answer, or the end of our patience
 	case errors.Is(err, websocket.ErrReadLimit):
-		s.end(closeTooBig, fmt.Sprintf("the frame is larger than %d bytes", chat.SocketFrameBytesMax))
+		s.close(closeTooBig, fmt.Sprintf("the frame is larger than %d bytes", chat.SocketFrameBytesMax))
 		s.linger()
-	case len(s.conn.said) > 0: // how the client broke RFC 6455, framed
-		s.endWith(s.conn.said)
+	case len(s.conn.captured) > 0: // how the client broke RFC 6455, framed
+		s.closeWithFrames(s.conn.captured)
 		s.linger()
 	case errors.As(err, &ce) && ce.Code != websocket.CloseAbnormalClosure:
 		code := ce.Code
 		if code == websocket.CloseNoStatusReceived {
 			code = websocket.CloseNormalClosure
 		}
-		s.end(uint16(code), "")
+		s.close(uint16(code), "")
 		s.awaitWritten()
 	}
 }
 
 // awaitWritten waits a little until the close frame is out.
 func (s *session) awaitWritten() {
-	wait := time.NewTimer(closeWait)
+	wait := time.NewTimer(closeTimeout)
 	defer wait.Stop()
 	select {
 	case <-s.out.written():
@@ -261,6 +261,6 @@ func (s *session) awaitWritten() {
 // something unread is reset, and that would overtake the close frame.
 func (s *session) linger() {
 	s.awaitWritten()
-	_ = s.raw.SetReadDeadline(time.Now().Add(closeWait)) // a closed socket ends the copy as well
+	_ = s.raw.SetReadDeadline(time.Now().Add(closeTimeout)) // a closed socket ends the copy as well
 	_, _ = io.Copy(io.Discard, s.raw)
 }

@@ -22,64 +22,64 @@ import (
 )
 
 const (
-	// knownFor is how long an edge goes by what a cell has said of a sign-in. That it has ended meanwhile
+	// signInCacheTTL is how long an edge goes by what a cell has said of a sign-in. That it has ended meanwhile
 	// the cell says itself: to each request, and in the hello of each socket.
-	knownFor = 5 * time.Minute
-	// knownMost is the same while the cell can't be asked. It is below directory.EndedFor, for which the
+	signInCacheTTL = 5 * time.Minute
+	// signInStaleTTL is the same while the cell can't be asked. It is below directory.EndedFor, for which the
 	// cell knows what has ended.
-	knownMost = time.Hour
-	// knownMax bounds the sign-ins that are remembered, some 30 MB; who has not come for long is asked for again.
-	knownMax = 50_000
+	signInStaleTTL = time.Hour
+	// signInCacheSize bounds the sign-ins that are remembered, some 30 MB; who has not come for long is asked for again.
+	signInCacheSize = 50_000
 	// cookiesMax bounds the sign-ins of one browser that are looked at.
 	cookiesMax = 100
-	// cookieLife is the longest that browsers allow: when a sign-in ends, its cell decides.
-	cookieLife = 400 * 24 * time.Hour
+	// cookieTTL is the longest that browsers allow: when a sign-in ends, its cell decides.
+	cookieTTL = 400 * 24 * time.Hour
 )
 
-// signIns are the sign-ins that an edge has heard of, by what was shown for them.
-type signIns struct {
+// signInCache are the sign-ins that an edge has heard of, by what was shown for them.
+type signInCache struct {
 	mu         sync.Mutex
-	young, old map[[sha256.Size]byte]knownSignIn
+	young, old map[[sha256.Size]byte]cachedSignIn
 }
 
-type knownSignIn struct {
+type cachedSignIn struct {
 	cellapi.SignIn
 
-	asked time.Time
+	fetchedAt time.Time
 }
 
 func credentialKey(c cellapi.Credential) [sha256.Size]byte { return sha256.Sum256([]byte(c.String())) }
 
-// look gives what is known of a credential that still counts.
-func (s *signIns) look(c cellapi.Credential, now time.Time) (knownSignIn, bool) {
+// get gives what is known of a credential that still counts.
+func (s *signInCache) get(c cellapi.Credential, now time.Time) (cachedSignIn, bool) {
 	k := credentialKey(c)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	is, ok := s.young[k]
+	entry, ok := s.young[k]
 	if !ok {
-		if is, ok = s.old[k]; ok {
-			s.put(k, is)
+		if entry, ok = s.old[k]; ok {
+			s.putLocked(k, entry)
 		}
 	}
-	return is, ok && now.Before(is.Until.Time()) && now.Sub(is.asked) < knownMost
+	return entry, ok && now.Before(entry.Until.Time()) && now.Sub(entry.fetchedAt) < signInStaleTTL
 }
 
-func (s *signIns) keep(c cellapi.Credential, is cellapi.SignIn, asked time.Time) {
-	is.Secret = ""
+func (s *signInCache) put(c cellapi.Credential, signIn cellapi.SignIn, fetchedAt time.Time) {
+	signIn.Secret = ""
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.put(credentialKey(c), knownSignIn{is, asked})
+	s.putLocked(credentialKey(c), cachedSignIn{signIn, fetchedAt})
 }
 
-// put has the caller hold mu.
-func (s *signIns) put(k [sha256.Size]byte, is knownSignIn) {
-	if s.young == nil || len(s.young) >= knownMax/2 {
-		s.young, s.old = map[[sha256.Size]byte]knownSignIn{}, s.young
+// putLocked has the caller hold mu.
+func (s *signInCache) putLocked(k [sha256.Size]byte, entry cachedSignIn) {
+	if s.young == nil || len(s.young) >= signInCacheSize/2 {
+		s.young, s.old = map[[sha256.Size]byte]cachedSignIn{}, s.young
 	}
-	s.young[k] = is
+	s.young[k] = entry
 }
 
-func (s *signIns) forget(c cellapi.Credential) {
+func (s *signInCache) evict(c cellapi.Credential) {
 	k := credentialKey(c)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -87,27 +87,27 @@ func (s *signIns) forget(c cellapi.Credential) {
 	delete(s.old, k)
 }
 
-// signIn is the sign-in for which a request shows a credential.
-func (e *Edge) signIn(r *http.Request, c cellapi.Credential) (cellapi.SignIn, error) {
+// lookupSignIn is the sign-in for which a request shows a credential.
+func (e *Edge) lookupSignIn(r *http.Request, c cellapi.Credential) (cellapi.SignIn, error) {
 	now := time.Now()
-	known, ok := e.signIns.look(c, now)
-	if ok && now.Sub(known.asked) < knownFor {
-		return known.SignIn, nil
+	cached, ok := e.signIns.get(c, now)
+	if ok && now.Sub(cached.fetchedAt) < signInCacheTTL {
+		return cached.SignIn, nil
 	}
-	if err := e.wrongs.spent(e.from(r), now); err != nil {
+	if err := e.authLimiter.check(e.clientIP(r), now); err != nil {
 		return cellapi.SignIn{}, err
 	}
-	is, err := askCell[cellapi.SignIn](r.Context(), e, c.Workspace, cellapi.PathSignInBy, c)
+	signIn, err := callCell[cellapi.SignIn](r.Context(), e, c.Workspace, cellapi.PathSignInBy, c)
 	e.metrics.signIns.WithLabelValues(outcome(err)).Inc()
 	switch {
 	case err == nil:
-		e.signIns.keep(c, is, now)
-		return is, nil
+		e.signIns.put(c, signIn, now)
+		return signIn, nil
 	case problem.Is(err, problem.Unauthentic), problem.Is(err, problem.Denied):
-		e.signIns.forget(c)
+		e.signIns.evict(c)
 		return cellapi.SignIn{}, err
 	case ok: // the cell can't be asked: whoever was in goes on
-		return known.SignIn, nil
+		return cached.SignIn, nil
 	default:
 		return cellapi.SignIn{}, err
 	}
@@ -120,8 +120,8 @@ func outcome(err error) string {
 	return string(problem.KindOf(err))
 }
 
-// askCell asks a workspace's cell in nobody's name.
-func askCell[T any](ctx context.Context, e *Edge, ws topology.WorkspaceID, path string, in any) (out T, err error) {
+// callCell asks a workspace's cell in nobody's name.
+func callCell[T any](ctx context.Context, e *Edge, ws topology.WorkspaceID, path string, in any) (out T, err error) {
 	if _, ok := e.routes.Route(ws); !ok && e.routes.Connected() {
 		return out, errNoWorkspace()
 	}
@@ -131,10 +131,10 @@ func askCell[T any](ctx context.Context, e *Edge, ws topology.WorkspaceID, path 
 	}
 	header := http.Header{}
 	header.Set(cellapi.HeaderWorkspace, string(ws))
-	ctx, cancel := context.WithTimeout(ctx, requestMax)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	// Each of these questions may be asked twice.
-	res, err := e.cells.send(ctx, ask{workspace: ws, method: http.MethodPost, uri: path, header: header, body: body, again: true})
+	res, err := e.cells.send(ctx, cellRequest{workspace: ws, method: http.MethodPost, uri: path, header: header, body: body, idempotent: true})
 	if err != nil {
 		return out, err
 	}
@@ -158,8 +158,8 @@ func errNoWorkspace() error {
 }
 
 // claimsOf is what a sign-in allows, as a token would say it.
-func claimsOf(is cellapi.SignIn, expires time.Time) token.Claims {
-	s := is.Session
+func claimsOf(signIn cellapi.SignIn, expires time.Time) token.Claims {
+	s := signIn.Session
 	c := token.Claims{
 		User: s.User.ID, Workspace: s.Workspace.ID, Role: token.RoleMember, Issued: s.CreatedTS.Time(), Expires: expires, ID: s.ID, Plain: true,
 	}
@@ -169,12 +169,12 @@ func claimsOf(is cellapi.SignIn, expires time.Time) token.Claims {
 	return c
 }
 
-// shown is the credential of a browser's request: a key as bearer, or the cookie of the session that a header
+// sessionCredential is the credential of a browser's request: a key as bearer, or the cookie of the session that a header
 // names. Only pages of ours can set that header, so that nobody else's can have a browser do anything.
-func (e *Edge) shown(r *http.Request) (c cellapi.Credential, is bool, err error) {
-	if word := bearer(r); word != "" {
-		c, ok := cellapi.ReadKey(word)
-		if !ok && cellapi.IsKey(word) {
+func (e *Edge) sessionCredential(r *http.Request) (c cellapi.Credential, present bool, err error) {
+	if raw := bearer(r); raw != "" {
+		c, ok := cellapi.ReadKey(raw)
+		if !ok && cellapi.IsKey(raw) {
 			err = problem.New(problem.Unauthentic, "the key is malformed")
 		}
 		return c, ok || err != nil, err
@@ -183,13 +183,13 @@ func (e *Edge) shown(r *http.Request) (c cellapi.Credential, is bool, err error)
 	if id == "" {
 		return c, false, nil
 	}
-	c, err = e.cookie(r, id)
+	c, err = e.cookieCredential(r, id)
 	return c, true, err
 }
 
-// cookie is the credential of a session whose cookie came along.
-func (e *Edge) cookie(r *http.Request, session string) (cellapi.Credential, error) {
-	if err := e.ours(r); err != nil {
+// cookieCredential is the credential of a session whose cookie came along.
+func (e *Edge) cookieCredential(r *http.Request, session string) (cellapi.Credential, error) {
+	if err := e.checkOrigin(r); err != nil {
 		return cellapi.Credential{}, err
 	}
 	for _, c := range credentials(r) {
@@ -200,9 +200,9 @@ func (e *Edge) cookie(r *http.Request, session string) (cellapi.Credential, erro
 	return cellapi.Credential{}, problem.New(problem.Unauthentic, "no cookie of session %.40q came along; sign in again", session)
 }
 
-// ours refuses pages of others. A browser names where a page is from, whatever that page wants.
-func (e *Edge) ours(r *http.Request) error {
-	if o := r.Header.Get("Origin"); o != "" && !e.allowed(o, r) {
+// checkOrigin refuses pages of others. A browser names where a page is from, whatever that page wants.
+func (e *Edge) checkOrigin(r *http.Request) error {
+	if o := r.Header.Get("Origin"); o != "" && !e.originAllowed(o, r) {
 		return problem.New(problem.Denied, "pages of %q may not use sessions here; the operator can allow the origin", o)
 	}
 	return nil
@@ -210,15 +210,15 @@ func (e *Edge) ours(r *http.Request) error {
 
 const cookiePrefix = "parley-"
 
-// secure reports whether clients reach the edge by https, maybe by way of a load balancer.
-func (e *Edge) secure(r *http.Request) bool {
+// isHTTPS reports whether clients reach the edge by https, maybe by way of a load balancer.
+func (e *Edge) isHTTPS(r *http.Request) bool {
 	return r.TLS != nil || strings.HasPrefix(e.cfg.PublicURL, "https://")
 }
 
 // newCookie is the cookie of one person of one workspace: others of the same browser stay beside it.
 func (e *Edge) newCookie(r *http.Request, ws topology.WorkspaceID, u topology.UserID) *http.Cookie {
 	sum := sha256.Sum256([]byte(string(ws) + "." + string(u)))
-	c := &http.Cookie{Name: cookiePrefix + hex.EncodeToString(sum[:8]), Path: "/", HttpOnly: true, SameSite: http.SameSiteLaxMode, Secure: e.secure(r)} //nolint:gosec // Secure wherever there is TLS
+	c := &http.Cookie{Name: cookiePrefix + hex.EncodeToString(sum[:8]), Path: "/", HttpOnly: true, SameSite: http.SameSiteLaxMode, Secure: e.isHTTPS(r)} //nolint:gosec // Secure wherever there is TLS
 	if c.Secure {
 		c.Name = "__Host-" + c.Name // browsers take it from this very host alone
 	}
@@ -239,12 +239,12 @@ func credentials(r *http.Request) (out []cellapi.Credential) {
 }
 
 // readLink reads a body that has a link.
-func readLink(w http.ResponseWriter, r *http.Request, into any, link *string) (ws topology.WorkspaceID, secret string, err error) {
+func readLink(w http.ResponseWriter, r *http.Request, dst any, link *string) (ws topology.WorkspaceID, secret string, err error) {
 	body, err := readBody(w, r)
 	if err != nil {
 		return "", "", err
 	}
-	if err := json.Unmarshal(body, into); err != nil {
+	if err := json.Unmarshal(body, dst); err != nil {
 		return "", "", problem.Wrap(err, problem.Invalid, `the body must be JSON like {"link":"…"}`)
 	}
 	ws, secret, ok := cellapi.ReadLink(*link)
@@ -254,9 +254,9 @@ func readLink(w http.ResponseWriter, r *http.Request, into any, link *string) (w
 	return ws, secret, nil
 }
 
-// answerTo writes what a handler says. Whoever guesses links is slowed down as with tokens.
-func (e *Edge) answerTo(w http.ResponseWriter, r *http.Request, status int, do func() (any, error)) {
-	err := e.wrongs.take(e.from(r), time.Now())
+// serveRateLimited writes what a handler says. Whoever guesses links is slowed down as with tokens.
+func (e *Edge) serveRateLimited(w http.ResponseWriter, r *http.Request, status int, do func() (any, error)) {
+	err := e.authLimiter.consume(e.clientIP(r), time.Now())
 	var v any
 	if err == nil {
 		v, err = do()
@@ -268,21 +268,21 @@ func (e *Edge) answerTo(w http.ResponseWriter, r *http.Request, status int, do f
 	writeJSON(w, status, v)
 }
 
-func (e *Edge) lookAtLink(w http.ResponseWriter, r *http.Request) {
-	e.answerTo(w, r, http.StatusOK, func() (any, error) {
+func (e *Edge) previewLink(w http.ResponseWriter, r *http.Request) {
+	e.serveRateLimited(w, r, http.StatusOK, func() (any, error) {
 		var in chat.LinkLookRequest
 		ws, secret, err := readLink(w, r, &in, &in.Link)
 		if err != nil {
 			return nil, err
 		}
-		return askCell[chat.LinkLook](r.Context(), e, ws, cellapi.PathLinkLook, cellapi.LinkSecret{Secret: secret})
+		return callCell[chat.LinkLook](r.Context(), e, ws, cellapi.PathLinkLook, cellapi.LinkSecret{Secret: secret})
 	})
 }
 
-// beginSession uses a link up for a cookie. A page of somebody else must not sign people in as whom it likes.
-func (e *Edge) beginSession(w http.ResponseWriter, r *http.Request) {
-	e.answerTo(w, r, http.StatusCreated, func() (any, error) {
-		if err := e.ours(r); err != nil {
+// createSession uses a link up for a cookie. A page of somebody else must not sign people in as whom it likes.
+func (e *Edge) createSession(w http.ResponseWriter, r *http.Request) {
+	e.serveRateLimited(w, r, http.StatusCreated, func() (any, error) {
+		if err := e.checkOrigin(r); err != nil {
 			return nil, err
 		}
 		var in chat.SessionRequest
@@ -290,63 +290,63 @@ func (e *Edge) beginSession(w http.ResponseWriter, r *http.Request) {
 		if err != nil {
 			return nil, err
 		}
-		key := r.Header.Get(headerKey)
+		key := r.Header.Get(headerIdempotencyKey)
 		if key == "" {
 			key = rand.Text()
 		}
-		is, err := askCell[cellapi.SignIn](r.Context(), e, ws, cellapi.PathSignIn, cellapi.SignInOrder{Link: secret, Key: key, Device: in.Device})
+		signIn, err := callCell[cellapi.SignIn](r.Context(), e, ws, cellapi.PathSignIn, cellapi.SignInOrder{Link: secret, Key: key, Device: in.Device})
 		if err != nil {
 			return nil, err
 		}
-		c := cellapi.Credential{Workspace: ws, Session: is.Session.ID, Secret: is.Secret}
-		cookie := e.newCookie(r, ws, is.Session.User.ID) //nolint:gosec // as there
-		if was, err := r.Cookie(cookie.Name); err == nil {
-			e.replace(r, was.Value, c)
+		c := cellapi.Credential{Workspace: ws, Session: signIn.Session.ID, Secret: signIn.Secret}
+		cookie := e.newCookie(r, ws, signIn.Session.User.ID) //nolint:gosec // as there
+		if previous, err := r.Cookie(cookie.Name); err == nil {
+			e.revokeReplaced(r, previous.Value, c)
 		}
-		cookie.Value, cookie.MaxAge = c.String(), int(cookieLife.Seconds())
+		cookie.Value, cookie.MaxAge = c.String(), int(cookieTTL.Seconds())
 		http.SetCookie(w, cookie)
-		e.signIns.keep(c, is, time.Now())
-		is.Session.Here = true
-		return is.Session, nil
+		e.signIns.put(c, signIn, time.Now())
+		signIn.Session.Here = true
+		return signIn.Session, nil
 	})
 }
 
-// replace ends the session whose cookie gives way to another one of the same person. If that can't be
+// revokeReplaced ends the session whose cookie gives way to another one of the same person. If that can't be
 // done now, it ends by its time, or in the list of sessions.
-func (e *Edge) replace(r *http.Request, was string, by cellapi.Credential) {
-	old, ok := cellapi.ReadCredential(was)
-	if !ok || old.Session == by.Session {
+func (e *Edge) revokeReplaced(r *http.Request, oldCookie string, replacement cellapi.Credential) {
+	old, ok := cellapi.ReadCredential(oldCookie)
+	if !ok || old.Session == replacement.Session {
 		return
 	}
-	is, err := e.signIn(r, old)
+	signIn, err := e.lookupSignIn(r, old)
 	if err != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), requestMax)
+	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
 	defer cancel()
-	res, err := e.cells.send(ctx, ask{
-		workspace: old.Workspace, user: is.Session.User.ID, method: http.MethodDelete, uri: apiPrefix + "sessions/" + old.Session,
-		header: vouched(claimsOf(is, is.Until.Time())), again: true,
+	res, err := e.cells.send(ctx, cellRequest{
+		workspace: old.Workspace, user: signIn.Session.User.ID, method: http.MethodDelete, uri: apiPrefix + "sessions/" + old.Session,
+		header: identityHeaders(claimsOf(signIn, signIn.Until.Time())), idempotent: true,
 	})
-	e.signIns.forget(old)
+	e.signIns.evict(old)
 	if err == nil {
 		_ = res.Body.Close() // as it is said above
 	}
 }
 
-// sessions lists those whose cookies came along; with ?all=1, or for a bearer, the person's cell answers.
-func (e *Edge) sessions(w http.ResponseWriter, r *http.Request) {
+// listSessions lists those whose cookies came along; with ?all=1, or for a bearer, the person's cell answers.
+func (e *Edge) listSessions(w http.ResponseWriter, r *http.Request) {
 	if bearer(r) != "" || r.URL.Query().Has("all") {
 		e.proxy(w, r)
 		return
 	}
-	if err := e.ours(r); err != nil {
+	if err := e.checkOrigin(r); err != nil {
 		problem.Write(w, err)
 		return
 	}
 	cs := credentials(r)
 	found := make([]*chat.Session, len(cs))
-	over := make([]bool, len(cs))
+	invalid := make([]bool, len(cs))
 	var g errgroup.Group
 	g.SetLimit(8)
 	for i, c := range cs {
@@ -354,15 +354,15 @@ func (e *Edge) sessions(w http.ResponseWriter, r *http.Request) {
 			if route, ok := e.routes.Route(c.Workspace); !ok && e.routes.Connected() {
 				return nil // of another Parley on this host
 			} else if ok && route.Cell == regions.Nowhere {
-				over[i] = true
+				invalid[i] = true
 				return nil
 			}
-			is, err := e.signIn(r, c)
+			signIn, err := e.lookupSignIn(r, c)
 			switch {
 			case err == nil:
-				found[i] = &is.Session
+				found[i] = &signIn.Session
 			case problem.Is(err, problem.Unauthentic):
-				over[i] = true
+				invalid[i] = true
 			default: // not known now: who takes it for signed out would have people sign in again
 				found[i] = &chat.Session{ID: c.Session, Workspace: chat.SessionWorkspace{ID: c.Workspace}, Away: true}
 			}
@@ -372,8 +372,8 @@ func (e *Edge) sessions(w http.ResponseWriter, r *http.Request) {
 	_ = g.Wait() // none fails
 	out := chat.SessionsResponse{Sessions: []chat.Session{}}
 	for i, s := range found {
-		if over[i] {
-			dropCookie(w, r, cs[i], e.secure(r))
+		if invalid[i] {
+			dropCookie(w, r, cs[i], e.isHTTPS(r))
 		}
 		if s != nil {
 			s.Here = true
@@ -394,8 +394,8 @@ func dropCookie(w http.ResponseWriter, r *http.Request, c cellapi.Credential, se
 
 // endSession has the cell end a session, and the browser forget its cookie, if it is one of its own.
 func (e *Edge) endSession(w http.ResponseWriter, r *http.Request) {
-	err := e.forward(w, r, func(res answer) {
-		e.forgetHere(w, r, res.StatusCode)
+	err := e.forward(w, r, func(res cellResponse) {
+		e.clearSessionCookie(w, r, res.StatusCode)
 		relay(w, res)
 	})
 	if err != nil {
@@ -403,37 +403,37 @@ func (e *Edge) endSession(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// forgetHere takes out the cookie of a session that was ended, or had ended before.
-func (e *Edge) forgetHere(w http.ResponseWriter, r *http.Request, status int) {
+// clearSessionCookie takes out the cookie of a session that was ended, or had ended before.
+func (e *Edge) clearSessionCookie(w http.ResponseWriter, r *http.Request, status int) {
 	own := r.Header.Get(cellapi.HeaderSession) == r.PathValue("id") // else it may be another person's
 	if status != http.StatusNoContent && (!own || status != http.StatusNotFound && status != http.StatusUnauthorized) {
 		return
 	}
 	for _, c := range credentials(r) {
 		if c.Session == r.PathValue("id") {
-			e.signIns.forget(c)
-			dropCookie(w, r, c, e.secure(r))
+			e.signIns.evict(c)
+			dropCookie(w, r, c, e.isHTTPS(r))
 		}
 	}
 }
 
-// bySignIn is claims for who shows a cookie or a key.
-func (e *Edge) bySignIn(r *http.Request, c cellapi.Credential) (token.Claims, error) {
-	is, err := e.signIn(r, c)
+// sessionClaims is claims for who shows a cookie or a key.
+func (e *Edge) sessionClaims(r *http.Request, c cellapi.Credential) (token.Claims, error) {
+	signIn, err := e.lookupSignIn(r, c)
 	if err != nil {
 		return token.Claims{}, err
 	}
-	return claimsOf(is, is.Session.ExpiresTS.Time()), nil
+	return claimsOf(signIn, signIn.Session.ExpiresTS.Time()), nil
 }
 
-// ended says why a hello is not for a socket whose sign-in has ended, which a cell can't know.
-func ended(c token.Claims, over string) error {
-	if id := c.SignIn(); id != "" && strings.Contains(" "+over+" ", " "+id+" ") {
-		return errEnded()
+// checkSignInRevoked says why a hello is not for a socket whose sign-in has ended, which a cell can't know.
+func checkSignInRevoked(c token.Claims, revoked string) error {
+	if id := c.SignIn(); id != "" && strings.Contains(" "+revoked+" ", " "+id+" ") {
+		return errSessionRevoked()
 	}
 	return nil
 }
 
-func errEnded() error {
+func errSessionRevoked() error {
 	return problem.New(problem.Unauthentic, "this sign-in has ended; sign in again")
 }

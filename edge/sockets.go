@@ -29,23 +29,23 @@ type sockets struct {
 	upgrader websocket.Upgrader
 	buffers  sync.Pool // *[]byte of joinBytes
 	poller   poller
-	work     sync.WaitGroup // sessions, and who reads them
+	readers  sync.WaitGroup // sessions, and who reads them
 	next     atomic.Uint64
 
-	gate    sync.RWMutex // of what follows: nobody begins to write once over is set
-	writers sync.WaitGroup
-	over    bool
+	writersMu      sync.RWMutex // of what follows: nobody begins to write once over is set
+	writers        sync.WaitGroup
+	writersStopped bool
 
-	mu     sync.Mutex
-	all    map[*session]struct{}
-	of     map[personKey]int // sockets by person
-	closed bool
-	gone   chan struct{} // holds one: a socket has left
+	mu      sync.Mutex
+	all     map[*session]struct{}
+	perUser map[userKey]int // sockets by person
+	closed  bool
+	removed chan struct{} // holds one: a socket has left
 }
 
 func newSockets(cfg Config, p *pool, v *token.Verifier, m *metrics, log *slog.Logger) *sockets {
 	return &sockets{
-		cfg: cfg, pool: p, verifier: v, metrics: m, log: log, all: map[*session]struct{}{}, of: map[personKey]int{}, gone: make(chan struct{}, 1),
+		cfg: cfg, pool: p, verifier: v, metrics: m, log: log, all: map[*session]struct{}{}, perUser: map[userKey]int{}, removed: make(chan struct{}, 1),
 		upgrader: websocket.Upgrader{
 			// Read buffers are lent: a size here would make one per socket.
 			WriteBufferSize: 1 << 10, WriteBufferPool: &sync.Pool{}, HandshakeTimeout: 5 * time.Second,
@@ -58,9 +58,9 @@ func newSockets(cfg Config, p *pool, v *token.Verifier, m *metrics, log *slog.Lo
 func (k *sockets) accept(w http.ResponseWriter, r *http.Request, c token.Claims, resume bool) error {
 	k.mu.Lock()
 	full := k.closed || len(k.all) >= k.cfg.SocketsMax
-	own := k.of[personKey{c.Workspace, c.User}]
+	userSockets := k.perUser[userKey{c.Workspace, c.User}]
 	k.mu.Unlock()
-	if own >= socketsPerPerson {
+	if userSockets >= socketsPerUser {
 		return &problem.Error{Kind: problem.Exhausted, Msg: "this person has too many sockets at this edge", RetryAfter: time.Minute}
 	}
 	if full {
@@ -73,66 +73,66 @@ func (k *sockets) accept(w http.ResponseWriter, r *http.Request, c token.Claims,
 	now := time.Now()
 	c.ID = c.SignIn() // a token's is of no use from here on
 	s := &session{
-		number: k.next.Add(1), claims: c, ws: ws, conn: conn, raw: conn.Conn, br: br, owner: k, resume: resume, homeless: now,
+		number: k.next.Add(1), claims: c, ws: ws, conn: conn, raw: conn.Conn, br: br, owner: k, resume: resume, detachedSince: now,
 		bucket: bucket{perS: k.cfg.FramesPerS, burst: float64(k.cfg.FramesBurst), tokens: float64(k.cfg.FramesBurst), at: now},
 	}
-	s.out = queue{conn: s.raw, direct: newDirect(s.raw), writeMax: writeMax, gated: true, bytesMax: k.cfg.QueueBytesMax, framesMax: queueFramesMax}
-	s.out.waiting = s.out.one[:0]
-	s.alive()
-	s.pinged.Store(now.UnixNano())
-	if !k.begin(s) {
+	s.out = sendQueue{conn: s.raw, direct: newDirectWriter(s.raw), writeTimeout: writeTimeout, gated: true, bytesMax: k.cfg.QueueBytesMax, framesMax: queueFramesMax}
+	s.out.frames = s.out.inline[:0]
+	s.markAlive()
+	s.lastPing.Store(now.UnixNano())
+	if !k.add(s) {
 		_ = ws.Close() // the edge stops
 		return nil
 	}
 	k.metrics.sockets.Inc()
-	k.pool.home(s)
+	k.pool.assign(s)
 	return nil
 }
 
 // upgrade has gorilla do it, with a reader whose buffer is lent.
-func (k *sockets) upgrade(w http.ResponseWriter, r *http.Request) (*websocket.Conn, *upgraded, *bufio.Reader, error) {
+func (k *sockets) upgrade(w http.ResponseWriter, r *http.Request) (*websocket.Conn, *upgradedConn, *bufio.Reader, error) {
 	br := &bufio.Reader{}
-	in := k.poller.intakes.get(nil)
-	in.lend(br)
-	u := &upgrading{ResponseWriter: w, br: br}
+	in := k.poller.buffers.get(nil)
+	in.attach(br)
+	u := &upgradeWriter{ResponseWriter: w, br: br}
 	ws, err := k.upgrader.Upgrade(u, r, nil)
-	in.takeBack(br)
-	k.poller.intakes.put(in)
+	in.detach(br)
+	k.poller.buffers.put(in)
 	if err == nil {
-		u.conn.done = true
+		u.conn.handshakeDone = true
 	}
 	return ws, u.conn, br, err
 }
 
-// begin has a session read, unless all sockets are closed.
-func (k *sockets) begin(s *session) bool {
+// add has a session read, unless all sockets are closed.
+func (k *sockets) add(s *session) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.closed {
 		return false
 	}
 	k.all[s] = struct{}{}
-	k.of[personKey{s.claims.Workspace, s.claims.User}]++
-	if s.out.direct != nil && k.poller.seat(s) {
-		k.work.Add(1)
+	k.perUser[userKey{s.claims.Workspace, s.claims.User}]++
+	if s.out.direct != nil && k.poller.register(s) {
+		k.readers.Add(1)
 		s.prepareRead()
-		in := k.poller.intakes.get(s.out.direct.conn)
-		in.lend(s.br)
+		in := k.poller.buffers.get(s.out.direct.conn)
+		in.attach(s.br)
 		s.park(in, true)
 		return true
 	}
 	s.br.Reset(s.raw)
-	k.work.Go(s.read) // a fresh goroutine: the request's has a grown stack
+	k.readers.Go(s.readLoop) // a fresh goroutine: the request's has a grown stack
 	return true
 }
 
-// leave ends a session at its gateway; its socket may live a little longer.
-func (k *sockets) leave(s *session) {
+// release ends a session at its gateway; its socket may live a little longer.
+func (k *sockets) release(s *session) {
 	s.mu.Lock()
 	s.closed = true
 	a := s.att
-	k.pool.unanswered.Add(-int64(len(s.held)))
-	s.held = nil
+	k.pool.inFlight.Add(-int64(len(s.pending)))
+	s.pending = nil
 	s.mu.Unlock()
 	if a != nil {
 		k.pool.detach(a, true)
@@ -141,23 +141,23 @@ func (k *sockets) leave(s *session) {
 
 // remove is the end of a socket, called once by its reader.
 func (k *sockets) remove(s *session) {
-	k.leave(s)
-	s.out.end(true, time.Nanosecond) // wakes nobody: the socket is closed next
-	_ = s.raw.Close()                // nothing depends on it any more
+	k.release(s)
+	s.out.close(true, time.Nanosecond) // wakes nobody: the socket is closed next
+	_ = s.raw.Close()                  // nothing depends on it any more
 	k.mu.Lock()
 	delete(k.all, s)
-	who := personKey{s.claims.Workspace, s.claims.User}
-	if k.of[who]--; k.of[who] <= 0 {
-		delete(k.of, who)
+	key := userKey{s.claims.Workspace, s.claims.User}
+	if k.perUser[key]--; k.perUser[key] <= 0 {
+		delete(k.perUser, key)
 	}
 	k.mu.Unlock()
 	if s.loop != nil {
-		s.loop.leave(s)
-		k.work.Done()
+		s.loop.unregister(s)
+		k.readers.Done()
 	}
 	k.metrics.sockets.Dec()
 	select {
-	case k.gone <- struct{}{}:
+	case k.removed <- struct{}{}:
 	default:
 	}
 }
@@ -172,13 +172,13 @@ func (k *sockets) list() []*session {
 	return ss
 }
 
-// sweepEvery is how often deadlines of sockets are looked at: one pass in place
+// sweepInterval is how often deadlines of sockets are looked at: one pass in place
 // of timers per socket.
-const sweepEvery = 250 * time.Millisecond
+const sweepInterval = 250 * time.Millisecond
 
-// lookTurns is in how many sweeps each socket's workspace and key are looked up once: a cell
+// revalidateSweeps is in how many sweeps each socket's workspace and key are looked up once: a cell
 // says itself that a workspace was deleted, unless it has not heard of it, and keys go seldom.
-const lookTurns = 8
+const revalidateSweeps = 8
 
 // run flushes sockets and looks after deadlines until ctx ends.
 func (k *sockets) run(ctx context.Context) {
@@ -187,79 +187,79 @@ func (k *sockets) run(ctx context.Context) {
 	for i := range k.pool.flushers.loops {
 		loops.Go(func() { k.pool.flushers.loops[i].run(ctx) })
 	}
-	tick := time.NewTicker(sweepEvery)
+	tick := time.NewTicker(sweepInterval)
 	defer tick.Stop()
-	for turn := uint64(0); ; turn++ {
+	for round := uint64(0); ; round++ {
 		select {
 		case <-ctx.Done():
 			return
 		case now := <-tick.C:
 			for _, s := range k.list() {
 				k.sweep(s, now)
-				if s.number%lookTurns != turn%lookTurns {
+				if s.number%revalidateSweeps != round%revalidateSweeps {
 					continue
 				}
 				switch {
 				case k.pool.routes.deleted(s.claims.Workspace):
-					s.endDeleted()
+					s.closeDeleted()
 				case s.claims.Key != "" && !k.verifier.Knows(s.claims.Key):
-					s.end(closeToken, "the token's key was dropped", errorEvent("", problem.New(problem.Unauthentic, "the token was revoked; get a new one")))
+					s.close(closeToken, "the token's key was dropped", errorEvent("", problem.New(problem.Unauthentic, "the token was revoked; get a new one")))
 				}
 			}
-			k.metrics.homeless.Set(float64(k.metrics.waits.swept(now)))
+			k.metrics.detached.Set(float64(k.metrics.pauses.finishSweep(now)))
 		}
 	}
 }
 
 func (k *sockets) sweep(s *session, now time.Time) {
-	s.expireHeld(now)
-	silent := now.Sub(time.Unix(0, s.heard.Load()))
+	s.expirePending(now)
+	silent := now.Sub(time.Unix(0, s.lastSeen.Load()))
 	s.mu.Lock()
-	closed, greeted, resumed := s.closed, s.greeted, s.resumed
-	var alone, asked time.Duration // since when it waits for a gateway, and for an answer
-	if !s.homeless.IsZero() {
-		alone = now.Sub(s.homeless)
+	closed, helloAt, resumed := s.closed, s.helloAt, s.resumed
+	var gatewayWait, responseWait time.Duration // since when it waits for a gateway, and for an answer
+	if !s.detachedSince.IsZero() {
+		gatewayWait = now.Sub(s.detachedSince)
 	}
-	if len(s.held) > 0 {
-		asked = k.cfg.HoldMax - s.held[0].deadline.Sub(now)
+	if len(s.pending) > 0 {
+		responseWait = k.cfg.HoldMax - s.pending[0].deadline.Sub(now)
 	}
 	s.mu.Unlock()
-	if max(alone, asked) >= waitMin && !closed {
-		k.metrics.waits.look(s.claims.Workspace, alone, asked, now)
+	if max(gatewayWait, responseWait) >= minPause && !closed {
+		k.metrics.pauses.observeSocket(s.claims.Workspace, gatewayWait, responseWait, now)
 	}
-	leaveAt, cutAt := s.leaveAt.Load(), s.cutAt.Load()
+	drainAt, abortAt := s.drainDeadline.Load(), s.abortDeadline.Load()
 	switch {
-	case cutAt > 0 && now.UnixNano() > cutAt:
-		s.cut()
+	case abortAt > 0 && now.UnixNano() > abortAt:
+		s.abort()
 	case closed:
-	case leaveAt > 0 && now.UnixNano() > leaveAt:
-		s.end(closeGoingAway, "the edge stops")
+	case drainAt > 0 && now.UnixNano() > drainAt:
+		s.close(closeGoingAway, "the edge stops")
 	case now.After(s.claims.Expires):
-		s.end(closeToken, "the token has expired", errorEvent("", problem.New(problem.Unauthentic, "the token has expired")))
+		s.close(closeToken, "the token has expired", errorEvent("", problem.New(problem.Unauthentic, "the token has expired")))
 	case silent > 3*k.cfg.Heartbeat:
-		s.end(closeResume, "no sign of life")
-	case s.resume && !resumed && !greeted.IsZero() && now.Sub(greeted) > chat.ResumeWait:
+		s.close(closeResume, "no sign of life")
+	case s.resume && !resumed && !helloAt.IsZero() && now.Sub(helloAt) > chat.ResumeWait:
 		err := problem.Field("type", "no resume frame came within %s, though resume=1 announced it", chat.ResumeWait)
-		s.end(closeMisuse, "no resume frame", errorEvent("", err))
-	case alone > k.cfg.HomelessMax:
-		s.end(closeResume, "the workspace's cell can't be reached", errorEvent("", problem.New(problem.Unavailable, "the workspace's cell can't be reached")))
-	case silent > k.cfg.Heartbeat && now.UnixNano()-s.pinged.Load() > int64(k.cfg.Heartbeat):
-		s.pinged.Store(now.UnixNano())
-		if !greeted.IsZero() { // before its hello a socket gets nothing
-			s.sendFrame(framed(opPing, nil))
+		s.close(closeMisuse, "no resume frame", errorEvent("", err))
+	case gatewayWait > k.cfg.HomelessMax:
+		s.close(closeResume, "the workspace's cell can't be reached", errorEvent("", problem.New(problem.Unavailable, "the workspace's cell can't be reached")))
+	case silent > k.cfg.Heartbeat && now.UnixNano()-s.lastPing.Load() > int64(k.cfg.Heartbeat):
+		s.lastPing.Store(now.UnixNano())
+		if !helloAt.IsZero() { // before its hello a socket gets nothing
+			s.sendFrame(wsFrame(opPing, nil))
 		}
 	}
 }
 
-// leaveGrace is how long after its time a client that was asked to leave is closed.
-const leaveGrace = time.Second
+// goawayGrace is how long after its time a client that was asked to leave is closed.
+const goawayGrace = time.Second
 
 // drain asks all sockets to leave at random times within spread, and waits.
 func (k *sockets) drain(ctx context.Context, spread time.Duration) error {
 	start := time.Now()
 	for _, s := range k.list() {
 		after := time.Duration(rand.Int64N(int64(spread) + 1))
-		s.leaveAt.Store(start.Add(after + leaveGrace).UnixNano())
+		s.drainDeadline.Store(start.Add(after + goawayGrace).UnixNano())
 		s.send(chat.GoawayEvent{Type: chat.TypeGoaway, Reason: "draining", AfterMS: after.Milliseconds()})
 	}
 	for {
@@ -270,7 +270,7 @@ func (k *sockets) drain(ctx context.Context, spread time.Duration) error {
 			return nil
 		}
 		select {
-		case <-k.gone:
+		case <-k.removed:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -278,32 +278,32 @@ func (k *sockets) drain(ctx context.Context, spread time.Duration) error {
 }
 
 // closeAll ends what is left, and waits for readers and writers.
-func (k *sockets) closeAll(code uint16, reason string, within time.Duration) {
+func (k *sockets) closeAll(code uint16, reason string, timeout time.Duration) {
 	k.mu.Lock()
 	k.closed = true
 	k.mu.Unlock()
 	for _, s := range k.list() {
-		s.end(code, reason)
+		s.close(code, reason)
 	}
-	cut := time.AfterFunc(min(within, stopMax), func() {
+	abortTimer := time.AfterFunc(min(timeout, shutdownTimeout), func() {
 		for _, s := range k.list() {
-			s.cut() // would not go
+			s.abort() // would not go
 		}
 	})
-	defer cut.Stop()
-	k.work.Wait()
-	k.gate.Lock()
-	k.over = true
-	k.gate.Unlock()
+	defer abortTimer.Stop()
+	k.readers.Wait()
+	k.writersMu.Lock()
+	k.writersStopped = true
+	k.writersMu.Unlock()
 	k.writers.Wait()
 	k.poller.stop()
 }
 
-// write runs a socket's writer, unless all sockets are closed.
-func (k *sockets) write(do func()) {
-	k.gate.RLock()
-	defer k.gate.RUnlock()
-	if !k.over {
+// startWriter runs a socket's writer, unless all sockets are closed.
+func (k *sockets) startWriter(do func()) {
+	k.writersMu.RLock()
+	defer k.writersMu.RUnlock()
+	if !k.writersStopped {
 		k.writers.Go(do)
 	}
 }

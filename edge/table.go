@@ -10,37 +10,39 @@ import (
 	"parley/regions"
 )
 
-// table is the routes, with the cells of the config standing in for those whose
+// routeTable is the routes, with the cells of the config standing in for those whose
 // gateways nobody has named yet.
-type table struct {
+type routeTable struct {
 	Routes
 	seeds []CellSeed
-	// learned are the signing keys that a cell told: an edge that starts without
+	// bootstrapKeys are the signing keys that a cell told: an edge that starts without
 	// a table must let people in, too.
-	learned atomic.Pointer[[]token.Key]
+	bootstrapKeys atomic.Pointer[[]token.Key]
 }
 
 // keys are all signing keys that are known.
-func (t *table) keys() []token.Key {
+func (t *routeTable) keys() []token.Key {
 	keys := t.Keys()
-	if more := t.learned.Load(); more != nil {
+	if more := t.bootstrapKeys.Load(); more != nil {
 		keys = append(slices.Clip(keys), *more...)
 	}
 	return keys
 }
 
-// unlearn forgets what a cell told once the region's registry has told all: a key that was dropped
+// dropBootstrapKeys forgets what a cell told once the region's registry has told all: a key that was dropped
 // must not come back by it.
-func (t *table) unlearn() {
+func (t *routeTable) dropBootstrapKeys() {
 	if t.Connected() && len(t.Keys()) > 0 {
-		t.learned.Store(nil)
+		t.bootstrapKeys.Store(nil)
 	}
 }
 
-func newTable(r Routes, seeds []CellSeed) *table { return &table{Routes: r, seeds: seeds} }
+func newRouteTable(r Routes, seeds []CellSeed) *routeTable {
+	return &routeTable{Routes: r, seeds: seeds}
+}
 
 // gateways are the known gateways of a cell, or those of the config.
-func (t *table) gateways(cell topology.CellID) []regions.Gateway {
+func (t *routeTable) gateways(cell topology.CellID) []regions.Gateway {
 	if gs := t.Gateways(cell); len(gs) > 0 {
 		return gs
 	}
@@ -54,13 +56,13 @@ func (t *table) gateways(cell topology.CellID) []regions.Gateway {
 
 // deleted reports whether a workspace is known to have been deleted. One without a
 // route is not: the table may be behind.
-func (t *table) deleted(ws topology.WorkspaceID) bool {
+func (t *routeTable) deleted(ws topology.WorkspaceID) bool {
 	r, ok := t.Route(ws)
 	return ok && r.Cell == regions.Nowhere
 }
 
-// way is a workspace's route, or why there is none to go.
-func (t *table) way(ws topology.WorkspaceID) (topology.Route, error) {
+// resolve is a workspace's route, or why there is none to go.
+func (t *routeTable) resolve(ws topology.WorkspaceID) (topology.Route, error) {
 	r, ok := t.Route(ws)
 	switch {
 	case !ok:
@@ -76,7 +78,7 @@ func (t *table) way(ws topology.WorkspaceID) (topology.Route, error) {
 func errDeleted() error { return problem.New(problem.Denied, "the workspace was deleted") }
 
 // cellIDs are all cells that can be asked something.
-func (t *table) cellIDs() []topology.CellID {
+func (t *routeTable) cellIDs() []topology.CellID {
 	var ids []topology.CellID
 	for _, c := range t.Cells() {
 		ids = append(ids, c.ID)

@@ -22,21 +22,21 @@ import (
 // edge. One without dots is this edge's own, for the time when the cell can't keep it.
 
 // issueTicket makes a word that opens one socket in place of a token.
-func (e *Edge) issueTicket(ctx context.Context, c token.Claims) (word string, err error) {
-	if word, err = e.keepTicket(ctx, c); err != nil || word != "" {
-		return word, err
+func (e *Edge) issueTicket(ctx context.Context, c token.Claims) (ticket string, err error) {
+	if ticket, err = e.storeTicket(ctx, c); err != nil || ticket != "" {
+		return ticket, err
 	}
-	word = rand.Text()
-	return word, e.tickets.Keep(word, c, time.Now())
+	ticket = rand.Text()
+	return ticket, e.tickets.Keep(ticket, c, time.Now())
 }
 
-// keepTicket has a gateway keep a ticket; "" if none can now.
-func (e *Edge) keepTicket(ctx context.Context, c token.Claims) (string, error) {
-	r, err := e.routes.way(c.Workspace)
+// storeTicket has a gateway keep a ticket; "" if none can now.
+func (e *Edge) storeTicket(ctx context.Context, c token.Claims) (string, error) {
+	r, err := e.routes.resolve(c.Workspace)
 	if problem.Is(err, problem.Denied) {
 		return "", err
 	}
-	g, _ := e.cells.choose(r.Cell, c.User, nil)
+	g, _ := e.cells.pickGateway(r.Cell, c.User, nil)
 	if err != nil || g.ID == "" {
 		return "", nil // this edge keeps it
 	}
@@ -44,15 +44,15 @@ func (e *Edge) keepTicket(ctx context.Context, c token.Claims) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	word := string(c.Workspace) + "." + string(g.ID) + "." + rand.Text()
-	res, err := e.cells.try(ctx, g, r.Epoch, ask{method: http.MethodPut, uri: cellapi.PathTicket(url.PathEscape(word)), header: vouched(c), body: body, again: true}, 1)
+	ticket := string(c.Workspace) + "." + string(g.ID) + "." + rand.Text()
+	res, err := e.cells.sendOnce(ctx, g, r.Epoch, cellRequest{method: http.MethodPut, uri: cellapi.PathTicket(url.PathEscape(ticket)), header: identityHeaders(c), body: body, idempotent: true}, 1)
 	if err != nil {
 		return "", nil // as above
 	}
 	defer func() { _ = res.Body.Close() }() // read as far as it counts
 	switch res.StatusCode {
 	case http.StatusNoContent:
-		return word, nil
+		return ticket, nil
 	case http.StatusUnauthorized, http.StatusTooManyRequests:
 		var d problem.Document
 		if err := json.Unmarshal(res.head, &d); err == nil {
@@ -63,12 +63,12 @@ func (e *Edge) keepTicket(ctx context.Context, c token.Claims) (string, error) {
 }
 
 // redeemTicket uses a ticket up, whichever edge it is from.
-func (e *Edge) redeemTicket(ctx context.Context, word string) (c token.Claims, err error) {
-	ws, rest, kept := strings.Cut(word, ".")
-	if !kept {
-		return e.tickets.Redeem(word, time.Now())
+func (e *Edge) redeemTicket(ctx context.Context, ticket string) (c token.Claims, err error) {
+	ws, rest, remote := strings.Cut(ticket, ".")
+	if !remote {
+		return e.tickets.Redeem(ticket, time.Now())
 	}
-	r, err := e.routes.way(topology.WorkspaceID(ws))
+	r, err := e.routes.resolve(topology.WorkspaceID(ws))
 	if err != nil {
 		return c, err
 	}
@@ -78,7 +78,7 @@ func (e *Edge) redeemTicket(ctx context.Context, word string) (c token.Claims, e
 	if i < 0 {
 		return c, token.ErrTicket()
 	}
-	res, err := e.cells.try(ctx, gs[i], r.Epoch, ask{method: http.MethodDelete, uri: cellapi.PathTicket(url.PathEscape(word)), header: http.Header{}}, 1)
+	res, err := e.cells.sendOnce(ctx, gs[i], r.Epoch, cellRequest{method: http.MethodDelete, uri: cellapi.PathTicket(url.PathEscape(ticket)), header: http.Header{}}, 1)
 	if err != nil {
 		return c, problem.Wrap(err, problem.Unavailable, "the ticket can't be looked up now; get another")
 	}
@@ -90,8 +90,8 @@ func (e *Edge) redeemTicket(ctx context.Context, word string) (c token.Claims, e
 	return token.Claims{User: t.User, Workspace: t.Workspace, Role: t.Role, Expires: t.Expires, Issued: t.Issued, Key: t.Key, ID: t.Session}, nil
 }
 
-// vouched are the headers by which a cell knows whom the edge has authenticated.
-func vouched(c token.Claims) http.Header {
+// identityHeaders are the headers by which a cell knows whom the edge has authenticated.
+func identityHeaders(c token.Claims) http.Header {
 	h := http.Header{}
 	h.Set(cellapi.HeaderWorkspace, string(c.Workspace))
 	h.Set(cellapi.HeaderUser, string(c.User))

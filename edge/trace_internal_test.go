@@ -25,8 +25,8 @@ func TestHeld_TellsNoOldGatewayOfTraces(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	h := held{trace: tracer.Post("post", ""), build: func(id topology.SessionID) frame.Frame { return frame.Post{Session: id, Text: "hello"} }}
-	old := &wire{conn: &link.Conn{}} // its handshake chose no traces
+	h := pendingRequest{trace: tracer.Post("post", ""), build: func(id topology.SessionID) frame.Frame { return frame.Post{Session: id, Text: "hello"} }}
+	old := &gatewayLink{conn: &link.Conn{}} // its handshake chose no traces
 	if got, want := h.frame(7, old), (frame.Post{Session: 7, Text: "hello"}); got != want {
 		t.Errorf("an old gateway gets %+v", got)
 	}

@@ -24,16 +24,16 @@ const (
 	closeResume    = 4008 // too slow, or no gateway in time: connect again, resume
 )
 
-// framed is a WebSocket frame with its header.
-func framed(op byte, payload []byte) []byte {
-	return appendFramed(make([]byte, 0, headMax+len(payload)), op, payload)
+// wsFrame is a WebSocket frame with its header.
+func wsFrame(op byte, payload []byte) []byte {
+	return appendWSFrame(make([]byte, 0, headerBytesMax+len(payload)), op, payload)
 }
 
-// headMax is the longest header of a frame.
-const headMax = 10
+// headerBytesMax is the longest header of a frame.
+const headerBytesMax = 10
 
-// appendFramed appends such a frame to b.
-func appendFramed(b []byte, op byte, payload []byte) []byte {
+// appendWSFrame appends such a frame to b.
+func appendWSFrame(b []byte, op byte, payload []byte) []byte {
 	b = append(b, finBit|op)
 	switch n := len(payload); {
 	case n <= controlBytesMax:
@@ -52,5 +52,5 @@ func closeFrame(code uint16, reason string) []byte {
 	if len(reason) > controlBytesMax-2 {
 		reason = reason[:controlBytesMax-2]
 	}
-	return framed(opClose, append(binary.BigEndian.AppendUint16(nil, code), reason...))
+	return wsFrame(opClose, append(binary.BigEndian.AppendUint16(nil, code), reason...))
 }

@@ -14,16 +14,16 @@ import (
 	"parley/regions"
 )
 
-// wire is one incarnation of a link to a gateway: what was said on it counts for
+// gatewayLink is one incarnation of a link to a gateway: what was said on it counts for
 // it alone. It is the link's Handler.
-type wire struct {
-	pool    *pool
-	peer    *peer
-	gateway regions.Gateway
-	began   time.Time
-	drained atomic.Bool   // the gateway said that it stops
-	ready   chan struct{} // closed when what follows is set
-	conn    *link.Conn
+type gatewayLink struct {
+	pool      *pool
+	peer      *peer
+	gateway   regions.Gateway
+	createdAt time.Time
+	drained   atomic.Bool   // the gateway said that it stops
+	ready     chan struct{} // closed when what follows is set
+	conn      *link.Conn
 	// incarnation is the gateway's own word; abandoned: it was the wrong one.
 	incarnation topology.Incarnation
 	abandoned   bool
@@ -35,53 +35,53 @@ type wire struct {
 	dead        bool
 }
 
-// turn collects what one batch of frames leads to, done after it without locks:
+// frameBatch collects what one batch of frames leads to, done after it without locks:
 // sockets are flushed once however many frames they got.
-type turn struct {
-	joined []*group // with frames that their members have not been given yet
+type frameBatch struct {
+	groups []*group // with frames that their members have not been given yet
 	wake   []*session
 	repair []*attachment
-	leave  []*attachment // to another gateway, after a pause
+	retry  []*attachment // to another gateway, after a pause
 	move   []*attachment // the same, at once
 
-	dismiss []dismissal
+	rejected []rejection
 }
 
-// dismissal is a session that has to end.
-type dismissal struct {
+// rejection is a session that has to end.
+type rejection struct {
 	s   *session
-	why error
+	err error
 }
 
-func newWire(p *peer) *wire {
-	return &wire{
-		pool: p.pool, peer: p, gateway: p.gateway, began: time.Now(), ready: make(chan struct{}),
+func newGatewayLink(p *peer) *gatewayLink {
+	return &gatewayLink{
+		pool: p.pool, peer: p, gateway: p.gateway, createdAt: time.Now(), ready: make(chan struct{}),
 		attachments: map[topology.SessionID]*attachment{}, byWorkspace: map[topology.WorkspaceID]map[*attachment]struct{}{},
 	}
 }
 
 // queue and flush send frames; a link that has ended is noticed by its Closed.
-func (w *wire) queue(lane int, fs ...frame.Frame) {
+func (w *gatewayLink) queue(lane int, fs ...frame.Frame) {
 	if err := w.conn.Send(lane, fs...); err != nil && w.conn.Err() == nil {
 		w.pool.log.Warn("a frame could not be sent", "gateway", string(w.gateway.ID), "err", err)
 	}
 }
 
-func (w *wire) flush() { w.conn.Flush() }
+func (w *gatewayLink) flush() { w.conn.Flush() }
 
-func (w *wire) send(lane int, fs ...frame.Frame) {
+func (w *gatewayLink) send(lane int, fs ...frame.Frame) {
 	w.queue(lane, fs...)
 	w.flush()
 }
 
-func (w *wire) find(id topology.SessionID) *attachment {
+func (w *gatewayLink) find(id topology.SessionID) *attachment {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.attachments[id]
 }
 
 // add takes an attachment, unless the link has ended.
-func (w *wire) add(a *attachment) bool {
+func (w *gatewayLink) add(a *attachment) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.dead {
@@ -96,7 +96,7 @@ func (w *wire) add(a *attachment) bool {
 	return true
 }
 
-func (w *wire) drop(a *attachment) {
+func (w *gatewayLink) drop(a *attachment) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	delete(w.attachments, a.id)
@@ -107,7 +107,7 @@ func (w *wire) drop(a *attachment) {
 	}
 }
 
-func (w *wire) all() []*attachment {
+func (w *gatewayLink) all() []*attachment {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	as := make([]*attachment, 0, len(w.attachments))
@@ -117,7 +117,7 @@ func (w *wire) all() []*attachment {
 	return as
 }
 
-func (w *wire) ofWorkspace(ws topology.WorkspaceID) []*attachment {
+func (w *gatewayLink) ofWorkspace(ws topology.WorkspaceID) []*attachment {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	as := make([]*attachment, 0, len(w.byWorkspace[ws]))
@@ -128,66 +128,66 @@ func (w *wire) ofWorkspace(ws topology.WorkspaceID) []*attachment {
 }
 
 // Frames implements link.Handler.
-func (w *wire) Frames(_ *link.Conn, laneNo int, fs []frame.Frame) {
+func (w *gatewayLink) Frames(_ *link.Conn, laneNo int, fs []frame.Frame) {
 	<-w.ready // at once after Dial returns
 	if w.abandoned {
 		return
 	}
 	l := &w.lanes[laneNo]
-	t := &l.turn
+	batch := &l.batch
 	if laneNo == frame.Control {
 		for _, f := range fs {
-			w.control(f, t)
+			w.handleControlFrame(f, batch)
 		}
 	} else {
 		l.mu.Lock()
 		for _, f := range fs {
-			w.onLane(l, f, t)
+			w.handleLaneFrame(l, f, batch)
 		}
-		t.deliver()
+		batch.deliver()
 		l.mu.Unlock()
 	}
-	w.pool.flushers.flush(t.wake)
-	for _, a := range t.repair {
+	w.pool.flushers.flush(batch.wake)
+	for _, a := range batch.repair {
 		w.pool.repair(a)
 	}
-	for _, a := range t.leave {
-		w.pool.rehome(a)
+	for _, a := range batch.retry {
+		w.pool.reattachWithBackoff(a)
 	}
-	if len(t.move) > 0 {
-		w.pool.move(t.move, false)
-		w.closeLater(t.move)
+	if len(batch.move) > 0 {
+		w.pool.reattach(batch.move, false)
+		w.closeLater(batch.move)
 	}
-	for _, d := range t.dismiss {
-		d.s.endRefused(d.why)
+	for _, d := range batch.rejected {
+		d.s.closeRejected(d.err)
 	}
-	t.clear()
+	batch.reset()
 }
 
-// closeAfter is when a gateway is told of sessions that it has sent away itself: until then they
+// movedCloseDelay is when a gateway is told of sessions that it has sent away itself: until then they
 // have been opened elsewhere, perhaps on the same machine, and nothing is sent to them here.
-const closeAfter = 250 * time.Millisecond
+const movedCloseDelay = 250 * time.Millisecond
 
-func (w *wire) closeLater(as []*attachment) {
+func (w *gatewayLink) closeLater(as []*attachment) {
 	closes := make([]frame.Frame, len(as))
 	for i, a := range as {
 		closes[i] = frame.Close{Session: a.id}
 	}
-	time.AfterFunc(closeAfter, func() {
+	time.AfterFunc(movedCloseDelay, func() {
 		if w.conn.Err() == nil {
 			w.send(frame.Control, closes...)
 		}
 	})
 }
 
-// clear lets go of what a turn led to, and keeps the room for its sockets.
-func (t *turn) clear() {
-	clear(t.wake)
-	*t = turn{joined: t.joined[:0], wake: t.wake[:0]}
+// reset lets go of what a turn led to, and keeps the room for its sockets.
+func (b *frameBatch) reset() {
+	clear(b.wake)
+	*b = frameBatch{groups: b.groups[:0], wake: b.wake[:0]}
 }
 
 // Closed implements link.Handler.
-func (w *wire) Closed(_ *link.Conn, err error) {
+func (w *gatewayLink) Closed(_ *link.Conn, err error) {
 	<-w.ready
 	if w.abandoned {
 		return
@@ -195,28 +195,28 @@ func (w *wire) Closed(_ *link.Conn, err error) {
 	w.mu.Lock()
 	w.dead = true
 	w.mu.Unlock()
-	w.pool.lost(w, err)
+	w.pool.handleLinkClosed(w, err)
 }
 
-// onLane handles one frame of a channel's or user's lane. The caller holds l.mu.
-func (w *wire) onLane(l *lane, f frame.Frame, t *turn) {
+// handleLaneFrame handles one frame of a channel's or user's lane. The caller holds l.mu.
+func (w *gatewayLink) handleLaneFrame(l *lane, f frame.Frame, batch *frameBatch) {
 	switch f := f.(type) {
 	case frame.GroupFrame:
 		if g := l.groups[f.Group]; g != nil {
-			w.groupFrame(g, f, t)
+			w.handleGroupFrame(g, f, batch)
 		}
 		return
 	case frame.Answer: // it has no order with events
-		if a := w.find(f.Session); a != nil && a.s.answer(a, f, t) {
-			t.leave = append(t.leave, a)
+		if a := w.find(f.Session); a != nil && a.s.handleResponse(a, f, batch) {
+			batch.retry = append(batch.retry, a)
 		}
 		return
 	}
-	t.deliver() // what follows may change who is in a group, and comes after its frames
+	batch.deliver() // what follows may change who is in a group, and comes after its frames
 	switch f := f.(type) {
 	case frame.SessionFrame:
 		if a := w.find(f.Session); a != nil {
-			a.sessionFrame(f, t)
+			a.handleSessionFrame(f, batch)
 		}
 	case frame.GroupOpen:
 		if l.groups == nil {
@@ -227,15 +227,15 @@ func (w *wire) onLane(l *lane, f frame.Frame, t *turn) {
 		}
 	case frame.Join:
 		if g := l.groups[f.Group]; g != nil {
-			w.join(g, f, t)
+			w.handleJoin(g, f, batch)
 		}
 	case frame.Leave:
 		if g := l.groups[f.Group]; g != nil {
-			w.leave(g, f)
+			w.handleLeave(g, f)
 		}
 	case frame.GroupClose:
 		if g := l.groups[f.Group]; g != nil {
-			g.empty()
+			g.removeAll()
 			delete(l.groups, f.Group)
 		}
 	default:
@@ -243,9 +243,9 @@ func (w *wire) onLane(l *lane, f frame.Frame, t *turn) {
 	}
 }
 
-// sessionFrame gives an event to one session: catch-up, which moves its cursor,
+// handleSessionFrame gives an event to one session: catch-up, which moves its cursor,
 // or a state, which has none.
-func (a *attachment) sessionFrame(f frame.SessionFrame, t *turn) {
+func (a *attachment) handleSessionFrame(f frame.SessionFrame, batch *frameBatch) {
 	s := a.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -255,7 +255,7 @@ func (a *attachment) sessionFrame(f frame.SessionFrame, t *turn) {
 	switch {
 	case f.Channel == "", f.Channel == chat.UserCursor && f.To == 0:
 	case f.To == 0: // C8
-		s.passOver(f.Channel)
+		s.discardCursor(f.Channel)
 	default:
 		switch c := s.cursors.find(f.Channel); {
 		case c == nil:
@@ -266,56 +266,56 @@ func (a *attachment) sessionFrame(f frame.SessionFrame, t *turn) {
 			return // it had this through its group
 		}
 	}
-	if len(f.Payload) > 0 && s.push(framed(opText, f.Payload)) {
-		t.wake = append(t.wake, s)
+	if len(f.Payload) > 0 && s.push(wsFrame(opText, f.Payload)) {
+		batch.wake = append(batch.wake, s)
 	}
 }
 
-// passOver forgets the cursor of a channel that the session is not in. The caller
+// discardCursor forgets the cursor of a channel that the session is not in. The caller
 // holds s.mu.
-func (s *session) passOver(ch topology.ChannelID) {
+func (s *session) discardCursor(ch topology.ChannelID) {
 	if c := s.cursors.find(ch); c != nil && c.group == nil {
 		s.cursors.drop(ch)
 	}
-	s.arrived(ch)
+	s.markResumed(ch)
 }
 
-// control handles one frame of the control lane.
-func (w *wire) control(f frame.Frame, t *turn) {
+// handleControlFrame handles one frame of the control lane.
+func (w *gatewayLink) handleControlFrame(f frame.Frame, batch *frameBatch) {
 	switch f := f.(type) {
 	case frame.Opened:
 		if a := w.find(f.Session); a != nil {
-			a.openedNow(f.Payload, t)
+			a.handleOpened(f.Payload, batch)
 		}
 	case frame.Refused:
 		if a := w.find(f.Session); a != nil {
-			w.refused(a, f, t)
+			w.handleRefused(a, f, batch)
 		}
 	case frame.Draining:
-		w.peer.drainingNow(w, time.Duration(min(f.AfterMS, uint64(drainMax.Milliseconds())))*time.Millisecond) //nolint:gosec // bounded
+		w.peer.handleDraining(w, time.Duration(min(f.AfterMS, uint64(maxDrainTimeout.Milliseconds())))*time.Millisecond) //nolint:gosec // bounded
 	case frame.Moved:
-		w.moved(f, t)
+		w.handleMoved(f, batch)
 	case frame.Moving:
 		if r, ok := w.pool.routes.Route(f.Workspace); ok && r.Cell == w.gateway.Cell { // nobody else's to say
-			w.pool.expect(f.Cell, w.ofWorkspace(f.Workspace))
+			w.pool.preconnect(f.Cell, w.ofWorkspace(f.Workspace))
 		}
 	case frame.Answer:
-		if a := w.find(f.Session); a != nil && a.s.answer(a, f, t) {
-			t.leave = append(t.leave, a)
+		if a := w.find(f.Session); a != nil && a.s.handleResponse(a, f, batch) {
+			batch.retry = append(batch.retry, a)
 		}
 	case frame.SessionFrame:
 		if a := w.find(f.Session); a != nil {
-			a.sessionFrame(f, t)
+			a.handleSessionFrame(f, batch)
 		}
 	default:
 		w.conn.Close(problem.New(problem.Invalid, "%s does not belong on the control lane", frame.Name(f)))
 	}
 }
 
-// drainMax bounds how long a gateway may ask its sessions to stay.
-const drainMax = 5 * time.Minute
+// maxDrainTimeout bounds how long a gateway may ask its sessions to stay.
+const maxDrainTimeout = 5 * time.Minute
 
-func (a *attachment) openedNow(hello []byte, t *turn) {
+func (a *attachment) handleOpened(hello []byte, batch *frameBatch) {
 	s := a.s
 	now := time.Now()
 	s.mu.Lock()
@@ -323,38 +323,38 @@ func (a *attachment) openedNow(hello []byte, t *turn) {
 	if s.att != a || a.opened {
 		return
 	}
-	if err := s.signedOut(hello); err != nil {
-		t.dismiss = append(t.dismiss, dismissal{s, err})
+	if err := s.checkRevoked(hello); err != nil {
+		batch.rejected = append(batch.rejected, rejection{s, err})
 		return
 	}
 	a.opened = true
-	s.homeless, s.refusals = time.Time{}, 0
-	if s.greeted.IsZero() && s.greet(hello, now) {
-		t.wake = append(t.wake, s)
+	s.detachedSince, s.refusals = time.Time{}, 0
+	if s.helloAt.IsZero() && s.sendHello(hello, now) {
+		batch.wake = append(batch.wake, s)
 	}
 	if s.idle {
-		s.tellActivity()
+		s.sendActivity()
 	}
-	if w := s.sendHeld(); w != nil {
+	if w := s.sendPending(); w != nil {
 		w.flush()
 	}
 }
 
-func (w *wire) refused(a *attachment, f frame.Refused, t *turn) {
+func (w *gatewayLink) handleRefused(a *attachment, f frame.Refused, batch *frameBatch) {
 	switch f.Kind {
 	case problem.Moved, problem.Unavailable, problem.Unknown, problem.Internal, problem.Exhausted, problem.Full, problem.NotOwner, problem.Fenced:
 		w.pool.log.Info("a gateway refused a session; it is tried again", "gateway", string(w.gateway.ID),
 			"session", a.s.number, "workspace", string(a.s.claims.Workspace), "err", f.Detail)
-		t.leave = append(t.leave, a)
+		batch.retry = append(batch.retry, a)
 	default:
-		a.s.endRefused(problem.New(f.Kind, "%s", f.Detail))
+		a.s.closeRejected(problem.New(f.Kind, "%s", f.Detail))
 	}
 }
 
-// moved sends a workspace's sessions to its owner.
-func (w *wire) moved(f frame.Moved, t *turn) {
+// handleMoved sends a workspace's sessions to its owner.
+func (w *gatewayLink) handleMoved(f frame.Moved, batch *frameBatch) {
 	now := time.Now()
-	w.pool.metrics.waits.note(f.Workspace, pauses.Move, now, now) // the cause of those that touch it
+	w.pool.metrics.pauses.record(f.Workspace, pauses.Move, now, now) // the cause of those that touch it
 	cell := f.Cell
 	if cell == "" {
 		cell = w.gateway.Cell
@@ -362,12 +362,12 @@ func (w *wire) moved(f frame.Moved, t *turn) {
 	r, ok := w.pool.routes.Route(f.Workspace)
 	if !ok || f.Epoch > r.Epoch && r.Cell == w.gateway.Cell { // nobody else's to say
 		w.pool.routes.Prefer(topology.Route{Workspace: f.Workspace, Cell: cell, Epoch: f.Epoch})
-		t.move = append(t.move, w.ofWorkspace(f.Workspace)...)
+		batch.move = append(batch.move, w.ofWorkspace(f.Workspace)...)
 		return
 	}
 	if r.Cell != w.gateway.Cell { // known already
-		t.move = append(t.move, w.ofWorkspace(f.Workspace)...)
+		batch.move = append(batch.move, w.ofWorkspace(f.Workspace)...)
 		return
 	}
-	t.leave = append(t.leave, w.ofWorkspace(f.Workspace)...)
+	batch.retry = append(batch.retry, w.ofWorkspace(f.Workspace)...)
 }
