@@ -13,7 +13,7 @@ import (
 
 func auditCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "audit", Short: "Who did what, when, from where; newest first", Args: exactly(),
+		Use: "audit", Short: "Who did what, when, from where; newest first", Args: exactArgs(),
 		Long: "audit lists what was changed through the control plane. All filters that are given have to fit:\n\n" +
 			"  parley audit --on acme --since 24h             what was done to workspace acme within a day\n" +
 			"  parley audit --by ann --action workspace       what ann did to workspaces\n" +
@@ -32,10 +32,10 @@ func auditCommand() *cobra.Command {
 	until := f.String("until", "", "until before then, said as --since")
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) (err error) {
 		now := time.Now()
-		if q.FromUs, err = past("since", *since, now); err != nil {
+		if q.FromUs, err = parsePastTime("since", *since, now); err != nil {
 			return err
 		}
-		if q.UntilUs, err = past("until", *until, now); err != nil {
+		if q.UntilUs, err = parsePastTime("until", *until, now); err != nil {
 			return err
 		}
 		r, err := c.ListAudit(cmd.Context(), connect.NewRequest(q))
@@ -44,7 +44,7 @@ func auditCommand() *cobra.Command {
 		}
 		t := table{head: []string{"WHEN", "WHO", "FROM", "ACTION", "OBJECT", "ID"}}
 		for _, e := range r.Msg.GetEntries() {
-			t.add(when(e.GetAtUs()), e.GetActor(), e.GetFrom(), e.GetAction(), e.GetObject(), e.GetId())
+			t.add(formatTime(e.GetAtUs()), e.GetActor(), e.GetFrom(), e.GetAction(), e.GetObject(), e.GetId())
 		}
 		if next := r.Msg.GetNextPageToken(); next != "" {
 			fmt.Fprintln(cmd.ErrOrStderr(), "there is more: --cursor", next)

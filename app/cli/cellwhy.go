@@ -21,58 +21,58 @@ import (
 
 func cellWhy() *cobra.Command {
 	return &cobra.Command{
-		Use: "why CELL", Short: "Tell why a cell has the load that it has, and whether it takes more", Args: exactly("CELL"),
+		Use: "why CELL", Short: "Tell why a cell has the load that it has, and whether it takes more", Args: exactArgs("CELL"),
 		Long: "why shows how full a cell is, how busy beside the others of its region (1 is their mean), which of its workspaces have most people connected, " +
 			"what parley rebalance would move away from it, and whether a new workspace could come now.\n\n" +
 			"A busy cell keeps workspaces that are pinned, that have moved within the last hour, or that would make another cell as busy.",
 		RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
-			l, err := lookAt(cmd.Context(), c, args[0])
+			l, err := loadCellReport(cmd.Context(), c, args[0])
 			if err != nil {
 				return err
 			}
 			err = showJSON(cmd, l.asJSON(), l.tables()...)
 			if len(l.moves) == 0 {
-				fmt.Fprintf(cmd.ErrOrStderr(), "%s rebalance would move nothing away from cell %s\n", called(cmd), args[0])
+				fmt.Fprintf(cmd.ErrOrStderr(), "%s rebalance would move nothing away from cell %s\n", programName(cmd), args[0])
 			}
-			if l.unasked != "" {
-				fmt.Fprintln(cmd.ErrOrStderr(), "whether a new workspace could come is not known:", l.unasked)
+			if l.placementError != "" {
+				fmt.Fprintln(cmd.ErrOrStderr(), "whether a new workspace could come is not known:", l.placementError)
 			}
 			return err
 		}),
 	}
 }
 
-// busiestMost is how many of a cell's workspaces are shown.
-const busiestMost = 10
+// maxTopWorkspaces is how many of a cell's workspaces are shown.
+const maxTopWorkspaces = 10
 
-// cellLook is what is known of a cell's load.
-type cellLook struct {
-	cell     *controlv1.Cell
-	heat     []*controlv1.CellHeat // of all cells of its region
-	busiest  []*controlv1.Workspace
-	moves    []*controlv1.PlannedMove // away from it
-	verdicts []*controlv1.Verdict     // of the region's cells about a new workspace
-	unasked  string                   // why there are none
+// cellReport is what is known of a cell's load.
+type cellReport struct {
+	cell           *controlv1.Cell
+	heat           []*controlv1.CellHeat // of all cells of its region
+	busiest        []*controlv1.Workspace
+	moves          []*controlv1.PlannedMove // away from it
+	verdicts       []*controlv1.Verdict     // of the region's cells about a new workspace
+	placementError string                   // why there are none
 }
 
-func lookAt(ctx context.Context, c controlv1connect.ControlServiceClient, id string) (*cellLook, error) {
+func loadCellReport(ctx context.Context, c controlv1connect.ControlServiceClient, id string) (*cellReport, error) {
 	found, err := c.GetCell(ctx, connect.NewRequest(&controlv1.GetCellRequest{Id: id}))
 	if err != nil {
 		return nil, err
 	}
-	l := &cellLook{cell: found.Msg.GetCell()}
+	l := &cellReport{cell: found.Msg.GetCell()}
 	cells, err := listing.Cells(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	near := func(id string) bool {
+	sameRegion := func(id string) bool {
 		return slices.ContainsFunc(cells, func(c *controlv1.Cell) bool { return c.GetId() == id && c.GetRegion() == l.cell.GetRegion() })
 	}
 	plan, err := c.PlanRebalance(ctx, connect.NewRequest(&controlv1.PlanRebalanceRequest{}))
 	if err != nil {
 		return nil, err
 	}
-	l.heat = slices.DeleteFunc(plan.Msg.GetCells(), func(h *controlv1.CellHeat) bool { return !near(h.GetCell()) })
+	l.heat = slices.DeleteFunc(plan.Msg.GetCells(), func(h *controlv1.CellHeat) bool { return !sameRegion(h.GetCell()) })
 	l.moves = slices.DeleteFunc(plan.Msg.GetMoves(), func(m *controlv1.PlannedMove) bool { return m.GetFrom() != id })
 	rows, err := listing.Workspaces(ctx, c)
 	if err != nil {
@@ -84,16 +84,16 @@ func lookAt(ctx context.Context, c controlv1connect.ControlServiceClient, id str
 	slices.SortStableFunc(l.busiest, func(a, b *controlv1.Workspace) int {
 		return cmp.Or(cmp.Compare(b.GetConnections(), a.GetConnections()), cmp.Compare(b.GetDeliveriesPerS(), a.GetDeliveriesPerS()), cmp.Compare(b.GetBytesStored(), a.GetBytesStored()))
 	})
-	l.busiest = l.busiest[:min(len(l.busiest), busiestMost)]
-	if l.verdicts, err = newcomer(ctx, c, l.cell.GetRegion()); operator.KindOf(err) == problem.Denied {
-		l.unasked, err = explain(err), nil
+	l.busiest = l.busiest[:min(len(l.busiest), maxTopWorkspaces)]
+	if l.verdicts, err = probePlacement(ctx, c, l.cell.GetRegion()); operator.KindOf(err) == problem.Denied {
+		l.placementError, err = formatError(err), nil
 	}
-	l.verdicts = slices.DeleteFunc(l.verdicts, func(v *controlv1.Verdict) bool { return !near(v.GetCell()) })
+	l.verdicts = slices.DeleteFunc(l.verdicts, func(v *controlv1.Verdict) bool { return !sameRegion(v.GetCell()) })
 	return l, err
 }
 
-// newcomer is what cells say to a new workspace of a region.
-func newcomer(ctx context.Context, c controlv1connect.ControlServiceClient, region string) ([]*controlv1.Verdict, error) {
+// probePlacement is what cells say to a new workspace of a region.
+func probePlacement(ctx context.Context, c controlv1connect.ControlServiceClient, region string) ([]*controlv1.Verdict, error) {
 	r, err := c.CreateWorkspace(ctx, connect.NewRequest(&controlv1.CreateWorkspaceRequest{
 		Workspace: &controlv1.Workspace{Slug: strings.ToLower(ids.New(ids.Workspace)), HomeRegion: region}, Mutation: &controlv1.Mutation{DryRun: true},
 	}))
@@ -103,28 +103,28 @@ func newcomer(ctx context.Context, c controlv1connect.ControlServiceClient, regi
 	if operator.KindOf(err) != problem.Conflict {
 		return nil, err
 	}
-	var none []*controlv1.Verdict // no cell may take it, and the answer has a line for each
-	for line := range strings.Lines(explain(err)) {
+	var rejected []*controlv1.Verdict // no cell may take it, and the answer has a line for each
+	for line := range strings.Lines(formatError(err)) {
 		if cell, why, ok := strings.Cut(strings.TrimSpace(line), ": no, "); ok {
-			none = append(none, &controlv1.Verdict{Cell: cell, Reasons: strings.Split(why, "; ")})
+			rejected = append(rejected, &controlv1.Verdict{Cell: cell, Reasons: strings.Split(why, "; ")})
 		}
 	}
-	return none, nil
+	return rejected, nil
 }
 
-// use is how much of one thing a cell has.
-type use struct {
-	what                       string
-	now, usual, peak, builtFor float64
+// resourceUsage is how much of one thing a cell has.
+type resourceUsage struct {
+	name                         string
+	now, average, peak, capacity float64
 }
 
-func (l *cellLook) uses() []use {
-	most, now, usual, peak := l.cell.GetCapacity(), l.cell.GetLoad(), l.cell.GetUsual(), l.cell.GetPeak()
+func (l *cellReport) resources() []resourceUsage {
+	capacity, now, usual, peak := l.cell.GetCapacity(), l.cell.GetLoad(), l.cell.GetUsual(), l.cell.GetPeak()
 	here := float64(l.cell.GetWorkspaces())
-	return []use{
-		{"workspaces", here, here, here, float64(most.GetWorkspaces())},
-		{"connections", float64(now.GetConnections()), float64(usual.GetConnections()), float64(peak.GetConnections()), float64(most.GetConnections())},
-		{"posts_per_s", now.GetPostsPerS(), usual.GetPostsPerS(), peak.GetPostsPerS(), most.GetPostsPerS()},
+	return []resourceUsage{
+		{"workspaces", here, here, here, float64(capacity.GetWorkspaces())},
+		{"connections", float64(now.GetConnections()), float64(usual.GetConnections()), float64(peak.GetConnections()), float64(capacity.GetConnections())},
+		{"posts_per_s", now.GetPostsPerS(), usual.GetPostsPerS(), peak.GetPostsPerS(), capacity.GetPostsPerS()},
 		{"searches_per_s", now.GetSearchesPerS(), usual.GetSearchesPerS(), peak.GetSearchesPerS(), 0},
 		{"deliveries_per_s", now.GetDeliveriesPerS(), usual.GetDeliveriesPerS(), peak.GetDeliveriesPerS(), 0},
 		{"MB stored", megabytes(now.GetBytesStored()), megabytes(usual.GetBytesStored()), megabytes(peak.GetBytesStored()), 0},
@@ -133,11 +133,11 @@ func (l *cellLook) uses() []use {
 
 // asJSON is the messages of the control API of which it is made, and the share in use of what the cell
 // was built for.
-func (l *cellLook) asJSON() any {
+func (l *cellReport) asJSON() any {
 	full := map[string]float64{}
-	for _, u := range l.uses() {
-		if u.builtFor > 0 {
-			full[u.what] = u.now / u.builtFor
+	for _, u := range l.resources() {
+		if u.capacity > 0 {
+			full[u.name] = u.now / u.capacity
 		}
 	}
 	return map[string]any{
@@ -145,21 +145,21 @@ func (l *cellLook) asJSON() any {
 	}
 }
 
-func (l *cellLook) tables() []table {
+func (l *cellReport) tables() []table {
 	in := table{head: []string{"IN USE", "NOW", "OF LATE", "MOST IN A DAY", "BUILT FOR", "FULL"}}
-	for _, u := range l.uses() {
-		format, most, full := "%.0f", "no limit", "-"
-		if strings.HasSuffix(u.what, "_per_s") || strings.HasPrefix(u.what, "MB") {
+	for _, u := range l.resources() {
+		format, capacity, utilization := "%.0f", "no limit", "-"
+		if strings.HasSuffix(u.name, "_per_s") || strings.HasPrefix(u.name, "MB") {
 			format = "%.1f"
 		}
-		if u.builtFor > 0 {
-			most, full = strconv.FormatFloat(u.builtFor, 'f', -1, 64), percent(u.now, u.builtFor)
+		if u.capacity > 0 {
+			capacity, utilization = strconv.FormatFloat(u.capacity, 'f', -1, 64), percent(u.now, u.capacity)
 		}
-		in.add(strings.ReplaceAll(u.what, "_per_", "/"), fmt.Sprintf(format, u.now), fmt.Sprintf(format, u.usual), fmt.Sprintf(format, u.peak), most, full)
+		in.add(strings.ReplaceAll(u.name, "_per_", "/"), fmt.Sprintf(format, u.now), fmt.Sprintf(format, u.average), fmt.Sprintf(format, u.peak), capacity, utilization)
 	}
 	out := []table{cellTable(l.cell), in}
 	if len(l.heat) > 0 {
-		out = append(out, heatTable(l.heat))
+		out = append(out, relativeLoadTable(l.heat))
 	}
 	if len(l.busiest) > 0 {
 		t := table{head: []string{"BUSIEST WORKSPACES", "CONNECTIONS", "OF THE CELL'S", "DELIVERIES/S", "MB STORED"}}
@@ -183,9 +183,9 @@ func (l *cellLook) tables() []table {
 func megabytes(n int64) float64 { return float64(n) / 1e6 }
 
 // percent is a share as people read it.
-func percent(part, of float64) string {
-	if of <= 0 {
+func percent(part, total float64) string {
+	if total <= 0 {
 		return "-"
 	}
-	return fmt.Sprintf("%.0f %%", 100*part/of)
+	return fmt.Sprintf("%.0f %%", 100*part/total)
 }

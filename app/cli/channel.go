@@ -21,22 +21,22 @@ func channelCommand() *cobra.Command {
 	return group("channel", "Channels of a workspace", channelList(), channelCreate(), channelDelete())
 }
 
-func addWorkspace(cmd *cobra.Command) *string {
+func addWorkspaceFlag(cmd *cobra.Command) *string {
 	return cmd.Flags().String("workspace", "", "slug or id of the workspace (required, but with an admin's own token)")
 }
 
-// withTool is a command's run as a tool of the admins of --workspace, or as the admin whose token
+// withAdminClient is a command's run as a tool of the admins of --workspace, or as the admin whose token
 // it is given.
-func withTool(workspace *string, do func(cmd *cobra.Command, c *client.Client, args []string) error) func(*cobra.Command, []string) error {
+func withAdminClient(workspace *string, do func(cmd *cobra.Command, c *client.Client, args []string) error) func(*cobra.Command, []string) error {
 	byOperator := withControl(func(cmd *cobra.Command, control controlv1connect.ControlServiceClient, args []string) error {
 		if *workspace == "" {
 			return usage("--workspace: is missing")
 		}
-		s, err := sessionOf(cmd)
+		s, err := loadSession(cmd)
 		if err != nil {
 			return err
 		}
-		c, err := s.tool(cmd.Context(), control, *workspace)
+		c, err := s.serviceClient(cmd.Context(), control, *workspace)
 		if err != nil {
 			return err
 		}
@@ -44,11 +44,11 @@ func withTool(workspace *string, do func(cmd *cobra.Command, c *client.Client, a
 		return do(cmd, c, args)
 	})
 	return func(cmd *cobra.Command, args []string) error {
-		s, err := sessionOf(cmd)
-		if err != nil || !signed(s.token) {
+		s, err := loadSession(cmd)
+		if err != nil || !isWorkspaceToken(s.token) {
 			return byOperator(cmd, args)
 		}
-		edges, err := s.at(s.token, "")
+		edges, err := s.edgeClients(s.token, "")
 		if err != nil {
 			return err
 		}
@@ -57,15 +57,15 @@ func withTool(workspace *string, do func(cmd *cobra.Command, c *client.Client, a
 	}
 }
 
-// signed reports whether a token is one of a workspace, and not an operator's.
-func signed(token string) bool { return strings.Count(token, ".") == 2 }
+// isWorkspaceToken reports whether a token is one of a workspace, and not an operator's.
+func isWorkspaceToken(token string) bool { return strings.Count(token, ".") == 2 }
 
 func channelList() *cobra.Command {
-	cmd := &cobra.Command{Use: "list", Short: "List the channels of a workspace, private ones too", Args: exactly()}
-	workspace := addWorkspace(cmd)
-	cmd.RunE = withTool(workspace, func(cmd *cobra.Command, c *client.Client, _ []string) error {
+	cmd := &cobra.Command{Use: "list", Short: "List the channels of a workspace, private ones too", Args: exactArgs()}
+	workspace := addWorkspaceFlag(cmd)
+	cmd.RunE = withAdminClient(workspace, func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		rows := []chat.Channel{}
-		if err := everyChannel(cmd.Context(), c, func(ch chat.Channel) { rows = append(rows, ch) }); err != nil {
+		if err := forEachChannel(cmd.Context(), c, func(ch chat.Channel) { rows = append(rows, ch) }); err != nil {
 			return err
 		}
 		return showJSON(cmd, map[string]any{"channels": rows}, channelTable(rows...))
@@ -74,13 +74,13 @@ func channelList() *cobra.Command {
 }
 
 func channelCreate() *cobra.Command {
-	cmd := &cobra.Command{Use: "create NAME", Short: "Make a channel, which people then join", Args: exactly("NAME")}
+	cmd := &cobra.Command{Use: "create NAME", Short: "Make a channel, which people then join", Args: exactArgs("NAME")}
 	q := chat.AdminChannelRequest{}
 	cmd.Flags().StringVar(&q.Topic, "topic", "", "what it is about")
 	cmd.Flags().BoolVar(&q.Private, "private", false, "only who is put into it sees it")
 	members := cmd.Flags().StringSlice("member", nil, "names or ids of people to put into it, comma-separated")
-	workspace := addWorkspace(cmd)
-	cmd.RunE = withTool(workspace, func(cmd *cobra.Command, c *client.Client, args []string) error {
+	workspace := addWorkspaceFlag(cmd)
+	cmd.RunE = withAdminClient(workspace, func(cmd *cobra.Command, c *client.Client, args []string) error {
 		q.Name = strings.TrimPrefix(args[0], "#")
 		q.Members = nil
 		for _, name := range *members {
@@ -107,33 +107,33 @@ func channelTable(rows ...chat.Channel) table {
 		if ch.Private {
 			kind = "private"
 		}
-		t.add(string(ch.ID), ch.Name, kind, strconv.Itoa(ch.MemberCount), when(int64(ch.CreatedTS)), orDash(ch.Topic))
+		t.add(string(ch.ID), ch.Name, kind, strconv.Itoa(ch.MemberCount), formatTime(int64(ch.CreatedTS)), orDash(ch.Topic))
 	}
 	return t
 }
 
 func channelDelete() *cobra.Command {
-	cmd := &cobra.Command{Use: "delete CHANNEL", Short: "Delete a channel, by name or id, with all that was said in it", Args: exactly("CHANNEL")}
+	cmd := &cobra.Command{Use: "delete CHANNEL", Short: "Delete a channel, by name or id, with all that was said in it", Args: exactArgs("CHANNEL")}
 	f := cmd.Flags()
-	workspace := addWorkspace(cmd)
+	workspace := addWorkspaceFlag(cmd)
 	dry := f.Bool("dry-run", false, "only say what would happen")
 	rev := f.Uint64("if-rev", 0, "refuse unless the channel is at this rev (0 = any)")
-	agreed := addConsent(cmd)
-	run := withTool(workspace, func(cmd *cobra.Command, c *client.Client, args []string) error {
+	prompt := addConfirmFlag(cmd)
+	run := withAdminClient(workspace, func(cmd *cobra.Command, c *client.Client, args []string) error {
 		ctx := cmd.Context()
 		ch, err := findChannel(ctx, c, args[0])
 		if err != nil {
 			return err
 		}
 		out := map[string]any{"channel": ch, "deleted": !*dry}
-		if *dry || !agreed.yes {
-			fmt.Fprintln(cmd.ErrOrStderr(), aboutChannel(ch, *workspace))
+		if *dry || !prompt.yes {
+			fmt.Fprintln(cmd.ErrOrStderr(), describeChannel(ch, *workspace))
 		}
 		if *dry {
 			fmt.Fprintf(cmd.ErrOrStderr(), "dry run: channel %s deleted\n", ch.Name)
 			return showJSON(cmd, out, table{})
 		}
-		if err := agreed.given(cmd, ch.Name); err != nil {
+		if err := prompt.confirm(cmd, ch.Name); err != nil {
 			return err
 		}
 		if err := c.DeleteChannel(ctx, ch.ID, topology.Rev(*rev)); err != nil {
@@ -144,7 +144,7 @@ func channelDelete() *cobra.Command {
 	})
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !*dry {
-			if err := agreed.possible(cmd); err != nil {
+			if err := prompt.checkInteractive(cmd); err != nil {
 				return err
 			}
 		}
@@ -153,7 +153,7 @@ func channelDelete() *cobra.Command {
 	return cmd
 }
 
-func aboutChannel(ch chat.AdminChannel, workspace string) string {
+func describeChannel(ch chat.AdminChannel, workspace string) string {
 	s := fmt.Sprintf("channel %s (%s) of workspace %s; members: %d", ch.Name, ch.ID, workspace, ch.MemberCount)
 	if ch.Rev > 0 || ch.Importing { // else the cell does not tell
 		s += fmt.Sprintf(", messages: %d", max(uint64(ch.Seq), ch.Imported))
@@ -165,7 +165,7 @@ func aboutChannel(ch chat.AdminChannel, workspace string) string {
 func findChannel(ctx context.Context, c *client.Client, name string) (chat.AdminChannel, error) {
 	if ids.Valid(ids.Channel, name) {
 		id := topology.ChannelID(name)
-		err := everyChannel(ctx, c, func(ch chat.Channel) {
+		err := forEachChannel(ctx, c, func(ch chat.Channel) {
 			if ch.ID == id {
 				name = ch.Name
 			}

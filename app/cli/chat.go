@@ -15,29 +15,29 @@ import (
 
 func chatCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "chat", Short: "Chat in a channel, in this terminal", Args: exactly(),
+		Use: "chat", Short: "Chat in a channel, in this terminal", Args: exactArgs(),
 		Long: "chat shows a channel and posts what you type. Where standard input or output is no terminal, it posts lines and prints lines.\n" +
-			whoHelp,
+			userAuthHelp,
 	}
 	f := cmd.Flags()
-	who := addPerson(cmd, "", "")
+	user := addUserFlags(cmd, "", "")
 	region := f.String("region", "", "whose edge to use first (default: the first)")
 	channel := f.String("channel", "", "name or id of the channel (default: the first you are in)")
 	plain := f.Bool("plain", false, "lines in, lines out, also on a terminal")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		s, err := sessionOf(cmd)
+		s, err := loadSession(cmd)
 		if err != nil {
 			return err
 		}
-		token, err := who.of(cmd, s)
+		token, err := user.resolveToken(cmd, s)
 		if err != nil {
 			return err
 		}
-		edges, err := s.at(token, *region)
+		edges, err := s.edgeClients(token, *region)
 		if err != nil {
 			return err
 		}
-		cfg := chatui.Config{Clients: edges, Channel: *channel, Log: slog.New(slog.DiscardHandler), Links: followsLinks(os.Getenv)}
+		cfg := chatui.Config{Clients: edges, Channel: *channel, Log: slog.New(slog.DiscardHandler), Links: supportsHyperlinks(os.Getenv)}
 		if *plain || !isTerminal(cmd.InOrStdin()) || !isTerminal(cmd.OutOrStdout()) {
 			return chatui.Plain(cmd.Context(), cfg, cmd.InOrStdin(), cmd.OutOrStdout())
 		}
@@ -46,10 +46,10 @@ func chatCommand() *cobra.Command {
 	return cmd
 }
 
-// followsLinks reports whether the terminal makes words lead to an address. None can be
+// supportsHyperlinks reports whether the terminal makes words lead to an address. None can be
 // asked, so this goes by what they call themselves. FORCE_HYPERLINK is what other tools
 // heed, too; tmux needs it, as it depends on the terminal around it.
-func followsLinks(env func(string) string) bool {
+func supportsHyperlinks(env func(string) string) bool {
 	if force := env("FORCE_HYPERLINK"); force != "" {
 		return force != "0" && force != "false"
 	}

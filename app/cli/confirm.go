@@ -10,32 +10,32 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// consent is how somebody says that a thing may be lost for good.
-type consent struct{ yes bool }
+// confirmation is how somebody says that a thing may be lost for good.
+type confirmation struct{ yes bool }
 
-func addConsent(cmd *cobra.Command) *consent {
-	c := &consent{}
+func addConfirmFlag(cmd *cobra.Command) *confirmation {
+	c := &confirmation{}
 	cmd.Flags().BoolVar(&c.yes, "yes", false, "do it without asking")
 	return c
 }
 
-// possible refuses at once where nobody can be asked.
-func (c *consent) possible(cmd *cobra.Command) error {
+// checkInteractive refuses at once where nobody can be asked.
+func (c *confirmation) checkInteractive(cmd *cobra.Command) error {
 	if c.yes || isTerminal(cmd.InOrStdin()) {
 		return nil
 	}
 	return usage("--yes: is needed where nobody can be asked; --dry-run says what would be deleted")
 }
 
-// given asks for the name of what is to be deleted, unless --yes was given.
-func (c *consent) given(cmd *cobra.Command, name string) error {
+// confirm asks for the name of what is to be deleted, unless --yes was given.
+func (c *confirmation) confirm(cmd *cobra.Command, name string) error {
 	if c.yes {
 		return nil
 	}
-	return typed(cmd.InOrStdin(), cmd.ErrOrStderr(), name)
+	return promptForName(cmd.InOrStdin(), cmd.ErrOrStderr(), name)
 }
 
-func typed(in io.Reader, out io.Writer, name string) error {
+func promptForName(in io.Reader, out io.Writer, name string) error {
 	fmt.Fprintf(out, "This can't be undone. Type %s to delete it: ", name)
 	line, err := bufio.NewReader(in).ReadString('\n')
 	if err != nil && !errors.Is(err, io.EOF) {

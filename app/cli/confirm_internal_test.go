@@ -9,7 +9,7 @@ import (
 func TestTyped(t *testing.T) {
 	t.Parallel()
 	for in, good := range map[string]bool{"acme\n": true, " acme \r\n": true, "acme": true, "": false, "\n": false, "y\n": false, "Acme\n": false, "acm\ne": false} {
-		if err := typed(strings.NewReader(in), io.Discard, "acme"); (err == nil) != good {
+		if err := promptForName(strings.NewReader(in), io.Discard, "acme"); (err == nil) != good {
 			t.Errorf("%q: %v", in, err)
 		}
 	}

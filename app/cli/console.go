@@ -12,21 +12,21 @@ import (
 	"parley/internal/problem"
 )
 
-const consoleLinkNormal = 10 * time.Minute
+const defaultConsoleLinkTTL = 10 * time.Minute
 
 func consoleCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "console", Short: "Print a link that opens the operators' console in a browser", Args: exactly(),
+		Use: "console", Short: "Print a link that opens the operators' console in a browser", Args: exactArgs(),
 		Long: "console prints a link that opens the operators' console once, in a browser, with the rights of your operator token. " +
 			"The session ends after 8 hours, or with the token: parley token revoke.\n\n" +
 			"Control nodes serve the console. The browser has to trust the authority of their certificates (--ca), as this command does.",
 	}
-	life := cmd.Flags().Duration("for", consoleLinkNormal, "how long the link is good: up to 24h")
+	ttl := cmd.Flags().Duration("for", defaultConsoleLinkTTL, "how long the link is good: up to 24h")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if *life < time.Second {
+		if *ttl < time.Second {
 			return usage("--for: must be 1s to 24h")
 		}
-		s, err := sessionOf(cmd)
+		s, err := loadSession(cmd)
 		if err != nil {
 			return err
 		}
@@ -39,7 +39,7 @@ func consoleCommand() *cobra.Command {
 				return e
 			}
 			var r *connect.Response[controlv1.CreateConsoleLinkResponse]
-			r, err = c.CreateConsoleLink(cmd.Context(), connect.NewRequest(&controlv1.CreateConsoleLinkRequest{TtlSeconds: int64(life.Seconds())}))
+			r, err = c.CreateConsoleLink(cmd.Context(), connect.NewRequest(&controlv1.CreateConsoleLinkRequest{TtlSeconds: int64(ttl.Seconds())}))
 			if kind := operator.KindOf(err); kind == problem.Unavailable || kind == problem.Unknown {
 				continue
 			}
@@ -53,7 +53,7 @@ func consoleCommand() *cobra.Command {
 	return cmd
 }
 
-func showLink(cmd *cobra.Command, link string, ends int64) error {
-	fmt.Fprintf(cmd.ErrOrStderr(), "this opens the console once, until %s:\n", when(ends))
-	return showJSON(cmd, map[string]any{"url": link, "expires_us": ends}, table{rows: [][]string{{link}}})
+func showLink(cmd *cobra.Command, link string, expiresUs int64) error {
+	fmt.Fprintf(cmd.ErrOrStderr(), "this opens the console once, until %s:\n", formatTime(expiresUs))
+	return showJSON(cmd, map[string]any{"url": link, "expires_us": expiresUs}, table{rows: [][]string{{link}}})
 }

@@ -60,11 +60,11 @@ func TestUnderLeaders(t *testing.T) {
 					t.Fatal(err)
 				}
 				began, told := time.Now(), 0
-				begun, err := underLeaders(t.Context(), first, e.plan, func() { told++ })
+				begun, err := runWithFailover(t.Context(), first, e.plan, func() { told++ })
 				if (err != nil) != c.fails || len(begun) != c.moved || told != c.moved {
 					t.Errorf("%d moves, %d told of, %v", len(begun), told, err)
 				}
-				if took := time.Since(began); took > leaderMax+2*leaderEvery {
+				if took := time.Since(began); took > leaderTimeout+2*leaderPollInterval {
 					t.Errorf("it took %s", took)
 				}
 			})

@@ -15,7 +15,7 @@ import (
 func devCommand() *cobra.Command {
 	c := devcluster.Default()
 	cmd := &cobra.Command{
-		Use: "dev", Short: "Run regions, cells, edges and a control plane in this process", Args: exactly(),
+		Use: "dev", Short: "Run regions, cells, edges and a control plane in this process", Args: exactArgs(),
 		Long: "dev runs a whole Parley on this machine, for development and trials: the same roles as in production,\n" +
 			"on embedded stores, speaking TLS and QUIC over loopback. A second start on the same --data finds everything again.",
 	}
@@ -50,8 +50,8 @@ func devCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		thrifty(cmd.Context())
-		return devcluster.Run(cmd.Context(), c, log, func(info devcluster.Info) { info.Print(cmd.OutOrStdout(), called(cmd), c.Data) })
+		startGCTuner(cmd.Context())
+		return devcluster.Run(cmd.Context(), c, log, func(info devcluster.Info) { info.Print(cmd.OutOrStdout(), programName(cmd), c.Data) })
 	}
 	return cmd
 }

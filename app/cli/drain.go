@@ -16,13 +16,13 @@ import (
 
 func cellDrain() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "drain CELL", Short: "Move all workspaces of a cell away, while their people go on", Args: exactly("CELL"),
+		Use: "drain CELL", Short: "Move all workspaces of a cell away, while their people go on", Args: exactArgs("CELL"),
 		Long: "drain keeps new workspaces away from a cell, and moves those that it has to the best cells of their home regions, some at a time, those with most people online last. " +
 			"If one of them has no place elsewhere, it says which and why, and changes nothing.\n\n" +
 			"After Ctrl-C, or a move that failed or kept people waiting for too long, no other begins; those under way go on. The same command goes on with the rest, " +
 			"and parley cell undrain ends it.",
 	}
-	d := addDraining(cmd, "move them all to this region, which becomes their home")
+	d := addDrainFlags(cmd, "move them all to this region, which becomes their home")
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		cell := args[0]
 		plan, err := d.plan(cmd, c, convoy.Drain{Cell: cell})
@@ -30,70 +30,70 @@ func cellDrain() *cobra.Command {
 			return err
 		}
 		if d.dry {
-			did(cmd, nil, fmt.Sprintf("%d workspaces would leave cell %s", len(plan.Moves), cell))
+			printChange(cmd, nil, fmt.Sprintf("%d workspaces would leave cell %s", len(plan.Moves), cell))
 			return showMoves(cmd, plan.Moves)
 		}
-		return d.empty(cmd, c, convoy.Drain{Cell: cell}, plan, "cell "+cell, "parley cell drain "+cell)
+		return d.run(cmd, c, convoy.Drain{Cell: cell}, plan, "cell "+cell, "parley cell drain "+cell)
 	})
 	return cmd
 }
 
 func regionDrain() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "drain REGION", Short: "Move all workspaces of a region to other regions, while their people go on", Args: exactly("REGION"),
+		Use: "drain REGION", Short: "Move all workspaces of a region to other regions, while their people go on", Args: exactArgs("REGION"),
 		Long: "drain keeps new workspaces away from all cells of a region, and empties one after the other, those with most people online last. " +
 			"Each workspace goes to the region with most room of those where its data may be, which becomes its home. " +
 			"If one has no place elsewhere, or the other regions have too little room, it says so and changes nothing.\n\n" +
 			"After Ctrl-C, or a move that failed or kept people waiting for too long, no other begins; those under way go on. The same command goes on with the rest, " +
 			"and parley region undrain ends it.",
 	}
-	d := addDraining(cmd, "move them all to this region")
+	d := addDrainFlags(cmd, "move them all to this region")
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
-		region, again := args[0], "parley region drain "+args[0]
+		region, resumeCmd := args[0], "parley region drain "+args[0]
 		if d.region != "" {
-			again += " --to-region " + d.region
+			resumeCmd += " --to-region " + d.region
 		}
 		plan, err := d.plan(cmd, c, convoy.Drain{Region: region})
 		if err != nil {
 			return err
 		}
 		if d.dry {
-			did(cmd, nil, fmt.Sprintf("%d workspaces would leave region %s%s", len(plan.Moves), region, whereTo(plan)))
+			printChange(cmd, nil, fmt.Sprintf("%d workspaces would leave region %s%s", len(plan.Moves), region, formatTargetRegions(plan)))
 			return showMoves(cmd, plan.Moves)
 		}
-		fmt.Fprintf(cmd.ErrOrStderr(), "%d workspaces leave region %s%s\n", len(plan.Moves), region, whereTo(plan))
-		return d.empty(cmd, c, convoy.Drain{Region: region}, plan, "region "+region, again)
+		fmt.Fprintf(cmd.ErrOrStderr(), "%d workspaces leave region %s%s\n", len(plan.Moves), region, formatTargetRegions(plan))
+		return d.run(cmd, c, convoy.Drain{Region: region}, plan, "region "+region, resumeCmd)
 	})
 	return cmd
 }
 
-// draining are the flags of a drain.
-type draining struct {
-	pace   paced
+// drainFlags are the flags of a drain.
+type drainFlags struct {
+	batch  batchFlags
 	region string
 	dry    bool
 }
 
-func addDraining(cmd *cobra.Command, toRegion string) *draining {
-	d := &draining{}
+func addDrainFlags(cmd *cobra.Command, toRegionUsage string) *drainFlags {
+	d := &drainFlags{}
 	f := cmd.Flags()
-	f.StringVar(&d.region, "to-region", "", toRegion)
-	d.pace.flags(f)
+	f.StringVar(&d.region, "to-region", "", toRegionUsage)
+	d.batch.register(f)
 	f.BoolVar(&d.dry, "dry-run", false, "only say where each would go")
 	return d
 }
 
-func (d *draining) plan(cmd *cobra.Command, c controlv1connect.ControlServiceClient, what convoy.Drain) (*convoy.Plan, error) {
-	if err := d.pace.check(); err != nil {
+func (d *drainFlags) plan(cmd *cobra.Command, c controlv1connect.ControlServiceClient, drain convoy.Drain) (*convoy.Plan, error) {
+	if err := d.batch.validate(); err != nil {
 		return nil, err
 	}
-	what.Client, what.ToRegion, what.Pace = c, d.region, d.pace.Pace
-	p, err := what.Plan(cmd.Context())
-	return p, movable(err)
+	drain.Client, drain.ToRegion, drain.Pace = c, d.region, d.batch.Pace
+	p, err := drain.Plan(cmd.Context())
+	return p, translateMoveError(err)
 }
 
-// whereTo says how many workspaces go to each region.
-func whereTo(p *convoy.Plan) string {
+// formatTargetRegions says how many workspaces go to each region.
+func formatTargetRegions(p *convoy.Plan) string {
 	var parts []string
 	to := p.Regions()
 	for _, region := range slices.Sorted(maps.Keys(to)) {
@@ -105,13 +105,13 @@ func whereTo(p *convoy.Plan) string {
 	return ": " + strings.Join(parts, ", ")
 }
 
-// empty carries a drain out.
-func (d *draining) empty(cmd *cobra.Command, c controlv1connect.ControlServiceClient, what convoy.Drain, p *convoy.Plan, place, again string) error {
-	if err := p.Close(cmd.Context(), noting(cmd)); err != nil {
+// run carries a drain out.
+func (d *drainFlags) run(cmd *cobra.Command, c controlv1connect.ControlServiceClient, drain convoy.Drain, p *convoy.Plan, source, resumeCmd string) error {
+	if err := p.Close(cmd.Context(), changePrinter(cmd)); err != nil {
 		return err
 	}
-	rest := func(context.Context) (*convoy.Plan, error) { return d.plan(cmd, c, what) }
-	return carryOut(cmd.Context(), cmd, p, rest, place+" is not empty", again)
+	replan := func(context.Context) (*convoy.Plan, error) { return d.plan(cmd, c, drain) }
+	return runBatch(cmd.Context(), cmd, p, replan, source+" is not empty", resumeCmd)
 }
 
 func cellUndrain() *cobra.Command {
@@ -128,12 +128,12 @@ func regionUndrain() *cobra.Command {
 
 func undrain(use, short, long string, of func(name string) convoy.Drain) *cobra.Command {
 	_, name, _ := strings.Cut(use, " ")
-	return &cobra.Command{Use: use, Short: short, Long: long, Args: exactly(name), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
+	return &cobra.Command{Use: use, Short: short, Long: long, Args: exactArgs(name), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		d := of(args[0])
 		d.Client = c
-		rows, err := d.Undo(cmd.Context(), noting(cmd))
+		rows, err := d.Undo(cmd.Context(), changePrinter(cmd))
 		if err != nil {
-			return movable(err)
+			return translateMoveError(err)
 		}
 		return showMoves(cmd, rows)
 	})}

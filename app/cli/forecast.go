@@ -7,8 +7,8 @@ import (
 	controlv1 "parley/internal/gen/parley/control/v1"
 )
 
-// foretell is what a move will be like, in a line.
-func foretell(f *controlv1.MoveForecast) string {
+// formatForecast is what a move will be like, in a line.
+func formatForecast(f *controlv1.MoveForecast) string {
 	if f == nil {
 		return "its cell does not tell how much there is to copy"
 	}
@@ -16,11 +16,11 @@ func foretell(f *controlv1.MoveForecast) string {
 	if f.GetPauseUs() == 0 {
 		return text
 	}
-	return fmt.Sprintf("%s; as the last moves went, that takes %s, and then people wait for %s", text, about(f.GetCopyUs()), about(f.GetPauseUs()))
+	return fmt.Sprintf("%s; as the last moves went, that takes %s, and then people wait for %s", text, roundEstimate(f.GetCopyUs()), roundEstimate(f.GetPauseUs()))
 }
 
-// about is a time in µs, as exactly as anybody can know it.
-func about(us int64) time.Duration {
+// roundEstimate is a time in µs, as exactly as anybody can know it.
+func roundEstimate(us int64) time.Duration {
 	d := time.Duration(us) * time.Microsecond
 	if d < time.Second {
 		return max(d.Round(time.Millisecond), time.Millisecond)

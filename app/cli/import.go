@@ -25,18 +25,18 @@ func importCommand() *cobra.Command {
 	return group("import", "Bring in conversations from elsewhere", importSlackCommand(), importCheckCommand(), importListCommand(), importDropCommand())
 }
 
-// transfer is what importing and checking have in common.
-type transfer struct {
-	workspace, people, report string
-	dry                       bool
-	options                   importer.Options
+// importJob is what importing and checking have in common.
+type importJob struct {
+	workspace, mappingFile, report string
+	dry                            bool
+	options                        importer.Options
 
 	export *slack.Export
 	began  time.Time
 	out    *os.File // of the report; may be nil
 }
 
-func (t *transfer) flags(cmd *cobra.Command) {
+func (t *importJob) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&t.workspace, "workspace", "", "slug or id of the workspace (required)")
 	f.StringVar(&t.options.Prefix, "prefix", "", "what the imported channels' names begin with")
@@ -59,37 +59,37 @@ write a file, put names or ids of people who are here into its column "parley" (
 who isn't), look at it by the same command, and import with --people people.csv.`
 
 func importSlackCommand() *cobra.Command {
-	t := &transfer{}
+	t := &importJob{}
 	cmd := &cobra.Command{
 		Use: "slack FILE", Short: "Import a Slack workspace export; run it again if it was cut off, or with a newer one",
-		Long: importLong, Args: exactly("FILE"),
+		Long: importLong, Args: exactArgs("FILE"),
 	}
-	t.flags(cmd)
-	cmd.Flags().StringVar(&t.people, "people", "", "who is who: a CSV file, of which --dry-run writes a draft")
+	t.addFlags(cmd)
+	cmd.Flags().StringVar(&t.mappingFile, "people", "", "who is who: a CSV file, of which --dry-run writes a draft")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if t.workspace == "" && (!t.dry || t.people != "") {
+		if t.workspace == "" && (!t.dry || t.mappingFile != "") {
 			return usage("--workspace: is missing")
 		}
 		return t.run(cmd, args[0], func(im *importer.Importer) error {
 			if t.dry {
-				return t.foresee(cmd, im)
+				return t.dryRun(cmd, im)
 			}
-			results, err := t.watched(cmd, im, "messages imported", im.Run)
+			results, err := t.withProgress(cmd, im, "messages imported", im.Run)
 			if err != nil {
 				return err
 			}
-			return t.tell(cmd, im, results, "imported")
+			return t.printResults(cmd, im, results, "imported")
 		})
 	}
 	return cmd
 }
 
 func importCheckCommand() *cobra.Command {
-	t := &transfer{}
+	t := &importJob{}
 	cmd := &cobra.Command{
-		Use: "check FILE", Short: "Compare what the API gives, page by page, with an export that was imported", Args: exactly("FILE"),
+		Use: "check FILE", Short: "Compare what the API gives, page by page, with an export that was imported", Args: exactArgs("FILE"),
 	}
-	t.flags(cmd)
+	t.addFlags(cmd)
 	for _, name := range []string{"prefix", "dry-run"} { // of earlier versions: channels are found by where they came from
 		cmd.Flags().Lookup(name).Hidden = true
 	}
@@ -101,11 +101,11 @@ func importCheckCommand() *cobra.Command {
 			t.workspace = ""
 		}
 		return t.run(cmd, args[0], func(im *importer.Importer) error {
-			results, err := t.watched(cmd, im, "messages compared", im.Check)
+			results, err := t.withProgress(cmd, im, "messages compared", im.Check)
 			if err != nil {
 				return err
 			}
-			return t.tell(cmd, im, results, "compared")
+			return t.printResults(cmd, im, results, "compared")
 		})
 	}
 	return cmd
@@ -113,15 +113,15 @@ func importCheckCommand() *cobra.Command {
 
 // run reads the export and hands an importer to do. Without a workspace the file is all
 // that is looked at.
-func (t *transfer) run(cmd *cobra.Command, file string, do func(*importer.Importer) error) (err error) {
+func (t *importJob) run(cmd *cobra.Command, file string, do func(*importer.Importer) error) (err error) {
 	if _, err := asJSON(cmd); err != nil {
 		return err
 	}
 	draft := false
-	if t.people != "" {
-		if _, err := os.Stat(t.people); errors.Is(err, os.ErrNotExist) {
+	if t.mappingFile != "" {
+		if _, err := os.Stat(t.mappingFile); errors.Is(err, os.ErrNotExist) {
 			if !t.dry {
-				return usage("--people: there is no %s; --dry-run writes a draft of it", t.people)
+				return usage("--people: there is no %s; --dry-run writes a draft of it", t.mappingFile)
 			}
 			draft = true
 		}
@@ -141,65 +141,65 @@ func (t *transfer) run(cmd *cobra.Command, file string, do func(*importer.Import
 		return err
 	}
 	if t.workspace == "" {
-		return t.fileAlone(cmd)
+		return t.reportExportOnly(cmd)
 	}
-	c, err := adminOf(cmd, t.workspace)
+	c, err := newAdminClient(cmd, t.workspace)
 	switch {
-	case err != nil && t.dry && t.people == "" && !problem.Is(err, problem.NotFound):
+	case err != nil && t.dry && t.mappingFile == "" && !problem.Is(err, problem.NotFound):
 		fmt.Fprintf(cmd.ErrOrStderr(), "only the file was looked at, not the workspace: %v\n", err)
-		return t.fileAlone(cmd)
+		return t.reportExportOnly(cmd)
 	case err != nil:
 		return err
 	}
 	defer c.Close()
-	if t.people != "" && !draft {
-		if t.options.Mapping, err = importer.ReadMapping(cmd.Context(), c, t.people, t.export); err != nil {
+	if t.mappingFile != "" && !draft {
+		if t.options.Mapping, err = importer.ReadMapping(cmd.Context(), c, t.mappingFile, t.export); err != nil {
 			return err
 		}
 	}
 	return do(importer.New(c, t.export, t.options))
 }
 
-// fileAlone tells of the file without a workspace.
-func (t *transfer) fileAlone(cmd *cobra.Command) error {
+// reportExportOnly tells of the file without a workspace.
+func (t *importJob) reportExportOnly(cmd *cobra.Command) error {
 	im := importer.New(nil, t.export, t.options)
 	showNotes(cmd.ErrOrStderr(), im.Notes())
 	fmt.Fprintf(cmd.ErrOrStderr(), "the file is good: %d users, %d channels\n", len(t.export.Users), len(t.export.Channels))
-	return t.write(im, nil)
+	return t.writeReport(im, nil)
 }
 
-// adminOf is a client with the rights of a workspace's admin.
-func adminOf(cmd *cobra.Command, workspace string) (*client.Client, error) {
-	s, err := sessionOf(cmd)
+// newAdminClient is a client with the rights of a workspace's admin.
+func newAdminClient(cmd *cobra.Command, workspace string) (*client.Client, error) {
+	s, err := loadSession(cmd)
 	if err != nil {
 		return nil, err
 	}
-	c, _, err := s.admin(cmd.Context(), workspace)
+	c, _, err := s.adminClient(cmd.Context(), workspace)
 	return c, err
 }
 
-// watched does it under a bar.
-func (t *transfer) watched(cmd *cobra.Command, im *importer.Importer, what string, do func(context.Context) ([]importer.Result, error)) ([]importer.Result, error) {
-	bar := watchProgress(cmd.ErrOrStderr(), what, im.Progress().Total, im.Progress().Done)
+// withProgress does it under a bar.
+func (t *importJob) withProgress(cmd *cobra.Command, im *importer.Importer, label string, do func(context.Context) ([]importer.Result, error)) ([]importer.Result, error) {
+	bar := watchProgress(cmd.ErrOrStderr(), label, im.Progress().Total, im.Progress().Done)
 	defer bar.stop()
 	return do(cmd.Context())
 }
 
-// foresee says what an import would do, and writes a draft of who is who if there is none.
-func (t *transfer) foresee(cmd *cobra.Command, im *importer.Importer) error {
+// dryRun says what an import would do, and writes a draft of who is who if there is none.
+func (t *importJob) dryRun(cmd *cobra.Command, im *importer.Importer) error {
 	results, err := im.Plan(cmd.Context())
 	if err != nil {
 		return err
 	}
-	if t.people != "" && t.options.Mapping == nil {
-		asked, err := im.Draft(cmd.Context(), t.people)
+	if t.mappingFile != "" && t.options.Mapping == nil {
+		conflicts, err := im.Draft(cmd.Context(), t.mappingFile)
 		if err != nil {
 			return err
 		}
 		fmt.Fprintf(cmd.ErrOrStderr(), "%s says who is who: %d people of the export have a name that somebody else has here. "+
-			"Put who they are into its last column, and look at it by the same command\n", t.people, asked)
+			"Put who they are into its last column, and look at it by the same command\n", t.mappingFile, conflicts)
 	}
-	return t.tell(cmd, im, results, "would be imported")
+	return t.printResults(cmd, im, results, "would be imported")
 }
 
 // report is all that there is to tell. The notes are in a file of their own, because -o
@@ -211,7 +211,7 @@ type report struct {
 	Notes    []slack.Note      `json:"notes"`
 }
 
-func (t *transfer) write(im *importer.Importer, results []importer.Result) error {
+func (t *importJob) writeReport(im *importer.Importer, results []importer.Result) error {
 	if t.out == nil {
 		return nil
 	}
@@ -220,7 +220,7 @@ func (t *transfer) write(im *importer.Importer, results []importer.Result) error
 	return e.Encode(report{im.Source(), append([]importer.Result{}, results...), im.People(), im.Notes()})
 }
 
-func (t *transfer) tell(cmd *cobra.Command, im *importer.Importer, results []importer.Result, done string) error {
+func (t *importJob) printResults(cmd *cobra.Command, im *importer.Importer, results []importer.Result, verb string) error {
 	table := table{head: []string{"CHANNEL", "ID", "MESSAGES", "NEW", "THREADS", "REPLIES", "MEMBERS"}}
 	var sum importer.Result
 	for _, r := range results {
@@ -236,36 +236,36 @@ func (t *transfer) tell(cmd *cobra.Command, im *importer.Importer, results []imp
 	if slices.ContainsFunc(im.Notes(), func(n slack.Note) bool { return n.Kind == importer.NoteNamesake }) {
 		fmt.Fprintln(errs, "if some of them are the same people, say so with --people: see `"+cmd.CommandPath()+" --help`")
 	}
-	people := map[string]int{}
+	outcomes := map[string]int{}
 	for _, p := range im.People() {
-		people[p.Outcome]++
+		outcomes[p.Outcome]++
 	}
 	fmt.Fprintf(errs, "people: %d known by an earlier import, %d by their address or by --people, %d new\n",
-		people[chat.UserFound], people[chat.UserJoined], people[chat.UserAdded])
+		outcomes[chat.UserFound], outcomes[chat.UserJoined], outcomes[chat.UserAdded])
 	took := time.Since(t.began).Round(100 * time.Millisecond)
 	switch before := sum.Messages - sum.Added; {
-	case done == "compared", before == 0:
-		fmt.Fprintf(errs, "%d messages %s in %s\n", sum.Messages, done, took)
+	case verb == "compared", before == 0:
+		fmt.Fprintf(errs, "%d messages %s in %s\n", sum.Messages, verb, took)
 	case sum.Added == 0:
 		fmt.Fprintf(errs, "all %d messages were here before: nothing is changed\n", before)
 	default:
-		fmt.Fprintf(errs, "%d new messages %s in %s, %d were here before\n", sum.Added, done, took, before)
+		fmt.Fprintf(errs, "%d new messages %s in %s, %d were here before\n", sum.Added, verb, took, before)
 	}
-	if err := t.write(im, results); err != nil {
+	if err := t.writeReport(im, results); err != nil {
 		return err
 	}
 	return showJSON(cmd, results, table)
 }
 
 const (
-	// notesMax is how many kinds of oddities are told on a terminal.
-	notesMax = 8
-	// exampleMax is how much of a text is told there, in characters.
-	exampleMax = 60
+	// maxNotes is how many kinds of oddities are told on a terminal.
+	maxNotes = 8
+	// maxExampleLen is how much of a text is told there, in characters.
+	maxExampleLen = 60
 )
 
-// firstOf is where the first one is, and what.
-func firstOf(n slack.Note) string {
+// firstOccurrence is where the first one is, and what.
+func firstOccurrence(n slack.Note) string {
 	where := n.File
 	if n.Line > 0 {
 		where += ":" + strconv.Itoa(n.Line)
@@ -274,8 +274,8 @@ func firstOf(n slack.Note) string {
 		return where
 	}
 	example := strings.Join(strings.Fields(n.Example), " ")
-	if r := []rune(example); len(r) > exampleMax {
-		example = string(r[:exampleMax]) + "…"
+	if r := []rune(example); len(r) > maxExampleLen {
+		example = string(r[:maxExampleLen]) + "…"
 	}
 	if where == "" {
 		return example
@@ -284,14 +284,14 @@ func firstOf(n slack.Note) string {
 }
 
 func showNotes(w io.Writer, notes []slack.Note) {
-	for _, n := range notes[:min(len(notes), notesMax)] {
+	for _, n := range notes[:min(len(notes), maxNotes)] {
 		how := "read otherwise"
 		if n.Left {
 			how = "left out"
 		}
-		fmt.Fprintf(w, "%s: %d × %s (%s)\n", how, n.Count, n.What, firstOf(n))
+		fmt.Fprintf(w, "%s: %d × %s (%s)\n", how, n.Count, n.What, firstOccurrence(n))
 	}
-	if more := len(notes) - notesMax; more > 0 {
+	if more := len(notes) - maxNotes; more > 0 {
 		fmt.Fprintf(w, "and %d more kinds of such things: --report FILE has all\n", more)
 	}
 }

@@ -42,7 +42,7 @@ func show(cmd *cobra.Command, msg proto.Message, tables ...table) error {
 		return err
 	}
 	if j {
-		b, err := inJSON().Marshal(msg)
+		b, err := protoJSONOptions().Marshal(msg)
 		if err != nil {
 			return err
 		}
@@ -56,7 +56,7 @@ func show(cmd *cobra.Command, msg proto.Message, tables ...table) error {
 type message struct{ proto.Message }
 
 // MarshalJSON implements json.Marshaler.
-func (m message) MarshalJSON() ([]byte, error) { return inJSON().Marshal(m.Message) }
+func (m message) MarshalJSON() ([]byte, error) { return protoJSONOptions().Marshal(m.Message) }
 
 func messages[M proto.Message](rows []M) []message {
 	out := make([]message, len(rows))
@@ -66,7 +66,7 @@ func messages[M proto.Message](rows []M) []message {
 	return out
 }
 
-func inJSON() protojson.MarshalOptions {
+func protoJSONOptions() protojson.MarshalOptions {
 	return protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true, Multiline: true}
 }
 
@@ -84,11 +84,11 @@ func showJSON(cmd *cobra.Command, v any, tables ...table) error {
 	return printAll(cmd, tables)
 }
 
-// joined is several messages as one JSON object.
-func joined(all ...proto.Message) ([]byte, error) {
+// marshalMerged is several messages as one JSON object.
+func marshalMerged(all ...proto.Message) ([]byte, error) {
 	out := map[string]json.RawMessage{}
 	for _, m := range all {
-		b, err := inJSON().Marshal(m)
+		b, err := protoJSONOptions().Marshal(m)
 		if err != nil {
 			return nil, err
 		}
@@ -127,8 +127,8 @@ func (t *table) print(cmd *cobra.Command) error {
 	return w.Flush()
 }
 
-// when is a time where the reader is, with the name of the zone.
-func when(us int64) string {
+// formatTime is a time where the reader is, with the name of the zone.
+func formatTime(us int64) string {
 	if us == 0 {
 		return "-"
 	}
@@ -142,7 +142,7 @@ func orDash(s string) string {
 	return s
 }
 
-func limit(n int64) string {
+func formatLimit(n int64) string {
 	if n == 0 {
 		return "no limit"
 	}

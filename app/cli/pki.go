@@ -15,7 +15,7 @@ import (
 // no authority of their own.
 func pkiCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "pki", Short: "Make the certificates that roles know each other by", Args: noCommand,
+		Use: "pki", Short: "Make the certificates that roles know each other by", Args: rejectUnknownCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(pkiIssueCommand())
@@ -26,7 +26,7 @@ func pkiIssueCommand() *cobra.Command {
 	var id pki.Identity
 	var role, region, cell string
 	cmd := &cobra.Command{
-		Use: "issue --ca DIR --role ROLE --name NAME --out DIR", Short: "Issue a role's certificate", Args: exactly(),
+		Use: "issue --ca DIR --role ROLE --name NAME --out DIR", Short: "Issue a role's certificate", Args: exactArgs(),
 		Long: "issue writes ca.pem, cert.pem and key.pem of one role. The authority in --ca is made at its first use; keep its ca-key.pem safe.\n" +
 			"Roles are control, gateway (a cell's process), cell (one without gateways), edge and etcd.",
 	}

@@ -15,28 +15,28 @@ import (
 // progress shows how far something has come: a bar with its ETA on a terminal, a
 // line now and then elsewhere.
 type progress struct {
-	out   io.Writer
-	what  string
-	at    atomic.Pointer[string] // in which phase; nil = there are none
-	total atomic.Int64
-	done  func() int64
-	count atomic.Int64
-	began time.Time
-	tty   bool
-	quit  chan struct{}
-	ended sync.WaitGroup
-	once  sync.Once
+	out    io.Writer
+	label  string
+	status atomic.Pointer[string] // in which phase; nil = there are none
+	total  atomic.Int64
+	done   func() int64
+	count  atomic.Int64
+	began  time.Time
+	tty    bool
+	quit   chan struct{}
+	ended  sync.WaitGroup
+	once   sync.Once
 }
 
 const (
-	barEvery  = 100 * time.Millisecond
-	lineEvery = 5 * time.Second
-	barWidth  = 30
+	barInterval  = 100 * time.Millisecond
+	lineInterval = 5 * time.Second
+	barWidth     = 30
 )
 
 // newProgress shows counts given to add; stop ends it.
-func newProgress(out io.Writer, what string, total int64) *progress {
-	p := &progress{out: out, what: what}
+func newProgress(out io.Writer, label string, total int64) *progress {
+	p := &progress{out: out, label: label}
 	p.done = p.count.Load
 	p.total.Store(total)
 	p.start()
@@ -44,8 +44,8 @@ func newProgress(out io.Writer, what string, total int64) *progress {
 }
 
 // watchProgress shows what done says.
-func watchProgress(out io.Writer, what string, total int64, done func() int64) *progress {
-	p := &progress{out: out, what: what, done: done}
+func watchProgress(out io.Writer, label string, total int64, done func() int64) *progress {
+	p := &progress{out: out, label: label, done: done}
 	p.total.Store(total)
 	p.start()
 	return p
@@ -55,9 +55,9 @@ func (p *progress) start() {
 	f, ok := p.out.(*os.File)
 	p.tty = ok && term.IsTerminal(int(f.Fd()))
 	p.began, p.quit = time.Now(), make(chan struct{})
-	every := lineEvery
+	every := lineInterval
 	if p.tty {
-		every = barEvery
+		every = barInterval
 	}
 	p.ended.Go(func() {
 		t := time.NewTicker(every)
@@ -79,9 +79,9 @@ func (p *progress) start() {
 
 func (p *progress) add(n int64) { p.count.Add(n) }
 
-// phase is shown before the count, and where there is no bar, at once.
-func (p *progress) phase(name string) {
-	p.at.Store(&name)
+// setPhase is shown before the count, and where there is no bar, at once.
+func (p *progress) setPhase(name string) {
+	p.status.Store(&name)
 	if !p.tty {
 		p.show()
 	}
@@ -108,8 +108,8 @@ func (p *progress) show() {
 	if done > 0 && done <= total {
 		eta = (time.Duration(float64(total-done)/rate*1e9) * time.Nanosecond).Round(time.Second).String()
 	}
-	text := fmt.Sprintf("%s %d of %d, %.0f/s, ETA %s", p.what, done, total, rate, eta)
-	if at := p.at.Load(); at != nil {
+	text := fmt.Sprintf("%s %d of %d, %.0f/s, ETA %s", p.label, done, total, rate, eta)
+	if at := p.status.Load(); at != nil {
 		text = *at + ", " + text
 	}
 	if !p.tty {

@@ -16,7 +16,7 @@ import (
 
 func raftCommand() *cobra.Command {
 	peers := &cobra.Command{
-		Use: "list-peers", Short: "List the control plane's nodes, and how each is", Args: exactly(),
+		Use: "list-peers", Short: "List the control plane's nodes, and how each is", Args: exactArgs(),
 		Long: "list-peers asks every node how it is. Exit code 1 says that one is not well:\n\n" + healthHelp,
 		RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
 			r, err := c.ListPeers(cmd.Context(), connect.NewRequest(&controlv1.ListPeersRequest{}))
@@ -26,10 +26,10 @@ func raftCommand() *cobra.Command {
 			if err := show(cmd, r.Msg, peerTable(r.Msg.GetPeers())); err != nil {
 				return err
 			}
-			return unwellOf(r.Msg.GetPeers())
+			return checkPeerHealth(r.Msg.GetPeers())
 		}),
 	}
-	transfer := &cobra.Command{Use: "transfer-leader", Short: "Hand leadership over", Args: exactly()}
+	transfer := &cobra.Command{Use: "transfer-leader", Short: "Hand leadership over", Args: exactArgs()}
 	to := transfer.Flags().String("to", "", "the node that is to lead (default: whichever is furthest on)")
 	transfer.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
 		r, err := c.TransferLeader(cmd.Context(), connect.NewRequest(&controlv1.TransferLeaderRequest{To: *to}))
@@ -60,46 +60,46 @@ func peerTable(peers []*controlv1.Peer) table {
 		if p.GetHealth() == "silent" {
 			role = "-" // what it last was says nothing
 		}
-		t.add(p.GetId(), p.GetAddress(), orDash(p.GetApiUrl()), role, orDash(p.GetHealth()), when(p.GetSinceUs()), applied, behind)
+		t.add(p.GetId(), p.GetAddress(), orDash(p.GetApiUrl()), role, orDash(p.GetHealth()), formatTime(p.GetSinceUs()), applied, behind)
 	}
 	return t
 }
 
-// unwell is what was looked at, and is not as it should be. It is the failure of nothing else.
-type unwell string
+// unhealthyError is what was looked at, and is not as it should be. It is the failure of nothing else.
+type unhealthyError string
 
 // Error implements error.
-func (u unwell) Error() string { return string(u) }
+func (u unhealthyError) Error() string { return string(u) }
 
 // ExitCode is the process's.
-func (unwell) ExitCode() int { return ExitFailure }
+func (unhealthyError) ExitCode() int { return ExitFailure }
 
-// unwellOf says which nodes are not well, or nil.
-func unwellOf(peers []*controlv1.Peer) error {
+// checkPeerHealth says which nodes are not well, or nil.
+func checkPeerHealth(peers []*controlv1.Peer) error {
 	var bad []string
-	led := false
+	hasLeader := false
 	for _, p := range peers {
-		led = led || p.GetLeader()
+		hasLeader = hasLeader || p.GetLeader()
 		if h := p.GetHealth(); h != "" && h != "well" {
 			text := p.GetId() + " is " + h
 			if h == "silent" && p.GetSinceUs() > 0 {
-				text += " since " + when(p.GetSinceUs())
+				text += " since " + formatTime(p.GetSinceUs())
 			}
 			bad = append(bad, text)
 		}
 	}
-	if !led {
+	if !hasLeader {
 		bad = append(bad, "there is no leader")
 	}
 	if len(bad) == 0 {
 		return nil
 	}
-	return unwell("the control plane is not well: " + strings.Join(bad, "; "))
+	return unhealthyError("the control plane is not well: " + strings.Join(bad, "; "))
 }
 
 func statusCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "status", Short: "The control plane, and how each of its nodes is", Args: exactly(),
+		Use: "status", Short: "The control plane, and how each of its nodes is", Args: exactArgs(),
 		Long: "status shows the first node that answers, up to which entry each region's etcd has what the control plane decided, and how every node is. " +
 			"Exit code 1 says that one is not well, 5 that none answers:\n\n" + healthHelp,
 		RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
@@ -111,7 +111,7 @@ func statusCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			is := &statusShown{GetStatusResponse: r.Msg, peers: peers.Msg.GetPeers()}
+			status := &statusOutput{GetStatusResponse: r.Msg, peers: peers.Msg.GetPeers()}
 			if len(peers.Msg.GetPublished()) > 0 { // a follower does not know it
 				r.Msg.Published = peers.Msg.GetPublished()
 			}
@@ -121,22 +121,22 @@ func statusCommand() *cobra.Command {
 			}
 			t := table{head: []string{"NODE", "ROLE", "LEADER", "APPLIED", "PUBLISHED"}}
 			t.add(r.Msg.GetNode(), r.Msg.GetRole(), orDash(r.Msg.GetLeader()), strconv.FormatUint(r.Msg.GetAppliedIndex(), 10), orDash(strings.Join(published, " ")))
-			if err := showJSON(cmd, is, t, peerTable(is.peers)); err != nil {
+			if err := showJSON(cmd, status, t, peerTable(status.peers)); err != nil {
 				return err
 			}
-			return unwellOf(is.peers)
+			return checkPeerHealth(status.peers)
 		}),
 	}
 }
 
-// statusShown is a status with the nodes in one JSON object.
-type statusShown struct {
+// statusOutput is a status with the nodes in one JSON object.
+type statusOutput struct {
 	*controlv1.GetStatusResponse
 
 	peers []*controlv1.Peer
 }
 
 // MarshalJSON implements json.Marshaler.
-func (s *statusShown) MarshalJSON() ([]byte, error) {
-	return joined(s.GetStatusResponse, &controlv1.ListPeersResponse{Peers: s.peers})
+func (s *statusOutput) MarshalJSON() ([]byte, error) {
+	return marshalMerged(s.GetStatusResponse, &controlv1.ListPeersResponse{Peers: s.peers})
 }

@@ -15,49 +15,49 @@ import (
 
 func rebalanceCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "rebalance", Short: "Spread the load of each region over its cells", Args: exactly(),
+		Use: "rebalance", Short: "Spread the load of each region over its cells", Args: exactArgs(),
 		Long: "rebalance shows which workspaces should move so that no cell of a region has much more to do than the others, and changes nothing. " +
 			"With --apply it carries out a plan that it has shown within the last hour, and nothing else.\n\n" +
 			"Cells are compared by people connected, posts and searches a second, over about the last minute; 1 is the mean of the region, by what the cells were built for if all of them say so.",
 	}
-	pace := &paced{}
+	batch := &batchFlags{}
 	f := cmd.Flags()
 	plan := f.String("apply", "", "carry out this plan")
-	most := f.Int32("moves-max", 0, "plan at most so many moves: 1 to 1000 (default 20)")
-	pace.flags(f)
+	maxMoves := f.Int32("moves-max", 0, "plan at most so many moves: 1 to 1000 (default 20)")
+	batch.register(f)
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
-		if err := pace.check(); err != nil {
+		if err := batch.validate(); err != nil {
 			return err
 		}
-		r, err := c.PlanRebalance(cmd.Context(), connect.NewRequest(&controlv1.PlanRebalanceRequest{Id: *plan, MovesMax: *most}))
+		r, err := c.PlanRebalance(cmd.Context(), connect.NewRequest(&controlv1.PlanRebalanceRequest{Id: *plan, MovesMax: *maxMoves}))
 		if err != nil {
 			return err
 		}
 		if *plan != "" {
-			return carryOutPlan(cmd, c, r.Msg, pace.Pace)
+			return applyPlan(cmd, c, r.Msg, batch.Pace)
 		}
 		if len(r.Msg.GetMoves()) == 0 {
 			fmt.Fprintln(cmd.ErrOrStderr(), "nothing should move: no cell has much more to do than the others, or none of its busiest workspaces may leave")
-			return show(cmd, r.Msg, heatTable(r.Msg.GetCells()))
+			return show(cmd, r.Msg, relativeLoadTable(r.Msg.GetCells()))
 		}
-		err = show(cmd, r.Msg, planTable(r.Msg), heatTable(r.Msg.GetCells()))
-		fmt.Fprintf(cmd.ErrOrStderr(), "to have it done: %s rebalance --apply %s\n", called(cmd), r.Msg.GetId())
+		err = show(cmd, r.Msg, planTable(r.Msg), relativeLoadTable(r.Msg.GetCells()))
+		fmt.Fprintf(cmd.ErrOrStderr(), "to have it done: %s rebalance --apply %s\n", programName(cmd), r.Msg.GetId())
 		return err
 	})
 	return cmd
 }
 
-// carryOutPlan moves what a plan names.
-func carryOutPlan(cmd *cobra.Command, c controlv1connect.ControlServiceClient, p *controlv1.PlanRebalanceResponse, pace convoy.Pace) error {
-	rest := func(ctx context.Context) (*convoy.Plan, error) { return convoy.Rebalance(ctx, c, p, pace) }
-	v, err := rest(cmd.Context())
+// applyPlan moves what a plan names.
+func applyPlan(cmd *cobra.Command, c controlv1connect.ControlServiceClient, p *controlv1.PlanRebalanceResponse, pace convoy.Pace) error {
+	replan := func(ctx context.Context) (*convoy.Plan, error) { return convoy.Rebalance(ctx, c, p, pace) }
+	v, err := replan(cmd.Context())
 	if err != nil {
 		return err
 	}
 	if len(v.Moves) == 0 {
 		fmt.Fprintln(cmd.ErrOrStderr(), "the plan is carried out: each of its workspaces is where it should be")
 	}
-	return carryOut(cmd.Context(), cmd, v, rest, "the plan is not carried out to its end", "parley rebalance --apply "+p.GetId())
+	return runBatch(cmd.Context(), cmd, v, replan, "the plan is not carried out to its end", "parley rebalance --apply "+p.GetId())
 }
 
 func planTable(p *controlv1.PlanRebalanceResponse) table {
@@ -67,7 +67,7 @@ func planTable(p *controlv1.PlanRebalanceResponse) table {
 		if f := m.GetForecast(); f != nil {
 			size = fmt.Sprintf("%.1f", float64(f.GetBytes())/1e6)
 			if f.GetPauseUs() > 0 {
-				pause = about(f.GetPauseUs()).String()
+				pause = roundEstimate(f.GetPauseUs()).String()
 			}
 		}
 		t.add(m.GetSlug(), m.GetFrom(), m.GetTo(), strconv.FormatInt(m.GetConnections(), 10), fmt.Sprintf("%.1f", m.GetPostsPerS()), fmt.Sprintf("%.1f", m.GetSearchesPerS()), fmt.Sprintf("%.1f", m.GetDeliveriesPerS()), size, pause, m.GetWhy())
@@ -75,7 +75,7 @@ func planTable(p *controlv1.PlanRebalanceResponse) table {
 	return t
 }
 
-func heatTable(cells []*controlv1.CellHeat) table {
+func relativeLoadTable(cells []*controlv1.CellHeat) table {
 	t := table{head: []string{"CELL", "TIMES THE MEAN", "THEN"}}
 	for _, c := range cells {
 		t.add(c.GetCell(), fmt.Sprintf("%.2f", c.GetBefore()), fmt.Sprintf("%.2f", c.GetAfter()))

@@ -19,8 +19,8 @@ type config interface {
 	Risks() []string // what may be meant so, and is dangerous if not
 }
 
-// checked is a config that names servers, and can ask them.
-type checked interface {
+// checker is a config that names servers, and can ask them.
+type checker interface {
 	Check(ctx context.Context) error
 }
 
@@ -61,7 +61,7 @@ func cellCommand() *cobra.Command {
 func (r role[C]) command() *cobra.Command {
 	c := r.defaults
 	cmd := &cobra.Command{
-		Use: r.use + " --config FILE", Short: r.short, Args: noCommand,
+		Use: r.use + " --config FILE", Short: r.short, Args: rejectUnknownCommand,
 		Long: r.short + ".\n\nSettings come from flags, above the environment (PARLEY_…), above the file, above the defaults.\n\nA file:\n\n    " + strings.ReplaceAll(r.example, "\n", "\n    "), // so that man pages keep its lines
 	}
 	f := cmd.Flags()
@@ -94,7 +94,7 @@ func (r role[C]) command() *cobra.Command {
 		for _, risk := range c.Risks() {
 			log.Warn("something is not as most people mean it to be", "risk", risk)
 		}
-		thrifty(cmd.Context())
+		startGCTuner(cmd.Context())
 		return r.run(cmd.Context(), func() { log.Info("ready", "role", r.use) }, c, log)
 	}
 	return cmd
@@ -105,7 +105,7 @@ func checkConfig(cmd *cobra.Command, c config) error {
 	for _, risk := range c.Risks() {
 		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", risk)
 	}
-	if with, ok := c.(checked); ok {
+	if with, ok := c.(checker); ok {
 		if err := with.Check(cmd.Context()); err != nil {
 			return err
 		}

@@ -33,7 +33,7 @@ func Run(ctx context.Context, args []string, in io.Reader, out, errs io.Writer, 
 // RunAs is Run of a program that was called by some name.
 func RunAs(ctx context.Context, name string, args []string, in io.Reader, out, errs io.Writer, tests ...*cobra.Command) int {
 	root := Commands(tests...)
-	callIt(root, name)
+	setProgramName(root, name)
 	root.SetArgs(args)
 	root.SetIn(in)
 	root.SetOut(out)
@@ -42,7 +42,7 @@ func RunAs(ctx context.Context, name string, args []string, in io.Reader, out, e
 	strictArguments(root)
 	err := root.ExecuteContext(ctx)
 	if err != nil && ctx.Err() == nil {
-		fmt.Fprintln(errs, "error:", asCalled(root, explain(err)))
+		fmt.Fprintln(errs, "error:", withProgramName(root, formatError(err)))
 	}
 	if err != nil && ctx.Err() != nil {
 		fmt.Fprintln(errs, "interrupted")
@@ -67,25 +67,25 @@ func newRoot() *cobra.Command {
 		Short:         "Team chat that does not go down",
 		Long:          "parley runs Parley's roles and is the tool of its operators.\n\nStart with `parley dev`, then `parley chat` in two terminals.",
 		SilenceErrors: true, SilenceUsage: true,
-		Args: noCommand,
+		Args: rejectUnknownCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return usage("%v\nSee `%s --help`.", err, cmd.CommandPath())
 	})
-	root.Version = thisVersion().Version
-	root.SetVersionTemplate(thisVersion().short())
+	root.Version = buildVersion().Version
+	root.SetVersionTemplate(buildVersion().short())
 	addSessionFlags(root)
 	root.AddGroup(&cobra.Group{ID: "run", Title: "Run:"}, &cobra.Group{ID: "talk", Title: "Talk and bring in:"}, &cobra.Group{ID: "operate", Title: "Operate:"}, &cobra.Group{ID: "test", Title: "Measure, break and check:"})
-	in := func(group string, cmds ...*cobra.Command) {
+	addToGroup := func(group string, cmds ...*cobra.Command) {
 		for _, c := range cmds {
 			c.GroupID = group
 			root.AddCommand(c)
 		}
 	}
-	in("run", devCommand(), controlCommand(), cellCommand(), edgeCommand(), pkiCommand())
-	in("talk", chatCommand(), searchCommand(), seedCommand(), importCommand())
-	in("operate", regionCommand(), workspaceCommand(), migrationCommand(), rebalanceCommand(), policyCommand(), userCommand(), channelCommand(), raftCommand(), tokenCommand(), keyCommand(), auditCommand(), consoleCommand(), statusCommand(), versionCommand())
+	addToGroup("run", devCommand(), controlCommand(), cellCommand(), edgeCommand(), pkiCommand())
+	addToGroup("talk", chatCommand(), searchCommand(), seedCommand(), importCommand())
+	addToGroup("operate", regionCommand(), workspaceCommand(), migrationCommand(), rebalanceCommand(), policyCommand(), userCommand(), channelCommand(), raftCommand(), tokenCommand(), keyCommand(), auditCommand(), consoleCommand(), statusCommand(), versionCommand())
 	return root
 }
 
@@ -96,8 +96,8 @@ func (e usageError) Error() string { return e.msg }
 
 func usage(format string, args ...any) error { return usageError{fmt.Sprintf(format, args...)} }
 
-// exactly is cobra.ExactArgs with our exit code, and names for what is missing.
-func exactly(names ...string) cobra.PositionalArgs {
+// exactArgs is cobra.ExactArgs with our exit code, and names for what is missing.
+func exactArgs(names ...string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) != len(names) {
 			want := "no arguments"
@@ -110,8 +110,8 @@ func exactly(names ...string) cobra.PositionalArgs {
 	}
 }
 
-// noCommand refuses what is no command of a group.
-func noCommand(cmd *cobra.Command, args []string) error {
+// rejectUnknownCommand refuses what is no command of a group.
+func rejectUnknownCommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
@@ -129,9 +129,9 @@ func strictCompletion(root *cobra.Command) {
 	if err != nil {
 		return
 	}
-	c.Args, c.RunE = noCommand, func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
+	c.Args, c.RunE = rejectUnknownCommand, func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 	for _, shell := range c.Commands() {
-		shell.Args = exactly()
+		shell.Args = exactArgs()
 	}
 }
 

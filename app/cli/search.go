@@ -21,7 +21,7 @@ func searchCommand() *cobra.Command {
 		Long: "search finds messages in the channels that you may read, replies too.\n\n" +
 			"  deploy failed            both words, in any order\n  \"deploy failed\"          beside each other\n  deploy -staging          without a word\n" +
 			"  from:ann in:#ops         by a user, in a channel\n  before:2026-03-01        older than a day, a month (2026-03) or a year\n  after:2026-03            newer than it\n\n" +
-			"Quote the query for your shell. " + whoHelp,
+			"Quote the query for your shell. " + userAuthHelp,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return usage("%s takes QUERY: none given; see `%s --help`", cmd.CommandPath(), cmd.CommandPath())
@@ -30,7 +30,7 @@ func searchCommand() *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	who := addPerson(cmd, "W", "U")
+	user := addUserFlags(cmd, "W", "U")
 	var q client.SearchQuery
 	channel := f.String("channel-id", "", "only in this channel")
 	f.StringVar(&q.Before, "before", "", "only older than this message_id, day or time")
@@ -38,15 +38,15 @@ func searchCommand() *cobra.Command {
 	f.IntVar(&q.Limit, "limit", 20, fmt.Sprintf("how many, 1 to %d", chat.SearchPageMax))
 	f.StringVar(&q.Cursor, "cursor", "", "next_cursor of the page before")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		s, err := sessionOf(cmd)
+		s, err := loadSession(cmd)
 		if err != nil {
 			return err
 		}
-		token, err := who.of(cmd, s)
+		token, err := user.resolveToken(cmd, s)
 		if err != nil {
 			return err
 		}
-		edges, err := s.at(token, "")
+		edges, err := s.edgeClients(token, "")
 		if err != nil {
 			return err
 		}
@@ -55,24 +55,24 @@ func searchCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return showFound(cmd, edges[0], page)
+		return printSearchResults(cmd, edges[0], page)
 	}
 	return cmd
 }
 
-// showFound prints what was found, and what there is to say of it.
-func showFound(cmd *cobra.Command, c *client.Client, page chat.SearchPage) error {
+// printSearchResults prints what was found, and what there is to say of it.
+func printSearchResults(cmd *cobra.Command, c *client.Client, page chat.SearchPage) error {
 	if j, err := asJSON(cmd); err != nil || j {
 		return showJSON(cmd, page, table{})
 	}
-	names := namesIn(cmd.Context(), c, page)
+	names := resolveNames(cmd.Context(), c, page)
 	t := table{head: []string{"WHEN", "CHANNEL", "WHO", "TEXT", "MESSAGE"}}
 	for _, m := range page.Messages {
-		text := marked(names, m)
+		text := snippet(names, m)
 		if m.ThreadRoot != nil {
 			text = "↳ " + text
 		}
-		t.add(when(int64(m.TS)), channelShown(names, m.ChannelID), names.Person(m.UserID), text, string(m.MessageID))
+		t.add(formatTime(int64(m.TS)), channelLabel(names, m.ChannelID), names.Person(m.UserID), text, string(m.MessageID))
 	}
 	if len(page.Messages) == 0 && page.Degraded {
 		fmt.Fprintln(cmd.ErrOrStderr(), "nothing found so far")
@@ -93,14 +93,14 @@ func showFound(cmd *cobra.Command, c *client.Client, page chat.SearchPage) error
 	return printAll(cmd, []table{t})
 }
 
-// namesIn are the names of the people and channels in what was found. Without an answer there are ids in
+// resolveNames are the names of the people and channels in what was found. Without an answer there are ids in
 // their place.
-func namesIn(ctx context.Context, c *client.Client, page chat.SearchPage) *typeset.Names {
+func resolveNames(ctx context.Context, c *client.Client, page chat.SearchPage) *typeset.Names {
 	names := typeset.NewNames("")
-	var people []topology.UserID
+	var users []topology.UserID
 	for _, m := range page.Messages {
-		people = append(people, names.Strangers(m.Message)...)
-		for _, id := range channelsIn(m) {
+		users = append(users, names.Strangers(m.Message)...)
+		for _, id := range referencedChannels(m) {
 			if _, ok := names.Channel(id); ok {
 				continue
 			}
@@ -109,17 +109,17 @@ func namesIn(ctx context.Context, c *client.Client, page chat.SearchPage) *types
 			}
 		}
 	}
-	slices.Sort(people)
-	for some := range slices.Chunk(slices.Compact(people), chat.UserIDsMax) {
-		if found, err := c.UsersByID(ctx, some...); err == nil {
+	slices.Sort(users)
+	for batch := range slices.Chunk(slices.Compact(users), chat.UserIDsMax) {
+		if found, err := c.UsersByID(ctx, batch...); err == nil {
 			names.AddPeople(found...)
 		}
 	}
 	return names
 }
 
-// channelsIn are a message's channel and those that its text names.
-func channelsIn(m chat.FoundMessage) []topology.ChannelID {
+// referencedChannels are a message's channel and those that its text names.
+func referencedChannels(m chat.FoundMessage) []topology.ChannelID {
 	ids := []topology.ChannelID{m.ChannelID}
 	if strings.Contains(m.Text, "<#") {
 		for _, s := range markup.Parse(m.Text) {
@@ -131,7 +131,7 @@ func channelsIn(m chat.FoundMessage) []topology.ChannelID {
 	return ids
 }
 
-func channelShown(names *typeset.Names, id topology.ChannelID) string {
+func channelLabel(names *typeset.Names, id topology.ChannelID) string {
 	if name, ok := names.Channel(id); ok {
 		return name
 	}
@@ -144,8 +144,8 @@ const (
 	textAfter  = 70
 )
 
-// marked is the piece of a text around the first highlight, which is in brackets.
-func marked(names *typeset.Names, m chat.FoundMessage) string {
+// snippet is the piece of a text around the first highlight, which is in brackets.
+func snippet(names *typeset.Names, m chat.FoundMessage) string {
 	text, words := names.Found(m.Text, m.Highlights)
 	r := []rune(text)
 	start, end := 0, 0
@@ -173,7 +173,7 @@ func marked(names *typeset.Names, m chat.FoundMessage) string {
 // rebuildCommand is `parley cell search rebuild`.
 func rebuildCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "rebuild", Short: "Make a workspace's search index again from its messages", Args: exactly(),
+		Use: "rebuild", Short: "Make a workspace's search index again from its messages", Args: exactArgs(),
 		Long: "rebuild puts every message of a workspace into the search index again, and takes out what the workspace no longer has. " +
 			"Search goes on meanwhile. It can be broken off at any time, and goes on with --cursor.",
 	}
@@ -183,11 +183,11 @@ func rebuildCommand() *cobra.Command {
 		if *workspace == "" {
 			return usage("--workspace: which one?")
 		}
-		s, err := sessionOf(cmd)
+		s, err := loadSession(cmd)
 		if err != nil {
 			return err
 		}
-		c, ws, err := s.admin(cmd.Context(), *workspace)
+		c, ws, err := s.adminClient(cmd.Context(), *workspace)
 		if err != nil {
 			return err
 		}

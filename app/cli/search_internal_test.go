@@ -25,7 +25,7 @@ func TestMarked(t *testing.T) {
 			from := len([]rune(before))
 			m.Highlights = []chat.Highlight{{Start: from, End: from + len([]rune(c.word))}}
 		}
-		if got := marked(names, m); got != c.want {
+		if got := snippet(names, m); got != c.want {
 			t.Errorf("%s: %q, not %q", name, got, c.want)
 		}
 	}
@@ -37,7 +37,7 @@ func TestFollowsLinks(t *testing.T) {
 		"KONSOLE_VERSION=220400": true, "WT_SESSION=x": true, "TERM=tmux-256color VTE_VERSION=7600": false, "TERM=xterm-kitty TMUX=/tmp/x": false,
 		"TERM=screen FORCE_HYPERLINK=1": true, "TERM=foot FORCE_HYPERLINK=0": false,
 	} {
-		if got := followsLinks(func(name string) string {
+		if got := supportsHyperlinks(func(name string) string {
 			for v := range strings.FieldsSeq(env) {
 				if value, ok := strings.CutPrefix(v, name+"="); ok {
 					return value

@@ -18,8 +18,8 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// seeded is what seed has made, for those who use it.
-type seeded struct {
+// seedResult is what seed has made, for those who use it.
+type seedResult struct {
 	Workspace topology.WorkspaceID `json:"workspace"`
 	Users     []seededUser         `json:"users"`
 	Channels  []seededChannel      `json:"channels"`
@@ -46,7 +46,7 @@ type seedPlan struct {
 func seedCommand() *cobra.Command {
 	p := seedPlan{}
 	cmd := &cobra.Command{
-		Use: "seed", Short: "Make users with tokens, channels and memberships, for tests and trials", Args: exactly(),
+		Use: "seed", Short: "Make users with tokens, channels and memberships, for tests and trials", Args: exactArgs(),
 		Long: "seed makes users PREFIX-user-1 …, channels PREFIX-1 …, and puts users into channels, evenly. What exists is found again.",
 	}
 	f := cmd.Flags()
@@ -60,11 +60,11 @@ func seedCommand() *cobra.Command {
 		if err := p.validate(); err != nil {
 			return err
 		}
-		s, err := sessionOf(cmd)
+		s, err := loadSession(cmd)
 		if err != nil {
 			return err
 		}
-		c, ws, err := s.admin(cmd.Context(), p.workspace)
+		c, ws, err := s.adminClient(cmd.Context(), p.workspace)
 		if err != nil {
 			return err
 		}
@@ -107,12 +107,12 @@ func (p seedPlan) validate() error {
 
 // Side by side: tokens are Raft entries, which share commits; channels share syncs.
 const (
-	tokensAtOnce   = 32
-	channelsAtOnce = 8
+	tokenConcurrency   = 32
+	channelConcurrency = 8
 )
 
-func (p seedPlan) run(cmd *cobra.Command, c *client.Client, control controlv1connect.ControlServiceClient) (seeded, error) {
-	out := seeded{Users: []seededUser{}, Channels: []seededChannel{}}
+func (p seedPlan) run(cmd *cobra.Command, c *client.Client, control controlv1connect.ControlServiceClient) (seedResult, error) {
+	out := seedResult{Users: []seededUser{}, Channels: []seededChannel{}}
 	ctx := cmd.Context()
 	bar := newProgress(cmd.ErrOrStderr(), "users", int64(p.users))
 	defer bar.stop()
@@ -130,10 +130,10 @@ func (p seedPlan) run(cmd *cobra.Command, c *client.Client, control controlv1con
 		}
 	}
 	g, gctx := errgroup.WithContext(ctx)
-	g.SetLimit(tokensAtOnce)
+	g.SetLimit(tokenConcurrency)
 	for i := range out.Users {
 		g.Go(func() (err error) {
-			out.Users[i].Token, err = issued(gctx, control, &controlv1.IssueTokenRequest{Workspace: p.workspace, UserId: string(out.Users[i].ID), Role: "member", TtlSeconds: int64(p.ttl.Seconds())})
+			out.Users[i].Token, err = issueToken(gctx, control, &controlv1.IssueTokenRequest{Workspace: p.workspace, UserId: string(out.Users[i].ID), Role: "member", TtlSeconds: int64(p.ttl.Seconds())})
 			bar.add(1)
 			return err
 		})
@@ -146,10 +146,10 @@ func (p seedPlan) run(cmd *cobra.Command, c *client.Client, control controlv1con
 	defer bar.stop()
 	out.Channels = make([]seededChannel, p.channels)
 	g, gctx = errgroup.WithContext(ctx)
-	g.SetLimit(channelsAtOnce)
+	g.SetLimit(channelConcurrency)
 	for i := range out.Channels {
 		g.Go(func() (err error) {
-			out.Channels[i], err = p.channel(gctx, c, i, out.Users)
+			out.Channels[i], err = p.createChannel(gctx, c, i, out.Users)
 			bar.add(1)
 			return err
 		})
@@ -157,9 +157,9 @@ func (p seedPlan) run(cmd *cobra.Command, c *client.Client, control controlv1con
 	return out, g.Wait()
 }
 
-// channel makes one channel; its members are a stretch of the users, each channel's
+// createChannel makes one channel; its members are a stretch of the users, each channel's
 // beginning where the one's before ended, so that all are in about equally many.
-func (p seedPlan) channel(ctx context.Context, c *client.Client, i int, users []seededUser) (seededChannel, error) {
+func (p seedPlan) createChannel(ctx context.Context, c *client.Client, i int, users []seededUser) (seededChannel, error) {
 	name := fmt.Sprintf("%s-%d", p.prefix, i+1)
 	ch, err := c.AdminCreateChannel(ctx, chat.AdminChannelRequest{Name: name})
 	if problem.Is(err, problem.Conflict) {

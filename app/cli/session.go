@@ -33,11 +33,11 @@ const (
 	envEdge    = "PARLEY_EDGE"
 )
 
-const devFileNormal = devcluster.InfoFileNormal
+const defaultDevFile = devcluster.InfoFileNormal
 
 func addSessionFlags(root *cobra.Command) {
 	f := root.PersistentFlags()
-	f.String("dev-file", "", "take addresses and tokens from this dev.json ($"+envDev+"; default "+devFileNormal+" if it is there)")
+	f.String("dev-file", "", "take addresses and tokens from this dev.json ($"+envDev+"; default "+defaultDevFile+" if it is there)")
 	f.StringSlice("control", nil, "control-plane URLs, comma-separated ($"+envControl+")")
 	f.String("token", "", "operator token, or @FILE, or - for standard input ($"+envToken+")")
 	f.String("ca", "", "file of the authority to trust for https, with edges beside the system's ($"+envCA+"; default: the system's)")
@@ -47,11 +47,11 @@ func addSessionFlags(root *cobra.Command) {
 
 // session is what a command's flags, environment and dev.json say.
 type session struct {
-	info  devcluster.Info
-	token string
-	tls   *tls.Config // towards control nodes
-	edges *tls.Config // edges may show a certificate that every browser trusts
-	doing string      // the command, as the audit log is to have it
+	info    devcluster.Info
+	token   string
+	tls     *tls.Config // towards control nodes
+	edgeTLS *tls.Config // edges may show a certificate that every browser trusts
+	purpose string      // the command, as the audit log is to have it
 }
 
 // devFile is the dev.json that a command goes by, "" if there is none.
@@ -59,15 +59,15 @@ func devFile(cmd *cobra.Command) string {
 	if file := setting(cmd, "dev-file", envDev); file != "" {
 		return file
 	}
-	if _, err := os.Stat(devFileNormal); err != nil {
+	if _, err := os.Stat(defaultDevFile); err != nil {
 		return ""
 	}
-	return devFileNormal
+	return defaultDevFile
 }
 
-// sessionOf reads flag over environment over dev.json.
-func sessionOf(cmd *cobra.Command) (*session, error) {
-	s := &session{doing: doingOf(cmd)}
+// loadSession reads flag over environment over dev.json.
+func loadSession(cmd *cobra.Command) (*session, error) {
+	s := &session{purpose: auditPurpose(cmd)}
 	if _, err := asJSON(cmd); err != nil { // before anything is changed
 		return nil, err
 	}
@@ -87,7 +87,7 @@ func sessionOf(cmd *cobra.Command) (*session, error) {
 		}
 	}
 	var err error
-	if s.token, err = secret(cmd, "token", setting(cmd, "token", envToken)); err != nil {
+	if s.token, err = readSecret(cmd, "token", setting(cmd, "token", envToken)); err != nil {
 		return nil, err
 	}
 	if s.token == "" {
@@ -112,48 +112,48 @@ func sessionOf(cmd *cobra.Command) (*session, error) {
 			all = x509.NewCertPool()
 		}
 		all.AppendCertsFromPEM(pem)
-		s.edges = &tls.Config{RootCAs: all, MinVersion: tls.VersionTLS12}
+		s.edgeTLS = &tls.Config{RootCAs: all, MinVersion: tls.VersionTLS12}
 	}
 	return s, nil
 }
 
-// doingMax is what the control plane takes of it.
-const doingMax = 300
+// maxPurposeLen is what the control plane takes of it.
+const maxPurposeLen = 300
 
-// doingOf is a command without its flags, where secrets are, by the program's own name: the
+// auditPurpose is a command without its flags, where secrets are, by the program's own name: the
 // audit log is read elsewhere.
-func doingOf(cmd *cobra.Command) string {
-	words := []rune(strings.Join(append([]string{cmd.Root().Name() + strings.TrimPrefix(cmd.CommandPath(), called(cmd))}, cmd.Flags().Args()...), " "))
+func auditPurpose(cmd *cobra.Command) string {
+	words := []rune(strings.Join(append([]string{cmd.Root().Name() + strings.TrimPrefix(cmd.CommandPath(), programName(cmd))}, cmd.Flags().Args()...), " "))
 	for i, r := range words {
 		if unicode.IsControl(r) {
 			words[i] = ' '
 		}
 	}
-	return string(words[:min(len(words), doingMax)])
+	return string(words[:min(len(words), maxPurposeLen)])
 }
 
-// secretMax bounds a secret that is read from somewhere.
-const secretMax = 64 << 10
+// maxSecretSize bounds a secret that is read from somewhere.
+const maxSecretSize = 64 << 10
 
-// secret is a secret as it was given, or where "-" or "@FILE" says that it is: whoever lists the
+// readSecret is a secret as it was given, or where "-" or "@FILE" says that it is: whoever lists the
 // machine's processes sees their arguments.
-func secret(cmd *cobra.Command, flag, given string) (string, error) {
+func readSecret(cmd *cobra.Command, flag, value string) (string, error) {
 	var b []byte
 	var err error
-	file, named := strings.CutPrefix(given, "@")
+	file, named := strings.CutPrefix(value, "@")
 	switch {
-	case given == "-":
-		b, err = io.ReadAll(io.LimitReader(cmd.InOrStdin(), secretMax))
+	case value == "-":
+		b, err = io.ReadAll(io.LimitReader(cmd.InOrStdin(), maxSecretSize))
 	case named:
 		b, err = os.ReadFile(file)
 	default:
-		return given, nil
+		return value, nil
 	}
 	if err != nil {
 		return "", usage("--%s: %v", flag, err)
 	}
 	if b = bytes.TrimSpace(b); len(b) == 0 {
-		return "", usage("--%s: there is none in %s", flag, given)
+		return "", usage("--%s: there is none in %s", flag, value)
 	}
 	return string(b), cmd.Flags().Set(flag, string(b)) // standard input can be read once
 }
@@ -161,7 +161,7 @@ func secret(cmd *cobra.Command, flag, given string) (string, error) {
 // EdgesOf is the edges that a command's flags, environment and dev.json name, and
 // how to trust them.
 func EdgesOf(cmd *cobra.Command) (urls []string, trust *tls.Config, err error) {
-	s, err := sessionOf(cmd)
+	s, err := loadSession(cmd)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -171,7 +171,7 @@ func EdgesOf(cmd *cobra.Command) (urls []string, trust *tls.Config, err error) {
 	if len(urls) == 0 {
 		return nil, nil, usage("no edge is known: give --edge, or --dev-file")
 	}
-	return urls, s.edges, nil
+	return urls, s.edgeTLS, nil
 }
 
 func setting(cmd *cobra.Command, flag, env string) string {
@@ -200,11 +200,11 @@ func (s *session) control() (controlv1connect.ControlServiceClient, error) {
 	return c, err
 }
 
-// at is a client of the edges, the given region's first, as somebody.
-func (s *session) at(token, region string) ([]*client.Client, error) {
+// edgeClients is a client of the edges, the given region's first, as somebody.
+func (s *session) edgeClients(token, region string) ([]*client.Client, error) {
 	var first, rest []*client.Client
 	for _, e := range s.info.Edges {
-		c, err := client.New(client.Config{URL: e.URL, Token: token, TLS: s.edges})
+		c, err := client.New(client.Config{URL: e.URL, Token: token, TLS: s.edgeTLS})
 		if err != nil {
 			return nil, err
 		}
@@ -226,8 +226,8 @@ func (s *session) at(token, region string) ([]*client.Client, error) {
 // adminTTL is how long a tool works: the longest import there is.
 const adminTTL = 12 * time.Hour
 
-// admin is a client that acts as a tool of a workspace's admins.
-func (s *session) admin(ctx context.Context, workspace string) (*client.Client, *controlv1.Workspace, error) {
+// adminClient is a client that acts as a tool of a workspace's admins.
+func (s *session) adminClient(ctx context.Context, workspace string) (*client.Client, *controlv1.Workspace, error) {
 	control, err := s.control()
 	if err != nil {
 		return nil, nil, err
@@ -236,23 +236,23 @@ func (s *session) admin(ctx context.Context, workspace string) (*client.Client, 
 	if err != nil {
 		return nil, nil, err
 	}
-	token, err := s.issue(ctx, control, workspace, adminTTL)
+	token, err := s.issueServiceToken(ctx, control, workspace, adminTTL)
 	if err != nil {
 		return nil, nil, err
 	}
-	edges, err := s.at(token, "")
+	edges, err := s.edgeClients(token, "")
 	if err != nil {
 		return nil, nil, err
 	}
 	return edges[0], found.Msg.GetWorkspace(), nil
 }
 
-// issue makes a token for a tool of a workspace's admins.
-func (s *session) issue(ctx context.Context, c controlv1connect.ControlServiceClient, workspace string, ttl time.Duration) (string, error) {
-	return issued(ctx, c, &controlv1.IssueTokenRequest{Workspace: workspace, Role: "admin", TtlSeconds: int64(ttl.Seconds()), Purpose: s.doing})
+// issueServiceToken makes a token for a tool of a workspace's admins.
+func (s *session) issueServiceToken(ctx context.Context, c controlv1connect.ControlServiceClient, workspace string, ttl time.Duration) (string, error) {
+	return issueToken(ctx, c, &controlv1.IssueTokenRequest{Workspace: workspace, Role: "admin", TtlSeconds: int64(ttl.Seconds()), Purpose: s.purpose})
 }
 
-func issued(ctx context.Context, c controlv1connect.ControlServiceClient, q *controlv1.IssueTokenRequest) (string, error) {
+func issueToken(ctx context.Context, c controlv1connect.ControlServiceClient, q *controlv1.IssueTokenRequest) (string, error) {
 	res, err := c.IssueToken(ctx, connect.NewRequest(q))
 	if err != nil {
 		return "", err
@@ -260,8 +260,8 @@ func issued(ctx context.Context, c controlv1connect.ControlServiceClient, q *con
 	return res.Msg.GetToken(), nil
 }
 
-// explain is an error as people read it.
-func explain(err error) string {
+// formatError is an error as people read it.
+func formatError(err error) string {
 	if call, ok := errors.AsType[*connect.Error](err); ok {
 		if operator.Silent(err) {
 			return "no control-plane node answers: " + call.Message()
@@ -277,7 +277,7 @@ func explain(err error) string {
 	if several, ok := err.(interface{ Unwrap() []error }); ok {
 		var lines []string
 		for _, e := range several.Unwrap() {
-			lines = append(lines, explain(e))
+			lines = append(lines, formatError(e))
 		}
 		return strings.Join(lines, "\n")
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 func snapshotSave() *cobra.Command {
-	return &cobra.Command{Use: "save FILE", Short: "Save the whole state to a file", Args: exactly("FILE"), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) (err error) {
+	return &cobra.Command{Use: "save FILE", Short: "Save the whole state to a file", Args: exactArgs("FILE"), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) (err error) {
 		stream, err := c.SaveSnapshot(cmd.Context(), connect.NewRequest(&controlv1.SaveSnapshotRequest{}))
 		if err != nil {
 			return err
@@ -55,7 +55,7 @@ func snapshotSave() *cobra.Command {
 
 func snapshotRestore() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "restore FILE", Short: "Take the whole control plane back to a saved state", Args: exactly("FILE"),
+		Use: "restore FILE", Short: "Take the whole control plane back to a saved state", Args: exactArgs("FILE"),
 		Long: "restore forgets everything that was recorded since the snapshot. --dry-run says what that is: what would be forgotten, come back, or be as it was.",
 	}
 	sure := cmd.Flags().Bool("yes", false, "really: everything recorded since is forgotten")
@@ -80,7 +80,7 @@ func snapshotRestore() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		did(cmd, r.Msg.GetDone(), "restored")
+		printChange(cmd, r.Msg.GetDone(), "restored")
 		return show(cmd, r.Msg, table{})
 	})
 	return cmd
@@ -99,17 +99,17 @@ func compareSnapshot(cmd *cobra.Command, c controlv1connect.ControlServiceClient
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "dry run: the control plane would be as of %s\n", when(r.Msg.GetAtUs()))
+	fmt.Fprintf(cmd.ErrOrStderr(), "dry run: the control plane would be as of %s\n", formatTime(r.Msg.GetAtUs()))
 	t := table{head: []string{"KIND", "NOW", "THEN", "FORGOTTEN", "BACK", "AS IT WAS"}}
 	for _, d := range r.Msg.GetDifferences() {
 		t.add(strings.ReplaceAll(d.GetKind(), "_", " "), strconv.FormatInt(d.GetNow(), 10), strconv.FormatInt(d.GetThen(), 10),
-			counted(d.GetForgotten(), d.GetForgottenNames()), counted(d.GetReturning(), d.GetReturningNames()), counted(d.GetReverted(), d.GetRevertedNames()))
+			formatCount(d.GetForgotten(), d.GetForgottenNames()), formatCount(d.GetReturning(), d.GetReturningNames()), formatCount(d.GetReverted(), d.GetRevertedNames()))
 	}
 	return show(cmd, r.Msg, t)
 }
 
-// counted is a number of things, with the names of the first.
-func counted(n int64, names []string) string {
+// formatCount is a number of things, with the names of the first.
+func formatCount(n int64, names []string) string {
 	if n == 0 {
 		return "-"
 	}

@@ -6,19 +6,19 @@ import (
 	"time"
 )
 
-// bytesPerS reads a rate: 5MB, 500 KB/s, 1MiB, 250000; 0 or "none" is no bound.
-func bytesPerS(s string) (int64, error) {
+// parseRate reads a rate: 5MB, 500 KB/s, 1MiB, 250000; 0 or "none" is no bound.
+func parseRate(s string) (int64, error) {
 	text := strings.TrimSuffix(strings.ToUpper(strings.Join(strings.Fields(s), "")), "/S")
 	if text == "NONE" {
 		return 0, nil
 	}
 	unit := int64(1)
 	for _, u := range []struct {
-		name string
-		is   int64
+		name  string
+		bytes int64
 	}{{"KIB", 1 << 10}, {"MIB", 1 << 20}, {"GIB", 1 << 30}, {"KB", 1e3}, {"MB", 1e6}, {"GB", 1e9}, {"K", 1e3}, {"M", 1e6}, {"G", 1e9}, {"B", 1}} {
 		if number, ok := strings.CutSuffix(text, u.name); ok {
-			text, unit = number, u.is
+			text, unit = number, u.bytes
 			break
 		}
 	}
@@ -29,8 +29,8 @@ func bytesPerS(s string) (int64, error) {
 	return int64(n * float64(unit)), nil
 }
 
-// past reads a time that was, as µs; "" is 0. It may be how long ago it was.
-func past(flag, s string, now time.Time) (int64, error) {
+// parsePastTime reads a time that was, as µs; "" is 0. It may be how long ago it was.
+func parsePastTime(flag, s string, now time.Time) (int64, error) {
 	text := strings.TrimSpace(strings.TrimSuffix(strings.TrimSpace(s), " ago"))
 	if text == "" {
 		return 0, nil
@@ -38,7 +38,7 @@ func past(flag, s string, now time.Time) (int64, error) {
 	if d, err := time.ParseDuration(text); err == nil && d >= 0 {
 		return now.Add(-d).UnixMicro(), nil
 	}
-	for _, layout := range append(layouts(), time.DateOnly) {
+	for _, layout := range append(timeLayouts(), time.DateOnly) {
 		if t, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
 			return t.UnixMicro(), nil
 		}
@@ -46,14 +46,14 @@ func past(flag, s string, now time.Time) (int64, error) {
 	return 0, usage("--%s: %q is no time: give 24h, 2026-12-24, 2026-12-24 03:30 or 2026-12-24T03:30:00Z", flag, s)
 }
 
-// layouts are the forms of a day with a time.
-func layouts() []string {
+// timeLayouts are the forms of a day with a time.
+func timeLayouts() []string {
 	return []string{time.RFC3339, "2006-01-02 15:04", "2006-01-02T15:04", "2006-01-02 15:04:05", "2006-01-02T15:04:05"}
 }
 
-// moment reads a time to come: 03:30 (the next), 2026-12-24 03:30, RFC 3339, or +2h30m. Without
+// parseFutureTime reads a time to come: 03:30 (the next), 2026-12-24 03:30, RFC 3339, or +2h30m. Without
 // a zone it is local.
-func moment(s string, now time.Time) (time.Time, error) {
+func parseFutureTime(s string, now time.Time) (time.Time, error) {
 	s = strings.TrimSpace(s)
 	if d, err := time.ParseDuration(strings.TrimPrefix(s, "+")); err == nil && d >= 0 {
 		return now.Add(d), nil
@@ -65,7 +65,7 @@ func moment(s string, now time.Time) (time.Time, error) {
 		}
 		return at, nil
 	}
-	for _, layout := range layouts() {
+	for _, layout := range timeLayouts() {
 		t, err := time.ParseInLocation(layout, s, now.Location())
 		if err != nil {
 			continue

@@ -10,7 +10,7 @@ func TestBytesPerS(t *testing.T) {
 		"250000": 250_000, "5MB": 5_000_000, "5 mb/s": 5_000_000, "1MiB": 1 << 20, "1.5M": 1_500_000, "500KB/s": 500_000,
 		"0": 0, "none": 0, "": -1, "fast": -1, "-5MB": -1, "NaN": -1, "Inf": -1, "1e30": -1,
 	} {
-		got, err := bytesPerS(s)
+		got, err := parseRate(s)
 		if want < 0 && err == nil || want >= 0 && (err != nil || got != want) {
 			t.Errorf("%q is %d, %v; want %d", s, got, err, want)
 		}
@@ -25,7 +25,7 @@ func TestMoment(t *testing.T) {
 		"+2h": now.Add(2 * time.Hour), "90m": now.Add(90 * time.Minute), "2027-01-02 03:30": time.Date(2027, 1, 2, 3, 30, 0, 0, zone),
 		"2026-12-31T14:00:00Z": now.Add(30 * time.Minute), "2026-12-30 03:30": {}, "tomorrow": {}, "": {}, "-2h": {}, "25:00": {},
 	} {
-		got, err := moment(s, now)
+		got, err := parseFutureTime(s, now)
 		if want.IsZero() != (err != nil) || err == nil && !got.Equal(want) {
 			t.Errorf("%q is %s, %v; want %s", s, got, err, want)
 		}

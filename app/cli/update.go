@@ -16,16 +16,16 @@ import (
 	"parley/internal/gen/parley/control/v1/controlv1connect"
 )
 
-// given is what a flag says, nil if it was not given: that stays as it is.
-func given[T any](f *pflag.FlagSet, name string, value *T) *T {
+// ifChanged is what a flag says, nil if it was not given: that stays as it is.
+func ifChanged[T any](f *pflag.FlagSet, name string, value *T) *T {
 	if !f.Changed(name) {
 		return nil
 	}
 	return value
 }
 
-// something refuses a command that changes nothing.
-func something(cmd *cobra.Command, names ...string) error {
+// requireAnyFlag refuses a command that changes nothing.
+func requireAnyFlag(cmd *cobra.Command, names ...string) error {
 	for _, name := range names {
 		if cmd.Flags().Changed(name) {
 			return nil
@@ -35,18 +35,18 @@ func something(cmd *cobra.Command, names ...string) error {
 }
 
 func regionUpdate() *cobra.Command {
-	cmd := &cobra.Command{Use: "update REGION", Short: "Name other etcd members of a region", Args: exactly("REGION")}
+	cmd := &cobra.Command{Use: "update REGION", Short: "Name other etcd members of a region", Args: exactArgs("REGION")}
 	etcd := cmd.Flags().StringSlice("etcd", nil, "host:port of the region's etcd members, all of them")
 	m := addMutation(cmd)
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
-		if err := something(cmd, "etcd"); err != nil {
+		if err := requireAnyFlag(cmd, "etcd"); err != nil {
 			return err
 		}
 		r, err := c.UpdateRegion(cmd.Context(), connect.NewRequest(&controlv1.UpdateRegionRequest{Id: args[0], EtcdEndpoints: *etcd, Mutation: m}))
 		if err != nil {
 			return err
 		}
-		did(cmd, r.Msg.GetDone(), "region "+args[0]+" changed")
+		printChange(cmd, r.Msg.GetDone(), "region "+args[0]+" changed")
 		return show(cmd, r.Msg, regionTable(r.Msg.GetRegion()))
 	})
 	return cmd
@@ -61,55 +61,55 @@ func capacityFlags(f *pflag.FlagSet) *controlv1.Capacity {
 }
 
 func cellUpdate() *cobra.Command {
-	cmd := &cobra.Command{Use: "update CELL", Short: "Change what is noted about a cell", Args: exactly("CELL")}
+	cmd := &cobra.Command{Use: "update CELL", Short: "Change what is noted about a cell", Args: exactArgs("CELL")}
 	f := cmd.Flags()
 	to := capacityFlags(f)
 	labels := f.StringToString("label", nil, "labels like rack=b, in place of all that it has; --label \"\" takes them away")
 	protected := f.Bool("protected", false, "the cell can't be deleted")
 	m := addMutation(cmd)
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
-		if err := something(cmd, "max-workspaces", "max-connections", "max-posts-per-s", "label", "protected"); err != nil {
+		if err := requireAnyFlag(cmd, "max-workspaces", "max-connections", "max-posts-per-s", "label", "protected"); err != nil {
 			return err
 		}
-		r := &controlv1.UpdateCellRequest{Id: args[0], Protected: given(f, "protected", protected), Mutation: m}
+		r := &controlv1.UpdateCellRequest{Id: args[0], Protected: ifChanged(f, "protected", protected), Mutation: m}
 		if f.Changed("label") {
 			r.Labels = &controlv1.Labels{All: *labels}
 		}
 		if f.Changed("max-workspaces") || f.Changed("max-connections") || f.Changed("max-posts-per-s") {
-			is, err := c.GetCell(cmd.Context(), connect.NewRequest(&controlv1.GetCellRequest{Id: args[0]}))
+			current, err := c.GetCell(cmd.Context(), connect.NewRequest(&controlv1.GetCellRequest{Id: args[0]}))
 			if err != nil {
 				return err
 			}
-			r.Capacity = resized(f, is.Msg.GetCell().GetCapacity(), to)
-			m.ExpectedVersion = cmp.Or(m.GetExpectedVersion(), is.Msg.GetCell().GetVersion()) // nobody's change in between is undone
+			r.Capacity = mergeCapacity(f, current.Msg.GetCell().GetCapacity(), to)
+			m.ExpectedVersion = cmp.Or(m.GetExpectedVersion(), current.Msg.GetCell().GetVersion()) // nobody's change in between is undone
 		}
 		done, err := c.UpdateCell(cmd.Context(), connect.NewRequest(r))
 		if err != nil {
 			return err
 		}
-		did(cmd, done.Msg.GetDone(), "cell "+args[0]+" changed")
+		printChange(cmd, done.Msg.GetDone(), "cell "+args[0]+" changed")
 		return show(cmd, done.Msg, cellTable(done.Msg.GetCell()))
 	})
 	return cmd
 }
 
-// resized is a capacity with what the flags say.
-func resized(f *pflag.FlagSet, is, to *controlv1.Capacity) *controlv1.Capacity {
+// mergeCapacity is a capacity with what the flags say.
+func mergeCapacity(f *pflag.FlagSet, current, to *controlv1.Capacity) *controlv1.Capacity {
 	if f.Changed("max-workspaces") {
-		is.Workspaces = to.GetWorkspaces()
+		current.Workspaces = to.GetWorkspaces()
 	}
 	if f.Changed("max-connections") {
-		is.Connections = to.GetConnections()
+		current.Connections = to.GetConnections()
 	}
 	if f.Changed("max-posts-per-s") {
-		is.PostsPerS = to.GetPostsPerS()
+		current.PostsPerS = to.GetPostsPerS()
 	}
-	return is
+	return current
 }
 
 func workspaceUpdate() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "update WORKSPACE", Short: "Change a workspace's name, and where it may be", Args: exactly("WORKSPACE"),
+		Use: "update WORKSPACE", Short: "Change a workspace's name, and where it may be", Args: exactArgs("WORKSPACE"),
 		Long: "update changes what is given. A workspace has to be already where the change wants it: parley workspace move comes first.",
 	}
 	f := cmd.Flags()
@@ -120,12 +120,12 @@ func workspaceUpdate() *cobra.Command {
 	protected := f.Bool("protected", false, "the workspace can't be deleted")
 	m := addMutation(cmd)
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
-		if err := something(cmd, "name", "residency", "pin", "anti-affinity", "protected"); err != nil {
+		if err := requireAnyFlag(cmd, "name", "residency", "pin", "anti-affinity", "protected"); err != nil {
 			return err
 		}
 		r := &controlv1.UpdateWorkspaceRequest{
-			Workspace: args[0], Name: given(f, "name", name), Pin: given(f, "pin", pin), AntiAffinity: given(f, "anti-affinity", group),
-			Protected: given(f, "protected", protected), Mutation: m,
+			Workspace: args[0], Name: ifChanged(f, "name", name), Pin: ifChanged(f, "pin", pin), AntiAffinity: ifChanged(f, "anti-affinity", group),
+			Protected: ifChanged(f, "protected", protected), Mutation: m,
 		}
 		if f.Changed("residency") {
 			r.Residency = &controlv1.Regions{Ids: *residency}
@@ -134,14 +134,14 @@ func workspaceUpdate() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		did(cmd, done.Msg.GetDone(), "workspace "+args[0]+" changed")
+		printChange(cmd, done.Msg.GetDone(), "workspace "+args[0]+" changed")
 		return show(cmd, done.Msg, workspaceTable(done.Msg.GetWorkspace()))
 	})
 	return cmd
 }
 
 func policyCommand() *cobra.Command {
-	get := &cobra.Command{Use: "show", Short: "Show the placement policy", Args: exactly(), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
+	get := &cobra.Command{Use: "show", Short: "Show the placement policy", Args: exactArgs(), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
 		r, err := c.GetPlacementPolicy(cmd.Context(), connect.NewRequest(&controlv1.GetPlacementPolicyRequest{}))
 		if err != nil {
 			return err
@@ -153,7 +153,7 @@ func policyCommand() *cobra.Command {
 
 func policySet() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "set", Short: "Change the placement policy", Args: exactly(),
+		Use: "set", Short: "Change the placement policy", Args: exactArgs(),
 		Long: "set changes what is given. With --automatic workspaces move by themselves when a cell has much more to do than the others of its region, " +
 			"as parley rebalance would plan it.\n\nAfter a move that failed, or kept people waiting for too long, no other begins until the policy is set again: parley policy set --automatic.",
 	}
@@ -162,17 +162,17 @@ func policySet() *cobra.Command {
 	perHour := f.Int32("moves-per-hour", 0, "at most so many moves in any hour: 1 to 10000 (0 = 20)")
 	headroom := f.Float64("headroom", 0, "share of each cell's capacity that placement leaves free: 0 to 0.9 (default 0.2)")
 	windows := f.StringArray("window", nil, "when moves may begin, in UTC, like 22:00-06:00 or \"Sat,Sun 00:00-24:00\"; may be given more than once; \"\" = always")
-	pauseMax := f.Duration("pause-max", 0, "a workspace whose people would wait for longer stays (0 = 2 s)")
+	maxPause := f.Duration("pause-max", 0, "a workspace whose people would wait for longer stays (0 = 2 s)")
 	m := addMutation(cmd)
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
-		if err := something(cmd, "automatic", "moves-per-hour", "headroom", "window", "pause-max"); err != nil {
+		if err := requireAnyFlag(cmd, "automatic", "moves-per-hour", "headroom", "window", "pause-max"); err != nil {
 			return err
 		}
-		is, err := c.GetPlacementPolicy(cmd.Context(), connect.NewRequest(&controlv1.GetPlacementPolicyRequest{}))
+		current, err := c.GetPlacementPolicy(cmd.Context(), connect.NewRequest(&controlv1.GetPlacementPolicyRequest{}))
 		if err != nil {
 			return err
 		}
-		p := is.Msg.GetPolicy()
+		p := current.Msg.GetPolicy()
 		if f.Changed("automatic") {
 			p.Automatic = *automatic
 		}
@@ -186,14 +186,14 @@ func policySet() *cobra.Command {
 			p.Windows = slices.DeleteFunc(*windows, func(w string) bool { return w == "" })
 		}
 		if f.Changed("pause-max") {
-			p.PauseMaxUs = pauseMax.Microseconds()
+			p.PauseMaxUs = maxPause.Microseconds()
 		}
 		m.ExpectedVersion = cmp.Or(m.GetExpectedVersion(), p.GetVersion()) // nobody's change in between is undone
 		r, err := c.SetPlacementPolicy(cmd.Context(), connect.NewRequest(&controlv1.SetPlacementPolicyRequest{Policy: p, Mutation: m}))
 		if err != nil {
 			return err
 		}
-		did(cmd, r.Msg.GetDone(), "placement policy set")
+		printChange(cmd, r.Msg.GetDone(), "placement policy set")
 		return show(cmd, r.Msg.GetPolicy(), policyTable(r.Msg.GetPolicy()))
 	})
 	return cmd

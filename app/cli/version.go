@@ -26,25 +26,25 @@ var release string //nolint:gochecknoglobals // set by the linker
 
 // version is what this build is, and what it can talk to and read.
 type version struct {
-	Version  string  `json:"version"`
-	Commit   string  `json:"commit"`   // "" = built outside of a git clone
-	Time     string  `json:"time"`     // of the commit
-	Modified bool    `json:"modified"` // built from a tree with changes that no commit has
-	Go       string  `json:"go"`
-	Platform string  `json:"platform"`
-	Wire     wire    `json:"wire"`
-	Storage  storage `json:"storage"`
+	Version  string          `json:"version"`
+	Commit   string          `json:"commit"`   // "" = built outside of a git clone
+	Time     string          `json:"time"`     // of the commit
+	Modified bool            `json:"modified"` // built from a tree with changes that no commit has
+	Go       string          `json:"go"`
+	Platform string          `json:"platform"`
+	Wire     wireVersions    `json:"wire"`
+	Storage  storageVersions `json:"storage"`
 }
 
-// wire are protocols whose two ends must have the same version.
-type wire struct {
+// wireVersions are protocols whose two ends must have the same version.
+type wireVersions struct {
 	Link int `json:"link"` // between an edge and a gateway
 	Cell int `json:"cell"` // between the processes of a cell
 }
 
-// storage are formats that this build writes. It reads earlier ones; an earlier build may
+// storageVersions are formats that this build writes. It reads earlier ones; an earlier build may
 // refuse these.
-type storage struct {
+type storageVersions struct {
 	ControlLog      int `json:"control_log"`
 	ControlSnapshot int `json:"control_snapshot"`
 	Change          int `json:"change"` // in logs of channels
@@ -52,11 +52,11 @@ type storage struct {
 	Cassandra       int `json:"cassandra"`
 }
 
-func thisVersion() version {
+func buildVersion() version {
 	v := version{
 		Version: "unknown", Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH,
-		Wire: wire{Link: frame.Version, Cell: channelnet.Version},
-		Storage: storage{
+		Wire: wireVersions{Link: frame.Version, Cell: channelnet.Version},
+		Storage: storageVersions{
 			ControlLog: state.Version, ControlSnapshot: state.SnapshotVersion, Change: int(change.Change{}.Append(nil)[0]),
 			Directory: directoryFormat, Cassandra: cassandraFormat,
 		},
@@ -81,10 +81,10 @@ func thisVersion() version {
 
 func versionCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "version", Short: "Say which build this is, and which protocols and formats it has", Args: exactly(),
+		Use: "version", Short: "Say which build this is, and which protocols and formats it has", Args: exactArgs(),
 		Long: "version says which build this is.\n\nThe ends of a wire need the same version of its protocol. A build reads data in its own formats and in earlier ones.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			v := thisVersion()
+			v := buildVersion()
 			commit := orDash(v.Commit)
 			if v.Modified {
 				commit += ", with changes"

@@ -17,31 +17,31 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// wipe is a deletion of a workspace, as it was asked for.
-type wipe struct {
-	*consent
+// deleteOptions is a deletion of a workspace, as it was asked for.
+type deleteOptions struct {
+	*confirmation
 
-	mutation   *controlv1.Mutation
-	cellIsGone bool
-	wait       time.Duration
+	mutation      *controlv1.Mutation
+	cellDestroyed bool
+	wait          time.Duration
 }
 
 func workspaceDelete() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "delete WORKSPACE", Short: "Delete a workspace, by id or slug, with all that was said in it", Args: exactly("WORKSPACE"),
+		Use: "delete WORKSPACE", Short: "Delete a workspace, by id or slug, with all that was said in it", Args: exactArgs("WORKSPACE"),
 		Long: "delete closes a workspace for good: its sockets end, its tokens open nothing, and its cell deletes what it stores of it. " +
 			"Its slug is free, and its cell can be deleted, when the cell has answered.\n\n" +
 			"If the cell was destroyed and will never answer, --cell-is-gone forgets the workspace at once. Should the cell come back, it is told to delete it then.",
 	}
-	w := &wipe{mutation: addMutation(cmd), consent: addConsent(cmd)}
-	cmd.Flags().BoolVar(&w.cellIsGone, "cell-is-gone", false, "its cell was destroyed: don't wait for an answer")
+	w := &deleteOptions{mutation: addMutation(cmd), confirmation: addConfirmFlag(cmd)}
+	cmd.Flags().BoolVar(&w.cellDestroyed, "cell-is-gone", false, "its cell was destroyed: don't wait for an answer")
 	cmd.Flags().DurationVar(&w.wait, "wait", 30*time.Second, "how long to wait until its cell has answered (0 = not at all)")
 	cmd.RunE = withControl(w.run)
 	return cmd
 }
 
-// wiped is what became of a workspace, or would.
-type wiped struct {
+// deleteResult is what became of a workspace, or would.
+type deleteResult struct {
 	Workspace json.RawMessage `json:"workspace"` // as it was
 	AuditID   string          `json:"audit_id"`  // "" for a dry run
 	State     string          `json:"state"`     // active, creating, deleting or deleted
@@ -49,10 +49,10 @@ type wiped struct {
 	Channels  *int            `json:"channels"`
 }
 
-func (w *wipe) run(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
+func (w *deleteOptions) run(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 	ctx, dry := cmd.Context(), w.mutation.GetDryRun()
 	if !dry {
-		if err := w.possible(cmd); err != nil {
+		if err := w.checkInteractive(cmd); err != nil {
 			return err
 		}
 	}
@@ -61,20 +61,20 @@ func (w *wipe) run(cmd *cobra.Command, c controlv1connect.ControlServiceClient, 
 		return err
 	}
 	ws := found.Msg.GetWorkspace()
-	out := wiped{State: ws.GetState()}
+	out := deleteResult{State: ws.GetState()}
 	if out.Workspace, err = (protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true}).Marshal(ws); err != nil {
 		return err
 	}
 	if dry || !w.yes {
 		out.count(cmd, c, ws)
-		fmt.Fprintln(cmd.ErrOrStderr(), out.about(ws))
+		fmt.Fprintln(cmd.ErrOrStderr(), out.describe(ws))
 	}
 	if !dry {
-		if err := w.given(cmd, ws.GetSlug()); err != nil {
+		if err := w.confirm(cmd, ws.GetSlug()); err != nil {
 			return err
 		}
 	}
-	r, err := c.DeleteWorkspace(ctx, connect.NewRequest(&controlv1.DeleteWorkspaceRequest{Workspace: ws.GetId(), Mutation: w.mutation, CellIsGone: w.cellIsGone}))
+	r, err := c.DeleteWorkspace(ctx, connect.NewRequest(&controlv1.DeleteWorkspaceRequest{Workspace: ws.GetId(), Mutation: w.mutation, CellIsGone: w.cellDestroyed}))
 	if connect.CodeOf(err) == connect.CodeUnimplemented {
 		return problem.New(problem.Unsupported, "the control plane's leader runs a build that can't delete workspaces: upgrade it first")
 	}
@@ -84,15 +84,15 @@ func (w *wipe) run(cmd *cobra.Command, c controlv1connect.ControlServiceClient, 
 	out.AuditID = r.Msg.GetDone().GetAuditId()
 	switch {
 	case dry:
-		did(cmd, r.Msg.GetDone(), "workspace "+ws.GetSlug()+" deleted")
-	case w.cellIsGone:
-		did(cmd, r.Msg.GetDone(), fmt.Sprintf("workspace %s deleted; cell %s was not waited for, and is told if it comes back", ws.GetSlug(), ws.GetCell()))
+		printChange(cmd, r.Msg.GetDone(), "workspace "+ws.GetSlug()+" deleted")
+	case w.cellDestroyed:
+		printChange(cmd, r.Msg.GetDone(), fmt.Sprintf("workspace %s deleted; cell %s was not waited for, and is told if it comes back", ws.GetSlug(), ws.GetCell()))
 		out.State = "deleted"
 	default:
-		did(cmd, r.Msg.GetDone(), "workspace "+ws.GetSlug()+" closed")
+		printChange(cmd, r.Msg.GetDone(), "workspace "+ws.GetSlug()+" closed")
 		out.State = r.Msg.GetWorkspace().GetState()
 		if w.wait > 0 {
-			if err := waitGone(ctx, c, ws, w.wait); err != nil {
+			if err := waitDeleted(ctx, c, ws, w.wait); err != nil {
 				return err
 			}
 			out.State = "deleted"
@@ -102,35 +102,35 @@ func (w *wipe) run(cmd *cobra.Command, c controlv1connect.ControlServiceClient, 
 	return showJSON(cmd, out, table{})
 }
 
-// countMax is how long people are kept waiting for numbers that only inform them.
-const countMax = 5 * time.Second
+// lookupTimeout is how long people are kept waiting for numbers that only inform them.
+const lookupTimeout = 5 * time.Second
 
 // count asks the cell how much would go, if it tells soon.
-func (o *wiped) count(cmd *cobra.Command, c controlv1connect.ControlServiceClient, ws *controlv1.Workspace) {
+func (o *deleteResult) count(cmd *cobra.Command, c controlv1connect.ControlServiceClient, ws *controlv1.Workspace) {
 	if ws.GetState() != "active" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), countMax)
+	ctx, cancel := context.WithTimeout(cmd.Context(), lookupTimeout)
 	defer cancel()
-	s, err := sessionOf(cmd)
+	s, err := loadSession(cmd)
 	if err != nil || len(s.info.Edges) == 0 {
 		return
 	}
-	tool, err := s.tool(ctx, c, ws.GetId())
+	admin, err := s.serviceClient(ctx, c, ws.GetId())
 	if err != nil {
 		return
 	}
-	defer tool.Close()
-	people, channels := 0, 0
-	if everybody(ctx, tool, func(chat.User) bool { people++; return true }) != nil {
+	defer admin.Close()
+	users, channels := 0, 0
+	if forEachUser(ctx, admin, func(chat.User) bool { users++; return true }) != nil {
 		return
 	}
-	if everyChannel(ctx, tool, func(chat.Channel) { channels++ }) == nil {
-		o.People, o.Channels = &people, &channels
+	if forEachChannel(ctx, admin, func(chat.Channel) { channels++ }) == nil {
+		o.People, o.Channels = &users, &channels
 	}
 }
 
-func (o *wiped) about(ws *controlv1.Workspace) string {
+func (o *deleteResult) describe(ws *controlv1.Workspace) string {
 	s := fmt.Sprintf("workspace %s (%s) in cell %s, %s", ws.GetSlug(), ws.GetName(), ws.GetCell(), ws.GetState())
 	if o.People != nil {
 		s += fmt.Sprintf("; people: %d, channels: %d", *o.People, *o.Channels)
@@ -138,31 +138,31 @@ func (o *wiped) about(ws *controlv1.Workspace) string {
 	return s
 }
 
-// toolTTL is how long a short command acts as a tool of a workspace's admins.
-const toolTTL = 10 * time.Minute
+// serviceTokenTTL is how long a short command acts as a tool of a workspace's admins.
+const serviceTokenTTL = 10 * time.Minute
 
-// tool is a client that does so.
-func (s *session) tool(ctx context.Context, c controlv1connect.ControlServiceClient, workspace string) (*client.Client, error) {
-	token, err := s.issue(ctx, c, workspace, toolTTL)
+// serviceClient is a client that does so.
+func (s *session) serviceClient(ctx context.Context, c controlv1connect.ControlServiceClient, workspace string) (*client.Client, error) {
+	token, err := s.issueServiceToken(ctx, c, workspace, serviceTokenTTL)
 	if err != nil {
 		return nil, err
 	}
-	edges, err := s.at(token, "")
+	edges, err := s.edgeClients(token, "")
 	if err != nil {
 		return nil, err
 	}
 	return edges[0], nil
 }
 
-// everybody gives the people of a workspace until take has had enough.
-func everybody(ctx context.Context, c *client.Client, take func(chat.User) (more bool)) error {
+// forEachUser gives the people of a workspace until take has had enough.
+func forEachUser(ctx context.Context, c *client.Client, fn func(chat.User) (more bool)) error {
 	for after := ""; ; {
 		page, err := c.Users(ctx, after, chat.PageMax)
 		if err != nil {
 			return err
 		}
 		for _, u := range page.Users {
-			if !take(u) {
+			if !fn(u) {
 				return nil
 			}
 		}
@@ -172,14 +172,14 @@ func everybody(ctx context.Context, c *client.Client, take func(chat.User) (more
 	}
 }
 
-func everyChannel(ctx context.Context, c *client.Client, take func(chat.Channel)) error {
+func forEachChannel(ctx context.Context, c *client.Client, fn func(chat.Channel)) error {
 	for after := ""; ; {
 		page, err := c.AllChannels(ctx, after, chat.PageMax)
 		if err != nil {
 			return err
 		}
 		for _, ch := range page.Channels {
-			take(ch)
+			fn(ch)
 		}
 		if after = page.Next; after == "" {
 			return nil
@@ -187,11 +187,11 @@ func everyChannel(ctx context.Context, c *client.Client, take func(chat.Channel)
 	}
 }
 
-// waitGone waits until a workspace's cell has answered.
-func waitGone(ctx context.Context, c controlv1connect.ControlServiceClient, ws *controlv1.Workspace, most time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, most)
+// waitDeleted waits until a workspace's cell has answered.
+func waitDeleted(ctx context.Context, c controlv1connect.ControlServiceClient, ws *controlv1.Workspace, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	t := time.NewTicker(lookEvery)
+	t := time.NewTicker(pollInterval)
 	defer t.Stop()
 	for {
 		_, err := c.GetWorkspace(ctx, connect.NewRequest(&controlv1.GetWorkspaceRequest{Workspace: ws.GetId()}))
@@ -202,7 +202,7 @@ func waitGone(ctx context.Context, c controlv1connect.ControlServiceClient, ws *
 		case <-t.C:
 		case <-ctx.Done():
 			return problem.New(problem.Unavailable, "workspace %s is closed, but cell %s has not answered within %s; it goes on by itself: parley workspace show %s\n"+
-				"If the cell is gone for good: parley workspace delete %s --cell-is-gone", ws.GetSlug(), ws.GetCell(), most, ws.GetId(), ws.GetId())
+				"If the cell is gone for good: parley workspace delete %s --cell-is-gone", ws.GetSlug(), ws.GetCell(), timeout, ws.GetId(), ws.GetId())
 		}
 	}
 }

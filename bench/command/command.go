@@ -36,23 +36,23 @@ func Command() *cobra.Command {
 	f.StringVar(&e.Parley, "parley", "", "the binary to measure (default: this one)")
 	f.StringVar(&e.Before, "before", "", "the binary of an earlier commit, for what is compared with it: a post's cost, and indexing's")
 	f.StringVar(&e.Dir, "dir", "", "where clusters keep their data; its disk is part of what is measured (default: $TMPDIR)")
-	cmd.AddCommand(fanout(e), typical(e), beside(e), indexing(e), idle(e), quiet(e), hop(e), wireBytes(e), routes(e), whole(e), engines(e), replayed(e), floorHub())
+	cmd.AddCommand(fanoutCommand(e), typicalCommand(e), duringImportCommand(e), indexingCommand(e), idleCommand(e), idleClusterCommand(e), linkCommand(e), bytesCommand(e), routesCommand(e), reportCommand(e), enginesCommand(e), replayEnginesCommand(e), hubCommand())
 	return cmd
 }
 
-type run = func(context.Context, *workload.Env) ([]workload.Row, error)
+type runFunc = func(context.Context, *workload.Env) ([]workload.Row, error)
 
-func fanout(e *workload.Env) *cobra.Command {
+func fanoutCommand(e *workload.Env) *cobra.Command {
 	w := workload.Fanout{}
-	cmd := one(e, "fanout", "One channel that everybody follows: deliveries a second", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
+	cmd := workloadCommand(e, "fanout", "One channel that everybody follows: deliveries a second", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
 	cmd.Flags().IntVar(&w.Sockets, "sockets", 1000, "sockets, 1 to 50,000")
 	cmd.Flags().IntVar(&w.InFlight, "in-flight", 16, "posts in flight")
 	return cmd
 }
 
-func typical(e *workload.Env) *cobra.Command {
+func typicalCommand(e *workload.Env) *cobra.Command {
 	w := workload.TypicalSize()
-	cmd := one(e, "typical", "Many channels, durable: posts a second below 200 ms", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
+	cmd := workloadCommand(e, "typical", "Many channels, durable: posts a second below 200 ms", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
 	cmd.Flags().IntVar(&w.Sockets, "sockets", w.Sockets, "sockets over all channels")
 	cmd.Flags().IntVar(&w.Channels, "channels", w.Channels, "channels")
 	cmd.Flags().IntVar(&w.Members, "members", w.Members, "members of each channel")
@@ -60,60 +60,60 @@ func typical(e *workload.Env) *cobra.Command {
 	return cmd
 }
 
-func idle(e *workload.Env) *cobra.Command {
+func idleCommand(e *workload.Env) *cobra.Command {
 	w := workload.Idle{}
-	cmd := one(e, "idle", "Sockets that say nothing: memory of each", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
+	cmd := workloadCommand(e, "idle", "Sockets that say nothing: memory of each", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
 	cmd.Flags().IntVar(&w.Sockets, "sockets", 5000, "sockets, a multiple of 100")
 	cmd.Flags().IntVar(&w.Channels, "channels", 10, "channels that each follows")
 	return cmd
 }
 
-func beside(e *workload.Env) *cobra.Command {
+func duringImportCommand(e *workload.Env) *cobra.Command {
 	w := workload.BesideSize()
-	cmd := one(e, "beside-import", "People's posts while an export is imported and indexed: their p99", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
+	cmd := workloadCommand(e, "beside-import", "People's posts while an export is imported and indexed: their p99", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
 	cmd.Flags().IntVar(&w.PerS, "posts", w.PerS, "posts a second")
 	cmd.Flags().IntVar(&w.Messages, "messages", w.Messages, "messages of the export")
 	return cmd
 }
 
-func indexing(e *workload.Env) *cobra.Command {
+func indexingCommand(e *workload.Env) *cobra.Command {
 	w := workload.IndexingSize()
-	cmd := one(e, "indexing", "An import until all of it is found: CPU of the server", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
+	cmd := workloadCommand(e, "indexing", "An import until all of it is found: CPU of the server", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
 	cmd.Flags().IntVar(&w.Messages, "messages", w.Messages, "messages of the export")
 	return cmd
 }
 
-func quiet(e *workload.Env) *cobra.Command {
+func idleClusterCommand(e *workload.Env) *cobra.Command {
 	w := workload.QuietSize()
-	cmd := one(e, "idle-cluster", "Two regions with nobody there: CPU of `parley dev`", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
+	cmd := workloadCommand(e, "idle-cluster", "Two regions with nobody there: CPU of `parley dev`", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
 	cmd.Flags().DurationVar(&w.Settle, "settle", w.Settle, "how long after its start")
 	return cmd
 }
 
-func hop(e *workload.Env) *cobra.Command {
+func linkCommand(e *workload.Env) *cobra.Command {
 	w := workload.LinkSize()
-	cmd := one(e, "link", "A message's way over a link, beside a raw QUIC stream", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
+	cmd := workloadCommand(e, "link", "A message's way over a link, beside a raw QUIC stream", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
 	cmd.Flags().IntSliceVar(&w.Rates, "rates", w.Rates, "messages a second")
 	return cmd
 }
 
-func wireBytes(e *workload.Env) *cobra.Command {
+func bytesCommand(e *workload.Env) *cobra.Command {
 	w := workload.BytesSize()
-	cmd := one(e, "bytes", "One post to everybody at two edges: bytes on each link", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
+	cmd := workloadCommand(e, "bytes", "One post to everybody at two edges: bytes on each link", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
 	cmd.Flags().IntVar(&w.Members, "members", w.Members, "members, all online")
 	return cmd
 }
 
-func routes(e *workload.Env) *cobra.Command {
+func routesCommand(e *workload.Env) *cobra.Command {
 	w := workload.RoutesSize()
-	cmd := one(e, "routes", "The route table: lookups, memory, and the way of a change", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
+	cmd := workloadCommand(e, "routes", "The route table: lookups, memory, and the way of a change", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
 	cmd.Flags().IntVar(&w.Table, "workspaces", w.Table, "workspaces in the table")
 	cmd.Flags().IntVar(&w.Published, "published", w.Published, "workspaces in etcd while changes are timed")
 	return cmd
 }
 
-// one is a command that runs a workload and prints its rows.
-func one(e *workload.Env, use, short string, do run) *cobra.Command {
+// workloadCommand is a command that runs a workload and prints its rows.
+func workloadCommand(e *workload.Env, use, short string, do runFunc) *cobra.Command {
 	cmd := &cobra.Command{Use: use, Short: short, Args: cobra.NoArgs}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		line, err := prepare(cmd, e)
@@ -121,7 +121,7 @@ func one(e *workload.Env, use, short string, do run) *cobra.Command {
 			return err
 		}
 		rows, err := do(cmd.Context(), e)
-		line.end()
+		line.clear()
 		if err != nil {
 			return err
 		}
@@ -139,7 +139,7 @@ func one(e *workload.Env, use, short string, do run) *cobra.Command {
 }
 
 // prepare completes what the flags say.
-func prepare(cmd *cobra.Command, e *workload.Env) (*line, error) {
+func prepare(cmd *cobra.Command, e *workload.Env) (*statusLine, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Internal, "this program's own path is unknown")
@@ -148,33 +148,33 @@ func prepare(cmd *cobra.Command, e *workload.Env) (*line, error) {
 		e.Parley = self
 	}
 	e.Hub = []string{self, "bench", "hub"}
-	l := newLine(cmd.ErrOrStderr())
-	e.Say = l.say
+	l := newStatusLine(cmd.ErrOrStderr())
+	e.Say = l.update
 	return l, e.Validate()
 }
 
-// whole runs everything and writes the report.
-func whole(e *workload.Env) *cobra.Command {
+// reportCommand runs everything and writes the report.
+func reportCommand(e *workload.Env) *cobra.Command {
 	c := report.Config{}
 	cmd := &cobra.Command{Use: "report", Short: "Run every workload and write the report", Args: cobra.NoArgs}
 	cmd.Flags().BoolVar(&c.Quick, "quick", false, "small and short: to see that everything works")
 	cmd.Flags().StringVar(&c.Markdown, "write", "", "the page to write (default: standard output)")
 	cmd.Flags().StringVar(&c.Gobench, "gobench", "", "write the runs in Go's benchmark format, too, for benchstat")
 	cmd.Flags().StringSliceVar(&c.Only, "only", nil, "run only these workloads, comma-separated, by the names that the progress shows")
-	etcd(cmd, e)
+	addEtcdFlag(cmd, e)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		l, err := prepare(cmd, e)
 		if err != nil {
 			return err
 		}
-		defer l.end()
+		defer l.clear()
 		return report.Run(cmd.Context(), e, c, cmd.OutOrStdout())
 	}
 	return cmd
 }
 
-// engines measures cells on real engines.
-func engines(e *workload.Env) *cobra.Command {
+// enginesCommand measures cells on real engines.
+func enginesCommand(e *workload.Env) *cobra.Command {
 	c := report.Config{Engines: true}
 	cmd := &cobra.Command{
 		Use: "engines", Short: "Measure a cell on real engines beside the engines alone, and write the report", Args: cobra.NoArgs,
@@ -186,33 +186,33 @@ func engines(e *workload.Env) *cobra.Command {
 	f.StringVar(&c.Gobench, "gobench", "", "write the runs in Go's benchmark format, too, for benchstat")
 	f.StringSliceVar(&c.Only, "only", nil, "run only these, comma-separated: posts, drivers, lag, two-cells, moves")
 	f.StringVar(&c.Rows, "rows", "", "keep the rows in this file; those that are there and are not run again go into the page, too")
-	tools(cmd, e)
+	addEngineFlags(cmd, e)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		l, err := prepare(cmd, e)
 		if err != nil {
 			return err
 		}
-		defer l.end()
+		defer l.clear()
 		return report.Run(cmd.Context(), e, c, cmd.OutOrStdout())
 	}
 	return cmd
 }
 
-// etcd is what cells need that are processes of their own.
-func etcd(cmd *cobra.Command, e *workload.Env) {
+// addEtcdFlag is what cells need that are processes of their own.
+func addEtcdFlag(cmd *cobra.Command, e *workload.Env) {
 	cmd.Flags().StringVar(&e.Etcd, "etcd", "bin/etcd", "the etcd to run")
 }
 
-// tools are what cells on engines need beside parley.
-func tools(cmd *cobra.Command, e *workload.Env) {
-	etcd(cmd, e)
+// addEngineFlags are what cells on engines need beside parley.
+func addEngineFlags(cmd *cobra.Command, e *workload.Env) {
+	addEtcdFlag(cmd, e)
 	f := cmd.Flags()
 	f.StringVar(&e.Engines, "engines", "tools/engines/engines", "the script that starts engines")
 	f.StringVar(&e.Root, "root", ".", "the source tree, for the drivers' benchmarks")
 }
 
-// replayed is `parley bench replay-engines`.
-func replayed(e *workload.Env) *cobra.Command {
+// replayEnginesCommand is `parley bench replay-engines`.
+func replayEnginesCommand(e *workload.Env) *cobra.Command {
 	c := replay.Config{}
 	cmd := &cobra.Command{
 		Use: "replay-engines FILE.zip", Short: "Import and replay a community's conversations on a cell on real engines, and compare its stores", Args: cobra.ExactArgs(1),
@@ -224,13 +224,13 @@ func replayed(e *workload.Env) *cobra.Command {
 	f.DurationVar(&c.For, "replay-for", 0, "how long the replay may take; 0 = to the end of the export")
 	f.BoolVar(&c.Import, "import", true, "import it, too")
 	f.BoolVar(&c.History, "history", false, "write down, and check, what every client saw (large)")
-	tools(cmd, e)
+	addEngineFlags(cmd, e)
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		l, err := prepare(cmd, e)
 		if err != nil {
 			return err
 		}
-		l.end()
+		l.clear()
 		if c.Dir = e.Dir; c.Dir == "" {
 			if c.Dir, err = os.MkdirTemp("", "parley-replay-"); err != nil {
 				return err
@@ -243,7 +243,7 @@ func replayed(e *workload.Env) *cobra.Command {
 	return cmd
 }
 
-func floorHub() *cobra.Command {
+func hubCommand() *cobra.Command {
 	c := hub.Config{}
 	cmd := &cobra.Command{Use: "hub", Short: "Run the floor: a hub that only fans out", Args: cobra.NoArgs, Hidden: true}
 	cmd.Flags().StringVar(&c.Addr, "listen", "127.0.0.1:0", "IPv4 address and port")

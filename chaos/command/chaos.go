@@ -39,12 +39,12 @@ func Chaos() *cobra.Command {
 	return cmd
 }
 
-// errRed says that a drill went wrong; its line has said what.
-var errRed = problem.New(problem.Internal, "not every drill is green")
+// errDrillFailed says that a drill went wrong; its line has said what.
+var errDrillFailed = problem.New(problem.Internal, "not every drill is green")
 
 func chaosRun() *cobra.Command { //nolint:gocognit // flags, and what follows from them, in a row
 	var c drill.Config
-	var replayed, table, commit string
+	var exportFile, table, commit string
 	cmd := &cobra.Command{
 		Use: "run [DRILL…]", Short: "Run drills",
 		Long: "run starts a cluster in --dir, runs all drills, or those named, and checks every client's history\n" +
@@ -55,7 +55,7 @@ func chaosRun() *cobra.Command { //nolint:gocognit // flags, and what follows fr
 	f.StringVar(&c.Dir, "dir", "", "directory for data, logs and histories (default: a new one)")
 	f.StringVar(&c.Etcd, "etcd", "bin/etcd", "the etcd to run")
 	f.StringVar(&c.Engines, "engines", "", "tools/engines/engines: the cells store in its sets cell-1 and cell-2, which must be up and empty (default: embedded stores)")
-	f.StringVar(&replayed, "replay", "", "Slack export whose conversations the swarm has (default: made up)")
+	f.StringVar(&exportFile, "replay", "", "Slack export whose conversations the swarm has (default: made up)")
 	f.Float64Var(&c.Speed, "speed", 1, "how many times faster than the script")
 	f.DurationVar(&c.Away, "away", 0, "how long an engine is away, in the engines' drills (default: 15 s to a minute, as each says)")
 	f.StringVar(&table, "table", "", "file for the table of results")
@@ -76,12 +76,12 @@ func chaosRun() *cobra.Command { //nolint:gocognit // flags, and what follows fr
 			}
 		}
 		c.Only, c.Out, c.Log = args, cmd.OutOrStdout(), slog.New(slog.DiscardHandler)
-		if c.Script, err = scriptOf(replayed); err != nil {
+		if c.Script, err = loadScript(exportFile); err != nil {
 			return err
 		}
 		results, err := drill.Run(cmd.Context(), c)
 		if table != "" && len(results) > 0 {
-			if err := write(table, results, c, commit); err != nil {
+			if err := writeResults(table, results, c, commit); err != nil {
 				return err
 			}
 		}
@@ -91,7 +91,7 @@ func chaosRun() *cobra.Command { //nolint:gocognit // flags, and what follows fr
 		fmt.Fprintf(c.Out, "data, logs and histories are in %s\n", c.Dir)
 		for _, r := range results {
 			if !r.OK() {
-				return errRed
+				return errDrillFailed
 			}
 		}
 		return nil
@@ -99,13 +99,13 @@ func chaosRun() *cobra.Command { //nolint:gocognit // flags, and what follows fr
 	return cmd
 }
 
-// marks are the two lines of a page between which a command's table goes; a page without
+// tableMarkers are the two lines of a page between which a command's table goes; a page without
 // them is the table's alone.
-func marks(command string) (begins, ends string) {
+func tableMarkers(command string) (begins, ends string) {
 	return "<!-- written by " + command + " -->\n", "<!-- end of " + command + " -->\n"
 }
 
-func write(file string, results []drill.Result, c drill.Config, commit string) error {
+func writeResults(file string, results []drill.Result, c drill.Config, commit string) error {
 	command := "make e2e"
 	if c.Engines != "" {
 		command = "make e2e-engines"
@@ -114,7 +114,7 @@ func write(file string, results []drill.Result, c drill.Config, commit string) e
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	begins, ends := marks(command)
+	begins, ends := tableMarkers(command)
 	before, rest, ok := strings.Cut(string(page), begins)
 	earlier, after, whole := strings.Cut(rest, ends)
 	if !ok || !whole {
@@ -129,15 +129,15 @@ func write(file string, results []drill.Result, c drill.Config, commit string) e
 	return os.WriteFile(file, out.Bytes(), 0o644) //nolint:gosec // a page of the docs
 }
 
-// chatterLines at 50 a second are ten minutes of talk, then begun anew.
+// syntheticMessages at 50 a second are ten minutes of talk, then begun anew.
 const (
-	chatterLines = 30_000
-	chatterPerS  = 50
+	syntheticMessages = 30_000
+	syntheticRate     = 50
 )
 
-func scriptOf(file string) (swarm.Script, error) {
+func loadScript(file string) (swarm.Script, error) {
 	if file == "" {
-		return swarm.Chatter(1, chatterLines, chatterPerS), nil
+		return swarm.Chatter(1, syntheticMessages, syntheticRate), nil
 	}
 	export, err := slack.Open(file, time.Now())
 	if err != nil {

@@ -69,12 +69,12 @@ func Check() *cobra.Command {
 		if err != nil {
 			return problem.Wrap(err, problem.Invalid, "%v", err)
 		}
-		return tell(cmd, run.Check(o))
+		return printReport(cmd, run.Check(o))
 	}
 	return cmd
 }
 
-func tell(cmd *cobra.Command, r check.Report) error {
+func printReport(cmd *cobra.Command, r check.Report) error {
 	if format, err := cmd.Flags().GetString("output"); err == nil && format == "json" {
 		if err := json.NewEncoder(cmd.OutOrStdout()).Encode(r); err != nil {
 			return err

@@ -31,33 +31,33 @@ func Replay() *cobra.Command {
 		Args: cobra.ExactArgs(1),
 	}
 	f := cmd.Flags()
-	f.StringVar(&r.people, "people", "", "what `parley seed -o json` said (required)")
+	f.StringVar(&r.usersFile, "people", "", "what `parley seed -o json` said (required)")
 	f.Float64Var(&r.speed, "speed", 60, "how many times faster than it was")
-	f.BoolVar(&r.flatOut, "flat-out", false, "as fast as the answers come, whatever the lines' times: none is left unsaid")
-	f.DurationVar(&r.length, "for", time.Minute, "how long; 0 = to the end of the export")
+	f.BoolVar(&r.unthrottled, "flat-out", false, "as fast as the answers come, whatever the lines' times: none is left unsaid")
+	f.DurationVar(&r.duration, "for", time.Minute, "how long; 0 = to the end of the export")
 	f.StringVar(&r.history, "history", "", "file for the clients' histories; must not exist")
 	f.StringVar(&r.key, "key", history.DefaultKey, "key of the seals in the messages; `parley check --key` takes the same")
-	f.DurationVar(&r.opMax, "op-max", 30*time.Second, "after which a post without an answer counts as unknown")
+	f.DurationVar(&r.requestTimeout, "op-max", 30*time.Second, "after which a post without an answer counts as unknown")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error { return r.run(cmd, args[0]) }
 	return cmd
 }
 
 type replay struct {
-	people, history, key string
-	speed                float64
-	flatOut              bool
-	length, opMax        time.Duration
+	usersFile, history, key  string
+	speed                    float64
+	unthrottled              bool
+	duration, requestTimeout time.Duration
 }
 
 func (r replay) run(cmd *cobra.Command, file string) error {
-	if r.people == "" {
+	if r.usersFile == "" {
 		return problem.Field("--people", "is missing: `parley seed -o json` makes it")
 	}
 	edges, tls, err := cli.EdgesOf(cmd)
 	if err != nil {
 		return err
 	}
-	who, err := loadPeople(r.people, edges)
+	users, err := loadUsers(r.usersFile, edges)
 	if err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func (r replay) run(cmd *cobra.Command, file string) error {
 		}
 	}
 	s, err := swarm.New(swarm.Config{
-		People: who, Script: script, Speed: r.speed, FlatOut: r.flatOut, History: rec, Seal: history.NewSealer(r.key), TLS: tls, OpMax: r.opMax,
+		People: users, Script: script, Speed: r.speed, FlatOut: r.unthrottled, History: rec, Seal: history.NewSealer(r.key), TLS: tls, OpMax: r.requestTimeout,
 	})
 	if err != nil {
 		return err
@@ -84,8 +84,8 @@ func (r replay) run(cmd *cobra.Command, file string) error {
 	return r.play(cmd, s, rec)
 }
 
-// loadPeople reads who talks; their edges are taken in turns.
-func loadPeople(file string, edges []string) ([]swarm.Person, error) {
+// loadUsers reads who talks; their edges are taken in turns.
+func loadUsers(file string, edges []string) ([]swarm.Person, error) {
 	b, err := os.ReadFile(file)
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Invalid, "--people: %v", err)
@@ -104,33 +104,33 @@ func loadPeople(file string, edges []string) ([]swarm.Person, error) {
 
 // play runs the swarm with a line of progress, and says how it went.
 func (r replay) play(cmd *cobra.Command, s *swarm.Swarm, rec *history.Recorder) error {
-	ctx, hangUp := context.WithCancel(cmd.Context())
-	defer hangUp()
-	talk, silence := context.WithCancel(ctx)
-	if r.length > 0 {
-		talk, silence = context.WithTimeout(ctx, r.length)
+	ctx, disconnect := context.WithCancel(cmd.Context())
+	defer disconnect()
+	postCtx, stopPosting := context.WithCancel(ctx)
+	if r.duration > 0 {
+		postCtx, stopPosting = context.WithTimeout(ctx, r.duration)
 	}
-	defer silence()
+	defer stopPosting()
 	done := make(chan struct{})
 	began := time.Now()
-	go func() { s.Run(ctx, talk); close(done) }()
+	go func() { s.Run(ctx, postCtx); close(done) }()
 	t := time.NewTicker(time.Second)
 	defer t.Stop()
-	for talk.Err() == nil && !s.Recited() {
+	for postCtx.Err() == nil && !s.Recited() {
 		select {
 		case <-t.C:
-		case <-talk.Done():
+		case <-postCtx.Done():
 		}
 		p := s.Progress("")
 		fmt.Fprintf(cmd.ErrOrStderr(), "\r%s  %d sockets  %d posted  %d unknown  %d refused  %d events  p50 %s  p99 %s ",
-			time.Since(began).Round(time.Second), p.Open, p.OK, p.Unknown, p.Failed, p.Frames, us(p.P50US), us(p.P99US))
+			time.Since(began).Round(time.Second), p.Open, p.OK, p.Unknown, p.Failed, p.Frames, formatMicros(p.P50US), formatMicros(p.P99US))
 	}
-	silence()
-	untilQuiet(ctx, s)
+	stopPosting()
+	waitIdle(ctx, s)
 	fmt.Fprintln(cmd.ErrOrStderr())
 	took := time.Since(began)
 	rec.Add(history.Record{Kind: history.End})
-	hangUp()
+	disconnect()
 	<-done
 	if r.history != "" {
 		if err := s.Conclude(context.WithoutCancel(cmd.Context())); err != nil {
@@ -140,10 +140,10 @@ func (r replay) play(cmd *cobra.Command, s *swarm.Swarm, rec *history.Recorder) 
 	if err := rec.Close(); err != nil {
 		return err
 	}
-	return r.say(cmd, s.Progress(""), took)
+	return r.printSummary(cmd, s.Progress(""), took)
 }
 
-func (r replay) say(cmd *cobra.Command, p swarm.Progress, took time.Duration) error {
+func (r replay) printSummary(cmd *cobra.Command, p swarm.Progress, took time.Duration) error {
 	out := struct {
 		swarm.Progress
 		Seconds   float64 `json:"seconds"`
@@ -157,28 +157,28 @@ func (r replay) say(cmd *cobra.Command, p swarm.Progress, took time.Duration) er
 		fmt.Sprintf("unknown   %d", p.Unknown), fmt.Sprintf("refused   %d", p.Failed),
 		fmt.Sprintf("unsaid    %d of %d lines: their speakers were still busy", p.Unsaid, p.Scripted),
 		fmt.Sprintf("events    %d", p.Frames),
-		fmt.Sprintf("post      p50 %s  p99 %s  max %s", us(p.P50US), us(p.P99US), us(p.MaxUS)),
+		fmt.Sprintf("post      p50 %s  p99 %s  max %s", formatMicros(p.P50US), formatMicros(p.P99US), formatMicros(p.MaxUS)),
 	}
 	_, err := fmt.Fprintln(cmd.OutOrStdout(), strings.Join(rows, "\n"))
 	return err
 }
 
-func us(n int64) string {
+func formatMicros(n int64) string {
 	return (time.Duration(n) * time.Microsecond).Round(10 * time.Microsecond).String()
 }
 
-// untilQuiet waits, for a bounded time, until what is on its way has arrived.
-func untilQuiet(ctx context.Context, s *swarm.Swarm) {
-	const quietFor, quietMax = time.Second, 30 * time.Second
+// waitIdle waits, for a bounded time, until what is on its way has arrived.
+func waitIdle(ctx context.Context, s *swarm.Swarm) {
+	const idlePeriod, timeout = time.Second, 30 * time.Second
 	t := time.NewTicker(100 * time.Millisecond)
 	defer t.Stop()
 	began, last, since := time.Now(), int64(-1), time.Now()
-	for time.Since(began) < quietMax && ctx.Err() == nil {
+	for time.Since(began) < timeout && ctx.Err() == nil {
 		<-t.C
 		if now := s.Progress("").Frames; now != last {
 			last, since = now, time.Now()
 		}
-		if time.Since(since) >= quietFor && s.Idle() {
+		if time.Since(since) >= idlePeriod && s.Idle() {
 			return
 		}
 	}

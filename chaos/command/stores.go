@@ -43,7 +43,7 @@ func checkStores() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err := tellStores(cmd, r); err != nil {
+		if err := printStoresReport(cmd, r); err != nil {
 			return err
 		}
 		if r.Differ > 0 {
@@ -54,7 +54,7 @@ func checkStores() *cobra.Command {
 	return cmd
 }
 
-func tellStores(cmd *cobra.Command, r agree.Report) error {
+func printStoresReport(cmd *cobra.Command, r agree.Report) error {
 	if format, err := cmd.Flags().GetString("output"); err == nil && format == "json" {
 		return json.NewEncoder(cmd.OutOrStdout()).Encode(r)
 	}

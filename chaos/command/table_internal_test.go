@@ -12,8 +12,8 @@ import (
 // Each command keeps what is around its table; a file without a place for that is the
 // table's alone.
 func TestWrite_KeepsThePageAround(t *testing.T) {
-	begins, ends := marks("make e2e-engines")
-	other, otherEnds := marks("make e2e")
+	begins, ends := tableMarkers("make e2e-engines")
+	other, otherEnds := tableMarkers("make e2e")
 	head := "before\n" + other + "kept\n" + otherEnds + "between\n"
 	file := filepath.Join(t.TempDir(), "page.md")
 	read := func(file string) string {
@@ -27,7 +27,7 @@ func TestWrite_KeepsThePageAround(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 2 { // a second run finds the lines again
-		if err := write(file, []drill.Result{{Drill: drill.Drills()[0]}}, drill.Config{Engines: "x"}, "c0ffee"); err != nil {
+		if err := writeResults(file, []drill.Result{{Drill: drill.Drills()[0]}}, drill.Config{Engines: "x"}, "c0ffee"); err != nil {
 			t.Fatal(err)
 		}
 		got := read(file)
@@ -36,7 +36,7 @@ func TestWrite_KeepsThePageAround(t *testing.T) {
 		}
 	}
 	file = filepath.Join(t.TempDir(), "new.md")
-	if err := write(file, nil, drill.Config{}, "c0ffee"); err != nil {
+	if err := writeResults(file, nil, drill.Config{}, "c0ffee"); err != nil {
 		t.Fatal(err)
 	}
 	if got := read(file); !strings.HasPrefix(got, other+"Written by `make e2e`") || !strings.HasSuffix(got, otherEnds) {

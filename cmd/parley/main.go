@@ -16,9 +16,9 @@ import (
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal ends the process at once
-	measure := bench.Command()
-	measure.AddCommand(chaos.Replay())
-	code := cli.RunAs(ctx, os.Args[0], os.Args[1:], os.Stdin, os.Stdout, os.Stderr, measure, chaos.Chaos(), chaos.Check())
+	benchCmd := bench.Command()
+	benchCmd.AddCommand(chaos.Replay())
+	code := cli.RunAs(ctx, os.Args[0], os.Args[1:], os.Stdin, os.Stdout, os.Stderr, benchCmd, chaos.Chaos(), chaos.Check())
 	stop()
 	os.Exit(code)
 }

@@ -18,39 +18,39 @@ import (
 	"parley/migration/convoy"
 )
 
-// paced are the flags of a command that moves many workspaces.
-type paced struct {
+// batchFlags are the flags of a command that moves many workspaces.
+type batchFlags struct {
 	convoy.Pace
 	throttle string
 }
 
-func (p *paced) flags(f *pflag.FlagSet) {
+func (p *batchFlags) register(f *pflag.FlagSet) {
 	f.IntVar(&p.AtOnce, "at-once", convoy.AtOnceNormal, "how many are moved at a time: 1 to 20")
 	f.DurationVar(&p.PauseMax, "pause-max", convoy.PauseMaxNormal, "a workspace whose people would wait for longer stays, and no other move begins")
 	f.StringVar(&p.throttle, "throttle", "", "copy at most so many bytes a second of each, like 5MB")
 }
 
-func (p *paced) check() (err error) {
+func (p *batchFlags) validate() (err error) {
 	if p.AtOnce < 1 || p.AtOnce > convoy.AtOnceMost {
 		return usage("--at-once: must be 1 to %d", convoy.AtOnceMost)
 	}
 	if p.throttle != "" {
-		p.BytesPerS, err = bytesPerS(p.throttle)
+		p.BytesPerS, err = parseRate(p.throttle)
 	}
 	return err
 }
 
-// planning plans what is left of a convoy.
-type planning func(ctx context.Context) (*convoy.Plan, error)
+// replanFunc plans what is left of a convoy.
+type replanFunc func(ctx context.Context) (*convoy.Plan, error)
 
-// carryOut moves what a plan names, with a bar. If some stay, it says what is left, and which command
+// runBatch moves what a plan names, with a bar. If some stay, it says what is left, and which command
 // goes on with the rest.
-func carryOut(ctx context.Context, cmd *cobra.Command, p *convoy.Plan, rest planning, left, again string) error {
+func runBatch(ctx context.Context, cmd *cobra.Command, p *convoy.Plan, replan replanFunc, summary, resumeCmd string) error {
 	bar := newProgress(cmd.ErrOrStderr(), "workspaces moved:", int64(len(p.Moves)))
-	begun, err := underLeaders(ctx, p, rest, func() { bar.add(1) })
+	begun, err := runWithFailover(ctx, p, replan, func() { bar.add(1) })
 	bar.stop()
 	if ctx.Err() != nil {
-		fmt.Fprintf(cmd.ErrOrStderr(), "the moves under way go on by themselves; for the rest: %s\n", asCalled(cmd, again))
+		fmt.Fprintf(cmd.ErrOrStderr(), "the moves under way go on by themselves; for the rest: %s\n", withProgramName(cmd, resumeCmd))
 		return ctx.Err()
 	}
 	halt, halted := errors.AsType[*convoy.Halt](err)
@@ -61,48 +61,48 @@ func carryOut(ctx context.Context, cmd *cobra.Command, p *convoy.Plan, rest plan
 		return err
 	}
 	if halted {
-		return problem.New(problem.Conflict, "%s: %s\nto go on: %s", left, whyHalted(halt), again)
+		return problem.New(problem.Conflict, "%s: %s\nto go on: %s", summary, formatHaltReasons(halt), resumeCmd)
 	}
 	return nil
 }
 
 const (
-	// leaderMax is how long the control plane may be without a leader: an election takes seconds.
-	leaderMax = time.Minute
-	// leaderEvery is how often it is asked meanwhile.
-	leaderEvery = time.Second
+	// leaderTimeout is how long the control plane may be without a leader: an election takes seconds.
+	leaderTimeout = time.Minute
+	// leaderPollInterval is how often it is asked meanwhile.
+	leaderPollInterval = time.Second
 )
 
-// underLeaders carries a plan out. When the control plane's leader goes, it waits for the next one,
+// runWithFailover carries a plan out. When the control plane's leader goes, it waits for the next one,
 // and goes on with the rest. It gives all moves that began.
-func underLeaders(ctx context.Context, p *convoy.Plan, rest planning, moved func()) (begun []*controlv1.Migration, err error) {
-	var gone time.Time // when nothing moved any more
+func runWithFailover(ctx context.Context, p *convoy.Plan, replan replanFunc, moved func()) (started []*controlv1.Migration, err error) {
+	var stalledAt time.Time // when nothing moved any more
 	for {
-		before := len(begun)
+		before := len(started)
 		err = p.Run(ctx, func(int, int, *controlv1.Migration) { moved() })
 		for _, m := range p.Moves {
-			at := slices.IndexFunc(begun, func(o *controlv1.Migration) bool { return o.GetNumber() == m.GetNumber() })
+			at := slices.IndexFunc(started, func(o *controlv1.Migration) bool { return o.GetNumber() == m.GetNumber() })
 			switch {
 			case m.GetNumber() == 0:
 			case at < 0:
-				begun = append(begun, m)
+				started = append(started, m)
 			default:
-				begun[at] = m
+				started[at] = m
 			}
 		}
-		if gone.IsZero() || len(begun) > before {
-			gone = time.Now()
+		if stalledAt.IsZero() || len(started) > before {
+			stalledAt = time.Now()
 		}
-		for next := err; next != nil; p, next = rest(ctx) {
+		for next := err; next != nil; p, next = replan(ctx) {
 			if !leaderless(next) {
-				return begun, next
+				return started, next
 			}
-			if time.Since(gone) > leaderMax || sleep.For(ctx, leaderEvery) != nil {
-				return begun, err
+			if time.Since(stalledAt) > leaderTimeout || sleep.For(ctx, leaderPollInterval) != nil {
+				return started, err
 			}
 		}
 		if err == nil {
-			return begun, nil
+			return started, nil
 		}
 	}
 }
@@ -116,10 +116,10 @@ func leaderless(err error) bool {
 	return operator.KindOf(err) == problem.Unavailable
 }
 
-func whyHalted(h *convoy.Halt) string {
+func formatHaltReasons(h *convoy.Halt) string {
 	var lines []string
 	for _, r := range h.Reasons {
-		line := explain(r)
+		line := formatError(r)
 		if _, ok := errors.AsType[*convoy.Waited](r); ok {
 			line += ", longer than --pause-max"
 		}
@@ -128,13 +128,13 @@ func whyHalted(h *convoy.Halt) string {
 	return strings.Join(lines, "\n")
 }
 
-// noting prints what a drain changes.
-func noting(cmd *cobra.Command) convoy.Note {
+// changePrinter prints what a drain changes.
+func changePrinter(cmd *cobra.Command) convoy.Note {
 	return func(done *controlv1.Done, what string) {
 		if done == nil {
 			fmt.Fprintln(cmd.ErrOrStderr(), what)
 			return
 		}
-		did(cmd, done, what)
+		printChange(cmd, done, what)
 	}
 }

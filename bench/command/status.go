@@ -10,35 +10,35 @@ import (
 	"golang.org/x/term"
 )
 
-// line is what goes on, in one line that is written over on a terminal, and in
+// statusLine is what goes on, in one line that is written over on a terminal, and in
 // one now and then elsewhere.
-type line struct {
+type statusLine struct {
 	mu   sync.Mutex
 	out  io.Writer
 	tty  bool
 	last time.Time
 }
 
-const lineEvery = 5 * time.Second
+const lineInterval = 5 * time.Second
 
-func newLine(out io.Writer) *line {
+func newStatusLine(out io.Writer) *statusLine {
 	f, ok := out.(*os.File)
-	return &line{out: out, tty: ok && term.IsTerminal(int(f.Fd()))}
+	return &statusLine{out: out, tty: ok && term.IsTerminal(int(f.Fd()))}
 }
 
-func (l *line) say(text string) {
+func (l *statusLine) update(text string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
 	case l.tty:
 		fmt.Fprintf(l.out, "\r\x1b[K%s", text)
-	case time.Since(l.last) >= lineEvery:
+	case time.Since(l.last) >= lineInterval:
 		l.last = time.Now()
 		fmt.Fprintln(l.out, text)
 	}
 }
 
-func (l *line) end() {
+func (l *statusLine) clear() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.tty {

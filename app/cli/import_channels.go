@@ -15,7 +15,7 @@ import (
 )
 
 func importListCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "list", Short: "List the channels that imports made, by where they came from", Args: exactly()}
+	cmd := &cobra.Command{Use: "list", Short: "List the channels that imports made, by where they came from", Args: exactArgs()}
 	workspace := cmd.Flags().String("workspace", "", "slug or id of the workspace (required)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return withAdmin(cmd, *workspace, func(c importer.Channels) error {
@@ -42,8 +42,8 @@ func yesNo(b bool) string {
 	return "no"
 }
 
-// dropped is what became of a channel that was to be dropped.
-type dropped struct {
+// dropResult is what became of a channel that was to be dropped.
+type dropResult struct {
 	importer.Made
 
 	Dropped bool `json:"dropped"`
@@ -51,7 +51,7 @@ type dropped struct {
 
 func importDropCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "drop SOURCE|CHANNEL", Short: "Delete what an import made, where nobody has posted since", Args: exactly("SOURCE|CHANNEL"),
+		Use: "drop SOURCE|CHANNEL", Short: "Delete what an import made, where nobody has posted since", Args: exactArgs("SOURCE|CHANNEL"),
 		Long: "drop deletes the channels of a source that `parley import list` names, or one channel, with all messages in them.\n" +
 			"A channel in which somebody has posted since is left. So are the people.",
 	}
@@ -81,20 +81,20 @@ func importDropCommand() *cobra.Command {
 }
 
 func confirmDrop(cmd *cobra.Command, found []importer.Made) error {
-	may := 0
+	deletable := 0
 	for _, ch := range found {
 		if !ch.Posted {
-			may++
+			deletable++
 		}
 	}
-	if may == 0 {
+	if deletable == 0 {
 		return nil
 	}
-	return confirm(cmd, fmt.Sprintf("Delete %d channels with all messages in them?", may))
+	return confirm(cmd, fmt.Sprintf("Delete %d channels with all messages in them?", deletable))
 }
 
 func drop(cmd *cobra.Command, c importer.Channels, found []importer.Made, dry bool) error {
-	out := make([]dropped, 0, len(found))
+	out := make([]dropResult, 0, len(found))
 	t := table{head: []string{"CHANNEL", "ID", "TOP-LEVEL", "DROPPED"}}
 	var left []string
 	for _, ch := range found {
@@ -108,7 +108,7 @@ func drop(cmd *cobra.Command, c importer.Channels, found []importer.Made, dry bo
 		if !gone {
 			left = append(left, ch.Channel)
 		}
-		out = append(out, dropped{ch, gone})
+		out = append(out, dropResult{ch, gone})
 		t.add(ch.Channel, string(ch.ID), strconv.FormatUint(uint64(ch.TopLevel), 10), yesNo(gone))
 	}
 	errs, done := cmd.ErrOrStderr(), "dropped"
@@ -131,12 +131,12 @@ func drop(cmd *cobra.Command, c importer.Channels, found []importer.Made, dry bo
 }
 
 // confirm asks on a terminal; elsewhere --yes is the answer.
-func confirm(cmd *cobra.Command, question string) error {
+func confirm(cmd *cobra.Command, prompt string) error {
 	in, ok := cmd.InOrStdin().(*os.File)
 	if !ok || !term.IsTerminal(int(in.Fd())) {
 		return usage("--yes: is needed where nobody can be asked")
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "%s [y/N] ", question)
+	fmt.Fprintf(cmd.ErrOrStderr(), "%s [y/N] ", prompt)
 	line, _ := bufio.NewReader(in).ReadString('\n') // no answer is no
 	if a := strings.ToLower(strings.TrimSpace(line)); a != "y" && a != "yes" {
 		return problem.New(problem.Conflict, "nothing is changed")
@@ -149,7 +149,7 @@ func withAdmin(cmd *cobra.Command, workspace string, do func(importer.Channels) 
 	if workspace == "" {
 		return usage("--workspace: is missing")
 	}
-	c, err := adminOf(cmd, workspace)
+	c, err := newAdminClient(cmd, workspace)
 	if err != nil {
 		return err
 	}

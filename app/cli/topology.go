@@ -20,7 +20,7 @@ import (
 // withControl is a command's run with a client of the control plane.
 func withControl(do func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
-		s, err := sessionOf(cmd)
+		s, err := loadSession(cmd)
 		if err != nil {
 			return err
 		}
@@ -35,7 +35,7 @@ func withControl(do func(cmd *cobra.Command, c controlv1connect.ControlServiceCl
 // group is a command that only holds others.
 func group(use, short string, cmds ...*cobra.Command) *cobra.Command {
 	g := &cobra.Command{
-		Use: use, Short: short, Args: noCommand,
+		Use: use, Short: short, Args: rejectUnknownCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	g.AddCommand(cmds...)
@@ -50,17 +50,17 @@ func addMutation(cmd *cobra.Command) *controlv1.Mutation {
 	return m
 }
 
-// did says how a change went, on standard error.
-func did(cmd *cobra.Command, d *controlv1.Done, what string) {
+// printChange says how a change went, on standard error.
+func printChange(cmd *cobra.Command, d *controlv1.Done, msg string) {
 	if d.GetAuditId() == "" {
-		fmt.Fprintln(cmd.ErrOrStderr(), "dry run:", asCalled(cmd, what))
+		fmt.Fprintln(cmd.ErrOrStderr(), "dry run:", withProgramName(cmd, msg))
 		return
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "%s (audit %s)\n", asCalled(cmd, what), d.GetAuditId())
+	fmt.Fprintf(cmd.ErrOrStderr(), "%s (audit %s)\n", withProgramName(cmd, msg), d.GetAuditId())
 }
 
 func regionCommand() *cobra.Command {
-	list := &cobra.Command{Use: "list", Short: "List the regions", Args: exactly(), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
+	list := &cobra.Command{Use: "list", Short: "List the regions", Args: exactArgs(), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
 		rows, err := listing.All(func(p *controlv1.Page) ([]*controlv1.Region, string, error) {
 			r, err := c.ListRegions(cmd.Context(), connect.NewRequest(&controlv1.ListRegionsRequest{Page: p}))
 			if err != nil {
@@ -73,14 +73,14 @@ func regionCommand() *cobra.Command {
 		}
 		return show(cmd, &controlv1.ListRegionsResponse{Regions: rows}, regionTable(rows...))
 	})}
-	get := &cobra.Command{Use: "show REGION", Short: "Show a region", Args: exactly("REGION"), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
+	get := &cobra.Command{Use: "show REGION", Short: "Show a region", Args: exactArgs("REGION"), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		r, err := c.GetRegion(cmd.Context(), connect.NewRequest(&controlv1.GetRegionRequest{Id: args[0]}))
 		if err != nil {
 			return err
 		}
 		return show(cmd, r.Msg.GetRegion(), regionTable(r.Msg.GetRegion()))
 	})}
-	create := &cobra.Command{Use: "create REGION", Short: "Add a region", Args: exactly("REGION")}
+	create := &cobra.Command{Use: "create REGION", Short: "Add a region", Args: exactArgs("REGION")}
 	etcd := create.Flags().StringSlice("etcd", nil, "host:port of the region's etcd members (required)")
 	m := addMutation(create)
 	create.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
@@ -90,17 +90,17 @@ func regionCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		did(cmd, r.Msg.GetDone(), "region "+args[0]+" created")
+		printChange(cmd, r.Msg.GetDone(), "region "+args[0]+" created")
 		return show(cmd, r.Msg, regionTable(r.Msg.GetRegion()))
 	})
-	remove := &cobra.Command{Use: "delete REGION", Short: "Forget a region without cells, workspaces and edges", Args: exactly("REGION")}
+	remove := &cobra.Command{Use: "delete REGION", Short: "Forget a region without cells, workspaces and edges", Args: exactArgs("REGION")}
 	rm := addMutation(remove)
 	remove.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		r, err := c.DeleteRegion(cmd.Context(), connect.NewRequest(&controlv1.DeleteRegionRequest{Id: args[0], Mutation: rm}))
 		if err != nil {
 			return err
 		}
-		did(cmd, r.Msg.GetDone(), "region "+args[0]+" deleted")
+		printChange(cmd, r.Msg.GetDone(), "region "+args[0]+" deleted")
 		return show(cmd, r.Msg, table{})
 	})
 	return group("region", "Regions", list, get, create, regionUpdate(), remove, regionDrain(), regionUndrain(), regionGuard())
@@ -109,28 +109,28 @@ func regionCommand() *cobra.Command {
 func regionTable(rows ...*controlv1.Region) table {
 	t := table{head: []string{"REGION", "ETCD", "CREATED", "VERSION"}}
 	for _, r := range rows {
-		t.add(r.GetId(), strings.Join(r.GetEtcdEndpoints(), ","), when(r.GetCreatedUs()), strconv.FormatUint(r.GetVersion(), 10))
+		t.add(r.GetId(), strings.Join(r.GetEtcdEndpoints(), ","), formatTime(r.GetCreatedUs()), strconv.FormatUint(r.GetVersion(), 10))
 	}
 	return t
 }
 
 // cellCommands are the operators' commands about cells.
 func cellCommands() []*cobra.Command {
-	list := &cobra.Command{Use: "list", Short: "List the cells with their load", Args: exactly(), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
+	list := &cobra.Command{Use: "list", Short: "List the cells with their load", Args: exactArgs(), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
 		rows, err := listing.Cells(cmd.Context(), c)
 		if err != nil {
 			return err
 		}
 		return show(cmd, &controlv1.ListCellsResponse{Cells: rows}, cellTable(rows...))
 	})}
-	get := &cobra.Command{Use: "show CELL", Short: "Show a cell", Args: exactly("CELL"), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
+	get := &cobra.Command{Use: "show CELL", Short: "Show a cell", Args: exactArgs("CELL"), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		r, err := c.GetCell(cmd.Context(), connect.NewRequest(&controlv1.GetCellRequest{Id: args[0]}))
 		if err != nil {
 			return err
 		}
 		return show(cmd, r.Msg.GetCell(), cellTable(r.Msg.GetCell()))
 	})}
-	create := &cobra.Command{Use: "create CELL", Short: "Add a cell to a region", Args: exactly("CELL")}
+	create := &cobra.Command{Use: "create CELL", Short: "Add a cell to a region", Args: exactArgs("CELL")}
 	region := create.Flags().String("region", "", "the cell's region (required)")
 	capacity := capacityFlags(create.Flags())
 	labels := create.Flags().StringToString("label", nil, "what operators note about it, like rack=b")
@@ -143,7 +143,7 @@ func cellCommands() []*cobra.Command {
 		if err != nil {
 			return err
 		}
-		did(cmd, r.Msg.GetDone(), "cell "+args[0]+" created")
+		printChange(cmd, r.Msg.GetDone(), "cell "+args[0]+" created")
 		return show(cmd, r.Msg, cellTable(r.Msg.GetCell()))
 	})
 	return []*cobra.Command{
@@ -156,28 +156,28 @@ func cellCommands() []*cobra.Command {
 }
 
 func cellState(use, short, to string) *cobra.Command {
-	cmd := &cobra.Command{Use: use, Short: short, Args: exactly("CELL")}
+	cmd := &cobra.Command{Use: use, Short: short, Args: exactArgs("CELL")}
 	m := addMutation(cmd)
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		r, err := c.SetCellState(cmd.Context(), connect.NewRequest(&controlv1.SetCellStateRequest{Id: args[0], State: to, Mutation: m}))
 		if err != nil {
 			return err
 		}
-		did(cmd, r.Msg.GetDone(), "cell "+args[0]+" is "+to)
+		printChange(cmd, r.Msg.GetDone(), "cell "+args[0]+" is "+to)
 		return show(cmd, r.Msg, cellTable(r.Msg.GetCell()))
 	})
 	return cmd
 }
 
 func cellDelete() *cobra.Command {
-	cmd := &cobra.Command{Use: "delete CELL", Short: "Forget a cell without workspaces", Args: exactly("CELL")}
+	cmd := &cobra.Command{Use: "delete CELL", Short: "Forget a cell without workspaces", Args: exactArgs("CELL")}
 	m := addMutation(cmd)
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		r, err := c.DeleteCell(cmd.Context(), connect.NewRequest(&controlv1.DeleteCellRequest{Id: args[0], Mutation: m}))
 		if err != nil {
 			return err
 		}
-		did(cmd, r.Msg.GetDone(), "cell "+args[0]+" deleted")
+		printChange(cmd, r.Msg.GetDone(), "cell "+args[0]+" deleted")
 		return show(cmd, r.Msg, table{})
 	})
 	return cmd
@@ -188,29 +188,29 @@ func cellTable(rows ...*controlv1.Cell) table {
 	for _, c := range rows {
 		conns, posts, at := "-", "-", "silent"
 		if l := c.GetLoad(); l != nil {
-			conns, posts, at = strconv.FormatInt(l.GetConnections(), 10), fmt.Sprintf("%.1f", l.GetPostsPerS()), when(l.GetReportedUs())
+			conns, posts, at = strconv.FormatInt(l.GetConnections(), 10), fmt.Sprintf("%.1f", l.GetPostsPerS()), formatTime(l.GetReportedUs())
 		}
-		t.add(c.GetId(), c.GetRegion(), c.GetState(), strconv.FormatInt(c.GetWorkspaces(), 10), limit(c.GetCapacity().GetWorkspaces()), conns, posts, at, strconv.FormatUint(c.GetVersion(), 10))
+		t.add(c.GetId(), c.GetRegion(), c.GetState(), strconv.FormatInt(c.GetWorkspaces(), 10), formatLimit(c.GetCapacity().GetWorkspaces()), conns, posts, at, strconv.FormatUint(c.GetVersion(), 10))
 	}
 	return t
 }
 
 func workspaceCommand() *cobra.Command {
-	list := &cobra.Command{Use: "list", Short: "List the workspaces", Args: exactly(), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
+	list := &cobra.Command{Use: "list", Short: "List the workspaces", Args: exactArgs(), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
 		rows, err := listing.Workspaces(cmd.Context(), c)
 		if err != nil {
 			return err
 		}
 		return show(cmd, &controlv1.ListWorkspacesResponse{Workspaces: rows}, workspaceTable(rows...))
 	})}
-	get := &cobra.Command{Use: "show WORKSPACE", Short: "Show a workspace, by id or slug", Args: exactly("WORKSPACE"), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
+	get := &cobra.Command{Use: "show WORKSPACE", Short: "Show a workspace, by id or slug", Args: exactArgs("WORKSPACE"), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		r, err := c.GetWorkspace(cmd.Context(), connect.NewRequest(&controlv1.GetWorkspaceRequest{Workspace: args[0]}))
 		if err != nil {
 			return err
 		}
 		return show(cmd, r.Msg.GetWorkspace(), workspaceTable(r.Msg.GetWorkspace()))
 	})}
-	why := &cobra.Command{Use: "why WORKSPACE", Short: "Tell every cell's verdict about a workspace", Args: exactly("WORKSPACE"), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
+	why := &cobra.Command{Use: "why WORKSPACE", Short: "Tell every cell's verdict about a workspace", Args: exactArgs("WORKSPACE"), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		r, err := c.ExplainPlacement(cmd.Context(), connect.NewRequest(&controlv1.ExplainPlacementRequest{Workspace: args[0]}))
 		if err != nil {
 			return err
@@ -221,7 +221,7 @@ func workspaceCommand() *cobra.Command {
 }
 
 func workspaceCreate() *cobra.Command {
-	cmd := &cobra.Command{Use: "create", Short: "Create a workspace and place it", Args: exactly()}
+	cmd := &cobra.Command{Use: "create", Short: "Create a workspace and place it", Args: exactArgs()}
 	w := &controlv1.Workspace{}
 	f := cmd.Flags()
 	f.StringVar(&w.Slug, "slug", "", "short name: lower-case letters, digits and - (required)")
@@ -238,28 +238,28 @@ func workspaceCreate() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		made := r.Msg.GetWorkspace()
-		did(cmd, r.Msg.GetDone(), fmt.Sprintf("workspace %s placed in %s", made.GetSlug(), made.GetCell()))
+		created := r.Msg.GetWorkspace()
+		printChange(cmd, r.Msg.GetDone(), fmt.Sprintf("workspace %s placed in %s", created.GetSlug(), created.GetCell()))
 		if !m.GetDryRun() && *wait > 0 {
-			if made, err = waitActive(cmd.Context(), c, made.GetId(), *wait); err != nil {
+			if created, err = waitActive(cmd.Context(), c, created.GetId(), *wait); err != nil {
 				return err
 			}
-			r.Msg.Workspace = made
-			fmt.Fprintf(cmd.ErrOrStderr(), "nobody is in it yet; somebody in a first channel: %s user create NAME --workspace %s --channel general\n", called(cmd), made.GetSlug())
+			r.Msg.Workspace = created
+			fmt.Fprintf(cmd.ErrOrStderr(), "nobody is in it yet; somebody in a first channel: %s user create NAME --workspace %s --channel general\n", programName(cmd), created.GetSlug())
 		}
-		return show(cmd, r.Msg, workspaceTable(made))
+		return show(cmd, r.Msg, workspaceTable(created))
 	})
 	return cmd
 }
 
-// lookEvery is how often a wait looks.
-const lookEvery = 100 * time.Millisecond
+// pollInterval is how often a wait looks.
+const pollInterval = 100 * time.Millisecond
 
 // waitActive waits until a workspace's cell serves it.
-func waitActive(ctx context.Context, c controlv1connect.ControlServiceClient, id string, most time.Duration) (*controlv1.Workspace, error) {
-	ctx, cancel := context.WithTimeout(ctx, most)
+func waitActive(ctx context.Context, c controlv1connect.ControlServiceClient, id string, timeout time.Duration) (*controlv1.Workspace, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	t := time.NewTicker(lookEvery)
+	t := time.NewTicker(pollInterval)
 	defer t.Stop()
 	for {
 		r, err := c.GetWorkspace(ctx, connect.NewRequest(&controlv1.GetWorkspaceRequest{Workspace: id}))
@@ -269,7 +269,7 @@ func waitActive(ctx context.Context, c controlv1connect.ControlServiceClient, id
 		select {
 		case <-t.C:
 		case <-ctx.Done():
-			return nil, problem.New(problem.Unavailable, "workspace %s is placed, but its cell has not opened it within %s; it goes on by itself: parley workspace show %s", id, most, id)
+			return nil, problem.New(problem.Unavailable, "workspace %s is placed, but its cell has not opened it within %s; it goes on by itself: parley workspace show %s", id, timeout, id)
 		}
 	}
 }
@@ -278,12 +278,12 @@ func workspaceTable(rows ...*controlv1.Workspace) table {
 	t := table{head: []string{"ID", "SLUG", "NAME", "HOME", "CELL", "EPOCH", "STATE", "PIN", "CREATED", "VERSION"}}
 	for _, w := range rows {
 		t.add(w.GetId(), w.GetSlug(), w.GetName(), w.GetHomeRegion(), w.GetCell(), strconv.FormatUint(w.GetEpoch(), 10), w.GetState(),
-			orDash(w.GetPin()), when(w.GetCreatedUs()), strconv.FormatUint(w.GetVersion(), 10))
+			orDash(w.GetPin()), formatTime(w.GetCreatedUs()), strconv.FormatUint(w.GetVersion(), 10))
 	}
 	return t
 }
 
-func verdictTable(now string, vs []*controlv1.Verdict) table {
+func verdictTable(currentCell string, vs []*controlv1.Verdict) table {
 	t := table{head: []string{"CELL", "VERDICT", "SCORE", "REASONS"}}
 	for _, v := range vs {
 		verdict := "no"
@@ -293,7 +293,7 @@ func verdictTable(now string, vs []*controlv1.Verdict) table {
 		if v.GetChosen() {
 			verdict = "best"
 		}
-		if v.GetCell() == now {
+		if v.GetCell() == currentCell {
 			verdict += ", it is here"
 		}
 		t.add(v.GetCell(), verdict, fmt.Sprintf("%.3f", v.GetScore()), orDash(strings.Join(v.GetReasons(), "; ")))
@@ -302,12 +302,12 @@ func verdictTable(now string, vs []*controlv1.Verdict) table {
 }
 
 func workspaceToken() *cobra.Command {
-	cmd := &cobra.Command{Use: "token WORKSPACE", Short: "Sign a token for a user of a workspace, or for a tool of its admins", Args: exactly("WORKSPACE")}
+	cmd := &cobra.Command{Use: "token WORKSPACE", Short: "Sign a token for a user of a workspace, or for a tool of its admins", Args: exactArgs("WORKSPACE")}
 	user := cmd.Flags().String("user", "", "the user's id or name (may be empty for --role admin)")
 	role := cmd.Flags().String("role", "member", "member or admin")
 	ttl := cmd.Flags().Duration("ttl", 24*time.Hour, "how long it is good")
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
-		id, err := userOf(cmd, c, args[0], *user)
+		id, err := resolveUserID(cmd, c, args[0], *user)
 		if err != nil {
 			return err
 		}
@@ -322,14 +322,14 @@ func workspaceToken() *cobra.Command {
 	return cmd
 }
 
-// userOf is the id of a user who is given by id or name, and may come in. An id is taken as it is if
+// resolveUserID is the id of a user who is given by id or name, and may come in. An id is taken as it is if
 // the workspace's cell can't say.
-func userOf(cmd *cobra.Command, c controlv1connect.ControlServiceClient, workspace, user string) (string, error) {
+func resolveUserID(cmd *cobra.Command, c controlv1connect.ControlServiceClient, workspace, user string) (string, error) {
 	if user == "" {
 		return "", nil
 	}
 	isID := ids.Valid(ids.User, user)
-	s, err := sessionOf(cmd)
+	s, err := loadSession(cmd)
 	if err != nil {
 		return "", err
 	}
@@ -339,14 +339,14 @@ func userOf(cmd *cobra.Command, c controlv1connect.ControlServiceClient, workspa
 		}
 		return "", usage("--user: %q is no id, and to find a name an edge has to be known: --edge", user)
 	}
-	tool, err := s.tool(cmd.Context(), c, workspace)
+	admin, err := s.serviceClient(cmd.Context(), c, workspace)
 	if err != nil {
 		return "", err
 	}
-	defer tool.Close()
-	ctx, cancel := context.WithTimeout(cmd.Context(), countMax)
+	defer admin.Close()
+	ctx, cancel := context.WithTimeout(cmd.Context(), lookupTimeout)
 	defer cancel()
-	u, err := findUser(ctx, tool, user)
+	u, err := findUser(ctx, admin, user)
 	switch {
 	case problem.Is(err, problem.NotFound):
 		return "", problem.New(problem.NotFound, "there is nobody called %q in workspace %s", user, workspace)
