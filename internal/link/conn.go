@@ -16,43 +16,43 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// Conn is one end of a link. Its methods may be called from any goroutine, also
-// from the handler's.
+// Conn is one end of a link. Its methods are safe to call from any goroutine, including from the
+// handler.
 type Conn struct {
 	quic     *quic.Conn
 	peer     pki.Identity
 	handler  Handler
 	log      *slog.Logger
 	liveness Liveness
-	release  func() // closes what was made for this link alone
-	shared   bool   // the socket is a server's, which outlives the link
-	protocol string // what both ends know
+	release  func() // frees the resources that only this link uses
+	shared   bool   // the socket belongs to a server and outlives the link
+	protocol string // negotiated ALPN protocol
 
 	lanes          [lanes]lane
-	dirty          atomic.Uint32    // bit per lane with something pending since its last Flush
-	flushTimer     *time.Timer      // of FlushWithin
-	flushScheduled atomic.Bool      // it runs
-	pongAt         atomic.Int64     // ns since start of the last pong
-	pings          [16]atomic.Int64 // ns since start of the last pings, by number
-	maxRTT         atomic.Int64     // ns: the slowest answer of late
+	dirty          atomic.Uint32    // bitmask of lanes with data sent since the last Flush
+	flushTimer     *time.Timer      // started by FlushWithin
+	flushScheduled atomic.Bool      // flushTimer is running
+	pongAt         atomic.Int64     // time of the last pong, in ns since started
+	pings          [16]atomic.Int64 // send times of recent pings in ns since started, indexed by ping number
+	maxRTT         atomic.Int64     // decaying maximum of the round-trip time, in ns
 	started        time.Time
 
 	closeOnce sync.Once
 	err       error         // set before done is closed
-	done      chan struct{} // closed by close
+	done      chan struct{} // closed by Close
 	ended     chan struct{} // closed by supervise, after Closed has returned
 	wg        sync.WaitGroup
 }
 
-// lane is one ordered stream. Lock order: only one lane's mu is ever held.
+// lane is one ordered stream. A goroutine never holds the mutexes of two lanes at the same time.
 type lane struct {
 	stream    *quic.Stream
-	readAhead []byte // what the handshake read beyond its own frame
+	readAhead []byte // bytes that the handshake read past its own frame
 
 	mu           sync.Mutex
 	pending      []byte
-	writerActive bool          // the writer waits for the stream: what is pending is its own
-	wake         chan struct{} // holds one: the writer has something to do
+	writerActive bool          // writeLane is active and will write pending
+	wake         chan struct{} // wakes writeLane; capacity 1
 }
 
 func newConn(q *quic.Conn, peer pki.Identity, l Liveness, log *slog.Logger) *Conn {
@@ -69,7 +69,7 @@ func newConn(q *quic.Conn, peer pki.Identity, l Liveness, log *slog.Logger) *Con
 	return c
 }
 
-// start runs the link's goroutines; Closed is called when all of them ended.
+// start launches the link's goroutines. Handler.Closed is called after they have all exited.
 func (c *Conn) start(h Handler) {
 	c.handler = h
 	for i := range c.lanes {
@@ -88,8 +88,8 @@ func (c *Conn) supervise() {
 	close(c.ended)
 }
 
-// linger keeps the socket of a link that this side ended: the notice of it may
-// be lost, and is then sent again in answer to the peer's next packet.
+// linger keeps the socket open briefly after a local close. If the close packet is lost, QUIC
+// retransmits it in response to the peer's next packet.
 func (c *Conn) linger() {
 	var e *Error
 	if c.shared || errors.As(c.err, &e) && e.Remote {
@@ -100,13 +100,12 @@ func (c *Conn) linger() {
 	<-t.C
 }
 
-// Send encodes frames into the lane's pending buffer, in order; Flush puts them
-// on their way. It never blocks. An error means that this and the following
-// frames were not taken: a frame beyond the codec's limits (the link goes on),
-// or a link that has ended.
+// Send encodes frames, in order, into the lane's buffer; Flush transmits them. Send never blocks.
+// It fails if the link is closed or if a frame exceeds the codec's limits, in which case the link
+// stays open. The failed frame and those after it are not queued.
 func (c *Conn) Send(lane int, fs ...frame.Frame) error {
 	if lane < 0 || lane >= lanes {
-		return fmt.Errorf("link: no lane %d, there are 0 … %d", lane, lanes-1)
+		return fmt.Errorf("link: lane %d is outside the range 0 to %d", lane, lanes-1)
 	}
 	if c.isClosed() {
 		return c.err
@@ -122,15 +121,15 @@ func (c *Conn) Send(lane int, fs ...frame.Frame) error {
 	full := len(l.pending) > LaneBytesMax
 	l.mu.Unlock()
 	if full {
-		c.Close(errorf(ErrOverrun, "%d bytes wait on lane %d", LaneBytesMax, lane))
+		c.Close(errorf(ErrOverrun, "more than %d bytes are queued on lane %d", LaneBytesMax, lane))
 		return c.Err()
 	}
 	c.dirty.Or(1 << lane)
 	return err
 }
 
-// Flush puts on its way what is pending: all of it goes out in one write per lane.
-// Call it once per turn, after all Sends.
+// Flush transmits all buffered frames, with one write per lane. Call it once after a batch of
+// Sends.
 func (c *Conn) Flush() {
 	for mask := c.dirty.Swap(0); mask != 0; mask &= mask - 1 {
 		if err := c.lanes[bits.TrailingZeros32(mask)].flush(); err != nil {
@@ -140,8 +139,7 @@ func (c *Conn) Flush() {
 	}
 }
 
-// FlushWithin is a Flush by then at the latest: who can wait shares a packet with who
-// comes after.
+// FlushWithin schedules a Flush within d, so that frames sent in the meantime can share a packet.
 func (c *Conn) FlushWithin(d time.Duration) {
 	switch {
 	case d <= 0:
@@ -152,12 +150,12 @@ func (c *Conn) FlushWithin(d time.Duration) {
 }
 
 func (c *Conn) onFlushTimer() {
-	c.flushScheduled.Store(false) // first: what is sent from here on has it set again
+	c.flushScheduled.Store(false) // clear before flushing, so that later sends restart the timer
 	c.Flush()
 }
 
-// flush gives the stream what is pending if it takes that at once; else the lane's
-// writer waits for it.
+// flush writes the pending bytes directly if the stream can accept them without blocking. Otherwise
+// it wakes the lane's writer goroutine.
 func (l *lane) flush() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -165,7 +163,7 @@ func (l *lane) flush() error {
 		return nil
 	}
 	if len(l.pending) <= directWriteBytesMax {
-		err := l.stream.TryWriteAll(l.pending) // copies it
+		err := l.stream.TryWriteAll(l.pending) // copies the bytes
 		if err == nil {
 			l.pending = l.pending[:0]
 		}
@@ -174,12 +172,12 @@ func (l *lane) flush() error {
 		}
 	}
 	l.writerActive = true
-	l.wake <- struct{}{} // has room: the writer took the last one before it stopped waiting
+	l.wake <- struct{}{} // cannot block: the writer consumed the last signal before clearing writerActive
 	return nil
 }
 
-// Close ends the link and tells the peer why; nil means ErrClosed. It doesn't
-// wait, what is pending is dropped, and a second Close changes nothing.
+// Close closes the link and sends the reason to the peer; a nil err means ErrClosed. It drops
+// buffered frames, does not wait for the link's goroutines, and is idempotent.
 func (c *Conn) Close(err error) {
 	if err == nil {
 		err = ErrClosed
@@ -188,11 +186,11 @@ func (c *Conn) Close(err error) {
 		c.err = mapClose(err)
 		close(c.done)
 		c.flushTimer.Stop()
-		_ = c.quic.CloseWithError(codeOf(c.err), reasonOf(c.err)) // it reports nothing of use
+		_ = c.quic.CloseWithError(codeOf(c.err), reasonOf(c.err)) // the error is not actionable
 	})
 }
 
-// mapClose gives errors of callers a kind.
+// mapClose converts an error passed to Close into an *Error with a Kind.
 func mapClose(err error) error {
 	for _, kind := range []error{ErrClosed, ErrOverrun, ErrDead, ErrVersion, ErrProtocol, ErrRefused} {
 		if errors.Is(err, kind) {
@@ -205,10 +203,10 @@ func mapClose(err error) error {
 	return &Error{Kind: ErrClosed, Cause: err}
 }
 
-// Done is closed when the link has ended; Err then says why.
+// Done returns a channel that is closed when the link closes. Err then returns the reason.
 func (c *Conn) Done() <-chan struct{} { return c.done }
 
-// Err is nil while the link lives.
+// Err returns the reason that the link closed, or nil if it is open.
 func (c *Conn) Err() error {
 	if !c.isClosed() {
 		return nil
@@ -216,11 +214,11 @@ func (c *Conn) Err() error {
 	return c.err
 }
 
-// Wait blocks until the link has ended and its goroutines with it, Closed
-// included. It must not be called from the handler.
+// Wait blocks until the link has closed, its goroutines have exited and Handler.Closed has
+// returned. It must not be called from the handler.
 func (c *Conn) Wait() { <-c.ended }
 
-// Peer is who the peer's certificate says it is.
+// Peer returns the identity in the peer's certificate.
 func (c *Conn) Peer() pki.Identity { return c.peer }
 
 // Traces reports whether the peer can read posts with a Trace.
@@ -229,7 +227,7 @@ func (c *Conn) Traces() bool { return c.protocol == alpnTraces || c.Moving() }
 // Moving reports whether the peer can read frame.Moving.
 func (c *Conn) Moving() bool { return c.protocol == alpnMoving }
 
-// Remote is the peer's address.
+// Remote returns the peer's address.
 func (c *Conn) Remote() string { return c.quic.RemoteAddr().String() }
 
 func (c *Conn) isClosed() bool {
@@ -241,7 +239,8 @@ func (c *Conn) isClosed() bool {
 	}
 }
 
-// writeLane writes what flush could not, until nothing is pending.
+// writeLane performs the blocking writes that flush hands off. Each wakeup drains the lane's
+// buffer.
 func (c *Conn) writeLane(l *lane) {
 	for {
 		select {
@@ -283,9 +282,9 @@ func (c *Conn) readLane(i int) {
 			c.Close(&Error{Kind: ErrProtocol, Detail: err.Error()})
 			return
 		}
-		full := n == len(buf) && n < readBytes // there may be more than fits
+		full := n == len(buf) && n < readBytes // the read filled the buffer, so grow it
 		n = copy(buf, rest)
-		if full || n == len(buf) { // or one frame is larger than the buffer
+		if full || n == len(buf) { // also grow if a single frame does not fit
 			buf = append(buf, make([]byte, len(buf))...)
 		}
 		k, err := c.lanes[i].stream.Read(buf[n:])
@@ -297,7 +296,7 @@ func (c *Conn) readLane(i int) {
 	}
 }
 
-// deliver hands over the whole frames of data and returns what is left.
+// deliver passes the complete frames in data to the handler and returns the remaining bytes.
 func (c *Conn) deliver(i int, fs *[]frame.Frame, data []byte) ([]byte, error) {
 	got, rest, err := frame.Decode((*fs)[:0], data)
 	if i == frame.Control {
@@ -306,18 +305,18 @@ func (c *Conn) deliver(i int, fs *[]frame.Frame, data []byte) ([]byte, error) {
 	if len(got) > 0 && !c.isClosed() {
 		c.handler.Frames(c, i, got)
 	}
-	clear(got) // let go of the payloads
+	clear(got) // release the payloads for garbage collection
 	*fs = got[:0]
 	return rest, err
 }
 
-// handlePings answers pings, notes pongs, and returns the other frames.
+// handlePings replies to pings, records pongs and returns the other frames.
 func (c *Conn) handlePings(fs []frame.Frame) []frame.Frame {
 	kept := fs[:0]
 	for _, f := range fs {
 		switch f := f.(type) {
 		case frame.Ping:
-			_ = c.Send(frame.Control, frame.Pong(f)) // fails only on a link that has ended
+			_ = c.Send(frame.Control, frame.Pong(f)) // fails only if the link is closed
 			c.Flush()
 		case frame.Pong:
 			c.recordPong(f.N)
@@ -328,7 +327,7 @@ func (c *Conn) handlePings(fs []frame.Frame) []frame.Frame {
 	return kept
 }
 
-// recordPong notes an answer and how long it took. A slow one is forgotten slowly.
+// recordPong records the time of a pong and updates maxRTT, which decays gradually.
 func (c *Conn) recordPong(n uint64) {
 	now := int64(time.Since(c.started))
 	c.pongAt.Store(now)
@@ -336,13 +335,13 @@ func (c *Conn) recordPong(n uint64) {
 	c.maxRTT.Store(max(rtt, c.maxRTT.Load()*15/16))
 }
 
-// pongTimeout is how long the peer may be silent.
+// pongTimeout returns how long the link may go without a pong.
 func (c *Conn) pongTimeout() time.Duration {
 	slow := rttMultiplier * time.Duration(c.maxRTT.Load())
 	return max(c.liveness.DeadAfter, min(c.liveness.DeadAfter+slow, maxPongTimeout))
 }
 
-// pingLoop pings the peer and ends the link when it owes its answers too long.
+// pingLoop pings the peer periodically and closes the link if the pongs time out.
 func (c *Conn) pingLoop() {
 	tick := time.NewTicker(c.liveness.PingEvery)
 	defer tick.Stop()
@@ -350,11 +349,11 @@ func (c *Conn) pingLoop() {
 	for n := uint64(1); ; n++ {
 		silent := time.Since(c.started) - time.Duration(c.pongAt.Load())
 		if silent > c.pongTimeout()-c.liveness.PingEvery/2 {
-			c.Close(errorf(ErrDead, "no answer to pings for %s", silent.Round(time.Millisecond)))
+			c.Close(errorf(ErrDead, "no response to pings for %s", silent.Round(time.Millisecond)))
 			return
 		}
 		c.pings[n%uint64(len(c.pings))].Store(int64(time.Since(c.started)))
-		_ = c.Send(frame.Control, frame.Ping{N: n}) // fails only on a link that has ended
+		_ = c.Send(frame.Control, frame.Ping{N: n}) // fails only if the link is closed
 		c.Flush()
 		select {
 		case <-c.done:
@@ -364,10 +363,10 @@ func (c *Conn) pingLoop() {
 	}
 }
 
-// fail ends the link after a stream's error.
+// fail closes the link after a stream error.
 func (c *Conn) fail(err error) {
 	if cause := context.Cause(c.quic.Context()); cause != nil && !errors.Is(cause, context.Canceled) {
-		err = cause // the connection's own reason says more than the stream's
+		err = cause // the connection error is more specific than the stream error
 	}
 	c.Close(mapError(err))
 }

@@ -15,20 +15,20 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// DialConfig is what an edge needs to reach a gateway.
+// DialConfig configures an edge's connection to a gateway.
 type DialConfig struct {
 	Addr     string      // host:port, UDP
 	TLS      *tls.Config // pki.Bundle.Client(pki.RoleGateway)
-	Hello    frame.Hello // Version is filled in
+	Hello    frame.Hello // Dial sets Version
 	Handler  Handler
 	Log      *slog.Logger
-	ResetKey *ResetKey // nil: peers find out a restart of this node by pings
+	ResetKey *ResetKey // if nil, peers detect a restart of this node by ping timeout
 	Liveness Liveness
 	Net      network.Network
 }
 
-// Dial makes a link: QUIC handshake, lanes, Hello, Welcome. ctx bounds it, and
-// so does a limit of ten seconds.
+// Dial establishes a link: it performs the QUIC handshake, opens the lanes and exchanges Hello and
+// Welcome. It fails when ctx is done or after ten seconds.
 func Dial(ctx context.Context, cfg DialConfig) (*Conn, frame.Welcome, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
@@ -37,15 +37,15 @@ func Dial(ctx context.Context, cfg DialConfig) (*Conn, frame.Welcome, error) {
 	}
 	addr, err := net.ResolveUDPAddr("udp", cfg.Addr)
 	if err != nil {
-		return nil, frame.Welcome{}, &Error{Kind: ErrDead, Detail: "address " + cfg.Addr, Cause: err}
+		return nil, frame.Welcome{}, &Error{Kind: ErrDead, Detail: "cannot resolve address " + cfg.Addr, Cause: err}
 	}
 	socket, err := cfg.Net.UDP(nil)
 	if err != nil {
-		return nil, frame.Welcome{}, &Error{Kind: ErrDead, Detail: "no UDP socket", Cause: err}
+		return nil, frame.Welcome{}, &Error{Kind: ErrDead, Detail: "cannot open UDP socket", Cause: err}
 	}
 	transport := &quic.Transport{Conn: socket, StatelessResetKey: resetKey(cfg.ResetKey)}
 	release := func() {
-		_ = transport.Close() // on the way out: nothing depends on it
+		_ = transport.Close() // best-effort cleanup
 		_ = socket.Close()
 	}
 	c, welcome, err := dialOn(ctx, transport, addr, cfg)
@@ -65,12 +65,12 @@ func dialOn(ctx context.Context, tr *quic.Transport, addr net.Addr, cfg DialConf
 	}
 	peer, err := pki.PeerIdentity(q.ConnectionState().TLS)
 	if err != nil {
-		err = &Error{Kind: ErrRefused, Detail: "the gateway's certificate", Cause: err}
-		_ = q.CloseWithError(codeOf(err), "certificate without an identity")
+		err = &Error{Kind: ErrRefused, Detail: "invalid gateway certificate", Cause: err}
+		_ = q.CloseWithError(codeOf(err), "certificate has no identity")
 		return nil, frame.Welcome{}, err
 	}
 	c := newConn(q, peer, cfg.Liveness, cfg.Log)
-	stop := context.AfterFunc(ctx, func() { c.Close(&Error{Kind: ErrDead, Detail: "no Welcome in time", Cause: ctx.Err()}) })
+	stop := context.AfterFunc(ctx, func() { c.Close(&Error{Kind: ErrDead, Detail: "timed out waiting for Welcome", Cause: ctx.Err()}) })
 	defer stop()
 	welcome, err := c.clientHandshake(ctx, cfg.Hello)
 	if err != nil {
@@ -91,7 +91,7 @@ func (c *Conn) clientHandshake(ctx context.Context, hello frame.Hello) (frame.We
 		c.lanes[i].stream = s
 		first := []byte{byte(i)}
 		if i == frame.Control {
-			s.SetPriority(0, true) // pings and resumes go before bulk
+			s.SetPriority(0, true) // prioritize pings and resumes over bulk data
 			if first, err = frame.Append(first, hello); err != nil {
 				return frame.Welcome{}, err
 			}
@@ -109,12 +109,12 @@ func (c *Conn) clientHandshake(ctx context.Context, hello frame.Hello) (frame.We
 		return frame.Welcome{}, errorf(ErrProtocol, "the gateway's first frame is %s, not Welcome", frame.Name(f))
 	}
 	if w.Version != frame.Version {
-		return frame.Welcome{}, errorf(ErrVersion, "the gateway speaks link version %d, this edge %d", w.Version, frame.Version)
+		return frame.Welcome{}, errorf(ErrVersion, "the gateway uses link version %d, but this edge uses %d", w.Version, frame.Version)
 	}
 	return w, nil
 }
 
-// readFirst reads the control lane's first frame and keeps what came behind it.
+// readFirst reads the first frame on the control lane and saves any bytes that follow it.
 //
 //nolint:ireturn // Frame is a closed sum type
 func (c *Conn) readFirst() (frame.Frame, error) {
@@ -127,7 +127,7 @@ func (c *Conn) readFirst() (frame.Frame, error) {
 		buf = buf[:len(buf)+n]
 		size, bad := frame.Size(buf)
 		if bad != nil {
-			return nil, errorf(ErrProtocol, "the first frame: %v", bad)
+			return nil, errorf(ErrProtocol, "invalid first frame: %v", bad)
 		}
 		if size > 0 && size <= len(buf) {
 			return c.decodeFirst(buf, size)
@@ -146,7 +146,7 @@ func (c *Conn) readFirst() (frame.Frame, error) {
 func (c *Conn) decodeFirst(buf []byte, size int) (frame.Frame, error) {
 	fs, _, err := frame.Decode(nil, buf[:size])
 	if err != nil {
-		return nil, errorf(ErrProtocol, "the first frame: %v", err)
+		return nil, errorf(ErrProtocol, "invalid first frame: %v", err)
 	}
 	c.lanes[frame.Control].readAhead = buf[size:]
 	return fs[0], nil

@@ -9,32 +9,32 @@ import (
 	"github.com/quic-go/quic-go"
 )
 
-// Why a link ended, or was never made. Every error of this package matches one
-// of these by errors.Is, and those of an ended link also net.ErrClosed.
+// Reasons that a link closed or could not be established. Every error from this package matches one
+// of them with errors.Is. Errors from a closed link also match net.ErrClosed.
 var (
-	// ErrClosed is an end on purpose, by either side.
+	// ErrClosed means that one side closed the link deliberately.
 	ErrClosed = errors.New("link closed")
-	// ErrOverrun is a peer that doesn't read: LaneBytesMax were pending.
+	// ErrOverrun means that the peer stopped reading and a lane's buffer exceeded LaneBytesMax.
 	ErrOverrun = errors.New("link lane overrun")
-	// ErrDead is a peer that can't be reached any more, or was restarted.
-	ErrDead = errors.New("link peer is gone")
-	// ErrVersion is a peer that speaks another version of the protocol.
+	// ErrDead means that the peer is unreachable or has restarted.
+	ErrDead = errors.New("link peer is unreachable")
+	// ErrVersion means that the peer uses a different protocol version.
 	ErrVersion = errors.New("link version mismatch")
-	// ErrProtocol is a peer that breaks the protocol.
+	// ErrProtocol means that the peer violated the protocol.
 	ErrProtocol = errors.New("link protocol error")
-	// ErrRefused is a peer that is not let in: its certificate or its Hello.
+	// ErrRefused means that a certificate or Hello was rejected.
 	ErrRefused = errors.New("link refused")
 )
 
-// Error says why a link ended.
+// Error describes why a link closed.
 type Error struct {
-	Kind   error  // one of the Err… above
-	Detail string // in words, from whoever found the fault
+	Kind   error  // one of the sentinel errors above
+	Detail string // description from the side that detected the error
 	Remote bool   // the peer closed the link
 	Cause  error
 }
 
-// Error is for the log.
+// Error formats the error for logs.
 func (e *Error) Error() string {
 	s := e.Kind.Error()
 	if e.Remote {
@@ -61,7 +61,7 @@ func errorf(kind error, format string, args ...any) *Error {
 	return &Error{Kind: kind, Detail: fmt.Sprintf(format, args...)}
 }
 
-// Codes of QUIC's CONNECTION_CLOSE. Append-only.
+// Application error codes for QUIC's CONNECTION_CLOSE. The list is append-only.
 const (
 	codeClosed   quic.ApplicationErrorCode = 0
 	codeVersion  quic.ApplicationErrorCode = 1
@@ -108,8 +108,8 @@ func kindOfCode(c quic.ApplicationErrorCode) error {
 	}
 }
 
-// reasonOf is what the peer is told: the detail without causes, which may name
-// what is ours alone.
+// reasonOf returns the close reason to send to the peer. It omits the cause, which may contain
+// internal details.
 func reasonOf(err error) string {
 	var e *Error
 	if !errors.As(err, &e) {
@@ -121,7 +121,7 @@ func reasonOf(err error) string {
 	return e.Detail
 }
 
-// mapError turns what quic-go reports into this package's errors.
+// mapError converts a quic-go error to an *Error.
 func mapError(err error) error {
 	var (
 		linkErr   *Error
@@ -140,11 +140,11 @@ func mapError(err error) error {
 	case errors.As(err, &app):
 		return &Error{Kind: kindOfCode(app.ErrorCode), Detail: app.ErrorMessage, Remote: app.Remote}
 	case errors.As(err, &idle):
-		return errorf(ErrDead, "no packet for %s", idleTimeout)
+		return errorf(ErrDead, "no packet received for %s", idleTimeout)
 	case errors.As(err, &reset):
 		return errorf(ErrDead, "the peer has been restarted")
 	case errors.As(err, &handshake):
-		return errorf(ErrDead, "no answer to the handshake")
+		return errorf(ErrDead, "handshake timed out")
 	case errors.As(err, &version):
 		return errorf(ErrVersion, "no QUIC version in common")
 	case errors.As(err, &transport) && transport.ErrorCode.IsCryptoError():
@@ -152,7 +152,7 @@ func mapError(err error) error {
 	case errors.As(err, &transport):
 		return &Error{Kind: ErrProtocol, Remote: transport.Remote, Cause: err}
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		return &Error{Kind: ErrDead, Detail: "connecting took too long or was given up", Cause: err}
+		return &Error{Kind: ErrDead, Detail: "connection attempt timed out or was canceled", Cause: err}
 	default:
 		return &Error{Kind: ErrDead, Cause: err}
 	}

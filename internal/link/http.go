@@ -14,18 +14,18 @@ import (
 	"parley/internal/network"
 )
 
-// ErrNotSent marks a request that no byte of reached the peer: it may be sent
-// elsewhere whatever it is.
+// ErrNotSent means that no part of a request reached the peer, so it is safe to retry elsewhere
+// even if it is not idempotent.
 var ErrNotSent = errors.New("the request was not sent")
 
-// Requests sends HTTP/3 requests over pooled connections, apart from links, so
-// that history and files never take the window of live frames.
+// Requests sends HTTP/3 requests over pooled connections. These are separate from links, so history
+// and file transfers never consume the flow control window of live frames.
 type Requests struct{ transport *http3.Transport }
 
-// dialTimeout bounds the QUIC handshake of a request's connection.
+// dialTimeout limits the QUIC handshake of an HTTP/3 connection.
 const dialTimeout = 3 * time.Second
 
-// NewRequests makes a pool for peers that tc accepts.
+// NewRequests returns a connection pool that authenticates peers with tc.
 func NewRequests(tc *tls.Config, via network.Network) *Requests {
 	cfg := &quic.Config{
 		HandshakeIdleTimeout: dialTimeout,
@@ -35,7 +35,7 @@ func NewRequests(tc *tls.Config, via network.Network) *Requests {
 	}
 	return &Requests{transport: &http3.Transport{
 		TLSClientConfig: tc, QUICConfig: cfg, MaxResponseHeaderBytes: 64 << 10,
-		DisableCompression: true, // whether to compress is between client and cell
+		DisableCompression: true, // the client and the cell negotiate compression end to end
 		Dial: func(ctx context.Context, addr string, tc *tls.Config, cfg *quic.Config) (*quic.Conn, error) {
 			ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 			defer cancel()
@@ -48,7 +48,7 @@ func NewRequests(tc *tls.Config, via network.Network) *Requests {
 	}}
 }
 
-// dialDedicated makes a connection with a socket of its own, which ends with it.
+// dialDedicated dials on a new UDP socket, which is closed when the connection closes.
 func dialDedicated(ctx context.Context, via network.Network, addr string, tc *tls.Config, cfg *quic.Config) (*quic.Conn, error) {
 	to, err := net.ResolveUDPAddr("udp", addr)
 	if err != nil {
@@ -60,7 +60,7 @@ func dialDedicated(ctx context.Context, via network.Network, addr string, tc *tl
 	}
 	transport := &quic.Transport{Conn: socket}
 	release := func() {
-		_ = transport.Close() // on the way out: nothing depends on it
+		_ = transport.Close() // best-effort cleanup
 		_ = socket.Close()
 	}
 	c, err := transport.Dial(ctx, to, tc, cfg)
@@ -77,5 +77,5 @@ func (r *Requests) RoundTrip(q *http.Request) (*http.Response, error) {
 	return r.transport.RoundTrip(q)
 }
 
-// Close ends all connections; requests under way fail.
+// Close closes all connections. In-flight requests fail.
 func (r *Requests) Close() error { return r.transport.Close() }

@@ -1,21 +1,20 @@
-// Package link carries frames between an edge and a gateway: one QUIC
-// connection with a control lane and frame.Lanes channel lanes, each an ordered
-// stream of its own, so that a lane that waits never holds up another.
+// Package link carries frames between an edge and a gateway. A link is one QUIC connection with a
+// control lane and frame.Lanes channel lanes. Each lane is a separate ordered stream, so a stalled
+// lane does not block the others.
 //
-// What is pending on a lane goes out in one stream write, and what a lane's reader
-// finds readable is handed over in one call: that joining is where the throughput
-// comes from. Gather says how long it is worth waiting for more. Every quic-go type stays in this package.
+// Throughput comes from batching: all frames buffered on a lane are sent in one stream write, and
+// all frames available to a lane's reader are delivered in one call. Gather computes how long to
+// wait for a larger batch. No quic-go types are exposed outside this package.
 //
-// Invariants, which the tests name:
+// The tests refer to these invariants by number:
 //
-//	I1 Frames of one lane arrive in the order of their Sends, each once, or the
-//	   link is closed.
-//	I2 Send and Flush never block; a lane whose peer doesn't read closes the
-//	   link when LaneBytesMax are pending.
-//	I3 A stalled lane delays no other lane.
-//	I4 Closed is called once, after the last Frames has returned.
-//	I5 A peer that stops answering closes the link within DeadAfter, even if its
-//	   kernel or its QUIC stack still acknowledges packets.
+//	I1 Frames on a lane arrive exactly once and in Send order, or the link is closed.
+//	I2 Send and Flush never block. If the peer stops reading a lane, the link closes
+//	   once LaneBytesMax bytes are buffered.
+//	I3 A stalled lane does not delay other lanes.
+//	I4 Closed is called once, after the last Frames call has returned.
+//	I5 If the peer stops responding, the link closes within DeadAfter, even if the
+//	   peer's kernel or QUIC stack still acknowledges packets.
 package link
 
 import (
@@ -27,73 +26,70 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// ALPN names the protocol in the TLS handshake. A peer with another name is
-// refused there; frame.Version is checked in the Hello after it.
+// ALPN is the protocol name in the TLS handshake, which rejects peers that offer no matching name.
+// frame.Version is checked afterwards, in Hello.
 const ALPN = "parley-link/1"
 
-// alpnTraces is the same protocol between two builds that know frame.Post's Trace. TLS
-// chooses it if both have it; else they speak ALPN, as ever.
+// alpnTraces is the protocol with support for frame.Post.Trace. TLS selects it if both sides offer
+// it, and otherwise falls back to ALPN.
 const alpnTraces = "parley-link/1+traces"
 
-// alpnMoving is the same for frame.Moving, besides.
+// alpnMoving is alpnTraces with added support for frame.Moving.
 const alpnMoving = "parley-link/1+traces+moving"
 
 // Limits of a link.
 const (
-	// LaneBytesMax bounds what waits to be written on one lane. At a burst of
-	// 100 MB/s it covers a stall of 80 ms; a peer that is further behind is
-	// better served by catch-up.
+	// LaneBytesMax limits the bytes buffered for writing on one lane. It covers an 80 ms stall
+	// during a 100 MB/s burst. A peer that falls further behind should use catch-up instead.
 	LaneBytesMax = 8 << 20
-	// streamWindowBytes and connWindowBytes: the connection's window holds all
-	// lanes' windows (17 × 1 MiB) and head room, else stalled lanes would use it up and
-	// wedge the healthy ones. A lane carries its window in one round trip: 10 MB/s
-	// across an ocean.
+	// streamWindowBytes and connWindowBytes are the flow control windows. The connection window
+	// covers all lane windows (17 × 1 MiB) plus headroom, so stalled lanes cannot exhaust it and
+	// block healthy ones. A lane transfers one window per round trip, which is 10 MB/s between
+	// continents.
 	streamWindowBytes = 1 << 20
 	connWindowBytes   = 24 << 20
-	// idleTimeout ends a link on which no packet arrives.
+	// idleTimeout closes a link that receives no packets.
 	idleTimeout = 6 * time.Second
-	// handshakeTimeout bounds connecting, up to the Welcome.
+	// handshakeTimeout limits connection setup, up to and including Welcome.
 	handshakeTimeout = 10 * time.Second
-	// lingerTimeout is how long a dialled link's socket outlives it.
+	// lingerTimeout is how long the socket of a dialed link stays open after the link closes.
 	lingerTimeout = 200 * time.Millisecond
-	// PingEvery is the pace of application pings on the control lane.
+	// PingEvery is the interval between application-level pings on the control lane.
 	PingEvery = 250 * time.Millisecond
-	// DeadAfter is how long a peer may owe every answer to a ping, beside
-	// answerTimes the slowest answer of late: a link across an ocean, or to a host
-	// under load, is given what it needs, up to deadMost.
+	// DeadAfter is the base timeout for pongs. It is extended by rttMultiplier times the highest
+	// recent round-trip time, up to maxPongTimeout, to tolerate distant or overloaded peers.
 	DeadAfter      = time.Second
 	rttMultiplier  = 4
 	maxPongTimeout = 4 * time.Second
-	// minReadBytes and readBytes bound a lane's read buffer: a lane that says little has a
-	// small one. It grows beyond for a frame that is larger.
+	// minReadBytes and readBytes are the initial and full size of a lane's read buffer, so a quiet
+	// lane uses little memory. The buffer grows further only to fit a larger frame.
 	minReadBytes = 2 << 10
 	readBytes    = 32 << 10
-	// directWriteBytesMax is how much a Flush gives to a stream itself, which copies it: a few
-	// packets' worth. More is left to the lane's writer.
+	// directWriteBytesMax is the most that Flush copies directly into a stream, a few packets'
+	// worth. The lane's writer goroutine handles larger writes.
 	directWriteBytesMax = 16 << 10
-	// keepBytesMax is the largest buffer that a lane keeps for its next use.
+	// keepBytesMax is the size of the largest write buffer that a lane keeps for reuse.
 	keepBytesMax = 256 << 10
 	lanes        = frame.Lanes + 1
 )
 
-// Handler receives what a link brings. Its methods are called from the link's
-// own goroutines.
+// Handler receives a link's frames. Its methods are called from the link's goroutines.
 type Handler interface {
-	// Frames gets all frames that were readable at once on a lane, in order. It
-	// is called by one goroutine per lane, so lanes run at the same time. It must
-	// not block: a lane's reader waits for it. fs is used again after it returns;
-	// the frames and their payloads may be kept. Pings and pongs never get here.
+	// Frames receives, in order, the frames from one read on a lane. Each lane has its own
+	// goroutine, so calls for different lanes are concurrent. Frames must not block, because that
+	// stalls the lane's reader. The slice is reused after the call, but the handler may retain the
+	// frames and their payloads. Pings and pongs are filtered out.
 	Frames(c *Conn, lane int, fs []frame.Frame)
-	// Closed tells once that the link has ended and why; no Frames follows.
+	// Closed is called once with the reason that the link closed. Frames is not called afterwards.
 	Closed(c *Conn, err error)
 }
 
-// ResetKey lets a restarted node tell its peers at once that their old links
-// are gone. It must be secret, and the same over a node's restarts.
+// ResetKey is a QUIC stateless reset key. It lets a restarted node notify peers immediately that
+// their old links are invalid. It must be secret and stable across restarts.
 type ResetKey [32]byte
 
-// Liveness is how a link finds out that its peer is gone; zero fields take the
-// defaults. Shorter values find a death sooner and mistake a loaded host for one.
+// Liveness configures failure detection. Zero fields use the defaults. Shorter values detect a
+// crash sooner but may mistake an overloaded host for a crashed one.
 type Liveness struct {
 	PingEvery time.Duration // default PingEvery; 50 ms … 10 s
 	DeadAfter time.Duration // default DeadAfter; must exceed PingEvery
@@ -124,7 +120,7 @@ func quicConfig() *quic.Config {
 	}
 }
 
-// withALPN is a copy of a role's TLS configuration for links.
+// withALPN returns a copy of c configured for the link protocol.
 func withALPN(c *tls.Config) *tls.Config {
 	c = c.Clone()
 	c.NextProtos = []string{alpnMoving, alpnTraces, ALPN}

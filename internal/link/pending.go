@@ -1,7 +1,6 @@
 package link
 
-// Pending is how many bytes wait on a lane for their write. Who sends much at
-// once, and can wait, waits while this is high.
+// Pending returns the number of bytes buffered on a lane. Bulk senders use it for backpressure.
 func (c *Conn) Pending(lane int) int {
 	if lane < 0 || lane >= lanes {
 		return 0

@@ -18,18 +18,18 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// connsMax bounds a server's links; one per edge and incarnation is normal.
+// connsMax limits the number of links per server. Normally there is one per edge process.
 const connsMax = 1024
 
-// ServerConfig is what a gateway needs to accept links.
+// ServerConfig configures a gateway's link listener.
 type ServerConfig struct {
-	Addr string      // host:port, UDP; port 0 takes any
+	Addr string      // host:port, UDP; port 0 selects a free port
 	TLS  *tls.Config // pki.Bundle.Server(pki.RoleEdge)
-	// Accept decides about an edge, once per link. Its error goes to the edge in
-	// words that are safe to show. The Handler serves this link.
+	// Accept is called once per link to admit or reject the edge, and returns the link's Handler.
+	// If it fails, the edge receives a sanitized error message.
 	Accept   func(frame.Hello, pki.Identity) (frame.Welcome, Handler, error)
 	Log      *slog.Logger
-	ResetKey *ResetKey // nil: edges find out a restart of this node by pings
+	ResetKey *ResetKey // if nil, edges detect a restart of this node by ping timeout
 	Liveness Liveness
 	Net      network.Network
 }
@@ -41,18 +41,18 @@ type Server struct {
 	addr  string
 
 	mu    sync.Mutex
-	conns map[*quic.Conn]*Conn // nil value: still in the handshake
+	conns map[*quic.Conn]*Conn // the value is nil during the handshake
 	wg    sync.WaitGroup
 }
 
-// NewServer checks the configuration; it touches nothing.
+// NewServer validates cfg and returns a server. It performs no I/O.
 func NewServer(cfg ServerConfig) (*Server, error) {
 	var errs []error
 	if cfg.Addr == "" {
-		errs = append(errs, problem.Field("addr", "is empty; give host:port"))
+		errs = append(errs, problem.Field("addr", "is empty; set it to host:port"))
 	}
 	if cfg.TLS == nil {
-		errs = append(errs, problem.Field("tls", "is missing; links are always mutual TLS"))
+		errs = append(errs, problem.Field("tls", "is missing; links require mutual TLS"))
 	}
 	if cfg.Accept == nil {
 		errs = append(errs, problem.Field("accept", "is missing"))
@@ -63,32 +63,32 @@ func NewServer(cfg ServerConfig) (*Server, error) {
 	return &Server{cfg: cfg, ready: make(chan struct{}), conns: map[*quic.Conn]*Conn{}}, errors.Join(errs...)
 }
 
-// Addr is where the server listens, with the port that it got. It waits until
-// Run has bound it, so call it after Run has called ready.
+// Addr returns the bound address, including the assigned port. It blocks until Run has bound the
+// socket, so call it after Run has called ready.
 func (s *Server) Addr() string {
 	<-s.ready
 	return s.addr
 }
 
-// Run listens, calls ready, serves until ctx ends, closes all links and waits
-// for them. It is called once.
+// Run listens, calls ready and serves until ctx is done. It then closes all links and waits for
+// them. It must be called only once.
 func (s *Server) Run(ctx context.Context, ready func()) error {
 	addr, err := net.ResolveUDPAddr("udp", s.cfg.Addr)
 	if err != nil {
-		return problem.Wrap(err, problem.Invalid, "link address %q", s.cfg.Addr)
+		return problem.Wrap(err, problem.Invalid, "cannot resolve link address %q", s.cfg.Addr)
 	}
 	socket, err := s.cfg.Net.UDP(addr)
 	if err != nil {
-		return problem.Wrap(err, problem.Unavailable, "link address %s can't be listened on: is another process using it?", s.cfg.Addr)
+		return problem.Wrap(err, problem.Unavailable, "cannot listen on link address %s; check whether another process is using it", s.cfg.Addr)
 	}
 	transport := &quic.Transport{Conn: socket, StatelessResetKey: resetKey(s.cfg.ResetKey)}
 	defer func() {
-		_ = transport.Close() // on the way out: nothing depends on it
+		_ = transport.Close() // best-effort cleanup
 		_ = socket.Close()
 	}()
 	listener, err := transport.Listen(withALPN(s.cfg.TLS), quicConfig())
 	if err != nil {
-		return problem.Wrap(err, problem.Unavailable, "link address %s can't be listened on", s.cfg.Addr)
+		return problem.Wrap(err, problem.Unavailable, "cannot listen on link address %s", s.cfg.Addr)
 	}
 	s.addr = socket.LocalAddr().String()
 	close(s.ready)
@@ -97,9 +97,9 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 	}
 	err = s.accept(ctx, listener)
 	if failpoint.Crashed(ctx) {
-		_ = socket.Close() // first: the dead say nothing
+		_ = socket.Close() // close the socket first, so that a simulated crash sends no close packets
 	}
-	_ = listener.Close() // as above
+	_ = listener.Close() // best-effort cleanup
 	s.closeAll()
 	s.wg.Wait()
 	if ctx.Err() != nil {
@@ -121,7 +121,7 @@ func (s *Server) accept(ctx context.Context, l *quic.Listener) error {
 		}
 		s.mu.Unlock()
 		if full {
-			_ = q.CloseWithError(codeRefused, "too many links") // it reports nothing of use
+			_ = q.CloseWithError(codeRefused, "too many links") // the error is not actionable
 			continue
 		}
 		s.wg.Go(func() {
@@ -137,7 +137,7 @@ func (s *Server) serve(ctx context.Context, q *quic.Conn) {
 	c, handler, err := s.handshake(ctx, q)
 	if err != nil {
 		err = mapError(err)
-		_ = q.CloseWithError(codeOf(err), reasonOf(err)) // it reports nothing of use
+		_ = q.CloseWithError(codeOf(err), reasonOf(err)) // the error is not actionable
 		s.cfg.Log.Warn("link refused", "addr", q.RemoteAddr().String(), "err", err)
 		return
 	}
@@ -146,20 +146,20 @@ func (s *Server) serve(ctx context.Context, q *quic.Conn) {
 	s.mu.Unlock()
 	c.start(handler)
 	if ctx.Err() != nil {
-		c.Close(errorf(ErrClosed, "the gateway stops"))
+		c.Close(errorf(ErrClosed, "the gateway is shutting down"))
 	}
 	c.Wait()
 }
 
-//nolint:ireturn // the Handler is the caller's own, passed through
+//nolint:ireturn // passes through the Handler that Accept returned
 func (s *Server) handshake(ctx context.Context, q *quic.Conn) (*Conn, Handler, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	stop := context.AfterFunc(ctx, func() { _ = q.CloseWithError(codeClosed, "the gateway stops, or the handshake took too long") })
+	stop := context.AfterFunc(ctx, func() { _ = q.CloseWithError(codeClosed, "the gateway is shutting down or the handshake timed out") })
 	defer stop()
 	peer, err := pki.PeerIdentity(q.ConnectionState().TLS)
 	if err != nil {
-		return nil, nil, &Error{Kind: ErrRefused, Detail: "the edge's certificate", Cause: err}
+		return nil, nil, &Error{Kind: ErrRefused, Detail: "invalid edge certificate", Cause: err}
 	}
 	c := newConn(q, peer, s.cfg.Liveness, s.cfg.Log)
 	c.shared = true
@@ -177,7 +177,7 @@ func (s *Server) handshake(ctx context.Context, q *quic.Conn) (*Conn, Handler, e
 		return nil, nil, errorf(ErrProtocol, "the edge's first frame is %s, not Hello", frame.Name(f))
 	}
 	if hello.Version != frame.Version {
-		return nil, nil, errorf(ErrVersion, "the edge speaks link version %d, this gateway %d", hello.Version, frame.Version)
+		return nil, nil, errorf(ErrVersion, "the edge uses link version %d, but this gateway uses %d", hello.Version, frame.Version)
 	}
 	welcome, handler, err := s.cfg.Accept(hello, peer)
 	if err != nil {
@@ -192,7 +192,7 @@ func (s *Server) handshake(ctx context.Context, q *quic.Conn) (*Conn, Handler, e
 	return c, handler, err
 }
 
-// acceptLane takes one stream, whose first byte names its lane.
+// acceptLane accepts one stream. Its first byte is the lane number.
 func (c *Conn) acceptLane(ctx context.Context) error {
 	st, err := c.quic.AcceptStream(ctx)
 	if err != nil {
@@ -200,15 +200,15 @@ func (c *Conn) acceptLane(ctx context.Context) error {
 	}
 	var first [1]byte
 	if _, err := io.ReadFull(st, first[:]); err != nil {
-		return errorf(ErrProtocol, "a stream that doesn't name its lane: %v", err)
+		return errorf(ErrProtocol, "cannot read the lane number of a stream: %v", err)
 	}
 	i := int(first[0])
 	if i >= lanes || c.lanes[i].stream != nil {
-		return errorf(ErrProtocol, "a stream names lane %d, which is unknown or taken", i)
+		return errorf(ErrProtocol, "stream requests lane %d, which is out of range or already in use", i)
 	}
 	c.lanes[i].stream = st
 	if i == frame.Control {
-		st.SetPriority(0, true) // pings and resumes go before bulk
+		st.SetPriority(0, true) // prioritize pings and resumes over bulk data
 	}
 	return nil
 }
@@ -218,7 +218,7 @@ func (s *Server) closeAll() {
 	defer s.mu.Unlock()
 	for _, c := range s.conns {
 		if c != nil {
-			c.Close(errorf(ErrClosed, "the gateway stops"))
+			c.Close(errorf(ErrClosed, "the gateway is shutting down"))
 		}
 	}
 }

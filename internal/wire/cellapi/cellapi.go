@@ -1,11 +1,11 @@
-// Package cellapi is what a cell's gateways answer to Parley's own processes, over HTTP/3
-// with mutual TLS: the control plane gives orders about workspaces, an edge passes its
-// clients' requests on and says whom it has authenticated, and an edge that knows nothing
-// yet asks for routes and keys. Both ends import it.
+// Package cellapi defines the internal API that a cell's gateways serve to other Parley processes
+// over HTTP/3 with mutual TLS. The control plane uses it to send workspace commands. Edges use it
+// to forward client requests with the authenticated identity, and to bootstrap their routes and
+// signing keys. Both clients and servers import this package.
 //
-// Processes of two versions meet in every rolling upgrade, so no name here changes. A new
-// field of an answer is free to come: readers skip what they don't know. A new field of an
-// Order is not, since a gateway refuses an order that it only half understands.
+// Two versions run together during a rolling upgrade, so wire names must never change. Adding a
+// response field is safe because readers ignore unknown fields. Adding a field to Order is not,
+// because a gateway rejects a command that has unknown fields.
 package cellapi
 
 import (
@@ -14,36 +14,36 @@ import (
 	"parley/internal/topology"
 )
 
-// HeaderPrefix begins the names of all our headers. An edge strips what a client sends
-// under it.
+// HeaderPrefix is the prefix of all Parley headers. The edge strips client-supplied headers that
+// have this prefix.
 const HeaderPrefix = "Parley-"
 
-// The headers in which an edge says whom it has authenticated, and by which route it comes.
+// Headers in which the edge passes the authenticated identity and the route that it used.
 const (
 	HeaderWorkspace = HeaderPrefix + "Workspace"
-	HeaderUser      = HeaderPrefix + "User"   // empty for a tool with an admin token
-	HeaderRole      = HeaderPrefix + "Role"   // as in the token
-	HeaderEpoch     = HeaderPrefix + "Epoch"  // of the route; in the answer, the one at which the cell serves, or 0
-	HeaderIssued    = HeaderPrefix + "Issued" // µs: when the token was made; an edge of an earlier build does not say
-	// HeaderPlain, if it is not empty, says that an admin's token reads by membership; those that
-	// were made before there were looks read everything.
+	HeaderUser      = HeaderPrefix + "User"   // empty for a service token
+	HeaderRole      = HeaderPrefix + "Role"   // the token's role
+	HeaderEpoch     = HeaderPrefix + "Epoch"  // the route's epoch; in a response, the cell's serving epoch or 0
+	HeaderIssued    = HeaderPrefix + "Issued" // token issue time in µs; older edges omit it
+	// HeaderPlain, if not empty, limits an admin token's read access by channel membership. Admin
+	// tokens that predate audited admin access can read every channel.
 	HeaderPlain     = HeaderPrefix + "Plain"
 	HeaderRequestID = HeaderPrefix + "Request-Id"
 )
 
 const (
-	// PathWorkspaces lists the cell's open workspaces, as an array of Route, in pages of
-	// ?limit= ids above ?after=. Below it each workspace takes its orders by PUT.
+	// PathWorkspaces lists the cell's open workspaces as an array of Route, paginated by ID with
+	// ?limit= and ?after=. Commands are PUT to each workspace's subpath.
 	PathWorkspaces = "/internal/v1/workspaces"
 	// PathKeys lists the signing keys, as an array of Key.
 	PathKeys = "/internal/v1/keys"
 )
 
-// PathTicket is where a ticket is kept by PUT, with the caller's headers and a Ticket, and used up by
-// DELETE, which answers with the Ticket.
+// PathTicket returns the path of a connection ticket. PUT, with the caller's identity headers,
+// stores a Ticket. DELETE redeems the ticket and returns it.
 func PathTicket(ticket string) string { return "/internal/v1/tickets/" + ticket }
 
-// Ticket is the token that a ticket stands for, until it is used at whichever edge.
+// Ticket holds the token claims behind a connection ticket, which can be redeemed at any edge.
 type Ticket struct {
 	Workspace topology.WorkspaceID `json:"workspace"`
 	User      topology.UserID      `json:"user"`
@@ -51,20 +51,20 @@ type Ticket struct {
 	Expires   time.Time            `json:"expires"`
 	Issued    time.Time            `json:"issued"`
 	Key       string               `json:"key"`
-	Session   string               `json:"session,omitempty"` // the sign-in, if there is no token
+	Session   string               `json:"session,omitempty"` // sign-in session ID, if the caller has no token
 }
 
-// PathWorkspace is where a workspace's orders go.
+// PathWorkspace returns the path that accepts an Order for the workspace.
 func PathWorkspace(id topology.WorkspaceID) string { return PathWorkspaces + "/" + string(id) }
 
-// The states that an order can ask for.
+// Workspace states that an Order can request.
 const (
 	StateOpen    = "open"
 	StateDeleted = "deleted"
 )
 
-// Order is how the control plane opens a workspace in a cell, or deletes it, with a higher
-// epoch. The same order again is answered as done.
+// Order is a control plane command that opens a workspace in a cell or, with a higher epoch,
+// deletes it. It is idempotent.
 type Order struct {
 	Epoch      topology.Epoch      `json:"epoch"`
 	Generation topology.Generation `json:"generation"`
@@ -73,7 +73,7 @@ type Order struct {
 	State      string              `json:"state"`
 }
 
-// Route says that a workspace is open in the cell that answers.
+// Route describes a workspace that is open in the responding cell.
 type Route struct {
 	Workspace topology.WorkspaceID `json:"workspace"`
 	Epoch     topology.Epoch       `json:"epoch"`

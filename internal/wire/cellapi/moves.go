@@ -2,60 +2,61 @@ package cellapi
 
 import "parley/internal/topology"
 
-// HeaderCell names the workspace's cell in an answer of one that does not serve it, when that
-// is known.
+// HeaderCell is set in responses from a cell that does not serve the workspace. It names the owning
+// cell, if known.
 const HeaderCell = HeaderPrefix + "Cell"
 
-// HeaderDigest is the SHA-256 of an answer's body, in hex. Copies of a workspace have it.
+// HeaderDigest is the hex SHA-256 of the response body. It is set on workspace copy responses.
 const HeaderDigest = HeaderPrefix + "Digest"
 
-// PathMove is where the orders of a workspace's move go, by PUT: a MoveOrder, answered with a
+// PathMove returns the path for a workspace's move commands. A PUT takes a MoveOrder and returns a
 // MoveState.
 func PathMove(id topology.WorkspaceID) string { return PathWorkspace(id) + "/move" }
 
-// PathCopies is where the cell that a workspace moves to reads it: a part of it in PathCopy,
-// with the move's number in ?move=.
+// PathCopies is the prefix of the paths from which the target cell of a move reads the workspace
+// (see PathCopy). Requests pass the move number in ?move=.
 const PathCopies = "/internal/v1/copies"
 
-// PathCopy is where a part of a workspace is read.
+// PathCopy returns the path for reading one part of a workspace.
 func PathCopy(id topology.WorkspaceID, part string) string {
 	return PathCopies + "/" + string(id) + "/" + part
 }
 
-// The parts of a workspace.
+// Parts of a workspace that can be read at PathCopy.
 const (
-	CopyState = "state" // a CopySource
-	CopyRows  = "rows"  // a page of a table of the directory: ?table=, ?after= as JSON
-	CopyHeads = "heads" // CopyHeadsPage: ?after=
-	CopyLog   = "log"   // by POST of CopyRange: changes; see package replica
-	CopyMarks = "marks" // CopyMarksPage: ?after=, and ?since= a page's token for what is new alone
-	CopySums  = "sums"  // by POST of CopyRange: a CopySum for each
-	CopyNews  = "news"  // by POST of CopyRange: ?after=, as CopyHeads, and the changes that follow on the ranges, whose UpTo is not asked for
+	CopyState = "state" // returns a CopySource
+	CopyRows  = "rows"  // returns a page of a directory table; takes ?table= and ?after= (JSON)
+	CopyHeads = "heads" // returns a CopyHeadsPage; takes ?after=
+	CopyLog   = "log"   // POST CopyRanges to get their changes; see package replica
+	CopyMarks = "marks" // returns a CopyMarksPage; takes ?after=, and a page's Token in ?since= for updates only
+	CopySums  = "sums"  // POST CopyRanges to get a CopySum for each
+	CopyNews  = "news"  // POST CopyRanges to get heads (?after= as for CopyHeads) and all newer changes; UpTo is unused
 )
 
-// StepCompare is a MoveOrder.Step that changes nothing: the cell that has the workspace compares
-// it with what the old one keeps, before that is dropped.
+// StepCompare is a read-only MoveOrder.Step. The target cell compares the workspace with the copy
+// that the source cell retains, before that copy is deleted.
 const StepCompare = "compare"
 
-// StepSize is a MoveOrder.Step that changes nothing: the cell says how much there is of the workspace.
+// StepSize is a read-only MoveOrder.Step that reports the size of the workspace.
 const StepSize = "size"
 
-// CopyUrgent is the parameter of a question that must not wait for people's requests: there is
-// little left to copy, or people wait for it.
+// CopyUrgent is a query parameter for copy requests that must not yield to user traffic, because
+// little is left to copy or users are waiting for the copy to finish.
 const CopyUrgent = "urgent"
 
-// CopyPieces is the parameter of a question for changes that takes them piece after piece, in an answer
-// of TypePieces: before each stand its length, as a varint, and its SHA-256. A cell that is too old for
-// that sends one piece, as any other answer. CopyNews comes in pieces only: the first is a CopyHeadsPage,
-// and ranges count in the others as its heads do.
+// CopyPieces is a query parameter that requests changes as a stream of chunks. The response has
+// content type TypePieces, and each chunk is preceded by its varint length and its SHA-256. An
+// older cell without streaming support sends a single chunk as a normal response. CopyNews is
+// always streamed: its first chunk is a CopyHeadsPage, and range indexes in later chunks refer to
+// the heads in that page.
 const (
 	CopyPieces = "pieces"
 	TypePieces = "application/vnd.parley.pieces"
 )
 
-// MoveOrder is one step of a move, as package directory has them. Epoch is that of the
-// workspace when the step is done, Owner the cell whose it is then; of "lend" it is the cell
-// that may read.
+// MoveOrder is the command for one step of a move; package directory defines the steps. Epoch and
+// Owner are the workspace's epoch and owning cell after the step. For "lend", Owner is the cell
+// that is granted read access.
 type MoveOrder struct {
 	Move  topology.Move   `json:"move"`
 	Step  string          `json:"step"`
@@ -63,128 +64,131 @@ type MoveOrder struct {
 	Owner topology.CellID `json:"owner"`
 	Slug  string          `json:"slug"`
 	Name  string          `json:"name"`
-	// From are the API addresses of gateways of the cell to copy from; of "copy" only.
+	// From lists the API addresses of the source cell's gateways. Only "copy" uses it.
 	From []string `json:"from,omitempty"`
-	// Await has a "copy" answered when it is that far, or in two seconds.
+	// Await delays the response to "copy" until the copy reaches this level, for up to two seconds.
 	Await CopyLevel `json:"await,omitempty"`
-	// Passes has it answered, too, once it has made so many passes over everything.
+	// Passes also ends that wait once the copy has completed this number of full passes.
 	Passes int `json:"passes,omitempty"`
-	// Rate is how many bytes a second a "copy" may read at most; 0 = no bound.
+	// Rate limits the bytes per second that "copy" reads. Zero means unlimited.
 	Rate int64 `json:"rate,omitempty"`
 }
 
-// RateNone is a MoveOrder.Rate: nothing is copied for now.
+// RateNone is the MoveOrder.Rate that pauses copying.
 const RateNone = -1
 
-// CopyLevel says how far a copy is.
+// CopyLevel is the stage that a copy has reached.
 type CopyLevel int
 
-// The levels.
+// Copy levels, in order of progress.
 const (
-	CopyUnder  CopyLevel = iota // everything was not there yet
-	CopyOnce                    // everything was there once
-	CopyClosed                  // the directory is as the other cell's will stay
-	CopyWhole                   // everything is here
+	CopyUnder  CopyLevel = iota // the initial copy is in progress
+	CopyOnce                    // the copy has caught up at least once
+	CopyClosed                  // the directory matches the source cell's final directory
+	CopyWhole                   // the copy is complete
 )
 
-// MoveState is a workspace's row in a cell after an order, and what of the step is not done.
+// MoveState is a workspace's state in a cell after a MoveOrder, with the progress of any unfinished
+// work.
 type MoveState struct {
-	State      string              `json:"state"` // "" = the cell never had it
+	State      string              `json:"state"` // empty if the cell has never had the workspace
 	Move       topology.Move       `json:"move"`
 	Epoch      topology.Epoch      `json:"epoch"`
 	Generation topology.Generation `json:"generation"`
 	Owner      topology.CellID     `json:"owner,omitempty"`
-	Pending    bool                `json:"pending,omitempty"` // changes of members are on their way into the logs
+	Pending    bool                `json:"pending,omitempty"` // some membership changes have not reached the channel logs yet
 	Copy       *CopyProgress       `json:"copy,omitempty"`
 	Compared   *CopyCompared       `json:"compared,omitempty"`
 	Size       *CopySize           `json:"size,omitempty"`
 }
 
-// CopySize is about how much a copy of a workspace would be.
+// CopySize is the estimated size of a workspace copy.
 type CopySize struct {
 	Channels int64 `json:"channels"`
 	Changes  int64 `json:"changes"`
 	Bytes    int64 `json:"bytes"`
 }
 
-// CopyCompared is how far a cell is with StepCompare.
+// CopyCompared is the progress and result of StepCompare.
 type CopyCompared struct {
 	Done     bool   `json:"done"`
-	Messages int64  `json:"messages"`          // that both cells have, with replies
-	Differs  string `json:"differs,omitempty"` // the first thing that the two don't have in common
+	Messages int64  `json:"messages"`          // messages present in both cells, including replies
+	Differs  string `json:"differs,omitempty"` // the first difference found
 }
 
-// CopyProgress is how far a cell is with a copy.
+// CopyProgress is the progress of a copy in the target cell.
 type CopyProgress struct {
 	Level    CopyLevel `json:"level"`
-	Passes   int       `json:"passes"`   // over everything
-	Rows     int64     `json:"rows"`     // of the directory, written
-	Channels int64     `json:"channels"` // in the directory
-	Changes  int64     `json:"changes"`  // of channels, committed
-	Bytes    int64     `json:"bytes"`    // received
-	Behind   int64     `json:"behind"`   // changes that the other cell has and this one lacks, as of the last look
-	Waiting  int64     `json:"waiting"`  // events that this cell has still to make mentions of, and to index for search
-	PassUS   int64     `json:"pass_us"`  // how long the last pass took, without what Rate had it wait
+	Passes   int       `json:"passes"`   // full passes completed
+	Rows     int64     `json:"rows"`     // directory rows written
+	Channels int64     `json:"channels"` // channels in the directory
+	Changes  int64     `json:"changes"`  // channel changes committed
+	Bytes    int64     `json:"bytes"`    // bytes received
+	Behind   int64     `json:"behind"`   // replication lag in changes, as of the last poll
+	Waiting  int64     `json:"waiting"`  // events not yet indexed for mentions and search
+	PassUS   int64     `json:"pass_us"`  // duration of the last pass, excluding rate limit delays
 	Rate     int64     `json:"rate,omitempty"`
 	Trouble  string    `json:"trouble,omitempty"`
-	Hopeless bool      `json:"hopeless,omitempty"` // the trouble will not pass
+	Hopeless bool      `json:"hopeless,omitempty"` // the last error (Trouble) is permanent
 }
 
-// CopySource is a workspace in the cell that it is copied from.
+// CopySource is the state of a workspace in the source cell.
 type CopySource struct {
 	State   string        `json:"state"`
 	Move    topology.Move `json:"move"`
 	Pending bool          `json:"pending"`
-	Tables  []string      `json:"tables"` // of the directory, in their order
-	Writes  uint64        `json:"writes"` // changes of them, ever
-	// Online are people who will come to the new cell at once, if the workspace may go soon: as
-	// many as can be named.
+	Tables  []string      `json:"tables"` // directory tables, in order
+	Writes  uint64        `json:"writes"` // cumulative number of writes to those tables
+	// Online lists, up to a limit, the users whose sessions will resume in the target cell at
+	// cutover. It is set only when cutover may be imminent.
 	Online []topology.UserID `json:"online,omitempty"`
-	// ToolsSince, in µs: tokens of tools that were made up to then don't count.
+	// ToolsSince is a time in µs. Service tokens issued at or before it are revoked.
 	ToolsSince int64 `json:"tools_since,omitempty"`
 }
 
-// CopyHeadsPage is where channels are. Final says that nothing follows on them in this cell.
+// CopyHeadsPage is a page of channel heads. Final means that the source cell will append no more
+// changes to these channels.
 type CopyHeadsPage struct {
 	Heads []CopyHead `json:"heads"`
 	More  bool       `json:"more"`
 	Final bool       `json:"final"`
 }
 
-// CopyHead is a channel's head.
+// CopyHead is the latest rev of a channel.
 type CopyHead struct {
 	Channel topology.ChannelID `json:"channel"`
 	Rev     topology.Rev       `json:"rev"`
 }
 
-// CopyRange asks for changes of a channel, those after a rev up to another one.
+// CopyRange selects the changes of a channel with revs in (After, UpTo].
 type CopyRange struct {
 	Channel topology.ChannelID `json:"channel"`
 	After   topology.Rev       `json:"after"`
 	UpTo    topology.Rev       `json:"up_to"`
 }
 
-// CopySum is what the messages of a range come to: how many there are, and their SHA-256 in hex.
+// CopySum is the count and hex SHA-256 checksum of the messages in a range.
 type CopySum struct {
 	Messages int64  `json:"messages"`
 	Sum      string `json:"sum"`
 }
 
-// CopyMarksPage is how far people have read, those who have, and the last of the page. Final says that they read nothing more in this cell.
+// CopyMarksPage is a page of read positions. It lists the users that have any, and always the last
+// user of the page. Final means that read positions no longer change in the source cell.
 type CopyMarksPage struct {
 	Users []CopyUser `json:"users"`
 	More  bool       `json:"more"`
 	Final bool       `json:"final"`
-	Token string     `json:"token,omitempty"` // of the time before it was read; "" = everybody has to be asked for again
+	Token string     `json:"token,omitempty"` // ?since= value, taken before the page was read; empty means that a full scan is needed again
 }
 
-// CopyUser is a user's read marks.
+// CopyUser holds one user's read positions.
 type CopyUser struct {
 	User  topology.UserID `json:"user"`
 	Marks []CopyMark      `json:"marks"`
 }
 
-// CopyMark is one of them.
+// CopyMark is a user's read position in one channel.
 type CopyMark struct {
 	Channel topology.ChannelID `json:"channel"`
 	Version uint64             `json:"version"`

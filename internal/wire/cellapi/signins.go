@@ -7,50 +7,52 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// HeaderSession is the session, as the API calls a sign-in, by which the edge knows the caller; empty
-// for tokens. A client names one of its cookies by it.
+// HeaderSession is the ID of the sign-in session with which the edge authenticated the caller. It
+// is empty for tokens. Clients send the same header to select one of their session cookies.
 const HeaderSession = HeaderPrefix + "Session"
 
-// What an edge asks about links and sign-ins, by POST, with the header of the workspace and of no user.
+// Endpoints for sign-in links and sessions. The edge calls them with POST, with the workspace
+// header and no user header.
 const (
 	PathLinkLook = "/internal/v1/links/look"    // LinkSecret → chat.LinkLook
 	PathSignIn   = "/internal/v1/signins"       // SignInOrder → SignIn with its secret
 	PathSignInBy = "/internal/v1/signins/known" // Credential → SignIn
 )
 
-// LinkSecret is what tells a link from others of its workspace.
+// LinkSecret identifies a sign-in link within its workspace.
 type LinkSecret struct {
 	Secret string `json:"secret"`
 }
 
-// SignInOrder uses a link up. The same key again gives the same sign-in.
+// SignInOrder is a request to redeem a sign-in link. A retry with the same Key returns the same
+// session.
 type SignInOrder struct {
 	Link   string `json:"link"`
 	Key    string `json:"key"`
 	Device string `json:"device"`
 }
 
-// SignIn is a sign-in with what an edge has to know.
+// SignIn is a sign-in session together with the details that the edge needs.
 type SignIn struct {
 	Session chat.Session   `json:"session"`
-	Secret  string         `json:"secret,omitempty"` // of a new one
-	Until   chat.Timestamp `json:"until"`            // when the credential ends by which it was found
+	Secret  string         `json:"secret,omitempty"` // set only for a new session
+	Until   chat.Timestamp `json:"until"`            // expiry of the credential used for the lookup
 }
 
-// Credential is what a browser shows for a sign-in: its cookie's value, or a key. It begins with the
-// workspace, by which an edge finds the cell.
+// Credential authenticates a browser's sign-in session. It is sent as a cookie value or as a
+// session key. It starts with the workspace ID so that the edge can find the cell.
 type Credential struct {
 	Workspace topology.WorkspaceID `json:"-"`
 	Session   string               `json:"session"`
 	Secret    string               `json:"secret"`
 }
 
-// String is the credential as one word.
+// String encodes the credential as "workspace.session.secret".
 func (c Credential) String() string {
 	return strings.Join([]string{string(c.Workspace), c.Session, c.Secret}, ".")
 }
 
-// ReadCredential reads such a word.
+// ReadCredential parses the output of Credential.String.
 func ReadCredential(s string) (c Credential, ok bool) {
 	parts := strings.Split(s, ".")
 	if len(parts) != 3 || parts[0] == "" || parts[1] == "" || parts[2] == "" {
@@ -59,13 +61,13 @@ func ReadCredential(s string) (c Credential, ok bool) {
 	return Credential{topology.WorkspaceID(parts[0]), parts[1], parts[2]}, true
 }
 
-// keyPrefix tells a key from a token.
+// keyPrefix distinguishes session keys from signed tokens.
 const keyPrefix = "parley-key-"
 
-// Key is the credential as a bearer.
+// Key encodes the credential as a session key, for use as a bearer token.
 func (c Credential) Key() string { return keyPrefix + c.String() }
 
-// ReadKey reads a bearer that is a key.
+// ReadKey parses a session key.
 func ReadKey(s string) (Credential, bool) {
 	rest, ok := strings.CutPrefix(s, keyPrefix)
 	if !ok {
@@ -74,13 +76,13 @@ func ReadKey(s string) (Credential, bool) {
 	return ReadCredential(rest)
 }
 
-// IsKey tells a key, good or not, from a token.
+// IsKey reports whether s has the session key prefix. It does not validate the key.
 func IsKey(s string) bool { return strings.HasPrefix(s, keyPrefix) }
 
-// Link is a link as people have it: its workspace and its secret.
+// Link encodes a workspace ID and a secret as the sign-in link that is given to a user.
 func Link(ws topology.WorkspaceID, secret string) string { return string(ws) + "." + secret }
 
-// ReadLink reads one, also if it was pasted with its address.
+// ReadLink parses a sign-in link, either bare or as part of a full URL.
 func ReadLink(s string) (ws topology.WorkspaceID, secret string, ok bool) {
 	s = strings.TrimSpace(s)
 	if _, after, found := strings.Cut(s, chat.LinkFragment); found {

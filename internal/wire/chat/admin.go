@@ -9,26 +9,29 @@ import (
 )
 
 const (
-	// OriginRunesMax bounds an origin: Slack's ids have some ten characters each.
+	// OriginRunesMax is the maximum length of an origin (external ID). Slack IDs are about ten
+	// characters each.
 	OriginRunesMax = 200
-	// EmailRunesMax is the longest address that mail knows: 64 characters, an @, a host's 255.
+	// EmailRunesMax is the maximum length of an email address: a 64-character local part, an @ and
+	// a 255-character host.
 	EmailRunesMax = 320
 )
 
-// NewUser is a person to be added by an admin.
+// NewUser describes a user for an admin to add.
 type NewUser struct {
-	Name        string `json:"name" minLength:"1" maxLength:"80" doc:"without spaces around; unique in the workspace"`
+	Name        string `json:"name" minLength:"1" maxLength:"80" doc:"unique in the workspace; no leading or trailing spaces"`
 	DisplayName string `json:"display_name,omitempty" maxLength:"80"`
 	Admin       bool   `json:"admin,omitempty"`
 
-	// Origin says who the person is elsewhere. With it the name proves nothing: who has
-	// the name already is somebody else, and the new person gets another one.
-	Origin string          `json:"origin,omitempty" maxLength:"200" doc:"who the person is where they come from, as slack:TEAM/USER; finds them again whatever their name"`
-	Email  string          `json:"email,omitempty" maxLength:"320" doc:"with an origin, joins the one person who has this address, unless somebody else of the same TEAM is that person"`
-	UserID topology.UserID `json:"user_id,omitempty" doc:"with an origin only: joins this person"`
+	// Origin is the user's ID in an external system. If it is set, users are not matched by name:
+	// an existing user with the same name is treated as a different person, and the new user gets
+	// another name.
+	Origin string          `json:"origin,omitempty" maxLength:"200" doc:"external user ID in the form slack:TEAM/USER; matches the user in later requests regardless of name"`
+	Email  string          `json:"email,omitempty" maxLength:"320" doc:"with origin: links the origin to the only user with this email address, unless that user is already linked to another account of the same TEAM"`
+	UserID topology.UserID `json:"user_id,omitempty" doc:"existing user to link the origin to; requires origin"`
 }
 
-// CheckOrigin says whether what the person is known by elsewhere can be taken.
+// CheckOrigin validates Origin, Email and UserID.
 func (u NewUser) CheckOrigin() error {
 	if u.Origin != "" {
 		if err := checkOrigin(u.Origin, "slack:TEAM/USER"); err != nil {
@@ -39,12 +42,12 @@ func (u NewUser) CheckOrigin() error {
 		return problem.Field("email", "must have at most %d characters", EmailRunesMax)
 	}
 	if u.UserID != "" && u.Origin == "" {
-		return problem.Field("user_id", "says who somebody with an origin is; give the origin, too")
+		return problem.Field("user_id", "requires origin; it selects the existing user to link the origin to")
 	}
 	return rejectNUL("email", u.Email)
 }
 
-// CheckChannelOrigin says whether a channel can come from there.
+// CheckChannelOrigin validates a channel's origin (external ID).
 func CheckChannelOrigin(origin string) error { return checkOrigin(origin, "slack:TEAM/CHANNEL") }
 
 func checkOrigin(origin, form string) error {
@@ -52,104 +55,105 @@ func checkOrigin(origin, form string) error {
 		return problem.Field("origin", "must have at most %d characters", OriginRunesMax)
 	}
 	if i := strings.LastIndexByte(origin, '/'); i < 1 || i == len(origin)-1 || strings.TrimSpace(origin) != origin {
-		return problem.Field("origin", "must be like %s", form)
+		return problem.Field("origin", "must have the form %s", form)
 	}
 	return rejectNUL("origin", origin)
 }
 
 // PutUsersRequest is the body of POST /api/v1/admin/users.
 type PutUsersRequest struct {
-	Users  []NewUser `json:"users" minItems:"1" maxItems:"1000" doc:"a name that exists gives the user who has it, unless there is an origin"`
-	DryRun bool      `json:"dry_run,omitempty" doc:"changes nothing; who would be added has no id"`
+	Users  []NewUser `json:"users" minItems:"1" maxItems:"1000" doc:"users to add; an entry without an origin returns the existing user if the name is taken"`
+	DryRun bool      `json:"dry_run,omitempty" doc:"preview the result without making changes; users that would be added have no ID"`
 }
 
 // LookRequest is the body of POST /api/v1/admin/channels/{id}/look.
 type LookRequest struct {
-	Why string `json:"why" minLength:"1" maxLength:"250" doc:"the channel's members can read it"`
+	Why string `json:"why" minLength:"1" maxLength:"250" doc:"reason for the access, visible to the channel's members"`
 }
 
-// Look is an admin who may read a private channel without being in it.
+// Look is a record of audited admin access: a period in which an admin may read a private channel
+// without being a member.
 type Look struct {
-	UserID topology.UserID `json:"user_id" doc:"empty for a tool"`
+	UserID topology.UserID `json:"user_id" doc:"the admin's user ID; empty for a service token"`
 	Since  Timestamp       `json:"since" format:"date-time"`
 	Until  Timestamp       `json:"until" format:"date-time"`
 	Why    string          `json:"why"`
 }
 
-// LooksResponse answers GET /api/v1/channels/{id}/looks.
+// LooksResponse is the response to GET /api/v1/channels/{id}/looks.
 type LooksResponse struct {
 	Looks []Look `json:"looks"`
 }
 
-// StandingRequest is the body of POST /api/v1/admin/users/{id}/standing.
+// StandingRequest is the body of POST /api/v1/admin/users/{id}/standing, which changes a user's
+// account status.
 type StandingRequest struct {
-	Standing string `json:"standing" enum:"deactivate,restore,sign_out" doc:"deactivate: can't come in; restore: can again, with a new token; sign_out: tokens that were made before are refused"`
+	Standing string `json:"standing" enum:"deactivate,restore,sign_out" doc:"deactivate blocks sign-in; restore allows it again, with a new token; sign_out revokes all tokens issued so far"`
 }
 
 // Outcomes of a NewUser.
 const (
-	UserFound  = "found"  // by name, or by origin
-	UserJoined = "joined" // by address or id: the origin is theirs from now on
+	UserFound  = "found"  // matched by name or origin
+	UserJoined = "joined" // matched by email or user ID, and now linked to the origin
 	UserAdded  = "added"
 )
 
-// PutUsersResponse has the users, and how they were come by, in the order of the request.
+// PutUsersResponse lists the users and their outcomes in request order.
 type PutUsersResponse struct {
 	Users    []User   `json:"users"`
-	Outcomes []string `json:"outcomes" doc:"of each user: found, joined or added"`
+	Outcomes []string `json:"outcomes" doc:"outcome for each user: found, joined (origin linked to an existing user) or added"`
 }
 
-// AdminChannelRequest is the body of POST /api/v1/admin/channels: a channel
-// created for others, or, with ImportDigest, one that an import fills before
-// anybody sees it.
+// AdminChannelRequest is the body of POST /api/v1/admin/channels. It creates a channel on behalf of
+// other users or, with ImportDigest, a hidden channel for an import to fill.
 type AdminChannelRequest struct {
 	Name         string            `json:"name" minLength:"1" maxLength:"80"`
 	Topic        string            `json:"topic,omitempty" maxLength:"250"`
 	Private      bool              `json:"private,omitempty"`
-	CreatedTS    *Timestamp        `json:"created_ts,omitempty" format:"date-time" doc:"imports only; default now"`
-	Members      []topology.UserID `json:"members,omitempty" maxItems:"1000" nullable:"true" doc:"not with an import"`
-	ImportDigest string            `json:"import_digest,omitempty" doc:"names the file; the same digest finds the channel again"`
-	Origin       string            `json:"origin,omitempty" maxLength:"200" doc:"imports only: which channel it is where it comes from, as slack:TEAM/CHANNEL"`
+	CreatedTS    *Timestamp        `json:"created_ts,omitempty" format:"date-time" doc:"creation time, for imports only; defaults to now"`
+	Members      []topology.UserID `json:"members,omitempty" maxItems:"1000" nullable:"true" doc:"initial members; not allowed for an import"`
+	ImportDigest string            `json:"import_digest,omitempty" doc:"digest of the import file; a request with the same digest returns the same channel"`
+	Origin       string            `json:"origin,omitempty" maxLength:"200" doc:"external channel ID in the form slack:TEAM/CHANNEL; for imports only"`
 }
 
-// AdminChannel is a channel as imports see it.
+// AdminChannel is a channel with its import status.
 type AdminChannel struct {
 	Channel
 	Importing    bool   `json:"importing"`
 	ImportDigest string `json:"import_digest,omitempty"`
-	Imported     uint64 `json:"imported" doc:"of a channel that is being imported: messages imported so far"`
+	Imported     uint64 `json:"imported" doc:"number of messages imported so far, while the import is in progress"`
 	Origin       string `json:"origin,omitempty"`
-	// Of a channel that people see, these say whether an import may go on there.
-	Rev    topology.Rev `json:"rev" doc:"where the channel is"`
-	Seq    topology.Seq `json:"seq" doc:"how many top-level messages it has"`
-	Posted bool         `json:"posted" doc:"whether anybody has posted there, other than by an import"`
+	// For a visible channel, the following fields determine whether an import may append to it.
+	Rev    topology.Rev `json:"rev" doc:"the channel's current revision"`
+	Seq    topology.Seq `json:"seq" doc:"number of top-level messages"`
+	Posted bool         `json:"posted" doc:"whether the channel has any messages that were not imported"`
 }
 
-// ImportsPage is a page of the channels that imports made, by name.
+// ImportsPage is a page of imported channels, sorted by name.
 type ImportsPage struct {
 	Channels []AdminChannel `json:"channels"`
 	Next     string         `json:"next,omitempty"`
 }
 
-// ImportMessage is one message of an import, in order of time.
+// ImportMessage is a message to import. Messages must be in chronological order.
 type ImportMessage struct {
 	UserID  topology.UserID `json:"user_id"`
 	TS      Timestamp       `json:"ts" format:"date-time"`
 	Text    string          `json:"text"`
-	RootSeq topology.Seq    `json:"root_seq,omitempty" doc:"the seq of the message replied to; 0 = top-level"`
+	RootSeq topology.Seq    `json:"root_seq,omitempty" doc:"seq of the thread's root message; 0 for a top-level message"`
 }
 
 // ImportRequest is the body of POST /api/v1/admin/channels/{id}/import.
 type ImportRequest struct {
-	From uint64 `json:"from" doc:"messages imported before this batch; another number is a conflict"`
-	// AtRev is for a channel that people see already, in which nobody has posted: From
-	// doesn't count there.
-	AtRev    topology.Rev    `json:"at_rev,omitempty" doc:"the channel's rev; another one is a conflict"`
+	From uint64 `json:"from" doc:"number of messages imported before this batch; a mismatch returns a conflict"`
+	// AtRev replaces From when appending to a channel that is already visible but contains only
+	// imported messages.
+	AtRev    topology.Rev    `json:"at_rev,omitempty" doc:"expected revision of the channel; a mismatch returns a conflict"`
 	Messages []ImportMessage `json:"messages" minItems:"1" maxItems:"2000"`
 }
 
-// ImportResponse says how many messages of the channel are in.
+// ImportResponse reports the progress of a channel import.
 type ImportResponse struct {
-	Imported uint64       `json:"imported" doc:"messages that are in; with at_rev, those of this batch"`
-	Rev      topology.Rev `json:"rev" doc:"the channel's, with this batch"`
+	Imported uint64       `json:"imported" doc:"total number of messages imported; with at_rev, the number in this batch"`
+	Rev      topology.Rev `json:"rev" doc:"the channel's revision after this batch"`
 }

@@ -1,6 +1,6 @@
-// Package chat holds the public chat protocol: JSON bodies of the HTTP API and
-// events of the socket, shared by cell, edge and client. docs/protocol.md
-// describes it for users; the OpenAPI document is made from these types.
+// Package chat defines the public chat protocol shared by cell, edge and client: the JSON bodies of
+// the HTTP API and the WebSocket events. docs/api/protocol.md describes it for users. The OpenAPI
+// document is generated from these types.
 package chat
 
 import (
@@ -9,17 +9,17 @@ import (
 	"parley/internal/topology"
 )
 
-// Timestamp is a time in microseconds since 1970, UTC. In JSON it is RFC 3339
-// with exactly six decimals, so that texts sort like times.
+// Timestamp is a Unix time in microseconds. Its JSON form is RFC 3339 in UTC with exactly six
+// decimals, so that the strings sort chronologically.
 type Timestamp int64
 
 // TimestampLayout is the JSON form of a Timestamp.
 const TimestampLayout = "2006-01-02T15:04:05.000000Z"
 
-// Time is t as a time.Time in UTC.
+// Time returns t as a time.Time in UTC.
 func (t Timestamp) Time() time.Time { return time.UnixMicro(int64(t)).UTC() }
 
-// String is the JSON form without quotes.
+// String returns the JSON form without quotes.
 func (t Timestamp) String() string { return t.Time().Format(TimestampLayout) }
 
 // MarshalText writes the JSON form.
@@ -27,7 +27,7 @@ func (t Timestamp) MarshalText() ([]byte, error) {
 	return t.Time().AppendFormat(nil, TimestampLayout), nil
 }
 
-// UnmarshalText reads any RFC 3339 time.
+// UnmarshalText parses any RFC 3339 time.
 func (t *Timestamp) UnmarshalText(b []byte) error {
 	v, err := time.Parse(time.RFC3339Nano, string(b))
 	if err != nil {
@@ -37,29 +37,29 @@ func (t *Timestamp) UnmarshalText(b []byte) error {
 	return nil
 }
 
-// Message is a message as every reader gets it: in history, in a thread, live.
+// Message is a chat message. History, threads and live events all use this form.
 type Message struct {
 	MessageID   topology.MessageID  `json:"message_id"`
 	ChannelID   topology.ChannelID  `json:"channel_id"`
-	Seq         topology.Seq        `json:"seq" doc:"number in the channel; for a reply, in its thread"`
+	Seq         topology.Seq        `json:"seq" doc:"sequence number in the channel or, for a reply, in its thread"`
 	TS          Timestamp           `json:"ts" format:"date-time"`
 	UserID      topology.UserID     `json:"user_id"`
 	Text        string              `json:"text"`
-	ThreadRoot  *topology.MessageID `json:"thread_root" doc:"the message replied to; null for a top-level message"`
+	ThreadRoot  *topology.MessageID `json:"thread_root" doc:"ID of the thread's root message; null for a top-level message"`
 	ReplyCount  uint64              `json:"reply_count"`
 	LastReplyTS *Timestamp          `json:"last_reply_ts" format:"date-time"`
 	ClientMsgID string              `json:"client_msg_id"`
-	Imported    bool                `json:"imported,omitempty" doc:"an import brought it; its author did not post it here"`
+	Imported    bool                `json:"imported,omitempty" doc:"true if the message was imported rather than posted in Parley"`
 }
 
 // PostRequest is the body of POST /api/v1/channels/{id}/messages.
 type PostRequest struct {
-	Text        string              `json:"text" minLength:"1" maxLength:"40000" doc:"of UTF-8; at least one character can be seen"`
+	Text        string              `json:"text" minLength:"1" maxLength:"40000" doc:"UTF-8 text with at least one visible character"`
 	ThreadRoot  *topology.MessageID `json:"thread_root,omitempty" nullable:"true" doc:"the top-level message to reply to"`
-	ClientMsgID string              `json:"client_msg_id,omitempty" maxLength:"128" doc:"makes the post safe to repeat for 24 h; the same as Idempotency-Key"`
+	ClientMsgID string              `json:"client_msg_id,omitempty" maxLength:"128" doc:"idempotency key that makes the post safe to retry for 24 h; equivalent to the Idempotency-Key header"`
 }
 
-// Posted answers a post.
+// Posted is the response to a post.
 type Posted struct {
 	MessageID topology.MessageID `json:"message_id"`
 	TS        Timestamp          `json:"ts" format:"date-time"`
@@ -75,18 +75,18 @@ type MessagePage struct {
 
 // MarkReadRequest is the body of POST /api/v1/channels/{id}/mark_read.
 type MarkReadRequest struct {
-	LastReadMessageID topology.MessageID `json:"last_read_message_id" minLength:"1" doc:"a message of the channel, or a reply: then the messages stay as unread as they are"`
+	LastReadMessageID topology.MessageID `json:"last_read_message_id" minLength:"1" doc:"ID of the last message read in the channel; the ID of a reply does not mark any top-level messages as read"`
 }
 
-// ReadState is a user's place in a channel.
+// ReadState is a user's read position and unread counts in a channel.
 type ReadState struct {
 	ChannelID         topology.ChannelID  `json:"channel_id"`
-	UnreadCount       uint64              `json:"unread_count" doc:"top-level messages by others; exact up to 100"`
-	MentionCount      uint64              `json:"mention_count" doc:"mentions by others, in replies too"`
+	UnreadCount       uint64              `json:"unread_count" doc:"number of unread top-level messages from other users; exact up to 100"`
+	MentionCount      uint64              `json:"mention_count" doc:"number of unread mentions from other users, including those in replies"`
 	LastReadMessageID *topology.MessageID `json:"last_read_message_id" doc:"the last top-level message read; null when there is none yet"`
 }
 
-// UnreadResponse answers GET /api/v1/unread.
+// UnreadResponse is the response to GET /api/v1/unread.
 type UnreadResponse struct {
 	Channels []ReadState `json:"channels"`
 }
@@ -122,8 +122,8 @@ type User struct {
 	WorkspaceID topology.WorkspaceID `json:"workspace_id"`
 	Name        string               `json:"name"`
 	DisplayName string               `json:"display_name"`
-	Admin       bool                 `json:"admin" doc:"whether the user is an admin; of users/me: whether the token is an admin's"`
-	Inactive    bool                 `json:"inactive,omitempty" doc:"an admin has deactivated the user, who can't come in"`
+	Admin       bool                 `json:"admin" doc:"whether the user is an admin; for users/me, whether the token has the admin role"`
+	Inactive    bool                 `json:"inactive,omitempty" doc:"true if an admin has deactivated the user, which blocks sign-in"`
 }
 
 // UserPage is a page of users.
@@ -137,31 +137,31 @@ type MembersRequest struct {
 	UserIDs []topology.UserID `json:"user_ids" minItems:"1" maxItems:"1000"`
 }
 
-// MembershipResponse answers a change of membership: it is in the channel's
-// log at Rev when the call returns.
+// MembershipResponse is the response to a membership change. When the call returns, the change has
+// been committed to the channel log at Rev.
 type MembershipResponse struct {
 	Rev topology.Rev `json:"rev"`
 }
 
-// TicketResponse answers POST /api/v1/tickets: a one-time word for /connect.
+// TicketResponse is the response to POST /api/v1/tickets: a single-use ticket for /connect.
 type TicketResponse struct {
 	Ticket    string    `json:"ticket"`
 	ExpiresTS Timestamp `json:"expires_ts" format:"date-time"`
 }
 
-// Edge is a way in.
+// Edge is an endpoint that clients can connect to.
 type Edge struct {
 	ID     topology.EdgeID   `json:"id"`
 	Region topology.RegionID `json:"region"`
 	URL    string            `json:"url"`
 }
 
-// EdgesResponse answers GET /api/v1/edges.
+// EdgesResponse is the response to GET /api/v1/edges.
 type EdgesResponse struct {
 	Edges []Edge `json:"edges"`
 }
 
-// MemberPage is a page of a channel's members, by user id.
+// MemberPage is a page of a channel's members, sorted by user ID.
 type MemberPage struct {
 	UserIDs []topology.UserID `json:"user_ids"`
 	Next    string            `json:"next,omitempty"`

@@ -34,9 +34,8 @@ const (
 	TypePing        = "ping"
 )
 
-// What a channel event says happened. The joined … topic ones are changes in
-// the channel and carry its rev; gained and lost are changes of the user's list
-// of channels and carry urev instead.
+// Values of ChannelEvent.Event. The first four are changes to a channel and carry its rev.
+// ChannelGained and ChannelLost are changes to the user's channel list and carry urev instead.
 const (
 	ChannelCreated = "created"
 	MemberJoined   = "member_joined"
@@ -54,19 +53,19 @@ type Hello struct {
 	UserID      topology.UserID      `json:"user_id"`
 	URev        topology.URev        `json:"urev"`
 	Channels    []HelloChannel       `json:"channels"`
-	HeartbeatS  int                  `json:"heartbeat_s" doc:"send a ping at least this often"`
-	SignedOutTS *Timestamp           `json:"signed_out_ts,omitempty" format:"date-time" doc:"tokens of the user that were made up to then are refused"`
-	// Ended is for the edge, which knows by what a socket was opened.
-	Ended string `json:"ended_sessions,omitempty" doc:"the user's sessions that were ended lately"`
+	HeartbeatS  int                  `json:"heartbeat_s" doc:"maximum interval between client pings, in seconds"`
+	SignedOutTS *Timestamp           `json:"signed_out_ts,omitempty" format:"date-time" doc:"the user's tokens issued at or before this time are revoked"`
+	// Ended is used by the edge, which knows which sign-in session opened each socket.
+	Ended string `json:"ended_sessions,omitempty" doc:"the user's recently revoked sign-in sessions"`
 }
 
 // HelloChannel is one of the user's channels in a Hello.
 type HelloChannel struct {
 	ID  topology.ChannelID `json:"id"`
-	Rev topology.Rev       `json:"rev" doc:"the channel's head when the session began"`
+	Rev topology.Rev       `json:"rev" doc:"the channel's latest revision when the session started"`
 }
 
-// MessageEvent is a new message. Rev proves that nothing was missed.
+// MessageEvent delivers a new message. Clients use Rev to detect gaps.
 type MessageEvent struct {
 	Type      string             `json:"type"`
 	ChannelID topology.ChannelID `json:"channel_id"`
@@ -74,52 +73,52 @@ type MessageEvent struct {
 	Message   Message            `json:"message"`
 }
 
-// ChannelEvent is a change of a channel other than a message (Rev is set), or
-// of the user's list of channels (URev is set, and Channel with gained).
+// ChannelEvent reports either a channel change other than a message (Rev is set) or a change to the
+// user's channel list (URev is set, and for "gained" also Channel).
 type ChannelEvent struct {
 	Type      string             `json:"type"`
 	Event     string             `json:"event" enum:"created,member_joined,member_left,deleted,gained,lost"`
 	ChannelID topology.ChannelID `json:"channel_id"`
 	Rev       topology.Rev       `json:"rev,omitempty"`
 	URev      topology.URev      `json:"urev,omitempty"`
-	UserIDs   []topology.UserID  `json:"user_ids,omitempty" doc:"who joined or left"`
-	By        topology.UserID    `json:"by,omitempty" doc:"who did it"`
+	UserIDs   []topology.UserID  `json:"user_ids,omitempty" doc:"the users who joined or left"`
+	By        topology.UserID    `json:"by,omitempty" doc:"the user who made the change"`
 	Channel   *Channel           `json:"channel,omitempty"`
 	TS        *Timestamp         `json:"ts,omitempty" format:"date-time"`
 }
 
-// ReadStateEvent tells all of a user's sessions where it has read to.
+// ReadStateEvent sends a user's new read position to all of the user's sessions.
 type ReadStateEvent struct {
 	Type string `json:"type"`
 	ReadState
 }
 
-// TypingEvent counts for TypingTTL.
+// TypingEvent reports that a user is typing. It expires after TypingTTL.
 type TypingEvent struct {
 	Type      string             `json:"type"`
 	ChannelID topology.ChannelID `json:"channel_id"`
 	UserID    topology.UserID    `json:"user_id"`
 }
 
-// PresenceEvent is a user's status: online, away, offline or unknown. Without a
-// user it is about everybody: unknown while nothing can be known, and offline when
-// that has ended, before those who are there are told.
+// PresenceEvent reports a user's status: online, away, offline or unknown. Without a UserID it
+// applies to all users: "unknown" means that presence is unavailable, and "offline" is sent on
+// recovery, followed by events for the users who are connected.
 type PresenceEvent struct {
 	Type   string          `json:"type"`
 	UserID topology.UserID `json:"user_id,omitempty"`
 	Status string          `json:"status" enum:"online,away,offline,unknown"`
 }
 
-// ResumedEvent ends the catch-up of one channel (or of UserCursor): what
-// follows is live, from Rev + 1 on.
+// ResumedEvent marks the end of catch-up for one channel or for UserCursor. Live events follow,
+// starting at Rev + 1.
 type ResumedEvent struct {
 	Type      string             `json:"type"`
 	ChannelID topology.ChannelID `json:"channel_id"`
 	Rev       topology.Rev       `json:"rev"`
 }
 
-// ResetEvent says that a cursor can't be served (too old, or from the future):
-// load the channel afresh; live events follow from Rev + 1 on.
+// ResetEvent reports that a cursor is too old or is ahead of the channel. The client must reload
+// the channel. Live events follow, starting at Rev + 1.
 type ResetEvent struct {
 	Type      string             `json:"type"`
 	ChannelID topology.ChannelID `json:"channel_id"`
@@ -127,7 +126,7 @@ type ResetEvent struct {
 	Reason    string             `json:"reason"`
 }
 
-// AckEvent answers a client frame that carried an id.
+// AckEvent acknowledges a client frame that had an ID.
 type AckEvent struct {
 	Type      string             `json:"type"`
 	ID        string             `json:"id"`
@@ -135,8 +134,8 @@ type AckEvent struct {
 	*Posted
 }
 
-// ErrorEvent refuses a client frame (ID is that frame's), or one channel's cursor of
-// a resume (ChannelID), or ends the session.
+// ErrorEvent reports a rejected client frame (ID is set), a rejected cursor in a resume frame
+// (ChannelID is set), or an error that ends the session.
 type ErrorEvent struct {
 	Type      string             `json:"type"`
 	ID        string             `json:"id,omitempty"`
@@ -144,24 +143,24 @@ type ErrorEvent struct {
 	Kind      string             `json:"kind"`
 	Detail    string             `json:"detail"`
 	Field     string             `json:"field,omitempty"`
-	Outcome   string             `json:"outcome,omitempty" enum:"not_done,unknown" doc:"whether the change may have been made"`
-	RetryMS   int64              `json:"retry_ms,omitempty" doc:"try again after so long"`
+	Outcome   string             `json:"outcome,omitempty" enum:"not_done,unknown" doc:"whether the change may have been applied"`
+	RetryMS   int64              `json:"retry_ms,omitempty" doc:"delay before retrying, in milliseconds"`
 }
 
-// GoawayEvent asks the client to connect elsewhere, then close this socket.
+// GoawayEvent asks the client to connect to another edge and then close this socket.
 type GoawayEvent struct {
 	Type    string `json:"type"`
 	Reason  string `json:"reason"`
-	AfterMS int64  `json:"after_ms" doc:"connect elsewhere within so long"`
+	AfterMS int64  `json:"after_ms" doc:"time limit for connecting to another edge, in milliseconds"`
 }
 
-// PongEvent answers a ping.
+// PongEvent is the response to a ping.
 type PongEvent struct {
 	Type string `json:"type"`
 	ID   string `json:"id,omitempty"`
 }
 
-// ClientFrame is any frame that a client sends; Type says which fields count.
+// ClientFrame is any frame that a client sends. Type determines which fields are used.
 type ClientFrame struct {
 	Type              string                              `json:"type"`
 	ID                string                              `json:"id,omitempty"` // echoed in ack, error, pong
@@ -171,10 +170,10 @@ type ClientFrame struct {
 	ClientMsgID       string                              `json:"client_msg_id,omitempty"`
 	LastReadMessageID topology.MessageID                  `json:"last_read_message_id,omitempty"`
 	Cursors           map[topology.ChannelID]topology.Rev `json:"cursors,omitempty"`
-	Active            *bool                               `json:"active,omitempty"` // with ping: false = the user is idle
+	Active            *bool                               `json:"active,omitempty"` // ping only; false means that the user is idle
 }
 
-// Events is an example of each server event, by its type.
+// Events returns a zero value of each server event, keyed by event type.
 func Events() map[string]any {
 	return map[string]any{
 		TypeHello: Hello{}, TypeMessage: MessageEvent{}, TypeChannel: ChannelEvent{}, TypeReadState: ReadStateEvent{}, TypeTyping: TypingEvent{},
@@ -183,7 +182,8 @@ func Events() map[string]any {
 	}
 }
 
-// Envelope is what every server event starts with; it tells which to decode.
+// Envelope holds the fields common to server events. Clients decode it first to find the event
+// type.
 type Envelope struct {
 	Type      string             `json:"type"`
 	ChannelID topology.ChannelID `json:"channel_id"`
@@ -192,10 +192,10 @@ type Envelope struct {
 	ID        string             `json:"id"`
 }
 
-// Encode is the JSON of an event. Every event type here can be encoded.
+// Encode returns the JSON encoding of event. It cannot fail for this package's event types.
 func Encode(event any) []byte {
 	b, err := json.Marshal(event)
-	if err != nil { // only a type that JSON can't hold fails: a defect of ours
+	if err != nil { // a programming error: the type cannot be encoded as JSON
 		return []byte(`{"type":"error","kind":"internal","detail":"event could not be encoded"}`)
 	}
 	return b

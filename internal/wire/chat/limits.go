@@ -2,39 +2,39 @@ package chat
 
 import "time"
 
-// Limits of the chat API. docs/protocol.md lists them for users.
+// Limits of the chat API. docs/api/protocol.md lists them for users.
 const (
-	// TextRunesMax is the longest message, in characters (as Slack has it).
+	// TextRunesMax is the maximum message length in characters, the same as in Slack.
 	TextRunesMax = 40_000
-	// BodyBytesMax bounds a request body: 40,000 characters of 4 bytes, escaped
-	// in JSON as \uXXXX\uXXXX (12 bytes each), fit below it.
+	// BodyBytesMax is the maximum size of a request body. It fits 40,000 four-byte characters
+	// escaped in JSON as \uXXXX\uXXXX (12 bytes each).
 	BodyBytesMax = 512 << 10
-	// ImportBodyBytesMax bounds one batch of an import.
+	// ImportBodyBytesMax is the maximum size of an import batch.
 	ImportBodyBytesMax = 8 << 20
-	// SocketFrameBytesMax bounds a decoded client frame on a socket.
+	// SocketFrameBytesMax is the maximum size of a decoded WebSocket frame from a client.
 	SocketFrameBytesMax = BodyBytesMax
-	// ClientMsgIDBytesMax bounds client_msg_id and Idempotency-Key.
+	// ClientMsgIDBytesMax is the maximum length of client_msg_id and Idempotency-Key.
 	ClientMsgIDBytesMax = 128
-	// NameRunesMax bounds names of channels and users, topics excepted.
+	// NameRunesMax is the maximum length of a channel or user name.
 	NameRunesMax = 80
-	// TopicRunesMax bounds a channel's topic, as Slack does.
+	// TopicRunesMax is the maximum length of a channel topic, the same as in Slack.
 	TopicRunesMax = 250
-	// PageMax is the largest page of history, members or channels.
+	// PageMax is the maximum page size for history, members and channels.
 	PageMax = 200
-	// UserIDsMax is how many people can be asked for by id at once.
+	// UserIDsMax is the maximum number of users that one request can look up by ID.
 	UserIDsMax = 200
-	// SearchPageMax is the largest page of a search.
+	// SearchPageMax is the maximum page size for search results.
 	SearchPageMax = 100
-	// HighlightsMax bounds the highlights of one message.
+	// HighlightsMax is the maximum number of highlights per message.
 	HighlightsMax = 100
-	// CursorsMax bounds the channels in one resume frame.
+	// CursorsMax is the maximum number of channels in one resume frame.
 	CursorsMax = 10_000
-	// BulkMax bounds the items of one bulk request (users, members).
+	// BulkMax is the maximum number of users or members in one bulk request.
 	BulkMax = 1_000
-	// ImportBatchMax bounds the messages of one import request.
+	// ImportBatchMax is the maximum number of messages in one import request.
 	ImportBatchMax = 2_000
-	// ResumeWait is how long the edge waits for a resume frame that was announced.
+	// ResumeWait is how long the edge waits for a resume frame that the client has announced.
 	ResumeWait = 5 * time.Second
-	// TypingTTL is how long a typing event counts; there is no typing_stop.
+	// TypingTTL is how long a typing event stays valid. There is no typing_stop event.
 	TypingTTL = 5 * time.Second
 )

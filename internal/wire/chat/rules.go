@@ -7,7 +7,8 @@ import (
 	"parley/internal/problem"
 )
 
-// CheckChannelName allows what Slack allows, and the leading # of IRC's channels.
+// CheckChannelName validates a channel name. It allows what Slack allows, plus the leading # of IRC
+// channels.
 func CheckChannelName(name string) error {
 	if n := utf8.RuneCountInString(name); n < 1 || n > NameRunesMax {
 		return problem.Field("name", "must have 1 to %d characters, has %d", NameRunesMax, n)
@@ -15,15 +16,15 @@ func CheckChannelName(name string) error {
 	for _, r := range name {
 		switch {
 		case r >= 'a' && r <= 'z', r >= '0' && r <= '9', r == '-', r == '_', r == '.', r == '+', r == '#':
-		case r > 127 && r != utf8.RuneError: // letters of other scripts
+		case r > 127 && r != utf8.RuneError: // non-ASCII letters
 		default:
-			return problem.Field("name", "may hold lower-case letters, digits and - _ . + #, not %q", r)
+			return problem.Field("name", "may contain only lower-case letters, digits and - _ . + #, not %q", r)
 		}
 	}
 	return nil
 }
 
-// CheckTopic bounds a channel's topic.
+// CheckTopic validates a channel topic.
 func CheckTopic(topic string) error {
 	if n := utf8.RuneCountInString(topic); n > TopicRunesMax {
 		return problem.Field("topic", "must have at most %d characters, has %d", TopicRunesMax, n)
@@ -31,10 +32,10 @@ func CheckTopic(topic string) error {
 	return rejectNUL("topic", topic)
 }
 
-// Check says whether an admin may add the person.
+// Check validates the user's name and display name.
 func (u NewUser) Check() error {
 	if n := utf8.RuneCountInString(u.Name); n < 1 || n > NameRunesMax || strings.TrimSpace(u.Name) != u.Name {
-		return problem.Field("name", "must have 1 to %d characters and no spaces around", NameRunesMax)
+		return problem.Field("name", "must have 1 to %d characters and no leading or trailing spaces", NameRunesMax)
 	}
 	if utf8.RuneCountInString(u.DisplayName) > NameRunesMax {
 		return problem.Field("display_name", "must have at most %d characters", NameRunesMax)
@@ -45,10 +46,10 @@ func (u NewUser) Check() error {
 	return rejectNUL("display_name", u.DisplayName)
 }
 
-// rejectNUL refuses what not every engine can keep.
+// rejectNUL returns an error if s contains NUL, which some databases cannot store.
 func rejectNUL(field, s string) error {
 	if strings.Contains(s, "\x00") {
-		return problem.Field(field, "must not have NUL (\\u0000)")
+		return problem.Field(field, "must not contain NUL (\\u0000)")
 	}
 	return nil
 }

@@ -8,48 +8,49 @@ import (
 )
 
 const (
-	// LinkLife is how long a link lets somebody in, unless they ask for another time.
+	// LinkLife is the default TTL of a sign-in link.
 	LinkLife = 24 * time.Hour
-	// LinkLifeMax is the longest that a link may wait for its use.
+	// LinkLifeMax is the maximum TTL of a sign-in link.
 	LinkLifeMax = 30 * 24 * time.Hour
-	// KeyLife is how long a key stands for a session.
+	// KeyLife is the TTL of a session key.
 	KeyLife = time.Hour
-	// DeviceRunesMax bounds a browser's name.
+	// DeviceRunesMax is the maximum length of a session's device name.
 	DeviceRunesMax = 200
 )
 
 // LinkRequest is the body of POST /api/v1/links.
 type LinkRequest struct {
-	TTLSeconds int64 `json:"ttl_s,omitempty" doc:"how long the link waits for its use: up to 30 days; default a day"`
+	TTLSeconds int64 `json:"ttl_s,omitempty" doc:"seconds until the link expires; defaults to one day, at most 30 days"`
 }
 
-// Life is how long the link is to wait.
+// Life validates and returns the requested TTL, or the default if none was given.
 func (r LinkRequest) Life() (time.Duration, error) {
 	if r.TTLSeconds == 0 {
 		return LinkLife, nil
 	}
 	if r.TTLSeconds < 1 || r.TTLSeconds > int64(LinkLifeMax/time.Second) {
-		return 0, problem.Field("ttl_s", "must be 1 to %d: 30 days", int64(LinkLifeMax/time.Second))
+		return 0, problem.Field("ttl_s", "must be 1 to %d (30 days)", int64(LinkLifeMax/time.Second))
 	}
 	return time.Duration(r.TTLSeconds) * time.Second, nil
 }
 
-// LinkResponse answers it. The way in is the link behind an edge's address and "/#in=".
+// LinkResponse is the response to POST /api/v1/links. The sign-in URL is an edge's URL followed by
+// "/#in=" and Link.
 type LinkResponse struct {
 	Link      string    `json:"link"`
 	ExpiresTS Timestamp `json:"expires_ts" format:"date-time"`
 }
 
-// LinkFragment comes between an edge's address and a link. What is behind # is sent to no server, so
-// that nothing uses a link up but a person.
+// LinkFragment separates the edge's URL from the link in a sign-in URL. URL fragments are never
+// sent to a server, so merely fetching the URL cannot redeem the link.
 const LinkFragment = "/#in="
 
-// LinkLookRequest is the body of POST /api/v1/links/look.
+// LinkLookRequest is the body of POST /api/v1/links/look, which previews a sign-in link.
 type LinkLookRequest struct {
 	Link string `json:"link"`
 }
 
-// LinkLook says for whom a link is.
+// LinkLook is the preview of a sign-in link: its workspace, user and expiry.
 type LinkLook struct {
 	Workspace SessionWorkspace `json:"workspace"`
 	User      SessionUser      `json:"user"`
@@ -63,7 +64,7 @@ type SessionWorkspace struct {
 	Name string               `json:"name"`
 }
 
-// SessionUser is somebody who comes in, or is in.
+// SessionUser is the user of a sign-in link or session.
 type SessionUser struct {
 	ID          topology.UserID `json:"id"`
 	Name        string          `json:"name"`
@@ -74,28 +75,28 @@ type SessionUser struct {
 // SessionRequest is the body of POST /api/v1/sessions.
 type SessionRequest struct {
 	Link   string `json:"link"`
-	Device string `json:"device,omitempty" doc:"what to call this browser in the list of sessions; up to 200 characters"`
+	Device string `json:"device,omitempty" doc:"name of this browser in the session list; up to 200 characters"`
 }
 
-// Session is a browser in which somebody is signed in.
+// Session is a user's sign-in session in one browser.
 type Session struct {
 	ID        string           `json:"id"`
 	Workspace SessionWorkspace `json:"workspace"`
 	User      SessionUser      `json:"user"`
 	Device    string           `json:"device"`
 	CreatedTS Timestamp        `json:"created_ts" format:"date-time"`
-	SeenTS    Timestamp        `json:"seen_ts" format:"date-time" doc:"when it was used, to the hour"`
-	ExpiresTS Timestamp        `json:"expires_ts" format:"date-time" doc:"unless it is used before"`
-	Here      bool             `json:"here" doc:"it is the one that asks, or one whose cookie came along"`
-	Away      bool             `json:"away,omitempty" doc:"the workspace can't be asked now, so that only the ids are known: ask again"`
+	SeenTS    Timestamp        `json:"seen_ts" format:"date-time" doc:"time of last use, accurate to an hour"`
+	ExpiresTS Timestamp        `json:"expires_ts" format:"date-time" doc:"expiry time; using the session extends it"`
+	Here      bool             `json:"here" doc:"true if this session made the request or its cookie was sent with the request"`
+	Away      bool             `json:"away,omitempty" doc:"true if the workspace is unavailable, in which case only the IDs are set; retry later"`
 }
 
-// SessionsResponse answers GET /api/v1/sessions.
+// SessionsResponse is the response to GET /api/v1/sessions.
 type SessionsResponse struct {
 	Sessions []Session `json:"sessions"`
 }
 
-// KeyResponse answers POST /api/v1/sessions/{id}/keys.
+// KeyResponse is the response to POST /api/v1/sessions/{id}/keys.
 type KeyResponse struct {
 	Key       string    `json:"key"`
 	ExpiresTS Timestamp `json:"expires_ts" format:"date-time"`

@@ -8,14 +8,13 @@ import (
 	"parley/internal/topology"
 )
 
-// ErrMalformed is what every error of Decode is: the peer sent bytes that no
-// build of this version writes. The link is closed.
+// ErrMalformed is wrapped by every Decode error. It means that the peer sent bytes that are invalid
+// in this protocol version, and it causes the link to close.
 var ErrMalformed = errors.New("frame: malformed")
 
-// Decode appends to fs the whole frames at the start of buf and returns what
-// is left: the beginning of the next frame, or nothing. Payloads are copies, so
-// buf may be used again. A malformed frame ends it with an error that names the
-// frame's type; frames before it are returned.
+// Decode appends the complete frames at the start of buf to fs and returns any remaining partial
+// frame. Payloads are copied, so the caller may reuse buf. At a malformed frame, Decode returns the
+// preceding frames and an error that names the frame's type.
 func Decode(fs []Frame, buf []byte) ([]Frame, []byte, error) {
 	for len(buf) > 0 {
 		head, size, err := readLength(buf)
@@ -37,8 +36,8 @@ func Decode(fs []Frame, buf []byte) ([]Frame, []byte, error) {
 	return fs, nil, nil
 }
 
-// Size is how many bytes the first frame of buf takes, its length included; 0
-// as long as buf is too short to tell.
+// Size returns the size in bytes of the first frame in buf, including its length prefix. It returns
+// 0 if the prefix is incomplete.
 func Size(buf []byte) (int, error) {
 	_, size, err := readLength(buf)
 	return size, err
@@ -50,13 +49,13 @@ func readLength(buf []byte) (head, size int, err error) {
 		return 0, 0, nil
 	}
 	if k <= 0 || n == 0 || n > BytesMax {
-		return 0, 0, fmt.Errorf("%w: length %d is not in 1 … %d", ErrMalformed, n, BytesMax)
+		return 0, 0, fmt.Errorf("%w: length %d is outside the range 1 to %d", ErrMalformed, n, BytesMax)
 	}
 	return k, k + int(n), nil
 }
 
-// decoder reads fields from the front of b; the first fault sticks, and what
-// is read after it is zero.
+// decoder reads fields from the front of b. It keeps the first error, and reads after an error
+// return zero values.
 type decoder struct {
 	b   []byte
 	err error
@@ -167,7 +166,7 @@ func (d *decoder) fail(reason string) {
 func (d *decoder) num() uint64 {
 	n, k := binary.Uvarint(d.b)
 	if k <= 0 {
-		d.fail("a number is cut short or too large")
+		d.fail("varint is truncated or overflows")
 		return 0
 	}
 	d.b = d.b[k:]
@@ -177,7 +176,7 @@ func (d *decoder) num() uint64 {
 func (d *decoder) signed() int64 {
 	n, k := binary.Varint(d.b)
 	if k <= 0 {
-		d.fail("a number is cut short or too large")
+		d.fail("varint is truncated or overflows")
 		return 0
 	}
 	d.b = d.b[k:]
@@ -186,7 +185,7 @@ func (d *decoder) signed() int64 {
 
 func (d *decoder) flags() (first, second bool) {
 	if len(d.b) == 0 || d.b[0] > 3 {
-		d.fail("flags are cut short or unknown")
+		d.fail("flags are missing or unknown")
 		return false, false
 	}
 	v := d.b[0]
@@ -202,11 +201,11 @@ func (d *decoder) flag() bool {
 	return v
 }
 
-// raw is a length and that many bytes, as a part of the buffer.
+// raw reads a length-prefixed byte string. The result aliases the buffer.
 func (d *decoder) raw(bytesMax uint64) []byte {
 	n := d.num()
 	if n > bytesMax || n > uint64(len(d.b)) {
-		d.fail("a text or payload is cut short or too long")
+		d.fail("string or payload is truncated or too long")
 		return nil
 	}
 	v := d.b[:n]
@@ -229,15 +228,15 @@ func (d *decoder) channel() topology.ChannelID { return topology.ChannelID(d.str
 func (d *decoder) rev() topology.Rev           { return topology.Rev(d.num()) }
 func (d *decoder) group() GroupID              { return GroupID(d.num()) }
 
-// count is the length of a list whose items take at least itemBytesMin each,
-// so that no frame makes the decoder reserve more than its own size.
+// count reads the length of a list whose items are at least itemBytesMin bytes each. It checks the
+// length against the remaining input, so that allocations are bounded by the frame size.
 func (d *decoder) count(limit, itemBytesMin int) int {
 	n := d.num()
-	if n > uint64(limit) || n*uint64(itemBytesMin) > uint64(len(d.b)) { //nolint:gosec // constants of the codec
-		d.fail("a list is cut short or too long")
+	if n > uint64(limit) || n*uint64(itemBytesMin) > uint64(len(d.b)) { //nolint:gosec // both are codec constants
+		d.fail("list is truncated or too long")
 		return 0
 	}
-	return int(n) //nolint:gosec // at most `most`
+	return int(n) //nolint:gosec // n <= limit
 }
 
 func (d *decoder) sessions() []topology.SessionID {

@@ -8,7 +8,8 @@ import (
 	"parley/internal/topology"
 )
 
-// The type byte of each frame. Append-only: peers of other builds know them.
+// Frame type bytes. The list is append-only because peers running other builds depend on the
+// values.
 const (
 	typeHello        byte = 1
 	typeOpen         byte = 2
@@ -33,24 +34,24 @@ const (
 	typeAnswer       byte = 21
 	typePing         byte = 22
 	typePong         byte = 23
-	typeTracedPost   byte = 24 // only for peers that take traces
-	typeMoving       byte = 25 // … that take it
+	typeTracedPost   byte = 24 // sent only to peers that support traces
+	typeMoving       byte = 25 // sent only to peers that support Moving
 )
 
-// StringBytesMax bounds every string of a frame except a post's text: ids,
-// keys and details are all far shorter.
+// StringBytesMax is the maximum length of any string in a frame except a post's text. IDs, keys and
+// error details are all much shorter.
 const StringBytesMax = 4 << 10
 
-// Append encodes f behind dst: uvarint length of what follows, type byte,
-// fields. A frame that a peer would refuse is refused here, with dst unchanged.
+// Append appends the encoding of f to dst: a uvarint length, the type byte and the fields. If a
+// peer would reject the frame, Append returns an error and leaves dst unchanged.
 func Append(dst []byte, f Frame) ([]byte, error) {
 	start := len(dst)
-	dst = append(dst, 0) // one byte of length, which most frames need no more than
+	dst = append(dst, 0) // reserve one length byte, which is enough for most frames
 	e := encoder{b: dst}
 	e.frame(f)
 	n := len(e.b) - start - 1
 	if e.err == nil && n > BytesMax {
-		e.err = fmt.Errorf("frame: %s of %d bytes, at most %d are allowed", Name(f), n, BytesMax)
+		e.err = fmt.Errorf("frame: %s is %d bytes, exceeding the limit of %d", Name(f), n, BytesMax)
 	}
 	if e.err != nil {
 		return dst[:start], e.err
@@ -61,13 +62,13 @@ func Append(dst []byte, f Frame) ([]byte, error) {
 	}
 	var head [binary.MaxVarintLen64]byte
 	k := binary.PutUvarint(head[:], uint64(n))
-	e.b = append(e.b, head[1:k]...) // any bytes: only to grow by k-1
+	e.b = append(e.b, head[1:k]...) // grow by k-1 bytes; their values do not matter
 	copy(e.b[start+k:], e.b[start+1:start+1+n])
 	copy(e.b[start:], head[:k])
 	return e.b, nil
 }
 
-// Name is a frame's type as errors and logs say it.
+// Name returns the frame's type name for errors and logs.
 func Name(f Frame) string {
 	if f == nil {
 		return "nil frame"
@@ -148,7 +149,7 @@ func (e *encoder) gatewayFrame(f Frame) {
 	case Answer:
 		e.kind(typeAnswer).num(uint64(f.Session)).num(f.Req).answerBody(f.Body)
 	default:
-		e.err = fmt.Errorf("frame: %s can't be encoded", Name(f))
+		e.err = fmt.Errorf("frame: cannot encode %s", Name(f))
 	}
 }
 
@@ -175,7 +176,7 @@ func (e *encoder) flags(a, b bool) {
 
 func (e *encoder) str(s string) *encoder {
 	if len(s) > StringBytesMax && e.err == nil {
-		e.err = fmt.Errorf("frame: a string of %d bytes, at most %d are allowed", len(s), StringBytesMax)
+		e.err = fmt.Errorf("frame: string is %d bytes, exceeding the limit of %d", len(s), StringBytesMax)
 	}
 	return e.text(s)
 }
@@ -193,7 +194,7 @@ func (e *encoder) bytes(p []byte) {
 
 func (e *encoder) sessions(ids []topology.SessionID) {
 	if len(ids) > SessionsMax && e.err == nil {
-		e.err = fmt.Errorf("frame: %d sessions, at most %d are allowed", len(ids), SessionsMax)
+		e.err = fmt.Errorf("frame: %d sessions exceed the limit of %d", len(ids), SessionsMax)
 	}
 	e.num(uint64(len(ids)))
 	for _, id := range ids {
@@ -203,7 +204,7 @@ func (e *encoder) sessions(ids []topology.SessionID) {
 
 func (e *encoder) cursors(cs []Cursor) *encoder {
 	if len(cs) > CursorsMax && e.err == nil {
-		e.err = fmt.Errorf("frame: %d cursors, at most %d are allowed", len(cs), CursorsMax)
+		e.err = fmt.Errorf("frame: %d cursors exceed the limit of %d", len(cs), CursorsMax)
 	}
 	e.num(uint64(len(cs)))
 	for _, c := range cs {
@@ -214,7 +215,7 @@ func (e *encoder) cursors(cs []Cursor) *encoder {
 
 func (e *encoder) answerBody(a AnswerBody) *encoder {
 	e.str(string(a.Kind))
-	if a.Kind != "" { // a refusal has no message, an outcome no refusal
+	if a.Kind != "" { // errors and successes carry different fields
 		return e.str(a.Detail).str(a.Field).num(a.RetryMS).str(string(a.Channel))
 	}
 	e.str(string(a.Channel)).str(string(a.Message))
@@ -222,6 +223,6 @@ func (e *encoder) answerBody(a AnswerBody) *encoder {
 	return e.num(uint64(a.Seq)).num(uint64(a.Rev))
 }
 
-// kindOf keeps the conversion in one place: kinds are append-only names, and a
-// newer peer's kind passes through as it is.
+// kindOf converts a wire string to an error kind. Kinds are append-only, so an unknown kind from a
+// newer peer is passed through unchanged.
 func kindOf(s string) problem.Kind { return problem.Kind(s) }

@@ -1,58 +1,56 @@
-// Package frame is the protocol on a link: what an edge and a gateway of a cell
-// say to each other on the ordered lanes of one QUIC connection. docs/protocol.md
-// has it in prose.
+// Package frame defines the frames that an edge and a gateway exchange over a link: one QUIC
+// connection with several ordered streams, called lanes. See also docs/api/protocol.md.
 //
-// Lane 0 is the control lane: handshake, sessions, resume, pings. Lanes 1 … n
-// carry channels: every frame about a channel travels on that channel's lane,
-// LaneOf, so that joins, leaves, catch-up and live frames have one order. Frames
-// about a user (read state, presence, lists of channels) take the lane of the user.
-// Which lane that is, is the sender's choice: who receives takes any.
+// Lane 0 is the control lane, used for the handshake, session management, resume and pings. Lanes 1
+// to n carry channel traffic. All frames for a channel use the same lane (LaneOf), so its joins,
+// leaves, catch-up and live frames are totally ordered. Frames for a user (read state, presence,
+// channel lists) use that user's lane. The sender chooses the lane, and the receiver accepts any.
 //
-// # Conversation
+// # Protocol contract
 //
-// What each side may count on. Package edge and package cell/gateway are
-// written against these clauses.
+// Packages edge and cell/gateway rely on the following clauses.
 //
-//	C1 A session id names one opening of a socket at one gateway. When the edge
-//	   resumes a socket, at the same gateway too, it sends Close for the old id
-//	   and Open with a new one; nothing about the old id counts any more.
-//	C2 Open and what resumes it (ResumeGroup for places that several sessions
-//	   share, then each session's Resume, the last with Last) go out on the
-//	   control lane in one turn, without waiting for Opened. Cursors of
-//	   "@user" come in Resume.
-//	C3 Opened carries the client's hello. The edge reads urev and the channels'
-//	   revs from it: that is where a session that starts now is, until a Join or
-//	   SessionFrame says more. So the first Join of each such channel is at the
-//	   hello's rev, or SessionFrames bring the session from there to the Join's.
-//	C4 Rehomed: catch-up ends silently. ResumeExpected without Rehomed: each
-//	   channel's catch-up ends with the client's "resumed" event, as a
-//	   SessionFrame with the channel, From 0 and To = rev. The edge also opens a
-//	   session so whose link died before all its channels were live: its client
-//	   still waits for those events. The hello is dropped then.
-//	C5 The edge sends requests of a session only after Opened. It holds each until
-//	   its Answer, and sends it again elsewhere with the same key if the link
-//	   ends. Answer with kind moved leaves it held: Moved for the workspace is to
-//	   follow on the control lane.
-//	C6 A Join is at the group's present rev, and each session it names has had
-//	   everything of the channel up to there. A session that is not there is
-//	   resumed anew. A GroupFrame with From = the group's rev + 1 is delivered,
-//	   one with To at or below it is dropped, any other resumes all members anew.
-//	C7 Leave ends a session's following for good: the edge forgets its cursor of
-//	   the channel. A gateway that only wants to catch a session up again sends
-//	   SessionFrames after it, and a Join.
-//	C8 A cursor may name a channel that the user is not in, or that is none. A
-//	   SessionFrame with the channel, From 0 and To 0 says so, at the place of its
-//	   catch-up: the edge forgets the cursor and waits for no "resumed". It carries
-//	   an "error" event for a client that asked, unless a change of "@user" has
-//	   told it of the loss.
-//	C9 Moved asks the edge to take all sessions of the workspace elsewhere; with
-//	   an epoch above the one it knows at once, else after a pause that grows.
-//	   Refused with a kind that may pass (moved, unavailable, exhausted …) is tried
-//	   again like that; with any other the socket is closed.
-//	C10 After Draining the edge takes all its sessions away within three quarters
-//	   of the time; then the gateway may close the link.
-//	C11 A Post has a Trace, and Moving is sent, only if the link takes it: an earlier build
-//	   could not read the frame.
+//	C1 A session ID identifies one attachment of a socket to one gateway. To resume a
+//	   socket, even on the same gateway, the edge sends Close for the old ID and Open
+//	   with a new one. Later frames for the old ID are ignored.
+//	C2 The edge sends Open and its resume frames in one batch on the control lane,
+//	   without waiting for Opened: first ResumeGroup for cursors that several sessions
+//	   share, then each session's Resume frames, with Last set on the final one.
+//	   "@user" cursors are sent in Resume.
+//	C3 Opened carries the hello event for the client. The edge reads urev and the
+//	   channel revs from it and uses them as a new session's cursors until a Join or
+//	   SessionFrame advances them. The first Join for each of those channels must
+//	   therefore be at the hello's rev, or follow SessionFrames that cover the gap.
+//	C4 With Rehomed, the client is not notified when catch-up ends. With ResumeExpected
+//	   but not Rehomed, each channel's catch-up ends with a "resumed" event, sent as a
+//	   SessionFrame with the channel, From = 0 and To = rev. The edge also uses this
+//	   mode, and drops the hello, if a session's link failed before all its channels
+//	   were live, because the client is still waiting for those events.
+//	C5 The edge sends a session's requests only after Opened. It keeps each request
+//	   until its Answer arrives and, if the link closes, retries it on another link
+//	   with the same key. An Answer of kind moved leaves the request pending, and must
+//	   be followed by Moved for the workspace on the control lane.
+//	C6 A Join is at the group's current rev, and each session in it has received all of
+//	   the channel's changes up to that rev. The edge resumes a session again if its
+//	   cursor differs. A GroupFrame is delivered if From is the group's rev + 1, and
+//	   dropped if To is at or below the group's rev. Otherwise the edge resumes all of
+//	   the group's sessions again.
+//	C7 Leave ends a subscription: the edge deletes the session's cursor for the channel.
+//	   A gateway that only needs to catch a session up again follows Leave with
+//	   SessionFrames and a Join.
+//	C8 A cursor may name a channel that does not exist or that the user is not a member
+//	   of. Instead of catch-up, the gateway then sends a SessionFrame with the channel
+//	   and From = To = 0. The edge deletes the cursor and stops waiting for "resumed".
+//	   If the client requested the resume, the frame carries an "error" event, unless
+//	   an "@user" change has already reported the loss of the channel.
+//	C9 Moved makes the edge reattach all of the workspace's sessions: immediately if the
+//	   epoch is higher than the one it knows, otherwise with increasing backoff.
+//	   Refused with a transient kind (moved, unavailable, exhausted and so on) is
+//	   retried in the same way. Any other kind closes the socket.
+//	C10 After Draining, the edge moves all its sessions off the gateway within three
+//	   quarters of the announced time. The gateway may then close the link.
+//	C11 Post.Trace and Moving are sent only if the link negotiated them, because older
+//	   builds cannot decode those frames.
 package frame
 
 import (
@@ -60,36 +58,37 @@ import (
 	"parley/internal/topology"
 )
 
-// Version is the protocol this build speaks. A peer with another is refused in
-// the handshake, with both versions in the message.
+// Version is the protocol version of this build. The handshake rejects a peer with a different
+// version, with an error that names both.
 const Version = 1
 
-// Lanes is how many lanes a link has beside the control lane.
+// Lanes is the number of lanes on a link, excluding the control lane.
 const Lanes = 16
 
-// Control is the lane of everything that is not about one channel or user.
+// Control is the lane for frames that are not specific to one channel or user.
 const Control = 0
 
-// Limits of the codec; a frame beyond them closes the link.
+// Codec limits. Receiving a frame that exceeds them closes the link.
 const (
-	// BytesMax bounds one frame: the largest payload is a message of 40,000
-	// characters escaped in JSON, twice over for its envelope's safety.
+	// BytesMax is the maximum frame size. It is twice the largest payload, a JSON-escaped message
+	// of 40,000 characters, to leave room for the envelope.
 	BytesMax = 1 << 20
-	// SessionsMax bounds the sessions named in one frame; more go in several.
+	// SessionsMax is the maximum number of sessions per frame. Senders split longer lists.
 	SessionsMax = 4096
-	// CursorsMax bounds the cursors in one frame; more go in several.
+	// CursorsMax is the maximum number of cursors per frame. Senders split longer lists.
 	CursorsMax = 4096
 )
 
-// GroupID names a group on one link: the sessions at this edge that follow a
-// channel through this gateway. Given out by the gateway; never reused on a link.
+// GroupID identifies a fan-out group on one link: the sessions on this edge that subscribe to a
+// channel through this gateway. The gateway assigns IDs and never reuses one on a link.
 type GroupID uint64
 
-// activeLanes is how many lanes LaneOf uses. More keep more channels apart when a packet is
-// lost; but each has a reader to be woken, and what comes together is handed on by lane.
+// activeLanes is the number of lanes that LaneOf uses. More lanes reduce head-of-line blocking
+// after packet loss, but cause more reader wakeups and smaller batches, since frames are batched
+// per lane.
 const activeLanes = 4
 
-// LaneOf is the lane of a channel's (or, by its id, a user's) frames: 1 … spread.
+// LaneOf returns the lane, from 1 to activeLanes, for a channel or user ID.
 func LaneOf(id string) int {
 	const offset, prime = 2166136261, 16777619 // FNV-1a
 	h := uint32(offset)
@@ -102,19 +101,19 @@ func LaneOf(id string) int {
 // Frame is one of the frame types below.
 type Frame interface{ isFrame() }
 
-// From the edge, on the control lane.
+// Frames that the edge sends on the control lane.
 type (
-	// Hello is the first frame of the edge.
+	// Hello is the first frame that the edge sends.
 	Hello struct {
 		Version     uint64
 		Edge        topology.EdgeID
 		Region      topology.RegionID
 		Incarnation topology.Incarnation
 	}
-	// Open asks for a session. Rehomed says that the client has had its hello
-	// from another gateway: catch-up comes by Resume and ResumeGroup, and so it
-	// does when ResumeExpected says that the client announced a resume frame.
-	// With neither, the session starts at now.
+	// Open requests a session. Rehomed means that the client has already received its hello from
+	// another gateway. ResumeExpected means that the client announced a resume frame. In both
+	// cases, cursors for catch-up follow in Resume and ResumeGroup. Otherwise the session starts at
+	// the current revs.
 	Open struct {
 		Session        topology.SessionID
 		Workspace      topology.WorkspaceID
@@ -123,36 +122,36 @@ type (
 		ResumeExpected bool
 		Rehomed        bool
 	}
-	// Resume gives a session's cursors. Last ends them; the session's catch-up
-	// begins then.
+	// Resume carries a session's cursors. Catch-up starts after the frame that has Last set.
 	Resume struct {
 		Session topology.SessionID
 		Cursors []Cursor
 		Last    bool
 	}
-	// ResumeGroup resumes many sessions of one channel that are at the same rev.
-	// It precedes these sessions' Resume with Last.
+	// ResumeGroup carries a channel cursor that several sessions share. It must precede the final
+	// Resume of each of those sessions.
 	ResumeGroup struct {
 		Workspace topology.WorkspaceID
 		Channel   topology.ChannelID
 		Rev       topology.Rev
 		Sessions  []topology.SessionID
 	}
-	// Close ends a session: its socket is gone.
+	// Close ends a session whose socket has closed.
 	Close struct {
 		Session topology.SessionID
 	}
-	// Activity tells that a session's user is there (Active) or idle.
+	// Activity reports whether a session's user is active or idle.
 	Activity struct {
 		Session topology.SessionID
 		Active  bool
 	}
 )
 
-// From the edge, on a channel's lane.
+// Frames that the edge sends on a channel's lane.
 type (
-	// Post is a client's message. Req is the edge's number for it, per session
-	// and rising; Answer carries it back. Key is never empty: the edge adds one.
+	// Post carries a client's message. Req is a request number that the edge increments per session
+	// and that Answer echoes. Key is the idempotency key. It is never empty, because the edge
+	// generates one if needed.
 	Post struct {
 		Session    topology.SessionID
 		Req        uint64
@@ -160,110 +159,110 @@ type (
 		Key        string
 		ThreadRoot topology.MessageID
 		Text       string
-		Trace      string // a W3C traceparent; "" = it isn't traced
+		Trace      string // W3C traceparent; empty if the post is not traced
 	}
-	// MarkRead moves the user's read state in a channel.
+	// MarkRead updates the user's read position in a channel.
 	MarkRead struct {
 		Session topology.SessionID
 		Req     uint64
 		Channel topology.ChannelID
 		Message topology.MessageID
 	}
-	// Typing says that the user types in a channel. It has no answer.
+	// Typing reports that the user is typing in a channel. It has no response.
 	Typing struct {
 		Session topology.SessionID
 		Channel topology.ChannelID
 	}
 )
 
-// From the gateway, on the control lane.
+// Frames that the gateway sends on the control lane.
 type (
-	// Welcome answers Hello.
+	// Welcome is the response to Hello.
 	Welcome struct {
 		Version     uint64
 		Gateway     topology.GatewayID
 		Cell        topology.CellID
 		Incarnation topology.Incarnation
 	}
-	// Opened says that a session is served; Payload is the client's hello event,
-	// which the edge drops for a rehomed session.
+	// Opened confirms that a session is open. Payload is the hello event for the client, which the
+	// edge drops if Open had Rehomed set.
 	Opened struct {
 		Session topology.SessionID
 		Payload []byte
 	}
-	// Refused says that a session is not served, or no longer: Kind says why.
+	// Refused rejects or terminates a session. Kind is the reason.
 	Refused struct {
 		Session topology.SessionID
 		Kind    problem.Kind
 		Detail  string
 		RetryMS uint64
 	}
-	// Draining says that the gateway will stop: the edge moves its sessions to
-	// another gateway within AfterMS, spread over it.
+	// Draining announces that the gateway is shutting down. The edge moves its sessions to other
+	// gateways gradually, within AfterMS.
 	Draining struct {
 		AfterMS uint64
 	}
-	// Moved says that the workspace is not open here at the epoch the edge named;
-	// Epoch is the highest this cell knows, Cell its owner if known.
+	// Moved reports that the workspace is not open in this cell at the requested epoch. Epoch is
+	// the highest epoch that this cell knows, and Cell is the owner, if known.
 	Moved struct {
 		Workspace topology.WorkspaceID
 		Epoch     topology.Epoch
 		Cell      topology.CellID
 	}
-	// Moving says that the workspace is about to leave for another cell, so that the edge has links
-	// there by then. It may stay all the same.
+	// Moving announces an upcoming cutover so that the edge can connect to the target cell in
+	// advance. The move may still be aborted.
 	Moving struct {
 		Workspace topology.WorkspaceID
 		Cell      topology.CellID
 	}
 )
 
-// From the gateway, on a channel's or user's lane.
+// Frames that the gateway sends on a channel's or user's lane.
 type (
-	// GroupOpen makes a group, at Rev: the first frame after it has Rev+1.
+	// GroupOpen creates a group at Rev. The group's first event has Rev+1.
 	GroupOpen struct {
 		Group     GroupID
 		Workspace topology.WorkspaceID
 		Channel   topology.ChannelID
 		Rev       topology.Rev
 	}
-	// Join adds sessions to a group that is at Rev: they have had all up to Rev.
+	// Join adds sessions to a group that is at Rev. The sessions have received all changes up to
+	// Rev.
 	Join struct {
 		Group    GroupID
 		Rev      topology.Rev
 		Sessions []topology.SessionID
 	}
-	// Leave takes sessions out of a group: nothing after Rev reaches them.
+	// Leave removes sessions from a group. They receive no changes after Rev.
 	Leave struct {
 		Group    GroupID
 		Rev      topology.Rev
 		Sessions []topology.SessionID
 	}
-	// GroupFrame is an event for all sessions of a group: the changes From … To.
-	// From = To = 0 marks an ephemeral event (typing), which moves no rev. The
-	// payload is the client's event, never decoded on the way.
+	// GroupFrame carries an event for all sessions in a group, covering revs From through To. From
+	// = To = 0 marks an ephemeral event (typing), which does not advance the rev. Payload is the
+	// client event and is never decoded in transit.
 	GroupFrame struct {
 		Group    GroupID
 		From, To topology.Rev
 		Payload  []byte
 	}
-	// GroupClose ends a group that has no sessions.
+	// GroupClose deletes an empty group.
 	GroupClose struct {
 		Group GroupID
 	}
-	// SessionFrame is an event for one session. With a Channel and To, it is
-	// catch-up: the session's cursor there is To afterwards. Channel UserCursor
-	// ("@user") counts urevs. With a Channel and neither From nor To, the session
-	// is not in it (C8). Without a Channel it is a state (read state, presence),
-	// which has no cursor.
+	// SessionFrame carries an event for one session. If Channel and To are set, it is part of
+	// catch-up and advances the session's cursor to To; for UserCursor ("@user") the values are
+	// urevs. If Channel is set but From and To are not, the user is not a member of the channel
+	// (C8). Without a Channel it is a state update (read state, presence), which has no cursor.
 	SessionFrame struct {
 		Session  topology.SessionID
 		Channel  topology.ChannelID
 		From, To topology.Rev
 		Payload  []byte
 	}
-	// Answer answers a Post or MarkRead: Payload is the ack or error event but
-	// for its id, which the edge puts in.
+	// Answer is the response to a Post or MarkRead. The edge builds the ack or error event from
+	// Body and adds the client's frame ID.
 	Answer struct {
 		Session topology.SessionID
 		Req     uint64
@@ -271,28 +270,28 @@ type (
 	}
 )
 
-// Both ways, on the control lane.
+// Frames that both sides send on the control lane.
 type (
-	// Ping proves that the peer's reader lives: the peer answers with Pong.
+	// Ping checks that the peer's reader is alive. The peer replies with Pong.
 	Ping struct{ N uint64 }
-	// Pong answers Ping with its N.
+	// Pong is the response to the Ping with the same N.
 	Pong struct{ N uint64 }
 )
 
 // AnswerBody is the outcome of a client's request.
 type AnswerBody struct {
-	Kind    problem.Kind // "" = done
+	Kind    problem.Kind // empty on success
 	Detail  string
 	Field   string
 	RetryMS uint64
 	Channel topology.ChannelID
-	Message topology.MessageID // of a post
-	TS      int64              // µs, of a post
-	Seq     topology.Seq       // of a post
-	Rev     topology.Rev       // of a post
+	Message topology.MessageID // posts only
+	TS      int64              // µs; posts only
+	Seq     topology.Seq       // posts only
+	Rev     topology.Rev       // posts only
 }
 
-// Cursor is the last rev that a session was given of a channel.
+// Cursor is the last rev of a channel that was delivered to a session.
 type Cursor struct {
 	Channel topology.ChannelID
 	Rev     topology.Rev

@@ -1,9 +1,9 @@
-// Package markup reads the text of a message as everybody has to read it: the cell, to
-// find out whom it calls, and clients, to draw it. docs/protocol.md describes the form.
+// Package markup parses message text. The cell uses it to find mentions and clients use it for
+// rendering, so both interpret a message in the same way. docs/api/protocol.md describes the
+// syntax.
 //
-// A text is what its author typed. Nothing in it is escaped: & and < stand for
-// themselves. Only what stands between < and > in one of the forms below, code, links
-// and names behind an @ mean more.
+// Text is stored as the author typed it, without escaping: & and < are literal characters. Only the
+// <...> forms listed below, code, links and @names have special meaning.
 package markup
 
 import (
@@ -14,45 +14,45 @@ import (
 	"unicode/utf8"
 )
 
-// Kind is what a span of a text is.
+// Kind is the type of a span.
 type Kind int
 
-// The kinds.
+// Span kinds.
 const (
 	Plain    Kind = iota
-	Code          // `code`, or a block between ```; nothing in it means anything
+	Code          // `code` or a ``` block; its content is not parsed
 	Person        // <@USER_ID> or <@USER_ID|name>
 	Everyone      // <!channel>, <!here> or <!everyone>
 	Channel       // <#CHANNEL_ID> or <#CHANNEL_ID|name>
 	Link          // https://…, or <https://…|words>
-	Name          // @name as it is typed, which means a person, everyone, or nobody
+	Name          // a typed @name, which may resolve to a user, the whole channel or nothing
 )
 
-// Span is a part of a text.
+// Span is a segment of message text.
 type Span struct {
 	Kind Kind
-	Raw  string // as it stands in the text
-	// ID is the id of a Person or Channel, the address of a Link, the word of Everyone.
+	Raw  string // the source text
+	// ID is the ID for Person and Channel, the URL for Link, and the keyword for Everyone.
 	ID string
-	// Label is what stands behind the |: what to show if the id is not known.
+	// Label is the text after the |, to be displayed if the ID is unknown.
 	Label string
-	// Names of a Name are what it may mean, best first, without the @: the first that
-	// somebody has counts, and what follows it in Raw is plain text.
+	// Names lists the candidate user names of a Name span, best first and without the @. The first
+	// one that matches a user applies, and the remainder of Raw is plain text.
 	Names []string
 }
 
-// bracketMax bounds what stands between < and >: an address and its words.
+// bracketMax is the maximum length of a <...> span, enough for a URL and its label.
 const bracketMax = 4096
 
-// Parse divides a text into its spans; one after the other they are the text again.
+// Parse splits text into spans. Concatenating their Raw fields reproduces text.
 func Parse(text string) []Span { return slices.Collect(Spans(text)) }
 
-// Spans is Parse for who needs them one by one.
+// Spans returns an iterator over the spans that Parse would return.
 func Spans(text string) iter.Seq[Span] {
 	return func(yield func(Span) bool) {
-		plain := 0 // where the plain text before i begins
+		plain := 0 // start of the current run of plain text
 		for i := 0; i < len(text); {
-			if c := text[i]; c != '`' && c != '<' && c != '@' && c != 'h' { // most are none
+			if c := text[i]; c != '`' && c != '<' && c != '@' && c != 'h' { // fast path: c cannot start a span
 				i++
 				continue
 			}
@@ -73,7 +73,7 @@ func Spans(text string) iter.Seq[Span] {
 	}
 }
 
-// Rewrite is the text with each span in the form that do gives it.
+// Rewrite returns text with each span replaced by the result of replace.
 func Rewrite(text string, replace func(Span) string) string {
 	var b strings.Builder
 	for s := range Spans(text) {
@@ -82,7 +82,7 @@ func Rewrite(text string, replace func(Span) string) string {
 	return b.String()
 }
 
-// parseSpan reads the span that begins at i, unless that is plain text.
+// parseSpan parses the span that starts at offset i. It returns false for plain text.
 func parseSpan(text string, i int) (Span, bool) {
 	rest := text[i:]
 	switch rest[0] {
@@ -103,8 +103,8 @@ func parseSpan(text string, i int) (Span, bool) {
 	return Span{}, false
 }
 
-// parseCode reads a block, which may have many lines, or code in one line. That stands apart
-// from words: in "it`s" and "`foo' and `bar'" people only type the mark.
+// parseCode parses a multi-line code block or single-line inline code. Inline code must not touch a
+// word, because the backticks in "it`s" and "`foo' and `bar'" are just punctuation.
 func parseCode(text string, i int) (Span, bool) {
 	const block = "```"
 	s := text[i:]
@@ -126,7 +126,7 @@ func parseCode(text string, i int) (Span, bool) {
 	return Span{Kind: Code, Raw: s[:n+2]}, true
 }
 
-// parseBracketed reads what stands between < and >, if it has one of the forms.
+// parseBracketed parses a <...> span if it has one of the supported forms.
 func parseBracketed(s string) (Span, bool) {
 	end := strings.IndexAny(s[1:min(len(s), bracketMax)], "<>\n")
 	if end < 2 || s[1+end] != '>' {
@@ -151,7 +151,7 @@ func parseBracketed(s string) (Span, bool) {
 	return span, true
 }
 
-// IsAddress reports whether a word is an address that may be followed.
+// IsAddress reports whether s is a URL that may be rendered as a link.
 func IsAddress(s string) bool {
 	for _, scheme := range []string{"https://", "http://", "mailto:"} {
 		if len(s) > len(scheme) && strings.EqualFold(s[:len(scheme)], scheme) {
@@ -161,8 +161,7 @@ func IsAddress(s string) bool {
 	return false
 }
 
-// parseURL reads an address as it is typed. What ends a sentence, or what is *bold*, is
-// not part of it.
+// parseURL parses a bare URL, excluding trailing punctuation and emphasis markers such as *.
 func parseURL(s string) (Span, bool) {
 	if !strings.HasPrefix(s, "https://") && !strings.HasPrefix(s, "http://") {
 		return Span{}, false
@@ -187,7 +186,7 @@ func endsInWord(before string) bool {
 	return n > 0 && isWordRune(r) && !isUnspacedScript(r)
 }
 
-// isLetter reports whether a character belongs to the word beside it.
+// isLetter reports whether r is a letter or digit in a script that separates words with spaces.
 func isLetter(r rune) bool {
 	return (unicode.IsLetter(r) || unicode.IsDigit(r)) && !isUnspacedScript(r)
 }

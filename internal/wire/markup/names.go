@@ -10,25 +10,25 @@ import (
 )
 
 const (
-	// nameRunesMax is the longest name there is.
+	// nameRunesMax is the maximum length of a user name.
 	nameRunesMax = 80
-	// namesMax bounds what one @ may mean: in scripts without spaces a name may end
-	// behind any character.
+	// namesMax limits the candidate names for one @. In scripts without spaces, a name can end
+	// after any character.
 	namesMax = 16
 )
 
-// Fold is a name as names are compared: people write Bob and bob, and phones begin with
-// a capital letter.
+// Fold normalizes a name for case-insensitive comparison. Users type both Bob and bob, and phone
+// keyboards capitalize automatically.
 func Fold(name string) string { return strings.ToLower(norm.NFC.String(name)) }
 
-// IsEveryone reports whether a word behind an @ means everybody in the channel.
+// IsEveryone reports whether @word mentions all members of the channel.
 func IsEveryone(word string) bool {
 	return strings.EqualFold(word, "channel") || strings.EqualFold(word, "here") || strings.EqualFold(word, "everyone")
 }
 
-// parseMention reads an @ and what may be a name behind it.
+// parseMention parses an @ and the candidate names that follow it.
 func parseMention(s string) (Span, bool) {
-	var ends []int // where the name may end, rising
+	var ends []int // candidate end offsets, ascending
 	runes, last := 0, rune(0)
 	at := 1
 	for i, r := range s[1:] {
@@ -53,21 +53,21 @@ func parseMention(s string) (Span, bool) {
 	return Span{Kind: Name, Raw: s[:at], Names: names}, len(names) > 0
 }
 
-// endsKeyword reports whether a word for everybody is one before a text: all are called by
-// mistake too easily where it begins a longer name, as in @here-and-now or @here/maps.
+// endsKeyword reports whether a keyword such as @here is a complete word when followed by rest.
+// This prevents @here-and-now or @here/maps from notifying the whole channel by accident.
 func endsKeyword(rest string) bool {
 	r, n := utf8.DecodeRuneInString(strings.TrimLeft(rest, "._-/"))
 	return n == 0 || !isWordRune(r) || isUnspacedScript(r)
 }
 
-// canEndName reports whether a name may end between two characters of a word: before a
-// mark that may end a sentence, and anywhere in scripts without spaces.
+// canEndName reports whether a name can end between last and next: before punctuation, or anywhere
+// in a script without spaces.
 func canEndName(last, next rune) bool {
 	return isNamePunct(next) || isUnspacedScript(last) || isUnspacedScript(next)
 }
 
-// canStartMention reports whether an @ behind a text calls somebody: it does not within a word,
-// as in an e-mail address.
+// canStartMention reports whether an @ that follows the given text can start a mention. An @ inside
+// a word, as in an email address, cannot.
 func canStartMention(before string) bool {
 	r, n := utf8.DecodeLastRuneInString(before)
 	return n == 0 || isUnspacedScript(r) || (!isWordRune(r) && r != '@')
@@ -79,8 +79,8 @@ func isWordRune(r rune) bool {
 	return unicode.IsLetter(r) || unicode.IsDigit(r) || unicode.IsMark(r) || isNamePunct(r)
 }
 
-// isUnspacedScript reports whether a character is of a script that puts no spaces between words,
-// or, as Korean does, hangs endings on to names.
+// isUnspacedScript reports whether r belongs to a script that has no spaces between words or, like
+// Korean, attaches suffixes to names.
 func isUnspacedScript(r rune) bool {
 	return r > 0x0e00 && unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Hangul,
 		unicode.Thai, unicode.Lao, unicode.Khmer, unicode.Myanmar)
