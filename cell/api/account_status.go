@@ -18,9 +18,9 @@ type accountStatusIn struct {
 
 func (a *API) registerAccountStatus(doc huma.API) {
 	const base = "/api/v1/admin"
-	route(a, doc, http.MethodPost, base+"/users/{user_id}/standing", "admin-set-standing", "Deactivate, restore or sign out a person; their sockets and tokens end at once",
+	route(a, doc, http.MethodPost, base+"/users/{user_id}/standing", "admin-set-standing", "Deactivate, restore or sign out a user; tokens are revoked and WebSockets closed immediately",
 		http.StatusOK, chat.BodyBytesMax, a.setAccountStatus)
-	route(a, doc, http.MethodPost, base+"/tools/sign_out", "admin-sign-out-tools", "End all tokens that name nobody, this one too",
+	route(a, doc, http.MethodPost, base+"/tools/sign_out", "admin-sign-out-tools", "Revoke all service tokens (tokens without a user), including the caller's",
 		http.StatusNoContent, chat.BodyBytesMax, a.revokeServiceTokens)
 }
 
@@ -33,7 +33,7 @@ func (a *API) setAccountStatus(ctx context.Context, in *accountStatusIn) (*body[
 	if err != nil {
 		return nil, err
 	}
-	a.log.Info("somebody's standing was changed", "workspace", c.Place.Workspace, "user", in.User, "standing", in.Body.Standing, "by", c.User)
+	a.log.Info("account status changed", "workspace", c.Place.Workspace, "user", in.User, "standing", in.Body.Standing, "by", c.User)
 	return respond(toChatUser(c.Place.Workspace, u)), nil
 }
 
@@ -42,6 +42,6 @@ func (a *API) revokeServiceTokens(ctx context.Context, _ *struct{}) (*struct{}, 
 	if err != nil {
 		return nil, err
 	}
-	a.log.Info("the tools of a workspace are signed out", "workspace", c.Place.Workspace, "by", c.User)
+	a.log.Info("revoking service tokens", "workspace", c.Place.Workspace, "by", c.User)
 	return nil, a.directory.SignOutTools(ctx, c.Place, a.now())
 }

@@ -36,18 +36,18 @@ type importIn struct {
 
 func (a *API) registerAdmin(doc huma.API) {
 	const base = "/api/v1/admin"
-	route(a, doc, http.MethodPost, base+"/users", "admin-put-users", "Add people; names that exist are found", http.StatusOK, chat.BodyBytesMax, a.putUsers)
-	route(a, doc, http.MethodPost, base+"/channels", "admin-create-channel", "Create a channel for others, or for an import", http.StatusCreated, chat.BodyBytesMax, a.adminCreate)
-	route(a, doc, http.MethodGet, base+"/channels", "admin-find-channel", "Find a channel by name, also one being imported", http.StatusOK, 0, a.adminFind)
-	route(a, doc, http.MethodGet, base+"/imports", "admin-list-imports", "Channels that imports made or are filling, by name", http.StatusOK, 0, a.listImports)
-	route(a, doc, http.MethodPost, base+"/channels/{channel_id}/import", "admin-import", "Import the next messages of a channel", http.StatusOK, chat.ImportBodyBytesMax, a.importBatch)
-	route(a, doc, http.MethodPost, base+"/channels/{channel_id}/import/finish", "admin-finish-import", "Show an imported channel, and count nothing imported as unread", http.StatusOK, chat.BodyBytesMax, a.finishImport)
+	route(a, doc, http.MethodPost, base+"/users", "admin-put-users", "Add users, or return existing users with the same names", http.StatusOK, chat.BodyBytesMax, a.putUsers)
+	route(a, doc, http.MethodPost, base+"/channels", "admin-create-channel", "Create a channel for other users or for an import", http.StatusCreated, chat.BodyBytesMax, a.adminCreate)
+	route(a, doc, http.MethodGet, base+"/channels", "admin-find-channel", "Find a channel by name, including channels that are being imported", http.StatusOK, 0, a.adminFind)
+	route(a, doc, http.MethodGet, base+"/imports", "admin-list-imports", "List channels with finished or ongoing imports, sorted by name", http.StatusOK, 0, a.listImports)
+	route(a, doc, http.MethodPost, base+"/channels/{channel_id}/import", "admin-import", "Import the next batch of messages into a channel", http.StatusOK, chat.ImportBodyBytesMax, a.importBatch)
+	route(a, doc, http.MethodPost, base+"/channels/{channel_id}/import/finish", "admin-finish-import", "Finish an import: make the channel visible and mark imported messages as read", http.StatusOK, chat.BodyBytesMax, a.finishImport)
 }
 
 func requireAdmin(ctx context.Context) (caller, error) {
 	c := callerOf(ctx)
 	if !c.Admin {
-		return c, problem.New(problem.Denied, "only an admin of the workspace may do this")
+		return c, problem.New(problem.Denied, "this operation requires a workspace admin")
 	}
 	return c, nil
 }
@@ -58,7 +58,7 @@ func (a *API) putUsers(ctx context.Context, in *putUsersIn) (*body[chat.PutUsers
 		return nil, err
 	}
 	if n := len(in.Body.Users); n < 1 || n > chat.BulkMax {
-		return nil, problem.Field("users", "must name 1 to %d people", chat.BulkMax)
+		return nil, problem.Field("users", "must contain 1 to %d users", chat.BulkMax)
 	}
 	users := make([]directory.Person, len(in.Body.Users))
 	for i, u := range in.Body.Users {
@@ -81,7 +81,7 @@ func (a *API) putUsers(ctx context.Context, in *putUsersIn) (*body[chat.PutUsers
 	return respond(out), nil
 }
 
-// prefixField names a field by where in the request it is.
+// prefixField prepends the path of the enclosing object to the field name in a validation error.
 func prefixField(path string, err error) error {
 	if e, ok := errors.AsType[*problem.Error](err); ok && e.Field != "" {
 		return &problem.Error{Kind: e.Kind, Field: path + "." + e.Field, Msg: path + "." + e.Msg}
@@ -98,13 +98,13 @@ func (a *API) adminCreate(ctx context.Context, in *adminChannelIn) (*body[chat.A
 	importing := r.ImportDigest != ""
 	switch {
 	case len(r.Members) > chat.BulkMax:
-		return nil, problem.Field("members", "must name at most %d users; add the others later", chat.BulkMax)
+		return nil, problem.Field("members", "must contain at most %d users; add the others later", chat.BulkMax)
 	case importing && len(r.Members) > 0:
-		return nil, problem.Field("members", "can't be given for an import: add them when it is finished")
+		return nil, problem.Field("members", "cannot be set for an import; add members after the import is finished")
 	case len(r.ImportDigest) > chat.ClientMsgIDBytesMax:
 		return nil, problem.Field("import_digest", "must have at most %d bytes", chat.ClientMsgIDBytesMax)
 	case r.Origin != "" && !importing:
-		return nil, problem.Field("origin", "can only be given for an import")
+		return nil, problem.Field("origin", "can only be set for an import")
 	case r.Origin != "":
 		if err := chat.CheckChannelOrigin(r.Origin); err != nil {
 			return nil, err
@@ -112,7 +112,7 @@ func (a *API) adminCreate(ctx context.Context, in *adminChannelIn) (*body[chat.A
 	}
 	if importing {
 		found, err := a.directory.ChannelByName(ctx, c.Place, r.Name)
-		// One file may have two channels of a name, a public one and a private one.
+		// An export file can contain a public and a private channel with the same name.
 		differentOrigin := found.Origin != "" && r.Origin != "" && found.Origin != r.Origin
 		if err == nil && found.ImportDigest == r.ImportDigest && !differentOrigin {
 			return a.adminChannelResponse(ctx, c, found)
@@ -121,7 +121,7 @@ func (a *API) adminCreate(ctx context.Context, in *adminChannelIn) (*body[chat.A
 	ts := a.now().UnixMicro()
 	if r.CreatedTS != nil {
 		if !importing {
-			return nil, problem.Field("created_ts", "can only be given for an import")
+			return nil, problem.Field("created_ts", "can only be set for an import")
 		}
 		ts = int64(*r.CreatedTS)
 	}
@@ -131,8 +131,8 @@ func (a *API) adminCreate(ctx context.Context, in *adminChannelIn) (*body[chat.A
 	}
 	row.Importing, row.ImportDigest, row.Origin = importing, r.ImportDigest, r.Origin
 	if row, err = a.roster.Create(ctx, c.Place, row, r.Members); err != nil {
-		if problem.Is(err, problem.Invalid) { // what it is told of is members, by the name they have here
-			err = problem.Field("members", "names somebody who is not in this workspace")
+		if problem.Is(err, problem.Invalid) { // only the members can be invalid; use this request's field name
+			err = problem.Field("members", "contains a user who is not in this workspace")
 		}
 		return nil, err
 	}
@@ -179,10 +179,10 @@ func (a *API) adminChannelResponse(ctx context.Context, c caller, row directory.
 	return respond(out[0]), nil
 }
 
-// channelConcurrency are looked at side by side for a page.
+// channelConcurrency limits the concurrent channel lookups for one page.
 const channelConcurrency = 16
 
-// adminChannels is channels as imports see them.
+// adminChannels converts directory rows to channels with their import status.
 func (a *API) adminChannels(ctx context.Context, c caller, rows []directory.Channel) ([]chat.AdminChannel, error) {
 	refs := make([]topology.ChannelRef, len(rows))
 	for i, row := range rows {
@@ -222,7 +222,7 @@ func (a *API) importBatch(ctx context.Context, in *importIn) (*body[chat.ImportR
 		return nil, err
 	}
 	if n := len(in.Body.Messages); n < 1 || n > chat.ImportBatchMax {
-		return nil, problem.Field("messages", "must hold 1 to %d", chat.ImportBatchMax)
+		return nil, problem.Field("messages", "must contain 1 to %d messages", chat.ImportBatchMax)
 	}
 	im := channel.Import{
 		Channel: topology.ChannelRef{Place: c.Place, Channel: in.Channel}, From: in.Body.From, AtRev: in.Body.AtRev,
@@ -232,7 +232,7 @@ func (a *API) importBatch(ctx context.Context, in *importIn) (*body[chat.ImportR
 		if row, err := a.directory.Channel(ctx, c.Place, in.Channel); err != nil {
 			return nil, err
 		} else if row.ImportDigest == "" {
-			return nil, problem.New(problem.Conflict, "no import made the channel, so none can go on there")
+			return nil, problem.New(problem.Conflict, "cannot import into this channel because it was not created by an import")
 		}
 	}
 	if err := a.checkAuthors(ctx, c.Place, in.Body.Messages); err != nil {
@@ -252,7 +252,7 @@ func (a *API) importBatch(ctx context.Context, in *importIn) (*body[chat.ImportR
 	return respond(out), nil
 }
 
-// checkAuthors refuses messages of nobody in the workspace.
+// checkAuthors verifies that every message's author is a user in the workspace.
 func (a *API) checkAuthors(ctx context.Context, p topology.Place, ms []chat.ImportMessage) error {
 	seen := map[topology.UserID]bool{}
 	for i, m := range ms {
@@ -261,7 +261,7 @@ func (a *API) checkAuthors(ctx context.Context, p topology.Place, ms []chat.Impo
 		}
 		seen[m.UserID] = true
 		if _, err := a.directory.User(ctx, p, m.UserID); problem.Is(err, problem.NotFound) {
-			return problem.Field(fmt.Sprintf("messages[%d].user_id", i), "%.64q is nobody in this workspace", m.UserID)
+			return problem.Field(fmt.Sprintf("messages[%d].user_id", i), "%.64q is not a user in this workspace", m.UserID)
 		} else if err != nil {
 			return err
 		}
@@ -281,7 +281,7 @@ func (a *API) finishImport(ctx context.Context, in *channelIn) (*body[chat.Admin
 	if err != nil {
 		return nil, err
 	}
-	a.log.Info("an import is finished", "workspace", c.Place.Workspace, "channel", row.ID, "file", row.ImportDigest, "origin", row.Origin, "by", c.User)
+	a.log.Info("import finished", "workspace", c.Place.Workspace, "channel", row.ID, "file", row.ImportDigest, "origin", row.Origin, "by", c.User)
 	if row.ImportDigest != "" {
 		if err := a.markImportedRead(ctx, topology.ChannelRef{Place: c.Place, Channel: in.Channel}); err != nil {
 			return nil, err
@@ -290,8 +290,9 @@ func (a *API) finishImport(ctx context.Context, in *channelIn) (*body[chat.Admin
 	return a.adminChannelResponse(ctx, c, row)
 }
 
-// markImportedRead moves all members' marks to the newest message that was imported. A mark
-// never goes back, so that repeats, and members who have read on, are no matter.
+// markImportedRead advances every member's read position to the newest imported message. Read
+// positions never move backwards, so the call is idempotent and does not affect members who have
+// read further.
 func (a *API) markImportedRead(ctx context.Context, ref topology.ChannelRef) error {
 	heads, err := a.channels.Heads(ctx, []topology.ChannelRef{ref})
 	if err != nil {

@@ -13,15 +13,18 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// An admin reads private channels as everybody does: those that they are in. What goes beyond is a
-// look, which is noted, and which the channel's members can see.
+// Like other users, admins can read only the private channels that they are members of. Reading any
+// other private channel requires audited admin access (a "look" in the API), which is recorded and
+// visible to the channel's members.
 
 const (
-	// adminAccessTTL is as long as the longest import, whose tool reads back what it brought.
+	// adminAccessTTL covers the longest import, because the importer reads back the messages that
+	// it wrote.
 	adminAccessTTL = 12 * time.Hour
-	// adminAccessListMax bounds the looks that are told of a channel.
+	// adminAccessListMax is the maximum number of access records listed for a channel.
 	adminAccessListMax = 100
-	// legacyTokenReason is why a token of before there were looks reads.
+	// legacyTokenReason is the reason stored when an admin token that predates audited access reads
+	// a private channel.
 	legacyTokenReason = "read with a token from before looks were asked for"
 )
 
@@ -31,9 +34,9 @@ type adminAccessIn struct {
 }
 
 func (a *API) registerAdminAccess(doc huma.API) {
-	route(a, doc, http.MethodPost, "/api/v1/admin/channels/{channel_id}/look", "admin-look", "Read a private channel without being in it, for 12 hours; its members can see that",
+	route(a, doc, http.MethodPost, "/api/v1/admin/channels/{channel_id}/look", "admin-look", "Get audited read access to a private channel for 12 hours; its members can see the record",
 		http.StatusOK, chat.BodyBytesMax, a.grantAdminAccess)
-	route(a, doc, http.MethodGet, "/api/v1/channels/{channel_id}/looks", "list-looks", "Which admins have read a private channel without being in it", http.StatusOK, 0, a.listAdminAccess)
+	route(a, doc, http.MethodGet, "/api/v1/channels/{channel_id}/looks", "list-looks", "List the records of admin access to a private channel", http.StatusOK, 0, a.listAdminAccess)
 }
 
 func (a *API) grantAdminAccess(ctx context.Context, in *adminAccessIn) (*body[chat.Look], error) {
@@ -42,7 +45,7 @@ func (a *API) grantAdminAccess(ctx context.Context, in *adminAccessIn) (*body[ch
 		return nil, err
 	}
 	if err := chat.CheckTopic(in.Body.Why); err != nil || in.Body.Why == "" {
-		return nil, problem.Field("why", "must say in 1 to %d characters why", chat.TopicRunesMax)
+		return nil, problem.Field("why", "must be a reason of 1 to %d characters", chat.TopicRunesMax)
 	}
 	if _, err := a.directory.Channel(ctx, c.Place, in.Channel); err != nil {
 		return nil, err
@@ -57,7 +60,7 @@ func (a *API) grantAdminAccess(ctx context.Context, in *adminAccessIn) (*body[ch
 func (a *API) recordAdminAccess(ctx context.Context, c caller, ch topology.ChannelID, reason string) (directory.Look, error) {
 	now := a.now()
 	l := directory.Look{Channel: ch, Person: c.User, Since: now.UnixMicro(), Until: now.Add(adminAccessTTL).UnixMicro(), Why: reason}
-	a.log.Info("an admin looks into a private channel", "workspace", c.Place.Workspace, "channel", ch, "by", c.User, "why", reason)
+	a.log.Info("granting admin access to private channel", "workspace", c.Place.Workspace, "channel", ch, "by", c.User, "why", reason)
 	return l, a.directory.PutLook(ctx, c.Place, l)
 }
 
@@ -81,13 +84,14 @@ func (a *API) listAdminAccess(ctx context.Context, in *channelIn) (*body[chat.Lo
 	return respond(out), nil
 }
 
-// checkAdminAccess is a private channel's row for an admin who is not in it, if a look is noted.
+// checkAdminAccess returns a private channel for an admin who is not a member, provided that the
+// admin has an unexpired access record. For a legacy token it creates the record.
 func (a *API) checkAdminAccess(ctx context.Context, c caller, ch topology.ChannelID) (directory.Channel, error) {
 	row, err := a.directory.Channel(ctx, c.Place, ch)
 	if problem.Is(err, problem.NotFound) {
 		return directory.Channel{}, problem.New(problem.NotFound, "no such channel")
 	}
-	if err != nil || row.Importing { // an import's tool fills it: it is nobody's yet
+	if err != nil || row.Importing { // a channel that is being imported has no members yet
 		return row, err
 	}
 	allowed, err := a.directory.MayLook(ctx, c.Place, ch, c.User, a.now())
@@ -96,7 +100,7 @@ func (a *API) checkAdminAccess(ctx context.Context, c caller, ch topology.Channe
 		allowed = true
 	}
 	if err == nil && !allowed {
-		err = problem.New(problem.Denied, "you are not in this private channel; an admin may look into it, which its members can see: POST /api/v1/admin/channels/%s/look", ch)
+		err = problem.New(problem.Denied, "you are not a member of this private channel; admins can request audited access, which its members can see: POST /api/v1/admin/channels/%s/look", ch)
 	}
 	if err != nil {
 		return directory.Channel{}, err

@@ -1,6 +1,6 @@
-// Package api is the chat HTTP API as a cell serves it: to edges, over HTTP/3 with
-// mutual TLS. The edge has authenticated the caller; this package decides what
-// the caller may do. The OpenAPI document is made from the types it registers.
+// Package api implements the chat HTTP API, which a cell serves to edges over HTTP/3 with mutual
+// TLS. The edge authenticates the caller, and this package authorizes the request. The OpenAPI
+// document is generated from the registered types.
 package api
 
 import (
@@ -24,7 +24,7 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// Directory is what the API reads of the directory.
+// Directory is the subset of the directory store that the API uses.
 type Directory interface {
 	Workspaces
 	People
@@ -33,7 +33,7 @@ type Directory interface {
 	SignIns
 }
 
-// Workspaces is what it asks about workspaces.
+// Workspaces provides access to workspace records.
 type Workspaces interface {
 	Workspace(ctx context.Context, ws topology.WorkspaceID) (directory.Workspace, error)
 	Serving(ctx context.Context, ws topology.WorkspaceID) (directory.Workspace, error)
@@ -42,7 +42,7 @@ type Workspaces interface {
 	PutWorkspace(ctx context.Context, w directory.Workspace) error
 }
 
-// People is what it asks about people.
+// People provides access to users and their account status.
 type People interface {
 	User(ctx context.Context, p topology.Place, u topology.UserID) (directory.User, error)
 	Users(ctx context.Context, p topology.Place, after topology.UserID, limit int) ([]directory.User, error)
@@ -51,14 +51,14 @@ type People interface {
 	SignOutTools(ctx context.Context, p topology.Place, now time.Time) error
 }
 
-// LookBook notes which admins read channels that they are not in.
+// LookBook is the audit log of admins' access to private channels that they are not members of.
 type LookBook interface {
 	PutLook(ctx context.Context, p topology.Place, l directory.Look) error
 	Looks(ctx context.Context, p topology.Place, ch topology.ChannelID, limit int) ([]directory.Look, error)
 	MayLook(ctx context.Context, p topology.Place, ch topology.ChannelID, u topology.UserID, now time.Time) (bool, error)
 }
 
-// Channels is what it asks about channels and their members.
+// Channels provides access to channels and their members.
 type Channels interface {
 	Channel(ctx context.Context, p topology.Place, ch topology.ChannelID) (directory.Channel, error)
 	ChannelByName(ctx context.Context, p topology.Place, name string) (directory.Channel, error)
@@ -85,15 +85,15 @@ type Unread interface {
 	All(ctx context.Context, p topology.Place, u topology.UserID) ([]chat.ReadState, error)
 }
 
-// Moves carries out what the control plane says about a workspace's move.
+// Moves executes the control plane's commands for a workspace move.
 type Moves interface {
 	Carry(ctx context.Context, ws topology.WorkspaceID, o cellapi.MoveOrder) (cellapi.MoveState, error)
 }
 
-// Source answers the cell that a workspace moves to.
+// Source serves a workspace's data to the target cell of a move.
 type Source interface{ Register(mux *http.ServeMux) }
 
-// Deps is what the API stands on.
+// Deps holds the API's dependencies.
 type Deps struct {
 	Cell      topology.CellID
 	Directory Directory
@@ -101,14 +101,14 @@ type Deps struct {
 	Channels  channel.Servers
 	Unread    Unread
 	Marks     readstate.Store
-	Search    Search             // nil = the cell has none
-	Rebuild   Rebuild            // nil = as above
-	Moves     Moves              // nil = workspaces stay in the cell
-	Source    Source             // nil = as above
-	Keys      func() []token.Key // the signing keys as the region's registry has them; nil = none
+	Search    Search             // nil disables search
+	Rebuild   Rebuild            // nil disables index rebuilds
+	Moves     Moves              // nil disables moves
+	Source    Source             // nil disables moves
+	Keys      func() []token.Key // returns the signing keys from the region's registry; may be nil
 	Now       func() time.Time
 	Log       *slog.Logger
-	Tracer    *tracing.Tracer // nil = nothing is traced
+	Tracer    *tracing.Tracer // nil disables tracing
 }
 
 // API serves the chat API of a cell.
@@ -129,10 +129,10 @@ type API struct {
 	names     nameCache
 }
 
-// requestTimeout bounds a request inside the cell: the edge gives up at 10 s.
+// requestTimeout limits a request within the cell. It matches the edge's 10 s timeout.
 const requestTimeout = 10 * time.Second
 
-// Handler makes the API's handler. It starts nothing.
+// Handler returns the API's HTTP handler. It starts no goroutines.
 func Handler(d Deps) http.Handler {
 	configureHuma()
 	a := &API{
@@ -146,9 +146,9 @@ func Handler(d Deps) http.Handler {
 	cfg := huma.DefaultConfig("Parley", "1")
 	cfg.OpenAPIPath, cfg.DocsPath, cfg.SchemasPath = "", "", ""
 	cfg.Formats = jsonOnly()
-	cfg.CreateHooks = nil // bodies have the documented fields and no others, such as $schema
+	cfg.CreateHooks = nil // keep undocumented fields such as $schema out of bodies
 	doc := humago.New(public, cfg)
-	doc.OpenAPI().Info.Description = "Parley's chat API. The socket at /connect is described in docs/protocol.md."
+	doc.OpenAPI().Info.Description = "Parley's chat API. The WebSocket protocol at /connect is described in docs/api/protocol.md."
 	a.registerMessages(doc)
 	a.registerChannels(doc)
 	a.registerMembers(doc)
@@ -167,10 +167,10 @@ func Handler(d Deps) http.Handler {
 		w.Header().Set("Content-Type", "application/json")
 		b, err := doc.OpenAPI().MarshalJSON()
 		if err != nil {
-			problem.Write(w, problem.Wrap(err, problem.Internal, "the document could not be made"))
+			problem.Write(w, problem.Wrap(err, problem.Internal, "failed to generate the OpenAPI document"))
 			return
 		}
-		_, _ = w.Write(b) // the peer may be gone; nothing to do about it
+		_, _ = w.Write(b) // fails only if the peer has disconnected
 	})
 	a.registerInternal(root)
 	root.HandleFunc("PUT "+cellapi.PathTicket("{word}"), a.storeTicket)
@@ -182,9 +182,9 @@ func Handler(d Deps) http.Handler {
 	return a.withTimeoutAndRecovery(withProblemErrors(root))
 }
 
-// withProblemErrors answers what the mux does not know with problem documents. Every body
-// is taken for JSON, whatever its type says: curl's default is a form, and a body
-// that is no JSON is told so.
+// withProblemErrors replaces the mux's 404 and 405 responses with problem documents. It also treats
+// every body as JSON regardless of Content-Type, because curl defaults to form encoding; a body
+// that is not JSON gets a parse error.
 func withProblemErrors(mux *http.ServeMux) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.Header.Set("Content-Type", "application/json")
@@ -198,14 +198,14 @@ func withProblemErrors(mux *http.ServeMux) http.Handler {
 		if rec.status == http.StatusMethodNotAllowed {
 			allow := rec.header.Get("Allow")
 			w.Header().Set("Allow", allow)
-			problem.Write(w, problem.New(problem.Method, "%s takes %s, not %s", r.URL.Path, allow, r.Method))
+			problem.Write(w, problem.New(problem.Method, "%s supports %s, not %s", r.URL.Path, allow, r.Method))
 			return
 		}
 		problem.Write(w, problem.New(problem.NotFound, "no such path: %s", r.URL.Path))
 	})
 }
 
-// statusRecorder notes the status and the header of the mux's own answer.
+// statusRecorder captures the status and headers of the mux's default error response.
 type statusRecorder struct {
 	header http.Header
 	status int
@@ -220,7 +220,7 @@ func (s *statusRecorder) WriteHeader(status int) { s.status = status }
 // Write implements http.ResponseWriter.
 func (s *statusRecorder) Write(b []byte) (int, error) { return len(b), nil }
 
-// withTimeoutAndRecovery gives every request a deadline and turns a defect into a 500.
+// withTimeoutAndRecovery sets a deadline on every request and converts a panic to a 500 response.
 func (a *API) withTimeoutAndRecovery(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
@@ -235,7 +235,8 @@ func (a *API) withTimeoutAndRecovery(next http.Handler) http.Handler {
 	})
 }
 
-// route registers one operation. It logs what is our fault and shows the rest.
+// route registers one operation. Handler errors are returned as problem documents, and internal
+// errors are also logged.
 func route[I, O any](a *API, doc huma.API, method, path, id, summary string, status int, bodyMax int64, handle func(context.Context, *I) (*O, error)) {
 	op := huma.Operation{
 		OperationID: id, Method: method, Path: path, Summary: summary, DefaultStatus: status, MaxBodyBytes: bodyMax,
@@ -256,10 +257,10 @@ func route[I, O any](a *API, doc huma.API, method, path, id, summary string, sta
 		}
 		return nil, humaError(err)
 	})
-	delete(op.Responses, strconv.Itoa(http.StatusUnprocessableEntity)) // huma adds it; documentOf makes it a 400
+	delete(op.Responses, strconv.Itoa(http.StatusUnprocessableEntity)) // huma adds 422, but documentOf maps it to 400
 }
 
-// body is an answer with one.
+// body wraps a response body for huma.
 type body[T any] struct{ Body T }
 
 func respond[T any](v T) *body[T] { return &body[T]{Body: v} }

@@ -14,16 +14,16 @@ import (
 )
 
 type pageIn struct {
-	After string `query:"after" doc:"next of the page before"`
+	After string `query:"after" doc:"pagination cursor: the next field of the previous page"`
 	Limit int    `query:"limit" minimum:"1" maximum:"200" default:"50"`
 }
 
 type channelsIn struct {
-	After string `query:"after" doc:"next of the page before"`
+	After string `query:"after" doc:"pagination cursor: the next field of the previous page"`
 	Limit int    `query:"limit" minimum:"1" maximum:"1000" default:"50"`
-	All   bool   `query:"all" doc:"for admins: private ones, too, that they are not in"`
-	Mine  bool   `query:"mine" doc:"only those that the caller is in"`
-	Query string `query:"q" maxLength:"80" doc:"only those whose names have this in them"`
+	All   bool   `query:"all" doc:"admins only: include private channels that the caller is not a member of"`
+	Mine  bool   `query:"mine" doc:"return only channels that the caller is a member of"`
+	Query string `query:"q" maxLength:"80" doc:"return only channels whose name contains this text"`
 }
 
 type channelIn struct {
@@ -35,9 +35,9 @@ type createChannelIn struct {
 }
 
 func (a *API) registerChannels(doc huma.API) {
-	route(a, doc, http.MethodGet, "/api/v1/channels", "list-channels", "Channels that the caller may see", http.StatusOK, 0, a.listChannels)
+	route(a, doc, http.MethodGet, "/api/v1/channels", "list-channels", "List the channels visible to the caller", http.StatusOK, 0, a.listChannels)
 	route(a, doc, http.MethodPost, "/api/v1/channels", "create-channel", "Create a channel and join it", http.StatusCreated, chat.BodyBytesMax, a.createChannel)
-	route(a, doc, http.MethodGet, "/api/v1/channels/{channel_id}", "get-channel", "One channel", http.StatusOK, 0, a.getChannel)
+	route(a, doc, http.MethodGet, "/api/v1/channels/{channel_id}", "get-channel", "Get a channel", http.StatusOK, 0, a.getChannel)
 }
 
 func (a *API) listChannels(ctx context.Context, in *channelsIn) (*body[chat.ChannelPage], error) {
@@ -77,7 +77,7 @@ func (a *API) getChannel(ctx context.Context, in *channelIn) (*body[chat.Channel
 func (a *API) createChannel(ctx context.Context, in *createChannelIn) (*body[chat.Channel], error) {
 	c := callerOf(ctx)
 	if c.User == "" {
-		return nil, problem.New(problem.Denied, "the token names no user to create as")
+		return nil, problem.New(problem.Denied, "cannot create a channel with a service token; use a user's token")
 	}
 	row, err := newChannel(in.Body.Name, in.Body.Topic, in.Body.Private, c.User, a.now().UnixMicro())
 	if err != nil {
@@ -94,8 +94,8 @@ func (a *API) createChannel(ctx context.Context, in *createChannelIn) (*body[cha
 	return respond(ch), nil
 }
 
-// newChannel is the row of a channel to be created; its number is the
-// directory's to give.
+// newChannel validates and returns the row for a new channel. The directory assigns the channel
+// number.
 func newChannel(name, topic string, private bool, by topology.UserID, ts int64) (directory.Channel, error) {
 	if err := chat.CheckChannelName(name); err != nil {
 		return directory.Channel{}, err
@@ -108,7 +108,7 @@ func newChannel(name, topic string, private bool, by topology.UserID, ts int64) 
 	}, nil
 }
 
-// readableChannel is the channel's row if the caller may know of it and read it.
+// readableChannel returns the channel if the caller is authorized to read it.
 func (a *API) readableChannel(ctx context.Context, c caller, ch topology.ChannelID) (directory.Channel, error) {
 	row, err := directory.Readable(ctx, a.directory, c.Place, c.User, false, ch)
 	if !c.Admin || !problem.Is(err, problem.NotFound) {

@@ -9,7 +9,7 @@ import (
 	"parley/internal/topology"
 )
 
-// parseTime reads a day, as UTC has it, or a time.
+// parseTime parses a UTC date or an RFC 3339 time.
 func parseTime(s string) (time.Time, bool) {
 	for _, layout := range []string{time.DateOnly, time.RFC3339Nano} {
 		if t, err := time.Parse(layout, s); err == nil {
@@ -19,8 +19,8 @@ func parseTime(s string) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// lastBefore is the newest top-level message that is older than a time; 0 = none is. Times rise with
-// numbers, so that a channel of a million messages takes twenty looks.
+// lastBefore returns the seq of the newest top-level message older than at, or 0 if there is none.
+// Timestamps increase with seq, so a binary search over a million messages takes 20 reads.
 func (a *API) lastBefore(ctx context.Context, ref topology.ChannelRef, at time.Time) (topology.Seq, error) {
 	heads, err := a.channels.Heads(ctx, []topology.ChannelRef{ref})
 	if err != nil {
@@ -34,7 +34,7 @@ func (a *API) lastBefore(ctx context.Context, ref topology.ChannelRef, at time.T
 			return 0, err
 		}
 		if len(ms) == 0 {
-			return 0, problem.New(problem.Unavailable, "the channel's history is behind; try again")
+			return 0, problem.New(problem.Unavailable, "the channel's history is not up to date yet; try again")
 		}
 		if ms[0].TS < at.UnixMicro() {
 			older = middle

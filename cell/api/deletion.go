@@ -11,16 +11,16 @@ import (
 
 type deleteChannelIn struct {
 	Channel topology.ChannelID `path:"channel_id"`
-	AtRev   topology.Rev       `query:"at_rev" doc:"delete it only if it is at this rev; another one is a conflict"`
+	AtRev   topology.Rev       `query:"at_rev" doc:"delete the channel only if it is at this revision; a mismatch returns a conflict"`
 }
 
 func (a *API) registerDeletion(doc huma.API) {
-	route(a, doc, http.MethodDelete, "/api/v1/admin/channels/{channel_id}", "admin-delete-channel", "Delete a channel with all that is stored of it",
+	route(a, doc, http.MethodDelete, "/api/v1/admin/channels/{channel_id}", "admin-delete-channel", "Delete a channel and all its data",
 		http.StatusNoContent, 0, a.deleteChannel)
 }
 
-// deleteChannel answers when the channel is there for nobody. What is stored of it goes
-// afterwards. The same again is no error as long as something of it is left.
+// deleteChannel returns once the channel is inaccessible. Its data is purged asynchronously, and
+// repeating the request succeeds until the purge is complete.
 func (a *API) deleteChannel(ctx context.Context, in *deleteChannelIn) (*struct{}, error) {
 	c, err := requireAdmin(ctx)
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// documentEdge adds to the document what the edge answers itself, so that users
-// find the whole API in one place.
+// documentEdge adds the endpoints that the edge handles itself to the OpenAPI document, so that one
+// document covers the whole API.
 func documentEdge(doc huma.API) {
 	spec := doc.OpenAPI()
 	add := func(method, path, id, summary string, status string, in, body any) *huma.Operation {
@@ -25,7 +25,7 @@ func documentEdge(doc huma.API) {
 			}},
 		}
 		if in != nil {
-			op.Security = []map[string][]string{} // the link is what lets in
+			op.Security = []map[string][]string{} // the sign-in link is the credential
 			op.RequestBody = &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{
 				"application/json": {Schema: spec.Components.Schemas.Schema(reflect.TypeOf(in), true, "")},
 			}}
@@ -33,27 +33,27 @@ func documentEdge(doc huma.API) {
 		spec.AddOperation(op)
 		return op
 	}
-	add(http.MethodPost, "/api/v1/tickets", "create-ticket", "A one-time ticket for /connect, good for 30 s", "201", nil, chat.TicketResponse{})
-	add(http.MethodGet, "/api/v1/edges", "list-edges", "The edges, to probe and to know the next", "200", nil, chat.EdgesResponse{}).Security = []map[string][]string{} // for everybody
-	add(http.MethodPost, "/api/v1/links/look", "look-at-link", "For whom a link is; that doesn't use it up", "200", chat.LinkLookRequest{}, chat.LinkLook{})
-	add(http.MethodPost, "/api/v1/sessions", "create-session", "Use a link up: sets a cookie for this person in this browser", "201", chat.SessionRequest{}, chat.Session{})
+	add(http.MethodPost, "/api/v1/tickets", "create-ticket", "Create a single-use ticket for /connect, valid for 30 s", "201", nil, chat.TicketResponse{})
+	add(http.MethodGet, "/api/v1/edges", "list-edges", "List edges, for latency probing and failover", "200", nil, chat.EdgesResponse{}).Security = []map[string][]string{} // no authentication required
+	add(http.MethodPost, "/api/v1/links/look", "look-at-link", "Preview a sign-in link without redeeming it", "200", chat.LinkLookRequest{}, chat.LinkLook{})
+	add(http.MethodPost, "/api/v1/sessions", "create-session", "Redeem a sign-in link and set a session cookie", "201", chat.SessionRequest{}, chat.Session{})
 	documentSocket(spec)
 	spec.Components.SecuritySchemes = map[string]*huma.SecurityScheme{
 		"token":   {Type: "http", Scheme: "bearer", BearerFormat: "JWT"},
-		"session": {Type: "apiKey", In: "header", Name: cellapi.HeaderSession, Description: "the id of a session whose cookie comes along"},
+		"session": {Type: "apiKey", In: "header", Name: cellapi.HeaderSession, Description: "ID of a session whose cookie is sent with the request"},
 	}
 	spec.Security = []map[string][]string{{"token": {}}, {"session": {}}}
 }
 
-// documentSocket describes /connect by what it carries. OpenAPI has no words for sockets: the events
-// that a client gets are the answer's content, the frames that it sends an extension.
+// documentSocket documents /connect. OpenAPI cannot describe WebSockets, so server events are
+// modeled as the response content and client frames as an extension.
 func documentSocket(spec *huma.OpenAPI) {
 	schemas := spec.Components.Schemas
 	events := &huma.Schema{Discriminator: &huma.Discriminator{PropertyName: "type", Mapping: map[string]string{}}}
 	for name, event := range chat.Events() {
 		s := schemas.Schema(reflect.TypeOf(event), true, "")
 		schemas.SchemaFromRef(s.Ref).Properties["type"].Enum = []any{name}
-		if name == chat.TypeAck { // only that of a post has the rest
+		if name == chat.TypeAck { // the other fields appear only in the ack of a post
 			schemas.SchemaFromRef(s.Ref).Required = []string{"type", "id"}
 		}
 		events.OneOf = append(events.OneOf, s)
@@ -65,13 +65,13 @@ func documentSocket(spec *huma.OpenAPI) {
 	}
 	spec.AddOperation(&huma.Operation{
 		OperationID: "connect", Method: http.MethodGet, Path: "/connect", Summary: "Open a WebSocket: each text frame is one JSON object",
-		Description: "docs/protocol.md says in which order events come, and what a client has to do to miss nothing.",
+		Description: "See docs/api/protocol.md for event ordering and how to resume without missing events.",
 		Parameters: []*huma.Param{
-			text("ticket", "from create-ticket, in the place of a token"), text("token", "in the place of the header Authorization"),
-			text("resume", "1: the client's first frame is a resume with its cursors"),
+			text("ticket", "ticket from create-ticket, used instead of a token"), text("token", "token, used instead of the Authorization header"),
+			text("resume", "set to 1 if the client's first frame will be a resume frame with its cursors"),
 		},
 		Responses: map[string]*huma.Response{"101": {
-			Description: "The events that the client gets", Content: map[string]*huma.MediaType{"application/json": {Schema: events}},
+			Description: "Events sent to the client", Content: map[string]*huma.MediaType{"application/json": {Schema: events}},
 		}},
 		Extensions: map[string]any{"x-client-frame": schemas.Schema(reflect.TypeFor[chat.ClientFrame](), true, "")},
 	})

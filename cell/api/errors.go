@@ -12,11 +12,11 @@ import (
 	"parley/internal/problem"
 )
 
-// configureHuma makes huma's own errors (a body that is no JSON, a number that
-// is none) problem documents of ours. huma offers a package variable for this;
-// every cell of a process sets it to the same function.
-var configureHuma = sync.OnceFunc(func() { //nolint:gochecknoglobals // once per process, see above
-	huma.DefaultArrayNullable = false // no answer has null for a list, and none is taken but where the type says it
+// configureHuma makes huma report its own errors, such as invalid JSON or a malformed number, as
+// problem documents. huma is configured through package variables, which all cells in a process
+// share.
+var configureHuma = sync.OnceFunc(func() { //nolint:gochecknoglobals // huma's configuration is process-wide
+	huma.DefaultArrayNullable = false // arrays are never null unless the field is tagged nullable
 	huma.NewError = func(status int, msg string, errs ...error) huma.StatusError {
 		return documentOf(status, msg, errs)
 	}
@@ -47,7 +47,7 @@ func documentOf(status int, msg string, errs []error) *problem.Document {
 	return &d
 }
 
-// fieldOf turns huma's "body.text" or "query.limit" into the field's own name.
+// fieldOf extracts the field name from a huma location such as "body.text" or "query.limit".
 func fieldOf(location string) string {
 	_, field, ok := strings.Cut(location, ".")
 	if !ok {
@@ -56,7 +56,7 @@ func fieldOf(location string) string {
 	return field
 }
 
-// missingField is the name of the field that huma says is not there.
+// missingField extracts the field name from huma's error for a missing required property.
 func missingField(message string) (string, bool) {
 	name, ok := strings.CutPrefix(message, "expected required property ")
 	if !ok {
@@ -65,7 +65,7 @@ func missingField(message string) (string, bool) {
 	return strings.CutSuffix(name, " to be present")
 }
 
-// rewordRequestError is huma's word about a whole request, as ours read.
+// rewordRequestError rewrites huma's request-level error in this API's wording.
 func rewordRequestError(msg string) string {
 	if msg == "request body is required" {
 		return "the body is missing: send a JSON object"
@@ -73,20 +73,21 @@ func rewordRequestError(msg string) string {
 	return msg
 }
 
-// rewordFieldError turns what huma found into what is to be done. What it does not know stays.
+// rewordFieldError rewrites a huma validation message as an instruction to the caller. Unrecognized
+// messages are returned unchanged.
 func rewordFieldError(msg string) string {
-	for _, r := range [][2]string{ // the first that fits
-		{"unexpected property", "is not known here; leave it out"},
+	for _, r := range [][2]string{ // the first matching prefix wins
+		{"unexpected property", "is not a known field; remove it"},
 		{"required query parameter is missing", "is missing"},
 		{"invalid integer", "must be a whole number"},
 		{"expected integer", "must be a whole number"},
-		{"expected string to be RFC 3339 date-time", "must be a time as in RFC 3339, such as 2026-03-01T12:00:00Z"},
+		{"expected string to be RFC 3339 date-time", "must be an RFC 3339 time, such as 2026-03-01T12:00:00Z"},
 		{"expected value to be one of ", "must be one of "},
 		{"expected number ", "must be "},
 		{"expected length >= 1", "must not be empty"},
 		{"expected array length >= 1", "must not be empty"},
-		{"expected length <= ", "is too long: the most characters are "},
-		{"expected array length <= ", "has too many: the most are "},
+		{"expected length <= ", "has too many characters; the maximum is "},
+		{"expected array length <= ", "has too many items; the maximum is "},
 		{"expected array", "must be a list"},
 		{"expected object", "must be a JSON object"},
 		{"expected ", "must be a "},
@@ -98,7 +99,7 @@ func rewordFieldError(msg string) string {
 	return msg
 }
 
-// humaError is err as huma writes it.
+// humaError converts err to a problem document, with any headers, for huma to write.
 func humaError(err error) error {
 	d := problem.DocumentOf(err)
 	if h := problem.Headers(err); len(h) > 0 {

@@ -10,8 +10,8 @@ import (
 	"parley/internal/jsontext"
 )
 
-// jsonOnly is the one body format. A message must not change silently, so what
-// encoding/json would change is refused.
+// jsonOnly returns JSON as the only body format. It rejects input that encoding/json would silently
+// alter, so that messages are stored exactly as sent.
 func jsonOnly() map[string]huma.Format {
 	f := huma.Format{
 		Marshal: func(w io.Writer, v any) error {

@@ -11,24 +11,26 @@ import (
 	"parley/internal/topology"
 )
 
-// guardedWriter looks at the workspace's row again before an answer begins. Who only reads, or moves
-// a read mark, must not be answered by a cell that has lost the workspace meanwhile: what was
-// read may not be true any more, and the mark may have come after the marks were copied. And
-// who was refused since the workspace is moving is told where it is, once that is decided.
+// guardedWriter rechecks that this cell still owns the workspace before the response starts. A read
+// or a read position update must not succeed if the workspace moved during the request: the data
+// may be stale, or the update may have arrived after read positions were copied. If the request was
+// rejected because of a move, guardedWriter waits for the outcome and adds the owning cell to the
+// response headers.
 type guardedWriter struct {
 	http.ResponseWriter
 
 	a       *API
-	ctx     context.Context //nolint:containedctx // the request's
+	ctx     context.Context //nolint:containedctx // the writer lives for one request
 	place   topology.Place
 	epoch   topology.Epoch
 	recheck bool
 
 	wroteHeader bool
-	replaced    bool // the client got another answer: what comes is dropped
+	replaced    bool // an error was sent instead, so further writes are discarded
 }
 
-// needsRecheck reports whether a request changes nothing that was not done if it is refused now.
+// needsRecheck reports whether r is a read or a read position update, which can safely be rejected
+// after its handler has run.
 func needsRecheck(r *http.Request) bool {
 	return r.Method == http.MethodGet || r.Method == http.MethodHead || strings.HasSuffix(r.URL.Path, "/mark_read")
 }
@@ -60,8 +62,9 @@ func (g *guardedWriter) WriteHeader(status int) {
 	g.ResponseWriter.WriteHeader(status)
 }
 
-// stillServing reports whether the workspace is served as it was when the request came: if it was
-// fenced in between, nobody else has taken anything.
+// stillServing reports whether this cell still serves the workspace at the request's epoch and
+// generation. If so, no other cell has accepted writes, even if the workspace was fenced in the
+// meantime.
 func (g *guardedWriter) stillServing(row directory.Workspace) bool {
 	return row.Serves(g.epoch) && row.Place() == g.place
 }
@@ -77,5 +80,5 @@ func (g *guardedWriter) Write(b []byte) (int, error) {
 	return g.ResponseWriter.Write(b)
 }
 
-// Unwrap gives http.ResponseController the writer beneath.
+// Unwrap returns the underlying writer for http.ResponseController.
 func (g *guardedWriter) Unwrap() http.ResponseWriter { return g.ResponseWriter }

@@ -17,26 +17,26 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// caller is who asks, as the edge vouches for it, and where its workspace is.
+// caller is the identity that the edge authenticated, with its workspace and generation.
 type caller struct {
 	Place topology.Place
-	User  topology.UserID // "" for a tool with an admin token
+	User  topology.UserID // empty for a service token
 	Admin bool
-	Reads bool   // an admin's token of before there were looks reads everything
-	Trace string // as the edge names it
-	// Session is the sign-in, as the API calls it a session, by which the caller is known; "" = a token.
+	Reads bool   // a legacy admin token that predates audited access and can read every channel
+	Trace string // trace context from the edge
+	// Session is the ID of the caller's sign-in session, or empty if the caller used a token.
 	Session string
 }
 
 type callerKey struct{}
 
 func callerOf(ctx context.Context) caller {
-	c, _ := ctx.Value(callerKey{}).(caller) // identify ran before every handler
+	c, _ := ctx.Value(callerKey{}).(caller) // identify sets it before any handler runs
 	return c
 }
 
-// identify checks that the peer is an edge, that this cell is open for the
-// workspace at the epoch the edge routed by, and that the user is one of it.
+// identify is middleware that checks that the peer is an edge, that this cell serves the workspace
+// at the epoch of the edge's route, and that the user belongs to the workspace.
 func (a *API) identify(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c, epoch, err := a.resolveCaller(w, r)
@@ -58,7 +58,7 @@ func (a *API) resolveCaller(w http.ResponseWriter, r *http.Request) (caller, top
 	return c, epoch, err
 }
 
-// servedWorkspace is the workspace that an edge asks about, if it is served here at the edge's epoch.
+// servedWorkspace returns the request's workspace if this cell serves it at the edge's epoch.
 func (a *API) servedWorkspace(w http.ResponseWriter, r *http.Request) (directory.Workspace, topology.Epoch, error) {
 	if err := requireRole(r, pki.RoleEdge); err != nil {
 		return directory.Workspace{}, 0, err
@@ -83,9 +83,9 @@ func (a *API) servedWorkspace(w http.ResponseWriter, r *http.Request) (directory
 	return row, epoch, nil
 }
 
-// setOwnerHeaders tells the edge which cell has the workspace, and since which epoch.
+// setOwnerHeaders reports the workspace's owning cell and epoch to the edge.
 func (a *API) setOwnerHeaders(h http.Header, row directory.Workspace) {
-	if row.State == directory.StateDeleted { // its epoch is no route to here
+	if row.State == directory.StateDeleted { // the edge must not learn a route from the deletion epoch
 		row = directory.Workspace{}
 	}
 	h.Set(cellapi.HeaderEpoch, strconv.FormatUint(uint64(row.Epoch), 10))
@@ -96,7 +96,8 @@ func errMoved() error {
 	return problem.New(problem.Moved, "this cell does not serve the workspace at that epoch")
 }
 
-// checkIdentity is who asks of a workspace that is served here.
+// checkIdentity builds the caller from the request headers and checks that its credential has not
+// been revoked.
 func (a *API) checkIdentity(r *http.Request, row directory.Workspace) (caller, error) {
 	c := caller{
 		Place: row.Place(),
@@ -105,11 +106,11 @@ func (a *API) checkIdentity(r *http.Request, row directory.Workspace) (caller, e
 	}
 	c.Trace = r.Header.Get(tracing.Header)
 	c.Reads = c.Admin && r.Header.Get(cellapi.HeaderPlain) == ""
-	us, _ := strconv.ParseInt(r.Header.Get(cellapi.HeaderIssued), 10, 64) // 0: nobody who was ever signed out comes in
+	us, _ := strconv.ParseInt(r.Header.Get(cellapi.HeaderIssued), 10, 64) // 0 on error, which rejects any caller that has ever been signed out
 	issued := time.UnixMicro(us)
 	if c.User == "" {
 		if !c.Admin {
-			return caller{}, problem.New(problem.Unauthentic, "the token names no user")
+			return caller{}, problem.New(problem.Unauthentic, "the token does not identify a user")
 		}
 		return c, row.AdmitsTool(issued)
 	}
@@ -123,17 +124,17 @@ func (a *API) checkIdentity(r *http.Request, row directory.Workspace) (caller, e
 	return c, user.AdmitsSignIn(c.Session, issued)
 }
 
-// requireRole refuses a peer whose certificate is not of one of the roles.
+// requireRole returns an error unless the peer's certificate has one of the given roles.
 func requireRole(r *http.Request, roles ...pki.Role) error {
 	if r.TLS == nil {
-		return problem.New(problem.Unauthentic, "a client certificate is needed")
+		return problem.New(problem.Unauthentic, "a client certificate is required")
 	}
 	id, err := pki.PeerIdentity(*r.TLS)
 	if err != nil {
-		return problem.Wrap(err, problem.Unauthentic, "the client certificate names no Parley role")
+		return problem.Wrap(err, problem.Unauthentic, "the client certificate does not contain a Parley role")
 	}
 	if slices.Contains(roles, id.Role) {
 		return nil
 	}
-	return problem.New(problem.Denied, "role %s may not ask this", id.Role)
+	return problem.New(problem.Denied, "role %s is not allowed to call this endpoint", id.Role)
 }

@@ -15,10 +15,10 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// internalBodyBytesMax bounds the body of an order: it holds a few short names.
+// internalBodyBytesMax limits the body of an internal request, which holds only a few short names.
 const internalBodyBytesMax = 16 << 10
 
-// registerInternal adds what only our own roles may ask.
+// registerInternal registers the endpoints that only Parley's own processes may call.
 func (a *API) registerInternal(mux *http.ServeMux) {
 	mux.HandleFunc("PUT "+cellapi.PathWorkspaces+"/{id}", a.putWorkspace)
 	mux.HandleFunc("GET "+cellapi.PathWorkspaces, a.listWorkspaces)
@@ -35,7 +35,7 @@ func (a *API) listKeys(w http.ResponseWriter, r *http.Request) {
 		keys = append(keys, cellapi.Key{KID: k.KID, Public: k.Public, NotBefore: k.NotBefore, NotAfter: k.NotAfter, Signer: k.Signer, Signature: k.Signature})
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(keys) // the peer may be gone; nothing to do about it
+	_ = json.NewEncoder(w).Encode(keys) // fails only if the peer has disconnected
 }
 
 func (a *API) putWorkspace(w http.ResponseWriter, r *http.Request) {
@@ -64,18 +64,19 @@ func (a *API) putWorkspace(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// decodeStrict reads an order, and refuses one that it only half understands.
+// decodeStrict decodes the JSON body of an internal request, rejecting unknown fields and trailing
+// data.
 func decodeStrict(w http.ResponseWriter, r *http.Request, o any) error {
 	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, internalBodyBytesMax))
 	d.DisallowUnknownFields()
 	err := d.Decode(o)
 	if err == nil {
 		if _, more := d.Token(); !errors.Is(more, io.EOF) {
-			err = errors.New("something follows it")
+			err = errors.New("unexpected data after the JSON value")
 		}
 	}
 	if err != nil {
-		return problem.Wrap(err, problem.Invalid, "the body is not a workspace order: %v", err)
+		return problem.Wrap(err, problem.Invalid, "invalid request body: %v", err)
 	}
 	return nil
 }
@@ -97,7 +98,7 @@ func (a *API) applyMoveStep(w http.ResponseWriter, r *http.Request, moves Moves)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(state) // the peer may be gone; nothing to do about it
+	_ = json.NewEncoder(w).Encode(state) // fails only if the peer has disconnected
 }
 
 func (a *API) listWorkspaces(w http.ResponseWriter, r *http.Request) {
@@ -114,8 +115,8 @@ func (a *API) listWorkspaces(w http.ResponseWriter, r *http.Request) {
 		}
 		limit = n
 	}
-	// A page has the limit unless it is the last: edges go by that, and rows of deleted
-	// workspaces stay.
+	// Edges treat a short page as the last one. Deleted workspaces keep their rows and are filtered
+	// out here, so keep reading until the page is full.
 	out := make([]cellapi.Route, 0, limit)
 	after := topology.WorkspaceID(r.URL.Query().Get("after"))
 	for more := true; more && len(out) < limit; {
@@ -132,5 +133,5 @@ func (a *API) listWorkspaces(w http.ResponseWriter, r *http.Request) {
 		more = len(rows) == limit
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(out) // the peer may be gone; nothing to do about it
+	_ = json.NewEncoder(w).Encode(out) // fails only if the peer has disconnected
 }

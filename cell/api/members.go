@@ -14,7 +14,7 @@ import (
 
 type membersIn struct {
 	Channel topology.ChannelID `path:"channel_id"`
-	After   topology.UserID    `query:"after" doc:"next of the page before"`
+	After   topology.UserID    `query:"after" doc:"pagination cursor: the next field of the previous page"`
 	Limit   int                `query:"limit" minimum:"1" maximum:"1000" default:"200"`
 }
 
@@ -32,35 +32,35 @@ func (a *API) registerMembers(doc huma.API) {
 	const base = "/api/v1/channels/{channel_id}"
 	route(a, doc, http.MethodPost, base+"/join", "join-channel", "Join a public channel", http.StatusOK, chat.BodyBytesMax, a.join)
 	route(a, doc, http.MethodPost, base+"/leave", "leave-channel", "Leave a channel", http.StatusOK, chat.BodyBytesMax, a.leave)
-	route(a, doc, http.MethodGet, base+"/members", "list-members", "Who is in a channel", http.StatusOK, 0, a.listMembers)
-	route(a, doc, http.MethodPost, base+"/members", "add-members", "Add people to a channel", http.StatusOK, chat.BodyBytesMax, a.addMembers)
-	route(a, doc, http.MethodDelete, base+"/members/{user_id}", "remove-member", "Take somebody out of a channel", http.StatusOK, 0, a.removeMember)
+	route(a, doc, http.MethodGet, base+"/members", "list-members", "List a channel's members", http.StatusOK, 0, a.listMembers)
+	route(a, doc, http.MethodPost, base+"/members", "add-members", "Add users to a channel", http.StatusOK, chat.BodyBytesMax, a.addMembers)
+	route(a, doc, http.MethodDelete, base+"/members/{user_id}", "remove-member", "Remove a user from a channel", http.StatusOK, 0, a.removeMember)
 }
 
 func (a *API) join(ctx context.Context, in *channelIn) (*body[chat.MembershipResponse], error) {
 	c := callerOf(ctx)
 	if c.User == "" {
-		return nil, problem.New(problem.Denied, "the token names no user to join as")
+		return nil, problem.New(problem.Denied, "cannot join a channel with a service token; use a user's token")
 	}
 	row, err := a.channelForMembership(ctx, c, in.Channel)
 	if err != nil {
 		return nil, err
 	}
 	if row.Private && !c.Admin {
-		return nil, problem.New(problem.Denied, "a private channel is joined by being added")
+		return nil, problem.New(problem.Denied, "cannot join a private channel; ask a member to add you")
 	}
 	return a.add(ctx, c, in.Channel, []topology.UserID{c.User})
 }
 
 type leaveIn struct {
 	Channel topology.ChannelID `path:"channel_id"`
-	Last    bool               `query:"last" doc:"leave also as the last of a private channel, which only an admin can open again"`
+	Last    bool               `query:"last" doc:"leave even if the caller is the last member of a private channel; only an admin can then restore access"`
 }
 
 func (a *API) leave(ctx context.Context, in *leaveIn) (*body[chat.MembershipResponse], error) {
 	c := callerOf(ctx)
 	if c.User == "" {
-		return nil, problem.New(problem.Denied, "the token names no user to leave as")
+		return nil, problem.New(problem.Denied, "cannot leave a channel with a service token; use a user's token")
 	}
 	if !in.Last {
 		if err := a.checkNotLastMember(ctx, c, in.Channel); err != nil {
@@ -73,7 +73,7 @@ func (a *API) leave(ctx context.Context, in *leaveIn) (*body[chat.MembershipResp
 func (a *API) addMembers(ctx context.Context, in *addMembersIn) (*body[chat.MembershipResponse], error) {
 	c := callerOf(ctx)
 	if n := len(in.Body.UserIDs); n < 1 || n > chat.BulkMax {
-		return nil, problem.Field("user_ids", "must name 1 to %d users", chat.BulkMax)
+		return nil, problem.Field("user_ids", "must contain 1 to %d users", chat.BulkMax)
 	}
 	if err := a.checkCanManage(ctx, c, in.Channel); err != nil {
 		return nil, err
@@ -88,14 +88,14 @@ func (a *API) removeMember(ctx context.Context, in *removeMemberIn) (*body[chat.
 			return nil, err
 		}
 		if row, err := a.directory.Channel(ctx, c.Place, in.Channel); err == nil && row.Private && row.CreatedBy == in.User && !c.Admin {
-			return nil, problem.New(problem.Denied, "who made the channel can be taken out only by an admin")
+			return nil, problem.New(problem.Denied, "only an admin can remove the creator of a private channel")
 		}
 	}
 	return a.remove(ctx, c, in.Channel, in.User)
 }
 
-// channelForMembership is the row of a channel whose members the caller may know. Admins manage those of private
-// channels, too: the channel tells its members of each change.
+// channelForMembership returns the channel if the caller may see its members. Admins can manage the
+// members of any private channel, since every change is announced in the channel.
 func (a *API) channelForMembership(ctx context.Context, c caller, ch topology.ChannelID) (directory.Channel, error) {
 	if !c.Admin {
 		return a.readableChannel(ctx, c, ch)
@@ -107,7 +107,7 @@ func (a *API) channelForMembership(ctx context.Context, c caller, ch topology.Ch
 	return row, err
 }
 
-// checkNotLastMember refuses to leave a private channel that would be nobody's.
+// checkNotLastMember returns an error if the caller is the only member of a private channel.
 func (a *API) checkNotLastMember(ctx context.Context, c caller, ch topology.ChannelID) error {
 	row, err := a.channelForMembership(ctx, c, ch)
 	if err != nil || !row.Private {
@@ -115,12 +115,12 @@ func (a *API) checkNotLastMember(ctx context.Context, c caller, ch topology.Chan
 	}
 	us, err := a.directory.Members(ctx, c.Place, ch, "", 2)
 	if err == nil && len(us) == 1 && us[0] == c.User {
-		err = problem.New(problem.Conflict, "you are the last in this private channel: nobody could come back to it but by an admin; add somebody, or leave with last=true")
+		err = problem.New(problem.Conflict, "you are the last member of this private channel, and only an admin could restore access to it; add another member, or leave with last=true")
 	}
 	return err
 }
 
-// checkCanManage lets members (and admins) add and remove others, as Slack does by
+// checkCanManage allows channel members and admins to add and remove other users, as Slack does by
 // default.
 func (a *API) checkCanManage(ctx context.Context, c caller, ch topology.ChannelID) error {
 	if _, err := a.channelForMembership(ctx, c, ch); err != nil || c.Admin {

@@ -17,21 +17,21 @@ import (
 
 type postIn struct {
 	Channel topology.ChannelID `path:"channel_id"`
-	Key     string             `header:"Idempotency-Key" doc:"the same as client_msg_id"`
+	Key     string             `header:"Idempotency-Key" doc:"idempotency key; equivalent to client_msg_id"`
 	Body    chat.PostRequest
 }
 
 type historyIn struct {
 	Channel topology.ChannelID `path:"channel_id"`
-	Before  topology.MessageID `query:"before" doc:"messages older than this one, or than a day or time, newest first"`
-	After   topology.MessageID `query:"after" doc:"messages newer than this one, or from a day or time on, oldest first; 0 = from the first"`
+	Before  topology.MessageID `query:"before" doc:"return messages older than this message ID, date or time, newest first"`
+	After   topology.MessageID `query:"after" doc:"return messages after this message ID, or starting at this date or time, oldest first; 0 starts at the first message"`
 	Limit   int                `query:"limit" minimum:"1" maximum:"200" default:"50"`
 }
 
 type repliesIn struct {
 	Channel topology.ChannelID `path:"channel_id"`
 	Message topology.MessageID `path:"message_id"`
-	After   topology.MessageID `query:"after" doc:"replies newer than this one"`
+	After   topology.MessageID `query:"after" doc:"return replies after this message ID"`
 	Limit   int                `query:"limit" minimum:"1" maximum:"200" default:"50"`
 }
 
@@ -43,17 +43,17 @@ type markReadIn struct {
 func (a *API) registerMessages(doc huma.API) {
 	const base = "/api/v1/channels/{channel_id}"
 	route(a, doc, http.MethodPost, base+"/messages", "post-message", "Post a message or a reply", http.StatusCreated, chat.BodyBytesMax, a.post)
-	route(a, doc, http.MethodGet, base+"/messages", "list-messages", "Page through a channel's top-level messages", http.StatusOK, 0, a.history)
-	route(a, doc, http.MethodGet, base+"/messages/{message_id}", "get-message", "One top-level message", http.StatusOK, 0, a.message)
-	route(a, doc, http.MethodGet, base+"/messages/{message_id}/replies", "list-replies", "Page through a thread, oldest first", http.StatusOK, 0, a.replies)
-	route(a, doc, http.MethodPost, base+"/mark_read", "mark-read", "Move the read mark forward", http.StatusOK, chat.BodyBytesMax, a.markRead)
-	route(a, doc, http.MethodGet, "/api/v1/unread", "list-unread", "Unread and mention counts of all of the caller's channels", http.StatusOK, 0, a.listUnread)
+	route(a, doc, http.MethodGet, base+"/messages", "list-messages", "List a channel's top-level messages", http.StatusOK, 0, a.history)
+	route(a, doc, http.MethodGet, base+"/messages/{message_id}", "get-message", "Get a top-level message", http.StatusOK, 0, a.message)
+	route(a, doc, http.MethodGet, base+"/messages/{message_id}/replies", "list-replies", "List the replies in a thread, oldest first", http.StatusOK, 0, a.replies)
+	route(a, doc, http.MethodPost, base+"/mark_read", "mark-read", "Advance the caller's read position in a channel", http.StatusOK, chat.BodyBytesMax, a.markRead)
+	route(a, doc, http.MethodGet, "/api/v1/unread", "list-unread", "List unread and mention counts for the caller's channels", http.StatusOK, 0, a.listUnread)
 }
 
 func (a *API) post(ctx context.Context, in *postIn) (*body[chat.Posted], error) {
 	c := callerOf(ctx)
 	if c.User == "" {
-		return nil, problem.New(problem.Denied, "the token names no user to post as")
+		return nil, problem.New(problem.Denied, "cannot post with a service token; use a user's token")
 	}
 	if in.Body.ClientMsgID != "" && in.Key != "" && in.Body.ClientMsgID != in.Key {
 		return nil, problem.Field("client_msg_id", "differs from the Idempotency-Key header; send one of them")
@@ -100,7 +100,7 @@ func (a *API) history(ctx context.Context, in *historyIn) (*body[chat.MessagePag
 	if err != nil {
 		return nil, err
 	}
-	if q.Before == 1 { // nothing is older than the first; 0 would mean the newest
+	if q.Before == 1 { // nothing precedes the first message, and 0 would select the newest
 		return respond(chat.MessagePage{Messages: []chat.Message{}}), nil
 	}
 	ms, err := a.channels.Page(ctx, ref, q)
@@ -110,7 +110,8 @@ func (a *API) history(ctx context.Context, in *historyIn) (*body[chat.MessagePag
 	return respond(messagePage(ref.Channel, ms, in.Limit)), nil
 }
 
-// resolveCursor is the seq that a top-level message id stands for in the channel.
+// resolveCursor converts a before or after parameter (a top-level message ID, date or time) to a
+// seq.
 func (a *API) resolveCursor(ctx context.Context, field string, id topology.MessageID, row directory.Channel, ref topology.ChannelRef) (topology.Seq, error) {
 	if at, ok := parseTime(string(id)); ok {
 		older, err := a.lastBefore(ctx, ref, at)
@@ -128,7 +129,7 @@ func (a *API) resolveCursor(ctx context.Context, field string, id topology.Messa
 		return 0, err
 	}
 	if p.Seq > heads[0].Seq {
-		return 0, problem.Field(field, "names a message that this channel does not have yet")
+		return 0, problem.Field(field, "refers to a message that does not exist in this channel yet")
 	}
 	return p.Seq, nil
 }
@@ -173,8 +174,8 @@ func (a *API) replies(ctx context.Context, in *repliesIn) (*body[chat.MessagePag
 	return respond(messagePage(ref.Channel, ms, in.Limit)), nil
 }
 
-// replyCursor is the number in its thread of the reply that a cursor names: its
-// id holds the rev, and the change at that rev the number.
+// replyCursor returns the seq of a reply within its thread. A reply's ID encodes its rev, not its
+// seq, so the reply has to be looked up.
 func (a *API) replyCursor(ctx context.Context, ref topology.ChannelRef, row directory.Channel, root history.Message, id topology.MessageID) (topology.Seq, error) {
 	bad := problem.Field("after", "must be the message_id of a reply in this thread")
 	p, err := change.ParseID(id)
@@ -182,7 +183,7 @@ func (a *API) replyCursor(ctx context.Context, ref topology.ChannelRef, row dire
 		return 0, bad
 	}
 	lo, hi := topology.Seq(0), topology.Seq(root.ReplyCount)
-	for lo < hi { // replies rise in rev as in number: search for it
+	for lo < hi { // binary search: within a thread, rev increases with seq
 		mid := lo + (hi-lo)/2
 		at, err := a.channels.Thread(ctx, ref, root.ID, mid, 1)
 		if err != nil {
@@ -221,7 +222,7 @@ func (a *API) listUnread(ctx context.Context, _ *struct{}) (*body[chat.UnreadRes
 	return respond(chat.UnreadResponse{Channels: states}), nil
 }
 
-// messagePage cuts the one message that was asked for beyond the limit.
+// messagePage builds a page from up to limit+1 messages. The extra message only sets HasMore.
 func messagePage(ch topology.ChannelID, ms []history.Message, limit int) chat.MessagePage {
 	p := chat.MessagePage{HasMore: len(ms) > limit}
 	ms = ms[:min(len(ms), limit)]

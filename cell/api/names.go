@@ -14,23 +14,24 @@ import (
 )
 
 const (
-	// nameCacheTTL is how long a workspace's names are searched before they are read again: while somebody
-	// types one, each letter asks.
+	// nameCacheTTL is how long a workspace's user names are cached. Autocomplete sends a request
+	// for every keystroke.
 	nameCacheTTL = 30 * time.Second
-	// nameCacheSize bounds the workspaces whose names are in memory: some 4 MB for 18,000 people.
+	// nameCacheSize is the maximum number of cached workspaces. One with 18,000 users takes about 4
+	// MB.
 	nameCacheSize = 16
-	// namesPageSize is how many people are read at once.
+	// namesPageSize is the number of users loaded per directory query.
 	namesPageSize = 10_000
 )
 
-// nameCache are people by the words of their names.
+// nameCache caches each workspace's users for prefix search by name.
 type nameCache struct {
 	mu         sync.Mutex
 	workspaces map[topology.Place]*nameList
 }
 
 type nameList struct {
-	mu       sync.Mutex // held while the names are read
+	mu       sync.Mutex // held during a reload
 	loadedAt time.Time
 	users    []nameEntry
 }
@@ -59,7 +60,8 @@ func (n *nameCache) listFor(p topology.Place) *nameList {
 	return l
 }
 
-// find gives people of whom each word of q begins a word of a name.
+// find returns up to limit users for whom every word in q is a prefix of a word in their name or
+// display name.
 func (n *nameCache) find(ctx context.Context, d People, p topology.Place, q string, limit int, now time.Time) ([]directory.User, error) {
 	l := n.listFor(p)
 	l.mu.Lock()

@@ -20,19 +20,18 @@ type Search interface {
 	Find(ctx context.Context, a finder.Asker, r finder.Request) (finder.Page, error)
 }
 
-// Rebuild makes a workspace's search index again, a step at a time; see package
-// rebuild.
+// Rebuild rebuilds a workspace's search index incrementally; see package rebuild.
 type Rebuild interface {
 	Step(ctx context.Context, p topology.Place, cursor string) (chat.RebuildResponse, error)
 }
 
 type searchIn struct {
-	Q       string             `query:"q" doc:"words (all of them), \"phrases\", -word, from:name, in:channel, before:2026-03-01, after:2026-03"`
-	Channel topology.ChannelID `query:"channel_id" doc:"only in this channel"`
-	Before  string             `query:"before" doc:"only older than this message_id, day or time"`
+	Q       string             `query:"q" doc:"search query: words (all must match), \"phrases\", -word, from:name, in:channel, before:2026-03-01, after:2026-03"`
+	Channel topology.ChannelID `query:"channel_id" doc:"search only this channel"`
+	Before  string             `query:"before" doc:"return only messages older than this message ID, date or time"`
 	Sort    string             `query:"sort" enum:"newest,relevant" default:"newest"`
 	Limit   int                `query:"limit" minimum:"1" maximum:"100" default:"20"`
-	Cursor  string             `query:"cursor" doc:"next_cursor of the page before"`
+	Cursor  string             `query:"cursor" doc:"pagination cursor: the next_cursor field of the previous page"`
 }
 
 type rebuildIn struct {
@@ -43,14 +42,14 @@ func (a *API) registerSearch(doc huma.API) {
 	if a.search == nil {
 		return
 	}
-	route(a, doc, http.MethodGet, "/api/v1/search", "search", "Find messages in the channels that the caller may read", http.StatusOK, 0, a.searchMessages)
-	route(a, doc, http.MethodPost, "/api/v1/admin/search/rebuild", "admin-rebuild-search", "Make the search index again from the messages, a step at a time", http.StatusOK, chat.BodyBytesMax, a.rebuildSearch)
+	route(a, doc, http.MethodGet, "/api/v1/search", "search", "Search messages in the channels that the caller can read", http.StatusOK, 0, a.searchMessages)
+	route(a, doc, http.MethodPost, "/api/v1/admin/search/rebuild", "admin-rebuild-search", "Run the next step of a search index rebuild", http.StatusOK, chat.BodyBytesMax, a.rebuildSearch)
 }
 
 func (a *API) searchMessages(ctx context.Context, in *searchIn) (*body[chat.SearchPage], error) {
 	c := callerOf(ctx)
 	if c.User == "" && !c.Reads {
-		return nil, problem.New(problem.Denied, "the token names no user to search for")
+		return nil, problem.New(problem.Denied, "cannot search with a service token; use a user's token")
 	}
 	r := finder.Request{Text: in.Q, Channel: in.Channel, Before: in.Before, Limit: in.Limit, Cursor: in.Cursor}
 	if in.Sort == "relevant" {
@@ -74,7 +73,7 @@ func (a *API) searchMessages(ctx context.Context, in *searchIn) (*body[chat.Sear
 	return respond(out), nil
 }
 
-// highlights are spans of bytes, counted in characters.
+// highlights converts match spans from byte offsets to character offsets.
 func highlights(text string, spans []search.Span) []chat.Highlight {
 	out := make([]chat.Highlight, 0, min(len(spans), chat.HighlightsMax))
 	at, n := 0, 0

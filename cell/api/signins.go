@@ -21,7 +21,7 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// SignIns are people's browsers, and the links by which they come in.
+// SignIns stores sign-in links and browser sessions.
 type SignIns interface {
 	PutLink(ctx context.Context, p topology.Place, secret string, l directory.Link) error
 	LinkOf(ctx context.Context, p topology.Place, secret string, now time.Time) (directory.Link, error)
@@ -37,7 +37,7 @@ type linkIn struct {
 }
 
 type sessionsIn struct {
-	All bool `query:"all" doc:"all of this person's; else those whose cookies came along"`
+	All bool `query:"all" doc:"list all of the user's sessions, not only those whose cookies were sent with the request"`
 }
 
 type sessionIn struct {
@@ -46,10 +46,10 @@ type sessionIn struct {
 
 func (a *API) registerSignIns(doc huma.API, internal *http.ServeMux) {
 	const sessions = "/api/v1/sessions"
-	route(a, doc, http.MethodPost, "/api/v1/links", "create-link", "A way in for oneself in another browser, to be used once", http.StatusCreated, chat.BodyBytesMax, a.createLink)
-	route(a, doc, http.MethodGet, sessions, "list-sessions", "Where one is signed in", http.StatusOK, 0, a.listSessions)
-	route(a, doc, http.MethodDelete, sessions+"/{session_id}", "end-session", "Sign out in one browser; its sockets end at once", http.StatusNoContent, 0, a.endSession)
-	route(a, doc, http.MethodPost, sessions+"/{session_id}/keys", "create-session-key", "A bearer that stands for this session at every edge, for an hour", http.StatusCreated, chat.BodyBytesMax, a.createKey)
+	route(a, doc, http.MethodPost, "/api/v1/links", "create-link", "Create a single-use link for the caller to sign in on another browser", http.StatusCreated, chat.BodyBytesMax, a.createLink)
+	route(a, doc, http.MethodGet, sessions, "list-sessions", "List the caller's sessions", http.StatusOK, 0, a.listSessions)
+	route(a, doc, http.MethodDelete, sessions+"/{session_id}", "end-session", "Sign out of a session and close its WebSockets immediately", http.StatusNoContent, 0, a.endSession)
+	route(a, doc, http.MethodPost, sessions+"/{session_id}/keys", "create-session-key", "Create a bearer token for this session, valid at every edge for one hour", http.StatusCreated, chat.BodyBytesMax, a.createKey)
 	internal.HandleFunc("POST "+cellapi.PathLinkLook, workspaceHandler(a, a.previewLink))
 	internal.HandleFunc("POST "+cellapi.PathSignIn, workspaceHandler(a, a.signIn))
 	internal.HandleFunc("POST "+cellapi.PathSignInBy, workspaceHandler(a, a.lookupSession))
@@ -58,7 +58,7 @@ func (a *API) registerSignIns(doc huma.API, internal *http.ServeMux) {
 func requireUser(ctx context.Context) (caller, error) {
 	c := callerOf(ctx)
 	if c.User == "" {
-		return c, problem.New(problem.Denied, "the token names nobody; links and sessions are for people")
+		return c, problem.New(problem.Denied, "cannot manage sign-in links or sessions with a service token; use a user's token")
 	}
 	return c, nil
 }
@@ -76,7 +76,7 @@ func (a *API) createLink(ctx context.Context, in *linkIn) (*body[chat.LinkRespon
 	if err := a.directory.PutLink(ctx, c.Place, secret, directory.Link{Person: c.User, Until: until}); err != nil {
 		return nil, err
 	}
-	a.log.Info("a link was made", "workspace", c.Place.Workspace, "user", c.User)
+	a.log.Info("sign-in link created", "workspace", c.Place.Workspace, "user", c.User)
 	return respond(chat.LinkResponse{Link: cellapi.Link(c.Place.Workspace, secret), ExpiresTS: chat.Timestamp(until)}), nil
 }
 
@@ -107,7 +107,7 @@ func (a *API) endSession(ctx context.Context, in *sessionIn) (*struct{}, error) 
 	if err := a.directory.EndSignIn(ctx, c.Place, c.User, in.Session, a.now()); err != nil {
 		return nil, err
 	}
-	a.log.Info("a session was ended", "workspace", c.Place.Workspace, "user", c.User)
+	a.log.Info("session revoked", "workspace", c.Place.Workspace, "user", c.User)
 	return nil, nil
 }
 
@@ -117,7 +117,7 @@ func (a *API) createKey(ctx context.Context, in *sessionIn) (*body[chat.KeyRespo
 		return nil, err
 	}
 	if in.Session != c.Session {
-		return nil, problem.New(problem.Denied, "a session's key is for that session alone: name it in the header %s", cellapi.HeaderSession)
+		return nil, problem.New(problem.Denied, "a session can create keys only for itself; select the session with the %s header", cellapi.HeaderSession)
 	}
 	now := a.now()
 	secret, until := rand.Text(), now.Add(chat.KeyLife)
@@ -128,7 +128,8 @@ func (a *API) createKey(ctx context.Context, in *sessionIn) (*body[chat.KeyRespo
 	return respond(chat.KeyResponse{Key: key.Key(), ExpiresTS: chat.Timestamp(until.UnixMicro())}), nil
 }
 
-// workspaceHandler answers an edge that asks in nobody's name, as long as the workspace is served here.
+// workspaceHandler returns a handler for edge requests that have a workspace but no user. It
+// rejects the request unless this cell serves the workspace.
 func workspaceHandler[I, O any](a *API, handle func(ctx context.Context, p topology.Place, in I) (O, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		row, epoch, err := a.servedWorkspace(w, r)
@@ -148,7 +149,7 @@ func workspaceHandler[I, O any](a *API, handle func(ctx context.Context, p topol
 			return
 		}
 		g.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(g).Encode(out) // the peer may be gone; nothing to do about it
+		_ = json.NewEncoder(g).Encode(out) // fails only if the peer has disconnected
 	}
 }
 
@@ -174,15 +175,15 @@ func (a *API) signIn(ctx context.Context, p topology.Place, in cellapi.SignInOrd
 		return cellapi.SignIn{}, err
 	}
 	s, err := a.describeSession(ctx, p, row)
-	a.log.Info("somebody signed in by a link", "workspace", p.Workspace, "user", row.Person)
+	a.log.Info("user signed in with a link", "workspace", p.Workspace, "user", row.Person)
 	return cellapi.SignIn{Session: s, Secret: secret, Until: s.ExpiresTS}, err
 }
 
-// deriveSecret is a sign-in's secret: who has the link and repeats the request, and nobody else, gets the
-// same again, though it is stored nowhere.
+// deriveSecret derives a session secret from the sign-in link and the idempotency key. A retry of
+// the same request, and only that, gets the same secret, so the secret need not be stored.
 func deriveSecret(link, key string) string {
 	m := hmac.New(sha256.New, []byte(link))
-	_, _ = m.Write([]byte("sign-in " + key)) // a hash takes everything
+	_, _ = m.Write([]byte("sign-in " + key)) // hash writes never fail
 	return hex.EncodeToString(m.Sum(nil))
 }
 
@@ -195,7 +196,7 @@ func (a *API) lookupSession(ctx context.Context, p topology.Place, in cellapi.Cr
 	return cellapi.SignIn{Session: s, Until: chat.Timestamp(until)}, err
 }
 
-// describeSession is a sign-in as its person sees it.
+// describeSession converts a sign-in record to its API form. It fails if the user is deactivated.
 func (a *API) describeSession(ctx context.Context, p topology.Place, row directory.SignIn) (chat.Session, error) {
 	ws, err := a.directory.Workspace(ctx, p.Workspace)
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// A browser gets its ticket from one edge and may be sent to another one: so the workspace's cell
-// keeps it, in the process that the ticket names.
+// A browser may get a ticket from one edge and connect to another. Tickets are therefore stored in
+// the workspace's cell, in the process that the ticket identifies.
 
 func (a *API) storeTicket(w http.ResponseWriter, r *http.Request) {
 	c, _, err := a.resolveCaller(w, r)
@@ -20,7 +20,7 @@ func (a *API) storeTicket(w http.ResponseWriter, r *http.Request) {
 		err = decodeStrict(w, r, &t)
 	}
 	if err == nil && (t.Workspace != c.Place.Workspace || t.User != c.User) {
-		err = problem.Field("user", "must be who asks")
+		err = problem.Field("user", "must match the caller")
 	}
 	if err == nil {
 		err = a.tickets.Keep(r.PathValue("word"), token.Claims{
@@ -45,7 +45,7 @@ func (a *API) redeemTicket(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(cellapi.Ticket{ // the peer may be gone; nothing to do about it
+	_ = json.NewEncoder(w).Encode(cellapi.Ticket{ // fails only if the peer has disconnected
 		User: c.User, Workspace: c.Workspace, Role: c.Role, Expires: c.Expires, Issued: c.Issued, Key: c.Key, Session: c.SignIn(),
 	})
 }

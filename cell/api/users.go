@@ -13,28 +13,28 @@ import (
 )
 
 type usersIn struct {
-	After topology.UserID   `query:"after" doc:"next of the page before"`
+	After topology.UserID   `query:"after" doc:"pagination cursor: the next field of the previous page"`
 	Limit int               `query:"limit" minimum:"1" maximum:"1000" default:"200"`
-	IDs   []topology.UserID `query:"ids" maxItems:"200" doc:"only these people, comma-separated; who is not in the workspace is left out. Without paging"`
-	Query string            `query:"q" maxLength:"80" doc:"only people of whom each of these words begins a word of a name, by name; new ones after half a minute"`
+	IDs   []topology.UserID `query:"ids" maxItems:"200" doc:"comma-separated IDs of the users to return, without pagination; unknown IDs are ignored"`
+	Query string            `query:"q" maxLength:"80" doc:"name search: each word must be a prefix of a word in the name or display name; results are sorted by name, and new users can take 30 s to appear"`
 }
 
 func (a *API) registerUsers(doc huma.API) {
-	route(a, doc, http.MethodGet, "/api/v1/users/me", "get-me", "Who the token is for", http.StatusOK, 0, a.me)
-	route(a, doc, http.MethodGet, "/api/v1/users", "list-users", "People of the workspace", http.StatusOK, 0, a.listUsers)
+	route(a, doc, http.MethodGet, "/api/v1/users/me", "get-me", "Get the authenticated user", http.StatusOK, 0, a.me)
+	route(a, doc, http.MethodGet, "/api/v1/users", "list-users", "List the workspace's users", http.StatusOK, 0, a.listUsers)
 }
 
 func (a *API) me(ctx context.Context, _ *struct{}) (*body[chat.User], error) {
 	c := callerOf(ctx)
 	if c.User == "" {
-		return nil, problem.New(problem.NotFound, "the token is a tool's: it names no user")
+		return nil, problem.New(problem.NotFound, "a service token has no user")
 	}
 	u, err := a.directory.User(ctx, c.Place, c.User)
 	if err != nil {
 		return nil, err
 	}
 	out := toChatUser(c.Place.Workspace, u)
-	out.Admin = c.Admin // by the token: it decides what the caller may do
+	out.Admin = c.Admin // permissions come from the token, not the user record
 	return respond(out), nil
 }
 
@@ -55,7 +55,8 @@ func (a *API) listUsers(ctx context.Context, in *usersIn) (*body[chat.UserPage],
 	return respond(out), nil
 }
 
-// queryUsers are the people that are asked for, and one more if there are.
+// queryUsers returns the users that match the request. When paginating, it fetches one extra user
+// to detect a next page.
 func (a *API) queryUsers(ctx context.Context, p topology.Place, in *usersIn) ([]directory.User, error) {
 	switch {
 	case in.Query != "":
