@@ -10,8 +10,8 @@ import (
 	"parley/internal/topology"
 )
 
-// checkAccountStatus looks whether the session's user may come in. When the token was made is the edge's to
-// compare: see chat.Hello.
+// checkAccountStatus verifies that the session's user exists and is active. The edge checks whether
+// the token has been revoked; see chat.Hello.
 func (s *session) checkAccountStatus(ctx context.Context) error {
 	account, err := s.g.deps.Directory.User(ctx, s.place, s.open.User)
 	switch {
@@ -28,8 +28,8 @@ func (s *session) checkAccountStatus(ctx context.Context) error {
 	return nil
 }
 
-// onAccountStatusChange has the sessions of somebody end who may not stay; without a user anybody's standing
-// may be another.
+// onAccountStatusChange closes the user's sessions that are no longer authorized. An empty id means
+// that any user's status may have changed.
 func (g *Gateway) onAccountStatusChange(p topology.Place, id topology.UserID) {
 	g.statusVersion.Add(1)
 	if id == "" {
@@ -43,7 +43,7 @@ func (g *Gateway) onAccountStatusChange(p topology.Place, id topology.UserID) {
 				if err == nil {
 					u.closeRevoked(account)
 				}
-				if err == nil || problem.Is(err, problem.NotFound) || !g.waitToRetry(ctx, "whether somebody may stay", err) {
+				if err == nil || problem.Is(err, problem.NotFound) || !g.waitToRetry(ctx, "check account status", err) {
 					return
 				}
 			}
@@ -57,14 +57,14 @@ func (g *Gateway) loadAccount(ctx context.Context, u *user) (directory.User, err
 	return g.deps.Directory.User(ctx, u.key.Place, u.key.id)
 }
 
-// changedAccounts lists the users of a place whose standing was ever changed.
+// changedAccounts returns the workspace's users whose account status has ever changed.
 func (g *Gateway) changedAccounts(ctx context.Context, p topology.Place) ([]directory.User, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	return g.deps.Directory.Standings(ctx, p)
 }
 
-// recheckAccounts looks at all whose standing was ever changed.
+// recheckAccounts rechecks the sessions of every user whose account status has ever changed.
 func (g *Gateway) recheckAccounts(ctx context.Context) {
 	places := map[topology.Place]struct{}{}
 	g.mu.Lock()
@@ -77,7 +77,7 @@ func (g *Gateway) recheckAccounts(ctx context.Context) {
 	for p := range places {
 		all, err := g.changedAccounts(ctx, p)
 		for ; err != nil; all, err = g.changedAccounts(ctx, p) {
-			if !g.waitToRetry(ctx, "who may stay", err) {
+			if !g.waitToRetry(ctx, "list account status changes", err) {
 				return
 			}
 		}
@@ -89,9 +89,10 @@ func (g *Gateway) recheckAccounts(ctx context.Context) {
 	}
 }
 
-// closeRevoked ends the sessions that began before a sign-out, or all if the user is deactivated. When one of
-// the user's sign-ins has ended, only edges know which sockets are its: they open all of the user's again,
-// which clients don't notice, and close those that the hello says are over.
+// closeRevoked closes the sessions that opened before a sign-out, or all sessions if the user is
+// deactivated. When a single sign-in is revoked, only the edges know which sockets used it. The
+// gateway then refuses all of the user's sessions with a retryable error; the edges reopen them
+// transparently and close the sockets whose sign-in the new hello lists as revoked.
 func (u *user) closeRevoked(account directory.User) {
 	for _, s := range u.allSessions() {
 		s.mu.Lock()
@@ -101,12 +102,13 @@ func (u *user) closeRevoked(account directory.User) {
 		case account.Inactive || signedOut:
 			s.refuse(problem.New(problem.Unauthentic, "you were signed out; get a new token"))
 		case hasNewRevocations(known, account.Ended):
-			s.refuse(problem.New(problem.Unavailable, "a sign-in of this user has ended"))
+			s.refuse(problem.New(problem.Unavailable, "one of the user's sign-in sessions was revoked"))
 		}
 	}
 }
 
-// hasNewRevocations reports whether more sign-ins have ended than a session's edge was told of.
+// hasNewRevocations reports whether current lists a revoked sign-in that is not in sent, the list
+// that the edge last received.
 func hasNewRevocations(sent, current string) bool {
 	known := strings.Fields(sent)
 	return slices.ContainsFunc(strings.Fields(current), func(id string) bool { return !slices.Contains(known, id) })

@@ -12,11 +12,11 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// changesMax bounds one read of a user's changes.
+// changesMax is the maximum number of channel list changes fetched per read.
 const changesMax = 500
 
-// syncChannelList tells the user's sessions what was gained and lost, and makes each
-// follow what the user is in, and nothing else.
+// syncChannelList sends channel list changes to the user's sessions and updates their subscriptions
+// to match the user's memberships.
 func (g *Gateway) syncChannelList(ctx context.Context, u *user) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -31,7 +31,7 @@ func (g *Gateway) syncChannelList(ctx context.Context, u *user) error {
 	return g.reconcileSubscriptions(ctx, u, live)
 }
 
-// sendListChanges tells sessions of the changes that they have not been told of.
+// sendListChanges sends each session the channel list changes that it has not received yet.
 func (g *Gateway) sendListChanges(ctx context.Context, u *user, live []*session) error {
 	from := live[0].currentURev()
 	for _, s := range live {
@@ -58,7 +58,8 @@ func (g *Gateway) sendListChanges(ctx context.Context, u *user, live []*session)
 	}
 }
 
-// reconcileSubscriptions makes sessions follow the channels that the user is in, and no others.
+// reconcileSubscriptions subscribes the sessions to the user's channels and unsubscribes them from
+// all others.
 func (g *Gateway) reconcileSubscriptions(ctx context.Context, u *user, live []*session) error {
 	members, err := g.deps.Directory.ChannelsOf(ctx, u.key.Place, u.key.id)
 	if err != nil {
@@ -70,7 +71,7 @@ func (g *Gateway) reconcileSubscriptions(ctx context.Context, u *user, live []*s
 		missing := slices.DeleteFunc(slices.Clone(live), func(s *session) bool { return s.followerFor(m.Channel) != nil })
 		switch {
 		case len(missing) == 0:
-		case m.JoinedRev == 0: // not in the channel's log yet
+		case m.JoinedRev == 0: // the join has not reached the channel log yet
 			g.scheduleResync(u)
 		default:
 			g.spawn(func(ctx context.Context) { g.subscribeAfterJoin(ctx, u, missing, m) })
@@ -84,7 +85,7 @@ func (g *Gateway) reconcileSubscriptions(ctx context.Context, u *user, live []*s
 	return nil
 }
 
-// acquireOpenSlot waits for a place among what is opened side by side.
+// acquireOpenSlot waits for a slot in openSem. It returns false if ctx is done first.
 func (g *Gateway) acquireOpenSlot(ctx context.Context) (release func(), ok bool) {
 	select {
 	case g.openSem <- struct{}{}:
@@ -94,8 +95,8 @@ func (g *Gateway) acquireOpenSlot(ctx context.Context) (release func(), ok bool)
 	}
 }
 
-// subscribeAfterJoin makes sessions follow a channel that their user has gained, from the
-// gaining on.
+// subscribeAfterJoin subscribes sessions to a channel that their user has joined, starting with the
+// join event.
 func (g *Gateway) subscribeAfterJoin(ctx context.Context, u *user, ss []*session, m directory.Membership) {
 	release, ok := g.acquireOpenSlot(ctx)
 	if !ok {
@@ -106,7 +107,7 @@ func (g *Gateway) subscribeAfterJoin(ctx context.Context, u *user, ss []*session
 	defer cancel()
 	fs, err := g.follow(callCtx, []topology.ChannelRef{{Place: u.key.Place, Channel: m.Channel}})
 	if err != nil {
-		g.log.Warn("a gained channel can't be followed yet", "channel", string(m.Channel), "err", err)
+		g.log.Warn("failed to subscribe to joined channel; will retry", "channel", string(m.Channel), "err", err)
 		g.scheduleResync(u)
 		return
 	}
@@ -116,7 +117,7 @@ func (g *Gateway) subscribeAfterJoin(ctx context.Context, u *user, ss []*session
 		if !s.claim(f) {
 			continue
 		}
-		if s.isStaleJoin(m.Channel, m.JoinedRev) { // asked after the claim: nobody else ends it now
+		if s.isStaleJoin(m.Channel, m.JoinedRev) { // checked after claim, so it cannot race with an unsubscribe
 			s.unclaim(f)
 			continue
 		}
@@ -125,19 +126,19 @@ func (g *Gateway) subscribeAfterJoin(ctx context.Context, u *user, ss []*session
 	}
 }
 
-// unsubscribeAfterLeave takes a session out of a channel that its user is no longer in. Mostly the
-// channel's own change does so. This is for one that comes much later, or was
-// met before the session was in.
+// unsubscribeAfterLeave unsubscribes a session from a channel that its user has left. Normally the
+// leave event in the channel log does this. This is the fallback for an event that is long delayed
+// or was processed before the session subscribed.
 func (g *Gateway) unsubscribeAfterLeave(ctx context.Context, u *user, s *session, f *follower) {
 	if !s.beginUnsubscribe(f.ref.Channel) {
-		return // another is at it
+		return // already in progress
 	}
 	defer s.endUnsubscribe(f.ref.Channel)
 	if sleep.For(ctx, g.cfg.LeaveGrace) != nil || s.followerFor(f.ref.Channel) != f {
 		return
 	}
 	if err := g.unsubscribeIfNotMember(ctx, s, f); err != nil && s.ctx.Err() == nil {
-		g.log.Warn("a lost channel is looked at again", "channel", string(f.ref.Channel), "err", err)
+		g.log.Warn("failed to unsubscribe former member from channel; will retry", "channel", string(f.ref.Channel), "err", err)
 		g.scheduleResync(u)
 	}
 	s.peer.flush()
@@ -159,7 +160,7 @@ func (g *Gateway) unsubscribeIfNotMember(ctx context.Context, s *session, f *fol
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if s.followerFor(f.ref.Channel) == f && !f.unsubscribe(s) {
-		return problem.New(problem.Unavailable, "the session is still being caught up")
+		return problem.New(problem.Unavailable, "cannot unsubscribe while the session is catching up")
 	}
 	return nil
 }
@@ -195,14 +196,15 @@ func (s *session) currentURev() topology.URev {
 	return s.urev
 }
 
-// followerFor is the follower of a channel that the session is at, or on its way to.
+// followerFor returns the channel's follower if the session is subscribed or catching up, and nil
+// otherwise.
 func (s *session) followerFor(ch topology.ChannelID) *follower {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.subs.find(ch)
 }
 
-// followersExcept is the same for all channels but some.
+// followersExcept returns the session's followers for all channels that are not in exclude.
 func (s *session) followersExcept(exclude map[topology.ChannelID]bool) []*follower {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -215,7 +217,7 @@ func (s *session) followersExcept(exclude map[topology.ChannelID]bool) []*follow
 	return out
 }
 
-// sendListChange sends a change of the user's list of channels, once.
+// sendListChange sends a channel list change unless the session has already received it.
 func (s *session) sendListChange(urev topology.URev, payload []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -226,7 +228,8 @@ func (s *session) sendListChange(urev topology.URev, payload []byte) {
 	s.send(frame.SessionFrame{Channel: chat.UserCursor, From: topology.Rev(urev), To: topology.Rev(urev), Payload: payload})
 }
 
-// changesOf are changes of a user's list of channels after a urev, and the channels that are in it now.
+// changesOf returns the changes to a user's channel list after a urev. If any change adds a
+// channel, it also returns the user's current channels.
 func (g *Gateway) changesOf(ctx context.Context, u userKey, after topology.URev) (changes []directory.UserChange, in map[topology.ChannelID]bool, err error) {
 	if changes, err = g.deps.Directory.UserChanges(ctx, u.Place, u.id, after, changesMax); err != nil {
 		return nil, nil, err
@@ -242,8 +245,8 @@ func (g *Gateway) changesOf(ctx context.Context, u userKey, after topology.URev)
 	return changes, in, err
 }
 
-// changeEvent is the client's event for a change of a user's list of channels. How a channel is that
-// was lost since is not the user's to know.
+// changeEvent encodes the client event for a channel list change. It omits the channel's details if
+// the user is no longer a member and so may not see them.
 func (g *Gateway) changeEvent(ctx context.Context, p topology.Place, c directory.UserChange, isMember bool) ([]byte, error) {
 	ts := chat.Timestamp(c.At)
 	e := chat.ChannelEvent{Type: chat.TypeChannel, Event: chat.ChannelLost, ChannelID: c.Channel, URev: c.URev, By: c.By, TS: &ts}
@@ -272,8 +275,8 @@ func (g *Gateway) changeEvent(ctx context.Context, p topology.Place, c directory
 	return chat.Encode(e), nil
 }
 
-// catchUpList brings the session's list of channels from its cursor to now. It
-// returns the channels that were gained since.
+// catchUpList sends the channel list changes after the session's "@user" cursor. It returns the
+// changed channels, mapped to true if added and false if removed.
 func (s *session) catchUpList(cursors map[topology.ChannelID]topology.Rev) (map[topology.ChannelID]bool, error) {
 	cursor, ok := cursors[chat.UserCursor]
 	if !ok {
@@ -319,13 +322,13 @@ func (s *session) catchUpList(cursors map[topology.ChannelID]topology.Rev) (map[
 	return gained, nil
 }
 
-// urevBatchSize bounds one question for urevs.
+// urevBatchSize is the maximum number of users in one URevs query.
 const urevBatchSize = 1000
 
-// compareURevs finds users whose notice was lost (G3).
+// compareURevs compares sessions' urevs with the directory to detect lost notices (G3).
 func (g *Gateway) compareURevs(ctx context.Context) {
 	if g.comparing.Swap(true) {
-		return // one is enough: the next tick looks again
+		return // a comparison is already running, and a later tick will repeat it
 	}
 	defer g.comparing.Store(false)
 	byPlace := map[topology.Place][]*user{}
@@ -339,7 +342,7 @@ func (g *Gateway) compareURevs(ctx context.Context) {
 	for p, us := range byPlace {
 		for part := range slices.Chunk(us, urevBatchSize) {
 			if err := g.compareURevBatch(ctx, p, part); err != nil {
-				g.log.Warn("urevs can't be compared; the next look will do it", "workspace", string(p.Workspace), "err", err)
+				g.log.Warn("failed to compare user revisions; will retry at the next check", "workspace", string(p.Workspace), "err", err)
 			}
 		}
 	}
@@ -349,7 +352,7 @@ func (g *Gateway) compareURevBatch(ctx context.Context, p topology.Place, us []*
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if w, err := g.deps.Directory.Workspace(ctx, p.Workspace); err == nil && (w.State == directory.StateDeleted || w.Generation > p.Generation) {
-		// All that there was at the place is deleted.
+		// This generation of the workspace has been deleted.
 		for _, u := range us {
 			for _, s := range u.allSessions() {
 				s.peer.sendMoved(s, frame.Moved{Workspace: p.Workspace})

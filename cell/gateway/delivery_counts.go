@@ -7,17 +7,17 @@ import (
 	"parley/internal/topology"
 )
 
-// deliveryCounts counts what sessions are told, by workspace. A counter stays for as long as the gateway: followers
-// hold it, so that nobody looks it up for a message.
+// deliveryCounts counts event deliveries per workspace. Counters are never removed, because
+// followers keep pointers to them to avoid a lookup per message.
 type deliveryCounts struct{ byWorkspace sync.Map }
 
 func (t *deliveryCounts) counter(ws topology.WorkspaceID) *atomic.Int64 {
 	n, _ := t.byWorkspace.LoadOrStore(ws, new(atomic.Int64))
-	c, _ := n.(*atomic.Int64) // there is nothing else in it
+	c, _ := n.(*atomic.Int64) // the map holds only this type
 	return c
 }
 
-// drain gives the counts since it was called last.
+// drain returns the nonzero counts and resets them.
 func (t *deliveryCounts) drain() map[topology.WorkspaceID]int64 {
 	out := map[topology.WorkspaceID]int64{}
 	t.byWorkspace.Range(func(ws, n any) bool {

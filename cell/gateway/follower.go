@@ -15,43 +15,43 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// follower follows one channel for all sessions of this gateway: one place in the
-// log, and per link a group of the sessions that are at that place.
+// follower tails one channel on behalf of all sessions on this gateway. It has a single position in
+// the log and, for each link, a group of the sessions that have caught up to that position.
 type follower struct {
 	g          *Gateway
 	ref        topology.ChannelRef
 	lane       int
 	ready      chan struct{} // closed when rev is known
-	deliveries *atomic.Int64 // sessions of the workspace, times what each was told: shared by its followers
+	deliveries *atomic.Int64 // events delivered to sessions; shared by all followers of the workspace
 
-	refCount  atomic.Int64 // who needs it; from 0 to 1 only under the lock of all
-	idleSince atomic.Int64 // Unix ns, when holds became 0
+	refCount  atomic.Int64 // goes from 0 to 1 only while followers.mu is held
+	idleSince atomic.Int64 // when refCount reached 0, in Unix ns
 
 	mu        sync.Mutex
-	rev       topology.Rev // every group has had all up to here
-	head      topology.Rev // the highest that is known to be confirmed
+	rev       topology.Rev // last rev sent to all groups
+	head      topology.Rev // highest rev known to be confirmed
 	started   bool         // rev is known
 	repairing bool
-	advanced  chan struct{} // closed when rev rises; nil while nobody waits
+	advanced  chan struct{} // closed when rev advances; nil if there are no waiters
 	groups    map[*peer]*group
-	recent    []event // the last events up to rev, without gaps
-	bytes     int     // of their payloads
+	recent    []event // most recent events, contiguous and ending at rev
+	bytes     int     // total payload size of recent
 }
 
-// group is the sessions of one link that follow the channel.
+// group is the set of sessions on one link that subscribe to the channel.
 type group struct {
 	id       frame.GroupID
 	sessions map[*session]struct{}
 }
 
-// event is a change as sessions get it.
+// event is a channel change in the form that is delivered to sessions.
 type event struct {
 	rev          topology.Rev
 	payload      []byte
 	joined, left []topology.UserID
 }
 
-// eventOf keeps of a change what sessions need.
+// eventOf extracts the fields that sessions need from a channel event.
 func eventOf(e channel.Event) event {
 	out := event{rev: e.Rev, payload: e.Payload}
 	switch e.Kind {
@@ -66,14 +66,14 @@ func eventOf(e channel.Event) event {
 	return out
 }
 
-// removesUser reports whether a user is in the channel no longer: taken out, or everybody is, since
-// it was deleted.
+// removesUser reports whether the event removes u from the channel. Deleting a channel removes all
+// its members.
 func (e *event) removesUser(u topology.UserID) bool {
 	return slices.Contains(e.left, u) || slices.Contains(e.left, change.MentionAll)
 }
 
-// Bounds of what a follower keeps: enough for what happens during one read of the
-// log.
+// Limits of a follower's buffer of recent events, sized to cover the events that arrive during one
+// log read.
 const (
 	recentMax      = 64
 	recentBytesMax = 128 << 10
@@ -87,7 +87,6 @@ func (f *follower) release() {
 	}
 }
 
-// currentRev is the rev the follower is at.
 func (f *follower) currentRev() topology.Rev {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -100,8 +99,8 @@ func (f *follower) isStarted() bool {
 	return f.started
 }
 
-// updateHead takes the channel's head from its owner: the first one starts the
-// follower there, later ones show what is missing.
+// updateHead applies a head reported by the channel's owner. The first call sets the follower's
+// starting rev. Later calls trigger a repair if the follower is behind.
 func (f *follower) updateHead(rev topology.Rev) {
 	f.mu.Lock()
 	if !f.started {
@@ -112,7 +111,8 @@ func (f *follower) updateHead(rev topology.Rev) {
 	f.repair(rev)
 }
 
-// handleEvent takes a live event (G1).
+// handleEvent emits a live event if it is next in order, and starts a repair if there is a gap
+// (G1).
 func (f *follower) handleEvent(e router.Event) {
 	f.mu.Lock()
 	f.head = max(f.head, e.To)
@@ -126,7 +126,7 @@ func (f *follower) handleEvent(e router.Event) {
 	}
 }
 
-// emit gives the next event to all groups. The caller holds f.mu.
+// emit sends the next event to all groups. The caller must hold f.mu.
 func (f *follower) emit(e event) {
 	from := f.rev + 1
 	f.advanceTo(e.rev)
@@ -158,7 +158,7 @@ func (f *follower) emit(e event) {
 	}
 }
 
-// advanceTo sets the rev. The caller holds f.mu.
+// advanceTo sets the rev and wakes any waiters. The caller must hold f.mu.
 func (f *follower) advanceTo(rev topology.Rev) {
 	f.rev = rev
 	f.head = max(f.head, rev)
@@ -168,7 +168,8 @@ func (f *follower) advanceTo(rev topology.Rev) {
 	}
 }
 
-// unsubscribeUser takes a user's sessions out at the present rev (G2). The caller holds f.mu.
+// unsubscribeUser unsubscribes a user's sessions at the current rev (G2). The caller must hold
+// f.mu.
 func (f *follower) unsubscribeUser(u topology.UserID) {
 	member := f.g.user(userKey{f.ref.Place, u})
 	if member == nil {
@@ -177,11 +178,11 @@ func (f *follower) unsubscribeUser(u topology.UserID) {
 	for _, s := range member.allSessions() {
 		f.unsubscribe(s)
 	}
-	f.g.syncUser(member) // the user may be in it again since
+	f.g.syncUser(member) // the user may have rejoined
 }
 
-// unsubscribeAll takes all sessions out. Their users are told as the directory takes them out,
-// some at a time. The caller holds f.mu.
+// unsubscribeAll unsubscribes every session. Users are notified separately, as the directory
+// removes their memberships in batches. The caller must hold f.mu.
 func (f *follower) unsubscribeAll() {
 	for _, gr := range f.groups {
 		for s := range gr.sessions {
@@ -190,7 +191,8 @@ func (f *follower) unsubscribeAll() {
 	}
 }
 
-// unsubscribe takes a session out of its group for good. The caller holds f.mu.
+// unsubscribe sends Leave and ends the session's subscription. It reports whether the session was
+// in a group. The caller must hold f.mu.
 func (f *follower) unsubscribe(s *session) bool {
 	gr := f.groups[s.peer]
 	if gr == nil {
@@ -206,7 +208,8 @@ func (f *follower) unsubscribe(s *session) bool {
 	return true
 }
 
-// remove takes a session out of its group. The caller holds f.mu.
+// remove deletes a session from its group and closes the group if it is then empty. The caller must
+// hold f.mu.
 func (f *follower) remove(s *session, gr *group) {
 	delete(gr.sessions, s)
 	if len(gr.sessions) == 0 {
@@ -215,7 +218,7 @@ func (f *follower) remove(s *session, gr *group) {
 	}
 }
 
-// drop takes an ended session out and ends its claim.
+// drop removes a closed session and releases its reference to the follower.
 func (f *follower) drop(s *session) {
 	f.mu.Lock()
 	if gr := f.groups[s.peer]; gr != nil {
@@ -227,7 +230,7 @@ func (f *follower) drop(s *session) {
 	f.release()
 }
 
-// sessions are those that are live in the channel.
+// sessions returns the sessions that receive the channel's live events.
 func (f *follower) sessions() []*session {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -244,8 +247,8 @@ func (f *follower) sessions() []*session {
 	return out
 }
 
-// repair reads what is missing from the log, up to the known head and at least
-// up to target; one repair runs at a time.
+// repair starts reading missed events from the log, up to the known head or target, whichever is
+// higher. Only one repair runs at a time.
 func (f *follower) repair(target topology.Rev) {
 	f.mu.Lock()
 	f.head = max(f.head, target)
@@ -258,14 +261,14 @@ func (f *follower) repair(target topology.Rev) {
 	}
 }
 
-// pageSize is how many changes are read at once.
+// pageSize is the number of changes fetched per log read.
 const pageSize = 200
 
 func (f *follower) runRepair(ctx context.Context) {
 	for {
 		f.mu.Lock()
 		rev := f.rev
-		if rev >= f.head || f.refCount.Load() == 0 { // who holds it next repairs again
+		if rev >= f.head || f.refCount.Load() == 0 { // if unreferenced, the next acquirer restarts the repair
 			f.repairing = false
 			f.mu.Unlock()
 			return
@@ -276,11 +279,11 @@ func (f *follower) runRepair(ctx context.Context) {
 		case problem.Is(err, problem.Conflict):
 			err = f.skipToHead(ctx)
 		case err == nil && len(es) == 0:
-			err = problem.New(problem.Unavailable, "the log does not reach rev %d yet", rev+1)
+			err = problem.New(problem.Unavailable, "rev %d is not in the channel log yet", rev+1)
 		}
 		if err != nil {
-			if !f.g.waitToRetry(ctx, "repair of a gap", err) {
-				return // the gateway stops
+			if !f.g.waitToRetry(ctx, "repair event gap", err) {
+				return // the gateway is shutting down
 			}
 			continue
 		}
@@ -295,8 +298,8 @@ func (f *follower) runRepair(ctx context.Context) {
 	}
 }
 
-// skipToHead goes on at the head when the log no longer reaches back: every session is
-// told to load afresh, if its user is in the channel still.
+// skipToHead jumps to the channel's head when the missing events have been truncated from the log.
+// Each session whose user is still a member gets a reset event.
 func (f *follower) skipToHead(ctx context.Context) error {
 	heads, err := f.g.fetchHeads(ctx, []*follower{f})
 	if err != nil {
@@ -323,7 +326,7 @@ func (f *follower) skipToHead(ctx context.Context) error {
 	return nil
 }
 
-// typing tells the groups that somebody types.
+// typing sends a typing event to all groups.
 func (f *follower) typing(u topology.UserID) {
 	payload := chat.Encode(chat.TypingEvent{Type: chat.TypeTyping, ChannelID: f.ref.Channel, UserID: u})
 	f.mu.Lock()
@@ -333,8 +336,8 @@ func (f *follower) typing(u topology.UserID) {
 	}
 }
 
-// since is the events after c up to the follower's rev, if they are all still
-// kept. The caller holds f.mu.
+// since returns the events after c up to the follower's rev, or false if they are not all buffered.
+// The caller must hold f.mu.
 func (f *follower) since(c topology.Rev) ([]event, bool) {
 	if c == f.rev {
 		return nil, true

@@ -13,13 +13,13 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// followers are those of a gateway, by shard.
+// followers indexes a gateway's followers by shard and channel.
 type followers struct {
 	mu     sync.RWMutex
 	shards [topology.Shards]map[topology.ChannelID]*follower
 }
 
-// find is the follower of a channel, nil without one.
+// find returns the channel's follower, or nil if there is none.
 func (r *followers) find(ref topology.ChannelRef) *follower {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -29,14 +29,14 @@ func (r *followers) find(ref topology.ChannelRef) *follower {
 	return nil
 }
 
-// byID is the same by a channel's id, whatever its place.
+// byID is like find but ignores the workspace and generation.
 func (r *followers) byID(ch topology.ChannelID) *follower {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return r.shards[topology.ShardOf(ch)][ch]
 }
 
-// ofShard is all followers of a shard.
+// ofShard returns the followers of all channels in a shard.
 func (r *followers) ofShard(s topology.Shard) []*follower {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -47,11 +47,11 @@ func (r *followers) ofShard(s topology.Shard) []*follower {
 	return out
 }
 
-// acquire finds or makes the follower of a channel and holds it for the caller.
+// acquire returns the channel's follower, creating it if necessary. The caller must release it.
 func (r *followers) acquire(g *Gateway, ref topology.ChannelRef) (f *follower, fresh bool) {
 	r.mu.RLock()
 	if f = r.shards[ref.Shard()][ref.Channel]; f != nil && f.ref == ref {
-		f.retain() // under the lock: it can't be dropped meanwhile
+		f.retain() // the lock prevents concurrent eviction
 	}
 	r.mu.RUnlock()
 	if f != nil && f.ref == ref {
@@ -69,8 +69,8 @@ func (r *followers) acquire(g *Gateway, ref topology.ChannelRef) (f *follower, f
 		f.retain()
 		return f, false
 	}
-	// A follower of another generation, if there is one, is replaced: its
-	// sessions are of a placement that has ended.
+	// Replace any follower from another generation. Its sessions belong to a previous placement of
+	// the workspace.
 	f = &follower{
 		g: g, ref: ref, lane: frame.LaneOf(string(ref.Channel)), ready: make(chan struct{}), groups: map[*peer]*group{}, deliveries: g.deliveries.counter(ref.Workspace),
 	}
@@ -79,15 +79,15 @@ func (r *followers) acquire(g *Gateway, ref topology.ChannelRef) (f *follower, f
 	return f, true
 }
 
-// follow gives the followers of channels, each held for the caller, in order, and
-// waits until all know where they are.
+// follow acquires the followers for refs, in order, and waits until each knows its starting rev.
+// The caller must release them.
 func (g *Gateway) follow(ctx context.Context, refs []topology.ChannelRef) ([]*follower, error) {
 	out := make([]*follower, len(refs))
 	var fresh, waiting []*follower
 	for i, ref := range refs {
 		f, isNew := g.followers.acquire(g, ref)
 		out[i] = f
-		switch { // an old one may have given up while nobody needed it
+		switch { // an existing follower may have stopped retrying while it was unreferenced
 		case isNew:
 			fresh = append(fresh, f)
 		case f.isStarted():
@@ -96,7 +96,7 @@ func (g *Gateway) follow(ctx context.Context, refs []topology.ChannelRef) ([]*fo
 			waiting = append(waiting, f)
 		}
 	}
-	// Before the heads are read, so that nothing falls between.
+	// Subscribe before reading the heads so that no event is missed.
 	for _, f := range fresh {
 		g.bus.Follow(router.ChannelTopic(f.ref.Channel))
 		g.bus.Follow(router.TypingTopic(f.ref.Channel))
@@ -109,13 +109,13 @@ func (g *Gateway) follow(ctx context.Context, refs []topology.ChannelRef) ([]*fo
 			for _, f := range out {
 				f.release()
 			}
-			return nil, problem.Wrap(ctx.Err(), problem.Unavailable, "channel %d of %d can't be read now", i+1, len(out))
+			return nil, problem.Wrap(ctx.Err(), problem.Unavailable, "channel %d of %d is temporarily unavailable", i+1, len(out))
 		}
 	}
 	return out, nil
 }
 
-// dropIdleFollowers ends followers that nobody has needed for a while.
+// dropIdleFollowers evicts followers that have been unreferenced for followerIdleTTL.
 func (g *Gateway) dropIdleFollowers(now time.Time) {
 	r := &g.followers
 	r.mu.Lock()
@@ -125,14 +125,14 @@ func (g *Gateway) dropIdleFollowers(now time.Time) {
 			if f.refCount.Load() > 0 || now.Sub(time.Unix(0, f.idleSince.Load())) <= followerIdleTTL {
 				continue
 			}
-			delete(byChannel, id) // under the lock: a new follower of the channel comes after
+			delete(byChannel, id) // the lock orders the Unfollow calls before a new follower subscribes
 			g.bus.Unfollow(router.ChannelTopic(id))
 			g.bus.Unfollow(router.TypingTopic(id))
 		}
 	}
 }
 
-// unfollow ends the events of a channel that has no follower.
+// unfollow unsubscribes from a channel's topics if the channel has no follower.
 func (r *followers) unfollow(g *Gateway, id topology.ChannelID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -142,15 +142,15 @@ func (r *followers) unfollow(g *Gateway, id topology.ChannelID) {
 	}
 }
 
-// headQueue is the followers whose heads are to be asked for. One question per
-// shard is under way at a time, so a shard without an owner holds up no other.
+// headQueue holds the followers whose heads need to be fetched. Each shard has its own queue with
+// at most one request in flight, so a shard without an owner does not block the others.
 type headQueue struct {
 	mu      sync.Mutex
 	pending [topology.Shards]map[*follower]struct{}
 	busy    [topology.Shards]bool
 }
 
-// refreshHeads asks for the heads of followers soon, until they are known.
+// refreshHeads fetches the followers' heads in the background, retrying on failure.
 func (g *Gateway) refreshHeads(fs ...*follower) {
 	q := &g.headQueue
 	var start []topology.Shard
@@ -172,7 +172,7 @@ func (g *Gateway) refreshHeads(fs ...*follower) {
 	}
 }
 
-// headsMax bounds one question for heads.
+// headsMax is the maximum number of channels in one Heads request.
 const headsMax = 500
 
 func (q *headQueue) nextBatch(s topology.Shard) []*follower {
@@ -200,7 +200,7 @@ func (g *Gateway) drainHeadQueue(ctx context.Context, s topology.Shard) {
 		if err == nil {
 			continue
 		}
-		if !g.waitToRetry(ctx, "heads of channels", err) {
+		if !g.waitToRetry(ctx, "fetch channel heads", err) {
 			return
 		}
 		g.headQueue.mu.Lock()
@@ -213,8 +213,8 @@ func (g *Gateway) drainHeadQueue(ctx context.Context, s topology.Shard) {
 	}
 }
 
-// updateHeadsWithFallback asks for all heads at once and, if that fails, one by one: one channel
-// must not hold up the others.
+// updateHeadsWithFallback fetches all heads in one request. If that fails, it fetches them
+// individually so that one failing channel does not block the others.
 func (g *Gateway) updateHeadsWithFallback(ctx context.Context, fs []*follower) (failed []*follower, err error) {
 	if err = g.updateHeads(ctx, fs); err == nil || len(fs) == 1 {
 		return fs, err
@@ -249,14 +249,14 @@ func (g *Gateway) fetchHeads(ctx context.Context, fs []*follower) ([]channel.Hea
 	return g.deps.Servers.Heads(ctx, refs)
 }
 
-// retryDelay is between two tries of what must succeed in the end.
+// retryDelay is the delay between attempts of operations that are retried indefinitely.
 const retryDelay = 250 * time.Millisecond
 
-// waitToRetry waits before another try; false if ctx ended.
+// waitToRetry logs err and sleeps for retryDelay. It returns false if ctx is done.
 func (g *Gateway) waitToRetry(ctx context.Context, op string, err error) bool {
 	if ctx.Err() != nil {
 		return false
 	}
-	g.log.Warn("something is tried again", "what", op, "err", err)
+	g.log.Warn("operation failed; will retry", "what", op, "err", err)
 	return sleep.For(ctx, retryDelay) == nil
 }

@@ -1,22 +1,22 @@
-// Package gateway owns client sessions in a cell: it knows who is connected
-// through which edge, follows the channels they are in, and gives every session
-// each change of them once, in order. It holds no state that a restart would
-// lose: edges resume their sessions by cursors.
+// Package gateway manages client sessions in a cell. It tracks which users are connected through
+// which edges, subscribes to their channels, and delivers every change to each session exactly once
+// and in order. A gateway has no durable state: after a restart, edges resume their sessions from
+// cursors.
 //
-// Invariants, which the tests name:
+// The tests refer to these invariants by number:
 //
-//	G1 A session gets the changes of a channel from its cursor on, each once, in
-//	   order of rev; between catch-up and live nothing is lost or doubled. A
-//	   follower goes on only by rev + 1; a jump is repaired from the log.
-//	G2 Nothing of a channel after the rev at which a user left it reaches that user.
-//	G3 A lost event, beacon or notice about a list of channels is found by beacons,
-//	   urevs or Lost, and repaired. Typing and presence may be lost; a read state
-//	   comes again with the next one.
-//	G4 Live events wait for no edge: a link that doesn't take them is closed. Catch-up
-//	   waits while much is pending on its lane.
+//	G1 A session receives each change after its cursor exactly once, in rev order,
+//	   including across the switch from catch-up to live delivery. A follower advances
+//	   only to rev + 1 and repairs gaps from the log.
+//	G2 A user receives no changes to a channel after the rev at which the user left it.
+//	G3 Lost events, beacons and channel list notices are detected through beacons, urevs
+//	   or Lost, and repaired. Typing and presence are best effort. A lost read state is
+//	   superseded by the next one.
+//	G4 Live events never wait for an edge; a link that cannot keep up is closed.
+//	   Catch-up waits while its lane has a large backlog.
 //
-// Lock order: a turn on a link's lane, then a follower's mu, then the gateway's, then a user's, then a
-// session's, then a peer's. The followers and presence are locked alone.
+// Lock order: a lane's catch-up lock, follower.mu, Gateway.mu, user.mu, session.mu, peer.mu.
+// followers.mu and presenceState.mu are held on their own.
 package gateway
 
 import (
@@ -47,31 +47,32 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// Config is a gateway's settings. Zero fields take the defaults in brackets.
+// Config holds a gateway's settings. Zero fields use the defaults shown in brackets.
 type Config struct {
 	ID          topology.GatewayID
 	Cell        topology.CellID
 	Region      topology.RegionID
 	Incarnation topology.Incarnation
-	Listen      string // host:port for links, UDP; port 0 takes any
+	Listen      string // UDP host:port for links; port 0 selects a free port
 	ResetKey    *link.ResetKey
 	Net         network.Network
 
-	SessionsMax int           // more are refused [100,000]; each costs some 4 KB and 1 KB per channel
-	TurnsMax    int           // of those, how many work at the same moment: see turn [no bound]
-	URevEvery   time.Duration // pause between two looks at all users' urevs [10 s]
-	SilenceMax  time.Duration // a shard without a beacon for this long is asked [3 s]
-	// RouterSilence: without any beacon for this long all shards are asked; less than
-	// two beacons' pace asks for nothing, more is what an event may be late [2 s].
+	SessionsMax int           // session limit; each uses about 4 KB plus 1 KB per channel [100,000]
+	TurnsMax    int           // sessions that may run setup concurrently; see acquireTimeSlice [unlimited]
+	URevEvery   time.Duration // interval between checks of all users' urevs [10 s]
+	SilenceMax  time.Duration // a shard is polled after this long without a beacon [3 s]
+	// RouterSilence is how long the gateway waits without any beacon before it polls all shards.
+	// Less than two beacon intervals causes needless polls; a larger value increases how late an
+	// event can be [2 s].
 	RouterSilence time.Duration
-	OfflineGrace  time.Duration // a user without sessions counts as present this long [5 s]
-	DrainAfter    time.Duration // how long edges may take to leave in a Drain [5 s]
-	BeaconGrace   time.Duration // an event may come this much after a beacon that names its rev [200 ms]
-	// LeaveGrace is how long a session may stay in a channel that its user has left by the
-	// directory, but not yet by the channel's log: what comes meanwhile is from before the
-	// leaving. It is as long as the directory's answers may be old elsewhere [2 s].
+	OfflineGrace  time.Duration // how long a user stays present after the last session closes [5 s]
+	DrainAfter    time.Duration // how long Drain gives edges to move their sessions [5 s]
+	BeaconGrace   time.Duration // how long to wait for an event announced by a beacon before repairing [200 ms]
+	// LeaveGrace is how long a session stays subscribed after the directory shows that its user has
+	// left the channel, while the channel log does not show it yet. Events delivered in that time
+	// precede the leave. It equals the maximum staleness of directory reads elsewhere [2 s].
 	LeaveGrace   time.Duration
-	CatchUpBytes int // memory for pages of the log that sessions share [32 MiB]
+	CatchUpBytes int // size of the log page cache that sessions share [32 MiB]
 }
 
 func setDefault[T comparable](v *T, def T) {
@@ -95,19 +96,19 @@ func (c Config) withDefaults() Config {
 }
 
 const (
-	heartbeatInterval = 10 * time.Second // how often clients are to ping
-	openingMax        = 256              // sessions that are opened side by side; more wait
-	postsMax          = 64               // unanswered posts of one session; more are refused
-	requestTimeout    = 8 * time.Second  // one request of a session
-	pollInterval      = 2 * time.Second  // pause between two questions to a silent shard; each costs one per 500 channels followed
-	followerIdleTTL   = 30 * time.Second // a channel nobody follows any more is kept this long
+	heartbeatInterval = 10 * time.Second // how often clients must ping
+	openingMax        = 256              // concurrent session opens; further opens wait
+	postsMax          = 64               // in-flight requests per session; further requests are rejected
+	requestTimeout    = 8 * time.Second  // timeout of each request made for a session
+	pollInterval      = 2 * time.Second  // for shards without beacons; a poll takes one request per 500 channels
+	followerIdleTTL   = 30 * time.Second // how long an unreferenced follower is kept
 )
 
-// Directory is what a gateway asks the cell's directory. ChannelsOf, URevs and
-// UserChanges must not be from a cache, since they decide what a user gets (G2), but
-// for the time when the directory's engine is away: what has changed before that is
-// not in the answers, and nothing can change meanwhile.
-type Directory interface { //nolint:interfacebloat // what is asked of it, each once
+// Directory is the subset of the cell's directory that a gateway uses. ChannelsOf, URevs and
+// UserChanges determine what a user may receive (G2), so they must not be served from a cache. The
+// exception is a database outage: entries that changed before the outage are not served, and
+// nothing can change during it.
+type Directory interface { //nolint:interfacebloat // lists exactly the methods that the gateway calls
 	Workspace(ctx context.Context, ws topology.WorkspaceID) (directory.Workspace, error)
 	Serving(ctx context.Context, ws topology.WorkspaceID) (directory.Workspace, error)
 	Settled(ctx context.Context, ws topology.WorkspaceID) (directory.Workspace, error)
@@ -131,9 +132,9 @@ type Unread interface {
 	All(ctx context.Context, p topology.Place, u topology.UserID) ([]chat.ReadState, error)
 }
 
-// Deps is what a gateway works on.
+// Deps holds a gateway's dependencies.
 type Deps struct {
-	TLS       *tls.Config // accepts role edge
+	TLS       *tls.Config // must accept the edge role
 	Directory Directory
 	Servers   channel.Servers
 	Bus       router.Bus
@@ -141,23 +142,24 @@ type Deps struct {
 	Presence  presence.Store
 	Now       func() time.Time
 	Log       *slog.Logger
-	Metrics   prometheus.Registerer // nil = none
-	Tracer    *tracing.Tracer       // nil = nothing is traced
+	Metrics   prometheus.Registerer // nil disables metrics
+	Tracer    *tracing.Tracer       // nil disables tracing
 }
 
-// Gateway is one gateway. New, then Run once; Drain before Run's ctx ends.
+// Gateway serves client sessions to edges. Create it with New and call Run once. For a graceful
+// shutdown, call Drain before canceling Run's context.
 type Gateway struct {
 	cfg          Config
 	deps         Deps
 	log          *slog.Logger
 	metrics      *metrics
 	links        *link.Server
-	openSem      chan struct{} // a slot per session or channel that is being opened
-	timeSliceSem chan struct{} // a slot per session that works on its opening; nil = no bound
-	logReadSem   chan struct{} // a slot per read of the log
-	readStateSem chan struct{} // a slot per resumed session whose read state is read
+	openSem      chan struct{} // limits concurrent session opens and new subscriptions
+	timeSliceSem chan struct{} // limits sessions actively running setup; nil means unlimited
+	logReadSem   chan struct{} // limits concurrent log reads
+	readStateSem chan struct{} // limits concurrent read state loads for resumed sessions
 
-	ctx        context.Context //nolint:containedctx // Run's, for work that frames start
+	ctx        context.Context //nolint:containedctx // set by Run, for goroutines started by incoming frames
 	bus        router.Attachment
 	wg         sync.WaitGroup
 	workers    workerPool
@@ -166,13 +168,13 @@ type Gateway struct {
 
 	mu            sync.Mutex
 	peers         map[*peer]struct{}
-	users         map[topology.UserID][]*user  // of one id several only after a return to this cell
-	sessionCounts map[topology.WorkspaceID]int // sessions of users
-	needsResync   map[*user]struct{}           // to be looked at again
+	users         map[topology.UserID][]*user  // several per ID only if a workspace has moved back to this cell
+	sessionCounts map[topology.WorkspaceID]int // sessions per workspace
+	needsResync   map[*user]struct{}           // users whose channel lists are synced on the next tick
 	sessions      int
 	draining      bool
-	stopped       bool          // no more work is started
-	sessionClosed chan struct{} // closed and renewed when a session ends
+	stopped       bool          // spawn starts no more goroutines
+	sessionClosed chan struct{} // closed and replaced whenever a session closes
 
 	followers     followers
 	headQueue     headQueue
@@ -180,12 +182,12 @@ type Gateway struct {
 	beacons       beaconTracker
 	presence      presenceState
 	comparing     atomic.Bool
-	statusVersion atomic.Uint64 // changes of anybody's
-	postsInFlight atomic.Int64  // posts of all links that are not answered yet
+	statusVersion atomic.Uint64 // incremented on every account status change
+	postsInFlight atomic.Int64  // total over all links
 	deadlines     sharedDeadline
 }
 
-// New checks its arguments; it touches nothing.
+// New validates its arguments and returns a gateway. It performs no I/O.
 func New(cfg Config, deps Deps) (*Gateway, error) {
 	cfg = cfg.withDefaults()
 	var errs []error
@@ -196,7 +198,7 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 	}
 	check(cfg.ID != "", "id", "is empty")
 	check(cfg.Cell != "", "cell", "is empty")
-	check(deps.Directory != nil && deps.Servers != nil && deps.Bus != nil && deps.Unread != nil && deps.Presence != nil, "deps", "one is missing")
+	check(deps.Directory != nil && deps.Servers != nil && deps.Bus != nil && deps.Unread != nil && deps.Presence != nil, "deps", "must include Directory, Servers, Bus, Unread and Presence")
 	if deps.Log == nil {
 		deps.Log = slog.New(slog.DiscardHandler)
 	}
@@ -222,11 +224,11 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 	return g, errors.Join(append(errs, err, metricsErr)...)
 }
 
-// LinkAddr is where edges connect, with the port that was got. It waits until Run
-// has bound it.
+// LinkAddr returns the address that edges connect to, including the assigned port. It blocks until
+// Run has bound it.
 func (g *Gateway) LinkAddr() string { return g.links.Addr() }
 
-// Run serves links until ctx ends, then closes them and waits for all work.
+// Run serves links until ctx is done, then closes them and waits for all goroutines.
 func (g *Gateway) Run(ctx context.Context, ready func()) error {
 	workCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -252,12 +254,13 @@ func (g *Gateway) Run(ctx context.Context, ready func()) error {
 	leaveCtx, done := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer done()
 	if err := g.deps.Presence.Leave(leaveCtx, g.cfg.ID); err != nil {
-		g.log.Warn("presence lease not ended", "err", err)
+		g.log.Warn("failed to release presence lease", "err", err)
 	}
 	return err
 }
 
-// spawn runs work that ends with Run. After Run's end it does nothing.
+// spawn runs do in a goroutine that Run cancels and waits for. It does nothing once the gateway has
+// stopped.
 func (g *Gateway) spawn(do func(ctx context.Context)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -267,9 +270,9 @@ func (g *Gateway) spawn(do func(ctx context.Context)) {
 	g.wg.Go(func() { do(g.ctx) })
 }
 
-// Drain asks the edges to take their sessions elsewhere and returns when they
-// have, or ctx or the time they were given ends. From then on no session is
-// opened. The gateway's entry in the registry should be gone first.
+// Drain rejects new sessions and asks the edges to move existing ones to other gateways. It returns
+// when no sessions remain, DrainAfter has elapsed or ctx is done. The caller should deregister the
+// gateway first.
 func (g *Gateway) Drain(ctx context.Context) error {
 	g.mu.Lock()
 	g.draining = true
@@ -289,14 +292,15 @@ func (g *Gateway) Drain(ctx context.Context) error {
 		select {
 		case <-closed:
 		case <-t.C:
-			return problem.New(problem.Unavailable, "%d sessions did not leave in time", n)
+			return problem.New(problem.Unavailable, "drain timed out with %d sessions still open", n)
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-// Busiest are the workspaces with most sessions here, and how many those are.
+// Busiest returns the session counts of the limit workspaces that have the most sessions on this
+// gateway.
 func (g *Gateway) Busiest(limit int) map[topology.WorkspaceID]int {
 	g.mu.Lock()
 	all := maps.Clone(g.sessionCounts)
@@ -308,44 +312,44 @@ func (g *Gateway) Busiest(limit int) map[topology.WorkspaceID]int {
 	return all
 }
 
-// Told is how many changes sessions have been told of in each workspace since this was asked last: a
-// message counts once for each of its readers.
+// Told returns the number of event deliveries per workspace since the previous call. An event
+// counts once for each session that received it.
 func (g *Gateway) Told() map[topology.WorkspaceID]int64 { return g.deliveries.drain() }
 
-// Connections is how many sessions are served now.
+// Connections returns the number of open sessions.
 func (g *Gateway) Connections() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.sessions
 }
 
-// Frames is how many events were sent to groups since the gateway was made.
+// Frames returns the counter of events sent to groups since the gateway was created.
 //
-//nolint:ireturn // as Prometheus has it
+//nolint:ireturn // prometheus.Counter is an interface
 func (g *Gateway) Frames() prometheus.Counter { return g.metrics.frames }
 
-// accept takes an edge's link. Links of the same edge's former runs are dead.
+// accept admits an edge's link and closes any links from earlier incarnations of that edge.
 //
-//nolint:ireturn // link asks for its Handler
+//nolint:ireturn // signature required by link.ServerConfig.Accept
 func (g *Gateway) accept(h frame.Hello, id pki.Identity) (frame.Welcome, link.Handler, error) {
-	if id.Name != string(h.Edge) || id.Region != h.Region { // its next run ends the links of this one
-		return frame.Welcome{}, nil, problem.New(problem.Denied, "the edge calls itself %s of %s, its certificate is of %s of %s", h.Edge, h.Region, id.Name, id.Region)
+	if id.Name != string(h.Edge) || id.Region != h.Region { // an impostor could otherwise close another edge's links
+		return frame.Welcome{}, nil, problem.New(problem.Denied, "the edge identifies as %s in region %s, but its certificate is for %s in region %s", h.Edge, h.Region, id.Name, id.Region)
 	}
 	p := newPeer(g, h)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.stopped {
-		return frame.Welcome{}, nil, problem.New(problem.Unavailable, "the gateway stops")
+		return frame.Welcome{}, nil, problem.New(problem.Unavailable, "the gateway is shutting down")
 	}
 	for old := range g.peers {
 		if old.edge == p.edge && old.incarnation < p.incarnation {
-			old.close(problem.New(problem.Conflict, "a later run of the edge has connected"))
+			old.close(problem.New(problem.Conflict, "the edge has restarted and opened a new link"))
 		}
 	}
 	return frame.Welcome{Gateway: g.cfg.ID, Cell: g.cfg.Cell, Incarnation: g.cfg.Incarnation}, p, nil
 }
 
-// addPeer notes a link that works.
+// addPeer registers an established link.
 func (g *Gateway) addPeer(p *peer) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -362,14 +366,14 @@ func (g *Gateway) allPeers() []*peer {
 	return out
 }
 
-// flush puts everything on its way that was queued on any link.
+// flush flushes the queued frames on every link.
 func (g *Gateway) flush() {
 	for _, p := range g.allPeers() {
 		p.flush()
 	}
 }
 
-// tickInterval is the pace of what is looked at from time to time.
+// tickInterval is the interval of periodic maintenance.
 const tickInterval = time.Second
 
 func (g *Gateway) maintenanceLoop(ctx context.Context) {

@@ -21,13 +21,13 @@ func newMetrics(to prometheus.Registerer) (*metrics, error) {
 		return prometheus.NewCounter(prometheus.CounterOpts{Namespace: "parley", Subsystem: "gateway", Name: name, Help: help})
 	}
 	m := &metrics{
-		sessions: prometheus.NewGauge(prometheus.GaugeOpts{Namespace: "parley", Subsystem: "gateway", Name: "sessions", Help: "Sessions served."}),
-		frames:   counter("group_frames_total", "Events sent to groups: one per link and event."),
-		caughtUp: counter("catch_up_frames_total", "Events sent to single sessions to catch up."),
-		posts:    counter("posts_total", "Messages that came by sockets."),
-		repairs:  counter("repairs_total", "Gaps that were repaired from the log."),
-		resets:   counter("resets_total", "Sessions told to load a channel afresh."),
-		lost:     counter("router_lost_total", "Times that the router lost messages."),
+		sessions: prometheus.NewGauge(prometheus.GaugeOpts{Namespace: "parley", Subsystem: "gateway", Name: "sessions", Help: "Number of open sessions."}),
+		frames:   counter("group_frames_total", "Total live events sent to edges, counted once per link."),
+		caughtUp: counter("catch_up_frames_total", "Total events sent to individual sessions during catch-up."),
+		posts:    counter("posts_total", "Total posts received over WebSockets."),
+		repairs:  counter("repairs_total", "Total event gaps repaired from the channel log."),
+		resets:   counter("resets_total", "Total reset events sent, each making a session reload a channel."),
+		lost:     counter("router_lost_total", "Total number of times the router reported dropped messages."),
 	}
 	if to == nil {
 		return m, nil

@@ -10,14 +10,15 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// errCutoverPending is for a session whose workspace is on its way to here, or from here.
-var errCutoverPending = errors.New("it is not decided yet which cell has the workspace")
+// errCutoverPending means that the session's workspace is moving to or from this cell and the
+// outcome is not known yet.
+var errCutoverPending = errors.New("the workspace is moving between cells and cutover has not finished")
 
 func errMoved() error {
 	return problem.New(problem.Moved, "this cell does not serve the workspace at that epoch")
 }
 
-// servedWorkspace is the session's workspace, if it is served here at the session's epoch.
+// servedWorkspace returns the session's workspace if this cell serves it at the session's epoch.
 func (s *session) servedWorkspace(ctx context.Context, read func(context.Context, topology.WorkspaceID) (directory.Workspace, error)) (directory.Workspace, error) {
 	w, err := read(ctx, s.open.Workspace)
 	switch {
@@ -33,8 +34,8 @@ func (s *session) servedWorkspace(ctx context.Context, read func(context.Context
 	return w, nil
 }
 
-// waitForCutover waits until it is known which cell has the session's workspace. It gives the
-// error back that led here, or why it can't wait.
+// waitForCutover waits until the workspace's move is committed or aborted. It then returns cause so
+// that the caller retries. If the wait fails, it returns that error instead.
 func (s *session) waitForCutover(cause error) error {
 	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
@@ -44,15 +45,16 @@ func (s *session) waitForCutover(cause error) error {
 	return cause
 }
 
-// servedAfterCutover waits until it is decided where the workspace is, and reports whether that is here.
+// servedAfterCutover waits until any cutover is committed or aborted, and reports whether this cell
+// still serves the session's workspace.
 func (s *session) servedAfterCutover(ctx context.Context) bool {
 	w, err := s.g.deps.Directory.Settled(ctx, s.open.Workspace)
 	return err == nil && w.Serves(s.open.Epoch) && w.Place() == s.place
 }
 
-// stillServes reports whether a workspace is still here, so that what was read or written of it until
-// now counts: a read mark, for one, may have come after another cell had copied the marks.
-// While that is undecided it waits.
+// stillServes reports whether this cell still serves the workspace, waiting for any cutover to
+// finish. Callers use it to validate a read or write that has just completed. For example, a read
+// position may have been written after the target cell copied the read positions.
 func (g *Gateway) stillServes(ctx context.Context, p topology.Place) (bool, error) {
 	w, err := g.deps.Directory.Serving(ctx, p.Workspace)
 	if err == nil && !w.Open() {
@@ -61,7 +63,7 @@ func (g *Gateway) stillServes(ctx context.Context, p topology.Place) (bool, erro
 	return w.Open() && w.Place() == p, err
 }
 
-// ownerOf is the cell that a workspace's row names.
+// ownerOf returns the cell that owns the workspace according to its directory row.
 func (g *Gateway) ownerOf(w directory.Workspace) topology.CellID {
 	if w.Owner != "" {
 		return w.Owner
@@ -69,7 +71,7 @@ func (g *Gateway) ownerOf(w directory.Workspace) topology.CellID {
 	return g.cfg.Cell
 }
 
-// announceMove tells all edges that a workspace is in another cell now, or will soon be, if so.
+// announceMove notifies the edges if the workspace has moved, or is about to move, to another cell.
 func (g *Gateway) announceMove(ctx context.Context, ws topology.WorkspaceID) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -89,7 +91,8 @@ func (g *Gateway) announceMove(ctx context.Context, ws topology.WorkspaceID) {
 	}
 }
 
-// announceAllMoves does it for all workspaces that have sessions here: a notice may be lost.
+// announceAllMoves announces every moved workspace that still has sessions on this gateway, in case
+// a router notice was lost.
 func (g *Gateway) announceAllMoves(ctx context.Context) {
 	all := map[topology.WorkspaceID]struct{}{}
 	g.mu.Lock()
@@ -106,7 +109,7 @@ func (g *Gateway) announceAllMoves(ctx context.Context) {
 	}
 }
 
-// newestSession is the session of a workspace that was opened last on the link.
+// newestSession returns the workspace's most recently opened session on this link, or nil.
 func (p *peer) newestSession(ws topology.WorkspaceID) (newest *session) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

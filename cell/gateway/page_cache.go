@@ -7,10 +7,10 @@ import (
 	"parley/internal/topology"
 )
 
-// logReadConcurrency bounds the reads of the log that are under way.
+// logReadConcurrency limits concurrent log reads.
 const logReadConcurrency = 64
 
-// readLog reads events after a rev from the log.
+// readLog reads a page of events after the given rev from the channel log.
 func (g *Gateway) readLog(ctx context.Context, ref topology.ChannelRef, after topology.Rev) ([]event, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -31,15 +31,14 @@ func (g *Gateway) readLog(ctx context.Context, ref topology.ChannelRef, after to
 	return out, nil
 }
 
-// pageCache shares reads of the log: the sessions of a gateway that died are mostly at
-// the same revs, and read the same pages. What is confirmed never changes, so
-// a page is good as long as it is kept.
+// pageCache caches log reads. Sessions that fail over from a crashed gateway mostly have the same
+// cursors and so read the same pages. Confirmed changes are immutable, so entries never go stale.
 type pageCache struct {
 	bytesMax int
 
 	mu      sync.Mutex
 	entries map[pageKey]*page
-	order   []pageKey // of those that are read, oldest first
+	order   []pageKey // loaded pages in eviction order, oldest first
 	bytes   int
 }
 
@@ -49,7 +48,7 @@ type pageKey struct {
 }
 
 type page struct {
-	done   chan struct{} // closed when what follows is set
+	done   chan struct{} // closed once the fields below are set
 	events []event
 	err    error
 	bytes  int
@@ -60,8 +59,8 @@ func (p *pageCache) init(bytesMax int) {
 	p.entries = map[pageKey]*page{}
 }
 
-// cachedPage is the events after a rev, read once for all who ask meanwhile or soon
-// after. It is empty only at the head.
+// cachedPage returns a page of events after the given rev. Concurrent and recent requests for the
+// same page share one log read. The result is empty only at the channel's head.
 func (g *Gateway) cachedPage(ctx context.Context, ref topology.ChannelRef, after topology.Rev) ([]event, error) {
 	key := pageKey{ref, after}
 	ps := &g.pages
@@ -80,12 +79,13 @@ func (g *Gateway) cachedPage(ctx context.Context, ref topology.ChannelRef, after
 	select {
 	case <-pg.done:
 		return pg.events, pg.err
-	case <-ctx.Done(): // of a session's: it ends before the gateway does
+	case <-ctx.Done(): // the session's context, which ends before the gateway's
 		return nil, ctx.Err()
 	}
 }
 
-// add keeps a page that was read, and makes room for it.
+// add accounts for a loaded page and evicts the oldest pages to stay within bytesMax. Failed and
+// empty reads are not cached.
 func (p *pageCache) add(key pageKey, pg *page) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -93,7 +93,7 @@ func (p *pageCache) add(key pageKey, pg *page) {
 		delete(p.entries, key)
 		return
 	}
-	const overhead = 200 // of an event, besides its payload
+	const overhead = 200 // bytes per event, excluding its payload
 	for _, e := range pg.events {
 		pg.bytes += overhead + len(e.payload)
 	}

@@ -12,20 +12,20 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// peer is one link of an edge: what was said on it counts for it alone. It is the
-// link's Handler.
+// peer is the link.Handler for one link from an edge. Session and group state is scoped to that
+// link.
 type peer struct {
 	g            *Gateway
 	edge         topology.EdgeID
 	incarnation  topology.Incarnation
-	conn         atomic.Pointer[link.Conn]      // set by the first Frames
-	groups       atomic.Uint64                  // ids given out
-	opens        atomic.Uint64                  // sessions opened, ever
-	catchUpLocks [frame.Lanes + 1]chan struct{} // each holds who adds catch-up to a lane
+	conn         atomic.Pointer[link.Conn]      // set by the first call to Frames
+	groups       atomic.Uint64                  // last group ID assigned
+	opens        atomic.Uint64                  // total sessions opened
+	catchUpLocks [frame.Lanes + 1]chan struct{} // per-lane lock for sending catch-up
 
 	mu       sync.Mutex
 	sessions map[topology.SessionID]*session
-	moved    map[topology.WorkspaceID]uint64 // opens when the edge was last told so
+	moved    map[topology.WorkspaceID]uint64 // value of opens when Moved was last sent
 	dead     bool
 }
 
@@ -39,7 +39,8 @@ func newPeer(g *Gateway, h frame.Hello) *peer {
 	return p
 }
 
-// close closes the link, if it has begun; else it ends by its own liveness.
+// close closes the link. A link that has not delivered any frames yet is left to its liveness
+// check.
 func (p *peer) close(reason error) {
 	if c := p.conn.Load(); c != nil {
 		c.Close(reason)
@@ -47,19 +48,19 @@ func (p *peer) close(reason error) {
 }
 
 func (p *peer) sendDraining() {
-	p.send(frame.Control, frame.Draining{AfterMS: uint64(p.g.cfg.DrainAfter.Milliseconds())}) //nolint:gosec // positive
+	p.send(frame.Control, frame.Draining{AfterMS: uint64(p.g.cfg.DrainAfter.Milliseconds())}) //nolint:gosec // DrainAfter is positive
 	p.flush()
 }
 
-// Bounds of what catch-up leaves pending on a lane before it waits: an eighth of
-// what closes the link, so that several at once and live events find room.
+// Catch-up waits while a lane's backlog is at least an eighth of the size that would close the
+// link. This leaves room for concurrent catch-ups and live events.
 const (
 	backlogBytesMax     = link.LaneBytesMax / 8
 	backlogPollInterval = 5 * time.Millisecond
 )
 
-// lockLane waits until a lane can take more catch-up, and keeps others from adding
-// theirs until release (G4). It comes before a follower's mu in the lock order.
+// lockLane acquires the lane's catch-up lock and waits until the lane has capacity (G4). This lock
+// must be acquired before follower.mu.
 func (p *peer) lockLane(ctx context.Context, lane int) (release func(), err error) {
 	lock := p.catchUpLocks[lane]
 	select {
@@ -92,11 +93,12 @@ func (p *peer) waitForCapacity(ctx context.Context, lane int) error {
 	return nil
 }
 
-// movedMax bounds what is remembered about workspaces that are elsewhere.
+// movedMax limits the size of peer.moved.
 const movedMax = 10_000
 
-// sendMoved tells the edge that a session's workspace is not served here, unless
-// it was told so after it opened the session: one word is for all sessions.
+// sendMoved notifies the edge that this cell does not serve the session's workspace. One Moved
+// frame covers all of the workspace's sessions, so it is skipped if one was sent after s was
+// opened.
 func (p *peer) sendMoved(s *session, f frame.Moved) {
 	p.mu.Lock()
 	sent := p.moved[f.Workspace] >= s.number
@@ -113,7 +115,7 @@ func (p *peer) sendMoved(s *session, f frame.Moved) {
 	}
 }
 
-// sendMoving tells the edge where a workspace is about to go, if it can read that.
+// sendMoving announces a workspace's target cell if the edge supports the Moving frame.
 func (p *peer) sendMoving(f frame.Moving) {
 	if c := p.conn.Load(); c != nil && c.Moving() {
 		p.send(frame.Control, f)
@@ -121,19 +123,18 @@ func (p *peer) sendMoving(f frame.Moving) {
 	}
 }
 
-// send queues frames; a link that has ended is noticed by its Closed.
+// send queues frames. It ignores a closed link, which Closed handles.
 func (p *peer) send(lane int, fs ...frame.Frame) {
 	c := p.conn.Load()
 	if c == nil {
 		return
 	}
 	if err := c.Send(lane, fs...); err != nil && c.Err() == nil {
-		p.g.log.Warn("a frame could not be sent", "edge", string(p.edge), "err", err)
+		p.g.log.Warn("failed to send frame", "edge", string(p.edge), "err", err)
 	}
 }
 
-// flush puts on its way what was sent: at once, or under load soon, together with what
-// comes meanwhile.
+// flush transmits the queued frames. Under load it delays briefly to batch them with later frames.
 func (p *peer) flush() {
 	if c := p.conn.Load(); c != nil {
 		c.FlushWithin(link.Gather(p.g.postsInFlight.Load()))
@@ -146,8 +147,7 @@ func (p *peer) find(id topology.SessionID) *session {
 	return p.sessions[id]
 }
 
-// Frames implements link.Handler. It never blocks: what takes time runs in work
-// of the session's.
+// Frames implements link.Handler. It never blocks; slow operations run in separate goroutines.
 func (p *peer) Frames(c *link.Conn, lane int, fs []frame.Frame) {
 	if p.conn.Swap(c) == nil {
 		p.g.addPeer(p)
@@ -157,7 +157,7 @@ func (p *peer) Frames(c *link.Conn, lane int, fs []frame.Frame) {
 	}
 	for _, f := range fs {
 		if !p.handleFrame(f) {
-			c.Close(problem.New(problem.Invalid, "%s on lane %d is not an edge's to send", frame.Name(f), lane))
+			c.Close(problem.New(problem.Invalid, "unexpected frame %s from edge on lane %d", frame.Name(f), lane))
 			return
 		}
 	}
@@ -204,8 +204,8 @@ func (p *peer) handleFrame(f frame.Frame) bool {
 	return true
 }
 
-// open begins a session. One with an id that is in use is a fault of the edge's:
-// the new one wins, as after a Close.
+// open starts a session. Reusing an open session's ID is a protocol error by the edge; the new
+// session replaces the old one as if Close had been sent.
 func (p *peer) open(f frame.Open) {
 	if old := p.find(f.Session); old != nil {
 		old.close()
@@ -219,9 +219,9 @@ func (p *peer) open(f frame.Open) {
 	}
 	g.mu.Unlock()
 	if full || draining {
-		r := frame.Refused{Session: f.Session, Kind: problem.Exhausted, Detail: "the gateway is full", RetryMS: retryMS}
+		r := frame.Refused{Session: f.Session, Kind: problem.Exhausted, Detail: "the gateway has reached its session limit", RetryMS: retryMS}
 		if draining {
-			r.Kind, r.Detail = problem.Unavailable, "the gateway stops"
+			r.Kind, r.Detail = problem.Unavailable, "the gateway is shutting down"
 		}
 		p.send(frame.Control, r)
 		return
@@ -238,10 +238,10 @@ func (p *peer) open(f frame.Open) {
 	g.spawn(s.start)
 }
 
-// retryMS is when an edge should try a refused session again.
+// retryMS is how long an edge should wait before retrying a refused session, in milliseconds.
 const retryMS = 1000
 
-// Closed implements link.Handler: all the link's sessions have ended here.
+// Closed implements link.Handler. It closes all of the link's sessions.
 func (p *peer) Closed(_ *link.Conn, err error) {
 	p.mu.Lock()
 	p.dead = true
@@ -256,5 +256,5 @@ func (p *peer) Closed(_ *link.Conn, err error) {
 	p.g.mu.Lock()
 	delete(p.g.peers, p)
 	p.g.mu.Unlock()
-	p.g.log.Info("link ended", "edge", string(p.edge), "sessions", len(all), "err", err)
+	p.g.log.Info("link closed", "edge", string(p.edge), "sessions", len(all), "err", err)
 }

@@ -13,32 +13,33 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// presenceState is what this gateway has written of its users, and what is to be
-// written and told.
+// presenceState tracks the statuses that this gateway has written to the store, and its pending
+// writes and notifications.
 type presenceState struct {
 	mu           sync.Mutex
 	written      map[userKey]presence.Status
-	dirty        map[userKey]time.Time // since when, for the grace
-	updates      map[userKey]struct{}  // of any gateway, to be told to sessions
+	dirty        map[userKey]time.Time // users to recheck and when they were marked, for OfflineGrace
+	updates      map[userKey]struct{}  // users whose change on any gateway has not been sent to sessions yet
 	topics       map[topology.WorkspaceID]int
-	needSnapshot map[*session]struct{} // to be told who is there
+	needSnapshot map[*session]struct{} // new sessions waiting for a snapshot
 	store        storeHealth
 
-	snapshots map[*session]*presenceSnapshot // those who were told of late; keepPresence's alone
+	snapshots map[*session]*presenceSnapshot // recent snapshots; accessed only by presenceLoop
 }
 
-// Bounds and pace of presence. It is the first thing to give way under load.
+// Presence intervals and limits. Presence is the first work to be shed under load.
 const (
 	presenceInterval      = time.Second
-	presenceRenewInterval = presence.LeaseTTL / 10 // as soon a store that was emptied is found out
-	presenceBatch         = 1_000                  // changes in one write
-	presenceQueueMax      = 10_000                 // users that wait to be told of; more are dropped
-	presencePerTickMax    = 200                    // users that are told of in one turn
-	presenceRecipientsMax = 1_000                  // sessions that are told of one user
-	snapshotQueueMax      = 1_000                  // sessions that wait to be told who is there; more learn by changes
-	// presenceFanoutMax is up to how many sessions a channel makes its people know of
-	// each other: n people who come tell n² times, and nobody looks at a list of
-	// hundreds. In a crowd a client asks for whom it shows.
+	presenceRenewInterval = presence.LeaseTTL / 10 // also how quickly data loss in the store is detected
+	presenceBatch         = 1_000                  // changes per store write
+	presenceQueueMax      = 10_000                 // queued updates; further updates are dropped
+	presencePerTickMax    = 200                    // updates sent per tick
+	presenceRecipientsMax = 1_000                  // sessions notified per update
+	snapshotQueueMax      = 1_000                  // queued snapshots; further sessions get only updates
+	// presenceFanoutMax is the largest number of sessions in a channel for which presence is
+	// pushed. When n users connect they cause n² notifications, and a list of hundreds is of little
+	// use. In larger channels, clients are expected to request presence for the users that they
+	// display.
 	presenceFanoutMax = 200
 )
 
@@ -51,7 +52,7 @@ func (p *presenceState) init() {
 	p.snapshots = map[*session]*presenceSnapshot{}
 }
 
-// markPresenceDirty looks at a user's presence soon.
+// markPresenceDirty schedules a recheck of the user's status.
 func (g *Gateway) markPresenceDirty(key userKey) {
 	p := &g.presence
 	p.mu.Lock()
@@ -61,7 +62,7 @@ func (g *Gateway) markPresenceDirty(key userKey) {
 	}
 }
 
-// statusOf is what the user's sessions here say.
+// statusOf computes a user's status from the user's sessions on this gateway.
 func (g *Gateway) statusOf(key userKey) presence.Status {
 	u := g.user(key)
 	if u == nil {
@@ -80,7 +81,8 @@ func (g *Gateway) statusOf(key userKey) presence.Status {
 	return status
 }
 
-// presenceLoop writes changes in batches and renews the lease.
+// presenceLoop periodically writes status changes in batches, renews the lease and notifies
+// sessions.
 func (g *Gateway) presenceLoop(ctx context.Context) {
 	t := time.NewTicker(presenceInterval)
 	defer t.Stop()
@@ -102,8 +104,8 @@ func (g *Gateway) presenceLoop(ctx context.Context) {
 	}
 }
 
-// writeChanged writes what has changed; all, if the lease has ended, and with it
-// what was written. It tells whether the lease was renewed.
+// writeChanged writes the changed statuses and reports whether it renewed the lease. If the lease
+// had expired, the store has dropped this gateway's data, so it rewrites all statuses.
 func (g *Gateway) writeChanged(ctx context.Context, now time.Time, renewDue bool) (renewed bool) {
 	cs := g.changedPresence(now)
 	for fullSync := false; len(cs) > 0 || renewDue; renewDue = false {
@@ -112,7 +114,7 @@ func (g *Gateway) writeChanged(ctx context.Context, now time.Time, renewDue bool
 		kept, err := g.writePresence(ctx, part)
 		if err != nil {
 			if ctx.Err() == nil {
-				g.log.Warn("presence not written; trying again", "err", err)
+				g.log.Warn("failed to write presence; will retry", "err", err)
 			}
 			for _, c := range cs {
 				g.markPresenceDirty(userKey{c.Place, c.User})
@@ -133,7 +135,7 @@ func (p *presenceState) hasWritten() bool {
 	return len(p.written) > 0
 }
 
-// allPresence is every user here.
+// allPresence returns the status of every user on this gateway.
 func (g *Gateway) allPresence() []presence.Change {
 	var keys []userKey
 	g.mu.Lock()
@@ -150,8 +152,8 @@ func (g *Gateway) allPresence() []presence.Change {
 	return out
 }
 
-// changedPresence takes the users whose status is another than the one written. A
-// user without sessions is given some time to come back.
+// changedPresence drains the dirty set and returns the statuses that differ from the stored ones. A
+// user without sessions has OfflineGrace to reconnect before being reported offline.
 func (g *Gateway) changedPresence(now time.Time) []presence.Change {
 	p := &g.presence
 	p.mu.Lock()
@@ -185,7 +187,7 @@ func (g *Gateway) writePresence(ctx context.Context, cs []presence.Change) (kept
 		return false, err
 	}
 	byWorkspace := map[topology.WorkspaceID][]presence.Change{}
-	followed := map[topology.WorkspaceID]bool{} // true: somebody of it is here now
+	followed := map[topology.WorkspaceID]bool{} // true if the workspace now has users on this gateway
 	p := &g.presence
 	p.mu.Lock()
 	for _, c := range cs {
@@ -195,7 +197,7 @@ func (g *Gateway) writePresence(ctx context.Context, cs []presence.Change) (kept
 		byWorkspace[c.Workspace] = append(byWorkspace[c.Workspace], c)
 	}
 	p.mu.Unlock()
-	for ws, hasUsers := range followed { // without the lock: the router may be slow
+	for ws, hasUsers := range followed { // outside the lock, because the router may be slow
 		if hasUsers {
 			g.bus.Follow(router.PresenceTopic(ws))
 		} else {
@@ -208,8 +210,8 @@ func (g *Gateway) writePresence(ctx context.Context, cs []presence.Change) (kept
 	return kept, nil
 }
 
-// recordWritten takes what was written and tells whether the first of a workspace came, or
-// the last went. The caller holds the lock.
+// recordWritten records a stored status. It reports whether the user is the workspace's first to
+// connect or last to disconnect. The caller must hold p.mu.
 func (p *presenceState) recordWritten(key userKey, status presence.Status) bool {
 	was := p.written[key]
 	if status == presence.Offline {
@@ -230,7 +232,7 @@ func (p *presenceState) recordWritten(key userKey, status presence.Status) bool 
 	return false
 }
 
-// handlePresence notes users to be told of.
+// handlePresence queues the changes in a router message for delivery to sessions.
 func (g *Gateway) handlePresence(payload []byte) error {
 	cs, err := presence.Decode(payload)
 	if err != nil {
@@ -251,8 +253,8 @@ func (p *presenceState) queueUpdate(key userKey) {
 	}
 }
 
-// sendPresenceUpdates tells the sessions of people who share a channel with a user about
-// the user's status, as it is over all gateways.
+// sendPresenceUpdates reads each queued user's status, aggregated over all gateways, and sends it
+// to the sessions that share a channel with that user.
 func (g *Gateway) sendPresenceUpdates(ctx context.Context) {
 	p := &g.presence
 	byPlace := map[topology.Place][]topology.UserID{}
@@ -266,7 +268,7 @@ func (g *Gateway) sendPresenceUpdates(ctx context.Context) {
 		byPlace[key.Place] = append(byPlace[key.Place], key.id)
 	}
 	if len(byPlace) > 0 && len(p.updates) == 0 {
-		p.updates = map[userKey]struct{}{} // an emptied one keeps its room for all who came at once
+		p.updates = map[userKey]struct{}{} // reallocate, since an emptied map keeps its peak capacity
 	}
 	p.mu.Unlock()
 	for place, us := range byPlace {
@@ -276,14 +278,14 @@ func (g *Gateway) sendPresenceUpdates(ctx context.Context) {
 		for _, u := range us {
 			switch {
 			case statuses == nil:
-				p.queueUpdate(userKey{place, u}) // another time
+				p.queueUpdate(userKey{place, u}) // retry on a later tick
 			case err == nil:
 				err = g.sendUserPresence(callCtx, userKey{place, u}, statuses[u])
 			}
 		}
 		cancel()
 		if err != nil && ctx.Err() == nil {
-			g.log.Warn("presence not told", "workspace", string(place.Workspace), "err", err)
+			g.log.Warn("failed to send presence updates", "workspace", string(place.Workspace), "err", err)
 		}
 	}
 	if len(byPlace) > 0 {
@@ -318,7 +320,7 @@ func (g *Gateway) sendUserPresence(ctx context.Context, key userKey, status pres
 	recipients = slices.Clip(recipients[:min(len(recipients), presenceRecipientsMax)])
 	for _, s := range recipients {
 		s.send(frame.SessionFrame{Payload: payload})
-		if snapshot := g.presence.snapshots[s]; snapshot != nil { // not before: sessions share it
+		if snapshot := g.presence.snapshots[s]; snapshot != nil { // update only after choosing recipients, because sessions share snapshots
 			snapshot.statuses[key.id] = status
 		}
 	}

@@ -12,30 +12,29 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// storeHealth is whether presence can be known. It is the presence state's, under
-// its lock.
+// storeHealth tracks the availability of the presence store. It is guarded by presenceState.mu.
 type storeHealth struct {
-	failingSince time.Time // since when the store fails; zero: its last answer was good
-	lastFailure  time.Time // when it failed last
-	unavailable  bool      // sessions were told that nothing is known
+	failingSince time.Time // start of the current outage; zero if the last call succeeded
+	lastFailure  time.Time
+	unavailable  bool // sessions have been notified that presence is unknown
 	toResync     []topology.Place
 }
 
 const (
-	// presenceOutageDelay is for how long the store must fail before sessions are told: a
-	// fail-over is no reason.
+	// presenceOutageDelay is how long the store must keep failing before sessions are notified, so
+	// that a failover goes unnoticed.
 	presenceOutageDelay = 5 * time.Second
-	// presenceRecoveryDelay is for how long it must work again before it is believed: it may
-	// have been emptied, and all gateways write what is theirs within presenceRenew.
+	// presenceRecoveryDelay is how long the store must be healthy before it is trusted again. It
+	// may have lost its data, and every gateway rewrites its users within presenceRenewInterval.
 	presenceRecoveryDelay = presenceRenewInterval + 2*time.Second
-	// presenceResyncBatch is how many places are told in one turn when it is back.
+	// presenceResyncBatch is the number of workspaces resynced per tick after an outage.
 	presenceResyncBatch = 10
 )
 
-// recordResult notes how the store answered.
+// recordResult updates the store's health with the result of a call.
 func (p *presenceState) recordResult(ctx context.Context, now time.Time, err error) {
 	if err != nil && ctx.Err() != nil {
-		return // that was us
+		return // the caller's context ended, so this is not a store failure
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -49,9 +48,9 @@ func (p *presenceState) recordResult(ctx context.Context, now time.Time, err err
 	}
 }
 
-// checkPresenceStore tells sessions when presence can't be known for a while, and, place
-// by place, when it can be again: everybody is offline then, but for those who are
-// told after that.
+// checkPresenceStore notifies sessions that presence is unknown when the store has a sustained
+// outage. After the store recovers, it resyncs sessions a few workspaces at a time: it first marks
+// all users offline and then sends the status of each connected user.
 func (g *Gateway) checkPresenceStore(ctx context.Context, now time.Time) {
 	h := &g.presence.store
 	byPlace := map[topology.Place][]*session{}
@@ -71,11 +70,11 @@ func (g *Gateway) checkPresenceStore(ctx context.Context, now time.Time) {
 	g.presence.mu.Unlock()
 	switch {
 	case wentDown:
-		g.log.Warn("presence is unknown: its store is away")
+		g.log.Warn("presence store is unavailable; reporting presence as unknown")
 		g.resetPresence(g.allSessions(), presence.Unknown)
 		g.flush()
 	case recovered:
-		g.log.Info("presence is known again")
+		g.log.Info("presence store recovered")
 		groupSessions()
 		g.presence.mu.Lock()
 		for place := range byPlace {
@@ -96,14 +95,15 @@ func (g *Gateway) resyncPresence(ctx context.Context, place topology.Place, ss [
 	defer cancel()
 	g.resetPresence(ss, presence.Offline)
 	if err := g.sendPresenceSnapshot(callCtx, place, ss); err != nil && ctx.Err() == nil {
-		g.log.Warn("presence not told; trying again", "workspace", string(place.Workspace), "err", err)
+		g.log.Warn("failed to resync presence; will retry", "workspace", string(place.Workspace), "err", err)
 		g.presence.mu.Lock()
 		g.presence.store.toResync = append(g.presence.store.toResync, place)
 		g.presence.mu.Unlock()
 	}
 }
 
-// resetPresence tells sessions one status of everybody: what they knew is over.
+// resetPresence sends the sessions one status that applies to all users, replacing their previous
+// presence state.
 func (g *Gateway) resetPresence(ss []*session, status presence.Status) {
 	payload := chat.Encode(chat.PresenceEvent{Type: chat.TypePresence, Status: status.String()})
 	for _, s := range ss {
@@ -112,7 +112,7 @@ func (g *Gateway) resetPresence(ss []*session, status presence.Status) {
 	}
 }
 
-// allSessions is the live sessions of all users.
+// allSessions returns the live sessions of all users.
 func (g *Gateway) allSessions() []*session {
 	g.mu.Lock()
 	var users []*user
@@ -131,20 +131,20 @@ func (g *Gateway) allSessions() []*session {
 	return out
 }
 
-// presenceSnapshot is what sessions were told when they came, and since. Who is there may
-// have come a moment before, and the change that says so is still on its way: it is
-// told to all others.
+// presenceSnapshot records the statuses sent to new sessions, including later updates. It
+// suppresses duplicates: a user in the snapshot may have connected just before it was taken, and
+// that change, still in flight, should reach only the other sessions.
 type presenceSnapshot struct {
 	at       time.Time
 	statuses map[topology.UserID]presence.Status
 }
 
-// presenceSnapshotTTL is how long a change may be on its way: to be written, to cross the
-// router, and to wait for its turn.
+// presenceSnapshotTTL is the longest that a change can be in flight while it is written, routed and
+// queued for delivery.
 const presenceSnapshotTTL = 5 * presenceInterval
 
-// queueSnapshot notes a session that is to be told who is there, once this gateway hears
-// of changes: what comes between is in one or the other.
+// queueSnapshot schedules a presence snapshot for s. It is sent after the gateway has subscribed to
+// presence changes, so each change appears in either the snapshot or the subscription.
 func (p *presenceState) queueSnapshot(s *session) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -153,8 +153,8 @@ func (p *presenceState) queueSnapshot(s *session) {
 	}
 }
 
-// shouldNotify reports whether a session has to be told a user's status: not its own, not
-// what it was told when it came, or will be soon.
+// shouldNotify reports whether s needs an update of a user's status. It does not if the user is its
+// own, or if a recent or pending snapshot covers the status.
 func (p *presenceState) shouldNotify(s *session, key userKey, status presence.Status) bool {
 	p.mu.Lock()
 	_, pending := p.needSnapshot[s]
@@ -166,8 +166,8 @@ func (p *presenceState) shouldNotify(s *session, key userKey, status presence.St
 	return snapshot == nil || snapshot.statuses[key.id] != status
 }
 
-// sendPendingSnapshots tells those who came who of their channels is there, unless the
-// workspace is a crowd.
+// sendPendingSnapshots sends new sessions the presence of the users in their channels, unless more
+// than presenceFanoutMax users of the workspace are connected.
 func (g *Gateway) sendPendingSnapshots(ctx context.Context) {
 	p := &g.presence
 	p.mu.Lock()
@@ -177,7 +177,7 @@ func (g *Gateway) sendPendingSnapshots(ctx context.Context) {
 	maps.DeleteFunc(p.snapshots, func(_ *session, snapshot *presenceSnapshot) bool {
 		return g.deps.Now().Sub(snapshot.at) >= presenceSnapshotTTL
 	})
-	if unavailable { // they are told who is there with all others, when it is known again
+	if unavailable { // these sessions are resynced with all others when the store recovers
 		g.resetPresence(pending, presence.Unknown)
 		g.flush()
 		return
@@ -189,7 +189,7 @@ func (g *Gateway) sendPendingSnapshots(ctx context.Context) {
 	for place, ss := range byPlace {
 		callCtx, cancel := context.WithTimeout(ctx, requestTimeout)
 		if err := g.sendPresenceSnapshot(callCtx, place, ss); err != nil && ctx.Err() == nil {
-			g.log.Warn("presence not told at opening; trying again", "workspace", string(place.Workspace), "err", err)
+			g.log.Warn("failed to send initial presence; will retry", "workspace", string(place.Workspace), "err", err)
 			for _, s := range ss {
 				p.queueSnapshot(s)
 			}

@@ -11,23 +11,25 @@ import (
 	"parley/internal/topology"
 )
 
-// When a workspace comes from another cell, hundreds of sessions open at once, and none goes on before
-// the router has its topics. Who is about to come is known a moment before.
+// When a workspace moves to this cell, hundreds of sessions open simultaneously, and each blocks
+// until its router subscriptions are active. The users are known shortly before cutover, so the
+// gateway subscribes in advance.
 
 const (
-	// prewarmTTL is how long topics are followed for people who have not come.
+	// prewarmTTL is how long subscriptions are kept for users who have not connected.
 	prewarmTTL = time.Minute
-	// subscribeConcurrency bounds the topics of one workspace that are waited for side by side.
+	// subscribeConcurrency limits the concurrent subscription calls for one workspace.
 	subscribeConcurrency = 64
 )
 
-// prewarm gets ready for people who are about to come, and forgets those who have not.
+// prewarm warms the directory cache and subscribes to topics for users who are about to connect.
+// After prewarmTTL it removes the subscriptions that are unused.
 func (g *Gateway) prewarm(ctx context.Context, as router.Arrivals) {
 	callCtx, cancel := context.WithTimeout(ctx, requestTimeout)
 	chs, err := g.deps.Directory.Foresee(callCtx, as.Place, as.Users)
 	cancel()
 	if err != nil {
-		g.log.Info("people who come with a workspace are not expected", "workspace", string(as.Workspace), "err", err)
+		g.log.Info("failed to prefetch users of incoming workspace", "workspace", string(as.Workspace), "err", err)
 		return
 	}
 	topics := make([]string, 0, len(as.Users)+2*len(chs))
@@ -42,7 +44,7 @@ func (g *Gateway) prewarm(ctx context.Context, as router.Arrivals) {
 	for _, t := range topics {
 		work.Go(func() error { g.bus.Follow(t); return nil })
 	}
-	_ = work.Wait() // none fails
+	_ = work.Wait() // the goroutines always return nil
 	if sleep.For(ctx, prewarmTTL) != nil {
 		return
 	}
@@ -54,7 +56,8 @@ func (g *Gateway) prewarm(ctx context.Context, as router.Arrivals) {
 	}
 }
 
-// unsubscribeUserIfIdle ends the notices of somebody who has no session here.
+// unsubscribeUserIfIdle unsubscribes from a user's topic if the user has no session on this
+// gateway.
 func (g *Gateway) unsubscribeUserIfIdle(id topology.UserID) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -12,20 +12,21 @@ import (
 	"parley/internal/topology"
 )
 
-// receiver is the gateway's place on the bus.
+// receiver implements router.Receiver for the gateway.
 type receiver struct{ g *Gateway }
 
 // Deliver implements router.Receiver.
 func (r receiver) Deliver(ms []router.Message) {
 	for _, m := range ms {
 		if err := r.g.handleMessage(m); err != nil {
-			r.g.log.Warn("a router message was dropped", "topic", m.Topic, "err", err)
+			r.g.log.Warn("dropped invalid router message", "topic", m.Topic, "err", err)
 		}
 	}
 	r.g.flush()
 }
 
-// Lost implements router.Receiver: any message may be missing (G3).
+// Lost implements router.Receiver. Any message may have been dropped, so it rechecks all heads,
+// urevs and moves (G3).
 func (r receiver) Lost() {
 	g := r.g
 	g.metrics.lost.Inc()
@@ -88,18 +89,18 @@ func (g *Gateway) handleEvent(e router.Event) {
 	}
 }
 
-// beaconTracker is what was heard of each shard's owner.
+// beaconTracker records the latest beacon from each shard's owner.
 type beaconTracker struct {
 	mu       sync.Mutex
 	shards   [topology.Shards]beaconState
-	lastSeen time.Time // of the last beacon of any shard
+	lastSeen time.Time // time of the last beacon from any shard
 }
 
 type beaconState struct {
 	token    topology.Token
 	number   uint64
-	lastSeen time.Time // of the last beacon
-	lastPoll time.Time // of the last question since
+	lastSeen time.Time // time of the last beacon
+	lastPoll time.Time // time of the last poll since that beacon
 }
 
 func (b *beaconTracker) start(now time.Time) {
@@ -111,8 +112,8 @@ func (b *beaconTracker) start(now time.Time) {
 	}
 }
 
-// handleBeacons takes beacons: a missed number or a new owner means that events may be
-// missing, and a changed channel that its head is at least there.
+// handleBeacons detects missed events. A gap in beacon numbers or a new owner triggers a refresh of
+// the shard's heads. A follower that is behind a head listed in a beacon is repaired.
 func (g *Gateway) handleBeacons(bs []router.Beacon) {
 	if failpoint.Mutant(failpoint.NoBeacon) {
 		g.beacons.record(bs, g.deps.Now(), func(router.Beacon) {})
@@ -132,7 +133,7 @@ func (g *Gateway) handleBeacons(bs []router.Beacon) {
 	if len(behind) == 0 {
 		return
 	}
-	// Their events may be on the way.
+	// The events may still be in flight, so wait before repairing.
 	g.spawn(func(ctx context.Context) {
 		if sleep.For(ctx, g.cfg.BeaconGrace) == nil {
 			for f, rev := range behind {
@@ -142,8 +143,8 @@ func (g *Gateway) handleBeacons(bs []router.Beacon) {
 	})
 }
 
-// record takes beacons, those of present owners to use, and tells which shards may
-// have missed something.
+// record stores the beacons from current shard owners and calls use for each. It returns the shards
+// for which events may have been missed.
 func (b *beaconTracker) record(bs []router.Beacon, now time.Time, use func(router.Beacon)) (stale []topology.Shard) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -162,17 +163,16 @@ func (b *beaconTracker) record(bs []router.Beacon, now time.Time, use func(route
 	return stale
 }
 
-// pollSilentShards asks for the heads of shards that have no beacons: of each that is
-// silent for SilenceMax, and of all when nothing at all has been heard for
-// RouterSilence, for then it is the router that is away. While the silence
-// lasts it asks again every pollEvery.
+// pollSilentShards refreshes the heads of each shard that has sent no beacon for SilenceMax. If no
+// beacon at all has arrived for RouterSilence, the router is presumed unavailable and all shards
+// are polled. Polling repeats every pollInterval until beacons resume.
 func (g *Gateway) pollSilentShards(now time.Time) {
 	for _, s := range g.beacons.dueForPoll(now, g.cfg) {
 		g.refreshHeads(g.followers.ofShard(s)...)
 	}
 }
 
-// dueForPoll tells which shards are to be asked now.
+// dueForPoll returns the shards to poll now and records the poll time.
 func (b *beaconTracker) dueForPoll(now time.Time, cfg Config) (out []topology.Shard) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -180,7 +180,7 @@ func (b *beaconTracker) dueForPoll(now time.Time, cfg Config) (out []topology.Sh
 	for i := range b.shards {
 		h := &b.shards[i]
 		quiet := all || now.Sub(h.lastSeen) > cfg.SilenceMax
-		// Ticks come a little early or late.
+		// Allow half a tick for timer jitter.
 		if quiet && now.Sub(h.lastPoll) > pollInterval-tickInterval/2 {
 			h.lastPoll = now
 			out = append(out, topology.Shard(i))

@@ -6,20 +6,23 @@ import (
 	"time"
 )
 
-// reconnectBurst counts the sessions that are on their way to their channels. Hundreds come at once when a
-// workspace arrives, or another gateway has gone: what nobody waits for comes after them.
+// reconnectBurst counts the sessions that are opening or catching up, so that background work can
+// yield to them. Hundreds reconnect simultaneously when a workspace moves to this cell or another
+// gateway fails.
 type reconnectBurst struct {
 	mu     sync.Mutex
 	active int
-	idle   chan struct{} // closed when nobody is on the way any more; nil while nobody waits for that
+	idle   chan struct{} // closed when active reaches 0; nil if there are no waiters
 }
 
-// timeSlice is how long a turn counts: whoever waits for something must not hold up others.
+// timeSlice is the longest that a session holds a slot in timeSliceSem, so that a blocked session
+// does not delay others.
 const timeSlice = 5 * time.Millisecond
 
-// acquireTimeSlice waits until few others work on their opening. Where all stores are in this process they
-// wait for nothing, and as long as all cores are busy Go hears of the network a hundred times a
-// second only: hundreds at once would each be told, and answered, that much later.
+// acquireTimeSlice limits the number of sessions that run setup concurrently. With embedded stores,
+// setup is CPU-bound, and while all cores are busy the Go runtime polls the network only 100 times
+// per second. Opening hundreds of sessions concurrently would therefore delay every event and
+// response.
 func (g *Gateway) acquireTimeSlice(ctx context.Context) (done func()) {
 	if g.timeSliceSem == nil {
 		return func() {}
@@ -37,10 +40,12 @@ func (g *Gateway) acquireTimeSlice(ctx context.Context) (done func()) {
 	}
 }
 
-// burstWaitTimeout bounds how long the rest waits: somebody may always be on the way.
+// burstWaitTimeout limits how long background work yields, because sessions may keep opening
+// indefinitely.
 const burstWaitTimeout = time.Second
 
-// enter notes a session. done is to be called, once or more, when it has come.
+// enter registers an opening session. The caller must call done, which is idempotent, once the
+// session has caught up.
 func (r *reconnectBurst) enter() (done func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -57,7 +62,7 @@ func (r *reconnectBurst) leave() {
 	}
 }
 
-// wait lets those go first who are on the way.
+// wait blocks until no sessions are opening, for at most burstWaitTimeout.
 func (r *reconnectBurst) wait(ctx context.Context) {
 	r.mu.Lock()
 	if r.active == 0 {

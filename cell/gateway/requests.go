@@ -14,18 +14,18 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// post takes a client's message. Posts of a session to one channel are done one
-// after the other, in their order.
+// post queues a client's message. A session's posts to one channel are processed sequentially, in
+// order.
 func (s *session) post(f frame.Post) {
 	s.mu.Lock()
-	if s.closed || !s.helloSent { // an edge sends requests after Opened only
+	if s.closed || !s.helloSent { // edges send requests only after Opened
 		s.mu.Unlock()
 		return
 	}
 	if s.inFlight >= postsMax {
 		s.mu.Unlock()
 		s.respond(f.Channel, f.Req, &problem.Error{
-			Kind: problem.Exhausted, Msg: "too many messages wait for their answer", RetryAfter: time.Second,
+			Kind: problem.Exhausted, Msg: "too many posts are in flight on this connection", RetryAfter: time.Second,
 		}, frame.AnswerBody{})
 		return
 	}
@@ -42,8 +42,8 @@ func (s *session) post(f frame.Post) {
 	}
 }
 
-// drainPosts does what waits for a channel. It goes on when the session has ended:
-// what was taken is done, and the edge sends it again elsewhere if it must.
+// drainPosts processes the session's queued posts for a channel. If the session closes, the current
+// post still completes, and the edge retries unacknowledged posts elsewhere.
 func (s *session) drainPosts(ctx context.Context, ch topology.ChannelID) {
 	for {
 		s.mu.Lock()
@@ -67,16 +67,16 @@ func (s *session) drainPosts(ctx context.Context, ch topology.ChannelID) {
 	}
 }
 
-// sharedDeadline gives requests that begin at about the same time one context: a timer for each
-// post costs more than the rest of what the gateway does with it.
+// sharedDeadline lets requests that start at about the same time share one timeout context. A timer
+// per post would cost more than all the gateway's other work on that post.
 type sharedDeadline struct {
 	mu       sync.Mutex
-	shared   context.Context //nolint:containedctx // of the requests that begin until then
+	shared   context.Context //nolint:containedctx // reused by requests that start before rotateAt
 	rotateAt time.Time
 }
 
-// next is a context that ends after a time, or an eighth of that later. All callers have
-// the same ctx.
+// next returns a context that expires after timeout, or up to an eighth of timeout later. All
+// callers must pass the same parent ctx.
 func (d *sharedDeadline) next(ctx context.Context, timeout time.Duration) context.Context {
 	now := time.Now()
 	d.mu.Lock()
@@ -89,7 +89,8 @@ func (d *sharedDeadline) next(ctx context.Context, timeout time.Duration) contex
 	return d.shared
 }
 
-// movedRetryDelay is the pause before what was refused is tried again, if its workspace stays in the cell after all.
+// movedRetryDelay is the delay before retrying a request that was rejected during a move that was
+// then aborted.
 const movedRetryDelay = 5 * time.Millisecond
 
 func (s *session) postOne(ctx context.Context, f frame.Post) {
@@ -99,17 +100,18 @@ func (s *session) postOne(ctx context.Context, f frame.Post) {
 		Root: f.ThreadRoot, Text: f.Text, Key: f.Key, Trace: s.g.deps.Tracer.Join("gateway", f.Trace),
 	}
 	done, err := s.g.deps.Servers.Post(ctx, p)
-	for problem.Is(err, problem.Moved) && s.servedAfterCutover(ctx) && sleep.For(ctx, movedRetryDelay) == nil { // it has kept its place among the session's posts
+	for problem.Is(err, problem.Moved) && s.servedAfterCutover(ctx) && sleep.For(ctx, movedRetryDelay) == nil { // retrying here preserves the order of the session's posts
 		done, err = s.g.deps.Servers.Post(ctx, p)
 	}
 	p.Trace.End(err)
 	s.respond(f.Channel, f.Req, err, frame.AnswerBody{Channel: f.Channel, Message: done.ID, TS: done.TS, Seq: done.Seq, Rev: done.Rev})
 }
 
-// markRead moves the user's mark; its sessions are told by a notice.
+// markRead updates the user's read position. The user's sessions learn of it through a router
+// notice.
 func (s *session) markRead(f frame.MarkRead) {
 	if !s.admitRequest() {
-		s.respond(f.Channel, f.Req, problem.New(problem.Exhausted, "too many requests wait for their answer"), frame.AnswerBody{})
+		s.respond(f.Channel, f.Req, problem.New(problem.Exhausted, "too many requests are in flight on this connection"), frame.AnswerBody{})
 		return
 	}
 	s.g.spawn(func(ctx context.Context) {
@@ -141,8 +143,8 @@ func (s *session) admitRequest() bool {
 	return true
 }
 
-// respond answers a request. One that is refused since the workspace is not served
-// here has no answer: the edge keeps it and sends it to the owner.
+// respond sends the response to a request. If the workspace has moved, it sends none: the edge
+// keeps the request and retries it in the owning cell.
 func (s *session) respond(ch topology.ChannelID, req uint64, err error, body frame.AnswerBody) {
 	if err != nil {
 		body = frame.AnswerBody{Kind: problem.KindOf(err), Detail: problem.Show(err), Channel: ch}
@@ -151,7 +153,7 @@ func (s *session) respond(ch topology.ChannelID, req uint64, err error, body fra
 			body.RetryMS = uint64(max(p.RetryAfter.Milliseconds(), 0))
 		}
 		if body.Kind == problem.Moved {
-			s.refuse(err) // with all that waits, so that nothing overtakes it
+			s.refuse(err) // also drops the queued requests, so none can overtake this one
 			return
 		}
 	}
@@ -159,15 +161,15 @@ func (s *session) respond(ch topology.ChannelID, req uint64, err error, body fra
 	s.peer.flush()
 }
 
-// How often a user's typing in a channel is told, and for how many channels that
-// is remembered.
+// typingInterval is the minimum interval between a user's typing events in a channel. typedMax
+// limits the number of channels tracked per user.
 const (
 	typingInterval = 3 * time.Second
 	typedMax       = 32
 )
 
-// typing tells who follows the channel that the user types, if the user may: who
-// follows a channel is in it.
+// typing publishes a typing event. The session must be subscribed to the channel, which implies
+// membership.
 func (s *session) typing(ch topology.ChannelID) {
 	if s.followerFor(ch) == nil || !s.isLive() {
 		return
@@ -177,7 +179,7 @@ func (s *session) typing(ch topology.ChannelID) {
 	}
 }
 
-// allowTyping reports whether the user's typing is due to be told.
+// allowTyping rate-limits typing events and reports whether one may be published now.
 func (u *user) allowTyping(ch topology.ChannelID, now time.Time) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()

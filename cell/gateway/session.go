@@ -14,39 +14,39 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// session is one opening of a client's socket at this gateway.
+// session is one attachment of a client's socket to this gateway.
 type session struct {
 	g      *Gateway
 	peer   *peer
 	open   frame.Open
-	lane   int    // of the user's frames
-	number uint64 // of the opening on its link
+	lane   int    // lane for the user's frames
+	number uint64 // position in the order of opens on the link
 
-	ctx    context.Context //nolint:containedctx // the session's own life
+	ctx    context.Context //nolint:containedctx // canceled when the session closes
 	cancel context.CancelFunc
 
 	mu             sync.Mutex
-	place          topology.Place // set once, by begin, before hello
-	user           *user          // the same
+	place          topology.Place // set by start, before the hello is sent
+	user           *user          // set by start, before the hello is sent
 	helloSent      bool
 	closed         bool
 	idle           bool
-	cursors        map[topology.ChannelID]topology.Rev // nil once catch-up began, or if none are expected
-	cursorsDone    chan struct{}                       // closed when all cursors are there; nil as above
-	ready          bool                                // resumed is closed
-	signedOutAt    int64                               // µs: as the user's SignedOut was at the opening
-	revokedSignIns string                              // the user's Ended then
-	live           bool                                // urev counts: changes of the list of channels are told
+	cursors        map[topology.ChannelID]topology.Rev // nil once catch-up has started, or if no cursors are expected
+	cursorsDone    chan struct{}                       // closed when all cursors have arrived; nil if none are expected
+	ready          bool                                // cursorsDone is closed
+	signedOutAt    int64                               // the user's SignedOut time (µs) when the session opened
+	revokedSignIns string                              // the user's Ended list when the session opened
+	live           bool                                // caught up: urev is valid and channel list changes are delivered
 	urev           topology.URev
-	subs           subscriptions                       // joined, or on the way
-	posts          map[topology.ChannelID][]frame.Post // nil while none waits
-	leftAt         map[topology.ChannelID]topology.Rev // where following a channel ended, if it did
-	unsubscribing  map[topology.ChannelID]bool         // those that are waited out: see lose
-	inFlight       int                                 // requests without an answer
+	subs           subscriptions                       // channels that are live or catching up
+	posts          map[topology.ChannelID][]frame.Post // queued posts; nil if there are none
+	leftAt         map[topology.ChannelID]topology.Rev // rev at which the user last left each channel
+	unsubscribing  map[topology.ChannelID]bool         // channels being handled by unsubscribeAfterLeave
+	inFlight       int                                 // requests awaiting a response
 }
 
-// cursorsMax bounds a session's cursors, over all its resume frames.
-const cursorsMax = chat.CursorsMax + 1 // and the user's own
+// cursorsMax limits the total number of cursors in a session's resume frames.
+const cursorsMax = chat.CursorsMax + 1 // plus the "@user" cursor
 
 func newSession(p *peer, f frame.Open) *session {
 	s := &session{
@@ -59,10 +59,10 @@ func newSession(p *peer, f frame.Open) *session {
 	return s
 }
 
-// expectsCursors reports whether cursors are to come.
+// expectsCursors reports whether the edge will send resume cursors.
 func (s *session) expectsCursors() bool { return s.open.ResumeExpected || s.open.Rehomed }
 
-// resume takes cursors.
+// resume records the cursors from a resume frame.
 func (s *session) resume(cs []frame.Cursor, last bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -80,7 +80,7 @@ func (s *session) resume(cs []frame.Cursor, last bool) {
 	}
 }
 
-// close ends the session here; it may be called more than once.
+// close removes the session from the gateway. It is idempotent.
 func (s *session) close() {
 	s.mu.Lock()
 	if s.closed {
@@ -110,7 +110,7 @@ func (s *session) close() {
 	g.mu.Unlock()
 }
 
-// channels are those that the session follows.
+// channels returns the channels that the session subscribes to.
 func (s *session) channels() []topology.ChannelID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -127,7 +127,7 @@ func (s *session) isClosed() bool {
 	return s.closed
 }
 
-// send queues an event for this session alone.
+// send queues an event for this session only.
 func (s *session) send(f frame.SessionFrame) {
 	f.Session = s.open.Session
 	lane := s.lane
@@ -137,7 +137,7 @@ func (s *session) send(f frame.SessionFrame) {
 	s.peer.send(lane, f)
 }
 
-// start opens the session and brings it up to now.
+// start opens the session and catches it up.
 func (s *session) start(context.Context) {
 	leaveBurst := s.g.burst.enter()
 	defer leaveBurst()
@@ -146,7 +146,7 @@ func (s *session) start(context.Context) {
 	for errors.Is(err, errCutoverPending) {
 		state, err = s.withOpenSlot(s.handshake)
 		if errors.Is(err, errCutoverPending) {
-			err = s.waitForCutover(err) // without a place among those being opened
+			err = s.waitForCutover(err) // wait without holding a slot in openSem
 		}
 	}
 	defer func() {
@@ -170,8 +170,8 @@ func (s *session) start(context.Context) {
 	}
 }
 
-// awaitCursors waits until all cursors are there. Others don't wait for a client that takes its
-// time with them; an edge sends them at once.
+// awaitCursors waits until all cursors have arrived. An edge sends its cursors immediately, but a
+// client may be slow, so a session that waits for its client leaves the reconnect burst first.
 func (s *session) awaitCursors(leaveBurst func()) {
 	select {
 	case <-s.cursorsDone:
@@ -187,7 +187,7 @@ func (s *session) awaitCursors(leaveBurst func()) {
 	}
 }
 
-// withOpenSlot opens the session when there is room among those being opened.
+// withOpenSlot calls open while holding a slot in openSem and a time slice.
 func (s *session) withOpenSlot(open func() (helloState, error)) (helloState, error) {
 	select {
 	case s.g.openSem <- struct{}{}:
@@ -199,7 +199,7 @@ func (s *session) withOpenSlot(open func() (helloState, error)) (helloState, err
 	}
 }
 
-// refuse tells the edge that the session is not served, or no longer.
+// refuse reports err to the edge and closes the session.
 func (s *session) refuse(err error) {
 	if problem.Is(err, problem.Moved) {
 		s.notifyMoved()
@@ -212,7 +212,7 @@ func (s *session) refuse(err error) {
 	s.close()
 }
 
-// notifyMoved tells the edge that the workspace is not served here at its epoch.
+// notifyMoved notifies the edge that this cell does not serve the workspace at the session's epoch.
 func (s *session) notifyMoved() {
 	ctx, cancel := context.WithTimeout(s.g.ctx, requestTimeout)
 	defer cancel()
@@ -223,13 +223,13 @@ func (s *session) notifyMoved() {
 	s.peer.sendMoved(s, f)
 }
 
-// helloState is where a session was when it said hello: fs are held, revs theirs then.
+// helloState holds the followers acquired for a session and the revs sent in its hello.
 type helloState struct {
 	fs   []*follower
 	revs []topology.Rev
 }
 
-// handshake checks who it is and says hello.
+// handshake authorizes the user, acquires the followers of the user's channels and sends the hello.
 func (s *session) handshake() (helloState, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
@@ -245,7 +245,7 @@ func (s *session) handshake() (helloState, error) {
 	if err := s.checkAccountStatus(ctx); err != nil {
 		return helloState{}, err
 	}
-	s.g.registerSession(s) // notices are heard from here on, so that nothing falls between
+	s.g.registerSession(s) // subscribe to notices before reading the channel list, so that no change is missed
 	if version != s.g.statusVersion.Load() {
 		if err := s.checkAccountStatus(ctx); err != nil {
 			return helloState{}, err
@@ -266,7 +266,7 @@ func (s *session) handshake() (helloState, error) {
 	for i, f := range state.fs {
 		state.revs[i] = f.currentRev()
 	}
-	if _, err := s.servedWorkspace(ctx, dir.Serving); err != nil { // else the hello may lack what another cell has by now
+	if _, err := s.servedWorkspace(ctx, dir.Serving); err != nil { // if the workspace has moved, the hello could be stale
 		for _, f := range state.fs {
 			f.release()
 		}
@@ -286,17 +286,18 @@ func (s *session) sendHello(state helloState, urev topology.URev) {
 	}
 	s.mu.Lock()
 	s.urev, s.helloSent = urev, true
-	if s.signedOutAt > 0 { // the edge knows when the token was made
+	if s.signedOutAt > 0 { // the edge compares this with the token's issue time
 		h.SignedOutTS = new(chat.Timestamp(s.signedOutAt))
 	}
-	h.Ended = s.revokedSignIns // it knows by what the socket was opened, too
+	h.Ended = s.revokedSignIns // the edge compares this with the socket's sign-in session
 	s.mu.Unlock()
 	s.peer.send(frame.Control, frame.Opened{Session: s.open.Session, Payload: chat.Encode(h)})
 	s.peer.flush()
 }
 
-// catchUp brings every channel from its cursor to now, and the list of channels.
-// A channel without a cursor starts where the hello said, or at its gaining.
+// catchUp replays the channel list and each channel from their cursors. A channel without a cursor
+// starts at the rev in the hello or, if the user has joined it since the "@user" cursor, at the
+// join.
 func (s *session) catchUp(state helloState) error {
 	s.mu.Lock()
 	cursors := s.cursors
@@ -313,14 +314,14 @@ func (s *session) catchUp(state helloState) error {
 	for i, f := range state.fs {
 		checked[i] = f.currentRev()
 	}
-	members, err := s.memberships() // after the revs: see place
+	members, err := s.memberships() // must be read after the revs; see startPosition
 	if err != nil {
 		return err
 	}
 	for i, f := range state.fs {
 		m, ok := members[f.ref.Channel]
 		if !ok {
-			continue // left since: the list of channels says so
+			continue // the user has left, which a channel list event reports
 		}
 		c, resumed := cursors[f.ref.Channel]
 		if !resumed {
@@ -342,23 +343,24 @@ func (s *session) catchUp(state helloState) error {
 	return nil
 }
 
-// finishCatchUp tells the session what nobody waits for, after those who are on their way.
+// finishCatchUp sends low-priority state after yielding to other sessions that are opening.
 func (s *session) finishCatchUp() error {
 	s.g.burst.wait(s.ctx)
 	if s.open.Rehomed {
 		_ = sleep.For(s.ctx, readStateDelay)
 	}
 	if s.ctx.Err() != nil {
-		return nil //nolint:nilerr // the session is over
+		return nil //nolint:nilerr // the session is closed
 	}
 	if s.expectsCursors() {
 		return s.sendAllReadStates()
 	}
-	s.g.syncUser(s.user) // what was gained or lost meanwhile
+	s.g.syncUser(s.user) // pick up channels joined or left during catch-up
 	return nil
 }
 
-// ensureSubscribed follows a channel from a place on, unless it does already.
+// ensureSubscribed subscribes to a channel from the given position unless the session is already
+// subscribed.
 func (s *session) ensureSubscribed(at startPosition) error {
 	if !s.claim(at.f) {
 		return nil
@@ -382,8 +384,9 @@ func (s *session) memberships() (map[topology.ChannelID]directory.Membership, er
 	return out, err
 }
 
-// claim notes that the session is about to follow a channel; false if it does
-// already, or has ended. What is claimed is subscribed or given up by subscribe.
+// claim reserves the session's subscription to f's channel and retains f. It returns false if the
+// session is closed or already subscribed. After a successful claim, the caller must either
+// complete the subscription or call unclaim.
 func (s *session) claim(f *follower) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -395,7 +398,7 @@ func (s *session) claim(f *follower) bool {
 	return true
 }
 
-// recordLeave notes that the user's leaving ended the following of a channel at a rev.
+// recordLeave records the rev at which the user left a channel.
 func (s *session) recordLeave(ch topology.ChannelID, rev topology.Rev) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -405,15 +408,15 @@ func (s *session) recordLeave(ch topology.ChannelID, rev topology.Rev) {
 	s.leftAt[ch] = max(s.leftAt[ch], rev)
 }
 
-// isStaleJoin reports whether a joining is from before such an end: who acts on it is
-// late, and what came after it was given already.
+// isStaleJoin reports whether a join precedes a recorded leave. Acting on such a join would
+// redeliver events that the session has already received.
 func (s *session) isStaleJoin(ch topology.ChannelID, joined topology.Rev) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return joined <= s.leftAt[ch]
 }
 
-// unclaim ends what claim began.
+// unclaim undoes claim.
 func (s *session) unclaim(f *follower) {
 	s.mu.Lock()
 	claimed := s.subs.find(f.ref.Channel) == f
@@ -426,7 +429,7 @@ func (s *session) unclaim(f *follower) {
 	}
 }
 
-// setActive notes whether the user is there.
+// setActive records whether the user is active or idle in this session.
 func (s *session) setActive(active bool) {
 	s.mu.Lock()
 	s.idle = !active

@@ -12,33 +12,33 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// startPosition is where a session begins to follow a channel.
+// startPosition is the point from which a session subscribes to a channel.
 type startPosition struct {
 	f *follower
-	// member is the user's membership as the directory had it when the channel
-	// was at rev checked or above. A leaving after that answer has a rev above
-	// checked: a session that begins at or below checked meets it, on the way or
-	// in its group. That is G2, whatever cursor a client sends.
+	// member was read from the directory when the channel's rev was at least checked. Any later
+	// leave therefore has a rev above checked, and a session that starts at or below checked will
+	// see it, either during catch-up or live. This guarantees G2 for any cursor that a client
+	// sends.
 	member  directory.Membership
 	checked topology.Rev
-	cursor  topology.Rev // the session has had everything up to here
+	cursor  topology.Rev // last rev that the session has received
 	resumed bool         // end the catch-up with a "resumed" event
 }
 
-// subscribe brings a session from its place to the follower's and joins it there
-// (G1). The session has claimed the follower. Not to be joined, since the user
-// has left or the session has ended, is no error.
+// subscribe catches a session up from its start position and adds it to the follower's group (G1).
+// The session must have claimed the follower. If the user has left or the session has closed,
+// subscribe returns false without an error.
 func (s *session) subscribe(at startPosition) (joined bool, err error) {
 	f, c := at.f, at.cursor
 	if j := at.member.JoinedRev; j > 0 && c < j-1 {
 		private, err := s.isPrivate(f.ref)
-		if problem.Is(err, problem.NotFound) { // deleted: its members are taken out next
+		if problem.Is(err, problem.NotFound) { // the channel was deleted, and its memberships are about to be removed
 			return false, nil
 		}
 		if err != nil {
 			return false, err
 		}
-		if private { // what was before the joining is not the session's to get
+		if private { // do not replay private events from before the join
 			c = j - 1
 			f.reset(s, c, "the user joined the channel at a later rev")
 			at.checked = max(at.checked, c)
@@ -60,7 +60,7 @@ func (s *session) subscribe(at startPosition) (joined bool, err error) {
 	return f.replayAndJoin(s, m, c, at.resumed)
 }
 
-// restart resets a session to where the follower is and goes on from there.
+// restart resets a session to the follower's current rev and subscribes from there.
 func (f *follower) restart(s *session, reason string, resumed bool) (joined bool, err error) {
 	c := f.currentRev()
 	m, ok, err := s.membership(f.ref.Channel)
@@ -71,7 +71,8 @@ func (f *follower) restart(s *session, reason string, resumed bool) (joined bool
 	return f.replayAndJoin(s, m, c, resumed)
 }
 
-// finishSubscribe ends an attempt to follow a channel that the session has claimed.
+// finishSubscribe handles the result of a subscription attempt. It releases the claim if the
+// session did not join, and refuses the session on error.
 func (s *session) finishSubscribe(f *follower, joined bool, err error) {
 	if !joined {
 		s.unclaim(f)
@@ -89,7 +90,7 @@ func (s *session) isPrivate(ref topology.ChannelRef) (bool, error) {
 	return row.Private, err
 }
 
-// membership asks the directory itself: an old answer would break G2.
+// membership reads the user's membership without a cache, because a stale result would violate G2.
 func (s *session) membership(ch topology.ChannelID) (directory.Membership, bool, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
@@ -104,8 +105,8 @@ func (s *session) membership(ch topology.ChannelID) (directory.Membership, bool,
 	return ms[i], true, nil
 }
 
-// waitForRev waits until the follower is at c. ahead says that the channel itself is
-// not.
+// waitForRev waits until the follower reaches rev c. It returns true if c is ahead of the channel's
+// head.
 func (f *follower) waitForRev(ctx context.Context, c topology.Rev) (ahead bool, err error) {
 	for fetched := false; ; {
 		f.mu.Lock()
@@ -137,15 +138,16 @@ func (f *follower) waitForRev(ctx context.Context, c topology.Rev) (ahead bool, 
 	}
 }
 
-// The last events before a join are sent while the follower stands still. More
-// than seamBytesMax are sent before that, as often as seamTurnsMax: a channel that
-// is faster than that is joined anyway.
+// The final catch-up events are sent with the follower locked. A backlog larger than
+// handoffBytesMax is first sent without the lock, up to handoffAttemptsMax times. After that the
+// session joins regardless, even if the channel outpaces catch-up.
 const (
 	handoffBytesMax    = 16 << 10
 	handoffAttemptsMax = 16
 )
 
-// replayAndJoin gives the session what lies between c and the follower's rev, and joins it.
+// replayAndJoin sends the session the events after c, up to the follower's rev, and then adds it to
+// its group.
 func (f *follower) replayAndJoin(s *session, m directory.Membership, c topology.Rev, resumed bool) (joined bool, err error) {
 	for attempt := 0; ; attempt++ {
 		result, events, err := f.tryJoin(s, m, c, resumed, attempt > handoffAttemptsMax)
@@ -161,12 +163,12 @@ func (f *follower) replayAndJoin(s *session, m directory.Membership, c topology.
 		case err != nil:
 			return false, err
 		case len(events) == 0:
-			return false, problem.New(problem.Unavailable, "the log does not reach rev %d yet", c+1)
+			return false, problem.New(problem.Unavailable, "rev %d is not in the channel log yet", c+1)
 		}
 		events = upTo(events, f.currentRev())
 		left, err := s.deliverPaced(f, events, m)
 		if left {
-			f.g.syncUser(s.user) // the user may be in it again since
+			f.g.syncUser(s.user) // the user may have rejoined
 		}
 		if left || err != nil {
 			return false, err
@@ -175,19 +177,19 @@ func (f *follower) replayAndJoin(s *session, m directory.Membership, c topology.
 	}
 }
 
-// How an attempt to join ended.
+// joinResult is the outcome of tryJoin.
 type joinResult int
 
 const (
-	joinBehind  joinResult = iota // there is more to send before
+	joinBehind  joinResult = iota // more catch-up is needed first
 	joinDone                      // the session is in its group
-	joinAborted                   // the session has ended, or its user has left
+	joinAborted                   // the session has closed or its user has left
 )
 
-// tryJoin joins a session that has had everything up to c, with the last few events
-// before the join: the follower stands still meanwhile, so nothing falls between
-// (G1). If there are more than a few, unless final says to take them all, it
-// returns those that are at hand.
+// tryJoin switches a session that has caught up to c to live delivery. It sends the remaining
+// events and joins the group with the follower locked, so no event is missed (G1). If those events
+// are not buffered, or exceed handoffBytesMax and force is false, it returns joinBehind with any
+// buffered events.
 func (f *follower) tryJoin(s *session, m directory.Membership, c topology.Rev, resumed, force bool) (joinResult, []event, error) {
 	release, err := s.peer.lockLane(s.ctx, f.lane)
 	if err != nil {
@@ -201,7 +203,7 @@ func (f *follower) tryJoin(s *session, m directory.Membership, c topology.Rev, r
 	case !ok || (sizeOf(events) > handoffBytesMax && !force):
 		return joinBehind, slices.Clone(events), nil
 	case s.deliver(f, events, m) < len(events):
-		f.g.syncUser(s.user) // as in walk
+		f.g.syncUser(s.user) // the user may have rejoined
 		return joinAborted, nil, nil
 	case !f.join(s, resumed):
 		return joinAborted, nil, nil
@@ -209,8 +211,8 @@ func (f *follower) tryJoin(s *session, m directory.Membership, c topology.Rev, r
 	return joinDone, nil, nil
 }
 
-// upTo is the events up to rev: the log may be ahead of the follower, and a
-// session must not be. One at least is, if the session is not at rev.
+// upTo trims the events after rev, because the log may be ahead of the follower but a session must
+// not be. It always keeps the first event, which is in range if the session is behind rev.
 func upTo(es []event, rev topology.Rev) []event {
 	n := len(es)
 	for n > 1 && es[n-1].rev > rev {
@@ -227,9 +229,8 @@ func sizeOf(es []event) int {
 	return n
 }
 
-// deliver sends catch-up and returns how many it sent. Fewer than all says that
-// the user left the channel at the last one, and has not joined since as far as
-// m knows.
+// deliver sends catch-up events and returns len(es). If an event after m's join removes the user
+// from the channel, deliver stops after sending it and returns its index.
 func (s *session) deliver(f *follower, es []event, m directory.Membership) int {
 	for i, e := range es {
 		s.send(frame.SessionFrame{Channel: f.ref.Channel, From: e.rev, To: e.rev, Payload: e.payload})
@@ -242,7 +243,7 @@ func (s *session) deliver(f *follower, es []event, m directory.Membership) int {
 	return len(es)
 }
 
-// deliverPaced is deliver at the pace of the link.
+// deliverPaced is like deliver but applies backpressure from the link.
 func (s *session) deliverPaced(f *follower, es []event, m directory.Membership) (left bool, err error) {
 	for len(es) > 0 {
 		n, bytes := 0, 0
@@ -265,7 +266,7 @@ func (s *session) deliverPaced(f *follower, es []event, m directory.Membership) 
 	return false, nil
 }
 
-// reset tells the session to load the channel afresh; it goes on after rev.
+// reset sends an event that makes the client reload the channel. Delivery continues after rev.
 func (f *follower) reset(s *session, rev topology.Rev, reason string) {
 	f.g.metrics.resets.Inc()
 	s.send(frame.SessionFrame{Channel: f.ref.Channel, To: rev, Payload: chat.Encode(chat.ResetEvent{
@@ -273,10 +274,10 @@ func (f *follower) reset(s *session, rev topology.Rev, reason string) {
 	})})
 }
 
-// join puts a session that is at the follower's rev into its link's group. The
-// caller holds f.mu. It reports false if the session has ended.
+// join adds a session that is at the follower's rev to its link's group. It returns false if the
+// session is closed. The caller must hold f.mu.
 func (f *follower) join(s *session, resumed bool) bool {
-	if s.isClosed() { // its close has dropped it, or will: it takes f.mu for that
+	if s.isClosed() { // session.close calls drop under f.mu, either before or after this check
 		return false
 	}
 	if resumed {
@@ -295,8 +296,9 @@ func (f *follower) join(s *session, resumed bool) bool {
 	return true
 }
 
-// rejectUnknownCursors answers the cursors of channels that the user is not in, whether they
-// exist or not (C8): with an error, unless the list of channels has told of them.
+// rejectUnknownCursors responds to cursors for channels that do not exist or that the user is not a
+// member of (C8). It includes an error event unless a channel list event has already reported the
+// change.
 func (s *session) rejectUnknownCursors(cursors map[topology.ChannelID]topology.Rev, memberships map[topology.ChannelID]directory.Membership, reported map[topology.ChannelID]bool) error {
 	for ch := range cursors {
 		if _, ok := memberships[ch]; ok || ch == chat.UserCursor {
@@ -306,7 +308,7 @@ func (s *session) rejectUnknownCursors(cursors map[topology.ChannelID]topology.R
 		if _, ok := reported[ch]; !ok && s.open.ResumeExpected {
 			f.Payload = chat.Encode(chat.ErrorEvent{
 				Type: chat.TypeError, ChannelID: ch, Kind: string(problem.NotFound), Field: "cursors",
-				Detail: fmt.Sprintf("cursors: there is no channel %s, or you are not in it; nothing of it follows", ch),
+				Detail: fmt.Sprintf("cursors: channel %s does not exist or you are not a member; no events will be sent for it", ch),
 			})
 		}
 		release, err := s.peer.lockLane(s.ctx, frame.LaneOf(string(ch)))

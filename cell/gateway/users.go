@@ -18,28 +18,28 @@ type userKey struct {
 	id topology.UserID
 }
 
-// user is a user with sessions at this gateway.
+// user is the state shared by one user's sessions on this gateway.
 type user struct {
 	key  userKey
 	lane int
 
 	mu            sync.Mutex
-	sessions      []*session                       // one or a few
-	working       bool                             // work runs
-	listDirty     bool                             // work is to look at the list of channels
-	dirtyReads    map[topology.ChannelID]struct{}  // work is to send these read states
-	allReadsDirty bool                             // or all of them
-	typed         map[topology.ChannelID]time.Time // when the user's typing was last told
+	sessions      []*session                       // usually only a few
+	working       bool                             // runUserWorker is running
+	listDirty     bool                             // the channel list needs to be synced
+	dirtyReads    map[topology.ChannelID]struct{}  // channels whose read state needs to be sent
+	allReadsDirty bool                             // all read states need to be sent
+	typed         map[topology.ChannelID]time.Time // time of the last typing event per channel
 
-	// readStateMu is held from when read states are read until they are sent: else a session is
-	// shown older ones last. It comes before the other locks.
+	// readStateMu is held from loading read states until they are sent, so that an older state
+	// cannot overwrite a newer one. It must be acquired before any other lock.
 	readStateMu sync.Mutex
 }
 
-// readsPendingMax bounds the read states that wait one by one.
+// readsPendingMax limits the number of read states that are queued individually.
 const readsPendingMax = 100
 
-// registerSession notes a session of its user, and hears the user's notices.
+// registerSession adds a session to its user and subscribes to the user's notices.
 func (g *Gateway) registerSession(s *session) {
 	key := userKey{s.place, s.open.User}
 	g.mu.Lock()
@@ -51,7 +51,7 @@ func (g *Gateway) registerSession(s *session) {
 	u.mu.Lock()
 	s.mu.Lock()
 	s.user = u
-	if !s.closed && !slices.Contains(u.sessions, s) { // it may have waited for its workspace, and come again
+	if !s.closed && !slices.Contains(u.sessions, s) { // the handshake may be repeated after waiting for a cutover
 		u.sessions = append(u.sessions, s)
 		g.sessionCounts[key.Workspace]++
 	}
@@ -63,15 +63,15 @@ func (g *Gateway) registerSession(s *session) {
 	g.markPresenceDirty(key)
 }
 
-// subscribeUser hears a user's notices, for each session anew, so that none goes on
-// before they are heard. The router may be slow to answer: no lock is held
-// meanwhile, and a user who has gone since is not heard any more.
+// subscribeUser subscribes to a user's notices. Every session calls it, so that none proceeds
+// before the subscription is active. The router may be slow, so no lock is held; if the user
+// disconnects in the meantime, the subscription is removed again.
 func (g *Gateway) subscribeUser(id topology.UserID) {
 	g.bus.Follow(router.UserTopic(id))
 	g.unsubscribeUserIfIdle(id)
 }
 
-// unregisterSession forgets an ended session.
+// unregisterSession removes a closed session from its user.
 func (g *Gateway) unregisterSession(s *session) {
 	s.mu.Lock()
 	u := s.user
@@ -92,7 +92,7 @@ func (g *Gateway) unregisterSession(s *session) {
 	g.markPresenceDirty(u.key)
 }
 
-// removeUserIfIdle forgets a user without sessions. The caller holds g.mu.
+// removeUserIfIdle removes a user that has no sessions. The caller must hold g.mu.
 func (g *Gateway) removeUserIfIdle(u *user) {
 	u.mu.Lock()
 	gone := len(u.sessions) == 0
@@ -118,14 +118,14 @@ func (g *Gateway) userLocked(key userKey) *user {
 	return nil
 }
 
-// user is a user with sessions here, else nil.
+// user returns the user's state, or nil if the user has no sessions on this gateway.
 func (g *Gateway) user(key userKey) *user {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.userLocked(key)
 }
 
-// usersByID are the users with an id, over places.
+// usersByID returns the user's state for each workspace generation.
 func (g *Gateway) usersByID(id topology.UserID) []*user {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -138,12 +138,12 @@ func (u *user) allSessions() []*session {
 	return slices.Clone(u.sessions)
 }
 
-// syncUser looks at the user's list of channels soon.
+// syncUser schedules a sync of the user's channel list.
 func (g *Gateway) syncUser(u *user) {
 	g.wakeUser(u, func() { u.listDirty = true })
 }
 
-// handleNotice takes a notice about a user.
+// handleNotice schedules the update that a router notice calls for.
 func (g *Gateway) handleNotice(u *user, n router.Notice) {
 	switch n.Kind {
 	case router.NoticeURev:
@@ -162,7 +162,8 @@ func (g *Gateway) handleNotice(u *user, n router.Notice) {
 	}
 }
 
-// wakeUser notes work for a user; one goroutine per user does it.
+// wakeUser calls markDirty under u.mu and starts the user's worker goroutine unless it is already
+// running.
 func (g *Gateway) wakeUser(u *user, markDirty func()) {
 	u.mu.Lock()
 	markDirty()
@@ -198,13 +199,13 @@ func (g *Gateway) runUserWorker(ctx context.Context, u *user) {
 			err = readErr
 		}
 		g.flush()
-		if err != nil && !g.waitToRetry(ctx, "a user's channels or read states", err) {
+		if err != nil && !g.waitToRetry(ctx, "sync channel list and read states", err) {
 			return
 		}
 	}
 }
 
-// scheduleResync notes a user whose list of channels has to be looked at again.
+// scheduleResync marks the user's channel list to be synced again on the next tick.
 func (g *Gateway) scheduleResync(u *user) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -213,7 +214,7 @@ func (g *Gateway) scheduleResync(u *user) {
 	}
 }
 
-// resyncUsers looks again at those noted.
+// resyncUsers syncs the users marked by scheduleResync.
 func (g *Gateway) resyncUsers() {
 	g.mu.Lock()
 	us := g.needsResync
@@ -224,7 +225,8 @@ func (g *Gateway) resyncUsers() {
 	}
 }
 
-// sendReadStates sends all of the user's sessions the read state of channels.
+// sendReadStates sends the read state of the given channels, or of all channels, to each of the
+// user's sessions.
 func (g *Gateway) sendReadStates(ctx context.Context, u *user, reads map[topology.ChannelID]struct{}, all bool) error {
 	if !all && len(reads) == 0 {
 		return nil
@@ -253,7 +255,7 @@ func (g *Gateway) sendReadStates(ctx context.Context, u *user, reads map[topolog
 			states = append(states, st)
 		}
 	}
-	if serving, err := g.stillServes(ctx, u.key.Place); !serving { // where it is now they are told anew
+	if serving, err := g.stillServes(ctx, u.key.Place); !serving { // if the workspace has moved, the target cell sends fresh states
 		return err
 	}
 	for _, st := range states {
@@ -269,17 +271,17 @@ func readStateEvent(st chat.ReadState) []byte {
 	return chat.Encode(chat.ReadStateEvent{Type: chat.TypeReadState, ReadState: st})
 }
 
-// readStateConcurrency is few: when hundreds of sessions come at once, those that can't say anything yet
-// come before the badges of others.
+// readStateConcurrency is small so that, during a reconnect burst, opening sessions takes priority
+// over computing unread badges.
 const readStateConcurrency = 4
 
-// readStateDelay is when the badges of sessions that came from another gateway are counted: their clients
-// have those of a moment ago, and what people say meanwhile goes first.
+// readStateDelay postpones unread badges for sessions that came from another gateway. Their clients
+// already have recent counts, and new messages take priority.
 const readStateDelay = 500 * time.Millisecond
 
-// loadReadStates is the user's read state, whole, in the session's turn, which begins with a look at
-// what the user has gained or lost meanwhile. The turn ends before anything is sent: a link that
-// hangs must not hold up others' badges.
+// loadReadStates acquires a slot in readStateSem, schedules a channel list sync and loads all of
+// the user's read states. It releases the slot before anything is sent, so that a stalled link
+// cannot delay other sessions.
 func (s *session) loadReadStates(ctx context.Context) ([]chat.ReadState, error) {
 	select {
 	case s.g.readStateSem <- struct{}{}:
@@ -293,7 +295,7 @@ func (s *session) loadReadStates(ctx context.Context) ([]chat.ReadState, error) 
 	return s.g.deps.Unread.All(ctx, s.place, s.open.User)
 }
 
-// sendAllReadStates sends a resumed session the user's read state, whole.
+// sendAllReadStates sends all of the user's read states to a resumed session.
 func (s *session) sendAllReadStates() error {
 	s.user.readStateMu.Lock()
 	defer s.user.readStateMu.Unlock()
@@ -306,8 +308,8 @@ func (s *session) sendAllReadStates() error {
 			return errMoved()
 		}
 	}
-	if err != nil { // the session is live: this can come later
-		s.g.log.Warn("read states not sent yet", "user", string(s.open.User), "err", err)
+	if err != nil { // the session is already live, so retry in the background
+		s.g.log.Warn("failed to load read states; will retry", "user", string(s.open.User), "err", err)
 		s.g.wakeUser(s.user, func() { s.user.allReadsDirty = true })
 		return nil
 	}

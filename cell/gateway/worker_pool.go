@@ -5,22 +5,22 @@ import (
 	"sync/atomic"
 )
 
-// maxIdleWorkers is how many goroutines wait for the next post at most.
+// maxIdleWorkers limits the number of idle goroutines in the worker pool.
 const maxIdleWorkers = 256
 
-// workerPool keeps the goroutines that posts are done on. One that is new has to grow its stack twice
-// on the way down to a commit, which costs as much as encoding the message.
+// workerPool reuses the goroutines that process posts. A new goroutine has to grow its stack twice
+// on the commit path, which costs as much as encoding the message.
 type workerPool struct {
 	tasks chan func(ctx context.Context)
 	idle  atomic.Int64
 }
 
-// submit is spawn for work that is short and comes again and again.
+// submit is like spawn but reuses an idle worker if there is one. Use it for short, frequent tasks.
 func (g *Gateway) submit(task func(ctx context.Context)) {
 	select {
 	case g.workers.tasks <- task:
 		return
-	default: // nobody is free
+	default: // no idle worker
 	}
 	g.spawn(func(ctx context.Context) {
 		for task := task; task != nil; task = g.workers.next(ctx) {
@@ -29,7 +29,7 @@ func (g *Gateway) submit(task func(ctx context.Context)) {
 	})
 }
 
-// next waits for more work. It is nil if enough others wait, or ctx ended.
+// next waits for the next task. It returns nil if enough workers are already idle or ctx is done.
 func (p *workerPool) next(ctx context.Context) func(ctx context.Context) {
 	defer p.idle.Add(-1)
 	if p.idle.Add(1) > maxIdleWorkers {

@@ -8,7 +8,7 @@ import (
 	"parley/internal/topology"
 )
 
-// Memory keeps the statuses of a cell that is one process.
+// Memory is an in-memory Store for a single-process cell.
 type Memory struct {
 	now func() time.Time
 
@@ -28,7 +28,7 @@ type userKey struct {
 
 var _ Store = (*Memory)(nil)
 
-// NewMemory makes an empty store.
+// NewMemory returns an empty store.
 func NewMemory(now func() time.Time) *Memory {
 	return &Memory{now: now, leases: make(map[topology.GatewayID]*lease)}
 }

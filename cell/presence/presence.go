@@ -1,6 +1,6 @@
-// Package presence keeps who is there. Gateways know which sockets live, so a
-// person's heartbeat costs no write: each gateway holds one lease over all of its
-// users and writes only what changes, in batches.
+// Package presence tracks which users are online. Gateways already know which sockets are alive, so
+// client heartbeats cause no writes. Each gateway holds one lease for all its users and writes only
+// status changes, in batches.
 package presence
 
 import (
@@ -12,21 +12,21 @@ import (
 	"parley/internal/topology"
 )
 
-// Status is how present a user is; of a user at several gateways the highest
-// counts.
+// Status is a user's presence. If a user is connected to several gateways, the highest status
+// applies.
 type Status uint8
 
-// The statuses, rising.
+// Statuses in ascending order.
 const (
 	Offline Status = 0
 	Away    Status = 1 // connected, but idle
 	Online  Status = 2
 )
 
-// Unknown is what a gateway says while the store is away. It is never stored.
+// Unknown is the status that a gateway reports while the store is unavailable. It is never stored.
 const Unknown Status = 255
 
-// String is the status as clients get it.
+// String returns the status name used in client events.
 func (s Status) String() string {
 	switch s {
 	case Online:
@@ -40,7 +40,7 @@ func (s Status) String() string {
 	}
 }
 
-// LeaseTTL is how long a gateway that fell silent counts.
+// LeaseTTL is how long a gateway's statuses remain valid without a renewal.
 const LeaseTTL = 30 * time.Second
 
 // Change is a user's new status at a gateway.
@@ -50,18 +50,19 @@ type Change struct {
 	Status Status
 }
 
-// Store keeps statuses. The contract is run by presencetest:
+// Store holds presence statuses. Package presencetest verifies this contract:
 //
-//  1. Set stores changes at a gateway and renews its lease; Offline takes a user
-//     out. Without changes it only renews. It tells whether the lease was still
-//     there: if not, the gateway starts with nobody but these changes.
-//  2. Read returns the highest status of each user over all gateways whose lease
-//     has not ended; users nobody has are Offline.
-//  3. A lease ends LeaseTTL after the last Set; Leave ends it at once. A gateway
-//     whose lease ended starts with nobody.
-//  4. A user of one place is nobody in another.
-//  5. Present returns who is not Offline in a place, as Read would; of more than
-//     limit it returns any limit.
+//  1. Set stores a gateway's changes and renews its lease. Offline removes a user. With no changes,
+//     Set only renews the lease. It reports whether the lease was still valid; if not, the
+//     gateway's state now consists of only these changes.
+//  2. Read returns each user's highest status over all gateways with a valid lease. Users that no
+//     gateway reports are Offline.
+//  3. A lease expires LeaseTTL after the last Set, or immediately on Leave. Expiry discards all of
+//     the gateway's statuses.
+//  4. Statuses are isolated per workspace and generation.
+//  5. Present returns the users of a workspace generation that are not Offline, with the statuses
+//     that Read would return. If there are more than limit, it returns an arbitrary subset of that
+//     size.
 type Store interface {
 	Set(ctx context.Context, g topology.GatewayID, cs []Change) (kept bool, err error)
 	Leave(ctx context.Context, g topology.GatewayID) error
@@ -69,7 +70,7 @@ type Store interface {
 	Present(ctx context.Context, p topology.Place, limit int) (map[topology.UserID]Status, error)
 }
 
-// Encode is changes as they are published on router.PresenceTopic.
+// Encode encodes changes for publication on router.PresenceTopic.
 func Encode(cs []Change) []byte {
 	b, err := json.Marshal(cs)
 	if err != nil { // plain strings and numbers always encode
@@ -78,11 +79,11 @@ func Encode(cs []Change) []byte {
 	return b
 }
 
-// Decode reads changes.
+// Decode decodes the output of Encode.
 func Decode(b []byte) ([]Change, error) {
 	var cs []Change
 	if err := json.Unmarshal(b, &cs); err != nil {
-		return nil, problem.Wrap(err, problem.Invalid, "the presence on the router can't be decoded")
+		return nil, problem.Wrap(err, problem.Invalid, "cannot decode presence payload from the router")
 	}
 	return cs, nil
 }

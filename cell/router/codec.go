@@ -7,7 +7,8 @@ import (
 	"parley/internal/topology"
 )
 
-// Bounds of what is decoded: a router may be a server that others reach, too.
+// Decoding limits. The router may be a server that other clients can reach, so payloads are
+// untrusted.
 const (
 	idBytesMax      = 64
 	usersMax        = 100_000
@@ -18,7 +19,7 @@ const (
 // codecVersion is the first byte of every payload on the bus.
 const codecVersion = 1
 
-// Encode is the event as it is published.
+// Encode returns the event's wire encoding.
 func (e Event) Encode() []byte {
 	b := make([]byte, 0, 160+len(e.Payload)+28*(len(e.Joined)+len(e.Left)))
 	b = append(b, codecVersion)
@@ -31,7 +32,7 @@ func (e Event) Encode() []byte {
 	return appendString(b, e.Payload)
 }
 
-// DecodeEvent reads an event. Its payload is part of b.
+// DecodeEvent decodes an event. The returned Payload aliases b.
 func DecodeEvent(b []byte) (Event, error) {
 	d := decoder{buf: b}
 	d.version()
@@ -42,7 +43,7 @@ func DecodeEvent(b []byte) (Event, error) {
 	return e, d.finish("event")
 }
 
-// EncodeBeacons is beacons as they are published.
+// EncodeBeacons returns the wire encoding of a batch of beacons.
 func EncodeBeacons(bs []Beacon) []byte {
 	b := append(make([]byte, 0, 16+32*len(bs)), codecVersion)
 	b = binary.AppendUvarint(b, uint64(len(bs)))
@@ -61,16 +62,16 @@ func EncodeBeacons(bs []Beacon) []byte {
 	return b
 }
 
-// DecodeBeacons reads beacons.
+// DecodeBeacons decodes the output of EncodeBeacons.
 func DecodeBeacons(b []byte) ([]Beacon, error) {
 	d := decoder{buf: b}
 	d.version()
 	n := d.count(topology.Shards)
 	out := make([]Beacon, 0, n)
-	var owner topology.ServerID // mostly one for all
+	var owner topology.ServerID // reused because the beacons usually have the same owner
 	for range n {
 		x := Beacon{
-			Shard: topology.Shard(d.count(topology.Shards - 1)), //nolint:gosec // below Shards
+			Shard: topology.Shard(d.count(topology.Shards - 1)), //nolint:gosec // count limits it to Shards-1
 			Token: topology.Token(d.number()),
 		}
 		if id := d.bytes(idBytesMax); string(id) != string(owner) {
@@ -91,28 +92,28 @@ func DecodeBeacons(b []byte) ([]Beacon, error) {
 	return out, nil
 }
 
-// NoticeKind says what a notice is about.
+// NoticeKind identifies what a notice is about.
 type NoticeKind uint8
 
 // The kinds of notices.
 const (
 	NoticeURev      NoticeKind = 1 // the user's list of channels changed
-	NoticeReadState NoticeKind = 2 // the user read on in Channel
+	NoticeReadState NoticeKind = 2 // the user's read state in Channel changed
 )
 
-// Notice tells a user's gateways to look: it carries no state itself, so that a
-// lost one costs time only.
+// Notice prompts a user's gateways to reload some state. It carries no state itself, so losing one
+// only delays the update.
 type Notice struct {
 	Kind    NoticeKind
 	Channel topology.ChannelID
 }
 
-// Encode is the notice as it is published.
+// Encode returns the notice's wire encoding.
 func (n Notice) Encode() []byte {
 	return appendString([]byte{codecVersion, byte(n.Kind)}, []byte(n.Channel))
 }
 
-// DecodeNotice reads a notice.
+// DecodeNotice decodes the output of Notice.Encode.
 func DecodeNotice(b []byte) (Notice, error) {
 	d := decoder{buf: b}
 	d.version()
@@ -120,19 +121,20 @@ func DecodeNotice(b []byte) (Notice, error) {
 	return n, d.finish("notice")
 }
 
-// Arrivals are people who will open sessions as soon as their workspace is this cell's.
+// Arrivals lists the users who will open sessions as soon as their workspace has moved to this
+// cell.
 type Arrivals struct {
 	topology.Place
 
 	Users []topology.UserID
 }
 
-// Encode is the arrivals as they are published.
+// Encode returns the wire encoding of a.
 func (a Arrivals) Encode() []byte {
 	return appendUsers(appendRef([]byte{codecVersion}, topology.ChannelRef{Place: a.Place}), a.Users)
 }
 
-// DecodeArrivals reads arrivals.
+// DecodeArrivals decodes the output of Arrivals.Encode.
 func DecodeArrivals(b []byte) (Arrivals, error) {
 	d := decoder{buf: b}
 	d.version()
@@ -158,7 +160,7 @@ func appendUsers(b []byte, us []topology.UserID) []byte {
 	return b
 }
 
-// decoder reads fields off a payload; after the first fault it reads nothing.
+// decoder reads fields from a payload. After the first error it decodes nothing further.
 type decoder struct {
 	buf []byte
 	bad bool
@@ -190,14 +192,14 @@ func (d *decoder) number() uint64 {
 	return v
 }
 
-// count is a number that is at most limit.
+// count reads a uvarint that must not exceed limit.
 func (d *decoder) count(limit uint64) int {
 	v := d.number()
 	if v > limit {
 		d.bad = true
 		return 0
 	}
-	return int(v) //nolint:gosec // it is at most limit
+	return int(v) //nolint:gosec // v <= limit
 }
 
 func (d *decoder) bytes(limit uint64) []byte {
@@ -222,7 +224,7 @@ func (d *decoder) ref() topology.ChannelRef {
 
 func (d *decoder) users() []topology.UserID {
 	n := d.count(usersMax)
-	if n == 0 || n > len(d.buf) { // each takes a byte at least
+	if n == 0 || n > len(d.buf) { // each user ID takes at least one byte
 		d.bad = d.bad || n > len(d.buf)
 		return nil
 	}
@@ -235,7 +237,7 @@ func (d *decoder) users() []topology.UserID {
 
 func (d *decoder) finish(what string) error {
 	if d.bad || len(d.buf) > 0 {
-		return problem.New(problem.Invalid, "the %s on the router can't be decoded", what)
+		return problem.New(problem.Invalid, "cannot decode %s payload from the router", what)
 	}
 	return nil
 }

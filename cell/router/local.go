@@ -6,11 +6,11 @@ import (
 	"sync"
 )
 
-// LocalConfig is a Local's.
+// LocalConfig configures a Local router.
 type LocalConfig struct {
-	// QueueMax bounds the messages that wait for one attachment. Default 16,384:
-	// at 50,000 messages/s a third of a second of a stalled receiver. Less loses
-	// sooner, which costs a repair; more costs memory.
+	// QueueMax limits the messages queued per attachment. The default of 16,384 absorbs a receiver
+	// stall of a third of a second at 50,000 messages/s. A smaller queue drops messages sooner,
+	// which causes repairs; a larger one uses more memory.
 	QueueMax int
 }
 
@@ -19,11 +19,12 @@ const (
 	topicShards     = 64
 )
 
-// Local is the router of a cell that is one process. Invariants: L1 an attachment's
-// queue holds messages in the order of their publishing per publisher; L2 what did
-// not fit is announced by Lost before anything later is delivered.
+// Local is the in-memory router for a single-process cell. It maintains two invariants:
 //
-// Lock order: a topic shard's, then an attachment's.
+//	L1 An attachment's queue preserves each publisher's order.
+//	L2 After a queue overflows, Lost is called before any later message is delivered.
+//
+// Lock order: topicShard.mu, then attachment.mu.
 type Local struct {
 	queueMax int
 	seed     maphash.Seed
@@ -35,7 +36,7 @@ type topicShard struct {
 	topics map[string][]*attachment
 }
 
-// NewLocal makes a router.
+// NewLocal returns an in-memory router.
 func NewLocal(cfg LocalConfig) *Local {
 	if cfg.QueueMax <= 0 {
 		cfg.QueueMax = defaultQueueMax
@@ -51,7 +52,7 @@ func (l *Local) shard(topic string) *topicShard {
 	return &l.shards[maphash.String(l.seed, topic)%topicShards]
 }
 
-// Publish hands a message to all who follow the topic.
+// Publish queues a message for every subscriber of the topic.
 func (l *Local) Publish(topic string, payload []byte) {
 	s := l.shard(topic)
 	s.mu.RLock()
@@ -62,7 +63,7 @@ func (l *Local) Publish(topic string, payload []byte) {
 	}
 }
 
-// PublishAll implements Joiner. Who follows several of the topics is woken once.
+// PublishAll implements Joiner. It wakes each subscriber once for the whole batch.
 func (l *Local) PublishAll(ps []Publication) {
 	var buf [8]*attachment // enough for the gateways of most cells
 	woken := buf[:0]
@@ -83,9 +84,8 @@ func (l *Local) PublishAll(ps []Publication) {
 	}
 }
 
-// Lose tells all who follow the topic that messages may be missing, before they get
-// anything published later. It is for a bus that reaches other processes and
-// hands on here what it gets.
+// Lose calls Lost on the topic's subscribers before they receive any later message. It is for a
+// networked bus that uses Local for in-process fan-out.
 func (l *Local) Lose(topic string) {
 	s := l.shard(topic)
 	s.mu.RLock()
@@ -95,9 +95,9 @@ func (l *Local) Lose(topic string) {
 	}
 }
 
-// Attach gives a receiver a place on the bus, and a goroutine until its Close.
+// Attach registers a receiver and starts its delivery goroutine, which runs until Close.
 //
-//nolint:ireturn // the Bus interface asks for it
+//nolint:ireturn // required by the Bus interface
 func (l *Local) Attach(r Receiver) Attachment {
 	a := &attachment{bus: l, receiver: r, topics: make(map[string]struct{}), wake: make(chan struct{}, 1), done: make(chan struct{}), ended: make(chan struct{})}
 	go a.run()
@@ -107,7 +107,7 @@ func (l *Local) Attach(r Receiver) Attachment {
 type attachment struct {
 	bus      *Local
 	receiver Receiver
-	wake     chan struct{} // holds one: something is queued
+	wake     chan struct{} // wakes run; capacity 1
 	done     chan struct{} // closed by Close
 	ended    chan struct{} // closed by run
 
@@ -119,10 +119,10 @@ type attachment struct {
 	lost  bool
 }
 
-// push queues a message; the caller rouses the attachment after it.
+// push queues a message. The caller must call notify afterwards.
 func (a *attachment) push(m Message) {
 	a.mu.Lock()
-	if a.lost || len(a.queue) >= a.bus.queueMax { // once it has lost, Lost comes first (L2)
+	if a.lost || len(a.queue) >= a.bus.queueMax { // after a drop, keep dropping until Lost is reported (L2)
 		a.lost = true
 	} else {
 		a.queue = append(a.queue, m)
@@ -140,7 +140,7 @@ func (a *attachment) markLost() {
 func (a *attachment) notify() {
 	select {
 	case a.wake <- struct{}{}:
-	default: // it is awake
+	default: // a wakeup is already pending
 	}
 }
 
@@ -157,19 +157,19 @@ func (a *attachment) run() {
 		ms, lost := a.queue, a.lost
 		a.queue, a.lost = spare[:0], false
 		a.mu.Unlock()
-		// What is queued was published before what was lost: it goes first.
+		// The queued messages were published before the dropped ones, so deliver them first.
 		if len(ms) > 0 {
 			a.receiver.Deliver(ms)
 		}
 		if lost {
 			a.receiver.Lost()
 		}
-		clear(ms) // let go of the payloads
+		clear(ms) // release the payloads for garbage collection
 		spare = ms
 	}
 }
 
-// Follow takes effect before it returns.
+// Follow subscribes to a topic. The subscription is active when Follow returns.
 func (a *attachment) Follow(topic string) {
 	a.topicsMu.Lock()
 	defer a.topicsMu.Unlock()
@@ -183,11 +183,11 @@ func (a *attachment) Follow(topic string) {
 	s := a.bus.shard(topic)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// A new slice each time: Publish reads the old one under its read lock only.
+	// Copy on write, because Publish reads the slice with only the read lock.
 	s.topics[topic] = append(slices.Clip(s.topics[topic]), a)
 }
 
-// Unfollow ends a Follow; what is queued may still be delivered.
+// Unfollow unsubscribes from a topic. Messages that are already queued may still be delivered.
 func (a *attachment) Unfollow(topic string) {
 	a.topicsMu.Lock()
 	defer a.topicsMu.Unlock()
@@ -215,7 +215,7 @@ func (a *attachment) removeFromTopic(topic string) {
 	}
 }
 
-// Close ends all follows and waits for a Deliver under way; it must not be called
+// Close unsubscribes from all topics and waits for any Deliver in progress. It must not be called
 // from the receiver.
 func (a *attachment) Close() {
 	a.topicsMu.Lock()

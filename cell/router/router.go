@@ -1,41 +1,38 @@
-// Package router is the cell's pub-sub between channel servers and gateways. It
-// may lose messages: revs, numbered beacons and Lost show where, and the gateway
-// repairs from the log.
+// Package router provides a cell's pub-sub between channel servers and gateways. Delivery is best
+// effort. Gateways detect loss through revs, numbered beacons and Lost, and repair it from the log.
 //
-// Topics: "channel:{id}" (Event), "channel:{id}:typing" and "user:{id}" (small
-// notices), "beacons" (Beacon; every gateway follows it), "presence:{workspace}".
+// The topics are "channel:{id}" (Event), "channel:{id}:typing" and "user:{id}" (small notices),
+// "beacons" (Beacon; every gateway subscribes) and "presence:{workspace}".
 package router
 
 import (
 	"parley/internal/topology"
 )
 
-// Bus is a cell's router. The contract is run by routertest:
+// Bus is a cell's router. Package routertest verifies this contract:
 //
-//  1. Publish hands a message to every attachment that follows the topic, in the
-//     order of publishing per topic and publisher. It never blocks on a slow
-//     receiver: what does not fit into an attachment's bounded queue is dropped,
-//     and Lost is called on it before anything published later is delivered.
-//     Between processes it may also be dropped on its way out: then only revs and
-//     beacons show it. A receiver that was cut off gets Lost when it is so, and
-//     again when it no longer is, before anything later.
-//  2. Follow takes effect before it returns: what is published afterwards is
-//     delivered (or reported lost). Following twice is once; Unfollow ends it. It
-//     may wait for a server, for a second at most; without one it returns, and
-//     Lost is called when it has taken effect.
-//  3. Deliver and Lost of one receiver are never called concurrently.
-//  4. After Close returns, neither is called.
-//  5. The payload is shared: nobody writes to it.
+//  1. Publish delivers a message to every attachment that subscribes to the topic, preserving order
+//     per topic and publisher. It never blocks on a slow receiver. If an attachment's bounded queue
+//     is full, the message is dropped and Lost is called before any later message is delivered.
+//     Between processes, the sending side may also drop a message, which only revs and beacons
+//     reveal. A receiver gets Lost when it is disconnected, and again when it reconnects, before
+//     any later message.
+//  2. Follow takes effect before it returns: later messages are delivered or reported lost. It is
+//     idempotent, and one Unfollow undoes it. It may wait up to one second for a server. If none is
+//     available it returns anyway, and Lost is called once the subscription is active.
+//  3. A receiver's Deliver and Lost methods are never called concurrently.
+//  4. Neither is called after Close returns.
+//  5. Payloads are shared and must not be modified.
 type Bus interface {
 	Publish(topic string, payload []byte)
 	Attach(r Receiver) Attachment
 }
 
-// Joiner is a bus that takes a turn's events under one wake-up. A driver within one
-// process hands them over as they are, so that nobody encodes or decodes them.
+// Joiner is implemented by a bus that can publish the events of a group commit as a batch, with one
+// wakeup per receiver. An in-process driver passes the events without encoding them.
 type Joiner interface {
-	// PublishAll publishes events in order, as by Publish with each one's encoding. They
-	// are the bus's from then on: nobody writes to them or to ps.
+	// PublishAll is equivalent to calling Publish with each encoded event, in order. The bus takes
+	// ownership of ps and its events; the caller must not modify them.
 	PublishAll(ps []Publication)
 }
 
@@ -45,31 +42,30 @@ type Publication struct {
 	Event Event
 }
 
-// Receiver takes what its attachment follows. Its methods return quickly.
+// Receiver consumes the messages of an attachment's topics. Its methods must return quickly.
 type Receiver interface {
-	// Deliver hands over messages that queued, in order.
+	// Deliver receives a batch of messages in order.
 	Deliver(ms []Message)
-	// Lost says that messages may be missing, of any topic followed.
+	// Lost signals that messages on any subscribed topic may have been dropped.
 	Lost()
 }
 
-// Message is one published message: a payload, or the event that a Joiner was given.
+// Message is a published message. It holds either a payload or an event from PublishAll.
 type Message struct {
 	Topic   string
 	Payload []byte
-	Event   *Event // nil: it is in the payload, encoded
+	Event   *Event // if nil, Payload holds the encoded message
 }
 
-// Attachment is a receiver's place on the bus.
+// Attachment manages a receiver's subscriptions.
 type Attachment interface {
 	Follow(topic string)
 	Unfollow(topic string)
 	Close()
 }
 
-// Event is what a channel server publishes on "channel:{id}" for confirmed
-// changes From … To of one channel (one change each today). Payload is the
-// client's event, encoded once.
+// Event is published by a channel server on "channel:{id}" for the confirmed changes From through
+// To (currently always one change). Payload is the client event, encoded once for all recipients.
 type Event struct {
 	Channel  topology.ChannelRef
 	Token    topology.Token
@@ -79,42 +75,42 @@ type Event struct {
 	Payload  []byte
 }
 
-// Beacon is what a channel server publishes on "beacons" every second for each
-// of its shards, changed or not. A gateway that misses a Number of a (shard,
-// token), or sees a higher token, asks for the heads of what it follows there; a
-// lower token is ignored.
+// Beacon is a heartbeat that a channel server publishes on "beacons" every second for each of its
+// shards, even an idle one. A gateway that sees a gap in Number or a higher fencing token fetches
+// the heads of its channels in that shard. It ignores beacons with a lower token.
 type Beacon struct {
 	Shard   topology.Shard
 	Token   topology.Token
 	Owner   topology.ServerID
-	Number  uint64 // 1, 2, 3 … in this token
-	Changed []Head // channels changed since the last beacon, confirmed heads
+	Number  uint64 // sequence number, starting at 1 for each token
+	Changed []Head // confirmed heads of the channels that changed since the last beacon
 }
 
-// Head is a channel's confirmed head.
+// Head is a channel's latest confirmed rev and seq.
 type Head struct {
 	Channel topology.ChannelRef
 	Rev     topology.Rev
 	Seq     topology.Seq
 }
 
-// BeaconTopic is where beacons go; a payload holds any number of them.
+// BeaconTopic carries batches of beacons.
 const BeaconTopic = "beacons"
 
-// MovesTopic says that a workspace has moved to another cell: the payload is its id.
+// MovesTopic announces that a workspace has moved to another cell. The payload is the workspace ID.
 const MovesTopic = "moves"
 
-// ArrivalsTopic says who is about to come with a workspace from another cell: Arrivals.
+// ArrivalsTopic announces the users of a workspace that is about to move to this cell. The payload
+// is an encoded Arrivals.
 const ArrivalsTopic = "arrivals"
 
-// ChannelTopic carries a channel's events.
+// ChannelTopic returns the topic for a channel's events.
 func ChannelTopic(ch topology.ChannelID) string { return "channel:" + string(ch) }
 
-// TypingTopic carries a channel's typing notices: the payload is the user id.
+// TypingTopic returns the topic for a channel's typing notices. The payload is the user ID.
 func TypingTopic(ch topology.ChannelID) string { return "channel:" + string(ch) + ":typing" }
 
-// UserTopic carries notices about a user: an encoded Notice.
+// UserTopic returns the topic for a user's notices. The payload is an encoded Notice.
 func UserTopic(u topology.UserID) string { return "user:" + string(u) }
 
-// PresenceTopic carries a workspace's presence changes.
+// PresenceTopic returns the topic for a workspace's presence changes.
 func PresenceTopic(ws topology.WorkspaceID) string { return "presence:" + string(ws) }

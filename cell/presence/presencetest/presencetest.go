@@ -11,7 +11,7 @@ import (
 	"parley/internal/topology"
 )
 
-// Harness makes an empty store and lets its clock go on.
+// Harness creates an empty store and a function that advances its clock.
 type Harness struct {
 	New func(t *testing.T) (s presence.Store, advance func(time.Duration))
 }
@@ -39,7 +39,7 @@ func Run(t *testing.T, h Harness) {
 	ann := func(s presence.Status) presence.Change { return presence.Change{Place: acme, User: "ann", Status: s} }
 	bob := func(s presence.Status) presence.Change { return presence.Change{Place: acme, User: "bob", Status: s} }
 
-	t.Run("1 set and take out", func(t *testing.T) {
+	t.Run("1 set and remove", func(t *testing.T) {
 		s, _ := h.New(t)
 		want(t, s, acme, presence.Offline, presence.Offline)
 		set(t, s, "g1", ann(presence.Online), bob(presence.Away))
@@ -47,8 +47,8 @@ func Run(t *testing.T, h Harness) {
 		set(t, s, "g1", ann(presence.Offline))
 		want(t, s, acme, presence.Offline, presence.Away)
 	})
-	t.Run("1 whether the lease was kept", func(t *testing.T) { testLeaseValidity(t, h) })
-	t.Run("2 the highest of all gateways counts", func(t *testing.T) {
+	t.Run("1 set reports lease validity", func(t *testing.T) { testLeaseValidity(t, h) })
+	t.Run("2 highest status across gateways wins", func(t *testing.T) {
 		s, _ := h.New(t)
 		set(t, s, "g1", ann(presence.Away))
 		set(t, s, "g2", ann(presence.Online), bob(presence.Away))
@@ -56,7 +56,7 @@ func Run(t *testing.T, h Harness) {
 		set(t, s, "g2", ann(presence.Offline))
 		want(t, s, acme, presence.Away, presence.Away)
 	})
-	t.Run("3 leases end", func(t *testing.T) {
+	t.Run("3 leases expire", func(t *testing.T) {
 		s, advance := h.New(t)
 		set(t, s, "g1", ann(presence.Online))
 		set(t, s, "g2", bob(presence.Online))
@@ -72,12 +72,12 @@ func Run(t *testing.T, h Harness) {
 		}
 		want(t, s, acme, presence.Offline, presence.Offline)
 	})
-	t.Run("4 places are apart", func(t *testing.T) {
+	t.Run("4 generations are isolated", func(t *testing.T) {
 		s, _ := h.New(t)
 		set(t, s, "g1", ann(presence.Online))
 		want(t, s, other, presence.Offline, presence.Offline)
 	})
-	t.Run("5 who is present", func(t *testing.T) { testPresent(t, h) })
+	t.Run("5 list present users", func(t *testing.T) { testPresent(t, h) })
 }
 
 func testPresent(t *testing.T, h Harness) {
@@ -107,7 +107,7 @@ func testPresent(t *testing.T, h Harness) {
 		t.Error(d)
 	}
 	if got := present(acme, 1); len(got) != 1 {
-		t.Errorf("of two, at most one: %v", got)
+		t.Errorf("Present with limit 1 = %v, want one of the two users", got)
 	}
 	advance(2 * time.Second)
 	set("g2", acme, "ann", presence.Offline)
@@ -115,7 +115,7 @@ func testPresent(t *testing.T, h Harness) {
 		t.Error(d)
 	}
 	if got := present(other, 10); len(got) != 0 {
-		t.Errorf("a lease has ended, but %v", got)
+		t.Errorf("Present after lease expiry = %v, want no users", got)
 	}
 }
 

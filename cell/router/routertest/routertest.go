@@ -1,7 +1,6 @@
-// Package routertest runs the contract of router.Bus, clause by clause, against
-// a driver.
+// Package routertest is the conformance suite for router.Bus drivers.
 //
-//nolint:thelper // clauses are tests, whose lines should be told
+//nolint:thelper // the clause functions are tests, so failures should report their own lines
 package routertest
 
 import (
@@ -21,16 +20,16 @@ import (
 // Instance is one bus under test.
 type Instance interface {
 	Bus() router.Bus
-	// QueueMax is how many messages wait for one attachment at most.
+	// QueueMax returns the maximum number of messages queued per attachment.
 	QueueMax() int
-	// Close releases everything.
+	// Close releases the instance's resources.
 	Close() error
 }
 
-// Harness makes instances whose queues hold about so many messages.
+// Harness creates an instance whose queues hold about queueMax messages.
 type Harness func(queueMax int) (Instance, error)
 
-// Run runs the contract. Each subtest is named after its clause.
+// Run runs the suite. Each subtest is named after the contract clause that it verifies.
 func Run(t *testing.T, h Harness) {
 	t.Helper()
 	for _, s := range []struct {
@@ -38,11 +37,11 @@ func Run(t *testing.T, h Harness) {
 		run  func(*testing.T, Instance)
 	}{
 		{"C1_OrderPerTopicAndPublisher", preservesOrder},
-		{"C1_SlowReceiverBlocksNobody", slowReceiverDoesNotBlock},
-		{"C1_LostComesBeforeWhatIsLater", lostBeforeLater},
+		{"C1_SlowReceiverDoesNotBlock", slowReceiverDoesNotBlock},
+		{"C1_LostPrecedesLaterMessages", lostBeforeLater},
 		{"C2_FollowTakesEffect", followTakesEffect},
-		{"C2_FollowTwiceIsOnce", followTwice},
-		{"C2_UnfollowEndsIt", unfollow},
+		{"C2_FollowIsIdempotent", followTwice},
+		{"C2_UnfollowStopsDelivery", unfollow},
 		{"C2_FollowWhilePublishing", followWhilePublishing},
 		{"C3_NeverConcurrently", neverConcurrently},
 		{"C4_NothingAfterClose", nothingAfterClose},
@@ -66,7 +65,7 @@ func Run(t *testing.T, h Harness) {
 
 const waitTimeout = 20 * time.Second
 
-// listener notes what it gets. While its gate is locked it takes nothing.
+// listener is a receiver that records its messages. It blocks while gate is locked.
 type listener struct {
 	gate      sync.Mutex
 	active    atomic.Int32
@@ -75,7 +74,7 @@ type listener struct {
 	mu      sync.Mutex
 	got     []router.Message
 	lost    int
-	lostAt  []int // how many messages had come when each Lost did
+	lostAt  []int // number of messages received before each Lost call
 	changed chan struct{}
 }
 
@@ -99,7 +98,7 @@ func (l *listener) Deliver(ms []router.Message) {
 	defer l.enter()()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.got = append(l.got, ms...) // the slice is the bus's again afterwards
+	l.got = append(l.got, ms...) // copy, because the bus reuses the slice
 }
 
 // Lost implements router.Receiver.
@@ -128,7 +127,7 @@ func (l *listener) await(t *testing.T, what string, ok func(got []string, lost i
 		case <-l.changed:
 		case <-timeout:
 			got, lost := l.state()
-			t.Fatalf("waited in vain for %s; got %d messages, %d times lost", what, len(got), lost)
+			t.Fatalf("timed out waiting for %s; got %d messages and %d Lost calls", what, len(got), lost)
 		}
 	}
 }
@@ -141,7 +140,7 @@ func (l *listener) want(t *testing.T, msgs ...string) {
 	}
 }
 
-func attach(t *testing.T, b router.Bus, topics ...string) (*listener, router.Attachment) { //nolint:ireturn // as Bus gives it
+func attach(t *testing.T, b router.Bus, topics ...string) (*listener, router.Attachment) { //nolint:ireturn // Bus.Attach returns an interface
 	l := newListener()
 	a := b.Attach(l)
 	t.Cleanup(a.Close)
@@ -158,7 +157,7 @@ func preservesOrder(t *testing.T, in Instance) {
 	for p := range publishers {
 		wg.Go(func() {
 			for i := range each {
-				in.Bus().Publish([]string{"a", "b"}[p%2], binary.AppendUvarint([]byte{byte(p)}, uint64(i))) //nolint:gosec // small
+				in.Bus().Publish([]string{"a", "b"}[p%2], binary.AppendUvarint([]byte{byte(p)}, uint64(i))) //nolint:gosec // p and i are small
 			}
 		})
 	}
@@ -169,7 +168,7 @@ func preservesOrder(t *testing.T, in Instance) {
 		defer l.mu.Unlock()
 		return l.lost > 0 || slices.ContainsFunc(l.got, func(m router.Message) bool { return m.Payload[0] == 255 })
 	}
-	l.await(t, "the end", func([]string, int) bool { return ended() })
+	l.await(t, "the final message", func([]string, int) bool { return ended() })
 	next := map[byte]uint64{}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -177,20 +176,20 @@ func preservesOrder(t *testing.T, in Instance) {
 		p := m.Payload[0]
 		n, _ := binary.Uvarint(m.Payload[1:])
 		if p != 255 && n < next[p] {
-			t.Fatalf("publisher %d: %d after %d", p, n, next[p]-1)
+			t.Fatalf("publisher %d: got message %d after message %d", p, n, next[p]-1)
 		}
 		if l.lost == 0 && p != 255 && n != next[p] {
-			t.Fatalf("publisher %d: %d in the place of %d, and nothing was said to be lost", p, n, next[p])
+			t.Fatalf("publisher %d: got message %d, want %d, and Lost was not called", p, n, next[p])
 		}
 		next[p] = n + 1
 	}
 }
 
-// batchPreservesOrder publishes some one by one and some together: both come in one order.
+// batchPreservesOrder checks that interleaved Publish and PublishAll calls are delivered in order.
 func batchPreservesOrder(t *testing.T, in Instance) {
 	all, ok := in.Bus().(router.Joiner)
 	if !ok {
-		t.Skip("the bus takes events one by one")
+		t.Skip("the bus does not implement router.Joiner")
 	}
 	l, _ := attach(t, in.Bus(), "a", "b")
 	event := func(rev topology.Rev) router.Event {
@@ -231,8 +230,8 @@ func slowReceiverDoesNotBlock(t *testing.T, in Instance) {
 		defer close(done)
 		for i := range total {
 			in.Bus().Publish("a", fmt.Append(nil, i))
-			if i%(in.QueueMax()/2) == 0 { // do not flood the quick one
-				fast.await(t, "the quick one", func(got []string, _ int) bool { return len(got) == i+1 })
+			if i%(in.QueueMax()/2) == 0 { // do not overflow the fast receiver's queue
+				fast.await(t, "the fast receiver", func(got []string, _ int) bool { return len(got) == i+1 })
 			}
 		}
 	}()
@@ -241,7 +240,7 @@ func slowReceiverDoesNotBlock(t *testing.T, in Instance) {
 	case <-time.After(waitTimeout):
 		t.Fatal("Publish blocks on a slow receiver")
 	}
-	fast.await(t, "everything", func(got []string, lost int) bool { return len(got) == total && lost == 0 })
+	fast.await(t, "all messages", func(got []string, lost int) bool { return len(got) == total && lost == 0 })
 	slow.gate.Unlock()
 	slow.await(t, "Lost", func(_ []string, lost int) bool { return lost > 0 })
 }
@@ -249,7 +248,8 @@ func slowReceiverDoesNotBlock(t *testing.T, in Instance) {
 func lostBeforeLater(t *testing.T, in Instance) {
 	l, _ := attach(t, in.Bus(), "a")
 	for round := range 5 {
-		// Another one tells when they have come: the gate is not opened too early.
+		// A second receiver shows when the messages have arrived, so that the gate is not opened
+		// too early.
 		fast, a := attach(t, in.Bus(), "a")
 		received := func(n int) func([]string, int) bool {
 			return func(got []string, lost int) bool {
@@ -261,14 +261,14 @@ func lostBeforeLater(t *testing.T, in Instance) {
 		for i := range 4 * in.QueueMax() {
 			in.Bus().Publish("a", fmt.Appendf(nil, "r%d-%d", round, i))
 			if i%(in.QueueMax()/2) == 0 {
-				fast.await(t, "the quick one", received(i+1))
+				fast.await(t, "the fast receiver", received(i+1))
 			}
 		}
-		fast.await(t, "the quick one", received(4*in.QueueMax()))
+		fast.await(t, "the fast receiver", received(4*in.QueueMax()))
 		a.Close()
 		l.gate.Unlock()
 		last := fmt.Sprintf("a=after-%d", round)
-		for { // it may be dropped, too, while the queue is being emptied
+		for { // retry, because this message can also be dropped while the queue drains
 			in.Bus().Publish("a", fmt.Appendf(nil, "after-%d", round))
 			got, _ := l.state()
 			if slices.Contains(got, last) {
@@ -278,7 +278,7 @@ func lostBeforeLater(t *testing.T, in Instance) {
 		l.mu.Lock()
 		at := slices.IndexFunc(l.got, func(m router.Message) bool { return "a="+string(m.Payload) == last })
 		if len(l.lostAt) == 0 || !slices.ContainsFunc(l.lostAt, func(n int) bool { return n <= at }) {
-			t.Errorf("round %d: a message came that was published after what was lost, and before Lost", round)
+			t.Errorf("round %d: a message published after the dropped ones was delivered before Lost", round)
 		}
 		l.got, l.lostAt = nil, nil
 		l.mu.Unlock()
@@ -302,7 +302,7 @@ func followTwice(t *testing.T, in Instance) {
 	in.Bus().Publish("a", []byte("1"))
 	in.Bus().Publish("a", []byte("2"))
 	l.want(t, "a=1", "a=2")
-	a.Unfollow("a") // one is enough
+	a.Unfollow("a") // one Unfollow undoes any number of Follow calls
 	a.Follow("end")
 	in.Bus().Publish("a", []byte("3"))
 	in.Bus().Publish("end", nil)
@@ -324,8 +324,8 @@ func unfollow(t *testing.T, in Instance) {
 	l.want(t, "b=2", "a=3")
 }
 
-// followWhilePublishing has attachments come and go beside one that stays: it
-// must not miss anything.
+// followWhilePublishing checks that a subscriber misses no messages while others subscribe and
+// unsubscribe concurrently.
 func followWhilePublishing(t *testing.T, in Instance) {
 	stable, _ := attach(t, in.Bus(), "a")
 	stop := make(chan struct{})
@@ -365,9 +365,9 @@ func neverConcurrently(t *testing.T, in Instance) {
 		})
 	}
 	wg.Wait()
-	l.await(t, "something", func(got []string, _ int) bool { return len(got) > 0 })
+	l.await(t, "the first message", func(got []string, _ int) bool { return len(got) > 0 })
 	if n := l.maxActive.Load(); n > 1 {
-		t.Errorf("%d calls of one receiver at once", n)
+		t.Errorf("got %d concurrent calls to one receiver, want at most 1", n)
 	}
 }
 
@@ -388,14 +388,14 @@ func nothingAfterClose(t *testing.T, in Instance) {
 		l := newListener()
 		a := in.Bus().Attach(l)
 		a.Follow("a")
-		wg.Go(a.Close) // twice, at once
+		wg.Go(a.Close) // close twice, concurrently
 		a.Close()
 		got, lost := l.state()
 		a.Follow("a")
 		a.Unfollow("a")
 		in.Bus().Publish("a", []byte("late"))
 		if now, nowLost := l.state(); len(now) != len(got) || lost != nowLost {
-			t.Fatalf("%d calls after Close", len(now)-len(got)+nowLost-lost)
+			t.Fatalf("the receiver got %d calls after Close", len(now)-len(got)+nowLost-lost)
 		}
 	}
 	close(stop)
@@ -409,9 +409,9 @@ func payloadIsShared(t *testing.T, in Instance) {
 		in.Bus().Publish("a", p)
 	}
 	for _, l := range []*listener{one, two} {
-		l.await(t, "four", func(got []string, _ int) bool { return len(got) == 4 })
+		l.await(t, "four messages", func(got []string, _ int) bool { return len(got) == 4 })
 		if n := len(l.got[3].Payload); n != 1<<20 {
-			t.Errorf("a payload of 1 MiB came with %d bytes", n)
+			t.Errorf("got a payload of %d bytes, want 1 MiB", n)
 		}
 	}
 }
