@@ -14,8 +14,8 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// Post posts a message; one without a client_msg_id gets one, so that it is
-// safely repeated until its outcome is known.
+// Post posts a message. It generates a client_msg_id if p has none, so that retries after an
+// unknown outcome are safe.
 func (c *Client) Post(ctx context.Context, ch topology.ChannelID, p chat.PostRequest) (chat.Posted, error) {
 	if p.ClientMsgID == "" {
 		p.ClientMsgID = ulid.Make().String()
@@ -25,25 +25,26 @@ func (c *Client) Post(ctx context.Context, ch topology.ChannelID, p chat.PostReq
 	return out, err
 }
 
-// Before pages back: messages older than one (the newest if it is empty), newest
-// first.
+// Before returns a page of messages older than before, newest first. An empty ID starts at the
+// newest message.
 func (c *Client) Before(ctx context.Context, ch topology.ChannelID, before topology.MessageID, limit int) (chat.MessagePage, error) {
 	return c.page(ctx, channelPath(ch, "/messages"), "before", string(before), limit)
 }
 
-// After pages forth: messages newer than one ("0" = from the first), oldest first.
+// After returns a page of messages newer than after, oldest first. The ID "0" starts at the first
+// message.
 func (c *Client) After(ctx context.Context, ch topology.ChannelID, after topology.MessageID, limit int) (chat.MessagePage, error) {
 	return c.page(ctx, channelPath(ch, "/messages"), "after", string(after), limit)
 }
 
-// Message is one top-level message.
+// Message returns a top-level message.
 func (c *Client) Message(ctx context.Context, ch topology.ChannelID, m topology.MessageID) (chat.Message, error) {
 	var out chat.Message
 	err := c.get(ctx, channelPath(ch, "/messages/"+url.PathEscape(string(m))), nil, &out)
 	return out, err
 }
 
-// Replies pages a thread, oldest first.
+// Replies returns a page of a thread's replies, oldest first.
 func (c *Client) Replies(ctx context.Context, ch topology.ChannelID, root, after topology.MessageID, limit int) (chat.MessagePage, error) {
 	return c.page(ctx, channelPath(ch, "/messages/"+url.PathEscape(string(root))+"/replies"), "after", string(after), limit)
 }
@@ -58,7 +59,7 @@ func (c *Client) page(ctx context.Context, path, cursor, at string, limit int) (
 	return out, err
 }
 
-// MarkRead moves the user's mark in a channel to a message, or to a reply.
+// MarkRead advances the user's read position in a channel to a message or reply.
 func (c *Client) MarkRead(ctx context.Context, ch topology.ChannelID, m topology.MessageID) (chat.ReadState, error) {
 	var out chat.ReadState
 	err := c.do(ctx, call{
@@ -67,28 +68,28 @@ func (c *Client) MarkRead(ctx context.Context, ch topology.ChannelID, m topology
 	return out, err
 }
 
-// Unread is the read state of all of the user's channels.
+// Unread returns the read state of each of the user's channels.
 func (c *Client) Unread(ctx context.Context) (chat.UnreadResponse, error) {
 	var out chat.UnreadResponse
 	err := c.get(ctx, "/api/v1/unread", nil, &out)
 	return out, err
 }
 
-// Me is who the token is for.
+// Me returns the authenticated user.
 func (c *Client) Me(ctx context.Context) (chat.User, error) {
 	var out chat.User
 	err := c.get(ctx, "/api/v1/users/me", nil, &out)
 	return out, err
 }
 
-// Users pages the workspace's people.
+// Users returns a page of the workspace's users.
 func (c *Client) Users(ctx context.Context, after string, limit int) (chat.UserPage, error) {
 	var out chat.UserPage
 	err := c.get(ctx, "/api/v1/users", cursorQuery(after, limit), &out)
 	return out, err
 }
 
-// UsersByID are some people of the workspace, at most chat.UserIDsMax; who is not there is left out.
+// UsersByID looks up at most chat.UserIDsMax users. Unknown IDs are omitted from the result.
 func (c *Client) UsersByID(ctx context.Context, ids ...topology.UserID) ([]chat.User, error) {
 	list := make([]string, len(ids))
 	for i, id := range ids {
@@ -99,28 +100,28 @@ func (c *Client) UsersByID(ctx context.Context, ids ...topology.UserID) ([]chat.
 	return out.Users, err
 }
 
-// Channels pages the channels that the user may see.
+// Channels returns a page of the channels visible to the user.
 func (c *Client) Channels(ctx context.Context, after string, limit int) (chat.ChannelPage, error) {
 	var out chat.ChannelPage
 	err := c.get(ctx, "/api/v1/channels", cursorQuery(after, limit), &out)
 	return out, err
 }
 
-// AllChannels is Channels for admins: private ones, too, that they are not in.
+// AllChannels is like Channels but, for an admin, includes all private channels.
 func (c *Client) AllChannels(ctx context.Context, after string, limit int) (chat.ChannelPage, error) {
 	var out chat.ChannelPage
 	err := c.get(ctx, "/api/v1/channels", url.Values{"after": {after}, "limit": {strconv.Itoa(limit)}, "all": {"true"}}, &out)
 	return out, err
 }
 
-// Channel is one channel.
+// Channel returns a channel by ID.
 func (c *Client) Channel(ctx context.Context, ch topology.ChannelID) (chat.Channel, error) {
 	var out chat.Channel
 	err := c.get(ctx, channelPath(ch, ""), nil, &out)
 	return out, err
 }
 
-// CreateChannel makes a channel and joins it.
+// CreateChannel creates a channel and joins it.
 func (c *Client) CreateChannel(ctx context.Context, r chat.CreateChannelRequest) (chat.Channel, error) {
 	var out chat.Channel
 	err := c.do(ctx, call{method: http.MethodPost, path: "/api/v1/channels", body: r}, &out)
@@ -137,12 +138,12 @@ func (c *Client) Leave(ctx context.Context, ch topology.ChannelID) (topology.Rev
 	return c.changeMembership(ctx, http.MethodPost, channelPath(ch, "/leave"), nil)
 }
 
-// AddMembers adds people to a channel, at most 1,000 in one call.
+// AddMembers adds up to 1,000 users to a channel.
 func (c *Client) AddMembers(ctx context.Context, ch topology.ChannelID, us []topology.UserID) (topology.Rev, error) {
 	return c.changeMembership(ctx, http.MethodPost, channelPath(ch, "/members"), chat.MembersRequest{UserIDs: us})
 }
 
-// RemoveMember takes somebody out of a channel.
+// RemoveMember removes a user from a channel.
 func (c *Client) RemoveMember(ctx context.Context, ch topology.ChannelID, u topology.UserID) (topology.Rev, error) {
 	return c.changeMembership(ctx, http.MethodDelete, channelPath(ch, "/members/"+url.PathEscape(string(u))), nil)
 }
@@ -153,36 +154,36 @@ func (c *Client) changeMembership(ctx context.Context, method, path string, body
 	return out.Rev, err
 }
 
-// Members pages a channel's members.
+// Members returns a page of a channel's members.
 func (c *Client) Members(ctx context.Context, ch topology.ChannelID, after string, limit int) (chat.MemberPage, error) {
 	var out chat.MemberPage
 	err := c.get(ctx, channelPath(ch, "/members"), cursorQuery(after, limit), &out)
 	return out, err
 }
 
-// Edges lists the ways in.
+// Edges returns the edges that clients can connect to.
 func (c *Client) Edges(ctx context.Context) ([]chat.Edge, error) {
 	var out chat.EdgesResponse
 	err := c.get(ctx, "/api/v1/edges", nil, &out)
 	return out.Edges, err
 }
 
-// Ticket is a one-time word for a socket at this edge.
+// Ticket creates a single-use ticket for opening a WebSocket.
 func (c *Client) Ticket(ctx context.Context) (chat.TicketResponse, error) {
 	var out chat.TicketResponse
 	err := c.do(ctx, call{method: http.MethodPost, path: "/api/v1/tickets", idempotent: true}, &out)
 	return out, err
 }
 
-// Link is a way in for the token's person in a browser, once, at any edge: what is behind chat's
-// "/#in=". It waits for its use as long as ttl says.
+// Link creates a single-use browser sign-in link for the authenticated user. The link is valid at
+// any edge until ttl elapses. It is the part of the sign-in URL after "/#in=".
 func (c *Client) Link(ctx context.Context, ttl time.Duration) (chat.LinkResponse, error) {
 	var out chat.LinkResponse
 	err := c.do(ctx, call{method: http.MethodPost, path: "/api/v1/links", body: chat.LinkRequest{TTLSeconds: int64(ttl.Seconds())}, idempotent: true}, &out)
 	return out, err
 }
 
-// LinkAt is the address at which a link lets somebody in by this client's edge.
+// LinkAt returns the sign-in URL for link at this client's edge.
 func (c *Client) LinkAt(link string) string { return c.base.String() + chat.LinkFragment + link }
 
 func (c *Client) get(ctx context.Context, path string, q url.Values, out any) error {
@@ -201,16 +202,16 @@ func channelPath(ch topology.ChannelID, suffix string) string {
 	return "/api/v1/channels/" + url.PathEscape(string(ch)) + suffix
 }
 
-// SearchQuery says what to find. Its text is as in a search box: words, "phrases",
-// -word, from:name, in:channel, before:2026-03-01, after:2026-03.
+// SearchQuery is a search request. Text uses the search box syntax: words, "phrases", -word,
+// from:name, in:channel, before:2026-03-01, after:2026-03.
 type SearchQuery struct {
 	Text    string
-	Channel topology.ChannelID // "" = everywhere
-	Before  string             // a message_id or a time; "" = now
-	// Relevant sorts the best first; else the newest come first.
+	Channel topology.ChannelID // empty searches all channels
+	Before  string             // a message_id or a time; empty means now
+	// Relevant sorts by relevance instead of newest first.
 	Relevant bool
-	Limit    int    // 0 = the server's
-	Cursor   string // NextCursor of the page before
+	Limit    int    // 0 uses the server's default
+	Cursor   string // NextCursor from the previous page
 }
 
 // Search finds messages in the channels that the user may read.

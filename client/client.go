@@ -1,6 +1,6 @@
-// Package client is Parley's client library for Go: the HTTP API, and a Stream
-// that keeps a socket open, resumes where it broke off, and hands over every
-// change of the user's channels exactly once, in order.
+// Package client is Parley's Go client library. Client calls the HTTP API. Stream maintains a
+// WebSocket, resumes after disconnects, and delivers every change to the user's channels exactly
+// once and in order.
 package client
 
 import (
@@ -23,19 +23,19 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// Config says where to connect and as whom.
+// Config holds a client's endpoint and credentials.
 type Config struct {
-	URL   string      // an edge: http://host:port or https://host:port
-	Token string      // a JWT for one user of one workspace, or an admin's
-	TLS   *tls.Config // nil = the system's authorities
-	// Timeout bounds one try of one request; default 15 s, the edge's own 10 s
-	// and a way across an ocean and back.
+	URL   string      // edge URL: http://host:port or https://host:port
+	Token string      // a user or admin JWT for one workspace
+	TLS   *tls.Config // nil uses the system's root CAs
+	// Timeout limits each attempt of a request. The default of 15 s covers the edge's 10 s timeout
+	// plus an intercontinental round trip.
 	Timeout time.Duration
-	// Dial opens connections in place of the operating system; nil = it does.
+	// Dial opens network connections. If it is nil, a net.Dialer is used.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
-// Client speaks the HTTP API. It may be used from any goroutine.
+// Client calls the HTTP API. It is safe for concurrent use.
 type Client struct {
 	base  *url.URL
 	token string
@@ -44,10 +44,10 @@ type Client struct {
 	http  *http.Client
 }
 
-// connsMax bounds the connections of one Client to its edge.
+// connsMax limits the number of connections from one Client to its edge.
 const connsMax = 64
 
-// New checks the config; it connects to nothing.
+// New validates cfg and returns a client. It does not connect.
 func New(cfg Config) (*Client, error) {
 	u, err := url.Parse(cfg.URL)
 	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" {
@@ -60,7 +60,8 @@ func New(cfg Config) (*Client, error) {
 		cfg.Dial = (&net.Dialer{}).DialContext
 	}
 	u.Path = strings.TrimSuffix(u.Path, "/")
-	// The transport offers HTTP/2 in its copy of the TLS config, which no socket must.
+	// Clone the TLS config: the transport enables HTTP/2 in it, which WebSocket dials must not
+	// offer.
 	return &Client{
 		base: u, token: cfg.Token, tls: cfg.TLS, dial: cfg.Dial,
 		http: &http.Client{Timeout: cfg.Timeout, Transport: &http.Transport{
@@ -70,11 +71,10 @@ func New(cfg Config) (*Client, error) {
 	}, nil
 }
 
-// Close lets go of idle connections.
+// Close closes idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
-// maxAttempts bounds the tries of a request that is safe to repeat, backoffs the
-// waits between them: together about the time of a takeover.
+// Retry limits. Together, the attempts and backoffs last about as long as a shard failover.
 const (
 	maxAttempts = 6
 	backoffMin  = 50 * time.Millisecond
@@ -86,17 +86,17 @@ type call struct {
 	method, path string
 	query        url.Values
 	body         any
-	idempotent   bool // safe to send again when its outcome is unknown
+	idempotent   bool // safe to retry after an unknown outcome
 }
 
-// do sends a call and decodes its answer into out (nil = dropped). What is safe
-// to repeat is tried again while the answer says that nobody could be asked.
+// do sends a request and decodes the response into out, or discards it if out is nil. It retries
+// transient errors when that is safe.
 func (c *Client) do(ctx context.Context, r call, out any) error {
 	var body []byte
 	if r.body != nil {
 		var err error
 		if body, err = json.Marshal(r.body); err != nil {
-			return problem.Wrap(err, problem.Invalid, "the request can't be encoded")
+			return problem.Wrap(err, problem.Invalid, "cannot encode the request")
 		}
 	}
 	for attempt := 0; ; attempt++ {
@@ -105,12 +105,12 @@ func (c *Client) do(ctx context.Context, r call, out any) error {
 			return err
 		}
 		if sleep.For(ctx, max(wait, backoff(attempt))) != nil {
-			return err // it says more than the end of the time
+			return err // more informative than the context's error
 		}
 	}
 }
 
-// retryable reports whether a call that failed may be sent once more.
+// retryable reports whether a request that failed with err may be retried.
 func retryable(err error, idempotent bool) bool {
 	switch problem.KindOf(err) {
 	case problem.Exhausted, problem.Unavailable:
@@ -122,14 +122,14 @@ func retryable(err error, idempotent bool) bool {
 	}
 }
 
-// doOnce sends a call and returns how long the server asks to wait on an error.
+// doOnce makes one attempt. On error it also returns the server's Retry-After delay.
 func (c *Client) doOnce(ctx context.Context, r call, body []byte, out any) (time.Duration, error) {
 	u := *c.base
 	u.Path += r.path
 	u.RawQuery = r.query.Encode()
 	req, err := http.NewRequestWithContext(ctx, r.method, u.String(), bytes.NewReader(body))
 	if err != nil {
-		return 0, problem.Wrap(err, problem.Invalid, "%s %s is no request", r.method, r.path)
+		return 0, problem.Wrap(err, problem.Invalid, "cannot build request %s %s", r.method, r.path)
 	}
 	if c.token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.token)
@@ -139,12 +139,12 @@ func (c *Client) doOnce(ctx context.Context, r call, body []byte, out any) (time
 	}
 	res, err := c.http.Do(req)
 	if err != nil {
-		if ctx.Err() != nil { // it may have been done
-			return 0, problem.Wrap(ctx.Err(), problem.Unknown, "%s did not answer in the time there was", c.base.Host)
+		if ctx.Err() != nil {
+			return 0, problem.Wrap(ctx.Err(), problem.Unknown, "request to %s timed out or was canceled; it may have been applied", c.base.Host)
 		}
-		return 0, problem.Wrap(err, problem.Unknown, "%s did not answer", c.base.Host)
+		return 0, problem.Wrap(err, problem.Unknown, "no response from %s", c.base.Host)
 	}
-	defer func() { _ = res.Body.Close() }() // all that matters was read
+	defer func() { _ = res.Body.Close() }() // the response has already been read
 	if res.StatusCode >= http.StatusMultipleChoices {
 		return retryAfter(res), decodeProblem(res)
 	}
@@ -154,13 +154,13 @@ func (c *Client) doOnce(ctx context.Context, r call, body []byte, out any) (time
 		err = json.NewDecoder(io.LimitReader(res.Body, responseBytesMax)).Decode(out)
 	}
 	if err != nil {
-		return 0, problem.Wrap(err, problem.Unknown, "the answer of %s broke off", c.base.Host)
+		return 0, problem.Wrap(err, problem.Unknown, "cannot read the response from %s", c.base.Host)
 	}
 	return 0, nil
 }
 
-// responseBytesMax bounds an answer: a page of 200 messages of 40,000 characters,
-// escaped, is the longest.
+// responseBytesMax limits the response size. The largest response is a page of 200 JSON-escaped
+// messages of 40,000 characters each.
 const responseBytesMax = chat.PageMax * chat.BodyBytesMax
 
 func retryAfter(res *http.Response) time.Duration {
@@ -183,15 +183,15 @@ func decodeProblem(res *http.Response) error {
 	return &problem.Error{Kind: d.Kind, Msg: d.Detail, Field: d.Field}
 }
 
-// backoff is the wait before try n+1: exponential, with full jitter above the
-// least.
+// backoff returns the delay before attempt n+1: a fixed minimum plus exponential backoff with full
+// jitter.
 func backoff(n int) time.Duration {
 	top := min(backoffMax, backoffMin<<min(n, 16))
 	return backoffMin/2 + rand.N(top)
 }
 
-// IsGone reports whether an error means that the token or the workspace is no
-// longer served at all, so that trying again is of no use.
+// IsGone reports whether err means that the token or workspace has been rejected permanently, so
+// retrying cannot succeed.
 func IsGone(err error) bool {
 	var e *problem.Error
 	return errors.As(err, &e) && (e.Kind == problem.Unauthentic || e.Kind == problem.Denied)

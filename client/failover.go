@@ -10,33 +10,32 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// hedgeDelay is how long an edge alone is waited for when another one asks to be
-// left: then the next is asked beside it. So an edge that hangs costs no more than
-// this, and one that is only slow is not given up.
+// hedgeDelay is how long a dial after a goaway runs before the next edge is dialed in parallel. A
+// hung edge adds at most this delay, and a slow edge can still win.
 const hedgeDelay = time.Second
 
-// dialTarget is where a stream goes on.
+// dialTarget is the edge that a stream uses next.
 type dialTarget struct {
-	index  int     // the edge's place in the stream's list, counted on
-	socket *Socket // nil = to be dialled
+	index  int     // index into Stream.edges, modulo its length
+	socket *Socket // nil if not connected yet
 	failed []dialFailure
 }
 
-// dialFailure is an edge that could not be gone to.
+// dialFailure is a failed connection attempt.
 type dialFailure struct {
 	edge *Client
 	err  error
 }
 
-// handleGoaway goes within the time that a goaway gives: it finds an edge that says hello,
-// and tries until gone says that the old socket, which is read all the while, has
-// ended.
+// handleGoaway connects to another edge within the time limit of a goaway event. It retries until
+// an edge sends a hello or socketCtx is done, which means that the old socket has closed. The
+// caller keeps reading the old socket in the meantime.
 func (s *Stream) handleGoaway(ctx, socketCtx context.Context, index int, raw []byte) dialTarget {
 	var g chat.GoawayEvent
-	if json.Unmarshal(raw, &g) == nil && g.AfterMS > 0 { // an unreadable one is meant for now
-		_ = sleep.For(socketCtx, rand.N(time.Duration(g.AfterMS)*time.Millisecond)/2) // ended early: the socket is gone, dial now
+	if json.Unmarshal(raw, &g) == nil && g.AfterMS > 0 { // reconnect immediately if the event is malformed
+		_ = sleep.For(socketCtx, rand.N(time.Duration(g.AfterMS)*time.Millisecond)/2) // if the old socket closes first, dial immediately
 	}
-	others := make([]*Client, len(s.edges)) // the one that asks to be left comes last
+	others := make([]*Client, len(s.edges)) // the current edge is tried last
 	for n := range others {
 		others[n] = s.edge(index + 1 + n)
 	}
@@ -49,8 +48,8 @@ func (s *Stream) handleGoaway(ctx, socketCtx context.Context, index int, raw []b
 	}
 }
 
-// dialHedged is a socket at the first edge that says hello, or none. No attempt
-// outlives it.
+// dialHedged returns a socket to the first edge that sends a hello, or a nil socket if all fail.
+// All other attempts have finished when it returns.
 func dialHedged(ctx context.Context, edges []*Client) dialTarget {
 	ctx, cancel := context.WithCancel(ctx)
 	type result struct {
@@ -63,7 +62,7 @@ func dialHedged(ctx context.Context, edges []*Client) dialTarget {
 		cancel()
 		for ; finished < started; finished++ {
 			if r := <-results; r.socket != nil {
-				_ = r.socket.Close() // it came second
+				_ = r.socket.Close() // this attempt lost the race
 			}
 		}
 	}()
@@ -96,7 +95,7 @@ func dialHedged(ctx context.Context, edges []*Client) dialTarget {
 	return dialTarget{failed: failed}
 }
 
-// dialAndAwaitHello opens a socket that will resume, and has its hello: Read returns it.
+// dialAndAwaitHello opens a resuming socket and waits for its hello, which the next Read returns.
 func (c *Client) dialAndAwaitHello(ctx context.Context) (*Socket, error) {
 	ctx, cancel := context.WithTimeout(ctx, initialOpenTimeout)
 	defer cancel()
@@ -110,7 +109,7 @@ func (c *Client) dialAndAwaitHello(ctx context.Context) (*Socket, error) {
 		err = ctx.Err()
 	}
 	if err != nil {
-		_ = socket.Close() // the reason is in err
+		_ = socket.Close() // err already has the cause
 		return nil, err
 	}
 	return socket, nil

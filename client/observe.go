@@ -2,25 +2,25 @@ package client
 
 import "parley/internal/topology"
 
-// Observer is told what happens on a stream's sockets, numbered from 1, in order
-// and by one goroutine: for those who write histories. It must return quickly.
+// Observer receives the activity of a stream's sockets, for example to record a history. Sockets
+// are numbered from 1. The methods are called in order from one goroutine and must return quickly.
 type Observer interface {
-	// Opened says that a socket opened, and whether it will resume.
+	// Opened is called when a socket opens. resume reports whether it will resume from cursors.
 	Opened(socket uint64, edge string, resume bool)
-	// Resumed says with which cursors it resumes.
+	// Resumed is called with the cursors that the socket resumes from.
 	Resumed(socket uint64, cursors map[topology.ChannelID]topology.Rev)
-	// Came is one event as it came; raw must not be kept or changed.
+	// Came is called for each received event. It must not retain or modify raw.
 	Came(socket uint64, raw []byte)
-	// Closed says that a socket ended.
+	// Closed is called when a socket closes.
 	Closed(socket uint64, err error)
-	// Failed says that an attempt to open one failed.
+	// Failed is called when a connection attempt fails.
 	Failed(edge string, err error)
 }
 
-// Observe sets the stream's observer; before Run.
+// Observe sets the stream's observer. It must be called before Run.
 func (s *Stream) Observe(o Observer) { s.observer = o }
 
-// nopObserver is the observer of most streams.
+// nopObserver is the default Observer.
 type nopObserver struct{}
 
 func (nopObserver) Opened(uint64, string, bool)                         {}

@@ -13,22 +13,23 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// ackTimeout bounds the wait for one answer on one socket: the edge holds a post for
-// 10 s. Afterwards it is repeated under the same key.
+// ackTimeout limits the wait for an ack on one socket. It exceeds the 10 s for which the edge holds
+// a post. After a timeout, the post is retried with the same key.
 const ackTimeout = 12 * time.Second
 
-// waitersMax bounds the posts of a stream that wait for their answers.
+// waitersMax limits the number of unacknowledged posts per stream.
 const waitersMax = 1024
 
-// postResult is what a socket said about a frame that carried an id.
+// postResult is the ack or error received for a post.
 type postResult struct {
 	posted chat.Posted
 	err    error
 }
 
-// Post posts over the stream's socket, and again under the same key over the next
-// ones until the outcome is known, or ctx ends: then kind Unknown if it may have
-// been done, Unavailable if it was not. A message without a client_msg_id gets one.
+// Post sends a message over the stream's socket. It retries with the same key, across reconnects,
+// until the outcome is known or ctx is done. In the latter case the error has kind Unknown if the
+// message may have been posted, and Unavailable if it was not. Post generates a client_msg_id if p
+// has none.
 func (s *Stream) Post(ctx context.Context, ch topology.ChannelID, p chat.PostRequest) (chat.Posted, error) {
 	if p.ClientMsgID == "" {
 		p.ClientMsgID = ulid.Make().String()
@@ -44,14 +45,13 @@ func (s *Stream) Post(ctx context.Context, ch topology.ChannelID, p chat.PostReq
 			continue
 		}
 		if unknown && !problem.Is(err, problem.Conflict) {
-			return chat.Posted{}, problem.Wrap(err, problem.Unknown, "the message may have been posted; repeat it with the same key")
+			return chat.Posted{}, problem.Wrap(err, problem.Unknown, "the message may have been posted; retry with the same client_msg_id")
 		}
 		return chat.Posted{}, err
 	}
 }
 
-// postOnce sends a post on the present socket, waiting for one, and waits for
-// the answer.
+// postOnce waits for a connection, sends the post and waits for the response.
 func (s *Stream) postOnce(ctx context.Context, ch topology.ChannelID, p chat.PostRequest) (chat.Posted, error) {
 	if err := s.waitConnected(ctx); err != nil {
 		return chat.Posted{}, err
@@ -67,16 +67,16 @@ func (s *Stream) postOnce(ctx context.Context, ch topology.ChannelID, p chat.Pos
 	s.mu.Unlock()
 	switch {
 	case full:
-		return chat.Posted{}, problem.New(problem.Exhausted, "%d posts wait for their answers already", waitersMax)
-	case socket == nil: // it ended just now
-		return chat.Posted{}, problem.New(problem.Unavailable, "not connected; connecting again")
+		return chat.Posted{}, problem.New(problem.Exhausted, "too many posts in flight: %d are awaiting acknowledgment", waitersMax)
+	case socket == nil: // the socket has just closed
+		return chat.Posted{}, problem.New(problem.Unavailable, "not connected; reconnecting")
 	}
 	defer s.removeWaiter(id)
 	err := socket.Send(chat.ClientFrame{
 		Type: chat.TypePost, ID: id, ChannelID: ch, Text: p.Text, ThreadRoot: p.ThreadRoot, ClientMsgID: p.ClientMsgID,
 	})
 	if err != nil {
-		return chat.Posted{}, problem.Wrap(err, problem.Unknown, "the socket broke while the message was sent")
+		return chat.Posted{}, problem.Wrap(err, problem.Unknown, "the connection was lost while sending the message")
 	}
 	t := time.NewTimer(ackTimeout)
 	defer t.Stop()
@@ -84,13 +84,13 @@ func (s *Stream) postOnce(ctx context.Context, ch topology.ChannelID, p chat.Pos
 	case a := <-wait:
 		return a.posted, a.err
 	case <-t.C:
-		return chat.Posted{}, problem.New(problem.Unknown, "the edge did not answer in time")
+		return chat.Posted{}, problem.New(problem.Unknown, "timed out waiting for the edge to acknowledge the message")
 	case <-ctx.Done():
-		return chat.Posted{}, problem.Wrap(ctx.Err(), problem.Unknown, "the message may have been posted; repeat it with the same key")
+		return chat.Posted{}, problem.Wrap(ctx.Err(), problem.Unknown, "the message may have been posted; retry with the same client_msg_id")
 	}
 }
 
-// waitConnected waits until there is a socket that has said hello.
+// waitConnected blocks until the stream has a socket.
 func (s *Stream) waitConnected(ctx context.Context) error {
 	for {
 		s.mu.Lock()
@@ -113,7 +113,8 @@ func (s *Stream) removeWaiter(id string) {
 	delete(s.waiters, id)
 }
 
-// resolveWaiter hands an answer to who waits for it; false if nobody does.
+// resolveWaiter passes an ack or error event to the waiting Post call and reports whether there was
+// one.
 func (s *Stream) resolveWaiter(e Event) bool {
 	s.mu.Lock()
 	wait, ok := s.waiters[e.ID]
@@ -130,20 +131,20 @@ func decodePostResult(e Event) postResult {
 	if e.Type == chat.TypeAck {
 		var a chat.AckEvent
 		if err := json.Unmarshal(e.Raw, &a); err != nil || a.Posted == nil {
-			return postResult{err: problem.New(problem.Unknown, "the edge's answer can't be decoded")}
+			return postResult{err: problem.New(problem.Unknown, "cannot decode the edge's response")}
 		}
 		return postResult{posted: *a.Posted}
 	}
 	var refused chat.ErrorEvent
 	if err := json.Unmarshal(e.Raw, &refused); err != nil {
-		return postResult{err: problem.New(problem.Unknown, "the edge's answer can't be decoded")}
+		return postResult{err: problem.New(problem.Unknown, "cannot decode the edge's response")}
 	}
 	return postResult{err: &problem.Error{
 		Kind: problem.Kind(refused.Kind), Msg: refused.Detail, Field: refused.Field, RetryAfter: time.Duration(refused.RetryMS) * time.Millisecond,
 	}}
 }
 
-// setSocket makes a socket the present one; nil ends all waits on the former.
+// setSocket sets the current socket. Setting it to nil fails all posts that are waiting for an ack.
 func (s *Stream) setSocket(socket *Socket) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -154,7 +155,7 @@ func (s *Stream) setSocket(socket *Socket) {
 		return
 	}
 	for id, wait := range s.waiters {
-		wait <- postResult{err: problem.New(problem.Unknown, "the socket broke before the answer came")}
+		wait <- postResult{err: problem.New(problem.Unknown, "the connection was lost before the message was acknowledged")}
 		delete(s.waiters, id)
 	}
 }

@@ -17,16 +17,16 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// Socket is one connection to /connect. One goroutine may call Read, and any may
-// call Send.
+// Socket is a WebSocket connection to /connect. Read must be called from one goroutine. Send is
+// safe for concurrent use.
 type Socket struct {
 	ws          *websocket.Conn
-	readTimeout time.Duration // how long it may say nothing; Read's caller alone changes it
-	peeked      *peeked       // what Read returns next; Read's caller alone changes it
+	readTimeout time.Duration // owned by the reading goroutine
+	peeked      *peeked       // the next result of Read; owned by the reading goroutine
 	writeMu     sync.Mutex    // gorilla allows one writer at a time
 }
 
-// peeked is an event that was read before its time.
+// peeked is an event that has been read ahead.
 type peeked struct {
 	raw []byte
 	chat.Envelope
@@ -35,15 +35,15 @@ type peeked struct {
 const (
 	handshakeTimeout = 15 * time.Second
 	writeTimeout     = 10 * time.Second
-	// idleTimeout is how long a socket may say nothing: each 10 s the edge answers a
-	// ping, or pings.
+	// idleTimeout is how long a socket may receive nothing. The edge sends a ping or a pong every
+	// 10 s.
 	idleTimeout = 25 * time.Second
-	// eventBytesMax bounds an event: a hello with 10,000 channels has about 1 MB.
+	// eventBytesMax limits the size of an event. A hello with 10,000 channels is about 1 MB.
 	eventBytesMax = 4 << 20
 )
 
-// Dial opens a socket. With resume, the first frame sent must be Resume; nothing
-// but hello comes before it.
+// Dial opens a socket. If resume is true, the caller must call Resume before sending anything else,
+// and receives only the hello until then.
 func (c *Client) Dial(ctx context.Context, resume bool) (*Socket, error) {
 	u := *c.base
 	u.Scheme = map[string]string{"http": "ws", "https": "wss"}[u.Scheme]
@@ -56,7 +56,7 @@ func (c *Client) Dial(ctx context.Context, resume bool) (*Socket, error) {
 	stop := func() bool { return true }
 	connect := func(dialCtx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := c.dial(dialCtx, network, addr)
-		if err == nil { // from here on gorilla heeds ctx's deadline, but not its end
+		if err == nil { // after the dial, gorilla honors ctx's deadline but not its cancellation
 			stop = context.AfterFunc(ctx, func() { _ = conn.Close() })
 		}
 		return conn, err
@@ -64,26 +64,26 @@ func (c *Client) Dial(ctx context.Context, resume bool) (*Socket, error) {
 	d := websocket.Dialer{NetDialContext: connect, TLSClientConfig: c.tls, HandshakeTimeout: handshakeTimeout, ReadBufferSize: 16 << 10}
 	ws, res, err := d.DialContext(ctx, u.String(), http.Header{"Authorization": {"Bearer " + c.token}})
 	if !stop() && err == nil {
-		err = ctx.Err() // which closed the connection just now
+		err = ctx.Err() // cancellation has just closed the connection
 	}
 	if err != nil {
 		if res != nil && errors.Is(err, websocket.ErrBadHandshake) {
-			defer func() { _ = res.Body.Close() }() // gorilla has read what there is
+			defer func() { _ = res.Body.Close() }() // gorilla has already buffered the body
 			return nil, decodeProblem(res)
 		}
-		return nil, problem.Wrap(err, problem.Unavailable, "%s did not open a socket", c.base.Host)
+		return nil, problem.Wrap(err, problem.Unavailable, "cannot open a WebSocket to %s", c.base.Host)
 	}
 	ws.SetReadLimit(eventBytesMax)
 	s := &Socket{ws: ws, readTimeout: idleTimeout}
 	pong := ws.PingHandler()
 	ws.SetPingHandler(func(data string) error {
-		_ = ws.SetReadDeadline(time.Now().Add(s.readTimeout)) // fails only on a closed socket, as the next read will
+		_ = ws.SetReadDeadline(time.Now().Add(s.readTimeout)) // fails only on a closed socket, which the next read reports
 		return pong(data)
 	})
 	return s, nil
 }
 
-// Read returns the next event as it came and what it starts with.
+// Read returns the next event's raw JSON and its decoded envelope.
 func (s *Socket) Read() ([]byte, chat.Envelope, error) {
 	if p := s.peeked; p != nil {
 		s.peeked = nil
@@ -99,9 +99,9 @@ func (s *Socket) Read() ([]byte, chat.Envelope, error) {
 			return nil, e, problem.Wrap(err, problem.Unavailable, "the edge closed the socket: %d %s", closed.Code, closed.Text)
 		}
 		if timedOut(err) {
-			return nil, e, problem.Wrap(err, problem.Unavailable, "the edge said nothing for %v", s.readTimeout.Round(time.Millisecond))
+			return nil, e, problem.Wrap(err, problem.Unavailable, "received no data from the edge for %v", s.readTimeout.Round(time.Millisecond))
 		}
-		return nil, e, problem.Wrap(err, problem.Unavailable, "the socket broke")
+		return nil, e, problem.Wrap(err, problem.Unavailable, "the WebSocket connection was lost")
 	}
 	if err := json.Unmarshal(b, &e); err != nil {
 		return nil, e, problem.Wrap(err, problem.Internal, "the edge sent an event that is not JSON")
@@ -109,7 +109,7 @@ func (s *Socket) Read() ([]byte, chat.Envelope, error) {
 	return b, e, nil
 }
 
-// peek waits for the next event and leaves it to Read.
+// peek waits for the next event and buffers it for Read.
 func (s *Socket) peek() error {
 	raw, e, err := s.Read()
 	if err == nil {
@@ -118,7 +118,7 @@ func (s *Socket) peek() error {
 	return err
 }
 
-// timedOut reports whether the peer was silent for too long.
+// timedOut reports whether err is a network timeout.
 func timedOut(err error) bool {
 	e, ok := errors.AsType[net.Error](err)
 	return ok && e.Timeout()
@@ -128,7 +128,7 @@ func timedOut(err error) bool {
 func (s *Socket) Send(f chat.ClientFrame) error {
 	b, err := json.Marshal(f)
 	if err != nil {
-		return problem.Wrap(err, problem.Invalid, "the frame can't be encoded")
+		return problem.Wrap(err, problem.Invalid, "cannot encode the frame")
 	}
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
@@ -136,13 +136,13 @@ func (s *Socket) Send(f chat.ClientFrame) error {
 		return problem.Wrap(err, problem.Unavailable, "the socket is closed")
 	}
 	if err := s.ws.WriteMessage(websocket.TextMessage, b); err != nil {
-		return problem.Wrap(err, problem.Unavailable, "the socket broke")
+		return problem.Wrap(err, problem.Unavailable, "the WebSocket connection was lost")
 	}
 	return nil
 }
 
-// Resume sends the cursors: the last rev the user has had of each channel, and
-// chat.UserCursor for the list of channels.
+// Resume sends the cursors: the last rev received for each channel and, under chat.UserCursor, for
+// the channel list.
 func (s *Socket) Resume(cursors map[topology.ChannelID]topology.Rev) error {
 	if cursors == nil {
 		cursors = map[topology.ChannelID]topology.Rev{}
@@ -150,9 +150,9 @@ func (s *Socket) Resume(cursors map[topology.ChannelID]topology.Rev) error {
 	return s.Send(chat.ClientFrame{Type: chat.TypeResume, Cursors: cursors})
 }
 
-// Close ends the socket; a Read under way returns.
+// Close closes the socket and unblocks any pending Read.
 func (s *Socket) Close() error {
-	_ = s.ws.WriteControl(websocket.CloseMessage, // a courtesy: the peer may be gone
+	_ = s.ws.WriteControl(websocket.CloseMessage, // best effort: the peer may have disconnected
 		websocket.FormatCloseMessage(websocket.CloseNormalClosure, ""), time.Now().Add(time.Second))
 	if err := s.ws.Close(); err != nil && !errors.Is(err, net.ErrClosed) {
 		return err

@@ -14,54 +14,56 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// Event is one server event: what it starts with, and its bytes to decode.
+// Event is a server event: its decoded envelope and its raw JSON.
 type Event struct {
 	chat.Envelope
 	Raw []byte
 }
 
-// Stream keeps a socket open at one of several edges. It counts every channel's
-// rev: a change comes once, in order, over however many sockets it takes, and a
-// hole, which must not be, ends the socket and is repaired by a resume.
+// Stream maintains a socket to one of several edges. It tracks each channel's rev to deliver every
+// change exactly once and in order, across reconnects. Gaps should never occur; if one does, the
+// stream closes the socket and resumes.
 //
-// I1 Per channel, the revs handed over are c+1, c+2 … from the cursor c on,
-// unless a reset event lies between. I2 A cursor moves when its event is handed
-// over, never before.
+// Invariants:
+//
+//	I1 From cursor c, a channel's delivered revs are c+1, c+2, and so on, unless a reset
+//	   event intervenes.
+//	I2 A cursor advances only after its event has been delivered.
 type Stream struct {
 	edges    []*Client
 	log      *slog.Logger
 	out      chan Event
 	observer Observer
-	sockets  uint64 // opened so far; Run's alone
-	timeouts int    // edges in a row that did not answer in time; Run's alone
+	sockets  uint64 // sockets opened so far; accessed only by Run
+	timeouts int    // consecutive connection timeouts; accessed only by Run
 
 	mu           sync.Mutex
-	socket       *Socket       // nil while there is none
-	changed      chan struct{} // closed and renewed when it changes
+	socket       *Socket       // nil while disconnected
+	changed      chan struct{} // closed and replaced when socket changes
 	waiters      map[string]chan postResult
 	cursors      map[topology.ChannelID]topology.Rev
-	shouldResume bool // a hello was had: from then on sockets resume
+	shouldResume bool // set after the first hello; later sockets resume
 }
 
 const (
-	// initialOpenTimeout is how long an edge has to open a socket and say hello, before the
-	// next one is tried: one that hangs accepts and says nothing. Two ways across an
-	// ocean and back, and a take-over in the cell, fit in. When no edge is that quick
-	// they are all busy, and get twice the time at the next round, up to openMax.
+	// initialOpenTimeout is how long an edge has to accept a socket and send the hello before the
+	// next edge is tried, since a hung edge accepts connections but never responds. It covers two
+	// intercontinental round trips and a shard failover. If every edge times out, they are assumed
+	// to be overloaded and the timeout doubles each round, up to maxOpenTimeout.
 	initialOpenTimeout = 4 * time.Second
 	maxOpenTimeout     = 15 * time.Second
 )
 
-// openTimeout is how long the next edge has.
+// openTimeout returns the timeout for the next connection attempt.
 func (s *Stream) openTimeout() time.Duration {
 	return min(maxOpenTimeout, initialOpenTimeout<<min(s.timeouts/len(s.edges), 8))
 }
 
-// streamQueueMax bounds events that were read and not yet taken by Next.
+// streamQueueMax is the capacity of the Events channel.
 const streamQueueMax = 256
 
-// NewStream makes a stream over edges, in order of preference. Cursors, if not
-// nil, are those of a former stream. Run does the work.
+// NewStream returns a stream that uses edges in order of preference. If cursors is not nil, the
+// stream resumes from them. Call Run to connect.
 func NewStream(edges []*Client, cursors map[topology.ChannelID]topology.Rev, log *slog.Logger) (*Stream, error) {
 	if len(edges) == 0 {
 		return nil, problem.Field("edges", "at least one edge is needed")
@@ -79,44 +81,44 @@ func NewStream(edges []*Client, cursors map[topology.ChannelID]topology.Rev, log
 	return s, nil
 }
 
-// Events hands over the events; it is closed when Run returns.
+// Events returns the channel of server events. It is closed when Run returns.
 func (s *Stream) Events() <-chan Event { return s.out }
 
-// Cursors is a copy of how far each channel has come.
+// Cursors returns a copy of the current cursors.
 func (s *Stream) Cursors() map[topology.ChannelID]topology.Rev {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return maps.Clone(s.cursors)
 }
 
-// Send sends a frame on the present socket; Unavailable while there is none.
+// Send sends a frame on the current socket. It returns an Unavailable error while disconnected.
 func (s *Stream) Send(f chat.ClientFrame) error {
 	s.mu.Lock()
 	socket := s.socket
 	s.mu.Unlock()
 	if socket == nil {
-		return problem.New(problem.Unavailable, "not connected; connecting again")
+		return problem.New(problem.Unavailable, "not connected; reconnecting")
 	}
 	return socket.Send(f)
 }
 
-// Run connects, and connects again, until ctx ends or the token is refused.
+// Run connects and keeps reconnecting until ctx is done or the token is rejected.
 func (s *Stream) Run(ctx context.Context) error {
 	defer close(s.out)
 	failures := 0
-	var target dialTarget // the first edge
+	var target dialTarget // the zero value selects the first edge
 	for {
 		received, next, err := s.serve(ctx, target)
 		if ctx.Err() != nil {
 			if next.socket != nil {
-				_ = next.socket.Close() // nobody will read it
+				_ = next.socket.Close() // the socket will not be used
 			}
 			return nil
 		}
 		if IsGone(err) {
 			return err
 		}
-		s.log.Info("socket ended; connecting again", "err", err)
+		s.log.Info("socket closed; reconnecting", "err", err)
 		if target = next; target.socket != nil {
 			failures = 0
 			continue
@@ -132,9 +134,8 @@ func (s *Stream) Run(ctx context.Context) error {
 
 func (s *Stream) edge(index int) *Client { return s.edges[index%len(s.edges)] }
 
-// serve holds one socket, dialling it unless it is there; held says that it worked
-// for a while, and next where to go on: when the edge asked to be left, a socket may
-// be there already.
+// serve runs one socket until it closes, dialing first if target has none. It returns whether any
+// event was received, and the next target, which may already be connected after a goaway.
 func (s *Stream) serve(ctx context.Context, target dialTarget) (received bool, next dialTarget, err error) {
 	next = dialTarget{index: target.index + 1}
 	s.mu.Lock()
@@ -148,7 +149,7 @@ func (s *Stream) serve(ctx context.Context, target dialTarget) (received bool, n
 	s.sockets++
 	s.observer.Opened(s.sockets, edge.base.String(), resume)
 	defer func() { s.observer.Closed(s.sockets, err) }()
-	defer func() { _ = socket.Close() }() // the reason is in err
+	defer func() { _ = socket.Close() }() // err already has the cause
 	stop := context.AfterFunc(ctx, func() { _ = socket.Close() })
 	defer stop()
 	if resume {
@@ -163,7 +164,7 @@ func (s *Stream) serve(ctx context.Context, target dialTarget) (received bool, n
 	socketCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go heartbeat(socketCtx, socket)
-	var replacement chan dialTarget // once the edge has asked to be left
+	var replacement chan dialTarget // non-nil after a goaway
 	received, err = s.readLoop(ctx, socket, resume, func(goaway []byte) {
 		if replacement != nil {
 			return
@@ -171,7 +172,7 @@ func (s *Stream) serve(ctx context.Context, target dialTarget) (received bool, n
 		replacement = make(chan dialTarget, 1)
 		go func() {
 			replacement <- s.handleGoaway(ctx, socketCtx, target.index, goaway)
-			_ = socket.Close() // its reader goes on with the new one
+			_ = socket.Close() // unblock the reader so that it switches to the new socket
 		}()
 	})
 	if replacement != nil {
@@ -184,8 +185,7 @@ func (s *Stream) serve(ctx context.Context, target dialTarget) (received bool, n
 	return received, next, err
 }
 
-// readLoop hands over what a socket says until it ends; held says that there was
-// something.
+// readLoop processes a socket's events until an error occurs, and reports whether it processed any.
 func (s *Stream) readLoop(ctx context.Context, socket *Socket, resumed bool, onGoaway func(goaway []byte)) (received bool, err error) {
 	for {
 		raw, e, err := s.read(socket, !received)
@@ -204,7 +204,7 @@ func (s *Stream) readLoop(ctx context.Context, socket *Socket, resumed bool, onG
 	}
 }
 
-// open dials an edge unless a socket is there, and sets the time for its hello.
+// open dials the edge if socket is nil, and sets the read timeout for the hello.
 func (s *Stream) open(ctx context.Context, edge *Client, resume bool, socket *Socket) (*Socket, error) {
 	deadline := time.Now().Add(s.openTimeout())
 	if socket == nil {
@@ -221,7 +221,8 @@ func (s *Stream) open(ctx context.Context, edge *Client, resume bool, socket *So
 	return socket, nil
 }
 
-// read is the socket's next event; what came first ends the wait for a hello.
+// read returns the socket's next event. After the first event, the idle timeout replaces the hello
+// timeout.
 func (s *Stream) read(socket *Socket, first bool) ([]byte, chat.Envelope, error) {
 	raw, e, err := socket.Read()
 	switch {
@@ -233,14 +234,14 @@ func (s *Stream) read(socket *Socket, first bool) ([]byte, chat.Envelope, error)
 	return raw, e, err
 }
 
-// dialWithDeadline opens a socket, or gives up at a time.
+// dialWithDeadline opens a socket, giving up at time t.
 func dialWithDeadline(ctx context.Context, edge *Client, resume bool, t time.Time) (*Socket, error) {
 	ctx, cancel := context.WithDeadline(ctx, t)
 	defer cancel()
 	return edge.Dial(ctx, resume)
 }
 
-// handleEvent hands one event over, if it is new, and moves its cursor.
+// handleEvent delivers an event, unless it is a duplicate, and advances its cursor.
 func (s *Stream) handleEvent(ctx context.Context, e Event, resumed bool) error {
 	key, rev := e.ChannelID, e.Rev
 	if e.URev != 0 && e.Type == chat.TypeChannel {
@@ -252,7 +253,7 @@ func (s *Stream) handleEvent(ctx context.Context, e Event, resumed bool) error {
 	switch {
 	case e.Type == chat.TypeHello:
 		return s.handleHello(ctx, e, resumed)
-	case e.Type == chat.TypeAck, e.Type == chat.TypeError: // an answer's rev is no change
+	case e.Type == chat.TypeAck, e.Type == chat.TypeError: // the rev in a response does not advance the cursor
 		if s.resolveWaiter(e) {
 			return nil
 		}
@@ -263,7 +264,7 @@ func (s *Stream) handleEvent(ctx context.Context, e Event, resumed bool) error {
 	case known && rev <= cursor:
 		return nil
 	case known && rev > cursor+1 && key != chat.UserCursor:
-		return problem.New(problem.Unavailable, "channel %s went from rev %d to %d; resuming", key, cursor, rev)
+		return problem.New(problem.Unavailable, "event gap in channel %s: rev jumped from %d to %d; resuming", key, cursor, rev)
 	}
 	if err := s.deliver(ctx, e); err != nil {
 		return err
@@ -277,8 +278,8 @@ func (s *Stream) handleEvent(ctx context.Context, e Event, resumed bool) error {
 	return nil
 }
 
-// isChannelLost reports whether an event says that the user has lost a channel: its revs
-// go on without the user, and begin anew when the channel is gained again.
+// isChannelLost reports whether e removes a channel from the user's list. The channel's rev keeps
+// advancing without the user, so its cursor must start over if the user rejoins.
 func isChannelLost(e Event) bool {
 	if e.Type != chat.TypeChannel || e.URev == 0 {
 		return false
@@ -287,11 +288,11 @@ func isChannelLost(e Event) bool {
 	return json.Unmarshal(e.Raw, &c) == nil && c.Event == chat.ChannelLost
 }
 
-// handleHello starts the cursors with the first hello; later ones only pass through.
+// handleHello delivers a hello and, on the first connection, initializes the cursors from it.
 func (s *Stream) handleHello(ctx context.Context, e Event, resumed bool) error {
 	var h chat.Hello
 	if err := json.Unmarshal(e.Raw, &h); err != nil {
-		return problem.Wrap(err, problem.Internal, "the hello can't be decoded")
+		return problem.Wrap(err, problem.Internal, "cannot decode the hello event")
 	}
 	if err := s.deliver(ctx, e); err != nil {
 		return err
@@ -317,7 +318,7 @@ func (s *Stream) deliver(ctx context.Context, e Event) error {
 	}
 }
 
-// heartbeat tells the edge that the user's client lives.
+// heartbeat pings the edge periodically to keep the session alive.
 func heartbeat(ctx context.Context, s *Socket) {
 	t := time.NewTicker(heartbeatInterval)
 	defer t.Stop()
@@ -327,7 +328,7 @@ func heartbeat(ctx context.Context, s *Socket) {
 			return
 		case <-t.C:
 			if s.Send(chat.ClientFrame{Type: chat.TypePing}) != nil {
-				return // the reader sees it, too
+				return // the reader will also see the failure
 			}
 		}
 	}

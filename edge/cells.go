@@ -22,19 +22,19 @@ import (
 	"parley/regions"
 )
 
-// headerIdempotencyKey makes a post safe to repeat.
+// headerIdempotencyKey makes a post safe to retry.
 const headerIdempotencyKey = "Idempotency-Key"
 
-// cellClient sends requests to gateways of cells, over HTTP/3.
+// cellClient sends HTTP/3 requests to the gateways of cells.
 type cellClient struct {
 	pool     *pool
 	routes   *routeTable
 	requests *link.Requests
-	// onKeysFetched is called when a cell has told signing keys.
+	// onKeysFetched is called after signing keys have been fetched from a cell.
 	onKeysFetched func()
 
 	mu       sync.Mutex
-	suspects map[topology.GatewayID]time.Time // until when; by its requests, apart from its link
+	suspects map[topology.GatewayID]time.Time // gateways to avoid for HTTP, and until when; independent of link health
 }
 
 func newCellClient(p *pool, id *pki.Bundle) *cellClient {
@@ -44,21 +44,22 @@ func newCellClient(p *pool, id *pki.Bundle) *cellClient {
 	}
 }
 
-func (c *cellClient) close() { _ = c.requests.Close() } // on the way out: nothing depends on it
+func (c *cellClient) close() { _ = c.requests.Close() } // best-effort cleanup
 
 const (
-	// firstAttemptTimeout and tryMax bound one try at one gateway, when another may be asked
-	// after it: the first is the likeliest to wait for the dead.
+	// firstAttemptTimeout and attemptTimeout limit each attempt of an idempotent request. The first
+	// timeout is shorter because the first attempt is the most likely to hit a dead gateway.
 	firstAttemptTimeout = 2 * time.Second
 	attemptTimeout      = 4 * time.Second
-	// maxAttempts bounds the gateways and epochs that one request goes through.
+	// maxAttempts limits the attempts per request, across gateways and epochs.
 	maxAttempts = 5
-	// responseBufferBytes is what is read of an answer before the client gets any of
-	// it: pages are far smaller, and up to there another gateway can take over.
+	// responseBufferBytes is how much of a response is buffered before any of it is sent to the
+	// client. Until then the request can fail over to another gateway. Typical pages are far
+	// smaller.
 	responseBufferBytes = 1 << 20
 )
 
-// cellRequest is one request as it is sent, perhaps several times.
+// cellRequest is a buffered request that can be sent more than once.
 type cellRequest struct {
 	workspace  topology.WorkspaceID
 	user       topology.UserID
@@ -66,18 +67,18 @@ type cellRequest struct {
 	uri        string // path and query
 	header     http.Header
 	body       []byte
-	idempotent bool // may be repeated though it may have been done
+	idempotent bool // safe to retry after an unknown outcome
 }
 
-// cellResponse is what came back: head bytes in memory, the rest to be read from body
-// by who closes it.
+// cellResponse is a response whose first bytes are buffered in head. The caller reads any remainder
+// from Body and must close it.
 type cellResponse struct {
 	*http.Response
 	head []byte
 }
 
-// send finds the workspace's cell and one of its gateways, and tries others as
-// far as that is safe.
+// send routes a request to a gateway of the workspace's cell, retrying on other gateways when that
+// is safe.
 func (c *cellClient) send(ctx context.Context, req cellRequest) (cellResponse, error) {
 	failed := map[topology.GatewayID]bool{}
 	for attempt := 1; ; attempt++ {
@@ -87,12 +88,12 @@ func (c *cellClient) send(ctx context.Context, req cellRequest) (cellResponse, e
 		}
 		g, others := c.pickGateway(r.Cell, req.user, failed)
 		if g.ID == "" {
-			return cellResponse{}, problem.New(problem.Unavailable, "no gateway is known of the workspace's cell; try again")
+			return cellResponse{}, problem.New(problem.Unavailable, "no gateway is available for the workspace's cell; try again")
 		}
 		res, err := c.sendOnce(ctx, g, r.Epoch, req, attempt)
 		retry, wait := c.shouldRetry(&res, err, g, r, req, others)
 		if err != nil {
-			c.pool.log.Info("a gateway did not answer a request", "gateway", string(g.ID), "addr", g.APIAddr, "try", attempt, "err", err)
+			c.pool.log.Info("request to gateway failed", "gateway", string(g.ID), "addr", g.APIAddr, "try", attempt, "err", err)
 		}
 		if !retry || attempt == maxAttempts {
 			return c.finalResult(res, err, req)
@@ -108,13 +109,13 @@ func (c *cellClient) send(ctx context.Context, req cellRequest) (cellResponse, e
 			return c.finalResult(res, err, req)
 		}
 		if err == nil {
-			_ = res.Body.Close() // it is asked again
+			_ = res.Body.Close() // discard the response before retrying
 		}
 	}
 }
 
-// pickGateway takes the user's first gateway that has not failed this request; if all
-// have, the first again. others says that one would be left to fall back on.
+// pickGateway returns the user's highest-ranked gateway that has not failed this request, or the
+// top-ranked one if all have failed. It also reports whether another untried gateway remains.
 func (c *cellClient) pickGateway(cell topology.CellID, u topology.UserID, failed map[topology.GatewayID]bool) (g regions.Gateway, hasFallback bool) {
 	now := time.Now()
 	untried := 0
@@ -133,7 +134,7 @@ func (c *cellClient) pickGateway(cell topology.CellID, u topology.UserID, failed
 	return g, untried > 1
 }
 
-// markSuspect makes a gateway that can't be reached the last choice for a while.
+// markSuspect temporarily ranks an unreachable gateway last.
 func (c *cellClient) markSuspect(id topology.GatewayID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -159,7 +160,7 @@ func (c *cellClient) sendOnce(ctx context.Context, g regions.Gateway, e topology
 		}
 		ctx, cancel = context.WithTimeout(ctx, timeout)
 		if gone := c.pool.linkDone(g); gone != nil {
-			go func() { // the link's pings find a dead gateway sooner than a request does
+			go func() { // link pings detect a dead gateway sooner than the request timeout
 				select {
 				case <-gone:
 					cancel()
@@ -177,9 +178,9 @@ func (c *cellClient) sendOnce(ctx context.Context, g regions.Gateway, e topology
 	q.Header.Set(cellapi.HeaderEpoch, strconv.FormatUint(uint64(e), 10))
 	res, err := c.requests.RoundTrip(q)
 	if err == nil && res.TLS != nil {
-		if id, idErr := pki.PeerIdentity(*res.TLS); idErr != nil || !validForCell(id, g.Cell) { // what it says is not the cell's word
+		if id, idErr := pki.PeerIdentity(*res.TLS); idErr != nil || !validForCell(id, g.Cell) { // do not trust a response from outside the expected cell
 			_ = res.Body.Close()
-			err = problem.New(problem.Unavailable, "a gateway of cell %s answers there", id.Cell)
+			err = problem.New(problem.Unavailable, "the address belongs to a gateway of another cell (%s)", id.Cell)
 		}
 	}
 	if err != nil {
@@ -189,14 +190,14 @@ func (c *cellClient) sendOnce(ctx context.Context, g regions.Gateway, e topology
 	head, err := io.ReadAll(io.LimitReader(res.Body, responseBufferBytes))
 	if err != nil {
 		cancel()
-		_ = res.Body.Close() // the read has failed before
+		_ = res.Body.Close() // the read error takes precedence
 		return cellResponse{}, err
 	}
 	res.Body = &cancelOnClose{ReadCloser: res.Body, cancel: cancel}
 	return cellResponse{Response: res, head: head}, nil
 }
 
-// cancelOnClose ends a request's context with its body.
+// cancelOnClose cancels a request's context when the response body is closed.
 type cancelOnClose struct {
 	io.ReadCloser
 	cancel context.CancelFunc
@@ -207,8 +208,7 @@ func (b *cancelOnClose) Close() error {
 	return b.ReadCloser.Close()
 }
 
-// shouldRetry decides whether to go on to another try, and how long to wait for a
-// change of the route before it.
+// shouldRetry reports whether to retry a request, and how long to wait for a route change first.
 func (c *cellClient) shouldRetry(res *cellResponse, err error, g regions.Gateway, r topology.Route, req cellRequest, hasFallback bool) (retry bool, wait time.Duration) {
 	const soon, later = 10 * time.Millisecond, 500 * time.Millisecond
 	wait = later
@@ -226,7 +226,7 @@ func (c *cellClient) shouldRetry(res *cellResponse, err error, g regions.Gateway
 			c.routes.Prefer(topology.Route{Workspace: r.Workspace, Cell: owner, Epoch: topology.Epoch(epoch)})
 			return true, 0
 		}
-		return true, later // nothing was done, and the table will know more
+		return true, later // the request was not applied; wait for a route update
 	case http.StatusServiceUnavailable, http.StatusBadGateway:
 		return req.idempotent && hasFallback, wait
 	default:
@@ -234,7 +234,8 @@ func (c *cellClient) shouldRetry(res *cellResponse, err error, g regions.Gateway
 	}
 }
 
-// waitToRetry waits, at most until the route has a higher epoch.
+// waitToRetry sleeps for wait or until the route's epoch exceeds e. It returns false if ctx is
+// done.
 func (c *cellClient) waitToRetry(ctx context.Context, wait time.Duration, ws topology.WorkspaceID, e topology.Epoch) bool {
 	t := time.NewTimer(wait)
 	defer t.Stop()
@@ -253,25 +254,25 @@ func (c *cellClient) waitToRetry(ctx context.Context, wait time.Duration, ws top
 	}
 }
 
-// finalResult is how the last try ends: with its answer, or with what the client is
-// told in its place. Which cell it should have been is no business of a client.
+// finalResult converts the last attempt into a response or error for the client. It hides 421
+// responses, because routing between cells is internal.
 func (c *cellClient) finalResult(res cellResponse, err error, req cellRequest) (cellResponse, error) {
 	switch {
 	case err == nil && res.StatusCode != http.StatusMisdirectedRequest:
 		return res, nil
 	case err == nil:
-		_ = res.Body.Close() // nothing in it is for the client
+		_ = res.Body.Close() // the response is not forwarded
 		return cellResponse{}, &problem.Error{Kind: problem.Unavailable, Msg: "the workspace is being moved; try again", RetryAfter: time.Second}
 	case req.method == http.MethodGet || req.method == http.MethodHead || errors.Is(err, link.ErrNotSent):
-		return cellResponse{}, problem.Wrap(err, problem.Unavailable, "the workspace's cell did not answer; try again")
+		return cellResponse{}, problem.Wrap(err, problem.Unavailable, "the workspace's cell did not respond; try again")
 	default:
-		return cellResponse{}, problem.Wrap(err, problem.Unknown, "the cell did not answer in time: it may have been done")
+		return cellResponse{}, problem.Wrap(err, problem.Unknown, "the workspace's cell did not respond in time; the request may have been applied")
 	}
 }
 
-// getFromAnyCell asks the cells, one after the other, for something that they all know.
+// getFromAnyCell fetches a resource that every cell serves, trying gateways in sequence.
 func (c *cellClient) getFromAnyCell(ctx context.Context, uri string) (cellResponse, error) {
-	err := error(problem.New(problem.Unavailable, "no cell is known yet; try again"))
+	err := error(problem.New(problem.Unavailable, "this edge has not discovered any cells yet; try again"))
 	tried := 0
 	for _, id := range c.routes.cellIDs() {
 		for _, g := range c.routes.gateways(id) {
@@ -284,25 +285,25 @@ func (c *cellClient) getFromAnyCell(ctx context.Context, uri string) (cellRespon
 				return res, nil
 			}
 			if err == nil {
-				_ = res.Body.Close() // another is asked
-				err = problem.New(problem.Unavailable, "a cell answered %d", res.StatusCode)
+				_ = res.Body.Close() // discard the response and try the next gateway
+				err = problem.New(problem.Unavailable, "a cell returned HTTP status %d", res.StatusCode)
 				continue
 			}
-			err = problem.Wrap(err, problem.Unavailable, "no cell answered; try again")
+			err = problem.Wrap(err, problem.Unavailable, "no cell responded; try again")
 		}
 	}
 	return cellResponse{}, err
 }
 
-// bootstrapPageSize is how many routes a cell is asked for at once.
+// Pagination limits for bootstrapping routes from a cell.
 const (
 	bootstrapPageSize = 1000
-	bootstrapPagesMax = 2000 // more workspaces than a cell ever has
+	bootstrapPagesMax = 2000 // covers more workspaces than any cell holds
 )
 
-// bootstrap asks the cells of the config for their open workspaces, each until it
-// has answered once, as long as etcd is away. Cells tell what is theirs, so this
-// does no harm beside a table from disk.
+// bootstrap fetches routes from the configured seed cells while etcd is unavailable, retrying until
+// each has responded once. A cell reports only its own workspaces, so the results are safe to merge
+// with a table loaded from disk.
 func (c *cellClient) bootstrap(ctx context.Context, interval time.Duration) {
 	done := map[topology.CellID]bool{}
 	tick := time.NewTicker(interval)
@@ -314,11 +315,11 @@ func (c *cellClient) bootstrap(ctx context.Context, interval time.Duration) {
 			}
 			n, err := c.bootstrapFrom(ctx, s)
 			if err != nil {
-				c.pool.log.Info("a cell of the config did not tell its workspaces", "cell", string(s.Cell), "err", err)
+				c.pool.log.Info("failed to load routes from seed cell", "cell", string(s.Cell), "err", err)
 				continue
 			}
 			done[s.Cell] = true
-			c.pool.log.Info("routes learned from a cell", "cell", string(s.Cell), "routes", n)
+			c.pool.log.Info("loaded routes from seed cell", "cell", string(s.Cell), "routes", n)
 		}
 		select {
 		case <-ctx.Done():
@@ -328,7 +329,8 @@ func (c *cellClient) bootstrap(ctx context.Context, interval time.Duration) {
 	}
 }
 
-// bootstrapFrom asks one cell, by whichever of its gateways answers.
+// bootstrapFrom fetches routes and signing keys from the first of a seed cell's gateways that
+// responds.
 func (c *cellClient) bootstrapFrom(ctx context.Context, s CellSeed) (n int, err error) {
 	for _, g := range s.gateways() {
 		if n, err = c.fetchRoutes(ctx, g); err == nil {
@@ -359,19 +361,19 @@ func (c *cellClient) fetchRoutes(ctx context.Context, g regions.Gateway) (int, e
 	return n, nil
 }
 
-// fetchKeys asks a gateway for the signing keys.
+// fetchKeys fetches the token signing keys from a gateway.
 func (c *cellClient) fetchKeys(ctx context.Context, g regions.Gateway) error {
 	res, err := c.sendOnce(ctx, g, 0, cellRequest{method: http.MethodGet, uri: cellapi.PathKeys, header: http.Header{}, idempotent: true}, 1)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = res.Body.Close() }() // read as far as it counts
+	defer func() { _ = res.Body.Close() }() // the response is already buffered
 	if res.StatusCode == http.StatusNotFound {
-		return nil // a cell of an earlier version
+		return nil // older cells do not have this endpoint
 	}
 	var rows []cellapi.Key
 	if err := json.Unmarshal(res.head, &rows); err != nil || res.StatusCode != http.StatusOK {
-		return problem.New(problem.Unavailable, "status %d, or no keys", res.StatusCode)
+		return problem.New(problem.Unavailable, "cannot fetch signing keys: unexpected response with HTTP status %d", res.StatusCode)
 	}
 	var keys []token.Key
 	for _, k := range rows {
@@ -392,13 +394,13 @@ func (c *cellClient) fetchRoutePage(ctx context.Context, g regions.Gateway, afte
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = res.Body.Close() }() // read as far as it counts
+	defer func() { _ = res.Body.Close() }() // the response is already buffered
 	if res.StatusCode != http.StatusOK {
-		return nil, problem.New(problem.Unavailable, "status %d", res.StatusCode)
+		return nil, problem.New(problem.Unavailable, "cannot list the cell's workspaces: HTTP status %d", res.StatusCode)
 	}
 	var rows []cellapi.Route
 	if err := json.Unmarshal(res.head, &rows); err != nil {
-		return nil, problem.Wrap(err, problem.Internal, "the answer can't be read")
+		return nil, problem.Wrap(err, problem.Internal, "cannot decode the cell's workspace list")
 	}
 	return rows, nil
 }

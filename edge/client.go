@@ -16,17 +16,18 @@ import (
 )
 
 const (
-	// idBytesMax bounds ids in client frames: ours have 27.
+	// idBytesMax limits the length of IDs in client frames. Parley's IDs are 27 bytes.
 	idBytesMax = 64
-	// pendingBytesMax bounds the texts that one session waits for answers to.
+	// pendingBytesMax limits the total text size of a session's unacknowledged posts.
 	pendingBytesMax = 1 << 20
-	// floodMax frames refused in a row for their number end the session.
+	// floodMax is the number of consecutive rate-limited frames after which a session is closed.
 	floodMax = 1000
 )
 
-const fieldCursors = "cursors" // of a resume frame
+const fieldCursors = "cursors" // field name in a resume frame
 
-// handleClientFrame handles one frame of the client. It is called by the reader alone.
+// handleClientFrame parses, rate-limits and dispatches one client frame. Only the socket's reader
+// may call it.
 func (s *session) handleClientFrame(data []byte) {
 	now := time.Now()
 	f, err := parseClient(data)
@@ -55,10 +56,10 @@ func (s *session) handleClientFrame(data []byte) {
 	}
 }
 
-// handleFirstFrame takes the first frame of a client that has announced a resume.
+// handleFirstFrame handles the first frame from a client that connected with resume=1.
 func (s *session) handleFirstFrame(f chat.ClientFrame) error {
 	if f.Type != chat.TypeResume {
-		return problem.Field("type", "the first frame must be %q, as announced by resume=1", chat.TypeResume)
+		return problem.Field("type", "the first frame must be %q when connecting with resume=1", chat.TypeResume)
 	}
 	return s.handleResume(f)
 }
@@ -81,7 +82,7 @@ func parseClient(data []byte) (chat.ClientFrame, error) {
 	var typed *json.UnmarshalTypeError
 	switch {
 	case errors.As(err, &typed) && typed.Field == fieldCursors:
-		return f, problem.Field(fieldCursors, "must give each channel id a rev, a whole number from 0 on; a JSON %s is none", typed.Value)
+		return f, problem.Field(fieldCursors, "must map each channel ID to a non-negative integer rev, but got a JSON %s", typed.Value)
 	case errors.As(err, &typed):
 		return f, problem.Field(typed.Field, "can't be a JSON %s", typed.Value)
 	case err != nil:
@@ -123,23 +124,24 @@ func checkChannel(ch topology.ChannelID) error {
 	return nil
 }
 
-// handleResume passes the client's cursors on, once.
+// handleResume stores the client's cursors and forwards them to the gateway. A socket can resume
+// only once.
 func (s *session) handleResume(f chat.ClientFrame) error {
 	if !s.resume {
-		return problem.Field("type", "resume must be announced: connect with resume=1")
+		return problem.Field("type", "a resume frame requires connecting with resume=1")
 	}
 	if len(f.Cursors) > chat.CursorsMax {
-		return problem.Field(fieldCursors, "are more than %d", chat.CursorsMax)
+		return problem.Field(fieldCursors, "must have at most %d entries", chat.CursorsMax)
 	}
 	for ch := range f.Cursors {
 		if ch == "" || len(ch) > idBytesMax {
-			return problem.Field(fieldCursors, "a channel id must have 1 to %d bytes, one has %d", idBytesMax, len(ch))
+			return problem.Field(fieldCursors, "channel IDs must have 1 to %d bytes, but one has %d", idBytesMax, len(ch))
 		}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.resumed {
-		return problem.Field("type", "resume counts only once, as the first frame")
+		return problem.Field("type", "resume is allowed only once, as the first frame")
 	}
 	s.resumed = true
 	s.awaiting = make(map[topology.ChannelID]struct{}, len(f.Cursors))
@@ -201,13 +203,13 @@ func (s *session) handleMarkRead(f chat.ClientFrame, now time.Time) error {
 	})
 }
 
-// submitRequest keeps a request until it is answered and sends it, at once or when the
-// session is open at a gateway.
+// submitRequest keeps a request in the pending list until its response arrives. The request is sent
+// as soon as the session is open on a gateway.
 func (s *session) submitRequest(f chat.ClientFrame, now time.Time, trace *tracing.Span, build func(topology.SessionID, uint64) frame.Frame) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.pending) >= s.owner.cfg.HoldPostsMax || len(s.pending) > 0 && s.pendingBytes+len(f.Text) > pendingBytesMax {
-		return &problem.Error{Kind: problem.Exhausted, Msg: "too many frames wait for their answers", RetryAfter: time.Second}
+		return &problem.Error{Kind: problem.Exhausted, Msg: "too many requests are in flight on this connection", RetryAfter: time.Second}
 	}
 	s.owner.pool.inFlight.Add(1)
 	s.nextReq++
@@ -228,8 +230,9 @@ func (s *session) submitRequest(f chat.ClientFrame, now time.Time, trace *tracin
 	return nil
 }
 
-// sendPending queues what the present gateway has not had, in order, for the caller
-// to flush. The caller holds s.mu.
+// sendPending queues, in order, the pending requests that the current gateway has not received. It
+// returns the link for the caller to flush, or nil if the session is not open. The caller must hold
+// s.mu.
 func (s *session) sendPending() *gatewayLink {
 	if s.att == nil || !s.att.opened {
 		return nil
@@ -244,7 +247,8 @@ func (s *session) sendPending() *gatewayLink {
 	return w
 }
 
-// frame is the request as a gateway gets it, with its trace if the gateway can read that.
+// frame builds the link frame for the request, including the trace context if the gateway supports
+// it.
 //
 //nolint:ireturn // Frame is a closed sum type
 func (h *pendingRequest) frame(id topology.SessionID, w *gatewayLink) frame.Frame {
@@ -283,16 +287,16 @@ func (s *session) handlePing(f chat.ClientFrame) {
 	s.send(chat.PongEvent{Type: chat.TypePong, ID: f.ID})
 }
 
-// sendActivity tells the gateway whether the user is there. The caller holds s.mu.
+// sendActivity reports to the gateway whether the user is active. The caller must hold s.mu.
 func (s *session) sendActivity() {
 	if s.att != nil && s.att.opened {
 		s.att.link.send(frame.Control, frame.Activity{Session: s.att.id, Active: !s.idle})
 	}
 }
 
-// handleResponse gives the client the outcome of a held request, with what else the turn has
-// for it. rehome says that the gateway no longer serves the workspace: the request
-// stays held.
+// handleResponse completes a pending request and sends the result to the client; an ack is flushed
+// with the rest of the batch. It returns true, and leaves the request pending, if the gateway no
+// longer serves the workspace.
 func (s *session) handleResponse(a *attachment, f frame.Answer, batch *frameBatch) (reattach bool) {
 	s.mu.Lock()
 	if s.att != a {
@@ -314,14 +318,14 @@ func (s *session) handleResponse(a *attachment, f frame.Answer, batch *frameBatc
 	s.owner.pool.inFlight.Add(-1)
 	b := f.Body
 	if b.Kind != "" {
-		err := &problem.Error{Kind: b.Kind, Msg: b.Detail, Field: b.Field, RetryAfter: time.Duration(b.RetryMS) * time.Millisecond} //nolint:gosec // a hint
+		err := &problem.Error{Kind: b.Kind, Msg: b.Detail, Field: b.Field, RetryAfter: time.Duration(b.RetryMS) * time.Millisecond} //nolint:gosec // the delay is only a hint, so overflow is harmless
 		h.trace.End(err)
 		s.sendError(h.id, err)
 		return false
 	}
 	h.trace.End(nil)
 	if h.id == "" {
-		return false // nobody asked for an ack
+		return false // the client did not request an ack
 	}
 	ack := chat.AckEvent{Type: chat.TypeAck, ID: h.id, ChannelID: b.Channel}
 	if b.Message != "" {
@@ -333,8 +337,8 @@ func (s *session) handleResponse(a *attachment, f frame.Answer, batch *frameBatc
 	return false
 }
 
-// expirePending answers what has waited too long. Sent or not decides whether it may
-// have been done.
+// expirePending fails the requests that have timed out. A request that was sent to a gateway may
+// have been applied, so its outcome is reported as unknown.
 func (s *session) expirePending(now time.Time) {
 	s.mu.Lock()
 	var expired []*pendingRequest
@@ -346,9 +350,9 @@ func (s *session) expirePending(now time.Time) {
 	s.mu.Unlock()
 	s.owner.pool.inFlight.Add(-int64(len(expired)))
 	for _, h := range expired {
-		h.trace.End(problem.New(problem.Unavailable, "no answer in time"))
+		h.trace.End(problem.New(problem.Unavailable, "timed out waiting for the cell's response"))
 		if h.sent {
-			s.sendError(h.id, &problem.Error{Kind: problem.Unknown, Msg: "the cell did not answer in time; repeat with the same client_msg_id", RetryAfter: time.Second})
+			s.sendError(h.id, &problem.Error{Kind: problem.Unknown, Msg: "the cell did not respond in time; retry with the same client_msg_id", RetryAfter: time.Second})
 			continue
 		}
 		s.sendError(h.id, &problem.Error{Kind: problem.Unavailable, Msg: "the workspace's cell can't be reached; try again", RetryAfter: time.Second})

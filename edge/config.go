@@ -13,49 +13,49 @@ import (
 	"parley/internal/topology"
 )
 
-// CellSeed is a cell that an edge with no table and no etcd asks for its open
-// workspaces. LinkAddrs and APIAddrs name the same gateways in the same order.
+// CellSeed is a cell from which an edge can bootstrap its routes when it has no saved table and
+// cannot reach etcd. LinkAddrs and APIAddrs list the same gateways in the same order.
 type CellSeed struct {
 	Cell      topology.CellID
-	APIAddrs  []string // host:port, UDP: HTTP/3
-	LinkAddrs []string // host:port, UDP: links
+	APIAddrs  []string // UDP host:port for HTTP/3
+	LinkAddrs []string // UDP host:port for links
 }
 
-// Config is an edge's settings. Zero fields take the defaults in brackets.
+// Config holds an edge's settings. Zero fields use the defaults shown in brackets.
 type Config struct {
 	ID          topology.EdgeID
 	Region      topology.RegionID
 	Incarnation topology.Incarnation
-	Listen      string         // host:port for clients, TCP; port 0 takes any
-	PlainHTTP   bool           // behind a load balancer that terminates TLS, or for benchmarks
-	TLS         *tls.Config    // certificate for clients; needed unless PlainHTTP
-	PublicURL   string         // how clients reach this edge: for the log and the registry
-	Origins     []string       // allowed for browsers: CORS and sockets [none but the edge's own]
-	Proxies     []netip.Prefix // whose X-Forwarded-For is believed [nobody's]
+	Listen      string         // TCP host:port for clients; port 0 selects a free port
+	PlainHTTP   bool           // disables TLS, for benchmarks or behind a load balancer that terminates it
+	TLS         *tls.Config    // certificate presented to clients; required unless PlainHTTP is set
+	PublicURL   string         // URL that clients use; logged and published in the registry
+	Origins     []string       // browser origins allowed for CORS and WebSockets [only the edge's own]
+	Proxies     []netip.Prefix // proxies whose X-Forwarded-For header is trusted [none]
 	ResetKey    *link.ResetKey
-	Liveness    link.Liveness // how soon a silent gateway counts as dead
+	Liveness    link.Liveness // failure detection for gateway links
 	Net         network.Network
 
 	ColdCells []CellSeed
-	ColdKeys  []token.Key   // public keys that count beside the table's
-	ColdEvery time.Duration // pause between two questions to ColdCells [2 s]
+	ColdKeys  []token.Key   // public signing keys trusted in addition to the registry's
+	ColdEvery time.Duration // retry interval for bootstrapping from ColdCells [2 s]
 
-	SocketsMax    int           // 1 … 1,000,000; each costs some 6 KB, 15 below TLS [50,000]
-	QueueBytesMax int           // what may wait for one socket; less cuts slow ones sooner [2 MiB]
-	Heartbeat     time.Duration // the client's pace, as the gateway's hello says it; silence of 3 of them ends a socket [10 s]
-	HoldMax       time.Duration // a post waits this long for its answer [10 s]
-	HoldPostsMax  int           // unanswered posts of one socket; more are refused [256]
-	HomelessMax   time.Duration // a session without a gateway is kept this long [60 s]
-	FramesPerS    float64       // client frames per socket and second, sustained [50]
-	FramesBurst   int           // and in a burst [200]
-	DrainSpread   time.Duration // over which Drain asks sockets to leave [20 s]
+	SocketsMax    int           // socket limit, 1 to 1,000,000; each uses about 6 KB, or 15 KB with TLS [50,000]
+	QueueBytesMax int           // send queue limit per socket; a lower value disconnects slow clients sooner [2 MiB]
+	Heartbeat     time.Duration // client ping interval, as in the gateway's hello; 3 silent intervals close a socket [10 s]
+	HoldMax       time.Duration // timeout for the response to a post [10 s]
+	HoldPostsMax  int           // in-flight posts per socket; further posts are rejected [256]
+	HomelessMax   time.Duration // how long a session without a gateway stays open [60 s]
+	FramesPerS    float64       // sustained rate limit per socket, in client frames per second [50]
+	FramesBurst   int           // burst size of that rate limit [200]
+	DrainSpread   time.Duration // period over which Drain spreads client reconnects [20 s]
 }
 
 const (
-	queueFramesMax = 4096             // what may wait for one socket, beside QueueBytesMax
-	writeTimeout   = 15 * time.Second // one write to a socket; a stuck one is cut after it
-	opensPerSecond = 5000             // sessions opened per gateway and second; more makes a storm
-	requestTimeout = 10 * time.Second // one HTTP request, all tries together
+	queueFramesMax = 4096             // send queue limit per socket, in addition to QueueBytesMax
+	writeTimeout   = 15 * time.Second // a socket is closed if one write takes longer
+	opensPerSecond = 5000             // sessions opened per second per gateway, to avoid a reconnect storm
+	requestTimeout = 10 * time.Second // for one HTTP request, including all retries
 )
 
 func setDefault[T comparable](v *T, def T) {
@@ -88,17 +88,17 @@ func (c Config) validate(d Deps) error {
 	}
 	check(c.ID != "", "id", "is empty")
 	check(c.Region != "", "region", "is empty")
-	check(c.Listen != "", "listen", "is empty; give host:port")
-	check(c.PlainHTTP || c.TLS != nil, "tls", "is missing; give a certificate or choose plain HTTP")
+	check(c.Listen != "", "listen", "is empty; set it to host:port")
+	check(c.PlainHTTP || c.TLS != nil, "tls", "is missing; configure a certificate or enable plain HTTP")
 	check(d.Routes != nil, "routes", "are missing")
-	check(d.Identity != nil, "identity", "is missing; links and requests to cells are mutual TLS")
+	check(d.Identity != nil, "identity", "is missing; connections to cells require mutual TLS")
 	check(c.SocketsMax > 0 && c.SocketsMax <= 1_000_000, "sockets_max", "must be 1 to 1,000,000")
 	check(c.QueueBytesMax >= 64<<10, "queue_bytes_max", "must be at least 64 KiB")
 	check(c.HoldPostsMax > 0, "hold_posts_max", "must be above 0")
 	check(c.FramesPerS > 0 && c.FramesBurst > 0, "frames_per_s", "must be above 0")
 	for _, s := range c.ColdCells {
 		check(s.Cell != "" && len(s.APIAddrs) > 0 && len(s.APIAddrs) == len(s.LinkAddrs), "cold_cells",
-			"each needs a cell and as many api_addrs as link_addrs, at least one")
+			"each entry needs a cell and an equal, nonzero number of api_addrs and link_addrs")
 	}
 	return errors.Join(errs...)
 }

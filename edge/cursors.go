@@ -7,9 +7,9 @@ import (
 	"parley/internal/topology"
 )
 
-// cursor is where a session is in a channel: at its group's rev while it is in
-// one, else at rev. It is written under both the group's lane and the session's
-// mu, so either is enough to read it; seat is the lane's alone.
+// cursor is a session's position in a channel: the group's rev while the session is in a group, and
+// rev otherwise. Writers hold both the lane's and the session's mutex, so readers need only one of
+// them. memberIndex is guarded by the lane's mutex alone.
 type cursor struct {
 	channel     topology.ChannelID
 	rev         topology.Rev
@@ -17,15 +17,15 @@ type cursor struct {
 	memberIndex int
 }
 
-// cursors are a session's, by channel: a map of a dozen would be half of what an
-// idle session costs.
+// cursors holds a session's cursors, sorted by channel. It is a slice because a map with a dozen
+// entries would be half of an idle session's memory.
 type cursors []*cursor
 
 func (cs *cursors) search(ch topology.ChannelID) (int, bool) {
 	return slices.BinarySearchFunc(*cs, ch, func(c *cursor, ch topology.ChannelID) int { return cmp.Compare(c.channel, ch) })
 }
 
-// find is the cursor of a channel, nil without one.
+// find returns the channel's cursor, or nil if there is none.
 func (cs *cursors) find(ch topology.ChannelID) *cursor {
 	if i, ok := cs.search(ch); ok {
 		return (*cs)[i]
@@ -33,7 +33,7 @@ func (cs *cursors) find(ch topology.ChannelID) *cursor {
 	return nil
 }
 
-// put adds a cursor in place of the channel's other, if there is one.
+// put inserts c, replacing any existing cursor for its channel.
 func (cs *cursors) put(c *cursor) {
 	i, ok := cs.search(c.channel)
 	if ok {
@@ -43,7 +43,7 @@ func (cs *cursors) put(c *cursor) {
 	*cs = slices.Insert(*cs, i, c)
 }
 
-// drop forgets a channel's cursor.
+// drop removes a channel's cursor.
 func (cs *cursors) drop(ch topology.ChannelID) {
 	if i, ok := cs.search(ch); ok {
 		*cs = slices.Delete(*cs, i, i+1)

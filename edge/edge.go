@@ -1,23 +1,23 @@
-// Package edge is the way in for clients: it terminates TLS and WebSockets,
-// verifies tokens itself, finds the cell of a workspace in its own copy of the
-// routes, and carries sockets over links and requests over HTTP/3 to one of the
-// cell's gateways. A client's socket survives the gateway, the cell and a move
-// of the workspace: the edge knows each session's cursors and resumes it
-// elsewhere. Nothing here calls the control plane.
+// Package edge implements the proxy that clients connect to. It terminates TLS and WebSockets,
+// verifies tokens locally, and looks up each workspace's cell in its own copy of the routing table.
+// It forwards socket traffic over links, and API requests over HTTP/3, to one of the cell's
+// gateways. A client's socket survives gateway failures, cell failures and workspace moves, because
+// the edge tracks each session's cursors and resumes the session on another gateway. The edge never
+// calls the control plane.
 //
-// Invariants, which the tests name:
+// The tests refer to these invariants by number:
 //
-//	E1 A session gets the changes of a channel in order of rev, each once, over
-//	   any number of links; it gets its hello before anything else.
-//	E2 A slow socket is closed with a code that tells the client to resume; it
-//	   never delays another socket or a lane.
-//	E3 A post that was accepted from a socket is answered: by the cell, or after
-//	   the hold time by an error that says that its outcome is unknown. It is sent
-//	   again with the same key, in the session's order, before newer posts.
-//	E4 A cell is told who the caller is by the edge alone: what a client sends
-//	   under the Parley- headers never gets through.
+//	E1 A session receives its hello first, and then each channel's changes exactly once
+//	   and in rev order, across any number of links.
+//	E2 A slow socket is closed with a code that tells the client to resume. It never
+//	   delays another socket or a lane.
+//	E3 Every post accepted from a socket gets a response: from the cell or, after
+//	   HoldMax, an error reporting that its outcome is unknown. Retries use the same key,
+//	   keep the session's order and precede newer posts.
+//	E4 Only the edge asserts a caller's identity to a cell. Parley-* headers from a
+//	   client are never forwarded.
 //
-// Lock order: lane before session before peer; pool alone.
+// Lock order: lane, session, peer. The pool's mutex is held on its own.
 package edge
 
 import (
@@ -38,9 +38,9 @@ import (
 	"parley/regions"
 )
 
-// Routes is the edge's own copy of its region's registry: regions.Registry.
-// All reads are from memory.
-type Routes interface { //nolint:interfacebloat // one table; its reads are what an edge knows
+// Routes is the edge's local copy of its region's registry, implemented by regions.Registry. All
+// reads are served from memory.
+type Routes interface { //nolint:interfacebloat // all methods access the same registry table
 	Route(ws topology.WorkspaceID) (topology.Route, bool)
 	Prefer(r topology.Route) bool
 	Merge(rs []topology.Route) int
@@ -52,32 +52,33 @@ type Routes interface { //nolint:interfacebloat // one table; its reads are what
 	Changed() <-chan struct{}
 }
 
-// Deps is what an edge works on.
+// Deps holds an edge's dependencies.
 type Deps struct {
 	Routes   Routes
-	Identity *pki.Bundle           // role edge
-	Metrics  prometheus.Registerer // nil: none
-	Log      *slog.Logger          // nil: discarded
-	Tracer   *tracing.Tracer       // nil: nothing is traced
+	Identity *pki.Bundle           // certificate with the edge role
+	Metrics  prometheus.Registerer // nil disables metrics
+	Log      *slog.Logger          // nil discards logs
+	Tracer   *tracing.Tracer       // nil disables tracing
 }
 
-// Edge is one edge process. New, then Run once; Drain before Run's ctx ends.
+// Edge is an edge server. Create it with New and call Run once. For a graceful shutdown, call Drain
+// before canceling Run's context.
 type Edge struct {
 	cfg               Config
 	routes            *routeTable
 	verifier          *token.Verifier
 	identity          *pki.Bundle
-	verifiedKeys      sync.Map    // statements of signing keys that the control plane has signed
-	sawSignedKey      atomic.Bool // there is one
+	verifiedKeys      sync.Map    // signing key statements with a verified control plane signature
+	sawSignedKey      atomic.Bool // at least one signed key has been seen
 	cells             *cellClient // HTTP/3 to gateways
 	peers             *pool       // links to gateways
 	sockets           *sockets
 	tickets           token.Tickets
 	signIns           signInCache
-	edgeOrigins       sync.Map              // origins of edges that are or were registered
-	authLimiter       *rateLimiter[string]  // tokens, by address
-	requestLimiter    *rateLimiter[userKey] // by person
-	credentialLimiter *rateLimiter[userKey] // tickets, by person
+	edgeOrigins       sync.Map              // origins of all edges that are or have been registered
+	authLimiter       *rateLimiter[string]  // authentication failures, per IP address
+	requestLimiter    *rateLimiter[userKey] // API requests, per user
+	credentialLimiter *rateLimiter[userKey] // tickets, sign-in links and session keys, per user
 	metrics           *metrics
 	log               *slog.Logger
 	tracer            *tracing.Tracer
@@ -89,7 +90,7 @@ type Edge struct {
 	wg       sync.WaitGroup
 }
 
-// New checks the configuration; it touches nothing.
+// New validates the configuration and returns an edge. It performs no I/O.
 func New(cfg Config, deps Deps) (*Edge, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(deps); err != nil {
@@ -112,23 +113,23 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 	return e, nil
 }
 
-// Addr is where clients connect, with the port that was got. It waits until Run
-// has bound it.
+// Addr returns the address that clients connect to, including the assigned port. It blocks until
+// Run has bound it.
 func (e *Edge) Addr() string {
 	<-e.bound
 	return e.addr
 }
 
-// Run listens, calls ready, and serves until ctx ends; then it closes every
-// socket and link and waits for all of it.
+// Run listens, calls ready and serves until ctx is done. It then closes all sockets and links and
+// waits for them to finish.
 func (e *Edge) Run(ctx context.Context, ready func()) error {
 	ln, err := e.cfg.Net.ListenTCP(ctx, e.cfg.Listen)
 	if err != nil {
-		return problem.Wrap(err, problem.Unavailable, "edge address %s can't be listened on: is another process using it?", e.cfg.Listen)
+		return problem.Wrap(err, problem.Unavailable, "cannot listen on edge address %s; check whether another process is using it", e.cfg.Listen)
 	}
 	e.addr = ln.Addr().String()
 	close(e.bound)
-	workCtx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // links and requests end after the sockets
+	workCtx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // links and requests must outlive the sockets
 	defer cancel()
 	e.loadKeys()
 	e.peers.start(workCtx)
@@ -146,7 +147,7 @@ func (e *Edge) Run(ctx context.Context, ready func()) error {
 		failed <- srv.ServeTLS(ln, "", "")
 	})
 	e.serving.Store(true)
-	e.log.Info("the edge serves", "region", string(e.cfg.Region), "addr", e.addr, "server", e.cfg.PublicURL)
+	e.log.Info("edge started", "region", string(e.cfg.Region), "addr", e.addr, "server", e.cfg.PublicURL)
 	if ready != nil {
 		ready()
 	}
@@ -160,37 +161,39 @@ func (e *Edge) Run(ctx context.Context, ready func()) error {
 	return err
 }
 
-// shutdownTimeout bounds how long requests under way may take at the end.
+// shutdownTimeout is how long in-flight requests have to finish at shutdown.
 const shutdownTimeout = 3 * time.Second
 
 func (e *Edge) stop(srv *http.Server, cancel context.CancelFunc) {
-	e.sockets.closeAll(closeGoingAway, "the edge stops", writeTimeout)
+	e.sockets.closeAll(closeGoingAway, "the edge is shutting down", writeTimeout)
 	ctx, done := context.WithTimeout(context.Background(), shutdownTimeout)
 	defer done()
 	if err := srv.Shutdown(ctx); err != nil {
-		_ = srv.Close() // requests that would not end are cut
+		_ = srv.Close() // abort the remaining requests
 	}
 	cancel()
 	e.wg.Wait()
 	e.cells.close()
 }
 
-// Drain asks all sockets to go elsewhere, spread over Config.DrainSpread, and
-// returns when they are gone, or closes the rest when ctx or the spread ends.
-// /readyz fails from its start. Requests and sockets are served meanwhile.
+// Drain asks all clients to reconnect to another edge, spread over Config.DrainSpread, and closes
+// the sockets that miss their deadline. It returns when no sockets remain or ctx is done. /readyz
+// fails as soon as Drain starts, but requests and existing sockets are still served.
 func (e *Edge) Drain(ctx context.Context) error {
 	e.draining.Store(true)
 	return e.sockets.drain(ctx, e.cfg.DrainSpread)
 }
 
-// loadKeys gives the verifier the present signing keys.
+// loadKeys updates the token verifier with the current signing keys.
 func (e *Edge) loadKeys() {
 	e.routes.dropBootstrapKeys()
 	e.verifier.SetKeys(append(e.trustedKeys(e.routes.keys()), e.cfg.ColdKeys...))
 }
 
-// trustedKeys are those signing keys that the control plane has signed. An earlier build of it signs none:
-// all count until the first signature was seen, and then those that had one while a later build led.
+// trustedKeys returns the signing keys that the control plane has signed. Older control plane
+// builds do not sign keys, so all keys are trusted until the first valid signature is seen. After
+// that, a key is trusted only if it has been seen with a signature, even if an older leader
+// republishes it without one.
 func (e *Edge) trustedKeys(keys []token.Key) []token.Key {
 	var trusted []token.Key
 	for _, k := range keys {
@@ -203,7 +206,7 @@ func (e *Edge) trustedKeys(keys []token.Key) []token.Key {
 			continue
 		}
 		if err := e.identity.Signed([]byte(statement), k.Signer, k.Signature, pki.RoleControl); err != nil {
-			e.log.Warn("a signing key is not taken", "kid", k.KID, "err", err)
+			e.log.Warn("signing key has an invalid control plane signature", "kid", k.KID, "err", err)
 			continue
 		}
 		e.verifiedKeys.Store(statement, true)
@@ -216,7 +219,7 @@ func (e *Edge) trustedKeys(keys []token.Key) []token.Key {
 	return trusted
 }
 
-// watchRoutes acts on changes of the table: new keys, other gateways.
+// watchRoutes applies registry changes, such as new signing keys and gateways.
 func (e *Edge) watchRoutes(ctx context.Context) {
 	for {
 		changed := e.routes.Changed()

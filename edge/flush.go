@@ -9,10 +9,10 @@ import (
 	"syscall"
 )
 
-// flushers write to the sockets that a turn has filled. One write a socket and
-// turn, without blocking: what a socket's kernel buffer does not take is left to
-// a writer of its own. Few sockets are written at once by who filled them; many
-// are shared out among loops, one per core.
+// flushers writes out the sockets that received frames in a batch. It makes one non-blocking write
+// per socket and hands anything that does not fit in the kernel buffer to a per-socket writer
+// goroutine. Small batches are written inline by the caller; large ones are divided among one loop
+// per core.
 type flushers struct {
 	loops []flushLoop
 }
@@ -20,10 +20,11 @@ type flushers struct {
 type flushLoop struct {
 	mu      sync.Mutex
 	waiting []*session
-	wake    chan struct{} // holds one
+	wake    chan struct{} // capacity 1
 }
 
-// inlineMax sockets are written by who filled them: handing them over costs more.
+// inlineMax is the largest number of sockets that the caller flushes itself. Up to this size,
+// handing off costs more than writing.
 const inlineMax = 8
 
 func newFlushers() *flushers {
@@ -34,7 +35,7 @@ func newFlushers() *flushers {
 	return f
 }
 
-// flush writes to the sockets of a turn, soon.
+// flush writes the sessions' queued frames, asynchronously for large batches.
 func (f *flushers) flush(ss []*session) {
 	if len(ss) <= inlineMax {
 		for _, s := range ss {
@@ -55,12 +56,12 @@ func (f *flushers) flush(ss []*session) {
 		l.mu.Unlock()
 		select {
 		case l.wake <- struct{}{}:
-		default: // it has not looked since
+		default: // a wakeup is already pending
 		}
 	}
 }
 
-// run serves one loop until ctx ends.
+// run flushes the sessions assigned to this loop until ctx is done.
 func (l *flushLoop) run(ctx context.Context) {
 	scratch := make([]byte, 0, coalesceBytes)
 	var spare []*session
@@ -82,8 +83,8 @@ func (l *flushLoop) run(ctx context.Context) {
 	}
 }
 
-// flush writes what waits for the socket as far as its kernel buffer takes it; a
-// writer of its own does the rest.
+// flush writes as many queued frames as the kernel buffer accepts and starts a writer goroutine for
+// the remainder.
 func (s *session) flush(scratch []byte) {
 	rest, done, err := s.out.tryWrite(scratch, &s.owner.buffers)
 	switch {
@@ -94,16 +95,16 @@ func (s *session) flush(scratch []byte) {
 	}
 }
 
-// directWriter writes to a socket without waiting for it.
+// directWriter performs non-blocking writes on a raw socket.
 type directWriter struct {
 	conn    syscall.RawConn
-	attempt func(fd uintptr) bool // made once: a closure per write would be garbage
+	attempt func(fd uintptr) bool // created once, to avoid allocating a closure per write
 	data    []byte
 	n       int
 	err     error
 }
 
-// newDirectWriter is nil where there is no plain socket: below TLS.
+// newDirectWriter returns a writer for c, or nil if c does not expose a raw socket, as with TLS.
 func newDirectWriter(c net.Conn) *directWriter {
 	plain, ok := c.(syscall.Conn)
 	if !ok {
@@ -118,14 +119,14 @@ func newDirectWriter(c net.Conn) *directWriter {
 		for {
 			d.n, d.err = syscall.Write(int(fd), d.data)
 			if !errors.Is(d.err, syscall.EINTR) {
-				return true // also on EAGAIN: nobody waits here
+				return true // also on EAGAIN, so that the runtime does not block
 			}
 		}
 	}
 	return d
 }
 
-// write writes as much as the socket takes now.
+// write writes as much of b as the socket accepts without blocking.
 func (d *directWriter) write(b []byte) (n int, err error) {
 	d.data = b
 	err = d.conn.Write(d.attempt)
@@ -142,9 +143,9 @@ func (d *directWriter) write(b []byte) (n int, err error) {
 	}
 }
 
-// tryWrite writes what waits until nothing does (done), or the socket takes no
-// more: then the caller has to see that a writer goes on, with rest first. Without
-// scratch, one of the pool is used.
+// tryWrite writes queued frames without blocking and reports whether it emptied the queue. If not,
+// the caller must start a writer goroutine, which writes the unwritten bytes first. If scratch is
+// nil, a buffer from pool is used.
 func (q *sendQueue) tryWrite(scratch []byte, pool *sync.Pool) (unwritten []byte, done bool, err error) {
 	if q.direct == nil {
 		return nil, false, nil
@@ -152,7 +153,7 @@ func (q *sendQueue) tryWrite(scratch []byte, pool *sync.Pool) (unwritten []byte,
 	for {
 		fs, ok := q.dequeueDirect()
 		if !ok {
-			return nil, false, nil // the end of a socket is its writer's
+			return nil, false, nil // the writer goroutine handles closing
 		}
 		if len(fs) == 0 {
 			return nil, true, nil
@@ -183,8 +184,9 @@ func (q *sendQueue) tryWrite(scratch []byte, pool *sync.Pool) (unwritten []byte,
 	}
 }
 
-// coalesce is the next write: one frame as it is, or as many as fit into a write,
-// copied into scratch. shared says that it is a frame itself, which never changes.
+// coalesce returns the buffer for the next write and the number of frames in it. Several frames are
+// copied into scratch, up to coalesceBytes. A single frame is returned without copying, and shared
+// is then true; frames are immutable, so the caller may retain it.
 func coalesce(fs [][]byte, scratch []byte) (b []byte, n int, shared bool) {
 	if len(fs) == 1 {
 		return fs[0], 1, true
@@ -199,7 +201,7 @@ func coalesce(fs [][]byte, scratch []byte) (b []byte, n int, shared bool) {
 	return b, n, false
 }
 
-// dequeueDirect gives what waits; ok is false when the socket is being ended.
+// dequeueDirect removes and returns all queued frames. It returns false if the socket is closing.
 func (q *sendQueue) dequeueDirect() (fs [][]byte, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -207,14 +209,14 @@ func (q *sendQueue) dequeueDirect() (fs [][]byte, ok bool) {
 		return nil, false
 	}
 	fs, q.frames = q.frames, nil
-	if len(fs) == 0 { // nobody has q.one any more
+	if len(fs) == 0 { // q.inline is no longer referenced, so it can be reused
 		q.writing, q.inline[0] = false, nil
 		q.frames = q.inline[:0]
 	}
 	return fs, true
 }
 
-// requeue puts frames that were taken before all others.
+// requeue returns unwritten frames to the front of the queue.
 func (q *sendQueue) requeue(fs [][]byte) {
 	if len(fs) == 0 {
 		return

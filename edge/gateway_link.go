@@ -14,17 +14,18 @@ import (
 	"parley/regions"
 )
 
-// gatewayLink is one incarnation of a link to a gateway: what was said on it counts for
-// it alone. It is the link's Handler.
+// gatewayLink is the link.Handler for one connection to a gateway. Attachments and groups are
+// scoped to that connection.
 type gatewayLink struct {
 	pool      *pool
 	peer      *peer
 	gateway   regions.Gateway
 	createdAt time.Time
-	drained   atomic.Bool   // the gateway said that it stops
-	ready     chan struct{} // closed when what follows is set
+	drained   atomic.Bool   // the gateway sent Draining
+	ready     chan struct{} // closed once conn, incarnation and abandoned are set
 	conn      *link.Conn
-	// incarnation is the gateway's own word; abandoned: it was the wrong one.
+	// incarnation comes from the gateway's Welcome. abandoned is set if the gateway belongs to the
+	// wrong cell.
 	incarnation topology.Incarnation
 	abandoned   bool
 	lanes       [frame.Lanes + 1]lane
@@ -35,19 +36,19 @@ type gatewayLink struct {
 	dead        bool
 }
 
-// frameBatch collects what one batch of frames leads to, done after it without locks:
-// sockets are flushed once however many frames they got.
+// frameBatch collects the actions caused by one batch of frames. They run after the batch, without
+// locks, so each socket is flushed once regardless of how many frames it received.
 type frameBatch struct {
-	groups []*group // with frames that their members have not been given yet
+	groups []*group // groups with frames not yet delivered to their members
 	wake   []*session
 	repair []*attachment
-	retry  []*attachment // to another gateway, after a pause
-	move   []*attachment // the same, at once
+	retry  []*attachment // to reattach after a backoff
+	move   []*attachment // to reattach immediately
 
 	rejected []rejection
 }
 
-// rejection is a session that has to end.
+// rejection is a session that must be closed, and the reason.
 type rejection struct {
 	s   *session
 	err error
@@ -60,10 +61,10 @@ func newGatewayLink(p *peer) *gatewayLink {
 	}
 }
 
-// queue and flush send frames; a link that has ended is noticed by its Closed.
+// queue buffers frames until the next flush. It ignores a closed link, which Closed handles.
 func (w *gatewayLink) queue(lane int, fs ...frame.Frame) {
 	if err := w.conn.Send(lane, fs...); err != nil && w.conn.Err() == nil {
-		w.pool.log.Warn("a frame could not be sent", "gateway", string(w.gateway.ID), "err", err)
+		w.pool.log.Warn("failed to send frame", "gateway", string(w.gateway.ID), "err", err)
 	}
 }
 
@@ -80,7 +81,7 @@ func (w *gatewayLink) find(id topology.SessionID) *attachment {
 	return w.attachments[id]
 }
 
-// add takes an attachment, unless the link has ended.
+// add registers an attachment. It returns false if the link has closed.
 func (w *gatewayLink) add(a *attachment) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -129,7 +130,7 @@ func (w *gatewayLink) ofWorkspace(ws topology.WorkspaceID) []*attachment {
 
 // Frames implements link.Handler.
 func (w *gatewayLink) Frames(_ *link.Conn, laneNo int, fs []frame.Frame) {
-	<-w.ready // at once after Dial returns
+	<-w.ready // closed immediately after Dial returns
 	if w.abandoned {
 		return
 	}
@@ -164,8 +165,9 @@ func (w *gatewayLink) Frames(_ *link.Conn, laneNo int, fs []frame.Frame) {
 	batch.reset()
 }
 
-// movedCloseDelay is when a gateway is told of sessions that it has sent away itself: until then they
-// have been opened elsewhere, perhaps on the same machine, and nothing is sent to them here.
+// movedCloseDelay postpones the Close frames for sessions that the gateway itself redirected. This
+// lets them reopen first on the new gateway, which may share the machine. The old gateway sends
+// them nothing in the meantime.
 const movedCloseDelay = 250 * time.Millisecond
 
 func (w *gatewayLink) closeLater(as []*attachment) {
@@ -180,7 +182,7 @@ func (w *gatewayLink) closeLater(as []*attachment) {
 	})
 }
 
-// reset lets go of what a turn led to, and keeps the room for its sockets.
+// reset empties the batch, keeping its buffers for reuse.
 func (b *frameBatch) reset() {
 	clear(b.wake)
 	*b = frameBatch{groups: b.groups[:0], wake: b.wake[:0]}
@@ -198,7 +200,7 @@ func (w *gatewayLink) Closed(_ *link.Conn, err error) {
 	w.pool.handleLinkClosed(w, err)
 }
 
-// handleLaneFrame handles one frame of a channel's or user's lane. The caller holds l.mu.
+// handleLaneFrame handles a frame from a channel's or user's lane. The caller must hold l.mu.
 func (w *gatewayLink) handleLaneFrame(l *lane, f frame.Frame, batch *frameBatch) {
 	switch f := f.(type) {
 	case frame.GroupFrame:
@@ -206,13 +208,13 @@ func (w *gatewayLink) handleLaneFrame(l *lane, f frame.Frame, batch *frameBatch)
 			w.handleGroupFrame(g, f, batch)
 		}
 		return
-	case frame.Answer: // it has no order with events
+	case frame.Answer: // responses are not ordered relative to events
 		if a := w.find(f.Session); a != nil && a.s.handleResponse(a, f, batch) {
 			batch.retry = append(batch.retry, a)
 		}
 		return
 	}
-	batch.deliver() // what follows may change who is in a group, and comes after its frames
+	batch.deliver() // deliver buffered events first, because the frames below may change group membership
 	switch f := f.(type) {
 	case frame.SessionFrame:
 		if a := w.find(f.Session); a != nil {
@@ -222,7 +224,7 @@ func (w *gatewayLink) handleLaneFrame(l *lane, f frame.Frame, batch *frameBatch)
 		if l.groups == nil {
 			l.groups = map[frame.GroupID]*group{}
 		}
-		if l.groups[f.Group] == nil { // a double changes nothing
+		if l.groups[f.Group] == nil { // ignore a duplicate
 			l.groups[f.Group] = &group{lane: l, channel: f.Channel, rev: f.Rev}
 		}
 	case frame.Join:
@@ -239,12 +241,12 @@ func (w *gatewayLink) handleLaneFrame(l *lane, f frame.Frame, batch *frameBatch)
 			delete(l.groups, f.Group)
 		}
 	default:
-		w.conn.Close(problem.New(problem.Invalid, "%s does not belong on a channel's lane", frame.Name(f)))
+		w.conn.Close(problem.New(problem.Invalid, "unexpected frame %s on a channel lane", frame.Name(f)))
 	}
 }
 
-// handleSessionFrame gives an event to one session: catch-up, which moves its cursor,
-// or a state, which has none.
+// handleSessionFrame delivers an event to one session. A catch-up event advances the session's
+// cursor; a state update has no cursor.
 func (a *attachment) handleSessionFrame(f frame.SessionFrame, batch *frameBatch) {
 	s := a.s
 	s.mu.Lock()
@@ -254,7 +256,7 @@ func (a *attachment) handleSessionFrame(f frame.SessionFrame, batch *frameBatch)
 	}
 	switch {
 	case f.Channel == "", f.Channel == chat.UserCursor && f.To == 0:
-	case f.To == 0: // C8
+	case f.To == 0: // the user is not a member of the channel (C8)
 		s.discardCursor(f.Channel)
 	default:
 		switch c := s.cursors.find(f.Channel); {
@@ -263,7 +265,7 @@ func (a *attachment) handleSessionFrame(f frame.SessionFrame, batch *frameBatch)
 		case c.group == nil:
 			c.rev = f.To
 		case f.From > 0 && f.To <= c.group.rev:
-			return // it had this through its group
+			return // already delivered through the group
 		}
 	}
 	if len(f.Payload) > 0 && s.push(wsFrame(opText, f.Payload)) {
@@ -271,8 +273,8 @@ func (a *attachment) handleSessionFrame(f frame.SessionFrame, batch *frameBatch)
 	}
 }
 
-// discardCursor forgets the cursor of a channel that the session is not in. The caller
-// holds s.mu.
+// discardCursor deletes the cursor of a channel that the user is not a member of. The caller must
+// hold s.mu.
 func (s *session) discardCursor(ch topology.ChannelID) {
 	if c := s.cursors.find(ch); c != nil && c.group == nil {
 		s.cursors.drop(ch)
@@ -280,7 +282,7 @@ func (s *session) discardCursor(ch topology.ChannelID) {
 	s.markResumed(ch)
 }
 
-// handleControlFrame handles one frame of the control lane.
+// handleControlFrame handles a frame from the control lane.
 func (w *gatewayLink) handleControlFrame(f frame.Frame, batch *frameBatch) {
 	switch f := f.(type) {
 	case frame.Opened:
@@ -292,11 +294,11 @@ func (w *gatewayLink) handleControlFrame(f frame.Frame, batch *frameBatch) {
 			w.handleRefused(a, f, batch)
 		}
 	case frame.Draining:
-		w.peer.handleDraining(w, time.Duration(min(f.AfterMS, uint64(maxDrainTimeout.Milliseconds())))*time.Millisecond) //nolint:gosec // bounded
+		w.peer.handleDraining(w, time.Duration(min(f.AfterMS, uint64(maxDrainTimeout.Milliseconds())))*time.Millisecond) //nolint:gosec // capped at maxDrainTimeout
 	case frame.Moved:
 		w.handleMoved(f, batch)
 	case frame.Moving:
-		if r, ok := w.pool.routes.Route(f.Workspace); ok && r.Cell == w.gateway.Cell { // nobody else's to say
+		if r, ok := w.pool.routes.Route(f.Workspace); ok && r.Cell == w.gateway.Cell { // only the owning cell may announce a move
 			w.pool.preconnect(f.Cell, w.ofWorkspace(f.Workspace))
 		}
 	case frame.Answer:
@@ -308,11 +310,11 @@ func (w *gatewayLink) handleControlFrame(f frame.Frame, batch *frameBatch) {
 			a.handleSessionFrame(f, batch)
 		}
 	default:
-		w.conn.Close(problem.New(problem.Invalid, "%s does not belong on the control lane", frame.Name(f)))
+		w.conn.Close(problem.New(problem.Invalid, "unexpected frame %s on the control lane", frame.Name(f)))
 	}
 }
 
-// maxDrainTimeout bounds how long a gateway may ask its sessions to stay.
+// maxDrainTimeout caps the drain period that a gateway may request.
 const maxDrainTimeout = 5 * time.Minute
 
 func (a *attachment) handleOpened(hello []byte, batch *frameBatch) {
@@ -343,7 +345,7 @@ func (a *attachment) handleOpened(hello []byte, batch *frameBatch) {
 func (w *gatewayLink) handleRefused(a *attachment, f frame.Refused, batch *frameBatch) {
 	switch f.Kind {
 	case problem.Moved, problem.Unavailable, problem.Unknown, problem.Internal, problem.Exhausted, problem.Full, problem.NotOwner, problem.Fenced:
-		w.pool.log.Info("a gateway refused a session; it is tried again", "gateway", string(w.gateway.ID),
+		w.pool.log.Info("gateway refused session; will retry", "gateway", string(w.gateway.ID),
 			"session", a.s.number, "workspace", string(a.s.claims.Workspace), "err", f.Detail)
 		batch.retry = append(batch.retry, a)
 	default:
@@ -351,21 +353,21 @@ func (w *gatewayLink) handleRefused(a *attachment, f frame.Refused, batch *frame
 	}
 }
 
-// handleMoved sends a workspace's sessions to its owner.
+// handleMoved updates the route and reattaches the workspace's sessions in the owning cell.
 func (w *gatewayLink) handleMoved(f frame.Moved, batch *frameBatch) {
 	now := time.Now()
-	w.pool.metrics.pauses.record(f.Workspace, pauses.Move, now, now) // the cause of those that touch it
+	w.pool.metrics.pauses.record(f.Workspace, pauses.Move, now, now) // attribute adjacent waits to the move
 	cell := f.Cell
 	if cell == "" {
 		cell = w.gateway.Cell
 	}
 	r, ok := w.pool.routes.Route(f.Workspace)
-	if !ok || f.Epoch > r.Epoch && r.Cell == w.gateway.Cell { // nobody else's to say
+	if !ok || f.Epoch > r.Epoch && r.Cell == w.gateway.Cell { // only the owning cell may change an existing route
 		w.pool.routes.Prefer(topology.Route{Workspace: f.Workspace, Cell: cell, Epoch: f.Epoch})
 		batch.move = append(batch.move, w.ofWorkspace(f.Workspace)...)
 		return
 	}
-	if r.Cell != w.gateway.Cell { // known already
+	if r.Cell != w.gateway.Cell { // the route has already been updated
 		batch.move = append(batch.move, w.ofWorkspace(f.Workspace)...)
 		return
 	}

@@ -8,22 +8,22 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// lane keeps the groups of one lane. Its reader holds mu for a whole batch.
+// lane holds the groups on one lane of a link. The lane's reader holds mu for an entire batch.
 type lane struct {
 	mu     sync.Mutex
 	groups map[frame.GroupID]*group
-	batch  frameBatch // its reader's
+	batch  frameBatch // owned by the lane's reader
 }
 
-// group is the sessions here that follow a channel through one gateway.
+// group is the set of sessions on this edge that subscribe to a channel through one gateway.
 type group struct {
 	lane        *lane
 	channel     topology.ChannelID
 	rev         topology.Rev
 	members     []member
-	buf         []byte    // this turn's frames, for all members
-	frames      int       // in joined
-	lastEventAt time.Time // when the last of them came
+	buf         []byte    // WebSocket frames of the current batch, shared by all members
+	frames      int       // number of frames in buf
+	lastEventAt time.Time // when the group last delivered an event
 }
 
 type member struct {
@@ -31,8 +31,9 @@ type member struct {
 	c *cursor
 }
 
-// handleGroupFrame notes an event for all members; deliver gives it to them. E1: only the next rev may pass; a
-// double is dropped, and a jump means that something was lost on the way.
+// handleGroupFrame buffers an event for the group's members; frameBatch.deliver sends it. Only the
+// next rev is accepted (E1). A duplicate is dropped, and a gap means that events were lost, so all
+// members are resumed.
 func (w *gatewayLink) handleGroupFrame(g *group, f frame.GroupFrame, batch *frameBatch) {
 	ephemeral := f.From == 0 && f.To == 0
 	switch {
@@ -40,7 +41,7 @@ func (w *gatewayLink) handleGroupFrame(g *group, f frame.GroupFrame, batch *fram
 	case f.To <= g.rev || f.To < f.From:
 		return
 	case f.From != g.rev+1:
-		w.pool.log.Warn("a group jumped; its sessions are resumed", "gateway", string(w.gateway.ID), "channel", string(g.channel), "rev", uint64(g.rev))
+		w.pool.log.Warn("detected event gap in channel; resuming its sessions", "gateway", string(w.gateway.ID), "channel", string(g.channel), "rev", uint64(g.rev))
 		batch.deliver()
 		for _, m := range g.removeAll() {
 			batch.repair = append(batch.repair, m.a)
@@ -55,15 +56,15 @@ func (w *gatewayLink) handleGroupFrame(g *group, f frame.GroupFrame, batch *fram
 	}
 	if g.frames == 0 {
 		batch.groups = append(batch.groups, g)
-		g.buf = make([]byte, 0, headerBytesMax+len(f.Payload)) // new: those of former turns are still being written
+		g.buf = make([]byte, 0, headerBytesMax+len(f.Payload)) // earlier buffers may still be in send queues
 	}
 	g.buf = appendWSFrame(g.buf, opText, f.Payload)
 	g.frames++
 	w.pool.metrics.delivered.Add(float64(len(g.members)))
 }
 
-// deliver gives each group's frames of the turn to its members: joined once, and
-// shared by all. The caller holds the lane's mu.
+// deliver queues each group's buffered frames for its members, who share one buffer. The caller
+// must hold the lane's mu.
 func (b *frameBatch) deliver() {
 	if len(b.groups) == 0 {
 		return
@@ -82,7 +83,7 @@ func (b *frameBatch) deliver() {
 	b.groups = b.groups[:0]
 }
 
-// removeAll takes all members out, each at the group's rev.
+// removeAll removes and returns all members, setting their cursors to the group's rev.
 func (g *group) removeAll() []member {
 	ms := g.members
 	g.members = nil
@@ -94,7 +95,7 @@ func (g *group) removeAll() []member {
 	return ms
 }
 
-// remove takes one member out. The caller holds the lane's mu and the session's.
+// remove removes one member. The caller must hold the lane's mu and the session's mu.
 func (g *group) remove(c *cursor) {
 	last := len(g.members) - 1
 	g.members[c.memberIndex] = g.members[last]
@@ -105,7 +106,7 @@ func (g *group) remove(c *cursor) {
 }
 
 func (w *gatewayLink) handleJoin(g *group, f frame.Join, batch *frameBatch) {
-	if f.Rev > g.rev { // its frames up to here did not come
+	if f.Rev > g.rev { // the group has missed events
 		for _, m := range g.removeAll() {
 			batch.repair = append(batch.repair, m.a)
 		}
@@ -122,8 +123,8 @@ func (w *gatewayLink) handleJoin(g *group, f frame.Join, batch *frameBatch) {
 	}
 }
 
-// join puts a session into a group. It must be where the group is: false asks
-// for a repair.
+// join adds the session to a group. It returns false if the session's cursor differs from the
+// group's rev, in which case the session must be repaired.
 func (a *attachment) join(g *group) bool {
 	s := a.s
 	s.mu.Lock()
@@ -137,29 +138,29 @@ func (a *attachment) join(g *group) bool {
 		c = &cursor{channel: g.channel, rev: g.rev}
 		s.cursors.put(c)
 	case c.group != nil:
-		return true // a double
+		return true // duplicate Join
 	case c.rev != g.rev:
-		s.owner.log.Warn("a session joins a group at another rev; it is resumed", "session", s.number,
+		s.owner.log.Warn("session cursor does not match group rev; resuming session", "session", s.number,
 			"channel", string(g.channel), "rev", uint64(c.rev), "group_rev", uint64(g.rev))
 		return false
 	}
 	s.markResumed(g.channel)
-	c.channel = g.channel // one string for all members
+	c.channel = g.channel // share one copy of the string among all members
 	c.group, c.memberIndex = g, len(g.members)
 	g.members = append(g.members, member{a: a, c: c})
 	return true
 }
 
-// markResumed notes that the client's cursor of a channel is answered. The caller holds
-// s.mu.
+// markResumed records that the gateway has finished handling the client's resume cursor for ch. The
+// caller must hold s.mu.
 func (s *session) markResumed(ch topology.ChannelID) {
 	if delete(s.awaiting, ch); len(s.awaiting) == 0 {
 		s.awaiting = nil
 	}
 }
 
-// handleLeave ends a session's following of a channel: nothing after this rev reaches
-// it, and should it come back, that is a new beginning.
+// handleLeave unsubscribes sessions from a channel. They receive no later events, and their cursors
+// are deleted so that a rejoin starts over.
 func (w *gatewayLink) handleLeave(g *group, f frame.Leave) {
 	for _, id := range f.Sessions {
 		a := w.find(id)

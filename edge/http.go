@@ -28,7 +28,7 @@ import (
 
 const apiPrefix = "/api/v1/"
 
-// newServer is the HTTP server for clients.
+// newServer returns the client-facing HTTP server.
 func (e *Edge) newServer(ctx context.Context) *http.Server {
 	s := &http.Server{
 		Handler: e.handler(), BaseContext: func(net.Listener) context.Context { return ctx },
@@ -62,7 +62,8 @@ func (e *Edge) handler() http.Handler {
 	return e.withMetricsAndRecovery(e.cors(mux))
 }
 
-// origins are where a page may find the other edges, for requests and for sockets.
+// origins returns the HTTP and WebSocket origins of all edges, which the web app is allowed to
+// connect to.
 func (e *Edge) origins() []string {
 	var out []string
 	for _, x := range e.routes.Edges() {
@@ -73,8 +74,8 @@ func (e *Edge) origins() []string {
 	return out
 }
 
-// recordEdgeOrigins remembers the origins of edges for as long as the process runs: pages of one that has died,
-// and is registered no more, go on here.
+// recordEdgeOrigins remembers edge origins for the lifetime of the process, so that pages served by
+// an edge that has since crashed and been deregistered can fail over to this one.
 func (e *Edge) recordEdgeOrigins() {
 	for _, o := range e.origins() {
 		if strings.HasPrefix(o, "http") {
@@ -83,26 +84,26 @@ func (e *Edge) recordEdgeOrigins() {
 	}
 }
 
-// methodNotAllowed refuses every method but the path's own.
+// methodNotAllowed returns a handler that responds with 405 and the allowed method.
 func methodNotAllowed(allow string) http.HandlerFunc {
 	if allow == http.MethodGet {
-		allow = "GET, HEAD" // as the mux has it
+		allow = "GET, HEAD" // ServeMux also matches HEAD for GET patterns
 	}
 	return func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Allow", allow)
-		problem.Write(w, problem.New(problem.Method, "%s takes %s, not %s", r.URL.Path, allow, r.Method))
+		problem.Write(w, problem.New(problem.Method, "%s supports %s, not %s", r.URL.Path, allow, r.Method))
 	}
 }
 
-// withMetricsAndRecovery counts answers and turns a defect into a 500.
+// withMetricsAndRecovery counts responses by status code and converts a panic to a 500 response.
 func (e *Edge) withMetricsAndRecovery(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Cache-Control", "no-store") // answers are for one person, errors too
+		w.Header().Set("Cache-Control", "no-store") // responses, including errors, are user-specific
 		c := &statusWriter{ResponseWriter: w}
 		defer func() {
 			if v := recover(); v != nil {
-				if v == http.ErrAbortHandler { //nolint:errorlint // the very value, as net/http documents it
-					panic(v) //nolint:forbidigo // not ours to keep
+				if v == http.ErrAbortHandler { //nolint:errorlint // net/http documents this exact panic value
+					panic(v) //nolint:forbidigo // net/http must see it to abort the response
 				}
 				e.log.Error("request panicked", "path", r.URL.Path, "err", v)
 				problem.Write(w, problem.New(problem.Internal, "internal error"))
@@ -129,13 +130,13 @@ func (c *statusWriter) Unwrap() http.ResponseWriter { return c.ResponseWriter }
 func writeText(w http.ResponseWriter, code int, text string) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.WriteHeader(code)
-	_, _ = io.WriteString(w, text) // the peer may be gone; nothing to do about it
+	_, _ = io.WriteString(w, text) // fails only if the client has disconnected
 }
 
 func writeJSON(w http.ResponseWriter, code int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
-	_ = json.NewEncoder(w).Encode(v) // as above
+	_ = json.NewEncoder(w).Encode(v) // fails only if the client has disconnected
 }
 
 func (e *Edge) readyz(w http.ResponseWriter, _ *http.Request) {
@@ -146,7 +147,7 @@ func (e *Edge) readyz(w http.ResponseWriter, _ *http.Request) {
 	writeText(w, http.StatusOK, "ready\n")
 }
 
-// Ready says why the edge should be given no new clients now; nil when it should.
+// Ready returns nil if the edge can accept new clients, and the reason otherwise.
 func (e *Edge) Ready() error {
 	switch {
 	case e.draining.Load():
@@ -154,13 +155,13 @@ func (e *Edge) Ready() error {
 	case !e.serving.Load():
 		return problem.New(problem.Unavailable, "starting")
 	case len(e.routes.keys())+len(e.cfg.ColdKeys) == 0:
-		return problem.New(problem.Unavailable, "no signing keys are known yet")
+		return problem.New(problem.Unavailable, "no token signing keys have been loaded yet")
 	default:
 		return nil
 	}
 }
 
-// originAllowed reports whether a browser's page of this origin may use the edge.
+// originAllowed reports whether browser pages from origin may use this edge.
 func (e *Edge) originAllowed(origin string, r *http.Request) bool {
 	if slices.Contains(e.cfg.Origins, origin) || slices.Contains(e.cfg.Origins, "*") {
 		return true
@@ -169,11 +170,11 @@ func (e *Edge) originAllowed(origin string, r *http.Request) bool {
 	if err == nil && strings.EqualFold(u.Host, r.Host) {
 		return true
 	}
-	_, known := e.edgeOrigins.Load(origin) // a page goes on at the next edge when its own has died
+	_, known := e.edgeOrigins.Load(origin) // pages fail over when the edge that served them is down
 	return known
 }
 
-// cors lets pages of the configured origins in, and nobody else's.
+// cors handles preflight requests and adds CORS headers for allowed origins only.
 func (e *Edge) cors(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		origin := r.Header.Get("Origin")
@@ -201,7 +202,7 @@ func (e *Edge) cors(next http.Handler) http.Handler {
 	})
 }
 
-// bearer is the token of an Authorization header.
+// bearer returns the bearer token in the Authorization header, or "" if there is none.
 func bearer(r *http.Request) string {
 	scheme, value, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if !strings.EqualFold(scheme, "Bearer") {
@@ -225,7 +226,8 @@ func (e *Edge) authenticate(r *http.Request) (token.Claims, error) {
 	return c, nil
 }
 
-// authenticateSocket takes a token from the header, or a token, a ticket or a cookie's session from the URL.
+// authenticateSocket authenticates a /connect request by the ticket, session or token query
+// parameter, or by the Authorization header.
 func (e *Edge) authenticateSocket(r *http.Request) (token.Claims, error) {
 	q := r.URL.Query()
 	if t := q.Get("ticket"); t != "" {
@@ -259,10 +261,10 @@ func (e *Edge) acceptSocket(w http.ResponseWriter, r *http.Request) error {
 		return &problem.Error{Kind: problem.Unavailable, Msg: "this edge is draining; GET /api/v1/edges lists others", RetryAfter: time.Second}
 	}
 	if !strings.EqualFold(r.Header.Get("Upgrade"), "websocket") {
-		return problem.Field("Upgrade", "/connect speaks WebSocket: send Upgrade: websocket over HTTP/1.1")
+		return problem.Field("Upgrade", "/connect is a WebSocket endpoint; send Upgrade: websocket over HTTP/1.1")
 	}
 	if o := r.Header.Get("Origin"); o != "" && !e.originAllowed(o, r) {
-		return problem.New(problem.Denied, "pages of %q may not connect; the operator can allow the origin", o)
+		return problem.New(problem.Denied, "origin %q is not allowed to connect; ask the operator to add it to the edge's origins", o)
 	}
 	c, err := e.authenticateSocket(r)
 	if err != nil {
@@ -283,7 +285,7 @@ func (e *Edge) acceptSocket(w http.ResponseWriter, r *http.Request) error {
 		return problem.Field("resume", "must be 0 or 1")
 	}
 	inner := w
-	if c, ok := w.(*statusWriter); ok { // the upgrade needs the connection itself
+	if c, ok := w.(*statusWriter); ok { // the upgrade needs the underlying http.Hijacker
 		c.code = http.StatusSwitchingProtocols
 		inner = c.ResponseWriter
 	}
@@ -291,7 +293,7 @@ func (e *Edge) acceptSocket(w http.ResponseWriter, r *http.Request) error {
 }
 
 func errNoUser() error {
-	return problem.New(problem.Denied, "the token names no user; sockets are for people")
+	return problem.New(problem.Denied, "cannot open a WebSocket with a service token; use a user's token")
 }
 
 func (e *Edge) listEdges(w http.ResponseWriter, _ *http.Request) {
@@ -337,10 +339,10 @@ func (e *Edge) openAPI(w http.ResponseWriter, r *http.Request) {
 	relay(w, res)
 }
 
-// proxy passes a request on to the caller's cell.
+// proxy forwards a request to the caller's cell.
 func (e *Edge) proxy(w http.ResponseWriter, r *http.Request) {
 	if err := e.forwardAndRelay(w, r); err != nil {
-		e.log.Debug("a request failed", "err", err)
+		e.log.Debug("request failed", "err", err)
 		problem.Write(w, err)
 	}
 }
@@ -349,21 +351,22 @@ func (e *Edge) forwardAndRelay(w http.ResponseWriter, r *http.Request) error {
 	return e.forward(w, r, func(res cellResponse) { relay(w, res) })
 }
 
-// checkRateLimits refuses a person's request above their limits.
+// checkRateLimits applies the per-user rate limits to a request.
 func (e *Edge) checkRateLimits(r *http.Request, c token.Claims) error {
 	key, now := userKey{c.Workspace, c.User}, time.Now()
-	if r.Method == http.MethodPost && (r.URL.Path == apiPrefix+"links" || strings.HasPrefix(r.URL.Path, apiPrefix+"sessions/")) { // ways in, as tickets are
+	if r.Method == http.MethodPost && (r.URL.Path == apiPrefix+"links" || strings.HasPrefix(r.URL.Path, apiPrefix+"sessions/")) { // links and keys share the ticket limit
 		if err := e.credentialLimiter.consume(key, now); err != nil {
 			return err
 		}
 	}
-	if c.User == "" { // a tool is an admin's, and its cell knows the workspace's quota
+	if c.User == "" { // service tokens belong to admins and are limited by the cell's workspace quota
 		return nil
 	}
 	return e.requestLimiter.consume(key, now)
 }
 
-// forward has the caller's cell answer a request.
+// forward authenticates a request, sends it to the caller's cell and passes the response to
+// onResponse.
 func (e *Edge) forward(w http.ResponseWriter, r *http.Request, onResponse func(cellResponse)) error {
 	c, err := e.authenticate(r)
 	if err != nil {
@@ -408,9 +411,8 @@ func (e *Edge) forward(w http.ResponseWriter, r *http.Request, onResponse func(c
 	return nil
 }
 
-// startTrace begins the trace of a post, if it has one, and has the cell go on with it. What a
-// client says about its own trace stays here unless the post is traced: a cell traces
-// whatever an edge names.
+// startTrace starts a span if the request is a sampled post, and propagates it to the cell.
+// Otherwise it strips the client's trace header, because a cell traces every request that has one.
 func (e *Edge) startTrace(r *http.Request, c token.Claims, header http.Header) *tracing.Span {
 	clientTrace := header.Get(tracing.Header)
 	header.Del(tracing.Header)
@@ -425,15 +427,15 @@ func (e *Edge) startTrace(r *http.Request, c token.Claims, header http.Header) *
 	return trace
 }
 
-// spanError is what a trace says of an answer.
+// spanError returns the error to record in the span for a response.
 func spanError(res cellResponse, err error) error {
 	if err == nil && res.StatusCode >= http.StatusBadRequest {
-		return problem.New(problem.KindForStatus(res.StatusCode), "the cell refused it")
+		return problem.New(problem.KindForStatus(res.StatusCode), "the cell rejected the request")
 	}
 	return err
 }
 
-// bodyMax bounds a request's body: imports come in larger pieces.
+// bodyMax returns the request body limit for a path. Import batches have a higher limit.
 func bodyMax(path string) int64 {
 	if strings.HasPrefix(path, apiPrefix+"admin/") && strings.HasSuffix(path, "/import") {
 		return chat.ImportBodyBytesMax
@@ -445,18 +447,18 @@ func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	if c := r.Header.Get("Content-Encoding"); c != "" && !strings.EqualFold(c, "identity") {
 		w.Header().Set("Accept-Encoding", "identity")
 		return nil, &problem.Error{
-			Kind: problem.MediaType, Field: "Content-Encoding", Msg: fmt.Sprintf("Content-Encoding: %.40q is not taken: send the JSON as it is, without compression", c),
+			Kind: problem.MediaType, Field: "Content-Encoding", Msg: fmt.Sprintf("Content-Encoding: %.40q is not supported; send uncompressed JSON", c),
 		}
 	}
 	limit := bodyMax(r.URL.Path)
 	if r.ContentLength > limit {
-		if r.ContentLength <= 2*limit { // else nothing of it is read; who is still sending may miss the answer
+		if r.ContentLength <= 2*limit { // larger bodies are not drained, so the client may miss the response
 			_, _ = io.Copy(io.Discard, r.Body)
 		}
 		return nil, problem.New(problem.TooLarge, "the body is larger than %d bytes", limit)
 	}
 	inner := w
-	if c, ok := w.(*statusWriter); ok { // net/http's own: told of too much, it waits for no more before it answers
+	if c, ok := w.(*statusWriter); ok { // MaxBytesReader needs net/http's own writer to stop reading at the limit
 		inner = c.ResponseWriter
 	}
 	b, err := io.ReadAll(http.MaxBytesReader(inner, r.Body, limit))
@@ -470,16 +472,16 @@ func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	return b, nil
 }
 
-// isMessagePost recognises a post of a message: the one POST that cells answer with the
-// same message again, given the same key.
+// isMessagePost reports whether r posts a message. This is the only POST that cells deduplicate by
+// idempotency key.
 func isMessagePost(r *http.Request) bool {
 	rest, ok := strings.CutPrefix(r.URL.Path, apiPrefix+"channels/")
 	channel, tail, _ := strings.Cut(rest, "/")
 	return ok && r.Method == http.MethodPost && channel != "" && tail == "messages"
 }
 
-// hasClientMsgID reports whether a message brings its own key. A body that is no JSON is
-// the cell's to refuse.
+// hasClientMsgID reports whether the body has its own idempotency key. Invalid JSON is left for the
+// cell to reject.
 func hasClientMsgID(body []byte) bool {
 	var m struct {
 		Key string `json:"client_msg_id"`
@@ -487,8 +489,8 @@ func hasClientMsgID(body []byte) bool {
 	return bytes.Contains(body, []byte("client_msg_id")) && json.Unmarshal(body, &m) == nil && m.Key != ""
 }
 
-// isStrippedHeader are the headers that end at the edge: those of the connection, and the
-// credentials, which no cell needs.
+// isStrippedHeader reports whether the edge removes a header when proxying: hop-by-hop headers,
+// credentials, which cells do not need, and Parley's internal headers.
 func isStrippedHeader(name string) bool {
 	switch name {
 	case "Connection", "Keep-Alive", "Proxy-Connection", "Proxy-Authorization", "Te", "Trailer", "Transfer-Encoding",
@@ -499,7 +501,8 @@ func isStrippedHeader(name string) bool {
 	}
 }
 
-// forwardedHeaders is the client's headers that a cell may see. E4: none under our names.
+// forwardedHeaders returns the client headers to send to the cell. They never include Parley-*
+// headers (E4).
 func forwardedHeaders(in http.Header) http.Header {
 	out := make(http.Header, len(in))
 	listed := strings.Split(in.Get("Connection"), ",")
@@ -513,9 +516,9 @@ func forwardedHeaders(in http.Header) http.Header {
 	return out
 }
 
-// relay gives a cell's answer to the client.
+// relay copies a cell's response to the client.
 func relay(w http.ResponseWriter, res cellResponse) {
-	defer func() { _ = res.Body.Close() }() // read as far as it counts
+	defer func() { _ = res.Body.Close() }() // a close error cannot affect the response
 	for name, vs := range res.Header {
 		if !isStrippedHeader(name) {
 			w.Header()[name] = vs
@@ -523,12 +526,12 @@ func relay(w http.ResponseWriter, res cellResponse) {
 	}
 	w.WriteHeader(res.StatusCode)
 	if _, err := w.Write(res.head); err != nil {
-		return // the client is gone
+		return // the client has disconnected
 	}
 	if len(res.head) < responseBufferBytes {
 		return
 	}
 	if _, err := io.Copy(w, res.Body); err != nil {
-		panic(http.ErrAbortHandler) //nolint:forbidigo // the client must not take half an answer for a whole
+		panic(http.ErrAbortHandler) //nolint:forbidigo // the client must not mistake a truncated response for a complete one
 	}
 }

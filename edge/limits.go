@@ -13,19 +13,20 @@ import (
 	"parley/internal/topology"
 )
 
-// What one person, or one address, may take of an edge. An office of 5,000 people behind one address
-// is no attack: only wrong tokens count by address.
+// Rate limits per user and per IP address. Only authentication failures are limited by address,
+// because an office of 5,000 users may share one.
 const (
 	authFailuresPerS, authFailuresBurst = 20, 5000
 	requestsPerS, requestsBurst         = 200, 2000
 	ticketsPerS, ticketsBurst           = 5, 100
-	// socketsPerUser is far above the tabs, phones and scripts of anybody.
+	// socketsPerUser is far more than one user's tabs, phones and scripts need.
 	socketsPerUser = 1000
-	// bucketsMax bounds who is remembered; who has not come for long is forgotten first.
+	// bucketsMax limits the keys tracked by a rate limiter. The least recently used are evicted
+	// first.
 	bucketsMax = 100_000
 )
 
-// rateLimiter are token buckets by who takes: a person or an address.
+// rateLimiter holds a token bucket per key, such as a user or an IP address.
 type rateLimiter[K comparable] struct {
 	perS, burst float64
 
@@ -37,7 +38,7 @@ func newRateLimiter[K comparable](perS, burst float64) *rateLimiter[K] {
 	return &rateLimiter[K]{perS: perS, burst: burst, young: map[K]*bucket{}, old: map[K]*bucket{}}
 }
 
-// consume counts one, or says when the next is allowed.
+// consume takes one token for key, or returns an Exhausted error with a retry delay.
 func (l *rateLimiter[K]) consume(key K, now time.Time) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -57,7 +58,7 @@ func (l *rateLimiter[K]) consume(key K, now time.Time) error {
 	return nil
 }
 
-// check says when the next is allowed, without counting one; nil = now.
+// check returns an Exhausted error if key has no tokens left. It does not consume a token.
 func (l *rateLimiter[K]) check(key K, now time.Time) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -71,13 +72,13 @@ func (l *rateLimiter[K]) check(key K, now time.Time) error {
 	return &problem.Error{Kind: problem.Exhausted, Msg: "too many requests; try again later", RetryAfter: time.Second}
 }
 
-// userKey is somebody among all workspaces, in the memory that the claims have anyway.
+// userKey identifies a user across workspaces. It shares its strings with the token claims.
 type userKey struct {
 	workspace topology.WorkspaceID
 	user      topology.UserID
 }
 
-// clientIP is the address that a request comes from. Trusted proxies say for whom they ask.
+// clientIP returns the client's address, following X-Forwarded-For through trusted proxies.
 func (e *Edge) clientIP(r *http.Request) string {
 	host, _, err := net.SplitHostPort(r.RemoteAddr)
 	if err != nil {
@@ -97,7 +98,8 @@ func (e *Edge) clientIP(r *http.Request) string {
 	return host
 }
 
-// limitAuthFailure slows down who shows one wrong token after the other.
+// limitAuthFailure counts an authentication failure against the client's address. It returns a rate
+// limit error instead of err once the limit is exceeded.
 func (e *Edge) limitAuthFailure(r *http.Request, err error) error {
 	if !problem.Is(err, problem.Unauthentic) {
 		return err

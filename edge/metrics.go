@@ -9,8 +9,8 @@ import (
 	"parley/internal/problem"
 )
 
-// metrics count what an operator asks about. Only pauses have a label with a tenant, and only
-// for those that had one lately.
+// metrics holds the edge's Prometheus metrics. Only pause metrics have a workspace label, and only
+// for workspaces with a recent pause.
 type metrics struct {
 	sockets    prometheus.Gauge
 	links      prometheus.Gauge
@@ -36,30 +36,30 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	gauge := func(n, help string) prometheus.Gauge { return prometheus.NewGauge(prometheus.GaugeOpts(name(n, help))) }
 	m := &metrics{
 		sockets:    gauge("sockets", "Open client sockets."),
-		links:      gauge("links", "Links to gateways that are up."),
-		delivered:  counter("delivered_total", "Events put into sockets' queues."),
-		slow:       counter("slow_total", "Sockets closed because they were too slow."),
-		reattached: counter("rehomed_total", "Sessions opened at another gateway or link."),
-		repaired:   counter("repaired_total", "Sessions resumed because of a gap on a link."),
+		links:      gauge("links", "Open links to gateways."),
+		delivered:  counter("delivered_total", "Total events queued for delivery to client sockets."),
+		slow:       counter("slow_total", "Total sockets closed because the client read too slowly."),
+		reattached: counter("rehomed_total", "Total sessions reattached to another gateway or link."),
+		repaired:   counter("repaired_total", "Total sessions resumed because of an event gap on a link."),
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts(name("requests_total", "Client HTTP requests by status.")),
 			[]string{"code"}),
-		retries:  counter("retries_total", "Requests sent to another gateway or epoch."),
+		retries:  counter("retries_total", "Total HTTP requests retried on another gateway or with a newer route."),
 		detached: gauge("homeless_sockets", "Open client sockets that have waited for a gateway for a second or more."),
-		refused: prometheus.NewCounterVec(prometheus.CounterOpts(name("refused_total", "What clients sent on sockets and got an error for, by its kind.")),
+		refused: prometheus.NewCounterVec(prometheus.CounterOpts(name("refused_total", "Total client WebSocket frames that received an error, by error kind.")),
 			[]string{"kind"}),
-		signIns: prometheus.NewCounterVec(prometheus.CounterOpts(name("sign_ins_asked_total", "Cookies and keys of browsers that cells were asked about, by outcome.")),
+		signIns: prometheus.NewCounterVec(prometheus.CounterOpts(name("sign_ins_asked_total", "Total session cookie and session key lookups sent to cells, by outcome.")),
 			[]string{"outcome"}),
 		pauses: newPauseTracker(),
 	}
 	for _, k := range []problem.Kind{problem.Unavailable, problem.Unknown, problem.Internal, problem.Full} {
-		m.refused.WithLabelValues(string(k)) // those that alerts look at: else the first would be no increase
+		m.refused.WithLabelValues(string(k)) // start the series used by alerts at 0, so the first error shows as an increase
 	}
 	if r != nil {
 		for _, c := range []prometheus.Collector{
 			m.sockets, m.links, m.delivered, m.slow, m.reattached, m.repaired, m.requests, m.retries, m.detached, m.refused, m.signIns,
 			pauses.NewCollector(time.Now, m.pauses.list),
 		} {
-			_ = r.Register(c) // a second edge in the process counts unseen
+			_ = r.Register(c) // a second edge in the same process does not export its metrics
 		}
 	}
 	return m

@@ -10,7 +10,7 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// sessionOpen is one session of a batch as it stands when it is opened.
+// sessionOpen is a snapshot of the state needed to open one session in a batch.
 type sessionOpen struct {
 	a       *attachment
 	frame   frame.Open
@@ -18,10 +18,10 @@ type sessionOpen struct {
 	resume  bool // send the cursors now
 }
 
-// openAll opens sessions at the gateway and resumes them where they were: all
-// Opens, then the cursors that several share by group, then the rest. A session
-// whose client waits for its "resumed" events is opened as the client's own
-// resume; its hello is dropped, since it has had one.
+// openAll opens sessions on the gateway and resumes them from their cursors. It sends all Open
+// frames, then the shared cursors as ResumeGroup frames, then the remaining cursors. A session
+// whose client is still waiting for "resumed" events is opened with ResumeExpected, and its second
+// hello is dropped.
 func (w *gatewayLink) openAll(ss []*session) {
 	batch := make([]sessionOpen, 0, len(ss))
 	for _, s := range ss {
@@ -52,8 +52,8 @@ func (w *gatewayLink) openAll(ss []*session) {
 	w.flush()
 }
 
-// busiestFirst is in the order in which people would notice: those whose posts wait for an answer,
-// then those in whose channels somebody has talked last.
+// busiestFirst orders sessions by how soon their users would notice a delay: first those with
+// pending requests, then by most recent channel activity.
 func busiestFirst(ss []*session) []*session {
 	type entry struct {
 		*session
@@ -83,16 +83,16 @@ func busiestFirst(ss []*session) []*session {
 	return out
 }
 
-// open attaches a session that is still without a gateway.
+// open attaches a session to this link unless it is closed or already attached.
 func (w *gatewayLink) open(s *session) (sessionOpen, bool) {
-	r, _ := w.pool.routes.Route(s.claims.Workspace) // none: the gateway says so
+	r, _ := w.pool.routes.Route(s.claims.Workspace) // without a route the epoch is 0, and the gateway reports any mismatch
 	a := &attachment{id: topology.SessionID(w.pool.sessions.Add(1)), s: s, link: w}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed || s.att != nil {
 		return sessionOpen{}, false
 	}
-	if !w.add(a) { // the link has just ended
+	if !w.add(a) { // the link has just closed
 		w.pool.assignLater(s)
 		return sessionOpen{}, false
 	}
@@ -109,11 +109,11 @@ func (w *gatewayLink) open(s *session) (sessionOpen, bool) {
 	if o.resume {
 		o.cursors = cursorList(s.cursors)
 	}
-	w.queue(frame.Control, o.frame) // under the lock: a client's resume frame must come after it
+	w.queue(frame.Control, o.frame) // under the lock, so that Open precedes the client's resume frame
 	return o, true
 }
 
-// position is what sessions must share to be resumed together.
+// position is a cursor value. Sessions at the same position can be resumed together.
 type position struct {
 	workspace topology.WorkspaceID
 	channel   topology.ChannelID
@@ -124,8 +124,8 @@ func (o sessionOpen) position(c frame.Cursor) position {
 	return position{workspace: o.frame.Workspace, channel: c.Channel, rev: c.Rev}
 }
 
-// sharedCursors finds the positions that more than one session is at. A user's
-// own cursor is nobody else's.
+// sharedCursors returns the positions shared by two or more sessions. "@user" cursors are never
+// shared.
 func sharedCursors(batch []sessionOpen) map[position][]topology.SessionID {
 	shared := map[position][]topology.SessionID{}
 	for _, o := range batch {
@@ -144,7 +144,7 @@ func sharedCursors(batch []sessionOpen) map[position][]topology.SessionID {
 	return shared
 }
 
-// cursorList is the cursors as frames carry them. The caller holds s.mu.
+// cursorList converts cursors to their wire form. The caller must hold the session's mu.
 func cursorList(cs cursors) []frame.Cursor {
 	out := make([]frame.Cursor, 0, len(cs))
 	for _, c := range cs {
@@ -157,7 +157,7 @@ func cursorList(cs cursors) []frame.Cursor {
 	return out
 }
 
-// resumeFrames is a session's Resume, in as many frames as it takes.
+// resumeFrames splits a session's cursors into one or more Resume frames.
 func resumeFrames(id topology.SessionID, cs []frame.Cursor) []frame.Frame {
 	var fs []frame.Frame
 	for {

@@ -9,28 +9,29 @@ import (
 )
 
 const (
-	// minPause is how long somebody waits before it is a pause: what is shorter is hardly
-	// noticed, and moves are measured by the control plane.
+	// minPause is the shortest wait that counts as a pause. Users barely notice shorter ones, and
+	// the control plane measures moves separately.
 	minPause = time.Second
-	// pauseMergeGap joins waits: less than that between two is only between two looks.
+	// pauseMergeGap is the largest gap between two waits that are merged into one pause. Smaller
+	// gaps are an artifact of the sweep interval.
 	pauseMergeGap = 2 * sweepInterval
-	// pausedMax bounds the workspaces that are noted: each is a series in who scrapes.
+	// pausedMax limits the number of tracked workspaces, since each adds a metric series.
 	pausedMax = 10_000
 )
 
-// pauseTracker are the pauses of workspaces as this edge's sockets have them. They are found by the
-// sweep over all sockets, so that nothing is done for those that don't wait.
+// pauseTracker records the periods in which a workspace's sockets on this edge were stalled. The
+// periodic socket sweep detects them, so healthy sockets incur no extra work.
 type pauseTracker struct {
 	mu      sync.Mutex
-	all     map[topology.WorkspaceID][]pauses.Pause // in order, apart from each other
-	sockets int                                     // without a gateway, in this sweep
+	all     map[topology.WorkspaceID][]pauses.Pause // sorted and non-overlapping
+	sockets int                                     // sockets without a gateway in the current sweep
 }
 
 func newPauseTracker() *pauseTracker {
 	return &pauseTracker{all: map[topology.WorkspaceID][]pauses.Pause{}}
 }
 
-// record takes a wait that goes on. One that touches earlier ones makes one pause with them.
+// record adds an ongoing wait, merging it with any adjacent or overlapping pauses.
 func (w *pauseTracker) record(ws topology.WorkspaceID, cause pauses.Cause, since, now time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -49,8 +50,8 @@ func (w *pauseTracker) record(ws topology.WorkspaceID, cause pauses.Cause, since
 	w.all[ws] = append(ps, p)
 }
 
-// rootCause is which of two causes explains the other: who has no gateway gets no answers, and
-// a move has both.
+// rootCause returns the more fundamental of two causes. A missing gateway also delays responses,
+// and a move causes both.
 func rootCause(a, b pauses.Cause) pauses.Cause {
 	for _, c := range []pauses.Cause{pauses.Move, pauses.Gateway} {
 		if a == c || b == c {
@@ -60,7 +61,7 @@ func rootCause(a, b pauses.Cause) pauses.Cause {
 	return a
 }
 
-// observeSocket takes a socket that has waited for waitMin or more, for a gateway or for an answer.
+// observeSocket records a socket that has waited at least minPause for a gateway or a response.
 func (w *pauseTracker) observeSocket(ws topology.WorkspaceID, gatewayWait, responseWait time.Duration, now time.Time) {
 	if gatewayWait < minPause {
 		w.record(ws, pauses.Posts, now.Add(-responseWait), now)
@@ -72,8 +73,8 @@ func (w *pauseTracker) observeSocket(ws topology.WorkspaceID, gatewayWait, respo
 	w.mu.Unlock()
 }
 
-// finishSweep ends a sweep: it says how many sockets wait for a gateway, and forgets what nobody
-// asks for any more.
+// finishSweep drops pauses older than pauses.Window and returns the number of sockets that are
+// waiting for a gateway.
 func (w *pauseTracker) finishSweep(now time.Time) (sockets int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -89,7 +90,7 @@ func (w *pauseTracker) finishSweep(now time.Time) (sockets int) {
 	return sockets
 }
 
-// list is what pauses.Collector asks.
+// list returns all recorded pauses for pauses.Collector.
 func (w *pauseTracker) list(time.Time) (out []pauses.Pause) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

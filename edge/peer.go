@@ -16,7 +16,7 @@ import (
 	"parley/regions"
 )
 
-// peer is one gateway: its link, and the sessions that are to be opened there.
+// peer manages the link to one gateway and the queue of sessions to open on it.
 type peer struct {
 	pool    *pool
 	wake    chan struct{}
@@ -24,39 +24,38 @@ type peer struct {
 
 	mu                 sync.Mutex
 	gateway            regions.Gateway
-	link               *gatewayLink // nil: no link
+	link               *gatewayLink // nil while disconnected
 	waiting            []*session
 	backoffUntil       time.Time
 	failures           int
-	draining           bool // it said so itself
+	draining           bool // the gateway sent Draining
 	drainedIncarnation topology.Incarnation
 	idleSince          time.Time
-	wantLink           bool // sessions are about to come: a link is to be made
+	wantLink           bool // connect ahead of an expected move
 }
 
 const (
-	// dialTimeout bounds one try to connect a link.
+	// dialTimeout limits one attempt to establish a link.
 	dialTimeout = 3 * time.Second
-	// minBackoff and suspectMax: how long a gateway is left alone after a
-	// failure, doubling from one to the other.
+	// minBackoff and maxBackoff bound the exponential backoff after a gateway failure.
 	minBackoff = 100 * time.Millisecond
 	maxBackoff = 5 * time.Second
-	// stableLinkAge is how long a link has to live for its end to count as the first.
+	// stableLinkAge is how long a link must stay up for the backoff to reset.
 	stableLinkAge = 5 * time.Second
-	// probeInterval is how often a gateway that was lost is looked at: it is given
-	// sessions again when it has answered, or when there is no other.
+	// probeInterval is how often a failed gateway is checked. It gets sessions again once it
+	// responds, or if there is no alternative.
 	probeInterval = 250 * time.Millisecond
-	// openBatch is how many sessions are opened in one go: few, so that those who come first are not
-	// held up by the others.
+	// openBatch is the number of sessions opened per batch. It is small so that the most urgent
+	// sessions are not delayed by the others.
 	openBatch = 64
-	// linkIdleTimeout is how long a link without sessions is kept.
+	// linkIdleTimeout is how long a link without sessions stays open.
 	linkIdleTimeout = 2 * time.Minute
 )
 
 func (q *peer) update(g regions.Gateway) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.gateway.Incarnation != g.Incarnation { // a new process deserves a new try
+	if q.gateway.Incarnation != g.Incarnation { // the gateway has restarted, so reset its failure state
 		q.failures, q.backoffUntil, q.draining = 0, time.Time{}, false
 	}
 	q.gateway = g
@@ -71,11 +70,11 @@ func (q *peer) shouldAvoid(g regions.Gateway, now time.Time) bool {
 	return now.Before(q.backoffUntil) || q.draining || q.isDown()
 }
 
-// isDown reports whether the gateway was lost and has not answered since:
-// whoever waited for it would wait for a dial to a dead host. The caller holds q.mu.
+// isDown reports whether the gateway has failed and has not reconnected since. Sessions assigned to
+// it would have to wait for a dial to a dead host. The caller must hold q.mu.
 func (q *peer) isDown() bool { return q.link == nil && q.failures > 0 }
 
-// probe connects to a gateway that was lost, if it is due and still listed.
+// probe reconnects to a failed gateway if its backoff has elapsed and it is still registered.
 func (q *peer) probe(ctx context.Context) {
 	q.mu.Lock()
 	due := q.isDown() && !q.draining && time.Now().After(q.backoffUntil)
@@ -92,7 +91,7 @@ func (q *peer) inBackoff(now time.Time) bool {
 	return now.Before(q.backoffUntil)
 }
 
-// enqueue makes a session wait for its opening here; open begins with those that wait.
+// enqueue queues a session to be opened on this gateway. The caller must call notify afterwards.
 func (q *peer) enqueue(s *session) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -106,7 +105,7 @@ func (q *peer) notify() {
 	}
 }
 
-// preconnect has a link made before anybody waits for it.
+// preconnect requests a link before any session needs it.
 func (q *peer) preconnect() {
 	q.mu.Lock()
 	q.wantLink = true
@@ -114,7 +113,7 @@ func (q *peer) preconnect() {
 	q.notify()
 }
 
-// recordFailure leaves the gateway alone for a while. The caller holds q.mu.
+// recordFailure starts a jittered exponential backoff. The caller must hold q.mu.
 func (q *peer) recordFailure() {
 	delay := min(minBackoff<<min(q.failures, 10), maxBackoff)
 	q.failures++
@@ -129,7 +128,7 @@ func (q *peer) handleLinkClosed(w *gatewayLink) {
 	}
 	q.link = nil
 	if w.drained.Load() {
-		return // it said so before
+		return // a close after Draining is not a failure
 	}
 	if time.Since(w.createdAt) > stableLinkAge {
 		q.failures = 0
@@ -137,7 +136,7 @@ func (q *peer) handleLinkClosed(w *gatewayLink) {
 	q.recordFailure()
 }
 
-// run connects when somebody waits, and opens those at the configured pace.
+// run connects on demand and opens the queued sessions at a limited rate.
 func (q *peer) run(ctx context.Context) {
 	idle := time.NewTicker(linkIdleTimeout / 4)
 	defer idle.Stop()
@@ -169,7 +168,7 @@ func (q *peer) run(ctx context.Context) {
 	}
 }
 
-// disconnect closes the link at the end.
+// disconnect closes the link at shutdown and waits for it.
 func (q *peer) disconnect() {
 	q.mu.Lock()
 	w := q.link
@@ -180,7 +179,7 @@ func (q *peer) disconnect() {
 	}
 }
 
-// openNextBatch opens one batch; more says that others wait.
+// openNextBatch opens one batch of queued sessions and reports whether more remain.
 func (q *peer) openNextBatch(ctx context.Context) (more bool) {
 	q.mu.Lock()
 	n := min(len(q.waiting), openBatch)
@@ -210,7 +209,8 @@ func (q *peer) openNextBatch(ctx context.Context) (more bool) {
 	return more
 }
 
-// validForCell reports whether a certificate is one of a cell, and not only its word.
+// validForCell reports whether a certificate identity may act for cell. A certificate that names no
+// cell is valid for any.
 func validForCell(id pki.Identity, cell topology.CellID) bool {
 	return id.Cell == "" || id.Cell == cell
 }
@@ -227,10 +227,10 @@ func (q *peer) connect(ctx context.Context) *gatewayLink {
 		Hello:    frame.Hello{Edge: p.cfg.ID, Region: p.cfg.Region, Incarnation: p.cfg.Incarnation},
 		ResetKey: p.cfg.ResetKey, Liveness: p.cfg.Liveness, Net: p.cfg.Net,
 	})
-	if err == nil && (welcome.Cell != w.gateway.Cell || !validForCell(conn.Peer(), w.gateway.Cell)) { // the address has another tenant now
+	if err == nil && (welcome.Cell != w.gateway.Cell || !validForCell(conn.Peer(), w.gateway.Cell)) { // another cell now uses this address
 		w.abandoned = true
 		close(w.ready)
-		err = problem.New(problem.Conflict, "a gateway of cell %s answers there", welcome.Cell)
+		err = problem.New(problem.Conflict, "the address belongs to a gateway of another cell (%s)", welcome.Cell)
 		conn.Close(err)
 	}
 	q.mu.Lock()
@@ -238,23 +238,23 @@ func (q *peer) connect(ctx context.Context) *gatewayLink {
 		q.recordFailure()
 		q.mu.Unlock()
 		if ctx.Err() == nil || errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			p.log.Warn("a gateway can't be reached", "gateway", string(w.gateway.ID), "addr", w.gateway.LinkAddr, "err", err)
+			p.log.Warn("failed to connect to gateway", "gateway", string(w.gateway.ID), "addr", w.gateway.LinkAddr, "err", err)
 		}
 		return nil
 	}
 	w.conn, w.incarnation = conn, welcome.Incarnation
 	q.link = w
 	if q.draining && q.drainedIncarnation != welcome.Incarnation {
-		q.draining = false // a new process
+		q.draining = false // the gateway has restarted
 	}
 	q.mu.Unlock()
 	p.metrics.links.Inc()
 	close(w.ready)
-	p.log.Info("a link is up", "gateway", string(welcome.Gateway), "cell", string(welcome.Cell), "addr", w.gateway.LinkAddr)
+	p.log.Info("link established", "gateway", string(welcome.Gateway), "cell", string(welcome.Cell), "addr", w.gateway.LinkAddr)
 	return w
 }
 
-// closeIdle ends a link that nobody has used for a while.
+// closeIdle closes the link if it has had no sessions for linkIdleTimeout.
 func (q *peer) closeIdle() {
 	q.mu.Lock()
 	w := q.link
@@ -278,8 +278,8 @@ func (q *peer) closeIdle() {
 	}
 }
 
-// handleDraining moves a gateway's sessions elsewhere, spread over the time it
-// gives.
+// handleDraining starts moving the gateway's sessions to other gateways, spread over the time that
+// it allows.
 func (q *peer) handleDraining(w *gatewayLink, within time.Duration) {
 	q.mu.Lock()
 	q.draining, q.drainedIncarnation = true, w.incarnation
@@ -292,11 +292,11 @@ func (q *peer) handleDraining(w *gatewayLink, within time.Duration) {
 	if duplicate || ctx == nil {
 		return
 	}
-	p.log.Info("a gateway drains", "gateway", string(w.gateway.ID), "dur", within)
+	p.log.Info("gateway is draining", "gateway", string(w.gateway.ID), "dur", within)
 	p.wg.Go(func() { p.drainLink(ctx, w, within*3/4) })
 }
 
-// drainSteps is in how many portions a drained gateway's sessions go.
+// drainSteps is the number of batches in which a draining gateway's sessions are moved.
 const drainSteps = 50
 
 func (p *pool) drainLink(ctx context.Context, w *gatewayLink, within time.Duration) {

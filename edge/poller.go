@@ -15,49 +15,49 @@ import (
 	"parley/internal/problem"
 )
 
-// poller wakes plain sockets when they have something to be read, so that those
-// that say nothing own neither a goroutine nor a buffer. Its loops, one per core,
-// read what is there and act on it; what has to be waited for is left to a
-// goroutine that lives until the socket is silent again.
+// poller uses epoll to wait for non-TLS sockets, so an idle socket needs neither a goroutine nor a
+// buffer. One loop per core reads and handles the available frames. A read that would block is
+// handed to a goroutine, which exits when the socket is idle again.
 //
-// A silent socket is parked: whoever takes it out of that state reads it next. The
-// kernel tells whenever something comes, also while the socket is read: its loop
-// hears of that after it has parked it, and any other has the kernel look again.
+// An idle socket is parked, and the goroutine that unparks it becomes its reader. epoll also
+// reports data that arrives during a read. The poll loop sees such events after it has parked the
+// socket; any other reader must re-arm epoll when it parks the socket.
 type poller struct {
 	buffers readBufferPool
 	wg      sync.WaitGroup
 
 	mu    sync.Mutex
-	loops []*pollLoop // none before the first socket
+	loops []*pollLoop // started when the first socket registers
 	next  int
 }
 
-// pollLoop waits for some of the sockets.
+// pollLoop polls a subset of the sockets.
 type pollLoop struct {
 	pool       *pool
-	epoll      *os.File // itself watched by the runtime: no thread waits in it
-	fd         int      // its descriptor
+	epoll      *os.File // watched by the Go netpoller, so no thread blocks on it
+	fd         int      // epoll's file descriptor
 	conn       syscall.RawConn
 	events     [pollEvents]unix.EpollEvent
 	n          int
 	err        error
-	dirtyLinks []*gatewayLink // with frames of this turn
+	dirtyLinks []*gatewayLink // links to flush at the end of this iteration
 
 	mu    sync.Mutex
-	slots []*session // by what the kernel knows them by
+	slots []*session // indexed by the slot number registered with epoll
 	free  []int32
 }
 
-// pollEvents is how many sockets one look at the kernel tells of.
+// pollEvents is the maximum number of events per epoll_wait call.
 const pollEvents = 128
 
-// register gives a new session to a loop; false says that it needs a goroutine.
+// register assigns a new session to a poll loop. It returns false if epoll is unavailable and the
+// session needs its own reader goroutine.
 func (p *poller) register(s *session) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.loops) == 0 {
 		if err := p.open(s.owner.pool); err != nil {
-			s.owner.log.Warn("a socket has to be waited for by a goroutine", "err", err)
+			s.owner.log.Warn("failed to start poller; using a reader goroutine for this socket", "err", err)
 			return false
 		}
 	}
@@ -76,7 +76,7 @@ func (p *poller) register(s *session) bool {
 	return true
 }
 
-// open starts the loops. The caller holds p.mu.
+// open starts the loops. The caller must hold p.mu.
 func (p *poller) open(gateways *pool) error {
 	for range runtime.GOMAXPROCS(0) {
 		l, err := newPollLoop(gateways)
@@ -93,20 +93,20 @@ func (p *poller) open(gateways *pool) error {
 func newPollLoop(gateways *pool) (*pollLoop, error) {
 	fd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err == nil {
-		err = unix.SetNonblock(fd, true) // or the runtime would not watch it
+		err = unix.SetNonblock(fd, true) // the Go netpoller watches only non-blocking descriptors
 	}
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Unavailable, "no epoll instance")
+		return nil, problem.Wrap(err, problem.Unavailable, "cannot create epoll instance")
 	}
 	l := &pollLoop{pool: gateways, fd: fd, epoll: os.NewFile(uintptr(fd), "epoll")}
 	if l.conn, err = l.epoll.SyscallConn(); err != nil {
-		_ = l.epoll.Close() // it was of no use
-		return nil, problem.Wrap(err, problem.Unavailable, "no epoll instance")
+		_ = l.epoll.Close() // best-effort cleanup
+		return nil, problem.Wrap(err, problem.Unavailable, "cannot access epoll file descriptor")
 	}
 	return l, nil
 }
 
-// stop ends the loops. All sessions have left before.
+// stop shuts down the loops and waits for them. All sessions must already be unregistered.
 func (p *poller) stop() {
 	p.mu.Lock()
 	p.close()
@@ -114,10 +114,10 @@ func (p *poller) stop() {
 	p.wg.Wait()
 }
 
-// close ends what open has begun. The caller holds p.mu.
+// close closes the epoll instances. The caller must hold p.mu.
 func (p *poller) close() {
 	for _, l := range p.loops {
-		_ = l.epoll.Close() // its loop notices
+		_ = l.epoll.Close() // makes the loop exit
 	}
 	p.loops = nil
 }
@@ -147,7 +147,7 @@ func (l *pollLoop) run() {
 		clear(ready)
 		ready = ready[:0]
 		l.flush()
-		// Under load what comes next is read together.
+		// Under load, wait briefly so that the next iteration reads a larger batch.
 		if d := link.Gather(l.pool.inFlight.Load()); d > 0 {
 			pause.Reset(d)
 			<-pause.C
@@ -155,14 +155,13 @@ func (l *pollLoop) run() {
 	}
 }
 
-// readyEvent is a socket that has something, or whose end has come.
+// readyEvent is a socket that is readable or has hung up.
 type readyEvent struct {
 	s      *session
 	hangup bool
 }
 
-// flushLater has a link flushed at the end of the turn: the posts of many sockets
-// go out together.
+// flushLater defers a link's flush to the end of the iteration, to batch posts from many sockets.
 func (l *pollLoop) flushLater(w *gatewayLink) {
 	if !slices.Contains(l.dirtyLinks, w) {
 		l.dirtyLinks = append(l.dirtyLinks, w)
@@ -177,7 +176,8 @@ func (l *pollLoop) flush() {
 	l.dirtyLinks = l.dirtyLinks[:0]
 }
 
-// poll asks the kernel without waiting; false has the runtime wait.
+// poll calls epoll_wait without blocking. Returning false makes the runtime wait until the
+// descriptor is readable.
 func (l *pollLoop) poll(fd uintptr) bool {
 	l.n, l.err = unix.EpollWait(int(fd), l.events[:], 0)
 	if errors.Is(l.err, unix.EINTR) {
@@ -186,7 +186,7 @@ func (l *pollLoop) poll(fd uintptr) bool {
 	return l.n > 0 || l.err != nil
 }
 
-// unregister frees a session's seat; its socket is closed.
+// unregister frees the slot of a session whose socket has been closed.
 func (l *pollLoop) unregister(s *session) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

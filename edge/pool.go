@@ -18,24 +18,25 @@ import (
 	"parley/regions"
 )
 
-// pool is the edge's gateways and the sessions that look for one.
+// pool manages the edge's gateway links and assigns sessions to them.
 type pool struct {
 	cfg      Config
 	routes   *routeTable
 	identity *pki.Bundle
 	metrics  *metrics
 	log      *slog.Logger
-	sessions atomic.Uint64 // ids of attachments
-	// inFlight is how much all sessions hold: with few nothing waits for anything.
+	sessions atomic.Uint64 // last attachment ID assigned
+	// inFlight is the number of pending requests over all sessions. Batching delays apply only when
+	// it is high.
 	inFlight atomic.Int64
 	flushers *flushers
 	wg       sync.WaitGroup
 
 	mu         sync.Mutex
-	ctx        context.Context //nolint:containedctx // of run; nil before and after: peers are started within it
+	ctx        context.Context //nolint:containedctx // peers run under it; nil before start and after stop
 	peers      map[topology.GatewayID]*peer
-	unassigned []*session  // at no gateway, none wanted them yet
-	retryTimer *time.Timer // for their next look
+	unassigned []*session  // sessions waiting for another assignment attempt
+	retryTimer *time.Timer // triggers that attempt
 	wake       chan struct{}
 }
 
@@ -47,23 +48,23 @@ func newPool(cfg Config, t *routeTable, id *pki.Bundle, m *metrics, log *slog.Lo
 }
 
 const (
-	// assignRetryInterval is the pause before a session without a gateway asks again: the
-	// table may know better by then, or a gateway be back.
+	// assignRetryInterval is the delay before retrying a session that has no gateway. By then the
+	// routes may have changed or a gateway may have recovered.
 	assignRetryInterval = 100 * time.Millisecond
-	// repairsMax within repairsWindow: a session that needs more is closed and
-	// comes back with its own cursors.
+	// repairsMax limits a session's repairs per repairsWindow. Beyond that the socket is closed,
+	// and the client resumes from its own cursors.
 	repairsMax    = 20
 	repairsWindow = time.Minute
 )
 
-// start lets sessions be homed; run follows.
+// start enables session assignment. It must be called before run.
 func (p *pool) start(ctx context.Context) {
 	p.mu.Lock()
 	p.ctx = ctx
 	p.mu.Unlock()
 }
 
-// run homes seekers until ctx ends, then closes all links and waits.
+// run retries unassigned sessions until ctx is done, then waits for all links to close.
 func (p *pool) run(ctx context.Context) {
 	defer p.retryTimer.Stop()
 	for {
@@ -90,7 +91,7 @@ func (p *pool) stop() {
 	p.wg.Wait()
 }
 
-// routesChanged lets seekers look again at once, and peers that have left go.
+// routesChanged retries the unassigned sessions immediately.
 func (p *pool) routesChanged() {
 	select {
 	case p.wake <- struct{}{}:
@@ -98,8 +99,8 @@ func (p *pool) routesChanged() {
 	}
 }
 
-// assign finds gateways for sessions that have none, or makes them wait. Those that go
-// to one gateway are opened together, the busiest first, so that it resumes them by channel.
+// assign picks a gateway for each detached session, or schedules a retry. Sessions for the same
+// gateway are opened in batches, busiest first, so that they can be resumed per channel.
 func (p *pool) assign(ss ...*session) {
 	now := time.Now()
 	var to []*peer
@@ -113,7 +114,8 @@ func (p *pool) assign(ss ...*session) {
 	}
 }
 
-// assignOne makes one session wait at the gateway that it is for, or for the next look: nil.
+// assignOne queues a session on its preferred gateway and returns that peer. It returns nil if the
+// session needs no gateway or has been scheduled for a retry.
 func (p *pool) assignOne(s *session, now time.Time) *peer {
 	s.mu.Lock()
 	skip, early := s.closed || s.att != nil, now.Before(s.notBefore)
@@ -141,7 +143,8 @@ func (p *pool) assignOne(s *session, now time.Time) *peer {
 	return nil
 }
 
-// preconnect has links made to a cell that sessions are about to be moved to.
+// preconnect establishes links to the gateways that the sessions will use after their workspace
+// moves to cell.
 func (p *pool) preconnect(cell topology.CellID, as []*attachment) {
 	now := time.Now()
 	known := p.routes.gateways(cell)
@@ -160,7 +163,7 @@ func (p *pool) preconnect(cell topology.CellID, as []*attachment) {
 	}
 }
 
-// assignLater makes a session wait for the next look.
+// assignLater schedules another assignment attempt for the session.
 func (p *pool) assignLater(s *session) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -183,7 +186,8 @@ func (p *pool) shouldAvoid(g regions.Gateway, now time.Time) bool {
 	return q != nil && q.shouldAvoid(g, now)
 }
 
-// linkDone is closed when the present link to a gateway ends; nil if there is none.
+// linkDone returns a channel that is closed when the current link to g closes, or nil if there is
+// no link.
 func (p *pool) linkDone(g regions.Gateway) <-chan struct{} {
 	q := p.findPeer(g)
 	if q == nil {
@@ -202,7 +206,7 @@ func (p *pool) inBackoff(g regions.Gateway, now time.Time) bool {
 	return q != nil && q.inBackoff(now)
 }
 
-// peerOf is the peer of a gateway, made and started if need be.
+// peerOf returns the gateway's peer, creating and starting it if necessary.
 func (p *pool) peerOf(g regions.Gateway) *peer {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -220,9 +224,8 @@ func (p *pool) peerOf(g regions.Gateway) *peer {
 	return q
 }
 
-// detach takes a session from its gateway, with its cursors as they are then.
-// tell says that the gateway lives and has to know. It reports false if another
-// did it before.
+// detach removes a session from its gateway and saves its current cursors. If sendClose is true, it
+// also notifies the gateway. It returns false if the attachment was already detached.
 func (p *pool) detach(a *attachment, sendClose bool) bool {
 	s := a.s
 	s.mu.Lock()
@@ -244,7 +247,7 @@ func (p *pool) detach(a *attachment, sendClose bool) bool {
 			grouped, groups = append(grouped, c), append(groups, c.group)
 		}
 	}
-	if failpoint.Mutant(failpoint.TrustOldLink) { // it goes on to take what comes from there
+	if failpoint.Mutant(failpoint.TrustOldLink) { // injected bug: keep accepting events from the old link
 		for i, c := range s.cursors {
 			s.cursors[i] = &cursor{channel: c.channel, rev: c.rev}
 			if c.group != nil {
@@ -275,7 +278,7 @@ func (p *pool) detach(a *attachment, sendClose bool) bool {
 	return true
 }
 
-// reattach takes sessions from their gateway to those that the routes name now.
+// reattach detaches sessions and assigns them to gateways according to the current routes.
 func (p *pool) reattach(as []*attachment, sendClose bool) {
 	ss := make([]*session, 0, len(as))
 	for _, a := range as {
@@ -287,9 +290,8 @@ func (p *pool) reattach(as []*attachment, sendClose bool) {
 	p.assign(ss...)
 }
 
-// reattachWithBackoff takes a session from a gateway that does not serve it, though the
-// routes say so. It goes on after a pause that grows, so that a gateway and a
-// table that disagree are not asked in a tight loop.
+// reattachWithBackoff detaches a session that its gateway refused despite the route. It retries
+// with exponential backoff, to avoid a tight loop while the gateway and the routing table disagree.
 func (p *pool) reattachWithBackoff(a *attachment) {
 	s := a.s
 	s.mu.Lock()
@@ -303,7 +305,7 @@ func (p *pool) reattachWithBackoff(a *attachment) {
 	}
 }
 
-// repair resumes a session that missed something on its link.
+// repair reopens a session that missed events on its link, resuming from its cursors.
 func (p *pool) repair(a *attachment) {
 	s := a.s
 	now := time.Now()
@@ -316,7 +318,7 @@ func (p *pool) repair(a *attachment) {
 	s.mu.Unlock()
 	p.metrics.repaired.Inc()
 	if overLimit {
-		s.close(closeResume, "repaired too often: connect again and resume")
+		s.close(closeResume, "too many event gaps; reconnect and resume")
 		return
 	}
 	if p.detach(a, true) {
@@ -324,15 +326,15 @@ func (p *pool) repair(a *attachment) {
 	}
 }
 
-// handleLinkClosed is the end of a link: its sessions go elsewhere.
+// handleLinkClosed fails the link's sessions over to other gateways.
 func (p *pool) handleLinkClosed(w *gatewayLink, err error) {
 	w.peer.handleLinkClosed(w)
 	p.metrics.links.Dec()
 	as := w.all()
 	logFn := p.log.Warn
-	if errors.Is(err, link.ErrClosed) { // on purpose: it was idle, or one side stops
+	if errors.Is(err, link.ErrClosed) { // deliberate: the link was idle or one side is shutting down
 		logFn = p.log.Info
 	}
-	logFn("a link ended", "gateway", string(w.gateway.ID), "err", err, "sessions", len(as))
+	logFn("link closed", "gateway", string(w.gateway.ID), "err", err, "sessions", len(as))
 	p.reattach(as, false)
 }

@@ -6,33 +6,32 @@ import (
 	"time"
 )
 
-// coalesceBytes is how much is joined into one write: a few packets' worth beyond
-// which joining wins nothing.
+// coalesceBytes is the maximum size of a coalesced write. Larger writes bring no further benefit.
 const coalesceBytes = 64 << 10
 
-// sendQueue is what waits to be written to one socket. It owns no goroutine unless
-// the socket is slow, or below TLS: see flushers. It never blocks who fills it;
-// beyond its bounds it drops everything and ends the socket.
+// sendQueue buffers the outgoing frames of one socket. It uses a goroutine only if the socket is
+// slow or uses TLS; see flushers. Producers never block. If the queue overflows, further frames are
+// dropped and the socket is closed.
 type sendQueue struct {
 	conn         net.Conn
-	direct       *directWriter // nil: only conn can be written to
+	direct       *directWriter // nil if non-blocking writes are not supported
 	writeTimeout time.Duration
 
 	mu         sync.Mutex
 	frames     [][]byte
-	inline     [1][]byte     // backs waiting while that has one frame, as it mostly has
-	bytes      int           // waiting and being written
-	gated      bool          // nothing goes out before the hello
-	writing    bool          // somebody writes, or is about to
-	closing    bool          // a close frame is the last of what waits; nothing more is taken
+	inline     [1][]byte     // backs frames in the common single-frame case
+	bytes      int           // bytes queued or being written
+	gated      bool          // holds back all frames until the hello is queued
+	writing    bool          // a write is in progress or scheduled
+	closing    bool          // a close frame is queued, and no more frames are accepted
 	finished   bool          // the close frame was written, or never will be
-	finishedCh chan struct{} // closed when ended becomes true; nil while nobody waits for that
+	finishedCh chan struct{} // closed when finished is set; created on demand
 	bytesMax   int
 	framesMax  int
 }
 
-// push takes a frame. wake asks the caller to see that it is written; full says that the
-// bounds are reached: the frame was not taken.
+// push queues a frame. If wake is true, the caller must flush the queue. If full is true, the queue
+// is at its limit and the frame was dropped.
 func (q *sendQueue) push(f []byte) (wake, full bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -47,7 +46,7 @@ func (q *sendQueue) push(f []byte) (wake, full bool) {
 	return q.start(), false
 }
 
-// open puts the hello before everything and lets it all go.
+// open puts the hello at the front of the queue and allows writes to start.
 func (q *sendQueue) open(hello []byte) (wake bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -60,9 +59,8 @@ func (q *sendQueue) open(hello []byte) (wake bool) {
 	return q.start()
 }
 
-// close makes fs, a close frame being the last of them, the last frames; each
-// portion of what waits may take within. drop forgets what waits. A socket
-// without its hello is given nothing else.
+// close queues the final frames fs, which end with a close frame, and limits each remaining write
+// to timeout. Frames already queued are discarded if drop is true or the hello has not been sent.
 func (q *sendQueue) close(drop bool, timeout time.Duration, fs ...[]byte) (wake bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -91,7 +89,8 @@ func (q *sendQueue) start() bool {
 	return true
 }
 
-// dequeue gives the writer what waits; none ends it, and last says for good.
+// dequeue removes and returns all queued frames. If there are none, the writer must exit, and last
+// reports whether the queue is closed.
 func (q *sendQueue) dequeue(spare [][]byte) (fs [][]byte, timeout time.Duration, last bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -99,14 +98,14 @@ func (q *sendQueue) dequeue(spare [][]byte) (fs [][]byte, timeout time.Duration,
 	if len(fs) == 0 {
 		q.writing = false
 		if !q.closing && q.direct != nil {
-			_ = q.conn.SetWriteDeadline(time.Time{}) // direct writes have none; fails only on a closed socket
+			_ = q.conn.SetWriteDeadline(time.Time{}) // direct writes use no deadline; fails only on a closed socket
 		}
 		return nil, 0, q.closing
 	}
 	return fs, q.writeTimeout, false
 }
 
-// written is closed when the close frame is out.
+// written returns a channel that is closed once the close frame has been written.
 func (q *sendQueue) written() <-chan struct{} {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -119,7 +118,7 @@ func (q *sendQueue) written() <-chan struct{} {
 	return q.finishedCh
 }
 
-// markFinished is the writer's word that it is, once.
+// markFinished records that the close frame has been written. The writer calls it once.
 func (q *sendQueue) markFinished() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -135,8 +134,8 @@ func (q *sendQueue) releaseBytes(n int) {
 	q.mu.Unlock()
 }
 
-// write sends rest, then what waits until nothing does. last says that the close
-// frame has gone out.
+// write sends the unwritten bytes of a partial write and then drains the queue, blocking as needed.
+// It returns true once the close frame has been written.
 func (q *sendQueue) write(unwritten []byte, pool *sync.Pool) (last bool, err error) {
 	if len(unwritten) > 0 {
 		q.mu.Lock()
@@ -167,11 +166,11 @@ func (q *sendQueue) write(unwritten []byte, pool *sync.Pool) (last bool, err err
 	}
 }
 
-// keepFramesMax is the longest list that a queue keeps for its next use.
+// keepFramesMax is the capacity of the largest frame slice that a queue keeps for reuse.
 const keepFramesMax = 64
 
-// writeAll writes single frames as they are and joins several: one copy costs
-// less than a system call, or than a long writev.
+// writeAll writes frames, coalescing them where possible. A copy is cheaper than another system
+// call or a long writev.
 func (q *sendQueue) writeAll(fs [][]byte, timeout time.Duration, pool *sync.Pool) error {
 	for len(fs) > 0 {
 		n, size := 1, len(fs[0])
@@ -207,7 +206,7 @@ func (q *sendQueue) writeCoalesced(fs [][]byte, pool *sync.Pool) error {
 	return err
 }
 
-// getBuffer takes a buffer of joinBytes out of the pool.
+// getBuffer returns a pooled buffer with capacity coalesceBytes.
 func getBuffer(pool *sync.Pool) *[]byte {
 	if buf, ok := pool.Get().(*[]byte); ok {
 		return buf

@@ -16,30 +16,30 @@ import (
 	"parley/internal/problem"
 )
 
-// readBufferBytes is a read buffer: most client frames fit whole.
+// readBufferBytes is large enough for most client frames.
 const readBufferBytes = 4 << 10
 
-// readBuffer is a read buffer that a plain socket has only while something of its is
-// being read: a silent one costs none.
+// readBuffer is a pooled buffer that a non-TLS socket borrows only while it is being read, so idle
+// sockets hold no buffer.
 type readBuffer struct {
-	buf      bufio.Reader // its buffer is lent; between two uses nothing is in it
+	buf      bufio.Reader // owns the storage; empty between uses
 	conn     syscall.RawConn
-	blocking bool // until something comes; else that nothing is there is an error
-	drained  bool // the last read took all there was
+	blocking bool // wait for data instead of returning errWouldBlock
+	drained  bool // the last read consumed all available data
 	data     []byte
 	n        int
 	err      error
-	readFn   func(fd uintptr) bool // made once: a closure per read would be garbage
+	readFn   func(fd uintptr) bool // created once, to avoid allocating a closure per read
 
 	epfd, op int
 	event    unix.EpollEvent
-	ctlFn    func(fd uintptr) // made once, as above
+	ctlFn    func(fd uintptr) // created once, like readFn
 }
 
-// errWouldBlock says that a socket has nothing to be read now.
-var errWouldBlock = errors.New("nothing to be read yet")
+// errWouldBlock means that the socket has no data available.
+var errWouldBlock = errors.New("socket read would block")
 
-// readBufferPool is the read buffers that no socket has.
+// readBufferPool holds the unused read buffers.
 type readBufferPool struct{ free sync.Pool }
 
 func (p *readBufferPool) get(c syscall.RawConn) *readBuffer {
@@ -52,13 +52,13 @@ func (p *readBufferPool) get(c syscall.RawConn) *readBuffer {
 	return in
 }
 
-// attach makes br read from the intake's socket into its buffer.
+// attach makes br read from the socket using this buffer.
 func (in *readBuffer) attach(br *bufio.Reader) {
 	*br = in.buf
 	br.Reset(in)
 }
 
-// detach ends that; what br has not read is forgotten.
+// detach reclaims the buffer from br, discarding any unread data.
 func (in *readBuffer) detach(br *bufio.Reader) { in.buf, *br = *br, bufio.Reader{} }
 
 func (p *readBufferPool) put(in *readBuffer) {
@@ -66,8 +66,8 @@ func (p *readBufferPool) put(in *readBuffer) {
 	p.free.Put(in)
 }
 
-// arm has an epoll instance tell of the socket, by its seat: now, if it has something,
-// and whenever more comes.
+// arm registers the socket with an epoll instance, identified by slot. epoll reports it immediately
+// if it is readable, and again whenever more data arrives.
 func (in *readBuffer) arm(epfd, op int, slot int32) error {
 	in.epfd, in.op = epfd, op
 	in.event = unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLRDHUP | unix.EPOLLET, Fd: slot}
@@ -110,20 +110,19 @@ func (in *readBuffer) readOnce(fd uintptr) bool {
 	}
 }
 
-// upgradeWriter hands gorilla a connection with a reader of ours, which it keeps: that
-// is how its buffer can be lent.
+// upgradeWriter replaces the bufio.Reader of the hijacked connection with br. gorilla keeps using
+// that reader, which lets the edge attach pooled buffers to it.
 type upgradeWriter struct {
 	http.ResponseWriter
 	br   *bufio.Reader
 	conn *upgradedConn
 }
 
-// upgradedConn is a connection on which gorilla writes its handshake and nothing else:
-// the close frames that it would send itself could fall into the middle of what
-// the session's queue is writing. They are kept for the session to send.
+// upgradedConn lets gorilla write only the handshake. Close frames that gorilla writes later could
+// interleave with writes from the session's queue, so they are captured for the session to send.
 type upgradedConn struct {
 	net.Conn
-	handshakeDone bool // the handshake
+	handshakeDone bool
 	captured      []byte
 }
 
@@ -139,7 +138,7 @@ func (u *upgradedConn) Write(b []byte) (int, error) {
 // SetWriteDeadline implements net.Conn.
 func (u *upgradedConn) SetWriteDeadline(t time.Time) error {
 	if u.handshakeDone {
-		return nil // it is the queue's
+		return nil // the send queue manages write deadlines
 	}
 	return u.Conn.SetWriteDeadline(t)
 }
@@ -148,10 +147,10 @@ func (u *upgradedConn) SetWriteDeadline(t time.Time) error {
 func (u *upgradeWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	h, ok := u.ResponseWriter.(http.Hijacker)
 	if !ok {
-		return nil, nil, problem.New(problem.Internal, "the connection can't be taken over")
+		return nil, nil, problem.New(problem.Internal, "cannot upgrade to WebSocket: the connection does not support hijacking")
 	}
 	c, brw, err := h.Hijack()
-	if err == nil && brw.Reader.Buffered() == 0 { // else the upgrade is refused
+	if err == nil && brw.Reader.Buffered() == 0 { // otherwise gorilla rejects the upgrade
 		brw.Reader = u.br
 	}
 	if err != nil {

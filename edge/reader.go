@@ -14,9 +14,9 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// prepareRead sets up what gorilla does on reading.
+// prepareRead sets gorilla's read limit and control frame handlers.
 func (s *session) prepareRead() {
-	s.ws.SetReadLimit(chat.SocketFrameBytesMax) // decoded bytes: compression is never negotiated
+	s.ws.SetReadLimit(chat.SocketFrameBytesMax) // equals the decoded size, since compression is never negotiated
 	s.ws.SetPingHandler(func(data string) error {
 		s.replyToPing([]byte(data))
 		return nil
@@ -25,7 +25,7 @@ func (s *session) prepareRead() {
 		s.markAlive()
 		return nil
 	})
-	s.ws.SetCloseHandler(func(int, string) error { return nil }) // answered below, in order
+	s.ws.SetCloseHandler(func(int, string) error { return nil }) // readFailed replies through the send queue
 }
 
 func (s *session) markAlive() { s.lastSeen.Store(time.Now().UnixNano()) }
@@ -35,8 +35,8 @@ func (s *session) replyToPing(data []byte) {
 	s.sendFrame(wsFrame(opPong, data))
 }
 
-// readLoop runs until the socket ends: the reader of one below TLS, which nothing
-// but a read can wake.
+// readLoop reads messages until the socket closes. It is used for TLS sockets, which the poller
+// cannot watch.
 func (s *session) readLoop() {
 	defer s.owner.remove(s)
 	s.prepareRead()
@@ -44,7 +44,7 @@ func (s *session) readLoop() {
 	}
 }
 
-// readOne waits for a message and acts on it; false says that the socket has ended.
+// readOne waits for a message and handles it. It returns false if the socket has closed.
 func (s *session) readOne() bool {
 	kind, data, err := s.ws.ReadMessage()
 	if err != nil {
@@ -55,7 +55,7 @@ func (s *session) readOne() bool {
 	return true
 }
 
-// handleMessage acts on a client's message. It keeps nothing of data.
+// handleMessage handles one WebSocket message. It does not retain data.
 func (s *session) handleMessage(text bool, data []byte) {
 	s.markAlive()
 	switch {
@@ -67,9 +67,9 @@ func (s *session) handleMessage(text bool, data []byte) {
 	}
 }
 
-// readAvailable reads what a plain socket has, without waiting for more, and parks it. It
-// is called by its loop, which took it out of that state; last says that the
-// kernel has told of its end.
+// readAvailable handles a non-TLS socket's available frames without blocking and then parks the
+// socket. The poll loop calls it after unparking the socket. hangup means that epoll reported a
+// disconnect or error.
 func (s *session) readAvailable(hangup bool) {
 	in := s.owner.poller.buffers.get(s.out.direct.conn)
 	in.blocking, s.deferFlush = false, true
@@ -88,7 +88,8 @@ func (s *session) readAvailable(hangup bool) {
 	s.park(in, false)
 }
 
-// readBlocking goes on where turn can't, until nothing more is there.
+// readBlocking continues in a goroutine when readAvailable would block. It parks the socket once
+// the buffer is empty.
 func (s *session) readBlocking(in *readBuffer) {
 	in.blocking, s.deferFlush = true, false
 	for {
@@ -103,41 +104,41 @@ func (s *session) readBlocking(in *readBuffer) {
 	}
 }
 
-// park ends reading until epoll reports that the socket has bytes or was closed. With
-// again, epoll also checks the socket as it is now: an event that was reported while
-// waitOn read has been ignored, and would not be repeated.
+// park stops reading until epoll reports that the socket is readable or closed. With rearm, epoll
+// also checks the socket's current state, because events reported during readBlocking were ignored
+// and would not be repeated.
 func (s *session) park(in *readBuffer, rearm bool) {
 	op := unix.EPOLL_CTL_MOD
 	if !s.watched {
 		op, s.watched = unix.EPOLL_CTL_ADD, true
 	}
 	in.detach(s.br)
-	s.parked.Store(true) // from here on another may read it
+	s.parked.Store(true) // another goroutine may now read the socket
 	var err error
 	if rearm {
 		err = in.arm(s.loop.fd, op, s.slot)
 	}
 	s.owner.poller.buffers.put(in)
 	if err != nil || s.aborted.Load() {
-		s.unpark() // it is closed
+		s.unpark() // the socket is closed, so let a reader clean up
 	}
 }
 
-// stopReading is the end of reading.
+// stopReading returns the read buffer to the pool and removes the session.
 func (s *session) stopReading(in *readBuffer) {
 	in.detach(s.br)
 	s.owner.poller.buffers.put(in)
 	s.owner.remove(s)
 }
 
-// abort closes the socket; its reader notices and cleans up.
+// abort closes the connection immediately. The reader then cleans up.
 func (s *session) abort() {
-	s.aborted.Store(true) // first: who parks it after this looks
-	_ = s.raw.Close()     // nothing depends on it any more
+	s.aborted.Store(true) // set first, so that a concurrent park sees it
+	_ = s.raw.Close()     // the error is not actionable
 	s.unpark()
 }
 
-// unpark has a parked socket read, whatever it has.
+// unpark starts a reader for a parked socket, whether or not it is readable.
 func (s *session) unpark() {
 	if s.parked.CompareAndSwap(true, false) {
 		s.owner.readers.Go(func() {
@@ -148,16 +149,16 @@ func (s *session) unpark() {
 	}
 }
 
-// What a look at the next frame finds.
+// frameResult is the outcome of tryReadFrame.
 type frameResult int
 
 const (
-	frameNone  frameResult = iota // nothing has come
-	frameDone                     // a message, ping or pong, which was acted on
-	frameOther                    // part of a frame, of a message, or what ends the socket
+	frameNone  frameResult = iota // no data is available
+	frameDone                     // a message, ping or pong was handled
+	frameOther                    // a partial frame, fragment, close or error, left to gorilla
 )
 
-// RFC 6455's bits and lengths of a client's frame.
+// Bit masks and header sizes of a client frame, from RFC 6455.
 const (
 	rsvBits      = 0x70
 	maskBit      = 0x80
@@ -171,9 +172,9 @@ const (
 	headMinBytes = 2
 )
 
-// tryReadFrame acts on the next frame if it is there whole, where it lies in the buffer.
-// Others are gorilla's, between whose messages this one is never missed. It would
-// not come back from a ping or pong before the next message, either.
+// tryReadFrame handles the next frame in place if it is completely buffered, and leaves all other
+// frames to gorilla. It runs only between gorilla's messages, so gorilla's state is unaffected. It
+// also handles pings and pongs, after which gorilla would block until the next message.
 func (s *session) tryReadFrame() frameResult {
 	h, err := s.br.Peek(headMinBytes)
 	if err != nil {
@@ -210,11 +211,11 @@ func (s *session) tryReadFrame() frameResult {
 	default:
 		s.handleMessage(op == opText, data)
 	}
-	_, _ = s.br.Discard(head + n) // it is there
+	_, _ = s.br.Discard(head + n) // cannot fail after Peek
 	return frameDone
 }
 
-// unmask makes out a client's payload, in place.
+// unmask removes the WebSocket mask from a client payload in place.
 func unmask(mask, data []byte) {
 	word := uint64(binary.LittleEndian.Uint32(mask))
 	word |= word << 32
@@ -226,15 +227,15 @@ func unmask(mask, data []byte) {
 	}
 }
 
-// readFailed ends the socket in order where the client still listens.
+// readFailed handles a read error, closing the socket gracefully if the client is still connected.
 func (s *session) readFailed(err error) {
 	var ce *websocket.CloseError
 	switch {
-	case s.closing.Load(): // we closed it; this is the answer, or the end of our patience
+	case s.closing.Load(): // the edge initiated the close; this is the client's reply or a timeout
 	case errors.Is(err, websocket.ErrReadLimit):
 		s.close(closeTooBig, fmt.Sprintf("the frame is larger than %d bytes", chat.SocketFrameBytesMax))
 		s.linger()
-	case len(s.conn.captured) > 0: // how the client broke RFC 6455, framed
+	case len(s.conn.captured) > 0: // gorilla's close frame for an RFC 6455 violation
 		s.closeWithFrames(s.conn.captured)
 		s.linger()
 	case errors.As(err, &ce) && ce.Code != websocket.CloseAbnormalClosure:
@@ -247,7 +248,7 @@ func (s *session) readFailed(err error) {
 	}
 }
 
-// awaitWritten waits a little until the close frame is out.
+// awaitWritten waits up to closeTimeout for the close frame to be written.
 func (s *session) awaitWritten() {
 	wait := time.NewTimer(closeTimeout)
 	defer wait.Stop()
@@ -257,10 +258,10 @@ func (s *session) awaitWritten() {
 	}
 }
 
-// linger takes what still comes, and forgets it: a connection that is closed with
-// something unread is reset, and that would overtake the close frame.
+// linger discards incoming data for a short time. Closing a connection with unread data sends a TCP
+// reset, which could overtake the close frame.
 func (s *session) linger() {
 	s.awaitWritten()
-	_ = s.raw.SetReadDeadline(time.Now().Add(closeTimeout)) // a closed socket ends the copy as well
+	_ = s.raw.SetReadDeadline(time.Now().Add(closeTimeout)) // fails only on a closed socket, which also ends the copy
 	_, _ = io.Copy(io.Discard, s.raw)
 }

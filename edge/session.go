@@ -21,57 +21,56 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// session is one client socket. It outlives the gateways that serve it: each
-// opening at a gateway is an attachment with an id of its own, so that what is
-// still under way from an earlier one finds nobody.
+// session is one client socket. It outlives the gateways that serve it. Each time it is opened on a
+// gateway it gets a new attachment with a new ID, so late frames for an earlier attachment are
+// ignored.
 type session struct {
-	number  uint64 // for the log
+	number  uint64 // identifies the session in logs
 	claims  token.Claims
 	ws      *websocket.Conn
-	conn    *upgradedConn // what gorilla has
-	raw     net.Conn      // the same, to write to
+	conn    *upgradedConn // the connection as seen by gorilla
+	raw     net.Conn      // the underlying connection, used for writes
 	out     sendQueue
 	owner   *sockets
 	resume  bool // the client announced a resume frame
 	bucket  bucket
-	closing atomic.Bool // no more frames are taken from the client
+	closing atomic.Bool // further client frames are ignored
 
-	// A plain socket is read by its loop; one below TLS by a goroutine, and has
-	// none of these.
-	br         *bufio.Reader // gorilla's, with a buffer only while the socket is read
+	// Poller state for non-TLS sockets. A TLS socket has a reader goroutine instead.
+	br         *bufio.Reader // gorilla's reader; has a buffer only while the socket is being read
 	loop       *pollLoop
 	slot       int32
-	watched    bool        // the loop's epoll instance knows the socket
-	deferFlush bool        // its loop reads it, and flushes links at the end of its turn
-	parked     atomic.Bool // nobody reads it, until it has something
-	aborted    atomic.Bool // it was closed, and its reader has to notice
+	watched    bool        // registered with the loop's epoll instance
+	deferFlush bool        // the poll loop is the reader and flushes links after the iteration
+	parked     atomic.Bool // the socket has no reader until it becomes readable
+	aborted    atomic.Bool // the connection is closed, and a reader must clean up
 
-	lastSeen      atomic.Int64 // unix ns of the client's last sign of life
-	lastPing      atomic.Int64 // unix ns of our last ping
-	drainDeadline atomic.Int64 // unix ns by which a draining edge closes it; 0 = stays
-	abortDeadline atomic.Int64 // unix ns by which it is cut, its close frame being out; 0 = not yet
+	lastSeen      atomic.Int64 // when the last client frame arrived, in Unix ns
+	lastPing      atomic.Int64 // when the edge last sent a ping, in Unix ns
+	drainDeadline atomic.Int64 // when a draining edge closes the socket, in Unix ns; 0 if unset
+	abortDeadline atomic.Int64 // when to abort after sending the close frame, in Unix ns; 0 if unset
 
 	mu            sync.Mutex
-	att           *attachment // nil: at no gateway
-	detachedSince time.Time   // since when; zero while open at a gateway
-	notBefore     time.Time   // of the next try
-	refusals      int         // by gateways, in a row
+	att           *attachment // nil while not attached to a gateway
+	detachedSince time.Time   // zero while open on a gateway
+	notBefore     time.Time   // earliest time of the next attach attempt
+	refusals      int         // consecutive refusals by gateways
 	closed        bool
-	helloAt       time.Time // when the hello was given; zero before
-	resumed       bool      // the client's resume frame is here
-	idle          bool      // the client said that its user is away
+	helloAt       time.Time // zero until the hello is sent
+	resumed       bool      // the client's resume frame has arrived
+	idle          bool      // the client reported that its user is idle
 	cursors       cursors
-	lastEventAt   time.Time                       // in its channels, last, as of its leaving the last gateway
-	awaiting      map[topology.ChannelID]struct{} // resumed by the client, neither live nor passed over
-	pending       []*pendingRequest               // sent to a gateway and not answered, or not yet sent; by Req
+	lastEventAt   time.Time                       // latest event in the session's channels, as of the last detach
+	awaiting      map[topology.ChannelID]struct{} // resume cursors that are not yet live or rejected
+	pending       []*pendingRequest               // requests awaiting a response, sent or not, in request order
 	pendingBytes  int
 	nextReq       uint64
 	repairs       int
 	repairsAt     time.Time
 }
 
-// attachment is a session at a gateway. Its link is fixed; opened is guarded by
-// the session's mu.
+// attachment binds a session to one gateway link, which never changes. opened is guarded by the
+// session's mu.
 type attachment struct {
 	id     topology.SessionID
 	s      *session
@@ -79,33 +78,33 @@ type attachment struct {
 	opened bool
 }
 
-// pendingRequest is a client's post or mark that has no answer yet.
+// pendingRequest is a post or mark_read request that has no response yet.
 type pendingRequest struct {
 	req           uint64
-	id            string // the client's
+	id            string // the client's frame ID
 	lane          int
 	bytes         int
 	build         func(topology.SessionID) frame.Frame
-	sent          bool // to any gateway: its outcome is unknown until answered
-	sentToCurrent bool // to the present one
+	sent          bool // sent to some gateway, so it may have been applied
+	sentToCurrent bool // sent on the current attachment
 	deadline      time.Time
-	trace         *tracing.Span // nil = it isn't traced
+	trace         *tracing.Span // nil if not traced
 }
 
-// push queues an event for the socket. It reports whether the caller has to
-// start the writer.
+// push queues a frame, or starts closing the socket if the queue is full. It reports whether the
+// caller must flush.
 func (s *session) push(f []byte) (wake bool) {
 	wake, full := s.out.push(f)
 	if full {
 		s.owner.metrics.slow.Inc()
 		s.closing.Store(true)
-		return s.out.close(false, slowWriteTimeout, closeFrame(closeResume, "too slow: connect again and resume"))
+		return s.out.close(false, slowWriteTimeout, closeFrame(closeResume, "client is too slow; reconnect and resume"))
 	}
 	return wake
 }
 
-// slowWriteTimeout is how long a slow socket gets for each portion of what waits for it:
-// a client that only reads slowly comes back with cursors further on.
+// slowWriteTimeout limits each write while a slow socket is being closed. The queued events are
+// still sent, so that a slow client resumes from later cursors.
 const slowWriteTimeout = 2 * time.Second
 
 // send queues an event and starts the writer.
@@ -117,10 +116,10 @@ func (s *session) sendFrame(f []byte) {
 	}
 }
 
-// closeTimeout is how long a client has to answer a close frame.
+// closeTimeout is how long a client has to reply to a close frame.
 const closeTimeout = time.Second
 
-// write writes rest, and runs while the queue has something.
+// write runs in the writer goroutine. It finishes a partial write and then drains the queue.
 func (s *session) write(unwritten []byte) {
 	last, err := s.out.write(unwritten, &s.owner.buffers)
 	switch {
@@ -132,7 +131,8 @@ func (s *session) write(unwritten []byte) {
 	}
 }
 
-// close closes the socket in order: what waits, then events, then the code.
+// close closes the socket gracefully. It sends the queued frames, then events, then a close frame
+// with code.
 func (s *session) close(code uint16, reason string, events ...any) {
 	fs := make([][]byte, 0, len(events)+1)
 	for _, e := range events {
@@ -141,7 +141,7 @@ func (s *session) close(code uint16, reason string, events ...any) {
 	s.closeWithFrames(append(fs, closeFrame(code, reason))...)
 }
 
-// closeWithFrames does the same with frames, the last of which closes.
+// closeWithFrames is like close but takes encoded frames, the last of which must be a close frame.
 func (s *session) closeWithFrames(fs ...[]byte) {
 	s.closing.Store(true)
 	if s.out.close(false, writeTimeout, fs...) {
@@ -150,20 +150,21 @@ func (s *session) closeWithFrames(fs ...[]byte) {
 	s.owner.release(s)
 }
 
-// closeRejected closes the socket because its user may not be served.
+// closeRejected closes the socket of a user who has been denied access.
 func (s *session) closeRejected(err error) {
 	s.close(closeRefused, string(problem.KindOf(err)), errorEvent("", err))
 }
 
-// checkRevoked says why a hello is not for this session: its token was made before the user was signed
-// out, or its sign-in has ended, which a cell can't know.
+// checkRevoked returns an error if the hello shows that the session's token predates a sign-out or
+// that its sign-in was revoked. The cell cannot check this because it does not know which
+// credential opened the socket.
 func (s *session) checkRevoked(hello []byte) error {
-	if !bytes.Contains(hello, []byte(`"signed_out_ts"`)) && !bytes.Contains(hello, []byte(`"ended_sessions"`)) { // most were never
+	if !bytes.Contains(hello, []byte(`"signed_out_ts"`)) && !bytes.Contains(hello, []byte(`"ended_sessions"`)) { // fast path: most users have no revocations
 		return nil
 	}
 	var h chat.Hello
 	if err := json.Unmarshal(hello, &h); err != nil {
-		return nil //nolint:nilerr // greet tells of it
+		return nil //nolint:nilerr // sendHello logs the decoding error
 	}
 	if err := checkSignInRevoked(s.claims, h.Ended); err != nil {
 		return err
@@ -174,13 +175,13 @@ func (s *session) checkRevoked(hello []byte) error {
 	return problem.New(problem.Unauthentic, "the token was revoked; get a new one")
 }
 
-// closeDeleted closes the socket because its workspace is no more.
+// closeDeleted closes the socket because its workspace has been deleted.
 func (s *session) closeDeleted() {
 	err := errDeleted()
 	s.close(closeRefused, problem.Show(err), errorEvent("", err))
 }
 
-// sendError answers a client's frame with an error; the session goes on.
+// sendError responds to a client frame with an error event. The session stays open.
 func (s *session) sendError(id string, err error) {
 	s.owner.metrics.refused.WithLabelValues(string(problem.KindOf(err))).Inc()
 	s.send(errorEvent(id, err))
@@ -195,13 +196,12 @@ func errorEvent(id string, err error) chat.ErrorEvent {
 	return e
 }
 
-// sendHello gives the client its hello, once, and takes from it where a session that
-// starts now is: without that a link that dies before its first event would
-// leave a gap. The caller holds s.mu.
+// sendHello queues the session's first hello and initializes the cursors from it. Without those
+// cursors, a link failure before the first event would leave a gap. The caller must hold s.mu.
 func (s *session) sendHello(payload []byte, now time.Time) (wake bool) {
 	var h chat.Hello
 	if err := json.Unmarshal(payload, &h); err != nil {
-		s.owner.log.Warn("a hello could not be read", "session", s.number, "err", err)
+		s.owner.log.Warn("failed to decode hello event", "session", s.number, "err", err)
 	}
 	s.helloAt = now
 	s.cursors = slices.Grow(s.cursors, len(h.Channels)+1)
@@ -220,15 +220,16 @@ func (s *session) initCursor(ch topology.ChannelID, rev topology.Rev) {
 	}
 }
 
-// bucket is a token bucket, used by the reader alone.
+// bucket is a token bucket. It is not safe for concurrent use; a session's bucket is used only by
+// its reader.
 type bucket struct {
 	perS, burst float64
 	tokens      float64
 	at          time.Time
-	refused     int // in a row
+	refused     int // consecutive rejections
 }
 
-// allow reports whether one more frame is allowed now, else when.
+// allow consumes a token if one is available. Otherwise it returns the time until the next one.
 func (b *bucket) allow(now time.Time) (ok bool, wait time.Duration) {
 	b.tokens = min(b.burst, b.tokens+now.Sub(b.at).Seconds()*b.perS)
 	b.at = now

@@ -22,21 +22,23 @@ import (
 )
 
 const (
-	// signInCacheTTL is how long an edge goes by what a cell has said of a sign-in. That it has ended meanwhile
-	// the cell says itself: to each request, and in the hello of each socket.
+	// signInCacheTTL is how long a cached sign-in is used before it is revalidated. Revocation is
+	// not delayed by the cache, because the cell reports it on every request and in every hello.
 	signInCacheTTL = 5 * time.Minute
-	// signInStaleTTL is the same while the cell can't be asked. It is below directory.EndedFor, for which the
-	// cell knows what has ended.
+	// signInStaleTTL is how long a cached sign-in is used while the cell is unavailable. It must be
+	// less than directory.EndedFor, the time for which the cell remembers revocations.
 	signInStaleTTL = time.Hour
-	// signInCacheSize bounds the sign-ins that are remembered, some 30 MB; who has not come for long is asked for again.
+	// signInCacheSize limits the cache to about 30 MB. The least recently used entries are evicted
+	// first.
 	signInCacheSize = 50_000
-	// cookiesMax bounds the sign-ins of one browser that are looked at.
+	// cookiesMax limits the number of session cookies read from one request.
 	cookiesMax = 100
-	// cookieTTL is the longest that browsers allow: when a sign-in ends, its cell decides.
+	// cookieTTL is the maximum that browsers allow. The cell decides when the session actually
+	// expires.
 	cookieTTL = 400 * 24 * time.Hour
 )
 
-// signInCache are the sign-ins that an edge has heard of, by what was shown for them.
+// signInCache caches validated sign-ins, keyed by a hash of the credential.
 type signInCache struct {
 	mu         sync.Mutex
 	young, old map[[sha256.Size]byte]cachedSignIn
@@ -50,7 +52,7 @@ type cachedSignIn struct {
 
 func credentialKey(c cellapi.Credential) [sha256.Size]byte { return sha256.Sum256([]byte(c.String())) }
 
-// get gives what is known of a credential that still counts.
+// get returns the cached sign-in for c unless it has expired or is older than signInStaleTTL.
 func (s *signInCache) get(c cellapi.Credential, now time.Time) (cachedSignIn, bool) {
 	k := credentialKey(c)
 	s.mu.Lock()
@@ -71,7 +73,8 @@ func (s *signInCache) put(c cellapi.Credential, signIn cellapi.SignIn, fetchedAt
 	s.putLocked(credentialKey(c), cachedSignIn{signIn, fetchedAt})
 }
 
-// putLocked has the caller hold mu.
+// putLocked stores an entry, evicting the older half of the cache if it is full. The caller must
+// hold mu.
 func (s *signInCache) putLocked(k [sha256.Size]byte, entry cachedSignIn) {
 	if s.young == nil || len(s.young) >= signInCacheSize/2 {
 		s.young, s.old = map[[sha256.Size]byte]cachedSignIn{}, s.young
@@ -87,7 +90,7 @@ func (s *signInCache) evict(c cellapi.Credential) {
 	delete(s.old, k)
 }
 
-// lookupSignIn is the sign-in for which a request shows a credential.
+// lookupSignIn resolves a credential to its sign-in, from the cache or from the workspace's cell.
 func (e *Edge) lookupSignIn(r *http.Request, c cellapi.Credential) (cellapi.SignIn, error) {
 	now := time.Now()
 	cached, ok := e.signIns.get(c, now)
@@ -106,7 +109,7 @@ func (e *Edge) lookupSignIn(r *http.Request, c cellapi.Credential) (cellapi.Sign
 	case problem.Is(err, problem.Unauthentic), problem.Is(err, problem.Denied):
 		e.signIns.evict(c)
 		return cellapi.SignIn{}, err
-	case ok: // the cell can't be asked: whoever was in goes on
+	case ok: // the cell is unavailable, so use the stale entry
 		return cached.SignIn, nil
 	default:
 		return cellapi.SignIn{}, err
@@ -120,44 +123,45 @@ func outcome(err error) string {
 	return string(problem.KindOf(err))
 }
 
-// callCell asks a workspace's cell in nobody's name.
+// callCell posts a JSON request to the workspace's cell without a user identity.
 func callCell[T any](ctx context.Context, e *Edge, ws topology.WorkspaceID, path string, in any) (out T, err error) {
 	if _, ok := e.routes.Route(ws); !ok && e.routes.Connected() {
 		return out, errNoWorkspace()
 	}
 	body, err := json.Marshal(in)
 	if err != nil {
-		return out, problem.Wrap(err, problem.Internal, "the question can't be encoded")
+		return out, problem.Wrap(err, problem.Internal, "cannot encode the request to the cell")
 	}
 	header := http.Header{}
 	header.Set(cellapi.HeaderWorkspace, string(ws))
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	// Each of these questions may be asked twice.
+	// All sign-in endpoints are idempotent.
 	res, err := e.cells.send(ctx, cellRequest{workspace: ws, method: http.MethodPost, uri: path, header: header, body: body, idempotent: true})
 	if err != nil {
 		return out, err
 	}
-	defer func() { _ = res.Body.Close() }() // read as far as it counts
+	defer func() { _ = res.Body.Close() }() // the response is already buffered
 	if res.StatusCode != http.StatusOK {
 		var d problem.Document
 		if err := json.Unmarshal(res.head, &d); err != nil || d.Kind == "" {
-			return out, problem.New(problem.KindForStatus(res.StatusCode), "the workspace's cell answered %d", res.StatusCode)
+			return out, problem.New(problem.KindForStatus(res.StatusCode), "the workspace's cell returned HTTP status %d", res.StatusCode)
 		}
 		return out, &problem.Error{Kind: d.Kind, Msg: d.Detail, Field: d.Field}
 	}
 	if err := json.Unmarshal(res.head, &out); err != nil {
-		return out, problem.Wrap(err, problem.Internal, "the cell's answer can't be read")
+		return out, problem.Wrap(err, problem.Internal, "cannot decode the cell's response")
 	}
 	return out, nil
 }
 
-// errNoWorkspace is what a link or a cookie gets from another Parley on the same host.
+// errNoWorkspace returns the error for a link or cookie with an unknown workspace, such as one from
+// another Parley installation on the same host.
 func errNoWorkspace() error {
-	return problem.New(problem.Unauthentic, "no workspace is known by this link or session")
+	return problem.New(problem.Unauthentic, "this sign-in link or session belongs to an unknown workspace")
 }
 
-// claimsOf is what a sign-in allows, as a token would say it.
+// claimsOf returns the token claims equivalent to a sign-in.
 func claimsOf(signIn cellapi.SignIn, expires time.Time) token.Claims {
 	s := signIn.Session
 	c := token.Claims{
@@ -169,13 +173,14 @@ func claimsOf(signIn cellapi.SignIn, expires time.Time) token.Claims {
 	return c
 }
 
-// sessionCredential is the credential of a browser's request: a key as bearer, or the cookie of the session that a header
-// names. Only pages of ours can set that header, so that nobody else's can have a browser do anything.
+// sessionCredential returns the request's session credential: a session key sent as a bearer token,
+// or the cookie selected by the Parley-Session header. Cross-site pages cannot set that header,
+// which prevents CSRF.
 func (e *Edge) sessionCredential(r *http.Request) (c cellapi.Credential, present bool, err error) {
 	if raw := bearer(r); raw != "" {
 		c, ok := cellapi.ReadKey(raw)
 		if !ok && cellapi.IsKey(raw) {
-			err = problem.New(problem.Unauthentic, "the key is malformed")
+			err = problem.New(problem.Unauthentic, "the session key is malformed")
 		}
 		return c, ok || err != nil, err
 	}
@@ -187,7 +192,7 @@ func (e *Edge) sessionCredential(r *http.Request) (c cellapi.Credential, present
 	return c, true, err
 }
 
-// cookieCredential is the credential of a session whose cookie came along.
+// cookieCredential returns the credential from the request's cookie for the given session.
 func (e *Edge) cookieCredential(r *http.Request, session string) (cellapi.Credential, error) {
 	if err := e.checkOrigin(r); err != nil {
 		return cellapi.Credential{}, err
@@ -197,35 +202,37 @@ func (e *Edge) cookieCredential(r *http.Request, session string) (cellapi.Creden
 			return c, nil
 		}
 	}
-	return cellapi.Credential{}, problem.New(problem.Unauthentic, "no cookie of session %.40q came along; sign in again", session)
+	return cellapi.Credential{}, problem.New(problem.Unauthentic, "the request has no cookie for session %.40q; sign in again", session)
 }
 
-// checkOrigin refuses pages of others. A browser names where a page is from, whatever that page wants.
+// checkOrigin rejects requests from origins that are not allowed. The browser sets the Origin
+// header, so a page cannot forge it.
 func (e *Edge) checkOrigin(r *http.Request) error {
 	if o := r.Header.Get("Origin"); o != "" && !e.originAllowed(o, r) {
-		return problem.New(problem.Denied, "pages of %q may not use sessions here; the operator can allow the origin", o)
+		return problem.New(problem.Denied, "origin %q is not allowed to use sessions; ask the operator to add it to the edge's origins", o)
 	}
 	return nil
 }
 
 const cookiePrefix = "parley-"
 
-// isHTTPS reports whether clients reach the edge by https, maybe by way of a load balancer.
+// isHTTPS reports whether clients reach the edge over HTTPS, directly or through a load balancer.
 func (e *Edge) isHTTPS(r *http.Request) bool {
 	return r.TLS != nil || strings.HasPrefix(e.cfg.PublicURL, "https://")
 }
 
-// newCookie is the cookie of one person of one workspace: others of the same browser stay beside it.
+// newCookie returns a session cookie whose name is unique to the workspace and user, so that one
+// browser can hold several sessions.
 func (e *Edge) newCookie(r *http.Request, ws topology.WorkspaceID, u topology.UserID) *http.Cookie {
 	sum := sha256.Sum256([]byte(string(ws) + "." + string(u)))
-	c := &http.Cookie{Name: cookiePrefix + hex.EncodeToString(sum[:8]), Path: "/", HttpOnly: true, SameSite: http.SameSiteLaxMode, Secure: e.isHTTPS(r)} //nolint:gosec // Secure wherever there is TLS
+	c := &http.Cookie{Name: cookiePrefix + hex.EncodeToString(sum[:8]), Path: "/", HttpOnly: true, SameSite: http.SameSiteLaxMode, Secure: e.isHTTPS(r)} //nolint:gosec // Secure is set whenever HTTPS is used
 	if c.Secure {
-		c.Name = "__Host-" + c.Name // browsers take it from this very host alone
+		c.Name = "__Host-" + c.Name // browsers accept such a cookie only from this exact host
 	}
 	return c
 }
 
-// credentials are those of the cookies that came along.
+// credentials returns the credentials in the request's session cookies.
 func credentials(r *http.Request) (out []cellapi.Credential) {
 	for _, k := range r.Cookies() {
 		if !strings.HasPrefix(strings.TrimPrefix(k.Name, "__Host-"), cookiePrefix) {
@@ -238,7 +245,8 @@ func credentials(r *http.Request) (out []cellapi.Credential) {
 	return out
 }
 
-// readLink reads a body that has a link.
+// readLink decodes the JSON body into dst and parses the sign-in link. link must point to the link
+// field of dst.
 func readLink(w http.ResponseWriter, r *http.Request, dst any, link *string) (ws topology.WorkspaceID, secret string, err error) {
 	body, err := readBody(w, r)
 	if err != nil {
@@ -249,12 +257,13 @@ func readLink(w http.ResponseWriter, r *http.Request, dst any, link *string) (ws
 	}
 	ws, secret, ok := cellapi.ReadLink(*link)
 	if !ok {
-		return "", "", problem.Field("link", "is none: take all of it, with what is behind #in=")
+		return "", "", problem.Field("link", "is not a valid sign-in link; copy the whole link, including the part after #in=")
 	}
 	return ws, secret, nil
 }
 
-// serveRateLimited writes what a handler says. Whoever guesses links is slowed down as with tokens.
+// serveRateLimited calls do and writes its result as JSON. Every call counts against the
+// per-address authentication limit, to slow down link guessing.
 func (e *Edge) serveRateLimited(w http.ResponseWriter, r *http.Request, status int, do func() (any, error)) {
 	err := e.authLimiter.consume(e.clientIP(r), time.Now())
 	var v any
@@ -279,7 +288,8 @@ func (e *Edge) previewLink(w http.ResponseWriter, r *http.Request) {
 	})
 }
 
-// createSession uses a link up for a cookie. A page of somebody else must not sign people in as whom it likes.
+// createSession redeems a sign-in link and sets a session cookie. It checks the origin to prevent
+// login CSRF.
 func (e *Edge) createSession(w http.ResponseWriter, r *http.Request) {
 	e.serveRateLimited(w, r, http.StatusCreated, func() (any, error) {
 		if err := e.checkOrigin(r); err != nil {
@@ -299,7 +309,7 @@ func (e *Edge) createSession(w http.ResponseWriter, r *http.Request) {
 			return nil, err
 		}
 		c := cellapi.Credential{Workspace: ws, Session: signIn.Session.ID, Secret: signIn.Secret}
-		cookie := e.newCookie(r, ws, signIn.Session.User.ID) //nolint:gosec // as there
+		cookie := e.newCookie(r, ws, signIn.Session.User.ID) //nolint:gosec // newCookie sets the security attributes
 		if previous, err := r.Cookie(cookie.Name); err == nil {
 			e.revokeReplaced(r, previous.Value, c)
 		}
@@ -311,8 +321,9 @@ func (e *Edge) createSession(w http.ResponseWriter, r *http.Request) {
 	})
 }
 
-// revokeReplaced ends the session whose cookie gives way to another one of the same person. If that can't be
-// done now, it ends by its time, or in the list of sessions.
+// revokeReplaced revokes the session whose cookie is being replaced by a new one for the same user.
+// If that fails, the old session remains until it expires or the user revokes it from the session
+// list.
 func (e *Edge) revokeReplaced(r *http.Request, oldCookie string, replacement cellapi.Credential) {
 	old, ok := cellapi.ReadCredential(oldCookie)
 	if !ok || old.Session == replacement.Session {
@@ -330,11 +341,12 @@ func (e *Edge) revokeReplaced(r *http.Request, oldCookie string, replacement cel
 	})
 	e.signIns.evict(old)
 	if err == nil {
-		_ = res.Body.Close() // as it is said above
+		_ = res.Body.Close() // revocation is best effort
 	}
 }
 
-// listSessions lists those whose cookies came along; with ?all=1, or for a bearer, the person's cell answers.
+// listSessions lists the sessions whose cookies are in the request. With ?all=1 or a bearer token,
+// it forwards the request to the user's cell.
 func (e *Edge) listSessions(w http.ResponseWriter, r *http.Request) {
 	if bearer(r) != "" || r.URL.Query().Has("all") {
 		e.proxy(w, r)
@@ -352,7 +364,7 @@ func (e *Edge) listSessions(w http.ResponseWriter, r *http.Request) {
 	for i, c := range cs {
 		g.Go(func() error {
 			if route, ok := e.routes.Route(c.Workspace); !ok && e.routes.Connected() {
-				return nil // of another Parley on this host
+				return nil // the cookie belongs to another Parley installation on this host
 			} else if ok && route.Cell == regions.Nowhere {
 				invalid[i] = true
 				return nil
@@ -363,13 +375,13 @@ func (e *Edge) listSessions(w http.ResponseWriter, r *http.Request) {
 				found[i] = &signIn.Session
 			case problem.Is(err, problem.Unauthentic):
 				invalid[i] = true
-			default: // not known now: who takes it for signed out would have people sign in again
+			default: // keep the session listed, so that an outage does not make the user sign in again
 				found[i] = &chat.Session{ID: c.Session, Workspace: chat.SessionWorkspace{ID: c.Workspace}, Away: true}
 			}
 			return nil
 		})
 	}
-	_ = g.Wait() // none fails
+	_ = g.Wait() // the goroutines always return nil
 	out := chat.SessionsResponse{Sessions: []chat.Session{}}
 	for i, s := range found {
 		if invalid[i] {
@@ -383,16 +395,16 @@ func (e *Edge) listSessions(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, out)
 }
 
-// dropCookie has the browser forget the cookie with a credential.
+// dropCookie tells the browser to delete the cookie that holds c.
 func dropCookie(w http.ResponseWriter, r *http.Request, c cellapi.Credential, secure bool) {
 	for _, k := range r.Cookies() {
 		if k.Value == c.String() {
-			http.SetCookie(w, &http.Cookie{Name: k.Name, Path: "/", MaxAge: -1, HttpOnly: true, SameSite: http.SameSiteLaxMode, Secure: secure}) //nolint:gosec // Secure wherever there is TLS
+			http.SetCookie(w, &http.Cookie{Name: k.Name, Path: "/", MaxAge: -1, HttpOnly: true, SameSite: http.SameSiteLaxMode, Secure: secure}) //nolint:gosec // Secure is set whenever HTTPS is used
 		}
 	}
 }
 
-// endSession has the cell end a session, and the browser forget its cookie, if it is one of its own.
+// endSession revokes a session in the cell and deletes its cookie if this browser has it.
 func (e *Edge) endSession(w http.ResponseWriter, r *http.Request) {
 	err := e.forward(w, r, func(res cellResponse) {
 		e.clearSessionCookie(w, r, res.StatusCode)
@@ -403,9 +415,10 @@ func (e *Edge) endSession(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// clearSessionCookie takes out the cookie of a session that was ended, or had ended before.
+// clearSessionCookie deletes the cookie and cache entry of a session that has just been revoked or
+// was already invalid.
 func (e *Edge) clearSessionCookie(w http.ResponseWriter, r *http.Request, status int) {
-	own := r.Header.Get(cellapi.HeaderSession) == r.PathValue("id") // else it may be another person's
+	own := r.Header.Get(cellapi.HeaderSession) == r.PathValue("id") // otherwise the session may belong to another user
 	if status != http.StatusNoContent && (!own || status != http.StatusNotFound && status != http.StatusUnauthorized) {
 		return
 	}
@@ -417,7 +430,7 @@ func (e *Edge) clearSessionCookie(w http.ResponseWriter, r *http.Request, status
 	}
 }
 
-// sessionClaims is claims for who shows a cookie or a key.
+// sessionClaims returns the claims for a session cookie or session key.
 func (e *Edge) sessionClaims(r *http.Request, c cellapi.Credential) (token.Claims, error) {
 	signIn, err := e.lookupSignIn(r, c)
 	if err != nil {
@@ -426,7 +439,8 @@ func (e *Edge) sessionClaims(r *http.Request, c cellapi.Credential) (token.Claim
 	return claimsOf(signIn, signIn.Session.ExpiresTS.Time()), nil
 }
 
-// checkSignInRevoked says why a hello is not for a socket whose sign-in has ended, which a cell can't know.
+// checkSignInRevoked returns an error if the sign-in behind c is in revoked, the space-separated
+// list from a hello. Only the edge knows which sign-in a socket uses.
 func checkSignInRevoked(c token.Claims, revoked string) error {
 	if id := c.SignIn(); id != "" && strings.Contains(" "+revoked+" ", " "+id+" ") {
 		return errSessionRevoked()
@@ -435,5 +449,5 @@ func checkSignInRevoked(c token.Claims, revoked string) error {
 }
 
 func errSessionRevoked() error {
-	return problem.New(problem.Unauthentic, "this sign-in has ended; sign in again")
+	return problem.New(problem.Unauthentic, "this session has been signed out; sign in again")
 }

@@ -25,53 +25,53 @@ type sockets struct {
 	verifier *token.Verifier
 	metrics  *metrics
 	log      *slog.Logger
-	tracer   *tracing.Tracer // nil: nothing is traced
+	tracer   *tracing.Tracer // nil disables tracing
 	upgrader websocket.Upgrader
-	buffers  sync.Pool // *[]byte of joinBytes
+	buffers  sync.Pool // *[]byte with capacity coalesceBytes
 	poller   poller
-	readers  sync.WaitGroup // sessions, and who reads them
+	readers  sync.WaitGroup // tracks sessions and their reader goroutines
 	next     atomic.Uint64
 
-	writersMu      sync.RWMutex // of what follows: nobody begins to write once over is set
+	writersMu      sync.RWMutex // ensures that no writer starts after writersStopped is set
 	writers        sync.WaitGroup
 	writersStopped bool
 
 	mu      sync.Mutex
 	all     map[*session]struct{}
-	perUser map[userKey]int // sockets by person
+	perUser map[userKey]int // number of sockets per user
 	closed  bool
-	removed chan struct{} // holds one: a socket has left
+	removed chan struct{} // signals that a socket was removed; capacity 1
 }
 
 func newSockets(cfg Config, p *pool, v *token.Verifier, m *metrics, log *slog.Logger) *sockets {
 	return &sockets{
 		cfg: cfg, pool: p, verifier: v, metrics: m, log: log, all: map[*session]struct{}{}, perUser: map[userKey]int{}, removed: make(chan struct{}, 1),
 		upgrader: websocket.Upgrader{
-			// Read buffers are lent: a size here would make one per socket.
+			// Read buffers are pooled. Setting ReadBufferSize would allocate one per socket.
 			WriteBufferSize: 1 << 10, WriteBufferPool: &sync.Pool{}, HandshakeTimeout: 5 * time.Second,
-			CheckOrigin: func(*http.Request) bool { return true }, // checked before, with a problem document
+			CheckOrigin: func(*http.Request) bool { return true }, // acceptSocket checks it and returns a problem document
 		},
 	}
 }
 
-// accept upgrades a request of a verified caller to a session.
+// accept upgrades an authenticated request to a WebSocket and starts its session.
 func (k *sockets) accept(w http.ResponseWriter, r *http.Request, c token.Claims, resume bool) error {
 	k.mu.Lock()
 	full := k.closed || len(k.all) >= k.cfg.SocketsMax
 	userSockets := k.perUser[userKey{c.Workspace, c.User}]
 	k.mu.Unlock()
 	if userSockets >= socketsPerUser {
-		return &problem.Error{Kind: problem.Exhausted, Msg: "this person has too many sockets at this edge", RetryAfter: time.Minute}
+		return &problem.Error{Kind: problem.Exhausted, Msg: "this user has too many connections to this edge", RetryAfter: time.Minute}
 	}
 	if full {
-		return &problem.Error{Kind: problem.Unavailable, Msg: "this edge is full; GET /api/v1/edges lists others", RetryAfter: 2 * time.Second}
+		return &problem.Error{Kind: problem.Unavailable, Msg: "this edge has reached its connection limit; GET /api/v1/edges lists others", RetryAfter: 2 * time.Second}
 	}
 	ws, conn, br, err := k.upgrade(w, r)
 	if err != nil {
-		return nil //nolint:nilerr // gorilla has answered
+		return nil //nolint:nilerr // gorilla has already written the error response
 	}
 	now := time.Now()
-	c.ID = c.SignIn() // a token's is of no use from here on
+	c.ID = c.SignIn() // keep only a sign-in's ID; a token's ID is no longer needed
 	s := &session{
 		number: k.next.Add(1), claims: c, ws: ws, conn: conn, raw: conn.Conn, br: br, owner: k, resume: resume, detachedSince: now,
 		bucket: bucket{perS: k.cfg.FramesPerS, burst: float64(k.cfg.FramesBurst), tokens: float64(k.cfg.FramesBurst), at: now},
@@ -81,7 +81,7 @@ func (k *sockets) accept(w http.ResponseWriter, r *http.Request, c token.Claims,
 	s.markAlive()
 	s.lastPing.Store(now.UnixNano())
 	if !k.add(s) {
-		_ = ws.Close() // the edge stops
+		_ = ws.Close() // the edge is shutting down
 		return nil
 	}
 	k.metrics.sockets.Inc()
@@ -89,7 +89,7 @@ func (k *sockets) accept(w http.ResponseWriter, r *http.Request, c token.Claims,
 	return nil
 }
 
-// upgrade has gorilla do it, with a reader whose buffer is lent.
+// upgrade performs the WebSocket handshake, giving gorilla a reader that uses pooled buffers.
 func (k *sockets) upgrade(w http.ResponseWriter, r *http.Request) (*websocket.Conn, *upgradedConn, *bufio.Reader, error) {
 	br := &bufio.Reader{}
 	in := k.poller.buffers.get(nil)
@@ -104,7 +104,8 @@ func (k *sockets) upgrade(w http.ResponseWriter, r *http.Request) (*websocket.Co
 	return ws, u.conn, br, err
 }
 
-// add has a session read, unless all sockets are closed.
+// add registers a session and starts reading from it. It returns false if the edge is shutting
+// down.
 func (k *sockets) add(s *session) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -122,11 +123,12 @@ func (k *sockets) add(s *session) bool {
 		return true
 	}
 	s.br.Reset(s.raw)
-	k.readers.Go(s.readLoop) // a fresh goroutine: the request's has a grown stack
+	k.readers.Go(s.readLoop) // use a new goroutine, because the handler's stack has grown
 	return true
 }
 
-// release ends a session at its gateway; its socket may live a little longer.
+// release marks a session closed and detaches it from its gateway. Its socket may stay open
+// briefly.
 func (k *sockets) release(s *session) {
 	s.mu.Lock()
 	s.closed = true
@@ -139,11 +141,11 @@ func (k *sockets) release(s *session) {
 	}
 }
 
-// remove is the end of a socket, called once by its reader.
+// remove closes and unregisters a socket. The socket's reader calls it once.
 func (k *sockets) remove(s *session) {
 	k.release(s)
-	s.out.close(true, time.Nanosecond) // wakes nobody: the socket is closed next
-	_ = s.raw.Close()                  // nothing depends on it any more
+	s.out.close(true, time.Nanosecond) // no flush is needed, because the socket is closed next
+	_ = s.raw.Close()                  // the error is not actionable
 	k.mu.Lock()
 	delete(k.all, s)
 	key := userKey{s.claims.Workspace, s.claims.User}
@@ -172,15 +174,16 @@ func (k *sockets) list() []*session {
 	return ss
 }
 
-// sweepInterval is how often deadlines of sockets are looked at: one pass in place
-// of timers per socket.
+// sweepInterval is how often socket deadlines are checked. One pass over all sockets replaces
+// per-socket timers.
 const sweepInterval = 250 * time.Millisecond
 
-// revalidateSweeps is in how many sweeps each socket's workspace and key are looked up once: a cell
-// says itself that a workspace was deleted, unless it has not heard of it, and keys go seldom.
+// revalidateSweeps is the number of sweeps between checks of a socket's workspace and signing key.
+// The check can be infrequent because cells normally report deleted workspaces themselves and keys
+// are rarely revoked.
 const revalidateSweeps = 8
 
-// run flushes sockets and looks after deadlines until ctx ends.
+// run flushes sockets and enforces their deadlines until ctx is done.
 func (k *sockets) run(ctx context.Context) {
 	var loops sync.WaitGroup
 	defer loops.Wait()
@@ -203,7 +206,7 @@ func (k *sockets) run(ctx context.Context) {
 				case k.pool.routes.deleted(s.claims.Workspace):
 					s.closeDeleted()
 				case s.claims.Key != "" && !k.verifier.Knows(s.claims.Key):
-					s.close(closeToken, "the token's key was dropped", errorEvent("", problem.New(problem.Unauthentic, "the token was revoked; get a new one")))
+					s.close(closeToken, "the token's signing key was revoked", errorEvent("", problem.New(problem.Unauthentic, "the token was revoked; get a new one")))
 				}
 			}
 			k.metrics.detached.Set(float64(k.metrics.pauses.finishSweep(now)))
@@ -216,7 +219,7 @@ func (k *sockets) sweep(s *session, now time.Time) {
 	silent := now.Sub(time.Unix(0, s.lastSeen.Load()))
 	s.mu.Lock()
 	closed, helloAt, resumed := s.closed, s.helloAt, s.resumed
-	var gatewayWait, responseWait time.Duration // since when it waits for a gateway, and for an answer
+	var gatewayWait, responseWait time.Duration
 	if !s.detachedSince.IsZero() {
 		gatewayWait = now.Sub(s.detachedSince)
 	}
@@ -233,28 +236,30 @@ func (k *sockets) sweep(s *session, now time.Time) {
 		s.abort()
 	case closed:
 	case drainAt > 0 && now.UnixNano() > drainAt:
-		s.close(closeGoingAway, "the edge stops")
+		s.close(closeGoingAway, "the edge is shutting down")
 	case now.After(s.claims.Expires):
 		s.close(closeToken, "the token has expired", errorEvent("", problem.New(problem.Unauthentic, "the token has expired")))
 	case silent > 3*k.cfg.Heartbeat:
-		s.close(closeResume, "no sign of life")
+		s.close(closeResume, "heartbeat timed out")
 	case s.resume && !resumed && !helloAt.IsZero() && now.Sub(helloAt) > chat.ResumeWait:
-		err := problem.Field("type", "no resume frame came within %s, though resume=1 announced it", chat.ResumeWait)
+		err := problem.Field("type", "no resume frame was received within %s of connecting with resume=1", chat.ResumeWait)
 		s.close(closeMisuse, "no resume frame", errorEvent("", err))
 	case gatewayWait > k.cfg.HomelessMax:
 		s.close(closeResume, "the workspace's cell can't be reached", errorEvent("", problem.New(problem.Unavailable, "the workspace's cell can't be reached")))
 	case silent > k.cfg.Heartbeat && now.UnixNano()-s.lastPing.Load() > int64(k.cfg.Heartbeat):
 		s.lastPing.Store(now.UnixNano())
-		if !helloAt.IsZero() { // before its hello a socket gets nothing
+		if !helloAt.IsZero() { // nothing may be sent before the hello
 			s.sendFrame(wsFrame(opPing, nil))
 		}
 	}
 }
 
-// goawayGrace is how long after its time a client that was asked to leave is closed.
+// goawayGrace is the extra time that a client has after its goaway deadline before the edge closes
+// its socket.
 const goawayGrace = time.Second
 
-// drain asks all sockets to leave at random times within spread, and waits.
+// drain sends each socket a goaway with a random deadline within spread, and waits until all have
+// closed.
 func (k *sockets) drain(ctx context.Context, spread time.Duration) error {
 	start := time.Now()
 	for _, s := range k.list() {
@@ -277,7 +282,7 @@ func (k *sockets) drain(ctx context.Context, spread time.Duration) error {
 	}
 }
 
-// closeAll ends what is left, and waits for readers and writers.
+// closeAll closes all remaining sockets and waits for their readers and writers.
 func (k *sockets) closeAll(code uint16, reason string, timeout time.Duration) {
 	k.mu.Lock()
 	k.closed = true
@@ -287,7 +292,7 @@ func (k *sockets) closeAll(code uint16, reason string, timeout time.Duration) {
 	}
 	abortTimer := time.AfterFunc(min(timeout, shutdownTimeout), func() {
 		for _, s := range k.list() {
-			s.abort() // would not go
+			s.abort() // the graceful close timed out
 		}
 	})
 	defer abortTimer.Stop()
@@ -299,7 +304,7 @@ func (k *sockets) closeAll(code uint16, reason string, timeout time.Duration) {
 	k.poller.stop()
 }
 
-// startWriter runs a socket's writer, unless all sockets are closed.
+// startWriter runs a socket's writer goroutine unless the edge has shut down.
 func (k *sockets) startWriter(do func()) {
 	k.writersMu.RLock()
 	defer k.writersMu.RUnlock()

@@ -10,17 +10,17 @@ import (
 	"parley/regions"
 )
 
-// routeTable is the routes, with the cells of the config standing in for those whose
-// gateways nobody has named yet.
+// routeTable wraps Routes and falls back to the configured seeds for cells that have no registered
+// gateways.
 type routeTable struct {
 	Routes
 	seeds []CellSeed
-	// bootstrapKeys are the signing keys that a cell told: an edge that starts without
-	// a table must let people in, too.
+	// bootstrapKeys holds signing keys fetched from a seed cell, so that an edge that starts
+	// without a registry can still authenticate users.
 	bootstrapKeys atomic.Pointer[[]token.Key]
 }
 
-// keys are all signing keys that are known.
+// keys returns all known signing keys.
 func (t *routeTable) keys() []token.Key {
 	keys := t.Keys()
 	if more := t.bootstrapKeys.Load(); more != nil {
@@ -29,8 +29,8 @@ func (t *routeTable) keys() []token.Key {
 	return keys
 }
 
-// dropBootstrapKeys forgets what a cell told once the region's registry has told all: a key that was dropped
-// must not come back by it.
+// dropBootstrapKeys discards the bootstrap keys once the registry's keys have loaded, so that a
+// revoked key does not stay trusted.
 func (t *routeTable) dropBootstrapKeys() {
 	if t.Connected() && len(t.Keys()) > 0 {
 		t.bootstrapKeys.Store(nil)
@@ -41,7 +41,7 @@ func newRouteTable(r Routes, seeds []CellSeed) *routeTable {
 	return &routeTable{Routes: r, seeds: seeds}
 }
 
-// gateways are the known gateways of a cell, or those of the config.
+// gateways returns a cell's registered gateways, or its seed gateways if none are registered.
 func (t *routeTable) gateways(cell topology.CellID) []regions.Gateway {
 	if gs := t.Gateways(cell); len(gs) > 0 {
 		return gs
@@ -54,19 +54,19 @@ func (t *routeTable) gateways(cell topology.CellID) []regions.Gateway {
 	return nil
 }
 
-// deleted reports whether a workspace is known to have been deleted. One without a
-// route is not: the table may be behind.
+// deleted reports whether a workspace is known to be deleted. A missing route does not count,
+// because the table may be stale.
 func (t *routeTable) deleted(ws topology.WorkspaceID) bool {
 	r, ok := t.Route(ws)
 	return ok && r.Cell == regions.Nowhere
 }
 
-// resolve is a workspace's route, or why there is none to go.
+// resolve returns the workspace's route, or an error if the workspace is unknown or deleted.
 func (t *routeTable) resolve(ws topology.WorkspaceID) (topology.Route, error) {
 	r, ok := t.Route(ws)
 	switch {
 	case !ok:
-		return r, problem.New(problem.Unavailable, "no cell is known for the workspace yet; try again")
+		return r, problem.New(problem.Unavailable, "this edge has no route to the workspace yet; try again")
 	case r.Cell == regions.Nowhere:
 		return r, errDeleted()
 	default:
@@ -74,10 +74,10 @@ func (t *routeTable) resolve(ws topology.WorkspaceID) (topology.Route, error) {
 	}
 }
 
-// errDeleted is what the tokens of a deleted workspace get.
+// errDeleted returns the error for requests to a deleted workspace.
 func errDeleted() error { return problem.New(problem.Denied, "the workspace was deleted") }
 
-// cellIDs are all cells that can be asked something.
+// cellIDs returns the IDs of all registered and seed cells.
 func (t *routeTable) cellIDs() []topology.CellID {
 	var ids []topology.CellID
 	for _, c := range t.Cells() {
@@ -89,7 +89,8 @@ func (t *routeTable) cellIDs() []topology.CellID {
 	return ids
 }
 
-// gateways of a seed are named by their addresses: their ids are not known.
+// gateways returns the seed's gateways. Their real IDs are unknown, so their link addresses serve
+// as IDs.
 func (s CellSeed) gateways() []regions.Gateway {
 	gs := make([]regions.Gateway, len(s.APIAddrs))
 	for i, api := range s.APIAddrs {
@@ -98,9 +99,8 @@ func (s CellSeed) gateways() []regions.Gateway {
 	return gs
 }
 
-// rank orders gateways for a user by rendezvous hashing: each user has its own
-// order, and a gateway's going moves only its own users. Those that avoid names
-// come last, draining ones before them.
+// rank orders gateways for a user by rendezvous hashing, so removing a gateway moves only its own
+// users. Healthy gateways come first, then draining ones, then those for which avoid returns true.
 func rank(gs []regions.Gateway, user topology.UserID, avoid func(regions.Gateway) bool) []regions.Gateway {
 	type scored struct {
 		g     regions.Gateway
@@ -130,8 +130,8 @@ func rank(gs []regions.Gateway, user topology.UserID, avoid func(regions.Gateway
 	return out
 }
 
-// scoreOf is FNV-1a over both names, with a final mix: FNV alone hardly spreads
-// a change in the last characters.
+// scoreOf returns the FNV-1a hash of both IDs with a final mixing step, because FNV alone diffuses
+// the last bytes poorly.
 func scoreOf(g topology.GatewayID, u topology.UserID) uint64 {
 	const offset, prime = 14695981039346656037, 1099511628211
 	h := uint64(offset)

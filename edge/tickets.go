@@ -18,10 +18,11 @@ import (
 	"parley/regions"
 )
 
-// A ticket is "workspace.gateway.random": the gateway of the workspace's cell keeps it for every
-// edge. One without dots is this edge's own, for the time when the cell can't keep it.
+// A ticket has the form "workspace.gateway.random". It is stored on that gateway, so any edge can
+// redeem it. If the cell cannot store it, the edge issues a ticket without dots and stores it
+// locally.
 
-// issueTicket makes a word that opens one socket in place of a token.
+// issueTicket creates a single-use ticket that can open a socket instead of a token.
 func (e *Edge) issueTicket(ctx context.Context, c token.Claims) (ticket string, err error) {
 	if ticket, err = e.storeTicket(ctx, c); err != nil || ticket != "" {
 		return ticket, err
@@ -30,7 +31,8 @@ func (e *Edge) issueTicket(ctx context.Context, c token.Claims) (ticket string, 
 	return ticket, e.tickets.Keep(ticket, c, time.Now())
 }
 
-// storeTicket has a gateway keep a ticket; "" if none can now.
+// storeTicket creates a ticket and stores it on a gateway. It returns "" if no gateway can store
+// it.
 func (e *Edge) storeTicket(ctx context.Context, c token.Claims) (string, error) {
 	r, err := e.routes.resolve(c.Workspace)
 	if problem.Is(err, problem.Denied) {
@@ -38,7 +40,7 @@ func (e *Edge) storeTicket(ctx context.Context, c token.Claims) (string, error) 
 	}
 	g, _ := e.cells.pickGateway(r.Cell, c.User, nil)
 	if err != nil || g.ID == "" {
-		return "", nil // this edge keeps it
+		return "", nil // fall back to a local ticket
 	}
 	body, err := json.Marshal(cellapi.Ticket{Workspace: c.Workspace, User: c.User, Role: c.Role, Expires: c.Expires, Issued: c.Issued, Key: c.Key, Session: c.SignIn()})
 	if err != nil {
@@ -47,9 +49,9 @@ func (e *Edge) storeTicket(ctx context.Context, c token.Claims) (string, error) 
 	ticket := string(c.Workspace) + "." + string(g.ID) + "." + rand.Text()
 	res, err := e.cells.sendOnce(ctx, g, r.Epoch, cellRequest{method: http.MethodPut, uri: cellapi.PathTicket(url.PathEscape(ticket)), header: identityHeaders(c), body: body, idempotent: true}, 1)
 	if err != nil {
-		return "", nil // as above
+		return "", nil // fall back to a local ticket
 	}
-	defer func() { _ = res.Body.Close() }() // read as far as it counts
+	defer func() { _ = res.Body.Close() }() // the response is already buffered
 	switch res.StatusCode {
 	case http.StatusNoContent:
 		return ticket, nil
@@ -62,7 +64,8 @@ func (e *Edge) storeTicket(ctx context.Context, c token.Claims) (string, error) 
 	return "", nil
 }
 
-// redeemTicket uses a ticket up, whichever edge it is from.
+// redeemTicket consumes a ticket, which may have been issued by another edge, and returns its
+// claims.
 func (e *Edge) redeemTicket(ctx context.Context, ticket string) (c token.Claims, err error) {
 	ws, rest, remote := strings.Cut(ticket, ".")
 	if !remote {
@@ -80,9 +83,9 @@ func (e *Edge) redeemTicket(ctx context.Context, ticket string) (c token.Claims,
 	}
 	res, err := e.cells.sendOnce(ctx, gs[i], r.Epoch, cellRequest{method: http.MethodDelete, uri: cellapi.PathTicket(url.PathEscape(ticket)), header: http.Header{}}, 1)
 	if err != nil {
-		return c, problem.Wrap(err, problem.Unavailable, "the ticket can't be looked up now; get another")
+		return c, problem.Wrap(err, problem.Unavailable, "cannot reach the gateway that stores this ticket; request a new ticket")
 	}
-	defer func() { _ = res.Body.Close() }() // read as far as it counts
+	defer func() { _ = res.Body.Close() }() // the response is already buffered
 	var t cellapi.Ticket
 	if res.StatusCode != http.StatusOK || json.Unmarshal(res.head, &t) != nil || t.Workspace != r.Workspace {
 		return c, token.ErrTicket()
@@ -90,7 +93,7 @@ func (e *Edge) redeemTicket(ctx context.Context, ticket string) (c token.Claims,
 	return token.Claims{User: t.User, Workspace: t.Workspace, Role: t.Role, Expires: t.Expires, Issued: t.Issued, Key: t.Key, ID: t.Session}, nil
 }
 
-// identityHeaders are the headers by which a cell knows whom the edge has authenticated.
+// identityHeaders returns the headers that pass the authenticated identity to a cell.
 func identityHeaders(c token.Claims) http.Header {
 	h := http.Header{}
 	h.Set(cellapi.HeaderWorkspace, string(c.Workspace))

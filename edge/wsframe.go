@@ -2,37 +2,38 @@ package edge
 
 import "encoding/binary"
 
-// A server's WebSocket frames are not masked, so one framed buffer serves every
-// socket: it is made once per event and never changed.
+// Server WebSocket frames are not masked, so each event is framed once and the immutable buffer is
+// shared by all sockets.
 const (
 	opText  = 0x1
 	opClose = 0x8
 	opPing  = 0x9
 	opPong  = 0xa
 	finBit  = 0x80
-	// controlBytesMax is RFC 6455's bound of a control frame's payload.
+	// controlBytesMax is the maximum payload size of a control frame (RFC 6455).
 	controlBytesMax = 125
 )
 
-// Close codes. Those from 4000 on are ours; docs/protocol.md lists them.
+// WebSocket close codes. Codes from 4000 up are specific to Parley; docs/api/protocol.md lists
+// them.
 const (
-	closeGoingAway = 1001 // the edge stops: connect to another, resume
-	closeTooBig    = 1009 // a frame over the limit
-	closeToken     = 4001 // the token has expired: get another, resume
-	closeMisuse    = 4002 // flood, or resume announced and not sent
-	closeRefused   = 4003 // the cell does not serve this user, or the workspace was deleted
-	closeResume    = 4008 // too slow, or no gateway in time: connect again, resume
+	closeGoingAway = 1001 // the edge is shutting down; resume on another edge
+	closeTooBig    = 1009 // a frame exceeded the size limit
+	closeToken     = 4001 // the token has expired; resume with a new one
+	closeMisuse    = 4002 // flooding, or a missing resume frame
+	closeRefused   = 4003 // the cell rejected the user, or the workspace was deleted
+	closeResume    = 4008 // slow client or no gateway available; reconnect and resume
 )
 
-// wsFrame is a WebSocket frame with its header.
+// wsFrame returns payload encoded as a WebSocket frame.
 func wsFrame(op byte, payload []byte) []byte {
 	return appendWSFrame(make([]byte, 0, headerBytesMax+len(payload)), op, payload)
 }
 
-// headerBytesMax is the longest header of a frame.
+// headerBytesMax is the maximum size of a server frame's header.
 const headerBytesMax = 10
 
-// appendWSFrame appends such a frame to b.
+// appendWSFrame appends a WebSocket frame to b.
 func appendWSFrame(b []byte, op byte, payload []byte) []byte {
 	b = append(b, finBit|op)
 	switch n := len(payload); {
