@@ -49,12 +49,12 @@ func (m *modelGateway) Frames(c *link.Conn, _ int, fs []frame.Frame) {
 		m.groups[c] = g
 	}
 	for _, f := range fs {
-		m.take(c, g, f)
+		m.handleFrame(c, g, f)
 	}
 	c.Flush()
 }
 
-func (m *modelGateway) take(c *link.Conn, g *modelGroup, f frame.Frame) {
+func (m *modelGateway) handleFrame(c *link.Conn, g *modelGroup, f frame.Frame) {
 	switch f := f.(type) {
 	case frame.Open:
 		h := chat.Encode(chat.Hello{

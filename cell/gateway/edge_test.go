@@ -214,7 +214,7 @@ func (e *edge) groupFrame(lane int, f frame.GroupFrame) {
 		if f.To > 0 {
 			c.cursors[g.channel] = f.To
 		}
-		c.take(f.Payload, true)
+		c.handleEvent(f.Payload, true)
 	}
 }
 
@@ -239,11 +239,11 @@ func (e *edge) sessionFrame(lane int, f frame.SessionFrame) {
 		c.passed = append(c.passed, f.Channel)
 	}
 	if len(f.Payload) > 0 {
-		c.take(f.Payload, false)
+		c.handleEvent(f.Payload, false)
 	}
 }
 
-func (c *client) take(payload []byte, byGroup bool) {
+func (c *client) handleEvent(payload []byte, byGroup bool) {
 	ev := event{raw: payload, group: byGroup}
 	if err := json.Unmarshal(payload, &ev.Envelope); err != nil {
 		c.e.fault("an event that is not JSON: %v", err)
