@@ -6,17 +6,17 @@ import (
 )
 
 const (
-	// breakAfter failures in a row, the index is left alone for breakFor; then one
+	// breakerThreshold failures in a row, the index is left alone for breakFor; then one
 	// search tries it again.
-	breakAfter = 3
-	breakFor   = 2 * time.Second
+	breakerThreshold = 3
+	breakerCooldown  = 2 * time.Second
 )
 
 // breaker spares searches the wait for an index that is away.
 type breaker struct {
-	mu     sync.Mutex
-	failed int
-	until  time.Time // before it nobody asks
+	mu       sync.Mutex
+	failures int
+	until    time.Time // before it nobody asks
 }
 
 // allows reports whether the index may be asked. Who is the first after a pause
@@ -24,27 +24,27 @@ type breaker struct {
 func (b *breaker) allows(now time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.failed < breakAfter {
+	if b.failures < breakerThreshold {
 		return true
 	}
 	if now.Before(b.until) {
 		return false
 	}
-	b.until = now.Add(breakFor)
+	b.until = now.Add(breakerCooldown)
 	return true
 }
 
-// note takes the outcome of having asked, and reports whether the index is left alone
+// record takes the outcome of having asked, and reports whether the index is left alone
 // from now on.
-func (b *breaker) note(now time.Time, failed bool) (broke bool) {
+func (b *breaker) record(now time.Time, failed bool) (tripped bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !failed {
-		b.failed = 0
+		b.failures = 0
 		return false
 	}
-	if b.failed++; b.failed >= breakAfter {
-		b.until = now.Add(breakFor)
+	if b.failures++; b.failures >= breakerThreshold {
+		b.until = now.Add(breakerCooldown)
 	}
-	return b.failed == breakAfter
+	return b.failures == breakerThreshold
 }

@@ -14,24 +14,24 @@ func TestBreaker(t *testing.T) {
 			t.Errorf("%s: allowed %v", what, got)
 		}
 	}
-	for i := range breakAfter {
+	for i := range breakerThreshold {
 		step("before it breaks", true)
-		if broke := b.note(now, true); broke != (i == breakAfter-1) {
+		if broke := b.record(now, true); broke != (i == breakerThreshold-1) {
 			t.Errorf("failure %d: it breaks: %v", i+1, broke)
 		}
 	}
 	step("broken", false)
-	now = now.Add(breakFor - 1)
+	now = now.Add(breakerCooldown - 1)
 	step("still", false)
 	now = now.Add(1)
 	step("one tries", true)
 	step("the others don't", false)
-	b.note(now, true)
+	b.record(now, true)
 	step("in vain", false)
-	now = now.Add(breakFor)
+	now = now.Add(breakerCooldown)
 	step("one tries again", true)
-	b.note(now, false)
+	b.record(now, false)
 	step("healed", true)
-	b.note(now, true)
+	b.record(now, true)
 	step("one failure is none", true)
 }

@@ -38,18 +38,18 @@ type Messages interface {
 }
 
 const (
-	// indexMax is how long the index may take, over all rounds of a search: with it a
+	// indexTimeout is how long the index may take, over all rounds of a search: with it a
 	// degraded answer comes within a second. Less calls a slow index away.
-	indexMax = 700 * time.Millisecond
-	// windowMax is how long a degraded answer may take. It shows what was found by then.
-	windowMax = 250 * time.Millisecond
+	indexTimeout = 700 * time.Millisecond
+	// fallbackTimeout is how long a degraded answer may take. It shows what was found by then.
+	fallbackTimeout = 250 * time.Millisecond
 	// roundsMax bounds how often the index is asked on for one page: what it proposed
 	// may all have been edited or taken away.
 	roundsMax = 5
 	// relevantMax is how far one can page by relevance: nobody reads on from there.
 	relevantMax = 1_000
-	// readers is how many messages of a page are read at once.
-	readers = 8
+	// readConcurrency is how many messages of a page are read at once.
+	readConcurrency = 8
 )
 
 // Deps are what a Finder stands on.
@@ -108,22 +108,22 @@ type Page struct {
 
 // Find answers a search.
 func (f *Finder) Find(ctx context.Context, a Asker, r Request) (Page, error) {
-	p, err := f.plan(ctx, a, r)
+	p, err := f.buildPlan(ctx, a, r)
 	if err != nil {
 		return Page{}, err
 	}
 	if f.breaker.allows(f.Now()) {
-		page, err := f.indexed(ctx, p)
-		failed := isIndex(err)
-		broke := f.breaker.note(f.Now(), failed)
+		page, err := f.searchIndex(ctx, p)
+		failed := isIndexError(err)
+		tripped := f.breaker.record(f.Now(), failed)
 		if !failed || ctx.Err() != nil {
 			return page, err
 		}
-		if broke { // once, not for each search
+		if tripped { // once, not for each search
 			f.Log.Warn("the search index is away; answering from the newest messages", "workspace", a.Workspace, "err", err)
 		}
 	}
-	return f.recent(ctx, p)
+	return f.searchRecent(ctx, p)
 }
 
 // indexError tells a failure of the index from one of the message store.
@@ -131,19 +131,19 @@ type indexError struct{ error }
 
 func (e indexError) Unwrap() error { return e.error }
 
-func isIndex(err error) bool {
+func isIndexError(err error) bool {
 	_, ok := err.(indexError) //nolint:errorlint // it is made here and never wrapped
 	return ok
 }
 
-// indexed goes through what the index proposes until a page is full.
-func (f *Finder) indexed(ctx context.Context, p *plan) (Page, error) {
-	asking, cancel := context.WithTimeout(ctx, indexMax)
+// searchIndex goes through what the index proposes until a page is full.
+func (f *Finder) searchIndex(ctx context.Context, p *plan) (Page, error) {
+	indexCtx, cancel := context.WithTimeout(ctx, indexTimeout)
 	defer cancel()
 	out := Page{}
 	for range roundsMax {
 		base := p.skip
-		hits, more, err := f.propose(asking, p)
+		hits, more, err := f.nextHits(indexCtx, p)
 		if err != nil {
 			return Page{}, indexError{err}
 		}
@@ -157,19 +157,19 @@ func (f *Finder) indexed(ctx context.Context, p *plan) (Page, error) {
 				return out, nil
 			}
 			out.Found = append(out.Found, m)
-			p.passed(m.at, m.rank)
+			p.advance(m.at, m.rank)
 		}
 		if !more {
 			return out, nil
 		}
-		p.passed(hits[len(hits)-1].Point, base+len(hits)-1)
+		p.advance(hits[len(hits)-1].Point, base+len(hits)-1)
 	}
 	out.Next = p.cursor()
 	return out, nil
 }
 
-// propose asks the index for what comes after where the plan is.
-func (f *Finder) propose(ctx context.Context, p *plan) (hits []search.Hit, more bool, err error) {
+// nextHits asks the index for what comes after where the plan is.
+func (f *Finder) nextHits(ctx context.Context, p *plan) (hits []search.Hit, more bool, err error) {
 	q, skip := p.query, 0
 	q.Limit = p.limit + 1
 	if q.Order == search.Relevant {
@@ -184,10 +184,10 @@ func (f *Finder) propose(ctx context.Context, p *plan) (hits []search.Hit, more 
 func (f *Finder) verify(ctx context.Context, p *plan, hits []search.Hit) ([]Found, error) {
 	all, keep := make([]Found, len(hits)), make([]bool, len(hits))
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(readers)
+	g.SetLimit(readConcurrency)
 	for i, h := range hits {
 		g.Go(func() (err error) {
-			all[i], keep[i], err = f.read(ctx, p, h)
+			all[i], keep[i], err = f.verifyHit(ctx, p, h)
 			all[i].rank = p.skip + i
 			if problem.Is(err, problem.NotFound) {
 				err = nil
@@ -207,13 +207,13 @@ func (f *Finder) verify(ctx context.Context, p *plan, hits []search.Hit) ([]Foun
 	return out, nil
 }
 
-// read is one proposed message as it is now.
-func (f *Finder) read(ctx context.Context, p *plan, h search.Hit) (Found, bool, error) {
-	row, err := directory.Readable(ctx, f.Directory, p.asker.Place, p.asker.User, p.asker.Admin, h.Channel)
+// verifyHit is one proposed message as it is now.
+func (f *Finder) verifyHit(ctx context.Context, p *plan, h search.Hit) (Found, bool, error) {
+	row, err := directory.Readable(ctx, f.Directory, p.caller.Place, p.caller.User, p.caller.Admin, h.Channel)
 	if err != nil || row.Importing {
 		return Found{}, false, err
 	}
-	m, err := f.message(ctx, topology.ChannelRef{Place: p.asker.Place, Channel: h.Channel}, h)
+	m, err := f.loadMessage(ctx, topology.ChannelRef{Place: p.caller.Place, Channel: h.Channel}, h)
 	if err != nil || m.ID != h.ID || !p.allows(h.Channel, &m.Change) {
 		return Found{}, false, err
 	}
@@ -221,7 +221,7 @@ func (f *Finder) read(ctx context.Context, p *plan, h search.Hit) (Found, bool, 
 	return Found{Channel: h.Channel, Message: m, Where: where, at: h.Point}, ok, nil
 }
 
-func (f *Finder) message(ctx context.Context, ch topology.ChannelRef, h search.Hit) (history.Message, error) {
+func (f *Finder) loadMessage(ctx context.Context, ch topology.ChannelRef, h search.Hit) (history.Message, error) {
 	if h.Root == "" {
 		return f.Messages.Get(ctx, ch, h.ID)
 	}

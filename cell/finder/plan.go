@@ -20,38 +20,38 @@ import (
 
 // plan is a search with its names looked up.
 type plan struct {
-	asker Asker
-	query search.Query
-	until topology.MessageID // only older ones; "" = no bound
-	limit int
-	sum   uint32 // of the request: a cursor is for one search
-	asOf  int64  // by relevance: what is newer is of no page
-	skip  int    // by relevance: the hits that are on pages before
+	caller Asker
+	query  search.Query
+	until  topology.MessageID // only older ones; "" = no bound
+	limit  int
+	sum    uint32 // of the request: a cursor is for one search
+	asOf   int64  // by relevance: what is newer is of no page
+	skip   int    // by relevance: the hits that are on pages before
 }
 
-func (f *Finder) plan(ctx context.Context, a Asker, r Request) (*plan, error) {
+func (f *Finder) buildPlan(ctx context.Context, a Asker, r Request) (*plan, error) {
 	parsed, err := query.Parse(r.Text)
 	if err != nil {
 		return nil, err
 	}
-	p := &plan{asker: a, limit: r.Limit, sum: sumOf(a, r)}
+	p := &plan{caller: a, limit: r.Limit, sum: requestHash(a, r)}
 	p.query = search.Query{Place: a.Place, All: parsed.All, None: parsed.None, Order: r.Order, Everything: a.Admin}
 	if !parsed.After.IsZero() {
 		p.query.From = parsed.After.UnixMicro()
 	}
 	if !parsed.Before.IsZero() {
-		p.to(parsed.Before.UnixMicro())
+		p.limitTo(parsed.Before.UnixMicro())
 	}
-	if err := p.before(r.Before); err != nil {
+	if err := p.applyBefore(r.Before); err != nil {
 		return nil, err
 	}
-	if p.query.Authors, err = f.authors(ctx, a, parsed.From); err != nil {
+	if p.query.Authors, err = f.resolveAuthors(ctx, a, parsed.From); err != nil {
 		return nil, err
 	}
-	if p.query.Channels, err = f.channels(ctx, a, r.Channel, parsed.In); err != nil {
+	if p.query.Channels, err = f.resolveChannels(ctx, a, r.Channel, parsed.In); err != nil {
 		return nil, err
 	}
-	if err := f.mentioned(ctx, a, p.query.All); err != nil {
+	if err := f.expandMentions(ctx, a, p.query.All); err != nil {
 		return nil, err
 	}
 	if a.User != "" && !a.Admin {
@@ -66,28 +66,28 @@ func (f *Finder) plan(ctx context.Context, a Asker, r Request) (*plan, error) {
 	return p, p.resume(r.Cursor, f.Now().UnixMicro())
 }
 
-// to bounds the search from above.
-func (p *plan) to(us int64) {
+// limitTo bounds the search from above.
+func (p *plan) limitTo(us int64) {
 	if p.query.To == 0 || us < p.query.To {
 		p.query.To = us
 	}
 }
 
-// before reads the request's before: a message's id holds its time to the ms.
-func (p *plan) before(s string) error {
+// applyBefore reads the request's before: a message's id holds its time to the ms.
+func (p *plan) applyBefore(s string) error {
 	if s == "" {
 		return nil
 	}
 	if id, err := change.ParseID(topology.MessageID(s)); err == nil {
 		p.until = topology.MessageID(s)
-		p.to((id.MS + 1) * 1000)
+		p.limitTo((id.MS + 1) * 1000)
 		return nil
 	}
 	first, _, ok := query.Moment(s)
 	if !ok {
 		return problem.Field("before", "must be a message_id, or a time: %s", query.MomentForms)
 	}
-	p.to(first.UnixMicro())
+	p.limitTo(first.UnixMicro())
 	return nil
 }
 
@@ -105,12 +105,12 @@ func (p *plan) allows(ch topology.ChannelID, c *change.Change) bool {
 	}
 }
 
-// authors looks up from:.
-func (f *Finder) authors(ctx context.Context, a Asker, names []string) ([]topology.UserID, error) {
+// resolveAuthors looks up from:.
+func (f *Finder) resolveAuthors(ctx context.Context, a Asker, names []string) ([]topology.UserID, error) {
 	if len(names) == 0 {
 		return nil, nil
 	}
-	found, err := f.Directory.UsersByName(ctx, a.Place, spellings(names))
+	found, err := f.Directory.UsersByName(ctx, a.Place, withLowerCase(names))
 	if err != nil {
 		return nil, err
 	}
@@ -131,16 +131,16 @@ func (f *Finder) authors(ctx context.Context, a Asker, names []string) ([]topolo
 	return out, nil
 }
 
-func spellings(names []string) (out []string) {
+func withLowerCase(names []string) (out []string) {
 	for _, n := range names {
 		out = append(out, n, strings.ToLower(n))
 	}
 	return out
 }
 
-// channels looks up the request's channel and in:. A channel that the asker may
+// resolveChannels looks up the request's channel and in:. A channel that the asker may
 // not see is as one that does not exist.
-func (f *Finder) channels(ctx context.Context, a Asker, only topology.ChannelID, names []string) ([]topology.ChannelID, error) {
+func (f *Finder) resolveChannels(ctx context.Context, a Asker, only topology.ChannelID, names []string) ([]topology.ChannelID, error) {
 	var out []topology.ChannelID
 	for _, n := range names {
 		id := topology.ChannelID(n)
@@ -150,7 +150,7 @@ func (f *Finder) channels(ctx context.Context, a Asker, only topology.ChannelID,
 		} else if !problem.Is(err, problem.NotFound) {
 			return nil, err
 		}
-		if err := f.readable(ctx, a, id); problem.Is(err, problem.NotFound) {
+		if err := f.checkReadable(ctx, a, id); problem.Is(err, problem.NotFound) {
 			return nil, problem.Field("q", "in:%s: there is no channel of that name or id that you may see", n)
 		} else if err != nil {
 			return nil, err
@@ -160,7 +160,7 @@ func (f *Finder) channels(ctx context.Context, a Asker, only topology.ChannelID,
 	if only == "" {
 		return out, nil
 	}
-	if err := f.readable(ctx, a, only); err != nil {
+	if err := f.checkReadable(ctx, a, only); err != nil {
 		return nil, err
 	}
 	if len(out) > 0 && !slices.Contains(out, only) {
@@ -169,7 +169,7 @@ func (f *Finder) channels(ctx context.Context, a Asker, only topology.ChannelID,
 	return []topology.ChannelID{only}, nil
 }
 
-func (f *Finder) readable(ctx context.Context, a Asker, ch topology.ChannelID) error {
+func (f *Finder) checkReadable(ctx context.Context, a Asker, ch topology.ChannelID) error {
 	row, err := directory.Readable(ctx, f.Directory, a.Place, a.User, a.Admin, ch)
 	if err == nil && row.Importing {
 		return problem.New(problem.NotFound, "no such channel")
@@ -177,8 +177,8 @@ func (f *Finder) readable(ctx context.Context, a Asker, ch topology.ChannelID) e
 	return err
 }
 
-// mentioned lets @ann find <@U1…>, too, if that is ann.
-func (f *Finder) mentioned(ctx context.Context, a Asker, phrases []search.Phrase) error {
+// expandMentions lets @ann find <@U1…>, too, if that is ann.
+func (f *Finder) expandMentions(ctx context.Context, a Asker, phrases []search.Phrase) error {
 	var names []string
 	for _, p := range phrases {
 		for _, t := range p.Any {
@@ -216,8 +216,8 @@ type cursor struct {
 	AsOf int64              `json:"a,omitempty"`
 }
 
-// passed notes that the page has come as far as a hit.
-func (p *plan) passed(at search.Point, rank int) {
+// advance notes that the page has come as far as a hit.
+func (p *plan) advance(at search.Point, rank int) {
 	p.query.After, p.skip = &at, rank+1
 	if p.query.Order == search.Relevant {
 		p.query.After = nil
@@ -257,12 +257,12 @@ func (p *plan) resume(s string, now int64) error {
 		p.skip = min(c.Skip, relevantMax)
 	}
 	if p.asOf != 0 {
-		p.to(p.asOf)
+		p.limitTo(p.asOf)
 	}
 	return nil
 }
 
-func sumOf(a Asker, r Request) uint32 {
+func requestHash(a Asker, r Request) uint32 {
 	h := fnv.New32a()
 	for _, s := range []string{string(a.User), r.Text, string(r.Channel), r.Before, strconv.Itoa(int(r.Order))} {
 		_, _ = h.Write([]byte(s)) // a hash's Write never fails

@@ -20,27 +20,27 @@ const (
 	recentChannels = 50 // the most recently active ones
 	// recentChanges of each: fewer than a channel's owner has in memory. Searches come
 	// here when the cell is slow, and reads of the log would make it slower.
-	recentChanges = 100
-	headsMax      = 500 // channels that are asked when they were last active
-	headsAtOnce   = 25
+	recentChanges  = 100
+	headsMax       = 500 // channels that are asked when they were last active
+	headsBatchSize = 25
 )
 
-// recent looks through the newest changes of the asker's channels, newest first in
+// searchRecent looks through the newest changes of the asker's channels, newest first in
 // any order asked for. By relevance there is one page: the index will be back.
-func (f *Finder) recent(ctx context.Context, p *plan) (Page, error) {
+func (f *Finder) searchRecent(ctx context.Context, p *plan) (Page, error) {
 	p.query.Order = search.Newest
 	chs, err := f.recentlyActive(ctx, p)
 	if err != nil {
 		return Page{}, err
 	}
-	looking, cancel := context.WithTimeout(ctx, windowMax)
+	scanCtx, cancel := context.WithTimeout(ctx, fallbackTimeout)
 	defer cancel()
-	w := window{p: p}
-	g, looking := errgroup.WithContext(looking)
-	g.SetLimit(readers)
+	w := recentCollector{p: p}
+	g, scanCtx := errgroup.WithContext(scanCtx)
+	g.SetLimit(readConcurrency)
 	for _, ch := range chs {
 		g.Go(func() error {
-			w.add(ch, f.newest(looking, ch))
+			w.add(ch, f.lastChanges(scanCtx, ch))
 			return nil // what can't be read now is left out
 		})
 	}
@@ -54,14 +54,14 @@ func (f *Finder) recent(ctx context.Context, p *plan) (Page, error) {
 		return Page{}, err
 	}
 	if more && p.asOf == 0 {
-		p.passed(w.hits[p.limit-1].Point, 0)
+		p.advance(w.hits[p.limit-1].Point, 0)
 		out.Next = p.cursor()
 	}
 	return out, nil
 }
 
-// active is a channel and where it is.
-type active struct {
+// channelHead is a channel and where it is.
+type channelHead struct {
 	ref topology.ChannelRef
 	rev topology.Rev
 	ts  int64
@@ -69,13 +69,13 @@ type active struct {
 
 // recentlyActive are those of the channels that the query is about, or else of the
 // asker's, in which something happened last.
-func (f *Finder) recentlyActive(ctx context.Context, p *plan) ([]active, error) {
+func (f *Finder) recentlyActive(ctx context.Context, p *plan) ([]channelHead, error) {
 	ids := p.query.Channels
 	if len(ids) == 0 {
 		ids = p.query.Mine
 	}
-	if len(ids) == 0 && p.asker.Admin {
-		rows, err := f.Directory.ListChannels(ctx, p.asker.Place, p.asker.User, true, "", headsMax)
+	if len(ids) == 0 && p.caller.Admin {
+		rows, err := f.Directory.ListChannels(ctx, p.caller.Place, p.caller.User, true, "", headsMax)
 		if err != nil {
 			return nil, err
 		}
@@ -83,17 +83,17 @@ func (f *Finder) recentlyActive(ctx context.Context, p *plan) ([]active, error) 
 			ids = append(ids, row.ID)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, windowMax)
+	ctx, cancel := context.WithTimeout(ctx, fallbackTimeout)
 	defer cancel()
 	var mu sync.Mutex
-	var found []active
+	var found []channelHead
 	var g errgroup.Group
-	g.SetLimit(readers)
-	for some := range slices.Chunk(ids[:min(len(ids), headsMax)], headsAtOnce) {
+	g.SetLimit(readConcurrency)
+	for batch := range slices.Chunk(ids[:min(len(ids), headsMax)], headsBatchSize) {
 		g.Go(func() error {
-			refs := make([]topology.ChannelRef, len(some))
-			for i, id := range some {
-				refs[i] = topology.ChannelRef{Place: p.asker.Place, Channel: id}
+			refs := make([]topology.ChannelRef, len(batch))
+			for i, id := range batch {
+				refs[i] = topology.ChannelRef{Place: p.caller.Place, Channel: id}
 			}
 			heads, err := f.Messages.Heads(ctx, refs)
 			if err != nil {
@@ -102,18 +102,18 @@ func (f *Finder) recentlyActive(ctx context.Context, p *plan) ([]active, error) 
 			mu.Lock()
 			defer mu.Unlock()
 			for i, h := range heads {
-				found = append(found, active{refs[i], h.Rev, h.TS})
+				found = append(found, channelHead{refs[i], h.Rev, h.TS})
 			}
 			return nil
 		})
 	}
 	_ = g.Wait() // never fails
-	slices.SortFunc(found, func(a, b active) int { return cmp.Compare(b.ts, a.ts) })
+	slices.SortFunc(found, func(a, b channelHead) int { return cmp.Compare(b.ts, a.ts) })
 	return found[:min(len(found), recentChannels)], nil
 }
 
-// newest are the last changes of a channel, rising.
-func (f *Finder) newest(ctx context.Context, ch active) (out []change.Change) {
+// lastChanges are the last changes of a channel, rising.
+func (f *Finder) lastChanges(ctx context.Context, ch channelHead) (out []change.Change) {
 	after := ch.rev - min(ch.rev, recentChanges)
 	for after < ch.rev {
 		es, err := f.Messages.Changes(ctx, ch.ref, after, int(ch.rev-after)) //nolint:gosec // at most recentChanges
@@ -128,15 +128,15 @@ func (f *Finder) newest(ctx context.Context, ch active) (out []change.Change) {
 	return out
 }
 
-// window gathers what matches.
-type window struct {
+// recentCollector gathers what matches.
+type recentCollector struct {
 	p    *plan
 	mu   sync.Mutex
 	hits []search.Hit
 	from int64
 }
 
-func (w *window) add(ch active, cs []change.Change) {
+func (w *recentCollector) add(ch channelHead, cs []change.Change) {
 	var hits []search.Hit
 	for i := range cs {
 		c := &cs[i]

@@ -24,11 +24,11 @@ type Changes interface {
 // FromLog reads changes straight from the message store, which has what was
 // confirmed whether its shard has an owner or not, and however far a reader is
 // behind. The events have no payload.
-func FromLog(store msglog.Store) Changes { return logged{store} } //nolint:ireturn // the type says nothing more
+func FromLog(store msglog.Store) Changes { return logReader{store} } //nolint:ireturn // the type says nothing more
 
-type logged struct{ store msglog.Store }
+type logReader struct{ store msglog.Store }
 
-func (l logged) Changes(ctx context.Context, ch topology.ChannelRef, after topology.Rev, limit int) ([]channel.Event, error) {
+func (l logReader) Changes(ctx context.Context, ch topology.ChannelRef, after topology.Rev, limit int) ([]channel.Event, error) {
 	rows, err := l.store.Tail(ctx, ch, after+1, limit)
 	if err != nil {
 		return nil, err
@@ -54,42 +54,42 @@ type Recent interface {
 
 // FromMemory reads changes from memory if they are there, else from a store: workers
 // follow posts by a second, and a read of each would cost the store more than its write.
-func FromMemory(recent Recent, store Changes) Changes { return remembered{recent, store} } //nolint:ireturn // the type says nothing more
+func FromMemory(recent Recent, store Changes) Changes { return cachedReader{recent, store} } //nolint:ireturn // the type says nothing more
 
-type remembered struct {
+type cachedReader struct {
 	recent Recent
 	store  Changes
 }
 
-func (r remembered) Changes(ctx context.Context, ch topology.ChannelRef, after topology.Rev, limit int) ([]channel.Event, error) {
+func (r cachedReader) Changes(ctx context.Context, ch topology.ChannelRef, after topology.Rev, limit int) ([]channel.Event, error) {
 	if es := r.recent.Recent(ch, after, limit); len(es) > 0 {
 		return es, nil
 	}
 	return r.store.Changes(ctx, ch, after, limit)
 }
 
-// mentionsGather delays a badge by less than anybody sees, and spares most of the
+// mentionsBatchDelay delays a badge by less than anybody sees, and spares most of the
 // work: shards get a few posts in it.
-const mentionsGather = 100 * time.Millisecond
+const mentionsBatchDelay = 100 * time.Millisecond
 
-// mentions indexes who is mentioned where.
-type mentions struct {
-	changes Changes
-	marks   readstate.Store
-	log     *slog.Logger
+// mentionIndexer indexes who is mentioned where.
+type mentionIndexer struct {
+	changes   Changes
+	readState readstate.Store
+	log       *slog.Logger
 }
 
 // NewMentions makes the consumer group that indexes mentions: those above a user's
 // mark count as unread, in replies too.
-func NewMentions(events eventlog.Log, c Changes, marks readstate.Store, log *slog.Logger) (*Worker, error) {
+func NewMentions(events eventlog.Log, c Changes, readState readstate.Store, log *slog.Logger) (*Worker, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	m := &mentions{changes: c, marks: marks, log: log}
-	return New(Config{Group: "mentions", Gather: mentionsGather}, Deps{Events: events, Handle: m.handle, Log: log})
+	m := &mentionIndexer{changes: c, readState: readState, log: log}
+	return New(Config{Group: "mentions", Gather: mentionsBatchDelay}, Deps{Events: events, Handle: m.handle, Log: log})
 }
 
-func (m *mentions) handle(ctx context.Context, events []eventlog.Event) error {
+func (m *mentionIndexer) handle(ctx context.Context, events []eventlog.Event) error {
 	var order []topology.ChannelRef
 	revs := make(map[topology.ChannelRef][]topology.Rev)
 	for _, e := range events {
@@ -111,10 +111,10 @@ func (m *mentions) handle(ctx context.Context, events []eventlog.Event) error {
 
 // index adds the mentions of a channel's changes from the first rev to the last:
 // those between that no event named are looked at, too, and do no harm.
-func (m *mentions) index(ctx context.Context, ch topology.ChannelRef, revs []topology.Rev) error {
+func (m *mentionIndexer) index(ctx context.Context, ch topology.ChannelRef, revs []topology.Rev) error {
 	after, last := revs[0]-1, revs[len(revs)-1]
 	for after < last {
-		changes, err := m.changes.Changes(ctx, ch, after, int(min(last-after, batchNormal)))
+		changes, err := m.changes.Changes(ctx, ch, after, int(min(last-after, defaultBatch)))
 		if problem.Is(err, problem.Conflict) {
 			// Older than the log: the workspace was deleted, or this group stood
 			// still for longer than the log is kept.
@@ -134,7 +134,7 @@ func (m *mentions) index(ctx context.Context, ch topology.ChannelRef, revs []top
 			}
 		}
 		if len(found) > 0 {
-			if err := m.marks.AddMentions(ctx, found); err != nil {
+			if err := m.readState.AddMentions(ctx, found); err != nil {
 				return err
 			}
 		}

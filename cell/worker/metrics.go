@@ -7,8 +7,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// lagWait bounds how long a scrape waits for the lag.
-const lagWait = time.Second
+// lagTimeout bounds how long a scrape waits for the lag.
+const lagTimeout = time.Second
 
 type descs struct{ handled, retries, lag *prometheus.Desc }
 
@@ -33,7 +33,7 @@ func (w *Worker) Describe(to chan<- *prometheus.Desc) {
 func (w *Worker) Collect(to chan<- prometheus.Metric) {
 	to <- prometheus.MustNewConstMetric(w.descs.handled, prometheus.CounterValue, float64(w.Handled()))
 	to <- prometheus.MustNewConstMetric(w.descs.retries, prometheus.CounterValue, float64(w.Retries()))
-	ctx, cancel := context.WithTimeout(context.Background(), lagWait)
+	ctx, cancel := context.WithTimeout(context.Background(), lagTimeout)
 	defer cancel()
 	if lag, err := w.Lag(ctx); err == nil {
 		to <- prometheus.MustNewConstMetric(w.descs.lag, prometheus.GaugeValue, float64(lag))

@@ -21,26 +21,26 @@ import (
 )
 
 const (
-	// searchGather is how long a partition waits for more events before it tells of them.
-	searchGather = 200 * time.Millisecond
-	searchBatch  = 2_000
+	// searchBatchDelay is how long a partition waits for more events before it tells of them.
+	searchBatchDelay = 200 * time.Millisecond
+	searchBatch      = 2_000
 	// An index takes a thousand messages for little more than ten, so it gets them the more
 	// seldom the more there are: perPost later for each message a second, from putMin to
 	// putMax. They have to be found within 2 s at 200 a second, and the index may take most of
 	// that to show them.
-	perPost = 500 * time.Microsecond
-	putMin  = 100 * time.Millisecond
-	putMax  = 1500 * time.Millisecond
-	// freshDocs and oldDocs go into the index at once, and only oldDocsBeside while there are
+	flushIntervalStep = 500 * time.Microsecond
+	minFlushInterval  = 100 * time.Millisecond
+	maxFlushInterval  = 1500 * time.Millisecond
+	// liveBatchSize and oldDocs go into the index at once, and only oldDocsBeside while there are
 	// people whose posts wait meanwhile: some milliseconds of work.
-	freshDocs     = 5_000
-	oldDocs       = 1_000
-	oldDocsBeside = 200
+	liveBatchSize     = 5_000
+	bulkBatchSize     = 1_000
+	bulkBatchSizeBusy = 200
 	// searchReaders channels are read side by side, searchPage changes each at a time.
 	searchReaders = 32
 	searchPage    = 200
-	// searchRetryMax is how long after an outage of the index its feed may stand still.
-	searchRetryMax = 3 * time.Second
+	// searchMaxBackoff is how long after an outage of the index its feed may stand still.
+	searchMaxBackoff = 3 * time.Second
 	// poisonTries is how often a change that can't be read is tried, with the
 	// worker's pauses between, before it is left out.
 	poisonTries = 4
@@ -54,9 +54,9 @@ type Directory interface {
 	Channel(ctx context.Context, p topology.Place, ch topology.ChannelID) (directory.Channel, error)
 }
 
-// searching indexes messages for search. What events tell of waits in a backlog, from
+// searchIndexer indexes messages for search. What events tell of waits in a backlog, from
 // which two lanes feed the index.
-type searching struct {
+type searchIndexer struct {
 	changes   Changes
 	directory Directory
 	index     search.Index
@@ -65,12 +65,12 @@ type searching struct {
 	backlog   *backlog
 
 	mu      sync.Mutex
-	poison  map[place]int // how often it was tried
+	poison  map[changeKey]int // how often it was tried
 	private map[topology.ChannelRef]bool
 }
 
-// place names a change.
-type place struct {
+// changeKey names a change.
+type changeKey struct {
 	topology.ChannelRef
 	rev topology.Rev
 }
@@ -86,45 +86,45 @@ func NewPacedSearch(events eventlog.Log, c Changes, d Directory, index search.In
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	s := &searching{
+	s := &searchIndexer{
 		changes: c, directory: d, index: index, pacer: pacer, log: log, backlog: newBacklog(),
-		poison: map[place]int{}, private: map[topology.ChannelRef]bool{},
+		poison: map[changeKey]int{}, private: map[topology.ChannelRef]bool{},
 	}
-	return New(Config{Group: "search", Gather: searchGather, Batch: searchBatch, RetryMax: searchRetryMax}, Deps{Events: events, later: s, Log: log})
+	return New(Config{Group: "search", Gather: searchBatchDelay, Batch: searchBatch, RetryMax: searchMaxBackoff}, Deps{Events: events, async: s, Log: log})
 }
 
-func (s *searching) take(p topology.Shard, after eventlog.Position, events []eventlog.Event) {
-	s.backlog.take(p, after, events)
+func (s *searchIndexer) enqueue(p topology.Shard, after eventlog.Position, events []eventlog.Event) {
+	s.backlog.enqueue(p, after, events)
 }
 
-func (s *searching) done(p topology.Shard, at eventlog.Position) eventlog.Position {
-	return s.backlog.upTo(p, at)
+func (s *searchIndexer) processedUpTo(p topology.Shard, at eventlog.Position) eventlog.Position {
+	return s.backlog.processedUpTo(p, at)
 }
 
-func (s *searching) run(ctx context.Context, w *Worker) {
+func (s *searchIndexer) run(ctx context.Context, w *Worker) {
 	var both sync.WaitGroup
 	defer both.Wait()
-	for l := range lanes {
-		both.Go(func() { s.feed(ctx, l, w.newPauses("indexing messages")) })
+	for l := range numLanes {
+		both.Go(func() { s.runLane(ctx, l, w.newBackoff("indexing messages")) })
 	}
 }
 
-// feed indexes what comes in a lane.
-func (s *searching) feed(ctx context.Context, l lane, p *pauses) {
+// runLane indexes what comes in a lane.
+func (s *searchIndexer) runLane(ctx context.Context, l lane, p *backoff) {
 	var last time.Time // when the index got something
 	var gap time.Duration
 	for {
 		select {
-		case <-s.backlog.kicks[l]:
+		case <-s.backlog.wake[l]:
 		case <-ctx.Done():
 			return
 		}
 		_ = sleep.For(ctx, time.Until(last.Add(gap)))
-		spans, size, more := s.backlog.next(l, s.most(l))
+		spans, size, more := s.backlog.next(l, s.batchSize(l))
 		if len(spans) == 0 {
 			continue
 		}
-		err := s.turn(ctx, l, spans)
+		err := s.indexSpans(ctx, l, spans)
 		if ctx.Err() != nil {
 			return
 		}
@@ -134,33 +134,33 @@ func (s *searching) feed(ctx context.Context, l lane, p *pauses) {
 		}
 		p.reset()
 		now := time.Now()
-		if gap = 0; l == fresh && !more {
+		if gap = 0; l == liveLane && !more {
 			perS := float64(size) / now.Sub(last).Seconds()
-			gap = min(max(time.Duration(perS*float64(perPost)), putMin), putMax)
+			gap = min(max(time.Duration(perS*float64(flushIntervalStep)), minFlushInterval), maxFlushInterval)
 		}
 		last = now
 	}
 }
 
-// most is how many messages of a lane go into the index at once.
-func (s *searching) most(l lane) int {
+// batchSize is how many messages of a lane go into the index at once.
+func (s *searchIndexer) batchSize(l lane) int {
 	switch {
-	case l == fresh:
-		return freshDocs
+	case l == liveLane:
+		return liveBatchSize
 	case s.pacer.Alone():
-		return oldDocs
+		return bulkBatchSize
 	default:
-		return oldDocsBeside
+		return bulkBatchSizeBusy
 	}
 }
 
-// turn indexes spans. Those that fail come again, and hold up no others.
-func (s *searching) turn(ctx context.Context, l lane, spans []*span) error {
-	ctx, cancel := context.WithTimeout(ctx, handleMax)
+// indexSpans indexes spans. Those that fail come again, and hold up no others.
+func (s *searchIndexer) indexSpans(ctx context.Context, l lane, spans []*span) error {
+	ctx, cancel := context.WithTimeout(ctx, handleTimeout)
 	defer cancel()
-	done, err := s.pacer.Turn(ctx, [lanes]pace.Kind{pace.Fresh, pace.Old}[l])
+	done, err := s.pacer.Turn(ctx, [numLanes]pace.Kind{pace.Fresh, pace.Old}[l])
 	if err != nil {
-		s.backlog.again(l, spans)
+		s.backlog.requeue(l, spans)
 		return err
 	}
 	defer done()
@@ -171,24 +171,24 @@ func (s *searching) turn(ctx context.Context, l lane, spans []*span) error {
 		case r.err != nil:
 			err = r.err
 			failed = append(failed, spans[i])
-		case r.later:
-			s.backlog.later(spans[i])
+		case r.demote:
+			s.backlog.demote(spans[i])
 		default:
 			read, docs = append(read, spans[i]), append(docs, r.docs...)
 		}
 	}
 	if e := s.put(ctx, docs); e != nil {
-		s.backlog.again(l, append(read, failed...))
+		s.backlog.requeue(l, append(read, failed...))
 		return e
 	}
-	s.backlog.done(read)
+	s.backlog.complete(read)
 	if len(failed) > 0 {
-		s.backlog.again(l, failed)
+		s.backlog.requeue(l, failed)
 	}
 	return err
 }
 
-func (s *searching) put(ctx context.Context, docs []search.Doc) error {
+func (s *searchIndexer) put(ctx context.Context, docs []search.Doc) error {
 	if len(docs) == 0 {
 		return nil
 	}
@@ -200,15 +200,15 @@ func (s *searching) put(ctx context.Context, docs []search.Doc) error {
 	return err
 }
 
-// reading is what was read of a span.
-type reading struct {
-	docs  []search.Doc
-	later bool // it belongs into the other lane
-	err   error
+// spanResult is what was read of a span.
+type spanResult struct {
+	docs   []search.Doc
+	demote bool // it belongs into the other lane
+	err    error
 }
 
-func (s *searching) readAll(ctx context.Context, l lane, spans []*span) []reading {
-	out := make([]reading, len(spans))
+func (s *searchIndexer) readAll(ctx context.Context, l lane, spans []*span) []spanResult {
+	out := make([]spanResult, len(spans))
 	var all errgroup.Group
 	all.SetLimit(searchReaders)
 	for i, sp := range spans {
@@ -221,16 +221,16 @@ func (s *searching) readAll(ctx context.Context, l lane, spans []*span) []readin
 	return out
 }
 
-func (s *searching) readSpan(ctx context.Context, l lane, sp *span) reading {
-	private, importing, err := s.channel(ctx, sp.ch)
-	if err != nil || importing && l == fresh {
-		return reading{later: true, err: err}
+func (s *searchIndexer) readSpan(ctx context.Context, l lane, sp *span) spanResult {
+	private, importing, err := s.channelInfo(ctx, sp.ch)
+	if err != nil || importing && l == liveLane {
+		return spanResult{demote: true, err: err}
 	}
 	docs := make([]search.Doc, 0, sp.size())
 	for after := sp.first - 1; after < sp.last; {
 		changes, skip, err := s.read(ctx, sp.ch, after, int(min(sp.last-after, searchPage)))
 		if err != nil {
-			return reading{err: err}
+			return spanResult{err: err}
 		}
 		if skip > 0 {
 			after = skip
@@ -243,14 +243,14 @@ func (s *searching) readSpan(ctx context.Context, l lane, sp *span) reading {
 		}
 		after = changes[len(changes)-1].Rev
 	}
-	return reading{docs: docs}
+	return spanResult{docs: docs}
 }
 
-// channel tells whether a channel is private, and whether it is being imported: nobody looks
+// channelInfo tells whether a channel is private, and whether it is being imported: nobody looks
 // there yet. Once people may see a channel its row never changes, so that it is asked for
 // once. One that is not there any more is treated as private: only its members, whom
 // there are none of, would find it.
-func (s *searching) channel(ctx context.Context, ch topology.ChannelRef) (private, importing bool, err error) {
+func (s *searchIndexer) channelInfo(ctx context.Context, ch topology.ChannelRef) (private, importing bool, err error) {
 	s.mu.Lock()
 	private, known := s.private[ch]
 	s.mu.Unlock()
@@ -275,7 +275,7 @@ func (s *searching) channel(ctx context.Context, ch topology.ChannelRef) (privat
 
 // read reads changes after a rev. skip, if not 0, is a rev up to which nothing can
 // be indexed: what the log no longer has, or a change that no try could read.
-func (s *searching) read(ctx context.Context, ch topology.ChannelRef, after topology.Rev, limit int) (_ []channel.Event, skip topology.Rev, err error) {
+func (s *searchIndexer) read(ctx context.Context, ch topology.ChannelRef, after topology.Rev, limit int) (_ []channel.Event, skip topology.Rev, err error) {
 	changes, err := s.changes.Changes(ctx, ch, after, limit)
 	if err != nil && limit > 1 && unreadable(err) { // find out which one it is
 		changes, err = s.changes.Changes(ctx, ch, after, 1)
@@ -284,7 +284,7 @@ func (s *searching) read(ctx context.Context, ch topology.ChannelRef, after topo
 	case problem.Is(err, problem.Conflict):
 		s.log.Warn("changes are gone from the log, their messages not indexed", "channel", ch.Channel, "rev", after+1)
 		return nil, after + topology.Rev(limit), nil //nolint:gosec // it is positive
-	case err != nil && unreadable(err) && s.giveUp(place{ch, after + 1}):
+	case err != nil && unreadable(err) && s.giveUp(changeKey{ch, after + 1}):
 		s.log.Warn("a change can't be read, its message not indexed", "channel", ch.Channel, "rev", after+1, "err", err)
 		return nil, after + 1, nil
 	case err == nil && len(changes) == 0:
@@ -300,7 +300,7 @@ func unreadable(err error) bool {
 }
 
 // giveUp counts a try, and reports whether it was the last.
-func (s *searching) giveUp(at place) bool {
+func (s *searchIndexer) giveUp(at changeKey) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.poison) >= poisonMax {

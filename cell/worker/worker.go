@@ -54,72 +54,72 @@ type Deps struct {
 	Handle func(ctx context.Context, events []eventlog.Event) error
 	Log    *slog.Logger // nil = none
 
-	later later // in the place of Handle
+	async asyncHandler // in the place of Handle
 }
 
-// later notes what events ask for, and does it beside: in another order, and that of many
+// asyncHandler notes what events ask for, and does it beside: in another order, and that of many
 // partitions at once.
-type later interface {
-	// take notes events of a partition that stand behind a position.
-	take(p topology.Shard, after eventlog.Position, events []eventlog.Event)
-	// done is up to where all is done of a partition that was read up to a position.
-	done(p topology.Shard, at eventlog.Position) eventlog.Position
+type asyncHandler interface {
+	// enqueue notes events of a partition that stand behind a position.
+	enqueue(p topology.Shard, after eventlog.Position, events []eventlog.Event)
+	// processedUpTo is up to where all is done of a partition that was read up to a position.
+	processedUpTo(p topology.Shard, at eventlog.Position) eventlog.Position
 	// run does it, until ctx ends.
 	run(ctx context.Context, w *Worker)
 }
 
 const (
-	batchNormal  = 500
-	batchMax     = 10_000
-	activeNormal = 4
-	commitNormal = 5 * time.Second
-	retryNormal  = 10 * time.Second
-	retryMin     = 50 * time.Millisecond
-	// commitMax bounds the events that are handled but not committed: what a
+	defaultBatch          = 500
+	batchMax              = 10_000
+	defaultActive         = 4
+	defaultCommitInterval = 5 * time.Second
+	defaultMaxBackoff     = 10 * time.Second
+	minBackoff            = 50 * time.Millisecond
+	// maxUncommitted bounds the events that are handled but not committed: what a
 	// crash repeats of a partition in a backlog.
-	commitMax = 10_000
-	// handleMax is how long one batch may take: far above what any needs, so that
+	maxUncommitted = 10_000
+	// handleTimeout is how long one batch may take: far above what any needs, so that
 	// a store that hangs does not keep a slot for good.
-	handleMax = time.Minute
-	// stopMax is how long the last commits may take in a stop.
-	stopMax = 2 * time.Second
+	handleTimeout = time.Minute
+	// stopTimeout is how long the last commits may take in a stop.
+	stopTimeout = 2 * time.Second
 )
 
 // Worker is one member of a consumer group. Each partition has a goroutine that
 // is parked while there are no events, and Config.Active of them work at a time.
 type Worker struct {
-	cfg     Config
-	deps    Deps
-	shares  eventlog.Assigner // nil = the partitions stay what they are
-	slots   chan struct{}     // held while a batch is handled
-	made    time.Time         // commits are due a whole number of CommitEvery later
-	handled atomic.Uint64
-	retries atomic.Uint64
-	descs   descs
+	cfg      Config
+	deps     Deps
+	assigner eventlog.Assigner // nil = the partitions stay what they are
+	slots    chan struct{}     // held while a batch is handled
+	created  time.Time         // commits are due a whole number of CommitEvery later
+	handled  atomic.Uint64
+	retries  atomic.Uint64
+	descs    descs
 
-	mu    sync.Mutex
-	parts map[topology.Shard]*part
+	mu         sync.Mutex
+	partitions map[topology.Shard]*partition
 }
 
 // New checks the config.
 func New(cfg Config, deps Deps) (*Worker, error) {
 	if cfg.Batch == 0 {
-		cfg.Batch = batchNormal
+		cfg.Batch = defaultBatch
 	}
 	if cfg.Active == 0 {
-		cfg.Active = activeNormal
+		cfg.Active = defaultActive
 	}
 	if cfg.CommitEvery == 0 {
-		cfg.CommitEvery = commitNormal
+		cfg.CommitEvery = defaultCommitInterval
 	}
 	if cfg.RetryMax == 0 {
-		cfg.RetryMax = retryNormal
+		cfg.RetryMax = defaultMaxBackoff
 	}
-	var shares eventlog.Assigner
+	var assigner eventlog.Assigner
 	if cfg.Partitions == nil {
-		shares, _ = deps.Events.(eventlog.Assigner)
+		assigner, _ = deps.Events.(eventlog.Assigner)
 	}
-	if cfg.Partitions == nil && shares == nil {
+	if cfg.Partitions == nil && assigner == nil {
 		for p := range topology.Shard(topology.Shards) {
 			cfg.Partitions = append(cfg.Partitions, p)
 		}
@@ -130,16 +130,16 @@ func New(cfg Config, deps Deps) (*Worker, error) {
 	if err := cfg.check(); err != nil {
 		return nil, err
 	}
-	if deps.Events == nil || deps.Handle == nil && deps.later == nil {
+	if deps.Events == nil || deps.Handle == nil && deps.async == nil {
 		return nil, problem.New(problem.Internal, "a worker needs an event log and a handler")
 	}
 	deps.Log = deps.Log.With("group", cfg.Group)
 	w := &Worker{
-		cfg: cfg, deps: deps, shares: shares, slots: make(chan struct{}, cfg.Active), descs: newDescs(cfg.Group),
-		made: time.Now(), parts: map[topology.Shard]*part{},
+		cfg: cfg, deps: deps, assigner: assigner, slots: make(chan struct{}, cfg.Active), descs: newDescs(cfg.Group),
+		created: time.Now(), partitions: map[topology.Shard]*partition{},
 	}
 	for _, p := range cfg.Partitions {
-		w.parts[p] = newPart(w, p)
+		w.partitions[p] = newPartition(w, p)
 	}
 	return w, nil
 }
@@ -158,8 +158,8 @@ func (c Config) check() error {
 	if c.CommitEvery < 0 {
 		faults = append(faults, problem.Field("commit_every", "must not be negative"))
 	}
-	if c.RetryMax < retryMin {
-		faults = append(faults, problem.Field("retry_max", "must be %v or more, not %v", retryMin, c.RetryMax))
+	if c.RetryMax < minBackoff {
+		faults = append(faults, problem.Field("retry_max", "must be %v or more, not %v", minBackoff, c.RetryMax))
 	}
 	seen := slices.Sorted(slices.Values(c.Partitions))
 	if n := len(seen); n > 0 && seen[n-1] >= topology.Shards || len(slices.Compact(seen)) != n {
@@ -171,16 +171,16 @@ func (c Config) check() error {
 // Run consumes until ctx ends; then it stores how far it has come. It is called
 // once.
 func (w *Worker) Run(ctx context.Context, ready func()) error {
-	if w.deps.later != nil {
-		var beside sync.WaitGroup
-		defer beside.Wait()
-		beside.Go(func() { w.deps.later.run(ctx, w) })
+	if w.deps.async != nil {
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		wg.Go(func() { w.deps.async.run(ctx, w) })
 	}
-	if w.shares != nil {
-		return w.share(ctx, ready)
+	if w.assigner != nil {
+		return w.runAssigned(ctx, ready)
 	}
 	var all sync.WaitGroup
-	for _, p := range w.all() {
+	for _, p := range w.sortedPartitions() {
 		all.Go(func() { p.consume(ctx) })
 	}
 	ready()
@@ -188,17 +188,17 @@ func (w *Worker) Run(ctx context.Context, ready func()) error {
 	return nil
 }
 
-// all are the worker's partitions at the moment.
-func (w *Worker) all() []*part {
+// sortedPartitions are the worker's partitions at the moment.
+func (w *Worker) sortedPartitions() []*partition {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return slices.SortedFunc(maps.Values(w.parts), func(a, b *part) int { return cmp.Compare(a.id, b.id) })
+	return slices.SortedFunc(maps.Values(w.partitions), func(a, b *partition) int { return cmp.Compare(a.id, b.id) })
 }
 
 // nextCommit is when positions that change now are to be stored.
 func (w *Worker) nextCommit() time.Time {
 	every := w.cfg.CommitEvery
-	return w.made.Add(time.Since(w.made).Truncate(every) + every)
+	return w.created.Add(time.Since(w.created).Truncate(every) + every)
 }
 
 // Handled is how many events were handled since the start.
@@ -207,14 +207,14 @@ func (w *Worker) Handled() uint64 { return w.handled.Load() }
 // Retries is how often something failed and was tried again since the start.
 func (w *Worker) Retries() uint64 { return w.retries.Load() }
 
-// ends is what an event log has that says at once where all partitions end.
-type ends interface {
+// endsLister is what an event log has that says at once where all partitions end.
+type endsLister interface {
 	Ends(ctx context.Context) ([]eventlog.Position, error)
 }
 
-// endsOf tells where each partition of an event log ends.
-func endsOf(ctx context.Context, events eventlog.Log) (func(topology.Shard) (eventlog.Position, error), error) {
-	l, ok := events.(ends)
+// endLookup tells where each partition of an event log ends.
+func endLookup(ctx context.Context, events eventlog.Log) (func(topology.Shard) (eventlog.Position, error), error) {
+	l, ok := events.(endsLister)
 	if !ok {
 		return func(p topology.Shard) (eventlog.Position, error) { return events.End(ctx, p) }, nil
 	}
@@ -225,14 +225,14 @@ func endsOf(ctx context.Context, events eventlog.Log) (func(topology.Shard) (eve
 // Waiting is how many events a group has still to handle, by what it has noted in the event log:
 // any process can tell, a little late.
 func Waiting(ctx context.Context, events eventlog.Log, group string) (uint64, error) {
-	end, err := endsOf(ctx, events)
+	end, err := endLookup(ctx, events)
 	if err != nil {
 		return 0, err
 	}
 	var all atomic.Uint64
-	asking, ctx := errgroup.WithContext(ctx) // at once: an engine answers all with one request
+	g, ctx := errgroup.WithContext(ctx) // at once: an engine answers all with one request
 	for p := range topology.Shard(topology.Shards) {
-		asking.Go(func() error {
+		g.Go(func() error {
 			last, err := end(p)
 			if err != nil || last == 0 {
 				return err
@@ -242,19 +242,19 @@ func Waiting(ctx context.Context, events eventlog.Log, group string) (uint64, er
 			return err
 		})
 	}
-	err = asking.Wait()
+	err = g.Wait()
 	return all.Load(), err
 }
 
 // Lag is how many events wait to be handled, in all of the worker's partitions.
 func (w *Worker) Lag(ctx context.Context) (uint64, error) {
-	end, err := endsOf(ctx, w.deps.Events)
+	end, err := endLookup(ctx, w.deps.Events)
 	if err != nil {
 		return 0, err
 	}
 	var lag uint64
-	for _, p := range w.all() {
-		at := p.done()
+	for _, p := range w.sortedPartitions() {
+		at := p.processed()
 		if at == 0 { // not begun yet
 			var err error
 			if at, err = w.deps.Events.Committed(ctx, w.cfg.Group, p.id); err != nil {

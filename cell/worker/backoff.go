@@ -1,0 +1,29 @@
+package worker
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+
+	"parley/internal/sleep"
+)
+
+// backoff are those between the tries of one goroutine: longer from one to the next.
+type backoff struct {
+	w    *Worker
+	op   string // was not done
+	next time.Duration
+}
+
+func (w *Worker) newBackoff(what string) *backoff { return &backoff{w: w, op: what, next: minBackoff} }
+
+func (p *backoff) reset() { p.next = minBackoff }
+
+// wait is called after a failure.
+func (p *backoff) wait(ctx context.Context, err error, attrs ...any) {
+	p.w.retries.Add(1)
+	d := p.next/2 + rand.N(p.next/2)
+	p.w.deps.Log.Warn("not done; trying again", append(attrs, "what", p.op, "err", err, "dur", d)...)
+	_ = sleep.For(ctx, d)
+	p.next = min(2*p.next, p.w.cfg.RetryMax)
+}
