@@ -8,39 +8,39 @@ import (
 )
 
 const (
-	// historyConcurrency requests with derived rows are under way at a time: posts would queue
-	// behind a burst of them, and what waits meanwhile goes together.
+	// historyConcurrency limits in-flight history writes, so that posts do not queue behind a burst
+	// of them. Writes that have to wait are batched.
 	historyConcurrency = 4
-	// logConcurrency requests with rows of the log are: somebody waits for each.
+	// logConcurrency limits in-flight log writes. It is higher because users wait for these.
 	logConcurrency = 8
-	// multiBatchPartitions and trayBytes bound a request of several partitions. Cassandra warns
-	// from 10 partitions or 5 KiB on, and refuses 50 KiB.
+	// multiBatchPartitions and multiBatchBytes limit a multi-partition batch. Cassandra warns above
+	// 10 partitions or 5 KiB, and rejects batches above 50 KiB.
 	multiBatchPartitions = 10
 	multiBatchBytes      = 4 << 10
 )
 
-// writeBatcher puts writes together that come while enough are under way: to the nodes, and to the client, a
-// request costs several times what the rows in it do. Each partition's statements are
-// taken whole or not at all, as by themselves; of the others nothing is said, so a
-// request that failed is unknown to all in it, who write again.
+// writeBatcher combines the writes that arrive while the concurrency limit is reached, because
+// per-request overhead is several times the cost of the rows, on both the nodes and the client. A
+// batch is atomic per partition but not across partitions. If it fails, the outcome of each write
+// is unknown, so each is retried.
 type writeBatcher struct {
 	write func(context.Context, mutation) error
-	limit int // requests under way
+	limit int // maximum number of requests in flight
 
 	mu      sync.Mutex
 	waiting []*pendingWrite
 	active  int
 }
 
-// pendingWrite is one partition's statements on their way.
+// pendingWrite is a queued mutation for one partition.
 type pendingWrite struct {
-	ctx   context.Context //nolint:containedctx // its caller's, who waits
+	ctx   context.Context //nolint:containedctx // the context of the caller that is blocked in put
 	m     mutation
 	bytes int
 	done  chan error // capacity 1
 }
 
-// put writes one partition's statements, maybe together with others'.
+// put writes one partition's statements, possibly batched with other writes.
 func (t *writeBatcher) put(ctx context.Context, m mutation) error {
 	o := &pendingWrite{ctx: ctx, m: m, done: make(chan error, 1)}
 	for _, s := range m {
@@ -53,13 +53,13 @@ func (t *writeBatcher) put(ctx context.Context, m mutation) error {
 		go t.flushLoop()
 	}
 	t.mu.Unlock()
-	return <-o.done // each request has its time
+	return <-o.done // every request has a timeout, so this cannot block forever
 }
 
-// stmtBytes is about what a statement's keys and numbers take.
+// stmtBytes is the approximate size of a statement's keys and numeric values.
 const stmtBytes = 150
 
-// flushLoop makes requests until none waits.
+// flushLoop sends batches until the queue is empty.
 func (t *writeBatcher) flushLoop() {
 	for {
 		writes := t.nextBatch()
@@ -72,7 +72,7 @@ func (t *writeBatcher) flushLoop() {
 		}
 		err := t.write(writes[0].ctx, all)
 		if err != nil && len(writes) > 1 {
-			t.retrySeparately(writes, err) // whose fault it was, or whose ctx, is for each to find out
+			t.retrySeparately(writes, err) // one write, or its context, may have caused the failure
 			continue
 		}
 		for _, o := range writes {
@@ -102,8 +102,8 @@ func (t *writeBatcher) nextBatch() []*pendingWrite {
 	return writes
 }
 
-// retrySeparately writes orders again, each by itself, after they failed together. One that is refused now
-// may have been done before, unless all were refused for the same.
+// retrySeparately retries each write of a failed batch on its own. If a retry fails with a
+// different kind of error, the outcome is unknown, because the batch may have applied the write.
 func (t *writeBatcher) retrySeparately(writes []*pendingWrite, batchErr error) {
 	var all sync.WaitGroup
 	for _, o := range writes {

@@ -1,10 +1,10 @@
-// Package cassandra keeps a cell's message store in Apache Cassandra: the log
-// with its fences (msglog.Store) and the history (history.Store), for cells of
-// several processes. All of the client's types stay in here.
+// Package cassandra implements a cell's message store on Apache Cassandra, for cells with several
+// processes. It provides the log with its fences (msglog.Store) and the history (history.Store),
+// and exposes no gocql types.
 //
-// Every write but the fences' carries its own time, so that no clock orders
-// anything: a log row its token and number, a derived row its rev. So every one of
-// them may be made again, at another node, at any later time.
+// Except for fences, every write has an explicit write timestamp, so ordering never depends on a
+// clock: a log row uses its fencing token and write number, and a derived row uses its rev. These
+// writes are therefore idempotent and can be retried on any node at any later time.
 package cassandra
 
 import (
@@ -22,19 +22,18 @@ import (
 	"parley/internal/topology"
 )
 
-// bucketSizes bound partitions. They are part of where a row lies: never change them
-// for tables that hold rows.
+// bucketSizes limits the number of rows per partition. The sizes determine a row's partition key,
+// so they must never change once the tables hold data.
 type bucketSizes struct {
-	log     uint64 // revs a bucket
-	history uint64 // seqs a bucket
+	log     uint64 // revs per bucket
+	history uint64 // seqs per bucket
 }
 
-// A bucket of 4,096 rows is 1 to 3 MB of ordinary messages and some 150 MB of
-// the longest there may be; a page touches two at most.
+// A bucket of 4,096 rows holds 1 to 3 MB of typical messages, or about 150 MB of maximum-size ones.
+// A page spans at most two buckets.
 const bucketRows = 4096
 
-// DB is a session with the cell's keyspace. Its methods may be called by many
-// goroutines at once.
+// DB is a session with the cell's keyspace. It is safe for concurrent use.
 type DB struct {
 	session  *gocql.Session
 	metrics  *metrics
@@ -42,11 +41,11 @@ type DB struct {
 	log      *slog.Logger
 	now      func() time.Time
 	sizes    bucketSizes
-	canHedge bool // there is a second replica to ask beside a slow one
+	canHedge bool // a second replica exists for hedged requests
 	reads    *hedge
 	writes   *hedge
 
-	mu     sync.RWMutex // held for reading by each call, for writing by Close
+	mu     sync.RWMutex // read-locked by each operation, write-locked by Close
 	closed bool
 
 	logStore *logStore
@@ -54,9 +53,9 @@ type DB struct {
 	trimmer  *trimmer
 }
 
-// Open asks what Ready asks, makes the keyspace and the tables that are missing,
-// and returns a store that serves. cell names the fences and lists of this cell in
-// the keyspace. log and reg may be nil. Nothing is left running after an error.
+// Open runs the same checks as Ready, creates the keyspace and tables if they are missing, and
+// returns the store. cell identifies this cell's fences and dirty lists in the keyspace. log and
+// reg may be nil. On error, Open leaves nothing running.
 func Open(ctx context.Context, cfg Config, cell topology.CellID, log *slog.Logger, reg prometheus.Registerer) (*DB, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
@@ -67,7 +66,7 @@ func Open(ctx context.Context, cfg Config, cell topology.CellID, log *slog.Logge
 		return nil, err
 	}
 	for _, n := range notes {
-		log.Warn("message store", "said", n)
+		log.Warn("message store startup notice", "said", n)
 	}
 	if err := migrate(ctx, cfg, o, log); err != nil {
 		return nil, err
@@ -75,10 +74,10 @@ func Open(ctx context.Context, cfg Config, cell topology.CellID, log *slog.Logge
 	return connect(ctx, cfg, o, cell, log)
 }
 
-// connect opens the session with a keyspace that is known to be there.
+// connect opens a session with an existing keyspace.
 func connect(ctx context.Context, cfg Config, o options, cell topology.CellID, log *slog.Logger) (*DB, error) {
 	if cell == "" || len(cell) > nameMax {
-		return nil, problem.Field("id", "a cell's name has 1 to %d bytes, not %d", nameMax, len(cell))
+		return nil, problem.Field("id", "cell name must be 1 to %d bytes long, got %d", nameMax, len(cell))
 	}
 	cl, err := cfg.cluster(o, log, "")
 	if err != nil {
@@ -93,7 +92,7 @@ func connect(ctx context.Context, cfg Config, o options, cell topology.CellID, l
 	s, err := cfg.dial(ctx, cl)
 	if err != nil {
 		m.unregister()
-		return nil, problem.Wrap(err, problem.Unavailable, "Cassandra: no session with keyspace %s at %v", cfg.Keyspace, cfg.Hosts)
+		return nil, problem.Wrap(err, problem.Unavailable, "Cassandra: cannot connect to keyspace %s at %v", cfg.Keyspace, cfg.Hosts)
 	}
 	d := &DB{session: s, metrics: m, cell: string(cell), log: log, now: o.now, sizes: o.sizes, canHedge: cfg.Replication > 1, reads: &hedge{metrics: m}, writes: &hedge{metrics: m}}
 	if d.now == nil {
@@ -107,14 +106,14 @@ func connect(ctx context.Context, cfg Config, o options, cell topology.CellID, l
 	return d, nil
 }
 
-// Log is the message store.
-func (d *DB) Log() msglog.Store { return d.logStore } //nolint:ireturn // the driver is used through its contract
+// Log returns the message log.
+func (d *DB) Log() msglog.Store { return d.logStore } //nolint:ireturn // callers use the driver only through this interface
 
-// History is the cell's history.
-func (d *DB) History() history.Store { return d.history } //nolint:ireturn // the driver is used through its contract
+// History returns the cell's history store.
+func (d *DB) History() history.Store { return d.history } //nolint:ireturn // callers use the driver only through this interface
 
-// Close waits for calls that are under way, then ends the session. Later calls are
-// refused, and a second Close does no harm.
+// Close waits for in-flight operations and closes the session. Later operations fail. Close is
+// idempotent.
 func (d *DB) Close() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -128,7 +127,7 @@ func (d *DB) Close() error {
 	return nil
 }
 
-// begin starts a call; after a nil error the caller must call end.
+// begin starts an operation. If it returns nil, the caller must call end.
 func (d *DB) begin(ctx context.Context) error {
 	if err := contextError(ctx); err != nil {
 		return err

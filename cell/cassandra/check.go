@@ -14,36 +14,34 @@ import (
 	"parley/internal/problem"
 )
 
-// clockSkewMax is how far a node's clock may be from ours: less than what a
-// conditional write waits for. Nodes with NTP are within milliseconds.
+// clockSkewMax is the largest accepted offset between a node's clock and ours. It is below the
+// timeout of a conditional write. Nodes that run NTP are within milliseconds.
 const clockSkewMax = 5 * time.Second
 
-// majorMin is the first Cassandra with the compaction that the tables ask for.
+// majorMin is the first major version of Cassandra that supports the tables' compaction strategy.
 const majorMin = 5
 
-// Check connects to every host of the config and says all that is wrong, in words
-// an operator can act on. It changes nothing: what Open would make is no fault (see
-// Inspect).
+// Check connects to every configured host and reports all problems as actionable errors. It is
+// read-only. A missing keyspace or table that Open would create is not an error (see Inspect).
 func Check(ctx context.Context, cfg Config) error {
 	_, err := Inspect(ctx, cfg)
 	return err
 }
 
-// Inspect is Check, and says besides what Open would make and what deserves a
-// look.
+// Inspect is like Check, but also returns warnings and notes about what Open would create.
 func Inspect(ctx context.Context, cfg Config) (notes []string, err error) {
 	f := runChecks(ctx, cfg, options{}, slog.New(slog.DiscardHandler))
 	return f.notes, errors.Join(append(f.unavailable, f.faults...)...)
 }
 
-// Ready is what Open asks first: as Check, but a node that is away is no reason not
-// to start while another answers.
+// Ready runs the startup checks of Open. Unlike Check, it tolerates unavailable nodes as long as
+// one node responds.
 func Ready(ctx context.Context, cfg Config) error {
 	_, err := inspect(ctx, cfg, options{}, slog.New(slog.DiscardHandler))
 	return err
 }
 
-// inspect is Ready, and says besides what deserves a look.
+// inspect is like Ready, but also returns notes for the operator.
 func inspect(ctx context.Context, cfg Config, o options, log *slog.Logger) (notes []string, err error) {
 	f := runChecks(ctx, cfg, o, log)
 	if !f.reached {
@@ -55,13 +53,13 @@ func inspect(ctx context.Context, cfg Config, o options, log *slog.Logger) (note
 	return f.notes, errors.Join(f.faults...)
 }
 
-// findings are what a look at the cluster has brought up.
+// findings collects the results of checking the cluster.
 type findings struct {
 	mu          sync.Mutex
-	reached     bool     // a node answered
-	unavailable []error  // what doesn't answer
-	faults      []error  // what must be mended
-	notes       []string // what an operator should know
+	reached     bool     // at least one node responded
+	unavailable []error  // nodes and tables that could not be reached
+	faults      []error  // problems that the operator must fix
+	notes       []string // warnings and notices for the operator
 }
 
 func (f *findings) addFaultf(format string, args ...any) {
@@ -74,7 +72,7 @@ func (f *findings) add(err error) {
 	f.faults = append(f.faults, err)
 }
 
-// addUnavailable notes what is away now, and may be there when it is needed.
+// addUnavailable records an availability error, which may be temporary.
 func (f *findings) addUnavailable(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -113,7 +111,7 @@ func runChecks(ctx context.Context, cfg Config, o options, log *slog.Logger) *fi
 	return f
 }
 
-// checkHost looks at one node. It gives a session with it, or nil.
+// checkHost checks one node and returns a session with it, or nil if connecting fails.
 func (f *findings) checkHost(ctx context.Context, cfg Config, o options, log *slog.Logger, host string) *gocql.Session {
 	cl, err := cfg.cluster(o, log, host)
 	if err != nil {
@@ -138,13 +136,13 @@ func (f *findings) checkHost(ctx context.Context, cfg Config, o options, log *sl
 	return s
 }
 
-// connectHost opens a session with one node, or says why there is none.
+// connectHost opens a session with one node. On failure, the error names the likely cause.
 func (c Config) connectHost(ctx context.Context, cl *gocql.ClusterConfig, host string) (*gocql.Session, error) {
 	probe, err := cl.Dialer.DialContext(ctx, "tcp", host)
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Unavailable, "Cassandra: nothing answers at %s: is the node up, and its native_transport_port open?", host)
+		return nil, problem.Wrap(err, problem.Unavailable, "Cassandra: cannot connect to %s: check that the node is running and its native_transport_port is open", host)
 	}
-	_ = probe.Close() // it has said what it was asked
+	_ = probe.Close() // only used to test reachability
 	s, err := c.dial(ctx, cl)
 	if err == nil {
 		return s, nil
@@ -160,20 +158,20 @@ func (c Config) connectHost(ctx context.Context, cl *gocql.ClusterConfig, host s
 	}
 	switch {
 	case has("authentication required"):
-		return nil, problem.Wrap(err, problem.Invalid, "Cassandra: %s asks for a login: set username and password_file", host)
+		return nil, problem.Wrap(err, problem.Invalid, "Cassandra: %s requires authentication: set username and password_file", host)
 	case has("password are incorrect", "username and/or password", "ad credentials"):
-		return nil, problem.Wrap(err, problem.Invalid, "Cassandra: %s does not take the username with the password in password_file", host)
+		return nil, problem.Wrap(err, problem.Invalid, "Cassandra: %s rejected the credentials: check username and password_file", host)
 	case has("x509:", "tls:"):
-		return nil, problem.Wrap(err, problem.Invalid, "Cassandra: no TLS with %s: does ca_file sign the node's certificate, and does the node offer TLS?", host)
+		return nil, problem.Wrap(err, problem.Invalid, "Cassandra: TLS handshake with %s failed: check that the node has TLS enabled and that a CA in ca_file signed its certificate", host)
 	case has("unsupported protocol response version", "unsupported response version", "protocol version"):
-		return nil, problem.Wrap(err, problem.Invalid, "Cassandra: what answers at %s is not Cassandra's native protocol: check the port", host)
+		return nil, problem.Wrap(err, problem.Invalid, "Cassandra: the response from %s is not Cassandra's native protocol: check the port", host)
 	case closedByPeer(err):
 		return nil, problem.Wrap(err, problem.Invalid,
-			"Cassandra: %s hangs up on the native protocol: check the port, and set ca_file if the node asks for TLS", host)
+			"Cassandra: %s closed the connection during the handshake: check the port, and set ca_file if the node requires TLS", host)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), has("timeout", "no response"):
-		return nil, problem.Wrap(err, problem.Unavailable, "Cassandra: %s takes connections and does not answer: is the node hung, or is it no Cassandra?", host)
+		return nil, problem.Wrap(err, problem.Unavailable, "Cassandra: %s accepts connections but does not respond: the node may be hung, or the server may not be Cassandra", host)
 	default:
-		return nil, problem.Wrap(err, problem.Unavailable, "Cassandra: no session with %s: %s", host, text)
+		return nil, problem.Wrap(err, problem.Unavailable, "Cassandra: cannot open a session with %s: %s", host, text)
 	}
 }
 
@@ -181,7 +179,7 @@ func (f *findings) checkVersion(ctx context.Context, s *gocql.Session, host stri
 	var release string
 	err := s.Query(`SELECT release_version FROM system.local`).WithContext(ctx).Consistency(gocql.One).Scan(&release)
 	if err != nil {
-		f.addFaultf("%s does not say its version: %s", host, err.Error())
+		f.addFaultf("cannot read the version of %s: %s", host, err.Error())
 		return
 	}
 	if majorVersion(release) < majorMin {
@@ -198,17 +196,17 @@ func majorVersion(release string) int {
 	return n
 }
 
-// checkClock compares a node's clock with ours, as far as the answer's way allows.
+// checkClock compares a node's clock with ours, allowing for the round-trip time.
 func (f *findings) checkClock(ctx context.Context, s *gocql.Session, host string) {
 	var id gocql.UUID
 	before := time.Now()
 	if err := s.Query(`SELECT now() FROM system.local`).WithContext(ctx).Consistency(gocql.One).Scan(&id); err != nil {
-		f.addFaultf("%s does not say its time: %s", host, err.Error())
+		f.addFaultf("cannot read the clock of %s: %s", host, err.Error())
 		return
 	}
 	rtt := time.Since(before)
 	skew := id.Time().Sub(before.Add(rtt / 2))
 	if skew.Abs() > clockSkewMax+rtt/2 {
-		f.addFaultf("the clock of %s is %v from this machine's: set both by NTP", host, skew.Round(time.Millisecond))
+		f.addFaultf("the clock of %s differs from this machine's by %v: synchronize both with NTP", host, skew.Round(time.Millisecond))
 	}
 }

@@ -15,15 +15,15 @@ import (
 	"parley/internal/problem"
 )
 
-// checkCluster looks at what all nodes share: the datacenter, the keyspace, the tables.
+// checkCluster checks the cluster-wide state: the datacenter, keyspace and tables.
 func (f *findings) checkCluster(ctx context.Context, cfg Config, s *gocql.Session) {
 	nodes, err := datacenters(ctx, s)
 	if err != nil {
-		f.addFaultf("the cluster's nodes can't be listed: %s", err.Error())
+		f.addFaultf("cannot list the cluster's nodes: %s", err.Error())
 		return
 	}
 	if n := nodes[cfg.Datacenter]; n == 0 {
-		f.addFaultf("the cluster has no datacenter %q, but %s: mend datacenter", cfg.Datacenter, strings.Join(slices.Sorted(maps.Keys(nodes)), ", "))
+		f.addFaultf("the cluster has no datacenter %q (found %s): correct the datacenter setting", cfg.Datacenter, strings.Join(slices.Sorted(maps.Keys(nodes)), ", "))
 		return
 	} else if n < cfg.Replication {
 		f.addFaultf("datacenter %s has %d nodes, too few for replication %d", cfg.Datacenter, n, cfg.Replication)
@@ -34,7 +34,7 @@ func (f *findings) checkCluster(ctx context.Context, cfg Config, s *gocql.Sessio
 	f.checkTables(ctx, cfg, s)
 }
 
-// datacenters counts the cluster's nodes.
+// datacenters returns the number of nodes in each datacenter.
 func datacenters(ctx context.Context, s *gocql.Session) (map[string]int, error) {
 	nodes := make(map[string]int)
 	for _, table := range []string{"local", "peers"} {
@@ -50,7 +50,7 @@ func datacenters(ctx context.Context, s *gocql.Session) (map[string]int, error) 
 	return nodes, nil
 }
 
-// checkKeyspace says whether there is one.
+// checkKeyspace checks the keyspace's settings and reports whether it exists.
 func (f *findings) checkKeyspace(ctx context.Context, cfg Config, s *gocql.Session) bool {
 	var (
 		replication map[string]string
@@ -59,26 +59,26 @@ func (f *findings) checkKeyspace(ctx context.Context, cfg Config, s *gocql.Sessi
 	err := s.Query(`SELECT replication, durable_writes FROM system_schema.keyspaces WHERE keyspace_name = ?`, cfg.Keyspace).
 		WithContext(ctx).Consistency(gocql.One).Scan(&replication, &durable)
 	if errors.Is(err, gocql.ErrNotFound) {
-		f.addNote(fmt.Sprintf("there is no keyspace %s yet: it will be made, with its tables and replication %d in %s", cfg.Keyspace, cfg.Replication, cfg.Datacenter))
+		f.addNote(fmt.Sprintf("keyspace %s does not exist yet: it will be created, with its tables and replication %d in %s", cfg.Keyspace, cfg.Replication, cfg.Datacenter))
 		return false
 	}
 	if err != nil {
-		f.addFaultf("keyspace %s can't be looked at: %s", cfg.Keyspace, err.Error())
+		f.addFaultf("cannot inspect keyspace %s: %s", cfg.Keyspace, err.Error())
 		return false
 	}
 	_, class, _ := cutLast(replication["class"], ".")
 	delete(replication, "class")
 	if class != "NetworkTopologyStrategy" || len(replication) != 1 || replication[cfg.Datacenter] != strconv.Itoa(cfg.Replication) {
-		f.addFaultf("keyspace %s has replication %s %v; the config says %d in %s only. ALTER KEYSPACE and repair, or mend the config",
+		f.addFaultf("keyspace %s has replication %s %v, but the config specifies %d in %s only. Run ALTER KEYSPACE and a repair, or correct the config",
 			cfg.Keyspace, class, replication, cfg.Replication, cfg.Datacenter)
 	}
 	if !durable {
-		f.addFaultf("keyspace %s has durable_writes false: it would lose messages. ALTER KEYSPACE %s WITH durable_writes = true", cfg.Keyspace, cfg.Keyspace)
+		f.addFaultf("keyspace %s has durable_writes false, which can lose messages. Run: ALTER KEYSPACE %s WITH durable_writes = true", cfg.Keyspace, cfg.Keyspace)
 	}
 	return true
 }
 
-// cutLast cuts around the last sep; all of s is after if there is none.
+// cutLast splits s around the last sep. If there is no sep, after is all of s.
 func cutLast(s, sep string) (before, after string, found bool) {
 	i := strings.LastIndex(s, sep)
 	if i < 0 {
@@ -87,12 +87,12 @@ func cutLast(s, sep string) (before, after string, found bool) {
 	return s[:i], s[i+len(sep):], true
 }
 
-// tableSpec is what must hold of one: deletions outlive a replica that was away, reads
-// mend what they find, compaction takes no write time for a time, and nothing that
-// is kept for good has a time to live.
+// tableSpec holds a table's required settings: tombstones must outlast a replica outage, and
+// permanent data must have no TTL. Every table also needs blocking read repair and a compaction
+// strategy that does not treat write timestamps as wall-clock times.
 type tableSpec struct {
 	graceMin int // gc_grace_seconds
-	ttl      int // default_time_to_live at least; 0 = none
+	ttl      int // minimum default_time_to_live; 0 means that the table must have no TTL
 }
 
 func tableSpecs() map[string]tableSpec {
@@ -120,28 +120,28 @@ func (f *findings) checkTables(ctx context.Context, cfg Config, s *gocql.Session
 		}
 		at := cfg.Keyspace + "." + name
 		if grace < want.graceMin {
-			f.addFaultf("table %s has gc_grace_seconds %d: what was deleted could come back. ALTER TABLE %s WITH gc_grace_seconds = %d", at, grace, at, want.graceMin)
+			f.addFaultf("table %s has gc_grace_seconds %d, so deleted data could reappear. Run: ALTER TABLE %s WITH gc_grace_seconds = %d", at, grace, at, want.graceMin)
 		}
 		if want.ttl == 0 && ttl != 0 || ttl < want.ttl {
-			f.addFaultf("table %s has default_time_to_live %d: it would forget too early. ALTER TABLE %s WITH default_time_to_live = %d", at, ttl, at, want.ttl)
+			f.addFaultf("table %s has default_time_to_live %d, so rows would not be retained for the required time. Run: ALTER TABLE %s WITH default_time_to_live = %d", at, ttl, at, want.ttl)
 		}
 		if repair != "BLOCKING" {
-			f.addFaultf("table %s has read_repair %s: what one read has seen, the next might not. ALTER TABLE %s WITH read_repair = 'BLOCKING'", at, repair, at)
+			f.addFaultf("table %s has read_repair %s, so a read could miss data that an earlier read returned. Run: ALTER TABLE %s WITH read_repair = 'BLOCKING'", at, repair, at)
 		}
 		if class := compaction["class"]; strings.HasSuffix(class, "TimeWindowCompactionStrategy") {
-			f.addFaultf("table %s has TimeWindowCompactionStrategy, which takes write times for times. "+
+			f.addFaultf("table %s uses TimeWindowCompactionStrategy, but Parley's write timestamps are not wall-clock times. Run: "+
 				"ALTER TABLE %s WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'T4'}", at, at)
 		}
 	}
 	if err := rows.Close(); err != nil {
-		f.addFaultf("the tables of keyspace %s can't be looked at: %s", cfg.Keyspace, err.Error())
+		f.addFaultf("cannot inspect the tables of keyspace %s: %s", cfg.Keyspace, err.Error())
 		return
 	}
 	f.checkSchema(ctx, cfg, s, exists)
 }
 
-// hasForeignTables says whether a keyspace has tables of our names that we have not made:
-// every migration begins with the lock's.
+// hasForeignTables reports whether the keyspace has tables with Parley's table names that Parley
+// did not create. Migrations always create schema_lock first.
 func (f *findings) hasForeignTables(keyspace string, exists map[string]bool) bool {
 	if exists["schema_lock"] || exists["schema_version"] {
 		return false
@@ -155,11 +155,11 @@ func (f *findings) hasForeignTables(keyspace string, exists map[string]bool) boo
 	if len(names) == 0 {
 		return false
 	}
-	f.addFaultf("keyspace %s has a table %s that Parley has not made: name a keyspace of the cell's own", keyspace, strings.Join(names, ", "))
+	f.addFaultf("keyspace %s has a table %s that Parley did not create: configure a dedicated keyspace for the cell", keyspace, strings.Join(names, ", "))
 	return true
 }
 
-// checkSchema compares what was made with what this release knows.
+// checkSchema compares the keyspace's schema version and tables with those of this release.
 func (f *findings) checkSchema(ctx context.Context, cfg Config, s *gocql.Session, exists map[string]bool) {
 	all, err := steps()
 	if err != nil {
@@ -172,8 +172,8 @@ func (f *findings) checkSchema(ctx context.Context, cfg Config, s *gocql.Session
 	}
 	if exists["schema_version"] {
 		if have, err = readVersion(ctx, s, cfg.Keyspace); err != nil {
-			// Another process may be making it: who opens the store waits for that.
-			f.addUnavailable(problem.Wrap(err, problem.Unavailable, "Cassandra: table %s.schema_version can't be read at quorum: are enough nodes up?", cfg.Keyspace))
+			// Another process may be creating the table, in which case Open waits for it.
+			f.addUnavailable(problem.Wrap(err, problem.Unavailable, "Cassandra: cannot read table %s.schema_version at quorum: check that enough nodes are up", cfg.Keyspace))
 			return
 		}
 	}

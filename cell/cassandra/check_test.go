@@ -103,20 +103,20 @@ func TestCheck_SaysWhatAnswers(t *testing.T) {
 		edit func(*cassandra.Config)
 		want string
 	}{
-		"nothing there":   {host: gone, want: "nothing answers at " + gone},
+		"nothing there":   {host: gone, want: "cannot connect to " + gone},
 		"another service": {host: server(t, httpAnswer), want: "is not Cassandra's native protocol"},
-		"hangs up":        {host: server(t, func(c net.Conn) { _ = c.Close() }), want: "hangs up on the native protocol"},
-		"says nothing":    {host: server(t, func(c net.Conn) { _, _ = io.Copy(io.Discard, c) }), want: "does not answer"},
+		"hangs up":        {host: server(t, func(c net.Conn) { _ = c.Close() }), want: "closed the connection during the handshake"},
+		"says nothing":    {host: server(t, func(c net.Conn) { _, _ = io.Copy(io.Discard, c) }), want: "does not respond"},
 		"no login":        {host: server(t, login), want: "set username and password_file"},
 		"wrong password": {
-			host: server(t, login), want: "does not take the username",
+			host: server(t, login), want: "rejected the credentials",
 			edit: func(cfg *cassandra.Config) { cfg.Username, cfg.PasswordFile = "u", password },
 		},
 		"no password file": {
-			host: gone, want: "password_file: nowhere can't be read",
+			host: gone, want: "password_file: cannot read nowhere",
 			edit: func(cfg *cassandra.Config) { cfg.Username, cfg.PasswordFile = "u", "nowhere" },
 		},
-		"no ca file": {host: gone, want: "ca_file: nowhere can't be read", edit: func(cfg *cassandra.Config) { cfg.CAFile = "nowhere" }},
+		"no ca file": {host: gone, want: "ca_file: cannot read nowhere", edit: func(cfg *cassandra.Config) { cfg.CAFile = "nowhere" }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := good()

@@ -11,45 +11,55 @@ import (
 	"parley/internal/problem"
 )
 
-// Config says where a cell's message store is and what must hold there.
+// Config configures the Cassandra cluster that stores a cell's messages.
 type Config struct {
-	// Hosts are some of the cluster's nodes as host:port, 1 to 64; the others are
-	// found through them. One is enough while it is up: name as many as the
-	// datacenter has racks.
-	Hosts []string `yaml:"hosts" doc:"nodes of the Cassandra cluster: host:port, comma-separated"`
-	// Keyspace holds the cell's tables; made if it is not there. 1 to 48 lower-case
-	// letters, digits and _.
+	// Hosts lists 1 to 64 contact points as host:port. The other nodes are discovered through them.
+	// One reachable host is enough; list one per rack for redundancy. Setting it requires
+	// stores.kafka. Empty (the default) means that the cell uses its embedded message store.
+	Hosts []string `yaml:"hosts" doc:"Cassandra contact points: host:port, comma-separated"`
+	// Keyspace is the keyspace for the cell's tables, created if it does not exist. The name has 1
+	// to 48 lower-case letters, digits and underscores, and starts with a letter. Default: parley.
 	Keyspace string `yaml:"keyspace" doc:"keyspace of the cell's message store"`
-	// Datacenter is the one the keyspace lies in, as nodetool status names it. A cell
-	// lies in one: a copy elsewhere would be asked in every quorum.
-	Datacenter string `yaml:"datacenter" doc:"Cassandra's name of the datacenter that the cell is in"`
-	// Replication is how many copies there are of each row, 1 to 7. With 3, one node
-	// may be away; with 1 or 2, none; more cost a write each.
-	Replication int `yaml:"replication" doc:"copies of each row; 3 survives a node's loss"`
-	// Username logs in with the password in PasswordFile; both or neither.
-	Username     string `yaml:"username" doc:"Cassandra user, if the cluster asks for one"`
+	// Datacenter is the keyspace's datacenter, as shown by nodetool status. It is required if hosts
+	// is set. A cell uses a single datacenter, because a remote replica would take part in every
+	// quorum.
+	Datacenter string `yaml:"datacenter" doc:"name of the cell's Cassandra datacenter"`
+	// Replication is the keyspace's replication factor, from 1 to 7. A factor of 3 tolerates one
+	// unavailable node; 1 or 2 tolerates none. Each additional replica costs one more write.
+	// Default: 3.
+	Replication int `yaml:"replication" doc:"replication factor; 3 tolerates the loss of one node"`
+	// Username is the user to authenticate as. It requires password_file. Empty (the default)
+	// disables authentication.
+	Username string `yaml:"username" doc:"Cassandra user, if the cluster requires authentication"`
+	// PasswordFile is the path of a file that contains the user's password. A trailing newline is
+	// ignored. It must be set together with username. Default: none.
 	PasswordFile string `yaml:"password_file" doc:"file with the user's password"`
-	// CAFile holds the PEM certificates of who signs the nodes'; none = no TLS.
-	// CertFile and KeyFile are shown to nodes that ask for a client's.
-	CAFile   string `yaml:"ca_file" doc:"PEM certificates that sign the nodes': turns TLS on"`
-	CertFile string `yaml:"cert_file" doc:"PEM certificate to show to the nodes"`
-	KeyFile  string `yaml:"key_file" doc:"PEM key of cert_file"`
-	// AttemptTimeout is how long one node may take to answer one attempt, 100 ms to
-	// 30 s. Less gives up on a node that collects garbage, more keeps a post waiting
-	// for one that hangs.
-	AttemptTimeout time.Duration `yaml:"attempt_timeout" doc:"how long a node may take to answer one attempt"`
-	// Connections to each node, 1 to 16. Each carries 32,768 requests at a time, so
-	// more only help when one core can't read what comes.
+	// CAFile is the path of a PEM file with the CA certificates that verify the nodes. Setting it
+	// enables TLS. Empty (the default) disables TLS.
+	CAFile string `yaml:"ca_file" doc:"PEM CA certificates that verify the nodes; enables TLS"`
+	// CertFile is the path of the PEM client certificate, for servers that require mutual TLS. It
+	// requires key_file and ca_file. Empty (the default) sends no client certificate.
+	CertFile string `yaml:"cert_file" doc:"PEM client certificate for mutual TLS"`
+	// KeyFile is the path of the PEM private key for cert_file. The two must be set together.
+	// Default: none.
+	KeyFile string `yaml:"key_file" doc:"PEM private key for cert_file"`
+	// AttemptTimeout is the timeout for one attempt of a query on one node, from 100ms to 30s. A
+	// low value can expire during a garbage collection pause; a high value delays posts while a
+	// node hangs. Default: 2s.
+	AttemptTimeout time.Duration `yaml:"attempt_timeout" doc:"timeout for one attempt of a query on one node"`
+	// Connections is the number of connections to each node, from 1 to 16. Each supports 32,768
+	// concurrent requests, so more help only if one core cannot keep up with the responses.
+	// Default: 2.
 	Connections int `yaml:"connections" doc:"connections to each node"`
-	// AllowPeriodicCommitlog takes nodes that answer before they have synced: a
-	// node that is killed then loses what it acknowledged in the last seconds, and a
-	// power cut takes it from all of them.
-	AllowPeriodicCommitlog bool `yaml:"allow_periodic_commitlog" doc:"accept that killed nodes lose what they acknowledged"`
-	// Via leads to nodes by other addresses than they go by; set by the stores' config.
+	// AllowPeriodicCommitlog accepts nodes with commitlog_sync: periodic, which acknowledge writes
+	// before syncing them to disk. A node that crashes then loses the last few seconds of
+	// acknowledged writes, and a power failure can lose them on all replicas. Default: false.
+	AllowPeriodicCommitlog bool `yaml:"allow_periodic_commitlog" doc:"allow commitlog_sync periodic, which can lose acknowledged writes in a crash"`
+	// Via maps node addresses to the addresses to dial instead. It is set from stores.via.
 	Via detour.Map `yaml:"-"`
 }
 
-// Default is a config that lacks hosts and datacenter only.
+// Default returns the default config. The caller must set Hosts and Datacenter.
 func Default() Config {
 	return Config{Keyspace: "parley", Replication: 3, AttemptTimeout: 2 * time.Second, Connections: 2}
 }
@@ -62,7 +72,7 @@ const (
 	attemptTimeoutMax = 30 * time.Second
 )
 
-// Validate lists all that is wrong with the config itself.
+// Validate reports all invalid fields. It does not contact the cluster.
 func (c Config) Validate() error {
 	var faults []error
 	fault := func(bad bool, field, format string, args ...any) {
@@ -70,26 +80,26 @@ func (c Config) Validate() error {
 			faults = append(faults, problem.Field(field, format, args...))
 		}
 	}
-	fault(len(c.Hosts) == 0 || len(c.Hosts) > hostsMax, "hosts", "must name 1 to %d nodes, not %d", hostsMax, len(c.Hosts))
+	fault(len(c.Hosts) == 0 || len(c.Hosts) > hostsMax, "hosts", "must list 1 to %d nodes, got %d", hostsMax, len(c.Hosts))
 	for _, h := range c.Hosts {
 		host, port, err := net.SplitHostPort(h)
 		n, portErr := strconv.ParseUint(port, 10, 16)
-		fault(err != nil || host == "" || portErr != nil || n == 0, "hosts", "%q is no host:port", h)
-		fault(c.Via[h] != "" && net.ParseIP(host) == nil, "hosts", "%q leads elsewhere by stores.via, which finds nodes by their IP addresses: name it so in both", h)
+		fault(err != nil || host == "" || portErr != nil || n == 0, "hosts", "%q is not a valid host:port", h)
+		fault(c.Via[h] != "" && net.ParseIP(host) == nil, "hosts", "%q is redirected by stores.via, which matches Cassandra nodes by IP address: use the IP address in both settings", h)
 	}
-	fault(!validKeyspaceName(c.Keyspace), "keyspace", "must be 1 to 48 lower-case letters, digits and _, a letter first; not %q", c.Keyspace)
-	fault(c.Datacenter == "", "datacenter", "must name the cluster's datacenter that the cell is in, as nodetool status shows it")
+	fault(!validKeyspaceName(c.Keyspace), "keyspace", "must be 1 to 48 lower-case letters, digits and underscores, starting with a letter; got %q", c.Keyspace)
+	fault(c.Datacenter == "", "datacenter", "must be set to the cell's Cassandra datacenter, as shown by nodetool status")
 	fault(c.Replication < 1 || c.Replication > replicationMax, "replication", "must be 1 to %d, not %d", replicationMax, c.Replication)
-	fault((c.Username == "") != (c.PasswordFile == ""), "password_file", "username and password_file go together")
-	fault((c.CertFile == "") != (c.KeyFile == ""), "cert_file", "cert_file and key_file go together")
-	fault(c.CertFile != "" && c.CAFile == "", "ca_file", "a cert_file is of use with TLS only: name the ca_file, too")
+	fault((c.Username == "") != (c.PasswordFile == ""), "password_file", "username and password_file must be set together")
+	fault((c.CertFile == "") != (c.KeyFile == ""), "cert_file", "cert_file and key_file must be set together")
+	fault(c.CertFile != "" && c.CAFile == "", "ca_file", "cert_file requires TLS: also set ca_file")
 	fault(c.AttemptTimeout < attemptTimeoutMin || c.AttemptTimeout > attemptTimeoutMax, "attempt_timeout",
 		"must be %v to %v, not %v", attemptTimeoutMin, attemptTimeoutMax, c.AttemptTimeout)
 	fault(c.Connections < 1 || c.Connections > connectionsMax, "connections", "must be 1 to %d, not %d", connectionsMax, c.Connections)
 	return errors.Join(faults...)
 }
 
-// validKeyspaceName says whether a name needs no quotes: it goes into statements.
+// validKeyspaceName reports whether s is safe to use unquoted in a CQL statement.
 func validKeyspaceName(s string) bool {
 	return regexp.MustCompile(`^[a-z][a-z0-9_]{0,47}$`).MatchString(s)
 }

@@ -21,12 +21,12 @@ type derivation struct {
 	db         *DB
 	ch         topology.ChannelRef
 	messages   []row
-	indexBySeq map[topology.Seq]int   // of messages
+	indexBySeq map[topology.Seq]int   // index into messages
 	replies    map[threadBucket][]row // by partition
 	dedupe     map[int][]row          // by slot
 }
 
-// row is one row's statements: they are never parted.
+// row holds the statements for one row. They are never split across writes.
 type row struct {
 	bucket int64
 	stmts  []stmt
@@ -39,12 +39,12 @@ type threadBucket struct {
 
 func (d *DB) historyBucket(seq topology.Seq) int64 { return bigint(uint64(seq) / d.sizes.history) }
 
-// add derives one change.
+// add collects the history rows derived from one change.
 func (d *derivation) add(c *change.Change) error {
 	if d.indexBySeq == nil {
 		d.indexBySeq, d.replies, d.dedupe = map[topology.Seq]int{}, map[threadBucket][]row{}, map[int][]row{}
 	}
-	var read history.Reader // one for each: the requests keep its values
+	var read history.Reader // not reused, because the statements retain its buffers
 	r, err := read.Read(c)
 	if err != nil {
 		return err
@@ -60,7 +60,8 @@ func (d *derivation) add(c *change.Change) error {
 	return nil
 }
 
-// addPart puts a part into its column. A part's write time is its rev: the higher one holds.
+// addPart adds the statement that writes a message part to its column. The write timestamp is the
+// part's rev, so the highest rev wins.
 func (d *derivation) addPart(p *history.Part) error {
 	switch {
 	case p.Name == history.Body && p.Root > 0:
@@ -73,7 +74,7 @@ func (d *derivation) addPart(p *history.Part) error {
 	case p.Name == history.Thread:
 		r := d.message(p.Seq)
 		s := stmt{threadUpdate, append([]any{bigint(p.Rev), p.Value}, partition(d.ch, r.bucket, bigint(p.Seq))...), len(p.Value)}
-		if n := len(r.stmts); n > 0 && r.stmts[n-1].cql == threadUpdate { // only the last counts
+		if n := len(r.stmts); n > 0 && r.stmts[n-1].cql == threadUpdate { // only the latest update matters
 			r.stmts[n-1] = s
 		} else {
 			r.stmts = append(r.stmts, s)
@@ -84,7 +85,7 @@ func (d *derivation) addPart(p *history.Part) error {
 	return nil
 }
 
-// message is the row of a top-level message.
+// message returns the row of a top-level message, adding it if necessary.
 func (d *derivation) message(seq topology.Seq) *row {
 	i, ok := d.indexBySeq[seq]
 	if !ok {
@@ -95,21 +96,22 @@ func (d *derivation) message(seq topology.Seq) *row {
 	return &d.messages[i]
 }
 
-// addKey puts what a key led to in its slot. Its write time is the change's own: a row that
-// expires leaves a tombstone, which compaction lets go only once nothing beside it is older. With
-// revs for times, as earlier builds had, something always was.
+// addKey adds the deduplication record for the change's client_msg_id. Its write timestamp is the
+// change's wall-clock time: an expired row leaves a tombstone, which compaction drops only when no
+// overlapping data is older. Earlier builds used revs as timestamps, so some data was always older.
 func (d *derivation) addKey(c *change.Change, value []byte) {
 	slot := dedupeSlot(c.Author, c.ClientMsgID)
 	args := partition(d.ch, slot, string(c.Author), []byte(c.ClientMsgID), keyValue(value), max(c.TS, bigint(c.Rev)))
 	d.dedupe[slot] = append(d.dedupe[slot], row{0, []stmt{{dedupeInsert, args, len(value)}}})
 }
 
-// keyValue is a value with room for a hash behind it: processes of earlier builds, which may
-// run beside this one, look for it, and ask for nothing in it.
+// keyValue pads v with space for a hash. Earlier builds, which may run in the same cell, require
+// the field but ignore its contents.
 func keyValue(v []byte) []byte { return append(v, make([]byte, 16)...) }
 
-// writeGroups are writes that may go side by side, each a list to be done in order: the
-// message rows by rising bucket, every other partition's by itself.
+// writeGroups returns groups of writes. The groups may run concurrently, but the writes of a group
+// must run in order. The message rows form one group, in ascending bucket order, and every other
+// partition forms its own.
 func (d *derivation) writeGroups() [][]mutation {
 	var parts [][]mutation
 	if ms := splitByBucket(d.messages); len(ms) > 0 {
@@ -124,7 +126,7 @@ func (d *derivation) writeGroups() [][]mutation {
 	return parts
 }
 
-// splitByBucket cuts message rows into writes by rising bucket.
+// splitByBucket splits message rows into writes, in ascending bucket order.
 func splitByBucket(rows []row) []mutation {
 	buckets := make(map[int64][]row)
 	var order []int64
@@ -142,7 +144,7 @@ func splitByBucket(rows []row) []mutation {
 	return ms
 }
 
-// splitBySize makes writes of the rows of one partition.
+// splitBySize splits the rows of one partition into writes of up to batchBytesMax.
 func splitBySize(rows []row) []mutation {
 	var (
 		ms    []mutation

@@ -11,24 +11,24 @@ import (
 	"parley/internal/problem"
 )
 
-// retryAfter is what a caller is told to wait when a quorum is not there: about
-// what a node takes to be seen as back.
+// retryAfter is the retry delay suggested to callers when there is no quorum. It is roughly the
+// time needed to detect that a node is back.
 const retryAfter = time.Second
 
-// attemptsMax bounds how many nodes one request is tried at: a quorum of three
-// needs two, so a third says nothing new.
+// attemptsMax is the maximum number of nodes on which a request is tried. A quorum needs two of
+// three replicas, so further attempts would not help.
 const attemptsMax = 3
 
-// nextHostPolicy tries a request at another node when the first could not do it. Only
-// for what may be done twice: reads, and writes that carry their own time.
+// nextHostPolicy retries a failed request on another node. Use it only for idempotent requests:
+// reads, and writes with an explicit timestamp.
 type nextHostPolicy struct{ metrics *metrics }
 
-// Attempt says whether there is another try.
+// Attempt reports whether the query should be retried.
 func (nextHostPolicy) Attempt(q gocql.RetryableQuery) bool {
 	return q.Attempts() < attemptsMax && q.Context().Err() == nil
 }
 
-// GetRetryType says where: not at all when any node would answer the same.
+// GetRetryType selects the next host, unless every node would reject the statement.
 func (h nextHostPolicy) GetRetryType(err error) gocql.RetryType {
 	if isRejected(err) {
 		return gocql.Rethrow
@@ -37,7 +37,7 @@ func (h nextHostPolicy) GetRetryType(err error) gocql.RetryType {
 	return gocql.RetryNextHost
 }
 
-// errorCode is Cassandra's number of an error, -1 if it is not one of its answers.
+// errorCode returns the Cassandra error code of err, or -1 if err is not a server response.
 func errorCode(err error) int {
 	if reqErr, ok := errors.AsType[gocql.RequestError](err); ok {
 		return reqErr.Code()
@@ -45,7 +45,7 @@ func errorCode(err error) int {
 	return -1
 }
 
-// isRejected says that a node looked at the statement and would not do it.
+// isRejected reports whether a node rejected the statement itself, so a retry cannot help.
 func isRejected(err error) bool {
 	switch errorCode(err) {
 	case gocql.ErrCodeSyntax, gocql.ErrCodeUnauthorized, gocql.ErrCodeInvalid, gocql.ErrCodeConfig, gocql.ErrCodeAlreadyExists, gocql.ErrCodeCredentials:
@@ -55,10 +55,10 @@ func isRejected(err error) bool {
 	}
 }
 
-// notApplied says that a plain write that was tried so many times did nothing: it
-// never left, or its only coordinator turned it away.
+// notApplied reports whether a failed unconditional write definitely had no effect: it was never
+// sent, or the only coordinator that received it rejected it.
 func notApplied(err error, attempts int) bool {
-	if errors.Is(err, gocql.ErrNoConnections) { // else the last node's error is given
+	if errors.Is(err, gocql.ErrNoConnections) { // after a completed attempt, gocql returns the last node's error instead
 		return attempts == 0
 	}
 	if attempts > 1 {
@@ -72,7 +72,7 @@ func notApplied(err error, attempts int) bool {
 	}
 }
 
-// writeError gives a write's error its kind.
+// writeError maps a write error to a problem kind.
 func writeError(err error, attempts int) error {
 	switch {
 	case err == nil:
@@ -86,7 +86,7 @@ func writeError(err error, attempts int) error {
 	}
 }
 
-// readError gives a read's error its kind.
+// readError maps a read error to a problem kind.
 func readError(err error) error {
 	switch {
 	case err == nil:
@@ -98,37 +98,37 @@ func readError(err error) error {
 	}
 }
 
-// rejectionError is the error of a statement that Cassandra would not do. The one that
-// an operator meets in passing is the guardrail against full disks.
+// rejectionError wraps the error of a rejected statement. The only rejection expected in normal
+// operation comes from Cassandra's disk usage guardrail.
 func rejectionError(err error) error {
 	if errorCode(err) == gocql.ErrCodeInvalid && strings.Contains(err.Error(), "disk usage") {
 		return problem.Wrap(err, problem.Full, "the message store's disks are nearly full: free space, or add nodes")
 	}
-	return problem.Wrap(err, problem.Internal, "the message store refused a statement")
+	return problem.Wrap(err, problem.Internal, "the message store rejected a statement")
 }
 
 func unavailable(err error) error {
-	p := problem.Wrap(err, problem.Unavailable, "the message store can't be reached; try again")
+	p := problem.Wrap(err, problem.Unavailable, "the message store is unavailable; try again")
 	p.RetryAfter = retryAfter
 	return p
 }
 
 func unknownOutcome(err error) error {
-	p := problem.Wrap(err, problem.Unknown, "the message store may or may not have kept it; try again")
+	p := problem.Wrap(err, problem.Unknown, "write to the message store was not confirmed and may have been applied; try again")
 	p.RetryAfter = retryAfter
 	return p
 }
 
-// contextError is the error of a call whose time was over before it began.
+// contextError returns an Unavailable error if ctx is already done.
 func contextError(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
-		return problem.Wrap(err, problem.Unavailable, "the request took too long; try again")
+		return problem.Wrap(err, problem.Unavailable, "the request timed out or was canceled; try again")
 	}
 	return nil
 }
 
-// mergeErrors is the error of two parts of one call: nothing was done only if neither
-// did anything.
+// mergeErrors combines the errors of two parts of one operation. An unknown outcome takes
+// precedence, because the operation had no effect only if neither part had any.
 func mergeErrors(a, b error) error {
 	switch {
 	case a == nil:

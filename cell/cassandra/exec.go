@@ -9,47 +9,45 @@ import (
 )
 
 const (
-	// batchBytesMax is how much goes to one partition in one write. Cassandra takes
-	// half a commit log segment, 16 MiB unless set lower; a coordinator holds a few
-	// copies of each.
+	// batchBytesMax limits one write to one partition. Cassandra accepts half a commit log segment
+	// (16 MiB by default), but the coordinator holds several copies of each write in memory.
 	batchBytesMax = 512 << 10
-	// writesMax of one call are under way at a time: some ten a connection, so that
-	// one call with many channels leaves room for the others'.
+	// writesMax limits the concurrent writes of one call to about ten per connection, so that a
+	// call with many channels does not starve other calls.
 	writesMax = 32
-	// pageRows are fetched at a time by a read of many.
+	// pageRows is the page size of multi-row reads.
 	pageRows = 500
 )
 
-// stmt is one statement with its values. bytes is what counts of them.
+// stmt is a statement with its bind values. bytes is the payload size that counts toward batch
+// limits.
 type stmt struct {
 	cql   string
 	args  []any
 	bytes int
 }
 
-// mutation is statements for one partition: Cassandra takes them all or none.
+// mutation is a list of statements for one partition, which Cassandra applies atomically.
 type mutation []stmt
 
-// get is a read at quorum. It is not older than any write that was answered before
-// it began.
+// get returns a quorum read, which observes every write acknowledged before it starts.
 func (d *DB) get(ctx context.Context, cql string, args ...any) *gocql.Query {
 	q := d.session.Query(cql, args...).WithContext(ctx).Consistency(gocql.Quorum).
 		Idempotent(true).RetryPolicy(nextHostPolicy{d.metrics}).PageSize(pageRows)
 	if d.canHedge {
-		// With one node the second attempt would find no host and fail the first.
+		// With one node, the speculative attempt would find no host and fail the query.
 		q = q.Observer(d.reads).SetSpeculativeExecutionPolicy(d.reads.policy())
 	}
 	return q
 }
 
-// put makes a write at quorum. It carries its own time, so it is tried again, and made
-// at a second node beside a slow one.
+// put writes m at quorum. The write has an explicit timestamp, so it is safe to retry and to hedge.
 func (d *DB) put(ctx context.Context, m mutation) error {
 	policy := d.writes.policy()
 	began := time.Now()
 	attempts, err := d.write(ctx, m, policy)
 	if err != nil && d.canHedge && time.Since(began) >= policy.Delay() {
-		attempts++ // the client counts those that have ended: another may be under way
+		attempts++ // gocql counts only completed attempts, and a hedged one may be in flight
 	}
 	return writeError(err, attempts)
 }
@@ -76,12 +74,12 @@ func (d *DB) write(ctx context.Context, m mutation, hedging gocql.SpeculativeExe
 	return b.Attempts(), err
 }
 
-// writeInOrder makes writes one after the other and stops at the first that fails.
+// writeInOrder executes writes sequentially and stops at the first error.
 func writeInOrder(ctx context.Context, put func(context.Context, mutation) error, ms []mutation) error {
 	for i, m := range ms {
 		if err := put(ctx, m); err != nil {
 			if i > 0 {
-				return unknownOutcome(err) // a part is done
+				return unknownOutcome(err) // partially applied
 			}
 			return err
 		}
@@ -89,8 +87,8 @@ func writeInOrder(ctx context.Context, put func(context.Context, mutation) error
 	return nil
 }
 
-// runConcurrently does parts of one call side by side, and gives the worst of their
-// errors. When some are done, what the others left undone is unknown as a whole.
+// runConcurrently runs the n parts of an operation concurrently and merges their errors. If only
+// some parts fail, the outcome of the operation is unknown.
 func runConcurrently(n int, do func(i int) error) error {
 	if n == 1 {
 		return do(0)

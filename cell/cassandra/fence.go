@@ -22,23 +22,22 @@ const (
 )
 
 const (
-	// raiseRounds is how often a batch is tried again because another's came first:
-	// each round somebody's batch is through, and channel servers are some tens.
+	// raiseRounds limits the attempts of a conditional batch under contention. One contender
+	// succeeds in each round, and a cell has a few dozen channel servers at most.
 	raiseRounds = 32
-	// raiseBackoff spreads those who lost a round, so that they don't meet again.
+	// raiseBackoff is the base of the random delay that keeps contenders from colliding again.
 	raiseBackoff = 30 * time.Millisecond
 )
 
-// Raise moves fences (clause 1). The claims are one conditional batch: Cassandra
-// takes all of it or, if one of them is too late, nothing; then those that still
-// can be won are tried again.
+// Raise increments the fencing tokens of the claimed shards (msglog.Store, clause 1). The claims
+// form one conditional batch, which Cassandra rejects entirely if any claim is stale. Raise then
+// retries the claims that can still succeed.
 //
-// What a lost answer means: a read at SERIAL decides every round that was under
-// way before it answers, so what it shows is what the batch has come to, as far as
-// its coordinator had brought it. One that is still at work may bring the same
-// batch in later; its conditions are looked at again then, and it either is what
-// this call wants or finds its From passed. A batch that was refused has decided
-// those rounds itself, so a read at quorum shows what is in its way.
+// If the response is lost, Raise reads the fences at SERIAL. Such a read first completes any Paxos
+// round in progress, so it shows the batch's outcome as far as its coordinator got. A coordinator
+// that is still running may propose the batch later. The conditions are then evaluated again, so
+// the batch either has the intended effect or fails on a stale From. A rejected batch has itself
+// completed those rounds, so a quorum read is enough to find the conflict.
 func (l *logStore) Raise(ctx context.Context, owner topology.ServerID, claims []msglog.Claim) ([]msglog.Fence, error) {
 	if err := checkClaims(owner, claims); err != nil {
 		return nil, err
@@ -51,7 +50,7 @@ func (l *logStore) Raise(ctx context.Context, owner topology.ServerID, claims []
 	left, err := claims, error(nil)
 	for round := 0; len(left) > 0; round++ {
 		if round == raiseRounds || round > 0 && sleepJitter(ctx, raiseBackoff<<min(round-1, 3)) != nil {
-			return nil, problem.Wrap(err, problem.Unknown, "the shards' fences may or may not have been raised; try again")
+			return nil, problem.Wrap(err, problem.Unknown, "update of the shard fences was not confirmed and may have been applied; try again")
 		}
 		if left, err = l.raiseRound(ctx, owner, left, results); errors.Is(err, gocql.ErrNoConnections) && round == 0 {
 			return nil, unavailable(err)
@@ -64,8 +63,8 @@ func (l *logStore) Raise(ctx context.Context, owner topology.ServerID, claims []
 	return out, nil
 }
 
-// raiseRound is one round: it notes what came of the claims, and gives those of
-// which that is not known, or that can still be won.
+// raiseRound makes one attempt and records the decided claims in results. It returns the claims
+// whose outcome is unknown or that can still succeed.
 func (l *logStore) raiseRound(
 	ctx context.Context, owner topology.ServerID, claims []msglog.Claim, results map[topology.Shard]msglog.Fence,
 ) (left []msglog.Claim, err error) {
@@ -90,8 +89,8 @@ func (l *logStore) raiseRound(
 	return resolveClaims(claims, present, results), err
 }
 
-// resolveClaims notes the fences of the claims that can't be won any more, and gives the
-// others.
+// resolveClaims records the current fence in results for each claim whose From no longer matches,
+// and returns the other claims.
 func resolveClaims(claims []msglog.Claim, present []msglog.Fence, results map[topology.Shard]msglog.Fence) []msglog.Claim {
 	at := make(map[topology.Shard]msglog.Fence, len(present))
 	for _, f := range present {
@@ -112,8 +111,8 @@ func resolveClaims(claims []msglog.Claim, present []msglog.Fence, results map[to
 	return left
 }
 
-// raise tries one batch. It is not tried again at another node: two tries of one
-// conditional batch compete with each other.
+// raise executes one conditional batch. It does not retry on another node, because two attempts of
+// the same batch would contend with each other.
 func (l *logStore) raise(ctx context.Context, owner topology.ServerID, claims []msglog.Claim) (won bool, err error) {
 	b := l.db.session.NewBatch(gocql.UnloggedBatch).WithContext(ctx).SerialConsistency(gocql.Serial)
 	b.SetConsistency(gocql.Quorum)
@@ -133,14 +132,14 @@ func (l *logStore) raise(ctx context.Context, owner topology.ServerID, claims []
 	return won && err == nil, err
 }
 
-// maxShardsInQuery shards are asked for by name. Of more, all rows are read: a name in a list
-// costs more than a row on the way.
+// maxShardsInQuery is the maximum number of shards in an IN clause. Above it, all fence rows are
+// read, because an IN entry costs more than scanning a row.
 const maxShardsInQuery = 32
 
-// Fences reads fence rows (clause 2): at quorum, which a Raise that returned
-// has its batch at. One that has not may be seen or not, and that is enough: the
-// new owner reads a log only after its Raise has returned, so whoever read its own
-// token here had written before that read, and its rows are found.
+// Fences reads fence rows at quorum (msglog.Store, clause 2), so it observes every completed Raise.
+// It may miss a Raise in progress, which is safe: the new owner reads a log only after its Raise
+// returns. An old owner that still sees its own token here therefore wrote its rows before that
+// read, and the new owner finds them.
 func (l *logStore) Fences(ctx context.Context, of ...topology.Shard) ([]msglog.Fence, error) {
 	if err := l.db.begin(ctx); err != nil {
 		return nil, err
@@ -167,8 +166,8 @@ func (l *logStore) fences(ctx context.Context, c gocql.Consistency, of ...topolo
 	)
 	for rows.Scan(&shard, &token, &owner) {
 		if shard < 0 || shard >= topology.Shards || token < 0 {
-			_ = rows.Close() // the damage is what to report
-			return nil, problem.New(problem.Internal, "a fence row is damaged")
+			_ = rows.Close() // report the corruption instead
+			return nil, problem.New(problem.Internal, "a fence row in the message store is corrupt")
 		}
 		fences = append(fences, msglog.Fence{Shard: topology.Shard(shard), Token: topology.Token(token), Owner: topology.ServerID(owner)})
 	}
@@ -178,7 +177,7 @@ func (l *logStore) fences(ctx context.Context, c gocql.Consistency, of ...topolo
 	return fences, nil
 }
 
-// fence is one shard's.
+// fence reads the fence of one shard.
 func (l *logStore) fence(ctx context.Context, s topology.Shard) (msglog.Fence, error) {
 	fences, err := l.fences(ctx, gocql.Quorum, s)
 	for _, f := range fences {
@@ -189,18 +188,18 @@ func (l *logStore) fence(ctx context.Context, s topology.Shard) (msglog.Fence, e
 	return msglog.Fence{Shard: s}, err
 }
 
-// checkClaims refuses what can't be one batch.
+// checkClaims verifies that the claims can form one conditional batch.
 func checkClaims(owner topology.ServerID, claims []msglog.Claim) error {
 	if !validName(string(owner)) {
-		return problem.New(problem.Invalid, "an owner's id has 1 to %d bytes of text", nameMax)
+		return problem.New(problem.Invalid, "owner ID must be 1 to %d bytes of valid UTF-8", nameMax)
 	}
 	seen := make(map[topology.Shard]bool, len(claims))
 	for _, c := range claims {
 		switch {
 		case c.Shard >= topology.Shards:
-			return problem.New(problem.Invalid, "there is no shard %d", c.Shard)
+			return problem.New(problem.Invalid, "shard %d is out of range", c.Shard)
 		case c.From >= tokenMax:
-			return problem.New(problem.Invalid, "token %d is past the last that a write time can carry", c.From)
+			return problem.New(problem.Invalid, "fencing token %d is too large to encode in a write timestamp", c.From)
 		case seen[c.Shard]:
 			return problem.New(problem.Invalid, "shard %d is claimed twice in one call", c.Shard)
 		}
@@ -209,7 +208,7 @@ func checkClaims(owner topology.ServerID, claims []msglog.Claim) error {
 	return nil
 }
 
-// sleepJitter waits up to so long.
+// sleepJitter sleeps for a random duration below limit.
 func sleepJitter(ctx context.Context, limit time.Duration) error {
 	return sleep.For(ctx, rand.N(limit))
 }

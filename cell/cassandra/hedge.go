@@ -8,34 +8,33 @@ import (
 	"github.com/gocql/gocql"
 )
 
-// A second node is asked, too, when a read takes hedgeTimes as long as reads take of
-// late, or a write as writes do, within these bounds: on a cluster at rest, where one
-// takes a few ms, after hedgeMin; never later than hedgeMax, so that a node that stands
-// still delays nobody for long.
+// A request is hedged (also sent to a second node) once it has taken hedgeFactor times the recent
+// mean latency, which is tracked separately for reads and writes. An idle cluster responds in a few
+// milliseconds, so hedgeMin applies. hedgeMax limits the delay that a hung node can cause.
 const (
 	hedgeFactor = 4
 	hedgeMin    = 50 * time.Millisecond
 	hedgeMax    = time.Second
-	// hedgeWeight is how many calls the mean is of, about.
+	// hedgeWeight is the approximate number of samples in the moving average.
 	hedgeWeight = 32
 )
 
-// hedge knows how long calls take, and tells the metrics of each. It implements
-// gocql's observers of queries and of batches.
+// hedge tracks request latency to choose the hedging delay, and forwards each observation to the
+// metrics. It implements gocql's query and batch observers.
 //
-// Rejected: a fixed time. When all nodes are busy many reads take longer than
-// that, and are asked twice, which keeps them busy: in a drill on two cores, one in three.
+// A fixed delay would not work: when all nodes are busy, many reads exceed it and are sent twice,
+// which sustains the overload. In a drill on two cores, that affected one read in three.
 type hedge struct {
 	metrics *metrics
 	mean    atomic.Int64
 }
 
-// delay is when to ask a second node.
+// delay returns how long to wait before sending a request to a second node.
 func (h *hedge) delay() time.Duration {
 	return min(max(hedgeFactor*time.Duration(h.mean.Load()), hedgeMin), hedgeMax)
 }
 
-// policy asks one more node, in time.
+// policy returns a policy that makes one speculative attempt after the current delay.
 func (h *hedge) policy() *gocql.SimpleSpeculativeExecution {
 	return &gocql.SimpleSpeculativeExecution{NumAttempts: 1, TimeoutDelay: h.delay()}
 }
@@ -52,12 +51,12 @@ func (h *hedge) ObserveBatch(ctx context.Context, b gocql.ObservedBatch) {
 	h.observe(b.End.Sub(b.Start), b.Err)
 }
 
-// observe learns from an attempt. One that failed tells nothing: a node that is gone has
-// no time.
+// observe adds an attempt's latency to the moving average. It ignores failed attempts, because a
+// node that is down has no meaningful latency.
 func (h *hedge) observe(d time.Duration, err error) {
 	if err != nil {
 		return
 	}
 	mean := h.mean.Load()
-	h.mean.Store(mean + (int64(d)-mean)/hedgeWeight) // of two at once one may count for nothing
+	h.mean.Store(mean + (int64(d)-mean)/hedgeWeight) // a concurrent update may be lost, which is acceptable
 }

@@ -20,30 +20,27 @@ const (
 	checkpointSetBoth    = `UPDATE mark USING TIMESTAMP ? SET applied = ?, emitted = ? WHERE workspace = ? AND generation = ? AND channel = ?`
 )
 
-// maxCachedCheckpoints bounds the channels whose marks are remembered, but for those that wait to
-// be written: some 15 MiB.
+// maxCachedCheckpoints limits the checkpoint cache to about 15 MiB. Checkpoints that are not yet
+// persisted are never evicted and may exceed the limit.
 const maxCachedCheckpoints = 1 << 16
 
-// maxCheckpointLag changes of a channel are derived before its mark is written without being
-// asked for: the next owner reads all that the mark lacks into memory.
+// maxCheckpointLag is the number of applied changes after which Apply persists a channel's
+// checkpoint itself. The next owner loads all changes after the stored checkpoint into memory.
 const maxCheckpointLag = 512
 
-// historyStore keeps derived rows (history.Store). Each has the rev that it is
-// from as its write time, so that rows of one rev are the same whoever derived
-// them, a later rev's replaces an earlier's, and all may be written again. That
-// is what makes owners that overlap harmless, without any lock.
+// historyStore stores derived rows (history.Store). A row's write timestamp is the rev it was
+// derived from. Every owner therefore writes identical rows for a rev, a later rev replaces an
+// earlier one, and all writes are idempotent, so overlapping owners need no lock.
 //
 // Invariants:
-//  1. A mark is written after all rows up to it are at quorum, so a mark that is
-//     read is one whose rows are there (clauses 1, 2). What lies above it is written
-//     again, with the same bytes and times, by who goes on from there.
-//  2. Nothing is counted: a thread's last reply has its number, and replies are
-//     numbered without gaps.
-//  3. A channel's message rows become visible in the order of their buckets, and in
-//     a bucket at once up to batchBytesMax; pages are read in an order that shows
-//     no gap (see page).
-//  4. How far rows are is remembered, and written by SetEmitted: with each batch of
-//     a quiet channel it would be every fourth write of a post.
+//  1. A checkpoint is written only after all rows up to it have reached a quorum (clauses 1, 2). An
+//     owner that resumes from it rewrites the later rows with the same bytes and timestamps.
+//  2. There are no counters. Replies are numbered without gaps, so the number of the last reply is
+//     the thread's reply count.
+//  3. A channel's message rows become visible in bucket order, and atomically within a bucket up to
+//     batchBytesMax. Pages are read in an order that never exposes a gap (see Page).
+//  4. The applied position is cached in memory and persisted by SetEmitted. Persisting it with each
+//     batch would account for one in four writes of a post in a quiet channel.
 type historyStore struct {
 	db      *DB
 	batcher *writeBatcher
@@ -52,11 +49,12 @@ type historyStore struct {
 	cache map[topology.ChannelRef]progress
 }
 
-// progress is how far this process knows a channel's rows to be at quorum.
+// progress is the position up to which this process knows that a channel's rows have reached a
+// quorum.
 type progress struct {
 	history.Mark // without Emitted
 
-	persisted topology.Rev // up to where the stored mark says so, at least
+	persisted topology.Rev // lower bound of Applied in the stored checkpoint
 }
 
 func newHistory(d *DB) *historyStore {
@@ -93,7 +91,7 @@ func (h *historyStore) Apply(ctx context.Context, batches []history.Batch) error
 	})
 }
 
-// apply writes what is new of one batch.
+// apply writes the changes of a batch that have not been applied yet.
 func (h *historyStore) apply(ctx context.Context, b history.Batch) error {
 	if len(b.Changes) == 0 {
 		return nil
@@ -119,15 +117,15 @@ func (h *historyStore) apply(ctx context.Context, b history.Batch) error {
 	h.recordProgress(b.Channel, mark, 0)
 	if p := h.progress(b.Channel); p.Applied-p.persisted >= maxCheckpointLag {
 		if err := h.saveCheckpoint(ctx, b.Channel, p, 0); err != nil {
-			return unknownOutcome(err) // rows are written
+			return unknownOutcome(err) // the rows have already been written
 		}
 	}
 	return nil
 }
 
-// startCheckpoint is up to where a batch is applied already. What is remembered may be lower
-// than the mark, which costs writing some rows again; a batch that would leave a
-// gap behind it is held against the mark itself.
+// startCheckpoint returns the checkpoint from which to apply b. The cached one may lag behind the
+// stored one, which only causes some rows to be rewritten. If b would leave a gap after the cached
+// checkpoint, the stored one is read.
 func (h *historyStore) startCheckpoint(ctx context.Context, b history.Batch) (history.Mark, error) {
 	if p := h.progress(b.Channel); p.Applied > 0 && b.Changes[0].Rev <= p.Applied+1 {
 		return p.Mark, nil
@@ -141,12 +139,12 @@ func (h *historyStore) progress(ch topology.ChannelRef) progress {
 	return h.cache[ch]
 }
 
-// recordProgress notes that rows are there up to a mark, and that the stored one says so up
-// to kept.
+// recordProgress caches that rows are written up to m, and that the stored checkpoint has reached
+// persisted.
 func (h *historyStore) recordProgress(ch topology.ChannelRef, m history.Mark, persisted topology.Rev) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for old, p := range h.cache { // any one makes room of which the store knows all
+	for old, p := range h.cache { // evict arbitrary entries that are fully persisted
 		if len(h.cache) < maxCachedCheckpoints {
 			break
 		}
@@ -161,7 +159,7 @@ func (h *historyStore) recordProgress(ch topology.ChannelRef, m history.Mark, pe
 	h.cache[ch] = p
 }
 
-// checkpoint is a channel's mark as this process knows it.
+// checkpoint returns a channel's stored checkpoint, advanced by any cached progress.
 func (h *historyStore) checkpoint(ctx context.Context, ch topology.ChannelRef) (history.Mark, error) {
 	m, err := h.loadCheckpoint(ctx, ch)
 	if err != nil {
@@ -174,7 +172,7 @@ func (h *historyStore) checkpoint(ctx context.Context, ch topology.ChannelRef) (
 	return m, nil
 }
 
-// loadCheckpoint reads a channel's mark; the zero Mark if it has none.
+// loadCheckpoint reads a channel's stored checkpoint, or the zero Mark if it has none.
 func (h *historyStore) loadCheckpoint(ctx context.Context, ch topology.ChannelRef) (history.Mark, error) {
 	var (
 		applied []byte
@@ -189,7 +187,7 @@ func (h *historyStore) loadCheckpoint(ctx context.Context, ch topology.ChannelRe
 		return m, readError(err)
 	}
 	if emitted != nil {
-		m.Emitted = topology.Rev(*emitted) //nolint:gosec // it was a Rev
+		m.Emitted = topology.Rev(*emitted) //nolint:gosec // stored from a Rev
 	}
 	if len(applied) == 0 {
 		return m, nil
@@ -211,8 +209,8 @@ func (h *historyStore) Mark(ctx context.Context, ch topology.ChannelRef) (histor
 	return h.checkpoint(ctx, ch)
 }
 
-// SetEmitted implements history.Store. Each column's write time is its number: a lower
-// one never counts.
+// SetEmitted implements history.Store. Each column is written with its rev as the timestamp, so a
+// lower rev never overwrites a higher one.
 func (h *historyStore) SetEmitted(ctx context.Context, ch topology.ChannelRef, rev topology.Rev) error {
 	if err := checkRef(ch); err != nil {
 		return err
@@ -224,8 +222,8 @@ func (h *historyStore) SetEmitted(ctx context.Context, ch topology.ChannelRef, r
 	return h.saveCheckpoint(ctx, ch, h.progress(ch), rev)
 }
 
-// saveCheckpoint writes what the stored mark lacks of how far rows are, and, if it is not 0, how
-// far events are.
+// saveCheckpoint persists the applied position if it has advanced, and the emitted rev if it is not
+// 0.
 func (h *historyStore) saveCheckpoint(ctx context.Context, ch topology.ChannelRef, p progress, emitted topology.Rev) error {
 	var m mutation
 	switch applied := p.Applied > p.persisted; {
@@ -255,8 +253,8 @@ func appliedValue(m history.Mark) []byte {
 	return binary.AppendVarint(v, m.TS)
 }
 
-// dedupeSlots spread a channel's keys: a hundred thousand posts a day are some
-// 2 MB each.
+// dedupeSlots is the number of partitions for a channel's deduplication keys. At 100,000 posts a
+// day, each holds about 2 MB.
 const dedupeSlots = 8
 
 func dedupeSlot(author topology.UserID, key string) int {

@@ -37,8 +37,8 @@ func (h *historyStore) Page(ctx context.Context, ch topology.ChannelRef, q histo
 	return h.pageDescending(ctx, ch, q.Before, q.Limit)
 }
 
-// pageDescending reads newest first. Buckets become visible in rising order, so whoever
-// has seen rows of one finds all of the one below, if it looks there afterwards.
+// pageDescending reads messages newest first. Buckets become visible in ascending order, so once a
+// read has seen rows of a bucket, a later read finds the previous bucket complete.
 func (h *historyStore) pageDescending(ctx context.Context, ch topology.ChannelRef, before topology.Seq, limit int) ([]history.Message, error) {
 	clamped := before == 0
 	if clamped {
@@ -57,11 +57,11 @@ func (h *historyStore) pageDescending(ctx context.Context, ch topology.ChannelRe
 		switch {
 		case len(out) >= limit:
 			return out, nil
-		case len(page) > 0: // the rest is in the buckets below
-			before = topology.Seq(uint64(h.db.historyBucket(before-1)) * h.db.sizes.history) //nolint:gosec // a bucket that is there
+		case len(page) > 0: // continue in the previous bucket
+			before = topology.Seq(uint64(h.db.historyBucket(before-1)) * h.db.sizes.history) //nolint:gosec // bucket numbers are non-negative
 		case clamped || len(out) > 0:
 			return out, nil
-		default: // above the newest message: where is that?
+		default: // before is past the newest message, so clamp it
 			end, err := h.nextSeq(ctx, ch)
 			if err != nil {
 				return nil, err
@@ -72,14 +72,14 @@ func (h *historyStore) pageDescending(ctx context.Context, ch topology.ChannelRe
 	return out, nil
 }
 
-// nextSeq is the seq after the newest message.
+// nextSeq returns the seq that follows the newest message.
 func (h *historyStore) nextSeq(ctx context.Context, ch topology.ChannelRef) (topology.Seq, error) {
 	m, err := h.checkpoint(ctx, ch)
 	return m.Seq + 1, err
 }
 
-// pageAscending reads oldest first. A bucket that was read before it was full is the
-// last that counts: what has come into the next one since would leave a gap.
+// pageAscending reads messages oldest first. It stops at the first bucket that is not full, because
+// including rows written to the next bucket since then would leave a gap.
 func (h *historyStore) pageAscending(ctx context.Context, ch topology.ChannelRef, after topology.Seq, limit int) ([]history.Message, error) {
 	var out []history.Message
 	for after < math.MaxInt64 {
@@ -89,7 +89,7 @@ func (h *historyStore) pageAscending(ctx context.Context, ch topology.ChannelRef
 			return nil, err
 		}
 		out = append(out, page...)
-		last := topology.Seq(uint64(bucket+1)*h.db.sizes.history - 1) //nolint:gosec // a bucket that is there
+		last := topology.Seq(uint64(bucket+1)*h.db.sizes.history - 1) //nolint:gosec // bucket numbers are non-negative
 		if len(out) >= limit || len(page) == 0 || page[len(page)-1].Seq != last {
 			return out, nil
 		}
@@ -106,7 +106,7 @@ func (h *historyStore) messages(ctx context.Context, cql string, ch topology.Cha
 	for it.Scan(&seq, &body, &thread) {
 		m, err := decodeMessage(body, thread)
 		if err != nil {
-			_ = it.Close() // the damage is what to report
+			_ = it.Close() // report the corruption instead
 			return nil, err
 		}
 		out = append(out, m)
@@ -144,7 +144,7 @@ func (h *historyStore) Get(ctx context.Context, ch topology.ChannelRef, seq topo
 	return decodeMessage(body, thread)
 }
 
-// Thread implements history.Store. Its buckets are read as a page forward is.
+// Thread implements history.Store. It reads buckets in the same way as pageAscending.
 func (h *historyStore) Thread(ctx context.Context, ch topology.ChannelRef, root, after topology.Seq, limit int) ([]history.Message, error) {
 	if err := checkRef(ch); err != nil || limit <= 0 {
 		return nil, err
@@ -161,7 +161,7 @@ func (h *historyStore) Thread(ctx context.Context, ch topology.ChannelRef, root,
 			return nil, err
 		}
 		out = append(out, page...)
-		last := topology.Seq(uint64(bucket+1)*h.db.sizes.history - 1) //nolint:gosec // a bucket that is there
+		last := topology.Seq(uint64(bucket+1)*h.db.sizes.history - 1) //nolint:gosec // bucket numbers are non-negative
 		if len(out) >= limit || len(page) == 0 || page[len(page)-1].Seq != last {
 			return out, nil
 		}
@@ -180,7 +180,7 @@ func (h *historyStore) replies(ctx context.Context, args []any) ([]history.Messa
 	for it.Scan(&seq, &body) {
 		m, err := decodeMessage(body, nil)
 		if err != nil {
-			_ = it.Close() // the damage is what to report
+			_ = it.Close() // report the corruption instead
 			return nil, err
 		}
 		out = append(out, m)
@@ -188,8 +188,8 @@ func (h *historyStore) replies(ctx context.Context, args []any) ([]history.Messa
 	return out, readError(it.Close())
 }
 
-// Deduped implements history.Store. Cassandra forgets a key by itself an hour
-// after its window; here the change's own time decides.
+// Deduped implements history.Store. A key's TTL is an hour longer than the deduplication window, so
+// Deduped checks the window against the change's timestamp.
 func (h *historyStore) Deduped(ctx context.Context, ch topology.ChannelRef, author topology.UserID, key string, now time.Time) (history.Deduped, bool, error) {
 	var d history.Deduped
 	if err := checkRef(ch); err != nil || key == "" {
@@ -213,7 +213,7 @@ func (h *historyStore) Deduped(ctx context.Context, ch topology.ChannelRef, auth
 	return d, true, nil
 }
 
-// fieldDecoder reads the fields of a value. After a fault every field is zero.
+// fieldDecoder reads varints from a stored value. After an error, every read returns zero.
 type fieldDecoder struct {
 	buf []byte
 	bad bool
@@ -226,10 +226,10 @@ func (f *fieldDecoder) uvarint() uint64 {
 
 func (f *fieldDecoder) varint() int64 {
 	v, n := binary.Varint(f.buf)
-	return v * int64(f.skip(n)) //nolint:gosec // 0 or 1
+	return v * int64(f.skip(n)) //nolint:gosec // skip returns 0 or 1
 }
 
-// skip goes past a number of n bytes: 1 if it is one, else 0.
+// skip advances past a varint of n bytes. It returns 1 on success and 0 after an error.
 func (f *fieldDecoder) skip(n int) uint64 {
 	if f.bad = f.bad || n <= 0; f.bad {
 		return 0
@@ -238,10 +238,11 @@ func (f *fieldDecoder) skip(n int) uint64 {
 	return 1
 }
 
-// err tells of a value that was not written by this program, or by another version.
+// err returns an error if decoding failed, which means that another program or version wrote the
+// value.
 func (f *fieldDecoder) err(what string) error {
 	if f.bad {
-		return problem.New(problem.Internal, "a %s row in the message store can't be decoded", what)
+		return problem.New(problem.Internal, "cannot decode a %s row in the message store", what)
 	}
 	return nil
 }

@@ -14,21 +14,20 @@ const (
 	logDelete = `DELETE FROM log USING TIMESTAMP ? WHERE workspace = ? AND generation = ? AND channel = ? AND bucket = ? AND rev >= ?`
 )
 
-// logStore is the message store (msglog.Store) of a cell of many processes.
+// logStore implements msglog.Store for a cell with several processes.
 //
 // Invariants:
-//  1. A row's write time is its owner's token and number, so that replicas agree on
-//     the younger row, and on what a seal has deleted, in whatever order they get
-//     them. No clock is in it.
-//  2. The rows of one call for one channel reach the buckets in rising order, each
-//     bucket's after the last is at quorum, and in a bucket all at once up to
-//     batchBytesMax. So what is visible of them has no gap.
-//  3. Before the last row of a bucket, all that is in the next one from before the
-//     token is deleted. So a seal need not look for the buckets in which a late write
-//     may come up: it deletes in the one where the log goes on, and every later one is
-//     sealed before it can be read (Tail reads none after one that is not full).
-//  4. A channel is put on the list of Dirty, at quorum, before a row of it is sent
-//     that the list does not name it for (see marks).
+//  1. A row's write timestamp consists of the owner's fencing token and a write number, never a
+//     clock reading. Replicas thus agree on which row is newer, and on what a seal has deleted,
+//     regardless of delivery order.
+//  2. One call writes a channel's buckets in ascending order, each after the previous one has
+//     reached a quorum, and atomically within a bucket up to batchBytesMax. The visible rows
+//     therefore have no gap.
+//  3. Before the last row of a bucket is written, rows from older tokens are deleted from the next
+//     bucket. A seal thus need not search for buckets that a delayed write could reach: it deletes
+//     in the bucket where the log continues, and each later bucket is sealed before it can be read
+//     (Tail stops at a bucket that is not full).
+//  4. A channel is on the dirty list, at quorum, before any of its rows is sent (see dirtyCache).
 type logStore struct {
 	db      *DB
 	batcher *writeBatcher
@@ -41,8 +40,8 @@ func newLogStore(d *DB) *logStore {
 
 func (d *DB) logBucket(rev topology.Rev) int64 { return bigint(uint64(rev) / d.sizes.log) }
 
-// Append stores rows (clause 3). It does not look at the fence: the caller does,
-// afterwards, and a row that comes too late is older than the seal it meets.
+// Append stores rows (msglog.Store, clause 3). It does not check the fence; the caller does that
+// afterwards. A stale owner's delayed row is shadowed by the newer seal.
 func (l *logStore) Append(ctx context.Context, s topology.Shard, t topology.Token, writes []msglog.Write) error {
 	chs := make([]topology.ChannelRef, len(writes))
 	for i, w := range writes {
@@ -77,7 +76,7 @@ func (l *logStore) append(ctx context.Context, s topology.Shard, t topology.Toke
 	})
 }
 
-// mutations cuts rows into writes: at the ends of buckets and of batches.
+// mutations splits rows into writes at bucket boundaries and at batchBytesMax.
 func (l *logStore) mutations(ch topology.ChannelRef, rows []msglog.Row) []mutation {
 	var (
 		ms    []mutation
@@ -95,16 +94,17 @@ func (l *logStore) mutations(ch topology.ChannelRef, rows []msglog.Row) []mutati
 	return ms
 }
 
-// deletion takes all rows of a bucket from a rev on that are no younger than time.
+// deletion returns a statement that deletes a bucket's rows starting at rev from, if their write
+// timestamp is at most time.
 func (l *logStore) deletion(ch topology.ChannelRef, from topology.Rev, time uint64) stmt {
 	args := append([]any{bigint(time)}, partition(ch, l.db.logBucket(from), bigint(from))...)
 	return stmt{cql: logDelete, args: args}
 }
 
-// Repair carries out seals (clause 5). The tail goes first and the deletion is in
-// the write with its last rows, or in one of its own when the log goes on in a
-// bucket of its own. A seal of which only a part was done has changed nothing that
-// a reader sees: the tail's rows are there already, with an older time.
+// Repair applies seals (msglog.Store, clause 5). It first rewrites the log's tail. The range delete
+// is sent with the last rows, or separately if the log continues in a new bucket. A partially
+// applied seal is invisible to readers, because the tail's rows already exist with an older
+// timestamp.
 func (l *logStore) Repair(ctx context.Context, s topology.Shard, t topology.Token, seals []msglog.Seal) error {
 	chs := make([]topology.ChannelRef, len(seals))
 	for i, seal := range seals {
@@ -113,10 +113,10 @@ func (l *logStore) Repair(ctx context.Context, s topology.Shard, t topology.Toke
 			return err
 		}
 		if seal.Time != msglog.Time(t, 0) {
-			return problem.New(problem.Invalid, "a seal's time must be the base of its token")
+			return problem.New(problem.Invalid, "seal timestamp must be the first timestamp of its fencing token")
 		}
 		if n := len(seal.Rows); n > 0 && seal.Rows[n-1].Rev > seal.Above {
-			return problem.New(problem.Invalid, "a seal deletes its own rows")
+			return problem.New(problem.Invalid, "invalid seal: it would delete its own rows")
 		}
 	}
 	if err := checkChannels(s, chs); err != nil {
@@ -150,9 +150,8 @@ func (l *logStore) seal(ctx context.Context, s topology.Shard, t topology.Token,
 	return l.withDirty(ctx, s, t, seal.Channel, rows, do)
 }
 
-// missingRows is the rows of a tail that are not there yet with the same time or a
-// later one. Cassandra itself keeps the later of two; of two with one time it keeps
-// the one with the higher bytes, where the first should stay.
+// missingRows returns the rows that are not yet stored with the same or a later timestamp. On a
+// timestamp tie, Cassandra would keep the greater value, whereas the first write must win.
 func (l *logStore) missingRows(ctx context.Context, ch topology.ChannelRef, rows []msglog.Row) ([]msglog.Row, error) {
 	if len(rows) == 0 {
 		return nil, nil
@@ -165,7 +164,7 @@ func (l *logStore) missingRows(ctx context.Context, ch topology.ChannelRef, rows
 			return nil, err
 		}
 		maps.Copy(stored, times)
-		rev = topology.Rev(uint64(bucket+1) * l.db.sizes.log) //nolint:gosec // a bucket that is there
+		rev = topology.Rev(uint64(bucket+1) * l.db.sizes.log) //nolint:gosec // bucket numbers are non-negative
 	}
 	left := make([]msglog.Row, 0, len(rows))
 	for _, r := range rows {

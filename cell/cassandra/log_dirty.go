@@ -20,27 +20,25 @@ const (
 	logAbove    = `SELECT rev FROM log WHERE workspace = ? AND generation = ? AND channel = ? AND bucket = ? AND rev > ? LIMIT 1`
 )
 
-// dirtyCacheSize bounds the channels of a shard that are remembered: 64k of a cell, in
-// some 10 MiB.
+// dirtyCacheSize is the number of channels cached per shard: 64k per cell, in about 10 MiB.
 const dirtyCacheSize = 512
 
-// dirtyCache remembers which channels of a shard this process has put on the list, so
-// that a busy channel is put there once and not with every write. A row on the
-// list carries the time of the write that put it there, and Clean deletes as of
-// that time: what any later write puts there outlives it, whichever reaches a
-// replica first.
+// dirtyCache tracks the channels of a shard that this process has added to the dirty list, so that
+// a busy channel is added once rather than on every write. A list entry has the timestamp of the
+// write that added it, and Clean deletes at that timestamp. An entry added by a later write
+// therefore survives, regardless of delivery order.
 type dirtyCache struct {
 	mu      sync.Mutex
 	entries map[topology.ChannelRef]*dirtyEntry
 }
 
 type dirtyEntry struct {
-	token    topology.Token // the owner's that put it there; 0 = not on the list
-	inFlight int            // writes under way that rely on it
+	token    topology.Token // token of the owner that added the channel; 0 if it is not listed
+	inFlight int            // writes that depend on this entry
 }
 
-// pin says whether the channel is on the list under the token, and keeps it
-// there until leave.
+// pin reports whether the channel is on the dirty list under token t, and prevents its removal
+// until unpin.
 func (m *dirtyCache) pin(ch topology.ChannelRef, t topology.Token) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -49,7 +47,7 @@ func (m *dirtyCache) pin(ch topology.ChannelRef, t topology.Token) bool {
 		if m.entries == nil {
 			m.entries = make(map[topology.ChannelRef]*dirtyEntry)
 		}
-		for old, o := range m.entries { // any that is idle makes room
+		for old, o := range m.entries { // evict arbitrary unpinned entries
 			if len(m.entries) < dirtyCacheSize {
 				break
 			}
@@ -67,7 +65,7 @@ func (m *dirtyCache) pin(ch topology.ChannelRef, t topology.Token) bool {
 func (m *dirtyCache) setListed(ch topology.ChannelRef, t topology.Token) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.entries[ch].token = t // there while it is busy
+	m.entries[ch].token = t // the entry exists while it is pinned
 }
 
 func (m *dirtyCache) unpin(ch topology.ChannelRef) {
@@ -76,8 +74,8 @@ func (m *dirtyCache) unpin(ch topology.ChannelRef) {
 	m.entries[ch].inFlight--
 }
 
-// evict makes the next write put the channel on the list again. It refuses while
-// a write is under way.
+// evict drops the channel's entry, so that the next write adds it to the dirty list again. It does
+// nothing and returns false while a write is in flight.
 func (m *dirtyCache) evict(ch topology.ChannelRef) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -89,7 +87,8 @@ func (m *dirtyCache) evict(ch topology.ChannelRef) bool {
 	return true
 }
 
-// withDirty does a write of rows while their channel is on the list (invariant 4).
+// withDirty ensures that the channel is on the dirty list and then calls do to write the rows
+// (logStore invariant 4).
 func (l *logStore) withDirty(ctx context.Context, s topology.Shard, t topology.Token, ch topology.ChannelRef, rows []msglog.Row, do func() error) error {
 	m := &l.dirty[s]
 	listed := m.pin(ch, t)
@@ -105,7 +104,8 @@ func (l *logStore) withDirty(ctx context.Context, s topology.Shard, t topology.T
 	return do()
 }
 
-// Dirty names the channels of a shard that were written to (clause 6).
+// Dirty returns the channels of a shard that were written to since they were last cleaned
+// (msglog.Store, clause 6).
 func (l *logStore) Dirty(ctx context.Context, s topology.Shard) ([]topology.ChannelRef, error) {
 	if err := l.db.begin(ctx); err != nil {
 		return nil, err
@@ -119,16 +119,16 @@ func (l *logStore) Dirty(ctx context.Context, s topology.Shard) ([]topology.Chan
 	)
 	for rows.Scan(&ws, &generation, &ch) {
 		refs = append(refs, topology.ChannelRef{
-			Place:   topology.Place{Workspace: topology.WorkspaceID(ws), Generation: topology.Generation(generation)}, //nolint:gosec // bits, see partition
+			Place:   topology.Place{Workspace: topology.WorkspaceID(ws), Generation: topology.Generation(generation)}, //nolint:gosec // reverses the bit-preserving cast in partition
 			Channel: topology.ChannelID(ch),
 		})
 	}
 	return refs, readError(rows.Close())
 }
 
-// Clean takes a channel off the list of Dirty (clause 6). An owner that was cut
-// off between its look at the fence and its deletion does no harm: a later owner's
-// write has put the channel there at a later time, or there was none.
+// Clean removes a channel from the dirty list (msglog.Store, clause 6). Losing ownership between
+// the fence check and the delete is harmless: if the new owner writes, its list entry has a later
+// timestamp.
 func (l *logStore) Clean(ctx context.Context, s topology.Shard, t topology.Token, ch topology.ChannelRef, upTo topology.Rev) error {
 	if err := checkChannels(s, []topology.ChannelRef{ch}); err != nil {
 		return err
@@ -145,7 +145,7 @@ func (l *logStore) Clean(ctx context.Context, s topology.Shard, t topology.Token
 		return err
 	}
 	if f.Token != t {
-		return problem.New(problem.Fenced, "shard %d is at token %d, not %d", s, f.Token, t)
+		return problem.New(problem.Fenced, "shard %d has fencing token %d, not %d", s, f.Token, t)
 	}
 	key := append([]any{l.db.cell, int(s)}, partition(ch)...)
 	var rev, time int64
@@ -162,7 +162,7 @@ func (l *logStore) Clean(ctx context.Context, s topology.Shard, t topology.Token
 	return l.db.put(ctx, mutation{{cql: dirtyDelete, args: append([]any{time}, key...)}})
 }
 
-// hasRowsAfter says whether the log goes on after a rev.
+// hasRowsAfter reports whether the log continues after rev upTo.
 func (l *logStore) hasRowsAfter(ctx context.Context, ch topology.ChannelRef, upTo topology.Rev) (bool, error) {
 	if upTo == ^topology.Rev(0) {
 		return false, nil

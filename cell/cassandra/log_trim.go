@@ -15,17 +15,18 @@ import (
 )
 
 const (
-	// retention is how long a log is kept at least: whoever comes back later loads
-	// afresh.
+	// retention is the minimum time for which log rows are kept. A client that reconnects later
+	// must reload the channel.
 	retention = 30 * 24 * time.Hour
-	// trimQueue channels may wait; one that finds no place is looked at when it enters
-	// its next bucket.
+	// trimQueue is the capacity of the trim queue. A channel that does not fit is queued again when
+	// its log reaches the next bucket.
 	trimQueue = 256
-	// trimBuckets are dropped of a channel at a time: more than it has entered since.
+	// trimBuckets is the maximum number of buckets dropped per trim. It is more than a channel adds
+	// between trims.
 	trimBuckets = 8
-	// trimTimeout bounds one look.
+	// trimTimeout is the timeout for trimming one channel.
 	trimTimeout = 30 * time.Second
-	// dropTime is above every write time: nothing comes back into a dropped bucket.
+	// dropTime is higher than every write timestamp, so rows cannot reappear in a dropped bucket.
 	dropTime = int64(1) << 62
 
 	logLast   = `SELECT rev, body FROM log WHERE workspace = ? AND generation = ? AND channel = ? AND bucket = ? ORDER BY rev DESC LIMIT 1`
@@ -34,22 +35,22 @@ const (
 	floorSet  = `UPDATE mark USING TIMESTAMP ? SET floor = ? WHERE workspace = ? AND generation = ? AND channel = ?`
 )
 
-// trimmer drops the log's old buckets as new ones are entered: those whose last
-// change is older than the retention and has become history and event. A channel
-// younger than that has none, whatever its changes say: those of an import have the
-// times that they had elsewhere, and workers are yet to read them.
+// trimmer drops old log buckets whenever a log reaches a new bucket. A bucket is dropped once its
+// last change is past the retention period, applied to history and emitted as an event. Channels
+// created within the retention period are never trimmed: imported changes keep their original
+// timestamps, and workers may not have read them yet.
 //
-// Rejected: a time to live on the rows. It runs while a cell is off or its history
-// is behind, and would take changes that are nowhere else.
+// A TTL on the rows would not work. It keeps running while the cell is down or history is lagging,
+// and could delete the only copy of a change.
 type trimmer struct {
 	db     *DB
 	queue  chan trimRequest
-	ctx    context.Context //nolint:containedctx // ends with the DB
+	ctx    context.Context //nolint:containedctx // canceled when the DB closes
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 }
 
-// trimRequest is a channel whose log has come to a new bucket.
+// trimRequest identifies a channel whose log has reached a new bucket.
 type trimRequest struct {
 	ch  topology.ChannelRef
 	rev topology.Rev
@@ -69,7 +70,7 @@ func (t *trimmer) run() {
 		case e := <-t.queue:
 			ctx, cancel := context.WithTimeout(t.ctx, trimTimeout)
 			if err := t.trim(ctx, e); err != nil && t.ctx.Err() == nil {
-				t.db.log.Warn("old log buckets were not dropped", "channel", string(e.ch.Channel), "err", err)
+				t.db.log.Warn("failed to drop old log buckets", "channel", string(e.ch.Channel), "err", err)
 			}
 			cancel()
 		case <-t.ctx.Done():
@@ -78,13 +79,13 @@ func (t *trimmer) run() {
 	}
 }
 
-// stop ends run and waits for it.
+// stop cancels run and waits for it to return.
 func (t *trimmer) stop() {
 	t.cancel()
 	t.wg.Wait()
 }
 
-// enqueue asks for a channel to be looked at, unless too many are.
+// enqueue schedules a trim of the channel, unless the queue is full.
 func (t *trimmer) enqueue(ch topology.ChannelRef, rev topology.Rev) {
 	select {
 	case t.queue <- trimRequest{ch, rev}:
@@ -125,9 +126,9 @@ func (t *trimmer) trim(ctx context.Context, e trimRequest) error {
 	return nil
 }
 
-// canDrop says whether a bucket may go: all of it is derived, and out of the retention.
+// canDrop reports whether a bucket is fully processed and past the retention period.
 func (t *trimmer) canDrop(ctx context.Context, ch topology.ChannelRef, bucket, newest int64, done topology.Rev, oldest time.Time) (bool, error) {
-	if end := topology.Rev(uint64(bucket+1)*t.db.sizes.log) - 1; end > done { //nolint:gosec // a bucket that is there
+	if end := topology.Rev(uint64(bucket+1)*t.db.sizes.log) - 1; end > done { //nolint:gosec // bucket numbers are non-negative
 		return false, nil
 	}
 	ts, err := writtenBy(bucket, newest, func(bucket int64) (c change.Change, found bool, err error) {
@@ -140,9 +141,9 @@ func (t *trimmer) canDrop(ctx context.Context, ch topology.ChannelRef, bucket, n
 	return ts < oldest.UnixMicro(), err
 }
 
-// writtenBy is a time by which all of a bucket was written: that of its last change. What
-// an import writes has times of its own, long past when search has yet to read it: then a
-// later bucket's last change tells, of those below newest.
+// writtenBy returns a time by which the whole bucket had been written, normally that of its last
+// change. An imported change keeps its original timestamp, which can be old although the change is
+// not indexed yet. In that case writtenBy uses the last change of a later bucket below newest.
 func writtenBy(bucket, newest int64, last func(bucket int64) (change.Change, bool, error)) (ts int64, err error) {
 	for at, step := bucket, int64(1); at < newest; at, step = at+step, 2*step {
 		c, found, err := last(at)
@@ -150,18 +151,19 @@ func writtenBy(bucket, newest int64, last func(bucket int64) (change.Change, boo
 		case err != nil:
 			return math.MaxInt64, err
 		case !found && at == bucket:
-			return math.MinInt64, nil // dropped before, and the floor was not noted
+			return math.MinInt64, nil // already dropped, but the floor column was not updated
 		case found && !imported(&c):
 			return c.TS, nil
 		}
 	}
-	return math.MaxInt64, nil // nothing tells yet
+	return math.MaxInt64, nil // no reliable timestamp yet
 }
 
-// imported: what is posted has a client_msg_id, and so have changes of membership.
+// imported reports whether c came from an import. Posts and membership changes always have a
+// client_msg_id.
 func imported(c *change.Change) bool { return c.ClientMsgID == "" }
 
-// firstBucket is the oldest bucket that was not noted as dropped.
+// firstBucket returns the oldest log bucket that is not recorded as dropped (the floor column).
 func (d *DB) firstBucket(ctx context.Context, ch topology.ChannelRef) (int64, error) {
 	var floor *int64
 	err := d.get(ctx, floorRead, partition(ch)...).Scan(&floor)
@@ -174,7 +176,7 @@ func (d *DB) firstBucket(ctx context.Context, ch topology.ChannelRef) (int64, er
 	return *floor, nil
 }
 
-// lastRow is a bucket's last row.
+// lastRow returns the body of a bucket's last row.
 func (d *DB) lastRow(ctx context.Context, ch topology.ChannelRef, bucket int64) (body []byte, found bool, err error) {
 	var rev int64
 	err = d.get(ctx, logLast, partition(ch, bucket)...).Scan(&rev, &body)
@@ -184,7 +186,7 @@ func (d *DB) lastRow(ctx context.Context, ch topology.ChannelRef, bucket int64) 
 	return body, err == nil, readError(err)
 }
 
-// Oldest is where a channel's log begins (clause 7).
+// Oldest returns the first rev retained in a channel's log (msglog.Store, clause 7).
 func (l *logStore) Oldest(ctx context.Context, ch topology.ChannelRef) (topology.Rev, error) {
 	if err := checkRef(ch); err != nil {
 		return 0, err
@@ -197,7 +199,7 @@ func (l *logStore) Oldest(ctx context.Context, ch topology.ChannelRef) (topology
 	if err != nil {
 		return 0, err
 	}
-	for _, next := range []int64{bucket, bucket + 1} { // one may be dropped whose floor was not noted
+	for _, next := range []int64{bucket, bucket + 1} { // a bucket may have been dropped without updating the floor column
 		_, found, err := l.db.lastRow(ctx, ch, next)
 		if err != nil {
 			return 0, err
@@ -207,5 +209,5 @@ func (l *logStore) Oldest(ctx context.Context, ch topology.ChannelRef) (topology
 			break
 		}
 	}
-	return topology.Rev(max(uint64(bucket)*l.db.sizes.log, 1)), nil //nolint:gosec // a bucket that is there
+	return topology.Rev(max(uint64(bucket)*l.db.sizes.log, 1)), nil //nolint:gosec // bucket numbers are non-negative
 }

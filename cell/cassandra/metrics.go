@@ -10,8 +10,7 @@ import (
 	"parley/internal/problem"
 )
 
-// queryLabels name the statements, for metrics. A write of several statements goes by
-// its first.
+// queryLabels maps statements to metric label values. A batch is labeled by its first statement.
 func queryLabels() map[string]string {
 	return map[string]string{
 		fenceRead: "fence_read", fenceSome: "fence_read", fenceFirst: "fence_raise", fenceRaise: "fence_raise",
@@ -24,13 +23,13 @@ func queryLabels() map[string]string {
 	}
 }
 
-// otherQuery is what none of them is, such as the client's own.
+// otherQuery labels all other statements, such as gocql's internal queries.
 const otherQuery = "other"
 
-// metrics are this process's view of the nodes. They count attempts: what a caller
-// sees is in the metrics of who calls.
+// metrics holds this process's client-side metrics. They count individual attempts; callers record
+// their own end-to-end results.
 type metrics struct {
-	reg      prometheus.Registerer // nil = nowhere
+	reg      prometheus.Registerer // nil disables registration
 	names    map[string]string
 	seconds  *prometheus.HistogramVec
 	failures *prometheus.CounterVec
@@ -45,12 +44,12 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	return &metrics{
 		reg: reg, names: queryLabels(),
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "parley_cassandra_attempt_seconds", Help: "Time of one attempt of a query, or of a page of it, at one node.",
+			Name: "parley_cassandra_attempt_seconds", Help: "Latency of one attempt of a query, or of one result page, on one node.",
 			Buckets: prometheus.ExponentialBuckets(0.0005, 2, 14),
 		}, []string{"query"}),
-		failures: counter("failures_total", "Attempts that failed, by reason.", "query", "reason"),
-		retries:  counter("repeats_total", "Attempts at a further node: the one before had failed, or was slow and a second one was asked beside it.", "why"),
-		connects: counter("connects_total", "Connections to nodes that were tried, by result.", "result"),
+		failures: counter("failures_total", "Failed query attempts, by reason.", "query", "reason"),
+		retries:  counter("repeats_total", "Query attempts on an additional node: retries after a failure, and hedged requests after a slow response.", "why"),
+		connects: counter("connects_total", "Connection attempts to nodes, by result.", "result"),
 	}
 }
 
@@ -77,7 +76,7 @@ func (m *metrics) register() error {
 		return nil
 	}
 	if err := m.reg.Register(m); err != nil {
-		return problem.Wrap(err, problem.Internal, "the message store's metrics are registered already")
+		return problem.Wrap(err, problem.Internal, "cannot register the message store's metrics: already registered")
 	}
 	return nil
 }
@@ -113,7 +112,7 @@ func (m *metrics) ObserveConnect(c gocql.ObservedConnect) {
 
 func (m *metrics) observeAttempt(ctx context.Context, statement string, seconds float64, err error) {
 	if errors.Is(err, context.Canceled) && ctx.Err() == nil {
-		m.retries.WithLabelValues("slow").Inc() // the other one was first
+		m.retries.WithLabelValues("slow").Inc() // the other hedged attempt finished first
 		return
 	}
 	name, ok := m.names[statement]
@@ -126,13 +125,13 @@ func (m *metrics) observeAttempt(ctx context.Context, statement string, seconds 
 	}
 }
 
-// failureReason sorts errors of attempts by what an operator would look at.
+// failureReason returns the value of the reason label for a failed attempt.
 func failureReason(err error) string {
 	switch errorCode(err) {
 	case gocql.ErrCodeUnavailable:
-		return "unavailable" // too few replicas are up, as the coordinator knows
+		return "unavailable" // the coordinator knows that too few replicas are up
 	case gocql.ErrCodeReadTimeout, gocql.ErrCodeWriteTimeout, gocql.ErrCodeCASWriteUnknown:
-		return "replicas" // too few answered it in time
+		return "replicas" // too few replicas responded in time
 	case gocql.ErrCodeOverloaded, gocql.ErrCodeBootstrapping:
 		return "overloaded"
 	}
@@ -142,7 +141,7 @@ func failureReason(err error) string {
 	case errors.Is(err, gocql.ErrTimeoutNoResponse), errors.Is(err, context.DeadlineExceeded):
 		return "silence"
 	case errors.Is(err, context.Canceled):
-		return "given_up" // by who asked
+		return "given_up" // canceled by the caller
 	case errorCode(err) >= 0:
 		return "server"
 	default:

@@ -21,26 +21,26 @@ import (
 var migrations embed.FS
 
 const (
-	// schemaTimeout is how long a change of the schema may take: some two seconds a table
-	// on three nodes. agreementWait is how long all are waited for to know of it: one
-	// that is away never does, and hears of it when it comes back.
+	// schemaTimeout is the timeout for a schema change, which takes about two seconds per table on
+	// three nodes. agreementTimeout limits the wait for schema agreement. An unavailable node never
+	// agrees, and catches up when it returns.
 	schemaTimeout    = 30 * time.Second
 	agreementTimeout = 10 * time.Second
-	// lockTTL frees the lock of a process that died in a migration.
+	// lockTTL, in seconds, releases the lock if its holder crashes during a migration.
 	lockTTL = 180
-	// lockPollInterval is how long others wait between two looks at the lock.
+	// lockPollInterval is the maximum delay between attempts to acquire the lock.
 	lockPollInterval = 500 * time.Millisecond
 )
 
-// step is one migration. Steps are never edited once released: their statements
-// say IF NOT EXISTS, because one that was cut off is run again.
+// step is one schema migration. Its statements never change once released. They use IF NOT EXISTS,
+// because an interrupted migration is run again.
 type step struct {
 	number int
 	name   string
 	cql    []string
 }
 
-// steps are all that this release knows, rising from 1.
+// steps returns this release's migrations in order, numbered from 1.
 func steps() ([]step, error) {
 	names, err := fs.Glob(migrations, "migrations/*.cql")
 	if err != nil {
@@ -55,13 +55,14 @@ func steps() ([]step, error) {
 		}
 		all[i] = step{number: i + 1, name: strings.TrimSuffix(strings.TrimPrefix(name, "migrations/"), ".cql"), cql: splitStatements(string(b))}
 		if !strings.HasPrefix(all[i].name, fmt.Sprintf("%04d_", i+1)) {
-			return nil, problem.New(problem.Internal, "migration %s is not number %d", all[i].name, i+1)
+			return nil, problem.New(problem.Internal, "migration %s is out of sequence: expected number %d", all[i].name, i+1)
 		}
 	}
 	return all, nil
 }
 
-// splitStatements cuts a file: comments are whole lines, statements end with a line.
+// splitStatements splits a CQL file into statements. Comments must take up whole lines, and a
+// statement must end at the end of a line.
 func splitStatements(file string) []string {
 	var out []string
 	var b strings.Builder
@@ -78,9 +79,9 @@ func splitStatements(file string) []string {
 	return out
 }
 
-// migrate makes the keyspace and runs the steps that it lacks. Many processes may
-// do it at once: one table, the lock, is made by each under the same id, so that
-// two makings are one; everything else under the lock.
+// migrate creates the keyspace and applies pending migrations. Several processes may call it
+// concurrently: they all create the lock table with the same table ID, which makes that step
+// idempotent, and create the other tables while holding the lock.
 func migrate(ctx context.Context, cfg Config, o options, log *slog.Logger) error {
 	all, err := steps()
 	if err != nil {
@@ -90,7 +91,7 @@ func migrate(ctx context.Context, cfg Config, o options, log *slog.Logger) error
 		return err
 	}
 	var s *gocql.Session
-	err = retryUntilAgreement(ctx, func() error { // another process may just have made the keyspace
+	err = retryUntilAgreement(ctx, func() error { // another process may have just created the keyspace
 		s, err = adminSession(ctx, cfg, o, log, cfg.Keyspace)
 		return err
 	})
@@ -114,7 +115,7 @@ func migrate(ctx context.Context, cfg Config, o options, log *slog.Logger) error
 	return m.run(ctx, all)
 }
 
-// adminSession is a session for changes of the schema.
+// adminSession opens a session for schema changes.
 func adminSession(ctx context.Context, cfg Config, o options, log *slog.Logger, keyspace string) (*gocql.Session, error) {
 	cl, err := cfg.cluster(o, log, "")
 	if err != nil {
@@ -123,7 +124,7 @@ func adminSession(ctx context.Context, cfg Config, o options, log *slog.Logger, 
 	cl.Keyspace, cl.Timeout, cl.NumConns = keyspace, schemaTimeout, 1
 	s, err := cfg.dial(ctx, cl)
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Unavailable, "Cassandra: no session at %v to make the tables with", cfg.Hosts)
+		return nil, problem.Wrap(err, problem.Unavailable, "Cassandra: cannot connect to %v to create the tables", cfg.Hosts)
 	}
 	return s, nil
 }
@@ -145,18 +146,18 @@ func createKeyspace(ctx context.Context, cfg Config, o options, log *slog.Logger
 	}
 	cql := fmt.Sprintf(`CREATE KEYSPACE IF NOT EXISTS %s WITH replication = {'class': 'NetworkTopologyStrategy', '%s': %d} AND durable_writes = true`,
 		cfg.Keyspace, strings.ReplaceAll(cfg.Datacenter, "'", "''"), cfg.Replication)
-	log.Info("message store", "step", "make the keyspace")
+	log.Info("setting up message store", "step", "create the keyspace")
 	return schemaError(s.Query(cql).WithContext(ctx).Exec(), "keyspace "+cfg.Keyspace)
 }
 
-// migrator is a session with the keyspace, for its tables.
+// migrator applies schema migrations to a keyspace.
 type migrator struct {
 	session  *gocql.Session
 	keyspace string
 	log      *slog.Logger
 }
 
-// version is the last step that was run; 0 = none.
+// version returns the number of the last applied migration, or 0 if there is none.
 func (m migrator) version(ctx context.Context) (int, error) {
 	var name string
 	err := m.session.Query(`SELECT table_name FROM system_schema.tables WHERE keyspace_name = ? AND table_name = 'schema_version'`, m.keyspace).
@@ -175,8 +176,8 @@ func (m migrator) version(ctx context.Context) (int, error) {
 	return have, err
 }
 
-// retryUntilAgreement does what fails as long as the nodes know other tables from each other, as
-// they do while a process makes them, until it succeeds or has had its time.
+// retryUntilAgreement retries do until it succeeds or schemaTimeout expires. It is for operations
+// that fail while the nodes disagree on the schema, as they do while a process creates tables.
 func retryUntilAgreement(ctx context.Context, do func() error) error {
 	ctx, cancel := context.WithTimeout(ctx, schemaTimeout)
 	defer cancel()
@@ -199,11 +200,12 @@ func readVersion(ctx context.Context, s *gocql.Session, keyspace string) (int, e
 
 func errSchemaTooNew(keyspace string, have, supported int) error {
 	return problem.New(problem.Unsupported,
-		"Cassandra: keyspace %s has tables of version %d, this release knows up to %d: start the release that made them, or a later one", keyspace, have, supported)
+		"Cassandra: keyspace %s has tables of version %d, but this release supports up to %d: run the release that created them or a later one", keyspace, have, supported)
 }
 
-// lock waits until no other process migrates. There is none to unlock when another one
-// has run all steps meanwhile: it may have died, or been cut off, before it let go.
+// lock acquires the migration lock. It returns a nil unlock if another process applies all
+// migrations in the meantime, because that process may crash or lose its connection before it
+// releases the lock.
 func (m migrator) lock(ctx context.Context, all int) (unlock func(), err error) {
 	sum := sha256.Sum256([]byte("parley schema_lock " + m.keyspace))
 	id, err := gocql.UUIDFromBytes(sum[:16])
@@ -224,36 +226,36 @@ func (m migrator) lock(ctx context.Context, all int) (unlock func(), err error) 
 		var other gocql.UUID
 		acquired, err := m.session.Query(`INSERT INTO schema_lock (id, holder) VALUES (1, ?) IF NOT EXISTS USING TTL ?`, holder, lockTTL).
 			WithContext(ctx).ScanCAS(&n, &other)
-		if acquired || err == nil && other == holder { // an answer was lost
+		if acquired || err == nil && other == holder { // an earlier attempt may have succeeded with its response lost
 			break
 		}
 		if errorCode(err) == gocql.ErrCodeUnauthorized {
 			return nil, schemaError(err, "table schema_lock")
 		}
 		if tries == 0 {
-			m.log.Info("message store", "step", "wait until another process has made the tables")
+			m.log.Info("setting up message store", "step", "wait for another process to create the tables")
 		}
 		if have, err := readVersion(ctx, m.session, m.keyspace); err == nil && have == all {
 			return nil, nil
 		}
 		if sleepJitter(ctx, lockPollInterval) != nil {
-			return nil, problem.Wrap(err, problem.Unavailable, "Cassandra: another process is making the tables of keyspace %s; try again", m.keyspace)
+			return nil, problem.Wrap(err, problem.Unavailable, "Cassandra: another process is creating the tables of keyspace %s; try again", m.keyspace)
 		}
 	}
-	return func() { // what fails here ends with the lock's time to live
+	return func() { // if the release fails, the lock expires with its TTL
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), connectTimeout)
 		defer cancel()
 		_, _ = m.session.Query(`DELETE FROM schema_lock WHERE id = 1 IF holder = ?`, holder).WithContext(ctx).ScanCAS(nil)
 	}, nil
 }
 
-// run carries out the steps that are missing, and notes each when it is done.
+// run applies the pending migrations and records each one as it completes.
 func (m migrator) run(ctx context.Context, all []step) error {
 	err := m.session.Query(`CREATE TABLE IF NOT EXISTS schema_version (step int PRIMARY KEY, name text, made timestamp)`).WithContext(ctx).Exec()
 	if err != nil {
 		return schemaError(err, "table schema_version")
 	}
-	have, err := m.version(ctx) // another process may have been first
+	have, err := m.version(ctx) // another process may have migrated already
 	if err != nil {
 		return err
 	}
@@ -261,7 +263,7 @@ func (m migrator) run(ctx context.Context, all []step) error {
 		return errSchemaTooNew(m.keyspace, have, len(all))
 	}
 	for _, s := range all[have:] {
-		m.log.Info("message store", "step", "migration "+s.name)
+		m.log.Info("setting up message store", "step", "migration "+s.name)
 		for _, cql := range s.cql {
 			if err := m.session.Query(cql).WithContext(ctx).Exec(); err != nil {
 				return schemaError(err, "migration "+s.name)
@@ -276,16 +278,16 @@ func (m migrator) run(ctx context.Context, all []step) error {
 	return nil
 }
 
-// schemaError says what could not be made.
+// schemaError wraps the error of a schema change. what names the keyspace, table or migration.
 func schemaError(err error, what string) error {
 	switch {
 	case err == nil:
 		return nil
 	case errorCode(err) == gocql.ErrCodeUnauthorized:
-		return problem.Wrap(err, problem.Denied, "Cassandra: the user may not make %s: grant CREATE, ALTER, SELECT and MODIFY, or have it made", what)
+		return problem.Wrap(err, problem.Denied, "Cassandra: permission denied for the schema change for %s: grant the user CREATE, ALTER, SELECT and MODIFY, or have an administrator apply it", what)
 	case isRejected(err):
-		return problem.Wrap(err, problem.Internal, "Cassandra: %s was refused: %s", what, err.Error())
+		return problem.Wrap(err, problem.Internal, "Cassandra: schema change for %s was rejected: %s", what, err.Error())
 	default:
-		return problem.Wrap(err, problem.Unavailable, "Cassandra: %s could not be made", what)
+		return problem.Wrap(err, problem.Unavailable, "Cassandra: schema change for %s failed", what)
 	}
 }

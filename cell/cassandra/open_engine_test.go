@@ -35,7 +35,7 @@ func TestCassandra_Open_FirstStartsAtOnce(t *testing.T) {
 	cfg := config(t)
 	dropAtEnd(t, cfg)
 	notes, err := cassandra.Inspect(t.Context(), cfg)
-	if err != nil || !strings.Contains(strings.Join(notes, "\n"), "there is no keyspace "+cfg.Keyspace+" yet: it will be made") {
+	if err != nil || !strings.Contains(strings.Join(notes, "\n"), "keyspace "+cfg.Keyspace+" does not exist yet: it will be created") {
 		t.Fatalf("before the first start: %q, %v", notes, err)
 	}
 	const processes = 4
@@ -134,7 +134,7 @@ func TestCassandra_Check_NamesWhatIsWrong(t *testing.T) {
 		kind           problem.Kind
 	}{
 		{
-			name: "schema from the future", want: "has tables of version 99, this release knows up to 1", kind: problem.Unsupported,
+			name: "schema from the future", want: "has tables of version 99, but this release supports up to 1", kind: problem.Unsupported,
 			do: "INSERT INTO schema_version (step, name) VALUES (99, 'later')", undo: "DELETE FROM schema_version WHERE step = 99",
 		},
 		{
@@ -159,7 +159,7 @@ func TestCassandra_Check_NamesWhatIsWrong(t *testing.T) {
 			do: "ALTER KEYSPACE KS WITH durable_writes = false", undo: "ALTER KEYSPACE KS WITH durable_writes = true",
 		},
 		{
-			name: "other replication", want: "the config says 2 in dc1 only", kind: problem.Invalid,
+			name: "other replication", want: "the config specifies 2 in dc1 only", kind: problem.Invalid,
 			edit: func(cfg *cassandra.Config) { cfg.Replication = 2 },
 		},
 		{
@@ -167,7 +167,7 @@ func TestCassandra_Check_NamesWhatIsWrong(t *testing.T) {
 			edit: func(cfg *cassandra.Config) { cfg.Replication = 7 },
 		},
 		{
-			name: "no such datacenter", want: `no datacenter "nowhere", but dc1`, kind: problem.Invalid,
+			name: "no such datacenter", want: `no datacenter "nowhere" (found dc1)`, kind: problem.Invalid,
 			edit: func(cfg *cassandra.Config) { cfg.Datacenter = "nowhere" },
 		},
 		{
@@ -206,7 +206,7 @@ func TestCassandra_Check_NamesWhatIsWrong(t *testing.T) {
 func TestCassandra_Open_WithoutOneOfItsHosts(t *testing.T) {
 	cfg := keyspace(t)
 	cfg.Hosts = append([]string{"127.0.0.1:1"}, cfg.Hosts...)
-	if err := cassandra.Check(t.Context(), cfg); err == nil || !strings.Contains(err.Error(), "nothing answers at 127.0.0.1:1") {
+	if err := cassandra.Check(t.Context(), cfg); err == nil || !strings.Contains(err.Error(), "cannot connect to 127.0.0.1:1") {
 		t.Errorf("Check: %v", err)
 	}
 	db := openTest(t, cfg)

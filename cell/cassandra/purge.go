@@ -9,8 +9,8 @@ import (
 	"parley/internal/topology"
 )
 
-// purgeTimestamp is above every time that a row can carry, a late owner's included
-// (tokenMax): nothing comes up again in what was deleted with it.
+// purgeTimestamp is higher than any row's write timestamp (see tokenMax), so not even a stale
+// owner's delayed write can resurrect purged data.
 const purgeTimestamp = int64(tokenMax+1) << 40
 
 const (
@@ -28,8 +28,8 @@ const (
 	checkpointPartitions = `SELECT DISTINCT workspace, generation, channel FROM mark`
 )
 
-// threadsMax bounds the threads of a channel that are known to be forgotten: 3 MiB.
-// Forgetting one twice does no harm.
+// threadsMax limits the set of already deleted thread partitions to 3 MiB. Deleting a partition
+// twice is harmless.
 const threadsMax = 1 << 16
 
 var (
@@ -37,13 +37,13 @@ var (
 	_ purge.Channels = (*historyStore)(nil)
 )
 
-// channelPurge takes out all rows of a channel, by whole partitions: a deletion each,
-// however many rows it has. Requests to one partition are few, so they have several.
+// channelPurge deletes all rows of a channel, with one statement per partition and several
+// statements per request.
 //
-// It may end anywhere and be done again, since what says where rows are goes after
-// them: replies, then the messages that have threads, then how far they go; the log
-// from its end down, for it has no gap by which one could miss what is left, then where
-// it begins.
+// A purge can be interrupted at any point and restarted, because rows are deleted before the data
+// that locates them. History is deleted in the order replies, messages, checkpoint. The log is
+// deleted from its last bucket down, so that no gap hides the remaining rows, and the record of its
+// first bucket (floor) is deleted last.
 type channelPurge struct {
 	db      *DB
 	ch      topology.ChannelRef
@@ -56,7 +56,7 @@ type channelPurge struct {
 func (l *logStore) ForgetChannel(ctx context.Context, ch topology.ChannelRef) error {
 	err := l.db.purgeChannel(ctx, ch, (*channelPurge).deleteLog)
 	if err == nil {
-		l.dirty[ch.Shard()].evict(ch) // false: a write is under way, and is born dead
+		l.dirty[ch.Shard()].evict(ch) // fails only if a write is in flight, and the tombstone shadows that write
 	}
 	return err
 }
@@ -87,14 +87,14 @@ func (d *DB) purgeChannel(ctx context.Context, ch topology.ChannelRef, do func(*
 	return do(&channelPurge{db: d, ch: ch, mark: mark, threads: make(map[threadBucket]struct{})}, ctx)
 }
 
-// deleteLog forgets the channel's log, its place on the list of those to recover, and what may
-// be on its way into history from it.
+// deleteLog deletes the channel's log, its dirty list entry, and any history rows that may still be
+// being derived from the log.
 func (f *channelPurge) deleteLog(ctx context.Context) error {
 	floor, err := f.db.firstBucket(ctx, f.ch)
 	if err != nil {
 		return err
 	}
-	from := max(f.mark.Applied+1, topology.Rev(uint64(floor)*f.db.sizes.log)) //nolint:gosec // a bucket that is there
+	from := max(f.mark.Applied+1, topology.Rev(uint64(floor)*f.db.sizes.log)) //nolint:gosec // bucket numbers are non-negative
 	next, seq, err := f.deletePendingThreads(ctx, from)
 	if err != nil {
 		return err
@@ -107,8 +107,8 @@ func (f *channelPurge) deleteLog(ctx context.Context) error {
 	if err := f.flush(ctx); err != nil {
 		return err
 	}
-	// A write of BatchMax changes that was cut off may have left rows in the bucket after
-	// the one where the log would go on.
+	// An interrupted write of BatchMax changes may have left rows in the bucket after the one that
+	// would hold the next rev.
 	last := f.db.logBucket(next)
 	listed := append([]any{purgeTimestamp, f.db.cell, int(f.ch.Shard())}, partition(f.ch)...)
 	f.pending = mutation{f.deletion(logDrop, last+1), f.deletion(logDrop, last), {cql: dirtyDelete, args: listed}}
@@ -129,7 +129,7 @@ func (f *channelPurge) deleteLog(ctx context.Context) error {
 	return f.flush(ctx)
 }
 
-// deleteHistory forgets what is derived of the channel.
+// deleteHistory deletes the channel's derived rows and its checkpoint.
 func (f *channelPurge) deleteHistory(ctx context.Context) error {
 	if err := f.deleteThreads(ctx); err != nil {
 		return err
@@ -145,7 +145,7 @@ func (f *channelPurge) deleteHistory(ctx context.Context) error {
 			return err
 		}
 	}
-	if last > 0 { // else they are found without the mark, too
+	if last > 0 { // bucket 0 can be found without the checkpoint
 		if err := f.flush(ctx); err != nil {
 			return err
 		}
@@ -154,8 +154,9 @@ func (f *channelPurge) deleteHistory(ctx context.Context) error {
 	return f.flush(ctx)
 }
 
-// deletePendingThreads forgets the threads of replies that history may not have yet, or have in
-// part: their rows may be on their way. It gives the rev and the seq at which the log ends.
+// deletePendingThreads deletes the threads of logged replies that history may not fully contain
+// yet, since their rows may be in flight. It returns the rev after the end of the log and the
+// highest seq.
 func (f *channelPurge) deletePendingThreads(ctx context.Context, from topology.Rev) (next topology.Rev, seq topology.Seq, err error) {
 	for {
 		rows, err := f.db.logStore.bucketRows(ctx, f.ch, f.db.logBucket(from), from, pageRows)
@@ -165,7 +166,7 @@ func (f *channelPurge) deletePendingThreads(ctx context.Context, from topology.R
 		for _, r := range rows {
 			c, err := change.Decode(r.Blob)
 			if err != nil {
-				continue // nobody has derived anything from it either
+				continue // an undecodable change has no derived rows
 			}
 			seq = max(seq, c.HeadSeq)
 			if root, err := change.ParseID(c.Root); c.Kind == change.Reply && err == nil {
@@ -178,7 +179,7 @@ func (f *channelPurge) deletePendingThreads(ctx context.Context, from topology.R
 	}
 }
 
-// deleteThreads forgets the threads that history has.
+// deleteThreads deletes the threads that are recorded in history.
 func (f *channelPurge) deleteThreads(ctx context.Context) error {
 	for bucket := range f.db.historyBucket(f.mark.Seq) + 1 {
 		it := f.db.get(ctx, selectThreads, partition(f.ch, bucket)...).PageSize(bucketRows).Iter()
@@ -191,8 +192,8 @@ func (f *channelPurge) deleteThreads(ctx context.Context) error {
 				continue
 			}
 			count := fieldDecoder{buf: summary}
-			if err := f.deleteThread(ctx, topology.Seq(seq), topology.Seq(count.uvarint())); err != nil { //nolint:gosec // it was a Seq
-				_ = it.Close() // that deletion's error is the one to tell
+			if err := f.deleteThread(ctx, topology.Seq(seq), topology.Seq(count.uvarint())); err != nil { //nolint:gosec // stored from a Seq
+				_ = it.Close() // report the delete error instead
 				return err
 			}
 		}
@@ -203,7 +204,7 @@ func (f *channelPurge) deleteThreads(ctx context.Context) error {
 	return f.flush(ctx)
 }
 
-// deleteThread forgets a thread up to a reply.
+// deleteThread deletes a thread's buckets up to the one that holds reply last.
 func (f *channelPurge) deleteThread(ctx context.Context, root, last topology.Seq) error {
 	for bucket := range f.db.historyBucket(last) + 1 {
 		at := threadBucket{root, bucket}
@@ -225,7 +226,7 @@ func (f *channelPurge) deletion(cql string, of ...any) stmt {
 	return stmt{cql: cql, args: append([]any{purgeTimestamp}, partition(f.ch, of...)...)}
 }
 
-// add deletes a partition, together with others.
+// add queues a partition delete and flushes the queue when it is full.
 func (f *channelPurge) add(ctx context.Context, cql string, of ...any) error {
 	f.pending = append(f.pending, f.deletion(cql, of...))
 	if len(f.pending) < multiBatchPartitions {
@@ -279,11 +280,11 @@ func (d *DB) eachChannel(ctx context.Context, found func(topology.ChannelRef) er
 			generation, _ := row["generation"].(int64)
 			ch, _ := row["channel"].(string)
 			ref := topology.ChannelRef{
-				Place:   topology.Place{Workspace: topology.WorkspaceID(ws), Generation: topology.Generation(generation)}, //nolint:gosec // bits, see partition
+				Place:   topology.Place{Workspace: topology.WorkspaceID(ws), Generation: topology.Generation(generation)}, //nolint:gosec // reverses the bit-preserving cast in partition
 				Channel: topology.ChannelID(ch),
 			}
 			if err := found(ref); err != nil {
-				_ = it.Close() // found's error is the one to tell
+				_ = it.Close() // report the callback's error instead
 				return err
 			}
 		}

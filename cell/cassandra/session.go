@@ -18,28 +18,27 @@ import (
 )
 
 const (
-	// protocol 4 is the newest that the client speaks; naming it saves a round of
-	// asking, and tells what is not Cassandra at once.
+	// protocol is the newest protocol version that gocql supports. Setting it skips negotiation and
+	// makes a connection to a non-Cassandra server fail quickly.
 	protocol = 4
-	// connectTimeout is how long a node may take to shake hands.
+	// connectTimeout is the timeout for connecting to a node, including the handshake.
 	connectTimeout = 3 * time.Second
-	// reconnectInterval a node that was lost is tried: a cell is whole again within five
-	// seconds of its quorum.
+	// reconnectInterval is how often a lost node is redialed. It lets a cell recover within five
+	// seconds after the quorum returns.
 	reconnectInterval = time.Second
 )
 
-// options are where metrics go, and what the tests change: that is never set outside
-// of them.
+// options holds the metrics registry, and overrides that only tests set.
 type options struct {
-	metrics prometheus.Registerer // nil = nowhere
+	metrics prometheus.Registerer // nil disables registration
 
 	sizes  bucketSizes
 	dialer gocql.Dialer
 	now    func() time.Time
 }
 
-// cluster is the client's config. Its hosts are asked for all others, unless
-// only is set: then it speaks to that one.
+// cluster returns the gocql config. If only is set, the client connects to that host alone.
+// Otherwise it discovers all nodes through the configured hosts.
 func (c Config) cluster(o options, log *slog.Logger, only string) (*gocql.ClusterConfig, error) {
 	cl := gocql.NewCluster()
 	cl.Hosts = c.Hosts
@@ -48,18 +47,18 @@ func (c Config) cluster(o options, log *slog.Logger, only string) (*gocql.Cluste
 		cl.Events.DisableNodeStatusEvents, cl.Events.DisableTopologyEvents, cl.Events.DisableSchemaEvents = true, true, true
 		cl.ReconnectInterval = 0
 	} else {
-		cl.PoolConfig.HostSelectionPolicy = c.policy() // and anew for each try, see dial
+		cl.PoolConfig.HostSelectionPolicy = c.policy() // dial replaces it for each attempt
 		cl.NumConns = c.Connections
 		cl.ReconnectInterval = reconnectInterval
 	}
-	_, port, _ := net.SplitHostPort(c.Hosts[0]) // of nodes that are found, too: they say no port
+	_, port, _ := net.SplitHostPort(c.Hosts[0]) // also used for discovered nodes, which report no port
 	cl.Port, _ = strconv.Atoi(port)             // checked by Validate
 	cl.ProtoVersion = protocol
 	cl.Timeout, cl.WriteTimeout, cl.ConnectTimeout = c.AttemptTimeout, c.AttemptTimeout, connectTimeout
 	cl.ReconnectionPolicy = &gocql.ConstantReconnectionPolicy{MaxRetries: 1, Interval: reconnectInterval}
 	cl.MaxWaitSchemaAgreement = agreementTimeout
 	cl.Consistency, cl.SerialConsistency = gocql.Quorum, gocql.Serial
-	cl.DefaultTimestamp = false // a write without its own time is the server's to order: conditional ones
+	cl.DefaultTimestamp = false // the server assigns the timestamps of conditional writes
 	cl.Dialer = &detour.Dialer{Via: c.Via, Net: net.Dialer{Timeout: connectTimeout}}
 	if o.dialer != nil {
 		cl.Dialer = o.dialer
@@ -82,18 +81,19 @@ func (c Config) cluster(o options, log *slog.Logger, only string) (*gocql.Cluste
 	return cl, nil
 }
 
-// policy is one session's: the client does not let two share one.
-func (c Config) policy() gocql.HostSelectionPolicy { //nolint:ireturn // the client gives and takes no other
+// policy returns a new host selection policy. gocql does not let sessions share one.
+func (c Config) policy() gocql.HostSelectionPolicy { //nolint:ireturn // gocql exposes only the interface
 	return gocql.TokenAwareHostPolicy(gocql.DCAwareRoundRobinPolicy(c.Datacenter), gocql.ShuffleReplicas())
 }
 
-// A node that hangs up may have died as it was asked: it, or another, is asked again.
+// A node that closes the connection may have just crashed, so dial retries on the same or another
+// node.
 const (
 	dialAttempts   = 3
 	dialRetryDelay = 500 * time.Millisecond
 )
 
-// dial makes a session, or gives up when ctx ends.
+// dial opens a session. It gives up when ctx is done.
 func (c Config) dial(ctx context.Context, cl *gocql.ClusterConfig) (*gocql.Session, error) {
 	for try := 1; ; try++ {
 		if cl.PoolConfig.HostSelectionPolicy != nil {
@@ -109,20 +109,20 @@ func (c Config) dial(ctx context.Context, cl *gocql.ClusterConfig) (*gocql.Sessi
 	}
 }
 
-// closedByPeer reports whether a connection was made, and then ended from the other side. The
-// client gives some of these errors only as text.
+// closedByPeer reports whether the server closed an established connection. gocql exposes some of
+// these errors only as text.
 func closedByPeer(err error) bool {
 	return strings.Contains(err.Error(), "EOF") || strings.Contains(err.Error(), "connection reset")
 }
 
-// dialOnce makes a session; one that comes after ctx's end is closed.
+// dialOnce makes one attempt to open a session. A session that opens after ctx is done is closed.
 func dialOnce(ctx context.Context, cl *gocql.ClusterConfig) (*gocql.Session, error) {
 	type result struct {
 		s   *gocql.Session
 		err error
 	}
 	done := make(chan result, 1)
-	go func() { // ends within the client's own timeouts
+	go func() { // bounded by gocql's own timeouts
 		s, err := cl.CreateSession()
 		done <- result{s, err}
 	}()
@@ -139,17 +139,17 @@ func dialOnce(ctx context.Context, cl *gocql.ClusterConfig) (*gocql.Session, err
 	}
 }
 
-// stdLogger turns the client's lines into slog records. It tells of every
-// connection that breaks: what matters of that shows in calls and metrics.
+// stdLogger forwards gocql's log to slog at debug level. gocql logs every broken connection, and
+// the ones that matter also show up in errors and metrics.
 type stdLogger struct{ log *slog.Logger }
 
-// Print logs at the debug level, as all of them do.
+// Print logs at debug level.
 func (l stdLogger) Print(v ...any) { l.line(fmt.Sprint(v...)) }
 
-// Printf is Print with a format.
+// Printf logs a formatted message at debug level.
 func (l stdLogger) Printf(format string, v ...any) { l.line(fmt.Sprintf(format, v...)) }
 
-// Println is Print.
+// Println logs at debug level.
 func (l stdLogger) Println(v ...any) { l.line(fmt.Sprint(v...)) }
 
 func (l stdLogger) line(s string) { l.log.Debug("cassandra client", "said", strings.TrimSpace(s)) }

@@ -1,13 +1,14 @@
--- Who may write: one row a shard, a cell's in one partition, so that one
--- conditional batch can take several. Written by conditional writes only.
+-- Shard ownership: the fencing token and owner of each shard. A cell's rows share one
+-- partition, so that one conditional batch can claim several shards. Only conditional writes
+-- modify this table.
 CREATE TABLE IF NOT EXISTS fence (
     cell text, shard int, tok bigint, owner text,
     PRIMARY KEY (cell, shard)
 ) WITH gc_grace_seconds = 864000 AND read_repair = 'BLOCKING'
   AND compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'T4'};
 
--- The channels' logs. body is one encoded change; its write time is
--- token << 40 | n. bucket = rev / 4096.
+-- Channel logs. body is one encoded change, with the write timestamp token << 40 | n. bucket =
+-- rev / 4096.
 CREATE TABLE IF NOT EXISTS log (
     workspace text, generation bigint, channel text, bucket bigint,
     rev bigint, body blob,
@@ -15,8 +16,8 @@ CREATE TABLE IF NOT EXISTS log (
 ) WITH gc_grace_seconds = 864000 AND read_repair = 'BLOCKING'
   AND compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'T4'};
 
--- Channels of a shard that were written to: the last rev of the write that put
--- the channel here, and its time.
+-- The channels of a shard that have been written to. rev and time are the last rev and the
+-- timestamp of the write that added the entry.
 CREATE TABLE IF NOT EXISTS dirty (
     cell text, shard int, workspace text, generation bigint, channel text,
     rev bigint, time bigint,
@@ -24,8 +25,9 @@ CREATE TABLE IF NOT EXISTS dirty (
 ) WITH gc_grace_seconds = 21600 AND read_repair = 'BLOCKING'
   AND compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'T4'};
 
--- How far a channel's derived rows and events have come, and the first bucket of
--- its log that was not dropped. Each column's write time is its number.
+-- Per-channel checkpoints: progress of derived rows (applied) and of events (emitted), and the
+-- first log bucket that has not been dropped (floor). Each column's write timestamp is its rev
+-- or bucket number, so it never moves backward.
 CREATE TABLE IF NOT EXISTS mark (
     workspace text, generation bigint, channel text,
     applied blob, emitted bigint, floor bigint,
@@ -33,8 +35,8 @@ CREATE TABLE IF NOT EXISTS mark (
 ) WITH gc_grace_seconds = 864000 AND read_repair = 'BLOCKING'
   AND compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'T4'};
 
--- Top-level messages: the change, and what its thread adds to it. The write time of
--- each is the rev that it is from. bucket = seq / 4096.
+-- Top-level messages: the encoded change (body) and the thread summary. Each column's write
+-- timestamp is the rev it was derived from. bucket = seq / 4096.
 CREATE TABLE IF NOT EXISTS message (
     workspace text, generation bigint, channel text, bucket bigint,
     seq bigint, body blob, thread blob,
@@ -42,7 +44,7 @@ CREATE TABLE IF NOT EXISTS message (
 ) WITH CLUSTERING ORDER BY (seq DESC) AND gc_grace_seconds = 864000 AND read_repair = 'BLOCKING'
   AND compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'T4'};
 
--- Replies by their number in the thread. bucket = seq / 4096.
+-- Thread replies, ordered by their seq within the thread. bucket = seq / 4096.
 CREATE TABLE IF NOT EXISTS reply (
     workspace text, generation bigint, channel text, root bigint, bucket bigint,
     seq bigint, body blob,
@@ -50,8 +52,8 @@ CREATE TABLE IF NOT EXISTS reply (
 ) WITH gc_grace_seconds = 864000 AND read_repair = 'BLOCKING'
   AND compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'T4'};
 
--- What a client_msg_id led to, for the window and an hour. slot spreads a busy
--- channel's keys.
+-- The result of each client_msg_id, kept for the deduplication window plus one hour. slot
+-- spreads a busy channel's keys across partitions.
 CREATE TABLE IF NOT EXISTS dedupe (
     workspace text, generation bigint, channel text, slot int,
     author text, key blob, value blob,
