@@ -20,15 +20,15 @@ import (
 	"parley/internal/problem"
 )
 
-// Kafka 3.0 was the first to read a group's positions with version 8: older ones,
-// and what only looks like Kafka, are told by it.
+// Kafka 3.0 introduced version 8 of OffsetFetch. Requiring it detects older brokers and incomplete
+// Kafka-compatible servers.
 const (
 	minKafkaVersion       = "3.0"
 	minOffsetFetchVersion = 8
 )
 
-// Check connects to every broker that is named or learned of, and lists all that is
-// wrong: addresses, versions, credentials, topics. It changes nothing.
+// Check connects to every configured or discovered broker and reports all problems with addresses,
+// versions, credentials and topics. It is read-only.
 func Check(ctx context.Context, cfg Config) error {
 	if err := cfg.Validate(); err != nil {
 		return err
@@ -44,7 +44,7 @@ func Check(ctx context.Context, cfg Config) error {
 	}
 	client, err := kgo.NewClient(opts...)
 	if err != nil {
-		return problem.Wrap(err, problem.Internal, "kafka: the client can't be made")
+		return problem.Wrap(err, problem.Internal, "kafka: cannot create the client")
 	}
 	defer client.Close()
 	admin := kadm.NewClient(client)
@@ -52,8 +52,8 @@ func Check(ctx context.Context, cfg Config) error {
 	return errors.Join(errs...)
 }
 
-// Ready is what Open asks first: as Check, but brokers may be away for which no
-// topic waits to be made. It changes nothing.
+// Ready runs the startup checks of Open. Unlike Check, it tolerates unavailable brokers unless they
+// are needed to create a topic. It is read-only.
 func Ready(ctx context.Context, cfg Config, log *slog.Logger) error {
 	if err := cfg.Validate(); err != nil {
 		return err
@@ -67,20 +67,20 @@ func Ready(ctx context.Context, cfg Config, log *slog.Logger) error {
 	}
 	client, err := kgo.NewClient(opts...)
 	if err != nil {
-		return problem.Wrap(err, problem.Internal, "kafka: the client can't be made")
+		return problem.Wrap(err, problem.Internal, "kafka: cannot create the client")
 	}
 	defer client.Close()
 	admin := kadm.NewClient(client)
 	return errors.Join(checkCanCreateTopics(ctx, cfg, admin), checkTopics(ctx, cfg, admin), checkOffsets(ctx, cfg, admin))
 }
 
-// checkCanCreateTopics wants as many brokers as a topic needs that is to be made.
+// checkCanCreateTopics verifies that enough brokers are up to create any missing topic.
 func checkCanCreateTopics(ctx context.Context, cfg Config, admin *kadm.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	meta, err := admin.Metadata(ctx, cfg.changesTopic(), cfg.readStateTopic())
 	if err != nil {
-		return problem.Wrap(err, problem.Unavailable, "kafka at %s: does not say which topics there are", cfg.addresses())
+		return problem.Wrap(err, problem.Unavailable, "kafka at %s: cannot list topics", cfg.addresses())
 	}
 	for _, t := range meta.Topics {
 		if errors.Is(t.Err, kerr.UnknownTopicOrPartition) {
@@ -90,7 +90,8 @@ func checkCanCreateTopics(ctx context.Context, cfg Config, admin *kadm.Client) e
 	return nil
 }
 
-// checkBrokers wants one of the named brokers to answer, and warns of the others.
+// checkBrokers verifies that at least one configured broker responds, and logs a warning for each
+// one that does not.
 func checkBrokers(ctx context.Context, cfg Config, log *slog.Logger) error {
 	opts, err := cfg.options(log)
 	if err != nil {
@@ -101,13 +102,13 @@ func checkBrokers(ctx context.Context, cfg Config, log *slog.Logger) error {
 		return errors.Join(errs...)
 	}
 	for _, err := range errs {
-		log.Warn("a broker is left out for now", "err", err)
+		log.Warn("Kafka broker failed the startup check; continuing without it", "err", err)
 	}
 	return nil
 }
 
-// checkSeeds asks each named broker for its versions, all at a time: each that is silent
-// takes its time.
+// checkSeeds checks all configured brokers. It does so concurrently, because each unresponsive
+// broker takes a full timeout.
 func (c Config) checkSeeds(ctx context.Context, opts []kgo.Opt) (errs []error, reachable int) {
 	results := make([]error, len(c.Brokers))
 	var all sync.WaitGroup
@@ -130,7 +131,7 @@ func (c Config) checkSeed(ctx context.Context, addr string, opts []kgo.Opt) erro
 	defer cancel()
 	client, err := kgo.NewClient(append(slices.Clip(opts), kgo.SeedBrokers(addr), kgo.RequestRetries(0))...)
 	if err != nil {
-		return problem.Wrap(err, problem.Internal, "kafka: the client can't be made")
+		return problem.Wrap(err, problem.Internal, "kafka: cannot create the client")
 	}
 	defer client.Close()
 	broker := client.SeedBrokers()[0]
@@ -143,9 +144,9 @@ func (c Config) checkSeed(ctx context.Context, addr string, opts []kgo.Opt) erro
 	}
 	has := kversion.FromApiVersionsResponse(versions)
 	if v, ok := has.LookupMaxKeyVersion(kmsg.OffsetFetch.Int16()); !ok || v < minOffsetFetchVersion {
-		return problem.New(problem.Unsupported, "kafka at %s: is %s; needs %s or later: upgrade the broker", addr, has.VersionGuess(), minKafkaVersion)
+		return problem.New(problem.Unsupported, "kafka at %s: runs version %s, but %s or later is required: upgrade the broker", addr, has.VersionGuess(), minKafkaVersion)
 	}
-	// Signing in is part of connecting, but brokers check rights with the first request.
+	// Brokers authenticate on connect, but check authorization only on the first request.
 	if _, err := broker.Request(ctx, kmsg.NewPtrMetadataRequest()); err != nil {
 		return c.diagnose(addr, err)
 	}
@@ -158,57 +159,57 @@ func versionsRequest() *kmsg.ApiVersionsRequest {
 	return req
 }
 
-// diagnose says why a broker gave no answer, in words an operator can act on.
+// diagnose converts a failed broker request into an error with the likely cause and remedy.
 func (c Config) diagnose(addr string, err error) error {
 	var eof *kgo.ErrFirstReadEOF
 	var dns *net.DNSError
 	var cert *tls.CertificateVerificationError
 	switch {
 	case errors.As(err, &cert):
-		return problem.Wrap(err, problem.Precond, "kafka at %s: its certificate is not trusted (%v): mend ca_file, or the broker's certificate", addr, cert.Err)
+		return problem.Wrap(err, problem.Precond, "kafka at %s: its certificate is not trusted (%v): check ca_file and the broker's certificate", addr, cert.Err)
 	case errors.As(err, new(tls.RecordHeaderError)):
-		return problem.Wrap(err, problem.Precond, "kafka at %s: does not speak TLS: leave ca_file out, or name the broker's TLS listener", addr)
+		return problem.Wrap(err, problem.Precond, "kafka at %s: the listener does not use TLS: remove ca_file, or use the broker's TLS listener", addr)
 	case errors.As(err, new(tls.AlertError)), strings.Contains(err.Error(), "remote error: tls:"):
-		return problem.Wrap(err, problem.Precond, "kafka at %s: refuses TLS with us (%v): mend cert_file and key_file", addr, err)
+		return problem.Wrap(err, problem.Precond, "kafka at %s: the broker rejected the TLS handshake (%v): check cert_file and key_file", addr, err)
 	case errors.Is(err, kerr.SaslAuthenticationFailed), errors.Is(err, kerr.UnsupportedSaslMechanism), errors.Is(err, kerr.IllegalSaslState):
-		return problem.Wrap(err, problem.Precond, "kafka at %s: refuses the user %q: mend username, password_file (%s) or mechanism (%s)", addr, c.Username, c.PasswordFile, c.Mechanism)
+		return problem.Wrap(err, problem.Precond, "kafka at %s: authentication failed for user %q: check username, password_file (%s) and mechanism (%s)", addr, c.Username, c.PasswordFile, c.Mechanism)
 	case errors.As(err, &eof):
-		return problem.Wrap(err, problem.Precond, "kafka at %s: hangs up on the first request: it wants TLS (ca_file) or a user (username), or does not want them, or is not Kafka", addr)
+		return problem.Wrap(err, problem.Precond, "kafka at %s: connection closed on the first request: check that the server is Kafka and that TLS (ca_file) and authentication (username) match its listener", addr)
 	case errors.As(err, &dns):
-		return problem.Wrap(err, problem.Unavailable, "kafka at %s: the name is not known: mend brokers", addr)
+		return problem.Wrap(err, problem.Unavailable, "kafka at %s: cannot resolve the host name: check the brokers setting", addr)
 	case neverSent(err):
-		return problem.Wrap(err, problem.Unavailable, "kafka at %s: can't be reached: is the broker up, and the address right?", addr)
+		return problem.Wrap(err, problem.Unavailable, "kafka at %s: can't be reached: check that the broker is running and the address is correct", addr)
 	case errors.Is(err, context.DeadlineExceeded):
-		return problem.Wrap(err, problem.Unavailable, "kafka at %s: takes the connection and does not answer: it hangs, or is not Kafka", addr)
+		return problem.Wrap(err, problem.Unavailable, "kafka at %s: accepts connections but does not respond: the broker may be hung, or the server may not be Kafka", addr)
 	default:
-		return problem.Wrap(err, problem.Precond, "kafka at %s: does not answer as Kafka does: is the port right, and TLS set on both sides or none?", addr)
+		return problem.Wrap(err, problem.Precond, "kafka at %s: does not respond with the Kafka protocol: check the port, and that TLS is enabled on both sides or neither", addr)
 	}
 }
 
-// checkCluster looks at the brokers that were learned of: each must be reached by the
-// address it advertises, and they must be enough.
+// checkCluster verifies that the cluster has enough brokers and that each is reachable at its
+// advertised address.
 func (c Config) checkCluster(ctx context.Context, client *kgo.Client, admin *kadm.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	brokers, err := admin.ListBrokers(ctx)
 	if err != nil {
-		return problem.Wrap(err, problem.Unavailable, "kafka at %s: does not say which brokers there are", c.addresses())
+		return problem.Wrap(err, problem.Unavailable, "kafka at %s: cannot list brokers", c.addresses())
 	}
 	errs := []error{c.checkBrokerCount(len(brokers))}
 	for _, b := range brokers {
 		addr := net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
 		if _, err := client.Broker(int(b.NodeID)).Request(ctx, versionsRequest()); err != nil {
 			errs = append(errs, problem.Wrap(err, problem.Unavailable,
-				"%s (the address that broker %d advertises: if it runs, mend its advertised.listeners)", problem.Show(c.diagnose(addr, err)), b.NodeID))
+				"%s (broker %d advertises this address: if it is running, check its advertised.listeners)", problem.Show(c.diagnose(addr, err)), b.NodeID))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// checkBrokerCount is the fault of too few for a topic to be made.
+// checkBrokerCount returns an error if too few brokers are up to create a topic.
 func (c Config) checkBrokerCount(up int) error {
 	if up >= c.Replication {
 		return nil
 	}
-	return problem.New(problem.Precond, "kafka at %s: has %d brokers up, replication: %d needs as many: start the missing ones, or set it lower", c.addresses(), up, c.Replication)
+	return problem.New(problem.Precond, "kafka at %s: has %d brokers up, too few for replication: %d; start the missing ones or lower the setting", c.addresses(), up, c.Replication)
 }

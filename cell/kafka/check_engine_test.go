@@ -74,10 +74,10 @@ func TestKafka_CheckTakesWhatIsRight(t *testing.T) {
 func TestKafka_CheckAddresses(t *testing.T) {
 	for name, c := range map[string]struct{ addr, word string }{
 		"nobody listens": {"127.0.0.1:1", "can't be reached"},
-		"another server": {listen(t, "HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n"), "does not answer as Kafka does"},
-		"garbage":        {listen(t, "\x00\x00\x00\x08\x00\x00\x00\x01garbage of some length"), "does not answer as Kafka does"},
-		"silence":        {listen(t, ""), "does not answer"},
-		"no such name":   {"no-such-host.invalid:9092", "mend brokers"},
+		"another server": {listen(t, "HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n"), "does not respond with the Kafka protocol"},
+		"garbage":        {listen(t, "\x00\x00\x00\x08\x00\x00\x00\x01garbage of some length"), "does not respond with the Kafka protocol"},
+		"silence":        {listen(t, ""), "does not respond"},
+		"no such name":   {"no-such-host.invalid:9092", "check the brokers setting"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := newConfig([]string{c.addr})
@@ -145,13 +145,13 @@ func TestKafka_CheckTopics(t *testing.T) {
 		}
 	}
 	words := []string{
-		cfg.Prefix + ".changes has 5 partitions, it needs 128", "--partitions 128",
-		"cleanup.policy compact, it needs delete", "kafka-configs.sh --bootstrap-server " + cfg.Brokers[0],
-		"min.insync.replicas 9, it needs", "retention.ms 1000, it needs 604800000", "unclean.leader.election.enable true",
-		"max.message.bytes 1000", cfg.Prefix + ".readstate has cleanup.policy delete, it needs compact",
+		cfg.Prefix + ".changes has 5 partitions but needs 128", "--partitions 128",
+		"cleanup.policy compact but needs delete", "kafka-configs.sh --bootstrap-server " + cfg.Brokers[0],
+		"min.insync.replicas 9 but needs", "retention.ms 1000 but needs 604800000", "unclean.leader.election.enable true",
+		"max.message.bytes 1000", cfg.Prefix + ".readstate has cleanup.policy delete but needs compact",
 	}
 	if cfg.Replication > 1 {
-		words = append(words, "has 1 replicas, it needs 3")
+		words = append(words, "has 1 replicas but needs 3")
 	}
 	wantFault(t, cfg, words...)
 }

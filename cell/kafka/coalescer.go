@@ -5,9 +5,8 @@ import (
 	"sync"
 )
 
-// coalescer lets calls that wait at the same time share one answer. Who comes while
-// a request is under way waits for the next one, so that no answer is older than
-// its question.
+// coalescer lets concurrent callers share one request. A caller that arrives while a request is in
+// flight waits for the next one, so a result is never older than the call.
 type coalescer[T any] struct {
 	db *DB
 	do func(ctx context.Context) (T, error)
@@ -18,7 +17,7 @@ type coalescer[T any] struct {
 }
 
 type sharedCall[T any] struct {
-	done  chan struct{} // closed when the two below are set
+	done  chan struct{} // closed once value and err are set
 	value T
 	err   error
 }
@@ -27,7 +26,7 @@ func newCoalescer[T any](db *DB, do func(context.Context) (T, error)) *coalescer
 	return &coalescer[T]{db: db, do: do}
 }
 
-// get asks, or waits for others who do.
+// get returns the result of the next request, starting one if none is in flight.
 func (f *coalescer[T]) get(ctx context.Context) (T, error) {
 	var none T
 	f.mu.Lock()
@@ -47,11 +46,11 @@ func (f *coalescer[T]) get(ctx context.Context) (T, error) {
 	case <-call.done:
 		return call.value, call.err
 	case <-ctx.Done():
-		return none, unavailable(ctx.Err(), "does not answer")
+		return none, unavailable(ctx.Err(), "request timed out or was canceled")
 	}
 }
 
-// run asks for as long as somebody waits.
+// run sends requests until no caller is waiting.
 func (f *coalescer[T]) run() {
 	for {
 		f.mu.Lock()

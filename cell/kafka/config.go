@@ -12,40 +12,50 @@ import (
 	"parley/internal/problem"
 )
 
-// Config says where the brokers are and how topics are kept. Default has all but
-// the brokers.
+// Config configures the Kafka cluster that stores a cell's event log and read state journal.
 type Config struct {
-	// Brokers are host:port of some of the cluster's brokers: the others are learned
-	// from them. One is enough while it is up; name three.
+	// Brokers lists the bootstrap brokers as host:port. The other brokers are discovered through
+	// them. One reachable broker is enough; list three for redundancy. Setting it requires
+	// stores.cassandra. Empty (the default) means that the cell uses its embedded event log.
 	Brokers []string `yaml:"brokers"`
-	// Prefix begins the names of topics and groups: 1 to 200 of a-z, A-Z, 0-9, ".",
-	// "_" and "-". Two cells on one cluster need two. Another one later is an empty log.
+	// Prefix is the prefix of topic and consumer group names: 1 to 200 characters from a-z, A-Z,
+	// 0-9, ".", "_" and "-". Cells that share a cluster need different prefixes. Changing it later
+	// makes the cell start with empty topics. Default: parley.
 	Prefix string `yaml:"prefix"`
-	// Replication is how many brokers keep each partition: 1 to 9. From 3 on a write
-	// is on two of them before it counts (min.insync.replicas 2), so that one may
-	// die; with 1 or 2 a broker that is away stops the partition or, dead, loses it.
+	// Replication is the topics' replication factor, from 1 to 9. With 3 or more, a write is
+	// acknowledged only once at least two brokers have it (min.insync.replicas 2), so one broker
+	// may fail. With 1 or 2, a broker failure can make a partition unavailable or lose its data.
+	// Default: 3.
 	Replication int `yaml:"replication"`
-	// AppendMax bounds one append with all its repeats: 1 s to 1 min. Less fails
-	// where a new leader was about to be found (measured: up to 10 s after a kill), more makes the caller wait.
+	// AppendMax is the timeout for one append, including retries, from 1s to 1m. A low value can
+	// expire during a leader failover (measured at up to 10s after a broker is killed); a high
+	// value blocks the writer for longer. Default: 15s.
 	AppendMax time.Duration `yaml:"append_max"`
-	// SessionMax is after how long without a sign of life a group's member is taken
-	// for dead, and its partitions are given to others: 6 s to 5 min. Less moves them
-	// in vain when a process stands still, more leaves them unattended.
+	// SessionMax is the consumer group session timeout, from 6s to 5m. If a member sends no
+	// heartbeat for this long, its partitions are reassigned. A low value causes needless
+	// rebalances when a process stalls; a high value delays failover. Default: 10s.
 	SessionMax time.Duration `yaml:"session_max"`
 
-	// Username, if set, signs in by SCRAM with the password in PasswordFile (its
-	// trailing line end does not count). Mechanism is scram-sha-512 or scram-sha-256.
-	Username     string `yaml:"username"`
+	// Username is the user for SASL/SCRAM authentication. It requires password_file. Empty (the
+	// default) disables authentication.
+	Username string `yaml:"username"`
+	// PasswordFile is the path of a file that contains the user's password. A trailing newline is
+	// ignored. It must be set together with username. Default: none.
 	PasswordFile string `yaml:"password_file"`
-	Mechanism    string `yaml:"mechanism"`
-	// CAFile, if set, speaks TLS and trusts the certificates in this PEM file.
-	// CertFile and KeyFile are this side's own, where brokers ask for one.
-	CAFile   string `yaml:"ca_file"`
+	// Mechanism is the SASL mechanism, scram-sha-512 or scram-sha-256. It is used only if username
+	// is set. Default: scram-sha-512.
+	Mechanism string `yaml:"mechanism"`
+	// CAFile is the path of a PEM file with the CA certificates that verify the brokers. Setting it
+	// enables TLS. Empty (the default) disables TLS.
+	CAFile string `yaml:"ca_file"`
+	// CertFile is the path of the PEM client certificate, for servers that require mutual TLS. It
+	// requires key_file and ca_file. Empty (the default) sends no client certificate.
 	CertFile string `yaml:"cert_file"`
-	KeyFile  string `yaml:"key_file"`
+	// KeyFile is the path of the PEM private key for cert_file. The two must be set together.
+	// Default: none.
+	KeyFile string `yaml:"key_file"`
 
-	// Via leads to brokers by other addresses than they go by; set by the stores'
-	// config.
+	// Via maps broker addresses to the addresses to dial instead. It is set from stores.via.
 	Via detour.Map `yaml:"-"`
 }
 
@@ -54,7 +64,7 @@ const (
 	mechanism256 = "scram-sha-256"
 )
 
-// Default is a config for production, without brokers.
+// Default returns the production defaults. The caller must set Brokers.
 func Default() Config {
 	return Config{
 		Prefix: "parley", Replication: 3, AppendMax: 15 * time.Second, SessionMax: 10 * time.Second,
@@ -62,7 +72,7 @@ func Default() Config {
 	}
 }
 
-// Validate lists every fault at once.
+// Validate reports all invalid fields.
 func (c Config) Validate() error {
 	var errs []error
 	check := func(ok bool, field, fault string) {
@@ -70,23 +80,23 @@ func (c Config) Validate() error {
 			errs = append(errs, problem.Field("kafka."+field, "%s", fault))
 		}
 	}
-	check(len(c.Brokers) > 0, "brokers", "must name at least one host:port")
+	check(len(c.Brokers) > 0, "brokers", "must list at least one host:port")
 	for _, b := range c.Brokers {
 		host, port, err := net.SplitHostPort(b)
 		check(err == nil && host != "" && port != "", "brokers", fmt.Sprintf("%q is not host:port", b))
 	}
-	check(regexp.MustCompile(`^[a-zA-Z0-9._-]{1,200}$`).MatchString(c.Prefix), "prefix", `must be 1 to 200 of a-z, A-Z, 0-9, ".", "_" and "-"`)
+	check(regexp.MustCompile(`^[a-zA-Z0-9._-]{1,200}$`).MatchString(c.Prefix), "prefix", `must be 1 to 200 characters from a-z, A-Z, 0-9, ".", "_" and "-"`)
 	check(c.Replication >= 1 && c.Replication <= 9, "replication", "must be 1 to 9")
 	check(c.AppendMax >= time.Second && c.AppendMax <= time.Minute, "append_max", "must be 1 s to 1 min")
 	check(c.SessionMax >= 6*time.Second && c.SessionMax <= 5*time.Minute, "session_max", "must be 6 s to 5 min")
-	check((c.Username == "") == (c.PasswordFile == ""), "username", "and password_file go together")
+	check((c.Username == "") == (c.PasswordFile == ""), "username", "must be set together with password_file")
 	check(c.Username == "" || c.Mechanism == mechanism512 || c.Mechanism == mechanism256, "mechanism", "must be scram-sha-512 or scram-sha-256")
-	check((c.CertFile == "") == (c.KeyFile == ""), "cert_file", "and key_file go together")
-	check(c.CertFile == "" || c.CAFile != "", "cert_file", "needs ca_file: without it nothing speaks TLS")
+	check((c.CertFile == "") == (c.KeyFile == ""), "cert_file", "must be set together with key_file")
+	check(c.CertFile == "" || c.CAFile != "", "cert_file", "requires ca_file, which enables TLS")
 	return errors.Join(errs...)
 }
 
-// inSync is how many brokers must have a write before it counts.
+// inSync returns the value of min.insync.replicas for the replication factor.
 func (c Config) inSync() int {
 	if c.Replication >= 3 {
 		return 2
@@ -97,5 +107,5 @@ func (c Config) inSync() int {
 func (c Config) changesTopic() string   { return c.Prefix + ".changes" }
 func (c Config) readStateTopic() string { return c.Prefix + ".readstate" }
 
-// addresses names the cluster in errors.
+// addresses formats the broker list for error messages.
 func (c Config) addresses() string { return strings.Join(c.Brokers, ", ") }

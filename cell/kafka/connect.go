@@ -18,26 +18,27 @@ import (
 )
 
 const (
-	// dialTimeout and answerMax bound one try to reach a broker: a healthy one answers in
-	// milliseconds, one on a busy disk within a second or two.
+	// dialTimeout and responseTimeout apply to one attempt on one broker. A healthy broker responds
+	// in milliseconds, and one with a busy disk within a second or two.
 	dialTimeout     = 2 * time.Second
 	responseTimeout = 3 * time.Second
-	// callTimeout bounds one call with its repeats, for all but appends.
+	// callTimeout is the timeout, including retries, for every operation except appends.
 	callTimeout = 8 * time.Second
-	// maxRetries is how often the client library repeats a request by itself.
+	// maxRetries is how many times the client library retries a request.
 	maxRetries = 8
-	// Pauses between tries begin at retryMin and double up to retryMax.
+	// The retry backoff starts at minBackoff and doubles up to maxBackoff.
 	minBackoff = 20 * time.Millisecond
 	maxBackoff = 500 * time.Millisecond
-	// batchInterval is how far apart requests begin that many partitions share: appends,
-	// fetches, commits. Brokers spend more on a request than on the few events in it.
-	// The first on a quiet log goes at once. More makes them fewer, and events late.
+	// batchInterval is the minimum time between the starts of multi-partition requests (appends,
+	// fetches, commits). A broker's per-request overhead exceeds the cost of the few events in a
+	// request. On an idle log, the first request is sent immediately. A longer interval means fewer
+	// requests but higher latency.
 	batchInterval = 50 * time.Millisecond
-	// metadataTTL is how old the client library's knowledge of leaders may grow.
+	// metadataTTL is the maximum age of the client library's cached partition leaders.
 	metadataTTL = 30 * time.Second
 )
 
-// options are what every client of this package has in common.
+// options returns the options shared by all clients in this package.
 func (c Config) options(log *slog.Logger) ([]kgo.Opt, error) {
 	dialer := &detour.Dialer{Via: c.Via, Net: net.Dialer{Timeout: dialTimeout}}
 	opts := []kgo.Opt{
@@ -77,7 +78,7 @@ func backoff(n int) time.Duration {
 	return min(minBackoff<<min(n, 10), maxBackoff)
 }
 
-// retry calls until it succeeds, fails for good, or ctx ends.
+// retry runs call until it succeeds, returns a non-retriable error, or ctx is done.
 func retry(ctx context.Context, call func() error) error {
 	for n := 0; ; n++ {
 		err := call()
@@ -87,24 +88,24 @@ func retry(ctx context.Context, call func() error) error {
 	}
 }
 
-// unavailable is the error of a call whose work was surely not done.
+// unavailable returns the retriable error for an operation that definitely had no effect.
 func unavailable(cause error, detail string) error {
-	return &problem.Error{Kind: problem.Unavailable, Msg: "the event log " + detail + "; try again", RetryAfter: time.Second, Cause: cause}
+	return &problem.Error{Kind: problem.Unavailable, Msg: "event log unavailable: " + detail + "; try again", RetryAfter: time.Second, Cause: cause}
 }
 
-// neverSent reports whether an error says that a request did not reach a broker.
+// neverSent reports whether err shows that the request did not reach a broker.
 func neverSent(err error) bool {
 	op, ok := errors.AsType[*net.OpError](err)
 	return ok && op.Op == "dial"
 }
 
-// rejectionError is an error of a broker that trying again does not mend.
+// rejectionError wraps a non-retriable broker error.
 func rejectionError(err error, what string) error {
-	return problem.Wrap(err, problem.Internal, "the event log refuses %s", what)
+	return problem.Wrap(err, problem.Internal, "the event log rejected %s", what)
 }
 
-// isStaleMetadata reports whether an error of a broker says that this side's knowledge of who
-// leads a partition is old.
+// isStaleMetadata reports whether a broker error means that the cached partition leaders are out of
+// date.
 func isStaleMetadata(err error) bool {
 	for _, e := range []*kerr.Error{
 		kerr.NotLeaderForPartition, kerr.LeaderNotAvailable, kerr.UnknownTopicOrPartition, kerr.UnknownTopicID,
@@ -117,8 +118,8 @@ func isStaleMetadata(err error) bool {
 	return false
 }
 
-// clientLog passes on what the client library finds worth a warning. It repeats
-// itself while brokers are away, so that is for who debugs.
+// clientLog forwards the client library's warnings. It logs them at debug level, because they
+// repeat for as long as a broker is unavailable.
 type clientLog struct{ log *slog.Logger }
 
 // Level implements kgo.Logger.

@@ -9,19 +9,19 @@ import (
 	"parley/internal/topology"
 )
 
-// nameMax bounds a name in a key: its length is one byte.
+// nameMax is the maximum length of a name in a key, whose length prefix is one byte.
 const nameMax = 255
 
-// recordVersion begins each value, so that a later form can be told from this one.
+// recordVersion is the first byte of each value and identifies its format.
 const recordVersion = 1
 
-// plainBit stands in a kind's byte for Event.Plain; kinds are far below it.
+// plainBit encodes Event.Plain in the kind byte. All kinds are well below it.
 const plainBit = 0x80
 
-// appendKey appends a record's key, which is its channel: whoever reads the topic
-// with other tools finds a channel's events by it.
+// appendKey appends the record key, which identifies the channel, so that external tools can filter
+// the topic by channel.
 func appendKey(b []byte, ch topology.ChannelRef) []byte {
-	b = append(append(b, byte(len(ch.Workspace))), ch.Workspace...) //nolint:gosec // checkEvents looked
+	b = append(append(b, byte(len(ch.Workspace))), ch.Workspace...) //nolint:gosec // length validated by checkEvents
 	b = binary.AppendUvarint(b, uint64(ch.Generation))
 	return append(b, ch.Channel...)
 }
@@ -49,9 +49,8 @@ func appendValue(b []byte, e eventlog.Event) []byte {
 	return append(binary.AppendUvarint(append(b, recordVersion), uint64(e.Rev)), kind)
 }
 
-// decode reads an event. A record that is none of ours gives the zero event: its
-// rev 0 is below any that a consumer waits for, so it is passed by and does not
-// stop the partition.
+// decode parses an event. For an unrecognized record it returns the zero event. Consumers skip that
+// event because its rev is 0, so it does not block the partition.
 func decode(key, value []byte) (e eventlog.Event, ok bool) {
 	ch, ok := parseKey(key)
 	if !ok || len(value) < 3 || value[0] != recordVersion {
@@ -65,15 +64,15 @@ func decode(key, value []byte) (e eventlog.Event, ok bool) {
 	return eventlog.Event{Channel: ch, Rev: topology.Rev(rev), Kind: change.Kind(kind &^ plainBit), Plain: kind&plainBit != 0}, true
 }
 
-// checkEvents refuses what no record can hold.
+// checkEvents rejects events that cannot be encoded.
 func checkEvents(events []eventlog.Event) error {
 	for i := range events {
 		ch := events[i].Channel
 		if l := len(ch.Workspace); l == 0 || l > nameMax {
-			return problem.Field("workspace", "must have 1 to %d bytes, not %d", nameMax, l)
+			return problem.Field("workspace", "must be 1 to %d bytes long, got %d", nameMax, l)
 		}
 		if l := len(ch.Channel); l == 0 || l > nameMax {
-			return problem.Field("channel", "must have 1 to %d bytes, not %d", nameMax, l)
+			return problem.Field("channel", "must be 1 to %d bytes long, got %d", nameMax, l)
 		}
 	}
 	return nil

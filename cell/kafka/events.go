@@ -11,8 +11,8 @@ import (
 	"parley/internal/topology"
 )
 
-// eventLog is the event log: partition p of the topic is shard p, and an event's
-// position is its offset plus one.
+// eventLog implements eventlog.Log. Partition p of the topic holds shard p, and an event's position
+// is its offset plus one.
 type eventLog struct {
 	db       *DB
 	topic    *topic
@@ -23,7 +23,7 @@ type eventLog struct {
 
 	mu       sync.Mutex
 	groups   map[string]*group
-	producer *producerID // this process's, for all lanes; nil = none yet
+	producer *producerID // shared by all partition writers; nil until first use
 }
 
 var (
@@ -42,11 +42,11 @@ func newEventLog(db *DB) *eventLog {
 }
 
 func errNoPartition(p topology.Shard) error {
-	return problem.New(problem.Internal, "there is no partition %d", p)
+	return problem.New(problem.Internal, "event log partition %d is out of range", p)
 }
 
 const (
-	// A fetch asks for eventBytes an event: a batch of a tailer comes whole anyway.
+	// A fetch requests eventBytes per event. Brokers return at least one whole batch regardless.
 	eventBytes    = 96
 	fetchBytesMin = 16 << 10
 	fetchBytesMax = 1 << 20
@@ -69,12 +69,12 @@ func (l *eventLog) Read(ctx context.Context, p topology.Shard, after eventlog.Po
 	last := after
 	for len(out) < limit {
 		bytes := min(max(fetchBytesMin, eventBytes*(limit-len(out))), fetchBytesMax)
-		got, err := l.topic.fetch(ctx, int32(p), int64(last), int32(bytes)) //nolint:gosec // an offset
+		got, err := l.topic.fetch(ctx, int32(p), int64(last), int32(bytes)) //nolint:gosec // offsets fit in an int64
 		if err != nil {
 			return nil, after, err
 		}
-		if got.start > int64(last) { //nolint:gosec // an offset
-			last = eventlog.Position(got.start) //nolint:gosec // an offset
+		if got.start > int64(last) { //nolint:gosec // offsets fit in an int64
+			last = eventlog.Position(got.start) //nolint:gosec // offsets are non-negative
 			continue
 		}
 		rs := got.records[:min(len(got.records), limit-len(out))]
@@ -82,7 +82,7 @@ func (l *eventLog) Read(ctx context.Context, p topology.Shard, after eventlog.Po
 			break
 		}
 		out = append(out, l.decode(rs)...)
-		last = eventlog.Position(rs[len(rs)-1].Offset + 1) //nolint:gosec // an offset
+		last = eventlog.Position(rs[len(rs)-1].Offset + 1) //nolint:gosec // offsets are non-negative
 	}
 	return out, last, nil
 }
@@ -93,7 +93,7 @@ func (l *eventLog) decode(records []*kgo.Record) []eventlog.Event {
 		e, ok := decode(r.Key, r.Value)
 		if !ok {
 			l.db.metrics.foreign.Inc()
-			l.db.log.Warn("a record in the event log is no event and is passed by", "shard", r.Partition, "offset", r.Offset)
+			l.db.log.Warn("skipping unrecognized record in the event log", "shard", r.Partition, "offset", r.Offset)
 		}
 		es[i] = e
 	}

@@ -15,22 +15,22 @@ import (
 )
 
 const (
-	// windowMax is how many of a partition's newest events are kept in memory: some
-	// 60 KB. Workers that keep up are served from there, all groups alike.
+	// windowMax is the number of recent events cached per partition, about 60 KB. All consumer
+	// groups that keep up read from this cache.
 	windowMax = 512
-	// Fetches of the follower: all partitions of a broker in one, which waits for
-	// news; and what one partition may add to it.
+	// The follower long-polls all partitions of a broker in one fetch. These are the fetch's total
+	// size, its size per partition and its maximum wait.
 	followBytes     = 4 << 20
 	followPartBytes = 256 << 10
 	followWait      = 500 * time.Millisecond
-	// idleTimeout is after how long without a reader a partition is followed no more.
+	// idleTimeout is how long a partition is still followed after its last use.
 	idleTimeout   = 2 * time.Minute
 	sweepInterval = 30 * time.Second
 )
 
-// follower fetches what is new in the partitions that somebody waits for: one
-// stream per broker for all partitions and all groups. Who reads older events
-// fetches them himself, so that nobody waits for a slow one, and nothing piles up.
+// follower fetches new events for the partitions that consumers are waiting on, using one stream
+// per broker for all partitions and groups. A lagging consumer fetches older events itself, so it
+// neither delays the others nor causes buffering.
 type follower struct {
 	l          *eventLog
 	windows    [topology.Shards]window
@@ -41,13 +41,13 @@ type follower struct {
 	wanted map[topology.Shard]bool
 }
 
-// window is a partition's newest events: those at positions from+1 and so on.
+// window caches a partition's most recent events, starting at position from+1.
 type window struct {
 	mu       sync.Mutex
 	followed bool
 	from     eventlog.Position
 	events   []eventlog.Event
-	grown    chan struct{} // closed when there are more; nil while nobody waits
+	grown    chan struct{} // closed when events are added; nil if there are no waiters
 	waiting  int
 	used     time.Time
 }
@@ -82,7 +82,7 @@ func (l *eventLog) Wait(ctx context.Context, p topology.Shard, after eventlog.Po
 			w.doneWaiting()
 		case <-ctx.Done():
 			w.doneWaiting()
-			return problem.Wrap(ctx.Err(), problem.Unavailable, "no event came")
+			return problem.Wrap(ctx.Err(), problem.Unavailable, "timed out or canceled while waiting for events")
 		case <-l.db.ctx.Done():
 			w.doneWaiting()
 			return errClosed()
@@ -90,8 +90,9 @@ func (l *eventLog) Wait(ctx context.Context, p topology.Shard, after eventlog.Po
 	}
 }
 
-// await reports whether there are events after a position, or what tells of new
-// ones: nil if the partition is not followed. Who waits on it calls left then.
+// await reports whether there are events after the given position. If not, it returns a channel
+// that is closed when events arrive, or nil if the partition is not followed. A caller that gets a
+// channel must call doneWaiting afterwards.
 func (w *window) await(after eventlog.Position) (grown <-chan struct{}, ready bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -116,7 +117,7 @@ func (w *window) doneWaiting() {
 	w.used = time.Now()
 }
 
-// read gives events from memory, if those after the position are there.
+// read returns the cached events after the given position, or false on a cache miss.
 func (w *window) read(after eventlog.Position, limit int) ([]eventlog.Event, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -128,16 +129,16 @@ func (w *window) read(after eventlog.Position, limit int) ([]eventlog.Event, boo
 	return append([]eventlog.Event(nil), rest[:min(limit, len(rest))]...), true
 }
 
-// add puts fetched events in. A gap is what retention took: the window begins anew.
+// add appends fetched events. A gap means that retention deleted events, and resets the window.
 func (w *window) add(at eventlog.Position, es []eventlog.Event) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.followed || len(es) == 0 {
 		return
 	}
-	if at < w.end() { // fetched again after a fault
-		n := min(int(w.end()-at), len(es))       //nolint:gosec // small
-		at, es = at+eventlog.Position(n), es[n:] //nolint:gosec // not negative
+	if at < w.end() { // refetched after an error
+		n := min(int(w.end()-at), len(es))       //nolint:gosec // the overlap is small
+		at, es = at+eventlog.Position(n), es[n:] //nolint:gosec // n is non-negative
 	}
 	if at != w.end() {
 		w.from, w.events = at, nil
@@ -153,14 +154,15 @@ func (w *window) add(at eventlog.Position, es []eventlog.Event) {
 	}
 }
 
-// begin makes the window follow from a position on.
+// begin resets the window and starts following at the given position.
 func (w *window) begin(at eventlog.Position) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.followed, w.from, w.events, w.used = true, at, nil, time.Now()
 }
 
-// expireIfIdle ends the window if nobody has used it for long.
+// expireIfIdle stops following if the window has been unused for idleTimeout, and reports whether
+// it did.
 func (w *window) expireIfIdle(now time.Time) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -177,8 +179,8 @@ func (w *window) isFollowed() bool {
 	return w.followed
 }
 
-// follow begins to follow a partition. Those that are wanted at the same time
-// begin together: each change stops the stream for a moment.
+// follow starts following a partition. Concurrent calls are coalesced, because each change to the
+// partition set briefly interrupts the fetch stream.
 func (f *follower) follow(ctx context.Context, p topology.Shard) error {
 	f.mu.Lock()
 	f.wanted[p] = true
@@ -187,8 +189,8 @@ func (f *follower) follow(ctx context.Context, p topology.Shard) error {
 	return err
 }
 
-// subscribe follows what is wanted from its end on. What is there already is read by
-// who lacks it.
+// subscribe starts following the requested partitions at their current end. Consumers fetch earlier
+// events themselves.
 func (f *follower) subscribe(ctx context.Context) (none struct{}, err error) {
 	f.mu.Lock()
 	wanted := f.wanted
@@ -205,7 +207,7 @@ func (f *follower) subscribe(ctx context.Context) (none struct{}, err error) {
 	for p := range wanted {
 		if w := &f.windows[p]; !w.isFollowed() {
 			w.begin(ends[p])
-			add[int32(p)] = kgo.NewOffset().At(int64(ends[p])) //nolint:gosec // an offset
+			add[int32(p)] = kgo.NewOffset().At(int64(ends[p])) //nolint:gosec // offsets fit in an int64
 		}
 	}
 	if len(add) > 0 {
@@ -214,7 +216,7 @@ func (f *follower) subscribe(ctx context.Context) (none struct{}, err error) {
 	return none, nil
 }
 
-// start makes the client and its loop, once. Only join calls it.
+// start creates the client and starts the fetch loop on first use. Only subscribe calls it.
 func (f *follower) start() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -230,7 +232,7 @@ func (f *follower) start() error {
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 	)...)
 	if err != nil {
-		return problem.Wrap(err, problem.Internal, "the event log's client can't be made")
+		return problem.Wrap(err, problem.Internal, "cannot create the Kafka client for the event log")
 	}
 	if !f.l.db.spawn(func() { f.run(client) }) {
 		client.Close()
@@ -240,7 +242,7 @@ func (f *follower) start() error {
 	return nil
 }
 
-// run puts what is fetched into the windows until the database closes.
+// run adds fetched events to the windows until the DB closes.
 func (f *follower) run(client *kgo.Client) {
 	defer client.Close()
 	swept := time.Now()
@@ -250,26 +252,25 @@ func (f *follower) run(client *kgo.Client) {
 		cancel()
 		fetches.EachError(func(_ string, p int32, err error) {
 			if !errors.Is(err, context.DeadlineExceeded) && f.l.db.ctx.Err() == nil {
-				f.l.db.log.Warn("a partition can't be followed; trying again", "shard", p, "err", err)
+				f.l.db.log.Warn("failed to fetch event log partition; retrying", "shard", p, "err", err)
 			}
 		})
 		fetches.EachPartition(func(p kgo.FetchTopicPartition) {
 			if len(p.Records) > 0 && p.Partition >= 0 && p.Partition < topology.Shards {
-				f.windows[p.Partition].add(eventlog.Position(p.Records[0].Offset), f.l.decode(p.Records)) //nolint:gosec // an offset
+				f.windows[p.Partition].add(eventlog.Position(p.Records[0].Offset), f.l.decode(p.Records)) //nolint:gosec // offsets are non-negative
 			}
 		})
 		if now := time.Now(); now.Sub(swept) >= sweepInterval {
 			f.sweep(client, now)
 			swept = now
 		}
-		// The client fetches ahead, once, so an event waits for two of these at most.
-		// That brokers wait for more bytes would cost them a look at all partitions for
-		// each event.
+		// The client prefetches once, so an event is delayed by at most two intervals. A minimum
+		// fetch size would instead make the brokers check all partitions on every event.
 		_ = sleep.For(f.l.db.ctx, batchInterval)
 	}
 }
 
-// sweep ends what nobody reads any more: partitions that went to other processes.
+// sweep stops following idle partitions, such as those reassigned to other processes.
 func (f *follower) sweep(client *kgo.Client, now time.Time) {
 	var gone []int32
 	for p := range f.windows {

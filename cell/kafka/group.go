@@ -13,18 +13,19 @@ import (
 )
 
 const (
-	// heartbeatsPerSession is how many signs of life fit into a session: two may get lost.
+	// heartbeatsPerSession lets a session survive two lost heartbeats.
 	heartbeatsPerSession = 4
-	// rebalanceTimeout is how long members have to let go of what others shall have: far
-	// above what a handler needs to stop.
+	// rebalanceTimeout is how long members have to release revoked partitions. It is far more than
+	// a handler needs to stop.
 	rebalanceTimeout = 30 * time.Second
-	// leaveTimeout bounds a member's leaving; brokers that are away find out by themselves.
+	// leaveTimeout is the timeout for leaving a group. If the brokers are unavailable, the session
+	// expires instead.
 	leaveTimeout = 5 * time.Second
 )
 
-// Assign implements eventlog.Assigner. The member fetches nothing: its partitions
-// are read like any others. Cooperative: who keeps a partition works on while others
-// are handed over.
+// Assign implements eventlog.Assigner. The group member is used only for assignment and fetches
+// nothing; its partitions are read through Read. Rebalancing is cooperative, so work continues on
+// the partitions that are not reassigned.
 func (l *eventLog) Assign(ctx context.Context, name string, m eventlog.Member) error {
 	g, err := l.group(name)
 	if err != nil {
@@ -54,25 +55,25 @@ func (l *eventLog) Assign(ctx context.Context, name string, m eventlog.Member) e
 		}),
 	)...)
 	if err != nil {
-		return problem.Wrap(err, problem.Internal, "the event log's client can't be made")
+		return problem.Wrap(err, problem.Internal, "cannot create the Kafka client for the event log")
 	}
 	client.PauseFetchTopics(l.topic.name)
 	defer client.Close()
 	if !g.setMember(client) {
-		return problem.New(problem.Internal, "this process is a member of group %s already", name)
+		return problem.New(problem.Internal, "this process is already a member of consumer group %s", name)
 	}
 	defer g.clearMember()
 	l.pollErrors(ctx, client, name)
 	leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
 	defer cancel()
 	if err := client.LeaveGroupContext(leaving); err != nil {
-		l.db.log.Warn("left a group of workers without telling; others take over later", "group", name, "err", err)
+		l.db.log.Warn("failed to leave consumer group; partitions will be reassigned after the session timeout", "group", name, "err", err)
 	}
 	return nil
 }
 
-// pollErrors takes what the client has to tell, until ctx ends. Nothing is fetched, so
-// that is only that it fell out of the group; it comes back by itself.
+// pollErrors logs the client's errors until ctx is done. Since fetching is paused, an error means
+// that the client lost its group membership. It rejoins automatically.
 func (l *eventLog) pollErrors(ctx context.Context, client *kgo.Client, name string) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -80,7 +81,7 @@ func (l *eventLog) pollErrors(ctx context.Context, client *kgo.Client, name stri
 	for ctx.Err() == nil {
 		client.PollFetches(ctx).EachError(func(_ string, _ int32, err error) {
 			if ctx.Err() == nil {
-				l.db.log.Warn("fell out of a group of workers; joining again", "group", name, "err", err)
+				l.db.log.Warn("lost consumer group membership; rejoining", "group", name, "err", err)
 			}
 		})
 	}
@@ -97,7 +98,8 @@ func shardsOf(ps []int32) []topology.Shard {
 	return out
 }
 
-// setMember makes a client speak for the group; false if another one does.
+// setMember registers client as this process's group member. It returns false if there already is
+// one.
 func (g *group) setMember(client *kgo.Client) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

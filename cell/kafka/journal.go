@@ -14,17 +14,17 @@ import (
 )
 
 const (
-	// journalPartitions is fixed: a key's entries are in order because they are in one.
+	// journalPartitions must never change: a key's entries are ordered only because they share a
+	// partition.
 	journalPartitions = 16
-	// journalRecords and journalBytes bound what waits to be written; who comes above
-	// them waits, too.
+	// journalRecords and journalBytes limit the producer's buffer. Appends block when it is full.
 	journalRecords = 16 << 10
 	journalBytes   = 16 << 20
-	// replayBytes is how much of a partition is read at a time.
+	// replayBytes is the fetch size during replay.
 	replayBytes = 1 << 20
 )
 
-// journal is the read state's journal.
+// journal implements readstate.Journal on a compacted topic.
 type journal struct {
 	db    *DB
 	topic *topic
@@ -36,8 +36,8 @@ func newJournal(d *DB) *journal {
 	return &journal{db: d, topic: newTopic(d, d.cfg.readStateTopic(), journalPartitions)}
 }
 
-// journalOptions are those of the client's producer, which only the journal uses:
-// idempotent, in order per partition, until all that must have a record have it.
+// journalOptions configures the client library's producer, which only the journal uses. It is
+// idempotent, preserves order per partition, and waits for all in-sync replicas.
 func journalOptions(c Config) []kgo.Opt {
 	return []kgo.Opt{
 		kgo.RequiredAcks(kgo.AllISRAcks()),
@@ -68,12 +68,13 @@ func (j *journal) Append(ctx context.Context, es []readstate.Entry) error {
 	return err
 }
 
-// append has no value at all in the records of keys that end: so they do.
+// append produces the entries and waits for the acknowledgments. A nil value is written as a
+// tombstone if tombstones is set, and as an empty value otherwise.
 func (j *journal) append(ctx context.Context, es []readstate.Entry, tombstones bool) error {
-	done := make(chan error, len(es)) // never blocks the client, whoever still listens
+	done := make(chan error, len(es)) // buffered, so callbacks do not block after an early return
 	for _, e := range es {
 		if len(e.Key) == 0 {
-			return problem.New(problem.Internal, "an entry of the journal has no key")
+			return problem.New(problem.Internal, "read state journal entry has no key")
 		}
 		value := e.Value
 		if value == nil && !tombstones {
@@ -100,7 +101,7 @@ func (j *journal) append(ctx context.Context, es []readstate.Entry, tombstones b
 }
 
 func errAppendUnconfirmed(cause error) error {
-	return &problem.Error{Kind: problem.Unknown, Msg: "the journal did not answer in time and may have the entries; append them again", RetryAfter: time.Second, Cause: cause}
+	return &problem.Error{Kind: problem.Unknown, Msg: "append to the read state journal was not confirmed and may have been applied; append the entries again", RetryAfter: time.Second, Cause: cause}
 }
 
 // Replay implements readstate.Journal.
@@ -110,14 +111,15 @@ func (j *journal) Replay(ctx context.Context, fn func(es []readstate.Entry) erro
 		return err
 	}
 	for p := range ends {
-		if err := j.replay(ctx, int32(p), int64(ends[p]), fn); err != nil { //nolint:gosec // few; an offset
+		if err := j.replay(ctx, int32(p), int64(ends[p]), fn); err != nil { //nolint:gosec // the partition number is small, and offsets fit in an int64
 			return err
 		}
 	}
 	return nil
 }
 
-// replay reads one partition up to an end. Compaction leaves gaps, also before it.
+// replay reads one partition up to offset end. Compaction leaves gaps in the offsets, possibly
+// right before end.
 func (j *journal) replay(ctx context.Context, p int32, end int64, fn func(es []readstate.Entry) error) error {
 	for offset := int64(0); offset < end; {
 		got, err := fetchUpTo(ctx, offset, end, func(ctx context.Context) (page, error) { return j.topic.fetch(ctx, p, offset, replayBytes) })
@@ -129,7 +131,7 @@ func (j *journal) replay(ctx context.Context, p int32, end int64, fn func(es []r
 			continue
 		}
 		if got.next <= offset {
-			return nil // compaction has left nothing up to the end
+			return nil // compaction removed all remaining records
 		}
 		offset = got.next
 		es := make([]readstate.Entry, 0, len(got.records))
@@ -146,9 +148,9 @@ func (j *journal) replay(ctx context.Context, p int32, end int64, fn func(es []r
 	return nil
 }
 
-// fetchUpTo fetches some of what lies before an end. That there is nothing only a leader can say that
-// knows of the end: a new one may take a while to learn how far all the others are, and
-// gives nothing from there on.
+// fetchUpTo fetches the next page before offset end. It retries an empty result until the leader's
+// high watermark has reached end: a new leader needs time to learn its replicas' positions, and
+// returns no records above its high watermark.
 func fetchUpTo(ctx context.Context, offset, end int64, fetch func(context.Context) (page, error)) (page, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -158,9 +160,9 @@ func fetchUpTo(ctx context.Context, offset, end int64, fetch func(context.Contex
 			return got, err
 		}
 		if sleep.For(ctx, backoff(n)) != nil {
-			return got, unavailable(errLeaderLagging, "does not give all of the journal yet")
+			return got, unavailable(errLeaderLagging, "cannot read the complete read state journal yet")
 		}
 	}
 }
 
-var errLeaderLagging = errors.New("a partition's leader does not know its end")
+var errLeaderLagging = errors.New("the partition leader's high watermark is behind the end offset")

@@ -1,7 +1,6 @@
-// Package kafka keeps a cell's event log, and the journal of its read state, in
-// Apache Kafka. Partition p of the topic <prefix>.changes is shard p, and an event's
-// position is its offset plus one; <prefix>.readstate is compacted. Everything of the
-// client library stays in here.
+// Package kafka stores a cell's event log and read state journal in Apache Kafka. Partition p of
+// the topic <prefix>.changes holds shard p, and an event's position is its offset plus one. The
+// topic <prefix>.readstate is compacted. The package exposes no types of the client library.
 package kafka
 
 import (
@@ -18,8 +17,7 @@ import (
 	"parley/internal/problem"
 )
 
-// DB is an open connection to the brokers. Its methods may be called by many
-// goroutines at once.
+// DB is a connection to a Kafka cluster. It is safe for concurrent use.
 type DB struct {
 	cfg          Config
 	log          *slog.Logger
@@ -31,16 +29,16 @@ type DB struct {
 	journal      *journal
 	metrics      *metrics
 
-	ctx    context.Context //nolint:containedctx // ends with Close: that of the goroutines here, not of a caller
+	ctx    context.Context //nolint:containedctx // context of the background goroutines, canceled by Close
 	cancel context.CancelFunc
 
-	mu      sync.Mutex // for closed, and for running to grow
+	mu      sync.Mutex // guards closed and additions to running
 	closed  bool
 	running sync.WaitGroup
 }
 
-// Open connects, makes the topics that are missing, and refuses what does not suit:
-// as Check, but some brokers may be away. log and reg may be nil.
+// Open connects to the cluster and creates any missing topics. It validates the cluster like Check,
+// but tolerates some unavailable brokers. log and reg may be nil.
 func Open(ctx context.Context, cfg Config, log *slog.Logger, reg prometheus.Registerer) (*DB, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -54,11 +52,11 @@ func Open(ctx context.Context, cfg Config, log *slog.Logger, reg prometheus.Regi
 	}
 	compressor, err := kgo.DefaultCompressor(kgo.Lz4Compression())
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Internal, "no compressor")
+		return nil, problem.Wrap(err, problem.Internal, "cannot create the LZ4 compressor for the event log")
 	}
 	client, err := kgo.NewClient(append(opts, journalOptions(cfg)...)...)
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Internal, "the event log's client can't be made")
+		return nil, problem.Wrap(err, problem.Internal, "cannot create the Kafka client for the event log")
 	}
 	d := &DB{
 		cfg: cfg, log: log, client: client, admin: kadm.NewClient(client),
@@ -87,17 +85,17 @@ func (d *DB) start(ctx context.Context) error {
 	return d.metrics.register()
 }
 
-// Events is the event log. It is an eventlog.Assigner, too.
+// Events returns the event log, which also implements eventlog.Assigner.
 //
-//nolint:ireturn // the driver's type is nobody's business
+//nolint:ireturn // callers use the driver only through this interface
 func (d *DB) Events() eventlog.Log { return d.events }
 
-// Journal is the read state's journal.
+// Journal returns the read state journal.
 //
-//nolint:ireturn // the driver's type is nobody's business
+//nolint:ireturn // callers use the driver only through this interface
 func (d *DB) Journal() readstate.Journal { return d.journal }
 
-// Close ends what is under way, with errors, and disconnects.
+// Close fails all in-flight operations and disconnects.
 func (d *DB) Close() {
 	d.mu.Lock()
 	d.closed = true
@@ -108,7 +106,7 @@ func (d *DB) Close() {
 	d.running.Wait()
 }
 
-// spawn starts a goroutine that Close waits for; false when it is too late.
+// spawn starts a goroutine that Close waits for. It returns false if the DB is closed.
 func (d *DB) spawn(f func()) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -13,27 +13,27 @@ import (
 )
 
 const (
-	// leaderCheckInterval is how long a leader may take before the others are asked whether it
-	// still is the leader, and how often they are asked then.
+	// leaderCheckInterval is how long a request may take before the client checks for a leader
+	// change, and the interval between further checks.
 	leaderCheckInterval = 500 * time.Millisecond
-	// metadataTimeout is how long one broker may take to say who leads: it has that in memory.
+	// metadataTimeout is the timeout for one metadata request, which brokers serve from memory.
 	metadataTimeout = time.Second
-	// unresponsiveTTL is how long a broker that did not say it is asked last.
+	// unresponsiveTTL is how long a broker is tried last after a failed metadata request.
 	unresponsiveTTL = 10 * time.Second
 )
 
-// whileLeader is ctx for as long as a broker leads a partition. One that stands still, or
-// whose host is gone, answers nothing and refuses nothing: that it is no longer the
-// leader is known to the others well before a request to it has had its time.
+// whileLeader returns a context that is canceled when broker no longer leads partition p. A hung
+// broker or a dead host returns neither a response nor an error, and the other brokers know of the
+// failover well before the request times out.
 func (t *topic) whileLeader(ctx context.Context, p, broker int32) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	slow := time.AfterFunc(leaderCheckInterval, func() {
-		t.db.spawn(func() { t.watchLeader(ctx, cancel, p, broker) }) // false: all ends anyway
+		t.db.spawn(func() { t.watchLeader(ctx, cancel, p, broker) }) // fails only during shutdown
 	})
 	return ctx, func() { slow.Stop(); cancel() }
 }
 
-// watchLeader cancels when another broker leads the partition.
+// watchLeader calls cancel when another broker becomes the partition's leader.
 func (t *topic) watchLeader(ctx context.Context, cancel context.CancelFunc, p, broker int32) {
 	for {
 		now, err := t.leadersLoader.get(ctx)
@@ -47,9 +47,9 @@ func (t *topic) watchLeader(ctx context.Context, cancel context.CancelFunc, p, b
 	}
 }
 
-// metadata asks one broker after the other who leads, in any order, for each may know
-// something old; those last that were silent lately. The client library would give
-// each the time of any request.
+// metadata sends req to one broker at a time until one responds. The order is random, because any
+// broker may have stale metadata, and recently unresponsive brokers come last. The client library
+// would instead wait the full request timeout on each broker.
 func (t *topic) metadata(ctx context.Context, req *kmsg.MetadataRequest) (*kmsg.MetadataResponse, error) {
 	for _, id := range t.brokerOrder(time.Now()) {
 		try, cancel := context.WithTimeout(ctx, metadataTimeout)
@@ -66,7 +66,7 @@ func (t *topic) metadata(ctx context.Context, req *kmsg.MetadataRequest) (*kmsg.
 		t.failedAt[id] = time.Now()
 		t.mu.Unlock()
 	}
-	resp, err := req.RequestWith(ctx, t.db.client) // it begins anew with the config's brokers
+	resp, err := req.RequestWith(ctx, t.db.client) // falls back to the configured brokers
 	if err == nil {
 		t.updateBrokers(resp)
 	}
@@ -88,8 +88,8 @@ func (t *topic) brokerOrder(now time.Time) []int32 {
 	return ids
 }
 
-// updateBrokers notes which brokers there are, and forgets the silence of those that are
-// gone.
+// updateBrokers stores the current broker list and drops the failure records of brokers that have
+// left.
 func (t *topic) updateBrokers(resp *kmsg.MetadataResponse) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

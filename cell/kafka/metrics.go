@@ -11,14 +11,14 @@ import (
 	"parley/internal/problem"
 )
 
-// scrapeTimeout bounds how long a scrape waits for the brokers.
+// scrapeTimeout limits how long a scrape waits for the brokers.
 const scrapeTimeout = time.Second
 
-// metrics are this process's view of the brokers.
+// metrics holds this process's client-side Kafka metrics.
 type metrics struct {
 	db         *DB
-	reg        prometheus.Registerer // nil = nowhere
-	registered bool                  // registered
+	reg        prometheus.Registerer // nil disables registration
+	registered bool
 	seconds    *prometheus.HistogramVec
 	failures   *prometheus.CounterVec
 	records    *prometheus.CounterVec
@@ -30,7 +30,7 @@ func newMetrics(d *DB, reg prometheus.Registerer) *metrics {
 	return &metrics{
 		db: d, reg: reg,
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "parley_kafka_append_seconds", Help: "Time of an append, with its repeats.",
+			Name: "parley_kafka_append_seconds", Help: "Append latency, including retries.",
 			Buckets: prometheus.ExponentialBuckets(0.001, 2, 15),
 		}, []string{"log"}),
 		failures: prometheus.NewCounterVec(prometheus.CounterOpts{
@@ -40,9 +40,9 @@ func newMetrics(d *DB, reg prometheus.Registerer) *metrics {
 			Name: "parley_kafka_appended_total", Help: "Records appended.",
 		}, []string{"log"}),
 		foreign: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "parley_kafka_foreign_records_total", Help: "Records in the event log that are no events and were passed by.",
+			Name: "parley_kafka_foreign_records_total", Help: "Event log records that were skipped because they are not valid events.",
 		}),
-		lag: prometheus.NewDesc("parley_kafka_group_lag_events", "Events that a group has not committed, in all partitions.", []string{"group"}, nil),
+		lag: prometheus.NewDesc("parley_kafka_group_lag_events", "Events that a consumer group has not committed, summed over all partitions.", []string{"group"}, nil),
 	}
 }
 
@@ -54,8 +54,7 @@ func (m *metrics) Describe(to chan<- *prometheus.Desc) {
 	to <- m.lag
 }
 
-// Collect implements prometheus.Collector. Lags are left out while the brokers
-// don't answer.
+// Collect implements prometheus.Collector. It omits consumer lag while the brokers are unavailable.
 func (m *metrics) Collect(to chan<- prometheus.Metric) {
 	for _, c := range m.all() {
 		c.Collect(to)
@@ -76,7 +75,7 @@ func (m *metrics) register() error {
 		return nil
 	}
 	if err := m.reg.Register(m); err != nil {
-		return problem.Wrap(err, problem.Internal, "the event log's metrics are registered already")
+		return problem.Wrap(err, problem.Internal, "cannot register the event log's metrics: already registered")
 	}
 	m.registered = true
 	return nil
@@ -104,7 +103,7 @@ func (m *metrics) observe(log string, n int, dur time.Duration, err error) {
 	m.records.WithLabelValues(log).Add(float64(n))
 }
 
-// lags is how far this process's groups are behind, all members together.
+// lags returns the total lag, across all members, of each consumer group that this process uses.
 func (l *eventLog) lags(ctx context.Context) map[string]uint64 {
 	l.mu.Lock()
 	groups := maps.Clone(l.groups)

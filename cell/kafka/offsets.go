@@ -16,36 +16,36 @@ import (
 	"parley/internal/topology"
 )
 
-// group is one consumer group of this process. Its committed offsets are positions:
-// the offset to go on at is the position of the last event that was had.
+// group is a consumer group used by this process. Committed offsets equal positions: the next
+// offset to read is the position of the last processed event.
 type group struct {
 	l             *eventLog
-	name          string // as the brokers know it
+	name          string // Kafka group ID, including the prefix
 	offsetsLoader *coalescer[[]eventlog.Position]
 
 	mu     sync.Mutex
-	member *kgo.Client // nil = positions are stored without being a member
+	member *kgo.Client // if nil, offsets are committed without group membership
 	owned  map[topology.Shard]bool
 	busy   bool
 	next   *commit
 
-	lastStart time.Time // the last commit; only run has it
+	lastStart time.Time // start of the last commit; used only by run
 }
 
-// commit is positions that go out in one request.
+// commit is a set of positions that are committed in one request.
 type commit struct {
 	at   map[topology.Shard]eventlog.Position
-	done chan struct{} // closed when the two below are set
+	done chan struct{} // closed once errs and err are set
 	errs map[topology.Shard]error
 	err  error
 }
 
-// groupNameMax bounds a group's name after the prefix.
+// groupNameMax is the maximum length of a group name, excluding the prefix.
 const groupNameMax = 255
 
 func (l *eventLog) group(name string) (*group, error) {
 	if n := len(name); n == 0 || n > groupNameMax {
-		return nil, problem.Field("group", "must have 1 to %d bytes, not %d", groupNameMax, n)
+		return nil, problem.Field("group", "must be 1 to %d bytes long, got %d", groupNameMax, n)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -74,7 +74,7 @@ func (l *eventLog) Committed(ctx context.Context, name string, p topology.Shard)
 	return at[p], nil
 }
 
-// fetchOffsets is the group's positions in all partitions, in one request.
+// fetchOffsets returns the group's committed positions for all partitions, using one request.
 func (g *group) fetchOffsets(ctx context.Context) ([]eventlog.Position, error) {
 	out := make([]eventlog.Position, topology.Shards)
 	err := retry(ctx, func() error {
@@ -94,13 +94,13 @@ func (g *group) fetchOffsets(ctx context.Context) ([]eventlog.Position, error) {
 		return nil
 	})
 	if err != nil {
-		return nil, unavailable(err, "does not say how far a group is")
+		return nil, unavailable(err, "cannot fetch consumer group offsets")
 	}
 	return out, nil
 }
 
-// Commit implements eventlog.Log. What several partitions commit while a request
-// is under way, or soon after its start, goes with the next.
+// Commit implements eventlog.Log. Commits that arrive while a request is in flight, or within
+// batchInterval of its start, are batched into the next request.
 func (l *eventLog) Commit(ctx context.Context, name string, p topology.Shard, at eventlog.Position) error {
 	g, err := l.group(name)
 	if err != nil {
@@ -117,7 +117,7 @@ func (l *eventLog) Commit(ctx context.Context, name string, p topology.Shard, at
 	case <-c.done:
 		return errors.Join(c.err, c.errs[p])
 	case <-ctx.Done():
-		return unavailable(ctx.Err(), "does not store how far a group is")
+		return unavailable(ctx.Err(), "cannot commit consumer group offsets")
 	}
 }
 
@@ -157,8 +157,8 @@ func (g *group) run() {
 	}
 }
 
-// store sends positions until they are stored or refused. While the group shares
-// its partitions out anew, brokers ask to wait, or to come with the new generation.
+// store commits the positions, with retries. During a rebalance, brokers require the client to wait
+// or to use the new group generation.
 func (g *group) store(ctx context.Context, c *commit) error {
 	for n := 0; ; n++ {
 		err := g.storeOnce(ctx, c)
@@ -183,13 +183,14 @@ func (g *group) storeOnce(ctx context.Context, c *commit) error {
 		req.MemberID, req.Generation = g.member.GroupMetadata()
 	}
 	for p, at := range c.at {
-		// A member speaks for what it has now: another generation may have begun.
+		// Commit only the partitions that the member still owns, since a rebalance may have
+		// occurred.
 		if g.member != nil && !g.owned[p] {
 			c.errs[p] = errReassigned(nil)
 			continue
 		}
 		rp := kmsg.NewOffsetCommitRequestTopicPartition()
-		rp.Partition, rp.Offset = int32(p), int64(at) //nolint:gosec // an offset
+		rp.Partition, rp.Offset = int32(p), int64(at) //nolint:gosec // offsets fit in an int64
 		rt.Partitions = append(rt.Partitions, rp)
 	}
 	g.mu.Unlock()
@@ -212,10 +213,10 @@ func (g *group) storeOnce(ctx context.Context, c *commit) error {
 }
 
 func errReassigned(cause error) error {
-	return problem.Wrap(cause, problem.Fenced, "the partition is another worker's now")
+	return problem.Wrap(cause, problem.Fenced, "cannot commit offset: the partition was reassigned to another worker")
 }
 
-// commitError turns an error of a commit into one for a worker.
+// commitError maps a commit error to a problem kind that a worker can act on.
 func (g *group) commitError(err error) error {
 	var p *problem.Error
 	switch {
@@ -224,7 +225,7 @@ func (g *group) commitError(err error) error {
 	case errors.Is(err, kerr.UnknownMemberID), errors.Is(err, kerr.IllegalGeneration), errors.Is(err, kerr.FencedInstanceID):
 		return errReassigned(err)
 	default:
-		return unavailable(err, "does not store how far a group is")
+		return unavailable(err, "cannot commit consumer group offsets")
 	}
 }
 
@@ -240,8 +241,7 @@ func (l *eventLog) End(ctx context.Context, p topology.Shard) (eventlog.Position
 	return ends[p], nil
 }
 
-// Ends are the positions of the newest events of all partitions, in one request
-// per broker.
+// Ends returns the position of the newest event in each partition, using one request per broker.
 func (l *eventLog) Ends(ctx context.Context) ([]eventlog.Position, error) {
 	return l.topic.endsLoader.get(ctx)
 }

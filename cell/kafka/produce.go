@@ -15,31 +15,30 @@ import (
 	"parley/internal/topology"
 )
 
-// producerID names a writer of one partition to its brokers: they take each of its
-// batches once, in the order of their sequence, and none of an older epoch.
+// producerID identifies an idempotent producer. For each partition, brokers accept each of its
+// batches once, in sequence order, and reject batches from an older epoch.
 type producerID struct {
 	id    int64
 	epoch int16
 }
 
-// partitionWriter is the writer of one partition. Invariants:
+// partitionWriter appends batches to one partition. Invariants:
 //
-//  1. One batch is under way at a time, and is repeated with the same bytes: brokers
-//     know a repeat by its sequence.
-//  2. What was given up with its outcome unknown is never followed by another batch
-//     under the same epoch: should it still arrive, then before the next one, or it
-//     is refused. So the partition never holds an older append above a newer one of
-//     this process.
+//  1. Only one batch is in flight, and retries send the same bytes. Brokers detect duplicates by
+//     sequence number.
+//  2. After a batch is abandoned with an unknown outcome, the next batch uses a new producer epoch.
+//     The abandoned batch either arrives first or is rejected, so this process's appends are never
+//     reordered.
 //
-// The client library's own producer can't do that: it cuts batches where it likes,
-// so that an append may be half there, and keeps to itself what a timeout left open.
+// The client library's producer cannot guarantee this: it splits batches arbitrarily, so an append
+// can be partially stored, and it does not report which outcomes are unknown after a timeout.
 type partitionWriter struct {
 	events *eventLog
 	shard  topology.Shard
-	sem    chan struct{} // capacity 1: full while a batch is under way
+	sem    chan struct{} // capacity 1; full while a batch is in flight
 
-	producer producerID // epoch -1: needs another
-	sequence int32      // of the next event
+	producer producerID // epoch -1 means that a new ID is needed
+	sequence int32      // sequence number of the next event
 }
 
 func newPartitionWriter(l *eventLog, p topology.Shard) *partitionWriter {
@@ -74,14 +73,14 @@ func (w *partitionWriter) append(ctx context.Context, b batch) error {
 	case w.sem <- struct{}{}:
 		defer func() { <-w.sem }()
 	case <-ctx.Done():
-		return unavailable(ctx.Err(), "is not done with what was appended before")
+		return unavailable(ctx.Err(), "a previous append to the partition is still in progress")
 	}
 	doubt := false
 	for n := 0; ; n++ {
 		o, err := w.attempt(ctx, b)
 		switch o {
 		case stored:
-			w.sequence = (w.sequence + int32(b.count)) & math.MaxInt32 //nolint:gosec // it wraps as brokers expect
+			w.sequence = (w.sequence + int32(b.count)) & math.MaxInt32 //nolint:gosec // wraps around as the Kafka protocol specifies
 			return nil
 		case permanentFailure:
 			return err
@@ -93,21 +92,21 @@ func (w *partitionWriter) append(ctx context.Context, b batch) error {
 			continue
 		}
 		if !doubt {
-			return unavailable(err, "takes no events")
+			return unavailable(err, "cannot append events")
 		}
 		w.bumpEpoch()
-		return &problem.Error{Kind: problem.Unknown, Msg: "the event log did not answer in time and may have the events; append them again", RetryAfter: time.Second, Cause: err}
+		return &problem.Error{Kind: problem.Unknown, Msg: "append to the event log timed out and may have been applied; append the events again", RetryAfter: time.Second, Cause: err}
 	}
 }
 
-// outcome is what one try to write a batch led to.
+// outcome is the result of one attempt to write a batch.
 type outcome int
 
 const (
 	stored outcome = iota
 	notStored
-	inDoubt          // it may be stored, or may come to be
-	permanentFailure // another try would end alike
+	inDoubt          // the batch may have been stored, or may be stored later
+	permanentFailure // a retry would fail in the same way
 )
 
 func (w *partitionWriter) attempt(ctx context.Context, b batch) (outcome, error) {
@@ -134,7 +133,8 @@ func (w *partitionWriter) attempt(ctx context.Context, b batch) (outcome, error)
 	return inDoubt, err
 }
 
-// handleResponse tells what a broker's answer says of a batch.
+// handleResponse maps a broker's response to an outcome, and resets the producer or the cached
+// leaders if the error requires it.
 func (w *partitionWriter) handleResponse(err error) (outcome, error) {
 	is := func(errs ...*kerr.Error) bool {
 		for _, e := range errs {
@@ -151,15 +151,15 @@ func (w *partitionWriter) handleResponse(err error) (outcome, error) {
 		w.events.topic.invalidateLeaders(nil)
 		return notStored, err
 	case is(kerr.OutOfOrderSequenceNumber, kerr.UnknownProducerID):
-		// The partition's brokers have forgotten this writer, after a day of silence
-		// or with events that nobody promised to keep.
+		// The brokers lost this producer's state, either after a day of inactivity or together with
+		// unacknowledged events.
 		w.bumpEpoch()
 		return notStored, err
 	case is(kerr.InvalidProducerEpoch, kerr.InvalidProducerIDMapping):
 		w.producer.epoch = -1
 		return notStored, err
 	case is(kerr.MessageTooLarge, kerr.RecordListTooLarge):
-		return permanentFailure, problem.Wrap(err, problem.TooLarge, "the events are more than the topic %s takes at once: raise its max.message.bytes", w.events.topic.name)
+		return permanentFailure, problem.Wrap(err, problem.TooLarge, "the event batch exceeds the size limit of topic %s: raise its max.message.bytes", w.events.topic.name)
 	case kerr.IsRetriable(err):
 		return inDoubt, err
 	default:
@@ -167,8 +167,8 @@ func (w *partitionWriter) handleResponse(err error) (outcome, error) {
 	}
 }
 
-// bumpEpoch begins the next epoch, so that nothing sent before can follow what is sent
-// from now on.
+// bumpEpoch starts the next producer epoch, so that no earlier batch can be stored after a later
+// one.
 func (w *partitionWriter) bumpEpoch() {
 	w.sequence = 0
 	if w.producer.epoch < 0 || w.producer.epoch == math.MaxInt16 {
@@ -178,8 +178,8 @@ func (w *partitionWriter) bumpEpoch() {
 	w.producer.epoch++
 }
 
-// ensureProducerID makes sure that the lane has an id: that of this process, unless the lane
-// had it and can't use it any more.
+// ensureProducerID gives the writer a valid producer ID. It uses the process's shared ID, and
+// requests a new one if there is none or the writer can no longer use it.
 func (w *partitionWriter) ensureProducerID(ctx context.Context) error {
 	if w.producer.epoch >= 0 {
 		return nil
@@ -198,7 +198,7 @@ func (w *partitionWriter) ensureProducerID(ctx context.Context) error {
 	return nil
 }
 
-// newProducer asks for an id that nobody had.
+// newProducer requests a new producer ID.
 func (l *eventLog) newProducer(ctx context.Context) (*producerID, error) {
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.ProducerID, req.ProducerEpoch = -1, -1
@@ -207,7 +207,7 @@ func (l *eventLog) newProducer(ctx context.Context) (*producerID, error) {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
 	if err != nil {
-		return nil, unavailable(err, "gives no producer id")
+		return nil, unavailable(err, "cannot obtain a producer ID")
 	}
 	p := &producerID{id: resp.ProducerID, epoch: resp.ProducerEpoch}
 	l.mu.Lock()

@@ -6,11 +6,12 @@ import (
 	"parley/cell/readstate"
 )
 
-// deleteBatchSize keys go to the brokers together: each call has AppendMax.
+// deleteBatchSize is the number of tombstones per append. Each append has its own AppendMax
+// timeout.
 const deleteBatchSize = 4 << 10
 
-// Forget implements readstate.Journal. Compaction takes what the keys had, a day or two
-// later, and then what says that they have ended (delete.retention.ms).
+// Forget implements readstate.Journal by writing a tombstone for each key. Compaction removes the
+// old values a day or two later, and the tombstones after delete.retention.ms.
 func (j *journal) Forget(ctx context.Context, keys [][]byte) error {
 	for len(keys) > 0 {
 		n := min(len(keys), deleteBatchSize)

@@ -13,14 +13,13 @@ import (
 	"parley/internal/sleep"
 )
 
-// produceBytesMax bounds one request: some hundred tailers' rounds.
+// produceBytesMax limits the size of one produce request to roughly a hundred full batches.
 const produceBytesMax = 8 << 20
 
-// brokerSender sends batches of many partitions to one broker. A broker looks at a
-// connection's next request only when it has answered the last, and it answers when
-// the other replicas have the batches: so what comes while a request is under way
-// goes with the next, all together. So does what comes within shareEvery after its
-// start, or else each event would have a request of its own.
+// brokerSender combines the batches of many partitions into produce requests to one broker. A
+// broker handles a connection's requests one at a time and responds only after replication, so
+// batches that arrive while a request is in flight share the next one. So do batches that arrive
+// within batchInterval of its start; otherwise each event would need its own request.
 type brokerSender struct {
 	t      *topic
 	broker *kgo.Broker
@@ -29,16 +28,16 @@ type brokerSender struct {
 	busy  bool
 	queue []*pendingBatch
 
-	lastStart time.Time // the last request; only run has it
+	lastStart time.Time // start of the last request; used only by run
 }
 
-// pendingBatch is one partition's batch.
+// pendingBatch is a queued record batch for one partition.
 type pendingBatch struct {
 	part     kmsg.ProduceRequestTopicPartition
-	id       [16]byte // the topic's
-	dequeued bool     // it goes with the request under way; under the shipper's lock
+	id       [16]byte // topic ID
+	dequeued bool     // included in the request in flight; guarded by brokerSender.mu
 	done     chan struct{}
-	sent     bool // the two below are what came of it, set when done is closed
+	sent     bool // sent and err are valid once done is closed
 	err      error
 }
 
@@ -53,7 +52,8 @@ func (t *topic) senderFor(broker int32) *brokerSender {
 	return s
 }
 
-// submit has a batch sent. sent is false if it surely did not leave.
+// submit queues a batch and waits for the result. sent is false if the batch was definitely not
+// sent.
 func (s *brokerSender) submit(ctx context.Context, id [16]byte, part kmsg.ProduceRequestTopicPartition) (sent bool, err error) {
 	p := &pendingBatch{part: part, id: id, done: make(chan struct{})}
 	s.mu.Lock()
@@ -82,7 +82,7 @@ func (s *brokerSender) submit(ctx context.Context, id [16]byte, part kmsg.Produc
 	return p.dequeued, ctx.Err()
 }
 
-// run sends for as long as something waits.
+// run sends requests until the queue is empty.
 func (s *brokerSender) run() {
 	for {
 		_ = sleep.For(s.t.db.ctx, time.Until(s.lastStart.Add(batchInterval)))
@@ -97,14 +97,14 @@ func (s *brokerSender) run() {
 			if code, ok := codes[p.part.Partition]; ok {
 				p.err = kerr.ErrorForCode(code)
 			} else if err == nil {
-				p.err = kerr.UnknownServerError // left out of the answer
+				p.err = kerr.UnknownServerError // the partition is missing from the response
 			}
 			close(p.done)
 		}
 	}
 }
 
-// next takes what goes with the next request, nil if nothing waits.
+// next dequeues the batches for the next request. It returns nil if the queue is empty.
 func (s *brokerSender) next() (batches []*pendingBatch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -140,7 +140,7 @@ func (s *brokerSender) send(batches []*pendingBatch) (codes map[int32]int16, sen
 		}
 	}
 	if len(codes) == 0 {
-		return nil, true, errors.New("the answer names no partition")
+		return nil, true, errors.New("the produce response contains no partitions")
 	}
 	return codes, true, nil
 }

@@ -22,7 +22,7 @@ func TestKafka_TLS(t *testing.T) {
 	cfg.CAFile, cfg.CertFile, cfg.KeyFile = files.CA, files.Cert, files.Key
 	// All that is wrong is that the broker itself has no TLS: the front was passed.
 	err := kafka.Check(t.Context(), cfg)
-	if err == nil || strings.Contains(err.Error(), "trusted") || !strings.Contains(err.Error(), "kafka at "+plain+": hangs up") || !strings.Contains(err.Error(), "advertised.listeners") {
+	if err == nil || strings.Contains(err.Error(), "trusted") || !strings.Contains(err.Error(), "kafka at "+plain+": connection closed") || !strings.Contains(err.Error(), "advertised.listeners") {
 		t.Errorf("what is right at the named broker: %v", err)
 	}
 	for name, c := range map[string]struct {
@@ -33,8 +33,8 @@ func TestKafka_TLS(t *testing.T) {
 		"another name": {func(c *kafka.Config) {
 			c.Brokers = []string{strings.Replace(c.Brokers[0], "127.0.0.1", "localhost", 1)}
 		}, "its certificate is not trusted"},
-		"a certificate of another's": {func(c *kafka.Config) { c.CertFile, c.KeyFile = other.Pair("parley") }, "mend cert_file"},
-		"no certificate":             {func(c *kafka.Config) { c.CertFile, c.KeyFile = "", "" }, "mend cert_file"},
+		"a certificate of another's": {func(c *kafka.Config) { c.CertFile, c.KeyFile = other.Pair("parley") }, "check cert_file"},
+		"no certificate":             {func(c *kafka.Config) { c.CertFile, c.KeyFile = "", "" }, "check cert_file"},
 		"no TLS":                     {func(c *kafka.Config) { c.CAFile, c.CertFile, c.KeyFile = "", "", "" }, "ca_file"},
 	} {
 		t.Run(name, func(t *testing.T) {

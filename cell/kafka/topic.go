@@ -15,7 +15,7 @@ import (
 	"parley/internal/sleep"
 )
 
-// topic is one of our topics: who leads its partitions, and what is in them.
+// topic caches the partition leaders of a Kafka topic and reads its records.
 type topic struct {
 	db            *DB
 	name          string
@@ -24,13 +24,13 @@ type topic struct {
 	endsLoader    *coalescer[[]eventlog.Position]
 
 	mu       sync.Mutex
-	cached   *leaders                // nil = look again
+	cached   *leaders                // nil if the leaders must be reloaded
 	senders  map[int32]*brokerSender // by broker
-	brokers  []int32                 // the brokers that there are
-	failedAt map[int32]time.Time     // since when one of them did not say who leads
+	brokers  []int32                 // IDs of the known brokers
+	failedAt map[int32]time.Time     // time of each broker's last failed metadata request
 }
 
-// leaders is who led the partitions at some time; -1 = nobody.
+// leaders is a snapshot of a topic's partition leaders. -1 means that a partition has no leader.
 type leaders struct {
 	id          [16]byte
 	byPartition []int32
@@ -43,7 +43,7 @@ func newTopic(db *DB, name string, partitions int) *topic {
 	return t
 }
 
-// leader is the broker that leads a partition, and the topic's id.
+// leader returns the broker that leads partition p, and the topic ID.
 func (t *topic) leader(ctx context.Context, p int32) (int32, [16]byte, error) {
 	t.mu.Lock()
 	known := t.cached
@@ -56,13 +56,13 @@ func (t *topic) leader(ctx context.Context, p int32) (int32, [16]byte, error) {
 	}
 	if known.byPartition[p] < 0 {
 		t.invalidateLeaders(known)
-		return -1, known.id, unavailable(kerr.LeaderNotAvailable, "has no leader for a partition")
+		return -1, known.id, unavailable(kerr.LeaderNotAvailable, "a partition has no leader")
 	}
 	return known.byPartition[p], known.id, nil
 }
 
-// invalidateLeaders drops what turned out to be old. What nobody named may have been learned
-// meanwhile, so it costs at most one request.
+// invalidateLeaders drops the cached leaders if they are still old. If old is nil, it drops them
+// unconditionally, which at worst costs one extra request.
 func (t *topic) invalidateLeaders(old *leaders) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -78,13 +78,13 @@ func (t *topic) loadLeaders(ctx context.Context) (*leaders, error) {
 	req.Topics = append(req.Topics, rt)
 	resp, err := t.metadata(ctx, req)
 	if err != nil {
-		return nil, unavailable(err, "does not answer")
+		return nil, unavailable(err, "metadata request failed")
 	}
 	if len(resp.Topics) != 1 {
-		return nil, unavailable(kerr.UnknownTopicOrPartition, "does not know the topic "+t.name)
+		return nil, unavailable(kerr.UnknownTopicOrPartition, "unknown topic "+t.name)
 	}
 	if err := kerr.ErrorForCode(resp.Topics[0].ErrorCode); err != nil {
-		return nil, unavailable(err, "does not give the topic "+t.name)
+		return nil, unavailable(err, "cannot load metadata for topic "+t.name)
 	}
 	l := &leaders{id: resp.Topics[0].TopicID, byPartition: make([]int32, t.partitions)}
 	for p := range l.byPartition {
@@ -101,7 +101,7 @@ func (t *topic) loadLeaders(ctx context.Context) (*leaders, error) {
 	return l, nil
 }
 
-// listEnds gives the positions of the newest records of all partitions.
+// listEnds returns the position of the newest record in each partition.
 func (t *topic) listEnds(ctx context.Context) ([]eventlog.Position, error) {
 	out := make([]eventlog.Position, t.partitions)
 	err := retry(ctx, func() error {
@@ -122,21 +122,21 @@ func (t *topic) listEnds(ctx context.Context) ([]eventlog.Position, error) {
 		return nil
 	})
 	if err != nil {
-		return nil, unavailable(err, "does not say where its partitions end")
+		return nil, unavailable(err, "cannot list partition end offsets")
 	}
 	return out, nil
 }
 
-// page is what a fetch found.
+// page is the result of one fetch.
 type page struct {
 	records []*kgo.Record
-	next    int64 // the offset to go on at
-	start   int64 // of the oldest record, if the fetch was below it
-	end     int64 // up to where the leader knows that all have the records: it gives no others
+	next    int64 // next offset to fetch
+	start   int64 // offset of the oldest record, if the fetch was below it
+	end     int64 // high watermark; the leader returns no records beyond it
 }
 
-// fetch reads a partition from an offset on: about as many bytes as named, at least
-// one batch if there is one. It tries until ctx ends.
+// fetch reads roughly the given number of bytes from a partition, starting at offset, and at least
+// one batch if there is any. It retries up to maxRetries times or until ctx is done.
 func (t *topic) fetch(ctx context.Context, p int32, offset int64, bytes int32) (page, error) {
 	for n := 0; ; n++ {
 		got, err := t.fetchOnce(ctx, p, offset, bytes)
@@ -161,14 +161,14 @@ func (t *topic) fetchOnce(ctx context.Context, p int32, offset int64, bytes int3
 	resp, err := fetchRequest(t.name, id, p, offset, bytes).RequestWith(try, t.db.client.Broker(int(broker)))
 	if err != nil {
 		t.invalidateLeaders(nil)
-		return page{}, unavailable(err, "does not answer")
+		return page{}, unavailable(err, "fetch request failed")
 	}
 	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
 		t.invalidateLeaders(nil)
-		return page{}, unavailable(err, "can't be read")
+		return page{}, unavailable(err, "the broker returned a fetch error")
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return page{}, unavailable(kerr.UnknownServerError, "answers with other partitions than asked for")
+		return page{}, unavailable(kerr.UnknownServerError, "the fetch response contains unexpected partitions")
 	}
 	rp := &resp.Topics[0].Partitions[0]
 	switch err := kerr.ErrorForCode(rp.ErrorCode); {
@@ -176,26 +176,26 @@ func (t *topic) fetchOnce(ctx context.Context, p int32, offset int64, bytes int3
 		return t.outOfRange(ctx, p, offset)
 	case err != nil:
 		t.invalidateLeaders(nil)
-		return page{}, unavailable(err, "can't be read")
+		return page{}, unavailable(err, "the broker returned a fetch error for the partition")
 	}
 	opts := kgo.ProcessFetchPartitionOpts{Offset: offset, Topic: t.name, Partition: p}
 	found, next := kgo.ProcessFetchPartition(opts, rp, t.db.decompressor, nil)
 	if found.Err != nil && len(found.Records) == 0 {
-		return page{}, problem.Wrap(found.Err, problem.Internal, "a batch in the topic %s at offset %d can't be read", t.name, offset)
+		return page{}, problem.Wrap(found.Err, problem.Internal, "cannot decode the record batch in topic %s at offset %d", t.name, offset)
 	}
 	return page{records: found.Records, next: next, end: rp.HighWatermark}, nil
 }
 
-// outOfRange tells an offset below the oldest record, whose retention is over,
-// from one above the newest.
+// outOfRange looks up the partition's start offset, so that the caller can distinguish an offset
+// that retention has deleted from one past the end.
 func (t *topic) outOfRange(ctx context.Context, p int32, offset int64) (page, error) {
 	starts, err := t.db.admin.ListStartOffsets(ctx, t.name)
 	if err != nil {
-		return page{}, unavailable(err, "does not answer")
+		return page{}, unavailable(err, "cannot list partition start offsets")
 	}
 	o, ok := starts.Lookup(t.name, p)
 	if !ok || o.Err != nil {
-		return page{}, unavailable(o.Err, "does not say where a partition begins")
+		return page{}, unavailable(o.Err, "cannot determine the start offset of a partition")
 	}
 	return page{next: offset, start: max(o.Offset, 0)}, nil
 }
@@ -206,7 +206,7 @@ func fetchRequest(name string, id [16]byte, p int32, offset int64, bytes int32) 
 	rt := kmsg.NewFetchRequestTopic()
 	rt.Topic, rt.TopicID, rt.Partitions = name, id, []kmsg.FetchRequestTopicPartition{part}
 	req := kmsg.NewPtrFetchRequest()
-	req.MaxBytes, req.SessionEpoch = bytes, -1 // no session: one partition, now and then
+	req.MaxBytes, req.SessionEpoch = bytes, -1 // occasional single-partition reads need no fetch session
 	req.Topics = append(req.Topics, rt)
 	return req
 }

@@ -18,7 +18,7 @@ import (
 	"parley/internal/topology"
 )
 
-// Settings of topics that are looked at or set.
+// Topic settings that this package checks or sets.
 const (
 	cleanupPolicy = "cleanup.policy"
 	minInSync     = "min.insync.replicas"
@@ -27,18 +27,18 @@ const (
 	messageBytes  = "max.message.bytes"
 )
 
-// Segments are small and short: retention and compaction take whole ones only.
+// Segments are small and roll often, because retention and compaction work on whole segments.
 const (
 	segmentBytes = 64 << 20
 	segmentAge   = 24 * time.Hour
 )
 
-// topicSpec is what a topic must be like.
+// topicSpec describes the required configuration of a topic.
 type topicSpec struct {
 	name       string
 	partitions int
 	policy     string
-	configs    map[string]string // when it is made
+	configs    map[string]string // applied when the topic is created
 }
 
 func (c Config) specs() []topicSpec {
@@ -52,7 +52,7 @@ func (c Config) specs() []topicSpec {
 	return []topicSpec{
 		{c.changesTopic(), topology.Shards, "delete", common(map[string]string{
 			cleanupPolicy: "delete", retentionMs: milliseconds(eventlog.Retention),
-			"message.timestamp.type": "LogAppendTime", // retention goes by the brokers' clocks, not by a writer's
+			"message.timestamp.type": "LogAppendTime", // base retention on the brokers' clocks, not a producer's
 		})},
 		{c.readStateTopic(), journalPartitions, "compact", common(map[string]string{
 			cleanupPolicy: "compact", "max.compaction.lag.ms": milliseconds(segmentAge),
@@ -62,12 +62,12 @@ func (c Config) specs() []topicSpec {
 
 func milliseconds(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }
 
-// createTopics makes those that are missing. Several processes may do so at once.
+// createTopics creates any missing topics. Several processes may call it concurrently.
 func (d *DB) createTopics(ctx context.Context) error {
 	specs := d.cfg.specs()
 	topics, err := d.admin.ListTopics(ctx, specs[0].name, specs[1].name)
 	if err != nil {
-		return unavailable(err, "does not say which topics there are")
+		return unavailable(err, "cannot list topics")
 	}
 	for _, s := range specs {
 		if topics.Has(s.name) {
@@ -82,20 +82,20 @@ func (d *DB) createTopics(ctx context.Context) error {
 		case errors.Is(err, kerr.TopicAlreadyExists):
 			continue
 		case errors.Is(err, kerr.InvalidReplicationFactor):
-			return problem.Wrap(err, problem.Precond, "kafka: the topic %s needs %d brokers that are up; start the missing ones, or set replication lower (for tests: 1)", s.name, d.cfg.Replication)
+			return problem.Wrap(err, problem.Precond, "kafka: creating topic %s requires %d running brokers; start the missing ones, or lower replication (1 is enough for tests)", s.name, d.cfg.Replication)
 		case err != nil:
-			return problem.Wrap(err, problem.Precond, "kafka: the topic %s can't be made: %s", s.name, created.ErrMessage)
+			return problem.Wrap(err, problem.Precond, "kafka: cannot create topic %s: %s", s.name, created.ErrMessage)
 		}
-		d.log.Info("made a topic", "topic", s.name, "partitions", s.partitions, "replication", d.cfg.Replication)
+		d.log.Info("created Kafka topic", "topic", s.name, "partitions", s.partitions, "replication", d.cfg.Replication)
 	}
 	return d.waitForTopics(ctx, specs)
 }
 
-// leaderElectionTimeout is how long brokers have to choose the leaders of new topics: busy ones take
-// some seconds.
+// leaderElectionTimeout is how long brokers have to elect leaders for new topics. Busy brokers need
+// several seconds.
 const leaderElectionTimeout = 30 * time.Second
 
-// waitForTopics waits until the brokers have told one another of new topics.
+// waitForTopics waits until the topics' metadata has propagated and every partition has a leader.
 func (d *DB) waitForTopics(ctx context.Context, specs []topicSpec) error {
 	ctx, cancel := context.WithTimeout(ctx, leaderElectionTimeout)
 	defer cancel()
@@ -109,28 +109,28 @@ func (d *DB) waitForTopics(ctx context.Context, specs []topicSpec) error {
 			return nil
 		}
 		if sleep.For(ctx, backoff(n)) != nil {
-			return unavailable(errors.Join(err, ctx.Err()), "has no leaders for all partitions of its topics")
+			return unavailable(errors.Join(err, ctx.Err()), "some partitions have no leader")
 		}
 	}
 }
 
-// checkTopics lists what is wrong with the topics that are there.
+// checkTopics reports all misconfigurations of the existing topics.
 func checkTopics(ctx context.Context, c Config, admin *kadm.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	specs := c.specs()
 	topics, err := admin.ListTopics(ctx, specs[0].name, specs[1].name)
 	if err != nil {
-		return problem.Wrap(err, problem.Unavailable, "kafka at %s: does not say which topics there are", c.addresses())
+		return problem.Wrap(err, problem.Unavailable, "kafka at %s: cannot list topics", c.addresses())
 	}
 	var errs []error
 	for _, s := range specs {
 		t, ok := topics[s.name]
 		switch {
 		case !ok || errors.Is(t.Err, kerr.UnknownTopicOrPartition):
-			continue // Open makes it
+			continue // Open creates it
 		case t.Err != nil:
-			errs = append(errs, problem.Wrap(t.Err, problem.Precond, "kafka: the topic %s can't be looked at; allow the user to read, write and describe it", s.name))
+			errs = append(errs, problem.Wrap(t.Err, problem.Precond, "kafka: cannot describe topic %s; grant the user Read, Write and Describe on it", s.name))
 			continue
 		}
 		settings, err := topicSettings(ctx, admin, s.name)
@@ -143,24 +143,24 @@ func checkTopics(ctx context.Context, c Config, admin *kadm.Client) error {
 	return errors.Join(errs...)
 }
 
-// offsetsTopic is where Kafka keeps how far groups are.
+// offsetsTopic is Kafka's internal topic for consumer group offsets.
 const offsetsTopic = "__consumer_offsets"
 
-// checkOffsets wants as many replicas of the groups' positions as of the topics:
-// with fewer, one broker's death stops the groups. Kafka makes that topic with the
-// first group, as its own setting says. What may not be read is trusted.
+// checkOffsets verifies that the offsets topic has at least as many replicas as Parley's topics.
+// With fewer, one broker failure stops the consumer groups. Kafka creates that topic for the first
+// group, using a broker setting. Anything that the user may not read is assumed to be correct.
 func checkOffsets(ctx context.Context, c Config, admin *kadm.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	meta, err := admin.Metadata(ctx, offsetsTopic)
 	if err != nil {
-		return problem.Wrap(err, problem.Unavailable, "kafka at %s: does not say how it keeps %s", c.addresses(), offsetsTopic)
+		return problem.Wrap(err, problem.Unavailable, "kafka at %s: cannot load metadata for %s", c.addresses(), offsetsTopic)
 	}
 	t := meta.Topics[offsetsTopic]
 	if t.Err == nil && len(t.Partitions) > 0 {
 		if n := fewestReplicas(t); n < c.Replication {
 			return problem.New(problem.Precond,
-				"kafka: the topic %s has %d replicas, it needs %d, or one broker's death stops mentions and search: "+
+				"kafka: the topic %s has %d replicas but needs %d, or one broker failure stops mention and search indexing: run "+
 					"kafka-reassign-partitions.sh --bootstrap-server %s --execute with a plan of %d replicas each, and set offsets.topic.replication.factor=%d on the brokers",
 				offsetsTopic, n, c.Replication, c.Brokers[0], c.Replication, c.Replication)
 		}
@@ -172,27 +172,28 @@ func checkOffsets(ctx context.Context, c Config, admin *kadm.Client) error {
 	return c.checkOffsetsSetting(ctx, meta.Brokers[0].NodeID, admin)
 }
 
-// checkOffsetsSetting looks with how many replicas a broker would make it.
+// checkOffsetsSetting checks the replication factor with which a broker would create the offsets
+// topic.
 func (c Config) checkOffsetsSetting(ctx context.Context, broker int32, admin *kadm.Client) error {
 	const setting = "offsets.topic.replication.factor"
 	found, err := admin.DescribeBrokerConfigs(ctx, broker)
 	if err != nil {
-		return nil //nolint:nilerr // it may not be read
+		return nil //nolint:nilerr // the user may lack permission to read broker settings
 	}
 	rc, err := found.On(strconv.Itoa(int(broker)), nil)
 	if err != nil || rc.Err != nil {
-		return nil //nolint:nilerr // as above
+		return nil //nolint:nilerr // the user may lack permission to read broker settings
 	}
 	for _, s := range rc.Configs {
 		if n, err := strconv.Atoi(s.MaybeValue()); s.Key == setting && err == nil && n < c.Replication {
-			return problem.New(problem.Precond, "kafka at %s: would keep the groups' positions on %d brokers, %d are needed: set %s=%d in each broker's server.properties, before the first start of a cell",
+			return problem.New(problem.Precond, "kafka at %s: consumer group offsets would have %d replicas, but %d are required: set %s=%d in each broker's server.properties before a cell first starts",
 				c.addresses(), n, c.Replication, setting, c.Replication)
 		}
 	}
 	return nil
 }
 
-// topicSettings asks until the broker that is asked has heard of the topic, too.
+// topicSettings returns a topic's settings, retrying until the queried broker knows the topic.
 func topicSettings(ctx context.Context, admin *kadm.Client, name string) (map[string]string, error) {
 	settings := map[string]string{}
 	err := retry(ctx, func() error {
@@ -210,24 +211,24 @@ func topicSettings(ctx context.Context, admin *kadm.Client, name string) (map[st
 		return rc.Err
 	})
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Precond, "kafka: the settings of the topic %s can't be read; allow the user DescribeConfigs", name)
+		return nil, problem.Wrap(err, problem.Precond, "kafka: cannot read the settings of topic %s; grant the user DescribeConfigs", name)
 	}
 	return settings, nil
 }
 
-// validateTopic are what is wrong with one topic: what it has, what it needs, and how to
-// give it that.
+// validateTopic returns an error for each wrong setting of a topic, with the current value, the
+// required value and the command that fixes it.
 func (c Config) validateTopic(s topicSpec, t kadm.TopicDetail, settings map[string]string) []error {
 	var errs []error
 	fault := func(has, needs, fix string) {
-		errs = append(errs, problem.New(problem.Precond, "kafka: the topic %s has %s, it needs %s: %s", s.name, has, needs, fix))
+		errs = append(errs, problem.New(problem.Precond, "kafka: the topic %s has %s but needs %s: run %s", s.name, has, needs, fix))
 	}
 	set := func(key, value string) string {
 		return fmt.Sprintf("kafka-configs.sh --bootstrap-server %s --alter --entity-type topics --entity-name %s --add-config %s=%s", c.Brokers[0], s.name, key, value)
 	}
 	if n := len(t.Partitions); n < s.partitions {
 		fault(fmt.Sprintf("%d partitions", n), strconv.Itoa(s.partitions),
-			fmt.Sprintf("kafka-topics.sh --bootstrap-server %s --alter --topic %s --partitions %d (while it is empty; else take another prefix)", c.Brokers[0], s.name, s.partitions))
+			fmt.Sprintf("kafka-topics.sh --bootstrap-server %s --alter --topic %s --partitions %d (only if the topic is empty; otherwise use another prefix)", c.Brokers[0], s.name, s.partitions))
 	}
 	if n := fewestReplicas(t); n < c.Replication {
 		fault(fmt.Sprintf("%d replicas", n), strconv.Itoa(c.Replication),
@@ -240,7 +241,7 @@ func (c Config) validateTopic(s topicSpec, t kadm.TopicDetail, settings map[stri
 		fault(minInSync+" "+settings[minInSync], strconv.Itoa(c.inSync()), set(minInSync, strconv.Itoa(c.inSync())))
 	}
 	if settings[unclean] == "true" {
-		fault(unclean+" true", "false, or acknowledged events get lost", set(unclean, "false"))
+		fault(unclean+" true", "false to avoid losing acknowledged events", set(unclean, "false"))
 	}
 	if has, err := strconv.ParseInt(settings[messageBytes], 10, 64); err == nil && has < batchBytesMax {
 		fault(fmt.Sprintf("%s %d", messageBytes, has), fmt.Sprintf("at least %d", batchBytesMax), set(messageBytes, strconv.Itoa(1<<20)))
