@@ -13,43 +13,43 @@ import (
 	"parley/internal/topology"
 )
 
-// backlog takes marks that are in Redis to the journal, in order. While the journal
-// is away it keeps them, of each key the highest, and they are acknowledged without it:
-// they are in Redis, and go to the journal when it is back. Lost is a mark only
-// if Redis loses its memory while the journal is away and this process dies, too.
+// backlog appends read positions to the journal, in order, after they are written to Redis. While
+// the journal is unavailable, it buffers the highest position per key, acknowledges writes on the
+// strength of Redis alone, and appends them once the journal recovers. A position is lost only if,
+// during a journal outage, Redis loses its data and this process also crashes.
 type backlog struct {
 	s    *readStateStore
 	max  int
-	wake chan struct{} // holds one
+	wake chan struct{} // capacity 1
 
 	mu          sync.Mutex
-	queue       []*backlogEntry              // what waits; not those under way
-	byKey       map[backlogKey]*backlogEntry // the same by key; empty while none had to wait longer
+	queue       []*backlogEntry              // excludes entries that are being appended
+	byKey       map[backlogKey]*backlogEntry // index of queue; empty unless there has been a retry or an outage
 	journalDown bool
 }
 
-// backlogKey is one to one with a mark's key in this process's journal.
+// backlogKey corresponds one-to-one to a read position's journal key for this process.
 type backlogKey struct{ key, channel string }
 
-// backlogEntry is a mark that the journal is to have.
+// backlogEntry is a read position that still has to be appended to the journal.
 type backlogEntry struct {
 	bucket  int
 	user    readstate.User
-	key     string // of the user's hash
+	key     string // Redis key of the user's hash
 	channel string
-	value   string // what is put, then what is stored
+	value   string // the position to write; afterwards, the one that Redis stored
 	gen     *generation
 
-	done   chan error   // nil when it was answered
-	merged []chan error // of others for which it stands, too
-	acked  bool         // acknowledged, so it must not be dropped
+	done   chan error   // nil once the caller has been notified
+	merged []chan error // waiters of the entries that were merged into this one
+	acked  bool         // already acknowledged, so it must not be dropped
 }
 
-// Pace and bounds of the backlog.
+// Backlog limits and timing.
 const (
 	appendBatchSize  = 4096
-	entryBytes       = 192             // room for one, of most
-	appendTimeout    = 2 * time.Second // then the journal counts as away
+	entryBytes       = 192             // buffer size that fits most entries
+	appendTimeout    = 2 * time.Second // after this, the journal is considered unavailable
 	appendBackoffMin = 100 * time.Millisecond
 	appendBackoffMax = 5 * time.Second
 )
@@ -58,8 +58,9 @@ func (b *backlog) init(s *readStateStore, limit int) {
 	b.s, b.max, b.wake, b.byKey = s, limit, make(chan struct{}, 1), map[backlogKey]*backlogEntry{}
 }
 
-// add takes marks that were put. One that need not wait longer is appended as it is,
-// with others of its key: their order is that of their heights (R3).
+// add queues read positions that were written to Redis. Normally, entries with the same key are
+// appended without merging, because they are already in ascending order (readStateStore invariant
+// R3).
 func (b *backlog) add(cs []*putCall) {
 	b.mu.Lock()
 	for _, c := range cs {
@@ -69,7 +70,7 @@ func (b *backlog) add(cs []*putCall) {
 		case first != nil:
 			first.merge(o)
 		case len(b.queue) >= b.max:
-			o.complete(withRetryAfter(problem.New(problem.Unavailable, "the journal of read state has been away for too long: no more marks are taken")))
+			o.complete(withRetryAfter(problem.New(problem.Unavailable, "cannot store read position: the read state journal is unavailable and the backlog (redis.pending_max) is full")))
 			continue
 		default:
 			b.push(o)
@@ -85,7 +86,7 @@ func (b *backlog) add(cs []*putCall) {
 	notify(b.wake)
 }
 
-// push has a mark wait. The caller holds mu.
+// push queues an entry. The caller must hold mu.
 func (b *backlog) push(o *backlogEntry) {
 	b.queue = append(b.queue, o)
 	if b.journalDown || len(b.byKey) > 0 {
@@ -108,7 +109,7 @@ func (b *backlog) nextBatch() []*backlogEntry {
 	return os
 }
 
-// requeue has marks tried again before those that came later.
+// requeue puts entries back at the front of the queue for a retry.
 func (b *backlog) requeue(os []*backlogEntry) {
 	if len(os) == 0 {
 		return
@@ -129,11 +130,11 @@ func (b *backlog) requeue(os []*backlogEntry) {
 	b.s.d.metrics.pending.Set(float64(len(b.queue)))
 }
 
-// compact leaves one mark of each key, for now they may have to wait for long. The caller
-// holds mu.
+// compact merges queued entries with the same key and indexes them, since they may now wait for a
+// long time. The caller must hold mu.
 func (b *backlog) compact() {
 	if len(b.byKey) == len(b.queue) {
-		return // they are one of each already
+		return // already one entry per key
 	}
 	all := b.queue
 	b.queue = make([]*backlogEntry, 0, len(all))
@@ -150,7 +151,7 @@ func (b *backlog) compact() {
 
 func (o *backlogEntry) id() backlogKey { return backlogKey{o.key, o.channel} }
 
-// merge has a mark stand for another one of its key.
+// merge folds another entry with the same key into o, including its waiters.
 func (o *backlogEntry) merge(other *backlogEntry) {
 	if other.done != nil {
 		o.merged = append(o.merged, other.done)
@@ -161,14 +162,14 @@ func (o *backlogEntry) merge(other *backlogEntry) {
 	case o.value:
 	case other.value:
 		o.value, o.gen = value, other.gen
-	default: // nowhere yet: each was put into a memory that did not have the other
+	default: // the two went to different generations, so Redis does not have the merged value
 		o.value, o.gen = value, nil
 	}
 }
 
 func (o *backlogEntry) hasWaiters() bool { return o.done != nil || len(o.merged) > 0 }
 
-// complete answers all that wait. They may use the mark again at once.
+// complete sends err to all waiters, which may reuse the entry immediately.
 func (o *backlogEntry) complete(err error) {
 	done, more := o.done, o.merged
 	o.done, o.merged = nil, nil
@@ -180,7 +181,7 @@ func (o *backlogEntry) complete(err error) {
 	}
 }
 
-// run takes marks to the journal until ctx ends.
+// run appends queued entries to the journal until ctx is done.
 func (b *backlog) run(ctx context.Context) {
 	defer b.flushOnClose()
 	wait := appendBackoffMin
@@ -207,7 +208,7 @@ func (b *backlog) run(ctx context.Context) {
 	}
 }
 
-// deliver appends marks; false if it should be tried again later.
+// deliver appends and acknowledges entries. It returns false if any were requeued for a retry.
 func (b *backlog) deliver(ctx context.Context, os []*backlogEntry) bool {
 	if err := b.append(ctx, os); err != nil {
 		b.setJournalDown(os, err)
@@ -239,12 +240,12 @@ func (b *backlog) append(ctx context.Context, os []*backlogEntry) error {
 	return b.s.journal.Append(ctx, es)
 }
 
-// setJournalDown answers whom only the journal holds up.
+// setJournalDown records a journal outage and acknowledges the entries that are already in Redis.
 func (b *backlog) setJournalDown(os []*backlogEntry, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !b.journalDown {
-		b.s.d.log.Warn("the journal of read state is away; marks are kept for it", "err", err)
+		b.s.d.log.Warn("read state journal is unavailable; buffering read positions", "err", err)
 	}
 	b.journalDown = true
 	for _, entries := range [][]*backlogEntry{os, b.queue} {
@@ -257,8 +258,9 @@ func (b *backlog) setJournalDown(os []*backlogEntry, err error) {
 	}
 }
 
-// verify acknowledges marks whose generation is still there (R2). Unsure are those
-// whose server does not answer, lost those that Redis has not any more.
+// verify acknowledges the entries whose generation is still current (readStateStore invariant R2).
+// It returns as unsure those whose server did not respond, and as lost those that Redis no longer
+// has.
 func (b *backlog) verify(ctx context.Context, os []*backlogEntry) (unsure, lost []*backlogEntry) {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
@@ -269,7 +271,7 @@ func (b *backlog) verify(ctx context.Context, os []*backlogEntry) (unsure, lost 
 			checks[o.bucket] = append(checks[o.bucket], generationCheck{o.gen, b.s.script(ctx, p, o.bucket, o.gen, gateOpen, opCheck, nil, nil)})
 		}
 	}
-	_, _ = p.Exec(ctx) // each has its error
+	_, _ = p.Exec(ctx) // errors are checked per command
 	for _, o := range os {
 		var err error
 		if o.gen != nil {
@@ -291,7 +293,7 @@ func (b *backlog) verify(ctx context.Context, os []*backlogEntry) (unsure, lost 
 	return unsure, lost
 }
 
-// generationCheck asks whether a generation is still there.
+// generationCheck is a pipelined command that tests whether a generation is still current.
 type generationCheck struct {
 	gen *generation
 	cmd *redis.Cmd
@@ -306,8 +308,8 @@ func findCheck(checks []generationCheck, gen *generation) *redis.Cmd {
 	return nil
 }
 
-// rewriteLost puts marks into the present generation, as far as it is there. The others
-// keep none, and are put the next time.
+// rewriteLost writes lost entries to their bucket's current generation. If there is none yet, an
+// entry's gen stays nil and the write is retried later.
 func (b *backlog) rewriteLost(ctx context.Context, lost []*backlogEntry) []*backlogEntry {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
@@ -327,13 +329,13 @@ func (b *backlog) rewriteLost(ctx context.Context, lost []*backlogEntry) []*back
 	return lost
 }
 
-// flushOnClose tries once more to have the journal take what waits.
+// flushOnClose makes a final attempt to append the queued entries.
 func (b *backlog) flushOnClose() {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(b.s.d.ctx), appendTimeout)
 	defer cancel()
 	for os := b.nextBatch(); len(os) > 0; os = b.nextBatch() {
 		if err := b.append(ctx, os); err != nil {
-			b.s.d.log.Error("marks did not reach the journal of read state: they are in Redis only", "marks", len(os), "err", err)
+			b.s.d.log.Error("failed to flush read positions to the journal; they are stored only in Redis", "marks", len(os), "err", err)
 			return
 		}
 		for _, o := range os {

@@ -113,7 +113,7 @@ func putAll(b *testing.B, at *atomic.Int64, put func(context.Context, int) error
 // rawMarks is a minimal client of Redis for concurrent callers: what waits goes in
 // one pipeline of plain HSETs, of the bytes that Parley stores, and each caller gets the
 // answer to its own. It keeps no order between processes, no journal, no generation,
-// and has no bound. It has as many pipelines as Parley has lanes.
+// and has no bound. It has as many pipelines as Parley has write queues.
 type rawMarks struct {
 	client *redis.Client
 	prefix string

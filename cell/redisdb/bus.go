@@ -12,49 +12,50 @@ import (
 	"parley/cell/router"
 )
 
-// busBuckets is how many hash tags the topics of a cell have: some hundred per
-// node, so that nodes get about as much each, and a node's topics are
-// subscribed to again with some hundred commands.
+// busBuckets is the number of hash tags for a cell's topics. A few hundred per node balance the
+// load, and resubscribing to a node's topics takes only a few hundred commands.
 const busBuckets = 1024
 
-// followTimeout is how long a Follow waits for the server.
+// followTimeout is how long Follow waits for the server.
 const followTimeout = time.Second
 
-// Bus is the cell's router over sharded pub-sub. A process has one connection per
-// node to hear, and subscribes to a topic once, however many follow it; what
-// comes is handed on as in a cell of one process.
+// Bus implements the cell's router on Redis sharded pub/sub. A process has one subscriber
+// connection per node and subscribes to each topic once, regardless of the number of followers. An
+// in-process router fans out the received messages.
 //
-// Invariants: B1 a topic's state is that of its node's present connection; B2 whoever
-// followed a topic while it was not subscribed to is told Lost after it is, and
-// before anything later; B3 nothing waits for a server under mu.
+// Invariants:
+//   - B1: A topic's state refers to its node's current connection.
+//   - B2: A receiver that followed a topic while it had no subscription gets Lost once the
+//     subscription is established, before any later message.
+//   - B3: No code waits for a server while holding mu.
 //
-// Lock order: an attachment's, then the bus's, then an outbox's.
+// Lock order: attachment.mu, Bus.mu, publishQueue.mu.
 type Bus struct {
 	d       *DB
 	buckets bucketSet
 	local   *router.Local
-	routes  atomic.Pointer[[]*node] // by bucket; nil = nobody has it
+	routes  atomic.Pointer[[]*node] // by bucket; nil if no node serves the slot
 
 	mu       sync.Mutex
 	nodes    map[string]*node
-	topics   map[string]*topic // by channel: the topic's name in Redis
+	topics   map[string]*topic // by Redis channel name
 	stopping bool
 }
 
-// topic is one that somebody here follows, or whose subscription ends. Its fields
-// are the bus's, under its mu.
+// topic is the subscription state of a topic that has local followers or is being unsubscribed.
+// Bus.mu guards its fields.
 type topic struct {
 	name, channel string
 	bucket        int
-	node          *node // nil while nobody has its slot
+	node          *node // nil while no node serves its slot
 
 	refs        int           // attachments that follow it
-	subscribed  bool          // the last command about it was to subscribe
-	inFlight    int           // commands about it that are under way
-	restore     bool          // it is among those subscribed to again after a break
-	lostPending bool          // Lost is due when it is subscribed to (B2)
-	ready       chan struct{} // closed when it is subscribed to, or can't be now
-	live        bool          // it is subscribed to
+	subscribed  bool          // the last command sent for it was a subscribe
+	inFlight    int           // commands that await a reply
+	restore     bool          // part of the resubscription after a reconnect
+	lostPending bool          // send Lost once subscribed (B2)
+	ready       chan struct{} // closed when the subscription is confirmed or fails
+	live        bool          // the subscription is confirmed
 }
 
 func newBus(d *DB) *Bus {
@@ -65,8 +66,8 @@ func newBus(d *DB) *Bus {
 	}
 }
 
-// locate is a topic's bucket and name in Redis: what belongs to one channel or user
-// has one hash tag.
+// locate returns a topic's bucket and Redis channel name. All topics of one chat channel or user
+// share a hash tag.
 func (b *Bus) locate(name string) (bucket int, channel string) {
 	of := name
 	if kind, rest, ok := strings.Cut(name, ":"); ok {
@@ -88,7 +89,7 @@ func (b *Bus) Publish(name string, payload []byte) {
 
 // Attach implements router.Bus.
 //
-//nolint:ireturn // the interface asks for it
+//nolint:ireturn // required by router.Bus
 func (b *Bus) Attach(r router.Receiver) router.Attachment {
 	return &attachment{bus: b, local: b.local.Attach(r), topics: map[string]struct{}{}}
 }
@@ -142,7 +143,7 @@ func (a *attachment) Close() {
 	}
 }
 
-// retain notes that one more follows a topic.
+// retain increments a topic's follower count.
 func (b *Bus) retain(name string) {
 	bucket, channel := b.locate(name)
 	b.mu.Lock()
@@ -165,7 +166,8 @@ func (b *Bus) release(name string) {
 	}
 }
 
-// reconcile has a topic's node do what its followers want. The caller holds mu.
+// reconcile schedules an update of the topic's subscription to match its follower count. The caller
+// must hold mu.
 func (b *Bus) reconcile(t *topic) {
 	switch {
 	case t.node != nil:
@@ -175,13 +177,14 @@ func (b *Bus) reconcile(t *topic) {
 	}
 }
 
-// awaitSubscription has a topic subscribed to and waits until it is. Without a server it does
-// not wait, and after a server has let one wait in vain nobody else does: Lost
-// comes later (B2).
+// awaitSubscription requests a subscription and waits for its confirmation. It does not wait if the
+// node is down or an earlier wait on it timed out. Followers then get Lost later (Bus invariant
+// B2).
 func (b *Bus) awaitSubscription(name string) {
 	bucket, channel := b.locate(name)
 	if n := (*b.routes.Load())[bucket]; n != nil && n.needsSubscribe(channel) {
-		// What was published here before the Follow goes first: it is not meant.
+		// Flush this process's earlier publishes first, so that the new follower does not receive
+		// them.
 		sent := make(chan struct{})
 		if n.out.push(item{sent: sent}) {
 			waitClosed(sent, followTimeout)
@@ -215,7 +218,7 @@ func (b *Bus) awaitSubscription(name string) {
 	}
 }
 
-// waitClosed waits for c to be closed, but not for longer than limit.
+// waitClosed waits up to limit for c to be closed, and reports whether it was.
 func waitClosed(c <-chan struct{}, limit time.Duration) bool {
 	t := time.NewTimer(limit)
 	defer t.Stop()
@@ -227,15 +230,15 @@ func waitClosed(c <-chan struct{}, limit time.Duration) bool {
 	}
 }
 
-// start makes the nodes of a layout; it is called once, before the bus is used.
+// start creates the nodes of the initial layout. It must be called once, before the bus is used.
 func (b *Bus) start(l *layout) {
 	routes := make([]*node, busBuckets)
 	b.routes.Store(&routes)
 	b.applyLayout(l)
 }
 
-// applyLayout takes a new layout. A topic whose slot has moved counts as lost, and a
-// node that has less than before is connected to anew.
+// applyLayout switches to a new layout. Topics whose slot has moved are treated as lost, and a node
+// that lost slots is reconnected.
 func (b *Bus) applyLayout(l *layout) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -271,16 +274,16 @@ func (b *Bus) applyLayout(l *layout) {
 	}
 }
 
-// reset is for a topic whose subscription is gone. The caller holds the bus's mu.
+// reset clears the state of a topic whose subscription was lost. The caller must hold Bus.mu.
 func (t *topic) reset() {
 	if !t.live {
-		close(t.ready) // nobody waits for what can't come now
+		close(t.ready) // release the waiters
 	}
 	t.ready = make(chan struct{})
 	t.subscribed, t.inFlight, t.restore, t.live, t.lostPending = false, 0, false, false, true
 }
 
-// waitReady waits until all nodes are heard, or limit has passed.
+// waitReady reports whether the subscriber connections to all nodes came up within limit.
 func (b *Bus) waitReady(limit time.Duration) bool {
 	until := time.Now().Add(limit)
 	b.mu.Lock()

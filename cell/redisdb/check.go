@@ -14,11 +14,12 @@ import (
 	"parley/internal/problem"
 )
 
-// versionMin has sharded pub-sub, and forgets scripts when it restarts.
+// versionMin is the first major version of Redis that has sharded pub/sub and always drops scripts
+// on restart.
 const versionMin = 7
 
-// Check connects to the servers of a config, changes nothing, and says all that
-// is wrong: the address, what, and how to mend it.
+// Check connects to the configured servers and reports all problems, each with the address, the
+// cause and the remedy. It modifies no data.
 func Check(ctx context.Context, cfg Config) error {
 	a, err := newConnector(cfg)
 	if err != nil {
@@ -28,7 +29,7 @@ func Check(ctx context.Context, cfg Config) error {
 	return err
 }
 
-// check finds the mode and the nodes, and looks at each of them.
+// check detects the mode and the nodes, and checks each node.
 func (a connector) check(ctx context.Context) (string, *layout, error) {
 	mode, err := a.findMode(ctx)
 	if err != nil {
@@ -51,19 +52,19 @@ func (a connector) check(ctx context.Context) (string, *layout, error) {
 	return mode, l, a.checkPermissions(ctx, mode)
 }
 
-// checkPermissions does what we may have to do with keys and topics, by a name that
-// nothing has: what is taken away was not there, and nobody hears what is said.
+// checkPermissions tests the ACL user's access to keys and topics. It uses an otherwise unused
+// name, so the delete and the publish have no effect.
 func (a connector) checkPermissions(ctx context.Context, mode string) error {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout+commandTimeout)
 	defer cancel()
 	c := a.client(mode)
-	defer c.Close() //nolint:errcheck // a connection for two questions
+	defer c.Close() //nolint:errcheck // short-lived client; a close error does not affect the result
 	name := "{" + a.KeyPrefix + ":check}"
 	err := c.Eval(ctx, `return redis.call('DEL', KEYS[1])`, []string{name}).Err()
 	if err == nil {
 		err = c.SPublish(ctx, name, "").Err()
 	}
-	if err != nil && redis.IsPermissionError(err) { // all else, such as no memory left, is no reason not to start
+	if err != nil && redis.IsPermissionError(err) { // other errors, such as out of memory, must not prevent startup
 		return a.diagnose(strings.Join(a.Addrs, ", "), err)
 	}
 	return nil
@@ -83,7 +84,7 @@ func (l *layout) checkSlots(addrs []string) error {
 		"redis cluster %s: %d of %d hash slots belong to no node; repair it with redis-cli --cluster fix", strings.Join(addrs, ", "), missing, slotCount)
 }
 
-// findMode asks the first server that answers what it is.
+// findMode returns the configured mode, or detects it from the first server that responds.
 func (a connector) findMode(ctx context.Context) (string, error) {
 	if a.Mode != modeAuto {
 		return a.Mode, nil
@@ -100,12 +101,12 @@ func (a connector) findMode(ctx context.Context) (string, error) {
 			return modeCluster, nil
 		case "sentinel":
 			if a.MasterName == "" {
-				return "", problem.Field("redis.master_name", "must name the primary: %s is a sentinel", addr)
+				return "", problem.Field("redis.master_name", "must be set to the primary's name, because %s is a sentinel", addr)
 			}
 			return modeSentinel, nil
 		default:
 			if len(a.Addrs) > 1 {
-				return "", problem.Field("redis.addrs", "%s is a single server: name only that one", addr)
+				return "", problem.Field("redis.addrs", "%s is a standalone server: list only that address", addr)
 			}
 			return modeSingle, nil
 		}
@@ -113,13 +114,13 @@ func (a connector) findMode(ctx context.Context) (string, error) {
 	return "", errors.Join(faults...)
 }
 
-// info is what a server says of itself. It may be a sentinel, which has no such
-// user.
+// info returns the fields of a server's INFO reply. The server may be a sentinel, on which the
+// configured user does not exist.
 func (a connector) info(ctx context.Context, addr string) (map[string]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout+commandTimeout)
 	defer cancel()
 	c := redis.NewClient(a.options(addr))
-	defer c.Close() //nolint:errcheck // a connection for one question
+	defer c.Close() //nolint:errcheck // short-lived client; a close error does not affect the result
 	text, err := c.Info(ctx).Result()
 	if err != nil {
 		return nil, err
@@ -143,7 +144,7 @@ func (a connector) checkNode(ctx context.Context, mode, addr string) error {
 		faults = append(faults, problem.New(problem.Unsupported, "redis %s: "+format, append([]any{addr}, args...)...))
 	}
 	if in["redis_version"] == "" {
-		fault("it answers, but not like Redis: is this the port of something else?")
+		fault("the INFO reply has no redis_version: check that the port belongs to Redis")
 		return errors.Join(faults...)
 	}
 	major, _, _ := strings.Cut(in["redis_version"], ".")
@@ -151,17 +152,17 @@ func (a connector) checkNode(ctx context.Context, mode, addr string) error {
 		fault("version %s is too old: sharded pub-sub needs %d or later", in["redis_version"], versionMin)
 	}
 	if p := in["maxmemory_policy"]; p != "" && p != "noeviction" {
-		fault("maxmemory-policy %s lets read state vanish silently: set it to noeviction", p)
+		fault("maxmemory-policy %s can silently evict read state: set it to noeviction", p)
 	}
 	if in["role"] == "slave" {
-		fault("it is a read-only replica of %s:%s: name the primary, or the sentinels with mode sentinel", in["master_host"], in["master_port"])
+		fault("the server is a read-only replica of %s:%s: configure the primary, or the sentinels with mode sentinel", in["master_host"], in["master_port"])
 	}
 	if in["loading"] == "1" {
-		fault("it is still loading its data: wait, then start again")
+		fault("the server is still loading its dataset: try again when it has finished")
 	}
 	isCluster := in["redis_mode"] == "cluster"
 	if isCluster != (mode == modeCluster) {
-		fault("it runs in mode %s, the config says %s: mend redis.mode", in["redis_mode"], mode)
+		fault("the server runs in mode %s, but the config specifies %s: correct redis.mode", in["redis_mode"], mode)
 	}
 	if isCluster && mode == modeCluster {
 		faults = append(faults, a.checkCluster(ctx, addr))
@@ -173,18 +174,18 @@ func (a connector) checkCluster(ctx context.Context, addr string) error {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout+commandTimeout)
 	defer cancel()
 	c := redis.NewClient(a.options(addr))
-	defer c.Close() //nolint:errcheck // a connection for one question
+	defer c.Close() //nolint:errcheck // short-lived client; a close error does not affect the result
 	text, err := c.ClusterInfo(ctx).Result()
 	if err != nil {
 		return a.diagnose(addr, err)
 	}
 	if !strings.Contains(text, "cluster_state:ok") {
-		return problem.New(problem.Unavailable, "redis %s: the cluster is not in order (cluster_state is not ok): see redis-cli --cluster check", addr)
+		return problem.New(problem.Unavailable, "redis %s: the cluster is unhealthy (cluster_state is not ok): run redis-cli --cluster check", addr)
 	}
 	return nil
 }
 
-// diagnose says in an operator's words why a server can't be used.
+// diagnose converts a connection or command error into one with the likely cause and remedy.
 func (a connector) diagnose(addr string, err error) error {
 	if p, ok := errors.AsType[*problem.Error](err); ok && p.Cause == nil {
 		return err
@@ -197,24 +198,24 @@ func (a connector) diagnose(addr string, err error) error {
 	var cert *tls.CertificateVerificationError
 	switch text := err.Error(); {
 	case errors.As(err, &cert):
-		return problem.Wrap(err, problem.Invalid, "redis %s: its certificate is not trusted (%v): mend redis.ca_file, or the server's certificate", addr, cert.Err)
+		return problem.Wrap(err, problem.Invalid, "redis %s: its certificate is not trusted (%v): check redis.ca_file and the server's certificate", addr, cert.Err)
 	case errors.As(err, new(tls.RecordHeaderError)):
-		return problem.Wrap(err, problem.Invalid, "redis %s: it does not speak TLS: leave redis.ca_file out, or name its tls-port", addr)
+		return problem.Wrap(err, problem.Invalid, "redis %s: the port does not use TLS: remove redis.ca_file, or use the server's tls-port", addr)
 	case strings.Contains(text, "remote error: tls:"):
-		return problem.Wrap(err, problem.Invalid, "redis %s: it refuses TLS with us (%v): mend redis.cert_file and key_file", addr, err)
+		return problem.Wrap(err, problem.Invalid, "redis %s: the server rejected the TLS handshake (%v): check redis.cert_file and key_file", addr, err)
 	case !isReply && strings.Contains(text, "redis: can't parse"), strings.Contains(text, "invalid reply"):
-		return problem.Wrap(err, problem.Unsupported, "redis %s: what answers there is not Redis: mend redis.addrs", addr)
+		return problem.Wrap(err, problem.Unsupported, "redis %s: the server is not Redis: check redis.addrs", addr)
 	case isReply && (redis.HasErrorPrefix(reply, "WRONGPASS") || redis.HasErrorPrefix(reply, "NOAUTH") || strings.Contains(text, "AUTH")):
-		return problem.Wrap(err, problem.Denied, "redis %s: user %s is refused (%v): mend redis.username and password_file", addr, user, reply)
+		return problem.Wrap(err, problem.Denied, "redis %s: authentication failed for user %s (%v): check redis.username and password_file", addr, user, reply)
 	case isReply && redis.HasErrorPrefix(reply, "NOPERM"):
-		return problem.Wrap(err, problem.Denied, "redis %s: user %s may not do what is needed (%v): give it +@all, ~{%s:* and &{%s:*", addr, user, reply, a.KeyPrefix, a.KeyPrefix)
+		return problem.Wrap(err, problem.Denied, "redis %s: user %s lacks required permissions (%v): grant +@all, ~{%s:* and &{%s:*", addr, user, reply, a.KeyPrefix, a.KeyPrefix)
 	case isReply:
-		return problem.Wrap(err, problem.Unavailable, "redis %s: it refuses: %v", addr, reply)
+		return problem.Wrap(err, problem.Unavailable, "redis %s: the server returned an error: %v", addr, reply)
 	case errors.Is(err, io.EOF), strings.Contains(text, "connection reset"):
-		return problem.Wrap(err, problem.Unavailable, "redis %s: it hangs up on the first command: set redis.ca_file if it asks for TLS, or mend redis.addrs if it is no Redis", addr)
+		return problem.Wrap(err, problem.Unavailable, "redis %s: connection closed on the first command: set redis.ca_file if the server requires TLS, and check redis.addrs", addr)
 	case errors.Is(err, context.DeadlineExceeded):
-		return problem.Wrap(err, problem.Unavailable, "redis %s: no answer in time: is it Redis, with TLS as redis.ca_file says, and not paused?", addr)
+		return problem.Wrap(err, problem.Unavailable, "redis %s: request timed out: check that the server is Redis, is not paused, and uses TLS if and only if redis.ca_file is set", addr)
 	default:
-		return problem.Wrap(err, problem.Unavailable, "%s", fmt.Sprintf("redis %s: it can't be reached (%v): start it or mend redis.addrs", addr, err))
+		return problem.Wrap(err, problem.Unavailable, "%s", fmt.Sprintf("redis %s: the server can't be reached (%v): start it or check redis.addrs", addr, err))
 	}
 }

@@ -16,43 +16,56 @@ import (
 	"parley/internal/problem"
 )
 
-// Config says which Redis a cell uses. Zero fields take the defaults in brackets.
+// Config configures the Redis deployment that a cell uses for pub/sub, presence and read state.
 type Config struct {
-	// Addrs are host:port of the server, of some nodes of a cluster, or of the
-	// sentinels. Each is tried in turn; with one address the cell can't start while
-	// that node is away.
+	// Addrs lists, as host:port, the standalone server, some cluster nodes, or the sentinels. The
+	// addresses are tried in order; with only one, the cell cannot start while that node is
+	// unavailable. Setting it requires stores.kafka. Empty (the default) means that the cell uses
+	// its embedded router, presence and read state.
 	Addrs []string `yaml:"addrs"`
-	// Mode is auto, single, cluster or sentinel [auto: the first that answers says it].
+	// Mode is the type of deployment: auto, single, cluster or sentinel. With auto, it is detected
+	// from the first server that responds. Default: auto.
 	Mode string `yaml:"mode"`
-	// MasterName is what the sentinels call the primary; mode sentinel only.
+	// MasterName is the name under which the sentinels monitor the primary. It is required with
+	// sentinels and ignored otherwise.
 	MasterName string `yaml:"master_name"`
-	// Username and PasswordFile are the ACL user's ["" = the default user, without].
-	Username     string `yaml:"username"`
+	// Username is the ACL user to authenticate as. It requires password_file. Empty (the default)
+	// selects Redis's default user.
+	Username string `yaml:"username"`
+	// PasswordFile is the path of a file that contains the user's password. A trailing newline is
+	// ignored. Empty (the default) connects without a password.
 	PasswordFile string `yaml:"password_file"`
-	// SentinelPasswordFile is the sentinels' own ["" = they ask for none].
+	// SentinelPasswordFile is the path of a file that contains the sentinels' password. Empty (the
+	// default) connects to the sentinels without one.
 	SentinelPasswordFile string `yaml:"sentinel_password_file"`
-	// CAFile turns TLS on and says whom to trust; CertFile and KeyFile are ours, if
-	// the server asks for them.
-	CAFile   string `yaml:"ca_file"`
+	// CAFile is the path of a PEM file with the CA certificates that verify the servers. Setting it
+	// enables TLS. Empty (the default) disables TLS.
+	CAFile string `yaml:"ca_file"`
+	// CertFile is the path of the PEM client certificate, for servers that require mutual TLS. It
+	// requires key_file and ca_file. Empty (the default) sends no client certificate.
 	CertFile string `yaml:"cert_file"`
-	KeyFile  string `yaml:"key_file"`
-	// KeyPrefix starts the names of all keys and topics, 1 to 64 of a-z, 0-9, "-", "_",
-	// ".", ":". Cells that share a Redis must have different ones: with the same they
-	// would hear each other and share their users' marks.
+	// KeyFile is the path of the PEM private key for cert_file. The two must be set together.
+	// Default: none.
+	KeyFile string `yaml:"key_file"`
+	// KeyPrefix is the prefix of all keys and pub/sub channels: 1 to 64 characters from a-z, 0-9,
+	// "-", "_", "." and ":". Cells that share a Redis must use different prefixes, or they would
+	// receive each other's messages and share read state. Default: parley.
 	KeyPrefix string `yaml:"key_prefix"`
-	// QueueMax bounds the messages that wait for one receiver, and those that wait to
-	// be published per node, 64 to 1,000,000 [16,384]. Less drops sooner, which
-	// costs a repair; more costs memory, a few KB each.
+	// QueueMax is the maximum number of messages queued for each subscriber, and for publishing to
+	// each Redis node, from 64 to 1,000,000. A lower value drops messages sooner, which gateways
+	// then recover from the log; a higher value uses more memory, a few KB per message. Zero means
+	// the default, 16,384.
 	QueueMax int `yaml:"queue_max"`
-	// PendingMax bounds the marks that wait for the journal to come back, 1,000 to
-	// 10,000,000 [262,144: some 60 MB]; beyond it marks are refused.
+	// PendingMax is the maximum number of read positions that a process buffers while the read
+	// state journal (Kafka) is unavailable, from 1,000 to 10,000,000. Further updates are rejected.
+	// Zero means the default, 262,144 (about 60 MB).
 	PendingMax int `yaml:"pending_max"`
-	// Via leads to servers and sentinels by other addresses than they go by; set by
-	// the stores' config.
+	// Via maps server and sentinel addresses to the addresses to dial instead. It is set from
+	// stores.via.
 	Via detour.Map `yaml:"-"`
 }
 
-// The modes.
+// Values of Config.Mode.
 const (
 	modeAuto     = "auto"
 	modeSingle   = "single"
@@ -60,8 +73,8 @@ const (
 	modeSentinel = "sentinel"
 )
 
-// Waits. A server that is slow by half a second still works; one that is silent
-// for two is away.
+// Timeouts and config limits. A server with half a second of extra latency still works; one that
+// does not respond for two seconds is considered unavailable.
 const (
 	dialTimeout    = time.Second
 	commandTimeout = 2 * time.Second
@@ -85,7 +98,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Validate lists everything that is wrong with the fields.
+// Validate reports all invalid fields.
 func (c Config) Validate() error {
 	c = c.withDefaults()
 	var faults []error
@@ -94,7 +107,7 @@ func (c Config) Validate() error {
 			faults = append(faults, problem.Field("redis."+field, format, args...))
 		}
 	}
-	check(len(c.Addrs) > 0, "addrs", "must name a server as host:port")
+	check(len(c.Addrs) > 0, "addrs", "must list at least one server as host:port")
 	for _, a := range c.Addrs {
 		host, port, err := net.SplitHostPort(a)
 		check(err == nil && host != "" && port != "", "addrs", "%q is not host:port", a)
@@ -102,16 +115,16 @@ func (c Config) Validate() error {
 	switch c.Mode {
 	case modeAuto, modeCluster:
 	case modeSingle:
-		check(len(c.Addrs) <= 1, "addrs", "mode single has one server, not %d; name the mode cluster or sentinel", len(c.Addrs))
+		check(len(c.Addrs) <= 1, "addrs", "mode single takes one address, got %d; use mode cluster or sentinel for several", len(c.Addrs))
 	case modeSentinel:
-		check(c.MasterName != "", "master_name", "must be what the sentinels call the primary")
+		check(c.MasterName != "", "master_name", "must be set to the name under which the sentinels monitor the primary")
 	default:
-		check(false, "mode", "%q is none of auto, single, cluster, sentinel", c.Mode)
+		check(false, "mode", "%q is not one of auto, single, cluster, sentinel", c.Mode)
 	}
-	check(validPrefix(c.KeyPrefix), "key_prefix", "must be 1 to %d of a-z, 0-9 and -_.: such as the cell's name", prefixMax)
-	check(c.CAFile != "" || (c.CertFile == "" && c.KeyFile == ""), "ca_file", "must be named, too, when cert_file is: it turns TLS on")
-	check((c.CertFile == "") == (c.KeyFile == ""), "cert_file", "and key_file go together")
-	check(c.Username == "" || c.PasswordFile != "", "password_file", "must be named for user %q", c.Username)
+	check(validPrefix(c.KeyPrefix), "key_prefix", "must be 1 to %d characters from a-z, 0-9 and -_.: (for example, the cell's name)", prefixMax)
+	check(c.CAFile != "" || (c.CertFile == "" && c.KeyFile == ""), "ca_file", "is required with cert_file, because it enables TLS")
+	check((c.CertFile == "") == (c.KeyFile == ""), "cert_file", "must be set together with key_file")
+	check(c.Username == "" || c.PasswordFile != "", "password_file", "is required for user %q", c.Username)
 	check(c.QueueMax >= minQueueSize && c.QueueMax <= maxQueueSize, "queue_max", "must be %d to %d, not %d", minQueueSize, maxQueueSize, c.QueueMax)
 	check(c.PendingMax >= minBacklogSize && c.PendingMax <= maxBacklogSize, "pending_max", "must be %d to %d, not %d", minBacklogSize, maxBacklogSize, c.PendingMax)
 	return errors.Join(faults...)
@@ -124,16 +137,17 @@ func validPrefix(p string) bool {
 	return p != "" && len(p) <= prefixMax && strings.IndexFunc(p, func(r rune) bool { return !ok(r) }) < 0
 }
 
-// connector is how connections are made: what the files hold that the config names.
+// connector creates Redis clients from a Config and the credentials loaded from its files.
 type connector struct {
 	Config
 	password         string
-	sentinelPassword string // the sentinels' password
+	sentinelPassword string
 	dialer           *detour.Dialer
 }
 
-// newConnector is no method: who imports a type compiles all that its methods name, and here that
-// is the client library, with 6,000 functions.
+// newConnector validates c and loads its credentials. It is not a method of Config, because a
+// package that imports a type compiles everything that the type's methods reference, which here is
+// the client library with 6,000 functions.
 func newConnector(c Config) (connector, error) {
 	disableClientLog()
 	c = c.withDefaults()
@@ -158,7 +172,7 @@ func newConnector(c Config) (connector, error) {
 	return a, errors.Join(faults...)
 }
 
-// options are for a connection to one node.
+// options returns the client options for a single node.
 func (a connector) options(addr string) *redis.Options {
 	return &redis.Options{
 		Addr: addr, Username: a.Username, Password: a.password, Dialer: a.dialer.DialContext,
@@ -169,9 +183,9 @@ func (a connector) options(addr string) *redis.Options {
 	}
 }
 
-// client is for commands by key, to any node that has it.
+// client returns a client that routes each command to the node that serves its key.
 //
-//nolint:ireturn // three kinds of Redis, one way to use them
+//nolint:ireturn // the concrete client type depends on the mode
 func (a connector) client(mode string) redis.UniversalClient {
 	o := a.options("")
 	if mode == modeSentinel {
@@ -194,16 +208,16 @@ func (a connector) client(mode string) redis.UniversalClient {
 	return redis.NewClient(a.options(a.Addrs[0]))
 }
 
-// redirectsMax is for slots that move while a command is on its way.
+// redirectsMax is the number of redirects that a command follows while slots are migrating.
 const redirectsMax = 3
 
-// disableClientLog ends the client library's own log, one for the whole process, on stderr:
-// what it says there it also returns, and we log that.
+// disableClientLog turns off the client library's process-wide logging to stderr. The library
+// also returns those errors, and this package logs them.
 //
-//nolint:gochecknoglobals // so is the library's logger
+//nolint:gochecknoglobals // the library's logger is global
 var disableClientLog = sync.OnceFunc(func() { redis.SetLogger(discardLogger{}) })
 
 type discardLogger struct{}
 
-// Printf takes a line of the library's.
+// Printf discards the message.
 func (discardLogger) Printf(context.Context, string, ...any) {}

@@ -11,11 +11,11 @@ import (
 	"parley/internal/problem"
 )
 
-// retryAfter is when a caller may try again what Redis did not do.
+// retryAfter is the retry delay suggested to callers after a Redis failure.
 const retryAfter = time.Second
 
-// notApplied reports whether err says that the command was not done: the server
-// answered so, or was never reached.
+// notApplied reports whether err shows that the command had no effect: the server rejected it or
+// was never reached.
 func notApplied(err error) bool {
 	if _, isReply := errors.AsType[redis.Error](err); isReply {
 		return true
@@ -24,7 +24,8 @@ func notApplied(err error) bool {
 	return ok && op.Op == "dial" || errors.Is(err, redis.ErrPoolTimeout) || errors.Is(err, redis.ErrClosed)
 }
 
-// writeError maps an error of a write: it is Unknown where it may have been done.
+// writeError maps a write error to a problem kind: Unknown if the write may have been applied,
+// otherwise Unavailable.
 func writeError(err error) error {
 	switch {
 	case err == nil:
@@ -32,16 +33,16 @@ func writeError(err error) error {
 	case notApplied(err):
 		return unavailable(err)
 	default:
-		return withRetryAfter(problem.Wrap(err, problem.Unknown, "Redis has not answered: the change may have been made"))
+		return withRetryAfter(problem.Wrap(err, problem.Unknown, "Redis did not respond; the write may have been applied"))
 	}
 }
 
-// unavailable maps an error of a read, or of a write that was not done.
+// unavailable wraps the error of a read, or of a write that had no effect.
 func unavailable(err error) error {
 	if err == nil {
 		return nil
 	}
-	return withRetryAfter(problem.Wrap(err, problem.Unavailable, "Redis can't be reached or refuses"))
+	return withRetryAfter(problem.Wrap(err, problem.Unavailable, "Redis is unreachable or rejected the command"))
 }
 
 func withRetryAfter(e *problem.Error) error {
@@ -49,10 +50,10 @@ func withRetryAfter(e *problem.Error) error {
 	return e
 }
 
-// contextError reports whether ctx has, which is no fault of the server's.
+// contextError returns an Unavailable error if ctx is done. It does not indicate a server failure.
 func contextError(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
-		return problem.Wrap(err, problem.Unavailable, "the request took too long; try again")
+		return problem.Wrap(err, problem.Unavailable, "the request timed out or was canceled; try again")
 	}
 	return nil
 }

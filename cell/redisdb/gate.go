@@ -15,25 +15,26 @@ import (
 	"parley/internal/sleep"
 )
 
-// gates is what this process knows of the buckets' generations. A bucket whose
-// gate is not open, or whose server does not know the script of the generation,
-// has lost what it had, unless its slot was moved (moved.go): somebody fills it again
-// from the journal, and until then nothing is answered (R1).
+// gates tracks the current generation of each read state bucket. A bucket's gate is a Redis key
+// that names the generation and records whether its data is complete (open). If the gate is not
+// open, or the server does not know the generation's script, the bucket has lost data, unless its
+// slot was migrated (slot_migration.go). One process then rebuilds it from the journal, and it
+// serves no requests until then (readStateStore invariant R1).
 type gates struct {
 	s    *readStateStore
-	name string        // of the gates' keys
-	wake chan struct{} // holds one: something was lost
+	name string        // suffix of the gate keys
+	wake chan struct{} // capacity 1; signals that a generation was lost
 
-	open [readBuckets]atomic.Pointer[generation] // nil = not known to be open
+	open [readBuckets]atomic.Pointer[generation] // nil if not known to be open
 
-	mu      sync.Mutex    // for changed
-	changed chan struct{} // closed and renewed when one opens
+	mu      sync.Mutex    // guards changed
+	changed chan struct{} // closed and replaced when a gate opens
 }
 
-// Pace of looking at the gates.
+// Timing of the gate polls.
 const (
 	gatePollInterval = time.Second
-	gateRetryDelay   = 100 * time.Millisecond // at least, between two looks
+	gateRetryDelay   = 100 * time.Millisecond // minimum time between polls
 	gatePollTimeout  = 2 * commandTimeout
 )
 
@@ -42,14 +43,14 @@ func (g *gates) init(s *readStateStore) {
 	g.name = "gate:" + shaOf(readScript)[:8]
 }
 
-// key names a bucket's gate. Processes of two versions, with two scripts, have two:
-// neither knows the other's, and would take it for lost.
+// key returns a bucket's gate key. Releases with different scripts use separate gates, because each
+// would mistake the other's generation for data loss.
 func (g *gates) key(bucket int) string { return g.s.buckets.tags[bucket] + g.name }
 
-// server is the one that has a bucket, and in a cluster its address. A cluster's client would
-// load scripts at replicas, too, which must not know them: they may lag.
+// server returns a client for the bucket's primary and, in a cluster, its address. The cluster
+// client would also load scripts on replicas, which must not have them because they may lag.
 //
-//nolint:ireturn // one of two kinds of client
+//nolint:ireturn // the concrete client type depends on the mode
 func (g *gates) server(ctx context.Context, bucket int) (client redis.Cmdable, addr string, err error) {
 	c, ok := g.s.d.client.(*redis.ClusterClient)
 	if !ok {
@@ -62,17 +63,17 @@ func (g *gates) server(ctx context.Context, bucket int) (client redis.Cmdable, a
 	return primary, primary.Options().Addr, nil
 }
 
-// current is a bucket's generation, nil if it is not known to be open.
+// current returns a bucket's generation, or nil if its gate is not known to be open.
 func (g *gates) current(bucket int) *generation { return g.open[bucket].Load() }
 
-// opened is closed when one opens that was not open before.
+// opened returns a channel that is closed the next time a gate opens.
 func (g *gates) opened() <-chan struct{} {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.changed
 }
 
-// await waits for a bucket's gate to be open, for a while.
+// await waits up to gateWaitTimeout for a bucket's gate to open and returns its generation.
 func (g *gates) await(ctx context.Context, bucket int) (*generation, error) {
 	if gen := g.current(bucket); gen != nil {
 		return gen, nil
@@ -80,27 +81,27 @@ func (g *gates) await(ctx context.Context, bucket int) (*generation, error) {
 	t := time.NewTimer(gateWaitTimeout)
 	defer t.Stop()
 	for {
-		changed := g.opened() // before the look: what opens after it closes this one
+		changed := g.opened() // fetch before checking, to avoid a missed wakeup
 		if gen := g.current(bucket); gen != nil {
 			return gen, nil
 		}
 		select {
 		case <-changed:
 		case <-t.C:
-			return nil, withRetryAfter(problem.New(problem.Unavailable, "read state is not there yet: Redis is away, or is being filled again"))
+			return nil, withRetryAfter(problem.New(problem.Unavailable, "read state is unavailable: Redis is down or is being restored from the journal"))
 		case <-ctx.Done():
 			return nil, contextError(ctx)
 		}
 	}
 }
 
-// invalidate takes that a bucket is no longer of a generation.
+// invalidate records that gen is no longer the bucket's generation and triggers a poll.
 func (g *gates) invalidate(bucket int, gen *generation) {
 	g.open[bucket].CompareAndSwap(gen, nil)
 	notify(g.wake)
 }
 
-// run looks at the gates until ctx ends, and has filled what was lost.
+// run polls the gates and rebuilds lost buckets until ctx is done.
 func (g *gates) run(ctx context.Context) {
 	t := time.NewTicker(gatePollInterval)
 	defer t.Stop()
@@ -108,7 +109,7 @@ func (g *gates) run(ctx context.Context) {
 		missing := g.poll(ctx)
 		if len(missing) > 0 {
 			if err := g.rebuild(ctx, missing); err != nil && ctx.Err() == nil {
-				g.s.d.log.Warn("read state is not filled yet; trying again", "err", err)
+				g.s.d.log.Warn("failed to rebuild read state; retrying", "err", err)
 			}
 		}
 		if sleep.For(ctx, gateRetryDelay) != nil {
@@ -123,8 +124,8 @@ func (g *gates) run(ctx context.Context) {
 	}
 }
 
-// poll asks for all gates and tells which buckets have lost what they had. Of a
-// server that does not answer nothing is known.
+// poll reads all gates and returns the buckets that have lost data. It leaves the buckets of
+// unresponsive servers unchanged.
 func (g *gates) poll(ctx context.Context) (missing []int) {
 	ctx, cancel := context.WithTimeout(ctx, gatePollTimeout)
 	defer cancel()
@@ -133,7 +134,7 @@ func (g *gates) poll(ctx context.Context) (missing []int) {
 	for b := range gates {
 		gates[b] = get.Get(ctx, g.key(b))
 	}
-	_, _ = get.Exec(ctx) // each has its error
+	_, _ = get.Exec(ctx) // errors are checked per command
 	check := g.s.d.client.Pipeline()
 	checks := make([]*redis.Cmd, readBuckets)
 	gens := make([]*generation, readBuckets)
@@ -149,7 +150,7 @@ func (g *gates) poll(ctx context.Context) (missing []int) {
 			missing = append(missing, b)
 		}
 	}
-	_, _ = check.Exec(ctx) // each has its error
+	_, _ = check.Exec(ctx) // errors are checked per command
 	opened, suspects := false, map[int]*generation{}
 	for b, c := range checks {
 		switch {
@@ -175,14 +176,14 @@ func (g *gates) poll(ctx context.Context) (missing []int) {
 	return missing
 }
 
-// rebuild fills buckets, unless another process is at it.
+// rebuild restores buckets from the journal, unless another process holds the rebuild lock.
 func (g *gates) rebuild(ctx context.Context, missing []int) error {
 	lock := rebuildLock{client: g.s.d.client, key: g.s.buckets.tags[missing[0]] + "lock", token: rand.Text()}
 	if taken, err := lock.tryAcquire(ctx); err != nil || !taken {
 		return err
 	}
 	defer lock.release(ctx)
-	if missing = g.poll(ctx); len(missing) == 0 { // another was at it, just before
+	if missing = g.poll(ctx); len(missing) == 0 { // another process has just rebuilt them
 		return nil
 	}
 	began := time.Now()
@@ -191,18 +192,18 @@ func (g *gates) rebuild(ctx context.Context, missing []int) error {
 		return err
 	}
 	g.s.d.metrics.rebuilds.Inc()
-	g.s.d.log.Info("read state was filled from its journal", "entries", f.entries, "buckets", len(missing)-len(f.failed), "dur", time.Since(began))
+	g.s.d.log.Info("rebuilt read state from the journal", "entries", f.entries, "buckets", len(missing)-len(f.failed), "dur", time.Since(began))
 	g.poll(ctx)
 	return nil
 }
 
-// rebuildLock has one process at a time fill. Two would do no harm, but work twice.
+// rebuildLock lets one process rebuild at a time. Concurrent rebuilds would be safe but wasteful.
 type rebuildLock struct {
 	client     redis.UniversalClient
 	key, token string
 }
 
-// lockTTL is after how long another goes on in the place of one that died.
+// lockTTL is how long the lock outlives a holder that has crashed.
 const lockTTL = 10 * time.Second
 
 func (l rebuildLock) tryAcquire(ctx context.Context) (bool, error) {
@@ -223,7 +224,7 @@ const (
 func (l rebuildLock) renew(ctx context.Context) error {
 	held, err := redis.NewScript(renewScript).Run(ctx, l.client, []string{l.key}, l.token, lockTTL.Milliseconds()).Bool()
 	if err == nil && !held {
-		err = errors.New("another process fills read state")
+		err = errors.New("lost the read state rebuild lock; another process may have taken over")
 	}
 	return err
 }
@@ -231,5 +232,5 @@ func (l rebuildLock) renew(ctx context.Context) error {
 func (l rebuildLock) release(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTimeout)
 	defer cancel()
-	_ = redis.NewScript(releaseScript).Run(ctx, l.client, []string{l.key}, l.token).Err() // it ends by itself
+	_ = redis.NewScript(releaseScript).Run(ctx, l.client, []string{l.key}, l.token).Err() // on failure, the lock expires with its TTL
 }

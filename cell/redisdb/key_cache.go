@@ -13,31 +13,32 @@ import (
 )
 
 const (
-	// keyCacheSize of the journal are remembered at most: some 40 MiB.
+	// keyCacheSize is the maximum number of cached journal keys, about 40 MiB.
 	keyCacheSize = 1 << 18
-	// keyCacheTTL is how long they are good for once they are read.
+	// keyCacheTTL is how long the cached keys remain valid after a replay.
 	keyCacheTTL = time.Minute
 )
 
-// keyCache is what the journal has of a place, or of some of its channels. The journal is
-// read whole for it, since its keys can't be made: marks have the process in them that
-// took them, mentions their revs, of which Redis keeps the newest only. Who forgets for
-// thousands of users does it in many calls, so what one has read of the others is kept.
+// keyCache caches the journal keys of a workspace generation, or of some of its channels, during a
+// purge. The keys cannot be computed, so finding them requires a full replay: a read position's key
+// includes the process that wrote it, and a mention's key includes its rev, while Redis keeps only
+// the newest mentions. Purging thousands of users takes many calls, which share one replay through
+// this cache.
 type keyCache struct {
-	mu       sync.Mutex // held by one call at a time, while it reads
+	mu       sync.Mutex // held for a whole call, including the replay
 	place    topology.Place
 	channels []topology.ChannelID
-	expires  time.Time // 0 = only the present call's users are in it
+	expires  time.Time // zero if only the current call's users are cached
 	count    int
 	keys     map[topology.UserID]map[string]struct{}
-	done     map[topology.UserID]struct{} // for whom it was used: who is asked for again is read again
-	// broadcastChannels are the channels with mentions of everybody, those that have ended of late,
-	// too: a call that was cut off may have left their rows in Redis.
+	done     map[topology.UserID]struct{} // users already purged; purging one again forces a replay
+	// broadcastChannels holds the channels with channel-wide mentions. It includes recently
+	// tombstoned ones, because an interrupted call may have left their rows in Redis.
 	broadcastChannels map[topology.ChannelID]struct{}
 }
 
-// purge ends what users have in the journal, in some channels or in all. It gives the
-// channels with mentions of everybody, if those are meant.
+// purge tombstones the users' journal entries in chs, or in all channels if chs is empty. If us
+// includes change.MentionAll, it returns the channels with channel-wide mentions.
 func (h *keyCache) purge(
 	ctx context.Context, j readstate.Journal, p topology.Place, us []topology.UserID, chs []topology.ChannelID,
 ) (broadcastChannels []topology.ChannelID, err error) {
@@ -68,7 +69,7 @@ func (h *keyCache) isDone(u topology.UserID) bool {
 	return done
 }
 
-// deleteKeys ends a user's keys.
+// deleteKeys writes tombstones for a user's cached keys.
 func (h *keyCache) deleteKeys(ctx context.Context, j readstate.Journal, u topology.UserID) error {
 	keys := make([][]byte, 0, len(h.keys[u]))
 	for key := range h.keys[u] {
@@ -89,7 +90,7 @@ func (h *keyCache) load(ctx context.Context, j readstate.Journal, p topology.Pla
 	h.place, h.channels, h.expires, h.count = p, slices.Clone(chs), time.Now().Add(keyCacheTTL), 0
 	h.keys, h.done, h.broadcastChannels = map[topology.UserID]map[string]struct{}{}, map[topology.UserID]struct{}{}, map[topology.ChannelID]struct{}{}
 	wanted, in := setOf(us), setOf(chs)
-	prefix := appendName(appendNumber(nil, uint64(p.Generation)), string(p.Workspace)) // of each key, after its kind
+	prefix := appendName(appendNumber(nil, uint64(p.Generation)), string(p.Workspace)) // key prefix that follows the kind byte
 	err := j.Replay(ctx, func(es []readstate.Entry) error {
 		for _, e := range es {
 			if len(e.Key) == 0 || !bytes.HasPrefix(e.Key[1:], prefix) {
@@ -108,7 +109,7 @@ func (h *keyCache) load(ctx context.Context, j readstate.Journal, p topology.Pla
 		}
 		return h.enforceLimit(ctx, j, us)
 	})
-	if !h.expires.IsZero() { // a large journal takes longer to read than what it had is good for
+	if !h.expires.IsZero() { // restart the TTL, since replaying a large journal can exceed it
 		h.expires = time.Now().Add(keyCacheTTL)
 	}
 	return err
@@ -122,7 +123,7 @@ func setOf[T comparable](all []T) map[T]struct{} {
 	return set
 }
 
-// record notes a key, or that it has ended.
+// record adds an entry's key to the cache, or removes it if the entry is a tombstone.
 func (h *keyCache) record(u topology.UserID, e readstate.Entry) {
 	keys := h.keys[u]
 	if keys == nil {
@@ -138,8 +139,8 @@ func (h *keyCache) record(u topology.UserID, e readstate.Entry) {
 	h.count += len(keys)
 }
 
-// enforceLimit keeps what is remembered from growing: what others have is dropped, for their
-// calls to read again, and that of the present call's users is ended at once.
+// enforceLimit empties the cache when it is full. It tombstones the current users' keys immediately
+// and drops the other users' keys, so later calls must replay again.
 func (h *keyCache) enforceLimit(ctx context.Context, j readstate.Journal, us []topology.UserID) error {
 	if h.count < keyCacheSize {
 		return nil

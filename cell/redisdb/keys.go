@@ -11,13 +11,13 @@ import (
 	"parley/internal/topology"
 )
 
-// nameMax bounds ids: their length is one byte of a key.
+// nameMax is the maximum length of an ID in a key, whose length prefix is one byte.
 const nameMax = 255
 
 func checkNames(u readstate.User, ch topology.ChannelID) error {
 	check := func(field, s string) error {
 		if l := len(s); l == 0 || l > nameMax {
-			return problem.Field(field, "must have 1 to %d bytes, not %d", nameMax, l)
+			return problem.Field(field, "must be 1 to %d bytes long, got %d", nameMax, l)
 		}
 		return nil
 	}
@@ -30,7 +30,7 @@ func checkNames(u readstate.User, ch topology.ChannelID) error {
 	return check("channel", string(ch))
 }
 
-// owner names a user, or a channel, of a place: no two have one name.
+// owner returns a unique name for a user or channel of a workspace generation.
 func owner(p topology.Place, id string) string { return string(appendOwner(nil, p, id)) }
 
 func appendOwner(b []byte, p topology.Place, id string) []byte {
@@ -40,16 +40,16 @@ func appendOwner(b []byte, p topology.Place, id string) []byte {
 }
 
 const (
-	// markDigits is the length of the digits that a stored mark begins with.
+	// markDigits is the length of the hexadecimal prefix of a stored read position.
 	markDigits = 32
-	// markTail is the length of its end, if it has a rev: a zero byte and the rev, which has
-	// 39 bits. So a mark has 64 bytes at most, and a user's hash stays compact.
+	// markTail is the length of the optional suffix: a zero byte and the 39-bit rev. A read
+	// position thus fits in 64 bytes, so Redis keeps its compact encoding for the user's hash.
 	markTail = 6
 )
 
-// encodeMark is a mark as it is stored: version and seq in hexadecimal digits,
-// which order as text (Lua's numbers are too short), then the message, then the rev if
-// there is one. Earlier versions, which know none, take it for a part of the message.
+// encodeMark returns the stored form of a read position: version and seq in hexadecimal, so that
+// they compare as strings (Lua numbers lack the precision), then the message ID, then the rev if
+// there is one. Older releases, which have no rev, read it as part of the message ID.
 func encodeMark(m readstate.Mark) string {
 	var buf [markDigits + 32]byte
 	return string(appendMark(buf[:0], m))
@@ -87,10 +87,10 @@ func decodeMark(s string) (readstate.Mark, error) {
 }
 
 func errUnreadable() error {
-	return problem.New(problem.Internal, "the read state stored in Redis can't be read")
+	return problem.New(problem.Internal, "cannot decode the read state stored in Redis")
 }
 
-// mergeMarks is what two stored marks of a key come to, as the script has it.
+// mergeMarks merges two stored read positions for the same key, as readScript does.
 func mergeMarks(a, b string) string {
 	if a == b {
 		return a
@@ -98,13 +98,13 @@ func mergeMarks(a, b string) string {
 	m, errA := decodeMark(a)
 	o, errB := decodeMark(b)
 	if errA != nil || errB != nil {
-		return max(a, b) // nobody can read the other one
+		return max(a, b) // at least one cannot be decoded
 	}
 	return encodeMark(m.With(o))
 }
 
-// Rows of mentions order by channel, seq and rev; the author follows. A channel's
-// own rows, of mentions of everybody, have no channel in them.
+// rowNumbers is the size of the seq and rev in a mention row. Rows sort by channel, seq and rev,
+// followed by the author. Rows of channel-wide mentions omit the channel.
 const rowNumbers = 16
 
 func rowPrefix(ch topology.ChannelID) string { return string(appendName(nil, string(ch))) }
@@ -123,26 +123,26 @@ const (
 	entryMention = 'n'
 )
 
-func appendName(b []byte, s string) []byte { return append(append(b, byte(len(s))), s...) } //nolint:gosec // checked: at most nameMax
+func appendName(b []byte, s string) []byte { return append(append(b, byte(len(s))), s...) } //nolint:gosec // length validated to be at most nameMax
 
 func appendEntryKey(b []byte, kind byte, u readstate.User, ch topology.ChannelID) []byte {
 	b = appendNumber(append(b, kind), uint64(u.Generation))
 	return appendName(appendName(appendName(b, string(u.Workspace)), string(u.ID)), string(ch))
 }
 
-// appendMarkKey has the process in it: of two processes' marks, whichever came later in
-// the journal would win, and not the higher one.
+// appendMarkKey appends a read position's journal key, which includes the process name. If
+// processes shared a key, compaction would keep the later position rather than the higher one.
 func appendMarkKey(b []byte, u readstate.User, ch topology.ChannelID, process string) []byte {
 	return append(appendEntryKey(b, entryMark, u, ch), process...)
 }
 
 func mentionEntry(m readstate.Mention) readstate.Entry {
 	key := appendNumber(appendNumber(appendEntryKey(nil, entryMention, m.User, m.Channel), uint64(m.Seq)), uint64(m.StoredRev()))
-	return readstate.Entry{Key: key, Value: append([]byte{1}, m.Author...)} // never empty: that would be a deletion
+	return readstate.Entry{Key: key, Value: append([]byte{1}, m.Author...)} // never empty, which would mean a deletion
 }
 
-// decodeEntry reads an entry: a mark (stored form), or a mention. It has neither if
-// another version wrote it.
+// decodeEntry decodes a journal entry into either a read position (in stored form) or a mention. It
+// returns neither for an entry in another version's format.
 func decodeEntry(e readstate.Entry) (u readstate.User, ch topology.ChannelID, mark string, mention *readstate.Mention) {
 	if len(e.Key) < 9 || len(e.Value) == 0 {
 		return u, ch, "", nil

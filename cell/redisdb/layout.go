@@ -18,13 +18,13 @@ import (
 // slotCount is Redis Cluster's number of hash slots.
 const slotCount = 16384
 
-// layout says which node has which slot; without a cluster one has all.
+// layout maps hash slots to nodes. Without a cluster, one node serves all slots.
 type layout struct {
 	nodes []string // addresses, sorted
-	slots []string // by slot; nil = nodes[0] has all; "" = nobody has it
+	slots []string // address by slot, "" if unassigned; nil if nodes[0] serves all
 }
 
-// node is the address of the node that has a slot.
+// node returns the address of the node that serves a slot.
 func (l *layout) node(slot int) string {
 	if l.slots == nil {
 		return l.nodes[0]
@@ -32,7 +32,7 @@ func (l *layout) node(slot int) string {
 	return l.slots[slot]
 }
 
-// slotOf is the slot of names with a hash tag: CRC-16/XMODEM of the tag.
+// slotOf returns the slot of a hash tag, using CRC-16/XMODEM.
 func slotOf(tag string) int {
 	var crc uint16
 	for i := range len(tag) {
@@ -48,12 +48,11 @@ func slotOf(tag string) int {
 	return int(crc % slotCount)
 }
 
-// bucketSet gives names a few hash tags instead of one each. In a cluster commands
-// must name one slot: with few tags they can name many keys or topics, so
-// subscribing again, or marking in batches, takes hundreds of commands and not
-// hundreds of thousands.
+// bucketSet maps names onto a fixed set of hash tags. A cluster command may touch only one slot, so
+// shared tags let it cover many keys or topics. Resubscribing or batching writes then takes
+// hundreds of commands rather than hundreds of thousands.
 type bucketSet struct {
-	tags  []string // with their braces
+	tags  []string // including the braces
 	slots []int
 }
 
@@ -66,10 +65,10 @@ func newBuckets(prefix string, n int) bucketSet {
 	return b
 }
 
-// forName is the bucket of a name, by its FNV-1a.
+// forName returns a name's bucket, using its FNV-1a hash.
 func (b bucketSet) forName(name string) int { return b.forHash(hashOf(name)) }
 
-func (b bucketSet) forHash(h uint32) int { return int(h % uint32(len(b.tags))) } //nolint:gosec // a few hundred
+func (b bucketSet) forHash(h uint32) int { return int(h % uint32(len(b.tags))) } //nolint:gosec // there are at most busBuckets tags
 
 func hashOf[T string | []byte](name T) uint32 {
 	h := uint32(2166136261)
@@ -79,7 +78,7 @@ func hashOf[T string | []byte](name T) uint32 {
 	return h
 }
 
-// findLayout asks the servers where things are.
+// findLayout fetches the layout from the first server that responds.
 func (a connector) findLayout(ctx context.Context, mode string, known *layout) (*layout, error) {
 	addrs := slices.Clone(a.Addrs)
 	if known != nil && mode == modeCluster {
@@ -105,18 +104,18 @@ func (a connector) fetchLayout(ctx context.Context, mode, addr string) (*layout,
 		o := a.options(addr)
 		o.Username, o.Password = "", a.sentinelPassword
 		s := redis.NewSentinelClient(o)
-		defer s.Close() //nolint:errcheck // a connection for one question
+		defer s.Close() //nolint:errcheck // short-lived client; a close error does not affect the result
 		at, err := s.GetMasterAddrByName(ctx, a.MasterName).Result()
 		if err != nil {
-			return nil, problem.Wrap(err, problem.Unavailable, "sentinel %s knows no primary %q", addr, a.MasterName)
+			return nil, problem.Wrap(err, problem.Unavailable, "sentinel %s did not return an address for primary %q", addr, a.MasterName)
 		}
 		return &layout{nodes: []string{net.JoinHostPort(at[0], at[1])}}, nil
 	case modeCluster:
 		c := redis.NewClient(a.options(addr))
-		defer c.Close()                             //nolint:errcheck // a connection for one question
-		ranges, err := c.ClusterSlots(ctx).Result() //nolint:staticcheck // CLUSTER SHARDS names no primaries by slot in one place
+		defer c.Close()                             //nolint:errcheck // short-lived client; a close error does not affect the result
+		ranges, err := c.ClusterSlots(ctx).Result() //nolint:staticcheck // CLUSTER SHARDS does not map slots directly to primaries
 		if err != nil {
-			return nil, problem.Wrap(err, problem.Unavailable, "%s does not tell the cluster's slots", addr)
+			return nil, problem.Wrap(err, problem.Unavailable, "cannot read the cluster's slot map from %s", addr)
 		}
 		return layoutOf(addr, ranges), nil
 	default:
@@ -124,8 +123,8 @@ func (a connector) fetchLayout(ctx context.Context, mode, addr string) (*layout,
 	}
 }
 
-// layoutOf takes a node's answer; a node that does not know its own name is meant
-// by an empty host.
+// layoutOf builds a layout from a CLUSTER SLOTS reply. An empty host refers to the queried node,
+// which does not know its own address.
 func layoutOf(queried string, ranges []redis.ClusterSlot) *layout {
 	l := &layout{slots: make([]string, slotCount)}
 	for _, r := range ranges {
@@ -152,11 +151,11 @@ func (l *layout) equal(o *layout) bool {
 	return slices.Equal(l.nodes, o.nodes) && slices.Equal(l.slots, o.slots)
 }
 
-// layoutRefreshInterval is how often the layout is looked at without a reason; a failure is
-// a reason to look at once.
+// layoutRefreshInterval is how often the layout is refreshed. A failure triggers an immediate
+// refresh.
 const layoutRefreshInterval = 5 * time.Second
 
-// watchLayout keeps d.layout fresh until ctx ends.
+// watchLayout keeps d.layout up to date until ctx is done.
 func (d *DB) watchLayout(ctx context.Context) {
 	t := time.NewTicker(layoutRefreshInterval)
 	defer t.Stop()
@@ -176,10 +175,10 @@ func (d *DB) watchLayout(ctx context.Context) {
 		switch {
 		case err != nil:
 			if ctx.Err() == nil {
-				d.log.Warn("Redis does not say where things are; trying again", "err", err)
+				d.log.Warn("failed to refresh Redis topology; retrying", "err", err)
 			}
 		case len(l.nodes) > 0 && !l.equal(d.layout.Load()):
-			d.log.Info("Redis has changed its layout", "nodes", l.nodes)
+			d.log.Info("Redis topology changed", "nodes", l.nodes)
 			d.layout.Store(l)
 			d.bus.applyLayout(l)
 		}
@@ -189,13 +188,13 @@ func (d *DB) watchLayout(ctx context.Context) {
 	}
 }
 
-// minRefreshInterval bounds how often doubts lead to questions.
+// minRefreshInterval rate-limits layout refreshes.
 const minRefreshInterval = 200 * time.Millisecond
 
-// requestRefresh has the layout looked at soon.
+// requestRefresh schedules a layout refresh.
 func (d *DB) requestRefresh() {
 	select {
 	case d.refresh <- struct{}{}:
-	default: // it will be
+	default: // a refresh is already pending
 	}
 }

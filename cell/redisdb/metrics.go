@@ -22,11 +22,11 @@ func newMetrics(to prometheus.Registerer) (*metrics, error) {
 		return prometheus.NewGauge(prometheus.GaugeOpts{Namespace: "parley", Subsystem: "redis", Name: name, Help: help})
 	}
 	m := &metrics{
-		connected:  gauge("router_connected", "Redis nodes whose topics are subscribed to."),
+		connected:  gauge("router_connected", "Redis nodes with an established pub/sub subscriber connection."),
 		dropped:    counter("router_dropped_total", "Messages that could not be published."),
-		reconnects: counter("router_reconnects_total", "Times that a node's topics were subscribed to again."),
-		rebuilds:   counter("read_state_rebuilds_total", "Times that read state was filled again from its journal."),
-		pending:    gauge("read_state_pending", "Marks that wait for the journal."),
+		reconnects: counter("router_reconnects_total", "Reconnections of the pub/sub subscriber connection to a Redis node."),
+		rebuilds:   counter("read_state_rebuilds_total", "Rebuilds of read state from its journal."),
+		pending:    gauge("read_state_pending", "Read positions waiting to be appended to the journal."),
 	}
 	if to == nil {
 		return m, nil

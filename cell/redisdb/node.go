@@ -15,58 +15,59 @@ import (
 	"parley/internal/sleep"
 )
 
-// Pace of a node's connection: a node that is silent for silenceMax is away.
+// Subscriber connection settings. A node that sends nothing for livenessTimeout is considered
+// unavailable.
 const (
 	pingInterval     = time.Second
 	livenessTimeout  = 3 * time.Second
 	redialBackoffMin = 100 * time.Millisecond
 	redialBackoffMax = time.Second
-	subscribeMax     = 256 // topics in one command
+	subscribeMax     = 256 // topics per command
 )
 
-// node is a server: what is published to it, and the connection on which its
-// topics are heard. The client library would subscribe again by itself, but in one
-// command for all topics, which a cluster refuses; so a connection is used once.
+// node holds the publish queue and the subscriber connection for one Redis server. The client
+// library would resubscribe automatically, but with a single command for all topics, which a
+// cluster rejects. Each client is therefore used for only one connection.
 type node struct {
 	bus       *Bus
 	addr      string
 	stop      context.CancelFunc
 	out       publishQueue
-	wake      chan struct{} // holds one: topics are dirty
-	reconnect chan struct{} // holds one: connect anew
+	wake      chan struct{} // capacity 1; signals dirty topics
+	reconnect chan struct{} // capacity 1; requests a reconnect
 
-	first sync.Once     // for ready
-	ready chan struct{} // closed when it is up for the first time
+	first sync.Once     // closes ready
+	ready chan struct{} // closed when the node is first up
 
-	restoring    atomic.Bool  // what comes is dropped: Lost comes after it
-	lastReceived atomic.Int64 // Unix ns of the last sign of life
+	restoring    atomic.Bool  // drop incoming messages while resubscribing; Lost follows
+	lastReceived atomic.Int64 // Unix nanoseconds
 
-	// Under the bus's mu.
+	// Guarded by Bus.mu.
 	dirty     map[*topic]struct{}
-	up        bool // all topics are subscribed to, but for new ones
-	stuck     bool // it left a Follow without an answer
-	toRestore int  // topics to be restored still
+	up        bool // resubscription is complete; new topics may still be pending
+	stuck     bool // a Follow timed out on this node
+	toRestore int  // topics that still have to be resubscribed
 }
 
-var errSlotMoved = errors.New("a slot has moved")
+var errSlotMoved = errors.New("a hash slot moved to another Redis node")
 
-// markDirty has a topic looked at. The caller holds the bus's mu.
+// markDirty schedules an update of a topic's subscription. The caller must hold Bus.mu.
 func (n *node) markDirty(t *topic) {
 	n.dirty[t] = struct{}{}
 	notify(n.wake)
 }
 
-// requestReconnect ends the node's connection, so that all is subscribed to again.
+// requestReconnect makes the node reconnect and resubscribe to all of its topics.
 func (n *node) requestReconnect() { notify(n.reconnect) }
 
 func notify(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
-	default: // it is known
+	default: // a signal is already pending
 	}
 }
 
-// needsSubscribe reports whether a topic is still to be subscribed to.
+// needsSubscribe reports whether the node is healthy and has yet to subscribe to the topic.
 func (n *node) needsSubscribe(channel string) bool {
 	n.bus.mu.Lock()
 	defer n.bus.mu.Unlock()
@@ -74,16 +75,16 @@ func (n *node) needsSubscribe(channel string) bool {
 	return t != nil && t.node == n && !t.live && !t.subscribed && n.up && !n.stuck
 }
 
-// publishLoop publishes until ctx ends.
+// publishLoop publishes queued messages until ctx is done.
 func (n *node) publishLoop(ctx context.Context) {
 	o := n.bus.d.connector.options(n.addr)
 	o.PoolSize = 1
 	c := redis.NewClient(o)
 	n.out.run(ctx, c)
-	_ = c.Close() // nothing is under way
+	_ = c.Close() // no command is in flight
 }
 
-// subscribeLoop keeps the node's topics subscribed to until ctx ends.
+// subscribeLoop maintains the subscriber connection until ctx is done, reconnecting with backoff.
 func (n *node) subscribeLoop(ctx context.Context) {
 	d := n.bus.d
 	wait, logged := redialBackoffMin, false
@@ -97,7 +98,7 @@ func (n *node) subscribeLoop(ctx context.Context) {
 			wait, logged = redialBackoffMin, false
 		}
 		if !logged { // once per outage
-			d.log.Warn("a node of the router is away; connecting anew", "addr", n.addr, "err", err)
+			d.log.Warn("Redis pub/sub connection failed; reconnecting", "addr", n.addr, "err", err)
 			logged = true
 		}
 		d.metrics.reconnects.Inc()
@@ -109,7 +110,7 @@ func (n *node) subscribeLoop(ctx context.Context) {
 	}
 }
 
-// dialOnce lets a client dial once only.
+// dialOnce modifies o so that the client cannot redial.
 func dialOnce(o *redis.Options) *redis.Options {
 	dial := o.Dialer
 	var used atomic.Bool
@@ -122,10 +123,10 @@ func dialOnce(o *redis.Options) *redis.Options {
 	return o
 }
 
-// runConnection is one connection from its beginning to its end.
+// runConnection opens a subscriber connection and serves it until it fails or ctx is done.
 func (n *node) runConnection(ctx context.Context) error {
 	c := redis.NewClient(dialOnce(n.bus.d.connector.options(n.addr)))
-	defer c.Close() //nolint:errcheck // it has failed, or ends
+	defer c.Close() //nolint:errcheck // the connection has failed or is shutting down
 	ps := c.SSubscribe(ctx)
 	dial, cancel := context.WithTimeout(ctx, dialTimeout+commandTimeout)
 	err := ps.Ping(dial)
@@ -142,12 +143,12 @@ func (n *node) runConnection(ctx context.Context) error {
 		ended <- n.read(ctx, ps)
 	}()
 	err = n.serve(ctx, ps, ended)
-	_ = ps.Close() // ends the reading
+	_ = ps.Close() // unblocks the reader
 	<-reading
 	return err
 }
 
-// serve subscribes to what is wanted, until the connection ends.
+// serve sends subscription changes and pings until the connection fails.
 func (n *node) serve(ctx context.Context, ps *redis.PubSub, ended <-chan error) error {
 	t := time.NewTicker(pingInterval)
 	defer t.Stop()
@@ -165,7 +166,7 @@ func (n *node) serve(ctx context.Context, ps *redis.PubSub, ended <-chan error) 
 		case <-n.wake:
 		case <-t.C:
 			if idle := time.Since(time.Unix(0, n.lastReceived.Load())); idle > livenessTimeout {
-				return problem.New(problem.Unavailable, "nothing was heard for %s", idle.Round(time.Millisecond))
+				return problem.New(problem.Unavailable, "no data received from Redis for %s", idle.Round(time.Millisecond))
 			}
 			if err := ps.Ping(ctx); err != nil {
 				return err
@@ -174,7 +175,7 @@ func (n *node) serve(ctx context.Context, ps *redis.PubSub, ended <-chan error) 
 	}
 }
 
-// onConnect has all topics of the node subscribed to.
+// onConnect schedules a subscription to each of the node's topics.
 func (n *node) onConnect() {
 	b := n.bus
 	n.lastReceived.Store(time.Now().UnixNano())
@@ -199,8 +200,8 @@ func (n *node) onConnect() {
 	notify(n.wake)
 }
 
-// finishRestore ends the time after a connection in which nothing is handed on: Lost
-// first (B2). The caller holds the bus's mu.
+// finishRestore resumes message delivery after a reconnect. It first sends Lost to the followers
+// (Bus invariant B2). The caller must hold Bus.mu.
 func (n *node) finishRestore() {
 	n.up, n.stuck = true, false
 	n.first.Do(func() { close(n.ready) })
@@ -214,8 +215,8 @@ func (n *node) finishRestore() {
 	n.restoring.Store(false)
 }
 
-// onDisconnect notes that nothing of the node is heard any more, and says so at once: who
-// follows looks elsewhere.
+// onDisconnect resets the node's subscriptions. It sends Lost immediately, so that followers can
+// fall back to the stores.
 func (n *node) onDisconnect() {
 	b := n.bus
 	b.mu.Lock()
@@ -238,7 +239,7 @@ func (n *node) onDisconnect() {
 	n.up, n.stuck, n.toRestore = false, false, 0
 }
 
-// update sends the commands that dirty topics need, those of a bucket together.
+// update sends subscribe and unsubscribe commands for the dirty topics, grouped by bucket.
 func (n *node) update(ctx context.Context, ps *redis.PubSub) error {
 	on, off := n.drainDirty()
 	for _, channels := range on {
@@ -294,7 +295,7 @@ func (n *node) drainDirty() (on, off [][]string) {
 	return on, off
 }
 
-// read takes what comes, until the connection ends.
+// read handles incoming messages and replies until the connection fails.
 func (n *node) read(ctx context.Context, ps *redis.PubSub) error {
 	for {
 		got, err := ps.Receive(ctx)
@@ -313,7 +314,7 @@ func (n *node) read(ctx context.Context, ps *redis.PubSub) error {
 			}
 		case *redis.Pong:
 		default:
-			return fmt.Errorf("the server sent a %T", got)
+			return fmt.Errorf("unexpected pub/sub reply of type %T", got)
 		}
 	}
 }
@@ -327,7 +328,7 @@ func (b *Bus) deliver(m *redis.Message) {
 	}
 }
 
-// handleReply takes the answer to a command about a topic.
+// handleReply processes the confirmation of a subscribe or unsubscribe.
 func (n *node) handleReply(channel string, subscribed bool) error {
 	b := n.bus
 	b.mu.Lock()
@@ -337,7 +338,7 @@ func (n *node) handleReply(channel string, subscribed bool) error {
 		return nil
 	}
 	if t.inFlight == 0 {
-		if !subscribed { // the server ended it
+		if !subscribed { // the server canceled the subscription
 			return errSlotMoved
 		}
 		return nil
@@ -362,8 +363,8 @@ func (n *node) handleReply(channel string, subscribed bool) error {
 	return nil
 }
 
-// markRestored notes that a topic needs nothing more after a break. The caller holds
-// the bus's mu.
+// markRestored records that a topic needs no further work after a reconnect. The caller must hold
+// Bus.mu.
 func (n *node) markRestored(t *topic) {
 	if !t.restore {
 		return

@@ -16,29 +16,29 @@ import (
 	"parley/internal/topology"
 )
 
-// presenceStore keeps one lease per gateway in a sorted set, by its end on the
-// server's clock, and the users of a lease in one hash per place. The hashes are
-// named after the lease: when it ends they count no more, wherever they are, and
-// vanish later by themselves. All keys have one hash tag, for a write must see
-// its lease; presence is small.
+// presenceStore keeps one lease per gateway in a sorted set, scored by its expiry on the server's
+// clock. A lease's users are in one hash per workspace generation. The hash keys include the lease
+// ID, so they are ignored as soon as the lease expires, and their TTL removes them later. All keys
+// share one hash tag, because a write must check its lease; the data is small.
 type presenceStore struct {
 	d      *DB
 	tag    string
-	leases string // the key of the set
+	leases string // key of the sorted set
 
 	mu    sync.Mutex
 	local map[topology.GatewayID]*gatewayLease
 }
 
 type gatewayLease struct {
-	mu        sync.Mutex           // one Set of a gateway at a time
-	id        string               // "" = none yet
-	renewedAt map[string]time.Time // when the hash of a key was last kept from vanishing
+	mu        sync.Mutex           // serializes the gateway's calls to Set
+	id        string               // empty if there is no lease
+	renewedAt map[string]time.Time // last TTL renewal, by hash key
 }
 
 var _ presence.Store = (*presenceStore)(nil)
 
-// Times of the hashes. They outlive their lease, whose end is what counts.
+// TTL and renewal interval of the user hashes. They outlive their lease, whose expiry determines
+// presence.
 const (
 	hashTTL           = 15 * time.Minute
 	hashRenewInterval = 5 * time.Minute
@@ -49,12 +49,12 @@ func newPresence(d *DB) *presenceStore {
 	return &presenceStore{d: d, tag: tag, leases: tag + "leases", local: map[topology.GatewayID]*gatewayLease{}}
 }
 
-// setScript renews a lease and writes changes under it: 1, or 0 if it has ended.
-// With ARGV[2] = 1 it begins the lease and ends the gateway's earlier ones, whose
-// names end in ARGV[5]. Then come, for each key but the first: how many
-// users, and for each its name and status ("0" takes it out).
+// setScript renews a lease and applies presence changes under it. It returns 1, or 0 if the
+// lease has expired. If ARGV[2] is 1, it creates the lease and revokes the gateway's earlier
+// leases, whose names end in ARGV[5]. The remaining arguments are, for each key after the
+// first, a user count followed by pairs of user and status. Status "0" removes the user.
 //
-//nolint:dupword // it is Lua
+//nolint:dupword // Lua source
 const setScript = `
 local t = redis.call('TIME')
 local now = t[1] * 1000 + math.floor(t[2] / 1000)
@@ -83,7 +83,7 @@ for k = 2, #KEYS do
 end
 return 1`
 
-// leaseFor is the lease of a gateway of this process.
+// leaseFor returns the lease state of a gateway in this process.
 func (s *presenceStore) leaseFor(g topology.GatewayID) *gatewayLease {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -109,7 +109,7 @@ func (s *presenceStore) Set(ctx context.Context, g topology.GatewayID, cs []pres
 			return done, err
 		}
 	}
-	// Another id than before: what was written under that one must not count.
+	// Use a new ID, so that data written under the expired lease is ignored.
 	l.id, l.renewedAt = rand.Text(), map[string]time.Time{}
 	_, err := s.set(ctx, l, g, cs, true)
 	return false, err
@@ -124,7 +124,7 @@ func (s *presenceStore) set(ctx context.Context, l *gatewayLease, g topology.Gat
 	now := time.Now()
 	for key, renewed := range l.renewedAt {
 		if now.Sub(renewed) >= hashRenewInterval && byKey[key] == nil {
-			byKey[key] = []any{} // only to be kept
+			byKey[key] = []any{} // only renew the TTL
 		}
 	}
 	flag := "0"
@@ -153,10 +153,10 @@ func (s *presenceStore) set(ctx context.Context, l *gatewayLease, g topology.Gat
 	return done, nil
 }
 
-// leaseMember is a lease's name in the set. Its id has no colon.
+// leaseMember returns a lease's member name in the sorted set. id contains no colon.
 func leaseMember(id string, g topology.GatewayID) string { return id + ":" + string(g) }
 
-// usersKey is the key of a lease's users of a place.
+// usersKey returns the key of the hash with a lease's users in a workspace generation.
 func (s *presenceStore) usersKey(lease string, p topology.Place) string {
 	return s.tag + lease + ":" + strconv.FormatUint(uint64(p.Generation), 10) + ":" + string(p.Workspace)
 }
@@ -179,10 +179,10 @@ func (s *presenceStore) Leave(ctx context.Context, g topology.GatewayID) error {
 	return nil
 }
 
-// liveLeases is the ids of the leases that have not ended.
+// liveLeases returns the IDs of the unexpired leases.
 func (s *presenceStore) liveLeases(ctx context.Context) ([]string, error) {
 	p := s.d.client.Pipeline()
-	// Both of one node: the clock that counts is the one of the leases.
+	// Read the time from the node that stores the leases, since its clock determines expiry.
 	clock := p.EvalRO(ctx, "return redis.call('TIME')", []string{s.leases})
 	all := p.ZRangeWithScores(ctx, s.leases, 0, -1)
 	if _, err := p.Exec(ctx); err != nil {
@@ -246,7 +246,8 @@ func (s *presenceStore) Read(ctx context.Context, p topology.Place, us []topolog
 	return out, nil
 }
 
-// parseStatus reads a status; what another version may have written counts as online.
+// parseStatus parses a stored status. An unknown value, which another version may have written,
+// counts as online.
 func parseStatus(text string) presence.Status {
 	switch text {
 	case "0":
@@ -258,8 +259,7 @@ func parseStatus(text string) presence.Status {
 	}
 }
 
-// Present implements presence.Store. Of more than limit it looks at that many per
-// lease.
+// Present implements presence.Store. It scans about limit users per lease at most.
 func (s *presenceStore) Present(ctx context.Context, p topology.Place, limit int) (map[topology.UserID]presence.Status, error) {
 	if err := contextError(ctx); err != nil {
 		return nil, err

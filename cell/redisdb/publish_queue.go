@@ -10,34 +10,34 @@ import (
 	"parley/internal/sleep"
 )
 
-// Bounds of what is sent at once: enough that a round trip costs little per message.
+// Publish batch limits, large enough to amortize a round trip.
 const (
 	sendMax       = 512
 	sendBytesMax  = 1 << 20
-	queueBytesMax = 64 << 20 // that wait for one node
+	queueBytesMax = 64 << 20 // bytes queued per node
 )
 
-// Pauses after a node did not take what was sent.
+// Backoff after a failed publish.
 const (
 	sendBackoffMin = 50 * time.Millisecond
 	sendBackoffMax = time.Second
 )
 
-// item is a message on its way, or a mark: sent is closed when all before it
-// has been.
+// item is a queued message or a flush barrier. For a barrier, sent is closed once all earlier items
+// have been sent.
 type item struct {
 	channel string
 	payload []byte
 	sent    chan struct{}
 }
 
-// publishQueue sends what is published to one node, in order. Publishing never waits for
-// it: what does not fit is dropped, and what a node did not take is not sent again,
-// for by then the gap has been found.
+// publishQueue sends messages to one node in order, without blocking publishers. It drops messages
+// when it is full and does not retry failed ones, because subscribers will have detected the gap by
+// then.
 type publishQueue struct {
 	max            int
 	metrics        *metrics
-	requestRefresh func() // the layout may have changed
+	requestRefresh func() // called when the layout may have changed
 	wake           chan struct{}
 
 	mu    sync.Mutex
@@ -45,7 +45,7 @@ type publishQueue struct {
 	bytes int
 }
 
-// push queues an item; false if it was dropped.
+// push queues an item. It returns false if the queue is full.
 func (o *publishQueue) push(it item) bool {
 	o.mu.Lock()
 	if len(o.queue) >= o.max || o.bytes+len(it.payload) > queueBytesMax {
@@ -57,12 +57,12 @@ func (o *publishQueue) push(it item) bool {
 	o.mu.Unlock()
 	select {
 	case o.wake <- struct{}{}:
-	default: // it is awake
+	default: // a signal is already pending
 	}
 	return true
 }
 
-// run sends until ctx ends.
+// run sends queued items until ctx is done.
 func (o *publishQueue) run(ctx context.Context, to *redis.Client) {
 	var spare []item
 	wait := sendBackoffMin
@@ -89,12 +89,12 @@ func (o *publishQueue) run(ctx context.Context, to *redis.Client) {
 			}
 			rest = rest[n:]
 		}
-		clear(items) // let go of the payloads
+		clear(items) // release the payloads
 		spare = items
 	}
 }
 
-// batchLen is how many of the items go at once.
+// batchLen returns how many of the items fit in one batch.
 func batchLen(items []item) int {
 	bytes := 0
 	for i, it := range items {

@@ -16,17 +16,17 @@ import (
 )
 
 const (
-	// deleteBatchSize bounds the commands of one round trip.
+	// deleteBatchSize is the number of delete commands per round trip.
 	deleteBatchSize = 1000
-	// scanCount is how many keys a server looks at for one answer.
+	// scanCount is the COUNT hint for SCAN.
 	scanCount = 1000
 )
 
 var _ purge.Reading = (*readStateStore)(nil)
 
-// ForgetReading implements purge.Reading: first in the journal, so that nothing is
-// filled from there again, then in Redis. A filling that had begun before may put back
-// what it has read, so the generation must be the same before and after.
+// ForgetReading implements purge.Reading. It deletes read state from the journal first, so that a
+// rebuild cannot restore it, and then from Redis. A rebuild already in progress may still write
+// what it has read, so the generation must be the same before and after the delete.
 func (s *readStateStore) ForgetReading(ctx context.Context, p topology.Place, us []topology.UserID, chs []topology.ChannelID) error {
 	if err := contextError(ctx); err != nil {
 		return err
@@ -53,10 +53,10 @@ func (s *readStateStore) ForgetReading(ctx context.Context, p topology.Place, us
 	return d.flush()
 }
 
-// command is one of Redis's, whose second part is the key.
+// command is a Redis command whose second element is the key.
 type command []any
 
-// deletions are collected by bucket, and done when there are enough for a round trip.
+// deletions batches delete commands by bucket and sends each batch when it is full.
 type deletions struct {
 	do      func(bucket int, cmds []command) error
 	pending [readBuckets][]command
@@ -88,8 +88,8 @@ func (d *deletions) flush() error {
 	return nil
 }
 
-// queueDeletes adds what takes out a user's marks and mentions, or those of everybody, in
-// some channels. No channels are all of a user's.
+// queueDeletes adds the commands that delete a user's read positions and mentions in chs, or in all
+// channels if chs is empty. For change.MentionAll, they delete the channel-wide mentions in chs.
 func (s *readStateStore) queueDeletes(d *deletions, p topology.Place, u topology.UserID, chs []topology.ChannelID) error {
 	if u == change.MentionAll {
 		for _, ch := range chs {
@@ -116,8 +116,8 @@ func (s *readStateStore) queueDeletes(d *deletions, p topology.Place, u topology
 	return nil
 }
 
-// send does commands in a bucket; the last is the answer to whether its generation is
-// still there.
+// send pipelines commands to a bucket. If g is not nil, it finally checks that g is still current
+// and returns the result as genErr.
 func (s *readStateStore) send(ctx context.Context, bucket int, cmds []command, g *generation) (genErr, err error) {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
@@ -136,7 +136,7 @@ func (s *readStateStore) send(ctx context.Context, bucket int, cmds []command, g
 	return genErr, err
 }
 
-// deleteRows does deletions in a bucket, again until one generation has seen them all.
+// deleteRows runs delete commands in a bucket, retrying until they all ran in one generation.
 func (s *readStateStore) deleteRows(ctx context.Context, bucket int, cmds []command) error {
 	for {
 		g, err := s.gates.await(ctx, bucket)
@@ -152,18 +152,18 @@ func (s *readStateStore) deleteRows(ctx context.Context, bucket int, cmds []comm
 	}
 }
 
-// entryOwner says whose an entry is, and in which channel, also of one that has ended.
+// entryOwner returns the user and channel of a journal entry, which may be a tombstone.
 func entryOwner(e readstate.Entry) (readstate.User, topology.ChannelID) {
 	if len(e.Value) == 0 {
-		e.Value = []byte{0} // any: without one it would not be read
+		e.Value = []byte{0} // decodeEntry ignores entries without a value
 	}
 	u, ch, _, _ := decodeEntry(e)
 	return u, ch
 }
 
-// applyTombstones takes out of the wanted buckets what has ended in the journal: a server that
-// comes back with an old snapshot, or as a replica that was behind, has it still. Only
-// what is gone for good ever ends, so all of its user and channel may go.
+// applyTombstones deletes data that is tombstoned in the journal from the wanted buckets. A server
+// restored from an old snapshot, or a promoted replica that was lagging, may still have it.
+// Tombstones mark only permanent deletions, so all data of that user and channel can be removed.
 func (f *rebuilder) applyTombstones(ctx context.Context, wanted map[int]bool, es []readstate.Entry) {
 	d := deletions{do: func(bucket int, cmds []command) error {
 		if wanted[bucket] && f.failed[bucket] == nil {
@@ -176,15 +176,15 @@ func (f *rebuilder) applyTombstones(ctx context.Context, wanted map[int]bool, es
 	for _, e := range es {
 		if e.Value == nil {
 			u, ch := entryOwner(e)
-			_ = f.g.s.queueDeletes(&d, u.Place, u.ID, []topology.ChannelID{ch}) // failed has it
+			_ = f.g.s.queueDeletes(&d, u.Place, u.ID, []topology.ChannelID{ch}) // errors are recorded in f.failed
 		}
 	}
-	_ = d.flush() // as above
+	_ = d.flush() // errors are recorded in f.failed
 }
 
-// eachJournaled names the channels that the journal would fill read state with. An entry
-// that has ended is handed over after older ones of its key, so channels of which any has
-// are looked at again, key by key: there are few, of the last days.
+// eachJournaled calls found for each channel that has live entries in the journal. A tombstone is
+// replayed after the older entries of its key, so channels with tombstones get a second pass, key
+// by key. There are few, because tombstones last only days.
 func (s *readStateStore) eachJournaled(ctx context.Context, found func(topology.ChannelRef) error) error {
 	live, tombstoned := map[topology.ChannelRef]struct{}{}, map[topology.ChannelRef]struct{}{}
 	err := s.eachEntry(ctx, func(ref topology.ChannelRef, e readstate.Entry) {
@@ -227,7 +227,7 @@ func (s *readStateStore) eachJournaled(ctx context.Context, found func(topology.
 func (s *readStateStore) eachEntry(ctx context.Context, do func(topology.ChannelRef, readstate.Entry)) error {
 	err := s.journal.Replay(ctx, func(es []readstate.Entry) error {
 		for _, e := range es {
-			if u, ch := entryOwner(e); ch != "" { // else another version wrote it
+			if u, ch := entryOwner(e); ch != "" { // skip entries in another version's format
 				do(topology.ChannelRef{Place: u.Place, Channel: ch}, e)
 			}
 		}
@@ -236,8 +236,7 @@ func (s *readStateStore) eachEntry(ctx context.Context, do func(topology.Channel
 	return ensureKind(err, unavailable)
 }
 
-// EachReading implements purge.Reading. It looks at all keys of all servers, and at all
-// of the journal.
+// EachReading implements purge.Reading. It scans all keys on all servers and the whole journal.
 func (s *readStateStore) EachReading(ctx context.Context, found func(topology.ChannelRef) error) error {
 	for bucket := range readBuckets {
 		if _, err := s.gates.await(ctx, bucket); err != nil {
@@ -245,7 +244,7 @@ func (s *readStateStore) EachReading(ctx context.Context, found func(topology.Ch
 		}
 	}
 	var (
-		mu  sync.Mutex // for found: servers are asked side by side
+		mu  sync.Mutex // serializes found, since servers are scanned concurrently
 		err error
 	)
 	each := func(ctx context.Context, c *redis.Client) error {
@@ -267,7 +266,7 @@ func (s *readStateStore) EachReading(ctx context.Context, found func(topology.Ch
 	return s.eachJournaled(ctx, found)
 }
 
-// scanServer names the channels that a server has rows of.
+// scanServer calls found for each channel that has read state on one server.
 func (s *readStateStore) scanServer(ctx context.Context, c *redis.Client, found func(topology.ChannelRef) error) error {
 	tags := setOf(s.buckets.tags)
 	for cursor := uint64(0); ; {
@@ -278,7 +277,7 @@ func (s *readStateStore) scanServer(ctx context.Context, c *redis.Client, found 
 		for _, key := range keys {
 			tag, rest, _ := strings.Cut(key, "}")
 			if _, ours := tags[tag+"}"]; !ours || len(rest) < 2 || rest[1] != ':' {
-				continue // a gate, a lock
+				continue // skip gate and lock keys
 			}
 			if err := scanKey(ctx, c, key, rest, found); err != nil {
 				return err
@@ -290,8 +289,8 @@ func (s *readStateStore) scanServer(ctx context.Context, c *redis.Client, found 
 	}
 }
 
-// scanKey names the channels that a key has rows of, which rest is the end of: what kind
-// of rows, and whose.
+// scanKey calls found for each channel that has rows in key. suffix is the part of key after the
+// hash tag, which encodes the kind of rows and their owner.
 func scanKey(ctx context.Context, c *redis.Client, key, suffix string, found func(topology.ChannelRef) error) error {
 	p, id, ok := parseOwner(suffix[2:])
 	if !ok {
@@ -318,7 +317,7 @@ func scanKey(ctx context.Context, c *redis.Client, key, suffix string, found fun
 	}
 }
 
-// scanMentions goes through a user's mentions from channel to channel.
+// scanMentions calls found for each channel in a user's mention set, reading one row per channel.
 func scanMentions(ctx context.Context, c *redis.Client, key string, p topology.Place, found func(topology.ChannelRef) error) error {
 	for from := "-"; ; {
 		rows, err := c.ZRangeArgs(ctx, redis.ZRangeArgs{Key: key, Start: from, Stop: "+", ByLex: true, Count: 1}).Result()
@@ -336,7 +335,7 @@ func scanMentions(ctx context.Context, c *redis.Client, key string, p topology.P
 	}
 }
 
-// parseOwner reads what owner has written.
+// parseOwner parses a name produced by owner.
 func parseOwner(name string) (p topology.Place, id string, ok bool) {
 	generation, rest, _ := strings.Cut(name, ":")
 	length, rest, _ := strings.Cut(rest, ":")

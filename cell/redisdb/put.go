@@ -11,23 +11,23 @@ import (
 	"parley/internal/topology"
 )
 
-// putTimeout ends a Put whose caller sets no end.
+// putTimeout applies to a Put whose context has no deadline.
 const putTimeout = 5 * time.Second
 
-// putCall is a Put under way: the lane, then the backlog has it, and answers once.
+// putCall is a Put in progress. It passes through a write queue and then the backlog, and is
+// completed once.
 type putCall struct {
 	backlogEntry
 
-	stored string // what Redis had after it: the backlog may raise what it owes
+	stored string // value in Redis after the write; the backlog may later raise backlogEntry.value
 }
 
 var (
-	errStaleGeneration = problem.New(problem.Unavailable, "read state is being filled again")
-	errSlotMigrating   = withRetryAfter(problem.New(problem.Unavailable, "read state is moving to another server; try again"))
+	errStaleGeneration = problem.New(problem.Unavailable, "read state is being rebuilt from the journal")
+	errSlotMigrating   = withRetryAfter(problem.New(problem.Unavailable, "read state is migrating to another Redis server; try again"))
 )
 
-// Put implements readstate.Store. Concurrent calls go to Redis and to the journal
-// together.
+// Put implements readstate.Store. Concurrent calls are batched, both to Redis and to the journal.
 func (s *readStateStore) Put(ctx context.Context, u readstate.User, ch topology.ChannelID, m readstate.Mark) (readstate.Mark, error) {
 	if err := contextError(ctx); err != nil {
 		return readstate.Mark{}, err
@@ -35,25 +35,25 @@ func (s *readStateStore) Put(ctx context.Context, u readstate.User, ch topology.
 	if err := checkNames(u, ch); err != nil {
 		return readstate.Mark{}, err
 	}
-	if _, hasDeadline := ctx.Deadline(); !hasDeadline { // else its clock is enough: one for each mark would cost as much as the mark
+	if _, hasDeadline := ctx.Deadline(); !hasDeadline { // prefer the caller's deadline: a timer costs as much as the write
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, putTimeout)
 		defer cancel()
 	}
 	c := s.newCall(u, ch, m)
 	put, done := c.value, s.results.get()
-	var until time.Time // for how long a slot that moves is waited for; 0 = none does
+	var until time.Time // deadline for a slot migration; zero until one is seen
 	for {
 		c.done = done
 		if _, err := s.gates.await(ctx, c.bucket); err != nil {
 			return readstate.Mark{}, err
 		}
 		if !s.queues.push(c) {
-			return readstate.Mark{}, withRetryAfter(problem.New(problem.Unavailable, "too many marks are under way; try again"))
+			return readstate.Mark{}, withRetryAfter(problem.New(problem.Unavailable, "too many read position updates in progress; try again"))
 		}
 		select {
 		case err := <-done:
-			if err == errStaleGeneration || err == errSlotMigrating && waitForMigration(ctx, &until) { //nolint:errorlint // it is these, unwrapped
+			if err == errStaleGeneration || err == errSlotMigrating && waitForMigration(ctx, &until) { //nolint:errorlint // these sentinels are never wrapped
 				continue
 			}
 			s.results.put(done)
@@ -62,12 +62,13 @@ func (s *readStateStore) Put(ctx context.Context, u readstate.User, ch topology.
 			}
 			return decodeMark(c.stored)
 		case <-ctx.Done():
-			return readstate.Mark{}, withRetryAfter(problem.Wrap(ctx.Err(), problem.Unknown, "the mark took too long: it may be stored"))
+			return readstate.Mark{}, withRetryAfter(problem.Wrap(ctx.Err(), problem.Unknown, "read position update timed out or was canceled; it may have been applied"))
 		}
 	}
 }
 
-// waitForMigration waits a little for a slot that moves to another server; false when that takes too long.
+// waitForMigration sleeps briefly while a slot migrates. It returns false once the deadline has
+// passed or ctx is done.
 func waitForMigration(ctx context.Context, until *time.Time) bool {
 	if until.IsZero() {
 		*until = time.Now().Add(gateWaitTimeout)
@@ -75,7 +76,7 @@ func waitForMigration(ctx context.Context, until *time.Time) bool {
 	return time.Now().Before(*until) && sleep.For(ctx, gateRetryDelay) == nil
 }
 
-// newCall makes a call with the texts that Redis gets, all at once: marks are many.
+// newCall builds a putCall. The key and value share one allocation, because this is a hot path.
 func (s *readStateStore) newCall(u readstate.User, ch topology.ChannelID, m readstate.Mark) *putCall {
 	var buf [256]byte
 	b := appendOwner(buf[:0], u.Place, string(u.ID))
@@ -88,10 +89,11 @@ func (s *readStateStore) newCall(u readstate.User, ch topology.ChannelID, m read
 	return &putCall{backlogEntry: backlogEntry{bucket: bucket, user: u, key: text[:key], channel: string(ch), value: text[key:]}}
 }
 
-// resultPool are the channels on which calls wait, used again and again.
+// resultPool is a pool of the channels on which Put waits.
 type resultPool struct{ pool sync.Pool }
 
-// get gives one that holds one answer. errGenerationOver says that nothing was done.
+// get returns a channel with capacity for one result. The result errStaleGeneration means that
+// nothing was written.
 func (a *resultPool) get() chan error {
 	if done, ok := a.pool.Get().(chan error); ok {
 		return done
@@ -99,5 +101,6 @@ func (a *resultPool) get() chan error {
 	return make(chan error, 1)
 }
 
-// put takes a channel that had its answer: nobody else has it any more.
+// put returns a channel to the pool. Its result must have been received, so that no sender still
+// holds it.
 func (a *resultPool) put(done chan error) { a.pool.Put(done) }

@@ -16,27 +16,29 @@ import (
 )
 
 const (
-	// readBuckets is how many hash tags read state has: a node has enough of them
-	// to be even, and a batch of marks enough per bucket to be one command.
+	// readBuckets is the number of hash tags for read state: enough to balance the nodes, and few
+	// enough that a batch has many writes per command.
 	readBuckets = 64
-	// gateWaitTimeout is how long a call waits for read state that is being filled.
+	// gateWaitTimeout is how long a call waits for a bucket that is being rebuilt.
 	gateWaitTimeout = 2 * time.Second
-	// rowsMax is how many rows one command has at most.
+	// rowsMax is the maximum number of rows per command.
 	rowsMax = 500
-	// broadcastRows is how many mentions of everybody a channel keeps, the newest:
-	// some may be the reader's own, which do not count. Of a user's own rows,
-	// MentionsMax are enough.
+	// broadcastRows is the number of recent channel-wide mentions kept per channel. It exceeds
+	// MentionsMax, which is enough for direct mentions, because those written by the reader do not
+	// count.
 	broadcastRows = 4 * readstate.MentionsMax
 )
 
-// readStateStore keeps marks in one hash per user, and mentions in a sorted set per
-// user and per channel (those of everybody). It is as durable as its journal:
+// readStateStore keeps read positions in one hash per user. Mentions are in one sorted set per user
+// and, for channel-wide mentions, one per channel. The journal provides durability.
 //
-// Invariants: R1 an answer comes from a generation that has all of the journal as of
-// its filling (gate.go); R2 a mark is acknowledged when it is in the journal and, after
-// that, its generation still was; or, while the journal is away, when it is in
-// Redis, and kept here until the journal has it (backlog.go); R3 of one process and
-// key the journal's last entry is the highest acknowledged.
+// Invariants:
+//   - R1: Requests are served only from a generation that contains the whole journal as of its
+//     rebuild (gate.go).
+//   - R2: A read position is acknowledged once it is in the journal and its generation is then
+//     confirmed to be current. While the journal is unavailable, it is acknowledged once it is in
+//     Redis, and buffered until the journal has it (backlog.go).
+//   - R3: For each process and key, the last journal entry is the highest acknowledged position.
 type readStateStore struct {
 	d        *DB
 	journal  readstate.Journal
@@ -64,7 +66,7 @@ func (s *readStateStore) start() {
 	s.d.work.Go(func() { s.backlog.run(s.d.ctx) })
 }
 
-// keys of a user or channel.
+// key returns the Redis key for one kind of data of a user or channel.
 func (s *readStateStore) key(bucket int, kind, owner string) string {
 	return s.buckets.tags[bucket] + kind + owner
 }
@@ -74,7 +76,8 @@ func (s *readStateStore) script(ctx context.Context, to redis.Cmdable, bucket in
 	return to.EvalSha(ctx, g.sha, append([]string{s.gates.key(bucket)}, keys...), append([]any{gate + g.name, op}, args...)...)
 }
 
-// call runs one operation in a bucket, in its present generation.
+// call runs one script operation in a bucket's current generation, retrying if the generation is
+// lost.
 func (s *readStateStore) call(ctx context.Context, bucket int, op string, keys []string, args []any) (*redis.Cmd, error) {
 	for {
 		g, err := s.gates.await(ctx, bucket)
@@ -121,7 +124,7 @@ func parseMarks(cmd *redis.Cmd) (map[topology.ChannelID]readstate.Mark, error) {
 	return out, nil
 }
 
-// MarksOf implements readstate.Store: all go to each server together.
+// MarksOf implements readstate.Store. It pipelines the reads, with one round trip per server.
 func (s *readStateStore) MarksOf(ctx context.Context, us []readstate.User) ([]map[topology.ChannelID]readstate.Mark, error) {
 	if err := contextError(ctx); err != nil {
 		return nil, err
@@ -135,13 +138,13 @@ func (s *readStateStore) MarksOf(ctx context.Context, us []readstate.User) ([]ma
 			cmds[i] = s.script(ctx, p, bucket, g, gateOpen, opMarks, []string{s.key(bucket, "m:", name)}, nil)
 		}
 	}
-	_, _ = p.Exec(ctx) // each has its error
+	_, _ = p.Exec(ctx) // errors are checked per command
 	out := make([]map[topology.ChannelID]readstate.Mark, len(us))
 	for i, u := range us {
 		var err error
 		if cmds[i] != nil && cmds[i].Err() == nil {
 			out[i], err = parseMarks(cmds[i])
-		} else { // it waits until Redis is filled, or has moved the user's slot
+		} else { // Marks waits for a rebuild or slot migration to finish
 			out[i], err = s.Marks(ctx, u)
 		}
 		if err != nil {
@@ -151,7 +154,8 @@ func (s *readStateStore) MarksOf(ctx context.Context, us []readstate.User) ([]ma
 	return out, nil
 }
 
-// ensureKind keeps an error that has its kind already.
+// ensureKind returns err unchanged if it has a problem kind other than Internal, and wrap(err)
+// otherwise.
 func ensureKind(err error, wrap func(error) error) error {
 	if problem.KindOf(err) != problem.Internal {
 		return err
@@ -159,13 +163,13 @@ func ensureKind(err error, wrap func(error) error) error {
 	return wrap(err)
 }
 
-// rows is what one command adds to a bucket.
+// rows holds the keys and arguments of one script call for a bucket.
 type rows struct {
 	keys []string
 	args []any
 }
 
-// addMentionRow puts a mention among the rows of its bucket.
+// addMentionRow adds a mention to its bucket's rows and returns the bucket.
 func (s *readStateStore) addMentionRow(to map[int]*rows, m readstate.Mention) int {
 	kind, of, prefix, keep := "n:", string(m.User.ID), rowPrefix(m.Channel), readstate.MentionsMax
 	if m.User.ID == change.MentionAll {
@@ -183,8 +187,8 @@ func (s *readStateStore) addMentionRow(to map[int]*rows, m readstate.Mention) in
 	return bucket
 }
 
-// AddMentions implements readstate.Store. Whoever adds mentions does it again after
-// an error, so nothing is kept for a journal that is away.
+// AddMentions implements readstate.Store. Callers retry after an error, so mentions are not
+// buffered while the journal is unavailable.
 func (s *readStateStore) AddMentions(ctx context.Context, ms []readstate.Mention) error {
 	if err := contextError(ctx); err != nil {
 		return err
@@ -204,7 +208,7 @@ func (s *readStateStore) addMentions(ctx context.Context, ms []readstate.Mention
 		if err := checkNames(m.User, m.Channel); err != nil {
 			return err
 		}
-		if m.User.ID != m.Author { // one's own never counts
+		if m.User.ID != m.Author { // self-mentions do not count
 			s.addMentionRow(byBucket, m)
 			entries = append(entries, mentionEntry(m))
 		}
@@ -229,10 +233,10 @@ func (s *readStateStore) addMentions(ctx context.Context, ms []readstate.Mention
 	}
 	if err := s.journal.Append(ctx, entries); err != nil {
 		return ensureKind(err, func(err error) error {
-			return withRetryAfter(problem.Wrap(err, problem.Unknown, "the journal of read state has not answered"))
+			return withRetryAfter(problem.Wrap(err, problem.Unknown, "the read state journal did not confirm the mentions; they may have been stored"))
 		})
 	}
-	for bucket, g := range used { // R2
+	for bucket, g := range used { // confirm that the generations are still current (invariant R2)
 		cmd := s.script(ctx, s.d.client, bucket, g, gateOpen, opCheck, nil, nil)
 		if cmd.Err() != nil {
 			return writeError(cmd.Err())
@@ -257,13 +261,13 @@ func (s *readStateStore) Mentions(ctx context.Context, u readstate.User, from ma
 			queries[bucket] = r
 		}
 		r.keys = append(r.keys, s.key(bucket, kind, name))
-		first := row(prefix, from[ch].Seq, (from[ch].Rev|readstate.ReplyBit)+1, "") // of its seq only replies count
+		first := row(prefix, from[ch].Seq, (from[ch].Rev|readstate.ReplyBit)+1, "") // at this seq, only replies count
 		r.args = append(r.args, first, len(prefix))
 		chans[bucket] = append(chans[bucket], ch)
 	}
 	for _, ch := range slices.Sorted(maps.Keys(from)) {
 		if len(ch) <= nameMax {
-			seen[ch] = map[topology.Rev]struct{}{} // revs: a change that mentions twice is one
+			seen[ch] = map[topology.Rev]struct{}{} // keyed by rev, so that each change counts once
 			addQuery("n:", owner(u.Place, string(u.ID)), rowPrefix(ch), ch)
 			addQuery("e:", owner(u.Place, string(ch)), "", ch)
 		}
@@ -286,7 +290,8 @@ func (s *readStateStore) Mentions(ctx context.Context, u readstate.User, from ma
 	return out, nil
 }
 
-// addRevs adds those that count, of rows from the first that may.
+// addRevs adds the revs of unread mentions to the set. revs is packed, and starts at the first row
+// that can be unread.
 func addRevs(to map[topology.Rev]struct{}, revs string, from readstate.From) {
 	for raw := []byte(revs); len(raw) >= 8; raw = raw[8:] {
 		if rev := topology.Rev(binary.BigEndian.Uint64(raw)); from.Counts(from.Seq+1, rev) {
@@ -295,7 +300,7 @@ func addRevs(to map[topology.Rev]struct{}, revs string, from readstate.From) {
 	}
 }
 
-// fetchRevs asks a bucket for what counts: for each row set the revs, in one text.
+// fetchRevs queries a bucket for mentions and returns one string of packed revs per key.
 func (s *readStateStore) fetchRevs(ctx context.Context, bucket int, r *rows) ([]string, error) {
 	cmd, err := s.call(ctx, bucket, opCount, r.keys, r.args)
 	if err != nil {

@@ -10,20 +10,20 @@ import (
 	"parley/cell/readstate"
 )
 
-// rebuilder fills buckets from the journal, under new generations: their scripts are
-// loaded first and its gates say so, so that a server that loses its memory in the
-// middle can't be taken for a full one.
+// rebuilder restores buckets from the journal under new generations. It loads their scripts and
+// sets the gates to gateFill first, so that a server that loses its data midway is not mistaken for
+// a complete one.
 type rebuilder struct {
 	g       *gates
-	name    string // of the generations, but for their servers
+	name    string // generation name, without the server suffix
 	gens    [readBuckets]*generation
 	lock    rebuildLock
 	renewed time.Time
 	entries int
-	failed  map[int]error // buckets that can't be filled now
+	failed  map[int]error // buckets that this attempt could not rebuild
 }
 
-// lockRenewInterval is how often the lock is renewed.
+// lockRenewInterval is how often the rebuild lock is renewed.
 const lockRenewInterval = lockTTL / 5
 
 func (f *rebuilder) run(ctx context.Context, missing []int) error {
@@ -56,7 +56,7 @@ func (f *rebuilder) run(ctx context.Context, missing []int) error {
 	return f.errIfAllFailed(missing)
 }
 
-// errIfAllFailed is nil while there is any bucket that has not failed.
+// errIfAllFailed returns an error only if every bucket has failed.
 func (f *rebuilder) errIfAllFailed(missing []int) error {
 	var faults []error
 	for _, b := range missing {
@@ -65,10 +65,10 @@ func (f *rebuilder) errIfAllFailed(missing []int) error {
 		}
 		faults = append(faults, f.failed[b])
 	}
-	return errors.Join(faults[0], context.Cause(f.g.s.d.ctx)) // one stands for all
+	return errors.Join(faults[0], context.Cause(f.g.s.d.ctx)) // report only the first failure
 }
 
-// forEachBucket does something to all buckets that have not failed, in one round trip.
+// forEachBucket runs one command for each bucket that has not failed, in one round trip.
 func (f *rebuilder) forEachBucket(ctx context.Context, buckets []int, do func(context.Context, redis.Pipeliner, int) redis.Cmder) {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
@@ -79,7 +79,7 @@ func (f *rebuilder) forEachBucket(ctx context.Context, buckets []int, do func(co
 			cmds[b] = do(ctx, p, b)
 		}
 	}
-	_, _ = p.Exec(ctx) // each has its error
+	_, _ = p.Exec(ctx) // errors are checked per command
 	for b, c := range cmds {
 		if c.Err() != nil {
 			f.failed[b] = c.Err()
@@ -87,7 +87,7 @@ func (f *rebuilder) forEachBucket(ctx context.Context, buckets []int, do func(co
 	}
 }
 
-// begin loads the generation's script at the buckets' servers and marks the buckets.
+// begin loads the generation's script on the buckets' servers and sets their gates to gateFill.
 func (f *rebuilder) begin(ctx context.Context, buckets []int) {
 	s := f.g.s
 	loaded := map[string]error{} // by generation
@@ -112,11 +112,11 @@ func (f *rebuilder) begin(ctx context.Context, buckets []int) {
 		return p.Set(ctx, f.g.key(b), gateFill+f.gens[b].name, 0)
 	})
 	if len(f.failed) < len(buckets) {
-		s.d.log.Info("read state is filled from its journal", "buckets", len(buckets))
+		s.d.log.Info("rebuilding read state from the journal", "buckets", len(buckets))
 	}
 }
 
-// apply puts entries into the wanted buckets.
+// apply writes the journal entries that belong to the wanted buckets.
 func (f *rebuilder) apply(ctx context.Context, wanted map[int]bool, es []readstate.Entry) {
 	s := f.g.s
 	marks, mentions := map[int]*rows{}, map[int]*rows{}
@@ -152,7 +152,7 @@ func (f *rebuilder) apply(ctx context.Context, wanted map[int]bool, es []readsta
 	}
 }
 
-// flush sends a bucket's rows when there are so many.
+// flush sends a bucket's pending rows if they have at least minRows keys.
 func (f *rebuilder) flush(ctx context.Context, op string, byBucket map[int]*rows, bucket, minRows int) {
 	r := byBucket[bucket]
 	if r == nil || len(r.keys) < minRows {

@@ -1,7 +1,7 @@
-// Package redisdb keeps on Redis what a cell of several processes shares and what
-// may be lost with it: the router, presence, and read state, which is filled
-// again from a journal. It works on a plain server, on one that sentinels watch
-// and on a cluster. All of the client library's types stay in here.
+// Package redisdb implements the shared, non-durable state of a multi-process cell on Redis: the
+// pub/sub router, presence, and read state, which it rebuilds from a journal after data loss. It
+// supports a standalone server, Redis Sentinel and Redis Cluster, and exposes no types of the
+// client library.
 package redisdb
 
 import (
@@ -20,28 +20,28 @@ import (
 	"parley/internal/problem"
 )
 
-// Deps is what a DB works on.
+// Deps holds the dependencies of a DB.
 type Deps struct {
-	// Name is the process's own in its cell, the same after a restart: the journal
-	// has one key per mark and process. Needed with a Journal.
+	// Name identifies the process within its cell. It must be stable across restarts, because the
+	// journal has one key per read position and process. It is required if Journal is set.
 	Name string
-	// Journal keeps read state safe; nil = the process has no read state.
+	// Journal makes read state durable. If it is nil, the DB has no read state store.
 	Journal readstate.Journal
-	Log     *slog.Logger          // nil = none
-	Metrics prometheus.Registerer // nil = none
+	Log     *slog.Logger          // optional
+	Metrics prometheus.Registerer // optional
 }
 
-// DB is a cell's Redis. Its parts may be used by many goroutines at once.
+// DB is a cell's connection to Redis. Its stores are safe for concurrent use.
 type DB struct {
 	connector connector
 	mode      string
 	log       *slog.Logger
 	metrics   *metrics
-	client    redis.UniversalClient // for commands by key
+	client    redis.UniversalClient // routes commands by key
 	layout    atomic.Pointer[layout]
-	refresh   chan struct{} // holds one: the layout is to be looked at
+	refresh   chan struct{} // capacity 1; requests a layout refresh
 
-	ctx    context.Context //nolint:containedctx // ends with Close, for work that calls start
+	ctx    context.Context //nolint:containedctx // context of background work, canceled by Close
 	cancel context.CancelFunc
 	work   sync.WaitGroup
 
@@ -50,11 +50,11 @@ type DB struct {
 	reads    *readStateStore // nil without a journal
 }
 
-// Open checks the servers as Check does, connects and serves. Read state may be
-// Unavailable at first, until it has been filled from the journal.
+// Open validates the servers like Check and connects to them. Read state may return Unavailable
+// until it has been rebuilt from the journal.
 func Open(ctx context.Context, cfg Config, deps Deps) (*DB, error) {
 	if deps.Journal != nil && deps.Name == "" {
-		return nil, problem.New(problem.Invalid, "a process with a journal must have a name")
+		return nil, problem.New(problem.Invalid, "redis: a process name is required when a read state journal is configured")
 	}
 	if deps.Log == nil {
 		deps.Log = slog.New(slog.DiscardHandler)
@@ -82,13 +82,13 @@ func Open(ctx context.Context, cfg Config, deps Deps) (*DB, error) {
 		d.reads.start()
 	}
 	if !d.bus.waitReady(dialTimeout + commandTimeout) {
-		return nil, errors.Join(problem.New(problem.Unavailable, "redis: topics can't be subscribed to at %v", l.nodes), d.Close())
+		return nil, errors.Join(problem.New(problem.Unavailable, "redis: timed out opening pub/sub connections to %v", l.nodes), d.Close())
 	}
 	return d, nil
 }
 
-// Close ends all work. The parts must not be in use any more; marks that still wait
-// for the journal get a last chance to reach it.
+// Close stops background work and disconnects, after a final attempt to append buffered read
+// positions to the journal. The stores must no longer be in use.
 func (d *DB) Close() error {
 	d.bus.close()
 	d.cancel()
@@ -99,19 +99,19 @@ func (d *DB) Close() error {
 	return nil
 }
 
-// Bus is the cell's router.
+// Bus returns the cell's pub/sub router.
 //
-//nolint:ireturn // the driver's type is nobody's business
+//nolint:ireturn // callers use the driver only through this interface
 func (d *DB) Bus() router.Bus { return d.bus }
 
-// Presence is the cell's presence.
+// Presence returns the cell's presence store.
 //
-//nolint:ireturn // the driver's type is nobody's business
+//nolint:ireturn // callers use the driver only through this interface
 func (d *DB) Presence() presence.Store { return d.presence }
 
-// ReadState is the cell's read state, nil without a journal.
+// ReadState returns the cell's read state store, or nil if the DB has no journal.
 //
-//nolint:ireturn // the driver's type is nobody's business
+//nolint:ireturn // callers use the driver only through this interface
 func (d *DB) ReadState() readstate.Store {
 	if d.reads == nil {
 		return nil

@@ -1,22 +1,24 @@
 package redisdb
 
 import (
-	"crypto/sha1" //nolint:gosec // Redis names scripts so
+	"crypto/sha1" //nolint:gosec // Redis identifies scripts by SHA-1
 	"encoding/hex"
 	"strings"
 
 	"github.com/redis/go-redis/v9"
 )
 
-// readScript does all that read state does in a bucket. Its first line names the
-// generation: the time from one filling of a server's memory to its loss. A server
-// that restarts, or another one that takes over, does not know the script; a server
-// that was emptied has no gate (KEYS[1]). So no command is answered from memory
-// that has lost something, without a look at anything else (see gate.go).
+// readScript implements all read state operations on a bucket. scriptOf prepends the name of
+// the generation, so each generation has its own script hash. A restarted server or a promoted
+// replica does not have the script, and a flushed server has no gate (KEYS[1]). Every command
+// thus detects data loss without an extra round trip (see gate.go).
 //
-// ARGV[1] is what the gate must say, ARGV[2] what is to be done.
+// ARGV[1] is the expected value of the gate, and ARGV[2] is the operation.
 //
-//nolint:dupword // it is Lua
+// The gate keys contain a hash of this text, so any edit, even to a Lua comment, forces a
+// rebuild of read state.
+//
+//nolint:dupword // Lua source
 const readScript = `
 local gate = redis.call('GET', KEYS[1])
 if gate ~= ARGV[1] then return redis.error_reply('STALE gate') end
@@ -90,23 +92,32 @@ elseif op == 'open' then
 end
 return 1`
 
-// The operations.
+// Operations of readScript.
 const (
-	opPut   = "put"
+	// opPut merges one read position per key into the stored one. It returns the index and value of
+	// each result that differs from its input.
+	opPut = "put"
+	// opMarks returns all of a user's read positions.
 	opMarks = "marks"
-	opAdd   = "add"
+	// opAdd adds one mention per key and trims that channel's oldest mentions.
+	opAdd = "add"
+	// opCount returns, per key, the revs of mentions from a given row on, except those written by
+	// the reader.
 	opCount = "count"
-	opOpen  = "open"
+	// opOpen sets the gate to a new value.
+	opOpen = "open"
+	// opCheck only verifies the gate.
 	opCheck = "check"
 )
 
-// generation is one filling of read state, at one server.
+// generation identifies one rebuild of read state on one server. It lasts until that server loses
+// its data, and is unrelated to workspace generations.
 type generation struct {
 	name string
-	sha  string // of its script
+	sha  string // SHA-1 of its script
 }
 
-// generationName has the server in a generation's name, in a cluster.
+// generationName appends the server's address to name. addr is empty outside a cluster.
 func generationName(name, addr string) string {
 	if addr == "" {
 		return name
@@ -114,7 +125,7 @@ func generationName(name, addr string) string {
 	return name + "@" + addr
 }
 
-// serverAddr is the address of the server that a generation is of, "" without a cluster.
+// serverAddr returns the address of the generation's server, or "" outside a cluster.
 func (g *generation) serverAddr() string {
 	_, home, _ := strings.Cut(g.name, "@")
 	return home
@@ -125,24 +136,24 @@ func newGeneration(name string) *generation {
 }
 
 func shaOf(script string) string {
-	sum := sha1.Sum([]byte(script)) //nolint:gosec // Redis names scripts so
+	sum := sha1.Sum([]byte(script)) //nolint:gosec // Redis identifies scripts by SHA-1
 	return hex.EncodeToString(sum[:])
 }
 
 func scriptOf(generation string) string { return "-- " + generation + readScript }
 
-// What a gate says.
+// Prefixes of a gate's value: the bucket is complete, or is being rebuilt.
 const (
 	gateOpen = "open:"
 	gateFill = "fill:"
 )
 
-// isGenerationLost reports whether a command was refused because its generation is over.
+// isGenerationLost reports whether a command failed because its generation is no longer current.
 func isGenerationLost(err error) bool {
 	return err != nil && (redis.HasErrorPrefix(err, "NOSCRIPT") || redis.HasErrorPrefix(err, "STALE"))
 }
 
-// openGeneration is the name of the generation that a gate is open for, "" if it is not.
+// openGeneration returns the generation named by a gate's value, or "" if the gate is not open.
 func openGeneration(gate string) string {
 	name, ok := strings.CutPrefix(gate, gateOpen)
 	if !ok {

@@ -10,27 +10,27 @@ import (
 	"parley/internal/sleep"
 )
 
-// A cluster may give a bucket's slot to another server while it is in use. That server has all
-// of the bucket then, but not the script, just as one that took over from a server that died and
-// was behind. The server before tells the two apart, and a generation's name says which it was:
-// if that one is a primary still, knows the generation, and names the new server as the slot's, it has
-// handed over all that it had. When a replica has taken over, the former primary becomes a
-// replica in the same moment in which it hears who has its slots.
+// Redis Cluster can migrate a bucket's slot while it is in use. The new server then has all of the
+// data but not the script, which looks the same as a failover to a lagging replica. The previous
+// server, whose address is in the generation's name, distinguishes the two cases. If it is still a
+// primary, knows the generation's script and redirects the slot to the new server, it has handed
+// over all of its data. After a failover, the old primary becomes a replica as soon as it learns
+// which node has its slots.
 
-// bucketStatus is what became of a bucket whose server does not know its generation.
+// bucketStatus is the state of a bucket whose server does not know its generation.
 type bucketStatus int
 
 const (
-	bucketLost      bucketStatus = iota // it has to be filled again
-	bucketMigrating                     // its slot is on the way to another server, or this side's knowledge is old
-	bucketMigrated                      // it is there, whole
+	bucketLost      bucketStatus = iota // it must be rebuilt
+	bucketMigrating                     // its slot is migrating, or our layout is stale
+	bucketMigrated                      // all of its data is on the new server
 )
 
-// migrationCheck is what a look at the gates finds out about servers. Each is asked once.
+// migrationCheck caches per-server results during one poll of the gates.
 type migrationCheck struct {
 	g         *gates
-	primaries map[string]*redis.Client // by address; nil = away, or a replica now
-	nextGens  map[string]*generation   // by address: what buckets go on as
+	primaries map[string]*redis.Client // by address; nil if unavailable or now a replica
+	nextGens  map[string]*generation   // new generation for migrated buckets, by address
 }
 
 func (g *gates) newMigrationCheck() *migrationCheck {
@@ -40,12 +40,12 @@ func (g *gates) newMigrationCheck() *migrationCheck {
 func (m *migrationCheck) close() {
 	for _, c := range m.primaries {
 		if c != nil {
-			_ = c.Close() // it was only asked
+			_ = c.Close() // used only for reads
 		}
 	}
 }
 
-// primary is the server at an address, if it is a primary.
+// primary returns a client for addr, or nil if the server is unavailable or not a primary.
 func (m *migrationCheck) primary(ctx context.Context, addr string) *redis.Client {
 	if c, cached := m.primaries[addr]; cached {
 		return c
@@ -53,14 +53,14 @@ func (m *migrationCheck) primary(ctx context.Context, addr string) *redis.Client
 	c := redis.NewClient(m.g.s.d.connector.options(addr))
 	role, err := c.Do(ctx, "ROLE").Slice()
 	if err != nil || len(role) == 0 || role[0] != "master" {
-		_ = c.Close() // it is of no use
+		_ = c.Close() // the client is discarded
 		c = nil
 	}
 	m.primaries[addr] = c
 	return c
 }
 
-// status finds out what became of a bucket.
+// status determines whether a bucket was lost, is migrating or has migrated.
 func (m *migrationCheck) status(ctx context.Context, bucket int, gen *generation) bucketStatus {
 	home := gen.serverAddr()
 	if home == "" {
@@ -71,7 +71,7 @@ func (m *migrationCheck) status(ctx context.Context, bucket int, gen *generation
 		return bucketLost
 	}
 	if knows, err := previous.ScriptExists(ctx, gen.sha).Result(); err != nil || len(knows) != 1 || !knows[0] {
-		return bucketLost // it has restarted
+		return bucketLost // the previous server has restarted
 	}
 	err := previous.Get(ctx, m.g.key(bucket)).Err()
 	if !redis.HasErrorPrefix(err, "MOVED") {
@@ -85,8 +85,8 @@ func (m *migrationCheck) status(ctx context.Context, bucket int, gen *generation
 	return bucketMigrated
 }
 
-// reopen has a bucket go on where it has arrived, under a name of its own: the server before
-// must not be able to go on with the old one, should it become a replica and take over later.
+// reopen opens a migrated bucket on its new server under a new generation. The previous server must
+// not be able to serve the old generation if it later becomes a replica and is promoted.
 func (m *migrationCheck) reopen(ctx context.Context, bucket int, gen *generation) error {
 	at, home, err := m.g.server(ctx, bucket)
 	if err != nil {
@@ -100,12 +100,12 @@ func (m *migrationCheck) reopen(ctx context.Context, bucket int, gen *generation
 		}
 		m.nextGens[home] = next
 	}
-	// Only one process does it: the others find another name at the gate.
+	// Only one process succeeds; the others find that the gate has changed.
 	return at.EvalSha(ctx, next.sha, []string{m.g.key(bucket)}, gateOpen+gen.name, opOpen, gateOpen+next.name).Err()
 }
 
-// resolveMigrations decides about buckets whose servers don't know their generation, and gives those that
-// have lost something.
+// resolveMigrations handles buckets whose server does not know their generation. It reopens those
+// that have migrated and returns those that have lost data.
 func (g *gates) resolveMigrations(ctx context.Context, suspects map[int]*generation) (missing []int) {
 	if len(suspects) == 0 {
 		return nil
@@ -119,24 +119,24 @@ func (g *gates) resolveMigrations(ctx context.Context, suspects map[int]*generat
 			continue
 		case bucketMigrated:
 			if err := m.reopen(ctx, b, gen); err != nil && !isGenerationLost(err) {
-				g.s.d.log.Warn("read state has another server, and can't go on there yet; trying again", "err", err)
+				g.s.d.log.Warn("failed to reopen read state bucket after Redis slot migration; retrying", "err", err)
 			} else if err == nil {
-				g.s.d.log.Info("read state goes on at another server", "bucket", b)
+				g.s.d.log.Info("reopened read state bucket after Redis slot migration", "bucket", b)
 			}
 		case bucketMigrating:
 		}
-		notify(g.wake) // to look again
+		notify(g.wake) // poll again
 	}
 	return missing
 }
 
-// isSlotMigrating reports whether a command was refused because its slot is moving: its keys are at two
-// servers just now, or each has named another more often than the library goes on.
+// isSlotMigrating reports whether a command failed because its slot is migrating: its keys are
+// split across two servers, or it exceeded the redirect limit.
 func isSlotMigrating(err error) bool {
 	return err != nil && (redis.HasErrorPrefix(err, "TRYAGAIN") || redis.HasErrorPrefix(err, "MOVED") || redis.HasErrorPrefix(err, "ASK"))
 }
 
-// retryWhileMigrating repeats a command while its slot is moving, as long as a call waits for a gate.
+// retryWhileMigrating retries do while its slot is migrating, for up to gateWaitTimeout.
 func retryWhileMigrating(ctx context.Context, do func() error) error {
 	err := do()
 	if !isSlotMigrating(err) {

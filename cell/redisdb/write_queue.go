@@ -11,32 +11,31 @@ import (
 	"parley/internal/problem"
 )
 
-// Bounds of lanes.
+// Write queue limits.
 const (
-	writeQueueSize  = 64 << 10 // marks that wait in one
-	writeBatchSize  = 2048     // marks in one round trip
-	queuesPerServer = 2        // of a server: one is made ready while it does the other
+	writeQueueSize  = 64 << 10 // read positions per queue
+	writeBatchSize  = 2048     // read positions per round trip
+	queuesPerServer = 2        // one prepares a batch while the server executes the other's
 )
 
-// firstKey is where a script's command names its first key.
+// firstKey is the index of the first key in an EVALSHA command.
 const firstKey = 3
 
-// writeQueues take marks to the servers, one round trip at a time each: what comes
-// meanwhile goes together with the next. A server that hangs holds up its own lanes
-// only.
+// writeQueues sends read positions to the servers. Each queue has one round trip in flight and
+// batches the writes that arrive meanwhile. A hung server blocks only its own queues.
 type writeQueues struct {
 	s       *readStateStore
 	current atomic.Pointer[routes]
 	mu      sync.Mutex
-	byAddr  map[string]*[queuesPerServer]*writeQueue // by address
+	byAddr  map[string]*[queuesPerServer]*writeQueue
 
-	// bucketMu is held for a bucket while its marks go to Redis and on to the backlog: when
-	// the layout changes two lanes have marks of one bucket, and the journal must not
-	// get the higher one first (R3).
+	// bucketMu is held for a bucket while its writes go to Redis and then to the backlog. After a
+	// layout change, two queues can hold writes for one bucket, and the higher position must not
+	// reach the journal first (readStateStore invariant R3).
 	bucketMu [readBuckets]sync.Mutex
 }
 
-// routes are the buckets' lanes in a layout.
+// routes maps buckets to write queues for one layout.
 type routes struct {
 	layout *layout
 	queues [readBuckets]*writeQueue
@@ -46,7 +45,7 @@ func (l *writeQueues) init(s *readStateStore) {
 	l.s, l.byAddr = s, map[string]*[queuesPerServer]*writeQueue{}
 }
 
-// forBucket is a lane of a bucket's server. That it is the right one only saves time.
+// forBucket returns a queue for the bucket's server. A stale route affects only performance.
 func (l *writeQueues) forBucket(bucket int) *writeQueue {
 	now := l.s.d.layout.Load()
 	to := l.current.Load()
@@ -97,12 +96,12 @@ type writeQueue struct {
 	queue  []*putCall
 	busy   bool
 
-	// Of the round trip under way, and used again.
+	// Buffers for the current round trip, reused for the next.
 	batches [readBuckets]batch
 	args    []any
 }
 
-// batch is a lane's marks of one bucket, and the command that puts them.
+// batch holds a queue's writes to one bucket and the command that stores them.
 type batch struct {
 	calls []*putCall
 	gen   *generation
@@ -127,20 +126,20 @@ func (l *writeQueue) run() {
 	}
 }
 
-// failQueued answers all that wait for a server that is silent: one round trip after the
-// other, each in vain, would take longer than any of them has.
+// failQueued fails all queued writes after a server timeout. Letting each batch time out in turn
+// would exceed the callers' deadlines.
 func (l *writeQueue) failQueued() {
 	l.mu.Lock()
 	calls := l.queue
 	l.queue = nil
 	l.mu.Unlock()
 	for _, c := range calls {
-		c.complete(withRetryAfter(problem.New(problem.Unavailable, "Redis is silent; try again")))
+		c.complete(withRetryAfter(problem.New(problem.Unavailable, "Redis is not responding; try again")))
 	}
 }
 
-// apply puts marks, those of a bucket in one command, and hands them on to the
-// backlog in their order. It reports whether the server was silent.
+// apply writes read positions with one command per bucket and passes them to the backlog in order.
+// It reports whether the server timed out.
 func (l *writeQueue) apply(ctx context.Context, calls []*putCall) (timedOut bool) {
 	s := l.parent.s
 	for _, c := range calls {
@@ -156,14 +155,14 @@ func (l *writeQueue) apply(ctx context.Context, calls []*putCall) (timedOut bool
 		if b.cmd = nil; len(b.calls) == 0 {
 			continue
 		}
-		l.parent.bucketMu[bucket].Lock() // all lanes lock upwards
+		l.parent.bucketMu[bucket].Lock() // all queues lock buckets in ascending order
 		if b.gen = s.gates.current(bucket); b.gen != nil {
 			b.cmd = l.command(ctx, bucket, b)
-			_ = p.Process(ctx, b.cmd) // it is queued
+			_ = p.Process(ctx, b.cmd) // only queues the command
 		}
 	}
 	began := time.Now()
-	_, err := p.Exec(ctx) // each has its error
+	_, err := p.Exec(ctx) // errors are checked per command
 	timedOut = err != nil && time.Since(began) >= dialTimeout
 	for bucket := range l.batches {
 		if b := &l.batches[bucket]; len(b.calls) > 0 {
@@ -177,7 +176,8 @@ func (l *writeQueue) apply(ctx context.Context, calls []*putCall) (timedOut bool
 	return timedOut
 }
 
-// command is what script makes, without copies: pointers cost no memory.
+// command builds the same command as readStateStore.script, but passes pointers to avoid
+// allocations.
 func (l *writeQueue) command(ctx context.Context, bucket int, b *batch) *redis.Cmd {
 	from := len(l.args)
 	l.args = append(l.args, "evalsha", b.gen.sha, 1+len(b.calls), l.parent.s.gates.key(bucket))
@@ -227,7 +227,8 @@ func (s *readStateStore) finishBatch(bucket int, b *batch) {
 	s.backlog.add(b.calls)
 }
 
-// parsePutReply hands over what a put of n marks found stored in place of some of them.
+// parsePutReply parses the reply to a put of n read positions. It calls found for each one whose
+// stored value differs from the submitted value.
 func parsePutReply(cmd *redis.Cmd, n int, found func(i int, value string)) error {
 	others, err := cmd.Slice()
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"parley/internal/topology"
 )
 
-// TestLanes_R3_LayoutChanges: a bucket that changes its server changes its lane under
+// TestLanes_R3_LayoutChanges: a bucket that changes its server changes its write queue under
 // way, and still the journal ends with the highest mark that was acknowledged.
 func TestLanes_R3_LayoutChanges(t *testing.T) {
 	cfg := Config{Addrs: testAddrs(t, "PARLEY_TEST_REDIS"), Mode: modeSingle, KeyPrefix: testPrefix()}
