@@ -8,18 +8,17 @@ import (
 	"parley/cell/search/text"
 )
 
-// Phrase is what one word or one quotation of a query looks for: words beside
-// each other, or one of some terms that a text has otherwise.
+// Phrase is one word or quoted phrase of a query. It matches a text that contains Words
+// consecutively, or that has one of Any as an extra term.
 type Phrase struct {
-	Words []string // neighbours in text.Text.Words, in order
-	Any   []string // any of text.Text.Extras
+	Words []string // must be consecutive in text.Text.Words
+	Any   []string // alternatives, matched against text.Text.Extras
 }
 
-// Span is bytes of a text.
+// Span is a half-open byte range in a text.
 type Span struct{ Start, End int }
 
-// PhraseOf is what a word or a quotation looks for; ok is false if there is
-// nothing in it to look for.
+// PhraseOf tokenizes a word or quoted phrase. ok is false if it contains no searchable term.
 func PhraseOf(s string) (p Phrase, ok bool) {
 	s = strings.TrimSpace(s)
 	t := text.Analyse(s)
@@ -37,7 +36,7 @@ func PhraseOf(s string) (p Phrase, ok bool) {
 	return p, len(p.Words) > 0
 }
 
-// In is where the phrase is in a text: empty if it is not.
+// In returns the spans at which the phrase occurs in t.
 func (p Phrase) In(t text.Text) (found []Span) {
 	n := len(p.Words)
 	for i := 0; n > 0 && i+n <= len(t.Words); i++ {
@@ -62,7 +61,7 @@ func (p Phrase) matchesWords(words []text.Token) bool {
 	return true
 }
 
-// mergeSpans sorts spans and joins those that touch.
+// mergeSpans sorts spans and merges those that overlap or touch.
 func mergeSpans(spans []Span) []Span {
 	slices.SortFunc(spans, func(a, b Span) int { return cmp.Or(a.Start-b.Start, a.End-b.End) })
 	out := spans[:0]

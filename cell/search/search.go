@@ -1,7 +1,7 @@
-// Package search is the index of messages. An index only proposes: it gives the
-// ids of messages that matched when they were indexed. Whoever answers a person
-// reads each message afresh, checks that the person may see it, and matches it
-// again with Query.Match; so an index that is behind shows nothing wrong.
+// Package search defines the full-text index of messages. An index returns only candidates: the IDs
+// of messages that matched when they were indexed. Before showing a result, the caller rereads the
+// message, checks the user's access, and matches it again with Query.Match, so a stale index never
+// produces a wrong result.
 package search
 
 import (
@@ -14,67 +14,69 @@ import (
 	"parley/internal/topology"
 )
 
-// Doc is a message as it is indexed.
+// Doc is the indexed form of a message.
 type Doc struct {
 	Channel topology.ChannelRef
 	ID      topology.MessageID
-	// Version is the rev of the change that made the message what it is here: of
-	// two docs with one id the one with the higher version counts.
+	// Version is the rev of the change that produced this state of the message. Of two documents
+	// with the same ID, the higher version wins.
 	Version topology.Rev
-	TS      int64              // µs; never changes for an id, nor does Root
-	Seq     topology.Seq       // in its channel; a reply's in its thread
-	Root    topology.MessageID // of a reply
+	TS      int64              // Unix microseconds; like Root, it never changes for an ID
+	Seq     topology.Seq       // number in the channel, or in the thread for a reply
+	Root    topology.MessageID // thread root; empty unless this is a reply
 	Author  topology.UserID
-	Private bool   // whether the channel is, as far as is known
-	Text    string // what it says; "" with Gone
-	Gone    bool   // it was deleted: it is found no more, and no older version brings it back
+	Private bool   // whether the channel was private when indexed
+	Text    string // empty if Gone is set
+	Gone    bool   // tombstone: the message was deleted, and older versions cannot restore it
 }
 
-// DocOf is the document of a message or a reply.
+// DocOf returns the document for a message or reply.
 func DocOf(ch topology.ChannelRef, c *change.Change, private bool) Doc {
 	return Doc{
 		Channel: ch, ID: c.ID, Version: c.Rev, TS: c.TS, Seq: c.Seq, Root: c.Root, Author: c.Author, Private: private, Text: c.Text,
 	}
 }
 
-// Order is how hits are sorted.
+// Order is the sort order of hits.
 type Order int
 
-// The orders. Hits that are equal in relevance are sorted as with Newest.
+// Sort orders. Relevant breaks ties as Newest does.
 const (
-	Newest   Order = iota // by time, then id, both falling
-	Relevant              // best first
+	Newest   Order = iota // by time, then ID, both descending
+	Relevant              // highest score first
 )
 
-// Query says what to find.
+// Query describes a search within one workspace generation.
 type Query struct {
 	Place topology.Place
-	All   []Phrase // each must be in the message
-	None  []Phrase // none may be
-	// Authors and Channels bound where to look: one of each; empty = no bound.
+	All   []Phrase // all of these must match
+	None  []Phrase // none of these may match
+	// Authors and Channels restrict the search to any of the listed values. An empty list means no
+	// restriction.
 	Authors  []topology.UserID
 	Channels []topology.ChannelID
-	// Mine are the channels that the asker is in. What is neither there nor in a
-	// public channel is not found, unless Everything is set.
+	// Mine lists the searching user's channels. Other private channels are excluded unless
+	// Everything is set.
 	Mine       []topology.ChannelID
 	Everything bool
-	From, To   int64 // µs: From <= TS < To; To 0 = no bound
+	From, To   int64 // Unix microseconds: From <= TS < To; To 0 means no upper bound
 	Order      Order
-	After      *Point // with Newest: only what comes after it
+	After      *Point // with Newest, return only hits that sort after this point
 	Limit      int
 }
 
-// ChannelsMax bounds Channels and Mine, as engines bound lists of terms.
+// ChannelsMax limits the length of Channels and Mine, because search engines limit the size of a
+// term list.
 const ChannelsMax = 65_536
 
-// Point is a place in an order of hits.
+// Point is a hit's sort key, also used as a pagination position.
 type Point struct {
-	Score float64 // with Relevant
+	Score float64 // used only with Relevant
 	TS    int64
 	ID    topology.MessageID
 }
 
-// Hit is a message that an index proposes.
+// Hit is a candidate message returned by an index.
 type Hit struct {
 	Point
 	Channel topology.ChannelID
@@ -82,46 +84,45 @@ type Hit struct {
 	Root    topology.MessageID
 }
 
-// Index keeps documents of all workspaces of a cell. The contract is run by
-// searchtest:
+// Index stores the documents of all workspaces in a cell. Package searchtest verifies this
+// contract:
 //
-//  1. Put stores documents; of one id only that with the highest version counts,
-//     in whatever order they come; the same version again takes the place of the
-//     former. After nil they are durable, and found within VisibleMax.
-//  2. Put of a document that the index will never take gives a *Refused error
-//     that names it; the others of the call are stored. Any other error says
-//     nothing: all of the call may be put again.
-//  3. Find gives what matches, all of it and nothing else, of the place only, in
-//     the order asked for, at most limit. A document matches if all conditions of
-//     the query hold; a Phrase is in a text as Phrase.In says.
-//  4. Paging with After set to the last hit's Point gives each hit once, also if
-//     something newer is put meanwhile. By relevance, a larger limit gives the same
-//     hits first if nothing is put meanwhile.
-//  5. Sweep takes out documents of the place that were put before a moment, at
-//     most limit, and says how many; fewer than limit = no more are left. Sweeping
-//     all of a place leaves nothing of it, deletions included.
-//  6. Places don't touch: nothing that is done in one shows in another.
-//  7. A context that has ended, and an engine that can't be reached, give kind
-//     Unavailable.
+//  1. Put stores documents. For each ID the highest version wins, regardless of arrival order, and
+//     an equal version replaces the stored one. Once Put returns nil, the documents are durable and
+//     become searchable within VisibleMax.
+//  2. If the index permanently rejects documents, Put returns a *Refused that lists them and stores
+//     the others. After any other error the outcome is unknown, and the caller may retry the whole
+//     call.
+//  3. Find returns exactly the matching documents of the query's workspace generation, in the
+//     requested order, up to the limit. A document matches if it meets all conditions of the query.
+//     Phrase.In defines phrase matching.
+//  4. Paging with After set to the last hit's Point returns each hit once, even if newer documents
+//     are added meanwhile. When sorting by relevance, a larger limit returns the same leading hits
+//     if nothing was added.
+//  5. Sweep deletes up to limit documents of a workspace generation that were indexed before the
+//     given time, and returns their number. A number below limit means that none remain. A full
+//     sweep leaves nothing, not even tombstones.
+//  6. Workspace generations are isolated: no operation on one affects another.
+//  7. A canceled context or an unreachable engine results in an error of kind Unavailable.
 type Index interface {
 	Put(ctx context.Context, docs []Doc) error
 	Find(ctx context.Context, q Query) ([]Hit, error)
 	Sweep(ctx context.Context, p topology.Place, before time.Time, limit int) (int, error)
 }
 
-// VisibleMax is how long a document that was put may be missing from what is found.
+// VisibleMax is the maximum delay before a stored document becomes searchable.
 const VisibleMax = 1500 * time.Millisecond
 
-// Refused says which documents an index will never take.
+// Refused is an error that lists the documents that an index permanently rejected.
 type Refused struct {
 	IDs []topology.MessageID
-	Why string // of the first
+	Why string // reason for the first rejection
 }
 
 // Error implements error.
-func (r *Refused) Error() string { return "the index takes a document never: " + r.Why }
+func (r *Refused) Error() string { return "the search index permanently rejected a document: " + r.Why }
 
-// Less reports whether a comes before b in an order.
+// Less reports whether a sorts before b.
 func (o Order) Less(a, b Point) bool {
 	switch {
 	case o == Relevant && a.Score != b.Score:
@@ -133,8 +134,8 @@ func (o Order) Less(a, b Point) bool {
 	}
 }
 
-// MayMatch is false only if Match would be, and some hundred times quicker: it looks
-// for the words' letters in plain texts.
+// MayMatch is a prefilter for Match that is a few hundred times faster and has no false negatives.
+// For ASCII text, it checks that each required word occurs as a substring.
 func (q *Query) MayMatch(s string) bool {
 	if !text.Plain(s) {
 		return true
@@ -150,8 +151,8 @@ func (q *Query) MayMatch(s string) bool {
 	return true
 }
 
-// Match reports whether a text satisfies the query's phrases, and where in it.
-// The other conditions are not about the text.
+// Match reports whether t satisfies the query's phrases and returns the matching spans. It ignores
+// the query's other conditions.
 func (q *Query) Match(t text.Text) (where []Span, ok bool) {
 	for _, p := range q.None {
 		if len(p.In(t)) > 0 {
@@ -168,7 +169,7 @@ func (q *Query) Match(t text.Text) (where []Span, ok bool) {
 	return mergeSpans(where), true
 }
 
-// Reaches reports whether messages of a year may be found.
+// Reaches reports whether the query's time range overlaps the given year.
 func (q *Query) Reaches(year int) bool {
 	begin := time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC).UnixMicro()
 	end := time.Date(year+1, 1, 1, 0, 0, 0, 0, time.UTC).UnixMicro()

@@ -1,9 +1,9 @@
-// Package blevedb is the search.Index that earlier builds had embedded: Bleve's scorch
-// engine, one index per workspace, generation and year. What they have stored is searched
-// until package upgrade has it made anew. All of scorch stays in here.
+// Package blevedb is the legacy embedded search.Index, built on Bleve's scorch engine with one
+// index per workspace, generation and year. It serves the data of earlier builds until package
+// upgrade has rebuilt it, and exposes no scorch types.
 //
-// A document's year is that of its message's time, which never changes: so every
-// version of it meets the former ones in the same index.
+// A document's year comes from its message's timestamp, which never changes, so all versions of a
+// document go to the same index.
 package blevedb
 
 import (
@@ -27,25 +27,25 @@ import (
 	"parley/internal/topology"
 )
 
-// Config is the index's settings.
+// Config configures the legacy index.
 type Config struct {
-	// Dir is where the indexes are; it is made if it is not there.
+	// Dir is the directory that holds the indexes, created if it does not exist. Required.
 	Dir string `yaml:"dir"`
-	// OpenMax is how many indexes are open at once: 1 to 1,000, default 32. Each costs
-	// some goroutines, a merger among them, and files; too few are opened and closed
-	// all the time.
+	// OpenMax is the maximum number of open indexes, from 1 to 1,000. Each uses open files and
+	// several goroutines, including a merger. A value that is too low causes constant reopening.
+	// Zero means the default, 32.
 	OpenMax int          `yaml:"open_max"`
-	Log     *slog.Logger `yaml:"-"` // nil = none
+	Log     *slog.Logger `yaml:"-"` // optional
 }
 
 const (
 	defaultOpenMax = 32
 	openMaxLimit   = 1_000
-	// analysers is how many documents are prepared at once, over all indexes.
+	// analysers is the number of documents analyzed concurrently across all indexes.
 	analysers = 2
 )
 
-// Validate lists every fault at once.
+// Validate reports all invalid fields.
 func (c Config) Validate() error {
 	var faults []error
 	if c.Dir == "" {
@@ -57,28 +57,28 @@ func (c Config) Validate() error {
 	return errors.Join(faults...)
 }
 
-// DB is all indexes of a cell.
+// DB manages all legacy indexes of a cell.
 type DB struct {
 	cfg   Config
 	queue *index.AnalysisQueue
 
-	// mu guards what follows, and is held while an index is opened or closed, so that
-	// none is open twice. Locks are taken in the order mu, part.writes.
+	// mu guards the fields below. It is held while an index is opened or closed, so that none is
+	// opened twice. Lock order: mu, then yearIndex.writeMu.
 	mu      sync.Mutex
 	indexes map[key]*yearIndex
-	uses    uint64 // counts, for part.used
+	uses    uint64 // logical clock for yearIndex.lastUsed
 	closed  bool
 }
 
 var _ search.Index = (*DB)(nil)
 
-// key names an index.
+// key identifies an index.
 type key struct {
 	place topology.Place
 	year  int
 }
 
-// Open opens the directory. Indexes are opened when they are needed.
+// Open creates the directory if necessary. Individual indexes are opened on demand.
 func Open(cfg Config) (*DB, error) {
 	if cfg.OpenMax == 0 {
 		cfg.OpenMax = defaultOpenMax
@@ -90,12 +90,12 @@ func Open(cfg Config) (*DB, error) {
 		return nil, err
 	}
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
-		return nil, problem.Wrap(err, problem.Internal, "the directory %s can't be made", cfg.Dir)
+		return nil, problem.Wrap(err, problem.Internal, "cannot create search index directory %s", cfg.Dir)
 	}
 	return &DB{cfg: cfg, queue: index.NewAnalysisQueue(analysers), indexes: map[key]*yearIndex{}}, nil
 }
 
-// Close waits for what is under way and closes all indexes. It is called once.
+// Close waits for in-flight operations and closes all indexes. It must be called only once.
 func (d *DB) Close() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -115,13 +115,13 @@ func yearOf(us int64) int { return time.UnixMicro(us).UTC().Year() }
 func (d *DB) generationDir(p topology.Place) (string, error) {
 	ws := url.PathEscape(string(p.Workspace))
 	if !filepath.IsLocal(ws) || ws == "." {
-		return "", problem.Field("workspace", "%q can't name a directory", p.Workspace)
+		return "", problem.Field("workspace", "%q is not a valid directory name", p.Workspace)
 	}
 	return filepath.Join(d.cfg.Dir, ws, strconv.FormatUint(uint64(p.Generation), 10)), nil
 }
 
-// acquire gives an index that stays open until done is called. One that is not there
-// is made, or, without make, is nil.
+// acquire returns an index and keeps it open until done is called. If the index does not exist, it
+// is created when create is set; otherwise p is nil.
 func (d *DB) acquire(k key, create bool) (p *yearIndex, done func(), err error) {
 	dir, err := d.generationDir(k.place)
 	if err != nil {
@@ -135,7 +135,7 @@ func (d *DB) acquire(k key, create bool) (p *yearIndex, done func(), err error) 
 	}
 	if p = d.indexes[k]; p != nil && p.broken.Load() {
 		if p.refs > 0 {
-			return nil, nil, problem.New(problem.Unavailable, "the search index failed, and is opened anew when all have left it")
+			return nil, nil, problem.New(problem.Unavailable, "the search index failed and will be reopened when in-flight operations finish; try again")
 		}
 		d.closeIndex(k, p)
 		p = nil
@@ -147,7 +147,7 @@ func (d *DB) acquire(k key, create bool) (p *yearIndex, done func(), err error) 
 		d.evictIdle()
 		if p, err = openIndex(dir, d.queue); err != nil {
 			return nil, nil, problem.Wrap(err, problem.Unavailable,
-				"the search index %s can't be opened; if it is damaged, remove it and run `parley cell search rebuild`", dir)
+				"cannot open search index %s; if it is corrupt, remove it and run `parley cell search rebuild`", dir)
 		}
 		d.indexes[k] = p
 	}
@@ -165,8 +165,8 @@ func (d *DB) release(p *yearIndex) {
 	p.idle.Done()
 }
 
-// evictIdle closes the index that was not used for longest, if there are too many
-// and one is idle. mu is held.
+// evictIdle closes the least recently used idle indexes until there is room for another. The caller
+// must hold mu.
 func (d *DB) evictIdle() {
 	for len(d.indexes) >= d.cfg.OpenMax {
 		var oldest key
@@ -177,16 +177,16 @@ func (d *DB) evictIdle() {
 			}
 		}
 		if found == nil {
-			return // all are at work: their users are bounded elsewhere
+			return // all are in use; callers limit their own concurrency
 		}
 		d.closeIndex(oldest, found)
 	}
 }
 
-// withIndex does something with an index, as use gives it.
+// withIndex acquires an index and calls do with it, if it exists.
 //
-// Scorch panics when it reads a segment that it could not write, as on a full disk.
-// Such an index is closed, and opened anew.
+// Scorch panics when it reads a segment that it failed to write, for example on a full disk. Such
+// an index is closed and reopened on its next use.
 func (d *DB) withIndex(k key, create bool, do func(p *yearIndex) error) (err error) {
 	p, done, err := d.acquire(k, create)
 	if err != nil || p == nil {
@@ -196,21 +196,21 @@ func (d *DB) withIndex(k key, create bool, do func(p *yearIndex) error) (err err
 	defer func() {
 		if failed := recover(); failed != nil {
 			p.broken.Store(true)
-			err = problem.Wrap(fmt.Errorf("%v", failed), problem.Unavailable, "the search index failed; it is opened anew")
+			err = problem.Wrap(fmt.Errorf("%v", failed), problem.Unavailable, "search index operation failed; the index will be reopened")
 		}
 	}()
 	return do(p)
 }
 
-// closeIndex closes an idle index. mu is held.
+// closeIndex closes an idle index. The caller must hold mu.
 func (d *DB) closeIndex(k key, p *yearIndex) {
 	delete(d.indexes, k)
 	if err := p.close(); err != nil {
-		d.cfg.Log.Warn("a search index was not closed cleanly", "workspace", k.place.Workspace, "err", err)
+		d.cfg.Log.Warn("failed to close search index", "workspace", k.place.Workspace, "err", err)
 	}
 }
 
-// years are those that a place has indexes of, newest first.
+// years returns the years for which a workspace generation has an index, newest first.
 func (d *DB) years(p topology.Place) ([]int, error) {
 	dir, err := d.generationDir(p)
 	if err != nil {
@@ -218,7 +218,7 @@ func (d *DB) years(p topology.Place) ([]int, error) {
 	}
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, problem.Wrap(err, problem.Unavailable, "the search index %s can't be read", dir)
+		return nil, problem.Wrap(err, problem.Unavailable, "cannot read search index directory %s", dir)
 	}
 	var years []int
 	for _, e := range entries {
@@ -231,7 +231,7 @@ func (d *DB) years(p topology.Place) ([]int, error) {
 	return years, nil
 }
 
-// Put implements search.Index. It refuses nothing.
+// Put implements search.Index. It never returns *search.Refused.
 func (d *DB) Put(ctx context.Context, docs []search.Doc) error {
 	var order []key
 	byIndex := map[key][]*search.Doc{}
@@ -245,11 +245,11 @@ func (d *DB) Put(ctx context.Context, docs []search.Doc) error {
 	now := time.Now()
 	for _, k := range order {
 		if err := ctx.Err(); err != nil {
-			return problem.Wrap(err, problem.Unavailable, "the index was not written in the time there was")
+			return problem.Wrap(err, problem.Unavailable, "search index write timed out or was canceled")
 		}
 		err := d.withIndex(k, true, func(p *yearIndex) error {
 			if err := p.put(byIndex[k], now); err != nil {
-				return problem.Wrap(err, problem.Unavailable, "the search index can't be written")
+				return problem.Wrap(err, problem.Unavailable, "cannot write to the search index")
 			}
 			return nil
 		})
@@ -268,7 +268,7 @@ func (d *DB) Sweep(ctx context.Context, place topology.Place, before time.Time, 
 	}
 	for _, year := range years {
 		if err := ctx.Err(); err != nil {
-			return n, problem.Wrap(err, problem.Unavailable, "the index was not swept in the time there was")
+			return n, problem.Wrap(err, problem.Unavailable, "removal of stale search documents timed out or was canceled")
 		}
 		swept, err := d.sweepIndex(ctx, key{place, year}, before, limit-n)
 		if n += swept; err != nil || n >= limit {
@@ -283,7 +283,7 @@ func (d *DB) sweepIndex(ctx context.Context, k key, before time.Time, limit int)
 	var empty bool
 	err := d.withIndex(k, false, func(p *yearIndex) (err error) {
 		if n, empty, err = p.sweep(ctx, before, limit); err != nil {
-			err = problem.Wrap(err, problem.Unavailable, "the search index can't be swept")
+			err = problem.Wrap(err, problem.Unavailable, "cannot remove stale documents from the search index")
 		}
 		return err
 	})
@@ -296,7 +296,7 @@ func (d *DB) sweepIndex(ctx context.Context, k key, before time.Time, limit int)
 	return n, nil
 }
 
-// removeIfEmpty takes an empty index off the disk, unless somebody uses it.
+// removeIfEmpty deletes an index from disk if it is empty and idle.
 func (d *DB) removeIfEmpty(k key) {
 	dir, err := d.generationDir(k.place)
 	if err != nil {
@@ -310,7 +310,7 @@ func (d *DB) removeIfEmpty(k key) {
 	}
 	d.closeIndex(k, p)
 	if err := os.RemoveAll(filepath.Join(dir, strconv.Itoa(k.year))); err != nil {
-		d.cfg.Log.Warn("an empty search index was not removed", "workspace", k.place.Workspace, "err", err)
+		d.cfg.Log.Warn("failed to remove empty search index", "workspace", k.place.Workspace, "err", err)
 	}
-	_ = os.Remove(dir) // as far as nothing is in it
+	_ = os.Remove(dir) // succeeds only if the directory is empty
 }

@@ -13,8 +13,8 @@ import (
 	"parley/internal/topology"
 )
 
-// Find implements search.Index. Newest first, it goes back year by year until it
-// has enough; by relevance it goes through all years.
+// Find implements search.Index. With Newest, it searches backward year by year until it has enough
+// hits. With Relevant, it searches all years.
 func (d *DB) Find(ctx context.Context, q search.Query) ([]search.Hit, error) {
 	years, err := d.years(q.Place)
 	if err != nil || q.Limit <= 0 {
@@ -44,16 +44,16 @@ func (d *DB) findIn(ctx context.Context, k key, q search.Query, best *topHits) e
 			}
 		})
 		if ctx.Err() != nil {
-			return problem.Wrap(ctx.Err(), problem.Unavailable, "the search took too long")
+			return problem.Wrap(ctx.Err(), problem.Unavailable, "the search timed out or was canceled")
 		}
 		if err != nil {
-			return problem.Wrap(err, problem.Unavailable, "the search index can't be read")
+			return problem.Wrap(err, problem.Unavailable, "cannot read the search index")
 		}
 		return nil
 	})
 }
 
-// filter is what a query asks for beside its phrases.
+// filter applies the query conditions that depend on document metadata.
 type filter struct {
 	search.Query
 	mine, channels map[topology.ChannelID]bool
@@ -84,7 +84,7 @@ func (w *filter) accepts(f *docMeta, score float64) bool {
 	}
 }
 
-// topHits keeps the first hits in an order.
+// topHits keeps the first limit hits in the given order.
 type topHits struct {
 	order search.Order
 	limit int
@@ -107,10 +107,10 @@ func (t *topHits) add(h search.Hit) {
 	t.hits = slices.Insert(t.hits, at, h)
 }
 
-// ctxCheckInterval is how many documents are looked at between looks at the clock.
+// ctxCheckInterval is the number of documents between checks for cancellation.
 const ctxCheckInterval = 512
 
-// each hands over every document with the query's phrases and authors.
+// each calls visit for every document that matches the query's phrases and authors.
 func (p *yearIndex) each(ctx context.Context, q search.Query, visit func(*docMeta, float64)) (err error) {
 	r, err := p.engine.Reader()
 	if err != nil {
@@ -127,7 +127,7 @@ func (p *yearIndex) each(ctx context.Context, q search.Query, visit func(*docMet
 	}
 	ctx = context.WithValue(ctx, bleve.GetScoringModelCallbackKey, bleve.GetScoringModelCallbackFn(func() string { return index.BM25Scoring }))
 	b := builder{ctx: ctx, r: r}
-	if q.Order != search.Relevant || len(q.All) == 0 { // without words all are equal
+	if q.Order != search.Relevant || len(q.All) == 0 { // without terms, all scores are equal
 		b.opts.Score = "none"
 	}
 	s, err := b.query(q)
@@ -157,19 +157,19 @@ func (p *yearIndex) each(ctx context.Context, q search.Query, visit func(*docMet
 	}
 }
 
-// builder makes searchers. The first error stays.
+// builder builds Bleve searchers and remembers the first error.
 type builder struct {
-	ctx  context.Context //nolint:containedctx // it lives as long as one call
+	ctx  context.Context //nolint:containedctx // a builder lives for one call
 	r    index.IndexReader
 	opts bleve.SearcherOptions
 	err  error
 }
 
-// maxChannelTerms is up to how many channels are looked up as terms; more are sorted
-// out hit by hit.
+// maxChannelTerms is the maximum number of channels matched as index terms. Longer lists are
+// applied as a filter on each hit.
 const maxChannelTerms = 64
 
-func (b *builder) query(q search.Query) (bleve.Searcher, error) { //nolint:ireturn // as keep
+func (b *builder) query(q search.Query) (bleve.Searcher, error) { //nolint:ireturn // Bleve composes searchers through this interface
 	var must, not []bleve.Searcher
 	for _, p := range q.All {
 		must = append(must, b.phrase(p))
@@ -208,15 +208,15 @@ func toStrings[S ~string](in []S) []string {
 	return out
 }
 
-// check notes the first error.
-func (b *builder) check(s bleve.Searcher, err error) bleve.Searcher { //nolint:ireturn // Bleve has no other type for it
+// check records err if it is the first error, and returns s.
+func (b *builder) check(s bleve.Searcher, err error) bleve.Searcher { //nolint:ireturn // Bleve composes searchers through this interface
 	if b.err == nil {
 		b.err = err
 	}
 	return s
 }
 
-func (b *builder) phrase(p search.Phrase) bleve.Searcher { //nolint:ireturn // as keep
+func (b *builder) phrase(p search.Phrase) bleve.Searcher { //nolint:ireturn // Bleve composes searchers through this interface
 	var either []bleve.Searcher
 	switch len(p.Words) {
 	case 0:
@@ -234,7 +234,7 @@ func (b *builder) phrase(p search.Phrase) bleve.Searcher { //nolint:ireturn // a
 	return b.check(searcher.NewDisjunctionSearcher(b.ctx, b.r, either, 1, b.opts))
 }
 
-func (b *builder) anyOf(field string, terms []string, boost float64) bleve.Searcher { //nolint:ireturn // as keep
+func (b *builder) anyOf(field string, terms []string, boost float64) bleve.Searcher { //nolint:ireturn // Bleve composes searchers through this interface
 	var some []bleve.Searcher
 	for _, t := range terms {
 		some = append(some, b.check(searcher.NewTermSearcher(b.ctx, b.r, t, field, boost, b.opts)))

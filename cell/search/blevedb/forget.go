@@ -21,13 +21,14 @@ import (
 var _ purge.Index = (*DB)(nil)
 
 const (
-	// deleteScanLimit documents are looked up before they are deleted, forgetBatch at a time:
-	// a put waits for that long.
+	// A purge collects up to deleteScanLimit document IDs and deletes them deleteBatchSize at a
+	// time. Each batch blocks Put.
 	deleteScanLimit = 100_000
 	deleteBatchSize = 2000
 )
 
-// ForgetDocs implements purge.Index. All of a place is its files.
+// ForgetDocs implements purge.Index. To delete a whole workspace generation, it removes the index
+// files.
 func (d *DB) ForgetDocs(ctx context.Context, place topology.Place, chs []topology.ChannelID) error {
 	years, err := d.years(place)
 	if err != nil {
@@ -41,13 +42,13 @@ func (d *DB) ForgetDocs(ctx context.Context, place topology.Place, chs []topolog
 			err = d.withIndex(k, false, func(p *yearIndex) error { return p.deleteChannels(ctx, set(chs)) })
 		}
 		if err != nil {
-			return problem.Wrap(err, problem.Unavailable, "the search index could not forget")
+			return problem.Wrap(err, problem.Unavailable, "cannot delete documents from the search index")
 		}
 	}
 	return nil
 }
 
-// removeAll takes an index off the disk. One that is used is to be tried again.
+// removeAll deletes an index from disk. It fails with a retriable error if the index is in use.
 func (d *DB) removeAll(k key) error {
 	dir, err := d.generationDir(k.place)
 	if err != nil {
@@ -57,20 +58,20 @@ func (d *DB) removeAll(k key) error {
 	defer d.mu.Unlock()
 	if p := d.indexes[k]; p != nil {
 		if p.refs > 0 {
-			return problem.New(problem.Unavailable, "the index is used at the moment")
+			return problem.New(problem.Unavailable, "cannot remove the search index while it is in use; try again")
 		}
 		d.closeIndex(k, p)
 	}
 	if err := os.RemoveAll(filepath.Join(dir, strconv.Itoa(k.year))); err != nil {
 		return err
 	}
-	if os.Remove(dir) == nil { // as far as nothing is in it
-		_ = os.Remove(filepath.Dir(dir)) // the same
+	if os.Remove(dir) == nil { // succeeds only if the directory is empty
+		_ = os.Remove(filepath.Dir(dir)) // likewise for the workspace directory
 	}
 	return nil
 }
 
-// deleteChannels deletes the documents of channels, those of deleted messages too.
+// deleteChannels deletes all documents of the channels, including tombstones.
 func (p *yearIndex) deleteChannels(ctx context.Context, chs map[topology.ChannelID]bool) error {
 	for {
 		var ids []string
@@ -114,7 +115,7 @@ func (d *DB) EachIndexed(ctx context.Context, found func(topology.ChannelRef) er
 				return p.each(ctx, search.Query{Everything: true}, func(f *docMeta, _ float64) { in[f.channel] = true })
 			})
 			if err != nil {
-				return problem.Wrap(err, problem.Unavailable, "the search index can't be read")
+				return problem.Wrap(err, problem.Unavailable, "cannot read the search index")
 			}
 		}
 		for ch := range in {
@@ -126,20 +127,20 @@ func (d *DB) EachIndexed(ctx context.Context, found func(topology.ChannelRef) er
 	return nil
 }
 
-// listGenerations are those that have indexes.
+// listGenerations returns the workspace generations that have indexes.
 func (d *DB) listGenerations() (out []topology.Place, err error) {
 	workspaces, err := os.ReadDir(d.cfg.Dir)
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Unavailable, "the search indexes can't be listed")
+		return nil, problem.Wrap(err, problem.Unavailable, "cannot list the search indexes")
 	}
 	for _, w := range workspaces {
 		id, err := url.PathUnescape(w.Name())
 		if err != nil || !w.IsDir() {
-			continue // not ours
+			continue // not a workspace directory
 		}
 		generations, err := os.ReadDir(filepath.Join(d.cfg.Dir, w.Name()))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, problem.Wrap(err, problem.Unavailable, "the search indexes can't be listed")
+			return nil, problem.Wrap(err, problem.Unavailable, "cannot list the search indexes")
 		}
 		for _, g := range generations {
 			if n, err := strconv.ParseUint(g.Name(), 10, 64); err == nil {

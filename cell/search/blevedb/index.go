@@ -24,30 +24,30 @@ const (
 	fieldExtras  = "extras"
 	fieldAuthor  = "author"
 	fieldChannel = "channel"
-	fieldMeta    = "facts" // all that is not searched by: see facts
+	fieldMeta    = "facts" // the encoded docMeta, which is not searched
 )
 
-// yearIndex is one open index.
+// yearIndex is the open index for one workspace generation and year.
 type yearIndex struct {
 	engine *scorch.Scorch
-	// writeMu is held from reading the versions of what is stored until the new ones
-	// are: scorch itself knows no versions.
+	// writeMu makes the version check and the write atomic, because scorch has no document
+	// versions.
 	writeMu sync.Mutex
 
-	broken atomic.Bool // scorch has panicked: nobody is to use it again
+	broken atomic.Bool // scorch panicked, so the index must be reopened
 
-	refs     int            // under DB.mu
-	lastUsed uint64         // under DB.mu
-	idle     sync.WaitGroup // counts users, for Close
+	refs     int            // guarded by DB.mu
+	lastUsed uint64         // guarded by DB.mu
+	idle     sync.WaitGroup // mirrors refs, so that Close can wait
 }
 
-// mergeFloor is how many documents the smallest segments are taken to have when
-// scorch decides what to merge. Its own 2,000 has a small index merged whole after
-// nearly every batch; a live feed's batches are of this order.
+// mergeFloor is the minimum segment size, in documents, that scorch assumes when planning merges.
+// It is close to the size of a live indexing batch. With the default of 2,000, a small index is
+// fully merged after nearly every batch.
 const mergeFloor = 128
 
 func openIndex(dir string, queue *index.AnalysisQueue) (*yearIndex, error) {
-	// With unsafe_batch off a batch is on the disk, synced, when it returns.
+	// With unsafe_batch off, a batch is synced to disk before it returns.
 	made, err := scorch.NewScorch(scorch.Name, map[string]any{
 		"path": dir, "unsafe_batch": false, "bolt_timeout": "5s", "scorchMergePlanOptions": map[string]any{"FloorSegmentSize": mergeFloor},
 	}, queue)
@@ -64,7 +64,7 @@ func openIndex(dir string, queue *index.AnalysisQueue) (*yearIndex, error) {
 	return &yearIndex{engine: engine}, nil
 }
 
-// close ends the engine; of one that is broken also that may fail in any way.
+// close closes the index. It recovers from panics, which a broken index can also cause here.
 func (p *yearIndex) close() (err error) {
 	defer func() {
 		if failed := recover(); failed != nil {
@@ -74,7 +74,7 @@ func (p *yearIndex) close() (err error) {
 	return p.engine.Close()
 }
 
-// put stores those documents that are not older than what is there.
+// put stores the documents whose version is at least the stored one.
 func (p *yearIndex) put(docs []*search.Doc, now time.Time) (err error) {
 	p.writeMu.Lock()
 	defer p.writeMu.Unlock()
@@ -113,7 +113,7 @@ func (p *yearIndex) put(docs []*search.Doc, now time.Time) (err error) {
 	return p.engine.Batch(b)
 }
 
-// sweep deletes documents that were put before a moment.
+// sweep deletes up to limit documents that were indexed before the given time.
 func (p *yearIndex) sweep(ctx context.Context, before time.Time, limit int) (n int, empty bool, err error) {
 	p.writeMu.Lock()
 	defer p.writeMu.Unlock()
@@ -134,7 +134,7 @@ func (p *yearIndex) sweep(ctx context.Context, before time.Time, limit int) (n i
 	return n, p.empty(), nil
 }
 
-// empty reports whether nothing is in the index, as far as it can tell.
+// empty reports whether the index has no documents. It returns false on error.
 func (p *yearIndex) empty() bool {
 	r, err := p.engine.Reader()
 	if err != nil {
@@ -144,7 +144,7 @@ func (p *yearIndex) empty() bool {
 	return r.Close() == nil && err == nil && n == 0
 }
 
-// documentOf is a document as scorch takes it.
+// documentOf converts d to a scorch document.
 func documentOf(d *search.Doc, now time.Time) *document.Document {
 	out := document.NewDocument(string(d.ID))
 	f := metaOf(d, now)
@@ -174,7 +174,7 @@ func joinTerms(ts []text.Token) []byte {
 	return []byte(b.String())
 }
 
-// spaceAnalyzer cuts at spaces what package text has prepared.
+// spaceAnalyzer splits on spaces the terms that package text has already normalized.
 type spaceAnalyzer struct{}
 
 // Analyze implements analysis.Analyzer.

@@ -13,15 +13,15 @@ import (
 )
 
 var (
-	errNoScorch = errors.New("scorch made something else")
-	errBadMeta  = errors.New("a document has no facts, or damaged ones")
+	errNoScorch = errors.New("scorch.NewScorch returned an unexpected index type")
+	errBadMeta  = errors.New("search document metadata is missing or corrupt")
 )
 
-// docMeta is what an index keeps of a document beside its terms: one value, as each
-// field of its own would cost a look-up for each hit.
+// docMeta is the metadata stored with a document's terms. It is encoded as one value, because each
+// separate field would cost a lookup per hit.
 type docMeta struct {
 	ts      int64
-	stamp   int64 // ms: when it was put
+	stamp   int64 // indexing time in Unix milliseconds
 	version topology.Rev
 	private bool
 	gone    bool
@@ -38,7 +38,7 @@ func metaOf(d *search.Doc, now time.Time) docMeta {
 	}
 }
 
-// separator is in no id.
+// separator is a byte that cannot occur in an ID.
 const separator = "\x1f"
 
 func (f *docMeta) append(b []byte) []byte {
@@ -84,7 +84,7 @@ func (f *docMeta) point(score float64) search.Point {
 	return search.Point{Score: score, TS: f.ts, ID: f.id}
 }
 
-// metaReader reads facts of documents.
+// metaReader reads document metadata.
 type metaReader struct {
 	r      index.IndexReader
 	values index.DocValueReader
@@ -95,7 +95,7 @@ func newMetaReader(r index.IndexReader) (*metaReader, error) {
 	return &metaReader{r, v}, err
 }
 
-// byInternalID are the facts of a document by its number in the index.
+// byInternalID returns the metadata of the document with the given internal ID.
 func (l *metaReader) byInternalID(id index.IndexInternalID) (f docMeta, err error) {
 	found := false
 	err = l.values.VisitDocValues(id, func(_ string, term []byte) { f, found = parseMeta(string(term)) })
@@ -105,7 +105,7 @@ func (l *metaReader) byInternalID(id index.IndexInternalID) (f docMeta, err erro
 	return f, err
 }
 
-// byID are the facts of a document; false if there is none.
+// byID returns a document's metadata, or false if the document does not exist.
 func (l *metaReader) byID(id string) (docMeta, bool, error) {
 	at, err := l.r.InternalID(id)
 	if err != nil || at == nil {

@@ -14,18 +14,18 @@ import (
 	"parley/internal/problem"
 )
 
-// checkTimeout bounds the look at one address.
+// checkTimeout is the timeout for checking one address.
 const checkTimeout = 5 * time.Second
 
-// Check connects and changes nothing. It says everything that is wrong at once: of
-// the config, of each address, and, if one of them is good, of the indexes.
+// Check reports all problems with the config, with each address and, if one address works, with the
+// indexes. It is read-only.
 func Check(ctx context.Context, cfg Config) error {
 	unavailable, faults := runChecks(ctx, cfg)
 	return errors.Join(append(unavailable, faults...)...)
 }
 
-// Ready is what Open asks first: as Check, but with several addresses some may be
-// away.
+// Ready runs the startup checks of Open. Unlike Check, it tolerates unavailable addresses as long
+// as one responds.
 func Ready(ctx context.Context, cfg Config) error {
 	unavailable, faults := runChecks(ctx, cfg)
 	if len(faults) > 0 || len(unavailable) == len(cfg.Addresses) {
@@ -34,7 +34,8 @@ func Ready(ctx context.Context, cfg Config) error {
 	return nil
 }
 
-// runChecks tells addresses that don't answer from what must be mended.
+// runChecks returns the errors of unavailable addresses separately from problems that the operator
+// must fix.
 func runChecks(ctx context.Context, cfg Config) (unavailable, faults []error) {
 	cfg = cfg.defaults()
 	if err := cfg.Validate(); err != nil {
@@ -78,7 +79,7 @@ func runChecks(ctx context.Context, cfg Config) (unavailable, faults []error) {
 	return unavailable, faults
 }
 
-// checkNode looks whether an address is an Elasticsearch that we can use.
+// checkNode verifies that address serves a supported version of Elasticsearch.
 func (c *client) checkNode(ctx context.Context, address string) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
@@ -94,11 +95,11 @@ func (c *client) checkNode(ctx context.Context, address string) error {
 	}
 	for _, n := range got.Nodes {
 		if !strings.HasPrefix(n.Version, "8.") {
-			return problem.New(problem.Unsupported, "elasticsearch %s: the node %s is of version %s; version 8 is needed", address, n.Name, n.Version)
+			return problem.New(problem.Unsupported, "elasticsearch %s: node %s runs version %s; version 8 is needed", address, n.Name, n.Version)
 		}
 	}
 	if len(got.Nodes) == 0 {
-		return problem.New(problem.Unavailable, "elasticsearch %s: it knows no nodes; its cluster may not have formed yet", address)
+		return problem.New(problem.Unavailable, "elasticsearch %s: the server reports no nodes; the cluster may not have formed yet", address)
 	}
 	return nil
 }
@@ -106,39 +107,39 @@ func (c *client) checkNode(ctx context.Context, address string) error {
 func diagnose(err error, address string) error {
 	switch status := statusOf(err); {
 	case errors.Is(err, errNotElastic):
-		return problem.Wrap(err, problem.Invalid, "elasticsearch %s: something answers there that is not Elasticsearch; check the address", address)
+		return problem.Wrap(err, problem.Invalid, "elasticsearch %s: the server is not Elasticsearch; check the address", address)
 	case status == http.StatusUnauthorized:
-		return problem.Wrap(err, problem.Unauthentic, "elasticsearch %s: the credentials are refused; check username and password_file, or api_key_file", address)
+		return problem.Wrap(err, problem.Unauthentic, "elasticsearch %s: authentication failed; check username and password_file, or api_key_file", address)
 	case status == http.StatusForbidden:
-		return problem.Wrap(err, problem.Denied, "elasticsearch %s: the user may not look at the cluster; give it the privilege monitor", address)
+		return problem.Wrap(err, problem.Denied, "elasticsearch %s: the user may not read cluster information; grant the cluster privilege monitor", address)
 	case status != 0:
-		return problem.Wrap(err, problem.Unavailable, "elasticsearch %s: it answers %v", address, err)
+		return problem.Wrap(err, problem.Unavailable, "elasticsearch %s: the server returned %v", address, err)
 	case strings.Contains(err.Error(), "does not look like a TLS handshake"), strings.Contains(err.Error(), "HTTP response to HTTPS"):
-		return problem.Wrap(err, problem.Invalid, "elasticsearch %s: it speaks http, not https", address)
+		return problem.Wrap(err, problem.Invalid, "elasticsearch %s: the server uses http, not https; correct the address", address)
 	case strings.Contains(err.Error(), "remote error: tls"):
-		return problem.Wrap(err, problem.Invalid, "elasticsearch %s: it refuses TLS with us; check cert_file and key_file: %v", address, err)
+		return problem.Wrap(err, problem.Invalid, "elasticsearch %s: the server rejected the TLS handshake; check cert_file and key_file: %v", address, err)
 	case strings.Contains(err.Error(), "certificate"):
 		return problem.Wrap(err, problem.Invalid, "elasticsearch %s: its certificate is not trusted; check ca_file: %v", address, err)
 	case errors.Is(err, context.DeadlineExceeded):
-		return problem.Wrap(err, problem.Unavailable, "elasticsearch %s: it takes the connection and does not answer; does it hang, or is it something else?", address)
+		return problem.Wrap(err, problem.Unavailable, "elasticsearch %s: accepts connections but does not respond; the node may be hung, or the server may not be Elasticsearch", address)
 	default:
-		return problem.Wrap(err, problem.Unavailable, "elasticsearch %s: it can't be reached, or what answers is no HTTP: %v", address, err)
+		return problem.Wrap(err, problem.Unavailable, "elasticsearch %s: the server can't be reached or sent an invalid response: %v", address, err)
 	}
 }
 
-// checkIndexes looks whether what is there under our names is ours.
+// checkIndexes verifies that the existing indexes and template with our prefix belong to Parley.
 func (c *client) checkIndexes(ctx context.Context, prefix string) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	found, err := c.schemas(ctx, prefix)
-	if err == nil { // what only has a name of ours would be written to in its time
+	if err == nil { // also check indexes that only match our naming pattern, since we could write to them later
 		var named map[string]int
 		named, err = c.schemas(ctx, prefix+indexSuffixPattern)
 		maps.Copy(named, found)
 		found = named
 	}
 	if err != nil {
-		err = problem.Wrap(err, problem.Unavailable, "elasticsearch: can't look at the indexes of %s: %v", prefix, err)
+		err = problem.Wrap(err, problem.Unavailable, "elasticsearch: cannot inspect the indexes with prefix %s: %v", prefix, err)
 	} else {
 		err = validateIndexes(found, prefix)
 	}

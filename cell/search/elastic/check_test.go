@@ -45,10 +45,10 @@ func TestCheck_SaysWhatIsWrong(t *testing.T) {
 		"no privilege":      {answering(t, 403, es, `{"error":{"type":"security_exception","reason":"no"},"status":403}`), "privilege monitor", problem.Denied},
 		"too old":           {answering(t, 200, es, nodes("7.17.1")), "version 7.17.1; version 8 is needed", problem.Unsupported},
 		"too new":           {answering(t, 200, es, nodes("9.0.0")), "version 9.0.0; version 8 is needed", problem.Unsupported},
-		"garbage":           {answering(t, 200, es, "\x00\x01<html>"), "is no HTTP", problem.Unavailable},
-		"no cluster":        {answering(t, 200, es, `{"nodes":{}}`), "knows no nodes", problem.Unavailable},
-		"failing":           {answering(t, 500, es, `oops`), "it answers 500", problem.Unavailable},
-		"http for https":    {strings.Replace(answering(t, 200, es, nodes("8.1.0")), "http:", "https:", 1), "speaks http, not https", problem.Invalid},
+		"garbage":           {answering(t, 200, es, "\x00\x01<html>"), "sent an invalid response", problem.Unavailable},
+		"no cluster":        {answering(t, 200, es, `{"nodes":{}}`), "reports no nodes", problem.Unavailable},
+		"failing":           {answering(t, 500, es, `oops`), "the server returned 500", problem.Unavailable},
+		"http for https":    {strings.Replace(answering(t, 200, es, nodes("8.1.0")), "http:", "https:", 1), "uses http, not https", problem.Invalid},
 	} {
 		t.Run(name, func(t *testing.T) {
 			err := elastic.Check(t.Context(), elastic.Config{Addresses: []string{c.address}, Username: "parley", PasswordFile: secret})

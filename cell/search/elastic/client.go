@@ -16,7 +16,7 @@ import (
 	"parley/internal/problem"
 )
 
-// client speaks to one cluster.
+// client sends requests to one Elasticsearch cluster.
 type client struct {
 	transport     *elastictransport.Client
 	nodes         *nodePool
@@ -24,9 +24,8 @@ type client struct {
 	timeout       time.Duration
 }
 
-// newClient makes a client of some of the config's addresses. It connects to
-// nothing. A node that can't be reached is passed over: all that we send may be
-// sent twice.
+// newClient returns a client for the given addresses, without connecting. If a node is unreachable,
+// requests fail over to the next one, which is safe because they are all idempotent.
 func newClient(c *Config, s *secrets, addresses []string) (*client, error) {
 	web := s.transport()
 	all := &nodePool{transport: web}
@@ -48,12 +47,12 @@ func newClient(c *Config, s *secrets, addresses []string) (*client, error) {
 	for i, a := range addresses {
 		var err error
 		if urls[i], err = url.Parse(a); err != nil {
-			return nil, problem.Field("addresses", "%q is no URL", a)
+			return nil, problem.Field("addresses", "%q is not a valid URL", a)
 		}
 	}
 	t, err := elastictransport.NewClient(append(opts, elastictransport.WithURLs(urls...))...)
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Invalid, "elasticsearch: the settings make no client")
+		return nil, problem.Wrap(err, problem.Invalid, "elasticsearch: cannot create a client from the config")
 	}
 	return &client{transport: t, nodes: all, httpTransport: web, timeout: c.RequestMax}, nil
 }
@@ -61,33 +60,34 @@ func newClient(c *Config, s *secrets, addresses []string) (*client, error) {
 func (c *client) close() { c.httpTransport.CloseIdleConnections() }
 
 const (
-	// productHeader is on every answer of Elasticsearch, and of nothing else.
+	// productHeader is present on every Elasticsearch response and identifies the server.
 	productHeader = "X-Elastic-Product"
 	product       = "Elasticsearch"
-	// responseBytesMax bounds an answer: 5,000 hits of some 500 bytes are the longest.
+	// responseBytesMax limits a response body. The largest expected one has 5,000 hits of about 500
+	// bytes each.
 	responseBytesMax = 32 << 20
 	errorBytesMax    = 64 << 10
 )
 
-// responseError is an answer that is a refusal.
+// responseError is an error response from Elasticsearch.
 type responseError struct {
 	status int
-	kind   string // Elasticsearch's name of the error
+	kind   string // Elasticsearch error type
 	reason string
 }
 
 // Error implements error.
 func (s *responseError) Error() string { return fmt.Sprintf("%d %s: %s", s.status, s.kind, s.reason) }
 
-// request is any of esapi's.
+// request is implemented by all esapi request types.
 type request interface {
 	Do(ctx context.Context, transport esapi.Transport) (*esapi.Response, error)
 }
 
-var errNotElastic = errors.New("what answers is not Elasticsearch: there is no " + productHeader + " header")
+var errNotElastic = errors.New("the server is not Elasticsearch: its response has no " + productHeader + " header")
 
-// do sends a request and decodes its answer into out (nil = dropped). Its error is
-// a *said, errNotElastic, or that of the network.
+// do sends a request and decodes the response into out, or discards it if out is nil. The error is
+// a *responseError, errNotElastic, or a transport or decoding error.
 func (c *client) do(ctx context.Context, r request, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
@@ -95,7 +95,7 @@ func (c *client) do(ctx context.Context, r request, out any) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = res.Body.Close() }() // all that matters was read
+	defer func() { _ = res.Body.Close() }() // a close error does not affect the result
 	if res.Header.Get(productHeader) != product {
 		return errNotElastic
 	}
@@ -124,7 +124,7 @@ func parseError(res *esapi.Response) error {
 	return s
 }
 
-// statusOf is the status of a refusal; 0 for any other error.
+// statusOf returns the HTTP status of a *responseError, or 0 for any other error.
 func statusOf(err error) int {
 	if s, ok := errors.AsType[*responseError](err); ok {
 		return s.status
@@ -132,14 +132,14 @@ func statusOf(err error) int {
 	return 0
 }
 
-// wrapError gives an error of do a kind. What Elasticsearch calls our own fault is
-// one; everything else may be over in a while.
+// wrapError maps an error from do to a problem kind. Status 400 indicates a bug in our request and
+// is Internal. All other errors are treated as temporary.
 func wrapError(err error, doing string) error {
 	if err == nil {
 		return nil
 	}
 	if s := statusOf(err); s == http.StatusBadRequest {
-		return problem.Wrap(err, problem.Internal, "elasticsearch refuses %s", doing)
+		return problem.Wrap(err, problem.Internal, "elasticsearch rejected a request while %s", doing)
 	}
-	return &problem.Error{Kind: problem.Unavailable, Msg: "the search index does not answer; try again", RetryAfter: time.Second, Cause: fmt.Errorf("%s: %w", doing, err)}
+	return &problem.Error{Kind: problem.Unavailable, Msg: "the search index is unavailable; try again", RetryAfter: time.Second, Cause: fmt.Errorf("%s: %w", doing, err)}
 }

@@ -14,38 +14,51 @@ import (
 	"parley/internal/problem"
 )
 
-// Config says where Elasticsearch is, and how the indexes are to be.
+// Config configures the Elasticsearch cluster that holds a cell's search indexes.
 type Config struct {
-	// Addresses are the cluster's HTTP addresses, http://host:port or
-	// https://host:port. One is enough; with more, a node may be away.
+	// Addresses lists the cluster's HTTP endpoints as http://host:port or https://host:port. One is
+	// enough; with several, requests fail over when a node is unavailable. Empty (the default)
+	// means that the cell uses its embedded search index.
 	Addresses []string `yaml:"addresses"`
-	// Username and the file with its password, or the file of an API key; none of them
-	// for a cluster without security. The privileges it takes: monitor and
-	// manage_index_templates on the cluster, all on the indexes of Prefix.
-	Username     string `yaml:"username"`
+	// Username is the user for basic authentication. It requires password_file. The user needs the
+	// cluster privileges monitor and manage_index_templates, and the privilege all on the indexes
+	// that start with prefix. Leave it empty (the default) when using an API key or a cluster
+	// without security.
+	Username string `yaml:"username"`
+	// PasswordFile is the path of a file that contains the user's password. A trailing newline is
+	// ignored. It must be set together with username. Default: none.
 	PasswordFile string `yaml:"password_file"`
-	APIKeyFile   string `yaml:"api_key_file"`
-	// CAFile is the authority to trust for https; empty = the system's. CertFile and
-	// KeyFile are our own certificate, if the cluster asks for one.
-	CAFile   string `yaml:"ca_file"`
+	// APIKeyFile is the path of a file that contains a base64-encoded API key. It is an alternative
+	// to username and needs the same privileges. Empty (the default) sends no API key.
+	APIKeyFile string `yaml:"api_key_file"`
+	// CAFile is the path of a PEM file with the CA certificates that verify https addresses. Empty
+	// (the default) uses the system's CAs.
+	CAFile string `yaml:"ca_file"`
+	// CertFile is the path of the PEM client certificate, for servers that require mutual TLS. It
+	// requires key_file. Empty (the default) sends no client certificate.
 	CertFile string `yaml:"cert_file"`
-	KeyFile  string `yaml:"key_file"`
-	// Prefix begins the names of all our indexes, aliases and the template: one for each
-	// cell. Two cells with the same would find each other's messages no more than
-	// before, but a rebuild of the one would work on the other's documents, too.
+	// KeyFile is the path of the PEM private key for cert_file. The two must be set together.
+	// Default: none.
+	KeyFile string `yaml:"key_file"`
+	// Prefix is the prefix of the names of the cell's indexes, aliases and index template:
+	// lower-case letters, digits, "_" and "-", starting with a letter. Give each cell its own. With
+	// a shared prefix, searches stay isolated, but a rebuild in one cell would also affect the
+	// other's documents. Default: parley.
 	Prefix string `yaml:"prefix"`
-	// Shards of each index, which is of a quarter, or of a decade of old messages: 1 to 64,
-	// default 1. A workspace lives in one of them. Elastic advises 10 to 50 GB each, some 50
-	// million messages; more than needed cost memory. A change counts for the indexes that are
-	// made after it.
+	// Shards is the number of primary shards per index, from 1 to 64. An index holds one calendar
+	// quarter, or one decade of old messages, and each workspace is routed to one shard. Elastic
+	// recommends 10 to 50 GB per shard, about 50 million messages; extra shards waste memory. A
+	// change applies only to new indexes. Zero means the default, 1.
 	Shards int `yaml:"shards"`
-	// Replicas of each shard: 0 to 5, default 1. With 0 the loss of a node loses the index
-	// until it is rebuilt.
+	// Replicas is the number of replicas per shard, from 0 to 5. Zero means no replicas, so the
+	// index must be rebuilt after the loss of a node. Default: 1.
 	Replicas *int `yaml:"replicas"`
-	// RequestMax bounds one request: 1 s to 2 min, default 20 s. Searches give up long
-	// before; a shorter bound makes a slow cluster's bulks fail and be sent again.
+	// RequestMax is the timeout for one request, from 1s to 2m. It mainly affects indexing, because
+	// searches have a much shorter timeout. If it is too low for a slow cluster, bulk requests fail
+	// and are retried. The wait for response headers is limited to 30s regardless. Zero means the
+	// default, 20s.
 	RequestMax time.Duration `yaml:"request_max"`
-	// Via leads to nodes by other addresses than Addresses'; set by the stores' config.
+	// Via maps node addresses to the addresses to dial instead. It is set from stores.via.
 	Via detour.Map `yaml:"-"`
 }
 
@@ -61,8 +74,8 @@ const (
 	idleConnTimeout       = time.Minute
 )
 
-// prefixPattern is what Elasticsearch takes as a name, and what can't be mixed up with the
-// signs between the parts of an index's name.
+// prefixPattern matches prefixes that are valid in Elasticsearch names and cannot be confused with
+// the separators in an index name.
 var prefixPattern = regexp.MustCompile(`^[a-z][a-z0-9_]{0,40}(-[a-z0-9_]{1,40}){0,4}$`)
 
 func (c Config) defaults() Config {
@@ -82,7 +95,7 @@ func (c Config) defaults() Config {
 	return c
 }
 
-// Validate lists every fault at once. It looks at no file.
+// Validate reports all invalid fields. It reads no files.
 func (c Config) Validate() error {
 	c = c.defaults()
 	var faults []error
@@ -90,7 +103,7 @@ func (c Config) Validate() error {
 		faults = append(faults, problem.Field(field, format, args...))
 	}
 	if len(c.Addresses) == 0 {
-		bad("addresses", "must name at least one, such as http://10.0.3.1:9200")
+		bad("addresses", "must list at least one URL, such as http://10.0.3.1:9200")
 	}
 	for _, a := range c.Addresses {
 		u, err := url.Parse(a)
@@ -99,13 +112,13 @@ func (c Config) Validate() error {
 		}
 	}
 	if (c.Username == "") != (c.PasswordFile == "") {
-		bad("password_file", "username and password_file go together")
+		bad("password_file", "username and password_file must be set together")
 	}
 	if c.APIKeyFile != "" && c.Username != "" {
-		bad("api_key_file", "give either an API key or a user")
+		bad("api_key_file", "set either api_key_file or username, not both")
 	}
 	if (c.CertFile == "") != (c.KeyFile == "") {
-		bad("key_file", "cert_file and key_file go together")
+		bad("key_file", "cert_file and key_file must be set together")
 	}
 	if !prefixPattern.MatchString(c.Prefix) {
 		bad("prefix", "%q must be lower-case letters, digits, _ and -, and begin with a letter", c.Prefix)
@@ -122,7 +135,7 @@ func (c Config) Validate() error {
 	return errors.Join(faults...)
 }
 
-// secrets are what the files hold.
+// secrets holds the credentials loaded from the configured files, and the dialer.
 type secrets struct {
 	password, apiKey string
 	tls              *tls.Config

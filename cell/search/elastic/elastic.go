@@ -1,23 +1,22 @@
-// Package elastic is search.Index on Elasticsearch 8, with plain indexes, aliases
-// and bulks only: no data streams, scripts, reindexing or updates by query, which
-// not every build of it has, and no analysis but that at white space, as package
-// text has done the rest. The client's types stay in here.
+// Package elastic implements search.Index on Elasticsearch 8. It uses only plain indexes, aliases
+// and bulk requests, because not every build supports data streams, scripts, reindexing or update
+// by query. Elasticsearch only splits on whitespace; package text does all other analysis. The
+// package exposes no types of the client library.
 //
 // # Indexes
 //
-// There is one per quarter of a year, by the time of the message, which never
-// changes: so a message's versions meet in one index, and Elasticsearch's external
-// versions hold for it. A rollover by size would put an edit into another index
-// than the message. What is over a year old and comes now was imported, or moved here:
-// it goes into one index per decade, as quarters of it would be many and small. A quarter
-// that has its index keeps it, however old.
+// There is one index per calendar quarter, chosen by the message's timestamp. That timestamp never
+// changes, so all versions of a message go to one index, where external versioning orders them. A
+// size-based rollover would put an edit in a different index than the original. Messages that are
+// more than a year old on arrival come from an import or a workspace move. They go to one index per
+// decade, to avoid many small indexes, unless their quarter already has an index.
 //
-// All are behind the alias PREFIX for reading; each is written through an alias of its
-// own, PREFIX-2026q1 or PREFIX-2010q1to2019q4, and is called PREFIX-2026q1-000001, so that
-// another may take its place.
+// Reads use the alias PREFIX, which covers all indexes. Each index has its own write alias, such as
+// PREFIX-2026q1 or PREFIX-2010q1to2019q4, and a numbered name such as PREFIX-2026q1-000001, so that
+// it can be replaced.
 //
-// All of a workspace is routed to one shard of each. A document's id is workspace,
-// generation and message id.
+// Within an index, all documents of a workspace are routed to one shard. A document ID consists of
+// the workspace, generation and message ID.
 package elastic
 
 import (
@@ -34,19 +33,19 @@ import (
 	"parley/internal/problem"
 )
 
-// DB is a cell's indexes in a cluster.
+// DB manages a cell's indexes in an Elasticsearch cluster.
 type DB struct {
 	*client
 	cfg Config
 	log *slog.Logger
 
 	mu      sync.Mutex
-	aliases map[string]string // by quarter, and by its own name: the write alias that is known to be there
+	aliases map[string]string // write aliases known to exist, by quarter and by their own name
 }
 
 var _ search.Index = (*DB)(nil)
 
-// Open asks what Ready asks, puts the index template, and serves.
+// Open runs the same checks as Ready, installs the index template and returns the DB.
 func Open(ctx context.Context, cfg Config, log *slog.Logger) (*DB, error) {
 	cfg = cfg.defaults()
 	if log == nil {
@@ -71,7 +70,7 @@ func Open(ctx context.Context, cfg Config, log *slog.Logger) (*DB, error) {
 	return d, nil
 }
 
-// Close lets go of the connections. Nothing may be under way.
+// Close closes the connections. No operation may be in flight.
 func (d *DB) Close() error {
 	d.close()
 	return nil
@@ -80,31 +79,32 @@ func (d *DB) Close() error {
 func (d *DB) putTemplate(ctx context.Context) error {
 	err := d.do(ctx, esapi.IndicesPutIndexTemplateRequest{Name: d.cfg.Prefix, Body: template(&d.cfg)}, nil)
 	if statusOf(err) == http.StatusBadRequest {
-		return problem.Wrap(err, problem.Invalid, "elasticsearch refuses the index template %s: %v; if another template is for the same names, choose another prefix", d.cfg.Prefix, err)
+		return problem.Wrap(err, problem.Invalid, "elasticsearch rejected the index template %s: %v; if another template matches the same index names, choose another prefix", d.cfg.Prefix, err)
 	}
-	return wrapError(err, "putting the index template")
+	return wrapError(err, "installing the index template")
 }
 
-// A quarter has an index of its own from its first message on, if that comes within recent.
-// Later messages of it go to its decade's.
+// A quarter gets its own index if its first message is at most quarterMaxAge old on arrival.
+// Otherwise its messages go to the decade's index.
 const (
 	quarterMaxAge  = 366 * 24 * time.Hour
 	yearsPerDecade = 10
 )
 
-// quarterAlias names the index of a time's quarter, as its write alias.
+// quarterAlias returns the write alias for the quarter that contains t.
 func (d *DB) quarterAlias(t time.Time) string {
 	return fmt.Sprintf("%s-%04dq%d", d.cfg.Prefix, t.Year(), (int(t.Month())+2)/3)
 }
 
-// decadeAlias names that of its decade. It has to match the pattern of the template that earlier
-// releases put.
+// decadeAlias returns the write alias for the decade that contains t. It must match the pattern of
+// the index template that earlier releases installed.
 func (d *DB) decadeAlias(t time.Time) string {
 	from := t.Year() / yearsPerDecade * yearsPerDecade
 	return fmt.Sprintf("%s-%04dq1to%04dq4", d.cfg.Prefix, from, from+yearsPerDecade-1)
 }
 
-// writeAlias is the write alias for messages of a time (µs). Its index is there.
+// writeAlias returns the write alias for a timestamp in Unix microseconds, creating the index if
+// necessary.
 func (d *DB) writeAlias(ctx context.Context, us int64) (string, error) {
 	t := time.UnixMicro(us).UTC()
 	quarter := d.quarterAlias(t)
@@ -115,7 +115,7 @@ func (d *DB) writeAlias(ctx context.Context, us int64) (string, error) {
 	if time.Since(t) > quarterMaxAge {
 		found, err := d.schemas(ctx, quarter)
 		if err != nil {
-			return "", wrapError(err, "looking at the index "+quarter)
+			return "", wrapError(err, "inspecting index "+quarter)
 		}
 		if len(found) == 0 {
 			alias = d.decadeAlias(t)
@@ -138,24 +138,24 @@ func (d *DB) cachedAlias(name string) string {
 	return d.aliases[name]
 }
 
-// ensureIndex makes an index if there is none.
+// ensureIndex creates the index for a write alias if it does not exist.
 func (d *DB) ensureIndex(ctx context.Context, alias string) error {
-	// Whoever comes second finds it there: the name is the same for all.
+	// All processes use the same name, so the loser of a race finds the existing index.
 	err := d.do(ctx, esapi.IndicesCreateRequest{Index: alias + "-000001", Body: createIndexBody(alias)}, nil)
 	if statusOf(err) != http.StatusBadRequest {
-		return wrapError(err, "making the index "+alias)
+		return wrapError(err, "creating index "+alias)
 	}
 	found, lookupErr := d.schemas(ctx, alias)
 	if lookupErr != nil {
-		return wrapError(lookupErr, "looking at the index "+alias)
+		return wrapError(lookupErr, "inspecting index "+alias)
 	}
 	if len(found) == 0 {
-		return wrapError(err, "making the index "+alias)
+		return wrapError(err, "creating index "+alias)
 	}
 	return validateIndexes(found, d.cfg.Prefix)
 }
 
-// clearAliasCache makes the next write look whether the indexes are there.
+// clearAliasCache makes the next write check again that its index exists.
 func (d *DB) clearAliasCache() {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -132,10 +132,10 @@ func TestIndex(t *testing.T) {
 // TestOpen_Foreign wants no start on what is not ours, and nothing changed.
 func TestOpen_Foreign(t *testing.T) {
 	for name, c := range map[string]struct{ method, path, body, says string }{
-		"an index in the alias":    {"PUT", "/%s-x", `{"aliases":{"%s":{}}}`, "is not ours"},
+		"an index in the alias":    {"PUT", "/%s-x", `{"aliases":{"%s":{}}}`, "was not created by Parley"},
 		"a schema of the future":   {"PUT", "/%s-x", `{"aliases":{"%s":{}},"mappings":{"_meta":{"parley_search_schema":2}}}`, "run a newer release"},
-		"an index named as we are": {"PUT", "/%s", `{"mappings":{"_meta":{"parley_search_schema":1}}}`, "where an alias has to be"},
-		"a foreign template":       {"PUT", "/_index_template/%s", `{"index_patterns":["%s-x*"]}`, "not ours"},
+		"an index named as we are": {"PUT", "/%s", `{"mappings":{"_meta":{"parley_search_schema":1}}}`, "needs that name for an alias"},
+		"a foreign template":       {"PUT", "/_index_template/%s", `{"index_patterns":["%s-x*"]}`, "not created by Parley"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := config(t)

@@ -14,10 +14,10 @@ import (
 	"parley/internal/topology"
 )
 
-// sizeMax is what Elasticsearch gives at most in one answer.
+// sizeMax is the maximum number of hits that Elasticsearch returns per response.
 const sizeMax = 10_000
 
-// searchResponse is an answer to a search.
+// searchResponse is the body of a response from the search API.
 type searchResponse struct {
 	TimedOut bool `json:"timed_out"`
 	Hits     struct {
@@ -38,7 +38,7 @@ type hit struct {
 	} `json:"fields"`
 }
 
-var errHit = errors.New("a hit lacks what was asked for")
+var errHit = errors.New("a search hit is missing a requested field")
 
 // Find implements search.Index.
 func (d *DB) Find(ctx context.Context, q search.Query) ([]search.Hit, error) {
@@ -63,7 +63,7 @@ func (d *DB) Find(ctx context.Context, q search.Query) ([]search.Hit, error) {
 	hits := make([]search.Hit, len(got))
 	for i := range got {
 		if hits[i], err = got[i].decode(q.Order); err != nil {
-			return nil, problem.Wrap(err, problem.Unavailable, "the search index gives no sense; try again")
+			return nil, problem.Wrap(err, problem.Unavailable, "the search index returned an invalid response; try again")
 		}
 	}
 	return hits, nil
@@ -80,7 +80,7 @@ func (d *DB) search(ctx context.Context, p topology.Place, body object, doing st
 		return nil, wrapError(err, doing)
 	}
 	if got.TimedOut {
-		return nil, problem.New(problem.Unavailable, "the search took too long; try again")
+		return nil, problem.New(problem.Unavailable, "the search timed out; try again")
 	}
 	return got.Hits.Hits, nil
 }
@@ -108,8 +108,7 @@ func (h *hit) decode(order search.Order) (out search.Hit, err error) {
 	return out, nil
 }
 
-// queryOf is a query as Elasticsearch has it. Only the phrases count for the
-// score.
+// queryOf translates q to the Elasticsearch query DSL. Only phrases affect the score.
 func queryOf(q search.Query) object {
 	var must []object
 	filter := []object{term("place", placeOf(q.Place))}
@@ -135,7 +134,7 @@ func queryOf(q search.Query) object {
 		within["lt"] = q.To
 	}
 	if q.After != nil && q.Order == search.Newest {
-		within["lte"] = q.After.TS // spares the indexes of later quarters
+		within["lte"] = q.After.TS // lets Elasticsearch skip the indexes of later quarters
 	}
 	filter = append(filter, object{"range": object{"ts": within}})
 	return object{"bool": object{"must": must, "filter": filter, "must_not": not}}
@@ -165,11 +164,11 @@ func phrase(p search.Phrase) object {
 	return anyOf(either...)
 }
 
-// sweepPage is how many documents are looked for at a time.
+// sweepPage is the page size when searching for documents to delete.
 const sweepPage = 1_000
 
-// Sweep implements search.Index. What is put between its being found and its being
-// deleted stays if its version is higher.
+// Sweep implements search.Index. A document that is rewritten between the search and the delete
+// survives if its version is higher.
 func (d *DB) Sweep(ctx context.Context, p topology.Place, before time.Time, limit int) (n int, err error) {
 	yes := true
 	err = d.do(ctx, esapi.IndicesRefreshRequest{Index: []string{d.cfg.Prefix}, IgnoreUnavailable: &yes, AllowNoIndices: &yes}, nil)
@@ -185,7 +184,7 @@ func (d *DB) Sweep(ctx context.Context, p topology.Place, before time.Time, limi
 	for n < limit {
 		page := min(limit-n, sweepPage)
 		body["size"] = page
-		hits, err := d.search(ctx, p, body, "looking for what to sweep")
+		hits, err := d.search(ctx, p, body, "searching for stale documents")
 		if err != nil || len(hits) == 0 {
 			return n, err
 		}
@@ -193,7 +192,7 @@ func (d *DB) Sweep(ctx context.Context, p topology.Place, before time.Time, limi
 		for i := range hits {
 			a := action{Index: hits[i].Index, ID: hits[i].DocID, Routing: string(p.Workspace), Version: hits[i].Version, VersionType: versionTypeGTE}
 			if err := b.add(actionLine{Delete: &a}, "", nil); err != nil {
-				return n, problem.Wrap(err, problem.Internal, "a deletion can't be encoded")
+				return n, problem.Wrap(err, problem.Internal, "cannot encode a bulk delete action")
 			}
 		}
 		gone, err := d.send(ctx, &b, &search.Refused{})

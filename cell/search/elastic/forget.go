@@ -15,21 +15,20 @@ import (
 )
 
 const (
-	// purgeVersion is above every rev: what a worker puts late is refused, for as long
-	// as Elasticsearch remembers deletions (index.gc_deletes, a minute).
+	// purgeVersion is higher than every rev, so a worker's delayed write is rejected for as long as
+	// Elasticsearch keeps the tombstone (index.gc_deletes, one minute).
 	purgeVersion = 1 << 62
-	// maxPurgePasses are made at most until one finds nothing: a worker may have been
-	// putting documents during the first.
+	// maxPurgePasses limits the delete passes, which repeat until one finds nothing, because a
+	// worker may still be indexing during the first.
 	maxPurgePasses = 5
-	// channelPageSize is how many channels are named by one answer.
+	// channelPageSize is the number of channels per response in EachIndexed.
 	channelPageSize = 500
 )
 
 var _ purge.Index = (*DB)(nil)
 
-// ForgetDocs implements purge.Index. What was put and can't be found yet is made visible
-// first, and once more at the end: so what is found then is left, and not just deleted
-// a moment ago.
+// ForgetDocs implements purge.Index. It refreshes the indexes before each pass, so that recent
+// writes are deleted too, and so that the last pass does not see documents that were just deleted.
 func (d *DB) ForgetDocs(ctx context.Context, p topology.Place, chs []topology.ChannelID) error {
 	filter := []object{term("place", placeOf(p))}
 	if len(chs) == 0 {
@@ -53,24 +52,24 @@ func (d *DB) deleteMatching(ctx context.Context, p topology.Place, filter []obje
 			return err
 		}
 	}
-	return problem.New(problem.Unavailable, "documents of what was deleted still come into the search index; try again")
+	return problem.New(problem.Unavailable, "cannot finish purging the search index: documents of the deleted channels are still being indexed; try again")
 }
 
-// refresh makes visible what was put and deleted.
+// refresh makes all completed writes and deletes visible to searches.
 func (d *DB) refresh(ctx context.Context) error {
 	yes := true
 	err := d.do(ctx, esapi.IndicesRefreshRequest{Index: []string{d.cfg.Prefix}, IgnoreUnavailable: &yes, AllowNoIndices: &yes}, nil)
 	return wrapError(err, "refreshing the indexes")
 }
 
-// deletePass deletes what is found, page by page, and says whether there was any.
+// deletePass deletes the matching documents page by page and reports whether there were any.
 func (d *DB) deletePass(ctx context.Context, p topology.Place, filter []object) (found bool, err error) {
 	body := object{
 		"size": sweepPage, "track_total_hits": false, "sort": []object{{"ts": "desc"}, {"id": "desc"}},
 		"query": object{"bool": object{"filter": filter}},
 	}
 	for {
-		hits, err := d.search(ctx, p, body, "looking for what was deleted")
+		hits, err := d.search(ctx, p, body, "searching for documents to purge")
 		if err != nil || len(hits) == 0 {
 			return found, err
 		}
@@ -79,7 +78,7 @@ func (d *DB) deletePass(ctx context.Context, p topology.Place, filter []object) 
 		for i := range hits {
 			a := action{Index: hits[i].Index, ID: hits[i].DocID, Routing: string(p.Workspace), Version: purgeVersion, VersionType: versionTypeGTE}
 			if err := b.add(actionLine{Delete: &a}, topology.MessageID(hits[i].DocID), nil); err != nil {
-				return found, problem.Wrap(err, problem.Internal, "a deletion can't be encoded")
+				return found, problem.Wrap(err, problem.Internal, "cannot encode a bulk delete action")
 			}
 		}
 		var refused search.Refused
@@ -87,7 +86,7 @@ func (d *DB) deletePass(ctx context.Context, p topology.Place, filter []object) 
 			return found, err
 		}
 		if len(refused.IDs) > 0 {
-			return found, problem.New(problem.Internal, "elasticsearch refuses to delete %s: %s", refused.IDs[0], refused.Why)
+			return found, problem.New(problem.Internal, "elasticsearch rejected the deletion of document %s: %s", refused.IDs[0], refused.Why)
 		}
 		if len(hits) < sweepPage {
 			return found, nil
@@ -113,14 +112,14 @@ func (d *DB) EachIndexed(ctx context.Context, found func(topology.ChannelRef) er
 	}
 }
 
-// eachGeneration names channels with each place that has one of that id: one, as ids are
-// made, and another generation's after a move.
+// eachGeneration calls found for every workspace generation that has documents of a channel in
+// page. Channel IDs are unique, so there is normally one, but a move can add another.
 func (d *DB) eachGeneration(ctx context.Context, page []topology.ChannelRef, found func(topology.ChannelRef) error) error {
 	chs := make([]topology.ChannelID, len(page))
 	for i, ref := range page {
 		chs[i] = ref.Channel
 	}
-	known := map[string][]topology.ChannelID{} // by place
+	known := map[string][]topology.ChannelID{} // by workspace generation
 	for len(page) > 0 {
 		for _, ref := range page {
 			if err := found(ref); err != nil {
@@ -141,7 +140,8 @@ func (d *DB) eachGeneration(ctx context.Context, page []topology.ChannelRef, fou
 	return nil
 }
 
-// distinctChannels finds one document of each channel, by rising channel.
+// distinctChannels returns one reference per channel with matching documents, in ascending channel
+// order.
 func (d *DB) distinctChannels(ctx context.Context, query object) ([]topology.ChannelRef, error) {
 	yes, no := true, false
 	var got searchResponse
@@ -153,21 +153,21 @@ func (d *DB) distinctChannels(ctx context.Context, query object) ([]topology.Cha
 		}),
 	}, &got)
 	if err != nil {
-		return nil, wrapError(err, "looking for channels")
+		return nil, wrapError(err, "listing indexed channels")
 	}
 	refs := make([]topology.ChannelRef, len(got.Hits.Hits))
 	for i := range got.Hits.Hits {
 		h := &got.Hits.Hits[i]
 		p, ok := parsePlace(h.DocID)
 		if !ok || len(h.Fields.Channel) != 1 {
-			return nil, problem.Wrap(errHit, problem.Unavailable, "the search index gives no sense; try again")
+			return nil, problem.Wrap(errHit, problem.Unavailable, "the search index returned an invalid response; try again")
 		}
 		refs[i] = topology.ChannelRef{Place: p, Channel: h.Fields.Channel[0]}
 	}
 	return refs, nil
 }
 
-// parsePlace reads the place in a document's id.
+// parsePlace extracts the workspace and generation from a document ID.
 func parsePlace(id string) (topology.Place, bool) {
 	place := id[:max(strings.LastIndexByte(id, '/'), 0)]
 	at := strings.LastIndexByte(place, '/')

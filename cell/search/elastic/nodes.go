@@ -10,16 +10,16 @@ import (
 )
 
 const (
-	// stallTimeout is for how long in all a node may be waited for in vain before it counts as away:
-	// three searches.
+	// stallTimeout is the total time that requests may wait on a node without any response before
+	// it is considered unavailable. It corresponds to three timed-out searches.
 	stallTimeout = 2 * time.Second
-	// downCooldown is for how long a node that is away is passed over.
+	// downCooldown is how long an unavailable node is skipped.
 	downCooldown = 30 * time.Second
 )
 
-// nodePool passes over nodes that are away. The library's pool takes it for a node's fault when
-// who asked gives up: one search that was cancelled would have all nodes passed over for a
-// minute. Here a node is away if it can't be reached, or if it has answered nobody for vainMax.
+// nodePool is a connection pool that skips unavailable nodes. The library's pool counts a canceled
+// request as a node failure, so one canceled search would disable all nodes for a minute. Here a
+// node is unavailable only if it is unreachable or has stalled for stallTimeout.
 type nodePool struct {
 	transport http.RoundTripper
 
@@ -30,21 +30,21 @@ type nodePool struct {
 
 type node struct {
 	conn       *elastictransport.Connection
-	stalled    time.Duration // waited for since its last answer
-	lastUpdate time.Time     // the end of what vain has in it
-	skipUntil  time.Time     // until when it is passed over
+	stalled    time.Duration // total wait since the node's last response
+	lastUpdate time.Time     // end of the period that stalled accounts for
+	skipUntil  time.Time
 }
 
-// pool is what the library makes for its connections; all nodes are in it.
-func (n *nodePool) pool(conns []*elastictransport.Connection, _ elastictransport.Selector) elastictransport.ConnectionPool { //nolint:ireturn // as the library asks for it
+// pool is the library's connection pool factory. It adds all connections to n.
+func (n *nodePool) pool(conns []*elastictransport.Connection, _ elastictransport.Selector) elastictransport.ConnectionPool { //nolint:ireturn // the library requires this signature
 	for _, c := range conns {
 		n.all = append(n.all, &node{conn: c})
 	}
 	return n
 }
 
-// Next implements elastictransport.ConnectionPool: nodes take turns. If all are away it is the one
-// that has been for longest.
+// Next implements elastictransport.ConnectionPool with round-robin selection. If all nodes are
+// unavailable, it returns the one that failed longest ago.
 func (n *nodePool) Next() (*elastictransport.Connection, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -64,7 +64,7 @@ func (n *nodePool) Next() (*elastictransport.Connection, error) {
 	return best.conn, nil
 }
 
-// RoundTrip implements http.RoundTripper, and takes note of how it went.
+// RoundTrip implements http.RoundTripper and records the result for the node.
 func (n *nodePool) RoundTrip(r *http.Request) (*http.Response, error) {
 	began := time.Now()
 	res, err := n.transport.RoundTrip(r)
@@ -85,8 +85,8 @@ func (n *nodePool) record(r *http.Request, began time.Time, err error) {
 			one.stalled, one.skipUntil = 0, time.Time{}
 		case r.Context().Err() == nil:
 			one.skipUntil = now.Add(downCooldown)
-		default: // who asked has given up, which says little alone
-			if one.lastUpdate.After(began) { // the time until then counts already
+		default: // the caller gave up, which alone does not mean that the node is down
+			if one.lastUpdate.After(began) { // do not count overlapping waits twice
 				began = one.lastUpdate
 			}
 			if one.stalled += now.Sub(began); one.stalled >= stallTimeout {
@@ -97,10 +97,12 @@ func (n *nodePool) record(r *http.Request, began time.Time, err error) {
 	}
 }
 
-// OnSuccess implements elastictransport.ConnectionPool; note has it all.
+// OnSuccess implements elastictransport.ConnectionPool. It does nothing, because RoundTrip tracks
+// node health.
 func (*nodePool) OnSuccess(*elastictransport.Connection) error { return nil }
 
-// OnFailure implements elastictransport.ConnectionPool; note has it all.
+// OnFailure implements elastictransport.ConnectionPool. It does nothing, because RoundTrip tracks
+// node health.
 func (*nodePool) OnFailure(*elastictransport.Connection) error { return nil }
 
 // URLs implements elastictransport.ConnectionPool.
@@ -112,5 +114,6 @@ func (n *nodePool) URLs() []*url.URL {
 	return out
 }
 
-// shouldRetry has a request go to another node after a fault, unless nobody waits for it any more.
+// shouldRetry reports whether to retry a failed request on another node, which is the case unless
+// its context is done.
 func shouldRetry(r *http.Request, _ error) bool { return r.Context().Err() == nil }

@@ -20,20 +20,20 @@ import (
 	"parley/internal/topology"
 )
 
-// bulkBytes and bulkDocs bound one request, and bulksMax how many of a call of Put
-// are under way at once: enough to keep a shard at work while the next is made.
+// bulkBytes and bulkDocs limit one bulk request. bulksMax limits the concurrent requests of one
+// Put, and is enough to keep a shard busy while the next request is built.
 const (
 	bulkBytes = 4 << 20
 	bulkDocs  = 500
 	bulksMax  = 2
 )
 
-// document is a message in Elasticsearch; of a deletion only what must stay.
+// document is the Elasticsearch form of a message. A tombstone has only the identifying fields.
 type document struct {
 	Place   string   `json:"place"`
 	TS      int64    `json:"ts"`
 	ID      string   `json:"id"`
-	Stamp   int64    `json:"stamp"` // ms: when it was put
+	Stamp   int64    `json:"stamp"` // indexing time in Unix milliseconds
 	Gone    bool     `json:"gone,omitempty"`
 	Words   string   `json:"words,omitempty"`
 	Extras  []string `json:"extras,omitempty"`
@@ -69,7 +69,7 @@ func documentOf(d *search.Doc, now time.Time) document {
 	return out
 }
 
-// action is the line before a document, or a deletion.
+// action is the metadata of one index or delete operation in a bulk request.
 type action struct {
 	Index        string `json:"_index"`
 	ID           string `json:"_id"`
@@ -79,17 +79,17 @@ type action struct {
 	RequireAlias bool   `json:"require_alias,omitempty"`
 }
 
-// versionTypeGTE lets a document take the place of one with the same version, too.
+// versionTypeGTE lets a write replace a document with the same or a lower version.
 const versionTypeGTE = "external_gte"
 
-// bulk is a request in the making.
+// bulk is a bulk request under construction.
 type bulk struct {
 	body bytes.Buffer
 	ids  []topology.MessageID
-	ends []int // of each action, with its document, in body
+	ends []int // end offset in body of each action, including its document
 }
 
-// slice is some of the actions.
+// slice returns a request with the actions in the range [from, to).
 func (b *bulk) slice(from, to int) *bulk {
 	begin := 0
 	if from > 0 {
@@ -103,13 +103,13 @@ func (b *bulk) slice(from, to int) *bulk {
 	return p
 }
 
-// actionLine is one of its pointers.
+// actionLine is an action line of a bulk request. Exactly one field is set.
 type actionLine struct {
 	Index  *action `json:"index,omitempty"`
 	Delete *action `json:"delete,omitempty"`
 }
 
-// add adds an action, and the document of one that has one.
+// add appends an action, followed by doc if it is not nil.
 func (b *bulk) add(l actionLine, id topology.MessageID, doc any) error {
 	e := json.NewEncoder(&b.body)
 	e.SetEscapeHTML(false)
@@ -125,7 +125,7 @@ func (b *bulk) add(l actionLine, id topology.MessageID, doc any) error {
 	return nil
 }
 
-// Put implements search.Index. While one request is under way the next is made.
+// Put implements search.Index. It builds the next bulk request while the previous one is in flight.
 func (d *DB) Put(ctx context.Context, docs []search.Doc) error {
 	var mu sync.Mutex
 	var all search.Refused
@@ -144,7 +144,7 @@ func (d *DB) Put(ctx context.Context, docs []search.Doc) error {
 		})
 	}
 	err := d.buildBulks(ctx, docs, send)
-	if failed := g.Wait(); failed != nil { // it may be why the other was cut short
+	if failed := g.Wait(); failed != nil { // a send error takes precedence, since it may have canceled buildBulks
 		return failed
 	}
 	if err == nil && len(all.IDs) > 0 {
@@ -153,7 +153,7 @@ func (d *DB) Put(ctx context.Context, docs []search.Doc) error {
 	return err
 }
 
-// buildBulks makes bulks of documents.
+// buildBulks groups documents into bulk requests and passes each to send.
 func (d *DB) buildBulks(ctx context.Context, docs []search.Doc, send func(*bulk)) error {
 	now := time.Now()
 	b := &bulk{}
@@ -169,7 +169,7 @@ func (d *DB) buildBulks(ctx context.Context, docs []search.Doc, send func(*bulk)
 		}
 		from := documentOf(doc, now)
 		if err := b.add(actionLine{Index: &to}, doc.ID, &from); err != nil {
-			return problem.Wrap(err, problem.Internal, "a document can't be encoded")
+			return problem.Wrap(err, problem.Internal, "cannot encode a search document")
 		}
 		if b.body.Len() >= bulkBytes || len(b.ids) >= bulkDocs || i == len(docs)-1 {
 			send(b)
@@ -179,7 +179,7 @@ func (d *DB) buildBulks(ctx context.Context, docs []search.Doc, send func(*bulk)
 	return nil
 }
 
-// itemResult is what became of one action.
+// itemResult is the result of one bulk action.
 type itemResult struct {
 	Status int    `json:"status"`
 	Result string `json:"result"`
@@ -189,9 +189,9 @@ type itemResult struct {
 	} `json:"error"`
 }
 
-// send sends a bulk, and says how many documents are deleted by it. Some faults of
-// one document make Elasticsearch refuse the whole: then the halves are sent, until
-// it stands alone.
+// send executes a bulk request and returns the number of deleted documents. One bad document can
+// make Elasticsearch reject the whole request, in which case send bisects it to isolate that
+// document.
 func (d *DB) send(ctx context.Context, b *bulk, refused *search.Refused) (deleted int, err error) {
 	var got struct {
 		Items []map[string]itemResult `json:"items"`
@@ -213,16 +213,16 @@ func (d *DB) send(ctx context.Context, b *bulk, refused *search.Refused) (delete
 		addRejected(refused, b.ids[0], err.Error())
 		return 0, nil
 	case err != nil:
-		return 0, wrapError(err, "writing a bulk")
+		return 0, wrapError(err, "sending a bulk request")
 	case len(got.Items) != n:
-		return 0, problem.New(problem.Unavailable, "elasticsearch answered for %d of %d documents", len(got.Items), n)
+		return 0, problem.New(problem.Unavailable, "elasticsearch returned bulk results for %d of %d documents", len(got.Items), n)
 	}
 	for i, item := range got.Items {
 		for _, o := range item {
 			gone, err := o.check(b.ids[i], refused)
 			if err != nil {
 				d.clearAliasCache() // an index may have been removed
-				return deleted, wrapError(err, "writing a bulk")
+				return deleted, wrapError(err, "sending a bulk request")
 			}
 			deleted += gone
 		}
@@ -230,8 +230,8 @@ func (d *DB) send(ctx context.Context, b *bulk, refused *search.Refused) (delete
 	return deleted, nil
 }
 
-// check says what became of a document. A conflict of versions is fine: what is
-// there is newer.
+// check interprets the result for one document and adds a permanent rejection to refused. A version
+// conflict is not an error, because the stored document is newer.
 func (o *itemResult) check(id topology.MessageID, refused *search.Refused) (deleted int, err error) {
 	switch {
 	case o.Result == "deleted":

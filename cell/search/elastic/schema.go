@@ -14,19 +14,19 @@ import (
 	"parley/internal/problem"
 )
 
-// schemaVersion is the version of the mapping. Another one gets indexes of other names, to
-// be rebuilt beside the old ones.
+// schemaVersion is the version of the mapping. A new version needs differently named indexes,
+// rebuilt alongside the old ones.
 const schemaVersion = 1
 
-// indexSuffixPattern follows the prefix in the names of all indexes.
+// indexSuffixPattern matches the part of every index name after the prefix.
 const indexSuffixPattern = "-*q*-0*"
 
-// metaKey holds it in the mapping's _meta.
+// metaKey is the key of the schema version in the mapping's _meta.
 const metaKey = "parley_search_schema"
 
 type object = map[string]any
 
-// template is the index template: what every index of ours is like.
+// template returns the index template that applies to all of the cell's indexes.
 func template(c *Config) io.Reader {
 	keyword := func(indexed, values bool) object {
 		return object{"type": "keyword", "index": indexed, "doc_values": values}
@@ -40,16 +40,16 @@ func template(c *Config) io.Reader {
 			"aliases": object{c.Prefix: object{}},
 			"settings": object{
 				"number_of_shards": c.Shards, "number_of_replicas": *c.Replicas,
-				// Twice a second: a message comes here half a second after its post, and has
-				// to be found within two. Said outright, it goes on while nobody searches: or
-				// the first search after a lull would wait for it.
+				// A message is indexed half a second after it is posted and must be searchable
+				// within two seconds. An explicit interval also keeps idle shards refreshing, so
+				// the first search after a quiet period does not wait for a refresh.
 				"refresh_interval": "500ms",
 			},
 			"mappings": object{
 				"dynamic":  "strict",
 				"_meta":    object{metaKey: schemaVersion},
 				"_routing": object{"required": true},
-				// The message store has the texts.
+				// Message text is read from the message store.
 				"_source": object{"enabled": false},
 				"properties": object{
 					"place":   keyword(true, false),
@@ -70,7 +70,7 @@ func template(c *Config) io.Reader {
 	})
 }
 
-// createIndexBody is the body that makes an index with its write alias.
+// createIndexBody returns the request body that creates an index with its write alias.
 func createIndexBody(alias string) io.Reader {
 	return jsonBody(object{"aliases": object{alias: object{"is_write_index": true}}})
 }
@@ -78,13 +78,13 @@ func createIndexBody(alias string) io.Reader {
 func jsonBody(v any) io.Reader {
 	b, err := json.Marshal(v)
 	if err != nil {
-		return bytes.NewReader(nil) // maps of texts and numbers are always JSON
+		return bytes.NewReader(nil) // unreachable: maps of strings and numbers always marshal
 	}
 	return bytes.NewReader(b)
 }
 
-// schemas are the indexes behind a name with the schema that each says it has; 0 =
-// it says none.
+// schemas returns the schema version of each index that name resolves to. The version is 0 if the
+// index declares none.
 func (c *client) schemas(ctx context.Context, name string) (map[string]int, error) {
 	var got map[string]struct {
 		Mappings struct {
@@ -109,17 +109,18 @@ func versionIn(meta map[string]json.RawMessage) (n int) {
 	return n
 }
 
-// validateIndexes says what is wrong with indexes behind a name of ours.
+// validateIndexes returns an error if an index does not belong to Parley or has an incompatible
+// schema.
 func validateIndexes(found map[string]int, prefix string) error {
 	for _, index := range slices.Sorted(maps.Keys(found)) {
 		v := found[index]
 		switch {
 		case index == prefix:
-			return problem.New(problem.Invalid, "elasticsearch: there is an index named %s, where an alias has to be: remove it, or choose another prefix", prefix)
+			return problem.New(problem.Invalid, "elasticsearch: an index named %s exists, but Parley needs that name for an alias: remove the index, or choose another prefix", prefix)
 		case v == 0:
-			return problem.New(problem.Invalid, "elasticsearch: the index %s is not ours: its mapping has no %s; remove it from the alias, or choose another prefix than %s", index, metaKey, prefix)
+			return problem.New(problem.Invalid, "elasticsearch: the index %s was not created by Parley: its mapping has no %s; remove it from the alias, or choose a prefix other than %s", index, metaKey, prefix)
 		case v != schemaVersion:
-			return problem.New(problem.Invalid, "elasticsearch: the index %s has schema %d, this release reads %d: %s", index, v, schemaVersion, schemaRemedy(v))
+			return problem.New(problem.Invalid, "elasticsearch: the index %s has schema %d, but this release requires %d: %s", index, v, schemaVersion, schemaRemedy(v))
 		}
 	}
 	return nil
@@ -132,7 +133,8 @@ func schemaRemedy(version int) string {
 	return "choose another prefix, rebuild each workspace, then remove the old indexes"
 }
 
-// checkTemplate says what is wrong with the template that is there.
+// checkTemplate returns an error if an existing index template does not belong to Parley or is too
+// new.
 func (c *client) checkTemplate(ctx context.Context, name string) error {
 	var got struct {
 		Templates []struct {
@@ -146,14 +148,14 @@ func (c *client) checkTemplate(ctx context.Context, name string) error {
 	case statusOf(err) == http.StatusNotFound:
 		return nil
 	case err != nil:
-		return problem.Wrap(err, problem.Unavailable, "elasticsearch: can't look at the index template %s: %v", name, err)
+		return problem.Wrap(err, problem.Unavailable, "elasticsearch: cannot read the index template %s: %v", name, err)
 	}
 	for _, t := range got.Templates {
 		switch v := versionIn(t.Template.Meta); {
 		case v == 0:
-			return problem.New(problem.Invalid, "elasticsearch: there is an index template %s that is not ours: it has no %s in its _meta; remove it, or choose another prefix", name, metaKey)
+			return problem.New(problem.Invalid, "elasticsearch: the index template %s was not created by Parley: it has no %s in its _meta; remove it, or choose another prefix", name, metaKey)
 		case v > schemaVersion:
-			return problem.New(problem.Invalid, "elasticsearch: the index template %s has schema %d, this release has %d: %s", name, v, schemaVersion, schemaRemedy(v))
+			return problem.New(problem.Invalid, "elasticsearch: the index template %s has schema %d, but this release supports %d: %s", name, v, schemaVersion, schemaRemedy(v))
 		}
 	}
 	return nil

@@ -44,7 +44,7 @@ func TestTLS(t *testing.T) {
 func TestOpen_OneAddressAway(t *testing.T) {
 	cfg := config(t)
 	cfg.Addresses = append(cfg.Addresses, "http://127.0.0.1:1")
-	if err := elastic.Check(t.Context(), cfg); err == nil || !strings.Contains(err.Error(), "http://127.0.0.1:1: it can't be reached") {
+	if err := elastic.Check(t.Context(), cfg); err == nil || !strings.Contains(err.Error(), "http://127.0.0.1:1: the server can't be reached") {
 		t.Errorf("Check says %v", err)
 	}
 	open(t, cfg)

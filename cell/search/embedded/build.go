@@ -9,16 +9,16 @@ import (
 	"parley/cell/search/text"
 )
 
-// builder turns documents into a segment. It is used again: what it has grown to is more
-// work than what is put in.
+// builder builds a segment from documents. Builders are pooled, because growing their buffers costs
+// more than filling them.
 type builder struct {
 	kinds [4]termTable
-	text  text.Text // of the document at hand
+	text  text.Text // tokens of the current document
 	meta  []byte
-	ends  []int // of each document's, in facts
+	ends  []int // end offset in meta of each document's record
 }
 
-// Places in builder.kinds, rising as the kinds do.
+// Indexes into builder.kinds, in the sort order of the term kinds.
 const (
 	kindAuthor = iota
 	kindChannel
@@ -26,7 +26,7 @@ const (
 	kindExtra
 )
 
-// termTable are those of one kind, and all there is of them in the documents' order.
+// termTable collects the terms of one kind and their occurrences in document order.
 type termTable struct {
 	numbers     map[string]uint32
 	names       []string
@@ -49,7 +49,7 @@ func (t *termTable) add(s string, doc uint32, pos int) {
 		t.names, t.counts = append(t.names, s), append(t.counts, 0)
 	}
 	t.counts[n]++
-	t.occurrences = append(t.occurrences, occurrence{n, doc, uint32(pos)}) //nolint:gosec // see text.tokensMax
+	t.occurrences = append(t.occurrences, occurrence{n, doc, uint32(pos)}) //nolint:gosec // bounded by text.tokensMax
 }
 
 func newBuilder() *builder {
@@ -60,19 +60,19 @@ func newBuilder() *builder {
 	return b
 }
 
-// build writes a segment of documents that are sorted by their ids.
+// build writes a segment. docs must be sorted by ID.
 func (b *builder) build(w *writer, docs []*search.Doc, now time.Time) error {
 	b.meta, b.ends = b.meta[:0], b.ends[:0]
 	for i := range b.kinds {
 		t := &b.kinds[i]
 		clear(t.numbers)
-		clear(t.names) // or they would keep the texts
+		clear(t.names) // release references to the message texts
 		t.names, t.counts, t.occurrences = t.names[:0], t.counts[:0], t.occurrences[:0]
 	}
 	for i, d := range docs {
 		b.add(uint32(i), d, now)
 	}
-	clear(b.text.Words[:cap(b.text.Words)]) // as above
+	clear(b.text.Words[:cap(b.text.Words)]) // tokens also reference the message texts
 	clear(b.text.Extras[:cap(b.text.Extras)])
 	return b.write(w)
 }
@@ -114,7 +114,7 @@ func (t *termTable) write(w *writer, kind byte) {
 		t.order = append(t.order, uint32(i))
 	}
 	slices.SortFunc(t.order, func(a, b uint32) int { return strings.Compare(t.names[a], t.names[b]) })
-	// What was found goes beside what else was found of its term.
+	// Group the occurrences by term with a counting sort.
 	sum := uint32(0)
 	for _, n := range t.order {
 		t.next[n] = sum

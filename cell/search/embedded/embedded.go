@@ -1,10 +1,9 @@
-// Package embedded is the search.Index of a cell that is one process: an inverted index in
-// files, one per workspace, generation and year. What is put becomes a file of its own, a
-// segment; a merger makes few large ones of many small ones, in turns with what people wait
-// for.
+// Package embedded implements search.Index for a single-process cell, as an on-disk inverted index
+// per workspace, generation and year. Each write creates an immutable segment file. A background
+// merger combines small segments into larger ones and yields to user requests.
 //
-// A document's year is that of its message's time, which never changes: so every
-// version of it meets the former ones in the same index.
+// A document's year comes from its message's timestamp, which never changes, so all versions of a
+// document go to the same index.
 package embedded
 
 import (
@@ -26,18 +25,19 @@ import (
 	"parley/internal/topology"
 )
 
-// Turn waits until a piece of work that nobody waits for may begin; done is called after it.
+// Turn blocks until a time slice of background work may start. The caller must call done when the
+// slice ends.
 type Turn func(ctx context.Context) (done func(), err error)
 
-// Config is the index's settings.
+// Config configures the index.
 type Config struct {
-	// Dir is where the indexes are; it is made if it is not there.
+	// Dir is the directory that holds the indexes, created if it does not exist.
 	Dir string
-	// OpenMax is how many indexes are open at once: 1 to 10,000, default 256. Each has some
-	// ten files mapped; too few are opened and closed all the time.
+	// OpenMax is the maximum number of open indexes, from 1 to 10,000. Each maps on the order of
+	// ten files. A value that is too low causes constant reopening. Zero means the default, 256.
 	OpenMax int
-	Turn    Turn         // of merges; nil = always
-	Log     *slog.Logger // nil = none
+	Turn    Turn         // throttles merges; nil means no throttling
+	Log     *slog.Logger // optional
 }
 
 const (
@@ -45,7 +45,7 @@ const (
 	openMaxLimit   = 10_000
 )
 
-// Validate lists every fault at once.
+// Validate reports all invalid fields.
 func (c Config) Validate() error {
 	var faults []error
 	if c.Dir == "" {
@@ -57,32 +57,33 @@ func (c Config) Validate() error {
 	return errors.Join(faults...)
 }
 
-// DB is all indexes of a cell.
+// DB manages all search indexes of a cell.
 type DB struct {
 	cfg       Config
-	mergeWake chan struct{} // an index may have something to merge
+	mergeWake chan struct{} // signals that an index may need a merge
 	stop      context.CancelFunc
 	stopped   chan struct{}
 
 	builders sync.Pool
 
-	// mu guards what follows, and is held while an index is opened or closed, so that
-	// none is open twice. Locks are taken in the order mu, part.writes.
+	// mu guards the fields below. It is held while an index is opened or closed, so that none is
+	// opened twice. Lock order: mu, then yearIndex.writeMu.
 	mu      sync.Mutex
 	indexes map[key]*yearIndex
-	uses    uint64 // counts, for part.used
+	uses    uint64 // logical clock for yearIndex.lastUsed
 	closed  bool
 }
 
 var _ search.Index = (*DB)(nil)
 
-// key names an index.
+// key identifies an index.
 type key struct {
 	place topology.Place
 	year  int
 }
 
-// Open opens the directory. Indexes are opened when they are needed.
+// Open creates the directory if necessary and starts the merger. Individual indexes are opened on
+// demand.
 func Open(cfg Config) (*DB, error) {
 	if cfg.OpenMax == 0 {
 		cfg.OpenMax = defaultOpenMax
@@ -97,7 +98,7 @@ func Open(cfg Config) (*DB, error) {
 		return nil, err
 	}
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
-		return nil, problem.Wrap(err, problem.Internal, "the directory %s can't be made", cfg.Dir)
+		return nil, problem.Wrap(err, problem.Internal, "cannot create search index directory %s", cfg.Dir)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	d := &DB{cfg: cfg, mergeWake: make(chan struct{}, 1), stop: cancel, stopped: make(chan struct{}), indexes: map[key]*yearIndex{}}
@@ -106,7 +107,7 @@ func Open(cfg Config) (*DB, error) {
 	return d, nil
 }
 
-// Close waits for what is under way and closes all indexes. It is called once.
+// Close waits for in-flight operations and closes all indexes. It must be called only once.
 func (d *DB) Close() error {
 	d.stop()
 	<-d.stopped
@@ -125,13 +126,13 @@ func yearOf(us int64) int { return time.UnixMicro(us).UTC().Year() }
 func (d *DB) generationDir(p topology.Place) (string, error) {
 	ws := url.PathEscape(string(p.Workspace))
 	if !filepath.IsLocal(ws) || ws == "." {
-		return "", problem.Field("workspace", "%q can't name a directory", p.Workspace)
+		return "", problem.Field("workspace", "%q is not a valid directory name", p.Workspace)
 	}
 	return filepath.Join(d.cfg.Dir, ws, strconv.FormatUint(uint64(p.Generation), 10)), nil
 }
 
-// acquire gives an index that stays open until done is called. One that is not there
-// is made, or, without make, is nil.
+// acquire returns an index and keeps it open until done is called. If the index does not exist, it
+// is created when create is set; otherwise p is nil.
 func (d *DB) acquire(k key, create bool) (p *yearIndex, done func(), err error) {
 	dir, err := d.generationDir(k.place)
 	if err != nil {
@@ -145,7 +146,7 @@ func (d *DB) acquire(k key, create bool) (p *yearIndex, done func(), err error) 
 	}
 	if p = d.indexes[k]; p != nil && p.broken.Load() {
 		if p.refs > 0 {
-			return nil, nil, problem.New(problem.Unavailable, "the search index failed, and is opened anew when all have left it")
+			return nil, nil, problem.New(problem.Unavailable, "the search index failed and will be reopened when in-flight operations finish; try again")
 		}
 		delete(d.indexes, k)
 		p = nil
@@ -163,26 +164,27 @@ func (d *DB) acquire(k key, create bool) (p *yearIndex, done func(), err error) 
 	return p, func() { d.release(p) }, nil
 }
 
-// open opens an index; nil without one. mu is held.
+// open opens an index. It returns nil if the index does not exist and create is false. The caller
+// must hold mu.
 func (d *DB) open(dir string, create bool) (*yearIndex, error) {
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		if !create {
-			return nil, nil //nolint:nilnil // there is none
+			return nil, nil //nolint:nilnil // a missing index is not an error
 		}
 		if err := d.makeDir(dir); err != nil {
-			return nil, problem.Wrap(err, problem.Unavailable, "the search index %s can't be made", dir)
+			return nil, problem.Wrap(err, problem.Unavailable, "cannot create search index %s", dir)
 		}
 	}
 	d.evictIdle()
 	p, err := openIndex(dir)
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Unavailable,
-			"the search index %s can't be opened; if it is damaged, remove it and run `parley cell search rebuild`", dir)
+			"cannot open search index %s; if it is corrupt, remove it and run `parley cell search rebuild`", dir)
 	}
 	return p, nil
 }
 
-// makeDir makes a directory that outlives a loss of power.
+// makeDir creates dir and syncs its parents, so that it survives a power failure.
 func (d *DB) makeDir(dir string) error {
 	err := os.MkdirAll(dir, 0o700)
 	for ; err == nil && dir != d.cfg.Dir; dir = filepath.Dir(dir) {
@@ -198,8 +200,8 @@ func (d *DB) release(p *yearIndex) {
 	p.idle.Done()
 }
 
-// evictIdle closes the index that was not used for longest, if there are too many
-// and one is idle. mu is held.
+// evictIdle closes the least recently used idle indexes until there is room for another. The caller
+// must hold mu.
 func (d *DB) evictIdle() {
 	for len(d.indexes) >= d.cfg.OpenMax {
 		var oldest key
@@ -210,14 +212,14 @@ func (d *DB) evictIdle() {
 			}
 		}
 		if found == nil {
-			return // all are at work: their users are bounded elsewhere
+			return // all are in use; callers limit their own concurrency
 		}
 		delete(d.indexes, oldest)
 	}
 }
 
-// withIndex does something with an index, as use gives it. Reading a damaged file panics: such
-// an index is opened anew.
+// withIndex acquires an index and calls do with it, if it exists. Reading a corrupt file panics;
+// withIndex recovers, and the index is reopened on its next use.
 func (d *DB) withIndex(k key, create bool, do func(p *yearIndex) error) (err error) {
 	p, done, err := d.acquire(k, create)
 	if err != nil || p == nil {
@@ -227,13 +229,13 @@ func (d *DB) withIndex(k key, create bool, do func(p *yearIndex) error) (err err
 	defer func() {
 		if failed := recover(); failed != nil {
 			p.broken.Store(true)
-			err = problem.Wrap(fmt.Errorf("%v", failed), problem.Unavailable, "the search index failed; it is opened anew")
+			err = problem.Wrap(fmt.Errorf("%v", failed), problem.Unavailable, "search index operation failed; the index will be reopened")
 		}
 	}()
 	return do(p)
 }
 
-// years are those that a place has indexes of, newest first.
+// years returns the years for which a workspace generation has an index, newest first.
 func (d *DB) years(p topology.Place) ([]int, error) {
 	dir, err := d.generationDir(p)
 	if err != nil {
@@ -241,7 +243,7 @@ func (d *DB) years(p topology.Place) ([]int, error) {
 	}
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, problem.Wrap(err, problem.Unavailable, "the search index %s can't be read", dir)
+		return nil, problem.Wrap(err, problem.Unavailable, "cannot read search index directory %s", dir)
 	}
 	var years []int
 	for _, e := range entries {
@@ -254,7 +256,7 @@ func (d *DB) years(p topology.Place) ([]int, error) {
 	return years, nil
 }
 
-// Put implements search.Index. It refuses nothing.
+// Put implements search.Index. It never returns *search.Refused.
 func (d *DB) Put(ctx context.Context, docs []search.Doc) error {
 	var order []key
 	byIndex := map[key][]*search.Doc{}
@@ -268,11 +270,11 @@ func (d *DB) Put(ctx context.Context, docs []search.Doc) error {
 	now := time.Now()
 	for _, k := range order {
 		if err := ctx.Err(); err != nil {
-			return problem.Wrap(err, problem.Unavailable, "the index was not written in the time there was")
+			return problem.Wrap(err, problem.Unavailable, "search index write timed out or was canceled")
 		}
 		err := d.withIndex(k, true, func(p *yearIndex) error {
 			if err := p.put(byIndex[k], &d.builders, now); err != nil {
-				return problem.Wrap(err, problem.Unavailable, "the search index can't be written")
+				return problem.Wrap(err, problem.Unavailable, "cannot write to the search index")
 			}
 			if pickMerge(*p.segs.Load()) != nil {
 				d.scheduleMerge()
@@ -293,7 +295,7 @@ func (d *DB) scheduleMerge() {
 	}
 }
 
-// mergeLoop is the merger: it makes one merge after the other.
+// mergeLoop runs merges one at a time until ctx is done.
 func (d *DB) mergeLoop(ctx context.Context) {
 	defer close(d.stopped)
 	for {
@@ -307,15 +309,15 @@ func (d *DB) mergeLoop(ctx context.Context) {
 				_, err := p.merge(&throttle{ctx: ctx, acquire: d.cfg.Turn})
 				return err
 			})
-			if err != nil && ctx.Err() == nil { // as on a full disk; the next put has it tried again
-				d.cfg.Log.Warn("search indexes were not merged", "workspace", k.place.Workspace, "err", err)
+			if err != nil && ctx.Err() == nil { // for example, a full disk; the next Put triggers a retry
+				d.cfg.Log.Warn("failed to merge search index segments", "workspace", k.place.Workspace, "err", err)
 				break
 			}
 		}
 	}
 }
 
-// nextToMerge is an open index that has something to merge; nil = none.
+// nextToMerge returns the key of an open index that needs a merge, or nil.
 func (d *DB) nextToMerge() *key {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -332,7 +334,8 @@ func (d *DB) Sweep(ctx context.Context, place topology.Place, before time.Time, 
 	return d.deleteDocs(ctx, place, limit, func(f *docMeta) bool { return f.stamp < before.UnixMilli() })
 }
 
-// deleteDocs takes documents out of all years of a place, at most limit.
+// deleteDocs deletes up to limit documents that satisfy pred from all indexes of a workspace
+// generation.
 func (d *DB) deleteDocs(ctx context.Context, place topology.Place, limit int, pred func(*docMeta) bool) (n int, err error) {
 	years, err := d.years(place)
 	if err != nil {
@@ -340,14 +343,14 @@ func (d *DB) deleteDocs(ctx context.Context, place topology.Place, limit int, pr
 	}
 	for _, year := range years {
 		if err := ctx.Err(); err != nil {
-			return n, problem.Wrap(err, problem.Unavailable, "not all was taken out in the time there was")
+			return n, problem.Wrap(err, problem.Unavailable, "deletion from the search index timed out or was canceled before it finished")
 		}
 		empty := false
 		err := d.withIndex(key{place, year}, false, func(p *yearIndex) error {
 			dropped, err := p.deleteDocs(ctx, limit-n, pred)
 			n, empty = n+dropped, p.empty()
 			if err != nil {
-				return problem.Wrap(err, problem.Unavailable, "nothing can be taken out of the search index")
+				return problem.Wrap(err, problem.Unavailable, "cannot delete documents from the search index")
 			}
 			return nil
 		})
@@ -365,7 +368,7 @@ func (d *DB) deleteDocs(ctx context.Context, place topology.Place, limit int, pr
 	return n, nil
 }
 
-// removeIfEmpty takes an empty index off the disk, unless somebody uses it.
+// removeIfEmpty deletes an index from disk if it is empty and idle.
 func (d *DB) removeIfEmpty(k key) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -373,12 +376,12 @@ func (d *DB) removeIfEmpty(k key) {
 		return
 	}
 	if err := d.removeFiles(k); err != nil {
-		d.cfg.Log.Warn("an empty search index was not removed", "workspace", k.place.Workspace, "err", err)
+		d.cfg.Log.Warn("failed to remove empty search index", "workspace", k.place.Workspace, "err", err)
 	}
 }
 
-// removeFiles takes an index that nobody uses off the disk, and the directories above it as
-// far as nothing is in them. mu is held.
+// removeFiles deletes an idle index from disk, along with any parent directories that become empty.
+// The caller must hold mu.
 func (d *DB) removeFiles(k key) error {
 	dir, err := d.generationDir(k.place)
 	if err != nil {

@@ -13,41 +13,41 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A segment's file, in this order; numbers are little-endian, or uvarints in what is
-// read from the front:
+// A segment file has the following sections. Numbers are little-endian, or uvarints in data that is
+// read sequentially.
 //
-//	lists    of each term: its documents, and where the term is in them (see postings.go)
-//	facts    of each document
-//	terms    sorted: key, number of documents, the last one, offset and length of the list
-//	offsets  uint32 each: of the terms; of the facts, and their end; documents by their ids
+//	lists    posting list of each term: documents and positions (see postings.go)
+//	meta     docMeta of each document
+//	terms    sorted dictionary: key, document count, last document, list offset and length
+//	offsets  uint32 arrays: term offsets; meta offsets and their end; documents sorted by ID
 //	footer   see footer
 //
-// It is written once, and mapped into memory while it is used.
+// The file is immutable and is memory-mapped while in use.
 const magic = "parley-search-1\n"
 
-// The first byte of a term's key: what kind it is.
+// Term kinds, stored as the first byte of a term's key.
 const (
-	keyWord    = 'w' // with its places in the text
+	keyWord    = 'w' // the only kind stored with positions
 	keyExtra   = 'x'
 	keyAuthor  = 'a'
 	keyChannel = 'c'
 )
 
-// footer is the end of a file.
+// footer is the fixed-size trailer of a segment file.
 type footer struct {
 	Docs, Terms    uint32
-	Words          uint64 // of all documents
+	Words          uint64 // total word count of all documents
 	MinTS, MaxTS   int64
-	Facts, TermsAt uint64 // where facts and terms begin
+	Facts, TermsAt uint64 // offsets of the meta and terms sections
 	OffsetsAt      uint64
 	Magic          [len(magic)]byte
-	Sum            uint32 // of what is before it
+	Sum            uint32 // CRC-32 of the preceding footer fields
 }
 
-var errCorrupt = errors.New("a file of the search index is damaged")
+var errCorrupt = errors.New("a search index file is corrupt")
 
-// file is an open segment. What is read from it is good while the file is reachable: see
-// part.view.
+// file is a memory-mapped segment file. Slices read from it are valid only while the file is
+// reachable (see yearIndex.view).
 type file struct {
 	footer
 	number uint64
@@ -57,7 +57,7 @@ type file struct {
 	meta   []byte
 	terms  []byte
 
-	termAt, metaAt, ids []byte // uint32 each
+	termAt, metaAt, ids []byte // arrays of uint32
 
 	minID, maxID string
 }
@@ -68,7 +68,7 @@ func openFile(dir string, number uint64) (*file, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = in.Close() }() // the mapping stays
+	defer func() { _ = in.Close() }() // the mapping outlives the descriptor
 	st, err := in.Stat()
 	if err != nil {
 		return nil, err
@@ -93,7 +93,7 @@ func (f *file) parse(data []byte, end int) error {
 	}
 	fixed := 4 * (uint64(f.Terms) + uint64(f.Docs) + 1 + uint64(f.Docs))
 	if f.Sum != crc32.ChecksumIEEE(foot[:len(foot)-4]) || string(f.Magic[:]) != magic ||
-		f.Facts > f.TermsAt || f.TermsAt > f.OffsetsAt || f.OffsetsAt+fixed != uint64(end) || f.Docs == 0 { //nolint:gosec // a length
+		f.Facts > f.TermsAt || f.TermsAt > f.OffsetsAt || f.OffsetsAt+fixed != uint64(end) || f.Docs == 0 { //nolint:gosec // end is non-negative
 		return errCorrupt
 	}
 	f.lists, f.meta, f.terms = data[:f.Facts], data[f.Facts:f.TermsAt], data[f.TermsAt:f.OffsetsAt]
@@ -106,56 +106,56 @@ func (f *file) parse(data []byte, end int) error {
 
 func uint32At(offsets []byte, i uint32) uint32 { return binary.LittleEndian.Uint32(offsets[4*i:]) }
 
-// rawMeta is a document's facts.
+// rawMeta returns a document's encoded metadata.
 func (f *file) rawMeta(doc uint32) []byte {
 	return f.meta[uint32At(f.metaAt, doc):uint32At(f.metaAt, doc+1)]
 }
 
 func (f *file) id(doc uint32) []byte { return idOf(f.rawMeta(doc)) }
 
-// byID is the i-th document by their ids.
+// byID returns the number of the i-th document in ID order.
 func (f *file) byID(i uint32) uint32 { return uint32At(f.ids, i) }
 
-// find gives a document by its id.
+// find returns the number of the document with the given ID.
 func (f *file) find(id string) (doc uint32, ok bool) {
 	if id < f.minID || id > f.maxID {
 		return 0, false
 	}
-	i := sort.Search(int(f.Docs), func(i int) bool { return string(f.id(f.byID(uint32(i)))) >= id }) //nolint:gosec // below Docs
-	doc = f.byID(uint32(i))                                                                          //nolint:gosec // as the greatest id is not below, there is one
+	i := sort.Search(int(f.Docs), func(i int) bool { return string(f.id(f.byID(uint32(i)))) >= id }) //nolint:gosec // i < Docs
+	doc = f.byID(uint32(i))                                                                          //nolint:gosec // i < Docs, because id <= maxID
 	return doc, string(f.id(doc)) == id
 }
 
-// term is what a file has of a term.
+// term is a dictionary entry with its posting list.
 type term struct {
 	docs, last uint32
 	list       []byte
 }
 
-// termByIndex is the i-th term.
+// termByIndex returns the i-th entry of the dictionary.
 func (f *file) termByIndex(i uint32) (key []byte, t term) {
 	b := f.terms[uint32At(f.termAt, i):]
 	n, w := binary.Uvarint(b)
-	key, b = b[w:w+int(n)], b[w+int(n):] //nolint:gosec // damage would panic, see DB.with
+	key, b = b[w:w+int(n)], b[w+int(n):] //nolint:gosec // corrupt data causes a panic that DB.withIndex recovers
 	var v [4]uint64
 	for i := range v {
 		v[i], w = binary.Uvarint(b)
 		b = b[w:]
 	}
-	return key, term{docs: uint32(v[0]), last: uint32(v[1]), list: f.lists[v[2] : v[2]+v[3]]} //nolint:gosec // as written
+	return key, term{docs: uint32(v[0]), last: uint32(v[1]), list: f.lists[v[2] : v[2]+v[3]]} //nolint:gosec // stored from uint32 values
 }
 
-// lookup finds a term; one that is not there has no documents.
+// lookup returns a term's entry, which is empty if the file does not contain the term.
 func (f *file) lookup(kind byte, s string) term {
 	key := append(append(make([]byte, 0, 64), kind), s...)
 	i := sort.Search(int(f.Terms), func(i int) bool {
-		k, _ := f.termByIndex(uint32(i)) //nolint:gosec // below Terms
+		k, _ := f.termByIndex(uint32(i)) //nolint:gosec // i < Terms
 		return bytes.Compare(k, key) >= 0
 	})
 	if i == int(f.Terms) {
 		return term{}
 	}
-	if k, t := f.termByIndex(uint32(i)); bytes.Equal(k, key) { //nolint:gosec // below Terms
+	if k, t := f.termByIndex(uint32(i)); bytes.Equal(k, key) { //nolint:gosec // i < Terms
 		return t
 	}
 	return term{}

@@ -10,11 +10,11 @@ import (
 	"parley/internal/topology"
 )
 
-// ctxCheckInterval is how many documents are looked at between looks at the clock.
+// ctxCheckInterval is the number of documents between checks for cancellation.
 const ctxCheckInterval = 4096
 
-// Find implements search.Index. Newest first, it goes back year by year until it
-// has enough; by relevance it goes through all years.
+// Find implements search.Index. With Newest, it searches backward year by year until it has enough
+// hits. With Relevant, it searches all years.
 func (d *DB) Find(ctx context.Context, q search.Query) ([]search.Hit, error) {
 	years, err := d.years(q.Place)
 	if err != nil || q.Limit <= 0 {
@@ -32,7 +32,7 @@ func (d *DB) Find(ctx context.Context, q search.Query) ([]search.Hit, error) {
 			return p.view(func(segs []*segment) error { return w.findIn(ctx, segs) })
 		})
 		if ctx.Err() != nil {
-			return nil, problem.Wrap(ctx.Err(), problem.Unavailable, "the search took too long")
+			return nil, problem.Wrap(ctx.Err(), problem.Unavailable, "the search timed out or was canceled")
 		}
 		if err != nil {
 			return nil, err
@@ -41,17 +41,17 @@ func (d *DB) Find(ctx context.Context, q search.Query) ([]search.Hit, error) {
 	return w.best, nil
 }
 
-// collector is a query under way.
+// collector executes a query and collects its top hits.
 type collector struct {
 	search.Query
 	mine, channels map[topology.ChannelID]bool
 	scored         bool
 
-	best []search.Hit // the first ones in the query's order, at most Limit
+	best []search.Hit // up to Limit hits, in the query's order
 }
 
 func newCollector(q search.Query) *collector {
-	// Without words all are equal.
+	// Without terms, all scores are equal.
 	return &collector{Query: q, mine: set(q.Mine), channels: set(q.Channels), scored: q.Order == search.Relevant && len(q.All) > 0}
 }
 
@@ -93,12 +93,12 @@ func (w *collector) findIn(ctx context.Context, segs []*segment) error {
 	return nil
 }
 
-// isOlder reports whether a segment has nothing that would still be among the newest.
+// isOlder reports whether the whole segment is too old to contribute to a full newest-first result.
 func (w *collector) isOlder(s *segment) bool {
 	return w.Order == search.Newest && len(w.best) == w.Limit && s.MaxTS < w.best[w.Limit-1].TS
 }
 
-// collect adds a document to the best, if it is one of them.
+// collect adds a match to best if it passes the filters and ranks high enough.
 func (w *collector) collect(s *segment, m match, avgWords float64) {
 	f := parseMeta(s.rawMeta(m.doc))
 	score := 0.0
@@ -124,7 +124,7 @@ func (w *collector) collect(s *segment, m match, avgWords float64) {
 	w.best = slices.Insert(w.best, at, h)
 }
 
-// accepts checks what is not looked up as a term.
+// accepts reports whether a document passes the metadata filters and ranks within the current page.
 func (w *collector) accepts(f *docMeta, score float64) bool {
 	switch {
 	case f.gone, f.ts < w.From, w.To != 0 && f.ts >= w.To:

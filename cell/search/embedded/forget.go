@@ -17,7 +17,8 @@ import (
 
 var _ purge.Index = (*DB)(nil)
 
-// ForgetDocs implements purge.Index. All of a place is its files.
+// ForgetDocs implements purge.Index. To delete a whole workspace generation, it removes the index
+// files.
 func (d *DB) ForgetDocs(ctx context.Context, place topology.Place, chs []topology.ChannelID) error {
 	if chs != nil {
 		which := set(chs)
@@ -30,18 +31,18 @@ func (d *DB) ForgetDocs(ctx context.Context, place topology.Place, chs []topolog
 	}
 	for _, year := range years {
 		if err := d.removeAll(key{place, year}); err != nil {
-			return problem.Wrap(err, problem.Unavailable, "the search index could not forget")
+			return problem.Wrap(err, problem.Unavailable, "cannot delete documents from the search index")
 		}
 	}
 	return nil
 }
 
-// removeAll takes an index off the disk. One that is used is to be tried again.
+// removeAll deletes an index from disk. It fails with a retriable error if the index is in use.
 func (d *DB) removeAll(k key) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if p := d.indexes[k]; p != nil && p.refs > 0 {
-		return problem.New(problem.Unavailable, "the index is used at the moment")
+		return problem.New(problem.Unavailable, "cannot remove the search index while it is in use; try again")
 	}
 	return d.removeFiles(k)
 }
@@ -60,7 +61,7 @@ func (d *DB) EachIndexed(ctx context.Context, found func(topology.ChannelRef) er
 		in := map[topology.ChannelID]bool{}
 		for _, year := range years {
 			if err := d.withIndex(key{place, year}, false, func(p *yearIndex) error { return p.collectChannels(ctx, in) }); err != nil {
-				return problem.Wrap(err, problem.Unavailable, "the search index can't be read")
+				return problem.Wrap(err, problem.Unavailable, "cannot read the search index")
 			}
 		}
 		for ch := range in {
@@ -72,7 +73,7 @@ func (d *DB) EachIndexed(ctx context.Context, found func(topology.ChannelRef) er
 	return nil
 }
 
-// collectChannels adds those of which there are documents.
+// collectChannels adds every channel that has documents in the index to the set.
 func (p *yearIndex) collectChannels(ctx context.Context, to map[topology.ChannelID]bool) error {
 	return p.view(func(segs []*segment) error {
 		for _, s := range segs {
@@ -93,20 +94,20 @@ func (p *yearIndex) collectChannels(ctx context.Context, to map[topology.Channel
 	})
 }
 
-// listGenerations are those that have indexes.
+// listGenerations returns the workspace generations that have indexes.
 func (d *DB) listGenerations() (out []topology.Place, err error) {
 	workspaces, err := os.ReadDir(d.cfg.Dir)
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Unavailable, "the search indexes can't be listed")
+		return nil, problem.Wrap(err, problem.Unavailable, "cannot list the search indexes")
 	}
 	for _, w := range workspaces {
 		id, err := url.PathUnescape(w.Name())
 		if err != nil || !w.IsDir() {
-			continue // not ours
+			continue // not a workspace directory
 		}
 		generations, err := os.ReadDir(filepath.Join(d.cfg.Dir, w.Name()))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, problem.Wrap(err, problem.Unavailable, "the search indexes can't be listed")
+			return nil, problem.Wrap(err, problem.Unavailable, "cannot list the search indexes")
 		}
 		for _, g := range generations {
 			if n, err := strconv.ParseUint(g.Name(), 10, 64); err == nil {

@@ -14,18 +14,18 @@ import (
 	"parley/cell/search"
 )
 
-// yearIndex is one open index.
+// yearIndex is the open index for one workspace generation and year.
 type yearIndex struct {
 	dir     string
-	writeMu sync.Mutex // held while the segments change
+	writeMu sync.Mutex // serializes changes to segs
 	segs    atomic.Pointer[[]*segment]
-	number  atomic.Uint64 // of the next file
+	number  atomic.Uint64 // counter for segment file numbers
 
-	broken atomic.Bool // something has panicked: it is opened anew
+	broken atomic.Bool // an operation panicked, so the index must be reopened
 
-	refs     int            // under DB.mu
-	lastUsed uint64         // under DB.mu
-	idle     sync.WaitGroup // counts users, for Close
+	refs     int            // guarded by DB.mu
+	lastUsed uint64         // guarded by DB.mu
+	idle     sync.WaitGroup // mirrors refs, so that Close can wait
 }
 
 func openIndex(dir string) (*yearIndex, error) {
@@ -39,16 +39,16 @@ func openIndex(dir string) (*yearIndex, error) {
 	return p, nil
 }
 
-// view shows what there is now. Files are mapped as long as somebody can reach them, which
-// the compiler takes to end before do does.
+// view calls do with a snapshot of the segments. It keeps them reachable until do returns, because
+// the garbage collector could otherwise unmap a file that is still being read.
 func (p *yearIndex) view(do func(segs []*segment) error) error {
 	segs := *p.segs.Load()
 	defer runtime.KeepAlive(segs)
 	return do(segs)
 }
 
-// replace makes other segments those that count; those that are not among them go. The lock
-// is held.
+// replace commits segs as the current segments and deletes the files that are no longer used. The
+// caller must hold writeMu.
 func (p *yearIndex) replace(segs []*segment) error {
 	segs = slices.DeleteFunc(segs, func(s *segment) bool { return s.live() == 0 })
 	if err := saveManifest(p.dir, p.number.Load(), segs); err != nil {
@@ -58,15 +58,15 @@ func (p *yearIndex) replace(segs []*segment) error {
 	p.segs.Store(&segs)
 	for _, s := range was {
 		if !slices.ContainsFunc(segs, func(o *segment) bool { return o.file == s.file }) {
-			_ = os.Remove(s.path) // else the next start does it
+			_ = os.Remove(s.path) // on failure, the next open removes it
 		}
 	}
 	return nil
 }
 
-// put stores those documents that are not older than what is there.
+// put stores the documents whose version is at least the stored one.
 func (p *yearIndex) put(docs []*search.Doc, builders *sync.Pool, now time.Time) error {
-	// Of one id the last counts that has the highest version.
+	// For each ID, the last document with the highest version wins.
 	slices.SortStableFunc(docs, func(a, b *search.Doc) int { return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Version, b.Version)) })
 	p.writeMu.Lock()
 	defer p.writeMu.Unlock()
@@ -106,8 +106,8 @@ func (p *yearIndex) put(docs []*search.Doc, builders *sync.Pool, now time.Time) 
 	return nil
 }
 
-// findID looks for a document that counts. Ids grow with time: a new one is above all that
-// there are, and not looked for.
+// findID returns the live document with the given ID. IDs increase over time, so a new ID is
+// outside every segment's range and needs no search.
 func findID(segs []*segment, id string) (at int, doc uint32, version uint64, ok bool) {
 	for i, s := range segs {
 		if doc, ok := s.find(id); ok && !s.isDeleted(doc) {
@@ -118,7 +118,7 @@ func findID(segs []*segment, id string) (at int, doc uint32, version uint64, ok 
 	return 0, 0, 0, false
 }
 
-// write makes a new file.
+// write creates a segment file, fills it with do, and opens it.
 func (p *yearIndex) write(do func(*writer) error) (*file, error) {
 	n := p.number.Add(1)
 	w, err := create(filepath.Join(p.dir, segmentName(n)))
@@ -132,7 +132,7 @@ func (p *yearIndex) write(do func(*writer) error) (*file, error) {
 	return openFile(p.dir, n)
 }
 
-// deleteDocs takes out documents, at most limit, and says how many.
+// deleteDocs deletes up to limit documents that satisfy pred and returns their number.
 func (p *yearIndex) deleteDocs(ctx context.Context, limit int, pred func(*docMeta) bool) (n int, err error) {
 	p.writeMu.Lock()
 	defer p.writeMu.Unlock()
@@ -162,7 +162,7 @@ func (p *yearIndex) deleteDocs(ctx context.Context, limit int, pred func(*docMet
 
 func (p *yearIndex) empty() bool { return len(*p.segs.Load()) == 0 }
 
-// merge makes some segments one, if that is due.
+// merge performs one merge, if any is needed.
 func (p *yearIndex) merge(t *throttle) (merged bool, err error) {
 	from := pickMerge(*p.segs.Load())
 	if from == nil {
@@ -184,7 +184,7 @@ func (p *yearIndex) merge(t *throttle) (merged bool, err error) {
 	p.writeMu.Lock()
 	defer p.writeMu.Unlock()
 	segs := slices.Clone(*p.segs.Load())
-	var dead []uint32 // since the merge began
+	var dead []uint32 // documents deleted since the merge began
 	for i, s := range from {
 		at := slices.IndexFunc(segs, func(o *segment) bool { return o.file == s.file })
 		_ = s.each(func(doc uint32) error {

@@ -11,12 +11,13 @@ import (
 	"slices"
 )
 
-// The manifest says which files an index has, and which of their documents are dead. It is
-// replaced as a whole, by which a change happens or does not:
+// The manifest lists an index's segment files and their deleted documents. Replacing it atomically
+// commits a change. Its layout is:
 //
-//	format, next number, number of files; of each its number, its size, number of runs of
-//	dead documents, of each how far behind the last one it begins and how long it is;
-//	4 bytes of sum
+//	header    format, next file number, file count
+//	per file  number, size, count of runs of deleted documents
+//	per run   gap since the previous run, length
+//	trailer   4-byte checksum
 const (
 	manifestName   = "manifest"
 	manifestFormat = 1
@@ -31,7 +32,7 @@ func saveManifest(dir string, next uint64, segs []*segment) error {
 	b = binary.AppendUvarint(b, uint64(len(segs)))
 	for _, s := range segs {
 		b = binary.AppendUvarint(b, s.number)
-		b = binary.AppendUvarint(b, uint64(s.size)) //nolint:gosec // it is positive
+		b = binary.AppendUvarint(b, uint64(s.size)) //nolint:gosec // file sizes are non-negative
 		runs := s.deletedRuns()
 		b = binary.AppendUvarint(b, uint64(len(runs)/2))
 		for _, n := range runs {
@@ -42,7 +43,8 @@ func saveManifest(dir string, next uint64, segs []*segment) error {
 	return replaceFile(dir, manifestName, b)
 }
 
-// replaceFile is durable when it returns; after a crash the old file is there, or the new one.
+// replaceFile replaces a file atomically and durably. A crash leaves either the old or the new
+// contents.
 func replaceFile(dir, name string, b []byte) error {
 	tmp := filepath.Join(dir, name+".new")
 	f, err := os.OpenFile(tmp, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
@@ -67,7 +69,7 @@ func syncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// deletedRuns are the dead documents: gap, length, gap, length.
+// deletedRuns returns the run-length encoding of the deleted documents, as pairs of gap and length.
 func (s *segment) deletedRuns() (out []uint32) {
 	for doc, end := uint32(0), uint32(0); doc < s.Docs; doc++ {
 		if !s.isDeleted(doc) {
@@ -83,8 +85,7 @@ func (s *segment) deletedRuns() (out []uint32) {
 	return out
 }
 
-// loadSegments opens the files that the manifest names, and removes others that a crash
-// has left.
+// loadSegments opens the segments listed in the manifest and removes any orphans left by a crash.
 func loadSegments(dir string) (segs []*segment, next uint64, err error) {
 	b, err := os.ReadFile(filepath.Join(dir, manifestName))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -99,7 +100,7 @@ func loadSegments(dir string) (segs []*segment, next uint64, err error) {
 	}
 	r := uvarintReader{b[:end]}
 	if r.next() != manifestFormat {
-		return nil, 0, errors.New("it is of another version of Parley")
+		return nil, 0, errors.New("unsupported manifest format: the index was written by another version of Parley")
 	}
 	next = r.next()
 	for range r.next() {
@@ -118,7 +119,7 @@ func loadSegment(dir string, r *uvarintReader) (*segment, error) {
 	if err != nil {
 		return nil, err
 	}
-	if uint64(f.size) != size { //nolint:gosec // it is positive
+	if uint64(f.size) != size { //nolint:gosec // file sizes are non-negative
 		return nil, errCorrupt
 	}
 	var dead []uint32
@@ -129,14 +130,14 @@ func loadSegment(dir string, r *uvarintReader) (*segment, error) {
 			if doc >= uint64(f.Docs) {
 				return nil, errCorrupt
 			}
-			dead = append(dead, uint32(doc)) //nolint:gosec // below Docs
+			dead = append(dead, uint32(doc)) //nolint:gosec // doc < Docs
 			doc++
 		}
 	}
 	return (&segment{file: f}).without(dead), nil
 }
 
-// uvarintReader reads uvarints; behind the end they are 0.
+// uvarintReader reads uvarints and returns 0 past the end of its input.
 type uvarintReader struct{ rest []byte }
 
 func (r *uvarintReader) next() uint64 {

@@ -8,18 +8,19 @@ import (
 	"parley/cell/search"
 )
 
-// match is a document with what is looked for, and how well it matches.
+// match is a matching document and its score.
 type match struct {
 	doc   uint32
 	score float64
 }
 
-// maxChannelTerms is up to how many channels are looked up as terms; more are sorted
-// out hit by hit.
+// maxChannelTerms is the maximum number of channels matched as index terms. Longer lists are
+// applied as a filter on each hit.
 const maxChannelTerms = 64
 
-// matches are the documents of a segment with the query's phrases, authors and channels,
-// rising; nil = it asks for none of these. Some may be dead.
+// matches returns, in ascending order, the segment's documents that match the query's phrases,
+// authors and channels, including deleted ones. It returns nil if the query has none of these
+// conditions.
 func (w *collector) matches(s *segment, idf []float64) []match {
 	var must [][]match
 	for i, p := range w.All {
@@ -63,7 +64,7 @@ func matchAll(s *segment) []match {
 	return out
 }
 
-// intersect keeps what is in both.
+// intersect returns the documents in both a and b, summing their scores.
 func intersect(a, b []match) []match {
 	out := a[:0]
 	for _, m := range a {
@@ -77,7 +78,7 @@ func intersect(a, b []match) []match {
 	return out
 }
 
-// union joins two.
+// union returns the documents in a or b, keeping the higher score.
 func union(a, b []match) []match {
 	if len(a) == 0 {
 		return b
@@ -110,7 +111,7 @@ func subtract(a, b []match) []match {
 	return out
 }
 
-// matchAny are the documents with one of some terms.
+// matchAny returns the documents that contain at least one of the terms.
 func matchAny[S ~string](s *segment, kind byte, terms []S) (out []match) {
 	for _, t := range terms {
 		out = union(out, matchTerm(s, kind, string(t), 0))
@@ -118,7 +119,7 @@ func matchAny[S ~string](s *segment, kind byte, terms []S) (out []match) {
 	return out
 }
 
-// matchTerm are the documents with a term.
+// matchTerm returns the documents that contain a term.
 func matchTerm(s *segment, kind byte, name string, weight float64) []match {
 	t := s.lookup(kind, name)
 	out := make([]match, 0, t.docs)
@@ -128,7 +129,7 @@ func matchTerm(s *segment, kind byte, name string, weight float64) []match {
 	return out
 }
 
-// matchPhrase are the documents with a phrase.
+// matchPhrase returns the documents that match p.
 func matchPhrase(s *segment, p search.Phrase, weight float64) (out []match) {
 	switch len(p.Words) {
 	case 0:
@@ -143,7 +144,7 @@ func matchPhrase(s *segment, p search.Phrase, weight float64) (out []match) {
 	return out
 }
 
-// matchAdjacent are the documents in which words stand beside each other.
+// matchAdjacent returns the documents that contain the words consecutively.
 func matchAdjacent(s *segment, words []string, weight float64) (out []match) {
 	cs := make([]cursor, len(words))
 	for i, word := range words {
@@ -170,8 +171,8 @@ func matchAdjacent(s *segment, words []string, weight float64) (out []match) {
 	return out
 }
 
-// align brings cursors to the next document that all of them have, the present one
-// included; false without any.
+// align advances the cursors to the first document, at or after the current one, that all of them
+// contain. It returns false if there is none.
 func align(cs []cursor) bool {
 	for doc, same := cs[0].doc, 0; same < len(cs); {
 		same = 0
@@ -188,7 +189,7 @@ func align(cs []cursor) bool {
 	return true
 }
 
-// filterByOffset keeps those places of which another is so far behind.
+// filterByOffset keeps each position p for which others contains p+offset.
 func filterByOffset(positions, others []uint32, offset uint32) []uint32 {
 	out := positions[:0]
 	for _, p := range positions {
@@ -202,20 +203,20 @@ func filterByOffset(positions, others []uint32, offset uint32) []uint32 {
 	return out
 }
 
-// How well a document matches is as BM25 has it, but that its length weighs once and not
-// with each word: the sum over the phrases of how rare they are times how often they are
-// there, times how short it is.
+// Scoring follows BM25, except that length normalization is applied once per document rather than
+// per term. The score is the sum over all phrases of IDF times tfWeight, multiplied by lengthNorm.
 
-// tfWeight grows with a number, ever less.
+// tfWeight returns the saturating weight of term frequency n.
 func tfWeight(n int) float64 {
 	f := float64(max(n, 1))
 	return f * 2.2 / (f + 1.2)
 }
 
-// lengthNorm is more for short documents, with a mean of about 1.
+// lengthNorm returns a factor that favors short documents and is 1 at the mean length.
 func lengthNorm(words uint64, mean float64) float64 { return 2 / (1 + (1+float64(words))/(1+mean)) }
 
-// scoreStats is how rare a query's phrases are, and how many words documents have on average.
+// scoreStats holds the inverse document frequency of each query phrase and the mean document
+// length.
 type scoreStats struct {
 	idf      []float64
 	avgWords float64
@@ -244,7 +245,7 @@ func computeStats(segs []*segment, phrases []search.Phrase) (r scoreStats) {
 	return r
 }
 
-// docFreq is in how many documents a term is.
+// docFreq returns the number of documents that contain a term.
 func docFreq(segs []*segment, kind byte, name string) (n float64) {
 	for _, s := range segs {
 		n += float64(s.lookup(kind, name).docs)

@@ -7,16 +7,16 @@ import (
 )
 
 const (
-	// mergeWidth segments of about the same size become one, so that a document is written
-	// once for each time that the index has grown by so much.
+	// mergeWidth is the number of similarly sized segments per merge. A document is rewritten once
+	// each time the index grows by this factor.
 	mergeWidth = 8
-	// minLevelDocs is up to how many documents segments count as equally small.
+	// minLevelDocs is the size below which all segments are on the lowest level.
 	minLevelDocs = 512
-	// docsMax bounds a segment: offsets in its file have 32 bits.
+	// docsMax limits the documents per segment, because file offsets have 32 bits.
 	docsMax = 8 << 20
-	// rewriteDivisor is the part of a segment that has to be dead before it is written anew for that.
+	// A segment is rewritten once more than 1/rewriteDivisor of its documents are deleted.
 	rewriteDivisor = 3
-	// timeSlice is how long a merge works before others have their turn.
+	// timeSlice is how long a merge runs before it yields to other work.
 	timeSlice = 10 * time.Millisecond
 )
 
@@ -27,7 +27,7 @@ func level(docs uint32) (n int) {
 	return n
 }
 
-// pickMerge gives segments that should become one; nil = all is well.
+// pickMerge returns the segments to merge next, or nil if no merge is needed.
 func pickMerge(segs []*segment) []*segment {
 	levels := map[int][]*segment{}
 	for _, s := range segs {
@@ -50,9 +50,9 @@ func pickMerge(segs []*segment) []*segment {
 	return nil
 }
 
-// throttle lets a merge take turns with what people wait for.
+// throttle divides a merge into time slices, so that it yields to user requests.
 type throttle struct {
-	ctx     context.Context //nolint:containedctx // it lives as long as one merge
+	ctx     context.Context //nolint:containedctx // a throttle lives for one merge
 	acquire Turn
 	done    func()
 	began   time.Time
@@ -72,7 +72,7 @@ func (t *throttle) end() {
 	}
 }
 
-// step is called after each little piece of work.
+// step yields if the time slice is used up. Call it after each small unit of work.
 func (t *throttle) step() error {
 	if t.steps++; t.steps%128 != 0 || time.Since(t.began) < timeSlice {
 		return nil
@@ -81,8 +81,8 @@ func (t *throttle) step() error {
 	return t.begin()
 }
 
-// merge writes what counts of some segments into one file, and tells where their documents
-// are there.
+// merge writes the live documents of the segments to one file, and returns each segment's mapping
+// from old to new document numbers.
 func merge(w *writer, from []*segment, t *throttle) ([]docMap, error) {
 	to := make([]docMap, len(from))
 	sum := uint32(0)
@@ -121,11 +121,11 @@ func merge(w *writer, from []*segment, t *throttle) ([]docMap, error) {
 	return to, w.finish(ids)
 }
 
-// termIter is the next term of a segment.
+// termIter iterates over a segment's terms in key order.
 type termIter struct {
 	f    *file
 	next uint32
-	key  []byte // nil = there is none
+	key  []byte // nil when exhausted
 	term term
 }
 
@@ -164,7 +164,7 @@ func mergeTerms(w *writer, from []*segment, to []docMap, t *throttle) error {
 	}
 }
 
-// minKey is the next term of all; nil at the end.
+// minKey returns the smallest current key, or nil if all iterators are exhausted.
 func minKey(heads []termIter) (key []byte) {
 	for i := range heads {
 		if k := heads[i].key; k != nil && (key == nil || bytes.Compare(k, key) < 0) {
@@ -174,13 +174,13 @@ func minKey(heads []termIter) (key []byte) {
 	return key
 }
 
-// idIter is the next document of a segment by its id.
+// idIter iterates over a segment's live documents in ID order.
 type idIter struct {
 	s    *segment
 	to   *docMap
 	next uint32
-	id   []byte // nil = there is none
-	doc  uint32 // where it goes
+	id   []byte // nil when exhausted
+	doc  uint32 // document number in the merged segment
 }
 
 func (h *idIter) step() {
@@ -191,8 +191,8 @@ func (h *idIter) step() {
 	}
 }
 
-// mergeIDs gives the merged documents by their ids. Those of a segment mostly follow each
-// other, as ids grow with time.
+// mergeIDs returns the merged document numbers in ID order. IDs increase over time, so it mostly
+// copies long runs from one segment.
 func mergeIDs(from []*segment, to []docMap, t *throttle) (out []uint32, err error) {
 	heads := make([]idIter, len(from))
 	for i := range heads {
@@ -201,7 +201,7 @@ func mergeIDs(from []*segment, to []docMap, t *throttle) (out []uint32, err erro
 	}
 	for {
 		var first *idIter
-		var second []byte // the first id of the others
+		var second []byte // smallest ID among the other iterators
 		for i := range heads {
 			switch h := &heads[i]; {
 			case h.id == nil:

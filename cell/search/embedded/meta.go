@@ -8,14 +8,14 @@ import (
 	"parley/internal/topology"
 )
 
-// docMeta is what an index keeps of a document beside its terms: in 17 bytes time, stamp and
-// flags, then id, channel, root, version, seq and number of words.
+// docMeta is the metadata stored with a document's terms. It is encoded as 17 bytes with ts, stamp
+// and flags, followed by ID, channel, root, version, seq and word count.
 type docMeta struct {
 	ts      int64
-	stamp   int64 // ms: when it was put
+	stamp   int64 // indexing time in Unix milliseconds
 	private bool
 	gone    bool
-	// These are good as long as the file is.
+	// These point into the mapped file and are valid only while it is reachable.
 	id, channel, root []byte
 
 	version, seq, words uint64
@@ -29,7 +29,7 @@ const (
 const metaHeaderSize = 17
 
 func appendMeta(b []byte, d *search.Doc, now time.Time, words int) []byte {
-	b = binary.LittleEndian.AppendUint64(b, uint64(d.TS)) //nolint:gosec // only stored
+	b = binary.LittleEndian.AppendUint64(b, uint64(d.TS)) //nolint:gosec // bit-preserving cast, reversed by parseMeta
 	b = binary.LittleEndian.AppendUint64(b, uint64(now.UnixMilli()))
 	var flags byte
 	if d.Private {
@@ -42,7 +42,7 @@ func appendMeta(b []byte, d *search.Doc, now time.Time, words int) []byte {
 	for _, s := range []string{string(d.ID), string(d.Channel.Channel), string(d.Root)} {
 		b = append(binary.AppendUvarint(b, uint64(len(s))), s...)
 	}
-	for _, n := range []uint64{uint64(d.Version), uint64(d.Seq), uint64(words)} { //nolint:gosec // it is positive
+	for _, n := range []uint64{uint64(d.Version), uint64(d.Seq), uint64(words)} { //nolint:gosec // the word count is non-negative
 		b = binary.AppendUvarint(b, n)
 	}
 	return b
@@ -50,7 +50,7 @@ func appendMeta(b []byte, d *search.Doc, now time.Time, words int) []byte {
 
 func readBytes(b []byte) (s, rest []byte) {
 	n, w := binary.Uvarint(b)
-	return b[w : w+int(n)], b[w+int(n):] //nolint:gosec // damage would panic, see DB.with
+	return b[w : w+int(n)], b[w+int(n):] //nolint:gosec // corrupt data causes a panic that DB.withIndex recovers
 }
 
 func idOf(b []byte) []byte {
@@ -59,7 +59,7 @@ func idOf(b []byte) []byte {
 }
 
 func parseMeta(b []byte) (f docMeta) {
-	f.ts, f.stamp = int64(binary.LittleEndian.Uint64(b)), int64(binary.LittleEndian.Uint64(b[8:])) //nolint:gosec // as written
+	f.ts, f.stamp = int64(binary.LittleEndian.Uint64(b)), int64(binary.LittleEndian.Uint64(b[8:])) //nolint:gosec // stored from int64 values
 	f.private, f.gone = b[16]&flagPrivate != 0, b[16]&flagGone != 0
 	b = b[metaHeaderSize:]
 	f.id, b = readBytes(b)

@@ -2,11 +2,11 @@ package embedded
 
 import "encoding/binary"
 
-// A list is uvarints. An odd one, halved, is how far the next document is from the one
-// before; an even one, halved, how far the term's next place in that document. A list of
-// another file can so be added by changing its first number.
+// A posting list is a sequence of uvarints, each a delta shifted left by one bit. If the low bit is
+// 1, it is the delta to the next document; otherwise, to the term's next position in that document.
+// A list from another file can therefore be appended by rewriting only its first number.
 
-// postingList is a term's list in the making.
+// postingList is a posting list under construction.
 type postingList struct {
 	b          []byte
 	docs, last uint32
@@ -22,11 +22,11 @@ func (l *postingList) addDoc(n uint32) {
 
 func (l *postingList) addPosition(delta uint32) { l.b = binary.AppendUvarint(l.b, uint64(delta)<<1) }
 
-// docMap is where documents of a file are in another: base further, or, if some were left
-// out, as to says.
+// docMap maps a segment's document numbers to those in a merged segment. It adds base, or uses the
+// table to if documents were dropped.
 type docMap struct {
 	base uint32
-	to   []uint32 // nil = all are there
+	to   []uint32 // nil if no document was dropped
 }
 
 const droppedDoc = ^uint32(0)
@@ -38,11 +38,12 @@ func (m *docMap) remap(doc uint32) uint32 {
 	return m.to[doc]
 }
 
-// add adds a term's list of a file whose documents come after all that are there.
+// add appends a term's postings from another segment. Its remapped documents must follow all those
+// already in l.
 func (l *postingList) add(t term, m *docMap) {
 	if m.to == nil {
 		first, n := binary.Uvarint(t.list)
-		l.b = binary.AppendUvarint(l.b, uint64(m.base+uint32(first>>1)-l.last)<<1|1) //nolint:gosec // as written
+		l.b = binary.AppendUvarint(l.b, uint64(m.base+uint32(first>>1)-l.last)<<1|1) //nolint:gosec // stored from a uint32
 		l.b = append(l.b, t.list[n:]...)
 		l.docs, l.last = l.docs+t.docs, m.base+t.last
 		return
@@ -55,11 +56,11 @@ func (l *postingList) add(t term, m *docMap) {
 	}
 }
 
-// cursor goes through a list.
+// cursor iterates over a posting list.
 type cursor struct {
 	rest      []byte
 	doc       uint32
-	positions []byte // of doc, as they are stored
+	positions []byte // encoded positions in doc
 }
 
 func (c *cursor) next() bool {
@@ -67,7 +68,7 @@ func (c *cursor) next() bool {
 		return false
 	}
 	v, n := binary.Uvarint(c.rest)
-	c.doc += uint32(v >> 1) //nolint:gosec // as written
+	c.doc += uint32(v >> 1) //nolint:gosec // stored from a uint32
 	c.rest = c.rest[n:]
 	end := 0
 	for end < len(c.rest) && c.rest[end]&1 == 0 {
@@ -80,7 +81,7 @@ func (c *cursor) next() bool {
 	return true
 }
 
-// seek goes on to a document, or to the next one behind it.
+// seek advances to the first document at or after doc. It returns false if there is none.
 func (c *cursor) seek(doc uint32) bool {
 	for c.doc < doc {
 		if !c.next() {
@@ -90,7 +91,7 @@ func (c *cursor) seek(doc uint32) bool {
 	return true
 }
 
-// count is how many places there are.
+// count returns the number of positions in the current document.
 func (c *cursor) count() (n int) {
 	for _, b := range c.positions {
 		if b < 0x80 {
@@ -100,12 +101,12 @@ func (c *cursor) count() (n int) {
 	return n
 }
 
-// appendPositions decodes them.
+// appendPositions decodes and appends the current document's positions.
 func (c *cursor) appendPositions(to []uint32) []uint32 {
 	var at uint32
 	for b := c.positions; len(b) > 0; {
 		v, n := binary.Uvarint(b)
-		at += uint32(v >> 1) //nolint:gosec // as written
+		at += uint32(v >> 1) //nolint:gosec // stored from a uint32
 		to, b = append(to, at), b[n:]
 	}
 	return to

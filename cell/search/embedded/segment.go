@@ -5,12 +5,12 @@ import (
 	"slices"
 )
 
-// segment is a file, and which of its documents don't count any more: another took their
-// place, or they were deleted. It never changes: a change makes another one.
+// segment is a file with the set of its documents that were deleted or superseded. It is immutable;
+// a deletion creates a new segment value.
 type segment struct {
 	*file
-	deleted    []uint64 // a bit for each document; nil = none
-	numDeleted uint32   // how many
+	deleted    []uint64 // bitmap by document number; nil if none is deleted
+	numDeleted uint32
 }
 
 func (s *segment) isDeleted(doc uint32) bool {
@@ -19,7 +19,7 @@ func (s *segment) isDeleted(doc uint32) bool {
 
 func (s *segment) live() uint32 { return s.Docs - s.numDeleted }
 
-// without is the segment without some more documents.
+// without returns a copy of the segment with docs also marked as deleted.
 func (s *segment) without(docs []uint32) *segment {
 	if len(docs) == 0 {
 		return s
@@ -37,7 +37,7 @@ func (s *segment) without(docs []uint32) *segment {
 	return out
 }
 
-// each hands over all documents that count.
+// each calls do for every live document.
 func (s *segment) each(do func(doc uint32) error) error {
 	for doc := range s.Docs {
 		if s.isDeleted(doc) {

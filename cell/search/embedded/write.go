@@ -9,12 +9,12 @@ import (
 	"os"
 )
 
-// syncBytes is after how much a file that is being written goes to the disk: all at once at
-// its end would keep the posts' own syncs waiting.
+// syncBytes is the number of bytes written between syncs. One large sync at the end would delay the
+// syncs that posts wait for.
 const syncBytes = 4 << 20
 
-// writer writes a segment's file: lists rising by their terms, then facts, then the end.
-// The first error stays.
+// writer writes a segment file: posting lists in term order, then document metadata, then the
+// remaining sections. After the first error, writes do nothing.
 type writer struct {
 	out    *os.File
 	buf    *bufio.Writer
@@ -41,7 +41,7 @@ func (w *writer) write(b []byte) {
 		return
 	}
 	n, err := w.buf.Write(b)
-	w.at += uint64(n) //nolint:gosec // it is positive
+	w.at += uint64(n) //nolint:gosec // n is non-negative
 	if err == nil && w.at-w.synced >= syncBytes {
 		w.synced = w.at
 		err = errors.Join(w.buf.Flush(), w.out.Sync())
@@ -49,9 +49,9 @@ func (w *writer) write(b []byte) {
 	w.err = err
 }
 
-// addList writes a term's list.
+// addList writes a term's posting list.
 func (w *writer) addList(key []byte, l *postingList) {
-	w.termAt = binary.LittleEndian.AppendUint32(w.termAt, uint32(len(w.terms))) //nolint:gosec // see docsMax
+	w.termAt = binary.LittleEndian.AppendUint32(w.termAt, uint32(len(w.terms))) //nolint:gosec // bounded by docsMax
 	w.terms = append(binary.AppendUvarint(w.terms, uint64(len(key))), key...)
 	for _, n := range []uint64{uint64(l.docs), uint64(l.last), w.at, uint64(len(l.b))} {
 		w.terms = binary.AppendUvarint(w.terms, n)
@@ -60,23 +60,23 @@ func (w *writer) addList(key []byte, l *postingList) {
 	w.write(l.b)
 }
 
-// addMeta writes a document's facts.
+// addMeta writes a document's encoded metadata.
 func (w *writer) addMeta(b []byte) {
 	f := parseMeta(b)
 	if w.foot.Docs == 0 {
 		w.foot.Facts, w.foot.MinTS, w.foot.MaxTS = w.at, f.ts, f.ts
 	}
-	w.metaAt = binary.LittleEndian.AppendUint32(w.metaAt, uint32(w.at-w.foot.Facts)) //nolint:gosec // see docsMax
+	w.metaAt = binary.LittleEndian.AppendUint32(w.metaAt, uint32(w.at-w.foot.Facts)) //nolint:gosec // bounded by docsMax
 	w.foot.Docs++
 	w.foot.Words += f.words
 	w.foot.MinTS, w.foot.MaxTS = min(w.foot.MinTS, f.ts), max(w.foot.MaxTS, f.ts)
 	w.write(b)
 }
 
-// finish writes the rest, with the documents by their ids, and waits until all is on the
-// disk.
+// finish writes the dictionary, offsets and footer, and syncs and closes the file. ids lists the
+// document numbers in ID order.
 func (w *writer) finish(ids []uint32) error {
-	w.metaAt = binary.LittleEndian.AppendUint32(w.metaAt, uint32(w.at-w.foot.Facts)) //nolint:gosec // see docsMax
+	w.metaAt = binary.LittleEndian.AppendUint32(w.metaAt, uint32(w.at-w.foot.Facts)) //nolint:gosec // bounded by docsMax
 	w.foot.TermsAt = w.at
 	w.write(w.terms)
 	w.foot.OffsetsAt = w.at
@@ -96,7 +96,7 @@ func (w *writer) finish(ids []uint32) error {
 	return errors.Join(err, w.err, w.buf.Flush(), w.out.Sync(), w.out.Close())
 }
 
-// abort closes a file that is not to be.
+// abort closes and removes an unfinished file.
 func (w *writer) abort() {
 	_ = w.out.Close()
 	_ = os.Remove(w.out.Name())

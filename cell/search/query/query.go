@@ -1,11 +1,11 @@
-// Package query reads what a person types into a search box.
+// Package query parses the search syntax that users type.
 //
 //	deploy failed            both words, in any order
-//	"deploy failed"          beside each other
-//	-staging -"dry run"      not these
-//	from:ann in:#ops         by a user, in a channel; several: any of them
-//	before:2026-03-01        older than the day, the month (2026-03) or the year
-//	after:2026-03            newer than it; also a time, 2026-03-01T12:00:00Z
+//	"deploy failed"          the exact phrase
+//	-staging -"dry run"      exclude a word or phrase
+//	from:ann in:#ops         by a user, in a channel; repeat to match any of several
+//	before:2026-03-01        before a day, month (2026-03) or year
+//	after:2026-03            after it; both also accept a time, 2026-03-01T12:00:00Z
 package query
 
 import (
@@ -20,24 +20,24 @@ import (
 
 // Limits of a query.
 const (
-	RunesMax   = 500 // of the whole
-	PhrasesMax = 30  // words and quotations
-	WordsMax   = 100 // in all of them together
-	NamesMax   = 20  // of from: and of in: each
+	RunesMax   = 500 // characters in the whole query
+	PhrasesMax = 30  // words and quoted phrases
+	WordsMax   = 100 // total words, including those in phrases
+	NamesMax   = 20  // from: filters and in: filters, counted separately
 )
 
-// Query is what was typed; names are not looked up yet.
+// Query is a parsed query whose user and channel names are not resolved yet.
 type Query struct {
 	All, None []search.Phrase
 	From, In  []string // as typed, without @ and #
 	After     time.Time
-	Before    time.Time // zero = no bound
+	Before    time.Time // zero means no bound
 }
 
-// Parse reads a query. What is wrong is kind Invalid and named.
+// Parse parses a query. Its errors have kind Invalid and describe the mistake.
 func Parse(s string) (Query, error) {
 	if n := utf8.RuneCountInString(s); n > RunesMax {
-		return Query{}, problem.Field("q", "has %d characters; at most %d are searched for", n, RunesMax)
+		return Query{}, problem.Field("q", "has %d characters; the limit is %d", n, RunesMax)
 	}
 	if !utf8.ValidString(s) {
 		return Query{}, problem.Field("q", "is not valid UTF-8")
@@ -67,32 +67,32 @@ func (q *Query) check() error {
 	}
 	switch {
 	case len(q.All)+len(q.None) > PhrasesMax:
-		return problem.Field("q", "has more than %d words and quotations", PhrasesMax)
+		return problem.Field("q", "has more than %d words and quoted phrases", PhrasesMax)
 	case words > WordsMax:
-		return problem.Field("q", "its quotations have more than %d words", WordsMax)
+		return problem.Field("q", "has more than %d words, including those in quoted phrases", WordsMax)
 	case len(q.From) > NamesMax || len(q.In) > NamesMax:
-		return problem.Field("q", "has more than %d from: or in:", NamesMax)
+		return problem.Field("q", "has more than %d from: or in: filters", NamesMax)
 	case len(q.All)+len(q.From)+len(q.In) > 0:
 		return nil
 	case len(q.None) > 0:
-		return problem.Field("q", "only says what to leave out; add a word to look for, from: or in:")
+		return problem.Field("q", "contains only exclusions; add a search term, or a from: or in: filter")
 	default:
-		return problem.Field("q", "must hold a word to look for, from: or in:")
+		return problem.Field("q", "must contain a search term, or a from: or in: filter")
 	}
 }
 
 // term is one part of a query.
 type term struct {
 	negated bool
-	op      string // "from", "in", "before", "after"; "" = a word or a quotation
+	op      string // "from", "in", "before" or "after"; empty for a word or phrase
 	value   string
-	raw     string // as it was typed
+	raw     string // original text, for error messages
 }
 
-// parser cuts a query into terms.
+// parser splits a query into terms.
 type parser struct{ rest string }
 
-// next is the next term; more is false at the end.
+// next returns the next term. more is false at the end of the input.
 func (p *parser) next() (t term, more bool, err error) {
 	p.rest = strings.TrimLeftFunc(p.rest, unicode.IsSpace)
 	if p.rest == "" {
@@ -113,13 +113,13 @@ func (p *parser) next() (t term, more bool, err error) {
 	return t, true, err
 }
 
-// value takes a quotation, or what stands up to the next space.
+// value consumes a quoted phrase, or the text up to the next space or quote.
 func (p *parser) value() (v string, err error) {
 	if q, ok := openQuote(p.rest); ok {
 		inner := p.rest[len(q):]
 		end := strings.IndexFunc(inner, isCloseQuote)
 		if end < 0 {
-			return "", problem.Field("q", "the quotation %s is not closed", shorten(p.rest))
+			return "", problem.Field("q", "the quote in %s is not closed", shorten(p.rest))
 		}
 		_, n := utf8.DecodeRuneInString(inner[end:])
 		p.rest = inner[end+n:]
@@ -133,7 +133,8 @@ func (p *parser) value() (v string, err error) {
 	return v, nil
 }
 
-// openQuote is the quotation mark that s begins with; phones type the curly ones.
+// openQuote returns the quotation mark that s starts with. It accepts curly quotes, which phone
+// keyboards insert.
 func openQuote(s string) (string, bool) {
 	for _, q := range []string{`"`, "“", "„", "”"} {
 		if strings.HasPrefix(s, q) {
@@ -147,7 +148,7 @@ func isCloseQuote(r rune) bool { return r == '"' || r == '”' || r == '“' }
 
 const shownMax = 40
 
-// shorten is a piece of a query as an error shows it.
+// shorten truncates part of a query for an error message.
 func shorten(s string) string {
 	if r := []rune(s); len(r) > shownMax {
 		return string(r[:shownMax]) + "…"
@@ -157,10 +158,10 @@ func shorten(s string) string {
 
 func (q *Query) add(t term) error {
 	if t.op != "" && t.negated {
-		return problem.Field("q", "%s: only words and quotations can be left out with -", shorten(t.raw))
+		return problem.Field("q", "%s: only words and quoted phrases can be excluded with -", shorten(t.raw))
 	}
 	if t.op != "" && strings.TrimSpace(t.value) == "" {
-		return problem.Field("q", "%s: names nothing; write it without a space behind the colon", t.op)
+		return problem.Field("q", "%s: needs a value directly after the colon, with no space", t.op)
 	}
 	switch t.op {
 	case "from":
@@ -171,7 +172,7 @@ func (q *Query) add(t term) error {
 		first, end, ok := Moment(t.value)
 		switch {
 		case !ok:
-			return problem.Field("q", "%s:%s is no date: write %s", t.op, shorten(t.value), MomentForms)
+			return problem.Field("q", "%s:%s is not a valid date: use a format like %s", t.op, shorten(t.value), MomentForms)
 		case t.op == "after" && end.After(q.After):
 			q.After = end
 		case t.op == "before" && (q.Before.IsZero() || first.Before(q.Before)):
@@ -183,8 +184,8 @@ func (q *Query) add(t term) error {
 	return nil
 }
 
-// addPhrase adds a word or a quotation. What holds nothing to look for, such as a
-// dash between words, is passed over.
+// addPhrase adds a word or quoted phrase. It ignores one without a searchable term, such as a lone
+// dash.
 func (q *Query) addPhrase(t term) {
 	p, ok := search.PhraseOf(t.value)
 	switch {
@@ -196,8 +197,8 @@ func (q *Query) addPhrase(t term) {
 	}
 }
 
-// Moment reads a year, a month, a day or a time, and says where it begins and
-// ends. Days are UTC's.
+// Moment parses a year, month, day or RFC 3339 time and returns the half-open interval that it
+// covers. Dates are in UTC.
 func Moment(s string) (first, end time.Time, ok bool) {
 	for _, f := range []struct {
 		layout        string
@@ -212,5 +213,5 @@ func Moment(s string) (first, end time.Time, ok bool) {
 	return t, t.Add(time.Microsecond), err == nil
 }
 
-// MomentForms is how to write a moment, for errors.
+// MomentForms lists the formats that Moment accepts, for error messages.
 const MomentForms = "2026, 2026-03, 2026-03-01 or 2026-03-01T12:00:00Z"

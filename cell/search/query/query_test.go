@@ -50,15 +50,15 @@ func TestParse(t *testing.T) {
 
 func TestParse_Refused(t *testing.T) {
 	for in, says := range map[string]string{
-		"":                                    "a word to look for",
-		"  -  ()":                             "a word to look for",
-		"-x":                                  "only says what to leave out",
-		"before:2026":                         "a word to look for",
+		"":                                    "a search term",
+		"  -  ()":                             "a search term",
+		"-x":                                  "contains only exclusions",
+		"before:2026":                         "a search term",
 		`x "open`:                             "not closed",
-		"x from: ann":                         "from: names nothing",
-		"x -from:ann":                         "can be left out",
-		"x before:yesterday":                  "before:yesterday is no date",
-		"x after:2026-13":                     "is no date",
+		"x from: ann":                         "from: needs a value",
+		"x -from:ann":                         "can be excluded",
+		"x before:yesterday":                  "before:yesterday is not a valid date",
+		"x after:2026-13":                     "is not a valid date",
 		"\xff":                                "UTF-8",
 		strings.Repeat("x", 501):              "501 characters",
 		strings.Repeat("x ", 31):              "more than 30 words",

@@ -1,10 +1,10 @@
-// Package rebuild makes a workspace's search index again from its messages, while
-// it is searched and fed. Every message is put again: the same version takes the
-// place of what is there, and a newer one that the feed has put stays. In the end
-// what was not put again is swept out: the workspace has it no more.
+// Package rebuild rebuilds a workspace's search index from its messages while searches and live
+// indexing continue. It reindexes every message: an equal version replaces the stored document, and
+// a newer version from live indexing is kept. Finally it deletes the documents that were not
+// reindexed, since their messages no longer exist.
 //
-// The work is done in steps that their caller asks for, with a cursor that says how
-// far it has come: whoever is killed, here or there, goes on from the last step.
+// The caller drives the rebuild in steps and passes a cursor between them, so it can resume from
+// the last step if the client or the server crashes.
 package rebuild
 
 import (
@@ -26,26 +26,26 @@ type Directory interface {
 	ListChannels(ctx context.Context, p topology.Place, u topology.UserID, admin bool, after string, limit int) ([]directory.Channel, error)
 }
 
-// Messages reads history; channel.Servers is it.
+// Messages reads message history. channel.Servers implements it.
 type Messages interface {
 	Page(ctx context.Context, ch topology.ChannelRef, q history.PageQuery) ([]history.Message, error)
 	Thread(ctx context.Context, ch topology.ChannelRef, root topology.MessageID, after topology.Seq, limit int) ([]history.Message, error)
 }
 
 const (
-	// stepDuration is how long a step takes, well below the 10 s that an edge waits.
+	// stepDuration is the time budget of one step, well below the edge's 10 s request timeout.
 	stepDuration = 2 * time.Second
-	// pageSize is how many messages are read and put at a time.
+	// pageSize is the number of messages read and indexed at a time.
 	pageSize = 200
-	// sweepPage is how many documents one step takes out.
+	// sweepPage is the maximum number of stale documents deleted per step.
 	sweepPage = 5_000
-	// maxClockSkew is how far the clocks of a cell's processes may be apart: what another one
-	// has put during the rebuild must not be taken for older. What is stale and younger
-	// than that stays until the next rebuild, and is never shown.
+	// maxClockSkew is the tolerated clock skew between a cell's processes. It keeps the sweep from
+	// deleting documents that another process indexed during the rebuild. Stale documents within
+	// this margin remain until the next rebuild, but are never shown.
 	maxClockSkew = 10 * time.Minute
 )
 
-// Rebuilder rebuilds. It may be used from any goroutine.
+// Rebuilder rebuilds search indexes. It is safe for concurrent use.
 type Rebuilder struct {
 	directory Directory
 	messages  Messages
@@ -53,16 +53,16 @@ type Rebuilder struct {
 	now       func() time.Time
 }
 
-// New makes a Rebuilder. It starts nothing.
+// New returns a Rebuilder. It starts no goroutines.
 func New(d Directory, m Messages, ix search.Index, now func() time.Time) *Rebuilder {
 	return &Rebuilder{directory: d, messages: m, index: ix, now: now}
 }
 
-// cursor is how far a rebuild has come.
+// cursor records the progress of a rebuild.
 type cursor struct {
-	Began    int64        `json:"b"`           // ms
-	After    string       `json:"a,omitempty"` // name of the last channel that is done
-	Seq      topology.Seq `json:"s,omitempty"` // of the next channel: done up to here
+	Began    int64        `json:"b"`           // Unix milliseconds
+	After    string       `json:"a,omitempty"` // name of the last completed channel
+	Seq      topology.Seq `json:"s,omitempty"` // last indexed seq in the current channel
 	Sweeping bool         `json:"w,omitempty"`
 	Channels int          `json:"c,omitempty"`
 	Messages int          `json:"m,omitempty"`
@@ -76,7 +76,7 @@ func (r *Rebuilder) parse(s string) (c cursor, err error) {
 	}
 	b, err := base64.RawURLEncoding.DecodeString(s)
 	if err != nil || json.Unmarshal(b, &c) != nil || c.Began <= 0 || c.Began > now+maxClockSkew.Milliseconds() {
-		return c, problem.Field("cursor", "is not the cursor of a rebuild's answer")
+		return c, problem.Field("cursor", "must be the cursor returned by a previous rebuild step")
 	}
 	return c, nil
 }
@@ -88,14 +88,14 @@ func (c *cursor) response(done bool) (chat.RebuildResponse, error) {
 	}
 	b, err := json.Marshal(c)
 	if err != nil {
-		return out, problem.Wrap(err, problem.Internal, "the cursor can't be encoded")
+		return out, problem.Wrap(err, problem.Internal, "cannot encode the rebuild cursor")
 	}
 	out.Cursor = base64.RawURLEncoding.EncodeToString(b)
 	return out, nil
 }
 
-// Step does some of a rebuild of a workspace: from the start without a cursor, else
-// from where the step that gave it ended.
+// Step performs one step of a workspace's rebuild. from is the cursor returned by the previous
+// step, or empty to start.
 func (r *Rebuilder) Step(ctx context.Context, p topology.Place, from string) (chat.RebuildResponse, error) {
 	c, err := r.parse(from)
 	if err != nil {
@@ -117,7 +117,7 @@ func (r *Rebuilder) Step(ctx context.Context, p topology.Place, from string) (ch
 	return c.response(n < sweepPage)
 }
 
-// indexChannel goes on with the next channel.
+// indexChannel indexes the cursor's current channel until it is complete or end has passed.
 func (r *Rebuilder) indexChannel(ctx context.Context, p topology.Place, c *cursor, end time.Time) error {
 	rows, err := r.directory.ListChannels(ctx, p, "", true, c.After, 1)
 	if err != nil {
@@ -145,7 +145,7 @@ func (r *Rebuilder) indexChannel(ctx context.Context, p topology.Place, c *curso
 	return nil
 }
 
-// put puts messages and their threads.
+// put indexes messages and their thread replies.
 func (r *Rebuilder) put(ctx context.Context, ch topology.ChannelRef, ms []history.Message, private bool, c *cursor) error {
 	if err := r.index.Put(ctx, docsOf(ch, ms, private)); err != nil {
 		return err

@@ -54,19 +54,19 @@ func testVisibility(w *fixture) {
 		if err := w.Index.Put(w.t.Context(), []search.Doc{message(i, id, "soon "+id)}); err != nil {
 			w.t.Fatal(err)
 		}
-		w.eventually(search.VisibleMax, id+" is found", func() bool { return slices.Equal(ids(w.find(queryFor("soon", id))), []string{id}) })
+		w.eventually(search.VisibleMax, id+" to become searchable", func() bool { return slices.Equal(ids(w.find(queryFor("soon", id))), []string{id}) })
 	}
 }
 
 func testDurability(w *fixture) {
 	if w.Crash == nil {
-		w.t.Skip("the engine is a process of its own, with tests of its own")
+		w.t.Skip("the harness cannot crash an external engine, which has its own durability tests")
 	}
 	for i := range 5 {
 		w.put(message(i*30, fmt.Sprintf("m%d", i), "kept"))
 		w.Index = w.Crash(w.t)
 		if n := len(w.find(queryFor("kept"))); n != i+1 {
-			w.t.Fatalf("after crash %d there are %d", i+1, n)
+			w.t.Fatalf("after crash %d: found %d documents, want one per crash", i+1, n)
 		}
 	}
 }
@@ -124,7 +124,7 @@ func testFilters(w *fixture) {
 	q.Limit = 0
 	w.expectHits(q)
 	if h := w.find(queryFor("x"))[0]; h != (search.Hit{Point: search.Point{Score: h.Score, TS: d.TS, ID: "md"}, Channel: "C1", Seq: 7, Root: "ma"}) {
-		w.t.Errorf("the reply's hit is %+v", h)
+		w.t.Errorf("unexpected hit for the reply: %+v", h)
 	}
 }
 
@@ -162,11 +162,11 @@ func testManyChannels(w *fixture) {
 	q := queryFor("x")
 	q.Mine = mine
 	if got := len(w.find(q)); got != len(docs) {
-		w.t.Errorf("%d of %d", got, len(docs))
+		w.t.Errorf("query with many memberships: got %d hits, want %d", got, len(docs))
 	}
 	q.Mine, q.Channels, q.Everything = nil, mine, true
 	if got := len(w.find(q)); got != len(docs) {
-		w.t.Errorf("among channels: %d of %d", got, len(docs))
+		w.t.Errorf("query with many channel filters: got %d hits, want %d", got, len(docs))
 	}
 }
 
@@ -212,7 +212,7 @@ func testPagination(w *fixture) {
 		want = append(want, fmt.Sprintf("m%03d", i))
 	}
 	if !slices.Equal(got, want) {
-		w.t.Errorf("%v", got)
+		w.t.Errorf("pagination returned %v, want each original message once, newest first", got)
 	}
 	best := queryFor("x")
 	best.Order = search.Relevant
@@ -231,11 +231,11 @@ func testSweep(w *fixture) {
 	w.put(old[1])
 	n, err := w.Index.Sweep(w.t.Context(), place("W1"), between, 1)
 	if err != nil || n != 1 {
-		w.t.Fatalf("swept %d, %v; want 1", n, err)
+		w.t.Fatalf("Sweep = %d, %v; want 1", n, err)
 	}
 	w.refresh()
 	if n, err = w.Index.Sweep(w.t.Context(), place("W1"), between, 10); err != nil || n != 1 {
-		w.t.Fatalf("swept %d, %v; want the other one", n, err)
+		w.t.Fatalf("Sweep = %d, %v; want 1 (the remaining stale document)", n, err)
 	}
 	w.refresh()
 	w.expectHits(queryFor("x"), "m2")
@@ -243,7 +243,7 @@ func testSweep(w *fixture) {
 	gone.Gone, gone.Version = true, 5
 	w.put(gone)
 	if n, err = w.Index.Sweep(w.t.Context(), place("W1"), w.cutoffTime(), 10); err != nil || n != 1 {
-		w.t.Fatalf("swept %d, %v; want the deletion", n, err)
+		w.t.Fatalf("Sweep = %d, %v; want 1 (the tombstone)", n, err)
 	}
 	w.refresh()
 	w.expectHits(queryFor("x"))
@@ -251,16 +251,16 @@ func testSweep(w *fixture) {
 	q.Place = place("W2")
 	w.expectHits(q, "other")
 	if n, err = w.Index.Sweep(w.t.Context(), place("Wnone"), w.cutoffTime(), 10); err != nil || n != 0 {
-		w.t.Errorf("swept %d of a place that never was, %v", n, err)
+		w.t.Errorf("Sweep of an unknown workspace = %d, %v; want 0", n, err)
 	}
 }
 
-// cutoffTime is a moment after all before and before all after.
+// cutoffTime returns a time that is strictly after all earlier writes and before all later ones.
 func (w *fixture) cutoffTime() time.Time {
 	from := time.Now()
-	w.eventually(time.Second, "the clock goes on", func() bool { return time.Since(from) > 5*time.Millisecond })
+	w.eventually(time.Second, "the clock to advance", func() bool { return time.Since(from) > 5*time.Millisecond })
 	now := time.Now()
-	w.eventually(time.Second, "the clock goes on", func() bool { return time.Since(now) > 5*time.Millisecond })
+	w.eventually(time.Second, "the clock to advance", func() bool { return time.Since(now) > 5*time.Millisecond })
 	return now
 }
 
@@ -276,7 +276,7 @@ func testIsolation(w *fixture) {
 	q.Place = moved.Channel.Place
 	w.expectHits(q, "m3")
 	if n, err := w.Index.Sweep(w.t.Context(), moved.Channel.Place, w.cutoffTime(), 10); err != nil || n != 1 {
-		w.t.Errorf("swept %d, %v", n, err)
+		w.t.Errorf("Sweep of one generation = %d, %v; want 1", n, err)
 	}
 	w.refresh()
 	w.expectHits(q)
@@ -297,7 +297,7 @@ func testCanceledContext(w *fixture) {
 
 func testUnavailable(w *fixture) {
 	if w.Cut == nil {
-		w.t.Skip("the engine is in this process")
+		w.t.Skip("the harness cannot disconnect an in-process index")
 	}
 	w.put(message(0, "m1", "x"))
 	heal := w.Cut(w.t)
@@ -305,7 +305,7 @@ func testUnavailable(w *fixture) {
 	w.expectUnavailable("Find", err)
 	w.expectUnavailable("Put", w.Index.Put(w.t.Context(), []search.Doc{message(1, "m2", "x")}))
 	heal()
-	w.eventually(10*time.Second, "it is found again", func() bool {
+	w.eventually(10*time.Second, "search to recover after the outage", func() bool {
 		hits, err := w.Index.Find(w.t.Context(), queryFor("x"))
 		return err == nil && len(hits) == 1
 	})

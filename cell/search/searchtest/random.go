@@ -13,7 +13,7 @@ import (
 	"parley/internal/topology"
 )
 
-// model is an index that is right by being slow.
+// model is a brute-force reference implementation of the index.
 type model struct {
 	docs map[topology.MessageID]search.Doc
 }
@@ -29,7 +29,7 @@ func (m *model) put(docs ...search.Doc) {
 	}
 }
 
-// find is all that matches, newest first.
+// find returns all matching documents, newest first.
 func (m *model) find(q search.Query) (hits []search.Hit) {
 	for _, d := range m.docs {
 		if m.matches(q, d) {
@@ -60,25 +60,25 @@ func (m *model) matches(q search.Query, d search.Doc) bool {
 	return ok
 }
 
-// checkAgainstModel holds a driver's answer against the model's: the same hits, newest first,
-// and the same set, best first.
+// checkAgainstModel compares the driver's results with the model's. With Newest, the hits must be
+// identical. With Relevant, they must be the same set, correctly sorted.
 func (w *fixture) checkAgainstModel(m *model, q search.Query) {
 	w.t.Helper()
 	q.Limit = 10_000
 	want := m.find(q)
 	if d := cmp.Diff(ids(want), ids(w.find(q))); d != "" {
-		w.t.Errorf("%+v: %s", q, d)
+		w.t.Errorf("Find(%+v) differs from the model (-want +got): %s", q, d)
 		return
 	}
 	q.Order = search.Relevant
 	got := w.find(q)
 	for i := 1; i < len(got); i++ {
 		if !search.Relevant.Less(got[i-1].Point, got[i].Point) {
-			w.t.Errorf("%+v: %+v is before %+v", q, got[i-1], got[i])
+			w.t.Errorf("Find(%+v): hits are out of order: %+v precedes %+v", q, got[i-1], got[i])
 		}
 	}
 	if d := cmp.Diff(sorted(want), sorted(got)); d != "" {
-		w.t.Errorf("%+v by relevance: %s", q, d)
+		w.t.Errorf("Find(%+v) by relevance differs from the model (-want +got): %s", q, d)
 	}
 }
 
@@ -88,8 +88,8 @@ func sorted(hits []search.Hit) []string {
 	return out
 }
 
-// testRandom writes, edits and deletes messages in random order, and asks random
-// questions.
+// testRandom writes, edits and deletes messages in random order and checks random queries against
+// the model.
 func testRandom(w *fixture) {
 	seed := rand.Uint64()
 	r := rand.New(rand.NewPCG(seed, 1))
@@ -110,12 +110,12 @@ func testRandom(w *fixture) {
 			w.checkAgainstModel(&m, randomQuery(r))
 		}
 		if w.t.Failed() {
-			w.t.Fatalf("in round %d with seed %d", round, seed)
+			w.t.Fatalf("failed in round %d with seed %d", round, seed)
 		}
 	}
 }
 
-// vocabulary has what is hard to cut, and words that share parts.
+// vocabulary contains words that are hard to tokenize or that share substrings.
 var vocabulary = []string{ //nolint:gochecknoglobals // a constant table
 	"deploy", "Deploy", "failed", "failing", "the", "the", "naïve", "NAIVE", "Straße", "strasse", "École", "日本", "日本語", "本日", "東京都", "한국어", "กขค",
 	"foo_bar.baz()", "fooBar", "FooBarBaz", "foo", "bar", "err-42", "42", "10.0.0.1", "10.0.0", "/usr/lib", "https://a.b/c?d=e", ":tada:", "🎉", "@ann", "<@U1>", "#ops", "don't", "don",

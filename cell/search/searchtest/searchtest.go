@@ -1,6 +1,6 @@
-// Package searchtest runs the contract of search.Index against a driver: one
-// subtest per clause, and random conversations held against a model, so that all
-// drivers give the same answers.
+// Package searchtest is the conformance suite for search.Index. It has subtests for the clauses of
+// the contract and a randomized comparison with a reference model, so that all drivers return the
+// same results.
 package searchtest
 
 import (
@@ -14,41 +14,40 @@ import (
 	"parley/internal/topology"
 )
 
-// Harness is one driver under test, empty.
+// Harness provides an empty index of the driver under test.
 type Harness struct {
 	Index search.Index
-	// Refresh shows what was put; nil = it shows at once.
+	// Refresh makes completed writes searchable. It is nil if they are searchable immediately.
 	Refresh func(t *testing.T)
-	// Crash loses what a kill of the process loses, and opens the index again; nil =
-	// the engine is a process of its own.
+	// Crash simulates a process crash and reopens the index. It is nil for an external engine.
 	Crash func(t *testing.T) search.Index
-	// Cut makes the engine unreachable until heal is called; nil = it can't be.
+	// Cut makes the engine unreachable until heal is called. It is nil if that is not possible.
 	Cut func(t *testing.T) (heal func())
 }
 
-// Run runs the suite. Open opens an empty index.
+// Run runs the suite. open must return a new, empty index on each call.
 func Run(t *testing.T, open func(t *testing.T) Harness) {
 	t.Helper()
 	for _, c := range []struct {
 		name string
 		test func(w *fixture)
 	}{
-		{"1 the highest version counts", testVersions},
-		{"1 the same version again takes the former's place", testSameVersion},
-		{"1 a deletion is a version", testDeletions},
-		{"1 what was put is found in time", testVisibility},
-		{"1 what was put outlives a crash", testDurability},
-		{"3 phrases are found as they are in the text", testPhrases},
-		{"3 conditions", testFilters},
-		{"3 who may find what", testAccess},
+		{"1 the highest version wins", testVersions},
+		{"1 an equal version replaces the document", testSameVersion},
+		{"1 deletions are versioned", testDeletions},
+		{"1 writes become searchable in time", testVisibility},
+		{"1 writes survive a crash", testDurability},
+		{"3 phrase matching", testPhrases},
+		{"3 filters", testFilters},
+		{"3 access control", testAccess},
 		{"3 thousands of channels", testManyChannels},
-		{"3 the best first", testRelevance},
+		{"3 relevance order", testRelevance},
 		{"3 random conversations", testRandom},
-		{"4 pages", testPagination},
+		{"4 pagination", testPagination},
 		{"5 sweeping", testSweep},
-		{"6 places don't touch", testIsolation},
-		{"7 an ended context", testCanceledContext},
-		{"7 an engine that is away", testUnavailable},
+		{"6 workspace generations are isolated", testIsolation},
+		{"7 canceled context", testCanceledContext},
+		{"7 unavailable engine", testUnavailable},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := &fixture{t: t, Harness: open(t)}
@@ -57,14 +56,14 @@ func Run(t *testing.T, open func(t *testing.T) Harness) {
 	}
 }
 
-// fixture is a driver with what a test knows of it.
+// fixture combines a subtest with its harness.
 type fixture struct {
 	t *testing.T
 	Harness
 }
 
-// base is when the conversations of these tests began: late in a year, so that
-// they go on in the next.
+// base is the timestamp of the first test message. It is late in a year, so that the messages span
+// a year boundary.
 var base = time.Date(2025, 12, 31, 23, 0, 0, 0, time.UTC).UnixMicro() //nolint:gochecknoglobals // a constant
 
 const minute = int64(60_000_000)
@@ -77,10 +76,10 @@ func channelRef(ws topology.WorkspaceID, ch topology.ChannelID) topology.Channel
 	return topology.ChannelRef{Place: place(ws), Channel: ch}
 }
 
-// message is a public message n minutes after base, the first version of it.
+// message returns version 1 of a public message posted n minutes after base.
 func message(n int, id, text string) search.Doc {
 	return search.Doc{
-		Channel: channelRef("W1", "C1"), ID: topology.MessageID(id), Version: 1, TS: base + int64(n)*minute, Seq: topology.Seq(n + 1), Author: "Uann", Text: text, //nolint:gosec // it is small
+		Channel: channelRef("W1", "C1"), ID: topology.MessageID(id), Version: 1, TS: base + int64(n)*minute, Seq: topology.Seq(n + 1), Author: "Uann", Text: text, //nolint:gosec // n is small
 	}
 }
 
@@ -99,7 +98,7 @@ func (w *fixture) refresh() {
 	}
 }
 
-// queryFor is a query for words, newest first, in W1.
+// queryFor returns a newest-first query for words in workspace W1.
 func queryFor(words ...string) search.Query {
 	q := search.Query{Place: place("W1"), Limit: 100}
 	for _, s := range words {
@@ -129,15 +128,15 @@ func ids(hits []search.Hit) (out []string) {
 	return out
 }
 
-// expectHits fails unless just these hits are found, in order.
+// expectHits fails the test unless q returns exactly these IDs, in order.
 func (w *fixture) expectHits(q search.Query, want ...string) {
 	w.t.Helper()
 	if got := ids(w.find(q)); !slices.Equal(got, want) {
-		w.t.Errorf("%+v finds %v, want %v", q, got, want)
+		w.t.Errorf("Find(%+v) = %v, want %v", q, got, want)
 	}
 }
 
-// eventually waits for a condition, as long as the contract gives.
+// eventually polls ok and fails the test if it is not true within the given time.
 func (w *fixture) eventually(within time.Duration, what string, ok func() bool) {
 	w.t.Helper()
 	ctx, cancel := context.WithTimeout(w.t.Context(), within)
@@ -148,7 +147,7 @@ func (w *fixture) eventually(within time.Duration, what string, ok func() bool) 
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			w.t.Fatalf("not within %v: %s", within, what)
+			w.t.Fatalf("timed out after %v waiting for %s", within, what)
 		}
 	}
 }

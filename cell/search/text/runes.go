@@ -16,7 +16,7 @@ func isWord(r rune) bool {
 	return (unicode.IsLetter(r) || unicode.IsNumber(r) || unicode.Is(unicode.M, r)) && !isUnspaced(r) && !isJoiner(r)
 }
 
-// isASCIIWord are the ASCII bytes of words.
+// isASCIIWord is a lookup table of the ASCII letters and digits.
 var isASCIIWord = func() (is [256]bool) { //nolint:gochecknoglobals // a constant table
 	for r := range rune(utf8.RuneSelf) {
 		is[r] = isWord(r)
@@ -24,25 +24,25 @@ var isASCIIWord = func() (is [256]bool) { //nolint:gochecknoglobals // a constan
 	return is
 }()
 
-// isUnspaced reports whether a rune is of a script that is written without spaces
-// between words. Korean has spaces, but its words end in many ways.
+// isUnspaced reports whether r belongs to a script that is written without spaces between words.
+// Korean uses spaces, but is included because its words take many suffixes.
 func isUnspaced(r rune) bool {
 	return r >= 0x0e00 && unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Hangul,
 		unicode.Thai, unicode.Lao, unicode.Khmer, unicode.Myanmar) && !unicode.Is(unicode.M, r)
 }
 
-// isJoiner reports whether a rune only changes how the one before it looks.
+// isJoiner reports whether r only modifies the appearance of the preceding rune.
 func isJoiner(r rune) bool {
 	return r == 0x200d || r >= 0xfe00 && r <= 0xfe0f || r >= 0x1f3fb && r <= 0x1f3ff || r == 0x20e3
 }
 
-// isSymbol reports whether a rune is a picture that people look for.
+// isSymbol reports whether r is an emoji or another searchable symbol.
 func isSymbol(r rune) bool {
 	return r > 0x2000 && r != utf8.RuneError && unicode.In(r, unicode.So, unicode.Sk) && !isJoiner(r)
 }
 
-// accents are the marks that people leave out when they type. Others make another
-// letter: が is not か.
+// accents contains the combining marks that users often omit when typing. Other marks are kept
+// because they form a different letter: が is not か.
 var accents = &unicode.RangeTable{ //nolint:gochecknoglobals // a constant table
 	R16: []unicode.Range16{
 		{0x0300, 0x036f, 1},                                                                                     // Latin, Greek, Cyrillic
@@ -52,13 +52,13 @@ var accents = &unicode.RangeTable{ //nolint:gochecknoglobals // a constant table
 	},
 }
 
-// transliterations are letters that no decomposition takes apart, as people type them.
+// transliterations maps letters without a Unicode decomposition to the way users commonly type
+// them.
 var transliterations = map[rune]string{ //nolint:gochecknoglobals // a constant table
 	'ß': "ss", 'ẞ': "ss", 'æ': "ae", 'œ': "oe", 'ø': "o", 'đ': "d", 'ð': "d", 'ħ': "h", 'ı': "i", 'ł': "l", 'þ': "th", 'ŧ': "t", 'ς': "σ",
 }
 
-// Fold makes what people take for the same word the same term: without case,
-// accents and typographic forms.
+// Fold normalizes a word to a term by removing differences in case, accents and typographic form.
 func Fold(s string) string {
 	if Plain(s) {
 		return truncate(strings.ToLower(s))
@@ -76,8 +76,8 @@ func Fold(s string) string {
 	return truncate(norm.NFC.String(b.String()))
 }
 
-// Plain reports whether a text is ASCII: its terms stand in it as they are, but for
-// capitals, and but for @here, @channel and @everyone.
+// Plain reports whether s is ASCII. If so, each of its terms is a case-insensitive substring of s,
+// except for @here, @channel and @everyone.
 func Plain(s string) bool {
 	for i := range len(s) {
 		if s[i] >= utf8.RuneSelf {
@@ -87,7 +87,7 @@ func Plain(s string) bool {
 	return true
 }
 
-// truncate cuts a term to termRunesMax.
+// truncate limits a term to termRunesMax runes.
 func truncate(s string) string {
 	if len(s) <= termRunesMax {
 		return s

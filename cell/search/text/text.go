@@ -1,12 +1,10 @@
-// Package text cuts messages and queries into the terms that are searched for. It
-// is the only place where search knows about letters: indexes store its terms as
-// they are, so that every index gives the same answers.
+// Package text tokenizes messages and queries into search terms. All text analysis happens here.
+// Indexes store the terms unchanged, so every driver returns the same results.
 //
-// A text has two kinds of terms. Words are in order, and neighbours in the text
-// are neighbours there, so that phrases can be found: "err-42" is the words err
-// and 42. Extras are in no order, what a word can also be found by: the parts of
-// CamelCase, single characters of scripts that are written without spaces, and
-// what is one thing in spite of its signs, such as :tada: or @ann.
+// A text has two kinds of terms. Words keep their order and adjacency, which allows phrase search:
+// "err-42" yields the words err and 42. Extras are unordered additional terms: the parts of
+// CamelCase words, single characters of scripts that are written without spaces, and entities that
+// include punctuation, such as :tada: or @ann.
 package text
 
 import (
@@ -15,35 +13,35 @@ import (
 	"unicode/utf8"
 )
 
-// Token is a term and the bytes of the text that it stands for.
+// Token is a term and its byte range in the source text.
 type Token struct {
 	Term       string
 	Start, End int
 }
 
-// Text is what a text can be found by.
+// Text holds the searchable terms of a text.
 type Text struct {
 	Words  []Token
 	Extras []Token
 }
 
 const (
-	// termRunesMax cuts what no person types: keys, blobs in base64. Engines refuse
-	// terms of 32 KiB, and some split them at 255 characters.
+	// termRunesMax truncates terms that users would not type, such as keys and base64 data. Search
+	// engines reject terms of 32 KiB, and some split terms at 255 characters.
 	termRunesMax = 64
-	// tokensMax bounds each kind of terms. The longest message, in a script of
-	// bigrams, has 40,000.
+	// tokensMax limits the tokens of each kind. The longest message yields 40,000 in a script that
+	// is indexed as bigrams.
 	tokensMax = 50_000
 )
 
-// Analyse cuts a text into its terms.
+// Analyse tokenizes s.
 func Analyse(s string) Text {
 	t := Text{Words: make([]Token, 0, len(s)/5+1)}
 	t.Cut(s)
 	return t
 }
 
-// Cut makes t the terms of a text, in the room of those that it had.
+// Cut tokenizes s into t, reusing t's slices.
 func (t *Text) Cut(s string) {
 	c := tokenizer{s: s, out: Text{Words: t.Words[:0], Extras: t.Extras[:0]}}
 	for c.at < len(s) {
@@ -52,7 +50,7 @@ func (t *Text) Cut(s string) {
 	*t = c.out
 }
 
-// tokenizer goes through a text once.
+// tokenizer scans a text in a single pass.
 type tokenizer struct {
 	s   string
 	at  int
@@ -92,7 +90,7 @@ func (c *tokenizer) addExtra(term string, start, end int) {
 	}
 }
 
-// scanWord takes letters, digits and marks up to what is none of them.
+// scanWord consumes a run of letters, digits and combining marks.
 func (c *tokenizer) scanWord() {
 	start := c.at
 	c.at = c.skipWhile(start, isWord)
@@ -100,8 +98,7 @@ func (c *tokenizer) scanWord() {
 	c.splitCamelCase(start, c.at)
 }
 
-// scanASCIIWord takes a word that is all ASCII, as most are, as word does; ok is false if there
-// is none.
+// scanASCIIWord is the fast path of scanWord for ASCII words. It reports whether it consumed one.
 func (c *tokenizer) scanASCIIWord() (ok bool) {
 	end, capitals, inner := c.at, false, false
 	for ; end < len(c.s) && isASCIIWord[c.s[end]]; end++ {
@@ -124,7 +121,7 @@ func (c *tokenizer) scanASCIIWord() (ok bool) {
 	return true
 }
 
-// skipWhile is where the runes from start on are first not as they should be.
+// skipWhile returns the offset of the first rune at or after start that does not satisfy ok.
 func (c *tokenizer) skipWhile(start int, ok func(rune) bool) int {
 	for i, r := range c.s[start:] {
 		if !ok(r) {
@@ -134,7 +131,7 @@ func (c *tokenizer) skipWhile(start int, ok func(rune) bool) int {
 	return len(c.s)
 }
 
-// splitCamelCase adds the parts of a word like parseHTTPBody: parse, HTTP, Body.
+// splitCamelCase adds the parts of a word such as parseHTTPBody as extras: parse, HTTP, Body.
 func (c *tokenizer) splitCamelCase(start, end int) {
 	from, prev, parts := start, rune(0), 0
 	for i, r := range c.s[start:end] {
@@ -150,18 +147,18 @@ func (c *tokenizer) splitCamelCase(start, end int) {
 	}
 }
 
-// lowerAfter reports whether the rune behind r is of lower case: the last capital
-// of HTTPBody begins a word.
+// lowerAfter reports whether the rune after r is lower case. It detects that the last capital in
+// HTTPBody starts a new word.
 func (c *tokenizer) lowerAfter(at int, r rune, end int) bool {
 	after, _ := utf8.DecodeRuneInString(c.s[at+utf8.RuneLen(r) : end])
 	return unicode.IsLower(after)
 }
 
-// scanUnspaced takes a run of a script that is written without spaces, and gives each
-// two neighbours as a word.
+// scanUnspaced consumes a run of a script that is written without spaces. It adds overlapping
+// bigrams as words and single characters as extras.
 func (c *tokenizer) scanUnspaced() {
 	end := c.skipWhile(c.at, func(r rune) bool { return isUnspaced(r) || unicode.Is(unicode.M, r) })
-	var units []Token // a character with its marks each
+	var units []Token // one per character, including its combining marks
 	for at := c.at; at < end; {
 		_, n := utf8.DecodeRuneInString(c.s[at:])
 		to := min(end, c.skipWhile(at+n, func(r rune) bool { return !isUnspaced(r) }))
@@ -180,8 +177,8 @@ func (c *tokenizer) scanUnspaced() {
 	c.at = end
 }
 
-// addEntity adds what is one thing in spite of its signs, and leaves the words in it
-// to be found as well: :tada:, @ann, <@U1>, <!channel>, #general, <#C1>.
+// addEntity adds an emoji shortcode, mention or channel reference as an extra: :tada:, @ann, <@U1>,
+// <!channel>, #general, <#C1>. It consumes nothing, so the words inside are indexed too.
 func (c *tokenizer) addEntity(sign rune) {
 	if !c.canStartEntity(sign) {
 		return
@@ -203,8 +200,8 @@ func (c *tokenizer) addEntity(sign rune) {
 	}
 }
 
-// canStartEntity reports whether a thing may begin here: not within a word, as an
-// address of e-mail has it.
+// canStartEntity reports whether an entity can start here. It cannot start inside a word, as in an
+// email address.
 func (c *tokenizer) canStartEntity(sign rune) bool {
 	before, n := utf8.DecodeLastRuneInString(c.s[:c.at])
 	if sign == '!' {
@@ -213,14 +210,13 @@ func (c *tokenizer) canStartEntity(sign rune) bool {
 	return n == 0 || (!isWord(before) && !strings.ContainsRune("_@#.-/&:", before))
 }
 
-// nameEnd is where a name that begins at start ends, without the signs that end a
-// sentence.
+// nameEnd returns the end offset of the name at start, excluding trailing punctuation.
 func (c *tokenizer) nameEnd(start int) int {
 	end := c.skipWhile(start, func(r rune) bool { return isWord(r) || isUnspaced(r) || strings.ContainsRune("._-", r) })
 	return start + len(strings.TrimRight(c.s[start:end], "._-"))
 }
 
-// shortcodeLen is the length of the :name: that s begins with; 0 if it does not.
+// shortcodeLen returns the length of the :name: that s starts with, or 0 if there is none.
 func shortcodeLen(s string) int {
 	for i := 1; i < len(s) && i <= termRunesMax-2; i++ {
 		switch b := s[i]; {

@@ -1,6 +1,5 @@
-// Package upgrade has an index take the place of another that an earlier build has filled.
-// Both are searched until the new one has been made from the messages; then the old one
-// goes.
+// Package upgrade migrates from an earlier build's search index to a new one. Searches use both
+// indexes until the new one has been rebuilt from the messages. The old one is then emptied.
 package upgrade
 
 import (
@@ -14,27 +13,27 @@ import (
 	"parley/internal/topology"
 )
 
-// Store is an index whose documents can be forgotten.
+// Store is a search index that supports purging.
 type Store interface {
 	search.Index
 	purge.Index
 }
 
-// Index is the new index, and the old one for as long as that is needed.
+// Index combines the new index with the old one until the migration finishes.
 type Index struct {
 	Store
 
 	old      Store
-	finished atomic.Bool // the old one is not needed any more
+	finished atomic.Bool // the old index is no longer used
 }
 
 var _ Store = (*Index)(nil)
 
-// New makes an Index of two. What is put goes into the new one.
+// New returns an Index that reads from both indexes and writes to the new one.
 func New(index, old Store) *Index { return &Index{Store: index, old: old} }
 
-// Find implements search.Index. What the old index proposes may have changed since, as with
-// any index that is behind.
+// Find implements search.Index by merging the hits of both indexes. Hits from the old index may be
+// stale, as with any lagging index.
 func (x *Index) Find(ctx context.Context, q search.Query) ([]search.Hit, error) {
 	hits, err := x.Store.Find(ctx, q)
 	if err != nil || x.finished.Load() {
@@ -105,8 +104,8 @@ func (x *Index) EachIndexed(ctx context.Context, found func(topology.ChannelRef)
 	return x.old.EachIndexed(ctx, once)
 }
 
-// Finish has everything that the old index holds put into the new one, place by place, and
-// then forgotten there. After an error it is called again.
+// Finish rebuilds each workspace generation of the old index in the new one and then deletes it
+// from the old one. The caller should retry after an error.
 func (x *Index) Finish(ctx context.Context, rebuild func(context.Context, topology.Place) error) error {
 	var places []topology.Place
 	err := x.old.EachIndexed(ctx, func(ch topology.ChannelRef) error {
