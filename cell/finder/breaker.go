@@ -6,21 +6,21 @@ import (
 )
 
 const (
-	// breakerThreshold failures in a row, the index is left alone for breakFor; then one
-	// search tries it again.
+	// After breakerThreshold consecutive failures, searches bypass the index for breakerCooldown.
+	// One search then probes it.
 	breakerThreshold = 3
 	breakerCooldown  = 2 * time.Second
 )
 
-// breaker spares searches the wait for an index that is away.
+// breaker is a circuit breaker that keeps searches from waiting on an unavailable index.
 type breaker struct {
 	mu       sync.Mutex
 	failures int
-	until    time.Time // before it nobody asks
+	until    time.Time // the breaker is open until this time
 }
 
-// allows reports whether the index may be asked. Who is the first after a pause
-// tries it for all: the others wait for its outcome, or another pause.
+// allows reports whether the caller may query the index. The first caller after a cooldown acts as
+// the probe. Others are refused until it succeeds or another cooldown passes.
 func (b *breaker) allows(now time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -34,8 +34,7 @@ func (b *breaker) allows(now time.Time) bool {
 	return true
 }
 
-// record takes the outcome of having asked, and reports whether the index is left alone
-// from now on.
+// record records the result of an index query and reports whether it tripped the breaker.
 func (b *breaker) record(now time.Time, failed bool) (tripped bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

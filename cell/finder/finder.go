@@ -1,7 +1,6 @@
-// Package finder answers a person's search. It asks the index, reads every message
-// that the index proposes afresh, and shows those that still match and that the
-// person may see now. When the index doesn't answer, it looks through the newest
-// messages of the person's channels itself, and says so.
+// Package finder executes user searches. It queries the index, rereads each candidate message, and
+// returns those that still match and that the user may currently see. If the index is unavailable,
+// it scans the recent messages of the user's channels and marks the result as degraded.
 package finder
 
 import (
@@ -20,7 +19,7 @@ import (
 	"parley/internal/topology"
 )
 
-// Directory is what a search looks up.
+// Directory provides the user, channel and membership lookups that a search needs.
 type Directory interface {
 	directory.Channels
 	ChannelByName(ctx context.Context, p topology.Place, name string) (directory.Channel, error)
@@ -29,7 +28,7 @@ type Directory interface {
 	UsersByName(ctx context.Context, p topology.Place, names []string) (map[string]topology.UserID, error)
 }
 
-// Messages reads messages and what changed of late; channel.Servers is it.
+// Messages reads messages and recent changes. channel.Servers implements it.
 type Messages interface {
 	Get(ctx context.Context, ch topology.ChannelRef, id topology.MessageID) (history.Message, error)
 	Thread(ctx context.Context, ch topology.ChannelRef, root topology.MessageID, after topology.Seq, limit int) ([]history.Message, error)
@@ -38,21 +37,23 @@ type Messages interface {
 }
 
 const (
-	// indexTimeout is how long the index may take, over all rounds of a search: with it a
-	// degraded answer comes within a second. Less calls a slow index away.
+	// indexTimeout covers all index queries of one search, so that a degraded result still arrives
+	// within a second. A lower value would treat a slow index as unavailable.
 	indexTimeout = 700 * time.Millisecond
-	// fallbackTimeout is how long a degraded answer may take. It shows what was found by then.
+	// fallbackTimeout limits each phase of a degraded search, which returns what it has found by
+	// then.
 	fallbackTimeout = 250 * time.Millisecond
-	// roundsMax bounds how often the index is asked on for one page: what it proposed
-	// may all have been edited or taken away.
+	// roundsMax limits the index queries per page. More than one is needed if candidates were
+	// edited or deleted.
 	roundsMax = 5
-	// relevantMax is how far one can page by relevance: nobody reads on from there.
+	// relevantMax is the maximum pagination depth when sorting by relevance. Users do not read
+	// further.
 	relevantMax = 1_000
-	// readConcurrency is how many messages of a page are read at once.
+	// readConcurrency is the number of concurrent reads per search.
 	readConcurrency = 8
 )
 
-// Deps are what a Finder stands on.
+// Deps holds the dependencies of a Finder.
 type Deps struct {
 	Index     search.Index
 	Directory Directory
@@ -61,52 +62,53 @@ type Deps struct {
 	Log       *slog.Logger
 }
 
-// Finder answers searches. It may be used from any goroutine.
+// Finder executes searches. It is safe for concurrent use.
 type Finder struct {
 	Deps
 	breaker breaker
 }
 
-// New makes a Finder. It starts nothing.
+// New returns a Finder. It starts no goroutines.
 func New(d Deps) *Finder { return &Finder{Deps: d} }
 
-// Asker is who searches.
+// Asker identifies the caller of a search.
 type Asker struct {
 	topology.Place
-	User  topology.UserID // "" for a tool
+	User  topology.UserID // empty for a service token
 	Admin bool
 }
 
-// Request is a search as it was asked for.
+// Request holds the parameters of a search.
 type Request struct {
 	Text    string
-	Channel topology.ChannelID // "" = all
-	Before  string             // a message id or a moment; "" = now
+	Channel topology.ChannelID // empty means all channels
+	Before  string             // a message ID, date or time; empty means now
 	Order   search.Order
 	Limit   int
-	Cursor  string // of the page before; "" = the first page
+	Cursor  string // Page.Next of the previous page; empty for the first page
 }
 
-// Found is a message, and where in its text the query's words are.
+// Found is a search result: a message and the matching spans of its text.
 type Found struct {
 	Channel topology.ChannelID
 	history.Message
 	Where []search.Span
 	at    search.Point
-	rank  int // among all that the index proposes
+	rank  int // position among all index hits
 }
 
-// Page is an answer.
+// Page is one page of search results.
 type Page struct {
 	Found []Found
-	Next  string // cursor of the next page; "" = there is none
-	// Degraded says that the index was away: only the newest messages of the asker's
-	// channels were looked at, back to CoveredFrom (µs; 0 = all of them).
+	Next  string // cursor of the next page; empty on the last page
+	// Degraded reports that the index was unavailable, so only recent messages of the caller's
+	// channels were searched. CoveredFrom is the start of the searched period in Unix microseconds,
+	// or 0 if it includes all their messages.
 	Degraded    bool
 	CoveredFrom int64
 }
 
-// Find answers a search.
+// Find runs a search and returns one page of results.
 func (f *Finder) Find(ctx context.Context, a Asker, r Request) (Page, error) {
 	p, err := f.buildPlan(ctx, a, r)
 	if err != nil {
@@ -119,24 +121,24 @@ func (f *Finder) Find(ctx context.Context, a Asker, r Request) (Page, error) {
 		if !failed || ctx.Err() != nil {
 			return page, err
 		}
-		if tripped { // once, not for each search
-			f.Log.Warn("the search index is away; answering from the newest messages", "workspace", a.Workspace, "err", err)
+		if tripped { // log once per outage
+			f.Log.Warn("search index is unavailable; falling back to recent messages", "workspace", a.Workspace, "err", err)
 		}
 	}
 	return f.searchRecent(ctx, p)
 }
 
-// indexError tells a failure of the index from one of the message store.
+// indexError distinguishes an index failure from a message store failure.
 type indexError struct{ error }
 
 func (e indexError) Unwrap() error { return e.error }
 
 func isIndexError(err error) bool {
-	_, ok := err.(indexError) //nolint:errorlint // it is made here and never wrapped
+	_, ok := err.(indexError) //nolint:errorlint // created in this package and never wrapped
 	return ok
 }
 
-// searchIndex goes through what the index proposes until a page is full.
+// searchIndex fetches and verifies index hits until the page is full.
 func (f *Finder) searchIndex(ctx context.Context, p *plan) (Page, error) {
 	indexCtx, cancel := context.WithTimeout(ctx, indexTimeout)
 	defer cancel()
@@ -168,7 +170,7 @@ func (f *Finder) searchIndex(ctx context.Context, p *plan) (Page, error) {
 	return out, nil
 }
 
-// nextHits asks the index for what comes after where the plan is.
+// nextHits queries the index for the hits after the plan's current position.
 func (f *Finder) nextHits(ctx context.Context, p *plan) (hits []search.Hit, more bool, err error) {
 	q, skip := p.query, 0
 	q.Limit = p.limit + 1
@@ -180,7 +182,7 @@ func (f *Finder) nextHits(ctx context.Context, p *plan) (hits []search.Hit, more
 	return hits[min(skip, len(hits)):], len(hits) == q.Limit && q.Limit < relevantMax, err
 }
 
-// verify reads proposed messages and keeps those that match and may be seen.
+// verify loads the hits' messages and returns those that still match and that the caller may see.
 func (f *Finder) verify(ctx context.Context, p *plan, hits []search.Hit) ([]Found, error) {
 	all, keep := make([]Found, len(hits)), make([]bool, len(hits))
 	g, ctx := errgroup.WithContext(ctx)
@@ -207,7 +209,7 @@ func (f *Finder) verify(ctx context.Context, p *plan, hits []search.Hit) ([]Foun
 	return out, nil
 }
 
-// verifyHit is one proposed message as it is now.
+// verifyHit loads the current version of a hit's message and reports whether it is a valid result.
 func (f *Finder) verifyHit(ctx context.Context, p *plan, h search.Hit) (Found, bool, error) {
 	row, err := directory.Readable(ctx, f.Directory, p.caller.Place, p.caller.User, p.caller.Admin, h.Channel)
 	if err != nil || row.Importing {
@@ -226,7 +228,7 @@ func (f *Finder) loadMessage(ctx context.Context, ch topology.ChannelRef, h sear
 		return f.Messages.Get(ctx, ch, h.ID)
 	}
 	if h.Seq == 0 {
-		return history.Message{}, problem.New(problem.NotFound, "a reply without a number")
+		return history.Message{}, problem.New(problem.NotFound, "search hit for a reply has no seq")
 	}
 	ms, err := f.Messages.Thread(ctx, ch, h.Root, h.Seq-1, 1)
 	if err != nil || len(ms) == 0 {

@@ -18,15 +18,15 @@ import (
 	"parley/internal/topology"
 )
 
-// plan is a search with its names looked up.
+// plan is a search with resolved names and its pagination state.
 type plan struct {
 	caller Asker
 	query  search.Query
-	until  topology.MessageID // only older ones; "" = no bound
+	until  topology.MessageID // return only older messages; empty means no bound
 	limit  int
-	sum    uint32 // of the request: a cursor is for one search
-	asOf   int64  // by relevance: what is newer is of no page
-	skip   int    // by relevance: the hits that are on pages before
+	sum    uint32 // hash of the request, which ties a cursor to one search
+	asOf   int64  // with Relevant, newer messages are excluded from all pages
+	skip   int    // with Relevant, the number of hits consumed by earlier pages
 }
 
 func (f *Finder) buildPlan(ctx context.Context, a Asker, r Request) (*plan, error) {
@@ -66,14 +66,15 @@ func (f *Finder) buildPlan(ctx context.Context, a Asker, r Request) (*plan, erro
 	return p, p.resume(r.Cursor, f.Now().UnixMicro())
 }
 
-// limitTo bounds the search from above.
+// limitTo tightens the upper time bound to us, in Unix microseconds.
 func (p *plan) limitTo(us int64) {
 	if p.query.To == 0 || us < p.query.To {
 		p.query.To = us
 	}
 }
 
-// applyBefore reads the request's before: a message's id holds its time to the ms.
+// applyBefore applies Request.Before. A message ID encodes its timestamp with millisecond
+// precision.
 func (p *plan) applyBefore(s string) error {
 	if s == "" {
 		return nil
@@ -91,8 +92,7 @@ func (p *plan) applyBefore(s string) error {
 	return nil
 }
 
-// allows reports whether a message, as it is now, is among those that the query is
-// about, its text aside.
+// allows reports whether a message passes the query's time, author and channel filters.
 func (p *plan) allows(ch topology.ChannelID, c *change.Change) bool {
 	q := &p.query
 	switch {
@@ -105,7 +105,7 @@ func (p *plan) allows(ch topology.ChannelID, c *change.Change) bool {
 	}
 }
 
-// resolveAuthors looks up from:.
+// resolveAuthors resolves the from: filters to user IDs.
 func (f *Finder) resolveAuthors(ctx context.Context, a Asker, names []string) ([]topology.UserID, error) {
 	if len(names) == 0 {
 		return nil, nil
@@ -124,7 +124,7 @@ func (f *Finder) resolveAuthors(ctx context.Context, a Asker, names []string) ([
 			u, ok = a.User, true
 		}
 		if !ok {
-			return nil, problem.Field("q", "from:%s: nobody here has that name or id", n)
+			return nil, problem.Field("q", "from:%s: no user in this workspace has that name or ID", n)
 		}
 		out = append(out, u)
 	}
@@ -138,8 +138,8 @@ func withLowerCase(names []string) (out []string) {
 	return out
 }
 
-// resolveChannels looks up the request's channel and in:. A channel that the asker may
-// not see is as one that does not exist.
+// resolveChannels resolves the request's channel and the in: filters. It treats a channel that the
+// caller may not see as nonexistent.
 func (f *Finder) resolveChannels(ctx context.Context, a Asker, only topology.ChannelID, names []string) ([]topology.ChannelID, error) {
 	var out []topology.ChannelID
 	for _, n := range names {
@@ -151,7 +151,7 @@ func (f *Finder) resolveChannels(ctx context.Context, a Asker, only topology.Cha
 			return nil, err
 		}
 		if err := f.checkReadable(ctx, a, id); problem.Is(err, problem.NotFound) {
-			return nil, problem.Field("q", "in:%s: there is no channel of that name or id that you may see", n)
+			return nil, problem.Field("q", "in:%s: no channel that you can access has that name or ID", n)
 		} else if err != nil {
 			return nil, err
 		}
@@ -164,7 +164,7 @@ func (f *Finder) resolveChannels(ctx context.Context, a Asker, only topology.Cha
 		return nil, err
 	}
 	if len(out) > 0 && !slices.Contains(out, only) {
-		return nil, problem.Field("q", "in: names other channels than channel_id")
+		return nil, problem.Field("q", "the in: filters do not include the channel given in channel_id")
 	}
 	return []topology.ChannelID{only}, nil
 }
@@ -177,7 +177,8 @@ func (f *Finder) checkReadable(ctx context.Context, a Asker, ch topology.Channel
 	return err
 }
 
-// expandMentions lets @ann find <@U1…>, too, if that is ann.
+// expandMentions extends a term such as @ann to also match mentions by that user's ID, such as
+// <@U1…>.
 func (f *Finder) expandMentions(ctx context.Context, a Asker, phrases []search.Phrase) error {
 	var names []string
 	for _, p := range phrases {
@@ -206,8 +207,8 @@ func (f *Finder) expandMentions(ctx context.Context, a Asker, phrases []search.P
 	return nil
 }
 
-// cursor is where a page ended. By relevance it is a number of hits: scores change
-// with every message that is posted, their order hardly.
+// cursor records where a page ended. With Relevant it holds an offset, because every new message
+// changes the scores but rarely their order.
 type cursor struct {
 	Sum  uint32             `json:"s"`
 	TS   int64              `json:"t,omitempty"`
@@ -216,7 +217,7 @@ type cursor struct {
 	AsOf int64              `json:"a,omitempty"`
 }
 
-// advance notes that the page has come as far as a hit.
+// advance moves the pagination position past a hit.
 func (p *plan) advance(at search.Point, rank int) {
 	p.query.After, p.skip = &at, rank+1
 	if p.query.Order == search.Relevant {
@@ -224,7 +225,7 @@ func (p *plan) advance(at search.Point, rank int) {
 	}
 }
 
-// cursor is where the plan is.
+// cursor encodes the current pagination position.
 func (p *plan) cursor() string {
 	c := cursor{Sum: p.sum, AsOf: p.asOf}
 	if at := p.query.After; at != nil {
@@ -234,13 +235,13 @@ func (p *plan) cursor() string {
 	}
 	b, err := json.Marshal(c)
 	if err != nil {
-		return "" // numbers and an id are always JSON
+		return "" // unreachable: numbers and strings always marshal
 	}
 	return base64.RawURLEncoding.EncodeToString(b)
 }
 
-// resume goes on where a page ended. By relevance, what was posted since the first
-// page is left out, or it would move what is on the next.
+// resume restores the position from a cursor. With Relevant, it excludes messages posted since the
+// first page, because they would shift the offsets.
 func (p *plan) resume(s string, now int64) error {
 	if p.query.Order == search.Relevant {
 		p.asOf = now + 1
@@ -249,7 +250,7 @@ func (p *plan) resume(s string, now int64) error {
 		b, err := base64.RawURLEncoding.DecodeString(s)
 		var c cursor
 		if err != nil || json.Unmarshal(b, &c) != nil || c.Sum != p.sum || c.AsOf > p.asOf || c.Skip < 0 {
-			return problem.Field("cursor", "is not the next_cursor of this search")
+			return problem.Field("cursor", "must be a next_cursor returned by the same search")
 		}
 		if p.asOf = c.AsOf; c.ID != "" {
 			p.query.After = &search.Point{TS: c.TS, ID: c.ID}

@@ -14,19 +14,18 @@ import (
 	"parley/internal/topology"
 )
 
-// Bounds of a degraded answer: 5,000 messages at most are looked at, which takes
-// some 50 ms.
+// Limits of a degraded search. It scans at most 5,000 messages, which takes about 50 ms.
 const (
-	recentChannels = 50 // the most recently active ones
-	// recentChanges of each: fewer than a channel's owner has in memory. Searches come
-	// here when the cell is slow, and reads of the log would make it slower.
+	recentChannels = 50 // number of most recently active channels to scan
+	// recentChanges is the number of changes scanned per channel, fewer than its channel server
+	// caches. Searches degrade when the cell is slow, and log reads would add to the load.
 	recentChanges  = 100
-	headsMax       = 500 // channels that are asked when they were last active
+	headsMax       = 500 // channels whose last activity is checked
 	headsBatchSize = 25
 )
 
-// searchRecent looks through the newest changes of the asker's channels, newest first in
-// any order asked for. By relevance there is one page: the index will be back.
+// searchRecent scans the recent changes of the caller's channels. Results are always newest first.
+// A search by relevance gets only one page, since the outage is temporary.
 func (f *Finder) searchRecent(ctx context.Context, p *plan) (Page, error) {
 	p.query.Order = search.Newest
 	chs, err := f.recentlyActive(ctx, p)
@@ -41,7 +40,7 @@ func (f *Finder) searchRecent(ctx context.Context, p *plan) (Page, error) {
 	for _, ch := range chs {
 		g.Go(func() error {
 			w.add(ch, f.lastChanges(scanCtx, ch))
-			return nil // what can't be read now is left out
+			return nil // skip channels that cannot be read
 		})
 	}
 	_ = g.Wait() // never fails
@@ -60,15 +59,15 @@ func (f *Finder) searchRecent(ctx context.Context, p *plan) (Page, error) {
 	return out, nil
 }
 
-// channelHead is a channel and where it is.
+// channelHead is a channel with the rev and timestamp of its last change.
 type channelHead struct {
 	ref topology.ChannelRef
 	rev topology.Rev
 	ts  int64
 }
 
-// recentlyActive are those of the channels that the query is about, or else of the
-// asker's, in which something happened last.
+// recentlyActive returns the most recently active of the query's channels or, if it has no channel
+// filter, of the caller's channels.
 func (f *Finder) recentlyActive(ctx context.Context, p *plan) ([]channelHead, error) {
 	ids := p.query.Channels
 	if len(ids) == 0 {
@@ -97,7 +96,7 @@ func (f *Finder) recentlyActive(ctx context.Context, p *plan) ([]channelHead, er
 			}
 			heads, err := f.Messages.Heads(ctx, refs)
 			if err != nil {
-				return nil // what can't be asked now is left out
+				return nil // skip channels whose heads are unavailable
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -112,13 +111,13 @@ func (f *Finder) recentlyActive(ctx context.Context, p *plan) ([]channelHead, er
 	return found[:min(len(found), recentChannels)], nil
 }
 
-// lastChanges are the last changes of a channel, rising.
+// lastChanges returns a channel's most recent changes in ascending order.
 func (f *Finder) lastChanges(ctx context.Context, ch channelHead) (out []change.Change) {
 	after := ch.rev - min(ch.rev, recentChanges)
 	for after < ch.rev {
 		es, err := f.Messages.Changes(ctx, ch.ref, after, int(ch.rev-after)) //nolint:gosec // at most recentChanges
 		if err != nil || len(es) == 0 {
-			return nil // a gap would be one that nobody sees
+			return nil // a partial result would contain an undetectable gap
 		}
 		for i := range es {
 			out = append(out, es[i].Change)
@@ -128,7 +127,7 @@ func (f *Finder) lastChanges(ctx context.Context, ch channelHead) (out []change.
 	return out
 }
 
-// recentCollector gathers what matches.
+// recentCollector collects the hits of a degraded search.
 type recentCollector struct {
 	p    *plan
 	mu   sync.Mutex
