@@ -9,9 +9,8 @@ import (
 	"parley/internal/topology"
 )
 
-// lane is a way into the index: one for what people have just said, one for what is many
-// at once, an import's messages or those of an outage. Nobody's post waits behind a year
-// of others.
+// lane is an indexing queue. New posts use liveLane. Large backlogs from an import or an outage use
+// bulkLane, so that they do not delay new posts.
 type lane int
 
 const (
@@ -20,26 +19,26 @@ const (
 	numLanes
 )
 
-// liveSpanMax is how many changes of one channel people may make before they are looked for.
+// liveSpanMax is the largest backlog of one channel, in changes, that stays in liveLane.
 const liveSpanMax = 500
 
-// span is revs of a channel that are to be indexed.
+// span is a range of a channel's revs that must be indexed.
 type span struct {
 	ch          topology.ChannelRef
 	first, last topology.Rev
 	shard       topology.Shard
-	after       eventlog.Position // all of its events are behind it
+	after       eventlog.Position // event log position that precedes all of the span's events
 }
 
 func (s *span) size() int { return int(s.last - s.first + 1) } //nolint:gosec // far below 2^63
 
-// backlog is what the event log told of and the index lacks: a few numbers for each
-// channel, however long the index is away.
+// backlog tracks changes that were read from the event log but are not indexed yet. It stores only
+// rev ranges per channel, so it stays small during a long index outage.
 type backlog struct {
 	mu     sync.Mutex
-	open   [numLanes]map[topology.ChannelRef]*span // those that wait in a lane: they may still grow
+	open   [numLanes]map[topology.ChannelRef]*span // queued spans that can still be extended
 	queues [numLanes][]*span
-	// pending are all of a partition, those that are being indexed too.
+	// pending holds each partition's unfinished spans, including those being indexed.
 	pending [topology.Shards]map[*span]struct{}
 	wake    [numLanes]chan struct{}
 }
@@ -55,7 +54,7 @@ func newBacklog() *backlog {
 	return b
 }
 
-// enqueue notes the messages among events that stand behind a position.
+// enqueue queues the messages and replies among events, which follow position after in partition p.
 func (b *backlog) enqueue(p topology.Shard, after eventlog.Position, events []eventlog.Event) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -66,7 +65,8 @@ func (b *backlog) enqueue(p topology.Shard, after eventlog.Position, events []ev
 	}
 }
 
-// add lets a span wait, with what waits of its channel already. The lock is held.
+// add queues a span, merging it into the channel's queued span if there is one. The caller must
+// hold mu.
 func (b *backlog) add(l lane, s span) {
 	had := b.open[l][s.ch]
 	if had != nil && had.shard == s.shard {
@@ -86,8 +86,8 @@ func (b *backlog) notify(l lane) {
 	}
 }
 
-// next gives spans of a lane to index, with so many changes in all, at most; none if
-// nothing waits. more says that something still does.
+// next dequeues spans with up to limit changes in total. more reports whether the lane still has
+// queued spans.
 func (b *backlog) next(l lane, limit int) (out []*span, size int, more bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -111,10 +111,10 @@ func (b *backlog) next(l lane, limit int) (out []*span, size int, more bool) {
 	return out, size, more
 }
 
-// split takes the first changes off a span.
+// split removes the first n changes from s and returns them as a new span.
 func (b *backlog) split(s *span, n int) *span {
 	piece := *s
-	piece.last = s.first + topology.Rev(n) - 1 //nolint:gosec // it is positive
+	piece.last = s.first + topology.Rev(n) - 1 //nolint:gosec // n is positive
 	s.first = piece.last + 1
 	b.pending[s.shard][&piece] = struct{}{}
 	return &piece
@@ -127,7 +127,7 @@ func (b *backlog) pop(l lane, s *span) {
 	}
 }
 
-// demote moves a span that next gave to the lane of what is old.
+// demote moves a span returned by next to bulkLane.
 func (b *backlog) demote(s *span) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -139,7 +139,7 @@ func (b *backlog) demoteLocked(s *span) {
 	b.add(bulkLane, *s)
 }
 
-// requeue puts back what next gave, to be the first of its lane.
+// requeue puts spans returned by next back at the front of their lane.
 func (b *backlog) requeue(l lane, spans []*span) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -147,7 +147,7 @@ func (b *backlog) requeue(l lane, spans []*span) {
 	b.notify(l)
 }
 
-// complete forgets what next gave.
+// complete marks spans returned by next as indexed.
 func (b *backlog) complete(spans []*span) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -156,7 +156,8 @@ func (b *backlog) complete(spans []*span) {
 	}
 }
 
-// processedUpTo is how far a partition is done that was read up to a position.
+// processedUpTo returns the position up to which partition p is fully indexed, given that it was
+// read up to at.
 func (b *backlog) processedUpTo(p topology.Shard, at eventlog.Position) eventlog.Position {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -8,10 +8,10 @@ import (
 	"parley/internal/sleep"
 )
 
-// backoff are those between the tries of one goroutine: longer from one to the next.
+// backoff provides exponential retry delays with jitter for one goroutine.
 type backoff struct {
 	w    *Worker
-	op   string // was not done
+	op   string // the retried operation, for the log
 	next time.Duration
 }
 
@@ -19,11 +19,11 @@ func (w *Worker) newBackoff(what string) *backoff { return &backoff{w: w, op: wh
 
 func (p *backoff) reset() { p.next = minBackoff }
 
-// wait is called after a failure.
+// wait logs a failure and sleeps until the next attempt.
 func (p *backoff) wait(ctx context.Context, err error, attrs ...any) {
 	p.w.retries.Add(1)
 	d := p.next/2 + rand.N(p.next/2)
-	p.w.deps.Log.Warn("not done; trying again", append(attrs, "what", p.op, "err", err, "dur", d)...)
+	p.w.deps.Log.Warn("worker operation failed; retrying", append(attrs, "what", p.op, "err", err, "dur", d)...)
 	_ = sleep.For(ctx, d)
 	p.next = min(2*p.next, p.w.cfg.RetryMax)
 }

@@ -8,31 +8,30 @@ import (
 	"parley/internal/topology"
 )
 
-// maxJoinBackoff is the longest pause before a worker that could not join its group
-// tries again.
+// maxJoinBackoff is the maximum delay between attempts to join the consumer group.
 const maxJoinBackoff = 10 * time.Second
 
-// runAssigned consumes what the event log gives this member of the group, until ctx ends.
+// runAssigned consumes the partitions that the event log assigns to this worker, until ctx is done.
 func (w *Worker) runAssigned(ctx context.Context, ready func()) error {
 	ready()
 	for wait := minBackoff; ctx.Err() == nil; wait = min(2*wait, maxJoinBackoff) {
 		w.join(ctx, wait)
 	}
-	// What the log did not take back by itself.
+	// Release any partitions that the event log did not revoke.
 	m := member{w, ctx}
 	m.Release(w.partitionIDs())
 	return nil
 }
 
-// join is a member of the group until ctx ends or the event log won't have it; then
-// it pauses.
+// join keeps the worker in the group until ctx is done or the membership fails. After a failure, it
+// sleeps for wait.
 func (w *Worker) join(ctx context.Context, wait time.Duration) {
 	err := w.assigner.Assign(ctx, w.cfg.Group, member{w, ctx})
 	if ctx.Err() != nil {
-		return // it left
+		return // normal shutdown
 	}
 	w.retries.Add(1)
-	w.deps.Log.Warn("not a member of the group; joining again", "err", err, "dur", wait)
+	w.deps.Log.Warn("consumer group membership failed; rejoining", "err", err, "dur", wait)
 	_ = sleep.For(ctx, wait)
 }
 
@@ -44,10 +43,10 @@ func (w *Worker) partitionIDs() []topology.Shard {
 	return ids
 }
 
-// member is how the event log tells a worker of its partitions.
+// member receives a worker's partition assignments from the event log.
 type member struct {
 	w   *Worker
-	ctx context.Context //nolint:containedctx // Run's: the event log's callbacks have none of ours
+	ctx context.Context //nolint:containedctx // the context of Run; assignment callbacks do not receive one
 }
 
 // Gain implements eventlog.Member.
@@ -62,9 +61,9 @@ func (m member) Gain(ps []topology.Shard) {
 		ctx, cancel := context.WithCancel(m.ctx)
 		p.stop = cancel
 		m.w.partitions[id] = p
-		go p.consume(ctx) // end waits for it, at the latest in share
+		go p.consume(ctx) // stopPartitions waits for it, at the latest when runAssigned returns
 	}
-	m.w.deps.Log.Info("gained partitions", "count", len(ps), "held", len(m.w.partitions))
+	m.w.deps.Log.Info("partitions assigned", "count", len(ps), "held", len(m.w.partitions))
 }
 
 // Release implements eventlog.Member.
@@ -73,7 +72,7 @@ func (m member) Release(ps []topology.Shard) { m.stopPartitions(ps, false) }
 // Lose implements eventlog.Member.
 func (m member) Lose(ps []topology.Shard) { m.stopPartitions(ps, true) }
 
-// stopPartitions stops work on partitions and waits for that.
+// stopPartitions stops the partitions' consumers and waits for them to exit.
 func (m member) stopPartitions(ps []topology.Shard, lost bool) {
 	var ending []*partition
 	m.w.mu.Lock()
@@ -94,6 +93,6 @@ func (m member) stopPartitions(ps []topology.Shard, lost bool) {
 		delete(m.w.partitions, p.id)
 	}
 	if len(ending) > 0 {
-		m.w.deps.Log.Info("gave partitions away", "count", len(ending), "held", len(m.w.partitions))
+		m.w.deps.Log.Info("partitions revoked", "count", len(ending), "held", len(m.w.partitions))
 	}
 }

@@ -14,17 +14,16 @@ import (
 	"parley/internal/topology"
 )
 
-// Changes reads a channel's changes after a rev, rising, at most limit. It is
-// asked only for those that an event named: they are confirmed. Kind Conflict says
-// that they are not kept any more.
+// Changes reads up to limit changes of a channel after a rev, in ascending order. Workers request
+// only changes announced by an event, which are already confirmed. An error of kind Conflict means
+// that they are no longer retained.
 type Changes interface {
 	Changes(ctx context.Context, ch topology.ChannelRef, after topology.Rev, limit int) ([]channel.Event, error)
 }
 
-// FromLog reads changes straight from the message store, which has what was
-// confirmed whether its shard has an owner or not, and however far a reader is
-// behind. The events have no payload.
-func FromLog(store msglog.Store) Changes { return logReader{store} } //nolint:ireturn // the type says nothing more
+// FromLog returns a Changes that reads directly from the message store. It works even if the shard
+// has no owner or the reader is far behind. The returned events have no payload.
+func FromLog(store msglog.Store) Changes { return logReader{store} } //nolint:ireturn // the concrete type has no other methods
 
 type logReader struct{ store msglog.Store }
 
@@ -47,14 +46,14 @@ func (l logReader) Changes(ctx context.Context, ch topology.ChannelRef, after to
 	return out, nil
 }
 
-// Recent is changes that are in memory, or none.
+// Recent returns changes from an in-memory cache, or none on a cache miss.
 type Recent interface {
 	Recent(ch topology.ChannelRef, after topology.Rev, limit int) []channel.Event
 }
 
-// FromMemory reads changes from memory if they are there, else from a store: workers
-// follow posts by a second, and a read of each would cost the store more than its write.
-func FromMemory(recent Recent, store Changes) Changes { return cachedReader{recent, store} } //nolint:ireturn // the type says nothing more
+// FromMemory returns a Changes that tries recent first and falls back to store. Workers lag posts
+// by about a second, and reading each post back would cost the store more than writing it.
+func FromMemory(recent Recent, store Changes) Changes { return cachedReader{recent, store} } //nolint:ireturn // the concrete type has no other methods
 
 type cachedReader struct {
 	recent Recent
@@ -68,19 +67,19 @@ func (r cachedReader) Changes(ctx context.Context, ch topology.ChannelRef, after
 	return r.store.Changes(ctx, ch, after, limit)
 }
 
-// mentionsBatchDelay delays a badge by less than anybody sees, and spares most of the
-// work: shards get a few posts in it.
+// mentionsBatchDelay lets each shard accumulate a few posts per batch, which saves most of the work
+// without noticeably delaying badges.
 const mentionsBatchDelay = 100 * time.Millisecond
 
-// mentionIndexer indexes who is mentioned where.
+// mentionIndexer records mentions in the read state store.
 type mentionIndexer struct {
 	changes   Changes
 	readState readstate.Store
 	log       *slog.Logger
 }
 
-// NewMentions makes the consumer group that indexes mentions: those above a user's
-// mark count as unread, in replies too.
+// NewMentions returns a worker for the consumer group that indexes mentions, including those in
+// replies. Mentions after a user's read position count as unread.
 func NewMentions(events eventlog.Log, c Changes, readState readstate.Store, log *slog.Logger) (*Worker, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
@@ -109,23 +108,23 @@ func (m *mentionIndexer) handle(ctx context.Context, events []eventlog.Event) er
 	return nil
 }
 
-// index adds the mentions of a channel's changes from the first rev to the last:
-// those between that no event named are looked at, too, and do no harm.
+// index records the mentions in a channel's changes from the first to the last of revs. It also
+// processes unlisted revs in between, which is harmless.
 func (m *mentionIndexer) index(ctx context.Context, ch topology.ChannelRef, revs []topology.Rev) error {
 	after, last := revs[0]-1, revs[len(revs)-1]
 	for after < last {
 		changes, err := m.changes.Changes(ctx, ch, after, int(min(last-after, defaultBatch)))
 		if problem.Is(err, problem.Conflict) {
-			// Older than the log: the workspace was deleted, or this group stood
-			// still for longer than the log is kept.
-			m.log.Warn("changes are gone from the log, their mentions left out", "channel", ch.Channel, "rev", after+1)
+			// Either the workspace was deleted, or this group was stalled for longer than the log's
+			// retention.
+			m.log.Warn("changes are no longer in the log; skipping their mentions", "channel", ch.Channel, "rev", after+1)
 			return nil
 		}
 		if err != nil {
 			return err
 		}
 		if len(changes) == 0 {
-			return problem.New(problem.Unavailable, "the log does not reach rev %d yet", after+1)
+			return problem.New(problem.Unavailable, "cannot index mentions: rev %d is not readable from the channel log yet", after+1)
 		}
 		var found []readstate.Mention
 		for i := range changes {

@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// lagTimeout bounds how long a scrape waits for the lag.
+// lagTimeout limits how long a scrape waits for the consumer lag.
 const lagTimeout = time.Second
 
 type descs struct{ handled, retries, lag *prometheus.Desc }
@@ -16,8 +16,8 @@ func newDescs(group string) descs {
 	labels := prometheus.Labels{"group": group}
 	return descs{
 		handled: prometheus.NewDesc("parley_worker_handled_total", "Events handled.", nil, labels),
-		retries: prometheus.NewDesc("parley_worker_retries_total", "Batches, reads and commits that failed and were tried again.", nil, labels),
-		lag:     prometheus.NewDesc("parley_worker_lag_events", "Events that wait to be handled.", nil, labels),
+		retries: prometheus.NewDesc("parley_worker_retries_total", "Retries of failed batches, reads and commits.", nil, labels),
+		lag:     prometheus.NewDesc("parley_worker_lag_events", "Consumer lag: events waiting to be handled.", nil, labels),
 	}
 }
 
@@ -28,8 +28,7 @@ func (w *Worker) Describe(to chan<- *prometheus.Desc) {
 	to <- w.descs.lag
 }
 
-// Collect implements prometheus.Collector. The lag is left out while the event
-// log doesn't answer.
+// Collect implements prometheus.Collector. It omits the lag while the event log is unavailable.
 func (w *Worker) Collect(to chan<- prometheus.Metric) {
 	to <- prometheus.MustNewConstMetric(w.descs.handled, prometheus.CounterValue, float64(w.Handled()))
 	to <- prometheus.MustNewConstMetric(w.descs.retries, prometheus.CounterValue, float64(w.Retries()))

@@ -10,24 +10,25 @@ import (
 	"parley/internal/topology"
 )
 
-// channelsMax bounds the channels whose last rev a partition remembers. Beyond it
-// all are forgotten: what is handled twice then changes nothing.
+// channelsMax limits the channels whose last rev a partition caches for deduplication. When it is
+// exceeded, the cache is cleared, which is safe because handlers are idempotent.
 const channelsMax = 10_000
 
-// partition consumes one partition. All but at belongs to its goroutine.
+// partition consumes one event log partition. Of its progress fields, other goroutines may read
+// only at.
 type partition struct {
 	w  *Worker
 	id topology.Shard
 
-	at        atomic.Uint64 // handled up to here
+	at        atomic.Uint64 // position of the last handled event
 	committed eventlog.Position
-	due       time.Time // when at is to be stored, if it has left committed
+	due       time.Time // when to commit, if at is ahead of committed
 	started   bool
 	lastRev   map[topology.ChannelRef]topology.Rev
 
-	// Of partitions that are shared out, see share.go.
+	// Used with dynamic partition assignment (see group.go).
 	stop  context.CancelFunc
-	lost  atomic.Bool   // another worker may have the partition: commit nothing
+	lost  atomic.Bool   // another worker may own the partition, so do not commit
 	ended chan struct{} // closed when consume has returned
 }
 
@@ -37,7 +38,7 @@ func newPartition(w *Worker, id topology.Shard) *partition {
 
 func (p *partition) position() eventlog.Position { return eventlog.Position(p.at.Load()) }
 
-// processed is up to where all that was read has taken effect.
+// processed returns the position up to which all events have taken effect.
 func (p *partition) processed() eventlog.Position {
 	if l := p.w.deps.async; l != nil {
 		return l.processedUpTo(p.id, p.position())
@@ -45,7 +46,7 @@ func (p *partition) processed() eventlog.Position {
 	return p.position()
 }
 
-// consume handles the partition's events until ctx ends.
+// consume handles the partition's events until ctx is done.
 func (p *partition) consume(ctx context.Context) {
 	defer close(p.ended)
 	retries := p.w.newBackoff("handling events")
@@ -62,11 +63,11 @@ func (p *partition) consume(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 	defer cancel()
 	if err := p.commit(ctx); err != nil {
-		p.w.deps.Log.Warn("position not stored: some events will be handled again", "shard", p.id, "err", err)
+		p.w.deps.Log.Warn("failed to commit position; some events will be reprocessed", "shard", p.id, "err", err)
 	}
 }
 
-// poll waits for events, handles some, and commits what is due.
+// poll waits for events, handles one batch, and commits if a commit is due.
 func (p *partition) poll(ctx context.Context) error {
 	if !p.started {
 		at, err := p.w.deps.Events.Committed(ctx, p.w.cfg.Group, p.id)
@@ -106,7 +107,7 @@ func (p *partition) wait(ctx context.Context) error {
 	return err
 }
 
-// processBatch handles one batch, in one of the worker's slots.
+// processBatch reads and handles one batch while holding one of the worker's concurrency slots.
 func (p *partition) processBatch(ctx context.Context) error {
 	select {
 	case p.w.slots <- struct{}{}:
@@ -115,7 +116,7 @@ func (p *partition) processBatch(ctx context.Context) error {
 		return ctx.Err()
 	}
 	events, last, err := p.w.deps.Events.Read(ctx, p.id, p.position(), p.w.cfg.Batch)
-	if err != nil || last <= p.position() { // it moves without events, too: past those that retention took
+	if err != nil || last <= p.position() { // last can also advance without events, past those deleted by retention
 		return err
 	}
 	if fresh := p.dedupe(events); len(fresh) > 0 {
@@ -145,7 +146,7 @@ func (p *partition) handle(ctx context.Context, events []eventlog.Event) error {
 	return p.w.deps.Handle(ctx, events)
 }
 
-// dedupe leaves out what was had: a feeder that crashed appends again.
+// dedupe drops events that were already handled. A producer appends events again after a crash.
 func (p *partition) dedupe(events []eventlog.Event) []eventlog.Event {
 	fresh := make([]eventlog.Event, 0, len(events))
 	inBatch := make(map[topology.ChannelRef]topology.Rev)
@@ -162,10 +163,10 @@ func (p *partition) commitDue() bool {
 	return p.processed() >= p.committed+maxUncommitted || p.position() != p.committed && !time.Now().Before(p.due)
 }
 
-// commit stores how far the partition is done.
+// commit stores the partition's processed position in the event log.
 func (p *partition) commit(ctx context.Context) error {
 	at := p.processed()
-	if at <= p.committed { // what was read is still under way
+	if at <= p.committed { // the events read so far are still being processed
 		p.due = p.w.nextCommit()
 		return nil
 	}

@@ -21,41 +21,41 @@ import (
 )
 
 const (
-	// searchBatchDelay is how long a partition waits for more events before it tells of them.
+	// searchBatchDelay is how long a partition waits for more events before it queues them for
+	// indexing.
 	searchBatchDelay = 200 * time.Millisecond
 	searchBatch      = 2_000
-	// An index takes a thousand messages for little more than ten, so it gets them the more
-	// seldom the more there are: perPost later for each message a second, from putMin to
-	// putMax. They have to be found within 2 s at 200 a second, and the index may take most of
-	// that to show them.
+	// Indexing a thousand messages costs little more than ten, so the flush interval grows with the
+	// message rate: by flushIntervalStep for each message per second, from minFlushInterval to
+	// maxFlushInterval. At 200 messages per second, a message must be searchable within 2 s, and
+	// the index may need most of that to make it visible.
 	flushIntervalStep = 500 * time.Microsecond
 	minFlushInterval  = 100 * time.Millisecond
 	maxFlushInterval  = 1500 * time.Millisecond
-	// liveBatchSize and oldDocs go into the index at once, and only oldDocsBeside while there are
-	// people whose posts wait meanwhile: some milliseconds of work.
+	// Documents per index write in each lane. bulkBatchSizeBusy applies while users are posting,
+	// and delays their posts by only a few milliseconds.
 	liveBatchSize     = 5_000
 	bulkBatchSize     = 1_000
 	bulkBatchSizeBusy = 200
-	// searchReaders channels are read side by side, searchPage changes each at a time.
+	// The indexer reads searchReaders channels concurrently, in pages of searchPage changes.
 	searchReaders = 32
 	searchPage    = 200
-	// searchMaxBackoff is how long after an outage of the index its feed may stand still.
+	// searchMaxBackoff limits how long indexing takes to resume after an index outage.
 	searchMaxBackoff = 3 * time.Second
-	// poisonTries is how often a change that can't be read is tried, with the
-	// worker's pauses between, before it is left out.
+	// poisonTries is the number of attempts, with backoff, before an unreadable change is skipped.
 	poisonTries = 4
-	// poisonMax bounds the changes that are remembered as such, privateMax the channels.
+	// poisonMax and privateMax limit the sizes of searchIndexer.poison and searchIndexer.private.
 	poisonMax  = 1_000
 	privateMax = 100_000
 )
 
-// Directory tells the indexer of channels.
+// Directory looks up channels for the search indexer.
 type Directory interface {
 	Channel(ctx context.Context, p topology.Place, ch topology.ChannelID) (directory.Channel, error)
 }
 
-// searchIndexer indexes messages for search. What events tell of waits in a backlog, from
-// which two lanes feed the index.
+// searchIndexer indexes messages for search. It queues events in a backlog, and one goroutine per
+// lane writes them to the index.
 type searchIndexer struct {
 	changes   Changes
 	directory Directory
@@ -65,23 +65,23 @@ type searchIndexer struct {
 	backlog   *backlog
 
 	mu      sync.Mutex
-	poison  map[changeKey]int // how often it was tried
+	poison  map[changeKey]int // failed attempts per unreadable change
 	private map[topology.ChannelRef]bool
 }
 
-// changeKey names a change.
+// changeKey identifies a change.
 type changeKey struct {
 	topology.ChannelRef
 	rev topology.Rev
 }
 
-// NewSearch makes the consumer group that indexes messages for search. It takes what it can
-// get.
+// NewSearch returns a worker for the consumer group that indexes messages for search. The worker is
+// not throttled.
 func NewSearch(events eventlog.Log, c Changes, d Directory, index search.Index, log *slog.Logger) (*Worker, error) {
 	return NewPacedSearch(events, c, d, index, nil, log)
 }
 
-// NewPacedSearch is NewSearch with a pacer that lets people's requests go first.
+// NewPacedSearch is like NewSearch, but uses pacer to give priority to user requests.
 func NewPacedSearch(events eventlog.Log, c Changes, d Directory, index search.Index, pacer *pace.Pacer, log *slog.Logger) (*Worker, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
@@ -109,9 +109,9 @@ func (s *searchIndexer) run(ctx context.Context, w *Worker) {
 	}
 }
 
-// runLane indexes what comes in a lane.
+// runLane indexes the spans of one lane until ctx is done.
 func (s *searchIndexer) runLane(ctx context.Context, l lane, p *backoff) {
-	var last time.Time // when the index got something
+	var last time.Time // time of the last successful index write
 	var gap time.Duration
 	for {
 		select {
@@ -142,7 +142,7 @@ func (s *searchIndexer) runLane(ctx context.Context, l lane, p *backoff) {
 	}
 }
 
-// batchSize is how many messages of a lane go into the index at once.
+// batchSize returns the maximum number of messages per index write for a lane.
 func (s *searchIndexer) batchSize(l lane) int {
 	switch {
 	case l == liveLane:
@@ -154,7 +154,8 @@ func (s *searchIndexer) batchSize(l lane) int {
 	}
 }
 
-// indexSpans indexes spans. Those that fail come again, and hold up no others.
+// indexSpans reads and indexes spans. A span that cannot be read is requeued without blocking the
+// others.
 func (s *searchIndexer) indexSpans(ctx context.Context, l lane, spans []*span) error {
 	ctx, cancel := context.WithTimeout(ctx, handleTimeout)
 	defer cancel()
@@ -194,16 +195,16 @@ func (s *searchIndexer) put(ctx context.Context, docs []search.Doc) error {
 	}
 	err := s.index.Put(ctx, docs)
 	if refused, ok := errors.AsType[*search.Refused](err); ok {
-		s.log.Warn("the index refuses messages: they will not be found", "message", refused.IDs[0], "count", len(refused.IDs), "err", refused)
+		s.log.Warn("search index rejected messages; they will not be searchable", "message", refused.IDs[0], "count", len(refused.IDs), "err", refused)
 		return nil
 	}
 	return err
 }
 
-// spanResult is what was read of a span.
+// spanResult is the result of reading a span.
 type spanResult struct {
 	docs   []search.Doc
-	demote bool // it belongs into the other lane
+	demote bool // the span belongs in bulkLane
 	err    error
 }
 
@@ -217,7 +218,7 @@ func (s *searchIndexer) readAll(ctx context.Context, l lane, spans []*span) []sp
 			return nil
 		})
 	}
-	_ = all.Wait() // each has its own
+	_ = all.Wait() // errors are returned per span
 	return out
 }
 
@@ -246,10 +247,10 @@ func (s *searchIndexer) readSpan(ctx context.Context, l lane, sp *span) spanResu
 	return spanResult{docs: docs}
 }
 
-// channelInfo tells whether a channel is private, and whether it is being imported: nobody looks
-// there yet. Once people may see a channel its row never changes, so that it is asked for
-// once. One that is not there any more is treated as private: only its members, whom
-// there are none of, would find it.
+// channelInfo reports whether a channel is private, and whether it is still being imported and thus
+// hidden from users. The result is cached once the channel is visible, because its row no longer
+// changes. A deleted channel is treated as private, so that with no members it appears in no user's
+// results.
 func (s *searchIndexer) channelInfo(ctx context.Context, ch topology.ChannelRef) (private, importing bool, err error) {
 	s.mu.Lock()
 	private, known := s.private[ch]
@@ -273,33 +274,33 @@ func (s *searchIndexer) channelInfo(ctx context.Context, ch topology.ChannelRef)
 	return row.Private, false, nil
 }
 
-// read reads changes after a rev. skip, if not 0, is a rev up to which nothing can
-// be indexed: what the log no longer has, or a change that no try could read.
+// read reads changes after a rev. A non-zero skip tells the caller to continue after that rev,
+// because the changes are no longer in the log or remain unreadable after retries.
 func (s *searchIndexer) read(ctx context.Context, ch topology.ChannelRef, after topology.Rev, limit int) (_ []channel.Event, skip topology.Rev, err error) {
 	changes, err := s.changes.Changes(ctx, ch, after, limit)
-	if err != nil && limit > 1 && unreadable(err) { // find out which one it is
+	if err != nil && limit > 1 && unreadable(err) { // read one change at a time to isolate the bad one
 		changes, err = s.changes.Changes(ctx, ch, after, 1)
 	}
 	switch {
 	case problem.Is(err, problem.Conflict):
-		s.log.Warn("changes are gone from the log, their messages not indexed", "channel", ch.Channel, "rev", after+1)
-		return nil, after + topology.Rev(limit), nil //nolint:gosec // it is positive
+		s.log.Warn("changes are no longer in the log; skipping search indexing for them", "channel", ch.Channel, "rev", after+1)
+		return nil, after + topology.Rev(limit), nil //nolint:gosec // limit is positive
 	case err != nil && unreadable(err) && s.giveUp(changeKey{ch, after + 1}):
-		s.log.Warn("a change can't be read, its message not indexed", "channel", ch.Channel, "rev", after+1, "err", err)
+		s.log.Warn("skipping search indexing for an unreadable change", "channel", ch.Channel, "rev", after+1, "err", err)
 		return nil, after + 1, nil
 	case err == nil && len(changes) == 0:
-		err = problem.New(problem.Unavailable, "the log does not reach rev %d yet", after+1)
+		err = problem.New(problem.Unavailable, "cannot index messages: rev %d is not readable from the channel log yet", after+1)
 	}
 	return changes, 0, err
 }
 
-// unreadable reports whether an error is about what is read, not about reading.
+// unreadable reports whether err is caused by the stored data rather than by a transient failure.
 func unreadable(err error) bool {
 	k := problem.KindOf(err)
 	return k == problem.Internal || k == problem.Unsupported
 }
 
-// giveUp counts a try, and reports whether it was the last.
+// giveUp counts a failed attempt to read a change and reports whether to skip the change.
 func (s *searchIndexer) giveUp(at changeKey) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

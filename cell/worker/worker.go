@@ -1,6 +1,6 @@
-// Package worker runs what happens after the fact: consumer groups on the cell's
-// event log. A worker may be killed anywhere: what it had not committed it gets
-// again, so that everything it does has to be repeatable.
+// Package worker runs asynchronous processing as consumer groups on a cell's event log. Delivery is
+// at least once: after a crash, a worker receives its uncommitted events again, so handlers must be
+// idempotent.
 package worker
 
 import (
@@ -21,50 +21,49 @@ import (
 	"parley/internal/topology"
 )
 
-// Config is a consumer group's settings.
+// Config configures a member of a consumer group.
 type Config struct {
-	Group string // its name in the event log: never reuse one
-	// Partitions are those that this worker consumes. Two workers of a group with a
-	// partition in common do its work twice. Nil = what the event log gives it, if it
-	// is an eventlog.Assigner, else all.
+	Group string // group name in the event log; never reuse one for another purpose
+	// Partitions lists the partitions to consume. If two workers of a group share one, its events
+	// are handled twice. If it is nil, an event log that implements eventlog.Assigner assigns the
+	// partitions; with any other log, the worker consumes all of them.
 	Partitions []topology.Shard
-	Batch      int // events handled at once: 1 to 10,000, default 500. More costs memory, less costs calls
-	// Active is how many batches are handled side by side, of different
-	// partitions: 1 to 128, default 4. More takes the stores' time from the posts.
+	Batch      int // events per batch, 1 to 10,000 (default 500); larger batches need more memory but fewer calls
+	// Active is the number of partitions whose batches are handled concurrently, from 1 to 128
+	// (default 4). Higher values compete more with posts for the stores.
 	Active int
-	// CommitEvery is how long a partition's position may wait to be stored: default
-	// 5 s. Longer repeats more after a crash; shorter costs a sync of the log each
-	// time, which posts wait for, too. All partitions store at the same time, so that
-	// the event log can do it at once.
+	// CommitEvery is the interval between position commits (default 5 s). A longer interval replays
+	// more events after a crash. A shorter one causes more log syncs, which also delay posts. All
+	// partitions commit at the same time, so that the event log can batch them.
 	CommitEvery time.Duration
-	// Gather is how long a worker waits for more once there is something to do: 0
-	// to 1 s. A batch costs little more than one event; more delays the effect.
+	// Gather is how long the worker waits for more events before it handles a batch, from 0 to 1 s.
+	// A batch costs little more than one event, but waiting adds latency.
 	Gather time.Duration
-	// RetryMax is the longest pause before a batch that failed is tried again;
-	// default 10 s. Pauses begin at 50 ms.
+	// RetryMax is the maximum backoff before a failed batch is retried (default 10 s). The backoff
+	// starts at 50 ms.
 	RetryMax time.Duration
 }
 
-// Deps are what a worker needs.
+// Deps holds the dependencies of a Worker.
 type Deps struct {
 	Events eventlog.Log
-	// Handle does what a batch of events asks for. The events are of one
-	// partition, in order. It is called again with the same ones, and maybe more,
-	// after an error or a crash. It may keep the slice.
+	// Handle processes an ordered batch of events from one partition. After an error or a crash, it
+	// is called again with the same events and possibly more. It may retain the slice.
 	Handle func(ctx context.Context, events []eventlog.Event) error
-	Log    *slog.Logger // nil = none
+	Log    *slog.Logger // optional
 
-	async asyncHandler // in the place of Handle
+	async asyncHandler // if set, used instead of Handle
 }
 
-// asyncHandler notes what events ask for, and does it beside: in another order, and that of many
-// partitions at once.
+// asyncHandler queues events and processes them in the background, possibly out of order and
+// batched across partitions.
 type asyncHandler interface {
-	// enqueue notes events of a partition that stand behind a position.
+	// enqueue queues events that follow position after in partition p.
 	enqueue(p topology.Shard, after eventlog.Position, events []eventlog.Event)
-	// processedUpTo is up to where all is done of a partition that was read up to a position.
+	// processedUpTo returns the position up to which partition p is fully processed, given that it
+	// was read up to at.
 	processedUpTo(p topology.Shard, at eventlog.Position) eventlog.Position
-	// run does it, until ctx ends.
+	// run processes queued events until ctx is done.
 	run(ctx context.Context, w *Worker)
 }
 
@@ -75,13 +74,13 @@ const (
 	defaultCommitInterval = 5 * time.Second
 	defaultMaxBackoff     = 10 * time.Second
 	minBackoff            = 50 * time.Millisecond
-	// maxUncommitted bounds the events that are handled but not committed: what a
-	// crash repeats of a partition in a backlog.
+	// maxUncommitted limits a partition's handled but uncommitted events, and thus how many are
+	// replayed after a crash during a backlog.
 	maxUncommitted = 10_000
-	// handleTimeout is how long one batch may take: far above what any needs, so that
-	// a store that hangs does not keep a slot for good.
+	// handleTimeout is the timeout for one batch. It is far above the normal duration, and only
+	// keeps a hung store from occupying a slot forever.
 	handleTimeout = time.Minute
-	// stopTimeout is how long the last commits may take in a stop.
+	// stopTimeout is the timeout for the final commits during shutdown.
 	stopTimeout = 2 * time.Second
 )
 
@@ -90,9 +89,9 @@ const (
 type Worker struct {
 	cfg      Config
 	deps     Deps
-	assigner eventlog.Assigner // nil = the partitions stay what they are
+	assigner eventlog.Assigner // nil if the partitions are static
 	slots    chan struct{}     // held while a batch is handled
-	created  time.Time         // commits are due a whole number of CommitEvery later
+	created  time.Time         // commits are due at multiples of CommitEvery after this time
 	handled  atomic.Uint64
 	retries  atomic.Uint64
 	descs    descs
@@ -101,7 +100,7 @@ type Worker struct {
 	partitions map[topology.Shard]*partition
 }
 
-// New checks the config.
+// New applies defaults, validates the config and returns a Worker.
 func New(cfg Config, deps Deps) (*Worker, error) {
 	if cfg.Batch == 0 {
 		cfg.Batch = defaultBatch
@@ -147,7 +146,7 @@ func New(cfg Config, deps Deps) (*Worker, error) {
 func (c Config) check() error {
 	var faults []error
 	if c.Group == "" {
-		faults = append(faults, problem.Field("group", "must have a name"))
+		faults = append(faults, problem.Field("group", "must not be empty"))
 	}
 	if c.Batch < 1 || c.Batch > batchMax {
 		faults = append(faults, problem.Field("batch", "must be 1 to %d, not %d", batchMax, c.Batch))
@@ -163,12 +162,12 @@ func (c Config) check() error {
 	}
 	seen := slices.Sorted(slices.Values(c.Partitions))
 	if n := len(seen); n > 0 && seen[n-1] >= topology.Shards || len(slices.Compact(seen)) != n {
-		faults = append(faults, problem.Field("partitions", "must be below %d, each once", topology.Shards))
+		faults = append(faults, problem.Field("partitions", "must be distinct and less than %d", topology.Shards))
 	}
 	return errors.Join(faults...)
 }
 
-// Run consumes until ctx ends; then it stores how far it has come. It is called
+// Run consumes events until ctx is done and then commits its positions. It must be called only
 // once.
 func (w *Worker) Run(ctx context.Context, ready func()) error {
 	if w.deps.async != nil {
@@ -188,31 +187,32 @@ func (w *Worker) Run(ctx context.Context, ready func()) error {
 	return nil
 }
 
-// sortedPartitions are the worker's partitions at the moment.
+// sortedPartitions returns the worker's current partitions in ID order.
 func (w *Worker) sortedPartitions() []*partition {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.SortedFunc(maps.Values(w.partitions), func(a, b *partition) int { return cmp.Compare(a.id, b.id) })
 }
 
-// nextCommit is when positions that change now are to be stored.
+// nextCommit returns the time of the next periodic commit.
 func (w *Worker) nextCommit() time.Time {
 	every := w.cfg.CommitEvery
 	return w.created.Add(time.Since(w.created).Truncate(every) + every)
 }
 
-// Handled is how many events were handled since the start.
+// Handled returns the number of events handled since the worker started.
 func (w *Worker) Handled() uint64 { return w.handled.Load() }
 
-// Retries is how often something failed and was tried again since the start.
+// Retries returns the number of retries since the worker started.
 func (w *Worker) Retries() uint64 { return w.retries.Load() }
 
-// endsLister is what an event log has that says at once where all partitions end.
+// endsLister is implemented by event logs that can return all partitions' end positions in one
+// call.
 type endsLister interface {
 	Ends(ctx context.Context) ([]eventlog.Position, error)
 }
 
-// endLookup tells where each partition of an event log ends.
+// endLookup returns a function that gives a partition's end position.
 func endLookup(ctx context.Context, events eventlog.Log) (func(topology.Shard) (eventlog.Position, error), error) {
 	l, ok := events.(endsLister)
 	if !ok {
@@ -222,15 +222,15 @@ func endLookup(ctx context.Context, events eventlog.Log) (func(topology.Shard) (
 	return func(p topology.Shard) (eventlog.Position, error) { return all[p], nil }, err
 }
 
-// Waiting is how many events a group has still to handle, by what it has noted in the event log:
-// any process can tell, a little late.
+// Waiting returns a group's consumer lag according to its committed positions. Any process can call
+// it, but the result trails the group's actual progress slightly.
 func Waiting(ctx context.Context, events eventlog.Log, group string) (uint64, error) {
 	end, err := endLookup(ctx, events)
 	if err != nil {
 		return 0, err
 	}
 	var all atomic.Uint64
-	g, ctx := errgroup.WithContext(ctx) // at once: an engine answers all with one request
+	g, ctx := errgroup.WithContext(ctx) // the Kafka driver coalesces concurrent calls into one request
 	for p := range topology.Shard(topology.Shards) {
 		g.Go(func() error {
 			last, err := end(p)
@@ -246,7 +246,7 @@ func Waiting(ctx context.Context, events eventlog.Log, group string) (uint64, er
 	return all.Load(), err
 }
 
-// Lag is how many events wait to be handled, in all of the worker's partitions.
+// Lag returns the number of unprocessed events in this worker's partitions.
 func (w *Worker) Lag(ctx context.Context) (uint64, error) {
 	end, err := endLookup(ctx, w.deps.Events)
 	if err != nil {
@@ -255,7 +255,7 @@ func (w *Worker) Lag(ctx context.Context) (uint64, error) {
 	var lag uint64
 	for _, p := range w.sortedPartitions() {
 		at := p.processed()
-		if at == 0 { // not begun yet
+		if at == 0 { // not started yet
 			var err error
 			if at, err = w.deps.Events.Committed(ctx, w.cfg.Group, p.id); err != nil {
 				return 0, err
