@@ -6,11 +6,11 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// maxCachedViews bounds the channels and threads of which something is kept.
+// maxCachedViews limits the number of channels and threads in a viewCache.
 const maxCachedViews = 100
 
-// viewCache is what channels and threads showed when they were left, the last one last: it is
-// there at once when they are opened again, also while no edge answers.
+// viewCache is an LRU cache of the messages in recently closed channels and threads. It lets them
+// reopen instantly, even when no edge is reachable.
 type viewCache struct {
 	order    []target
 	messages map[target][]chat.Message

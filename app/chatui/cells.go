@@ -10,23 +10,22 @@ import (
 	"parley/app/chatui/typeset"
 )
 
-// cells measures, wraps and cuts rows as bubbletea draws them: code point by code
-// point, until the terminal says that it draws joined emoji as one. Lipgloss always
-// takes them for one, so rows that it measured would be cut at the edge.
+// cells measures, wraps and truncates text in terminal cells the way bubbletea renders it: per code
+// point, unless the terminal reports grapheme cluster support. Lipgloss always measures clusters,
+// which would cut off rows with joined emoji.
 type cells struct{ ansi.Method }
 
-// wrap divides a line into rows of at most so many columns, between words where it can.
-// Rows after the first have less room by the line's hang. Of a block each space counts,
-// so that its rows end where they are full.
+// wrap splits l into rows no wider than columns, at word boundaries where possible. Continuation
+// rows leave room for the hanging indent. Code blocks keep all spaces and wrap at the last column.
 func (c cells) wrap(l typeset.Line, columns int) [][]typeset.Letter {
 	block := l.Form == typeset.Block
 	text := l.String()
 	var rows [][]typeset.Letter
-	start, used := 0, 0      // of the row
-	gap, before := -1, 0     // the last place where it may end, and what is used before that
-	last := rune(0)          // of the letter before
-	wide, room := 0, columns // columns of that
-	hasText := false         // whether there is more than spaces in it
+	start, used := 0, 0      // start index and width of the current row
+	gap, before := -1, 0     // last break opportunity and the width before it
+	last := rune(0)          // previous character
+	wide, room := 0, columns // width of the previous character; width limit of the row
+	hasText := false         // the row contains more than spaces
 	for at := 0; at < len(l.Letters); {
 		cluster, width := ansi.FirstGraphemeCluster(text, c.Method)
 		r, _ := utf8.DecodeRuneInString(cluster)
@@ -49,13 +48,13 @@ func (c cells) wrap(l typeset.Line, columns int) [][]typeset.Letter {
 	return append(rows, trimTrailingSpace(l.Letters[start:], block))
 }
 
-// hang is how many columns the mark of a list takes.
+// hang returns the width of the list marker of l.
 func (c cells) hang(l typeset.Line) int {
 	return c.StringWidth(typeset.Line{Letters: l.Letters[:l.Hang]}.String())
 }
 
-// canBreakBefore reports whether a row may end before a letter: behind a space or a hyphen, and
-// around the letters of scripts that put no spaces between words.
+// canBreakBefore reports whether a row can end before l: after a space or hyphen, or next to a
+// letter of a script that has no spaces between words.
 func canBreakBefore(l typeset.Letter, last rune, wide, width int) bool {
 	switch {
 	case isSpace(last):
@@ -77,12 +76,12 @@ func trimTrailingSpace(l []typeset.Letter, block bool) []typeset.Letter {
 	return l
 }
 
-// fit makes one row of a text and cuts it to a width.
+// fit joins the lines of s and truncates the result to width.
 func (c cells) fit(s string, width int) string {
 	return c.Truncate(strings.ReplaceAll(s, "\n", " "), width, "")
 }
 
-// pad cuts or fills a row to a width.
+// pad truncates or pads s to width.
 func (c cells) pad(s string, width int) string {
 	s = c.fit(s, width)
 	return s + strings.Repeat(" ", max(0, width-c.StringWidth(s)))

@@ -11,18 +11,18 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// channelEntry is one of the user's channels and how much of it is unread.
+// channelEntry is a joined channel and its unread counts.
 type channelEntry struct {
 	channel          chat.Channel
 	unread, mentions uint64
-	lastRead         topology.MessageID // read up to here
-	dirty            bool               // something to count, since a mark was sent
+	lastRead         topology.MessageID // read position
+	dirty            bool               // the counts have changed since the last mark-read request
 }
 
-// badge is what is unread in words; "" = nothing.
+// badge formats the unread and mention counts, or returns "" if both are zero.
 func (p *channelEntry) badge() string {
 	switch {
-	case p.mentions > 0 && p.unread == 0: // in threads
+	case p.mentions > 0 && p.unread == 0: // mentions in threads only
 		return fmt.Sprintf("@%d", p.mentions)
 	case p.mentions > 0:
 		return fmt.Sprintf("%d @%d", p.unread, p.mentions)
@@ -33,11 +33,11 @@ func (p *channelEntry) badge() string {
 	}
 }
 
-// channelList is the user's channels by name.
+// channelList holds the user's channels, sorted by name.
 type channelList struct{ entries []*channelEntry }
 
-// listChannels is the user's channels, and the others that the user may join; what is unread
-// is not known yet.
+// listChannels returns the user's channels, without unread counts, and the channels that the user
+// can join.
 func (s *session) listChannels(ctx context.Context) (own *channelList, others []chat.Channel, err error) {
 	own = &channelList{}
 	err = s.forEachChannel(ctx, func(ch chat.Channel) bool {
@@ -75,7 +75,7 @@ func (l *channelList) index(ch topology.ChannelID) int {
 	return slices.IndexFunc(l.entries, func(p *channelEntry) bool { return p.channel.ID == ch })
 }
 
-// find finds a channel by name or id.
+// find looks up a channel by name or ID.
 func (l *channelList) find(name string) (chat.Channel, bool) {
 	name = strings.TrimPrefix(name, "#")
 	for _, p := range l.entries {
@@ -86,7 +86,7 @@ func (l *channelList) find(name string) (chat.Channel, bool) {
 	return chat.Channel{}, false
 }
 
-// setAll takes the state of all channels.
+// setAll updates the read state of all channels.
 func (l *channelList) setAll(r chat.UnreadResponse) {
 	for _, s := range r.Channels {
 		l.set(s)
@@ -104,8 +104,8 @@ func (l *channelList) set(s chat.ReadState) {
 	}
 }
 
-// countsStale takes from a mark's answer how far the user has read, and reports whether the
-// counts in it are old: it may have been on its way when something came.
+// countsStale reports whether messages arrived while a mark-read request was in flight, making the
+// counts in its response stale. If so, it applies only the read position.
 func (l *channelList) countsStale(s chat.ReadState) bool {
 	p := l.get(s.ChannelID)
 	if p == nil || !p.dirty {
@@ -117,8 +117,8 @@ func (l *channelList) countsStale(s chat.ReadState) bool {
 	return true
 }
 
-// countMessage counts a message of somebody else as the cell does: a reply not, but a mention of
-// the user in it.
+// countMessage updates the counts for another user's message. As on the server, a reply does not
+// count as unread, but a mention in it does count.
 func (l *channelList) countMessage(m chat.Message, mention bool) {
 	p := l.get(m.ChannelID)
 	if p == nil {
@@ -134,7 +134,7 @@ func (l *channelList) countMessage(m chat.Message, mention bool) {
 	}
 }
 
-// unreadExcept is how much is unread in the other channels.
+// unreadExcept returns the number of unread messages outside the current channel.
 func (l *channelList) unreadExcept(current topology.ChannelID) (n uint64) {
 	for _, p := range l.entries {
 		if p.channel.ID != current {
@@ -144,7 +144,7 @@ func (l *channelList) unreadExcept(current topology.ChannelID) (n uint64) {
 	return n
 }
 
-// mentionsExcept is how often the user is mentioned in the other channels.
+// mentionsExcept returns the number of unread mentions outside the current channel.
 func (l *channelList) mentionsExcept(current topology.ChannelID) (n uint64) {
 	for _, p := range l.entries {
 		if p.channel.ID != current {

@@ -1,6 +1,5 @@
-// Package chatui is chat in a terminal. On a terminal it takes the screen: a list
-// of channels with what is unread, the messages of one of them or of a thread,
-// and a line to type in. Elsewhere it reads lines and prints lines.
+// Package chatui implements the terminal chat client. Screen runs a full-screen UI with a channel
+// list, a message or thread pane, and an input field. Plain is a line-based mode for pipes.
 package chatui
 
 import (
@@ -10,26 +9,26 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// Config says who talks where.
+// Config holds the connections and options of a chat session.
 type Config struct {
 	Clients []*client.Client // edges in order of preference, all with the user's token
-	Channel string           // name or id; "" = general or, without it, the first of the user's
+	Channel string           // name or ID; "" selects general, or else the user's first channel
 	Log     *slog.Logger
-	Links   bool // the terminal makes words lead to an address (OSC 8)
+	Links   bool // the terminal supports OSC 8 hyperlinks
 }
 
-// line is something to print.
+// line is one entry of plain-mode output.
 type line struct {
-	When, Who, Text string // Who "" = a notice
+	When, Who, Text string // Who is empty for a notice
 }
 
-// notice is something to know, and maybe the text of a message behind it.
+// notice is a local status line, optionally followed by the text of a message.
 type notice struct {
 	text, body string
-	result     *searchResult // Enter opens it
+	result     *searchResult // search result that Enter opens
 }
 
-// searchResult is a message somewhere, and its channel.
+// searchResult is a matching message and its channel.
 type searchResult struct {
 	msg     chat.Message
 	channel chat.Channel
@@ -43,8 +42,8 @@ func notices(lines ...string) []notice {
 	return all
 }
 
-// formatClock is a message's time as it is shown.
+// formatClock formats the local time of day of t.
 func formatClock(t chat.Timestamp) string { return t.Time().Local().Format("15:04") }
 
-// formatDay is a message's day as it is shown.
+// formatDay formats the local date of t.
 func formatDay(t chat.Timestamp) string { return t.Time().Local().Format("Monday, 2 January 2006") }

@@ -15,32 +15,32 @@ import (
 )
 
 const (
-	// maxSearchResults is how many messages /search shows.
+	// maxSearchResults limits the messages that /search shows.
 	maxSearchResults = 20
-	// maxJoinableChannels is how many channels to join /channels shows.
+	// maxJoinableChannels limits the joinable channels that /channels shows.
 	maxJoinableChannels = 50
 )
 
-// helpText is what /help says everywhere; helpKeys what it adds on a screen.
+// helpText is the output of /help. The full-screen UI appends helpKeys.
 const (
-	helpText = `/channels lists your channels with what is unread, and those you may join
+	helpText = `/channels lists your channels with unread counts, and channels you can join
 /join NAME joins a channel
 /search WORDS finds messages ("phrases", -word, from:name, in:channel, before:2026-03-01)
-/help shows this; a message that begins with / is typed with two of them`
-	helpKeys = `/join or /channel also goes there; so do Ctrl-N and Ctrl-P
-/leave leaves the open channel, /leave NAME another
-/thread opens the thread of the selected message, or of the newest
-Alt-Enter begins a new line; Tab completes @names, #channels and commands
-↑ ↓ select a message, Enter opens its thread, or what was found where it stands
-PgUp PgDn scroll; Esc goes back, and in the end to the newest messages
-/quit or Ctrl-C leaves`
+/help shows this help; type // to start a message with /`
+	helpKeys = `/join, /channel, Ctrl-N and Ctrl-P switch channels
+/leave leaves the current channel; /leave NAME leaves another
+/thread opens the thread of the selected or latest message
+Alt-Enter inserts a new line; Tab completes @names, #channels and commands
+↑ ↓ select a message; Enter opens its thread or jumps to a search result
+PgUp PgDn scroll; Esc goes back, then jumps to the latest messages
+/quit or Ctrl-C quits`
 )
 
-// commandPattern is a text of one line that begins as a command does. What else begins with a
-// slash is code, a path or a drawing.
+// commandPattern matches single-line input that looks like a command. Other input that starts with
+// a slash is treated as code, a path or ASCII art.
 var commandPattern = regexp.MustCompile(`^/+\pL.*$`)
 
-// parseInput splits what was typed if it looks like a command; else post is the message.
+// parseInput returns either a command and its argument, or the message to post.
 func parseInput(typed string) (name, arg, post string) {
 	if !commandPattern.MatchString(typed) {
 		return "", "", typed
@@ -52,7 +52,7 @@ func parseInput(typed string) (name, arg, post string) {
 	return name, strings.TrimSpace(arg), ""
 }
 
-// escapeInput is what has to be typed for a message.
+// escapeInput returns the input that parseInput turns into the message post.
 func escapeInput(post string) string {
 	if commandPattern.MatchString(post) {
 		return "/" + post
@@ -60,8 +60,7 @@ func escapeInput(post string) string {
 	return post
 }
 
-// commands are the names of those that a screen has, and whether something may stand
-// behind them.
+// commands maps each full-screen command to whether it takes an argument.
 func commands() map[string]bool {
 	return map[string]bool{
 		"/channel": true, "/channels": false, "/help": false, "/join": true,
@@ -69,19 +68,19 @@ func commands() map[string]bool {
 	}
 }
 
-// validateCommand refuses what only looks like a command.
+// validateCommand rejects unknown commands and unexpected arguments.
 func validateCommand(name, arg string) error {
 	takesArg, ok := commands()[name]
 	switch {
 	case !ok:
-		return problem.New(problem.Invalid, "Begin with // to post it: there is no command %s (/help lists them)", typeset.Printable(name))
+		return problem.New(problem.Invalid, "Start with // to send as a message: unknown command %s (see /help)", typeset.Printable(name))
 	case !takesArg && arg != "":
-		return problem.New(problem.Invalid, "Begin with // to post it: the command %s stands alone", name)
+		return problem.New(problem.Invalid, "Start with // to send as a message: %s takes no arguments", name)
 	}
 	return nil
 }
 
-// runCommand is what a command that only shows something has to say.
+// runCommand runs a command that does not change the view and returns its output.
 func (s *session) runCommand(ctx context.Context, name, arg string) ([]notice, error) {
 	if err := validateCommand(name, arg); err != nil {
 		return nil, err
@@ -93,27 +92,27 @@ func (s *session) runCommand(ctx context.Context, name, arg string) ([]notice, e
 		return s.search(ctx, arg)
 	case "/channels":
 		return s.channelsCommand(ctx)
-	case "/join": // a screen goes there itself
+	case "/join": // plain mode only; the full-screen UI also switches channels
 		return s.join(ctx, arg)
 	default:
-		return nil, problem.New(problem.Invalid, "there is no command %s here: /help lists them", name)
+		return nil, problem.New(problem.Invalid, "%s is not available in plain mode (see /help)", name)
 	}
 }
 
 func (s *session) join(ctx context.Context, name string) ([]notice, error) {
 	if name == "" {
-		return nil, problem.New(problem.Invalid, "/join needs the name of a channel")
+		return nil, problem.New(problem.Invalid, "/join requires a channel name")
 	}
 	ch, err := s.ensureJoined(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	return notices(fmt.Sprintf("you are in #%s: parley chat --channel %s talks there", ch.Name, ch.Name)), nil
+	return notices(fmt.Sprintf("joined #%s; to chat there, run: parley chat --channel %s", ch.Name, ch.Name)), nil
 }
 
 func (s *session) search(ctx context.Context, words string) ([]notice, error) {
 	if words == "" {
-		return nil, problem.New(problem.Invalid, "/search needs words to look for")
+		return nil, problem.New(problem.Invalid, "/search requires a query")
 	}
 	page, err := withFailover(ctx, s, func(ctx context.Context, c *client.Client) (chat.SearchPage, error) {
 		return c.Search(ctx, client.SearchQuery{Text: words, Limit: maxSearchResults})
@@ -129,7 +128,7 @@ func (s *session) search(ctx context.Context, words string) ([]notice, error) {
 	for _, m := range page.Messages {
 		s.resolveUsers(ctx, s.names.Strangers(m.Message)...)
 	}
-	slices.Reverse(page.Messages) // the newest nearest to the cursor, as everywhere
+	slices.Reverse(page.Messages) // newest last, as in a channel
 	var all []notice
 	for _, m := range page.Messages {
 		ch := channels[m.ChannelID]
@@ -142,10 +141,10 @@ func (s *session) search(ctx context.Context, words string) ([]notice, error) {
 	}
 	end := fmt.Sprintf("%d found for %s", len(page.Messages), typeset.Printable(words))
 	if page.HasMore {
-		end += ", and more"
+		end += ", more available"
 	}
 	if page.Degraded {
-		end += "; the search index is away, so only the newest messages were looked at"
+		end += "; the search index is unavailable, so only recent messages were searched"
 	}
 	return append(all, notice{text: end}), nil
 }
@@ -169,7 +168,7 @@ func (s *session) channelsCommand(ctx context.Context) ([]notice, error) {
 		lines = append(lines, fmt.Sprintf("#%s · %s · /join %s", ch.Name, formatMemberCount(ch.MemberCount), ch.Name))
 	}
 	if more := len(others) - maxJoinableChannels; more > 0 {
-		lines = append(lines, fmt.Sprintf("and %d more that you may join", more))
+		lines = append(lines, fmt.Sprintf("and %d more channels you can join", more))
 	}
 	return notices(lines...), nil
 }

@@ -10,15 +10,14 @@ import (
 	"parley/internal/wire/markup"
 )
 
-// completion is what Tab makes of the word before the cursor: the first that fits, then
-// the next ones.
+// completion holds the candidates that Tab cycles through for the word before the cursor.
 type completion struct {
 	words []string
-	n     int // the one that is there
-	from  int // where it begins in the input
+	n     int // index of the current candidate
+	from  int // start of the word in the input
 }
 
-// preview are the next few.
+// preview formats the next few candidates.
 func (c completion) preview() string {
 	const shown = 5
 	if len(c.words) < 2 {
@@ -32,8 +31,8 @@ func (c completion) preview() string {
 	return text
 }
 
-// complete takes Tab: the name of a person behind @, of a channel behind # or where a
-// command wants one, and of a command.
+// complete handles Tab. It completes commands, user names after @, and channel names after # or as
+// a command argument.
 func (m *screen) complete() {
 	if len(m.tab.words) > 0 {
 		m.tab.n = (m.tab.n + 1) % len(m.tab.words)
@@ -65,7 +64,7 @@ func (m *screen) completions() completion {
 	return completion{words: words, from: len([]rune(before[:from]))}
 }
 
-// matchPrefix are the words that begin so, the shortest first.
+// matchPrefix returns the words that start with prefix, shortest first.
 func matchPrefix(prefix string, words []string) []string {
 	prefix = markup.Fold(prefix)
 	words = slices.DeleteFunc(words, func(w string) bool { return !strings.HasPrefix(markup.Fold(w), prefix) })

@@ -74,7 +74,7 @@ func TestScreen_TooLong(t *testing.T) {
 	s := sit(t, 80, 24, e)
 	s.types("see: ")
 	s.update(tea.PasteMsg{Content: strings.Repeat("x", chat.TextRunesMax-4)})
-	s.sees("Not added: a message has at most 40000 characters", "> see:")
+	s.sees("Not added: messages are limited to 40000 characters", "> see:")
 	s.misses("xxx")
 }
 
@@ -83,11 +83,11 @@ func TestScreen_NoCommand(t *testing.T) {
 	e := newEdge(t)
 	s := sit(t, 80, 24, e)
 	for typed, why := range map[string]string{
-		"/etc/nginx.conf is broken": "Begin with // to post it",
-		"/quit smoking":             "/quit stands alone",
+		"/etc/nginx.conf is broken": "Start with // to send as a message",
+		"/quit smoking":             "/quit takes no arguments",
 		"/join nowhere":             `no channel "nowhere"`,
 		"/leave nowhere":            `in no channel "nowhere"`,
-		"/search":                   "needs words",
+		"/search":                   "requires a query",
 	} {
 		s.enters(typed)
 		s.sees(why, "> "+typed)
@@ -154,7 +154,7 @@ func TestScreen_OpensFound(t *testing.T) {
 	s.enters("/search you came")
 	s.sees("1 found for")
 	s.press(up)
-	s.sees("Enter open it there")
+	s.sees("Enter jump to message")
 	s.press(enter)
 	s.sees("▌00:00 bob you came to the first", "number 2.", "number 12.")
 	s.press(esc, esc)
@@ -166,7 +166,7 @@ func TestScreen_OpensFound(t *testing.T) {
 	s.enters("/search you came")
 	s.sees("reply 5.", "1 found for")
 	s.press(up, enter)
-	s.sees("thread of bob: you came to the first", "▌00:00 bob reply 5.", "reply 1.")
+	s.sees("thread by bob: you came to the first", "▌00:00 bob reply 5.", "reply 1.")
 }
 
 // TestScreen_OfflineShowsWhatItHad: channels and threads that were open are there without
@@ -290,13 +290,13 @@ func TestScreen_Footers(t *testing.T) {
 			}
 			footer("Enter send · ")
 			s.press(pgUp)
-			footer("PgDn go on · ")
+			footer("PgDn scroll · ")
 			s.press(esc, up)
 			footer("Enter open the thread · ")
 			s.press(enter)
-			footer("Enter answer · ")
+			footer("Enter reply · ")
 			s.update(tea.PasteMsg{Content: strings.Repeat("a line\n", 50)})
-			footer("Enter answer · ")
+			footer("Enter reply · ")
 			s.press(esc, esc)
 			s.enters("/no/such/command/at/all/" + strings.Repeat("x", 200))
 			footer("Enter send · ")

@@ -10,29 +10,28 @@ import (
 	"github.com/charmbracelet/x/ansi"
 )
 
-// tabColumns is how wide a tab is, here as in messages.
+// tabColumns is the width of a tab in both the editor and messages.
 const tabColumns = 4
 
-// editor is the text that is being typed, in as many lines as it has, with a cursor
-// before one of its characters. Several code points that are seen as one character are
-// one to it, too. It is no widget of a library: those turn tabs into spaces and take
-// joined emoji apart.
+// editor is a multi-line text input that treats each grapheme cluster as one character. Library
+// widgets are not used because they convert tabs to spaces and split joined emoji.
 type editor struct {
 	text       []rune
-	pos        int // the cursor is before this one
-	first      int // the first row that is seen
-	goalColumn int // the column from which it went up or down
-	max        int // characters
+	pos        int // cursor position, as an index into text
+	first      int // first visible row
+	goalColumn int // column to preserve during vertical movement
+	max        int // maximum length in runes
 	cells      cells
 
-	wrapped []span // the rows for this width; nil = the text has changed
+	wrapped []span // cached rows for columns; nil after an edit
 	columns int
 }
 
-// span is a part of the text that is one row.
+// span is the range of text in one row.
 type span struct{ from, to int }
 
-// sanitizeInput is a text as an editor takes it: terminals paste \r for the end of a line.
+// sanitizeInput removes control characters and normalizes line endings, which terminals paste as
+// \r.
 func sanitizeInput(s string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) && r != '\n' && r != '\t' {
@@ -42,7 +41,7 @@ func sanitizeInput(s string) string {
 	}, strings.ReplaceAll(strings.ReplaceAll(s, "\r\n", "\n"), "\r", "\n"))
 }
 
-// insert adds a text at the cursor; it takes all of it or nothing.
+// insert inserts s at the cursor. It returns false and inserts nothing if s does not fit.
 func (e *editor) insert(s string) bool {
 	added := []rune(sanitizeInput(s))
 	if len(e.text)+len(added) > e.max {
@@ -54,8 +53,8 @@ func (e *editor) insert(s string) bool {
 	return true
 }
 
-// replace puts a word, with the space behind it, in the place of what is between a place and
-// the cursor, if there is room for it.
+// replace replaces the text between from and the cursor, and one following space, with word. It
+// returns false if the result would be too long.
 func (e *editor) replace(from int, word string) bool {
 	to := e.pos
 	if to < len(e.text) && e.text[to] == ' ' {
@@ -70,7 +69,7 @@ func (e *editor) replace(from int, word string) bool {
 	return true
 }
 
-// set puts another text in the place of this one.
+// set replaces the whole text.
 func (e *editor) set(s string) {
 	e.text = []rune(sanitizeInput(s))
 	e.pos, e.first, e.wrapped = len(e.text), 0, nil
@@ -80,13 +79,14 @@ func (e *editor) value() string { return string(e.text) }
 
 func (e *editor) empty() bool { return len(e.text) == 0 }
 
-// cut takes out a part, where the cursor goes.
+// cut deletes a range and moves the cursor to its start.
 func (e *editor) cut(from, to int) {
 	e.text = slices.Delete(e.text, from, to)
 	e.pos, e.wrapped = from, nil
 }
 
-// handleKey takes a key that edits or moves; false if it is none, or if the text is full.
+// handleKey applies an editing or movement key. It returns false for other keys and when the text
+// is full.
 func (e *editor) handleKey(k tea.KeyPressMsg) bool {
 	e.goalColumn = 0
 	switch k.String() {
@@ -122,7 +122,8 @@ func (e *editor) handleKey(k tea.KeyPressMsg) bool {
 	return true
 }
 
-// killBoundary is a line's edge; from there, the next character beyond: the line's end.
+// killBoundary returns edge, the start or end of the line. If the cursor is already there, it steps
+// past the line break.
 func (e *editor) killBoundary(edge int, beyond func(int) int) int {
 	if edge == e.pos {
 		return beyond(edge)
@@ -144,7 +145,7 @@ func (e *editor) lineEnd() int {
 	return len(e.text)
 }
 
-// prevChar is where the character before a place begins.
+// prevChar returns the start of the grapheme cluster before at.
 func (e *editor) prevChar(at int) int {
 	start := e.lineStart(at)
 	if start == at {
@@ -158,12 +159,12 @@ func (e *editor) prevChar(at int) int {
 	return last
 }
 
-// nextChar is where the character at a place ends.
+// nextChar returns the end of the grapheme cluster at the given index.
 func (e *editor) nextChar(at int) int {
 	if at == len(e.text) {
 		return at
 	}
-	const runesMax = 32 // more than any has
+	const runesMax = 32 // longer than any real cluster
 	cluster, _ := ansi.FirstGraphemeCluster(string(e.text[at:min(at+runesMax, len(e.text))]), e.cells.Method)
 	return at + utf8.RuneCountInString(cluster)
 }
@@ -190,15 +191,15 @@ func (e *editor) nextWord() int {
 	return at
 }
 
-// rows divides the text into rows of at most so many columns, behind spaces where it can.
+// rows wraps the text to columns, breaking after spaces where possible.
 func (e *editor) rows(columns int) []span {
 	if e.wrapped != nil && e.columns == columns {
 		return e.wrapped
 	}
 	var rows []span
 	text := string(e.text)
-	start, used := 0, 0   // of the row
-	gap, afterGap := 0, 0 // the last place where it may end, and the columns used since
+	start, used := 0, 0   // start index and width of the current row
+	gap, afterGap := 0, 0 // last break opportunity and the width after it
 	for at := 0; at < len(e.text); {
 		cluster, width := e.cluster(text)
 		text = text[len(cluster):]
@@ -232,7 +233,7 @@ func (e *editor) cluster(text string) (string, int) {
 	return ansi.FirstGraphemeCluster(text, e.cells.Method)
 }
 
-// cursor is the row and the column where the cursor is.
+// cursor returns the row and column of the cursor.
 func (e *editor) cursor(columns int) (row, column int) {
 	rows := e.rows(columns)
 	for row = len(rows) - 1; row > 0 && rows[row].from > e.pos; {
@@ -241,7 +242,7 @@ func (e *editor) cursor(columns int) (row, column int) {
 	return row, e.cells.StringWidth(expandTabs(string(e.text[rows[row].from:e.pos])))
 }
 
-// moveRow moves the cursor by a row up (-1) or down (1); false if there is none.
+// moveRow moves the cursor one row up (-1) or down (1). It returns false if there is no such row.
 func (e *editor) moveRow(step, columns int) bool {
 	rows := e.rows(columns)
 	row, column := e.cursor(columns)
@@ -251,7 +252,7 @@ func (e *editor) moveRow(step, columns int) bool {
 	e.goalColumn = max(e.goalColumn, column)
 	to := rows[row]
 	last := to.to
-	if row+1 < len(rows) && rows[row+1].from == last { // there the next row begins
+	if row+1 < len(rows) && rows[row+1].from == last { // after a soft wrap, that position belongs to the next row
 		last = e.prevChar(last)
 	}
 	for e.pos = to.from; e.pos < last; {
@@ -264,7 +265,7 @@ func (e *editor) moveRow(step, columns int) bool {
 	return true
 }
 
-// view is at most so many rows around the cursor, and which of them that is in.
+// view returns up to height rows around the cursor, and the cursor's position within them.
 func (e *editor) view(columns, height int) (seen []string, row, column int) {
 	rows := e.rows(columns)
 	row, column = e.cursor(columns)

@@ -11,12 +11,12 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// handleEvent takes what the stream says. What can't be decoded is of a later version,
-// and nothing to a reader.
+// handleEvent applies a stream event. It ignores events that it cannot decode, which come from
+// newer servers.
 func (m *screen) handleEvent(e client.Event) tea.Cmd {
 	open := e.ChannelID == m.current.channel.ID
 	switch e.Type {
-	case chat.TypeHello: // of a new socket: other sessions may have read, and what failed may work
+	case chat.TypeHello: // reconnected: refresh the read state and retry failed requests
 		m.marked, m.status = "", ""
 		m.current.pane.stalled, m.pane().stalled = false, false
 		if m.current.thread != nil {
@@ -46,7 +46,7 @@ func (m *screen) handleEvent(e client.Event) tea.Cmd {
 			}
 			return m.handleChannelEvent(v, open)
 		}
-	case chat.TypeReset: // more was missed than is told
+	case chat.TypeReset: // too many events were missed to replay
 		if open {
 			m.reopen()
 		}
@@ -55,10 +55,11 @@ func (m *screen) handleEvent(e client.Event) tea.Cmd {
 	return nil
 }
 
-// usersLoadedMsg says that people were asked for, and what is to be told now that they have names.
+// usersLoadedMsg reports a completed user lookup. It may carry an event that was waiting for the
+// names.
 type usersLoadedMsg struct{ then *client.Event }
 
-// resolveUsers asks for people who are not known, if there are any among these.
+// resolveUsers returns a command that fetches the unknown users in ids, or nil if there are none.
 func (m *screen) resolveUsers(then *client.Event, ids ...topology.UserID) tea.Cmd {
 	if !m.s.needsLookup(ids) {
 		return nil
@@ -69,7 +70,7 @@ func (m *screen) resolveUsers(then *client.Event, ids ...topology.UserID) tea.Cm
 	}
 }
 
-// handleMessage takes a new message. The bell rings for one that calls the user elsewhere.
+// handleMessage applies a new message. It rings the bell for a mention in another channel.
 func (m *screen) handleMessage(msg chat.Message, open bool) (cmd tea.Cmd) {
 	if msg.UserID == m.s.me.ID {
 		m.out.observe(msg)
@@ -96,7 +97,7 @@ func (m *screen) handleChannelEvent(v chat.ChannelEvent, open bool) tea.Cmd {
 			m.list.add(ch)
 			m.s.names.AddChannels(ch)
 		}
-	case chat.ChannelLost, chat.ChannelDeleted: // both come of a deletion
+	case chat.ChannelLost, chat.ChannelDeleted: // a deletion produces both events
 		had := m.list.get(v.ChannelID) != nil
 		m.list.remove(v.ChannelID)
 		switch {
@@ -107,7 +108,7 @@ func (m *screen) handleChannelEvent(v chat.ChannelEvent, open bool) tea.Cmd {
 			m.current.pane.addText("you are no longer in this channel", true)
 		}
 	default:
-		if slices.Contains(v.UserIDs, m.s.me.ID) { // the user knows, and is counted
+		if slices.Contains(v.UserIDs, m.s.me.ID) { // the user's own join or leave is already shown and counted
 			return nil
 		}
 		m.updateMemberCount(v)
@@ -118,7 +119,7 @@ func (m *screen) handleChannelEvent(v chat.ChannelEvent, open bool) tea.Cmd {
 	return nil
 }
 
-// updateMemberCount keeps a channel's number of members right.
+// updateMemberCount applies a join or leave event to the channel's member count.
 func (m *screen) updateMemberCount(v chat.ChannelEvent) {
 	p := m.list.get(v.ChannelID)
 	if p == nil {

@@ -13,7 +13,7 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// handleKey takes a key: those that steer, and those that are typed.
+// handleKey handles navigation keys and passes all others to the editor.
 func (m *screen) handleKey(k tea.KeyPressMsg) tea.Cmd {
 	m.inputSeq++
 	p := m.pane()
@@ -52,7 +52,8 @@ func (m *screen) handleKey(k tea.KeyPressMsg) tea.Cmd {
 	return nil
 }
 
-// back goes back by a step: from a message, from a thread, to the newest messages.
+// back handles Esc. It clears the selection, or else closes the thread, or else jumps to the latest
+// message.
 func (m *screen) back() {
 	m.status = ""
 	switch p := m.pane(); {
@@ -74,12 +75,12 @@ func (m *screen) handleEditKey(k tea.KeyPressMsg) tea.Cmd {
 		m.showTooLong()
 	}
 	if m.input.empty() {
-		m.status = "" // what was wrong with the text is gone with it
+		m.status = "" // clear any error about the deleted text
 	}
 	return m.notifyTyping()
 }
 
-// paste adds a text that was pasted, if there is room for all of it.
+// paste inserts pasted text if all of it fits.
 func (m *screen) paste(text string) tea.Cmd {
 	m.quitPending, m.tab = false, completion{}
 	if !m.input.insert(text) {
@@ -89,12 +90,12 @@ func (m *screen) paste(text string) tea.Cmd {
 }
 
 func (m *screen) showTooLong() {
-	m.showError(problem.New(problem.Exhausted, "Not added: a message has at most %d characters", chat.TextRunesMax))
+	m.showError(problem.New(problem.Exhausted, "Not added: messages are limited to %d characters", chat.TextRunesMax))
 }
 
-// readClipboard is what is on the system's clipboard, where a program can ask for it.
+// readClipboard returns the system clipboard as a paste message, or nil if it is unavailable.
 //
-//nolint:ireturn // bubbletea asks for it
+//nolint:ireturn // required by bubbletea
 func readClipboard() tea.Msg {
 	text, err := clipboard.ReadAll()
 	if err != nil {
@@ -103,7 +104,7 @@ func readClipboard() tea.Msg {
 	return tea.PasteMsg{Content: text}
 }
 
-// notifyTyping lets others know that the user types a message.
+// notifyTyping sends a typing indicator, at most once per typingInterval.
 func (m *screen) notifyTyping() tea.Cmd {
 	if m.input.empty() || m.input.text[0] == '/' || time.Since(m.lastTyping) < typingInterval {
 		return nil
@@ -113,17 +114,17 @@ func (m *screen) notifyTyping() tea.Cmd {
 	return func() tea.Msg { m.s.sendTyping(ch); return nil }
 }
 
-// quit leaves, but says once that messages would be lost.
+// quit exits. If there are unsent messages, the first call only shows a warning.
 func (m *screen) quit() tea.Cmd {
 	if n := len(m.out.pending()); n > 0 && !m.quitPending {
 		m.quitPending = true
-		m.showError(problem.New(problem.Unavailable, "Ctrl-C again leaves all the same: %d not sent yet", n))
+		m.showError(problem.New(problem.Unavailable, "Press Ctrl-C again to quit: %d not sent yet", n))
 		return nil
 	}
 	return tea.Quit
 }
 
-// cycleChannel goes to the next channel of the list, or the one before.
+// cycleChannel switches to the next (1) or previous (-1) channel in the list.
 func (m *screen) cycleChannel(step int) tea.Cmd {
 	n := len(m.list.entries)
 	if n == 0 {
@@ -133,7 +134,7 @@ func (m *screen) cycleChannel(step int) tea.Cmd {
 	return m.goTo(m.list.entries[(at+step+n)%n].channel)
 }
 
-// handleEnter sends what is typed; with nothing typed it opens the selected message.
+// handleEnter submits the input, or opens the selected message if the input is empty.
 func (m *screen) handleEnter() tea.Cmd {
 	typed := trimMessage(m.input.value())
 	if typed == "" {
@@ -150,17 +151,17 @@ func (m *screen) handleEnter() tea.Cmd {
 		return m.runCommand(name, arg)
 	}
 	if !m.out.add(m.target(), post) {
-		m.showError(problem.New(problem.Exhausted, "%d messages wait already: this one stays here", maxOutbox))
+		m.showError(problem.New(problem.Exhausted, "Not sent: %d messages are already queued", maxOutbox))
 		return nil
 	}
 	m.input.set("")
-	m.current.pane.unread = "" // who answers has read
+	m.current.pane.unread = "" // posting clears the "new" divider
 	m.scrollToEnd()
 	return nil
 }
 
-// trimMessage is a text without the space around it. The first of several lines keeps what
-// it is indented by.
+// trimMessage trims surrounding white space, but keeps the first line's indentation in a multi-line
+// message.
 func trimMessage(typed string) string {
 	typed = strings.TrimRightFunc(typed, unicode.IsSpace)
 	if !strings.Contains(typed, "\n") {
@@ -200,7 +201,7 @@ func (m *screen) runCommand(name, arg string) tea.Cmd {
 	case "/thread":
 		return m.threadCommand()
 	}
-	m.scrollToEnd() // what a command says comes there
+	m.scrollToEnd() // command output appears at the bottom
 	p := m.pane()
 	if name == "/help" {
 		for _, l := range slices.Concat(strings.Split(helpText, "\n"), strings.Split(helpKeys, "\n")) {
@@ -223,6 +224,6 @@ func (m *screen) threadCommand() tea.Cmd {
 		m.openThread(newest)
 		return nil
 	}
-	p.addText("there is no message here yet", true)
+	p.addText("no messages yet", true)
 	return nil
 }

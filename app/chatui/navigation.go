@@ -12,7 +12,7 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// location is what is open: a channel, and over it maybe one of its threads.
+// location is the open channel and, optionally, an open thread in it.
 type location struct {
 	channel chat.Channel
 	pane    *pane
@@ -22,20 +22,20 @@ type location struct {
 // thread is a message and its replies, oldest first.
 type thread struct {
 	root  chat.Message
-	title string // the beginning of its text
+	title string // start of the root's text
 	pane  *pane
 	more  bool               // there are replies to be loaded
-	from  topology.MessageID // after this one
+	from  topology.MessageID // cursor for the next page of replies
 
-	marked topology.MessageID // the reply that was tried last to be marked as read
+	marked topology.MessageID // reply in the last mark-read request
 }
 
 type (
 	// pageMsg is a page of a channel's history.
 	pageMsg struct {
-		pane  *pane // whose it is: by now another may be open
+		pane  *pane // requesting pane, which may no longer be open
 		page  chat.MessagePage
-		newer bool // it comes behind the last message
+		newer bool // the page follows the last loaded message
 		err   error
 	}
 	// repliesMsg is a page of a thread.
@@ -44,23 +44,23 @@ type (
 		page chat.MessagePage
 		err  error
 	}
-	// channelMsg is the open channel as it is now; without an id it could not be asked for.
+	// channelMsg carries refreshed details of the open channel.
 	channelMsg chat.Channel
 	// rootMsg is the root of a thread that is not in its channel's pane.
 	rootMsg struct {
-		inputSeq int // of the screen, when it was asked for
+		inputSeq int // screen.inputSeq at the time of the request
 		msg      chat.Message
-		reply    topology.MessageID // that is to be seen, if any
+		reply    topology.MessageID // reply to scroll to, if any
 		err      error
 	}
-	// joinedMsg is a channel that was asked for by name.
+	// joinedMsg is the result of joining a channel by name.
 	joinedMsg struct {
 		inputSeq int
 		typed    string
 		channel  chat.Channel
 		err      error
 	}
-	// leftMsg is a channel that the user has left.
+	// leftMsg is the result of leaving a channel.
 	leftMsg struct {
 		inputSeq int
 		typed    string
@@ -69,7 +69,7 @@ type (
 	}
 )
 
-// target is where what is typed goes.
+// target returns the channel or thread that the input is posted to.
 func (m *screen) target() target {
 	t := target{channel: m.current.channel.ID}
 	if m.current.thread != nil {
@@ -78,7 +78,7 @@ func (m *screen) target() target {
 	return t
 }
 
-// pane is the one that is seen.
+// pane returns the visible pane.
 func (m *screen) pane() *pane {
 	if m.current.thread != nil {
 		return m.current.thread.pane
@@ -86,12 +86,12 @@ func (m *screen) pane() *pane {
 	return m.current.pane
 }
 
-// noInputSince says that the user has pressed no key since, nor pasted anything. Only then may an
-// answer open something: else words meant for one channel land in another.
+// noInputSince reports whether the user has not typed or pasted since seq. A response may switch
+// the view only in that case, or text meant for one channel could end up in another.
 func (m *screen) noInputSince(seq int) bool { return m.inputSeq == seq }
 
-// navigate keeps what is typed and what is shown, goes elsewhere, and brings back what was
-// typed there.
+// navigate saves the current draft and messages, switches to another location, and restores its
+// draft.
 func (m *screen) navigate(to location) {
 	if m.drafts[m.target()] = m.input.value(); m.input.empty() {
 		delete(m.drafts, m.target())
@@ -119,7 +119,7 @@ func (m *screen) goToStart(ch chat.Channel, to startPosition) tea.Cmd {
 	if to.at == "" {
 		p.showCached(m.cache.get(m.target()))
 	}
-	return func() tea.Msg { // who is in it may have changed
+	return func() tea.Msg { // refresh the member count
 		now, err := withFailover(m.ctx, m.s, func(ctx context.Context, c *client.Client) (chat.Channel, error) { return c.Channel(ctx, ch.ID) })
 		if err != nil {
 			return nil
@@ -128,7 +128,7 @@ func (m *screen) goToStart(ch chat.Channel, to startPosition) tea.Cmd {
 	}
 }
 
-// reopen opens again what is open, at its end.
+// reopen reloads the current view at its latest message.
 func (m *screen) reopen() {
 	had := m.current.pane.messages()
 	m.current.pane = newPane(m.draw)
@@ -138,7 +138,7 @@ func (m *screen) reopen() {
 	}
 }
 
-// scrollToEnd goes to the newest message.
+// scrollToEnd jumps to the latest message.
 func (m *screen) scrollToEnd() {
 	p := m.pane()
 	p.selected = nil
@@ -149,7 +149,7 @@ func (m *screen) scrollToEnd() {
 	p.scroll(-p.offset)
 }
 
-// updateChannel takes what is new of a channel.
+// updateChannel replaces the stored details of ch.
 func (m *screen) updateChannel(ch chat.Channel) {
 	if p := m.list.get(ch.ID); p != nil {
 		p.channel = ch
@@ -159,7 +159,7 @@ func (m *screen) updateChannel(ch chat.Channel) {
 	}
 }
 
-// openSearchResult opens a message that was found, where it was said.
+// openSearchResult shows a search result in its channel or thread.
 func (m *screen) openSearchResult(f searchResult) tea.Cmd {
 	at := f.msg.MessageID
 	if f.msg.ThreadRoot != nil {
@@ -172,13 +172,13 @@ func (m *screen) openSearchResult(f searchResult) tea.Cmd {
 	return tea.Batch(cmd, m.openThreadOf(f.msg))
 }
 
-// joinChannel goes to a channel by name, joining it if need be.
+// joinChannel switches to the named channel, joining it if necessary.
 func (m *screen) joinChannel(command, name string) tea.Cmd {
 	if ch, ok := m.list.find(name); ok {
 		return m.goTo(ch)
 	}
 	if name == "" {
-		m.commandFailed(command+" ", problem.New(problem.Invalid, "%s needs the name of a channel", command))
+		m.commandFailed(command+" ", problem.New(problem.Invalid, "%s requires a channel name", command))
 		return nil
 	}
 	pressed := m.inputSeq
@@ -201,14 +201,14 @@ func (m *screen) handleJoined(a joinedMsg) tea.Cmd {
 	return m.goTo(a.channel)
 }
 
-// leaveChannel takes the user out of a channel; "" = the open one.
+// leaveChannel leaves the named channel, or the open channel if name is empty.
 func (m *screen) leaveChannel(name string) tea.Cmd {
 	ch, ok := m.current.channel, true
 	if name != "" {
 		ch, ok = m.list.find(name)
 	}
 	if !ok {
-		m.commandFailed("/leave "+name, problem.New(problem.NotFound, "you are in no channel %q", name))
+		m.commandFailed("/leave "+name, problem.New(problem.NotFound, "you are not a member of channel %q", name))
 		return nil
 	}
 	pressed := m.inputSeq
@@ -218,7 +218,7 @@ func (m *screen) leaveChannel(name string) tea.Cmd {
 	}
 }
 
-// handleLeft goes on to another channel if the open one was left.
+// handleLeft removes a channel from the list and switches to another if it was open.
 func (m *screen) handleLeft(a leftMsg) tea.Cmd {
 	if a.err != nil {
 		m.commandFailed(a.typed, a.err)
@@ -231,18 +231,18 @@ func (m *screen) handleLeft(a leftMsg) tea.Cmd {
 	return m.goTo(m.list.entries[0].channel)
 }
 
-// loadInitial asks for the first page of the open channel.
+// loadInitial requests the first page of the open channel.
 func (m *screen) loadInitial() tea.Cmd {
 	p, ch, from := m.current.pane, m.current.channel.ID, m.current.pane.start
 	p.loading = true
-	p.hasNewer = from.cursor() != "" // what comes meanwhile belongs behind that
+	p.hasNewer = from.cursor() != "" // live messages would not be contiguous with this page
 	return func() tea.Msg {
 		var page chat.MessagePage
 		var err error
 		if cursor := from.cursor(); cursor != "" {
 			page, err = m.s.after(m.ctx, ch, cursor)
 		} else {
-			page, err = m.s.before(m.ctx, ch, "", min(max(historyPage, int(from.unread)+unreadContext), chat.PageMax)) //nolint:gosec // below unreadNear
+			page, err = m.s.before(m.ctx, ch, "", min(max(historyPage, int(from.unread)+unreadContext), chat.PageMax)) //nolint:gosec // below exactUnreadLimit
 		}
 		if err == nil && from.at != "" {
 			var msg chat.Message
@@ -253,7 +253,7 @@ func (m *screen) loadInitial() tea.Cmd {
 	}
 }
 
-// loadPage asks for the messages before the first of the open channel, or behind the last.
+// loadPage requests the next page of older or newer messages in the open channel.
 func (m *screen) loadPage(newer bool) tea.Cmd {
 	p, ch := m.current.pane, m.current.channel.ID
 	p.loading = true
@@ -285,7 +285,7 @@ func (m *screen) handlePage(a pageMsg) tea.Cmd {
 		m.out.observe(msg)
 	}
 	if !a.pane.loaded && a.newer {
-		a.pane.hasOlder = true // at least what was read before
+		a.pane.hasOlder = true // at least the already read messages precede this page
 	}
 	a.pane.addPage(a.page, a.newer)
 	return m.resolveUsers(nil, m.unknownUsers(a.page)...)
@@ -310,7 +310,7 @@ func (m *screen) openThread(root chat.Message) {
 	}
 }
 
-// openThreadOf opens the thread of an item of a channel: a reply's is its root's.
+// openThreadOf opens the thread that msg starts or belongs to.
 func (m *screen) openThreadOf(msg chat.Message) tea.Cmd {
 	if msg.ThreadRoot == nil {
 		m.openThread(msg)
@@ -338,7 +338,7 @@ func (m *screen) closeThread() {
 	m.navigate(location{channel: m.current.channel, pane: m.current.pane})
 }
 
-// loadReplies asks for the next replies of the open thread, until all are there.
+// loadReplies requests the next page of the open thread, if there is one.
 func (m *screen) loadReplies() tea.Cmd {
 	t := m.current.thread
 	if !t.more || t.pane.loading || t.pane.stalled {
@@ -372,7 +372,7 @@ func (m *screen) handleReplies(a repliesMsg) tea.Cmd {
 	return m.resolveUsers(nil, m.unknownUsers(a.page)...)
 }
 
-// putReply shows a reply in the open thread. A reply's seq counts the thread.
+// putReply adds a reply to the open thread. Its seq is also the reply count so far.
 func (m *screen) putReply(msg chat.Message) {
 	p, root := m.current.thread.pane, m.current.thread.root.MessageID
 	p.put(&item{order: msg.Seq, msg: msg, expanded: true})
@@ -381,7 +381,7 @@ func (m *screen) putReply(msg chat.Message) {
 	p.dropFirst()
 }
 
-// show shows a new message of the open channel where it belongs.
+// show adds a new message to the open channel or thread.
 func (m *screen) show(msg chat.Message) {
 	p := m.current.pane
 	if msg.ThreadRoot == nil {
@@ -398,7 +398,7 @@ func (m *screen) show(msg chat.Message) {
 	p.dropFirst()
 }
 
-// message is one message of a channel.
+// message fetches one message.
 func (s *session) message(ctx context.Context, ch topology.ChannelID, id topology.MessageID) (chat.Message, error) {
 	return withFailover(ctx, s, func(ctx context.Context, c *client.Client) (chat.Message, error) { return c.Message(ctx, ch, id) })
 }

@@ -14,28 +14,27 @@ import (
 )
 
 const (
-	// postTimeout bounds one go at posting; one whose outcome is unknown is repeated
-	// under the same key.
+	// postTimeout limits one attempt to post. After an unknown outcome, the post is retried with
+	// the same idempotency key.
 	postTimeout = time.Minute
-	// maxOutbox bounds the messages that wait.
+	// maxOutbox limits the number of queued messages.
 	maxOutbox = 32
 )
 
-// target is where what is typed goes: a channel, or a thread in it.
+// target is the destination of a post: a channel or one of its threads.
 type target struct {
 	channel topology.ChannelID
 	root    topology.MessageID // "" = the channel
 }
 
-// outgoing is a message that has no answer yet.
+// outgoing is a message that the server has not acknowledged yet.
 type outgoing struct {
 	target
 	text, key string
-	echoed    bool // it was seen in its channel, so it has been posted
+	echoed    bool // already received in the channel, so the post succeeded
 }
 
-// outbox is the messages on their way. They go one after the other: posted at
-// once, they could change places.
+// outbox queues outgoing messages and posts them one at a time to preserve their order.
 type outbox struct {
 	queue []*outgoing
 	busy  bool
@@ -47,7 +46,7 @@ type postedMsg struct {
 	err    error
 }
 
-// add takes a message, unless too many wait.
+// add queues a message. It returns false if the queue is full.
 func (o *outbox) add(to target, text string) bool {
 	if len(o.queue) >= maxOutbox {
 		return false
@@ -56,7 +55,7 @@ func (o *outbox) add(to target, text string) bool {
 	return true
 }
 
-// pending is what has not been posted as far as is known.
+// pending returns the messages not yet known to be posted.
 func (o *outbox) pending() []*outgoing {
 	if len(o.queue) > 0 && o.queue[0].echoed {
 		return o.queue[1:]
@@ -64,14 +63,14 @@ func (o *outbox) pending() []*outgoing {
 	return o.queue
 }
 
-// observe notes a message that came in, live or on a page: it may be one of these.
+// observe marks the in-flight post as echoed if it matches m, a live or history message.
 func (o *outbox) observe(m chat.Message) {
 	if len(o.queue) > 0 && m.ClientMsgID == o.queue[0].key {
 		o.queue[0].echoed = true
 	}
 }
 
-// next posts the first that waits, if none is under way.
+// next posts the first queued message, unless a post is in flight.
 func (o *outbox) next(ctx context.Context, s *session) tea.Cmd {
 	if o.busy || len(o.queue) == 0 {
 		return nil
@@ -90,7 +89,7 @@ func (o *outbox) next(ctx context.Context, s *session) tea.Cmd {
 	}
 }
 
-// handlePosted takes the answer to a post.
+// handlePosted handles the response to a post.
 func (m *screen) handlePosted(a postedMsg) {
 	m.out.busy = false
 	if isRetryable(a.err) {
@@ -115,7 +114,8 @@ func (m *screen) handlePosted(a postedMsg) {
 	m.show(made)
 }
 
-// restoreRejected gives a text back: into the input if that is empty, else onto the screen.
+// restoreRejected restores a rejected message as the draft of its target, or shows it as a notice
+// if a draft exists.
 func (m *screen) restoreRejected(p *outgoing, err error) {
 	m.showError(problem.Wrap(err, problem.KindOf(err), "not posted: %s", problem.Show(err)))
 	switch {

@@ -8,56 +8,56 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// maxPaneItems bounds the items of a pane: those farthest from what is read go first.
+// maxPaneItems limits the size of a pane. Items farthest from the viewport are evicted first.
 const maxPaneItems = 2000
 
-// item is a message, or a notice, with the rows it was last drawn as.
+// item is a message or notice with its cached rendering.
 type item struct {
-	order    topology.Seq // a notice has that of what was last before it
-	msg      chat.Message // without an id: a notice
+	order    topology.Seq // a notice uses the order of the preceding item
+	msg      chat.Message // has no ID for a notice
 	notice   notice
-	isError  bool // the notice is of something that went wrong
-	preview  bool // one row only: a reply, told of in its channel
-	expanded bool // all rows, however many
-	cached   bool // from when the channel was open before: shown until there is news
+	isError  bool // the notice is an error
+	preview  bool // one-line preview of a reply, shown in the channel
+	expanded bool // never truncated
+	cached   bool // from the view cache; shown until the first page loads
 
-	rows  []string // as they were drawn
-	width int      // for this width
-	cells cells    // measured so
-	names int      // with these names
+	rows  []string // cached rendering
+	width int      // width used for rows
+	cells cells    // measuring method used for rows
+	names int      // Names.Edition used for rows
 }
 
-// pane is a list of items of which some rows are seen, counted from the end, so
-// that neither what comes in front nor what comes behind moves what is read.
+// pane is a scrollable list of items. The scroll offset counts from the bottom and is adjusted on
+// append, so adding items at either end does not move the viewport.
 type pane struct {
 	draw     *renderer
 	items    []*item
 	byID     map[topology.MessageID]*item
 	width    int
 	height   int
-	offset   int // rows below the last one seen
+	offset   int // rows below the viewport
 	selected *item
 
-	start    startPosition // where it opens
-	loaded   bool          // there has been an answer
-	hasOlder bool          // there are more in front
-	hasNewer bool          // there are more behind
-	missed   bool          // something came meanwhile that belongs there
+	start    startPosition // initial position
+	loaded   bool          // the first page has loaded
+	hasOlder bool          // older messages can be loaded
+	hasNewer bool          // newer messages can be loaded
+	missed   bool          // a live message was skipped while hasNewer was set
 	loading  bool
-	stalled  bool // loading failed; scrolling tries again
+	stalled  bool // loading failed; scrolling retries
 
-	unread   topology.MessageID // a line says "new" before this one
-	scrollTo topology.MessageID // this one is to be seen, with what came before it
+	unread   topology.MessageID // message below the "new" divider
+	scrollTo topology.MessageID // message to scroll into view, with some preceding context
 }
 
-// startPosition is where a channel opens: at its first unread message, or at one that was found.
+// startPosition is where a channel opens: at its first unread message or at a search result.
 type startPosition struct {
-	read   topology.MessageID // up to here, if anything was
+	read   topology.MessageID // read position, if any
 	unread uint64
 	at     topology.MessageID
 }
 
-// cursor is the message behind which a channel is loaded first; "" = its end is.
+// cursor returns the message after which the first page starts, or "" to load the latest page.
 func (s startPosition) cursor() topology.MessageID {
 	switch {
 	case s.at != "":
@@ -73,8 +73,7 @@ func newPane(draw *renderer) *pane {
 	return &pane{draw: draw, byID: map[topology.MessageID]*item{}}
 }
 
-// addPage takes a page in: what comes before the first message, or, newer, behind the last.
-// The first page takes the place of what is there from before.
+// addPage adds a page of older or newer messages. The first page replaces any cached messages.
 func (p *pane) addPage(page chat.MessagePage, newer bool) {
 	var since []*item
 	if !p.loaded {
@@ -89,7 +88,7 @@ func (p *pane) addPage(page chat.MessagePage, newer bool) {
 	for _, msg := range page.Messages {
 		p.put(&item{order: msg.Seq, msg: msg})
 	}
-	if newer { // what is read stays where it is
+	if newer { // keep the viewport in place
 		for i := last; i < len(p.items); i++ {
 			up += len(p.rows(i))
 		}
@@ -110,8 +109,8 @@ func (p *pane) addPage(page chat.MessagePage, newer bool) {
 	}
 }
 
-// dropCached takes out what is there from before, and what was told since: that belongs behind
-// the messages which are to come.
+// dropCached removes the cached messages. It also removes and returns the notices and reply
+// previews, which the caller re-adds after the first page.
 func (p *pane) dropCached() (since []*item) {
 	var live []*item
 	for _, it := range p.items {
@@ -128,7 +127,7 @@ func (p *pane) dropCached() (since []*item) {
 	return since
 }
 
-// initPosition finds where the channel opens.
+// initPosition sets the initial scroll target and the "new" divider.
 func (p *pane) initPosition() {
 	p.offset, p.scrollTo = 0, p.start.at
 	if p.scrollTo != "" || p.start.unread == 0 {
@@ -151,8 +150,8 @@ func (p *pane) initPosition() {
 	p.scrollTo = p.unread
 }
 
-// scrollToTarget brings into view what is aimed at, below some of what came before it, which may
-// have to be loaded first.
+// scrollToTarget brings p.scrollTo into view below some preceding messages. The target stays set
+// until those have loaded.
 func (p *pane) scrollToTarget() {
 	it := p.byID[p.scrollTo]
 	if p.scrollTo == "" || it == nil || !p.loaded {
@@ -175,10 +174,10 @@ func (p *pane) scrollToTarget() {
 	}
 }
 
-// maxCachedMessages is how many messages are kept of a channel that is not open.
+// maxCachedMessages limits the messages cached per closed channel or thread.
 const maxCachedMessages = 100
 
-// messages are the last ones, to be shown when the channel is opened again.
+// messages returns the latest messages, for the view cache.
 func (p *pane) messages() (all []chat.Message) {
 	for _, it := range slices.Backward(p.items) {
 		if it.msg.MessageID != "" && !it.preview && len(all) < maxCachedMessages {
@@ -188,15 +187,14 @@ func (p *pane) messages() (all []chat.Message) {
 	return all
 }
 
-// showCached shows messages from before until there is news.
+// showCached displays cached messages until the first page loads.
 func (p *pane) showCached(messages []chat.Message) {
 	for _, msg := range messages {
 		p.put(&item{order: msg.Seq, msg: msg, cached: true})
 	}
 }
 
-// put takes a message in where it belongs; one that is there gives its number of
-// replies.
+// put inserts an item in order. For a duplicate message, it only updates the reply count.
 func (p *pane) put(it *item) {
 	id := it.msg.MessageID
 	if was := p.byID[id]; id != "" && was != nil {
@@ -218,7 +216,7 @@ func (p *pane) put(it *item) {
 	}
 }
 
-// addText adds a notice at the end.
+// addText appends a plain-text notice.
 func (p *pane) addText(text string, isError bool) { p.addNotice(notice{text: text}, isError) }
 
 func (p *pane) addNotice(n notice, isError bool) {
@@ -233,14 +231,14 @@ func (p *pane) last() topology.Seq {
 	return p.items[len(p.items)-1].order
 }
 
-// updateReplyCount says that a message has at least n replies.
+// updateReplyCount raises a message's reply count to at least n.
 func (p *pane) updateReplyCount(id topology.MessageID, n uint64) {
 	if it := p.byID[id]; it != nil && it.msg.ReplyCount < n {
 		it.msg.ReplyCount, it.rows = n, nil
 	}
 }
 
-// dropFirst keeps the bound where the pane grew at its end.
+// dropFirst evicts the oldest items beyond maxPaneItems.
 func (p *pane) dropFirst() {
 	for len(p.items) > maxPaneItems {
 		p.unindex(p.items[0])
@@ -249,7 +247,7 @@ func (p *pane) dropFirst() {
 	}
 }
 
-// dropLast keeps the bound where the pane grew in front.
+// dropLast evicts the newest items beyond maxPaneItems.
 func (p *pane) dropLast() {
 	for len(p.items) > maxPaneItems {
 		end := len(p.items) - 1
@@ -267,7 +265,7 @@ func (p *pane) unindex(it *item) {
 	}
 }
 
-// newest is the newest message, replies that are told of excepted.
+// newest returns the newest message, ignoring reply previews.
 func (p *pane) newest() (chat.Message, bool) {
 	for _, it := range slices.Backward(p.items) {
 		if it.msg.MessageID != "" && !it.preview {
@@ -277,7 +275,7 @@ func (p *pane) newest() (chat.Message, bool) {
 	return chat.Message{}, false
 }
 
-// lastVisible is the newest message of which the end is in view.
+// lastVisible returns the newest message whose last row is in view.
 func (p *pane) lastVisible() (chat.Message, bool) {
 	below := 0
 	for i, it := range slices.Backward(p.items) {
@@ -289,7 +287,7 @@ func (p *pane) lastVisible() (chat.Message, bool) {
 	return chat.Message{}, false
 }
 
-// oldest is the first message there is.
+// oldest returns the ID of the oldest loaded message.
 func (p *pane) oldest() topology.MessageID {
 	for _, it := range p.items {
 		if it.msg.MessageID != "" && !it.preview {
@@ -299,7 +297,7 @@ func (p *pane) oldest() topology.MessageID {
 	return ""
 }
 
-// rows are those of the item at i, below its day if that begins with it.
+// rows returns the rows of item i, preceded by any date or "new" divider.
 func (p *pane) rows(i int) []string {
 	rows := p.gutter(p.items[i])
 	if p.items[i].msg.MessageID == "" {
@@ -321,7 +319,7 @@ func (p *pane) rows(i int) []string {
 	return slices.Concat([]string{p.draw.dayDivider(today, p.width)}, rows)
 }
 
-// render is an item, wrapped once for each width.
+// render returns the rows of an item, from its cache if that is still valid.
 func (p *pane) render(it *item) []string {
 	if names := p.draw.names.Edition(); it.rows == nil || it.width != p.width || it.cells != p.draw.cells || it.names != names {
 		it.rows, it.width, it.cells, it.names = p.draw.item(it, p.width), p.width, p.draw.cells, names
@@ -329,7 +327,7 @@ func (p *pane) render(it *item) []string {
 	return it.rows
 }
 
-// view is the rows to be seen, and whether they begin with the pane's first.
+// view returns the visible rows and whether they include the top of the pane.
 func (p *pane) view() (rows []string, top bool) {
 	for {
 		below := 0
@@ -347,7 +345,7 @@ func (p *pane) view() (rows []string, top bool) {
 			slices.Reverse(rows)
 			return rows, i == 0 && below <= p.offset+p.height
 		}
-		p.offset = max(0, below-p.height) // scrolled beyond the first
+		p.offset = max(0, below-p.height) // scrolled past the top
 	}
 }
 
@@ -356,14 +354,14 @@ func (p *pane) top() bool {
 	return top
 }
 
-// gutter is an item's rows with the mark of the selected one before them.
+// gutter renders an item, with a selection marker if it is selected.
 func (p *pane) gutter(it *item) []string {
 	if it != p.selected {
 		return p.render(it)
 	}
 	rows := slices.Clone(p.render(it))
 	for n, r := range rows {
-		rows[n] = "▌" + r[1:] // each row begins with a space for it
+		rows[n] = "▌" + r[1:] // every row starts with a space reserved for the marker
 	}
 	return rows
 }
@@ -373,7 +371,7 @@ func (p *pane) scroll(rows int) {
 	p.stalled, p.scrollTo = false, ""
 }
 
-// moveSelection moves the selection by a message up (-1) or down (1), and the view with it.
+// moveSelection selects the previous (-1) or next (1) message and scrolls it into view.
 func (p *pane) moveSelection(step int) {
 	p.stalled, p.scrollTo = false, ""
 	at := slices.Index(p.items, p.selected)

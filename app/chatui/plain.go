@@ -20,11 +20,12 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// drainTimeout is how long messages that come in are still shown after the input has
-// ended, so that a pipe sees the echo of what it wrote.
+// drainTimeout is how long incoming messages are still printed after the input ends, so that a
+// script sees its own posts.
 const drainTimeout = 2 * time.Second
 
-// Plain posts every line of in and prints what is said, until in ends or ctx.
+// Plain posts each line of in and prints the channel's messages to out, until in reaches EOF or ctx
+// is done.
 func Plain(ctx context.Context, cfg Config, in io.Reader, out io.Writer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -44,7 +45,7 @@ func Plain(ctx context.Context, cfg Config, in io.Reader, out io.Writer) error {
 		}
 		return nil
 	})
-	// Reading can't be interrupted: this goroutine ends with the input.
+	// A read cannot be interrupted, so this goroutine runs until the input ends.
 	posted := make(chan error, 1)
 	go func() { posted <- p.postLines(ctx, in) }()
 	select {
@@ -66,11 +67,11 @@ func Plain(ctx context.Context, cfg Config, in io.Reader, out io.Writer) error {
 	return err
 }
 
-// plain is one channel in lines.
+// plain is a line-based chat session in one channel.
 type plain struct {
 	*session
 	channel chat.Channel
-	shown   map[topology.MessageID]bool // history and live overlap at the start
+	shown   map[topology.MessageID]bool // deduplicates the initial history against live events
 
 	mu  sync.Mutex
 	out io.Writer
@@ -82,7 +83,7 @@ func openPlain(ctx context.Context, g *errgroup.Group, cfg Config, out io.Writer
 	if p.session, p.channel, err = open(ctx, g, cfg); err != nil {
 		return nil, nil, err
 	}
-	if err = p.forEachChannel(ctx, func(chat.Channel) bool { return false }); err != nil { // for their names
+	if err = p.forEachChannel(ctx, func(chat.Channel) bool { return false }); err != nil { // load the channel names
 		return nil, nil, err
 	}
 	page, err := p.before(ctx, p.channel.ID, "", historyPage)
@@ -97,7 +98,7 @@ func openPlain(ctx context.Context, g *errgroup.Group, cfg Config, out io.Writer
 	return p, lines, nil
 }
 
-// formatEvent turns an event into what is to be printed; ok is false if nothing is.
+// formatEvent converts an event to an output line. It returns false if there is nothing to print.
 func (p *plain) formatEvent(ctx context.Context, e client.Event) (line, bool) {
 	if e.ChannelID != p.channel.ID {
 		return line{}, false
@@ -124,7 +125,7 @@ func (p *plain) formatEvent(ctx context.Context, e client.Event) (line, bool) {
 		p.resolveUsers(ctx, c.UserIDs...)
 		return line{Text: p.describeEvent(c)}, true
 	case chat.TypeReset:
-		return line{Text: "you were away for long: older messages are in the history"}, true
+		return line{Text: "some messages were missed while you were disconnected; see the channel history"}, true
 	}
 	return line{}, false
 }
@@ -157,15 +158,15 @@ func (p *plain) postLines(ctx context.Context, in io.Reader) error {
 	}
 	err := s.Err()
 	if errors.Is(err, bufio.ErrTooLong) {
-		return problem.New(problem.Invalid, "line %d was not posted, nor what follows: a message has at most %d characters", lines+1, chat.TextRunesMax)
+		return problem.New(problem.Invalid, "line %d and the following lines were not posted: messages are limited to %d characters", lines+1, chat.TextRunesMax)
 	}
 	if err != nil {
-		return problem.Wrap(err, problem.Invalid, "the input can't be read: %v", err)
+		return problem.Wrap(err, problem.Invalid, "cannot read input: %v", err)
 	}
 	return nil
 }
 
-// handleLine posts a line, or answers it if it is a command.
+// handleLine posts an input line, or runs it if it is a command.
 func (p *plain) handleLine(ctx context.Context, typed string) error {
 	name, arg, post := parseInput(typed)
 	if name == "" {
@@ -184,11 +185,11 @@ func (p *plain) handleLine(ctx context.Context, typed string) error {
 	return err
 }
 
-// continuationPrefix stands before the further lines of a message: nobody writes a line there that
-// looks like somebody else's.
+// continuationPrefix marks the continuation lines of a message, so that they cannot be used to
+// spoof another user's message.
 const continuationPrefix = "\n      | "
 
-// print prints lines whole, whoever they come from.
+// print writes lines without interleaving them with output from other goroutines.
 func (p *plain) print(lines ...line) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

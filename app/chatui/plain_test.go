@@ -28,8 +28,8 @@ func TestPlain(t *testing.T) {
 	}
 	for _, want := range []string{
 		"#general · 2 members · you are ann\n", " bob: before �[2Jyou came\n", " ann: hello\n", " #general bob: before �[2Jyou came\n",
-		"      * 1 found for you came, and more\n", "      * #ops 3 @1\n", "      * #random · 2 members · /join random\n", "there is no command /nothing", " ann: /shrug\n", "      * /search WORDS",
-		"/join needs the name", `there is no channel "nowhere"`, "      * you are in #random: parley chat --channel random talks there\n",
+		"      * 1 found for you came, more available\n", "      * #ops 3 @1\n", "      * #random · 2 members · /join random\n", "unknown command /nothing", " ann: /shrug\n", "      * /search WORDS",
+		"/join requires a channel name", `channel "nowhere" does not exist`, "      * joined #random; to chat there, run: parley chat --channel random\n",
 	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q is not in\n%s", want, out.String())
@@ -53,7 +53,7 @@ func TestPlain_NoSuchChannel(t *testing.T) {
 
 // Who is in no channel, and names none, is told how to come into one.
 func TestPlain_InNoChannel(t *testing.T) {
-	for want, there := range map[string]int{"--channel NAME joins one, as #general, #random": 2, "`parley channel create NAME` makes one": 0} {
+	for want, there := range map[string]int{"--channel NAME to join one, such as #general, #random": 2, "create one with `parley channel create NAME`": 0} {
 		e := newEdge(t)
 		e.with(func() {
 			e.channels = e.channels[:there]

@@ -12,10 +12,10 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// maxMessageRows is how many rows a message has in its channel; its thread shows all.
+// maxMessageRows truncates long messages in a channel. The thread view shows them in full.
 const maxMessageRows = 30
 
-// Looks of what is not said: who says it, and what there is to know.
+// Styles for author names and notices.
 const (
 	styleAuthor typeset.Look = typeset.Free << iota
 	styleOwnAuthor
@@ -39,16 +39,16 @@ func newStyles() styles {
 	}
 }
 
-// renderer draws items for one reader.
+// renderer renders items for the current user.
 type renderer struct {
 	styles
 	cells
 	names *typeset.Names
 	me    topology.UserID
-	links bool // the terminal makes words lead to an address
+	links bool // the terminal supports hyperlinks
 }
 
-// item wraps an item.
+// item renders an item as rows of the given width.
 func (d *renderer) item(it *item, width int) []string {
 	switch {
 	case it.msg.MessageID == "":
@@ -65,7 +65,7 @@ func (d *renderer) item(it *item, width int) []string {
 	}
 	rows := d.rows(d.dim.Render(formatClock(it.msg.TS))+" ", d.withAuthor(it.msg), width)
 	if more := len(rows) - maxMessageRows; more > 0 && !it.expanded {
-		rows = append(rows[:maxMessageRows:maxMessageRows], d.infoRow(fmt.Sprintf("      … %d more lines: its thread shows them", more), width))
+		rows = append(rows[:maxMessageRows:maxMessageRows], d.infoRow(fmt.Sprintf("      … %d more lines: open the thread to see all", more), width))
 	}
 	if it.msg.ReplyCount > 0 {
 		rows = append(rows, d.infoRow("      "+formatReplyCount(it.msg.ReplyCount), width))
@@ -73,7 +73,7 @@ func (d *renderer) item(it *item, width int) []string {
 	return rows
 }
 
-// body is a message's text. Nobody calls themselves.
+// body formats the text of m. Self-mentions are not highlighted.
 func (d *renderer) body(m chat.Message) []typeset.Line {
 	lines := d.names.Set(m.Text, d.links)
 	if m.UserID == d.me {
@@ -95,7 +95,7 @@ func dimmed(lines []typeset.Line) []typeset.Line {
 	return lines
 }
 
-// withAuthor is a message behind its author's name.
+// withAuthor formats m with its author's name in front.
 func (d *renderer) withAuthor(m chat.Message) []typeset.Line {
 	style := styleAuthor
 	if m.UserID == d.me {
@@ -105,7 +105,8 @@ func (d *renderer) withAuthor(m chat.Message) []typeset.Line {
 	return prepend(append(author, typeset.Spell(" ", 0)...), d.body(m))
 }
 
-// prepend is a text after something else: in the same line, if it begins with words.
+// prepend puts head at the start of the first line if that is plain text, and on its own line
+// otherwise.
 func prepend(head []typeset.Letter, lines []typeset.Line) []typeset.Line {
 	if first := &lines[0]; first.Form == typeset.Words && first.Hang == 0 {
 		first.Letters = slices.Concat(head, first.Letters)
@@ -114,8 +115,8 @@ func prepend(head []typeset.Letter, lines []typeset.Line) []typeset.Line {
 	return slices.Insert(lines, 0, typeset.Line{Letters: head})
 }
 
-// rows wraps lines behind a head; the rows after the first leave room for that. Each row
-// begins with a space for the mark of the selected one.
+// rows wraps lines after head and indents the continuation rows to match. Every row starts with a
+// space for the selection marker.
 func (d *renderer) rows(head string, lines []typeset.Line, width int) []string {
 	var rows []string
 	indent := d.StringWidth(head)
@@ -143,7 +144,7 @@ func (d *renderer) rows(head string, lines []typeset.Line, width int) []string {
 	return rows
 }
 
-// paint gives letters their colours, those that look alike together.
+// paint renders characters with ANSI styles, grouping runs of the same style.
 func (d *renderer) paint(l []typeset.Letter) string {
 	var b strings.Builder
 	for from := 0; from < len(l); {
@@ -195,7 +196,8 @@ func (d *renderer) style(l typeset.Letter) lipgloss.Style {
 	return s
 }
 
-// escapeURL is an address as terminals take it, in ASCII alone.
+// escapeURL percent-encodes all bytes other than printable ASCII, as terminals require for
+// hyperlinks.
 func escapeURL(address string) string {
 	var b strings.Builder
 	for _, c := range []byte(address) {
@@ -208,17 +210,17 @@ func escapeURL(address string) string {
 	return b.String()
 }
 
-// dayDivider is the row above the first message of a day.
+// dayDivider returns the row shown above the first message of a day.
 func (d *renderer) dayDivider(name string, width int) string {
 	return d.infoRow("── "+name+" ──", width)
 }
 
-// unreadDivider is the row above the first unread message.
+// unreadDivider returns the row shown above the first unread message.
 func (d *renderer) unreadDivider(width int) string {
 	return " " + d.fit(d.alert.Render("── new "+strings.Repeat("─", max(width-9, 0))), max(width-1, 1))
 }
 
-// infoRow is one that says something about messages.
+// infoRow returns a dimmed row of message metadata.
 func (d *renderer) infoRow(text string, width int) string {
 	return " " + d.fit(d.dim.Render(text), max(width-1, 1))
 }
@@ -230,10 +232,10 @@ func formatReplyCount(n uint64) string {
 	return fmt.Sprintf("[%d replies]", n)
 }
 
-// expandTabs is s with spaces for tabs, whose width a terminal alone knows.
+// expandTabs replaces tabs with spaces, because tab width depends on the terminal.
 func expandTabs(s string) string { return strings.ReplaceAll(s, "\t", "    ") }
 
-// oneLine is the start of a text in one row.
+// oneLine returns the first line of s, truncated and safe to print.
 func oneLine(s string) string {
 	const runes = 200
 	s, _, _ = strings.Cut(s, "\n")

@@ -16,10 +16,10 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// bellInterval bounds how often the bell rings.
+// bellInterval is the minimum time between terminal bells.
 const bellInterval = 2 * time.Second
 
-// Screen runs on a terminal until the user leaves or ctx ends.
+// Screen runs the full-screen UI until the user quits or ctx is done.
 func Screen(ctx context.Context, cfg Config, in io.Reader, out io.Writer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -31,7 +31,7 @@ func Screen(ctx context.Context, cfg Config, in io.Reader, out io.Writer) error 
 	}
 	p := tea.NewProgram(m, tea.WithContext(ctx), tea.WithInput(in), tea.WithOutput(out))
 	g.Go(func() error {
-		defer p.Quit() // the token was refused
+		defer p.Quit() // the stream ends if the token is rejected
 		m.pump(p.Send)
 		return nil
 	})
@@ -46,8 +46,8 @@ func Screen(ctx context.Context, cfg Config, in io.Reader, out io.Writer) error 
 	return err
 }
 
-// screen is bubbletea's model. Update alone changes it; what takes time is done in
-// commands, whose answers are messages.
+// screen is the bubbletea model. Only Update modifies it; blocking work runs in commands that
+// return their results as messages.
 type screen struct {
 	ctx   context.Context //nolint:containedctx // bubbletea calls Update without one
 	s     *session
@@ -59,26 +59,26 @@ type screen struct {
 
 	list        *channelList
 	current     location
-	inputSeq    int               // keys so far
-	drafts      map[target]string // typed and not sent, where it was typed
+	inputSeq    int               // number of key presses and pastes so far
+	drafts      map[target]string // unsent input per channel or thread
 	cache       viewCache
 	tab         completion
 	out         outbox
 	typing      typingUsers
-	lastTyping  time.Time // when others were told last that the user types
-	lastBell    time.Time // the bell, last
+	lastTyping  time.Time // when the last typing indicator was sent
+	lastBell    time.Time // when the bell last rang
 	offline     bool
-	status      string // what went wrong last
-	quitPending bool   // to leave was asked for while messages wait
+	status      string // last error message
+	quitPending bool   // the user has been warned about quitting with unsent messages
 
 	marking bool
-	marked  topology.MessageID // the mark that was tried last
+	marked  topology.MessageID // message in the last mark-read request
 }
 
 type (
 	eventMsg         client.Event
 	connectedMsg     bool
-	commandResultMsg struct { // a command's
+	commandResultMsg struct { // output of a slash command
 		to    *pane
 		typed string
 		lines []notice
@@ -90,7 +90,7 @@ type (
 	}
 	markedMsg struct {
 		state  chat.ReadState
-		thread bool // it was a reply that was marked
+		thread bool // the marked message is a reply
 		err    error
 	}
 )
@@ -118,7 +118,7 @@ func newScreen(ctx context.Context, g *errgroup.Group, cfg Config) (*screen, err
 	return m, nil
 }
 
-// pump hands over what the stream says, until it ends.
+// pump forwards stream events and connection changes to send until the stream ends.
 func (m *screen) pump(send func(tea.Msg)) {
 	for {
 		select {
@@ -136,9 +136,9 @@ func (m *screen) pump(send func(tea.Msg)) {
 // Init opens the channel.
 func (m *screen) Init() tea.Cmd { return m.goTo(m.current.channel) }
 
-// Update takes keys, sizes, events and answers.
+// Update handles input, resizes, stream events and command results.
 //
-//nolint:ireturn // bubbletea asks for it
+//nolint:ireturn // required by bubbletea
 func (m *screen) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	var cmd tea.Cmd
 	switch msg := msg.(type) {
@@ -164,7 +164,7 @@ func (m *screen) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	return m, tea.Batch(cmd, m.reconcile())
 }
 
-// handleResult takes what a command of ours found out.
+// handleResult applies the result of an asynchronous command.
 func (m *screen) handleResult(msg tea.Msg) tea.Cmd {
 	var cmd tea.Cmd
 	switch msg := msg.(type) {
@@ -212,7 +212,7 @@ func (m *screen) handleResult(msg tea.Msg) tea.Cmd {
 		m.marking = false
 		switch {
 		case msg.err != nil:
-		case !m.list.countsStale(msg.state): // what was marked
+		case !m.list.countsStale(msg.state): // no messages arrived during the request
 			m.list.set(msg.state)
 		case msg.thread:
 			cmd = m.fetchUnread()
@@ -221,8 +221,8 @@ func (m *screen) handleResult(msg tea.Msg) tea.Cmd {
 	return cmd
 }
 
-// reconcile does what a change calls for: it posts what waits, loads what is scrolled
-// to, and marks as read what is seen.
+// reconcile starts the work that the current state requires: posting queued messages, loading more
+// history, and marking visible messages as read.
 func (m *screen) reconcile() tea.Cmd {
 	cmds := []tea.Cmd{m.out.next(m.ctx, m.s)}
 	p := m.current.pane
@@ -233,7 +233,7 @@ func (m *screen) reconcile() tea.Cmd {
 	case p.loading:
 	case !p.loaded && !p.stalled:
 		cmds = append(cmds, m.loadInitial())
-	case m.height == 0 || !p.loaded: // nobody sees anything yet
+	case m.height == 0 || !p.loaded: // nothing is displayed yet
 	case m.current.thread != nil:
 	case p.hasNewer && !p.stalled && p.offset < p.height:
 		cmds = append(cmds, m.loadPage(true))
@@ -248,7 +248,7 @@ func (m *screen) reconcile() tea.Cmd {
 	return tea.Batch(cmds...)
 }
 
-// markRead moves the user's mark to the newest message that has been seen.
+// markRead advances the read position to the newest visible message.
 func (m *screen) markRead() tea.Cmd {
 	p, at := m.current.pane, m.list.get(m.current.channel.ID)
 	seen, ok := p.lastVisible()
@@ -262,8 +262,8 @@ func (m *screen) markRead() tea.Cmd {
 	return m.sendMarkRead(seen, at)
 }
 
-// markThread marks the newest reply of the open thread as read when that is seen, if a
-// mention may be among them: nothing else of a thread counts as unread.
+// markThread marks the open thread as read once its newest reply is visible. It does so only if the
+// channel has unread mentions, because other replies do not count as unread.
 func (m *screen) markThread() tea.Cmd {
 	t, at := m.current.thread, m.list.get(m.current.channel.ID)
 	newest, ok := t.pane.newest()
@@ -291,14 +291,15 @@ func (m *screen) fetchUnread() tea.Cmd {
 	}
 }
 
-// commandFailed tells why a command failed, and gives it back to be mended or repeated.
+// commandFailed shows err and restores the command to an empty input, so that the user can edit or
+// retry it.
 func (m *screen) commandFailed(typed string, err error) {
 	if m.showError(err); m.input.empty() {
 		m.input.set(typed)
 	}
 }
 
-// ring rings the terminal's bell, once for all that comes at once.
+// ring rings the terminal bell, at most once per bellInterval.
 func (m *screen) ring() tea.Cmd {
 	if time.Since(m.lastBell) < bellInterval {
 		return nil

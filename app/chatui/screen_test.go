@@ -182,9 +182,9 @@ func TestScreen_Help(t *testing.T) {
 	s.enters("/help")
 	s.sees("/join NAME", "/search WORDS")
 	s.enters("/nonsense")
-	s.sees("there is no command /nonsense", "> /nonsense")
+	s.sees("unknown command /nonsense", "> /nonsense")
 	s.press(ctrlU)
-	s.misses("there is no command")
+	s.misses("unknown command")
 	s.enters("//slashes")
 	s.sees("ann /slashes")
 	if len(e.keys) != 1 {
@@ -227,7 +227,7 @@ func TestScreen_SwitchesChannels(t *testing.T) {
 	s.enters("/channel random")
 	s.sees("bob in random", "#random · 3 members")
 	s.enters("/join nowhere")
-	s.sees(`there is no channel "nowhere"`)
+	s.sees(`channel "nowhere" does not exist`)
 }
 
 func TestScreen_JoinsAndLeaves(t *testing.T) {
@@ -243,7 +243,7 @@ func TestScreen_JoinsAndLeaves(t *testing.T) {
 	s.sees("#general · 2 members · you are ann")
 	s.until("no #random", func(screen string) bool { return !listed("#random", "")(screen) })
 	s.enters("/leave nowhere")
-	s.sees(`you are in no channel "nowhere"`)
+	s.sees(`you are not a member of channel "nowhere"`)
 	if d := cmp.Diff([]string{"C2", "C3"}, e.left); d != "" {
 		t.Error(d)
 	}
@@ -368,7 +368,7 @@ func TestScreen_Threads(t *testing.T) {
 	s.sees("what do you think?", "[5 replies]")
 	s.misses("thought 1")
 	s.press(up, up, enter)
-	s.sees("thread of bob: what do you think?", "thought 1", "thought 5")
+	s.sees("thread by bob: what do you think?", "thought 1", "thought 5")
 	s.misses("bob last")
 	e.reply("C1", root, "thought 6")
 	s.sees("thought 6")
@@ -383,7 +383,7 @@ func TestScreen_Threads(t *testing.T) {
 	s.sees("↳ bob: too late", "[8 replies]")
 	s.press(esc)
 	s.enters("/thread")
-	s.sees("thread of bob: last")
+	s.sees("thread by bob: last")
 	s.press(esc)
 	s.enters("/join ops")
 	s.sees("#ops · 2 members")
@@ -441,7 +441,7 @@ func TestScreen_LongMessage(t *testing.T) {
 	e := newEdge(t)
 	e.say("C1", strings.Repeat("word ", chat.TextRunesMax/5-1)+"end.")
 	s := sit(t, 100, 24, e)
-	s.sees("more lines: its thread shows them")
+	s.sees("more lines: open the thread to see all")
 	began := time.Now()
 	for range 200 {
 		s.types("x")

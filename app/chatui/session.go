@@ -19,39 +19,38 @@ import (
 )
 
 const (
-	// requestTimeout bounds a question to one edge, as long as there is another to ask.
+	// requestTimeout limits a request to one edge before failing over to the next.
 	requestTimeout = 8 * time.Second
-	// connectTimeout bounds the wait for a first socket.
+	// connectTimeout limits the wait for the first connection.
 	connectTimeout = 30 * time.Second
-	// usersPage is how many people are asked for at once.
+	// usersPage is the page size for listing users.
 	usersPage = 1000
-	// historyPage is how many old messages are asked for at once.
+	// historyPage is the page size for message history.
 	historyPage = 50
-	// exactUnreadLimit is up to how many unread messages a channel is loaded from its end: the
-	// count is exact so far. unreadAbove is for those that were read before them, and the
-	// user's own, which count as read.
+	// Below exactUnreadLimit the unread count is exact, so a channel is loaded from its end.
+	// unreadContext extra messages are loaded to cover earlier context and the user's own messages,
+	// which count as read.
 	exactUnreadLimit = 100
 	unreadContext    = 20
-	// maxLookedUp bounds the ids that are remembered as nobody's.
+	// maxLookedUp limits the size of session.lookedUp.
 	maxLookedUp = 1000
 )
 
-// session is one user at the edges. It may be used from any goroutine once it is open.
+// session is one user's connection to the edges. Once open, it is safe for concurrent use.
 type session struct {
 	edges    []*client.Client
-	lastEdge atomic.Int32 // the edge that answered last
+	lastEdge atomic.Int32 // index of the edge that responded last
 	stream   *client.Stream
 	conn     *connObserver
 	me       chat.User
 	names    *typeset.Names
 
 	mu       sync.Mutex
-	lookedUp map[topology.UserID]bool // strangers: an id may be nobody's
+	lookedUp map[topology.UserID]bool // unknown IDs already requested, which may not exist
 }
 
-// open finds out who the user is, finds the channel, joins it if need be, and
-// connects: g runs the stream. The stream is connected before a page is read, so
-// that nothing falls between.
+// open fetches the current user, joins the configured channel if necessary, and runs the event
+// stream in g. The stream connects before any history is read, so that no message is missed.
 func open(ctx context.Context, g *errgroup.Group, cfg Config) (*session, chat.Channel, error) {
 	s := &session{edges: cfg.Clients, conn: &connObserver{updates: make(chan bool, 1)}, lookedUp: map[topology.UserID]bool{}}
 	var ch chat.Channel
@@ -77,17 +76,18 @@ func open(ctx context.Context, g *errgroup.Group, cfg Config) (*session, chat.Ch
 	select {
 	case _, ok := <-s.stream.Events(): // the hello
 		if !ok {
-			return nil, ch, ctx.Err() // the group has the reason
+			return nil, ch, ctx.Err() // g.Wait returns the cause
 		}
 		return s, ch, nil
 	case <-t.C:
-		return nil, ch, problem.New(problem.Unavailable, "no edge opened a socket within %v", connectTimeout)
+		return nil, ch, problem.New(problem.Unavailable, "could not connect to any edge within %v", connectTimeout)
 	case <-ctx.Done():
 		return nil, ch, ctx.Err()
 	}
 }
 
-// withFailover asks the edge that answered last, and if it is away, the next ones.
+// withFailover sends a request to the edge that responded last, and to the following edges after a
+// retryable error.
 func withFailover[T any](ctx context.Context, s *session, request func(context.Context, *client.Client) (T, error)) (T, error) {
 	var v T
 	var err error
@@ -98,7 +98,7 @@ func withFailover[T any](ctx context.Context, s *session, request func(context.C
 		v, err = request(reqCtx, s.edges[at])
 		cancel()
 		if err == nil {
-			s.lastEdge.Store(int32(at)) //nolint:gosec // an index of a list of edges
+			s.lastEdge.Store(int32(at)) //nolint:gosec // an index into the short list of edges
 		}
 		if !isRetryable(err) || ctx.Err() != nil {
 			break
@@ -107,12 +107,13 @@ func withFailover[T any](ctx context.Context, s *session, request func(context.C
 	return v, err
 }
 
-// isRetryable reports whether an error means that another try or edge may do better.
+// isRetryable reports whether a retry or another edge might succeed.
 func isRetryable(err error) bool {
 	return problem.Is(err, problem.Unavailable) || problem.Is(err, problem.Unknown) || problem.Is(err, problem.Exhausted)
 }
 
-// loadUsers asks for the people who are not known yet: ids rise, so they come last.
+// loadUsers fetches the users created since the last call. IDs increase, so it lists from the
+// highest known ID.
 func (s *session) loadUsers(ctx context.Context) error {
 	for after := string(s.names.Newest()); ; {
 		page, err := withFailover(ctx, s, func(ctx context.Context, c *client.Client) (chat.UserPage, error) {
@@ -128,10 +129,10 @@ func (s *session) loadUsers(ctx context.Context) error {
 	}
 }
 
-// name is how somebody is shown.
+// name returns the display name of u.
 func (s *session) name(u topology.UserID) string { return s.names.Person(u) }
 
-// resolveUsers finds out who people are who have come to the workspace since.
+// resolveUsers fetches new users if any of ids is unknown.
 func (s *session) resolveUsers(ctx context.Context, ids ...topology.UserID) {
 	if s.needsLookup(ids) {
 		s.refreshUsers(ctx)
@@ -139,14 +140,15 @@ func (s *session) resolveUsers(ctx context.Context, ids ...topology.UserID) {
 }
 
 func (s *session) refreshUsers(ctx context.Context) {
-	if s.loadUsers(ctx) != nil { // they are asked for again when they next say something
+	if s.loadUsers(ctx) != nil { // retry the lookup on their next message
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		clear(s.lookedUp)
 	}
 }
 
-// needsLookup reports whether somebody of these is unknown and has not been asked for.
+// needsLookup reports whether any of ids is unknown and not yet requested, and marks those as
+// requested.
 func (s *session) needsLookup(ids []topology.UserID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -162,7 +164,7 @@ func (s *session) needsLookup(ids []topology.UserID) bool {
 	return needed
 }
 
-// forEachChannel goes through the channels that the user may see until f says enough.
+// forEachChannel calls f for each channel visible to the user until f returns true.
 func (s *session) forEachChannel(ctx context.Context, f func(chat.Channel) (stop bool)) error {
 	for after := ""; ; {
 		page, err := withFailover(ctx, s, func(ctx context.Context, c *client.Client) (chat.ChannelPage, error) {
@@ -178,18 +180,18 @@ func (s *session) forEachChannel(ctx context.Context, f func(chat.Channel) (stop
 	}
 }
 
-// defaultChannel is where people meet who name no channel.
+// defaultChannel is opened if no channel is specified.
 const defaultChannel = "general"
 
-// maxSuggestions is how many channels somebody is told of who is in none.
+// maxSuggestions limits the channels suggested to a user who has joined none.
 const maxSuggestions = 5
 
-// ensureJoined finds a channel by name or id ("" = general or, without it, the user's first)
-// and joins it if the user is not in it.
+// ensureJoined looks up a channel by name or ID and joins it if necessary. An empty name selects
+// general, or else the user's first channel.
 func (s *session) ensureJoined(ctx context.Context, name string) (chat.Channel, error) {
 	name = strings.TrimPrefix(name, "#")
 	var found chat.Channel
-	var others []string // that one may join
+	var others []string // joinable channels
 	err := s.forEachChannel(ctx, func(ch chat.Channel) bool {
 		switch {
 		case name != "":
@@ -210,11 +212,11 @@ func (s *session) ensureJoined(ctx context.Context, name string) (chat.Channel, 
 	switch {
 	case found.ID != "":
 	case name != "":
-		return found, problem.New(problem.NotFound, "there is no channel %q that you may see", name)
+		return found, problem.New(problem.NotFound, "channel %q does not exist or is private", name)
 	case len(others) == 0:
-		return found, problem.New(problem.NotFound, "you are in no channel, and there is none that you may join: `parley channel create NAME` makes one")
+		return found, problem.New(problem.NotFound, "there are no channels to join; create one with `parley channel create NAME`")
 	default:
-		return found, problem.New(problem.NotFound, "you are in no channel: --channel NAME joins one, as %s", strings.Join(others, ", "))
+		return found, problem.New(problem.NotFound, "you have not joined any channel; use --channel NAME to join one, such as %s", strings.Join(others, ", "))
 	}
 	if !found.IsMember {
 		_, err = withFailover(ctx, s, func(ctx context.Context, c *client.Client) (topology.Rev, error) { return c.Join(ctx, found.ID) })
@@ -224,14 +226,14 @@ func (s *session) ensureJoined(ctx context.Context, name string) (chat.Channel, 
 	return found, err
 }
 
-// before is a page of a channel's history, newest first; "" = its end.
+// before fetches the messages before m, newest first. An empty m fetches the latest page.
 func (s *session) before(ctx context.Context, ch topology.ChannelID, m topology.MessageID, limit int) (chat.MessagePage, error) {
 	return withFailover(ctx, s, func(ctx context.Context, c *client.Client) (chat.MessagePage, error) {
 		return c.Before(ctx, ch, m, limit)
 	})
 }
 
-// after is the page behind a message.
+// after fetches the page of messages after m.
 func (s *session) after(ctx context.Context, ch topology.ChannelID, m topology.MessageID) (chat.MessagePage, error) {
 	return withFailover(ctx, s, func(ctx context.Context, c *client.Client) (chat.MessagePage, error) {
 		return c.After(ctx, ch, m, historyPage)
@@ -242,12 +244,12 @@ func (s *session) unread(ctx context.Context) (chat.UnreadResponse, error) {
 	return withFailover(ctx, s, func(ctx context.Context, c *client.Client) (chat.UnreadResponse, error) { return c.Unread(ctx) })
 }
 
-// sendTyping tells the others, as far as that is possible now.
+// sendTyping sends a typing indicator if the stream is connected.
 func (s *session) sendTyping(ch topology.ChannelID) {
-	_ = s.stream.Send(chat.ClientFrame{Type: chat.TypeTypingStart, ChannelID: ch}) // never worth an error
+	_ = s.stream.Send(chat.ClientFrame{Type: chat.TypeTypingStart, ChannelID: ch}) // best effort
 }
 
-// describeEvent says what a channel event was.
+// describeEvent returns the notice text for a channel event.
 func (s *session) describeEvent(c chat.ChannelEvent) string {
 	const named = 5
 	names := make([]string, 0, named+1)
@@ -269,8 +271,8 @@ func (s *session) describeEvent(c chat.ChannelEvent) string {
 	}
 }
 
-// connObserver tells whether there is a socket that has said something: the newest state,
-// and only that. The stream's goroutine alone tells.
+// connObserver publishes the latest connection state. A connection counts as up once it has
+// received a frame. Only the stream's goroutine calls its methods.
 type connObserver struct {
 	up      bool
 	updates chan bool
@@ -285,20 +287,20 @@ func (l *connObserver) set(up bool) {
 	case <-l.updates:
 	default:
 	}
-	l.updates <- up // never waits: only this goroutine fills it
+	l.updates <- up // never blocks: this goroutine is the only sender
 }
 
-// Opened is no news: an edge that hangs opens sockets, too.
+// Opened does nothing, because a hung edge can still accept connections.
 func (*connObserver) Opened(uint64, string, bool) {}
 
-// Resumed needs no telling.
+// Resumed does nothing.
 func (*connObserver) Resumed(uint64, map[topology.ChannelID]topology.Rev) {}
 
-// Came tells that there is a socket.
+// Came marks the connection as up when a frame arrives.
 func (l *connObserver) Came(uint64, []byte) { l.set(true) }
 
-// Closed tells that there is none.
+// Closed marks the connection as down.
 func (l *connObserver) Closed(uint64, error) { l.set(false) }
 
-// Failed tells that there is none yet.
+// Failed marks the connection as down after a failed attempt to connect.
 func (l *connObserver) Failed(string, error) { l.set(false) }

@@ -83,7 +83,7 @@ func TestScreen_Search(t *testing.T) {
 	e.say("C1", "*before* you came, <@U1>:\n> hm")
 	s := sit(t, 100, 20, e)
 	s.enters("/search you came")
-	s.sees("· 1970-01-01 00:00 #general bob: before you came, @ann:", "▎ hm", "1 found for you came, and more")
+	s.sees("· 1970-01-01 00:00 #general bob: before you came, @ann:", "▎ hm", "1 found for you came, more available")
 }
 
 // TestScreen_Deleted: who is in a channel that is deleted is told, once.
@@ -123,7 +123,7 @@ func TestScreen_Counts(t *testing.T) {
 	e.reply("C2", root, "@ann?")
 	s.until("#ops @1", listed("#ops", "@1"))
 	s.press(up, up, up, up, enter)
-	s.sees("thread of bob: who can help?", "請@Ann看")
+	s.sees("thread by bob: who can help?", "請@Ann看")
 	s.until("the mark", func(string) bool {
 		e.mu.Lock()
 		defer e.mu.Unlock()

@@ -13,13 +13,13 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// typingInterval is how often typing is told: a typing event counts for longer.
+// typingInterval is the time between typing indicators. It is shorter than chat.TypingTTL.
 const typingInterval = 3 * time.Second
 
-// typingUsers are the others who type in the open channel, and until when that counts.
+// typingUsers maps the users typing in the open channel to the expiry of their indicator.
 type typingUsers map[topology.UserID]time.Time
 
-// typingExpiredMsg says that somebody may have stopped.
+// typingExpiredMsg signals that a typing indicator may have expired.
 type typingExpiredMsg struct{}
 
 func (t typingUsers) start(ctx context.Context, u topology.UserID) tea.Cmd {
@@ -27,13 +27,13 @@ func (t typingUsers) start(ctx context.Context, u topology.UserID) tea.Cmd {
 	return after(ctx, chat.TypingTTL, typingExpiredMsg{})
 }
 
-// expire forgets those who have not typed for a while.
+// expire removes the expired indicators.
 func (t typingUsers) expire() {
 	now := time.Now()
 	maps.DeleteFunc(t, func(_ topology.UserID, until time.Time) bool { return !now.Before(until) })
 }
 
-// reset forgets all.
+// reset removes all indicators.
 func (t typingUsers) reset() { clear(t) }
 
 func (t typingUsers) format(name func(topology.UserID) string) string {
@@ -54,7 +54,7 @@ func (t typingUsers) format(name func(topology.UserID) string) string {
 	}
 }
 
-// after hands over a message later, unless ctx ends.
+// after returns a command that delivers msg after d, unless ctx is done first.
 func after(ctx context.Context, d time.Duration, msg tea.Msg) tea.Cmd {
 	return func() tea.Msg {
 		t := time.NewTimer(d)

@@ -12,17 +12,18 @@ import (
 )
 
 const (
-	// listWidth is how wide the list of channels is, on a screen of at least wideMin.
+	// listWidth is the width of the channel list, which is shown on screens at least minWideColumns
+	// wide.
 	listWidth      = 24
 	minWideColumns = 80
-	// prompt is before what is typed; its further rows stand behind as many spaces.
+	// prompt precedes the input. Continuation rows are indented by its width.
 	prompt = "> "
-	// maxInputRows and statusMax bound the rows of what is typed and of what went wrong.
+	// Height limits of the input field and of the error message.
 	maxInputRows  = 10
 	maxStatusRows = 3
 )
 
-// layout fits what is open to the screen, beside title, status, input and keys.
+// layout sizes the open panes to the space left by the title, status, input and footer.
 func (m *screen) layout() {
 	width, height := m.width, m.height-2-len(m.statusRows())-m.inputHeight()
 	if m.wide() {
@@ -39,16 +40,16 @@ func (m *screen) layout() {
 
 func (m *screen) wide() bool { return m.width >= minWideColumns }
 
-// columns is how wide the rows of the input are. One more is the cursor's.
+// columns returns the width of the input, reserving one column for the cursor.
 func (m *screen) columns() int { return max(m.width-len(prompt)-1, 1) }
 
-// inputHeight is how many rows of the input are seen.
+// inputHeight returns the number of visible input rows.
 func (m *screen) inputHeight() int {
 	return max(1, min(len(m.input.rows(m.columns())), maxInputRows, m.height/3))
 }
 
-// handleModeReport takes what the terminal says of its modes: bubbletea draws joined emoji as
-// one from then on, where it knows them.
+// handleModeReport switches to grapheme cluster widths if the terminal supports them, as bubbletea
+// does.
 func (m *screen) handleModeReport(report tea.ModeReportMsg) {
 	if report.Mode != ansi.ModeUnicodeCore {
 		return
@@ -61,7 +62,7 @@ func (m *screen) handleModeReport(report tea.ModeReportMsg) {
 	}
 }
 
-// View draws title, list and pane, status, input and keys.
+// View renders the title, channel list, message pane, status, input and footer.
 func (m *screen) View() tea.View {
 	rows, _ := m.pane().view()
 	for len(rows) < m.pane().height {
@@ -84,8 +85,8 @@ func (m *screen) View() tea.View {
 	return v
 }
 
-// inputRows are what is typed, and where in them the cursor is: the terminal's own, since
-// who writes by an input method sees what is not written yet beside that.
+// inputRows returns the visible input rows and the cursor position. The real terminal cursor is
+// used because input methods show their composition text next to it.
 func (m *screen) inputRows() (rows []string, row, column int) {
 	rows, row, column = m.input.view(m.columns(), m.inputHeight())
 	for n := range rows {
@@ -100,20 +101,20 @@ func (m *screen) inputRows() (rows []string, row, column int) {
 
 func (m *screen) placeholder() string {
 	if m.current.thread != nil {
-		return "answer " + m.s.name(m.current.thread.root.UserID)
+		return "Reply to " + m.s.name(m.current.thread.root.UserID)
 	}
-	return "write to #" + typeset.Printable(m.current.channel.Name)
+	return "Message #" + typeset.Printable(m.current.channel.Name)
 }
 
 func (m *screen) title() string {
 	ch := m.current.channel
 	if m.current.thread != nil {
 		root := m.current.thread.root
-		return fmt.Sprintf("#%s · thread of %s: %s", typeset.Printable(ch.Name), m.s.name(root.UserID), m.current.thread.title)
+		return fmt.Sprintf("#%s · thread by %s: %s", typeset.Printable(ch.Name), m.s.name(root.UserID), m.current.thread.title)
 	}
 	t := fmt.Sprintf("#%s · %s · you are %s", typeset.Printable(ch.Name), formatMemberCount(ch.MemberCount), m.s.name(m.s.me.ID))
 	if !ch.IsMember {
-		t = fmt.Sprintf("#%s · /join %s to take part · %s", typeset.Printable(ch.Name), typeset.Printable(ch.Name), formatMemberCount(ch.MemberCount))
+		t = fmt.Sprintf("#%s · /join %s to post · %s", typeset.Printable(ch.Name), typeset.Printable(ch.Name), formatMemberCount(ch.MemberCount))
 	}
 	if ch.Topic != "" {
 		t += " · " + oneLine(ch.Topic)
@@ -121,7 +122,7 @@ func (m *screen) title() string {
 	return t
 }
 
-// listRows is the list of channels around the open one.
+// listRows renders the channel list, centered on the open channel.
 func (m *screen) listRows(height int) []string {
 	at := m.list.index(m.current.channel.ID)
 	first := max(0, min(at-height/2, len(m.list.entries)-height))
@@ -134,9 +135,9 @@ func (m *screen) listRows(height int) []string {
 		p := m.list.entries[first+n]
 		count := p.badge()
 		if first+n == at && m.current.thread == nil && m.current.pane.offset == 0 && !m.current.pane.hasNewer {
-			count = "" // it is being read: the mark is under way
+			count = "" // the channel is being marked as read
 			if p.mentions > 0 && !m.marking && !m.current.pane.loading {
-				count = fmt.Sprintf("@%d", p.mentions) // in threads
+				count = fmt.Sprintf("@%d", p.mentions) // mentions in threads
 			}
 		}
 		row := m.draw.pad(" #"+typeset.Printable(p.channel.Name), listWidth-len(count)-1) + count + " "
@@ -153,7 +154,7 @@ func (m *screen) listRows(height int) []string {
 	return rows
 }
 
-// statusRows are what is to be known now, the worst first. What went wrong is told whole.
+// statusRows renders the last error, wrapped if necessary, followed by the current activity.
 func (m *screen) statusRows() []string {
 	now, width := m.activity(), max(m.width, 1)
 	if m.status == "" {
@@ -173,11 +174,11 @@ func (m *screen) statusRows() []string {
 	return rows
 }
 
-// activity is what goes on.
+// activity describes the connection state and the operations in progress.
 func (m *screen) activity() string {
 	var parts []string
 	if m.offline {
-		parts = append(parts, m.style.alert.Render("not connected; connecting again"))
+		parts = append(parts, m.style.alert.Render("not connected; reconnecting"))
 	}
 	if p := m.out.pending(); len(p) > 0 {
 		what := "sending: " + oneLine(p[0].text)
@@ -204,24 +205,24 @@ func (m *screen) activity() string {
 	return strings.Join(parts, " · ")
 }
 
-// footer is the footer: what to do here first, then as much as fits.
+// footer returns as many key hints as fit, most relevant first.
 func (m *screen) footer() string {
 	var all []string
 	at := m.pane().selected
 	switch {
 	case at != nil && at.notice.result != nil:
-		all = []string{"Enter open it there", "Esc back", "↑↓ select"}
+		all = []string{"Enter jump to message", "Esc back", "↑↓ select"}
 	case m.current.thread != nil:
-		all = []string{"Enter answer", "Esc back to the channel", "PgUp PgDn scroll", "Alt-Enter new line"}
+		all = []string{"Enter reply", "Esc back to the channel", "PgUp PgDn scroll", "Alt-Enter new line"}
 	case at != nil:
 		all = []string{"Enter open the thread", "Esc back", "↑↓ select"}
 	case m.pane().offset > 0:
-		all = []string{"PgDn go on", "Esc to the newest", "Enter send", "↑↓ select"}
+		all = []string{"PgDn scroll", "Esc jump to latest", "Enter send", "↑↓ select"}
 	default:
 		all = []string{"Enter send", "Ctrl-N Ctrl-P channel", "↑↓ select", "PgUp scroll", "Alt-Enter new line"}
 	}
 	row := ""
-	for _, part := range slices.Insert(all, 1, "/help", "Ctrl-C leave") {
+	for _, part := range slices.Insert(all, 1, "/help", "Ctrl-C quit") {
 		if row != "" {
 			part = row + " · " + part
 		}

@@ -20,11 +20,11 @@ import (
 	"parley/regions"
 )
 
-// drainTimeout bounds an orderly stop's hand-overs: on one machine nobody else is left
-// to take anything.
+// drainTimeout is the graceful shutdown timeout. It is short because all roles stop together, so
+// none can take over work.
 const drainTimeout = 2 * time.Second
 
-// cluster is a cluster being put together.
+// cluster holds the state shared by the roles of a development cluster.
 type cluster struct {
 	Config
 	plan     plan
@@ -36,14 +36,14 @@ type cluster struct {
 	stopping *atomic.Bool
 }
 
-// Run runs the whole cluster until ctx ends, and calls ready once everything
-// serves and the demo workspaces are there.
+// Run runs the cluster until ctx is done. It calls ready once all roles are serving and the demo
+// workspaces exist.
 func Run(ctx context.Context, c Config, log *slog.Logger, ready func(Info)) (err error) {
 	if err := c.Validate(); err != nil {
 		return err
 	}
 	if err := os.MkdirAll(c.Data, 0o700); err != nil {
-		return problem.Wrap(err, problem.Invalid, "--data: %s can't be made", c.Data)
+		return problem.Wrap(err, problem.Invalid, "--data: cannot create %s", c.Data)
 	}
 	unlock, err := lock(filepath.Join(c.Data, "lock"))
 	if err != nil {
@@ -78,16 +78,16 @@ func Run(ctx context.Context, c Config, log *slog.Logger, ready func(Info)) (err
 
 func (w *cluster) operatorFile() string { return filepath.Join(w.Data, "operator-token") }
 
-// process is what all roles' configs have.
+// process returns the common settings for the named role.
 func (w *cluster) process(name, certs string, in topology.RegionID) roles.Process {
 	return roles.Process{Dir: filepath.Join(w.Data, name), CertDir: certs, DrainMax: drainTimeout, Admin: w.plan.admin[name], Net: w.latency.From(in)}
 }
 
-// runner is a part's Run.
+// runner is the Run function of a lifecycle.Part.
 type runner func(ctx context.Context, ready func()) error
 
-// parallel runs parts side by side: ready when all are, ended when all have. The
-// first that fails ends the others.
+// parallel returns a runner that runs rs concurrently. It is ready when all are ready and returns
+// when all have returned. The first failure cancels the others.
 func (w *cluster) parallel(rs ...runner) runner {
 	return func(ctx context.Context, ready func()) error {
 		ctx, cancel := context.WithCancel(ctx)
@@ -100,7 +100,7 @@ func (w *cluster) parallel(rs ...runner) runner {
 			all.Go(func() {
 				var once sync.Once
 				err := r(ctx, func() { once.Do(starting.Done) })
-				if err != nil && (ctx.Err() == nil || !errors.Is(err, context.Canceled)) { // who was ended has no fault to tell
+				if err != nil && (ctx.Err() == nil || !errors.Is(err, context.Canceled)) { // ignore errors caused by the cancellation
 					errs[i] = err
 					w.stopping.Store(true)
 					cancel()
@@ -117,10 +117,10 @@ func (w *cluster) parallel(rs ...runner) runner {
 	}
 }
 
-// minCertValidity is how long a certificate must be good for that a start keeps.
+// minCertValidity is the remaining validity below which a certificate is reissued at startup.
 const minCertValidity = 60 * 24 * time.Hour
 
-// ensureCert makes sure that a role has a certificate, and says where it is.
+// ensureCert issues a role's certificate if necessary and returns its directory.
 func (w *cluster) ensureCert(name string, id pki.Identity) (string, error) {
 	dir := filepath.Join(w.Data, "certs", name)
 	if b, err := pki.LoadBundle(dir); err == nil {
@@ -139,7 +139,7 @@ func (w *cluster) etcd(r regionPlan) regions.EtcdConfig {
 	return regions.EtcdConfig{Dir: filepath.Join(w.Data, "etcd-"+string(r.id)), ClientAddr: r.etcdClient, PeerAddr: r.etcdPeer, Log: w.log}
 }
 
-// lockEtcdDirs takes the directories of the regions' etcds, as each role takes its own.
+// lockEtcdDirs locks each region's etcd data directory, as the roles do with theirs.
 func (w *cluster) lockEtcdDirs() (release func(), err error) {
 	var all []func()
 	release = func() {
@@ -255,7 +255,7 @@ func (w *cluster) edgeParts() []runner {
 	return out
 }
 
-// seeds are all cells: whom an edge asks that knows nothing.
+// seeds returns the gateway addresses of all cells, for edges that start without routes.
 func (w *cluster) seeds() []roles.ColdCell {
 	var out []roles.ColdCell
 	for _, r := range w.plan.regions {

@@ -22,7 +22,7 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// demoWorkspace is a workspace that newcomers find.
+// demoWorkspace describes a sample workspace that is created at startup.
 type demoWorkspace struct {
 	slug, name string
 	channels   []string
@@ -38,14 +38,14 @@ func demos() []demoWorkspace {
 
 const (
 	setupTimeout   = 2 * time.Minute
-	attemptTimeout = 5 * time.Second // of one call: on a busy machine one met an edge that waited 30 s for its cell
+	attemptTimeout = 5 * time.Second // per attempt; on a busy machine an edge can otherwise wait 30 s for its cell
 	demoTTL        = 30 * 24 * time.Hour
 	linkTTL        = 24 * time.Hour
 	retryDelay     = 20 * time.Millisecond
 )
 
-// demo tells the control plane of the regions and cells, makes the demo
-// workspaces, and writes dev.json; all of it finds what a former start has made.
+// demo registers the regions and cells, creates the demo workspaces, and writes dev.json. Every
+// step reuses objects from a previous run.
 func (w *cluster) demo(ctx context.Context, ready func()) error {
 	d := &demo{cluster: w}
 	setupCtx, cancel := context.WithTimeout(ctx, setupTimeout)
@@ -121,8 +121,8 @@ func bearer(token string) connect.UnaryInterceptorFunc {
 	}
 }
 
-// retry repeats a call until it succeeds, exists already, or can't succeed: a
-// cluster that has just started is still finding its leader.
+// retry calls do until it succeeds, reports that the object already exists, or fails permanently. A
+// cluster that has just started may still be electing a leader.
 func retry(ctx context.Context, do func(context.Context) error) error {
 	for {
 		try, cancel := context.WithTimeout(ctx, attemptTimeout)
@@ -130,7 +130,7 @@ func retry(ctx context.Context, do func(context.Context) error) error {
 		timedOut := try.Err() != nil
 		cancel()
 		switch kind := operator.KindOf(err); {
-		case err != nil && timedOut: // whoever was asked may have been a moment too early, too
+		case err != nil && timedOut: // the server may have been waiting for a dependency to start
 		case kind == problem.Unavailable, kind == problem.Unknown, kind == problem.Moved, kind == problem.Unauthentic:
 			// Unauthentic: the edge has not seen the signing key yet.
 		case kind == problem.Conflict:
@@ -147,7 +147,7 @@ func retry(ctx context.Context, do func(context.Context) error) error {
 	}
 }
 
-// registerTopology records the regions and cells.
+// registerTopology creates the regions and cells in the control plane.
 func (d *demo) registerTopology(ctx context.Context) error {
 	for _, r := range d.plan.regions {
 		err := retry(ctx, func(ctx context.Context) error {
@@ -174,7 +174,8 @@ func (d *demo) registerTopology(ctx context.Context) error {
 	return nil
 }
 
-// waitForCells waits until the control plane has seen all cells: it moves nothing to others.
+// waitForCells waits until the control plane has observed all cells. Only then can they be move
+// targets.
 func (d *demo) waitForCells(ctx context.Context) error {
 	return retry(ctx, func(ctx context.Context) error {
 		r, err := d.control.ListSightings(ctx, connect.NewRequest(&controlv1.ListSightingsRequest{}))
@@ -196,14 +197,14 @@ func (d *demo) waitForCells(ctx context.Context) error {
 	})
 }
 
-// ensureWorkspace makes one workspace with its people and channels, or finds them.
+// ensureWorkspace creates a workspace with its users and channels, unless they exist.
 func (d *demo) ensureWorkspace(ctx context.Context, ws demoWorkspace, home regionPlan) (WorkspaceInfo, error) {
 	out := WorkspaceInfo{Slug: ws.slug}
 	err := retry(ctx, func(ctx context.Context) error {
 		_, err := d.control.CreateWorkspace(ctx, connect.NewRequest(&controlv1.CreateWorkspaceRequest{
 			Workspace: &controlv1.Workspace{Slug: ws.slug, Name: ws.name, HomeRegion: string(home.id)},
 		}))
-		if err != nil && operator.KindOf(err) != problem.Conflict { // an old one may still be on its way out
+		if err != nil && operator.KindOf(err) != problem.Conflict { // a previous workspace with this slug may still be being deleted
 			return err
 		}
 		r, err := d.control.GetWorkspace(ctx, connect.NewRequest(&controlv1.GetWorkspaceRequest{Workspace: ws.slug}))
@@ -212,7 +213,7 @@ func (d *demo) ensureWorkspace(ctx context.Context, ws demoWorkspace, home regio
 		}
 		out.ID, out.Cell = topology.WorkspaceID(r.Msg.GetWorkspace().GetId()), topology.CellID(r.Msg.GetWorkspace().GetCell())
 		if r.Msg.GetWorkspace().GetState() != "active" {
-			return problem.New(problem.Unavailable, "workspace %s is not open yet", ws.slug)
+			return problem.New(problem.Unavailable, "workspace %s is not active yet", ws.slug)
 		}
 		return nil
 	})
@@ -247,7 +248,7 @@ func (d *demo) token(ctx context.Context, workspace string, user topology.UserID
 	return token, err
 }
 
-// createUsers makes the users. The first call also waits until the edge knows the
+// createUsers creates the demo users. Its first request is retried until the edge has the
 // workspace's route and the signing key.
 func (d *demo) createUsers(ctx context.Context, c *client.Client, ws demoWorkspace, out *WorkspaceInfo) error {
 	var want []chat.NewUser
@@ -258,7 +259,7 @@ func (d *demo) createUsers(ctx context.Context, c *client.Client, ws demoWorkspa
 	err := retry(ctx, func(ctx context.Context) (err error) {
 		made, err = c.PutUsers(ctx, want)
 		if problem.Is(err, problem.NotFound) {
-			return problem.Wrap(err, problem.Unavailable, "the edge does not know workspace %s yet", ws.slug)
+			return problem.Wrap(err, problem.Unavailable, "the edge has no route for workspace %s yet", ws.slug)
 		}
 		return err
 	})
@@ -279,7 +280,7 @@ func (d *demo) createUsers(ctx context.Context, c *client.Client, ws demoWorkspa
 	return nil
 }
 
-// createLink is a way in for somebody's browser: people take turns at the edges.
+// createLink creates a sign-in link for the nth user. Users are assigned to edges round-robin.
 func (d *demo) createLink(ctx context.Context, token string, n int) (string, error) {
 	edges := d.plan.edgeURLs(d.Config)
 	c, err := client.New(client.Config{URL: edges[n%len(edges)].URL, Token: token, TLS: d.tls})
@@ -292,8 +293,8 @@ func (d *demo) createLink(ctx context.Context, token string, n int) (string, err
 	return c.LinkAt(made.Link), err
 }
 
-// createChannels makes the channels: everybody is in the first one, and two in each of
-// the others.
+// createChannels creates the demo channels. All users join the first one, and two users join each
+// of the others.
 func (d *demo) createChannels(ctx context.Context, c *client.Client, ws demoWorkspace, out *WorkspaceInfo) error {
 	for i, name := range ws.channels {
 		members := out.Users

@@ -12,26 +12,26 @@ import (
 	"parley/internal/problem"
 )
 
-// lock keeps two clusters off one directory.
+// lock prevents two clusters from using the same data directory.
 func lock(file string) (unlock func(), err error) {
 	f, err := os.OpenFile(file, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Invalid, "--data: %s can't be written", file)
+		return nil, problem.Wrap(err, problem.Invalid, "--data: cannot write %s", file)
 	}
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		return nil, errors.Join(problem.Wrap(err, problem.Conflict, "--data: another `parley dev` runs on this directory"), f.Close())
+		return nil, errors.Join(problem.Wrap(err, problem.Conflict, "--data: another `parley dev` is using this directory"), f.Close())
 	}
-	return func() { _ = f.Close() }, nil // which lets go of the lock
+	return func() { _ = f.Close() }, nil // closing releases the lock
 }
 
-// operatorToken is the first operator's secret: made once, kept in a file.
+// operatorToken loads the initial operator token from file, generating it on first use.
 func operatorToken(file string) (string, error) {
 	b, err := os.ReadFile(file)
 	if err == nil {
 		return strings.TrimSpace(string(b)), nil
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
-		return "", problem.Wrap(err, problem.Internal, "%s can't be read", file)
+		return "", problem.Wrap(err, problem.Internal, "cannot read %s", file)
 	}
 	secret := "pot_" + rand.Text()
 	return secret, writeFile(file, []byte(secret+"\n"), 0o600)

@@ -13,25 +13,25 @@ import (
 	"parley/internal/topology"
 )
 
-// Info is dev.json: what is where, and how to log in.
+// Info is the content of dev.json: the cluster's addresses and credentials.
 type Info struct {
 	Edges         []EdgeInfo      `json:"edges"`
 	Control       []string        `json:"control"`
-	CA            string          `json:"ca"` // file: the authority to trust for https
+	CA            string          `json:"ca"` // path of the CA certificate for HTTPS
 	OperatorToken string          `json:"operator_token"`
-	PlainHTTP     bool            `json:"plain_http"`      // control nodes take plain HTTP, too, from this machine
-	Console       string          `json:"-"`               // a link that opens the operators' console, once
+	PlainHTTP     bool            `json:"plain_http"`      // control nodes also accept plain HTTP from localhost
+	Console       string          `json:"-"`               // single-use sign-in link for the operator console
 	Admin         []AdminInfo     `json:"admin,omitempty"` // with --admin
 	Workspaces    []WorkspaceInfo `json:"workspaces"`
 }
 
-// EdgeInfo is a way in.
+// EdgeInfo is the region and URL of an edge.
 type EdgeInfo struct {
 	Region topology.RegionID `json:"region"`
 	URL    string            `json:"url"`
 }
 
-// AdminInfo is where a role tells how it is.
+// AdminInfo is the URL of a role's health and metrics server.
 type AdminInfo struct {
 	Name string `json:"name"`
 	URL  string `json:"url"`
@@ -52,7 +52,7 @@ type ChannelInfo struct {
 	Name string             `json:"name"`
 }
 
-// UserInfo is a person of a demo workspace with a token to log in, and a link for one browser.
+// UserInfo is a demo user with a token and a single-use sign-in link.
 type UserInfo struct {
 	ID    topology.UserID `json:"id"`
 	Name  string          `json:"name"`
@@ -60,9 +60,10 @@ type UserInfo struct {
 	Link  string          `json:"link,omitempty"`
 }
 
-// ConsoleURL is a control node's console, with a link's secret, which stays in the browser.
+// ConsoleURL returns a console sign-in link for node. The secret is in the URL fragment, which
+// browsers do not send to the server.
 func (i Info) ConsoleURL(node, secret string) string {
-	if i.PlainHTTP { // so that the browser needs not trust the development CA
+	if i.PlainHTTP { // so that the browser does not have to trust the development CA
 		node = strings.Replace(node, "https://", "http://", 1)
 	}
 	return strings.TrimSuffix(node, "/") + "/#in=" + secret
@@ -71,7 +72,7 @@ func (i Info) ConsoleURL(node, secret string) string {
 // InfoFile is the name of dev.json in the data directory.
 const InfoFile = "dev.json"
 
-// InfoFileNormal is where the commands look for a dev.json that nobody named.
+// InfoFileNormal is the default path of dev.json.
 const InfoFileNormal = "data/" + InfoFile
 
 // LoadInfo reads a dev.json.
@@ -79,10 +80,10 @@ func LoadInfo(file string) (Info, error) {
 	var info Info
 	b, err := os.ReadFile(file)
 	if err != nil {
-		return info, problem.Wrap(err, problem.NotFound, "%s can't be read: does `parley dev` run?", file)
+		return info, problem.Wrap(err, problem.NotFound, "cannot read %s; check that `parley dev` is running", file)
 	}
 	if err := json.Unmarshal(b, &info); err != nil {
-		return info, problem.Wrap(err, problem.Invalid, "%s is no dev.json: %v", file, err)
+		return info, problem.Wrap(err, problem.Invalid, "%s is not a valid dev.json: %v", file, err)
 	}
 	return info, nil
 }
@@ -95,12 +96,13 @@ func (i Info) write(file string) error {
 	return writeFile(file, append(b, '\n'), 0o600)
 }
 
-// Print tells a newcomer what is where, and what to type next to a program that is called so.
+// Print writes the cluster's addresses and suggested next commands to w. The commands use program
+// as the program name.
 func (i Info) Print(w io.Writer, program, dataDir string) {
 	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
 	fmt.Fprintln(t, "\nParley is up.")
 	for _, e := range i.Edges {
-		fmt.Fprintf(t, "  edge %s\t%s\tsockets at /connect\n", e.Region, e.URL)
+		fmt.Fprintf(t, "  edge %s\t%s\tWebSocket at /connect\n", e.Region, e.URL)
 	}
 	for _, u := range i.Control {
 		fmt.Fprintf(t, "  control\t%s\tfor parley region, cell, workspace, raft, audit\n", u)
@@ -116,17 +118,17 @@ func (i Info) Print(w io.Writer, program, dataDir string) {
 		}
 		fmt.Fprintln(t)
 	}
-	_ = t.Flush() // a terminal that is gone needs no greeting
-	fmt.Fprintln(w, "In a browser, by a link that each person has once (parley user link makes more):")
+	_ = t.Flush() // the banner is best effort
+	fmt.Fprintln(w, "Single-use browser sign-in links (create more with parley user link):")
 	for _, ws := range i.Workspaces {
 		for _, u := range ws.Users {
 			fmt.Fprintf(w, "  %-6s %s\n", u.Name, u.Link)
 		}
 	}
 	if i.Console != "" {
-		fmt.Fprintf(w, "The operators' console, once (then: %s console):\n  %s\n", program, i.Console)
+		fmt.Fprintf(w, "Single-use operator console link (create more with %s console):\n  %s\n", program, i.Console)
 	}
-	fmt.Fprintf(w, "Tokens and ids are in %s/%s. Talk, in two terminals:\n", dataDir, InfoFile)
+	fmt.Fprintf(w, "Tokens and IDs are in %s/%s. To chat, run these in two terminals:\n", dataDir, InfoFile)
 	if len(i.Workspaces) > 0 && len(i.Workspaces[0].Users) > 1 {
 		ws := i.Workspaces[0]
 		at := ""

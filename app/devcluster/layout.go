@@ -12,8 +12,9 @@ import (
 	"parley/internal/topology"
 )
 
-// checkExistingCells refuses a cluster without cells that Data holds: their workspaces would be
-// out of reach, and a start would wait for them. Edges keep nothing, and may go.
+// checkExistingCells rejects a configuration that omits cells found in the data directory. Their
+// workspaces would be unreachable and startup would wait for them. Edges are stateless and can be
+// removed.
 func (p *ports) checkExistingCells(c Config) error {
 	cells, regions := c.Cells, slices.Clone(c.Regions)
 	for name := range p.taken {
@@ -32,10 +33,10 @@ func (p *ports) checkExistingCells(c Config) error {
 	var errs []error
 	if given := len(c.Regions); len(regions) > given {
 		slices.Sort(regions[given:])
-		errs = append(errs, problem.Field("regions", "%s holds cells of other regions, too: give --regions %s, or another --data", p.data, joinRegions(regions)))
+		errs = append(errs, problem.Field("regions", "%s also contains cells of other regions; use --regions %s or a different --data directory", p.data, joinRegions(regions)))
 	}
 	if cells > c.Cells {
-		errs = append(errs, problem.Field("cells", "%s holds %d cells per region: give --cells %d, or another --data", p.data, cells, cells))
+		errs = append(errs, problem.Field("cells", "%s contains %d cells per region; use --cells %d or a different --data directory", p.data, cells, cells))
 	}
 	return errors.Join(errs...)
 }

@@ -44,9 +44,9 @@ func TestLayout_CellsAreNotLeftOut(t *testing.T) {
 		"the same":     {"eu,us", 2, nil},
 		"more cells":   {"eu,us", 3, nil},
 		"more regions": {"us,ap,eu", 2, nil},
-		"fewer cells":  {"eu,us", 1, []string{"--cells 2,"}},
-		"one region":   {"us", 2, []string{"--regions us,eu,"}},
-		"another one":  {"ap", 1, []string{"--regions ap,eu,us,", "--cells 2,"}},
+		"fewer cells":  {"eu,us", 1, []string{"--cells 2 or"}},
+		"one region":   {"us", 2, []string{"--regions us,eu or"}},
+		"another one":  {"ap", 1, []string{"--regions ap,eu,us or", "--cells 2 or"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := conf

@@ -1,7 +1,6 @@
-// Package devcluster runs a whole Parley on one machine, in one process: regions,
-// each with an etcd, cells and edges, and a control plane of three. It writes the
-// roles' configs and runs the same roles that run alone elsewhere; they speak TLS
-// and QUIC over loopback, as they would across an ocean.
+// Package devcluster runs a complete cluster in one process: a three-node control plane and several
+// regions, each with etcd, cells and edges. It generates the configurations and runs the production
+// roles, which communicate over TLS and QUIC on the loopback interface.
 package devcluster
 
 import (
@@ -19,25 +18,25 @@ import (
 	"parley/internal/topology"
 )
 
-// Config is how big the cluster is and where it lives.
+// Config sets the size, data directory and ports of the cluster.
 type Config struct {
 	Regions  []topology.RegionID // 1 to 8, in order
 	Cells    int                 // per region, 1 to 8
 	Edges    int                 // per region, 1 to 8
 	Gateways int                 // per cell, 1 to 8
 	Servers  int                 // channel servers per cell, 1 to 8
-	Data     string              // directory
-	// PortBase is the first of the ports taken; 0 takes any that are free. They
-	// are remembered in Data, so that a second start has the same.
+	Data     string              // data directory
+	// PortBase is the first port to assign, or 0 for any free ports. Assignments are saved in Data
+	// and reused on restart.
 	PortBase      int
-	PortBaseGiven bool // somebody asked for it: it wins over those remembered
-	TLS           bool // clients speak TLS, too
-	Admin         bool // each role serves its health, metrics and profiles on a port of its own
-	// RoundTrip is how far apart the regions are: 0, next to each other, to 2 s.
+	PortBaseGiven bool // PortBase was set explicitly and overrides the saved ports
+	TLS           bool // serve clients over TLS
+	Admin         bool // serve health checks, metrics and profiles on a separate port per role
+	// RoundTrip is the simulated round-trip time between regions, 0 to 2 s.
 	RoundTrip time.Duration
 }
 
-// Default is two regions with two cells and an edge each.
+// Default returns a configuration of two regions, each with two cells and one edge.
 func Default() Config {
 	return Config{
 		Regions: []topology.RegionID{"eu", "us"}, Cells: 2, Edges: 1, Gateways: 2, Servers: 2,
@@ -47,10 +46,10 @@ func Default() Config {
 
 const (
 	maxSize      = 8
-	maxRoundTrip = 2 * time.Second // by satellite
+	maxRoundTrip = 2 * time.Second // enough for a satellite link
 )
 
-// Validate lists every fault at once.
+// Validate returns all configuration errors, joined.
 func (c Config) Validate() error {
 	var errs []error
 	check := func(ok bool, field, format string, args ...any) {
@@ -58,34 +57,33 @@ func (c Config) Validate() error {
 			errs = append(errs, problem.Field(field, format, args...))
 		}
 	}
-	check(len(c.Regions) >= 1 && len(c.Regions) <= maxSize, "regions", "must name 1 to %d", maxSize)
+	check(len(c.Regions) >= 1 && len(c.Regions) <= maxSize, "regions", "must list 1 to %d regions", maxSize)
 	seen := map[topology.RegionID]bool{}
 	for _, r := range c.Regions {
 		check(r != "" && strings.Trim(string(r), "abcdefghijklmnopqrstuvwxyz0123456789-") == "", "regions", "%q must have lower-case letters, digits and - only", r)
-		check(!seen[r], "regions", "%q is there twice", r)
+		check(!seen[r], "regions", "duplicate region %q", r)
 		seen[r] = true
 	}
 	for _, n := range []struct {
 		field string
 		value int
 	}{{"cells", c.Cells}, {"edges", c.Edges}, {"gateways", c.Gateways}, {"servers", c.Servers}} {
-		check(n.value >= 1 && n.value <= maxSize, n.field, "must be 1 to %d, not %d", maxSize, n.value)
+		check(n.value >= 1 && n.value <= maxSize, n.field, "must be between 1 and %d, not %d", maxSize, n.value)
 	}
 	check(c.PortBase == 0 || (c.PortBase >= 1024 && c.PortBase <= 65000), "port-base", "must be 0 or 1024 to 65000")
-	check(c.RoundTrip >= 0 && c.RoundTrip <= maxRoundTrip, "round-trip", "must be 0 to %s", maxRoundTrip)
-	check(c.Data != "", "data", "must name a directory")
+	check(c.RoundTrip >= 0 && c.RoundTrip <= maxRoundTrip, "round-trip", "must be between 0 and %s", maxRoundTrip)
+	check(c.Data != "", "data", "is required")
 	return errors.Join(errs...)
 }
 
-// controlNodes is how many control-plane nodes there are: the least that stands
-// the loss of one.
+// controlNodes is the smallest control plane size that tolerates one node failure.
 const controlNodes = 3
 
-// plan is every part with its name and address.
+// plan holds the name and address of every component.
 type plan struct {
 	control []controlPlan
 	regions []regionPlan
-	admin   map[string]string // by the role's name
+	admin   map[string]string // admin address by role name
 }
 
 type controlPlan struct {
@@ -116,7 +114,7 @@ type edgePlan struct {
 	addr string
 }
 
-// newPlan names the parts and gives them their ports, those people use first.
+// newPlan assigns names and ports to all components, starting with the user-facing ports.
 func newPlan(ctx context.Context, c Config, log *slog.Logger) (plan, error) {
 	ports, err := openPorts(ctx, c)
 	if err != nil {
@@ -155,12 +153,12 @@ func newPlan(ctx context.Context, c Config, log *slog.Logger) (plan, error) {
 		return plan{}, err
 	}
 	if ports.moved {
-		log.Warn("the cluster moves to the ports of --port-base; those that it had are given up, save those of Raft and etcd", "port_base", c.PortBase, "file", ports.file())
+		log.Warn("--port-base changed; reassigning all ports except those of Raft and etcd", "port_base", c.PortBase, "file", ports.file())
 	}
 	return p, nil
 }
 
-// names are those of all roles.
+// names returns the names of all edges, cells and control nodes.
 func (p plan) names() (out []string) {
 	for _, r := range p.regions {
 		for _, e := range r.edges {
@@ -188,19 +186,19 @@ func planCell(c Config, id string, ports *ports) cellPlan {
 	return cell
 }
 
-// writeFile replaces a file whole: a reader sees the old one or the new one.
+// writeFile replaces a file atomically.
 func writeFile(name string, b []byte, mode fs.FileMode) error {
 	tmp := name + ".new"
 	if err := os.WriteFile(tmp, b, mode); err != nil {
-		return problem.Wrap(err, problem.Internal, "%s can't be written: %v", name, err)
+		return problem.Wrap(err, problem.Internal, "cannot write %s: %v", name, err)
 	}
 	if err := os.Rename(tmp, name); err != nil {
-		return problem.Wrap(err, problem.Internal, "%s can't be replaced", name)
+		return problem.Wrap(err, problem.Internal, "cannot replace %s", name)
 	}
 	return nil
 }
 
-// edgeURLs are the cluster's ways in, the first region's first.
+// edgeURLs returns the URLs of all edges in region order.
 func (p plan) edgeURLs(c Config) []EdgeInfo {
 	scheme := "http"
 	if c.TLS {
@@ -215,7 +213,7 @@ func (p plan) edgeURLs(c Config) []EdgeInfo {
 	return out
 }
 
-// adminURLs are where the roles tell how they are.
+// adminURLs returns the URLs of the roles' admin servers.
 func (p plan) adminURLs() (out []AdminInfo) {
 	for _, name := range p.names() {
 		if addr, ok := p.admin[name]; ok {

@@ -17,26 +17,26 @@ import (
 	"parley/internal/problem"
 )
 
-// ports gives every part of the cluster an address that it keeps.
+// ports assigns each component an address that is stable across restarts.
 type ports struct {
-	ctx    context.Context //nolint:containedctx // of the one plan that is made with it
+	ctx    context.Context //nolint:containedctx // used only during one newPlan call
 	data   string
 	base   int
 	next   int            // 0 = any free one
-	taken  map[string]int // by the part's name
+	taken  map[string]int // port by component name
 	listen []listener
-	moved  bool // --port-base is another than before
+	moved  bool // --port-base differs from the previous run
 	err    error
 }
 
-// What the control plane has in its log stays where it is: each node's address for
-// its peers, and each region's etcd.
+// Name suffixes of the Raft and etcd ports. These ports cannot change, because the control plane's
+// log records them.
 const (
 	raftSuffix = "/raft"
 	etcdSuffix = "/etcd"
 )
 
-// linkSuffix follows the name of a gateway; each cell has a first one.
+// Name suffixes of a gateway's link port and of the first gateway, which every cell has.
 const (
 	linkSuffix   = "/link"
 	firstGateway = "-gw-1"
@@ -47,12 +47,11 @@ type listener struct{ name, network, addr string }
 
 const (
 	portsFile = "ports.json"
-	baseKey   = "port-base" // in the file, beside the parts' names
+	baseKey   = "port-base" // stored in portsFile alongside the component names
 	maxPort   = 65535
 )
 
-// openPorts reads which ports the parts had. Those remembered make way for a
-// --port-base that is another than they came from.
+// openPorts loads the saved port assignments. It discards them if --port-base has changed.
 func openPorts(ctx context.Context, c Config) (*ports, error) {
 	p := &ports{ctx: ctx, data: c.Data, base: c.PortBase, next: c.PortBase, taken: map[string]int{}}
 	b, err := os.ReadFile(p.file())
@@ -63,7 +62,7 @@ func openPorts(ctx context.Context, c Config) (*ports, error) {
 		err = json.Unmarshal(b, &p.taken)
 	}
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Invalid, "%s can't be read; is --data a directory of another program?", p.file())
+		return nil, problem.Wrap(err, problem.Invalid, "cannot read %s; check that --data is a Parley data directory", p.file())
 	}
 	if err := p.checkExistingCells(c); err != nil {
 		return nil, err
@@ -79,7 +78,7 @@ func openPorts(ctx context.Context, c Config) (*ports, error) {
 	return p, nil
 }
 
-// reset forgets all ports that can be.
+// reset discards all port assignments that are not pinned.
 func (p *ports) reset() {
 	p.moved = true
 	for name := range p.taken {
@@ -89,7 +88,7 @@ func (p *ports) reset() {
 	}
 }
 
-// pinned reports whether a port is in the control plane's log already.
+// pinned reports whether the named port is already recorded in the control plane's log.
 func (p *ports) pinned(name string) bool {
 	if !strings.HasSuffix(name, raftSuffix) && !strings.HasSuffix(name, etcdSuffix) {
 		return false
@@ -110,7 +109,7 @@ func (p *ports) addr(name, network string) string {
 	for !ok && p.err == nil {
 		switch {
 		case p.next > maxPort:
-			p.err = problem.Field("port-base", "%d leaves too few ports up to %d for this cluster: give a lower number", p.base, maxPort)
+			p.err = problem.Field("port-base", "%d leaves too few ports up to %d for this cluster; use a lower value", p.base, maxPort)
 		case p.next > 0:
 			port, p.next = p.next, p.next+1
 		default:
@@ -136,8 +135,8 @@ func (p *ports) has(port int) bool {
 	return false
 }
 
-// save remembers the ports once nobody else has one of them: what is remembered
-// and in use would be in use at the next start, too.
+// save persists the assignments after checking that all ports are free. Saving a port that is in
+// use would make the next start fail too.
 func (p *ports) save() error {
 	if problem.Is(p.err, problem.Invalid) {
 		return p.err
@@ -156,19 +155,19 @@ func (p *ports) save() error {
 	return writeFile(p.file(), b, 0o644)
 }
 
-// maxReportedPorts is how many of the ports in use are told.
+// maxReportedPorts limits the number of conflicting ports listed in an error.
 const maxReportedPorts = 5
 
-// checkFree checks that nobody else listens where the cluster will.
+// checkFree returns an error if another process uses any of the assigned ports.
 func (p *ports) checkFree() error {
 	var used []string
-	hint := "Give --port-base another number"
+	hint := "Use a different --port-base"
 	for _, l := range p.listen {
 		if tryBind(p.ctx, l) == nil {
 			continue
 		}
 		if p.pinned(l.name) {
-			hint = "The ports of Raft and etcd can't move: end the program that has them, or give another --data"
+			hint = "Raft and etcd ports cannot change; stop the process that uses them or use a different --data directory"
 		}
 		if used = append(used, fmt.Sprintf("%s (%s, %s)", l.addr, l.network, l.name)); len(used) == maxReportedPorts {
 			break
@@ -177,7 +176,7 @@ func (p *ports) checkFree() error {
 	if len(used) == 0 {
 		return nil
 	}
-	return problem.New(problem.Conflict, "in use: %s. Is another `parley dev` running? %s", strings.Join(used, ", "), hint)
+	return problem.New(problem.Conflict, "ports in use: %s. Is another `parley dev` running? %s", strings.Join(used, ", "), hint)
 }
 
 func tryBind(ctx context.Context, l listener) error {

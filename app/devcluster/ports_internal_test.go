@@ -54,7 +54,7 @@ func TestPorts_AnotherBaseHelps(t *testing.T) {
 			defer occupy(t, c.network, addr)()
 			conf := small(t, base, false)
 			_, err := newPlan(t.Context(), conf, quiet)
-			if !problem.Is(err, problem.Conflict) || !strings.Contains(problem.Show(err), addr) || !strings.Contains(problem.Show(err), "Give --port-base another number") {
+			if !problem.Is(err, problem.Conflict) || !strings.Contains(problem.Show(err), addr) || !strings.Contains(problem.Show(err), "Use a different --port-base") {
 				t.Fatalf("got %v", err)
 			}
 			if _, err := os.Stat(filepath.Join(conf.Data, portsFile)); err == nil {
@@ -115,13 +115,13 @@ func TestPorts_MoveWhenAsked(t *testing.T) {
 	}
 	conf.PortBase = base + smallPorts
 	plan(base+smallPorts, base+4, base+7)
-	if !strings.Contains(notes.String(), "moves to the ports of --port-base") {
+	if !strings.Contains(notes.String(), "--port-base changed; reassigning") {
 		t.Errorf("no note of a move: %s", &notes)
 	}
 	conf.PortBaseGiven = false
 	plan(base+smallPorts, base+4, base+7)
 	defer occupy(t, "tcp", net.JoinHostPort(loopback, strconv.Itoa(base+4)))()
-	if _, err := newPlan(t.Context(), conf, log); !problem.Is(err, problem.Conflict) || !strings.Contains(problem.Show(err), "give another --data") {
+	if _, err := newPlan(t.Context(), conf, log); !problem.Is(err, problem.Conflict) || !strings.Contains(problem.Show(err), "use a different --data") {
 		t.Errorf("got %v", err)
 	}
 }

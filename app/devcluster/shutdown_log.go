@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 )
 
-// shutdownFilter is a log that takes errors only once the cluster stops: parts that stop
-// complain about those that have, and nobody needs to know.
+// shutdownFilter is a log handler that drops records below error level during shutdown, when
+// components would otherwise warn about peers that have already stopped.
 type shutdownFilter struct {
 	slog.Handler
 	stopping *atomic.Bool

@@ -1,5 +1,5 @@
-// Package engineset is the engines of a cell as tools/engines runs them on this
-// machine, for what drills and measures cells on real engines.
+// Package engineset controls the local database servers that tools/engines runs, for drills and
+// benchmarks of cells on external databases.
 package engineset
 
 import (
@@ -18,26 +18,26 @@ import (
 	"parley/app/roles"
 )
 
-// Set is one set of engines.
+// Set is the group of database servers for one cell.
 type Set struct {
 	Script string   // tools/engines/engines
-	Name   string   // of the set, such as cell-1
-	Env    []string // beside this process's own
+	Name   string   // set name, such as cell-1
+	Env    []string // added to this process's environment
 }
 
-// Bounds of the script's calls. An up has a deadline of its own for each node.
+// Timeouts for script calls. The up command also applies its own deadline to each node.
 const (
 	upTimeout   = 5 * time.Minute
 	callTimeout = time.Minute
 )
 
-// datacenter is Cassandra's name of where the sets' nodes are.
+// datacenter is the Cassandra datacenter name used by all sets.
 const datacenter = "dc1"
 
 func (s Set) call(ctx context.Context, timeout time.Duration, args ...string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, s.Script, args...) //nolint:gosec // the operator names it
+	cmd := exec.CommandContext(ctx, s.Script, args...) //nolint:gosec // the operator supplies the script path
 	cmd.Env = append(os.Environ(), s.Env...)
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
@@ -48,35 +48,35 @@ func (s Set) call(ctx context.Context, timeout time.Duration, args ...string) ([
 	return out, nil
 }
 
-// Up starts the set and waits until all of it answers.
+// Up starts the set and waits until all its servers respond.
 func (s Set) Up(ctx context.Context) error {
 	_, err := s.call(ctx, upTimeout, "up", s.Name)
 	return err
 }
 
-// Down stops all of it, or some of its engines; data and logs are kept.
+// Down stops the given engines, or the whole set if none are given. Data and logs are kept.
 func (s Set) Down(ctx context.Context, engines ...string) error {
 	_, err := s.call(ctx, callTimeout, slices.Concat([]string{"down", s.Name}, engines)...)
 	return err
 }
 
-// Wipe stops it and removes its data.
+// Wipe stops the set and removes its data.
 func (s Set) Wipe(ctx context.Context) error {
 	_, err := s.call(ctx, callTimeout, "wipe", s.Name)
 	return err
 }
 
-// Node is one engine's process.
+// Node is one database server process.
 type Node struct {
 	Name string `json:"name"`
 	PID  int    `json:"pid"`
-	KiB  int64  `json:"rss_kib"` // resident, that of its children included
+	KiB  int64  `json:"rss_kib"` // resident memory, including child processes
 }
 
-// exitNodeDown is the script's exit code when a node of a set doesn't run.
+// exitNodeDown is the script's exit code if any node of the set is not running.
 const exitNodeDown = 3
 
-// Nodes are the set's that run.
+// Nodes returns the running nodes of the set.
 func (s Set) Nodes(ctx context.Context) ([]Node, error) {
 	out, err := s.call(ctx, callTimeout, "status", s.Name, "-o", "json")
 	if ended, ok := errors.AsType[*exec.ExitError](err); err != nil && (!ok || ended.ExitCode() != exitNodeDown) {
@@ -89,11 +89,11 @@ func (s Set) Nodes(ctx context.Context) ([]Node, error) {
 	return slices.DeleteFunc(ns, func(n Node) bool { return n.PID == 0 }), nil
 }
 
-// Variables are what tests read: PARLEY_TEST_….
+// Variables returns the PARLEY_TEST_* environment variables that point tests at the set.
 func (s Set) Variables(ctx context.Context) (map[string]string, error) {
 	out, err := s.call(ctx, callTimeout, "env", s.Name)
 	if err != nil {
-		return nil, fmt.Errorf("%w: are the engines up?", err)
+		return nil, fmt.Errorf("%w; check that the databases are running", err)
 	}
 	vars := map[string]string{}
 	for line := range strings.Lines(string(out)) {
@@ -103,8 +103,8 @@ func (s Set) Variables(ctx context.Context) (map[string]string, error) {
 	return vars, nil
 }
 
-// Stores is what the config of a cell on these engines says of them. Postgres's
-// password goes into a file in dir.
+// Stores returns the store configuration for a cell that uses this set. It writes the Postgres
+// password to a file in dir.
 func (s Set) Stores(ctx context.Context, dir string) (roles.Engines, error) {
 	e := roles.DefaultCell().Stores
 	vars, err := s.Variables(ctx)
@@ -120,9 +120,9 @@ func (s Set) Stores(ctx context.Context, dir string) (roles.Engines, error) {
 	e.Elasticsearch.Addresses, e.Elasticsearch.Replicas = list("ELASTICSEARCH"), new(int)
 	u, err := url.Parse(vars["PARLEY_TEST_POSTGRES"])
 	if err != nil {
-		return e, fmt.Errorf("where is the Postgres of %s? %w", s.Name, err)
+		return e, fmt.Errorf("invalid Postgres URL for set %s: %w", s.Name, err)
 	}
-	if password, ok := u.User.Password(); ok { // no config holds one
+	if password, ok := u.User.Password(); ok { // configurations must not contain passwords
 		e.Postgres.PasswordFile = filepath.Join(dir, s.Name+"-postgres-password")
 		if err := os.WriteFile(e.Postgres.PasswordFile, []byte(password), 0o600); err != nil {
 			return e, err

@@ -9,8 +9,7 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// dropStale deletes channels that other imports have begun and nobody has ever seen, if this
-// one needs their place.
+// dropStale deletes the hidden channels of unfinished imports that this import replaces.
 func (im *Importer) dropStale(ctx context.Context, c *channel) error {
 	for _, a := range c.stale {
 		if err := remove(ctx, im.api, a.ID, a.Name, 0); err != nil {
@@ -25,14 +24,14 @@ func (im *Importer) dropStale(ctx context.Context, c *channel) error {
 	return nil
 }
 
-// createStaging makes the channel that nobody sees yet, if one is needed.
+// createStaging creates the hidden staging channel for c, if it needs one.
 func (im *Importer) createStaging(ctx context.Context, c *channel) error {
 	for tries := 0; c.needsStaging && c.staging == nil; tries++ {
 		created := c.Created
 		a, err := im.api.AdminCreateChannel(ctx, chat.AdminChannelRequest{
 			Name: c.name, Topic: c.Topic, Private: c.Private, CreatedTS: &created, ImportDigest: c.digest, Origin: im.origin(c.ID),
 		})
-		if problem.Is(err, problem.Conflict) && tries < maxNameAttempts { // somebody was quicker
+		if problem.Is(err, problem.Conflict) && tries < maxNameAttempts { // the name was taken concurrently
 			c.name = im.names.choose(im.Prefix + c.Name)
 			continue
 		}
@@ -50,10 +49,11 @@ func (im *Importer) createStaging(ctx context.Context, c *channel) error {
 }
 
 func concurrentImportError(channel string) error {
-	return problem.New(problem.Conflict, "channel %s is no longer being imported: does another import run?", channel)
+	return problem.New(problem.Conflict, "channel %s is no longer being imported; check for a concurrent import", channel)
 }
 
-// warnDestination tells if a channel is not where people look for it.
+// warnDestination records a warning if c was imported by an older version, is renamed, or needs an
+// overflow channel.
 func (im *Importer) warnDestination(c *channel) {
 	if c.isLegacy() {
 		im.warn(warnLegacyImport, 1, c.Channel, c.primary().Name)
@@ -86,10 +86,10 @@ func (c *channel) stagingName() string {
 	return c.name
 }
 
-// maxNameAttempts bounds how often a name may be taken between the look and the making.
+// maxNameAttempts limits the retries when a channel name is taken between planning and creation.
 const maxNameAttempts = 100
 
-// primary is the part that mentions of the channel lead to.
+// primary returns the part that mentions of the channel link to.
 func (c *channel) primary() *part {
 	if len(c.parts) > 0 {
 		return c.parts[0]
@@ -97,8 +97,8 @@ func (c *channel) primary() *part {
 	return c.staging
 }
 
-// publish lets people see what is new, and puts the members in. Where an import went on, they
-// are in: that comes before the messages.
+// publish makes new channels visible and adds their members. Existing channels already got their
+// members from syncMembers.
 func (im *Importer) publish(ctx context.Context, c *channel) error {
 	for _, p := range c.all() {
 		touched := p.counts.messages > 0 || p.Importing || p.complete
@@ -117,7 +117,7 @@ func (im *Importer) publish(ctx context.Context, c *channel) error {
 	return nil
 }
 
-// all is the parts, with the one that nobody sees yet.
+// all returns the visible parts followed by the staging part, if any.
 func (c *channel) all() []*part {
 	if c.staging == nil {
 		return c.parts
@@ -125,9 +125,9 @@ func (c *channel) all() []*part {
 	return append(slices.Clip(c.parts), c.staging)
 }
 
-// addMembers puts the channel's members in. Where nothing is new, an import may have been
-// cut off before it did: a batch of which nobody is there is put in then. Of the others
-// somebody may have left since.
+// addMembers adds the exported members to a channel. Unless all is set, it adds only batches with
+// no current member, which an interrupted import must have missed. Users missing from other batches
+// may have left on purpose.
 func (im *Importer) addMembers(ctx context.Context, c *channel, id topology.ChannelID, all bool) error {
 	there := map[topology.UserID]bool{}
 	if !all {
@@ -150,7 +150,7 @@ func (im *Importer) addMembers(ctx context.Context, c *channel, id topology.Chan
 	return nil
 }
 
-// listMembers are those who are in a channel of the workspace.
+// listMembers returns the current members of a workspace channel.
 func (im *Importer) listMembers(ctx context.Context, id topology.ChannelID) (all []topology.UserID, err error) {
 	for after := ""; ; {
 		page, err := im.api.Members(ctx, id, after, chat.BulkMax)
@@ -164,9 +164,9 @@ func (im *Importer) listMembers(ctx context.Context, id topology.ChannelID) (all
 	}
 }
 
-// removeFormerMembers takes those out of a private channel who have left it in Slack: what comes now was
-// said without them. Who isn't in Slack was let in here, and stays. An export that names no
-// members says nothing of them.
+// removeFormerMembers removes users who have left a private channel in Slack, so that they cannot
+// read the newer messages. It keeps users who are not in the export, and does nothing if the export
+// lists no members.
 func (im *Importer) removeFormerMembers(ctx context.Context, c *channel, id topology.ChannelID) error {
 	if !c.Private || len(c.Members) == 0 {
 		return nil
@@ -194,7 +194,7 @@ func (im *Importer) removeFormerMembers(ctx context.Context, c *channel, id topo
 	return nil
 }
 
-// members are the channel's as people of the workspace. Two accounts may be one person.
+// members maps the exported members to distinct user IDs. Two Slack accounts can map to one user.
 func (im *Importer) members(c *channel) []topology.UserID {
 	seen := make(map[topology.UserID]bool, len(c.Members))
 	ids := make([]topology.UserID, 0, len(c.Members))
@@ -207,8 +207,8 @@ func (im *Importer) members(c *channel) []topology.UserID {
 	return ids
 }
 
-// memberCount is how many members the channel has, or would have: those whom a dry run
-// would add have no ids yet.
+// memberCount returns the number of exported members, including users that have no ID yet in a dry
+// run.
 func (im *Importer) memberCount(c *channel) int {
 	n := len(im.members(c))
 	for _, m := range c.Members {
@@ -219,7 +219,7 @@ func (im *Importer) memberCount(c *channel) int {
 	return n
 }
 
-// results tells of every channel that has something of the export, in its order.
+// results returns a Result for each channel that holds part of the export, in export order.
 func (im *Importer) results(all []*channel) []Result {
 	var out []Result
 	for _, c := range all {

@@ -10,10 +10,10 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// Check reads the channels back, page by page, as any client would, and looks for every
-// message of the file: its author, time, text and thread, by the rules that Run goes by.
-// What other exports brought there, and what people have said since, doesn't matter. It
-// changes nothing. An error that is ErrDiffers names the first difference.
+// Check reads the imported channels through the client API and verifies the author, time, text and
+// thread of every exported message, using the same matching rules as Run. It ignores messages from
+// other exports and later posts, and modifies nothing. The first mismatch is returned as an error
+// that wraps ErrDiffers.
 func (im *Importer) Check(ctx context.Context) ([]Result, error) {
 	made, err := im.listImported(ctx)
 	if err != nil {
@@ -30,9 +30,9 @@ func (im *Importer) Check(ctx context.Context) ([]Result, error) {
 		}
 		if len(all[i].parts) == 0 {
 			if slices.ContainsFunc(made[""], func(a chat.AdminChannel) bool { return a.ImportDigest == im.legacyDigest(ch) }) {
-				return nil, mismatchf("channel %s was imported by an earlier version of Parley: drop it and import it again to compare it", ch.Name)
+				return nil, mismatchf("channel %s was imported by an earlier version of Parley and cannot be verified; drop it and import it again", ch.Name)
 			}
-			return nil, mismatchf("channel %s of the file is not in the workspace, or its import is not finished", ch.Name)
+			return nil, mismatchf("exported channel %s is not in the workspace, or its import is incomplete", ch.Name)
 		}
 		im.channels[ch.ID] = all[i].parts[0].ID
 	}
@@ -49,10 +49,10 @@ func (im *Importer) checkUsers(ctx context.Context) error {
 	if err := im.putUsers(ctx, true); err != nil {
 		return err
 	}
-	im.notes = nil // nobody gets a name here
+	im.notes = nil // a check renames no users, so discard those warnings
 	for i, p := range im.userResults {
 		if p.Outcome != chat.UserFound {
-			return mismatchf("%s (%s) of the file is not in the workspace", p.SlackName, im.export.Users[i].ID)
+			return mismatchf("exported user %s (%s) is not in the workspace", p.SlackName, im.export.Users[i].ID)
 		}
 	}
 	return nil
@@ -77,13 +77,13 @@ func (im *Importer) checkChannel(ctx context.Context, c *channel) error {
 			return err
 		}
 		im.progress.done.Add(1)
-		if m.Absent != 0 { // its replies tell whether it is there
+		if m.Absent != 0 { // placeholder root; verified through its replies
 			absent[m.TS] = m.Absent
 			continue
 		}
 		p, s, in := c.findExisting(&m)
 		if !in {
-			return mismatchf("channel %s: the message of %s is missing", c.primary().Name, m.TS)
+			return mismatchf("channel %s: message at %s is missing", c.primary().Name, m.TS)
 		}
 		p.counts.add(&m)
 		if err := im.compareMessage(p, s, &m, absent, p.ImportDigest == whole); err != nil {
@@ -99,8 +99,8 @@ func (im *Importer) checkChannel(ctx context.Context, c *channel) error {
 	return im.checkMembers(c)
 }
 
-// compareMessage compares a message with the file's. One that another export brought may have been
-// edited in Slack since.
+// compareMessage compares an imported message with the exported one. It compares the text only if
+// strict is set, because a message from another export may have been edited in Slack since.
 func (im *Importer) compareMessage(p *part, got fingerprint, want *slack.Message, absent map[chat.Timestamp]chat.Timestamp, strict bool) error {
 	root := want.Root
 	if own, ok := absent[root]; ok {
@@ -108,20 +108,21 @@ func (im *Importer) compareMessage(p *part, got fingerprint, want *slack.Message
 	}
 	switch {
 	case got.author != hashString(string(im.users[want.User])):
-		return mismatchf("channel %s: the message of %s is by somebody else than in the file (%s)", p.Name, want.TS, want.User)
+		return mismatchf("channel %s: author of message at %s differs from the export (%s)", p.Name, want.TS, want.User)
 	case strict && got.text != hashString(im.rewriteMentions(want.Text)):
-		return mismatchf("channel %s: the message of %s has another text than in the file", p.Name, want.TS)
+		return mismatchf("channel %s: text of message at %s differs from the export", p.Name, want.TS)
 	case (got.root == 0) != (root == 0), root != 0 && topology.Seq(got.root) != p.seq(root):
-		return mismatchf("channel %s: the message of %s is in another thread than in the file", p.Name, want.TS)
+		return mismatchf("channel %s: thread of message at %s differs from the export", p.Name, want.TS)
 	}
 	return nil
 }
 
-// checkMembers looks for the members where nobody has posted: elsewhere some may have left.
+// checkMembers verifies the member count. It skips channels with new posts, which members may have
+// left since.
 func (im *Importer) checkMembers(c *channel) error {
 	p := c.parts[len(c.parts)-1]
 	if want := len(im.members(c)); !p.Posted && p.MemberCount < want {
-		return mismatchf("channel %s: has %d members, the file %d", p.Name, p.MemberCount, want)
+		return mismatchf("channel %s has %d members, but the export has %d", p.Name, p.MemberCount, want)
 	}
 	return nil
 }

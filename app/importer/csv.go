@@ -15,26 +15,26 @@ import (
 	"parley/internal/problem"
 )
 
-// row is what a sheet has in the columns that were asked for.
+// row holds the requested columns of one CSV record.
 type row struct {
 	line  int
 	cells []string
 }
 
-// readCSV reads a CSV file as spreadsheets save it: with any of their separators,
-// encodings and line ends, and columns in any order.
+// readCSV parses a CSV file saved by a spreadsheet application. It detects the separator, encoding
+// and line endings, and accepts columns in any order.
 func readCSV(file string, data []byte, columns ...string) ([]row, error) {
 	text, err := decodeText(data)
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Invalid, "%s: is no text: save it as CSV", file)
+		return nil, problem.Wrap(err, problem.Invalid, "%s: not a text file; save it as CSV", file)
 	}
 	if !strings.Contains(text, "\n") {
-		text = strings.ReplaceAll(text, "\r", "\n") // as old Macs end lines
+		text = strings.ReplaceAll(text, "\r", "\n") // classic Mac OS line endings
 	}
 	first, rest, _ := strings.Cut(text, "\n")
 	skipped := 0
 	comma := separator(first)
-	if sep, ok := strings.CutPrefix(strings.ToLower(strings.TrimRight(first, "\r")), "sep="); ok && len(sep) == 1 { // Excel's own
+	if sep, ok := strings.CutPrefix(strings.ToLower(strings.TrimRight(first, "\r")), "sep="); ok && len(sep) == 1 { // Excel's separator directive
 		text, skipped = rest, 1
 		comma = rune(sep[0])
 	}
@@ -46,15 +46,15 @@ func readCSV(file string, data []byte, columns ...string) ([]row, error) {
 		if p, ok := errors.AsType[*csv.ParseError](err); ok {
 			bad, line = p.Err, p.Line
 		}
-		return nil, problem.New(problem.Invalid, "%s:%d: %v: a cell with a quotation mark in it stands between others, and has it twice", file, line+skipped, bad)
+		return nil, problem.New(problem.Invalid, "%s:%d: %v; enclose a field that contains quotation marks in quotes, and double the inner ones", file, line+skipped, bad)
 	}
 	if len(all) == 0 {
-		return nil, problem.New(problem.Invalid, "%s: is empty", file)
+		return nil, problem.New(problem.Invalid, "%s: file is empty", file)
 	}
 	at := make([]int, len(columns))
 	for i, want := range columns {
 		if at[i] = column(all[0], want); at[i] < 0 {
-			return nil, problem.New(problem.Invalid, "%s:%d: there is no column %s: the first row must name the columns %s", file, lines[0]+skipped, want, strings.Join(columns, " and "))
+			return nil, problem.New(problem.Invalid, "%s:%d: missing column %s; the header row must contain %s", file, lines[0]+skipped, want, strings.Join(columns, " and "))
 		}
 	}
 	out := make([]row, 0, len(all))
@@ -84,7 +84,8 @@ func records(r *csv.Reader) (all [][]string, lines []int, err error) {
 	}
 }
 
-// column finds a column by its name, however that is written.
+// column returns the index of the named column, or -1. It ignores case, spaces, underscores and
+// hyphens.
 func column(head []string, want string) int {
 	plain := func(s string) string {
 		return strings.NewReplacer(" ", "", "_", "", "-", "").Replace(strings.ToLower(unescapeFormula(s)))
@@ -97,7 +98,7 @@ func column(head []string, want string) int {
 	return -1
 }
 
-// separator is what stands most often between the cells of the first row.
+// separator returns the most frequent separator in the header row.
 func separator(head string) rune {
 	best := ','
 	for _, sep := range ";\t" {
@@ -108,7 +109,7 @@ func separator(head string) rune {
 	return best
 }
 
-// decodeText is a text in any encoding that spreadsheets save in.
+// decodeText converts UTF-8, UTF-16 or Windows-1252 data to a string.
 func decodeText(data []byte) (string, error) {
 	enc := unicode.UTF8BOM
 	switch {
@@ -126,11 +127,11 @@ func decodeText(data []byte) (string, error) {
 	return strings.TrimPrefix(string(out), "\ufeff"), err
 }
 
-// formulaPrefixes is what a text begins with that a spreadsheet would run, and the mark that keeps
-// it from that.
+// formulaPrefixes holds the characters that start a spreadsheet formula, and the apostrophe that
+// escapes them.
 const formulaPrefixes = "=+-@\t\r＝＋－＠'"
 
-// escapeFormula is a text that a spreadsheet shows and doesn't run.
+// escapeFormula prevents a spreadsheet from evaluating s as a formula.
 func escapeFormula(s string) string {
 	if s != "" && strings.ContainsRune(formulaPrefixes, firstRune(s)) {
 		return "'" + s
@@ -138,7 +139,7 @@ func escapeFormula(s string) string {
 	return s
 }
 
-// unescapeFormula is the text that safeText was given.
+// unescapeFormula reverses escapeFormula.
 func unescapeFormula(s string) string {
 	if rest, ok := strings.CutPrefix(s, "'"); ok && rest != "" && strings.ContainsRune(formulaPrefixes, firstRune(rest)) {
 		return rest
@@ -151,8 +152,8 @@ func firstRune(s string) rune {
 	return r
 }
 
-// writeCSV writes a new file. One with other letters than English ones says its
-// encoding, which Excel needs.
+// writeCSV creates a CSV file. It adds a byte order mark to non-ASCII content, which Excel
+// requires.
 func writeCSV(file string, rows [][]string) error {
 	var b bytes.Buffer
 	w := csv.NewWriter(&b)
@@ -172,7 +173,7 @@ func writeCSV(file string, rows [][]string) error {
 	if bytes.ContainsFunc(data, func(r rune) bool { return r > 127 }) {
 		data = append([]byte("\ufeff"), data...)
 	}
-	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600) // it has addresses
+	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600) // contains email addresses
 	if err != nil {
 		return err
 	}

@@ -1,12 +1,13 @@
-// Package importer moves a Slack export into a workspace, through the same API
-// that everybody uses, and compares what the API gives back with the file.
+// Package importer imports a Slack export into a workspace through the public API and verifies the
+// result.
 //
-// People and channels are known by their origins, never by name alone. What an import
-// has to do follows from what the workspace has: it reads back the channels that came
-// from the same ones, and brings what they lack. So an import may be cut off anywhere and
-// run again, and a newer export adds what is new. Where people have posted, or a message
-// is older than the newest one, the rest goes into a channel beside, because the order of
-// a channel is that of commit. Nobody sees a new channel before all of them are filled.
+// Users and channels are matched by origin (their Slack team and ID), never by name alone. The
+// importer reads back the channels with the same origin and adds only what is missing, so an import
+// can be interrupted and rerun at any point, and a newer export adds only new messages.
+//
+// Channels are ordered by commit. If users have posted since the last import, or a missing message
+// is older than the channel's newest, the remaining messages go to a separate overflow channel. New
+// channels stay hidden until all of them are filled.
 package importer
 
 import (
@@ -26,13 +27,13 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// People is what an importer asks about people.
+// People is the user API that the importer needs.
 type People interface {
 	PutPeople(ctx context.Context, r chat.PutUsersRequest) (chat.PutUsersResponse, error)
 	Users(ctx context.Context, after string, limit int) (chat.UserPage, error)
 }
 
-// Channels is what it asks about channels.
+// Channels is the channel API that the importer needs.
 type Channels interface {
 	AllChannels(ctx context.Context, after string, limit int) (chat.ChannelPage, error)
 	Imports(ctx context.Context, after string, limit int) (chat.ImportsPage, error)
@@ -44,7 +45,7 @@ type Channels interface {
 	RemoveMember(ctx context.Context, ch topology.ChannelID, u topology.UserID) (topology.Rev, error)
 }
 
-// Messages is what it asks about messages.
+// Messages is the message API that the importer needs.
 type Messages interface {
 	Import(ctx context.Context, ch topology.ChannelID, r chat.ImportRequest) (chat.ImportResponse, error)
 	FinishImport(ctx context.Context, ch topology.ChannelID) (chat.AdminChannel, error)
@@ -53,42 +54,42 @@ type Messages interface {
 	Replies(ctx context.Context, ch topology.ChannelID, root, after topology.MessageID, limit int) (chat.MessagePage, error)
 }
 
-// API is a workspace, as an admin's client sees it; *client.Client has it.
+// API is the workspace admin API. *client.Client implements it.
 type API interface {
 	People
 	Channels
 	Messages
 }
 
-// Progress is how far an import or a check has come; Done and Total count
-// messages. It may be read at any time.
+// Progress counts the messages processed by an import or check. It is safe to read concurrently.
 type Progress struct {
 	Total int64
 	done  atomic.Int64
 }
 
-// Done is how many messages are in, or compared.
+// Done returns the number of messages imported or verified so far.
 func (p *Progress) Done() int64 { return p.done.Load() }
 
-// Result is what became of a channel: of one of the export, or of a part of it.
+// Result summarizes one workspace channel, which holds all or part of an exported channel.
 type Result struct {
 	Channel  string             `json:"channel"`
 	ID       topology.ChannelID `json:"id"`
-	Messages int                `json:"messages"` // of the export, replies too
+	Messages int                `json:"messages"` // exported messages, including replies
 	Threads  int                `json:"threads"`
 	Replies  int                `json:"replies"`
 	Members  int                `json:"members"`
-	Already  bool               `json:"already,omitempty"` // all was in before this run
-	Added    int                `json:"added"`             // messages that this run brought
+	Already  bool               `json:"already,omitempty"` // fully imported before this run
+	Added    int                `json:"added"`             // messages imported by this run
 	From     string             `json:"from"`              // the channel's name in the export
 }
 
-// Options are what an operator may say about an import.
+// Options configures an import.
 type Options struct {
-	Prefix string // goes before the names of channels
-	// Team names the Slack workspace, if the export doesn't; "" = it is this file's alone.
+	Prefix string // prefix for channel names
+	// Team is the Slack team ID, for exports that have none. Without either, the file is its own
+	// source.
 	Team    string
-	Mapping Mapping // who is who; may be nil
+	Mapping Mapping // manual user mapping; may be nil
 }
 
 // Importer imports one export.
@@ -100,19 +101,19 @@ type Importer struct {
 	progress    *Progress
 	userResults []Person
 
-	users    map[string]topology.UserID    // by their ids in the export
-	channels map[string]topology.ChannelID // as above
+	users    map[string]topology.UserID    // by Slack ID
+	channels map[string]topology.ChannelID // by Slack ID
 	names    nameAllocator
 
 	mu    sync.Mutex
 	notes []slack.Note
 }
 
-// channelConcurrency is how many channels are filled side by side: enough that their
-// commits share the disk's syncs.
+// channelConcurrency is the number of channels imported concurrently, enough for their commits to
+// share disk syncs.
 const channelConcurrency = 4
 
-// New makes an importer.
+// New returns an Importer for e.
 func New(api API, e *slack.Export, o Options) *Importer {
 	im := &Importer{Options: o, api: api, export: e, progress: &Progress{}, channels: map[string]topology.ChannelID{}}
 	for i := range e.Channels {
@@ -121,25 +122,27 @@ func New(api API, e *slack.Export, o Options) *Importer {
 	return im
 }
 
-// Progress may be read while Run or Check runs.
+// Progress returns the progress counters, which can be read during Run or Check.
 func (im *Importer) Progress() *Progress { return im.progress }
 
-// Source is where the export comes from, as slack:TEAM.
+// Source returns the export's source identifier, in the form slack:TEAM.
 func (im *Importer) Source() string {
 	team := im.export.Team
 	if im.Team != "" {
 		team = im.Team
 	}
-	if team == "" { // nothing says that another file's U1 is the same person
+	if team == "" { // without a team, user IDs from different files are not comparable
 		team = "file-" + im.export.Digest[:12]
 	}
 	return "slack:" + escapeID(team)
 }
 
-// maxIDLen is how long an id may be in an origin: Slack's have some ten characters.
+// maxIDLen is the longest ID used in an origin without hashing. Slack IDs have about ten
+// characters.
 const maxIDLen = 80
 
-// escapeID is an id as a part of an origin. Exports that other tools made may have any.
+// escapeID escapes or hashes id for use in an origin. Third-party exports can contain arbitrary
+// IDs.
 func escapeID(id string) string {
 	if len(id) > maxIDLen || strings.TrimSpace(id) != id || strings.Contains(id, "\x00") {
 		sum := sha256.Sum256([]byte(id))
@@ -150,17 +153,16 @@ func escapeID(id string) string {
 
 func (im *Importer) origin(id string) string { return im.Source() + "/" + escapeID(id) }
 
-// Run imports what is not in yet and returns a result per channel, in the order
-// of the file. Everything that can be refused is before a channel is filled, and every
-// new channel is filled before one is shown: what stops an import leaves nothing
-// half-visible.
+// Run imports everything that is missing and returns one result per channel, in export order. Steps
+// that the server can reject run before any message is imported, and all new channels are filled
+// before any becomes visible, so a failure exposes no partial channel.
 func (im *Importer) Run(ctx context.Context) ([]Result, error) {
 	all, err := im.plan(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if len(all) > 0 && !slices.ContainsFunc(all, func(c *channel) bool { return !c.isLegacy() }) {
-		return im.preview(all) // its people are here by their names alone: they would all come again
+		return im.preview(all) // a legacy import matched users by name only, so they would all be duplicated
 	}
 	if err := im.putUsers(ctx, false); err != nil {
 		return nil, err
@@ -171,7 +173,7 @@ func (im *Importer) Run(ctx context.Context) ([]Result, error) {
 	if err := forEach(ctx, all, im.createStaging); err != nil {
 		return nil, err
 	}
-	for _, c := range all { // before the first text that may speak of it
+	for _, c := range all { // needed to rewrite channel mentions
 		im.channels[c.ID] = c.primary().ID
 	}
 	if err := forEach(ctx, all, im.importMessages); err != nil {
@@ -180,7 +182,7 @@ func (im *Importer) Run(ctx context.Context) ([]Result, error) {
 	return im.results(all), forEach(ctx, all, im.publish)
 }
 
-// Plan is Run that changes nothing.
+// Plan returns the results that Run would produce, without modifying the workspace.
 func (im *Importer) Plan(ctx context.Context) ([]Result, error) {
 	all, err := im.plan(ctx)
 	if err != nil {
@@ -192,7 +194,7 @@ func (im *Importer) Plan(ctx context.Context) ([]Result, error) {
 	return im.preview(all)
 }
 
-// plan looks at what the workspace has, and chooses names.
+// plan reads the workspace's current state and chooses names for new channels.
 func (im *Importer) plan(ctx context.Context) ([]*channel, error) {
 	if err := Fits(im.export, im.Prefix); err != nil {
 		return nil, err
@@ -213,8 +215,8 @@ func (im *Importer) plan(ctx context.Context) ([]*channel, error) {
 	return all, im.chooseNames(ctx, all, made)
 }
 
-// indexExisting notes what other exports of the workspace brought: texts may speak of it, and
-// some of it may wait for the end of its import.
+// indexExisting records the channels imported earlier from the same source, so that mentions of
+// them resolve, and warns about unfinished ones.
 func (im *Importer) indexExisting(all []*channel, made map[string][]chat.AdminChannel) {
 	needed := map[string]bool{}
 	for _, c := range all {
@@ -236,7 +238,7 @@ func (im *Importer) indexExisting(all []*channel, made map[string][]chat.AdminCh
 	}
 }
 
-// listImported finds the channels that imports made, by their origins.
+// listImported returns the imported channels, grouped by origin.
 func (im *Importer) listImported(ctx context.Context) (map[string][]chat.AdminChannel, error) {
 	all, err := Imports(ctx, im.api)
 	if err != nil {
@@ -249,10 +251,10 @@ func (im *Importer) listImported(ctx context.Context) (map[string][]chat.AdminCh
 	return made, nil
 }
 
-// importsPage is how many channels are asked for at once.
+// importsPage is the page size for listing imported channels.
 const importsPage = 200
 
-// Imports are all channels that imports made or are filling, by name.
+// Imports returns all imported channels, including unfinished ones, ordered by name.
 func Imports(ctx context.Context, api Channels) ([]chat.AdminChannel, error) {
 	var all []chat.AdminChannel
 	for after := ""; ; {
@@ -267,7 +269,7 @@ func Imports(ctx context.Context, api Channels) ([]chat.AdminChannel, error) {
 	}
 }
 
-// forEach works on several channels at once and stops at the first error.
+// forEach calls do for the channels concurrently and stops at the first error.
 func forEach(ctx context.Context, channels []*channel, do func(context.Context, *channel) error) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(channelConcurrency)
@@ -277,5 +279,5 @@ func forEach(ctx context.Context, channels []*channel, do func(context.Context, 
 	return g.Wait()
 }
 
-// ErrDiffers is that the API gives something else than the file.
-var ErrDiffers = errors.New("the workspace differs from the file")
+// ErrDiffers reports that the workspace does not match the export.
+var ErrDiffers = errors.New("workspace does not match the export")

@@ -374,9 +374,9 @@ func TestCheck_FindsWhatDiffers(t *testing.T) {
 		spoil func(w *workspace, r *channel)
 		want  string
 	}{
-		"text":    {func(_ *workspace, r *channel) { r.said[0].Text = "On" }, "another text"},
-		"author":  {func(w *workspace, r *channel) { r.said[1].UserID = w.users[2].ID }, "somebody else"},
-		"thread":  {func(_ *workspace, r *channel) { r.said[3].ThreadRoot = &r.said[0].MessageID }, "another thread"},
+		"text":    {func(_ *workspace, r *channel) { r.said[0].Text = "On" }, "text of message"},
+		"author":  {func(w *workspace, r *channel) { r.said[1].UserID = w.users[2].ID }, "author of message"},
+		"thread":  {func(_ *workspace, r *channel) { r.said[3].ThreadRoot = &r.said[0].MessageID }, "thread of message"},
 		"missing": {func(_ *workspace, r *channel) { r.said = r.said[:3] }, "missing"},
 		"members": {func(_ *workspace, r *channel) { r.MemberCount = 1 }, "members"},
 		"people":  {func(w *workspace, _ *channel) { delete(w.origins, "slack:T7/U3") }, "oda (U3)"},

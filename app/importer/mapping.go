@@ -15,19 +15,19 @@ import (
 	"parley/internal/wire/markup"
 )
 
-// Mapping says who people of an export are here, by their ids in Slack.
+// Mapping assigns exported users to workspace users. The key is the Slack ID.
 type Mapping map[string]Is
 
-// Is is what an operator says of a person.
+// Is is the operator's mapping for one exported user.
 type Is struct {
-	New    bool            // nobody who is here
-	Person topology.UserID // "" = not said
+	New    bool            // create a new user
+	Person topology.UserID // existing user to map to, or ""
 }
 
-// newUserKeyword is the word for somebody who is nobody that is here.
+// newUserKeyword in the mapping file requests a new user.
 const newUserKeyword = "new"
 
-// Columns of a file of people. Only slack_id and parley are read.
+// Columns of the mapping file. Only slack_id and parley are read.
 const (
 	colID        = "slack_id"
 	colName      = "slack_name"
@@ -39,14 +39,14 @@ const (
 	colTarget    = "parley"
 )
 
-// maxRowErrors is how many wrong rows are told at once.
+// maxRowErrors limits the number of invalid rows reported.
 const maxRowErrors = 20
 
-// ReadMapping reads a file of people and finds those whom it names.
+// ReadMapping parses a CSV mapping file and resolves the workspace users that it names.
 func ReadMapping(ctx context.Context, api People, file string, e *slack.Export) (Mapping, error) {
 	data, err := os.ReadFile(file)
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Invalid, "%s can't be read: %v", file, errors.Unwrap(err))
+		return nil, problem.Wrap(err, problem.Invalid, "cannot read %s: %v", file, errors.Unwrap(err))
 	}
 	rows, err := readCSV(file, data, colID, colTarget)
 	if err != nil {
@@ -70,11 +70,11 @@ func ReadMapping(ctx context.Context, api People, file string, e *slack.Export) 
 		case target == "":
 			continue
 		case id == "":
-			err = problem.New(problem.Invalid, "%s: is empty, so nothing says who %q is: put the id in that the person has in Slack", colID, target)
+			err = problem.New(problem.Invalid, "%s: missing for %q; enter the user's Slack ID", colID, target)
 		case !known[id]:
-			err = problem.New(problem.Invalid, "%s: nobody in the export has the id %q: mend it, or take the row out", colID, id)
+			err = problem.New(problem.Invalid, "%s: no exported user has ID %q; correct or remove the row", colID, id)
 		case twice && out[id] != is:
-			err = problem.New(problem.Invalid, "%s: %s is somebody else in line %d: take one of the rows out", colID, id, first)
+			err = problem.New(problem.Invalid, "%s: %s is mapped to a different user on line %d; remove one of the rows", colID, id, first)
 		}
 		if err != nil {
 			if errs = append(errs, problem.New(problem.Invalid, "%s:%d: %s", file, r.line, problem.Show(err))); len(errs) == maxRowErrors {
@@ -87,11 +87,11 @@ func ReadMapping(ctx context.Context, api People, file string, e *slack.Export) 
 	return out, errors.Join(errs...)
 }
 
-// userIndex finds people of the workspace by what an operator writes.
+// userIndex looks up workspace users by ID, name or display name.
 type userIndex struct {
 	ids     map[topology.UserID]bool
-	names   map[string][]chat.User // folded
-	display map[string][]chat.User // as above
+	names   map[string][]chat.User // by case-folded name
+	display map[string][]chat.User // by case-folded display name
 }
 
 func newUserIndex(us []chat.User) *userIndex {
@@ -107,10 +107,10 @@ func newUserIndex(us []chat.User) *userIndex {
 	return r
 }
 
-// label is how a person is written so that find finds them.
+// label formats u as "name (ID)", which find accepts.
 func label(u chat.User) string { return u.Name + " (" + string(u.ID) + ")" }
 
-// find reads a name, an id, a label, or the word for nobody.
+// find resolves a name, an ID, a label or newUserKeyword.
 func (r *userIndex) find(target string) (Is, error) {
 	if target == "" || markup.Fold(target) == newUserKeyword {
 		return Is{New: target != ""}, nil
@@ -134,12 +134,12 @@ func (r *userIndex) find(target string) (Is, error) {
 	}
 	like := append(same, r.display[markup.Fold(target)]...)
 	if len(like) == 0 {
-		return Is{}, problem.New(problem.Invalid, "%s: nobody here has the name or id %q: put in one that somebody has, %q for a new person, or nothing", colTarget, target, newUserKeyword)
+		return Is{}, problem.New(problem.Invalid, "%s: no user has the name or ID %q; enter an existing user, enter %q to create one, or leave it empty", colTarget, target, newUserKeyword)
 	}
-	return Is{}, problem.New(problem.Invalid, "%s: %q is no name or id here: put in %s", colTarget, target, labels(like, " or "))
+	return Is{}, problem.New(problem.Invalid, "%s: %q is not an exact user name or ID; use %s", colTarget, target, labels(like, " or "))
 }
 
-// nameMatches is who has a person's name here, or is shown by the same one.
+// nameMatches returns the workspace users that share a name or display name with u.
 func (r *userIndex) nameMatches(u *slack.User) []chat.User {
 	var out []chat.User
 	seen := map[topology.UserID]bool{}
@@ -154,7 +154,7 @@ func (r *userIndex) nameMatches(u *slack.User) []chat.User {
 	return out
 }
 
-// maxLabels is how many people of one name are named.
+// maxLabels limits the number of candidate users listed for one name.
 const maxLabels = 5
 
 func labels(us []chat.User, between string) string {
@@ -165,9 +165,9 @@ func labels(us []chat.User, between string) string {
 	return strings.Join(out, between)
 }
 
-// Draft writes a file of people: who each person of the export would be, and who has the
-// same name here. Those about whom there is something to say come first. It returns how
-// many they are.
+// Draft writes a mapping file that lists the planned outcome for each exported user and any
+// workspace users with the same name. Rows with such conflicts come first, and Draft returns their
+// number.
 func (im *Importer) Draft(ctx context.Context, file string) (int, error) {
 	us, err := listUsers(ctx, im.api)
 	if err != nil {

@@ -10,8 +10,7 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// Fits checks what the export alone does not tell: that the API takes its channels
-// under the names that they get here.
+// Fits returns an error if any exported channel name is invalid once prefix is added.
 func Fits(e *slack.Export, prefix string) error {
 	for i := range e.Channels {
 		ch := &e.Channels[i]
@@ -22,13 +21,13 @@ func Fits(e *slack.Export, prefix string) error {
 	return nil
 }
 
-// nameAllocator are those of the workspace's channels, and those that this import will take.
+// nameAllocator tracks the channel names that exist or are reserved by this import.
 type nameAllocator struct {
 	mu    sync.Mutex
 	taken map[string]bool
 }
 
-// choose takes a name: the one wished for, or the first that is free behind it.
+// choose reserves preferred, adding the first free numeric suffix if it is taken.
 func (n *nameAllocator) choose(preferred string) string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -42,8 +41,8 @@ func (n *nameAllocator) choose(preferred string) string {
 	return name
 }
 
-// chooseNames names the channels that are to be made. Who is called like nobody else
-// goes first, so that plans-2 of the export is not taken by a second plans.
+// chooseNames names the channels to create. Channels without a conflict go first, so that a renamed
+// "plans" cannot take the name of an exported "plans-2".
 func (im *Importer) chooseNames(ctx context.Context, all []*channel, made map[string][]chat.AdminChannel) error {
 	im.names.taken = map[string]bool{}
 	for after := ""; ; {
@@ -58,13 +57,13 @@ func (im *Importer) chooseNames(ctx context.Context, all []*channel, made map[st
 			break
 		}
 	}
-	for _, as := range made { // those that nobody sees yet
+	for _, as := range made { // includes hidden channels
 		for _, a := range as {
 			im.names.taken[a.Name] = true
 		}
 	}
 	for _, c := range all {
-		for _, a := range c.stale { // they will be gone
+		for _, a := range c.stale { // will be deleted
 			delete(im.names.taken, a.Name)
 		}
 	}

@@ -7,33 +7,33 @@ import (
 	"parley/internal/slack"
 )
 
-// warning is a kind of what an import tells beside what the export's reader does.
+// warning is a kind of note that the importer adds to those of the export parser.
 type warning struct {
 	kind    string
 	skipped bool
 	text    string
 }
 
-// NoteNamesake is the kind of a note about people who may be here under their names.
+// NoteNamesake is the note kind for new users whose name matches an existing user.
 const NoteNamesake = "person-namesake"
 
 //nolint:gochecknoglobals // constants
 var (
-	warnEdited            = warning{"edited-since", true, "messages that were edited in Slack after an earlier import brought them; they keep their first text"}
-	warnRestarted         = warning{"begun-anew", false, "channels that an import of another file had begun and nobody had seen yet, begun anew"}
-	warnChannelRenamed    = warning{"channel-renamed", false, "channels whose names are taken here, and which have others now"}
-	warnNewPosts          = warning{"channel-beside", false, "channels in which people have posted since the last import: what is new is in a channel beside"}
-	warnVisibilityChanged = warning{"channel-beside-private", false, "channels that have become private, or public, since the last import: what is new is in a channel beside"}
-	warnOlderMessages     = warning{"channel-beside-older", false, "channels that lacked messages older than their newest ones: those are in a channel beside"}
-	warnMemberLeft        = warning{"member-left", false, "members of private channels who have left those in Slack since the last import, and are taken out here"}
-	warnLegacyImport      = warning{"earlier-version", false, "channels that an earlier version of Parley imported; drop them and import again to have names and links in texts"}
-	warnUnfinished        = warning{"unfinished", true, "channels of another export, whose import was cut off: nobody sees them until it is run again; or drop them"}
-	warnNameConflict      = warning{NoteNamesake, false, "people whose names others have here already, and who are new people here"}
-	warnAlreadyMapped     = warning{"person-settled", false, "people who are new by --people, but are known from an earlier import: they stay who they are; only another person's name or id changes that"}
-	warnUserRenamed       = warning{"person-renamed", false, "people who have one name in Slack with others, and got another one here"}
+	warnEdited            = warning{"edited-since", true, "messages edited in Slack after an earlier import; the original text is kept"}
+	warnRestarted         = warning{"begun-anew", false, "unfinished hidden channels from another export, imported again from the start"}
+	warnChannelRenamed    = warning{"channel-renamed", false, "channels renamed because their name is already taken"}
+	warnNewPosts          = warning{"channel-beside", false, "channels with new posts since the last import; new messages go to a separate channel"}
+	warnVisibilityChanged = warning{"channel-beside-private", false, "channels made private or public since the last import; new messages go to a separate channel"}
+	warnOlderMessages     = warning{"channel-beside-older", false, "channels missing messages older than their newest one; those messages go to a separate channel"}
+	warnMemberLeft        = warning{"member-left", false, "members removed from private channels that they left in Slack since the last import"}
+	warnLegacyImport      = warning{"earlier-version", false, "channels imported by an earlier version of Parley; drop and reimport them to resolve mentions and links"}
+	warnUnfinished        = warning{"unfinished", true, "hidden channels from an interrupted import of another export; rerun that import or drop them"}
+	warnNameConflict      = warning{NoteNamesake, false, "users created under a different name because an existing user has the same name"}
+	warnAlreadyMapped     = warning{"person-settled", false, "users marked as new in --users but matched by an earlier import; the match is kept unless you enter another user's name or ID"}
+	warnUserRenamed       = warning{"person-renamed", false, "users renamed because they share a name with another exported user"}
 )
 
-// warn counts an oddity of a channel.
+// warn records n occurrences of a warning for ch.
 func (im *Importer) warn(o warning, n int, ch *slack.Channel, example string) {
 	im.warnAt(o, n, ch.File, ch.Line, example)
 }
@@ -49,8 +49,8 @@ func (im *Importer) warnAt(o warning, n int, file string, line int, example stri
 	im.notes = append(im.notes, slack.Note{Kind: o.kind, Left: o.skipped, What: o.text, Count: n, File: file, Line: line, Example: example})
 }
 
-// Notes is what the export's reader and the import have to tell, the most important
-// first: what is missing, then what there is much of.
+// Notes returns the warnings of the export parser and the importer. Skipped content comes first,
+// then the most frequent warnings.
 func (im *Importer) Notes() []slack.Note {
 	im.mu.Lock()
 	defer im.mu.Unlock()
@@ -61,7 +61,7 @@ func (im *Importer) Notes() []slack.Note {
 	return out
 }
 
-// weight puts what people said before the rest. Every export has files that hold none of it.
+// weight ranks skipped content highest and unrelated files, which every export has, lowest.
 func weight(n *slack.Note) int {
 	switch {
 	case n.Kind == "other-file":

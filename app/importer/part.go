@@ -16,34 +16,34 @@ import (
 	"parley/internal/wire/markup"
 )
 
-// part is a channel of the workspace that has messages of a Slack channel, or gets them.
-// There are several where an import could not go on in the one before.
+// part is a workspace channel that holds or will hold messages of one Slack channel. A Slack
+// channel has several parts if an import could not append to the existing one.
 type part struct {
 	chat.AdminChannel
 
-	// whole: it was made from this very file, all of whose messages are in.
+	// complete is set if the part was created from this export and has all its messages.
 	complete bool
-	// topLevel are the times of its top-level messages, rising: the first has seq 1.
+	// topLevel holds the timestamps of the top-level messages in ascending order, starting at seq
+	// 1.
 	topLevel []chat.Timestamp
-	// existing is what imports brought, by time.
+	// existing holds the previously imported messages, ordered by time.
 	existing []fingerprint
-	// retimed says, by their own times, where messages stand that are not at those: first
-	// messages of threads that were told again, and what is shifted.
+	// retimed maps original to stored timestamps for copied thread roots and shifted messages.
 	retimed map[chat.Timestamp]chat.Timestamp
-	// pages are the messages before each page of tops, to find one again.
+	// pages holds the pagination cursor for each page of topLevel.
 	pages []topology.MessageID
-	// rootCache are messages of the pages that were read last to find one again: threads that go
-	// on mostly began at about the same time.
+	// rootCache holds the pages most recently fetched to look up a thread root. Threads with new
+	// replies tend to have started around the same time.
 	rootCache []chat.Message
 
-	counts counts // of the export's messages here
+	counts counts // exported messages in this part
 }
 
-// counts is how many messages of an export a channel has.
+// counts tallies the exported messages in a channel.
 type counts struct {
 	messages, replies int
 
-	threads map[chat.Timestamp]struct{} // by their first messages
+	threads map[chat.Timestamp]struct{} // keyed by root timestamp
 }
 
 func (c *counts) add(m *slack.Message) {
@@ -58,22 +58,22 @@ func (c *counts) add(m *slack.Message) {
 	c.threads[m.Root] = struct{}{}
 }
 
-// fingerprint is a message that was read back. Texts are not kept.
+// fingerprint identifies an imported message without storing its text.
 type fingerprint struct {
 	ts   chat.Timestamp
 	root uint32 // seq of the message replied to; 0 = top-level
-	// Sums, of the author, the text, and its words: the text without who and what is
-	// mentioned in it, so that it is the same here and in every export.
+	// Hashes of the author, the full text, and the text without mention targets. The last is the
+	// same in the workspace and in every export.
 	author, text, words uint32
 }
 
 func fingerprintOf(m *chat.Message, root int) fingerprint {
-	return fingerprint{ts: m.TS, root: uint32(root), author: hashString(string(m.UserID)), text: hashString(m.Text), words: hashWords(m.Text)} //nolint:gosec // a channel has fewer
+	return fingerprint{ts: m.TS, root: uint32(root), author: hashString(string(m.UserID)), text: hashString(m.Text), words: hashWords(m.Text)} //nolint:gosec // a channel's message count fits in 32 bits
 }
 
 func hashString(s string) uint32 {
 	h := fnv.New32a()
-	_, _ = h.Write([]byte(s)) // it can't fail
+	_, _ = h.Write([]byte(s)) // hash writes never fail
 	return h.Sum32()
 }
 
@@ -89,12 +89,12 @@ func hashWords(text string) uint32 {
 	}))
 }
 
-// maxShift is how far a message may stand from its own time. No two of a channel have one
-// time, so of those that had, in chats with whole seconds, some stand later: how much
-// depends on what else an export has.
+// maxShift is how far a stored timestamp can be from the original. Timestamps are unique within a
+// channel, so duplicates, common in sources with one-second resolution, are shifted by an amount
+// that depends on the export.
 const maxShift = chat.Timestamp(1000)
 
-// find is a message that an import brought before this run.
+// find returns the previously imported message that matches m.
 func (p *part) find(m *slack.Message) (fingerprint, bool) {
 	i, exact := slices.BinarySearchFunc(p.existing, m.TS, func(s fingerprint, ts chat.Timestamp) int { return cmp.Compare(s.ts, ts) })
 	w := hashWords(m.Text)
@@ -122,24 +122,25 @@ func (p *part) find(m *slack.Message) (fingerprint, bool) {
 	return fingerprint{}, false
 }
 
-// recordShift notes that a message stands under another time.
+// recordShift records that the message originally at original is stored as s, and returns s.
 func (p *part) recordShift(original chat.Timestamp, s fingerprint) fingerprint {
 	p.retimed[original] = s.ts
 	return s
 }
 
-// seq is the number of the top-level message of a time; 0 = there is none.
+// seq returns the seq of the top-level message with the given original timestamp, or 0 if there is
+// none.
 func (p *part) seq(original chat.Timestamp) topology.Seq {
 	if at, ok := p.retimed[original]; ok {
 		original = at
 	}
 	if i, ok := slices.BinarySearch(p.topLevel, original); ok {
-		return topology.Seq(i + 1) //nolint:gosec // an index
+		return topology.Seq(i + 1) //nolint:gosec // slice indexes are not negative
 	}
 	return 0
 }
 
-// last is the time of the newest message.
+// last returns the timestamp of the newest message.
 func (p *part) last() chat.Timestamp {
 	var ts chat.Timestamp
 	if n := len(p.topLevel); n > 0 {
@@ -151,23 +152,24 @@ func (p *part) last() chat.Timestamp {
 	return ts
 }
 
-// threadConcurrency is how many threads of a channel are read side by side.
+// threadConcurrency is the number of threads read concurrently per channel.
 const threadConcurrency = 4
 
-// requestAccess lets the import read a private channel that people see. A cell of an earlier build asks for none.
+// requestAccess requests audited admin access to a visible private channel. Older cells neither
+// have nor require this API.
 func (im *Importer) requestAccess(ctx context.Context, ch chat.AdminChannel) error {
 	if !ch.Private || ch.Importing {
 		return nil
 	}
-	err := im.api.Look(ctx, ch.ID, "an import compares what is there")
+	err := im.api.Look(ctx, ch.ID, "comparing existing messages for an import")
 	if problem.Is(err, problem.NotFound) || problem.Is(err, problem.Method) {
 		return nil
 	}
 	return err
 }
 
-// read reads back what imports brought. People post after that, so the first of their
-// messages ends it.
+// read fingerprints the imported messages of ch. It stops at the first user post, because imported
+// messages always come first.
 func (im *Importer) read(ctx context.Context, ch chat.AdminChannel) (*part, error) {
 	p := newPart(ch)
 	if err := im.requestAccess(ctx, ch); err != nil {
@@ -231,17 +233,17 @@ func (im *Importer) readThread(ctx context.Context, root *chat.Message, seq int)
 	return out, nil
 }
 
-// rootCacheSize is how many messages near keeps.
+// rootCacheSize is the capacity of part.rootCache, in messages.
 const rootCacheSize = 8 * chat.PageMax
 
-// fetchTopLevel reads a top-level message again.
+// fetchTopLevel returns the top-level message with the given seq.
 func (im *Importer) fetchTopLevel(ctx context.Context, p *part, seq topology.Seq) (chat.Message, error) {
 	wanted := func(m chat.Message) bool { return m.Seq == seq }
 	if i := slices.IndexFunc(p.rootCache, wanted); i >= 0 {
 		return p.rootCache[i], nil
 	}
-	at := int(seq-1) / chat.PageMax //nolint:gosec // below len(tops)
-	for len(p.pages) <= at {        // of a channel that this run fills
+	at := int(seq-1) / chat.PageMax //nolint:gosec // below len(topLevel)
+	for len(p.pages) <= at {        // pages written by this run have no cursor yet
 		after := topology.MessageID("0")
 		if n := len(p.pages); n > 0 {
 			page, err := im.api.After(ctx, p.ID, p.pages[n-1], chat.PageMax)
@@ -266,5 +268,5 @@ func (im *Importer) fetchTopLevel(ctx context.Context, p *part, seq topology.Seq
 			return page.Messages[i], nil
 		}
 	}
-	return chat.Message{}, mismatchf("channel %s: message %d can't be read back", p.Name, seq)
+	return chat.Message{}, mismatchf("channel %s: cannot read back message %d", p.Name, seq)
 }

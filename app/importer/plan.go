@@ -14,43 +14,43 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// channel is one of the export's, and where in the workspace its messages are or go.
+// channel is an exported channel and the plan for where its messages go.
 type channel struct {
 	*slack.Channel
 
-	parts []*part // that people see
-	open  []*part // of those, where an import may go on, by their newest messages
+	parts []*part // visible parts
+	open  []*part // parts that can be appended to, ordered by their newest message
 	lasts []chat.Timestamp
 
-	// staging is a part that nobody sees yet. It gets what has no place in the others:
-	// all, if there are none. nil = nothing is to go there.
+	// staging is a hidden part that receives the messages that fit no existing part. It is nil if
+	// there are none.
 	staging      *part
-	needsStaging bool                // whether there is something for it
-	digest       string              // names its file and what goes there, so that a second run finds it
-	name         string              // what it is to be called
-	stale        []chat.AdminChannel // begun by other imports, and never seen
+	needsStaging bool                // some messages fit no existing part
+	digest       string              // identifies the staging part's content, so that a rerun finds it
+	name         string              // name for the staging part
+	stale        []chat.AdminChannel // hidden channels left by other imports
 
-	added  map[topology.ChannelID]int // messages that this run has brought
-	warned bool                       // whether it was told where they are
-	done   int                        // of the progress
-	edits  int                        // messages that have another text in the export than here
+	added  map[topology.ChannelID]int // messages imported by this run
+	warned bool                       // the destination warning has been recorded
+	done   int                        // messages counted in Progress
+	edits  int                        // imported messages whose text differs from the export
 }
 
-// formatVersion counts the ways in which exports have been read: what an import with
-// another one has begun is begun anew.
+// formatVersion is the version of the export conversion. Unfinished imports of another version
+// start over.
 const formatVersion = "2"
 
-// digestOf names what goes into a channel.
+// digestOf identifies the messages imported into a channel. An empty subset means all messages of
+// ch.
 func (im *Importer) digestOf(ch *slack.Channel, subset string) string {
 	h := sha256.Sum256([]byte(strings.Join([]string{formatVersion, im.export.Digest, ch.ID, subset}, "\n")))
 	return hex.EncodeToString(h[:])
 }
 
-// legacyDigest is what versions before 2 called all of a channel.
+// legacyDigest returns the digest that format versions before 2 used for a whole channel.
 func (im *Importer) legacyDigest(ch *slack.Channel) string { return im.export.Digest + ":" + ch.ID }
 
-// findParts are the channels that imports made of this one: those that people see, and those
-// that are being filled.
+// findParts returns the visible and hidden workspace channels that were imported from c.
 func (im *Importer) findParts(c *channel, made map[string][]chat.AdminChannel) (visible, hidden []chat.AdminChannel) {
 	all := slices.Clone(made[im.origin(c.ID)])
 	for _, a := range made[""] {
@@ -68,8 +68,8 @@ func (im *Importer) findParts(c *channel, made map[string][]chat.AdminChannel) (
 	return visible, hidden
 }
 
-// planChannel finds out what the workspace has of a channel, among those that imports made. It
-// changes nothing there.
+// planChannel reads the existing parts of c and decides where its missing messages go. It does not
+// modify the workspace.
 func (im *Importer) planChannel(ctx context.Context, c *channel, made map[string][]chat.AdminChannel) error {
 	visible, hidden := im.findParts(c, made)
 	whole := im.digestOf(c.Channel, "")
@@ -86,7 +86,7 @@ func (im *Importer) planChannel(ctx context.Context, c *channel, made map[string
 			return err
 		}
 		c.parts = append(c.parts, p)
-		if !a.Posted && a.Private == c.Private { // what became private later must not be told to all
+		if !a.Posted && a.Private == c.Private { // never append private messages to a public part
 			c.open = append(c.open, p)
 		}
 	}
@@ -113,7 +113,7 @@ func newPart(a chat.AdminChannel) *part {
 	return &part{AdminChannel: a, retimed: map[chat.Timestamp]chat.Timestamp{}}
 }
 
-// planStaging finds out what has no place in the parts that there are.
+// planStaging determines which messages fit no existing part and computes their digest.
 func (im *Importer) planStaging(c *channel) error {
 	h := sha256.New()
 	c.needsStaging = false
@@ -128,13 +128,13 @@ func (im *Importer) planStaging(c *channel) error {
 			continue
 		}
 		c.needsStaging = true
-		_ = binary.Write(h, binary.BigEndian, int64(m.TS)) // it can't fail
+		_ = binary.Write(h, binary.BigEndian, int64(m.TS)) // hash writes never fail
 	}
 	c.digest = im.digestOf(c.Channel, hex.EncodeToString(h.Sum(nil)))
 	return nil
 }
 
-// findExisting finds a message that was there before.
+// findExisting looks up m among the previously imported messages.
 func (c *channel) findExisting(m *slack.Message) (*part, fingerprint, bool) {
 	for _, p := range c.parts {
 		if p.complete {
@@ -147,8 +147,8 @@ func (c *channel) findExisting(m *slack.Message) (*part, fingerprint, bool) {
 	return nil, fingerprint{}, false
 }
 
-// target is where a new message goes: where the newest one is the last before it, since
-// a channel has one order. nil = into a channel beside.
+// target returns the part to append a message at ts to: the one whose newest message most closely
+// precedes ts. Otherwise it returns the staging part, which may be nil.
 func (c *channel) target(ts chat.Timestamp) *part {
 	i, _ := slices.BinarySearch(c.lasts, ts)
 	if i == 0 {
@@ -157,10 +157,10 @@ func (c *channel) target(ts chat.Timestamp) *part {
 	return c.open[i-1]
 }
 
-// isLegacy reports whether a version that knew people by their names has imported it all.
+// isLegacy reports whether c was fully imported by a version that matched users by name.
 func (c *channel) isLegacy() bool { return len(c.parts) == 1 && c.parts[0].Origin == "" }
 
-// preview tells what make and fill would do.
+// preview returns the results that createStaging and importMessages would produce.
 func (im *Importer) preview(all []*channel) ([]Result, error) {
 	for _, c := range all {
 		if err := im.previewChannel(c); err != nil {

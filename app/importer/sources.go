@@ -11,24 +11,24 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// Made is a channel that an import made or is filling.
+// Made describes an imported channel, finished or not.
 type Made struct {
 	Channel  string             `json:"channel"`
 	ID       topology.ChannelID `json:"id"`
 	TopLevel topology.Seq       `json:"top_level"` // messages, without replies
-	Finished bool               `json:"finished"`  // people see it
-	Posted   bool               `json:"posted"`    // somebody has posted there since
+	Finished bool               `json:"finished"`  // visible to users
+	Posted   bool               `json:"posted"`    // a user has posted since the import
 
 	rev topology.Rev
 }
 
-// Source is where channels came from, with them.
+// Source is an import source and its channels.
 type Source struct {
 	Source   string `json:"source"`
 	Channels []Made `json:"channels"`
 }
 
-// Sources are the channels that imports made, by where they came from.
+// Sources returns the imported channels, grouped by source.
 func Sources(ctx context.Context, api Channels) ([]Source, error) {
 	all, err := Imports(ctx, api)
 	if err != nil {
@@ -49,8 +49,8 @@ func Sources(ctx context.Context, api Channels) ([]Source, error) {
 	return out, nil
 }
 
-// sourceOf is a channel's origin without the channel, or, of imports made by versions
-// that noted none, the file.
+// sourceOf returns a channel's origin without the channel ID. For legacy imports, which have no
+// origin, it identifies the export file.
 func sourceOf(a *chat.AdminChannel) string {
 	if i := strings.LastIndexByte(a.Origin, '/'); i > 0 {
 		return a.Origin[:i]
@@ -58,7 +58,7 @@ func sourceOf(a *chat.AdminChannel) string {
 	return "file:" + a.ImportDigest[:min(len(a.ImportDigest), 12)]
 }
 
-// Find is the channels of a source, or the one channel of a name or id.
+// Find returns the channels of the source named ref, or the channel with that name or ID.
 func Find(all []Source, ref string) ([]Made, error) {
 	for _, s := range all {
 		if s.Source == ref {
@@ -72,28 +72,28 @@ func Find(all []Source, ref string) ([]Made, error) {
 			}
 		}
 	}
-	return nil, problem.New(problem.NotFound, "no import made %q: `parley import list` names sources and channels", ref)
+	return nil, problem.New(problem.NotFound, "import source or channel %q not found; see `parley import list`", ref)
 }
 
-// Drop deletes a channel that an import made, unless somebody has posted there: false is
-// that it is left.
+// Drop deletes an imported channel unless a user has posted in it, and reports whether it was
+// deleted.
 func Drop(ctx context.Context, api Channels, ch Made) (bool, error) {
 	if ch.Posted {
 		return false, nil
 	}
 	at := ch.rev
 	if !ch.Finished {
-		at = 0 // nobody sees it
+		at = 0 // users cannot change a hidden channel
 	}
 	err := remove(ctx, api, ch.ID, ch.Channel, at)
-	if problem.Is(err, problem.Conflict) { // somebody has just posted, or come in
+	if problem.Is(err, problem.Conflict) { // a user has just posted or joined
 		return false, nil
 	}
 	return err == nil, err
 }
 
-// remove deletes a channel. That it isn't found is good only if it is gone: a cell of an
-// earlier version finds no way to delete one.
+// remove deletes a channel. It accepts NotFound only if the channel is really gone, because older
+// cells without the delete API also return NotFound.
 func remove(ctx context.Context, api Channels, id topology.ChannelID, name string, at topology.Rev) error {
 	err := api.DeleteChannel(ctx, id, at)
 	if !problem.Is(err, problem.NotFound) {
@@ -103,5 +103,5 @@ func remove(ctx context.Context, api Channels, id topology.ChannelID, name strin
 	if problem.Is(gone, problem.NotFound) || (gone == nil && now.ID != id) {
 		return nil
 	}
-	return problem.Wrap(err, problem.Unsupported, "channel %s can't be deleted: its cell must be of this version", name)
+	return problem.Wrap(err, problem.Unsupported, "cannot delete channel %s; upgrade its cell to this version", name)
 }

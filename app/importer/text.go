@@ -9,8 +9,8 @@ import (
 	"parley/internal/wire/markup"
 )
 
-// rewriteMentions is a text of the export with the people and channels of the workspace. Who is
-// meant but not known here stays as the export has it: clients show the name.
+// rewriteMentions replaces the Slack user and channel IDs in s with workspace IDs. Unknown mentions
+// are left unchanged, and clients show their labels.
 func (im *Importer) rewriteMentions(s string) string {
 	if !strings.Contains(s, "<") {
 		return s
@@ -32,7 +32,8 @@ func (im *Importer) rewriteMentions(s string) string {
 	if utf8.RuneCountInString(out) <= chat.TextRunesMax {
 		return out
 	}
-	// Our ids are longer than Slack's: the longest texts have the names alone.
+	// Parley IDs are longer than Slack's. Fall back to plain names if they push the text over the
+	// limit.
 	return markup.Rewrite(s, func(s markup.Span) string {
 		if s.Kind == markup.Person || s.Kind == markup.Channel {
 			return s.Label
@@ -41,18 +42,18 @@ func (im *Importer) rewriteMentions(s string) string {
 	})
 }
 
-// A message that stands under another time than its own says so in its last line. That is
-// for people, and for the next import, which finds the thread by it.
+// A copied message ends with a line that gives its original time, both for readers and so that the
+// next import can find the thread.
 const (
 	timePrefix = "\n_("
 	timeSuffix = ")_"
 	timeLayout = "2006-01-02 15:04:05.000000 UTC"
 )
 
-// withOriginalTime is the text of a message that is told again under another time.
+// withOriginalTime appends the original time to the text of a copied message.
 func withOriginalTime(text string, original chat.Timestamp) string {
 	if _, ok := parseOriginalTime(text); ok {
-		return text // it has been told again before
+		return text // already a copy
 	}
 	end := timePrefix + original.Time().Format(timeLayout) + timeSuffix
 	if room := chat.TextRunesMax - len(end); utf8.RuneCountInString(text) > room {
@@ -61,7 +62,7 @@ func withOriginalTime(text string, original chat.Timestamp) string {
 	return text + end
 }
 
-// parseOriginalTime is the time in the last line of such a text.
+// parseOriginalTime extracts the time that withOriginalTime appended.
 func parseOriginalTime(text string) (chat.Timestamp, bool) {
 	const length = len(timePrefix) + len(timeLayout) + len(timeSuffix)
 	if len(text) < length || !strings.HasSuffix(text, timeSuffix) {

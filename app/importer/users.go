@@ -12,19 +12,19 @@ import (
 	"parley/internal/wire/markup"
 )
 
-// Person is what became of a person of the export.
+// Person is the import result for one exported user.
 type Person struct {
 	SlackID   string          `json:"slack_id"`
 	SlackName string          `json:"slack_name"`
-	ID        topology.UserID `json:"id,omitempty"` // none yet, if nothing was written
+	ID        topology.UserID `json:"id,omitempty"` // empty for a new user in a dry run
 	Name      string          `json:"name"`
 	Outcome   string          `json:"outcome"` // found, joined or added
 }
 
-// People tells who the export's people are here, in its order.
+// People returns the result for each exported user, in export order.
 func (im *Importer) People() []Person { return im.userResults }
 
-// userOrigin is who somebody is in Slack. Guests are of another workspace.
+// userOrigin returns the origin of u. Guests belong to a different Slack team.
 func (im *Importer) userOrigin(u *slack.User) string {
 	if u.Team == "" || u.Team == im.export.Team {
 		return im.origin(u.ID)
@@ -32,7 +32,8 @@ func (im *Importer) userOrigin(u *slack.User) string {
 	return "slack:" + escapeID(u.Team) + "/" + escapeID(u.ID)
 }
 
-// putUsers finds the export's people, or adds them. A dry run only looks.
+// putUsers matches the exported users to workspace users and, unless dryRun is set, creates the
+// missing ones.
 func (im *Importer) putUsers(ctx context.Context, dryRun bool) error {
 	us := im.export.Users
 	im.users = make(map[string]topology.UserID, len(us))
@@ -48,7 +49,7 @@ func (im *Importer) putUsers(ctx context.Context, dryRun bool) error {
 			return err
 		}
 		if len(done.Users) != len(batch) || len(done.Outcomes) != len(batch) {
-			return problem.New(problem.Internal, "%d people were sent, %d came back", len(batch), len(done.Users))
+			return problem.New(problem.Internal, "sent %d users, but the response has %d", len(batch), len(done.Users))
 		}
 		for i := range batch {
 			im.recordUser(&batch[i], done.Users[i], done.Outcomes[i], seenNames)
@@ -57,8 +58,8 @@ func (im *Importer) putUsers(ctx context.Context, dryRun bool) error {
 	return nil
 }
 
-// recordUser notes who somebody of the export is here, and tells what the operator may not expect.
-// wished are the names that the export's people had so far.
+// recordUser stores the workspace user that u maps to and warns about unexpected outcomes.
+// seenNames holds the names of the exported users processed so far.
 func (im *Importer) recordUser(u *slack.User, user chat.User, outcome string, seenNames map[string]bool) {
 	im.users[u.ID] = user.ID
 	im.userResults = append(im.userResults, Person{u.ID, u.Name, user.ID, user.Name, outcome})
@@ -68,7 +69,7 @@ func (im *Importer) recordUser(u *slack.User, user chat.User, outcome string, se
 	name := markup.Fold(u.Name)
 	if outcome == chat.UserAdded && markup.Fold(user.Name) != name {
 		kind := warnNameConflict
-		if seenNames[name] { // two of the export have it
+		if seenNames[name] { // duplicate name within the export
 			kind = warnUserRenamed
 		}
 		im.warnAt(kind, 1, u.File, u.Line, u.Name+" → "+user.Name)
@@ -76,16 +77,16 @@ func (im *Importer) recordUser(u *slack.User, user chat.User, outcome string, se
 	seenNames[name] = true
 }
 
-// emailKey is an address as one team knows it.
+// emailKey is a normalized email address within one Slack team.
 type emailKey struct{ team, address string }
 
 func emailKeyOf(u *slack.User) emailKey {
 	return emailKey{u.Team, markup.Fold(strings.TrimSpace(u.Email))}
 }
 
-// countEmails are how many people have each address. Of several in one team nobody is known by
-// it: whoever comes first would be taken for the one person elsewhere who has it, and read
-// what is theirs.
+// countEmails returns the number of users per email address. An address shared within a team must
+// not be used for matching: the first user with it would be merged into the existing account and
+// could read its messages.
 func (im *Importer) countEmails() map[emailKey]int {
 	out := map[emailKey]int{}
 	for i := range im.export.Users {
@@ -96,19 +97,19 @@ func (im *Importer) countEmails() map[emailKey]int {
 
 func (im *Importer) newUser(u *slack.User, emails map[emailKey]int) chat.NewUser {
 	n := chat.NewUser{Name: u.Name, DisplayName: u.DisplayName, Origin: im.userOrigin(u), Email: u.Email}
-	if u.Bot || !strings.Contains(u.Email, "@") || emails[emailKeyOf(u)] > 1 { // a bot has its maker's, others "none"
+	if u.Bot || !strings.Contains(u.Email, "@") || emails[emailKeyOf(u)] > 1 { // bots have their creator's address; some users have "none"
 		n.Email = ""
 	}
 	switch is := im.Mapping[u.ID]; {
 	case is.New:
-		n.Email = "" // it would find whoever has it
+		n.Email = "" // the address could match an existing user
 	case is.Person != "":
 		n.UserID = is.Person
 	}
 	return n
 }
 
-// listUsers is all people of the workspace.
+// listUsers returns all users of the workspace.
 func listUsers(ctx context.Context, api People) ([]chat.User, error) {
 	var all []chat.User
 	for after := ""; ; {

@@ -136,12 +136,12 @@ func TestReadMapping_RefusesByLine(t *testing.T) {
 	w.add("ole", "Ole Dahl")
 	for data, want := range map[string]string{
 		"":                                     "is empty",
-		"slack_id,who\nU1,kim":                 "people.csv:1: there is no column parley",
-		"slack_id,parley\nU1,kim\nU2,karl":     `people.csv:3: parley: nobody here has the name or id "karl"`,
-		"slack_id,parley\n\nU9,kim":            `people.csv:3: slack_id: nobody in the export has the id "U9"`,
-		"slack_id,parley\n,kim":                `people.csv:2: slack_id: is empty`,
-		"slack_id,parley\nU1,kim\nU1,ole":      "people.csv:3: slack_id: U1 is somebody else in line 2",
-		"slack_id,parley\nU1,Ole Dahl":         `"Ole Dahl" is no name or id here: put in ole (`,
+		"slack_id,who\nU1,kim":                 "people.csv:1: missing column parley",
+		"slack_id,parley\nU1,kim\nU2,karl":     `people.csv:3: parley: no user has the name or ID "karl"`,
+		"slack_id,parley\n\nU9,kim":            `people.csv:3: slack_id: no exported user has ID "U9"`,
+		"slack_id,parley\n,kim":                `people.csv:2: slack_id: missing for "kim"`,
+		"slack_id,parley\nU1,kim\nU1,ole":      "people.csv:3: slack_id: U1 is mapped to a different user on line 2",
+		"slack_id,parley\nU1,Ole Dahl":         `"Ole Dahl" is not an exact user name or ID; use ole (`,
 		"sep=;\nslack_id;parley\nU1;a \"b\" c": "people.csv:3:",
 	} {
 		_, err := importer.ReadMapping(t.Context(), w, write(t, data), e)

@@ -12,14 +12,15 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// errChannelChanged is that a channel which people see is no longer as it was looked at.
-var errChannelChanged = errors.New("somebody has changed the channel meanwhile")
+// errChannelChanged reports that a visible channel changed after the importer read it.
+var errChannelChanged = errors.New("channel was modified concurrently")
 
-// maxAttempts bounds how often a channel is looked at again, and one batch's outcome may
-// be unclear.
+// maxAttempts limits the retries after a concurrent channel change or a batch with an unknown
+// outcome.
 const maxAttempts = 8
 
-// importMessages brings what a channel lacks.
+// importMessages imports the messages that c is missing, replanning if the channel changes
+// concurrently.
 func (im *Importer) importMessages(ctx context.Context, c *channel) error {
 	for range maxAttempts {
 		err := im.stream(ctx, c)
@@ -44,33 +45,33 @@ func (im *Importer) importMessages(ctx context.Context, c *channel) error {
 			return err
 		}
 	}
-	return problem.New(problem.Conflict, "channel %s changes all the time; run the same command again", c.Name)
+	return problem.New(problem.Conflict, "channel %s keeps changing during the import; run the command again", c.Name)
 }
 
-// writer brings the messages of one channel to their places, in order.
+// writer sends the messages of one exported channel to their target channels, in order.
 type writer struct {
 	im     *Importer
 	c      *channel
-	absent map[chat.Timestamp]slack.Message // what stands for first messages that the export lacks
+	absent map[chat.Timestamp]slack.Message // placeholders for thread roots missing from the export
 
 	to     *part
 	out    []pendingMessage // the next batch
 	size   int
-	offset int            // messages that were given to a part that nobody sees, sent or not
-	last   chat.Timestamp // that a message in the part has
+	offset int            // messages assigned to the hidden part, including those sent by an earlier run
+	last   chat.Timestamp // latest timestamp in the target part
 }
 
-// pendingMessage is a message on its way.
+// pendingMessage is a message in the next batch.
 type pendingMessage struct {
 	chat.ImportMessage
 
-	root   chat.Timestamp // under which the message replied to stands in its channel; 0 = top-level
-	copied bool           // told again: it is no message of the export's
+	root   chat.Timestamp // timestamp of the thread root in the target channel; 0 = top-level
+	copied bool           // a copied thread root, which does not count as an exported message
 }
 
-// Batches hold about batchMax messages and at most batchBytesMax of text, which JSON
-// may escape to six times its size: below the API's 8 MiB. People's posts wait while one is
-// committed: with 1000 messages for 60 ms, and the import is no quicker.
+// A batch holds about maxBatchMessages messages and at most maxBatchBytes of text. JSON escaping
+// can grow the text sixfold, which still fits the API's 8 MiB limit. Committing a batch delays user
+// posts; batches of 1000 delay them by 60 ms without speeding up the import.
 const (
 	maxBatchMessages = 200
 	maxBatchBytes    = 1 << 20
@@ -95,9 +96,9 @@ func (im *Importer) stream(ctx context.Context, c *channel) error {
 	return nil
 }
 
-// write brings a message on its way, unless it is there.
+// write queues m unless it has already been imported.
 func (w *writer) write(ctx context.Context, m *slack.Message) error {
-	if m.Absent != 0 { // it goes with the first reply that needs it
+	if m.Absent != 0 { // placeholder root; written with the first reply that needs it
 		w.absent[m.TS] = *m
 		w.addProgress(1)
 		return nil
@@ -134,8 +135,8 @@ func (w *writer) write(ctx context.Context, m *slack.Message) error {
 	return w.add(ctx, l)
 }
 
-// syncMembers makes the members of a channel that people see those of the export, before anything
-// new is there: if this run is cut off, the next one may have nothing more to bring.
+// syncMembers updates a visible channel's members to match the export. It runs before any message
+// is added, because a rerun after an interruption may have no messages left to trigger it.
 func (w *writer) syncMembers(ctx context.Context) error {
 	if w.to.Importing {
 		return nil
@@ -167,8 +168,8 @@ func (w *writer) add(ctx context.Context, l pendingMessage) error {
 	return nil
 }
 
-// ensureRoot is the time under which the first message of m's thread stands where m goes. It is
-// told again there if it isn't there.
+// ensureRoot returns the timestamp of m's thread root in the target part, first copying the root
+// there if it is missing.
 func (w *writer) ensureRoot(ctx context.Context, m *slack.Message) (chat.Timestamp, error) {
 	original := m.Root
 	first, lacking := w.absent[original]
@@ -193,11 +194,12 @@ func (w *writer) ensureRoot(ctx context.Context, m *slack.Message) (chat.Timesta
 	return root.TS, w.add(ctx, pendingMessage{ImportMessage: root, copied: true})
 }
 
-// rootPlaceholder stands for a first message that must not be told where its reply goes.
+// rootPlaceholder replaces the text of a thread root that must not be copied to the reply's
+// channel.
 const rootPlaceholder = "(the first message of this thread is in another channel)"
 
-// storedTime is the time under which a top-level message stands in the present part; 0 = it
-// isn't there.
+// storedTime maps a top-level message's original timestamp to its timestamp in the target part, or
+// to 0 if it is not there.
 func (w *writer) storedTime(original chat.Timestamp) chat.Timestamp {
 	at, moved := w.to.retimed[original]
 	if !moved {
@@ -212,7 +214,8 @@ func (w *writer) storedTime(original chat.Timestamp) chat.Timestamp {
 	return 0
 }
 
-// findRoot finds a first message in the other parts. What was said in private isn't told to all.
+// findRoot looks up a thread root in the other parts. It never returns a private message for a
+// public target.
 func (w *writer) findRoot(ctx context.Context, original chat.Timestamp) (chat.ImportMessage, error) {
 	for _, p := range w.c.all() {
 		seq := p.seq(original)
@@ -237,7 +240,7 @@ func (w *writer) flush(ctx context.Context) error {
 			w.to.topLevel = append(w.to.topLevel, l.TS)
 		} else {
 			i, _ := slices.BinarySearch(w.to.topLevel, l.root)
-			l.RootSeq = topology.Seq(i + 1) //nolint:gosec // an index
+			l.RootSeq = topology.Seq(i + 1) //nolint:gosec // slice indexes are not negative
 		}
 		batch[i] = l.ImportMessage
 	}
@@ -253,7 +256,7 @@ func (w *writer) flush(ctx context.Context) error {
 	return nil
 }
 
-// countExported counts the messages of the export.
+// countExported returns the number of messages in ls, excluding copied thread roots.
 func countExported(ls []pendingMessage) (n int) {
 	for i := range ls {
 		if !ls[i].copied {
@@ -263,8 +266,8 @@ func countExported(ls []pendingMessage) (n int) {
 	return n
 }
 
-// sendVisible sends a batch to a channel that people see, if nobody has said anything there
-// since it was looked at.
+// sendVisible appends a batch to a visible channel, provided that no user has posted there since it
+// was read.
 func (w *writer) sendVisible(ctx context.Context, batch []chat.ImportMessage) error {
 	for range maxAttempts {
 		done, err := w.im.api.Import(ctx, w.to.ID, chat.ImportRequest{AtRev: w.to.Rev, Messages: batch})
@@ -275,12 +278,12 @@ func (w *writer) sendVisible(ctx context.Context, batch []chat.ImportMessage) er
 		}
 		p, _ := errors.AsType[*problem.Error](err)
 		switch {
-		case problem.Is(err, problem.Conflict): // maybe somebody came or went
+		case problem.Is(err, problem.Conflict): // possibly just a membership change
 			if err := w.refresh(ctx); err != nil {
 				return err
 			}
 		case problem.Is(err, problem.Unknown) && ctx.Err() == nil, p != nil && p.Field == "messages[0].ts":
-			return errChannelChanged // it may be in, by this try or by another import
+			return errChannelChanged // this attempt or another import may have applied the batch
 		default:
 			return err
 		}
@@ -288,7 +291,8 @@ func (w *writer) sendVisible(ctx context.Context, batch []chat.ImportMessage) er
 	return errChannelChanged
 }
 
-// refresh asks where the channel is now. Only its members may have changed.
+// refresh updates the target's rev. It returns errChannelChanged if anything other than membership
+// has changed.
 func (w *writer) refresh(ctx context.Context) error {
 	now, err := w.im.api.AdminChannel(ctx, w.to.Name)
 	if problem.Is(err, problem.NotFound) || (err == nil && (now.ID != w.to.ID || now.Posted || now.Seq != w.to.Seq)) {
@@ -298,8 +302,8 @@ func (w *writer) refresh(ctx context.Context) error {
 	return err
 }
 
-// sendHidden sends what is not in yet. When the outcome is unclear, the channel itself
-// knows.
+// sendHidden sends the messages of batch that the hidden channel does not have yet. After an
+// unknown outcome, it resumes from the channel's count of imported messages.
 func (w *writer) sendHidden(ctx context.Context, batch []chat.ImportMessage) error {
 	from := w.offset
 	w.offset += len(batch)
@@ -327,5 +331,5 @@ func (w *writer) sendHidden(ctx context.Context, batch []chat.ImportMessage) err
 		}
 		w.to.Imported = now.Imported
 	}
-	return problem.New(problem.Unknown, "channel %s: the outcome of a batch stays unclear; run the same command again", w.to.Name)
+	return problem.New(problem.Unknown, "channel %s: cannot determine whether a batch was imported; run the command again", w.to.Name)
 }

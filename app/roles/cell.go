@@ -32,81 +32,78 @@ import (
 	"parley/regions"
 )
 
-// Cell is the config of one process of a cell: what of the cell runs in it. On
-// embedded stores there is one process, with all of the cell's gateways and channel
-// servers.
+// Cell configures one process of a cell and selects the components it runs. With embedded stores, a
+// single process runs all of the cell's gateways and channel servers.
 type Cell struct {
 	Process `yaml:",inline"`
-	ID      topology.CellID   `yaml:"id" doc:"the cell's name"`
-	Region  topology.RegionID `yaml:"region" doc:"the region it is in"`
-	Etcd    []string          `yaml:"etcd" doc:"the region's etcd: host:port, comma-separated"`
-	// ProcessID tells the cell's processes apart: unique in the cell; "" = the cell's
-	// name.
-	ProcessID string              `yaml:"process_id" doc:"this process's name, unique in the cell; default its name"`
+	ID      topology.CellID   `yaml:"id" doc:"name of the cell"`
+	Region  topology.RegionID `yaml:"region" doc:"region of the cell"`
+	Etcd    []string          `yaml:"etcd" doc:"etcd endpoints of the region, as comma-separated host:port"`
+	// ProcessID must be unique within the cell. It defaults to the cell's name.
+	ProcessID string              `yaml:"process_id" doc:"name of this process, unique within the cell; defaults to the cell name"`
 	Servers   []topology.ServerID `yaml:"servers" doc:"names of the channel servers in this process, comma-separated"`
 	Gateways  []Gateway           `yaml:"gateways"`
-	Workers   []string            `yaml:"workers" doc:"the workers in this process, comma-separated; [] in the file is none"`
-	// ServerAddr is where the cell's other processes reach the channel servers of this
-	// one, and ServerListen where it listens, if that is another address. TCP.
-	ServerAddr   string `yaml:"server_addr" doc:"host:port, TCP: where other processes of the cell reach these channel servers"`
-	ServerListen string `yaml:"server_listen" doc:"host:port to listen on, if not server_addr"`
-	// Peers are server_addrs of other processes, for a start while etcd is away.
-	Peers []string `yaml:"peers" doc:"server_addrs of the cell's other processes, comma-separated, for a start without etcd"`
-	// WorkspacePostsPerS is a workspace's quota in this cell: 0, no limit, to 100,000.
-	// Less slows communities down on a busy day, more lets one take its neighbours'
-	// share. Twice as many may come at once.
-	WorkspacePostsPerS int `yaml:"workspace_posts_per_s" doc:"posts a second of one workspace; 0 is no limit"`
+	Workers   []string            `yaml:"workers" doc:"background workers to run in this process (mentions, search), comma-separated; [] in the file disables all"`
+	// ServerAddr is the TCP address that this process advertises for its channel servers.
+	// ServerListen is the bind address, if different.
+	ServerAddr   string `yaml:"server_addr" doc:"TCP host:port at which other processes of the cell reach this process's channel servers"`
+	ServerListen string `yaml:"server_listen" doc:"host:port to bind the channel servers to, if different from server_addr"`
+	// Peers lists the ServerAddr of other processes, so that this one can start while etcd is
+	// unavailable.
+	Peers []string `yaml:"peers" doc:"server_addr values of the cell's other processes, comma-separated; allows startup while etcd is unavailable"`
+	// WorkspacePostsPerS is the per-workspace rate limit, from 0 (unlimited) to 100,000. The burst
+	// size is twice the rate. A low limit throttles busy workspaces; a high one lets one workspace
+	// starve the others.
+	WorkspacePostsPerS int `yaml:"workspace_posts_per_s" doc:"rate limit per workspace in posts per second, up to 100000; 0 means no limit"`
 
 	// SessionsMax bounds the sessions of each gateway in this process.
-	SessionsMax int `yaml:"sessions_max" doc:"sessions of one gateway at once, up to 1000000; more are refused"`
+	SessionsMax int `yaml:"sessions_max" doc:"maximum concurrent sessions per gateway, up to 1000000"`
 
-	// Stores are the servers of this cell's stores; without any it stores in Dir.
+	// Stores configures external databases. Without any, the cell uses embedded stores in Dir.
 	Stores Engines `yaml:"stores"`
 
-	// shared opens stores that other processes use, too; nil = embedded ones. Set by
-	// tests.
+	// shared lets tests open stores that several processes share. It is nil in production.
 	shared func(ctx context.Context, log *slog.Logger) (*stores, error)
 }
 
-// Gateway is one gateway's addresses, all UDP.
+// Gateway configures the UDP addresses of one gateway.
 type Gateway struct {
 	ID       topology.GatewayID `yaml:"id"`
-	LinkAddr string             `yaml:"link_addr"` // where edges reach it for QUIC links
-	APIAddr  string             `yaml:"api_addr"`  // where edges and the control plane reach it for HTTP/3
-	// Where it listens, if that is another address than the one it is reached at.
+	LinkAddr string             `yaml:"link_addr"` // advertised to edges for QUIC links
+	APIAddr  string             `yaml:"api_addr"`  // advertised to edges and the control plane for HTTP/3
+	// Bind addresses, if different from the advertised addresses.
 	LinkListen string `yaml:"link_listen"`
 	APIListen  string `yaml:"api_listen"`
 }
 
-// DefaultCell is a Cell without names and addresses.
+// DefaultCell returns the default configuration. The caller must set names and addresses.
 func DefaultCell() Cell {
 	return Cell{Process: Process{DrainMax: defaultDrainTimeout}, Workers: workers(), WorkspacePostsPerS: defaultPostRate, SessionsMax: 100_000, Stores: defaultEngines()}
 }
 
-// defaultPostRate is some 30 times what a community of 100,000 people posts at its
-// busiest.
+// defaultPostRate is about 30 times the peak post rate of a workspace with 100,000 users.
 const (
 	defaultPostRate = 10_000
 	maxPostRate     = 100_000
 )
 
-// maxComponents bounds the gateways, and the channel servers, of one process.
+// maxComponents limits both the number of gateways and the number of channel servers in a process.
 const maxComponents = 64
 
-// Validate lists every fault at once.
+// Validate returns all configuration errors, joined.
 func (c Cell) Validate() error {
 	var f validator
 	c.validate(&f)
-	f.check(c.ID != "", "id", "must name the cell")
-	f.check(c.Region != "", "region", "must name the region")
-	f.check(len(c.Etcd) > 0, "etcd", "must name the region's etcd")
+	f.check(c.ID != "", "id", "is required")
+	f.check(c.Region != "", "region", "is required")
+	f.check(len(c.Etcd) > 0, "etcd", "must list at least one etcd endpoint")
 	c.validateComponents(&f)
 	c.Stores.validate(&f)
-	f.check(c.WorkspacePostsPerS >= 0 && c.WorkspacePostsPerS <= maxPostRate, "workspace_posts_per_s", "must be 0 to %d", maxPostRate)
-	f.check(c.SessionsMax >= 0 && c.SessionsMax <= 1_000_000, "sessions_max", "must be 1 to 1000000")
+	f.check(c.WorkspacePostsPerS >= 0 && c.WorkspacePostsPerS <= maxPostRate, "workspace_posts_per_s", "must be between 0 and %d", maxPostRate)
+	f.check(c.SessionsMax >= 0 && c.SessionsMax <= 1_000_000, "sessions_max", "must be between 1 and 1000000")
 	names := map[string]bool{}
 	checkUnique := func(field, name string) {
-		f.check(name != "" && !names[name], field, "%q is empty or there twice", name)
+		f.check(name != "" && !names[name], field, "name %q is empty or duplicated", name)
 		names[name] = true
 	}
 	for _, s := range c.Servers {
@@ -120,7 +117,7 @@ func (c Cell) Validate() error {
 	return f.err()
 }
 
-// cell is a cell being wired.
+// cell holds the components of a cell process.
 type cell struct {
 	Cell
 	log      *slog.Logger
@@ -145,14 +142,15 @@ type cell struct {
 	switches []*lifecycle.Switch
 
 	mu           sync.Mutex
-	gateways     map[topology.GatewayID]*gateway.Gateway // the present ones
-	localServers map[topology.ServerID]*channel.Server   // the same of servers
+	gateways     map[topology.GatewayID]*gateway.Gateway // current instance of each gateway
+	localServers map[topology.ServerID]*channel.Server   // current instance of each channel server
 }
 
-// pacer is the process's: what one cell of several in it does slows down the others' people, too.
-var pacer = sync.OnceValue(pace.ForProcess) //nolint:gochecknoglobals // there is one machine
+// pacer is shared by all cells in the process, because one cell's background work also adds latency
+// for the users of the others.
+var pacer = sync.OnceValue(pace.ForProcess) //nolint:gochecknoglobals // all cells in the process share the same CPUs
 
-// RunCell runs a cell until ctx ends.
+// RunCell runs a cell until ctx is done.
 func RunCell(ctx context.Context, ready func(), c Cell, log *slog.Logger) (err error) {
 	w := &cell{
 		Cell: c, log: log.With("cell", string(c.ID)), metrics: newMetricSet(), pacer: pacer(),
@@ -222,7 +220,7 @@ func (w *cell) wireRegistry() (err error) {
 	return err
 }
 
-// wireServers makes the channel servers; each is registered once it serves.
+// wireServers sets up the channel servers. Each one registers in etcd once it is serving.
 func (w *cell) wireServers() error {
 	for _, id := range w.Servers {
 		w.addSwitch(string(id), func() ([]lifecycle.Part, error) { return w.makeServer(id) })
@@ -230,8 +228,8 @@ func (w *cell) wireServers() error {
 	return nil
 }
 
-// rosterConfig says who carries out what is left in the outbox: of several processes
-// one.
+// rosterConfig returns the roster configuration. With shared stores it includes the process name,
+// so that only one process handles leftover outbox entries.
 func (w *cell) rosterConfig() roster.Config {
 	if !w.sharedStores() {
 		return roster.Config{}
@@ -248,8 +246,8 @@ func (w *cell) addSwitch(name string, parts func() ([]lifecycle.Part, error)) {
 func (w *cell) makeServer(id topology.ServerID) ([]lifecycle.Part, error) {
 	cfg := channel.Default()
 	cfg.ID, cfg.Cell = id, w.ID
-	// A workspace's channels are spread over all servers, and a busy one may be most
-	// of its load: each server lets the whole quota pass.
+	// A workspace's channels are spread over all servers, but one channel can carry most of its
+	// load, so each server allows the full rate limit.
 	cfg.PostsPerS, cfg.PostsBurst = float64(w.WorkspacePostsPerS), 2*w.WorkspacePostsPerS
 	s, err := channel.New(cfg, channel.Deps{
 		Log: msglog.Breakable(w.messages, id), History: w.history, Events: w.events, Bus: w.bus,
@@ -276,7 +274,7 @@ func (w *cell) makeServer(id topology.ServerID) ([]lifecycle.Part, error) {
 	}, nil
 }
 
-// liveServers is the registry's word on who lives: a hint about who should own.
+// liveServers returns the channel servers registered in etcd, as a hint for shard assignment.
 func (w *cell) liveServers() []topology.ServerID {
 	if !w.registry.Connected() {
 		return nil
@@ -288,14 +286,14 @@ func (w *cell) liveServers() []topology.ServerID {
 	return out
 }
 
-// wireServices makes what gateways need, in each process that has any.
+// wireServices sets up the services that gateways depend on, if this process runs gateways.
 func (w *cell) wireServices() error {
 	if len(w.Gateways) == 0 {
 		return nil
 	}
 	var readers *replica.Readers
 	marks := w.marks
-	if w.shared == nil && !w.Stores.redis() { // no other process writes any
+	if w.shared == nil && !w.Stores.redis() { // no other process writes read positions
 		readers = replica.NewReaders(marks)
 		marks = readers
 	}
@@ -313,8 +311,8 @@ func (w *cell) wireServices() error {
 	return w.wirePurger()
 }
 
-// wireGateways makes the gateways: each with its links, its API, and then its
-// entry in the registry, which is the first to go in a stop.
+// wireGateways sets up the gateways. Each starts its link listener and API server and then
+// registers in etcd. On shutdown it deregisters first.
 func (w *cell) wireGateways() error {
 	for _, g := range w.Gateways {
 		w.addSwitch(string(g.ID), func() ([]lifecycle.Part, error) { return w.makeGateway(g) })
@@ -331,7 +329,7 @@ func (w *cell) makeGateway(g Gateway) ([]lifecycle.Part, error) {
 		return nil, err
 	}
 	concurrency := 0
-	if !w.Stores.postgres() { // who opens a session asks the directory more than all others
+	if !w.Stores.postgres() { // opening a session mostly queries the directory, which is in-process here
 		concurrency = max(1, runtime.GOMAXPROCS(0)/2)
 	}
 	gw, err := gateway.New(gateway.Config{

@@ -12,17 +12,16 @@ import (
 	"parley/internal/pki"
 )
 
-// maxPeers bounds the static addresses of other processes.
+// maxPeers limits the number of static peer addresses.
 const maxPeers = 256
 
-// sharedStores reports whether the cell's stores are such that several processes
-// can use them at once.
+// sharedStores reports whether several processes can use the cell's stores concurrently.
 func (c Cell) sharedStores() bool { return c.shared != nil || c.Stores.shared() }
 
-// name is the process's, unique in the cell.
+// name returns the process name, which is unique within the cell.
 func (c Cell) name() string { return cmp.Or(c.ProcessID, string(c.ID)) }
 
-// dirOwner is to whom the process's directory belongs.
+// dirOwner returns the identity recorded in the data directory's owner file.
 func (c Cell) dirOwner() string {
 	if c.name() == string(c.ID) {
 		return "cell " + string(c.ID)
@@ -30,54 +29,54 @@ func (c Cell) dirOwner() string {
 	return "process " + c.name() + " of cell " + string(c.ID)
 }
 
-// validateComponents checks what of the cell runs in the process.
+// validateComponents validates the set of components that this process runs.
 func (c Cell) validateComponents(f *validator) {
-	f.check(len(c.Servers) <= maxComponents, "servers", "must name at most %d channel servers", maxComponents)
-	f.check(len(c.Gateways) <= maxComponents, "gateways", "must name at most %d gateways", maxComponents)
+	f.check(len(c.Servers) <= maxComponents, "servers", "must list at most %d channel servers", maxComponents)
+	f.check(len(c.Gateways) <= maxComponents, "gateways", "must list at most %d gateways", maxComponents)
 	for _, w := range c.Workers {
-		f.check(slices.Contains(workers(), w), "workers", "%q is none; there are %s", w, strings.Join(workers(), " and "))
+		f.check(slices.Contains(workers(), w), "workers", "unknown worker %q; valid workers are %s", w, strings.Join(workers(), " and "))
 	}
 	if c.ServerAddr != "" {
 		f.addr("server_addr", c.ServerAddr)
-		f.check(len(c.Servers) > 0, "server_addr", "is where channel servers are reached, and servers names none")
+		f.check(len(c.Servers) > 0, "server_addr", "requires at least one channel server in servers")
 	}
 	if c.ServerListen != "" {
 		f.addr("server_listen", c.ServerListen)
-		f.check(c.ServerAddr != "", "server_listen", "needs server_addr, where others reach it")
+		f.check(c.ServerAddr != "", "server_listen", "requires server_addr")
 	}
-	f.check(len(c.Peers) <= maxPeers, "peers", "must name at most %d addresses", maxPeers)
+	f.check(len(c.Peers) <= maxPeers, "peers", "must list at most %d addresses", maxPeers)
 	for _, p := range c.Peers {
 		f.addr("peers", p)
 	}
 	if c.sharedStores() {
-		f.check(len(c.Servers)+len(c.Gateways)+len(c.Workers) > 0, "servers", "the process has nothing to run: name servers, gateways or workers")
-		f.check(len(c.Servers) == 0 || len(c.Gateways) > 0 || c.ServerAddr != "", "server_addr", "must say where the gateways' processes reach these channel servers")
+		f.check(len(c.Servers)+len(c.Gateways)+len(c.Workers) > 0, "servers", "the process has nothing to run; set servers, gateways or workers")
+		f.check(len(c.Servers) == 0 || len(c.Gateways) > 0 || c.ServerAddr != "", "server_addr", "is required so that gateways in other processes can reach these channel servers")
 		return
 	}
-	const singleProcess = "on embedded stores a cell is one process"
-	f.check(len(c.Servers) > 0, "servers", "must name 1 to %d channel servers: %s", maxComponents, singleProcess)
-	f.check(len(c.Gateways) > 0, "gateways", "must name 1 to %d gateways: %s", maxComponents, singleProcess)
-	f.check(c.ServerAddr == "", "server_addr", "is for other processes: %s", singleProcess)
-	f.check(len(c.Peers) == 0, "peers", "are other processes: %s", singleProcess)
+	const singleProcess = "a cell with embedded stores runs as a single process"
+	f.check(len(c.Servers) > 0, "servers", "must list 1 to %d channel servers: %s", maxComponents, singleProcess)
+	f.check(len(c.Gateways) > 0, "gateways", "must list 1 to %d gateways: %s", maxComponents, singleProcess)
+	f.check(c.ServerAddr == "", "server_addr", "must not be set: %s", singleProcess)
+	f.check(len(c.Peers) == 0, "peers", "must not be set: %s", singleProcess)
 }
 
-// checkIdentity refuses a certificate that the process's peers would refuse.
+// checkIdentity returns an error if peers would reject this process's certificate.
 func (c Cell) checkIdentity(id pki.Identity) error {
 	var f validator
 	f.check(len(c.Gateways) == 0 || id.Role == pki.RoleGateway, "cert_dir",
-		"the certificate is a %s's; a process with gateways needs --role %s", id.Role, pki.RoleGateway)
+		"certificate has role %s; a process with gateways requires one issued with --role %s", id.Role, pki.RoleGateway)
 	f.check(id.Role == pki.RoleGateway || id.Role == pki.RoleCell, "cert_dir",
-		"the certificate is a %s's; a process of a cell needs --role %s, or %s if it has no gateways", id.Role, pki.RoleGateway, pki.RoleCell)
+		"certificate has role %s; a cell process requires one issued with --role %s, or %s if it has no gateways", id.Role, pki.RoleGateway, pki.RoleCell)
 	if c.sharedStores() {
 		f.check(id.Cell == c.ID && id.Region == c.Region, "cert_dir",
-			"the certificate is of cell %q in region %q; the cell's processes know each other by theirs", id.Cell, id.Region)
+			"certificate is for cell %q in region %q; it must match id and region so that the cell's processes can authenticate each other", id.Cell, id.Region)
 	}
 	return f.err()
 }
 
-// wireCluster makes the cluster of channel servers, and its network if the cell may
-// have other processes: it is there before the first channel server asks for peers,
-// and after the last has handed its shards over.
+// wireCluster sets up the channel server cluster and, with shared stores, its network transport.
+// The transport starts before the first channel server looks for peers and stops after the last one
+// has handed off its shards.
 func (w *cell) wireCluster() error {
 	w.servers = channel.NewCluster(channel.ClusterConfig{Cell: w.ID, Logger: w.log})
 	w.cached = directory.NewCache(w.directory, directory.CacheConfig{})

@@ -213,17 +213,17 @@ func TestCell_WhatRunsInAProcess(t *testing.T) {
 		want string // "" = it is good
 	}{
 		"embedded, whole":               {base(func(c *Cell) { c.Servers, c.Gateways = one, gateway }), ""},
-		"embedded, without gateways":    {base(func(c *Cell) { c.Servers = one }), "gateways: must name 1"},
-		"embedded, without servers":     {base(func(c *Cell) { c.Gateways = gateway }), "servers: must name 1"},
-		"embedded, with others":         {base(func(c *Cell) { c.Servers, c.Gateways, c.ServerAddr = one, gateway, "h:3" }), "server_addr: is for other processes"},
-		"embedded, with peers":          {base(func(c *Cell) { c.Servers, c.Gateways, c.Peers = one, gateway, []string{"h:3"} }), "peers: are other processes"},
+		"embedded, without gateways":    {base(func(c *Cell) { c.Servers = one }), "gateways: must list 1"},
+		"embedded, without servers":     {base(func(c *Cell) { c.Gateways = gateway }), "servers: must list 1"},
+		"embedded, with others":         {base(func(c *Cell) { c.Servers, c.Gateways, c.ServerAddr = one, gateway, "h:3" }), "server_addr: must not be set"},
+		"embedded, with peers":          {base(func(c *Cell) { c.Servers, c.Gateways, c.Peers = one, gateway, []string{"h:3"} }), "peers: must not be set"},
 		"shared, only a worker":         {base(func(c *Cell) { c.shared = shared }), ""},
 		"shared, nothing":               {base(func(c *Cell) { c.shared, c.Workers = shared, []string{} }), "nothing to run"},
-		"shared, servers alone":         {base(func(c *Cell) { c.shared, c.Servers = shared, one }), "server_addr: must say where"},
+		"shared, servers alone":         {base(func(c *Cell) { c.shared, c.Servers = shared, one }), "server_addr: is required so that gateways"},
 		"shared, servers with address":  {base(func(c *Cell) { c.shared, c.Servers, c.ServerAddr = shared, one, "h:3" }), ""},
-		"shared, address of nobody":     {base(func(c *Cell) { c.shared, c.Gateways, c.ServerAddr = shared, gateway, "h:3" }), "servers names none"},
+		"shared, address of nobody":     {base(func(c *Cell) { c.shared, c.Gateways, c.ServerAddr = shared, gateway, "h:3" }), "requires at least one channel server"},
 		"an address that is none":       {base(func(c *Cell) { c.shared, c.Servers, c.ServerAddr = shared, one, "h" }), "must be host:port"},
-		"a worker that nobody knows of": {base(func(c *Cell) { c.Servers, c.Gateways, c.Workers = one, gateway, []string{"mention"} }), `workers: "mention" is none`},
+		"a worker that nobody knows of": {base(func(c *Cell) { c.Servers, c.Gateways, c.Workers = one, gateway, []string{"mention"} }), `workers: unknown worker "mention"`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			err := tc.cell.Validate()

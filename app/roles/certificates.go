@@ -12,44 +12,44 @@ import (
 )
 
 const (
-	// certReloadInterval is how soon new files count.
+	// certReloadInterval is how often certificate files are checked for changes.
 	certReloadInterval = time.Minute
-	// expiryWarnPeriod is when the log begins to tell of a certificate's end, once a day.
+	// expiryWarnPeriod is how long before a certificate expires the daily log warnings start.
 	expiryWarnPeriod   = 30 * 24 * time.Hour
 	expiryWarnInterval = 24 * time.Hour
 )
 
-// certificate is one that a process uses, and can take anew.
+// certificate is a reloadable certificate that the process uses.
 type certificate struct {
 	kind    string // role, authority or clients
-	setting string // where its files are
+	setting string // config key of its directory
 	expiry  func() time.Time
 	reload  func() (renewed bool, err error)
 }
 
-// certificatesOf are a role's own, and its authority's.
+// certificatesOf returns the role certificate and the CA certificate of b.
 func certificatesOf(b *pki.Bundle) []certificate {
 	roleExpiry := func() time.Time { t, _ := b.Ends(); return t }
 	caExpiry := func() time.Time { _, t := b.Ends(); return t }
 	out := []certificate{{"role", "cert_dir", roleExpiry, b.Renew}}
 	if !caExpiry().IsZero() {
-		out = append(out, certificate{"authority", "cert_dir", caExpiry, nil}) // its file is read with the role's
+		out = append(out, certificate{"authority", "cert_dir", caExpiry, nil}) // reloaded together with the role certificate
 	}
 	return out
 }
 
-// registerExpiryMetrics adds until when certificates are good to the metrics.
+// registerExpiryMetrics exports the expiry time of each certificate.
 func registerExpiryMetrics(r *prometheus.Registry, all []certificate) {
 	for _, c := range all {
 		r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "parley_certificate_end_timestamp_seconds", Help: "Until when a certificate is good that the process uses: the role's, its authority's, or the one for clients.",
+			Name: "parley_certificate_end_timestamp_seconds", Help: "Expiry time of the role, CA or client-facing certificate, in Unix seconds.",
 			ConstLabels: prometheus.Labels{"certificate": c.kind},
 		}, func() float64 { return float64(c.expiry().Unix()) }))
 	}
 }
 
-// certReloader takes certificates anew when their files change, and says in time when one ends. What is
-// connected stays so: only new connections see the new ones.
+// certReloader returns a component that reloads certificates when their files change and warns
+// before they expire. A reload affects only new connections.
 func certReloader(all []certificate, log *slog.Logger) lifecycle.Part {
 	return lifecycle.Part{Name: "certificates", Run: func(ctx context.Context, ready func()) error {
 		ready()
@@ -59,7 +59,7 @@ func certReloader(all []certificate, log *slog.Logger) lifecycle.Part {
 				lastErrs[i] = c.tryReload(log, lastErrs[i])
 				if now := time.Now(); c.expiry().Sub(now) < expiryWarnPeriod && now.Sub(warned[i]) >= expiryWarnInterval {
 					warned[i] = now
-					log.Warn("a certificate ends soon, and nobody connects to this process then: put a new one in place", "certificate", c.kind, "setting", c.setting, "ends", c.expiry())
+					log.Warn("certificate expires soon; replace it or new connections to this process will fail", "certificate", c.kind, "setting", c.setting, "ends", c.expiry())
 				}
 			}
 			select {
@@ -72,7 +72,8 @@ func certReloader(all []certificate, log *slog.Logger) lifecycle.Part {
 	}}
 }
 
-// tryReload takes a certificate anew if it can. It returns the fault that it has told of, so that each is told once.
+// tryReload reloads the certificate and returns the error text, if any. The caller passes that back
+// as lastErr, so that a repeated error is logged only once.
 func (c certificate) tryReload(log *slog.Logger, lastErr string) string {
 	if c.reload == nil {
 		return ""
@@ -80,9 +81,9 @@ func (c certificate) tryReload(log *slog.Logger, lastErr string) string {
 	renewed, err := c.reload()
 	switch {
 	case err != nil && err.Error() != lastErr:
-		log.Warn("a new certificate can't be used; the old one counts", "certificate", c.kind, "setting", c.setting, "err", err)
+		log.Warn("failed to reload certificate; keeping the previous one", "certificate", c.kind, "setting", c.setting, "err", err)
 	case renewed:
-		log.Info("a new certificate counts from now on", "certificate", c.kind, "ends", c.expiry())
+		log.Info("reloaded certificate", "certificate", c.kind, "ends", c.expiry())
 	}
 	if err != nil {
 		return err.Error()

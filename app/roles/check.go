@@ -16,7 +16,7 @@ import (
 	"parley/regions"
 )
 
-// Check reads every file that a start needs, and changes nothing.
+// Check verifies the files needed at startup without modifying anything.
 func (c Control) Check(context.Context) error {
 	if err := c.Validate(); err != nil {
 		return err
@@ -26,7 +26,7 @@ func (c Control) Check(context.Context) error {
 	return errors.Join(identity, token, checkDir(c.Dir, c.dirOwner()))
 }
 
-// Check reads every file that a start needs, asks the region's etcd, and changes nothing.
+// Check verifies the files needed at startup and the region's etcd without modifying anything.
 func (c Edge) Check(ctx context.Context) error {
 	if err := c.Validate(); err != nil {
 		return err
@@ -42,8 +42,8 @@ func (c Edge) Check(ctx context.Context) error {
 	return errors.Join(err, checkDir(c.Dir, c.dirOwner()))
 }
 
-// Check asks every server that the config names, changes nothing, and tells all
-// that is wrong: also of a node that is away and without which a cell would start.
+// Check verifies all configured files and servers without modifying anything. It reports every
+// error, including unavailable nodes that would not prevent startup.
 func (c Cell) Check(ctx context.Context) error {
 	if err := c.Validate(); err != nil {
 		return err
@@ -60,20 +60,20 @@ func checkEtcd(ctx context.Context, etcd []string, identity *pki.Bundle) error {
 	return withSection("etcd", errors.Join(append(unavailable, errs...)...))
 }
 
-// identity is the certificate of a process that is of one role only.
+// identity loads the process's certificate and verifies its role.
 func (p Process) identity(want pki.Role) (*pki.Bundle, error) {
 	b, err := pki.LoadBundle(p.CertDir)
 	if err != nil {
 		return nil, withSection("cert_dir", err)
 	}
 	if got := b.Identity().Role; got != want {
-		return nil, problem.Field("cert_dir", "the certificate is a %s's, and this takes one of --role %s", got, want)
+		return nil, problem.Field("cert_dir", "certificate has role %s; this process requires one issued with --role %s", got, want)
 	}
 	return b, nil
 }
 
-// bootstrapToken is the first operator's, which only the very first start of the cluster needs: its
-// file may be gone once there is a log.
+// bootstrapToken reads the initial operator token. Only the cluster's first start needs it, so the
+// file may be missing once a Raft log exists.
 func (c Control) bootstrapToken() (string, error) {
 	if c.BootstrapTokenFile == "" {
 		return "", nil
@@ -83,25 +83,26 @@ func (c Control) bootstrapToken() (string, error) {
 		return "", nil
 	}
 	if err != nil {
-		return "", problem.Wrap(err, problem.Invalid, "bootstrap_token_file: %s can't be read (%v)", c.BootstrapTokenFile, unwrapPathError(err))
+		return "", problem.Wrap(err, problem.Invalid, "bootstrap_token_file: cannot read %s: %v", c.BootstrapTokenFile, unwrapPathError(err))
 	}
 	token := strings.TrimSpace(string(b))
 	if token == "" {
-		return "", problem.Field("bootstrap_token_file", "%s is empty: put a secret of your choice into it, the same on all nodes", c.BootstrapTokenFile)
+		return "", problem.Field("bootstrap_token_file", "%s is empty; write a secret to it, using the same value on all nodes", c.BootstrapTokenFile)
 	}
 	return token, nil
 }
 
-// initialized reports whether the node has run in its directory.
+// initialized reports whether the data directory contains a Raft log.
 func (c Control) initialized() bool {
 	_, err := os.Stat(filepath.Join(c.Dir, raftLog))
 	return err == nil
 }
 
-// raftLog is what a control-plane node makes in its directory at its first start.
+// raftLog is the name of the Raft log, which a control node creates in its data directory on first
+// start.
 const raftLog = "log"
 
-// unwrapPathError is what the system says of a file, without the name that the message has already.
+// unwrapPathError strips the path from err, for messages that already include it.
 func unwrapPathError(err error) error {
 	if p, ok := errors.AsType[*fs.PathError](err); ok {
 		return p.Err
@@ -109,25 +110,25 @@ func unwrapPathError(err error) error {
 	return err
 }
 
-// checkDir says why a start could not take a directory, or nil.
+// checkDir returns an error if node cannot use dir as its data directory.
 func checkDir(dir, node string) error {
 	at := filepath.Clean(dir)
 	for {
 		info, err := os.Stat(at)
-		if errors.Is(err, fs.ErrNotExist) && at != filepath.Dir(at) { // the start makes it
+		if errors.Is(err, fs.ErrNotExist) && at != filepath.Dir(at) { // created at startup; check the parent
 			at = filepath.Dir(at)
 			continue
 		}
 		if err != nil {
-			return problem.Wrap(err, problem.Invalid, "dir: %s can't be read (%v)", at, unwrapPathError(err))
+			return problem.Wrap(err, problem.Invalid, "dir: cannot read %s: %v", at, unwrapPathError(err))
 		}
 		if !info.IsDir() {
-			return problem.Field("dir", "%s is no directory", at)
+			return problem.Field("dir", "%s is not a directory", at)
 		}
 		break
 	}
 	if err := unix.Access(at, unix.W_OK|unix.X_OK); err != nil {
-		return problem.Wrap(err, problem.Invalid, "dir: this user can't write to %s (%v)", at, err)
+		return problem.Wrap(err, problem.Invalid, "dir: %s is not writable by the current user: %v", at, err)
 	}
 	was, err := os.ReadFile(filepath.Join(dir, ownerFile))
 	if owner := strings.TrimSpace(string(was)); err == nil && owner != "" && owner != node {

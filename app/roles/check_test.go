@@ -54,7 +54,7 @@ func TestCheck_FindsEveryFileThatAStartNeeds(t *testing.T) {
 		"a good control node": {control, nil},
 		"a control node": {with(control, func(c *roles.Control) {
 			c.CertDir, c.BootstrapTokenFile, c.Dir = edge.CertDir, filepath.Join(at, "none"), file("no-directory", "")
-		}), []string{"cert_dir: the certificate is a edge's", "bootstrap_token_file: ", "dir: "}},
+		}), []string{"cert_dir: certificate has role edge", "bootstrap_token_file: ", "dir: "}},
 		"an empty token":       {with(control, func(c *roles.Control) { c.BootstrapTokenFile = file("empty", "\n") }), []string{"bootstrap_token_file: "}},
 		"an edge without etcd": {edge, []string{"etcd: "}},
 		"an edge":              {with(edge, func(c *roles.Edge) { c.CertDir, c.PublicCerts = at, at }), []string{"cert_dir: ", "public_cert_dir: "}},

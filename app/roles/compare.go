@@ -9,12 +9,12 @@ import (
 	"parley/cell/agree"
 )
 
-// checkpointTimeout is twice the time after which a quiet cell has written all marks.
+// checkpointTimeout is twice the time that an idle cell needs to write all checkpoints.
 const checkpointTimeout = 20 * time.Second
 
-// CompareStores compares what the stores of a cell say of each other. Embedded ones
-// belong to one process, so their cell must not run meanwhile; nobody should write
-// to the others.
+// CompareStores checks a cell's stores for consistency. With embedded stores the cell must be
+// stopped, because only one process can open them. External stores should not receive writes during
+// the check.
 func CompareStores(ctx context.Context, c Cell, log *slog.Logger, progress func(agree.Counts)) (_ agree.Report, err error) {
 	if err := c.Validate(); err != nil {
 		return agree.Report{}, err

@@ -13,20 +13,20 @@ import (
 	"parley/web"
 )
 
-// Control is the config of a control-plane node.
+// Control configures a control plane node.
 type Control struct {
 	Process  `yaml:",inline"`
-	ID       string `yaml:"id" doc:"the node's name"`
-	RaftAddr string `yaml:"raft_addr" doc:"host:port for Raft: to listen on, and how peers reach it"`
+	ID       string `yaml:"id" doc:"name of the node"`
+	RaftAddr string `yaml:"raft_addr" doc:"host:port for Raft, used both to listen and to advertise to peers"`
 	APIAddr  string `yaml:"api_addr" doc:"host:port to listen on for the API"`
-	// Peers are all voters, this one among them: what a first start begins with.
+	// Peers lists all voters, including this node. It bootstraps the cluster on first start.
 	Peers []Peer `yaml:"peers"`
-	// BootstrapTokenFile holds the first operator's token, used on the very first
-	// start of the cluster only.
-	BootstrapTokenFile string        `yaml:"bootstrap_token_file" doc:"file with the first operator's token, for the very first start"`
-	Election           time.Duration `yaml:"election" doc:"how long followers wait for a leader: 100 ms to 10 s"`
-	OneProcess         bool          `yaml:"-"` // all nodes run in this one
-	PlainHTTP          bool          `yaml:"-"` // this machine's browsers need no TLS
+	// BootstrapTokenFile contains the initial operator token, used only on the cluster's first
+	// start.
+	BootstrapTokenFile string        `yaml:"bootstrap_token_file" doc:"file containing the initial operator token, used only on the cluster's first start"`
+	Election           time.Duration `yaml:"election" doc:"Raft election timeout, 100ms to 10s"`
+	OneProcess         bool          `yaml:"-"` // all nodes run in this process
+	PlainHTTP          bool          `yaml:"-"` // accept plain HTTP from local browsers
 }
 
 // Peer is a node of the control plane.
@@ -36,19 +36,19 @@ type Peer struct {
 	APIURL   string `yaml:"api_url"` // https://host:port
 }
 
-// DefaultControl is a Control without names and addresses.
+// DefaultControl returns the default configuration. The caller must set names and addresses.
 func DefaultControl() Control {
 	return Control{Process: Process{DrainMax: defaultDrainTimeout}, Election: time.Second}
 }
 
-// Validate lists every fault at once.
+// Validate returns all configuration errors, joined.
 func (c Control) Validate() error {
 	var f validator
 	c.validate(&f)
-	f.check(c.ID != "", "id", "must name the node")
+	f.check(c.ID != "", "id", "is required")
 	f.addr("raft_addr", c.RaftAddr)
 	f.addr("api_addr", c.APIAddr)
-	f.check(len(c.Peers) > 0, "peers", "must name all voters, this node among them")
+	f.check(len(c.Peers) > 0, "peers", "must list all voters, including this node")
 	for _, p := range c.Peers {
 		f.addr("peers.raft_addr", p.RaftAddr)
 		f.check(strings.HasPrefix(p.APIURL, "https://"), "peers.api_url", "%q must be https://host:port", p.APIURL)
@@ -56,7 +56,7 @@ func (c Control) Validate() error {
 	return f.err()
 }
 
-// origins are the nodes at which a browser's console goes on when its own is gone.
+// origins returns the node URLs that the console can fail over to.
 func (c Control) origins() (out []string) {
 	for _, p := range c.Peers {
 		out = append(out, p.APIURL)
@@ -68,12 +68,12 @@ func (c Control) origins() (out []string) {
 }
 func (c Control) dirOwner() string { return "control-plane node " + c.ID }
 
-// RunControl runs a control-plane node until ctx ends.
+// RunControl runs a control plane node until ctx is done.
 func RunControl(ctx context.Context, ready func(), c Control, log *slog.Logger) error {
 	if err := c.Validate(); err != nil {
 		return err
 	}
-	token, err := c.bootstrapToken() // before there is a log, without which it is needed
+	token, err := c.bootstrapToken() // read first: the file is required only while no Raft log exists
 	if err != nil {
 		return err
 	}

@@ -15,38 +15,38 @@ import (
 	"parley/internal/problem"
 )
 
-// Own makes a node's directory, and takes it for this process and this node alone,
-// until release.
+// Own creates dir and locks it exclusively for this process and node until release is called.
 func Own(dir, node string) (release func(), err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, problem.Wrap(err, problem.Internal, "the directory %s can't be made", dir)
+		return nil, problem.Wrap(err, problem.Internal, "cannot create directory %s", dir)
 	}
 	return lock(dir, node)
 }
 
-// lockPrivateDir is Own for a role, whose files hold conversations and keys: they are nobody else's to read.
+// lockPrivateDir is like Own, but also restricts file permissions, because a role's files contain
+// messages and keys.
 func lockPrivateDir(dir, node string, log *slog.Logger) (release func(), err error) {
 	if release, err = Own(dir, node); err != nil {
 		return nil, err
 	}
 	if err := restrictPermissions(dir); err != nil {
-		log.Warn("other users of this machine can read what is in the role's directory, and that can't be changed: make the role's user its owner", "dir", dir, "err", err)
+		log.Warn("failed to restrict data directory permissions, so other local users can read it; make the service user its owner", "dir", dir, "err", err)
 	}
 	return release, nil
 }
 
-// groupOtherPerms is what others may not do.
+// groupOtherPerms masks the permission bits for group and others.
 const groupOtherPerms = 0o077
 
-// restrictPermissions has the process make no files that others can read, and closes those of a directory
-// that an earlier build has made.
+// restrictPermissions sets the umask so that new files are private, and removes group and other
+// access from files that older versions created in dir.
 func restrictPermissions(dir string) error {
 	unix.Umask(groupOtherPerms)
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = root.Close() }() // it was only looked through
+	defer func() { _ = root.Close() }() // nothing to flush
 	return fs.WalkDir(root.FS(), ".", func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.Type()&fs.ModeSymlink == 0 {
 			var info fs.FileInfo
@@ -54,7 +54,7 @@ func restrictPermissions(dir string) error {
 				err = root.Chmod(path, info.Mode().Perm()&^groupOtherPerms)
 			}
 		}
-		if errors.Is(err, fs.ErrNotExist) { // it has gone meanwhile
+		if errors.Is(err, fs.ErrNotExist) { // removed concurrently
 			return nil
 		}
 		return err
@@ -65,16 +65,16 @@ func restrictPermissions(dir string) error {
 const ownerFile = "owner"
 
 func wrongOwnerError(dir, owner, node string) error {
-	return problem.Field("dir", "%s belongs to %s, and this is %s: give each its own, or an empty one", dir, owner, node)
+	return problem.Field("dir", "%s belongs to %s, not %s; use a separate or empty directory for each node", dir, owner, node)
 }
 
-// lock takes a directory that is there: two of one kind on a directory would undo
-// each other's work, and a directory of another node holds another node's past.
+// lock locks an existing directory and verifies its owner. This prevents two processes from
+// overwriting each other's data, and a node from starting with another node's state.
 func lock(dir, node string) (unlock func(), err error) {
 	file := filepath.Join(dir, ownerFile)
 	f, err := os.OpenFile(file, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Internal, "dir: %s can't be written", file)
+		return nil, problem.Wrap(err, problem.Internal, "dir: cannot write %s", file)
 	}
 	defer func() {
 		if err != nil {
@@ -82,25 +82,25 @@ func lock(dir, node string) (unlock func(), err error) {
 		}
 	}()
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		return nil, problem.Wrap(err, problem.Conflict, "dir: another process runs on %s", dir)
+		return nil, problem.Wrap(err, problem.Conflict, "dir: %s is locked by another process", dir)
 	}
 	b, err := os.ReadFile(file)
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Internal, "dir: %s can't be read", file)
+		return nil, problem.Wrap(err, problem.Internal, "dir: cannot read %s", file)
 	}
 	switch owner := strings.TrimSpace(string(b)); owner {
 	case node:
 	case "":
 		if _, err := f.WriteString(node + "\n"); err != nil {
-			return nil, problem.Wrap(err, problem.Internal, "dir: %s can't be written", file)
+			return nil, problem.Wrap(err, problem.Internal, "dir: cannot write %s", file)
 		}
 	default:
 		return nil, wrongOwnerError(dir, owner, node)
 	}
-	return func() { _ = f.Close() }, nil // which lets go of the lock
+	return func() { _ = f.Close() }, nil // closing releases the lock
 }
 
-// resetKey is the node's key for stateless resets: made once, kept in a file.
+// resetKey loads the node's QUIC stateless reset key, generating it on first use.
 func resetKey(dir string) (*link.ResetKey, error) {
 	file := filepath.Join(dir, "reset-key")
 	k := new(link.ResetKey)
@@ -110,13 +110,13 @@ func resetKey(dir string) (*link.ResetKey, error) {
 		copy(k[:], b)
 		return k, nil
 	case err == nil:
-		return nil, problem.New(problem.Internal, "%s has %d bytes in place of %d: remove it", file, len(b), len(k))
+		return nil, problem.New(problem.Internal, "reset key %s has %d bytes, expected %d; delete the file to regenerate it", file, len(b), len(k))
 	case !errors.Is(err, fs.ErrNotExist):
-		return nil, problem.Wrap(err, problem.Internal, "%s can't be read", file)
+		return nil, problem.Wrap(err, problem.Internal, "cannot read %s", file)
 	}
 	_, _ = rand.Read(k[:]) // never fails
 	if err := os.WriteFile(file, k[:], 0o600); err != nil {
-		return nil, problem.Wrap(err, problem.Internal, "%s can't be written", file)
+		return nil, problem.Wrap(err, problem.Internal, "cannot write %s", file)
 	}
 	return k, nil
 }

@@ -35,7 +35,7 @@ func TestDirectory_OfAnotherNodeIsRefused(t *testing.T) {
 	}
 	other := edgeIn(dir)
 	other.ID = "eu-edge-2"
-	if err := run(other); !problem.Is(err, problem.Invalid) || !owned(err) || !strings.Contains(problem.Show(err), "this is edge eu-edge-2") {
+	if err := run(other); !problem.Is(err, problem.Invalid) || !owned(err) || !strings.Contains(problem.Show(err), "not edge eu-edge-2") {
 		t.Errorf("another edge: %v", err)
 	}
 	control := roles.DefaultControl()
@@ -60,7 +60,7 @@ func TestDirectory_InUseIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	err = roles.RunEdge(t.Context(), func() {}, edgeIn(dir), slog.New(slog.DiscardHandler))
-	if !problem.Is(err, problem.Conflict) || !strings.Contains(problem.Show(err), "another process runs on "+dir) {
+	if !problem.Is(err, problem.Conflict) || !strings.Contains(problem.Show(err), dir+" is locked by another process") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"parley/internal/topology"
 )
 
-// tap writes down what was confirmed; in this build, nothing.
+// tap records confirmed changes in failpoint builds. In this build it does nothing.
 type tap struct{}
 
 func openTap(string, topology.CellID) (tap, error) { return tap{}, nil }

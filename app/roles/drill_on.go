@@ -13,8 +13,8 @@ import (
 	"parley/internal/topology"
 )
 
-// tap writes down what was confirmed, as parley/chaos/history reads it, one write
-// a commit: what was shown must be there after a kill.
+// tap records confirmed changes in the format of parley/chaos/history. Each commit is one
+// unbuffered write, so that every published change is on record even if the process is killed.
 type tap struct {
 	cell topology.CellID
 	file *os.File
@@ -34,7 +34,7 @@ type appendRecord struct {
 	Kind      string               `json:"kind"`
 	Workspace topology.WorkspaceID `json:"workspace"`
 	Cell      topology.CellID      `json:"cell"`
-	// Epoch is the generation: each is one cell's.
+	// Epoch holds the workspace generation, which belongs to exactly one cell.
 	Epoch     topology.Generation `json:"epoch"`
 	Channel   topology.ChannelID  `json:"channel"`
 	Rev       topology.Rev        `json:"rev"`
@@ -62,7 +62,7 @@ func (t tap) forServer(id topology.ServerID) func(topology.ChannelRef, topology.
 		}
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		_, _ = t.file.Write(out) // a full disk is a drill, too
+		_, _ = t.file.Write(out) // writes are expected to fail in the full-disk drill
 	}
 }
 

@@ -19,66 +19,69 @@ import (
 	"parley/regions"
 )
 
-// Edge is an edge's config.
+// Edge configures an edge.
 type Edge struct {
 	Process     `yaml:",inline"`
-	ID          topology.EdgeID   `yaml:"id" doc:"the edge's name"`
-	Region      topology.RegionID `yaml:"region" doc:"the region it is in"`
-	Listen      string            `yaml:"listen" doc:"host:port for clients"`
-	URL         string            `yaml:"url" doc:"where clients reach it"`
-	PlainHTTP   bool              `yaml:"plain_http" doc:"clients speak plain HTTP: behind a load balancer, or on one machine"`
-	PublicCerts string            `yaml:"public_cert_dir" doc:"directory with cert.pem and key.pem for clients; empty takes cert_dir's"`
-	Etcd        []string          `yaml:"etcd" doc:"the region's etcd: host:port, comma-separated"`
-	Origins     []string          `yaml:"origins" doc:"web origins allowed beside its own, comma-separated"`
-	Proxies     []string          `yaml:"trusted_proxies" doc:"load balancers whose X-Forwarded-For is believed: addresses or networks, comma-separated"`
-	DrainSpread time.Duration     `yaml:"drain_spread" doc:"over which a stop asks sockets to go elsewhere; below drain_max"`
-	SocketsMax  int               `yaml:"sockets_max" doc:"clients' sockets at once, up to 1000000; more are refused"`
-	// TraceOneIn is 0, none, or more; less tells more, and costs a collector more.
-	TraceOneIn int `yaml:"trace_one_in" doc:"of how many posts one is traced, if there is a trace_endpoint; 0 traces none"`
-	// ColdCells are whom it asks that starts without routes and without etcd.
+	ID          topology.EdgeID   `yaml:"id" doc:"name of the edge"`
+	Region      topology.RegionID `yaml:"region" doc:"region of the edge"`
+	Listen      string            `yaml:"listen" doc:"host:port to listen on for clients"`
+	URL         string            `yaml:"url" doc:"public URL that clients connect to"`
+	PlainHTTP   bool              `yaml:"plain_http" doc:"serve clients without TLS, for use behind a load balancer or on localhost"`
+	PublicCerts string            `yaml:"public_cert_dir" doc:"directory with the client-facing cert.pem and key.pem; defaults to cert_dir"`
+	Etcd        []string          `yaml:"etcd" doc:"etcd endpoints of the region, as comma-separated host:port"`
+	Origins     []string          `yaml:"origins" doc:"web origins to allow in addition to the edge's own, comma-separated"`
+	Proxies     []string          `yaml:"trusted_proxies" doc:"IP addresses or CIDR ranges of load balancers whose X-Forwarded-For header is trusted, comma-separated"`
+	DrainSpread time.Duration     `yaml:"drain_spread" doc:"period over which clients are asked to reconnect elsewhere during shutdown; at most drain_max"`
+	SocketsMax  int               `yaml:"sockets_max" doc:"maximum concurrent client connections, up to 1000000"`
+	// TraceOneIn samples one in N posts, or none if 0. Lower values put more load on the collector.
+	TraceOneIn int `yaml:"trace_one_in" doc:"trace one in N posts if trace_endpoint is set; 0 traces none"`
+	// ColdCells lists the cells to query if the edge starts with no cached routes while etcd is
+	// unavailable.
 	ColdCells []ColdCell `yaml:"cold_cells"`
 }
 
-// ColdCell is a cell's gateways; both lists name the same ones in the same order.
+// ColdCell holds a cell's static gateway addresses. Both lists must have the same gateways in the
+// same order.
 type ColdCell struct {
 	Cell      topology.CellID `yaml:"cell"`
 	APIAddrs  []string        `yaml:"api_addrs"`
 	LinkAddrs []string        `yaml:"link_addrs"`
 }
 
-// DefaultEdge is an Edge without names and addresses.
+// DefaultEdge returns the default configuration. The caller must set names and addresses.
 func DefaultEdge() Edge {
 	return Edge{
 		Process: Process{DrainMax: defaultDrainTimeout}, DrainSpread: 20 * time.Second, SocketsMax: 50_000, TraceOneIn: defaultTraceOneIn,
 	}
 }
 
-// defaultTraceOneIn leaves a few traces a minute of a busy community, and some each second of many.
+// defaultTraceOneIn yields a few traces per minute for one busy workspace, and a few per second for
+// many.
 const defaultTraceOneIn = 1000
 
-// Validate lists every fault at once.
+// Validate returns all configuration errors, joined.
 func (c Edge) Validate() error {
 	var f validator
 	c.validate(&f)
-	f.check(c.ID != "", "id", "must name the edge")
-	f.check(c.Region != "", "region", "must name the region")
+	f.check(c.ID != "", "id", "is required")
+	f.check(c.Region != "", "region", "is required")
 	f.addr("listen", c.Listen)
 	f.check(strings.HasPrefix(c.URL, "http"), "url", "%q must be http://host or https://host", c.URL)
-	f.check(len(c.Etcd) > 0, "etcd", "must name the region's etcd")
-	f.check(c.DrainSpread >= 0 && c.DrainSpread <= c.DrainMax, "drain_spread", "must be 0 to drain_max, %s", c.DrainMax)
-	f.check(c.SocketsMax >= 0 && c.SocketsMax <= 1_000_000, "sockets_max", "must be 1 to 1000000")
+	f.check(len(c.Etcd) > 0, "etcd", "must list at least one etcd endpoint")
+	f.check(c.DrainSpread >= 0 && c.DrainSpread <= c.DrainMax, "drain_spread", "must be between 0 and drain_max (%s)", c.DrainMax)
+	f.check(c.SocketsMax >= 0 && c.SocketsMax <= 1_000_000, "sockets_max", "must be between 1 and 1000000")
 	f.check(c.TraceOneIn >= 0, "trace_one_in", "must be 0 or more")
 	for _, p := range c.Proxies {
 		_, err := parsePrefix(p)
-		f.check(err == nil, "trusted_proxies", "%q is no address like 10.0.0.1 or network like 10.0.0.0/8", p)
+		f.check(err == nil, "trusted_proxies", "%q is not an IP address (10.0.0.1) or CIDR range (10.0.0.0/8)", p)
 	}
 	for _, cell := range c.ColdCells {
-		f.check(len(cell.APIAddrs) == len(cell.LinkAddrs), "cold_cells", "cell %s has %d api_addrs and %d link_addrs", cell.Cell, len(cell.APIAddrs), len(cell.LinkAddrs))
+		f.check(len(cell.APIAddrs) == len(cell.LinkAddrs), "cold_cells", "cell %s has %d api_addrs and %d link_addrs; the counts must match", cell.Cell, len(cell.APIAddrs), len(cell.LinkAddrs))
 	}
 	return f.err()
 }
 
-// parsePrefix reads an address or a network.
+// parsePrefix parses an IP address or CIDR range.
 func parsePrefix(s string) (netip.Prefix, error) {
 	if ip, err := netip.ParseAddr(s); err == nil {
 		return netip.PrefixFrom(ip, ip.BitLen()), nil
@@ -86,7 +89,7 @@ func parsePrefix(s string) (netip.Prefix, error) {
 	return netip.ParsePrefix(s)
 }
 
-// RunEdge runs an edge until ctx ends.
+// RunEdge runs an edge until ctx is done.
 func RunEdge(ctx context.Context, ready func(), c Edge, log *slog.Logger) error {
 	if err := c.Validate(); err != nil {
 		return err
@@ -159,7 +162,7 @@ func (c Edge) wire(tracer *tracing.Tracer, log *slog.Logger) (*edge.Edge, *regio
 		certs = append(certs, certificate{"clients", "public_cert_dir", cert.Ends, cert.Renew})
 	}
 	for _, p := range c.Proxies {
-		if in, err := parsePrefix(p); err == nil { // Validate has looked
+		if in, err := parsePrefix(p); err == nil { // already checked by Validate
 			cfg.Proxies = append(cfg.Proxies, in)
 		}
 	}
@@ -172,16 +175,16 @@ func (c Edge) wire(tracer *tracing.Tracer, log *slog.Logger) (*edge.Edge, *regio
 	return e, registry, metrics, certs, err
 }
 
-// publicCert is a certificate that clients see.
+// publicCert is a certificate presented to clients.
 type publicCert interface {
 	Public() *tls.Config
 	Ends() time.Time
 	Renew() (renewed bool, err error)
 }
 
-// loadPublicCert is what clients see: a certificate of their own authorities, or the
-// role's own.
-func (c Edge) loadPublicCert(identity *pki.Bundle) (publicCert, error) { //nolint:ireturn // one of two
+// loadPublicCert returns the certificate in public_cert_dir, or the role certificate if that is not
+// set.
+func (c Edge) loadPublicCert(identity *pki.Bundle) (publicCert, error) { //nolint:ireturn // returns one of two implementations
 	if c.PublicCerts == "" {
 		return roleCert{identity}, nil
 	}
@@ -192,8 +195,8 @@ func (c Edge) loadPublicCert(identity *pki.Bundle) (publicCert, error) { //nolin
 	return s, nil
 }
 
-// roleCert is the role's certificate, where clients see that.
+// roleCert adapts the role certificate to publicCert.
 type roleCert struct{ *pki.Bundle }
 
-// Ends implements shown.
+// Ends returns the expiry time of the role certificate.
 func (s roleCert) Ends() time.Time { own, _ := s.Bundle.Ends(); return own }

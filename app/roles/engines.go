@@ -19,26 +19,25 @@ import (
 	"parley/regions"
 )
 
-// Engines are the servers that a cell stores in. What none is named for is embedded.
+// Engines configures a cell's external databases. A store without one uses its embedded driver.
 type Engines struct {
 	Cassandra     cassandra.Config `yaml:"cassandra"`
 	Kafka         kafka.Config     `yaml:"kafka"`
 	Redis         redisdb.Config   `yaml:"redis"`
 	Postgres      directory.Config `yaml:"postgres"`
 	Elasticsearch elastic.Config   `yaml:"elasticsearch"`
-	// Via says where to connect instead of an address that an engine goes by, in the
-	// sections above or in what its cluster says of its nodes: host:port to host:port.
-	// For engines behind a NAT or a bastion, and for drills.
+	// Via maps a database's configured or advertised host:port to the host:port to dial instead. It
+	// is for databases behind a NAT or bastion host, and for fault drills.
 	Via detour.Map `yaml:"via"`
 }
 
-// withVia are the engines with what leads to them.
+// withVia returns a copy of e with Via applied to every driver's configuration.
 func (e Engines) withVia() Engines {
 	e.Cassandra.Via, e.Kafka.Via, e.Redis.Via, e.Postgres.Via, e.Elasticsearch.Via = e.Via, e.Via, e.Via, e.Via, e.Via
 	return e
 }
 
-// defaultEngines names no server.
+// defaultEngines returns the driver defaults, with no servers configured.
 func defaultEngines() Engines {
 	return Engines{Cassandra: cassandra.Default(), Kafka: kafka.Default(), Redis: redisdb.Config{KeyPrefix: "parley"}, Postgres: directory.DefaultConfig()}
 }
@@ -49,18 +48,18 @@ func (e Engines) redis() bool         { return len(e.Redis.Addrs) > 0 }
 func (e Engines) postgres() bool      { return e.Postgres.URL != "" || e.Postgres.Host != "" }
 func (e Engines) elasticsearch() bool { return len(e.Elasticsearch.Addresses) > 0 }
 
-// shared reports whether several processes can use the stores at once.
+// shared reports whether several processes can use the stores concurrently.
 func (e Engines) shared() bool {
 	return e.cassandra() && e.kafka() && e.redis() && e.postgres() && e.elasticsearch()
 }
 
-// engine is one of them that the config names.
+// engine holds the validation and health checks for one external database.
 type engine struct {
 	name     string
 	used     bool
 	validate func() error
 	check    func(context.Context) error
-	ready    func(context.Context) error // as check, but tolerant of nodes that are away
+	ready    func(context.Context) error // like check, but tolerates unavailable nodes
 }
 
 func (e Engines) all(log *slog.Logger) []engine {
@@ -88,10 +87,10 @@ func (e Engines) all(log *slog.Logger) []engine {
 	}
 }
 
-// validate checks what can be checked without the servers.
+// validate checks the configuration without contacting any server.
 func (e Engines) validate(f *validator) {
-	f.check(e.cassandra() == e.kafka(), "stores.kafka", "and stores.cassandra go together: what is marked as emitted in the one is in the other")
-	f.check(!e.redis() || e.kafka(), "stores.redis", "needs stores.kafka, from which read state is filled again when Redis has lost it")
+	f.check(e.cassandra() == e.kafka(), "stores.kafka", "must be configured together with stores.cassandra, which tracks the events written to Kafka")
+	f.check(!e.redis() || e.kafka(), "stores.redis", "requires stores.kafka, which is used to restore read state if Redis loses it")
 	f.addSection("stores", e.Via.Validate())
 	for _, g := range e.all(nil) {
 		if g.used {
@@ -100,7 +99,7 @@ func (e Engines) validate(f *validator) {
 	}
 }
 
-// engineCheckTimeout bounds the look at one engine: they all have it at once.
+// engineCheckTimeout limits the health check of one database. The checks run concurrently.
 const engineCheckTimeout = 15 * time.Second
 
 // loadIdentity reads the cell's certificate.
@@ -112,21 +111,21 @@ func (c Cell) loadIdentity() (*pki.Bundle, error) {
 	return b, c.checkIdentity(b.Identity())
 }
 
-// readyEtcd refuses what is there and can't be the region's etcd. One that is away
-// may come: until then a cell goes by what it last knew.
+// readyEtcd fails if no etcd endpoint is usable and at least one is misconfigured. Unavailable
+// endpoints alone only cause warnings, because the cell can run on its cached registry.
 func (c Cell) readyEtcd(ctx context.Context, identity *pki.Bundle, log *slog.Logger) error {
 	unavailable, errs := regions.Check(ctx, c.Etcd, identity.Client(pki.RoleEtcd))
 	if len(errs) > 0 && len(unavailable)+len(errs) == len(c.Etcd) {
 		return withSection("etcd", errors.Join(append(unavailable, errs...)...))
 	}
 	for _, err := range append(unavailable, errs...) {
-		log.Warn("an etcd can't be used for now", "err", err)
+		log.Warn("etcd endpoint is not usable", "err", err)
 	}
 	return nil
 }
 
-// readyEngines asks all engines, so that what is wrong with one is told before
-// anything is made in another.
+// readyEngines checks all databases up front, so that a problem with one is reported before
+// anything is created in another.
 func (c Cell) readyEngines(ctx context.Context, log *slog.Logger) error {
 	return c.probeEngines(ctx, log, func(g engine) func(context.Context) error { return g.ready })
 }
@@ -149,8 +148,7 @@ func (c Cell) probeEngines(ctx context.Context, log *slog.Logger, probe func(eng
 	return errors.Join(errs...)
 }
 
-// withSection names, in each of the errors joined in err, the section of the config that
-// it is about.
+// withSection prefixes each error joined in err with the config section that it refers to.
 func withSection(section string, err error) error {
 	if err == nil {
 		return nil
@@ -168,7 +166,7 @@ func withSection(section string, err error) error {
 	}
 	named, between := *e, ": "
 	_, engine, _ := strings.Cut(section, ".")
-	named.Msg = strings.TrimPrefix(e.Msg, engine+".") // some drivers say whose field it is
+	named.Msg = strings.TrimPrefix(e.Msg, engine+".") // some drivers already prefix the field with their name
 	if named.Field != "" {
 		named.Field, between = section+"."+strings.TrimPrefix(e.Field, engine+"."), "."
 	}

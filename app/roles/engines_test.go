@@ -62,7 +62,7 @@ func TestEngines_FaultsNameTheirSection(t *testing.T) {
 		"a wrong address":            {"127.0.0.1:9042", "nowhere", "stores.cassandra.hosts"},
 		"a detour to nowhere":        {"stores:\n", "stores:\n  via: {\"10.0.3.1:9042\": nowhere}\n", "stores.via: \"nowhere\" is not host:port"},
 		"a detour by a node's name":  {"stores:\n  cassandra: {hosts: [\"127.0.0.1:9042\"]", "stores:\n  via: {\"db:9042\": \"127.0.0.1:1\"}\n  cassandra: {hosts: [\"db:9042\"]", "stores.cassandra.hosts"},
-		"gateways apart without all": {`  postgres: {host: 127.0.0.1, database: parley, user: parley}`, "", "on embedded stores a cell is one process"},
+		"gateways apart without all": {`  postgres: {host: 127.0.0.1, database: parley, user: parley}`, "", "a cell with embedded stores runs as a single process"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := load(t, strings.Replace(onEngines, c.from, c.to, 1))

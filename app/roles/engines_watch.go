@@ -9,14 +9,15 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// engineCheckInterval is how often the cell's engines are asked how they are: each look is a connection
-// to every server that the config names.
+// engineCheckInterval is the time between database health checks. Each check connects to every
+// configured server.
 const engineCheckInterval = time.Minute
 
-// watchEngines tells of each engine what Check would find, until ctx ends.
+// watchEngines periodically checks each database and exports the result as a metric until ctx is
+// done.
 func (w *cell) watchEngines(ctx context.Context, ready func()) error {
 	up := prometheus.NewGaugeVec(prometheus.GaugeOpts{
-		Name: "parley_engine_up", Help: "1 if all servers of an engine that the cell's config names were there a minute ago, and as the cell needs them.",
+		Name: "parley_engine_up", Help: "1 if all configured servers of the database were reachable and correctly set up at the last check (once per minute), otherwise 0.",
 	}, []string{"engine"})
 	w.metrics.newRegistry("engines").MustRegister(up)
 	ready()
@@ -45,10 +46,10 @@ func (w *cell) watchEngine(ctx context.Context, g engine, up prometheus.Gauge) {
 	defer cancel()
 	err := g.check(checkCtx)
 	switch {
-	case ctx.Err() != nil: // the cell stops: that says nothing of the engine
+	case ctx.Err() != nil: // shutting down; the result is meaningless
 	case err != nil:
 		up.Set(0)
-		w.log.Info("an engine is not as it should be", "engine", g.name, "err", err)
+		w.log.Info("database health check failed", "engine", g.name, "err", err)
 	default:
 		up.Set(1)
 	}

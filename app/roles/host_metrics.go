@@ -6,17 +6,17 @@ import (
 	"parley/internal/disk"
 )
 
-// registerHostMetrics adds what somebody has to look after before it ends: the disk and the certificates.
+// registerHostMetrics exports disk space and certificate expiry, which operators must monitor.
 func (p Process) registerHostMetrics(r *prometheus.Registry, certs []certificate) {
 	r.MustRegister(&diskCollector{
 		dir:  p.Dir,
-		free: prometheus.NewDesc("parley_disk_free_bytes", "What can still be written to the disk that the role's directory is on.", nil, nil),
-		size: prometheus.NewDesc("parley_disk_size_bytes", "The size of that disk.", nil, nil),
+		free: prometheus.NewDesc("parley_disk_free_bytes", "Available space on the file system of the data directory, in bytes.", nil, nil),
+		size: prometheus.NewDesc("parley_disk_size_bytes", "Total size of the file system of the data directory, in bytes.", nil, nil),
 	})
 	registerExpiryMetrics(r, certs)
 }
 
-// diskCollector is the disk as it is when somebody asks.
+// diskCollector reads disk usage on every scrape.
 type diskCollector struct {
 	dir        string
 	free, size *prometheus.Desc
@@ -28,7 +28,7 @@ func (r *diskCollector) Describe(to chan<- *prometheus.Desc) {
 	to <- r.size
 }
 
-// Collect implements prometheus.Collector. A disk that can't be asked is left out.
+// Collect implements prometheus.Collector. It emits nothing if disk usage cannot be read.
 func (r *diskCollector) Collect(to chan<- prometheus.Metric) {
 	free, size, err := disk.Room(r.dir)
 	if err != nil {

@@ -11,19 +11,17 @@ import (
 )
 
 const (
-	// loadInterval is how often a cell reports how busy it is: placement looks at trends
-	// of minutes.
+	// loadInterval is how often a cell reports its load. Placement uses trends over minutes.
 	loadInterval = 3 * time.Second
-	// loadHeartbeatTicks is after how many of those a report is made that says nothing new. The
-	// control plane takes a cell for silent after 30 s.
+	// loadHeartbeatTicks is the number of intervals after which an unchanged load is reported
+	// again. The control plane considers a cell unresponsive after 30 s without a report.
 	loadHeartbeatTicks = 4
 )
 
-// workspacesPage is how many rows are counted at once.
+// workspacesPage is the page size for listing workspaces.
 const workspacesPage = 1000
 
-// reportLoad tells the region's registry how busy the cell is, or this process's
-// part of it, until ctx ends.
+// reportLoad publishes this process's load to the region's registry until ctx is done.
 func (w *cell) reportLoad(ctx context.Context, ready func()) error {
 	ready()
 	t := time.NewTicker(loadInterval)
@@ -56,9 +54,9 @@ func (w *cell) reportLoad(ctx context.Context, ready func()) error {
 	}
 }
 
-// load is what changes quickly in a report.
+// load holds the fast-changing fields of a load report.
 type load struct {
-	posts, deliveries, searches float64 // a second
+	posts, deliveries, searches float64 // per second
 	connections                 int
 }
 
@@ -67,21 +65,21 @@ func (w *cell) report(ctx context.Context, l load, top []regions.TopWorkspace) {
 	if w.name() != string(w.ID) {
 		r.Process = w.name()
 	}
-	if len(w.Gateways) > 0 { // every process would count the same
+	if len(w.Gateways) > 0 { // these totals are cell-wide, so not every process needs to count them
 		r.Workspaces = w.countWorkspaces(ctx)
 		r.BytesStored, r.Whole = w.sizes.sum()
 	} else {
 		r.Whole = true
 	}
 	if err := w.registry.ReportLoad(r); err != nil {
-		w.log.Warn("load not reported", "err", err)
+		w.log.Warn("failed to report load", "err", err)
 	}
 }
 
-// maxTopWorkspaces is how many workspaces each gateway names.
+// maxTopWorkspaces is the number of busiest workspaces that each gateway reports.
 const maxTopWorkspaces = 50
 
-// collectPosts is how many changes people have made in each workspace since this was asked last.
+// collectPosts returns the number of changes that users made per workspace since the last call.
 func (w *cell) collectPosts() map[topology.WorkspaceID]int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -94,7 +92,7 @@ func (w *cell) collectPosts() map[topology.WorkspaceID]int {
 	return sum
 }
 
-// busiest are the workspaces that give this process most to do.
+// busiest returns the workspaces that put the most load on this process.
 func (w *cell) busiest(posts, queries map[topology.WorkspaceID]int, deliveries map[topology.WorkspaceID]int64, seconds float64) []regions.TopWorkspace {
 	sum := map[topology.WorkspaceID]regions.TopWorkspace{}
 	for ws, n := range posts {
@@ -127,7 +125,7 @@ func (w *cell) busiest(posts, queries map[topology.WorkspaceID]int, deliveries m
 	return regions.Busiest(slices.Collect(maps.Values(sum)))
 }
 
-// connections is how many sessions the process's present gateways serve.
+// connections returns the number of sessions on this process's gateways.
 func (w *cell) connections() (n int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -137,7 +135,7 @@ func (w *cell) connections() (n int) {
 	return n
 }
 
-// collectDeliveries is what their sessions have been told in each workspace since this was asked last.
+// collectDeliveries returns the number of events delivered per workspace since the last call.
 func (w *cell) collectDeliveries() map[topology.WorkspaceID]int64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()

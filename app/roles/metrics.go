@@ -9,8 +9,8 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// metricSet is a role's metrics: those of the process, and a registry for each
-// part, which begins anew when the part does.
+// metricSet holds a role's process metrics and one registry per component. A component's registry
+// is replaced when it restarts.
 type metricSet struct {
 	process *prometheus.Registry
 
@@ -22,7 +22,7 @@ func newMetricSet() *metricSet {
 	return &metricSet{process: newMetrics(), parts: map[string]*prometheus.Registry{}}
 }
 
-// newRegistry is a new registry for a part, in place of what it had.
+// newRegistry creates a registry for part, replacing any previous one.
 func (m *metricSet) newRegistry(part string) *prometheus.Registry {
 	m.mu.Lock()
 	defer m.mu.Unlock()

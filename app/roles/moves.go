@@ -11,7 +11,7 @@ import (
 	"parley/internal/pki"
 )
 
-// wireMoves makes what lets workspaces move to and from the cell.
+// wireMoves sets up the components that move workspaces into and out of the cell.
 func (w *cell) wireMoves(marks readstate.Store, readers *replica.Readers) (*replica.Orders, *replica.Source) {
 	source := &replica.Source{
 		Directory: w.cached, Channels: w.servers, Log: w.messages, History: w.history, Marks: marks, Readers: readers, Presence: w.presence,
@@ -22,7 +22,7 @@ func (w *cell) wireMoves(marks readstate.Store, readers *replica.Readers) (*repl
 		Directory: w.cached, Channels: w.servers, Marks: marks, Web: requests, Waiting: w.workerBacklog, Own: source, Log: w.log,
 	}, w.bus)
 	w.add(lifecycle.Part{Name: "moves", Run: func(ctx context.Context, ready func()) error {
-		defer func() { _ = requests.Close() }() // nothing is under way
+		defer func() { _ = requests.Close() }() // no requests are in flight
 		return orders.Run(ctx, ready)
 	}})
 	w.add(lifecycle.Part{Name: "sizes", Run: func(ctx context.Context, ready func()) error {
@@ -33,8 +33,8 @@ func (w *cell) wireMoves(marks readstate.Store, readers *replica.Readers) (*repl
 	return orders, source
 }
 
-// workerBacklog counts the events that the cell's workers, whichever processes they are in, have still
-// to handle.
+// workerBacklog returns the number of events that the cell's workers, in all processes, have not
+// yet handled.
 func (w *cell) workerBacklog(ctx context.Context) (all uint64, err error) {
 	for _, group := range workers() {
 		n, err := worker.Waiting(ctx, w.events, group)

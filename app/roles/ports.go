@@ -11,7 +11,7 @@ import (
 	"parley/internal/problem"
 )
 
-// listener is an address that a role will listen at, and the setting that says so.
+// listener is a listen address and the config key that sets it.
 type listener struct{ setting, protocol, addr string }
 
 func (p Process) listeners() []listener {
@@ -31,7 +31,7 @@ func (c Edge) listeners() []listener {
 
 func (c Cell) listeners() []listener {
 	all := c.Process.listeners()
-	// at prefers the address to listen at over the one to be reached at.
+	// add prefers the bind address over the advertised address.
 	add := func(protocol, key, addr, listenKey, listenAddr string) {
 		if listenAddr != "" {
 			key = listenKey
@@ -48,10 +48,9 @@ func (c Cell) listeners() []listener {
 	return all
 }
 
-// checkFree tells of every address that the role can't have, before anything of it
-// runs: later each would be found by itself, after stores were opened and others
-// were told of the role. It has all of them at once for a moment, so that two
-// settings with one address are found, too.
+// checkFree reports all addresses that the role cannot bind. Without this check they would fail one
+// by one, after the role has opened its stores and registered. It briefly holds all addresses
+// together to detect duplicates.
 func checkFree(ctx context.Context, all []listener) error {
 	var errs []error
 	var held []io.Closer
@@ -72,17 +71,17 @@ func checkFree(ctx context.Context, all []listener) error {
 func (l listener) bindError(err error, before []listener) error {
 	for _, b := range before {
 		if b.protocol == l.protocol && b.addr == l.addr {
-			return problem.Field(l.setting, "%s is that of %s already: give each a port of its own", l.addr, b.setting)
+			return problem.Field(l.setting, "%s is already used by %s; use a different port for each", l.addr, b.setting)
 		}
 	}
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
-		return problem.Wrap(err, problem.Conflict, "%s: %s (%s) is in use: end the process that has it, or give another port", l.setting, l.addr, l.protocol)
+		return problem.Wrap(err, problem.Conflict, "%s: %s (%s) is in use; stop the process that uses it or choose another port", l.setting, l.addr, l.protocol)
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		return problem.Wrap(err, problem.Invalid, "%s: %s is no address of this machine: give one that is", l.setting, l.addr)
+		return problem.Wrap(err, problem.Invalid, "%s: %s is not an address of this machine", l.setting, l.addr)
 	case errors.Is(err, syscall.EACCES):
-		return problem.Wrap(err, problem.Denied, "%s: this user may not listen at %s: give a port above 1023, or the process the right to (CAP_NET_BIND_SERVICE)", l.setting, l.addr)
+		return problem.Wrap(err, problem.Denied, "%s: permission denied to listen on %s; use a port above 1023 or grant CAP_NET_BIND_SERVICE", l.setting, l.addr)
 	default:
-		return problem.Wrap(err, problem.Invalid, "%s: %s can't be listened at: %v", l.setting, l.addr, err)
+		return problem.Wrap(err, problem.Invalid, "%s: cannot listen on %s: %v", l.setting, l.addr, err)
 	}
 }

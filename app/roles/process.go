@@ -19,17 +19,18 @@ import (
 	"parley/internal/tracing"
 )
 
-// Process is what the configs of all roles have.
+// Process holds the settings common to all roles.
 type Process struct {
-	Dir     string `yaml:"dir" doc:"directory for what the role keeps"`
+	Dir     string `yaml:"dir" doc:"data directory"`
 	CertDir string `yaml:"cert_dir" doc:"directory with ca.pem, cert.pem and key.pem of this role"`
-	Admin   string `yaml:"admin" doc:"host:port for health, readiness, metrics and profiles; empty serves none"`
-	// DrainMax bounds the orderly part of a stop: 0 to 5 min. Less cuts who has not
-	// left yet, more makes a deployment wait.
-	DrainMax time.Duration `yaml:"drain_max" doc:"how long a stop may hand work over"`
-	// TraceEndpoint is beside the standard variables, OTEL_EXPORTER_OTLP_ENDPOINT and others.
-	TraceEndpoint string `yaml:"trace_endpoint" doc:"an OpenTelemetry collector that takes OTLP over HTTP, as http://host:4318; empty sends no traces"`
-	// Net is what the role talks to others by; the zero one is the system's.
+	Admin   string `yaml:"admin" doc:"host:port for health checks, readiness, metrics and profiles; empty disables the admin server"`
+	// DrainMax is the graceful shutdown timeout, 0 to 5 min. A short timeout drops the remaining
+	// clients; a long one slows down deployments.
+	DrainMax time.Duration `yaml:"drain_max" doc:"graceful shutdown timeout, up to 5m"`
+	// TraceEndpoint is an alternative to the standard variables such as
+	// OTEL_EXPORTER_OTLP_ENDPOINT.
+	TraceEndpoint string `yaml:"trace_endpoint" doc:"OTLP/HTTP endpoint of an OpenTelemetry collector, e.g. http://host:4318; empty disables tracing"`
+	// Net is the network used to reach other roles. The zero value is the OS network.
 	Net network.Network `yaml:"-"`
 }
 
@@ -38,7 +39,7 @@ const (
 	maxDrainTimeout     = 5 * time.Minute
 )
 
-// validator collects what is wrong with a config, so that all of it is told at once.
+// validator collects configuration errors so that they can be reported together.
 type validator struct{ list []error }
 
 func (f *validator) check(ok bool, field, format string, args ...any) {
@@ -55,9 +56,9 @@ func (f *validator) addr(field, addr string) {
 func (f *validator) err() error { return errors.Join(f.list...) }
 
 func (p Process) validate(f *validator) {
-	f.check(p.Dir != "", "dir", "must name a directory")
-	f.check(p.CertDir != "", "cert_dir", "must name the directory of ca.pem, cert.pem and key.pem; `parley pki issue` makes them")
-	f.check(p.DrainMax >= 0 && p.DrainMax <= maxDrainTimeout, "drain_max", "must be 0 to %s", maxDrainTimeout)
+	f.check(p.Dir != "", "dir", "is required")
+	f.check(p.CertDir != "", "cert_dir", "must be a directory with ca.pem, cert.pem and key.pem; create them with `parley pki issue`")
+	f.check(p.DrainMax >= 0 && p.DrainMax <= maxDrainTimeout, "drain_max", "must be between 0 and %s", maxDrainTimeout)
 	if p.Admin != "" {
 		f.addr("admin", p.Admin)
 	}
@@ -66,39 +67,39 @@ func (p Process) validate(f *validator) {
 	}
 }
 
-// tracer is how a role tells of its part in what is traced; nil if an operator named no
-// collector. Of posts the edges decide which those are.
+// tracer returns the role's tracer, or nil if no collector is configured. Edges make the sampling
+// decision for posts.
 func (p Process) tracer(service, instance string, oneIn int, log *slog.Logger) (*tracing.Tracer, error) {
 	return tracing.New(tracing.Config{
 		Endpoint: p.TraceEndpoint, OneIn: oneIn, Service: "parley-" + service, Instance: instance, Env: os.Getenv, Log: log,
 	})
 }
 
-// risks says what is not wrong, but opens more than most people mean to.
+// risks returns warnings about valid but potentially unsafe settings.
 func (p Process) risks() (out []string) {
 	if p.Admin != "" && !isLoopback(p.Admin) {
-		out = append(out, "admin: "+p.Admin+" can be reached from other machines, and whoever reaches it can stop parts of this process and read its memory: 127.0.0.1 is for this machine alone")
+		out = append(out, "admin: "+p.Admin+" is reachable from other machines, and any client can stop components of this process and read its memory; bind it to 127.0.0.1")
 	}
 	return out
 }
 
-// isLoopback reports whether only this machine reaches an address.
+// isLoopback reports whether addr is reachable only from this machine.
 func isLoopback(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	ip := net.ParseIP(host)
 	return err == nil && (host == "localhost" || ip != nil && ip.IsLoopback())
 }
 
-// Risks implements what --check-config and a start tell of.
+// Risks returns the configuration warnings shown at startup and by --check-config.
 func (c Control) Risks() []string {
 	out := c.risks()
 	if c.BootstrapTokenFile == "" && !c.initialized() {
-		out = append(out, "bootstrap_token_file: is not given: if this is the first start of the control plane, no operator will ever get in")
+		out = append(out, "bootstrap_token_file: not set; if this is the control plane's first start, no operator will be able to authenticate")
 	}
 	return out
 }
 
-// Risks does the same for a cell.
+// Risks returns the configuration warnings shown at startup and by --check-config.
 func (c Cell) Risks() []string {
 	if len(c.Gateways) == 0 {
 		return c.risks()
@@ -106,19 +107,19 @@ func (c Cell) Risks() []string {
 	return append(c.risks(), udpBufferWarnings(linkBuffers)...)
 }
 
-// Risks does the same for an edge.
+// Risks returns the configuration warnings shown at startup and by --check-config.
 func (c Edge) Risks() []string {
 	out := append(c.risks(), udpBufferWarnings(linkBuffers)...)
 	if c.PlainHTTP && !isLoopback(c.Listen) {
-		out = append(out, "plain_http: tokens and messages travel in the clear to "+c.Listen+": only a load balancer that ends TLS may reach it")
+		out = append(out, "plain_http: tokens and messages are sent unencrypted to "+c.Listen+"; restrict access to a TLS-terminating load balancer")
 	}
 	if slices.Contains(c.Origins, "*") {
-		out = append(out, "origins: with * pages of every website may use this edge with a token that they get hold of: name your own")
+		out = append(out, "origins: * lets any website that obtains a token use this edge; list your own origins instead")
 	}
 	return out
 }
 
-// serve runs a role's parts below its admin listener.
+// serve starts the admin server and then runs the role's components.
 func (p Process) serve(ctx context.Context, ready func(), a *admin.Server, log *slog.Logger, parts []lifecycle.Part) error {
 	a.Addr = p.Admin
 	stop := context.AfterFunc(ctx, a.MarkDraining)
@@ -127,7 +128,7 @@ func (p Process) serve(ctx context.Context, ready func(), a *admin.Server, log *
 	return lifecycle.Run(ctx, func() { a.MarkReady(); ready() }, p.DrainMax, log, all...)
 }
 
-// newMetrics is a registry that tells of the process, too.
+// newMetrics returns a registry with the Go runtime and process collectors.
 func newMetrics() *prometheus.Registry {
 	r := prometheus.NewRegistry()
 	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))

@@ -9,8 +9,8 @@ import (
 	"parley/internal/problem"
 )
 
-// purgeStores is the cell's stores as those that forget. Their drivers' suites see to it that
-// each is one.
+// purgeStores returns the purge interfaces of the cell's stores. The conformance suites ensure that
+// every driver implements them.
 func (s *stores) purgeStores() (purger.Stores, error) {
 	out := purger.Stores{Log: s.messages, History: s.history}
 	log, ok1 := s.messages.(purge.Channels)
@@ -20,13 +20,13 @@ func (s *stores) purgeStores() (purger.Stores, error) {
 	out.Reading, ok3 = s.marks.(purge.Reading)
 	out.Index, ok4 = s.index.(purge.Index)
 	if !ok1 || !ok2 || !ok3 || !ok4 {
-		return out, problem.New(problem.Internal, "a store can't forget what is deleted: %T, %T, %T or %T", s.messages, s.history, s.marks, s.index)
+		return out, problem.New(problem.Internal, "one of the stores %T, %T, %T and %T does not support purging deleted data", s.messages, s.history, s.marks, s.index)
 	}
 	return out, nil
 }
 
-// wirePurger makes what takes deleted channels and workspaces out of the stores: in each
-// process with gateways, of which one does it.
+// wirePurger sets up the purger, which removes deleted channels and workspaces from the stores.
+// Every process with gateways runs one, but only one of them is active.
 func (w *cell) wirePurger() error {
 	s, err := w.purgeStores()
 	if err != nil {

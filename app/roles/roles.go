@@ -1,6 +1,5 @@
-// Package roles wires each role from its config: it is the only place that knows
-// which driver stands behind which interface, and in which order a role's parts
-// start and stop.
+// Package roles assembles each server role from its configuration. It is the only package that
+// selects storage drivers and defines the order in which components start and stop.
 package roles
 
 import (
@@ -16,8 +15,8 @@ import (
 	"parley/internal/topology"
 )
 
-// incarnation is higher than that of every former run on the same directory,
-// whatever the clock does between them.
+// incarnation persists and returns a number higher than that of any previous run in dir, even if
+// the clock has moved backwards.
 func incarnation(dir string, now time.Time) (topology.Incarnation, error) {
 	file := filepath.Join(dir, "incarnation.json")
 	var last topology.Incarnation
@@ -26,20 +25,20 @@ func incarnation(dir string, now time.Time) (topology.Incarnation, error) {
 		err = json.Unmarshal(b, &last)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return 0, problem.Wrap(err, problem.Internal, "%s can't be read", file)
+		return 0, problem.Wrap(err, problem.Internal, "cannot read %s", file)
 	}
 	next := max(last+1, topology.Incarnation(now.UnixMilli()))
 	if b, err = json.Marshal(next); err == nil {
 		err = os.WriteFile(file, b, 0o600)
 	}
 	if err != nil {
-		return 0, problem.Wrap(err, problem.Internal, "%s can't be written", file)
+		return 0, problem.Wrap(err, problem.Internal, "cannot write %s", file)
 	}
 	return next, nil
 }
 
-// untilDone is the Run of a part that only has to exist: it begins, is ready, and
-// ends with ctx.
+// untilDone returns a Run function that calls begin, signals readiness, and calls end when ctx is
+// done.
 func untilDone(begin func(ctx context.Context) (end func(), err error)) func(context.Context, func()) error {
 	return func(ctx context.Context, ready func()) error {
 		end, err := begin(ctx)

@@ -14,7 +14,7 @@ import (
 	"parley/internal/topology"
 )
 
-// searchCounter counts what people search for in each workspace.
+// searchCounter wraps a Finder and counts searches per workspace.
 type searchCounter struct {
 	*finder.Finder
 
@@ -33,7 +33,7 @@ func (s *searchCounter) Find(ctx context.Context, a finder.Asker, r finder.Reque
 	return s.Finder.Find(ctx, a, r)
 }
 
-// collect is how many searches there were in each workspace since this was asked last.
+// collect returns the number of searches per workspace since the last call.
 func (s *searchCounter) collect() map[topology.WorkspaceID]int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -42,14 +42,14 @@ func (s *searchCounter) collect() map[topology.WorkspaceID]int {
 	return counts
 }
 
-// newFinder answers searches, on the cell's index.
+// newFinder returns a search executor for the cell's index.
 func (w *cell) newFinder() *finder.Finder {
 	return finder.New(finder.Deps{
 		Index: w.index, Directory: w.cached, Messages: w.servers, Now: time.Now, Log: w.log,
 	})
 }
 
-// pacedIndex is an index that gets what nobody waits for.
+// pacedIndex schedules index writes as background work.
 type pacedIndex struct {
 	search.Index
 
@@ -69,10 +69,10 @@ func (w *cell) rebuilder(index search.Index) *rebuild.Rebuilder {
 	return rebuild.New(w.cached, w.servers, pacedIndex{index, w.pacer}, time.Now)
 }
 
-// upgradeRetryInterval is between the tries to make an index of an earlier build anew.
+// upgradeRetryInterval is the time between attempts to rebuild a legacy search index.
 const upgradeRetryInterval = 5 * time.Second
 
-// wireUpgrade has the index of an earlier build made anew, if there is one.
+// wireUpgrade sets up a background rebuild if the search index was written by an older version.
 func (w *cell) wireUpgrade() {
 	x, ok := w.index.(*upgrade.Index)
 	if !ok {
@@ -96,14 +96,14 @@ func (w *cell) wireUpgrade() {
 		for {
 			err := x.Finish(ctx, reindex)
 			if err == nil {
-				w.log.Info("the search index of an earlier version was made anew")
+				w.log.Info("upgraded legacy search index")
 				<-ctx.Done()
 				return nil
 			}
 			if ctx.Err() != nil {
 				return nil
 			}
-			w.log.Warn("the search index of an earlier version is not made anew yet", "err", err)
+			w.log.Warn("failed to upgrade legacy search index; retrying", "err", err)
 			select {
 			case <-tick.C:
 			case <-ctx.Done():

@@ -13,29 +13,30 @@ import (
 )
 
 const (
-	// sizeScanInterval is how long a count of what the cell stores is good: it grows slowly.
+	// sizeScanInterval is the time between storage usage scans. Usage grows slowly.
 	sizeScanInterval = 10 * time.Minute
-	// sizeScanDelayFactor is how much longer a rest is than the counting before it: it is never in a hurry.
+	// sizeScanDelayFactor throttles a scan: after each workspace, it sleeps for this multiple of
+	// the time that the workspace took.
 	sizeScanDelayFactor = 20
 	sizeScanRetryDelay  = 5 * time.Second
 )
 
-// sizes is what the cell stores of each workspace, as it was counted last.
+// sizes holds the storage usage per workspace from the last scan.
 type sizes struct {
 	mu       sync.Mutex
 	bytes    map[topology.WorkspaceID]int64
 	total    int64
-	complete bool // all were counted at least once
+	complete bool // at least one scan has completed
 }
 
-// sum is what the cell stores; false as long as nobody knows.
+// sum returns the cell's total storage usage and whether a scan has completed.
 func (s *sizes) sum() (bytes int64, complete bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.total, s.complete
 }
 
-// all are the workspaces, once the cell knows what it stores.
+// all returns the storage usage per workspace, or nil before the first scan completes.
 func (s *sizes) all() map[topology.WorkspaceID]int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -51,7 +52,7 @@ func (s *sizes) set(bytes map[topology.WorkspaceID]int64) {
 	}
 }
 
-// scanSizes counts again and again until ctx ends.
+// scanSizes periodically measures storage usage until ctx is done.
 func (w *cell) scanSizes(ctx context.Context, orders *replica.Orders) {
 	for ctx.Err() == nil {
 		wait := sizeScanInterval
@@ -60,14 +61,14 @@ func (w *cell) scanSizes(ctx context.Context, orders *replica.Orders) {
 		} else {
 			wait = sizeScanRetryDelay
 			if ctx.Err() == nil {
-				w.log.Debug("what the cell stores is not counted; trying again", "err", err)
+				w.log.Debug("failed to measure storage usage; retrying", "err", err)
 			}
 		}
 		_ = sleep.For(ctx, wait)
 	}
 }
 
-// countBytes asks how large each workspace is, one after the other, and rests in between.
+// countBytes measures each open workspace in turn, sleeping in between.
 func (w *cell) countBytes(ctx context.Context, orders *replica.Orders) (map[topology.WorkspaceID]int64, error) {
 	out := map[topology.WorkspaceID]int64{}
 	rows, err := w.directory.Workspaces(ctx, "", workspacesPage)

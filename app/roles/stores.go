@@ -29,7 +29,7 @@ import (
 	"parley/cell/search/upgrade"
 )
 
-// stores are a cell's engines. Who uses them does not know which drivers they are.
+// stores holds a cell's storage interfaces, independent of their drivers.
 type stores struct {
 	messages  msglog.Store
 	history   history.Store
@@ -40,12 +40,12 @@ type stores struct {
 	directory *directory.Directory
 	index     search.Index
 
-	failed  func() <-chan struct{} // closed when one has failed for good; nil = none can
-	failure func() error           // then
+	failed  func() <-chan struct{} // closed when a store fails permanently; nil if none can
+	failure func() error           // cause of the permanent failure
 	closers []func() error
 }
 
-// storeOpener is stores being opened.
+// storeOpener holds the state of openStores.
 type storeOpener struct {
 	*stores
 	c       Cell
@@ -55,7 +55,7 @@ type storeOpener struct {
 	journal readstate.Journal
 }
 
-// openStores opens the drivers that the config names, all or none.
+// openStores opens the configured drivers. If one fails, it closes those already open.
 func (c Cell) openStores(ctx context.Context, log *slog.Logger, metrics *metricSet, pacer *pace.Pacer) (_ *stores, err error) {
 	c.Stores = c.Stores.withVia()
 	o := storeOpener{stores: &stores{}, c: c, log: log, metrics: metrics, pacer: pacer}
@@ -75,7 +75,7 @@ func (c Cell) openStores(ctx context.Context, log *slog.Logger, metrics *metricS
 	return o.stores, nil
 }
 
-// openEmbedded opens Pebble for what no engine is named for.
+// openEmbedded opens Pebble for the stores that have no external database.
 func (o *storeOpener) openEmbedded(context.Context) error {
 	if e := o.c.Stores; e.cassandra() && e.kafka() && e.redis() {
 		return nil
@@ -158,9 +158,9 @@ func (o *storeOpener) openIndex(ctx context.Context) error {
 		return err
 	}
 	o.index, o.closers = db, append(o.closers, db.Close)
-	former := filepath.Join(o.c.Dir, "search") // where earlier builds had it
+	former := filepath.Join(o.c.Dir, "search") // index location in older versions
 	if err := os.Remove(former); err == nil || errors.Is(err, fs.ErrNotExist) {
-		return nil // nothing is in it
+		return nil // no legacy index
 	}
 	old, err := blevedb.Open(blevedb.Config{Dir: former, Log: o.log})
 	if err != nil {
@@ -170,7 +170,7 @@ func (o *storeOpener) openIndex(ctx context.Context) error {
 	return nil
 }
 
-// closeAll closes what is open, in reverse.
+// closeAll closes the open stores in reverse order.
 func (s *stores) closeAll() (err error) {
 	for _, c := range slices.Backward(s.closers) {
 		err = errors.Join(err, c())
@@ -179,8 +179,8 @@ func (s *stores) closeAll() (err error) {
 	return err
 }
 
-// watchStores is the Run of a part that ends the cell when a store has failed for
-// good: a restart finds out what is on disk.
+// watchStores returns an error when a store fails permanently. This shuts the cell down, so that a
+// restart can recover from the state on disk.
 func (s *stores) watchStores(ctx context.Context, ready func()) error {
 	ready()
 	var failed <-chan struct{}

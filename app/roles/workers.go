@@ -13,10 +13,10 @@ const (
 	workerSearch   = "search"
 )
 
-// workers are all there are.
+// workers returns the names of all workers.
 func workers() []string { return []string{workerMentions, workerSearch} }
 
-// wireWorkers makes the workers that the config names.
+// wireWorkers sets up the configured workers.
 func (w *cell) wireWorkers() error {
 	changes := worker.FromMemory(w.servers, worker.FromLog(w.messages))
 	for name, build := range map[string]func() (*worker.Worker, error){

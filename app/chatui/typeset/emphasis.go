@@ -5,7 +5,7 @@ import (
 	"unicode"
 )
 
-// delimiters are the characters around emphasized words.
+// delimiters holds the characters that enclose emphasized text.
 const delimiters = "*_~"
 
 func delimiterStyle(mark rune) Look {
@@ -19,12 +19,11 @@ func delimiterStyle(mark rune) Look {
 	}
 }
 
-// applyEmphasis takes the marks out of a line that emphasize, and gives what is between
-// them its look. A mark does so around words only: what is part of a word, a sum, a
-// path or a pattern stays as it was typed.
+// applyEmphasis removes paired delimiters and styles the text between them. Delimiters count only
+// at word boundaries, so identifiers, formulas, paths and globs are unchanged.
 func applyEmphasis(l []Letter) []Letter {
 	gone := map[int]bool{}
-	unmatched := map[rune]bool{} // marks without another that could end them
+	unmatched := map[rune]bool{} // delimiters with no closing match
 	for i, c := range l {
 		if gone[i] || unmatched[c.Rune] || !isDelimiter(c) || c.Look&delimiterStyle(c.Rune) != 0 || !opens(l, i) {
 			continue
@@ -53,7 +52,8 @@ func applyEmphasis(l []Letter) []Letter {
 
 func isDelimiter(c Letter) bool { return !c.literal && strings.ContainsRune(delimiters, c.Rune) }
 
-// findClosing is where the mark at i ends, with a word between; -1 = nowhere.
+// findClosing returns the index of the delimiter that closes the one at i and encloses a word, or
+// -1.
 func findClosing(l []Letter, i int) int {
 	word := false
 	for n := i + 1; n < len(l); n++ {
@@ -65,7 +65,7 @@ func findClosing(l []Letter, i int) int {
 	return -1
 }
 
-// opens reports whether a mark stands before a word and behind none.
+// opens reports whether the delimiter at i is at the start of a word.
 func opens(l []Letter, i int) bool {
 	if i+1 == len(l) || l[i+1].Rune == l[i].Rune || !l[i+1].literal && (unicode.IsSpace(l[i+1].Rune) || isClosingPunct(l[i+1].Rune) || l[i+1].Rune == '/') {
 		return false
@@ -73,7 +73,7 @@ func opens(l []Letter, i int) bool {
 	return atWordBoundary(l, i, -1, func(r rune) bool { return unicode.In(r, unicode.Ps, unicode.Pi) || strings.ContainsRune(`"'—–`, r) })
 }
 
-// closes reports whether a mark stands behind a word and before none.
+// closes reports whether the delimiter at i is at the end of a word.
 func closes(l []Letter, i int) bool {
 	if l[i-1].Rune == l[i].Rune || !l[i-1].literal && unicode.IsSpace(l[i-1].Rune) {
 		return false
@@ -85,8 +85,8 @@ func isClosingPunct(r rune) bool {
 	return unicode.In(r, unicode.Pe, unicode.Pf) || strings.ContainsRune(".,;:!?…。、，！？：", r)
 }
 
-// atWordBoundary reports whether words end at a mark, seen in a direction: other marks may stand
-// between.
+// atWordBoundary reports whether a word boundary follows the delimiter at i in direction step,
+// skipping other delimiters.
 func atWordBoundary(l []Letter, i, step int, isPunct func(rune) bool) bool {
 	at := i + step
 	for at >= 0 && at < len(l) && isDelimiter(l[at]) {

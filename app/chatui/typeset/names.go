@@ -10,21 +10,21 @@ import (
 	"parley/internal/wire/markup"
 )
 
-// Names are the people and channels of a workspace as one of the people knows them. They
-// may be used from any goroutine.
+// Names caches the user and channel names visible to the current user. It is safe for concurrent
+// use.
 type Names struct {
 	mu           sync.RWMutex
 	me           topology.UserID
 	users        map[topology.UserID]chat.User
-	byName       map[string]topology.UserID // by name
-	folded       map[string]topology.UserID // by name, as names are compared
-	displayCount map[string]int             // how many have a display name, as names are compared
+	byName       map[string]topology.UserID // exact name
+	folded       map[string]topology.UserID // case-folded name
+	displayCount map[string]int             // number of users per case-folded display name
 	channels     map[topology.ChannelID]string
 	newest       topology.UserID
 	version      int
 }
 
-// NewNames are none yet, for a reader.
+// NewNames returns an empty cache for the user me.
 func NewNames(me topology.UserID) *Names {
 	return &Names{
 		me: me, users: map[topology.UserID]chat.User{}, byName: map[string]topology.UserID{}, folded: map[string]topology.UserID{},
@@ -32,7 +32,7 @@ func NewNames(me topology.UserID) *Names {
 	}
 }
 
-// AddPeople adds people, or gives those that are there other names.
+// AddPeople adds or updates users.
 func (n *Names) AddPeople(us ...chat.User) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -52,7 +52,7 @@ func (n *Names) AddPeople(us ...chat.User) {
 	n.version++
 }
 
-// AddChannels adds channels that the reader may see.
+// AddChannels adds channels that are visible to the current user.
 func (n *Names) AddChannels(chs ...chat.Channel) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -64,22 +64,22 @@ func (n *Names) AddChannels(chs ...chat.Channel) {
 	}
 }
 
-// Edition is another number when names have changed: what was drawn may be out of date.
+// Edition returns a version number that changes with the names, for invalidating rendered text.
 func (n *Names) Edition() int {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	return n.version
 }
 
-// Newest is the last person of all, by id: who comes to a workspace comes behind.
+// Newest returns the highest known user ID. Users created later have higher IDs.
 func (n *Names) Newest() topology.UserID {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	return n.newest
 }
 
-// Person is how somebody is shown: by display name, and where that could be somebody
-// else's, by name, too. Who isn't known has their id.
+// Person returns a user's display name, followed by the user name if it is ambiguous. It returns
+// the ID of an unknown user.
 func (n *Names) Person(id topology.UserID) string {
 	if name, ok := n.displayName(id); ok {
 		return name
@@ -104,8 +104,8 @@ func (n *Names) displayName(id topology.UserID) (string, bool) {
 	return u.DisplayName, true
 }
 
-// People are the words that call those whose name, or display name, begins so: the reader
-// last, nobody who was deactivated. Who has a name of several words is called by id.
+// People returns mentions for the active users whose name or display name starts with prefix, with
+// the current user last. Users with spaces in their name are mentioned by ID.
 func (n *Names) People(prefix string) []string {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
@@ -134,7 +134,7 @@ func (n *Names) People(prefix string) []string {
 	return words
 }
 
-// Channels are the names of the channels that the reader may see.
+// Channels returns the names of the channels visible to the current user.
 func (n *Names) Channels() []string {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
@@ -145,7 +145,7 @@ func (n *Names) Channels() []string {
 	return names
 }
 
-// Channel is how a channel is shown; false if the reader can't see it.
+// Channel returns "#name" for a channel and whether it is visible to the current user.
 func (n *Names) Channel(id topology.ChannelID) (string, bool) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
@@ -153,8 +153,8 @@ func (n *Names) Channel(id topology.ChannelID) (string, bool) {
 	return "#" + name, ok
 }
 
-// resolveMention is which of the names behind an @ counts, and whether that calls the reader;
-// "" = nobody has any.
+// resolveMention returns the first candidate name of an @mention that resolves, or "", and whether
+// it mentions the current user.
 func (n *Names) resolveMention(names []string) (name string, mine bool) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
@@ -173,7 +173,7 @@ func (n *Names) resolveMention(names []string) (name string, mine bool) {
 	return "", false
 }
 
-// Strangers are those who aren't known of a message's author and the people it names by id.
+// Strangers returns the unknown users among the author of m and the users it mentions by ID.
 func (n *Names) Strangers(m chat.Message) []topology.UserID {
 	var ids []topology.UserID
 	add := func(id topology.UserID) {
@@ -192,19 +192,19 @@ func (n *Names) Strangers(m chat.Message) []topology.UserID {
 	return ids
 }
 
-// Calls reports whether a text calls the reader, as the cell finds it.
+// Calls reports whether text mentions the current user, by the same rules as the server.
 func (n *Names) Calls(text string) bool {
 	if !strings.Contains(text, "@") && !strings.Contains(text, "<!") {
-		return false // as most
+		return false // fast path
 	}
 	return slices.ContainsFunc(n.parts(text, false), func(p part) bool { return p.style&Mine != 0 })
 }
 
-// Knows reports whether somebody is known.
+// Knows reports whether the user is in the cache.
 func (n *Names) Knows(id topology.UserID) bool {
 	_, ok := n.displayName(id)
 	return ok
 }
 
-// sanitizeName is a name in one line, without what would steer a terminal.
+// sanitizeName collapses white space and neutralizes control characters.
 func sanitizeName(name string) string { return strings.Join(strings.Fields(Printable(name)), " ") }

@@ -10,18 +10,18 @@ import (
 	"parley/internal/wire/markup"
 )
 
-// part is a piece of a message as it is shown, and the characters that it stands for.
+// part is a segment of display text and its range in the source message.
 type part struct {
 	text     string
 	style    Look
 	address  string
 	kind     markup.Kind
-	from, to int  // in the message; none for what it doesn't have
-	exact    bool // text is those characters, one by one
+	from, to int  // rune range in the source; empty for inserted text
+	exact    bool // text matches the source range rune for rune
 }
 
-// parts are a text with names for ids. Where links can't be followed by a click, their
-// addresses stand behind the words.
+// parts splits text into segments and replaces IDs with names. Unless links is set, each link label
+// is followed by its URL.
 func (n *Names) parts(text string, links bool) []part {
 	var out []part
 	at := 0
@@ -72,7 +72,7 @@ func mentionStyle(mine bool) Look {
 	return Call
 }
 
-// mention is a person by name. Who is unknown and has no label stays as it was typed.
+// mention renders a user mention by name. An unknown user without a label is left as typed.
 func (n *Names) mention(s markup.Span, p part) part {
 	name, ok := n.displayName(topology.UserID(s.ID))
 	if !ok {
@@ -85,8 +85,8 @@ func (n *Names) mention(s markup.Span, p part) part {
 	return p
 }
 
-// link is an address, or words with an address behind them. Words that look like an
-// address themselves never hide another one.
+// link renders a URL or a labeled link. A label that looks like a different URL never hides the
+// real one.
 func link(s markup.Span, at int, links bool) []part {
 	address := part{text: s.ID, style: Link, kind: markup.Link, address: s.ID, from: at, exact: true}
 	if strings.HasPrefix(s.Raw, "<") {
@@ -106,7 +106,7 @@ func link(s markup.Span, at int, links bool) []part {
 	return []part{words, {text: " (", kind: markup.Link}, address, {text: ")", kind: markup.Link}}
 }
 
-// normalizeURL is an address without what people leave out.
+// normalizeURL lowercases a URL and strips its scheme and trailing slash.
 func normalizeURL(address string) string {
 	address = strings.ToLower(strings.TrimSpace(address))
 	for _, scheme := range []string{"https://", "http://", "mailto:"} {
@@ -115,15 +115,15 @@ func normalizeURL(address string) string {
 	return strings.TrimSuffix(address, "/")
 }
 
-// Plain is a text for where nothing can be set apart: names for ids, and all marks as
-// they were typed.
+// Plain renders text for unstyled output. It replaces IDs with names and keeps the formatting
+// characters.
 func (n *Names) Plain(text string) string {
 	text, _ = n.Found(text, nil)
 	return Printable(text)
 }
 
-// Found is what Plain is, before what steers a terminal is taken out, and where the words
-// that were looked for are in it.
+// Found is like Plain, but keeps control characters and maps search highlights to positions in the
+// result.
 func (n *Names) Found(text string, words []chat.Highlight) (string, []chat.Highlight) {
 	var b strings.Builder
 	var moved []chat.Highlight
@@ -146,15 +146,15 @@ func (n *Names) Found(text string, words []chat.Highlight) (string, []chat.Highl
 	return b.String(), moved
 }
 
-// Printable is s without what would steer a reader's terminal, or turn its letters
-// around.
+// Printable removes or replaces the characters that could control the terminal or override the text
+// direction.
 func Printable(s string) string {
 	return strings.Map(func(c rune) rune {
 		switch {
-		case c == '\u2028' || c == '\u2029': // other ways to end a line
+		case c == '\u2028' || c == '\u2029': // Unicode line and paragraph separators
 			return '\n'
 		case unicode.Is(unicode.Bidi_Control, c) && c != '\u200e' && c != '\u200f' && c != '\u061c', c == '\u00ad':
-			return -1 // not seen, but followed by terminals, each in its way
+			return -1 // invisible, and handled inconsistently by terminals
 		case c == '\n' || c == '\t' || !unicode.IsControl(c):
 			return c
 		}

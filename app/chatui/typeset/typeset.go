@@ -1,6 +1,5 @@
-// Package typeset makes what people read of a message's text, whose form
-// internal/wire/markup describes: names for ids, and instead of marks what they mean.
-// How that looks on a screen is its caller's.
+// Package typeset converts message markup (see internal/wire/markup) to styled lines, replacing IDs
+// with names and delimiters with style flags. The caller decides how to display the styles.
 package typeset
 
 import (
@@ -10,55 +9,55 @@ import (
 	"parley/internal/wire/markup"
 )
 
-// Look is what is to be seen of a letter.
+// Look is a set of text style flags.
 type Look uint16
 
-// The looks. Letters may have several.
+// Style flags, which can be combined.
 const (
 	Bold Look = 1 << iota
 	Italic
 	Struck
 	Code
 	Link
-	Call // of a person, of everybody, or the name of a channel
-	Mine // the call is for the reader
-	// Free is the first of the looks that mean something to the caller alone.
+	Call // user, broadcast or channel mention
+	Mine // the mention includes the current user
+	// Free is the first flag available for caller-defined styles.
 	Free
 )
 
-// Letter is a character, and the address that it leads to, if any.
+// Letter is a styled character with an optional link target.
 type Letter struct {
 	Rune    rune
 	Look    Look
 	Address string
-	literal bool // it stands for itself, whatever it marks elsewhere
+	literal bool // never interpreted as markup
 }
 
-// Form is what a line is.
+// Form is the block type of a line.
 type Form uint8
 
-// The forms.
+// Block types.
 const (
 	Words Form = iota
 	Quote
-	Block // of code: each letter counts, spaces, too
+	Block // code block; white space is significant
 )
 
-// Line is a line of a text.
+// Line is one line of styled text.
 type Line struct {
 	Form    Form
 	Letters []Letter
-	Hang    int // letters of a list's mark: further rows stand behind it
+	Hang    int // length of the list marker, used as the hanging indent
 }
 
-// Spell makes letters of a text that stands for itself.
+// Spell applies style to literal text, without parsing markup.
 func Spell(text string, style Look) []Letter {
 	var s lineBuilder
 	s.add(part{text: strings.ReplaceAll(text, "\n", " "), kind: markup.Code, style: style})
 	return s.open
 }
 
-// String is a line's letters alone.
+// String returns the text of l without styles.
 func (l Line) String() string {
 	var b strings.Builder
 	for _, c := range l.Letters {
@@ -67,8 +66,8 @@ func (l Line) String() string {
 	return b.String()
 }
 
-// Set sets a text. With links, the words of a link stand for its address: who draws them
-// makes them lead there.
+// Set converts text to styled lines. If links is set, labeled links omit their URL, and the caller
+// must render them as hyperlinks.
 func (n *Names) Set(text string, links bool) []Line {
 	var s lineBuilder
 	for _, p := range n.parts(text, links) {
@@ -85,7 +84,7 @@ func (n *Names) Set(text string, links bool) []Line {
 	return s.lines
 }
 
-// Row is the first line that says something.
+// Row returns the first non-blank line.
 func Row(lines []Line) Line {
 	for _, l := range lines {
 		if strings.TrimSpace(l.String()) != "" {
@@ -95,11 +94,11 @@ func Row(lines []Line) Line {
 	return Line{}
 }
 
-// lineBuilder collects lines.
+// lineBuilder accumulates styled lines.
 type lineBuilder struct {
 	lines      []Line
-	open       []Letter // the line that has not ended
-	afterBlock bool     // there is nothing in it, and a block before
+	open       []Letter // current line
+	afterBlock bool     // the current line directly follows a code block
 }
 
 func (s *lineBuilder) add(p part) {
@@ -115,7 +114,8 @@ func (s *lineBuilder) add(p part) {
 	}
 }
 
-// end ends a line. What follows a block begins a line anyway.
+// end finishes the current line. It skips an empty line after a code block, which already ends with
+// a line break.
 func (s *lineBuilder) end() {
 	if len(s.open) > 0 || !s.afterBlock {
 		s.lines = append(s.lines, parseLine(s.open))
@@ -137,7 +137,7 @@ func (s *lineBuilder) block(code string) {
 	s.afterBlock = true
 }
 
-// parseLine finds out what a line is.
+// parseLine detects quotes, list markers and emphasis in one line.
 func parseLine(l []Letter) Line {
 	line := Line{Letters: l}
 	if len(l) > 0 && l[0].Rune == '>' && !l[0].literal && (len(l) == 1 || l[1].Rune == ' ') {
@@ -148,7 +148,7 @@ func parseLine(l []Letter) Line {
 	return line
 }
 
-// listMarkerLen is how many letters the mark of a list takes, with the spaces around it.
+// listMarkerLen returns the length of a leading list marker including its surrounding spaces, or 0.
 func listMarkerLen(l []Letter) int {
 	at := 0
 	skip := func(is func(rune) bool) (n int) {

@@ -1,5 +1,5 @@
-// Package distance lets parts of one process talk as if their regions were far apart: what goes
-// from one to another arrives later, and nothing else changes.
+// Package distance simulates network latency between regions that run in one process. It delays
+// cross-region traffic and changes nothing else.
 package distance
 
 import (
@@ -13,21 +13,21 @@ import (
 	"parley/internal/topology"
 )
 
-// Regions are so far apart. Those of nil are in one place.
+// Regions adds latency to traffic between regions. A nil *Regions adds none.
 type Regions struct {
-	delay time.Duration // of a round trip
+	delay time.Duration // half the round-trip time
 
 	mu     sync.RWMutex
 	byPort map[port]topology.RegionID
 }
 
-// port is somebody's on this machine, where all are.
+// port identifies an endpoint. All endpoints are on this machine, so no host is needed.
 type port struct {
 	protocol string
 	number   int
 }
 
-// New puts regions so far apart that it takes so long from one to another and back.
+// New returns a Regions with the given round-trip time, or nil if it is not positive.
 func New(roundTrip time.Duration) *Regions {
 	if roundTrip <= 0 {
 		return nil
@@ -35,7 +35,8 @@ func New(roundTrip time.Duration) *Regions {
 	return &Regions{delay: roundTrip / 2, byPort: map[port]topology.RegionID{}}
 }
 
-// From is the network as a region sees it. Who listens and dials with it is known to be there.
+// From returns the network for a component in region local. Sockets opened through it belong to
+// that region.
 func (r *Regions) From(local topology.RegionID) network.Network {
 	if r == nil {
 		return network.Network{}
@@ -58,7 +59,7 @@ func (r *Regions) From(local topology.RegionID) network.Network {
 			if !r.isRemote(local, to) {
 				return plain.DialTCP(ctx, addr)
 			}
-			if err := sleep.For(ctx, 2*r.delay); err != nil { // TCP greets first
+			if err := sleep.For(ctx, 2*r.delay); err != nil { // simulate the TCP handshake
 				return nil, err
 			}
 			remote, err := plain.DialTCP(ctx, addr)
@@ -78,7 +79,7 @@ func (r *Regions) From(local topology.RegionID) network.Network {
 	}
 }
 
-// Place says where somebody is who listens by himself, at host:port for TCP.
+// Place assigns the TCP host:port addr to a region, for servers that open their own listeners.
 func (r *Regions) Place(addr string, region topology.RegionID) error {
 	if r == nil {
 		return nil

@@ -9,17 +9,18 @@ import (
 	"parley/internal/topology"
 )
 
-// maxQueuedDatagrams bounds the datagrams of a socket that are on their way; more are lost, as with a
-// router whose queue is full.
+// maxQueuedDatagrams limits the in-flight datagrams per socket. Further datagrams are dropped, as
+// by a router with a full queue.
 const maxQueuedDatagrams = 1 << 14
 
-// socket is a UDP socket. QUIC sends by WriteMsgUDP, with the kernel's help as on any other.
+// socket is a UDP socket that delays cross-region datagrams. It supports WriteMsgUDP, so QUIC keeps
+// using kernel offloads.
 type socket struct {
 	*net.UDPConn
 	regions *Regions
 	region  topology.RegionID
 
-	start   sync.Once // of carry
+	start   sync.Once // starts sendLoop
 	wg      sync.WaitGroup
 	sent    chan datagram
 	close   sync.Once
@@ -32,7 +33,7 @@ type datagram struct {
 	to        *net.UDPAddr
 }
 
-// WriteMsgUDP implements what quic-go asks of a socket.
+// WriteMsgUDP sends a datagram, after a delay if the destination is in another region.
 func (s *socket) WriteMsgUDP(b, oob []byte, to *net.UDPAddr) (n, oobn int, err error) {
 	if !s.regions.isRemote(s.region, to) {
 		return s.UDPConn.WriteMsgUDP(b, oob, to)
@@ -60,7 +61,7 @@ func (s *socket) WriteTo(b []byte, to net.Addr) (int, error) {
 	return n, err
 }
 
-// sendLoop delivers what was sent when it is due.
+// sendLoop sends each queued datagram when it is due.
 func (s *socket) sendLoop() {
 	for {
 		select {
@@ -83,10 +84,10 @@ func (s *socket) deliver(d datagram) {
 	if wait := time.Until(d.due); wait > 0 {
 		<-time.After(wait)
 	}
-	_, _, _ = s.UDPConn.WriteMsgUDP(d.data, d.oob, d.to) // a lost datagram is a lost datagram
+	_, _, _ = s.UDPConn.WriteMsgUDP(d.data, d.oob, d.to) // an error is equivalent to packet loss
 }
 
-// Close implements net.PacketConn. What has left arrives.
+// Close implements net.PacketConn. It first delivers the queued datagrams.
 func (s *socket) Close() error {
 	s.close.Do(func() { close(s.closing) })
 	s.start.Do(func() {})

@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// stream is a TCP connection to another region: a pipe, whose bytes reach that region, and come from it,
-// later.
+// stream is a TCP connection to another region, relayed through a pipe that delays both directions.
 type stream struct {
 	net.Conn
 	remote net.Conn
@@ -20,7 +19,7 @@ func (s stream) RemoteAddr() net.Addr { return s.remote.RemoteAddr() }
 
 const (
 	chunkSize = 32 << 10
-	maxChunks = 256 // on their way at once; more wait
+	maxChunks = 256 // in flight per direction; further writes block
 )
 
 type chunk struct {
@@ -30,12 +29,12 @@ type chunk struct {
 
 func (r *Regions) stream(remote net.Conn) net.Conn {
 	near, end := net.Pipe()
-	go r.relay(end, remote) // both end with either connection
+	go r.relay(end, remote) // both goroutines exit when either connection closes
 	go r.relay(remote, end)
 	return stream{near, remote}
 }
 
-// relay has one way's bytes arrive later, until one side ends.
+// relay copies bytes in one direction with a delay until either side closes.
 func (r *Regions) relay(from, to net.Conn) {
 	sent := make(chan chunk, maxChunks)
 	go func() {
@@ -56,9 +55,9 @@ func (r *Regions) relay(from, to net.Conn) {
 		}
 		if err == nil && len(p.data) > 0 {
 			if _, err = to.Write(p.data); err != nil {
-				_ = from.Close() // whoever sends is told
+				_ = from.Close() // propagate the failure to the sender
 			}
 		}
 	}
-	_ = to.Close() // as the other end did
+	_ = to.Close() // propagate the close
 }
