@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"parley/app/cli/flagalias"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/operator"
 	"parley/internal/problem"
@@ -18,21 +19,23 @@ import (
 	"parley/migration/convoy"
 )
 
-// batchFlags are the flags of a command that moves many workspaces.
+// batchFlags holds the flags of commands that move a batch of workspaces.
 type batchFlags struct {
 	convoy.Pace
 	throttle string
 }
 
 func (p *batchFlags) register(f *pflag.FlagSet) {
-	f.IntVar(&p.AtOnce, "at-once", convoy.AtOnceNormal, "how many are moved at a time: 1 to 20")
-	f.DurationVar(&p.PauseMax, "pause-max", convoy.PauseMaxNormal, "a workspace whose people would wait for longer stays, and no other move begins")
-	f.StringVar(&p.throttle, "throttle", "", "copy at most so many bytes a second of each, like 5MB")
+	f.IntVar(&p.AtOnce, "concurrency", convoy.AtOnceNormal, "number of concurrent moves, 1 to 20")
+	flagalias.Add(f, "concurrency", "at-once")
+	f.DurationVar(&p.PauseMax, "max-pause", convoy.PauseMaxNormal, "abort a move and stop the batch if its write pause would exceed this duration")
+	flagalias.Add(f, "max-pause", "pause-max")
+	f.StringVar(&p.throttle, "throttle", "", "copy rate limit per move in bytes per second, e.g. 5MB")
 }
 
 func (p *batchFlags) validate() (err error) {
 	if p.AtOnce < 1 || p.AtOnce > convoy.AtOnceMost {
-		return usage("--at-once: must be 1 to %d", convoy.AtOnceMost)
+		return usage("--concurrency: must be between 1 and %d", convoy.AtOnceMost)
 	}
 	if p.throttle != "" {
 		p.BytesPerS, err = parseRate(p.throttle)
@@ -40,17 +43,17 @@ func (p *batchFlags) validate() (err error) {
 	return err
 }
 
-// replanFunc plans what is left of a convoy.
+// replanFunc plans the remaining moves of a batch.
 type replanFunc func(ctx context.Context) (*convoy.Plan, error)
 
-// runBatch moves what a plan names, with a bar. If some stay, it says what is left, and which command
-// goes on with the rest.
+// runBatch runs the moves in p with a progress bar. If the batch halts, the error contains summary,
+// the reasons, and resumeCmd.
 func runBatch(ctx context.Context, cmd *cobra.Command, p *convoy.Plan, replan replanFunc, summary, resumeCmd string) error {
 	bar := newProgress(cmd.ErrOrStderr(), "workspaces moved:", int64(len(p.Moves)))
 	begun, err := runWithFailover(ctx, p, replan, func() { bar.add(1) })
 	bar.stop()
 	if ctx.Err() != nil {
-		fmt.Fprintf(cmd.ErrOrStderr(), "the moves under way go on by themselves; for the rest: %s\n", withProgramName(cmd, resumeCmd))
+		fmt.Fprintf(cmd.ErrOrStderr(), "moves in progress continue in the background; to start the remaining moves, run: %s\n", withProgramName(cmd, resumeCmd))
 		return ctx.Err()
 	}
 	halt, halted := errors.AsType[*convoy.Halt](err)
@@ -61,22 +64,22 @@ func runBatch(ctx context.Context, cmd *cobra.Command, p *convoy.Plan, replan re
 		return err
 	}
 	if halted {
-		return problem.New(problem.Conflict, "%s: %s\nto go on: %s", summary, formatHaltReasons(halt), resumeCmd)
+		return problem.New(problem.Conflict, "%s: %s\nto resume, run: %s", summary, formatHaltReasons(halt), resumeCmd)
 	}
 	return nil
 }
 
 const (
-	// leaderTimeout is how long the control plane may be without a leader: an election takes seconds.
+	// leaderTimeout limits the wait for a new control plane leader. An election takes seconds.
 	leaderTimeout = time.Minute
-	// leaderPollInterval is how often it is asked meanwhile.
+	// leaderPollInterval is the delay between attempts during that wait.
 	leaderPollInterval = time.Second
 )
 
-// runWithFailover carries a plan out. When the control plane's leader goes, it waits for the next one,
-// and goes on with the rest. It gives all moves that began.
+// runWithFailover runs p and returns all moves that started. If the control plane loses its leader,
+// it waits for a new one and replans the remaining moves.
 func runWithFailover(ctx context.Context, p *convoy.Plan, replan replanFunc, moved func()) (started []*controlv1.Migration, err error) {
-	var stalledAt time.Time // when nothing moved any more
+	var stalledAt time.Time // when the batch stopped making progress
 	for {
 		before := len(started)
 		err = p.Run(ctx, func(int, int, *controlv1.Migration) { moved() })
@@ -107,8 +110,7 @@ func runWithFailover(ctx context.Context, p *convoy.Plan, replan replanFunc, mov
 	}
 }
 
-// leaderless reports whether a convoy halted for no other reason than that the control plane
-// could not take a call.
+// leaderless reports whether the only cause of err is an unavailable control plane.
 func leaderless(err error) bool {
 	if h, ok := errors.AsType[*convoy.Halt](err); ok {
 		return !slices.ContainsFunc(h.Reasons, func(why error) bool { return !leaderless(why) })
@@ -121,14 +123,14 @@ func formatHaltReasons(h *convoy.Halt) string {
 	for _, r := range h.Reasons {
 		line := formatError(r)
 		if _, ok := errors.AsType[*convoy.Waited](r); ok {
-			line += ", longer than --pause-max"
+			line += ", which exceeds --max-pause"
 		}
 		lines = append(lines, line)
 	}
 	return strings.Join(lines, "\n")
 }
 
-// changePrinter prints what a drain changes.
+// changePrinter returns a callback that prints each change that a drain makes.
 func changePrinter(cmd *cobra.Command) convoy.Note {
 	return func(done *controlv1.Done, what string) {
 		if done == nil {

@@ -21,10 +21,12 @@ import (
 
 func cellWhy() *cobra.Command {
 	return &cobra.Command{
-		Use: "why CELL", Short: "Tell why a cell has the load that it has, and whether it takes more", Args: exactArgs("CELL"),
-		Long: "why shows how full a cell is, how busy beside the others of its region (1 is their mean), which of its workspaces have most people connected, " +
-			"what parley rebalance would move away from it, and whether a new workspace could come now.\n\n" +
-			"A busy cell keeps workspaces that are pinned, that have moved within the last hour, or that would make another cell as busy.",
+		Use: "why CELL", Short: "Explain a cell's load and whether it accepts new workspaces", Args: exactArgs("CELL"),
+		Long: "Show a cell's utilization, its load relative to the other cells in its region (1 is the mean), the\n" +
+			"workspaces with the most connections, the workspaces that `parley rebalance` would move out, and\n" +
+			"whether a new workspace could be placed in the cell now.\n\n" +
+			"Rebalancing skips workspaces that are pinned, moved within the last hour, or would make the target\n" +
+			"cell equally busy.",
 		RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 			l, err := loadCellReport(cmd.Context(), c, args[0])
 			if err != nil {
@@ -32,27 +34,27 @@ func cellWhy() *cobra.Command {
 			}
 			err = showJSON(cmd, l.asJSON(), l.tables()...)
 			if len(l.moves) == 0 {
-				fmt.Fprintf(cmd.ErrOrStderr(), "%s rebalance would move nothing away from cell %s\n", programName(cmd), args[0])
+				fmt.Fprintf(cmd.ErrOrStderr(), "%s rebalance would not move any workspace out of cell %s\n", programName(cmd), args[0])
 			}
 			if l.placementError != "" {
-				fmt.Fprintln(cmd.ErrOrStderr(), "whether a new workspace could come is not known:", l.placementError)
+				fmt.Fprintln(cmd.ErrOrStderr(), "cannot check placement of a new workspace:", l.placementError)
 			}
 			return err
 		}),
 	}
 }
 
-// maxTopWorkspaces is how many of a cell's workspaces are shown.
+// maxTopWorkspaces is the number of busiest workspaces shown for a cell.
 const maxTopWorkspaces = 10
 
-// cellReport is what is known of a cell's load.
+// cellReport holds the data that `parley cell why` prints.
 type cellReport struct {
 	cell           *controlv1.Cell
-	heat           []*controlv1.CellHeat // of all cells of its region
+	heat           []*controlv1.CellHeat // relative load of each cell in the region
 	busiest        []*controlv1.Workspace
-	moves          []*controlv1.PlannedMove // away from it
-	verdicts       []*controlv1.Verdict     // of the region's cells about a new workspace
-	placementError string                   // why there are none
+	moves          []*controlv1.PlannedMove // planned moves out of the cell
+	verdicts       []*controlv1.Verdict     // placement result for a new workspace, per cell in the region
+	placementError string                   // why verdicts could not be fetched
 }
 
 func loadCellReport(ctx context.Context, c controlv1connect.ControlServiceClient, id string) (*cellReport, error) {
@@ -92,7 +94,7 @@ func loadCellReport(ctx context.Context, c controlv1connect.ControlServiceClient
 	return l, err
 }
 
-// probePlacement is what cells say to a new workspace of a region.
+// probePlacement dry-runs the creation of a workspace in region and returns each cell's verdict.
 func probePlacement(ctx context.Context, c controlv1connect.ControlServiceClient, region string) ([]*controlv1.Verdict, error) {
 	r, err := c.CreateWorkspace(ctx, connect.NewRequest(&controlv1.CreateWorkspaceRequest{
 		Workspace: &controlv1.Workspace{Slug: strings.ToLower(ids.New(ids.Workspace)), HomeRegion: region}, Mutation: &controlv1.Mutation{DryRun: true},
@@ -103,7 +105,7 @@ func probePlacement(ctx context.Context, c controlv1connect.ControlServiceClient
 	if operator.KindOf(err) != problem.Conflict {
 		return nil, err
 	}
-	var rejected []*controlv1.Verdict // no cell may take it, and the answer has a line for each
+	var rejected []*controlv1.Verdict // no cell is eligible; the error has one line per cell
 	for line := range strings.Lines(formatError(err)) {
 		if cell, why, ok := strings.Cut(strings.TrimSpace(line), ": no, "); ok {
 			rejected = append(rejected, &controlv1.Verdict{Cell: cell, Reasons: strings.Split(why, "; ")})
@@ -112,7 +114,7 @@ func probePlacement(ctx context.Context, c controlv1connect.ControlServiceClient
 	return rejected, nil
 }
 
-// resourceUsage is how much of one thing a cell has.
+// resourceUsage is a cell's usage of one resource.
 type resourceUsage struct {
 	name                         string
 	now, average, peak, capacity float64
@@ -131,8 +133,7 @@ func (l *cellReport) resources() []resourceUsage {
 	}
 }
 
-// asJSON is the messages of the control API of which it is made, and the share in use of what the cell
-// was built for.
+// asJSON returns the report's control API messages and the utilization of each limited resource.
 func (l *cellReport) asJSON() any {
 	full := map[string]float64{}
 	for _, u := range l.resources() {
@@ -146,7 +147,7 @@ func (l *cellReport) asJSON() any {
 }
 
 func (l *cellReport) tables() []table {
-	in := table{head: []string{"IN USE", "NOW", "OF LATE", "MOST IN A DAY", "BUILT FOR", "FULL"}}
+	in := table{head: []string{"RESOURCE", "CURRENT", "RECENT AVG", "24H PEAK", "CAPACITY", "UTILIZATION"}}
 	for _, u := range l.resources() {
 		format, capacity, utilization := "%.0f", "no limit", "-"
 		if strings.HasSuffix(u.name, "_per_s") || strings.HasPrefix(u.name, "MB") {
@@ -162,7 +163,7 @@ func (l *cellReport) tables() []table {
 		out = append(out, relativeLoadTable(l.heat))
 	}
 	if len(l.busiest) > 0 {
-		t := table{head: []string{"BUSIEST WORKSPACES", "CONNECTIONS", "OF THE CELL'S", "DELIVERIES/S", "MB STORED"}}
+		t := table{head: []string{"TOP WORKSPACES", "CONNECTIONS", "SHARE", "DELIVERIES/S", "MB STORED"}}
 		for _, w := range l.busiest {
 			t.add(w.GetSlug(), strconv.FormatInt(w.GetConnections(), 10), percent(float64(w.GetConnections()), float64(l.cell.GetLoad().GetConnections())),
 				fmt.Sprintf("%.1f", w.GetDeliveriesPerS()), fmt.Sprintf("%.1f", megabytes(w.GetBytesStored())))
@@ -174,7 +175,7 @@ func (l *cellReport) tables() []table {
 	}
 	if len(l.verdicts) > 0 {
 		t := verdictTable("", l.verdicts)
-		t.head[1] = "A NEW WORKSPACE"
+		t.head[1] = "NEW WORKSPACE"
 		out = append(out, t)
 	}
 	return out
@@ -182,7 +183,7 @@ func (l *cellReport) tables() []table {
 
 func megabytes(n int64) float64 { return float64(n) / 1e6 }
 
-// percent is a share as people read it.
+// percent formats part/total as a percentage, or "-" if total is not positive.
 func percent(part, total float64) string {
 	if total <= 0 {
 		return "-"

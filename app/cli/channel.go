@@ -16,21 +16,20 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// channelCommand is what a workspace's admins do with its channels.
 func channelCommand() *cobra.Command {
-	return group("channel", "Channels of a workspace", channelList(), channelCreate(), channelDelete())
+	return group("channel", "Manage the channels of a workspace", channelList(), channelCreate(), channelDelete())
 }
 
 func addWorkspaceFlag(cmd *cobra.Command) *string {
-	return cmd.Flags().String("workspace", "", "slug or id of the workspace (required, but with an admin's own token)")
+	return cmd.Flags().String("workspace", "", "workspace slug or ID (required unless --token is a workspace admin token)")
 }
 
-// withAdminClient is a command's run as a tool of the admins of --workspace, or as the admin whose token
-// it is given.
+// withAdminClient wraps do as a RunE function that has admin access to a workspace. It uses --token
+// directly if that is a workspace token, and otherwise issues a service token for --workspace.
 func withAdminClient(workspace *string, do func(cmd *cobra.Command, c *client.Client, args []string) error) func(*cobra.Command, []string) error {
 	byOperator := withControl(func(cmd *cobra.Command, control controlv1connect.ControlServiceClient, args []string) error {
 		if *workspace == "" {
-			return usage("--workspace: is missing")
+			return usage("--workspace is required")
 		}
 		s, err := loadSession(cmd)
 		if err != nil {
@@ -57,11 +56,11 @@ func withAdminClient(workspace *string, do func(cmd *cobra.Command, c *client.Cl
 	}
 }
 
-// isWorkspaceToken reports whether a token is one of a workspace, and not an operator's.
+// isWorkspaceToken reports whether token is a signed workspace token, not an operator token.
 func isWorkspaceToken(token string) bool { return strings.Count(token, ".") == 2 }
 
 func channelList() *cobra.Command {
-	cmd := &cobra.Command{Use: "list", Short: "List the channels of a workspace, private ones too", Args: exactArgs()}
+	cmd := &cobra.Command{Use: "list", Short: "List the channels of a workspace, including private channels", Args: exactArgs()}
 	workspace := addWorkspaceFlag(cmd)
 	cmd.RunE = withAdminClient(workspace, func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		rows := []chat.Channel{}
@@ -74,11 +73,11 @@ func channelList() *cobra.Command {
 }
 
 func channelCreate() *cobra.Command {
-	cmd := &cobra.Command{Use: "create NAME", Short: "Make a channel, which people then join", Args: exactArgs("NAME")}
+	cmd := &cobra.Command{Use: "create NAME", Short: "Create a channel", Args: exactArgs("NAME")}
 	q := chat.AdminChannelRequest{}
-	cmd.Flags().StringVar(&q.Topic, "topic", "", "what it is about")
-	cmd.Flags().BoolVar(&q.Private, "private", false, "only who is put into it sees it")
-	members := cmd.Flags().StringSlice("member", nil, "names or ids of people to put into it, comma-separated")
+	cmd.Flags().StringVar(&q.Topic, "topic", "", "channel topic")
+	cmd.Flags().BoolVar(&q.Private, "private", false, "make the channel visible only to its members")
+	members := cmd.Flags().StringSlice("member", nil, "comma-separated names or IDs of users to add")
 	workspace := addWorkspaceFlag(cmd)
 	cmd.RunE = withAdminClient(workspace, func(cmd *cobra.Command, c *client.Client, args []string) error {
 		q.Name = strings.TrimPrefix(args[0], "#")
@@ -113,11 +112,11 @@ func channelTable(rows ...chat.Channel) table {
 }
 
 func channelDelete() *cobra.Command {
-	cmd := &cobra.Command{Use: "delete CHANNEL", Short: "Delete a channel, by name or id, with all that was said in it", Args: exactArgs("CHANNEL")}
+	cmd := &cobra.Command{Use: "delete CHANNEL", Short: "Delete a channel and all its messages, by name or ID", Args: exactArgs("CHANNEL")}
 	f := cmd.Flags()
 	workspace := addWorkspaceFlag(cmd)
-	dry := f.Bool("dry-run", false, "only say what would happen")
-	rev := f.Uint64("if-rev", 0, "refuse unless the channel is at this rev (0 = any)")
+	dry := f.Bool("dry-run", false, "preview the change without applying it")
+	rev := f.Uint64("if-rev", 0, "fail unless the channel is at this revision (0 = any)")
 	prompt := addConfirmFlag(cmd)
 	run := withAdminClient(workspace, func(cmd *cobra.Command, c *client.Client, args []string) error {
 		ctx := cmd.Context()
@@ -155,13 +154,13 @@ func channelDelete() *cobra.Command {
 
 func describeChannel(ch chat.AdminChannel, workspace string) string {
 	s := fmt.Sprintf("channel %s (%s) of workspace %s; members: %d", ch.Name, ch.ID, workspace, ch.MemberCount)
-	if ch.Rev > 0 || ch.Importing { // else the cell does not tell
+	if ch.Rev > 0 || ch.Importing { // otherwise the cell did not report a message count
 		s += fmt.Sprintf(", messages: %d", max(uint64(ch.Seq), ch.Imported))
 	}
 	return s
 }
 
-// findChannel finds a channel by id or name, #name too, also one that is being imported.
+// findChannel looks up a channel by ID, name or #name, including channels that are being imported.
 func findChannel(ctx context.Context, c *client.Client, name string) (chat.AdminChannel, error) {
 	if ids.Valid(ids.Channel, name) {
 		id := topology.ChannelID(name)
@@ -174,7 +173,7 @@ func findChannel(ctx context.Context, c *client.Client, name string) (chat.Admin
 			return chat.AdminChannel{}, err
 		}
 		if name == string(id) {
-			return chat.AdminChannel{}, problem.New(problem.NotFound, "no such channel")
+			return chat.AdminChannel{}, problem.New(problem.NotFound, "channel not found")
 		}
 	}
 	return c.AdminChannel(ctx, strings.TrimPrefix(name, "#"))

@@ -15,15 +15,16 @@ import (
 
 func chatCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "chat", Short: "Chat in a channel, in this terminal", Args: exactArgs(),
-		Long: "chat shows a channel and posts what you type. Where standard input or output is no terminal, it posts lines and prints lines.\n" +
+		Use: "chat", Short: "Chat in the terminal", Args: exactArgs(),
+		Long: "Open a channel in an interactive terminal UI. If standard input or output is not a terminal, post\n" +
+			"each input line as a message and print incoming messages as plain text.\n\n" +
 			userAuthHelp,
 	}
 	f := cmd.Flags()
 	user := addUserFlags(cmd, "", "")
-	region := f.String("region", "", "whose edge to use first (default: the first)")
-	channel := f.String("channel", "", "name or id of the channel (default: the first you are in)")
-	plain := f.Bool("plain", false, "lines in, lines out, also on a terminal")
+	region := f.String("region", "", "region of the preferred edge (default: the first edge)")
+	channel := f.String("channel", "", "channel name or ID (default: your first channel)")
+	plain := f.Bool("plain", false, "use plain line-based input and output, even on a terminal")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		s, err := loadSession(cmd)
 		if err != nil {
@@ -46,9 +47,9 @@ func chatCommand() *cobra.Command {
 	return cmd
 }
 
-// supportsHyperlinks reports whether the terminal makes words lead to an address. None can be
-// asked, so this goes by what they call themselves. FORCE_HYPERLINK is what other tools
-// heed, too; tmux needs it, as it depends on the terminal around it.
+// supportsHyperlinks reports whether the terminal supports OSC 8 hyperlinks. Terminals cannot be
+// queried for this, so it relies on environment variables. FORCE_HYPERLINK overrides the detection,
+// as in other tools; tmux users need it because support depends on the outer terminal.
 func supportsHyperlinks(env func(string) string) bool {
 	if force := env("FORCE_HYPERLINK"); force != "" {
 		return force != "0" && force != "false"
@@ -88,10 +89,10 @@ func devToken(info devcluster.Info, workspace, user string) (string, error) {
 			}
 			names = append(names, u.Name)
 		}
-		return "", usage("--user: workspace %s has no user %q here; there are %s", ws.Slug, user, strings.Join(names, ", "))
+		return "", usage("--user: dev.json entry for workspace %s has no user %q; available users: %s", ws.Slug, user, strings.Join(names, ", "))
 	}
 	if len(info.Workspaces) == 0 {
-		return "", usage("--user-token: who are you? Give a token, or start `parley dev`")
+		return "", usage("no user credentials: set --user-token or start `parley dev`")
 	}
 	return "", usage("--workspace: no workspace %q in dev.json", workspace)
 }

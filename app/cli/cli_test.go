@@ -117,7 +117,7 @@ func resets(t *testing.T) (addr string) {
 // TestEdge_FromTheEnvironmentAlone: settings there are an order to start, too.
 func TestEdge_FromTheEnvironmentAlone(t *testing.T) {
 	t.Setenv("PARLEY_ID", "eu-edge-1")
-	step{"edge", 2, `^$`, `region: must name the region`}.run(t)
+	step{"edge", 2, `^$`, `region: is required`}.run(t)
 }
 
 // TestArguments_OfOthersCommands: what checks its arguments by cobra's means has our exit code.
@@ -163,7 +163,7 @@ func TestOperatorsCommands(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "snap")
 	for _, s := range []step{
 		{"region create eu --dry-run --etcd " + etcd.Addr(), 0, `^REGION +ETCD +CREATED +VERSION\neu +127\S+ +- +0\n$`, `^dry run: region eu created\n$`},
-		{"region list", 0, `^REGION +ETCD +CREATED +VERSION\n$`, `^nothing found\n$`},
+		{"region list", 0, `^REGION +ETCD +CREATED +VERSION\n$`, `^no results found\n$`},
 		{"region create eu --etcd " + etcd.Addr(), 0, `\neu +127`, `^region eu created \(audit A\w{26}\)\n$`},
 		{"region create eu --etcd " + etcd.Addr(), 4, `^$`, `^error: region eu exists\nrequest A\w{26}\n$`},
 		{"region create Eu --etcd h:1", 2, `^$`, `region\.id`},
@@ -171,7 +171,7 @@ func TestOperatorsCommands(t *testing.T) {
 		{"region list", 0, `\neu +127\S+ +20\d\d-`, `^$`},
 		{"region show eu", 0, `\neu `, `^$`},
 		{"region show us", 3, `^$`, `^error: there is no region "us"\nrequest A\w{26}\n$`},
-		{"cell create eu-1 --region eu --max-workspaces 5", 0, `^CELL.*\neu-1 +eu +active +0 +5 +- +- +silent`, `created \(audit`},
+		{"cell create eu-1 --region eu --max-workspaces 5", 0, `^CELL.*\neu-1 +eu +active +0 +5 +- +- +not reporting`, `created \(audit`},
 		{"cell create eu-2 --region eu", 0, `no limit`, ``},
 		{"cell list", 0, `eu-1(.|\n)*eu-2`, `^$`},
 		{"cell show eu-1", 0, `\neu-1 `, `^$`},
@@ -188,12 +188,12 @@ func TestOperatorsCommands(t *testing.T) {
 		{"workspace list", 0, `acme`, `^$`},
 		{"workspace show acme", 0, ` acme `, `^$`},
 		{"workspace show nobody", 3, `^$`, `^error`},
-		{"workspace why acme", 0, `^CELL +VERDICT(.|\n)*eu-1 +best, it is here(.|\n)*eu-2 +no`, `^$`},
-		{"rebalance", 0, `^CELL +TIMES THE MEAN +THEN\n`, `^nothing should move`},
+		{"workspace why acme", 0, `^CELL +PLACEMENT(.|\n)*eu-1 +best \(current\)(.|\n)*eu-2 +rejected`, `^$`},
+		{"rebalance", 0, `^CELL +RELATIVE LOAD +AFTER REBALANCE\n`, `^no moves planned`},
 		{"rebalance --apply 0123456789ab", 3, `^$`, `no plan 0123456789ab`},
 		{"rebalance --moves-max 5000", 2, `^$`, `moves_max`},
 		{"cell drain eu-9", 3, `^$`, `no cell "eu-9"`},
-		{"cell drain eu-1 --at-once 0", 2, `^$`, `--at-once`},
+		{"cell drain eu-1 --at-once 0", 2, `^$`, `--concurrency`},
 		{"cell drain eu-1", 4, `^$`, `^error: 2 of its workspaces have to stay in cell eu-1; nothing was changed:\nno cell may take workspace acme`},
 		{"cell show eu-1", 0, ` active `, `^$`},
 		{"region drain eu", 4, `^$`, `^error: 2 of its workspaces have to stay in region eu; nothing was changed:\nworkspace \w+ may be in no other region`},
@@ -201,35 +201,35 @@ func TestOperatorsCommands(t *testing.T) {
 		{"region drain eu --to-region eu", 2, `^$`, `is the one that is drained`},
 		{"region undrain ap", 3, `^$`, `no region "ap"`},
 		{"cell why eu-9", 3, `^$`, `no cell "eu-9"`},
-		{"cell why eu-1", 0, `^CELL(.|\n)*\nworkspaces +2 +2 +2 +5 +40 %(.|\n)*\neu-1 +best `, `^parley rebalance would move nothing away from cell eu-1\n$`},
-		{"cell why eu-2", 0, `\neu-2 +no .* it is cordoned`, ``},
-		{"workspace move acme --to eu-2 --throttle fast", 2, `^$`, `"fast" is no rate`},
+		{"cell why eu-1", 0, `^CELL(.|\n)*\nworkspaces +2 +2 +2 +5 +40 %(.|\n)*\neu-1 +best `, `^parley rebalance would not move any workspace out of cell eu-1\n$`},
+		{"cell why eu-2", 0, `\neu-2 +rejected .* it is cordoned`, ``},
+		{"workspace move acme --to eu-2 --throttle fast", 2, `^$`, `invalid rate "fast"`},
 		{"workspace move acme --to eu-2 --throttle 1KB", 2, `^$`, `max_bytes_per_s`},
-		{"workspace move acme --to eu-2 --at yesterday", 2, `^$`, `"yesterday" is no time`},
+		{"workspace move acme --to eu-2 --at yesterday", 2, `^$`, `invalid time "yesterday"`},
 		{"migration pause 7", 3, `^$`, `no migration 7`},
-		{"migration reverse x", 2, `^$`, `"x" is none`},
+		{"migration reverse x", 2, `^$`, `invalid migration number "x"`},
 		{"workspace token acme --user U01ARZ3NDEKTSV4RRFFQ69G5FAV --ttl 1h", 0, `^[\w-]+\.[\w-]+\.[\w-]+\n$`, `^$`},
-		{"workspace token acme --user ann", 2, `^$`, `"ann" is no id, .* --edge`},
+		{"workspace token acme --user ann", 2, `^$`, `"ann" is not a user ID; .* --edge`},
 		{"workspace token acme", 2, `^$`, `user`},
 		{"cell uncordon eu-2", 0, `active`, `eu-2 is active`},
-		{"audit --limit 1", 0, `cell\.state +eu-2 active `, `^there is more: --cursor \d+\n$`},
-		{"audit --on eu-2 --action cell.create", 0, `^WHEN.*\n20\S+ \S+ \w+ .* cell\.create +eu-2 +A\w{26}\n$`, `^$`},
+		{"audit --limit 1", 0, `cell\.state +eu-2 active `, `^more results available: --cursor \d+\n$`},
+		{"audit --on eu-2 --action cell.create", 0, `^TIME.*\n20\S+ \S+ \w+ .* cell\.create +eu-2 +A\w{26}\n$`, `^$`},
 		{"audit --on acme --since 1h", 0, `workspace\.create`, `^$`},
-		{"audit --since 1h --until 1h", 0, `^WHEN.*\n$`, `^nothing found\n$`},
-		{"audit --since once", 2, `^$`, `--since: "once" is no time`},
+		{"audit --since 1h --until 1h", 0, `^TIME.*\n$`, `^no results found\n$`},
+		{"audit --since once", 2, `^$`, `--since: invalid time "once"`},
 		{"cell delete eu-2 --dry-run", 0, `^$`, `^dry run: cell eu-2 deleted\n$`},
 		{"cell delete eu-2 --if-version 1", 4, `^$`, `look again`},
 		{"cell delete eu-2", 0, `^$`, `^cell eu-2 deleted \(audit A\w{26}\)\n$`},
 		{"cell delete eu-2", 3, `^$`, `no cell "eu-2"`},
 		{"cell delete eu-1", 4, `^$`, `in use by workspaces acme, solo; .*: parley workspace delete acme\n`},
-		{"workspace delete solo", 2, `^$`, `^error: --yes: `},
+		{"workspace delete solo", 2, `^$`, `^error: --yes is required`},
 		{"workspace delete solo --dry-run", 0, `^$`, `^workspace solo \(solo\) in cell eu-1, \w+\ndry run: workspace solo deleted\n$`},
 		{"workspace delete solo --yes --if-version 1", 4, `^$`, `look again`},
-		{"workspace delete solo --yes", 0, `^$`, `^workspace solo closed \(audit A\w{26}\)\ncell eu-1 has answered: workspace solo is deleted\n$`},
+		{"workspace delete solo --yes", 0, `^$`, `^workspace solo marked for deletion \(audit A\w{26}\)\ncell eu-1 confirmed: workspace solo deleted\n$`},
 		{"workspace delete solo --yes", 3, `^$`, `no workspace "solo"`},
 		{"workspace create --slug solo --region eu", 0, `solo`, ``},
-		{"workspace delete solo --yes --cell-is-gone", 0, `^$`, `^workspace solo deleted; cell eu-1 was not waited for, .* \(audit A\w{26}\)\n$`},
-		{"audit --limit 1", 0, `workspace\.delete +W\w{26} solo, cell eu-1 is gone`, `there is more`},
+		{"workspace delete solo --yes --cell-is-gone", 0, `^$`, `^workspace solo deleted without confirmation; cell eu-1 .* \(audit A\w{26}\)\n$`},
+		{"audit --limit 1", 0, `workspace\.delete +W\w{26} solo, cell eu-1 is gone`, `more results available`},
 		{"region create us --etcd " + empty.Addr(), 0, `us`, ``},
 		{"region delete us --dry-run", 0, `^$`, `^dry run: region us deleted\n$`},
 		{"region delete us", 0, `^$`, `^region us deleted \(audit A\w{26}\)\n$`},
@@ -238,21 +238,21 @@ func TestOperatorsCommands(t *testing.T) {
 		{"raft list-peers", 0, `^NODE(.|\n)* leader +well +20`, `^$`},
 		{"raft snapshot save " + file, 0, `^$`, `bytes saved to`},
 		{"raft snapshot restore " + file, 2, `^$`, `--yes`},
-		{"raft snapshot restore --dry-run " + file, 0, `^KIND(.|\n)*\nworkspace +1 +1 +- +- +-\n`, `^dry run: the control plane would be as of 20`},
-		{"raft snapshot restore --yes " + file, 0, ``, `^restored \(audit`},
+		{"raft snapshot restore --dry-run " + file, 0, `^KIND(.|\n)*\nworkspace +1 +1 +- +- +-\n`, `^dry run: the control plane would be restored to its state at 20`},
+		{"raft snapshot restore --yes " + file, 0, ``, `^snapshot restored \(audit`},
 		{"raft snapshot restore --yes " + file + "x", 2, ``, `no such file`},
 		{"token create ann --dry-run", 0, `^\n$`, `^dry run`},
 		{"token create ann", 0, `^pot_\w+\n$`, `created \(audit`},
 		{"token create ann --scope fly", 2, `^$`, `scopes: "fly" is none`},
 		{"token list", 0, `^ID +NAME +SCOPES(.|\n)*ann +read,place,move,issue `, `^$`},
-		{"key list", 0, `signs new tokens`, `^$`},
+		{"key list", 0, ` signing\n`, `^$`},
 		{"key drop none", 3, `^$`, `no signing key "none"`},
 		{"token revoke O1", 3, `^$`, `^error`},
-		{"audit --limit 3", 0, `^WHEN +WHO +FROM(.|\n)*bootstrap +127\.0\.0\.1 +operator_token\.create`, `there is more`},
+		{"audit --limit 3", 0, `^TIME +ACTOR +SOURCE(.|\n)*bootstrap +127\.0\.0\.1 +operator_token\.create`, `more results available`},
 		{"audit --limit 1001", 2, `^$`, `page\.size`},
-		{"console", 0, `^https://127\.0\.0\.1:\d+/#in=pop_\S+\n$`, `^this opens the console once, until `},
+		{"console", 0, `^https://127\.0\.0\.1:\d+/#in=pop_\S+\n$`, `^single-use console link, expires at `},
 		{"console --for 25h", 2, `^$`, `ttl_seconds`},
-		{"console --for 0s", 2, `^$`, `--for`},
+		{"console --for 0s", 2, `^$`, `--ttl`},
 		{"status", 0, `^NODE +ROLE +LEADER +APPLIED`, `^$`},
 		{"raft transfer-leader --to n9", 3, `^$`, `no node`},
 	} {
@@ -260,7 +260,7 @@ func TestOperatorsCommands(t *testing.T) {
 	}
 	rights(t, c)
 	c.Leader()
-	step{"raft transfer-leader", 0, `^$`, `handed over`}.run(t)
+	step{"raft transfer-leader", 0, `^$`, `leadership transferred`}.run(t)
 	c.Leader()
 	c.Await("the new leader answers", func() bool { return parley(t, "region", "list").code == 0 })
 	asJSON(t)
@@ -269,7 +269,7 @@ func TestOperatorsCommands(t *testing.T) {
 	gone := c.Follower()
 	gone.Stop()
 	c.Leader()
-	step{"raft list-peers", 1, gone.Config.ID + ` .* silent `, `^error: the control plane is not well: ` + gone.Config.ID + ` is silent`}.run(t)
+	step{"raft list-peers", 1, gone.Config.ID + ` .* silent `, `^error: control plane is unhealthy: ` + gone.Config.ID + ` is silent`}.run(t)
 	step{"status", 1, gone.Config.ID + ` .* silent `, ` is silent`}.run(t)
 }
 
@@ -283,8 +283,8 @@ func rights(t *testing.T, c *controltest.Cluster) {
 	step{"token create more --token " + reader, 1, `^$`, `scope all`}.run(t)
 
 	kid := strings.Fields(strings.Split(parley(t, "key", "list").out, "\n")[1])[0]
-	step{"key drop " + kid, 0, `^$`, `dropped: its tokens end \(audit`}.run(t)
-	if out := parley(t, "key", "list").out; strings.Contains(out, kid) || !strings.Contains(out, "signs new tokens") {
+	step{"key drop " + kid, 0, `^$`, `dropped; tokens signed with it are revoked \(audit`}.run(t)
+	if out := parley(t, "key", "list").out; strings.Contains(out, kid) || !strings.Contains(out, " signing\n") {
 		t.Errorf("the keys are\n%s", out)
 	}
 	step{"workspace token acme --role admin", 0, `^\S+\n$`, `^$`}.run(t)
@@ -321,15 +321,15 @@ func TestUsage(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, s := range []step{
-		{"", 0, `Start with`, `^$`},
-		{"nothing", 2, `^$`, `parley has no command "nothing"`},
+		{"", 0, `To get started, run`, `^$`},
+		{"nothing", 2, `^$`, `parley: unknown command "nothing"`},
 		{"user sign-out ann bob", 2, `^$`, `parley user sign-out accepts at most 1`},
-		{"region create x --etcd h:1 --token x --control https://" + resets(t), 5, `^$`, `no control-plane node answers.*look before you repeat it`},
+		{"region create x --etcd h:1 --token x --control https://" + resets(t), 5, `^$`, `cannot reach any control plane node.*look before you repeat it`},
 		{"regio", 2, `^$`, `Did you mean region\?`},
-		{"region", 0, `Regions`, `^$`},
-		{"region nothing", 2, `^$`, `parley region has no command "nothing"`},
-		{"region show", 2, `^$`, `parley region show takes REGION: 0 given`},
-		{"region list x", 2, `^$`, `takes no arguments: 1 given`},
+		{"region", 0, `Manage regions`, `^$`},
+		{"region nothing", 2, `^$`, `parley region: unknown command "nothing"`},
+		{"region show", 2, `^$`, `parley region show expects REGION, got 0`},
+		{"region list x", 2, `^$`, `expects no arguments, got 1`},
 		{"region list --bogus", 2, `^$`, `unknown flag: --bogus`},
 		{"cell create x --max-workspaces many", 2, `^$`, `max-workspaces`},
 		{"status", 2, `^$`, `--control`},
@@ -337,24 +337,24 @@ func TestUsage(t *testing.T) {
 		{"status --control https://h:1", 2, `^$`, `--token`},
 		{"status -o xml", 2, `^$`, `table or json`},
 		{"status --ca /nowhere", 2, `^$`, `--ca`},
-		{"status --ca " + broken, 2, `^$`, `no certificate`},
-		{"status --control https://" + deaf(t) + " --token x", 5, `^$`, `no control-plane node answers`},
+		{"status --ca " + broken, 2, `^$`, `no PEM certificate`},
+		{"status --control https://" + deaf(t) + " --token x", 5, `^$`, `cannot reach any control plane node`},
 		{"status --control 127.0.0.1:1 --token x", 2, `^$`, `https://host:port`},
 		{"status --dev-file /nowhere", 3, `^$`, `parley dev`},
-		{"status --dev-file " + broken, 2, `^$`, `no dev.json`},
-		{"chat", 2, `^$`, `who are you`},
+		{"status --dev-file " + broken, 2, `^$`, `not a valid dev.json`},
+		{"chat", 2, `^$`, `no user credentials`},
 		{"seed", 2, `^$`, `--workspace`},
 		{"seed --workspace w --users 0", 2, `^$`, `--users`},
 		{"channel list --control https://h:1 --token x", 2, `^$`, `--workspace`},
 		{"channel delete general --workspace w", 2, `^$`, `--yes`},
 		{"import slack x.zip", 2, `^$`, `--workspace`},
-		{"import slack", 2, `^$`, `takes FILE`},
+		{"import slack", 2, `^$`, `expects FILE`},
 		{"dev --log loud", 2, `^$`, `--log`},
 		{"completion bash", 0, `parley`, `^$`},
 		{"completion zsh", 0, `parley`, `^$`},
 		{"completion fish", 0, `parley`, `^$`},
 		{"completion bash x", 2, `^$`, `no arguments`},
-		{"completion tcsh", 2, `^$`, `no command "tcsh"`},
+		{"completion tcsh", 2, `^$`, `unknown command "tcsh"`},
 	} {
 		s.run(t)
 	}

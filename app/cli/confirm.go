@@ -10,24 +10,24 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// confirmation is how somebody says that a thing may be lost for good.
+// confirmation asks the user to confirm an irreversible deletion.
 type confirmation struct{ yes bool }
 
 func addConfirmFlag(cmd *cobra.Command) *confirmation {
 	c := &confirmation{}
-	cmd.Flags().BoolVar(&c.yes, "yes", false, "do it without asking")
+	cmd.Flags().BoolVar(&c.yes, "yes", false, "skip the confirmation prompt")
 	return c
 }
 
-// checkInteractive refuses at once where nobody can be asked.
+// checkInteractive returns an error if a prompt is needed and standard input is not a terminal.
 func (c *confirmation) checkInteractive(cmd *cobra.Command) error {
 	if c.yes || isTerminal(cmd.InOrStdin()) {
 		return nil
 	}
-	return usage("--yes: is needed where nobody can be asked; --dry-run says what would be deleted")
+	return usage("--yes is required when standard input is not a terminal; use --dry-run to preview the deletion")
 }
 
-// confirm asks for the name of what is to be deleted, unless --yes was given.
+// confirm prompts for the name of the object to delete, unless --yes is set.
 func (c *confirmation) confirm(cmd *cobra.Command, name string) error {
 	if c.yes {
 		return nil
@@ -42,7 +42,7 @@ func promptForName(in io.Reader, out io.Writer, name string) error {
 		return err
 	}
 	if strings.TrimSpace(line) != name {
-		return usage("that is not %s: nothing was deleted", name)
+		return usage("input does not match %s; nothing was deleted", name)
 	}
 	return nil
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestTyped(t *testing.T) {
+func TestPromptForName(t *testing.T) {
 	t.Parallel()
 	for in, good := range map[string]bool{"acme\n": true, " acme \r\n": true, "acme": true, "": false, "\n": false, "y\n": false, "Acme\n": false, "acm\ne": false} {
 		if err := promptForName(strings.NewReader(in), io.Discard, "acme"); (err == nil) != good {

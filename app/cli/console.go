@@ -7,6 +7,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
+	"parley/app/cli/flagalias"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/operator"
 	"parley/internal/problem"
@@ -16,24 +17,27 @@ const defaultConsoleLinkTTL = 10 * time.Minute
 
 func consoleCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "console", Short: "Print a link that opens the operators' console in a browser", Args: exactArgs(),
-		Long: "console prints a link that opens the operators' console once, in a browser, with the rights of your operator token. " +
-			"The session ends after 8 hours, or with the token: parley token revoke.\n\n" +
-			"Control nodes serve the console. The browser has to trust the authority of their certificates (--ca), as this command does.",
+		Use: "console", Short: "Print a sign-in link for the operator console", Args: exactArgs(),
+		Long: "Print a single-use link that signs a browser in to the operator console with the permissions of your\n" +
+			"operator token. The session expires after 8 hours, or when the token expires or is revoked with\n" +
+			"`parley token revoke`.\n\n" +
+			"Control nodes serve the console, so the browser must trust the CA that issued their certificates\n" +
+			"(--ca).",
 	}
-	ttl := cmd.Flags().Duration("for", defaultConsoleLinkTTL, "how long the link is good: up to 24h")
+	ttl := cmd.Flags().Duration("ttl", defaultConsoleLinkTTL, "time until the link expires, at most 24h")
+	flagalias.Add(cmd.Flags(), "ttl", "for")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if *ttl < time.Second {
-			return usage("--for: must be 1s to 24h")
+			return usage("--ttl: must be between 1s and 24h")
 		}
 		s, err := loadSession(cmd)
 		if err != nil {
 			return err
 		}
-		if _, err := s.control(); err != nil { // says what is missing
+		if _, err := s.control(); err != nil { // reports missing connection settings
 			return err
 		}
-		for _, url := range s.info.Control { // the link is to lead to a node that answers
+		for _, url := range s.info.Control { // try each node so that the link points to a reachable one
 			c, e := operator.New(operator.Config{URLs: []string{url}, Token: s.token, TLS: s.tls})
 			if e != nil {
 				return e
@@ -54,6 +58,6 @@ func consoleCommand() *cobra.Command {
 }
 
 func showLink(cmd *cobra.Command, link string, expiresUs int64) error {
-	fmt.Fprintf(cmd.ErrOrStderr(), "this opens the console once, until %s:\n", formatTime(expiresUs))
+	fmt.Fprintf(cmd.ErrOrStderr(), "single-use console link, expires at %s:\n", formatTime(expiresUs))
 	return showJSON(cmd, map[string]any{"url": link, "expires_us": expiresUs}, table{rows: [][]string{{link}}})
 }

@@ -7,13 +7,14 @@ import (
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
+	"parley/app/cli/flagalias"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/gen/parley/control/v1/controlv1connect"
 	"parley/internal/listing"
 )
 
 func tokenCommand() *cobra.Command {
-	list := &cobra.Command{Use: "list", Short: "List the operator tokens", Args: exactArgs(), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
+	list := &cobra.Command{Use: "list", Short: "List operator tokens", Args: exactArgs(), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
 		rows, err := listing.All(func(p *controlv1.Page) ([]*controlv1.OperatorToken, string, error) {
 			r, err := c.ListOperatorTokens(cmd.Context(), connect.NewRequest(&controlv1.ListOperatorTokensRequest{Page: p}))
 			if err != nil {
@@ -24,20 +25,25 @@ func tokenCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		t := table{head: []string{"ID", "NAME", "SCOPES", "CREATED", "ENDS", "LAST USED"}}
+		t := table{head: []string{"ID", "NAME", "SCOPES", "CREATED", "EXPIRES", "LAST USED"}}
 		for _, row := range rows {
 			t.add(row.GetId(), row.GetName(), orDash(strings.Join(row.GetScopes(), ",")), formatTime(row.GetCreatedUs()), formatTime(row.GetEndsUs()), formatTime(row.GetUsedUs()))
 		}
 		return show(cmd, &controlv1.ListOperatorTokensResponse{Tokens: rows}, t)
 	})}
 	create := &cobra.Command{
-		Use: "create NAME", Short: "Make an operator token; its secret is shown once", Args: exactArgs("NAME"),
-		Long: "create makes a token for a person or a program. Its scopes say what it is good for:\n\n" +
-			"  read   look at everything but secrets\n  place  regions, cells and workspaces\n  move   moves and drains\n" +
-			"  issue  tokens of people and tools, which open their workspaces\n  all    these, and operator tokens, signing keys, snapshots",
+		Use: "create NAME", Short: "Create an operator token", Args: exactArgs("NAME"),
+		Long: "Create an operator token for a user or a program. The secret is shown only once.\n\n" +
+			"Scopes:\n\n" +
+			"  read   read everything except secrets\n" +
+			"  place  manage regions, cells and workspaces\n" +
+			"  move   manage moves and drains\n" +
+			"  issue  issue user and service tokens, which grant access to workspaces\n" +
+			"  all    all of the above, plus operator tokens, signing keys and snapshots",
 	}
-	scopes := create.Flags().StringSlice("scope", nil, "what it is good for, comma-separated: read, place, move, issue, all (default: all of them but all)")
-	ttl := create.Flags().Duration("for", 365*24*time.Hour, "how long it is good (0 = until it is revoked)")
+	scopes := create.Flags().StringSlice("scope", nil, "comma-separated scopes: read, place, move, issue, all (default: read,place,move,issue)")
+	ttl := create.Flags().Duration("ttl", 365*24*time.Hour, "time until the token expires (0 = never)")
+	flagalias.Add(create.Flags(), "ttl", "for")
 	m := addMutation(create)
 	create.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		r, err := c.CreateOperatorToken(cmd.Context(), connect.NewRequest(&controlv1.CreateOperatorTokenRequest{Name: args[0], Scopes: *scopes, EndsUs: expiryMicros(*ttl), Mutation: m}))
@@ -57,10 +63,10 @@ func tokenCommand() *cobra.Command {
 		printChange(cmd, r.Msg.GetDone(), "operator token "+args[0]+" revoked")
 		return show(cmd, r.Msg, table{})
 	})
-	return group("token", "Operator tokens", list, create, revoke)
+	return group("token", "Manage operator tokens", list, create, revoke)
 }
 
-// expiryMicros is when a life that begins now is over; 0 = never.
+// expiryMicros returns the Unix time in microseconds ttl from now, or 0 (no expiry) if ttl is 0.
 func expiryMicros(ttl time.Duration) int64 {
 	if ttl == 0 {
 		return 0
@@ -69,24 +75,25 @@ func expiryMicros(ttl time.Duration) int64 {
 }
 
 func keyCommand() *cobra.Command {
-	list := &cobra.Command{Use: "list", Short: "List the signing keys", Args: exactArgs(), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
+	list := &cobra.Command{Use: "list", Short: "List signing keys", Args: exactArgs(), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
 		r, err := c.ListSigningKeys(cmd.Context(), connect.NewRequest(&controlv1.ListSigningKeysRequest{}))
 		if err != nil {
 			return err
 		}
-		t := table{head: []string{"ID", "SIGNS FROM", "UNTIL", "STATE"}}
+		t := table{head: []string{"ID", "NOT BEFORE", "NOT AFTER", "STATE"}}
 		for _, k := range r.Msg.GetKeys() {
-			state := "its tokens count"
+			state := "verify-only"
 			if k.GetSigns() {
-				state = "signs new tokens"
+				state = "signing"
 			}
 			t.add(k.GetId(), formatTime(k.GetNotBeforeUs()), formatTime(k.GetNotAfterUs()), state)
 		}
 		return show(cmd, r.Msg, t)
 	})}
 	drop := &cobra.Command{
-		Use: "drop ID", Short: "Drop a signing key: all tokens that it has signed end within seconds", Args: exactArgs("ID"),
-		Long: "drop is for a key that somebody may have stolen. Everybody whose token it has signed is signed out, at every edge. If it signs now, a new key takes its place.",
+		Use: "drop ID", Short: "Revoke a signing key and all tokens signed with it", Args: exactArgs("ID"),
+		Long: "Revoke a signing key that may be compromised. Within seconds, every edge signs out all users whose\n" +
+			"tokens were signed with it. If it is the active signing key, a new key replaces it.",
 	}
 	m := addMutation(drop)
 	drop.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
@@ -94,8 +101,8 @@ func keyCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		printChange(cmd, r.Msg.GetDone(), "signing key "+args[0]+" dropped: its tokens end")
+		printChange(cmd, r.Msg.GetDone(), "signing key "+args[0]+" dropped; tokens signed with it are revoked")
 		return show(cmd, r.Msg, table{})
 	})
-	return group("key", "Signing keys of people's tokens", list, drop)
+	return group("key", "Manage token signing keys", list, drop)
 }

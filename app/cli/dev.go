@@ -15,23 +15,24 @@ import (
 func devCommand() *cobra.Command {
 	c := devcluster.Default()
 	cmd := &cobra.Command{
-		Use: "dev", Short: "Run regions, cells, edges and a control plane in this process", Args: exactArgs(),
-		Long: "dev runs a whole Parley on this machine, for development and trials: the same roles as in production,\n" +
-			"on embedded stores, speaking TLS and QUIC over loopback. A second start on the same --data finds everything again.",
+		Use: "dev", Short: "Run a local development cluster in one process", Args: exactArgs(),
+		Long: "Run a complete cluster on this machine for development and evaluation. It runs the same roles as\n" +
+			"production, uses embedded stores, and communicates over TLS and QUIC on the loopback interface.\n" +
+			"Restart with the same --data directory to keep your data.",
 	}
 	f := cmd.Flags()
-	regions := f.StringSlice("regions", regionNames(c.Regions), "regions, comma-separated")
+	regions := f.StringSlice("regions", regionNames(c.Regions), "comma-separated region names")
 	f.IntVar(&c.Cells, "cells", c.Cells, "cells per region")
 	f.IntVar(&c.Edges, "edges", c.Edges, "edges per region")
 	f.IntVar(&c.Gateways, "gateways", c.Gateways, "gateways per cell")
 	f.IntVar(&c.Servers, "servers", c.Servers, "channel servers per cell")
-	f.StringVar(&c.Data, "data", c.Data, "directory for all data")
-	f.IntVar(&c.PortBase, "port-base", c.PortBase, "first port: edges, then control plane, then the rest; 0 takes free ones; they are kept until another number is given, those of Raft and etcd for good")
-	f.BoolVar(&c.TLS, "tls", c.TLS, "clients speak TLS, too (with the development CA in DATA/ca/ca.pem)")
-	f.BoolVar(&c.Admin, "admin", c.Admin, "each role serves health, metrics and profiles on a port of its own (in dev.json)")
-	f.DurationVar(&c.RoundTrip, "round-trip", c.RoundTrip, "how long it takes from one region to another and back, to see what people far away do: 90ms is an ocean")
-	ephemeral := f.Bool("ephemeral", false, "use a new directory and remove it in the end")
-	level := f.String("log", "warn", "debug, info, warn or error")
+	f.StringVar(&c.Data, "data", c.Data, "data directory")
+	f.IntVar(&c.PortBase, "port-base", c.PortBase, "first port to assign (edges, then control nodes, then the rest), or 0 for any free ports; ports are reused until this flag changes, and Raft and etcd ports never change")
+	f.BoolVar(&c.TLS, "tls", c.TLS, "serve clients over TLS, using the development CA in DATA/ca/ca.pem")
+	f.BoolVar(&c.Admin, "admin", c.Admin, "serve health checks, metrics and profiles on a separate port per role (listed in dev.json)")
+	f.DurationVar(&c.RoundTrip, "round-trip", c.RoundTrip, "simulated round-trip time between regions, e.g. 90ms for a transatlantic link")
+	ephemeral := f.Bool("ephemeral", false, "use a temporary data directory and remove it on exit")
+	level := f.String("log", "warn", "log level: debug, info, warn or error")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		c.Regions = nil
 		for _, r := range *regions {
@@ -43,7 +44,7 @@ func devCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			defer func() { _ = os.RemoveAll(dir) }() // what can't be removed is the system's to clean
+			defer func() { _ = os.RemoveAll(dir) }() // best effort; the OS cleans up leftovers
 			c.Data = filepath.Join(dir, "data")
 		}
 		log, err := newLog(cmd.ErrOrStderr(), *level, "text")

@@ -16,13 +16,14 @@ import (
 
 func cellDrain() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "drain CELL", Short: "Move all workspaces of a cell away, while their people go on", Args: exactArgs("CELL"),
-		Long: "drain keeps new workspaces away from a cell, and moves those that it has to the best cells of their home regions, some at a time, those with most people online last. " +
-			"If one of them has no place elsewhere, it says which and why, and changes nothing.\n\n" +
-			"After Ctrl-C, or a move that failed or kept people waiting for too long, no other begins; those under way go on. The same command goes on with the rest, " +
-			"and parley cell undrain ends it.",
+		Use: "drain CELL", Short: "Move all workspaces out of a cell while users stay connected", Args: exactArgs("CELL"),
+		Long: "Cordon a cell and move each of its workspaces to the best cell in the workspace's home region.\n" +
+			"Several moves run concurrently, and workspaces with the most connected users move last. If a\n" +
+			"workspace cannot be placed elsewhere, the command reports why and changes nothing.\n\n" +
+			"After Ctrl-C, or after a move fails or exceeds --max-pause, no new moves start; moves in progress\n" +
+			"continue. Run the command again to resume, or `parley cell undrain` to cancel.",
 	}
-	d := addDrainFlags(cmd, "move them all to this region, which becomes their home")
+	d := addDrainFlags(cmd, "move all workspaces to this region and make it their home region")
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		cell := args[0]
 		plan, err := d.plan(cmd, c, convoy.Drain{Cell: cell})
@@ -30,7 +31,7 @@ func cellDrain() *cobra.Command {
 			return err
 		}
 		if d.dry {
-			printChange(cmd, nil, fmt.Sprintf("%d workspaces would leave cell %s", len(plan.Moves), cell))
+			printChange(cmd, nil, fmt.Sprintf("%d workspaces would be moved out of cell %s", len(plan.Moves), cell))
 			return showMoves(cmd, plan.Moves)
 		}
 		return d.run(cmd, c, convoy.Drain{Cell: cell}, plan, "cell "+cell, "parley cell drain "+cell)
@@ -40,14 +41,15 @@ func cellDrain() *cobra.Command {
 
 func regionDrain() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "drain REGION", Short: "Move all workspaces of a region to other regions, while their people go on", Args: exactArgs("REGION"),
-		Long: "drain keeps new workspaces away from all cells of a region, and empties one after the other, those with most people online last. " +
-			"Each workspace goes to the region with most room of those where its data may be, which becomes its home. " +
-			"If one has no place elsewhere, or the other regions have too little room, it says so and changes nothing.\n\n" +
-			"After Ctrl-C, or a move that failed or kept people waiting for too long, no other begins; those under way go on. The same command goes on with the rest, " +
-			"and parley region undrain ends it.",
+		Use: "drain REGION", Short: "Move all workspaces out of a region while users stay connected", Args: exactArgs("REGION"),
+		Long: "Cordon all cells in a region and drain them one at a time, those with the most connected users last.\n" +
+			"Each workspace moves to the region with the most free capacity that its data residency allows, which\n" +
+			"becomes its home region. If a workspace cannot be placed elsewhere, or the other regions lack\n" +
+			"capacity, the command reports why and changes nothing.\n\n" +
+			"After Ctrl-C, or after a move fails or exceeds --max-pause, no new moves start; moves in progress\n" +
+			"continue. Run the command again to resume, or `parley region undrain` to cancel.",
 	}
-	d := addDrainFlags(cmd, "move them all to this region")
+	d := addDrainFlags(cmd, "move all workspaces to this region")
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		region, resumeCmd := args[0], "parley region drain "+args[0]
 		if d.region != "" {
@@ -58,16 +60,16 @@ func regionDrain() *cobra.Command {
 			return err
 		}
 		if d.dry {
-			printChange(cmd, nil, fmt.Sprintf("%d workspaces would leave region %s%s", len(plan.Moves), region, formatTargetRegions(plan)))
+			printChange(cmd, nil, fmt.Sprintf("%d workspaces would be moved out of region %s%s", len(plan.Moves), region, formatTargetRegions(plan)))
 			return showMoves(cmd, plan.Moves)
 		}
-		fmt.Fprintf(cmd.ErrOrStderr(), "%d workspaces leave region %s%s\n", len(plan.Moves), region, formatTargetRegions(plan))
+		fmt.Fprintf(cmd.ErrOrStderr(), "moving %d workspaces out of region %s%s\n", len(plan.Moves), region, formatTargetRegions(plan))
 		return d.run(cmd, c, convoy.Drain{Region: region}, plan, "region "+region, resumeCmd)
 	})
 	return cmd
 }
 
-// drainFlags are the flags of a drain.
+// drainFlags holds the flags of the drain commands.
 type drainFlags struct {
 	batch  batchFlags
 	region string
@@ -79,7 +81,7 @@ func addDrainFlags(cmd *cobra.Command, toRegionUsage string) *drainFlags {
 	f := cmd.Flags()
 	f.StringVar(&d.region, "to-region", "", toRegionUsage)
 	d.batch.register(f)
-	f.BoolVar(&d.dry, "dry-run", false, "only say where each would go")
+	f.BoolVar(&d.dry, "dry-run", false, "print the planned moves without starting them")
 	return d
 }
 
@@ -92,7 +94,7 @@ func (d *drainFlags) plan(cmd *cobra.Command, c controlv1connect.ControlServiceC
 	return p, translateMoveError(err)
 }
 
-// formatTargetRegions says how many workspaces go to each region.
+// formatTargetRegions formats the number of workspaces that move to each region.
 func formatTargetRegions(p *convoy.Plan) string {
 	var parts []string
 	to := p.Regions()
@@ -105,24 +107,26 @@ func formatTargetRegions(p *convoy.Plan) string {
 	return ": " + strings.Join(parts, ", ")
 }
 
-// run carries a drain out.
+// run cordons the source cells and runs the planned moves.
 func (d *drainFlags) run(cmd *cobra.Command, c controlv1connect.ControlServiceClient, drain convoy.Drain, p *convoy.Plan, source, resumeCmd string) error {
 	if err := p.Close(cmd.Context(), changePrinter(cmd)); err != nil {
 		return err
 	}
 	replan := func(context.Context) (*convoy.Plan, error) { return d.plan(cmd, c, drain) }
-	return runBatch(cmd.Context(), cmd, p, replan, source+" is not empty", resumeCmd)
+	return runBatch(cmd.Context(), cmd, p, replan, source+" is not fully drained", resumeCmd)
 }
 
 func cellUndrain() *cobra.Command {
-	return undrain("undrain CELL", "Let a cell keep its workspaces, and take new ones again",
-		"undrain cancels the moves of workspaces out of a cell that are not decided yet, and lets new workspaces in. Those that are gone stay where they are.",
+	return undrain("undrain CELL", "Cancel a drain and uncordon the cell",
+		"Cancel all uncommitted moves out of a cell and allow new workspaces to be placed in it. Workspaces\n"+
+			"that have already moved are not moved back.",
 		func(cell string) convoy.Drain { return convoy.Drain{Cell: cell} })
 }
 
 func regionUndrain() *cobra.Command {
-	return undrain("undrain REGION", "Let the cells of a region keep their workspaces, and take new ones again",
-		"undrain cancels the moves of workspaces out of a region's cells that are not decided yet, and lets new workspaces into all of them. Those that are gone stay where they are.",
+	return undrain("undrain REGION", "Cancel a drain and uncordon the region's cells",
+		"Cancel all uncommitted moves out of a region's cells and allow new workspaces to be placed in them.\n"+
+			"Workspaces that have already moved are not moved back.",
 		func(region string) convoy.Drain { return convoy.Drain{Region: region} })
 }
 

@@ -7,19 +7,20 @@ import (
 	controlv1 "parley/internal/gen/parley/control/v1"
 )
 
-// formatForecast is what a move will be like, in a line.
+// formatForecast formats a move's estimated size, copy time and write pause as one line.
 func formatForecast(f *controlv1.MoveForecast) string {
 	if f == nil {
-		return "its cell does not tell how much there is to copy"
+		return "no estimate available: the source cell did not report the workspace size"
 	}
-	text := fmt.Sprintf("there are about %d changes of %d channels to copy, %.1f MB", f.GetChanges(), f.GetChannels(), float64(f.GetBytes())/1e6)
+	text := fmt.Sprintf("estimated size: %d changes in %d channels, %.1f MB", f.GetChanges(), f.GetChannels(), float64(f.GetBytes())/1e6)
 	if f.GetPauseUs() == 0 {
 		return text
 	}
-	return fmt.Sprintf("%s; as the last moves went, that takes %s, and then people wait for %s", text, roundEstimate(f.GetCopyUs()), roundEstimate(f.GetPauseUs()))
+	return fmt.Sprintf("%s; copy time %s, write pause %s (based on recent moves)", text, roundEstimate(f.GetCopyUs()), roundEstimate(f.GetPauseUs()))
 }
 
-// roundEstimate is a time in µs, as exactly as anybody can know it.
+// roundEstimate converts microseconds to a duration, rounded to milliseconds below one second and
+// to seconds otherwise.
 func roundEstimate(us int64) time.Duration {
 	d := time.Duration(us) * time.Microsecond
 	if d < time.Second {

@@ -8,37 +8,42 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"parley/app/cli/flagalias"
 	"parley/internal/pki"
 	"parley/regions"
 )
 
 func regionGuard() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "guard-etcd", Short: "Let each process write only what is its own into a region's etcd", Args: exactArgs(),
-		Long: "guard-etcd switches etcd's authentication on, with a user for each certificate: the control plane may write everything, a cell and an edge only what registers them.\n\n" +
-			"Give it all certificates of the region's processes and of the control nodes. If something is registered whose certificate is missing, it says so and changes nothing. " +
-			"For new processes call it again before they start; --off lets every certificate write everything, as before.",
+		Use: "guard-etcd", Short: "Enable per-certificate access control in a region's etcd", Args: exactArgs(),
+		Long: "Enable etcd authentication and create one etcd user per certificate. The control plane can write all\n" +
+			"keys; cells and edges can write only their own registrations.\n\n" +
+			"Provide the certificates of all processes in the region and of all control nodes. If the certificate\n" +
+			"of a registered process is missing, the command reports it and changes nothing. Run the command\n" +
+			"again before you start a new process. --disable restores full write access for all certificates.",
 	}
 	f := cmd.Flags()
-	etcd := f.StringSlice("etcd", nil, "the region's etcd: host:port, comma-separated (required)")
-	certDir := f.String("as", "", "cert_dir of a control node, which this acts as (required)")
-	certs := f.StringSlice("certs", nil, "directories below which the processes' cert.pem are")
-	disable := f.Bool("off", false, "switch it off again")
-	dry := f.Bool("dry-run", false, "only say who would get which rights")
+	etcd := f.StringSlice("etcd", nil, "comma-separated etcd endpoints of the region, as host:port (required)")
+	certDir := f.String("cert-dir", "", "certificate directory of the control node to authenticate as (required)")
+	flagalias.Add(f, "cert-dir", "as")
+	certs := f.StringSlice("certs", nil, "directories to search recursively for the cert.pem files of the processes")
+	disable := f.Bool("disable", false, "disable etcd access control")
+	flagalias.Add(f, "disable", "off")
+	dry := f.Bool("dry-run", false, "list the certificates and their roles without changing etcd")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if len(*etcd) == 0 || *certDir == "" {
-			return usage("--etcd and --as are needed; see `%s --help`", cmd.CommandPath())
+			return usage("--etcd and --cert-dir are required; see `%s --help`", cmd.CommandPath())
 		}
 		own, err := pki.LoadBundle(*certDir)
 		if err != nil {
 			return err
 		}
 		if own.Identity().Role != pki.RoleControl {
-			return usage("--as: the certificate in %s is a %s's, and not a control node's", *certDir, own.Identity().Role)
+			return usage("--cert-dir: the certificate in %s has role %s; a control node certificate is required", *certDir, own.Identity().Role)
 		}
 		tls := own.Client(pki.RoleEtcd)
 		if *disable {
-			return printOnSuccess(cmd, regions.Unguard(cmd.Context(), *etcd, tls), "every certificate may write everything again")
+			return printOnSuccess(cmd, regions.Unguard(cmd.Context(), *etcd, tls), "etcd access control disabled")
 		}
 		holders, err := loadCertHolders(append([]string{*certDir}, *certs...))
 		if err != nil {
@@ -49,7 +54,7 @@ func regionGuard() *cobra.Command {
 			t.add(h.CommonName, string(h.Role), orDash(string(h.Cell)))
 		}
 		if !*dry {
-			if err := printOnSuccess(cmd, regions.Guard(cmd.Context(), *etcd, tls, holders), "each writes only what is its own"); err != nil {
+			if err := printOnSuccess(cmd, regions.Guard(cmd.Context(), *etcd, tls, holders), "etcd access control enabled"); err != nil {
 				return err
 			}
 		}
@@ -58,7 +63,7 @@ func regionGuard() *cobra.Command {
 	return cmd
 }
 
-// printOnSuccess tells what was done, unless it failed.
+// printOnSuccess prints msg to standard error if err is nil, and returns err.
 func printOnSuccess(cmd *cobra.Command, err error, msg string) error {
 	if err == nil {
 		fmt.Fprintln(cmd.ErrOrStderr(), msg)
@@ -66,7 +71,8 @@ func printOnSuccess(cmd *cobra.Command, err error, msg string) error {
 	return err
 }
 
-// loadCertHolders reads every cert.pem below some directories. Certificates of etcd itself write nothing.
+// loadCertHolders reads every cert.pem under dirs. It skips etcd's own certificates, which need no
+// write access.
 func loadCertHolders(dirs []string) (out []regions.Holder, err error) {
 	seen := map[string]bool{}
 	for _, dir := range dirs {
@@ -74,7 +80,7 @@ func loadCertHolders(dirs []string) (out []regions.Holder, err error) {
 			if err != nil || d.Name() != "cert.pem" {
 				return err
 			}
-			text, err := os.ReadFile(path) //nolint:gosec // the operator names the directory
+			text, err := os.ReadFile(path) //nolint:gosec // the operator supplies the directory
 			if err != nil {
 				return err
 			}

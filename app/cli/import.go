@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"parley/app/cli/flagalias"
 	"parley/app/importer"
 	"parley/client"
 	"parley/internal/problem"
@@ -22,10 +23,10 @@ import (
 )
 
 func importCommand() *cobra.Command {
-	return group("import", "Bring in conversations from elsewhere", importSlackCommand(), importCheckCommand(), importListCommand(), importDropCommand())
+	return group("import", "Import conversations from Slack", importSlackCommand(), importCheckCommand(), importListCommand(), importDropCommand())
 }
 
-// importJob is what importing and checking have in common.
+// importJob holds the flags and state shared by `import slack` and `import check`.
 type importJob struct {
 	workspace, mappingFile, report string
 	dry                            bool
@@ -33,42 +34,42 @@ type importJob struct {
 
 	export *slack.Export
 	began  time.Time
-	out    *os.File // of the report; may be nil
+	out    *os.File // report file, or nil
 }
 
 func (t *importJob) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringVar(&t.workspace, "workspace", "", "slug or id of the workspace (required)")
-	f.StringVar(&t.options.Prefix, "prefix", "", "what the imported channels' names begin with")
-	f.StringVar(&t.options.Team, "team", "", "which Slack workspace it is, if the export doesn't say; files of one team go on from each other")
-	f.StringVar(&t.report, "report", "", "write all that there is to tell into this file, as JSON")
-	f.BoolVar(&t.dry, "dry-run", false, "change nothing: read the file, and with --workspace say what would become of it")
+	f.StringVar(&t.workspace, "workspace", "", "workspace slug or ID (required)")
+	f.StringVar(&t.options.Prefix, "prefix", "", "prefix for the names of imported channels")
+	f.StringVar(&t.options.Team, "team", "", "Slack team ID, if the export has none; exports of the same team are imported incrementally")
+	f.StringVar(&t.report, "report", "", "write a full JSON report to this file")
+	f.BoolVar(&t.dry, "dry-run", false, "validate the export without importing it; with --workspace, also preview the result")
 }
 
-const importLong = `slack brings in the channels, messages and people of a Slack workspace export (a ZIP file).
+const importLong = `Import the channels, messages and users of a Slack workspace export (a ZIP file).
 
-Run it again if it was cut off, or with a newer export: it adds what is new. Where people have posted
-since, that goes into a channel beside, such as plans-2.
+Run the command again to resume an interrupted import or to add the new messages of a later export.
+If users have posted in an imported channel since, the new messages go into a separate channel, such
+as plans-2.
 
-People are known by their ids in Slack, and by their addresses; the same name proves nothing. To say
-yourself who is who, let
+Users are matched by Slack ID and email address, never by name alone. To map users manually:
 
-  parley import slack FILE --workspace W --dry-run --people people.csv
-
-write a file, put names or ids of people who are here into its column "parley" (or "new" for somebody
-who isn't), look at it by the same command, and import with --people people.csv.`
+  1. Run with --dry-run --users users.csv to generate a mapping file.
+  2. In its "parley" column, enter the name or ID of an existing user, or "new" to create one.
+  3. Repeat the dry run to check the mapping, then import with --users users.csv.`
 
 func importSlackCommand() *cobra.Command {
 	t := &importJob{}
 	cmd := &cobra.Command{
-		Use: "slack FILE", Short: "Import a Slack workspace export; run it again if it was cut off, or with a newer one",
+		Use: "slack FILE", Short: "Import a Slack workspace export",
 		Long: importLong, Args: exactArgs("FILE"),
 	}
 	t.addFlags(cmd)
-	cmd.Flags().StringVar(&t.mappingFile, "people", "", "who is who: a CSV file, of which --dry-run writes a draft")
+	cmd.Flags().StringVar(&t.mappingFile, "users", "", "CSV file that maps Slack users to Parley users; --dry-run generates it if it does not exist")
+	flagalias.Add(cmd.Flags(), "users", "people")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if t.workspace == "" && (!t.dry || t.mappingFile != "") {
-			return usage("--workspace: is missing")
+			return usage("--workspace is required")
 		}
 		return t.run(cmd, args[0], func(im *importer.Importer) error {
 			if t.dry {
@@ -87,15 +88,15 @@ func importSlackCommand() *cobra.Command {
 func importCheckCommand() *cobra.Command {
 	t := &importJob{}
 	cmd := &cobra.Command{
-		Use: "check FILE", Short: "Compare what the API gives, page by page, with an export that was imported", Args: exactArgs("FILE"),
+		Use: "check FILE", Short: "Verify an import by comparing the API's message history with the export", Args: exactArgs("FILE"),
 	}
 	t.addFlags(cmd)
-	for _, name := range []string{"prefix", "dry-run"} { // of earlier versions: channels are found by where they came from
+	for _, name := range []string{"prefix", "dry-run"} { // kept for compatibility; channels are now matched by origin
 		cmd.Flags().Lookup(name).Hidden = true
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if t.workspace == "" && !t.dry {
-			return usage("--workspace: is missing")
+			return usage("--workspace is required")
 		}
 		if t.dry {
 			t.workspace = ""
@@ -111,8 +112,8 @@ func importCheckCommand() *cobra.Command {
 	return cmd
 }
 
-// run reads the export and hands an importer to do. Without a workspace the file is all
-// that is looked at.
+// run opens the export and calls do with an importer. Without a workspace, it only validates the
+// file.
 func (t *importJob) run(cmd *cobra.Command, file string, do func(*importer.Importer) error) (err error) {
 	if _, err := asJSON(cmd); err != nil {
 		return err
@@ -121,12 +122,12 @@ func (t *importJob) run(cmd *cobra.Command, file string, do func(*importer.Impor
 	if t.mappingFile != "" {
 		if _, err := os.Stat(t.mappingFile); errors.Is(err, os.ErrNotExist) {
 			if !t.dry {
-				return usage("--people: there is no %s; --dry-run writes a draft of it", t.mappingFile)
+				return usage("--users: %s does not exist; use --dry-run to generate it", t.mappingFile)
 			}
 			draft = true
 		}
 	}
-	if t.report != "" { // before anything is changed
+	if t.report != "" { // fail before making changes
 		if t.out, err = os.Create(t.report); err != nil {
 			return usage("--report: %v", err)
 		}
@@ -146,7 +147,7 @@ func (t *importJob) run(cmd *cobra.Command, file string, do func(*importer.Impor
 	c, err := newAdminClient(cmd, t.workspace)
 	switch {
 	case err != nil && t.dry && t.mappingFile == "" && !problem.Is(err, problem.NotFound):
-		fmt.Fprintf(cmd.ErrOrStderr(), "only the file was looked at, not the workspace: %v\n", err)
+		fmt.Fprintf(cmd.ErrOrStderr(), "cannot access the workspace, validating only the export: %v\n", err)
 		return t.reportExportOnly(cmd)
 	case err != nil:
 		return err
@@ -160,15 +161,15 @@ func (t *importJob) run(cmd *cobra.Command, file string, do func(*importer.Impor
 	return do(importer.New(c, t.export, t.options))
 }
 
-// reportExportOnly tells of the file without a workspace.
+// reportExportOnly reports on the export file without contacting a workspace.
 func (t *importJob) reportExportOnly(cmd *cobra.Command) error {
 	im := importer.New(nil, t.export, t.options)
 	showNotes(cmd.ErrOrStderr(), im.Notes())
-	fmt.Fprintf(cmd.ErrOrStderr(), "the file is good: %d users, %d channels\n", len(t.export.Users), len(t.export.Channels))
+	fmt.Fprintf(cmd.ErrOrStderr(), "export is valid: %d users, %d channels\n", len(t.export.Users), len(t.export.Channels))
 	return t.writeReport(im, nil)
 }
 
-// newAdminClient is a client with the rights of a workspace's admin.
+// newAdminClient returns a client with admin access to workspace.
 func newAdminClient(cmd *cobra.Command, workspace string) (*client.Client, error) {
 	s, err := loadSession(cmd)
 	if err != nil {
@@ -178,14 +179,14 @@ func newAdminClient(cmd *cobra.Command, workspace string) (*client.Client, error
 	return c, err
 }
 
-// withProgress does it under a bar.
+// withProgress calls do while showing a progress bar.
 func (t *importJob) withProgress(cmd *cobra.Command, im *importer.Importer, label string, do func(context.Context) ([]importer.Result, error)) ([]importer.Result, error) {
 	bar := watchProgress(cmd.ErrOrStderr(), label, im.Progress().Total, im.Progress().Done)
 	defer bar.stop()
 	return do(cmd.Context())
 }
 
-// dryRun says what an import would do, and writes a draft of who is who if there is none.
+// dryRun prints what an import would do, and generates the --users file if it does not exist.
 func (t *importJob) dryRun(cmd *cobra.Command, im *importer.Importer) error {
 	results, err := im.Plan(cmd.Context())
 	if err != nil {
@@ -196,14 +197,14 @@ func (t *importJob) dryRun(cmd *cobra.Command, im *importer.Importer) error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(cmd.ErrOrStderr(), "%s says who is who: %d people of the export have a name that somebody else has here. "+
-			"Put who they are into its last column, and look at it by the same command\n", t.mappingFile, conflicts)
+		fmt.Fprintf(cmd.ErrOrStderr(), "wrote user mapping %s: %d exported users have the same name as an existing user. "+
+			"Fill in the last column and run the command again to check it.\n", t.mappingFile, conflicts)
 	}
 	return t.printResults(cmd, im, results, "would be imported")
 }
 
-// report is all that there is to tell. The notes are in a file of their own, because -o
-// json prints an array of channels, and scripts count on that.
+// report is the content of the --report file. Notes cannot be added to the -o json output, because
+// scripts rely on that being an array of channels.
 type report struct {
 	Source   string            `json:"source"`
 	Channels []importer.Result `json:"channels"`
@@ -230,26 +231,26 @@ func (t *importJob) printResults(cmd *cobra.Command, im *importer.Importer, resu
 		sum.Threads += r.Threads
 		sum.Replies += r.Replies
 	}
-	table.add("all", "", strconv.Itoa(sum.Messages), strconv.Itoa(sum.Added), strconv.Itoa(sum.Threads), strconv.Itoa(sum.Replies), "")
+	table.add("total", "", strconv.Itoa(sum.Messages), strconv.Itoa(sum.Added), strconv.Itoa(sum.Threads), strconv.Itoa(sum.Replies), "")
 	errs := cmd.ErrOrStderr()
 	showNotes(errs, im.Notes())
 	if slices.ContainsFunc(im.Notes(), func(n slack.Note) bool { return n.Kind == importer.NoteNamesake }) {
-		fmt.Fprintln(errs, "if some of them are the same people, say so with --people: see `"+cmd.CommandPath()+" --help`")
+		fmt.Fprintln(errs, "to merge users with the same name, map them with --users; see `"+cmd.CommandPath()+" --help`")
 	}
 	outcomes := map[string]int{}
 	for _, p := range im.People() {
 		outcomes[p.Outcome]++
 	}
-	fmt.Fprintf(errs, "people: %d known by an earlier import, %d by their address or by --people, %d new\n",
+	fmt.Fprintf(errs, "users: %d matched by a previous import, %d matched by email address or --users, %d new\n",
 		outcomes[chat.UserFound], outcomes[chat.UserJoined], outcomes[chat.UserAdded])
 	took := time.Since(t.began).Round(100 * time.Millisecond)
 	switch before := sum.Messages - sum.Added; {
 	case verb == "compared", before == 0:
 		fmt.Fprintf(errs, "%d messages %s in %s\n", sum.Messages, verb, took)
 	case sum.Added == 0:
-		fmt.Fprintf(errs, "all %d messages were here before: nothing is changed\n", before)
+		fmt.Fprintf(errs, "all %d messages were already imported; nothing changed\n", before)
 	default:
-		fmt.Fprintf(errs, "%d new messages %s in %s, %d were here before\n", sum.Added, verb, took, before)
+		fmt.Fprintf(errs, "%d new messages %s in %s, %d already present\n", sum.Added, verb, took, before)
 	}
 	if err := t.writeReport(im, results); err != nil {
 		return err
@@ -258,13 +259,13 @@ func (t *importJob) printResults(cmd *cobra.Command, im *importer.Importer, resu
 }
 
 const (
-	// maxNotes is how many kinds of oddities are told on a terminal.
+	// maxNotes limits the kinds of import warnings that are printed.
 	maxNotes = 8
-	// maxExampleLen is how much of a text is told there, in characters.
+	// maxExampleLen limits the example text of a warning, in characters.
 	maxExampleLen = 60
 )
 
-// firstOccurrence is where the first one is, and what.
+// firstOccurrence formats the location and text of a warning's first occurrence.
 func firstOccurrence(n slack.Note) string {
 	where := n.File
 	if n.Line > 0 {
@@ -285,13 +286,13 @@ func firstOccurrence(n slack.Note) string {
 
 func showNotes(w io.Writer, notes []slack.Note) {
 	for _, n := range notes[:min(len(notes), maxNotes)] {
-		how := "read otherwise"
+		how := "adjusted"
 		if n.Left {
-			how = "left out"
+			how = "skipped"
 		}
 		fmt.Fprintf(w, "%s: %d × %s (%s)\n", how, n.Count, n.What, firstOccurrence(n))
 	}
 	if more := len(notes) - maxNotes; more > 0 {
-		fmt.Fprintf(w, "and %d more kinds of such things: --report FILE has all\n", more)
+		fmt.Fprintf(w, "%d more kinds of warnings omitted; use --report FILE to see all\n", more)
 	}
 }

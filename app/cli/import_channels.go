@@ -15,15 +15,15 @@ import (
 )
 
 func importListCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "list", Short: "List the channels that imports made, by where they came from", Args: exactArgs()}
-	workspace := cmd.Flags().String("workspace", "", "slug or id of the workspace (required)")
+	cmd := &cobra.Command{Use: "list", Short: "List imported channels by source", Args: exactArgs()}
+	workspace := cmd.Flags().String("workspace", "", "workspace slug or ID (required)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return withAdmin(cmd, *workspace, func(c importer.Channels) error {
 			all, err := importer.Sources(cmd.Context(), c)
 			if err != nil {
 				return err
 			}
-			t := table{head: []string{"SOURCE", "CHANNEL", "ID", "TOP-LEVEL", "FINISHED", "POSTED SINCE"}}
+			t := table{head: []string{"SOURCE", "CHANNEL", "ID", "TOP-LEVEL", "FINISHED", "NEW POSTS"}}
 			for _, s := range all {
 				for _, ch := range s.Channels {
 					t.add(s.Source, ch.Channel, string(ch.ID), strconv.FormatUint(uint64(ch.TopLevel), 10), yesNo(ch.Finished), yesNo(ch.Posted))
@@ -42,7 +42,7 @@ func yesNo(b bool) string {
 	return "no"
 }
 
-// dropResult is what became of a channel that was to be dropped.
+// dropResult is the outcome of `import drop` for one channel.
 type dropResult struct {
 	importer.Made
 
@@ -51,13 +51,14 @@ type dropResult struct {
 
 func importDropCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "drop SOURCE|CHANNEL", Short: "Delete what an import made, where nobody has posted since", Args: exactArgs("SOURCE|CHANNEL"),
-		Long: "drop deletes the channels of a source that `parley import list` names, or one channel, with all messages in them.\n" +
-			"A channel in which somebody has posted since is left. So are the people.",
+		Use: "drop SOURCE|CHANNEL", Short: "Delete imported channels that have no new posts", Args: exactArgs("SOURCE|CHANNEL"),
+		Long: "Delete one imported channel, or all channels of a source shown by `parley import list`, including\n" +
+			"their messages. Channels in which users have posted since the import are kept, as are imported\n" +
+			"users.",
 	}
-	workspace := cmd.Flags().String("workspace", "", "slug or id of the workspace (required)")
-	dry := cmd.Flags().Bool("dry-run", false, "only say what would be deleted")
-	yes := cmd.Flags().Bool("yes", false, "don't ask")
+	workspace := cmd.Flags().String("workspace", "", "workspace slug or ID (required)")
+	dry := cmd.Flags().Bool("dry-run", false, "list the channels that would be deleted without deleting them")
+	yes := cmd.Flags().Bool("yes", false, "skip the confirmation prompt")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return withAdmin(cmd, *workspace, func(c importer.Channels) error {
 			all, err := importer.Sources(cmd.Context(), c)
@@ -90,7 +91,7 @@ func confirmDrop(cmd *cobra.Command, found []importer.Made) error {
 	if deletable == 0 {
 		return nil
 	}
-	return confirm(cmd, fmt.Sprintf("Delete %d channels with all messages in them?", deletable))
+	return confirm(cmd, fmt.Sprintf("Delete %d channels and all their messages?", deletable))
 }
 
 func drop(cmd *cobra.Command, c importer.Channels, found []importer.Made, dry bool) error {
@@ -115,39 +116,39 @@ func drop(cmd *cobra.Command, c importer.Channels, found []importer.Made, dry bo
 	if dry {
 		done = "would be dropped"
 	}
-	fmt.Fprintf(errs, "%d channels %s; the people who came with them stay\n", len(found)-len(left), done)
+	fmt.Fprintf(errs, "%d channels %s; imported users are kept\n", len(found)-len(left), done)
 	if err := showJSON(cmd, out, t); err != nil {
 		return err
 	}
 	if len(left) == 0 {
 		return nil
 	}
-	why := "somebody has posted there since, or is about to: " + strings.Join(left, ", ")
+	why := "channels with new or pending posts since the import: " + strings.Join(left, ", ")
 	if len(left) == len(found) {
-		return problem.New(problem.Conflict, "nothing is dropped; %s", why)
+		return problem.New(problem.Conflict, "nothing was dropped; %s", why)
 	}
-	fmt.Fprintf(errs, "%d are left: %s\n", len(left), why)
+	fmt.Fprintf(errs, "skipped %d %s\n", len(left), why)
 	return nil
 }
 
-// confirm asks on a terminal; elsewhere --yes is the answer.
+// confirm shows a yes/no prompt. It fails if standard input is not a terminal.
 func confirm(cmd *cobra.Command, prompt string) error {
 	in, ok := cmd.InOrStdin().(*os.File)
 	if !ok || !term.IsTerminal(int(in.Fd())) {
-		return usage("--yes: is needed where nobody can be asked")
+		return usage("--yes is required when standard input is not a terminal")
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "%s [y/N] ", prompt)
-	line, _ := bufio.NewReader(in).ReadString('\n') // no answer is no
+	line, _ := bufio.NewReader(in).ReadString('\n') // a read error counts as no
 	if a := strings.ToLower(strings.TrimSpace(line)); a != "y" && a != "yes" {
-		return problem.New(problem.Conflict, "nothing is changed")
+		return problem.New(problem.Conflict, "canceled; nothing was changed")
 	}
 	return nil
 }
 
-// withAdmin does something as a tool of a workspace's admins.
+// withAdmin calls do with a client that has admin access to workspace.
 func withAdmin(cmd *cobra.Command, workspace string, do func(importer.Channels) error) error {
 	if workspace == "" {
-		return usage("--workspace: is missing")
+		return usage("--workspace is required")
 	}
 	c, err := newAdminClient(cmd, workspace)
 	if err != nil {

@@ -14,13 +14,13 @@ func TestImportUsage(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, s := range []step{
 		{"import slack x.zip --dry-run --people p.csv", 2, `^$`, `--workspace`},
-		{"import slack x.zip --workspace w --people p.csv", 2, `^$`, `there is no p\.csv; --dry-run writes a draft`},
+		{"import slack x.zip --workspace w --people p.csv", 2, `^$`, `p\.csv does not exist; use --dry-run to generate it`},
 		{"import slack x.zip --dry-run --report /nowhere/r.json", 2, `^$`, `--report`},
 		{"import slack x.zip --dry-run -o xml", 2, `^$`, `table or json`},
 		{"import slack x.zip --dry-run", 2, `^$`, `x\.zip`},
 		{"import check x.zip", 2, `^$`, `--workspace`},
 		{"import list", 2, `^$`, `--workspace`},
-		{"import drop", 2, `^$`, `takes SOURCE\|CHANNEL`},
+		{"import drop", 2, `^$`, `expects SOURCE\|CHANNEL`},
 		{"import drop plans", 2, `^$`, `--workspace`},
 	} {
 		s.run(t)
@@ -54,5 +54,5 @@ func TestImportDryRunAlone(t *testing.T) {
 	if err := errors.Join(z.Close(), f.Close()); err != nil {
 		t.Fatal(err)
 	}
-	step{"import slack x.zip --workspace w --dry-run", 0, `^$`, `only the file was looked at.*\n(.*\n)*the file is good: 1 users, 1 channels`}.run(t)
+	step{"import slack x.zip --workspace w --dry-run", 0, `^$`, `validating only the export.*\n(.*\n)*export is valid: 1 users, 1 channels`}.run(t)
 }

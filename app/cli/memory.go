@@ -9,27 +9,29 @@ import (
 )
 
 const (
-	// gcPercent is how much garbage a server lets grow beside what lives, in percent
-	// of it. Most of what lives belongs to sockets that say nothing: Go's default of
-	// 100 would have each cost its own size again.
+	// gcPercent is the minimum GOGC value. Most of the live heap belongs to idle connections, and
+	// Go's default of 100 would double the memory that each one uses.
 	gcPercent = 50
-	// gcTargetInterval is about how long a busy server goes on without a collection, each of which
-	// looks at all that lives, and gcRoom the garbage, in bytes, that it may hold then. One
-	// that is being filled with sockets holds less, or they would lie scattered over all of
-	// it: 1/filling more lives than trimEvery before, and 1/kept of what was allocated is kept.
+	// A busy server raises GOGC to collect about once per gcTargetInterval, because every
+	// collection scans the whole live heap. maxGCHeadroom limits the resulting garbage, in bytes.
+	// While connections ramp up, GOGC stays at gcPercent so that they do not fragment a large heap.
+	// A ramp-up means that in one trimInterval the live heap grew by more than 1/growthDivisor of
+	// its size and by more than 1/retainedDivisor of the bytes allocated.
 	gcTargetInterval = 4 * time.Second
 	maxGCHeadroom    = 320 << 20
 	maxGCPercent     = 800
 	growthDivisor    = 8
 	retainedDivisor  = 10
-	// trimInterval is how often a server that is quiet looks whether to give back what it holds
-	// beyond what lives: a tenth of that, and trimLeast, are worth a collection every trimRest.
+	// trimInterval is how often an idle server considers returning memory to the OS. It does so at
+	// most once per trimCooldown, if the excess is above both 10% of the live heap and
+	// minTrimBytes.
 	trimInterval = 5 * time.Second
 	trimCooldown = 15 * time.Second
 	minTrimBytes = 8 << 20
 )
 
-// startGCTuner sets the garbage collector for a server, unless $GOGC does, until ctx ends.
+// startGCTuner tunes the garbage collector in the background until ctx is done. It does nothing if
+// $GOGC is set.
 func startGCTuner(ctx context.Context) {
 	if os.Getenv("GOGC") != "" {
 		return
@@ -60,11 +62,11 @@ func startGCTuner(ctx context.Context) {
 	}()
 }
 
-// heapStats is the Go heap at a moment, in bytes.
+// heapStats is a snapshot of the Go heap, in bytes.
 type heapStats struct {
-	allocated uint64 // since the start
-	live      uint64 // at the last collection
-	held      uint64 // of the system: what lives, garbage, and what is free but not given back
+	allocated uint64 // total since process start
+	live      uint64 // live heap at the last collection
+	held      uint64 // live objects, garbage, and free memory not yet returned to the OS
 }
 
 func readHeap() heapStats {
@@ -78,15 +80,14 @@ func readHeap() heapStats {
 	return heapStats{allocated: s[0].Value.Uint64(), live: s[1].Value.Uint64(), held: s[2].Value.Uint64() + s[3].Value.Uint64()}
 }
 
-// idleSince reports whether so little was allocated since an earlier moment that a
-// collection of its own is no burden.
+// idleSince reports whether allocation since before was low enough to afford an extra collection.
 func (h heapStats) idleSince(before heapStats) bool { return h.allocated-before.allocated < h.live/2 }
 
-// shouldTrim reports whether it is worth a collection to give back what is not needed.
+// shouldTrim reports whether enough memory can be released to justify a collection.
 func (h heapStats) shouldTrim() bool { return h.held > h.live+max(h.live/10, minTrimBytes) }
 
-// percent is how much garbage may grow beside what lives, by what was allocated since an earlier
-// moment, trimEvery ago. It is in tens, so that it seldom changes.
+// percent returns the GOGC value for the allocation rate since before, a snapshot taken one
+// trimInterval ago. It rounds down to a multiple of 10 so that the value rarely changes.
 func (h heapStats) percent(before heapStats) int {
 	allocated := h.allocated - before.allocated
 	if h.live > before.live+max(before.live/growthDivisor, allocated/retainedDivisor) {

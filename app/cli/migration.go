@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
+	"parley/app/cli/flagalias"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/gen/parley/control/v1/controlv1connect"
 	"parley/internal/listing"
@@ -19,28 +20,34 @@ import (
 
 func workspaceMove() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "move WORKSPACE", Short: "Move a workspace to another cell, while its people go on", Args: exactArgs("WORKSPACE"),
-		Long: "move copies a workspace to another cell while it is in use, and then has that cell serve it: sockets stay open, and posts wait for some " +
-			"milliseconds. Ctrl-C stops only the watching.\n\nFor a day the old cell keeps its copy; parley migration finalize drops it sooner.\n\n" +
-			"With --ahead all is copied ahead, and parley migration switch has the workspace change cells within a second or a few, at a time of your choice. " +
-			"--way-back does the same in the other direction once it is moved: parley migration reverse then has to copy only what is new.",
+		Use: "move WORKSPACE", Short: "Move a workspace to another cell while users stay connected", Args: exactArgs("WORKSPACE"),
+		Long: "Copy a workspace to another cell while it is in use, then cut over to that cell. Connections stay\n" +
+			"open, and writes pause for milliseconds during cutover. Ctrl-C stops the progress display, not the\n" +
+			"move.\n\n" +
+			"The source cell keeps its copy for one day. `parley migration finalize` deletes it sooner.\n\n" +
+			"With --precopy, the move copies all data and then waits for `parley migration switch`, which cuts\n" +
+			"over within a few seconds. With --rollback-window, the source cell is kept in sync after the move,\n" +
+			"so that `parley migration reverse` has to copy only the latest changes.",
 	}
 	f := cmd.Flags()
-	to := f.String("to", "", "the cell to move to")
-	region := f.String("to-region", "", "or the region: its best cell takes the workspace, whose home region it becomes")
-	detach := f.Bool("detach", false, "don't wait until it is there")
-	throttle := f.String("throttle", "", "copy at most so many bytes a second, like 5MB")
-	pause := f.Duration("pause-max", 0, "stay, if people would have to wait for longer than this (default 5s)")
-	at := f.String("at", "", "begin at a time: 03:30, 2026-12-24 03:30, or +2h")
-	precopy := f.Duration("ahead", 0, "copy all and stay ready for so long, like 2h; parley migration switch has it change cells")
-	rollbackWindow := f.Duration("way-back", 0, "then keep the old cell up to date for so long, like 2h, for a quick parley migration reverse")
+	to := f.String("to", "", "target cell")
+	region := f.String("to-region", "", "target region, instead of --to; selects its best cell and makes it the home region")
+	detach := f.Bool("detach", false, "return without waiting for the move to complete")
+	throttle := f.String("throttle", "", "copy rate limit in bytes per second, e.g. 5MB")
+	pause := f.Duration("max-pause", 0, "abort the move if the write pause would exceed this duration (default 5s)")
+	flagalias.Add(f, "max-pause", "pause-max")
+	at := f.String("at", "", "start time, e.g. 03:30, 2026-12-24 03:30 or +2h")
+	precopy := f.Duration("precopy", 0, "keep the target cell in sync for this long, e.g. 2h, and cut over only on parley migration switch")
+	flagalias.Add(f, "precopy", "ahead")
+	rollbackWindow := f.Duration("rollback-window", 0, "keep the source cell in sync for this long after the move, e.g. 2h, for a fast parley migration reverse")
+	flagalias.Add(f, "rollback-window", "way-back")
 	m := addMutation(cmd)
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		if *rollbackWindow != 0 && (*precopy != 0 || *detach || m.GetDryRun()) {
-			return usage("--way-back: begins when the workspace is there: not with --ahead, --detach or --dry-run")
+			return usage("--rollback-window starts after cutover and cannot be combined with --precopy, --detach or --dry-run")
 		}
 		if (*to == "") == (*region == "") {
-			return usage("--to: name the cell, or with --to-region the region: one of the two")
+			return usage("exactly one of --to and --to-region is required")
 		}
 		q := &controlv1.MoveWorkspaceRequest{Workspace: args[0], ToCell: *to, ToRegion: *region, Mutation: m, PauseMaxUs: pause.Microseconds(), Forecast: m.GetDryRun()}
 		if err := applyMoveFlags(q, *throttle, *at, *precopy); err != nil {
@@ -51,7 +58,7 @@ func workspaceMove() *cobra.Command {
 			return translateMoveError(err)
 		}
 		move := r.Msg.GetMigration()
-		printChange(cmd, r.Msg.GetDone(), fmt.Sprintf("workspace %s moves from %s to %s%s", move.GetSlug(), move.GetFrom(), move.GetTo(), scheduleSuffix(move)))
+		printChange(cmd, r.Msg.GetDone(), fmt.Sprintf("moving workspace %s from %s to %s%s", move.GetSlug(), move.GetFrom(), move.GetTo(), scheduleSuffix(move)))
 		if m.GetDryRun() {
 			fmt.Fprintln(cmd.ErrOrStderr(), formatForecast(r.Msg.GetForecast()))
 			return show(cmd, r.Msg, verdictTable(move.GetFrom(), r.Msg.GetVerdicts()))
@@ -67,7 +74,7 @@ func workspaceMove() *cobra.Command {
 	return cmd
 }
 
-// applyMoveFlags reads how fast a move is to copy, when it begins, and how long it copies ahead.
+// applyMoveFlags sets the rate limit, start time and precopy deadline of q.
 func applyMoveFlags(q *controlv1.MoveWorkspaceRequest, throttle, at string, precopy time.Duration) (err error) {
 	if throttle != "" {
 		if q.MaxBytesPerS, err = parseRate(throttle); err != nil {
@@ -87,8 +94,8 @@ func applyMoveFlags(q *controlv1.MoveWorkspaceRequest, throttle, at string, prec
 	return nil
 }
 
-// startRollbackWindow has the cell that a workspace came from keep up with it. What that cell has still is
-// compared first, and goes.
+// startRollbackWindow keeps the source cell of a completed move in sync for d by precopying a
+// reverse move. It first finalizes the move, which verifies and deletes the source cell's old copy.
 func startRollbackWindow(cmd *cobra.Command, c controlv1connect.ControlServiceClient, move *controlv1.Migration, d time.Duration) error {
 	ctx := cmd.Context()
 	if _, err := c.FinalizeMigration(ctx, connect.NewRequest(&controlv1.FinalizeMigrationRequest{Number: move.GetNumber()})); err != nil {
@@ -106,60 +113,61 @@ func startRollbackWindow(cmd *cobra.Command, c controlv1connect.ControlServiceCl
 			move = now
 		}
 		if move.GetPhase() == "moved" && move.GetTrouble() != "" {
-			return problem.New(problem.Conflict, "cell %s is not kept up to date: %s", move.GetFrom(), move.GetTrouble())
+			return problem.New(problem.Conflict, "cannot start the rollback window on cell %s: %s", move.GetFrom(), move.GetTrouble())
 		}
 	}
 	r, err := c.MoveWorkspace(ctx, connect.NewRequest(&controlv1.MoveWorkspaceRequest{
 		Workspace: move.GetWorkspace(), ToCell: move.GetFrom(), AheadUntilUs: time.Now().Add(d).UnixMicro(),
 	}))
 	if err != nil {
-		return problem.New(operator.KindOf(err), "cell %s is not kept up to date: %s", move.GetFrom(), formatError(err))
+		return problem.New(operator.KindOf(err), "cannot start the rollback window on cell %s: %s", move.GetFrom(), formatError(err))
 	}
 	back := r.Msg.GetMigration()
-	printChange(cmd, r.Msg.GetDone(), fmt.Sprintf("cell %s is kept up to date until %s; to go back: parley migration reverse %d", move.GetFrom(), formatTime(back.GetAheadUntilUs()), move.GetNumber()))
+	printChange(cmd, r.Msg.GetDone(), fmt.Sprintf("cell %s is kept in sync until %s; to roll back, run: parley migration reverse %d", move.GetFrom(), formatTime(back.GetAheadUntilUs()), move.GetNumber()))
 	return nil
 }
 
-// scheduleSuffix says when a move does, if that is to come.
+// scheduleSuffix formats the start time of a scheduled move, or returns "" if it has passed.
 func scheduleSuffix(m *controlv1.Migration) string {
 	if at := time.UnixMicro(m.GetNotBeforeUs()); at.After(time.Now()) {
-		return ", from " + at.Format("2006-01-02 15:04 MST") + " on"
+		return ", scheduled for " + at.Format("2006-01-02 15:04 MST")
 	}
 	return ""
 }
 
-// translateMoveError names the cause of an answer of an earlier build.
+// translateMoveError replaces the Unimplemented error of an older control plane with an upgrade
+// hint.
 func translateMoveError(err error) error {
 	if connect.CodeOf(err) == connect.CodeUnimplemented {
-		return problem.New(problem.Unsupported, "the control plane's leader runs a build that can't move workspaces: upgrade it first")
+		return problem.New(problem.Unsupported, "the control plane leader's version does not support moves; upgrade it first")
 	}
 	return err
 }
 
 func migrationCommand() *cobra.Command {
-	get := migrationSubcommand("show NUMBER", "Show a move", func(ctx context.Context, cmd *cobra.Command, c controlv1connect.ControlServiceClient, n uint64) error {
+	get := migrationSubcommand("show NUMBER", "Show the status of a move", func(ctx context.Context, cmd *cobra.Command, c controlv1connect.ControlServiceClient, n uint64) error {
 		move, err := getMigration(ctx, c, n)
 		if err != nil {
 			return err
 		}
 		return show(cmd, move, migrationTable(move))
 	})
-	watch := migrationSubcommand("watch NUMBER", "Follow a move until it is over", func(ctx context.Context, cmd *cobra.Command, c controlv1connect.ControlServiceClient, n uint64) error {
+	watch := migrationSubcommand("watch NUMBER", "Watch a move until it completes", func(ctx context.Context, cmd *cobra.Command, c controlv1connect.ControlServiceClient, n uint64) error {
 		move, err := getMigration(ctx, c, n)
 		if err != nil {
 			return err
 		}
 		return watchMigration(cmd, c, move)
 	})
-	return group("migration", "Moves of workspaces between cells", migrationList(), get, watch, migrationThrottle(),
-		migrationTune("pause NUMBER", "Have a move copy nothing for now", "copying pauses", true),
-		migrationTune("resume NUMBER", "Have a paused move go on, or one for later begin", "copying goes on", false),
+	return group("migration", "Manage workspace moves between cells", migrationList(), get, watch, migrationThrottle(),
+		migrationTune("pause NUMBER", "Pause the copy phase of a move", "copying paused", true),
+		migrationTune("resume NUMBER", "Resume a paused move, or start a scheduled move now", "copying resumed", false),
 		migrationSwitch(), migrationCancel(), migrationReverse(), migrationFinalize())
 }
 
 func migrationList() *cobra.Command {
-	cmd := &cobra.Command{Use: "list", Short: "List the moves of workspaces, the newest first", Args: exactArgs()}
-	of := cmd.Flags().String("workspace", "", "only those of a workspace, by id or slug")
+	cmd := &cobra.Command{Use: "list", Short: "List moves, newest first", Args: exactArgs()}
+	of := cmd.Flags().String("workspace", "", "filter by workspace slug or ID")
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
 		rows, err := listing.Migrations(cmd.Context(), c, *of)
 		if err != nil {
@@ -170,12 +178,12 @@ func migrationList() *cobra.Command {
 	return cmd
 }
 
-// migrationSubcommand is a command about one move.
+// migrationSubcommand returns a command that takes a migration number as its argument.
 func migrationSubcommand(use, short string, do func(ctx context.Context, cmd *cobra.Command, c controlv1connect.ControlServiceClient, n uint64) error) *cobra.Command {
 	return &cobra.Command{Use: use, Short: short, Args: exactArgs("NUMBER"), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		n, err := strconv.ParseUint(args[0], 10, 64)
 		if err != nil {
-			return usage("NUMBER: %q is none; parley migration list shows them", args[0])
+			return usage("invalid migration number %q; see `parley migration list`", args[0])
 		}
 		return translateMoveError(do(cmd.Context(), cmd, c, n))
 	})}
@@ -189,8 +197,8 @@ func getMigration(ctx context.Context, c controlv1connect.ControlServiceClient, 
 	return r.Msg.GetMigration(), nil
 }
 
-// watchMigration follows a move until its outcome is known to both cells. An outage of the
-// control plane is waited out: the move goes on after it.
+// watchMigration shows the progress of a move until both cells know its outcome or a precopy is
+// ready. It keeps polling through a control plane outage, because the move resumes afterwards.
 func watchMigration(cmd *cobra.Command, c controlv1connect.ControlServiceClient, move *controlv1.Migration) error {
 	ctx, stderr := cmd.Context(), cmd.ErrOrStderr()
 	bar := newProgress(stderr, "changes copied:", 0)
@@ -208,15 +216,15 @@ func watchMigration(cmd *cobra.Command, c controlv1connect.ControlServiceClient,
 		switch phase {
 		case "moved", "finished":
 			bar.stop()
-			fmt.Fprintf(stderr, "workspace %s is in cell %s; nobody was answered for %s\n", move.GetSlug(), move.GetTo(), convoy.PauseOf(move))
+			fmt.Fprintf(stderr, "workspace %s moved to cell %s (write pause: %s)\n", move.GetSlug(), move.GetTo(), convoy.PauseOf(move))
 			return show(cmd, move, migrationTable(move))
 		case "stayed":
 			bar.stop()
-			return problem.New(problem.Conflict, "workspace %s stays in cell %s: %s", move.GetSlug(), move.GetFrom(), move.GetWhy())
+			return problem.New(problem.Conflict, "move aborted, workspace %s remains in cell %s: %s", move.GetSlug(), move.GetFrom(), move.GetWhy())
 		}
 		if convoy.PhaseOf(move) == "ready" {
 			bar.stop()
-			fmt.Fprintf(stderr, "workspace %s is copied and stays in cell %s for now; until %s it changes cells with: %s migration switch %d\n",
+			fmt.Fprintf(stderr, "workspace %s is ready for cutover and still served by cell %s; to cut over before %s, run: %s migration switch %d\n",
 				move.GetSlug(), move.GetFrom(), formatTime(move.GetAheadUntilUs()), programName(cmd), move.GetNumber())
 			return show(cmd, move, migrationTable(move))
 		}
@@ -224,7 +232,7 @@ func watchMigration(cmd *cobra.Command, c controlv1connect.ControlServiceClient,
 		case <-t.C:
 		case <-ctx.Done():
 			bar.stop()
-			fmt.Fprintf(stderr, "the move goes on by itself: %s migration watch %d\n", programName(cmd), move.GetNumber())
+			fmt.Fprintf(stderr, "the move continues in the background; to follow it, run: %s migration watch %d\n", programName(cmd), move.GetNumber())
 			return ctx.Err()
 		}
 		if now, err := getMigration(ctx, c, move.GetNumber()); err == nil {
@@ -233,7 +241,7 @@ func watchMigration(cmd *cobra.Command, c controlv1connect.ControlServiceClient,
 	}
 }
 
-// moveStatus says what a move is at.
+// moveStatus describes the current activity of a move for the progress bar.
 func moveStatus(m *controlv1.Migration) string {
 	switch {
 	case m.GetPhase() != "copying":
@@ -243,7 +251,7 @@ func moveStatus(m *controlv1.Migration) string {
 	case scheduleSuffix(m) != "":
 		return "copying" + scheduleSuffix(m)
 	case m.GetChanges() == 0 && m.GetRows() > 0:
-		return fmt.Sprintf("copying people and channels: %d", m.GetRows())
+		return fmt.Sprintf("copying users and channels: %d", m.GetRows())
 	case m.GetTrouble() != "":
 		return "copying; " + m.GetTrouble()
 	default:
@@ -252,7 +260,7 @@ func moveStatus(m *controlv1.Migration) string {
 }
 
 func migrationTable(rows ...*controlv1.Migration) table {
-	t := table{head: []string{"NUMBER", "WORKSPACE", "FROM", "TO", "PHASE", "CHANGES", "MB", "BEHIND", "BEGUN", "BY", "TROUBLE"}}
+	t := table{head: []string{"NUMBER", "WORKSPACE", "FROM", "TO", "PHASE", "CHANGES", "MB", "LAG", "STARTED", "ACTOR", "ERROR"}}
 	for _, m := range rows {
 		reason := m.GetWhy()
 		if reason == "" {

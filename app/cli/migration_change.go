@@ -12,46 +12,46 @@ import (
 	"parley/internal/problem"
 )
 
-// migrationMutator is what a command does to a move.
+// migrationMutator applies a change to migration n.
 type migrationMutator func(ctx context.Context, cmd *cobra.Command, c controlv1connect.ControlServiceClient, n uint64, m *controlv1.Mutation) error
 
-// migrationChange is a command that changes a move.
+// migrationChange returns a command that modifies a move and supports --dry-run.
 func migrationChange(use, short string, do migrationMutator) *cobra.Command {
 	m := &controlv1.Mutation{}
 	cmd := migrationSubcommand(use, short, func(ctx context.Context, cmd *cobra.Command, c controlv1connect.ControlServiceClient, n uint64) error {
 		return do(ctx, cmd, c, n, m)
 	})
-	cmd.Flags().BoolVar(&m.DryRun, "dry-run", false, "only say what would happen")
+	cmd.Flags().BoolVar(&m.DryRun, "dry-run", false, "preview the change without applying it")
 	return cmd
 }
 
 func migrationCancel() *cobra.Command {
-	return migrationChange("cancel NUMBER", "Have the workspace stay where it is", func(ctx context.Context, cmd *cobra.Command, c controlv1connect.ControlServiceClient, n uint64, m *controlv1.Mutation) error {
+	return migrationChange("cancel NUMBER", "Cancel a move and keep the workspace in its source cell", func(ctx context.Context, cmd *cobra.Command, c controlv1connect.ControlServiceClient, n uint64, m *controlv1.Mutation) error {
 		r, err := c.CancelMigration(ctx, connect.NewRequest(&controlv1.CancelMigrationRequest{Number: n, Mutation: m}))
 		if err != nil {
 			return err
 		}
 		move := r.Msg.GetMigration()
-		printChange(cmd, r.Msg.GetDone(), fmt.Sprintf("workspace %s stays in %s", move.GetSlug(), move.GetFrom()))
+		printChange(cmd, r.Msg.GetDone(), fmt.Sprintf("move canceled, workspace %s remains in %s", move.GetSlug(), move.GetFrom()))
 		return show(cmd, r.Msg, migrationTable(move))
 	})
 }
 
 func migrationSwitch() *cobra.Command {
-	return migrationChange("switch NUMBER", "Have a workspace change cells that was copied with --ahead", func(ctx context.Context, cmd *cobra.Command, c controlv1connect.ControlServiceClient, n uint64, m *controlv1.Mutation) error {
+	return migrationChange("switch NUMBER", "Cut over a move that was started with --precopy", func(ctx context.Context, cmd *cobra.Command, c controlv1connect.ControlServiceClient, n uint64, m *controlv1.Mutation) error {
 		move, err := getMigration(ctx, c, n)
 		if err != nil {
 			return err
 		}
 		if move.GetPhase() != "copying" || move.GetAheadUntilUs() == 0 {
-			return problem.New(problem.Conflict, "migration %d is %s: it waits for nobody's word", n, move.GetPhase())
+			return problem.New(problem.Conflict, "migration %d is in phase %s and is not waiting for a manual cutover", n, move.GetPhase())
 		}
 		r, err := c.TuneMigration(ctx, connect.NewRequest(&controlv1.TuneMigrationRequest{Number: n, AheadUntilUs: new(int64), Mutation: m}))
 		if err != nil {
 			return err
 		}
 		move = r.Msg.GetMigration()
-		printChange(cmd, r.Msg.GetDone(), fmt.Sprintf("workspace %s changes from cell %s to %s", move.GetSlug(), move.GetFrom(), move.GetTo()))
+		printChange(cmd, r.Msg.GetDone(), fmt.Sprintf("cutting over workspace %s from cell %s to %s", move.GetSlug(), move.GetFrom(), move.GetTo()))
 		if m.GetDryRun() {
 			return show(cmd, r.Msg, migrationTable(move))
 		}
@@ -60,13 +60,13 @@ func migrationSwitch() *cobra.Command {
 }
 
 func migrationFinalize() *cobra.Command {
-	return migrationChange("finalize NUMBER", "Have the old cell drop its copy of a moved workspace", func(ctx context.Context, cmd *cobra.Command, c controlv1connect.ControlServiceClient, n uint64, m *controlv1.Mutation) error {
+	return migrationChange("finalize NUMBER", "Delete the source cell's copy of a moved workspace", func(ctx context.Context, cmd *cobra.Command, c controlv1connect.ControlServiceClient, n uint64, m *controlv1.Mutation) error {
 		r, err := c.FinalizeMigration(ctx, connect.NewRequest(&controlv1.FinalizeMigrationRequest{Number: n, Mutation: m}))
 		if err != nil {
 			return err
 		}
 		move := r.Msg.GetMigration()
-		printChange(cmd, r.Msg.GetDone(), fmt.Sprintf("cell %s drops its copy of workspace %s", move.GetFrom(), move.GetSlug()))
+		printChange(cmd, r.Msg.GetDone(), fmt.Sprintf("cell %s will delete its copy of workspace %s", move.GetFrom(), move.GetSlug()))
 		return show(cmd, r.Msg, migrationTable(move))
 	})
 }
@@ -75,7 +75,7 @@ func migrationTune(use, short, msg string, paused bool) *cobra.Command {
 	return migrationChange(use, short, tune(msg, &controlv1.TuneMigrationRequest{Paused: &paused}))
 }
 
-// tune changes the pace of a move's copying.
+// tune returns a mutator that pauses, resumes or throttles a move's copy phase.
 func tune(msg string, change *controlv1.TuneMigrationRequest) migrationMutator {
 	return func(ctx context.Context, cmd *cobra.Command, c controlv1connect.ControlServiceClient, n uint64, m *controlv1.Mutation) error {
 		change.Number, change.Mutation = n, m
@@ -91,20 +91,21 @@ func tune(msg string, change *controlv1.TuneMigrationRequest) migrationMutator {
 
 func migrationThrottle() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "throttle NUMBER RATE", Short: "Bound how many bytes a second a move copies", Args: exactArgs("NUMBER", "RATE"),
-		Long: "throttle bounds how many bytes a second are copied while people use the old cell: 5MB, 500KB; none ends the bound. " +
-			"The last changes, for which people wait, are not held up.",
+		Use: "throttle NUMBER RATE", Short: "Set the copy rate limit of a move", Args: exactArgs("NUMBER", "RATE"),
+		Long: "Limit the copy rate of a move to RATE bytes per second, e.g. 5MB or 500KB. A RATE of \"none\"\n" +
+			"removes the limit. The limit does not apply to the final changes, which are copied during the write\n" +
+			"pause.",
 	}
 	m := &controlv1.Mutation{}
-	cmd.Flags().BoolVar(&m.DryRun, "dry-run", false, "only say what would happen")
+	cmd.Flags().BoolVar(&m.DryRun, "dry-run", false, "preview the change without applying it")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		rate, err := parseRate(args[1])
 		if err != nil {
 			return err
 		}
-		what := args[1] + " a second at most"
+		what := "copy rate limited to " + args[1] + " per second"
 		if rate == 0 {
-			what = "no bound for copying"
+			what = "copy rate limit removed"
 		}
 		do := tune(what, &controlv1.TuneMigrationRequest{MaxBytesPerS: &rate})
 		return migrationSubcommand("", "", func(ctx context.Context, cmd *cobra.Command, c controlv1connect.ControlServiceClient, n uint64) error {
@@ -115,20 +116,20 @@ func migrationThrottle() *cobra.Command {
 }
 
 func migrationReverse() *cobra.Command {
-	return migrationChange("reverse NUMBER", "Move a workspace back to where it was", func(ctx context.Context, cmd *cobra.Command, c controlv1connect.ControlServiceClient, n uint64, m *controlv1.Mutation) error {
+	return migrationChange("reverse NUMBER", "Move a workspace back to its source cell", func(ctx context.Context, cmd *cobra.Command, c controlv1connect.ControlServiceClient, n uint64, m *controlv1.Mutation) error {
 		move, err := getMigration(ctx, c, n)
 		if err != nil {
 			return err
 		}
 		if move.GetPhase() != "moved" && move.GetPhase() != "finished" {
-			return problem.New(problem.Conflict, "migration %d is %s: there is nothing to move back; parley migration cancel %d keeps a workspace where it is", n, move.GetPhase(), n)
+			return problem.New(problem.Conflict, "cannot reverse migration %d in phase %s; to abort a move in progress, run: parley migration cancel %d", n, move.GetPhase(), n)
 		}
 		r, err := c.MoveWorkspace(ctx, connect.NewRequest(&controlv1.MoveWorkspaceRequest{Workspace: move.GetWorkspace(), ToCell: move.GetFrom(), Mutation: m}))
 		if err != nil {
 			return err
 		}
 		back := r.Msg.GetMigration()
-		printChange(cmd, r.Msg.GetDone(), fmt.Sprintf("workspace %s moves back from %s to %s", back.GetSlug(), back.GetFrom(), back.GetTo()))
+		printChange(cmd, r.Msg.GetDone(), fmt.Sprintf("moving workspace %s back from %s to %s", back.GetSlug(), back.GetFrom(), back.GetTo()))
 		if m.GetDryRun() {
 			return show(cmd, r.Msg, verdictTable(back.GetFrom(), r.Msg.GetVerdicts()))
 		}

@@ -27,7 +27,7 @@ func asJSON(cmd *cobra.Command) (bool, error) {
 	}
 }
 
-// table is rows under a head; the cells of the head are in capitals.
+// table is tabular output. Column headers are upper case.
 type table struct {
 	head []string
 	rows [][]string
@@ -35,7 +35,7 @@ type table struct {
 
 func (t *table) add(cells ...string) { t.rows = append(t.rows, cells) }
 
-// show prints an answer of the control plane: whole as JSON, or as a table.
+// show prints a control plane response: all of msg with -o json, otherwise the tables.
 func show(cmd *cobra.Command, msg proto.Message, tables ...table) error {
 	j, err := asJSON(cmd)
 	if err != nil {
@@ -52,7 +52,7 @@ func show(cmd *cobra.Command, msg proto.Message, tables ...table) error {
 	return printAll(cmd, tables)
 }
 
-// message is one as show has it, within an answer that is made of several.
+// message wraps a protobuf message so that encoding/json formats it the same way as show.
 type message struct{ proto.Message }
 
 // MarshalJSON implements json.Marshaler.
@@ -70,7 +70,7 @@ func protoJSONOptions() protojson.MarshalOptions {
 	return protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true, Multiline: true}
 }
 
-// showJSON prints anything else.
+// showJSON is like show for values that are not protobuf messages.
 func showJSON(cmd *cobra.Command, v any, tables ...table) error {
 	j, err := asJSON(cmd)
 	if err != nil {
@@ -84,7 +84,7 @@ func showJSON(cmd *cobra.Command, v any, tables ...table) error {
 	return printAll(cmd, tables)
 }
 
-// marshalMerged is several messages as one JSON object.
+// marshalMerged encodes the fields of several messages as one JSON object.
 func marshalMerged(all ...proto.Message) ([]byte, error) {
 	out := map[string]json.RawMessage{}
 	for _, m := range all {
@@ -103,7 +103,7 @@ func marshalMerged(all ...proto.Message) ([]byte, error) {
 
 func printAll(cmd *cobra.Command, tables []table) error {
 	if len(tables) > 0 && !slices.ContainsFunc(tables, func(t table) bool { return len(t.head) == 0 || len(t.rows) > 0 }) {
-		fmt.Fprintln(cmd.ErrOrStderr(), "nothing found")
+		fmt.Fprintln(cmd.ErrOrStderr(), "no results found")
 	}
 	for i, t := range tables {
 		if i > 0 {
@@ -127,7 +127,7 @@ func (t *table) print(cmd *cobra.Command) error {
 	return w.Flush()
 }
 
-// formatTime is a time where the reader is, with the name of the zone.
+// formatTime formats Unix microseconds as local time with the zone name, or "-" for 0.
 func formatTime(us int64) string {
 	if us == 0 {
 		return "-"

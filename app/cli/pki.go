@@ -11,11 +11,11 @@ import (
 	"parley/internal/topology"
 )
 
-// pkiCommand makes the certificates that roles know each other by, for who has
-// no authority of their own.
+// pkiCommand returns the commands that issue mutual TLS certificates, for deployments without their
+// own CA.
 func pkiCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "pki", Short: "Make the certificates that roles know each other by", Args: rejectUnknownCommand,
+		Use: "pki", Short: "Issue certificates for mutual TLS between roles", Args: rejectUnknownCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(pkiIssueCommand())
@@ -26,23 +26,25 @@ func pkiIssueCommand() *cobra.Command {
 	var id pki.Identity
 	var role, region, cell string
 	cmd := &cobra.Command{
-		Use: "issue --ca DIR --role ROLE --name NAME --out DIR", Short: "Issue a role's certificate", Args: exactArgs(),
-		Long: "issue writes ca.pem, cert.pem and key.pem of one role. The authority in --ca is made at its first use; keep its ca-key.pem safe.\n" +
-			"Roles are control, gateway (a cell's process), cell (one without gateways), edge and etcd.",
+		Use: "issue --ca DIR --role ROLE --name NAME --out DIR", Short: "Issue a certificate for a role", Args: exactArgs(),
+		Long: "Write ca.pem, cert.pem and key.pem for one role. The CA in --ca is created on first use; keep its\n" +
+			"ca-key.pem secret.\n\n" +
+			"The roles are control, gateway (a cell process with gateways), cell (a cell process without\n" +
+			"gateways), edge and etcd.",
 	}
 	f := cmd.Flags()
-	ca := f.String("ca", "", "directory of the authority")
-	out := f.String("out", "", "directory to write to")
-	hosts := f.StringSlice("host", []string{"localhost", "127.0.0.1"}, "names and addresses that it is reached at, comma-separated")
-	f.StringVar(&role, "role", "", "control, gateway, cell, edge or etcd")
-	f.StringVar(&id.Name, "name", "", "the node's name: its id in its config")
-	f.StringVar(&region, "region", "", "the region it is in, if it is in one")
-	f.StringVar(&cell, "cell", "", "the cell it belongs to, if it does")
+	ca := f.String("ca", "", "CA directory (required)")
+	out := f.String("out", "", "output directory (required)")
+	hosts := f.StringSlice("host", []string{"localhost", "127.0.0.1"}, "comma-separated DNS names and IP addresses of the node")
+	f.StringVar(&role, "role", "", "role of the node: control, gateway, cell, edge or etcd (required)")
+	f.StringVar(&id.Name, "name", "", "node name, matching the id in its configuration (required)")
+	f.StringVar(&region, "region", "", "region of the node, if any")
+	f.StringVar(&cell, "cell", "", "cell of the node, if any")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		id.Role, id.Region, id.Cell = pki.Role(role), topology.RegionID(region), topology.CellID(cell)
 		switch {
 		case *ca == "" || *out == "" || id.Name == "":
-			return usage("--ca, --out and --name are needed; see `%s --help`", cmd.CommandPath())
+			return usage("--ca, --out and --name are required; see `%s --help`", cmd.CommandPath())
 		case !slices.Contains([]pki.Role{pki.RoleControl, pki.RoleGateway, pki.RoleCell, pki.RoleEdge, pki.RoleEtcd}, id.Role):
 			return usage("--role: must be control, gateway, cell, edge or etcd, not %q", role)
 		}

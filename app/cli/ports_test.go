@@ -85,7 +85,7 @@ func TestRoles_APortInUseIsOneError(t *testing.T) {
 		t.Run(s.role+" "+s.setting, func(t *testing.T) {
 			addr, _ := occupied(t, s.protocol)
 			r := start(t, s.role, s.file, s.at, addr)
-			want := "error: " + s.setting + ": " + addr + " (" + s.protocol + ") is in use: end the process that has it, or give another port\n"
+			want := "error: " + s.setting + ": " + addr + " (" + s.protocol + ") is in use; stop the process that uses it or choose another port\n"
 			if r.code != 4 || r.errs != want {
 				t.Errorf("exit %d, and said\n%swant\n%s", r.code, r.errs, want)
 			}
@@ -97,14 +97,14 @@ func TestRoles_TwoSettingsWithOnePort(t *testing.T) {
 	addr, end := occupied(t, "tcp")
 	end()
 	r := start(t, "control", controlFile, "ADMIN", addr, "TWO", addr)
-	if want := "error: api_addr: " + addr + " is that of admin already: give each a port of its own\n"; r.code != 2 || r.errs != want {
+	if want := "error: api_addr: " + addr + " is already used by admin; use a different port for each\n"; r.code != 2 || r.errs != want {
 		t.Errorf("exit %d, and said\n%swant\n%s", r.code, r.errs, want)
 	}
 }
 
 func TestRoles_AnAddressOfAnotherMachine(t *testing.T) {
 	r := start(t, "edge", edgeFile, "ONE", "192.0.2.1:8400")
-	if want := "error: listen: 192.0.2.1:8400 is no address of this machine: give one that is\n"; r.code != 2 || r.errs != want {
+	if want := "error: listen: 192.0.2.1:8400 is not an address of this machine\n"; r.code != 2 || r.errs != want {
 		t.Errorf("exit %d, and said\n%swant\n%s", r.code, r.errs, want)
 	}
 }

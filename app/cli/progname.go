@@ -8,10 +8,10 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// setProgramName has a command tree name itself as it was called, such as bin/parley: what help, hints
-// and errors tell people to type then works where they are.
+// setProgramName makes help, hints and errors use the name the program was invoked with, such as
+// bin/parley, so that users can copy and run the suggested commands.
 func setProgramName(root *cobra.Command, name string) {
-	if name == "" { // who starts a program may give it none
+	if name == "" { // argv[0] can be empty
 		name = root.Name()
 	}
 	root.Annotations = map[string]string{cobra.CommandDisplayNameAnnotation: name}
@@ -23,11 +23,11 @@ func setProgramName(root *cobra.Command, name string) {
 	})
 }
 
-// programName is how the program was called.
+// programName returns the name the program was invoked with.
 func programName(cmd *cobra.Command) string { return cmd.Root().CommandPath() }
 
-// withProgramName puts the name by which the program was called before the commands in a text.
-// Control nodes name commands, too, and can't know it.
+// withProgramName rewrites the parley commands in text to use the name the program was invoked
+// with. Errors from control nodes need this too, because the server does not know that name.
 func withProgramName(cmd *cobra.Command, text string) string {
 	root := cmd.Root()
 	if programName(cmd) == root.Name() || !strings.Contains(text, root.Name()+" ") {

@@ -12,12 +12,12 @@ import (
 	"golang.org/x/term"
 )
 
-// progress shows how far something has come: a bar with its ETA on a terminal, a
-// line now and then elsewhere.
+// progress displays a progress bar with an ETA on a terminal, and periodic status lines on other
+// outputs.
 type progress struct {
 	out    io.Writer
 	label  string
-	status atomic.Pointer[string] // in which phase; nil = there are none
+	status atomic.Pointer[string] // current phase, or nil
 	total  atomic.Int64
 	done   func() int64
 	count  atomic.Int64
@@ -34,7 +34,7 @@ const (
 	barWidth     = 30
 )
 
-// newProgress shows counts given to add; stop ends it.
+// newProgress starts a display that the caller updates with add or set. The caller must call stop.
 func newProgress(out io.Writer, label string, total int64) *progress {
 	p := &progress{out: out, label: label}
 	p.done = p.count.Load
@@ -43,7 +43,7 @@ func newProgress(out io.Writer, label string, total int64) *progress {
 	return p
 }
 
-// watchProgress shows what done says.
+// watchProgress starts a display that polls done for the current count.
 func watchProgress(out io.Writer, label string, total int64, done func() int64) *progress {
 	p := &progress{out: out, label: label, done: done}
 	p.total.Store(total)
@@ -79,7 +79,7 @@ func (p *progress) start() {
 
 func (p *progress) add(n int64) { p.count.Add(n) }
 
-// setPhase is shown before the count, and where there is no bar, at once.
+// setPhase sets the phase shown before the count. Without a terminal, it prints a line immediately.
 func (p *progress) setPhase(name string) {
 	p.status.Store(&name)
 	if !p.tty {
@@ -87,7 +87,7 @@ func (p *progress) setPhase(name string) {
 	}
 }
 
-// set is for what grows while it is done.
+// set updates both counts, for work whose total grows while it runs.
 func (p *progress) set(done, total int64) {
 	p.count.Store(done)
 	p.total.Store(total)

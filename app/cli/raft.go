@@ -16,8 +16,8 @@ import (
 
 func raftCommand() *cobra.Command {
 	peers := &cobra.Command{
-		Use: "list-peers", Short: "List the control plane's nodes, and how each is", Args: exactArgs(),
-		Long: "list-peers asks every node how it is. Exit code 1 says that one is not well:\n\n" + healthHelp,
+		Use: "list-peers", Short: "List control plane nodes and their health", Args: exactArgs(),
+		Long: "Query the health of every control plane node. Exits with code 1 if any node is unhealthy.\n\n" + healthHelp,
 		RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
 			r, err := c.ListPeers(cmd.Context(), connect.NewRequest(&controlv1.ListPeersRequest{}))
 			if err != nil {
@@ -29,25 +29,30 @@ func raftCommand() *cobra.Command {
 			return checkPeerHealth(r.Msg.GetPeers())
 		}),
 	}
-	transfer := &cobra.Command{Use: "transfer-leader", Short: "Hand leadership over", Args: exactArgs()}
-	to := transfer.Flags().String("to", "", "the node that is to lead (default: whichever is furthest on)")
+	transfer := &cobra.Command{Use: "transfer-leader", Short: "Transfer Raft leadership to another node", Args: exactArgs()}
+	to := transfer.Flags().String("to", "", "ID of the new leader (default: the most up-to-date node)")
 	transfer.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
 		r, err := c.TransferLeader(cmd.Context(), connect.NewRequest(&controlv1.TransferLeaderRequest{To: *to}))
 		if err != nil {
 			return err
 		}
-		fmt.Fprintln(cmd.ErrOrStderr(), "leadership handed over")
+		fmt.Fprintln(cmd.ErrOrStderr(), "leadership transferred")
 		return show(cmd, r.Msg, table{})
 	})
-	return group("raft", "The control plane's own consensus", peers, transfer, group("snapshot", "Save and restore the state", snapshotSave(), snapshotRestore()))
+	return group("raft", "Manage the control plane's Raft cluster", peers, transfer, group("snapshot", "Save and restore control plane snapshots", snapshotSave(), snapshotRestore()))
 }
 
-const healthHelp = "  silent   it does not answer\n  apart    it answers, and hears no leader\n  behind   it lacks over 1,000 entries\n" +
-	"  stalled  its disk takes no writes\n  full     its disk has little room"
+const healthHelp = "Health values:\n\n" +
+	"  well     healthy\n" +
+	"  silent   not responding\n" +
+	"  apart    responding, but has no contact with a leader\n" +
+	"  behind   lagging by more than 1,000 log entries\n" +
+	"  stalled  cannot write to its disk\n" +
+	"  full     low on disk space"
 
-// peerTable is the control plane's nodes. A node of an earlier build can't say how the others are.
+// peerTable lists the control plane nodes. Older versions do not report the health of their peers.
 func peerTable(peers []*controlv1.Peer) table {
-	t := table{head: []string{"NODE", "ADDRESS", "API", "ROLE", "HEALTH", "SINCE", "APPLIED", "BEHIND"}}
+	t := table{head: []string{"NODE", "ADDRESS", "API", "ROLE", "HEALTH", "SINCE", "APPLIED", "LAG"}}
 	for _, p := range peers {
 		role := "follower"
 		if p.GetLeader() {
@@ -58,23 +63,23 @@ func peerTable(peers []*controlv1.Peer) table {
 			applied, behind = strconv.FormatUint(p.GetAppliedIndex(), 10), strconv.FormatUint(p.GetBehind(), 10)
 		}
 		if p.GetHealth() == "silent" {
-			role = "-" // what it last was says nothing
+			role = "-" // the last known role may be stale
 		}
 		t.add(p.GetId(), p.GetAddress(), orDash(p.GetApiUrl()), role, orDash(p.GetHealth()), formatTime(p.GetSinceUs()), applied, behind)
 	}
 	return t
 }
 
-// unhealthyError is what was looked at, and is not as it should be. It is the failure of nothing else.
+// unhealthyError reports that a health check ran successfully and found a problem.
 type unhealthyError string
 
 // Error implements error.
 func (u unhealthyError) Error() string { return string(u) }
 
-// ExitCode is the process's.
+// ExitCode returns the process exit code.
 func (unhealthyError) ExitCode() int { return ExitFailure }
 
-// checkPeerHealth says which nodes are not well, or nil.
+// checkPeerHealth returns an error if any node is unhealthy or there is no leader.
 func checkPeerHealth(peers []*controlv1.Peer) error {
 	var bad []string
 	hasLeader := false
@@ -94,14 +99,15 @@ func checkPeerHealth(peers []*controlv1.Peer) error {
 	if len(bad) == 0 {
 		return nil
 	}
-	return unhealthyError("the control plane is not well: " + strings.Join(bad, "; "))
+	return unhealthyError("control plane is unhealthy: " + strings.Join(bad, "; "))
 }
 
 func statusCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "status", Short: "The control plane, and how each of its nodes is", Args: exactArgs(),
-		Long: "status shows the first node that answers, up to which entry each region's etcd has what the control plane decided, and how every node is. " +
-			"Exit code 1 says that one is not well, 5 that none answers:\n\n" + healthHelp,
+		Use: "status", Short: "Show control plane status and node health", Args: exactArgs(),
+		Long: "Show the status of the first control node that responds, the last Raft index published to each\n" +
+			"region's etcd, and the health of every node. Exits with code 1 if any node is unhealthy, and 5 if no\n" +
+			"node responds.\n\n" + healthHelp,
 		RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
 			r, err := c.GetStatus(cmd.Context(), connect.NewRequest(&controlv1.GetStatusRequest{}))
 			if err != nil {
@@ -112,7 +118,7 @@ func statusCommand() *cobra.Command {
 				return err
 			}
 			status := &statusOutput{GetStatusResponse: r.Msg, peers: peers.Msg.GetPeers()}
-			if len(peers.Msg.GetPublished()) > 0 { // a follower does not know it
+			if len(peers.Msg.GetPublished()) > 0 { // a follower's status lacks the published indexes
 				r.Msg.Published = peers.Msg.GetPublished()
 			}
 			var published []string
@@ -129,7 +135,7 @@ func statusCommand() *cobra.Command {
 	}
 }
 
-// statusOutput is a status with the nodes in one JSON object.
+// statusOutput combines the status and the peer list in one JSON object.
 type statusOutput struct {
 	*controlv1.GetStatusResponse
 

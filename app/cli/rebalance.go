@@ -8,6 +8,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
+	"parley/app/cli/flagalias"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/gen/parley/control/v1/controlv1connect"
 	"parley/migration/convoy"
@@ -15,15 +16,17 @@ import (
 
 func rebalanceCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "rebalance", Short: "Spread the load of each region over its cells", Args: exactArgs(),
-		Long: "rebalance shows which workspaces should move so that no cell of a region has much more to do than the others, and changes nothing. " +
-			"With --apply it carries out a plan that it has shown within the last hour, and nothing else.\n\n" +
-			"Cells are compared by people connected, posts and searches a second, over about the last minute; 1 is the mean of the region, by what the cells were built for if all of them say so.",
+		Use: "rebalance", Short: "Balance load across the cells of each region", Args: exactArgs(),
+		Long: "Print a plan of workspace moves that evens out the load within each region. Nothing changes until\n" +
+			"you pass the plan's ID to --apply, which runs exactly that plan. Plans expire after one hour.\n\n" +
+			"Cells are compared by connections, posts per second and searches per second over about the last\n" +
+			"minute. A relative load of 1 is the region's mean, weighted by capacity if every cell declares one.",
 	}
 	batch := &batchFlags{}
 	f := cmd.Flags()
-	plan := f.String("apply", "", "carry out this plan")
-	maxMoves := f.Int32("moves-max", 0, "plan at most so many moves: 1 to 1000 (default 20)")
+	plan := f.String("apply", "", "ID of the plan to apply")
+	maxMoves := f.Int32("max-moves", 0, "maximum number of moves to plan, 1 to 1000 (default 20)")
+	flagalias.Add(f, "max-moves", "moves-max")
 	batch.register(f)
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
 		if err := batch.validate(); err != nil {
@@ -37,17 +40,17 @@ func rebalanceCommand() *cobra.Command {
 			return applyPlan(cmd, c, r.Msg, batch.Pace)
 		}
 		if len(r.Msg.GetMoves()) == 0 {
-			fmt.Fprintln(cmd.ErrOrStderr(), "nothing should move: no cell has much more to do than the others, or none of its busiest workspaces may leave")
+			fmt.Fprintln(cmd.ErrOrStderr(), "no moves planned: load is balanced, or the busiest workspaces cannot be moved")
 			return show(cmd, r.Msg, relativeLoadTable(r.Msg.GetCells()))
 		}
 		err = show(cmd, r.Msg, planTable(r.Msg), relativeLoadTable(r.Msg.GetCells()))
-		fmt.Fprintf(cmd.ErrOrStderr(), "to have it done: %s rebalance --apply %s\n", programName(cmd), r.Msg.GetId())
+		fmt.Fprintf(cmd.ErrOrStderr(), "to apply this plan, run: %s rebalance --apply %s\n", programName(cmd), r.Msg.GetId())
 		return err
 	})
 	return cmd
 }
 
-// applyPlan moves what a plan names.
+// applyPlan runs the moves of a rebalance plan.
 func applyPlan(cmd *cobra.Command, c controlv1connect.ControlServiceClient, p *controlv1.PlanRebalanceResponse, pace convoy.Pace) error {
 	replan := func(ctx context.Context) (*convoy.Plan, error) { return convoy.Rebalance(ctx, c, p, pace) }
 	v, err := replan(cmd.Context())
@@ -55,13 +58,13 @@ func applyPlan(cmd *cobra.Command, c controlv1connect.ControlServiceClient, p *c
 		return err
 	}
 	if len(v.Moves) == 0 {
-		fmt.Fprintln(cmd.ErrOrStderr(), "the plan is carried out: each of its workspaces is where it should be")
+		fmt.Fprintln(cmd.ErrOrStderr(), "plan already applied: all workspaces are in their target cells")
 	}
-	return runBatch(cmd.Context(), cmd, v, replan, "the plan is not carried out to its end", "parley rebalance --apply "+p.GetId())
+	return runBatch(cmd.Context(), cmd, v, replan, "plan was not fully applied", "parley rebalance --apply "+p.GetId())
 }
 
 func planTable(p *controlv1.PlanRebalanceResponse) table {
-	t := table{head: []string{"WORKSPACE", "FROM", "TO", "CONNECTIONS", "POSTS/S", "SEARCHES/S", "DELIVERIES/S", "MB", "PAUSE", "WHY"}}
+	t := table{head: []string{"WORKSPACE", "FROM", "TO", "CONNECTIONS", "POSTS/S", "SEARCHES/S", "DELIVERIES/S", "MB", "PAUSE", "REASON"}}
 	for _, m := range p.GetMoves() {
 		size, pause := "-", "-"
 		if f := m.GetForecast(); f != nil {
@@ -76,7 +79,7 @@ func planTable(p *controlv1.PlanRebalanceResponse) table {
 }
 
 func relativeLoadTable(cells []*controlv1.CellHeat) table {
-	t := table{head: []string{"CELL", "TIMES THE MEAN", "THEN"}}
+	t := table{head: []string{"CELL", "RELATIVE LOAD", "AFTER REBALANCE"}}
 	for _, c := range cells {
 		t.add(c.GetCell(), fmt.Sprintf("%.2f", c.GetBefore()), fmt.Sprintf("%.2f", c.GetAfter()))
 	}

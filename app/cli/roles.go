@@ -13,18 +13,18 @@ import (
 	"parley/internal/settings"
 )
 
-// config is what the configs of the roles have in common.
+// config is implemented by the configuration of every role.
 type config interface {
 	Validate() error
-	Risks() []string // what may be meant so, and is dangerous if not
+	Risks() []string // warnings about valid but potentially unsafe settings
 }
 
-// checker is a config that names servers, and can ask them.
+// checker is a configuration that can verify the files and servers it refers to.
 type checker interface {
 	Check(ctx context.Context) error
 }
 
-// role is one role's command.
+// role describes the command that runs one server role.
 type role[C config] struct {
 	use, short, example string
 	defaults            C
@@ -33,7 +33,7 @@ type role[C config] struct {
 
 func controlCommand() *cobra.Command {
 	return role[roles.Control]{
-		use: "control", short: "Run a node of the control plane", defaults: roles.DefaultControl(), run: roles.RunControl,
+		use: "control", short: "Run a control plane node", defaults: roles.DefaultControl(), run: roles.RunControl,
 		example: "id: control-1\ndir: /var/lib/parley/control\ncert_dir: /etc/parley/control-1\nraft_addr: 10.0.0.1:8402\napi_addr: 10.0.0.1:8403\n" +
 			"admin: 127.0.0.1:9400\npeers:\n  - {id: control-1, raft_addr: 10.0.0.1:8402, api_url: https://10.0.0.1:8403}\n  - …",
 	}.command()
@@ -41,16 +41,16 @@ func controlCommand() *cobra.Command {
 
 func edgeCommand() *cobra.Command {
 	return role[roles.Edge]{
-		use: "edge", short: "Run an edge", defaults: roles.DefaultEdge(), run: roles.RunEdge,
+		use: "edge", short: "Run an edge proxy", defaults: roles.DefaultEdge(), run: roles.RunEdge,
 		example: "id: eu-edge-1\nregion: eu\ndir: /var/lib/parley/edge\ncert_dir: /etc/parley/eu-edge-1\nlisten: 0.0.0.0:443\nurl: https://eu.chat.example\n" +
 			"etcd: [10.0.1.1:2379, 10.0.1.2:2379, 10.0.1.3:2379]\nadmin: 127.0.0.1:9400",
 	}.command()
 }
 
-// cellCommand runs a cell; the operators' commands about cells are below it.
+// cellCommand returns the command that runs a cell. Its subcommands manage cells.
 func cellCommand() *cobra.Command {
 	cmd := role[roles.Cell]{
-		use: "cell", short: "Run a cell, or look after cells", defaults: roles.DefaultCell(), run: roles.RunCell,
+		use: "cell", short: "Run a cell, or manage cells", defaults: roles.DefaultCell(), run: roles.RunCell,
 		example: "id: eu-1\nregion: eu\ndir: /var/lib/parley/eu-1\ncert_dir: /etc/parley/eu-1\netcd: [10.0.1.1:2379, 10.0.1.2:2379, 10.0.1.3:2379]\n" +
 			"servers: [eu-1-cs-1, eu-1-cs-2]\nadmin: 127.0.0.1:9400\ngateways:\n  - {id: eu-1-gw-1, link_addr: 10.0.2.1:8500, api_addr: 10.0.2.1:8501}\n  - …",
 	}.command()
@@ -62,13 +62,13 @@ func (r role[C]) command() *cobra.Command {
 	c := r.defaults
 	cmd := &cobra.Command{
 		Use: r.use + " --config FILE", Short: r.short, Args: rejectUnknownCommand,
-		Long: r.short + ".\n\nSettings come from flags, above the environment (PARLEY_…), above the file, above the defaults.\n\nA file:\n\n    " + strings.ReplaceAll(r.example, "\n", "\n    "), // so that man pages keep its lines
+		Long: r.short + ".\n\nFlags override environment variables (PARLEY_*), which override the configuration file.\n\nExample configuration file:\n\n    " + strings.ReplaceAll(r.example, "\n", "\n    "), // indent so that man pages preserve the line breaks
 	}
 	f := cmd.Flags()
-	file := f.String("config", "", "YAML file ($PARLEY_CONFIG)")
-	check := f.Bool("check-config", false, "only check the config and the servers it names, and say everything that is wrong")
-	level := f.String("log", "info", "debug, info, warn or error")
-	format := f.String("log-format", "json", "text or json")
+	file := f.String("config", "", "path to the YAML configuration file ($PARLEY_CONFIG)")
+	check := f.Bool("check-config", false, "validate the configuration and the servers it refers to, report all errors, and exit")
+	level := f.String("log", "info", "log level: debug, info, warn or error")
+	format := f.String("log-format", "json", "log format: text or json")
 	settings.AddFlags(f, &c)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		name := *file
@@ -92,7 +92,7 @@ func (r role[C]) command() *cobra.Command {
 			return checkConfig(cmd, c)
 		}
 		for _, risk := range c.Risks() {
-			log.Warn("something is not as most people mean it to be", "risk", risk)
+			log.Warn("potentially unsafe configuration", "risk", risk)
 		}
 		startGCTuner(cmd.Context())
 		return r.run(cmd.Context(), func() { log.Info("ready", "role", r.use) }, c, log)
@@ -100,7 +100,7 @@ func (r role[C]) command() *cobra.Command {
 	return cmd
 }
 
-// checkConfig asks the servers that a valid config names, and says what it opens.
+// checkConfig prints the warnings for a validated configuration and checks its files and servers.
 func checkConfig(cmd *cobra.Command, c config) error {
 	for _, risk := range c.Risks() {
 		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", risk)
@@ -110,7 +110,7 @@ func checkConfig(cmd *cobra.Command, c config) error {
 			return err
 		}
 	}
-	fmt.Fprintln(cmd.OutOrStdout(), "the config is good")
+	fmt.Fprintln(cmd.OutOrStdout(), "configuration is valid")
 	return nil
 }
 

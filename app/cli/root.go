@@ -1,5 +1,5 @@
-// Package cli is parley's command line. Results go to standard output, everything
-// else to standard error; -o json is for scripts.
+// Package cli implements the parley command line. Results go to standard output and diagnostics to
+// standard error. Scripts should use -o json.
 package cli
 
 import (
@@ -18,11 +18,11 @@ import (
 // Exit codes. Scripts depend on them.
 const (
 	ExitOK          = 0
-	ExitFailure     = 1 // it failed, or what was looked at is not well
-	ExitUsage       = 2 // a flag or an argument
+	ExitFailure     = 1 // the command failed or a health check found a problem
+	ExitUsage       = 2 // invalid flag or argument
 	ExitNotFound    = 3
-	ExitConflict    = 4 // it exists, or is not as was expected
-	ExitUnavailable = 5 // nobody answered: try again
+	ExitConflict    = 4 // the object already exists or a precondition failed
+	ExitUnavailable = 5 // no server responded; retry later
 )
 
 // Run runs a command line, without the program's name, and returns its exit code.
@@ -30,7 +30,7 @@ func Run(ctx context.Context, args []string, in io.Reader, out, errs io.Writer, 
 	return RunAs(ctx, "parley", args, in, out, errs, tests...)
 }
 
-// RunAs is Run of a program that was called by some name.
+// RunAs is like Run, but uses name as the program name in help and messages.
 func RunAs(ctx context.Context, name string, args []string, in io.Reader, out, errs io.Writer, tests ...*cobra.Command) int {
 	root := Commands(tests...)
 	setProgramName(root, name)
@@ -50,8 +50,8 @@ func RunAs(ctx context.Context, name string, args []string, in io.Reader, out, e
 	return exitCode(err)
 }
 
-// Commands is the tree of all commands. The tests are those that measure, break and
-// check; this package knows none of them.
+// Commands returns the root command. The caller supplies the benchmark, chaos and check commands as
+// tests, so that this package does not depend on them.
 func Commands(tests ...*cobra.Command) *cobra.Command {
 	root := newRoot()
 	for _, c := range tests {
@@ -63,9 +63,10 @@ func Commands(tests ...*cobra.Command) *cobra.Command {
 
 func newRoot() *cobra.Command {
 	root := &cobra.Command{
-		Use:           "parley",
-		Short:         "Team chat that does not go down",
-		Long:          "parley runs Parley's roles and is the tool of its operators.\n\nStart with `parley dev`, then `parley chat` in two terminals.",
+		Use:   "parley",
+		Short: "Highly available, multi-region team chat",
+		Long: "Run and manage Parley, a multi-region team chat service.\n\n" +
+			"To get started, run `parley dev`, then `parley chat` in two other terminals.",
 		SilenceErrors: true, SilenceUsage: true,
 		Args: rejectUnknownCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
@@ -76,7 +77,7 @@ func newRoot() *cobra.Command {
 	root.Version = buildVersion().Version
 	root.SetVersionTemplate(buildVersion().short())
 	addSessionFlags(root)
-	root.AddGroup(&cobra.Group{ID: "run", Title: "Run:"}, &cobra.Group{ID: "talk", Title: "Talk and bring in:"}, &cobra.Group{ID: "operate", Title: "Operate:"}, &cobra.Group{ID: "test", Title: "Measure, break and check:"})
+	root.AddGroup(&cobra.Group{ID: "run", Title: "Server Commands:"}, &cobra.Group{ID: "talk", Title: "Chat and Import Commands:"}, &cobra.Group{ID: "operate", Title: "Management Commands:"}, &cobra.Group{ID: "test", Title: "Testing Commands:"})
 	addToGroup := func(group string, cmds ...*cobra.Command) {
 		for _, c := range cmds {
 			c.GroupID = group
@@ -86,17 +87,18 @@ func newRoot() *cobra.Command {
 	addToGroup("run", devCommand(), controlCommand(), cellCommand(), edgeCommand(), pkiCommand())
 	addToGroup("talk", chatCommand(), searchCommand(), seedCommand(), importCommand())
 	addToGroup("operate", regionCommand(), workspaceCommand(), migrationCommand(), rebalanceCommand(), policyCommand(), userCommand(), channelCommand(), raftCommand(), tokenCommand(), keyCommand(), auditCommand(), consoleCommand(), statusCommand(), versionCommand())
+	addExamples(root)
 	return root
 }
 
-// usageError is a fault of the command line itself.
+// usageError reports an invalid command line.
 type usageError struct{ msg string }
 
 func (e usageError) Error() string { return e.msg }
 
 func usage(format string, args ...any) error { return usageError{fmt.Sprintf(format, args...)} }
 
-// exactArgs is cobra.ExactArgs with our exit code, and names for what is missing.
+// exactArgs is like cobra.ExactArgs, but returns a usageError that names the expected arguments.
 func exactArgs(names ...string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) != len(names) {
@@ -104,13 +106,13 @@ func exactArgs(names ...string) cobra.PositionalArgs {
 			if len(names) > 0 {
 				want = strings.Join(names, " ")
 			}
-			return usage("%s takes %s: %d given; see `%s --help`", cmd.CommandPath(), want, len(args), cmd.CommandPath())
+			return usage("%s expects %s, got %d argument(s); see `%s --help`", cmd.CommandPath(), want, len(args), cmd.CommandPath())
 		}
 		return nil
 	}
 }
 
-// rejectUnknownCommand refuses what is no command of a group.
+// rejectUnknownCommand returns a usage error, with suggestions, for an unknown subcommand.
 func rejectUnknownCommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
@@ -119,10 +121,11 @@ func rejectUnknownCommand(cmd *cobra.Command, args []string) error {
 	if like := cmd.SuggestionsFor(args[0]); len(like) > 0 {
 		maybe = " Did you mean " + strings.Join(like, " or ") + "?"
 	}
-	return usage("%s has no command %q.%s See `%s --help`.", cmd.CommandPath(), args[0], maybe, cmd.CommandPath())
+	return usage("%s: unknown command %q.%s See `%s --help`.", cmd.CommandPath(), args[0], maybe, cmd.CommandPath())
 }
 
-// strictCompletion makes cobra's own command answer faults as the others do.
+// strictCompletion makes cobra's built-in completion command report usage errors like all other
+// commands.
 func strictCompletion(root *cobra.Command) {
 	root.InitDefaultCompletionCmd()
 	c, _, err := root.Find([]string{"completion"})
@@ -135,12 +138,12 @@ func strictCompletion(root *cobra.Command) {
 	}
 }
 
-// strictArguments has a wrong number of arguments, or a flag that is missing, be a fault of the
-// command line, also where a command checks that by cobra's own means.
+// strictArguments converts cobra's errors for a wrong argument count or a missing required flag
+// into usage errors, for cmd and all its subcommands.
 func strictArguments(cmd *cobra.Command) {
 	check := cmd.Args
 	if check == nil && cmd.HasParent() {
-		check = cobra.ArbitraryArgs // as cobra has it
+		check = cobra.ArbitraryArgs // cobra's default
 	}
 	if check != nil {
 		cmd.Args = func(cmd *cobra.Command, args []string) error {

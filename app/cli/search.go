@@ -17,14 +17,18 @@ import (
 
 func searchCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "search QUERY", Short: "Find messages",
-		Long: "search finds messages in the channels that you may read, replies too.\n\n" +
-			"  deploy failed            both words, in any order\n  \"deploy failed\"          beside each other\n  deploy -staging          without a word\n" +
-			"  from:ann in:#ops         by a user, in a channel\n  before:2026-03-01        older than a day, a month (2026-03) or a year\n  after:2026-03            newer than it\n\n" +
-			"Quote the query for your shell. " + userAuthHelp,
+		Use: "search QUERY", Short: "Search messages",
+		Long: "Search messages and thread replies in the channels that you can read.\n\n" +
+			"Query syntax (quote the query for your shell):\n\n" +
+			"  deploy failed       both words, in any order\n" +
+			"  \"deploy failed\"     exact phrase\n" +
+			"  deploy -staging     exclude a word\n" +
+			"  from:ann in:#ops    filter by author and channel\n" +
+			"  before:2026-03-01   before a day, a month (2026-03) or a year\n" +
+			"  after:2026-03       after a day, a month or a year\n\n" + userAuthHelp,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return usage("%s takes QUERY: none given; see `%s --help`", cmd.CommandPath(), cmd.CommandPath())
+				return usage("%s requires a QUERY argument; see `%s --help`", cmd.CommandPath(), cmd.CommandPath())
 			}
 			return nil
 		},
@@ -32,11 +36,11 @@ func searchCommand() *cobra.Command {
 	f := cmd.Flags()
 	user := addUserFlags(cmd, "W", "U")
 	var q client.SearchQuery
-	channel := f.String("channel-id", "", "only in this channel")
-	f.StringVar(&q.Before, "before", "", "only older than this message_id, day or time")
-	f.BoolVar(&q.Relevant, "relevant", false, "the best first, not the newest")
-	f.IntVar(&q.Limit, "limit", 20, fmt.Sprintf("how many, 1 to %d", chat.SearchPageMax))
-	f.StringVar(&q.Cursor, "cursor", "", "next_cursor of the page before")
+	channel := f.String("channel-id", "", "search only the channel with this ID")
+	f.StringVar(&q.Before, "before", "", "return only messages older than this message ID, date or time")
+	f.BoolVar(&q.Relevant, "relevant", false, "sort by relevance instead of newest first")
+	f.IntVar(&q.Limit, "limit", 20, fmt.Sprintf("maximum number of results, 1 to %d", chat.SearchPageMax))
+	f.StringVar(&q.Cursor, "cursor", "", "pagination cursor (next_cursor of the previous page)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		s, err := loadSession(cmd)
 		if err != nil {
@@ -60,13 +64,14 @@ func searchCommand() *cobra.Command {
 	return cmd
 }
 
-// printSearchResults prints what was found, and what there is to say of it.
+// printSearchResults prints a page of results, with notices about degraded search and further
+// pages.
 func printSearchResults(cmd *cobra.Command, c *client.Client, page chat.SearchPage) error {
 	if j, err := asJSON(cmd); err != nil || j {
 		return showJSON(cmd, page, table{})
 	}
 	names := resolveNames(cmd.Context(), c, page)
-	t := table{head: []string{"WHEN", "CHANNEL", "WHO", "TEXT", "MESSAGE"}}
+	t := table{head: []string{"TIME", "CHANNEL", "USER", "TEXT", "MESSAGE"}}
 	for _, m := range page.Messages {
 		text := snippet(names, m)
 		if m.ThreadRoot != nil {
@@ -75,26 +80,26 @@ func printSearchResults(cmd *cobra.Command, c *client.Client, page chat.SearchPa
 		t.add(formatTime(int64(m.TS)), channelLabel(names, m.ChannelID), names.Person(m.UserID), text, string(m.MessageID))
 	}
 	if len(page.Messages) == 0 && page.Degraded {
-		fmt.Fprintln(cmd.ErrOrStderr(), "nothing found so far")
+		fmt.Fprintln(cmd.ErrOrStderr(), "no results found in recent messages")
 	}
 	if page.Degraded {
-		from := "only the newest messages of your channels were looked at"
+		from := "searched only the most recent messages in your channels"
 		if page.CoveredFrom != nil {
 			from += ", back to " + page.CoveredFrom.String()
 		}
-		fmt.Fprintln(cmd.ErrOrStderr(), "the search index is away:", from)
+		fmt.Fprintln(cmd.ErrOrStderr(), "search index is unavailable:", from)
 	}
 	if page.HasMore {
-		fmt.Fprintln(cmd.ErrOrStderr(), "there is more: --cursor", page.NextCursor)
+		fmt.Fprintln(cmd.ErrOrStderr(), "more results available: --cursor", page.NextCursor)
 	}
-	if page.Degraded { // what it says of nothing is above
+	if page.Degraded { // an empty result was already reported above
 		return t.print(cmd)
 	}
 	return printAll(cmd, []table{t})
 }
 
-// resolveNames are the names of the people and channels in what was found. Without an answer there are ids in
-// their place.
+// resolveNames fetches the names of the users and channels in page. If a lookup fails, the output
+// shows IDs instead.
 func resolveNames(ctx context.Context, c *client.Client, page chat.SearchPage) *typeset.Names {
 	names := typeset.NewNames("")
 	var users []topology.UserID
@@ -118,7 +123,7 @@ func resolveNames(ctx context.Context, c *client.Client, page chat.SearchPage) *
 	return names
 }
 
-// referencedChannels are a message's channel and those that its text names.
+// referencedChannels returns the channel of m and the channels mentioned in its text.
 func referencedChannels(m chat.FoundMessage) []topology.ChannelID {
 	ids := []topology.ChannelID{m.ChannelID}
 	if strings.Contains(m.Text, "<#") {
@@ -138,13 +143,13 @@ func channelLabel(names *typeset.Names, id topology.ChannelID) string {
 	return string(id)
 }
 
-// Widths of a text in a table: around the first word found, on one line.
+// Number of characters that a snippet shows before and after the first match.
 const (
 	textBefore = 30
 	textAfter  = 70
 )
 
-// snippet is the piece of a text around the first highlight, which is in brackets.
+// snippet returns the text around the first match on one line, with the match in brackets.
 func snippet(names *typeset.Names, m chat.FoundMessage) string {
 	text, words := names.Found(m.Text, m.Highlights)
 	r := []rune(text)
@@ -170,18 +175,18 @@ func snippet(names *typeset.Names, m chat.FoundMessage) string {
 	return strings.Join(strings.Fields(typeset.Printable(out)), " ")
 }
 
-// rebuildCommand is `parley cell search rebuild`.
+// rebuildCommand returns the `parley cell search rebuild` command.
 func rebuildCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "rebuild", Short: "Make a workspace's search index again from its messages", Args: exactArgs(),
-		Long: "rebuild puts every message of a workspace into the search index again, and takes out what the workspace no longer has. " +
-			"Search goes on meanwhile. It can be broken off at any time, and goes on with --cursor.",
+		Use: "rebuild", Short: "Rebuild the search index of a workspace", Args: exactArgs(),
+		Long: "Reindex all messages of a workspace and remove stale entries from the index. Search stays available\n" +
+			"during the rebuild. You can interrupt it at any time and resume with --cursor.",
 	}
-	workspace := cmd.Flags().String("workspace", "", "slug or id of the workspace (required)")
-	cursor := cmd.Flags().String("cursor", "", "go on where a rebuild was broken off")
+	workspace := cmd.Flags().String("workspace", "", "workspace slug or ID (required)")
+	cursor := cmd.Flags().String("cursor", "", "resume an interrupted rebuild from this cursor")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if *workspace == "" {
-			return usage("--workspace: which one?")
+			return usage("--workspace is required")
 		}
 		s, err := loadSession(cmd)
 		if err != nil {
@@ -195,7 +200,7 @@ func rebuildCommand() *cobra.Command {
 			done, err := c.RebuildSearch(cmd.Context(), at)
 			if err != nil {
 				if at != "" {
-					fmt.Fprintln(cmd.ErrOrStderr(), "broken off; go on with --cursor", at)
+					fmt.Fprintln(cmd.ErrOrStderr(), "rebuild interrupted; resume with --cursor", at)
 				}
 				return err
 			}

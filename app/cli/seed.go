@@ -18,7 +18,7 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// seedResult is what seed has made, for those who use it.
+// seedResult is the JSON output of `parley seed`.
 type seedResult struct {
 	Workspace topology.WorkspaceID `json:"workspace"`
 	Users     []seededUser         `json:"users"`
@@ -46,16 +46,17 @@ type seedPlan struct {
 func seedCommand() *cobra.Command {
 	p := seedPlan{}
 	cmd := &cobra.Command{
-		Use: "seed", Short: "Make users with tokens, channels and memberships, for tests and trials", Args: exactArgs(),
-		Long: "seed makes users PREFIX-user-1 …, channels PREFIX-1 …, and puts users into channels, evenly. What exists is found again.",
+		Use: "seed", Short: "Generate test users, tokens and channels", Args: exactArgs(),
+		Long: "Create users named PREFIX-user-N and channels named PREFIX-N, issue a token for each user, and\n" +
+			"distribute the users evenly across the channels. Existing users and channels are reused.",
 	}
 	f := cmd.Flags()
-	f.StringVar(&p.workspace, "workspace", "", "slug or id of the workspace (required)")
-	f.IntVar(&p.users, "users", 10, "how many users, 1 to 100,000")
-	f.IntVar(&p.channels, "channels", 1, "how many channels, 0 to 10,000")
-	f.IntVar(&p.members, "members-per-channel", 5, "how many members each channel has, at most --users")
-	f.StringVar(&p.prefix, "prefix", "seed", "what their names begin with")
-	f.DurationVar(&p.ttl, "ttl", 30*24*time.Hour, "how long the tokens are good")
+	f.StringVar(&p.workspace, "workspace", "", "workspace slug or ID (required)")
+	f.IntVar(&p.users, "users", 10, "number of users, 1 to 100,000")
+	f.IntVar(&p.channels, "channels", 1, "number of channels, 0 to 10,000")
+	f.IntVar(&p.members, "members-per-channel", 5, "number of members per channel, at most --users")
+	f.StringVar(&p.prefix, "prefix", "seed", "prefix for user and channel names")
+	f.DurationVar(&p.ttl, "ttl", 30*24*time.Hour, "time until the tokens expire")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := p.validate(); err != nil {
 			return err
@@ -82,8 +83,8 @@ func seedCommand() *cobra.Command {
 		for _, ch := range out.Channels {
 			t.add(ch.Name, string(ch.ID), strconv.Itoa(len(ch.Members)))
 		}
-		fmt.Fprintf(cmd.ErrOrStderr(), "%d users and %d channels; their tokens: -o json\n", len(out.Users), len(out.Channels))
-		if len(out.Channels) == 0 { // none were asked for
+		fmt.Fprintf(cmd.ErrOrStderr(), "seeded %d users and %d channels; use -o json to print the tokens\n", len(out.Users), len(out.Channels))
+		if len(out.Channels) == 0 { // --channels=0
 			t = table{}
 		}
 		return showJSON(cmd, out, t)
@@ -94,18 +95,19 @@ func seedCommand() *cobra.Command {
 func (p seedPlan) validate() error {
 	switch {
 	case p.workspace == "":
-		return usage("--workspace: is missing")
+		return usage("--workspace is required")
 	case p.users < 1 || p.users > 100_000:
-		return usage("--users: must be 1 to 100,000")
+		return usage("--users: must be between 1 and 100,000")
 	case p.channels < 0 || p.channels > 10_000:
-		return usage("--channels: must be 0 to 10,000")
+		return usage("--channels: must be between 0 and 10,000")
 	case p.members < 0 || p.members > p.users:
 		return usage("--members-per-channel: must be at most --users (%d)", p.users)
 	}
 	return nil
 }
 
-// Side by side: tokens are Raft entries, which share commits; channels share syncs.
+// Concurrency limits. Concurrent token requests share Raft commits, and concurrent channel
+// creations share disk syncs.
 const (
 	tokenConcurrency   = 32
 	channelConcurrency = 8
@@ -157,8 +159,8 @@ func (p seedPlan) run(cmd *cobra.Command, c *client.Client, control controlv1con
 	return out, g.Wait()
 }
 
-// createChannel makes one channel; its members are a stretch of the users, each channel's
-// beginning where the one's before ended, so that all are in about equally many.
+// createChannel creates channel i. Each channel gets the next range of users, wrapping around, so
+// that all users join about the same number of channels.
 func (p seedPlan) createChannel(ctx context.Context, c *client.Client, i int, users []seededUser) (seededChannel, error) {
 	name := fmt.Sprintf("%s-%d", p.prefix, i+1)
 	ch, err := c.AdminCreateChannel(ctx, chat.AdminChannelRequest{Name: name})

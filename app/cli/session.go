@@ -37,24 +37,24 @@ const defaultDevFile = devcluster.InfoFileNormal
 
 func addSessionFlags(root *cobra.Command) {
 	f := root.PersistentFlags()
-	f.String("dev-file", "", "take addresses and tokens from this dev.json ($"+envDev+"; default "+defaultDevFile+" if it is there)")
-	f.StringSlice("control", nil, "control-plane URLs, comma-separated ($"+envControl+")")
-	f.String("token", "", "operator token, or @FILE, or - for standard input ($"+envToken+")")
-	f.String("ca", "", "file of the authority to trust for https, with edges beside the system's ($"+envCA+"; default: the system's)")
+	f.String("dev-file", "", "dev.json file to read addresses and tokens from ($"+envDev+"; default "+defaultDevFile+" if it exists)")
+	f.StringSlice("control", nil, "comma-separated control plane URLs ($"+envControl+")")
+	f.String("token", "", "operator token, @FILE to read it from a file, or - for standard input ($"+envToken+")")
+	f.String("ca", "", "CA certificate file for HTTPS; edge connections also trust the system roots ($"+envCA+"; default: system roots)")
 	f.StringSlice("edge", nil, "edge URLs, nearest first ($"+envEdge+")")
-	f.StringP("output", "o", "table", "table or json")
+	f.StringP("output", "o", "table", "output format: table or json")
 }
 
-// session is what a command's flags, environment and dev.json say.
+// session holds the connection settings from flags, environment variables and dev.json.
 type session struct {
 	info    devcluster.Info
 	token   string
-	tls     *tls.Config // towards control nodes
-	edgeTLS *tls.Config // edges may show a certificate that every browser trusts
-	purpose string      // the command, as the audit log is to have it
+	tls     *tls.Config // for control nodes
+	edgeTLS *tls.Config // for edges, which may use a publicly trusted certificate
+	purpose string      // command line to record in the audit log
 }
 
-// devFile is the dev.json that a command goes by, "" if there is none.
+// devFile returns the path of the dev.json to use, or "" if there is none.
 func devFile(cmd *cobra.Command) string {
 	if file := setting(cmd, "dev-file", envDev); file != "" {
 		return file
@@ -65,10 +65,11 @@ func devFile(cmd *cobra.Command) string {
 	return defaultDevFile
 }
 
-// loadSession reads flag over environment over dev.json.
+// loadSession resolves the connection settings. Flags override the environment, which overrides
+// dev.json.
 func loadSession(cmd *cobra.Command) (*session, error) {
 	s := &session{purpose: auditPurpose(cmd)}
-	if _, err := asJSON(cmd); err != nil { // before anything is changed
+	if _, err := asJSON(cmd); err != nil { // validate --output before making changes
 		return nil, err
 	}
 	if file := devFile(cmd); file != "" {
@@ -104,11 +105,11 @@ func loadSession(cmd *cobra.Command) (*session, error) {
 		}
 		pool := x509.NewCertPool()
 		if !pool.AppendCertsFromPEM(pem) {
-			return nil, usage("--ca: %s holds no certificate", ca)
+			return nil, usage("--ca: no PEM certificate found in %s", ca)
 		}
 		s.tls = &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12}
 		all, err := x509.SystemCertPool()
-		if err != nil { // the system has none
+		if err != nil { // no system roots available
 			all = x509.NewCertPool()
 		}
 		all.AppendCertsFromPEM(pem)
@@ -117,11 +118,11 @@ func loadSession(cmd *cobra.Command) (*session, error) {
 	return s, nil
 }
 
-// maxPurposeLen is what the control plane takes of it.
+// maxPurposeLen is the longest token purpose that the control plane accepts.
 const maxPurposeLen = 300
 
-// auditPurpose is a command without its flags, where secrets are, by the program's own name: the
-// audit log is read elsewhere.
+// auditPurpose formats the command line for the audit log. It omits flags, which may contain
+// secrets, and uses the canonical program name, because the log is read on other machines.
 func auditPurpose(cmd *cobra.Command) string {
 	words := []rune(strings.Join(append([]string{cmd.Root().Name() + strings.TrimPrefix(cmd.CommandPath(), programName(cmd))}, cmd.Flags().Args()...), " "))
 	for i, r := range words {
@@ -132,11 +133,11 @@ func auditPurpose(cmd *cobra.Command) string {
 	return string(words[:min(len(words), maxPurposeLen)])
 }
 
-// maxSecretSize bounds a secret that is read from somewhere.
+// maxSecretSize limits a secret read from standard input.
 const maxSecretSize = 64 << 10
 
-// readSecret is a secret as it was given, or where "-" or "@FILE" says that it is: whoever lists the
-// machine's processes sees their arguments.
+// readSecret resolves a secret flag value: "-" reads standard input, "@FILE" reads a file, and any
+// other value is returned as is. The first two forms keep the secret out of the process list.
 func readSecret(cmd *cobra.Command, flag, value string) (string, error) {
 	var b []byte
 	var err error
@@ -153,13 +154,13 @@ func readSecret(cmd *cobra.Command, flag, value string) (string, error) {
 		return "", usage("--%s: %v", flag, err)
 	}
 	if b = bytes.TrimSpace(b); len(b) == 0 {
-		return "", usage("--%s: there is none in %s", flag, value)
+		return "", usage("--%s: no token found in %s", flag, value)
 	}
-	return string(b), cmd.Flags().Set(flag, string(b)) // standard input can be read once
+	return string(b), cmd.Flags().Set(flag, string(b)) // save the value, because standard input can be read only once
 }
 
-// EdgesOf is the edges that a command's flags, environment and dev.json name, and
-// how to trust them.
+// EdgesOf returns the edge URLs and their TLS configuration from cmd's flags, the environment and
+// dev.json.
 func EdgesOf(cmd *cobra.Command) (urls []string, trust *tls.Config, err error) {
 	s, err := loadSession(cmd)
 	if err != nil {
@@ -169,7 +170,7 @@ func EdgesOf(cmd *cobra.Command) (urls []string, trust *tls.Config, err error) {
 		urls = append(urls, e.URL)
 	}
 	if len(urls) == 0 {
-		return nil, nil, usage("no edge is known: give --edge, or --dev-file")
+		return nil, nil, usage("no edge configured: set --edge or --dev-file")
 	}
 	return urls, s.edgeTLS, nil
 }
@@ -186,12 +187,12 @@ func setting(cmd *cobra.Command, flag, env string) string {
 	}
 }
 
-// control is a client of the control plane that asks one node after the other.
+// control returns a control plane client that fails over between nodes.
 //
-//nolint:ireturn // what connect generates is an interface
+//nolint:ireturn // the generated Connect client is an interface
 func (s *session) control() (controlv1connect.ControlServiceClient, error) {
 	if len(s.info.Control) == 0 {
-		return nil, usage("--control: no control plane is known; start `parley dev`, or give its URLs")
+		return nil, usage("no control plane configured: set --control or start `parley dev`")
 	}
 	c, err := operator.New(operator.Config{URLs: s.info.Control, Token: s.token, TLS: s.tls})
 	if p, ok := errors.AsType[*problem.Error](err); ok {
@@ -200,7 +201,7 @@ func (s *session) control() (controlv1connect.ControlServiceClient, error) {
 	return c, err
 }
 
-// edgeClients is a client of the edges, the given region's first, as somebody.
+// edgeClients returns one client per edge, authenticated with token. Edges in region come first.
 func (s *session) edgeClients(token, region string) ([]*client.Client, error) {
 	var first, rest []*client.Client
 	for _, e := range s.info.Edges {
@@ -215,18 +216,19 @@ func (s *session) edgeClients(token, region string) ([]*client.Client, error) {
 		}
 	}
 	if region != "" && len(first) == 0 {
-		return nil, usage("--region: no edge of region %q is known", region)
+		return nil, usage("--region: no edge configured for region %q", region)
 	}
 	if all := append(first, rest...); len(all) > 0 {
 		return all, nil
 	}
-	return nil, usage("--edge: no edge is known; start `parley dev`, or give an edge's URL")
+	return nil, usage("no edge configured: set --edge or start `parley dev`")
 }
 
-// adminTTL is how long a tool works: the longest import there is.
+// adminTTL is the service token lifetime for long-running commands. It must cover the longest
+// import.
 const adminTTL = 12 * time.Hour
 
-// adminClient is a client that acts as a tool of a workspace's admins.
+// adminClient looks up workspace and returns a client with a service token valid for adminTTL.
 func (s *session) adminClient(ctx context.Context, workspace string) (*client.Client, *controlv1.Workspace, error) {
 	control, err := s.control()
 	if err != nil {
@@ -247,7 +249,7 @@ func (s *session) adminClient(ctx context.Context, workspace string) (*client.Cl
 	return edges[0], found.Msg.GetWorkspace(), nil
 }
 
-// issueServiceToken makes a token for a tool of a workspace's admins.
+// issueServiceToken issues an admin token for workspace that is not tied to a user.
 func (s *session) issueServiceToken(ctx context.Context, c controlv1connect.ControlServiceClient, workspace string, ttl time.Duration) (string, error) {
 	return issueToken(ctx, c, &controlv1.IssueTokenRequest{Workspace: workspace, Role: "admin", TtlSeconds: int64(ttl.Seconds()), Purpose: s.purpose})
 }
@@ -260,18 +262,18 @@ func issueToken(ctx context.Context, c controlv1connect.ControlServiceClient, q 
 	return res.Msg.GetToken(), nil
 }
 
-// formatError is an error as people read it.
+// formatError returns the user-facing message of err.
 func formatError(err error) string {
 	if call, ok := errors.AsType[*connect.Error](err); ok {
 		if operator.Silent(err) {
-			return "no control-plane node answers: " + call.Message()
+			return "cannot reach any control plane node: " + call.Message()
 		}
 		if id := operator.RequestOf(err); id != "" {
 			return call.Message() + "\nrequest " + id
 		}
 		return call.Message()
 	}
-	if p, ok := err.(*problem.Error); ok { //nolint:errorlint // what it wraps is for the log
+	if p, ok := err.(*problem.Error); ok { //nolint:errorlint // the wrapped cause is only for logs
 		return p.Msg
 	}
 	if several, ok := err.(interface{ Unwrap() []error }); ok {

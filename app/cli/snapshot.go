@@ -17,13 +17,13 @@ import (
 )
 
 func snapshotSave() *cobra.Command {
-	return &cobra.Command{Use: "save FILE", Short: "Save the whole state to a file", Args: exactArgs("FILE"), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) (err error) {
+	return &cobra.Command{Use: "save FILE", Short: "Save a snapshot of the control plane state to a file", Args: exactArgs("FILE"), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) (err error) {
 		stream, err := c.SaveSnapshot(cmd.Context(), connect.NewRequest(&controlv1.SaveSnapshotRequest{}))
 		if err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, stream.Close()) }()
-		// A file beside it, renamed when it is whole: a broken one looks like none.
+		// Write to a temporary file and rename it, so that a failure leaves no partial snapshot.
 		tmp := args[0] + ".part"
 		f, err := os.OpenFile(tmp, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
 		if err != nil {
@@ -31,7 +31,7 @@ func snapshotSave() *cobra.Command {
 		}
 		defer func() {
 			if err != nil {
-				_ = os.Remove(tmp) // it is worth nothing
+				_ = os.Remove(tmp) // discard the partial file
 			}
 		}()
 		size := 0
@@ -55,20 +55,21 @@ func snapshotSave() *cobra.Command {
 
 func snapshotRestore() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "restore FILE", Short: "Take the whole control plane back to a saved state", Args: exactArgs("FILE"),
-		Long: "restore forgets everything that was recorded since the snapshot. --dry-run says what that is: what would be forgotten, come back, or be as it was.",
+		Use: "restore FILE", Short: "Restore the control plane state from a snapshot", Args: exactArgs("FILE"),
+		Long: "Restore the control plane state from a snapshot, discarding all changes made since it was saved. Use\n" +
+			"--dry-run to list the objects that would be removed, restored or reverted.",
 	}
-	sure := cmd.Flags().Bool("yes", false, "really: everything recorded since is forgotten")
-	dry := cmd.Flags().Bool("dry-run", false, "only say what would be forgotten, come back, or be as it was")
+	sure := cmd.Flags().Bool("yes", false, "confirm that all changes since the snapshot will be lost")
+	dry := cmd.Flags().Bool("dry-run", false, "list the objects that would be removed, restored or reverted")
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		if !*sure && !*dry {
-			return usage("this forgets everything recorded since the snapshot; --dry-run says what that is; say --yes if it is meant")
+			return usage("restoring discards all changes since the snapshot; use --dry-run to preview or --yes to confirm")
 		}
 		f, err := os.Open(args[0])
 		if err != nil {
 			return usage("%v", err)
 		}
-		defer func() { _ = f.Close() }() // it was only read
+		defer func() { _ = f.Close() }() // read-only file
 		if *dry {
 			return compareSnapshot(cmd, c, f)
 		}
@@ -80,13 +81,13 @@ func snapshotRestore() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		printChange(cmd, r.Msg.GetDone(), "restored")
+		printChange(cmd, r.Msg.GetDone(), "snapshot restored")
 		return show(cmd, r.Msg, table{})
 	})
 	return cmd
 }
 
-// compareSnapshot says what a restore would change.
+// compareSnapshot prints what a restore would change.
 func compareSnapshot(cmd *cobra.Command, c controlv1connect.ControlServiceClient, f io.Reader) error {
 	stream := c.CompareSnapshot(cmd.Context())
 	if err := sendAll(f, func(b []byte) error { return stream.Send(&controlv1.CompareSnapshotRequest{Data: b}) }); err != nil {
@@ -94,13 +95,13 @@ func compareSnapshot(cmd *cobra.Command, c controlv1connect.ControlServiceClient
 	}
 	r, err := stream.CloseAndReceive()
 	if connect.CodeOf(err) == connect.CodeUnimplemented {
-		return problem.New(problem.Unsupported, "the control plane's leader runs a build that can't compare snapshots: upgrade it first")
+		return problem.New(problem.Unsupported, "the control plane leader's version does not support comparing snapshots; upgrade it first")
 	}
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "dry run: the control plane would be as of %s\n", formatTime(r.Msg.GetAtUs()))
-	t := table{head: []string{"KIND", "NOW", "THEN", "FORGOTTEN", "BACK", "AS IT WAS"}}
+	fmt.Fprintf(cmd.ErrOrStderr(), "dry run: the control plane would be restored to its state at %s\n", formatTime(r.Msg.GetAtUs()))
+	t := table{head: []string{"KIND", "CURRENT", "SNAPSHOT", "REMOVED", "RESTORED", "REVERTED"}}
 	for _, d := range r.Msg.GetDifferences() {
 		t.add(strings.ReplaceAll(d.GetKind(), "_", " "), strconv.FormatInt(d.GetNow(), 10), strconv.FormatInt(d.GetThen(), 10),
 			formatCount(d.GetForgotten(), d.GetForgottenNames()), formatCount(d.GetReturning(), d.GetReturningNames()), formatCount(d.GetReverted(), d.GetRevertedNames()))
@@ -108,7 +109,7 @@ func compareSnapshot(cmd *cobra.Command, c controlv1connect.ControlServiceClient
 	return show(cmd, r.Msg, t)
 }
 
-// formatCount is a number of things, with the names of the first.
+// formatCount formats a count followed by the first few names.
 func formatCount(n int64, names []string) string {
 	if n == 0 {
 		return "-"
@@ -120,8 +121,8 @@ func formatCount(n int64, names []string) string {
 	return text
 }
 
-// sendAll sends a file in pieces. A server that ends the call early says why in
-// its answer.
+// sendAll streams f in chunks. It returns nil if the server closes the stream early, because the
+// response then carries the error.
 func sendAll(f io.Reader, send func([]byte) error) error {
 	buf := make([]byte, 1<<20)
 	for {

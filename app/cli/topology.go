@@ -17,7 +17,7 @@ import (
 	"parley/internal/problem"
 )
 
-// withControl is a command's run with a client of the control plane.
+// withControl wraps do as a RunE function that has a control plane client.
 func withControl(do func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		s, err := loadSession(cmd)
@@ -32,7 +32,7 @@ func withControl(do func(cmd *cobra.Command, c controlv1connect.ControlServiceCl
 	}
 }
 
-// group is a command that only holds others.
+// group returns a parent command that only prints help.
 func group(use, short string, cmds ...*cobra.Command) *cobra.Command {
 	g := &cobra.Command{
 		Use: use, Short: short, Args: rejectUnknownCommand,
@@ -42,15 +42,16 @@ func group(use, short string, cmds ...*cobra.Command) *cobra.Command {
 	return g
 }
 
-// addMutation adds the flags that every change takes.
+// addMutation adds the --dry-run and --if-version flags shared by mutating commands.
 func addMutation(cmd *cobra.Command) *controlv1.Mutation {
 	m := &controlv1.Mutation{}
-	cmd.Flags().BoolVar(&m.DryRun, "dry-run", false, "only say what would happen")
-	cmd.Flags().Uint64Var(&m.ExpectedVersion, "if-version", 0, "refuse unless the object is at this version (0 = any)")
+	cmd.Flags().BoolVar(&m.DryRun, "dry-run", false, "preview the change without applying it")
+	cmd.Flags().Uint64Var(&m.ExpectedVersion, "if-version", 0, "fail unless the object is at this version (0 = any)")
 	return m
 }
 
-// printChange says how a change went, on standard error.
+// printChange prints msg and the audit ID to standard error. A change without an audit ID is
+// labeled as a dry run.
 func printChange(cmd *cobra.Command, d *controlv1.Done, msg string) {
 	if d.GetAuditId() == "" {
 		fmt.Fprintln(cmd.ErrOrStderr(), "dry run:", withProgramName(cmd, msg))
@@ -60,7 +61,7 @@ func printChange(cmd *cobra.Command, d *controlv1.Done, msg string) {
 }
 
 func regionCommand() *cobra.Command {
-	list := &cobra.Command{Use: "list", Short: "List the regions", Args: exactArgs(), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
+	list := &cobra.Command{Use: "list", Short: "List regions", Args: exactArgs(), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
 		rows, err := listing.All(func(p *controlv1.Page) ([]*controlv1.Region, string, error) {
 			r, err := c.ListRegions(cmd.Context(), connect.NewRequest(&controlv1.ListRegionsRequest{Page: p}))
 			if err != nil {
@@ -81,7 +82,7 @@ func regionCommand() *cobra.Command {
 		return show(cmd, r.Msg.GetRegion(), regionTable(r.Msg.GetRegion()))
 	})}
 	create := &cobra.Command{Use: "create REGION", Short: "Add a region", Args: exactArgs("REGION")}
-	etcd := create.Flags().StringSlice("etcd", nil, "host:port of the region's etcd members (required)")
+	etcd := create.Flags().StringSlice("etcd", nil, "comma-separated etcd endpoints of the region, as host:port (required)")
 	m := addMutation(create)
 	create.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		r, err := c.CreateRegion(cmd.Context(), connect.NewRequest(&controlv1.CreateRegionRequest{
@@ -93,7 +94,7 @@ func regionCommand() *cobra.Command {
 		printChange(cmd, r.Msg.GetDone(), "region "+args[0]+" created")
 		return show(cmd, r.Msg, regionTable(r.Msg.GetRegion()))
 	})
-	remove := &cobra.Command{Use: "delete REGION", Short: "Forget a region without cells, workspaces and edges", Args: exactArgs("REGION")}
+	remove := &cobra.Command{Use: "delete REGION", Short: "Delete a region that has no cells, workspaces or edges", Args: exactArgs("REGION")}
 	rm := addMutation(remove)
 	remove.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		r, err := c.DeleteRegion(cmd.Context(), connect.NewRequest(&controlv1.DeleteRegionRequest{Id: args[0], Mutation: rm}))
@@ -103,7 +104,7 @@ func regionCommand() *cobra.Command {
 		printChange(cmd, r.Msg.GetDone(), "region "+args[0]+" deleted")
 		return show(cmd, r.Msg, table{})
 	})
-	return group("region", "Regions", list, get, create, regionUpdate(), remove, regionDrain(), regionUndrain(), regionGuard())
+	return group("region", "Manage regions", list, get, create, regionUpdate(), remove, regionDrain(), regionUndrain(), regionGuard())
 }
 
 func regionTable(rows ...*controlv1.Region) table {
@@ -114,9 +115,9 @@ func regionTable(rows ...*controlv1.Region) table {
 	return t
 }
 
-// cellCommands are the operators' commands about cells.
+// cellCommands returns the subcommands that manage cells.
 func cellCommands() []*cobra.Command {
-	list := &cobra.Command{Use: "list", Short: "List the cells with their load", Args: exactArgs(), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
+	list := &cobra.Command{Use: "list", Short: "List cells and their load", Args: exactArgs(), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
 		rows, err := listing.Cells(cmd.Context(), c)
 		if err != nil {
 			return err
@@ -133,8 +134,8 @@ func cellCommands() []*cobra.Command {
 	create := &cobra.Command{Use: "create CELL", Short: "Add a cell to a region", Args: exactArgs("CELL")}
 	region := create.Flags().String("region", "", "the cell's region (required)")
 	capacity := capacityFlags(create.Flags())
-	labels := create.Flags().StringToString("label", nil, "what operators note about it, like rack=b")
-	protected := create.Flags().Bool("protected", false, "the cell can't be deleted")
+	labels := create.Flags().StringToString("label", nil, "labels as key=value pairs, e.g. rack=b")
+	protected := create.Flags().Bool("protected", false, "protect the cell from deletion")
 	m := addMutation(create)
 	create.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		r, err := c.CreateCell(cmd.Context(), connect.NewRequest(&controlv1.CreateCellRequest{
@@ -148,10 +149,10 @@ func cellCommands() []*cobra.Command {
 	})
 	return []*cobra.Command{
 		list, get, cellWhy(), create, cellUpdate(),
-		cellState("cordon CELL", "Keep new workspaces away from a cell", "cordoned"),
-		cellState("uncordon CELL", "Let new workspaces into a cell again", "active"),
+		cellState("cordon CELL", "Stop placing new workspaces in a cell", "cordoned"),
+		cellState("uncordon CELL", "Resume placing new workspaces in a cell", "active"),
 		cellDrain(), cellUndrain(), cellDelete(),
-		group("search", "The search index", rebuildCommand()),
+		group("search", "Manage the search index", rebuildCommand()),
 	}
 }
 
@@ -170,7 +171,7 @@ func cellState(use, short, to string) *cobra.Command {
 }
 
 func cellDelete() *cobra.Command {
-	cmd := &cobra.Command{Use: "delete CELL", Short: "Forget a cell without workspaces", Args: exactArgs("CELL")}
+	cmd := &cobra.Command{Use: "delete CELL", Short: "Delete a cell that has no workspaces", Args: exactArgs("CELL")}
 	m := addMutation(cmd)
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		r, err := c.DeleteCell(cmd.Context(), connect.NewRequest(&controlv1.DeleteCellRequest{Id: args[0], Mutation: m}))
@@ -184,9 +185,9 @@ func cellDelete() *cobra.Command {
 }
 
 func cellTable(rows ...*controlv1.Cell) table {
-	t := table{head: []string{"CELL", "REGION", "STATE", "WORKSPACES", "BUILT FOR", "CONNECTIONS", "POSTS/S", "REPORTED", "VERSION"}}
+	t := table{head: []string{"CELL", "REGION", "STATE", "WORKSPACES", "CAPACITY", "CONNECTIONS", "POSTS/S", "LAST REPORT", "VERSION"}}
 	for _, c := range rows {
-		conns, posts, at := "-", "-", "silent"
+		conns, posts, at := "-", "-", "not reporting"
 		if l := c.GetLoad(); l != nil {
 			conns, posts, at = strconv.FormatInt(l.GetConnections(), 10), fmt.Sprintf("%.1f", l.GetPostsPerS()), formatTime(l.GetReportedUs())
 		}
@@ -196,42 +197,42 @@ func cellTable(rows ...*controlv1.Cell) table {
 }
 
 func workspaceCommand() *cobra.Command {
-	list := &cobra.Command{Use: "list", Short: "List the workspaces", Args: exactArgs(), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
+	list := &cobra.Command{Use: "list", Short: "List workspaces", Args: exactArgs(), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
 		rows, err := listing.Workspaces(cmd.Context(), c)
 		if err != nil {
 			return err
 		}
 		return show(cmd, &controlv1.ListWorkspacesResponse{Workspaces: rows}, workspaceTable(rows...))
 	})}
-	get := &cobra.Command{Use: "show WORKSPACE", Short: "Show a workspace, by id or slug", Args: exactArgs("WORKSPACE"), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
+	get := &cobra.Command{Use: "show WORKSPACE", Short: "Show a workspace, by slug or ID", Args: exactArgs("WORKSPACE"), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		r, err := c.GetWorkspace(cmd.Context(), connect.NewRequest(&controlv1.GetWorkspaceRequest{Workspace: args[0]}))
 		if err != nil {
 			return err
 		}
 		return show(cmd, r.Msg.GetWorkspace(), workspaceTable(r.Msg.GetWorkspace()))
 	})}
-	why := &cobra.Command{Use: "why WORKSPACE", Short: "Tell every cell's verdict about a workspace", Args: exactArgs("WORKSPACE"), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
+	why := &cobra.Command{Use: "why WORKSPACE", Short: "Explain which cells are eligible to host a workspace", Args: exactArgs("WORKSPACE"), RunE: withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		r, err := c.ExplainPlacement(cmd.Context(), connect.NewRequest(&controlv1.ExplainPlacementRequest{Workspace: args[0]}))
 		if err != nil {
 			return err
 		}
 		return show(cmd, r.Msg, verdictTable(r.Msg.GetWorkspace().GetCell(), r.Msg.GetVerdicts()))
 	})}
-	return group("workspace", "Workspaces and where they are placed", list, get, workspaceCreate(), workspaceUpdate(), workspaceMove(), workspaceDelete(), why, workspaceToken())
+	return group("workspace", "Manage workspaces and their placement", list, get, workspaceCreate(), workspaceUpdate(), workspaceMove(), workspaceDelete(), why, workspaceToken())
 }
 
 func workspaceCreate() *cobra.Command {
-	cmd := &cobra.Command{Use: "create", Short: "Create a workspace and place it", Args: exactArgs()}
+	cmd := &cobra.Command{Use: "create", Short: "Create a workspace and place it in a cell", Args: exactArgs()}
 	w := &controlv1.Workspace{}
 	f := cmd.Flags()
 	f.StringVar(&w.Slug, "slug", "", "short name: lower-case letters, digits and - (required)")
-	f.StringVar(&w.Name, "name", "", "name that people see (default: the slug)")
+	f.StringVar(&w.Name, "name", "", "display name (default: the slug)")
 	f.StringVar(&w.HomeRegion, "region", "", "home region (required)")
-	f.StringSliceVar(&w.Residency, "residency", nil, "regions its data may be in (default: any)")
-	f.StringVar(&w.Pin, "pin", "", "the cell it has to be in")
-	f.StringVar(&w.AntiAffinity, "anti-affinity", "", "never in a cell with another workspace of this group")
-	f.BoolVar(&w.Protected, "protected", false, "the workspace can't be deleted")
-	wait := f.Duration("wait", 30*time.Second, "how long to wait until its cell serves it (0 = not at all)")
+	f.StringSliceVar(&w.Residency, "residency", nil, "regions allowed to store the workspace's data (default: any)")
+	f.StringVar(&w.Pin, "pin", "", "pin the workspace to this cell")
+	f.StringVar(&w.AntiAffinity, "anti-affinity", "", "anti-affinity group; workspaces in the same group never share a cell")
+	f.BoolVar(&w.Protected, "protected", false, "protect the workspace from deletion")
+	wait := f.Duration("wait", 30*time.Second, "time to wait for the workspace to become active (0 = do not wait)")
 	m := addMutation(cmd)
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
 		r, err := c.CreateWorkspace(cmd.Context(), connect.NewRequest(&controlv1.CreateWorkspaceRequest{Workspace: w, Mutation: m}))
@@ -245,14 +246,14 @@ func workspaceCreate() *cobra.Command {
 				return err
 			}
 			r.Msg.Workspace = created
-			fmt.Fprintf(cmd.ErrOrStderr(), "nobody is in it yet; somebody in a first channel: %s user create NAME --workspace %s --channel general\n", programName(cmd), created.GetSlug())
+			fmt.Fprintf(cmd.ErrOrStderr(), "to add the first user and channel, run: %s user create NAME --workspace %s --channel general\n", programName(cmd), created.GetSlug())
 		}
 		return show(cmd, r.Msg, workspaceTable(created))
 	})
 	return cmd
 }
 
-// pollInterval is how often a wait looks.
+// pollInterval is how often commands poll the control plane while waiting for an operation.
 const pollInterval = 100 * time.Millisecond
 
 // waitActive waits until a workspace's cell serves it.
@@ -269,7 +270,7 @@ func waitActive(ctx context.Context, c controlv1connect.ControlServiceClient, id
 		select {
 		case <-t.C:
 		case <-ctx.Done():
-			return nil, problem.New(problem.Unavailable, "workspace %s is placed, but its cell has not opened it within %s; it goes on by itself: parley workspace show %s", id, timeout, id)
+			return nil, problem.New(problem.Unavailable, "workspace %s was placed but is not active after %s; creation continues in the background, check it with: parley workspace show %s", id, timeout, id)
 		}
 	}
 }
@@ -284,9 +285,9 @@ func workspaceTable(rows ...*controlv1.Workspace) table {
 }
 
 func verdictTable(currentCell string, vs []*controlv1.Verdict) table {
-	t := table{head: []string{"CELL", "VERDICT", "SCORE", "REASONS"}}
+	t := table{head: []string{"CELL", "PLACEMENT", "SCORE", "REASONS"}}
 	for _, v := range vs {
-		verdict := "no"
+		verdict := "rejected"
 		if v.GetAllowed() {
 			verdict = "allowed"
 		}
@@ -294,7 +295,7 @@ func verdictTable(currentCell string, vs []*controlv1.Verdict) table {
 			verdict = "best"
 		}
 		if v.GetCell() == currentCell {
-			verdict += ", it is here"
+			verdict += " (current)"
 		}
 		t.add(v.GetCell(), verdict, fmt.Sprintf("%.3f", v.GetScore()), orDash(strings.Join(v.GetReasons(), "; ")))
 	}
@@ -302,10 +303,10 @@ func verdictTable(currentCell string, vs []*controlv1.Verdict) table {
 }
 
 func workspaceToken() *cobra.Command {
-	cmd := &cobra.Command{Use: "token WORKSPACE", Short: "Sign a token for a user of a workspace, or for a tool of its admins", Args: exactArgs("WORKSPACE")}
-	user := cmd.Flags().String("user", "", "the user's id or name (may be empty for --role admin)")
-	role := cmd.Flags().String("role", "member", "member or admin")
-	ttl := cmd.Flags().Duration("ttl", 24*time.Hour, "how long it is good")
+	cmd := &cobra.Command{Use: "token WORKSPACE", Short: "Issue a user token or a service token for a workspace", Args: exactArgs("WORKSPACE")}
+	user := cmd.Flags().String("user", "", "user name or ID (omit with --role admin to issue a service token)")
+	role := cmd.Flags().String("role", "member", "role granted by the token: member or admin")
+	ttl := cmd.Flags().Duration("ttl", 24*time.Hour, "time until the token expires")
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		id, err := resolveUserID(cmd, c, args[0], *user)
 		if err != nil {
@@ -322,8 +323,8 @@ func workspaceToken() *cobra.Command {
 	return cmd
 }
 
-// resolveUserID is the id of a user who is given by id or name, and may come in. An id is taken as it is if
-// the workspace's cell can't say.
+// resolveUserID returns the ID of the active user with the given name or ID. An ID is accepted
+// unverified if the workspace's cell cannot be queried.
 func resolveUserID(cmd *cobra.Command, c controlv1connect.ControlServiceClient, workspace, user string) (string, error) {
 	if user == "" {
 		return "", nil
@@ -337,7 +338,7 @@ func resolveUserID(cmd *cobra.Command, c controlv1connect.ControlServiceClient, 
 		if isID {
 			return user, nil
 		}
-		return "", usage("--user: %q is no id, and to find a name an edge has to be known: --edge", user)
+		return "", usage("--user: %q is not a user ID; set --edge to look up users by name", user)
 	}
 	admin, err := s.serviceClient(cmd.Context(), c, workspace)
 	if err != nil {
@@ -349,11 +350,11 @@ func resolveUserID(cmd *cobra.Command, c controlv1connect.ControlServiceClient, 
 	u, err := findUser(ctx, admin, user)
 	switch {
 	case problem.Is(err, problem.NotFound):
-		return "", problem.New(problem.NotFound, "there is nobody called %q in workspace %s", user, workspace)
+		return "", problem.New(problem.NotFound, "user %q not found in workspace %s", user, workspace)
 	case err != nil && isID:
 		return user, nil
 	case err == nil && u.Inactive:
-		return "", problem.New(problem.Conflict, "%s is deactivated; first: parley user restore %s --workspace %s", u.Name, u.ID, workspace)
+		return "", problem.New(problem.Conflict, "user %s is deactivated; to reactivate, run: parley user restore %s --workspace %s", u.Name, u.ID, workspace)
 	}
 	return string(u.ID), err
 }

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// parseRate reads a rate: 5MB, 500 KB/s, 1MiB, 250000; 0 or "none" is no bound.
+// parseRate parses a rate in bytes per second, such as 5MB, 500 KB/s, 1MiB or 250000. Both 0 and
+// "none" mean unlimited.
 func parseRate(s string) (int64, error) {
 	text := strings.TrimSuffix(strings.ToUpper(strings.Join(strings.Fields(s), "")), "/S")
 	if text == "NONE" {
@@ -24,12 +25,13 @@ func parseRate(s string) (int64, error) {
 	}
 	n, err := strconv.ParseFloat(text, 64)
 	if err != nil || !(n >= 0 && n*float64(unit) <= 1e15) {
-		return 0, usage("%q is no rate: give bytes a second, like 5MB or 500KB", s)
+		return 0, usage("invalid rate %q: expected bytes per second, e.g. 5MB or 500KB", s)
 	}
 	return int64(n * float64(unit)), nil
 }
 
-// parsePastTime reads a time that was, as µs; "" is 0. It may be how long ago it was.
+// parsePastTime parses a timestamp or a duration before now into Unix microseconds. It returns 0
+// for "".
 func parsePastTime(flag, s string, now time.Time) (int64, error) {
 	text := strings.TrimSpace(strings.TrimSuffix(strings.TrimSpace(s), " ago"))
 	if text == "" {
@@ -43,16 +45,16 @@ func parsePastTime(flag, s string, now time.Time) (int64, error) {
 			return t.UnixMicro(), nil
 		}
 	}
-	return 0, usage("--%s: %q is no time: give 24h, 2026-12-24, 2026-12-24 03:30 or 2026-12-24T03:30:00Z", flag, s)
+	return 0, usage("--%s: invalid time %q: expected a value like 24h, 2026-12-24, 2026-12-24 03:30 or 2026-12-24T03:30:00Z", flag, s)
 }
 
-// timeLayouts are the forms of a day with a time.
+// timeLayouts returns the accepted date-time formats.
 func timeLayouts() []string {
 	return []string{time.RFC3339, "2006-01-02 15:04", "2006-01-02T15:04", "2006-01-02 15:04:05", "2006-01-02T15:04:05"}
 }
 
-// parseFutureTime reads a time to come: 03:30 (the next), 2026-12-24 03:30, RFC 3339, or +2h30m. Without
-// a zone it is local.
+// parseFutureTime parses 03:30 (the next occurrence), 2026-12-24 03:30, RFC 3339 or +2h30m. A time
+// without a zone is local.
 func parseFutureTime(s string, now time.Time) (time.Time, error) {
 	s = strings.TrimSpace(s)
 	if d, err := time.ParseDuration(strings.TrimPrefix(s, "+")); err == nil && d >= 0 {
@@ -71,9 +73,9 @@ func parseFutureTime(s string, now time.Time) (time.Time, error) {
 			continue
 		}
 		if t.Before(now) {
-			return t, usage("%s is over", t.Format(time.RFC3339))
+			return t, usage("%s is in the past", t.Format(time.RFC3339))
 		}
 		return t, nil
 	}
-	return time.Time{}, usage("%q is no time: give 03:30, 2026-12-24 03:30, 2026-12-24T03:30:00Z or +2h", s)
+	return time.Time{}, usage("invalid time %q: expected a value like 03:30, 2026-12-24 03:30, 2026-12-24T03:30:00Z or +2h", s)
 }

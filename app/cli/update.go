@@ -12,11 +12,13 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"parley/app/cli/flagalias"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/gen/parley/control/v1/controlv1connect"
 )
 
-// ifChanged is what a flag says, nil if it was not given: that stays as it is.
+// ifChanged returns value if the named flag was set. Otherwise it returns nil, which leaves the
+// field unchanged in an update request.
 func ifChanged[T any](f *pflag.FlagSet, name string, value *T) *T {
 	if !f.Changed(name) {
 		return nil
@@ -24,19 +26,19 @@ func ifChanged[T any](f *pflag.FlagSet, name string, value *T) *T {
 	return value
 }
 
-// requireAnyFlag refuses a command that changes nothing.
+// requireAnyFlag returns a usage error unless at least one of the named flags was set.
 func requireAnyFlag(cmd *cobra.Command, names ...string) error {
 	for _, name := range names {
 		if cmd.Flags().Changed(name) {
 			return nil
 		}
 	}
-	return usage("nothing is to change; give one of --%s", strings.Join(names, ", --"))
+	return usage("nothing to update; set at least one of --%s", strings.Join(names, ", --"))
 }
 
 func regionUpdate() *cobra.Command {
-	cmd := &cobra.Command{Use: "update REGION", Short: "Name other etcd members of a region", Args: exactArgs("REGION")}
-	etcd := cmd.Flags().StringSlice("etcd", nil, "host:port of the region's etcd members, all of them")
+	cmd := &cobra.Command{Use: "update REGION", Short: "Update the etcd endpoints of a region", Args: exactArgs("REGION")}
+	etcd := cmd.Flags().StringSlice("etcd", nil, "comma-separated etcd endpoints, as host:port; replaces the current list")
 	m := addMutation(cmd)
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		if err := requireAnyFlag(cmd, "etcd"); err != nil {
@@ -46,7 +48,7 @@ func regionUpdate() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		printChange(cmd, r.Msg.GetDone(), "region "+args[0]+" changed")
+		printChange(cmd, r.Msg.GetDone(), "region "+args[0]+" updated")
 		return show(cmd, r.Msg, regionTable(r.Msg.GetRegion()))
 	})
 	return cmd
@@ -54,18 +56,18 @@ func regionUpdate() *cobra.Command {
 
 func capacityFlags(f *pflag.FlagSet) *controlv1.Capacity {
 	c := &controlv1.Capacity{}
-	f.Int64Var(&c.Workspaces, "max-workspaces", 0, "how many workspaces it was built for (0 = no limit)")
-	f.Int64Var(&c.Connections, "max-connections", 0, "how many connections it was built for (0 = no limit)")
-	f.Float64Var(&c.PostsPerS, "max-posts-per-s", 0, "how many posts a second it was built for (0 = no limit)")
+	f.Int64Var(&c.Workspaces, "max-workspaces", 0, "capacity of the cell in workspaces (0 = no limit)")
+	f.Int64Var(&c.Connections, "max-connections", 0, "capacity of the cell in connections (0 = no limit)")
+	f.Float64Var(&c.PostsPerS, "max-posts-per-s", 0, "capacity of the cell in posts per second (0 = no limit)")
 	return c
 }
 
 func cellUpdate() *cobra.Command {
-	cmd := &cobra.Command{Use: "update CELL", Short: "Change what is noted about a cell", Args: exactArgs("CELL")}
+	cmd := &cobra.Command{Use: "update CELL", Short: "Update the capacity, labels or deletion protection of a cell", Args: exactArgs("CELL")}
 	f := cmd.Flags()
 	to := capacityFlags(f)
-	labels := f.StringToString("label", nil, "labels like rack=b, in place of all that it has; --label \"\" takes them away")
-	protected := f.Bool("protected", false, "the cell can't be deleted")
+	labels := f.StringToString("label", nil, "replace all labels with these key=value pairs, e.g. rack=b; --label \"\" removes all labels")
+	protected := f.Bool("protected", false, "protect the cell from deletion")
 	m := addMutation(cmd)
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		if err := requireAnyFlag(cmd, "max-workspaces", "max-connections", "max-posts-per-s", "label", "protected"); err != nil {
@@ -81,19 +83,19 @@ func cellUpdate() *cobra.Command {
 				return err
 			}
 			r.Capacity = mergeCapacity(f, current.Msg.GetCell().GetCapacity(), to)
-			m.ExpectedVersion = cmp.Or(m.GetExpectedVersion(), current.Msg.GetCell().GetVersion()) // nobody's change in between is undone
+			m.ExpectedVersion = cmp.Or(m.GetExpectedVersion(), current.Msg.GetCell().GetVersion()) // do not overwrite a concurrent update
 		}
 		done, err := c.UpdateCell(cmd.Context(), connect.NewRequest(r))
 		if err != nil {
 			return err
 		}
-		printChange(cmd, done.Msg.GetDone(), "cell "+args[0]+" changed")
+		printChange(cmd, done.Msg.GetDone(), "cell "+args[0]+" updated")
 		return show(cmd, done.Msg, cellTable(done.Msg.GetCell()))
 	})
 	return cmd
 }
 
-// mergeCapacity is a capacity with what the flags say.
+// mergeCapacity copies the capacity flags that were set into current and returns it.
 func mergeCapacity(f *pflag.FlagSet, current, to *controlv1.Capacity) *controlv1.Capacity {
 	if f.Changed("max-workspaces") {
 		current.Workspaces = to.GetWorkspaces()
@@ -109,15 +111,16 @@ func mergeCapacity(f *pflag.FlagSet, current, to *controlv1.Capacity) *controlv1
 
 func workspaceUpdate() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "update WORKSPACE", Short: "Change a workspace's name, and where it may be", Args: exactArgs("WORKSPACE"),
-		Long: "update changes what is given. A workspace has to be already where the change wants it: parley workspace move comes first.",
+		Use: "update WORKSPACE", Short: "Update the name or placement constraints of a workspace", Args: exactArgs("WORKSPACE"),
+		Long: "Update only the fields whose flags are set. The workspace's current cell must satisfy the new\n" +
+			"constraints; if it does not, run `parley workspace move` first.",
 	}
 	f := cmd.Flags()
-	name := f.String("name", "", "name that people see")
-	residency := f.StringSlice("residency", nil, "regions its data may be in, all of them; \"\" = any")
-	pin := f.String("pin", "", "the cell it has to be in; \"\" = any")
-	group := f.String("anti-affinity", "", "never in a cell with another workspace of this group; \"\" = none")
-	protected := f.Bool("protected", false, "the workspace can't be deleted")
+	name := f.String("name", "", "display name")
+	residency := f.StringSlice("residency", nil, "replace the list of regions allowed to store the workspace's data (\"\" = any)")
+	pin := f.String("pin", "", "pin the workspace to this cell (\"\" = unpin)")
+	group := f.String("anti-affinity", "", "anti-affinity group; workspaces in the same group never share a cell (\"\" = none)")
+	protected := f.Bool("protected", false, "protect the workspace from deletion")
 	m := addMutation(cmd)
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, args []string) error {
 		if err := requireAnyFlag(cmd, "name", "residency", "pin", "anti-affinity", "protected"); err != nil {
@@ -134,7 +137,7 @@ func workspaceUpdate() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		printChange(cmd, done.Msg.GetDone(), "workspace "+args[0]+" changed")
+		printChange(cmd, done.Msg.GetDone(), "workspace "+args[0]+" updated")
 		return show(cmd, done.Msg, workspaceTable(done.Msg.GetWorkspace()))
 	})
 	return cmd
@@ -148,24 +151,28 @@ func policyCommand() *cobra.Command {
 		}
 		return show(cmd, r.Msg.GetPolicy(), policyTable(r.Msg.GetPolicy()))
 	})}
-	return group("policy", "Whether workspaces move by themselves, and when", get, policySet())
+	return group("policy", "Manage the placement and automatic rebalancing policy", get, policySet())
 }
 
 func policySet() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "set", Short: "Change the placement policy", Args: exactArgs(),
-		Long: "set changes what is given. With --automatic workspaces move by themselves when a cell has much more to do than the others of its region, " +
-			"as parley rebalance would plan it.\n\nAfter a move that failed, or kept people waiting for too long, no other begins until the policy is set again: parley policy set --automatic.",
+		Use: "set", Short: "Update the placement policy", Args: exactArgs(),
+		Long: "Update only the fields whose flags are set. With --automatic, the control plane moves workspaces out\n" +
+			"of cells that are much busier than the rest of their region, using the same plans as\n" +
+			"`parley rebalance`.\n\n" +
+			"If a move fails or exceeds --max-pause, automatic rebalancing halts until you run\n" +
+			"`parley policy set --automatic` again.",
 	}
 	f := cmd.Flags()
-	automatic := f.Bool("automatic", false, "spread load by itself")
-	perHour := f.Int32("moves-per-hour", 0, "at most so many moves in any hour: 1 to 10000 (0 = 20)")
-	headroom := f.Float64("headroom", 0, "share of each cell's capacity that placement leaves free: 0 to 0.9 (default 0.2)")
-	windows := f.StringArray("window", nil, "when moves may begin, in UTC, like 22:00-06:00 or \"Sat,Sun 00:00-24:00\"; may be given more than once; \"\" = always")
-	maxPause := f.Duration("pause-max", 0, "a workspace whose people would wait for longer stays (0 = 2 s)")
+	automatic := f.Bool("automatic", false, "enable automatic rebalancing")
+	perHour := f.Int32("moves-per-hour", 0, "maximum number of moves in any hour, 1 to 10000 (0 = 20)")
+	headroom := f.Float64("headroom", 0, "fraction of each cell's capacity that placement keeps free, 0 to 0.9 (default 0.2)")
+	windows := f.StringArray("window", nil, "UTC time window in which moves may start, e.g. 22:00-06:00 or \"Sat,Sun 00:00-24:00\"; can be repeated (\"\" = always)")
+	maxPause := f.Duration("max-pause", 0, "abort a move if its write pause would exceed this duration (0 = 2s)")
+	flagalias.Add(f, "max-pause", "pause-max")
 	m := addMutation(cmd)
 	cmd.RunE = withControl(func(cmd *cobra.Command, c controlv1connect.ControlServiceClient, _ []string) error {
-		if err := requireAnyFlag(cmd, "automatic", "moves-per-hour", "headroom", "window", "pause-max"); err != nil {
+		if err := requireAnyFlag(cmd, "automatic", "moves-per-hour", "headroom", "window", "max-pause"); err != nil {
 			return err
 		}
 		current, err := c.GetPlacementPolicy(cmd.Context(), connect.NewRequest(&controlv1.GetPlacementPolicyRequest{}))
@@ -185,10 +192,10 @@ func policySet() *cobra.Command {
 		if f.Changed("window") {
 			p.Windows = slices.DeleteFunc(*windows, func(w string) bool { return w == "" })
 		}
-		if f.Changed("pause-max") {
+		if f.Changed("max-pause") {
 			p.PauseMaxUs = maxPause.Microseconds()
 		}
-		m.ExpectedVersion = cmp.Or(m.GetExpectedVersion(), p.GetVersion()) // nobody's change in between is undone
+		m.ExpectedVersion = cmp.Or(m.GetExpectedVersion(), p.GetVersion()) // do not overwrite a concurrent update
 		r, err := c.SetPlacementPolicy(cmd.Context(), connect.NewRequest(&controlv1.SetPlacementPolicyRequest{Policy: p, Mutation: m}))
 		if err != nil {
 			return err
@@ -207,7 +214,7 @@ func policyTable(p *controlv1.PlacementPolicy) table {
 	if len(p.GetWindows()) > 0 {
 		windows = strings.Join(p.GetWindows(), ", ") + " UTC"
 	}
-	t := table{head: []string{"AUTOMATIC", "MOVES AN HOUR", "HEADROOM", "WINDOWS", "PAUSE MAX", "HALTED"}}
+	t := table{head: []string{"AUTOMATIC", "MOVES/HOUR", "HEADROOM", "WINDOWS", "MAX PAUSE", "HALTED"}}
 	t.add(map[bool]string{true: "yes", false: "no"}[p.GetAutomatic()], strconv.Itoa(int(p.GetMovesPerHour())), free, windows,
 		fmt.Sprint(time.Duration(p.GetPauseMaxUs())*time.Microsecond), orDash(p.GetHalted()))
 	return t

@@ -8,29 +8,32 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"parley/app/cli/flagalias"
 	"parley/client"
 	"parley/internal/problem"
 	"parley/internal/topology"
 	"parley/internal/wire/chat"
 )
 
-// userCommand is what a workspace's admins do with its people.
 func userCommand() *cobra.Command {
-	c := group("user", "People of a workspace", userCreate(), userList(),
-		userStatusCommand("deactivate USER", "Let a person in no more: their sockets and tokens end at once", "deactivate", "is deactivated"),
-		userStatusCommand("restore USER", "Let a deactivated person in again, with a new token", "restore", "can come in again, with a new token"),
+	c := group("user", "Manage the users of a workspace", userCreate(), userList(),
+		userStatusCommand("deactivate USER", "Deactivate a user, revoking their tokens and closing their connections", "deactivate", "deactivated"),
+		userStatusCommand("restore USER", "Reactivate a deactivated user", "restore", "reactivated; a new token is required to sign in"),
 		userSignOut(), userLink())
-	c.Long = "These commands need --workspace and an operator token. With an admin's token of the workspace as --token they need neither, and work while the control plane is away. A link alone takes an operator token, since it lets whoever has it in as somebody else."
+	c.Long = "Manage the users of a workspace.\n\n" +
+		"These commands require --workspace and an operator token. Alternatively, pass a workspace admin\n" +
+		"token as --token, which also works while the control plane is unavailable. `parley user link` always\n" +
+		"requires an operator token, because a link lets its holder sign in as another user."
 	return c
 }
 
 func userCreate() *cobra.Command {
-	cmd := &cobra.Command{Use: "create NAME", Short: "Add a person", Args: exactArgs("NAME")}
+	cmd := &cobra.Command{Use: "create NAME", Short: "Create a user", Args: exactArgs("NAME")}
 	u := chat.NewUser{}
-	cmd.Flags().StringVar(&u.DisplayName, "display-name", "", "the name that others see (default: NAME)")
-	cmd.Flags().BoolVar(&u.Admin, "admin", false, "the person is an admin")
-	channels := cmd.Flags().StringSlice("channel", nil, "channels to put the person in, comma-separated; one that is missing is made, for everybody")
-	dry := cmd.Flags().Bool("dry-run", false, "only say what would happen")
+	cmd.Flags().StringVar(&u.DisplayName, "display-name", "", "display name (default: NAME)")
+	cmd.Flags().BoolVar(&u.Admin, "admin", false, "make the user a workspace admin")
+	channels := cmd.Flags().StringSlice("channel", nil, "comma-separated channels to add the user to; missing channels are created as public channels")
+	dry := cmd.Flags().Bool("dry-run", false, "preview the change without applying it")
 	workspace := addWorkspaceFlag(cmd)
 	cmd.RunE = withAdminClient(workspace, func(cmd *cobra.Command, c *client.Client, args []string) error {
 		u.Name = args[0]
@@ -39,16 +42,16 @@ func userCreate() *cobra.Command {
 			return err
 		}
 		if r.Outcomes[0] != chat.UserAdded {
-			return problem.New(problem.Conflict, "there is somebody called %q already: %s", u.Name, r.Users[0].ID)
+			return problem.New(problem.Conflict, "user %q already exists: %s", u.Name, r.Users[0].ID)
 		}
 		if *dry {
-			fmt.Fprintf(cmd.ErrOrStderr(), "dry run: %s would be in the workspace\n", u.Name)
+			fmt.Fprintf(cmd.ErrOrStderr(), "dry run: user %s would be created\n", u.Name)
 		} else {
 			if err := addToChannels(cmd.Context(), c, r.Users[0].ID, *channels); err != nil {
 				return err
 			}
 			slug, name := cmp.Or(*workspace, "WORKSPACE"), r.Users[0].Name
-			fmt.Fprintf(cmd.ErrOrStderr(), "%s is in the workspace\nto let them in, give them a token: %s workspace token %s --user %s\nto talk as them here: %s chat --workspace %s --user %s\n",
+			fmt.Fprintf(cmd.ErrOrStderr(), "user %s created\nto issue a token, run: %s workspace token %s --user %s\nto chat as this user, run: %s chat --workspace %s --user %s\n",
 				name, programName(cmd), slug, name, programName(cmd), slug, name)
 		}
 		return showJSON(cmd, r.Users[0], userTable(r.Users[0]))
@@ -56,7 +59,7 @@ func userCreate() *cobra.Command {
 	return cmd
 }
 
-// addToChannels puts somebody into channels, and makes those that are missing.
+// addToChannels adds a user to the named channels, creating any that do not exist.
 func addToChannels(ctx context.Context, c *client.Client, u topology.UserID, channels []string) error {
 	for _, name := range channels {
 		name = strings.TrimPrefix(name, "#")
@@ -68,14 +71,14 @@ func addToChannels(ctx context.Context, c *client.Client, u topology.UserID, cha
 			_, err = c.AddMembers(ctx, ch.ID, []topology.UserID{u})
 		}
 		if err != nil {
-			return problem.Wrap(err, problem.KindOf(err), "the person is in the workspace, and not in channel %s: %s", name, formatError(err))
+			return problem.Wrap(err, problem.KindOf(err), "user was created but could not be added to channel %s: %s", name, formatError(err))
 		}
 	}
 	return nil
 }
 
 func userList() *cobra.Command {
-	cmd := &cobra.Command{Use: "list", Short: "List the people of a workspace", Args: exactArgs()}
+	cmd := &cobra.Command{Use: "list", Short: "List the users of a workspace", Args: exactArgs()}
 	workspace := addWorkspaceFlag(cmd)
 	cmd.RunE = withAdminClient(workspace, func(cmd *cobra.Command, c *client.Client, _ []string) error {
 		rows := []chat.User{}
@@ -102,10 +105,10 @@ func userTable(rows ...chat.User) table {
 	return t
 }
 
-// userStatusCommand is a command that changes whether somebody may come in.
+// userStatusCommand returns a command that changes a user's account status.
 func userStatusCommand(use, short, action, result string) *cobra.Command {
 	cmd := &cobra.Command{Use: use, Short: short, Args: exactArgs("USER")}
-	dry := cmd.Flags().Bool("dry-run", false, "only say what would happen")
+	dry := cmd.Flags().Bool("dry-run", false, "preview the change without applying it")
 	workspace := addWorkspaceFlag(cmd)
 	cmd.RunE = withAdminClient(workspace, func(cmd *cobra.Command, c *client.Client, args []string) error {
 		return setUserStatus(cmd, c, args[0], action, result, *dry)
@@ -119,45 +122,48 @@ func setUserStatus(cmd *cobra.Command, c *client.Client, name, action, result st
 		return err
 	}
 	if dry {
-		fmt.Fprintf(cmd.ErrOrStderr(), "dry run: %s %s\n", u.Name, result)
+		fmt.Fprintf(cmd.ErrOrStderr(), "dry run: user %s %s\n", u.Name, result)
 		return showJSON(cmd, u, userTable(u))
 	}
 	if u, err = c.SetStanding(cmd.Context(), u.ID, action); err != nil {
 		return err
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "%s %s\n", u.Name, result)
+	fmt.Fprintf(cmd.ErrOrStderr(), "user %s %s\n", u.Name, result)
 	return showJSON(cmd, u, userTable(u))
 }
 
 func userSignOut() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "sign-out [USER]", Short: "End all tokens and sockets of a person, who can come back with a new token", Args: cobra.MaximumNArgs(1),
-		Long: "sign-out ends what a stolen token opens: every token of the person that was made before is refused from now on, and their sockets end.\n\n" +
-			"With --tools it ends all tokens of the workspace that name nobody, such as those of imports and scripts.",
+		Use: "sign-out [USER]", Short: "Revoke all tokens of a user and close their connections", Args: cobra.MaximumNArgs(1),
+		Long: "Revoke all existing tokens of a user and close their connections, for example after a token was\n" +
+			"stolen. The user can sign in again with a new token.\n\n" +
+			"With --service-tokens, revoke all workspace tokens that are not tied to a user, such as those of\n" +
+			"imports and scripts.",
 	}
-	serviceTokens := cmd.Flags().Bool("tools", false, "the tokens that name nobody, and not a person's")
-	dry := cmd.Flags().Bool("dry-run", false, "only say what would happen")
+	serviceTokens := cmd.Flags().Bool("service-tokens", false, "revoke the workspace's service tokens instead of a user's tokens")
+	flagalias.Add(cmd.Flags(), "service-tokens", "tools")
+	dry := cmd.Flags().Bool("dry-run", false, "preview the change without applying it")
 	workspace := addWorkspaceFlag(cmd)
 	cmd.RunE = withAdminClient(workspace, func(cmd *cobra.Command, c *client.Client, args []string) error {
 		switch {
 		case *serviceTokens == (len(args) == 1):
-			return usage("sign-out: name a person, or say --tools: one of the two")
+			return usage("exactly one of USER and --service-tokens is required")
 		case !*serviceTokens:
-			return setUserStatus(cmd, c, args[0], "sign_out", "is signed out everywhere", *dry)
+			return setUserStatus(cmd, c, args[0], "sign_out", "signed out of all sessions", *dry)
 		case *dry:
-			fmt.Fprintln(cmd.ErrOrStderr(), "dry run: the workspace's tools are signed out")
+			fmt.Fprintln(cmd.ErrOrStderr(), "dry run: service tokens revoked")
 			return nil
 		}
 		if err := c.SignOutTools(cmd.Context()); err != nil {
 			return err
 		}
-		fmt.Fprintln(cmd.ErrOrStderr(), "the workspace's tools are signed out")
+		fmt.Fprintln(cmd.ErrOrStderr(), "service tokens revoked")
 		return showJSON(cmd, map[string]any{"tools_signed_out": true}, table{})
 	})
 	return cmd
 }
 
-// findUser finds a person by id or name.
+// findUser looks up a user by ID or name.
 func findUser(ctx context.Context, c *client.Client, name string) (found chat.User, err error) {
 	err = forEachUser(ctx, c, func(u chat.User) (more bool) {
 		if string(u.ID) == name || u.Name == name {
@@ -166,7 +172,7 @@ func findUser(ctx context.Context, c *client.Client, name string) (found chat.Us
 		return found.ID == ""
 	})
 	if err == nil && found.ID == "" {
-		err = problem.New(problem.NotFound, "there is nobody called %q in the workspace", name)
+		err = problem.New(problem.NotFound, "user %q not found in the workspace", name)
 	}
 	return found, err
 }

@@ -9,25 +9,27 @@ import (
 	controlv1 "parley/internal/gen/parley/control/v1"
 )
 
-// userFlags is who somebody says they are: by a token, or by names that a dev.json or the control plane
-// knows.
+// userFlags identifies the user that a command acts as, either by token or by workspace and user
+// names that dev.json or the control plane resolves.
 type userFlags struct{ token, workspace, user *string }
 
-const userAuthHelp = "Who you are: --user-token, or --workspace and --user of a dev.json. With an operator token that may issue tokens you can be anybody; the audit log tells."
+const userAuthHelp = "Authenticate with --user-token, or select a user from dev.json with --workspace and --user. An\n" +
+	"operator token with the issue scope can act as any user; the audit log records this."
 
 func addUserFlags(cmd *cobra.Command, workspaceShort, userShort string) userFlags {
 	f := cmd.Flags()
 	return userFlags{
-		token:     f.String("user-token", "", "your token, or @FILE ($PARLEY_USER_TOKEN)"),
-		workspace: f.StringP("workspace", workspaceShort, "", "slug or id of the workspace (default: the first of dev.json)"),
-		user:      f.StringP("user", userShort, "", "name or id of the user (default: the first)"),
+		token:     f.String("user-token", "", "user token, or @FILE to read it from a file ($PARLEY_USER_TOKEN)"),
+		workspace: f.StringP("workspace", workspaceShort, "", "workspace slug or ID (default: the first workspace in dev.json)"),
+		user:      f.StringP("user", userShort, "", "user name or ID (default: the first user in dev.json)"),
 	}
 }
 
-// chatTTL is how long somebody can chat whom an operator lets in by name.
+// chatTTL is the lifetime of the token issued when an operator acts as a user.
 const chatTTL = 24 * time.Hour
 
-// resolveToken is the person's token.
+// resolveToken returns the user's token from the flag, the environment or dev.json, or else has the
+// control plane issue one.
 func (p userFlags) resolveToken(cmd *cobra.Command, s *session) (string, error) {
 	given := *p.token
 	if given == "" {

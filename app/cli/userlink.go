@@ -15,30 +15,31 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// linkTokenTTL is how long the person's token lasts that a link is made with.
+// linkTokenTTL is the lifetime of the user token that is issued to create a sign-in link.
 const linkTokenTTL = time.Minute
 
-// linkResult is what `user link` says.
+// linkResult is the JSON output of `parley user link`.
 type linkResult struct {
 	URL       string          `json:"url"`
 	UserID    topology.UserID `json:"user_id"`
 	ExpiresTS chat.Timestamp  `json:"expires_ts"`
 }
 
-// userLink makes a link as the person for whom it is: the control plane allows and notes that, and a
-// workspace's admins can't sign in as others.
+// userLink returns the command that creates a sign-in link. It acts as the target user, which the
+// control plane authorizes and audits, so workspace admins cannot impersonate other users.
 func userLink() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "link USER", Short: "Make a link that lets a person in with a browser, once", Args: exactArgs("USER"),
-		Long: "link prints a link that signs a person in, in the first browser in which it is clicked. Looking at it, as chats and mail programs do for a preview, doesn't use it up. " +
-			"`user sign-out` ends links and the sessions that came of them.",
+		Use: "link USER", Short: "Create a single-use sign-in link for a user", Args: exactArgs("USER"),
+		Long: "Print a link that signs a user in to the first browser that uses it. Link previews in chat and email\n" +
+			"clients do not consume it. `parley user sign-out` revokes a user's links and the sessions created\n" +
+			"from them.",
 	}
-	ttl := cmd.Flags().Duration("ttl", chat.LinkLife, "how long the link waits for its use, at most 720h")
-	region := cmd.Flags().String("region", "", "whose edge the link leads to (default: the first)")
+	ttl := cmd.Flags().Duration("ttl", chat.LinkLife, "time until an unused link expires, at most 720h")
+	region := cmd.Flags().String("region", "", "region of the edge that the link points to (default: the first edge)")
 	workspace := addWorkspaceFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *ttl < time.Second || *ttl > chat.LinkLifeMax {
-			return usage("--ttl: must be 1s to %s", chat.LinkLifeMax)
+			return usage("--ttl: must be between 1s and %s", chat.LinkLifeMax)
 		}
 		s, err := loadSession(cmd)
 		if err != nil {
@@ -48,26 +49,26 @@ func userLink() *cobra.Command {
 			*workspace = s.info.Workspaces[0].Slug
 		}
 		if *workspace == "" {
-			return usage("--workspace: which one?")
+			return usage("--workspace is required")
 		}
-		if _, err := s.edgeClients("", *region); err != nil { // before anything is made
+		if _, err := s.edgeClients("", *region); err != nil { // validate --region before issuing tokens
 			return err
 		}
 		out, name, err := s.createLink(cmd.Context(), *workspace, args[0], *region, *ttl)
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(cmd.ErrOrStderr(), "for %s, once, until %s\n", name, out.ExpiresTS.Time().Local().Format(time.DateTime))
+		fmt.Fprintf(cmd.ErrOrStderr(), "single-use sign-in link for %s, expires at %s\n", name, out.ExpiresTS.Time().Local().Format(time.DateTime))
 		if j, err := asJSON(cmd); err != nil || j {
 			return errors.Join(err, showJSON(cmd, out))
 		}
-		fmt.Fprintln(cmd.OutOrStdout(), out.URL) // alone, so that a script can take it
+		fmt.Fprintln(cmd.OutOrStdout(), out.URL) // only the URL goes to standard output, for scripts
 		return nil
 	}
 	return cmd
 }
 
-// createLink makes a link for a person, and says their name.
+// createLink creates a sign-in link and returns it with the user's display name.
 func (s *session) createLink(ctx context.Context, workspace, user, region string, ttl time.Duration) (linkResult, string, error) {
 	admin, _, err := s.adminClient(ctx, workspace)
 	if err != nil {
@@ -78,7 +79,7 @@ func (s *session) createLink(ctx context.Context, workspace, user, region string
 		return linkResult{}, "", err
 	}
 	if u.Inactive {
-		return linkResult{}, "", problem.New(problem.Conflict, "%s is deactivated: restore them first", u.Name)
+		return linkResult{}, "", problem.New(problem.Conflict, "user %s is deactivated; run `parley user restore` first", u.Name)
 	}
 	control, err := s.control()
 	if err != nil {

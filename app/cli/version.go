@@ -15,39 +15,39 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// The latest migrations in cell/directory and cell/cassandra.
+// Latest schema versions in cell/directory and cell/cassandra.
 const (
 	directoryFormat = 7
 	cassandraFormat = 1
 )
 
-// release is the version where git can't tell it: make package VERSION=1.2.3.
+// release overrides the version derived from git. Set it with `make package VERSION=1.2.3`.
 var release string //nolint:gochecknoglobals // set by the linker
 
-// version is what this build is, and what it can talk to and read.
+// version describes this build and its protocol and storage format versions.
 type version struct {
 	Version  string          `json:"version"`
 	Commit   string          `json:"commit"`   // "" = built outside of a git clone
-	Time     string          `json:"time"`     // of the commit
-	Modified bool            `json:"modified"` // built from a tree with changes that no commit has
+	Time     string          `json:"time"`     // commit time
+	Modified bool            `json:"modified"` // built with uncommitted changes
 	Go       string          `json:"go"`
 	Platform string          `json:"platform"`
 	Wire     wireVersions    `json:"wire"`
 	Storage  storageVersions `json:"storage"`
 }
 
-// wireVersions are protocols whose two ends must have the same version.
+// wireVersions lists the protocol versions, which must match on both ends of a connection.
 type wireVersions struct {
 	Link int `json:"link"` // between an edge and a gateway
 	Cell int `json:"cell"` // between the processes of a cell
 }
 
-// storageVersions are formats that this build writes. It reads earlier ones; an earlier build may
-// refuse these.
+// storageVersions lists the formats that this build writes. It can read older formats, but older
+// builds may reject these.
 type storageVersions struct {
 	ControlLog      int `json:"control_log"`
 	ControlSnapshot int `json:"control_snapshot"`
-	Change          int `json:"change"` // in logs of channels
+	Change          int `json:"change"` // channel log entries
 	Directory       int `json:"directory"`
 	Cassandra       int `json:"cassandra"`
 }
@@ -81,26 +81,28 @@ func buildVersion() version {
 
 func versionCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "version", Short: "Say which build this is, and which protocols and formats it has", Args: exactArgs(),
-		Long: "version says which build this is.\n\nThe ends of a wire need the same version of its protocol. A build reads data in its own formats and in earlier ones.",
+		Use: "version", Short: "Print the build, protocol and storage format versions", Args: exactArgs(),
+		Long: "Print the build, protocol and storage format versions.\n\n" +
+			"Both ends of a connection must use the same protocol version. A build can read its own and all older\n" +
+			"storage formats.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			v := buildVersion()
 			commit := orDash(v.Commit)
 			if v.Modified {
-				commit += ", with changes"
+				commit += " (modified)"
 			}
-			t := table{rows: [][]string{{"parley", v.Version}, {"commit", commit}, {"of", orDash(v.Time)}, {"built with", v.Go + " for " + v.Platform}}}
+			t := table{rows: [][]string{{"parley", v.Version}, {"commit", commit}, {"commit time", orDash(v.Time)}, {"built with", v.Go + " for " + v.Platform}}}
 			for _, f := range []struct {
 				name   string
 				number int
 			}{
-				{"wire: link of edge and gateway", v.Wire.Link},
-				{"wire: processes of a cell", v.Wire.Cell},
-				{"storage: control plane's log", v.Storage.ControlLog},
-				{"storage: control plane's snapshot", v.Storage.ControlSnapshot},
-				{"storage: changes of channels", v.Storage.Change},
+				{"protocol: edge to gateway", v.Wire.Link},
+				{"protocol: intra-cell", v.Wire.Cell},
+				{"storage: control plane log", v.Storage.ControlLog},
+				{"storage: control plane snapshot", v.Storage.ControlSnapshot},
+				{"storage: channel log", v.Storage.Change},
 				{"storage: directory", v.Storage.Directory},
-				{"storage: tables in Cassandra", v.Storage.Cassandra},
+				{"storage: Cassandra schema", v.Storage.Cassandra},
 			} {
 				t.add(f.name, strconv.Itoa(f.number))
 			}
@@ -109,7 +111,7 @@ func versionCommand() *cobra.Command {
 	}
 }
 
-// short is what --version says.
+// short returns the output of --version.
 func (v version) short() string {
 	return fmt.Sprintf("parley %s (%s, %s)\n", v.Version, v.Go, v.Platform)
 }

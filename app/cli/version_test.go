@@ -8,7 +8,7 @@ import (
 )
 
 func TestVersion(t *testing.T) {
-	step{"version", 0, `(?m)^parley +\S+\n(.*\n)*wire: link.* \d+$`, `^$`}.run(t)
+	step{"version", 0, `(?m)^parley +\S+\n(.*\n)*protocol: edge.* \d+$`, `^$`}.run(t)
 	step{"--version", 0, `^parley \S+ \(go`, `^$`}.run(t)
 	r := step{"version -o json", 0, `^{`, `^$`}.run(t)
 	var is struct {
@@ -40,7 +40,7 @@ func TestCalled(t *testing.T) {
 	}
 	t.Chdir(t.TempDir()) // no data/dev.json
 	for line, want := range map[string]string{
-		"":                 "Start with `bin/parley dev`, then `bin/parley chat`",
+		"":                 "To get started, run `bin/parley dev`, then `bin/parley chat`",
 		"status":           "start `bin/parley dev`",
 		"nothing":          "See `bin/parley --help`",
 		"chat --help":      "bin/parley chat [flags]",

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/encoding/protojson"
 
+	"parley/app/cli/flagalias"
 	"parley/client"
 	controlv1 "parley/internal/gen/parley/control/v1"
 	"parley/internal/gen/parley/control/v1/controlv1connect"
@@ -17,7 +18,7 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// deleteOptions is a deletion of a workspace, as it was asked for.
+// deleteOptions holds the flags of `parley workspace delete`.
 type deleteOptions struct {
 	*confirmation
 
@@ -28,24 +29,27 @@ type deleteOptions struct {
 
 func workspaceDelete() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "delete WORKSPACE", Short: "Delete a workspace, by id or slug, with all that was said in it", Args: exactArgs("WORKSPACE"),
-		Long: "delete closes a workspace for good: its sockets end, its tokens open nothing, and its cell deletes what it stores of it. " +
-			"Its slug is free, and its cell can be deleted, when the cell has answered.\n\n" +
-			"If the cell was destroyed and will never answer, --cell-is-gone forgets the workspace at once. Should the cell come back, it is told to delete it then.",
+		Use: "delete WORKSPACE", Short: "Delete a workspace and all its data, by slug or ID", Args: exactArgs("WORKSPACE"),
+		Long: "Permanently delete a workspace. Its connections are closed, its tokens stop working, and its cell\n" +
+			"deletes its data. Once the cell confirms, the slug can be reused and the workspace no longer blocks\n" +
+			"deletion of the cell.\n\n" +
+			"If the cell was destroyed and cannot confirm, use --cell-destroyed to remove the workspace\n" +
+			"immediately. Should the cell come back, the control plane instructs it to delete the data.",
 	}
 	w := &deleteOptions{mutation: addMutation(cmd), confirmation: addConfirmFlag(cmd)}
-	cmd.Flags().BoolVar(&w.cellDestroyed, "cell-is-gone", false, "its cell was destroyed: don't wait for an answer")
-	cmd.Flags().DurationVar(&w.wait, "wait", 30*time.Second, "how long to wait until its cell has answered (0 = not at all)")
+	cmd.Flags().BoolVar(&w.cellDestroyed, "cell-destroyed", false, "delete without confirmation from the cell, because the cell no longer exists")
+	flagalias.Add(cmd.Flags(), "cell-destroyed", "cell-is-gone")
+	cmd.Flags().DurationVar(&w.wait, "wait", 30*time.Second, "time to wait for the cell to confirm the deletion (0 = do not wait)")
 	cmd.RunE = withControl(w.run)
 	return cmd
 }
 
-// deleteResult is what became of a workspace, or would.
+// deleteResult is the JSON output of `parley workspace delete`.
 type deleteResult struct {
-	Workspace json.RawMessage `json:"workspace"` // as it was
+	Workspace json.RawMessage `json:"workspace"` // before the deletion
 	AuditID   string          `json:"audit_id"`  // "" for a dry run
 	State     string          `json:"state"`     // active, creating, deleting or deleted
-	People    *int            `json:"people"`    // null: the cell was not asked, or did not tell
+	People    *int            `json:"people"`    // user count; null if the cell was not queried or did not respond
 	Channels  *int            `json:"channels"`
 }
 
@@ -76,7 +80,7 @@ func (w *deleteOptions) run(cmd *cobra.Command, c controlv1connect.ControlServic
 	}
 	r, err := c.DeleteWorkspace(ctx, connect.NewRequest(&controlv1.DeleteWorkspaceRequest{Workspace: ws.GetId(), Mutation: w.mutation, CellIsGone: w.cellDestroyed}))
 	if connect.CodeOf(err) == connect.CodeUnimplemented {
-		return problem.New(problem.Unsupported, "the control plane's leader runs a build that can't delete workspaces: upgrade it first")
+		return problem.New(problem.Unsupported, "the control plane leader's version does not support deleting workspaces; upgrade it first")
 	}
 	if err != nil {
 		return err
@@ -86,26 +90,26 @@ func (w *deleteOptions) run(cmd *cobra.Command, c controlv1connect.ControlServic
 	case dry:
 		printChange(cmd, r.Msg.GetDone(), "workspace "+ws.GetSlug()+" deleted")
 	case w.cellDestroyed:
-		printChange(cmd, r.Msg.GetDone(), fmt.Sprintf("workspace %s deleted; cell %s was not waited for, and is told if it comes back", ws.GetSlug(), ws.GetCell()))
+		printChange(cmd, r.Msg.GetDone(), fmt.Sprintf("workspace %s deleted without confirmation; cell %s will delete its data if it comes back", ws.GetSlug(), ws.GetCell()))
 		out.State = "deleted"
 	default:
-		printChange(cmd, r.Msg.GetDone(), "workspace "+ws.GetSlug()+" closed")
+		printChange(cmd, r.Msg.GetDone(), "workspace "+ws.GetSlug()+" marked for deletion")
 		out.State = r.Msg.GetWorkspace().GetState()
 		if w.wait > 0 {
 			if err := waitDeleted(ctx, c, ws, w.wait); err != nil {
 				return err
 			}
 			out.State = "deleted"
-			fmt.Fprintf(cmd.ErrOrStderr(), "cell %s has answered: workspace %s is deleted\n", ws.GetCell(), ws.GetSlug())
+			fmt.Fprintf(cmd.ErrOrStderr(), "cell %s confirmed: workspace %s deleted\n", ws.GetCell(), ws.GetSlug())
 		}
 	}
 	return showJSON(cmd, out, table{})
 }
 
-// lookupTimeout is how long people are kept waiting for numbers that only inform them.
+// lookupTimeout limits optional lookups in a cell, such as the counts shown before a deletion.
 const lookupTimeout = 5 * time.Second
 
-// count asks the cell how much would go, if it tells soon.
+// count fills in the number of users and channels if the cell responds within lookupTimeout.
 func (o *deleteResult) count(cmd *cobra.Command, c controlv1connect.ControlServiceClient, ws *controlv1.Workspace) {
 	if ws.GetState() != "active" {
 		return
@@ -133,15 +137,15 @@ func (o *deleteResult) count(cmd *cobra.Command, c controlv1connect.ControlServi
 func (o *deleteResult) describe(ws *controlv1.Workspace) string {
 	s := fmt.Sprintf("workspace %s (%s) in cell %s, %s", ws.GetSlug(), ws.GetName(), ws.GetCell(), ws.GetState())
 	if o.People != nil {
-		s += fmt.Sprintf("; people: %d, channels: %d", *o.People, *o.Channels)
+		s += fmt.Sprintf("; users: %d, channels: %d", *o.People, *o.Channels)
 	}
 	return s
 }
 
-// serviceTokenTTL is how long a short command acts as a tool of a workspace's admins.
+// serviceTokenTTL is the service token lifetime for short-running commands.
 const serviceTokenTTL = 10 * time.Minute
 
-// serviceClient is a client that does so.
+// serviceClient returns a client with admin access to workspace for serviceTokenTTL.
 func (s *session) serviceClient(ctx context.Context, c controlv1connect.ControlServiceClient, workspace string) (*client.Client, error) {
 	token, err := s.issueServiceToken(ctx, c, workspace, serviceTokenTTL)
 	if err != nil {
@@ -154,7 +158,7 @@ func (s *session) serviceClient(ctx context.Context, c controlv1connect.ControlS
 	return edges[0], nil
 }
 
-// forEachUser gives the people of a workspace until take has had enough.
+// forEachUser calls fn for each user in the workspace until fn returns false.
 func forEachUser(ctx context.Context, c *client.Client, fn func(chat.User) (more bool)) error {
 	for after := ""; ; {
 		page, err := c.Users(ctx, after, chat.PageMax)
@@ -187,7 +191,7 @@ func forEachChannel(ctx context.Context, c *client.Client, fn func(chat.Channel)
 	}
 }
 
-// waitDeleted waits until a workspace's cell has answered.
+// waitDeleted waits until the workspace's cell has confirmed the deletion.
 func waitDeleted(ctx context.Context, c controlv1connect.ControlServiceClient, ws *controlv1.Workspace, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -201,8 +205,8 @@ func waitDeleted(ctx context.Context, c controlv1connect.ControlServiceClient, w
 		select {
 		case <-t.C:
 		case <-ctx.Done():
-			return problem.New(problem.Unavailable, "workspace %s is closed, but cell %s has not answered within %s; it goes on by itself: parley workspace show %s\n"+
-				"If the cell is gone for good: parley workspace delete %s --cell-is-gone", ws.GetSlug(), ws.GetCell(), timeout, ws.GetId(), ws.GetId())
+			return problem.New(problem.Unavailable, "workspace %s is marked for deletion, but cell %s did not confirm within %s; deletion continues in the background, check it with: parley workspace show %s\n"+
+				"If the cell no longer exists, run: parley workspace delete %s --cell-destroyed", ws.GetSlug(), ws.GetCell(), timeout, ws.GetId(), ws.GetId())
 		}
 	}
 }

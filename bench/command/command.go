@@ -1,4 +1,4 @@
-// Package command is `parley bench`: it runs workloads and prints their table.
+// Package command implements `parley bench`, which runs workloads and prints their results.
 package command
 
 import (
@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"parley/app/cli/flagalias"
 	"parley/bench/floor/hub"
 	"parley/bench/replay"
 	"parley/bench/report"
@@ -16,26 +17,31 @@ import (
 	"parley/internal/problem"
 )
 
-// Command is the bench command. The root above it may have an --output flag,
-// table or json, and must run this program when it is started with the same path
-// of commands: the floor hub is a process of its own.
+// Command returns the bench command. It honors the root's --output flag (table or json), if there
+// is one. It must be added directly under the root, because it starts the baseline server by
+// running the current executable as `bench hub`.
 func Command() *cobra.Command {
 	e := &workload.Env{}
 	cmd := &cobra.Command{
-		Use: "bench", Short: "Measure this Parley beside programs that do only the raw operation",
-		Long: "bench starts a cluster and, beside it, a floor: a program that does only what can't be left out.\n" +
-			"Both get the same load in turns, and the ratio is what counts. Any message lost, doubled or out of order fails the run.",
+		Use: "bench", Short: "Benchmark Parley against minimal baseline implementations",
+		Long: "Start a cluster and a baseline, a minimal program that performs only the essential operation. Both\n" +
+			"receive the same load in alternating runs, and the main result is the ratio between them. A lost,\n" +
+			"duplicated or reordered message fails the run.",
 	}
 	f := cmd.PersistentFlags()
-	f.IntVar(&e.Runs, "runs", 5, "runs of Parley and of the floor, in turns")
-	f.DurationVar(&e.Warm, "warm", time.Second, "before each run, unmeasured")
-	f.DurationVar(&e.For, "for", 5*time.Second, "of each run")
-	f.BoolVar(&e.Floor, "floor", true, "measure the floor, too")
-	f.DurationVar(&e.Profile, "profile", 0, "profile Parley's CPU for so long in an extra run (needs the go tool)")
-	f.StringVar(&e.Profiles, "profiles", "", "keep the profiles in this directory")
-	f.StringVar(&e.Parley, "parley", "", "the binary to measure (default: this one)")
-	f.StringVar(&e.Before, "before", "", "the binary of an earlier commit, for what is compared with it: a post's cost, and indexing's")
-	f.StringVar(&e.Dir, "dir", "", "where clusters keep their data; its disk is part of what is measured (default: $TMPDIR)")
+	f.IntVar(&e.Runs, "runs", 5, "number of runs each for Parley and the baseline")
+	f.DurationVar(&e.Warm, "warmup", time.Second, "unmeasured warm-up time before each run")
+	flagalias.Add(f, "warmup", "warm")
+	f.DurationVar(&e.For, "duration", 5*time.Second, "duration of each run")
+	flagalias.Add(f, "duration", "for")
+	f.BoolVar(&e.Floor, "baseline", true, "also measure the baseline")
+	flagalias.Add(f, "baseline", "floor")
+	f.DurationVar(&e.Profile, "profile", 0, "record a CPU profile of this duration in an extra run (requires the go tool)")
+	f.StringVar(&e.Profiles, "profiles", "", "directory to save profiles in")
+	f.StringVar(&e.Parley, "parley", "", "path to the parley binary to measure (default: this binary)")
+	f.StringVar(&e.Before, "compare-with", "", "path to an older parley binary to compare the cost of posting and indexing with")
+	flagalias.Add(f, "compare-with", "before")
+	f.StringVar(&e.Dir, "dir", "", "data directory for the clusters; its disk affects the results (default: $TMPDIR)")
 	cmd.AddCommand(fanoutCommand(e), typicalCommand(e), duringImportCommand(e), indexingCommand(e), idleCommand(e), idleClusterCommand(e), linkCommand(e), bytesCommand(e), routesCommand(e), reportCommand(e), enginesCommand(e), replayEnginesCommand(e), hubCommand())
 	return cmd
 }
@@ -44,75 +50,84 @@ type runFunc = func(context.Context, *workload.Env) ([]workload.Row, error)
 
 func fanoutCommand(e *workload.Env) *cobra.Command {
 	w := workload.Fanout{}
-	cmd := workloadCommand(e, "fanout", "One channel that everybody follows: deliveries a second", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
-	cmd.Flags().IntVar(&w.Sockets, "sockets", 1000, "sockets, 1 to 50,000")
-	cmd.Flags().IntVar(&w.InFlight, "in-flight", 16, "posts in flight")
+	cmd := workloadCommand(e, "fanout", "Measure deliveries per second with all clients in one channel", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
+	cmd.Example = "  parley bench fanout --sockets 2000 --duration 10s"
+	cmd.Flags().IntVar(&w.Sockets, "sockets", 1000, "number of connections, 1 to 50,000")
+	cmd.Flags().IntVar(&w.InFlight, "in-flight", 16, "number of concurrent posts")
 	return cmd
 }
 
 func typicalCommand(e *workload.Env) *cobra.Command {
 	w := workload.TypicalSize()
-	cmd := workloadCommand(e, "typical", "Many channels, durable: posts a second below 200 ms", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
-	cmd.Flags().IntVar(&w.Sockets, "sockets", w.Sockets, "sockets over all channels")
-	cmd.Flags().IntVar(&w.Channels, "channels", w.Channels, "channels")
-	cmd.Flags().IntVar(&w.Members, "members", w.Members, "members of each channel")
-	cmd.Flags().IntVar(&w.Online, "online", w.Online, "of them with a socket")
+	cmd := workloadCommand(e, "typical", "Measure durable posts per second across many channels at under 200 ms latency", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
+	cmd.Example = "  parley bench typical --runs 3 --duration 10s"
+	cmd.Flags().IntVar(&w.Sockets, "sockets", w.Sockets, "total number of connections")
+	cmd.Flags().IntVar(&w.Channels, "channels", w.Channels, "number of channels")
+	cmd.Flags().IntVar(&w.Members, "members", w.Members, "members per channel")
+	cmd.Flags().IntVar(&w.Online, "online", w.Online, "connected members per channel")
 	return cmd
 }
 
 func idleCommand(e *workload.Env) *cobra.Command {
 	w := workload.Idle{}
-	cmd := workloadCommand(e, "idle", "Sockets that say nothing: memory of each", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
-	cmd.Flags().IntVar(&w.Sockets, "sockets", 5000, "sockets, a multiple of 100")
-	cmd.Flags().IntVar(&w.Channels, "channels", 10, "channels that each follows")
+	cmd := workloadCommand(e, "idle", "Measure memory per idle connection", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
+	cmd.Example = "  parley bench idle --sockets 1000 --channels 10"
+	cmd.Flags().IntVar(&w.Sockets, "sockets", 5000, "number of connections, a multiple of 100")
+	cmd.Flags().IntVar(&w.Channels, "channels", 10, "subscribed channels per connection")
 	return cmd
 }
 
 func duringImportCommand(e *workload.Env) *cobra.Command {
 	w := workload.BesideSize()
-	cmd := workloadCommand(e, "beside-import", "People's posts while an export is imported and indexed: their p99", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
-	cmd.Flags().IntVar(&w.PerS, "posts", w.PerS, "posts a second")
-	cmd.Flags().IntVar(&w.Messages, "messages", w.Messages, "messages of the export")
+	cmd := workloadCommand(e, "beside-import", "Measure p99 post latency while an export is imported and indexed", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
+	cmd.Example = "  parley bench beside-import --posts 200 --messages 100000"
+	cmd.Flags().IntVar(&w.PerS, "posts", w.PerS, "posts per second")
+	cmd.Flags().IntVar(&w.Messages, "messages", w.Messages, "number of messages in the export")
 	return cmd
 }
 
 func indexingCommand(e *workload.Env) *cobra.Command {
 	w := workload.IndexingSize()
-	cmd := workloadCommand(e, "indexing", "An import until all of it is found: CPU of the server", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
-	cmd.Flags().IntVar(&w.Messages, "messages", w.Messages, "messages of the export")
+	cmd := workloadCommand(e, "indexing", "Measure server CPU time to import and index an export", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
+	cmd.Example = "  parley bench indexing --compare-with ./parley-previous"
+	cmd.Flags().IntVar(&w.Messages, "messages", w.Messages, "number of messages in the export")
 	return cmd
 }
 
 func idleClusterCommand(e *workload.Env) *cobra.Command {
 	w := workload.QuietSize()
-	cmd := workloadCommand(e, "idle-cluster", "Two regions with nobody there: CPU of `parley dev`", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
-	cmd.Flags().DurationVar(&w.Settle, "settle", w.Settle, "how long after its start")
+	cmd := workloadCommand(e, "idle-cluster", "Measure CPU usage of an idle two-region development cluster", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
+	cmd.Example = "  parley bench idle-cluster --settle 30s"
+	cmd.Flags().DurationVar(&w.Settle, "settle", w.Settle, "delay between cluster startup and measurement")
 	return cmd
 }
 
 func linkCommand(e *workload.Env) *cobra.Command {
 	w := workload.LinkSize()
-	cmd := workloadCommand(e, "link", "A message's way over a link, beside a raw QUIC stream", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
-	cmd.Flags().IntSliceVar(&w.Rates, "rates", w.Rates, "messages a second")
+	cmd := workloadCommand(e, "link", "Measure edge-to-gateway link latency against a raw QUIC stream", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
+	cmd.Example = "  parley bench link --rates 1000,10000"
+	cmd.Flags().IntSliceVar(&w.Rates, "rates", w.Rates, "comma-separated rates to test, in messages per second")
 	return cmd
 }
 
 func bytesCommand(e *workload.Env) *cobra.Command {
 	w := workload.BytesSize()
-	cmd := workloadCommand(e, "bytes", "One post to everybody at two edges: bytes on each link", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
-	cmd.Flags().IntVar(&w.Members, "members", w.Members, "members, all online")
+	cmd := workloadCommand(e, "bytes", "Measure bytes per link to deliver one post to users on two edges", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
+	cmd.Example = "  parley bench bytes --members 1000"
+	cmd.Flags().IntVar(&w.Members, "members", w.Members, "number of channel members, all connected")
 	return cmd
 }
 
 func routesCommand(e *workload.Env) *cobra.Command {
 	w := workload.RoutesSize()
-	cmd := workloadCommand(e, "routes", "The route table: lookups, memory, and the way of a change", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
-	cmd.Flags().IntVar(&w.Table, "workspaces", w.Table, "workspaces in the table")
-	cmd.Flags().IntVar(&w.Published, "published", w.Published, "workspaces in etcd while changes are timed")
+	cmd := workloadCommand(e, "routes", "Measure route table lookups, memory usage and update propagation", func(ctx context.Context, e *workload.Env) ([]workload.Row, error) { return w.Run(ctx, e) })
+	cmd.Example = "  parley bench routes --workspaces 100000"
+	cmd.Flags().IntVar(&w.Table, "workspaces", w.Table, "number of workspaces in the route table")
+	cmd.Flags().IntVar(&w.Published, "published", w.Published, "number of workspaces in etcd while updates are timed")
 	return cmd
 }
 
-// workloadCommand is a command that runs a workload and prints its rows.
+// workloadCommand returns a command that runs one workload and prints its results.
 func workloadCommand(e *workload.Env, use, short string, do runFunc) *cobra.Command {
 	cmd := &cobra.Command{Use: use, Short: short, Args: cobra.NoArgs}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -138,11 +153,11 @@ func workloadCommand(e *workload.Env, use, short string, do runFunc) *cobra.Comm
 	return cmd
 }
 
-// prepare completes what the flags say.
+// prepare fills in the defaults of e, validates it, and returns its status line.
 func prepare(cmd *cobra.Command, e *workload.Env) (*statusLine, error) {
 	self, err := os.Executable()
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Internal, "this program's own path is unknown")
+		return nil, problem.Wrap(err, problem.Internal, "cannot determine the path of this executable")
 	}
 	if e.Parley == "" {
 		e.Parley = self
@@ -153,14 +168,15 @@ func prepare(cmd *cobra.Command, e *workload.Env) (*statusLine, error) {
 	return l, e.Validate()
 }
 
-// reportCommand runs everything and writes the report.
+// reportCommand returns the command that runs all workloads and writes the report.
 func reportCommand(e *workload.Env) *cobra.Command {
 	c := report.Config{}
 	cmd := &cobra.Command{Use: "report", Short: "Run every workload and write the report", Args: cobra.NoArgs}
-	cmd.Flags().BoolVar(&c.Quick, "quick", false, "small and short: to see that everything works")
-	cmd.Flags().StringVar(&c.Markdown, "write", "", "the page to write (default: standard output)")
-	cmd.Flags().StringVar(&c.Gobench, "gobench", "", "write the runs in Go's benchmark format, too, for benchstat")
-	cmd.Flags().StringSliceVar(&c.Only, "only", nil, "run only these workloads, comma-separated, by the names that the progress shows")
+	cmd.Example = "  parley bench report --quick --write benchmarks.md"
+	cmd.Flags().BoolVar(&c.Quick, "quick", false, "run small, short workloads as a smoke test")
+	cmd.Flags().StringVar(&c.Markdown, "write", "", "Markdown file to write the report to (default: standard output)")
+	cmd.Flags().StringVar(&c.Gobench, "gobench", "", "also write the results to this file in Go benchmark format, for benchstat")
+	cmd.Flags().StringSliceVar(&c.Only, "only", nil, "comma-separated workloads to run, named as in the progress output (default: all)")
 	addEtcdFlag(cmd, e)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		l, err := prepare(cmd, e)
@@ -173,19 +189,22 @@ func reportCommand(e *workload.Env) *cobra.Command {
 	return cmd
 }
 
-// enginesCommand measures cells on real engines.
+// enginesCommand returns the command that benchmarks cells on external databases.
 func enginesCommand(e *workload.Env) *cobra.Command {
 	c := report.Config{Engines: true}
 	cmd := &cobra.Command{
-		Use: "engines", Short: "Measure a cell on real engines beside the engines alone, and write the report", Args: cobra.NoArgs,
-		Long: "engines starts the sets cell-1 and cell-2 of tools/engines, wiped, and takes them down again. It needs etcd and the source tree:\n`make bench-engines` sees to both.",
+		Use: "engines", Short: "Benchmark a cell on external databases against the databases alone", Args: cobra.NoArgs,
+		Long: "Wipe and start the database sets cell-1 and cell-2 of tools/engines, run the benchmarks, write the\n" +
+			"report, and stop the databases. Requires etcd and the source tree; `make bench-engines` provides\n" +
+			"both.",
+		Example: `  parley bench engines --only posts,moves --runs 3`,
 	}
 	f := cmd.Flags()
-	f.BoolVar(&c.Quick, "quick", false, "small and short: to see that everything works")
-	f.StringVar(&c.Markdown, "write", "", "the page to write (default: standard output)")
-	f.StringVar(&c.Gobench, "gobench", "", "write the runs in Go's benchmark format, too, for benchstat")
-	f.StringSliceVar(&c.Only, "only", nil, "run only these, comma-separated: posts, drivers, lag, two-cells, moves")
-	f.StringVar(&c.Rows, "rows", "", "keep the rows in this file; those that are there and are not run again go into the page, too")
+	f.BoolVar(&c.Quick, "quick", false, "run small, short workloads as a smoke test")
+	f.StringVar(&c.Markdown, "write", "", "Markdown file to write the report to (default: standard output)")
+	f.StringVar(&c.Gobench, "gobench", "", "also write the results to this file in Go benchmark format, for benchstat")
+	f.StringSliceVar(&c.Only, "only", nil, "comma-separated workloads to run: posts, drivers, lag, two-cells, moves (default: all)")
+	f.StringVar(&c.Rows, "rows", "", "file to save results in; the report includes saved results of workloads that are not rerun")
 	addEngineFlags(cmd, e)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		l, err := prepare(cmd, e)
@@ -198,32 +217,36 @@ func enginesCommand(e *workload.Env) *cobra.Command {
 	return cmd
 }
 
-// addEtcdFlag is what cells need that are processes of their own.
+// addEtcdFlag adds --etcd, for workloads that run cells as separate processes.
 func addEtcdFlag(cmd *cobra.Command, e *workload.Env) {
-	cmd.Flags().StringVar(&e.Etcd, "etcd", "bin/etcd", "the etcd to run")
+	cmd.Flags().StringVar(&e.Etcd, "etcd", "bin/etcd", "path to the etcd binary")
 }
 
-// addEngineFlags are what cells on engines need beside parley.
+// addEngineFlags adds the flags for workloads that run cells on external databases.
 func addEngineFlags(cmd *cobra.Command, e *workload.Env) {
 	addEtcdFlag(cmd, e)
 	f := cmd.Flags()
-	f.StringVar(&e.Engines, "engines", "tools/engines/engines", "the script that starts engines")
-	f.StringVar(&e.Root, "root", ".", "the source tree, for the drivers' benchmarks")
+	f.StringVar(&e.Engines, "engines", "tools/engines/engines", "path to the script that starts the databases")
+	f.StringVar(&e.Root, "root", ".", "path to the source tree, for the driver benchmarks")
 }
 
-// replayEnginesCommand is `parley bench replay-engines`.
+// replayEnginesCommand returns the `parley bench replay-engines` command.
 func replayEnginesCommand(e *workload.Env) *cobra.Command {
 	c := replay.Config{}
 	cmd := &cobra.Command{
-		Use: "replay-engines FILE.zip", Short: "Import and replay a community's conversations on a cell on real engines, and compare its stores", Args: cobra.ExactArgs(1),
-		Long: "replay-engines starts the set cell-1 of tools/engines, wiped, and a cell on it; imports the export; has people say all of it again\n" +
-			"through their sockets, as fast as the answers come; waits until workers have caught up; compares the stores.",
+		Use: "replay-engines FILE.zip", Short: "Import and replay a Slack export on external databases, then check consistency", Args: cobra.ExactArgs(1),
+		Long: "Wipe and start the database set cell-1 of tools/engines, and run a cell on it. Import the export,\n" +
+			"replay it over client connections as fast as the server responds, wait for the workers to catch up,\n" +
+			"and check that the stores are consistent.",
+		Example: `  parley bench replay-engines export.zip --users 50 --replay-duration 5m`,
 	}
 	f := cmd.Flags()
-	f.IntVar(&c.People, "people", 120, "how many say it")
-	f.DurationVar(&c.For, "replay-for", 0, "how long the replay may take; 0 = to the end of the export")
-	f.BoolVar(&c.Import, "import", true, "import it, too")
-	f.BoolVar(&c.History, "history", false, "write down, and check, what every client saw (large)")
+	f.IntVar(&c.People, "users", 120, "number of simulated users")
+	flagalias.Add(f, "users", "people")
+	f.DurationVar(&c.For, "replay-duration", 0, "maximum duration of the replay (0 = until the end of the export)")
+	flagalias.Add(f, "replay-duration", "replay-for")
+	f.BoolVar(&c.Import, "import", true, "import the export before replaying it")
+	f.BoolVar(&c.History, "history", false, "record and check what every client observed (produces large files)")
 	addEngineFlags(cmd, e)
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		l, err := prepare(cmd, e)
@@ -237,7 +260,7 @@ func replayEnginesCommand(e *workload.Env) *cobra.Command {
 			}
 		}
 		c.Parley, c.Etcd, c.Engines, c.File, c.Out = e.Parley, e.Etcd, e.Engines, args[0], cmd.OutOrStdout()
-		fmt.Fprintf(c.Out, "data, logs and histories go to %s\n", c.Dir)
+		fmt.Fprintf(c.Out, "writing data, logs and histories to %s\n", c.Dir)
 		return replay.Run(cmd.Context(), c)
 	}
 	return cmd
@@ -245,9 +268,10 @@ func replayEnginesCommand(e *workload.Env) *cobra.Command {
 
 func hubCommand() *cobra.Command {
 	c := hub.Config{}
-	cmd := &cobra.Command{Use: "hub", Short: "Run the floor: a hub that only fans out", Args: cobra.NoArgs, Hidden: true}
-	cmd.Flags().StringVar(&c.Addr, "listen", "127.0.0.1:0", "IPv4 address and port")
-	cmd.Flags().StringVar(&c.Sync, "sync", "", "sync posts to this file before they are shown")
+	cmd := &cobra.Command{Use: "hub", Short: "Run the baseline fan-out server", Args: cobra.NoArgs, Hidden: true}
+	cmd.Example = "  parley bench hub --listen 127.0.0.1:9000"
+	cmd.Flags().StringVar(&c.Addr, "listen", "127.0.0.1:0", "IPv4 address and port to listen on")
+	cmd.Flags().StringVar(&c.Sync, "sync", "", "sync posts to this file before delivering them")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return hub.Run(cmd.Context(), c, func(addr string) { fmt.Fprintln(cmd.OutOrStdout(), "hub at "+addr) })
 	}

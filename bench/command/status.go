@@ -10,8 +10,8 @@ import (
 	"golang.org/x/term"
 )
 
-// statusLine is what goes on, in one line that is written over on a terminal, and in
-// one now and then elsewhere.
+// statusLine displays progress. It overwrites a single line on a terminal, and prints at most one
+// line per lineInterval on other outputs.
 type statusLine struct {
 	mu   sync.Mutex
 	out  io.Writer

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"parley/app/cli/flagalias"
 	"parley/chaos/drill"
 	"parley/chaos/swarm"
 	"parley/internal/failpoint"
@@ -20,49 +21,57 @@ import (
 	"parley/internal/slack"
 )
 
-// Chaos is `parley chaos`.
+// Chaos returns the `parley chaos` command.
 func Chaos() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "chaos", Short: "Break a cluster of real processes under load, and check that it keeps its promises",
+		Use: "chaos", Short: "Inject faults into a test cluster under load and verify its invariants",
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	var short bool
-	list := &cobra.Command{Use: "list", Short: "List the drills", Args: cobra.NoArgs, Run: func(cmd *cobra.Command, _ []string) {
+	list := &cobra.Command{Use: "list", Short: "List the available fault drills", Args: cobra.NoArgs, Run: func(cmd *cobra.Command, _ []string) {
 		for _, d := range drill.Drills() {
 			if d.Short || !short {
 				fmt.Fprintf(cmd.OutOrStdout(), "%-23s %s\n", d.Name, d.Title)
 			}
 		}
 	}}
-	list.Flags().BoolVar(&short, "short", false, "only those of the short form on engines")
+	list.Example = "  parley chaos list"
+	list.Flags().BoolVar(&short, "short", false, "list only the drills that run with --short on external databases")
 	cmd.AddCommand(list, chaosRun())
 	return cmd
 }
 
-// errDrillFailed says that a drill went wrong; its line has said what.
-var errDrillFailed = problem.New(problem.Internal, "not every drill is green")
+// errDrillFailed reports that at least one drill failed. The details have already been printed.
+var errDrillFailed = problem.New(problem.Internal, "one or more drills failed")
 
-func chaosRun() *cobra.Command { //nolint:gocognit // flags, and what follows from them, in a row
+func chaosRun() *cobra.Command { //nolint:gocognit // linear flag handling
 	var c drill.Config
 	var exportFile, table, commit string
 	cmd := &cobra.Command{
-		Use: "run [DRILL…]", Short: "Run drills",
-		Long: "run starts a cluster in --dir, runs all drills, or those named, and checks every client's history\n" +
-			"after each. It needs a build with -tags failpoints, and etcd: `make e2e` sees to both.",
+		Use: "run [DRILL…]", Short: "Run fault drills",
+		Long: "Start a multi-process cluster in --dir, run the named drills (default: all), and check every\n" +
+			"client's history after each drill. Requires etcd and a build with -tags failpoints; `make e2e`\n" +
+			"provides both.",
+		Example: `  # Run all drills with shortened waits
+  parley chaos run --short
+
+  # Run one drill and keep its logs in ./drill
+  parley chaos run lost-publish --dir drill`,
 	}
 	f := cmd.Flags()
-	f.BoolVar(&c.Short, "short", false, "shorter waits, and times are not judged; on engines only the faults that stores meet")
-	f.StringVar(&c.Dir, "dir", "", "directory for data, logs and histories (default: a new one)")
-	f.StringVar(&c.Etcd, "etcd", "bin/etcd", "the etcd to run")
-	f.StringVar(&c.Engines, "engines", "", "tools/engines/engines: the cells store in its sets cell-1 and cell-2, which must be up and empty (default: embedded stores)")
-	f.StringVar(&exportFile, "replay", "", "Slack export whose conversations the swarm has (default: made up)")
-	f.Float64Var(&c.Speed, "speed", 1, "how many times faster than the script")
-	f.DurationVar(&c.Away, "away", 0, "how long an engine is away, in the engines' drills (default: 15 s to a minute, as each says)")
-	f.StringVar(&table, "table", "", "file for the table of results")
-	f.StringVar(&commit, "commit", "an unnamed commit", "what the table says was run")
+	f.BoolVar(&c.Short, "short", false, "shorten waits and skip latency budgets; with --engines, run only the drills that affect storage")
+	f.StringVar(&c.Dir, "dir", "", "directory for data, logs and histories (default: a new temporary directory)")
+	f.StringVar(&c.Etcd, "etcd", "bin/etcd", "path to the etcd binary")
+	f.StringVar(&c.Engines, "engines", "", "path to tools/engines/engines; cells use its database sets cell-1 and cell-2, which must be running and empty (default: embedded stores)")
+	f.StringVar(&exportFile, "replay", "", "Slack export to replay as client traffic (default: synthetic messages)")
+	f.Float64Var(&c.Speed, "speed", 1, "speed multiplier for client traffic")
+	f.DurationVar(&c.Away, "outage", 0, "duration of database outages (default: 15s to 1m, depending on the drill)")
+	flagalias.Add(f, "outage", "away")
+	f.StringVar(&table, "table", "", "Markdown file to write the results table to")
+	f.StringVar(&commit, "commit", "an unnamed commit", "commit to record in the results table")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if !failpoint.Enabled {
-			return problem.New(problem.Unsupported, "this build can't be broken: build it with -tags failpoints, or run `make e2e`")
+			return problem.New(problem.Unsupported, "this build does not support fault injection; build with -tags failpoints or run `make e2e`")
 		}
 		if c.Binary, err = os.Executable(); err != nil {
 			return err
@@ -99,8 +108,8 @@ func chaosRun() *cobra.Command { //nolint:gocognit // flags, and what follows fr
 	return cmd
 }
 
-// tableMarkers are the two lines of a page between which a command's table goes; a page without
-// them is the table's alone.
+// tableMarkers returns the lines that delimit a command's results table in a Markdown file. A file
+// without them is overwritten.
 func tableMarkers(command string) (begins, ends string) {
 	return "<!-- written by " + command + " -->\n", "<!-- end of " + command + " -->\n"
 }
@@ -126,10 +135,10 @@ func writeResults(file string, results []drill.Result, c drill.Config, commit st
 		return err
 	}
 	out.WriteString(ends + after)
-	return os.WriteFile(file, out.Bytes(), 0o644) //nolint:gosec // a page of the docs
+	return os.WriteFile(file, out.Bytes(), 0o644) //nolint:gosec // documentation is world-readable
 }
 
-// syntheticMessages at 50 a second are ten minutes of talk, then begun anew.
+// The synthetic script lasts ten minutes at 50 messages per second and then repeats.
 const (
 	syntheticMessages = 30_000
 	syntheticRate     = 50

@@ -11,15 +11,16 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"parley/app/cli/flagalias"
 	"parley/chaos/check"
 	"parley/chaos/history"
 	"parley/internal/problem"
 )
 
-// ExitInconclusive is the exit code of a check that could not be sure.
+// ExitInconclusive is the exit code of a check that had too little data for a verdict.
 const ExitInconclusive = 6
 
-// Exit is an error with an exit code of its own.
+// Exit is an error that sets the process exit code.
 type Exit struct {
 	Code int
 	Err  error
@@ -28,41 +29,48 @@ type Exit struct {
 // Error implements error.
 func (e Exit) Error() string { return e.Err.Error() }
 
-// ExitCode is the process's.
+// ExitCode returns the process exit code.
 func (e Exit) ExitCode() int { return e.Code }
 
-// Check is `parley check`.
+// Check returns the `parley check` command.
 func Check() *cobra.Command {
 	var o check.Options
 	cmd := &cobra.Command{
-		Use: "check HISTORY…", Short: "Check histories: was everything kept, in order, once, and only for those who may see it?",
-		Long: "check reads the histories of one run (of clients, of the final state, of the channel servers) and makes these checks:\n\n" +
-			"  kept       acked once in the final history; refused never; unknown at most once\n" +
-			"  order      one order without gaps, the same in every view, true to real time\n" +
-			"  stream     per client and channel every change once, rising, up to the head\n" +
-			"  published  nothing was shown that history lacks\n" +
-			"  owner      one writer per channel and token; nothing acked that was not confirmed\n" +
+		Use: "check HISTORY…", Short: "Check recorded histories for lost, reordered, duplicated or leaked messages",
+		Long: "Read the histories of one run (clients, final state and channel servers) and check these invariants:\n\n" +
+			"  kept       acknowledged posts are stored once, rejected posts never, indeterminate posts at most once\n" +
+			"  order      all views agree on one gapless order that is consistent with real time\n" +
+			"  stream     each client receives every change of a channel once, in order, up to the latest\n" +
+			"  published  every delivered message is in the final history\n" +
+			"  owner      one writer per channel and fencing token; only confirmed writes are acknowledged\n" +
 			"  retry      one message per client_msg_id\n" +
-			"  readstate  marks only rise\n" +
-			"  leak       no byte reached anybody who may not see it\n" +
-			"  walls      the control swarm in another cell felt nothing\n" +
-			"  avail      the pauses of each fault, against its budget\n" +
-			"  live       after healing everybody gets on\n" +
-			"  registry   placements' epochs rise; one cell writes a workspace\n\n" +
-			"Exit codes: 0 all is well, 1 a promise was broken, 6 there was too little to be sure.",
+			"  readstate  read positions only advance\n" +
+			"  leak       no data reaches an unauthorized client\n" +
+			"  walls      the control group of clients in another cell is unaffected\n" +
+			"  avail      the downtime of each fault is within its budget\n" +
+			"  live       all clients make progress after recovery\n" +
+			"  registry   placement epochs increase, and only one cell writes to a workspace\n\n" +
+			"Exit codes: 0 all checks passed, 1 an invariant was violated, 6 too little data for a verdict.",
 		Args: cobra.MinimumNArgs(1),
+		Example: `  # Check a history recorded by parley bench replay
+  parley check history.jsonl
+
+  # Check only durability and ordering
+  parley check history.jsonl --only kept,order`,
 	}
 	cmd.AddCommand(checkStores())
 	f := cmd.Flags()
-	f.StringVar(&o.Key, "key", history.DefaultKey, "key of the seals in the messages")
-	f.IntVar(&o.MinPosts, "min-posts", 0, "posts that must be acked during a fault (default 20)")
-	f.StringSliceVar(&o.Only, "only", nil, "names of checks, comma-separated (default: all)")
-	f.BoolVar(&o.Quiet, "quiet", false, "nobody talks after the run was healed")
-	f.DurationVar(&o.ControlMax, "control-max", 2*time.Second, "longest operation of the control swarm")
+	f.StringVar(&o.Key, "key", history.DefaultKey, "key for verifying the integrity tags in test messages")
+	f.IntVar(&o.MinPosts, "min-posts", 0, "minimum number of posts that must be acknowledged during a fault (default 20)")
+	f.StringSliceVar(&o.Only, "only", nil, "comma-separated checks to run (default: all)")
+	f.BoolVar(&o.Quiet, "idle-after-recovery", false, "do not expect new messages after recovery from the fault")
+	flagalias.Add(f, "idle-after-recovery", "quiet")
+	f.DurationVar(&o.ControlMax, "max-control-latency", 2*time.Second, "maximum request latency allowed for the control group of clients")
+	flagalias.Add(f, "max-control-latency", "control-max")
 	cmd.RunE = func(cmd *cobra.Command, files []string) error {
 		for _, name := range o.Only {
 			if !slices.Contains(check.Names(), name) {
-				return problem.Field("--only", "there is no check %q; there are %s", name, strings.Join(check.Names(), ", "))
+				return problem.Field("--only", "unknown check %q; available checks: %s", name, strings.Join(check.Names(), ", "))
 			}
 		}
 		run, err := check.Load(files...)
@@ -81,23 +89,23 @@ func printReport(cmd *cobra.Command, r check.Report) error {
 		}
 	} else {
 		w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
-		fmt.Fprintln(w, "CHECK\tVERDICT\tEXAMINED\tFIRST")
+		fmt.Fprintln(w, "CHECK\tVERDICT\tEXAMINED\tDETAIL")
 		for _, c := range r.Checks {
 			fmt.Fprintf(w, "%s\t%s\t%d\t%s\n", c.Name, c.Verdict, c.Examined, c.First)
 		}
 		for name, p := range r.Pauses {
-			fmt.Fprintf(w, "\n%s: %d clients went without for p50 %s, p99 %s, max %s", name, p.Clients, p.P50, p.P99, p.Max)
+			fmt.Fprintf(w, "\n%s: downtime across %d clients: p50 %s, p99 %s, max %s", name, p.Clients, p.P50, p.P99, p.Max)
 		}
-		fmt.Fprintf(w, "\n%.4f %% of user-seconds were good\n", 100*r.Good)
+		fmt.Fprintf(w, "\navailability: %.4f %% of user-seconds\n", 100*r.Good)
 		if err := w.Flush(); err != nil {
 			return err
 		}
 	}
 	switch r.Verdict() {
 	case check.Violated:
-		return Exit{1, errors.New("a promise was broken")}
+		return Exit{1, errors.New("an invariant was violated")}
 	case check.Inconclusive:
-		return Exit{ExitInconclusive, errors.New("there was too little to be sure")}
+		return Exit{ExitInconclusive, errors.New("check is inconclusive: not enough data")}
 	default:
 		return nil
 	}

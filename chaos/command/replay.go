@@ -1,4 +1,4 @@
-// Package command is the commands about load, drills and their checks.
+// Package command implements the commands for traffic replay, fault drills and consistency checks.
 package command
 
 import (
@@ -14,30 +14,41 @@ import (
 	"github.com/spf13/cobra"
 
 	"parley/app/cli"
+	"parley/app/cli/flagalias"
 	"parley/chaos/history"
 	"parley/chaos/swarm"
 	"parley/internal/problem"
 	"parley/internal/slack"
 )
 
-// Replay is `parley bench replay`.
+// Replay returns the `parley bench replay` command.
 func Replay() *cobra.Command {
 	var r replay
 	cmd := &cobra.Command{
-		Use: "replay FILE.zip --people FILE", Short: "Play a community's conversations through real client sockets",
-		Long: "replay reads a Slack export and has the people that `parley seed -o json` made say its messages: each in its time,\n" +
-			"--speed times faster, threads and all, over all edges in turn. It ends with a table of what was posted and how long it took;\n" +
-			"--history writes down everything that every client saw, for `parley check`.",
+		Use: "replay FILE.zip --users FILE", Short: "Replay a Slack export over real client connections",
+		Long: "Post the messages of a Slack export, including threads, as the users created by\n" +
+			"`parley seed -o json`. Messages keep their original timing, scaled by --speed, and clients are\n" +
+			"distributed across all edges. Prints throughput and latency at the end.\n\n" +
+			"Use --history to record what every client observed, for `parley check`.",
 		Args: cobra.ExactArgs(1),
+		Example: `  # Create test users
+  parley seed --workspace acme --users 100 --channels 10 --members-per-channel 20 -o json > users.json
+
+  # Replay an export for five minutes and record the history
+  parley bench replay export.zip --users users.json --duration 5m --history history.jsonl`,
 	}
 	f := cmd.Flags()
-	f.StringVar(&r.usersFile, "people", "", "what `parley seed -o json` said (required)")
-	f.Float64Var(&r.speed, "speed", 60, "how many times faster than it was")
-	f.BoolVar(&r.unthrottled, "flat-out", false, "as fast as the answers come, whatever the lines' times: none is left unsaid")
-	f.DurationVar(&r.duration, "for", time.Minute, "how long; 0 = to the end of the export")
-	f.StringVar(&r.history, "history", "", "file for the clients' histories; must not exist")
-	f.StringVar(&r.key, "key", history.DefaultKey, "key of the seals in the messages; `parley check --key` takes the same")
-	f.DurationVar(&r.requestTimeout, "op-max", 30*time.Second, "after which a post without an answer counts as unknown")
+	f.StringVar(&r.usersFile, "users", "", "file with the output of parley seed -o json (required)")
+	flagalias.Add(f, "users", "people")
+	f.Float64Var(&r.speed, "speed", 60, "speed multiplier relative to the original timing")
+	f.BoolVar(&r.unthrottled, "unthrottled", false, "ignore the original timing and post as fast as the server responds, skipping no messages")
+	flagalias.Add(f, "unthrottled", "flat-out")
+	f.DurationVar(&r.duration, "duration", time.Minute, "duration of the replay (0 = until the end of the export)")
+	flagalias.Add(f, "duration", "for")
+	f.StringVar(&r.history, "history", "", "file to record client histories in; must not exist")
+	f.StringVar(&r.key, "key", history.DefaultKey, "key for the integrity tags in test messages; pass the same key to parley check")
+	f.DurationVar(&r.requestTimeout, "request-timeout", 30*time.Second, "time after which a post without a response is counted as unknown")
+	flagalias.Add(f, "request-timeout", "op-max")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error { return r.run(cmd, args[0]) }
 	return cmd
 }
@@ -51,7 +62,7 @@ type replay struct {
 
 func (r replay) run(cmd *cobra.Command, file string) error {
 	if r.usersFile == "" {
-		return problem.Field("--people", "is missing: `parley seed -o json` makes it")
+		return problem.Field("--users", "is required; generate the file with `parley seed -o json`")
 	}
 	edges, tls, err := cli.EdgesOf(cmd)
 	if err != nil {
@@ -84,15 +95,15 @@ func (r replay) run(cmd *cobra.Command, file string) error {
 	return r.play(cmd, s, rec)
 }
 
-// loadUsers reads who talks; their edges are taken in turns.
+// loadUsers reads the seeded users from file and assigns edges to them round-robin.
 func loadUsers(file string, edges []string) ([]swarm.Person, error) {
 	b, err := os.ReadFile(file)
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Invalid, "--people: %v", err)
+		return nil, problem.Wrap(err, problem.Invalid, "--users: %v", err)
 	}
 	in, err := swarm.ReadSeeded(b)
 	if err != nil {
-		return nil, problem.Field("--people", "%s: %s", file, problem.Show(err))
+		return nil, problem.Field("--users", "%s: %s", file, problem.Show(err))
 	}
 	return in.People(history.RoleSwarm, func(i int) (out []string) {
 		for n := range edges {
@@ -102,7 +113,7 @@ func loadUsers(file string, edges []string) ([]swarm.Person, error) {
 	}), nil
 }
 
-// play runs the swarm with a line of progress, and says how it went.
+// play runs the simulated clients with a progress line and prints a summary.
 func (r replay) play(cmd *cobra.Command, s *swarm.Swarm, rec *history.Recorder) error {
 	ctx, disconnect := context.WithCancel(cmd.Context())
 	defer disconnect()
@@ -122,7 +133,7 @@ func (r replay) play(cmd *cobra.Command, s *swarm.Swarm, rec *history.Recorder) 
 		case <-postCtx.Done():
 		}
 		p := s.Progress("")
-		fmt.Fprintf(cmd.ErrOrStderr(), "\r%s  %d sockets  %d posted  %d unknown  %d refused  %d events  p50 %s  p99 %s ",
+		fmt.Fprintf(cmd.ErrOrStderr(), "\r%s  %d connections  %d posted  %d unknown  %d rejected  %d events  p50 %s  p99 %s ",
 			time.Since(began).Round(time.Second), p.Open, p.OK, p.Unknown, p.Failed, p.Frames, formatMicros(p.P50US), formatMicros(p.P99US))
 	}
 	stopPosting()
@@ -153,11 +164,11 @@ func (r replay) printSummary(cmd *cobra.Command, p swarm.Progress, took time.Dur
 		return json.NewEncoder(cmd.OutOrStdout()).Encode(out)
 	}
 	rows := []string{
-		fmt.Sprintf("posted    %d (%.0f a second)", p.OK, out.PostsPerS),
-		fmt.Sprintf("unknown   %d", p.Unknown), fmt.Sprintf("refused   %d", p.Failed),
-		fmt.Sprintf("unsaid    %d of %d lines: their speakers were still busy", p.Unsaid, p.Scripted),
+		fmt.Sprintf("posted    %d (%.0f/s)", p.OK, out.PostsPerS),
+		fmt.Sprintf("unknown   %d", p.Unknown), fmt.Sprintf("rejected  %d", p.Failed),
+		fmt.Sprintf("skipped   %d of %d messages (sender still busy)", p.Unsaid, p.Scripted),
 		fmt.Sprintf("events    %d", p.Frames),
-		fmt.Sprintf("post      p50 %s  p99 %s  max %s", formatMicros(p.P50US), formatMicros(p.P99US), formatMicros(p.MaxUS)),
+		fmt.Sprintf("latency   p50 %s  p99 %s  max %s", formatMicros(p.P50US), formatMicros(p.P99US), formatMicros(p.MaxUS)),
 	}
 	_, err := fmt.Fprintln(cmd.OutOrStdout(), strings.Join(rows, "\n"))
 	return err
@@ -167,7 +178,7 @@ func formatMicros(n int64) string {
 	return (time.Duration(n) * time.Microsecond).Round(10 * time.Microsecond).String()
 }
 
-// waitIdle waits, for a bounded time, until what is on its way has arrived.
+// waitIdle waits up to 30 s for in-flight requests and events to arrive.
 func waitIdle(ctx context.Context, s *swarm.Swarm) {
 	const idlePeriod, timeout = time.Second, 30 * time.Second
 	t := time.NewTicker(100 * time.Millisecond)

@@ -17,19 +17,22 @@ import (
 	"parley/internal/settings"
 )
 
-// checkStores is `parley check stores`.
+// checkStores returns the `parley check stores` command.
 func checkStores() *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
-		Use: "stores --config FILE", Short: "Compare what a cell's stores say of each other",
-		Long: "stores reads every channel's log and compares it with history, threads, the event log, the search index, marks and mentions,\n" +
-			"and looks for what stores have of channels that are not there. What was deleted and waits to be forgotten is named, and is no difference.\n" +
-			"It changes nothing. Nobody should write meanwhile; a cell on embedded stores must be stopped.\n\n" +
-			"Exit codes: 0 they agree, 1 they do not.",
-		Args: cobra.NoArgs,
+		Use: "stores --config FILE", Short: "Check that a cell's stores are consistent with each other",
+		Long: "Compare every channel's log with its history, threads, event log, search index, read positions and\n" +
+			"mentions, and look for data of channels that no longer exist. Deleted data that is waiting to be\n" +
+			"purged is listed but does not count as an inconsistency.\n\n" +
+			"The check is read-only. Stop all writes while it runs; a cell with embedded stores must be shut\n" +
+			"down.\n\n" +
+			"Exit codes: 0 consistent, 1 inconsistent.",
+		Args:    cobra.NoArgs,
+		Example: `  parley check stores --config /etc/parley/cell.yaml`,
 	}
-	cmd.Flags().StringVar(&file, "config", "", "the cell's config (required)")
-	_ = cmd.MarkFlagRequired("config") // it is there: the line above
+	cmd.Flags().StringVar(&file, "config", "", "path to the cell's configuration file (required)")
+	_ = cmd.MarkFlagRequired("config") // cannot fail: the flag is defined above
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		c := roles.DefaultCell()
 		if err := settings.Load(file, &c, cmd.Flags(), os.Getenv); err != nil {
@@ -47,7 +50,7 @@ func checkStores() *cobra.Command {
 			return err
 		}
 		if r.Differ > 0 {
-			return Exit{1, errors.New("the stores do not agree")}
+			return Exit{1, errors.New("the stores are inconsistent")}
 		}
 		return nil
 	}
@@ -59,13 +62,13 @@ func printStoresReport(cmd *cobra.Command, r agree.Report) error {
 		return json.NewEncoder(cmd.OutOrStdout()).Encode(r)
 	}
 	w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "WORKSPACES\tCHANNELS\tCHANGES\tMESSAGES\tREPLIES\tEVENTS\tDOCUMENTS\tUSERS\tMARKS\tMENTIONS\tDIFFERENCES")
+	fmt.Fprintln(w, "WORKSPACES\tCHANNELS\tCHANGES\tMESSAGES\tREPLIES\tEVENTS\tDOCUMENTS\tUSERS\tREAD POSITIONS\tMENTIONS\tDIFFERENCES")
 	fmt.Fprintf(w, "%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\n", r.Workspaces, r.Channels, r.Changes, r.Messages, r.Replies, r.Events, r.Documents, r.Users, r.Marks, r.Mentions, r.Differ)
 	for _, d := range r.Differences {
 		fmt.Fprintf(w, "%s\t%s\t%s\n", d.Store, d.Channel, d.What)
 	}
 	for _, d := range r.Waiting {
-		fmt.Fprintf(w, "deleted\t%s\tof workspace %s, %s: waits to be forgotten by %s\n",
+		fmt.Fprintf(w, "deleted\t%s\tin workspace %s at %s: purge pending in %s\n",
 			cmp.Or(string(d.Channel), "all"), d.Workspace, d.Since.Local().Format("2006-01-02 15:04:05 MST"), cmp.Or(strings.Join(d.Stores, ", "), "the directory"))
 	}
 	return w.Flush()

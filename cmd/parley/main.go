@@ -1,5 +1,5 @@
-// Command parley is all of Parley: every role, the development cluster, and the
-// tools of operators and users. `parley --help` lists it.
+// Command parley is the single binary for all server roles, the development cluster, and the
+// operator and user tools. Run `parley --help` for a list of commands.
 package main
 
 import (
@@ -8,6 +8,8 @@ import (
 	"os/signal"
 	"syscall"
 
+	"github.com/spf13/cobra"
+
 	"parley/app/cli"
 	bench "parley/bench/command"
 	chaos "parley/chaos/command"
@@ -15,10 +17,15 @@ import (
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop) // a second signal ends the process at once
-	benchCmd := bench.Command()
-	benchCmd.AddCommand(chaos.Replay())
-	code := cli.RunAs(ctx, os.Args[0], os.Args[1:], os.Stdin, os.Stdout, os.Stderr, benchCmd, chaos.Chaos(), chaos.Check())
+	context.AfterFunc(ctx, stop) // a second signal terminates the process immediately
+	code := cli.RunAs(ctx, os.Args[0], os.Args[1:], os.Stdin, os.Stdout, os.Stderr, testingCommands()...)
 	stop()
 	os.Exit(code)
+}
+
+// testingCommands returns the benchmark, chaos and check commands.
+func testingCommands() []*cobra.Command {
+	benchCmd := bench.Command()
+	benchCmd.AddCommand(chaos.Replay())
+	return []*cobra.Command{benchCmd, chaos.Chaos(), chaos.Check()}
 }

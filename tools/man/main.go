@@ -1,6 +1,6 @@
-// Command man writes parley's man pages and shell completion into a share directory, as
-// /usr/share has them. It has a Go module of its own, since only it needs what turns
-// Markdown into man pages.
+// Command man writes parley's man pages and shell completions into a directory laid out like
+// /usr/share. It is a separate Go module to keep the Markdown-to-man converter out of the main
+// module's dependencies.
 package main
 
 import (
@@ -31,7 +31,7 @@ func main() {
 }
 
 func write(root *cobra.Command, share string) error {
-	root.DisableAutoGenTag = true // the same build gives the same pages
+	root.DisableAutoGenTag = true // keep the output reproducible
 	var faults []error
 	in := func(dir string) string {
 		dir = filepath.Join(share, dir)

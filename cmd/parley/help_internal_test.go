@@ -1,0 +1,138 @@
+package main
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"parley/app/cli"
+)
+
+// shellWord matches a single-quoted or unquoted word.
+var shellWord = regexp.MustCompile(`'([^']*)'|(\S+)`)
+
+// parse resolves a command line in a new command tree and parses its flags without running it.
+func parse(t *testing.T, line string) *cobra.Command {
+	t.Helper()
+	line, _, _ = strings.Cut(line, " > ")
+	var args []string
+	for _, m := range shellWord.FindAllStringSubmatch(line, -1) {
+		args = append(args, m[1]+m[2])
+	}
+	cmd, args, err := cli.Commands(testingCommands()...).Find(args)
+	if err != nil {
+		t.Fatalf("%s: %v", line, err)
+	}
+	if err := cmd.ParseFlags(args); err != nil {
+		t.Fatalf("%s: %v", line, err)
+	}
+	return cmd
+}
+
+func TestEveryCommandHasValidExamples(t *testing.T) {
+	var walk func(*cobra.Command)
+	walk = func(parent *cobra.Command) {
+		for _, cmd := range parent.Commands() {
+			walk(cmd)
+			// A parent command without flags of its own only prints help.
+			if !cmd.HasSubCommands() || cmd.LocalNonPersistentFlags().HasFlags() {
+				t.Run(cmd.CommandPath(), func(t *testing.T) { checkExamples(t, cmd) })
+			}
+		}
+	}
+	walk(cli.Commands(testingCommands()...))
+}
+
+func checkExamples(t *testing.T, cmd *cobra.Command) {
+	t.Helper()
+	found := false
+	for line := range strings.Lines(cmd.Example) {
+		line = strings.TrimSpace(line)
+		if line == "" || strings.HasPrefix(line, "#") {
+			continue
+		}
+		args, ok := strings.CutPrefix(line, "parley ")
+		if !ok {
+			t.Fatalf("%s: not a parley command", line)
+		}
+		got := parse(t, args)
+		found = found || got.CommandPath() == cmd.CommandPath()
+		if err := got.ValidateArgs(got.Flags().Args()); err != nil {
+			t.Errorf("%s: %v", line, err)
+		}
+		got.Flags().VisitAll(func(f *pflag.Flag) {
+			if f.Changed && f.Hidden {
+				t.Errorf("%s: uses hidden flag --%s", line, f.Name)
+			}
+			if !f.Changed && strings.Contains(f.Usage, "(required") {
+				t.Errorf("%s: lacks required flag --%s", line, f.Name)
+			}
+		})
+	}
+	if !found {
+		t.Error("no example runs this command")
+	}
+}
+
+func TestOldFlagNamesAreHiddenAliases(t *testing.T) {
+	for _, tc := range []struct{ command, oldName, name, value string }{
+		{"cell drain", "at-once", "concurrency", "7"},
+		{"cell drain", "pause-max", "max-pause", "7s"},
+		{"region drain", "at-once", "concurrency", "7"},
+		{"region drain", "pause-max", "max-pause", "7s"},
+		{"rebalance", "at-once", "concurrency", "7"},
+		{"rebalance", "pause-max", "max-pause", "7s"},
+		{"rebalance", "moves-max", "max-moves", "7"},
+		{"policy set", "pause-max", "max-pause", "7s"},
+		{"workspace move", "pause-max", "max-pause", "7s"},
+		{"workspace move", "way-back", "rollback-window", "7s"},
+		{"workspace move", "ahead", "precopy", "7s"},
+		{"workspace delete", "cell-is-gone", "cell-destroyed", "true"},
+		{"audit", "by", "actor", "ann"},
+		{"audit", "on", "object", "acme"},
+		{"console", "for", "ttl", "7s"},
+		{"token create", "for", "ttl", "7s"},
+		{"user sign-out", "tools", "service-tokens", "true"},
+		{"region guard-etcd", "as", "cert-dir", "certs"},
+		{"region guard-etcd", "off", "disable", "true"},
+		{"import slack", "people", "users", "users.csv"},
+		{"bench fanout", "floor", "baseline", "false"},
+		{"bench fanout", "for", "duration", "7s"},
+		{"bench fanout", "warm", "warmup", "7s"},
+		{"bench report", "before", "compare-with", "old"},
+		{"bench replay", "people", "users", "users.json"},
+		{"bench replay", "for", "duration", "7s"},
+		{"bench replay", "flat-out", "unthrottled", "true"},
+		{"bench replay", "op-max", "request-timeout", "7s"},
+		{"bench replay-engines", "people", "users", "7"},
+		{"bench replay-engines", "replay-for", "replay-duration", "7s"},
+		{"chaos run", "away", "outage", "7s"},
+		{"check", "control-max", "max-control-latency", "7s"},
+		{"check", "quiet", "idle-after-recovery", "true"},
+	} {
+		line := tc.command + " --" + tc.oldName
+		t.Run(line, func(t *testing.T) {
+			if tc.value != "true" { // a boolean alias must work without a value
+				line += "=" + tc.value
+			}
+			f := parse(t, line).Flags().Lookup(tc.name)
+			if f == nil || !f.Changed || f.Value.String() != tc.value {
+				t.Errorf("--%s is %+v, want it set to %s", tc.name, f, tc.value)
+			}
+			var help strings.Builder
+			args := append(strings.Fields(tc.command), "--help")
+			if code := cli.Run(t.Context(), args, strings.NewReader(""), &help, &help, testingCommands()...); code != cli.ExitOK {
+				t.Fatalf("--help exited with code %d: %s", code, &help)
+			}
+			mentions := func(name string) bool {
+				return regexp.MustCompile(`--` + name + `[^\w-]`).MatchString(help.String())
+			}
+			if mentions(tc.oldName) || !mentions(tc.name) {
+				t.Errorf("help must mention --%s and not --%s:\n%s", tc.name, tc.oldName, &help)
+			}
+		})
+	}
+}
