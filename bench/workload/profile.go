@@ -15,22 +15,29 @@ import (
 type rule struct{ text, category string }
 
 // rules returns the classification rules. The first match wins, so specific rules come first.
+// Renamed edge symbols are also listed under their old names, for profiles of older builds.
 func rules() []rule {
 	return []rule{
 		{"runtime.gcBgMarkWorker", "garbage collection"},
 		{"runtime.gcAssistAlloc", "garbage collection"},
 		{"runtime.bgsweep", "garbage collection"},
 		{"runtime.bgscavenge", "garbage collection"},
+		{"edge.(*sendQueue).tryWrite", "edge: writing to the client sockets"},
 		{"edge.(*queue).tryWrite", "edge: writing to the client sockets"},
+		{"edge.(*sendQueue).write", "edge: writing to the client sockets"},
 		{"edge.(*queue).write", "edge: writing to the client sockets"},
+		{"edge.(*directWriter)", "edge: writing to the client sockets"},
 		{"edge.(*direct)", "edge: writing to the client sockets"},
+		{"edge.(*session).handleClientFrame", "edge: client frames"},
 		{"edge.(*session).take", "edge: client frames"},
 		{"websocket.(*Conn).", "edge: reading the client sockets"},
+		{"edge.(*readBuffer)", "edge: reading the client sockets"},
 		{"edge.(*intake)", "edge: reading the client sockets"},
 		{"edge.(*session).turn", "edge: client frames"},
 		{"edge.(*session).waitOn", "edge: client frames"},
 		{"edge.(*session).read", "edge: client frames"},
 		{"edge.(*pollLoop)", "edge: reading the client sockets"},
+		{"edge.(*gatewayLink)", "edge: frames from the links (decode, groups, queues)"},
 		{"edge.(*wire)", "edge: frames from the links (decode, groups, queues)"},
 		{"link.(*Conn).readLane", "link: reading lanes"},
 		{"link.(*Conn).writeLane", "link: writing lanes"},

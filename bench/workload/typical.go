@@ -131,7 +131,7 @@ func (t Typical) concurrencyNote(subjects []*subject, best map[*subject]int, run
 				over++
 			}
 		}
-		notes = append(notes, fmt.Sprintf("%s: %d posts in flight in the last run, delivery p99 above 200 ms in %d of %d runs", s.name, best[side], over, len(runs[i])))
+		notes = append(notes, fmt.Sprintf("%s: %d posts in flight in the last run, delivery p99 above 200 ms in %d of %d runs", s.name, best[s], over, len(runs[i])))
 	}
 	return strings.Join(notes, "; ")
 }
