@@ -493,7 +493,7 @@ func TestLost(t *testing.T) {
 			}
 			from.must(log.ForgetChannel(t.Context(), ref))
 		},
-		"the other cell has lost some": func(from *cell, _ topology.ChannelRef) {
+		"the source cell has lost messages": func(from *cell, _ topology.ChannelRef) {
 			from.oldest.Store(3)
 			from.lost.Store(1)
 		},
