@@ -1,22 +1,22 @@
-// Package change is what a channel's log is made of: one Change per rev, whatever
-// its kind, as one blob. It also makes and reads message ids.
+// Package change defines the entries of a channel's log: one Change per rev, encoded as a single
+// blob regardless of its kind. It also creates and parses message IDs.
 package change
 
 import "parley/internal/topology"
 
-// Kind says what a change did. Append-only: the numbers are in every log.
+// Kind is the type of a change. The values are stored in logs and must never be renumbered.
 type Kind uint8
 
-// The kinds. Edits and deletes of messages, reactions and pins get the next numbers.
+// Change kinds. Message edits and deletions, reactions and pins will use the next values.
 const (
 	Message Kind = 1 // a top-level message; Seq is its number in the channel
 	Reply   Kind = 2 // a message in a thread; Seq is its number in the thread
 	Created Kind = 3 // the channel was created by Author; Subjects are the first members
-	Joined  Kind = 4 // Subjects became members; Author did it
-	Left    Kind = 5 // Subjects are members no longer; Author did it
-	Deleted Kind = 6 // the channel is no more, and nothing follows; Author did it
-	// Forgotten stands for a change that was no message, and that the log of the cell from which
-	// the workspace came had dropped. Only its number is known.
+	Joined  Kind = 4 // Author added Subjects to the channel
+	Left    Kind = 5 // Author removed Subjects from the channel
+	Deleted Kind = 6 // Author deleted the channel; always the last change
+	// Forgotten is a placeholder for a non-message change that the source cell's log had already
+	// dropped when the workspace moved. Only its rev is known.
 	Forgotten Kind = 7
 )
 
@@ -25,19 +25,19 @@ type Change struct {
 	Rev         topology.Rev
 	Kind        Kind
 	Seq         topology.Seq       // Message, Reply
-	TS          int64              // µs since 1970; rising from message to message, and those of membership among themselves
+	TS          int64              // Unix µs; increases among messages, and separately among membership changes
 	ID          topology.MessageID // Message, Reply
 	Author      topology.UserID
-	ClientMsgID string             // "" = none
+	ClientMsgID string             // idempotency key; may be empty
 	Root        topology.MessageID // Reply: the top-level message
 	Text        string
-	Mentions    []topology.UserID // who is mentioned; MentionAll = everyone in the channel
+	Mentions    []topology.UserID // mentioned users; MentionAll means everyone in the channel
 	Subjects    []topology.UserID // Created, Joined, Left
 
-	// Confirmed is the head that was confirmed when this was written: a reader
-	// without an owner may show changes up to the highest one it sees.
+	// Confirmed is the channel's confirmed head when this change was written. A reader that
+	// bypasses the shard owner may expose changes up to the highest Confirmed it sees.
 	Confirmed topology.Rev
-	// HeadSeq is the number of top-level messages up to and with this change.
+	// HeadSeq is the number of top-level messages up to and including this change.
 	HeadSeq topology.Seq
 }
 

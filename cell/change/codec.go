@@ -8,24 +8,22 @@ import (
 	"parley/internal/topology"
 )
 
-// The encoding, version 1: the version, the kind, then the numbers as uvarints
-// (TS as a zigzag varint), the strings with their length before them, and the
-// lists with their count before them, in the order of Append. A field that is
-// added later goes to the end under a new version, and the versions before it
-// stay readable: they are in every log and snapshot.
+// version is the encoding version. Version 1 consists of the version byte, the kind byte and the
+// fields in the order that Append writes them. Numbers are uvarints (TS is a zigzag varint), and
+// strings and lists are length-prefixed. New fields must be appended under a new version. Older
+// versions must stay readable, because logs and snapshots contain them.
 const version = 1
 
-// Bounds of what Decode accepts. They are far above what a post may hold (the
-// API's bounds), so that a log never has a change that can't be read again, and
-// low enough that no damaged length makes a reader allocate much.
+// Size limits for Decode. They are far above the API's limits for a post, so that every logged
+// change can be decoded, but low enough that a corrupt length cannot cause a large allocation.
 const (
-	idMax    = 255      // an id or a name: bytes
-	textMax  = 1 << 20  // Text: bytes
-	namesMax = 100_000  // Mentions, Subjects: entries
-	sizeMax  = 16 << 20 // all of it: bytes
+	idMax    = 255      // bytes in an ID or name
+	textMax  = 1 << 20  // bytes in Text
+	namesMax = 100_000  // entries in Mentions and Subjects
+	sizeMax  = 16 << 20 // bytes in an encoded change
 )
 
-// Append encodes c behind b.
+// Append appends the encoding of c to b and returns the extended slice.
 func (c Change) Append(b []byte) []byte {
 	b = append(b, version, byte(c.Kind))
 	b = binary.AppendUvarint(b, uint64(c.Rev))
@@ -42,35 +40,35 @@ func (c Change) Append(b []byte) []byte {
 	return binary.AppendUvarint(b, uint64(c.HeadSeq))
 }
 
-// Check refuses with kind TooLarge a change that Decode would not take back.
+// Check returns a TooLarge error if c exceeds the limits of Decode.
 func (c Change) Check() error {
 	for _, s := range []string{string(c.ID), string(c.Author), c.ClientMsgID, string(c.Root)} {
 		if len(s) > idMax {
-			return problem.New(problem.TooLarge, "an id of a change has %d bytes; at most %d are kept", len(s), idMax)
+			return problem.New(problem.TooLarge, "an ID in the change is %d bytes long; the limit is %d", len(s), idMax)
 		}
 	}
 	if len(c.Text) > textMax {
-		return problem.New(problem.TooLarge, "the text has %d bytes; at most %d are kept", len(c.Text), textMax)
+		return problem.New(problem.TooLarge, "the text is %d bytes long; the limit is %d", len(c.Text), textMax)
 	}
 	if n := len(c.Mentions) + len(c.Subjects); n > namesMax {
-		return problem.New(problem.TooLarge, "a change names %d users; at most %d are kept", n, namesMax)
+		return problem.New(problem.TooLarge, "the change refers to %d users; the limit is %d", n, namesMax)
 	}
 	size := len(c.Text)
 	for _, names := range [][]topology.UserID{c.Mentions, c.Subjects} {
 		for _, n := range names {
 			if size += len(n) + 2; len(n) > idMax || size > sizeMax-4096 {
-				return problem.New(problem.TooLarge, "the users that a change names take too many bytes")
+				return problem.New(problem.TooLarge, "the user IDs in the change exceed the size limit")
 			}
 		}
 	}
 	return nil
 }
 
-// Decode reads what Append wrote. What is damaged is refused with kind Internal,
-// another version with kind Unsupported. The change shares no memory with b.
+// Decode decodes a change encoded by Append. It returns Internal for corrupt input and Unsupported
+// for an unknown version. The result shares no memory with b.
 func Decode(b []byte) (Change, error) {
 	if len(b) < 2 || len(b) > sizeMax {
-		return Change{}, problem.New(problem.Internal, "a change in the log is damaged: it has %d bytes", len(b))
+		return Change{}, problem.New(problem.Internal, "corrupt change in the message log: invalid size of %d bytes", len(b))
 	}
 	if b[0] != version {
 		return Change{}, problem.New(problem.Unsupported, "a change in the log has version %d; this release reads version %d", b[0], version)
@@ -85,7 +83,7 @@ func Decode(b []byte) (Change, error) {
 		Confirmed: topology.Rev(r.uvarint()), HeadSeq: topology.Seq(r.uvarint()),
 	}
 	if r.bad || len(r.b) != 0 {
-		return Change{}, problem.New(problem.Internal, "a change in the log is damaged: its fields don't fit its %d bytes", len(b))
+		return Change{}, problem.New(problem.Internal, "corrupt change in the message log: its fields do not match its size of %d bytes", len(b))
 	}
 	return c, nil
 }
@@ -102,8 +100,8 @@ func appendNames(b []byte, names []topology.UserID) []byte {
 	return b
 }
 
-// reader takes fields off the front of b. After the first that does not fit it
-// is bad and gives zeros: one check at the end is enough.
+// reader consumes fields from the front of b. After the first invalid field it sets bad and returns
+// zero values, so the caller only needs to check once at the end.
 type reader struct {
 	b   []byte
 	bad bool
@@ -115,7 +113,7 @@ func (r *reader) fail() {
 
 func (r *reader) uvarint() uint64 {
 	v, n := binary.Uvarint(r.b)
-	// One value has one encoding: a longer one is damage (0x80 0x00 for 0).
+	// Treat non-canonical encodings, such as 0x80 0x00 for 0, as corruption.
 	if n <= 0 || (n > 1 && r.b[n-1] == 0) {
 		r.fail()
 		return 0
@@ -133,8 +131,8 @@ func (r *reader) varint() int64 {
 	return v
 }
 
-// length reads a length or count of at most limit, and at most what is left: an
-// entry has one byte at least.
+// length reads a length or count. It must not exceed limit or the number of remaining bytes, since
+// every element takes at least one byte.
 func (r *reader) length(limit uint64) int {
 	n := r.uvarint()
 	if n > min(limit, uint64(len(r.b)), math.MaxInt32) {
@@ -156,7 +154,7 @@ func (r *reader) names() []topology.UserID {
 	if n == 0 {
 		return nil
 	}
-	names := make([]topology.UserID, 0, n) // 16 bytes for each byte that is left at most
+	names := make([]topology.UserID, 0, n) // allocates at most 16 bytes per remaining input byte
 	for range n {
 		names = append(names, topology.UserID(r.text(idMax)))
 		if r.bad {

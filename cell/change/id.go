@@ -5,11 +5,10 @@ import (
 	"parley/internal/topology"
 )
 
-// A message id is a ULID: 26 characters of Crockford's base 32 for 128 bits, of
-// which 48 are the time in ms, 40 the channel's number, and 40 the message's
-// place: a top-level message's seq, or a 1 bit and a reply's rev. As text it
-// sorts by time; within a channel it also grows with seq, because the time in it
-// never goes back there.
+// A message ID is a ULID: 128 bits encoded as 26 characters of Crockford's base 32. It has 48 bits
+// of time in ms, 40 bits of channel number and 40 bits of position. The position is a top-level
+// message's seq, or a 1 bit followed by a reply's rev. IDs sort by time. Within a channel they also
+// sort by seq, because message timestamps never decrease there.
 const (
 	idLen       = 26
 	idDigits    = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
@@ -19,24 +18,24 @@ const (
 	replyBit    = 1 << 39
 )
 
-// ID is what a message id says.
+// ID is a parsed message ID.
 type ID struct {
-	MS       int64        // ms since 1970; for order only, not the message's ts
-	Number   uint64       // of the channel, unique in its workspace
-	Seq      topology.Seq // a top-level message's; 0 in a reply's id
-	ReplyRev topology.Rev // a reply's; 0 in a top-level message's id
+	MS       int64        // Unix ms; only for ordering, not the message's ts
+	Number   uint64       // channel number, unique in the workspace
+	Seq      topology.Seq // seq of a top-level message; 0 for a reply
+	ReplyRev topology.Rev // rev of a reply; 0 for a top-level message
 }
 
-// NewID makes the id of a message: a top-level one if replyRev is 0. What does
-// not fit its bits is cut to them: ms at 48 bits (year 10889), number at 40, seq
-// and replyRev at 39 (550 billion messages in one channel).
+// NewID returns the ID of a reply, or of a top-level message if replyRev is 0. Values are truncated
+// to their field widths: ms to 48 bits (year 10889), number to 40, and seq and replyRev to 39 (550
+// billion messages per channel).
 func NewID(ms int64, number uint64, seq topology.Seq, replyRev topology.Rev) topology.MessageID {
 	position := uint64(seq) & positionMax
 	if replyRev != 0 {
 		position = replyBit | uint64(replyRev)&positionMax
 	}
 	number &= numberMax
-	hi := uint64(ms)&msMax<<16 | number>>24 //nolint:gosec // cut to 48 bits, as told above
+	hi := uint64(ms)&msMax<<16 | number>>24 //nolint:gosec // deliberately truncated to 48 bits
 	lo := number<<40 | position
 	var text [idLen]byte
 	for i := idLen - 1; i >= 0; i-- { // the last character holds the lowest five bits
@@ -47,9 +46,8 @@ func NewID(ms int64, number uint64, seq topology.Seq, replyRev topology.Rev) top
 	return topology.MessageID(text[:])
 }
 
-// ParseID reads a message id. It is strict: one message has one id, so lower
-// case, the letters I, L, O and U, other lengths, more than 128 bits and the
-// place 0 are refused with kind Invalid.
+// ParseID parses a message ID. It accepts only the canonical form, and returns Invalid for lower
+// case, the letters I, L, O and U, a wrong length, more than 128 bits, or position 0.
 func ParseID(id topology.MessageID) (ID, error) {
 	bad := func() (ID, error) {
 		return ID{}, problem.Field("message_id", "must be a message id: 26 characters of 0-9 and A-Z without I, L, O, U")
@@ -80,7 +78,7 @@ func ParseID(id topology.MessageID) (ID, error) {
 	return p, nil
 }
 
-// digit is the value of a character, -1 if it is none.
+// digit returns the value of a base 32 character, or -1 if it is invalid.
 func digit(c byte) int {
 	switch {
 	case c >= '0' && c <= '9':

@@ -6,8 +6,8 @@ import (
 	"parley/internal/topology"
 )
 
-// activityCounter counts what people say in each workspace. Imports and copies don't count: they are over soon,
-// and no workspace is busier for them.
+// activityCounter counts the changes that users make in each workspace. Imported and copied changes
+// are excluded, because they are temporary load and do not reflect how busy a workspace is.
 type activityCounter struct {
 	mu     sync.Mutex
 	counts map[topology.WorkspaceID]int
@@ -28,7 +28,7 @@ func (t *activityCounter) record(ps []shardBatch) {
 	}
 }
 
-// liveChanges counts the changes that people are told of.
+// liveChanges returns the number of changes in the draft that are published to subscribers.
 func (d *draft) liveChanges() (n int) {
 	for i := range d.entries {
 		if d.entries[i].Rev > d.publishAfter {
@@ -38,7 +38,7 @@ func (d *draft) liveChanges() (n int) {
 	return n
 }
 
-// Said is how many changes people have made in each workspace since this was asked last.
+// Said returns the number of changes that users made in each workspace since the previous call.
 func (s *Server) Said() map[topology.WorkspaceID]int {
 	t := &s.activity
 	t.mu.Lock()

@@ -10,31 +10,32 @@ import (
 	"parley/internal/topology"
 )
 
-// maxAdmissionEntries bounds each kind of remembered answer. They are forgotten all at once.
+// maxAdmissionEntries limits each map in an admissionCache. A full map is cleared.
 const maxAdmissionEntries = 1 << 16
 
-// KnownMax is how long a membership is remembered. It is only a backstop: every
-// change of one comes through the shard's owner, which forgets it then, and forgets
-// all that it knew when it takes a shard. A directory that answers from memory, since
-// its engine is away, has to reckon with it.
+// KnownMax is the TTL of a cached membership check. It is only a backstop: every membership change
+// passes through the shard owner, which invalidates the entry, and a server clears its whole cache
+// when it acquires a shard. A directory that serves cached results during a database outage must
+// allow for this additional staleness.
 const KnownMax = time.Minute
 
-// admissionCache asks the directory and remembers what it allowed. What it refused is asked
-// again each time: a new member need not wait. Nothing here ends for all posts of a
-// busy channel at once, else they would all wait for a directory that is slow.
+// admissionCache caches the directory lookups that authorize a write. Denials are not cached, so a
+// new member can post immediately. No entry that all posts to a channel depend on has a TTL,
+// because its expiry would block every post to a busy channel on a slow directory.
 type admissionCache struct {
 	dir Directory
 	now func() time.Time
 
 	mu              sync.Mutex
-	openPlaces      map[topology.Place]struct{}  // found open since the last take
-	infos           map[topology.ChannelRef]Info // not of channels being imported or deleted: all others stay as they are
+	openPlaces      map[topology.Place]struct{}  // workspaces found open since the last shard acquisition
+	infos           map[topology.ChannelRef]Info // rows are immutable, except during an import or deletion, when they are not cached
 	members         map[memberID]time.Time
-	channelVersions map[topology.ChannelRef]uint64 // of memberships: an answer from before one is not remembered
-	version         uint64                         // the same for all channels
+	channelVersions map[topology.ChannelRef]uint64 // incremented on a membership change, so that older in-flight lookups are not cached
+	version         uint64                         // like channelVersions, but for all channels
 
-	// shutCount counts the workspaces that were shut, ever: who is let in notes it before, and is
-	// sent back by the turn if it is another by then.
+	// shutCount counts how many times a workspace has been closed to writes for a move. A request
+	// reads it before admission. If it has changed by commit time, the request must be admitted
+	// again.
 	shutCount atomic.Uint64
 }
 
@@ -50,7 +51,8 @@ func newAdmissionCache(d Directory, now func() time.Time) *admissionCache {
 	}
 }
 
-// invalidateAll is for the time after a take: others may have changed anything.
+// invalidateAll clears the cache. It is called after acquiring shards, because their previous
+// owners may have changed anything.
 func (c *admissionCache) invalidateAll() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -61,7 +63,8 @@ func (c *admissionCache) invalidateAll() {
 	clear(c.channelVersions)
 }
 
-// invalidateMembers makes a removal count at once here; the directory has it already.
+// invalidateMembers drops cached memberships so that a removal takes effect immediately. The
+// directory has already applied the removal.
 func (c *admissionCache) invalidateMembers(ref topology.ChannelRef, us []topology.UserID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -75,7 +78,7 @@ func (c *admissionCache) invalidateMembers(ref topology.ChannelRef, us []topolog
 	}
 }
 
-// invalidateChannel is for a channel that is being deleted.
+// invalidateChannel drops the cached row of a channel that is being deleted.
 func (c *admissionCache) invalidateChannel(ref topology.ChannelRef) {
 	c.invalidateMembers(ref, nil)
 	c.mu.Lock()
@@ -83,9 +86,9 @@ func (c *admissionCache) invalidateChannel(ref topology.ChannelRef) {
 	delete(c.infos, ref)
 }
 
-// checkOpen refuses with kind Moved unless the workspace is open here. After a take the
-// first answer is fresh; from then on the directory's memory, which follows what changes,
-// will do.
+// checkOpen returns a Moved error unless the workspace is open in this cell. The first check after
+// a shard acquisition reads the database. Later checks use the directory's own cache, which tracks
+// updates.
 func (c *admissionCache) checkOpen(ctx context.Context, p topology.Place) error {
 	c.mu.Lock()
 	_, known := c.openPlaces[p]
@@ -109,7 +112,7 @@ func (c *admissionCache) checkOpen(ctx context.Context, p topology.Place) error 
 	return nil
 }
 
-// writableInfo is the channel's row, for who wants to write there.
+// writableInfo returns the channel's directory row, or Unavailable if the channel is being deleted.
 func (c *admissionCache) writableInfo(ctx context.Context, ref topology.ChannelRef) (Info, error) {
 	info, err := c.cachedInfo(ctx, ref)
 	if err == nil && info.Deleting {
@@ -118,7 +121,7 @@ func (c *admissionCache) writableInfo(ctx context.Context, ref topology.ChannelR
 	return info, err
 }
 
-// cachedInfo is the channel's row.
+// cachedInfo returns the channel's directory row, from the cache if possible.
 func (c *admissionCache) cachedInfo(ctx context.Context, ref topology.ChannelRef) (Info, error) {
 	c.mu.Lock()
 	known, ok := c.infos[ref]
@@ -129,7 +132,7 @@ func (c *admissionCache) cachedInfo(ctx context.Context, ref topology.ChannelRef
 	return c.freshInfo(ctx, ref)
 }
 
-// freshInfo asks the directory in any case.
+// freshInfo reads the channel's row from the directory and updates the cache.
 func (c *admissionCache) freshInfo(ctx context.Context, ref topology.ChannelRef) (Info, error) {
 	c.mu.Lock()
 	channelVersion, version := c.channelVersions[ref], c.version
@@ -150,8 +153,8 @@ func (c *admissionCache) freshInfo(ctx context.Context, ref topology.ChannelRef)
 	return info, nil
 }
 
-// notMemberError is for who is no member: NotFound of a channel that is private or not there
-// yet, whose being there must not show, else Denied.
+// notMemberError returns the error for a non-member. It is NotFound if the channel is private or
+// still being imported, so that its existence is not revealed, and Denied otherwise.
 func (i Info) notMemberError() error {
 	if i.Private || i.Importing {
 		return problem.New(problem.NotFound, "no such channel")
@@ -159,7 +162,7 @@ func (i Info) notMemberError() error {
 	return problem.New(problem.Denied, "you are not a member of this channel")
 }
 
-// checkMember refuses those who are not members.
+// checkMember returns an error unless u is a member of the channel.
 func (c *admissionCache) checkMember(ctx context.Context, ref topology.ChannelRef, info Info, u topology.UserID) error {
 	id, now := memberID{ref, u}, c.now()
 	c.mu.Lock()

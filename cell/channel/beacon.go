@@ -9,15 +9,15 @@ import (
 )
 
 const (
-	// maxBeaconHeads bounds the heads in one beacon; what does not fit goes with the
-	// next one.
+	// maxBeaconHeads limits the channel heads in one beacon. The remainder is sent in the next
+	// beacon.
 	maxBeaconHeads = 4096
-	// maxPayloadHeads is how many heads go into one message of the bus: some 100
-	// bytes each, so that no router's limit is met.
+	// maxPayloadHeads limits the channel heads in one bus message. At about 100 bytes per head,
+	// this stays below every router's message size limit.
 	maxPayloadHeads = 1024
 )
 
-// beaconLoop sends beacons and tidies up, until ctx ends.
+// beaconLoop publishes beacons and evicts idle channels until ctx is canceled.
 func (s *Server) beaconLoop(ctx context.Context) {
 	tick := time.NewTicker(s.cfg.BeaconEvery)
 	defer tick.Stop()
@@ -38,9 +38,9 @@ func (s *Server) beaconLoop(ctx context.Context) {
 	}
 }
 
-// maintenanceLoop marks how far channels are derived and emitted, and takes idle ones off the
-// lists of those to recover, until ctx ends. It waits for the stores, so it is no part of the
-// beacons' loop: those go out also when a store does not answer.
+// maintenanceLoop writes channel checkpoints and removes idle channels from the dirty lists until
+// ctx is canceled. It blocks on the stores, so it runs separately from beaconLoop, which must keep
+// publishing during a store outage.
 func (s *Server) maintenanceLoop(ctx context.Context) {
 	tick := time.NewTicker(s.cfg.BeaconEvery)
 	defer tick.Stop()
@@ -60,16 +60,17 @@ func (s *Server) maintenanceLoop(ctx context.Context) {
 	}
 }
 
-// publishBeacons tells of every shard that the server holds, changed or not.
+// publishBeacons publishes a beacon for every shard the server owns, whether or not the shard
+// changed.
 func (s *Server) publishBeacons() {
-	s.beaconMu.Lock() // numbers go out in order
+	s.beaconMu.Lock() // beacons must be published in sequence order
 	defer s.beaconMu.Unlock()
 	out, heads := s.beaconBuf[:0], 0
 	send := func() {
 		if len(out) > 0 && !failpoint.Drop(failpoint.ChannelBeacon, string(s.cfg.ID)) {
 			s.deps.Bus.Publish(router.BeaconTopic, router.EncodeBeacons(out))
 		}
-		clear(out) // let go of the heads
+		clear(out) // let the heads be garbage collected
 		s.beaconBuf, out, heads = out, out[:0], 0
 	}
 	for i := range s.held {
@@ -87,7 +88,7 @@ func (s *Server) publishBeacons() {
 	send()
 }
 
-// nextBeacon is the shard's next beacon.
+// nextBeacon builds the shard's next beacon from the heads that changed since the previous one.
 func (sh *shard) nextBeacon() router.Beacon {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()

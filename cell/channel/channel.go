@@ -1,6 +1,6 @@
-// Package channel is the channel server: the one writer of the channels in its
-// shards. It numbers what comes in, commits it through msglog.Log, and only then
-// acks, publishes and derives.
+// Package channel implements the channel server, the single writer for the channels in its shards.
+// The server assigns sequence numbers to incoming changes and commits them through msglog.Log. Only
+// after the commit does it acknowledge them, publish them and apply them to the history store.
 package channel
 
 import (
@@ -12,32 +12,33 @@ import (
 	"parley/internal/tracing"
 )
 
-// Post is a message to be posted. Nobody has checked yet whether its author is a member.
-// The channel server does so by its list of the channel's members, which it loads again
-// after ten minutes (rolls), and without one by the directory, whose yes it keeps for a
-// minute (KnownMax). A removal counts at once all the same: it passes through this server,
-// which then forgets the member.
+// Post is a request to post a message. The channel server, not the caller, checks that the author
+// is a member. It uses the channel's cached member list, which is reloaded after ten minutes.
+// Without a list it queries the directory and caches a positive result for one minute (KnownMax). A
+// removal still takes effect immediately, because it passes through the same server, which
+// invalidates the cached membership.
 type Post struct {
 	Channel topology.ChannelRef
 	Author  topology.UserID
 	Root    topology.MessageID // "" = top-level
 	Text    string
-	Key     string        // client_msg_id; "" only from within the cell
-	Trace   *tracing.Span // nil = it isn't traced
+	Key     string        // client_msg_id; empty only for requests from inside the cell
+	Trace   *tracing.Span // nil if the request is not traced
 }
 
-// Member is a change of membership, already in the directory; or the channel's deletion,
-// which the directory carries out afterwards.
+// Member is a request to log a membership change, which the directory has already applied, or a
+// channel deletion, which the directory applies afterwards.
 type Member struct {
 	Channel  topology.ChannelRef
 	Kind     change.Kind // Created, Joined, Left or Deleted
 	Author   topology.UserID
 	Subjects []topology.UserID
-	Key      string       // the outbox entry's id: makes it safe to repeat
-	AtRev    topology.Rev // of a deletion: any other head is a Conflict; 0 = whatever it is
+	Key      string       // idempotency key: the ID of the outbox entry
+	AtRev    topology.Rev // for a deletion, the expected head (Conflict on mismatch); 0 skips the check
 }
 
-// Imported is one message of an import. Root names the root's seq; 0 = top-level.
+// Imported is one message of an import. Root is the seq of its thread root, or 0 for a top-level
+// message.
 type Imported struct {
 	Author topology.UserID
 	TS     int64 // µs
@@ -45,43 +46,43 @@ type Imported struct {
 	Root   topology.Seq
 }
 
-// Import is a batch for a channel that is being imported. From is the number of
-// messages imported before it: another number is refused with kind Conflict, so a
-// batch sent twice lands once. Of a channel that people see, in which nobody has posted,
-// AtRev does the same, and From doesn't count.
+// Import is a batch of messages to import into a channel. From is the number of messages imported
+// so far. A mismatch fails with Conflict, so a batch that is sent twice is applied once. To resume
+// an import into a channel that is already visible to users but has no posts, set AtRev, which
+// replaces From as the precondition.
 type Import struct {
 	Channel  topology.ChannelRef
 	From     uint64
-	AtRev    topology.Rev // the channel's; 0 = nobody sees it yet
+	AtRev    topology.Rev // expected head of a visible channel; 0 while the channel is hidden
 	Messages []Imported
 }
 
-// Head is where a channel is: its confirmed head.
+// Head is the position of a channel's latest confirmed change.
 type Head struct {
 	Rev topology.Rev
 	Seq topology.Seq
 	TS  int64
 }
 
-// Servers is how the rest of a cell reaches the owner of a channel, whichever
-// channel server that is: it finds the owner, waits (within ctx) while there is
-// none, and repeats what is safe to repeat. Errors have the kinds Invalid, Denied,
-// NotFound, Conflict, Full, Unavailable (not done) and Unknown.
+// Servers routes requests from the rest of the cell to the channel server that owns a channel. It
+// finds the owner, waits until ctx is done if there is none, and retries idempotent requests.
+// Errors have the kinds Invalid, Denied, NotFound, Conflict, Full, Unavailable (not applied) and
+// Unknown.
 type Servers interface {
-	// Post commits a message. The same key by the same author in the same
-	// channel gives the first message back; with another body it is a Conflict.
+	// Post commits a message. A retry with the same key, author and channel returns the original
+	// message, or Conflict if the body differs.
 	Post(ctx context.Context, p Post) (change.Change, error)
-	// Member commits a change of membership; the same key is done once.
+	// Member commits a membership change. It is idempotent for a given key.
 	Member(ctx context.Context, m Member) (change.Change, error)
-	// Import commits a batch and returns how many changes are in after it, beside the
-	// channel's creation: while nobody sees the channel, messages.
+	// Import commits a batch and returns the number of changes in the channel, excluding its
+	// creation. While the channel is hidden, that is the number of messages.
 	Import(ctx context.Context, im Import) (uint64, error)
-	// Heads returns the confirmed heads of channels, in their order.
+	// Heads returns the confirmed head of each channel, in the order of chs.
 	Heads(ctx context.Context, chs []topology.ChannelRef) ([]Head, error)
-	// Changes returns confirmed changes after a rev, rising, at most limit, with
-	// the event that clients get for each, encoded. Long ones come in fewer: only
-	// an answer without any says that after is the head. A rev that the log no
-	// longer reaches, or that is above the head, is a Conflict: the reader must reset.
+	// Changes returns up to limit confirmed changes after the given rev, in ascending order, each
+	// with its encoded client event. It returns fewer if the changes are large, so only an empty
+	// result means that after is the head. If after is above the head or no longer in the log,
+	// Changes returns Conflict and the caller must reload the channel.
 	Changes(ctx context.Context, ch topology.ChannelRef, after topology.Rev, limit int) ([]Event, error)
 	// Page, Thread and Get read history up to the confirmed head.
 	Page(ctx context.Context, ch topology.ChannelRef, q history.PageQuery) ([]history.Message, error)

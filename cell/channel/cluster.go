@@ -10,22 +10,22 @@ import (
 	"parley/internal/topology"
 )
 
-// ownerWaitTimeout bounds how long a request waits for an owner, if its ctx does not.
-// A takeover takes about a second; who waits longer waits for an outage to end,
-// and had better come back.
+// ownerWaitTimeout limits how long a request waits for a shard owner. A takeover takes about a
+// second, so a much longer wait indicates an outage and the caller should retry later.
 const ownerWaitTimeout = 30 * time.Second
 
-// wakeInterval is how often waiting requests remind the servers.
+// wakeInterval is how often a request that is waiting for an owner prompts the servers to reconcile
+// shard ownership.
 const wakeInterval = 250 * time.Millisecond
 
-// ClusterConfig is the settings of a Cluster.
+// ClusterConfig configures a Cluster.
 type ClusterConfig struct {
 	Cell   topology.CellID
 	Logger *slog.Logger
 }
 
-// Cluster is the cell's channel servers as one: it implements Servers. What it
-// knows about owners is a hint: a server that is asked wrongly says so.
+// Cluster implements Servers on top of all channel servers in a cell. Its table of shard owners is
+// only a hint: a server that receives a misrouted request returns NotOwner.
 type Cluster struct {
 	log *slog.Logger
 
@@ -35,27 +35,27 @@ type Cluster struct {
 	changed signal
 }
 
-// shardOwner is who took a shard, with which token.
+// shardOwner records the server that acquired a shard and its fencing token.
 type shardOwner struct {
 	token topology.Token
-	id    topology.ServerID  // "" = has left it
-	calls map[*call]struct{} // under way there
+	id    topology.ServerID  // empty after the server releases the shard
+	calls map[*call]struct{} // in-flight calls to this owner
 }
 
-// call is a request under way at a holder. It is given up when another takes the
-// shard: one that hangs may be asked in vain for ever.
+// call is an in-flight request to a shard owner. It is canceled when another server acquires the
+// shard, because a hung owner might never respond.
 type call struct {
 	cancel     context.CancelFunc
-	superseded bool // the holder was passed over; under Cluster.mu
+	superseded bool // another server acquired the shard; guarded by Cluster.mu
 }
 
-// pingResult is a server's answer to a ping.
+// pingResult is a server's response to a ping.
 type pingResult struct {
 	Status
 	ok bool
 }
 
-// NewCluster makes a cluster without servers.
+// NewCluster returns a Cluster with no servers.
 func NewCluster(cfg ClusterConfig) *Cluster {
 	log := cfg.Logger
 	if log == nil {
@@ -64,8 +64,8 @@ func NewCluster(cfg ClusterConfig) *Cluster {
 	return &Cluster{log: log.With("cell", cfg.Cell), servers: map[topology.ServerID]Peer{}}
 }
 
-// Add makes a server of this process known, and the cluster known to it; one with
-// the same id is replaced. It may be called before the server runs, or while it does.
+// Add registers a server of this process with the cluster, replacing any server with the same ID,
+// and makes the cluster its set of peers. It may be called before or while the server runs.
 func (c *Cluster) Add(s *Server) {
 	s.peers.Store(c)
 	c.mu.Lock()
@@ -77,7 +77,7 @@ func (c *Cluster) Add(s *Server) {
 	for i := range s.held {
 		if sh := s.held[i].Load(); sh != nil {
 			c.recordAcquired(sh.id, sh.token, s.ID())
-			if s.held[i].Load() != sh { // left meanwhile: its word may have come first
+			if s.held[i].Load() != sh { // released concurrently, possibly before recordAcquired ran
 				c.recordReleased(sh.id, sh.token)
 			}
 		}
@@ -85,7 +85,7 @@ func (c *Cluster) Add(s *Server) {
 	c.wakeAll()
 }
 
-// Remove forgets a server.
+// Remove deregisters a server.
 func (c *Cluster) Remove(id topology.ServerID) {
 	c.mu.Lock()
 	delete(c.servers, id)
@@ -94,7 +94,7 @@ func (c *Cluster) Remove(id topology.ServerID) {
 	c.wakeAll()
 }
 
-// clearOwner takes a server off the owners. The lock is held.
+// clearOwner removes a server from the table of shard owners. The caller must hold mu.
 func (c *Cluster) clearOwner(id topology.ServerID) {
 	for i := range c.owners {
 		if c.owners[i].id == id {
@@ -103,7 +103,7 @@ func (c *Cluster) clearOwner(id topology.ServerID) {
 	}
 }
 
-// all is a copy of the known servers.
+// all returns a snapshot of the registered servers.
 func (c *Cluster) all() []Peer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -120,10 +120,11 @@ func (c *Cluster) wakeAll() {
 	}
 }
 
-// pingTimeout bounds a ping: who needs longer inside a cell hangs, and is passed over.
+// pingTimeout limits a ping. A server in the same cell that takes longer is treated as hung and is
+// assigned no shards.
 const pingTimeout = time.Second
 
-// ping asks every known server, all at once.
+// ping pings all registered servers concurrently.
 func (c *Cluster) ping(ctx context.Context) map[topology.ServerID]pingResult {
 	type response struct {
 		id topology.ServerID
@@ -132,7 +133,7 @@ func (c *Cluster) ping(ctx context.Context) map[topology.ServerID]pingResult {
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
 	all := c.all()
-	responses := make(chan response, len(all)) // one slot each: who answers late blocks nobody
+	responses := make(chan response, len(all)) // buffered so that late responses do not block
 	for _, s := range all {
 		go func() {
 			st, err := s.Ping(ctx)
@@ -156,7 +157,7 @@ func (c *Cluster) ping(ctx context.Context) map[topology.ServerID]pingResult {
 	return out
 }
 
-// free passes a server's word on to another: these shards are yours.
+// free notifies a server that a peer has handed shards over to it.
 func (c *Cluster) free(ctx context.Context, to topology.ServerID, shards map[topology.Shard]topology.Token) {
 	c.mu.Lock()
 	s := c.servers[to]
@@ -166,7 +167,7 @@ func (c *Cluster) free(ctx context.Context, to topology.ServerID, shards map[top
 	}
 }
 
-// recordAcquired notes an owner; the higher token wins.
+// recordAcquired records a shard's new owner if its token is higher than the known one.
 func (c *Cluster) recordAcquired(id topology.Shard, t topology.Token, by topology.ServerID) {
 	c.mu.Lock()
 	if t > c.owners[id].token {
@@ -176,8 +177,8 @@ func (c *Cluster) recordAcquired(id topology.Shard, t topology.Token, by topolog
 	c.changed.fire()
 }
 
-// setOwner notes a new owner and gives up what is under way at the old one. The lock
-// is held.
+// setOwner records a shard's new owner and cancels in-flight calls to the previous one. The caller
+// must hold mu.
 func (c *Cluster) setOwner(id topology.Shard, t topology.Token, by topology.ServerID) {
 	for inFlight := range c.owners[id].calls {
 		inFlight.superseded = true
@@ -186,13 +187,14 @@ func (c *Cluster) setOwner(id topology.Shard, t topology.Token, by topology.Serv
 	c.owners[id] = shardOwner{token: t, id: by}
 }
 
-// trackCall notes a call at the holder of a shard; end is called once.
+// trackCall registers an in-flight call to the shard owner with token t. The caller must call end
+// exactly once; it reports whether the owner was replaced.
 func (c *Cluster) trackCall(ctx context.Context, id topology.Shard, t topology.Token) (_ context.Context, end func() (superseded bool)) {
 	ctx, cancel := context.WithCancel(ctx)
 	inFlight := &call{cancel: cancel}
 	c.mu.Lock()
 	o := &c.owners[id]
-	if o.token != t { // meanwhile
+	if o.token != t { // the owner has already changed
 		inFlight.superseded = true
 		cancel()
 	} else {
@@ -211,7 +213,7 @@ func (c *Cluster) trackCall(ctx context.Context, id topology.Shard, t topology.T
 	}
 }
 
-// recordReleased notes that a holder is one no more.
+// recordReleased records that the owner with token t has released the shard.
 func (c *Cluster) recordReleased(id topology.Shard, t topology.Token) {
 	c.mu.Lock()
 	if c.owners[id].token == t {
@@ -221,9 +223,9 @@ func (c *Cluster) recordReleased(id topology.Shard, t topology.Token) {
 	c.changed.fire()
 }
 
-// owner is the owner of a shard as far as is known, with its token.
+// owner returns the last known owner of a shard and its fencing token.
 //
-//nolint:ireturn // one of this process or of another
+//nolint:ireturn // the peer may be local or remote
 func (c *Cluster) owner(id topology.Shard) (Peer, topology.Token) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -231,9 +233,10 @@ func (c *Cluster) owner(id topology.Shard) (Peer, topology.Token) {
 	return c.servers[o.id], o.token
 }
 
-// awaitOwner gives the owner of a shard, and waits within ctx while there is none.
+// awaitOwner returns the owner of a shard. If there is none, it waits until ctx is done or
+// ownerWaitTimeout elapses.
 //
-//nolint:ireturn // as above
+//nolint:ireturn // the peer may be local or remote
 func (c *Cluster) awaitOwner(ctx context.Context, id topology.Shard) (Peer, topology.Token, error) {
 	if s, t := c.owner(id); s != nil {
 		return s, t, nil
@@ -254,17 +257,17 @@ func (c *Cluster) awaitOwner(ctx context.Context, id topology.Shard) (Peer, topo
 			c.wakeAll()
 		case <-ctx.Done():
 			return nil, 0, &problem.Error{
-				Kind: problem.Unavailable, Msg: "no channel server has this channel at the moment; try again",
+				Kind: problem.Unavailable, Msg: "no channel server is currently available for this channel; try again",
 				RetryAfter: time.Second, Cause: ctx.Err(),
 			}
 		}
 	}
 }
 
-// callOwner calls the owner of a channel, and the next one if that is not it, or is
-// passed over meanwhile. again says that a call with an unknown outcome may be
-// repeated. Once one outcome was unknown, a refusal of the repetition does not
-// mean that nothing was done.
+// callOwner calls the owner of a channel, and retries on the next owner if the server does not own
+// the shard or is replaced during the call. If idempotent is true, it also retries calls whose
+// outcome is unknown. After an unknown outcome, a rejected retry does not prove that the request
+// was not applied.
 func callOwner[T any](ctx context.Context, c *Cluster, ch topology.ChannelRef, idempotent bool, call func(context.Context, Peer) (T, error)) (T, error) {
 	var unknown error
 	for {
@@ -281,10 +284,10 @@ func callOwner[T any](ctx context.Context, c *Cluster, ch topology.ChannelRef, i
 			return v, nil
 		case kind == problem.NotOwner, kind == problem.Fenced:
 			c.recordReleased(ch.Shard(), token)
-		case superseded && kind == problem.Unavailable: // it was not begun there
+		case superseded && kind == problem.Unavailable: // the previous owner never started the request
 		case kind == problem.Unknown && idempotent && ctx.Err() == nil:
 			unknown = err
-		case unknown != nil && kind != problem.Conflict && kind != problem.Moved: // the new cell knows the key
+		case unknown != nil && kind != problem.Conflict && kind != problem.Moved: // after a move, the target cell deduplicates by key
 			return v, problem.Wrap(err, problem.Unknown, "%s", problem.Show(unknown))
 		default:
 			return v, err

@@ -17,49 +17,51 @@ import (
 	"parley/internal/topology"
 )
 
-// Config is a channel server's settings. Default has them all but the ids.
+// Config configures a channel server. Default sets everything except the IDs.
 type Config struct {
 	ID   topology.ServerID
 	Cell topology.CellID
 
-	// OwnershipEvery is how often the server compares what it holds with what it
-	// should hold: 50 ms to 5 s. Less costs a read of the fence rows per turn,
-	// more is added to every takeover.
+	// OwnershipEvery is the interval at which the server reconciles the shards it owns with those
+	// it should own: 50 ms to 5 s. Each pass reads the fence rows; a longer interval delays every
+	// takeover.
 	OwnershipEvery time.Duration
-	// HandoverGrace is how long a live holder may take to hand a shard over
-	// before the one who should own it takes it: 0 to 10 s. Too little and a
-	// rebalance cuts commits short, too much and a stuck holder blocks its shards.
+	// HandoverGrace is how long a live owner has to hand a shard over before the assigned owner
+	// takes it by force: 0 to 10 s. If it is too short, rebalancing interrupts commits. If it is
+	// too long, a stuck owner blocks its shards.
 	HandoverGrace time.Duration
-	// QueueMax bounds what waits in one shard: 16 to 65,536 requests. Less refuses
-	// bursts, more makes the last one wait too long.
+	// QueueMax limits the queued requests per shard: 16 to 65,536. A lower limit rejects bursts; a
+	// higher one increases queueing latency.
 	QueueMax int
-	// BatchMax bounds the changes of one commit: 1 to 4,096. Less costs syncs,
-	// more makes the first of a batch wait for the encoding of the last.
+	// BatchMax limits the changes in one commit: 1 to 4,096. Smaller batches need more syncs; in
+	// larger ones the first change waits until the last is encoded.
 	BatchMax int
-	// LagMax bounds the confirmed changes of this server that history lacks yet (what
-	// only the event log lacks waits in the message log and holds up nobody):
-	// above it posts are refused. 1,024 to 1,000,000; each costs its size in memory,
-	// and beyond four times CacheBytes posts are refused, too.
+	// LagMax limits this server's confirmed changes that have not been applied to the history
+	// store: 1,024 to 1,000,000. These changes stay in memory, and posts are rejected when they
+	// exceed LagMax or use four times CacheBytes. Changes that are missing only from the event log
+	// do not count: they stay in the message log and block nothing.
 	LagMax int
-	// CacheBytes bounds the memory of open channels that nobody waits for; what
-	// is not derived yet comes on top. 1 MiB upwards.
+	// CacheBytes limits the memory of idle open channels: at least 1 MiB. Changes not yet applied
+	// to the history store use additional memory.
 	CacheBytes int64
-	// ChannelsMax bounds the channels that are open without need: 64 upwards.
+	// ChannelsMax is the number of open channels above which idle ones are evicted: at least 64.
 	ChannelsMax int
-	// CommitMax bounds one commit, with all its repeats: 1 to 60 s. Afterwards
-	// the server steps down from the shard.
+	// CommitMax is the timeout for one commit, including retries: 1 to 60 s. When it expires, the
+	// server releases the shard.
 	CommitMax time.Duration
-	// BeaconEvery is how often every shard's head changes are told: 1 ms to 5 s.
-	// Less costs messages, more is how long the loss of a live event goes unseen.
+	// BeaconEvery is the interval at which each shard publishes its changed channel heads: 1 ms to
+	// 5 s. A shorter interval sends more messages; a longer one delays the detection of a lost live
+	// event.
 	BeaconEvery time.Duration
-	// PostsPerS and PostsBurst bound the posts of one workspace at this server: 0, no
-	// limit, to 1,000,000 a second, sustained, and 1 to 10,000,000 at once. What is
-	// above is refused with kind Exhausted. Repeats of posts that are there are free.
+	// PostsPerS and PostsBurst set the per-workspace rate limit for posts on this server: a
+	// sustained rate of up to 1,000,000 per second (0 means unlimited) and a burst of 1 to
+	// 10,000,000. Posts over the limit fail with Exhausted. Retries of committed posts do not
+	// count.
 	PostsPerS  float64
 	PostsBurst int
 }
 
-// Default is a config that suits a cell of any size, without ids.
+// Default returns a Config suitable for a cell of any size. The caller must set the IDs.
 func Default() Config {
 	return Config{
 		OwnershipEvery: 500 * time.Millisecond, HandoverGrace: 2 * time.Second,
@@ -69,7 +71,7 @@ func Default() Config {
 	}
 }
 
-// Validate lists every fault at once.
+// Validate returns an error that lists all invalid settings.
 func (c Config) Validate() error {
 	var errs []error
 	check := func(ok bool, msg string) {
@@ -77,48 +79,48 @@ func (c Config) Validate() error {
 			errs = append(errs, errors.New("channel server: "+msg))
 		}
 	}
-	check(c.ID != "", "id: is missing")
-	check(c.OwnershipEvery >= time.Millisecond && c.OwnershipEvery <= 5*time.Second, "ownership_every: 1 ms to 5 s")
-	check(c.HandoverGrace >= 0 && c.HandoverGrace <= 10*time.Second, "handover_grace: 0 to 10 s")
-	check(c.QueueMax >= 16 && c.QueueMax <= 1<<16, "queue_max: 16 to 65536")
-	check(c.BatchMax >= 1 && c.BatchMax <= 4096, "batch_max: 1 to 4096")
-	check(c.LagMax >= 1024 && c.LagMax <= 1_000_000, "lag_max: 1024 to 1000000")
-	check(c.CacheBytes >= 1<<20, "cache_bytes: at least 1 MiB")
-	check(c.ChannelsMax >= 64, "channels_max: at least 64")
-	check(c.CommitMax >= time.Second && c.CommitMax <= time.Minute, "commit_max: 1 s to 1 min")
-	check(c.BeaconEvery >= time.Millisecond && c.BeaconEvery <= 5*time.Second, "beacon_every: 1 ms to 5 s")
-	check(c.PostsPerS >= 0 && c.PostsPerS <= 1_000_000, "posts_per_s: 0 to 1000000")
-	check(c.PostsPerS == 0 || c.PostsBurst >= 1 && c.PostsBurst <= 10_000_000, "posts_burst: 1 to 10000000")
+	check(c.ID != "", "id: is required")
+	check(c.OwnershipEvery >= time.Millisecond && c.OwnershipEvery <= 5*time.Second, "ownership_every: must be between 1 ms and 5 s")
+	check(c.HandoverGrace >= 0 && c.HandoverGrace <= 10*time.Second, "handover_grace: must be between 0 and 10 s")
+	check(c.QueueMax >= 16 && c.QueueMax <= 1<<16, "queue_max: must be between 16 and 65536")
+	check(c.BatchMax >= 1 && c.BatchMax <= 4096, "batch_max: must be between 1 and 4096")
+	check(c.LagMax >= 1024 && c.LagMax <= 1_000_000, "lag_max: must be between 1024 and 1000000")
+	check(c.CacheBytes >= 1<<20, "cache_bytes: must be at least 1 MiB")
+	check(c.ChannelsMax >= 64, "channels_max: must be at least 64")
+	check(c.CommitMax >= time.Second && c.CommitMax <= time.Minute, "commit_max: must be between 1 s and 1 min")
+	check(c.BeaconEvery >= time.Millisecond && c.BeaconEvery <= 5*time.Second, "beacon_every: must be between 1 ms and 5 s")
+	check(c.PostsPerS >= 0 && c.PostsPerS <= 1_000_000, "posts_per_s: must be between 0 and 1000000")
+	check(c.PostsPerS == 0 || c.PostsBurst >= 1 && c.PostsBurst <= 10_000_000, "posts_burst: must be between 1 and 10000000")
 	return errors.Join(errs...)
 }
 
-// Deps is what a channel server works on.
+// Deps holds the dependencies of a channel server.
 type Deps struct {
 	Log       msglog.Store
 	History   history.Store
 	Events    eventlog.Log
 	Bus       router.Bus
 	Directory Directory
-	// Peers are the cell's channel servers, this one among them: whom to ask
-	// whether it lives, and to tell that a shard is free. Nil = alone.
+	// Peers holds the cell's channel servers, including this one. It is used for liveness checks
+	// and shard handover. If nil, the server runs alone.
 	Peers *Cluster
-	// Live names the live channel servers of the cell, from the region's registry.
-	// A hint. Nil, or an empty answer: those of Peers that answer a ping.
+	// Live returns the cell's live channel servers according to the region's registry. The result
+	// is a hint. If Live is nil or returns nothing, the peers that respond to a ping count as live.
 	Live func() []topology.ServerID
-	// Now is the clock of message times; nil = time.Now.
+	// Now is the clock for message timestamps. It defaults to time.Now.
 	Now    func() time.Time
 	Logger *slog.Logger
-	// Metrics takes the server's metrics; nil = nowhere.
+	// Metrics, if not nil, registers the server's metrics.
 	Metrics prometheus.Registerer
-	// Pacer lets imports yield to people's posts; nil = they do not.
+	// Pacer, if not nil, throttles imports while users are posting.
 	Pacer *pace.Pacer
-	// Tap is told of all changes that were confirmed, before anything of them
-	// leaves; nil = nobody is. Drills write their append log with it. Recovered
-	// ones were found in a takeover: an older owner wrote them.
+	// Tap, if not nil, is called with all confirmed changes before they are acknowledged or
+	// published. Drills use it to write their append log. recovered is true for changes that a
+	// previous owner wrote and this server found during a takeover.
 	Tap func(ch topology.ChannelRef, t topology.Token, cs []change.Change, recovered bool)
 }
 
-// validate lists what is missing.
+// validate returns an error that lists the missing dependencies.
 func (d Deps) validate() error {
 	var errs []error
 	check := func(ok bool, name string) {
@@ -135,32 +137,32 @@ func (d Deps) validate() error {
 	return errors.Join(errs...)
 }
 
-// Directory is what a channel server asks the cell's directory. Memberships are kept
-// for KnownMax, so an implementation should not keep them, too.
+// Directory is the part of the cell's directory that a channel server uses. The server caches
+// memberships for KnownMax, so implementations should not cache them as well.
 type Directory interface {
-	// Open reports whether the place's workspace row is open at its generation. Every
-	// post asks, and nobody keeps the answer: unless it has to be fresh, it may be up to
-	// two seconds old, and should come from memory.
+	// Open reports whether the workspace is open at the given generation. The server calls it for
+	// every post and does not cache the result. Unless fresh is true, the result may be up to two
+	// seconds old and should come from memory.
 	Open(ctx context.Context, p topology.Place, fresh bool) (bool, error)
-	// Copying reports whether the place is being copied to this cell.
+	// Copying reports whether the workspace generation is being copied to this cell.
 	Copying(ctx context.Context, p topology.Place) (bool, error)
-	// ChannelInfo is the channel's row; kind NotFound without one. It is kept for as long
-	// as the server holds its shards, since a row stays as it is once an import is over.
+	// ChannelInfo returns the channel's row, or NotFound. The server caches the row for as long as
+	// it owns its shards, because the row does not change once an import has finished.
 	ChannelInfo(ctx context.Context, ch topology.ChannelRef) (Info, error)
 	// IsMember reports whether the user is a member of the channel.
 	IsMember(ctx context.Context, ch topology.ChannelRef, u topology.UserID) (bool, error)
-	// Members are all members of the channel; all is false, and the list of no use, if
-	// they are more than most. It asks the directory itself: a list from memory may lack
-	// what the channel's log has already.
+	// Members returns the channel's members. If there are more than limit, all is false and the
+	// list must be ignored. Members must read the database, because a cached list may lag behind
+	// the channel's log.
 	Members(ctx context.Context, ch topology.ChannelRef, limit int) (us []topology.UserID, all bool, err error)
-	// UsersByName finds users of the workspace by name, and by id; who is not found is left out.
+	// UsersByName looks up users of the workspace by name or ID. Unknown users are omitted.
 	UsersByName(ctx context.Context, p topology.Place, names []string) (map[string]topology.UserID, error)
 }
 
-// Info is what a channel server needs of a channel's row.
+// Info holds the fields of a channel's directory row that a channel server needs.
 type Info struct {
 	Number    uint64 // 40 bits, unique in the workspace
 	Importing bool
-	Deleting  bool // a deletion is under way: nobody writes there until it is done, or refused
+	Deleting  bool // a deletion is in progress; writes fail until it completes or is rejected
 	Private   bool
 }

@@ -9,20 +9,21 @@ import (
 	"parley/internal/problem"
 )
 
-// A channel's deletion is a change in its log, the last one: who was let in before and
-// comes to a turn after it is refused there. Whoever opens the channel later, here or at
-// another server, asks the directory first, which has said since before the deletion was
-// written that it is under way, and says afterwards that there is no such channel.
+// A deletion is the last change in a channel's log. A request that was admitted earlier but reaches
+// the commit pipeline after the deletion is rejected there. Any later request, on any server,
+// checks the directory first. The directory marks the channel as being deleted before the deletion
+// is logged, and returns NotFound afterwards.
 
-// deletedChannelTTL is how long a deleted channel stays open: longer than a request that was let in
-// before may take, so that it meets the deletion.
+// deletedChannelTTL is how long a deleted channel stays open. It exceeds the lifetime of any
+// previously admitted request, so that such a request sees the deletion.
 const deletedChannelTTL = time.Minute
 
 func errChannelDeleted() error { return problem.New(problem.NotFound, "no such channel") }
 
-// lastChange is the channel's newest change; the zero Change if its log has none. By it a channel
-// is known that is deleted, though not in the directory: a process of an earlier version
-// took the deletion out of the outbox, or its key is forgotten since the cell stood still.
+// lastChange returns the channel's newest change, or the zero Change if the log is empty. It is
+// used to detect a channel that is deleted in the log but not in the directory. That happens if an
+// older release removed the deletion from the outbox, or if its idempotency key expired while the
+// cell was down.
 func (c *openChannel) lastChange(ctx context.Context) (change.Change, error) {
 	c.mu.Lock()
 	head := c.tail.head.Rev
@@ -44,8 +45,8 @@ func (c *openChannel) lastChange(ctx context.Context) (change.Change, error) {
 	return cs[0], nil
 }
 
-// evictDeleted closes deleted channels in time, so that workers find nothing of
-// them in memory.
+// evictDeleted closes deleted channels once deletedChannelTTL has passed, so that workers cannot
+// read their changes from memory.
 func (sh *shard) evictDeleted() {
 	sh.mu.Lock()
 	deleted := sh.deleted

@@ -12,30 +12,30 @@ import (
 )
 
 const (
-	// deriveChannels, deriveChanges and deriveBytes bound one round of a tailer: of
-	// channels, of changes, and roughly of their texts.
+	// deriveChannels, deriveChanges and deriveBytes limit the channels, changes and approximate
+	// text size of one write to the history store.
 	deriveChannels = 1024
 	deriveChanges  = 4096
 	deriveBytes    = 4 << 20
-	// Failed rounds are repeated after deriveWaitMin, doubled up to deriveWaitMax.
+	// A failed round is retried with exponential backoff from minDeriveBackoff to maxDeriveBackoff.
 	minDeriveBackoff = 10 * time.Millisecond
 	maxDeriveBackoff = 2 * time.Second
-	// A tailer waits for more once it has something to do: a round costs the stores
-	// as much for one change as for fifty, and readers have the owner's tail
-	// meanwhile. It waits deriveGatherMin at first, so that a shard that is lost
-	// soon derives something, doubled by each round up to deriveGatherMax, which
-	// delays mentions and search by less than anybody sees.
+	// deriveLoop waits briefly to batch changes, because one change costs the stores as much as
+	// fifty, and reads are served from the in-memory tail in the meantime. The delay starts at
+	// minBatchDelay, so that even a short-lived owner makes progress. It doubles each round up to
+	// maxBatchDelay, which does not noticeably delay mentions or search.
 	minBatchDelay = 20 * time.Millisecond
 	maxBatchDelay = 160 * time.Millisecond
-	// cleanIdleTicks is how many beats a channel is idle before it is taken off the list of
-	// those to recover: that is four calls of the store, which its next post would undo. The
-	// next owner opens all on the list, so it should not be of a whole day.
+	// cleanIdleTicks is the number of beacon intervals for which a channel must be idle before it
+	// is removed from the dirty list. Removal costs four store calls, and the next post undoes it.
+	// On the other hand, the next owner opens every listed channel, so the list should not cover a
+	// whole day.
 	cleanIdleTicks = 60
-	// maxCleanBatch bounds the channels of a shard that are cleaned in one go.
+	// maxCleanBatch limits the channels removed from a shard's dirty list in one pass.
 	maxCleanBatch = 512
 )
 
-// scheduleDerive queues a channel for the tailer. The shard's lock is held.
+// scheduleDerive queues a channel for deriveLoop. The caller must hold sh.mu.
 func (sh *shard) scheduleDerive(c *openChannel) {
 	if c.deriveQueued || sh.closed {
 		return
@@ -51,11 +51,11 @@ func (cp *commitPipeline) queueDerive(c *openChannel) {
 	notify(cp.wakeDerive)
 }
 
-// deriveLoop is the tailer: it carries confirmed changes into history, and then hands
-// them to the emitter, until the desk's work ends. What it can't do now it does later:
-// the next owner does the same from the same marks.
+// deriveLoop applies confirmed changes to the history store and passes them on to emitLoop, until
+// the pipeline stops. Failed work is retried. After a takeover, the next owner resumes from the
+// stored checkpoints.
 func (cp *commitPipeline) deriveLoop() {
-	cp.runRounds(cp.wakeDerive, minBatchDelay, "changes not derived; trying again", func() func() error {
+	cp.runRounds(cp.wakeDerive, minBatchDelay, "apply changes to history", func() func() error {
 		channels := cp.dequeueDerive()
 		if channels == nil {
 			return nil
@@ -69,9 +69,10 @@ func (cp *commitPipeline) deriveLoop() {
 	})
 }
 
-// runRounds does rounds of work until the desk's ends. next gives a round, or nil while there
-// is nothing to do; a kick says that there may be, and more comes within gather, which each
-// round doubles up to deriveGatherMax.
+// runRounds runs rounds of background work until the pipeline stops, backing off after failures.
+// next returns the next round, or nil if there is no work. When idle, runRounds waits for a signal
+// on wake and then for batchDelay, so that more work can accumulate. Each successful round doubles
+// batchDelay, up to maxBatchDelay.
 func (cp *commitPipeline) runRounds(wake <-chan struct{}, batchDelay time.Duration, operation string, next func() (round func() error)) {
 	backoff := minDeriveBackoff
 	for cp.s.deps.Pacer.Quiet(cp.ctx) == nil {
@@ -94,14 +95,14 @@ func (cp *commitPipeline) runRounds(wake <-chan struct{}, batchDelay time.Durati
 		}
 		if cp.ctx.Err() == nil {
 			cp.s.metrics.retries.Inc()
-			cp.s.log.Warn("derived data is behind", "what", operation, "err", err)
+			cp.s.log.Warn("failed to update derived data; retrying", "what", operation, "err", err)
 		}
 		_ = sleep.For(cp.ctx, backoff)
 		backoff = min(2*backoff, maxDeriveBackoff)
 	}
 }
 
-// dequeueDerive takes the channels of the next round.
+// dequeueDerive removes and returns the channels for the next round.
 func (cp *commitPipeline) dequeueDerive() []*openChannel {
 	cp.mu.Lock()
 	defer cp.mu.Unlock()
@@ -113,7 +114,7 @@ func (cp *commitPipeline) dequeueDerive() []*openChannel {
 	return channels
 }
 
-// requeue puts channels that are still behind to the end.
+// requeue puts channels that still have unapplied changes at the end of the queue.
 func (cp *commitPipeline) requeue(channels []*openChannel) {
 	for _, c := range channels {
 		c.sh.mu.Lock()
@@ -127,16 +128,16 @@ func (cp *commitPipeline) requeue(channels []*openChannel) {
 	}
 }
 
-// budget is what is left of a round.
+// budget is the remaining capacity of a round.
 type budget struct{ changes, bytes int }
 
-// deriveBatch is what a round does for one channel.
+// deriveBatch holds the changes of one channel that a round applies to the history store.
 type deriveBatch struct {
 	channel *openChannel
-	changes []change.Change // from a rev up to applied+1 on
+	changes []change.Change // the first rev is at most applied+1
 }
 
-// deriveRound derives some changes of some channels.
+// deriveRound applies pending changes of the given channels to the history store.
 func (cp *commitPipeline) deriveRound(channels []*openChannel) error {
 	todo, err := cp.gather(channels)
 	if len(todo) == 0 {
@@ -160,17 +161,17 @@ func (cp *commitPipeline) deriveRound(channels []*openChannel) error {
 	return err
 }
 
-// gather is what the round's budget allows of the channels' changes. A channel that can't
-// be read holds up no other.
+// gather collects the channels' unapplied changes, up to the budget of one round. A read error in
+// one channel does not block the others.
 func (cp *commitPipeline) gather(channels []*openChannel) (todo []deriveBatch, err error) {
 	todo = make([]deriveBatch, 0, len(channels))
 	left := budget{changes: deriveChanges, bytes: deriveBytes}
 	for _, c := range channels {
 		if left.changes <= 0 || left.bytes <= 0 {
-			break // the others' turn comes
+			break // the remaining channels go in a later round
 		}
 		if c.sh.ctx.Err() != nil {
-			continue // the next owner's
+			continue // shard lost; the next owner applies these changes
 		}
 		cs, e := c.sh.unappliedChanges(cp.ctx, c, &left)
 		if e != nil {
@@ -182,7 +183,7 @@ func (cp *commitPipeline) gather(channels []*openChannel) (todo []deriveBatch, e
 	return todo, err
 }
 
-// recordApplied notes what history has now, and has events made of it.
+// recordApplied records that b is in the history store and queues its events for the event log.
 func (sh *shard) recordApplied(b deriveBatch) {
 	last := b.changes[len(b.changes)-1].Rev
 	b.channel.mu.Lock()
@@ -198,8 +199,8 @@ func (sh *shard) recordApplied(b deriveBatch) {
 	sh.scheduleEmit(b.channel.ref, was, last, b.changes)
 }
 
-// unappliedChanges is the next changes of a channel that history lacks: from memory, or
-// from the log, if history fell back.
+// unappliedChanges returns the channel's next changes that are not in the history store. They come
+// from memory, or from the log if the history store has lost writes.
 func (sh *shard) unappliedChanges(ctx context.Context, c *openChannel, left *budget) ([]change.Change, error) {
 	c.mu.Lock()
 	t := c.tail
@@ -222,14 +223,14 @@ func (sh *shard) unappliedChanges(ctx context.Context, c *openChannel, left *bud
 	if err != nil {
 		return nil, err
 	}
-	if len(cs) == 0 || cs[0].Rev != from { // history is never that far behind
-		return nil, problem.New(problem.Internal, "the log of channel %s lacks rev %d, which is not derived", c.ref.Channel, from)
+	if len(cs) == 0 || cs[0].Rev != from { // the log never drops changes that history still needs
+		return nil, problem.New(problem.Internal, "cannot apply changes to history: the log of channel %s is missing rev %d", c.ref.Channel, from)
 	}
 	return cs, nil
 }
 
-// reloadCheckpoint reads where history is: it may be behind what this server believes
-// if it lost its last writes.
+// reloadCheckpoint rereads the channel's history checkpoint, which may have moved backwards if the
+// history store lost its latest writes.
 func (sh *shard) reloadCheckpoint(ctx context.Context, c *openChannel) {
 	m, err := sh.s.deps.History.Mark(ctx, c.ref)
 	if err != nil {
@@ -244,12 +245,13 @@ func (sh *shard) reloadCheckpoint(ctx context.Context, c *openChannel) {
 		t.applied = m.Applied
 	}
 	c.mu.Unlock()
-	// What is in history again is emitted again; so is what the mark lacks below.
+	// Reapplied changes will be emitted again. Also emit the earlier ones that the checkpoint does
+	// not record as emitted.
 	sh.scheduleEmit(c.ref, min(m.Emitted, m.Applied), m.Applied, nil)
 }
 
-// clean takes channels that are idle and derived off the list to recover. Their marks
-// must be stored by then: whoever finds a channel on no list goes by its mark.
+// clean removes idle, fully applied channels from the dirty list. A channel's checkpoint must be
+// stored first, because readers take the head of a clean channel from its checkpoint.
 func (sh *shard) clean(ctx context.Context) {
 	type job struct {
 		ref topology.ChannelRef
@@ -266,7 +268,7 @@ func (sh *shard) clean(ctx context.Context) {
 	sh.mu.Unlock()
 	for _, j := range jobs {
 		if err := sh.hold.Clean(ctx, j.ref, j.upTo); err != nil {
-			return // the next tick goes on
+			return // retry on the next tick
 		}
 		sh.mu.Lock()
 		if sh.cleanCandidates[j.ref] == j.cleanCandidate {

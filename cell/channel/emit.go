@@ -13,43 +13,44 @@ import (
 )
 
 const (
-	// emitChannels and emitEvents bound one round of an emitter: of channels, and of
-	// events, which are some 60 bytes each.
+	// emitChannels and emitEvents limit the channels and events in one round of emitLoop. An event
+	// is about 60 bytes.
 	emitChannels = 1024
 	emitEvents   = 4096
-	// emitTimeout bounds one append. The event log may be away for hours; what is not
-	// in it waits in the message log, and costs no memory here but what briefsMax allows.
+	// emitTimeout limits one append to the event log. The event log may be unavailable for hours.
+	// Its backlog stays in the message log, and maxSummaries bounds the memory it uses here.
 	emitTimeout = 20 * time.Second
-	// maxSummaries bounds the changes of a channel whose events are remembered, two bytes
-	// each. Beyond it they are read from the log, as after a takeover: an import or a
-	// short outage must not cost a read of all that was just written.
+	// maxSummaries limits the event summaries (two bytes each) kept per channel. They avoid
+	// rereading recent writes during an import or a short outage. Beyond the limit, changes are
+	// read from the log, as after a takeover.
 	maxSummaries = 16_384
-	// How far a channel's history and events are is marked once in markBeacons beats, some
-	// shards in each, markActive channels side by side: with each post it would be two of
-	// seven writes. Who takes over in between derives and emits again what is not marked;
-	// rows are the same then, and everybody who reads events knows them by their revs.
+	// Each shard writes its channel checkpoints once every checkpointTicks beacon intervals. Shards
+	// are staggered, and up to checkpointConcurrency writes run concurrently. Checkpointing every
+	// post would account for two of its seven writes. After a takeover the new owner replays
+	// changes from the checkpoint. That is safe because it produces the same history rows, and
+	// consumers deduplicate events by rev.
 	checkpointTicks       = 10
 	checkpointConcurrency = 16
 )
 
-// eventBacklog is what the event log lacks of a channel: the revs above done, up to
-// upTo, which history has. Under the shard's lock.
+// eventBacklog tracks the revs (done, upTo] of a channel that are in the history store but not yet
+// in the event log. It is guarded by shard.mu.
 type eventBacklog struct {
 	sh         *shard
 	ref        topology.ChannelRef
 	done, upTo topology.Rev
 	queued     bool
-	// summaries are of the changes above done, without gaps, as far as they are known.
+	// summaries describes consecutive changes starting at done+1. It may end before upTo.
 	summaries []eventSummary
 }
 
-// eventSummary is what an event tells of a change beside its place.
+// eventSummary holds the fields of an event other than its channel and rev.
 type eventSummary struct {
 	kind  change.Kind
 	plain bool
 }
 
-// addSummaries takes changes that follow what is known.
+// addSummaries appends summaries for the changes in cs that directly follow the existing ones.
 func (e *eventBacklog) addSummaries(cs []change.Change) {
 	for i := range cs {
 		if next := e.done + topology.Rev(len(e.summaries)) + 1; cs[i].Rev == next && len(e.summaries) < maxSummaries {
@@ -62,8 +63,8 @@ func summarize(c *change.Change) eventSummary {
 	return eventSummary{kind: c.Kind, plain: len(c.Mentions) == 0}
 }
 
-// scheduleEmit queues events of a channel for the emitter. cs are what is known of their
-// changes.
+// scheduleEmit queues the revs (above, upTo] of a channel for emitLoop. cs holds any of those
+// changes that the caller has at hand.
 func (sh *shard) scheduleEmit(ref topology.ChannelRef, above, upTo topology.Rev, cs []change.Change) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
@@ -75,7 +76,7 @@ func (sh *shard) scheduleEmit(ref topology.ChannelRef, above, upTo topology.Rev,
 		e = &eventBacklog{sh: sh, ref: ref, done: above, upTo: above}
 		sh.backlogs[ref] = e
 	}
-	if above < e.done { // history lost its last writes, its mark among them
+	if above < e.done { // the history store lost its latest writes, including the checkpoint
 		sh.unemitted.Add(int64(e.done - above)) //nolint:gosec // far below 2^63
 		e.done, e.summaries = above, nil
 	}
@@ -100,27 +101,27 @@ func (cp *commitPipeline) queueBacklog(e *eventBacklog) {
 	notify(cp.wakeEmit)
 }
 
-// revRange is some revs of a channel that go into the event log together.
+// revRange is a range of a channel's revs that is appended to the event log in one batch.
 type revRange struct {
 	*eventBacklog
 
 	above, upTo topology.Rev
-	known       []eventSummary // of all of its changes, or none
+	known       []eventSummary // covers the whole range, or is empty
 }
 
-// eventBatch is one round's events. It is repeated until it is done with, so that an
-// outage is spent waiting, not reading the same changes again.
+// eventBatch holds the events of one round. The same batch is retried until it succeeds, so that
+// changes are not reread during an outage.
 type eventBatch struct {
-	ranges  []revRange // by shard
+	ranges  []revRange // sorted by shard
 	entries []eventlog.Entry
 	events  int
 }
 
-// emitLoop is the emitter: it tells the event log of what history has, until the desk's work
-// ends. The event log's outage holds up nothing else.
+// emitLoop appends an event to the event log for each change in the history store, until the
+// pipeline stops. An event log outage blocks nothing else.
 func (cp *commitPipeline) emitLoop() {
 	var p *eventBatch
-	cp.runRounds(cp.wakeEmit, 0, "events not emitted; trying again", func() func() error {
+	cp.runRounds(cp.wakeEmit, 0, "append to event log", func() func() error {
 		if p == nil {
 			queue := cp.dequeueBacklogs()
 			if queue == nil {
@@ -137,7 +138,7 @@ func (cp *commitPipeline) emitLoop() {
 	})
 }
 
-// dequeueBacklogs takes the channels of the next round, by shard.
+// dequeueBacklogs removes and returns the backlogs for the next round, sorted by shard.
 func (cp *commitPipeline) dequeueBacklogs() []*eventBacklog {
 	cp.mu.Lock()
 	defer cp.mu.Unlock()
@@ -150,7 +151,7 @@ func (cp *commitPipeline) dequeueBacklogs() []*eventBacklog {
 	return queue
 }
 
-// requeueBacklogs ends the turns of channels. Those that have more to tell of come again.
+// requeueBacklogs requeues the backlogs that still have events and removes the empty ones.
 func (cp *commitPipeline) requeueBacklogs(queue []*eventBacklog) {
 	now := time.Now()
 	for _, e := range queue {
@@ -168,17 +169,18 @@ func (cp *commitPipeline) requeueBacklogs(queue []*eventBacklog) {
 	}
 }
 
-// buildEventBatch reads the next events of some channels. One that can't be read holds up no other.
+// buildEventBatch collects the next events of the given channels. A read error in one channel does
+// not block the others.
 func (cp *commitPipeline) buildEventBatch(queue []*eventBacklog) (*eventBatch, error) {
 	p := &eventBatch{}
 	var failed error
 	for i, e := range queue {
 		if p.events >= emitEvents {
-			cp.requeueBacklogs(queue[i:]) // their turn comes
+			cp.requeueBacklogs(queue[i:]) // these go in a later round
 			break
 		}
 		if e.sh.ctx.Err() != nil {
-			continue // the next owner's
+			continue // shard lost; the next owner emits these events
 		}
 		if err := p.add(e); err != nil {
 			failed = err
@@ -191,10 +193,10 @@ func (cp *commitPipeline) buildEventBatch(queue []*eventBacklog) (*eventBatch, e
 	return p, nil
 }
 
-// add puts a channel's next events in.
+// add appends a channel's next events to the batch.
 func (p *eventBatch) add(e *eventBacklog) error {
 	e.sh.mu.Lock()
-	s := revRange{eventBacklog: e, above: e.done, upTo: min(e.upTo, e.done+topology.Rev(emitEvents-p.events))} //nolint:gosec // it has room
+	s := revRange{eventBacklog: e, above: e.done, upTo: min(e.upTo, e.done+topology.Rev(emitEvents-p.events))} //nolint:gosec // the batch is not full, so the difference is positive
 	if n := min(len(e.summaries), int(s.upTo-s.above)); n > 0 {                                                //nolint:gosec // at most emitEvents
 		s.known, s.upTo = e.summaries[:n:n], s.above+topology.Rev(n)
 	}
@@ -214,8 +216,8 @@ func (p *eventBatch) add(e *eventBacklog) error {
 	return nil
 }
 
-// eventsOf makes the events of a spell: of what is known, from memory, or from the
-// log, and then maybe fewer at a time.
+// eventsOf builds the events for s from its summaries, the in-memory tail or the log, in that order
+// of preference. When it reads the log, it may shorten s.
 func (sh *shard) eventsOf(s *revRange, c *openChannel) ([]eventlog.Event, error) {
 	if len(s.known) > 0 {
 		events := make([]eventlog.Event, len(s.known))
@@ -235,7 +237,7 @@ func (sh *shard) eventsOf(s *revRange, c *openChannel) ([]eventlog.Event, error)
 	}
 	if len(cs) == 0 || cs[0].Rev != s.above+1 {
 		// They are older than the log's retention, so no worker waits for them.
-		sh.s.log.Warn("events are older than the log and were left out", "shard", sh.id, "channel", s.ref.Channel, "rev", s.above+1)
+		sh.s.log.Warn("skipped events that are past the message log's retention", "shard", sh.id, "channel", s.ref.Channel, "rev", s.above+1)
 		return nil, nil
 	}
 	events := make([]eventlog.Event, 0, len(cs))
@@ -248,7 +250,8 @@ func (sh *shard) eventsOf(s *revRange, c *openChannel) ([]eventlog.Event, error)
 	return events, nil
 }
 
-// eventsOf makes events of what is in memory; nil if some of them are not.
+// eventsOf builds the events for s from the in-memory tail. It returns nil if the tail does not
+// cover s.
 func (c *openChannel) eventsOf(s *revRange) []eventlog.Event {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -270,7 +273,7 @@ func (b eventSummary) event(ref topology.ChannelRef, rev topology.Rev) eventlog.
 	return eventlog.Event{Channel: ref, Rev: rev, Kind: b.kind, Plain: b.plain}
 }
 
-// send appends a parcel; then it is no more.
+// send appends the batch to the event log and, on success, sets *p to nil.
 func (cp *commitPipeline) send(p **eventBatch) error {
 	if *p == nil {
 		return nil
@@ -302,13 +305,13 @@ func appendAll(ctx context.Context, log eventlog.Log, entries []eventlog.Entry) 
 	return nil
 }
 
-// recordSent notes that the event log has a spell.
+// recordSent records that the range is in the event log.
 func (s *revRange) recordSent() {
 	sh := s.sh
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	sh.pendingCheckpoints[s.ref] = s.upTo
-	if s.done != s.above { // history fell back meanwhile
+	if s.done != s.above { // the history checkpoint moved backwards in the meantime
 		return
 	}
 	s.done = s.upTo
@@ -316,8 +319,7 @@ func (s *revRange) recordSent() {
 	sh.unemitted.Add(-int64(s.upTo - s.above))                             //nolint:gosec // far below 2^63
 }
 
-// writeCheckpoints marks how far history and events have come since it last did, in the shards whose
-// turn it is at a beat.
+// writeCheckpoints stores the pending channel checkpoints of the shards that are due at this tick.
 func (s *Server) writeCheckpoints(ctx context.Context, tick int) {
 	slots := make(chan struct{}, checkpointConcurrency)
 	var all sync.WaitGroup
@@ -351,7 +353,7 @@ func (sh *shard) drainCheckpoints() map[topology.ChannelRef]topology.Rev {
 	return pending
 }
 
-// requeueCheckpoint is for a mark that could not be made; one that has come since counts.
+// requeueCheckpoint requeues a checkpoint that could not be written, unless a newer one is pending.
 func (sh *shard) requeueCheckpoint(ref topology.ChannelRef, rev topology.Rev) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()

@@ -16,28 +16,28 @@ import (
 	"parley/internal/tracing"
 )
 
-// request is something to be committed to one channel.
+// request is a pending write to one channel.
 type request struct {
 	channel *openChannel
-	weight  int // changes, for the bound of a commit
-	bytes   int // of text, for the same
-	// stage makes the request's changes in the draft. It returns what to answer,
-	// and whether that holds only once the draft is committed. It leaves the draft
-	// alone when it returns an error. A channel's are called one at a time.
+	weight  int // number of changes, counted against Config.BatchMax
+	bytes   int // size of the text, counted against batchBytes
+	// stage adds the request's changes to the draft. It returns the result and whether that result
+	// is valid only after the draft commits. On error it must leave the draft unchanged. Calls for
+	// the same channel are serialized.
 	stage func(ctx context.Context, d *draft) (res result, needsCommit bool, err error)
 
-	shutCount    uint64       // how many workspaces had been shut when it was let in
-	state        atomic.Int32 // one of the below
-	allowDeleted bool         // may be the repeat of one whose change is the channel's last
-	done         chan result  // capacity 1: answered once
-	result       result       // the turn's, until answered
-	trace        *commitTrace // nil = it isn't traced
+	shutCount    uint64       // admissionCache.shutCount at admission
+	state        atomic.Int32 // reqQueued, reqClaimed or reqCanceled
+	allowDeleted bool         // stage even if the channel is deleted, because this may be a retry of the deletion
+	done         chan result  // capacity 1; receives at most one result
+	result       result       // held by the group commit until it is sent on done
+	trace        *commitTrace // nil if the request is not traced
 }
 
-// commitTrace tells of a traced post where its time went.
+// commitTrace records spans for the stages of a traced post.
 type commitTrace struct {
 	span  *tracing.Span
-	began time.Time // to wait for a turn
+	began time.Time // when the request was queued
 }
 
 func (t *commitTrace) record(commit, committed time.Time) {
@@ -59,14 +59,15 @@ const (
 	reqCanceled
 )
 
-// result answers a request.
+// result is the outcome of a request.
 type result struct {
 	change change.Change
 	count  uint64
 	err    error
 }
 
-// newRequest makes one that was let in when so many workspaces had been shut: see checks.shut.
+// newRequest returns a request for c. shutCount is the value of admissionCache.shutCount before the
+// request was admitted.
 func newRequest(c *openChannel, shutCount uint64, weight, bytes int, stage func(context.Context, *draft) (result, bool, error)) *request {
 	return &request{channel: c, shutCount: shutCount, weight: weight, bytes: bytes, stage: stage, done: make(chan result, 1)}
 }
@@ -77,10 +78,10 @@ func (r *request) fail(err error) {
 	}
 }
 
-// submit has a request committed and waits for the answer.
+// submit queues a request for group commit and waits for its result.
 func (sh *shard) submit(ctx context.Context, r *request) (result, error) {
 	sh.mu.Lock()
-	r.channel.refs++ // until its turn is over: the caller may give up before
+	r.channel.refs++ // held until the commit finishes, because the caller may return earlier
 	sh.mu.Unlock()
 	if err := sh.pipeline.enqueue(r); err != nil {
 		sh.release(r.channel)
@@ -92,24 +93,24 @@ func (sh *shard) submit(ctx context.Context, r *request) (result, error) {
 	case <-ctx.Done():
 	}
 	if r.state.CompareAndSwap(reqQueued, reqCanceled) {
-		return result{}, problem.Wrap(ctx.Err(), problem.Unavailable, "the request waited too long; try again")
+		return result{}, problem.Wrap(ctx.Err(), problem.Unavailable, "the request timed out in the commit queue; try again")
 	}
-	return result{}, problem.Wrap(ctx.Err(), problem.Unknown, "the request took too long and may have been done; repeat it with the same key")
+	return result{}, problem.Wrap(ctx.Err(), problem.Unknown, "the request timed out and may have been applied; retry with the same key")
 }
 
-// draft is what one commit will add to one channel. It is lost without a trace
-// if the commit fails.
+// draft holds the uncommitted changes that one commit adds to one channel. It is discarded if the
+// commit fails.
 type draft struct {
 	channel      *openChannel
-	err          error // of the commit
+	err          error // set if the commit failed
 	now          time.Time
-	head         Head         // with the draft
+	head         Head         // the head including the draft's changes
 	from         topology.Rev // the first rev in memory when the draft began
-	baseRev      topology.Rev // the confirmed head
+	baseRev      topology.Rev // the confirmed head when the draft began
 	entries      []entry
 	keys         map[keyID]int // index in entries
 	threads      map[topology.Seq]topology.Seq
-	publishAfter topology.Rev // up to here it is an import: nobody is told change by change
+	publishAfter topology.Rev // changes up to this rev were imported or copied and are not published
 	deleted      bool         // the channel's last change is its deletion
 }
 
@@ -119,8 +120,8 @@ func newDraft(c *openChannel, now time.Time) *draft {
 	return &draft{channel: c, now: now, head: c.tail.head, baseRev: c.tail.head.Rev, from: c.tail.from, deleted: c.tail.deleted}
 }
 
-// add numbers a change and puts it into the draft. ts 0 means now. The root's
-// seq and the number in its thread belong to a reply.
+// add assigns a change its rev, seq, timestamp and ID, and appends it to the draft. A ts of 0 means
+// now. For a reply, root is the seq of the thread root and reply is the seq within the thread.
 func (d *draft) add(c change.Change, ts int64, number uint64, root, reply topology.Seq) change.Change {
 	if ts == 0 {
 		ts = max(d.now.UnixMicro(), d.head.TS+1)
@@ -129,7 +130,7 @@ func (d *draft) add(c change.Change, ts int64, number uint64, root, reply topolo
 	d.head.TS = ts
 	c.Rev, c.TS, c.Confirmed = d.head.Rev, ts, d.baseRev
 	d.deleted = c.Kind == change.Deleted
-	switch c.Kind { //nolint:exhaustive // the others have no number
+	switch c.Kind { //nolint:exhaustive // other kinds have no seq or ID
 	case change.Message:
 		d.head.Seq++
 		c.Seq = d.head.Seq
@@ -153,7 +154,8 @@ func (d *draft) add(c change.Change, ts int64, number uint64, root, reply topolo
 	return c
 }
 
-// groupCommit numbers what requests want, commits it, and only then lets it out.
+// groupCommit stages the requests' changes and commits them together. It publishes and acknowledges
+// them only after the commit.
 func (cp *commitPipeline) groupCommit(batch []*request) {
 	now := cp.s.now()
 	drafts := make([]*draft, 0, len(batch))
@@ -185,8 +187,8 @@ func (cp *commitPipeline) groupCommit(batch []*request) {
 	}
 }
 
-// prepare puts the request's changes into its channel's draft. What needs no commit is
-// answered at once; else it reports true.
+// prepare stages the request's changes in its channel's draft and reports whether the request must
+// wait for the commit. If not, it sends the result immediately.
 func (r *request) prepare() bool {
 	d, sh := r.channel.draft, r.channel.sh
 	if r.shutCount != sh.s.admission.shutCount.Load() && !failpoint.Mutant(failpoint.OpenDoor) {
@@ -209,14 +211,14 @@ func (r *request) prepare() bool {
 	return true
 }
 
-// shardBatch is what a commit adds to one shard.
+// shardBatch holds the drafts that a commit writes to one shard.
 type shardBatch struct {
 	sh     *shard
 	drafts []*draft
 	count  int
 }
 
-// groupByShard sorts drafts by their shards, without those that add nothing.
+// groupByShard groups drafts by shard, omitting empty ones.
 func groupByShard(drafts []*draft) []shardBatch {
 	drafts = slices.DeleteFunc(slices.Clone(drafts), func(d *draft) bool { return len(d.entries) == 0 })
 	slices.SortStableFunc(drafts, func(a, b *draft) int { return cmp.Compare(a.channel.sh.id, b.channel.sh.id) })
@@ -235,9 +237,8 @@ func groupByShard(drafts []*draft) []shardBatch {
 	return ps
 }
 
-// commit makes drafts durable and confirmed, then shows them: to readers, to
-// those who follow, in the next beacon, and to what is derived. It says when the store was
-// at work; zero if nothing was to be done.
+// commit writes drafts durably, checks the fences and then makes the changes visible. It returns
+// the start and end times of the store call, or zero times if there was nothing to write.
 func (cp *commitPipeline) commit(drafts []*draft) (began, ended time.Time) {
 	ps := groupByShard(drafts)
 	if len(ps) == 0 {
@@ -287,7 +288,8 @@ func (p *shardBatch) fail(err error) {
 	}
 }
 
-// batch is what the log is to keep, with the events that clients will get.
+// batch returns the draft's changes as a log batch. It also encodes the client events of those that
+// will be published.
 func (d *draft) batch() msglog.Batch {
 	b := msglog.Batch{Channel: d.channel.ref, Changes: make([]change.Change, len(d.entries))}
 	for i := range d.entries {
@@ -299,7 +301,8 @@ func (d *draft) batch() msglog.Batch {
 	return b
 }
 
-// makeVisible lets confirmed changes out.
+// makeVisible exposes confirmed changes to readers and subscribers, and queues them for the next
+// beacon and the history store.
 func (cp *commitPipeline) makeVisible(ps []shardBatch) {
 	for _, p := range ps {
 		p.sh.lag.Add(int64(p.count))
@@ -313,7 +316,7 @@ func (cp *commitPipeline) makeVisible(ps []shardBatch) {
 	}
 }
 
-// appendToTail puts a draft among what readers see.
+// appendToTail adds a committed draft to its channel's tail, where readers can see it.
 func (sh *shard) appendToTail(d *draft) {
 	c := d.channel
 	c.mu.Lock()
@@ -325,7 +328,7 @@ func (sh *shard) appendToTail(d *draft) {
 	sh.lagBytes.Add(c.tail.rangeBytes(d.baseRev, c.tail.head.Rev))
 }
 
-// afterCommit notes what the next beacon tells of, and what is to be derived.
+// afterCommit records the new heads for the next beacon and queues the channels for deriveLoop.
 func (sh *shard) afterCommit(drafts []*draft) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
@@ -338,8 +341,8 @@ func (sh *shard) afterCommit(drafts []*draft) {
 	}
 }
 
-// publish tells those who follow. Of what was imported the next beacon does, or the gap
-// before the next change.
+// publish sends the changes to subscribers. Imported changes are not published; subscribers detect
+// them from the next beacon or from the rev gap before the next change.
 func (cp *commitPipeline) publish(ps []shardBatch) {
 	count := 0
 	for _, p := range ps {
@@ -373,7 +376,7 @@ func (cp *commitPipeline) publish(ps []shardBatch) {
 
 func (sh *shard) eventOf(ref topology.ChannelRef, e *entry) router.Event {
 	ev := router.Event{Channel: ref, Token: sh.token, From: e.Rev, To: e.Rev, Payload: e.payload}
-	switch e.Kind { //nolint:exhaustive // messages change no membership
+	switch e.Kind { //nolint:exhaustive // messages do not affect membership
 	case change.Created, change.Joined:
 		ev.Joined = e.Subjects
 	case change.Left:
@@ -384,8 +387,8 @@ func (sh *shard) eventOf(ref topology.ChannelRef, e *entry) router.Event {
 	return ev
 }
 
-// handleCommitError says what a failed commit means for those who wait for it. Unless the
-// store refused it outright, the changes may come to light at the next owner.
+// handleCommitError returns the error to report for a failed commit. Unless the store definitely
+// rejected the write, it closes the shard, and the next owner may still recover the changes.
 func (sh *shard) handleCommitError(err error) error {
 	switch problem.KindOf(err) {
 	case problem.Invalid, problem.TooLarge, problem.Full, problem.Unsupported:
@@ -394,10 +397,10 @@ func (sh *shard) handleCommitError(err error) error {
 		sh.close("lost")
 		return notOwner(sh.id)
 	case problem.Fenced:
-		sh.s.log.Info("a commit was overtaken by a new owner", "shard", sh.id, "token", sh.token)
+		sh.s.log.Info("commit was fenced by a new shard owner", "shard", sh.id, "token", sh.token)
 	default:
-		sh.s.log.Warn("a commit's outcome is unknown; the shard is left", "shard", sh.id, "token", sh.token, "err", err)
+		sh.s.log.Warn("commit outcome unknown; releasing shard", "shard", sh.id, "token", sh.token, "err", err)
 	}
 	sh.close("commit failed")
-	return problem.Wrap(err, problem.Unknown, "the message may have been posted; repeat it with the same key")
+	return problem.Wrap(err, problem.Unknown, "the commit could not be confirmed and the message may have been posted; retry with the same key")
 }

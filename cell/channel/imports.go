@@ -13,12 +13,12 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// maxImportSkew is how far an imported message may lie ahead of our clock: more,
-// and the channel's next posts would have times that are plainly wrong.
+// maxImportSkew is how far an imported timestamp may be ahead of the server's clock. A larger skew
+// would give the channel's next posts visibly wrong timestamps.
 const maxImportSkew = 5 * time.Minute
 
-// ImportedAt is how many messages are in an importing channel whose head is at
-// rev: the first rev is the channel's creation, every other one a message.
+// ImportedAt returns the number of messages in a channel that is being imported and whose head is
+// rev. The first rev is the channel's creation; every other rev is a message.
 func ImportedAt(rev topology.Rev) uint64 {
 	if rev == 0 {
 		return 0
@@ -26,9 +26,9 @@ func ImportedAt(rev topology.Rev) uint64 {
 	return uint64(rev) - 1
 }
 
-// Import commits a batch into a channel that is being imported, if the shard is
-// this server's, and returns how many messages are in. It waits while history
-// is behind: an importer has time.
+// Import commits a batch of imported messages if this server owns the shard, and returns the number
+// of messages imported so far. Imports are not latency-sensitive, so it waits instead of failing
+// while the history store lags.
 func (s *Server) Import(ctx context.Context, im Import) (uint64, error) {
 	n, err := withReadmission(func() (uint64, error) { return s.importBatch(ctx, im) })
 	s.countError(err)
@@ -53,16 +53,16 @@ func (s *Server) importBatch(ctx context.Context, im Import) (uint64, error) {
 	}
 	switch {
 	case info.Importing && im.AtRev != 0:
-		return 0, problem.Field("at_rev", "is for a channel that people see; this one is being filled, so from alone counts")
+		return 0, problem.Field("at_rev", "applies only to a channel that is visible to users; this channel is still being imported, so use from instead")
 	case !info.Importing && im.AtRev == 0:
-		return 0, problem.New(problem.Conflict, "the channel is not being imported; give at_rev to go on in one that people see")
+		return 0, problem.New(problem.Conflict, "the channel is not being imported; set at_rev to resume an import into a channel that is visible to users")
 	}
 	if err := s.waitForHistory(ctx); err != nil {
 		return 0, err
 	}
 	done, err := s.deps.Pacer.Turn(ctx, pace.Import)
 	if err != nil {
-		return 0, problem.Wrap(err, problem.Unavailable, "the import waited too long; try again")
+		return 0, problem.Wrap(err, problem.Unavailable, "the import timed out while throttled; try again")
 	}
 	defer done()
 	c, err := sh.acquire(ctx, im.Channel)
@@ -85,23 +85,23 @@ func (s *Server) importBatch(ctx context.Context, im Import) (uint64, error) {
 	return res.count, err
 }
 
-// checkImport checks what can be checked without the channel.
+// checkImport runs the validations that do not depend on the channel's state.
 func (s *Server) checkImport(im Import) error {
 	if n := len(im.Messages); n < 1 || n > chat.ImportBatchMax {
-		return problem.Field("messages", "must hold 1 to %d", chat.ImportBatchMax)
+		return problem.Field("messages", "must contain 1 to %d messages", chat.ImportBatchMax)
 	}
 	latest := s.now().Add(maxImportSkew).UnixMicro()
 	for i := range im.Messages {
 		m := &im.Messages[i]
 		field := func(name string) string { return fmt.Sprintf("messages[%d].%s", i, name) }
 		if m.Author == "" || len(m.Author) > 64 {
-			return problem.Field(field("user_id"), "must name a user")
+			return problem.Field(field("user_id"), "must be a user ID")
 		}
 		if m.TS <= 0 || (i > 0 && m.TS <= im.Messages[i-1].TS) {
-			return problem.Field(field("ts"), "must be later than that of the message before")
+			return problem.Field(field("ts"), "must be later than the timestamp of the previous message")
 		}
 		if m.TS > latest {
-			return problem.Field(field("ts"), "is more than 5 minutes ahead")
+			return problem.Field(field("ts"), "is more than 5 minutes in the future")
 		}
 		if err := checkText(field("text"), m.Text); err != nil {
 			return err
@@ -110,7 +110,7 @@ func (s *Server) checkImport(im Import) error {
 	return nil
 }
 
-// waitForHistory waits while too much is not derived.
+// waitForHistory blocks while the history store's lag is over the limit.
 func (s *Server) waitForHistory(ctx context.Context) error {
 	for {
 		lagReduced := s.lagReduced.next()
@@ -126,16 +126,16 @@ func (s *Server) waitForHistory(ctx context.Context) error {
 	}
 }
 
-// importOp is a batch on its way.
+// importOp holds the state of an in-flight Import request.
 type importOp struct {
 	Import
 	info  Info
-	after int64                       // the newest message's time; of a channel that people see
-	roots map[topology.Seq]threadRoot // those that the batch replies to and that were there before
+	after int64                       // timestamp of the newest message; set only for a visible channel
+	roots map[topology.Seq]threadRoot // existing thread roots that the batch replies to
 }
 
-// checkResumable looks whether an import may go on in a channel that people see: nobody has
-// posted there. What it finds is so as long as the channel is at the import's rev.
+// checkResumable checks that an import into a visible channel can resume, which requires that no
+// user has posted there. The result is valid as long as the channel's head is AtRev.
 func (op *importOp) checkResumable(ctx context.Context, c *openChannel) error {
 	if op.AtRev == 0 {
 		return nil
@@ -151,7 +151,7 @@ func (op *importOp) checkResumable(ctx context.Context, c *openChannel) error {
 		return err
 	}
 	if Posted(&last) {
-		return problem.New(problem.Conflict, "somebody has posted in the channel: what is imported would stand behind that")
+		return problem.New(problem.Conflict, "cannot resume the import: a user has posted in the channel, and imported messages would appear after that post")
 	}
 	op.after = last.TS
 	return nil
@@ -159,12 +159,12 @@ func (op *importOp) checkResumable(ctx context.Context, c *openChannel) error {
 
 func errRevMismatch(got, want topology.Rev) error {
 	return &problem.Error{
-		Kind: problem.Conflict, Field: "at_rev", Msg: fmt.Sprintf("at_rev: the channel is at rev %d, not %d; look at it again", got, want),
+		Kind: problem.Conflict, Field: "at_rev", Msg: fmt.Sprintf("at_rev: the channel is at rev %d, not %d; fetch the channel again and retry", got, want),
 	}
 }
 
-// findRoots looks up the roots that are in the channel already; the others must
-// be in the batch.
+// findRoots looks up the thread roots that are already in the channel. Any other root must be in
+// the batch.
 func (op *importOp) findRoots(ctx context.Context, c *openChannel) error {
 	c.mu.Lock()
 	v, applied := c.tail.view(), c.tail.applied
@@ -190,7 +190,7 @@ func (op *importOp) findRoots(ctx context.Context, c *openChannel) error {
 	return nil
 }
 
-// stage makes the batch's changes; all or none.
+// stage adds all of the batch's changes to the draft, or none on error.
 func (op *importOp) stage(ctx context.Context, d *draft) (result, bool, error) {
 	if d.head.Rev == 0 {
 		return result{}, false, problem.New(problem.Conflict, "the channel's creation is not in its log yet; try again")
@@ -200,17 +200,17 @@ func (op *importOp) stage(ctx context.Context, d *draft) (result, bool, error) {
 	}
 	if in := ImportedAt(d.head.Rev); op.AtRev == 0 && op.From != in {
 		return result{}, false, &problem.Error{
-			Kind: problem.Conflict, Field: "from", Msg: fmt.Sprintf("from: %d messages are in, not %d; go on from there", in, op.From),
+			Kind: problem.Conflict, Field: "from", Msg: fmt.Sprintf("from: %d messages have been imported, not %d; resume from that count", in, op.From),
 		}
 	}
-	// The creation has our time, as changes of membership have, the first message its own:
-	// only messages are in order of time.
+	// Only messages are ordered by timestamp. The creation and membership changes carry the
+	// server's time, whereas the first imported message keeps its original time.
 	after := op.after
 	if op.AtRev == 0 && d.head.Rev > 1 {
 		after = d.head.TS
 	}
 	if op.Messages[0].TS <= after {
-		return result{}, false, problem.Field("messages[0].ts", "must be later than that of the newest message there")
+		return result{}, false, problem.Field("messages[0].ts", "must be later than the timestamp of the newest message in the channel")
 	}
 	trial := *d
 	trial.threads, trial.entries = maps.Clone(d.threads), nil
@@ -230,7 +230,7 @@ func (op *importOp) stage(ctx context.Context, d *draft) (result, bool, error) {
 	return result{count: ImportedAt(d.head.Rev)}, true, nil
 }
 
-// stageMessage adds message i to the trial.
+// stageMessage adds message i of the batch to d.
 func (op *importOp) stageMessage(ctx context.Context, d *draft, ids map[topology.Seq]topology.MessageID, i int) error {
 	m := &op.Messages[i]
 	c := change.Change{Kind: change.Message, Author: m.Author, Text: m.Text}
@@ -242,7 +242,7 @@ func (op *importOp) stageMessage(ctx context.Context, d *draft, ids map[topology
 			t, ok = threadRoot{asOf: d.baseRev, id: id, seq: m.Root}, true
 		}
 		if !ok {
-			return problem.Field(fmt.Sprintf("messages[%d].root_seq", i), "names no message before it")
+			return problem.Field(fmt.Sprintf("messages[%d].root_seq", i), "must refer to an earlier message")
 		}
 		var err error
 		if n, err = d.replyCount(ctx, t, op.info.Number); err != nil {

@@ -13,37 +13,37 @@ import (
 )
 
 const (
-	// falsePositiveRate is how many new keys a sieve takes for old ones, and the history store
-	// is asked. It costs 3 bytes a key.
+	// falsePositiveRate is the fraction of new keys that a Bloom filter reports as seen, each
+	// causing a history store lookup. This rate costs 3 bytes per key.
 	falsePositiveRate = 1e-5
-	// minFilterKeys and sieveMost are the keys of a channel's first sieve and of its largest:
-	// each is twice as large as the one before.
+	// minFilterKeys and maxFilterKeys are the capacities of a channel's first and largest Bloom
+	// filters. Each filter is twice as large as the previous one.
 	minFilterKeys = 256
 	maxFilterKeys = 1 << 16
-	// maxFilters bounds what a channel remembers: 1.5 million keys, 17 posts a second for
-	// a day. They take 4.5 MB.
+	// maxFilters limits the Bloom filters per channel. Together they hold 1.5 million keys (17
+	// posts per second for a day) in 4.5 MB.
 	maxFilters = 30
-	// backfillThreshold is how often a channel asks the history store for a key before it reads the
-	// older ones: a page of them costs a few such questions.
+	// backfillThreshold is the number of key lookups in the history store after which a channel
+	// loads its older keys from the log. Loading a page costs as much as a few lookups.
 	backfillThreshold = 2
 )
 
-// pastKeys remembers the keys of the changes that are in memory no more. Nearly every
-// post has a new key, and would else have to ask the history store for it.
+// pastKeys tracks, in Bloom filters, the idempotency keys of changes that are no longer in memory.
+// Nearly every post has a new key and would otherwise need a history store lookup.
 type pastKeys struct {
-	from         topology.Rev // older changes, below this rev, are still to be read for their keys; 1 = none is
-	missingUntil int64        // keys of changes up to this time, as in Change.TS, may be missing
-	lookups      int          // how often the history store was asked for a key meanwhile
-	reading      bool         // asks has reached its bound: older changes are read, a page with each post
-	filters      []keyFilter  // the newest last
-	bytes        int          // of all sieves
+	from         topology.Rev // keys of changes below this rev remain to be loaded; 1 if there are none
+	missingUntil int64        // keys of changes with a Change.TS up to this value may be missing
+	lookups      int          // history store lookups made while keys were missing
+	reading      bool         // a page of older changes is being loaded; each post loads at most one
+	filters      []keyFilter  // oldest first
+	bytes        int          // total size of the filters
 }
 
-// keyFilter is a Bloom filter for size keys, of which left may still be added.
+// keyFilter is a Bloom filter with capacity for size keys and room for left more.
 type keyFilter struct {
 	*bloom.BloomFilter
 	size, left int
-	newest     int64 // TS of its changes
+	newest     int64 // highest Change.TS in the filter
 }
 
 func newPastKeys(m history.Mark) pastKeys {
@@ -65,11 +65,11 @@ func (p *pastKeys) add(k keyID, ts int64) {
 	s.newest = max(s.newest, ts)
 }
 
-// grow begins another sieve, and lets go of those that are old or too many.
+// grow adds a filter and drops those that have expired or exceed maxFilters.
 func (p *pastKeys) grow(ts int64) {
 	for len(p.filters) == maxFilters || len(p.filters) > 0 && p.filters[0].newest <= ts-history.Window.Microseconds() {
 		if len(p.filters) == maxFilters {
-			p.from = 1 // there is no room for older ones
+			p.from = 1 // stop backfilling: there is no room for older keys
 		}
 		p.missingUntil = max(p.missingUntil, p.filters[0].newest)
 		p.bytes -= int(p.filters[0].Cap() / 8)
@@ -84,12 +84,13 @@ func (p *pastKeys) grow(ts int64) {
 	p.bytes += int(s.Cap() / 8)
 }
 
-// complete: no key that still counts is missing.
+// complete reports whether the filters cover the whole deduplication window.
 func (p *pastKeys) complete(now time.Time) bool {
 	return p.missingUntil <= now.Add(-history.Window).UnixMicro()
 }
 
-// isNew: no change that is in memory no more has the key. If not, one may have it.
+// isNew reports whether k is definitely not the key of an evicted change. A false result is
+// inconclusive.
 func (p *pastKeys) isNew(k keyID, now time.Time) bool {
 	if !p.complete(now) {
 		return false
@@ -103,7 +104,8 @@ func (p *pastKeys) isNew(k keyID, now time.Time) bool {
 	return true
 }
 
-// readsOn: the channel has asked often enough to read the keys of older changes.
+// startBackfill counts a lookup and reports whether the caller should now load a page of older
+// keys.
 func (p *pastKeys) startBackfill(now time.Time) bool {
 	if p.reading || p.complete(now) || p.from <= 1 || len(p.filters) == maxFilters {
 		return false
@@ -113,8 +115,8 @@ func (p *pastKeys) startBackfill(now time.Time) bool {
 	return p.reading
 }
 
-// backfillKeys remembers the keys of a page of older changes, if it is time for it. An
-// error says only that they are not known yet.
+// backfillKeys loads the keys of one page of older changes if a backfill is due. Errors are
+// ignored; the keys just remain unloaded.
 func (c *openChannel) backfillKeys(ctx context.Context, now time.Time) {
 	c.mu.Lock()
 	p := &c.tail.past
@@ -136,11 +138,11 @@ func (c *openChannel) backfillKeys(ctx context.Context, now time.Time) {
 	}
 }
 
-// addPage takes the changes from first up to below from. What it can't be sure of stays
-// unknown: a key that is missed would let a post in twice.
+// addPage adds the keys of the changes in [first, from). If the page may be incomplete, the range
+// stays marked as missing, because a missed key would allow a duplicate post.
 func (p *pastKeys) addPage(from, first topology.Rev, cs []change.Change) {
 	if topology.Rev(len(cs)) != from-first || len(cs) == 0 {
-		p.from = 1 // the log begins later, or gave less than it has
+		p.from = 1 // the log was truncated or returned a short page
 		return
 	}
 	for i := range cs {
@@ -148,7 +150,7 @@ func (p *pastKeys) addPage(from, first topology.Rev, cs []change.Change) {
 			p.add(keyID{c.Author, c.ClientMsgID}, c.TS)
 		}
 	}
-	if p.from != from { // keys were let go meanwhile
+	if p.from != from { // filters were dropped in the meantime
 		return
 	}
 	p.from, p.missingUntil = first, cs[0].TS

@@ -7,12 +7,12 @@ import (
 	"parley/internal/problem"
 )
 
-// memberKeyPrefix marks the keys of membership changes, so that no client_msg_id can
-// be one: those have no control characters.
+// memberKeyPrefix prefixes the idempotency keys of membership changes. They cannot collide with a
+// client_msg_id, which must not contain control characters.
 const memberKeyPrefix = "\x1f"
 
-// Member commits a change of membership, if the shard is this server's. The
-// directory has it already, and is the caller's business.
+// Member commits a membership change if this server owns the shard. The caller must already have
+// updated the directory.
 func (s *Server) Member(ctx context.Context, m Member) (change.Change, error) {
 	c, err := withReadmission(func() (change.Change, error) { return s.member(ctx, m) })
 	s.countError(err)
@@ -23,7 +23,7 @@ func (s *Server) member(ctx context.Context, m Member) (change.Change, error) {
 	switch m.Kind {
 	case change.Created, change.Joined, change.Left, change.Deleted:
 	default:
-		return change.Change{}, problem.New(problem.Internal, "change kind %d is none of membership", m.Kind)
+		return change.Change{}, problem.New(problem.Internal, "change kind %d is not a membership change", m.Kind)
 	}
 	if err := checkKey(m.Key); err != nil {
 		return change.Change{}, err
@@ -76,7 +76,7 @@ func (s *Server) member(ctx context.Context, m Member) (change.Change, error) {
 	return res.change, err
 }
 
-// memberOp is a change of membership on its way.
+// memberOp holds the state of an in-flight Member request.
 type memberOp struct {
 	Member
 	key    keyID
@@ -99,17 +99,17 @@ func (op *memberOp) stage(ctx context.Context, d *draft) (result, bool, error) {
 	case d.deleted:
 		return result{}, false, errChannelDeleted()
 	case op.Kind == change.Deleted && op.AtRev != 0 && op.AtRev != d.head.Rev:
-		return result{}, false, problem.New(problem.Conflict, "the channel is at rev %d, not %d: look at what came since, and delete it at that", d.head.Rev, op.AtRev)
+		return result{}, false, problem.New(problem.Conflict, "the channel is at rev %d, not %d: review the newer changes, then retry the deletion with the current rev", d.head.Rev, op.AtRev)
 	}
 	d.channel.sh.members.recordChange(op.Channel, op.Kind, op.Subjects)
 	c := change.Change{Kind: op.Kind, Author: op.Author, ClientMsgID: op.key.key, Subjects: op.Subjects}
 	return result{change: d.add(c, 0, 0, 0, 0)}, true, nil
 }
 
-// existingCreation answers a creation whose key is forgotten: a channel is created
-// once, by its first rev.
+// existingCreation handles a retried creation whose idempotency key has expired. A channel is
+// created only once, so it returns the change at rev 1.
 func (op *memberOp) existingCreation(ctx context.Context, d *draft) (result, bool, error) {
-	conflict := problem.New(problem.Conflict, "the channel's log has begun already")
+	conflict := problem.New(problem.Conflict, "cannot create the channel: its log is not empty")
 	if d.baseRev == 0 {
 		return result{}, false, conflict
 	}

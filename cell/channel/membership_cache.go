@@ -14,68 +14,69 @@ import (
 )
 
 const (
-	// maxListMembers bounds the members of one channel's roll. Of a larger channel each member
-	// is asked for, as before there were rolls.
+	// maxListMembers limits the size of one cached member list. In larger channels, members are
+	// looked up individually.
 	maxListMembers = 2000
-	// maxMembershipEntries bounds all rolls of a shard: members, and one for each channel. Some 100
-	// bytes each, so 50 MB in a server that holds all shards, and they are full.
+	// maxMembershipEntries limits a shard's membership cache, counting one entry per member and one
+	// per channel. At about 100 bytes per entry, a server that owns all shards uses at most 50 MB.
 	maxMembershipEntries = 4096
-	// memberLoadQueueSize channels of a server may wait for their rolls; more are asked for again.
+	// memberLoadQueueSize limits a server's queued member list loads. Excess loads are dropped and
+	// requested again on next use.
 	memberLoadQueueSize = 1024
-	// memberLoadTimeout bounds one load.
+	// memberLoadTimeout limits the time to load one member list.
 	memberLoadTimeout = 5 * time.Second
-	// memberListTTL is how long a roll is kept before it is loaded again. It is exact without
-	// that, unless somebody puts a backup of the directory in.
+	// memberListTTL is the age at which a member list is due for a reload. The list stays accurate
+	// without reloading, unless the directory is restored from a backup.
 	memberListTTL = 10 * time.Minute
-	// memberLoadRetryDelay is when a load that failed, or found no room, may be tried again.
+	// memberLoadRetryDelay is the delay before retrying a load that failed or found the cache full.
 	memberLoadRetryDelay = time.Second
-	// maxPendingUpdates bounds the changes of membership while one load is under way.
+	// maxPendingUpdates limits the membership changes buffered during one load.
 	maxPendingUpdates = 256
-	// maxTrackedRemovals bounds the removals that are remembered for posts under way.
+	// maxTrackedRemovals limits the recent removals that are kept for checking in-flight posts.
 	maxTrackedRemovals = 1024
 )
 
-// membershipCache are who is in the channels of a shard, for as long as this server holds it:
-// who may post is then known without the directory, also while that is away.
+// membershipCache caches the member lists of a shard's channels while this server owns the shard.
+// It lets the server authorize posts without the directory, even during a directory outage.
 //
-// A roll is the directory's list of members, and after that the channel's own log. It is
-// never behind either:
+// A list is loaded from the directory and then updated from the channel's log. It never lags behind
+// either:
 //
-//  1. What the log had before the list was asked for, the directory had before that:
-//     it is in the list.
-//  2. What comes into the log since then is numbered by this server, or finds the
-//     shard lost; numbering notes it, in the log's order. While a list is under way it
-//     is noted beside it, and done to it afterwards.
-//  3. What an older owner wrote and this one found on opening the channel was numbered
-//     by neither: if there is a change of membership in it, the roll is forgotten.
-//  4. A post is checked against what is numbered before it, so nobody posts above the
-//     rev of their own removal. (That goes for every post, whatever let it in.)
+//  1. A change logged before the load began was applied to the directory even earlier, so the
+//     loaded list includes it.
+//  2. A change logged later gets its rev from this server, unless the shard has been lost, and is
+//     applied to the list at that point, in log order. Changes during a load are buffered and
+//     applied when it finishes.
+//  3. Changes that a previous owner wrote, and that this server recovers when it opens the channel,
+//     do not go through step 2. If any of them is a membership change, the list is invalidated.
+//  4. A post is checked against all changes ordered before it, so a user can never post at a rev
+//     above their own removal. This holds however the post was admitted.
 //
-// A roll may be ahead of the log: the list has what the directory has. So who is not in
-// it is asked for, unless the log has just had them leave: then an answer from memory,
-// of a directory that is away, may be older.
+// A list may be ahead of the log, because it comes from the directory. A user who is not in the
+// list is looked up in the directory, unless the log recently removed that user: during an outage
+// the directory could return a stale cached result.
 type membershipCache struct {
-	removals atomic.Uint64 // removals numbered so far
+	removals atomic.Uint64 // number of removals that have been assigned a rev
 
 	mu        sync.Mutex
 	lists     map[topology.ChannelRef]*memberList
 	size      int
-	fullUntil time.Time           // until then there is no room for another
-	removed   map[memberID]uint64 // by which of the leaves
-	untracked uint64              // removals up to this one are not in gone
+	fullUntil time.Time           // no eviction is attempted before this time
+	removed   map[memberID]uint64 // value of removals when each member was removed
+	untracked uint64              // removals up to this count are missing from removed
 }
 
-// memberList is one channel's. members is nil until there is a list, and in a channel with
-// too many.
+// memberList holds one channel's cached members. members is nil before the first load and if the
+// channel is too large.
 type memberList struct {
 	members map[topology.UserID]struct{}
 	loading bool
 	pending []memberUpdate
-	due     time.Time // of the next load
-	used    bool      // since room was last looked for
+	due     time.Time // earliest time of the next load
+	used    bool      // accessed since the last eviction scan
 }
 
-// memberUpdate is who came or went.
+// memberUpdate describes users who joined or left a channel.
 type memberUpdate struct {
 	joined bool
 	users  []topology.UserID
@@ -92,8 +93,9 @@ func (mc *membershipCache) lookup(ref topology.ChannelRef, u topology.UserID) (i
 	return in, mc.removed[memberID{ref, u}] > 0
 }
 
-// recordChange notes a change of membership that has got its rev. Turns call it, in
-// the channel's order. Should the commit fail, the directory still has the change.
+// recordChange applies a membership change that has been assigned a rev. Group commits call it in
+// log order. The update is correct even if the commit fails, because the directory already has the
+// change.
 func (mc *membershipCache) recordChange(ref topology.ChannelRef, kind change.Kind, us []topology.UserID) {
 	mc.mu.Lock()
 	defer mc.mu.Unlock()
@@ -134,8 +136,8 @@ func (mc *membershipCache) recordRemoval(ref topology.ChannelRef, us []topology.
 	}
 }
 
-// removedSince reports whether a user was taken out after so many leaves; unsure if it may
-// have been.
+// removedSince reports whether a user was removed after the removal count had the given value.
+// unsure is true if some removals since then are no longer tracked.
 func (mc *membershipCache) removedSince(ref topology.ChannelRef, u topology.UserID, removals uint64) (left, unsure bool) {
 	if mc.removals.Load() == removals {
 		return false, false
@@ -145,7 +147,7 @@ func (mc *membershipCache) removedSince(ref topology.ChannelRef, u topology.User
 	return mc.removed[memberID{ref, u}] > removals, mc.untracked > removals
 }
 
-// apply carries out a change, and gives by how much the roll grew.
+// apply applies an update and returns the change in the list's size.
 func (r *memberList) apply(m memberUpdate) int {
 	before := len(r.members)
 	for _, u := range m.users {
@@ -158,9 +160,9 @@ func (r *memberList) apply(m memberUpdate) int {
 	return len(r.members) - before
 }
 
-// beginLoad reports whether a channel's roll should be loaded now, and if so notes what
-// happens meanwhile: end must be called. One that is only of use later is not loaded
-// at the cost of others.
+// beginLoad reports whether a channel's member list should be loaded now. If so, it starts
+// buffering updates, and the caller must call finishLoad. A prefetch is skipped if it could
+// displace other lists.
 func (mc *membershipCache) beginLoad(ref topology.ChannelRef, now time.Time, prefetch bool) (*memberList, bool) {
 	mc.mu.Lock()
 	defer mc.mu.Unlock()
@@ -184,24 +186,25 @@ func (mc *membershipCache) beginLoad(ref topology.ChannelRef, now time.Time, pre
 	return r, true
 }
 
-// finishLoad takes the list that was asked for, or what is left without one.
+// finishLoad installs the loaded members and applies the buffered updates, or records that the load
+// failed.
 func (mc *membershipCache) finishLoad(ref topology.ChannelRef, r *memberList, us []topology.UserID, all bool, err error, now time.Time) {
 	mc.mu.Lock()
 	defer mc.mu.Unlock()
 	if mc.lists[ref] != r {
-		return // forgotten meanwhile
+		return // invalidated during the load
 	}
 	pending := r.pending
 	r.pending, r.due = nil, now.Add(memberListTTL)
-	defer func() { r.loading = false }() // until then it is not dropped to make room
+	defer func() { r.loading = false }() // protects r from eviction until this function returns
 	if err != nil {
-		r.due = now.Add(memberLoadRetryDelay) // what there was is as exact as before
+		r.due = now.Add(memberLoadRetryDelay) // the previous list is still accurate
 		return
 	}
 	mc.size -= len(r.members)
 	r.members = nil
 	if !all || !mc.makeRoom(len(us), now) {
-		return // each is asked for
+		return // fall back to individual lookups
 	}
 	r.members = make(map[topology.UserID]struct{}, len(us))
 	mc.size += r.apply(memberUpdate{joined: true, users: us})
@@ -210,16 +213,16 @@ func (mc *membershipCache) finishLoad(ref topology.ChannelRef, r *memberList, us
 	}
 }
 
-// invalidate drops a channel's roll, also one that is being loaded.
+// invalidate drops a channel's member list, even if it is being loaded.
 func (mc *membershipCache) invalidate(ref topology.ChannelRef) {
 	mc.mu.Lock()
 	defer mc.mu.Unlock()
 	mc.invalidateLocked(ref)
 }
 
-// makeRoom makes room for so many more, if there are rolls that were not used since it was
-// last looked for. Those in use stay: two large channels would else have each other's
-// roll dropped, and theirs loaded, with every post. The lock is held.
+// makeRoom evicts lists that were not used since the last scan and reports whether n more entries
+// fit. Recently used lists are kept; otherwise two large channels would evict each other on every
+// post. The caller must hold mu.
 func (mc *membershipCache) makeRoom(n int, now time.Time) bool {
 	if mc.size+n > maxMembershipEntries && now.Before(mc.fullUntil) {
 		return false
@@ -240,7 +243,7 @@ func (mc *membershipCache) makeRoom(n int, now time.Time) bool {
 	return true
 }
 
-// invalidateLocked is forget for who holds the lock.
+// invalidateLocked drops a channel's member list. The caller must hold mu.
 func (mc *membershipCache) invalidateLocked(ref topology.ChannelRef) {
 	if r := mc.lists[ref]; r != nil {
 		mc.size -= 1 + len(r.members)
@@ -248,15 +251,15 @@ func (mc *membershipCache) invalidateLocked(ref topology.ChannelRef) {
 	}
 }
 
-// memberLoad is a roll to be loaded.
+// memberLoad is a queued request to load a member list.
 type memberLoad struct {
 	sh   *shard
 	ref  topology.ChannelRef
 	list *memberList
 }
 
-// scheduleMemberLoad has a channel's roll loaded, unless it is there. later says that nobody
-// posts yet: somebody's socket follows the channel.
+// scheduleMemberLoad queues a load of the channel's member list if one is due. prefetch is true if
+// the trigger is a client's subscription rather than a post.
 func (sh *shard) scheduleMemberLoad(ref topology.ChannelRef, prefetch bool) {
 	r, due := sh.members.beginLoad(ref, time.Now(), prefetch)
 	if !due {
@@ -273,13 +276,13 @@ func (sh *shard) scheduleMemberLoad(ref topology.ChannelRef, prefetch bool) {
 	}
 }
 
-// maxPrefetchDelay bounds how long loading rests after a roll that nobody waits for, else as long as that took:
-// hundreds are wanted at once when a workspace or a gateway's people come. It is short, since somebody may
-// post there before it is loaded.
+// maxPrefetchDelay caps the pause after a prefetch, which otherwise lasts as long as the load took.
+// The pause spreads out the hundreds of prefetches that follow a workspace move or a gateway
+// failover. It is short because a user may post before the list is loaded.
 const maxPrefetchDelay = 5 * time.Millisecond
 
-// memberLoadLoop loads rolls, one at a time, until ctx ends. With a roll comes all that a
-// post there needs to be let in while the directory is away.
+// memberLoadLoop loads member lists one at a time until ctx is canceled. Each load also caches
+// everything else needed to admit a post during a directory outage.
 func (s *Server) memberLoadLoop(ctx context.Context) {
 	for {
 		select {
@@ -320,7 +323,7 @@ func (s *Server) fetchMembers(ctx context.Context, ref topology.ChannelRef) (us 
 	return s.deps.Directory.Members(ctx, ref, maxListMembers)
 }
 
-// checkMember refuses who is no member.
+// checkMember returns an error unless u is a member of the channel.
 func (sh *shard) checkMember(ctx context.Context, ref topology.ChannelRef, info Info, u topology.UserID) error {
 	in, left := sh.members.lookup(ref, u)
 	switch {
@@ -333,18 +336,18 @@ func (sh *shard) checkMember(ctx context.Context, ref topology.ChannelRef, info 
 	return sh.s.admission.checkMember(ctx, ref, info, u)
 }
 
-// checkStillMember refuses who was taken out after the post was let in.
+// checkStillMember returns an error if u was removed from the channel after the post was admitted.
 func (sh *shard) checkStillMember(ref topology.ChannelRef, info Info, u topology.UserID, removals uint64) error {
 	switch left, unsure := sh.members.removedSince(ref, u, removals); {
 	case left:
 		return info.notMemberError()
 	case unsure:
-		return problem.New(problem.Unavailable, "many members are leaving at the moment; try again")
+		return problem.New(problem.Unavailable, "cannot verify membership while many members are being removed; try again")
 	}
 	return nil
 }
 
-// hasMembershipChange reports whether a change of membership is among changes.
+// hasMembershipChange reports whether cs contains a membership change.
 func hasMembershipChange(cs []change.Change) bool {
 	return slices.ContainsFunc(cs, func(c change.Change) bool {
 		return c.Kind == change.Created || c.Kind == change.Joined || c.Kind == change.Left

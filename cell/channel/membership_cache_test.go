@@ -69,7 +69,7 @@ func leavableCell(t *testing.T) (*cell, *leavable, [2]topology.ChannelRef) {
 	return c, d, [2]topology.ChannelRef{c.channel(1, "U1", "U2"), c.channel(2, "U1", "U2")}
 }
 
-// loaded waits until the first channel's roll is there: rolls come one after the other,
+// loaded waits until the first channel's member list is cached: lists load one at a time,
 // so it is when the second's is asked for.
 func (d *leavable) loaded(c *cell, refs [2]topology.ChannelRef) {
 	c.t.Helper()

@@ -9,28 +9,30 @@ import (
 	"parley/internal/wire/markup"
 )
 
-// maxMentions bounds the names that one message may have looked up.
+// maxMentions limits the names that are looked up for one message.
 const maxMentions = 100
 
-// parsedMentions is what a text may mean by its @s; the directory says which are users.
+// parsedMentions holds the candidate @mentions in a text, before the directory resolves them to
+// users.
 type parsedMentions struct {
-	names    []string // ids and names to look up, each once
+	names    []string // distinct IDs and names to look up
 	mentions []mention
 	all      bool
 }
 
-// mention is one @: the first of the names that exists is meant. If none does, orAll says
-// that everybody is.
+// mention is one @mention. It refers to the first of names that exists. If none exists and orAll is
+// set, it refers to the whole channel.
 type mention struct {
 	names []string
 	orAll bool
 }
 
-// findMentions reads whom a text calls, as clients draw it; see package markup.
+// findMentions extracts the mentions from text, using the rules by which clients render them (see
+// package markup).
 func findMentions(text string) parsedMentions {
 	var m parsedMentions
 	if strings.IndexByte(text, '@') < 0 && !strings.Contains(text, "<!") {
-		return m // as most are
+		return m // common case: no mentions
 	}
 	for s := range markup.Spans(text) {
 		switch s.Kind {
@@ -44,13 +46,13 @@ func findMentions(text string) parsedMentions {
 			} else {
 				m.add(s.Names, false)
 			}
-		case markup.Plain, markup.Code, markup.Channel, markup.Link: // call nobody
+		case markup.Plain, markup.Code, markup.Channel, markup.Link: // not mentions
 		}
 	}
 	return m
 }
 
-// add takes one @ in. Of names beyond mentionsMax nobody is found.
+// add records one @mention. Names beyond maxMentions are not looked up.
 func (m *parsedMentions) add(names []string, orAll bool) {
 	if len(names) == 0 {
 		m.all = m.all || orAll
@@ -64,7 +66,7 @@ func (m *parsedMentions) add(names []string, orAll bool) {
 	}
 }
 
-// resolve is who is called, sorted, with change.MentionAll first.
+// resolve returns the mentioned users in sorted order, with change.MentionAll first.
 func (m *parsedMentions) resolve(found map[string]topology.UserID) []topology.UserID {
 	var us []topology.UserID
 	all := m.all

@@ -6,7 +6,7 @@ import (
 	"parley/internal/topology"
 )
 
-// metrics are a server's measurements. No workspace or channel is a label.
+// metrics holds a server's Prometheus metrics. They have no workspace or channel labels.
 type metrics struct {
 	changes  prometheus.Counter
 	refused  *prometheus.CounterVec
@@ -28,34 +28,34 @@ func newMetrics(server topology.ServerID) *metrics {
 			Name: "parley_channel_changes_total", Help: "Changes committed and confirmed.", ConstLabels: labels,
 		}),
 		refused: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "parley_channel_refused_total", Help: "Requests refused, by kind.", ConstLabels: labels,
+			Name: "parley_channel_refused_total", Help: "Rejected requests, by error kind.", ConstLabels: labels,
 		}, []string{"kind"}),
 		commit: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "parley_channel_commit_seconds", Help: "Time of a commit with its confirmation.", ConstLabels: labels,
+			Name: "parley_channel_commit_seconds", Help: "Commit latency, including the fence check.", ConstLabels: labels,
 			Buckets: prometheus.ExponentialBuckets(0.0002, 2, 16),
 		}),
 		batch: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "parley_channel_batch_changes", Help: "Changes in one commit.", ConstLabels: labels,
+			Name: "parley_channel_batch_changes", Help: "Number of changes per commit.", ConstLabels: labels,
 			Buckets: prometheus.ExponentialBuckets(1, 2, 13),
 		}),
 		takeover: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "parley_channel_takeover_seconds", Help: "Time to raise the tokens of shards taken at once.", ConstLabels: labels,
+			Name: "parley_channel_takeover_seconds", Help: "Time to increment the fencing tokens of a batch of shards during a takeover.", ConstLabels: labels,
 			Buckets: prometheus.ExponentialBuckets(0.001, 2, 14),
 		}),
 		lag: prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "parley_channel_lag_changes", Help: "Confirmed changes that are not derived yet.", ConstLabels: labels,
+			Name: "parley_channel_lag_changes", Help: "Confirmed changes not yet applied to the history store.", ConstLabels: labels,
 		}),
 		held: prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "parley_channel_shards_held", Help: "Shards that the server holds.", ConstLabels: labels,
+			Name: "parley_channel_shards_held", Help: "Number of shards that the server owns.", ConstLabels: labels,
 		}),
 		open: prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "parley_channel_open_channels", Help: "Channels that are open.", ConstLabels: labels,
+			Name: "parley_channel_open_channels", Help: "Number of channels open in memory.", ConstLabels: labels,
 		}),
 		unemitted: prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "parley_channel_unemitted_changes", Help: "Derived changes that the event log lacks.", ConstLabels: labels,
+			Name: "parley_channel_unemitted_changes", Help: "Changes applied to the history store but not yet appended to the event log.", ConstLabels: labels,
 		}),
 		retries: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "parley_channel_derive_failures_total", Help: "Attempts to derive that failed and are repeated.", ConstLabels: labels,
+			Name: "parley_channel_derive_failures_total", Help: "Failed attempts to update the history store or the event log. Each is retried.", ConstLabels: labels,
 		}),
 	}
 }
@@ -64,12 +64,12 @@ func (m *metrics) all() []prometheus.Collector {
 	return []prometheus.Collector{m.changes, m.refused, m.commit, m.batch, m.takeover, m.lag, m.held, m.open, m.retries, m.unemitted}
 }
 
-// Committed is how many changes were committed and confirmed since the server was made.
+// Committed returns the counter of changes committed and confirmed since the server was created.
 //
-//nolint:ireturn // as Prometheus has it
+//nolint:ireturn // prometheus.Counter is an interface
 func (s *Server) Committed() prometheus.Counter { return s.metrics.changes }
 
-// register makes the metrics seen while the server runs; nowhere if reg is nil.
+// register registers the metrics with reg. It does nothing if reg is nil.
 func (m *metrics) register(reg prometheus.Registerer) error {
 	if reg == nil {
 		return nil

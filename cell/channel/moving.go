@@ -12,28 +12,29 @@ import (
 	"parley/internal/topology"
 )
 
-// When a workspace moves to another cell, that cell's channel servers take the changes of its
-// channels as they are, and this cell's say where the channels have ended.
+// This file implements the channel server's part of a workspace move. The target cell commits
+// copied changes unmodified (Adopt). The source cell stops writes and reports each channel's final
+// head (Shut).
 
-// Copied is changes of a channel of a workspace that is being copied to this cell: rising revs,
-// no gaps. Those that are there already are passed over.
+// Copied holds consecutive changes of one channel, copied to this cell during a move. Changes that
+// are already in the log are skipped.
 type Copied struct {
 	Channel topology.ChannelRef
 	Changes []change.Change
-	Urgent  bool // it yields to nobody: there is little of it, or people wait
+	Urgent  bool // bypass throttling, because the batch is small or users are waiting
 }
 
-// adoptBatchSize is how many copied changes are committed side by side, of all channels: most have
-// few, and a turn for each would make a copy of many channels take as many rests. With nobody there
-// to rest for, it is adoptedAlone: the disk takes as long for few as for many, and who comes then
-// waits for some tens of ms at most.
+// adoptBatchSize is the number of copied changes, across all channels, that share one pacer time
+// slice. Most channels have few changes, and a slice per channel would add a delay per channel.
+// Without user traffic the limit is adoptIdleBatchSize: a large write takes the disk no longer than
+// a small one, and delays a new request by a few tens of milliseconds at most.
 const (
 	adoptBatchSize     = 256
 	adoptIdleBatchSize = 16 * adoptBatchSize
 )
 
-// Adopt commits copied changes unaltered, if the shard is this server's, and returns the
-// channel's head, also without any changes.
+// Adopt commits copied changes unmodified if this server owns the shard. It returns the channel's
+// head, even if c has no changes.
 func (s *Server) Adopt(ctx context.Context, c Copied) (Head, error) {
 	h, err := withReadmission(func() (Head, error) { return s.adopt(ctx, c) })
 	s.countError(err)
@@ -67,7 +68,7 @@ func (s *Server) adopt(ctx context.Context, c Copied) (Head, error) {
 		}
 		done, err := s.deps.Pacer.Together(ctx, pace.Import, len(c.Changes), limit)
 		if err != nil {
-			return Head{}, problem.Wrap(err, problem.Unavailable, "the copy waited too long; try again")
+			return Head{}, problem.Wrap(err, problem.Unavailable, "copying changes timed out while throttled; try again")
 		}
 		defer done()
 	}
@@ -87,13 +88,14 @@ func (s *Server) adopt(ctx context.Context, c Copied) (Head, error) {
 	return op.head, nil
 }
 
-// adoptOp is copied changes on their way.
+// adoptOp holds the state of an in-flight Adopt request.
 type adoptOp struct {
 	Copied
 	head Head
 }
 
-// stage adds the changes that the channel lacks. They have their numbers.
+// stage adds the changes that the channel does not have yet to the draft. They keep their original
+// revs.
 func (op *adoptOp) stage(_ context.Context, d *draft) (result, bool, error) {
 	op.head = d.head
 	cs := op.Changes
@@ -101,10 +103,10 @@ func (op *adoptOp) stage(_ context.Context, d *draft) (result, bool, error) {
 		cs = cs[1:]
 	}
 	if len(cs) == 0 {
-		return result{}, d.head.Rev > d.baseRev, nil // a part may be in the draft, by another request
+		return result{}, d.head.Rev > d.baseRev, nil // another request may have staged some of them in this draft
 	}
 	if cs[0].Rev != d.head.Rev+1 {
-		return result{}, false, problem.New(problem.Conflict, "rev %d follows on %d: copy what lies between first", cs[0].Rev, d.head.Rev)
+		return result{}, false, problem.New(problem.Conflict, "cannot copy rev %d: the channel is at rev %d; copy the missing changes first", cs[0].Rev, d.head.Rev)
 	}
 	d.entries = slices.Grow(d.entries, len(cs))
 	for i := range cs {
@@ -114,7 +116,7 @@ func (op *adoptOp) stage(_ context.Context, d *draft) (result, bool, error) {
 			seq++
 		}
 		if c.HeadSeq != seq {
-			return result{}, false, problem.New(problem.Unsupported, "rev %d has %d messages up to it, but %d came: the other cell has lost some", c.Rev, c.HeadSeq, seq)
+			return result{}, false, problem.New(problem.Unsupported, "rev %d expects %d messages but %d were copied: the source cell has lost messages", c.Rev, c.HeadSeq, seq)
 		}
 		d.entries = append(d.entries, entry{Change: *c})
 		d.head = Head{Rev: c.Rev, Seq: c.HeadSeq, TS: c.TS}
@@ -124,11 +126,11 @@ func (op *adoptOp) stage(_ context.Context, d *draft) (result, bool, error) {
 	return result{}, true, nil
 }
 
-// errReadmit sends a request back that was let in before a workspace was shut: it has to ask
-// again whether it may.
-var errReadmit = errors.New("a workspace was shut since the request was let in")
+// errReadmit is returned for a request that was admitted before some workspace was closed to
+// writes. The request must pass the admission checks again.
+var errReadmit = errors.New("a workspace was closed to writes after the request was admitted")
 
-// withReadmission repeats a request until no workspace was shut between its admission and its turn.
+// withReadmission calls do, and calls it again whenever it returns errReadmit.
 func withReadmission[T any](do func() (T, error)) (T, error) {
 	for {
 		if v, err := do(); !errors.Is(err, errReadmit) {
@@ -137,22 +139,27 @@ func withReadmission[T any](do func() (T, error)) (T, error) {
 	}
 }
 
-// revokeAdmissions makes sure that nothing of a place is committed any more that was let in before:
-// from now on each turn sends back what was, and who comes again asks the directory afresh.
+// revokeAdmissions prevents previously admitted requests for the workspace from committing.
+// Subsequent group commits fail them with errReadmit, and their retries read the workspace state
+// from the database.
 func (c *admissionCache) revokeAdmissions(p topology.Place) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.version++ // an answer that is on its way is not kept
+	c.version++ // do not cache the results of in-flight lookups
 	delete(c.openPlaces, p)
 	c.shutCount.Add(1)
 }
 
-// Shut gives the heads of a workspace's channels after which there is nothing, for those whose
-// shards are this server's. The directory has said before that the workspace is fenced.
+// Shut stops writes to the given channels and returns the final heads of those in shards that this
+// server owns. The workspace must already be fenced in the directory.
 //
-// The order matters: first nobody is let in by what was known before; then the turns under way
-// end; then the shards' fences say whether this server was the owner until here, since one that
-// was overtaken would name an old head. Who takes a shard later reads the directory afresh.
+// The order of the steps matters:
+//  1. Revoke cached admissions, so that no further write can commit.
+//  2. Wait for the in-flight group commits.
+//  3. Read the fence rows to confirm that this server still owns the shards, because a stale owner
+//     would report an outdated head.
+//
+// A server that acquires one of the shards later rereads the directory.
 func (s *Server) Shut(ctx context.Context, chs []topology.ChannelRef) ([]OwnedHead, error) {
 	s.deps.Pacer.Hush()
 	out := make([]OwnedHead, len(chs))
@@ -172,7 +179,7 @@ func (s *Server) Shut(ctx context.Context, chs []topology.ChannelRef) ([]OwnedHe
 	if len(shards) == 0 {
 		return out, nil
 	}
-	inFlight := map[*commitPipeline]commitSnapshot{} // of all, before the first is waited for
+	inFlight := map[*commitPipeline]commitSnapshot{} // snapshot all pipelines before waiting for any
 	for _, sh := range held {
 		if _, ok := inFlight[sh.pipeline]; !ok {
 			inFlight[sh.pipeline] = sh.pipeline.inFlightCommits()
@@ -192,11 +199,12 @@ func (s *Server) Shut(ctx context.Context, chs []topology.ChannelRef) ([]OwnedHe
 	return headsOf(ctx, chs, true, func(ch topology.ChannelRef) *shard { return held[ch.Shard()] })
 }
 
-// confirm reads the fences of shards, and takes out of held those that are not this server's.
+// confirm reads the fence rows of shards and removes from held those that this server no longer
+// owns.
 func (s *Server) confirm(ctx context.Context, shards []topology.Shard, held map[topology.Shard]*shard) error {
 	fences, err := s.fences.Fences(ctx, shards...)
 	if err != nil {
-		return problem.Wrap(err, problem.Unavailable, "the message store does not answer; try again")
+		return problem.Wrap(err, problem.Unavailable, "the message store is unavailable; try again")
 	}
 	tokens := map[topology.Shard]topology.Token{}
 	for _, f := range fences {
@@ -213,10 +221,10 @@ func (s *Server) confirm(ctx context.Context, shards []topology.Shard, held map[
 	return nil
 }
 
-// commitWorker is what one of a desk's workers is at. Under the desk's lock.
-type commitWorker struct{ counter uint64 } // odd while there is one
+// commitWorker tracks the progress of one pipeline worker. It is guarded by commitPipeline.mu.
+type commitWorker struct{ counter uint64 } // odd while a commit is in progress
 
-// commitSnapshot are those that were under way at some time.
+// commitSnapshot identifies the group commits that were in flight at one point in time.
 type commitSnapshot map[*commitWorker]uint64
 
 func (cp *commitPipeline) inFlightCommits() commitSnapshot {
@@ -231,7 +239,7 @@ func (cp *commitPipeline) inFlightCommits() commitSnapshot {
 	return inFlight
 }
 
-// waitForCommits waits for some turns to end.
+// waitForCommits waits until all commits in the snapshot have finished.
 func (cp *commitPipeline) waitForCommits(ctx context.Context, inFlight commitSnapshot) error {
 	for {
 		ended := cp.commitDone.next()
@@ -248,7 +256,7 @@ func (cp *commitPipeline) waitForCommits(ctx context.Context, inFlight commitSna
 		select {
 		case <-ended:
 		case <-ctx.Done():
-			return problem.Wrap(ctx.Err(), problem.Unavailable, "a commit takes too long; try again")
+			return problem.Wrap(ctx.Err(), problem.Unavailable, "timed out waiting for in-flight commits; try again")
 		}
 	}
 }

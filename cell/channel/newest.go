@@ -9,25 +9,25 @@ import (
 	"parley/internal/topology"
 )
 
-// Reader is what tells of a channel's changes and messages: Servers, or one server.
+// Reader reads a channel's changes and messages. Both Servers and *Server implement it.
 type Reader interface {
 	Changes(ctx context.Context, ch topology.ChannelRef, after topology.Rev, limit int) ([]Event, error)
 	Page(ctx context.Context, ch topology.ChannelRef, q history.PageQuery) ([]history.Message, error)
 	Thread(ctx context.Context, ch topology.ChannelRef, root topology.MessageID, after topology.Seq, limit int) ([]history.Message, error)
 }
 
-// Posted reports whether somebody posted a message, which then has a client_msg_id: edges
-// see to that. One that was imported has none. An import goes on only where nobody has
-// posted, so what was posted is newer than all that was imported, and the newest message
-// speaks for the channel.
+// Posted reports whether a message was posted by a user rather than imported. Edges give every post
+// a client_msg_id; imported messages have none. An import can resume only in a channel without
+// posts, so posts are always newer than imported messages, and the newest message shows whether the
+// channel has any posts.
 func Posted(newest *change.Change) bool { return newest.ClientMsgID != "" }
 
-// newestSteps are how many changes are looked at, from the newest on: those that are in
-// memory, unless hundreds of changes of membership came last.
+// newestSteps lists the sizes of the windows that Newest scans, going back from the head. The scan
+// stays in memory unless the log ends with hundreds of membership changes.
 var newestSteps = [...]topology.Rev{8, 112, 1000, maxPageSize, maxPageSize, maxPageSize, maxPageSize} //nolint:gochecknoglobals // a constant table
 
-// Newest is a channel's newest message or reply up to a rev, its head; the zero Change if
-// there is none.
+// Newest returns the channel's newest message or reply up to head, or the zero Change if there is
+// none.
 func Newest(ctx context.Context, r Reader, ch topology.ChannelRef, head topology.Rev) (change.Change, error) {
 	to := head
 	for _, step := range newestSteps {
@@ -36,7 +36,7 @@ func Newest(ctx context.Context, r Reader, ch topology.ChannelRef, head topology
 		}
 		from := to - min(to, step)
 		last, err := newestIn(ctx, r, ch, from, to)
-		if problem.Is(err, problem.Conflict) { // the log begins later
+		if problem.Is(err, problem.Conflict) { // the log no longer has these revs
 			break
 		}
 		if err != nil || last.Rev != 0 {
@@ -47,10 +47,10 @@ func Newest(ctx context.Context, r Reader, ch topology.ChannelRef, head topology
 	return newestOfHistory(ctx, r, ch)
 }
 
-// newestIn is the newest message above a rev, up to another.
+// newestIn returns the newest message or reply with a rev in (above, upTo].
 func newestIn(ctx context.Context, r Reader, ch topology.ChannelRef, above, upTo topology.Rev) (last change.Change, err error) {
 	for above < upTo {
-		es, err := r.Changes(ctx, ch, above, int(upTo-above)) //nolint:gosec // at most pageMax
+		es, err := r.Changes(ctx, ch, above, int(upTo-above)) //nolint:gosec // at most maxPageSize
 		if err != nil {
 			return last, err
 		}
@@ -67,8 +67,8 @@ func newestIn(ctx context.Context, r Reader, ch topology.ChannelRef, above, upTo
 	return last, nil
 }
 
-// newestOfHistory is for a channel whose log doesn't reach back to its newest message: that
-// is the last top-level one, or the last reply of some thread. It looks at every message.
+// newestOfHistory finds the newest message when it is not in the log. That is either the last
+// top-level message or the last reply of any thread, so it scans all top-level messages.
 func newestOfHistory(ctx context.Context, r Reader, ch topology.ChannelRef) (change.Change, error) {
 	var last, root history.Message
 	for before := topology.Seq(0); before != 1; {
@@ -99,10 +99,10 @@ func newestOfHistory(ctx context.Context, r Reader, ch topology.ChannelRef) (cha
 	return replies[0].Change, nil
 }
 
-// NewestImported is the newest top-level message that was imported, of a channel that an
-// import made; the zero Change if there is none. Those that were posted are all newer.
+// NewestImported returns the newest imported top-level message of a channel created by an import,
+// or the zero Change if there is none. All posted messages are newer than it.
 func NewestImported(ctx context.Context, r Reader, ch topology.ChannelRef, head topology.Seq) (found change.Change, err error) {
-	// From the newest on, since most often nothing was posted; then by halves.
+	// Binary search, starting at the newest message because usually nothing has been posted.
 	for low, high, at := topology.Seq(0), head, head; low < high; at = low + (high-low+1)/2 {
 		ms, err := r.Page(ctx, ch, history.PageQuery{Before: at + 1, Limit: 1})
 		if err != nil || len(ms) == 0 {

@@ -12,39 +12,39 @@ import (
 	"parley/internal/topology"
 )
 
-// openChannel is a channel that is open: taken over under the shard's token, with its newest
-// changes in memory. Its head and entries are confirmed; what is drafted lives in a
-// turn until then, of which a channel is in one at a time.
+// openChannel is a channel that has been recovered under the shard's fencing token and has its
+// newest changes in memory. Its tail holds only confirmed changes; uncommitted ones are in draft. A
+// channel takes part in at most one group commit at a time.
 type openChannel struct {
 	sh    *shard
 	ref   topology.ChannelRef
 	topic string
 
-	opened chan struct{} // closed when the three below are set
+	opened chan struct{} // closed once topic, err and tail are final
 	err    error
 
 	mu   sync.Mutex
 	tail *tail
 
-	// Under the shard's lock.
-	refs         int       // who uses it: requests in the queue and callers
-	lastUsed     time.Time // when the last one let go
-	deriveQueued bool      // has changes to be derived
+	// Guarded by shard.mu.
+	refs         int       // references held by callers and queued requests
+	lastUsed     time.Time // when a reference was last released
+	deriveQueued bool      // queued for deriveLoop
 
-	// Under the desk's lock.
-	waiting    []*request // for a turn, in order
+	// Guarded by commitPipeline.mu.
+	waiting    []*request // FIFO of requests waiting for a group commit
 	committing bool
 
-	draft *draft // the turn's
+	draft *draft // owned by the current group commit
 }
 
-// releaseLocked ends one use of a channel. The shard's lock is held.
+// releaseLocked releases a reference to c. The caller must hold sh.mu.
 func (sh *shard) releaseLocked(c *openChannel, now time.Time) {
 	c.refs--
 	c.lastUsed = now
 }
 
-// release ends a caller's use of a channel.
+// release releases a reference obtained from acquire.
 func (sh *shard) release(c *openChannel) { sh.releaseAt(c, time.Now()) }
 
 func (sh *shard) releaseAt(c *openChannel, now time.Time) {
@@ -53,7 +53,8 @@ func (sh *shard) releaseAt(c *openChannel, now time.Time) {
 	sh.releaseLocked(c, now)
 }
 
-// acquire gives the open channel, opening it if need be. The caller leaves it.
+// acquire returns a reference to the channel, opening it if necessary. The caller must call
+// release.
 func (sh *shard) acquire(ctx context.Context, ref topology.ChannelRef) (*openChannel, error) {
 	sh.mu.Lock()
 	if sh.closing {
@@ -78,7 +79,7 @@ func (sh *shard) acquire(ctx context.Context, ref topology.ChannelRef) (*openCha
 	case <-c.opened:
 	case <-ctx.Done():
 		sh.release(c)
-		return nil, problem.Wrap(ctx.Err(), problem.Unavailable, "the channel could not be opened in time; try again")
+		return nil, problem.Wrap(ctx.Err(), problem.Unavailable, "timed out opening the channel; try again")
 	}
 	if c.err != nil {
 		sh.release(c)
@@ -87,12 +88,12 @@ func (sh *shard) acquire(ctx context.Context, ref topology.ChannelRef) (*openCha
 	return c, nil
 }
 
-// openTimeout bounds the opening of one channel.
+// openTimeout limits the time to open one channel.
 const openTimeout = 10 * time.Second
 
-// open takes a channel over. Its log is read and sealed at the shard's token, so
-// that no late write of an earlier owner can come up any more; what the derived
-// rows lack is kept in memory and derived.
+// open recovers a channel. It reads the log and seals it under the shard's fencing token, so that a
+// delayed write from a previous owner can never become visible. Changes missing from the history
+// store are kept in memory and queued for deriveLoop.
 func (sh *shard) open(c *openChannel) {
 	defer close(c.opened)
 	ctx, cancel := context.WithTimeout(sh.ctx, openTimeout)
@@ -100,7 +101,7 @@ func (sh *shard) open(c *openChannel) {
 	checkpoint, err := sh.s.deps.History.Mark(ctx, c.ref)
 	if err != nil {
 		sh.abandon(c, sh.notOwnerIfClosed(&problem.Error{
-			Kind: problem.Unavailable, Msg: "the history store does not answer; try again", RetryAfter: time.Second, Cause: err,
+			Kind: problem.Unavailable, Msg: "the history store is unavailable; try again", RetryAfter: time.Second, Cause: err,
 		}))
 		return
 	}
@@ -123,7 +124,7 @@ func (sh *shard) open(c *openChannel) {
 	sh.mu.Lock()
 	_, wasDirty := sh.dirty[c.ref]
 	delete(sh.dirty, c.ref)
-	emitted := sh.pendingCheckpoints[c.ref] // before the channel was closed
+	emitted := sh.pendingCheckpoints[c.ref] // progress from before the channel was evicted
 	if t.deleted {
 		sh.deleted = append(sh.deleted, c)
 	}
@@ -142,7 +143,7 @@ func (sh *shard) open(c *openChannel) {
 	}
 }
 
-// abandon forgets a channel that could not be opened: the next request tries again.
+// abandon removes a channel that failed to open, so that the next request tries again.
 func (sh *shard) abandon(c *openChannel, err error) {
 	c.err = err
 	sh.mu.Lock()
@@ -153,8 +154,8 @@ func (sh *shard) abandon(c *openChannel, err error) {
 	}
 }
 
-// readView gives what readers see of a channel. One that is not open and not dirty
-// is not opened for it: all that was ever confirmed there is derived.
+// readView verifies shard ownership and returns a read snapshot of a channel. It does not open a
+// closed channel that is not dirty, because all its confirmed changes are in the history store.
 func (s *Server) readView(ctx context.Context, ref topology.ChannelRef) (*shard, view, error) {
 	sh, err := s.ownedShard(ref)
 	if err != nil {
@@ -189,11 +190,11 @@ func (sh *shard) view(ctx context.Context, ref topology.ChannelRef) (view, error
 	return c.tail.view(), nil
 }
 
-// newTailView is the view of a channel with nothing in memory.
+// newTailView returns the view of a channel that has no changes in memory.
 func newTailView(h Head) view { return view{head: h, from: h.Rev + 1} }
 
-// recoverDirty opens the channels that the last owner may have left changes in,
-// so that they are derived and told of without waiting for somebody to ask.
+// recoverDirty opens the channels in which the previous owner may have left unapplied changes, so
+// that those are applied and announced without waiting for a request.
 func (sh *shard) recoverDirty() {
 	for !sh.loadDirty() {
 		if sleep.For(sh.ctx, 100*time.Millisecond) != nil {
@@ -216,7 +217,7 @@ func (sh *shard) loadDirty() bool {
 	refs, err := sh.hold.Dirty(sh.ctx)
 	if err != nil {
 		if sh.ctx.Err() == nil {
-			sh.s.log.Warn("channels to recover not read; trying again", "shard", sh.id, "err", err)
+			sh.s.log.Warn("failed to list channels to recover; retrying", "shard", sh.id, "err", err)
 		}
 		return false
 	}
@@ -250,8 +251,8 @@ func (sh *shard) remainingDirty() []topology.ChannelRef {
 	return refs
 }
 
-// openWorkers bounds the channels of a shard that are recovered at once: their
-// writes share syncs, but a store has other work, too.
+// openWorkers limits the channels of a shard that are recovered concurrently. Concurrent writes
+// share syncs, but too many would starve the store's other work.
 const openWorkers = 8
 
 func (sh *shard) openAll(refs []topology.ChannelRef) {
@@ -262,7 +263,7 @@ func (sh *shard) openAll(refs []topology.ChannelRef) {
 			for ref := range next {
 				if c, err := sh.acquire(sh.ctx, ref); err == nil {
 					sh.mu.Lock()
-					delete(sh.dirty, ref) // it was opening when the list was read
+					delete(sh.dirty, ref) // in case it was still opening when the dirty list was loaded
 					sh.releaseLocked(c, time.Now())
 					sh.mu.Unlock()
 				}
@@ -286,10 +287,9 @@ func (s *Server) requestEviction() {
 	}
 }
 
-// evict makes room until the bounds hold. The channels that were idle longest forget all
-// but their last changes; when that is not enough, they are closed, and to open one again
-// costs reads and a write. One that is used, or not derived yet, stays as it is: it has
-// nowhere else to be.
+// evict enforces CacheBytes and ChannelsMax. It first shrinks the tails of the least recently used
+// channels. If that is not enough, it closes channels, which costs reads and a write when they are
+// reopened. Channels that are in use or have unapplied changes are never evicted.
 func (s *Server) evict() {
 	idles, count, bytes := s.idleChannels()
 	s.metrics.open.Set(float64(count))
@@ -319,14 +319,15 @@ func (s *Server) evict() {
 	}
 }
 
-// idleChannel is an open channel that could be closed.
+// idleChannel is an open channel that is eligible for eviction.
 type idleChannel struct {
 	channel  *openChannel
 	lastUsed time.Time
 	bytes    int
 }
 
-// idleChannels finds them, and counts all open channels and what they have in memory.
+// idleChannels returns the channels that are eligible for eviction, along with the count and memory
+// usage of all open channels.
 func (s *Server) idleChannels() (idles []idleChannel, count, bytes int) {
 	for i := range s.held {
 		sh := s.held[i].Load()
@@ -352,7 +353,7 @@ func (s *Server) idleChannels() (idles []idleChannel, count, bytes int) {
 	return idles, count, bytes
 }
 
-// shrink forgets all but the last changes, and tells how much memory that was.
+// shrink evicts all but the channel's newest changes and returns the number of bytes freed.
 func (c *openChannel) shrink() (bytes int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

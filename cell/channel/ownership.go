@@ -13,14 +13,15 @@ import (
 )
 
 const (
-	// wakeDebounce is the least time between two looks at the fence rows, so that many
-	// who wait for an owner cost one read.
+	// wakeDebounce is the delay between a wake-up and the next read of the fence rows, so that many
+	// requests waiting for an owner share one read.
 	wakeDebounce = 5 * time.Millisecond
-	// reconcileTimeout bounds one look, with the taking that follows.
+	// reconcileTimeout limits one reconciliation pass, including shard acquisition.
 	reconcileTimeout = 10 * time.Second
 )
 
-// ownershipLoop compares what the server holds with what it should hold, until ctx ends.
+// ownershipLoop reconciles the shards the server owns with those it should own, until ctx is
+// canceled.
 func (s *Server) ownershipLoop(ctx context.Context, ready func()) {
 	tick := time.NewTicker(s.cfg.OwnershipEvery)
 	defer tick.Stop()
@@ -32,7 +33,7 @@ func (s *Server) ownershipLoop(ctx context.Context, ready func()) {
 				ready = nil
 			}
 		} else if ctx.Err() == nil {
-			s.log.Warn("shard ownership not compared; trying again", "err", err)
+			s.log.Warn("failed to reconcile shard ownership; retrying", "err", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -46,14 +47,15 @@ func (s *Server) ownershipLoop(ctx context.Context, ready func()) {
 	}
 }
 
-// reconcileState is what one look leaves to the next.
+// reconcileState is the state carried from one reconciliation pass to the next.
 type reconcileState struct {
-	wanted     map[topology.Shard]time.Time // of a live holder, since when
-	candidates []topology.ServerID          // whom owners was made of
+	wanted     map[topology.Shard]time.Time // when this server began waiting for a live owner's handover
+	candidates []topology.ServerID          // the servers from which owners was computed
 	owners     [topology.Shards]topology.ServerID
 }
 
-// setCandidates takes the servers that should own the shards. Mostly they are those of the last look.
+// setCandidates recomputes the shard assignment if the set of candidate servers has changed, which
+// is rare.
 func (o *reconcileState) setCandidates(candidates []topology.ServerID) {
 	slices.Sort(candidates)
 	if slices.Equal(o.candidates, candidates) {
@@ -65,8 +67,8 @@ func (o *reconcileState) setCandidates(candidates []topology.ServerID) {
 	}
 }
 
-// reconcile is one comparison: leave what others took, hand over what others should
-// own, take what is this server's.
+// reconcile runs one pass: it releases shards that other servers have taken over, acquires those
+// assigned to this server, and hands over those assigned to others.
 func (s *Server) reconcile(ctx context.Context, o *reconcileState) error {
 	ctx, cancel := context.WithTimeout(ctx, reconcileTimeout)
 	defer cancel()
@@ -86,8 +88,8 @@ func (s *Server) reconcile(ctx context.Context, o *reconcileState) error {
 	return err
 }
 
-// readFences reads all fence rows, leaves the shards that others have taken,
-// and notes of all others that they were this server's when it began.
+// readFences reads all fence rows and releases the shards that other servers have taken over. For
+// the remaining shards, it records that ownership was confirmed as of the start of the read.
 func (s *Server) readFences(ctx context.Context) (*[topology.Shards]msglog.Fence, error) {
 	began := time.Now()
 	rows, err := s.fences.Fences(ctx)
@@ -113,9 +115,9 @@ func (s *Server) readFences(ctx context.Context) (*[topology.Shards]msglog.Fence
 	return fences, nil
 }
 
-// liveServers says who is there: alive are those who may hold shards, candidates
-// those who should. The registry's word counts, except for peers known not to
-// answer; without it, those who answer.
+// liveServers returns the live servers and the subset that should own shards (those not draining).
+// It trusts the registry, but excludes peers that fail a ping. If that leaves no server, it uses
+// the peers that respond.
 func (s *Server) liveServers(ctx context.Context) (alive map[topology.ServerID]bool, candidates []topology.ServerID) {
 	alive = map[topology.ServerID]bool{}
 	var status map[topology.ServerID]pingResult
@@ -148,7 +150,7 @@ func (s *Server) liveServers(ctx context.Context) (alive map[topology.ServerID]b
 	return alive, candidates
 }
 
-// planOwnership decides what to take and what to give to whom.
+// planOwnership returns the shards to acquire and the shards to hand over to each peer.
 func (s *Server) planOwnership(fences *[topology.Shards]msglog.Fence, alive map[topology.ServerID]bool, o *reconcileState,
 ) (acquire []topology.Shard, transfers map[topology.ServerID][]*shard) {
 	transfers = map[topology.ServerID][]*shard{}
@@ -171,8 +173,8 @@ func (s *Server) planOwnership(fences *[topology.Shards]msglog.Fence, alive map[
 	return acquire, transfers
 }
 
-// canAcquire reports whether this server may take a shard that it should own: nobody
-// lives who holds it, the holder has left it, or had its time to.
+// canAcquire reports whether this server may take over a shard assigned to it: the shard has no
+// other live owner, the owner has released it, or HandoverGrace has elapsed.
 func (s *Server) canAcquire(f msglog.Fence, alive map[topology.ServerID]bool, wanted map[topology.Shard]time.Time, now time.Time) bool {
 	if f.Owner == "" || f.Owner == s.cfg.ID || !alive[f.Owner] {
 		return true
@@ -197,8 +199,8 @@ func (s *Server) isDraining() bool {
 	return s.draining
 }
 
-// acquireShards raises the tokens of shards, all at once, and begins to serve those that
-// it won.
+// acquireShards increments the shards' fencing tokens in one batch and starts serving the shards it
+// won.
 func (s *Server) acquireShards(ctx context.Context, ids []topology.Shard) error {
 	g := s.running()
 	if len(ids) == 0 || g == nil {
@@ -210,8 +212,8 @@ func (s *Server) acquireShards(ctx context.Context, ids []topology.Shard) error 
 		return err
 	}
 	s.metrics.takeover.Observe(time.Since(began).Seconds())
-	// A workspace that was closed here meanwhile is seen by whoever took its
-	// shard after it raised the token: what was known before does not count.
+	// A workspace may have been closed in the meantime. To see that, the new owner must discard
+	// everything it cached before it incremented the token.
 	s.admission.invalidateAll()
 	s.mu.Lock()
 	for _, id := range ids {
@@ -221,7 +223,7 @@ func (s *Server) acquireShards(ctx context.Context, ids []topology.Shard) error 
 	c := s.peers.Load()
 	for _, h := range holds {
 		sh := newShard(s, g, h, began)
-		if s.sharedPipeline == nil && !sh.pipeline.start() { // Run is ending
+		if s.sharedPipeline == nil && !sh.pipeline.start() { // the server is shutting down
 			h.Drop()
 			continue
 		}
@@ -230,20 +232,20 @@ func (s *Server) acquireShards(ctx context.Context, ids []topology.Shard) error 
 			c.recordAcquired(sh.id, sh.token, s.cfg.ID)
 		}
 		g.spawn(sh.recoverDirty)
-		if g.ctx.Err() != nil { // Run is ending and may have passed this one by
+		if g.ctx.Err() != nil { // Run is shutting down and may have missed this shard
 			sh.close("stopped")
 		}
 	}
 	if len(holds) > 0 {
-		s.log.Info("took shards", "count", len(holds), "dur", time.Since(began))
+		s.log.Info("acquired shards", "count", len(holds), "dur", time.Since(began))
 		s.publishBeacons()
 		s.ownershipChanged.fire()
 	}
 	return nil
 }
 
-// handOver stops writing to shards and tells those who should own them. The
-// commit under way is finished; what waits is sent to the new owner.
+// handOver stops writing to shards and notifies their next owners. In-flight commits finish first;
+// queued requests are retried on the new owner.
 func (s *Server) handOver(ctx context.Context, transfers map[topology.ServerID][]*shard) {
 	ctx, cancel := context.WithTimeout(ctx, max(s.cfg.HandoverGrace, time.Second))
 	defer cancel()
@@ -261,7 +263,7 @@ func (s *Server) handOver(ctx context.Context, transfers map[topology.ServerID][
 			}
 			sh.close("handed over")
 		}
-		s.log.Info("handed shards over", "count", len(freed), "to", to)
+		s.log.Info("handed over shards", "count", len(freed), "to", to)
 		if c != nil && to != "" {
 			c.free(ctx, to, freed)
 		}

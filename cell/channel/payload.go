@@ -10,8 +10,8 @@ import (
 
 func topicOf(ref topology.ChannelRef) string { return router.ChannelTopic(ref.Channel) }
 
-// payloadOf is the client event of a change. It depends on the change alone, so
-// that one read from the log has the same bytes as it had live.
+// payloadOf returns the encoded client event for a change. It is deterministic, so an event
+// replayed from the log has the same bytes as the live event.
 func payloadOf(ch topology.ChannelID, c *change.Change) []byte {
 	switch c.Kind {
 	case change.Message, change.Reply:
@@ -25,7 +25,7 @@ func payloadOf(ch topology.ChannelID, c *change.Change) []byte {
 		return memberPayload(ch, c, chat.MemberLeft)
 	case change.Deleted:
 		return memberPayload(ch, c, chat.ChannelDeleted)
-	default: // of a later release: it has a rev, which is what must not be missed
+	default: // a kind from a newer release; clients must still receive its rev
 		return memberPayload(ch, c, "unknown")
 	}
 }

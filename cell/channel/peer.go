@@ -8,17 +8,17 @@ import (
 	"parley/internal/topology"
 )
 
-// Peer is a channel server as a Cluster sees it: one of this process (*Server), or
-// one of another process, which package channelnet reaches over a network.
+// Peer is a channel server as seen by a Cluster: either local (*Server) or in another process,
+// reached through package channelnet.
 //
-//  1. NotOwner says that nothing was done, and that another server, or the same
-//     one later, is to be asked. Who can't be reached says so, too.
-//  2. Unknown says of Post, Member and Import that it may have been done. It is the
-//     answer when a connection breaks, or ctx ends, after the request has left.
-//  3. Every method but Wake and Free returns when ctx ends.
-//  4. Unsupported says that the server's build does not know the question.
-//  5. Wake and Free are hints: they may be lost, and Wake never waits.
-type Peer interface { //nolint:interfacebloat // what is asked of an owner, each once
+//  1. NotOwner means that the request was not applied and should be retried on another server, or
+//     on the same one later. An unreachable peer also returns NotOwner.
+//  2. Unknown, from Post, Member or Import, means that the request may have been applied. It is
+//     returned if the connection breaks or ctx is done after the request was sent.
+//  3. Every method except Wake and Free returns when ctx is done.
+//  4. Unsupported means that the server's version does not support the request.
+//  5. Wake and Free are hints and may be lost. Wake never blocks.
+type Peer interface { //nolint:interfacebloat // one method per request type
 	ID() topology.ServerID
 	Ping(ctx context.Context) (Status, error)
 	Wake()
@@ -36,12 +36,12 @@ type Peer interface { //nolint:interfacebloat // what is asked of an owner, each
 	Get(ctx context.Context, ch topology.ChannelRef, id topology.MessageID) (history.Message, error)
 }
 
-// Holdings are what each channel server of this process holds, itself named also
-// when it holds nothing.
+// Holdings maps each channel server in this process to the shards it owns and their fencing tokens.
+// Servers without shards are included.
 type Holdings map[topology.ServerID]map[topology.Shard]topology.Token
 
-// Join makes a channel server of another process known, in place of another one
-// with its id. It reports false, and does nothing, if that id is of this process.
+// Join registers a remote channel server, replacing any peer with the same ID. It does nothing and
+// returns false if the ID belongs to a local server.
 func (c *Cluster) Join(p Peer) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -56,28 +56,28 @@ func (c *Cluster) Join(p Peer) bool {
 	return true
 }
 
-// Quit forgets a channel server that has joined.
+// Quit deregisters a remote channel server.
 func (c *Cluster) Quit(p Peer) {
 	if c.updateHoldings(p, nil, true) > 0 {
 		c.wakeLocal()
 	}
 }
 
-// Holds says what a channel server that has joined holds, all of it. Nothing is
-// also what is known of one that can't be reached: those who wait for it look for
-// another owner, and this process's servers look whether it is their turn.
+// Holds replaces the set of shards that a remote server is known to own. Pass an empty set for an
+// unreachable server. Requests then wait for another owner, and the local servers check whether
+// they should take over.
 func (c *Cluster) Holds(p Peer, held map[topology.Shard]topology.Token) {
 	if c.updateHoldings(p, held, false) > 0 {
 		c.wakeLocal()
 	}
 }
 
-// updateHoldings notes what a server holds, and returns how many shards it has left.
+// updateHoldings records the shards that a server owns and returns the number it has released.
 func (c *Cluster) updateHoldings(p Peer, held map[topology.Shard]topology.Token, quit bool) (released int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	defer c.changed.fire()
-	if c.servers[p.ID()] != p { // replaced meanwhile
+	if c.servers[p.ID()] != p { // p has been replaced
 		return 0
 	}
 	if quit {
@@ -90,7 +90,7 @@ func (c *Cluster) updateHoldings(p Peer, held map[topology.Shard]topology.Token,
 		case holds && t > o.token:
 			c.setOwner(id, t, p.ID())
 		case holds && t == o.token:
-			o.id = p.ID() // it was out of reach for a while
+			o.id = p.ID() // the peer was temporarily unreachable
 		case o.id == p.ID():
 			o.id = ""
 			released++
@@ -99,8 +99,8 @@ func (c *Cluster) updateHoldings(p Peer, held map[topology.Shard]topology.Token,
 	return released
 }
 
-// Holdings are this process's, and a channel that is closed at a change of them,
-// or of others'.
+// Holdings returns the shards owned by the local servers, and a channel that is closed at the next
+// ownership change, local or remote.
 func (c *Cluster) Holdings() (Holdings, <-chan struct{}) {
 	changed := c.changed.next()
 	c.mu.Lock()
@@ -119,7 +119,7 @@ func (c *Cluster) Holdings() (Holdings, <-chan struct{}) {
 	return out, changed
 }
 
-// Own is a channel server of this process, or nil.
+// Own returns the local channel server with the given ID, or nil.
 func (c *Cluster) Own(id topology.ServerID) *Server {
 	c.mu.Lock()
 	defer c.mu.Unlock()

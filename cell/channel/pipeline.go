@@ -9,56 +9,57 @@ import (
 	"parley/internal/problem"
 )
 
-// A desk is where requests wait for their turn, and where what was committed waits to be
-// derived and emitted. A turn commits what waits in one go, so that one write, one
-// confirmation and one wake-up of the router serve many; so does each round of the tailer and
-// the emitter. All shards of a server share a desk if its message store takes many shards
-// in one write (msglog.Joiner); else each has its own, so that a slow part of the store
-// holds up no other.
+// A commitPipeline queues requests for group commit, and queues committed changes for the history
+// store and the event log. A group commit serves many requests with one write, one fence check and
+// one router wake-up. deriveLoop and emitLoop batch their work in the same way.
+//
+// All shards of a server share one pipeline if the message store supports multi-shard writes
+// (msglog.Joiner). Otherwise each shard has its own, so that a slow partition of the store does not
+// block the others.
 type commitPipeline struct {
 	s     *Server
-	ctx   context.Context //nolint:containedctx // ends with the server, or with the only shard: that of rounds, not a caller's
+	ctx   context.Context //nolint:containedctx // lifetime of the server, or of the pipeline's only shard; not tied to a request
 	group *runGroup
 
 	mu     sync.Mutex
 	queues [numClasses]commitQueue
 
-	workers    map[*commitWorker]struct{} // one for each worker
-	commitDone signal                     // a turn was over
+	workers    map[*commitWorker]struct{} // active commit workers
+	commitDone signal                     // fired after each group commit
 
-	deriveQueue []*openChannel // have changes that are not derived, in order
-	wakeDerive  chan struct{}  // capacity 1: the tailer should look
+	deriveQueue []*openChannel // FIFO of channels with changes not yet in the history store
+	wakeDerive  chan struct{}  // capacity 1; wakes deriveLoop
 
-	emitQueue []*eventBacklog // what the event log lacks, in order
-	wakeEmit  chan struct{}   // capacity 1: the emitter should look
+	emitQueue []*eventBacklog // FIFO of channels with changes not yet in the event log
+	wakeEmit  chan struct{}   // capacity 1; wakes emitLoop
 }
 
-// commitQueue is requests of one kind of weight. What is bulky has turns of its own: a post
-// should not wait until a thousand messages of an import are encoded.
+// commitQueue is the queue for one size class of requests. Bulk requests are committed separately,
+// so that a post does not wait while a thousand imported messages are encoded.
 type commitQueue struct {
-	ready  []*openChannel // the first request that waits there is of this kind, and they are in no turn
-	active int            // under way
-	limit  int            // at a time
+	ready  []*openChannel // channels that are not being committed and whose next request is in this class
+	active int            // running commit workers
+	limit  int            // maximum number of commit workers
 }
 
 const (
 	classSmall = iota
 	classBulk
 	numClasses
-	// bulkThreshold changes on, a request is bulky.
+	// bulkThreshold is the minimum number of changes in a bulk request.
 	bulkThreshold = 32
 )
 
-// With one turn at a time, a post waits for those of other channels first, which on a store
-// behind a network is most of its time; with very many, each has a write and a
-// confirmation of its own. One that a disk's sync ends needs only one more beside it: that
-// is being numbered meanwhile.
+// Limits on concurrent group commits per pipeline. With only one, a post waits for the commits of
+// other channels, which dominates its latency on a remote store. With too many, each post pays for
+// its own write and fence check. A shared pipeline is bound by disk syncs and needs only two: one
+// batch is prepared while the other syncs.
 const (
 	maxShardCommits  = 4
 	maxSharedCommits = 2
 )
 
-// newCommitPipeline makes a desk whose work ends with ctx.
+// newCommitPipeline returns a pipeline that stops when ctx is canceled.
 func newCommitPipeline(ctx context.Context, s *Server, g *runGroup, concurrency int) *commitPipeline {
 	return &commitPipeline{
 		s: s, ctx: ctx, group: g, queues: [numClasses]commitQueue{classSmall: {limit: concurrency}, classBulk: {limit: concurrency / 2}},
@@ -67,12 +68,12 @@ func newCommitPipeline(ctx context.Context, s *Server, g *runGroup, concurrency 
 	}
 }
 
-// start begins the desk's tailer and emitter; false when the run is ending.
+// start launches deriveLoop and emitLoop. It returns false if the server is shutting down.
 func (cp *commitPipeline) start() bool {
 	return cp.group.spawn(cp.deriveLoop) && cp.group.spawn(cp.emitLoop)
 }
 
-// notify fills a channel of capacity 1.
+// notify does a non-blocking send on a channel of capacity 1.
 func notify(ch chan struct{}) {
 	select {
 	case ch <- struct{}{}:
@@ -80,15 +81,15 @@ func notify(ch chan struct{}) {
 	}
 }
 
-// pipelineState is a shard's part in its desk, under the desk's lock.
+// pipelineState is a shard's state in its commit pipeline. It is guarded by commitPipeline.mu.
 type pipelineState struct {
-	stopped    bool          // takes no requests any more
-	queued     int           // requests that wait for a turn
-	committing int           // channels in turns
-	drained    chan struct{} // closed when shut and nothing is being committed
+	stopped    bool          // the shard no longer accepts requests
+	queued     int           // requests waiting for a group commit
+	committing int           // channels with a commit in progress
+	drained    chan struct{} // closed once the shard is stopped and no commit is in progress
 }
 
-// enqueue hands a request to a turn, beginning one if need be.
+// enqueue queues a request for group commit, starting a worker if necessary.
 func (cp *commitPipeline) enqueue(r *request) error {
 	c, sh := r.channel, r.channel.sh
 	cp.mu.Lock()
@@ -97,7 +98,7 @@ func (cp *commitPipeline) enqueue(r *request) error {
 		return notOwner(sh.id)
 	}
 	if sh.queued >= cp.s.cfg.QueueMax {
-		return &problem.Error{Kind: problem.Unavailable, Msg: "too much is being posted at the moment; try again", RetryAfter: 200 * time.Millisecond}
+		return &problem.Error{Kind: problem.Unavailable, Msg: "too many concurrent posts; try again", RetryAfter: 200 * time.Millisecond}
 	}
 	first := !c.committing && len(c.waiting) == 0
 	if first && !cp.startWorker(r.sizeClass()) {
@@ -111,8 +112,8 @@ func (cp *commitPipeline) enqueue(r *request) error {
 	return nil
 }
 
-// startWorker begins to take turns, unless enough are under way; false when the run is ending.
-// The lock is held.
+// startWorker starts a commit worker unless the size class is at its limit. It returns false if the
+// server is shutting down. The caller must hold mu.
 func (cp *commitPipeline) startWorker(class int) bool {
 	queue := &cp.queues[class]
 	if queue.active == queue.limit {
@@ -125,13 +126,14 @@ func (cp *commitPipeline) startWorker(class int) bool {
 	return true
 }
 
-// markReady puts a channel into the line of its next request. The lock is held.
+// markReady adds a channel to the queue for the size class of its next request. The caller must
+// hold mu.
 func (cp *commitPipeline) markReady(c *openChannel) {
 	queue := &cp.queues[c.waiting[0].sizeClass()]
 	queue.ready = append(queue.ready, c)
 }
 
-// runWorker takes turns while something of a kind waits.
+// runWorker runs group commits until the queue of the size class is empty.
 func (cp *commitPipeline) runWorker(class int) {
 	var batch []*request
 	worker := &commitWorker{}
@@ -143,8 +145,9 @@ func (cp *commitPipeline) runWorker(class int) {
 	}
 }
 
-// nextBatch ends a turn and gives the requests of the following one: of channels that are in
-// no other. Without any, the turns are fewer by one.
+// nextBatch releases the channels of the finished batch and returns the next batch, drawn from
+// channels that no other worker is committing. If there is no work, it deregisters the worker and
+// returns nil.
 func (cp *commitPipeline) nextBatch(class int, done []*request, worker *commitWorker) (batch []*request) {
 	now := time.Now()
 	for _, r := range done {
@@ -172,7 +175,8 @@ func (cp *commitPipeline) nextBatch(class int, done []*request, worker *commitWo
 	return batch
 }
 
-// finishCommit puts a channel that was in a turn back in line, if something waits there.
+// finishCommit marks a channel's commit as finished and requeues the channel if it has more
+// requests.
 func (cp *commitPipeline) finishCommit(c *openChannel, class int) {
 	c.committing = false
 	c.sh.committing--
@@ -181,13 +185,13 @@ func (cp *commitPipeline) finishCommit(c *openChannel, class int) {
 		return
 	}
 	cp.markReady(c)
-	if next := c.waiting[0].sizeClass(); next != class { // whose turns may all be over
+	if next := c.waiting[0].sizeClass(); next != class { // that class may have no running worker
 		cp.startWorker(next)
 	}
 }
 
-// dequeueBatch takes what waits in a line, as much as a commit may hold, and at least one request
-// if there is any. The lock is held.
+// dequeueBatch dequeues as many requests as fit in one commit, and at least one if any is ready.
+// The caller must hold mu.
 func (cp *commitPipeline) dequeueBatch(class int) (batch []*request) {
 	queue := &cp.queues[class]
 	weight, bytes := 0, 0
@@ -219,8 +223,9 @@ func (cp *commitPipeline) dequeueBatch(class int) (batch []*request) {
 	return batch
 }
 
-// stopShard has a shard take no request any more: those that wait are sent to the next owner,
-// who begins when the turns under way are over. The shard's lock is held.
+// stopShard stops accepting requests for a shard. Queued requests fail with NotOwner, so that they
+// are retried on the next owner, which takes over after the in-flight commits finish. The caller
+// must hold sh.mu.
 func (cp *commitPipeline) stopShard(sh *shard) {
 	now := time.Now()
 	cp.mu.Lock()
@@ -241,7 +246,8 @@ func (cp *commitPipeline) stopShard(sh *shard) {
 	sh.signalIfDrained()
 }
 
-// signalIfDrained tells those who wait for the end of the shard's turns. The desk's lock is held.
+// signalIfDrained closes drained if the shard is stopped and has no commit in progress. The caller
+// must hold commitPipeline.mu.
 func (q *pipelineState) signalIfDrained() {
 	if !q.stopped || q.committing > 0 {
 		return

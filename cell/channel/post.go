@@ -15,7 +15,7 @@ import (
 	"parley/internal/wire/markup"
 )
 
-// Post commits a message, if the shard is this server's.
+// Post commits a message if this server owns the shard.
 func (s *Server) Post(ctx context.Context, p Post) (change.Change, error) {
 	r := s.deps.Pacer.Begin()
 	p.Trace = p.Trace.Child("channel server")
@@ -28,7 +28,7 @@ func (s *Server) Post(ctx context.Context, p Post) (change.Change, error) {
 	return c, err
 }
 
-// countError keeps the refusals by kind.
+// countError counts a failed request by error kind.
 func (s *Server) countError(err error) {
 	if err != nil {
 		s.metrics.refused.WithLabelValues(string(problem.KindOf(err))).Inc()
@@ -39,8 +39,8 @@ func (s *Server) post(ctx context.Context, p Post) (change.Change, error) {
 	if err := checkText("text", p.Text); err != nil {
 		return change.Change{}, err
 	}
-	if markup.IsBlank(p.Text) { // imports leave such messages out themselves
-		return change.Change{}, problem.Field("text", "must have something to see, not only spaces or invisible characters")
+	if markup.IsBlank(p.Text) { // importers filter out blank messages themselves
+		return change.Change{}, problem.Field("text", "must contain visible text, not only whitespace or invisible characters")
 	}
 	if err := checkKey(p.Key); err != nil {
 		return change.Change{}, err
@@ -117,7 +117,7 @@ func checkKey(key string) error {
 	return nil
 }
 
-// admit lets those post who may.
+// admit checks that the author may post to the channel and returns the channel's row.
 func (s *Server) admit(ctx context.Context, sh *shard, p Post) (Info, error) {
 	if err := s.admission.checkOpen(ctx, p.Channel.Place); err != nil {
 		return Info{}, err
@@ -135,18 +135,19 @@ func (s *Server) admit(ctx context.Context, sh *shard, p Post) (Info, error) {
 	return info, nil
 }
 
-// lagMemoryFactor bounds what the changes that are not derived take in memory: so many
-// times Config.CacheBytes, 256 MiB with the defaults.
+// lagMemoryFactor limits the memory of changes not yet in the history store, as a multiple of
+// Config.CacheBytes (256 MiB by default).
 const lagMemoryFactor = 4
 
-// checkLag refuses work while too much is not derived: memory is finite.
+// checkLag returns Unavailable if too many changes are waiting to be applied to the history store.
+// This backpressure bounds memory usage.
 func (s *Server) checkLag() error {
 	if n, bytes := s.lag(); n < int64(s.cfg.LagMax) && bytes < lagMemoryFactor*s.cfg.CacheBytes {
 		return nil
 	}
 	return &problem.Error{
-		Kind: problem.Unavailable, Msg: "history is behind at the moment; try again", RetryAfter: time.Second,
-		Cause: errors.New("derived rows lag"),
+		Kind: problem.Unavailable, Msg: "the history store is falling behind; try again", RetryAfter: time.Second,
+		Cause: errors.New("too many changes are waiting to be applied to history"),
 	}
 }
 
@@ -162,11 +163,11 @@ func (s *Server) resolveMentions(ctx context.Context, p Post) ([]topology.UserID
 	return m.resolve(found), nil
 }
 
-// postOp is a post on its way.
+// postOp holds the state of an in-flight Post request.
 type postOp struct {
 	Post
 	info     Info
-	removals uint64 // of the shard, when it was let in
+	removals uint64 // the shard's member removal count at admission
 	mentions []topology.UserID
 	key      keyID
 	hash     [16]byte
@@ -174,14 +175,15 @@ type postOp struct {
 	root     threadRoot
 }
 
-// keyLookup is what memory and the stores said of a key: nothing of revs up to asked.
+// keyLookup is the result of looking up an idempotency key. If change is nil, no change up to rev
+// asOf has the key.
 type keyLookup struct {
 	asOf   topology.Rev
 	change *change.Change
 }
 
-// threadRoot is the top-level message that a reply goes to. count replies were stored
-// when revs up to asked were.
+// threadRoot is the top-level message that a reply belongs to. count includes at least its replies
+// up to rev asOf.
 type threadRoot struct {
 	asOf  topology.Rev
 	id    topology.MessageID
@@ -189,7 +191,8 @@ type threadRoot struct {
 	count topology.Seq
 }
 
-// checkDuplicate answers a repeated post with the first one's change.
+// checkDuplicate returns the original change c for a retried post, or Conflict if the bodies
+// differ.
 func (op *postOp) checkDuplicate(c change.Change) (change.Change, error) {
 	if (c.Kind != change.Message && c.Kind != change.Reply) || history.HashBody(c.Root, c.Text) != op.hash {
 		return change.Change{}, errKeyReused()
@@ -200,11 +203,11 @@ func (op *postOp) checkDuplicate(c change.Change) (change.Change, error) {
 func errKeyReused() error {
 	return &problem.Error{
 		Kind: problem.Conflict, Field: "client_msg_id",
-		Msg: "client_msg_id: another message was posted with it; use a new one for another text",
+		Msg: "client_msg_id: already used for a different message; use a new ID for each message",
 	}
 }
 
-// stage is a turn's part of a post.
+// stage adds the post to the draft, unless it is a duplicate or its author has been removed.
 func (op *postOp) stage(ctx context.Context, d *draft) (result, bool, error) {
 	if op.Key != "" {
 		c, pending, err := d.findByKey(ctx, op.key, op.lookup.asOf)
@@ -232,8 +235,9 @@ func (op *postOp) stage(ctx context.Context, d *draft) (result, bool, error) {
 	return result{change: d.add(c, 0, op.info.Number, op.root.seq, n)}, true, nil
 }
 
-// findByKey finds what a key led to: in the draft (pending), in memory, or, if
-// memory no longer reaches back to what the caller asked the store about, there.
+// findByKey returns the change with idempotency key k, if any. It searches the draft (in which case
+// pending is true) and then the tail. It queries the store only if changes after asOf, the rev of
+// the caller's lookup, have since been evicted.
 func (d *draft) findByKey(ctx context.Context, k keyID, asOf topology.Rev) (c *change.Change, pending bool, err error) {
 	if i, ok := d.keys[k]; ok {
 		return &d.entries[i].Change, true, nil
@@ -252,7 +256,8 @@ func (d *draft) findByKey(ctx context.Context, k keyID, asOf topology.Rev) (c *c
 	return lookup.change, false, err
 }
 
-// lookupKey looks for a key in memory, then, unless it is surely new, in the store.
+// lookupKey looks up an idempotency key in memory and then, unless the Bloom filters rule it out,
+// in the history store.
 func (c *openChannel) lookupKey(ctx context.Context, k keyID, now time.Time) (keyLookup, error) {
 	if k.key == "" {
 		return keyLookup{}, nil
@@ -261,8 +266,9 @@ func (c *openChannel) lookupKey(ctx context.Context, k keyID, now time.Time) (ke
 	c.mu.Lock()
 	original, ok := c.tail.findByKey(k, now)
 	out := keyLookup{asOf: c.tail.applied}
-	// What the tail forgot is known by time, which rises from post to post. A change of
-	// membership may be older than it seems: an import that goes on puts old messages after it.
+	// The Bloom filters track their coverage by timestamp, which increases from post to post. That
+	// does not hold for membership changes, because a resumed import can append older messages
+	// after one, so their keys bypass the filters.
 	isNew := !ok && !strings.HasPrefix(k.key, memberKeyPrefix) && c.tail.past.isNew(k, now)
 	if isNew {
 		out.asOf = c.tail.head.Rev
@@ -278,7 +284,7 @@ func (c *openChannel) lookupKey(ctx context.Context, k keyID, now time.Time) (ke
 	if err != nil || !ok {
 		return out, err
 	}
-	// The log has the change itself: it is kept far longer than the key.
+	// Read the change from the log, which retains it far longer than the deduplication window.
 	first, err := c.sh.logAt(ctx, c.ref, d.Rev)
 	if err != nil {
 		return keyLookup{}, err
@@ -287,7 +293,7 @@ func (c *openChannel) lookupKey(ctx context.Context, k keyID, now time.Time) (ke
 	return out, nil
 }
 
-// logAt is the confirmed change of a rev.
+// logAt reads the confirmed change at rev from the log.
 func (sh *shard) logAt(ctx context.Context, ref topology.ChannelRef, rev topology.Rev) (change.Change, error) {
 	cs, err := sh.hold.Tail(ctx, ref, rev, 1)
 	if err != nil {
@@ -314,7 +320,7 @@ func (c *openChannel) findRoot(ctx context.Context, id topology.MessageID, numbe
 	}
 	m, ok := v.message(p.Seq)
 	if ok {
-		asOf = m.Rev - 1 // the replies are all above it
+		asOf = m.Rev - 1 // all replies have higher revs
 	} else if m, err = c.sh.s.deps.History.Get(ctx, c.ref, p.Seq); err != nil {
 		if problem.Is(err, problem.NotFound) {
 			return threadRoot{}, bad
@@ -327,7 +333,7 @@ func (c *openChannel) findRoot(ctx context.Context, id topology.MessageID, numbe
 	return threadRoot{asOf: asOf, id: id, seq: p.Seq, count: topology.Seq(m.ReplyCount)}, nil
 }
 
-// replyCount is how many a root has, with the draft's.
+// replyCount returns the number of replies in a thread, including those in the draft.
 func (d *draft) replyCount(ctx context.Context, t threadRoot, number uint64) (topology.Seq, error) {
 	if n, ok := d.threads[t.seq]; ok {
 		return n, nil

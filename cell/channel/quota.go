@@ -10,8 +10,7 @@ import (
 	"parley/internal/topology"
 )
 
-// quotas keeps how many posts each workspace may make, so that one that posts
-// without measure is slowed down and its neighbours are not.
+// quotas rate-limits posts per workspace, so that one busy workspace does not slow down the others.
 type quotas struct {
 	perS  float64 // 0 = no limit
 	burst int
@@ -20,15 +19,16 @@ type quotas struct {
 	limiters map[topology.WorkspaceID]*rate.Limiter
 }
 
-// maxLimiters bounds the workspaces that are remembered. Beyond it those that have
-// their whole burst again, which says all there is to know of them, are forgotten.
+// maxLimiters limits the number of per-workspace rate limiters. At the limit, those with a full
+// token bucket are evicted, which loses no state.
 const maxLimiters = 10_000
 
 func newQuotas(perS float64, burst int) *quotas {
 	return &quotas{perS: perS, burst: burst, limiters: map[topology.WorkspaceID]*rate.Limiter{}}
 }
 
-// consume takes one post off the workspace's quota; kind Exhausted when none is left.
+// consume charges one post to the workspace's quota. It returns Exhausted if the rate limit is
+// exceeded.
 func (q *quotas) consume(ws topology.WorkspaceID, now time.Time) error {
 	if q.perS == 0 {
 		return nil
@@ -39,7 +39,7 @@ func (q *quotas) consume(ws topology.WorkspaceID, now time.Time) error {
 		return nil
 	}
 	r.CancelAt(now)
-	return &problem.Error{Kind: problem.Exhausted, Msg: "the workspace posts more than its quota allows; try again a little later", RetryAfter: wait}
+	return &problem.Error{Kind: problem.Exhausted, Msg: "the workspace has exceeded its rate limit for posts; try again shortly", RetryAfter: wait}
 }
 
 func (q *quotas) limiter(ws topology.WorkspaceID, now time.Time) *rate.Limiter {
@@ -56,7 +56,7 @@ func (q *quotas) limiter(ws topology.WorkspaceID, now time.Time) *rate.Limiter {
 	return l
 }
 
-// evictIdle forgets those that are at rest, or all, should none be.
+// evictIdle removes the limiters with a full token bucket, or all limiters if none is full.
 func (q *quotas) evictIdle(now time.Time) {
 	for ws, l := range q.limiters {
 		if l.TokensAt(now) >= float64(q.burst) {

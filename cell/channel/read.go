@@ -13,41 +13,42 @@ import (
 )
 
 const (
-	// maxCatchUp is how far back Changes goes: who is further behind is better off
-	// with a fresh start than with ten thousand events.
+	// maxCatchUp limits how far behind the head Changes can start. For a client further behind,
+	// reloading the channel is cheaper than replaying ten thousand events.
 	maxCatchUp = 10_000
-	// maxPageSize bounds one answer, whatever the caller asks for.
+	// maxPageSize limits the items in one response, regardless of the requested limit.
 	maxPageSize = 2_000
-	// maxChangesBytes bounds the texts of one answer of Changes: two thousand of the
-	// longest messages would be 300 MB.
+	// maxChangesBytes limits the text in one Changes response. Two thousand messages of maximum
+	// length would be 300 MB.
 	maxChangesBytes = 4 << 20
 	// logPage is how many changes are read from the log at a time.
 	logPage = 128
 )
 
-// OwnedHead is a channel's head, if its shard is the server's.
+// OwnedHead is a channel's head as reported by one server. Head is valid only if that server owns
+// the shard.
 type OwnedHead struct {
 	Head
 	Owned bool
 }
 
-// Heads returns the confirmed heads of channels, in their order.
+// Heads returns the confirmed head of each channel, in the order of chs.
 func (s *Server) Heads(ctx context.Context, chs []topology.ChannelRef) ([]OwnedHead, error) {
 	return headsOf(ctx, chs, false, func(ch topology.ChannelRef) *shard {
 		sh := s.held[ch.Shard()].Load()
 		if sh != nil {
-			sh.scheduleMemberLoad(ch, true) // who follows it may want to post
+			sh.scheduleMemberLoad(ch, true) // prefetch, because a subscriber may post soon
 		}
 		return sh
 	})
 }
 
-// headReadConcurrency bounds the channels of one call that the stores are asked about side by side.
+// headReadConcurrency limits the concurrent store reads in one headsOf call.
 const headReadConcurrency = 32
 
-// headsOf are the heads of channels, by their shards; nil is another server's. Most are in
-// memory. Those that nobody used lately are read side by side, and so are the proofs of shards
-// that may have been lost, unless all are proven.
+// headsOf returns the heads of channels. shardOf returns a channel's shard, or nil if another
+// server owns it. Most heads are in memory; the others are read concurrently. Unless verified is
+// true, shard ownership that was not confirmed recently is also checked, concurrently.
 func headsOf(ctx context.Context, chs []topology.ChannelRef, verified bool, shardOf func(topology.ChannelRef) *shard) ([]OwnedHead, error) {
 	out := make([]OwnedHead, len(chs))
 	var g *errgroup.Group
@@ -81,7 +82,7 @@ func headsOf(ctx context.Context, chs []topology.ChannelRef, verified bool, shar
 	return out, g.Wait()
 }
 
-// headOf is a channel's head.
+// headOf returns a channel's head. It checks shard ownership first unless verified is true.
 func (sh *shard) headOf(ctx context.Context, ref topology.ChannelRef, verified bool) (Head, error) {
 	if !verified {
 		if err := sh.verifyOwnership(ctx); err != nil {
@@ -101,7 +102,7 @@ func (c *openChannel) head() Head {
 	return c.tail.head
 }
 
-// lookupOpen is a channel if it is open, else nil.
+// lookupOpen returns the channel if it is open, or nil.
 func (sh *shard) lookupOpen(ref topology.ChannelRef) *openChannel {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
@@ -111,7 +112,7 @@ func (sh *shard) lookupOpen(ref topology.ChannelRef) *openChannel {
 	return nil
 }
 
-// Changes returns the changes after a rev, rising, at most limit.
+// Changes returns up to limit changes after the given rev, in ascending order.
 func (s *Server) Changes(ctx context.Context, ch topology.ChannelRef, after topology.Rev, limit int) ([]Event, error) {
 	sh, v, err := s.readView(ctx, ch)
 	if err != nil {
@@ -119,9 +120,9 @@ func (s *Server) Changes(ctx context.Context, ch topology.ChannelRef, after topo
 	}
 	switch {
 	case after > v.head.Rev:
-		return nil, problem.New(problem.Conflict, "rev %d is above the channel's head %d; load the channel afresh", after, v.head.Rev)
+		return nil, problem.New(problem.Conflict, "rev %d is above the channel's head %d; reload the channel", after, v.head.Rev)
 	case v.head.Rev-after > maxCatchUp:
-		return nil, problem.New(problem.Conflict, "rev %d is more than 10,000 changes behind; load the channel afresh", after)
+		return nil, problem.New(problem.Conflict, "rev %d is more than 10,000 changes behind; reload the channel", after)
 	}
 	limit = min(limit, maxPageSize)
 	if limit <= 0 || after == v.head.Rev {
@@ -140,13 +141,14 @@ func (s *Server) Changes(ctx context.Context, ch topology.ChannelRef, after topo
 	return toEvents(ch.Channel, es), nil
 }
 
-// errLogTruncated says that who asks for changes from a rev on can't have them all.
+// errLogTruncated returns the error for a read of changes that the log no longer retains.
 func errLogTruncated(from topology.Rev) error {
-	return problem.New(problem.Conflict, "the changes from rev %d on are not kept any more; load the channel afresh", from)
+	return problem.New(problem.Conflict, "changes starting at rev %d are no longer retained; reload the channel", from)
 }
 
-// Recent gives the changes after a rev, rising, at most limit, if a channel server of this
-// process has them in memory; else none. They were confirmed, whoever owns the shard now.
+// Recent returns up to limit changes after the given rev, in ascending order, if a local channel
+// server has them in memory. Otherwise it returns nil. The changes are confirmed, so they are valid
+// even if the shard has a new owner.
 func (c *Cluster) Recent(ch topology.ChannelRef, after topology.Rev, limit int) []Event {
 	for _, p := range c.all() {
 		s, local := p.(*Server)
@@ -179,7 +181,7 @@ func (c *openChannel) recent(after topology.Rev, limit int) []Event {
 	return out
 }
 
-// readLog reads changes from the log, those that changesBytes lets through.
+// readLog reads the changes in [from, to] from the log, up to maxChangesBytes.
 func (sh *shard) readLog(ctx context.Context, ch topology.ChannelRef, from, to topology.Rev) ([]entry, error) {
 	var es []entry
 	for next := from; next <= to; next = from + topology.Rev(len(es)) {
@@ -203,7 +205,7 @@ func (sh *shard) readLog(ctx context.Context, ch topology.ChannelRef, from, to t
 	return es, nil
 }
 
-// limitBytes is as many entries as changesBytes lets through, but one at least.
+// limitBytes returns the longest prefix of es that fits in maxChangesBytes, but at least one entry.
 func limitBytes(es []entry) []entry {
 	bytes := 0
 	for i := range es {
@@ -214,7 +216,7 @@ func limitBytes(es []entry) []entry {
 	return es
 }
 
-// toEvents gives entries their client events, those that have none yet too.
+// toEvents converts entries to Events, encoding any missing payloads.
 func toEvents(ch topology.ChannelID, es []entry) []Event {
 	out := make([]Event, len(es))
 	for i := range es {
@@ -226,7 +228,7 @@ func toEvents(ch topology.ChannelID, es []entry) []Event {
 	return out
 }
 
-// Page returns top-level messages, those that are not derived yet among them.
+// Page returns a page of top-level messages, including those not yet applied to the history store.
 func (s *Server) Page(ctx context.Context, ch topology.ChannelRef, q history.PageQuery) ([]history.Message, error) {
 	_, v, err := s.readView(ctx, ch)
 	if err != nil {
@@ -241,8 +243,8 @@ func (s *Server) Page(ctx context.Context, ch topology.ChannelRef, q history.Pag
 	return v.backward(ctx, s.deps.History, ch, q)
 }
 
-// backward is a page of seq < Before, newest first: from memory as far as that
-// reaches, the rest from the store.
+// backward returns a page of messages with seq < Before, newest first. It reads from memory first
+// and the remainder from the store.
 func (v *view) backward(ctx context.Context, h history.Store, ch topology.ChannelRef, q history.PageQuery) ([]history.Message, error) {
 	before := v.head.Seq + 1
 	if q.Before > 0 {
@@ -269,8 +271,8 @@ func (v *view) backward(ctx context.Context, h history.Store, ch topology.Channe
 	return out, nil
 }
 
-// forward is a page of seq > After, oldest first: from the store as far as
-// memory does not reach, the rest from there.
+// forward returns a page of messages with seq > After, oldest first. It reads messages older than
+// the in-memory tail from the store and the remainder from memory.
 func (v *view) forward(ctx context.Context, h history.Store, ch topology.ChannelRef, q history.PageQuery) ([]history.Message, error) {
 	first := v.firstSeq()
 	var out []history.Message
@@ -280,7 +282,7 @@ func (v *view) forward(ctx context.Context, h history.Store, ch topology.Channel
 			return nil, err
 		}
 		for _, m := range older {
-			if m.Seq < first { // the store may have come further meanwhile
+			if m.Seq < first { // the store may be ahead of this view
 				out = append(out, v.withThread(m))
 			}
 		}

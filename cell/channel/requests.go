@@ -14,8 +14,8 @@ import (
 
 var _ Servers = (*Cluster)(nil)
 
-// Post implements Servers. With a key, an unknown outcome is cleared up by
-// posting again: whoever owns the channel then knows whether it is in.
+// Post implements Servers. A post with an idempotency key is retried after an unknown outcome, and
+// the channel's owner deduplicates it.
 func (c *Cluster) Post(ctx context.Context, p Post) (change.Change, error) {
 	return callOwner(ctx, c, p.Channel, p.Key != "", func(ctx context.Context, s Peer) (change.Change, error) { return s.Post(ctx, p) })
 }
@@ -25,8 +25,8 @@ func (c *Cluster) Member(ctx context.Context, m Member) (change.Change, error) {
 	return callOwner(ctx, c, m.Channel, m.Key != "", func(ctx context.Context, s Peer) (change.Change, error) { return s.Member(ctx, m) })
 }
 
-// Import implements Servers. After an unknown outcome the caller must look how
-// many messages are in: to repeat it here would turn success into a Conflict.
+// Import implements Servers. It does not retry after an unknown outcome, because that would turn a
+// success into a Conflict. The caller must check how many messages were imported.
 func (c *Cluster) Import(ctx context.Context, im Import) (uint64, error) {
 	return callOwner(ctx, c, im.Channel, false, func(ctx context.Context, s Peer) (uint64, error) { return s.Import(ctx, im) })
 }
@@ -36,7 +36,7 @@ func (c *Cluster) Adopt(ctx context.Context, in Copied) (Head, error) {
 	return callOwner(ctx, c, in.Channel, true, func(ctx context.Context, s Peer) (Head, error) { return s.Adopt(ctx, in) })
 }
 
-// Shut gives the heads of channels of a fenced workspace, after which there is nothing.
+// Shut stops writes to the channels of a fenced workspace and returns their final heads.
 func (c *Cluster) Shut(ctx context.Context, chs []topology.ChannelRef) ([]Head, error) {
 	return c.heads(ctx, chs, Peer.Shut)
 }
@@ -50,7 +50,7 @@ type headsFunc func(s Peer, ctx context.Context, chs []topology.ChannelRef) ([]O
 
 func (c *Cluster) heads(ctx context.Context, chs []topology.ChannelRef, fetch headsFunc) ([]Head, error) {
 	out := make([]Head, len(chs))
-	pending := make([]int, 0, len(chs)) // indexes still to be asked for
+	pending := make([]int, 0, len(chs)) // indexes of channels whose head is still unknown
 	for i := range chs {
 		pending = append(pending, i)
 	}
@@ -92,8 +92,8 @@ func (c *Cluster) heads(ctx context.Context, chs []topology.ChannelRef, fetch he
 	return out, nil
 }
 
-// headsOf asks one server, who holds the first of the channels at a token, and
-// returns the indexes that it does not own.
+// headsOf fetches the heads of the channels at the given indexes from s, which owns the first of
+// them under token t. It returns the indexes of the channels that s does not own.
 func (c *Cluster) headsOf(ctx context.Context, fetch headsFunc, s Peer, t topology.Token, chs []topology.ChannelRef, indexes []int, out []Head) (missed []int, err error) {
 	refs := make([]topology.ChannelRef, len(indexes))
 	for i, j := range indexes {
@@ -103,7 +103,7 @@ func (c *Cluster) headsOf(ctx context.Context, fetch headsFunc, s Peer, t topolo
 	heads, err := fetch(s, callCtx, refs)
 	superseded := end() && ctx.Err() == nil
 	if problem.Is(err, problem.NotOwner) || (superseded && err != nil) {
-		return indexes, nil //nolint:nilerr // another one is to be asked
+		return indexes, nil //nolint:nilerr // the caller retries on the new owner
 	}
 	if err != nil {
 		return nil, err

@@ -20,8 +20,8 @@ type moveOf struct {
 	user topology.UserID
 }
 
-// A directory, whose changes reach the log later and in order, and a roll that is loaded
-// at any time: whoever the roll has is in by the log, or was let in by the directory;
+// A directory, whose changes reach the log later and in order, and a member list that is loaded
+// at any time: every user in the list is in by the log, or was let in by the directory;
 // whoever the log has taken out last is not in it; and all who are in both are in it.
 func TestRolls_FollowTheLog(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {

@@ -15,11 +15,11 @@ import (
 	"parley/internal/topology"
 )
 
-// Server is one channel server, a Peer: its methods take and give values only, so
-// that a network may come between it and the Cluster that calls it.
+// Server is a channel server. It implements Peer. Its methods accept and return only plain values,
+// so that a Cluster can call them over a network.
 //
-// Lock order: Server.mu, shard.mu, openChannel.mu, desk.mu, Cluster.mu; rolls.mu last of all. No lock
-// is held during a call to a store, the directory or the bus.
+// Lock order: Server.mu, shard.mu, openChannel.mu, commitPipeline.mu, Cluster.mu,
+// membershipCache.mu. No lock is held during a call to a store, the directory or the bus.
 type Server struct {
 	cfg       Config
 	deps      Deps
@@ -32,36 +32,36 @@ type Server struct {
 	peers     atomic.Pointer[Cluster]
 
 	held             [topology.Shards]atomic.Pointer[shard]
-	wake             chan struct{} // compare ownership now
-	evictNow         chan struct{} // evict now
-	ownershipChanged signal        // a shard was taken or left
-	lagReduced       signal        // derived work was done
+	wake             chan struct{} // triggers ownership reconciliation
+	evictNow         chan struct{} // triggers eviction
+	ownershipChanged signal        // fired when a shard is acquired or released
+	lagReduced       signal        // fired when the history lag may have decreased
 	open             atomic.Int64  // open channels
-	crashed          atomic.Bool   // fell dead in a drill: it tells nobody
+	crashed          atomic.Bool   // a drill simulated a crash, so peers are not notified
 
 	memberLoads      chan memberLoad
-	memberPrefetches chan memberLoad // those that nobody waits for
+	memberPrefetches chan memberLoad // lower priority than memberLoads
 
-	beaconMu  sync.Mutex      // held while beacons are sent; taken before all others
-	beaconBuf []router.Beacon // spare room for them
+	beaconMu  sync.Mutex      // held while publishing beacons; acquired before all other locks
+	beaconBuf []router.Beacon // reused between calls to publishBeacons
 
 	mu             sync.Mutex
 	group          *runGroup       // nil before Run
-	sharedPipeline *commitPipeline // of all shards; nil: each has its own
+	sharedPipeline *commitPipeline // nil if each shard has its own pipeline
 	fences         *msglog.Log
 	draining       bool
 	freed          map[topology.Shard]topology.Token // handed over to this server by a peer
 }
 
-// runGroup is one Run: the goroutines that it has to wait for.
+// runGroup tracks the goroutines that Run must wait for.
 type runGroup struct {
-	ctx     context.Context //nolint:containedctx // Run's: what is done for many callers must not end with one of them
+	ctx     context.Context //nolint:containedctx // Run's context; shared work must not be canceled along with one request
 	mu      sync.Mutex
 	stopped bool
 	wg      sync.WaitGroup
 }
 
-// spawn starts fn unless the run has ended.
+// spawn runs fn in a goroutine. It returns false if the group has been stopped.
 func (g *runGroup) spawn(fn func()) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -79,7 +79,7 @@ func (g *runGroup) stopAndWait() {
 	g.wg.Wait()
 }
 
-// New checks its arguments and touches nothing.
+// New validates its arguments and returns a Server. It performs no I/O.
 func New(cfg Config, deps Deps) (*Server, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -102,12 +102,12 @@ func New(cfg Config, deps Deps) (*Server, error) {
 	return s, nil
 }
 
-// ID is the server's id.
+// ID returns the server's ID.
 func (s *Server) ID() topology.ServerID { return s.cfg.ID }
 
-// Run takes and serves shards until ctx ends; then it stops at once, as after a
-// kill: other servers take its shards over. Call Drain first to hand them over.
-// It is called once, and has stopped every goroutine when it returns.
+// Run acquires and serves shards until ctx is canceled. It then stops immediately, as if killed,
+// and other servers take over its shards. Call Drain first for a graceful handover. Run may be
+// called only once, and all its goroutines have exited when it returns.
 func (s *Server) Run(ctx context.Context, ready func()) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -115,7 +115,7 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 	s.mu.Lock()
 	if s.group != nil {
 		s.mu.Unlock()
-		return problem.New(problem.Internal, "the channel server ran already")
+		return problem.New(problem.Internal, "the channel server has already been started")
 	}
 	s.group, s.fences = g, msglog.NewLog(s.deps.Log, s.cfg.ID)
 	if supportsMultiShardWrites(s.deps) {
@@ -124,7 +124,7 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 	}
 	s.mu.Unlock()
 	if err := s.metrics.register(s.deps.Metrics); err != nil {
-		return problem.Wrap(err, problem.Internal, "the channel server's metrics can't be registered")
+		return problem.Wrap(err, problem.Internal, "failed to register channel server metrics")
 	}
 	defer s.metrics.unregister(s.deps.Metrics)
 	if c := s.peers.Load(); c != nil {
@@ -138,15 +138,15 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 	s.crashed.Store(failpoint.Crashed(ctx))
 	s.closeAll()
 	g.stopAndWait()
-	s.closeAll() // what was being taken meanwhile
+	s.closeAll() // shards acquired during shutdown
 	if c := s.peers.Load(); c != nil && !s.crashed.Load() {
 		c.wakeAll()
 	}
 	return nil
 }
 
-// supportsMultiShardWrites reports whether one write for many shards costs the stores no more than one for a
-// single one.
+// supportsMultiShardWrites reports whether the message store and the event log can both write to
+// many shards at the cost of a single write.
 func supportsMultiShardWrites(d Deps) bool {
 	_, log := d.Log.(msglog.Joiner)
 	_, events := d.Events.(eventlog.Joiner)
@@ -161,7 +161,7 @@ func (s *Server) closeAll() {
 	}
 }
 
-// running gives the run, or nil before and after it.
+// running returns the server's runGroup, or nil if the server is not running.
 func (s *Server) running() *runGroup {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -171,9 +171,8 @@ func (s *Server) running() *runGroup {
 	return s.group
 }
 
-// Drain hands every shard over to the others and takes none any more. Call it
-// before ending Run's ctx; it may be called once. It returns when the last
-// shard is handed over, or ctx ends.
+// Drain hands all shards over to other servers and stops acquiring new ones. Call it once, before
+// canceling Run's context. It returns when the last shard has been handed over or ctx is done.
 func (s *Server) Drain(ctx context.Context) error {
 	s.mu.Lock()
 	s.draining = true
@@ -187,39 +186,39 @@ func (s *Server) Drain(ctx context.Context) error {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return problem.Wrap(ctx.Err(), problem.Unavailable, "the channel server still holds %d shards", s.shardCount())
+			return problem.Wrap(ctx.Err(), problem.Unavailable, "drain did not finish: the channel server still owns %d shards", s.shardCount())
 		}
 	}
 }
 
-// Status is what a server says of itself.
+// Status is a server's response to Ping.
 type Status struct {
-	Draining bool // hands its shards over and wants none
+	Draining bool // the server is handing over its shards and accepts no new ones
 }
 
-// Ping answers while the server runs.
+// Ping returns the server's status, or an error if it is not running.
 func (s *Server) Ping(ctx context.Context) (Status, error) {
 	if err := failpoint.At(ctx, failpoint.ChannelPing, string(s.cfg.ID)); err != nil {
 		return Status{}, err
 	}
 	if s.running() == nil {
-		return Status{}, problem.New(problem.Unavailable, "the channel server does not run")
+		return Status{}, problem.New(problem.Unavailable, "the channel server is not running")
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return Status{Draining: s.draining}, nil
 }
 
-// Wake makes the server compare what it holds with what it should hold, soon.
+// Wake asks the server to reconcile shard ownership soon. It does not block.
 func (s *Server) Wake() {
 	select {
 	case s.wake <- struct{}{}:
-	default: // it will, already
+	default: // a wake-up is already pending
 	}
 }
 
-// Free tells the server that a peer has stopped writing to shards, each at its
-// token, and leaves them to it.
+// Free notifies the server that a peer has stopped writing to the shards under the given fencing
+// tokens, so the server can acquire them immediately.
 func (s *Server) Free(_ context.Context, shards map[topology.Shard]topology.Token) {
 	s.mu.Lock()
 	for sh, t := range shards {
@@ -229,7 +228,7 @@ func (s *Server) Free(_ context.Context, shards map[topology.Shard]topology.Toke
 	s.Wake()
 }
 
-// shardCount is how many shards the server holds.
+// shardCount returns the number of shards the server owns.
 func (s *Server) shardCount() int {
 	n := 0
 	for i := range s.held {
@@ -240,8 +239,8 @@ func (s *Server) shardCount() int {
 	return n
 }
 
-// lag is how many confirmed changes are not derived yet, and what they take in
-// memory.
+// lag returns the count and memory usage of the confirmed changes not yet applied to the history
+// store.
 func (s *Server) lag() (changes, bytes int64) {
 	for i := range s.held {
 		if sh := s.held[i].Load(); sh != nil {
@@ -252,7 +251,8 @@ func (s *Server) lag() (changes, bytes int64) {
 	return changes, bytes
 }
 
-// unemitted is how many derived changes the event log lacks.
+// unemitted returns the number of changes that are in the history store but not yet in the event
+// log.
 func (s *Server) unemitted() (changes int64) {
 	for i := range s.held {
 		if sh := s.held[i].Load(); sh != nil {
@@ -262,7 +262,7 @@ func (s *Server) unemitted() (changes int64) {
 	return changes
 }
 
-// ownedShard is the shard of a channel, or kind NotOwner.
+// ownedShard returns the channel's shard, or NotOwner if this server does not own it.
 func (s *Server) ownedShard(ch topology.ChannelRef) (*shard, error) {
 	if sh := s.held[ch.Shard()].Load(); sh != nil {
 		return sh, nil

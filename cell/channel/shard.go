@@ -11,16 +11,15 @@ import (
 	"parley/internal/topology"
 )
 
-// ownershipTTL is how old the last proof of ownership may be when a reader is
-// answered. What was confirmed stays true for ever, but a deposed owner does
-// not know of what came after it.
+// ownershipTTL is how long a successful fence check allows reads to be served. Confirmed changes
+// never become invalid, but a stale owner does not know about newer ones.
 const ownershipTTL = time.Second
 
-// batchBytes bounds the texts of one commit: a store takes a few MB at once
-// gladly, a hundred not.
+// batchBytes limits the text in one commit. Stores handle writes of a few MB well, but not of a
+// hundred MB.
 const batchBytes = 4 << 20
 
-// shard is one shard under one token, from the take to the loss.
+// shard is the state of an owned shard under one fencing token, from acquisition to release.
 type shard struct {
 	s        *Server
 	pipeline *commitPipeline
@@ -30,35 +29,35 @@ type shard struct {
 	hold     *msglog.Hold
 	members  membershipCache
 
-	ctx         context.Context //nolint:containedctx // ends when the shard is lost: that of work for many callers, not one's
+	ctx         context.Context //nolint:containedctx // canceled when the shard is lost; used for work shared between requests
 	cancel      context.CancelFunc
-	confirmedAt atomic.Pointer[time.Time] // when the last proof of ownership began
-	lag         atomic.Int64              // changes confirmed but not derived
-	lagBytes    atomic.Int64              // about their bytes in memory
+	confirmedAt atomic.Pointer[time.Time] // start time of the last successful fence check
+	lag         atomic.Int64              // confirmed changes not yet in the history store
+	lagBytes    atomic.Int64              // approximate memory usage of those changes
 
-	unemitted atomic.Int64 // changes derived but not in the event log
+	unemitted atomic.Int64 // changes in the history store but not yet in the event log
 
-	pipelineState // under the desk's lock
+	pipelineState // guarded by commitPipeline.mu
 
 	mu       sync.Mutex
-	closing  bool // takes no requests any more
+	closing  bool // the shard no longer accepts requests
 	closed   bool // close was called
 	channels map[topology.ChannelRef]*openChannel
-	deleted  []*openChannel // of deleted channels: nobody asks for them again
+	deleted  []*openChannel // deleted channels awaiting eviction
 
-	dirty           map[topology.ChannelRef]struct{} // to be recovered before anything is read
-	dirtyLoaded     bool                             // false: any channel may be dirty
+	dirty           map[topology.ChannelRef]struct{} // channels that must be recovered before they are read
+	dirtyLoaded     bool                             // until the dirty list is loaded, any channel may be dirty
 	cleanCandidates map[topology.ChannelRef]cleanCandidate
 
-	backlogs           map[topology.ChannelRef]*eventBacklog // what the event log lacks
-	pendingCheckpoints map[topology.ChannelRef]topology.Rev  // emitted up to there; the marks lack that, or what is derived
+	backlogs           map[topology.ChannelRef]*eventBacklog // changes not yet in the event log
+	pendingCheckpoints map[topology.ChannelRef]topology.Rev  // last emitted rev of each channel whose stored checkpoint is outdated
 
 	beacons uint64
-	changed map[topology.ChannelRef]Head // since the last beacon
+	changed map[topology.ChannelRef]Head // heads that changed since the last beacon
 }
 
-// cleanCandidate is a channel that may go off the list of dirty ones when it has been
-// idle for a while.
+// cleanCandidate describes a channel that can be removed from the dirty list once it has been idle
+// long enough.
 type cleanCandidate struct {
 	upTo  topology.Rev
 	since time.Time
@@ -80,7 +79,7 @@ func newShard(s *Server, g *runGroup, h *msglog.Hold, began time.Time) *shard {
 	return sh
 }
 
-// recordConfirmed notes that the shard was this server's at a time after began.
+// recordConfirmed records a successful fence check that started at began.
 func (sh *shard) recordConfirmed(began time.Time) {
 	for {
 		old := sh.confirmedAt.Load()
@@ -93,8 +92,8 @@ func (sh *shard) recordConfirmed(began time.Time) {
 	}
 }
 
-// verifyOwnership makes sure that the shard was this server's less than freshMax ago, or
-// just now; kind NotOwner if it is not.
+// verifyOwnership returns NotOwner if the server has lost the shard. It reads the fence row unless
+// ownership was confirmed within ownershipTTL.
 func (sh *shard) verifyOwnership(ctx context.Context) error {
 	if time.Since(*sh.confirmedAt.Load()) >= ownershipTTL {
 		began := time.Now()
@@ -103,7 +102,7 @@ func (sh *shard) verifyOwnership(ctx context.Context) error {
 		}
 		sh.recordConfirmed(began)
 	}
-	if sh.hold.Err() != nil { // found out by another shard's commit
+	if sh.hold.Err() != nil { // another shard's commit may have detected the loss
 		sh.close("lost")
 	}
 	if sh.ctx.Err() != nil {
@@ -112,13 +111,14 @@ func (sh *shard) verifyOwnership(ctx context.Context) error {
 	return nil
 }
 
-// recentlyConfirmed reports whether the shard is proven already.
+// recentlyConfirmed reports whether the shard is still owned and that was confirmed within
+// ownershipTTL.
 func (sh *shard) recentlyConfirmed() bool {
 	return time.Since(*sh.confirmedAt.Load()) < ownershipTTL && sh.hold.Err() == nil && sh.ctx.Err() == nil
 }
 
-// handleStoreError turns an error of the hold into one for a caller whose request was not
-// written, and leaves the shard if the hold is lost.
+// handleStoreError converts a message log error into the error for a request that was not written.
+// It closes the shard if ownership was lost.
 func (sh *shard) handleStoreError(err error) error {
 	if sh.hold.Err() != nil {
 		sh.close("lost")
@@ -130,13 +130,13 @@ func (sh *shard) handleStoreError(err error) error {
 		return err
 	default:
 		return &problem.Error{
-			Kind: problem.Unavailable, Msg: "the message store does not answer; try again", RetryAfter: time.Second, Cause: err,
+			Kind: problem.Unavailable, Msg: "the message store is unavailable; try again", RetryAfter: time.Second, Cause: err,
 		}
 	}
 }
 
-// notOwnerIfClosed is NotOwner in place of an error that the loss of the shard may have
-// caused: the next owner can do better.
+// notOwnerIfClosed replaces an Unavailable error with NotOwner if the shard is closed, so that the
+// request is retried on the next owner.
 func (sh *shard) notOwnerIfClosed(err error) error {
 	if sh.ctx.Err() != nil && problem.Is(err, problem.Unavailable) {
 		return notOwner(sh.id)
@@ -144,7 +144,7 @@ func (sh *shard) notOwnerIfClosed(err error) error {
 	return err
 }
 
-// stopAccepting begins a hand-over: no request is taken any more.
+// stopAccepting starts a handover by rejecting further requests.
 func (sh *shard) stopAccepting() {
 	sh.mu.Lock()
 	sh.closing = true
@@ -155,7 +155,7 @@ func (sh *shard) stopAccepting() {
 	}
 }
 
-// waitDrained waits for the turns under way; false when ctx ended first.
+// waitDrained waits for the shard's in-flight commits. It returns false if ctx is done first.
 func (sh *shard) waitDrained(ctx context.Context) bool {
 	select {
 	case <-sh.drained:
@@ -165,7 +165,7 @@ func (sh *shard) waitDrained(ctx context.Context) bool {
 	}
 }
 
-// close leaves the shard. It may be called again, and by anybody.
+// close releases the shard. It is idempotent and safe for concurrent use.
 func (sh *shard) close(reason string) {
 	sh.mu.Lock()
 	if sh.closed {
@@ -183,7 +183,7 @@ func (sh *shard) close(reason string) {
 	if c := sh.s.peers.Load(); c != nil && !sh.s.crashed.Load() {
 		c.recordReleased(sh.id, sh.token)
 	}
-	sh.s.log.Debug("left a shard", "shard", sh.id, "token", sh.token, "why", reason)
+	sh.s.log.Debug("released shard", "shard", sh.id, "token", sh.token, "why", reason)
 	sh.s.ownershipChanged.fire()
 	sh.s.lagReduced.fire()
 	sh.s.Wake()

@@ -2,14 +2,14 @@ package channel
 
 import "sync"
 
-// signal wakes everybody who waits for a state to change. Take the channel
-// before looking at the state, then wait on it: no change is missed.
+// signal broadcasts state changes to waiting goroutines. To avoid missing a change, call next
+// before checking the state, then wait on the returned channel.
 type signal struct {
 	mu sync.Mutex
 	ch chan struct{}
 }
 
-// next is closed by the next fire.
+// next returns a channel that the next call to fire closes.
 func (g *signal) next() <-chan struct{} {
 	g.mu.Lock()
 	defer g.mu.Unlock()

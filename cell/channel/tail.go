@@ -10,18 +10,19 @@ import (
 	"parley/internal/topology"
 )
 
-// tailKeep and tailKeepBytes bound what an open channel keeps in memory of what
-// is derived already: two pages of history, unless the messages are long. tailLeast is
-// what it keeps when the server's memory is full.
+// tailKeep and tailKeepBytes limit the changes that an open channel keeps in memory after they are
+// applied to the history store: two pages of history, or less if the messages are long. tailKeepMin
+// replaces tailKeep under memory pressure.
 const (
 	tailKeep      = 128
 	tailKeepMin   = 8
 	tailKeepBytes = 256 << 10
-	// entryBytes is what an entry costs besides its texts: two structs, map cells.
+	// entryBytes is the overhead of an entry in addition to its text: two structs and its map
+	// entries.
 	entryBytes = 512
 )
 
-// entry is a confirmed change in memory, with its client event if it was made.
+// entry is a confirmed change in memory, with its client event if that has been encoded.
 type entry struct {
 	change.Change
 	payload []byte
@@ -31,24 +32,25 @@ func (e *entry) bytes() int {
 	return entryBytes + len(e.Text) + len(e.payload) + 32*(len(e.Subjects)+len(e.Mentions))
 }
 
-// author and key of a post that is safe to repeat.
+// keyID is an idempotency key, scoped to its author.
 type keyID struct {
 	author topology.UserID
 	key    string
 }
 
-// thread is what the tail adds to a top-level message.
+// thread summarizes a thread that has replies in the tail.
 type thread struct {
-	count  topology.Seq // replies are numbered without gaps: the last number is the count
+	count  topology.Seq // seq of the last reply, which equals the count because seqs have no gaps
 	lastTS int64
 	last   topology.Rev
 }
 
-// tail is the newest confirmed changes of a channel. Invariants: entries are
-// the revs from … head.Rev without gaps, from <= applied+1 (so what is older
-// than from is in the history store, unless that lost its last writes); keys and
-// threads have all of the entries and nothing else. The entries themselves are never
-// written again, so a view may keep them.
+// tail holds a channel's newest confirmed changes in memory. Invariants:
+//   - entries holds the revs in [from, head.Rev] without gaps.
+//   - from <= applied+1, so older changes are in the history store, unless it lost its latest
+//     writes.
+//   - keys and threads index exactly the changes in entries.
+//   - Entries are immutable, so a view may share them.
 type tail struct {
 	head    Head
 	from    topology.Rev
@@ -57,7 +59,7 @@ type tail struct {
 	keys    map[keyID]topology.Rev
 	threads map[topology.Seq]thread
 	past    pastKeys
-	bytes   int  // of the entries
+	bytes   int  // total size of entries
 	deleted bool // the head is the channel's deletion
 }
 
@@ -70,15 +72,15 @@ func newTail(m history.Mark) *tail {
 	}
 }
 
-// grow makes room for n more. What a copy or an import adds by the thousand would else be moved
-// again and again.
+// grow preallocates space for n more entries, to avoid repeated reallocation when a move or an
+// import adds thousands.
 func (t *tail) grow(n int) {
 	if n >= bulkThreshold && cap(t.entries)-len(t.entries) < n {
 		t.entries = append(make([]entry, 0, 2*len(t.entries)+n), t.entries...)
 	}
 }
 
-// add puts the next confirmed change in.
+// add appends the next confirmed change.
 func (t *tail) add(e entry) {
 	t.entries = append(t.entries, e)
 	t.head = Head{Rev: e.Rev, Seq: e.HeadSeq, TS: e.TS}
@@ -92,7 +94,7 @@ func (t *tail) add(e entry) {
 	}
 }
 
-// at is the entry of a rev, nil if it is not in memory.
+// at returns the entry for rev, or nil if it is not in memory.
 func (t *tail) at(rev topology.Rev) *entry {
 	if rev < t.from || rev > t.head.Rev {
 		return nil
@@ -100,7 +102,7 @@ func (t *tail) at(rev topology.Rev) *entry {
 	return &t.entries[rev-t.from]
 }
 
-// rangeBytes is about what the entries above a rev, up to another, take in memory.
+// rangeBytes returns the approximate memory usage of the entries in (above, to].
 func (t *tail) rangeBytes(above, to topology.Rev) int64 {
 	n := 0
 	for rev := max(above+1, t.from); rev <= to && rev <= t.head.Rev; rev++ {
@@ -109,7 +111,8 @@ func (t *tail) rangeBytes(above, to topology.Rev) int64 {
 	return int64(n)
 }
 
-// findByKey is the change that a key led to, if it is in memory and in the window.
+// findByKey returns the change with idempotency key k if it is in memory and within the
+// deduplication window.
 func (t *tail) findByKey(k keyID, now time.Time) (change.Change, bool) {
 	e := t.at(t.keys[k])
 	if e == nil || e.TS <= now.Add(-history.Window).UnixMicro() {
@@ -118,7 +121,7 @@ func (t *tail) findByKey(k keyID, now time.Time) (change.Change, bool) {
 	return e.Change, true
 }
 
-// trim forgets what is derived and beyond the bounds.
+// trim evicts the oldest applied entries until the tail is within keep entries and tailKeepBytes.
 func (t *tail) trim(keep int) {
 	n := 0
 	for left := len(t.entries); n < len(t.entries) && t.entries[n].Rev <= t.applied; n, left = n+1, left-1 {
@@ -134,8 +137,8 @@ func (t *tail) trim(keep int) {
 	}
 }
 
-// shrink forgets all that is derived but the last changes. What stays is copied, since it
-// would keep the memory of the rest.
+// shrink trims the tail to tailKeepMin entries. It copies the remaining entries and maps so that
+// the old allocations can be freed.
 func (t *tail) shrink() {
 	from := t.from
 	if t.trim(tailKeepMin); t.from == from {
@@ -161,7 +164,7 @@ func (t *tail) evict(e *entry) {
 	}
 }
 
-// rootSeq is the seq in a top-level message's id, 0 for any other text.
+// rootSeq returns the seq encoded in a top-level message ID, or 0 for any other string.
 func rootSeq(id topology.MessageID) topology.Seq {
 	p, err := change.ParseID(id)
 	if err != nil || p.ReplyRev != 0 {
@@ -170,8 +173,8 @@ func rootSeq(id topology.MessageID) topology.Seq {
 	return p.Seq
 }
 
-// view is what readers see of a channel at one moment: the newest changes from
-// memory, all older ones from the history store.
+// view is a read snapshot of a channel. It holds the newest changes; older ones are read from the
+// history store.
 type view struct {
 	head    Head
 	from    topology.Rev
@@ -187,8 +190,8 @@ func (t *tail) view() view {
 	return v
 }
 
-// firstSeq is the seq of the first top-level message in memory: everything
-// below is in the history store.
+// firstSeq returns the seq of the first top-level message in memory. All earlier messages are in
+// the history store.
 func (v *view) firstSeq() topology.Seq {
 	for i := range v.entries {
 		if v.entries[i].Kind == change.Message {
@@ -198,7 +201,7 @@ func (v *view) firstSeq() topology.Seq {
 	return v.head.Seq + 1
 }
 
-// messages are the top-level messages in memory, rising.
+// messages returns the top-level messages in memory, in ascending order.
 func (v *view) messages() []history.Message {
 	ms := make([]history.Message, 0, len(v.entries))
 	for i := range v.entries {
@@ -209,8 +212,8 @@ func (v *view) messages() []history.Message {
 	return ms
 }
 
-// withThread adds the replies in memory to a top-level message. The store may
-// be ahead of the view: the higher count wins.
+// withThread updates a top-level message's reply count and last reply time from memory. The store
+// may be ahead of the view, so the higher count wins.
 func (v *view) withThread(m history.Message) history.Message {
 	if th, ok := v.threads[m.Seq]; ok && uint64(th.count) > m.ReplyCount {
 		m.ReplyCount, m.LastReplyTS = uint64(th.count), th.lastTS
@@ -218,7 +221,7 @@ func (v *view) withThread(m history.Message) history.Message {
 	return m
 }
 
-// replies are the replies to a message in memory, rising.
+// replies returns the in-memory replies to root, in ascending order.
 func (v *view) replies(root topology.MessageID) []history.Message {
 	if v.threads[rootSeq(root)].count == 0 {
 		return nil
@@ -237,7 +240,7 @@ func (v *view) message(seq topology.Seq) (history.Message, bool) {
 	if seq < v.firstSeq() || seq > v.head.Seq {
 		return history.Message{}, false
 	}
-	// HeadSeq rises with every entry: the first to reach seq is its message.
+	// HeadSeq never decreases, so the first entry that reaches seq is the message.
 	i, _ := slices.BinarySearchFunc(v.entries, seq, func(e entry, s topology.Seq) int {
 		if e.HeadSeq < s {
 			return -1

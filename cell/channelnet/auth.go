@@ -14,11 +14,11 @@ import (
 
 type identityKey struct{}
 
-// withIdentity lets the handler know whose certificate it was.
+// withIdentity adds the identity from the client certificate to the request context.
 func withIdentity(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.TLS == nil {
-			problem.Write(w, problem.New(problem.Unauthentic, "a certificate is needed"))
+			problem.Write(w, problem.New(problem.Unauthentic, "a client certificate is required"))
 			return
 		}
 		id, err := pki.PeerIdentity(*r.TLS)
@@ -33,13 +33,13 @@ func withIdentity(next http.Handler) http.Handler {
 func roleOf(ctx context.Context) (pki.Role, error) {
 	id, ok := ctx.Value(identityKey{}).(pki.Identity)
 	if !ok {
-		return "", problem.New(problem.Unauthentic, "a certificate is needed")
+		return "", problem.New(problem.Unauthentic, "a client certificate is required")
 	}
 	return id.Role, nil
 }
 
-// authorize says what a role may ask (N4): who has no gateways has no users to ask
-// for, and speaks of ownership only.
+// authorize returns an error unless role r may make the call (N4). A process without gateways
+// serves no users, so it may make only the calls that manage shard ownership.
 func authorize(r pki.Role, c *cellv1.Call) error {
 	switch c.GetAsk().(type) {
 	case *cellv1.Call_Ping, *cellv1.Call_Wake, *cellv1.Call_Free:
@@ -48,32 +48,32 @@ func authorize(r pki.Role, c *cellv1.Call) error {
 		if r == pki.RoleGateway {
 			return nil
 		}
-		return problem.New(problem.Denied, "a process with the role %s may not ask for messages; its certificate needs the role %s", r, pki.RoleGateway)
+		return problem.New(problem.Denied, "a process with the role %s may not read or write messages; its certificate needs the role %s", r, pki.RoleGateway)
 	}
 }
 
 const (
 	workspaceCacheTTL   = 2 * time.Second
 	maxCachedWorkspaces = 1 << 16
-	// workspaceLookupTimeout bounds the question: the directory's outages must not become those
-	// of reading.
+	// workspaceLookupTimeout limits the directory lookup, so that a directory outage does not block
+	// reads.
 	workspaceLookupTimeout = 250 * time.Millisecond
 )
 
-// workspaceCache remembers for a while which workspaces the cell has.
+// workspaceCache briefly caches which workspace generations the cell hosts.
 type workspaceCache struct {
 	known func(context.Context, topology.Place) (bool, error)
 
 	mu        sync.Mutex
-	checkedAt map[topology.Place]time.Time // let through then
+	checkedAt map[topology.Place]time.Time // when each workspace last passed the check
 }
 
 func newWorkspaceCache(known func(context.Context, topology.Place) (bool, error)) *workspaceCache {
 	return &workspaceCache{known: known, checkedAt: map[topology.Place]time.Time{}}
 }
 
-// check refuses with kind Moved what is of no workspace of this cell at its present
-// generation.
+// check returns Moved if this cell does not host the workspace at the given generation. It allows
+// the request if the lookup fails.
 func (p *workspaceCache) check(ctx context.Context, place topology.Place) error {
 	p.mu.Lock()
 	at, ok := p.checkedAt[place]

@@ -14,25 +14,25 @@ import (
 	"parley/internal/problem"
 )
 
-// connection is one connection to another process, until it breaks.
+// connection is a single connection to a peer process. It is not reused after it fails.
 type connection struct {
 	p     *process
-	small *lane // what is urgent; the callee's holdings come on it
+	small *lane // latency-sensitive calls and shard ownership updates
 	large *lane
 
-	lastReceived atomic.Int64 // ns since began: when the peer last said anything
+	lastReceived atomic.Int64 // time of the last message from the peer, in ns since began
 	began        time.Time
 	cancel       context.CancelCauseFunc
 }
 
-// stream is the calling side of ChannelService.Serve.
+// stream is the client side of ChannelService.Serve.
 type stream = connect.BidiStreamForClient[cellv1.ServeRequest, cellv1.ServeResponse]
 
-// connect opens both streams; ctx is the connection's life.
+// connect opens both streams. Canceling ctx closes the connection.
 func (p *process) connect(ctx context.Context) (c *connection, streams [2]*stream, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	c = &connection{p: p, small: newLane(), large: newLane(), began: time.Now(), cancel: cancel}
-	limit := time.AfterFunc(handshakeTimeout, func() { cancel(errors.New("no welcome in time")) })
+	limit := time.AfterFunc(handshakeTimeout, func() { cancel(errors.New("handshake with the peer process timed out")) })
 	defer limit.Stop()
 	for i := range streams {
 		if streams[i], err = p.open(ctx, i == 0); err != nil {
@@ -52,7 +52,7 @@ func (p *process) open(ctx context.Context, first bool) (*stream, error) {
 	s := p.client.Serve(ctx)
 	hello := &cellv1.Hello{Version: p.version(), Cell: []byte(p.peers.cfg.Cell), Process: []byte(p.peers.cfg.Process), Holdings: first}
 	if err := s.Send(&cellv1.ServeRequest{Hello: hello}); err != nil {
-		if _, cause := s.Receive(); cause != nil { // why the callee ended it
+		if _, cause := s.Receive(); cause != nil { // Receive returns the server's reason for closing the stream
 			err = cause
 		}
 		return nil, err
@@ -67,15 +67,15 @@ func (p *process) open(ctx context.Context, first bool) (*stream, error) {
 	w := m.GetWelcome()
 	switch {
 	case w.GetVersion() != p.version():
-		return nil, problem.New(problem.Unsupported, "the process %s at %s speaks version %d of the cell's protocol, this one version %d",
+		return nil, problem.New(problem.Unsupported, "protocol version mismatch: process %s at %s uses version %d, but this process uses version %d",
 			w.GetProcess(), p.addr, w.GetVersion(), p.version())
 	case string(w.GetProcess()) == p.peers.cfg.Process:
-		return nil, problem.New(problem.Conflict, "the process at %s calls itself %s, as this one does: give each process of a cell a name of its own", p.addr, w.GetProcess())
+		return nil, problem.New(problem.Conflict, "the process at %s has the same name as this one (%s): give each process in a cell a unique name", p.addr, w.GetProcess())
 	}
 	return s, nil
 }
 
-// run serves the connection until it breaks, and says why it did.
+// run serves the connection until it fails and returns the cause.
 func (c *connection) run(ctx context.Context, streams [2]*stream) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -94,7 +94,7 @@ func (c *connection) run(ctx context.Context, streams [2]*stream) error {
 				c.p.peers.metrics.messages.Inc()
 				return s.Send(m)
 			}))
-			_ = s.CloseRequest() // the stream is over
+			_ = s.CloseRequest() // the stream has already ended
 		})
 		work.Go(func() {
 			fail(c.receive(s, l))
@@ -125,8 +125,7 @@ func (c *connection) receive(s *stream, l *lane) error {
 	}
 }
 
-// keepalive asks whether the peer lives, and ends the connection if it is silent for
-// too long (N3).
+// keepalive pings the peer and returns an error if it receives nothing for too long (N3).
 func (c *connection) keepalive(ctx context.Context) error {
 	tick := time.NewTicker(c.p.peers.keepalive.interval)
 	defer tick.Stop()
@@ -141,18 +140,17 @@ func (c *connection) keepalive(ctx context.Context) error {
 		case <-tick.C:
 		}
 		if idle := time.Since(c.began) - time.Duration(c.lastReceived.Load()); idle > c.p.peers.keepalive.timeout {
-			return fmt.Errorf("the process has answered nothing for %s", idle.Round(time.Millisecond))
+			return fmt.Errorf("no response from the peer process for %s", idle.Round(time.Millisecond))
 		}
 		pings.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, c.p.peers.keepalive.timeout)
 			defer cancel()
-			_, _ = c.small.roundTrip(ctx, &cellv1.Call{Ask: &cellv1.Call_Ping{Ping: &cellv1.Ping{}}}, false) // receive notes the answer
+			_, _ = c.small.roundTrip(ctx, &cellv1.Call{Ask: &cellv1.Call_Ping{Ping: &cellv1.Ping{}}}, false) // receive records the response time
 		})
 	}
 }
 
-// failPending cuts what is under way, once run has returned or the connection was never
-// run.
+// failPending fails all queued and in-flight calls. It must not be called while run is active.
 func (c *connection) failPending(cause error) {
 	c.small.close(cause)
 	c.large.close(cause)

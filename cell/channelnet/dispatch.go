@@ -10,12 +10,12 @@ import (
 	"parley/internal/topology"
 )
 
-// equalHoldings reports whether two states of this process are one.
+// equalHoldings reports whether a and b have the same servers, shards and tokens.
 func equalHoldings(a, b channel.Holdings) bool {
 	return maps.EqualFunc(a, b, func(x, y map[topology.Shard]topology.Token) bool { return maps.Equal(x, y) })
 }
 
-// dispatch asks the channel server that a call names.
+// dispatch authorizes a call and runs it on the channel server that it addresses.
 func (v *serverStream) dispatch(ctx context.Context, c *cellv1.Call) (*cellv1.Answer, error) {
 	if err := authorize(v.role, c); err != nil {
 		return nil, err
@@ -57,7 +57,7 @@ func (v *serverStream) adopt(ctx context.Context, s *channel.Server, m *cellv1.A
 	if err != nil {
 		return nil, err
 	}
-	h, err := s.Adopt(ctx, in) // which checks the workspace itself
+	h, err := s.Adopt(ctx, in) // Adopt checks the workspace
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func (v *serverStream) post(ctx context.Context, s *channel.Server, m *cellv1.Po
 		return nil, err
 	}
 	p.Trace = v.s.cfg.Tracer.Join("channel server's process", string(m.GetTrace()))
-	c, err := s.Post(ctx, p) // which checks the workspace, the channel and the author itself
+	c, err := s.Post(ctx, p) // Post checks the workspace, channel and author
 	p.Trace.End(err)
 	if err != nil {
 		return nil, err
@@ -99,8 +99,8 @@ func (v *serverStream) importBatch(ctx context.Context, s *channel.Server, m *ce
 	return &cellv1.Answer{Count: n}, err
 }
 
-// read carries out what only reads: the workspace is checked here, since the
-// channel server leaves that to the gateway that asks.
+// read runs a read-only call. It checks the workspace, because the channel server leaves that to
+// its caller.
 func (v *serverStream) read(ctx context.Context, s *channel.Server, c *cellv1.Call) (*cellv1.Answer, error) {
 	switch ask := c.GetAsk().(type) {
 	case *cellv1.Call_Heads:
@@ -134,7 +134,7 @@ func (v *serverStream) read(ctx context.Context, s *channel.Server, c *cellv1.Ca
 		m, err := s.Get(ctx, ref, topology.MessageID(ask.Get.GetMessage()))
 		return messagesResponse(m), err
 	default:
-		return nil, problem.New(problem.Unsupported, "this process does not know such a call")
+		return nil, problem.New(problem.Unsupported, "this process does not support the requested call type")
 	}
 }
 

@@ -1,26 +1,25 @@
-// Package channelnet is the network between a channel.Cluster and the channel
-// servers of the cell's other processes. A Server lets other processes call those
-// of this one; Peers keeps a connection to each other process and makes its
-// channel servers known to the Cluster.
+// Package channelnet is the RPC transport between a channel.Cluster and the channel servers in the
+// cell's other processes. Server exposes the local channel servers. Peers maintains a connection to
+// each other process and registers its channel servers with the Cluster.
 //
-// A connection is HTTP/2 over mutual TLS and carries two streams of messages,
-// each of which holds all that waited while the one before it was written: one
-// stream for what is small and urgent (posts, heads, pings, and who holds which
-// shard), one for what may be large (history, catch-up, imports), so that a page
-// never holds up a post.
+// A connection uses HTTP/2 over mutual TLS and has two streams, so that a history page never delays
+// a post. One carries small, latency-sensitive traffic (posts, heads, pings and shard ownership).
+// The other carries potentially large traffic (history, catch-up and imports). Each message batches
+// everything that was queued while the previous one was being written.
 //
-// Invariants, which the tests name:
+// The tests refer to these invariants:
 //
-//	N1 A request is answered as the channel server answered it, or with NotOwner
-//	   when it has not left this process, or with Unknown when it may have been
-//	   done; what only reads gets NotOwner in its place.
-//	N2 What is known of who holds what is the peer's word of the present
-//	   connection: when that breaks, its channel servers hold nothing.
-//	N3 A peer that answers nothing for deadAfter is out of reach, whatever its
-//	   kernel acknowledges.
-//	N4 Only processes of the same region and cell are let in, each to the calls
-//	   of its role, and to the channels of workspaces that the cell has.
-//	N5 A peer of another version is refused, with both versions in the message.
+//	N1 A request returns the channel server's response, NotOwner if it was never
+//	   sent, or Unknown if it may have been applied. Reads return NotOwner instead
+//	   of Unknown.
+//	N2 Remote shard ownership comes only from the current connection. When that
+//	   fails, the peer's channel servers are treated as owning no shards.
+//	N3 A peer that sends nothing for keepaliveTimeout is unreachable, even if its
+//	   kernel still acknowledges packets.
+//	N4 Only processes in the same region and cell may connect. Each is limited to
+//	   the calls that its role allows and to the workspaces that the cell hosts.
+//	N5 A peer with a different protocol version is rejected, and the error names
+//	   both versions.
 package channelnet
 
 import (
@@ -31,49 +30,51 @@ import (
 	"parley/internal/problem"
 )
 
-// Version is the version of the protocol. A peer with another one is refused: a
-// cell's processes are replaced within minutes of each other, and those of one
-// version take over what the others leave.
+// Version is the protocol version. Peers with a different version are rejected. That is acceptable
+// because a cell's processes are upgraded within minutes of each other, and processes of one
+// version take over the shards that the others release.
 const Version = 1
 
 // Limits of a connection.
 const (
-	// maxRequestBytes bounds a message of requests, and so the largest request: an
-	// import of 8 MiB, or a channel's creation with 100,000 members.
+	// maxRequestBytes limits a batch of requests. It must fit the largest request: an 8 MiB import,
+	// or the creation of a channel with 100,000 members.
 	maxRequestBytes = 16 << 20
-	// maxResponseBytes bounds a message of answers, and so the largest answer: 201
-	// messages of 160 KB make 32 MiB.
+	// maxResponseBytes limits a batch of responses. It must fit the largest response: 201 messages
+	// of 160 KB, or 32 MiB.
 	maxResponseBytes = 64 << 20
-	// overheadBytes is what a message has beside the one large thing in it.
+	// overheadBytes is the space reserved in a message for everything other than its largest item.
 	overheadBytes = 64 << 10
-	// batchBytes is where a message is full, unless one thing alone is larger.
+	// batchBytes limits the size of a batch. A single larger item is sent on its own.
 	batchBytes = 1 << 20
-	// maxPendingCalls bounds the requests on a stream that wait or are under way, at both
-	// ends; what is above is refused as a channel server with a full queue does.
+	// maxPendingCalls limits the queued and in-flight requests per stream, on both client and
+	// server. Excess requests fail with Unavailable, as they do when a channel server's queue is
+	// full.
 	maxPendingCalls = 16 << 10
-	// maxLargeResponses bounds the large answers of a stream that are being made or wait to be
-	// sent, so that a caller that stands still does not fill the callee's memory.
+	// maxLargeResponses limits the large responses that are being built or queued per stream, so
+	// that a stalled client cannot exhaust the server's memory.
 	maxLargeResponses = 64
-	// maxCallTimeout bounds a request whose caller sets no deadline.
+	// maxCallTimeout is the default and maximum server-side timeout of a request.
 	maxCallTimeout = time.Minute
-	// freeTimeout bounds the wait for an answer to Free, whose loss costs a grace period.
+	// freeTimeout limits a Free call. If the call is lost, the next owner waits for the handover
+	// grace period.
 	freeTimeout = 500 * time.Millisecond
 )
 
-// Pace of connections.
+// Connection timeouts and intervals.
 const (
 	dialTimeout      = 2 * time.Second
 	handshakeTimeout = 5 * time.Second
 	pingInterval     = 500 * time.Millisecond
-	keepaliveTimeout = 4 * time.Second // as the slowest link of an edge
+	keepaliveTimeout = 4 * time.Second // matches the longest timeout of an edge-to-gateway link
 	backoffMin       = 20 * time.Millisecond
 	backoffMax       = time.Second
-	minWakeInterval  = 25 * time.Millisecond // many who wait for an owner cost few reminders
+	minWakeInterval  = 25 * time.Millisecond // rate-limits Wake calls when many requests wait for an owner
 	stopTimeout      = 2 * time.Second
 )
 
-// restrictToCell is a TLS config that, beside what it checks already, lets only the
-// processes of one cell in (N4).
+// restrictToCell returns a copy of tc that also requires the peer to be in the same region and cell
+// as self (N4).
 func restrictToCell(tc *tls.Config, self pki.Identity) *tls.Config {
 	tc = tc.Clone()
 	tc.NextProtos = []string{"h2"}
@@ -89,7 +90,7 @@ func restrictToCell(tc *tls.Config, self pki.Identity) *tls.Config {
 			return err
 		}
 		if peer.Cell != self.Cell || peer.Region != self.Region {
-			return problem.New(problem.Denied, "the peer %s is of cell %q in region %q; this is cell %q in region %q",
+			return problem.New(problem.Denied, "peer %s belongs to cell %q in region %q, but this process is in cell %q in region %q",
 				peer.Name, peer.Cell, peer.Region, self.Cell, self.Region)
 		}
 		return nil

@@ -8,11 +8,11 @@ import (
 	"parley/internal/problem"
 )
 
-// maxCauseBytes bounds what the log of one process says of an error of another.
+// maxCauseBytes limits the error cause that is sent to a peer for logging.
 const maxCauseBytes = 300
 
-// encodeError is an error as it crosses: its kind, what may be shown, and its cause
-// for the log of whom it reaches.
+// encodeError converts an error to the wire format: its kind, its user-visible message, and its
+// cause for the receiver's log.
 func encodeError(err error) *cellv1.Problem {
 	p := &cellv1.Problem{Kind: []byte(problem.KindOf(err)), Text: []byte(problem.Show(err))}
 	if e, ok := errors.AsType[*problem.Error](err); ok {
@@ -26,7 +26,7 @@ func encodeError(err error) *cellv1.Problem {
 	return p
 }
 
-// decodeError is the error that crossed as p.
+// decodeError converts an error from the wire format.
 func decodeError(p *cellv1.Problem) error {
 	e := &problem.Error{
 		Kind: problem.Kind(p.GetKind()), Msg: string(p.GetText()), Field: string(p.GetField()),
@@ -41,7 +41,7 @@ func decodeError(p *cellv1.Problem) error {
 	return e
 }
 
-// micros is a time as it crosses, rounded up so that a little is not nothing.
+// micros converts d to microseconds, rounding up so that a short duration does not become 0.
 func micros(d time.Duration) uint64 {
 	if d <= 0 {
 		return 0
@@ -49,34 +49,35 @@ func micros(d time.Duration) uint64 {
 	return uint64((d + time.Microsecond - 1) / time.Microsecond)
 }
 
-// duration is the time that crossed, at most an hour.
+// duration converts microseconds to a Duration, capped at one hour.
 func duration(us uint64) time.Duration {
 	return time.Duration(min(us, uint64(time.Hour/time.Microsecond))) * time.Microsecond
 }
 
-// errUnreachable says that a request has not left for a peer: another owner, or the same
-// one later, is to be asked.
+// errUnreachable returns the NotOwner error for a request that was never sent. The caller should
+// retry on another owner, or on the same one later.
 func errUnreachable(cause error) error {
-	return problem.Wrap(cause, problem.NotOwner, "the channel server's process can't be reached")
+	return problem.Wrap(cause, problem.NotOwner, "the channel server's process is unreachable")
 }
 
-// errConnectionLost says of a request that has left, and whose connection broke, what its
-// caller may count on (N1).
+// errConnectionLost returns the error for a request whose connection failed after it was sent:
+// Unknown for a write and NotOwner for a read (N1).
 func errConnectionLost(mutates bool, cause error) error {
 	if mutates {
-		return problem.Wrap(cause, problem.Unknown, "the connection to the channel server broke: the request may have been done; repeat it with the same key")
+		return problem.Wrap(cause, problem.Unknown, "the connection to the channel server was lost and the request may have been applied; retry with the same key")
 	}
 	return errUnreachable(cause)
 }
 
-// errTimeout is errCut for a caller who waits no more.
+// errTimeout returns the error for a request whose context is done: Unknown if it may have been
+// applied, and Unavailable otherwise.
 func errTimeout(maybeApplied bool, cause error) error {
 	if maybeApplied {
-		return problem.Wrap(cause, problem.Unknown, "the request took too long and may have been done; repeat it with the same key")
+		return problem.Wrap(cause, problem.Unknown, "the request timed out and may have been applied; retry with the same key")
 	}
-	return problem.Wrap(cause, problem.Unavailable, "the request took too long; try again")
+	return problem.Wrap(cause, problem.Unavailable, "the request timed out or was canceled; try again")
 }
 
 func errBusy() error {
-	return &problem.Error{Kind: problem.Unavailable, Msg: "too much is being asked at the moment; try again", RetryAfter: 200 * time.Millisecond}
+	return &problem.Error{Kind: problem.Unavailable, Msg: "too many pending requests to the channel server; try again", RetryAfter: 200 * time.Millisecond}
 }

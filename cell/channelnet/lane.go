@@ -13,26 +13,26 @@ import (
 	"parley/internal/problem"
 )
 
-// lane is the caller's side of one stream: what waits to be sent, and what is
-// under way. Its fields are of one connection and end with it.
+// lane is the client side of one stream. It tracks the queued and in-flight calls of a single
+// connection.
 type lane struct {
-	wake chan struct{} // capacity 1: the sender should look
+	wake chan struct{} // capacity 1; wakes the send loop
 
 	mu       sync.Mutex
 	waiting  []*pendingCall
-	bytes    int                     // of waiting
-	canceled []uint64                // given up by their callers after they were sent
-	sent     map[uint64]*pendingCall // unanswered
-	number   uint64                  // the last that was given
-	wakes    map[string]struct{}     // servers to remind
-	closeErr error                   // set once: the connection is gone
+	bytes    int                     // total size of waiting
+	canceled []uint64                // calls that were canceled after they were sent
+	sent     map[uint64]*pendingCall // calls awaiting a response
+	number   uint64                  // the last call number assigned
+	wakes    map[string]struct{}     // servers with a pending Wake
+	closeErr error                   // set once, when the connection closes
 }
 
-// pendingCall is a request on its way.
+// pendingCall is a queued or in-flight request.
 type pendingCall struct {
 	call    *cellv1.Call
 	size    int
-	mutates bool // it is no mere reading
+	mutates bool // the call is a write
 	done    chan outcome
 }
 
@@ -48,12 +48,12 @@ func newLane() *lane {
 func (l *lane) notify() {
 	select {
 	case l.wake <- struct{}{}:
-	default: // it will look, already
+	default: // a wake-up is already pending
 	}
 }
 
-// roundTrip sends a call and waits for its answer within ctx. An error of the channel
-// server comes back as it was.
+// roundTrip sends a call and waits for its response until ctx is done. Errors from the channel
+// server are returned unchanged.
 func (l *lane) roundTrip(ctx context.Context, call *cellv1.Call, mutates bool) (*cellv1.Answer, error) {
 	if ctx.Err() != nil {
 		return nil, errTimeout(false, ctx.Err())
@@ -63,7 +63,7 @@ func (l *lane) roundTrip(ctx context.Context, call *cellv1.Call, mutates bool) (
 	}
 	r := &pendingCall{call: call, size: proto.Size(call), mutates: mutates, done: make(chan outcome, 1)}
 	if r.size > maxRequestBytes-overheadBytes {
-		return nil, problem.New(problem.TooLarge, "the request has %d bytes; at most %d can be passed on", r.size, maxRequestBytes-overheadBytes)
+		return nil, problem.New(problem.TooLarge, "the request is too large to forward to the channel server: %d bytes, limit %d", r.size, maxRequestBytes-overheadBytes)
 	}
 	if err := l.enqueue(r); err != nil {
 		return nil, err
@@ -94,7 +94,8 @@ func (l *lane) enqueue(r *pendingCall) error {
 	return nil
 }
 
-// cancelCall is for a caller whose ctx has ended: what has not left is taken back.
+// cancelCall cancels a call whose context is done. An unsent call is dequeued; for a sent call, the
+// server is notified.
 func (l *lane) cancelCall(r *pendingCall, cause error) outcome {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -109,10 +110,10 @@ func (l *lane) cancelCall(r *pendingCall, cause error) outcome {
 		l.bytes -= r.size
 		return outcome{err: errTimeout(false, cause)}
 	}
-	return <-r.done // answered, or cut, in this moment
+	return <-r.done // the call completed or failed concurrently
 }
 
-// queueWake sends a Wake, of which many are one.
+// queueWake queues a Wake call, coalescing duplicates for the same server.
 func (l *lane) queueWake(server string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -120,7 +121,7 @@ func (l *lane) queueWake(server string) {
 	l.notify()
 }
 
-// next is the next message to send, or nil if nothing waits.
+// next returns the next message to send, or nil if nothing is queued.
 func (l *lane) next() *cellv1.ServeRequest {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -151,7 +152,7 @@ func (l *lane) next() *cellv1.ServeRequest {
 	return m
 }
 
-// send writes what waits until the connection ends.
+// send writes queued calls until the connection closes.
 func (l *lane) send(ctx context.Context, write func(*cellv1.ServeRequest) error) error {
 	for {
 		m := l.next()
@@ -169,7 +170,7 @@ func (l *lane) send(ctx context.Context, write func(*cellv1.ServeRequest) error)
 	}
 }
 
-// deliver hands answers to their callers; those of callers who left are dropped.
+// deliver passes responses to their callers and discards responses to canceled calls.
 func (l *lane) deliver(as []*cellv1.Answer) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -187,10 +188,10 @@ func (l *lane) deliver(as []*cellv1.Answer) {
 	}
 }
 
-// close cuts what waits and what is under way (N1).
+// close fails all queued and in-flight calls (N1).
 func (l *lane) close(cause error) {
 	if cause == nil {
-		cause = errors.New("the connection ended")
+		cause = errors.New("connection closed")
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -2,7 +2,7 @@ package channelnet
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// metrics are of the calling side.
+// metrics holds the client-side metrics.
 type metrics struct {
 	connected prometheus.Gauge
 	lost      prometheus.Counter
@@ -18,14 +18,14 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		return prometheus.NewCounter(prometheus.CounterOpts(name(n, help)))
 	}
 	m := &metrics{
-		connected: prometheus.NewGauge(prometheus.GaugeOpts(name("connected", "Other processes of the cell with channel servers that are in reach."))),
-		lost:      counter("lost_total", "Connections to other processes that broke."),
-		calls:     counter("calls_total", "Requests to channel servers of other processes."),
-		messages:  counter("messages_total", "Messages that those requests went in."),
+		connected: prometheus.NewGauge(prometheus.GaugeOpts(name("connected", "Number of connected peer processes that run channel servers in this cell."))),
+		lost:      counter("lost_total", "Connections to peer processes that were lost."),
+		calls:     counter("calls_total", "Requests sent to channel servers in other processes."),
+		messages:  counter("messages_total", "Batches of requests sent to channel servers in other processes."),
 	}
 	if r != nil {
 		for _, c := range []prometheus.Collector{m.connected, m.lost, m.calls, m.messages} {
-			_ = r.Register(c) // a second one in the process counts unseen
+			_ = r.Register(c) // the metrics of a second instance in this process are not exported
 		}
 	}
 	return m

@@ -14,17 +14,17 @@ import (
 
 var _ channel.Peer = (*peer)(nil)
 
-// peer is a channel server of another process.
+// peer is a client for a channel server in another process.
 type peer struct {
 	id       topology.ServerID
 	p        *process
-	lastWake atomic.Int64 // ns since 1970: the last reminder
+	lastWake atomic.Int64 // Unix ns of the last Wake
 }
 
 // ID implements channel.Peer.
 func (s *peer) ID() topology.ServerID { return s.id }
 
-// roundTrip sends a call on the stream for what is small, or for what is large.
+// roundTrip sends a call on the small or the large stream and waits for its response.
 func (s *peer) roundTrip(ctx context.Context, call *cellv1.Call, large, mutates bool) (*cellv1.Answer, error) {
 	c := s.p.current()
 	if c == nil {
@@ -39,8 +39,8 @@ func (s *peer) roundTrip(ctx context.Context, call *cellv1.Call, large, mutates 
 	return l.roundTrip(ctx, call, mutates)
 }
 
-// Ping implements channel.Peer. A connection that broke is tried again first: a
-// process is not dead because a connection was cut.
+// Ping implements channel.Peer. If the connection is down, it reconnects first, because a lost
+// connection does not mean that the process has failed.
 func (s *peer) Ping(ctx context.Context) (channel.Status, error) {
 	if _, err := s.p.ensureConnected(ctx); err != nil {
 		return channel.Status{}, err
@@ -68,7 +68,7 @@ func (s *peer) Free(ctx context.Context, shards map[topology.Shard]topology.Toke
 	defer cancel()
 	ids, ts := encodeTokens(shards)
 	if _, err := s.roundTrip(ctx, &cellv1.Call{Ask: &cellv1.Call_Free{Free: &cellv1.Free{Shards: ids, Tokens: ts}}}, false, true); err != nil {
-		s.p.peers.log.Debug("a hand-over was not told; the grace period ends it", "server", s.id, "err", err)
+		s.p.peers.log.Debug("failed to notify peer of shard handover; it will take over after the grace period", "server", s.id, "err", err)
 	}
 }
 
@@ -87,7 +87,7 @@ func decodeChange(a *cellv1.Answer, err error) (change.Change, error) {
 		return change.Change{}, err
 	}
 	c, err := change.Decode(a.GetChange())
-	if err != nil { // it is done, whatever it is
+	if err != nil { // the write was applied, but its result is unreadable
 		return change.Change{}, errTimeout(true, err)
 	}
 	return c, nil

@@ -17,31 +17,31 @@ import (
 	"parley/regions"
 )
 
-// PeersConfig is what Peers need to know.
+// PeersConfig configures Peers.
 type PeersConfig struct {
 	Cell     topology.CellID
 	Process  string // this process's name, unique in the cell
-	Self     string // where the others reach this one; "" = nowhere
+	Self     string // this process's advertised address; empty if it has none
 	Identity *pki.Bundle
-	// Static are addresses of processes to reach whatever the registry says: for a
-	// start without etcd. Wrong ones cost an attempt a second.
+	// Static lists peer addresses to use in addition to the registry, so that a cell can start
+	// without etcd. A wrong address costs one connection attempt per second.
 	Static  []string
 	Log     *slog.Logger
-	Metrics prometheus.Registerer // nil = nowhere
+	Metrics prometheus.Registerer // optional
 }
 
-// Registry says which channel servers the cell has, and where. What it last knew
-// stays when it knows nothing new.
+// Registry lists a cell's channel servers and their addresses. It returns the last known list while
+// updates are unavailable.
 type Registry interface {
 	Servers(cell topology.CellID) []regions.Server
 	Changed() <-chan struct{}
 }
 
-// keepaliveConfig is how fast connections are found dead; tests have less time.
+// keepaliveConfig controls how quickly dead connections are detected. Tests shorten it.
 type keepaliveConfig struct{ interval, timeout time.Duration }
 
-// Peers keeps a connection to each other process of the cell that has channel
-// servers, and their channel servers in a Cluster.
+// Peers maintains a connection to every other process in the cell that runs channel servers, and
+// registers those servers with a Cluster.
 type Peers struct {
 	cfg       PeersConfig
 	tls       *tls.Config
@@ -52,18 +52,18 @@ type Peers struct {
 	keepalive keepaliveConfig
 	version   uint32
 
-	processes map[string]*process // Run's alone
+	processes map[string]*process // accessed only by Run
 	running   sync.WaitGroup
 }
 
-// NewPeers checks its arguments and touches nothing.
+// NewPeers validates its arguments and returns a Peers. It performs no I/O.
 func NewPeers(cfg PeersConfig, c *channel.Cluster, r Registry) (*Peers, error) {
 	var errs []error
 	if cfg.Process == "" {
-		errs = append(errs, problem.Field("process", "must name this process"))
+		errs = append(errs, problem.Field("process", "must be set to the name of this process"))
 	}
 	if cfg.Identity == nil || cfg.Identity.Identity().Cell != cfg.Cell {
-		errs = append(errs, problem.Field("cert_dir", "the certificate must be of cell %q: issue one with --cell %s", cfg.Cell, cfg.Cell))
+		errs = append(errs, problem.Field("cert_dir", "the certificate must belong to cell %q: issue one with --cell %s", cfg.Cell, cfg.Cell))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
@@ -78,8 +78,8 @@ func NewPeers(cfg PeersConfig, c *channel.Cluster, r Registry) (*Peers, error) {
 	}, nil
 }
 
-// Run keeps the connections until ctx ends, then ends them all. It is ready when
-// the channel servers that the registry names are known, in reach or not.
+// Run maintains the connections until ctx is canceled, and then closes them. It calls ready once
+// the channel servers in the registry are registered, whether or not they are reachable.
 func (p *Peers) Run(ctx context.Context, ready func()) error {
 	defer p.running.Wait()
 	for {
@@ -97,7 +97,7 @@ func (p *Peers) Run(ctx context.Context, ready func()) error {
 	}
 }
 
-// reconcile compares the processes with those that the registry and the config name.
+// reconcile updates the set of peer processes to match the registry and the static addresses.
 func (p *Peers) reconcile(ctx context.Context) {
 	desired := map[string][]topology.ServerID{}
 	for _, addr := range p.cfg.Static {
@@ -120,7 +120,8 @@ func (p *Peers) reconcile(ctx context.Context) {
 		if _, still := desired[addr]; still {
 			continue
 		}
-		// Silence in the registry is not death: who answers stays.
+		// A process that is missing from the registry may still be alive, so keep it while it is
+		// connected.
 		q.setListed(nil, true)
 		if q.stopped() {
 			delete(p.processes, addr)

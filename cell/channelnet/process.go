@@ -19,24 +19,25 @@ import (
 	"parley/internal/topology"
 )
 
-// process is another process of the cell, with the channel servers there.
+// process manages the connection to another process in the cell and tracks its channel servers.
 //
-// Lock order: process.mu before the Cluster's; no lock of a lane is taken under it.
+// Lock order: process.mu, then the Cluster's lock. lane.mu is never acquired while process.mu is
+// held.
 type process struct {
 	peers     *Peers
 	addr      string
 	transport *http.Transport
 	client    cellv1connect.ChannelServiceClient
-	dialNow   chan struct{} // capacity 1: dial now
+	dialNow   chan struct{} // capacity 1; cuts the reconnect backoff short
 	stop      context.CancelFunc
 	done      chan struct{} // closed when run has returned
 
 	mu          sync.Mutex
-	conn        *connection                    // nil = out of reach
-	attemptDone chan struct{}                  // closed at the end of the present attempt to connect
-	servers     map[topology.ServerID]*peer    // those that have joined
-	listed      map[topology.ServerID]struct{} // those that the registry names here
-	unlisted    bool                           // nobody names the process any more
+	conn        *connection                    // nil while disconnected
+	attemptDone chan struct{}                  // closed when the current connection attempt finishes
+	servers     map[topology.ServerID]*peer    // servers registered with the Cluster
+	listed      map[topology.ServerID]struct{} // servers that the registry lists at this address
+	unlisted    bool                           // the address is in neither the registry nor the config
 }
 
 func newProcess(peers *Peers, addr string) *process {
@@ -60,8 +61,8 @@ func newProcess(peers *Peers, addr string) *process {
 
 func (p *process) version() uint32 { return p.peers.version }
 
-// run keeps a connection until ctx ends, or nobody names the process any more and
-// it is out of reach.
+// run maintains a connection until ctx is canceled, or until the process is both unlisted and
+// unreachable.
 func (p *process) run(ctx context.Context) {
 	defer close(p.done)
 	defer p.transport.CloseIdleConnections()
@@ -72,7 +73,7 @@ func (p *process) run(ctx context.Context) {
 		c, streams, err := p.connect(ctx)
 		p.recordAttempt(c)
 		if err == nil {
-			p.peers.log.Info("another process of the cell is in reach", "process", p.addr)
+			p.peers.log.Info("connected to peer process", "process", p.addr)
 			p.peers.metrics.connected.Inc()
 			err = c.run(ctx, streams)
 			p.handleDisconnect(c, err)
@@ -84,7 +85,7 @@ func (p *process) run(ctx context.Context) {
 			wait = backoffMin
 		}
 		if text := err.Error(); ctx.Err() == nil && text != last {
-			p.peers.log.Warn("another process of the cell is out of reach; trying again", "process", p.addr, "err", err)
+			p.peers.log.Warn("peer process is unreachable; retrying", "process", p.addr, "err", err)
 			last = text
 		}
 		if p.isUnlisted() || !p.backoff(ctx, &wait) {
@@ -93,7 +94,8 @@ func (p *process) run(ctx context.Context) {
 	}
 }
 
-// backoff waits before the next attempt, for the shortest time if somebody asks.
+// backoff waits before the next connection attempt. A call to requestDial shortens the wait to
+// backoffMin.
 func (p *process) backoff(ctx context.Context, wait *time.Duration) bool {
 	minWait, fullWait := time.NewTimer(backoffMin), time.NewTimer(*wait/2+rand.N(*wait))
 	defer minWait.Stop()
@@ -112,7 +114,7 @@ func (p *process) backoff(ctx context.Context, wait *time.Duration) bool {
 	return ctx.Err() == nil
 }
 
-// recordAttempt notes the outcome of an attempt to connect; nil is a failure.
+// recordAttempt records the result of a connection attempt. c is nil if it failed.
 func (p *process) recordAttempt(c *connection) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -121,8 +123,8 @@ func (p *process) recordAttempt(c *connection) {
 	p.attemptDone = make(chan struct{})
 }
 
-// handleDisconnect notes that the connection is gone: nothing is known of what is held there
-// any more (N2), and those who wait for an answer are told.
+// handleDisconnect clears the shard ownership of the process's servers (N2) and fails the pending
+// calls.
 func (p *process) handleDisconnect(c *connection, cause error) {
 	p.mu.Lock()
 	p.conn = nil
@@ -130,11 +132,11 @@ func (p *process) handleDisconnect(c *connection, cause error) {
 		p.peers.cluster.Holds(s, nil)
 	}
 	p.mu.Unlock()
-	c.failPending(cause) // after that: who asks again now must find nobody there
+	c.failPending(cause) // after clearing ownership, so that retries are not routed here again
 	p.peers.metrics.lost.Inc()
 }
 
-// updateHoldings takes the peer's word on what its channel servers hold.
+// updateHoldings applies the shard ownership that the peer reported.
 func (p *process) updateHoldings(h channel.Holdings) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -156,22 +158,22 @@ func (p *process) updateHoldings(h channel.Holdings) {
 	}
 }
 
-// join makes a channel server of the process known. The lock is held.
+// join registers one of the process's channel servers with the Cluster. The caller must hold mu.
 func (p *process) join(id topology.ServerID) *peer {
 	if s := p.servers[id]; s != nil {
 		return s
 	}
 	s := &peer{id: id, p: p}
 	if !p.peers.cluster.Join(s) {
-		p.peers.log.Warn("another process has a channel server of this one's name; it is ignored", "server", id, "process", p.addr)
+		p.peers.log.Warn("ignoring remote channel server with the same ID as a local one", "server", id, "process", p.addr)
 		return nil
 	}
 	p.servers[id] = s
 	return s
 }
 
-// setListed says whom the registry names here; nobody, and dropped, if it names the
-// process no more.
+// setListed records the servers that the registry lists at this address. If the process is no
+// longer listed, ids is empty and unlisted is true.
 func (p *process) setListed(ids []topology.ServerID, unlisted bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -192,7 +194,7 @@ func (p *process) isUnlisted() bool {
 	return p.unlisted
 }
 
-// deregisterAll makes the channel servers unknown.
+// deregisterAll removes the process's channel servers from the Cluster.
 func (p *process) deregisterAll() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -202,25 +204,25 @@ func (p *process) deregisterAll() {
 	}
 }
 
-// current is the connection, nil if there is none.
+// current returns the connection, or nil if disconnected.
 func (p *process) current() *connection {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.conn
 }
 
-// requestDial makes the next attempt to connect come soon.
+// requestDial asks run to reconnect without waiting for the full backoff.
 func (p *process) requestDial() {
 	select {
 	case p.dialNow <- struct{}{}:
-	default: // it will, already
+	default: // already requested
 	}
 }
 
 var errDown = errors.New("no connection")
 
-// ensureConnected is the connection; without one, it lets dial at once and waits for what
-// becomes of it.
+// ensureConnected returns the current connection. If there is none, it triggers a connection
+// attempt and waits for the result.
 func (p *process) ensureConnected(ctx context.Context) (*connection, error) {
 	p.mu.Lock()
 	c, tried := p.conn, p.attemptDone
@@ -236,7 +238,7 @@ func (p *process) ensureConnected(ctx context.Context) (*connection, error) {
 	case <-ctx.Done():
 	}
 	if c == nil {
-		return nil, problem.Wrap(errDown, problem.Unavailable, "the process at %s can't be reached", p.addr)
+		return nil, problem.Wrap(errDown, problem.Unavailable, "the process at %s is unreachable", p.addr)
 	}
 	return c, nil
 }

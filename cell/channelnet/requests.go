@@ -11,8 +11,8 @@ import (
 	"parley/internal/topology"
 )
 
-// maxIDBytes bounds a workspace's or a channel's id: package change keeps no
-// longer ones.
+// maxIDBytes limits the length of a workspace or channel ID. It matches the limit in package
+// change.
 const maxIDBytes = 255
 
 func encodeRef(ref topology.ChannelRef) *cellv1.Channel {
@@ -21,7 +21,7 @@ func encodeRef(ref topology.ChannelRef) *cellv1.Channel {
 
 func decodeRef(c *cellv1.Channel) (topology.ChannelRef, error) {
 	if n, m := len(c.GetWorkspace()), len(c.GetChannel()); n == 0 || m == 0 || n > maxIDBytes || m > maxIDBytes {
-		return topology.ChannelRef{}, problem.Field("channel", "must name a workspace and a channel, each with 1 to %d bytes", maxIDBytes)
+		return topology.ChannelRef{}, problem.Field("channel", "must have a workspace ID and a channel ID of 1 to %d bytes each", maxIDBytes)
 	}
 	return topology.ChannelRef{
 		Place:   topology.Place{Workspace: topology.WorkspaceID(c.GetWorkspace()), Generation: topology.Generation(c.GetGeneration())},
@@ -73,10 +73,10 @@ func memberRequest(m channel.Member) *cellv1.Call {
 func decodeMember(m *cellv1.Member) (channel.Member, error) {
 	ref, err := decodeRef(m.GetChannel())
 	if err == nil && m.GetKind() > 255 {
-		err = problem.New(problem.Internal, "change kind %d is none of membership", m.GetKind())
+		err = problem.New(problem.Internal, "change kind %d is not a membership change", m.GetKind())
 	}
 	out := channel.Member{
-		Channel: ref, Kind: change.Kind(m.GetKind()), Author: topology.UserID(m.GetAuthor()), Key: string(m.GetKey()), //nolint:gosec // looked at just before
+		Channel: ref, Kind: change.Kind(m.GetKind()), Author: topology.UserID(m.GetAuthor()), Key: string(m.GetKey()), //nolint:gosec // range checked above
 		AtRev: topology.Rev(m.GetAtRev()),
 	}
 	for _, u := range m.GetSubjects() {
@@ -131,12 +131,13 @@ func decodePageQuery(p *cellv1.Page) history.PageQuery {
 	return history.PageQuery{Before: topology.Seq(p.GetBefore()), Forward: p.GetForward(), After: topology.Seq(p.GetAfter()), Limit: int(p.GetLimit())}
 }
 
-// encodeLimit is a limit as it crosses: who asks for less than nothing gets nothing.
+// encodeLimit clamps a limit to the range of the wire format. Negative limits become 0.
 func encodeLimit(n int) uint32 {
 	return uint32(max(0, min(n, 1<<30)))
 }
 
-// encodeTokens is a set of shards as it crosses, and back.
+// encodeTokens converts a map of shards to fencing tokens into the parallel slices of the wire
+// format.
 func encodeTokens(held map[topology.Shard]topology.Token) (shards []uint32, ts []uint64) {
 	for s, t := range held {
 		shards, ts = append(shards, uint32(s)), append(ts, uint64(t))
@@ -146,19 +147,19 @@ func encodeTokens(held map[topology.Shard]topology.Token) (shards []uint32, ts [
 
 func decodeTokens(shards []uint32, ts []uint64) (map[topology.Shard]topology.Token, error) {
 	if len(shards) != len(ts) || len(shards) > topology.Shards {
-		return nil, problem.New(problem.Invalid, "%d shards have %d tokens", len(shards), len(ts))
+		return nil, problem.New(problem.Invalid, "invalid shard list: %d shards with %d fencing tokens", len(shards), len(ts))
 	}
 	out := make(map[topology.Shard]topology.Token, len(shards))
 	for i, s := range shards {
 		if s >= topology.Shards {
-			return nil, problem.New(problem.Invalid, "there is no shard %d", s)
+			return nil, problem.New(problem.Invalid, "shard %d is out of range", s)
 		}
 		out[topology.Shard(s)] = topology.Token(ts[i])
 	}
 	return out, nil
 }
 
-// callTimeout is how long a call may take at the callee.
+// callTimeout returns the server-side timeout for a call.
 func callTimeout(c *cellv1.Call) time.Duration {
 	if us := c.GetWaitUs(); us > 0 {
 		return min(duration(us), maxCallTimeout)

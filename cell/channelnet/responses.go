@@ -19,10 +19,10 @@ func headsResponse(hs []channel.OwnedHead) *cellv1.Answer {
 	return a
 }
 
-// decodeHeads are the heads of an answer to a call for n.
+// decodeHeads decodes the heads in a response and checks that there are n.
 func decodeHeads(a *cellv1.Answer, n int) ([]channel.OwnedHead, error) {
 	if len(a.GetHeads()) != n {
-		return nil, problem.New(problem.Internal, "a channel server answered with %d heads in place of %d", len(a.GetHeads()), n)
+		return nil, problem.New(problem.Internal, "invalid channel server response: got %d heads, expected %d", len(a.GetHeads()), n)
 	}
 	out := make([]channel.OwnedHead, n)
 	for i, h := range a.GetHeads() {
@@ -74,7 +74,7 @@ func decodeMessages(a *cellv1.Answer) ([]history.Message, error) {
 func decodeMessage(a *cellv1.Answer) (history.Message, error) {
 	ms, err := decodeMessages(a)
 	if err == nil && len(ms) != 1 {
-		err = problem.New(problem.Internal, "a channel server answered with %d messages in place of one", len(ms))
+		err = problem.New(problem.Internal, "invalid channel server response: got %d messages, expected one", len(ms))
 	}
 	if err != nil {
 		return history.Message{}, err
@@ -91,12 +91,12 @@ func encodeHoldings(h channel.Holdings) *cellv1.Holdings {
 	return out
 }
 
-// maxServers bounds the channel servers of one process.
+// maxServers limits the channel servers in one process.
 const maxServers = 1024
 
 func decodeHoldings(m *cellv1.Holdings) (channel.Holdings, error) {
 	if len(m.GetServers()) > maxServers {
-		return nil, problem.New(problem.Invalid, "a process with %d channel servers", len(m.GetServers()))
+		return nil, problem.New(problem.Invalid, "the peer process reported too many channel servers: %d", len(m.GetServers()))
 	}
 	out := channel.Holdings{}
 	for _, s := range m.GetServers() {
@@ -105,7 +105,7 @@ func decodeHoldings(m *cellv1.Holdings) (channel.Holdings, error) {
 			return nil, err
 		}
 		if len(s.GetServer()) == 0 || len(s.GetServer()) > maxIDBytes {
-			return nil, problem.New(problem.Invalid, "a channel server without a name, or with a very long one")
+			return nil, problem.New(problem.Invalid, "the peer process reported a channel server ID that is empty or too long")
 		}
 		out[topology.ServerID(s.GetServer())] = held
 	}

@@ -21,22 +21,22 @@ import (
 	"parley/internal/tracing"
 )
 
-// ServerConfig is what a Server needs to know.
+// ServerConfig configures a Server.
 type ServerConfig struct {
 	Cell     topology.CellID
 	Process  string // this process's name, unique in the cell
 	Listen   string // host:port, TCP
 	Identity *pki.Bundle
-	// Known reports whether the cell has the workspace at its generation. Its word
-	// is kept for two seconds; when it can't say, the request is let through: the
-	// gateway has asked the same.
+	// Known reports whether the cell hosts the workspace at the given generation. A positive result
+	// is cached for two seconds. If Known fails, the request is allowed, because the gateway has
+	// already made the same check.
 	Known func(ctx context.Context, p topology.Place) (bool, error)
 	Log   *slog.Logger
-	// Tracer goes on with the traces of posts; nil = nothing is traced.
+	// Tracer, if not nil, continues the traces of forwarded posts.
 	Tracer *tracing.Tracer
 }
 
-// Server serves the channel servers of this process to the cell's other ones.
+// Server exposes this process's channel servers to the other processes in the cell.
 type Server struct {
 	cfg        ServerConfig
 	tls        *tls.Config
@@ -46,20 +46,20 @@ type Server struct {
 	version    uint32
 }
 
-// NewServer checks its arguments and touches nothing.
+// NewServer validates its arguments and returns a Server. It performs no I/O.
 func NewServer(cfg ServerConfig, c *channel.Cluster) (*Server, error) {
 	var errs []error
 	if cfg.Process == "" {
-		errs = append(errs, problem.Field("process", "must name this process"))
+		errs = append(errs, problem.Field("process", "must be set to the name of this process"))
 	}
 	if cfg.Listen == "" {
 		errs = append(errs, problem.Field("server_addr", "must be host:port"))
 	}
 	if cfg.Identity == nil || cfg.Identity.Identity().Cell != cfg.Cell {
-		errs = append(errs, problem.Field("cert_dir", "the certificate must be of cell %q: issue one with --cell %s", cfg.Cell, cfg.Cell))
+		errs = append(errs, problem.Field("cert_dir", "the certificate must belong to cell %q: issue one with --cell %s", cfg.Cell, cfg.Cell))
 	}
 	if cfg.Known == nil {
-		errs = append(errs, errors.New("channelnet: needs to know the cell's workspaces"))
+		errs = append(errs, errors.New("channelnet: ServerConfig.Known is required"))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
@@ -73,12 +73,12 @@ func NewServer(cfg ServerConfig, c *channel.Cluster) (*Server, error) {
 	}, nil
 }
 
-// Run listens, calls ready, and serves until ctx ends; then what is under way is
-// cut. It is called once. The channel servers should have been drained before.
+// Run listens, calls ready and serves until ctx is canceled, which aborts in-flight calls. Drain
+// the channel servers before canceling. Run may be called only once.
 func (s *Server) Run(ctx context.Context, ready func()) error {
 	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", s.cfg.Listen)
 	if err != nil {
-		return problem.Wrap(err, problem.Unavailable, "server_addr: %s can't be listened on: is another process using it?", s.cfg.Listen)
+		return problem.Wrap(err, problem.Unavailable, "server_addr: cannot listen on %s: is another process using it?", s.cfg.Listen)
 	}
 	mux := http.NewServeMux()
 	var streams sync.WaitGroup
@@ -100,7 +100,7 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 	case err = <-served:
 	case <-ctx.Done():
 		if failpoint.Crashed(ctx) {
-			_ = ln.Close() // first: the dead say nothing
+			_ = ln.Close() // simulate a crash: stop accepting connections first
 		}
 		_ = srv.Close()
 		err = <-served
@@ -128,7 +128,7 @@ func (s *service) Serve(ctx context.Context, st *connect.BidiStream[cellv1.Serve
 	}
 	role, err := s.checkHello(ctx, m.GetHello())
 	if err != nil {
-		s.log.Warn("another process of the cell is refused", "process", string(m.GetHello().GetProcess()), "err", err)
+		s.log.Warn("rejected connection from peer process", "process", string(m.GetHello().GetProcess()), "err", err)
 		return st.Send(&cellv1.ServeResponse{Refused: encodeError(err)})
 	}
 	if err := st.Send(&cellv1.ServeResponse{Welcome: &cellv1.Welcome{Version: s.version, Process: []byte(s.cfg.Process)}}); err != nil {
@@ -137,14 +137,15 @@ func (s *service) Serve(ctx context.Context, st *connect.BidiStream[cellv1.Serve
 	return newServerStream(s.Server, role, m.GetHello().GetHoldings()).run(ctx, st)
 }
 
-// checkHello decides about a caller whose certificate was looked at already.
+// checkHello checks the protocol version and cell of a client whose certificate is already
+// verified, and returns its role.
 func (s *Server) checkHello(ctx context.Context, h *cellv1.Hello) (pki.Role, error) {
 	if h.GetVersion() != s.version {
-		return "", problem.New(problem.Unsupported, "the process %s speaks version %d of the cell's protocol, the process %s version %d",
+		return "", problem.New(problem.Unsupported, "protocol version mismatch: process %s uses version %d, but process %s uses version %d",
 			h.GetProcess(), h.GetVersion(), s.cfg.Process, s.version)
 	}
 	if string(h.GetCell()) != string(s.cfg.Cell) {
-		return "", problem.New(problem.Denied, "the process %s is of cell %q, this one of %q", h.GetProcess(), h.GetCell(), s.cfg.Cell)
+		return "", problem.New(problem.Denied, "process %s belongs to cell %q, but this process belongs to cell %q", h.GetProcess(), h.GetCell(), s.cfg.Cell)
 	}
 	return roleOf(ctx)
 }

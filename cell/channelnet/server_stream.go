@@ -15,25 +15,24 @@ import (
 	"parley/internal/topology"
 )
 
-// serverStream is the callee's side of one stream. A call has a goroutine of its own
-// from its arrival to its answer.
+// serverStream is the server side of one stream. Each call runs in its own goroutine.
 type serverStream struct {
 	s            *Server
 	role         pki.Role
-	sendHoldings bool          // tell them on this stream
-	wake         chan struct{} // capacity 1: the sender should look
-	large        chan struct{} // a slot for each large answer that is made or waits
+	sendHoldings bool          // send shard ownership updates on this stream
+	wake         chan struct{} // capacity 1; wakes the send loop
+	large        chan struct{} // semaphore for large responses that are being built or queued
 
 	mu        sync.Mutex
-	calls     map[uint64]context.CancelFunc // under way
-	responses []*response                   // to be sent
+	calls     map[uint64]context.CancelFunc // in-flight calls
+	responses []*response                   // queued for sending
 }
 
-// response is one that waits to be sent.
+// response is a response in the send queue.
 type response struct {
 	*cellv1.Answer
 	size int
-	sent func() // called when it has left; nil = nobody waits for that
+	sent func() // if not nil, called after the response is written
 }
 
 func newServerStream(s *Server, r pki.Role, sendHoldings bool) *serverStream {
@@ -43,8 +42,8 @@ func newServerStream(s *Server, r pki.Role, sendHoldings bool) *serverStream {
 	}
 }
 
-// run serves until the caller or the connection ends. It has stopped every call's
-// goroutine when it returns.
+// run serves the stream until the client closes it or the connection fails. It waits for all call
+// goroutines before returning.
 func (v *serverStream) run(ctx context.Context, st *connect.BidiStream[cellv1.ServeRequest, cellv1.ServeResponse]) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var work sync.WaitGroup
@@ -70,15 +69,16 @@ func (v *serverStream) run(ctx context.Context, st *connect.BidiStream[cellv1.Se
 	}
 }
 
-// streamError is the outcome of a stream that its caller, or the connection, has ended.
+// streamError returns the error to report to the client after Receive fails, or nil for a normal
+// close or disconnect.
 func streamError(err error) error {
 	if ce, ok := errors.AsType[*connect.Error](err); ok && ce.Code() == connect.CodeResourceExhausted {
-		return err // a message that is too large: the caller should know
+		return err // tell the client that its message was too large
 	}
 	return nil
 }
 
-// startCall begins a call.
+// startCall runs a call in a new goroutine. Wake calls are handled inline.
 func (v *serverStream) startCall(ctx context.Context, work *sync.WaitGroup, c *cellv1.Call) error {
 	if _, hint := c.GetAsk().(*cellv1.Call_Wake); hint {
 		if s := v.s.cluster.Own(topology.ServerID(c.GetServer())); s != nil {
@@ -90,7 +90,7 @@ func (v *serverStream) startCall(ctx context.Context, work *sync.WaitGroup, c *c
 	ctx, cancel := context.WithTimeout(ctx, callTimeout(c))
 	v.mu.Lock()
 	_, duplicate := v.calls[number]
-	busy := len(v.calls)+len(v.responses) >= 2*maxPendingCalls // the caller's own bound comes first
+	busy := len(v.calls)+len(v.responses) >= 2*maxPendingCalls // doubled so that the client reaches its own limit first
 	if !duplicate && !busy {
 		v.calls[number] = cancel
 	}
@@ -98,7 +98,7 @@ func (v *serverStream) startCall(ctx context.Context, work *sync.WaitGroup, c *c
 	switch {
 	case duplicate:
 		cancel()
-		return problem.New(problem.Invalid, "two calls under way have the number %d", number)
+		return problem.New(problem.Invalid, "call number %d is already in use on this stream", number)
 	case busy:
 		cancel()
 		v.enqueue(&response{Answer: &cellv1.Answer{Number: number, Problem: encodeError(errBusy())}})
@@ -125,7 +125,7 @@ func (v *serverStream) cancelCall(number uint64) {
 	}
 }
 
-// handle carries a call out.
+// handle runs a call and returns its response, enforcing the response size limit.
 func (v *serverStream) handle(ctx context.Context, c *cellv1.Call) *response {
 	a := &response{}
 	if isLarge(c) {
@@ -142,7 +142,7 @@ func (v *serverStream) handle(ctx context.Context, c *cellv1.Call) *response {
 		out = errorResponse(err)
 	}
 	if a.size = proto.Size(out); a.size > maxResponseBytes-overheadBytes {
-		out = errorResponse(problem.New(problem.TooLarge, "the answer has %d bytes; ask for less at once", a.size))
+		out = errorResponse(problem.New(problem.TooLarge, "the response is too large (%d bytes); request fewer items", a.size))
 		a.size = proto.Size(out)
 	}
 	a.Answer = out
@@ -166,11 +166,11 @@ func (v *serverStream) enqueue(a *response) {
 	v.mu.Unlock()
 	select {
 	case v.wake <- struct{}{}:
-	default: // it will look, already
+	default: // a wake-up is already pending
 	}
 }
 
-// next is what the next message holds, nil if nothing waits.
+// next dequeues the responses for the next message. It returns nil if none is queued.
 func (v *serverStream) next() []*response {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -188,8 +188,8 @@ func (v *serverStream) next() []*response {
 	return batch
 }
 
-// send writes what waits, and the holdings when they change, until ctx ends or
-// the connection breaks.
+// send writes queued responses and shard ownership updates until ctx is canceled or the connection
+// fails.
 func (v *serverStream) send(ctx context.Context, write func(*cellv1.ServeResponse) error) {
 	var tracker holdingsTracker
 	for {
@@ -201,7 +201,7 @@ func (v *serverStream) send(ctx context.Context, write func(*cellv1.ServeRespons
 		if len(batch) == 0 && m.Holdings == nil {
 			select {
 			case <-v.wake:
-			case <-tracker.changed: // nil without holdings
+			case <-tracker.changed: // nil unless sendHoldings is set
 			case <-ctx.Done():
 				return
 			}
@@ -222,13 +222,13 @@ func (v *serverStream) send(ctx context.Context, write func(*cellv1.ServeRespons
 	}
 }
 
-// holdingsTracker knows what a caller was told of the holdings.
+// holdingsTracker tracks the shard ownership that was last sent to a client.
 type holdingsTracker struct {
 	last    channel.Holdings
-	changed <-chan struct{} // closed when there may be news
+	changed <-chan struct{} // closed when ownership may have changed
 }
 
-// update is the present state, or nil if it is what was told last.
+// update returns the current shard ownership, or nil if it has not changed since it was last sent.
 func (t *holdingsTracker) update(c *channel.Cluster) *cellv1.Holdings {
 	select {
 	case <-t.changed:

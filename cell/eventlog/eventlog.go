@@ -1,7 +1,7 @@
-// Package eventlog is the cell's durable stream of what happened: ids and revs of
-// confirmed changes, in order per channel, for workers (mentions now; search,
-// notifications, retention later). It is fed after the commit, so that its
-// outage delays workers but never chat.
+// Package eventlog defines the cell's durable event stream. It carries the channel IDs and revs of
+// confirmed changes, ordered per channel, to background workers (mentions and search; notifications
+// and retention are planned). Events are appended after the commit, so an event log outage delays
+// workers but never chat.
 package eventlog
 
 import (
@@ -12,42 +12,39 @@ import (
 	"parley/internal/topology"
 )
 
-// Event names a confirmed change. It carries no text: a worker reads that from
-// the channel's log.
+// Event identifies a confirmed change. It carries no text; workers read that from the channel's
+// log.
 type Event struct {
 	Channel topology.ChannelRef
 	Rev     topology.Rev
 	Kind    change.Kind
-	// Plain says that the change mentions nobody: who only looks for that need not
-	// read it.
+	// Plain is true if the change has no mentions, so the mentions worker can skip reading it.
 	Plain bool
 }
 
-// Retention is how long events are kept: a worker that was away for a week has
-// to build afresh from the stores, which is faster by then than catching up.
+// Retention is how long events are kept. A worker that has been down for longer must rebuild from
+// the stores, which by then is faster than catching up.
 const Retention = 7 * 24 * time.Hour
 
-// Position is an event's place in its partition: 1, 2, 3 and so on.
+// Position is an event's offset in its partition. Positions are consecutive and start at 1.
 type Position uint64
 
-// Log is the event log. Partitions are shards. The contract is run by
-// eventlogtest:
+// Log is the event log. It has one partition per shard. Package eventlogtest tests each clause of
+// the contract:
 //
-//  1. Append adds events to a partition in order; all or nothing. The same
-//     events may be appended again after a crash: consumers drop what they have
-//     had, by rev. A crash may lose the last events that no group has committed
-//     a position above, in order, with every mark made of them afterwards in
-//     the same store (history.Mark.Emitted); so their feeder appends them again.
-//  2. Read returns events after a position, oldest first, at most limit, with
-//     the position of the last; none is not an error. Events older than the
-//     retention may be gone; then reading goes on at the oldest. If all that there
-//     was is gone, the position is the last one's of them. A store may give nothing for a
-//     while though End says that there is more.
-//  3. Commit stores a group's position in a partition durably, after its
-//     effects; Committed returns it, 0 for a group never seen.
-//  4. Wait returns when there may be events in the partition after the position, or ctx
-//     ends.
-//  5. End returns the position of the newest event, 0 if there never was one.
+//  1. Append atomically adds events to a partition, in order. Events may be appended again after a
+//     crash, so consumers deduplicate them by rev. A crash may lose a suffix of the events that no
+//     consumer group has committed. Later checkpoints in the same store (history.Mark.Emitted) are
+//     then lost too, so the producer appends the events again.
+//  2. Read returns up to limit events after a position, oldest first, and the position of the last
+//     one. An empty result is not an error. Events older than Retention may have been deleted, in
+//     which case Read continues at the oldest remaining event. If none remains, it returns the
+//     position of the last deleted event. Read may temporarily return nothing even though End
+//     reports more events.
+//  3. Commit durably stores a consumer group's position in a partition, after the effects of
+//     processing those events. Committed returns that position, or 0 for an unknown group.
+//  4. Wait returns when the partition may have events after the position, or when ctx is done.
+//  5. End returns the position of the newest event, or 0 if the partition has never had one.
 type Log interface {
 	Append(ctx context.Context, partition topology.Shard, events []Event) error
 	Read(ctx context.Context, partition topology.Shard, after Position, limit int) ([]Event, Position, error)
@@ -57,41 +54,40 @@ type Log interface {
 	End(ctx context.Context, partition topology.Shard) (Position, error)
 }
 
-// Entry is events of one partition.
+// Entry holds events to append to one partition.
 type Entry struct {
 	Partition topology.Shard
 	Events    []Event
 }
 
-// Joiner is an event log to which one write for many partitions costs little more than
-// one for a single one. AppendAll is Append for each entry, all or nothing; a partition
-// is named once.
+// Joiner is an event log that can write to many partitions at little more than the cost of a single
+// write. AppendAll appends all entries atomically. A partition may appear only once.
 type Joiner interface {
 	AppendAll(ctx context.Context, entries []Entry) error
 }
 
-// Assigner is an event log that can share a group's partitions out among several
-// processes. One without it is read by one process. The contract, of a Log that has it:
+// Assigner is an event log that can distribute a consumer group's partitions among several
+// processes. A Log that does not implement it is consumed by a single process. The contract:
 //
-//  1. Assign makes the caller a member of the group until ctx ends, and returns when
-//     it has left. Each partition is one member's; members that come, leave or die make
-//     brokers share out anew, as soon as they notice. One process joins a group once.
-//  2. The member's methods are called one at a time. What was gained is the member's
-//     until it is released or lost.
-//  3. Release is called before others gain the partitions, and they wait for it to
-//     return: positions committed until then are those that the next one reads.
-//  4. Lose is called when others may have the partitions already.
-//  5. A commit of a partition that the member does not have is refused with kind
-//     Fenced, and changes nothing.
+//  1. Assign makes the caller a member of the group until ctx is done, and returns after leaving
+//     the group. Each partition is assigned to one member. The brokers rebalance as soon as they
+//     detect that a member has joined, left or crashed. A process joins a group only once.
+//  2. Calls to the Member's methods are serialized. A partition passed to Gain stays assigned until
+//     it is passed to Release or Lose.
+//  3. Release is called before the partitions are reassigned, and the rebalance waits for it to
+//     return. The next member resumes from the positions committed by then.
+//  4. Lose is called when the partitions may already have been reassigned.
+//  5. A commit for a partition that is not assigned to the member fails with Fenced and has no
+//     effect.
 type Assigner interface {
 	Assign(ctx context.Context, group string, m Member) error
 }
 
-// Member is told which partitions are its own. A list may be empty.
+// Member receives a consumer's partition assignments. The lists may be empty.
 type Member interface {
 	Gain(ps []topology.Shard)
-	// Release ends the work on partitions and commits how far it came.
+	// Release stops consuming the partitions and commits their positions.
 	Release(ps []topology.Shard)
-	// Lose ends the work on partitions and commits nothing.
+	// Lose stops consuming the partitions without committing.
 	Lose(ps []topology.Shard)
 }

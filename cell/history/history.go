@@ -1,7 +1,6 @@
-// Package history keeps what is derived from the channels' logs for reading:
-// messages by seq, threads, reply counts, and who posted what under which
-// client_msg_id. All of it can be made again from the log; nothing here is ever
-// written from a change that is not confirmed.
+// Package history defines the read-optimized data derived from the channel logs: messages by seq,
+// threads, reply counts and the client_msg_id index used for deduplication. All of it can be
+// rebuilt from the log, and it is written only from confirmed changes.
 package history
 
 import (
@@ -12,49 +11,48 @@ import (
 	"parley/internal/topology"
 )
 
-// Mark says how far a channel's derived rows and events have come.
+// Mark is a channel's checkpoint: how much of its log has reached the history store and the event
+// log.
 type Mark struct {
-	Applied topology.Rev // derived rows hold all changes up to here
-	Emitted topology.Rev // the event log holds all changes up to here
-	Seq     topology.Seq // top-level messages up to Applied
-	TS      int64        // of the last change up to Applied, µs
+	Applied topology.Rev // the history store has all changes up to this rev
+	Emitted topology.Rev // the event log has all changes up to this rev
+	Seq     topology.Seq // number of top-level messages up to Applied
+	TS      int64        // timestamp of the change at Applied, in µs
 }
 
-// Message is a message with what its thread adds to it. Change.Kind is Message
-// or Reply.
+// Message is a message with its thread summary. Change.Kind is Message or Reply.
 type Message struct {
 	change.Change
 	ReplyCount  uint64 // top-level only
 	LastReplyTS int64  // µs; 0 = no reply
 }
 
-// Batch is confirmed changes of one channel, in order of rev without gaps,
-// beginning at or below its Mark.Applied + 1 (those up to Applied are skipped).
+// Batch holds consecutive confirmed changes of one channel. It must start at or below Mark.Applied
+// + 1; changes up to Applied are skipped.
 type Batch struct {
 	Channel topology.ChannelRef
 	Changes []change.Change
 }
 
-// Store keeps derived rows. The contract is run by historytest:
+// Store is a history store. Package historytest tests each clause of the contract:
 //
-//  1. Apply is repeatable: the same batch again, or one that overlaps, changes
-//     nothing. A batch that would leave a gap is refused with kind Conflict (of
-//     the other batches in the call nothing is said: ask Mark). Per batch, rows
-//     and Mark change together or not at all.
-//  2. Apply need not be durable when it returns: after a crash, and at another
-//     process, Mark may name an earlier rev. All rows up to it are there, maybe some
-//     above, and Apply from there on makes the rest again.
-//  3. SetEmitted raises Mark.Emitted; it never lowers it. When it returns, every
-//     process finds in Mark what was applied here before.
-//  4. Page gives top-level messages: Before > 0: seq < Before, newest first;
-//     After set: seq > After, oldest first; neither: newest first from the end.
-//     At most limit, none if that is not positive. Reply counts are as of
+//  1. Apply is idempotent: changes that were already applied have no effect. A batch that would
+//     leave a gap fails with Conflict. The other batches in that call may or may not be applied;
+//     call Mark to find out. A batch's rows and checkpoint are updated atomically.
+//  2. Apply need not be durable when it returns. After a crash, or in another process, Mark may
+//     return an earlier rev. All rows up to that rev exist, and possibly some later ones. Applying
+//     from that rev restores the rest.
+//  3. SetEmitted advances Mark.Emitted and never lowers it. Once it returns, Mark in every process
+//     reflects the earlier Apply calls of this process.
+//  4. Page returns top-level messages. With Before > 0, it returns seq < Before, newest first. With
+//     Forward, it returns seq > After, oldest first. With neither, it starts at the newest message.
+//     It returns at most Limit messages, and none if Limit is not positive. Reply counts are as of
 //     Mark.Applied.
-//  5. Thread gives replies with number > after, oldest first, at most limit.
-//  6. Get gives one top-level message by seq, or kind NotFound.
-//  7. Deduped finds author's key in the channel if its change is younger than
-//     Window at now; older ones are not found, and may be forgotten. Any kind of
-//     change may have a key; one without a key leaves nothing here.
+//  5. Thread returns up to limit replies with seq > after, oldest first.
+//  6. Get returns the top-level message with the given seq, or NotFound.
+//  7. Deduped finds the author's idempotency key in the channel if its change is less than Window
+//     old at now. Older keys are not found and may be deleted. Any kind of change may have a key; a
+//     change without one is not indexed.
 type Store interface {
 	Apply(ctx context.Context, batches []Batch) error
 	Mark(ctx context.Context, ch topology.ChannelRef) (Mark, error)
@@ -69,7 +67,7 @@ type Store interface {
 // Forward is used.
 type PageQuery struct {
 	Before  topology.Seq // exclusive; 0 = from the newest
-	Forward bool         // oldest first, from After (exclusive) on
+	Forward bool         // oldest first, starting after After
 	After   topology.Seq
 	Limit   int
 }

@@ -10,17 +10,18 @@ import (
 	"parley/internal/topology"
 )
 
-// Deduped is the change that a client_msg_id led to; the log has all else of it.
+// Deduped identifies the change that was committed with a client_msg_id. The full change is in the
+// log.
 type Deduped struct {
 	Rev topology.Rev
 	TS  int64
 }
 
-// Window is how long a client_msg_id is remembered: a post repeated later is a
-// new post. A day covers a laptop that slept overnight with a post in hand.
+// Window is the deduplication window for a client_msg_id. A retry after that creates a new message.
+// One day covers a laptop that sleeps overnight with an unacknowledged post.
 const Window = 24 * time.Hour
 
-// Counts says whether the key still leads there at now.
+// Counts reports whether the key is still within the deduplication window at now.
 func (d Deduped) Counts(now time.Time) bool { return now.Sub(time.UnixMicro(d.TS)) < Window }
 
 func appendKey(b []byte, c *change.Change) []byte {
@@ -29,9 +30,9 @@ func appendKey(b []byte, c *change.Change) []byte {
 	return binary.AppendUvarint(b, uint64(c.Rev))
 }
 
-// DecodeKey reads Reading.Key. Earlier builds had more behind it, which nobody asked for.
+// DecodeKey decodes Reading.Key. It ignores the unused trailing fields that older releases wrote.
 func DecodeKey(b []byte) (Deduped, error) {
-	bad := problem.New(problem.Internal, "what a client_msg_id led to can't be decoded")
+	bad := problem.New(problem.Internal, "failed to decode a client_msg_id deduplication record")
 	ts, n := binary.Varint(b)
 	if n <= 0 || len(b) == n {
 		return Deduped{}, bad
@@ -48,9 +49,9 @@ func DecodeKey(b []byte) (Deduped, error) {
 	return Deduped{Rev: topology.Rev(rev), TS: ts}, nil
 }
 
-// HashBody tells one body from another under the same client_msg_id: 128 bits of
-// SHA-256 over the thread root and the text. The root's length goes in first, so
-// that no root and text run together into another pair.
+// HashBody returns the first 128 bits of the SHA-256 of a thread root and a text. It detects reuse
+// of a client_msg_id for a different message. The root is length-prefixed, so that different pairs
+// never produce the same input.
 func HashBody(root topology.MessageID, text string) [16]byte {
 	b := make([]byte, 0, binary.MaxVarintLen64+len(root)+len(text))
 	b = binary.AppendUvarint(b, uint64(len(root)))

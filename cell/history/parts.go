@@ -8,53 +8,53 @@ import (
 	"parley/internal/topology"
 )
 
-// Part is what one change says of one message, for a store to keep as it is. Of two with
-// the same Root, Seq and Name the one of the higher Rev holds, so parts may be stored
-// again, and come in any order. What a change means is written in two places, Reader.Read
-// and Draft: a new kind of change gives parts of a new name there, and no store learns of it.
+// Part is one component of a stored message, such as its body or thread summary. Stores treat Value
+// as opaque. If two parts have the same Root, Seq and Name, the higher Rev wins, so writes are
+// idempotent and may arrive in any order. Only Reader.Read and Draft interpret changes, so a new
+// kind of change is added there as a new part name.
 type Part struct {
-	Root  topology.Seq // of a reply: its top-level message; 0 = this is a top-level message
+	Root  topology.Seq // seq of a reply's thread root; 0 for a top-level message
 	Seq   topology.Seq // the message's number in the channel, or in the thread
-	Name  string       // what of the message this is
-	Rev   topology.Rev // of the change
-	Value []byte       // for Draft.Add
+	Name  string       // identifies the component, such as Body or Thread
+	Rev   topology.Rev // rev of the change that produced the part
+	Value []byte       // decoded by Draft.Add
 }
 
-// The names of parts. Append-only: they are in every store. One that a message has many
-// of, as of a reaction, goes on with what tells them apart.
+// Part names. They are persisted in every store and must never change. If a message can have many
+// parts of one type, such as reactions, the name gets a distinguishing suffix.
 const (
-	Body   = ""  // the change that made the message
-	Thread = "t" // how many replies a top-level message has, and when the last one came
+	Body   = ""  // the change that created the message
+	Thread = "t" // reply count and last reply time of a top-level message
 )
 
-// Reading is what a change leaves in the rows of a store.
+// Reading holds the data that a store must write for one change.
 type Reading struct {
 	Parts []Part
-	Key   []byte // what its client_msg_id led to, for DecodeKey; nil = it has none
+	Key   []byte // deduplication record (see DecodeKey); nil without a client_msg_id
 }
 
-// Reader reads changes. The zero Reader is ready. What Read gives is good until its next
-// call.
+// Reader converts changes to parts. The zero value is ready to use. The result of Read is valid
+// until the next call.
 type Reader struct {
 	parts []Part
 	buf   []byte
 }
 
-// Read says what a change means.
+// Read returns the parts and the deduplication record for c.
 func (r *Reader) Read(c *change.Change) (Reading, error) {
 	r.parts, r.buf = r.parts[:0], r.buf[:0]
-	switch c.Kind { //nolint:exhaustive // other kinds leave no message
+	switch c.Kind { //nolint:exhaustive // other kinds produce no parts
 	case change.Message:
 		r.buf = c.Append(r.buf)
 		r.addPart(0, Part{Seq: c.Seq, Name: Body, Rev: c.Rev})
 	case change.Reply:
 		root, err := change.ParseID(c.Root)
 		if err != nil || root.Seq == 0 {
-			return Reading{}, problem.New(problem.Internal, "rev %d replies to %q, which is no top-level message", c.Rev, c.Root)
+			return Reading{}, problem.New(problem.Internal, "rev %d replies to %q, which is not a top-level message", c.Rev, c.Root)
 		}
 		r.buf = c.Append(r.buf)
 		r.addPart(0, Part{Root: root.Seq, Seq: c.Seq, Name: Body, Rev: c.Rev})
-		from := len(r.buf) // nothing is counted: replies are numbered without gaps
+		from := len(r.buf) // reply seqs have no gaps, so c.Seq is the reply count
 		r.buf = binary.AppendVarint(binary.AppendUvarint(r.buf, uint64(c.Seq)), c.TS)
 		r.addPart(from, Part{Seq: root.Seq, Name: Thread, Rev: c.Rev})
 	}
@@ -66,20 +66,20 @@ func (r *Reader) Read(c *change.Change) (Reading, error) {
 	return Reading{Parts: r.parts, Key: r.buf[from:len(r.buf):len(r.buf)]}, nil
 }
 
-// addPart adds a part whose value is in the buffer. It stays good when that grows.
+// addPart adds a part whose value is buf[from:]. The value remains valid if buf grows.
 func (r *Reader) addPart(from int, p Part) {
 	p.Value = r.buf[from:len(r.buf):len(r.buf)]
 	r.parts = append(r.parts, p)
 }
 
-// Draft puts the parts of one message together. They may come in any order, and one of
-// an earlier rev beside a later one.
+// Draft assembles a message from its parts. Parts may be added in any order and may include
+// outdated versions.
 type Draft struct {
 	m       Message
 	hasBody bool
 }
 
-// Add takes a part. It keeps nothing of the value's memory.
+// Add merges a part into the message. It does not retain value.
 func (d *Draft) Add(name string, value []byte) (err error) {
 	switch name {
 	case Body:
@@ -89,19 +89,20 @@ func (d *Draft) Add(name string, value []byte) (err error) {
 	case Thread:
 		count, last, n := decodeThread(value)
 		if n != len(value) {
-			return problem.New(problem.Internal, "what a thread adds to its message can't be decoded")
+			return problem.New(problem.Internal, "failed to decode the thread summary of a message")
 		}
 		if count > d.m.ReplyCount {
 			d.m.ReplyCount, d.m.LastReplyTS = count, last
 		}
 	}
-	return nil // of a later release
+	return nil // unknown parts from newer releases are ignored
 }
 
-// Message is the message, if its body is there.
+// Message returns the assembled message and reports whether its body was added.
 func (d *Draft) Message() (Message, bool) { return d.m, d.hasBody }
 
-// decodeThread reads a Thread part at the front of b; n is 0 if there is none.
+// decodeThread decodes a Thread part from the start of b. n is the number of bytes read, or 0 if b
+// is invalid.
 func decodeThread(b []byte) (count uint64, last int64, n int) {
 	count, i := binary.Uvarint(b)
 	if i <= 0 {
@@ -114,14 +115,15 @@ func decodeThread(b []byte) (count uint64, last int64, n int) {
 	return count, last, i + j
 }
 
-// CutThread parts a Thread part from what follows it: embedded stores had both in one row.
+// CutThread splits a leading Thread part from the rest of b. Older embedded stores kept it in the
+// same row as the body.
 func CutThread(b []byte) (thread, rest []byte) {
 	_, _, n := decodeThread(b)
 	return b[:n], b[n:]
 }
 
-// Next is what of a batch's changes the mark lacks, and the mark with them. A gap is
-// refused with kind Conflict.
+// Next returns the changes that are newer than the checkpoint, and the checkpoint after applying
+// them. It returns Conflict if there is a gap.
 func (m Mark) Next(changes []change.Change) ([]change.Change, Mark, error) {
 	for len(changes) > 0 && changes[0].Rev <= m.Applied {
 		changes = changes[1:]
@@ -129,7 +131,7 @@ func (m Mark) Next(changes []change.Change) ([]change.Change, Mark, error) {
 	for i := range changes {
 		c := &changes[i]
 		if c.Rev != m.Applied+1 {
-			return nil, m, problem.New(problem.Conflict, "rev %d follows %d: apply what lies between first", c.Rev, m.Applied)
+			return nil, m, problem.New(problem.Conflict, "cannot apply rev %d after rev %d: apply the missing changes first", c.Rev, m.Applied)
 		}
 		m.Applied, m.TS = c.Rev, c.TS
 		if c.Kind == change.Message {

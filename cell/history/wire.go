@@ -5,11 +5,12 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// Shown is a message as clients get it: in a page, and, without a thread yet, live.
+// Shown converts a message to the client API format, which is used in history pages and (without a
+// thread summary) in live events.
 func Shown(ch topology.ChannelID, m *Message) chat.Message {
 	out := chat.Message{
 		MessageID: m.ID, ChannelID: ch, Seq: m.Seq, TS: chat.Timestamp(m.TS), UserID: m.Author, Text: m.Text,
-		ReplyCount: m.ReplyCount, ClientMsgID: m.ClientMsgID, Imported: m.ClientMsgID == "", // who posts has one
+		ReplyCount: m.ReplyCount, ClientMsgID: m.ClientMsgID, Imported: m.ClientMsgID == "", // only imported messages lack a client_msg_id
 	}
 	if m.Root != "" {
 		root := m.Root

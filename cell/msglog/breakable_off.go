@@ -4,6 +4,6 @@ package msglog
 
 import "parley/internal/topology"
 
-// Breakable is a channel server's message store as a drill may break it: in this
-// build, as it is.
-func Breakable(s Store, _ topology.ServerID) Store { return s } //nolint:ireturn // a driver behind its contract
+// Breakable returns s unchanged. In builds with the failpoints tag, it adds fault injection for
+// drills.
+func Breakable(s Store, _ topology.ServerID) Store { return s } //nolint:ireturn // works with any Store implementation

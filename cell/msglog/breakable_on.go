@@ -10,8 +10,9 @@ import (
 	"parley/internal/topology"
 )
 
-// Breakable is a channel server's message store as a drill may break it.
-func Breakable(s Store, of topology.ServerID) Store { //nolint:ireturn // a driver behind its contract
+// Breakable wraps a channel server's message store with failpoints, so that drills can inject
+// faults.
+func Breakable(s Store, of topology.ServerID) Store { //nolint:ireturn // works with any Store implementation
 	b := brokenStore{Store: s, of: string(of)}
 	if j, ok := s.(Joiner); ok {
 		return &brokenJoiner{brokenStore: b, joiner: j}
@@ -24,8 +25,8 @@ type brokenStore struct {
 	of string
 }
 
-// Append may be held up for longer than any deadline: a process that was paused
-// before it wrote writes late.
+// Append implements Store. The failpoint can delay it past any deadline, to simulate a process that
+// is paused just before a write.
 func (s *brokenStore) Append(ctx context.Context, sh topology.Shard, t topology.Token, ws []Write) error {
 	if err := failpoint.Hang(failpoint.ChannelCommit, s.of); err != nil {
 		return err
@@ -36,12 +37,12 @@ func (s *brokenStore) Append(ctx context.Context, sh topology.Shard, t topology.
 // Fences implements Store.
 func (s *brokenStore) Fences(ctx context.Context, of ...topology.Shard) ([]Fence, error) {
 	if err := failpoint.At(ctx, failpoint.ChannelConfirm, s.of); err != nil {
-		return nil, problem.Wrap(err, problem.Unavailable, "the fence rows can't be read")
+		return nil, problem.Wrap(err, problem.Unavailable, "failed to read fence rows")
 	}
 	return s.Store.Fences(ctx, of...)
 }
 
-// brokenJoiner is a brokenStore that takes many shards in one write.
+// brokenJoiner is a brokenStore that supports multi-shard writes.
 type brokenJoiner struct {
 	brokenStore
 

@@ -10,31 +10,34 @@ import (
 	"parley/internal/topology"
 )
 
-// Part is what a commit adds to one shard.
+// Part holds the batches that a commit writes to one shard.
 type Part struct {
 	Hold    *Hold
 	Batches []Batch
 }
 
-// Commit is Log.Commit for one shard.
+// Commit calls Log.Commit for a single shard.
 func (h *Hold) Commit(ctx context.Context, batches []Batch) error {
 	return h.log.Commit(ctx, []Part{{h, batches}})[0]
 }
 
-// Commit stores changes and returns, for each part, nil when they are kept for good:
-// stored, and the hold still the shard's owner afterwards. Nothing of them may leave before
-// that. A hold is named once. The channels must have been recovered under it, their changes
-// follow on each head, and one Commit or Recover at a time may be under way for a
-// channel. Parts share one write if the store is a Joiner; else they come one after the other.
+// Commit writes changes and returns one error per part. A nil error means that the part is
+// confirmed: it is durable, and its Hold still owned the shard after the write. The caller must not
+// acknowledge or publish the changes before then. Parts share one write if the store is a Joiner
+// and are written sequentially otherwise.
 //
-// Errors: kind Fenced: a newer owner exists, and the changes are its to keep or
-// not. Kinds Invalid, TooLarge, Full and Unsupported: nothing was done, and the
-// hold is as before. Kind NotOwner: the hold was lost before; nothing was done.
-// Any other, kind Unknown: the outcome is unknown and the hold is lost.
+// Each Hold may appear only once. Each channel must have been recovered under that Hold, its
+// changes must directly follow its head, and it may have only one Commit or Recover in progress.
+//
+// Error kinds:
+//   - Fenced: the shard has a newer owner, which may or may not recover the changes.
+//   - Invalid, TooLarge, Full, Unsupported: nothing was written, and the Hold is still valid.
+//   - NotOwner: ownership was already lost, and nothing was written.
+//   - Unknown (all other failures): the outcome is unknown, and ownership is lost.
 func (l *Log) Commit(ctx context.Context, parts []Part) []error {
 	errs := make([]error, len(parts))
 	entries := make([]Entry, 0, len(parts))
-	partIndex := make([]int, 0, len(parts)) // the part of each entry
+	partIndex := make([]int, 0, len(parts)) // index into parts for each entry
 	for i, p := range parts {
 		if len(p.Batches) == 0 {
 			continue
@@ -56,24 +59,24 @@ func (l *Log) Commit(ctx context.Context, parts []Part) []error {
 	return errs
 }
 
-// multiShardAttempt is the first attempt at a write that parts of several shards share.
+// multiShardAttempt is the result of a first write attempt shared by several shards.
 type multiShardAttempt struct {
-	errs   []error // of each entry; nil: there was no such attempt
+	errs   []error // one per entry; nil if no shared write was attempted
 	fences func() ([]Fence, error)
 }
 
-// tryMultiShardWrite writes the entries at once, if there are several and the store can do that.
+// tryMultiShardWrite writes the entries in one call if there are several and the store supports it.
 func (l *Log) tryMultiShardWrite(ctx context.Context, entries []Entry) multiShardAttempt {
 	store, ok := l.store.(Joiner)
 	if !ok || len(entries) < 2 {
 		return multiShardAttempt{}
 	}
 	errs := store.AppendAll(ctx, entries)
-	// The read begins after all of them were written: it confirms each.
+	// The fence read starts after all entries are written, so one read confirms them all.
 	return multiShardAttempt{errs: errs, fences: sync.OnceValues(func() ([]Fence, error) { return l.Fences(ctx) })}
 }
 
-// finish makes the write of one entry, if the first attempt has not, and checks the fence.
+// finish writes entry k, unless the shared attempt already did, and checks the fence.
 func (j multiShardAttempt) finish(ctx context.Context, h *Hold, k int, e Entry) error {
 	tries := 0
 	write := func() error {
@@ -96,7 +99,7 @@ func (j multiShardAttempt) finish(ctx context.Context, h *Hold, k int, e Entry) 
 	return h.write(ctx, check, write)
 }
 
-// beginBatches checks batches and enters their channels; leaveAll ends it.
+// beginBatches validates batches and marks their channels as busy until endBatches is called.
 func (h *Hold) beginBatches(batches []Batch) (time uint64, err error) {
 	for i := range batches {
 		if err := h.checkBatch(&batches[i]); err != nil {
@@ -121,12 +124,12 @@ func (h *Hold) checkBatch(b *Batch) error {
 		return err
 	}
 	if len(b.Changes) == 0 || b.Changes[0].Rev == 0 {
-		return problem.New(problem.Invalid, "a batch for channel %s begins with no rev", b.Channel.Channel)
+		return problem.New(problem.Invalid, "batch for channel %s is empty or starts at rev 0", b.Channel.Channel)
 	}
 	for i := range b.Changes {
 		c := &b.Changes[i]
 		if want := b.Changes[0].Rev + topology.Rev(i); c.Rev != want {
-			return problem.New(problem.Invalid, "channel %s: rev %d where rev %d was due", b.Channel.Channel, c.Rev, want)
+			return problem.New(problem.Invalid, "batch for channel %s has rev %d, expected rev %d", b.Channel.Channel, c.Rev, want)
 		}
 		if err := c.Check(); err != nil {
 			return err
@@ -135,7 +138,7 @@ func (h *Hold) checkBatch(b *Batch) error {
 	return nil
 }
 
-// encode makes the rows of a commit. All have one time: they are one write.
+// encode converts batches to log rows. The rows belong to one write, so they share one write time.
 func encode(batches []Batch, time uint64) []Write {
 	writes := make([]Write, len(batches))
 	for i, b := range batches {
@@ -149,12 +152,12 @@ func encode(batches []Batch, time uint64) []Write {
 	return writes
 }
 
-// estimateSize is about what a change takes encoded: ids of 27 bytes, and numbers.
+// estimateSize returns the approximate encoded size of a change, assuming 27-byte IDs.
 func estimateSize(c *change.Change) int {
 	return 128 + len(c.Text) + len(c.ClientMsgID) + 28*(len(c.Mentions)+len(c.Subjects))
 }
 
-// contiguousPrefix is the part of rows that follows on from without a gap.
+// contiguousPrefix returns the leading rows whose revs are consecutive, starting at from.
 func contiguousPrefix(rows []Row, from topology.Rev) []Row {
 	for i, r := range rows {
 		if r.Rev != from+topology.Rev(i) {
@@ -172,7 +175,7 @@ func decode(rows []Row) ([]change.Change, error) {
 			return nil, err
 		}
 		if c.Rev != r.Rev {
-			return nil, problem.New(problem.Internal, "the log's row at rev %d holds the change of rev %d", r.Rev, c.Rev)
+			return nil, problem.New(problem.Internal, "corrupt message log: the row at rev %d contains the change for rev %d", r.Rev, c.Rev)
 		}
 		changes[i] = c
 	}

@@ -9,24 +9,24 @@ import (
 	"parley/internal/topology"
 )
 
-// confirmer reads the fences for all that wait at once: one read at a time, of their
-// shards only, and each serves exactly those that joined before it began. With all
-// shards' rows it would be by far the dearest read of a post: in Cassandra, some ten
-// times one row's. Rejected: a goroutine
-// that reads in a loop (a lifecycle for nothing), and letting a caller share a
-// read that is under way already (it may have passed the fence row before the
-// caller's write was done: invariant 3).
+// confirmer coalesces fence reads. One read runs at a time and serves exactly the callers that
+// joined before it started. It covers only their shards: reading all rows would be by far the most
+// expensive read of a post, about ten times the cost of one row in Cassandra.
+//
+// A caller must not join a read in progress, which may have read the fence row before the caller's
+// write finished (invariant 3 of Log). Callers perform the reads themselves, so there is no
+// background goroutine to manage.
 type confirmer struct {
 	reading chan struct{} // capacity 1: held while reading
 
 	mu   sync.Mutex
-	next *round // what a caller joins now; nil = none waits
+	next *round // the round that new callers join; nil if no caller is waiting
 }
 
-// round is one read and those whom it serves.
+// round is one fence read, shared by the callers that joined it.
 type round struct {
-	shards []topology.Shard // whose fences they want, each once; the leader's after joining is over
-	done   chan struct{}    // closed after the two below are set
+	shards []topology.Shard // distinct shards to read; owned by the leader once joining has ended
+	done   chan struct{}    // closed after fences and err are set
 	fences []Fence
 	err    error
 }
@@ -34,9 +34,9 @@ type round struct {
 // readFences reads the fences of some shards.
 type readFences func(ctx context.Context, shards ...topology.Shard) ([]Fence, error)
 
-// fences returns the result of a read that began after the call, of the shard and maybe
-// others. An error may be that of another caller's context, who led the read: the
-// caller tries again while its own lasts.
+// fences returns the result of a read that started after this call. The result covers shard and
+// possibly others. An error may come from the context of another caller that led the read, so the
+// caller should retry while its own context is live.
 func (c *confirmer) fences(ctx context.Context, shard topology.Shard, read readFences) ([]Fence, error) {
 	r := c.join(shard)
 	select {
@@ -45,7 +45,7 @@ func (c *confirmer) fences(ctx context.Context, shard topology.Shard, read readF
 		c.lead(ctx, r, read)
 		<-c.reading
 	case <-ctx.Done():
-		return nil, problem.Wrap(ctx.Err(), problem.Unavailable, "the shard's owner could not be confirmed in time")
+		return nil, problem.Wrap(ctx.Err(), problem.Unavailable, "timed out confirming shard ownership")
 	}
 	return r.fences, r.err
 }
@@ -62,9 +62,9 @@ func (c *confirmer) join(shard topology.Shard) *round {
 	return c.next
 }
 
-// lead closes the round and reads for it, unless another leader has. Who holds
-// reading finds r either done or still open for joining: a leader takes the open
-// round and finishes it before it lets go.
+// lead closes r to new callers and performs its read, unless another leader already has. The caller
+// must hold c.reading. It then finds r either finished or still open, because a leader finishes its
+// round before releasing c.reading.
 func (c *confirmer) lead(ctx context.Context, r *round, read readFences) {
 	c.mu.Lock()
 	if c.next != r {

@@ -9,14 +9,14 @@ import (
 	"parley/internal/topology"
 )
 
-// Batch is changes of one channel to be committed: rising revs, no gaps.
+// Batch holds changes to commit to one channel. Their revs must be consecutive and ascending.
 type Batch struct {
 	Channel topology.ChannelRef
 	Changes []change.Change
 }
 
-// Hold is one shard under one token: what a channel server has from a Take until
-// it is lost or dropped. A hold that is lost stays lost: take the shard again.
+// Hold represents ownership of one shard under one fencing token, from Take until it is lost or
+// dropped. A lost Hold cannot be reused; call Take again.
 type Hold struct {
 	log   *Log
 	shard topology.Shard
@@ -24,8 +24,8 @@ type Hold struct {
 	lost  chan struct{} // closed when err is set
 
 	mu   sync.Mutex
-	n    uint64                           // writes numbered so far
-	busy map[topology.ChannelRef]struct{} // channels with a write under way
+	n    uint64                           // number of writes started
+	busy map[topology.ChannelRef]struct{} // channels with a write in progress
 	err  error
 }
 
@@ -33,27 +33,27 @@ func newHold(l *Log, s topology.Shard, t topology.Token) *Hold {
 	return &Hold{log: l, shard: s, token: t, lost: make(chan struct{}), busy: make(map[topology.ChannelRef]struct{})}
 }
 
-// Shard is the shard that is held.
+// Shard returns the owned shard.
 func (h *Hold) Shard() topology.Shard { return h.shard }
 
-// Token is the hold's token.
+// Token returns the fencing token.
 func (h *Hold) Token() topology.Token { return h.token }
 
-// Lost is closed when the hold is of no more use: another owner was seen, a
-// write's outcome stayed unknown, or Drop was called. Err says which.
+// Lost returns a channel that is closed when ownership ends: a newer owner was detected, a write's
+// outcome remained unknown, or Drop was called. Err returns the reason.
 func (h *Hold) Lost() <-chan struct{} { return h.lost }
 
-// Err is why the hold was lost, nil while it is not.
+// Err returns the reason ownership was lost, or nil if the Hold is still valid.
 func (h *Hold) Err() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.err
 }
 
-// Drop stops using the hold. What is under way ends with an error or is
-// confirmed as usual; nothing new begins.
+// Drop releases the shard. In-flight writes either fail or are confirmed as usual, and new writes
+// are rejected.
 func (h *Hold) Drop() {
-	h.invalidate(problem.New(problem.NotOwner, "the shard was given up"))
+	h.invalidate(problem.New(problem.NotOwner, "the shard was released"))
 }
 
 func (h *Hold) invalidate(err error) {
@@ -69,11 +69,11 @@ func (h *Hold) invalidate(err error) {
 }
 
 func errFenced(h *Hold) error {
-	return problem.New(problem.Fenced, "shard %d has an owner after token %d", h.shard, h.token)
+	return problem.New(problem.Fenced, "shard %d has a newer owner; fencing token %d is stale", h.shard, h.token)
 }
 
-// Confirm asks the store whether the hold is still the shard's owner, and loses
-// it if not (kind Fenced). An error of another kind says nothing either way.
+// Confirm reads the fence row to check that h still owns the shard. If it does not, Confirm
+// invalidates h and returns Fenced. Any other error is inconclusive.
 func (h *Hold) Confirm(ctx context.Context) error {
 	if err := h.Err(); err != nil {
 		return err
@@ -81,7 +81,8 @@ func (h *Hold) Confirm(ctx context.Context) error {
 	return h.checkFence(ctx)
 }
 
-// checkFence is step two of every write (invariant 3): the fence read.
+// checkFence reads the fence row and verifies ownership. It follows every write (invariant 3 of
+// Log).
 func (h *Hold) checkFence(ctx context.Context) error {
 	var fences []Fence
 	err := h.log.retry(ctx, func() (err error) {
@@ -94,7 +95,7 @@ func (h *Hold) checkFence(ctx context.Context) error {
 	return h.matchFence(fences)
 }
 
-// matchFence looks for the hold in fences that were read, and loses it if it is not there.
+// matchFence invalidates h and returns Fenced unless fences shows h as the shard's owner.
 func (h *Hold) matchFence(fences []Fence) error {
 	for i := range fences {
 		if f := &fences[i]; f.Shard == h.shard && f.Token == h.token && f.Owner == h.log.owner {
@@ -106,7 +107,7 @@ func (h *Hold) matchFence(fences []Fence) error {
 	return err
 }
 
-// Dirty names the channels to look at after taking over (Store, clause 6).
+// Dirty returns the channels to recover after a takeover (Store, clause 6).
 func (h *Hold) Dirty(ctx context.Context) ([]topology.ChannelRef, error) {
 	var refs []topology.ChannelRef
 	err := h.log.retry(ctx, func() (err error) {
@@ -116,8 +117,8 @@ func (h *Hold) Dirty(ctx context.Context) ([]topology.ChannelRef, error) {
 	return refs, err
 }
 
-// Clean takes a channel off that list unless it has changes above upTo. A channel
-// that stays on it costs the next owner a look, so nothing is repeated.
+// Clean removes a channel from the dirty list unless it has changes above upTo. It does not retry,
+// because a leftover entry only costs the next owner an extra check.
 func (h *Hold) Clean(ctx context.Context, ch topology.ChannelRef, upTo topology.Rev) error {
 	if err := h.Err(); err != nil {
 		return err
@@ -128,8 +129,8 @@ func (h *Hold) Clean(ctx context.Context, ch topology.ChannelRef, upTo topology.
 	return h.log.store.Clean(ctx, h.shard, h.token, ch, upTo)
 }
 
-// Tail reads changes from a rev on, at most limit, without a gap. It may return
-// changes that are not confirmed: the caller shows those up to its head only.
+// Tail returns up to limit consecutive changes starting at from. They may include unconfirmed
+// changes, so the caller must expose only those up to its confirmed head.
 func (h *Hold) Tail(ctx context.Context, ch topology.ChannelRef, from topology.Rev, limit int) ([]change.Change, error) {
 	if err := h.checkShard(ch); err != nil {
 		return nil, err
@@ -151,21 +152,20 @@ func (h *Hold) checkShard(ch topology.ChannelRef) error {
 	return nil
 }
 
-// beginWrite begins a write to the channels and numbers it; leave ends it. Two writes
-// to one channel at a time could leave a gap below a confirmed change, so the
-// second is refused.
+// beginWrite marks the channels as busy until endWrite and returns the write time. It rejects a
+// concurrent write to the same channel, which could leave a gap below a confirmed change.
 func (h *Hold) beginWrite(chs ...topology.ChannelRef) (time uint64, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.err != nil {
-		return 0, problem.Wrap(h.err, problem.NotOwner, "the shard is no longer held")
+		return 0, problem.Wrap(h.err, problem.NotOwner, "this server no longer owns the shard")
 	}
 	for i, ch := range chs {
 		if _, ok := h.busy[ch]; ok {
 			for _, in := range chs[:i] {
 				delete(h.busy, in)
 			}
-			return 0, problem.New(problem.Invalid, "channel %s has a write under way, or is named twice", ch.Channel)
+			return 0, problem.New(problem.Invalid, "channel %s already has a write in progress or appears twice in the commit", ch.Channel)
 		}
 		h.busy[ch] = struct{}{}
 	}
@@ -181,17 +181,16 @@ func (h *Hold) endWrite(chs ...topology.ChannelRef) {
 	}
 }
 
-// write makes one write, again and again while its outcome is unknown, and then
-// checks the fence, unless check is nil. It says what an error means for the hold.
+// write calls do, retrying while the outcome is unknown, and then checks the fence unless check is
+// nil. It invalidates h if the write is fenced or its outcome remains unknown.
 //
-// Repeats are the same call: same rows, same bytes, same time, so they merge with
-// whatever the first left, and it does not matter which of them a replica sees,
-// nor when (invariant 4).
+// Retries write the same rows with the same bytes and write time. They are therefore idempotent,
+// regardless of which attempts a replica receives and when (invariant 4 of Log).
 func (h *Hold) write(ctx context.Context, check func(context.Context) error, do func() error) error {
 	unknown := false
 	err := h.log.retry(ctx, func() error {
 		if unknown && h.Err() != nil {
-			return problem.Wrap(h.Err(), problem.Unknown, "the shard was lost during a write")
+			return problem.Wrap(h.Err(), problem.Unknown, "shard ownership was lost during a write")
 		}
 		err := do()
 		unknown = unknown || (err != nil && !isPermanent(err))
@@ -206,13 +205,13 @@ func (h *Hold) write(ctx context.Context, check func(context.Context) error, do 
 			return err
 		}
 	case problem.Is(err, problem.Fenced):
-		err = problem.Wrap(err, problem.Fenced, "shard %d has an owner after token %d", h.shard, h.token)
+		err = problem.Wrap(err, problem.Fenced, "shard %d has a newer owner; fencing token %d is stale", h.shard, h.token)
 		h.invalidate(err)
 		return err
-	case !unknown: // refused at the first call: nothing was done
+	case !unknown: // rejected on the first attempt, so nothing was written
 		return err
 	}
-	err = problem.Wrap(err, problem.Unknown, "the change may or may not have been kept")
+	err = problem.Wrap(err, problem.Unknown, "the write could not be confirmed and may or may not have been committed")
 	if !h.log.opts.keepUnknown {
 		h.invalidate(err)
 	}

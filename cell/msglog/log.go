@@ -10,67 +10,67 @@ import (
 	"parley/internal/topology"
 )
 
-// Limits of the protocol. The caller's context bounds all waiting; these hold
-// when it has no deadline, and bound memory.
+// Protocol limits. The caller's context bounds all waiting. These limits apply when it has no
+// deadline, and they bound memory usage.
 const (
-	// maxAttempts calls with waits of 5, 10, 20 … 250 ms between them are some
-	// 7 s: longer than an engine takes to replace a lost node's coordinator,
-	// shorter than a client waits for a post.
+	// maxAttempts attempts with a backoff of 5, 10, 20 … 250 ms take about 7 s. That is longer than
+	// a database needs to replace a failed coordinator node, and shorter than a client's timeout
+	// for a post.
 	maxAttempts = 32
 	minBackoff  = 5 * time.Millisecond
 	maxBackoff  = 250 * time.Millisecond
-	// tailPage rows are read at a time in a takeover.
+	// tailPage is the number of rows per read during a takeover.
 	tailPage = 512
-	// maxTailRows bounds what one takeover rewrites: four times what a channel server
-	// lets its derived rows fall behind.
+	// maxTailRows limits the rows that one takeover rewrites. It is four times the history lag that
+	// a channel server allows.
 	maxTailRows = 1 << 18
 )
 
-// Log is one channel server's use of a Store: it takes shards over, commits to
-// those it holds, and finds out from the store alone when it holds one no more.
-// There is no clock in it that anything rests on.
+// Log runs the fencing protocol on a Store for one channel server. It acquires shards, commits to
+// those it owns, and detects lost ownership from the store alone. Its correctness does not depend
+// on clocks.
 //
-// Invariants, each with a mutant in the model test that breaks without it:
-//  1. A shard's fence is raised before anything of it is read to be served: what
-//     an older owner writes later can't be confirmed any more.
-//  2. What was read in a takeover is written again at the own token, and all above
-//     deleted as of its base, before it is served: a row that a minority had does
-//     not come and go between one reader and the next.
-//  3. The fence is read after each write (of a takeover or a commit) and before
-//     anything of it leaves. The read begins after the write has ended.
-//  4. One hold never writes other content at a (rev, time), nor other content at
-//     a rev whose write has an unknown outcome: it writes the same bytes at the
-//     same time again, or is dropped and writes nothing more.
-//  5. Two holds never have the same token: takes are one at a time, and no two
-//     live Logs use the same owner id.
+// The model test has a mutant for each of these invariants:
+//  1. A shard's fencing token is incremented before any of its data is read for serving. Later
+//     writes by a previous owner can then no longer be confirmed.
+//  2. Before rows read in a takeover are served, they are rewritten under the new token, and all
+//     rows above them are deleted as of the token's base time. A row that reached only a minority
+//     of replicas therefore cannot appear and disappear between reads.
+//  3. The fence is read after each write (takeover or commit) and before the write is acknowledged
+//     or published. The read starts after the write has finished.
+//  4. A Hold never writes different content at the same (rev, time), or at a rev whose write has an
+//     unknown outcome. It either retries with the same bytes and time, or is dropped and stops
+//     writing.
+//  5. No two Holds of a shard have the same token: Take calls are serialized, and no two live Logs
+//     use the same owner ID.
 //
-// Its methods may be called by many goroutines at once.
+// A Log is safe for concurrent use.
 type Log struct {
 	store   Store
 	owner   topology.ServerID
 	confirm confirmer
 	opts    options
 
-	takeLock chan struct{} // capacity 1: see invariant 5
+	takeLock chan struct{} // capacity 1; serializes Take (invariant 5)
 
 	mu    sync.Mutex
-	holds map[topology.Shard]*Hold // live ones
+	holds map[topology.Shard]*Hold // currently owned shards
 }
 
-// options are what the tests change: never set outside of them.
+// options holds hooks that only tests override.
 type options struct {
 	wait func(ctx context.Context, d time.Duration) error
-	// Mutants: each takes one step out of the protocol.
-	tail            func(ch topology.ChannelRef, from topology.Rev) ([]Row, bool) // invariant 1: a tail that was read before
+	// Each of these mutants disables one step of the protocol.
+	tail            func(ch topology.ChannelRef, from topology.Rev) ([]Row, bool) // invariant 1: use a tail read before the takeover
 	noRewrite       bool                                                          // invariant 2
 	noSeal          bool                                                          // invariant 2
 	noTakeoverCheck bool                                                          // invariant 3, in Recover
 	noCommitCheck   bool                                                          // invariant 3, in Commit
-	keepUnknown     bool                                                          // invariant 4: the hold lives on after an unknown outcome
+	keepUnknown     bool                                                          // invariant 4: keep the shard after an unknown outcome
 }
 
-// NewLog makes the Log of the channel server owner. No other live process may
-// use the same id at the same store: a fence row says who holds a token by it.
+// NewLog returns a Log for the channel server owner. Fence rows identify the owner by this ID, so
+// no other live process may use it on the same store.
 func NewLog(s Store, owner topology.ServerID) *Log { return newLog(s, owner, options{wait: sleep.For}) }
 
 func newLog(s Store, owner topology.ServerID, o options) *Log {
@@ -82,8 +82,8 @@ func newLog(s Store, owner topology.ServerID, o options) *Log {
 	}
 }
 
-// Fences reads fence rows, all if no shard is named, and closes the holds that it
-// shows to be lost.
+// Fences reads the fence rows of the given shards, or all rows if none is given. It invalidates any
+// Hold whose shard has a newer owner.
 func (l *Log) Fences(ctx context.Context, shards ...topology.Shard) ([]Fence, error) {
 	fences, err := l.store.Fences(ctx, shards...)
 	if err != nil {
@@ -93,16 +93,16 @@ func (l *Log) Fences(ctx context.Context, shards ...topology.Shard) ([]Fence, er
 	return fences, nil
 }
 
-// Take takes shards over: it reads their fences and raises them. It returns the
-// holds of the claims that were won; one that another won is left out, without
-// an error. After an error nothing is held, although fences may have moved. A
-// hold that this Log had of one of the shards is dropped.
+// Take acquires shards by reading and incrementing their fencing tokens. It returns a Hold for each
+// shard it won; a shard that another server won is omitted without an error. On error no shard is
+// acquired, although tokens may have been incremented. Any existing Hold of this Log on one of the
+// shards is dropped.
 func (l *Log) Take(ctx context.Context, shards []topology.Shard) ([]*Hold, error) {
 	select {
 	case l.takeLock <- struct{}{}:
 		defer func() { <-l.takeLock }()
 	case <-ctx.Done():
-		return nil, problem.Wrap(ctx.Err(), problem.Unavailable, "another take of shards is under way")
+		return nil, problem.Wrap(ctx.Err(), problem.Unavailable, "timed out waiting for another shard acquisition to finish")
 	}
 	claims, err := l.claims(ctx, shards)
 	if err != nil || len(claims) == 0 {
@@ -111,9 +111,9 @@ func (l *Log) Take(ctx context.Context, shards []topology.Shard) ([]*Hold, error
 	for _, c := range claims {
 		l.dropHeld(c.Shard)
 	}
-	// Repeating the same claims is safe: a claim that an earlier, lost call has
-	// won shows as (From+1, owner) and is ours, for takes are one at a time; and
-	// the lost call, should it arrive after this, finds its From passed.
+	// Retrying the claims is safe. If an earlier attempt succeeded but its response was lost, the
+	// fence reads (From+1, owner), which must be ours because Take calls are serialized. If the
+	// earlier attempt arrives late, its From no longer matches.
 	var current []Fence
 	err = l.retry(ctx, func() error {
 		current, err = l.store.Raise(ctx, l.owner, claims)
@@ -123,7 +123,7 @@ func (l *Log) Take(ctx context.Context, shards []topology.Shard) ([]*Hold, error
 		return nil, err
 	}
 	if len(current) != len(claims) {
-		return nil, problem.New(problem.Internal, "the message store answered %d of %d claims", len(current), len(claims))
+		return nil, problem.New(problem.Internal, "the message store returned results for %d of %d shard claims", len(current), len(claims))
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -138,7 +138,7 @@ func (l *Log) Take(ctx context.Context, shards []topology.Shard) ([]*Hold, error
 	return holds, nil
 }
 
-// claims are what it takes to raise the fences of the shards, each once.
+// claims reads the current fences and returns one Claim per distinct shard.
 func (l *Log) claims(ctx context.Context, shards []topology.Shard) ([]Claim, error) {
 	if len(shards) == 0 {
 		return nil, nil
@@ -159,7 +159,7 @@ func (l *Log) claims(ctx context.Context, shards []topology.Shard) ([]Claim, err
 	seen := make(map[topology.Shard]bool, len(shards))
 	for _, s := range shards {
 		if s >= topology.Shards {
-			return nil, problem.New(problem.Internal, "there is no shard %d", s)
+			return nil, problem.New(problem.Internal, "shard %d is out of range", s)
 		}
 		if !seen[s] {
 			seen[s] = true
@@ -169,8 +169,8 @@ func (l *Log) claims(ctx context.Context, shards []topology.Shard) ([]Claim, err
 	return claims, nil
 }
 
-// invalidateStale closes the holds whose shards the fences show under a higher token. A read
-// that began before a hold was taken shows a lower one, which says nothing.
+// invalidateStale invalidates each Hold whose shard has a higher token in fences. A lower token is
+// ignored; it comes from a read that started before the shard was acquired.
 func (l *Log) invalidateStale(fences []Fence) {
 	l.mu.Lock()
 	var lost []*Hold
@@ -194,7 +194,7 @@ func (l *Log) dropHeld(s topology.Shard) {
 	}
 }
 
-// remove takes a hold that is lost off the list.
+// remove deregisters an invalidated Hold.
 func (l *Log) remove(h *Hold) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -203,8 +203,8 @@ func (l *Log) remove(h *Hold) {
 	}
 }
 
-// retry calls do until it succeeds, its error is final, ctx ends, or it was
-// tried often enough. The last error is returned.
+// retry calls do with exponential backoff until it succeeds, fails permanently, ctx is done or
+// maxAttempts is reached. It returns the last error.
 func (l *Log) retry(ctx context.Context, do func() error) error {
 	backoff := minBackoff
 	for attempt := 1; ; attempt++ {
@@ -213,14 +213,14 @@ func (l *Log) retry(ctx context.Context, do func() error) error {
 			return err
 		}
 		if l.opts.wait(ctx, backoff) != nil {
-			return err // ctx has ended: the store's error says more
+			return err // ctx is done, but the store's error is more informative
 		}
 		backoff = min(2*backoff, maxBackoff)
 	}
 }
 
-// isPermanent reports that doing the same again makes no sense: a newer owner, or a
-// call that the driver refused without doing anything.
+// isPermanent reports whether a retry would be pointless, because the shard has a newer owner or
+// the driver rejected the call without applying it.
 func isPermanent(err error) bool {
 	switch problem.KindOf(err) {
 	case problem.Fenced, problem.Invalid, problem.TooLarge, problem.Full, problem.Unsupported:

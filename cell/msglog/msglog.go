@@ -1,12 +1,12 @@
-// Package msglog keeps the channels' logs: the only record of what was posted.
-// Store is what a message store driver must do; Log is the protocol on top of
-// it, the same for every driver, that makes an acked change stay. A commit is
-// written at quorum, then the fence is read, and only then is it shown (ADR 2). A
-// takeover raises the fence, reads, repairs and checks the logs, and then serves.
+// Package msglog stores the channel logs, which are the source of truth for all messages. Store is
+// the interface that a message store driver implements. Log is the driver-independent protocol that
+// guarantees that an acknowledged change is never lost. A commit writes at quorum, reads the fence,
+// and only then becomes visible (ADR 2). A takeover increments the fencing token and reads, repairs
+// and confirms the logs before serving them.
 //
-// Words: a shard's fence row is (token, owner) and lives in the store. Who raised
-// it last may write. Rows of a log carry the write time token<<40 | n, so that
-// of two rows at one rev the later owner's wins, whatever the clocks say.
+// Each shard has a fence row (token, owner) in the store. Only the server that last incremented the
+// token may write. Log rows carry the logical write time token<<40 | n, so if two rows have the
+// same rev, the later owner's row wins regardless of clock skew.
 package msglog
 
 import (
@@ -22,7 +22,8 @@ type Fence struct {
 	Owner topology.ServerID
 }
 
-// Claim asks for a shard: its fence becomes (From+1, Owner) if it is at From.
+// Claim is a compare-and-swap on a shard's fence: if the token is From, the fence becomes (From+1,
+// owner).
 type Claim struct {
 	Shard topology.Shard
 	From  topology.Token
@@ -35,57 +36,52 @@ type Row struct {
 	Blob []byte // an encoded change.Change
 }
 
-// Time is the write time of the n-th write (from 1) of an owner with the token.
+// Time returns the logical write time of the n-th write (starting at 1) under token t.
 func Time(t topology.Token, n uint64) uint64 { return uint64(t)<<40 | n&(1<<40-1) }
 
-// Write is rows of one channel to be stored; one call may carry many channels
-// of one shard.
+// Write holds rows to store for one channel. One call may write to many channels of the same shard.
 type Write struct {
 	Channel topology.ChannelRef
-	Rows    []Row // rising revs, no gaps
+	Rows    []Row // consecutive, ascending revs
 }
 
 // Seal repairs a channel's log in a takeover.
 type Seal struct {
 	Channel topology.ChannelRef
-	Rows    []Row        // the tail, to be written again at the new token
-	Above   topology.Rev // every row with a higher rev is deleted …
-	Time    uint64       // … as of this time: the token's base, Time(token, 0)
+	Rows    []Row        // the tail, to be rewritten under the new token
+	Above   topology.Rev // rows with a higher rev are deleted
+	Time    uint64       // write time of that deletion: the token's base time, Time(token, 0)
 }
 
-// Store is a message store. Every method may return an error whose outcome is
-// unknown; the caller then repeats the same call or steps down. Kinds that say
-// more: Fenced, Invalid, TooLarge, Full and Unsupported mean that this call did
-// nothing, so a driver returns them only when it knows. Every call ends soon
-// after its ctx. The contract, clause by clause, is run by msglogtest:
+// Store is a message store. Any method may fail with an unknown outcome; the caller then retries
+// the same call or releases the shard. The error kinds Fenced, Invalid, TooLarge, Full and
+// Unsupported mean that the call had no effect, so a driver must return them only when that is
+// certain. Every call returns soon after its ctx is done. Package msglogtest tests each clause of
+// the contract:
 //
-//  1. Raise moves each claimed fence from From to From+1, or refuses that one
-//     claim; all or nothing per claim, in an order that all callers agree on. It
-//     returns the fences as they are now, in the order of the claims; a claim was
-//     won if its Token is From+1 and its Owner the caller.
-//  2. Fences reads the fence rows of some shards, all of them if none is named, with
-//     a result not older than the last Raise that returned before it began. Others may
-//     be among them; a shard without a row has none that was ever raised.
-//  3. Append stores rows durably before it returns nil. It may refuse with kind
-//     Fenced when it can see that token is not the shard's present one, but need
-//     not: the caller reads the fence afterwards. A row never replaces one with
-//     a higher Time at its rev. The rows of one channel in one call become
-//     visible in a prefix order or all at once. The rows' times are of the token
-//     (another is refused as Invalid), their channels in the shard and each named
-//     once.
-//  4. Tail returns the rows from a rev on, rising, at most limit, as the last
-//     acknowledged writes have left them; sealed rows are not among them.
-//  5. Repair carries out seals durably, each all or nothing: afterwards no row
-//     above Above with a lower Time than the seal's is ever returned, also when it
-//     arrives later. It may refuse with kind Fenced as Append may. Its rows
-//     replace none with a higher Time, and the seal deletes none with its own.
-//  6. Dirty names every channel of a shard that rows were appended to since it
-//     was last cleaned (it may name others, too): what a new owner must look at.
-//     Clean takes a channel off that list unless it has rows above upTo; a claim
-//     that is no longer the shard's present one (token) changes nothing.
-//  7. Oldest returns the rev that a channel's log begins with: 1, unless a driver
-//     dropped older rows. It drops only what is history and event, and never the
-//     newest row.
+//  1. Raise increments each claimed fence from From to From+1, or rejects that claim. Each claim is
+//     atomic, and all callers observe the same order. Raise returns the current fences in the order
+//     of the claims. A claim succeeded if its fence has Token From+1 and the caller as Owner.
+//  2. Fences returns the fence rows of the given shards, or all rows if none is given. The result
+//     reflects every Raise that returned before the call started, and may include other shards. A
+//     shard without a row has never been claimed.
+//  3. Append stores rows durably before it returns nil. It may return Fenced if it detects a stale
+//     token, but need not, because the caller reads the fence afterwards. A row never replaces one
+//     with the same rev and a higher Time. A channel's rows in one call become visible in prefix
+//     order or atomically. Row times must belong to the token (Invalid otherwise). Each channel
+//     must be in the shard and appear only once.
+//  4. Tail returns up to limit rows starting at from, in ascending order, reflecting all
+//     acknowledged writes. It omits rows deleted by a seal.
+//  5. Repair applies each seal durably and atomically. Afterwards, a row with a rev greater than
+//     Above and a Time lower than the seal's is never returned, even if it arrives later. Like
+//     Append, Repair may return Fenced. Its rows do not replace rows with a higher Time, and a seal
+//     does not delete rows written under its own token.
+//  6. Dirty returns every channel of a shard that has been appended to since it was last cleaned,
+//     and possibly others. A new owner must recover these channels. Clean removes a channel from
+//     that list unless it has rows above upTo. With a stale token, Clean has no effect.
+//  7. Oldest returns the first rev in a channel's log, which is 1 unless the driver has dropped
+//     older rows. A driver may drop only rows that are in both the history store and the event log,
+//     and never the newest row.
 type Store interface {
 	Raise(ctx context.Context, owner topology.ServerID, claims []Claim) ([]Fence, error)
 	Fences(ctx context.Context, shards ...topology.Shard) ([]Fence, error)
@@ -97,16 +93,16 @@ type Store interface {
 	Oldest(ctx context.Context, ch topology.ChannelRef) (topology.Rev, error)
 }
 
-// Entry is rows of one shard, written under its token.
+// Entry holds the rows to write to one shard under its fencing token.
 type Entry struct {
 	Shard  topology.Shard
 	Token  topology.Token
 	Writes []Write
 }
 
-// Joiner is a Store to which one write for many shards costs little more than one for a
-// single one. AppendAll is Append for each entry; a shard is named once. It returns an error
-// or nil for each, and what is wrong with one entry is no fault of the others.
+// Joiner is a Store that can write to many shards at little more than the cost of a single write.
+// AppendAll is equivalent to calling Append for each entry; a shard may appear only once. It
+// returns one error (or nil) per entry, and an invalid or fenced entry does not affect the others.
 type Joiner interface {
 	Store
 	AppendAll(ctx context.Context, entries []Entry) []error

@@ -9,32 +9,30 @@ import (
 	"parley/internal/topology"
 )
 
-// Recover takes over one channel, at its first use under this hold: it reads the
-// tail of its log from rev from on, makes that the channel's log under this
-// token, and returns it. from is the first rev whose change is not known to be
-// confirmed, such as a history's Mark.Applied + 1. The channel's head is the last
-// change returned, or from-1. Errors are those of Commit; one in reading the tail
-// leaves the hold as it was.
+// Recover takes over one channel on its first use under this Hold. It reads the tail of the log
+// starting at from, rewrites and seals it under the Hold's token, and returns it. from is the first
+// rev not known to be confirmed, such as history.Mark.Applied + 1. The channel's head is the last
+// change returned, or from-1. Errors are the same as for Commit, except that a failure to read the
+// tail leaves the Hold valid.
 //
-// Why the tail may contain what nobody was told is kept: its writer may have
-// been cut off between its write and its answer. It is kept from here on, and a
-// client that asks again finds it by its client_msg_id.
+// The tail may contain unacknowledged changes, because the previous owner may have failed between
+// writing and responding. They are committed from now on, and a client's retry is deduplicated by
+// client_msg_id.
 //
-// Why a gap ends the tail: writes to a channel are one at a time, each confirmed
-// before the next begins, so above a gap there is nothing confirmed.
+// A gap ends the tail. Each write to a channel is confirmed before the next one starts, so nothing
+// above a gap was confirmed.
 //
-// Why Recover may be repeated, after an error or after its channel was closed:
-// under one hold it finds what the last one left, and what was committed since.
-// All above was sealed as of the token's base, so nothing older comes up again;
-// and a write of this hold whose outcome is unknown has ended the hold. So it
-// writes the same content at the same revs, at a later time of the same token,
-// and deletes nothing: the hold's own rows are younger than the base.
+// Recover is idempotent and may be called again after an error or after the channel was evicted.
+// Under the same Hold it finds the previous result plus any later commits. Older rows cannot
+// reappear, because they were sealed as of the token's base time, and a write with an unknown
+// outcome would have invalidated the Hold. So it rewrites the same content at the same revs with a
+// later time, and deletes nothing, because the Hold's own rows are newer than the base time.
 func (h *Hold) Recover(ctx context.Context, ch topology.ChannelRef, from topology.Rev) ([]change.Change, error) {
 	if err := h.checkShard(ch); err != nil {
 		return nil, err
 	}
 	if from == 0 {
-		return nil, problem.New(problem.Invalid, "revs begin at 1")
+		return nil, problem.New(problem.Invalid, "cannot recover from rev 0: revs start at 1")
 	}
 	time, err := h.beginWrite(ch)
 	if err != nil {
@@ -45,7 +43,7 @@ func (h *Hold) Recover(ctx context.Context, ch topology.ChannelRef, from topolog
 	if err != nil {
 		return nil, err
 	}
-	changes, err := decode(rows) // before anything is written: what can't be read is not ours to rewrite
+	changes, err := decode(rows) // decode first, so that unreadable rows are never rewritten
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +71,7 @@ func (h *Hold) Recover(ctx context.Context, ch topology.ChannelRef, from topolog
 	return changes, nil
 }
 
-// readTail reads all rows from a rev on, up to the first gap.
+// readTail reads all rows starting at from, up to the first gap.
 func (h *Hold) readTail(ctx context.Context, ch topology.ChannelRef, from topology.Rev) ([]Row, error) {
 	if h.log.opts.tail != nil {
 		if rows, ok := h.log.opts.tail(ch, from); ok {
@@ -97,7 +95,7 @@ func (h *Hold) readTail(ctx context.Context, ch topology.ChannelRef, from topolo
 			return rows, nil
 		}
 		if len(rows) > maxTailRows {
-			return nil, problem.New(problem.Internal, "channel %s has over %d changes that are not applied", ch.Channel, maxTailRows)
+			return nil, problem.New(problem.Internal, "cannot recover channel %s: more than %d changes have not been applied to history", ch.Channel, maxTailRows)
 		}
 	}
 }

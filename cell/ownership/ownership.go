@@ -1,6 +1,6 @@
-// Package ownership says which channel server should own which shard. It is a
-// hint and nothing more: what it gets wrong costs time, never safety, because
-// who may write is the shard's fence row in the message store.
+// Package ownership assigns shards to channel servers. The assignment is only a hint. A wrong one
+// adds latency but never affects safety, because the shard's fence row in the message store
+// determines which server may write.
 package ownership
 
 import (
@@ -11,9 +11,9 @@ import (
 	"parley/internal/topology"
 )
 
-// Owner is who should own a shard among the live servers: the one that weighs
-// most for it. All who see the same servers agree without talking, and a server
-// that comes or goes moves only its own share. ok is false without servers.
+// Owner returns the live server that should own a shard, chosen by rendezvous hashing. Callers with
+// the same server list agree without coordination, and adding or removing a server moves only that
+// server's shards. ok is false if live is empty.
 func Owner(s topology.Shard, live []topology.ServerID) (owner topology.ServerID, ok bool) {
 	var best uint64
 	for _, id := range live {
@@ -25,7 +25,7 @@ func Owner(s topology.Shard, live []topology.ServerID) (owner topology.ServerID,
 	return owner, ok
 }
 
-// Shares is every server's shards: what Owner says of each shard, by owner.
+// Shares returns the shards that Owner assigns to each server.
 func Shares(live []topology.ServerID) map[topology.ServerID][]topology.Shard {
 	shares := make(map[topology.ServerID][]topology.Shard, len(live))
 	for s := range topology.Shard(topology.Shards) {
@@ -36,8 +36,8 @@ func Shares(live []topology.ServerID) map[topology.ServerID][]topology.Shard {
 	return shares
 }
 
-// weight mixes server and shard; the same in every process and release, or two
-// servers of a rolling upgrade would both want a shard.
+// weight hashes a server ID and a shard. It must be identical in every process and release, or two
+// servers would compete for a shard during a rolling upgrade.
 func weight(s topology.Shard, id topology.ServerID) uint64 {
 	var d xxhash.Digest
 	d.Reset()

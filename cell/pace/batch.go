@@ -5,18 +5,18 @@ import (
 	"sync"
 )
 
-// batch is small pieces of work that share a turn.
+// batch is a group of small work items that share one time slice.
 type batch struct {
 	started chan struct{}
 
 	mu      sync.Mutex
-	size    int // of all that ever joined
-	members int // that have not left
+	size    int // total size of all items that have joined
+	members int // items that have not finished
 	done    func()
 }
 
-// Together is Turn for a piece that is one of many small ones: those that wait at the same time
-// go side by side, in one turn, as long as their sizes come to no more than most.
+// Together is like Turn, but batches small work items. Items that wait at the same time run
+// concurrently in one time slice, up to a total size of limit.
 func (p *Pacer) Together(ctx context.Context, k Kind, size, limit int) (done func(), err error) {
 	if p == nil {
 		return func() {}, ctx.Err()
@@ -39,7 +39,7 @@ func (p *Pacer) join(k Kind, size, limit int) *batch {
 	}
 	t := &batch{started: make(chan struct{}), size: size, members: 1}
 	p.batches[k] = t
-	go p.startBatch(k, t) // ends when the turns before it have: each rests restMax at most
+	go p.startBatch(k, t) // exits after the earlier time slices, each of which is delayed by at most maxDelay
 	return t
 }
 
@@ -54,9 +54,9 @@ func (t *batch) join(size, limit int) bool {
 	return true
 }
 
-// startBatch gives a party its turn. From then on nobody joins it.
+// startBatch waits for a time slice, closes the batch to new members and starts it.
 func (p *Pacer) startBatch(k Kind, t *batch) {
-	done, _ := p.Turn(context.Background(), k) // which ends with its context alone
+	done, _ := p.Turn(context.Background(), k) // fails only if its context is canceled
 	p.mu.Lock()
 	if p.batches[k] == t {
 		p.batches[k] = nil
@@ -72,7 +72,7 @@ func (p *Pacer) startBatch(k Kind, t *batch) {
 	}
 }
 
-// leave ends one's part. The turn ends with the last.
+// leave marks one item as finished. The last item ends the time slice.
 func (t *batch) leave() {
 	t.mu.Lock()
 	t.members--

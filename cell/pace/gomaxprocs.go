@@ -9,24 +9,25 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Go looks at the network when it has a processor to spare, else each 10 ms. With work that nobody
-// waits for and a garbage collection on two cores there is none, and a post, which crosses the
-// network some six times on its way, takes 50 ms for 3. So there are spareProcessors more than cores
-// while such work goes on beside people: the system then shares out the cores, in shorter slices. At
-// other times they would make each post a tenth dearer.
+// The Go runtime polls the network when it has an idle processor, and otherwise only every 10 ms.
+// On two cores, background work and garbage collection leave none idle, so a post, which crosses
+// the network about six times, takes 50 ms instead of 3 ms. GOMAXPROCS is therefore raised by
+// spareProcessors while background work runs alongside user requests, and the OS shares the cores
+// in shorter time slices. At other times the extra processors would make each post 10% more
+// expensive.
 const (
 	spareProcessors = 2
-	boostDuration   = 5 * time.Second // after the last piece: a change stops everything for a moment
+	boostDuration   = 5 * time.Second // measured from the last time slice; changing GOMAXPROCS briefly stops the world
 )
 
-// procBoost has more of Go's processors than cores for a while.
+// procBoost temporarily raises GOMAXPROCS above the number of cores.
 type procBoost struct {
 	mu    sync.Mutex
-	timer *time.Timer // nil while there are none
+	timer *time.Timer // nil while GOMAXPROCS is not raised
 }
 
-// ForProcess makes the pacer of a whole process, which goes by what the process has of the cores, and
-// may also set how many processors Go uses, unless $GOMAXPROCS does.
+// ForProcess returns a Pacer for the whole process. It bases delays on the process's CPU time, and
+// may adjust GOMAXPROCS unless $GOMAXPROCS is set.
 func ForProcess() *Pacer {
 	p := New(nil)
 	p.cpuTime = processCPUTime
@@ -36,7 +37,7 @@ func ForProcess() *Pacer {
 	return p
 }
 
-// extend begins or prolongs the while.
+// extend raises GOMAXPROCS, or restarts the timer if it is already raised.
 func (s *procBoost) extend() {
 	if s == nil {
 		return
@@ -58,9 +59,9 @@ func (s *procBoost) restore() {
 	runtime.SetDefaultGOMAXPROCS()
 }
 
-// processCPUTime is the time that the process has had of the cores.
+// processCPUTime returns the user and system CPU time of the process.
 func processCPUTime() time.Duration {
 	var u unix.Rusage
-	_ = unix.Getrusage(unix.RUSAGE_SELF, &u) // which fails only for arguments that are wrong
+	_ = unix.Getrusage(unix.RUSAGE_SELF, &u) // fails only for invalid arguments
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }

@@ -1,6 +1,6 @@
-// Package pace lets work that nobody waits for yield to people's requests: the index's
-// feed, derived rows of an import, a rebuild, the copy of a workspace that moves. On two cores an
-// import that takes all it can get makes everybody's posts ten times slower, and is done hardly sooner.
+// Package pace throttles background work in favor of user requests. Background work includes search
+// indexing, history writes for imports, index rebuilds and copying a workspace during a move. On
+// two cores, an unthrottled import increases post latency tenfold and finishes hardly any sooner.
 package pace
 
 import (
@@ -13,20 +13,21 @@ import (
 	"parley/internal/sleep"
 )
 
-// Kind is a kind of work that nobody waits for.
+// Kind is a class of background work.
 type Kind uint8
 
-// The kinds.
+// Classes of background work.
 const (
-	Fresh  Kind = iota // what people have just said, on its way to the index: they look for it soon
-	Import             // messages of an import or a copy, on their way into the log and the history
-	Old                // the index's backlog: an import's messages, a rebuild
+	Fresh  Kind = iota // indexing of new messages, which users may search for soon
+	Import             // writing imported or copied messages to the log and the history store
+	Old                // indexing of a backlog from an import or a rebuild
 	numKinds
 )
 
-// delay is how long a kind rests after a piece of work while people are there, in times of what the
-// cores did meanwhile. It is the same however fast their requests seem: what a busy core costs them adds up
-// on the way through edge, link and gateway, of which none sees the whole.
+// delay returns how long this kind of work waits after a time slice while users are active, based
+// on the slice's wall time and CPU time. It does not adapt to observed request latency, because the
+// cost of CPU contention is spread over the edge, link and gateway, and none of them sees the
+// total.
 func (k Kind) delay(took, busy time.Duration) time.Duration {
 	if k == Fresh {
 		return 0
@@ -36,37 +37,38 @@ func (k Kind) delay(took, busy time.Duration) time.Duration {
 
 const (
 	delayFactor = 9
-	// burstCredit is the rest that a kind is spared once it has done nothing for as long: a small workspace's
-	// copy is over before it would have had a second rest.
+	// burstCredit is the amount of delay that a kind may skip after being idle for the same
+	// duration. It lets the copy of a small workspace finish almost unthrottled.
 	burstCredit = 2 * time.Second
-	// userIdleTimeout is how long after the last request nobody is there to yield to.
+	// userIdleTimeout is the time after the last user request at which throttling stops.
 	userIdleTimeout = time.Second
-	// importIdleTimeout is how long after its last piece an import, or a copy, is taken to go on. The index's
-	// backlog yields to it as to people: what is in no log yet is more urgent.
+	// importIdleTimeout is how long an import or copy counts as active after its last time slice.
+	// Backlog indexing yields to it as it does to users, because writing messages to the log is
+	// more urgent.
 	importIdleTimeout = 100 * time.Millisecond
-	// maxDelay bounds one rest: a piece that took long because the disk did must not stop
-	// its kind for minutes.
+	// maxDelay caps one delay, so that a time slice stalled by a slow disk does not block its kind
+	// of work for minutes.
 	maxDelay = 2 * time.Second
 )
 
-// Pacer sets the pace of one process. A nil one paces nothing.
+// Pacer throttles the background work of one process. A nil Pacer does not throttle.
 type Pacer struct {
 	now         func() time.Time
-	slots       [numKinds]chan struct{} // held during a piece of work and the rest before it
+	slots       [numKinds]chan struct{} // semaphores, held during a time slice and the delay before it
 	lastRequest atomic.Int64            // Unix ns of the last request
-	lastImport  atomic.Int64            // … and of the last piece of an import
-	boost       *procBoost              // nil: it leaves Go's processors as they are
-	cpuTime     func() time.Duration    // what the process has had of the cores; nil: all the time
+	lastImport  atomic.Int64            // Unix ns of the last Import time slice
+	boost       *procBoost              // if nil, GOMAXPROCS is never changed
+	cpuTime     func() time.Duration    // returns the process's CPU time; if nil, wall time is used
 
 	mu         sync.Mutex
 	nextStart  [numKinds]time.Time
-	credit     [numKinds]time.Duration // what is left of atOnce
-	batches    [numKinds]*batch        // that may be joined
-	pauseStart time.Time               // since when everything rests, or last did …
-	pauseEnd   time.Time               // … and until when
+	credit     [numKinds]time.Duration // remaining burstCredit
+	batches    [numKinds]*batch        // batches that still accept members
+	pauseStart time.Time               // start of the current or most recent pause
+	pauseEnd   time.Time               // end of that pause
 }
 
-// New makes a pacer; now nil means time.Now.
+// New returns a Pacer that uses the clock now, or time.Now if now is nil.
 func New(now func() time.Time) *Pacer {
 	if now == nil {
 		now = time.Now
@@ -78,10 +80,10 @@ func New(now func() time.Time) *Pacer {
 	return p
 }
 
-// Request is one of a person's.
+// Request is a handle for a user request in progress.
 type Request struct{}
 
-// Begin notes that somebody makes a request.
+// Begin records the start of a user request.
 func (p *Pacer) Begin() Request {
 	if p != nil {
 		p.lastRequest.Store(p.now().UnixNano())
@@ -89,15 +91,16 @@ func (p *Pacer) Begin() Request {
 	return Request{}
 }
 
-// End notes that a request was answered.
+// End records the completion of a user request.
 func (p *Pacer) End(Request) {
 	if p != nil {
 		p.lastRequest.Store(p.now().UnixNano())
 	}
 }
 
-// Turn waits until a piece of work may begin; its end is told by done. Pieces should be
-// short, some milliseconds: people who come meanwhile wait for that long.
+// Turn blocks until a time slice of background work may start. The caller must call done when the
+// work is finished. A slice should last only a few milliseconds, because it can delay user requests
+// for that long.
 func (p *Pacer) Turn(ctx context.Context, k Kind) (done func(), err error) {
 	if p == nil {
 		return func() {}, ctx.Err()
@@ -122,8 +125,8 @@ func (p *Pacer) Turn(ctx context.Context, k Kind) (done func(), err error) {
 	}, nil
 }
 
-// measure begins a piece of work, whose end tells how long it took, and for how much of that the cores
-// were busy.
+// measure starts timing a slice of work. The returned function reports the elapsed wall time and
+// how much of it was CPU time.
 func (p *Pacer) measure() (stop func() (took, busy time.Duration)) {
 	began := p.now()
 	if p.cpuTime == nil {
@@ -139,7 +142,7 @@ func (p *Pacer) measure() (stop func() (took, busy time.Duration)) {
 	}
 }
 
-// wait rests until the kind's next piece may begin.
+// wait sleeps until the next time slice of kind k may start.
 func (p *Pacer) wait(ctx context.Context, k Kind) error {
 	p.mu.Lock()
 	d := p.nextStart[k].Sub(p.now())
@@ -150,13 +153,15 @@ func (p *Pacer) wait(ctx context.Context, k Kind) error {
 	return p.Quiet(ctx)
 }
 
-// Alone reports whether there is nobody to yield to: work need not be cut into small pieces.
+// Alone reports whether there have been no recent user requests, in which case background work can
+// use larger batches.
 func (p *Pacer) Alone() bool {
 	return p == nil || p.now().UnixNano()-p.lastRequest.Load() > int64(userIdleTimeout)
 }
 
-// scheduleNext notes how long the kind has to rest after a piece. One that mostly waited, for a store on
-// another machine, took little from people here, and leaves them half of that store's time.
+// scheduleNext sets the earliest start of the next time slice of kind k. A slice that mostly waited
+// for a remote store used little local CPU, so its delay only reserves half of that store's time
+// for users.
 func (p *Pacer) scheduleNext(k Kind, took, busy time.Duration) {
 	if k == Import {
 		p.lastImport.Store(p.now().UnixNano())

@@ -8,15 +8,15 @@ import (
 )
 
 const (
-	// pauseDuration is how long everything rests that nobody waits for, once people can't be answered: their workspace
-	// is on its way to another cell, and then all of them come at once.
+	// pauseDuration is how long background work pauses during a move's cutover, when user requests
+	// are blocked and all clients then resume at the same time.
 	pauseDuration = 500 * time.Millisecond
-	// maxPause bounds such rests in a row, as with many workspaces on their way. After that there is
-	// none for as long.
+	// maxPause caps consecutive pauses, which occur when many workspaces are moving. Once it is
+	// reached, there is no further pause for the same duration.
 	maxPause = time.Second
 )
 
-// Hush has all kinds rest for a moment. What is under way ends as always.
+// Hush briefly pauses all background work. Work in progress runs to completion.
 func (p *Pacer) Hush() {
 	if p == nil {
 		return
@@ -33,7 +33,7 @@ func (p *Pacer) Hush() {
 	}
 }
 
-// Quiet waits while such a moment lasts. Turn does that, too.
+// Quiet blocks while background work is paused. Turn also does this.
 func (p *Pacer) Quiet(ctx context.Context) error {
 	if p == nil {
 		return ctx.Err()

@@ -12,48 +12,48 @@ import (
 	"parley/internal/problem"
 )
 
-// What the disk must have left for new messages. Under a disk that is full all
-// writes wait, and posts should have a prompt answer; so they are refused before
-// that. Flushing four memtables, a compaction beside them and the log are up to
-// 250 MiB.
+// New messages require minFreeBytes of free disk space. All writes block on a full disk, so posts
+// are rejected earlier in order to fail fast. Flushing four memtables, a concurrent compaction and
+// the WAL need up to 250 MiB.
 const (
 	minFreeBytes = 256 << 20
-	// spaceCheckBytes bytes written, the disk is asked, and at the first write after
-	// lookAfter: others fill it, too. While it is full, at each write.
+	// Free space is checked after every spaceCheckBytes written. Because other processes also use
+	// the disk, it is checked on the first write after spaceCheckInterval too. While the disk is
+	// full, every write checks.
 	spaceCheckBytes    = 1 << 20
 	spaceCheckInterval = 100 * time.Millisecond
 )
 
-// spaceMonitor watches the space on the disk.
+// spaceMonitor tracks free disk space.
 type spaceMonitor struct {
 	fs        vfs.FS
 	dir       string
 	retrier   *disk.Patience
-	written   atomic.Int64 // bytes written since the last look
-	lastCheck atomic.Int64 // when that was, in ns since made
+	written   atomic.Int64 // bytes written since the last check
+	lastCheck atomic.Int64 // time of the last check, in ns since created
 	created   time.Time
 	full      atomic.Bool
 }
 
 func newSpaceMonitor(fs vfs.FS, dir string, p *disk.Patience) *spaceMonitor {
 	r := &spaceMonitor{fs: fs, dir: dir, retrier: p, created: time.Now()}
-	r.written.Store(spaceCheckBytes) // look at the first write
+	r.written.Store(spaceCheckBytes) // force a check on the first write
 	return r
 }
 
-// admit refuses with kind Full n bytes more when the disk is nearly full. What
-// makes room, or keeps what there is safe (takeovers, marks), does not ask.
+// admit accounts for a write of n bytes and returns Full if the disk is nearly full. Writes that
+// free space or protect existing data (takeovers, checkpoints) skip this check.
 func (r *spaceMonitor) admit(n int) error {
 	now := int64(time.Since(r.created))
 	if r.written.Add(int64(n)) >= spaceCheckBytes || now-r.lastCheck.Load() >= int64(spaceCheckInterval) || r.full.Load() {
 		r.written.Store(0)
 		r.lastCheck.Store(now)
-		// A file system that can't tell is taken to have room.
+		// If the file system cannot report its usage, assume that there is space.
 		usage, err := r.fs.GetDiskUsage(r.dir)
 		r.full.Store(err == nil && usage.AvailBytes < minFreeBytes)
 	}
 	if r.full.Load() || r.retrier.Waits() || failpoint.At(context.Background(), failpoint.DiskRoom, r.dir) != nil {
-		return problem.New(problem.Full, "the disk is nearly full: free space, or add some")
+		return problem.New(problem.Full, "the disk is nearly full: free up space or add capacity")
 	}
 	return nil
 }

@@ -16,23 +16,22 @@ import (
 	"parley/internal/topology"
 )
 
-// eventLog is the event log. Appends are not synced: a commit of a position is,
-// and takes with it all that was appended before, for the database keeps its
-// writes' order over a crash.
+// eventLog implements eventlog.Log. Appends are not synced, but position commits are. Pebble
+// preserves write order across a crash, so a commit also makes all earlier appends durable.
 type eventLog struct {
 	db         *DB
 	partitions [topology.Shards]partition
 }
 
-// partition is the end of one partition; the newest event is never trimmed, so
-// that positions go on after it.
+// partition is the in-memory state of one partition. Its newest event is never trimmed, so that
+// positions continue from it after a restart.
 type partition struct {
 	mu       sync.Mutex
 	loaded   bool
 	last     eventlog.Position
-	recent   []eventlog.Event // up to last: see remember
-	added    int              // since the last trim
-	appended chan struct{}    // closed at the next append; nil while nobody waits
+	recent   []eventlog.Event // cache of the newest events, ending at last; see recordAppend
+	added    int              // events appended since the last trim
+	appended chan struct{}    // closed at the next append; nil if there are no waiters
 }
 
 var (
@@ -40,13 +39,13 @@ var (
 	_ eventlog.Joiner = (*eventLog)(nil)
 )
 
-// Events is the database's event log.
+// Events returns the database's event log.
 //
-//nolint:ireturn // the driver's type is nobody's business
+//nolint:ireturn // the concrete type is unexported
 func (d *DB) Events() eventlog.Log { return d.events }
 
-// eventsPerTrim is after how many events a partition looks for old ones, trimMax how
-// many rows it drops at once: more, so that it keeps up.
+// A partition is checked for expired events after every eventsPerTrim appended events. One trim
+// deletes up to maxTrimRows rows, which is higher so that trimming keeps up.
 const (
 	eventsPerTrim = 1000
 	maxTrimRows   = 4000
@@ -64,12 +63,12 @@ func offsetKey(group string, p topology.Shard) []byte {
 
 func (l *eventLog) partition(p topology.Shard) (*partition, error) {
 	if p >= topology.Shards {
-		return nil, problem.New(problem.Internal, "there is no partition %d", p)
+		return nil, problem.New(problem.Internal, "event log partition %d is out of range", p)
 	}
 	return &l.partitions[p], nil
 }
 
-// load finds the end of a partition; its lock is held.
+// load reads a partition's last position on first use. The caller must hold part.mu.
 func (l *eventLog) load(p topology.Shard, part *partition) error {
 	if part.loaded {
 		return nil
@@ -80,7 +79,7 @@ func (l *eventLog) load(p topology.Shard, part *partition) error {
 		return false, nil
 	})
 	part.loaded = err == nil
-	part.added = eventsPerTrim // a short run would never come to a trim
+	part.added = eventsPerTrim // trim on the first append, or a short-lived process would never trim
 	return err
 }
 
@@ -95,7 +94,7 @@ func (l *eventLog) AppendAll(ctx context.Context, entries []eventlog.Entry) (err
 		return err
 	}
 	defer l.db.end()
-	// Partitions are locked rising, so that two calls never wait for each other.
+	// Lock partitions in ascending order to avoid deadlocks.
 	entries = slices.SortedFunc(slices.Values(entries), func(a, b eventlog.Entry) int { return cmp.Compare(a.Partition, b.Partition) })
 	if err := checkEntries(entries); err != nil {
 		return err
@@ -124,10 +123,10 @@ func (l *eventLog) AppendAll(ctx context.Context, entries []eventlog.Entry) (err
 func checkEntries(entries []eventlog.Entry) error {
 	for i, e := range entries {
 		if e.Partition >= topology.Shards {
-			return problem.New(problem.Internal, "there is no partition %d", e.Partition)
+			return problem.New(problem.Internal, "event log partition %d is out of range", e.Partition)
 		}
 		if i > 0 && e.Partition == entries[i-1].Partition {
-			return problem.New(problem.Internal, "partition %d is named twice", e.Partition)
+			return problem.New(problem.Internal, "partition %d appears twice in one append", e.Partition)
 		}
 		for j := range e.Events {
 			if err := checkRef(e.Events[j].Channel); err != nil {
@@ -138,7 +137,7 @@ func checkEntries(entries []eventlog.Entry) error {
 	return nil
 }
 
-// add puts events into a batch; the partition's lock is held.
+// add adds the entry's events to b. The caller must hold part.mu.
 func (l *eventLog) add(b *pebble.Batch, part *partition, e eventlog.Entry) error {
 	if len(e.Events) == 0 {
 		return nil
@@ -156,7 +155,7 @@ func (l *eventLog) add(b *pebble.Batch, part *partition, e eventlog.Entry) error
 	return l.maybeTrim(e.Partition, part, b, len(e.Events))
 }
 
-// maybeTrim drops events that are older than the retention.
+// maybeTrim deletes expired events if eventsPerTrim events were appended since the last trim.
 func (l *eventLog) maybeTrim(p topology.Shard, part *partition, b *pebble.Batch, added int) error {
 	if part.added += added; part.added < eventsPerTrim {
 		return nil
@@ -168,7 +167,7 @@ func (l *eventLog) maybeTrim(p topology.Shard, part *partition, b *pebble.Batch,
 func (l *eventLog) trim(p topology.Shard, part *partition, b *pebble.Batch) error {
 	oldest := l.db.now().Add(-eventlog.Retention).UnixMicro()
 	var keep []byte
-	n := 0 // old rows, and the one that ends them
+	n := 0 // expired rows, plus the first row to keep
 	err := l.db.scan(partitionKey(p), eventKey(p, part.last), func(k, v []byte) (bool, error) {
 		if n++; eventRowTime(v) >= oldest || n > maxTrimRows {
 			keep = append(keep, k...)
@@ -186,7 +185,7 @@ func (l *eventLog) trim(p topology.Shard, part *partition, b *pebble.Batch) erro
 	return b.DeleteRange(partitionKey(p), keep, nil)
 }
 
-// Trim drops old events of all partitions, as appends do from time to time.
+// Trim deletes expired events from all partitions. Appends also do this periodically.
 func (l *eventLog) Trim(ctx context.Context) error {
 	if err := l.db.begin(ctx); err != nil {
 		return err
@@ -234,10 +233,10 @@ func (l *eventLog) Read(ctx context.Context, p topology.Shard, after eventlog.Po
 			row = row[after-first+1:]
 		}
 		if left := limit - len(out); len(row) > left {
-			end -= eventlog.Position(len(row) - left) //nolint:gosec // it is positive
+			end -= eventlog.Position(len(row) - left) //nolint:gosec // the difference is positive
 			row = row[:left]
 		}
-		if last = end; out == nil { // mostly there is one row
+		if last = end; out == nil { // avoid a copy in the common single-row case
 			out = row
 		} else {
 			out = append(out, row...)
@@ -280,7 +279,7 @@ func (l *eventLog) Committed(ctx context.Context, group string, p topology.Shard
 		return 0, err
 	}
 	if len(v) != 8 {
-		return 0, problem.New(problem.Internal, "an offset row in the database can't be decoded")
+		return 0, problem.New(problem.Internal, "corrupt database: cannot decode a consumer offset row")
 	}
 	return eventlog.Position(binary.BigEndian.Uint64(v)), nil
 }
@@ -317,7 +316,7 @@ func (l *eventLog) Wait(ctx context.Context, p topology.Shard, after eventlog.Po
 	case <-appended:
 		return nil
 	case <-ctx.Done():
-		return problem.Wrap(ctx.Err(), problem.Unavailable, "no event came")
+		return problem.Wrap(ctx.Err(), problem.Unavailable, "timed out or canceled while waiting for events")
 	}
 }
 
@@ -337,7 +336,7 @@ func (l *eventLog) End(ctx context.Context, p topology.Shard) (eventlog.Position
 	return part.last, err
 }
 
-// now is what retention goes by.
+// now returns the current time for retention decisions.
 func (d *DB) now() time.Time {
 	if d.clock != nil {
 		return d.clock()

@@ -6,12 +6,13 @@ import (
 	"parley/cell/eventlog"
 )
 
-// recentEvents newest events of each partition stay in memory, or up to twice as many:
-// workers follow posts by a second or two, and reading back what was just appended would
-// cost more than the append. All partitions together have 15 MB at most.
+// recentEvents is the number of newest events cached per partition; the cache may grow to twice
+// that. Workers lag posts by only a second or two, and reading new events back from Pebble would
+// cost more than appending them. All partitions together use at most 15 MB.
 const recentEvents = 1024
 
-// recordAppend notes what was appended, and wakes who waits for it; the lock is held.
+// recordAppend advances the partition, caches the events and wakes waiters. The caller must hold
+// mu.
 func (p *partition) recordAppend(events []eventlog.Event) {
 	if len(events) == 0 {
 		return
@@ -26,8 +27,8 @@ func (p *partition) recordAppend(events []eventlog.Event) {
 	}
 }
 
-// readCached are events after a position, if all that there are of them up to the
-// limit are in memory.
+// readCached returns up to limit events after a position, and reports whether the cache could serve
+// the read.
 func (p *partition) readCached(after eventlog.Position, limit int) ([]eventlog.Event, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -9,16 +9,17 @@ import (
 	"parley/internal/topology"
 )
 
-// A row of the event log has up to rowEvents events of one append, and the position of
-// the last of them in its key:
+// rowEvents is the maximum number of events in one row. A row holds events from a single append,
+// and its key contains the position of the last one. The value is:
 //
-//	0, time, then runs of events of one channel: same place as before or not, place,
-//	channel, number of events, then kind and rev of each
+//	0, time, then for each run of events in the same channel:
+//	samePlace, or newPlace followed by the workspace and generation;
+//	channel; event count; kind and rev of each event
 //
-// Rows of earlier builds have one event: time, which is never 0, channel, rev, kind.
+// Older releases wrote one event per row: time (never 0), channel, rev, kind.
 const rowEvents = 256
 
-// plainBit stands in a kind's byte for Event.Plain; kinds are far below it.
+// plainBit encodes Event.Plain in the kind byte. All kinds are far below it.
 const plainBit = 0x80
 
 const (
@@ -66,7 +67,7 @@ func decodeEvents(v []byte) ([]eventlog.Event, error) {
 		}
 		ch.Channel = topology.ChannelID(f.name())
 		n := min(f.uvarint(), rowEvents)
-		out = slices.Grow(out, int(min(n, uint64(len(f.rest))))) // each has a byte at least
+		out = slices.Grow(out, int(min(n, uint64(len(f.rest))))) // each event takes at least one byte
 		for range n {
 			e := eventlog.Event{Channel: ch}
 			e.Kind, e.Plain = kindOf(f.byte())
@@ -77,7 +78,7 @@ func decodeEvents(v []byte) ([]eventlog.Event, error) {
 	return out, f.err("event")
 }
 
-// eventRowTime is when a row was written, in µs.
+// eventRowTime returns the time at which an event row was written, in µs.
 func eventRowTime(v []byte) int64 {
 	f := decoder{rest: v}
 	if t := f.varint(); t != 0 {

@@ -14,55 +14,55 @@ import (
 )
 
 const (
-	// maxUnsavedChanges changes are derived before the marks are written that lack them: so many are
-	// derived again after a crash, in some tenths of a second.
+	// maxUnsavedChanges is the number of applied changes after which pending checkpoints are
+	// written. Reapplying that many after a crash takes a few tenths of a second.
 	maxUnsavedChanges = 4096
-	// maxCachedCheckpoints bounds the marks in memory: some 15 MiB.
+	// maxCachedCheckpoints limits the checkpoints in memory, to about 15 MiB.
 	maxCachedCheckpoints = 1 << 16
 )
 
-// historyStore keeps derived rows. Nothing is synced: the database keeps its writes'
-// order over a crash, and what is lost is made again from the log.
+// historyStore implements history.Store. Its writes are not synced: Pebble preserves write order
+// across a crash, and lost rows are rebuilt from the log.
 //
 // Invariants:
-//  1. A call of Apply is one write. Nothing is read for it but a channel's mark, once.
-//  2. Marks live in memory. One is written after its rows, so that a stored mark is never
-//     ahead of them: by SetEmitted, by Close, and with others that have waited long. With
-//     each change it would be every third row of a post.
+//  1. Each Apply is one atomic write. It reads only a channel's checkpoint, and only on first use.
+//  2. Checkpoints are cached and written after their rows, so a stored checkpoint is never ahead of
+//     them. They are written by SetEmitted, by Close, and in bulk when many changes have
+//     accumulated. Writing one per change would account for a third of a post's rows.
 //
-// Lock order: writing, then mu.
+// Lock order: writeMu, then mu.
 type historyStore struct {
 	db *DB
 
-	writeMu        sync.Mutex // held by whoever writes rows or marks, until that is done
+	writeMu        sync.Mutex // serializes writes of rows and checkpoints
 	staged         []*checkpointState
-	unsaved        []*checkpointState // of which the stored marks lack something
-	unsavedChanges int                // changes that stored marks lack
+	unsaved        []*checkpointState // channels whose stored checkpoint is outdated
+	unsavedChanges int                // applied changes not covered by stored checkpoints
 	reader         history.Reader
 	key            []byte
 	value          []byte
 
-	mu          sync.Mutex // to change known and the marks in it, with writing; to read them, either
+	mu          sync.Mutex // modifying checkpoints requires both locks; reading requires either
 	checkpoints map[topology.ChannelRef]*checkpointState
 
 	hours atomic.Pointer[keyHours]
 }
 
-// checkpointState is how far a channel is.
+// checkpointState is a channel's cached checkpoint.
 type checkpointState struct {
 	ch       topology.ChannelRef
 	current  history.Mark
-	savedRev topology.Rev // the stored mark's Applied
-	next     history.Mark // mark after the write under way
+	savedRev topology.Rev // Applied of the stored checkpoint
+	next     history.Mark // the checkpoint after the write in progress
 	staged   bool
 	unsaved  bool
 }
 
 var _ history.Store = (*historyStore)(nil)
 
-// History is the database's history.
+// History returns the database's history store.
 //
-//nolint:ireturn // the driver's type is nobody's business
+//nolint:ireturn // the concrete type is unexported
 func (d *DB) History() history.Store { return d.history }
 
 // Apply implements history.Store.
@@ -81,13 +81,14 @@ func (h *historyStore) Apply(ctx context.Context, batches []history.Batch) error
 	} else if err == nil {
 		err = h.db.commit(b, false)
 	} else {
-		_ = b.Close() // nothing of it was written
+		_ = b.Close() // discard the uncommitted batch
 	}
 	h.finishWrite(err == nil, flush)
 	return err
 }
 
-// stage puts all that a call writes into b: marks that have waited, then rows.
+// stage adds the writes of one Apply call to b: the unsaved checkpoints if flush is true, and then
+// the rows.
 func (h *historyStore) stage(b *pebble.Batch, flush bool, batches []history.Batch) error {
 	if flush {
 		if err := h.stageCheckpoints(b); err != nil {
@@ -111,7 +112,7 @@ func (h *historyStore) stageCheckpoints(b *pebble.Batch) error {
 	return nil
 }
 
-// stageBatch puts what is new of one batch into b.
+// stageBatch adds the rows for a batch's unapplied changes to b.
 func (h *historyStore) stageBatch(b *pebble.Batch, batch *history.Batch) error {
 	p, err := h.loadCheckpoint(batch.Channel)
 	if err != nil {
@@ -153,7 +154,7 @@ func (h *historyStore) stagePart(b *pebble.Batch, ch topology.ChannelRef, p *his
 		h.key = appendUint64(appendRef(append(h.key[:0], prefixThread), ch), p.Root)
 	} else {
 		h.key = appendRef(append(h.key[:0], prefixMessage), ch)
-		if p.Name == history.Body { // behind a thread that says nothing: see page.take
+		if p.Name == history.Body { // prepend an empty thread summary for the legacy format; see pageBuilder.addRow
 			h.value = append(append(h.value[:0], 0, 0), value...)
 			value = h.value
 		}
@@ -162,7 +163,8 @@ func (h *historyStore) stagePart(b *pebble.Batch, ch topology.ChannelRef, p *his
 	return b.Set(h.key, value, nil)
 }
 
-// finishWrite ends a write: what it staged holds now, or never was.
+// finishWrite updates the cached checkpoints after a successful write, or discards the staged ones
+// after a failed write.
 func (h *historyStore) finishWrite(written, flushed bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -176,7 +178,7 @@ func (h *historyStore) finishWrite(written, flushed bool) {
 		if p.staged = false; !written || p.next == p.current {
 			continue
 		}
-		h.unsavedChanges += int(p.next.Applied - p.current.Applied) //nolint:gosec // as many as came in one call
+		h.unsavedChanges += int(p.next.Applied - p.current.Applied) //nolint:gosec // at most the number of changes in one call
 		if p.current = p.next; !p.unsaved {
 			p.unsaved = true
 			h.unsaved = append(h.unsaved, p)
@@ -193,7 +195,8 @@ func (h *historyStore) finishWrite(written, flushed bool) {
 	}
 }
 
-// loadCheckpoint is how far a channel is. The caller writes.
+// loadCheckpoint returns a channel's cached checkpoint, reading it on a miss. The caller must hold
+// writeMu.
 func (h *historyStore) loadCheckpoint(ch topology.ChannelRef) (*checkpointState, error) {
 	if p := h.checkpoints[ch]; p != nil {
 		return p, nil
@@ -215,7 +218,8 @@ func (h *historyStore) loadCheckpoint(ch topology.ChannelRef) (*checkpointState,
 	return p, nil
 }
 
-// storedCheckpoint is a channel's mark in the database; the zero Mark if it has none.
+// storedCheckpoint reads a channel's checkpoint from the database. It returns the zero Mark if
+// there is none.
 func (h *historyStore) storedCheckpoint(ch topology.ChannelRef) (history.Mark, error) {
 	v, err := h.db.get(refKey(prefixCheckpoint, ch))
 	if err != nil || v == nil {
@@ -223,7 +227,7 @@ func (h *historyStore) storedCheckpoint(ch topology.ChannelRef) (history.Mark, e
 	}
 	f := decoder{rest: v}
 	m := history.Mark{Applied: topology.Rev(f.uvarint()), Emitted: topology.Rev(f.uvarint()), Seq: topology.Seq(f.uvarint()), TS: f.varint()}
-	return m, f.err("mark")
+	return m, f.err("checkpoint")
 }
 
 func encodeCheckpoint(m history.Mark) []byte {
@@ -249,11 +253,11 @@ func (h *historyStore) Mark(ctx context.Context, ch topology.ChannelRef) (histor
 		return p.current, nil
 	}
 	h.mu.Unlock()
-	return h.storedCheckpoint(ch) // all of it, since what is not stored is known
+	return h.storedCheckpoint(ch) // up to date, because unsaved checkpoints are never evicted
 }
 
-// SetEmitted implements history.Store. It writes the whole mark: whoever takes the channel
-// off the list of those to recover relies on what was applied.
+// SetEmitted implements history.Store. It writes the whole checkpoint, because removing the channel
+// from the dirty list relies on the stored Applied.
 func (h *historyStore) SetEmitted(ctx context.Context, ch topology.ChannelRef, rev topology.Rev) error {
 	if err := h.db.begin(ctx); err != nil {
 		return err
@@ -278,12 +282,12 @@ func (h *historyStore) SetEmitted(ctx context.Context, ch topology.ChannelRef, r
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.unsavedChanges -= int(m.Applied - p.savedRev) //nolint:gosec // it was counted
+	h.unsavedChanges -= int(m.Applied - p.savedRev) //nolint:gosec // this amount was added to unsavedChanges earlier
 	p.current, p.savedRev = m, m.Applied
 	return nil
 }
 
-// close writes the marks that wait.
+// close writes the unsaved checkpoints.
 func (h *historyStore) close() error {
 	h.writeMu.Lock()
 	defer h.writeMu.Unlock()

@@ -15,14 +15,14 @@ import (
 	"parley/internal/topology"
 )
 
-// keyHours says in which hours there are dedupe keys. They lie by the hour of their change,
-// so that those out of the window go by one deletion, which reads nothing.
+// keyHours lists the hourly buckets that contain deduplication keys. Keys are bucketed by the time
+// of their change, so that one range deletion removes the expired ones without any reads.
 type keyHours struct {
-	buckets   []uint32 // since 1970
-	hasLegacy bool     // there may be rows of earlier builds
+	buckets   []uint32 // hours since the Unix epoch, ascending
+	hasLegacy bool     // keys in an older release's format may exist
 }
 
-// hourOf is the hour of a time in µs; times are after 1970.
+// hourOf returns the hour bucket of a Unix timestamp in µs. Times before 1970 map to 0.
 func hourOf(ts int64) uint32 { return uint32(max(ts, 0) / time.Hour.Microseconds()) } //nolint:gosec // fits for 490,000 years
 
 func hourKey(hour uint32) []byte {
@@ -34,7 +34,8 @@ func appendHourKey(b []byte, hour uint32, ch topology.ChannelRef, author topolog
 	return append(appendName(b, author), key...)
 }
 
-// stageKey puts what a key led to into b. The first of an hour takes along what is old.
+// stageKey adds a deduplication record to b. The first key in a new hour also triggers the deletion
+// of expired keys.
 func (h *historyStore) stageKey(b *pebble.Batch, ch topology.ChannelRef, c *change.Change, value []byte) error {
 	hour := hourOf(c.TS)
 	hs, err := h.keyHours()
@@ -44,20 +45,20 @@ func (h *historyStore) stageKey(b *pebble.Batch, ch topology.ChannelRef, c *chan
 	if at, found := slices.BinarySearch(hs.buckets, hour); !found {
 		now := h.db.now()
 		if hour < hourOf(now.Add(-history.Window).UnixMicro()) {
-			return nil // of an import: nobody finds it any more
+			return nil // an imported change that is already outside the window
 		}
 		hs = &keyHours{buckets: slices.Insert(slices.Clone(hs.buckets), at, hour), hasLegacy: hs.hasLegacy}
 		if hs, err = h.expireKeys(b, hs, now); err != nil {
 			return err
 		}
-		h.hours.Store(hs) // should the write fail, an hour too many is named, and one too few that nobody asks for
+		h.hours.Store(hs) // safe if the write fails: hs then lists an empty bucket and omits only expired ones
 	}
 	h.key = appendHourKey(h.key[:0], hour, ch, c.Author, c.ClientMsgID)
 	return b.Set(h.key, value, nil)
 }
 
-// expireKeys puts the deletion of keys out of the window at now into b, and gives what is
-// left.
+// expireKeys adds the deletion of keys that have expired at now to b, and returns the remaining
+// buckets.
 func (h *historyStore) expireKeys(b *pebble.Batch, hs *keyHours, now time.Time) (*keyHours, error) {
 	since := now.Add(-history.Window).UnixMicro()
 	if n, _ := slices.BinarySearch(hs.buckets, hourOf(since)); n > 0 {
@@ -72,9 +73,9 @@ func (h *historyStore) expireKeys(b *pebble.Batch, hs *keyHours, now time.Time) 
 	newest := int64(0)
 	err := h.db.scanBack([]byte{prefixDedupeTS}, keyEnd([]byte{prefixDedupeTS}), func(k, _ []byte) (bool, error) {
 		if len(k) < 9 {
-			return false, problem.New(problem.Internal, "a dedupe time in the database can't be decoded")
+			return false, problem.New(problem.Internal, "corrupt database: cannot decode the timestamp of a deduplication key")
 		}
-		newest = int64(binary.BigEndian.Uint64(k[1:])) //nolint:gosec // it was an int64
+		newest = int64(binary.BigEndian.Uint64(k[1:])) //nolint:gosec // encoded from an int64
 		return false, nil
 	})
 	if err != nil || newest > since {
@@ -83,7 +84,7 @@ func (h *historyStore) expireKeys(b *pebble.Batch, hs *keyHours, now time.Time) 
 	return &keyHours{buckets: hs.buckets}, errors.Join(deletePrefix(b, []byte{prefixDedupe}), deletePrefix(b, []byte{prefixDedupeTS}))
 }
 
-// keyHours looks for the hours when it is first asked.
+// keyHours returns the list of buckets, loading it from the database on first use.
 func (h *historyStore) keyHours() (*keyHours, error) {
 	if hs := h.hours.Load(); hs != nil {
 		return hs, nil
@@ -102,12 +103,11 @@ func (h *historyStore) keyHours() (*keyHours, error) {
 	if err := errors.Join(it.Error(), it.Close()); err != nil {
 		return nil, h.db.readError(err)
 	}
-	h.hours.CompareAndSwap(nil, &hs) // who writes has added to it meanwhile
+	h.hours.CompareAndSwap(nil, &hs) // do not overwrite a concurrent writer's update
 	return h.hours.Load(), nil
 }
 
-// Sweep forgets dedupe keys that are out of the window at now. New ones do as much by the
-// way.
+// Sweep deletes the deduplication keys that have expired at now. Writing new keys also does this.
 func (h *historyStore) Sweep(ctx context.Context, now time.Time) error {
 	if err := h.db.begin(ctx); err != nil {
 		return err
@@ -127,8 +127,8 @@ func (h *historyStore) Sweep(ctx context.Context, now time.Time) error {
 	return h.db.commit(b, false)
 }
 
-// Deduped implements history.Store. It asks hour by hour, the newest first; the tables'
-// filters answer for most that a key is not there.
+// Deduped implements history.Store. It checks each hourly bucket, newest first. The sstables' Bloom
+// filters resolve most misses.
 func (h *historyStore) Deduped(ctx context.Context, ch topology.ChannelRef, author topology.UserID, key string, now time.Time) (history.Deduped, bool, error) {
 	none := history.Deduped{}
 	if err := h.db.begin(ctx); err != nil {
@@ -149,7 +149,7 @@ func (h *historyStore) Deduped(ctx context.Context, ch topology.ChannelRef, auth
 	return d, true, nil
 }
 
-// findKey is the newest row of a key since an hour, nil without one.
+// findKey returns the newest record for a key in the buckets starting at hour since, or nil.
 func (h *historyStore) findKey(ch topology.ChannelRef, author topology.UserID, key string, since uint32) ([]byte, error) {
 	hs, err := h.keyHours()
 	if err != nil {

@@ -10,9 +10,9 @@ import (
 	"parley/internal/topology"
 )
 
-// pageBuilder puts messages together from their parts, which lie beside each other.
+// pageBuilder assembles messages from their parts, which are stored under adjacent keys.
 type pageBuilder struct {
-	prefix   int // bytes of a key before the message's number
+	prefix   int // length of the key before the message's seq
 	topLevel bool
 	limit    int
 
@@ -21,10 +21,10 @@ type pageBuilder struct {
 	out   []history.Message
 }
 
-// addRow is for scan: it ends when there are enough.
+// addRow is the scan callback. It stops the scan when the page is full.
 func (p *pageBuilder) addRow(k, v []byte) (bool, error) {
 	if len(k) < p.prefix+8 {
-		return false, problem.New(problem.Internal, "a message's key in the database is damaged")
+		return false, problem.New(problem.Internal, "corrupt database: invalid message key")
 	}
 	seq := topology.Seq(binary.BigEndian.Uint64(k[p.prefix:]))
 	if seq != p.seq {
@@ -34,7 +34,7 @@ func (p *pageBuilder) addRow(k, v []byte) (bool, error) {
 		p.seq = seq
 	}
 	name := string(k[p.prefix+8:])
-	if p.topLevel && name == history.Body { // earlier builds kept the thread's part in front of it
+	if p.topLevel && name == history.Body { // older releases stored the thread summary before the body
 		var thread []byte
 		if thread, v = history.CutThread(v); len(thread) > 0 {
 			if err := p.draft.Add(history.Thread, thread); err != nil {
@@ -45,7 +45,7 @@ func (p *pageBuilder) addRow(k, v []byte) (bool, error) {
 	return true, p.draft.Add(name, v)
 }
 
-// finishMessage ends a message.
+// finishMessage adds the current message to the page and resets the draft.
 func (p *pageBuilder) finishMessage() {
 	if m, ok := p.draft.Message(); ok && len(p.out) < p.limit {
 		p.out = append(p.out, m)
@@ -53,7 +53,7 @@ func (p *pageBuilder) finishMessage() {
 	p.draft = history.Draft{}
 }
 
-// messages reads top-level messages with keys from lower up to upper.
+// messages reads top-level messages with keys in [lower, upper).
 func (h *historyStore) messages(ch topology.ChannelRef, lower, upper []byte, reverse bool, limit int) ([]history.Message, error) {
 	scan := h.db.scan
 	if reverse {

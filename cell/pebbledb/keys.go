@@ -7,23 +7,22 @@ import (
 	"parley/internal/topology"
 )
 
-// The first byte of every key says what the row is. Numbers in keys are
-// big-endian, so that rows lie in the order of what they count; names carry
-// their length, so that no two run together into another pair. The letters are
-// in every database there is: append-only.
+// The first byte of each key identifies the row type. Numbers in keys are big-endian, so that rows
+// sort numerically. Names are length-prefixed, so that concatenations are unambiguous. The prefixes
+// are part of the on-disk format and must never change.
 //
 //	f  fences          shard                           → token, owner
 //	l  log rows        channel, rev                    → write time, change
-//	d  dirty channels  shard, channel                  → nothing
-//	m  marks           channel                         → applied, emitted, seq, ts (history)
-//	h  messages        channel, seq, name              → a part of a message (history)
-//	t  threads         channel, root seq, number, name → a part of a reply (history)
-//	u  used keys       hour, channel, author, client_msg_id → what it led to (history)
-//	k  dedupe keys     channel, author, client_msg_id  → the same, of earlier builds
-//	x  dedupe times    ts, dedupe key                  → nothing; of earlier builds
+//	d  dirty channels  shard, channel                  → empty
+//	m  checkpoints     channel                         → applied, emitted, seq, ts (history)
+//	h  messages        channel, seq, name              → message part (history)
+//	t  threads         channel, root seq, number, name → reply part (history)
+//	u  dedupe keys     hour, channel, author, client_msg_id → dedupe record (history)
+//	k  dedupe keys     channel, author, client_msg_id  → dedupe record (legacy)
+//	x  dedupe times    ts, dedupe key                  → empty (legacy)
 //	e  events          partition, last offset          → events (event log)
 //	o  offsets         consumer group, partition       → offset (event log)
-//	r  read state      user, channel                   → mark (read state)
+//	r  read state      user, channel                   → read position (read state)
 //	n  mentions        user, channel, seq, rev         → author (read state)
 const (
 	prefixFence      byte = 'f'
@@ -41,17 +40,17 @@ const (
 	prefixMention    byte = 'n'
 )
 
-// maxNameLen bounds a name in a key: its length is one byte.
+// maxNameLen limits a name in a key, because its length prefix is one byte.
 const maxNameLen = 255
 
-// appendName appends a length and a name; the name must be checked by checkRef
-// or be short by its making: a longer one is cut.
+// appendName appends a length-prefixed name. It truncates names longer than maxNameLen, so the
+// caller must validate the name with checkRef or know that it is short.
 func appendName[S ~string](b []byte, s S) []byte {
 	n := min(len(s), maxNameLen)
 	return append(append(b, byte(n)), s[:n]...)
 }
 
-// cutName reads what appendName wrote.
+// cutName decodes a name written by appendName and returns the remaining bytes.
 func cutName(b []byte) (name string, rest []byte, ok bool) {
 	if len(b) == 0 || len(b) < 1+int(b[0]) {
 		return "", nil, false
@@ -65,12 +64,12 @@ func appendPlace(b []byte, p topology.Place) []byte {
 	return binary.BigEndian.AppendUint64(appendName(b, p.Workspace), uint64(p.Generation))
 }
 
-// appendRef appends a channel's partition: place and channel.
+// appendRef appends a channel's workspace, generation and ID.
 func appendRef(b []byte, ch topology.ChannelRef) []byte {
 	return appendName(appendPlace(b, ch.Place), ch.Channel)
 }
 
-// cutRef reads what appendRef wrote.
+// cutRef decodes a channel written by appendRef and returns the remaining bytes.
 func cutRef(b []byte) (ch topology.ChannelRef, rest []byte, ok bool) {
 	ws, b, ok := cutName(b)
 	if !ok || len(b) < 8 {
@@ -97,13 +96,14 @@ func appendShard(b []byte, s topology.Shard) []byte {
 	return binary.BigEndian.AppendUint16(b, uint16(s))
 }
 
-// refKey is a key of a channel's partition without its last part.
+// refKey returns the key prefix of a channel's rows of the given type.
 func refKey(prefix byte, ch topology.ChannelRef) []byte {
 	b := make([]byte, 0, 1+1+len(ch.Workspace)+8+1+len(ch.Channel)+16)
 	return appendRef(append(b, prefix), ch)
 }
 
-// keyEnd is the first key after all that begin with prefix; nil = there is none.
+// keyEnd returns the exclusive upper bound of the keys that start with prefix, or nil if there is
+// none.
 func keyEnd(prefix []byte) []byte {
 	end := append([]byte(nil), prefix...)
 	for i := len(end) - 1; i >= 0; i-- {
@@ -115,7 +115,7 @@ func keyEnd(prefix []byte) []byte {
 	return nil
 }
 
-// checkRef refuses names that no key can hold.
+// checkRef returns an error if the workspace or channel ID is empty or too long for a key.
 func checkRef(ch topology.ChannelRef) error {
 	if l := len(ch.Workspace); l == 0 || l > maxNameLen {
 		return problem.Field("workspace", "must have 1 to %d bytes, not %d", maxNameLen, l)

@@ -15,47 +15,46 @@ import (
 	"parley/internal/topology"
 )
 
-// logStore is the message store (msglog.Store) of a cell of one process.
+// logStore implements msglog.Store for a single-process cell.
 //
 // Invariants:
-//  1. A shard's token is compared and the write that it allows is applied under
-//     the shard's lock, and so is Raise. So a write that passed the comparison
-//     and was then delayed lies before the Raise, never after it, and a new
-//     owner's Tail has it. The wait for the sync is outside of the lock, so that
-//     writes to one shard share syncs, too: what is applied later is synced no
-//     earlier, so a Raise on disk has all writes that it let pass there as well.
-//  2. Rows carry times of the token they are written under (checkTimes). With 1,
-//     a row that comes late finds its token passed and is refused: "born dead"
-//     without any record of seals.
-//  3. fences is what the database says: loaded at Open, changed with it. No other
-//     process can have the database open.
+//  1. A write checks its fencing token and is applied under the shard's lock, which Raise also
+//     holds. A write that passes the check is therefore ordered before the next Raise, and the new
+//     owner's Tail sees it. Writers wait for the sync outside the lock, so that writes to one shard
+//     can share syncs. Batches are synced in apply order, so a durable Raise implies that all
+//     earlier writes are durable.
+//  2. Row times belong to the writer's token (checkTimes). Together with 1, this means that a
+//     delayed row is rejected for its stale token, so seals need not be stored.
+//  3. The in-memory fences always match the database. They are loaded at Open and updated on every
+//     change, and no other process can open the database.
 //
-// Lock order: shards in rising order, then DB.lineMu or listing.
+// Lock order: shards in ascending order, then DB.applyMu or listMu.
 type logStore struct {
 	db     *DB
 	shards [topology.Shards]shardState
 
-	listMu sync.Mutex // to change list; taken after shards
+	listMu sync.Mutex // serializes updates of list; acquired after shard locks
 	list   atomic.Pointer[[]msglog.Fence]
 }
 
 type shardState struct {
 	mu       sync.Mutex
-	fence    atomic.Pointer[msglog.Fence] // changed under mu; nil: never raised
+	fence    atomic.Pointer[msglog.Fence] // written under mu; nil if the shard was never claimed
 	channels map[topology.ChannelRef]channelState
 }
 
-// channelState is what need not be read again: a post would take a third longer.
+// channelState caches a channel's log state. Reading it on every write would make posts a third
+// slower.
 type channelState struct {
-	head  topology.Rev // no row of the channel is above it
-	dirty bool         // it is on the list of Dirty
+	head  topology.Rev // upper bound on the channel's stored revs
+	dirty bool         // the channel is on the dirty list
 }
 
-// maxCachedChannels bounds the channels of a shard that are remembered: 64k of a cell, in
-// some 10 MiB.
+// maxCachedChannels limits the channelState entries per shard. That is 64k per cell, or about 10
+// MiB.
 const maxCachedChannels = 512
 
-// currentFence is the present fence; Token 0 if it was never raised.
+// currentFence returns a shard's fence. Token is 0 if the shard was never claimed.
 func (l *logStore) currentFence(s topology.Shard) msglog.Fence {
 	if f := l.shards[s].fence.Load(); f != nil {
 		return *f
@@ -63,8 +62,8 @@ func (l *logStore) currentFence(s topology.Shard) msglog.Fence {
 	return msglog.Fence{Shard: s}
 }
 
-// Log is the message store on this database.
-func (d *DB) Log() msglog.Store { return d.logStore } //nolint:ireturn // the driver is used through its contract
+// Log returns the database's message store.
+func (d *DB) Log() msglog.Store { return d.logStore } //nolint:ireturn // the concrete type is unexported
 
 func openLog(d *DB) (*logStore, error) {
 	l := &logStore{db: d}
@@ -75,7 +74,7 @@ func openLog(d *DB) (*logStore, error) {
 	for ok := it.First(); ok; ok = it.Next() {
 		f, good := decodeFence(it.Key(), it.Value())
 		if !good {
-			return nil, errors.Join(problem.New(problem.Internal, "a fence row is damaged"), it.Close())
+			return nil, errors.Join(problem.New(problem.Internal, "corrupt database: invalid fence row"), it.Close())
 		}
 		l.shards[f.Shard].fence.Store(&f)
 	}
@@ -83,17 +82,18 @@ func openLog(d *DB) (*logStore, error) {
 	return l, d.readError(it.Close())
 }
 
-// Raise moves fences (clause 1): each claim at its turn, all in one batch.
+// Raise implements msglog.Store (clause 1). It evaluates the claims in order and writes them in one
+// batch.
 func (l *logStore) Raise(ctx context.Context, owner topology.ServerID, claims []msglog.Claim) ([]msglog.Fence, error) {
 	shards := make([]topology.Shard, 0, len(claims))
 	for _, c := range claims {
 		if c.Shard >= topology.Shards {
-			return nil, problem.New(problem.Invalid, "there is no shard %d", c.Shard)
+			return nil, problem.New(problem.Invalid, "shard %d is out of range", c.Shard)
 		}
 		shards = append(shards, c.Shard)
 	}
 	if owner == "" || len(owner) > maxNameLen {
-		return nil, problem.New(problem.Invalid, "an owner's id has 1 to %d bytes, not %d", maxNameLen, len(owner))
+		return nil, problem.New(problem.Invalid, "the owner ID must have 1 to %d bytes, not %d", maxNameLen, len(owner))
 	}
 	if err := l.db.begin(ctx); err != nil {
 		return nil, err
@@ -124,7 +124,7 @@ func (l *logStore) raise(b *pebble.Batch, owner topology.ServerID, claims []msgl
 		if f.Token == c.From {
 			f.Token, f.Owner = c.From+1, owner
 			if err := b.Set(fenceKey(c.Shard), encodeFence(f), nil); err != nil {
-				return nil, problem.Wrap(err, problem.Internal, "can't stage a fence")
+				return nil, problem.Wrap(err, problem.Internal, "failed to add a fence row to the write batch")
 			}
 		}
 		next[c.Shard], fences[i] = f, f
@@ -139,7 +139,8 @@ func (l *logStore) raise(b *pebble.Batch, owner topology.ServerID, claims []msgl
 	return fences, nil
 }
 
-// Fences reads fence rows (clause 2): all of them, since they are in memory.
+// Fences implements msglog.Store (clause 2). It always returns all fence rows, because they are in
+// memory.
 func (l *logStore) Fences(ctx context.Context, _ ...topology.Shard) ([]msglog.Fence, error) {
 	if err := l.db.begin(ctx); err != nil {
 		return nil, err
@@ -148,7 +149,8 @@ func (l *logStore) Fences(ctx context.Context, _ ...topology.Shard) ([]msglog.Fe
 	return *l.list.Load(), nil
 }
 
-// rebuildFenceList makes the list of Fences anew after a change: every commit reads it.
+// rebuildFenceList updates the snapshot that Fences returns. It is precomputed because every commit
+// reads it.
 func (l *logStore) rebuildFenceList() {
 	l.listMu.Lock()
 	defer l.listMu.Unlock()
@@ -162,8 +164,8 @@ func (l *logStore) rebuildFenceList() {
 	l.list.Store(&list)
 }
 
-// Append stores rows (clause 3). A token that is not the present one is refused
-// with kind Fenced, all of it with kind Full when the disk is nearly so.
+// Append implements msglog.Store (clause 3). It returns Fenced if t is not the current token, and
+// Full if the disk is nearly full.
 func (l *logStore) Append(ctx context.Context, s topology.Shard, t topology.Token, writes []msglog.Write) error {
 	size, err := checkWrites(&msglog.Entry{Shard: s, Token: t, Writes: writes})
 	if err != nil {
@@ -175,7 +177,7 @@ func (l *logStore) Append(ctx context.Context, s topology.Shard, t topology.Toke
 	return l.fencedWrite(ctx, s, t, func(b *pebble.Batch) error { return l.putAll(b, s, writes) })
 }
 
-// Repair carries out seals (clause 5), all of a call in one batch.
+// Repair implements msglog.Store (clause 5). It applies all seals in one batch.
 func (l *logStore) Repair(ctx context.Context, s topology.Shard, t topology.Token, seals []msglog.Seal) error {
 	writes := make([]msglog.Write, len(seals))
 	for i, seal := range seals {
@@ -184,10 +186,10 @@ func (l *logStore) Repair(ctx context.Context, s topology.Shard, t topology.Toke
 			return err
 		}
 		if seal.Time != msglog.Time(t, 0) {
-			return problem.New(problem.Invalid, "a seal's time must be the base of its token")
+			return problem.New(problem.Invalid, "invalid seal: its time must be the base time of its fencing token")
 		}
 		if n := len(seal.Rows); n > 0 && seal.Rows[n-1].Rev > seal.Above {
-			return problem.New(problem.Invalid, "a seal deletes its own rows")
+			return problem.New(problem.Invalid, "invalid seal: it rewrites rows in the range that it deletes")
 		}
 	}
 	if err := checkChannels(s, writes); err != nil {
@@ -206,7 +208,7 @@ func (l *logStore) Repair(ctx context.Context, s topology.Shard, t topology.Toke
 	})
 }
 
-// fencedWrite makes a synced write to a shard if the token is the present one: invariant 1.
+// fencedWrite performs a synced write to a shard if t is the current token (invariant 1).
 func (l *logStore) fencedWrite(ctx context.Context, s topology.Shard, t topology.Token, stage func(*pebble.Batch) error) error {
 	if err := l.db.begin(ctx); err != nil {
 		return err
@@ -219,10 +221,10 @@ func (l *logStore) fencedWrite(ctx context.Context, s topology.Shard, t topology
 	return l.db.waitSync(b)
 }
 
-// checkToken refuses a token that is not the shard's present one.
+// checkToken returns Fenced unless t is the shard's current fencing token.
 func (l *logStore) checkToken(s topology.Shard, t topology.Token) error {
 	if f := l.currentFence(s); f.Token != t {
-		return problem.New(problem.Fenced, "shard %d is at token %d, not %d", s, f.Token, t)
+		return problem.New(problem.Fenced, "write rejected: the fencing token of shard %d is %d, not %d", s, f.Token, t)
 	}
 	return nil
 }
@@ -235,14 +237,14 @@ func (l *logStore) applyIfOwner(s topology.Shard, t topology.Token, b *pebble.Ba
 		return err
 	}
 	if err := stage(b); err != nil {
-		clear(st.channels) // put notes what it stages
+		clear(st.channels) // put has already cached the staged rows
 		return err
 	}
 	return l.db.apply(b)
 }
 
-// put stages rows, without those that are there with the same or a higher time.
-// The caller holds the shard's lock.
+// put adds rows to b, skipping those already stored with the same or a higher write time. The
+// caller must hold the shard's lock.
 func (l *logStore) put(b *pebble.Batch, s topology.Shard, ch topology.ChannelRef, rows []msglog.Row) error {
 	if len(rows) == 0 {
 		return nil
@@ -254,7 +256,7 @@ func (l *logStore) put(b *pebble.Batch, s topology.Shard, ch topology.ChannelRef
 	}
 	var existing map[topology.Rev]uint64
 	first, last := rows[0].Rev, rows[len(rows)-1].Rev
-	if first <= k.head { // a repeat, or a takeover
+	if first <= k.head { // a retry or a takeover
 		if existing, err = l.writeTimes(key, first, last); err != nil {
 			return err
 		}
@@ -264,24 +266,24 @@ func (l *logStore) put(b *pebble.Batch, s topology.Shard, ch topology.ChannelRef
 		if at, ok := existing[r.Rev]; ok && at >= r.Time {
 			continue
 		}
-		op := b.SetDeferred(len(key)+8, 8+len(r.Blob)) // copies nothing twice
+		op := b.SetDeferred(len(key)+8, 8+len(r.Blob)) // encode in place to avoid a copy
 		binary.BigEndian.PutUint64(op.Key[copy(op.Key, key):], uint64(r.Rev))
 		binary.BigEndian.PutUint64(op.Value, r.Time)
 		copy(op.Value[8:], r.Blob)
 		if err := op.Finish(); err != nil {
-			return problem.Wrap(err, problem.Internal, "can't stage a log row")
+			return problem.Wrap(err, problem.Internal, "failed to add a log row to the write batch")
 		}
 	}
 	if !k.dirty {
 		if err := b.Set(dirtyKey(s, ch), nil, nil); err != nil {
-			return problem.Wrap(err, problem.Internal, "can't stage a dirty channel")
+			return problem.Wrap(err, problem.Internal, "failed to add a dirty list entry to the write batch")
 		}
 	}
 	l.shards[s].channels[ch] = channelState{head: max(k.head, last), dirty: true}
 	return nil
 }
 
-// loadChannel is what is known of a channel; what is not, is read.
+// loadChannel returns a channel's state from the cache, or from the database on a miss.
 func (l *logStore) loadChannel(s topology.Shard, ch topology.ChannelRef, key []byte) (channelState, error) {
 	st := &l.shards[s]
 	if k, ok := st.channels[ch]; ok {
@@ -303,7 +305,7 @@ func (l *logStore) loadChannel(s topology.Shard, ch topology.ChannelRef, key []b
 	if st.channels == nil {
 		st.channels = make(map[topology.ChannelRef]channelState)
 	}
-	for old := range st.channels { // any one makes room
+	for old := range st.channels { // evict arbitrary entries
 		if len(st.channels) < maxCachedChannels {
 			break
 		}
@@ -312,7 +314,7 @@ func (l *logStore) loadChannel(s topology.Shard, ch topology.ChannelRef, key []b
 	return k, nil
 }
 
-// writeTimes are those of the rows with revs first to last.
+// writeTimes returns the write times of the stored rows with revs in [first, last].
 func (l *logStore) writeTimes(key []byte, first, last topology.Rev) (map[topology.Rev]uint64, error) {
 	existing := make(map[topology.Rev]uint64)
 	err := l.scanRows(key, first, last, func(r msglog.Row, _ []byte) (bool, error) {
@@ -322,8 +324,8 @@ func (l *logStore) writeTimes(key []byte, first, last topology.Rev) (map[topolog
 	return existing, err
 }
 
-// seal stages the deletion of the rows above a seal that are older than it. They
-// are what an owner wrote that was cut off: few.
+// seal adds to b the deletion of the rows above s.Above that are older than the seal. These are
+// unconfirmed writes of a previous owner, so there are few.
 func (l *logStore) seal(b *pebble.Batch, s msglog.Seal) error {
 	if s.Above == ^topology.Rev(0) {
 		return nil
@@ -331,7 +333,7 @@ func (l *logStore) seal(b *pebble.Batch, s msglog.Seal) error {
 	return l.scanRows(refKey(prefixLog, s.Channel), s.Above+1, ^topology.Rev(0), func(r msglog.Row, key []byte) (bool, error) {
 		if r.Time < s.Time {
 			if err := b.Delete(key, nil); err != nil {
-				return false, problem.Wrap(err, problem.Internal, "can't stage a seal")
+				return false, problem.Wrap(err, problem.Internal, "failed to add a seal's row deletion to the write batch")
 			}
 		}
 		return true, nil

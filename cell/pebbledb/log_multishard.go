@@ -15,7 +15,7 @@ import (
 
 var _ msglog.Joiner = (*logStore)(nil)
 
-// AppendAll stores rows of many shards (msglog.Joiner) in one batch with one sync.
+// AppendAll implements msglog.Joiner. It writes the rows of all shards in one batch with one sync.
 func (l *logStore) AppendAll(ctx context.Context, entries []msglog.Entry) []error {
 	errs := make([]error, len(entries))
 	size := 0
@@ -27,7 +27,7 @@ func (l *logStore) AppendAll(ctx context.Context, entries []msglog.Entry) []erro
 	return fillErrors(errs, l.appendAll(ctx, entries, errs, size))
 }
 
-// fillErrors gives all entries that have no fault of their own the error that they share.
+// fillErrors sets every nil element of errs to shared.
 func fillErrors(errs []error, shared error) []error {
 	for i := range errs {
 		if errs[i] == nil {
@@ -56,7 +56,7 @@ func (l *logStore) appendAll(ctx context.Context, entries []msglog.Entry, errs [
 	return l.db.waitSync(b)
 }
 
-// applyAll applies what entries without a fault write: invariant 1, for many shards.
+// applyAll applies the valid entries while holding all their shard locks (invariant 1).
 func (l *logStore) applyAll(b *pebble.Batch, entries []msglog.Entry, errs []error) (staged bool, err error) {
 	order := make([]int, len(entries))
 	for i := range order {
@@ -75,7 +75,7 @@ func (l *logStore) applyAll(b *pebble.Batch, entries []msglog.Entry, errs []erro
 			continue
 		}
 		if k > 0 && entries[order[k-1]].Shard == e.Shard {
-			errs[i] = problem.New(problem.Invalid, "shard %d is named twice in one write", e.Shard)
+			errs[i] = problem.New(problem.Invalid, "shard %d appears twice in one write", e.Shard)
 			continue
 		}
 		st := &l.shards[e.Shard]
@@ -94,7 +94,7 @@ func (l *logStore) applyAll(b *pebble.Batch, entries []msglog.Entry, errs []erro
 	}
 	if err != nil {
 		for _, st := range locked {
-			clear(st.channels) // put notes what it stages
+			clear(st.channels) // put has already cached the staged rows
 		}
 		err = errors.Join(err, b.Close())
 	}
@@ -110,7 +110,7 @@ func (l *logStore) putAll(b *pebble.Batch, s topology.Shard, writes []msglog.Wri
 	return nil
 }
 
-// checkWrites refuses what an owner must not write, and counts its bytes.
+// checkWrites validates an entry and returns the total size of its rows.
 func checkWrites(e *msglog.Entry) (size int, err error) {
 	for i := range e.Writes {
 		w := &e.Writes[i]

@@ -13,7 +13,7 @@ import (
 	"parley/internal/topology"
 )
 
-// Tail reads rows (clause 4).
+// Tail implements msglog.Store (clause 4).
 func (l *logStore) Tail(ctx context.Context, ch topology.ChannelRef, from topology.Rev, limit int) ([]msglog.Row, error) {
 	if err := checkRef(ch); err != nil {
 		return nil, err
@@ -41,8 +41,8 @@ func (l *logStore) Tail(ctx context.Context, ch topology.ChannelRef, from topolo
 	return rows, nil
 }
 
-// scanRows visits the rows of a channel with revs first to last, rising, until visit
-// says no more. The row's blob and the key are valid during the visit.
+// scanRows calls visit for a channel's rows with revs in [first, last], in ascending order, until
+// visit returns false. The blob and the key are valid only during the call.
 func (l *logStore) scanRows(prefix []byte, first, last topology.Rev, visit func(r msglog.Row, key []byte) (bool, error)) error {
 	o := &pebble.IterOptions{LowerBound: appendUint64(slices.Clip(prefix), first), UpperBound: keyEnd(prefix)}
 	if last != ^topology.Rev(0) {
@@ -56,7 +56,7 @@ func (l *logStore) scanRows(prefix []byte, first, last topology.Rev, visit func(
 	for ok := it.First(); ok && more; ok = it.Next() {
 		key, value := it.Key(), it.Value()
 		if len(key) != len(prefix)+8 || len(value) < 8 {
-			err = problem.New(problem.Internal, "a log row is damaged")
+			err = problem.New(problem.Internal, "corrupt database: invalid log row")
 			break
 		}
 		r := msglog.Row{
@@ -73,12 +73,13 @@ func (l *logStore) scanRows(prefix []byte, first, last topology.Rev, visit func(
 	return err
 }
 
-// Oldest is where a log begins (clause 7): nothing is dropped here.
+// Oldest implements msglog.Store (clause 7). It always returns 1, because this driver never
+// truncates logs.
 func (l *logStore) Oldest(ctx context.Context, _ topology.ChannelRef) (topology.Rev, error) {
 	return 1, ctx.Err()
 }
 
-// Dirty names the channels of a shard that were written to (clause 6).
+// Dirty implements msglog.Store (clause 6).
 func (l *logStore) Dirty(ctx context.Context, s topology.Shard) ([]topology.ChannelRef, error) {
 	if err := l.db.begin(ctx); err != nil {
 		return nil, err
@@ -93,8 +94,8 @@ func (l *logStore) Dirty(ctx context.Context, s topology.Shard) ([]topology.Chan
 	for ok := it.First(); ok; ok = it.Next() {
 		ch, rest, good := cutRef(it.Key()[len(prefix):])
 		if !good || len(rest) != 0 {
-			_ = it.Close() // the damage is what to report
-			return nil, problem.New(problem.Internal, "a dirty channel's row is damaged")
+			_ = it.Close() // report the corruption instead
+			return nil, problem.New(problem.Internal, "corrupt database: invalid dirty list entry")
 		}
 		refs = append(refs, ch)
 	}
@@ -104,9 +105,8 @@ func (l *logStore) Dirty(ctx context.Context, s topology.Shard) ([]topology.Chan
 	return refs, nil
 }
 
-// Clean takes a channel off the list of Dirty (clause 6). It is not synced: what
-// is lost is on the list again. The next Append to the channel comes after it in
-// the order of the disk as well.
+// Clean implements msglog.Store (clause 6). It does not sync: if the write is lost, the channel
+// just stays on the dirty list. A later Append to the channel is also ordered after it on disk.
 func (l *logStore) Clean(ctx context.Context, s topology.Shard, t topology.Token, ch topology.ChannelRef, upTo topology.Rev) error {
 	if err := checkChannels(s, []msglog.Write{{Channel: ch}}); err != nil {
 		return err
@@ -136,7 +136,7 @@ func (l *logStore) Clean(ctx context.Context, s topology.Shard, t topology.Token
 	}
 	b := l.db.pebble.NewBatch()
 	if err := b.Delete(dirtyKey(s, ch), nil); err != nil {
-		return problem.Wrap(err, problem.Internal, "can't stage a clean channel")
+		return problem.Wrap(err, problem.Internal, "failed to add a dirty list removal to the write batch")
 	}
 	if k, ok := st.channels[ch]; ok {
 		st.channels[ch] = channelState{head: k.head}
@@ -171,24 +171,24 @@ func decodeFence(key, value []byte) (msglog.Fence, bool) {
 	return f, ok && len(rest) == 0 && f.Shard < topology.Shards
 }
 
-// checkTimes refuses rows that are not of the token, or whose revs don't rise
-// one by one.
+// checkTimes returns an error unless the rows' write times belong to token t and their revs are
+// consecutive.
 func checkTimes(t topology.Token, rows []msglog.Row) error {
 	for i, r := range rows {
 		if r.Time <= msglog.Time(t, 0) || r.Time >= msglog.Time(t+1, 0) {
-			return problem.New(problem.Invalid, "a row's time must be one of token %d", t)
+			return problem.New(problem.Invalid, "a row's write time does not belong to fencing token %d", t)
 		}
 		if r.Rev == 0 || r.Rev != rows[0].Rev+topology.Rev(i) {
-			return problem.New(problem.Invalid, "rows must have revs from 1 up, without gaps")
+			return problem.New(problem.Invalid, "row revs must be positive and consecutive")
 		}
 	}
 	return nil
 }
 
-// checkChannels refuses channels of another shard, and one that is named twice.
+// checkChannels returns an error if a channel is in another shard or appears twice.
 func checkChannels(s topology.Shard, writes []msglog.Write) error {
 	if s >= topology.Shards {
-		return problem.New(problem.Invalid, "there is no shard %d", s)
+		return problem.New(problem.Invalid, "shard %d is out of range", s)
 	}
 	var seen map[topology.ChannelRef]struct{}
 	if len(writes) > 1 {
@@ -203,7 +203,7 @@ func checkChannels(s topology.Shard, writes []msglog.Write) error {
 			return problem.New(problem.Invalid, "channel %s is not in shard %d", ch.Channel, s)
 		}
 		if _, ok := seen[ch]; ok {
-			return problem.New(problem.Invalid, "channel %s is named twice in one write", ch.Channel)
+			return problem.New(problem.Invalid, "channel %s appears twice in one write", ch.Channel)
 		}
 		if seen != nil {
 			seen[ch] = struct{}{}
@@ -212,11 +212,11 @@ func checkChannels(s topology.Shard, writes []msglog.Write) error {
 	return nil
 }
 
-// initialRows is for how many rows there is room at first: most pages have few.
+// initialRows is the initial capacity of a Tail result. Most results are short.
 const initialRows = 16
 
-// arena keep copies of many small values in few pieces of memory, which live as long as any of
-// the values. Each piece is twice the one before, up to pageBytes.
+// arena copies many small values into a few chunks, to reduce allocations. A chunk stays live as
+// long as any of its values. Chunks double in size up to maxChunkBytes.
 type arena struct{ last []byte }
 
 const maxChunkBytes = 64 << 10

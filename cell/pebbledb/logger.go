@@ -5,23 +5,22 @@ import (
 	"fmt"
 )
 
-// pebbleLogger turns Pebble's logging into slog records. Pebble expects Fatalf
-// to end the process; here it takes the database out of use, and whoever runs
-// the process decides (DB.Failed).
+// pebbleLogger adapts Pebble's logger to slog. Pebble expects Fatalf to exit the process. Here it
+// marks the database as failed instead, and the application decides what to do (see DB.Failed).
 type pebbleLogger struct{ db *DB }
 
-// Infof drops Pebble's account of flushes and compactions to the debug level.
+// Infof logs Pebble's flush and compaction messages at debug level.
 func (l pebbleLogger) Infof(format string, args ...any) {
 	l.db.log.Debug("pebble", "said", fmt.Sprintf(format, args...))
 }
 
-// Errorf logs what Pebble could not do in the background and will try again.
+// Errorf logs background errors, which Pebble retries.
 func (l pebbleLogger) Errorf(format string, args ...any) {
 	l.db.log.Error("pebble", "err", fmt.Sprintf(format, args...))
 }
 
-// Fatalf latches the database. The cause is among the arguments as an error, but
-// formatted with %v: it is joined, so that a full disk is known as one.
+// Fatalf marks the database as failed. Pebble formats the cause with %v, so error arguments are
+// joined explicitly to keep a disk-full error detectable.
 func (l pebbleLogger) Fatalf(format string, args ...any) {
 	errs := []error{fmt.Errorf(format, args...)}
 	for _, a := range args {

@@ -1,8 +1,7 @@
-// Package pebbledb keeps a cell's data in one Pebble database on the local disk:
-// the embedded drivers of the message log, the history, the event log and the
-// read state. It suits a cell that is one process; what needs an answer to be
-// durable is synced to disk before it answers, and callers that wait at the same
-// time share a sync.
+// Package pebbledb stores a cell's data in one Pebble database on local disk. It provides the
+// embedded drivers for the message log, history, event log and read state, and is intended for
+// single-process cells. Writes that must be durable are synced before they return, and concurrent
+// writers share a sync.
 package pebbledb
 
 import (
@@ -24,49 +23,48 @@ import (
 	"parley/internal/problem"
 )
 
-// Sizes fit for several databases in one process. A memtable of 16 MiB is some
-// 15,000 messages; Pebble keeps up to four before it makes writers wait.
+// These sizes allow several databases in one process. A 16 MiB memtable holds about 15,000
+// messages, and Pebble keeps up to four before it stalls writes.
 const (
 	memTableBytes = 16 << 20
-	// l0CompactTables is how many flushed memtables wait, at most, until they are merged into
-	// what is there, all together: with two at a time that was a tenth of a post's CPU. A
-	// read looks at each, or at its filter. Writers wait at tablesMost.
+	// l0CompactTables is the number of flushed memtables that accumulate in L0 before they are
+	// compacted together. With a value of two, compaction took a tenth of a post's CPU time. A read
+	// must check each table or its Bloom filter. Writes stall at l0StallTables.
 	l0CompactTables = 8
 	l0StallTables   = 6 * l0CompactTables
 	cacheBytes      = 32 << 20
-	// filterBits a key make one look in a hundred needless.
+	// filterBits is the number of Bloom filter bits per key, for a 1% false positive rate.
 	filterBits = 10
 )
 
-// Config says where the database is.
+// Config configures a DB.
 type Config struct {
-	Dir string       // made if it is not there; one process at a time may have it open
-	FS  vfs.FS       // nil = the disk
-	Log *slog.Logger // nil = none
-	// Now is the clock that the event log's retention goes by; nil = time.Now.
+	Dir string       // created if missing; only one process may open it at a time
+	FS  vfs.FS       // defaults to the OS file system
+	Log *slog.Logger // nil disables logging
+	// Now is the clock for event log retention. It defaults to time.Now.
 	Now func() time.Time
 }
 
-// DB is an open database. Its methods may be called by many goroutines at once.
+// DB is an open database. It is safe for concurrent use.
 //
 // Invariants:
-//  1. A write that failed may or may not be there after a restart, and what
-//     followed it, too. So the first failure closes the DB for good (it is
-//     latched, see failed): every later call answers Unavailable.
-//  2. Nothing answers success for a write that Pebble did not take: Pebble
-//     reports a fatal commit error to its logger and then returns nil, so each
-//     write looks at the latch after it (see commit).
-//  3. A full disk is no failure: writes to it wait until there is room (see
-//     patientFS), and posts are refused before it comes to that (see room).
+//  1. A failed write, and any write after it, may or may not survive a restart. The first failure
+//     is therefore permanent (see failed), and every later call returns Unavailable.
+//  2. A write that Pebble did not accept never returns success. Pebble reports a fatal commit error
+//     to its logger and then returns nil, so every write checks for a recorded failure afterwards
+//     (see checkWrite).
+//  3. A full disk is not a failure. Writes block until space is available (see retryFS), and posts
+//     are rejected before the disk fills up (see spaceMonitor).
 type DB struct {
 	pebble *pebble.DB
 	log    *slog.Logger
 
-	failure atomic.Pointer[error] // set once: why the database is out of use
-	failed  chan struct{}         // closed with it
-	stuck   atomic.Bool           // see hand
+	failure atomic.Pointer[error] // the first fatal error; set once
+	failed  chan struct{}         // closed when failure is set
+	stuck   atomic.Bool           // Pebble panicked and cannot be closed; see safeApply
 
-	applyMu sync.Mutex // see line; taken last
+	applyMu sync.Mutex // see submit; acquired after all other locks
 
 	mu       sync.RWMutex // held for reading by each call, for writing by Close
 	closed   bool
@@ -81,11 +79,11 @@ type DB struct {
 	clock     func() time.Time
 }
 
-// Open opens the database, and makes it if there is none. It repairs what a
-// crash has left; a directory that another process has open is refused.
+// Open opens the database, creating it or recovering from a crash if necessary. It fails if another
+// process has the directory open.
 func Open(cfg Config) (*DB, error) {
 	if cfg.Dir == "" {
-		return nil, problem.Field("dir", "must name a directory for the database")
+		return nil, problem.Field("dir", "must be the path of the database directory")
 	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
@@ -105,24 +103,23 @@ func Open(cfg Config) (*DB, error) {
 		MemTableSize:       memTableBytes,
 		CacheSize:          cacheBytes,
 
-		L0CompactionThreshold: 2 * l0CompactTables, // counted double
+		L0CompactionThreshold: 2 * l0CompactTables, // Pebble counts each L0 sublevel twice
 		L0StopWritesThreshold: l0StallTables,
 	}
-	// Most reads of single keys ask whether a client_msg_id was there before, and
-	// it was not: the filter knows without a look at the tables. Other levels take
-	// after the first.
+	// Most point reads look up a client_msg_id that does not exist, and a Bloom filter resolves
+	// those without reading the table. The other levels inherit this setting.
 	opts.Levels[0].FilterPolicy = bloom.FilterPolicy(filterBits)
 	p, err := pebble.Open(filepath.Clean(cfg.Dir), opts)
 	if err != nil {
-		return nil, problem.Wrap(err, openKind(err), "can't open the database in %s", cfg.Dir)
+		return nil, problem.Wrap(err, openKind(err), "cannot open the database in %s", cfg.Dir)
 	}
 	d.pebble = p
 	if err := d.err(); err != nil { // a fatal error during Open was only logged
-		_ = p.Close() // the failure is what to report
+		_ = p.Close() // report the original error
 		return nil, err
 	}
 	if d.logStore, err = openLog(d); err != nil {
-		_ = p.Close() // the failure is what to report
+		_ = p.Close() // report the original error
 		return nil, err
 	}
 	return d, nil
@@ -135,11 +132,10 @@ func openKind(err error) problem.Kind {
 	return problem.Unavailable
 }
 
-// Close waits for calls that are under way, then closes the database. Later
-// calls, and a second Close, do no harm. A database that has failed can't always
-// be closed: then the error is of kind Unavailable, and its directory is free
-// when the process ends. So it may be with one whose disk is full: what waits for
-// room then is given up.
+// Close waits for in-flight calls and closes the database. It is idempotent, and other calls after
+// it return an error. A failed database cannot always be closed. Close then returns Unavailable,
+// and the directory stays locked until the process exits. The same can happen on a full disk,
+// because Close aborts writes that are waiting for space.
 func (d *DB) Close() error {
 	d.retrier.End()
 	d.mu.Lock()
@@ -153,32 +149,32 @@ func (d *DB) Close() error {
 		return d.closeErr
 	}
 	if d.err() == nil {
-		if err := d.history.close(); err != nil { // only marks that may be lost
-			d.log.Warn("not all marks were stored", "err", err)
+		if err := d.history.close(); err != nil { // losing checkpoints is safe
+			d.log.Warn("failed to save history checkpoints on close", "err", err)
 		}
 	}
-	if d.stuck.Load() { // by that write
+	if d.stuck.Load() { // the checkpoint write may have made Pebble panic
 		d.closeErr = d.err()
 		return d.closeErr
 	}
 	if err := d.pebble.Close(); err != nil {
-		d.closeErr = problem.Wrap(err, problem.Internal, "can't close the database cleanly")
+		d.closeErr = problem.Wrap(err, problem.Internal, "failed to close the database cleanly")
 	}
 	return d.closeErr
 }
 
-// Failed is closed when the database has failed for good and the process should
-// be restarted; Err says why.
+// Failed returns a channel that is closed when the database has failed permanently and the process
+// should be restarted. Err returns the cause.
 func (d *DB) Failed() <-chan struct{} { return d.failed }
 
-// Err is why the database is out of use, nil while it is not.
+// Err returns the database's fatal error, or nil if it has not failed.
 func (d *DB) Err() error { return d.err() }
 
-// begin starts a call: it refuses when the database is closed or has failed, or
-// ctx has ended. After a nil error the caller must call end.
+// begin starts an operation. It returns an error if the database is closed or has failed, or if ctx
+// is done. On success the caller must call end.
 func (d *DB) begin(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
-		return problem.Wrap(err, problem.Unavailable, "the request took too long; try again")
+		return problem.Wrap(err, problem.Unavailable, "the request timed out or was canceled; try again")
 	}
 	d.mu.RLock()
 	if d.closed {
@@ -194,9 +190,8 @@ func (d *DB) begin(ctx context.Context) error {
 
 func (d *DB) end() { d.mu.RUnlock() }
 
-// commit writes a batch and closes it; with sync it answers when the batch is on
-// disk. An error means that the outcome is unknown, and that the database has
-// failed.
+// commit writes and closes a batch. If sync is true, it waits until the batch is on disk. An error
+// means that the outcome is unknown and that the database has failed.
 func (d *DB) commit(b *pebble.Batch, sync bool) error {
 	if sync {
 		if err := d.apply(b); err != nil {
@@ -210,16 +205,16 @@ func (d *DB) commit(b *pebble.Batch, sync bool) error {
 	return d.checkWrite(b.Close())
 }
 
-// apply makes a batch visible and puts it in line for the next sync, without
-// waiting for that: the caller lets go of its locks and calls synced, if there
-// was no error. Batches reach the disk in the order of their applies.
+// apply makes a batch visible and queues it for the next sync without waiting. On success, the
+// caller must release its locks and call waitSync. Batches reach the disk in the order they were
+// applied.
 func (d *DB) apply(b *pebble.Batch) error { return d.submit(b, pebble.Sync) }
 
-// submit hands a batch to Pebble. After a failed write Pebble's line of batches
-// stands still, and whoever joins it waits for ever; so batches join one at a
-// time, each after a look at the latch (invariant 2). That costs little: they
-// take turns in Pebble, too, and the syncs are waited for outside. A batch that
-// has failed is left to the collector: Pebble may still be using it.
+// submit passes a batch to Pebble. After a failed write, Pebble's commit pipeline blocks new
+// batches forever. Batches are therefore submitted one at a time, each after a check for failure
+// (invariant 2). This is cheap, because Pebble serializes them anyway and callers wait for syncs
+// outside the lock. A failed batch is left to the garbage collector, because Pebble may still be
+// using it.
 func (d *DB) submit(b *pebble.Batch, o *pebble.WriteOptions) error {
 	d.applyMu.Lock()
 	defer d.applyMu.Unlock()
@@ -229,14 +224,14 @@ func (d *DB) submit(b *pebble.Batch, o *pebble.WriteOptions) error {
 	return d.checkWrite(d.safeApply(b, o))
 }
 
-// safeApply is the call itself. Pebble panics when its log can't be written, with its
-// line locked for good: the database has failed, and can't even be closed.
+// safeApply applies a batch and converts a panic into an error. Pebble panics if it cannot write
+// its WAL, and leaves its commit pipeline locked, so the database can then no longer be closed.
 func (d *DB) safeApply(b *pebble.Batch, o *pebble.WriteOptions) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			d.stuck.Store(true)
 			cause, _ := p.(error)
-			err = errors.Join(fmt.Errorf("pebble gave up: %v", p), cause)
+			err = errors.Join(fmt.Errorf("pebble panicked while applying a batch: %v", p), cause)
 		}
 	}()
 	if o.Sync {
@@ -259,15 +254,15 @@ func (d *DB) checkWrite(err error) error {
 	if cause == nil {
 		return nil
 	}
-	return problem.Wrap(*cause, problem.Unknown, "the write may not have reached the disk")
+	return problem.Wrap(*cause, problem.Unknown, "database write failed and may not have reached the disk")
 }
 
-// readError maps an error of a read. Pebble's NotFound is not one: look for it first.
+// readError wraps a read error as Unavailable. The caller must handle pebble.ErrNotFound first.
 func (d *DB) readError(err error) error {
 	if err == nil {
 		return nil
 	}
-	return problem.Wrap(err, problem.Unavailable, "can't read from the database")
+	return problem.Wrap(err, problem.Unavailable, "failed to read from the database")
 }
 
 func (d *DB) err() error {
@@ -275,14 +270,14 @@ func (d *DB) err() error {
 	switch {
 	case cause == nil:
 		return nil
-	case disk.IsFull(*cause): // at a sync, or in a stop
-		return problem.Wrap(*cause, problem.Unavailable, "the disk was full: free space, then restart")
+	case disk.IsFull(*cause): // the disk was full during a sync or during shutdown
+		return problem.Wrap(*cause, problem.Unavailable, "the database failed because the disk was full: free space, then restart the process")
 	default:
-		return problem.Wrap(*cause, problem.Unavailable, "the database has failed; restart it")
+		return problem.Wrap(*cause, problem.Unavailable, "the database has failed; restart the process")
 	}
 }
 
-// fail latches the database: see invariant 1.
+// fail permanently marks the database as failed (invariant 1).
 func (d *DB) fail(cause error) {
 	if cause == nil {
 		return

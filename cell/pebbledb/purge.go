@@ -19,8 +19,8 @@ var (
 	_ purge.Reading  = (*readStateStore)(nil)
 )
 
-// ForgetChannel implements purge.Channels. It needs no token: whoever may write to the
-// shard does so before or after, and a deleted channel is written to by nobody.
+// ForgetChannel implements purge.Channels. It needs no fencing token: the shard lock serializes it
+// with the owner's writes, and a deleted channel receives no more writes.
 func (l *logStore) ForgetChannel(ctx context.Context, ch topology.ChannelRef) error {
 	if err := checkRef(ch); err != nil {
 		return err
@@ -53,7 +53,7 @@ func (l *logStore) EachChannel(ctx context.Context, found func(topology.ChannelR
 		if len(b) < 2 {
 			return topology.ChannelRef{}, nil, false
 		}
-		return cutRef(b[2:]) // after the shard
+		return cutRef(b[2:]) // skip the shard number
 	}, found)
 }
 
@@ -72,9 +72,9 @@ func (h *historyStore) ForgetChannel(ctx context.Context, ch topology.ChannelRef
 	if err := errors.Join(h.dropKeys(b, ch), deletePrefix(b, refKey(prefixMessage, ch)), deletePrefix(b, refKey(prefixThread, ch)), deletePrefix(b, refKey(prefixCheckpoint, ch))); err != nil {
 		return errors.Join(err, b.Close())
 	}
-	if p := h.checkpoints[ch]; p != nil { // it may still be on the list of those to write
+	if p := h.checkpoints[ch]; p != nil { // its checkpoint may still be queued for writing
 		h.mu.Lock()
-		h.unsavedChanges -= int(p.current.Applied - p.savedRev) //nolint:gosec // it was counted
+		h.unsavedChanges -= int(p.current.Applied - p.savedRev) //nolint:gosec // this amount was added to unsavedChanges earlier
 		h.unsaved = slices.DeleteFunc(h.unsaved, func(o *checkpointState) bool { return o == p })
 		delete(h.checkpoints, ch)
 		h.mu.Unlock()
@@ -82,8 +82,8 @@ func (h *historyStore) ForgetChannel(ctx context.Context, ch topology.ChannelRef
 	return h.db.commit(b, true)
 }
 
-// dropKeys drops a channel's dedupe keys. Of those of earlier builds a time is left, which
-// goes with the last of them.
+// dropKeys deletes a channel's deduplication keys. The timestamp rows of legacy keys remain until
+// all legacy keys have expired.
 func (h *historyStore) dropKeys(b *pebble.Batch, ch topology.ChannelRef) error {
 	hs, err := h.keyHours()
 	if err != nil {
@@ -110,7 +110,7 @@ func (h *historyStore) EachChannel(ctx context.Context, found func(topology.Chan
 		if len(b) < 4 {
 			return topology.ChannelRef{}, nil, false
 		}
-		return cutRef(b[4:]) // after the hour
+		return cutRef(b[4:]) // skip the hour
 	}, found)
 }
 
@@ -146,7 +146,7 @@ func (s *readStateStore) ForgetReading(ctx context.Context, p topology.Place, us
 func (s *readStateStore) EachReading(ctx context.Context, found func(topology.ChannelRef) error) error {
 	for _, prefix := range []byte{prefixRead, prefixMention} {
 		err := s.db.eachRef(ctx, prefix, func(b []byte) (topology.ChannelRef, []byte, bool) {
-			user, rest, ok := cutRef(b) // keys are of a place and a user, then the channel
+			user, rest, ok := cutRef(b) // the key is workspace, generation, user, channel
 			ch, rest, chOK := cutName(rest)
 			return topology.ChannelRef{Place: user.Place, Channel: topology.ChannelID(ch)}, rest, ok && chOK
 		}, found)
@@ -161,7 +161,8 @@ func deletePrefix(b *pebble.Batch, prefix []byte) error {
 	return b.DeleteRange(prefix, keyEnd(prefix), nil)
 }
 
-// deletePrefixIfPresent is dropAll for what mostly is not there: a deleted range costs later readers.
+// deletePrefixIfPresent calls deletePrefix only if a matching key exists, because range tombstones
+// slow down later reads.
 func deletePrefixIfPresent(b *pebble.Batch, it *pebble.Iterator, prefix []byte) error {
 	if !it.SeekGE(prefix) || !bytes.HasPrefix(it.Key(), prefix) {
 		return it.Error()
@@ -169,11 +170,11 @@ func deletePrefixIfPresent(b *pebble.Batch, it *pebble.Iterator, prefix []byte) 
 	return deletePrefix(b, prefix)
 }
 
-// refPageSize is how many channels are looked up before they are handed over.
+// refPageSize is the number of channels that eachRef reads before it invokes the callback.
 const refPageSize = 500
 
-// eachRef names the channels in the keys of a kind. cut reads one from a key without its
-// first byte, and gives what follows it.
+// eachRef calls found for each channel that occurs in the keys with the given prefix. cut decodes
+// the channel from a key without its prefix byte and returns the remainder.
 func (d *DB) eachRef(ctx context.Context, prefix byte, cut func([]byte) (topology.ChannelRef, []byte, bool), found func(topology.ChannelRef) error) error {
 	for next := []byte{prefix}; next != nil; {
 		var refs []topology.ChannelRef
@@ -190,8 +191,8 @@ func (d *DB) eachRef(ctx context.Context, prefix byte, cut func([]byte) (topolog
 	return nil
 }
 
-// readRefPage skips from one channel's first key to the next one's. next is where to go on,
-// nil at the end.
+// readRefPage returns up to refPageSize channels, seeking from the first key of one channel to that
+// of the next. next is the key to resume from, or nil at the end.
 func (d *DB) readRefPage(ctx context.Context, prefix byte, from []byte, cut func([]byte) (topology.ChannelRef, []byte, bool)) (refs []topology.ChannelRef, next []byte, err error) {
 	if err := d.begin(ctx); err != nil {
 		return nil, nil, err
@@ -205,7 +206,7 @@ func (d *DB) readRefPage(ctx context.Context, prefix byte, from []byte, cut func
 		k := it.Key()
 		ref, rest, good := cut(k[1:])
 		if !good {
-			return nil, nil, errors.Join(problem.New(problem.Internal, "a key of kind %q in the database can't be read", prefix), it.Close())
+			return nil, nil, errors.Join(problem.New(problem.Internal, "corrupt database: cannot decode a key with prefix %q", prefix), it.Close())
 		}
 		refs = append(refs, ref)
 		next = keyEnd(k[:len(k)-len(rest)])

@@ -14,10 +14,11 @@ import (
 	"parley/internal/topology"
 )
 
-// userLocks is how many users may mark side by side.
+// userLocks is the number of lock stripes for read position updates.
 const userLocks = 64
 
-// readStateStore keeps marks, synced, and mentions, which are derived and not.
+// readStateStore implements readstate.Store. Read positions are synced; mentions are derived data
+// and are not.
 type readStateStore struct {
 	db    *DB
 	seed  maphash.Seed
@@ -26,9 +27,9 @@ type readStateStore struct {
 
 var _ readstate.Store = (*readStateStore)(nil)
 
-// ReadState is the database's read state.
+// ReadState returns the database's read state store.
 //
-//nolint:ireturn // the driver's type is nobody's business
+//nolint:ireturn // the concrete type is unexported
 func (d *DB) ReadState() readstate.Store { return d.readState }
 
 func userPrefix(prefix byte, u readstate.User) []byte {
@@ -42,8 +43,8 @@ func checkUser(u readstate.User, ch topology.ChannelID) error {
 	return checkRef(topology.ChannelRef{Place: u.Place, Channel: ch})
 }
 
-// revSeparator ends a mark's message if a rev follows. Earlier versions, which know none, take
-// it for a part of the message.
+// revSeparator separates the message ID from the optional rev in an encoded read position. Older
+// releases, which have no rev, read it as part of the message ID.
 const revSeparator = "\x00"
 
 func encodeReadPosition(m readstate.Mark) []byte {
@@ -68,9 +69,9 @@ func decodeReadPosition(v []byte) (readstate.Mark, error) {
 	return m, f.err("read state")
 }
 
-// Put implements readstate.Store. Of concurrent calls for one user, a later one
-// answers only when the earlier one's mark is on disk, too: reaching the disk
-// goes in the order of the applies.
+// Put implements readstate.Store. Writes reach the disk in the order they were applied, so when
+// concurrent calls update the same user, the later one returns only after the earlier one's
+// position is also durable.
 func (s *readStateStore) Put(ctx context.Context, u readstate.User, ch topology.ChannelID, m readstate.Mark) (readstate.Mark, error) {
 	if err := s.db.begin(ctx); err != nil {
 		return readstate.Mark{}, err
@@ -144,8 +145,8 @@ func mentionPrefix(u readstate.User, ch topology.ChannelID) []byte {
 	return appendName(userPrefix(prefixMention, u), ch)
 }
 
-// AddMentions implements readstate.Store. It is not synced: whoever adds mentions
-// commits its place in the event log afterwards, which takes them with it.
+// AddMentions implements readstate.Store. It does not sync, because the caller commits its event
+// log position afterwards, which also makes the mentions durable.
 func (s *readStateStore) AddMentions(ctx context.Context, ms []readstate.Mention) error {
 	if err := s.db.begin(ctx); err != nil {
 		return err
@@ -172,7 +173,7 @@ func (s *readStateStore) Mentions(ctx context.Context, u readstate.User, from ma
 	defer s.db.end()
 	out := make(map[topology.ChannelID]uint64, len(from))
 	for ch, at := range from {
-		seen := make(map[topology.Rev]struct{}) // revs: a change that mentions twice is one
+		seen := make(map[topology.Rev]struct{}) // keyed by rev, so that each change counts once
 		for _, target := range []topology.UserID{u.ID, change.MentionAll} {
 			if err := s.collectMentions(readstate.User{Place: u.Place, ID: target}, u.ID, ch, at, seen); err != nil {
 				return nil, err
@@ -185,13 +186,14 @@ func (s *readStateStore) Mentions(ctx context.Context, u readstate.User, from ma
 	return out, nil
 }
 
-// collectMentions adds the revs of the mentions of one user, or of everybody, to seen.
+// collectMentions adds the revs of the unread mentions of target (a user or change.MentionAll) to
+// seen.
 func (s *readStateStore) collectMentions(target readstate.User, reader topology.UserID, ch topology.ChannelID, from readstate.From, seen map[topology.Rev]struct{}) error {
 	if len(seen) >= readstate.MentionsMax {
 		return nil
 	}
 	prefix := mentionPrefix(target, ch)
-	first := appendUint64(appendUint64(prefix, from.Seq), (from.Rev|readstate.ReplyBit)+1) // of its seq only replies count
+	first := appendUint64(appendUint64(prefix, from.Seq), (from.Rev|readstate.ReplyBit)+1) // at from.Seq, only replies can be unread
 	return s.db.scan(first, keyEnd(prefix), func(k, v []byte) (bool, error) {
 		seq := topology.Seq(binary.BigEndian.Uint64(k[len(k)-16:]))
 		rev := topology.Rev(binary.BigEndian.Uint64(k[len(k)-8:]))

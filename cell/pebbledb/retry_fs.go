@@ -6,11 +6,10 @@ import (
 	"parley/internal/disk"
 )
 
-// retryFS is a file system whose writes wait while the disk is full. Pebble does
-// not get over a write that failed: its log, or its manifest, would be out of use
-// until a restart, and reading with them. So it never sees one fail for want of
-// room; it only sees it take long. Syncs are not repeated: what a failed one leaves
-// is unknown.
+// retryFS is a file system that retries writes while the disk is full. Pebble cannot recover from a
+// failed write: its WAL or manifest, and reads with them, would be unusable until a restart. With
+// retryFS, a full disk looks like a slow write instead. Syncs are not retried, because the state
+// after a failed sync is unknown.
 type retryFS struct {
 	vfs.FS
 
@@ -18,9 +17,9 @@ type retryFS struct {
 }
 
 // Unwrap implements vfs.FS.
-func (p retryFS) Unwrap() vfs.FS { return p.FS } //nolint:ireturn // as vfs.FS asks
+func (p retryFS) Unwrap() vfs.FS { return p.FS } //nolint:ireturn // required by vfs.FS
 
-func (p retryFS) file(open func() (vfs.File, error)) (f vfs.File, err error) { //nolint:ireturn // as vfs.FS asks
+func (p retryFS) file(open func() (vfs.File, error)) (f vfs.File, err error) { //nolint:ireturn // required by vfs.FS
 	err = p.retrier.Do(func() (err error) { f, err = open(); return err })
 	if err != nil {
 		return nil, err
@@ -29,17 +28,17 @@ func (p retryFS) file(open func() (vfs.File, error)) (f vfs.File, err error) { /
 }
 
 // Create implements vfs.FS.
-func (p retryFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) { //nolint:ireturn // as vfs.FS asks
+func (p retryFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) { //nolint:ireturn // required by vfs.FS
 	return p.file(func() (vfs.File, error) { return p.FS.Create(name, c) })
 }
 
 // OpenReadWrite implements vfs.FS.
-func (p retryFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) { //nolint:ireturn // as vfs.FS asks
+func (p retryFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) { //nolint:ireturn // required by vfs.FS
 	return p.file(func() (vfs.File, error) { return p.FS.OpenReadWrite(name, c, opts...) })
 }
 
 // ReuseForWrite implements vfs.FS.
-func (p retryFS) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) { //nolint:ireturn // as vfs.FS asks
+func (p retryFS) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) { //nolint:ireturn // required by vfs.FS
 	return p.file(func() (vfs.File, error) { return p.FS.ReuseForWrite(from, to, c) })
 }
 
@@ -59,8 +58,7 @@ type retryFile struct {
 	retrier *disk.Patience
 }
 
-// Write implements vfs.File. A disk that runs full in the middle takes the rest
-// later.
+// Write implements vfs.File. If the disk fills up during the write, it retries the remaining bytes.
 func (f retryFile) Write(b []byte) (n int, err error) {
 	err = f.retrier.Do(func() error {
 		wrote, err := f.File.Write(b[n:])

@@ -10,7 +10,7 @@ import (
 	"parley/internal/problem"
 )
 
-// get reads one row; nil without one.
+// get returns a copy of the value for key, or nil if the key does not exist.
 func (d *DB) get(key []byte) ([]byte, error) {
 	v, closer, err := d.pebble.Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {
@@ -26,13 +26,13 @@ func (d *DB) get(key []byte) ([]byte, error) {
 	return out, d.readError(closer.Close())
 }
 
-// scan calls do with the rows from lower up to upper (nil = the end), rising, as
-// of one moment, until do returns false. What do gets is good until it returns.
+// scan calls do for the rows in [lower, upper) of a consistent snapshot, in ascending order, until
+// do returns false. A nil upper is unbounded. k and v are valid only during the call.
 func (d *DB) scan(lower, upper []byte, do func(k, v []byte) (bool, error)) error {
 	return d.walk(lower, upper, (*pebble.Iterator).First, (*pebble.Iterator).Next, do)
 }
 
-// scanBack is scan, falling.
+// scanBack is like scan but in descending order.
 func (d *DB) scanBack(lower, upper []byte, do func(k, v []byte) (bool, error)) error {
 	return d.walk(lower, upper, (*pebble.Iterator).Last, (*pebble.Iterator).Prev, do)
 }
@@ -56,7 +56,7 @@ func (d *DB) walk(lower, upper []byte, first, next func(*pebble.Iterator) bool, 
 	return d.readError(it.Error())
 }
 
-// decoder reads the fields of a row's value. After a fault every field is zero.
+// decoder reads the fields of a row's value. After an error, all reads return zero values.
 type decoder struct {
 	rest []byte
 	bad  bool
@@ -105,10 +105,11 @@ func (f *decoder) byte() byte {
 	return 0
 }
 
-// err tells of a row that was not written by this program, or by another version.
+// err returns an error if decoding failed, which means that the row is corrupt or was written by an
+// incompatible release.
 func (f *decoder) err(what string) error {
 	if f.bad {
-		return problem.New(problem.Internal, "a %s row in the database can't be decoded", what)
+		return problem.New(problem.Internal, "cannot decode %s row in the database", what)
 	}
 	return nil
 }

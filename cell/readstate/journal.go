@@ -2,19 +2,19 @@ package readstate
 
 import "context"
 
-// Entry is one record of a Journal. Of two with one key the later one counts.
+// Entry is one record in a Journal. The latest entry for a key wins.
 type Entry struct{ Key, Value []byte }
 
-// Journal keeps the last entry of every key, so that a store that lost its
-// memory can be filled again. The contract is run by journaltest:
+// Journal is a compacted log that retains the latest entry for each key, so that an in-memory store
+// can be restored after data loss. Package journaltest tests each clause of the contract:
 //
-//  1. Append stores entries durably before it returns nil, in order per key. An
-//     error may have an unknown outcome: the same entries may be appended again.
-//  2. Replay hands over every key's last entry as of its start, and maybe older ones
-//     before it; in order per key, in batches; it returns when it has reached what was
-//     the end when it began, or with the first error of fn.
-//  3. Forget ends keys, durably, and may be repeated: their last entry has a nil value
-//     from then on, until the journal knows nothing of them, after a day at least.
+//  1. Append stores entries durably, ordered per key, before it returns nil. After an error the
+//     outcome may be unknown, and the caller may append the same entries again.
+//  2. Replay passes fn each key's latest entry as of the start of the call, possibly preceded by
+//     older ones. Entries arrive in batches, ordered per key. Replay returns when it reaches what
+//     was the end of the journal when it started, or at the first error from fn.
+//  3. Forget durably deletes keys and is idempotent. A deleted key's latest entry is a tombstone (a
+//     nil value), which is retained for at least a day.
 type Journal interface {
 	Append(ctx context.Context, es []Entry) error
 	Forget(ctx context.Context, keys [][]byte) error

@@ -1,5 +1,5 @@
-// Package readstate keeps how far each user has read, and what mentions it.
-// Unread counts are derived from it, never stored; see package unread.
+// Package readstate stores each user's read positions and mentions. Unread counts are computed from
+// them and never stored; see package unread.
 package readstate
 
 import (
@@ -8,18 +8,18 @@ import (
 	"parley/internal/topology"
 )
 
-// Mark is how far a user has read in a channel. It has read the top-level messages up to
-// Seq, the last of which is Message ("" = none yet), with every reply that was written
-// before that; and, if Rev is not 0, all replies up to Rev.
+// Mark is a user's read position in a channel. The user has read the top-level messages up to Seq,
+// and all replies written before that message. Message is its ID, or empty if the user has read
+// none. If Rev is not 0, the user has also read all replies up to Rev.
 type Mark struct {
-	Version uint64 // "mark unread" will be a new one
+	Version uint64 // a future "mark unread" feature will increment this
 	Seq     topology.Seq
 	Rev     topology.Rev
 	Message topology.MessageID
 }
 
-// With is what two marks of a user in a channel come to, in whichever order they come: the
-// higher version, and in it the higher of each part.
+// With merges two read positions of a user in a channel. The higher Version wins; for equal
+// versions, the result has the higher Seq and the higher Rev. The merge is commutative.
 func (m Mark) With(o Mark) Mark {
 	if m.Version != o.Version {
 		if m.Version > o.Version {
@@ -34,32 +34,33 @@ func (m Mark) With(o Mark) Mark {
 	return m
 }
 
-// User names a user's rows.
+// User identifies a user within a workspace generation.
 type User struct {
 	topology.Place
 	ID topology.UserID
 }
 
-// Mention is a message that mentions a user, or a reply. Seq is the message's own; of a
-// reply that of the newest top-level message when it was written, wherever it stands: so
-// mentions are in order of their revs, and who has read that message has not read the reply.
+// Mention records that a message or reply mentions a user. For a top-level message, Seq is its own
+// seq. For a reply in any thread, Seq is that of the channel's newest top-level message when the
+// reply was written. Mentions therefore sort by rev, and reading that message does not mark the
+// reply as read.
 //
-// Earlier versions did not tell replies from messages, and stored them under the seq of
-// the message replied to: those count until that is read.
+// Older releases did not flag replies and stored them under the seq of the thread root. Those
+// mentions stay unread until the root is read.
 type Mention struct {
-	User    User // ID change.MentionAll: everybody in the channel
+	User    User // the ID change.MentionAll means everyone in the channel
 	Channel topology.ChannelID
 	Seq     topology.Seq
 	Rev     topology.Rev
 	Reply   bool
-	Author  topology.UserID // who wrote it: a mention of everybody is none of its author
+	Author  topology.UserID // a channel-wide mention does not count for its own author
 }
 
-// ReplyBit is set in the rev of a mention in a reply as drivers store it: revs have 39
-// bits, and a reply's is above that of the message of its Seq, so the order stays.
+// ReplyBit is set in the stored rev of a mention in a reply. Revs use only 39 bits, and a reply's
+// rev is higher than that of the message at its Seq, so the bit preserves the sort order.
 const ReplyBit topology.Rev = 1 << 63
 
-// StoredRev is the mention's rev as drivers store it.
+// StoredRev returns the rev that drivers store for the mention, with ReplyBit set for a reply.
 func (m Mention) StoredRev() topology.Rev {
 	if m.Reply {
 		return m.Rev | ReplyBit
@@ -67,14 +68,14 @@ func (m Mention) StoredRev() topology.Rev {
 	return m.Rev
 }
 
-// From is where a user begins not to have read: mentions count in messages above Seq, and
-// in replies of Seq or above whose rev is above Rev.
+// From is the position from which mentions are unread: in messages above Seq, and in replies at or
+// above Seq whose rev is above Rev.
 type From struct {
 	Seq topology.Seq
 	Rev topology.Rev
 }
 
-// Counts reports whether a mention counts that is stored under seq and rev.
+// Counts reports whether the mention with the given seq and stored rev is unread.
 func (f From) Counts(seq topology.Seq, stored topology.Rev) bool {
 	if stored&ReplyBit == 0 {
 		return seq > f.Seq
@@ -82,17 +83,17 @@ func (f From) Counts(seq topology.Seq, stored topology.Rev) bool {
 	return seq >= f.Seq && stored&^ReplyBit > f.Rev
 }
 
-// Store keeps marks and mentions. The contract is run by readstatetest:
+// Store stores read positions and mentions. Package readstatetest tests each clause of the
+// contract:
 //
-//  1. Put stores what the mark there and the given one come to (Mark.With), atomically,
-//     durably, and returns it.
-//  2. Marks returns all of a user's marks, by channel; MarksOf does for many, in their order,
-//     with few round trips.
-//  3. AddMentions is repeatable: the same mention again changes nothing, also in the form
-//     of an earlier version.
-//  4. Mentions counts, for each of a user's channels named, the mentions of the user or of
-//     everybody, by others, that count from the given place on; not beyond MentionsMax.
-//     A change that mentions both the user and everybody is one.
+//  1. Put atomically and durably merges m into the stored read position (Mark.With) and returns the
+//     result.
+//  2. Marks returns all of a user's read positions by channel. MarksOf does the same for many users
+//     in few round trips, returning the results in the order of us.
+//  3. AddMentions is idempotent, even if the duplicate is in an older release's format.
+//  4. Mentions returns, for each given channel, the number of unread mentions by other users of
+//     this user or of the whole channel, up to MentionsMax. A change that mentions both counts
+//     once.
 type Store interface {
 	Put(ctx context.Context, u User, ch topology.ChannelID, m Mark) (Mark, error)
 	Marks(ctx context.Context, u User) (map[topology.ChannelID]Mark, error)
@@ -101,5 +102,5 @@ type Store interface {
 	Mentions(ctx context.Context, u User, from map[topology.ChannelID]From) (map[topology.ChannelID]uint64, error)
 }
 
-// MentionsMax is where counting stops: badges show "99+" long before.
+// MentionsMax caps mention counts. Badges show "99+" well below it.
 const MentionsMax = 1000

@@ -9,12 +9,12 @@ import (
 	"parley/internal/topology"
 )
 
-// authorCache remembers who wrote the newest top-level messages of channels. That never
-// changes, and is asked for by all who have not read them, often by all at once: when a
-// gateway has died, each of its sessions is told anew what is unread.
+// authorCache caches the authors of each channel's newest top-level messages. Authors never change,
+// and every user with unread messages needs them, often at the same time: after a gateway fails,
+// all its sessions are sent new unread counts.
 //
-// It holds two halves. When the younger one is full it becomes the older, and what was the
-// older is forgotten: what is asked for stays.
+// The cache has two generations. When the young one is full, it replaces the old one. Entries that
+// are in use get promoted and so are not evicted.
 type authorCache struct {
 	channels Channels
 
@@ -23,18 +23,19 @@ type authorCache struct {
 }
 
 const (
-	// generationSize channels are in a half: 5 MB at 100 messages in each.
+	// generationSize is the number of channels per cache generation: 5 MB at 100 messages per
+	// channel.
 	generationSize = 5000
-	// authorPageSize is how many messages are asked for at a time.
+	// authorPageSize is the number of messages fetched per request.
 	authorPageSize = 100
 )
 
-// channelAuthors is a channel's newest messages without gaps. Who has put something into turn may
-// use the rest.
+// channelAuthors holds the authors of a contiguous range of a channel's newest messages. lock is a
+// semaphore that guards the other fields.
 type channelAuthors struct {
 	lock  chan struct{}
 	top   topology.Seq
-	users []unique.Handle[topology.UserID] // of top, top − 1, …
+	users []unique.Handle[topology.UserID] // authors of seq top, top-1, and so on
 }
 
 func (a *authorCache) entry(ch topology.ChannelRef) *channelAuthors {
@@ -54,7 +55,8 @@ func (a *authorCache) entry(ch topology.ChannelRef) *channelAuthors {
 	return w
 }
 
-// countOwnCached is own if nobody has to be asked.
+// countOwnCached is like countOwn but uses only cached data. ok is false if it would have to wait
+// or fetch.
 func (a *authorCache) countOwnCached(ch topology.ChannelRef, u topology.UserID, read, head topology.Seq) (own uint64, ok bool) {
 	w := a.entry(ch)
 	select {
@@ -69,8 +71,8 @@ func (a *authorCache) countOwnCached(ch topology.ChannelRef, u topology.UserID, 
 	return w.count(u, read, head)
 }
 
-// countOwn counts a user's own messages above one seq, up to another, newest first. It ends
-// early when enough are by others, and when it can't go on.
+// countOwn counts the user's own messages with seq in (read, head], newest first. It stops early
+// after exactCountLimit messages by other users, or on an error.
 func (a *authorCache) countOwn(ctx context.Context, ch topology.ChannelRef, u topology.UserID, read, head topology.Seq) uint64 {
 	w := a.entry(ch)
 	select {
@@ -96,7 +98,8 @@ func (a *authorCache) countOwn(ctx context.Context, ch topology.ChannelRef, u to
 	}
 }
 
-// count is own as far as is known; done says that no more has to be.
+// count counts u's messages among the cached authors. done is false if older authors must be
+// fetched.
 func (w *channelAuthors) count(u topology.UserID, read, head topology.Seq) (own uint64, done bool) {
 	me, others := unique.Make(u), 0
 	for seq := head; seq > read && head-seq < maxScanned && others < exactCountLimit; seq-- {
@@ -113,14 +116,14 @@ func (w *channelAuthors) count(u topology.UserID, read, head topology.Seq) (own 
 	return own, true
 }
 
-// extendTo has the newest message known up to head.
+// extendTo extends the cached range up to head. It returns false if the fetch fails.
 func (w *channelAuthors) extendTo(ctx context.Context, c Channels, ch topology.ChannelRef, head topology.Seq) bool {
 	missing := head - min(w.top, head)
 	if missing == 0 {
 		return true
 	}
 	if missing > authorPageSize || len(w.users) == 0 {
-		w.top, w.users = head, nil // it begins anew from there
+		w.top, w.users = head, nil // start a new range at head
 		return true
 	}
 	newer, ok := fetchAuthors(ctx, c, ch, head, missing)
@@ -131,10 +134,10 @@ func (w *channelAuthors) extendTo(ctx context.Context, c Channels, ch topology.C
 	return true
 }
 
-// fetchAuthors is who wrote n messages, from one down.
+// fetchAuthors returns the authors of n messages, starting at seq from and going backwards.
 func fetchAuthors(ctx context.Context, c Channels, ch topology.ChannelRef, from, n topology.Seq) ([]unique.Handle[topology.UserID], bool) {
-	ms, err := c.Page(ctx, ch, history.PageQuery{Before: from + 1, Limit: int(n)}) //nolint:gosec // at most writtenPage
-	if err != nil || len(ms) != int(n) || ms[0].Seq != from {                      //nolint:gosec // as above
+	ms, err := c.Page(ctx, ch, history.PageQuery{Before: from + 1, Limit: int(n)}) //nolint:gosec // n is at most authorPageSize
+	if err != nil || len(ms) != int(n) || ms[0].Seq != from {                      //nolint:gosec // n is at most authorPageSize
 		return nil, false
 	}
 	by := make([]unique.Handle[topology.UserID], n)

@@ -1,12 +1,13 @@
-// Package unread tells users what they have not read. Counts are derived when they are
-// asked for, so that a message costs no write per member; only reading writes.
+// Package unread computes unread and mention counts. Counts are computed on demand, so posting a
+// message needs no write per member; only marking it as read does.
 //
-//	U1 A top-level message is unread if it is above the last one read and the joining, and
-//	   somebody else wrote it. Replies are not counted.
-//	U2 A mention by somebody else, of the user or of everybody, counts until its message is
-//	   read, or, in a reply, until that reply, a later one, or a message after it is.
-//	   What was written before the user joined does not count.
-//	U3 Counts are exact up to othersEnough. Above it one's own messages may be among them.
+//	U1 A top-level message is unread if another user wrote it after the user's read
+//	   position and after the user joined. Replies are not counted.
+//	U2 A mention of the user or the whole channel by another user counts until its
+//	   message is read. A mention in a reply counts until that reply, a later reply or
+//	   a later message is read. Mentions from before the user joined do not count.
+//	U3 Counts are exact up to exactCountLimit. Higher counts may include the user's
+//	   own messages.
 package unread
 
 import (
@@ -26,13 +27,13 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// Members is what this package asks of the directory.
+// Members is the part of the directory that this package uses.
 type Members interface {
 	ChannelsOf(ctx context.Context, p topology.Place, u topology.UserID) ([]directory.Membership, error)
 	Member(ctx context.Context, p topology.Place, ch topology.ChannelID, u topology.UserID) (directory.Membership, bool, error)
 }
 
-// Channels is what this package asks of the channel servers.
+// Channels is the part of the channel server API that this package uses.
 type Channels interface {
 	Heads(ctx context.Context, chs []topology.ChannelRef) ([]channel.Head, error)
 	Changes(ctx context.Context, ch topology.ChannelRef, after topology.Rev, limit int) ([]channel.Event, error)
@@ -40,7 +41,7 @@ type Channels interface {
 	Get(ctx context.Context, ch topology.ChannelRef, id topology.MessageID) (history.Message, error)
 }
 
-// Counter derives read states.
+// Counter updates read positions and computes unread and mention counts.
 type Counter struct {
 	members  Members
 	channels Channels
@@ -49,14 +50,13 @@ type Counter struct {
 	authors  authorCache
 }
 
-// New makes a Counter.
+// New returns a Counter.
 func New(m Members, c Channels, s readstate.Store, b router.Bus) *Counter {
 	return &Counter{members: m, channels: c, store: s, bus: b, authors: authorCache{channels: c}}
 }
 
-// MarkRead moves the user's mark in a channel to a message, or to a reply, and returns the
-// read state afterwards. A mark further on stays: read state only moves forward. All of
-// the user's sessions are told.
+// MarkRead advances the user's read position in a channel to a message or reply, notifies all of
+// the user's sessions and returns the new read state. The position never moves backwards.
 func (c *Counter) MarkRead(ctx context.Context, p topology.Place, u topology.UserID, ch topology.ChannelID, m topology.MessageID) (chat.ReadState, error) {
 	ms, ok, err := c.members.Member(ctx, p, ch, u)
 	if err != nil {
@@ -82,8 +82,8 @@ func (c *Counter) MarkRead(ctx context.Context, p topology.Place, u topology.Use
 	return states[0], nil
 }
 
-// MarkAllRead moves the marks of many members to a message of their channel, or to a
-// reply, as an import does with what it brought.
+// MarkAllRead advances the read positions of many members to a message or reply. Imports use it to
+// mark imported messages as read.
 func (c *Counter) MarkAllRead(ctx context.Context, p topology.Place, ch topology.ChannelID, us []topology.UserID, m topology.MessageID) error {
 	pos, err := positionAt(m)
 	if err != nil {
@@ -97,10 +97,10 @@ func (c *Counter) MarkAllRead(ctx context.Context, p topology.Place, ch topology
 	return g.Wait()
 }
 
-// putConcurrency is how many marks share a store's syncs.
+// putConcurrency limits concurrent read position writes, which share the store's syncs.
 const putConcurrency = 64
 
-// put stores a mark and tells the user's sessions.
+// put stores a read position and notifies the user's sessions.
 func (c *Counter) put(ctx context.Context, p topology.Place, u topology.UserID, ch topology.ChannelID, m readstate.Mark) error {
 	if _, err := c.store.Put(ctx, readstate.User{Place: p, ID: u}, ch, m); err != nil {
 		return err
@@ -109,16 +109,16 @@ func (c *Counter) put(ctx context.Context, p topology.Place, u topology.UserID, 
 	return nil
 }
 
-// positionAt is what is read by who has read a message. To read a reply is not to read the
-// channel's messages: it says nothing of them.
+// positionAt returns the read position of a user who has read m. Reading a reply does not mark any
+// top-level message as read.
 func positionAt(m topology.MessageID) (readstate.Mark, error) {
 	if m == "" {
-		return readstate.Mark{}, problem.Field("last_read_message_id", "must name a message")
+		return readstate.Mark{}, problem.Field("last_read_message_id", "is required")
 	}
 	id, err := change.ParseID(m)
 	switch {
 	case err != nil:
-		return readstate.Mark{}, problem.Field("last_read_message_id", "must be the id of a message or of a reply")
+		return readstate.Mark{}, problem.Field("last_read_message_id", "must be the ID of a message or reply")
 	case id.ReplyRev != 0:
 		return readstate.Mark{Rev: id.ReplyRev}, nil
 	default:
@@ -126,7 +126,7 @@ func positionAt(m topology.MessageID) (readstate.Mark, error) {
 	}
 }
 
-// checkExists refuses the id of a message that the channel does not have.
+// checkExists returns an error unless the channel has a message or reply with ID m.
 func (c *Counter) checkExists(ctx context.Context, ch topology.ChannelRef, m topology.MessageID) error {
 	notFound := problem.Field("last_read_message_id", "this channel has no such message")
 	id, err := change.ParseID(m)
@@ -141,7 +141,7 @@ func (c *Counter) checkExists(ctx context.Context, ch topology.ChannelRef, m top
 		return err
 	}
 	at, err := c.channels.Changes(ctx, ch, id.ReplyRev-1, 1)
-	if problem.Is(err, problem.Conflict) { // above the head, or older than is kept for catching up
+	if problem.Is(err, problem.Conflict) { // above the head, or too old for catch-up
 		return c.checkPlausibleReply(ctx, ch, id, notFound)
 	}
 	if err == nil && (len(at) == 0 || at[0].ID != m) {
@@ -150,7 +150,8 @@ func (c *Counter) checkExists(ctx context.Context, ch topology.ChannelRef, m top
 	return err
 }
 
-// checkPlausibleReply refuses the id of a reply that can't be an old one of the channel.
+// checkPlausibleReply validates a reply ID that cannot be looked up in the log. Its rev must not
+// exceed the head, and its channel number must match.
 func (c *Counter) checkPlausibleReply(ctx context.Context, ch topology.ChannelRef, id change.ID, notFound error) error {
 	heads, err := c.channels.Heads(ctx, []topology.ChannelRef{ch})
 	if err != nil {
@@ -169,7 +170,7 @@ func (c *Counter) checkPlausibleReply(ctx context.Context, ch topology.ChannelRe
 	return nil
 }
 
-// State is the user's read state in a channel.
+// State returns the user's read state in a channel.
 func (c *Counter) State(ctx context.Context, p topology.Place, u topology.UserID, ch topology.ChannelID) (chat.ReadState, error) {
 	ms, ok, err := c.members.Member(ctx, p, ch, u)
 	if err != nil {
@@ -185,7 +186,7 @@ func (c *Counter) State(ctx context.Context, p topology.Place, u topology.UserID
 	return states[0], nil
 }
 
-// All is the user's read state in all of its channels.
+// All returns the user's read state in all of their channels.
 func (c *Counter) All(ctx context.Context, p topology.Place, u topology.UserID) ([]chat.ReadState, error) {
 	ms, err := c.members.ChannelsOf(ctx, p, u)
 	if err != nil {
@@ -245,13 +246,14 @@ func (c *Counter) computeStates(ctx context.Context, p topology.Place, u topolog
 	return out, g.Wait()
 }
 
-// Bounds of the look for one's own messages.
+// Limits on the scan that excludes a user's own messages from unread counts.
 const (
-	// exactCountLimit unread messages by others end it: badges say 99+ then.
+	// exactCountLimit is the number of unread messages from other users at which the scan stops.
+	// Badges show "99+" by then.
 	exactCountLimit = 100
-	// maxScanned ends it for who writes alone.
+	// maxScanned limits the scan in channels where the user wrote most of the messages.
 	maxScanned      = 1000
 	scanConcurrency = 8
-	// scanTimeout is for all of a user's channels. What was not looked at by then counts.
+	// scanTimeout covers all of a user's channels. Messages not scanned in time count as unread.
 	scanTimeout = time.Second
 )

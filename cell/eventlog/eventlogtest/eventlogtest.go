@@ -1,7 +1,6 @@
-// Package eventlogtest runs the contract of eventlog.Log, clause by clause,
-// against a driver.
+// Package eventlogtest is the conformance suite for eventlog.Log drivers.
 //
-//nolint:thelper,gosec // clauses are tests, whose lines should be told; the numbers are small
+//nolint:thelper,gosec // clauses are tests, so failures should report their own lines; test values cannot overflow
 package eventlogtest
 
 import (
@@ -20,24 +19,23 @@ import (
 	"parley/internal/topology"
 )
 
-// Instance is one log under test, empty at first.
+// Instance is an event log under test. It starts empty.
 type Instance interface {
-	// Log is the driver; after Crash it is another one.
+	// Log returns the driver. After Crash it returns a new one.
 	Log() eventlog.Log
-	// Crash ends the driver's process without warning, as kill -9 or the
-	// loss of power would, and opens again what is left.
+	// Crash stops the driver abruptly, like kill -9 or a power failure, and reopens the store.
 	Crash() error
-	// Age lets d pass as far as retention is concerned, and lets the driver
-	// clean up. A driver that can't be aged returns errors.ErrUnsupported.
+	// Age advances the retention clock by d and lets the driver delete expired events. It returns
+	// errors.ErrUnsupported if the driver's clock cannot be changed.
 	Age(ctx context.Context, d time.Duration) error
-	// Close releases everything.
+	// Close releases all resources.
 	Close() error
 }
 
-// Harness makes instances.
+// Harness creates an Instance.
 type Harness func() (Instance, error)
 
-// Run runs the contract. Each subtest is named after its clause.
+// Run runs the conformance suite. Each subtest is named after the clause it tests.
 func Run(t *testing.T, h Harness) {
 	t.Helper()
 	for _, s := range []struct {
@@ -77,14 +75,14 @@ func Run(t *testing.T, h Harness) {
 	t.Run("Model", func(t *testing.T) { runModel(t, h) })
 }
 
-// tb is the part of testing.TB that rapid.T has, too.
+// tb is the subset of testing.TB that rapid.T also implements.
 type tb interface {
 	Helper()
 	Fatalf(format string, args ...any)
 	Errorf(format string, args ...any)
 }
 
-// limit is above what any test appends.
+// limit is a read limit larger than the number of events in any test.
 const limit = 10_000
 
 func channel(i int) topology.ChannelRef {
@@ -94,7 +92,7 @@ func channel(i int) topology.ChannelRef {
 	}
 }
 
-// events are n events of a few channels, from revs above from on.
+// events returns n events spread over a few channels, with revs starting at from+1.
 func events(from, n int) []eventlog.Event {
 	out := make([]eventlog.Event, n)
 	for i := range out {
@@ -119,8 +117,8 @@ func read(t tb, l eventlog.Log, p topology.Shard, after eventlog.Position, n int
 	return es, last
 }
 
-// wantAll reads a partition in pages of n and wants these events, at positions
-// 1, 2, 3 and so on.
+// wantAll reads a partition in pages of n and checks that it contains want, at consecutive
+// positions starting at 1.
 func wantAll(t tb, l eventlog.Log, p topology.Shard, n int, want []eventlog.Event) {
 	t.Helper()
 	var got []eventlog.Event
@@ -131,7 +129,7 @@ func wantAll(t tb, l eventlog.Log, p topology.Shard, n int, want []eventlog.Even
 		}
 		got = append(got, es...)
 		if last != eventlog.Position(len(got)) {
-			t.Fatalf("position after %d events = %d", len(got), last)
+			t.Fatalf("read %d events, but the last position is %d", len(got), last)
 		}
 		after = last
 	}
@@ -154,7 +152,7 @@ func wantCommitted(t tb, l eventlog.Log, group string, p topology.Shard, want ev
 		t.Fatalf("Committed: %v", err)
 	}
 	if got != want {
-		t.Fatalf("committed of %s in %d = %d, want %d", group, p, got, want)
+		t.Fatalf("committed position of group %s in partition %d = %d, want %d", group, p, got, want)
 	}
 }
 
@@ -193,7 +191,7 @@ func partitionsAreIsolated(t *testing.T, in Instance) {
 	}
 }
 
-// concurrentAppends wants each call's events together and in order.
+// concurrentAppends checks that each call's events are contiguous and in order.
 func concurrentAppends(t *testing.T, in Instance) {
 	const writers, calls, each = 4, 25, 3
 	var wg sync.WaitGroup
@@ -222,13 +220,13 @@ func concurrentAppends(t *testing.T, in Instance) {
 			t.Fatalf("event %d of %s has rev %d, want %d", i+1, e.Channel.Channel, e.Rev, next[e.Channel])
 		}
 		if i%each != 0 && e.Channel != es[i-1].Channel {
-			t.Fatalf("event %d: another call's event stands within a call's", i+1)
+			t.Fatalf("event %d: events from concurrent Append calls are interleaved", i+1)
 		}
 	}
 }
 
-// crashLosesSuffix wants whole calls, up to one of them, and fresh positions
-// after those that are left.
+// crashLosesSuffix checks that a crash loses only a suffix of whole Append calls, and that
+// positions continue after the surviving events.
 func crashLosesSuffix(t *testing.T, in Instance) {
 	const each = 4
 	want := []eventlog.Event{}
@@ -241,10 +239,10 @@ func crashLosesSuffix(t *testing.T, in Instance) {
 		crash(t, in)
 		got, last := read(t, in.Log(), 1, 0, limit)
 		if len(got)%each != 0 || len(got) > len(want) {
-			t.Fatalf("%d events are left of %d, in calls of %d", len(got), len(want), each)
+			t.Fatalf("%d of %d events survived the crash; want only whole appends of %d events", len(got), len(want), each)
 		}
 		if int(last) != len(got) {
-			t.Fatalf("position of the last of %d = %d", len(got), last)
+			t.Fatalf("read %d events, but the last position is %d", len(got), last)
 		}
 		want = want[:len(got)]
 		wantAll(t, in.Log(), 1, 5, want)
@@ -267,7 +265,7 @@ func readLimits(t *testing.T, in Instance) {
 				t.Fatalf("Read(after %d, limit %d): last = %d, want %d", after, n, last, to)
 			}
 			if len(es) == 0 && last != eventlog.Position(after) {
-				t.Fatalf("Read(after %d, limit %d) of nothing: last = %d", after, n, last)
+				t.Fatalf("Read(after %d, limit %d) returned no events but moved the position to %d", after, n, last)
 			}
 		}
 	}
@@ -276,7 +274,7 @@ func readLimits(t *testing.T, in Instance) {
 func readEmptyPartition(t *testing.T, in Instance) {
 	es, last := read(t, in.Log(), 7, 0, 10)
 	if len(es) != 0 || last != 0 {
-		t.Fatalf("an empty partition: %d events, last %d", len(es), last)
+		t.Fatalf("Read of an empty partition returned %d events and position %d", len(es), last)
 	}
 	wantCommitted(t, in.Log(), "nobody", 7, 0)
 }
@@ -284,30 +282,30 @@ func readEmptyPartition(t *testing.T, in Instance) {
 func retention(t *testing.T, in Instance) {
 	old, recent := events(0, 700), events(700, 30)
 	add(t, in.Log(), 5, old)
-	add(t, in.Log(), 6, old) // nothing follows here
+	add(t, in.Log(), 6, old) // all events in this partition will expire
 	commit(t, in.Log(), "g", 5, 3)
 	switch err := in.Age(context.Background(), eventlog.Retention-time.Hour); {
 	case errors.Is(err, errors.ErrUnsupported):
-		t.Skip("the driver's clock can't be moved")
+		t.Skip("the driver's clock cannot be advanced")
 	case err != nil:
 		t.Fatalf("Age: %v", err)
 	}
-	wantAll(t, in.Log(), 5, 100, old) // within the retention nothing goes
+	wantAll(t, in.Log(), 5, 100, old) // nothing is deleted within the retention period
 	add(t, in.Log(), 5, recent)
 	if err := in.Age(context.Background(), 2*time.Hour); err != nil {
 		t.Fatalf("Age: %v", err)
 	}
-	// Old ones may be gone, young ones not, and positions stay what they were.
+	// Expired events may be deleted, but recent ones must remain at the same positions.
 	es, last := read(t, in.Log(), 5, 0, limit)
 	if len(es) < len(recent) || int(last) != len(old)+len(recent) {
 		t.Fatalf("read %d events up to %d; want at least %d up to %d", len(es), last, len(recent), len(old)+len(recent))
 	}
 	if d := cmp.Diff(recent, es[len(es)-len(recent):]); d != "" {
-		t.Fatalf("young events (-want +got):\n%s", d)
+		t.Fatalf("recent events (-want +got):\n%s", d)
 	}
 	wantCommitted(t, in.Log(), "g", 5, 3)
-	// Positions never go back, also where all events are too old, and after a restart.
-	commit(t, in.Log(), "g", 6, 3) // what was cleaned up is durable with it
+	// Positions never decrease, even after all events have expired and the driver has restarted.
+	commit(t, in.Log(), "g", 6, 3) // also makes the deletions durable
 	crash(t, in)
 	for range 2 {
 		_, before := read(t, in.Log(), 6, 0, limit)
@@ -330,8 +328,8 @@ func commitIsDurable(t *testing.T, in Instance) {
 	}
 }
 
-// committedEventsAreDurable: were they lost, new events would take positions that
-// the group believes to have had.
+// committedEventsAreDurable checks that events up to a committed position survive a crash.
+// Otherwise new events would reuse positions that the group has already consumed.
 func committedEventsAreDurable(t *testing.T, in Instance) {
 	want := events(0, 30)
 	add(t, in.Log(), 4, want)

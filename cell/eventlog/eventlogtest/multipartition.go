@@ -1,4 +1,4 @@
-//nolint:thelper,gosec // clauses are tests, whose lines should be told; the numbers are small
+//nolint:thelper,gosec // clauses are tests, so failures should report their own lines; test values cannot overflow
 package eventlogtest
 
 import (
@@ -11,12 +11,12 @@ import (
 	"parley/internal/topology"
 )
 
-// appendAll wants of each call all partitions' events or none, beside other calls that
-// name the same partitions in another order.
+// appendAll checks that AppendAll is atomic across partitions, even when concurrent calls list the
+// same partitions in a different order.
 func appendAll(t *testing.T, in Instance) {
 	l, ok := in.Log().(eventlog.Joiner)
 	if !ok {
-		t.Skip("the driver joins no appends")
+		t.Skip("the driver does not support multi-partition appends")
 	}
 	const writers, calls, partitions = 4, 20, 5
 	var wg sync.WaitGroup
@@ -45,14 +45,15 @@ func appendAll(t *testing.T, in Instance) {
 	}
 	twice := []eventlog.Entry{{Partition: 1, Events: first[:1]}, {Partition: 1, Events: first[:1]}}
 	if l, ok = in.Log().(eventlog.Joiner); !ok || l.AppendAll(context.Background(), twice) == nil {
-		t.Error("a partition that is named twice is taken")
+		t.Error("AppendAll accepted a duplicate partition; want an error")
 	}
 	wantEnd(t, in.Log(), 1, eventlog.Position(len(left)))
 }
 
-// entriesOf is a writer's call: two events for each partition, in one order or the other.
+// entriesOf returns the entries for one call by writer w: two events per partition, with the
+// partitions reversed for odd writers.
 func entriesOf(w, call, partitions int) []eventlog.Entry {
-	entries := []eventlog.Entry{{Partition: 99}} // one of nothing
+	entries := []eventlog.Entry{{Partition: 99}} // an entry without events
 	for p := range partitions {
 		entries = append(entries, eventlog.Entry{Partition: topology.Shard(p), Events: []eventlog.Event{
 			{Channel: channel(w), Rev: topology.Rev(2*call + 1)}, {Channel: channel(w), Rev: topology.Rev(2*call + 2)},

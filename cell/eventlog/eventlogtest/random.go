@@ -1,4 +1,4 @@
-//nolint:thelper,gosec // clauses are tests, whose lines should be told; the numbers are small
+//nolint:thelper,gosec // clauses are tests, so failures should report their own lines; test values cannot overflow
 package eventlogtest
 
 import (
@@ -36,8 +36,8 @@ func endIsTheNewest(t *testing.T, in Instance) {
 	wantEnd(t, in.Log(), 5, 9)
 }
 
-// runModel appends, reads, commits and crashes at random, and compares with
-// slices.
+// runModel appends, reads, commits and crashes at random, and compares the results with an
+// in-memory model.
 func runModel(t *testing.T, h Harness) {
 	t.Helper()
 	rapid.Check(t, func(rt *rapid.T) {
@@ -73,7 +73,7 @@ type machine struct {
 	in        Instance
 	events    map[topology.Shard][]eventlog.Event
 	committed map[groupPartition]eventlog.Position
-	durable   map[topology.Shard]int // events that no crash may lose
+	durable   map[topology.Shard]int // number of events that must survive a crash
 	next      int
 }
 
@@ -94,7 +94,7 @@ func (m *machine) read(t *rapid.T) {
 	wantAll(t, m.in.Log(), p, rapid.IntRange(1, 30).Draw(t, "limit"), m.events[p])
 }
 
-// commit commits a position that there is, lower ones than before among them.
+// commit commits a random valid position, which may be lower than the previous one.
 func (m *machine) commit(t *rapid.T) {
 	p := drawPartition(t)
 	g := groupPartition{rapid.SampledFrom([]string{"a", "ab"}).Draw(t, "group"), p}
@@ -109,7 +109,7 @@ func (m *machine) crash(t *rapid.T) {
 	for p, es := range m.events {
 		_, last := read(t, m.in.Log(), p, 0, limit)
 		if int(last) < m.durable[p] || int(last) > len(es) {
-			t.Fatalf("%d of %d events of partition %d are left, %d were committed above", last, len(es), p, m.durable[p])
+			t.Fatalf("%d of %d events in partition %d survived the crash; want at least the %d committed", last, len(es), p, m.durable[p])
 		}
 		m.events[p] = es[:last]
 	}

@@ -1,4 +1,4 @@
-//nolint:thelper // clauses are tests, whose lines should be told
+//nolint:thelper // clauses are tests, so failures should report their own lines
 package eventlogtest
 
 import (
@@ -10,7 +10,7 @@ import (
 	"parley/cell/eventlog"
 )
 
-// waitTimeout bounds waits that should end at once.
+// waitTimeout limits waits that should return immediately.
 const waitTimeout = 20 * time.Second
 
 func waitReturnsOnAppend(t *testing.T, in Instance) {
@@ -29,7 +29,7 @@ func waitReturnsOnAppend(t *testing.T, in Instance) {
 			}
 		}
 		if es, _ := read(t, in.Log(), 8, round, 1); len(es) != 1 {
-			t.Fatalf("nothing to read after Wait")
+			t.Fatalf("Read returned no events after Wait returned")
 		}
 	}
 }
@@ -57,6 +57,6 @@ func waitEndsWithContext(t *testing.T, in Instance) {
 			t.Fatalf("Wait = %v, want context canceled", err)
 		}
 	case <-time.After(waitTimeout):
-		t.Fatal("Wait goes on after its context ended")
+		t.Fatal("Wait did not return after its context was canceled")
 	}
 }

@@ -1,4 +1,4 @@
-//nolint:thelper,gosec // clauses are tests, whose lines should be told; the numbers are small
+//nolint:thelper,gosec // clauses are tests, so failures should report their own lines; test values cannot overflow
 package historytest
 
 import (
@@ -13,7 +13,7 @@ import (
 	"parley/internal/topology"
 )
 
-// conversation is a log with messages, threads, members and keys in it.
+// conversation returns a test log with messages, replies, a membership change and idempotency keys.
 func conversation(ch topology.ChannelRef, n int) *channelLog {
 	l := newLog(ch, 7)
 	l.joined("Uann", "outbox-1")
@@ -36,7 +36,7 @@ func applyIsIdempotent(t *testing.T, in Instance) {
 	apply(t, s, l.batch(1, 10))
 	apply(t, s, l.batch(1, 10))
 	wantView(t, s, l.ref, derive(l.changes[:10]))
-	apply(t, s, l.batch(3, 8)) // wholly below the mark
+	apply(t, s, l.batch(3, 8)) // entirely below the checkpoint
 	apply(t, s, l.batch(5, 15))
 	wantView(t, s, l.ref, derive(l.changes[:15]))
 	apply(t, s, l.all(), l.all())
@@ -58,7 +58,7 @@ func gapIsRejected(t *testing.T, in Instance) {
 	}
 	apply(t, s, l.batch(1, 4))
 	if err := s.Apply(context.Background(), []history.Batch{l.batch(6, 9)}); !problem.Is(err, problem.Conflict) {
-		t.Fatalf("gap after the mark: err = %v, want kind conflict", err)
+		t.Fatalf("gap after the checkpoint: err = %v, want kind conflict", err)
 	}
 	wantView(t, s, l.ref, derive(l.changes[:4]))
 }
@@ -70,7 +70,7 @@ func manyChannels(t *testing.T, in Instance) {
 		l := conversation(ref("Wacme", 1, topology.ChannelID(fmt.Sprintf("C%d", i))), 6+i)
 		logs, bs = append(logs, l), append(bs, l.batch(1, 4))
 	}
-	for _, l := range logs { // a channel may come twice in a call
+	for _, l := range logs { // a channel may appear twice in one call
 		bs = append(bs, l.batch(5, topology.Rev(len(l.changes))))
 	}
 	apply(t, in.Store(), bs...)
@@ -79,7 +79,8 @@ func manyChannels(t *testing.T, in Instance) {
 	}
 }
 
-// concurrentOverlaps has an old and a new owner derive the same channel at once.
+// concurrentOverlaps simulates old and new shard owners applying the same channel's changes
+// concurrently.
 func concurrentOverlaps(t *testing.T, in Instance) {
 	l := conversation(general(), 60)
 	s := in.Store()
@@ -120,17 +121,17 @@ func crashKeepsCheckpointedRows(t *testing.T, in Instance) {
 		}
 		m := checkpoint(t, in.Store(), l.ref)
 		if m.Applied > to {
-			t.Fatalf("applied = %d after a crash, never above %d before", m.Applied, to)
+			t.Fatalf("Applied = %d after a crash, want at most %d", m.Applied, to)
 		}
 		wantRows(t, in.Store(), l.ref, derive(l.changes[:m.Applied]))
-		apply(t, in.Store(), l.batch(m.Applied+1, to)) // the rest again
+		apply(t, in.Store(), l.batch(m.Applied+1, to)) // reapply the lost changes
 		wantView(t, in.Store(), l.ref, derive(l.changes[:to]))
 		applied = to
 	}
 }
 
-// setEmittedKeepsTheMark: what was applied before a mark of what is emitted outlives
-// the process with it.
+// setEmittedPersistsApplied checks that if a SetEmitted survives a crash, so do the Apply calls
+// before it.
 func setEmittedPersistsApplied(t *testing.T, in Instance) {
 	l := conversation(general(), 20)
 	apply(t, in.Store(), l.all())
@@ -141,7 +142,7 @@ func setEmittedPersistsApplied(t *testing.T, in Instance) {
 		t.Fatalf("crash: %v", err)
 	}
 	if m := checkpoint(t, in.Store(), l.ref); m.Emitted > 0 && m.Applied < topology.Rev(len(l.changes)) {
-		t.Fatalf("the mark of what is emitted was kept, but not that of what was applied before: %+v", m)
+		t.Fatalf("Emitted survived the crash, but the earlier Applied did not: %+v", m)
 	}
 }
 
@@ -190,8 +191,8 @@ func pages(t *testing.T, in Instance) {
 	}
 }
 
-// pageSeesWholeBatches reads while batches of a message with its replies go in: a
-// reader finds a message with all of a batch's replies counted, or none.
+// pageSeesWholeBatches checks that batches are atomic for concurrent readers. Each batch holds a
+// message and its replies, so a visible message must have its full reply count.
 func pageSeesWholeBatches(t *testing.T, in Instance) {
 	const messages, replies = 30, 4
 	l := newLog(general(), 7)
@@ -220,7 +221,7 @@ func pageSeesWholeBatches(t *testing.T, in Instance) {
 		}
 		for i, m := range ms {
 			if m.ReplyCount != replies || m.Seq != topology.Seq(len(ms)-i) {
-				t.Fatalf("message %d at place %d of %d has %d replies, want %d", m.Seq, i, len(ms), m.ReplyCount, replies)
+				t.Fatalf("message %d at index %d of %d has %d replies, want %d", m.Seq, i, len(ms), m.ReplyCount, replies)
 			}
 		}
 		select {
@@ -272,14 +273,14 @@ func dedupeWindow(t *testing.T, in Instance) {
 	wantDeduped(t, s, l.ref, k, at(first.TS).Add(history.Window-time.Microsecond), want, true)
 	wantDeduped(t, s, l.ref, k, at(first.TS).Add(history.Window), history.Deduped{}, false)
 
-	// The key is free again after the window, and names the later message then.
+	// After the window, the key can be reused and then refers to the later message.
 	l.ts += history.Window.Microseconds()
 	again := l.reply(first.ID, k.author, "two", k.key)
 	apply(t, s, l.all())
 	want = derive(l.changes).keys[k]
 	wantDeduped(t, s, l.ref, k, at(again.TS), want, true)
 	if want.Rev != again.Rev {
-		t.Fatalf("the model is wrong: %+v", want)
+		t.Fatalf("bug in the test model: %+v", want)
 	}
 }
 
@@ -299,7 +300,7 @@ func dedupeScope(t *testing.T, in Instance) {
 
 func sweepKeepsWindow(t *testing.T, in Instance) {
 	l := newLog(general(), 7)
-	for i := range 100 { // an hour apart: over four windows
+	for i := range 100 { // one per hour, spanning more than four deduplication windows
 		l.ts += time.Hour.Microseconds()
 		l.message("Uann", "text", fmt.Sprintf("k%d", i))
 	}
@@ -314,11 +315,11 @@ func sweepKeepsWindow(t *testing.T, in Instance) {
 			wantDeduped(t, in.Store(), l.ref, k, now, d, now.Sub(at(d.TS)) < history.Window)
 		}
 	}
-	wantPage(t, in.Store(), l.ref, history.PageQuery{Limit: 200}, v) // messages stay for good
+	wantPage(t, in.Store(), l.ref, history.PageQuery{Limit: 200}, v) // messages never expire
 }
 
-// partitionsAreIsolated uses ids of which one begins like the other, and generations
-// and numbers at the edges of their encodings.
+// partitionsAreIsolated checks for key collisions, using IDs that are prefixes of each other and
+// numbers at encoding boundaries.
 func partitionsAreIsolated(t *testing.T, in Instance) {
 	var logs []*channelLog
 	for i, r := range []topology.ChannelRef{

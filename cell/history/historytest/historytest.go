@@ -1,7 +1,6 @@
-// Package historytest runs the contract of history.Store, clause by clause,
-// against a driver.
+// Package historytest is the conformance suite for history.Store drivers.
 //
-//nolint:gosec // the numbers are small
+//nolint:gosec // test values are too small to overflow
 package historytest
 
 import (
@@ -17,23 +16,22 @@ import (
 	"parley/internal/topology"
 )
 
-// Instance is one store under test, empty at first.
+// Instance is a store under test. It starts empty.
 type Instance interface {
-	// Store is the driver; after Crash it is another one.
+	// Store returns the driver. After Crash it returns a new one.
 	Store() history.Store
-	// Crash ends the driver's process without warning, as kill -9 or the
-	// loss of power would, and opens again what is left.
+	// Crash stops the driver abruptly, like kill -9 or a power failure, and reopens the store.
 	Crash() error
-	// Sweep lets the driver forget what it may at now.
+	// Sweep lets the driver delete data that has expired at now.
 	Sweep(ctx context.Context, now time.Time) error
-	// Close releases everything.
+	// Close releases all resources.
 	Close() error
 }
 
-// Harness makes instances.
+// Harness creates an Instance.
 type Harness func() (Instance, error)
 
-// Run runs the contract. Each subtest is named after its clause.
+// Run runs the conformance suite. Each subtest is named after the clause it tests.
 func Run(t *testing.T, h Harness) {
 	t.Helper()
 	for _, s := range []struct {
@@ -62,7 +60,7 @@ func Run(t *testing.T, h Harness) {
 	t.Run("Model", func(t *testing.T) { runModel(t, h) })
 }
 
-func open(t *testing.T, h Harness) Instance { //nolint:ireturn // it is the harness that knows the type
+func open(t *testing.T, h Harness) Instance { //nolint:ireturn // each driver has its own Instance type
 	t.Helper()
 	in, err := h()
 	if err != nil {
@@ -76,7 +74,7 @@ func open(t *testing.T, h Harness) Instance { //nolint:ireturn // it is the harn
 	return in
 }
 
-// tb is the part of testing.TB that rapid.T has, too.
+// tb is the subset of testing.TB that rapid.T also implements.
 type tb interface {
 	Helper()
 	Fatalf(format string, args ...any)
@@ -87,7 +85,7 @@ func ref(ws topology.WorkspaceID, g topology.Generation, ch topology.ChannelID) 
 	return topology.ChannelRef{Place: topology.Place{Workspace: ws, Generation: g}, Channel: ch}
 }
 
-// general is the channel that most tests use.
+// general returns the channel that most tests use.
 func general() topology.ChannelRef {
 	return ref("W01ARZ3NDEKTSV4RRFFQ69G5FAV", 1, "C01ARZ3NDEKTSV4RRFFQ69G5FAV")
 }
@@ -111,7 +109,7 @@ func checkpoint(t tb, s history.Store, ch topology.ChannelRef) history.Mark {
 func wantMark(t tb, s history.Store, ch topology.ChannelRef, want history.Mark) {
 	t.Helper()
 	if d := cmp.Diff(want, checkpoint(t, s, ch)); d != "" {
-		t.Fatalf("mark (-want +got):\n%s", d)
+		t.Fatalf("checkpoint (-want +got):\n%s", d)
 	}
 }
 
@@ -168,31 +166,30 @@ func wantDeduped(t tb, s history.Store, ch topology.ChannelRef, k dedupeKey, now
 	}
 }
 
-// wantRows finds the messages and replies of the model, among maybe others above them:
-// what a crash must leave.
+// wantRows checks that the store has the model's messages and replies. It allows additional newer
+// ones, which a crash may leave behind.
 func wantRows(t tb, s history.Store, ch topology.ChannelRef, v view) {
 	t.Helper()
-	bodies := cmpopts.IgnoreFields(history.Message{}, "ReplyCount", "LastReplyTS") // may be of later replies
+	bodies := cmpopts.IgnoreFields(history.Message{}, "ReplyCount", "LastReplyTS") // these may include newer replies
 	got, err := s.Page(context.Background(), ch, history.PageQuery{Forward: true, Limit: len(v.messages)})
 	if err != nil {
 		t.Fatalf("Page: %v", err)
 	}
 	if d := cmp.Diff(v.messages, got, bodies, cmpopts.EquateEmpty()); d != "" {
-		t.Fatalf("messages up to the mark (-want +got):\n%s", d)
+		t.Fatalf("messages up to the checkpoint (-want +got):\n%s", d)
 	}
 	for root, replies := range v.threads {
 		wantThread(t, s, ch, root, 0, len(replies), v)
 	}
 }
 
-// wantView compares everything a store says of a channel with the model. Emitted
-// is no part of it.
+// wantView compares all of a channel's stored data, except Mark.Emitted, with the model.
 func wantView(t tb, s history.Store, ch topology.ChannelRef, v view) {
 	t.Helper()
 	got := checkpoint(t, s, ch)
 	got.Emitted = 0
 	if d := cmp.Diff(v.checkpoint, got); d != "" {
-		t.Fatalf("mark (-want +got):\n%s", d)
+		t.Fatalf("checkpoint (-want +got):\n%s", d)
 	}
 	all := len(v.messages) + 1
 	wantPage(t, s, ch, history.PageQuery{Limit: all}, v)
@@ -206,5 +203,5 @@ func wantView(t tb, s history.Store, ch topology.ChannelRef, v view) {
 	}
 }
 
-// at is the moment of a timestamp.
+// at converts a timestamp in µs to a time.Time.
 func at(us int64) time.Time { return time.UnixMicro(us) }

@@ -8,8 +8,8 @@ import (
 	"parley/internal/topology"
 )
 
-// channelLog writes a channel's log the way a channel server would: dense revs and
-// seqs, rising times.
+// channelLog builds a channel's log as a channel server would, with consecutive revs and seqs and
+// increasing timestamps.
 type channelLog struct {
 	ref     topology.ChannelRef
 	number  uint64
@@ -19,24 +19,24 @@ type channelLog struct {
 	replies map[topology.MessageID]topology.Seq
 }
 
-// startTS is when the tests' channels begin, µs: 2026-01-01.
+// startTS is the initial timestamp of test channels, in µs (2026-01-01).
 const startTS = int64(1767225600) * 1_000_000
 
-// stepTS is how far apart two changes of a test's channel are, µs: a minute, so
-// that a hundred changes reach over hours.
+// stepTS is the interval between test changes, in µs. It is one minute, so that a hundred changes
+// cross hour boundaries.
 const stepTS = int64(60) * 1_000_000
 
 func newLog(ref topology.ChannelRef, number uint64) *channelLog {
 	return &channelLog{ref: ref, number: number, ts: startTS, replies: map[topology.MessageID]topology.Seq{}}
 }
 
-// add appends a change, numbered, timed and named, and returns it.
+// add assigns a change its rev, seq, timestamp and ID, appends it and returns it.
 func (l *channelLog) add(c change.Change) change.Change {
 	l.ts += stepTS
 	c.TS = l.ts
 	c.Rev = topology.Rev(len(l.changes) + 1)
 	c.Confirmed = c.Rev - 1
-	switch c.Kind { //nolint:exhaustive // the others have no number of their own
+	switch c.Kind { //nolint:exhaustive // other kinds have no seq or ID
 	case change.Message:
 		l.seq++
 		c.Seq = l.seq
@@ -63,16 +63,16 @@ func (l *channelLog) joined(user topology.UserID, key string) {
 	l.add(change.Change{Kind: change.Joined, Author: user, Subjects: []topology.UserID{user}, ClientMsgID: key})
 }
 
-// batch is the changes with revs from … to.
+// batch returns the changes with revs in [from, to].
 func (l *channelLog) batch(from, to topology.Rev) history.Batch {
 	return history.Batch{Channel: l.ref, Changes: slices.Clone(l.changes[from-1 : to])}
 }
 
-// all is the whole log as one batch.
+// all returns the whole log as one batch.
 func (l *channelLog) all() history.Batch { return l.batch(1, topology.Rev(len(l.changes))) }
 
-// view is what a naive reader derives from the first changes of a log: the model
-// that a driver is compared with.
+// view is the reference model that drivers are compared with: the history that a naive
+// implementation derives from a prefix of the log.
 type view struct {
 	checkpoint history.Mark
 	messages   []history.Message // by seq
@@ -89,7 +89,7 @@ func derive(changes []change.Change) view {
 	v := view{threads: map[topology.Seq][]history.Message{}, keys: map[dedupeKey]history.Deduped{}}
 	for _, c := range changes {
 		v.checkpoint.Applied, v.checkpoint.TS = c.Rev, c.TS
-		switch c.Kind { //nolint:exhaustive // the others leave no message
+		switch c.Kind { //nolint:exhaustive // other kinds produce no message
 		case change.Message:
 			v.messages = append(v.messages, history.Message{Change: c})
 			v.checkpoint.Seq = c.Seq
@@ -109,7 +109,7 @@ func derive(changes []change.Change) view {
 	return v
 }
 
-// page answers a query from the model.
+// page returns the expected result of Store.Page.
 func (v view) page(q history.PageQuery) []history.Message {
 	var out []history.Message
 	for _, m := range v.messages {
@@ -124,7 +124,7 @@ func (v view) page(q history.PageQuery) []history.Message {
 	return out[:min(len(out), max(0, q.Limit))]
 }
 
-// thread answers Thread from the model.
+// thread returns the expected result of Store.Thread.
 func (v view) thread(root, after topology.Seq, limit int) []history.Message {
 	var out []history.Message
 	for _, m := range v.threads[root] {

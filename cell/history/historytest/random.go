@@ -1,4 +1,4 @@
-//nolint:gosec // the numbers are small
+//nolint:gosec // test values are too small to overflow
 package historytest
 
 import (
@@ -13,8 +13,8 @@ import (
 	"parley/internal/topology"
 )
 
-// runModel applies random, overlapping batches of a few channels, with crashes,
-// and compares all that can be read with the naive model.
+// runModel applies random overlapping batches to a few channels, injects crashes, and compares all
+// reads with the reference model.
 func runModel(t *testing.T, h Harness) {
 	t.Helper()
 	rapid.Check(t, func(rt *rapid.T) {
@@ -60,7 +60,7 @@ func (m *machine) channel(t *rapid.T) *modelChannel {
 	return m.channels[rapid.IntRange(0, len(m.channels)-1).Draw(t, "channel")]
 }
 
-// write makes the log longer; the store learns of it by apply.
+// write appends changes to the model's log. They reach the store in a later apply step.
 func (m *machine) write(t *rapid.T) {
 	c := m.channel(t)
 	v := derive(c.changes)
@@ -80,8 +80,7 @@ func (m *machine) write(t *rapid.T) {
 	}
 }
 
-// apply hands in a range that begins at or below what the store holds, of one
-// channel or of all.
+// apply applies a random range of changes that leaves no gap, for one channel or for all.
 func (m *machine) apply(t *rapid.T) {
 	var bs []history.Batch
 	picked := []*modelChannel{m.channel(t)}
@@ -122,8 +121,8 @@ func (m *machine) page(t *rapid.T) {
 	wantThread(t, m.in.Store(), c.ref, seq, after, q.Limit, v)
 }
 
-// crash may set a channel back to an earlier rev, but to a whole one. What lies above is
-// applied again, as a new owner does.
+// crash crashes the store, which may roll channels back to an earlier consistent rev. It then
+// reapplies the lost changes, as a new shard owner would.
 func (m *machine) crash(t *rapid.T) {
 	if err := m.in.Crash(); err != nil {
 		t.Fatalf("crash: %v", err)
@@ -131,7 +130,7 @@ func (m *machine) crash(t *rapid.T) {
 	for _, c := range m.channels {
 		got := checkpoint(t, m.in.Store(), c.ref)
 		if got.Applied > c.applied || got.Emitted > c.emitted {
-			t.Fatalf("mark %+v after a crash, was %d and %d", got, c.applied, c.emitted)
+			t.Fatalf("checkpoint after a crash = %+v, want at most Applied %d and Emitted %d", got, c.applied, c.emitted)
 		}
 		wantRows(t, m.in.Store(), c.ref, derive(c.changes[:got.Applied]))
 		if got.Applied < c.applied {

@@ -25,14 +25,14 @@ func raiseIsCompareAndSwap(t *testing.T, in Instance) {
 		}
 	}
 	raise("a", []msglog.Claim{{Shard: 5}, {Shard: 3}}, []msglog.Fence{{Shard: 5, Token: 1, Owner: "a"}, {Shard: 3, Token: 1, Owner: "a"}})
-	// One claim is too late, the others of the call count.
+	// One claim is stale; the others in the same call succeed.
 	raise("b", []msglog.Claim{{Shard: 3, From: 1}, {Shard: 5, From: 0}, {Shard: 127, From: 0}},
 		[]msglog.Fence{{Shard: 3, Token: 2, Owner: "b"}, {Shard: 5, Token: 1, Owner: "a"}, {Shard: 127, Token: 1, Owner: "b"}})
-	// The same call again finds its claims won.
+	// A retry reports the claim as won.
 	raise("b", []msglog.Claim{{Shard: 3, From: 1}}, []msglog.Fence{{Shard: 3, Token: 2, Owner: "b"}})
-	// A token from the future is not the present one.
+	// A claim from a future token is rejected.
 	raise("c", []msglog.Claim{{Shard: 5, From: 7}}, []msglog.Fence{{Shard: 5, Token: 1, Owner: "a"}})
-	// The holder may raise its own.
+	// The owner may increment its own token.
 	raise("a", []msglog.Claim{{Shard: 5, From: 1}}, []msglog.Fence{{Shard: 5, Token: 2, Owner: "a"}})
 }
 
@@ -43,19 +43,19 @@ func oneOfManyRaisesWins(t *testing.T, in Instance) {
 		for _, sh := range []topology.Shard{1, 2} {
 			current := fence(t, in.Store(), sh)
 			if current.Token != from+1 {
-				t.Fatalf("shard %d is at token %d after all claimed it from %d", sh, current.Token, from)
+				t.Fatalf("shard %d has token %d after concurrent claims from token %d; want exactly one increment", sh, current.Token, from)
 			}
 			for _, f := range results {
 				if f.Shard == sh && f != current {
-					t.Fatalf("an owner was told %v, the fence is %v", f, current)
+					t.Fatalf("Raise returned %v, but the stored fence is %v", f, current)
 				}
 			}
 		}
 	}
 }
 
-// raceClaims lets four owners claim two shards at once, half of them in the other
-// order, and gives all that they were told.
+// raceClaims makes four owners claim two shards concurrently, half of them in reverse order, and
+// returns all the fences they received.
 func raceClaims(t *testing.T, s msglog.Store, from topology.Token) []msglog.Fence {
 	t.Helper()
 	ctx := testContext(t)
@@ -86,12 +86,12 @@ func raiseSurvivesCrash(t *testing.T, in Instance) {
 	tok := claimShard(t, in.Store(), "a")
 	crash(t, in)
 	if f := fence(t, in.Store(), testShard); f.Token != tok || f.Owner != "a" {
-		t.Fatalf("after a crash the fence is %v, not token %d of a", f, tok)
+		t.Fatalf("fence after a crash = %v; want token %d and owner a", f, tok)
 	}
 }
 
-// fenceQuery is how a shard's fence is asked for the nth time: among all, by itself, or with
-// others, of which many were never raised.
+// fenceQuery returns the arguments for the nth Fences call for sh. It cycles through no shards
+// (meaning all), sh alone, and sh with other shards, many of which were never claimed.
 func fenceQuery(sh topology.Shard, nth topology.Token) []topology.Shard {
 	switch nth % 4 {
 	case 0:
@@ -116,7 +116,7 @@ func fencesSeeEveryRaise(t *testing.T, in Instance) {
 		t.Fatalf("Fences of an empty store: %v, %v", fs, err)
 	}
 	var wg sync.WaitGroup
-	for sh := range topology.Shard(4) { // each raises its own and must see it at once
+	for sh := range topology.Shard(4) { // each goroutine must immediately read its own increment
 		wg.Go(func() {
 			for from := range topology.Token(25) {
 				if _, err := s.Raise(ctx, "a", []msglog.Claim{{Shard: sh, From: from}}); err != nil {
@@ -126,7 +126,7 @@ func fencesSeeEveryRaise(t *testing.T, in Instance) {
 				fs, err := s.Fences(ctx, fenceQuery(sh, from)...)
 				i := slices.IndexFunc(fs, func(f msglog.Fence) bool { return f.Shard == sh })
 				if err != nil || i < 0 || fs[i].Token != from+1 {
-					t.Errorf("shard %d was raised to %d, Fences says %v, %v", sh, from+1, fs, err)
+					t.Errorf("shard %d was raised to token %d, but Fences returned %v, %v", sh, from+1, fs, err)
 					return
 				}
 			}
@@ -162,7 +162,7 @@ func higherTimeWins(t *testing.T, in Instance) {
 	wantTail(t, s, channel(0), want)
 	crash(t, in)
 	wantTail(t, in.Store(), channel(0), want)
-	// Nor does a repair replace what is younger.
+	// Repair must not replace newer rows either.
 	mustRepair(t, in.Store(), tok, msglog.Seal{Channel: channel(0), Rows: rows(1, tok, 2, "d1", "d2", "d3"), Above: 3, Time: msglog.Time(tok, 0)})
 	wantTail(t, in.Store(), channel(0), want)
 }
@@ -193,12 +193,12 @@ func visibleInPrefixOrder(t *testing.T, in Instance) {
 			}
 			rs, err := s.Tail(ctx, channel(0), 1, 1000)
 			if err != nil || len(rs) < seen {
-				t.Errorf("Tail: %d rows after %d, %v", len(rs), seen, err)
+				t.Errorf("Tail returned %d rows after previously returning %d; error: %v", len(rs), seen, err)
 				return
 			}
 			for i, r := range rs {
 				if r.Rev != topology.Rev(i+1) {
-					t.Errorf("Tail has rev %d in place %d", r.Rev, i+1)
+					t.Errorf("Tail returned rev %d at position %d", r.Rev, i+1)
 					return
 				}
 			}
@@ -250,27 +250,27 @@ func failedAppend(t *testing.T, in Instance) {
 		t.Fatal(err)
 	}
 	w := write(channel(0), rows(2, tok, 2, "x", "y", "z"))
-	for range 3 { // the store must not hang, nor call it done
+	for range 3 { // the store must neither hang nor report success
 		if err := in.Store().Append(testContext(t), testShard, tok, w); err == nil {
-			t.Fatal("Append on a broken engine: no error")
+			t.Fatal("Append succeeded on failed storage; want an error")
 		}
 	}
 	if _, err := in.Store().Raise(testContext(t), "b", []msglog.Claim{{Shard: testShard, From: tok}}); err == nil {
-		t.Fatal("Raise on a broken engine: no error")
+		t.Fatal("Raise succeeded on failed storage; want an error")
 	}
 	crash(t, in)
 	rs, err := in.Store().Tail(testContext(t), channel(0), 1, 10)
 	if err != nil || len(rs) == 0 || string(rs[0].Blob) != "kept" {
-		t.Fatalf("after a failure the log has %v, %v", rs, err)
+		t.Fatalf("Tail after a failed write = %v, %v; want the committed row first", rs, err)
 	}
 	for i, r := range rs {
 		if r.Rev != topology.Rev(i+1) {
 			t.Fatalf("a failed write left a gap: %v", rs)
 		}
 	}
-	if f := fence(t, in.Store(), testShard); f.Token != tok { // the failed Raise may count: then it is b's
+	if f := fence(t, in.Store(), testShard); f.Token != tok { // the failed Raise may have been applied, making b the owner
 		if f.Token != tok+1 || f.Owner != "b" {
-			t.Fatalf("after a failure the fence is %v", f)
+			t.Fatalf("unexpected fence after a failed Raise: %v", f)
 		}
 		return
 	}
@@ -316,7 +316,7 @@ func tailPages(t *testing.T, in Instance) {
 		}
 	}
 	if got, err := s.Tail(ctx, channel(0), ^topology.Rev(0), 5); err != nil || len(got) != 0 {
-		t.Fatalf("Tail from the last rev there can be: %v, %v", got, err)
+		t.Fatalf("Tail from the maximum rev = %v, %v; want no rows", got, err)
 	}
 }
 
@@ -329,13 +329,13 @@ func oldestIsTheFirst(t *testing.T, in Instance) {
 			mustAppend(t, s, tok, write(channel(0), rows(1, tok, 1, blobs...))...)
 		}
 		if rev, err := s.Oldest(ctx, channel(0)); err != nil || rev != 1 {
-			t.Fatalf("of a log of %d rows the oldest is rev %d, %v", len(blobs), rev, err)
+			t.Fatalf("Oldest on a log of %d rows = %d, %v; want 1", len(blobs), rev, err)
 		}
 	}
 }
 
-// partitionsAreIsolated uses names that run together, and numbers that lie next to
-// each other, in keys.
+// partitionsAreIsolated checks for key collisions, using names that are prefixes of each other and
+// adjacent numbers.
 func partitionsAreIsolated(t *testing.T, in Instance) {
 	t.Helper()
 	s := in.Store()
@@ -355,7 +355,7 @@ func partitionsAreIsolated(t *testing.T, in Instance) {
 	for i, ref := range refs {
 		wantTail(t, s, ref, rows(1, tok, uint64(i+1), fmt.Sprint(i, "a"), fmt.Sprint(i, "b")))
 	}
-	mustRepair(t, s, tok+0, msglog.Seal{Channel: refs[0], Above: 0, Time: msglog.Time(tok, 0)}) // deletes nothing: the rows are younger
+	mustRepair(t, s, tok+0, msglog.Seal{Channel: refs[0], Above: 0, Time: msglog.Time(tok, 0)}) // deletes nothing: the rows are newer than the seal
 	tok2 := claimShard(t, s, "b")
 	mustRepair(t, s, tok2, msglog.Seal{Channel: refs[0], Above: 0, Time: msglog.Time(tok2, 0)})
 	wantTail(t, s, refs[0], nil)
@@ -371,9 +371,9 @@ func canceledContext(t *testing.T, in Instance) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := s.Append(ctx, testShard, tok, write(channel(0), rows(1, tok, 1, "x"))); err == nil {
-		t.Error("Append under an ended context: no error")
+		t.Error("Append succeeded with a canceled context; want an error")
 	}
 	if _, err := s.Fences(ctx); err == nil {
-		t.Error("Fences under an ended context: no error")
+		t.Error("Fences succeeded with a canceled context; want an error")
 	}
 }

@@ -1,6 +1,6 @@
-// Package msglogtest runs the contract of msglog.Store, clause by clause, against
-// a driver, and the protocol of msglog.Log on that driver with its owners killed,
-// paused and cut off at every call they make.
+// Package msglogtest is the conformance suite for msglog.Store drivers. It tests each clause of the
+// contract, and runs the msglog.Log protocol on the driver while killing, pausing or partitioning
+// the shard owner at every store call.
 package msglogtest
 
 import (
@@ -16,25 +16,24 @@ import (
 	"parley/internal/topology"
 )
 
-// Instance is one store under test, empty at first.
+// Instance is a store under test. It starts empty.
 type Instance interface {
-	// Store is the driver; after Crash it is another one.
+	// Store returns the driver. After Crash it returns a new one.
 	Store() msglog.Store
-	// Crash ends the driver's process without warning, as kill -9 or the loss of
-	// power would, and opens again what is left. Of an engine that is not in this
-	// process, it ends the client and may restart the engine.
+	// Crash stops the driver abruptly, like kill -9 or a power failure, and reopens the store. For
+	// an external database, it closes the client and may restart the server.
 	Crash() error
-	// Break makes the engine fail from now on (a disk that takes no more writes,
-	// nodes that are gone) until the next Crash.
+	// Break makes the storage fail until the next Crash, for example by rejecting disk writes or
+	// stopping nodes.
 	Break() error
-	// Close releases everything.
+	// Close releases all resources.
 	Close() error
 }
 
-// Harness makes instances.
+// Harness creates an Instance.
 type Harness func() (Instance, error)
 
-// Run runs the contract. Each subtest is named after its clause.
+// Run runs the conformance suite. Each subtest is named after the clause it tests.
 func Run(t *testing.T, h Harness) {
 	t.Helper()
 	for _, s := range []struct {
@@ -68,7 +67,7 @@ func Run(t *testing.T, h Harness) {
 	t.Run("Protocol", func(t *testing.T) { runProtocol(t, h) })
 }
 
-func open(t *testing.T, h Harness) Instance { //nolint:ireturn // drivers differ
+func open(t *testing.T, h Harness) Instance { //nolint:ireturn // each driver has its own Instance type
 	t.Helper()
 	in, err := h()
 	if err != nil {
@@ -82,8 +81,8 @@ func open(t *testing.T, h Harness) Instance { //nolint:ireturn // drivers differ
 	return in
 }
 
-// callTimeout bounds a call of the store in these tests, so that one that hangs fails
-// its test and not the whole run.
+// callTimeout limits store calls, so that a hung call fails only its own test and not the whole
+// run.
 const callTimeout = 20 * time.Second
 
 func testContext(t *testing.T) context.Context {
@@ -103,7 +102,7 @@ func crash(t *testing.T, in Instance) {
 // testShard is the shard of the tests' channels.
 const testShard topology.Shard = 42
 
-// channel gives channels that all lie in testShard.
+// channel returns the i-th test channel in testShard.
 func channel(i int) topology.ChannelRef {
 	ref := topology.ChannelRef{Place: topology.Place{Workspace: "W1", Generation: 7}}
 	for k := 0; ; k++ {
@@ -118,7 +117,7 @@ func channel(i int) topology.ChannelRef {
 	}
 }
 
-// claimShard takes the test shard for owner, and gives its token.
+// claimShard acquires testShard for owner and returns the new fencing token.
 func claimShard(t *testing.T, s msglog.Store, owner topology.ServerID) topology.Token {
 	t.Helper()
 	from := fence(t, s, testShard).Token
@@ -144,7 +143,7 @@ func fence(t *testing.T, s msglog.Store, sh topology.Shard) msglog.Fence {
 	return msglog.Fence{Shard: sh}
 }
 
-// rows makes rows with revs first … first+len(texts)-1, all of one write.
+// rows returns one row per text, with consecutive revs starting at first and the same write time.
 func rows(first topology.Rev, tok topology.Token, n uint64, texts ...string) []msglog.Row {
 	var rs []msglog.Row
 	for i, s := range texts {
@@ -171,12 +170,12 @@ func mustRepair(t *testing.T, s msglog.Store, tok topology.Token, seals ...msglo
 	}
 }
 
-// staleAppend makes a write of an owner that was cut off: refused or not, it must not
-// count, which the caller looks at afterwards.
+// staleAppend appends rows as a previous owner. The store may accept or fence the write; the caller
+// checks that it has no effect.
 func staleAppend(t *testing.T, s msglog.Store, tok topology.Token, ch topology.ChannelRef, rs []msglog.Row) {
 	t.Helper()
 	if err := s.Append(testContext(t), testShard, tok, write(ch, rs)); err != nil && !problem.Is(err, problem.Fenced) {
-		t.Fatalf("late Append: %v; want none, or kind fenced", err)
+		t.Fatalf("Append with a stale token: %v; want nil or kind fenced", err)
 	}
 }
 

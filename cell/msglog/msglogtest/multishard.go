@@ -9,13 +9,13 @@ import (
 	"parley/internal/topology"
 )
 
-// multiShardAppends is the contract of msglog.Joiner, for stores that have it: each entry of one
-// call is kept, or refused, as if it were alone.
+// multiShardAppends tests stores that implement msglog.Joiner. Each entry in a call must be stored
+// or rejected independently.
 func multiShardAppends(t *testing.T, in Instance) {
 	t.Helper()
 	s, ok := in.Store().(msglog.Joiner)
 	if !ok {
-		t.Skip("the store takes each shard in a write of its own")
+		t.Skip("the store does not support multi-shard writes")
 	}
 	ctx := testContext(t)
 	refs := channelsInDistinctShards(4)
@@ -36,7 +36,7 @@ func multiShardAppends(t *testing.T, in Instance) {
 		entry(2, 1, rows(1, 7, 1, "at another token's time")),
 	})
 	if len(errs) != 4 || errs[0] != nil || errs[1] != nil {
-		t.Fatalf("AppendAll: %v; want the first two kept", errs)
+		t.Fatalf("AppendAll: %v; want the first two entries to succeed", errs)
 	}
 	if !problem.Is(errs[2], problem.Fenced) || !problem.Is(errs[3], problem.Invalid) {
 		t.Errorf("AppendAll: %v; want fenced and invalid for the last two", errs[2:])
@@ -45,17 +45,17 @@ func multiShardAppends(t *testing.T, in Instance) {
 	for i, want := range [][]msglog.Row{rows(1, 1, 1, "z"), nil, nil, rows(1, 1, 1, "x", "y")} {
 		wantTail(t, in.Store(), refs[i], want)
 	}
-	s = in.Store().(msglog.Joiner) //nolint:forcetypeassert // it was one before
+	s = in.Store().(msglog.Joiner) //nolint:forcetypeassert // checked at the start of the test
 	canceled, cancel := context.WithCancel(ctx)
 	cancel()
 	for _, err := range s.AppendAll(canceled, []msglog.Entry{entry(0, 1, rows(2, 1, 2, "late")), entry(3, 1, rows(3, 1, 2, "late"))}) {
 		if err == nil {
-			t.Error("AppendAll after the end of its context: no error")
+			t.Error("AppendAll succeeded with a canceled context; want an error")
 		}
 	}
 }
 
-// channelsInDistinctShards gives n channels in shards of their own.
+// channelsInDistinctShards returns n channels, each in a different shard.
 func channelsInDistinctShards(n int) []topology.ChannelRef {
 	var refs []topology.ChannelRef
 	seen := map[topology.Shard]bool{}

@@ -13,16 +13,15 @@ import (
 	"parley/internal/topology"
 )
 
-// runProtocol runs the same short story again and again: owner a takes the shard
-// over and posts; at its k-th call of the store something happens to it; owner b
-// takes over, posts, and reads; a, if it lives, wakes up and goes on; the process
-// crashes; owner c takes over and reads. For every k and every fate below, what a
-// and b were told is kept is there, at its rev, and nothing else is.
+// runProtocol runs one failover scenario with every fault at every store call. Owner a acquires the
+// shard and posts, and the fault is injected at its k-th store call. Owner b takes over, posts and
+// reads. Owner a resumes if it is still alive. The process then crashes, and owner c takes over and
+// reads. The log must contain exactly the changes confirmed to a and b, at their original revs.
 func runProtocol(t *testing.T, h Harness) {
 	t.Helper()
 	calls := len(runScenario(t, h, scenario{}).calls)
 	if calls < 15 {
-		t.Fatalf("the story has %d store calls: too few to tell anything", calls)
+		t.Fatalf("the scenario makes only %d store calls, too few for a meaningful test", calls)
 	}
 	for _, f := range []fault{killedBefore, killedAfter, pausedBefore, pausedAfter, lostAck, delayedCall} {
 		t.Run(f.String(), func(t *testing.T) {
@@ -31,7 +30,7 @@ func runProtocol(t *testing.T, h Harness) {
 					{crash: false, commits: 0}, {crash: false, commits: 4}, {crash: true, commits: 0}, {crash: true, commits: 4},
 				} {
 					if s.crash && (f == pausedBefore || f == pausedAfter) {
-						continue // a paused owner is of the process that would crash
+						continue // a paused owner would not survive the process crash
 					}
 					s.fault, s.at = f, k
 					t.Run(fmt.Sprintf("call=%d/crash=%t/turns=%d", k+1, s.crash, s.commits), func(t *testing.T) { runScenario(t, h, s).verify() })
@@ -41,17 +40,17 @@ func runProtocol(t *testing.T, h Harness) {
 	}
 }
 
-// fault is what happens to owner a at one call.
+// fault is the failure injected into one of owner a's store calls.
 type fault int
 
 const (
 	noFault      fault = iota
-	killedBefore       // dies before the call reaches the store
-	killedAfter        // dies before it has the answer
-	pausedBefore       // sleeps until b has taken over; then the call reaches the store
-	pausedAfter        // sleeps until b has taken over; then it has the answer
-	lostAck            // the call is done, the answer is an error
-	delayedCall        // the answer is an error, and the call reaches the store when b has taken over
+	killedBefore       // killed before the call reaches the store
+	killedAfter        // killed before it receives the response
+	pausedBefore       // paused until b has taken over; then the call reaches the store
+	pausedAfter        // paused until b has taken over; then it receives the response
+	lostAck            // the call is applied but returns an error
+	delayedCall        // the call returns an error and reaches the store after b has taken over
 )
 
 func (f fault) String() string {
@@ -60,28 +59,28 @@ func (f fault) String() string {
 
 type scenario struct {
 	fault   fault
-	at      int  // the call, from 0
+	at      int  // zero-based index of the call that gets the fault
 	crash   bool // the whole process crashes before b takes over
-	commits int  // b's commits: 0 leaves free the revs where a's late writes would be
+	commits int  // commits by b; 0 leaves the revs of a's delayed writes unused
 }
 
-// runner tells one story and keeps the books.
+// runner runs one scenario and records what each owner observed.
 type runner struct {
 	t        *testing.T
 	in       Instance
 	scenario scenario
-	calls    []string // a's calls
+	calls    []string // store calls made by owner a
 
-	sleeping chan struct{} // closed when a sleeps, or has come to its end
+	sleeping chan struct{} // closed when owner a pauses or exits
 	wake     chan struct{} // closed when b has taken over
 	asleep   sync.Once
 
 	mu        sync.Mutex
-	dead      bool                // a is killed
-	delayed   []func()            // what reaches the store late
-	confirmed map[position]string // what somebody was told is kept, or was shown
-	last      map[position]string // what c read
-	seen      map[string]position // where b or c saw a message
+	dead      bool                // owner a has been killed
+	delayed   []func()            // calls that reach the store after the takeover
+	confirmed map[position]string // changes that an owner committed or recovered
+	last      map[position]string // the final log, as read by owner c
+	seen      map[string]position // position of each message, to detect duplicates
 	refs      []topology.ChannelRef
 }
 
@@ -116,9 +115,9 @@ func runScenario(t *testing.T, h Harness, s scenario) *runner {
 	})
 	<-w.sleeping
 	if s.crash {
-		wg.Wait() // it has been killed, or is done: nothing of it calls any more
+		wg.Wait() // owner a was killed or has finished, and makes no more calls
 		crash(t, in)
-		a.Store = in.Store() // what is held back outlives the crash: it is in the network
+		a.Store = in.Store() // delayed calls are still in the network, so they survive the crash
 	}
 	w.runOwner(testContext(t), in.Store(), "b", s.commits, true)
 	close(w.wake)
@@ -134,15 +133,15 @@ func (w *runner) sleep() {
 	<-w.wake
 }
 
-// deliverDelayed lets what was held back reach the store.
+// deliverDelayed sends the delayed calls to the store.
 func (w *runner) deliverDelayed() {
 	for _, do := range w.delayed {
 		do()
 	}
 }
 
-// runOwner takes the shard, recovers the channels and commits to them. With must,
-// none of it may fail.
+// runOwner acquires the shard, recovers the channels and commits to them. If mustSucceed is true,
+// any error fails the test.
 func (w *runner) runOwner(ctx context.Context, s msglog.Store, id topology.ServerID, commits int, mustSucceed bool) {
 	if what, err := w.acquireAndCommit(ctx, s, id, commits); err != nil && mustSucceed {
 		w.t.Errorf("owner %s: %s: %v", id, what, err)
@@ -181,7 +180,7 @@ func (w *runner) acquireAndCommit(ctx context.Context, s msglog.Store, id topolo
 	return "Clean", h.Clean(ctx, w.refs[0], heads[0])
 }
 
-// batches are one or two posts to one channel or both, and raise their heads.
+// batches returns one or two posts for one or both channels, and advances heads.
 func (w *runner) batches(id topology.ServerID, round int, heads []topology.Rev) []msglog.Batch {
 	var batches []msglog.Batch
 	for i, ref := range w.refs {
@@ -201,20 +200,20 @@ func (w *runner) batches(id topology.ServerID, round int, heads []topology.Rev) 
 	return batches
 }
 
-// recordConfirmed notes what was shown, and holds it against what was shown before.
+// recordConfirmed records confirmed changes and checks them against those confirmed earlier.
 func (w *runner) recordConfirmed(id topology.ServerID, ref topology.ChannelRef, cs []change.Change) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, c := range cs {
 		at := position{ref, c.Rev}
 		if was, ok := w.confirmed[at]; ok && was != c.Text {
-			w.t.Errorf("owner %s shows %q at rev %d of %s, where %q was shown", id, c.Text, c.Rev, ref.Channel, was)
+			w.t.Errorf("owner %s confirmed %q at rev %d of %s, but %q was confirmed there earlier", id, c.Text, c.Rev, ref.Channel, was)
 		}
 		w.confirmed[at] = c.Text
 	}
 }
 
-// readFinal is owner c: what it finds is what is there for good.
+// readFinal takes over as owner c and reads the final contents of the logs.
 func (w *runner) readFinal() {
 	ctx := testContext(w.t)
 	holds, err := msglog.NewLog(w.in.Store(), "c").Take(ctx, []topology.Shard{testShard})
@@ -234,7 +233,7 @@ func (w *runner) readFinal() {
 			at := position{ref, c.Rev}
 			w.last[at] = c.Text
 			if was, ok := w.seen[c.Text]; ok {
-				w.t.Errorf("%q is at rev %d of %s and at rev %d of %s", c.Text, was.rev, was.ch.Channel, c.Rev, ref.Channel)
+				w.t.Errorf("duplicate message: %q is at rev %d of %s and at rev %d of %s", c.Text, was.rev, was.ch.Channel, c.Rev, ref.Channel)
 			}
 			w.seen[c.Text] = at
 		}
@@ -243,39 +242,39 @@ func (w *runner) readFinal() {
 			onList = onList || d == ref
 		}
 		if i == 1 && len(cs) > 0 && !onList {
-			w.t.Errorf("channel %s was written to, was never cleaned, and is not on the list", ref.Channel)
+			w.t.Errorf("channel %s was written to and never cleaned, but is not on the dirty list", ref.Channel)
 		}
 	}
 }
 
-// verify holds what c read against the books. b has shown its whole log, so
-// what is in c's and not in the books came up after b had sealed it off.
+// verify compares the final log with the confirmed changes. Owner b confirmed its entire log, so
+// any additional change appeared after b sealed it.
 func (w *runner) verify() {
 	for at, text := range w.confirmed {
 		if got := w.last[at]; got != text {
-			w.t.Errorf("rev %d of %s: %q was shown, now it has %q", at.rev, at.ch.Channel, text, got)
+			w.t.Errorf("rev %d of %s: %q was confirmed, but the log now has %q", at.rev, at.ch.Channel, text, got)
 		}
 	}
 	for at, text := range w.last {
 		if _, ok := w.confirmed[at]; !ok {
-			w.t.Errorf("rev %d of %s: %q came up late", at.rev, at.ch.Channel, text)
+			w.t.Errorf("rev %d of %s: unconfirmed change %q appeared after the log was sealed", at.rev, at.ch.Channel, text)
 		}
 	}
 }
 
 var (
-	errLost   = errors.New("the answer was lost")
-	errNotWon = errors.New("the shard was not won")
+	errLost   = errors.New("injected fault: response lost")
+	errNotWon = errors.New("failed to acquire the shard")
 )
 
-// faultyStore is owner a's view of the store.
+// faultyStore wraps the store to inject faults into owner a's calls.
 type faultyStore struct {
 	msglog.Store
 	runner *runner
 	cancel context.CancelFunc
 }
 
-// call makes one call of a's, and the fate strikes at its number.
+// call runs one of owner a's store calls, injecting the fault if the scenario selects this call.
 func (v *faultyStore) call(name string, do func() error) error {
 	w := v.runner
 	w.mu.Lock()
@@ -293,7 +292,7 @@ func (v *faultyStore) call(name string, do func() error) error {
 	case killedBefore:
 		return v.kill()
 	case killedAfter:
-		_ = do() // nobody learns of it
+		_ = do() // the result is lost
 		return v.kill()
 	case pausedBefore:
 		w.sleep()
@@ -307,7 +306,7 @@ func (v *faultyStore) call(name string, do func() error) error {
 			return err
 		}
 		return errLost
-	default: // heldBack: a gives up, or it would do the same again and be heard
+	default: // delayedCall: cancel owner a, or its retry would succeed
 		w.delayed = append(w.delayed, func() { checkDelayedError(w.t, name, do()) })
 		v.cancel()
 		return errLost
@@ -322,15 +321,17 @@ func (v *faultyStore) kill() error {
 	return errLost
 }
 
-// checkDelayedError accepts that a late call is refused.
+// checkDelayedError fails the test unless a delayed call succeeded or returned Fenced or
+// Unavailable.
 func checkDelayedError(t *testing.T, name string, err error) {
 	t.Helper()
 	if err != nil && !problem.Is(err, problem.Fenced) && !problem.Is(err, problem.Unavailable) {
-		t.Errorf("late %s: %v; want none, or kind fenced", name, err)
+		t.Errorf("delayed %s: %v; want nil or kind fenced", name, err)
 	}
 }
 
-// detached outlives the death of the caller: a call that is on its way.
+// detached returns a context that ignores cancellation, to model a request that was sent before its
+// caller was killed.
 func detached(ctx context.Context) context.Context { return context.WithoutCancel(ctx) }
 
 func (v *faultyStore) Raise(ctx context.Context, owner topology.ServerID, claims []msglog.Claim) (fs []msglog.Fence, err error) {

@@ -21,7 +21,7 @@ func repairIsDurable(t *testing.T, in Instance) {
 		{Channel: channel(1), Rows: nil, Above: 0, Time: msglog.Time(t2, 0)},
 	}
 	want := slices.Concat(rows(1, t1, 1, "a"), rows(2, t2, 1, "b"))
-	for range 2 { // repeatable, before and after a crash
+	for range 2 { // Repair is idempotent, before and after a crash
 		mustRepair(t, in.Store(), t2, seals...)
 		wantTail(t, in.Store(), channel(0), want)
 		wantTail(t, in.Store(), channel(1), nil)
@@ -29,7 +29,7 @@ func repairIsDurable(t *testing.T, in Instance) {
 		wantTail(t, in.Store(), channel(0), want)
 		wantTail(t, in.Store(), channel(1), nil)
 	}
-	// The log goes on above the seal.
+	// The new owner can append above the seal.
 	mustAppend(t, in.Store(), t2, write(channel(0), rows(3, t2, 2, "C"))...)
 	wantTail(t, in.Store(), channel(0), append(want, rows(3, t2, 2, "C")...))
 }
@@ -43,7 +43,7 @@ func repairKeepsNewerRows(t *testing.T, in Instance) {
 	seal := msglog.Seal{Channel: channel(0), Rows: rows(1, t2, 1, "a"), Above: 1, Time: msglog.Time(t2, 0)}
 	mustRepair(t, s, t2, seal)
 	mustAppend(t, s, t2, write(channel(0), rows(2, t2, 2, "B", "C"))...)
-	mustRepair(t, s, t2, seal) // the first call's duplicate, late
+	mustRepair(t, s, t2, seal) // a delayed duplicate of the first call
 	want := slices.Concat(rows(1, t2, 1, "a"), rows(2, t2, 2, "B", "C"))
 	wantTail(t, s, channel(0), want)
 	crash(t, in)
@@ -59,13 +59,13 @@ func staleWritesAreInvisible(t *testing.T, in Instance) {
 	want := rows(1, t2, 1, "a", "b")
 	for range 2 {
 		staleAppend(t, in.Store(), t1, channel(0), rows(3, t1, 2, "x", "y"))   // above the seal
-		staleAppend(t, in.Store(), t1, channel(0), rows(2, t1, 9, "X", "Y"))   // across it
-		staleAppend(t, in.Store(), t1, channel(0), rows(1, t1, 99, "Z"))       // below it
-		err := in.Store().Repair(testContext(t), testShard, t1, []msglog.Seal{ // and an old takeover
+		staleAppend(t, in.Store(), t1, channel(0), rows(2, t1, 9, "X", "Y"))   // across the seal
+		staleAppend(t, in.Store(), t1, channel(0), rows(1, t1, 99, "Z"))       // below the seal
+		err := in.Store().Repair(testContext(t), testShard, t1, []msglog.Seal{ // a delayed Repair from the previous owner
 			{Channel: channel(0), Rows: nil, Above: 0, Time: msglog.Time(t1, 0)},
 		})
 		if err != nil && !problem.Is(err, problem.Fenced) {
-			t.Fatalf("late Repair: %v; want none, or kind fenced", err)
+			t.Fatalf("Repair with a stale token: %v; want nil or kind fenced", err)
 		}
 		wantTail(t, in.Store(), channel(0), want)
 		crash(t, in)
@@ -87,7 +87,7 @@ func dirtyListsWrittenChannels(t *testing.T, in Instance) {
 	dirty := mustDirty(t, in.Store())
 	for i := range 2 {
 		if !dirty[channel(i)] {
-			t.Fatalf("channel %d was written to and is not on the list: %v", i, dirty)
+			t.Fatalf("channel %d was written to but is not on the dirty list: %v", i, dirty)
 		}
 	}
 	others, err := in.Store().Dirty(testContext(t), (testShard+1)%topology.Shards)
@@ -110,20 +110,20 @@ func cleanRespectsNewRows(t *testing.T, in Instance) {
 	mustAppend(t, s, t1, write(channel(0), rows(1, t1, 1, "a", "b"))...)
 	clean(t1, 1)
 	if !mustDirty(t, s)[channel(0)] {
-		t.Fatal("cleaned up to rev 1, rev 2 is forgotten")
+		t.Fatal("Clean up to rev 1 removed a channel that has rev 2 from the dirty list")
 	}
 	t2 := claimShard(t, s, "b")
 	clean(t1, 2, problem.Fenced)
 	if !mustDirty(t, s)[channel(0)] {
-		t.Fatal("an owner that was cut off cleaned a channel")
+		t.Fatal("Clean with a stale token removed the channel from the dirty list")
 	}
 	clean(t2, 2)
 	if mustDirty(t, s)[channel(0)] {
-		t.Fatal("cleaned up to its last rev, and still on the list")
+		t.Fatal("the channel is still on the dirty list after Clean up to its last rev")
 	}
 	mustAppend(t, s, t2, write(channel(0), rows(3, t2, 1, "c"))...)
 	crash(t, in)
 	if !mustDirty(t, in.Store())[channel(0)] {
-		t.Fatal("written to after it was cleaned, and not on the list")
+		t.Fatal("the channel was written to after Clean but is not on the dirty list")
 	}
 }

@@ -20,7 +20,7 @@ func forgetDeletesKeys(t *testing.T, j readstate.Journal) {
 	wantDeleted(t, j, map[string]bool{"a": false, "b": false, "c": false, "never": true})
 }
 
-// wantDeleted compares which keys have ended; of one that has, the journal may know nothing.
+// wantDeleted checks which keys are deleted. A deleted key may have a tombstone or be absent.
 func wantDeleted(t *testing.T, j readstate.Journal, want map[string]bool) {
 	t.Helper()
 	got := map[string]bool{}
@@ -35,7 +35,7 @@ func wantDeleted(t *testing.T, j readstate.Journal, want map[string]bool) {
 	}
 	for key, wantGone := range want {
 		if gone, known := got[key]; gone != wantGone && (known || !wantGone) {
-			t.Errorf("key %s has ended: %v, want %v", key, gone, wantGone)
+			t.Errorf("key %s: deleted = %v, want %v", key, gone, wantGone)
 		}
 	}
 }

@@ -1,7 +1,6 @@
-// Package journaltest runs the contract of readstate.Journal, clause by clause,
-// against a driver.
+// Package journaltest is the conformance suite for readstate.Journal drivers.
 //
-//nolint:thelper // clauses are tests, whose lines should be told
+//nolint:thelper // clauses are tests, so failures should report their own lines
 package journaltest
 
 import (
@@ -18,10 +17,11 @@ import (
 	"parley/cell/readstate"
 )
 
-// callTimeout bounds calls that should end soon.
+// callTimeout limits journal calls that should return quickly.
 const callTimeout = 30 * time.Second
 
-// Run runs the contract. open gives an empty journal; the driver's test closes it.
+// Run runs the conformance suite. open must return an empty journal, which the driver's test
+// closes.
 func Run(t *testing.T, open func(t *testing.T) readstate.Journal) {
 	t.Helper()
 	for _, s := range []struct {
@@ -56,7 +56,7 @@ func add(t *testing.T, j readstate.Journal, es ...readstate.Entry) {
 	}
 }
 
-// replay gives what a replay hands over, by key, in its order.
+// replay returns the replayed values of each key, in replay order.
 func replay(t *testing.T, j readstate.Journal) map[string][]string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), callTimeout)
@@ -64,7 +64,7 @@ func replay(t *testing.T, j readstate.Journal) map[string][]string {
 	got := map[string][]string{}
 	err := j.Replay(ctx, func(es []readstate.Entry) error {
 		if len(es) == 0 {
-			t.Error("Replay hands over nothing")
+			t.Error("Replay delivered an empty batch")
 		}
 		for _, e := range es {
 			got[string(e.Key)] = append(got[string(e.Key)], string(e.Value))
@@ -77,7 +77,7 @@ func replay(t *testing.T, j readstate.Journal) map[string][]string {
 	return got
 }
 
-// last is each key's last entry of a replay.
+// last returns the last replayed value of each key.
 func last(got map[string][]string) map[string]string {
 	out := map[string]string{}
 	for k, vs := range got {
@@ -121,13 +121,13 @@ func orderPerKey(t *testing.T, j readstate.Journal) {
 		t.Fatalf("%d keys, want %d", len(got), keys)
 	}
 	for k, vs := range got {
-		for i := range vs[1:] { // older ones may be gone
+		for i := range vs[1:] { // older entries may have been compacted
 			if vs[i+1] <= vs[i] {
-				t.Fatalf("%s: %s comes after %s", k, vs[i+1], vs[i])
+				t.Fatalf("key %s: value %s was replayed after %s", k, vs[i+1], vs[i])
 			}
 		}
 		if vs[len(vs)-1] != fmt.Sprintf("%03d", each-1) {
-			t.Fatalf("%s ends with %s", k, vs[len(vs)-1])
+			t.Fatalf("key %s: last replayed value %s is not the last one appended", k, vs[len(vs)-1])
 		}
 	}
 }
@@ -158,7 +158,7 @@ func appendAgain(t *testing.T, j readstate.Journal) {
 	wantLast(t, j, map[string]string{"a": "2", "b": "1"})
 }
 
-// emptyValues: an entry without a value is an entry, not the end of its key.
+// emptyValues checks that an entry with an empty value is not treated as a deletion.
 func emptyValues(t *testing.T, j readstate.Journal) {
 	add(t, j, entry("a", "1"), readstate.Entry{Key: []byte("a")}, readstate.Entry{Key: []byte("b"), Value: []byte{}})
 	wantLast(t, j, map[string]string{"a": "", "b": ""})
@@ -166,17 +166,17 @@ func emptyValues(t *testing.T, j readstate.Journal) {
 
 func replayEmpty(t *testing.T, j readstate.Journal) {
 	if got := replay(t, j); len(got) != 0 {
-		t.Fatalf("an empty journal has %v", got)
+		t.Fatalf("Replay of an empty journal returned %v", got)
 	}
 	add(t, j)
 	if got := replay(t, j); len(got) != 0 {
-		t.Fatalf("a journal without entries has %v", got)
+		t.Fatalf("Replay after an empty Append returned %v", got)
 	}
 }
 
 func firstError(t *testing.T, j readstate.Journal) {
 	add(t, j, entry("a", "1"), entry("b", "1"), entry("c", "1"))
-	errStop := errors.New("enough")
+	errStop := errors.New("stop the replay")
 	calls := 0
 	err := j.Replay(t.Context(), func([]readstate.Entry) error { calls++; return errStop })
 	if !errors.Is(err, errStop) || calls != 1 {
@@ -184,7 +184,7 @@ func firstError(t *testing.T, j readstate.Journal) {
 	}
 }
 
-// endsWhileOthersAppend: what comes after a replay began does not keep it going.
+// endsWhileOthersAppend checks that Replay terminates despite concurrent appends.
 func endsWhileOthersAppend(t *testing.T, j readstate.Journal) {
 	add(t, j, entry("a", "1"))
 	ctx, cancel := context.WithCancel(t.Context())
@@ -192,12 +192,12 @@ func endsWhileOthersAppend(t *testing.T, j readstate.Journal) {
 	go func() {
 		defer close(ended)
 		for i := 0; ctx.Err() == nil; i++ {
-			_ = j.Append(ctx, []readstate.Entry{entry(fmt.Sprintf("other%d", i%100), "1")}) // its end cuts the last one short
+			_ = j.Append(ctx, []readstate.Entry{entry(fmt.Sprintf("other%d", i%100), "1")}) // cancellation may fail the last append
 		}
 	}()
 	for range 3 {
 		if got := last(replay(t, j)); got["a"] != "1" {
-			t.Errorf("the replay lacks what was there: %v", got)
+			t.Errorf("Replay is missing an entry appended before it started: %v", got)
 		}
 	}
 	cancel()
@@ -209,6 +209,6 @@ func endsWithContext(t *testing.T, j readstate.Journal) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := j.Replay(ctx, func([]readstate.Entry) error { return nil }); err == nil {
-		t.Error("Replay goes on after its context ended")
+		t.Error("Replay succeeded with a canceled context; want an error")
 	}
 }

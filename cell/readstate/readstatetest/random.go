@@ -1,4 +1,4 @@
-//nolint:gosec // the numbers are small
+//nolint:gosec // test values are too small to overflow
 package readstatetest
 
 import (
@@ -11,7 +11,8 @@ import (
 	"parley/internal/topology"
 )
 
-// runModel puts random marks and mentions, with crashes, and compares with maps.
+// runModel stores random read positions and mentions, injects crashes, and compares the results
+// with an in-memory model.
 func runModel(t *testing.T, h Harness) {
 	t.Helper()
 	rapid.Check(t, func(rt *rapid.T) {
@@ -69,7 +70,7 @@ func (m *machine) put(t *rapid.T) {
 	}
 }
 
-// mention derives seq and author from the rev, as a log would.
+// mention adds random mentions. Seq and author are functions of the rev, as in a real log.
 func (m *machine) mention(t *rapid.T) {
 	var ms []readstate.Mention
 	for range rapid.IntRange(1, 5).Draw(t, "mentions") {
@@ -109,7 +110,8 @@ func (m *machine) count(t *rapid.T) {
 	wantMentions(t, m.in.Store(), u, from, want)
 }
 
-// crash may lose mentions: they are handed in again, as the event log would.
+// crash crashes the store, which may lose mentions, and adds them again as an event log replay
+// would.
 func (m *machine) crash(t *rapid.T) {
 	crash(t, m.in)
 	ms := make([]readstate.Mention, 0, len(m.mentions))

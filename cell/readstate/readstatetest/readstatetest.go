@@ -1,7 +1,6 @@
-// Package readstatetest runs the contract of readstate.Store, clause by clause,
-// against a driver.
+// Package readstatetest is the conformance suite for readstate.Store drivers.
 //
-//nolint:thelper,gosec // clauses are tests, whose lines should be told; the numbers are small
+//nolint:thelper,gosec // clauses are tests, so failures should report their own lines; test values cannot overflow
 package readstatetest
 
 import (
@@ -19,21 +18,20 @@ import (
 	"parley/internal/topology"
 )
 
-// Instance is one store under test, empty at first.
+// Instance is a store under test. It starts empty.
 type Instance interface {
-	// Store is the driver; after Crash it is another one.
+	// Store returns the driver. After Crash it returns a new one.
 	Store() readstate.Store
-	// Crash ends the driver's process without warning, as kill -9 or the
-	// loss of power would, and opens again what is left.
+	// Crash stops the driver abruptly, like kill -9 or a power failure, and reopens the store.
 	Crash() error
-	// Close releases everything.
+	// Close releases all resources.
 	Close() error
 }
 
-// Harness makes instances.
+// Harness creates an Instance.
 type Harness func() (Instance, error)
 
-// Run runs the contract. Each subtest is named after its clause.
+// Run runs the conformance suite. Each subtest is named after the clause it tests.
 func Run(t *testing.T, h Harness) {
 	t.Helper()
 	for _, s := range []struct {
@@ -70,7 +68,7 @@ func Run(t *testing.T, h Harness) {
 	t.Run("Model", func(t *testing.T) { runModel(t, h) })
 }
 
-// tb is the part of testing.TB that rapid.T has, too.
+// tb is the subset of testing.TB that rapid.T also implements.
 type tb interface {
 	Helper()
 	Fatalf(format string, args ...any)
@@ -91,17 +89,17 @@ func ann() readstate.User {
 	return user("W01ARZ3NDEKTSV4RRFFQ69G5FAV", 1, "U01ARZ3NDEKTSV4RRFFQ69G5FAV")
 }
 
-// in is the user of that id in u's place.
+// sibling returns the user with the given ID in u's workspace generation.
 func sibling(u readstate.User, id topology.UserID) readstate.User {
 	return readstate.User{Place: u.Place, ID: id}
 }
 
-// position is one at a top-level message.
+// position returns a read position at a top-level message.
 func position(version uint64, seq topology.Seq) readstate.Mark {
 	return readstate.Mark{Version: version, Seq: seq, Message: topology.MessageID(fmt.Sprintf("%d-%d", version, seq))}
 }
 
-// withRev is a mark as it is after a reply of that rev was read, too.
+// withRev returns m with replies read up to rev.
 func withRev(m readstate.Mark, rev topology.Rev) readstate.Mark {
 	m.Rev = rev
 	return m
@@ -127,7 +125,7 @@ func wantMarks(t tb, s readstate.Store, u readstate.User, want marks) {
 		t.Fatalf("Marks(%v): %v", u, err)
 	}
 	if d := cmp.Diff(want, got, cmpopts.EquateEmpty()); d != "" {
-		t.Fatalf("marks of %v (-want +got):\n%s", u, d)
+		t.Fatalf("read positions of %v (-want +got):\n%s", u, d)
 	}
 }
 
@@ -138,7 +136,7 @@ func mention(t tb, s readstate.Store, ms ...readstate.Mention) {
 	}
 }
 
-// wantMentions takes a channel that is missing from the answer as 0.
+// wantMentions checks the mention counts. A channel missing from the result counts as 0.
 func wantMentions(t tb, s readstate.Store, u readstate.User, from froms, want counts) {
 	t.Helper()
 	got, err := s.Mentions(context.Background(), u, from)
@@ -147,12 +145,12 @@ func wantMentions(t tb, s readstate.Store, u readstate.User, from froms, want co
 	}
 	for ch, n := range got {
 		if _, requested := from[ch]; !requested {
-			t.Errorf("Mentions names channel %s that nobody asked for (%d)", ch, n)
+			t.Errorf("Mentions returned channel %s (count %d), which was not requested", ch, n)
 		}
 	}
 	for ch, at := range from {
 		if got[ch] != want[ch] {
-			t.Fatalf("mentions of %s in %s from %v on = %d, want %d", u.ID, ch, at, got[ch], want[ch])
+			t.Fatalf("mentions of %s in %s since %v = %d, want %d", u.ID, ch, at, got[ch], want[ch])
 		}
 	}
 }
@@ -175,12 +173,12 @@ func putIsMonotonic(t *testing.T, in Instance) {
 	put(t, s, ann(), "C1", position(1, 7), position(2, 2))
 	other := position(2, 2)
 	other.Message = "another"
-	put(t, s, ann(), "C1", other, position(2, 2)) // not higher: the first stays
+	put(t, s, ann(), "C1", other, position(2, 2)) // not higher, so the stored position is kept
 	put(t, s, ann(), "C2", position(1<<63, 1<<62), position(1<<63, 1<<62))
 	wantMarks(t, s, ann(), marks{"C1": position(2, 2), "C2": position(1<<63, 1<<62)})
 }
 
-// putJoins: the top-level messages and the replies that were read are kept apart.
+// putMerges checks that the positions for top-level messages and for replies advance independently.
 func putMerges(t *testing.T, in Instance) {
 	s := in.Store()
 	reply := func(rev topology.Rev) readstate.Mark { return readstate.Mark{Version: 1, Rev: rev} }
@@ -190,7 +188,7 @@ func putMerges(t *testing.T, in Instance) {
 	put(t, s, ann(), "C1", withRev(position(1, 1), 1<<38+5), withRev(position(1, 2), 1<<38+5))
 	put(t, s, ann(), "C1", position(1, 4), withRev(position(1, 4), 1<<38+5))
 	put(t, s, ann(), "C1", withRev(position(1, 4), 1<<38+5), withRev(position(1, 4), 1<<38+5))
-	put(t, s, ann(), "C1", position(2, 1), position(2, 1)) // another version is another story
+	put(t, s, ann(), "C1", position(2, 1), position(2, 1)) // a higher version replaces the whole position
 	put(t, s, ann(), "C1", reply(1<<39-1), position(2, 1))
 	crash(t, in)
 	wantMarks(t, in.Store(), ann(), marks{"C1": position(2, 1)})
@@ -204,8 +202,8 @@ func putIsDurable(t *testing.T, in Instance) {
 	}
 }
 
-// concurrentPuts wants each answer at least as high as what was put, and the
-// highest at the end.
+// concurrentPuts checks that each Put returns at least the position it was given, and that the
+// highest position wins.
 func concurrentPuts(t *testing.T, in Instance) {
 	const writers, each = 8, 60
 	s := in.Store()
@@ -235,8 +233,8 @@ func concurrentPuts(t *testing.T, in Instance) {
 	wantMarks(t, s, ann(), marks{"C1": position(1, 2000+writers-1)})
 }
 
-// concurrentPutsThenCrash wants what any Put answered to be there afterwards, also
-// when the mark in the answer was another call's.
+// concurrentPutsThenCrash checks that every position that Put returns survives a crash, even one
+// written by a concurrent call.
 func concurrentPutsThenCrash(t *testing.T, in Instance) {
 	for round := range 5 {
 		const writers = 8
@@ -260,7 +258,7 @@ func concurrentPutsThenCrash(t *testing.T, in Instance) {
 		}
 		for _, a := range results {
 			if got["C1"].With(a) != got["C1"] {
-				t.Fatalf("mark %v after a crash, answered was %v", got["C1"], a)
+				t.Fatalf("read position after a crash = %v, but Put had returned %v", got["C1"], a)
 			}
 		}
 	}
@@ -295,11 +293,11 @@ func usersAreIsolated(t *testing.T, in Instance) {
 	}
 	all, err := in.Store().MarksOf(context.Background(), append(users, user("W", 1, "nobody")))
 	if err != nil || len(all) != len(users)+1 || len(all[len(users)]) != 0 {
-		t.Fatalf("MarksOf gives %d, %v", len(all), err)
+		t.Fatalf("MarksOf returned %d results, %v; want one per user, empty for the unknown user", len(all), err)
 	}
 	for i, u := range users {
 		if d := cmp.Diff(want[u], all[i]); d != "" {
-			t.Errorf("marks of %v among others (-want +got):\n%s", u, d)
+			t.Errorf("MarksOf result for %v (-want +got):\n%s", u, d)
 		}
 		wantMarks(t, in.Store(), u, want[u])
 		wantMentions(t, in.Store(), u, froms{"C": {}, "C1": above(topology.Seq(i)), "UC": above(topology.Seq(i + 1))}, counts{"C": 1, "C1": 1})
@@ -309,7 +307,7 @@ func usersAreIsolated(t *testing.T, in Instance) {
 func addMentionsIsIdempotent(t *testing.T, in Instance) {
 	s := in.Store()
 	var ms []readstate.Mention
-	for rev := topology.Rev(1); rev <= 9; rev++ { // three under each seq
+	for rev := topology.Rev(1); rev <= 9; rev++ { // three mentions per seq
 		ms = append(ms, readstate.Mention{User: ann(), Channel: "C1", Seq: topology.Seq((rev + 2) / 3), Rev: rev, Reply: rev%3 != 1, Author: "Ubob"})
 	}
 	mention(t, s)
@@ -323,14 +321,15 @@ func addMentionsIsIdempotent(t *testing.T, in Instance) {
 	wantMentions(t, s, ann(), froms{"C1": {}}, counts{"C1": 9})
 }
 
-// addMentionsAfterCrash: a crash may lose mentions, but not half of one.
+// addMentionsAfterCrash checks that a crash, which may lose mentions, never leaves one partially
+// written.
 func addMentionsAfterCrash(t *testing.T, in Instance) {
 	for rev := topology.Rev(1); rev <= 6; rev++ {
 		m := readstate.Mention{User: ann(), Channel: "C1", Seq: topology.Seq(rev), Rev: rev, Author: "Ubob"}
 		mention(t, in.Store(), m)
 		crash(t, in)
 		mention(t, in.Store(), m)
-		// Whatever was lost of the earlier ones is handed in again, too.
+		// Add the earlier mentions again, because they may also have been lost.
 		for r := topology.Rev(1); r < rev; r++ {
 			mention(t, in.Store(), readstate.Mention{User: ann(), Channel: "C1", Seq: topology.Seq(r), Rev: r, Author: "Ubob"})
 		}
@@ -353,7 +352,7 @@ func mentionsFrom(t *testing.T, in Instance) {
 	)
 	for from, want := range map[readstate.From]uint64{
 		{}: 5, above(2): 5, above(3): 4, above(4): 3, above(5): 2, above(6): 1, above(7): 0, above(1 << 62): 0,
-		{Rev: 5}: 4, {Rev: 9}: 3, {Rev: 1 << 38}: 3, // messages are unread all the same
+		{Rev: 5}: 4, {Rev: 9}: 3, {Rev: 1 << 38}: 3, // Rev does not mark top-level messages as read
 		{Seq: 3, Rev: 4}: 4, {Seq: 3, Rev: 5}: 3, {Seq: 3, Rev: 9}: 2, {Seq: 5, Rev: 8}: 2, {Seq: 5, Rev: 9}: 1, {Seq: 7, Rev: 5}: 0,
 	} {
 		wantMentions(t, s, ann(), froms{"C1": from}, counts{"C1": want})
@@ -404,7 +403,7 @@ func atMostMentionsMax(t *testing.T, in Instance) {
 	wantMentions(t, s, ann(), froms{"C1": above(50)}, counts{"C1": readstate.MentionsMax})
 	wantMentions(t, s, ann(), froms{"C1": above(51)}, counts{"C1": readstate.MentionsMax - 1})
 
-	// One's own alone reach the bound, and everybody's come on top.
+	// Direct mentions alone reach the cap; channel-wide mentions must not push the count past it.
 	ms = nil
 	for rev := topology.Rev(1); rev <= 2*readstate.MentionsMax; rev++ {
 		u := ann()
