@@ -254,8 +254,8 @@ func TestProxy_BodiesThatAreNotRead(t *testing.T) {
 		"a claim of 1 GB":          {"Content-Length: 1073741824\r\nExpect: 100-continue", "", 413, "", "524288 bytes"},
 		"1 GB of which some comes": {"Content-Length: 1073741824", strings.Repeat("x", 1000), 413, "", "524288 bytes"},
 		"chunks without end":       {"Transfer-Encoding: chunked", strings.Repeat("10000\r\n"+strings.Repeat("x", 0x10000)+"\r\n", 9), 413, "", "524288 bytes"},
-		"a bomb":                   {"Content-Encoding: gzip\r\nContent-Length: " + strconv.Itoa(bomb.Len()), bomb.String(), 415, "Content-Encoding", "without compression"},
-		"another compression":      {"Content-Encoding: br, gzip\r\nContent-Length: 1", "x", 415, "Content-Encoding", "without compression"},
+		"a bomb":                   {"Content-Encoding: gzip\r\nContent-Length: " + strconv.Itoa(bomb.Len()), bomb.String(), 415, "Content-Encoding", "send uncompressed JSON"},
+		"another compression":      {"Content-Encoding: br, gzip\r\nContent-Length: 1", "x", 415, "Content-Encoding", "send uncompressed JSON"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			conn, err := net.Dial("tcp", e.Addr())

@@ -9,9 +9,9 @@ import (
 	"parley/internal/token"
 )
 
-// TestVouched_NobodyElseNamesKeys: who can write into a region's etcd, with whichever role's
+// TestTrustedKeys_NobodyElseNamesKeys: who can write into a region's etcd, with whichever role's
 // certificate, must not be able to sign tokens.
-func TestVouched_NobodyElseNamesKeys(t *testing.T) {
+func TestTrustedKeys_NobodyElseNamesKeys(t *testing.T) {
 	a, err := pki.OpenAuthority(t.TempDir())
 	if err != nil {
 		t.Fatal(err)

@@ -9,9 +9,9 @@ import (
 	"parley/internal/pauses"
 )
 
-// TestWaits_AreOnePause: what several sockets wait for at once is one pause, with the cause that
+// TestPauseTracker_MergesWaits: what several sockets wait for at once is one pause, with the cause that
 // explains the others; what lies apart is another.
-func TestWaits_AreOnePause(t *testing.T) {
+func TestPauseTracker_MergesWaits(t *testing.T) {
 	at := func(seconds float64) time.Time {
 		return time.Unix(1000, 0).Add(time.Duration(seconds * float64(time.Second)))
 	}

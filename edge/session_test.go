@@ -229,7 +229,7 @@ func TestLink_AnEndOnPurposeIsNoWarning(t *testing.T) {
 	g.conn().Close(link.ErrOverrun)
 	await[frame.Open](g, 3)
 	stop()
-	if said := warnings.String(); strings.Count(said, "a link ended") != 1 || !strings.Contains(said, link.ErrOverrun.Error()) {
+	if said := warnings.String(); strings.Count(said, "link closed") != 1 || !strings.Contains(said, link.ErrOverrun.Error()) {
 		t.Errorf("want a warning of the broken link alone:\n%s", said)
 	}
 }
@@ -401,8 +401,8 @@ func TestResume_BrokenOnesAreNamed(t *testing.T) {
 	w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
 	for send, want := range map[string]struct{ field, says string }{
-		`{"type":"resume","cursors":"C1"}`:                                   {"cursors", "whole number"},
-		`{"type":"resume","cursors":[1]}`:                                    {"cursors", "whole number"},
+		`{"type":"resume","cursors":"C1"}`:                                   {"cursors", "non-negative integer"},
+		`{"type":"resume","cursors":[1]}`:                                    {"cursors", "non-negative integer"},
 		`{"type":"resume","cursors":{"C1":-1}}`:                              {"cursors", "-1"},
 		`{"type":"resume","cursors":{"C1":1.5}}`:                             {"cursors", "1.5"},
 		`{"type":"resume","cursors":{"C1":"7"}}`:                             {"cursors", "string"},

@@ -12,8 +12,8 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// TestHeld_TellsNoOldGatewayOfTraces: it could not read the frame, and would end the link.
-func TestHeld_TellsNoOldGatewayOfTraces(t *testing.T) {
+// TestPendingRequest_TellsNoOldGatewayOfTraces: it could not read the frame, and would end the link.
+func TestPendingRequest_TellsNoOldGatewayOfTraces(t *testing.T) {
 	tracer, err := tracing.New(tracing.Config{Endpoint: tracingtest.Start(t).URL, OneIn: 1, Env: func(string) string { return "" }, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)

@@ -46,7 +46,7 @@ type Workspaces interface {
 type People interface {
 	User(ctx context.Context, p topology.Place, u topology.UserID) (directory.User, error)
 	Users(ctx context.Context, p topology.Place, after topology.UserID, limit int) ([]directory.User, error)
-	PutPeople(ctx context.Context, p topology.Place, people []directory.Person, dryRun bool) ([]directory.Placed, error)
+	PutPeople(ctx context.Context, p topology.Place, users []directory.Person, dryRun bool) ([]directory.Placed, error)
 	PutStanding(ctx context.Context, p topology.Place, u topology.UserID, s directory.Standing, now time.Time) (directory.User, error)
 	SignOutTools(ctx context.Context, p topology.Place, now time.Time) error
 }

@@ -51,8 +51,8 @@ func (d channelsOf) Foresee(context.Context, topology.Place, []topology.UserID) 
 	return d.all, nil
 }
 
-// TestExpect: a gateway hears of who is about to come, and a minute later only of those who came.
-func TestExpect(t *testing.T) {
+// TestPrewarm checks that subscriptions are made in advance and dropped after a minute if unused.
+func TestPrewarm(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		place := topology.Place{Workspace: "W1", Generation: 7}

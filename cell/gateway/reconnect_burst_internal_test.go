@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// TestRush: what nobody waits for comes after those who are on their way, and soon in any case.
-func TestRush(t *testing.T) {
+// TestReconnectBurst checks that background work yields to opening sessions for a limited time.
+func TestReconnectBurst(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var r reconnectBurst

@@ -164,7 +164,7 @@ func TestGateway_C8_CursorOfNoChannelOfTheUsers(t *testing.T) {
 			for _, ev := range s.got(chat.TypeError) {
 				var ee chat.ErrorEvent
 				decode(t, ev.raw, &ee)
-				if ee.Kind != "not_found" || ee.Field != "cursors" || strings.ReplaceAll(ee.Detail, string(ee.ChannelID), "X") != "cursors: there is no channel X, or you are not in it; nothing of it follows" {
+				if ee.Kind != "not_found" || ee.Field != "cursors" || strings.ReplaceAll(ee.Detail, string(ee.ChannelID), "X") != "cursors: channel X does not exist or you are not a member; no events will be sent for it" {
 					t.Errorf("error %+v", ee)
 				}
 				got = append(got, ee.ChannelID)
