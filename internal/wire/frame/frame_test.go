@@ -182,9 +182,9 @@ func TestDecodeRefuses(t *testing.T) {
 		"length overflows":    {bytes.Repeat([]byte{0xff}, 11), "length"},
 		"unknown type":        {body(200), "type 200: unknown"},
 		"left over":           {body(22, 1, 9), "Ping: 1 bytes left over"},
-		"number cut short":    {body(22, 0x80), "Ping: a number"},
-		"string beyond frame": {body(9, 1, 50, 'C'), "Typing: a text"},
-		"list beyond frame":   {body(16, 1, 1, 100, 1), "Join: a list"},
+		"number cut short":    {body(22, 0x80), "Ping: varint is truncated"},
+		"string beyond frame": {body(9, 1, 50, 'C'), "Typing: string or payload"},
+		"list beyond frame":   {body(16, 1, 1, 100, 1), "Join: list is truncated"},
 		"unknown flag":        {body(6, 1, 2), "Activity: unknown flag"},
 		"unknown flags":       {body(2, 1, 0, 0, 0, 9), "Open: flags"},
 	} {
