@@ -64,7 +64,7 @@ func TestChannelCommands(t *testing.T) {
 		{"workspace token acme --user nobody", 3, `^$`, `^error: user "nobody" not found in workspace acme\n$`},
 		{"channel list --workspace acme", 0, `^ID +NAME +KIND +MEMBERS +CREATED +TOPIC\nC01\w+ +plans +private +2 +- +what next\n$`, `^$`},
 		{"channel list --workspace acme -o json", 0, `"channels": \[`, `^$`},
-		{"channel list --workspace nobody", 3, `^$`, `no workspace`},
+		{"channel list --workspace nobody", 3, `^$`, `workspace "nobody" not found`},
 		{"channel delete plans --workspace acme", 2, `^$`, `--yes`},
 		{"channel delete plans --workspace acme --dry-run", 0, `^$`, `^channel plans \(C01\w+\) of workspace acme; members: 2, messages: 7\ndry run: channel plans deleted\n$`},
 		{"channel delete other --workspace acme --yes", 3, `^$`, `no channel "other"`},

@@ -165,24 +165,24 @@ func TestOperatorsCommands(t *testing.T) {
 		{"region create eu --dry-run --etcd " + etcd.Addr(), 0, `^REGION +ETCD +CREATED +VERSION\neu +127\S+ +- +0\n$`, `^dry run: region eu created\n$`},
 		{"region list", 0, `^REGION +ETCD +CREATED +VERSION\n$`, `^no results found\n$`},
 		{"region create eu --etcd " + etcd.Addr(), 0, `\neu +127`, `^region eu created \(audit A\w{26}\)\n$`},
-		{"region create eu --etcd " + etcd.Addr(), 4, `^$`, `^error: region eu exists\nrequest A\w{26}\n$`},
+		{"region create eu --etcd " + etcd.Addr(), 4, `^$`, `^error: region eu already exists\nrequest A\w{26}\n$`},
 		{"region create Eu --etcd h:1", 2, `^$`, `region\.id`},
 		{"region create us --if-version 3 --etcd h:1", 2, `^$`, `expected_version`},
 		{"region list", 0, `\neu +127\S+ +20\d\d-`, `^$`},
 		{"region show eu", 0, `\neu `, `^$`},
-		{"region show us", 3, `^$`, `^error: there is no region "us"\nrequest A\w{26}\n$`},
+		{"region show us", 3, `^$`, `^error: region "us" not found\nrequest A\w{26}\n$`},
 		{"cell create eu-1 --region eu --max-workspaces 5", 0, `^CELL.*\neu-1 +eu +active +0 +5 +- +- +not reporting`, `created \(audit`},
 		{"cell create eu-2 --region eu", 0, `no limit`, ``},
 		{"cell list", 0, `eu-1(.|\n)*eu-2`, `^$`},
 		{"cell show eu-1", 0, `\neu-1 `, `^$`},
 		{"cell cordon eu-2 --dry-run", 0, `cordoned`, `^dry run`},
-		{"cell cordon eu-2 --if-version 1", 4, `^$`, `look again`},
+		{"cell cordon eu-2 --if-version 1", 4, `^$`, `read it again`},
 		{"cell cordon eu-2", 0, `cordoned`, `eu-2 is cordoned`},
 		{"cell cordon eu-3", 3, `^$`, ``},
 		{"workspace create --slug acme --region eu", 0, `^ID +SLUG(.|\n)*W\w{26} +acme +acme +eu +eu-1 +1 +active`, `placed in eu-1 \(audit`},
 		{"workspace create --slug dry --region eu --dry-run", 0, `eu-1`, `^dry run`},
 		{"workspace create --slug acme --region eu", 4, `^$`, `exists`},
-		{"workspace create --slug none --region eu --pin eu-2", 4, `^$`, `no cell may take`},
+		{"workspace create --slug none --region eu --pin eu-2", 4, `^$`, `no cell can accept`},
 		{"workspace create --slug none --region us", 2, `^$`, `home_region`},
 		{"workspace create --slug solo --region eu --anti-affinity g --wait 0", 0, `solo`, ``},
 		{"workspace list", 0, `acme`, `^$`},
@@ -190,23 +190,23 @@ func TestOperatorsCommands(t *testing.T) {
 		{"workspace show nobody", 3, `^$`, `^error`},
 		{"workspace why acme", 0, `^CELL +PLACEMENT(.|\n)*eu-1 +best \(current\)(.|\n)*eu-2 +rejected`, `^$`},
 		{"rebalance", 0, `^CELL +RELATIVE LOAD +AFTER REBALANCE\n`, `^no moves planned`},
-		{"rebalance --apply 0123456789ab", 3, `^$`, `no plan 0123456789ab`},
+		{"rebalance --apply 0123456789ab", 3, `^$`, `plan 0123456789ab not found`},
 		{"rebalance --moves-max 5000", 2, `^$`, `moves_max`},
-		{"cell drain eu-9", 3, `^$`, `no cell "eu-9"`},
+		{"cell drain eu-9", 3, `^$`, `cell "eu-9" not found`},
 		{"cell drain eu-1 --at-once 0", 2, `^$`, `--concurrency`},
-		{"cell drain eu-1", 4, `^$`, `^error: 2 of its workspaces have to stay in cell eu-1; nothing was changed:\nno cell may take workspace acme`},
+		{"cell drain eu-1", 4, `^$`, `^error: 2 workspace\(s\) cannot be moved out of cell eu-1; nothing was changed:\nno cell can accept workspace acme`},
 		{"cell show eu-1", 0, ` active `, `^$`},
-		{"region drain eu", 4, `^$`, `^error: 2 of its workspaces have to stay in region eu; nothing was changed:\nworkspace \w+ may be in no other region`},
-		{"region drain ap", 3, `^$`, `no region "ap"`},
-		{"region drain eu --to-region eu", 2, `^$`, `is the one that is drained`},
-		{"region undrain ap", 3, `^$`, `no region "ap"`},
-		{"cell why eu-9", 3, `^$`, `no cell "eu-9"`},
+		{"region drain eu", 4, `^$`, `^error: 2 workspace\(s\) cannot be moved out of region eu; nothing was changed:\nworkspace \w+ is not allowed in any other region`},
+		{"region drain ap", 3, `^$`, `region "ap" not found`},
+		{"region drain eu --to-region eu", 2, `^$`, `is the region being drained`},
+		{"region undrain ap", 3, `^$`, `region "ap" not found`},
+		{"cell why eu-9", 3, `^$`, `cell "eu-9" not found`},
 		{"cell why eu-1", 0, `^CELL(.|\n)*\nworkspaces +2 +2 +2 +5 +40 %(.|\n)*\neu-1 +best `, `^parley rebalance would not move any workspace out of cell eu-1\n$`},
 		{"cell why eu-2", 0, `\neu-2 +rejected .* it is cordoned`, ``},
 		{"workspace move acme --to eu-2 --throttle fast", 2, `^$`, `invalid rate "fast"`},
 		{"workspace move acme --to eu-2 --throttle 1KB", 2, `^$`, `max_bytes_per_s`},
 		{"workspace move acme --to eu-2 --at yesterday", 2, `^$`, `invalid time "yesterday"`},
-		{"migration pause 7", 3, `^$`, `no migration 7`},
+		{"migration pause 7", 3, `^$`, `migration 7 not found`},
 		{"migration reverse x", 2, `^$`, `invalid migration number "x"`},
 		{"workspace token acme --user U01ARZ3NDEKTSV4RRFFQ69G5FAV --ttl 1h", 0, `^[\w-]+\.[\w-]+\.[\w-]+\n$`, `^$`},
 		{"workspace token acme --user ann", 2, `^$`, `"ann" is not a user ID; .* --edge`},
@@ -218,22 +218,22 @@ func TestOperatorsCommands(t *testing.T) {
 		{"audit --since 1h --until 1h", 0, `^TIME.*\n$`, `^no results found\n$`},
 		{"audit --since once", 2, `^$`, `--since: invalid time "once"`},
 		{"cell delete eu-2 --dry-run", 0, `^$`, `^dry run: cell eu-2 deleted\n$`},
-		{"cell delete eu-2 --if-version 1", 4, `^$`, `look again`},
+		{"cell delete eu-2 --if-version 1", 4, `^$`, `read it again`},
 		{"cell delete eu-2", 0, `^$`, `^cell eu-2 deleted \(audit A\w{26}\)\n$`},
-		{"cell delete eu-2", 3, `^$`, `no cell "eu-2"`},
+		{"cell delete eu-2", 3, `^$`, `cell "eu-2" not found`},
 		{"cell delete eu-1", 4, `^$`, `in use by workspaces acme, solo; .*: parley workspace delete acme\n`},
 		{"workspace delete solo", 2, `^$`, `^error: --yes is required`},
 		{"workspace delete solo --dry-run", 0, `^$`, `^workspace solo \(solo\) in cell eu-1, \w+\ndry run: workspace solo deleted\n$`},
-		{"workspace delete solo --yes --if-version 1", 4, `^$`, `look again`},
+		{"workspace delete solo --yes --if-version 1", 4, `^$`, `read it again`},
 		{"workspace delete solo --yes", 0, `^$`, `^workspace solo marked for deletion \(audit A\w{26}\)\ncell eu-1 confirmed: workspace solo deleted\n$`},
-		{"workspace delete solo --yes", 3, `^$`, `no workspace "solo"`},
+		{"workspace delete solo --yes", 3, `^$`, `workspace "solo" not found`},
 		{"workspace create --slug solo --region eu", 0, `solo`, ``},
 		{"workspace delete solo --yes --cell-is-gone", 0, `^$`, `^workspace solo deleted without confirmation; cell eu-1 .* \(audit A\w{26}\)\n$`},
 		{"audit --limit 1", 0, `workspace\.delete +W\w{26} solo, cell eu-1 is gone`, `more results available`},
 		{"region create us --etcd " + empty.Addr(), 0, `us`, ``},
 		{"region delete us --dry-run", 0, `^$`, `^dry run: region us deleted\n$`},
 		{"region delete us", 0, `^$`, `^region us deleted \(audit A\w{26}\)\n$`},
-		{"region delete us", 3, `^$`, `no region "us"`},
+		{"region delete us", 3, `^$`, `region "us" not found`},
 		{"region delete eu", 4, `^$`, `in use by workspace acme, and by cell eu-1; .*: parley workspace delete acme, then parley cell delete eu-1\n`},
 		{"raft list-peers", 0, `^NODE(.|\n)* leader +well +20`, `^$`},
 		{"raft snapshot save " + file, 0, `^$`, `bytes saved to`},
@@ -243,10 +243,10 @@ func TestOperatorsCommands(t *testing.T) {
 		{"raft snapshot restore --yes " + file + "x", 2, ``, `no such file`},
 		{"token create ann --dry-run", 0, `^\n$`, `^dry run`},
 		{"token create ann", 0, `^pot_\w+\n$`, `created \(audit`},
-		{"token create ann --scope fly", 2, `^$`, `scopes: "fly" is none`},
+		{"token create ann --scope fly", 2, `^$`, `scopes: unknown scope "fly"`},
 		{"token list", 0, `^ID +NAME +SCOPES(.|\n)*ann +read,place,move,issue `, `^$`},
 		{"key list", 0, ` signing\n`, `^$`},
-		{"key drop none", 3, `^$`, `no signing key "none"`},
+		{"key drop none", 3, `^$`, `signing key "none" not found`},
 		{"token revoke O1", 3, `^$`, `^error`},
 		{"audit --limit 3", 0, `^TIME +ACTOR +SOURCE(.|\n)*bootstrap +127\.0\.0\.1 +operator_token\.create`, `more results available`},
 		{"audit --limit 1001", 2, `^$`, `page\.size`},
@@ -254,7 +254,7 @@ func TestOperatorsCommands(t *testing.T) {
 		{"console --for 25h", 2, `^$`, `ttl_seconds`},
 		{"console --for 0s", 2, `^$`, `--ttl`},
 		{"status", 0, `^NODE +ROLE +LEADER +APPLIED`, `^$`},
-		{"raft transfer-leader --to n9", 3, `^$`, `no node`},
+		{"raft transfer-leader --to n9", 3, `^$`, `node "n9" not found`},
 	} {
 		s.run(t)
 	}
@@ -279,7 +279,7 @@ func rights(t *testing.T, c *controltest.Cluster) {
 	reader := strings.TrimSpace(parley(t, "token", "create", "dashboard", "--scope", "read", "--for", "1h").out)
 	short := strings.TrimSpace(parley(t, "token", "create", "short", "--for", "1s").out)
 	step{"region list --token " + reader, 0, `eu`, `^$`}.run(t)
-	step{"workspace token acme --role admin --token " + reader, 1, `^$`, `token dashboard may not do this: it takes one with the scope issue`}.run(t)
+	step{"workspace token acme --role admin --token " + reader, 1, `^$`, `token dashboard lacks the required scope issue`}.run(t)
 	step{"token create more --token " + reader, 1, `^$`, `scope all`}.run(t)
 
 	kid := strings.Fields(strings.Split(parley(t, "key", "list").out, "\n")[1])[0]
@@ -289,7 +289,7 @@ func rights(t *testing.T, c *controltest.Cluster) {
 	}
 	step{"workspace token acme --role admin", 0, `^\S+\n$`, `^$`}.run(t)
 	c.Await("the token's end", func() bool { return parley(t, "region", "list", "--token", short).code != 0 })
-	step{"region list --token " + short, 1, `^$`, `operator token short ended on`}.run(t)
+	step{"region list --token " + short, 1, `^$`, `operator token short expired on`}.run(t)
 }
 
 // asJSON runs what has an answer of its own with -o json.
@@ -324,7 +324,7 @@ func TestUsage(t *testing.T) {
 		{"", 0, `To get started, run`, `^$`},
 		{"nothing", 2, `^$`, `parley: unknown command "nothing"`},
 		{"user sign-out ann bob", 2, `^$`, `parley user sign-out accepts at most 1`},
-		{"region create x --etcd h:1 --token x --control https://" + resets(t), 5, `^$`, `cannot reach any control plane node.*look before you repeat it`},
+		{"region create x --etcd h:1 --token x --control https://" + resets(t), 5, `^$`, `cannot reach any control plane node.*check before retrying`},
 		{"regio", 2, `^$`, `Did you mean region\?`},
 		{"region", 0, `Manage regions`, `^$`},
 		{"region nothing", 2, `^$`, `parley region: unknown command "nothing"`},
