@@ -25,17 +25,17 @@ type Map map[string]string
 // Validate lists every side that is no address, or that is written in a way in
 // which no address is named.
 func (m Map) Validate() error {
-	var faults []error
+	var errs []error
 	for _, named := range slices.Sorted(maps.Keys(m)) {
 		for _, addr := range [...]string{named, m[named]} {
 			if canonical, ok := canonical(addr); !ok {
-				faults = append(faults, problem.Field("via", "%q is not host:port, with a port from 1 to 65535", addr))
+				errs = append(errs, problem.Field("via", "%q is not host:port, with a port from 1 to 65535", addr))
 			} else if canonical != addr {
-				faults = append(faults, problem.Field("via", "%q must be written %q", addr, canonical))
+				errs = append(errs, problem.Field("via", "%q must be written %q", addr, canonical))
 			}
 		}
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
 func canonical(addr string) (_ string, ok bool) {
@@ -83,7 +83,7 @@ func (d *Dialer) DialContext(ctx context.Context, network, addr string) (net.Con
 		return nil, err
 	}
 	if d.Via[addr] != "" {
-		raw = detoured(raw, addr)
+		raw = withRemoteAddr(raw, addr)
 	}
 	if d.TLS == nil {
 		return raw, nil
@@ -104,15 +104,15 @@ func (d *Dialer) DialContext(ctx context.Context, network, addr string) (net.Con
 // learn from it where a node is. What else a TCP connection can do is kept.
 type conn struct {
 	*net.TCPConn
-	named net.Addr
+	original net.Addr
 }
 
 // RemoteAddr is the named address.
-func (c conn) RemoteAddr() net.Addr { return c.named }
+func (c conn) RemoteAddr() net.Addr { return c.original }
 
-func detoured(raw net.Conn, named string) net.Conn {
+func withRemoteAddr(raw net.Conn, original string) net.Conn {
 	tcp, ok := raw.(*net.TCPConn)
-	addr, err := netip.ParseAddrPort(named)
+	addr, err := netip.ParseAddrPort(original)
 	if !ok || err != nil { // a name is no address to tell
 		return raw
 	}

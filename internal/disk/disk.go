@@ -22,7 +22,7 @@ func Free(dir string) (uint64, error) {
 }
 
 // Room is Free, and how many bytes there are on that disk in all.
-func Room(dir string) (free, all uint64, err error) {
+func Room(dir string) (free, total uint64, err error) {
 	var st syscall.Statfs_t
 	if err := syscall.Statfs(dir, &st); err != nil {
 		return 0, 0, err
@@ -31,8 +31,8 @@ func Room(dir string) (free, all uint64, err error) {
 	return st.Bavail * block, st.Blocks * block, nil
 }
 
-// lookEvery is how often who waits for room tries again.
-const lookEvery = 250 * time.Millisecond
+// retryInterval is how often who waits for room tries again.
+const retryInterval = 250 * time.Millisecond
 
 // Patience makes writes wait while the disk is full, for engines that can't go on
 // after one has failed. Whoever frees space ends the wait; nobody has to restart
@@ -43,35 +43,35 @@ type Patience struct {
 
 	mu      sync.Mutex
 	waiting int
-	end     chan struct{} // closed by End
-	ended   bool
+	stop    chan struct{} // closed by End
+	stopped bool
 }
 
 // NewPatience makes one; log should say whose disk it is.
 func NewPatience(log *slog.Logger) *Patience {
-	return &Patience{log: log, end: make(chan struct{})}
+	return &Patience{log: log, stop: make(chan struct{})}
 }
 
 // Do repeats a write for as long as it fails for want of room. After End such a
 // failure is returned.
 func (p *Patience) Do(write func() error) error {
 	err := write()
-	if !IsFull(err) || !p.enter(err) {
+	if !IsFull(err) || !p.addWaiter(err) {
 		return err
 	}
-	t := time.NewTicker(lookEvery)
+	t := time.NewTicker(retryInterval)
 	defer t.Stop()
 	for {
 		select {
 		case <-t.C:
 			if err = write(); !IsFull(err) {
-				if p.leave() {
+				if p.removeWaiter() {
 					p.log.Warn("the disk has room again: what waited goes on")
 				}
 				return err
 			}
-		case <-p.end:
-			if p.leave() {
+		case <-p.stop:
+			if p.removeWaiter() {
 				p.log.Warn("the disk is still full; what waited is given up")
 			}
 			return err
@@ -91,16 +91,16 @@ func (p *Patience) Waits() bool {
 func (p *Patience) End() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.ended {
-		p.ended = true
-		close(p.end)
+	if !p.stopped {
+		p.stopped = true
+		close(p.stop)
 	}
 }
 
-func (p *Patience) enter(err error) bool {
+func (p *Patience) addWaiter(err error) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.ended {
+	if p.stopped {
 		return false
 	}
 	if p.waiting++; p.waiting == 1 {
@@ -109,8 +109,8 @@ func (p *Patience) enter(err error) bool {
 	return true
 }
 
-// leave reports whether nobody waits any more.
-func (p *Patience) leave() bool {
+// removeWaiter reports whether nobody waits any more.
+func (p *Patience) removeWaiter() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.waiting--

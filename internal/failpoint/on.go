@@ -18,28 +18,28 @@ import (
 // Enabled says whether this build can be broken.
 const Enabled = true
 
-type armed struct {
+type rule struct {
 	Order
-	wait time.Duration
-	hits int
-	free chan struct{} // closed when the order is taken back
+	wait    time.Duration
+	hits    int
+	removed chan struct{} // closed when the order is taken back
 }
 
 var (
 	mu     sync.Mutex
-	orders []*armed
+	rules  []*rule
 	clocks = map[string]*clock{}
 )
 
-// find takes one use of the order for a place.
-func find(name, of string, do ...string) *armed {
+// match takes one use of the order for a place.
+func match(name, instance string, actions ...string) *rule {
 	mu.Lock()
 	defer mu.Unlock()
-	for _, o := range orders {
-		if (o.Name != name && o.Name != Everywhere) || (o.Of != "" && o.Of != of) || (o.Count > 0 && o.hits >= o.Count) {
+	for _, o := range rules {
+		if (o.Name != name && o.Name != Everywhere) || (o.Of != "" && o.Of != instance) || (o.Count > 0 && o.hits >= o.Count) {
 			continue
 		}
-		if slices.Contains(do, o.Do) {
+		if slices.Contains(actions, o.Do) {
 			o.hits++
 			return o
 		}
@@ -48,8 +48,8 @@ func find(name, of string, do ...string) *armed {
 }
 
 // At does what is set at a place.
-func At(ctx context.Context, name, of string) error {
-	o := find(name, of, "block", "delay", "error", "crash")
+func At(ctx context.Context, name, instance string) error {
+	o := match(name, instance, "block", "delay", "error", "crash")
 	if o == nil {
 		return nil
 	}
@@ -64,12 +64,12 @@ func At(ctx context.Context, name, of string) error {
 		defer t.Stop()
 		select {
 		case <-t.C:
-		case <-o.free:
+		case <-o.removed:
 		}
 		return nil
 	}
 	select {
-	case <-o.free:
+	case <-o.removed:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
@@ -78,13 +78,13 @@ func At(ctx context.Context, name, of string) error {
 
 // Hang is At for what a pause holds up for longer than any deadline: what was
 // about to be done is done late.
-func Hang(name, of string) error { return At(context.Background(), name, of) }
+func Hang(name, instance string) error { return At(context.Background(), name, instance) }
 
 // Drop reports whether what is about to leave a place should be lost.
-func Drop(name, of string) bool { return find(name, of, "drop") != nil }
+func Drop(name, instance string) bool { return match(name, instance, "drop") != nil }
 
 // Mutant reports whether a step is to be left out.
-func Mutant(name string) bool { return find(name, "", "mutate") != nil }
+func Mutant(name string) bool { return match(name, "", "mutate") != nil }
 
 // Set arms an order until undo is called.
 func Set(o Order) (undo func(), err error) {
@@ -105,13 +105,13 @@ type clock struct {
 }
 
 // Clock is the clock of one part.
-func Clock(of string) func() time.Time {
+func Clock(instance string) func() time.Time {
 	mu.Lock()
 	defer mu.Unlock()
-	c := clocks[of]
+	c := clocks[instance]
 	if c == nil {
 		c = &clock{}
-		clocks[of] = c
+		clocks[instance] = c
 	}
 	return func() time.Time {
 		mu.Lock()
@@ -152,8 +152,8 @@ func Handler() http.Handler {
 	})
 }
 
-func arm(o Order) (*armed, error) {
-	a := &armed{Order: o, free: make(chan struct{})}
+func arm(o Order) (*rule, error) {
+	a := &rule{Order: o, removed: make(chan struct{})}
 	if o.For != "" {
 		var err error
 		if a.wait, err = time.ParseDuration(o.For); err != nil {
@@ -178,7 +178,7 @@ func arm(o Order) (*armed, error) {
 	}
 	switch o.Do {
 	case "block", "delay", "error", "drop", "crash", "mutate":
-		orders = append(orders, a)
+		rules = append(rules, a)
 		return a, nil
 	default:
 		return nil, problem.Field("do", "must be block, delay, error, drop, crash or mutate")
@@ -186,25 +186,25 @@ func arm(o Order) (*armed, error) {
 }
 
 // disarm takes one order back.
-func disarm(a *armed) {
+func disarm(a *rule) {
 	mu.Lock()
 	defer mu.Unlock()
 	if c := clocks[a.Of]; a.Name == ClockName && c != nil {
 		c.shift, c.frozen = 0, time.Time{}
 	}
-	if i := slices.Index(orders, a); i >= 0 {
-		orders = slices.Delete(orders, i, i+1)
-		close(a.free)
+	if i := slices.Index(rules, a); i >= 0 {
+		rules = slices.Delete(rules, i, i+1)
+		close(a.removed)
 	}
 }
 
 func reset() {
 	mu.Lock()
 	defer mu.Unlock()
-	for _, o := range orders {
-		close(o.free)
+	for _, o := range rules {
+		close(o.removed)
 	}
-	orders = nil
+	rules = nil
 	for _, c := range clocks {
 		c.shift, c.frozen = 0, time.Time{}
 	}
@@ -217,7 +217,7 @@ func list(w http.ResponseWriter) {
 	}
 	mu.Lock()
 	out := []line{}
-	for _, o := range orders {
+	for _, o := range rules {
 		out = append(out, line{o.Order, o.hits})
 	}
 	mu.Unlock()

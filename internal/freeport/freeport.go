@@ -34,11 +34,11 @@ func Next(ctx context.Context) (int, error) {
 	}
 	b := make([]byte, 8)
 	n, _ := f.ReadAt(b, 0) // a new file is empty
-	was, err := strconv.Atoi(string(b[:n]))
-	if err != nil || was < first || was >= last {
-		was = first + os.Getpid()%(last-first)
+	prev, err := strconv.Atoi(string(b[:n]))
+	if err != nil || prev < first || prev >= last {
+		prev = first + os.Getpid()%(last-first)
 	}
-	for port := was + 1; port != was; port++ {
+	for port := prev + 1; port != prev; port++ {
 		if port > last {
 			port = first
 		}

@@ -21,12 +21,12 @@ import (
 
 // Limits of a server's connections.
 const (
-	idleMax      = 30 * time.Second
-	streamsMax   = 1024 // requests under way on one connection
-	stopMax      = 5 * time.Second
-	headerBytes  = 64 << 10
-	aliveEvery   = 10 * time.Second
-	handshakeMax = 5 * time.Second
+	idleTimeout       = 30 * time.Second
+	maxStreams        = 1024 // requests under way on one connection
+	shutdownTimeout   = 5 * time.Second
+	maxHeaderBytes    = 64 << 10
+	keepAliveInterval = 10 * time.Second
+	handshakeTimeout  = 5 * time.Second
 )
 
 // Server serves a handler over HTTP/3 at an address.
@@ -51,9 +51,9 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 	}
 	defer func() { _ = socket.Close() }() // the server has let go of it
 	srv := &http3.Server{
-		Handler: s.Handler, TLSConfig: http3.ConfigureTLSConfig(s.TLS), MaxHeaderBytes: headerBytes, Logger: s.Log,
+		Handler: s.Handler, TLSConfig: http3.ConfigureTLSConfig(s.TLS), MaxHeaderBytes: maxHeaderBytes, Logger: s.Log,
 		QUICConfig: &quic.Config{
-			MaxIdleTimeout: idleMax, HandshakeIdleTimeout: handshakeMax, MaxIncomingStreams: streamsMax, KeepAlivePeriod: aliveEvery,
+			MaxIdleTimeout: idleTimeout, HandshakeIdleTimeout: handshakeTimeout, MaxIncomingStreams: maxStreams, KeepAlivePeriod: keepAliveInterval,
 		},
 	}
 	served := make(chan error, 1)
@@ -67,7 +67,7 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 	if failpoint.Crashed(ctx) {
 		_ = socket.Close() // first: the dead say nothing
 	}
-	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopMax)
+	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
 	if err := srv.Shutdown(stop); err != nil && !errors.Is(err, context.DeadlineExceeded) {
 		s.Log.Warn("requests did not end in order", "addr", s.Addr, "err", err)

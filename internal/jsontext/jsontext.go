@@ -19,15 +19,15 @@ var (
 // Check says what is wrong with JSON as a text, and at which byte.
 func Check(b []byte) (offset int, err error) {
 	if !utf8.Valid(b) {
-		return invalid(b), ErrUTF8
+		return invalidUTF8Offset(b), ErrUTF8
 	}
-	if at, ok := halved(b); ok {
+	if at, ok := findUnpairedSurrogate(b); ok {
 		return at, ErrHalved
 	}
 	return 0, nil
 }
 
-func invalid(b []byte) int {
+func invalidUTF8Offset(b []byte) int {
 	at := 0
 	for at < len(b) {
 		r, n := utf8.DecodeRune(b[at:])
@@ -39,16 +39,16 @@ func invalid(b []byte) int {
 	return at
 }
 
-// halved finds an escape \uXXXX that is half of a surrogate pair without the other
+// findUnpairedSurrogate finds an escape \uXXXX that is half of a surrogate pair without the other
 // half beside it.
-func halved(b []byte) (at int, found bool) {
+func findUnpairedSurrogate(b []byte) (at int, found bool) {
 	for i := 0; i < len(b); i++ {
 		next := bytes.IndexByte(b[i:], '\\')
 		if next < 0 {
 			return 0, false
 		}
 		i += next
-		r, ok := escaped(b[i:])
+		r, ok := parseEscape(b[i:])
 		if !ok {
 			i++ // the escape of one character, maybe of a backslash
 			continue
@@ -58,7 +58,7 @@ func halved(b []byte) (at int, found bool) {
 		if !utf16.IsSurrogate(r) {
 			continue
 		}
-		low, ok := escaped(b[i+1:])
+		low, ok := parseEscape(b[i+1:])
 		if !ok || utf16.DecodeRune(r, low) == utf8.RuneError {
 			return at, true
 		}
@@ -70,7 +70,7 @@ func halved(b []byte) (at int, found bool) {
 // escapeLen is the length of \uXXXX.
 const escapeLen = 6
 
-func escaped(b []byte) (rune, bool) {
+func parseEscape(b []byte) (rune, bool) {
 	if len(b) < escapeLen || b[0] != '\\' || b[1] != 'u' {
 		return 0, false
 	}

@@ -23,11 +23,11 @@ type Part struct {
 	Drain func(ctx context.Context) error
 }
 
-// stopMax bounds the stop of one part after its drain; a part that does not
+// stopTimeout bounds the stop of one part after its drain; a part that does not
 // return by then is reported and left to the end of the process.
-const stopMax = 15 * time.Second
+const stopTimeout = 15 * time.Second
 
-type running struct {
+type runningPart struct {
 	Part
 	cancel context.CancelCauseFunc
 	done   chan error
@@ -36,9 +36,9 @@ type running struct {
 // Run starts parts in order, calls ready, and runs them until ctx ends or one of
 // them fails or returns early; then it stops them in reverse, each drained within
 // drainMax first. It returns the first failure, nil for an orderly stop.
-func Run(ctx context.Context, ready func(), drainMax time.Duration, log *slog.Logger, parts ...Part) error {
+func Run(ctx context.Context, ready func(), drainTimeout time.Duration, log *slog.Logger, parts ...Part) error {
 	failed := make(chan error, len(parts)) // one slot each: nobody blocks
-	var started []*running
+	var started []*runningPart
 	var err error
 	for _, p := range parts {
 		if err = start(ctx, p, failed, &started); err != nil {
@@ -57,10 +57,10 @@ func Run(ctx context.Context, ready func(), drainMax time.Duration, log *slog.Lo
 			s.cancel(failpoint.ErrCrash) // all at once: nobody has time to say anything
 		}
 	}
-	orderly := err == nil && !failpoint.Crashed(ctx)
+	graceful := err == nil && !failpoint.Crashed(ctx)
 	for _, s := range slices.Backward(started) {
-		if late := stop(s, orderly, drainMax, log); late != nil && !errors.Is(err, late) { // the first failure is told once
-			err = errors.Join(err, late)
+		if stopErr := stop(s, graceful, drainTimeout, log); stopErr != nil && !errors.Is(err, stopErr) { // the first failure is told once
+			err = errors.Join(err, stopErr)
 		}
 	}
 	return err
@@ -68,21 +68,21 @@ func Run(ctx context.Context, ready func(), drainMax time.Duration, log *slog.Lo
 
 // start runs a part on a context of its own, so that it ends when its turn comes
 // and not with ctx, and waits until it is ready.
-func start(ctx context.Context, p Part, failed chan<- error, started *[]*running) error {
-	own, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	r := &running{Part: p, cancel: cancel, done: make(chan error, 1)}
+func start(ctx context.Context, p Part, failed chan<- error, started *[]*runningPart) error {
+	partCtx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	r := &runningPart{Part: p, cancel: cancel, done: make(chan error, 1)}
 	isReady := make(chan struct{})
 	early := make(chan error, 1)
 	go func() {
-		err := p.Run(own, func() { close(isReady) })
-		alone := own.Err() == nil
-		if alone && err == nil {
+		err := p.Run(partCtx, func() { close(isReady) })
+		unexpected := partCtx.Err() == nil
+		if unexpected && err == nil {
 			err = errors.New("ended by itself")
 		}
 		if err != nil {
 			err = fmt.Errorf("%s: %w", p.Name, err)
 		}
-		if alone {
+		if unexpected {
 			early <- err
 			failed <- err
 		}
@@ -99,16 +99,16 @@ func start(ctx context.Context, p Part, failed chan<- error, started *[]*running
 	}
 }
 
-func stop(r *running, orderly bool, drainMax time.Duration, log *slog.Logger) error {
-	if orderly && r.Drain != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), drainMax)
+func stop(r *runningPart, graceful bool, drainTimeout time.Duration, log *slog.Logger) error {
+	if graceful && r.Drain != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
 		if err := r.Drain(ctx); err != nil {
 			log.Warn("drain cut short", "part", r.Name, "err", err)
 		}
 		cancel()
 	}
 	r.cancel(nil)
-	timer := time.NewTimer(stopMax)
+	timer := time.NewTimer(stopTimeout)
 	defer timer.Stop()
 	select {
 	case err := <-r.done:
@@ -117,6 +117,6 @@ func stop(r *running, orderly bool, drainMax time.Duration, log *slog.Logger) er
 		}
 		return err
 	case <-timer.C:
-		return fmt.Errorf("%s: did not stop within %s", r.Name, stopMax)
+		return fmt.Errorf("%s: did not stop within %s", r.Name, stopTimeout)
 	}
 }

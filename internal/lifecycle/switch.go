@@ -26,26 +26,26 @@ const (
 // and its entry in the registry, and can be stopped and started again by name
 // while the rest of the role runs on. It is a Part itself.
 type Switch struct {
-	name     string
-	make     func() ([]Part, error)
-	drainMax time.Duration
-	log      *slog.Logger
-	orders   chan order
-	ended    chan struct{} // closed when the role has ended
+	name         string
+	newParts     func() ([]Part, error)
+	drainTimeout time.Duration
+	log          *slog.Logger
+	commands     chan command
+	done         chan struct{} // closed when the role has ended
 
 	mu    sync.Mutex
 	state State
 }
 
-type order struct {
+type command struct {
 	start, crash bool
 	done         chan error // one slot
 }
 
 // NewSwitch makes a Switch that is on from the start. parts makes the parts
 // anew for each start.
-func NewSwitch(name string, drainMax time.Duration, log *slog.Logger, parts func() ([]Part, error)) *Switch {
-	return &Switch{name: name, make: parts, drainMax: drainMax, log: log, orders: make(chan order), ended: make(chan struct{}), state: Starting}
+func NewSwitch(name string, drainTimeout time.Duration, log *slog.Logger, parts func() ([]Part, error)) *Switch {
+	return &Switch{name: name, newParts: parts, drainTimeout: drainTimeout, log: log, commands: make(chan command), done: make(chan struct{}), state: Starting}
 }
 
 // Name is the switch's name.
@@ -58,7 +58,7 @@ func (s *Switch) State() State {
 	return s.state
 }
 
-func (s *Switch) set(st State) {
+func (s *Switch) setState(st State) {
 	s.mu.Lock()
 	s.state = st
 	s.mu.Unlock()
@@ -68,30 +68,30 @@ func (s *Switch) set(st State) {
 func (s *Switch) Part() Part { return Part{Name: s.name, Run: s.run} }
 
 // Stop drains and stops the parts, and waits for it. Stopped ones stay so.
-func (s *Switch) Stop(ctx context.Context) error { return s.ask(ctx, order{}) }
+func (s *Switch) Stop(ctx context.Context) error { return s.submit(ctx, command{}) }
 
 // Start starts the parts anew, and waits until they are ready.
-func (s *Switch) Start(ctx context.Context) error { return s.ask(ctx, order{start: true}) }
+func (s *Switch) Start(ctx context.Context) error { return s.submit(ctx, command{start: true}) }
 
 // Crash lets the parts fall dead; Unsupported in builds that can't.
 func (s *Switch) Crash(ctx context.Context) error {
 	if !failpoint.Enabled {
 		return problem.New(problem.Unsupported, "this build can't be broken: build with -tags failpoints")
 	}
-	return s.ask(ctx, order{crash: true})
+	return s.submit(ctx, command{crash: true})
 }
 
-func (s *Switch) ask(ctx context.Context, o order) error {
-	o.done = make(chan error, 1)
+func (s *Switch) submit(ctx context.Context, cmd command) error {
+	cmd.done = make(chan error, 1)
 	select {
-	case s.orders <- o:
-	case <-s.ended:
+	case s.commands <- cmd:
+	case <-s.done:
 		return problem.New(problem.Unavailable, "%s has ended with its role", s.name)
 	case <-ctx.Done():
 		return problem.Wrap(ctx.Err(), problem.Unavailable, "%s does not take orders now", s.name)
 	}
 	select {
-	case err := <-o.done:
+	case err := <-cmd.done:
 		return err
 	case <-ctx.Done():
 		return problem.Wrap(ctx.Err(), problem.Unknown, "%s has not done it yet", s.name)
@@ -100,105 +100,105 @@ func (s *Switch) ask(ctx context.Context, o order) error {
 
 // run follows orders until ctx ends.
 func (s *Switch) run(ctx context.Context, ready func()) error {
-	defer close(s.ended)
-	defer s.set(Stopped)
-	on, err := s.begin(ctx)
+	defer close(s.done)
+	defer s.setState(Stopped)
+	inst, err := s.launch(ctx)
 	if err == nil {
-		err = on.untilReady(ctx)
+		err = inst.waitReady(ctx)
 	}
 	if err != nil {
 		return err
 	}
-	s.set(Serving)
+	s.setState(Serving)
 	ready()
 	for {
 		var ended chan error
-		if on != nil {
-			ended = on.ended
+		if inst != nil {
+			ended = inst.done
 		}
 		select {
 		case err := <-ended:
-			return orEarly(err)
+			return earlyExitError(err)
 		case <-ctx.Done():
-			if on == nil {
+			if inst == nil {
 				return nil
 			}
-			on.cancel(context.Cause(ctx))
-			return <-on.ended
-		case o := <-s.orders:
-			on, err = s.follow(ctx, on, o)
-			o.done <- err
+			inst.cancel(context.Cause(ctx))
+			return <-inst.done
+		case cmd := <-s.commands:
+			inst, err = s.execute(ctx, inst, cmd)
+			cmd.done <- err
 		}
 	}
 }
 
-// follow carries an order out and returns what runs then.
-func (s *Switch) follow(ctx context.Context, on *spell, o order) (*spell, error) {
+// execute carries an order out and returns what runs then.
+func (s *Switch) execute(ctx context.Context, current *instance, cmd command) (*instance, error) {
 	switch {
-	case o.start && on != nil:
-		return on, nil
-	case o.start:
-		s.set(Starting)
-		on, err := s.begin(ctx)
+	case cmd.start && current != nil:
+		return current, nil
+	case cmd.start:
+		s.setState(Starting)
+		inst, err := s.launch(ctx)
 		if err == nil {
-			err = on.untilReady(ctx)
+			err = inst.waitReady(ctx)
 		}
 		if err != nil {
-			s.set(Stopped)
+			s.setState(Stopped)
 			return nil, err
 		}
-		s.set(Serving)
-		return on, nil
-	case on == nil:
+		s.setState(Serving)
+		return inst, nil
+	case current == nil:
 		return nil, nil
 	}
-	s.set(Draining)
-	var why error
-	if o.crash {
-		why = failpoint.ErrCrash
+	s.setState(Draining)
+	var cause error
+	if cmd.crash {
+		cause = failpoint.ErrCrash
 	}
-	on.cancel(why)
-	err := <-on.ended
-	s.set(Stopped)
-	if o.crash {
+	current.cancel(cause)
+	err := <-current.done
+	s.setState(Stopped)
+	if cmd.crash {
 		err = nil // the dead do not complain
 	}
 	return nil, err
 }
 
-// spell is one time that the parts are on.
-type spell struct {
+// instance is one time that the parts are on.
+type instance struct {
 	cancel context.CancelCauseFunc
 	ready  chan struct{}
-	ended  chan error // one slot
+	done   chan error // one slot
 }
 
-func (s *Switch) begin(ctx context.Context) (*spell, error) {
-	parts, err := s.make()
+func (s *Switch) launch(ctx context.Context) (*instance, error) {
+	parts, err := s.newParts()
 	if err != nil {
 		return nil, err
 	}
-	own, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	on := &spell{cancel: cancel, ready: make(chan struct{}), ended: make(chan error, 1)}
+	runCtx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	inst := &instance{cancel: cancel, ready: make(chan struct{}), done: make(chan error, 1)}
 	go func() {
-		on.ended <- Run(own, func() { close(on.ready) }, s.drainMax, s.log, parts...)
+		inst.done <- Run(runCtx, func() { close(inst.ready) }, s.drainTimeout, s.log, parts...)
 	}()
-	return on, nil
+	return inst, nil
 }
 
-func (on *spell) untilReady(ctx context.Context) error {
+func (inst *instance) waitReady(ctx context.Context) error {
 	select {
-	case <-on.ready:
+	case <-inst.ready:
 		return nil
-	case err := <-on.ended:
-		return orEarly(err)
+	case err := <-inst.done:
+		return earlyExitError(err)
 	case <-ctx.Done():
-		on.cancel(context.Cause(ctx))
-		return errors.Join(ctx.Err(), <-on.ended)
+		inst.cancel(context.Cause(ctx))
+		return errors.Join(ctx.Err(), <-inst.done)
 	}
 }
 
-func orEarly(err error) error {
+func earlyExitError(err error) error {
 	if err == nil {
 		return problem.New(problem.Internal, "ended by itself")
 	}

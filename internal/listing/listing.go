@@ -49,9 +49,9 @@ func Workspaces(ctx context.Context, c controlv1connect.ControlServiceClient) ([
 }
 
 // Migrations are the moves of a workspace, or with "" of all, the newest first.
-func Migrations(ctx context.Context, c controlv1connect.ControlServiceClient, of string) ([]*controlv1.Migration, error) {
+func Migrations(ctx context.Context, c controlv1connect.ControlServiceClient, workspace string) ([]*controlv1.Migration, error) {
 	return All(func(p *controlv1.Page) ([]*controlv1.Migration, string, error) {
-		r, err := c.ListMigrations(ctx, connect.NewRequest(&controlv1.ListMigrationsRequest{Page: p, Workspace: of}))
+		r, err := c.ListMigrations(ctx, connect.NewRequest(&controlv1.ListMigrationsRequest{Page: p, Workspace: workspace}))
 		if err != nil {
 			return nil, "", err
 		}

@@ -34,24 +34,24 @@ type Config struct {
 type Process struct {
 	cfg Config
 
-	mu   sync.Mutex
-	cmd  *exec.Cmd
-	done chan struct{} // closed when it has ended
-	last error         // how it ended
+	mu      sync.Mutex
+	cmd     *exec.Cmd
+	done    chan struct{} // closed when it has ended
+	exitErr error         // how it ended
 }
 
 // New checks nothing and starts nothing.
 func New(cfg Config) *Process {
 	if cfg.Grace == 0 {
-		cfg.Grace = graceNormal
+		cfg.Grace = defaultGrace
 	}
 	return &Process{cfg: cfg}
 }
 
 const (
-	readyEvery  = 25 * time.Millisecond // how often a starting process is asked
-	askMax      = time.Second
-	graceNormal = 15 * time.Second
+	probeInterval = 25 * time.Millisecond // how often a starting process is asked
+	probeTimeout  = time.Second
+	defaultGrace  = 15 * time.Second
 )
 
 // Start starts the process and waits until it is ready, it ends, or ctx does.
@@ -61,37 +61,37 @@ func (p *Process) Start(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", p.cfg.Name, err)
 	}
-	t := time.NewTicker(readyEvery)
+	t := time.NewTicker(probeInterval)
 	defer t.Stop()
 	for {
-		ask, cancel := context.WithTimeout(ctx, askMax)
-		err := p.cfg.Ready(ask)
+		probeCtx, cancel := context.WithTimeout(ctx, probeTimeout)
+		err := p.cfg.Ready(probeCtx)
 		cancel()
 		if err == nil {
 			return nil
 		}
 		select {
 		case <-done:
-			return fmt.Errorf("%s ended before it was ready: %w; see %s%s", p.cfg.Name, p.how(), p.cfg.LogFile, p.said())
+			return fmt.Errorf("%s ended before it was ready: %w; see %s%s", p.cfg.Name, p.exitStatus(), p.cfg.LogFile, p.logTail())
 		case <-ctx.Done():
-			return fmt.Errorf("%s is not ready: %w; see %s%s", p.cfg.Name, err, p.cfg.LogFile, p.said())
+			return fmt.Errorf("%s is not ready: %w; see %s%s", p.cfg.Name, err, p.cfg.LogFile, p.logTail())
 		case <-t.C:
 		}
 	}
 }
 
-// saidMax is how much of the log's end a failed start quotes.
-const saidMax = 1 << 10
+// logTailBytes is how much of the log's end a failed start quotes.
+const logTailBytes = 1 << 10
 
-// said is the end of the log: where this machine is gone afterwards, it is all there is.
-func (p *Process) said() string {
+// logTail is the end of the log: where this machine is gone afterwards, it is all there is.
+func (p *Process) logTail() string {
 	log, err := os.Open(p.cfg.LogFile)
 	if err != nil {
 		return ""
 	}
 	defer func() { _ = log.Close() }()
-	_, err = log.Seek(-saidMax, io.SeekEnd) // fails for a short one, which is read whole
-	end, _ := io.ReadAll(io.LimitReader(log, saidMax))
+	_, err = log.Seek(-logTailBytes, io.SeekEnd) // fails for a short one, which is read whole
+	end, _ := io.ReadAll(io.LimitReader(log, logTailBytes))
 	if _, whole, found := bytes.Cut(end, []byte("\n")); err == nil && found {
 		end = whole
 	}
@@ -129,7 +129,7 @@ func (p *Process) launch() (done chan struct{}, err error) {
 		}
 		err = errors.Join(err, log.Close())
 		p.mu.Lock()
-		p.last = err
+		p.exitErr = err
 		p.mu.Unlock()
 		close(ended)
 	}()
@@ -153,13 +153,13 @@ func (p *Process) running() bool {
 	}
 }
 
-func (p *Process) how() error {
+func (p *Process) exitStatus() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.last == nil {
+	if p.exitErr == nil {
 		return errors.New("with status 0")
 	}
-	return p.last
+	return p.exitErr
 }
 
 // Alive is nil while the process runs, else how it ended and what it said last.
@@ -170,7 +170,7 @@ func (p *Process) Alive() error {
 	if runs {
 		return nil
 	}
-	return fmt.Errorf("%s has ended: %w; see %s%s", p.cfg.Name, p.how(), p.cfg.LogFile, p.said())
+	return fmt.Errorf("%s has ended: %w; see %s%s", p.cfg.Name, p.exitStatus(), p.cfg.LogFile, p.logTail())
 }
 
 func (p *Process) signal(s syscall.Signal) (done chan struct{}, err error) {
@@ -220,24 +220,24 @@ func (p *Process) Pause() error {
 	if done == nil || err != nil {
 		return err
 	}
-	late := time.After(askMax)
+	timeout := time.After(probeTimeout)
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	for !stands(cmd.Process.Pid) {
+	for !allThreadsStopped(cmd.Process.Pid) {
 		select {
 		case <-done:
 			return nil
-		case <-late:
-			return fmt.Errorf("%s runs on, %s after SIGSTOP", p.cfg.Name, askMax)
+		case <-timeout:
+			return fmt.Errorf("%s runs on, %s after SIGSTOP", p.cfg.Name, probeTimeout)
 		case <-tick.C:
 		}
 	}
 	return nil
 }
 
-// stands reports whether all threads of a process are stopped. See proc(5) for
+// allThreadsStopped reports whether all threads of a process are stopped. See proc(5) for
 // the state's place: after the name in parentheses, which may hold any character.
-func stands(pid int) bool {
+func allThreadsStopped(pid int) bool {
 	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
 	if err != nil {
 		return false

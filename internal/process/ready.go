@@ -12,7 +12,7 @@ import (
 
 // URL says that a process is ready when a GET of url is answered with 200.
 func URL(url string) func(context.Context) error {
-	web := &http.Client{Timeout: askMax, Transport: &http.Transport{DisableKeepAlives: true}}
+	web := &http.Client{Timeout: probeTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
 	return func(ctx context.Context) error {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 		if err != nil {
@@ -45,14 +45,14 @@ func Port(addr string) func(context.Context) error {
 
 // Line says that a process is ready when its log has a whole line that begins like this;
 // rest gets what follows.
-func Line(log, begins string, rest *string) func(context.Context) error {
+func Line(log, prefix string, rest *string) func(context.Context) error {
 	return func(context.Context) error {
-		said, err := os.ReadFile(log)
+		content, err := os.ReadFile(log)
 		if err != nil {
 			return err
 		}
-		for line := range strings.Lines(string(said)) {
-			if after, ok := strings.CutPrefix(line, begins); ok && strings.HasSuffix(line, "\n") {
+		for line := range strings.Lines(string(content)) {
+			if after, ok := strings.CutPrefix(line, prefix); ok && strings.HasSuffix(line, "\n") {
 				*rest = strings.TrimSpace(after)
 				return nil
 			}

@@ -34,9 +34,9 @@ func NewPorts(ctx context.Context) *Ports { return &Ports{ctx: ctx} }
 // Ports are searched below those that systems give to who connects: one of these could be
 // taken while a drill has its process down.
 const (
-	lowest  = 20_000
-	highest = 32_767
-	tries   = 1000
+	minPort     = 20_000
+	maxPort     = 32_767
+	maxAttempts = 1000
 )
 
 // TCP is the address of a free TCP port.
@@ -51,8 +51,8 @@ func (p *Ports) UDP() string {
 
 func (p *Ports) find(listen func(addr string) (io.Closer, error)) string {
 	var last error
-	for range tries {
-		addr := net.JoinHostPort(Loopback, strconv.Itoa(lowest+rand.IntN(highest-lowest+1)))
+	for range maxAttempts {
+		addr := net.JoinHostPort(Loopback, strconv.Itoa(minPort+rand.IntN(maxPort-minPort+1)))
 		l, err := listen(addr)
 		if err == nil {
 			p.held = append(p.held, l)

@@ -30,32 +30,32 @@ var listNames = []string{"channels.json", "groups.json", "dms.json", "mpims.json
 // newArchive refuses what is too much before anything is unpacked. size is the ZIP
 // file's own: the sizes that the ZIP gives may be made up.
 func newArchive(name string, z *zip.Reader, size int64) (archive, error) {
-	if len(z.File) > filesMax {
-		return archive{}, problem.New(problem.TooLarge, "%s holds %d files, at most %d are taken: export fewer days at a time", name, len(z.File), filesMax)
+	if len(z.File) > maxFiles {
+		return archive{}, problem.New(problem.TooLarge, "%s holds %d files, at most %d are taken: export fewer days at a time", name, len(z.File), maxFiles)
 	}
 	files := make([]file, 0, len(z.File))
-	unpacked, growthMax := uint64(0), max(growthFree, growthTimes*uint64(max(size, 0)))
+	unpacked, growthMax := uint64(0), max(ratioExemptBytes, maxCompressionRatio*uint64(max(size, 0)))
 	for _, zf := range z.File {
 		f, ok := newFile(zf)
 		if !ok {
 			continue
 		}
 		files = append(files, f)
-		if !f.json() {
+		if !f.isJSON() {
 			continue // never unpacked
 		}
-		if f.UncompressedSize64 > fileBytesMax {
-			return archive{}, problem.New(problem.TooLarge, "%s: has %d bytes, at most %d are taken", printable(f.path), f.UncompressedSize64, int64(fileBytesMax))
+		if f.UncompressedSize64 > maxFileBytes {
+			return archive{}, problem.New(problem.TooLarge, "%s: has %d bytes, at most %d are taken", printable(f.path), f.UncompressedSize64, int64(maxFileBytes))
 		}
 		switch unpacked += f.UncompressedSize64; {
-		case unpacked > unpackedMax:
-			return archive{}, problem.New(problem.TooLarge, "%s: with %s in it, it unpacks to more than %d GiB: export fewer days at a time", name, printable(f.path), unpackedMax>>30)
+		case unpacked > maxUnpackedBytes:
+			return archive{}, problem.New(problem.TooLarge, "%s: with %s in it, it unpacks to more than %d GiB: export fewer days at a time", name, printable(f.path), maxUnpackedBytes>>30)
 		case unpacked > growthMax:
 			return archive{}, problem.New(problem.TooLarge, "%s: with %s in it, it unpacks to %d bytes, at most %d are taken from a ZIP file of %d: is it a bomb?",
 				name, printable(f.path), unpacked, growthMax, size)
 		}
 	}
-	return sortOut(files), nil
+	return indexFiles(files), nil
 }
 
 // newFile reads a name as any ZIP writer may have written it. Folders, and what
@@ -73,13 +73,13 @@ func newFile(zf *zip.File) (file, bool) {
 	if strings.HasPrefix(f.base, ".") || slices.Contains([]string{"thumbs.db", "desktop.ini"}, strings.ToLower(f.base)) {
 		return file{}, false
 	}
-	return f, !slices.Contains(strings.Split(f.folder, "/"), surroundings)
+	return f, !slices.Contains(strings.Split(f.folder, "/"), macMetadataDir)
 }
 
-func (f file) json() bool { return strings.EqualFold(path.Ext(f.base), ".json") }
+func (f file) isJSON() bool { return strings.EqualFold(path.Ext(f.base), ".json") }
 
-// sortOut finds the export in the ZIP file: where the lists are, the nearest to the top.
-func sortOut(files []file) archive {
+// indexFiles finds the export in the ZIP file: where the lists are, the nearest to the top.
+func indexFiles(files []file) archive {
 	slices.SortStableFunc(files, func(a, b file) int { return cmp.Compare(a.path, b.path) })
 	root, found := "", false
 	for _, f := range files {
@@ -92,7 +92,7 @@ func sortOut(files []file) archive {
 		in, inside := strings.CutPrefix(f.folder, root)
 		f.folder = strings.TrimSuffix(in, "/")
 		switch {
-		case !inside || !f.json():
+		case !inside || !f.isJSON():
 			a.other = append(a.other, f)
 		case f.folder == "":
 			a.lists[f.base] = append(a.lists[f.base], f)
@@ -103,8 +103,8 @@ func sortOut(files []file) archive {
 	return a
 }
 
-// take gives a list's files, which then count as read.
-func (a archive) take(list string) []file {
+// popList gives a list's files, which then count as read.
+func (a archive) popList(list string) []file {
 	out := a.lists[list]
 	delete(a.lists, list)
 	return out

@@ -12,8 +12,8 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// listed is a channel as the lists describe it, with the files of its folders.
-type listed struct {
+// channelEntry is a channel as the lists describe it, with the files of its folders.
+type channelEntry struct {
 	Channel
 
 	folder         string // as the export calls the channel
@@ -27,14 +27,14 @@ func (r *reader) readChannels() error {
 		return err
 	}
 	for _, l := range all {
-		r.public[l.ID] = l.Name
+		r.publicNames[l.ID] = l.Name
 		if l.Private {
-			r.public[l.ID] = privateChannel
+			r.publicNames[l.ID] = privateChannel
 		}
 	}
-	r.giveFolders(all)
+	r.assignFolders(all)
 	for i := range all {
-		if err := r.fill(&all[i]); err != nil {
+		if err := r.loadChannel(&all[i]); err != nil {
 			return err
 		}
 		r.export.Channels = append(r.export.Channels, all[i].Channel)
@@ -43,22 +43,22 @@ func (r *reader) readChannels() error {
 }
 
 // listChannels reads the lists; a channel that two of them have is private.
-func (r *reader) listChannels() (all []listed, err error) {
+func (r *reader) listChannels() (all []channelEntry, err error) {
 	at := map[string]int{}
-	for _, f := range append(r.take("channels.json"), r.take("groups.json")...) {
-		err := r.notes.list(f, func(raw []byte, where place) error {
+	for _, f := range append(r.popList("channels.json"), r.popList("groups.json")...) {
+		err := r.warnings.readList(f, func(raw []byte, where position) error {
 			var c channelJSON
-			if ok, err := r.notes.decode(raw, where, &c); err != nil || !ok {
+			if ok, err := r.warnings.decode(raw, where, &c); err != nil || !ok {
 				return err
 			}
-			if first(c.ID, c.Name) == "" {
-				r.notes.add("no-entry", 1, where, string(raw))
+			if firstNonBlank(c.ID, c.Name) == "" {
+				r.warnings.add("no-entry", 1, where, string(raw))
 				return nil
 			}
-			l := r.listed(c, where)
+			l := r.convertChannel(c, where)
 			l.Private = l.Private || f.base == "groups.json"
 			if i, known := at[l.ID]; known {
-				r.notes.add("listed-twice", 1, where, l.ID)
+				r.warnings.add("listed-twice", 1, where, l.ID)
 				all[i].Private = all[i].Private || l.Private
 				return nil
 			}
@@ -73,44 +73,44 @@ func (r *reader) listChannels() (all []listed, err error) {
 	return all, nil
 }
 
-// listed takes a channel of a list as Parley can have it.
-func (r *reader) listed(c channelJSON, at place) listed {
-	l := listed{folder: first(c.Name, c.ID), topic: c.Topic.Value, purpose: c.Purpose.Value}
+// convertChannel takes a channel of a list as Parley can have it.
+func (r *reader) convertChannel(c channelJSON, at position) channelEntry {
+	l := channelEntry{folder: firstNonBlank(c.Name, c.ID), topic: c.Topic.Value, purpose: c.Purpose.Value}
 	l.Channel = Channel{
-		ID: cleanID(first(c.ID, c.Name)), Name: cleanChannel(l.folder), Private: c.Private, Archived: c.Archived, File: at.file, Line: at.line,
+		ID: cleanID(firstNonBlank(c.ID, c.Name)), Name: cleanChannel(l.folder), Private: c.Private, Archived: c.Archived, File: at.file, Line: at.line,
 	}
 	if l.Name == "" {
 		l.Name = cleanChannel("channel-" + l.ID)
 	}
 	if l.Name != norm.NFC.String(c.Name) {
-		r.notes.add("channel-name", 1, at, c.Name+" → "+l.Name)
+		r.warnings.add("channel-name", 1, at, c.Name+" → "+l.Name)
 	}
 	if c.Archived {
-		r.notes.add("archived-channel", 1, at, l.Name)
+		r.warnings.add("archived-channel", 1, at, l.Name)
 	}
-	if c.Created >= earliest.Unix() && c.Created <= r.now.Add(createdAhead).Unix() {
+	if c.Created >= earliest.Unix() && c.Created <= r.now.Add(maxCreatedSkew).Unix() {
 		l.Created = chat.Timestamp(c.Created * 1_000_000)
 	} else {
-		r.notes.add("channel-created", 1, at, l.Name)
+		r.warnings.add("channel-created", 1, at, l.Name)
 	}
-	r.people.hints[cleanID(c.ContextTeam)]++
+	r.users.teamHints[cleanID(c.ContextTeam)]++
 	seen := map[string]bool{"": true}
 	for _, m := range c.Members {
 		if m = cleanID(m); !seen[m] {
 			seen[m] = true
 			l.Members = append(l.Members, m)
-			r.people.known(m, profileJSON{}, 0, at)
+			r.users.getOrAdd(m, profileJSON{}, 0, at)
 		} else if m != "" {
-			r.notes.add("member-twice", 1, at, m)
+			r.warnings.add("member-twice", 1, at, m)
 		}
 	}
 	return l
 }
 
-// giveFolders finds each channel's files. Where two channels have one name, nothing
+// assignFolders finds each channel's files. Where two channels have one name, nothing
 // says whose a folder is; taken for the smallest private one's, nobody reads there what
 // they could not.
-func (r *reader) giveFolders(all []listed) {
+func (r *reader) assignFolders(all []channelEntry) {
 	order := make([]int, len(all))
 	for i := range order {
 		order[i] = i
@@ -124,12 +124,12 @@ func (r *reader) giveFolders(all []listed) {
 		}
 		return cmp.Or(cmp.Compare(len(all[a].Members), len(all[b].Members)), cmp.Compare(all[a].ID, all[b].ID))
 	})
-	of := newFolders()
+	index := newFolderIndex()
 	for _, i := range order {
-		of.add(i, all[i].ID, all[i].folder)
+		index.add(i, all[i].ID, all[i].folder)
 	}
 	for folder, files := range r.folders {
-		i, ok := of.find(folder)
+		i, ok := index.find(folder)
 		if !ok {
 			continue
 		}
@@ -137,24 +137,24 @@ func (r *reader) giveFolders(all []listed) {
 		delete(r.folders, folder)
 	}
 	for _, l := range all {
-		if i, ok := of.exact[norm.NFC.String(l.folder)]; ok && all[i].ID != l.ID && len(all[i].files) > 0 && len(l.files) == 0 {
-			r.notes.add("same-folder", 1, place{l.File, l.Line}, l.folder)
+		if i, ok := index.exact[norm.NFC.String(l.folder)]; ok && all[i].ID != l.ID && len(all[i].files) > 0 && len(l.files) == 0 {
+			r.warnings.add("same-folder", 1, position{l.File, l.Line}, l.folder)
 		}
 	}
 }
 
-// fill reads a channel's messages.
-func (r *reader) fill(l *listed) error {
+// loadChannel reads a channel's messages.
+func (r *reader) loadChannel(l *channelEntry) error {
 	slices.SortStableFunc(l.files, func(a, b file) int { return cmp.Or(cmp.Compare(a.base, b.base), cmp.Compare(a.path, b.path)) })
 	clear(r.threads)
 	if err := r.stage.clear(); err != nil {
-		return full(err)
+		return wrapWriteError(err)
 	}
 	keys, err := r.readMessages(l.files)
 	if err != nil {
 		return err
 	}
-	if err := r.order(&l.Channel, l.files, keys); err != nil {
+	if err := r.sortMessages(&l.Channel, l.files, keys); err != nil {
 		return err
 	}
 	l.Topic = r.topic(l)
@@ -168,10 +168,10 @@ func (r *reader) fill(l *listed) error {
 }
 
 // topic has the purpose, too, if both fit.
-func (r *reader) topic(l *listed) string {
-	line := func(s string) string { return strings.Join(strings.Fields(plain(s, r)), " ") }
+func (r *reader) topic(l *channelEntry) string {
+	line := func(s string) string { return strings.Join(strings.Fields(plainText(s, r)), " ") }
 	topic, purpose := line(l.topic), line(l.purpose)
-	at := place{l.File, l.Line}
+	at := position{l.File, l.Line}
 	switch both := topic + " — " + purpose; {
 	case topic == "":
 		topic = purpose
@@ -179,11 +179,11 @@ func (r *reader) topic(l *listed) string {
 	case utf8.RuneCountInString(both) <= chat.TopicRunesMax:
 		topic = both
 	default:
-		r.notes.add("purpose", 1, at, purpose)
+		r.warnings.add("purpose", 1, at, purpose)
 	}
-	short := cut(topic, chat.TopicRunesMax)
+	short := truncate(topic, chat.TopicRunesMax)
 	if short != topic {
-		r.notes.add("topic-cut", 1, at, topic)
+		r.warnings.add("topic-cut", 1, at, topic)
 	}
 	return short
 }

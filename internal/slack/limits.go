@@ -5,22 +5,22 @@ import "time"
 // Limits of an export, above what workspaces of ten years have: 5 GB of messages, a
 // day of 300 MB. One beyond them is exported in parts, by dates.
 const (
-	filesMax      = 2_000_000 // 500 channels in each of 4,000 days; 0.4 KB of memory each
-	fileBytesMax  = 4 << 30
-	unpackedMax   = 64 << 30
-	messagesMax   = 100_000_000
-	elementMax    = 64 << 20 // of one message, person or channel: a channel of a million members has 14 MB
-	growthTimes   = 200      // exports unpack to some 15 times their size, one line repeated for ever to 1,000 times
-	growthFree    = 64 << 20 // little is taken however well it is packed
-	readBytes     = 64 << 10
-	exampleRunes  = 80
-	idBytesMax    = 64
-	surroundings  = "__MACOSX"
-	aheadMax      = 5 * time.Minute // how far in the future a message may be: clocks differ
-	createdAhead  = 24 * time.Hour
-	secondsMax    = 1 << 40 // of a time that can still be counted in microseconds
-	unknownAuthor = "unknown"
-	slackbot      = "USLACKBOT"
+	maxFiles            = 2_000_000 // 500 channels in each of 4,000 days; 0.4 KB of memory each
+	maxFileBytes        = 4 << 30
+	maxUnpackedBytes    = 64 << 30
+	maxMessages         = 100_000_000
+	maxElementBytes     = 64 << 20 // of one message, person or channel: a channel of a million members has 14 MB
+	maxCompressionRatio = 200      // exports unpack to some 15 times their size, one line repeated for ever to 1,000 times
+	ratioExemptBytes    = 64 << 20 // little is taken however well it is packed
+	bufferSize          = 64 << 10
+	exampleRunes        = 80
+	maxIDBytes          = 64
+	macMetadataDir      = "__MACOSX"
+	maxClockSkew        = 5 * time.Minute // how far in the future a message may be: clocks differ
+	maxCreatedSkew      = 24 * time.Hour
+	maxUnixSeconds      = 1 << 40 // of a time that can still be counted in microseconds
+	unknownAuthor       = "unknown"
+	slackbot            = "USLACKBOT"
 )
 
 // Nothing in an export is older: Slack is younger, archives of other chats that come

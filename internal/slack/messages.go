@@ -10,9 +10,9 @@ import (
 	"parley/internal/wire/markup"
 )
 
-// notices are what Slack writes itself about a channel's life: membership and
+// systemSubtypes are what Slack writes itself about a channel's life: membership and
 // settings are kept elsewhere, so these are not conversations.
-var notices = map[string]bool{ //nolint:gochecknoglobals // a constant table
+var systemSubtypes = map[string]bool{ //nolint:gochecknoglobals // a constant table
 	"channel_join": true, "channel_leave": true, "channel_topic": true, "channel_purpose": true, "channel_name": true,
 	"channel_archive": true, "channel_unarchive": true, "channel_convert_to_private": true, "channel_convert_to_public": true,
 	"channel_posting_permissions": true, "channel_canvas_updated": true,
@@ -21,47 +21,47 @@ var notices = map[string]bool{ //nolint:gochecknoglobals // a constant table
 	"bot_remove": true, "bot_enable": true, "bot_disable": true, "reminder_add": true, "huddle_thread": true, "sh_room_created": true,
 }
 
-// staged is a message as it waits for its channel to be in order.
-type staged struct {
+// stagedMessage is a message as it waits for its channel to be in order.
+type stagedMessage struct {
 	kind   string // of a Note, of what is only kept if a thread hangs on it; "" = somebody said it
-	who    int    // of people; -1 = user
+	author int    // of people; -1 = user
 	user   string
 	thread chat.Timestamp // of the first message of its thread, also if that is this one; 0 = none
 	text   string
-	at     place
+	at     position
 }
 
-// key is what sorting needs of a message.
-type key struct {
-	ts chat.Timestamp
-	at int64 // in the stage
+// sortKey is what sorting needs of a message.
+type sortKey struct {
+	ts     chat.Timestamp
+	offset int64 // in the stage
 }
 
-func (r *reader) readMessages(files []file) ([]key, error) {
-	var keys []key
+func (r *reader) readMessages(files []file) ([]sortKey, error) {
+	var keys []sortKey
 	var m messageJSON // of some size, so there is one
 	for i, f := range files {
-		err := each(f, func(raw []byte, at place) error {
+		err := forEachElement(f, func(raw []byte, at position) error {
 			m = messageJSON{}
-			if ok, err := r.notes.decode(raw, at, &m); err != nil || !ok {
+			if ok, err := r.warnings.decode(raw, at, &m); err != nil || !ok {
 				return err
 			}
-			ts, ok := r.timeOf(&m, at)
+			ts, ok := r.messageTime(&m, at)
 			if !ok {
 				return nil
 			}
-			if r.total++; r.total > messagesMax {
-				return fault(at.file, at.line, "the export holds more than %d messages: export fewer days at a time", messagesMax)
+			if r.total++; r.total > maxMessages {
+				return fileError(at.file, at.line, "the export holds more than %d messages: export fewer days at a time", maxMessages)
 			}
-			offset, err := r.stage.add(r.stagedOf(&m, ts, at).record(i))
-			keys = append(keys, key{ts, offset})
+			offset, err := r.stage.add(r.convertMessage(&m, ts, at).encode(i))
+			keys = append(keys, sortKey{ts, offset})
 			return err
 		})
 		switch {
 		case errors.Is(err, errEmpty):
-			r.notes.add("empty-file", 1, place{file: f.path}, f.path)
-		case errors.Is(err, errNoArray):
-			r.notes.add("no-message", 1, place{file: f.path}, f.path)
+			r.warnings.add("empty-file", 1, position{file: f.path}, f.path)
+		case errors.Is(err, errNotArray):
+			r.warnings.add("no-message", 1, position{file: f.path}, f.path)
 		case err != nil:
 			return nil, err
 		}
@@ -69,9 +69,9 @@ func (r *reader) readMessages(files []file) ([]key, error) {
 	return keys, r.stage.flush()
 }
 
-// timeOf says when a message was sent, and leaves out what has no such time, or is
+// messageTime says when a message was sent, and leaves out what has no such time, or is
 // none.
-func (r *reader) timeOf(m *messageJSON, at place) (ts chat.Timestamp, ok bool) {
+func (r *reader) messageTime(m *messageJSON, at position) (ts chat.Timestamp, ok bool) {
 	var kind string
 	ts, valid := parseTS(m.TS)
 	switch {
@@ -87,28 +87,28 @@ func (r *reader) timeOf(m *messageJSON, at place) (ts chat.Timestamp, ok bool) {
 		kind = "bad-time"
 	case ts.Time().Before(earliest):
 		kind = "old-time"
-	case ts.Time().After(r.now.Add(aheadMax)):
+	case ts.Time().After(r.now.Add(maxClockSkew)):
 		kind = "future"
 	default:
 		return ts, true
 	}
-	r.notes.add(kind, 1, at, first(m.Text, m.TS, m.Type))
+	r.warnings.add(kind, 1, at, firstNonBlank(m.Text, m.TS, m.Type))
 	return 0, false
 }
 
-func (r *reader) stagedOf(m *messageJSON, ts chat.Timestamp, at place) staged {
-	s := staged{at: at, who: -1, user: m.User}
+func (r *reader) convertMessage(m *messageJSON, ts chat.Timestamp, at position) stagedMessage {
+	s := stagedMessage{at: at, author: -1, user: m.User}
 	if m.ThreadTS != "" {
 		if thread, ok := parseTS(m.ThreadTS); ok && !thread.Time().Before(earliest) {
 			s.thread = thread
 		} else {
-			r.notes.add("odd-field", 1, at, "thread_ts: "+m.ThreadTS)
+			r.warnings.add("odd-field", 1, at, "thread_ts: "+m.ThreadTS)
 		}
 	}
-	r.people.hints[cleanID(m.Team)]++
-	s.text = convert(m.words(), r)
+	r.users.teamHints[cleanID(m.Team)]++
+	s.text = convert(m.content(), r)
 	switch {
-	case notices[m.Subtype]:
+	case systemSubtypes[m.Subtype]:
 		s.kind = noticeKind + m.Subtype
 		return s
 	case m.Subtype == "tombstone":
@@ -120,8 +120,8 @@ func (r *reader) stagedOf(m *messageJSON, ts chat.Timestamp, at place) staged {
 	case m.Subtype == "me_message" && !strings.ContainsAny(s.text, "_\n"):
 		s.text = "_" + s.text + "_"
 	}
-	r.leftOut(m, at)
-	s.who = r.people.author(m, ts, at)
+	r.countUnsupported(m, at)
+	s.author = r.users.author(m, ts, at)
 	if s.thread != 0 && s.thread < ts {
 		if _, ok := r.threads[s.thread]; !ok || m.ParentUser != "" {
 			r.threads[s.thread] = m.ParentUser
@@ -130,29 +130,29 @@ func (r *reader) stagedOf(m *messageJSON, ts chat.Timestamp, at place) staged {
 	return s
 }
 
-// leftOut counts what hangs on a message and has no place in Parley yet.
-func (r *reader) leftOut(m *messageJSON, at place) {
+// countUnsupported counts what hangs on a message and has no place in Parley yet.
+func (r *reader) countUnsupported(m *messageJSON, at position) {
 	for _, x := range m.Reactions {
-		r.notes.add("reaction", max(x.Count, len(x.Users)), at, ":"+x.Name+":")
+		r.warnings.add("reaction", max(x.Count, len(x.Users)), at, ":"+x.Name+":")
 	}
 	for _, f := range m.allFiles() {
-		if f.gone() {
-			r.notes.add("deleted-file", 1, at, f.ID)
+		if f.unavailable() {
+			r.warnings.add("deleted-file", 1, at, f.ID)
 		} else {
-			r.notes.add("file", 1, at, first(f.Name, f.Title, f.ID))
+			r.warnings.add("file", 1, at, firstNonBlank(f.Name, f.Title, f.ID))
 		}
 	}
 	for kind, is := range map[string]bool{"edit": m.Edited != nil, "pin": len(m.Pinned) > 0, "star": m.Starred, "also-to-channel": m.Subtype == "thread_broadcast"} {
 		if is {
-			r.notes.add(kind, 1, at, m.Text)
+			r.warnings.add(kind, 1, at, m.Text)
 		}
 	}
 }
 
-func (s staged) record(file int) []byte {
-	f := make(fields, 0, len(s.text)+64)
+func (s stagedMessage) encode(file int) []byte {
+	f := make(recordBuffer, 0, len(s.text)+64)
 	f.putText(s.kind)
-	f.putInt(int64(s.who))
+	f.putInt(int64(s.author))
 	f.putText(s.user)
 	f.putInt(int64(s.thread))
 	f.putInt(int64(file))
@@ -161,9 +161,9 @@ func (s staged) record(file int) []byte {
 	return f
 }
 
-func stagedFrom(f fields, files []file) staged {
-	s := staged{kind: f.text(), who: int(f.int()), user: f.text(), thread: f.time()}
-	s.at = place{files[f.int()].path, int(f.int())}
+func decodeStaged(f recordBuffer, files []file) stagedMessage {
+	s := stagedMessage{kind: f.text(), author: int(f.int()), user: f.text(), thread: f.time()}
+	s.at = position{files[f.int()].path, int(f.int())}
 	s.text = f.text()
 	return s
 }
@@ -177,7 +177,7 @@ func parseTS(s string) (chat.Timestamp, bool) {
 		return chat.Timestamp(sec*1_000_000 + micros), err == nil && sec+micros > 0
 	}
 	f, err := strconv.ParseFloat(s, 64) // 1.7e9, or more decimals than there are
-	if err != nil || !(f > 0 && f < secondsMax) {
+	if err != nil || !(f > 0 && f < maxUnixSeconds) {
 		return 0, false
 	}
 	return chat.Timestamp(math.Round(f * 1e6)), true

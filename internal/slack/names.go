@@ -41,10 +41,10 @@ func unicodeName(f *zip.File) string {
 	return f.Name
 }
 
-// spellings are what a folder may be called: as it stands, and in each code page.
-func spellings(folder string) []string {
+// candidateNames are what a folder may be called: as it stands, and in each code page.
+func candidateNames(folder string) []string {
 	out := []string{folder}
-	if ascii(folder) {
+	if isASCII(folder) {
 		return out
 	}
 	for _, page := range codePages {
@@ -55,7 +55,7 @@ func spellings(folder string) []string {
 	return out
 }
 
-func ascii(s string) bool {
+func isASCII(s string) bool {
 	for i := range len(s) {
 		if s[i] >= utf8.RuneSelf {
 			return false
@@ -64,15 +64,15 @@ func ascii(s string) bool {
 	return true
 }
 
-// folders finds the channel that a folder belongs to.
-type folders struct{ exact, ids, folded map[string]int }
+// folderIndex finds the channel that a folder belongs to.
+type folderIndex struct{ exact, ids, folded map[string]int }
 
-func newFolders() folders {
-	return folders{map[string]int{}, map[string]int{}, map[string]int{}}
+func newFolderIndex() folderIndex {
+	return folderIndex{map[string]int{}, map[string]int{}, map[string]int{}}
 }
 
 // add names a channel's folders; the first channel of a name has it.
-func (f folders) add(channel int, id, name string) {
+func (f folderIndex) add(channel int, id, name string) {
 	for _, n := range []struct {
 		in  map[string]int
 		key string
@@ -83,8 +83,8 @@ func (f folders) add(channel int, id, name string) {
 	}
 }
 
-func (f folders) find(folder string) (channel int, ok bool) {
-	all := spellings(folder)
+func (f folderIndex) find(folder string) (channel int, ok bool) {
+	all := candidateNames(folder)
 	for _, s := range all {
 		if channel, ok = f.exact[norm.NFC.String(s)]; ok {
 			return channel, true

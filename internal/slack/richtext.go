@@ -6,21 +6,21 @@ import (
 	"strings"
 )
 
-// blocks are the words of blocks in Slack's form, a part each.
-func blocks(list []blockJSON) (parts []string) {
+// renderBlocks are the words of blocks in Slack's form, a part each.
+func renderBlocks(list []blockJSON) (parts []string) {
 	for _, b := range list {
-		parts = append(parts, b.parts()...)
+		parts = append(parts, b.paragraphs()...)
 	}
 	return parts
 }
 
-// parts are a block's words, as they stand below each other.
-func (b blockJSON) parts() (out []string) {
+// paragraphs are a block's words, as they stand below each other.
+func (b blockJSON) paragraphs() (out []string) {
 	switch b.Type {
 	case "actions", "divider": // buttons say what can be done, not what was said
 		return nil
 	case "rich_text":
-		return []string{b.rich()}
+		return []string{b.richText()}
 	case "context":
 		var line []string
 		for _, e := range b.Elements {
@@ -33,7 +33,7 @@ func (b blockJSON) parts() (out []string) {
 		for _, row := range b.Rows {
 			var cells []string
 			for _, c := range row {
-				cells = append(cells, strings.TrimSpace(c.Text.markup()+c.rich()))
+				cells = append(cells, strings.TrimSpace(c.Text.markup()+c.richText()))
 			}
 			out = append(out, strings.Join(cells, " | "))
 		}
@@ -50,11 +50,11 @@ func (b blockJSON) parts() (out []string) {
 	if b.Type == "image" && title == "" {
 		out = append(out, escaper.Replace(b.AltText))
 	}
-	return append(out, blocks(b.Elements)...)
+	return append(out, renderBlocks(b.Elements)...)
 }
 
-// rich is rich text in the marks that people type.
-func (b blockJSON) rich() string {
+// richText is rich text in the marks that people type.
+func (b blockJSON) richText() string {
 	var out strings.Builder
 	for i, e := range b.Elements {
 		switch e.Type {
@@ -65,7 +65,7 @@ func (b blockJSON) rich() string {
 		case "rich_text_quote":
 			out.WriteString("&gt; " + strings.ReplaceAll(strings.TrimSuffix(e.inline(), "\n"), "\n", "\n&gt; ") + "\n")
 		case "rich_text_list":
-			out.WriteString(e.items())
+			out.WriteString(e.listItems())
 		}
 		if i < len(b.Elements)-1 && !strings.HasSuffix(out.String(), "\n") {
 			out.WriteByte('\n')
@@ -74,7 +74,7 @@ func (b blockJSON) rich() string {
 	return strings.TrimSuffix(out.String(), "\n")
 }
 
-func (b blockJSON) items() string {
+func (b blockJSON) listItems() string {
 	var out strings.Builder
 	for i, item := range b.Elements {
 		sign := "•"
@@ -91,13 +91,13 @@ func (b blockJSON) items() string {
 func (b blockJSON) inline() string {
 	var out strings.Builder
 	for _, e := range b.Elements {
-		out.WriteString(e.Style.around(e.piece()))
+		out.WriteString(e.Style.apply(e.inlineElement()))
 	}
 	return out.String()
 }
 
-// piece is a word, or what stands among words.
-func (b blockJSON) piece() string {
+// inlineElement is a word, or what stands among words.
+func (b blockJSON) inlineElement() string {
 	switch b.Type {
 	case "link":
 		return link(b.URL, escaper.Replace(b.Text.Text))
@@ -122,13 +122,13 @@ func (b blockJSON) piece() string {
 	return escaper.Replace(b.Text.Text)
 }
 
-// around puts marks around words, not around the spaces beside them.
-func (s styleJSON) around(words string) string {
-	core := strings.TrimSpace(words)
+// apply puts marks around words, not around the spaces beside them.
+func (s styleJSON) apply(text string) string {
+	core := strings.TrimSpace(text)
 	if core == "" || s == (styleJSON{}) {
-		return words
+		return text
 	}
-	before, after, _ := strings.Cut(words, core)
+	before, after, _ := strings.Cut(text, core)
 	for _, m := range []struct {
 		on   bool
 		sign string
@@ -141,13 +141,13 @@ func (s styleJSON) around(words string) string {
 }
 
 // link is an address, with words if they say something else.
-func link(address, words string) string {
+func link(address, label string) string {
 	address = escaper.Replace(address)
 	switch {
 	case address == "":
-		return words
-	case words == "" || words == address:
+		return label
+	case label == "" || label == address:
 		return "<" + address + ">"
 	}
-	return "<" + address + "|" + words + ">"
+	return "<" + address + "|" + label + ">"
 }

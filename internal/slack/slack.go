@@ -61,17 +61,17 @@ func (c *Channel) Messages() iter.Seq2[Message, error] {
 			yield(Message{}, os.ErrClosed)
 			return
 		}
-		from, at := window{f: c.export.spool.f}, c.start
+		from, at := spoolReader{f: c.export.spool.f}, c.start
 		for range c.Count {
 			record, err := from.record(at)
 			if err != nil {
 				yield(Message{}, err)
 				return
 			}
-			at += headLen + int64(len(record))
-			f := fields(record)
-			m := Message{User: c.export.people.all[f.int()].ID, TS: f.time(), Root: f.time(), Absent: f.time()}
-			m.Text = c.export.labelled(f.text())
+			at += headerLen + int64(len(record))
+			f := recordBuffer(record)
+			m := Message{User: c.export.users.all[f.int()].ID, TS: f.time(), Root: f.time(), Absent: f.time()}
+			m.Text = c.export.addLabels(f.text())
 			if !yield(m, nil) {
 				return
 			}
@@ -80,7 +80,7 @@ func (c *Channel) Messages() iter.Seq2[Message, error] {
 }
 
 // Fault is an error of what the export says about the channel.
-func (c *Channel) Fault(err error) error { return fault(c.File, c.Line, "%s", problem.Show(err)) }
+func (c *Channel) Fault(err error) error { return fileError(c.File, c.Line, "%s", problem.Show(err)) }
 
 // Message is a message or a reply.
 type Message struct {
@@ -101,9 +101,9 @@ type Export struct {
 	Channels []Channel
 	Notes    []Note // what was left out, or read otherwise than it stands
 
-	spool  *spool
-	people *people
-	public map[string]string // what everybody may read of the export's channels, by id
+	spool       *spool
+	users       *userTable
+	publicNames map[string]string // what everybody may read of the export's channels, by id
 }
 
 // Close removes what Open wrote to the disk. It may be called again.
@@ -120,19 +120,19 @@ func (e *Export) Close() error {
 // in it, and old exports have the name in each mention.
 const privateChannel = "private-channel"
 
-// labelled names people and public channels in a text, all of whom are known only when
+// addLabels names people and public channels in a text, all of whom are known only when
 // the export has been read. Who can't see a private channel doesn't read its name.
-func (e *Export) labelled(text string) string {
+func (e *Export) addLabels(text string) string {
 	if !strings.Contains(text, "<@") && !strings.Contains(text, "<#") {
 		return text
 	}
 	return markup.Rewrite(text, func(s markup.Span) string {
 		name := ""
 		if s.Kind == markup.Person {
-			name = word(e.people.person(s.ID))
+			name = sanitizeLabel(e.users.displayName(s.ID))
 		}
 		if s.Kind == markup.Channel {
-			name = word(e.public[s.ID])
+			name = sanitizeLabel(e.publicNames[s.ID])
 		}
 		if name == "" {
 			return s.Raw
@@ -143,7 +143,7 @@ func (e *Export) labelled(text string) string {
 
 // Open reads an export. now bounds the times of messages.
 func Open(file string, now time.Time) (*Export, error) {
-	digest, size, err := digestOf(file)
+	digest, size, err := hashFile(file)
 	if err != nil {
 		return nil, err
 	}
@@ -161,20 +161,20 @@ func Open(file string, now time.Time) (*Export, error) {
 		return nil, err
 	}
 	defer func() { _ = stage.close() }() // it is done with
-	e := &Export{Digest: digest, public: map[string]string{}}
+	e := &Export{Digest: digest, publicNames: map[string]string{}}
 	if e.spool, err = newSpool(); err != nil {
 		return nil, err
 	}
-	n := notes{}
-	e.people = newPeople(n)
-	r := &reader{archive: a, export: e, people: e.people, public: e.public, notes: n, now: now, stage: stage, spool: e.spool, threads: map[chat.Timestamp]string{}}
-	if err := r.all(file); err != nil {
+	n := warnings{}
+	e.users = newUserTable(n)
+	r := &reader{archive: a, export: e, users: e.users, publicNames: e.publicNames, warnings: n, now: now, stage: stage, spool: e.spool, threads: map[chat.Timestamp]string{}}
+	if err := r.readAll(file); err != nil {
 		return nil, errors.Join(err, e.Close())
 	}
 	return e, nil
 }
 
-func digestOf(file string) (digest string, size int64, err error) {
+func hashFile(file string) (digest string, size int64, err error) {
 	f, err := os.Open(file)
 	if err != nil {
 		return "", 0, problem.Wrap(err, problem.Invalid, "%s can't be read: %v", file, errors.Unwrap(err))
@@ -191,47 +191,47 @@ func digestOf(file string) (digest string, size int64, err error) {
 type reader struct {
 	archive
 
-	export *Export
-	people *people
-	public map[string]string
-	notes  notes
-	now    time.Time
-	stage  *spool // of the channel that is being read
-	spool  *spool
-	total  int
+	export      *Export
+	users       *userTable
+	publicNames map[string]string
+	warnings    warnings
+	now         time.Time
+	stage       *spool // of the channel that is being read
+	spool       *spool
+	total       int
 	// threads are the first messages that replies in the channel name, with their authors
 	// where replies name them.
 	threads map[chat.Timestamp]string
 }
 
-func (r *reader) all(name string) error {
+func (r *reader) readAll(name string) error {
 	if !slices.ContainsFunc(listNames, func(list string) bool { return len(r.lists[list]) > 0 }) {
 		return problem.New(problem.Invalid, "%s has neither channels.json nor groups.json: is this a Slack export?", name)
 	}
-	if err := r.people.read(r.archive); err != nil {
+	if err := r.users.read(r.archive); err != nil {
 		return err
 	}
 	if err := r.readChannels(); err != nil {
 		return err
 	}
-	if err := r.rest(); err != nil {
+	if err := r.countSkipped(); err != nil {
 		return err
 	}
 	if err := r.spool.flush(); err != nil {
 		return err
 	}
 	e := r.export
-	e.Team, e.Users = r.people.done()
+	e.Team, e.Users = r.users.finish()
 	for i := range e.Channels {
 		e.Channels[i].export = e
 	}
-	e.Notes = r.notes.all()
+	e.Notes = r.warnings.sorted()
 	for i := range e.Notes {
-		e.Notes[i].Example = plain(e.Notes[i].Example, r)
+		e.Notes[i].Example = plainText(e.Notes[i].Example, r)
 	}
 	return nil
 }
 
-func (r *reader) person(id string) string  { return r.people.person(id) }
-func (r *reader) channel(id string) string { return r.public[id] }
-func (r *reader) taken(name string) bool   { return r.people.taken(name) }
+func (r *reader) person(id string) string  { return r.users.displayName(id) }
+func (r *reader) channel(id string) string { return r.publicNames[id] }
+func (r *reader) taken(name string) bool   { return r.users.isMention(name) }

@@ -16,7 +16,7 @@ func split(text string) (parts []string) {
 		return []string{text}
 	}
 	for text != "" {
-		end := endOf(text)
+		end := splitPoint(text)
 		part := text[:end]
 		if text = text[end:]; text != "" {
 			text = strings.TrimPrefix(strings.TrimPrefix(text, " "), "\n")
@@ -33,8 +33,8 @@ func split(text string) (parts []string) {
 
 const codeBlock = "```"
 
-// endOf is how much of a text fits into a message.
-func endOf(text string) int {
+// splitPoint is how much of a text fits into a message.
+func splitPoint(text string) int {
 	const runesMax = chat.TextRunesMax - len(codeBlock)
 	runes, line, space := 0, 0, 0
 	for i, r := range text {

@@ -27,7 +27,7 @@ func newSpool() (*spool, error) {
 		return nil, problem.Wrap(err, problem.Internal, "nothing can be written to the folder for temporary files: %v", err)
 	}
 	_ = os.Remove(f.Name()) // else Close does
-	return &spool{f: f, w: bufio.NewWriterSize(f, readBytes)}, nil
+	return &spool{f: f, w: bufio.NewWriterSize(f, bufferSize)}, nil
 }
 
 func (s *spool) close() error {
@@ -38,30 +38,30 @@ func (s *spool) close() error {
 	return err
 }
 
-// headLen is that of a record's length, which stands before it.
-const headLen = 4
+// headerLen is that of a record's length, which stands before it.
+const headerLen = 4
 
 func (s *spool) add(record []byte) (at int64, err error) {
 	at = s.size
-	var head [headLen]byte
+	var head [headerLen]byte
 	binary.LittleEndian.PutUint32(head[:], uint32(len(record))) //nolint:gosec // some times elementMax
 	_, err = s.w.Write(head[:])
 	if err == nil {
 		_, err = s.w.Write(record)
 	}
-	s.size += headLen + int64(len(record))
-	return at, full(err)
+	s.size += headerLen + int64(len(record))
+	return at, wrapWriteError(err)
 }
 
-// full tells what a full disk means here.
-func full(err error) error {
+// wrapWriteError tells what a full disk means here.
+func wrapWriteError(err error) error {
 	if err == nil {
 		return nil
 	}
 	return problem.Wrap(err, problem.Exhausted, "the folder for temporary files (TMPDIR) must have room for all texts of the export: %v", err)
 }
 
-func (s *spool) flush() error { return full(s.w.Flush()) }
+func (s *spool) flush() error { return wrapWriteError(s.w.Flush()) }
 
 // clear begins anew.
 func (s *spool) clear() error {
@@ -73,25 +73,25 @@ func (s *spool) clear() error {
 	return s.f.Truncate(0)
 }
 
-// window reads records, which are mostly near each other.
-type window struct {
+// spoolReader reads records, which are mostly near each other.
+type spoolReader struct {
 	f   io.ReaderAt
 	at  int64
 	buf []byte
 }
 
 // record is only good until the next one is read.
-func (w *window) record(at int64) ([]byte, error) {
-	head, err := w.bytes(at, headLen)
+func (w *spoolReader) record(at int64) ([]byte, error) {
+	head, err := w.bytes(at, headerLen)
 	if err != nil {
 		return nil, err
 	}
-	return w.bytes(at+headLen, int(binary.LittleEndian.Uint32(head)))
+	return w.bytes(at+headerLen, int(binary.LittleEndian.Uint32(head)))
 }
 
-func (w *window) bytes(at int64, n int) ([]byte, error) {
+func (w *spoolReader) bytes(at int64, n int) ([]byte, error) {
 	if at < w.at || at+int64(n) > w.at+int64(len(w.buf)) {
-		if size := max(n, readBytes); cap(w.buf) < size {
+		if size := max(n, bufferSize); cap(w.buf) < size {
 			w.buf = make([]byte, size)
 		}
 		got, err := w.f.ReadAt(w.buf[:cap(w.buf)], at)
@@ -103,25 +103,25 @@ func (w *window) bytes(at int64, n int) ([]byte, error) {
 	return w.buf[at-w.at:][:n], nil
 }
 
-// fields write and read a record, field by field.
-type fields []byte
+// recordBuffer write and read a record, field by field.
+type recordBuffer []byte
 
-func (f *fields) putInt(n int64) { *f = binary.AppendVarint(*f, n) }
+func (f *recordBuffer) putInt(n int64) { *f = binary.AppendVarint(*f, n) }
 
-func (f *fields) putText(s string) {
+func (f *recordBuffer) putText(s string) {
 	f.putInt(int64(len(s)))
 	*f = append(*f, s...)
 }
 
-func (f *fields) int() int64 {
+func (f *recordBuffer) int() int64 {
 	n, size := binary.Varint(*f)
 	*f = (*f)[max(size, 0):]
 	return n
 }
 
-func (f *fields) time() chat.Timestamp { return chat.Timestamp(f.int()) }
+func (f *recordBuffer) time() chat.Timestamp { return chat.Timestamp(f.int()) }
 
-func (f *fields) text() string {
+func (f *recordBuffer) text() string {
 	n := f.int()
 	s := string((*f)[:n])
 	*f = (*f)[n:]

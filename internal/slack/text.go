@@ -15,9 +15,9 @@ import (
 // unescaped; then it is read as Parley reads it; and what looks like a reference now,
 // but was none, is broken by a character that nobody sees.
 const (
-	markBegin = "\uFDD0" // with markEnd and a number between them: a reference
-	markEnd   = "\uFDD1"
-	joiner    = "\u2060"
+	placeholderStart = "\uFDD0" // with markEnd and a number between them: a reference
+	placeholderEnd   = "\uFDD1"
+	joiner           = "\u2060"
 )
 
 // reference is what Slack writes between < and >.
@@ -25,23 +25,23 @@ type reference struct {
 	id, label string // with the sign: @U1, #C1, !here, or an address
 }
 
-// names are what references are called where only plain words can stand.
-type names interface {
+// nameResolver are what references are called where only plain words can stand.
+type nameResolver interface {
 	person(id string) string // "" = nobody knows
 	channel(id string) string
 	taken(name string) bool // whether @name would call somebody
 }
 
-var unescaper = strings.NewReplacer("&lt;", "<", "&gt;", ">", "&amp;", "&", markBegin, "\uFFFD", markEnd, "\uFFFD", "\x00", "") //nolint:gochecknoglobals // constant
+var unescaper = strings.NewReplacer("&lt;", "<", "&gt;", ">", "&amp;", "&", placeholderStart, "\uFFFD", placeholderEnd, "\uFFFD", "\x00", "") //nolint:gochecknoglobals // constant
 
 var escaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;") //nolint:gochecknoglobals // constant
 
 // convert turns a text from Slack's form into Parley's.
-func convert(text string, n names) string {
-	if !strings.ContainsAny(text, "<&\x00"+markBegin+markEnd) {
+func convert(text string, n nameResolver) string {
+	if !strings.ContainsAny(text, "<&\x00"+placeholderStart+placeholderEnd) {
 		return text
 	}
-	marked, refs := mark(text)
+	marked, refs := extractReferences(text)
 	if len(refs) == 0 && !strings.Contains(marked, "<") {
 		return marked
 	}
@@ -49,7 +49,7 @@ func convert(text string, n names) string {
 	for s := range markup.Spans(marked) {
 		switch {
 		case s.Kind == markup.Code:
-			unmark(&out, s.Raw, refs, func(r reference, _ string) string { return r.words(n) })
+			expandReferences(&out, s.Raw, refs, func(r reference, _ string) string { return r.displayText(n) })
 			continue
 		case s.Raw[0] == '<' && s.Kind != markup.Plain: // it was typed
 			out.WriteString("<" + joiner)
@@ -59,20 +59,20 @@ func convert(text string, n names) string {
 				s.Raw = s.Raw[1:]
 			}
 		}
-		unmark(&out, s.Raw, refs, func(r reference, next string) string { return r.form(out.String(), next, n) })
+		expandReferences(&out, s.Raw, refs, func(r reference, next string) string { return r.toMarkup(out.String(), next, n) })
 	}
 	return out.String()
 }
 
-// plain is a text without references, as people see it where none are drawn.
-func plain(text string, n names) string {
-	marked, refs := mark(text)
+// plainText is a text without references, as people see it where none are drawn.
+func plainText(text string, n nameResolver) string {
+	marked, refs := extractReferences(text)
 	var out strings.Builder
-	unmark(&out, marked, refs, func(r reference, _ string) string { return r.words(n) })
+	expandReferences(&out, marked, refs, func(r reference, _ string) string { return r.displayText(n) })
 	return out.String()
 }
 
-func mark(text string) (string, []reference) {
+func extractReferences(text string) (string, []reference) {
 	var out strings.Builder
 	var refs []reference
 	for {
@@ -88,22 +88,22 @@ func mark(text string) (string, []reference) {
 			continue
 		}
 		id, label, _ := strings.Cut(rest[:end], "|")
-		out.WriteString(markBegin + strconv.Itoa(len(refs)) + markEnd)
+		out.WriteString(placeholderStart + strconv.Itoa(len(refs)) + placeholderEnd)
 		refs = append(refs, reference{unescaper.Replace(id), unescaper.Replace(label)})
 		text = rest[end+1:]
 	}
 }
 
-// unmark writes a text with each reference in the form that do gives it, which may
+// expandReferences writes a text with each reference in the form that do gives it, which may
 // depend on what follows.
-func unmark(out *strings.Builder, text string, refs []reference, do func(r reference, next string) string) {
+func expandReferences(out *strings.Builder, text string, refs []reference, render func(r reference, next string) string) {
 	for {
-		before, rest, found := strings.Cut(text, markBegin)
+		before, rest, found := strings.Cut(text, placeholderStart)
 		out.WriteString(before)
 		if !found {
 			return
 		}
-		number, rest, _ := strings.Cut(rest, markEnd)
+		number, rest, _ := strings.Cut(rest, placeholderEnd)
 		i, err := strconv.Atoi(number)
 		if err != nil || i >= len(refs) {
 			return // no text has such marks but by mark
@@ -111,51 +111,51 @@ func unmark(out *strings.Builder, text string, refs []reference, do func(r refer
 		if strings.HasSuffix(out.String(), "<") {
 			out.WriteString(joiner)
 		}
-		out.WriteString(do(refs[i], rest))
+		out.WriteString(render(refs[i], rest))
 		text = rest
 	}
 }
 
-// form is the reference as Parley writes it. Labels of people and channels are put in
+// toMarkup is the reference as Parley writes it. Labels of people and channels are put in
 // when the text is read, when all are known.
-func (r reference) form(before, next string, n names) string {
-	sign, id := r.id[:1], word(r.id[1:])
+func (r reference) toMarkup(before, next string, n nameResolver) string {
+	sign, id := r.id[:1], sanitizeLabel(r.id[1:])
 	switch {
 	case (sign == "@" || sign == "#") && id != "":
-		if label := strings.TrimPrefix(word(r.label), sign); label != "" {
+		if label := strings.TrimPrefix(sanitizeLabel(r.label), sign); label != "" {
 			return "<" + sign + id + "|" + label + ">"
 		}
 		return "<" + sign + id + ">"
 	case sign == "!" && (markup.IsEveryone(id) || id == "group"):
 		return "<!" + strings.Replace(strings.ToLower(id), "group", "channel", 1) + ">"
 	case sign == "!":
-		words := r.words(n)
+		words := r.displayText(n)
 		if name, ok := strings.CutPrefix(words, "@"); ok && n.taken(name) {
 			return "@" + joiner + name
 		}
 		return words
 	}
 	address := withoutToken(strings.ReplaceAll(r.id, "`", "%60"))
-	label := word(r.label)
+	label := sanitizeLabel(r.label)
 	switch {
 	case !markup.IsAddress(address):
-		return r.words(n)
+		return r.displayText(n)
 	case label != "" && label != address:
-		if s := "<" + address + "|" + label + ">"; parses(s) {
+		if s := "<" + address + "|" + label + ">"; parsesAsLink(s) {
 			return s
 		}
 		return label + " " + address
-	case alone(before, address, next):
+	case autolinks(before, address, next):
 		return address
-	case parses("<" + address + ">"):
+	case parsesAsLink("<" + address + ">"):
 		return "<" + address + ">"
 	}
 	return address
 }
 
-// words is the reference as people see it.
-func (r reference) words(n names) string {
-	sign, id, label := r.id[:1], r.id[1:], word(r.label)
+// displayText is the reference as people see it.
+func (r reference) displayText(n nameResolver) string {
+	sign, id, label := r.id[:1], r.id[1:], sanitizeLabel(r.label)
 	switch sign {
 	case "@", "#":
 		name := n.person
@@ -164,7 +164,7 @@ func (r reference) words(n names) string {
 		}
 		for _, s := range []string{name(id), strings.TrimPrefix(label, sign), id} {
 			if s != "" {
-				return sign + word(s)
+				return sign + sanitizeLabel(s)
 			}
 		}
 	case "!":
@@ -173,20 +173,20 @@ func (r reference) words(n names) string {
 		case label != "" && !markup.IsEveryone(kind):
 			return label
 		case kind == "date":
-			return word(date(more))
+			return sanitizeLabel(formatDate(more))
 		case kind == "subteam":
-			return "@" + word(more)
+			return "@" + sanitizeLabel(more)
 		}
-		return "@" + word(kind)
+		return "@" + sanitizeLabel(kind)
 	}
 	if label != "" {
 		return label
 	}
-	return word(withoutToken(r.id))
+	return sanitizeLabel(withoutToken(r.id))
 }
 
-// word is a label that ends neither a reference nor code.
-func word(s string) string {
+// sanitizeLabel is a label that ends neither a reference nor code.
+func sanitizeLabel(s string) string {
 	return strings.Map(func(r rune) rune {
 		switch {
 		case r == '<':
@@ -204,14 +204,14 @@ func word(s string) string {
 	}, s)
 }
 
-// parses reports whether Parley takes a text for one address.
-func parses(s string) bool {
+// parsesAsLink reports whether Parley takes a text for one address.
+func parsesAsLink(s string) bool {
 	spans := markup.Parse(s)
 	return len(spans) == 1 && spans[0].Kind == markup.Link
 }
 
-// alone reports whether an address is read as it stands, without < and >.
-func alone(before, address, next string) bool {
+// autolinks reports whether an address is read as it stands, without < and >.
+func autolinks(before, address, next string) bool {
 	if before != "" && !strings.ContainsAny(before[len(before)-1:], " \n(") {
 		return false
 	}
@@ -242,11 +242,11 @@ func withoutToken(address string) string {
 	return before[:len(before)-1]
 }
 
-// date is a time as Slack shows it, in UTC: 1700470000^{date_short} at {time}^link.
-func date(s string) string {
+// formatDate is a time as Slack shows it, in UTC: 1700470000^{date_short} at {time}^link.
+func formatDate(s string) string {
 	seconds, format, _ := strings.Cut(s, "^")
 	format, _, _ = strings.Cut(format, "^")
-	n, ok := number(seconds)
+	n, ok := toInt(seconds)
 	if !ok {
 		return format
 	}

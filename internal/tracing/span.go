@@ -24,13 +24,13 @@ func (s *Span) Child(name string) *Span {
 	if s == nil {
 		return nil
 	}
-	return s.tracer.begin(s.span.SpanContext(), name)
+	return s.tracer.startSpan(s.span.SpanContext(), name)
 }
 
 // Past tells of a step within this one that is over.
-func (s *Span) Past(name string, from, to time.Time, facts ...Fact) {
+func (s *Span) Past(name string, from, to time.Time, attrs ...Fact) {
 	if s != nil {
-		s.tracer.past(s.span.SpanContext(), name, from, to, nil, facts)
+		s.tracer.recordSpan(s.span.SpanContext(), name, from, to, nil, attrs)
 	}
 }
 
@@ -40,17 +40,17 @@ func (s *Span) Parent() string {
 	if s == nil {
 		return ""
 	}
-	return parentOf(s.span.SpanContext())
+	return formatTraceparent(s.span.SpanContext())
 }
 
-func parentOf(c trace.SpanContext) string {
+func formatTraceparent(c trace.SpanContext) string {
 	return "00-" + c.TraceID().String() + "-" + c.SpanID().String() + "-" + c.TraceFlags().String()
 }
 
 // Note adds facts.
-func (s *Span) Note(facts ...Fact) {
+func (s *Span) Note(attrs ...Fact) {
 	if s != nil {
-		s.span.SetAttributes(facts...)
+		s.span.SetAttributes(attrs...)
 	}
 }
 
@@ -59,11 +59,11 @@ func (s *Span) End(err error) {
 	if s == nil {
 		return
 	}
-	fail(s.span, err)
+	setError(s.span, err)
 	s.span.End()
 }
 
-func fail(s trace.Span, err error) {
+func setError(s trace.Span, err error) {
 	if err != nil {
 		s.SetStatus(codes.Error, string(problem.KindOf(err))) // its text may have what a person typed
 	}
@@ -80,8 +80,8 @@ func Number[T ~int | ~int64 | ~uint64](key string, value T) Fact {
 	return attribute.Int64("parley."+key, int64(value))
 }
 
-func (t *Tracer) past(parent trace.SpanContext, name string, from, to time.Time, err error, facts []Fact) {
-	s := t.begin(parent, name, trace.WithTimestamp(from), trace.WithAttributes(facts...))
-	fail(s.span, err)
+func (t *Tracer) recordSpan(parent trace.SpanContext, name string, from, to time.Time, err error, attrs []Fact) {
+	s := t.startSpan(parent, name, trace.WithTimestamp(from), trace.WithAttributes(attrs...))
+	setError(s.span, err)
 	s.span.End(trace.WithTimestamp(to))
 }

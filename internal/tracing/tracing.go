@@ -43,9 +43,9 @@ type Config struct {
 
 // Bounds of what tracing may take: a collector that is slow or away costs spans, not posts.
 const (
-	exportMax   = 5 * time.Second
-	shutdownMax = 3 * time.Second
-	failuresLog = time.Minute
+	exportTimeout      = 5 * time.Second
+	shutdownTimeout    = 3 * time.Second
+	failureLogInterval = time.Minute
 )
 
 // Tracer makes spans, and sends them on.
@@ -72,21 +72,21 @@ func New(c Config) (*Tracer, error) {
 	if err := Check(c.Endpoint); err != nil {
 		return nil, err
 	}
-	if !c.on() {
+	if !c.enabled() {
 		return nil, nil //nolint:nilnil // a nil Tracer is one that is off
 	}
 	if p := cmp.Or(c.Env("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL"), c.Env("OTEL_EXPORTER_OTLP_PROTOCOL")); p != "" && p != "http/protobuf" {
 		c.Log.Warn("traces are sent by http/protobuf, whatever OTEL_EXPORTER_OTLP_PROTOCOL says", "protocol", p)
 	}
-	options := []otlptracehttp.Option{otlptracehttp.WithTimeout(exportMax)}
+	options := []otlptracehttp.Option{otlptracehttp.WithTimeout(exportTimeout)}
 	if c.Endpoint != "" {
-		options = append(options, otlptracehttp.WithEndpointURL(tracesOf(c.Endpoint)))
+		options = append(options, otlptracehttp.WithEndpointURL(tracesURL(c.Endpoint)))
 	}
 	exporter, err := otlptracehttp.New(context.Background(), options...)
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Invalid, "traces can't be sent: %v", err)
 	}
-	who, err := resource.New(context.Background(),
+	res, err := resource.New(context.Background(),
 		resource.WithAttributes(attribute.String("service.name", c.Service), attribute.String("service.instance.id", c.Instance)),
 		resource.WithFromEnv(), // an operator's word is above ours
 	)
@@ -94,24 +94,24 @@ func New(c Config) (*Tracer, error) {
 		c.Log.Warn("not all of OTEL_RESOURCE_ATTRIBUTES can be read", "err", err)
 	}
 	provider := sdktrace.NewTracerProvider(
-		sdktrace.WithBatcher(&telling{SpanExporter: exporter, log: c.Log}, sdktrace.WithExportTimeout(exportMax)),
-		sdktrace.WithResource(who), sdktrace.WithSampler(sdktrace.AlwaysSample()), sdktrace.WithIDGenerator(ids{}),
+		sdktrace.WithBatcher(&loggingExporter{SpanExporter: exporter, log: c.Log}, sdktrace.WithExportTimeout(exportTimeout)),
+		sdktrace.WithResource(res), sdktrace.WithSampler(sdktrace.AlwaysSample()), sdktrace.WithIDGenerator(idGenerator{}),
 	)
 	c.Log.Info("traces are sent to a collector", "service", c.Service)
-	return &Tracer{provider: provider, tracer: provider.Tracer("parley"), threshold: threshold(c.share())}, nil
+	return &Tracer{provider: provider, tracer: provider.Tracer("parley"), threshold: threshold(c.sampleRate())}, nil
 }
 
-// on reports whether anybody named a collector.
-func (c Config) on() bool {
+// enabled reports whether anybody named a collector.
+func (c Config) enabled() bool {
 	if strings.EqualFold(c.Env("OTEL_SDK_DISABLED"), "true") || c.Env("OTEL_TRACES_EXPORTER") == "none" {
 		return false
 	}
 	return c.Endpoint != "" || c.Env("OTEL_EXPORTER_OTLP_ENDPOINT") != "" || c.Env("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT") != ""
 }
 
-// tracesOf is where a collector takes traces: as with the standard variable, its address has
+// tracesURL is where a collector takes traces: as with the standard variable, its address has
 // no path of its own.
-func tracesOf(endpoint string) string {
+func tracesURL(endpoint string) string {
 	const path = "/v1/traces"
 	endpoint = strings.TrimRight(endpoint, "/")
 	if strings.HasSuffix(endpoint, path) {
@@ -120,8 +120,8 @@ func tracesOf(endpoint string) string {
 	return endpoint + path
 }
 
-// share is which part of the posts is traced, 0 to 1.
-func (c Config) share() float64 {
+// sampleRate is which part of the posts is traced, 0 to 1.
+func (c Config) sampleRate() float64 {
 	name := strings.TrimPrefix(c.Env("OTEL_TRACES_SAMPLER"), "parentbased_")
 	switch name {
 	case "always_on":
@@ -130,8 +130,8 @@ func (c Config) share() float64 {
 		return 0
 	case "traceidratio":
 		arg := cmp.Or(c.Env("OTEL_TRACES_SAMPLER_ARG"), "1")
-		if share, err := strconv.ParseFloat(arg, 64); err == nil && share >= 0 && share <= 1 {
-			return share
+		if rate, err := strconv.ParseFloat(arg, 64); err == nil && rate >= 0 && rate <= 1 {
+			return rate
 		}
 		c.Log.Warn("OTEL_TRACES_SAMPLER_ARG is no number from 0 to 1, and is left out", "arg", arg)
 	case "":
@@ -144,11 +144,11 @@ func (c Config) share() float64 {
 	return 1 / float64(c.OneIn)
 }
 
-func threshold(share float64) uint64 {
-	if share >= 1 {
+func threshold(rate float64) uint64 {
+	if rate >= 1 {
 		return math.MaxUint64
 	}
-	return uint64(share * math.MaxUint64)
+	return uint64(rate * math.MaxUint64)
 }
 
 // Run sends what is left when ctx ends. It is the first part of a role to begin, and the last to end.
@@ -158,9 +158,9 @@ func (t *Tracer) Run(ctx context.Context, ready func()) error {
 	if t == nil {
 		return nil
 	}
-	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownMax)
+	shutdownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
-	_ = t.provider.Shutdown(last) // telling has said why
+	_ = t.provider.Shutdown(shutdownCtx) // telling has said why
 	return nil
 }
 
@@ -170,7 +170,7 @@ func (t *Tracer) Post(name, traceparent string) *Span {
 	if t == nil || rand.Uint64() >= t.threshold {
 		return nil
 	}
-	return t.begin(remote(traceparent), name)
+	return t.startSpan(parseTraceparent(traceparent), name)
 }
 
 // Join goes on with a trace that another process has begun; nil if traceparent names none that
@@ -179,14 +179,14 @@ func (t *Tracer) Join(name, traceparent string) *Span {
 	if t == nil || traceparent == "" {
 		return nil
 	}
-	parent := remote(traceparent)
+	parent := parseTraceparent(traceparent)
 	if !parent.IsSampled() {
 		return nil
 	}
-	return t.begin(parent, name)
+	return t.startSpan(parent, name)
 }
 
-func (t *Tracer) begin(parent trace.SpanContext, name string, options ...trace.SpanStartOption) *Span {
+func (t *Tracer) startSpan(parent trace.SpanContext, name string, options ...trace.SpanStartOption) *Span {
 	ctx := context.Background()
 	if parent.IsValid() {
 		ctx = trace.ContextWithRemoteSpanContext(ctx, parent)
@@ -195,13 +195,13 @@ func (t *Tracer) begin(parent trace.SpanContext, name string, options ...trace.S
 	return &Span{tracer: t, span: span}
 }
 
-// remote reads a traceparent header: version, trace, span, flags. What can't be read is none.
-func remote(traceparent string) trace.SpanContext {
+// parseTraceparent reads a traceparent header: version, trace, span, flags. What can't be read is none.
+func parseTraceparent(traceparent string) trace.SpanContext {
 	parts := strings.Split(traceparent, "-")
 	if len(traceparent) > 512 || len(parts) < 4 || len(parts[0]) != 2 || parts[0] == "ff" || len(parts[3]) != 2 {
 		return trace.SpanContext{}
 	}
-	of, err := trace.TraceIDFromHex(parts[1])
+	traceID, err := trace.TraceIDFromHex(parts[1])
 	if err != nil {
 		return trace.SpanContext{}
 	}
@@ -213,5 +213,5 @@ func remote(traceparent string) trace.SpanContext {
 	if err != nil {
 		return trace.SpanContext{}
 	}
-	return trace.NewSpanContext(trace.SpanContextConfig{TraceID: of, SpanID: span, TraceFlags: trace.TraceFlags(flags[0]), Remote: true})
+	return trace.NewSpanContext(trace.SpanContextConfig{TraceID: traceID, SpanID: span, TraceFlags: trace.TraceFlags(flags[0]), Remote: true})
 }

@@ -30,9 +30,9 @@ type Span struct {
 type Collector struct {
 	URL string
 
-	mu    sync.Mutex
-	spans []Span
-	more  chan struct{} // closed and renewed with spans
+	mu      sync.Mutex
+	spans   []Span
+	updated chan struct{} // closed and renewed with spans
 }
 
 const bodyBytesMax = 16 << 20
@@ -40,7 +40,7 @@ const bodyBytesMax = 16 << 20
 // Start runs a collector on this machine until the test ends.
 func Start(tb testing.TB) *Collector {
 	tb.Helper()
-	c := &Collector{more: make(chan struct{})}
+	c := &Collector{updated: make(chan struct{})}
 	s := httptest.NewServer(c)
 	tb.Cleanup(s.Close)
 	c.URL = s.URL
@@ -67,30 +67,30 @@ func (c *Collector) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "no traces", http.StatusBadRequest)
 		return
 	}
-	c.take(&in)
+	c.record(&in)
 	w.Header().Set("Content-Type", "application/x-protobuf") // an empty answer: all were taken
 }
 
-func (c *Collector) take(in *collector.ExportTraceServiceRequest) {
+func (c *Collector) record(in *collector.ExportTraceServiceRequest) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, from := range in.GetResourceSpans() {
-		service := facts(from.GetResource().GetAttributes())["service.name"]
+		service := attributeMap(from.GetResource().GetAttributes())["service.name"]
 		for _, scope := range from.GetScopeSpans() {
 			for _, s := range scope.GetSpans() {
 				c.spans = append(c.spans, Span{
 					Trace: hex.EncodeToString(s.GetTraceId()), ID: hex.EncodeToString(s.GetSpanId()), Parent: hex.EncodeToString(s.GetParentSpanId()),
-					Service: service, Name: s.GetName(), Failed: s.GetStatus().GetCode() == 2, Facts: facts(s.GetAttributes()),
+					Service: service, Name: s.GetName(), Failed: s.GetStatus().GetCode() == 2, Facts: attributeMap(s.GetAttributes()),
 					From: time.Unix(0, int64(s.GetStartTimeUnixNano())), To: time.Unix(0, int64(s.GetEndTimeUnixNano())), //nolint:gosec // times
 				})
 			}
 		}
 	}
-	close(c.more)
-	c.more = make(chan struct{})
+	close(c.updated)
+	c.updated = make(chan struct{})
 }
 
-func facts(all []*common.KeyValue) map[string]string {
+func attributeMap(all []*common.KeyValue) map[string]string {
 	out := map[string]string{}
 	for _, f := range all {
 		out[f.GetKey()] = f.GetValue().GetStringValue()
@@ -102,20 +102,20 @@ func facts(all []*common.KeyValue) map[string]string {
 }
 
 // Await gives all spans as soon as enough says so, or ends the test.
-func (c *Collector) Await(tb testing.TB, within time.Duration, enough func(all []Span) bool) []Span {
+func (c *Collector) Await(tb testing.TB, timeout time.Duration, enough func(all []Span) bool) []Span {
 	tb.Helper()
-	late := time.After(within)
+	deadline := time.After(timeout)
 	for {
 		c.mu.Lock()
-		all, more := append([]Span(nil), c.spans...), c.more
+		all, more := append([]Span(nil), c.spans...), c.updated
 		c.mu.Unlock()
 		if enough(all) {
 			return all
 		}
 		select {
 		case <-more:
-		case <-late:
-			tb.Fatalf("after %s the collector has only %d spans: %+v", within, len(all), all)
+		case <-deadline:
+			tb.Fatalf("after %s the collector has only %d spans: %+v", timeout, len(all), all)
 		}
 	}
 }

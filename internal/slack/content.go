@@ -9,50 +9,50 @@ import (
 	"parley/internal/wire/markup"
 )
 
-// words collects what a message says, in Slack's form. Slack sends much of it several
+// contentBuilder collects what a message says, in Slack's form. Slack sends much of it several
 // times, as a text, as blocks, and for clients that can draw neither: each once is enough.
-type words struct {
-	parts []string
-	said  []string // the parts without marks, to compare
+type contentBuilder struct {
+	parts      []string
+	normalized []string // the parts without marks, to compare
 }
 
-// comparedMax bounds how many parts are compared with each other.
-const comparedMax = 100
+// maxCompared bounds how many parts are compared with each other.
+const maxCompared = 100
 
 // add takes a part that says something new. What begins with a part and says more takes
 // its place: apps send a short form for notifications.
-func (w *words) add(part string) {
+func (w *contentBuilder) add(part string) {
 	part = strings.Trim(part, "\n")
-	if markup.IsBlank(part) || slices.Contains(w.parts[:min(len(w.parts), comparedMax)], part) {
+	if markup.IsBlank(part) || slices.Contains(w.parts[:min(len(w.parts), maxCompared)], part) {
 		return
 	}
-	bare := bareOf(part)
-	if bare != "" && len(w.parts) > 0 && len(w.parts) < comparedMax {
-		if strings.Contains(" "+strings.Join(w.said, " ")+" ", " "+bare+" ") {
+	bare := normalize(part)
+	if bare != "" && len(w.parts) > 0 && len(w.parts) < maxCompared {
+		if strings.Contains(" "+strings.Join(w.normalized, " ")+" ", " "+bare+" ") {
 			return
 		}
-		for i, said := range w.said {
-			if said != "" && strings.HasPrefix(bare, said+" ") && !strings.Contains(w.parts[i], "<") {
-				w.parts[i], w.said[i] = part, bare
+		for i, existing := range w.normalized {
+			if existing != "" && strings.HasPrefix(bare, existing+" ") && !strings.Contains(w.parts[i], "<") {
+				w.parts[i], w.normalized[i] = part, bare
 				return
 			}
 		}
 	}
-	w.parts, w.said = append(w.parts, part), append(w.said, bare)
+	w.parts, w.normalized = append(w.parts, part), append(w.normalized, bare)
 }
 
-func (w *words) all(parts []string) {
+func (w *contentBuilder) addAll(parts []string) {
 	for _, p := range parts {
 		w.add(p)
 	}
 }
 
-func (w *words) String() string { return strings.Join(w.parts, "\n") }
+func (w *contentBuilder) String() string { return strings.Join(w.parts, "\n") }
 
-// bareOf is a text without marks, spaces and what stands around words.
-func bareOf(s string) string {
+// normalize is a text without marks, spaces and what stands around words.
+func normalize(s string) string {
 	if strings.Contains(s, "<") {
-		s = withoutLabels(s)
+		s = flattenReferences(s)
 	}
 	fields := strings.FieldsFunc(unescaper.Replace(s), func(r rune) bool {
 		return unicode.IsSpace(r) || strings.ContainsRune("*_~`<>|•◦▪", r)
@@ -66,9 +66,9 @@ func bareOf(s string) string {
 	return strings.Join(out, " ")
 }
 
-// withoutLabels leaves one thing of each reference: some forms of a text have labels,
+// flattenReferences leaves one thing of each reference: some forms of a text have labels,
 // others don't. Of a link that is the words.
-func withoutLabels(s string) string {
+func flattenReferences(s string) string {
 	var out strings.Builder
 	for {
 		before, rest, found := strings.Cut(s, "<")
@@ -86,39 +86,39 @@ func withoutLabels(s string) string {
 	}
 }
 
-// words are what a message says, with its cards and files.
-func (m *messageJSON) words() string {
-	typed := m.typed()
-	if typed && len(m.Attachments)+len(m.Files) == 0 && m.File == nil && m.Comment.Comment == "" {
+// content are what a message says, with its cards and files.
+func (m *messageJSON) content() string {
+	redundant := m.blocksRedundant()
+	if redundant && len(m.Attachments)+len(m.Files) == 0 && m.File == nil && m.Comment.Comment == "" {
 		return m.Text
 	}
-	w := words{}
+	w := contentBuilder{}
 	if m.Comment.Comment != "" {
 		w.add(m.Comment.Comment)
 	} else {
 		w.add(m.Text)
 	}
-	if !typed {
+	if !redundant {
 		var list []blockJSON
 		if _, err := decode(m.Blocks, &list); err == nil { // it was valid in its message
-			w.all(blocks(list))
+			w.addAll(renderBlocks(list))
 		}
 	}
 	for _, a := range m.Attachments {
-		w.add(a.words(m.Text))
+		w.add(a.content(m.Text))
 	}
 	for _, f := range m.allFiles() {
 		w.add(f.InitialComment.Comment)
-		if s := f.words(); !f.namedIn(m.Text) || m.Comment.Comment != "" {
+		if s := f.content(); !f.linkedIn(m.Text) || m.Comment.Comment != "" {
 			w.add(s)
 		}
 	}
 	return w.String()
 }
 
-// typed reports whether the blocks are only the text again, as of all that people type.
+// blocksRedundant reports whether the blocks are only the text again, as of all that people type.
 // To decode them takes longer than all the rest.
-func (m *messageJSON) typed() bool {
+func (m *messageJSON) blocksRedundant() bool {
 	return len(m.Blocks) == 0 || m.BotID == "" && !markup.IsBlank(m.Text) &&
 		bytes.Count(m.Blocks, []byte(`"rich_text"`)) == 1 && bytes.Count(m.Blocks, []byte(`"block_id"`)) == 1
 }
@@ -131,9 +131,9 @@ func (m *messageJSON) allFiles() []fileJSON {
 	return m.Files
 }
 
-// words of a card. What people see of a forwarded message is who said what.
-func (a attachmentJSON) words(text string) string {
-	w := words{}
+// content of a card. What people see of a forwarded message is who said what.
+func (a attachmentJSON) content(text string) string {
+	w := contentBuilder{}
 	forwarded := a.IsShare || a.IsUnfurl
 	title := a.Title
 	if a.TitleLink != "" && title != "" && !strings.Contains(text, escaper.Replace(a.TitleLink)) && !strings.Contains(title, "<") {
@@ -153,12 +153,12 @@ func (a attachmentJSON) words(text string) string {
 			w.add(strings.TrimSuffix(f.Title, ":") + ": " + f.Value)
 		}
 	}
-	w.all(blocks(a.Blocks))
+	w.addAll(renderBlocks(a.Blocks))
 	for _, m := range a.MessageBlocks {
-		w.all(blocks(m.Message.Blocks))
+		w.addAll(renderBlocks(m.Message.Blocks))
 	}
 	for _, f := range a.Files {
-		w.add(f.words())
+		w.add(f.content())
 	}
 	if !forwarded { // else it says where that stood, which may be a private channel
 		w.add(a.Footer)
@@ -174,11 +174,11 @@ func (a attachmentJSON) words(text string) string {
 	return w.String()
 }
 
-// gone reports whether a file is only remembered: deleted, or hidden by the plan.
-func (f fileJSON) gone() bool { return f.Mode == "tombstone" || f.Mode == "hidden_by_limit" }
+// unavailable reports whether a file is only remembered: deleted, or hidden by the plan.
+func (f fileJSON) unavailable() bool { return f.Mode == "tombstone" || f.Mode == "hidden_by_limit" }
 
-// words are a file's name as a link.
-func (f fileJSON) words() string {
+// content are a file's name as a link.
+func (f fileJSON) content() string {
 	name := escaper.Replace(f.Name)
 	if title := escaper.Replace(f.Title); name == "" {
 		name = title
@@ -205,8 +205,8 @@ func (f fileJSON) address() string {
 	return f.URLPrivate
 }
 
-// namedIn reports whether a notice of the upload names the file already.
-func (f fileJSON) namedIn(text string) bool {
+// linkedIn reports whether a notice of the upload names the file already.
+func (f fileJSON) linkedIn(text string) bool {
 	for _, s := range []string{f.Permalink, withoutToken(f.URLPrivate)} {
 		if s != "" && strings.Contains(text, escaper.Replace(s)) {
 			return true

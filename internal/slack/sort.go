@@ -14,14 +14,14 @@ const (
 	blankText  = "The first message of this thread has no words."
 )
 
-// order brings one channel's messages into their order, and threads together. Each
+// sequencer brings one channel's messages into their order, and threads together. Each
 // message is put into the export's spool with a time of its own.
-type order struct {
+type sequencer struct {
 	*reader
 
 	ch    *Channel
 	files []file
-	from  window
+	from  spoolReader
 	last  chat.Timestamp
 	// roots are where threads went: to the time of the message that replies are to name.
 	// Only threads that have replies are in it.
@@ -33,16 +33,16 @@ type root struct {
 	nested bool // the message was a reply itself
 }
 
-func (r *reader) order(ch *Channel, files []file, keys []key) error {
-	slices.SortFunc(keys, func(a, b key) int { return cmp.Or(cmp.Compare(a.ts, b.ts), cmp.Compare(a.at, b.at)) })
-	o := order{reader: r, ch: ch, files: files, from: window{f: r.stage.f}, roots: map[chat.Timestamp]root{}}
+func (r *reader) sortMessages(ch *Channel, files []file, keys []sortKey) error {
+	slices.SortFunc(keys, func(a, b sortKey) int { return cmp.Or(cmp.Compare(a.ts, b.ts), cmp.Compare(a.offset, b.offset)) })
+	o := sequencer{reader: r, ch: ch, files: files, from: spoolReader{f: r.stage.f}, roots: map[chat.Timestamp]root{}}
 	ch.start = r.spool.size
 	for len(keys) > 0 {
 		n := 1
 		for n < len(keys) && keys[n].ts == keys[0].ts {
 			n++
 		}
-		if err := o.moment(keys[0].ts, keys[:n]); err != nil {
+		if err := o.writeGroup(keys[0].ts, keys[:n]); err != nil {
 			return err
 		}
 		keys = keys[n:]
@@ -50,33 +50,33 @@ func (r *reader) order(ch *Channel, files []file, keys []key) error {
 	return nil
 }
 
-// moment puts in the messages of one time: each once, in the order of the export, which
+// writeGroup puts in the messages of one time: each once, in the order of the export, which
 // is the same whatever days an export covers.
-func (o *order) moment(ts chat.Timestamp, keys []key) error {
+func (o *sequencer) writeGroup(ts chat.Timestamp, keys []sortKey) error {
 	all, err := o.load(keys)
 	if err != nil {
 		return err
 	}
-	if err := o.absent(ts, all); err != nil {
+	if err := o.writeMissingRoots(ts, all); err != nil {
 		return err
 	}
-	_, wanted := o.threads[ts]
-	first := rootOf(all, ts)
-	said := 0
+	_, hasReplies := o.threads[ts]
+	first := rootIndex(all, ts)
+	written := 0
 	for i, s := range all {
-		kept := wanted && i == first
+		kept := hasReplies && i == first
 		if s.kind != "" {
 			if !kept {
-				o.notes.add(s.kind, 1, s.at, s.text)
+				o.warnings.add(s.kind, 1, s.at, s.text)
 				continue
 			}
-			o.notes.add("thread-notice", 1, s.at, s.text)
-			s = o.spoken(s, ts)
+			o.warnings.add("thread-notice", 1, s.at, s.text)
+			s = o.asThreadRoot(s, ts)
 		}
-		if said++; said > 1 {
-			o.notes.add("same-time", 1, s.at, s.text)
+		if written++; written > 1 {
+			o.warnings.add("same-time", 1, s.at, s.text)
 		}
-		if err := o.put(s, ts, kept); err != nil {
+		if err := o.writeMessage(s, ts, kept); err != nil {
 			return err
 		}
 	}
@@ -84,23 +84,23 @@ func (o *order) moment(ts chat.Timestamp, keys []key) error {
 }
 
 // load reads messages of one time; what stands there twice is there once.
-func (o *order) load(keys []key) ([]staged, error) {
+func (o *sequencer) load(keys []sortKey) ([]stagedMessage, error) {
 	type content struct {
 		kind, user, text string
-		who              int
+		author           int
 	}
-	var all []staged
+	var all []stagedMessage
 	seen := map[content]int{}
 	for _, k := range keys {
-		record, err := o.from.record(k.at)
+		record, err := o.from.record(k.offset)
 		if err != nil {
 			return nil, err
 		}
-		s := stagedFrom(record, o.files)
+		s := decodeStaged(record, o.files)
 		if len(keys) > 1 {
-			c := content{s.kind, s.user, s.text, s.who}
+			c := content{s.kind, s.user, s.text, s.author}
 			if i, ok := seen[c]; ok {
-				o.notes.add("same-message", 1, s.at, s.text)
+				o.warnings.add("same-message", 1, s.at, s.text)
 				if all[i].thread == 0 || all[i].thread == k.ts { // the one in the channel may not name it
 					all[i].thread = cmp.Or(s.thread, all[i].thread)
 				}
@@ -113,8 +113,8 @@ func (o *order) load(keys []key) ([]staged, error) {
 	return all, nil
 }
 
-// rootOf is which of the messages of one time a thread hangs on.
-func rootOf(all []staged, ts chat.Timestamp) int {
+// rootIndex is which of the messages of one time a thread hangs on.
+func rootIndex(all []stagedMessage, ts chat.Timestamp) int {
 	best, at := -1, 0
 	for i, s := range all {
 		rank := 0
@@ -131,23 +131,23 @@ func rootOf(all []staged, ts chat.Timestamp) int {
 	return at
 }
 
-// spoken makes a message of what nobody said: Slack's words, by whom it names.
-func (o *order) spoken(s staged, ts chat.Timestamp) staged {
-	s.who = o.named(s.user, ts, s.at)
+// asThreadRoot makes a message of what nobody said: Slack's words, by whom it names.
+func (o *sequencer) asThreadRoot(s stagedMessage, ts chat.Timestamp) stagedMessage {
+	s.author = o.userOrSlackbot(s.user, ts, s.at)
 	if markup.IsBlank(s.text) {
 		s.text = blankText
 	}
 	return s
 }
 
-func (o *order) named(user string, ts chat.Timestamp, at place) int {
-	return o.people.known(cmp.Or(cleanID(user), slackbot), profileJSON{}, ts, at)
+func (o *sequencer) userOrSlackbot(user string, ts chat.Timestamp, at position) int {
+	return o.users.getOrAdd(cmp.Or(cleanID(user), slackbot), profileJSON{}, ts, at)
 }
 
-// absent puts a message before the first reply of each thread whose own first message
+// writeMissingRoots puts a message before the first reply of each thread whose own first message
 // is older than the export, or gone.
-func (o *order) absent(ts chat.Timestamp, all []staged) error {
-	var missing []staged
+func (o *sequencer) writeMissingRoots(ts chat.Timestamp, all []stagedMessage) error {
+	var missing []stagedMessage
 	for _, s := range all {
 		if _, ok := o.roots[s.thread]; ok || s.kind != "" || s.thread == 0 || s.thread >= ts {
 			continue
@@ -157,9 +157,9 @@ func (o *order) absent(ts chat.Timestamp, all []staged) error {
 	}
 	at := max(o.last+1, ts-chat.Timestamp(len(missing)))
 	for _, s := range missing {
-		o.notes.add("thread-start", 1, s.at, s.text)
+		o.warnings.add("thread-start", 1, s.at, s.text)
 		o.roots[s.thread] = root{ts: at}
-		if err := o.write(Message{TS: at, Text: absentText, Absent: s.thread}, o.named(o.threads[s.thread], ts, s.at)); err != nil {
+		if err := o.writeRecord(Message{TS: at, Text: absentText, Absent: s.thread}, o.userOrSlackbot(o.threads[s.thread], ts, s.at)); err != nil {
 			return err
 		}
 		at++
@@ -167,16 +167,16 @@ func (o *order) absent(ts chat.Timestamp, all []staged) error {
 	return nil
 }
 
-// put writes a message, in parts if it is too long.
-func (o *order) put(s staged, ts chat.Timestamp, isRoot bool) error {
+// writeMessage writes a message, in parts if it is too long.
+func (o *sequencer) writeMessage(s stagedMessage, ts chat.Timestamp, isRoot bool) error {
 	m := Message{TS: max(ts, o.last+1)}
 	switch {
 	case s.thread > ts:
-		o.notes.add("early-reply", 1, s.at, s.text)
+		o.warnings.add("early-reply", 1, s.at, s.text)
 	case s.thread != 0 && s.thread < ts:
 		to := o.roots[s.thread]
 		if m.Root = to.ts; to.nested {
-			o.notes.add("reply-to-reply", 1, s.at, s.text)
+			o.warnings.add("reply-to-reply", 1, s.at, s.text)
 		}
 	}
 	if isRoot {
@@ -184,10 +184,10 @@ func (o *order) put(s staged, ts chat.Timestamp, isRoot bool) error {
 	}
 	parts := split(s.text)
 	if len(parts) > 1 {
-		o.notes.add("long-text", 1, s.at, s.text)
+		o.warnings.add("long-text", 1, s.at, s.text)
 	}
 	for _, m.Text = range parts {
-		if err := o.write(m, s.who); err != nil {
+		if err := o.writeRecord(m, s.author); err != nil {
 			return err
 		}
 		m.TS++
@@ -195,9 +195,9 @@ func (o *order) put(s staged, ts chat.Timestamp, isRoot bool) error {
 	return nil
 }
 
-func (o *order) write(m Message, who int) error {
-	f := make(fields, 0, len(m.Text)+64)
-	f.putInt(int64(who))
+func (o *sequencer) writeRecord(m Message, author int) error {
+	f := make(recordBuffer, 0, len(m.Text)+64)
+	f.putInt(int64(author))
 	f.putInt(int64(m.TS))
 	f.putInt(int64(m.Root))
 	f.putInt(int64(m.Absent))

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// rest counts what is not taken: direct messages, folders of no channel, other files.
-func (r *reader) rest() error {
+// countSkipped counts what is not taken: direct messages, folders of no channel, other files.
+func (r *reader) countSkipped() error {
 	direct, err := r.directMessages()
 	if err != nil {
 		return err
@@ -18,7 +18,7 @@ func (r *reader) rest() error {
 		if _, ok := direct.find(folder); ok || strings.HasPrefix(folder, "mpdm-") {
 			kind = "direct-message"
 		}
-		r.count(kind, folder)
+		r.countFolder(kind, folder)
 	}
 	for _, list := range slices.Sorted(maps.Keys(r.lists)) {
 		r.other = append(r.other, r.lists[list]...)
@@ -27,7 +27,7 @@ func (r *reader) rest() error {
 		if path.Base(f.path) == appLog {
 			continue
 		}
-		r.notes.add("other-file", 1, place{file: f.path}, f.path)
+		r.warnings.add("other-file", 1, position{file: f.path}, f.path)
 	}
 	return nil
 }
@@ -35,12 +35,12 @@ func (r *reader) rest() error {
 // appLog is in every export: who installed which app. Nobody misses it.
 const appLog = "integration_logs.json"
 
-func (r *reader) directMessages() (folders, error) {
-	direct := newFolders()
-	for _, f := range append(r.take("dms.json"), r.take("mpims.json")...) {
-		err := r.notes.list(f, func(raw []byte, at place) error {
+func (r *reader) directMessages() (folderIndex, error) {
+	direct := newFolderIndex()
+	for _, f := range append(r.popList("dms.json"), r.popList("mpims.json")...) {
+		err := r.warnings.readList(f, func(raw []byte, at position) error {
 			var c channelJSON
-			ok, err := r.notes.decode(raw, at, &c)
+			ok, err := r.warnings.decode(raw, at, &c)
 			if ok {
 				direct.add(0, c.ID, c.Name)
 			}
@@ -53,11 +53,11 @@ func (r *reader) directMessages() (folders, error) {
 	return direct, nil
 }
 
-// count counts a folder's messages. What can't be read there is no day of messages.
-func (r *reader) count(kind, folder string) {
+// countFolder counts a folder's messages. What can't be read there is no day of messages.
+func (r *reader) countFolder(kind, folder string) {
 	for _, f := range r.folders[folder] {
-		err := each(f, func(_ []byte, at place) error {
-			r.notes.add(kind, 1, at, folder)
+		err := forEachElement(f, func(_ []byte, at position) error {
+			r.warnings.add(kind, 1, at, folder)
 			return nil
 		})
 		if err != nil {

@@ -25,13 +25,13 @@ type Note struct {
 // noticeKind begins the kinds of Slack's notices; the subtype follows.
 const noticeKind = "notice:"
 
-type meaning struct {
-	left bool
-	what string
+type warningKind struct {
+	skipped     bool
+	description string
 }
 
 // kinds are what a Note may be, beside notices.
-var kinds = map[string]meaning{ //nolint:gochecknoglobals // a constant table
+var kinds = map[string]warningKind{ //nolint:gochecknoglobals // a constant table
 	"reaction":       {true, "reactions, which Parley does not have yet"},
 	"edit":           {true, "marks that a message was edited"},
 	"pin":            {true, "pinned messages, which are messages like others here"},
@@ -75,15 +75,15 @@ var kinds = map[string]meaning{ //nolint:gochecknoglobals // a constant table
 	"early-reply":      {false, "replies that are older than what they reply to, made messages of the channel"},
 }
 
-// place is where in the export something stands.
-type place struct {
+// position is where in the export something stands.
+type position struct {
 	file string
 	line int
 }
 
-type notes map[string]*Note
+type warnings map[string]*Note
 
-func (n notes) add(kind string, count int, at place, example string) {
+func (n warnings) add(kind string, count int, at position, example string) {
 	if count <= 0 {
 		return
 	}
@@ -93,16 +93,16 @@ func (n notes) add(kind string, count int, at place, example string) {
 	}
 	m := kinds[kind]
 	if subtype, ok := strings.CutPrefix(kind, noticeKind); ok {
-		m = meaning{true, "notices of Slack (" + subtype + ")"}
+		m = warningKind{true, "notices of Slack (" + subtype + ")"}
 	}
 	n[kind] = &Note{
-		Kind: kind, Left: m.left, What: m.what, Count: count,
-		File: printable(at.file), Line: at.line, Example: printable(cut(strings.Join(strings.Fields(cut(example, 4*exampleRunes)), " "), exampleRunes)),
+		Kind: kind, Left: m.skipped, What: m.description, Count: count,
+		File: printable(at.file), Line: at.line, Example: printable(truncate(strings.Join(strings.Fields(truncate(example, 4*exampleRunes)), " "), exampleRunes)),
 	}
 }
 
-// all has what is missing first, and what is most of it.
-func (n notes) all() []Note {
+// sorted has what is missing first, and what is most of it.
+func (n warnings) sorted() []Note {
 	var out []Note
 	for _, note := range n {
 		out = append(out, *note)
@@ -119,11 +119,11 @@ func (n notes) all() []Note {
 	return out
 }
 
-// cut is the beginning of a text, with a sign that it goes on.
-func cut(s string, runesMax int) string {
+// truncate is the beginning of a text, with a sign that it goes on.
+func truncate(s string, maxRunes int) string {
 	n := 0
 	for i := range s {
-		if n++; n == runesMax && utf8.RuneCountInString(s[i:min(len(s), i+2*utf8.UTFMax)]) > 1 {
+		if n++; n == maxRunes && utf8.RuneCountInString(s[i:min(len(s), i+2*utf8.UTFMax)]) > 1 {
 			return strings.TrimRight(s[:i], " \n") + "…"
 		}
 	}
@@ -131,10 +131,10 @@ func cut(s string, runesMax int) string {
 }
 
 // decode reads an entry; ok is false if it is none.
-func (n notes) decode(raw []byte, at place, to any) (ok bool, err error) {
+func (n warnings) decode(raw []byte, at position, to any) (ok bool, err error) {
 	if raw[0] != '{' {
 		if !json.Valid(raw) {
-			return false, fault(at.file, at.line, "is no JSON: %s", cut(string(raw), exampleRunes))
+			return false, fileError(at.file, at.line, "is no JSON: %s", truncate(string(raw), exampleRunes))
 		}
 		n.add("no-entry", 1, at, string(raw))
 		return false, nil
@@ -142,25 +142,25 @@ func (n notes) decode(raw []byte, at place, to any) (ok bool, err error) {
 	if _, err := jsontext.Check(raw); err != nil {
 		n.add("broken-character", 1, at, err.Error())
 	}
-	odd, err := decode(raw, to)
+	dropped, err := decode(raw, to)
 	if err != nil {
-		return false, syntaxAt(err, raw, at)
+		return false, decodeError(err, raw, at)
 	}
-	if odd {
+	if dropped {
 		n.add("odd-field", 1, at, string(raw))
 	}
 	return true, nil
 }
 
-// list is each for a list, without which an export is none.
-func (n notes) list(f file, do func(raw []byte, at place) error) error {
-	err := each(f, do)
+// readList is each for a list, without which an export is none.
+func (n warnings) readList(f file, do func(raw []byte, at position) error) error {
+	err := forEachElement(f, do)
 	switch {
 	case errors.Is(err, errEmpty):
-		n.add("empty-file", 1, place{file: f.path}, f.path)
+		n.add("empty-file", 1, position{file: f.path}, f.path)
 		return nil
-	case errors.Is(err, errNoArray):
-		return fault(f.path, 1, "%v", err)
+	case errors.Is(err, errNotArray):
+		return fileError(f.path, 1, "%v", err)
 	}
 	return err
 }

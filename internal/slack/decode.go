@@ -11,7 +11,7 @@ import (
 
 // decode reads an element as well as it can be read: numbers may stand in quotes, and
 // texts without. odd says that a field was of no use.
-func decode(raw []byte, to any) (odd bool, err error) {
+func decode(raw []byte, to any) (dropped bool, err error) {
 	err = json.Unmarshal(raw, to)
 	var typed *json.UnmarshalTypeError
 	if err == nil || !errors.As(err, &typed) {
@@ -23,33 +23,33 @@ func decode(raw []byte, to any) (odd bool, err error) {
 	if err := d.Decode(&v); err != nil {
 		return false, err
 	}
-	m := mender{}
-	mended, err := json.Marshal(m.mend(reflect.TypeOf(to).Elem(), v))
+	m := coercer{}
+	coerced, err := json.Marshal(m.coerce(reflect.TypeOf(to).Elem(), v))
 	if err != nil {
 		return false, err
 	}
 	reflect.ValueOf(to).Elem().SetZero()
-	return m.odd, json.Unmarshal(mended, to)
+	return m.dropped, json.Unmarshal(coerced, to)
 }
 
-type mender struct{ odd bool }
+type coercer struct{ dropped bool }
 
-// mend is v in the form that t takes; what has none becomes null.
-func (m *mender) mend(t reflect.Type, v any) any {
+// coerce is v in the form that t takes; what has none becomes null.
+func (m *coercer) coerce(t reflect.Type, v any) any {
 	if v == nil || reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]()) {
 		return v
 	}
 	switch t.Kind() {
 	case reflect.Pointer:
-		return m.mend(t.Elem(), v)
+		return m.coerce(t.Elem(), v)
 	case reflect.Struct:
 		if fields, ok := v.(map[string]any); ok {
-			return m.fields(t, fields)
+			return m.coerceFields(t, fields)
 		}
 	case reflect.Slice:
 		if list, ok := v.([]any); ok {
 			for i := range list {
-				list[i] = m.mend(t.Elem(), list[i])
+				list[i] = m.coerce(t.Elem(), list[i])
 			}
 			return list
 		}
@@ -61,27 +61,27 @@ func (m *mender) mend(t reflect.Type, v any) any {
 			return v.String()
 		}
 	case reflect.Bool:
-		return truth(v)
+		return toBool(v)
 	default:
-		if n, ok := number(v); ok {
+		if n, ok := toInt(v); ok {
 			return n
 		}
 	}
-	m.odd = m.odd || v != false && v != "" // which PHP writes for nothing
+	m.dropped = m.dropped || v != false && v != "" // which PHP writes for nothing
 	return nil
 }
 
-func (m *mender) fields(t reflect.Type, v map[string]any) any {
+func (m *coercer) coerceFields(t reflect.Type, v map[string]any) any {
 	for i := range t.NumField() {
 		name, _, _ := strings.Cut(t.Field(i).Tag.Get("json"), ",")
 		if field, ok := v[name]; ok {
-			v[name] = m.mend(t.Field(i).Type, field)
+			v[name] = m.coerce(t.Field(i).Type, field)
 		}
 	}
 	return v
 }
 
-func truth(v any) bool {
+func toBool(v any) bool {
 	switch v := v.(type) {
 	case bool:
 		return v
@@ -93,7 +93,7 @@ func truth(v any) bool {
 	return true
 }
 
-func number(v any) (int64, bool) {
+func toInt(v any) (int64, bool) {
 	s, ok := v.(string)
 	if n, is := v.(json.Number); is {
 		s, ok = n.String(), true
@@ -102,7 +102,7 @@ func number(v any) (int64, bool) {
 		return 0, false
 	}
 	f, err := strconv.ParseFloat(strings.TrimSpace(s), 64)
-	if err != nil || f < -secondsMax*1e3 || f > secondsMax*1e3 {
+	if err != nil || f < -maxUnixSeconds*1e3 || f > maxUnixSeconds*1e3 {
 		return 0, false
 	}
 	return int64(f), true

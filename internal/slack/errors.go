@@ -23,7 +23,7 @@ func (f *Fault) Error() string {
 	return fmt.Sprintf("%s:%d: %s", f.File, f.Line, f.What)
 }
 
-func fault(file string, line int, format string, args ...any) error {
+func fileError(file string, line int, format string, args ...any) error {
 	f := &Fault{File: printable(file), Line: line, What: printable(fmt.Sprintf(format, args...))}
 	return problem.Wrap(f, problem.Invalid, "%s", f.Error())
 }

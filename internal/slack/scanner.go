@@ -1,0 +1,230 @@
+package slack
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+
+	"golang.org/x/text/encoding/unicode"
+)
+
+var (
+	errTruncated     = errors.New("the file ends in the middle")
+	errEmpty         = errors.New("is empty")
+	errNotArray      = errors.New("must be a JSON array")
+	errEntryTooLarge = fmt.Errorf("an entry has more than %d MiB", maxElementBytes>>20)
+	errSizeMismatch  = errors.New("unpacks to more than it says")
+)
+
+// arrayScanner reads a file that holds one JSON array, one element at a time.
+type arrayScanner struct {
+	file string
+	r    *bufio.Reader
+	line int // where the next element may begin
+	buf  []byte
+}
+
+// forEachElement gives every element of a file with the line it begins on. The bytes are only
+// good until do returns. An error that is errEmpty or errNoArray came before the first.
+func forEachElement(f file, do func(raw []byte, at position) error) error {
+	src, err := f.Open()
+	if err != nil {
+		return fileError(f.path, 0, "can't be unpacked: %v", err)
+	}
+	defer func() { _ = src.Close() }() // it was only read
+	e := arrayScanner{file: f.path, line: 1}
+	if e.r, err = newUTF8Reader(&sizeLimitReader{src, f.UncompressedSize64}, int(min(f.UncompressedSize64+1, bufferSize))); err != nil {
+		return e.wrapError(err)
+	}
+	switch first, err := e.skipSeparators(); {
+	case errors.Is(err, io.EOF):
+		return errEmpty
+	case err != nil:
+		return e.wrapError(err)
+	case first != '[':
+		return errNotArray
+	}
+	for {
+		raw, err := e.next()
+		if errors.Is(err, io.EOF) {
+			return e.expectEOF()
+		}
+		if err != nil {
+			return e.wrapError(err)
+		}
+		at := position{f.path, e.line}
+		if err := do(raw, at); err != nil {
+			return err
+		}
+		e.line += bytes.Count(raw, []byte{'\n'})
+	}
+}
+
+func (e *arrayScanner) wrapError(err error) error {
+	switch {
+	case errors.Is(err, io.EOF):
+		err = errTruncated
+	case errors.Is(err, errTruncated), errors.Is(err, errSizeMismatch), errors.Is(err, errEntryTooLarge):
+	default:
+		return fileError(e.file, 0, "can't be unpacked, at line %d: %v", e.line, err)
+	}
+	return fileError(e.file, e.line, "%v", err)
+}
+
+// expectEOF wants nothing behind the array; that the file is whole shows at its end.
+func (e *arrayScanner) expectEOF() error {
+	switch _, err := e.skipSeparators(); {
+	case errors.Is(err, io.EOF):
+		return nil
+	case err != nil:
+		return e.wrapError(err)
+	}
+	return fileError(e.file, e.line, "something follows the array")
+}
+
+// skipSeparators takes the next byte that is no space, and no comma.
+func (e *arrayScanner) skipSeparators() (byte, error) {
+	for {
+		c, err := e.r.ReadByte()
+		if err != nil {
+			return 0, err
+		}
+		switch c {
+		case '\n':
+			e.line++
+		case ' ', '\t', '\r', ',':
+		default:
+			return c, nil
+		}
+	}
+}
+
+// next is the next element; io.EOF is the end of the array.
+func (e *arrayScanner) next() ([]byte, error) {
+	first, err := e.skipSeparators()
+	switch {
+	case errors.Is(err, io.EOF):
+		return nil, errTruncated
+	case err != nil:
+		return nil, err
+	case first == ']':
+		return nil, io.EOF
+	}
+	e.buf = append(e.buf[:0], first)
+	s := valueScanner{}
+	if _, done := s.scan(e.buf); done {
+		return e.buf, nil // a bracket too many: what decodes it says so
+	}
+	for {
+		if _, err := e.r.Peek(1); err != nil {
+			return nil, truncatedIfEOF(err)
+		}
+		part, _ := e.r.Peek(e.r.Buffered()) // which can't fail
+		n, done := s.scan(part)
+		e.buf = append(e.buf, part[:n]...)
+		_, _ = e.r.Discard(n) // as above
+		if done {
+			return e.buf, nil
+		}
+		if len(e.buf) > maxElementBytes {
+			return nil, errEntryTooLarge
+		}
+	}
+}
+
+func truncatedIfEOF(err error) error {
+	if errors.Is(err, io.EOF) {
+		return errTruncated
+	}
+	return err
+}
+
+// valueScanner finds the end of a JSON value, which json.Unmarshal then checks.
+type valueScanner struct {
+	depth           int
+	quoted, escaped bool
+}
+
+// scan reads on and says how many bytes belong to the value, and whether it ends there.
+func (s *valueScanner) scan(b []byte) (n int, done bool) {
+	for i := 0; i < len(b); i++ {
+		c := b[i]
+		switch {
+		case s.escaped:
+			s.escaped = false
+		case s.quoted:
+			for c != '"' && c != '\\' {
+				if i++; i == len(b) {
+					return i, false
+				}
+				c = b[i]
+			}
+			s.escaped, s.quoted = c == '\\', c != '"'
+			if !s.quoted && s.depth == 0 {
+				return i + 1, true
+			}
+		case c == '"':
+			s.quoted = true
+		case c == '{', c == '[':
+			s.depth++
+		case c == '}', c == ']':
+			if s.depth--; s.depth <= 0 {
+				return i + 1 + min(s.depth, 0), true
+			}
+		case s.depth == 0 && (c == ',' || c == ' ' || c == '\t' || c == '\r' || c == '\n'):
+			return i, true
+		}
+	}
+	return len(b), false
+}
+
+// decodeError is the line on which an element breaks off.
+func decodeError(err error, raw []byte, at position) error {
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+		at.line += bytes.Count(raw[:min(int(syntax.Offset), len(raw))], []byte{'\n'})
+	}
+	return fileError(at.file, at.line, "%v", err)
+}
+
+// sizeLimitReader stops a file that unpacks to more than it says: what all may unpack to goes
+// by that.
+type sizeLimitReader struct {
+	io.Reader
+
+	left uint64
+}
+
+func (r *sizeLimitReader) Read(b []byte) (int, error) {
+	n, err := r.Reader.Read(b)
+	if uint64(n) > r.left { //nolint:gosec // not negative
+		return 0, errSizeMismatch
+	}
+	r.left -= uint64(n) //nolint:gosec // as above
+	return n, err
+}
+
+// newUTF8Reader takes away a byte-order mark, and turns UTF-16 into UTF-8.
+func newUTF8Reader(src io.Reader, bufferBytes int) (*bufio.Reader, error) {
+	r := bufio.NewReaderSize(src, bufferBytes)
+	mark, err := r.Peek(3)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return nil, err
+	}
+	endian := unicode.LittleEndian
+	switch {
+	case bytes.Equal(mark, []byte("\xef\xbb\xbf")):
+		_, err := r.Discard(len(mark))
+		return r, err
+	case len(mark) < 2:
+		return r, nil
+	case mark[0] == 0xfe && mark[1] == 0xff, mark[0] == 0:
+		endian = unicode.BigEndian
+	case mark[0] == 0xff && mark[1] == 0xfe, mark[1] == 0:
+	default:
+		return r, nil
+	}
+	return bufio.NewReaderSize(unicode.UTF16(endian, unicode.UseBOM).NewDecoder().Reader(r), bufferSize), nil
+}

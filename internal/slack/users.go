@@ -1,0 +1,232 @@
+package slack
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"maps"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"parley/internal/wire/chat"
+	"parley/internal/wire/markup"
+)
+
+// userTable are those of the lists, and whoever else has said something.
+type userTable struct {
+	warnings warnings
+	all      []User
+	byID     map[string]int // in all, by id
+	bots     map[string]int // by the id under which they post
+	// asOf is the time of the message that a stranger's name is from: the newest says it.
+	asOf      map[int]chat.Timestamp
+	names     map[string]bool // folded names and display names of the lists
+	teams     map[string]int  // how many there are of each; messages and channels count if no list says it
+	teamHints map[string]int
+	listed    int
+}
+
+func newUserTable(n warnings) *userTable {
+	return &userTable{
+		warnings: n, byID: map[string]int{}, bots: map[string]int{}, asOf: map[int]chat.Timestamp{}, names: map[string]bool{},
+		teams: map[string]int{}, teamHints: map[string]int{},
+	}
+}
+
+func (p *userTable) read(a archive) error {
+	files := append(a.popList("users.json"), a.popList("org_users.json")...)
+	for _, f := range files {
+		err := p.warnings.readList(f, func(raw []byte, at position) error {
+			var u userJSON
+			if ok, err := p.warnings.decode(raw, at, &u); err != nil || !ok {
+				return err
+			}
+			p.addListed(u, at)
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if p.listed = len(p.all); p.listed == 0 {
+		p.warnings.add("no-users", 1, position{file: "users.json"}, "")
+	}
+	return nil
+}
+
+// addListed takes a person of a list.
+func (p *userTable) addListed(u userJSON, at position) {
+	id := cleanID(u.ID)
+	if id == "" {
+		p.warnings.add("no-entry", 1, at, u.Name)
+		return
+	}
+	if i, ok := p.byID[id]; ok {
+		if p.all[i].File == at.file { // an Enterprise export has two lists
+			p.warnings.add("listed-twice", 1, at, id)
+		}
+		return
+	}
+	shown := firstNonBlank(u.Profile.DisplayName, u.Profile.RealName, u.RealName, u.Name, u.Profile.Name)
+	name := firstNonBlank(u.Name, u.Profile.Name, u.RealName, u.Profile.RealName, u.Profile.DisplayName)
+	i := p.add(User{
+		ID: id, Team: cleanID(firstNonBlank(u.TeamID, u.Profile.Team)), Name: name, DisplayName: shown, Email: firstNonBlank(u.Profile.Email, u.Email),
+		Bot: u.IsBot || id == slackbot, Left: u.Deleted, File: at.file, Line: at.line,
+	})
+	if got := p.all[i].Name; got != u.Name {
+		p.warnings.add("user-name", 1, at, got)
+	}
+	if u.Deleted && !u.IsBot {
+		p.warnings.add("closed-account", 1, at, p.all[i].DisplayName)
+	}
+	if u.Profile.BotID != "" {
+		p.bots[u.Profile.BotID] = i
+	}
+	p.teams[p.all[i].Team]++
+	p.names[markup.Fold(p.all[i].Name)], p.names[markup.Fold(p.all[i].DisplayName)] = true, true
+}
+
+// add takes a person under names that Parley takes.
+func (p *userTable) add(u User) int {
+	if u.ID == slackbot {
+		u.Bot, u.Name, u.DisplayName = true, firstNonBlank(u.Name, "slackbot"), firstNonBlank(u.DisplayName, "Slackbot")
+	}
+	u.Name = cleanName(firstNonBlank(u.Name, u.DisplayName, u.ID))
+	u.DisplayName = cleanName(firstNonBlank(u.DisplayName, u.Name))
+	u.Email = strings.TrimSpace(u.Email)
+	p.byID[u.ID] = len(p.all)
+	p.all = append(p.all, u)
+	return len(p.all) - 1
+}
+
+// getOrAdd finds who is in no list, too: people of other workspaces, who is gone. What a
+// message says of them counts from the newest one.
+func (p *userTable) getOrAdd(id string, profile profileJSON, ts chat.Timestamp, at position) int {
+	i, ok := p.byID[id]
+	if !ok {
+		i = p.add(User{ID: id, File: at.file, Line: at.line})
+		if id != slackbot {
+			p.warnings.add("stranger", 1, at, id)
+		}
+	}
+	p.updateProfile(i, profile, ts)
+	return i
+}
+
+// updateProfile takes what a message says of somebody who is in no list, if none newer has.
+func (p *userTable) updateProfile(i int, profile profileJSON, ts chat.Timestamp) {
+	u, shown := &p.all[i], firstNonBlank(profile.DisplayName, profile.RealName, profile.Name)
+	if i < p.listed || shown == "" || ts < p.asOf[i] || u.ID == slackbot {
+		return
+	}
+	u.Name, u.DisplayName = cleanName(firstNonBlank(profile.Name, shown)), cleanName(shown)
+	u.Team, u.Email = cleanID(firstNonBlank(profile.Team, u.Team)), firstNonBlank(profile.Email, u.Email)
+	p.asOf[i] = ts
+}
+
+// author is who said a message. A webhook may post under several names: each is an
+// author, the same in every export.
+func (p *userTable) author(m *messageJSON, ts chat.Timestamp, at position) int {
+	user := cleanID(firstNonBlank(m.Comment.User, m.User))
+	profile := m.UserProfile
+	profile.Team = firstNonBlank(profile.Team, m.UserTeam)
+	if user != "" && (m.Subtype != "bot_message" || m.Username == "") {
+		if profile.DisplayName+profile.RealName+profile.Name == "" {
+			profile.Name = firstNonBlank(m.Username, m.BotProfile.Name)
+		}
+		return p.getOrAdd(user, profile, ts, at)
+	}
+	bot, name := cleanID(firstNonBlank(m.BotID, m.BotProfile.ID)), cleanName(firstNonBlank(m.Username, m.BotProfile.Name))
+	if i, ok := p.bots[bot]; ok && bot != "" && (name == "" || name == p.all[i].Name || name == p.all[i].DisplayName) {
+		return i
+	}
+	id := bot
+	switch {
+	case bot == "" && name == "":
+		p.warnings.add("no-author", 1, at, m.Text)
+		id, name = unknownAuthor, "Unknown"
+	case name != "":
+		id = cleanID(firstNonBlank(bot, "bot") + ":" + markup.Fold(name))
+	}
+	i, ok := p.byID[id]
+	if !ok {
+		i = p.add(User{ID: id, Bot: true, File: at.file, Line: at.line})
+	}
+	p.updateProfile(i, profileJSON{Name: name}, ts)
+	return i
+}
+
+// person, with channel and taken, makes a reader know names.
+func (p *userTable) displayName(id string) string {
+	if i, ok := p.byID[id]; ok {
+		return p.all[i].DisplayName
+	}
+	return ""
+}
+
+func (p *userTable) isMention(name string) bool {
+	return markup.IsEveryone(name) || p.names[markup.Fold(name)]
+}
+
+// team is the workspace's, which all people are of who say no other.
+func (p *userTable) team() string {
+	delete(p.teams, "")
+	delete(p.teamHints, "")
+	for _, count := range []map[string]int{p.teams, p.teamHints} {
+		ids := slices.Collect(maps.Keys(count))
+		if len(ids) > 0 {
+			return slices.MinFunc(ids, func(a, b string) int { return cmp.Or(cmp.Compare(count[b], count[a]), cmp.Compare(a, b)) })
+		}
+	}
+	return ""
+}
+
+// finish gives the workspace and its people: those of the lists as they stand there, and
+// then the others by id.
+func (p *userTable) finish() (team string, all []User) {
+	team, all = p.team(), slices.Clone(p.all)
+	for i := range all {
+		all[i].Team = cmp.Or(all[i].Team, team)
+	}
+	slices.SortFunc(all[p.listed:], func(a, b User) int { return cmp.Compare(a.ID, b.ID) })
+	return team, all
+}
+
+// firstNonBlank is the first text that says something, without spaces around.
+func firstNonBlank(all ...string) string {
+	for _, s := range all {
+		if s = strings.TrimSpace(s); s != "" && !markup.IsBlank(s) {
+			return s
+		}
+	}
+	return ""
+}
+
+// cleanName is a name as Parley takes it.
+func cleanName(s string) string {
+	s = strings.TrimSpace(strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return ' '
+		}
+		return r
+	}, s))
+	return strings.TrimSpace(truncate(s, chat.NameRunesMax))
+}
+
+// cleanID is an id that can stand in a reference and in an origin. What is too long,
+// which no id of Slack's is, becomes a sum of itself.
+func cleanID(s string) string {
+	s = strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) || strings.ContainsRune("<>|`/", r) || r == utf8.RuneError {
+			return '_'
+		}
+		return r
+	}, strings.TrimSpace(s))
+	if len(s) > maxIDBytes {
+		sum := sha256.Sum256([]byte(s))
+		return hex.EncodeToString(sum[:16])
+	}
+	return s
+}
