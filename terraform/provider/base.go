@@ -14,65 +14,65 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
 )
 
-// managed is what all resources have: the control plane, and an id by which they are imported.
-type managed struct{ control *control }
+// baseResource is what all resources have: the control plane, and an id by which they are imported.
+type baseResource struct{ control *controlClient }
 
 // Configure implements resource.ResourceWithConfigure.
-func (m *managed) Configure(_ context.Context, q resource.ConfigureRequest, _ *resource.ConfigureResponse) {
-	m.control, _ = q.ProviderData.(*control) // none when only the configuration is looked at
+func (m *baseResource) Configure(_ context.Context, q resource.ConfigureRequest, _ *resource.ConfigureResponse) {
+	m.control, _ = q.ProviderData.(*controlClient) // none when only the configuration is looked at
 }
 
 // ImportState implements resource.ResourceWithImportState. The read that follows refuses an id that
 // does not exist.
-func (*managed) ImportState(ctx context.Context, q resource.ImportStateRequest, r *resource.ImportStateResponse) {
+func (*baseResource) ImportState(ctx context.Context, q resource.ImportStateRequest, r *resource.ImportStateResponse) {
 	resource.ImportStatePassthroughID(ctx, path.Root("id"), q, r)
 }
 
-// known reports whether the control plane can be asked. It can't while the provider's own block
+// configured reports whether the control plane can be asked. It can't while the provider's own block
 // depends on what is still to be applied.
-func (m *managed) known(d *diag.Diagnostics) bool { return known(m.control, d) }
+func (m *baseResource) configured(d *diag.Diagnostics) bool { return configured(m.control, d) }
 
-func known(c *control, d *diag.Diagnostics) bool {
+func configured(c *controlClient, d *diag.Diagnostics) bool {
 	if c == nil {
 		d.AddError("The control plane is not known yet", "The provider's block depends on resources that are still to be applied: apply those first, with -target.")
 	}
 	return c != nil
 }
 
-// source is what all data sources have.
-type source struct{ control *control }
+// baseDataSource is what all data sources have.
+type baseDataSource struct{ control *controlClient }
 
 // Configure implements datasource.DataSourceWithConfigure.
-func (s *source) Configure(_ context.Context, q datasource.ConfigureRequest, _ *datasource.ConfigureResponse) {
-	s.control, _ = q.ProviderData.(*control)
+func (s *baseDataSource) Configure(_ context.Context, q datasource.ConfigureRequest, _ *datasource.ConfigureResponse) {
+	s.control, _ = q.ProviderData.(*controlClient)
 }
 
-// passing is what all ephemeral resources have.
-type passing struct{ control *control }
+// baseEphemeral is what all ephemeral resources have.
+type baseEphemeral struct{ control *controlClient }
 
 // Configure implements ephemeral.EphemeralResourceWithConfigure.
-func (p *passing) Configure(_ context.Context, q ephemeral.ConfigureRequest, _ *ephemeral.ConfigureResponse) {
-	p.control, _ = q.ProviderData.(*control)
+func (p *baseEphemeral) Configure(_ context.Context, q ephemeral.ConfigureRequest, _ *ephemeral.ConfigureResponse) {
+	p.control, _ = q.ProviderData.(*controlClient)
 }
 
-// within bounds an operation by what the configuration says, or else by normal.
-func within(ctx context.Context, d *diag.Diagnostics, of func(context.Context, time.Duration) (time.Duration, diag.Diagnostics), normal time.Duration) (context.Context, context.CancelFunc) {
-	most, faults := of(ctx, normal)
-	d.Append(faults...)
-	return context.WithTimeout(ctx, most)
+// withTimeout bounds an operation by what the configuration says, or else by normal.
+func withTimeout(ctx context.Context, d *diag.Diagnostics, lookup func(context.Context, time.Duration) (time.Duration, diag.Diagnostics), fallback time.Duration) (context.Context, context.CancelFunc) {
+	timeout, diags := lookup(ctx, fallback)
+	d.Append(diags...)
+	return context.WithTimeout(ctx, timeout)
 }
 
-func limits(create, update, remove time.Duration) timeouts.Opts {
-	say := func(d time.Duration) string {
-		return fmt.Sprintf("How long it may take, like `30s` or `2h`. Default: `%s`.", plain(d))
+func timeoutOptions(create, update, remove time.Duration) timeouts.Opts {
+	describe := func(d time.Duration) string {
+		return fmt.Sprintf("How long it may take, like `30s` or `2h`. Default: `%s`.", formatDuration(d))
 	}
 	return timeouts.Opts{
-		Create: true, CreateDescription: say(create), Update: true, UpdateDescription: say(update), Delete: true, DeleteDescription: say(remove),
+		Create: true, CreateDescription: describe(create), Update: true, UpdateDescription: describe(update), Delete: true, DeleteDescription: describe(remove),
 	}
 }
 
-// plain is a duration of whole minutes or seconds as people write it.
-func plain(d time.Duration) string {
+// formatDuration is a duration of whole minutes or seconds as people write it.
+func formatDuration(d time.Duration) string {
 	switch {
 	case d%time.Hour == 0:
 		return fmt.Sprintf("%dh", d/time.Hour)
@@ -83,8 +83,8 @@ func plain(d time.Duration) string {
 	}
 }
 
-// texts is the strings of a set or list; of one that is not known, none.
-func texts(ctx context.Context, d *diag.Diagnostics, v interface {
+// toStrings is the strings of a set or list; of one that is not known, none.
+func toStrings(ctx context.Context, d *diag.Diagnostics, v interface {
 	ElementsAs(ctx context.Context, to any, unhandled bool) diag.Diagnostics
 	IsUnknown() bool
 },
@@ -106,8 +106,8 @@ func byID[T interface{ GetId() string }](rows []T, id string) (found T, ok bool)
 	return found, false
 }
 
-func set(ctx context.Context, d *diag.Diagnostics, rows []string) types.Set {
-	out, faults := types.SetValueFrom(ctx, types.StringType, append([]string{}, rows...))
-	d.Append(faults...)
+func toSet(ctx context.Context, d *diag.Diagnostics, rows []string) types.Set {
+	out, diags := types.SetValueFrom(ctx, types.StringType, append([]string{}, rows...))
+	d.Append(diags...)
 	return out
 }

@@ -19,8 +19,8 @@ import (
 
 // How long things take with cells: a drain is hours of copying where much is stored.
 const (
-	reportMax = 10 * time.Minute
-	drainMax  = 6 * time.Hour
+	reportTimeout = 10 * time.Minute
+	drainTimeout  = 6 * time.Hour
 )
 
 // States that a cell may be wanted in. The API has no word for drained: it is cordoned and empty.
@@ -31,7 +31,7 @@ const (
 )
 
 // cell is the resource parley_cell.
-type cell struct{ managed }
+type cell struct{ baseResource }
 
 type cellModel struct {
 	ID            types.String   `tfsdk:"id"`
@@ -55,54 +55,54 @@ func (*cell) Metadata(_ context.Context, _ resource.MetadataRequest, r *resource
 func (s *cell) Create(ctx context.Context, q resource.CreateRequest, r *resource.CreateResponse) {
 	var plan cellModel
 	r.Diagnostics.Append(q.Plan.Get(ctx, &plan)...)
-	ctx, cancel := within(ctx, &r.Diagnostics, plan.Timeouts.Create, reportMax)
+	ctx, cancel := withTimeout(ctx, &r.Diagnostics, plan.Timeouts.Create, reportTimeout)
 	defer cancel()
-	want := wanted(ctx, &r.Diagnostics, plan)
-	if r.Diagnostics.HasError() || !s.known(&r.Diagnostics) {
+	want := cellFromModel(ctx, &r.Diagnostics, plan)
+	if r.Diagnostics.HasError() || !s.configured(&r.Diagnostics) {
 		return
 	}
 	id := want.GetId()
-	err := settle(ctx, func() error {
+	err := retry(ctx, func() error {
 		_, err := s.control.CreateCell(ctx, connect.NewRequest(&controlv1.CreateCellRequest{Cell: want}))
 		return err
 	}, func() bool {
-		is, err := s.get(ctx, id)
-		return err == nil && is.GetRegion() == want.GetRegion() && described(is, want)
+		current, err := s.get(ctx, id)
+		return err == nil && current.GetRegion() == want.GetRegion() && sameCellSettings(current, want)
 	})
 	if err != nil {
-		refuse(&r.Diagnostics, "Cell "+id+" can't be created", taken(err, "parley_cell", id))
+		addError(&r.Diagnostics, "Cell "+id+" can't be created", withImportHint(err, "parley_cell", id))
 		return
 	}
 	plan.Reported = types.BoolValue(false)
 	r.Diagnostics.Append(r.State.Set(ctx, plan)...) // whatever happens now, no second one is made
 	if plan.DesiredState.ValueString() != active {
-		if err := s.state(ctx, id, cordoned); err != nil {
-			refuse(&r.Diagnostics, "Cell "+id+" can't be cordoned", err)
+		if err := s.setState(ctx, id, cordoned); err != nil {
+			addError(&r.Diagnostics, "Cell "+id+" can't be cordoned", err)
 			return
 		}
 	}
 	// A cell that is late is no fault of its object: an error would have Terraform make another.
 	if err := s.awaitReport(ctx, &plan); err != nil {
-		r.Diagnostics.AddWarning("Cell "+id+" has not reported yet", "It takes no workspaces until its processes run and reach the region's etcd. The next apply waits for it again.\n"+explain(err))
+		r.Diagnostics.AddWarning("Cell "+id+" has not reported yet", "It takes no workspaces until its processes run and reach the region's etcd. The next apply waits for it again.\n"+errorDetail(err))
 	}
 	r.Diagnostics.Append(r.State.Set(ctx, plan)...)
 }
 
 // awaitReport waits until the cell has reported, if the configuration asks for it.
 func (s *cell) awaitReport(ctx context.Context, plan *cellModel) error {
-	heard := false
-	look := func() (bool, error) {
-		is, err := s.get(ctx, plan.ID.ValueString())
-		heard = heard || is.GetLoad() != nil
-		return heard, err
+	reported := false
+	check := func() (bool, error) {
+		current, err := s.get(ctx, plan.ID.ValueString())
+		reported = reported || current.GetLoad() != nil
+		return reported, err
 	}
 	var err error
 	if plan.WaitForReport.ValueBool() {
-		err = await(ctx, look)
+		err = poll(ctx, check)
 	} else {
-		_, _ = look() // it is known at the next refresh otherwise
+		_, _ = check() // it is known at the next refresh otherwise
 	}
-	plan.Reported = types.BoolValue(heard)
+	plan.Reported = types.BoolValue(reported)
 	return err
 }
 
@@ -110,26 +110,26 @@ func (s *cell) awaitReport(ctx context.Context, plan *cellModel) error {
 func (s *cell) Read(ctx context.Context, q resource.ReadRequest, r *resource.ReadResponse) {
 	var state cellModel
 	r.Diagnostics.Append(q.State.Get(ctx, &state)...)
-	if r.Diagnostics.HasError() || !s.known(&r.Diagnostics) {
+	if r.Diagnostics.HasError() || !s.configured(&r.Diagnostics) {
 		return
 	}
 	rows, err := s.control.listCells(ctx)
 	if err != nil {
-		refuse(&r.Diagnostics, "Cells can't be read", err)
+		addError(&r.Diagnostics, "Cells can't be read", err)
 		return
 	}
-	is, ok := byID(rows, state.ID.ValueString())
+	current, ok := byID(rows, state.ID.ValueString())
 	if !ok {
 		r.State.RemoveResource(ctx)
 		return
 	}
-	state.Region, state.DesiredState = types.StringValue(is.GetRegion()), types.StringValue(stateOf(is, state.DesiredState.ValueString()))
-	state.Capacity = capacityOf(&r.Diagnostics, is.GetCapacity())
-	labels, faults := types.MapValueFrom(ctx, types.StringType, orEmpty(is.GetLabels()))
-	r.Diagnostics.Append(faults...)
-	state.Labels, state.Protected = labels, types.BoolValue(is.GetProtected())
+	state.Region, state.DesiredState = types.StringValue(current.GetRegion()), types.StringValue(stateOf(current, state.DesiredState.ValueString()))
+	state.Capacity = capacityOf(&r.Diagnostics, current.GetCapacity())
+	labels, diags := types.MapValueFrom(ctx, types.StringType, orEmpty(current.GetLabels()))
+	r.Diagnostics.Append(diags...)
+	state.Labels, state.Protected = labels, types.BoolValue(current.GetProtected())
 	state.WaitForReport = types.BoolValue(state.WaitForReport.ValueBool())
-	state.Reported = types.BoolValue(state.Reported.ValueBool() || is.GetLoad() != nil) // a restart is no difference
+	state.Reported = types.BoolValue(state.Reported.ValueBool() || current.GetLoad() != nil) // a restart is no difference
 	r.Diagnostics.Append(r.State.Set(ctx, state)...)
 }
 
@@ -143,108 +143,108 @@ func stateOf(c *controlv1.Cell, wanted string) string {
 
 // Update implements resource.Resource.
 func (s *cell) Update(ctx context.Context, q resource.UpdateRequest, r *resource.UpdateResponse) {
-	var was, plan cellModel
-	r.Diagnostics.Append(q.State.Get(ctx, &was)...)
+	var prior, plan cellModel
+	r.Diagnostics.Append(q.State.Get(ctx, &prior)...)
 	r.Diagnostics.Append(q.Plan.Get(ctx, &plan)...)
-	ctx, cancel := within(ctx, &r.Diagnostics, plan.Timeouts.Update, drainMax)
+	ctx, cancel := withTimeout(ctx, &r.Diagnostics, plan.Timeouts.Update, drainTimeout)
 	defer cancel()
-	before, want := wanted(ctx, &r.Diagnostics, was), wanted(ctx, &r.Diagnostics, plan)
-	if r.Diagnostics.HasError() || !s.known(&r.Diagnostics) {
+	before, want := cellFromModel(ctx, &r.Diagnostics, prior), cellFromModel(ctx, &r.Diagnostics, plan)
+	if r.Diagnostics.HasError() || !s.configured(&r.Diagnostics) {
 		return
 	}
 	id := want.GetId()
-	if err := s.describe(ctx, before, want); err != nil {
-		refuse(&r.Diagnostics, "Cell "+id+" can't be changed", err)
+	if err := s.updateSettings(ctx, before, want); err != nil {
+		addError(&r.Diagnostics, "Cell "+id+" can't be changed", err)
 		return
 	}
-	if to := plan.DesiredState.ValueString(); to != was.DesiredState.ValueString() {
+	if to := plan.DesiredState.ValueString(); to != prior.DesiredState.ValueString() {
 		var err error
 		if to == drained {
 			err = s.drain(ctx, &r.Diagnostics, plan)
 		} else {
-			err = s.state(ctx, id, to)
+			err = s.setState(ctx, id, to)
 		}
 		if err != nil {
-			refuse(&r.Diagnostics, "Cell "+id+" can't be "+to, err)
+			addError(&r.Diagnostics, "Cell "+id+" can't be "+to, err)
 			return
 		}
 	}
 	if plan.Reported.IsUnknown() {
 		if err := s.awaitReport(ctx, &plan); err != nil {
-			refuse(&r.Diagnostics, "Cell "+id+" does not report", err)
+			addError(&r.Diagnostics, "Cell "+id+" does not report", err)
 			return
 		}
 	}
 	r.Diagnostics.Append(r.State.Set(ctx, plan)...)
 }
 
-// describe changes what operators write about a cell.
-func (s *cell) describe(ctx context.Context, before, want *controlv1.Cell) error {
-	if described(before, want) {
+// updateSettings changes what operators write about a cell.
+func (s *cell) updateSettings(ctx context.Context, before, want *controlv1.Cell) error {
+	if sameCellSettings(before, want) {
 		return nil
 	}
-	return settle(ctx, func() error {
-		is, err := s.get(ctx, want.GetId())
+	return retry(ctx, func() error {
+		current, err := s.get(ctx, want.GetId())
 		switch {
 		case err != nil:
 			return err
-		case described(is, want):
+		case sameCellSettings(current, want):
 			return nil
-		case !described(is, before):
-			return changed("", describing(before), describing(is), describing(want))
+		case !sameCellSettings(current, before):
+			return stalePlanError("", formatCellSettings(before), formatCellSettings(current), formatCellSettings(want))
 		}
-		change := &controlv1.UpdateCellRequest{Id: want.GetId(), Mutation: &controlv1.Mutation{ExpectedVersion: is.GetVersion()}}
-		if !sameCapacity(is, want) {
+		change := &controlv1.UpdateCellRequest{Id: want.GetId(), Mutation: &controlv1.Mutation{ExpectedVersion: current.GetVersion()}}
+		if !sameCapacity(current, want) {
 			change.Capacity = &controlv1.Capacity{}
-			proto.Merge(change.Capacity, is.GetCapacity()) // with what a later control plane may have in it
+			proto.Merge(change.Capacity, current.GetCapacity()) // with what a later control plane may have in it
 			to := want.GetCapacity()
 			change.Capacity.Workspaces, change.Capacity.Connections, change.Capacity.PostsPerS = to.GetWorkspaces(), to.GetConnections(), to.GetPostsPerS()
 		}
-		if !maps.Equal(is.GetLabels(), want.GetLabels()) {
+		if !maps.Equal(current.GetLabels(), want.GetLabels()) {
 			change.Labels = &controlv1.Labels{All: want.GetLabels()}
 		}
-		if is.GetProtected() != want.GetProtected() {
+		if current.GetProtected() != want.GetProtected() {
 			change.Protected = new(want.GetProtected())
 		}
 		_, err = s.control.UpdateCell(ctx, connect.NewRequest(change))
 		return err
-	}, never)
+	}, idempotent)
 }
 
 // Delete implements resource.Resource. What is in the cell moves away first.
 func (s *cell) Delete(ctx context.Context, q resource.DeleteRequest, r *resource.DeleteResponse) {
 	var state cellModel
 	r.Diagnostics.Append(q.State.Get(ctx, &state)...)
-	ctx, cancel := within(ctx, &r.Diagnostics, state.Timeouts.Delete, drainMax)
+	ctx, cancel := withTimeout(ctx, &r.Diagnostics, state.Timeouts.Delete, drainTimeout)
 	defer cancel()
-	if r.Diagnostics.HasError() || !s.known(&r.Diagnostics) {
+	if r.Diagnostics.HasError() || !s.configured(&r.Diagnostics) {
 		return
 	}
 	id := state.ID.ValueString()
-	var is *controlv1.Cell
-	err := settle(ctx, func() (err error) { is, err = s.get(ctx, id); return err }, never)
-	if err != nil && unlessGone(err) == nil {
+	var current *controlv1.Cell
+	err := retry(ctx, func() (err error) { current, err = s.get(ctx, id); return err }, idempotent)
+	if err != nil && ignoreNotFound(err) == nil {
 		return
 	}
-	if err == nil && is.GetProtected() { // before anything moves
-		r.Diagnostics.AddError("Cell "+id+" is protected", unprotect("parley_cell"))
+	if err == nil && current.GetProtected() { // before anything moves
+		r.Diagnostics.AddError("Cell "+id+" is protected", unprotectHint("parley_cell"))
 		return
 	}
 	if err == nil {
-		err = s.empty(ctx, &r.Diagnostics, state)
+		err = s.evacuate(ctx, &r.Diagnostics, state)
 	}
 	if err == nil {
-		err = settle(ctx, func() error {
+		err = retry(ctx, func() error {
 			_, err := s.control.DeleteCell(ctx, connect.NewRequest(&controlv1.DeleteCellRequest{Id: id}))
-			return unlessGone(err)
-		}, never)
+			return ignoreNotFound(err)
+		}, idempotent)
 	}
 	if err != nil {
-		refuse(&r.Diagnostics, "Cell "+id+" can't be deleted", err)
+		addError(&r.Diagnostics, "Cell "+id+" can't be deleted", err)
 	}
 }
 
-func unprotect(resource string) string {
+func unprotectHint(resource string) string {
 	return "Set protected = false in its " + resource + " and apply that; then it can be destroyed. If a failed creation has left it tainted, terraform untaint keeps it."
 }
 
@@ -256,17 +256,17 @@ func (s *cell) get(ctx context.Context, id string) (*controlv1.Cell, error) {
 	return r.Msg.GetCell(), nil
 }
 
-func (s *cell) state(ctx context.Context, id, to string) error {
-	return settle(ctx, func() error {
+func (s *cell) setState(ctx context.Context, id, to string) error {
+	return retry(ctx, func() error {
 		_, err := s.control.SetCellState(ctx, connect.NewRequest(&controlv1.SetCellStateRequest{Id: id, State: to}))
 		return err
-	}, never)
+	}, idempotent)
 }
 
-// wanted is a cell as a configuration or a state has it.
-func wanted(ctx context.Context, d *diag.Diagnostics, m cellModel) *controlv1.Cell {
+// cellFromModel is a cell as a configuration or a state has it.
+func cellFromModel(ctx context.Context, d *diag.Diagnostics, m cellModel) *controlv1.Cell {
 	var c capacityModel
-	d.Append(m.Capacity.As(ctx, &c, whole)...)
+	d.Append(m.Capacity.As(ctx, &c, nullAsEmpty)...)
 	labels := map[string]string{}
 	d.Append(m.Labels.ElementsAs(ctx, &labels, false)...)
 	return &controlv1.Cell{
@@ -276,15 +276,15 @@ func wanted(ctx context.Context, d *diag.Diagnostics, m cellModel) *controlv1.Ce
 }
 
 func capacityOf(d *diag.Diagnostics, c *controlv1.Capacity) types.Object {
-	o, faults := types.ObjectValue(capacityTypes(), map[string]attr.Value{
+	o, diags := types.ObjectValue(capacityTypes(), map[string]attr.Value{
 		"workspaces": types.Int64Value(c.GetWorkspaces()), "connections": types.Int64Value(c.GetConnections()), "posts_per_s": types.Float64Value(c.GetPostsPerS()),
 	})
-	d.Append(faults...)
+	d.Append(diags...)
 	return o
 }
 
-// described reports whether operators have written the same about two cells.
-func described(a, b *controlv1.Cell) bool {
+// sameCellSettings reports whether operators have written the same about two cells.
+func sameCellSettings(a, b *controlv1.Cell) bool {
 	return sameCapacity(a, b) && maps.Equal(a.GetLabels(), b.GetLabels()) && a.GetProtected() == b.GetProtected()
 }
 
@@ -300,8 +300,8 @@ func orEmpty(m map[string]string) map[string]string {
 	return m
 }
 
-// describing is what operators have written about a cell, for people.
-func describing(c *controlv1.Cell) string {
+// formatCellSettings is what operators have written about a cell, for people.
+func formatCellSettings(c *controlv1.Cell) string {
 	return fmt.Sprintf("{capacity %d, %d, %v; labels %v; protected %v}",
 		c.GetCapacity().GetWorkspaces(), c.GetCapacity().GetConnections(), c.GetCapacity().GetPostsPerS(), c.GetLabels(), c.GetProtected())
 }

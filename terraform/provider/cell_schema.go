@@ -42,8 +42,8 @@ type drainModel struct {
 	BytesPerS  types.Int64  `tfsdk:"bytes_per_s"`
 }
 
-// whole takes an object that is not there for one of nothing.
-var whole = basetypes.ObjectAsOptions{UnhandledNullAsEmpty: true, UnhandledUnknownAsEmpty: true} //nolint:gochecknoglobals // a constant
+// nullAsEmpty takes an object that is not there for one of nothing.
+var nullAsEmpty = basetypes.ObjectAsOptions{UnhandledNullAsEmpty: true, UnhandledUnknownAsEmpty: true} //nolint:gochecknoglobals // a constant
 
 // Schema implements resource.Resource.
 func (*cell) Schema(ctx context.Context, _ resource.SchemaRequest, r *resource.SchemaResponse) {
@@ -113,7 +113,7 @@ func (*cell) Schema(ctx context.Context, _ resource.SchemaRequest, r *resource.S
 					},
 				},
 			},
-			"timeouts": timeouts.Attributes(ctx, limits(reportMax, drainMax, drainMax)),
+			"timeouts": timeouts.Attributes(ctx, timeoutOptions(reportTimeout, drainTimeout, drainTimeout)),
 		},
 	}
 }

@@ -15,26 +15,26 @@ import (
 	"parley/internal/operator"
 )
 
-// control is the control plane, as all resources of one provider ask it. Terraform refreshes each
+// controlClient is the control plane, as all resources of one provider ask it. Terraform refreshes each
 // of them by itself, ten at a time: those of one moment share a list.
-type control struct {
+type controlClient struct {
 	controlv1connect.ControlServiceClient
 
-	changes    changes
-	regions    shared[*controlv1.Region]
-	cells      shared[*controlv1.Cell]
-	workspaces shared[*controlv1.Workspace]
-	tokens     shared[*controlv1.OperatorToken]
+	changes    mutationCounter
+	regions    listCache[*controlv1.Region]
+	cells      listCache[*controlv1.Cell]
+	workspaces listCache[*controlv1.Workspace]
+	tokens     listCache[*controlv1.OperatorToken]
 }
 
-func newControl(to operator.Config) (*control, error) {
-	c := &control{}
-	client, err := operator.New(to, connect.WithInterceptors(&c.changes))
+func newControlClient(cfg operator.Config) (*controlClient, error) {
+	c := &controlClient{}
+	client, err := operator.New(cfg, connect.WithInterceptors(&c.changes))
 	c.ControlServiceClient = client
 	return c, err
 }
 
-func (c *control) listRegions(ctx context.Context) ([]*controlv1.Region, error) {
+func (c *controlClient) listRegions(ctx context.Context) ([]*controlv1.Region, error) {
 	return c.regions.get(ctx, c, func() ([]*controlv1.Region, error) {
 		return listing.All(func(p *controlv1.Page) ([]*controlv1.Region, string, error) {
 			r, err := c.ListRegions(ctx, connect.NewRequest(&controlv1.ListRegionsRequest{Page: p}))
@@ -46,15 +46,15 @@ func (c *control) listRegions(ctx context.Context) ([]*controlv1.Region, error) 
 	})
 }
 
-func (c *control) listCells(ctx context.Context) ([]*controlv1.Cell, error) {
+func (c *controlClient) listCells(ctx context.Context) ([]*controlv1.Cell, error) {
 	return c.cells.get(ctx, c, func() ([]*controlv1.Cell, error) { return listing.Cells(ctx, c) })
 }
 
-func (c *control) listWorkspaces(ctx context.Context) ([]*controlv1.Workspace, error) {
+func (c *controlClient) listWorkspaces(ctx context.Context) ([]*controlv1.Workspace, error) {
 	return c.workspaces.get(ctx, c, func() ([]*controlv1.Workspace, error) { return listing.Workspaces(ctx, c) })
 }
 
-func (c *control) listTokens(ctx context.Context) ([]*controlv1.OperatorToken, error) {
+func (c *controlClient) listTokens(ctx context.Context) ([]*controlv1.OperatorToken, error) {
 	return c.tokens.get(ctx, c, func() ([]*controlv1.OperatorToken, error) {
 		return listing.All(func(p *controlv1.Page) ([]*controlv1.OperatorToken, string, error) {
 			r, err := c.ListOperatorTokens(ctx, connect.NewRequest(&controlv1.ListOperatorTokensRequest{Page: p}))
@@ -66,85 +66,85 @@ func (c *control) listTokens(ctx context.Context) ([]*controlv1.OperatorToken, e
 	})
 }
 
-// momentMax is how old a shared list may be.
-const momentMax = 2 * time.Second
+// listCacheTTL is how old a shared list may be.
+const listCacheTTL = 2 * time.Second
 
-// shared is a list that readers of the same moment have together. None is given one that was begun
+// listCache is a list that readers of the same moment have together. None is given one that was begun
 // before a change which this provider had made by then.
-type shared[T any] struct {
-	mu   sync.Mutex
-	rows []T
-	from time.Time
-	at   int64 // how many changes there had been
+type listCache[T any] struct {
+	mu        sync.Mutex
+	rows      []T
+	fetchedAt time.Time
+	version   int64 // how many changes there had been
 
-	lost     error // the last try's, if an outage did not end
-	lostFrom time.Time
+	lastErr  error // the last try's, if an outage did not end
+	failedAt time.Time
 }
 
 // get waits an outage out. A control plane that has never answered is none: its address may be wrong.
-func (s *shared[T]) get(ctx context.Context, c *control, list func() ([]T, error)) ([]T, error) {
+func (s *listCache[T]) get(ctx context.Context, c *controlClient, list func() ([]T, error)) ([]T, error) {
 	s.mu.Lock() // held while it is asked: who comes meanwhile wants the same
 	defer s.mu.Unlock()
-	if c.changes.n.Load() == s.at && time.Since(s.from) < momentMax {
+	if c.changes.n.Load() == s.version && time.Since(s.fetchedAt) < listCacheTTL {
 		return s.rows, nil
 	}
-	if s.lost != nil && time.Since(s.lostFrom) < momentMax { // who waited beside it does not wait again
-		return nil, s.lost
+	if s.lastErr != nil && time.Since(s.failedAt) < listCacheTTL { // who waited beside it does not wait again
+		return nil, s.lastErr
 	}
-	s.lost = nil
-	at, from := int64(0), time.Time{}
+	s.lastErr = nil
+	version, fetchedAt := int64(0), time.Time{}
 	var rows []T
-	ask := func() (err error) {
-		at, from = c.changes.n.Load(), time.Now()
+	fetch := func() (err error) {
+		version, fetchedAt = c.changes.n.Load(), time.Now()
 		rows, err = list()
 		return err
 	}
-	err := ask()
-	if err != nil && away(err) && (c.changes.answered.Load() || !operator.Silent(err)) {
-		err = settle(ctx, ask, never)
-		if err != nil && away(err) {
-			s.lost, s.lostFrom = err, time.Now()
+	err := fetch()
+	if err != nil && isTransient(err) && (c.changes.succeeded.Load() || !operator.Silent(err)) {
+		err = retry(ctx, fetch, idempotent)
+		if err != nil && isTransient(err) {
+			s.lastErr, s.failedAt = err, time.Now()
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	s.rows, s.from, s.at = rows, from, at
+	s.rows, s.fetchedAt, s.version = rows, fetchedAt, version
 	return rows, nil
 }
 
-// changes counts the calls that may have changed something.
-type changes struct {
-	n        atomic.Int64
-	answered atomic.Bool // any call
+// mutationCounter counts the calls that may have changed something.
+type mutationCounter struct {
+	n         atomic.Int64
+	succeeded atomic.Bool // any call
 }
 
 // WrapUnary implements connect.Interceptor.
-func (c *changes) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
+func (c *mutationCounter) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, r connect.AnyRequest) (connect.AnyResponse, error) {
-		if !reads(r) {
+		if !isReadOnly(r) {
 			defer c.n.Add(1)
 		}
-		answer, err := next(ctx, r)
+		resp, err := next(ctx, r)
 		if err == nil {
-			c.answered.Store(true)
+			c.succeeded.Store(true)
 		}
-		return answer, err
+		return resp, err
 	}
 }
 
 // WrapStreamingClient implements connect.Interceptor.
-func (*changes) WrapStreamingClient(next connect.StreamingClientFunc) connect.StreamingClientFunc {
+func (*mutationCounter) WrapStreamingClient(next connect.StreamingClientFunc) connect.StreamingClientFunc {
 	return next
 }
 
 // WrapStreamingHandler implements connect.Interceptor.
-func (*changes) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
+func (*mutationCounter) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
 	return next
 }
 
-// reads reports whether a call changes nothing: its name says so, or it is a dry run.
-func reads(r connect.AnyRequest) bool {
+// isReadOnly reports whether a call changes nothing: its name says so, or it is a dry run.
+func isReadOnly(r connect.AnyRequest) bool {
 	if c, ok := r.Any().(interface{ GetMutation() *controlv1.Mutation }); ok && c.GetMutation().GetDryRun() {
 		return true
 	}

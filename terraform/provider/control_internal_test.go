@@ -44,7 +44,7 @@ func TestControl_ReadersOfAMomentShareAList(t *testing.T) {
 	mux.Handle(controlv1connect.NewControlServiceHandler(p))
 	srv := httptest.NewTLSServer(mux)
 	defer srv.Close()
-	c, err := newControl(operator.Config{URLs: []string{srv.URL}, Token: "pot_1", TLS: srv.Client().Transport.(*http.Transport).TLSClientConfig})
+	c, err := newControlClient(operator.Config{URLs: []string{srv.URL}, Token: "pot_1", TLS: srv.Client().Transport.(*http.Transport).TLSClientConfig})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,13 +78,13 @@ func TestControl_ReadersOfAMomentShareAList(t *testing.T) {
 
 func TestControl_NoneThere(t *testing.T) {
 	srv := httptest.NewTLSServer(http.NotFoundHandler())
-	c, err := newControl(operator.Config{URLs: []string{srv.URL}, Token: "pot_1", TLS: srv.Client().Transport.(*http.Transport).TLSClientConfig})
+	c, err := newControlClient(operator.Config{URLs: []string{srv.URL}, Token: "pot_1", TLS: srv.Client().Transport.(*http.Transport).TLSClientConfig})
 	srv.Close()
 	if err != nil {
 		t.Fatal(err)
 	}
 	began := time.Now()
-	if _, err := c.listWorkspaces(t.Context()); !operator.Silent(err) || time.Since(began) > awayMax/2 {
+	if _, err := c.listWorkspaces(t.Context()); !operator.Silent(err) || time.Since(began) > retryTimeout/2 {
 		t.Errorf("%v after %s", err, time.Since(began))
 	}
 }
@@ -107,14 +107,14 @@ func TestSettle(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				calls, began := 0, time.Now()
-				err := settle(t.Context(), func() error {
+				err := retry(t.Context(), func() error {
 					calls++
 					return c.answers[min(calls, len(c.answers))-1]
 				}, func() bool { return c.made })
 				if !errors.Is(err, c.want) || c.calls > 0 && calls != c.calls {
 					t.Errorf("%v after %d calls", err, calls)
 				}
-				if took := time.Since(began); took > awayMax+2*pauseMost {
+				if took := time.Since(began); took > retryTimeout+2*maxBackoff {
 					t.Errorf("it took %s", took)
 				}
 			})
@@ -127,7 +127,7 @@ func TestAttribute(t *testing.T) {
 		"region.etcd_endpoints[1]": "etcd_endpoints", "cell.capacity.workspaces": "capacity", "workspace.home_region": "home_region",
 		"pause_max_us": "pause_max_ms", "mutation.expected_version": "", "": "",
 	} {
-		if got := attribute(problem.Field(field, "is wrong")); got != want {
+		if got := errorAttribute(problem.Field(field, "is wrong")); got != want {
 			t.Errorf("%s is %q, want %q", field, got, want)
 		}
 	}

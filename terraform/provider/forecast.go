@@ -15,22 +15,22 @@ import (
 
 // Of many moves some are asked about, and the others are taken to be like them.
 const (
-	askedMost   = 100
-	askedAtOnce = 8
+	maxForecastSamples  = 100
+	forecastConcurrency = 8
 )
 
-// lasts says about how long moves take: as long as the last ones took, or as there is to copy.
-func lasts(ctx context.Context, c *control, moves []*controlv1.Migration, atOnce int) string {
-	each := max(lastMoves(ctx, c), copying(ctx, c, moves))
+// describeDuration says about how long moves take: as long as the last ones took, or as there is to copy.
+func describeDuration(ctx context.Context, c *controlClient, moves []*controlv1.Migration, concurrency int) string {
+	each := max(meanRecentMoveTime(ctx, c), meanCopyTime(ctx, c, moves))
 	if each == 0 {
 		return "How long it takes is not known: nothing has moved here yet. "
 	}
-	atOnce = min(cmp.Or(atOnce, convoy.AtOnceNormal), len(moves))
-	return "It takes about " + about(each*time.Duration(len(moves))/time.Duration(atOnce)) + ", going by the last moves. "
+	concurrency = min(cmp.Or(concurrency, convoy.AtOnceNormal), len(moves))
+	return "It takes about " + formatApprox(each*time.Duration(len(moves))/time.Duration(concurrency)) + ", going by the last moves. "
 }
 
-// lastMoves is how long the last moves took, on average.
-func lastMoves(ctx context.Context, c *control) time.Duration {
+// meanRecentMoveTime is how long the last moves took, on average.
+func meanRecentMoveTime(ctx context.Context, c *controlClient) time.Duration {
 	r, err := c.ListMigrations(ctx, connect.NewRequest(&controlv1.ListMigrationsRequest{}))
 	if err != nil {
 		return 0
@@ -45,13 +45,13 @@ func lastMoves(ctx context.Context, c *control) time.Duration {
 	return took / max(n, 1)
 }
 
-// copying is how long what the workspaces have takes to be copied, on average.
-func copying(ctx context.Context, c *control, moves []*controlv1.Migration) time.Duration {
+// meanCopyTime is how long what the workspaces have takes to be copied, on average.
+func meanCopyTime(ctx context.Context, c *controlClient, moves []*controlv1.Migration) time.Duration {
 	next := make(chan *controlv1.Migration)
 	var mu sync.Mutex
 	var took, n time.Duration
 	var work sync.WaitGroup
-	for range min(askedAtOnce, len(moves)) {
+	for range min(forecastConcurrency, len(moves)) {
 		work.Go(func() {
 			for m := range next {
 				if f := forecast(ctx, c, m.GetWorkspace(), m.GetTo(), ""); f != nil {
@@ -63,7 +63,7 @@ func copying(ctx context.Context, c *control, moves []*controlv1.Migration) time
 			}
 		})
 	}
-	for i := 0; i < len(moves); i += 1 + len(moves)/askedMost {
+	for i := 0; i < len(moves); i += 1 + len(moves)/maxForecastSamples {
 		next <- moves[i]
 	}
 	close(next)
@@ -72,7 +72,7 @@ func copying(ctx context.Context, c *control, moves []*controlv1.Migration) time
 }
 
 // forecast is what a move will be like; nil if nobody can tell.
-func forecast(ctx context.Context, c *control, workspace, cell, region string) *controlv1.MoveForecast {
+func forecast(ctx context.Context, c *controlClient, workspace, cell, region string) *controlv1.MoveForecast {
 	r, err := c.MoveWorkspace(ctx, connect.NewRequest(&controlv1.MoveWorkspaceRequest{
 		Workspace: workspace, ToCell: cell, ToRegion: region, Forecast: true, Mutation: &controlv1.Mutation{DryRun: true},
 	}))
@@ -82,8 +82,8 @@ func forecast(ctx context.Context, c *control, workspace, cell, region string) *
 	return r.Msg.GetForecast()
 }
 
-// about is a duration as people say it.
-func about(d time.Duration) string {
+// formatApprox is a duration as people say it.
+func formatApprox(d time.Duration) string {
 	switch {
 	case d < time.Second:
 		return fmt.Sprintf("%d ms", max(1, d.Milliseconds()))

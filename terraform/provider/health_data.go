@@ -13,7 +13,7 @@ import (
 )
 
 // health is the data source parley_controlplane_health.
-type health struct{ source }
+type health struct{ baseDataSource }
 
 type healthModel struct {
 	Healthy   bool             `tfsdk:"healthy"`
@@ -49,7 +49,7 @@ func (*health) Schema(_ context.Context, _ datasource.SchemaRequest, r *datasour
 			"faults":        schema.ListAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "What is wrong, like `control-2 is silent`; none if there is a leader and every node is well."},
 			"leader":        schema.StringAttribute{Computed: true, MarkdownDescription: "The node that leads; empty if there is none."},
 			"applied_index": schema.Int64Attribute{Computed: true, MarkdownDescription: "The last change that the node has."},
-			"nodes": rows("The nodes.", map[string]schema.Attribute{
+			"nodes": listAttribute("The nodes.", map[string]schema.Attribute{
 				"id":      schema.StringAttribute{Computed: true, MarkdownDescription: "Its name."},
 				"api_url": schema.StringAttribute{Computed: true, MarkdownDescription: "Where it answers operators."},
 				"leader":  schema.BoolAttribute{Computed: true, MarkdownDescription: "Whether it leads."},
@@ -70,29 +70,29 @@ func (*health) Schema(_ context.Context, _ datasource.SchemaRequest, r *datasour
 
 // Read implements datasource.DataSource.
 func (s *health) Read(ctx context.Context, _ datasource.ReadRequest, r *datasource.ReadResponse) {
-	if !known(s.control, &r.Diagnostics) {
+	if !configured(s.control, &r.Diagnostics) {
 		return
 	}
 	status, err := s.control.GetStatus(ctx, connect.NewRequest(&controlv1.GetStatusRequest{}))
 	if err != nil {
-		refuse(&r.Diagnostics, "The control plane does not say how it is", err)
+		addError(&r.Diagnostics, "The control plane does not say how it is", err)
 		return
 	}
 	peers, err := s.control.ListPeers(ctx, connect.NewRequest(&controlv1.ListPeersRequest{}))
 	if err != nil {
-		refuse(&r.Diagnostics, "The control plane does not say how it is", err)
+		addError(&r.Diagnostics, "The control plane does not say how it is", err)
 		return
 	}
 	r.Diagnostics.Append(r.State.Set(ctx, healthOf(status.Msg, peers.Msg))...)
 }
 
-func healthOf(is *controlv1.GetStatusResponse, nodes *controlv1.ListPeersResponse) healthModel {
-	m := healthModel{Healthy: is.GetLeader() != "", Faults: []string{}, Leader: is.GetLeader(), Index: count(is.GetAppliedIndex()), Nodes: []nodeRow{}, Published: map[string]int64{}}
+func healthOf(status *controlv1.GetStatusResponse, nodes *controlv1.ListPeersResponse) healthModel {
+	m := healthModel{Healthy: status.GetLeader() != "", Faults: []string{}, Leader: status.GetLeader(), Index: toInt64(status.GetAppliedIndex()), Nodes: []nodeRow{}, Published: map[string]int64{}}
 	if !m.Healthy {
 		m.Faults = append(m.Faults, "there is no leader")
 	}
 	for _, p := range nodes.GetPeers() {
-		row := nodeRow{ID: p.GetId(), APIURL: p.GetApiUrl(), Leader: p.GetLeader(), Voter: p.GetVoter(), Health: p.GetHealth(), Index: count(p.GetAppliedIndex()), Behind: count(p.GetBehind())}
+		row := nodeRow{ID: p.GetId(), APIURL: p.GetApiUrl(), Leader: p.GetLeader(), Voter: p.GetVoter(), Health: p.GetHealth(), Index: toInt64(p.GetAppliedIndex()), Behind: toInt64(p.GetBehind())}
 		if p.GetSinceUs() > 0 {
 			row.Since = time.UnixMicro(p.GetSinceUs()).UTC().Format(time.RFC3339)
 		}
@@ -103,12 +103,12 @@ func healthOf(is *controlv1.GetStatusResponse, nodes *controlv1.ListPeersRespons
 	}
 	published := nodes.GetPublished()
 	if len(published) == 0 { // of an earlier release only the leader itself tells
-		published = is.GetPublished()
+		published = status.GetPublished()
 	}
 	for region, at := range published {
-		m.Published[region] = count(at)
+		m.Published[region] = toInt64(at)
 	}
 	return m
 }
 
-func count(n uint64) int64 { return int64(n) } //nolint:gosec // a log of 2^63 entries takes ages
+func toInt64(n uint64) int64 { return int64(n) } //nolint:gosec // a log of 2^63 entries takes ages

@@ -29,15 +29,15 @@ const policyID = "policy"
 
 // What the control plane has where nothing is said.
 const (
-	movesNormal    = 20
-	headroomNormal = 0.2
-	pauseNormalMS  = 2000
-	usPerMS        = 1000
+	defaultMovesPerHour = 20
+	defaultHeadroom     = 0.2
+	defaultMaxPauseMS   = 2000
+	usPerMS             = 1000
 )
 
 // policy is the resource parley_placement_policy. The control plane always has one: creating it writes
 // it, and destroying it has nothing move by itself again.
-type policy struct{ managed }
+type policy struct{ baseResource }
 
 type policyModel struct {
 	ID           types.String   `tfsdk:"id"`
@@ -68,11 +68,11 @@ func (*policy) Schema(ctx context.Context, _ resource.SchemaRequest, r *resource
 				MarkdownDescription: "Workspaces are moved when a cell has much more to do than the others of its region. Default: `false`.",
 			},
 			"moves_per_hour": schema.Int64Attribute{
-				Optional: true, Computed: true, Default: int64default.StaticInt64(movesNormal), Validators: []validator.Int64{int64validator.Between(1, 10_000)},
+				Optional: true, Computed: true, Default: int64default.StaticInt64(defaultMovesPerHour), Validators: []validator.Int64{int64validator.Between(1, 10_000)},
 				MarkdownDescription: "At most so many in any hour. Default: 20.",
 			},
 			"headroom": schema.Float64Attribute{
-				Optional: true, Computed: true, Default: float64default.StaticFloat64(headroomNormal), Validators: []validator.Float64{float64validator.Between(0, 0.9)},
+				Optional: true, Computed: true, Default: float64default.StaticFloat64(defaultHeadroom), Validators: []validator.Float64{float64validator.Between(0, 0.9)},
 				MarkdownDescription: "The share of each cell's capacity that no move fills. Default: 0.2.",
 			},
 			"windows": schema.SetAttribute{
@@ -80,10 +80,10 @@ func (*policy) Schema(ctx context.Context, _ resource.SchemaRequest, r *resource
 				MarkdownDescription: "When moves may begin, like `22:00-06:00` or `Sat,Sun 00:00-24:00`, in UTC. Default: always.",
 			},
 			"pause_max_ms": schema.Int64Attribute{
-				Optional: true, Computed: true, Default: int64default.StaticInt64(pauseNormalMS), Validators: []validator.Int64{int64validator.Between(50, 8000)},
+				Optional: true, Computed: true, Default: int64default.StaticInt64(defaultMaxPauseMS), Validators: []validator.Int64{int64validator.Between(50, 8000)},
 				MarkdownDescription: "A workspace whose people would wait for longer stays, and nothing else moves until the policy is written again. Default: 2000.",
 			},
-			"timeouts": timeouts.Attributes(ctx, limits(quickMax, quickMax, quickMax)),
+			"timeouts": timeouts.Attributes(ctx, timeoutOptions(defaultTimeout, defaultTimeout, defaultTimeout)),
 		},
 	}
 }
@@ -101,7 +101,7 @@ func (*policy) ImportState(ctx context.Context, q resource.ImportStateRequest, r
 func (s *policy) Create(ctx context.Context, q resource.CreateRequest, r *resource.CreateResponse) {
 	var plan policyModel
 	r.Diagnostics.Append(q.Plan.Get(ctx, &plan)...)
-	ctx, cancel := within(ctx, &r.Diagnostics, plan.Timeouts.Create, quickMax)
+	ctx, cancel := withTimeout(ctx, &r.Diagnostics, plan.Timeouts.Create, defaultTimeout)
 	defer cancel()
 	if s.write(ctx, &r.Diagnostics, &plan) {
 		r.Diagnostics.Append(r.State.Set(ctx, plan)...)
@@ -112,7 +112,7 @@ func (s *policy) Create(ctx context.Context, q resource.CreateRequest, r *resour
 func (s *policy) Update(ctx context.Context, q resource.UpdateRequest, r *resource.UpdateResponse) {
 	var plan policyModel
 	r.Diagnostics.Append(q.Plan.Get(ctx, &plan)...)
-	ctx, cancel := within(ctx, &r.Diagnostics, plan.Timeouts.Update, quickMax)
+	ctx, cancel := withTimeout(ctx, &r.Diagnostics, plan.Timeouts.Update, defaultTimeout)
 	defer cancel()
 	if s.write(ctx, &r.Diagnostics, &plan) {
 		r.Diagnostics.Append(r.State.Set(ctx, plan)...)
@@ -122,13 +122,13 @@ func (s *policy) Update(ctx context.Context, q resource.UpdateRequest, r *resour
 func (s *policy) write(ctx context.Context, d *diag.Diagnostics, m *policyModel) bool {
 	p := &controlv1.PlacementPolicy{
 		Automatic: m.Automatic.ValueBool(), MovesPerHour: int32(m.MovesPerHour.ValueInt64()), //nolint:gosec // the schema bounds it
-		Headroom: new(m.Headroom.ValueFloat64()), Windows: texts(ctx, d, m.Windows), PauseMaxUs: m.PauseMaxMS.ValueInt64() * usPerMS,
+		Headroom: new(m.Headroom.ValueFloat64()), Windows: toStrings(ctx, d, m.Windows), PauseMaxUs: m.PauseMaxMS.ValueInt64() * usPerMS,
 	}
-	if d.HasError() || !s.known(d) {
+	if d.HasError() || !s.configured(d) {
 		return false
 	}
 	if err := s.put(ctx, p); err != nil {
-		refuse(d, "The placement policy can't be written", err)
+		addError(d, "The placement policy can't be written", err)
 		return false
 	}
 	m.ID = types.StringValue(policyID)
@@ -136,32 +136,32 @@ func (s *policy) write(ctx context.Context, d *diag.Diagnostics, m *policyModel)
 }
 
 func (s *policy) put(ctx context.Context, p *controlv1.PlacementPolicy) error {
-	return settle(ctx, func() error {
+	return retry(ctx, func() error {
 		_, err := s.control.SetPlacementPolicy(ctx, connect.NewRequest(&controlv1.SetPlacementPolicyRequest{Policy: p}))
 		return err
-	}, never)
+	}, idempotent)
 }
 
 // Read implements resource.Resource.
 func (s *policy) Read(ctx context.Context, q resource.ReadRequest, r *resource.ReadResponse) {
 	var state policyModel
 	r.Diagnostics.Append(q.State.Get(ctx, &state)...)
-	if r.Diagnostics.HasError() || !s.known(&r.Diagnostics) {
+	if r.Diagnostics.HasError() || !s.configured(&r.Diagnostics) {
 		return
 	}
 	got, err := s.control.GetPlacementPolicy(ctx, connect.NewRequest(&controlv1.GetPlacementPolicyRequest{}))
 	if err != nil {
-		refuse(&r.Diagnostics, "The placement policy can't be read", err)
+		addError(&r.Diagnostics, "The placement policy can't be read", err)
 		return
 	}
-	is := got.Msg.GetPolicy()
-	headroom := headroomNormal
-	if is.Headroom != nil { //nolint:protogetter // it tells none from 0
-		headroom = is.GetHeadroom()
+	current := got.Msg.GetPolicy()
+	headroom := defaultHeadroom
+	if current.Headroom != nil { //nolint:protogetter // it tells none from 0
+		headroom = current.GetHeadroom()
 	}
-	state.Automatic, state.MovesPerHour, state.Headroom = types.BoolValue(is.GetAutomatic()), types.Int64Value(int64(is.GetMovesPerHour())), types.Float64Value(headroom)
-	state.Windows, state.PauseMaxMS = set(ctx, &r.Diagnostics, is.GetWindows()), types.Int64Value(is.GetPauseMaxUs()/usPerMS)
-	if why := is.GetHalted(); why != "" {
+	state.Automatic, state.MovesPerHour, state.Headroom = types.BoolValue(current.GetAutomatic()), types.Int64Value(int64(current.GetMovesPerHour())), types.Float64Value(headroom)
+	state.Windows, state.PauseMaxMS = toSet(ctx, &r.Diagnostics, current.GetWindows()), types.Int64Value(current.GetPauseMaxUs()/usPerMS)
+	if why := current.GetHalted(); why != "" {
 		r.Diagnostics.AddWarning("Nothing is moved by itself for now", why+"\nOnce you have looked into it, write the policy again: terraform apply -replace=parley_placement_policy.NAME")
 	}
 	r.Diagnostics.Append(r.State.Set(ctx, state)...)
@@ -171,12 +171,12 @@ func (s *policy) Read(ctx context.Context, q resource.ReadRequest, r *resource.R
 func (s *policy) Delete(ctx context.Context, q resource.DeleteRequest, r *resource.DeleteResponse) {
 	var state policyModel
 	r.Diagnostics.Append(q.State.Get(ctx, &state)...)
-	ctx, cancel := within(ctx, &r.Diagnostics, state.Timeouts.Delete, quickMax)
+	ctx, cancel := withTimeout(ctx, &r.Diagnostics, state.Timeouts.Delete, defaultTimeout)
 	defer cancel()
-	if r.Diagnostics.HasError() || !s.known(&r.Diagnostics) {
+	if r.Diagnostics.HasError() || !s.configured(&r.Diagnostics) {
 		return
 	}
 	if err := s.put(ctx, &controlv1.PlacementPolicy{}); err != nil {
-		refuse(&r.Diagnostics, "The placement policy can't be reset", err)
+		addError(&r.Diagnostics, "The placement policy can't be reset", err)
 	}
 }

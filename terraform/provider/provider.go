@@ -72,14 +72,14 @@ func (parley) Configure(ctx context.Context, q provider.ConfigureRequest, r *pro
 	}
 	var urls []string
 	r.Diagnostics.Append(c.Control.ElementsAs(ctx, &urls, false)...)
-	to, err := find(settings{urls, c.Token.ValueString(), c.CAFile.ValueString(), c.DevFile.ValueString()})
+	cfg, err := resolveConfig(settings{urls, c.Token.ValueString(), c.CAFile.ValueString(), c.DevFile.ValueString()})
 	if err != nil {
-		refuse(&r.Diagnostics, "The control plane can't be asked", err)
+		addError(&r.Diagnostics, "The control plane can't be asked", err)
 		return
 	}
-	control, err := newControl(to)
+	control, err := newControlClient(cfg)
 	if err != nil {
-		refuse(&r.Diagnostics, "The control plane can't be asked", err)
+		addError(&r.Diagnostics, "The control plane can't be asked", err)
 		return
 	}
 	r.ResourceData, r.DataSourceData, r.EphemeralResourceData = control, control, control
@@ -98,7 +98,7 @@ func (parley) Resources(context.Context) []func() resource.Resource {
 
 // EphemeralResources implements provider.ProviderWithEphemeralResources.
 func (parley) EphemeralResources(context.Context) []func() ephemeral.EphemeralResource {
-	return []func() ephemeral.EphemeralResource{func() ephemeral.EphemeralResource { return &passingToken{} }}
+	return []func() ephemeral.EphemeralResource{func() ephemeral.EphemeralResource { return &ephemeralToken{} }}
 }
 
 // DataSources implements provider.Provider.

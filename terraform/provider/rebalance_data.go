@@ -15,13 +15,13 @@ import (
 )
 
 // rebalancePlan is the data source parley_rebalance_plan.
-type rebalancePlan struct{ source }
+type rebalancePlan struct{ baseDataSource }
 
 type rebalanceModel struct {
-	MovesMax types.Int64 `tfsdk:"moves_max"`
-	ID       string      `tfsdk:"id"`
-	Moves    []moveRow   `tfsdk:"moves"`
-	Cells    []heatRow   `tfsdk:"cells"`
+	MovesMax types.Int64   `tfsdk:"moves_max"`
+	ID       string        `tfsdk:"id"`
+	Moves    []moveRow     `tfsdk:"moves"`
+	Cells    []cellLoadRow `tfsdk:"cells"`
 }
 
 type moveRow struct {
@@ -34,7 +34,7 @@ type moveRow struct {
 	Why         string  `tfsdk:"why"`
 }
 
-type heatRow struct {
+type cellLoadRow struct {
 	Cell   string  `tfsdk:"cell"`
 	Before float64 `tfsdk:"before"`
 	After  float64 `tfsdk:"after"`
@@ -47,24 +47,24 @@ func (*rebalancePlan) Metadata(_ context.Context, _ datasource.MetadataRequest, 
 
 // Schema implements datasource.DataSource.
 func (*rebalancePlan) Schema(_ context.Context, _ datasource.SchemaRequest, r *datasource.SchemaResponse) {
-	word := func(say string) schema.Attribute {
-		return schema.StringAttribute{Computed: true, MarkdownDescription: say}
+	stringAttr := func(description string) schema.Attribute {
+		return schema.StringAttribute{Computed: true, MarkdownDescription: description}
 	}
-	number := func(say string) schema.Attribute {
-		return schema.Float64Attribute{Computed: true, MarkdownDescription: say}
+	floatAttr := func(description string) schema.Attribute {
+		return schema.Float64Attribute{Computed: true, MarkdownDescription: description}
 	}
 	r.Schema = schema.Schema{
 		MarkdownDescription: "Which moves would spread the load of each region over its cells. Nothing moves: `parley rebalance --apply ID` carries it out.",
 		Attributes: map[string]schema.Attribute{
 			"moves_max": schema.Int64Attribute{Optional: true, Validators: []validator.Int64{int64validator.Between(1, 1000)}, MarkdownDescription: "At most so many moves. Default: 20."},
-			"id":        word("The plan's id: the same moves have the same. Empty if there is nothing to move."),
-			"moves": rows("The moves, in their order.", map[string]schema.Attribute{
-				"workspace": word("The workspace's id."), "slug": word("Its short name."), "from": word("The cell that it is in."), "to": word("The cell that it would go to."),
+			"id":        stringAttr("The plan's id: the same moves have the same. Empty if there is nothing to move."),
+			"moves": listAttribute("The moves, in their order.", map[string]schema.Attribute{
+				"workspace": stringAttr("The workspace's id."), "slug": stringAttr("Its short name."), "from": stringAttr("The cell that it is in."), "to": stringAttr("The cell that it would go to."),
 				"connections": schema.Int64Attribute{Computed: true, MarkdownDescription: "People who go with it."},
-				"posts_per_s": number("Messages a second that go with it."), "why": word("Why."),
+				"posts_per_s": floatAttr("Messages a second that go with it."), "why": stringAttr("Why."),
 			}),
-			"cells": rows("How busy each cell is beside the others of its region: 1 is their mean.", map[string]schema.Attribute{
-				"cell": word("The cell."), "before": number("Now."), "after": number("After the moves."),
+			"cells": listAttribute("How busy each cell is beside the others of its region: 1 is their mean.", map[string]schema.Attribute{
+				"cell": stringAttr("The cell."), "before": floatAttr("Now."), "after": floatAttr("After the moves."),
 			}),
 		},
 	}
@@ -74,20 +74,20 @@ func (*rebalancePlan) Schema(_ context.Context, _ datasource.SchemaRequest, r *d
 func (s *rebalancePlan) Read(ctx context.Context, q datasource.ReadRequest, r *datasource.ReadResponse) {
 	var m rebalanceModel
 	r.Diagnostics.Append(q.Config.GetAttribute(ctx, path.Root("moves_max"), &m.MovesMax)...)
-	if r.Diagnostics.HasError() || !known(s.control, &r.Diagnostics) {
+	if r.Diagnostics.HasError() || !configured(s.control, &r.Diagnostics) {
 		return
 	}
 	got, err := s.control.PlanRebalance(ctx, connect.NewRequest(&controlv1.PlanRebalanceRequest{MovesMax: int32(m.MovesMax.ValueInt64())})) //nolint:gosec // the schema bounds it
 	if err != nil {
-		refuse(&r.Diagnostics, "No plan can be made", err)
+		addError(&r.Diagnostics, "No plan can be made", err)
 		return
 	}
-	m.ID, m.Moves, m.Cells = got.Msg.GetId(), []moveRow{}, []heatRow{}
+	m.ID, m.Moves, m.Cells = got.Msg.GetId(), []moveRow{}, []cellLoadRow{}
 	for _, v := range got.Msg.GetMoves() {
 		m.Moves = append(m.Moves, moveRow{v.GetWorkspace(), v.GetSlug(), v.GetFrom(), v.GetTo(), v.GetConnections(), v.GetPostsPerS(), v.GetWhy()})
 	}
 	for _, c := range got.Msg.GetCells() {
-		m.Cells = append(m.Cells, heatRow{c.GetCell(), c.GetBefore(), c.GetAfter()})
+		m.Cells = append(m.Cells, cellLoadRow{c.GetCell(), c.GetBefore(), c.GetAfter()})
 	}
 	r.Diagnostics.Append(r.State.Set(ctx, m)...)
 }

@@ -18,11 +18,11 @@ import (
 	"parley/internal/problem"
 )
 
-// quickMax is the normal bound of what the control plane does by itself.
-const quickMax = 2 * time.Minute
+// defaultTimeout is the normal bound of what the control plane does by itself.
+const defaultTimeout = 2 * time.Minute
 
 // region is the resource parley_region.
-type region struct{ managed }
+type region struct{ baseResource }
 
 type regionModel struct {
 	ID            types.String   `tfsdk:"id"`
@@ -48,7 +48,7 @@ func (*region) Schema(ctx context.Context, _ resource.SchemaRequest, r *resource
 				Required: true, ElementType: types.StringType,
 				MarkdownDescription: "`host:port` of the region's etcd members.",
 			},
-			"timeouts": timeouts.Attributes(ctx, limits(quickMax, quickMax, quickMax)),
+			"timeouts": timeouts.Attributes(ctx, timeoutOptions(defaultTimeout, defaultTimeout, defaultTimeout)),
 		},
 	}
 }
@@ -57,22 +57,22 @@ func (*region) Schema(ctx context.Context, _ resource.SchemaRequest, r *resource
 func (s *region) Create(ctx context.Context, q resource.CreateRequest, r *resource.CreateResponse) {
 	var plan regionModel
 	r.Diagnostics.Append(q.Plan.Get(ctx, &plan)...)
-	ctx, cancel := within(ctx, &r.Diagnostics, plan.Timeouts.Create, quickMax)
+	ctx, cancel := withTimeout(ctx, &r.Diagnostics, plan.Timeouts.Create, defaultTimeout)
 	defer cancel()
-	etcd := texts(ctx, &r.Diagnostics, plan.EtcdEndpoints)
-	if r.Diagnostics.HasError() || !s.known(&r.Diagnostics) {
+	etcd := toStrings(ctx, &r.Diagnostics, plan.EtcdEndpoints)
+	if r.Diagnostics.HasError() || !s.configured(&r.Diagnostics) {
 		return
 	}
 	id := plan.ID.ValueString()
-	err := settle(ctx, func() error {
+	err := retry(ctx, func() error {
 		_, err := s.control.CreateRegion(ctx, connect.NewRequest(&controlv1.CreateRegionRequest{Region: &controlv1.Region{Id: id, EtcdEndpoints: etcd}}))
 		return err
 	}, func() bool {
-		is, err := s.control.GetRegion(ctx, connect.NewRequest(&controlv1.GetRegionRequest{Id: id}))
-		return err == nil && sameSet(is.Msg.GetRegion().GetEtcdEndpoints(), etcd)
+		resp, err := s.control.GetRegion(ctx, connect.NewRequest(&controlv1.GetRegionRequest{Id: id}))
+		return err == nil && sameSet(resp.Msg.GetRegion().GetEtcdEndpoints(), etcd)
 	})
 	if err != nil {
-		refuse(&r.Diagnostics, "Region "+id+" can't be created", taken(err, "parley_region", id))
+		addError(&r.Diagnostics, "Region "+id+" can't be created", withImportHint(err, "parley_region", id))
 		return
 	}
 	r.Diagnostics.Append(r.State.Set(ctx, plan)...)
@@ -82,54 +82,54 @@ func (s *region) Create(ctx context.Context, q resource.CreateRequest, r *resour
 func (s *region) Read(ctx context.Context, q resource.ReadRequest, r *resource.ReadResponse) {
 	var state regionModel
 	r.Diagnostics.Append(q.State.Get(ctx, &state)...)
-	if r.Diagnostics.HasError() || !s.known(&r.Diagnostics) {
+	if r.Diagnostics.HasError() || !s.configured(&r.Diagnostics) {
 		return
 	}
 	rows, err := s.control.listRegions(ctx)
 	if err != nil {
-		refuse(&r.Diagnostics, "Regions can't be read", err)
+		addError(&r.Diagnostics, "Regions can't be read", err)
 		return
 	}
-	is, ok := byID(rows, state.ID.ValueString())
+	current, ok := byID(rows, state.ID.ValueString())
 	if !ok {
 		r.State.RemoveResource(ctx)
 		return
 	}
-	state.EtcdEndpoints = set(ctx, &r.Diagnostics, is.GetEtcdEndpoints())
+	state.EtcdEndpoints = toSet(ctx, &r.Diagnostics, current.GetEtcdEndpoints())
 	r.Diagnostics.Append(r.State.Set(ctx, state)...)
 }
 
 // Update implements resource.Resource.
 func (s *region) Update(ctx context.Context, q resource.UpdateRequest, r *resource.UpdateResponse) {
-	var was, plan regionModel
-	r.Diagnostics.Append(q.State.Get(ctx, &was)...)
+	var prior, plan regionModel
+	r.Diagnostics.Append(q.State.Get(ctx, &prior)...)
 	r.Diagnostics.Append(q.Plan.Get(ctx, &plan)...)
-	ctx, cancel := within(ctx, &r.Diagnostics, plan.Timeouts.Update, quickMax)
+	ctx, cancel := withTimeout(ctx, &r.Diagnostics, plan.Timeouts.Update, defaultTimeout)
 	defer cancel()
-	before, etcd := texts(ctx, &r.Diagnostics, was.EtcdEndpoints), texts(ctx, &r.Diagnostics, plan.EtcdEndpoints)
-	if r.Diagnostics.HasError() || !s.known(&r.Diagnostics) {
+	before, etcd := toStrings(ctx, &r.Diagnostics, prior.EtcdEndpoints), toStrings(ctx, &r.Diagnostics, plan.EtcdEndpoints)
+	if r.Diagnostics.HasError() || !s.configured(&r.Diagnostics) {
 		return
 	}
 	id := plan.ID.ValueString()
-	err := settle(ctx, func() error {
-		is, err := s.control.GetRegion(ctx, connect.NewRequest(&controlv1.GetRegionRequest{Id: id}))
+	err := retry(ctx, func() error {
+		resp, err := s.control.GetRegion(ctx, connect.NewRequest(&controlv1.GetRegionRequest{Id: id}))
 		if err != nil {
 			return err
 		}
-		now := is.Msg.GetRegion().GetEtcdEndpoints()
+		now := resp.Msg.GetRegion().GetEtcdEndpoints()
 		switch {
 		case sameSet(now, etcd):
 			return nil
 		case !sameSet(now, before):
-			return changed("etcd_endpoints", before, now, etcd)
+			return stalePlanError("etcd_endpoints", before, now, etcd)
 		}
 		_, err = s.control.UpdateRegion(ctx, connect.NewRequest(&controlv1.UpdateRegionRequest{
-			Id: id, EtcdEndpoints: etcd, Mutation: &controlv1.Mutation{ExpectedVersion: is.Msg.GetRegion().GetVersion()},
+			Id: id, EtcdEndpoints: etcd, Mutation: &controlv1.Mutation{ExpectedVersion: resp.Msg.GetRegion().GetVersion()},
 		}))
 		return err
-	}, never)
+	}, idempotent)
 	if err != nil {
-		refuse(&r.Diagnostics, "Region "+id+" can't be changed", err)
+		addError(&r.Diagnostics, "Region "+id+" can't be changed", err)
 		return
 	}
 	r.Diagnostics.Append(r.State.Set(ctx, plan)...)
@@ -139,23 +139,23 @@ func (s *region) Update(ctx context.Context, q resource.UpdateRequest, r *resour
 func (s *region) Delete(ctx context.Context, q resource.DeleteRequest, r *resource.DeleteResponse) {
 	var state regionModel
 	r.Diagnostics.Append(q.State.Get(ctx, &state)...)
-	ctx, cancel := within(ctx, &r.Diagnostics, state.Timeouts.Delete, quickMax)
+	ctx, cancel := withTimeout(ctx, &r.Diagnostics, state.Timeouts.Delete, defaultTimeout)
 	defer cancel()
-	if r.Diagnostics.HasError() || !s.known(&r.Diagnostics) {
+	if r.Diagnostics.HasError() || !s.configured(&r.Diagnostics) {
 		return
 	}
 	id := state.ID.ValueString()
-	err := settle(ctx, func() error {
+	err := retry(ctx, func() error {
 		_, err := s.control.DeleteRegion(ctx, connect.NewRequest(&controlv1.DeleteRegionRequest{Id: id}))
-		return unlessGone(err)
-	}, never)
+		return ignoreNotFound(err)
+	}, idempotent)
 	if err != nil {
-		refuse(&r.Diagnostics, "Region "+id+" can't be deleted", err)
+		addError(&r.Diagnostics, "Region "+id+" can't be deleted", err)
 	}
 }
 
-// unlessGone is nil for what is not there (any more): that is what was wanted.
-func unlessGone(err error) error {
+// ignoreNotFound is nil for what is not there (any more): that is what was wanted.
+func ignoreNotFound(err error) error {
 	if err != nil && operator.KindOf(err) == problem.NotFound {
 		return nil
 	}

@@ -15,8 +15,8 @@ import (
 
 // settings is what the provider's block says.
 type settings struct {
-	urls            []string
-	token, ca, info string
+	urls               []string
+	token, ca, devFile string
 }
 
 // devInfo is what a dev.json has for operators.
@@ -26,38 +26,38 @@ type devInfo struct {
 	OperatorToken string   `json:"operator_token"`
 }
 
-// find reads the block over the environment over dev.json, as parley's commands do with their flags.
-func find(s settings) (to operator.Config, err error) {
+// resolveConfig reads the block over the environment over dev.json, as parley's commands do with their flags.
+func resolveConfig(s settings) (cfg operator.Config, err error) {
 	var dev devInfo
-	if file := cmp.Or(s.info, os.Getenv("PARLEY_DEV")); file != "" {
+	if file := cmp.Or(s.devFile, os.Getenv("PARLEY_DEV")); file != "" {
 		b, err := os.ReadFile(file)
 		if err == nil {
 			err = json.Unmarshal(b, &dev)
 		}
 		if err != nil {
-			return to, problem.Field("dev_file", "%v: does `parley dev` run?", err)
+			return cfg, problem.Field("dev_file", "%v: does `parley dev` run?", err)
 		}
 	}
-	if to.URLs = s.urls; len(to.URLs) == 0 {
-		to.URLs = dev.Control
+	if cfg.URLs = s.urls; len(cfg.URLs) == 0 {
+		cfg.URLs = dev.Control
 		if all := os.Getenv("PARLEY_CONTROL"); all != "" {
-			to.URLs = strings.Split(all, ",")
+			cfg.URLs = strings.Split(all, ",")
 		}
 	}
-	if len(to.URLs) == 0 {
-		return to, problem.Field("control", "no control plane is known: give its nodes' URLs, here or in PARLEY_CONTROL")
+	if len(cfg.URLs) == 0 {
+		return cfg, problem.Field("control", "no control plane is known: give its nodes' URLs, here or in PARLEY_CONTROL")
 	}
-	if to.Token, err = secret(cmp.Or(s.token, os.Getenv("PARLEY_TOKEN"), dev.OperatorToken)); err != nil {
-		return to, err
+	if cfg.Token, err = readToken(cmp.Or(s.token, os.Getenv("PARLEY_TOKEN"), dev.OperatorToken)); err != nil {
+		return cfg, err
 	}
-	if to.Token == "" {
-		return to, problem.Field("token", "no operator token is known: give one, here or in PARLEY_TOKEN")
+	if cfg.Token == "" {
+		return cfg, problem.Field("token", "no operator token is known: give one, here or in PARLEY_TOKEN")
 	}
-	to.TLS, err = trust(cmp.Or(s.ca, os.Getenv("PARLEY_CA"), dev.CA))
-	return to, err
+	cfg.TLS, err = loadTLSConfig(cmp.Or(s.ca, os.Getenv("PARLEY_CA"), dev.CA))
+	return cfg, err
 }
 
-func secret(given string) (string, error) {
+func readToken(given string) (string, error) {
 	file, named := strings.CutPrefix(given, "@")
 	if !named {
 		return given, nil
@@ -72,8 +72,8 @@ func secret(given string) (string, error) {
 	return string(b), nil
 }
 
-// trust is nil without a file: the system's authorities are.
-func trust(file string) (*tls.Config, error) {
+// loadTLSConfig is nil without a file: the system's authorities are.
+func loadTLSConfig(file string) (*tls.Config, error) {
 	if file == "" {
 		return nil, nil //nolint:nilnil // it is TLS's own default
 	}

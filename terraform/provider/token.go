@@ -25,7 +25,7 @@ import (
 
 // operatorToken is the resource parley_operator_token. The API tells a token's secret once: it goes into
 // a file, and never into the state.
-type operatorToken struct{ managed }
+type operatorToken struct{ baseResource }
 
 type tokenModel struct {
 	ID         types.String   `tfsdk:"id"`
@@ -43,43 +43,45 @@ func (*operatorToken) Metadata(_ context.Context, _ resource.MetadataRequest, r 
 
 func scopeNames() []string { return []string{"read", "place", "move", "issue", "all"} }
 
-const scopesSay = "What it is good for: `read`, `place` (regions, cells, workspaces), `move`, `issue` (tokens of people and tools), or `all`."
+const scopesDescription = "What it is good for: `read`, `place` (regions, cells, workspaces), `move`, `issue` (tokens of people and tools), or `all`."
 
 // Schema implements resource.Resource.
 func (*operatorToken) Schema(ctx context.Context, _ resource.SchemaRequest, r *resource.SchemaResponse) {
-	other := []planmodifier.String{stringplanmodifier.RequiresReplace()}
+	replace := []planmodifier.String{stringplanmodifier.RequiresReplace()}
 	r.Schema = schema.Schema{
 		MarkdownDescription: "An operator token that lasts, for a service. Its secret is written to a file on the machine that applies, and is not in the state. " +
 			"A token for the length of one apply is the ephemeral resource of the same name. The provider's own token needs the scope `all`.",
 		Attributes: map[string]schema.Attribute{
 			"id":   schema.StringAttribute{Computed: true, PlanModifiers: []planmodifier.String{stringplanmodifier.UseStateForUnknown()}, MarkdownDescription: "Its id."},
-			"name": schema.StringAttribute{Required: true, PlanModifiers: other, MarkdownDescription: "Whose it is: the audit log has it."},
+			"name": schema.StringAttribute{Required: true, PlanModifiers: replace, MarkdownDescription: "Whose it is: the audit log has it."},
 			"scopes": schema.SetAttribute{
 				Required: true, ElementType: types.StringType, PlanModifiers: []planmodifier.Set{setplanmodifier.RequiresReplace()},
 				Validators:          []validator.Set{setvalidator.SizeAtLeast(1), setvalidator.ValueStringsAre(stringvalidator.OneOf(scopeNames()...))},
-				MarkdownDescription: scopesSay,
+				MarkdownDescription: scopesDescription,
 			},
 			"ends": schema.StringAttribute{
-				Optional: true, PlanModifiers: other, Validators: []validator.String{moment{}},
+				Optional: true, PlanModifiers: replace, Validators: []validator.String{timestampValidator{}},
 				MarkdownDescription: "When it ends, like `2030-01-01T00:00:00Z`. Default: never.",
 			},
 			"secret_file": schema.StringAttribute{
 				Required:            true,
 				MarkdownDescription: "The file for its secret, made with it and readable for its owner only. A later change only notes where you have it now.",
 			},
-			"timeouts": timeouts.Attributes(ctx, limits(quickMax, quickMax, quickMax)),
+			"timeouts": timeouts.Attributes(ctx, timeoutOptions(defaultTimeout, defaultTimeout, defaultTimeout)),
 		},
 	}
 }
 
-// moment is the validator of times.
-type moment struct{}
+// timestampValidator is the validator of times.
+type timestampValidator struct{}
 
-func (moment) Description(context.Context) string             { return "must be a time like 2030-01-01T00:00:00Z" }
-func (m moment) MarkdownDescription(c context.Context) string { return m.Description(c) }
+func (timestampValidator) Description(context.Context) string {
+	return "must be a time like 2030-01-01T00:00:00Z"
+}
+func (m timestampValidator) MarkdownDescription(c context.Context) string { return m.Description(c) }
 
 // ValidateString implements validator.String.
-func (m moment) ValidateString(ctx context.Context, q validator.StringRequest, r *validator.StringResponse) {
+func (m timestampValidator) ValidateString(ctx context.Context, q validator.StringRequest, r *validator.StringResponse) {
 	if _, err := time.Parse(time.RFC3339, q.ConfigValue.ValueString()); err != nil && !q.ConfigValue.IsNull() && !q.ConfigValue.IsUnknown() {
 		r.Diagnostics.AddAttributeError(q.Path, "This is no time", q.ConfigValue.ValueString()+" "+m.Description(ctx)+".")
 	}
@@ -89,39 +91,39 @@ func (m moment) ValidateString(ctx context.Context, q validator.StringRequest, r
 func (s *operatorToken) Create(ctx context.Context, q resource.CreateRequest, r *resource.CreateResponse) {
 	var plan tokenModel
 	r.Diagnostics.Append(q.Plan.Get(ctx, &plan)...)
-	ctx, cancel := within(ctx, &r.Diagnostics, plan.Timeouts.Create, quickMax)
+	ctx, cancel := withTimeout(ctx, &r.Diagnostics, plan.Timeouts.Create, defaultTimeout)
 	defer cancel()
-	want := &controlv1.CreateOperatorTokenRequest{Name: plan.Name.ValueString(), Scopes: texts(ctx, &r.Diagnostics, plan.Scopes)}
+	want := &controlv1.CreateOperatorTokenRequest{Name: plan.Name.ValueString(), Scopes: toStrings(ctx, &r.Diagnostics, plan.Scopes)}
 	if at, err := time.Parse(time.RFC3339, plan.Ends.ValueString()); err == nil {
 		want.EndsUs = at.UnixMicro()
 	}
-	if r.Diagnostics.HasError() || !s.known(&r.Diagnostics) {
+	if r.Diagnostics.HasError() || !s.configured(&r.Diagnostics) {
 		return
 	}
-	file, err := secretFile(plan.SecretFile.ValueString()) // before there is a secret that could not be kept
+	file, err := createSecretFile(plan.SecretFile.ValueString()) // before there is a secret that could not be kept
 	if err != nil {
 		r.Diagnostics.AddAttributeError(path.Root("secret_file"), "The secret of "+want.GetName()+" can't be written", err.Error())
 		return
 	}
-	made, err := makeToken(ctx, s.control, want)
+	created, err := createToken(ctx, s.control, want)
 	if err != nil {
 		_ = file.Close() // it is empty
 		_ = os.Remove(file.Name())
-		refuse(&r.Diagnostics, "Operator token "+want.GetName()+" can't be created", err)
+		addError(&r.Diagnostics, "Operator token "+want.GetName()+" can't be created", err)
 		return
 	}
-	plan.ID = types.StringValue(made.GetOperatorToken().GetId())
+	plan.ID = types.StringValue(created.GetOperatorToken().GetId())
 	r.Diagnostics.Append(r.State.Set(ctx, plan)...)
-	_, err = file.WriteString(made.GetSecret() + "\n")
-	if is := file.Close(); err == nil {
-		err = is
+	_, err = file.WriteString(created.GetSecret() + "\n")
+	if closeErr := file.Close(); err == nil {
+		err = closeErr
 	}
 	if err != nil { // it is tainted then, and the next apply makes another
 		r.Diagnostics.AddAttributeError(path.Root("secret_file"), "The secret of "+want.GetName()+" is lost", err.Error()+". The next apply replaces the token.")
 	}
 }
 
-func secretFile(name string) (*os.File, error) {
+func createSecretFile(name string) (*os.File, error) {
 	const owner = 0o600
 	if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
 		return nil, err
@@ -133,11 +135,11 @@ func secretFile(name string) (*os.File, error) {
 	return f, f.Chmod(owner) // it may have been there
 }
 
-// makeToken makes an operator token. One whose secret was lost with the answer is revoked.
-func makeToken(ctx context.Context, c *control, want *controlv1.CreateOperatorTokenRequest) (made *controlv1.CreateOperatorTokenResponse, err error) {
+// createToken makes an operator token. One whose secret was lost with the answer is revoked.
+func createToken(ctx context.Context, c *controlClient, want *controlv1.CreateOperatorTokenRequest) (created *controlv1.CreateOperatorTokenResponse, err error) {
 	var before []string
 	lost := false
-	err = settle(ctx, func() error {
+	err = retry(ctx, func() error {
 		if lost {
 			if err := revokeNew(ctx, c, want.GetName(), before); err != nil {
 				return err
@@ -149,17 +151,17 @@ func makeToken(ctx context.Context, c *control, want *controlv1.CreateOperatorTo
 		}
 		r, err := c.CreateOperatorToken(ctx, connect.NewRequest(want))
 		if err != nil {
-			lost = lost || away(err)
+			lost = lost || isTransient(err)
 			return err
 		}
-		made = r.Msg
+		created = r.Msg
 		return nil
-	}, never)
-	return made, err
+	}, idempotent)
+	return created, err
 }
 
 // revokeNew revokes the tokens of a name that were not there before.
-func revokeNew(ctx context.Context, c *control, name string, before []string) error {
+func revokeNew(ctx context.Context, c *controlClient, name string, before []string) error {
 	rows, err := c.listTokens(ctx)
 	for _, t := range rows {
 		if t.GetName() == name && !slices.Contains(before, t.GetId()) {
@@ -178,35 +180,35 @@ func idsOf(rows []*controlv1.OperatorToken) (ids []string) {
 	return ids
 }
 
-func revoke(ctx context.Context, c *control, id string) error {
-	return settle(ctx, func() error {
+func revoke(ctx context.Context, c *controlClient, id string) error {
+	return retry(ctx, func() error {
 		_, err := c.RevokeOperatorToken(ctx, connect.NewRequest(&controlv1.RevokeOperatorTokenRequest{Id: id}))
-		return unlessGone(err)
-	}, never)
+		return ignoreNotFound(err)
+	}, idempotent)
 }
 
 // Read implements resource.Resource.
 func (s *operatorToken) Read(ctx context.Context, q resource.ReadRequest, r *resource.ReadResponse) {
 	var state tokenModel
 	r.Diagnostics.Append(q.State.Get(ctx, &state)...)
-	if r.Diagnostics.HasError() || !s.known(&r.Diagnostics) {
+	if r.Diagnostics.HasError() || !s.configured(&r.Diagnostics) {
 		return
 	}
 	rows, err := s.control.listTokens(ctx)
 	if err != nil {
-		refuse(&r.Diagnostics, "Operator tokens can't be read", err)
+		addError(&r.Diagnostics, "Operator tokens can't be read", err)
 		return
 	}
-	is, ok := byID(rows, state.ID.ValueString())
+	current, ok := byID(rows, state.ID.ValueString())
 	if !ok {
 		r.State.RemoveResource(ctx)
 		return
 	}
-	state.Name, state.Scopes = types.StringValue(is.GetName()), set(ctx, &r.Diagnostics, is.GetScopes())
-	if at, err := time.Parse(time.RFC3339, state.Ends.ValueString()); err != nil || at.UnixMicro() != is.GetEndsUs() { // the same moment stays as it was written
+	state.Name, state.Scopes = types.StringValue(current.GetName()), toSet(ctx, &r.Diagnostics, current.GetScopes())
+	if at, err := time.Parse(time.RFC3339, state.Ends.ValueString()); err != nil || at.UnixMicro() != current.GetEndsUs() { // the same moment stays as it was written
 		state.Ends = types.StringNull()
-		if is.GetEndsUs() != 0 {
-			state.Ends = types.StringValue(time.UnixMicro(is.GetEndsUs()).UTC().Format(time.RFC3339))
+		if current.GetEndsUs() != 0 {
+			state.Ends = types.StringValue(time.UnixMicro(current.GetEndsUs()).UTC().Format(time.RFC3339))
 		}
 	}
 	r.Diagnostics.Append(r.State.Set(ctx, state)...)
@@ -223,12 +225,12 @@ func (*operatorToken) Update(ctx context.Context, q resource.UpdateRequest, r *r
 func (s *operatorToken) Delete(ctx context.Context, q resource.DeleteRequest, r *resource.DeleteResponse) {
 	var state tokenModel
 	r.Diagnostics.Append(q.State.Get(ctx, &state)...)
-	ctx, cancel := within(ctx, &r.Diagnostics, state.Timeouts.Delete, quickMax)
+	ctx, cancel := withTimeout(ctx, &r.Diagnostics, state.Timeouts.Delete, defaultTimeout)
 	defer cancel()
-	if r.Diagnostics.HasError() || !s.known(&r.Diagnostics) {
+	if r.Diagnostics.HasError() || !s.configured(&r.Diagnostics) {
 		return
 	}
 	if err := revoke(ctx, s.control, state.ID.ValueString()); err != nil {
-		refuse(&r.Diagnostics, "Operator token "+state.Name.ValueString()+" can't be revoked", err)
+		addError(&r.Diagnostics, "Operator token "+state.Name.ValueString()+" can't be revoked", err)
 	}
 }

@@ -18,8 +18,8 @@ import (
 
 // How long a workspace takes to be opened or deleted by its cell, and to move.
 const (
-	openMax = 5 * time.Minute
-	moveMax = 2 * time.Hour
+	provisionTimeout = 5 * time.Minute
+	moveTimeout      = 2 * time.Hour
 )
 
 // States of a workspace, beside active.
@@ -29,7 +29,7 @@ const (
 )
 
 // workspace is the resource parley_workspace.
-type workspace struct{ managed }
+type workspace struct{ baseResource }
 
 type workspaceModel struct {
 	ID           types.String   `tfsdk:"id"`
@@ -54,72 +54,72 @@ func (*workspace) Metadata(_ context.Context, _ resource.MetadataRequest, r *res
 func (s *workspace) Create(ctx context.Context, q resource.CreateRequest, r *resource.CreateResponse) {
 	var plan workspaceModel
 	r.Diagnostics.Append(q.Plan.Get(ctx, &plan)...)
-	ctx, cancel := within(ctx, &r.Diagnostics, plan.Timeouts.Create, openMax)
+	ctx, cancel := withTimeout(ctx, &r.Diagnostics, plan.Timeouts.Create, provisionTimeout)
 	defer cancel()
-	want := asked(ctx, &r.Diagnostics, plan)
-	if r.Diagnostics.HasError() || !s.known(&r.Diagnostics) {
+	want := workspaceFromModel(ctx, &r.Diagnostics, plan)
+	if r.Diagnostics.HasError() || !s.configured(&r.Diagnostics) {
 		return
 	}
-	var made *controlv1.Workspace
-	err := settle(ctx, func() error {
-		is, err := s.control.CreateWorkspace(ctx, connect.NewRequest(&controlv1.CreateWorkspaceRequest{Workspace: want}))
+	var created *controlv1.Workspace
+	err := retry(ctx, func() error {
+		resp, err := s.control.CreateWorkspace(ctx, connect.NewRequest(&controlv1.CreateWorkspaceRequest{Workspace: want}))
 		if err == nil {
-			made = is.Msg.GetWorkspace()
+			created = resp.Msg.GetWorkspace()
 		}
 		return err
 	}, func() bool {
-		is, err := s.get(ctx, want.GetSlug())
-		made = is
-		return err == nil && is.GetHomeRegion() == want.GetHomeRegion() && is.GetState() != deleting && (want.GetName() == "" || sameText(is, want))
+		current, err := s.get(ctx, want.GetSlug())
+		created = current
+		return err == nil && current.GetHomeRegion() == want.GetHomeRegion() && current.GetState() != deleting && (want.GetName() == "" || sameWorkspaceSettings(current, want))
 	})
 	if err != nil {
-		refuse(&r.Diagnostics, "Workspace "+want.GetSlug()+" can't be created", s.taken(ctx, err, want.GetSlug()))
+		addError(&r.Diagnostics, "Workspace "+want.GetSlug()+" can't be created", s.withImportHint(ctx, err, want.GetSlug()))
 		return
 	}
-	s.fill(ctx, &r.Diagnostics, &plan, made)
+	s.updateModel(ctx, &r.Diagnostics, &plan, created)
 	r.Diagnostics.Append(r.State.Set(ctx, plan)...) // whatever happens now, no second one is made
 	// One whose cell is late opens by itself: an error would have Terraform make another.
-	is, err := s.opened(ctx, made.GetId())
+	current, err := s.awaitActive(ctx, created.GetId())
 	if err != nil {
-		r.Diagnostics.AddWarning("Workspace "+made.GetSlug()+" is not open yet", "It is placed in cell "+made.GetCell()+", which opens it as soon as it can. The next apply waits for it again.\n"+explain(err))
+		r.Diagnostics.AddWarning("Workspace "+created.GetSlug()+" is not open yet", "It is placed in cell "+created.GetCell()+", which opens it as soon as it can. The next apply waits for it again.\n"+errorDetail(err))
 		return
 	}
-	s.fill(ctx, &r.Diagnostics, &plan, is)
+	s.updateModel(ctx, &r.Diagnostics, &plan, current)
 	r.Diagnostics.Append(r.State.Set(ctx, plan)...)
 }
 
-// taken says how to look after a workspace that has the slug already.
-func (s *workspace) taken(ctx context.Context, err error, slug string) error {
+// withImportHint says how to look after a workspace that has the slug already.
+func (s *workspace) withImportHint(ctx context.Context, err error, slug string) error {
 	if operator.KindOf(err) != problem.Conflict {
 		return err
 	}
-	is, none := s.get(ctx, slug)
-	if none != nil {
+	current, getErr := s.get(ctx, slug)
+	if getErr != nil {
 		return err
 	}
-	return taken(err, "parley_workspace", is.GetId())
+	return withImportHint(err, "parley_workspace", current.GetId())
 }
 
-// opened waits until people can use a workspace.
-func (s *workspace) opened(ctx context.Context, id string) (is *controlv1.Workspace, err error) {
-	err = await(ctx, func() (bool, error) {
+// awaitActive waits until people can use a workspace.
+func (s *workspace) awaitActive(ctx context.Context, id string) (current *controlv1.Workspace, err error) {
+	err = poll(ctx, func() (bool, error) {
 		var err error
-		is, err = s.get(ctx, id)
-		return is.GetState() == active, err
+		current, err = s.get(ctx, id)
+		return current.GetState() == active, err
 	})
-	return is, err
+	return current, err
 }
 
 // Read implements resource.Resource.
 func (s *workspace) Read(ctx context.Context, q resource.ReadRequest, r *resource.ReadResponse) {
 	var state workspaceModel
 	r.Diagnostics.Append(q.State.Get(ctx, &state)...)
-	if r.Diagnostics.HasError() || !s.known(&r.Diagnostics) {
+	if r.Diagnostics.HasError() || !s.configured(&r.Diagnostics) {
 		return
 	}
 	rows, err := s.control.listWorkspaces(ctx)
 	if err != nil {
-		refuse(&r.Diagnostics, "Workspaces can't be read", err)
+		addError(&r.Diagnostics, "Workspaces can't be read", err)
 		return
 	}
 	i := slices.IndexFunc(rows, func(w *controlv1.Workspace) bool { // the slug, too: it is what people know at an import
@@ -129,31 +129,31 @@ func (s *workspace) Read(ctx context.Context, q resource.ReadRequest, r *resourc
 		r.State.RemoveResource(ctx)
 		return
 	}
-	s.fill(ctx, &r.Diagnostics, &state, rows[i])
+	s.updateModel(ctx, &r.Diagnostics, &state, rows[i])
 	r.Diagnostics.Append(r.State.Set(ctx, state)...)
 }
 
 // Update implements resource.Resource.
 func (s *workspace) Update(ctx context.Context, q resource.UpdateRequest, r *resource.UpdateResponse) {
-	var was, plan workspaceModel
-	r.Diagnostics.Append(q.State.Get(ctx, &was)...)
+	var prior, plan workspaceModel
+	r.Diagnostics.Append(q.State.Get(ctx, &prior)...)
 	r.Diagnostics.Append(q.Plan.Get(ctx, &plan)...)
-	ctx, cancel := within(ctx, &r.Diagnostics, plan.Timeouts.Update, moveMax)
+	ctx, cancel := withTimeout(ctx, &r.Diagnostics, plan.Timeouts.Update, moveTimeout)
 	defer cancel()
-	before, want := asked(ctx, &r.Diagnostics, was), asked(ctx, &r.Diagnostics, plan)
-	if r.Diagnostics.HasError() || !s.known(&r.Diagnostics) {
+	before, want := workspaceFromModel(ctx, &r.Diagnostics, prior), workspaceFromModel(ctx, &r.Diagnostics, plan)
+	if r.Diagnostics.HasError() || !s.configured(&r.Diagnostics) {
 		return
 	}
-	is, err := s.opened(ctx, want.GetId())
+	current, err := s.awaitActive(ctx, want.GetId())
 	if err == nil {
-		is, err = s.change(ctx, is, before, want)
+		current, err = s.reconcile(ctx, current, before, want)
 	}
 	if err != nil {
-		refuse(&r.Diagnostics, "Workspace "+want.GetSlug()+" can't be changed", err)
+		addError(&r.Diagnostics, "Workspace "+want.GetSlug()+" can't be changed", err)
 		return
 	}
 	cell, planned := plan.Cell, !plan.Cell.IsUnknown()
-	s.fill(ctx, &r.Diagnostics, &plan, is)
+	s.updateModel(ctx, &r.Diagnostics, &plan, current)
 	if planned { // others may have moved it meanwhile: the next refresh has it
 		plan.Cell = cell
 	}
@@ -165,35 +165,35 @@ func (s *workspace) Update(ctx context.Context, q resource.UpdateRequest, r *res
 func (s *workspace) Delete(ctx context.Context, q resource.DeleteRequest, r *resource.DeleteResponse) {
 	var state workspaceModel
 	r.Diagnostics.Append(q.State.Get(ctx, &state)...)
-	ctx, cancel := within(ctx, &r.Diagnostics, state.Timeouts.Delete, openMax)
+	ctx, cancel := withTimeout(ctx, &r.Diagnostics, state.Timeouts.Delete, provisionTimeout)
 	defer cancel()
-	if r.Diagnostics.HasError() || !s.known(&r.Diagnostics) {
+	if r.Diagnostics.HasError() || !s.configured(&r.Diagnostics) {
 		return
 	}
 	id, slug := state.ID.ValueString(), state.Slug.ValueString()
-	err := await(ctx, func() (bool, error) {
+	err := poll(ctx, func() (bool, error) {
 		_, err := s.control.DeleteWorkspace(ctx, connect.NewRequest(&controlv1.DeleteWorkspaceRequest{Workspace: id}))
-		if err != nil && operator.KindOf(err) == problem.Conflict && s.moves(ctx, id) { // a cell is drained: that ends
+		if err != nil && operator.KindOf(err) == problem.Conflict && s.isMoving(ctx, id) { // a cell is drained: that ends
 			return false, nil
 		}
-		return unlessGone(err) == nil, unlessGone(err)
+		return ignoreNotFound(err) == nil, ignoreNotFound(err)
 	})
 	if err != nil {
-		refuse(&r.Diagnostics, "Workspace "+slug+" can't be deleted", err)
+		addError(&r.Diagnostics, "Workspace "+slug+" can't be deleted", err)
 		return
 	}
-	err = await(ctx, func() (bool, error) {
+	err = poll(ctx, func() (bool, error) {
 		_, err := s.get(ctx, id)
-		return err != nil && unlessGone(err) == nil, unlessGone(err)
+		return err != nil && ignoreNotFound(err) == nil, ignoreNotFound(err)
 	})
 	if err != nil {
 		r.Diagnostics.AddError("Workspace "+slug+" is not deleted yet", "It is closed for good, and its cell has not answered that it deletes what it has of it. "+
-			"Destroy again to wait for that. If the cell is gone for good: parley workspace delete "+slug+" --cell-is-gone\n"+explain(err))
+			"Destroy again to wait for that. If the cell is gone for good: parley workspace delete "+slug+" --cell-is-gone\n"+errorDetail(err))
 	}
 }
 
-// moves reports whether a workspace is on its way to another cell.
-func (s *workspace) moves(ctx context.Context, id string) bool {
+// isMoving reports whether a workspace is on its way to another cell.
+func (s *workspace) isMoving(ctx context.Context, id string) bool {
 	r, err := s.control.ListMigrations(ctx, connect.NewRequest(&controlv1.ListMigrationsRequest{Workspace: id, Page: &controlv1.Page{Size: 1}}))
 	return err == nil && slices.ContainsFunc(r.Msg.GetMigrations(), func(m *controlv1.Migration) bool {
 		return slices.Contains([]string{"copying", "switching", "committed"}, m.GetPhase()) && m.GetAheadUntilUs() == 0
@@ -208,24 +208,24 @@ func (s *workspace) get(ctx context.Context, name string) (*controlv1.Workspace,
 	return r.Msg.GetWorkspace(), nil
 }
 
-// asked is a workspace as a configuration or a state has it.
-func asked(ctx context.Context, d *diag.Diagnostics, m workspaceModel) *controlv1.Workspace {
+// workspaceFromModel is a workspace as a configuration or a state has it.
+func workspaceFromModel(ctx context.Context, d *diag.Diagnostics, m workspaceModel) *controlv1.Workspace {
 	return &controlv1.Workspace{
 		Id: m.ID.ValueString(), Slug: m.Slug.ValueString(), Name: m.Name.ValueString(), HomeRegion: m.HomeRegion.ValueString(),
-		Residency: texts(ctx, d, m.Residency), Pin: m.Pin.ValueString(), AntiAffinity: m.AntiAffinity.ValueString(), Protected: m.Protected.ValueBool(),
+		Residency: toStrings(ctx, d, m.Residency), Pin: m.Pin.ValueString(), AntiAffinity: m.AntiAffinity.ValueString(), Protected: m.Protected.ValueBool(),
 	}
 }
 
-// fill takes over how a workspace is.
-func (*workspace) fill(ctx context.Context, d *diag.Diagnostics, m *workspaceModel, is *controlv1.Workspace) {
-	m.ID, m.Slug, m.Name = types.StringValue(is.GetId()), types.StringValue(is.GetSlug()), types.StringValue(is.GetName())
-	m.HomeRegion, m.Residency = types.StringValue(is.GetHomeRegion()), set(ctx, d, is.GetResidency())
-	m.Pin, m.AntiAffinity, m.Protected = types.StringValue(is.GetPin()), types.StringValue(is.GetAntiAffinity()), types.BoolValue(is.GetProtected())
-	m.Cell, m.State = types.StringValue(is.GetCell()), types.StringValue(is.GetState())
+// updateModel takes over how a workspace is.
+func (*workspace) updateModel(ctx context.Context, d *diag.Diagnostics, m *workspaceModel, w *controlv1.Workspace) {
+	m.ID, m.Slug, m.Name = types.StringValue(w.GetId()), types.StringValue(w.GetSlug()), types.StringValue(w.GetName())
+	m.HomeRegion, m.Residency = types.StringValue(w.GetHomeRegion()), toSet(ctx, d, w.GetResidency())
+	m.Pin, m.AntiAffinity, m.Protected = types.StringValue(w.GetPin()), types.StringValue(w.GetAntiAffinity()), types.BoolValue(w.GetProtected())
+	m.Cell, m.State = types.StringValue(w.GetCell()), types.StringValue(w.GetState())
 }
 
-// sameText reports whether operators have written the same about two workspaces.
-func sameText(a, b *controlv1.Workspace) bool {
+// sameWorkspaceSettings reports whether operators have written the same about two workspaces.
+func sameWorkspaceSettings(a, b *controlv1.Workspace) bool {
 	return a.GetName() == b.GetName() && sameSet(a.GetResidency(), b.GetResidency()) && a.GetPin() == b.GetPin() &&
 		a.GetAntiAffinity() == b.GetAntiAffinity() && a.GetProtected() == b.GetProtected()
 }

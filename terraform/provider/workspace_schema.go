@@ -56,7 +56,7 @@ func (*workspace) Schema(ctx context.Context, _ resource.SchemaRequest, r *resou
 			},
 			"cell":     schema.StringAttribute{Computed: true, PlanModifiers: kept, MarkdownDescription: "The cell that it is in."},
 			"state":    schema.StringAttribute{Computed: true, PlanModifiers: kept, MarkdownDescription: "`creating` or `active`."},
-			"timeouts": timeouts.Attributes(ctx, limits(openMax, moveMax, openMax)),
+			"timeouts": timeouts.Attributes(ctx, timeoutOptions(provisionTimeout, moveTimeout, provisionTimeout)),
 		},
 	}
 }
@@ -66,50 +66,50 @@ func (s *workspace) ModifyPlan(ctx context.Context, q resource.ModifyPlanRequest
 	if q.State.Raw.IsNull() {
 		return
 	}
-	var was, plan workspaceModel
-	r.Diagnostics.Append(q.State.Get(ctx, &was)...)
+	var prior, plan workspaceModel
+	r.Diagnostics.Append(q.State.Get(ctx, &prior)...)
 	removed := q.Plan.Raw.IsNull()
 	if !removed {
 		r.Diagnostics.Append(q.Plan.Get(ctx, &plan)...)
 	}
-	slug := was.Slug.ValueString()
+	slug := prior.Slug.ValueString()
 	switch {
 	case r.Diagnostics.HasError():
-	case !removed && !plan.Slug.Equal(was.Slug) && was.Protected.ValueBool():
+	case !removed && !plan.Slug.Equal(prior.Slug) && prior.Protected.ValueBool():
 		r.Diagnostics.AddAttributeError(path.Root("slug"), "The slug of workspace "+slug+" can't change",
-			"Another slug is another workspace, without the people and messages of this one, which is protected. "+unprotect("parley_workspace"))
-	case removed && was.Protected.ValueBool():
-		r.Diagnostics.AddError("Workspace "+slug+" is protected", unprotect("parley_workspace"))
-	case removed || !plan.Slug.Equal(was.Slug):
+			"Another slug is another workspace, without the people and messages of this one, which is protected. "+unprotectHint("parley_workspace"))
+	case removed && prior.Protected.ValueBool():
+		r.Diagnostics.AddError("Workspace "+slug+" is protected", unprotectHint("parley_workspace"))
+	case removed || !plan.Slug.Equal(prior.Slug):
 		r.Diagnostics.AddWarning("Deletes a workspace for good", "All people, channels and messages of "+slug+" go.") // of many, Terraform shows one
 	default:
-		s.foretell(ctx, was, plan, r)
+		s.previewUpdate(ctx, prior, plan, r)
 	}
 }
 
-// foretell says where a workspace moves, and marks what is not known before.
-func (s *workspace) foretell(ctx context.Context, was, plan workspaceModel, r *resource.ModifyPlanResponse) {
+// previewUpdate says where a workspace moves, and marks what is not known before.
+func (s *workspace) previewUpdate(ctx context.Context, prior, plan workspaceModel, r *resource.ModifyPlanResponse) {
 	to, cell, region := "", "", ""
 	switch pin := plan.Pin.ValueString(); {
 	case plan.Pin.IsUnknown() || plan.HomeRegion.IsUnknown():
 		to = "where it is to be then"
-	case pin != "" && pin != was.Cell.ValueString():
+	case pin != "" && pin != prior.Cell.ValueString():
 		to, cell = "cell "+pin, pin
-	case !plan.HomeRegion.Equal(was.HomeRegion):
+	case !plan.HomeRegion.Equal(prior.HomeRegion):
 		region = plan.HomeRegion.ValueString()
 		to = "region " + region
 	}
 	if to != "" {
-		say := fmt.Sprintf("%s goes from cell %s to %s, while its people go on.", was.Slug.ValueString(), was.Cell.ValueString(), to)
+		detail := fmt.Sprintf("%s goes from cell %s to %s, while its people go on.", prior.Slug.ValueString(), prior.Cell.ValueString(), to)
 		if s.control != nil && cell+region != "" {
-			if f := forecast(ctx, s.control, was.ID.ValueString(), cell, region); f.GetPauseUs() > 0 {
-				say += fmt.Sprintf(" There are about %.1f MB to copy; then they wait for about %s.", float64(f.GetBytes())/1e6, about(time.Duration(f.GetPauseUs())*time.Microsecond))
+			if f := forecast(ctx, s.control, prior.ID.ValueString(), cell, region); f.GetPauseUs() > 0 {
+				detail += fmt.Sprintf(" There are about %.1f MB to copy; then they wait for about %s.", float64(f.GetBytes())/1e6, formatApprox(time.Duration(f.GetPauseUs())*time.Microsecond))
 			}
 		}
-		r.Diagnostics.AddWarning("Moves a workspace", say)
+		r.Diagnostics.AddWarning("Moves a workspace", detail)
 		r.Diagnostics.Append(r.Plan.SetAttribute(ctx, path.Root("cell"), types.StringUnknown())...)
 	}
-	if was.State.ValueString() == creating { // the last apply waited in vain
+	if prior.State.ValueString() == creating { // the last apply waited in vain
 		r.Diagnostics.Append(r.Plan.SetAttribute(ctx, path.Root("state"), types.StringUnknown())...)
 	}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // regions is the data source parley_regions.
-type regions struct{ source }
+type regions struct{ baseDataSource }
 
 type regionRow struct {
 	ID            string   `tfsdk:"id"`
@@ -27,7 +27,7 @@ func (*regions) Metadata(_ context.Context, _ datasource.MetadataRequest, r *dat
 func (*regions) Schema(_ context.Context, _ datasource.SchemaRequest, r *datasource.SchemaResponse) {
 	r.Schema = schema.Schema{
 		MarkdownDescription: "All regions.",
-		Attributes: map[string]schema.Attribute{"regions": rows("The regions, by id.", map[string]schema.Attribute{
+		Attributes: map[string]schema.Attribute{"regions": listAttribute("The regions, by id.", map[string]schema.Attribute{
 			"id":             schema.StringAttribute{Computed: true, MarkdownDescription: "Its name."},
 			"etcd_endpoints": schema.ListAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "`host:port` of its etcd members."},
 		})},
@@ -36,12 +36,12 @@ func (*regions) Schema(_ context.Context, _ datasource.SchemaRequest, r *datasou
 
 // Read implements datasource.DataSource.
 func (s *regions) Read(ctx context.Context, _ datasource.ReadRequest, r *datasource.ReadResponse) {
-	if !known(s.control, &r.Diagnostics) {
+	if !configured(s.control, &r.Diagnostics) {
 		return
 	}
 	all, err := s.control.listRegions(ctx)
 	if err != nil {
-		refuse(&r.Diagnostics, "Regions can't be read", err)
+		addError(&r.Diagnostics, "Regions can't be read", err)
 		return
 	}
 	out := struct {
@@ -53,12 +53,12 @@ func (s *regions) Read(ctx context.Context, _ datasource.ReadRequest, r *datasou
 	r.Diagnostics.Append(r.State.Set(ctx, out)...)
 }
 
-func rows(say string, of map[string]schema.Attribute) schema.ListNestedAttribute {
-	return schema.ListNestedAttribute{Computed: true, MarkdownDescription: say, NestedObject: schema.NestedAttributeObject{Attributes: of}}
+func listAttribute(description string, attrs map[string]schema.Attribute) schema.ListNestedAttribute {
+	return schema.ListNestedAttribute{Computed: true, MarkdownDescription: description, NestedObject: schema.NestedAttributeObject{Attributes: attrs}}
 }
 
 // cells is the data source parley_cells.
-type cells struct{ source }
+type cells struct{ baseDataSource }
 
 type cellsModel struct {
 	Region types.String `tfsdk:"region"`
@@ -98,7 +98,7 @@ func (*cells) Schema(_ context.Context, _ datasource.SchemaRequest, r *datasourc
 		MarkdownDescription: "Cells with their load.",
 		Attributes: map[string]schema.Attribute{
 			"region": schema.StringAttribute{Optional: true, MarkdownDescription: "Only those of a region."},
-			"cells": rows("The cells, by id.", map[string]schema.Attribute{
+			"cells": listAttribute("The cells, by id.", map[string]schema.Attribute{
 				"id":         schema.StringAttribute{Computed: true, MarkdownDescription: "Its name."},
 				"region":     schema.StringAttribute{Computed: true, MarkdownDescription: "The region that it is in."},
 				"state":      schema.StringAttribute{Computed: true, MarkdownDescription: "`active` or `cordoned`."},
@@ -125,17 +125,17 @@ func (*cells) Schema(_ context.Context, _ datasource.SchemaRequest, r *datasourc
 func (s *cells) Read(ctx context.Context, q datasource.ReadRequest, r *datasource.ReadResponse) {
 	var m cellsModel
 	r.Diagnostics.Append(q.Config.Get(ctx, &m)...)
-	if r.Diagnostics.HasError() || !known(s.control, &r.Diagnostics) {
+	if r.Diagnostics.HasError() || !configured(s.control, &r.Diagnostics) {
 		return
 	}
 	all, err := s.control.listCells(ctx)
 	if err != nil {
-		refuse(&r.Diagnostics, "Cells can't be read", err)
+		addError(&r.Diagnostics, "Cells can't be read", err)
 		return
 	}
 	m.Cells = []cellRow{}
 	for _, c := range all {
-		if fits(m.Region, c.GetRegion()) {
+		if matches(m.Region, c.GetRegion()) {
 			m.Cells = append(m.Cells, cellRowOf(c))
 		}
 	}
@@ -151,11 +151,13 @@ func cellRowOf(c *controlv1.Cell) cellRow {
 	}
 }
 
-// fits reports whether a filter lets something through.
-func fits(filter types.String, is string) bool { return filter.IsNull() || filter.ValueString() == is }
+// matches reports whether a filter lets something through.
+func matches(filter types.String, value string) bool {
+	return filter.IsNull() || filter.ValueString() == value
+}
 
 // workspaces is the data source parley_workspaces.
-type workspaces struct{ source }
+type workspaces struct{ baseDataSource }
 
 type workspacesModel struct {
 	HomeRegion types.String   `tfsdk:"home_region"`
@@ -184,20 +186,20 @@ func (*workspaces) Metadata(_ context.Context, _ datasource.MetadataRequest, r *
 
 // Schema implements datasource.DataSource.
 func (*workspaces) Schema(_ context.Context, _ datasource.SchemaRequest, r *datasource.SchemaResponse) {
-	word := func(say string) schema.Attribute {
-		return schema.StringAttribute{Computed: true, MarkdownDescription: say}
+	stringAttr := func(description string) schema.Attribute {
+		return schema.StringAttribute{Computed: true, MarkdownDescription: description}
 	}
 	r.Schema = schema.Schema{
 		MarkdownDescription: "Workspaces and where they are.",
 		Attributes: map[string]schema.Attribute{
 			"home_region": schema.StringAttribute{Optional: true, MarkdownDescription: "Only those that live in a region."},
 			"cell":        schema.StringAttribute{Optional: true, MarkdownDescription: "Only those in a cell."},
-			"workspaces": rows("The workspaces, by id.", map[string]schema.Attribute{
-				"id": word("Its id."), "slug": word("Its short name."), "name": word("The name that people see."), "home_region": word("The region that it lives in."),
+			"workspaces": listAttribute("The workspaces, by id.", map[string]schema.Attribute{
+				"id": stringAttr("Its id."), "slug": stringAttr("Its short name."), "name": stringAttr("The name that people see."), "home_region": stringAttr("The region that it lives in."),
 				"residency": schema.ListAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "The regions that its data may be in; none for any."},
-				"pin":       word("The cell that it has to be in, if any."), "anti_affinity": word("Its group, if any."),
+				"pin":       stringAttr("The cell that it has to be in, if any."), "anti_affinity": stringAttr("Its group, if any."),
 				"protected": schema.BoolAttribute{Computed: true, MarkdownDescription: "Whether it can't be deleted."},
-				"cell":      word("The cell that it is in."), "state": word("`creating`, `active` or `deleting`."),
+				"cell":      stringAttr("The cell that it is in."), "state": stringAttr("`creating`, `active` or `deleting`."),
 				"connections": schema.Int64Attribute{Computed: true, MarkdownDescription: "People connected, of the busiest workspaces of each cell; 0 for the others."},
 			}),
 		},
@@ -208,17 +210,17 @@ func (*workspaces) Schema(_ context.Context, _ datasource.SchemaRequest, r *data
 func (s *workspaces) Read(ctx context.Context, q datasource.ReadRequest, r *datasource.ReadResponse) {
 	var m workspacesModel
 	r.Diagnostics.Append(q.Config.Get(ctx, &m)...)
-	if r.Diagnostics.HasError() || !known(s.control, &r.Diagnostics) {
+	if r.Diagnostics.HasError() || !configured(s.control, &r.Diagnostics) {
 		return
 	}
 	all, err := s.control.listWorkspaces(ctx)
 	if err != nil {
-		refuse(&r.Diagnostics, "Workspaces can't be read", err)
+		addError(&r.Diagnostics, "Workspaces can't be read", err)
 		return
 	}
 	m.Workspaces = []workspaceRow{}
 	for _, w := range all {
-		if !fits(m.HomeRegion, w.GetHomeRegion()) || !fits(m.Cell, w.GetCell()) {
+		if !matches(m.HomeRegion, w.GetHomeRegion()) || !matches(m.Cell, w.GetCell()) {
 			continue
 		}
 		m.Workspaces = append(m.Workspaces, workspaceRow{

@@ -14,11 +14,11 @@ import (
 	controlv1 "parley/internal/gen/parley/control/v1"
 )
 
-// passingToken is the ephemeral resource parley_operator_token: it is revoked when Terraform is done
+// ephemeralToken is the ephemeral resource parley_operator_token: it is revoked when Terraform is done
 // with it, and ends by itself should Terraform not come to that.
-type passingToken struct{ passing }
+type ephemeralToken struct{ baseEphemeral }
 
-type passingModel struct {
+type ephemeralTokenModel struct {
 	Name   types.String `tfsdk:"name"`
 	Scopes types.Set    `tfsdk:"scopes"`
 	TTL    types.String `tfsdk:"ttl"`
@@ -27,17 +27,17 @@ type passingModel struct {
 }
 
 const (
-	ttlNormal = time.Hour
-	keyID     = "id" // of the private data
+	defaultTTL = time.Hour
+	keyID      = "id" // of the private data
 )
 
 // Metadata implements ephemeral.EphemeralResource.
-func (*passingToken) Metadata(_ context.Context, _ ephemeral.MetadataRequest, r *ephemeral.MetadataResponse) {
+func (*ephemeralToken) Metadata(_ context.Context, _ ephemeral.MetadataRequest, r *ephemeral.MetadataResponse) {
 	r.TypeName = "parley_operator_token"
 }
 
 // Schema implements ephemeral.EphemeralResource.
-func (*passingToken) Schema(_ context.Context, _ ephemeral.SchemaRequest, r *ephemeral.SchemaResponse) {
+func (*ephemeralToken) Schema(_ context.Context, _ ephemeral.SchemaRequest, r *ephemeral.SchemaResponse) {
 	r.Schema = schema.Schema{
 		MarkdownDescription: "An operator token for the length of one plan or apply. It is in no state and no plan, and is revoked in the end. The provider's own token needs the scope `all`.",
 		Attributes: map[string]schema.Attribute{
@@ -45,10 +45,10 @@ func (*passingToken) Schema(_ context.Context, _ ephemeral.SchemaRequest, r *eph
 			"scopes": schema.SetAttribute{
 				Required: true, ElementType: types.StringType,
 				Validators:          []validator.Set{setvalidator.SizeAtLeast(1), setvalidator.ValueStringsAre(stringvalidator.OneOf(scopeNames()...))},
-				MarkdownDescription: scopesSay,
+				MarkdownDescription: scopesDescription,
 			},
 			"ttl": schema.StringAttribute{
-				Optional: true, Validators: []validator.String{span{}},
+				Optional: true, Validators: []validator.String{durationValidator{}},
 				MarkdownDescription: "When it ends at the latest, like `30m`. Default: `1h`.",
 			},
 			"id":     schema.StringAttribute{Computed: true, MarkdownDescription: "Its id."},
@@ -57,14 +57,14 @@ func (*passingToken) Schema(_ context.Context, _ ephemeral.SchemaRequest, r *eph
 	}
 }
 
-// span is the validator of lengths of time.
-type span struct{}
+// durationValidator is the validator of lengths of time.
+type durationValidator struct{}
 
-func (span) Description(context.Context) string             { return "must be a time like 30m or 2h" }
-func (s span) MarkdownDescription(c context.Context) string { return s.Description(c) }
+func (durationValidator) Description(context.Context) string             { return "must be a time like 30m or 2h" }
+func (s durationValidator) MarkdownDescription(c context.Context) string { return s.Description(c) }
 
 // ValidateString implements validator.String.
-func (s span) ValidateString(ctx context.Context, q validator.StringRequest, r *validator.StringResponse) {
+func (s durationValidator) ValidateString(ctx context.Context, q validator.StringRequest, r *validator.StringResponse) {
 	if q.ConfigValue.IsNull() || q.ConfigValue.IsUnknown() {
 		return
 	}
@@ -74,36 +74,36 @@ func (s span) ValidateString(ctx context.Context, q validator.StringRequest, r *
 }
 
 // Open implements ephemeral.EphemeralResource.
-func (p *passingToken) Open(ctx context.Context, q ephemeral.OpenRequest, r *ephemeral.OpenResponse) {
-	var m passingModel
+func (p *ephemeralToken) Open(ctx context.Context, q ephemeral.OpenRequest, r *ephemeral.OpenResponse) {
+	var m ephemeralTokenModel
 	r.Diagnostics.Append(q.Config.Get(ctx, &m)...)
-	scopes := texts(ctx, &r.Diagnostics, m.Scopes)
-	if r.Diagnostics.HasError() || !known(p.control, &r.Diagnostics) {
+	scopes := toStrings(ctx, &r.Diagnostics, m.Scopes)
+	if r.Diagnostics.HasError() || !configured(p.control, &r.Diagnostics) {
 		return
 	}
-	ttl := ttlNormal
+	ttl := defaultTTL
 	if given, err := time.ParseDuration(m.TTL.ValueString()); err == nil {
 		ttl = given
 	}
-	made, err := makeToken(ctx, p.control, &controlv1.CreateOperatorTokenRequest{Name: m.Name.ValueString(), Scopes: scopes, EndsUs: time.Now().Add(ttl).UnixMicro()})
+	created, err := createToken(ctx, p.control, &controlv1.CreateOperatorTokenRequest{Name: m.Name.ValueString(), Scopes: scopes, EndsUs: time.Now().Add(ttl).UnixMicro()})
 	if err != nil {
-		refuse(&r.Diagnostics, "Operator token "+m.Name.ValueString()+" can't be created", err)
+		addError(&r.Diagnostics, "Operator token "+m.Name.ValueString()+" can't be created", err)
 		return
 	}
-	id := made.GetOperatorToken().GetId()
+	id := created.GetOperatorToken().GetId()
 	r.Diagnostics.Append(r.Private.SetKey(ctx, keyID, []byte(`"`+id+`"`))...) // it has to be JSON
-	m.ID, m.Secret = types.StringValue(id), types.StringValue(made.GetSecret())
+	m.ID, m.Secret = types.StringValue(id), types.StringValue(created.GetSecret())
 	r.Diagnostics.Append(r.Result.Set(ctx, m)...)
 }
 
 // Close implements ephemeral.EphemeralResourceWithClose.
-func (p *passingToken) Close(ctx context.Context, q ephemeral.CloseRequest, r *ephemeral.CloseResponse) {
-	id, faults := q.Private.GetKey(ctx, keyID)
-	r.Diagnostics.Append(faults...)
-	if len(id) == 0 || !known(p.control, &r.Diagnostics) {
+func (p *ephemeralToken) Close(ctx context.Context, q ephemeral.CloseRequest, r *ephemeral.CloseResponse) {
+	id, diags := q.Private.GetKey(ctx, keyID)
+	r.Diagnostics.Append(diags...)
+	if len(id) == 0 || !configured(p.control, &r.Diagnostics) {
 		return
 	}
 	if err := revoke(ctx, p.control, string(id[1:len(id)-1])); err != nil {
-		refuse(&r.Diagnostics, "An operator token can't be revoked", err)
+		addError(&r.Diagnostics, "An operator token can't be revoked", err)
 	}
 }

@@ -13,24 +13,24 @@ import (
 	"parley/internal/problem"
 )
 
-// refuse tells what is wrong, at the attribute that is at fault if the control plane names one.
-func refuse(d *diag.Diagnostics, what string, err error) {
-	if at := attribute(err); at != "" {
-		d.AddAttributeError(path.Root(at), what, explain(err))
+// addError tells what is wrong, at the attribute that is at fault if the control plane names one.
+func addError(d *diag.Diagnostics, summary string, err error) {
+	if at := errorAttribute(err); at != "" {
+		d.AddAttributeError(path.Root(at), summary, errorDetail(err))
 		return
 	}
-	d.AddError(what, explain(err))
+	d.AddError(summary, errorDetail(err))
 }
 
-// explain is an error as people read it, with what helps, and what operators find the call by.
-func explain(err error) string {
+// errorDetail is an error as people read it, with what helps, and what operators find the call by.
+func errorDetail(err error) string {
 	if id := operator.RequestOf(err); id != "" {
-		return reason(err) + "\nRequest " + id + " in the control plane's logs."
+		return errorMessage(err) + "\nRequest " + id + " in the control plane's logs."
 	}
-	return reason(err)
+	return errorMessage(err)
 }
 
-func reason(err error) string {
+func errorMessage(err error) string {
 	text := err.Error()
 	if p, ok := errors.AsType[*problem.Error](err); ok { // what it wraps is said in it
 		text = p.Msg
@@ -57,8 +57,8 @@ func reason(err error) string {
 	}
 }
 
-// attribute is the one that an error is about; "" = none, or one that configurations don't have.
-func attribute(err error) string {
+// errorAttribute is the one that an error is about; "" = none, or one that configurations don't have.
+func errorAttribute(err error) string {
 	field := ""
 	if e, ok := errors.AsType[*connect.Error](err); ok {
 		field = e.Meta().Get(operator.HeaderField)
@@ -84,15 +84,15 @@ func attribute(err error) string {
 	}
 }
 
-// taken says how to go on with an object that exists already.
-func taken(err error, resource, id string) error {
+// withImportHint says how to go on with an object that exists already.
+func withImportHint(err error, resource, id string) error {
 	if err == nil || operator.KindOf(err) != problem.Conflict {
 		return err
 	}
-	return problem.Wrap(err, problem.Conflict, "%s.\nTo look after the one that is there: terraform import %s.NAME %s", strings.TrimSuffix(reason(err), "."), resource, id)
+	return problem.Wrap(err, problem.Conflict, "%s.\nTo look after the one that is there: terraform import %s.NAME %s", strings.TrimSuffix(errorMessage(err), "."), resource, id)
 }
 
-// changed refuses to write over what somebody else changed after the plan was made.
-func changed(field string, before, now, plan any) error {
+// stalePlanError refuses to write over what somebody else changed after the plan was made.
+func stalePlanError(field string, before, now, plan any) error {
 	return problem.Field(field, "somebody has changed it since the plan was made: it was %v, it is %v, and was to be %v. Plan again", before, now, plan)
 }

@@ -1,0 +1,125 @@
+package provider
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	controlv1 "parley/internal/gen/parley/control/v1"
+	"parley/internal/problem"
+	"parley/migration/convoy"
+)
+
+// reconcile has a workspace be as it is wanted. If it has to live elsewhere for that, it moves first: what
+// would hold it where it is goes before the move, and what holds it where it then is comes after.
+func (s *workspace) reconcile(ctx context.Context, current, before, want *controlv1.Workspace) (*controlv1.Workspace, error) {
+	if !sameWorkspaceSettings(current, want) && !sameWorkspaceSettings(current, before) {
+		return nil, stalePlanError("", formatWorkspaceSettings(before), formatWorkspaceSettings(current), formatWorkspaceSettings(want))
+	}
+	cell, region, err := s.destination(ctx, current, want)
+	if err != nil {
+		return nil, err
+	}
+	if cell != "" || region != "" {
+		relaxed := proto.CloneOf(current)
+		relaxed.Pin = ""
+		if len(current.GetResidency()) > 0 {
+			relaxed.Residency = union(current.GetResidency(), want.GetResidency(), want.GetHomeRegion())
+		}
+		if current, err = s.updateSettings(ctx, relaxed); err != nil {
+			return nil, err
+		}
+		if err := s.move(ctx, current, cell, region); err != nil {
+			return nil, err
+		}
+	}
+	return s.updateSettings(ctx, want)
+}
+
+// destination is the cell or the region that a workspace has to move to; neither if it may stay.
+func (s *workspace) destination(ctx context.Context, current, want *controlv1.Workspace) (cell, region string, err error) {
+	if to := want.GetPin(); to != "" && to != current.GetCell() {
+		c, err := s.control.GetCell(ctx, connect.NewRequest(&controlv1.GetCellRequest{Id: to}))
+		if err != nil {
+			return "", "", err
+		}
+		if at := c.Msg.GetCell().GetRegion(); at != want.GetHomeRegion() {
+			return "", "", problem.Field("pin", "cell %s is in region %s, and home_region is %s", to, at, want.GetHomeRegion())
+		}
+		return to, "", nil
+	}
+	if want.GetHomeRegion() != current.GetHomeRegion() {
+		return "", want.GetHomeRegion(), nil
+	}
+	return "", "", nil
+}
+
+// move moves a workspace while its people go on, and waits until it is there.
+func (s *workspace) move(ctx context.Context, current *controlv1.Workspace, cell, region string) error {
+	return retry(ctx, func() error {
+		now, err := s.get(ctx, current.GetId())
+		if err != nil {
+			return err
+		}
+		if now.GetCell() == cell || region != "" && now.GetHomeRegion() == region { // an answer was lost
+			return nil
+		}
+		r, err := s.control.MoveWorkspace(ctx, connect.NewRequest(&controlv1.MoveWorkspaceRequest{
+			Workspace: current.GetId(), ToCell: cell, ToRegion: region, Mutation: &controlv1.Mutation{DryRun: true},
+		}))
+		if err != nil {
+			return err
+		}
+		plan := convoy.Plan{Client: s.control, Moves: []*controlv1.Migration{r.Msg.GetMigration()}}
+		return plan.Run(ctx, nil)
+	}, idempotent)
+}
+
+// updateSettings changes what operators write about a workspace.
+func (s *workspace) updateSettings(ctx context.Context, want *controlv1.Workspace) (current *controlv1.Workspace, err error) {
+	err = retry(ctx, func() error {
+		var err error
+		if current, err = s.get(ctx, want.GetId()); err != nil || sameWorkspaceSettings(current, want) {
+			return err
+		}
+		change := &controlv1.UpdateWorkspaceRequest{Workspace: want.GetId(), Mutation: &controlv1.Mutation{ExpectedVersion: current.GetVersion()}}
+		for _, f := range []struct {
+			to        **string
+			now, want string
+		}{
+			{&change.Name, current.GetName(), want.GetName()},
+			{&change.Pin, current.GetPin(), want.GetPin()},
+			{&change.AntiAffinity, current.GetAntiAffinity(), want.GetAntiAffinity()},
+		} {
+			if f.now != f.want {
+				*f.to = new(f.want)
+			}
+		}
+		if !sameSet(current.GetResidency(), want.GetResidency()) {
+			change.Residency = &controlv1.Regions{Ids: want.GetResidency()}
+		}
+		if current.GetProtected() != want.GetProtected() {
+			change.Protected = new(want.GetProtected())
+		}
+		r, err := s.control.UpdateWorkspace(ctx, connect.NewRequest(change))
+		if err == nil {
+			current = r.Msg.GetWorkspace()
+		}
+		return err
+	}, idempotent)
+	return current, err
+}
+
+func union(a, b []string, c string) []string {
+	all := append(slices.Concat(a, b), c)
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// formatWorkspaceSettings is what operators have written about a workspace, for people.
+func formatWorkspaceSettings(w *controlv1.Workspace) string {
+	return fmt.Sprintf("{name %q, residency %v, pin %q, anti_affinity %q, protected %v}", w.GetName(), w.GetResidency(), w.GetPin(), w.GetAntiAffinity(), w.GetProtected())
+}
