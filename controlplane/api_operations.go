@@ -147,7 +147,7 @@ func (a *api) Watch(ctx context.Context, r *connect.Request[controlv1.WatchReque
 		if !known {
 			return problem.New(problem.Unauthentic, "the operator token was revoked")
 		}
-		changes, grown, ok := a.n.fsm.changesAfter(at)
+		changes, stateChanged, ok := a.n.fsm.changesAfter(at)
 		if !ok {
 			return problem.New(problem.Precond, "changes after index %d are no longer available; list again, then watch", at)
 		}
@@ -162,7 +162,7 @@ func (a *api) Watch(ctx context.Context, r *connect.Request[controlv1.WatchReque
 			}
 		}
 		select {
-		case <-grown:
+		case <-stateChanged:
 		case <-a.stopping:
 			return problem.New(problem.Unavailable, "this node is shutting down; resume the watch on another node from index %d", at)
 		case <-ctx.Done():

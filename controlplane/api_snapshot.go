@@ -31,7 +31,7 @@ func (a *api) SaveSnapshot(ctx context.Context, _ *connect.Request[controlv1.Sav
 		s = now.WithoutSeeds(func(k state.SigningKey) []byte { return tokenKey(k).Public })
 	})
 	r, w := io.Pipe()
-	go func() { _ = w.CloseWithError(s.Write(w)) }() // never fails
+	go func() { _ = w.CloseWithError(s.Write(w)) }() // CloseWithError always returns nil
 	defer func() { _ = r.Close() }()                 // unblocks the writer
 	buf := make([]byte, snapshotChunkSize)
 	for {

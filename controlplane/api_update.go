@@ -117,7 +117,7 @@ func (n *Node) policy() (p state.Policy) {
 
 func policyProto(p state.Policy) *controlv1.PlacementPolicy {
 	return &controlv1.PlacementPolicy{
-		Automatic: p.Automatic, MovesPerHour: int32(p.MovesPerHour), Headroom: p.Headroom, Windows: p.Windows, //nolint:gosec // bounded
+		Automatic: p.Automatic, MovesPerHour: int32(p.MovesPerHour), Headroom: p.Headroom, Windows: p.Windows, //nolint:gosec // the value is limited to the int32 range
 		PauseMaxUs: p.PauseMax, Version: p.Version, Halted: p.Halted,
 	}
 }

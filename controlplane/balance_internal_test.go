@@ -32,7 +32,7 @@ func TestMovedLately(t *testing.T) {
 		t.Errorf("%d in the last hour, %d under way, %q", lately, under, bad)
 	}
 	for says, m := range map[string]migration.Move{
-		"nobody was answered": over(time.Minute, 3*time.Second, migration.Moved), "too little disk": over(time.Minute, time.Second, migration.Stayed),
+		"had a write pause of": over(time.Minute, 3*time.Second, migration.Moved), "too little disk": over(time.Minute, time.Second, migration.Stayed),
 	} {
 		n.fsm.state.Moves[16] = m
 		if _, _, bad := a.recentMoves(policy, now); !strings.Contains(bad, says) || !strings.Contains(bad, "migration 16") {

@@ -54,7 +54,7 @@ func (l *leader) runCommands(ctx context.Context) {
 	var all sync.WaitGroup
 	defer all.Wait()
 	for {
-		grown := l.n.fsm.nextChange()
+		stateChanged := l.n.fsm.nextChange()
 		var cells []string
 		l.n.fsm.read(func(s *state.State) { cells = slices.Collect(maps.Keys(s.Cells)) })
 		for _, cell := range cells {
@@ -64,7 +64,7 @@ func (l *leader) runCommands(ctx context.Context) {
 			}
 		}
 		select {
-		case <-grown:
+		case <-stateChanged:
 		case <-ctx.Done():
 			return
 		}
@@ -81,12 +81,12 @@ const (
 func (l *leader) runCellCommands(ctx context.Context, web *http.Client, cell string) {
 	wait := commandBackoffMin
 	for {
-		grown := l.n.fsm.nextChange()
+		stateChanged := l.n.fsm.nextChange()
 		_, _, _, statusChanged := l.liveEndpoints()
 		if l.sendPending(ctx, web, cell) {
 			wait = commandBackoffMin
 			select {
-			case <-grown:
+			case <-stateChanged:
 			case <-ctx.Done():
 				return
 			}

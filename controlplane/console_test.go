@@ -285,7 +285,7 @@ func TestConvoys(t *testing.T) {
 		r, err := do.ListMigrations(t.Context(), connect.NewRequest(&controlv1.ListMigrationsRequest{}))
 		return err == nil && len(r.Msg.GetMigrations()) == 1 && r.Msg.GetMigrations()[0].GetWorkspace() == w.GetId() && r.Msg.GetMigrations()[0].GetActor() == "bootstrap"
 	})
-	look := func() *controlv1.Convoy {
+	getBatch := func() *controlv1.Convoy {
 		r, err := at(c.Follower(), t).ListConvoys(t.Context(), connect.NewRequest(&controlv1.ListConvoysRequest{}))
 		if all := must(t, r, err).GetConvoys(); len(all) == 1 && all[0].GetId() == begun.GetConvoy().GetId() {
 			return all[0]
@@ -293,21 +293,21 @@ func TestConvoys(t *testing.T) {
 		t.Fatalf("convoys: %v", r.Msg)
 		return nil
 	}
-	if is := look(); is.GetEndedUs() != 0 || is.GetWorkspaces() != 1 || is.GetActor() != "bootstrap" {
+	if is := getBatch(); is.GetEndedUs() != 0 || is.GetWorkspaces() != 1 || is.GetActor() != "bootstrap" {
 		t.Errorf("under way: %v", is)
 	}
 	undo := func(dry bool) int {
 		r, err := do.Undrain(t.Context(), connect.NewRequest(&controlv1.UndrainRequest{Cell: "eu-1", Mutation: &controlv1.Mutation{DryRun: dry}}))
 		return len(must(t, r, err).GetMigrations())
 	}
-	if n := undo(true); n != 1 || look().GetEndedUs() != 0 {
+	if n := undo(true); n != 1 || getBatch().GetEndedUs() != 0 {
 		t.Errorf("%d moves would be cancelled", n)
 	}
 	if n := undo(false); n != 1 {
 		t.Errorf("%d moves were cancelled", n)
 	}
-	c.Await("the drain has ended", func() bool { return look().GetEndedUs() != 0 })
-	if is := look(); is.GetHalted() != "stopped by bootstrap" || is.GetMoved() != 0 {
+	c.Await("the drain has ended", func() bool { return getBatch().GetEndedUs() != 0 })
+	if is := getBatch(); is.GetHalted() != "stopped by bootstrap" || is.GetMoved() != 0 {
 		t.Errorf("in the end: %v", is)
 	}
 	_, err = do.StopConvoy(t.Context(), connect.NewRequest(&controlv1.StopConvoyRequest{Id: "none"}))

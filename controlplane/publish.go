@@ -34,7 +34,7 @@ func (l *leader) runPublishers(ctx context.Context) {
 		}
 	}()
 	for {
-		grown := l.n.fsm.nextChange()
+		stateChanged := l.n.fsm.nextChange()
 		rs := map[string]state.Region{}
 		l.n.fsm.read(func(s *state.State) { maps.Copy(rs, s.Regions) })
 		for id, p := range running {
@@ -50,7 +50,7 @@ func (l *leader) runPublishers(ctx context.Context) {
 			}
 		}
 		select {
-		case <-grown:
+		case <-stateChanged:
 		case <-ctx.Done():
 			return
 		}
@@ -194,7 +194,7 @@ func (l *leader) publish(ctx context.Context, r state.Region, p *regions.Publish
 	defer check.Stop()
 	for {
 		_, _, n, statusChanged := l.liveEndpoints()
-		changes, grown, ok := l.n.fsm.changesAfter(at)
+		changes, stateChanged, ok := l.n.fsm.changesAfter(at)
 		if !ok {
 			return problem.New(problem.Precond, "changes after index %d are no longer available", at)
 		}
@@ -220,7 +220,7 @@ func (l *leader) publish(ctx context.Context, r state.Region, p *regions.Publish
 			continue
 		}
 		select {
-		case <-grown:
+		case <-stateChanged:
 		case <-statusChanged:
 		case repair = <-foreign:
 			l.n.log.Error("another client modified routes in the region's etcd; restoring them", "region", r.ID, "workspaces", repair)

@@ -81,11 +81,11 @@ func (d *fullDisk) outlasted(t *testing.T, log *watchedLog, store func() error) 
 	stored := make(chan error, 1)
 	go func() { stored <- store() }()
 	limit := time.After(time.Minute)
-	look := time.NewTicker(time.Millisecond)
-	defer look.Stop()
+	poll := time.NewTicker(time.Millisecond)
+	defer poll.Stop()
 	for !log.stalled(time.Now()) {
 		select {
-		case <-look.C:
+		case <-poll.C:
 		case err := <-stored:
 			t.Fatalf("stored on a full disk: %v", err)
 		case <-limit:

@@ -15,9 +15,9 @@ func TestCapacityKeepsHeadroom(t *testing.T) {
 	r := placement.Request{Expected: placement.Load{Connections: 100, PostsPerS: 10}}
 	wantReasons(t, only(t, with(700, 70, 79), r)) // exactly at the limit
 	wantReasons(t, only(t, with(701, 70.5, 80), r),
-		"workspaces: 80 in use and 1 expected are above 80 (100 less 20% headroom)",
-		"connections: 701 in use and 100 expected are above 800 (1000 less 20% headroom)",
-		"posts/s: 70.5 in use and 10 expected are above 80 (100 less 20% headroom)")
+		"workspaces: 80 in use plus 1 expected exceeds 80 (100 minus 20% headroom)",
+		"connections: 701 in use plus 100 expected exceeds 800 (1000 minus 20% headroom)",
+		"posts/s: 70.5 in use plus 10 expected exceeds 80 (100 minus 20% headroom)")
 }
 
 func TestCapacityOfZeroHasNoLimit(t *testing.T) {
@@ -31,7 +31,7 @@ func TestCellForOneWorkspaceTakesOne(t *testing.T) {
 	}
 	wantReasons(t, only(t, with(0), placement.Request{}))
 	wantReasons(t, only(t, with(1), placement.Request{}),
-		"workspaces: 1 in use and 1 expected are above 1 (1 less 20% headroom, but never below 1)")
+		"workspaces: 1 in use plus 1 expected exceeds 1 (1 minus 20% headroom, but never below 1)")
 }
 
 func TestHeadroomCanBeSet(t *testing.T) {

@@ -50,11 +50,11 @@ func TestOnlyActiveCellsChosenAndAllReasonsGiven(t *testing.T) {
 	})
 	r := placement.Request{Workspace: "W1", HomeRegion: "eu", Residency: []topology.RegionID{"eu", "ch"}, Pin: "eu-9", AntiAffinity: "acme"}
 	wantReasons(t, only(t, c, r),
-		"it is in region us, the workspace's home is eu",
-		"it is in region us, the workspace's data may only be in eu, ch",
+		"it is in region us, but the workspace's home region is eu",
+		"it is in region us, but the workspace's data may only be in eu, ch",
 		"the workspace is pinned to cell eu-9",
-		"it is cordoned, only active cells take workspaces",
-		"workspaces: 100 in use and 1 expected are above 80 (100 less 20% headroom)",
+		"it is cordoned, and only active cells accept workspaces",
+		"workspaces: 100 in use plus 1 expected exceeds 80 (100 minus 20% headroom)",
 		`it holds another workspace of the anti-affinity group "acme"`,
 	)
 }

@@ -109,7 +109,7 @@ func checkConnection(ctx context.Context, endpoint string, conf *tls.Config) err
 	case err == nil:
 		return checkHTTP2(ctx, secure, endpoint)
 	case errors.As(err, new(tls.RecordHeaderError)):
-		return problem.Wrap(err, problem.Invalid, "etcd at %s: the server does not use TLS; specify etcd's client port and run etcd with --cert-file and --client-cert-auth", endpoint)
+		return problem.Wrap(err, problem.Invalid, "etcd at %s: TLS handshake failed because the server does not use TLS; specify etcd's client port and run etcd with --cert-file and --client-cert-auth", endpoint)
 	case errors.As(err, &verifyErr):
 		return problem.Wrap(err, problem.Unauthentic, "etcd at %s: %s; issue it a certificate from the same CA with `parley pki issue --role etcd`", endpoint, verifyErr.Msg)
 	case ctx.Err() != nil:

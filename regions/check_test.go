@@ -34,13 +34,13 @@ func TestCheck_SaysWhatAnswers(t *testing.T) {
 		away     bool
 		says     string
 	}{
-		"nobody":                     {"127.0.0.1:1", ours, true, "can't be reached"},
-		"silence":                    {answering(t, ""), ours, true, "does not answer"},
-		"garbage":                    {answering(t, "HTTP/1.1 400 Bad Request\r\n\r\n"), ours, false, "speaks no TLS"},
-		"without TLS":                {plain.conf.ClientAddr, ours, false, "no TLS"},
-		"another authority":          {at, other.issue(t, pki.RoleGateway).Client(pki.RoleEtcd), false, "not from our authority"},
+		"nobody":                     {"127.0.0.1:1", ours, true, "cannot connect"},
+		"silence":                    {answering(t, ""), ours, true, "did not respond"},
+		"garbage":                    {answering(t, "HTTP/1.1 400 Bad Request\r\n\r\n"), ours, false, "does not use TLS"},
+		"without TLS":                {plain.conf.ClientAddr, ours, false, "TLS handshake failed"},
+		"another authority":          {at, other.issue(t, pki.RoleGateway).Client(pki.RoleEtcd), false, "cannot be verified against the trusted CA"},
 		"not an etcd's certificate":  {at, ca.issue(t, pki.RoleGateway).Client(pki.RoleEdge), false, "expected"},
-		"a certificate of another's": {at, mixed(ours, other.issue(t, pki.RoleGateway).Client(pki.RoleEtcd)), false, "refuses this role's certificate"},
+		"a certificate of another's": {at, mixed(ours, other.issue(t, pki.RoleGateway).Client(pki.RoleEtcd)), false, "rejected this role's certificate"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

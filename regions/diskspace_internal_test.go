@@ -65,7 +65,7 @@ func TestEtcd_OutlastsAFullDisk(t *testing.T) {
 		until(nil)
 	}
 	etcd.Close()
-	for _, line := range []string{"the disk is nearly full", "the disk has room again"} {
+	for _, line := range []string{"disk is nearly full", "disk space is available again"} {
 		if n := strings.Count(said.String(), line); n != 2 {
 			t.Errorf("%q was said %d times of 2", line, n)
 		}

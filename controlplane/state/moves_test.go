@@ -45,7 +45,7 @@ func TestMoves(t *testing.T) {
 
 	refused("before its cell has opened it", problem.Conflict, "creating", apply(state.BeginMove, state.MoveBody{ID: w1, To: "c"}))
 	do(state.Activate, state.ActivateBody{ID: w1, Epoch: 1})
-	refused("to a cordoned cell", problem.Unavailable, `"b" takes no workspaces`, apply(state.BeginMove, state.MoveBody{ID: w1, To: "b"}))
+	refused("to a cordoned cell", problem.Unavailable, `"b" is not accepting workspaces`, apply(state.BeginMove, state.MoveBody{ID: w1, To: "b"}))
 	refused("to where it is", problem.Conflict, "already", apply(state.BeginMove, state.MoveBody{ID: w1, To: "a"}))
 
 	do(state.BeginMove, state.MoveBody{ID: w1, To: "c", Actor: "me"})
@@ -54,7 +54,7 @@ func TestMoves(t *testing.T) {
 		return apply(state.AdvanceMove, migration.Advance{Workspace: w1, Number: m, To: to})
 	}
 	places("a+gc+g")
-	refused("twice", problem.Conflict, "is being moved to cell c already", apply(state.BeginMove, state.MoveBody{ID: w1, To: "c"}))
+	refused("twice", problem.Conflict, "is already being moved to cell c", apply(state.BeginMove, state.MoveBody{ID: w1, To: "c"}))
 	refused("deleted meanwhile", problem.Conflict, "parley migration cancel", apply(state.DeleteWorkspace, state.DeleteWorkspaceBody{ID: w1}))
 	refused("committed before the switch", problem.Conflict, "copying", advance(first, migration.Committed))
 	if err := advance(first, migration.Aborted); err != nil {
@@ -69,7 +69,7 @@ func TestMoves(t *testing.T) {
 	later := migration.Pace{AheadUntil: 1 << 60}
 	do(state.AheadMove, state.MoveBody{ID: w1, To: "c", Pace: later})
 	waiting := next
-	refused("twice, though it waits for an operator", problem.Conflict, "already, by move", apply(state.AheadMove, state.MoveBody{ID: w1, To: "c", Pace: later}))
+	refused("twice, though it waits for an operator", problem.Conflict, "already being moved to cell c by move", apply(state.AheadMove, state.MoveBody{ID: w1, To: "c", Pace: later}))
 	do(state.CreateCell, state.Cell{ID: "d", Region: "eu"})
 	do(state.BeginMove, state.MoveBody{ID: w1, To: "d"})
 	places("a+gc")

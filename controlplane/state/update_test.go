@@ -116,13 +116,13 @@ func TestUpdates_Refused(t *testing.T) {
 			return apply(state.CreateWorkspace, workspace(w2, "two", "a", ""))
 		}, state.UpdateCell, state.UpdateCellBody{ID: "a", Capacity: &state.Capacity{Workspaces: 1}}, problem.Invalid, "has 2 workspaces"},
 		"a pin elsewhere":       {nil, state.UpdateWorkspace, state.UpdateWorkspaceBody{ID: w1, Pin: new("c")}, problem.Conflict, "parley workspace move one --to c"},
-		"a pin nowhere":         {nil, state.UpdateWorkspace, state.UpdateWorkspaceBody{ID: w1, Pin: new("z")}, problem.Invalid, "no cell"},
-		"a residency nowhere":   {nil, state.UpdateWorkspace, state.UpdateWorkspaceBody{ID: w1, Residency: []string{"us"}}, problem.Invalid, "no region"},
+		"a pin nowhere":         {nil, state.UpdateWorkspace, state.UpdateWorkspaceBody{ID: w1, Pin: new("z")}, problem.Invalid, `cell "z" not found`},
+		"a residency nowhere":   {nil, state.UpdateWorkspace, state.UpdateWorkspaceBody{ID: w1, Residency: []string{"us"}}, problem.Invalid, `region "us" not found`},
 		"a residency elsewhere": {otherRegion, state.UpdateWorkspace, state.UpdateWorkspaceBody{ID: w1, Residency: []string{"us"}}, problem.Conflict, "parley workspace move one --to-region us"},
 		"a name that is none":   {nil, state.UpdateWorkspace, state.UpdateWorkspaceBody{ID: w1, Name: new("")}, problem.Invalid, "1 to 80"},
 		"a group that is there": {func(apply func(state.Type, any) error) error {
 			return apply(state.CreateWorkspace, workspace(w2, "two", "a", "banks"))
-		}, state.UpdateWorkspace, state.UpdateWorkspaceBody{ID: w1, AntiAffinity: new("banks")}, problem.Conflict, "another workspace of group"},
+		}, state.UpdateWorkspace, state.UpdateWorkspaceBody{ID: w1, AntiAffinity: new("banks")}, problem.Conflict, "another workspace of anti-affinity group"},
 		"a protected workspace is deleted": {func(apply func(state.Type, any) error) error {
 			return apply(state.UpdateWorkspace, state.UpdateWorkspaceBody{ID: w1, Protected: &yes})
 		}, state.DeleteWorkspace, state.DeleteWorkspaceBody{ID: w1, CellIsGone: true}, problem.Conflict, "--protected=false"},

@@ -95,11 +95,11 @@ func TestLoad_NamesWhatIsWrong(t *testing.T) {
 		{"unknown key", "name: x\nnam: y\n", "", nil, []string{"nam", "[2:1]"}},
 		{"no YAML", "name: [", "", nil, []string{"c.yaml"}},
 		{"wrong kind", "count: many\n", "", nil, []string{"[1:8] this must be a whole number", "count: many"}},
-		{"a section", "name: {a: b}\n", "", nil, []string{"this must be a text"}},
+		{"a section", "name: {a: b}\n", "", nil, []string{"this must be a string"}},
 		{"too much", "count: 99999999999999999999\n", "", nil, []string{"whole number"}},
 		{"environment", "", "PARLEY_WAIT=soon", nil, []string{"PARLEY_WAIT", "soon", "1.5s"}},
 		{"flag", "", "", []string{"--count", "x"}, []string{"--count", `"x"`, "number"}},
-		{"too big", "name: " + strings.Repeat("x", 1<<20), "", nil, []string{"config", "at most"}},
+		{"too big", "name: " + strings.Repeat("x", 1<<20), "", nil, []string{"config", "the limit"}},
 	} {
 		t.Run(s.name, func(t *testing.T) {
 			_, err := load(t, s.file, s.env, s.args...)

@@ -43,15 +43,15 @@ func TestVerify(t *testing.T) {
 	}
 	for name, c := range map[string]struct{ tok, want string }{
 		"good":             {ok, ""},
-		"none":             {"", "a token is needed"},
-		"another key":      {signed(other, good, now), "not known here"},
+		"none":             {"", "a token is required"},
+		"another key":      {signed(other, good, now), "unknown key"},
 		"expired":          {signed(known, expired, now.Add(-time.Hour)), "has expired"},
-		"from the future":  {signed(known, good, now.Add(10*time.Minute)), "from the future"},
-		"tampered":         {ok[:len(ok)-6] + "AAAAAA", "signature is wrong"},
-		"another method":   {hmac, "signature is wrong"},
+		"from the future":  {signed(known, good, now.Add(10*time.Minute)), "in the future"},
+		"tampered":         {ok[:len(ok)-6] + "AAAAAA", "signature is invalid"},
+		"another method":   {hmac, "signature is invalid"},
 		"not a token":      {"hello", "malformed"},
 		"far too long":     {strings.Repeat("a", token.BytesMax+1), "longer than"},
-		"payload replaced": {strings.Join([]string{strings.Split(ok, ".")[0], "eyJ3cyI6IlcyIn0", strings.Split(ok, ".")[2]}, "."), "signature is wrong"},
+		"payload replaced": {strings.Join([]string{strings.Split(ok, ".")[0], "eyJ3cyI6IlcyIn0", strings.Split(ok, ".")[2]}, "."), "signature is invalid"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, err := v.Verify(c.tok, now)
