@@ -1,5 +1,5 @@
-// Package detour leads connections to other addresses than those that servers
-// go by, where a bastion, a NAT or a drill stands before them.
+// Package detour redirects connections from a server's advertised address to another address, such
+// as that of a bastion host, a NAT gateway or a fault-injection proxy.
 package detour
 
 import (
@@ -17,21 +17,19 @@ import (
 	"parley/internal/problem"
 )
 
-// Map says, for addresses that a config or a server names, where to connect
-// instead. Both sides are host:port. An address is looked up as it is named, before
-// its host is resolved, and once: what it leads to is not looked up again.
+// Map maps configured or advertised addresses to the addresses to dial instead. Keys and values are
+// host:port. The lookup happens before DNS resolution and is not recursive.
 type Map map[string]string
 
-// Validate lists every side that is no address, or that is written in a way in
-// which no address is named.
+// Validate reports every key or value that is not a host:port address in canonical form.
 func (m Map) Validate() error {
 	var errs []error
 	for _, named := range slices.Sorted(maps.Keys(m)) {
 		for _, addr := range [...]string{named, m[named]} {
 			if canonical, ok := canonical(addr); !ok {
-				errs = append(errs, problem.Field("via", "%q is not host:port, with a port from 1 to 65535", addr))
+				errs = append(errs, problem.Field("via", "%q is not host:port with a port from 1 to 65535", addr))
 			} else if canonical != addr {
-				errs = append(errs, problem.Field("via", "%q must be written %q", addr, canonical))
+				errs = append(errs, problem.Field("via", "%q must be written as %q", addr, canonical))
 			}
 		}
 	}
@@ -51,8 +49,8 @@ func canonical(addr string) (_ string, ok bool) {
 	return net.JoinHostPort(host, strconv.FormatUint(n, 10)), true
 }
 
-// Leads reports whether any address with this host leads elsewhere: then it must
-// be dialled by that name.
+// Leads reports whether any address on host is redirected. If so, the caller must dial the host by
+// that name instead of resolving it first.
 func (m Map) Leads(host string) bool {
 	for named := range m {
 		if h, _, err := net.SplitHostPort(named); err == nil && h == host {
@@ -62,16 +60,17 @@ func (m Map) Leads(host string) bool {
 	return false
 }
 
-// Dialer dials as net.Dialer does, to where its Map leads.
+// Dialer wraps a net.Dialer and applies the redirects in Via.
 type Dialer struct {
 	Via Map
 	Net net.Dialer
-	// TLS, if set, is spoken with what is reached, as with the server of the name that
-	// was dialled. Net.Timeout then bounds the handshake, too.
+	// TLS, if set, enables TLS. The server name defaults to the host of the original address, not
+	// of the redirect target. Net.Timeout also covers the handshake.
 	TLS *tls.Config
 }
 
-// DialContext is what drivers ask of a dialer.
+// DialContext connects to addr or to its redirect target. It implements the dialer interface of
+// database drivers.
 func (d *Dialer) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
 	if d.Net.Timeout > 0 {
 		var cancel context.CancelFunc
@@ -91,7 +90,7 @@ func (d *Dialer) DialContext(ctx context.Context, network, addr string) (net.Con
 	conf := d.TLS
 	if conf.ServerName == "" {
 		conf = conf.Clone()
-		conf.ServerName, _, _ = net.SplitHostPort(addr) // it was dialled, so it has a host
+		conf.ServerName, _, _ = net.SplitHostPort(addr) // the dial succeeded, so addr is valid
 	}
 	c := tls.Client(raw, conf)
 	if err := c.HandshakeContext(ctx); err != nil {
@@ -100,20 +99,20 @@ func (d *Dialer) DialContext(ctx context.Context, network, addr string) (net.Con
 	return c, nil
 }
 
-// conn is a connection whose other end goes by the address that was dialled: drivers
-// learn from it where a node is. What else a TCP connection can do is kept.
+// conn is a TCP connection that reports the original address as its remote address, which database
+// drivers use to identify a node. It keeps all other methods of net.TCPConn.
 type conn struct {
 	*net.TCPConn
 	original net.Addr
 }
 
-// RemoteAddr is the named address.
+// RemoteAddr returns the address before redirection.
 func (c conn) RemoteAddr() net.Addr { return c.original }
 
 func withRemoteAddr(raw net.Conn, original string) net.Conn {
 	tcp, ok := raw.(*net.TCPConn)
 	addr, err := netip.ParseAddrPort(original)
-	if !ok || err != nil { // a name is no address to tell
+	if !ok || err != nil { // a net.TCPAddr cannot hold a host name
 		return raw
 	}
 	return conn{tcp, net.TCPAddrFromAddrPort(addr)}

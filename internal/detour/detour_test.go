@@ -36,8 +36,8 @@ func TestMap_Validate(t *testing.T) {
 		"10.0.3.1:0":           "is not host:port",
 		"10.0.3.1:90420":       "is not host:port",
 		"http://10.0.3.1:9200": "is not host:port",
-		"DB.example:5432":      `must be written "db.example:5432"`,
-		"[2001:DB8:0::1]:9092": `must be written "[2001:db8::1]:9092"`,
+		"DB.example:5432":      `must be written as "db.example:5432"`,
+		"[2001:DB8:0::1]:9092": `must be written as "[2001:db8::1]:9092"`,
 	} {
 		for _, m := range []detour.Map{{addr: "127.0.0.1:1"}, {"127.0.0.1:1": addr}} {
 			err := m.Validate()

@@ -1,5 +1,4 @@
-// Package disk is about disks that run full: how much room is left, and how to
-// outlast it when there is none.
+// Package disk reports free disk space and retries writes while a disk is full.
 package disk
 
 import (
@@ -10,34 +9,33 @@ import (
 	"time"
 )
 
-// IsFull reports whether err says that a disk, or somebody's share of it, is full.
+// IsFull reports whether err indicates a full disk or an exceeded disk quota.
 func IsFull(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// Free is how many bytes can still be written to the disk that dir is on.
+// Free returns the number of bytes available on the file system that contains dir.
 func Free(dir string) (uint64, error) {
 	free, _, err := Room(dir)
 	return free, err
 }
 
-// Room is Free, and how many bytes there are on that disk in all.
+// Room returns the available and total bytes of the file system that contains dir.
 func Room(dir string) (free, total uint64, err error) {
 	var st syscall.Statfs_t
 	if err := syscall.Statfs(dir, &st); err != nil {
 		return 0, 0, err
 	}
-	block := uint64(st.Bsize) //nolint:gosec // a block's size is above 0
+	block := uint64(st.Bsize) //nolint:gosec // the block size is positive
 	return st.Bavail * block, st.Blocks * block, nil
 }
 
-// retryInterval is how often who waits for room tries again.
+// retryInterval is the delay between write attempts on a full disk.
 const retryInterval = 250 * time.Millisecond
 
-// Patience makes writes wait while the disk is full, for engines that can't go on
-// after one has failed. Whoever frees space ends the wait; nobody has to restart
-// anything. It tells the log when the first write begins to wait, and when the last
-// has been done.
+// Patience blocks and retries writes while the disk is full, for storage engines that cannot
+// recover from a failed write. Writes resume as soon as space is freed, without a restart. It logs
+// when the first write blocks and when the last blocked write returns.
 type Patience struct {
 	log *slog.Logger
 
@@ -47,13 +45,13 @@ type Patience struct {
 	stopped bool
 }
 
-// NewPatience makes one; log should say whose disk it is.
+// NewPatience returns a write retrier. log should identify the component that uses the disk.
 func NewPatience(log *slog.Logger) *Patience {
 	return &Patience{log: log, stop: make(chan struct{})}
 }
 
-// Do repeats a write for as long as it fails for want of room. After End such a
-// failure is returned.
+// Do calls write and retries it while it fails because the disk is full. After End, Do returns that
+// error instead of retrying.
 func (p *Patience) Do(write func() error) error {
 	err := write()
 	if !IsFull(err) || !p.addWaiter(err) {
@@ -66,28 +64,28 @@ func (p *Patience) Do(write func() error) error {
 		case <-t.C:
 			if err = write(); !IsFull(err) {
 				if p.removeWaiter() {
-					p.log.Warn("the disk has room again: what waited goes on")
+					p.log.Warn("disk space is available again; resuming writes")
 				}
 				return err
 			}
 		case <-p.stop:
 			if p.removeWaiter() {
-				p.log.Warn("the disk is still full; what waited is given up")
+				p.log.Warn("disk is still full; abandoning blocked writes")
 			}
 			return err
 		}
 	}
 }
 
-// Waits reports whether a write waits now.
+// Waits reports whether any write is blocked on a full disk.
 func (p *Patience) Waits() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.waiting > 0
 }
 
-// End lets writes fail from now on, so that who stops does not wait for room. It
-// may be called again.
+// End stops all current and future retries, so that shutdown does not wait for disk space. It is
+// idempotent.
 func (p *Patience) End() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -104,12 +102,12 @@ func (p *Patience) addWaiter(err error) bool {
 		return false
 	}
 	if p.waiting++; p.waiting == 1 {
-		p.log.Error("the disk is full: writes wait until space is freed", "err", err)
+		p.log.Error("disk is full; blocking writes until space is freed", "err", err)
 	}
 	return true
 }
 
-// removeWaiter reports whether nobody waits any more.
+// removeWaiter unregisters a blocked write and reports whether it was the last one.
 func (p *Patience) removeWaiter() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

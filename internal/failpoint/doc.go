@@ -1,66 +1,66 @@
-// Package failpoint lets a drill break our own processes at named places. It does
-// so only in builds with the tag failpoints; in all others every function here is
-// empty and costs nothing.
+// Package failpoint injects faults at named points in Parley's code. It is active only with the
+// failpoints build tag; in other builds its functions are no-ops with no runtime cost.
 //
-// A place has a name ("channel.commit") and says whose it is (a server's or a
-// gateway's id), so that one of several in a process can be broken. What a place
-// is to do is set through Handler.
+// A failpoint has a name ("channel.commit") and an instance (a channel server or gateway ID), so
+// that a fault can target one of several components in a process. Failpoints are configured through
+// Handler.
 package failpoint
 
 import "errors"
 
-// ErrCrash ends the context of a part that is to fall dead where it stands:
-// sockets are cut, nothing is released, nothing is flushed.
-var ErrCrash = errors.New("crashed by a drill")
+// ErrCrash is the context cancellation cause that simulates a crash: the component drops its
+// connections without releasing or flushing anything.
+var ErrCrash = errors.New("crash injected by a drill")
 
-// Names of places.
+// Failpoint names.
 const (
-	ChannelCommit  = "channel.commit"  // before the store is asked to commit
-	ChannelConfirm = "channel.confirm" // after the write, before the fence rows are read
-	ChannelShow    = "channel.show"    // after the confirmation, before anything leaves
-	ChannelPublish = "channel.publish" // one event of one change: it may be dropped
-	ChannelBeacon  = "channel.beacon"  // one beacon: it may be dropped
-	ChannelPing    = "channel.ping"    // the answer to a ping
-	ChannelLook    = "channel.look"    // before a server compares what it holds
-	RosterNotice   = "roster.notice"   // the notice to a user whose channels changed: it may be dropped
-	RaftAppend     = "raft.append"     // before Raft's log is written
-	DiskRoom       = "disk.room"       // an error says that the disk is full
-	LeaseRenew     = "lease.renew"     // a simulated part renews its lease
+	ChannelCommit  = "channel.commit"  // before the write to the store
+	ChannelConfirm = "channel.confirm" // after the write, before the fencing token check
+	ChannelShow    = "channel.show"    // after the fencing token check, before any ack or event is sent
+	ChannelPublish = "channel.publish" // when a change's event is published; supports drop
+	ChannelBeacon  = "channel.beacon"  // when a beacon is published; supports drop
+	ChannelPing    = "channel.ping"    // before a ping response
+	ChannelLook    = "channel.look"    // before a server reconciles its shard ownership
+	RosterNotice   = "roster.notice"   // when a user is notified of a membership change; supports drop
+	RaftAppend     = "raft.append"     // before a write to the Raft log
+	DiskRoom       = "disk.room"       // an injected error simulates a full disk
+	LeaseRenew     = "lease.renew"     // when a simulated component renews its lease
 )
 
-// Names of mutants: steps that a simulation leaves out, to see that it would
-// notice.
+// Mutant names. A mutant is a deliberate protocol bug, enabled to verify that the simulation
+// detects it.
 const (
-	NoFenceRead  = "mutant.no-fence-read"  // a commit is not confirmed by the fence rows
-	NoSeal       = "mutant.no-seal"        // a takeover does not seal what is above the tail
+	NoFenceRead  = "mutant.no-fence-read"  // a commit skips the fencing token check
+	NoSeal       = "mutant.no-seal"        // a shard takeover does not seal the log beyond its tail
 	PublishEarly = "mutant.publish-early"  // changes are published before they are committed
 	ResumeAhead  = "mutant.resume-ahead"   // an edge resumes a session one rev too far
-	NoBeacon     = "mutant.no-beacon"      // gateways do not look at beacons
-	TrustOldLink = "mutant.trust-old-link" // an edge takes a session's events from any link
+	NoBeacon     = "mutant.no-beacon"      // gateways ignore beacons
+	TrustOldLink = "mutant.trust-old-link" // an edge accepts a session's events from any link
 
-	// Those of moves.
-	OpenDoor     = "mutant.open-door"     // a turn takes what was let in before the workspace was shut
-	LeaveTurns   = "mutant.leave-turns"   // who shuts a workspace does not wait for turns under way
-	LookOnce     = "mutant.look-once"     // who has read something, or put a mark, answers without looking where the workspace is
-	LeaveRows    = "mutant.leave-rows"    // the directory is not compared again once it was copied
-	WriteClosing = "mutant.write-closing" // a directory that is closed takes new changes
-	OldKeys      = "mutant.old-keys"      // entries of the outbox have the same keys in each cell
-	LeaveMarks   = "mutant.leave-marks"   // marks are not copied once more from a fenced workspace
+	// Mutants of workspace moves.
+	OpenDoor     = "mutant.open-door"     // a group commit includes requests admitted before the workspace was closed to writes
+	LeaveTurns   = "mutant.leave-turns"   // closing a workspace to writes does not wait for in-flight commits
+	LookOnce     = "mutant.look-once"     // reads and read position updates respond without rechecking that the cell still serves the workspace
+	LeaveRows    = "mutant.leave-rows"    // the directory is not compared again after the initial copy
+	WriteClosing = "mutant.write-closing" // a closed directory accepts new changes
+	OldKeys      = "mutant.old-keys"      // outbox entries use the same keys in every cell
+	LeaveMarks   = "mutant.leave-marks"   // the final copy of read positions from a fenced workspace is skipped
 )
 
-// Order says what a place is to do.
+// Order is a fault injection rule: it selects a failpoint and the action to perform there.
 type Order struct {
 	Name string `json:"name"`
-	Of   string `json:"of,omitempty"` // "" = of all
-	// Do is block (until the order is taken back), delay, error, drop, crash (the
-	// whole process, by SIGKILL), mutate, or for a clock shift or freeze.
+	Of   string `json:"of,omitempty"` // component ID; "" matches all
+	// Do is the action: block (until the rule is removed), delay, error, drop, crash (SIGKILL the
+	// whole process) or mutate. Clocks support shift and freeze.
 	Do    string `json:"do"`
-	For   string `json:"for,omitempty"`   // of delay and shift: a duration, also negative
-	Count int    `json:"count,omitempty"` // how often; 0 = until it is taken back
+	For   string `json:"for,omitempty"`   // duration for delay and shift; may be negative
+	Count int    `json:"count,omitempty"` // maximum number of hits; 0 means unlimited
 }
 
-// Everywhere is the Name of an Order for all places of a part: a pause of it.
+// Everywhere is the Order.Name that matches all failpoints of a component. It is used to simulate a
+// process pause.
 const Everywhere = "*"
 
-// ClockName is the Name of an Order about a part's clock.
+// ClockName is the Order.Name that selects a component's clock.
 const ClockName = "clock"

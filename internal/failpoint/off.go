@@ -8,28 +8,28 @@ import (
 	"time"
 )
 
-// Enabled says whether this build can be broken.
+// Enabled reports whether this build supports fault injection.
 const Enabled = false
 
-// At does what is set at a place: it may block, wait, or end the process, and
-// returns the error that is set.
+// At evaluates a failpoint, which may block, sleep, kill the process or return an injected error.
+// It is a no-op in this build.
 func At(context.Context, string, string) error { return nil }
 
-// Hang is At for what a pause holds up for longer than any deadline: what was
-// about to be done is done late.
+// Hang is like At but ignores deadlines, to simulate an operation that runs late after a long
+// process pause.
 func Hang(string, string) error { return nil }
 
-// Drop reports whether what is about to leave a place should be lost.
+// Drop reports whether the caller should drop the message it is about to send.
 func Drop(string, string) bool { return false }
 
-// Mutant reports whether a step is to be left out.
+// Mutant reports whether the named deliberate bug is enabled.
 func Mutant(string) bool { return false }
 
-// Clock is the clock of one part.
+// Clock returns a component's clock, which is time.Now in this build.
 func Clock(string) func() time.Time { return time.Now }
 
-// Crashed reports whether ctx was ended by ErrCrash.
+// Crashed reports whether ctx was canceled with ErrCrash.
 func Crashed(context.Context) bool { return false }
 
-// Handler sets and lists failpoints; nil in this build.
+// Handler returns the HTTP handler that sets and lists failpoints. It is nil in this build.
 func Handler() http.Handler { return nil }

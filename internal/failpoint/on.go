@@ -15,14 +15,14 @@ import (
 	"parley/internal/problem"
 )
 
-// Enabled says whether this build can be broken.
+// Enabled reports whether this build supports fault injection.
 const Enabled = true
 
 type rule struct {
 	Order
 	wait    time.Duration
 	hits    int
-	removed chan struct{} // closed when the order is taken back
+	removed chan struct{} // closed when the rule is removed
 }
 
 var (
@@ -31,7 +31,8 @@ var (
 	clocks = map[string]*clock{}
 )
 
-// match takes one use of the order for a place.
+// match returns the first active rule for the failpoint that has one of the given actions, and
+// counts a hit. It returns nil if there is none.
 func match(name, instance string, actions ...string) *rule {
 	mu.Lock()
 	defer mu.Unlock()
@@ -47,7 +48,7 @@ func match(name, instance string, actions ...string) *rule {
 	return nil
 }
 
-// At does what is set at a place.
+// At evaluates a failpoint, which may block, sleep, kill the process or return an injected error.
 func At(ctx context.Context, name, instance string) error {
 	o := match(name, instance, "block", "delay", "error", "crash")
 	if o == nil {
@@ -58,7 +59,7 @@ func At(ctx context.Context, name, instance string) error {
 		_ = syscall.Kill(syscall.Getpid(), syscall.SIGKILL)
 		select {}
 	case "error":
-		return problem.New(problem.Unavailable, "a drill lets %s fail", name)
+		return problem.New(problem.Unavailable, "error injected at failpoint %s", name)
 	case "delay":
 		t := time.NewTimer(o.wait)
 		defer t.Stop()
@@ -76,17 +77,17 @@ func At(ctx context.Context, name, instance string) error {
 	}
 }
 
-// Hang is At for what a pause holds up for longer than any deadline: what was
-// about to be done is done late.
+// Hang is like At but ignores deadlines, to simulate an operation that runs late after a long
+// process pause.
 func Hang(name, instance string) error { return At(context.Background(), name, instance) }
 
-// Drop reports whether what is about to leave a place should be lost.
+// Drop reports whether the caller should drop the message it is about to send.
 func Drop(name, instance string) bool { return match(name, instance, "drop") != nil }
 
-// Mutant reports whether a step is to be left out.
+// Mutant reports whether the named deliberate bug is enabled.
 func Mutant(name string) bool { return match(name, "", "mutate") != nil }
 
-// Set arms an order until undo is called.
+// Set activates a rule until undo is called.
 func Set(o Order) (undo func(), err error) {
 	a, err := arm(o)
 	if err != nil {
@@ -95,16 +96,16 @@ func Set(o Order) (undo func(), err error) {
 	return func() { disarm(a) }, nil
 }
 
-// Crashed reports whether ctx was ended by ErrCrash.
+// Crashed reports whether ctx was canceled with ErrCrash.
 func Crashed(ctx context.Context) bool { return errors.Is(context.Cause(ctx), ErrCrash) }
 
-// clock is a part's clock, which a drill may move or stop.
+// clock is a component's clock, which a drill can shift or freeze.
 type clock struct {
 	shift  time.Duration
-	frozen time.Time // zero = it goes
+	frozen time.Time // zero while the clock is running
 }
 
-// Clock is the clock of one part.
+// Clock returns the clock of the given component.
 func Clock(instance string) func() time.Time {
 	mu.Lock()
 	defer mu.Unlock()
@@ -123,8 +124,8 @@ func Clock(instance string) func() time.Time {
 	}
 }
 
-// Handler takes an order by POST, lists the orders by GET, and takes them all
-// back by DELETE.
+// Handler returns the failpoint HTTP handler: POST adds a rule, GET lists the rules and DELETE
+// removes them all.
 func Handler() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.Method {
@@ -138,7 +139,7 @@ func Handler() http.Handler {
 			d := json.NewDecoder(http.MaxBytesReader(w, r.Body, 64<<10))
 			d.DisallowUnknownFields()
 			if err := d.Decode(&o); err != nil {
-				problem.Write(w, problem.Wrap(err, problem.Invalid, "the body is no failpoint: %v", err))
+				problem.Write(w, problem.Wrap(err, problem.Invalid, "invalid failpoint in request body: %v", err))
 				return
 			}
 			if _, err := arm(o); err != nil {
@@ -147,7 +148,7 @@ func Handler() http.Handler {
 			}
 			w.WriteHeader(http.StatusNoContent)
 		default:
-			problem.Write(w, problem.New(problem.Method, "GET, POST or DELETE"))
+			problem.Write(w, problem.New(problem.Method, "method must be GET, POST or DELETE"))
 		}
 	})
 }
@@ -166,13 +167,13 @@ func arm(o Order) (*rule, error) {
 		c := clocks[o.Of]
 		switch {
 		case c == nil:
-			return nil, problem.Field("of", "there is no clock of %q", o.Of)
+			return nil, problem.Field("of", "no clock is registered for %q", o.Of)
 		case o.Do == "freeze":
 			c.frozen = time.Now().Add(c.shift)
 		case o.Do == "shift":
 			c.shift, c.frozen = a.wait, time.Time{}
 		default:
-			return nil, problem.Field("do", "a clock can shift or freeze")
+			return nil, problem.Field("do", "must be shift or freeze for a clock")
 		}
 		return a, nil
 	}
@@ -185,7 +186,7 @@ func arm(o Order) (*rule, error) {
 	}
 }
 
-// disarm takes one order back.
+// disarm removes one rule.
 func disarm(a *rule) {
 	mu.Lock()
 	defer mu.Unlock()
@@ -222,5 +223,5 @@ func list(w http.ResponseWriter) {
 	}
 	mu.Unlock()
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(out) // the peer may be gone
+	_ = json.NewEncoder(w).Encode(out) // the client may have disconnected
 }

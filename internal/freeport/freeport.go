@@ -1,4 +1,5 @@
-// Package freeport finds ports for those who have to name an address before anybody listens there.
+// Package freeport allocates ports for callers that need to know an address before its listener
+// starts.
 package freeport
 
 import (
@@ -14,21 +15,21 @@ import (
 	"parley/internal/problem"
 )
 
-// Ports are taken below those that systems give to outgoing connections, which could have one before
-// it is listened at.
+// The range lies below the ephemeral ports, so that an outgoing connection cannot take a port
+// before its listener starts.
 const (
 	first = 15_000
 	last  = 32_000
 )
 
-// Next is a port of 127.0.0.1 that is free for TCP and UDP. All processes of this machine that ask
-// get one after the other: nobody else is given it for a while.
+// Next returns a port on 127.0.0.1 that is free for TCP and UDP. Processes allocate ports
+// sequentially from a shared counter file, so a port is not reused until the counter wraps around.
 func Next(ctx context.Context) (int, error) {
 	f, err := os.OpenFile(filepath.Join(os.TempDir(), fmt.Sprintf("parley-ports-%d", os.Getuid())), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return 0, err
 	}
-	defer func() { _ = f.Close() }() // and with it the lock
+	defer func() { _ = f.Close() }() // also releases the lock
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX); err != nil {
 		return 0, err
 	}
@@ -45,7 +46,7 @@ func Next(ctx context.Context) (int, error) {
 		if !isFree(ctx, port) {
 			continue
 		}
-		_, err := f.WriteAt([]byte(strconv.Itoa(port)), 0) // all have five digits
+		_, err := f.WriteAt([]byte(strconv.Itoa(port)), 0) // every port has five digits, so no truncation is needed
 		return port, err
 	}
 	return 0, problem.New(problem.Unavailable, "all ports from %d to %d are in use", first, last)

@@ -1,5 +1,5 @@
-// Package h3 serves HTTP/3 between our own roles. Its types are net/http's; every
-// quic-go type stays inside.
+// Package h3 serves HTTP/3 between Parley's roles. Its API uses net/http types and does not expose
+// quic-go.
 package h3
 
 import (
@@ -19,10 +19,10 @@ import (
 	"parley/internal/problem"
 )
 
-// Limits of a server's connections.
+// Connection limits and timeouts.
 const (
 	idleTimeout       = 30 * time.Second
-	maxStreams        = 1024 // requests under way on one connection
+	maxStreams        = 1024 // concurrent requests per connection
 	shutdownTimeout   = 5 * time.Second
 	maxHeaderBytes    = 64 << 10
 	keepAliveInterval = 10 * time.Second
@@ -38,18 +38,18 @@ type Server struct {
 	Net     network.Network
 }
 
-// Run listens, calls ready, serves until ctx ends, and lets requests that are
-// under way end for a short time.
+// Run listens, calls ready and serves until ctx is done. It then gives in-flight requests a short
+// grace period to finish.
 func (s *Server) Run(ctx context.Context, ready func()) error {
 	addr, err := net.ResolveUDPAddr("udp", s.Addr)
 	if err != nil {
-		return problem.Wrap(err, problem.Invalid, "the address %q", s.Addr)
+		return problem.Wrap(err, problem.Invalid, "invalid listen address %q", s.Addr)
 	}
 	socket, err := s.Net.UDP(addr)
 	if err != nil {
-		return problem.Wrap(err, problem.Unavailable, "%s can't be listened on: is another process using it?", s.Addr)
+		return problem.Wrap(err, problem.Unavailable, "cannot listen on %s: is another process using it?", s.Addr)
 	}
-	defer func() { _ = socket.Close() }() // the server has let go of it
+	defer func() { _ = socket.Close() }() // the server has stopped using it
 	srv := &http3.Server{
 		Handler: s.Handler, TLSConfig: http3.ConfigureTLSConfig(s.TLS), MaxHeaderBytes: maxHeaderBytes, Logger: s.Log,
 		QUICConfig: &quic.Config{
@@ -65,16 +65,16 @@ func (s *Server) Run(ctx context.Context, ready func()) error {
 	case <-ctx.Done():
 	}
 	if failpoint.Crashed(ctx) {
-		_ = socket.Close() // first: the dead say nothing
+		_ = socket.Close() // close first: a crashed server sends no shutdown frames
 	}
 	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
 	if err := srv.Shutdown(stop); err != nil && !errors.Is(err, context.DeadlineExceeded) {
-		s.Log.Warn("requests did not end in order", "addr", s.Addr, "err", err)
+		s.Log.Warn("graceful HTTP/3 shutdown failed", "addr", s.Addr, "err", err)
 	}
-	_ = srv.Close() // what would not end is cut
+	_ = srv.Close() // abort the remaining requests
 	if err := <-served; err != nil && !errors.Is(err, http.ErrServerClosed) {
-		s.Log.Debug("HTTP/3 server ended", "addr", s.Addr, "err", err)
+		s.Log.Debug("HTTP/3 server stopped", "addr", s.Addr, "err", err)
 	}
 	return nil
 }

@@ -1,5 +1,5 @@
-// Package ids makes the ids that Parley gives out: a letter for the kind and a
-// ULID, so that they sort by the time they were made.
+// Package ids generates Parley's IDs. An ID is a letter for the object type followed by a ULID, so
+// IDs sort by creation time.
 package ids
 
 import (
@@ -8,10 +8,10 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// Kind is the first letter of an id.
+// Kind is the first letter of an ID, which identifies the object type.
 type Kind byte
 
-// The kinds.
+// ID prefixes.
 const (
 	Workspace Kind = 'W'
 	Channel   Kind = 'C'
@@ -24,10 +24,10 @@ const (
 // Len is the length of an id: the letter and 26 characters.
 const Len = 1 + ulid.EncodedSize
 
-// New makes an id of the kind.
+// New generates an ID of kind k.
 func New(k Kind) string { return string(rune(k)) + ulid.Make().String() }
 
-// Valid reports whether s has the form of an id of the kind.
+// Valid reports whether s is a well-formed ID of kind k.
 func Valid(k Kind, s string) bool {
 	if len(s) != Len || s[0] != byte(k) {
 		return false
@@ -36,8 +36,8 @@ func Valid(k Kind, s string) bool {
 	return err == nil
 }
 
-// Made is when an id of the kind was made, to the millisecond; false if it has not
-// that form.
+// Made returns the creation time of an ID, with millisecond precision. It returns false if s is not
+// a valid ID of kind k.
 func Made(k Kind, s string) (time.Time, bool) {
 	if !Valid(k, s) {
 		return time.Time{}, false

@@ -1,5 +1,5 @@
-// Package jsontext finds what encoding/json would change silently: it puts U+FFFD
-// in the place of invalid UTF-8, and of half a surrogate pair (\ud800).
+// Package jsontext detects input that encoding/json would silently replace with U+FFFD: invalid
+// UTF-8 and unpaired surrogate escapes such as \ud800.
 package jsontext
 
 import (
@@ -10,13 +10,14 @@ import (
 	"unicode/utf8"
 )
 
-// What is wrong with a text.
+// Errors returned by Check.
 var (
 	ErrUTF8   = errors.New("is not valid UTF-8")
-	ErrHalved = errors.New("has half a surrogate pair, which is no character")
+	ErrHalved = errors.New("contains an unpaired UTF-16 surrogate")
 )
 
-// Check says what is wrong with JSON as a text, and at which byte.
+// Check validates the character encoding of the JSON text b. On error it also returns the byte
+// offset.
 func Check(b []byte) (offset int, err error) {
 	if !utf8.Valid(b) {
 		return invalidUTF8Offset(b), ErrUTF8
@@ -39,8 +40,8 @@ func invalidUTF8Offset(b []byte) int {
 	return at
 }
 
-// findUnpairedSurrogate finds an escape \uXXXX that is half of a surrogate pair without the other
-// half beside it.
+// findUnpairedSurrogate returns the offset of the first \uXXXX escape that is an unpaired
+// surrogate.
 func findUnpairedSurrogate(b []byte) (at int, found bool) {
 	for i := 0; i < len(b); i++ {
 		next := bytes.IndexByte(b[i:], '\\')
@@ -50,7 +51,7 @@ func findUnpairedSurrogate(b []byte) (at int, found bool) {
 		i += next
 		r, ok := parseEscape(b[i:])
 		if !ok {
-			i++ // the escape of one character, maybe of a backslash
+			i++ // skip the escaped character, which may be a backslash
 			continue
 		}
 		at = i

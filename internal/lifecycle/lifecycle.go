@@ -1,5 +1,5 @@
-// Package lifecycle starts the parts of a role in order, each after the one before
-// it is ready, and stops them in reverse.
+// Package lifecycle starts the components of a role in order, waiting for each to become ready, and
+// stops them in reverse order.
 package lifecycle
 
 import (
@@ -13,18 +13,18 @@ import (
 	"parley/internal/failpoint"
 )
 
-// Part is one thing with a life. Run acquires what it needs, calls ready once it
-// serves, serves until ctx ends, and releases everything before it returns. Drain,
-// if not nil, is called once before Run's ctx is ended in an orderly stop: it
-// hands work over while everything still runs.
+// Part is a long-running component. Run acquires its resources, calls ready once it is serving,
+// serves until ctx is done, and releases everything before it returns. Drain is optional. A
+// graceful shutdown calls it once before canceling Run's context, so that the component can hand
+// off work while it is still running.
 type Part struct {
 	Name  string
 	Run   func(ctx context.Context, ready func()) error
 	Drain func(ctx context.Context) error
 }
 
-// stopTimeout bounds the stop of one part after its drain; a part that does not
-// return by then is reported and left to the end of the process.
+// stopTimeout limits how long a component may take to stop after draining. After that, it is
+// reported as an error and abandoned until the process exits.
 const stopTimeout = 15 * time.Second
 
 type runningPart struct {
@@ -33,11 +33,11 @@ type runningPart struct {
 	done   chan error
 }
 
-// Run starts parts in order, calls ready, and runs them until ctx ends or one of
-// them fails or returns early; then it stops them in reverse, each drained within
-// drainMax first. It returns the first failure, nil for an orderly stop.
+// Run starts the components in order, calls ready, and waits until ctx is done or a component fails
+// or returns early. It then stops them in reverse order. A graceful shutdown first drains each one
+// for up to drainTimeout. Run returns the first failure, or nil after a graceful shutdown.
 func Run(ctx context.Context, ready func(), drainTimeout time.Duration, log *slog.Logger, parts ...Part) error {
-	failed := make(chan error, len(parts)) // one slot each: nobody blocks
+	failed := make(chan error, len(parts)) // buffered so that no sender blocks
 	var started []*runningPart
 	var err error
 	for _, p := range parts {
@@ -54,20 +54,20 @@ func Run(ctx context.Context, ready func(), drainTimeout time.Duration, log *slo
 	}
 	if failpoint.Crashed(ctx) {
 		for _, s := range started {
-			s.cancel(failpoint.ErrCrash) // all at once: nobody has time to say anything
+			s.cancel(failpoint.ErrCrash) // a simulated crash stops all components simultaneously
 		}
 	}
 	graceful := err == nil && !failpoint.Crashed(ctx)
 	for _, s := range slices.Backward(started) {
-		if stopErr := stop(s, graceful, drainTimeout, log); stopErr != nil && !errors.Is(err, stopErr) { // the first failure is told once
+		if stopErr := stop(s, graceful, drainTimeout, log); stopErr != nil && !errors.Is(err, stopErr) { // do not report the first failure twice
 			err = errors.Join(err, stopErr)
 		}
 	}
 	return err
 }
 
-// start runs a part on a context of its own, so that it ends when its turn comes
-// and not with ctx, and waits until it is ready.
+// start runs a component and waits until it is ready. The component's context is detached from ctx,
+// so that Run controls the shutdown order.
 func start(ctx context.Context, p Part, failed chan<- error, started *[]*runningPart) error {
 	partCtx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	r := &runningPart{Part: p, cancel: cancel, done: make(chan error, 1)}
@@ -77,7 +77,7 @@ func start(ctx context.Context, p Part, failed chan<- error, started *[]*running
 		err := p.Run(partCtx, func() { close(isReady) })
 		unexpected := partCtx.Err() == nil
 		if unexpected && err == nil {
-			err = errors.New("ended by itself")
+			err = errors.New("exited unexpectedly")
 		}
 		if err != nil {
 			err = fmt.Errorf("%s: %w", p.Name, err)
@@ -103,7 +103,7 @@ func stop(r *runningPart, graceful bool, drainTimeout time.Duration, log *slog.L
 	if graceful && r.Drain != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
 		if err := r.Drain(ctx); err != nil {
-			log.Warn("drain cut short", "part", r.Name, "err", err)
+			log.Warn("drain did not complete", "part", r.Name, "err", err)
 		}
 		cancel()
 	}

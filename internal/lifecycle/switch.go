@@ -11,7 +11,7 @@ import (
 	"parley/internal/problem"
 )
 
-// State is where a Switch stands.
+// State is the lifecycle state of a Switch.
 type State string
 
 // States of a Switch.
@@ -22,16 +22,16 @@ const (
 	Stopped  State = "stopped"
 )
 
-// Switch is several parts that belong together, such as a gateway with its API
-// and its entry in the registry, and can be stopped and started again by name
-// while the rest of the role runs on. It is a Part itself.
+// Switch is a named group of components, such as a gateway with its API and its registry entry,
+// that can be stopped and restarted while the rest of the role keeps running. The group itself runs
+// as a Part.
 type Switch struct {
 	name         string
 	newParts     func() ([]Part, error)
 	drainTimeout time.Duration
 	log          *slog.Logger
 	commands     chan command
-	done         chan struct{} // closed when the role has ended
+	done         chan struct{} // closed when the role has shut down
 
 	mu    sync.Mutex
 	state State
@@ -39,19 +39,19 @@ type Switch struct {
 
 type command struct {
 	start, crash bool
-	done         chan error // one slot
+	done         chan error // capacity 1
 }
 
-// NewSwitch makes a Switch that is on from the start. parts makes the parts
-// anew for each start.
+// NewSwitch returns a Switch that starts together with its role. It calls parts to create new
+// components on every start.
 func NewSwitch(name string, drainTimeout time.Duration, log *slog.Logger, parts func() ([]Part, error)) *Switch {
 	return &Switch{name: name, newParts: parts, drainTimeout: drainTimeout, log: log, commands: make(chan command), done: make(chan struct{}), state: Starting}
 }
 
-// Name is the switch's name.
+// Name returns the name of the group.
 func (s *Switch) Name() string { return s.name }
 
-// State is where it stands.
+// State returns the current lifecycle state.
 func (s *Switch) State() State {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -64,19 +64,21 @@ func (s *Switch) setState(st State) {
 	s.mu.Unlock()
 }
 
-// Part is the switch as a part of its role. An end of the role drains it.
+// Part returns the group as a single component of its role. It is drained when the role shuts down.
 func (s *Switch) Part() Part { return Part{Name: s.name, Run: s.run} }
 
-// Stop drains and stops the parts, and waits for it. Stopped ones stay so.
+// Stop drains and stops the components and waits for them to exit. It is a no-op if they are
+// already stopped.
 func (s *Switch) Stop(ctx context.Context) error { return s.submit(ctx, command{}) }
 
-// Start starts the parts anew, and waits until they are ready.
+// Start starts the components if they are stopped and waits until they are ready.
 func (s *Switch) Start(ctx context.Context) error { return s.submit(ctx, command{start: true}) }
 
-// Crash lets the parts fall dead; Unsupported in builds that can't.
+// Crash simulates a crash of the components. It returns an Unsupported error in builds without
+// failpoints.
 func (s *Switch) Crash(ctx context.Context) error {
 	if !failpoint.Enabled {
-		return problem.New(problem.Unsupported, "this build can't be broken: build with -tags failpoints")
+		return problem.New(problem.Unsupported, "this build does not support fault injection: build with -tags failpoints")
 	}
 	return s.submit(ctx, command{crash: true})
 }
@@ -86,19 +88,19 @@ func (s *Switch) submit(ctx context.Context, cmd command) error {
 	select {
 	case s.commands <- cmd:
 	case <-s.done:
-		return problem.New(problem.Unavailable, "%s has ended with its role", s.name)
+		return problem.New(problem.Unavailable, "%s is unavailable: its role has shut down", s.name)
 	case <-ctx.Done():
-		return problem.Wrap(ctx.Err(), problem.Unavailable, "%s does not take orders now", s.name)
+		return problem.Wrap(ctx.Err(), problem.Unavailable, "%s did not accept the command in time", s.name)
 	}
 	select {
 	case err := <-cmd.done:
 		return err
 	case <-ctx.Done():
-		return problem.Wrap(ctx.Err(), problem.Unknown, "%s has not done it yet", s.name)
+		return problem.Wrap(ctx.Err(), problem.Unknown, "%s accepted the command but has not completed it yet", s.name)
 	}
 }
 
-// run follows orders until ctx ends.
+// run starts the components and executes commands until ctx is done.
 func (s *Switch) run(ctx context.Context, ready func()) error {
 	defer close(s.done)
 	defer s.setState(Stopped)
@@ -132,7 +134,7 @@ func (s *Switch) run(ctx context.Context, ready func()) error {
 	}
 }
 
-// execute carries an order out and returns what runs then.
+// execute applies a command and returns the running instance, or nil if the group is now stopped.
 func (s *Switch) execute(ctx context.Context, current *instance, cmd command) (*instance, error) {
 	switch {
 	case cmd.start && current != nil:
@@ -161,16 +163,16 @@ func (s *Switch) execute(ctx context.Context, current *instance, cmd command) (*
 	err := <-current.done
 	s.setState(Stopped)
 	if cmd.crash {
-		err = nil // the dead do not complain
+		err = nil // ignore errors caused by the simulated crash
 	}
 	return nil, err
 }
 
-// instance is one time that the parts are on.
+// instance is one run of the components, from start to stop.
 type instance struct {
 	cancel context.CancelCauseFunc
 	ready  chan struct{}
-	done   chan error // one slot
+	done   chan error // capacity 1
 }
 
 func (s *Switch) launch(ctx context.Context) (*instance, error) {
@@ -200,7 +202,7 @@ func (inst *instance) waitReady(ctx context.Context) error {
 
 func earlyExitError(err error) error {
 	if err == nil {
-		return problem.New(problem.Internal, "ended by itself")
+		return problem.New(problem.Internal, "exited unexpectedly")
 	}
 	return err
 }

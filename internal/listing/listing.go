@@ -1,4 +1,4 @@
-// Package listing reads lists of the control API to their end.
+// Package listing fetches all pages of the control API's paginated lists.
 package listing
 
 import (
@@ -10,7 +10,7 @@ import (
 	"parley/internal/gen/parley/control/v1/controlv1connect"
 )
 
-// All pages through a list.
+// All calls list for each page and returns the concatenated results.
 func All[T any](list func(page *controlv1.Page) ([]T, string, error)) ([]T, error) {
 	const size = 1000
 	var out []T
@@ -26,7 +26,7 @@ func All[T any](list func(page *controlv1.Page) ([]T, string, error)) ([]T, erro
 	}
 }
 
-// Cells are all cells, by id.
+// Cells returns all cells, sorted by ID.
 func Cells(ctx context.Context, c controlv1connect.ControlServiceClient) ([]*controlv1.Cell, error) {
 	return All(func(p *controlv1.Page) ([]*controlv1.Cell, string, error) {
 		r, err := c.ListCells(ctx, connect.NewRequest(&controlv1.ListCellsRequest{Page: p}))
@@ -37,7 +37,7 @@ func Cells(ctx context.Context, c controlv1connect.ControlServiceClient) ([]*con
 	})
 }
 
-// Workspaces are all workspaces, by id.
+// Workspaces returns all workspaces, sorted by ID.
 func Workspaces(ctx context.Context, c controlv1connect.ControlServiceClient) ([]*controlv1.Workspace, error) {
 	return All(func(p *controlv1.Page) ([]*controlv1.Workspace, string, error) {
 		r, err := c.ListWorkspaces(ctx, connect.NewRequest(&controlv1.ListWorkspacesRequest{Page: p}))
@@ -48,7 +48,7 @@ func Workspaces(ctx context.Context, c controlv1connect.ControlServiceClient) ([
 	})
 }
 
-// Migrations are the moves of a workspace, or with "" of all, the newest first.
+// Migrations returns the moves of a workspace, newest first. An empty workspace selects all moves.
 func Migrations(ctx context.Context, c controlv1connect.ControlServiceClient, workspace string) ([]*controlv1.Migration, error) {
 	return All(func(p *controlv1.Page) ([]*controlv1.Migration, string, error) {
 		r, err := c.ListMigrations(ctx, connect.NewRequest(&controlv1.ListMigrationsRequest{Page: p, Workspace: workspace}))

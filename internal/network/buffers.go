@@ -6,22 +6,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Buffers are how many bytes the system lets a UDP socket of this process hold, of those that
-// came and of those that go, if it asks for so many. Linux counts its own overhead in.
+// Buffers returns the receive and send buffer sizes that the OS grants a UDP socket when this
+// process requests want bytes. On Linux the sizes include kernel overhead.
 func Buffers(want int) (receive, send int, err error) {
 	socket, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {
 		return 0, 0, err
 	}
-	defer func() { _ = socket.Close() }() // nothing went over it
+	defer func() { _ = socket.Close() }() // the socket carried no traffic
 	raw, err := socket.SyscallConn()
 	if err != nil {
 		return 0, 0, err
 	}
 	var failed error
 	size := func(fd uintptr, option, force int) (got int) {
-		for _, set := range []int{option, force} { // the second is for the privileged
-			_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, set, want) // what counts is the size then
+		for _, set := range []int{option, force} { // the force option requires privileges
+			_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, set, want) // only the resulting size matters
 			if got, failed = unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, option); got >= want {
 				break
 			}

@@ -1,6 +1,5 @@
-// Package network is where roles listen and what they dial with. The zero Network
-// is the operating system's; a simulation puts its own in its place, so that the
-// same code runs in simulated time.
+// Package network abstracts listening and dialing. The zero Network uses the operating system.
+// Simulations substitute their own, so that the same code runs in simulated time.
 package network
 
 import (
@@ -8,15 +7,15 @@ import (
 	"net"
 )
 
-// Network listens and dials. What is nil is done by the operating system.
+// Network creates listeners and connections. Nil fields default to the operating system's network.
 type Network struct {
 	Listen func(ctx context.Context, addr string) (net.Listener, error)
 	Dial   func(ctx context.Context, addr string) (net.Conn, error)
-	// Packets opens a UDP socket; a nil addr takes any.
+	// Packets opens a UDP socket. A nil addr binds to any free port.
 	Packets func(addr *net.UDPAddr) (net.PacketConn, error)
 }
 
-// ListenTCP listens for streams at host:port.
+// ListenTCP listens for TCP connections on host:port.
 func (n Network) ListenTCP(ctx context.Context, addr string) (net.Listener, error) {
 	if n.Listen != nil {
 		return n.Listen(ctx, addr)
@@ -24,7 +23,7 @@ func (n Network) ListenTCP(ctx context.Context, addr string) (net.Listener, erro
 	return new(net.ListenConfig).Listen(ctx, "tcp", addr)
 }
 
-// DialTCP opens a stream to host:port; ctx bounds it.
+// DialTCP connects to host:port, giving up when ctx is done.
 func (n Network) DialTCP(ctx context.Context, addr string) (net.Conn, error) {
 	if n.Dial != nil {
 		return n.Dial(ctx, addr)
@@ -32,12 +31,12 @@ func (n Network) DialTCP(ctx context.Context, addr string) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, "tcp", addr)
 }
 
-// DialContext is DialTCP as net/http and gorilla ask for it.
+// DialContext adapts DialTCP to the signature that net/http and gorilla/websocket expect.
 func (n Network) DialContext(ctx context.Context, _, addr string) (net.Conn, error) {
 	return n.DialTCP(ctx, addr)
 }
 
-// UDP opens a socket at addr, or anywhere if it is nil.
+// UDP opens a socket bound to addr, or to any free port if addr is nil.
 func (n Network) UDP(addr *net.UDPAddr) (net.PacketConn, error) {
 	if n.Packets != nil {
 		return n.Packets(addr)

@@ -6,8 +6,8 @@ import (
 	"net"
 )
 
-// Hold takes host:port of this machine for "tcp" or "udp", until it is closed: who
-// gets it knows that nobody else listens there.
+// Hold binds a local host:port for "tcp" or "udp" until the result is closed. Success proves that
+// no other process is listening on that address.
 func Hold(ctx context.Context, protocol, addr string) (io.Closer, error) {
 	if protocol == "udp" {
 		return new(net.ListenConfig).ListenPacket(ctx, protocol, addr)

@@ -1,5 +1,5 @@
-// Package pauses tells, as a metric, for how long the people of workspaces had to wait
-// lately, and why.
+// Package pauses exports a metric of how long each workspace's users recently had to wait for
+// service, by cause.
 package pauses
 
 import (
@@ -10,41 +10,42 @@ import (
 	"parley/internal/topology"
 )
 
-// Cause is what people waited for.
+// Cause is the reason for a service pause.
 type Cause string
 
-// The causes.
+// Values of the cause label.
 const (
-	Posts   Cause = "posts"   // an answer to what they posted
-	Gateway Cause = "gateway" // a gateway that serves their sockets
-	Move    Cause = "move"    // the workspace's change of cells
+	Posts   Cause = "posts"   // waiting for a post to be acknowledged
+	Gateway Cause = "gateway" // waiting for a gateway to serve the connection
+	Move    Cause = "move"    // waiting for the workspace's cutover to another cell
 )
 
-// Pause is a time in which people of a workspace waited.
+// Pause is an interval during which a workspace's users waited for service.
 type Pause struct {
 	Workspace topology.WorkspaceID
 	Cause     Cause
 	From, To  time.Time
 }
 
-// Window is how far back the metric looks. Who adds up one value in each has all pauses
-// once. A counter would lose the first one of each workspace: it would begin with it.
+// Window is the length of the metric's sliding window. Summing one sample per window counts each
+// pause exactly once. A counter would hide each workspace's first pause, because the series would
+// start at that value.
 const Window = 5 * time.Minute
 
-// Collector is the metric. Pauses of one workspace and cause may not overlap.
+// Collector exports the pause metric. Pauses with the same workspace and cause must not overlap.
 type Collector struct {
 	desc *prometheus.Desc
 	now  func() time.Time
 	list func(now time.Time) []Pause
 }
 
-// NewCollector makes the metric of what list says. It may leave out pauses that ended
-// before the Window.
+// NewCollector returns a Collector for the pauses returned by list, which may omit those that ended
+// more than Window ago.
 func NewCollector(now func() time.Time, list func(now time.Time) []Pause) *Collector {
 	return &Collector{
 		now: now, list: list,
 		desc: prometheus.NewDesc("parley_workspace_pause_seconds",
-			"For how long people had to wait in the last five minutes, by workspace and cause. Workspaces without a pause are left out.",
+			"Seconds that users waited for service in the last five minutes, by workspace and cause. Workspaces without a pause are omitted.",
 			[]string{"workspace", "cause"}, nil),
 	}
 }

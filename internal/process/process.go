@@ -1,6 +1,6 @@
-// Package process runs the operating-system processes that are drilled and measured: it
-// starts them with a log of their own, knows when they are ready and what they cost, and
-// ends, kills, stops and continues them, by pid, and only those that it started.
+// Package process manages child processes for fault drills and benchmarks. It starts each with its
+// own log file, waits for readiness, reports resource usage, and can terminate, kill, suspend and
+// resume it. It signals only processes that it started, by PID.
 package process
 
 import (
@@ -19,28 +19,28 @@ import (
 	"time"
 )
 
-// Config is one process.
+// Config describes how to run a process.
 type Config struct {
 	Name    string
 	Binary  string
 	Args    []string
-	Env     []string // beside this process's own
-	LogFile string   // both outputs, appended
+	Env     []string // added to the parent's environment
+	LogFile string   // stdout and stderr are appended to this file
 	Ready   func(ctx context.Context) error
-	Grace   time.Duration // how long it may take to end when it is asked to; 0 = 15 s
+	Grace   time.Duration // grace period after SIGTERM; 0 means 15 s
 }
 
-// Process is one process, which may be started again after its end.
+// Process is a child process. It can be restarted after it exits.
 type Process struct {
 	cfg Config
 
 	mu      sync.Mutex
 	cmd     *exec.Cmd
-	done    chan struct{} // closed when it has ended
-	exitErr error         // how it ended
+	done    chan struct{} // closed when the process exits
+	exitErr error         // result of the last run
 }
 
-// New checks nothing and starts nothing.
+// New returns a Process without validating cfg or starting it.
 func New(cfg Config) *Process {
 	if cfg.Grace == 0 {
 		cfg.Grace = defaultGrace
@@ -49,13 +49,13 @@ func New(cfg Config) *Process {
 }
 
 const (
-	probeInterval = 25 * time.Millisecond // how often a starting process is asked
+	probeInterval = 25 * time.Millisecond // delay between readiness probes
 	probeTimeout  = time.Second
 	defaultGrace  = 15 * time.Second
 )
 
-// Start starts the process and waits until it is ready, it ends, or ctx does.
-// One that runs is left alone.
+// Start starts the process unless it is already running, and waits until it is ready, it exits, or
+// ctx is done.
 func (p *Process) Start(ctx context.Context) error {
 	done, err := p.launch()
 	if err != nil {
@@ -72,7 +72,7 @@ func (p *Process) Start(ctx context.Context) error {
 		}
 		select {
 		case <-done:
-			return fmt.Errorf("%s ended before it was ready: %w; see %s%s", p.cfg.Name, p.exitStatus(), p.cfg.LogFile, p.logTail())
+			return fmt.Errorf("%s exited before it was ready: %w; see %s%s", p.cfg.Name, p.exitStatus(), p.cfg.LogFile, p.logTail())
 		case <-ctx.Done():
 			return fmt.Errorf("%s is not ready: %w; see %s%s", p.cfg.Name, err, p.cfg.LogFile, p.logTail())
 		case <-t.C:
@@ -80,17 +80,18 @@ func (p *Process) Start(ctx context.Context) error {
 	}
 }
 
-// logTailBytes is how much of the log's end a failed start quotes.
+// logTailBytes is the maximum amount of log output quoted in an error.
 const logTailBytes = 1 << 10
 
-// logTail is the end of the log: where this machine is gone afterwards, it is all there is.
+// logTail returns the end of the log for use in an error message, because the log file is lost if
+// the machine is ephemeral.
 func (p *Process) logTail() string {
 	log, err := os.Open(p.cfg.LogFile)
 	if err != nil {
 		return ""
 	}
 	defer func() { _ = log.Close() }()
-	_, err = log.Seek(-logTailBytes, io.SeekEnd) // fails for a short one, which is read whole
+	_, err = log.Seek(-logTailBytes, io.SeekEnd) // fails for a short log, which is then read in full
 	end, _ := io.ReadAll(io.LimitReader(log, logTailBytes))
 	if _, whole, found := bytes.Cut(end, []byte("\n")); err == nil && found {
 		end = whole
@@ -111,11 +112,11 @@ func (p *Process) launch() (done chan struct{}, err error) {
 	if err != nil {
 		return nil, err
 	}
-	cmd := exec.Command(p.cfg.Binary, p.cfg.Args...) //nolint:noctx,gosec // it outlives the call that starts it; drills say what to run
+	cmd := exec.Command(p.cfg.Binary, p.cfg.Args...) //nolint:noctx,gosec // the process outlives this call; the command comes from drill code
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.Env = append(os.Environ(), p.cfg.Env...)
-	// It dies with this process. Pdeathsig watches the thread that forked, so that
-	// thread must not end before the process does.
+	// Kill the child when the parent dies. Pdeathsig is tied to the forking thread, so that thread
+	// must outlive the child.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	started := make(chan error, 1)
 	p.cmd, p.done = cmd, make(chan struct{})
@@ -134,13 +135,13 @@ func (p *Process) launch() (done chan struct{}, err error) {
 		close(ended)
 	}()
 	if err := <-started; err != nil {
-		p.done = nil // there is nothing to end
+		p.done = nil // there is no process to stop
 		return nil, err
 	}
 	return p.done, nil
 }
 
-// running reports whether the process lives. The caller holds p.mu.
+// running reports whether the process is running. The caller must hold p.mu.
 func (p *Process) running() bool {
 	if p.done == nil {
 		return false
@@ -157,12 +158,13 @@ func (p *Process) exitStatus() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.exitErr == nil {
-		return errors.New("with status 0")
+		return errors.New("exit status 0")
 	}
 	return p.exitErr
 }
 
-// Alive is nil while the process runs, else how it ended and what it said last.
+// Alive returns nil if the process is running, and otherwise an error with its exit status and the
+// end of its log.
 func (p *Process) Alive() error {
 	p.mu.Lock()
 	runs := p.running()
@@ -170,7 +172,7 @@ func (p *Process) Alive() error {
 	if runs {
 		return nil
 	}
-	return fmt.Errorf("%s has ended: %w; see %s%s", p.cfg.Name, p.exitStatus(), p.cfg.LogFile, p.logTail())
+	return fmt.Errorf("%s has exited: %w; see %s%s", p.cfg.Name, p.exitStatus(), p.cfg.LogFile, p.logTail())
 }
 
 func (p *Process) signal(s syscall.Signal) (done chan struct{}, err error) {
@@ -185,7 +187,7 @@ func (p *Process) signal(s syscall.Signal) (done chan struct{}, err error) {
 	return p.done, nil
 }
 
-// Kill ends the process by SIGKILL and waits for its end.
+// Kill sends SIGKILL and waits for the process to exit.
 func (p *Process) Kill() error {
 	done, err := p.signal(syscall.SIGKILL)
 	if done != nil {
@@ -194,7 +196,7 @@ func (p *Process) Kill() error {
 	return err
 }
 
-// Stop ends the process by SIGTERM, and kills it if it has not ended in time.
+// Stop sends SIGTERM and kills the process if it does not exit within the grace period.
 func (p *Process) Stop() error {
 	done, err := p.signal(syscall.SIGTERM)
 	if done == nil || err != nil {
@@ -207,11 +209,11 @@ func (p *Process) Stop() error {
 		return nil
 	case <-t.C:
 	}
-	return errors.Join(fmt.Errorf("%s did not end within %s of SIGTERM", p.cfg.Name, p.cfg.Grace), p.Kill())
+	return errors.Join(fmt.Errorf("%s did not exit within %s of SIGTERM", p.cfg.Name, p.cfg.Grace), p.Kill())
 }
 
-// Pause stops the process where it stands (SIGSTOP), and returns when each of its
-// threads does stand: the signal alone lets those that run go on for a moment.
+// Pause sends SIGSTOP and waits until all threads have stopped, because running threads may
+// continue briefly after the signal is sent.
 func (p *Process) Pause() error {
 	p.mu.Lock()
 	cmd := p.cmd
@@ -228,15 +230,15 @@ func (p *Process) Pause() error {
 		case <-done:
 			return nil
 		case <-timeout:
-			return fmt.Errorf("%s runs on, %s after SIGSTOP", p.cfg.Name, probeTimeout)
+			return fmt.Errorf("%s is still running %s after SIGSTOP", p.cfg.Name, probeTimeout)
 		case <-tick.C:
 		}
 	}
 	return nil
 }
 
-// allThreadsStopped reports whether all threads of a process are stopped. See proc(5) for
-// the state's place: after the name in parentheses, which may hold any character.
+// allThreadsStopped reports whether all threads of a process are stopped. The state field follows
+// the parenthesized command name, which may contain any character; see proc(5).
 func allThreadsStopped(pid int) bool {
 	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
 	if err != nil {
@@ -245,7 +247,7 @@ func allThreadsStopped(pid int) bool {
 	for _, f := range threads {
 		b, err := os.ReadFile(f)
 		if err != nil {
-			continue // it has ended
+			continue // the thread has exited
 		}
 		_, after, _ := bytes.Cut(b[max(0, bytes.LastIndexByte(b, ')')):], []byte(") "))
 		if !bytes.HasPrefix(after, []byte("T")) {
@@ -255,7 +257,7 @@ func allThreadsStopped(pid int) bool {
 	return len(threads) > 0
 }
 
-// Continue lets a paused process go on.
+// Continue resumes a paused process.
 func (p *Process) Continue() error {
 	_, err := p.signal(syscall.SIGCONT)
 	return err

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// URL says that a process is ready when a GET of url is answered with 200.
+// URL returns a readiness probe that succeeds when a GET request to url returns 200.
 func URL(url string) func(context.Context) error {
 	web := &http.Client{Timeout: probeTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
 	return func(ctx context.Context) error {
@@ -32,7 +32,7 @@ func URL(url string) func(context.Context) error {
 	}
 }
 
-// Port says that a process is ready when it listens at addr.
+// Port returns a readiness probe that succeeds when addr accepts a TCP connection.
 func Port(addr string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		c, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
@@ -43,8 +43,8 @@ func Port(addr string) func(context.Context) error {
 	}
 }
 
-// Line says that a process is ready when its log has a whole line that begins like this;
-// rest gets what follows.
+// Line returns a readiness probe that succeeds when the log file contains a complete line that
+// starts with prefix. It stores the remainder of the line in rest.
 func Line(log, prefix string, rest *string) func(context.Context) error {
 	return func(context.Context) error {
 		content, err := os.ReadFile(log)
@@ -57,6 +57,6 @@ func Line(log, prefix string, rest *string) func(context.Context) error {
 				return nil
 			}
 		}
-		return errors.New("it has not said so yet")
+		return errors.New("the readiness message has not been logged yet")
 	}
 }

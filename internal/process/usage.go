@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// RSS is the process's resident memory in bytes.
+// RSS returns the resident memory of the process in bytes.
 func (p *Process) RSS() (int64, error) {
 	pid, err := p.pid()
 	if err != nil {
@@ -21,13 +21,13 @@ func (p *Process) RSS() (int64, error) {
 	}
 	fields := strings.Fields(string(b))
 	if len(fields) < 2 {
-		return 0, fmt.Errorf("/proc/%d/statm reads %q", pid, b)
+		return 0, fmt.Errorf("cannot parse /proc/%d/statm: %q", pid, b)
 	}
 	pages, err := strconv.ParseInt(fields[1], 10, 64)
 	return pages * int64(os.Getpagesize()), err
 }
 
-// CPU is the CPU time that the process has used, user and system.
+// CPU returns the user and system CPU time used by the process.
 func (p *Process) CPU() (time.Duration, error) {
 	pid, err := p.pid()
 	if err != nil {
@@ -36,7 +36,7 @@ func (p *Process) CPU() (time.Duration, error) {
 	return CPUOf(pid)
 }
 
-// pid is the running process's.
+// pid returns the process ID, or an error if the process is not running.
 func (p *Process) pid() (int, error) {
 	if err := p.Alive(); err != nil {
 		return 0, err
@@ -46,14 +46,14 @@ func (p *Process) pid() (int, error) {
 	return p.cmd.Process.Pid, nil
 }
 
-// CPUOf is the CPU time that any process has used.
+// CPUOf returns the CPU time used by the process with the given ID.
 func CPUOf(pid int) (time.Duration, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return 0, err
 	}
-	// Behind the name, which may hold anything, user and system time are the
-	// 12th and 13th field, in hundredths of a second.
+	// User and system time, in hundredths of a second, are the 12th and 13th fields after the
+	// command name, which may contain any character.
 	fields := bytes.Fields(b[bytes.LastIndexByte(b, ')')+1:])
 	var ticks int64
 	for _, f := range fields[min(11, len(fields)):min(13, len(fields))] {

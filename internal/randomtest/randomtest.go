@@ -1,4 +1,4 @@
-// Package randomtest lets a test that makes random choices make them again.
+// Package randomtest makes randomized tests reproducible.
 package randomtest
 
 import (
@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// Seed is what $SEED says, else another one each time. The test's log says how to repeat it.
+// Seed returns $SEED if it is set, and a random seed otherwise. It logs the command that reproduces
+// the run.
 func Seed(tb testing.TB) uint64 {
 	tb.Helper()
 	seed := rand.Uint64()
@@ -18,6 +19,6 @@ func Seed(tb testing.TB) uint64 {
 			tb.Fatalf("SEED: %v", err)
 		}
 	}
-	tb.Logf("the same choices again: SEED=%d go test -run '^%s$'", seed, tb.Name())
+	tb.Logf("to reproduce: SEED=%d go test -run '^%s$'", seed, tb.Name())
 	return seed
 }

@@ -1,5 +1,5 @@
-// Package rig is the ground on which a cluster of processes is set up on one machine,
-// for drills and measurements: free ports, certificates, configs, and etcd's arguments.
+// Package rig helps set up a multi-process cluster on one machine for fault drills and benchmarks.
+// It provides free ports, certificates, config files and etcd arguments.
 package rig
 
 import (
@@ -17,34 +17,34 @@ import (
 	"parley/internal/pki"
 )
 
-// Loopback is where everything listens.
+// Loopback is the host that all processes listen on.
 const Loopback = "127.0.0.1"
 
-// Ports finds free ones. They are held until LetGo, so that none comes twice; the first
-// error is kept in Err.
+// Ports allocates free ports. It keeps them bound until LetGo is called, so that no port is
+// returned twice. Err holds the first error.
 type Ports struct {
 	Err  error
-	ctx  context.Context //nolint:containedctx // of the one search
+	ctx  context.Context //nolint:containedctx // scoped to one round of port allocation
 	held []io.Closer
 }
 
-// NewPorts searches until ctx ends.
+// NewPorts returns a port allocator that stops searching when ctx is done.
 func NewPorts(ctx context.Context) *Ports { return &Ports{ctx: ctx} }
 
-// Ports are searched below those that systems give to who connects: one of these could be
-// taken while a drill has its process down.
+// The range lies below the ephemeral ports, so that an outgoing connection cannot take a port while
+// a drill has stopped the process that uses it.
 const (
 	minPort     = 20_000
 	maxPort     = 32_767
 	maxAttempts = 1000
 )
 
-// TCP is the address of a free TCP port.
+// TCP reserves a free TCP port and returns its address.
 func (p *Ports) TCP() string {
 	return p.find(func(addr string) (io.Closer, error) { return new(net.ListenConfig).Listen(p.ctx, "tcp", addr) })
 }
 
-// UDP is the address of a free UDP port.
+// UDP reserves a free UDP port and returns its address.
 func (p *Ports) UDP() string {
 	return p.find(func(addr string) (io.Closer, error) { return new(net.ListenConfig).ListenPacket(p.ctx, "udp", addr) })
 }
@@ -68,26 +68,26 @@ func (p *Ports) find(listen func(addr string) (io.Closer, error)) string {
 	return ""
 }
 
-// LetGo frees them for those who are to listen there.
+// LetGo releases the reserved ports, so that the cluster's processes can bind them.
 func (p *Ports) LetGo() {
 	for _, h := range p.held {
-		_ = h.Close() // it was only asked which is free
+		_ = h.Close() // the socket only reserved the port
 	}
 }
 
-// Place is a cluster's directory, with its certificate authority.
+// Place is a cluster's working directory and its CA.
 type Place struct {
 	Dir string
 	ca  *pki.Authority
 }
 
-// Open makes a place of a directory that exists.
+// Open uses an existing directory as a cluster's working directory and opens the CA in it.
 func Open(dir string) (Place, error) {
 	ca, err := pki.OpenAuthority(filepath.Join(dir, "ca"))
 	return Place{dir, ca}, err
 }
 
-// CAFile is the authority's certificate.
+// CAFile returns the path of the CA certificate.
 func (p Place) CAFile() string { return filepath.Join(p.Dir, "ca", "ca.pem") }
 
 // Certs issues a role's certificate and returns the directory that it is in.
@@ -100,7 +100,7 @@ func (p Place) Certs(id pki.Identity) (string, error) {
 	return dir, b.Write(dir)
 }
 
-// Write writes a role's config and returns its file.
+// Write writes a role's config file and returns its path.
 func (p Place) Write(name string, config any) (string, error) {
 	b, err := yaml.Marshal(config)
 	if err != nil {
@@ -110,10 +110,10 @@ func (p Place) Write(name string, config any) (string, error) {
 	return file, os.WriteFile(file, b, 0o600)
 }
 
-// ConfigFile is where Write puts a role's config.
+// ConfigFile returns the path of a role's config file.
 func (p Place) ConfigFile(name string) string { return filepath.Join(p.Dir, name+".yaml") }
 
-// Secret writes what only its owner may read, and returns its file.
+// Secret writes value to a file that only its owner can read, and returns the path.
 func (p Place) Secret(name, value string) (string, error) {
 	file := filepath.Join(p.Dir, name)
 	return file, os.WriteFile(file, []byte(value), 0o600)
@@ -122,8 +122,8 @@ func (p Place) Secret(name, value string) (string, error) {
 // Member is one of a region's etcd members; its addresses are host:port.
 type Member struct{ Name, Client, Peer string }
 
-// EtcdArgs are the arguments of etcd for one of the members, with the settings of the
-// embedded one.
+// EtcdArgs returns the etcd command-line arguments for member m, using the same settings as the
+// embedded etcd.
 func (p Place) EtcdArgs(m Member, all []Member, id pki.Identity) ([]string, error) {
 	certs, err := p.Certs(id)
 	var peers []string

@@ -10,28 +10,28 @@ import (
 	"parley/internal/problem"
 )
 
-// file is a file of the export.
+// file is a ZIP entry with its normalized path.
 type file struct {
 	*zip.File
 
-	path, folder, base string // folder within the export; "" = beside the lists
+	path, folder, base string // folder is relative to the export root; "" for top-level files
 }
 
-// archive is the ZIP file: the export's files by their folders.
+// archive indexes the files of an export by folder.
 type archive struct {
-	lists   map[string][]file // of no folder, by name
-	folders map[string][]file // the JSON files, in order of their names
-	other   []file            // what is no JSON, or lies around the export
+	lists   map[string][]file // top-level JSON files, by name
+	folders map[string][]file // JSON files in each folder, sorted by name
+	other   []file            // non-JSON files and files outside the export root
 }
 
-// lists tell where in the ZIP file the export is.
+// listNames are the top-level files that identify the export root within the ZIP file.
 var listNames = []string{"channels.json", "groups.json", "dms.json", "mpims.json"} //nolint:gochecknoglobals // a constant table
 
-// newArchive refuses what is too much before anything is unpacked. size is the ZIP
-// file's own: the sizes that the ZIP gives may be made up.
+// newArchive checks the size limits and indexes the files without decompressing anything. size is
+// the actual size of the ZIP file, because the sizes in its headers cannot be trusted.
 func newArchive(name string, z *zip.Reader, size int64) (archive, error) {
 	if len(z.File) > maxFiles {
-		return archive{}, problem.New(problem.TooLarge, "%s holds %d files, at most %d are taken: export fewer days at a time", name, len(z.File), maxFiles)
+		return archive{}, problem.New(problem.TooLarge, "%s contains %d files, but the limit is %d: export fewer days at a time", name, len(z.File), maxFiles)
 	}
 	files := make([]file, 0, len(z.File))
 	unpacked, growthMax := uint64(0), max(ratioExemptBytes, maxCompressionRatio*uint64(max(size, 0)))
@@ -45,21 +45,21 @@ func newArchive(name string, z *zip.Reader, size int64) (archive, error) {
 			continue // never unpacked
 		}
 		if f.UncompressedSize64 > maxFileBytes {
-			return archive{}, problem.New(problem.TooLarge, "%s: has %d bytes, at most %d are taken", printable(f.path), f.UncompressedSize64, int64(maxFileBytes))
+			return archive{}, problem.New(problem.TooLarge, "%s: file has %d bytes, but the limit is %d", printable(f.path), f.UncompressedSize64, int64(maxFileBytes))
 		}
 		switch unpacked += f.UncompressedSize64; {
 		case unpacked > maxUnpackedBytes:
-			return archive{}, problem.New(problem.TooLarge, "%s: with %s in it, it unpacks to more than %d GiB: export fewer days at a time", name, printable(f.path), maxUnpackedBytes>>30)
+			return archive{}, problem.New(problem.TooLarge, "%s: %s brings the uncompressed size to more than %d GiB: export fewer days at a time", name, printable(f.path), maxUnpackedBytes>>30)
 		case unpacked > growthMax:
-			return archive{}, problem.New(problem.TooLarge, "%s: with %s in it, it unpacks to %d bytes, at most %d are taken from a ZIP file of %d: is it a bomb?",
+			return archive{}, problem.New(problem.TooLarge, "%s: %s brings the uncompressed size to %d bytes, over the limit of %d for a %d-byte ZIP file: it may be a ZIP bomb",
 				name, printable(f.path), unpacked, growthMax, size)
 		}
 	}
 	return indexFiles(files), nil
 }
 
-// newFile reads a name as any ZIP writer may have written it. Folders, and what
-// systems leave beside people's files, are no files of the export.
+// newFile normalizes the name of a ZIP entry, whose format varies between ZIP tools. It returns
+// false for directories and OS metadata files.
 func newFile(zf *zip.File) (file, bool) {
 	name := unicodeName(zf)
 	if !strings.Contains(name, "/") {
@@ -78,7 +78,8 @@ func newFile(zf *zip.File) (file, bool) {
 
 func (f file) isJSON() bool { return strings.EqualFold(path.Ext(f.base), ".json") }
 
-// indexFiles finds the export in the ZIP file: where the lists are, the nearest to the top.
+// indexFiles groups the files by folder, relative to the export root. The root is the shallowest
+// folder that contains one of listNames.
 func indexFiles(files []file) archive {
 	slices.SortStableFunc(files, func(a, b file) int { return cmp.Compare(a.path, b.path) })
 	root, found := "", false
@@ -103,7 +104,8 @@ func indexFiles(files []file) archive {
 	return a
 }
 
-// popList gives a list's files, which then count as read.
+// popList returns the top-level files with the given name and removes them from the index, so that
+// they are not reported as skipped.
 func (a archive) popList(list string) []file {
 	out := a.lists[list]
 	delete(a.lists, list)

@@ -82,13 +82,13 @@ func TestOpen_RefusesArchives(t *testing.T) {
 		kind problem.Kind
 		want string
 	}{
-		"a file too large":     {archive(t, 4<<30+1, lists), problem.TooLarge, "channels.json: has 4294967297 bytes, at most 4294967296 are taken"},
-		"too large altogether": {large, problem.TooLarge, "with general/64.json in it, it unpacks to more than 64 GiB"},
-		"a bomb":               {archive(t, 65<<20, lists), problem.TooLarge, "with channels.json in it, it unpacks to 68157440 bytes, at most 67108864 are taken from a ZIP file of 126"},
-		"a bomb in pieces":     {archive(t, 1<<20, many...), problem.TooLarge, "with general/64.json in it, it unpacks to 68157440 bytes"},
-		"a name that erases":   {archive(t, 4<<30+1, [2]string{"a\x1b[2J.json", "[]"}), problem.TooLarge, "a\uFFFD[2J.json: has 4294967297 bytes"},
+		"a file too large":     {archive(t, 4<<30+1, lists), problem.TooLarge, "channels.json: file has 4294967297 bytes, but the limit is 4294967296"},
+		"too large altogether": {large, problem.TooLarge, "general/64.json brings the uncompressed size to more than 64 GiB"},
+		"a bomb":               {archive(t, 65<<20, lists), problem.TooLarge, "channels.json brings the uncompressed size to 68157440 bytes, over the limit of 67108864 for a 126"},
+		"a bomb in pieces":     {archive(t, 1<<20, many...), problem.TooLarge, "general/64.json brings the uncompressed size to 68157440 bytes"},
+		"a name that erases":   {archive(t, 4<<30+1, [2]string{"a\x1b[2J.json", "[]"}), problem.TooLarge, "a\uFFFD[2J.json: file has 4294967297 bytes"},
 		"more than it says":    {archive(t, 1, lists), problem.Invalid, "channels.json"},
-		"less than it says":    {archive(t, 3, lists), problem.Invalid, "channels.json: can't be unpacked"},
+		"less than it says":    {archive(t, 3, lists), problem.Invalid, "channels.json: cannot decompress file"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			e, err := slack.Open(c.file, now)

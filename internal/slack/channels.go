@@ -12,11 +12,11 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// channelEntry is a channel as the lists describe it, with the files of its folders.
+// channelEntry is a channel from channels.json or groups.json, with its message files.
 type channelEntry struct {
 	Channel
 
-	folder         string // as the export calls the channel
+	folder         string // the channel's original name in the export
 	topic, purpose string
 	files          []file
 }
@@ -42,7 +42,7 @@ func (r *reader) readChannels() error {
 	return nil
 }
 
-// listChannels reads the lists; a channel that two of them have is private.
+// listChannels reads channels.json and groups.json. A channel that appears in both is private.
 func (r *reader) listChannels() (all []channelEntry, err error) {
 	at := map[string]int{}
 	for _, f := range append(r.popList("channels.json"), r.popList("groups.json")...) {
@@ -73,7 +73,7 @@ func (r *reader) listChannels() (all []channelEntry, err error) {
 	return all, nil
 }
 
-// convertChannel takes a channel of a list as Parley can have it.
+// convertChannel converts a Slack channel to a valid Parley channel.
 func (r *reader) convertChannel(c channelJSON, at position) channelEntry {
 	l := channelEntry{folder: firstNonBlank(c.Name, c.ID), topic: c.Topic.Value, purpose: c.Purpose.Value}
 	l.Channel = Channel{
@@ -107,9 +107,9 @@ func (r *reader) convertChannel(c channelJSON, at position) channelEntry {
 	return l
 }
 
-// assignFolders finds each channel's files. Where two channels have one name, nothing
-// says whose a folder is; taken for the smallest private one's, nobody reads there what
-// they could not.
+// assignFolders assigns message files to channels. If several channels share a name, the folder is
+// ambiguous and goes to the private channel with the fewest members, to avoid exposing private
+// messages.
 func (r *reader) assignFolders(all []channelEntry) {
 	order := make([]int, len(all))
 	for i := range order {
@@ -143,7 +143,7 @@ func (r *reader) assignFolders(all []channelEntry) {
 	}
 }
 
-// loadChannel reads a channel's messages.
+// loadChannel reads and sorts a channel's messages, and sets its topic and creation time.
 func (r *reader) loadChannel(l *channelEntry) error {
 	slices.SortStableFunc(l.files, func(a, b file) int { return cmp.Or(cmp.Compare(a.base, b.base), cmp.Compare(a.path, b.path)) })
 	clear(r.threads)
@@ -167,7 +167,7 @@ func (r *reader) loadChannel(l *channelEntry) error {
 	return nil
 }
 
-// topic has the purpose, too, if both fit.
+// topic returns the channel's topic, followed by its purpose if both fit.
 func (r *reader) topic(l *channelEntry) string {
 	line := func(s string) string { return strings.Join(strings.Fields(plainText(s, r)), " ") }
 	topic, purpose := line(l.topic), line(l.purpose)
@@ -188,7 +188,8 @@ func (r *reader) topic(l *channelEntry) string {
 	return short
 }
 
-// cleanChannel is a channel's name as Parley takes it; "" if nothing of it can stay.
+// cleanChannel converts s to a valid Parley channel name. It returns "" if no usable characters
+// remain.
 func cleanChannel(s string) string {
 	s = strings.Map(func(r rune) rune {
 		switch {

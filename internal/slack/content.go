@@ -9,18 +9,18 @@ import (
 	"parley/internal/wire/markup"
 )
 
-// contentBuilder collects what a message says, in Slack's form. Slack sends much of it several
-// times, as a text, as blocks, and for clients that can draw neither: each once is enough.
+// contentBuilder collects the content of a message as Slack markup and removes duplicates. Slack
+// often repeats the same content as text, as blocks and as a fallback.
 type contentBuilder struct {
 	parts      []string
-	normalized []string // the parts without marks, to compare
+	normalized []string // parts without markup, for comparison
 }
 
-// maxCompared bounds how many parts are compared with each other.
+// maxCompared limits the number of parts checked for duplicates.
 const maxCompared = 100
 
-// add takes a part that says something new. What begins with a part and says more takes
-// its place: apps send a short form for notifications.
+// add appends part unless it is a duplicate. If part extends an existing one, it replaces it,
+// because apps also send a shortened version for notifications.
 func (w *contentBuilder) add(part string) {
 	part = strings.Trim(part, "\n")
 	if markup.IsBlank(part) || slices.Contains(w.parts[:min(len(w.parts), maxCompared)], part) {
@@ -49,7 +49,7 @@ func (w *contentBuilder) addAll(parts []string) {
 
 func (w *contentBuilder) String() string { return strings.Join(w.parts, "\n") }
 
-// normalize is a text without marks, spaces and what stands around words.
+// normalize lowercases s and strips markup, extra whitespace and punctuation around words.
 func normalize(s string) string {
 	if strings.Contains(s, "<") {
 		s = flattenReferences(s)
@@ -66,8 +66,8 @@ func normalize(s string) string {
 	return strings.Join(out, " ")
 }
 
-// flattenReferences leaves one thing of each reference: some forms of a text have labels,
-// others don't. Of a link that is the words.
+// flattenReferences reduces each mention to its ID and each link to its label, because only some
+// copies of a text include labels.
 func flattenReferences(s string) string {
 	var out strings.Builder
 	for {
@@ -86,7 +86,7 @@ func flattenReferences(s string) string {
 	}
 }
 
-// content are what a message says, with its cards and files.
+// content returns the full text of a message, including its attachments and files.
 func (m *messageJSON) content() string {
 	redundant := m.blocksRedundant()
 	if redundant && len(m.Attachments)+len(m.Files) == 0 && m.File == nil && m.Comment.Comment == "" {
@@ -100,7 +100,7 @@ func (m *messageJSON) content() string {
 	}
 	if !redundant {
 		var list []blockJSON
-		if _, err := decode(m.Blocks, &list); err == nil { // it was valid in its message
+		if _, err := decode(m.Blocks, &list); err == nil { // already validated as part of the message
 			w.addAll(renderBlocks(list))
 		}
 	}
@@ -116,14 +116,14 @@ func (m *messageJSON) content() string {
 	return w.String()
 }
 
-// blocksRedundant reports whether the blocks are only the text again, as of all that people type.
-// To decode them takes longer than all the rest.
+// blocksRedundant reports whether the blocks only repeat the text, as they do in messages typed by
+// users. Decoding blocks costs more than all other parsing combined.
 func (m *messageJSON) blocksRedundant() bool {
 	return len(m.Blocks) == 0 || m.BotID == "" && !markup.IsBlank(m.Text) &&
 		bytes.Count(m.Blocks, []byte(`"rich_text"`)) == 1 && bytes.Count(m.Blocks, []byte(`"block_id"`)) == 1
 }
 
-// allFiles has them in the old form, too.
+// allFiles returns the message's files, falling back to the legacy single-file field.
 func (m *messageJSON) allFiles() []fileJSON {
 	if m.File != nil && len(m.Files) == 0 {
 		return []fileJSON{*m.File}
@@ -131,7 +131,7 @@ func (m *messageJSON) allFiles() []fileJSON {
 	return m.Files
 }
 
-// content of a card. What people see of a forwarded message is who said what.
+// content returns the text of an attachment. A forwarded message is rendered as "author: text".
 func (a attachmentJSON) content(text string) string {
 	w := contentBuilder{}
 	forwarded := a.IsShare || a.IsUnfurl
@@ -160,7 +160,7 @@ func (a attachmentJSON) content(text string) string {
 	for _, f := range a.Files {
 		w.add(f.content())
 	}
-	if !forwarded { // else it says where that stood, which may be a private channel
+	if !forwarded { // a forwarded message's footer names its channel, which may be private
 		w.add(a.Footer)
 	}
 	for _, s := range []string{a.Fallback, link(unescaper.Replace(a.ImageURL), "")} {
@@ -174,10 +174,10 @@ func (a attachmentJSON) content(text string) string {
 	return w.String()
 }
 
-// unavailable reports whether a file is only remembered: deleted, or hidden by the plan.
+// unavailable reports whether the file was deleted or is hidden by the Slack plan's limits.
 func (f fileJSON) unavailable() bool { return f.Mode == "tombstone" || f.Mode == "hidden_by_limit" }
 
-// content are a file's name as a link.
+// content returns the file's name as a link, or a placeholder if the file is unavailable.
 func (f fileJSON) content() string {
 	name := escaper.Replace(f.Name)
 	if title := escaper.Replace(f.Title); name == "" {
@@ -205,7 +205,7 @@ func (f fileJSON) address() string {
 	return f.URLPrivate
 }
 
-// linkedIn reports whether a notice of the upload names the file already.
+// linkedIn reports whether text, such as an upload notice, already links to the file.
 func (f fileJSON) linkedIn(text string) bool {
 	for _, s := range []string{f.Permalink, withoutToken(f.URLPrivate)} {
 		if s != "" && strings.Contains(text, escaper.Replace(s)) {

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// decode reads an element as well as it can be read: numbers may stand in quotes, and
-// texts without. odd says that a field was of no use.
+// decode unmarshals raw leniently, accepting strings for numbers and numbers for strings. dropped
+// reports whether a field could not be converted and was ignored.
 func decode(raw []byte, to any) (dropped bool, err error) {
 	err = json.Unmarshal(raw, to)
 	var typed *json.UnmarshalTypeError
@@ -34,7 +34,7 @@ func decode(raw []byte, to any) (dropped bool, err error) {
 
 type coercer struct{ dropped bool }
 
-// coerce is v in the form that t takes; what has none becomes null.
+// coerce converts v to the JSON type that t expects. It returns nil if there is no conversion.
 func (m *coercer) coerce(t reflect.Type, v any) any {
 	if v == nil || reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]()) {
 		return v
@@ -67,7 +67,7 @@ func (m *coercer) coerce(t reflect.Type, v any) any {
 			return n
 		}
 	}
-	m.dropped = m.dropped || v != false && v != "" // which PHP writes for nothing
+	m.dropped = m.dropped || v != false && v != "" // PHP tools write false or "" for a missing value
 	return nil
 }
 

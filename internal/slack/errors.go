@@ -8,14 +8,14 @@ import (
 	"parley/internal/problem"
 )
 
-// Fault is something wrong in a file of the export.
+// Fault is an error in a file of the export.
 type Fault struct {
 	File string
-	Line int // 0 = the whole file
+	Line int // 0 if the error applies to the whole file
 	What string
 }
 
-// Error names file and line.
+// Error returns the message, prefixed with the file and line.
 func (f *Fault) Error() string {
 	if f.Line == 0 {
 		return fmt.Sprintf("%s: %s", f.File, f.What)
@@ -28,8 +28,8 @@ func fileError(file string, line int, format string, args ...any) error {
 	return problem.Wrap(f, problem.Invalid, "%s", f.Error())
 }
 
-// printable keeps names and ids of the export, whoever wrote it, from moving the
-// terminal's cursor.
+// printable replaces control characters, so that untrusted names and IDs in an export cannot inject
+// terminal escape sequences.
 func printable(s string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {

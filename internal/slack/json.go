@@ -57,7 +57,7 @@ type messageJSON struct {
 	TS          string            `json:"ts"`
 	ThreadTS    string            `json:"thread_ts"`
 	ParentUser  string            `json:"parent_user_id"`
-	Blocks      json.RawMessage   `json:"blocks"` // most are not needed
+	Blocks      json.RawMessage   `json:"blocks"` // decoded lazily; usually not needed
 	Attachments []attachmentJSON  `json:"attachments"`
 	File        *fileJSON         `json:"file"`
 	Files       []fileJSON        `json:"files"`
@@ -117,7 +117,7 @@ type sharedJSON struct {
 	} `json:"message"`
 }
 
-// blockJSON is a block, or an element of one: Slack nests them in each other.
+// blockJSON is a Block Kit block or one of its nested elements.
 type blockJSON struct {
 	Type        string        `json:"type"`
 	Text        textJSON      `json:"text"`
@@ -127,9 +127,9 @@ type blockJSON struct {
 	TitleURL    string        `json:"title_url"`
 	Fields      []textJSON    `json:"fields"`
 	Elements    []blockJSON   `json:"elements"`
-	Rows        [][]blockJSON `json:"rows"` // of a table
+	Rows        [][]blockJSON `json:"rows"` // table blocks only
 
-	// Of rich text.
+	// Rich text fields.
 	Style     styleJSON   `json:"style"`
 	Indent    int         `json:"indent"`
 	Offset    int         `json:"offset"`
@@ -146,10 +146,11 @@ type blockJSON struct {
 	Format    string      `json:"format"`
 }
 
-// textJSON is a text as it stands, or in an object that says whether it has markup.
+// textJSON is either a bare string or a text object whose type indicates whether it contains
+// markup.
 type textJSON struct{ Type, Text string }
 
-// UnmarshalJSON takes both forms, and nothing else.
+// UnmarshalJSON accepts a string or an object and ignores other values.
 func (t *textJSON) UnmarshalJSON(b []byte) error {
 	if b[0] == '"' {
 		return json.Unmarshal(b, &t.Text)
@@ -163,7 +164,8 @@ func (t *textJSON) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// markup is the text in Slack's form. Plain text is escaped in some exports only.
+// markup returns the text as Slack markup. Only some exports escape plain text, so it is escaped
+// here if needed.
 func (t textJSON) markup() string {
 	if t.Type == "plain_text" && strings.ContainsAny(t.Text, "<>") {
 		return escaper.Replace(t.Text)
@@ -171,13 +173,13 @@ func (t textJSON) markup() string {
 	return t.Text
 }
 
-// styleJSON is how a list is marked, or how words are set.
+// styleJSON is either a list style or a set of text formatting flags.
 type styleJSON struct {
 	list                       string
 	bold, italic, strike, code bool
 }
 
-// UnmarshalJSON takes both forms, and nothing else.
+// UnmarshalJSON accepts a string or an object and ignores other values.
 func (s *styleJSON) UnmarshalJSON(b []byte) error {
 	var o struct{ Bold, Italic, Strike, Code bool }
 	switch {

@@ -2,27 +2,27 @@ package slack
 
 import "time"
 
-// Limits of an export, above what workspaces of ten years have: 5 GB of messages, a
-// day of 300 MB. One beyond them is exported in parts, by dates.
+// Export limits. They exceed the needs of a ten-year-old workspace: 5 GB of messages, with 300 MB
+// on a single day. Larger workspaces must be exported in several date ranges.
 const (
-	maxFiles            = 2_000_000 // 500 channels in each of 4,000 days; 0.4 KB of memory each
+	maxFiles            = 2_000_000 // 500 channels for 4,000 days; each file uses 0.4 KB of memory
 	maxFileBytes        = 4 << 30
 	maxUnpackedBytes    = 64 << 30
 	maxMessages         = 100_000_000
-	maxElementBytes     = 64 << 20 // of one message, person or channel: a channel of a million members has 14 MB
-	maxCompressionRatio = 200      // exports unpack to some 15 times their size, one line repeated for ever to 1,000 times
-	ratioExemptBytes    = 64 << 20 // little is taken however well it is packed
+	maxElementBytes     = 64 << 20 // per message, user or channel; a channel with a million members needs 14 MB
+	maxCompressionRatio = 200      // real exports reach about 15, a single repeated line about 1,000
+	ratioExemptBytes    = 64 << 20 // the ratio is not checked up to this uncompressed size
 	bufferSize          = 64 << 10
 	exampleRunes        = 80
 	maxIDBytes          = 64
 	macMetadataDir      = "__MACOSX"
-	maxClockSkew        = 5 * time.Minute // how far in the future a message may be: clocks differ
+	maxClockSkew        = 5 * time.Minute // how far in the future a message timestamp may be
 	maxCreatedSkew      = 24 * time.Hour
-	maxUnixSeconds      = 1 << 40 // of a time that can still be counted in microseconds
+	maxUnixSeconds      = 1 << 40 // keeps the conversion to microseconds from overflowing
 	unknownAuthor       = "unknown"
 	slackbot            = "USLACKBOT"
 )
 
-// Nothing in an export is older: Slack is younger, archives of other chats that come
-// in its form may be as old. A smaller number is in other units, or made up.
+// earliest is the oldest accepted timestamp. It predates Slack to allow for archives converted from
+// other chat systems. Smaller values are bogus or use another unit.
 var earliest = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC) //nolint:gochecknoglobals // a constant

@@ -10,8 +10,8 @@ import (
 	"parley/internal/wire/markup"
 )
 
-// systemSubtypes are what Slack writes itself about a channel's life: membership and
-// settings are kept elsewhere, so these are not conversations.
+// systemSubtypes are the subtypes of Slack's system messages. They are not conversation, and Parley
+// stores membership and settings separately.
 var systemSubtypes = map[string]bool{ //nolint:gochecknoglobals // a constant table
 	"channel_join": true, "channel_leave": true, "channel_topic": true, "channel_purpose": true, "channel_name": true,
 	"channel_archive": true, "channel_unarchive": true, "channel_convert_to_private": true, "channel_convert_to_public": true,
@@ -21,25 +21,25 @@ var systemSubtypes = map[string]bool{ //nolint:gochecknoglobals // a constant ta
 	"bot_remove": true, "bot_enable": true, "bot_disable": true, "reminder_add": true, "huddle_thread": true, "sh_room_created": true,
 }
 
-// stagedMessage is a message as it waits for its channel to be in order.
+// stagedMessage is a parsed message in the staging file, before its channel is sorted.
 type stagedMessage struct {
-	kind   string // of a Note, of what is only kept if a thread hangs on it; "" = somebody said it
-	author int    // of people; -1 = user
+	kind   string // if set, the message is skipped with this Note kind unless it starts a thread
+	author int    // index into userTable.all; -1 if only user is set
 	user   string
-	thread chat.Timestamp // of the first message of its thread, also if that is this one; 0 = none
+	thread chat.Timestamp // timestamp of the thread root, which may be this message; 0 outside threads
 	text   string
 	at     position
 }
 
-// sortKey is what sorting needs of a message.
+// sortKey is the in-memory index entry for a staged message.
 type sortKey struct {
 	ts     chat.Timestamp
-	offset int64 // in the stage
+	offset int64 // in the staging file
 }
 
 func (r *reader) readMessages(files []file) ([]sortKey, error) {
 	var keys []sortKey
-	var m messageJSON // of some size, so there is one
+	var m messageJSON // reused because it is large
 	for i, f := range files {
 		err := forEachElement(f, func(raw []byte, at position) error {
 			m = messageJSON{}
@@ -51,7 +51,7 @@ func (r *reader) readMessages(files []file) ([]sortKey, error) {
 				return nil
 			}
 			if r.total++; r.total > maxMessages {
-				return fileError(at.file, at.line, "the export holds more than %d messages: export fewer days at a time", maxMessages)
+				return fileError(at.file, at.line, "the export contains more than %d messages: export fewer days at a time", maxMessages)
 			}
 			offset, err := r.stage.add(r.convertMessage(&m, ts, at).encode(i))
 			keys = append(keys, sortKey{ts, offset})
@@ -69,8 +69,8 @@ func (r *reader) readMessages(files []file) ([]sortKey, error) {
 	return keys, r.stage.flush()
 }
 
-// messageTime says when a message was sent, and leaves out what has no such time, or is
-// none.
+// messageTime returns the timestamp of a message. If the entry is not a message or has no valid
+// timestamp, it records a warning and returns false.
 func (r *reader) messageTime(m *messageJSON, at position) (ts chat.Timestamp, ok bool) {
 	var kind string
 	ts, valid := parseTS(m.TS)
@@ -78,7 +78,7 @@ func (r *reader) messageTime(m *messageJSON, at position) (ts chat.Timestamp, ok
 	case m.TS == "" && m.Type != "message" && m.Text == "":
 		kind = "no-message"
 	case m.Subtype == "message_changed" || m.Subtype == "message_replied":
-		kind = "edit" // the message itself stands in the export as it is now
+		kind = "edit" // the export also contains the current version of the message
 	case m.Subtype == "message_deleted":
 		kind = "deleted"
 	case m.Subtype == "reply_broadcast" && m.Text == "":
@@ -130,7 +130,7 @@ func (r *reader) convertMessage(m *messageJSON, ts chat.Timestamp, at position) 
 	return s
 }
 
-// countUnsupported counts what hangs on a message and has no place in Parley yet.
+// countUnsupported records warnings for the message's features that Parley does not support yet.
 func (r *reader) countUnsupported(m *messageJSON, at position) {
 	for _, x := range m.Reactions {
 		r.warnings.add("reaction", max(x.Count, len(x.Users)), at, ":"+x.Name+":")
@@ -168,15 +168,15 @@ func decodeStaged(f recordBuffer, files []file) stagedMessage {
 	return s
 }
 
-// parseTS reads Slack's "seconds.micros"; other tools leave out the micros, or zeros at
-// their end.
+// parseTS parses Slack's "seconds.micros" format. Other tools may omit the fraction or its trailing
+// zeros.
 func parseTS(s string) (chat.Timestamp, bool) {
 	whole, part, _ := strings.Cut(strings.TrimSpace(s), ".")
 	if sec, err := strconv.ParseUint(whole, 10, 40); err == nil && len(part) <= 6 {
 		micros, err := strconv.ParseUint((part + "000000")[:6], 10, 32)
 		return chat.Timestamp(sec*1_000_000 + micros), err == nil && sec+micros > 0
 	}
-	f, err := strconv.ParseFloat(s, 64) // 1.7e9, or more decimals than there are
+	f, err := strconv.ParseFloat(s, 64) // exponent notation (1.7e9) or more than six decimals
 	if err != nil || !(f > 0 && f < maxUnixSeconds) {
 		return 0, false
 	}

@@ -17,17 +17,18 @@ import (
 	"parley/internal/wire/markup"
 )
 
-// codePages are what ZIP writers took for names before they took UTF-8; which one is
-// nowhere said, so the channels' names decide.
+// codePages are the legacy encodings of ZIP file names. A ZIP file does not record which one it
+// uses, so each is tried against the channel names.
 var codePages = []encoding.Encoding{ //nolint:gochecknoglobals // a constant table
 	charmap.CodePage437, charmap.CodePage850, charmap.Windows1252, charmap.CodePage852, charmap.Windows1250,
 	charmap.CodePage866, charmap.Windows1251, charmap.KOI8R, charmap.Windows1253, charmap.Windows1254, charmap.CodePage862, charmap.Windows1255, charmap.Windows1256,
 	japanese.ShiftJIS, japanese.EUCJP, simplifiedchinese.GB18030, traditionalchinese.Big5, korean.EUCKR,
 }
 
-// unicodeName is the name that some writers put beside one in a code page.
+// unicodeName returns the name in the entry's Unicode Path extra field if there is one, and f.Name
+// otherwise.
 func unicodeName(f *zip.File) string {
-	const id, head = 0x7075, 5 // a version and a checksum stand before the name
+	const id, head = 0x7075, 5 // a version and a checksum precede the name
 	for extra := f.Extra; len(extra) >= 4; {
 		size := int(binary.LittleEndian.Uint16(extra[2:]))
 		if len(extra) < 4+size {
@@ -41,7 +42,7 @@ func unicodeName(f *zip.File) string {
 	return f.Name
 }
 
-// candidateNames are what a folder may be called: as it stands, and in each code page.
+// candidateNames returns the raw folder name and its decoding in each code page.
 func candidateNames(folder string) []string {
 	out := []string{folder}
 	if isASCII(folder) {
@@ -64,14 +65,14 @@ func isASCII(s string) bool {
 	return true
 }
 
-// folderIndex finds the channel that a folder belongs to.
+// folderIndex maps folder names to channels.
 type folderIndex struct{ exact, ids, folded map[string]int }
 
 func newFolderIndex() folderIndex {
 	return folderIndex{map[string]int{}, map[string]int{}, map[string]int{}}
 }
 
-// add names a channel's folders; the first channel of a name has it.
+// add registers a channel's possible folder names. If names collide, the first channel wins.
 func (f folderIndex) add(channel int, id, name string) {
 	for _, n := range []struct {
 		in  map[string]int

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// renderBlocks are the words of blocks in Slack's form, a part each.
+// renderBlocks converts blocks to paragraphs of Slack markup.
 func renderBlocks(list []blockJSON) (parts []string) {
 	for _, b := range list {
 		parts = append(parts, b.paragraphs()...)
@@ -14,10 +14,10 @@ func renderBlocks(list []blockJSON) (parts []string) {
 	return parts
 }
 
-// paragraphs are a block's words, as they stand below each other.
+// paragraphs returns the text of a block, from top to bottom.
 func (b blockJSON) paragraphs() (out []string) {
 	switch b.Type {
-	case "actions", "divider": // buttons say what can be done, not what was said
+	case "actions", "divider": // buttons and dividers are not message content
 		return nil
 	case "rich_text":
 		return []string{b.richText()}
@@ -53,7 +53,7 @@ func (b blockJSON) paragraphs() (out []string) {
 	return append(out, renderBlocks(b.Elements)...)
 }
 
-// richText is rich text in the marks that people type.
+// richText converts a rich text block to Slack markup.
 func (b blockJSON) richText() string {
 	var out strings.Builder
 	for i, e := range b.Elements {
@@ -81,13 +81,13 @@ func (b blockJSON) listItems() string {
 		if b.Style.list == "ordered" {
 			sign = strconv.Itoa(b.Offset+i+1) + "."
 		}
-		const indentMax = 8 // as Slack has it
+		const indentMax = 8 // Slack's limit
 		fmt.Fprintf(&out, "%s%s %s\n", strings.Repeat("    ", min(max(b.Indent, 0), indentMax)), sign, strings.TrimSuffix(item.inline(), "\n"))
 	}
 	return out.String()
 }
 
-// inline is one line after the other of rich text.
+// inline renders the inline elements of a rich text section with their styles.
 func (b blockJSON) inline() string {
 	var out strings.Builder
 	for _, e := range b.Elements {
@@ -96,7 +96,7 @@ func (b blockJSON) inline() string {
 	return out.String()
 }
 
-// inlineElement is a word, or what stands among words.
+// inlineElement renders one inline element, such as text, a link, an emoji or a mention.
 func (b blockJSON) inlineElement() string {
 	switch b.Type {
 	case "link":
@@ -122,7 +122,7 @@ func (b blockJSON) inlineElement() string {
 	return escaper.Replace(b.Text.Text)
 }
 
-// apply puts marks around words, not around the spaces beside them.
+// apply wraps text in the style's markup delimiters, leaving surrounding whitespace outside them.
 func (s styleJSON) apply(text string) string {
 	core := strings.TrimSpace(text)
 	if core == "" || s == (styleJSON{}) {
@@ -140,7 +140,7 @@ func (s styleJSON) apply(text string) string {
 	return before + core + after
 }
 
-// link is an address, with words if they say something else.
+// link formats a link in Slack markup. It omits a label that is empty or equal to the address.
 func link(address, label string) string {
 	address = escaper.Replace(address)
 	switch {

@@ -12,29 +12,29 @@ import (
 )
 
 var (
-	errTruncated     = errors.New("the file ends in the middle")
+	errTruncated     = errors.New("unexpected end of file")
 	errEmpty         = errors.New("is empty")
 	errNotArray      = errors.New("must be a JSON array")
-	errEntryTooLarge = fmt.Errorf("an entry has more than %d MiB", maxElementBytes>>20)
-	errSizeMismatch  = errors.New("unpacks to more than it says")
+	errEntryTooLarge = fmt.Errorf("an entry is larger than %d MiB", maxElementBytes>>20)
+	errSizeMismatch  = errors.New("uncompressed data exceeds the size declared in the ZIP header")
 )
 
-// arrayScanner reads a file that holds one JSON array, one element at a time.
+// arrayScanner reads a file that contains one JSON array, one element at a time.
 type arrayScanner struct {
 	file string
 	r    *bufio.Reader
-	line int // where the next element may begin
+	line int // current line number
 	buf  []byte
 }
 
-// forEachElement gives every element of a file with the line it begins on. The bytes are only
-// good until do returns. An error that is errEmpty or errNoArray came before the first.
+// forEachElement calls do with each element of the JSON array in f and its starting line. raw is
+// valid only until do returns. errEmpty and errNotArray can only occur before the first call.
 func forEachElement(f file, do func(raw []byte, at position) error) error {
 	src, err := f.Open()
 	if err != nil {
-		return fileError(f.path, 0, "can't be unpacked: %v", err)
+		return fileError(f.path, 0, "cannot decompress file: %v", err)
 	}
-	defer func() { _ = src.Close() }() // it was only read
+	defer func() { _ = src.Close() }() // read-only
 	e := arrayScanner{file: f.path, line: 1}
 	if e.r, err = newUTF8Reader(&sizeLimitReader{src, f.UncompressedSize64}, int(min(f.UncompressedSize64+1, bufferSize))); err != nil {
 		return e.wrapError(err)
@@ -69,12 +69,12 @@ func (e *arrayScanner) wrapError(err error) error {
 		err = errTruncated
 	case errors.Is(err, errTruncated), errors.Is(err, errSizeMismatch), errors.Is(err, errEntryTooLarge):
 	default:
-		return fileError(e.file, 0, "can't be unpacked, at line %d: %v", e.line, err)
+		return fileError(e.file, 0, "cannot decompress file at line %d: %v", e.line, err)
 	}
 	return fileError(e.file, e.line, "%v", err)
 }
 
-// expectEOF wants nothing behind the array; that the file is whole shows at its end.
+// expectEOF checks that no data follows the array. Reading to EOF also verifies the ZIP checksum.
 func (e *arrayScanner) expectEOF() error {
 	switch _, err := e.skipSeparators(); {
 	case errors.Is(err, io.EOF):
@@ -82,10 +82,10 @@ func (e *arrayScanner) expectEOF() error {
 	case err != nil:
 		return e.wrapError(err)
 	}
-	return fileError(e.file, e.line, "something follows the array")
+	return fileError(e.file, e.line, "unexpected data after the JSON array")
 }
 
-// skipSeparators takes the next byte that is no space, and no comma.
+// skipSeparators skips whitespace and commas, then consumes and returns the next byte.
 func (e *arrayScanner) skipSeparators() (byte, error) {
 	for {
 		c, err := e.r.ReadByte()
@@ -102,7 +102,7 @@ func (e *arrayScanner) skipSeparators() (byte, error) {
 	}
 }
 
-// next is the next element; io.EOF is the end of the array.
+// next returns the next element, or io.EOF at the end of the array.
 func (e *arrayScanner) next() ([]byte, error) {
 	first, err := e.skipSeparators()
 	switch {
@@ -116,16 +116,16 @@ func (e *arrayScanner) next() ([]byte, error) {
 	e.buf = append(e.buf[:0], first)
 	s := valueScanner{}
 	if _, done := s.scan(e.buf); done {
-		return e.buf, nil // a bracket too many: what decodes it says so
+		return e.buf, nil // stray closing bracket; the JSON decoder reports it
 	}
 	for {
 		if _, err := e.r.Peek(1); err != nil {
 			return nil, truncatedIfEOF(err)
 		}
-		part, _ := e.r.Peek(e.r.Buffered()) // which can't fail
+		part, _ := e.r.Peek(e.r.Buffered()) // cannot fail: the bytes are buffered
 		n, done := s.scan(part)
 		e.buf = append(e.buf, part[:n]...)
-		_, _ = e.r.Discard(n) // as above
+		_, _ = e.r.Discard(n) // cannot fail: the bytes are buffered
 		if done {
 			return e.buf, nil
 		}
@@ -142,13 +142,14 @@ func truncatedIfEOF(err error) error {
 	return err
 }
 
-// valueScanner finds the end of a JSON value, which json.Unmarshal then checks.
+// valueScanner finds the end of a JSON value. Validation is left to json.Unmarshal.
 type valueScanner struct {
 	depth           int
 	quoted, escaped bool
 }
 
-// scan reads on and says how many bytes belong to the value, and whether it ends there.
+// scan processes the next chunk of input. It returns how many bytes belong to the value and whether
+// the value is complete.
 func (s *valueScanner) scan(b []byte) (n int, done bool) {
 	for i := 0; i < len(b); i++ {
 		c := b[i]
@@ -181,7 +182,7 @@ func (s *valueScanner) scan(b []byte) (n int, done bool) {
 	return len(b), false
 }
 
-// decodeError is the line on which an element breaks off.
+// decodeError annotates a JSON decoding error with the file and line where it occurred.
 func decodeError(err error, raw []byte, at position) error {
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		at.line += bytes.Count(raw[:min(int(syntax.Offset), len(raw))], []byte{'\n'})
@@ -189,8 +190,8 @@ func decodeError(err error, raw []byte, at position) error {
 	return fileError(at.file, at.line, "%v", err)
 }
 
-// sizeLimitReader stops a file that unpacks to more than it says: what all may unpack to goes
-// by that.
+// sizeLimitReader fails if a file decompresses to more than its declared size. The limit on the
+// whole archive relies on declared sizes.
 type sizeLimitReader struct {
 	io.Reader
 
@@ -199,14 +200,14 @@ type sizeLimitReader struct {
 
 func (r *sizeLimitReader) Read(b []byte) (int, error) {
 	n, err := r.Reader.Read(b)
-	if uint64(n) > r.left { //nolint:gosec // not negative
+	if uint64(n) > r.left { //nolint:gosec // n is not negative
 		return 0, errSizeMismatch
 	}
-	r.left -= uint64(n) //nolint:gosec // as above
+	r.left -= uint64(n) //nolint:gosec // n is not negative
 	return n, err
 }
 
-// newUTF8Reader takes away a byte-order mark, and turns UTF-16 into UTF-8.
+// newUTF8Reader returns a reader that strips a byte order mark and converts UTF-16 to UTF-8.
 func newUTF8Reader(src io.Reader, bufferBytes int) (*bufio.Reader, error) {
 	r := bufio.NewReaderSize(src, bufferBytes)
 	mark, err := r.Peek(3)

@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// countSkipped counts what is not taken: direct messages, folders of no channel, other files.
+// countSkipped records warnings for content that is not imported: direct messages, folders that
+// match no channel, and other files.
 func (r *reader) countSkipped() error {
 	direct, err := r.directMessages()
 	if err != nil {
@@ -32,7 +33,7 @@ func (r *reader) countSkipped() error {
 	return nil
 }
 
-// appLog is in every export: who installed which app. Nobody misses it.
+// appLog is the app installation log. Every export has one, so it is skipped without a warning.
 const appLog = "integration_logs.json"
 
 func (r *reader) directMessages() (folderIndex, error) {
@@ -53,7 +54,8 @@ func (r *reader) directMessages() (folderIndex, error) {
 	return direct, nil
 }
 
-// countFolder counts a folder's messages. What can't be read there is no day of messages.
+// countFolder counts the messages in a skipped folder. Files that fail to parse are reported as
+// other files.
 func (r *reader) countFolder(kind, folder string) {
 	for _, f := range r.folders[folder] {
 		err := forEachElement(f, func(_ []byte, at position) error {

@@ -1,13 +1,13 @@
-// Package slack reads a Slack workspace export: a ZIP file with users.json,
-// channels.json (and groups.json for private channels), and one JSON file per
-// channel and day.
+// Package slack reads a Slack workspace export: a ZIP file with users.json, channels.json (and
+// groups.json for private channels), and one JSON file per channel and day.
 //
-// Exports of ten years have been through many forms, tools and systems. What order and
-// safety need is held; else what is there is taken, and a Note says what was odd. Only
-// what is no export, or is cut off, is refused, with file and line.
+// Exports vary with their age and the tools that processed them, so parsing is lenient. The reader
+// enforces message ordering and safety limits, and reports other irregularities as warnings (see
+// Note). It rejects only input that is truncated or is not an export, and the error includes the
+// file and line.
 //
-// Files are read one entry at a time. Messages go, a channel after the other, to a
-// file for temporary use: first as they come (stage), then in their order (spool).
+// Files are streamed one entry at a time. Each channel's messages pass through two temporary files:
+// the staging file in input order, then the spool file in time order.
 package slack
 
 import (
@@ -27,31 +27,31 @@ import (
 	"parley/internal/wire/markup"
 )
 
-// User is a person or a bot.
+// User is a Slack user or bot.
 type User struct {
-	ID, Team, Name, DisplayName, Email string // Name is one that Parley takes; two may have the same
-	Bot, Left                          bool   // Left: the account is closed in Slack
-	File                               string // with Line: where the export speaks of them first
+	ID, Team, Name, DisplayName, Email string // Name is valid in Parley but may not be unique
+	Bot, Left                          bool   // Left means deactivated in Slack
+	File                               string // File and Line locate the user's first appearance
 	Line                               int
 }
 
-// Channel is a channel; its messages are in the export's spool file.
+// Channel is a Slack channel. Its messages are stored in the export's spool file.
 type Channel struct {
-	ID, Name, Topic   string // Name is one that Parley takes; a public and a private channel may have the same
+	ID, Name, Topic   string // Name is valid in Parley; a public and a private channel may share it
 	Private, Archived bool
-	Created           chat.Timestamp // before its first message
-	Members           []string       // ids of users, each once
-	Count             int            // messages and replies
-	First, Last       chat.Timestamp // of its messages
-	File              string         // with Line: where the export describes it
+	Created           chat.Timestamp // always earlier than the first message
+	Members           []string       // unique user IDs
+	Count             int            // number of messages, including replies
+	First, Last       chat.Timestamp // timestamps of the first and last message
+	File              string         // File and Line locate the channel's definition
 	Line              int
 
-	start  int64 // of its messages, in the spool
+	start  int64 // offset of the first message in the spool file
 	export *Export
 }
 
-// Messages gives the channel's messages, rising in time, no two of one time. It may be
-// called again, also side by side for different channels.
+// Messages iterates over the channel's messages in strictly increasing timestamp order. It may be
+// called repeatedly, and concurrently for different channels.
 func (c *Channel) Messages() iter.Seq2[Message, error] {
 	return func(yield func(Message, error) bool) {
 		if c.Count == 0 {
@@ -79,34 +79,34 @@ func (c *Channel) Messages() iter.Seq2[Message, error] {
 	}
 }
 
-// Fault is an error of what the export says about the channel.
+// Fault annotates err with the file and line that define the channel.
 func (c *Channel) Fault(err error) error { return fileError(c.File, c.Line, "%s", problem.Show(err)) }
 
 // Message is a message or a reply.
 type Message struct {
-	User string // id; one of Export.Users
+	User string // ID of a user in Export.Users
 	TS   chat.Timestamp
-	Text string         // in Parley's form, people and channels by their Slack ids
-	Root chat.Timestamp // of the message replied to, as it stands in this channel; 0 = top-level
-	// Absent is for a message that stands for a thread's first one, which the export
-	// lacks: that one's own time; else 0.
+	Text string         // Parley markup; mentions still use Slack IDs
+	Root chat.Timestamp // TS of the thread root as returned by Messages; 0 for a top-level message
+	// Absent is set on a placeholder for a thread root that is missing from the export. It holds
+	// the missing root's timestamp.
 	Absent chat.Timestamp
 }
 
-// Export is a whole export. Close it.
+// Export is a parsed Slack export. The caller must close it.
 type Export struct {
-	Digest   string // of the file, SHA-256 in hex
-	Team     string // Slack's id of the workspace; "" if the export tells none
+	Digest   string // hex SHA-256 of the ZIP file
+	Team     string // Slack workspace ID; "" if the export has none
 	Users    []User
 	Channels []Channel
-	Notes    []Note // what was left out, or read otherwise than it stands
+	Notes    []Note // warnings about skipped or adjusted data
 
 	spool       *spool
 	users       *userTable
-	publicNames map[string]string // what everybody may read of the export's channels, by id
+	publicNames map[string]string // channel ID to a name that is safe to show to all users
 }
 
-// Close removes what Open wrote to the disk. It may be called again.
+// Close removes the temporary file that Open created. It is idempotent.
 func (e *Export) Close() error {
 	if e.spool == nil {
 		return nil
@@ -116,12 +116,12 @@ func (e *Export) Close() error {
 	return err
 }
 
-// privateChannel stands for a private channel's name: texts are read by people who are not
-// in it, and old exports have the name in each mention.
+// privateChannel replaces the name of a private channel in mentions. Old exports include the name
+// in every mention, which would leak it to non-members.
 const privateChannel = "private-channel"
 
-// addLabels names people and public channels in a text, all of whom are known only when
-// the export has been read. Who can't see a private channel doesn't read its name.
+// addLabels adds names to user and channel mentions, masking those of private channels. All names
+// are known only after the whole export has been read.
 func (e *Export) addLabels(text string) string {
 	if !strings.Contains(text, "<@") && !strings.Contains(text, "<#") {
 		return text
@@ -141,7 +141,7 @@ func (e *Export) addLabels(text string) string {
 	})
 }
 
-// Open reads an export. now bounds the times of messages.
+// Open reads an export. It uses now to skip messages dated in the future.
 func Open(file string, now time.Time) (*Export, error) {
 	digest, size, err := hashFile(file)
 	if err != nil {
@@ -149,9 +149,9 @@ func Open(file string, now time.Time) (*Export, error) {
 	}
 	z, err := zip.OpenReader(file)
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Invalid, "%s is not a ZIP file, or not a whole one: %v", file, err)
+		return nil, problem.Wrap(err, problem.Invalid, "%s is not a ZIP file or is truncated: %v", file, err)
 	}
-	defer func() { _ = z.Close() }() // it was only read
+	defer func() { _ = z.Close() }() // read-only
 	a, err := newArchive(file, &z.Reader, size)
 	if err != nil {
 		return nil, err
@@ -160,7 +160,7 @@ func Open(file string, now time.Time) (*Export, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = stage.close() }() // it is done with
+	defer func() { _ = stage.close() }() // the staged data is no longer needed
 	e := &Export{Digest: digest, publicNames: map[string]string{}}
 	if e.spool, err = newSpool(); err != nil {
 		return nil, err
@@ -177,12 +177,12 @@ func Open(file string, now time.Time) (*Export, error) {
 func hashFile(file string) (digest string, size int64, err error) {
 	f, err := os.Open(file)
 	if err != nil {
-		return "", 0, problem.Wrap(err, problem.Invalid, "%s can't be read: %v", file, errors.Unwrap(err))
+		return "", 0, problem.Wrap(err, problem.Invalid, "cannot read %s: %v", file, errors.Unwrap(err))
 	}
-	defer func() { _ = f.Close() }() // it was only read
+	defer func() { _ = f.Close() }() // read-only
 	h := sha256.New()
 	if size, err = io.Copy(h, f); err != nil {
-		return "", 0, problem.Wrap(err, problem.Invalid, "%s can't be read", file)
+		return "", 0, problem.Wrap(err, problem.Invalid, "cannot read %s", file)
 	}
 	return hex.EncodeToString(h.Sum(nil)), size, nil
 }
@@ -196,11 +196,11 @@ type reader struct {
 	publicNames map[string]string
 	warnings    warnings
 	now         time.Time
-	stage       *spool // of the channel that is being read
+	stage       *spool // unsorted messages of the current channel
 	spool       *spool
 	total       int
-	// threads are the first messages that replies in the channel name, with their authors
-	// where replies name them.
+	// threads maps the timestamp of each thread root referenced in the current channel to its
+	// author, if a reply names one.
 	threads map[chat.Timestamp]string
 }
 

@@ -152,13 +152,13 @@ func TestOpen_Refuses(t *testing.T) {
 	const day = "general/2020-09-15.json"
 	for name, c := range map[string]struct{ file, data, want string }{
 		"not a list":       {"channels.json", `{"a":1}`, "channels.json:1: must be a JSON array"},
-		"cut off":          {day, "[\n{\"user\":\"U1\",", day + ":2: the file ends in the middle"},
-		"cut off between":  {day, "[\n{\"user\":\"U1\"},\n", day + ":3: the file ends in the middle"},
-		"cut off in UTF16": {day, "\xff\xfe[\x00\n\x00{\x00", day + ":2: the file ends in the middle"},
+		"cut off":          {day, "[\n{\"user\":\"U1\",", day + ":2: unexpected end of file"},
+		"cut off between":  {day, "[\n{\"user\":\"U1\"},\n", day + ":3: unexpected end of file"},
+		"cut off in UTF16": {day, "\xff\xfe[\x00\n\x00{\x00", day + ":2: unexpected end of file"},
 		"broken JSON":      {day, "[\n{\"user\":\"U1\",\n}]", day + ":3: invalid character"},
-		"broken word":      {day, "[\n{},\nx]", day + ":3: is no JSON: x"},
-		"bracket too many": {day, "[\n}]", day + ":2: is no JSON: }"},
-		"more than array":  {day, "[]\n[]", day + ":2: something follows the array"},
+		"broken word":      {day, "[\n{},\nx]", day + ":3: invalid JSON: x"},
+		"bracket too many": {day, "[\n}]", day + ":2: invalid JSON: }"},
+		"more than array":  {day, "[]\n[]", day + ":2: unexpected data after the JSON array"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			files := good()

@@ -8,14 +8,14 @@ import (
 	"parley/internal/wire/markup"
 )
 
-// Words in the place of what is not there.
+// Placeholders for a missing or empty thread root.
 const (
 	absentText = "The first message of this thread is not in the export."
 	blankText  = "The first message of this thread has no words."
 )
 
-// sequencer brings one channel's messages into their order, and threads together. Each
-// message is put into the export's spool with a time of its own.
+// sequencer writes one channel's messages to the spool file in time order. It gives each a unique
+// timestamp and links replies to their thread roots.
 type sequencer struct {
 	*reader
 
@@ -23,8 +23,8 @@ type sequencer struct {
 	files []file
 	from  spoolReader
 	last  chat.Timestamp
-	// roots are where threads went: to the time of the message that replies are to name.
-	// Only threads that have replies are in it.
+	// roots maps a thread's original timestamp to the imported root that its replies must
+	// reference. It contains only threads with replies.
 	roots map[chat.Timestamp]root
 }
 
@@ -50,8 +50,8 @@ func (r *reader) sortMessages(ch *Channel, files []file, keys []sortKey) error {
 	return nil
 }
 
-// writeGroup puts in the messages of one time: each once, in the order of the export, which
-// is the same whatever days an export covers.
+// writeGroup writes the messages that share timestamp ts, without duplicates. It keeps their order
+// in the export, which does not depend on the exported date range.
 func (o *sequencer) writeGroup(ts chat.Timestamp, keys []sortKey) error {
 	all, err := o.load(keys)
 	if err != nil {
@@ -83,7 +83,7 @@ func (o *sequencer) writeGroup(ts chat.Timestamp, keys []sortKey) error {
 	return nil
 }
 
-// load reads messages of one time; what stands there twice is there once.
+// load reads the staged messages that share a timestamp and removes duplicates.
 func (o *sequencer) load(keys []sortKey) ([]stagedMessage, error) {
 	type content struct {
 		kind, user, text string
@@ -101,7 +101,7 @@ func (o *sequencer) load(keys []sortKey) ([]stagedMessage, error) {
 			c := content{s.kind, s.user, s.text, s.author}
 			if i, ok := seen[c]; ok {
 				o.warnings.add("same-message", 1, s.at, s.text)
-				if all[i].thread == 0 || all[i].thread == k.ts { // the one in the channel may not name it
+				if all[i].thread == 0 || all[i].thread == k.ts { // the channel's copy of a reply may lack the thread timestamp
 					all[i].thread = cmp.Or(s.thread, all[i].thread)
 				}
 				continue
@@ -113,7 +113,7 @@ func (o *sequencer) load(keys []sortKey) ([]stagedMessage, error) {
 	return all, nil
 }
 
-// rootIndex is which of the messages of one time a thread hangs on.
+// rootIndex returns the index of the most likely thread root among messages that share a timestamp.
 func rootIndex(all []stagedMessage, ts chat.Timestamp) int {
 	best, at := -1, 0
 	for i, s := range all {
@@ -131,7 +131,8 @@ func rootIndex(all []stagedMessage, ts chat.Timestamp) int {
 	return at
 }
 
-// asThreadRoot makes a message of what nobody said: Slack's words, by whom it names.
+// asThreadRoot converts a system, deleted or blank message into a regular message attributed to the
+// user that it names.
 func (o *sequencer) asThreadRoot(s stagedMessage, ts chat.Timestamp) stagedMessage {
 	s.author = o.userOrSlackbot(s.user, ts, s.at)
 	if markup.IsBlank(s.text) {
@@ -144,8 +145,8 @@ func (o *sequencer) userOrSlackbot(user string, ts chat.Timestamp, at position) 
 	return o.users.getOrAdd(cmp.Or(cleanID(user), slackbot), profileJSON{}, ts, at)
 }
 
-// writeMissingRoots puts a message before the first reply of each thread whose own first message
-// is older than the export, or gone.
+// writeMissingRoots writes a placeholder before the first reply of each thread whose root was
+// deleted or predates the export.
 func (o *sequencer) writeMissingRoots(ts chat.Timestamp, all []stagedMessage) error {
 	var missing []stagedMessage
 	for _, s := range all {
@@ -167,7 +168,7 @@ func (o *sequencer) writeMissingRoots(ts chat.Timestamp, all []stagedMessage) er
 	return nil
 }
 
-// writeMessage writes a message, in parts if it is too long.
+// writeMessage writes a message, splitting it if it is too long.
 func (o *sequencer) writeMessage(s stagedMessage, ts chat.Timestamp, isRoot bool) error {
 	m := Message{TS: max(ts, o.last+1)}
 	switch {

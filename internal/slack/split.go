@@ -7,10 +7,10 @@ import (
 	"parley/internal/wire/markup"
 )
 
-// labelRunes is what a reference may grow by when its label is put in.
+// labelRunes is the maximum number of runes that a label adds to a mention.
 const labelRunes = chat.NameRunesMax + 1
 
-// split divides a text that is too long for one message, at a line or a space.
+// split splits text that exceeds the message length limit, preferably at a newline or space.
 func split(text string) (parts []string) {
 	if len(text) <= chat.TextRunesMax/(labelRunes+2) {
 		return []string{text}
@@ -20,7 +20,7 @@ func split(text string) (parts []string) {
 		part := text[:end]
 		if text = text[end:]; text != "" {
 			text = strings.TrimPrefix(strings.TrimPrefix(text, " "), "\n")
-			if strings.Count(part, codeBlock)%2 == 1 { // a block goes on as a block
+			if strings.Count(part, codeBlock)%2 == 1 { // close the code block and reopen it in the next part
 				part, text = part+codeBlock, codeBlock+text
 			}
 		}
@@ -33,7 +33,7 @@ func split(text string) (parts []string) {
 
 const codeBlock = "```"
 
-// splitPoint is how much of a text fits into a message.
+// splitPoint returns the length in bytes of the prefix of text that goes into one message.
 func splitPoint(text string) int {
 	const runesMax = chat.TextRunesMax - len(codeBlock)
 	runes, line, space := 0, 0, 0
@@ -48,7 +48,7 @@ func splitPoint(text string) int {
 			} else if space > i/2 {
 				end = space
 			}
-			// A reference is not torn.
+			// Do not split inside a mention or link.
 			if open := strings.LastIndexByte(text[:end], '<'); open > end/2 && !strings.ContainsAny(text[open:end], ">\n") {
 				end = open
 			}

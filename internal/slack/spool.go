@@ -12,9 +12,8 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// spool is a file of records that are found again by where they begin. Its name is
-// taken away at once where the system allows it, so that nothing stays behind a
-// process that is killed.
+// spool is a temporary file of records addressed by offset. It is unlinked immediately if the OS
+// allows it, so that a killed process leaves no file behind.
 type spool struct {
 	f    *os.File
 	w    *bufio.Writer
@@ -24,9 +23,9 @@ type spool struct {
 func newSpool() (*spool, error) {
 	f, err := os.CreateTemp("", "parley-slack-*")
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Internal, "nothing can be written to the folder for temporary files: %v", err)
+		return nil, problem.Wrap(err, problem.Internal, "cannot create temporary file: %v", err)
 	}
-	_ = os.Remove(f.Name()) // else Close does
+	_ = os.Remove(f.Name()) // if this fails, close removes the file
 	return &spool{f: f, w: bufio.NewWriterSize(f, bufferSize)}, nil
 }
 
@@ -38,13 +37,13 @@ func (s *spool) close() error {
 	return err
 }
 
-// headerLen is that of a record's length, which stands before it.
+// headerLen is the size of a record's length prefix.
 const headerLen = 4
 
 func (s *spool) add(record []byte) (at int64, err error) {
 	at = s.size
 	var head [headerLen]byte
-	binary.LittleEndian.PutUint32(head[:], uint32(len(record))) //nolint:gosec // some times elementMax
+	binary.LittleEndian.PutUint32(head[:], uint32(len(record))) //nolint:gosec // at most a small multiple of maxElementBytes
 	_, err = s.w.Write(head[:])
 	if err == nil {
 		_, err = s.w.Write(record)
@@ -53,17 +52,17 @@ func (s *spool) add(record []byte) (at int64, err error) {
 	return at, wrapWriteError(err)
 }
 
-// wrapWriteError tells what a full disk means here.
+// wrapWriteError adds a hint about disk space to a write error. It returns nil if err is nil.
 func wrapWriteError(err error) error {
 	if err == nil {
 		return nil
 	}
-	return problem.Wrap(err, problem.Exhausted, "the folder for temporary files (TMPDIR) must have room for all texts of the export: %v", err)
+	return problem.Wrap(err, problem.Exhausted, "cannot write temporary file (TMPDIR needs space for all message text in the export): %v", err)
 }
 
 func (s *spool) flush() error { return wrapWriteError(s.w.Flush()) }
 
-// clear begins anew.
+// clear discards all records.
 func (s *spool) clear() error {
 	s.w.Reset(s.f)
 	s.size = 0
@@ -73,14 +72,14 @@ func (s *spool) clear() error {
 	return s.f.Truncate(0)
 }
 
-// spoolReader reads records, which are mostly near each other.
+// spoolReader reads records through a buffer, because consecutive reads are usually close together.
 type spoolReader struct {
 	f   io.ReaderAt
 	at  int64
 	buf []byte
 }
 
-// record is only good until the next one is read.
+// record returns the record at the given offset. The result is valid until the next call.
 func (w *spoolReader) record(at int64) ([]byte, error) {
 	head, err := w.bytes(at, headerLen)
 	if err != nil {
@@ -96,14 +95,14 @@ func (w *spoolReader) bytes(at int64, n int) ([]byte, error) {
 		}
 		got, err := w.f.ReadAt(w.buf[:cap(w.buf)], at)
 		if got < n {
-			return nil, problem.Wrap(err, problem.Internal, "the texts of the export can't be read back: %v", err)
+			return nil, problem.Wrap(err, problem.Internal, "cannot read messages from temporary file: %v", err)
 		}
 		w.buf, w.at = w.buf[:got], at
 	}
 	return w.buf[at-w.at:][:n], nil
 }
 
-// recordBuffer write and read a record, field by field.
+// recordBuffer encodes and decodes the fields of a record in sequence.
 type recordBuffer []byte
 
 func (f *recordBuffer) putInt(n int64) { *f = binary.AppendVarint(*f, n) }

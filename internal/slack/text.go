@@ -9,34 +9,35 @@ import (
 	"parley/internal/wire/markup"
 )
 
-// Slack escapes what people type, so that each < begins a reference; Parley escapes
-// nothing, and takes what has one of the forms of package markup. So a text goes
-// through three steps: references become marks that nobody can type, the rest is
-// unescaped; then it is read as Parley reads it; and what looks like a reference now,
-// but was none, is broken by a character that nobody sees.
+// Slack escapes user input, so every < starts a reference (a mention or link). Parley escapes
+// nothing and recognizes references by the syntax in package markup. Conversion therefore has three
+// steps:
+//  1. Replace references with placeholders that users cannot type, and unescape the remaining text.
+//  2. Parse the result as Parley markup.
+//  3. Insert an invisible word joiner into literal text that would now parse as a reference.
 const (
-	placeholderStart = "\uFDD0" // with markEnd and a number between them: a reference
+	placeholderStart = "\uFDD0" // a placeholder is placeholderStart, the reference's index, placeholderEnd
 	placeholderEnd   = "\uFDD1"
 	joiner           = "\u2060"
 )
 
-// reference is what Slack writes between < and >.
+// reference is a mention or link, which Slack encloses in < and >.
 type reference struct {
-	id, label string // with the sign: @U1, #C1, !here, or an address
+	id, label string // id is a URL or includes its prefix: @U1, #C1, !here
 }
 
-// nameResolver are what references are called where only plain words can stand.
+// nameResolver looks up names for references that must be rendered as plain text.
 type nameResolver interface {
-	person(id string) string // "" = nobody knows
+	person(id string) string // "" if the user is unknown
 	channel(id string) string
-	taken(name string) bool // whether @name would call somebody
+	taken(name string) bool // whether @name would mention any user
 }
 
 var unescaper = strings.NewReplacer("&lt;", "<", "&gt;", ">", "&amp;", "&", placeholderStart, "\uFFFD", placeholderEnd, "\uFFFD", "\x00", "") //nolint:gochecknoglobals // constant
 
 var escaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;") //nolint:gochecknoglobals // constant
 
-// convert turns a text from Slack's form into Parley's.
+// convert converts Slack markup to Parley markup.
 func convert(text string, n nameResolver) string {
 	if !strings.ContainsAny(text, "<&\x00"+placeholderStart+placeholderEnd) {
 		return text
@@ -51,7 +52,7 @@ func convert(text string, n nameResolver) string {
 		case s.Kind == markup.Code:
 			expandReferences(&out, s.Raw, refs, func(r reference, _ string) string { return r.displayText(n) })
 			continue
-		case s.Raw[0] == '<' && s.Kind != markup.Plain: // it was typed
+		case s.Raw[0] == '<' && s.Kind != markup.Plain: // literal text that looks like a reference
 			out.WriteString("<" + joiner)
 			s.Raw = s.Raw[1:]
 			if s.Raw[0] == '@' {
@@ -64,7 +65,7 @@ func convert(text string, n nameResolver) string {
 	return out.String()
 }
 
-// plainText is a text without references, as people see it where none are drawn.
+// plainText converts Slack markup to plain text, replacing references with their display text.
 func plainText(text string, n nameResolver) string {
 	marked, refs := extractReferences(text)
 	var out strings.Builder
@@ -77,7 +78,7 @@ func extractReferences(text string) (string, []reference) {
 	var refs []reference
 	for {
 		before, rest, found := strings.Cut(text, "<")
-		_, _ = unescaper.WriteString(&out, before) // which can't fail
+		_, _ = unescaper.WriteString(&out, before) // writes to a strings.Builder cannot fail
 		if !found {
 			return out.String(), refs
 		}
@@ -94,8 +95,8 @@ func extractReferences(text string) (string, []reference) {
 	}
 }
 
-// expandReferences writes a text with each reference in the form that do gives it, which may
-// depend on what follows.
+// expandReferences writes text to out, replacing each placeholder with the result of render, which
+// also receives the text that follows it.
 func expandReferences(out *strings.Builder, text string, refs []reference, render func(r reference, next string) string) {
 	for {
 		before, rest, found := strings.Cut(text, placeholderStart)
@@ -106,7 +107,7 @@ func expandReferences(out *strings.Builder, text string, refs []reference, rende
 		number, rest, _ := strings.Cut(rest, placeholderEnd)
 		i, err := strconv.Atoi(number)
 		if err != nil || i >= len(refs) {
-			return // no text has such marks but by mark
+			return // unreachable: only extractReferences creates placeholders
 		}
 		if strings.HasSuffix(out.String(), "<") {
 			out.WriteString(joiner)
@@ -116,8 +117,8 @@ func expandReferences(out *strings.Builder, text string, refs []reference, rende
 	}
 }
 
-// toMarkup is the reference as Parley writes it. Labels of people and channels are put in
-// when the text is read, when all are known.
+// toMarkup returns the reference in Parley markup. Export.addLabels fills in user and channel names
+// later, once all are known.
 func (r reference) toMarkup(before, next string, n nameResolver) string {
 	sign, id := r.id[:1], sanitizeLabel(r.id[1:])
 	switch {
@@ -153,7 +154,7 @@ func (r reference) toMarkup(before, next string, n nameResolver) string {
 	return address
 }
 
-// displayText is the reference as people see it.
+// displayText returns the reference as plain text.
 func (r reference) displayText(n nameResolver) string {
 	sign, id, label := r.id[:1], r.id[1:], sanitizeLabel(r.label)
 	switch sign {
@@ -185,7 +186,7 @@ func (r reference) displayText(n nameResolver) string {
 	return sanitizeLabel(withoutToken(r.id))
 }
 
-// sanitizeLabel is a label that ends neither a reference nor code.
+// sanitizeLabel replaces characters that would terminate a reference or a code span.
 func sanitizeLabel(s string) string {
 	return strings.Map(func(r rune) rune {
 		switch {
@@ -204,13 +205,13 @@ func sanitizeLabel(s string) string {
 	}, s)
 }
 
-// parsesAsLink reports whether Parley takes a text for one address.
+// parsesAsLink reports whether Parley parses s as exactly one link.
 func parsesAsLink(s string) bool {
 	spans := markup.Parse(s)
 	return len(spans) == 1 && spans[0].Kind == markup.Link
 }
 
-// autolinks reports whether an address is read as it stands, without < and >.
+// autolinks reports whether Parley recognizes address in this context without angle brackets.
 func autolinks(before, address, next string) bool {
 	if before != "" && !strings.ContainsAny(before[len(before)-1:], " \n(") {
 		return false
@@ -218,7 +219,7 @@ func autolinks(before, address, next string) bool {
 	if end := strings.IndexAny(next, " \n"); end >= 0 {
 		next = next[:end]
 	}
-	const nextMax = 16 // what ends a sentence
+	const nextMax = 16 // enough for trailing punctuation
 	if len(next) > nextMax {
 		return false
 	}
@@ -228,8 +229,8 @@ func autolinks(before, address, next string) bool {
 	return false
 }
 
-// withoutToken takes the key out of a link, with which whoever has it can read every
-// file of the workspace. Exports put it into all links to files.
+// withoutToken removes the access token that exports add to every file URL. The token grants read
+// access to all files in the Slack workspace.
 func withoutToken(address string) string {
 	before, rest, found := strings.Cut(address, "t=xoxe")
 	if !found || !strings.HasSuffix(before, "?") && !strings.HasSuffix(before, "&") {
@@ -242,7 +243,8 @@ func withoutToken(address string) string {
 	return before[:len(before)-1]
 }
 
-// formatDate is a time as Slack shows it, in UTC: 1700470000^{date_short} at {time}^link.
+// formatDate renders a Slack date reference, such as 1700470000^{date_short} at {time}^link, in
+// UTC.
 func formatDate(s string) string {
 	seconds, format, _ := strings.Cut(s, "^")
 	format, _, _ = strings.Cut(format, "^")

@@ -14,16 +14,17 @@ import (
 	"parley/internal/wire/markup"
 )
 
-// userTable are those of the lists, and whoever else has said something.
+// userTable holds the users from the export's user lists and any unlisted authors or members.
 type userTable struct {
 	warnings warnings
 	all      []User
-	byID     map[string]int // in all, by id
-	bots     map[string]int // by the id under which they post
-	// asOf is the time of the message that a stranger's name is from: the newest says it.
+	byID     map[string]int // user ID to index in all
+	bots     map[string]int // bot ID to index in all
+	// asOf is the timestamp of the message that supplied an unlisted user's name. The newest
+	// message wins.
 	asOf      map[int]chat.Timestamp
-	names     map[string]bool // folded names and display names of the lists
-	teams     map[string]int  // how many there are of each; messages and channels count if no list says it
+	names     map[string]bool // case-folded usernames and display names of listed users
+	teams     map[string]int  // listed users per team ID; if empty, teamHints from messages and channels is used
 	teamHints map[string]int
 	listed    int
 }
@@ -56,7 +57,7 @@ func (p *userTable) read(a archive) error {
 	return nil
 }
 
-// addListed takes a person of a list.
+// addListed adds an entry from a user list.
 func (p *userTable) addListed(u userJSON, at position) {
 	id := cleanID(u.ID)
 	if id == "" {
@@ -88,7 +89,7 @@ func (p *userTable) addListed(u userJSON, at position) {
 	p.names[markup.Fold(p.all[i].Name)], p.names[markup.Fold(p.all[i].DisplayName)] = true, true
 }
 
-// add takes a person under names that Parley takes.
+// add sanitizes a user's names, adds the user and returns the index.
 func (p *userTable) add(u User) int {
 	if u.ID == slackbot {
 		u.Bot, u.Name, u.DisplayName = true, firstNonBlank(u.Name, "slackbot"), firstNonBlank(u.DisplayName, "Slackbot")
@@ -101,8 +102,8 @@ func (p *userTable) add(u User) int {
 	return len(p.all) - 1
 }
 
-// getOrAdd finds who is in no list, too: people of other workspaces, who is gone. What a
-// message says of them counts from the newest one.
+// getOrAdd returns the index of a user, adding unlisted users such as external or removed ones.
+// Their profile comes from their newest message.
 func (p *userTable) getOrAdd(id string, profile profileJSON, ts chat.Timestamp, at position) int {
 	i, ok := p.byID[id]
 	if !ok {
@@ -115,7 +116,8 @@ func (p *userTable) getOrAdd(id string, profile profileJSON, ts chat.Timestamp, 
 	return i
 }
 
-// updateProfile takes what a message says of somebody who is in no list, if none newer has.
+// updateProfile updates an unlisted user from the profile in a message, unless a newer message has
+// already supplied one.
 func (p *userTable) updateProfile(i int, profile profileJSON, ts chat.Timestamp) {
 	u, shown := &p.all[i], firstNonBlank(profile.DisplayName, profile.RealName, profile.Name)
 	if i < p.listed || shown == "" || ts < p.asOf[i] || u.ID == slackbot {
@@ -126,8 +128,8 @@ func (p *userTable) updateProfile(i int, profile profileJSON, ts chat.Timestamp)
 	p.asOf[i] = ts
 }
 
-// author is who said a message. A webhook may post under several names: each is an
-// author, the same in every export.
+// author returns the index of a message's author. A webhook may post under several names; each
+// becomes a separate user whose ID is stable across exports.
 func (p *userTable) author(m *messageJSON, ts chat.Timestamp, at position) int {
 	user := cleanID(firstNonBlank(m.Comment.User, m.User))
 	profile := m.UserProfile
@@ -158,7 +160,7 @@ func (p *userTable) author(m *messageJSON, ts chat.Timestamp, at position) int {
 	return i
 }
 
-// person, with channel and taken, makes a reader know names.
+// displayName returns a user's display name, or "" if the ID is unknown.
 func (p *userTable) displayName(id string) string {
 	if i, ok := p.byID[id]; ok {
 		return p.all[i].DisplayName
@@ -170,7 +172,8 @@ func (p *userTable) isMention(name string) bool {
 	return markup.IsEveryone(name) || p.names[markup.Fold(name)]
 }
 
-// team is the workspace's, which all people are of who say no other.
+// team returns the workspace's Slack team ID, which is the most common one. It is the default for
+// users without a team.
 func (p *userTable) team() string {
 	delete(p.teams, "")
 	delete(p.teamHints, "")
@@ -183,8 +186,8 @@ func (p *userTable) team() string {
 	return ""
 }
 
-// finish gives the workspace and its people: those of the lists as they stand there, and
-// then the others by id.
+// finish returns the team ID and all users: listed users in their original order, then the others
+// sorted by ID.
 func (p *userTable) finish() (team string, all []User) {
 	team, all = p.team(), slices.Clone(p.all)
 	for i := range all {
@@ -194,7 +197,7 @@ func (p *userTable) finish() (team string, all []User) {
 	return team, all
 }
 
-// firstNonBlank is the first text that says something, without spaces around.
+// firstNonBlank returns the first argument that is not blank, with surrounding whitespace removed.
 func firstNonBlank(all ...string) string {
 	for _, s := range all {
 		if s = strings.TrimSpace(s); s != "" && !markup.IsBlank(s) {
@@ -204,7 +207,7 @@ func firstNonBlank(all ...string) string {
 	return ""
 }
 
-// cleanName is a name as Parley takes it.
+// cleanName converts s to a valid Parley username or display name.
 func cleanName(s string) string {
 	s = strings.TrimSpace(strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
@@ -215,8 +218,8 @@ func cleanName(s string) string {
 	return strings.TrimSpace(truncate(s, chat.NameRunesMax))
 }
 
-// cleanID is an id that can stand in a reference and in an origin. What is too long,
-// which no id of Slack's is, becomes a sum of itself.
+// cleanID makes an ID safe to embed in a mention or in an import origin (slack:TEAM/ID). An
+// overlong ID, which Slack itself never produces, is replaced by its hash.
 func cleanID(s string) string {
 	s = strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) || strings.ContainsRune("<>|`/", r) || r == utf8.RuneError {

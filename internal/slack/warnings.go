@@ -11,18 +11,18 @@ import (
 	"parley/internal/jsontext"
 )
 
-// Note is one kind of oddity, counted.
+// Note is an import warning, aggregated over all occurrences of one kind.
 type Note struct {
-	Kind    string `json:"kind"`     // for scripts
-	Left    bool   `json:"left_out"` // something is missing in Parley; else it is read otherwise than it stands
-	What    string `json:"what"`     // for people
+	Kind    string `json:"kind"`     // machine-readable code
+	Left    bool   `json:"left_out"` // true if data was skipped, false if it was adjusted
+	What    string `json:"what"`     // human-readable description
 	Count   int    `json:"count"`
-	File    string `json:"file"` // with Line and Example: the first one
+	File    string `json:"file"` // File, Line and Example describe the first occurrence
 	Line    int    `json:"line"`
 	Example string `json:"example"`
 }
 
-// noticeKind begins the kinds of Slack's notices; the subtype follows.
+// noticeKind is the prefix of Note.Kind for Slack system messages. The message subtype follows it.
 const noticeKind = "notice:"
 
 type warningKind struct {
@@ -30,52 +30,52 @@ type warningKind struct {
 	description string
 }
 
-// kinds are what a Note may be, beside notices.
+// kinds describes every Note.Kind except those for system messages.
 var kinds = map[string]warningKind{ //nolint:gochecknoglobals // a constant table
-	"reaction":       {true, "reactions, which Parley does not have yet"},
-	"edit":           {true, "marks that a message was edited"},
-	"pin":            {true, "pinned messages, which are messages like others here"},
-	"star":           {true, "starred messages, which are messages like others here"},
-	"file":           {true, "files, of which the name and the link are taken"},
-	"deleted-file":   {true, "files that were deleted in Slack, or that its plan hides"},
+	"reaction":       {true, "reactions, which Parley does not support yet"},
+	"edit":           {true, "edit markers on messages"},
+	"pin":            {true, "pins; the messages are imported unpinned"},
+	"star":           {true, "stars; the messages are imported unstarred"},
+	"file":           {true, "files; only the name and link are imported"},
+	"deleted-file":   {true, "files deleted in Slack or hidden by the Slack plan's limits"},
 	"deleted":        {true, "messages that were deleted in Slack"},
-	"blank":          {true, "messages without any words"},
-	"bad-time":       {true, "messages without a time that can be read"},
-	"old-time":       {true, "messages from before 2000: their time is made up, or in other units"},
-	"future":         {true, "messages from the future"},
-	"direct-message": {true, "direct messages, which Parley does not have yet"},
-	"unknown-folder": {true, "messages in folders that no list of channels names"},
-	"other-file":     {true, "files that hold no conversations"},
-	"no-message":     {true, "entries that are no messages, such as canvases"},
-	"no-entry":       {true, "entries that say nothing"},
-	"odd-field":      {true, "entries with a field that can't be read, which is left out"},
-	"purpose":        {true, "channels' purposes that don't fit beside the topic"},
-	"topic-cut":      {true, "channels' topics that are too long, and are cut"},
+	"blank":          {true, "messages without text"},
+	"bad-time":       {true, "messages with a missing or invalid timestamp"},
+	"old-time":       {true, "messages dated before 2000; the timestamp is wrong or uses another unit"},
+	"future":         {true, "messages dated in the future"},
+	"direct-message": {true, "direct messages, which Parley does not support yet"},
+	"unknown-folder": {true, "messages in folders that match no listed channel"},
+	"other-file":     {true, "files that contain no conversations"},
+	"no-message":     {true, "entries that are not messages, such as canvases"},
+	"no-entry":       {true, "empty or unusable entries"},
+	"odd-field":      {true, "entries with an invalid field; only the field is skipped"},
+	"purpose":        {true, "channel purposes too long to append to the topic"},
+	"topic-cut":      {true, "overlong channel topics, truncated"},
 
-	"archived-channel": {false, "archived channels, which are open here"},
-	"closed-account":   {false, "people who have left, whose accounts are open here"},
-	"channel-name":     {false, "channels whose names are written as Parley takes them"},
-	"channel-created":  {false, "channels without a date that can be read: as old as their first message"},
-	"same-folder":      {false, "channels of one name with one folder: its messages are taken as the private channel's"},
-	"listed-twice":     {false, "people or channels that are listed twice, and taken once"},
-	"member-twice":     {false, "members named twice in one channel, who are members once"},
-	"user-name":        {false, "people without a name that Parley takes, who get one"},
-	"no-users":         {false, "exports without a list of people, who are named by what messages say of them"},
-	"stranger":         {false, "people who are in no list, named by what messages say of them, else by their ids"},
+	"archived-channel": {false, "archived channels, imported as active channels"},
+	"closed-account":   {false, "deactivated users, imported as active accounts"},
+	"channel-name":     {false, "channels renamed to follow Parley's naming rules"},
+	"channel-created":  {false, "channels without a valid creation date, dated by their first message"},
+	"same-folder":      {false, "channels that share a name and folder; the messages go to the private channel"},
+	"listed-twice":     {false, "duplicate users or channels, imported once"},
+	"member-twice":     {false, "duplicate channel members, added once"},
+	"user-name":        {false, "users with a missing or invalid username, assigned a new one"},
+	"no-users":         {false, "exports without a user list; names are taken from messages"},
+	"stranger":         {false, "users missing from the user list, named from their messages or by ID"},
 	"no-author":        {false, "messages without an author"},
 	"empty-file":       {false, "empty files"},
-	"broken-character": {false, "entries with broken characters, which are shown as \uFFFD"},
-	"same-message":     {false, "messages that stand there twice, taken once"},
-	"also-to-channel":  {false, "replies also sent to the channel, which stand in their threads only"},
-	"same-time":        {false, "messages of the same time as another, put right behind it"},
-	"long-text":        {false, "messages that are too long, divided into several"},
-	"thread-notice":    {false, "notices and deleted messages that are kept, since a thread hangs on them"},
-	"thread-start":     {false, "threads whose first message is not in the export: a message says so in its place"},
-	"reply-to-reply":   {false, "replies to a reply, put into the thread of that reply"},
-	"early-reply":      {false, "replies that are older than what they reply to, made messages of the channel"},
+	"broken-character": {false, "entries with invalid characters, replaced with \uFFFD"},
+	"same-message":     {false, "duplicate messages, imported once"},
+	"also-to-channel":  {false, "replies also sent to the channel, imported into the thread only"},
+	"same-time":        {false, "messages with the same timestamp as another, placed directly after it"},
+	"long-text":        {false, "overlong messages, split into several"},
+	"thread-notice":    {false, "system and deleted messages, kept because they start a thread"},
+	"thread-start":     {false, "threads whose first message is not in the export; a placeholder is inserted"},
+	"reply-to-reply":   {false, "replies to a reply, added to that reply's thread"},
+	"early-reply":      {false, "replies older than their parent message, imported as channel messages"},
 }
 
-// position is where in the export something stands.
+// position is a file and line in the export.
 type position struct {
 	file string
 	line int
@@ -93,7 +93,7 @@ func (n warnings) add(kind string, count int, at position, example string) {
 	}
 	m := kinds[kind]
 	if subtype, ok := strings.CutPrefix(kind, noticeKind); ok {
-		m = warningKind{true, "notices of Slack (" + subtype + ")"}
+		m = warningKind{true, "Slack system messages (" + subtype + ")"}
 	}
 	n[kind] = &Note{
 		Kind: kind, Left: m.skipped, What: m.description, Count: count,
@@ -101,7 +101,7 @@ func (n warnings) add(kind string, count int, at position, example string) {
 	}
 }
 
-// sorted has what is missing first, and what is most of it.
+// sorted returns the warnings with skipped data first, then by descending count.
 func (n warnings) sorted() []Note {
 	var out []Note
 	for _, note := range n {
@@ -119,7 +119,7 @@ func (n warnings) sorted() []Note {
 	return out
 }
 
-// truncate is the beginning of a text, with a sign that it goes on.
+// truncate shortens s to at most maxRunes runes, ending it with an ellipsis if it was too long.
 func truncate(s string, maxRunes int) string {
 	n := 0
 	for i := range s {
@@ -130,11 +130,12 @@ func truncate(s string, maxRunes int) string {
 	return s
 }
 
-// decode reads an entry; ok is false if it is none.
+// decode unmarshals an entry and records any warnings. ok is false if the entry is not a JSON
+// object.
 func (n warnings) decode(raw []byte, at position, to any) (ok bool, err error) {
 	if raw[0] != '{' {
 		if !json.Valid(raw) {
-			return false, fileError(at.file, at.line, "is no JSON: %s", truncate(string(raw), exampleRunes))
+			return false, fileError(at.file, at.line, "invalid JSON: %s", truncate(string(raw), exampleRunes))
 		}
 		n.add("no-entry", 1, at, string(raw))
 		return false, nil
@@ -152,7 +153,8 @@ func (n warnings) decode(raw []byte, at position, to any) (ok bool, err error) {
 	return true, nil
 }
 
-// readList is each for a list, without which an export is none.
+// readList calls do for each entry of a user or channel list. Unlike in message files, content
+// other than a JSON array is a fatal error.
 func (n warnings) readList(f file, do func(raw []byte, at position) error) error {
 	err := forEachElement(f, do)
 	switch {

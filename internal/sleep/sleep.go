@@ -1,4 +1,4 @@
-// Package sleep lets time pass for those who can be told to stop.
+// Package sleep provides a cancelable sleep.
 package sleep
 
 import (
@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// For lets d pass, unless ctx has ended or ends before: then it returns that error.
+// For sleeps for d. It returns ctx.Err() if ctx is done first.
 func For(ctx context.Context, d time.Duration) error {
 	if d <= 0 {
 		return ctx.Err()

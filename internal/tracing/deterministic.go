@@ -9,14 +9,14 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// Story is a trace whose ids follow from what it is about: who goes on with it after the one
-// who began it has fallen, tells of the same trace.
+// Story is a trace whose IDs are derived from a key, so that a process that takes over an operation
+// after a failover continues the same trace.
 type Story struct {
 	tracer *Tracer
 	root   trace.SpanContext
 }
 
-// Story gives the trace about something.
+// Story returns the trace identified by key.
 func (t *Tracer) Story(key string) *Story {
 	if t == nil {
 		return nil
@@ -27,7 +27,7 @@ func (t *Tracer) Story(key string) *Story {
 	})}
 }
 
-// Begin begins a step.
+// Begin starts a child of the root span.
 func (s *Story) Begin(name string) *Span {
 	if s == nil {
 		return nil
@@ -35,14 +35,14 @@ func (s *Story) Begin(name string) *Span {
 	return s.tracer.startSpan(s.root, name)
 }
 
-// Past tells of a step that is over.
+// Past records a child of the root span that has already finished.
 func (s *Story) Past(name string, from, to time.Time, attrs ...Fact) {
 	if s != nil {
 		s.tracer.recordSpan(s.root, name, from, to, nil, attrs)
 	}
 }
 
-// Whole tells of all of it, once, when it is over.
+// Whole records the root span. Call it once, when the operation has finished.
 func (s *Story) Whole(name string, from, to time.Time, err error, attrs ...Fact) {
 	if s == nil {
 		return
@@ -53,10 +53,10 @@ func (s *Story) Whole(name string, from, to time.Time, err error, attrs ...Fact)
 	span.End(trace.WithTimestamp(to))
 }
 
-// rootIDsKey is the key of the ids that a span without a parent is to have.
+// rootIDsKey is the context key for the predetermined IDs of a root span.
 type rootIDsKey struct{}
 
-// idGenerator makes random ids, but for those that were planned.
+// idGenerator generates random IDs unless the context supplies them under rootIDsKey.
 type idGenerator struct{}
 
 // NewIDs implements sdktrace.IDGenerator.

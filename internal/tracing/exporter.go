@@ -9,7 +9,7 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 )
 
-// loggingExporter says in the log that spans don't arrive, once in a while. What is lost is lost.
+// loggingExporter logs export failures at a limited rate and drops the affected spans.
 type loggingExporter struct {
 	sdktrace.SpanExporter
 	log *slog.Logger
@@ -29,7 +29,7 @@ func (e *loggingExporter) ExportSpans(ctx context.Context, spans []sdktrace.Read
 	defer e.mu.Unlock()
 	e.dropped += len(spans)
 	if time.Since(e.lastLogged) >= failureLogInterval {
-		e.log.Warn("traces don't reach their collector; nothing else waits for it", "spans", e.dropped, "err", err)
+		e.log.Warn("failed to export spans to the trace collector; requests are not affected", "spans", e.dropped, "err", err)
 		e.lastLogged, e.dropped = time.Now(), 0
 	}
 	return nil

@@ -10,16 +10,16 @@ import (
 	"parley/internal/problem"
 )
 
-// Header is where HTTP carries what Parent gives.
+// Header is the HTTP header that propagates the trace context returned by Span.Parent.
 const Header = "Traceparent"
 
-// Span is one step of something that is traced.
+// Span is one operation in a trace.
 type Span struct {
 	tracer *Tracer
 	span   trace.Span
 }
 
-// Child begins a step within this one.
+// Child starts a child span.
 func (s *Span) Child(name string) *Span {
 	if s == nil {
 		return nil
@@ -27,15 +27,15 @@ func (s *Span) Child(name string) *Span {
 	return s.tracer.startSpan(s.span.SpanContext(), name)
 }
 
-// Past tells of a step within this one that is over.
+// Past records a child span that has already finished.
 func (s *Span) Past(name string, from, to time.Time, attrs ...Fact) {
 	if s != nil {
 		s.tracer.recordSpan(s.span.SpanContext(), name, from, to, nil, attrs)
 	}
 }
 
-// Parent is what another process needs to go on with the trace, as a traceparent header; ""
-// if there is none.
+// Parent returns the traceparent header value that lets another process continue the trace, or ""
+// for a nil Span.
 func (s *Span) Parent() string {
 	if s == nil {
 		return ""
@@ -47,14 +47,14 @@ func formatTraceparent(c trace.SpanContext) string {
 	return "00-" + c.TraceID().String() + "-" + c.SpanID().String() + "-" + c.TraceFlags().String()
 }
 
-// Note adds facts.
+// Note sets attributes on the span.
 func (s *Span) Note(attrs ...Fact) {
 	if s != nil {
 		s.span.SetAttributes(attrs...)
 	}
 }
 
-// End ends the step, with what went wrong in it.
+// End ends the span and marks it as failed if err is not nil.
 func (s *Span) End(err error) {
 	if s == nil {
 		return
@@ -65,17 +65,17 @@ func (s *Span) End(err error) {
 
 func setError(s trace.Span, err error) {
 	if err != nil {
-		s.SetStatus(codes.Error, string(problem.KindOf(err))) // its text may have what a person typed
+		s.SetStatus(codes.Error, string(problem.KindOf(err))) // the error message may contain user input
 	}
 }
 
-// Fact is something that is known of a step.
+// Fact is a span attribute.
 type Fact = attribute.KeyValue
 
-// Text is a fact in words.
+// Text returns a string attribute.
 func Text[T ~string](key string, value T) Fact { return attribute.String("parley."+key, string(value)) }
 
-// Number is a fact in numbers.
+// Number returns an integer attribute.
 func Number[T ~int | ~int64 | ~uint64](key string, value T) Fact {
 	return attribute.Int64("parley."+key, int64(value))
 }

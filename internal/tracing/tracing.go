@@ -1,9 +1,8 @@
-// Package tracing tells an OpenTelemetry collector how long the steps of moves and of some
-// posts took, across all processes that had a part in them. It is off unless an operator
-// names a collector; every method of a nil Tracer, Story or Span does nothing, so that
-// nobody has to ask whether it is on.
+// Package tracing exports distributed traces of workspace moves and sampled posts to an
+// OpenTelemetry collector. It is disabled unless a collector is configured. All methods of a nil
+// Tracer, Story or Span are no-ops, so callers need not check whether it is enabled.
 //
-// No name of a person and no text is ever told, only ids of workspaces and channels.
+// Spans contain workspace and channel IDs, but never user names or message text.
 package tracing
 
 import (
@@ -27,56 +26,55 @@ import (
 	"parley/internal/problem"
 )
 
-// Config says where traces go, and who tells of them.
+// Config configures the collector, the sampling rate and the identity of this process.
 type Config struct {
-	// Endpoint is a collector that takes OTLP over HTTP, as http://host:4318. If it is "", the
-	// standard variables say whether there is one.
+	// Endpoint is the URL of an OTLP/HTTP collector, such as http://host:4318. If it is empty, the
+	// standard OTEL_* environment variables apply.
 	Endpoint string
-	// OneIn is of how many posts one is traced, unless OTEL_TRACES_SAMPLER says something
-	// else; 0 traces none.
+	// OneIn samples one in every OneIn posts; 0 samples none. OTEL_TRACES_SAMPLER overrides it.
 	OneIn    int
 	Service  string // parley-edge, parley-cell or parley-control
-	Instance string // which of them
+	Instance string // service instance ID
 	Env      func(string) string
 	Log      *slog.Logger
 }
 
-// Bounds of what tracing may take: a collector that is slow or away costs spans, not posts.
+// Exporter limits. A slow or unavailable collector causes dropped spans but does not affect posts.
 const (
 	exportTimeout      = 5 * time.Second
 	shutdownTimeout    = 3 * time.Second
 	failureLogInterval = time.Minute
 )
 
-// Tracer makes spans, and sends them on.
+// Tracer creates and exports spans.
 type Tracer struct {
 	provider  *sdktrace.TracerProvider
 	tracer    trace.Tracer
-	threshold uint64 // a random number below it has a post traced
+	threshold uint64 // a post is sampled if a random uint64 is below this value
 }
 
-// Check says what is wrong with an endpoint, or nil.
+// Check validates a collector endpoint. An empty endpoint is valid.
 func Check(endpoint string) error {
 	if endpoint == "" {
 		return nil
 	}
 	u, err := url.Parse(endpoint)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return problem.New(problem.Invalid, "%q must be the address of an OpenTelemetry collector, as http://host:4318", endpoint)
+		return problem.New(problem.Invalid, "%q must be the URL of an OpenTelemetry collector, such as http://host:4318", endpoint)
 	}
 	return nil
 }
 
-// New makes a Tracer; nil if nobody named a collector.
+// New returns a Tracer, or nil if no collector is configured.
 func New(c Config) (*Tracer, error) {
 	if err := Check(c.Endpoint); err != nil {
 		return nil, err
 	}
 	if !c.enabled() {
-		return nil, nil //nolint:nilnil // a nil Tracer is one that is off
+		return nil, nil //nolint:nilnil // a nil Tracer means that tracing is disabled
 	}
 	if p := cmp.Or(c.Env("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL"), c.Env("OTEL_EXPORTER_OTLP_PROTOCOL")); p != "" && p != "http/protobuf" {
-		c.Log.Warn("traces are sent by http/protobuf, whatever OTEL_EXPORTER_OTLP_PROTOCOL says", "protocol", p)
+		c.Log.Warn("ignoring OTEL_EXPORTER_OTLP_PROTOCOL: only http/protobuf is supported", "protocol", p)
 	}
 	options := []otlptracehttp.Option{otlptracehttp.WithTimeout(exportTimeout)}
 	if c.Endpoint != "" {
@@ -84,24 +82,24 @@ func New(c Config) (*Tracer, error) {
 	}
 	exporter, err := otlptracehttp.New(context.Background(), options...)
 	if err != nil {
-		return nil, problem.Wrap(err, problem.Invalid, "traces can't be sent: %v", err)
+		return nil, problem.Wrap(err, problem.Invalid, "cannot create trace exporter: %v", err)
 	}
 	res, err := resource.New(context.Background(),
 		resource.WithAttributes(attribute.String("service.name", c.Service), attribute.String("service.instance.id", c.Instance)),
-		resource.WithFromEnv(), // an operator's word is above ours
+		resource.WithFromEnv(), // the environment overrides the attributes above
 	)
 	if err != nil {
-		c.Log.Warn("not all of OTEL_RESOURCE_ATTRIBUTES can be read", "err", err)
+		c.Log.Warn("failed to parse part of OTEL_RESOURCE_ATTRIBUTES", "err", err)
 	}
 	provider := sdktrace.NewTracerProvider(
 		sdktrace.WithBatcher(&loggingExporter{SpanExporter: exporter, log: c.Log}, sdktrace.WithExportTimeout(exportTimeout)),
 		sdktrace.WithResource(res), sdktrace.WithSampler(sdktrace.AlwaysSample()), sdktrace.WithIDGenerator(idGenerator{}),
 	)
-	c.Log.Info("traces are sent to a collector", "service", c.Service)
+	c.Log.Info("trace export enabled", "service", c.Service)
 	return &Tracer{provider: provider, tracer: provider.Tracer("parley"), threshold: threshold(c.sampleRate())}, nil
 }
 
-// enabled reports whether anybody named a collector.
+// enabled reports whether a collector is configured and the environment does not disable tracing.
 func (c Config) enabled() bool {
 	if strings.EqualFold(c.Env("OTEL_SDK_DISABLED"), "true") || c.Env("OTEL_TRACES_EXPORTER") == "none" {
 		return false
@@ -109,8 +107,8 @@ func (c Config) enabled() bool {
 	return c.Endpoint != "" || c.Env("OTEL_EXPORTER_OTLP_ENDPOINT") != "" || c.Env("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT") != ""
 }
 
-// tracesURL is where a collector takes traces: as with the standard variable, its address has
-// no path of its own.
+// tracesURL appends the OTLP traces path if it is missing. Like OTEL_EXPORTER_OTLP_ENDPOINT,
+// endpoint is a base URL.
 func tracesURL(endpoint string) string {
 	const path = "/v1/traces"
 	endpoint = strings.TrimRight(endpoint, "/")
@@ -120,7 +118,7 @@ func tracesURL(endpoint string) string {
 	return endpoint + path
 }
 
-// sampleRate is which part of the posts is traced, 0 to 1.
+// sampleRate returns the fraction of posts to trace, from 0 to 1.
 func (c Config) sampleRate() float64 {
 	name := strings.TrimPrefix(c.Env("OTEL_TRACES_SAMPLER"), "parentbased_")
 	switch name {
@@ -133,10 +131,10 @@ func (c Config) sampleRate() float64 {
 		if rate, err := strconv.ParseFloat(arg, 64); err == nil && rate >= 0 && rate <= 1 {
 			return rate
 		}
-		c.Log.Warn("OTEL_TRACES_SAMPLER_ARG is no number from 0 to 1, and is left out", "arg", arg)
+		c.Log.Warn("ignoring OTEL_TRACES_SAMPLER_ARG: must be a number from 0 to 1", "arg", arg)
 	case "":
 	default:
-		c.Log.Warn("OTEL_TRACES_SAMPLER is none of always_on, always_off and traceidratio, and is left out", "sampler", name)
+		c.Log.Warn("ignoring OTEL_TRACES_SAMPLER: must be always_on, always_off or traceidratio", "sampler", name)
 	}
 	if c.OneIn <= 0 {
 		return 0
@@ -151,7 +149,8 @@ func threshold(rate float64) uint64 {
 	return uint64(rate * math.MaxUint64)
 }
 
-// Run sends what is left when ctx ends. It is the first part of a role to begin, and the last to end.
+// Run waits until ctx is done and then flushes buffered spans. It is the first component of a role
+// to start and the last to stop.
 func (t *Tracer) Run(ctx context.Context, ready func()) error {
 	ready()
 	<-ctx.Done()
@@ -160,12 +159,12 @@ func (t *Tracer) Run(ctx context.Context, ready func()) error {
 	}
 	shutdownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
-	_ = t.provider.Shutdown(shutdownCtx) // telling has said why
+	_ = t.provider.Shutdown(shutdownCtx) // loggingExporter logs export errors
 	return nil
 }
 
-// Post begins the trace of a post, or of one in a few; else it is nil. A client that traces
-// by itself has sent a traceparent: its trace then goes on here.
+// Post starts a span for a post, or returns nil if the post is not sampled. If the client sent a
+// traceparent, the span joins the client's trace.
 func (t *Tracer) Post(name, traceparent string) *Span {
 	if t == nil || rand.Uint64() >= t.threshold {
 		return nil
@@ -173,8 +172,8 @@ func (t *Tracer) Post(name, traceparent string) *Span {
 	return t.startSpan(parseTraceparent(traceparent), name)
 }
 
-// Join goes on with a trace that another process has begun; nil if traceparent names none that
-// is traced.
+// Join starts a span in a trace that another process began. It returns nil unless traceparent
+// identifies a sampled trace.
 func (t *Tracer) Join(name, traceparent string) *Span {
 	if t == nil || traceparent == "" {
 		return nil
@@ -195,7 +194,8 @@ func (t *Tracer) startSpan(parent trace.SpanContext, name string, options ...tra
 	return &Span{tracer: t, span: span}
 }
 
-// parseTraceparent reads a traceparent header: version, trace, span, flags. What can't be read is none.
+// parseTraceparent parses a traceparent header: version, trace ID, span ID and flags. It returns
+// the zero SpanContext if the header is invalid.
 func parseTraceparent(traceparent string) trace.SpanContext {
 	parts := strings.Split(traceparent, "-")
 	if len(traceparent) > 512 || len(parts) < 4 || len(parts[0]) != 2 || parts[0] == "ff" || len(parts[3]) != 2 {

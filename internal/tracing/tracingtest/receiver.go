@@ -17,7 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Span is what a collector got.
+// Span is a span received by the collector.
 type Span struct {
 	Trace, ID, Parent string
 	Service, Name     string
@@ -26,13 +26,13 @@ type Span struct {
 	Facts             map[string]string
 }
 
-// Collector takes traces by OTLP over HTTP.
+// Collector receives traces over OTLP/HTTP.
 type Collector struct {
 	URL string
 
 	mu      sync.Mutex
 	spans   []Span
-	updated chan struct{} // closed and renewed with spans
+	updated chan struct{} // closed and replaced when spans arrive
 }
 
 const bodyBytesMax = 16 << 20
@@ -64,11 +64,11 @@ func (c *Collector) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		err = proto.Unmarshal(b, &in)
 	}
 	if err != nil || r.Method != http.MethodPost || r.URL.Path != "/v1/traces" {
-		http.Error(w, "no traces", http.StatusBadRequest)
+		http.Error(w, "invalid trace export request", http.StatusBadRequest)
 		return
 	}
 	c.record(&in)
-	w.Header().Set("Content-Type", "application/x-protobuf") // an empty answer: all were taken
+	w.Header().Set("Content-Type", "application/x-protobuf") // an empty response means that all spans were accepted
 }
 
 func (c *Collector) record(in *collector.ExportTraceServiceRequest) {
@@ -81,7 +81,7 @@ func (c *Collector) record(in *collector.ExportTraceServiceRequest) {
 				c.spans = append(c.spans, Span{
 					Trace: hex.EncodeToString(s.GetTraceId()), ID: hex.EncodeToString(s.GetSpanId()), Parent: hex.EncodeToString(s.GetParentSpanId()),
 					Service: service, Name: s.GetName(), Failed: s.GetStatus().GetCode() == 2, Facts: attributeMap(s.GetAttributes()),
-					From: time.Unix(0, int64(s.GetStartTimeUnixNano())), To: time.Unix(0, int64(s.GetEndTimeUnixNano())), //nolint:gosec // times
+					From: time.Unix(0, int64(s.GetStartTimeUnixNano())), To: time.Unix(0, int64(s.GetEndTimeUnixNano())), //nolint:gosec // timestamps fit in an int64
 				})
 			}
 		}
@@ -101,7 +101,8 @@ func attributeMap(all []*common.KeyValue) map[string]string {
 	return out
 }
 
-// Await gives all spans as soon as enough says so, or ends the test.
+// Await waits until enough returns true for the received spans, and returns them. It fails the test
+// on timeout.
 func (c *Collector) Await(tb testing.TB, timeout time.Duration, enough func(all []Span) bool) []Span {
 	tb.Helper()
 	deadline := time.After(timeout)
@@ -115,7 +116,7 @@ func (c *Collector) Await(tb testing.TB, timeout time.Duration, enough func(all 
 		select {
 		case <-more:
 		case <-deadline:
-			tb.Fatalf("after %s the collector has only %d spans: %+v", timeout, len(all), all)
+			tb.Fatalf("timed out after %s with only %d spans received: %+v", timeout, len(all), all)
 		}
 	}
 }
