@@ -1,4 +1,5 @@
-// Command terraform-provider-parley lets Terraform look after regions, cells and workspaces.
+// Command terraform-provider-parley is the Terraform provider for Parley regions, cells and
+// workspaces.
 package main
 
 import (
@@ -13,7 +14,7 @@ import (
 )
 
 func main() {
-	debug := flag.Bool("debug", false, "wait for a Terraform that a debugger names (TF_REATTACH_PROVIDERS)")
+	debug := flag.Bool("debug", false, "run in debug mode and wait for Terraform to attach through TF_REATTACH_PROVIDERS")
 	flag.Parse()
 	if err := providerserver.Serve(context.Background(), provider.New, providerserver.ServeOpts{Address: provider.Source, Debug: *debug}); err != nil {
 		fmt.Fprintln(os.Stderr, "error:", err)

@@ -14,32 +14,32 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
 )
 
-// baseResource is what all resources have: the control plane, and an id by which they are imported.
+// baseResource provides every resource with the control plane client and import by ID.
 type baseResource struct{ control *controlClient }
 
 // Configure implements resource.ResourceWithConfigure.
 func (m *baseResource) Configure(_ context.Context, q resource.ConfigureRequest, _ *resource.ConfigureResponse) {
-	m.control, _ = q.ProviderData.(*controlClient) // none when only the configuration is looked at
+	m.control, _ = q.ProviderData.(*controlClient) // nil during configuration validation
 }
 
-// ImportState implements resource.ResourceWithImportState. The read that follows refuses an id that
+// ImportState implements resource.ResourceWithImportState. The subsequent Read rejects an ID that
 // does not exist.
 func (*baseResource) ImportState(ctx context.Context, q resource.ImportStateRequest, r *resource.ImportStateResponse) {
 	resource.ImportStatePassthroughID(ctx, path.Root("id"), q, r)
 }
 
-// configured reports whether the control plane can be asked. It can't while the provider's own block
-// depends on what is still to be applied.
+// configured reports whether the control plane client exists, and adds an error if not. There is no
+// client while the provider block depends on values that are unknown until apply.
 func (m *baseResource) configured(d *diag.Diagnostics) bool { return configured(m.control, d) }
 
 func configured(c *controlClient, d *diag.Diagnostics) bool {
 	if c == nil {
-		d.AddError("The control plane is not known yet", "The provider's block depends on resources that are still to be applied: apply those first, with -target.")
+		d.AddError("Provider is not configured yet", "The provider block depends on resources that have not been applied. Apply them first with -target.")
 	}
 	return c != nil
 }
 
-// baseDataSource is what all data sources have.
+// baseDataSource provides every data source with the control plane client.
 type baseDataSource struct{ control *controlClient }
 
 // Configure implements datasource.DataSourceWithConfigure.
@@ -47,7 +47,7 @@ func (s *baseDataSource) Configure(_ context.Context, q datasource.ConfigureRequ
 	s.control, _ = q.ProviderData.(*controlClient)
 }
 
-// baseEphemeral is what all ephemeral resources have.
+// baseEphemeral provides every ephemeral resource with the control plane client.
 type baseEphemeral struct{ control *controlClient }
 
 // Configure implements ephemeral.EphemeralResourceWithConfigure.
@@ -55,7 +55,8 @@ func (p *baseEphemeral) Configure(_ context.Context, q ephemeral.ConfigureReques
 	p.control, _ = q.ProviderData.(*controlClient)
 }
 
-// withTimeout bounds an operation by what the configuration says, or else by normal.
+// withTimeout returns a context with the operation's configured timeout, or with fallback if none
+// is set.
 func withTimeout(ctx context.Context, d *diag.Diagnostics, lookup func(context.Context, time.Duration) (time.Duration, diag.Diagnostics), fallback time.Duration) (context.Context, context.CancelFunc) {
 	timeout, diags := lookup(ctx, fallback)
 	d.Append(diags...)
@@ -64,14 +65,14 @@ func withTimeout(ctx context.Context, d *diag.Diagnostics, lookup func(context.C
 
 func timeoutOptions(create, update, remove time.Duration) timeouts.Opts {
 	describe := func(d time.Duration) string {
-		return fmt.Sprintf("How long it may take, like `30s` or `2h`. Default: `%s`.", formatDuration(d))
+		return fmt.Sprintf("Timeout for the operation, such as `30s` or `2h`. Default: `%s`.", formatDuration(d))
 	}
 	return timeouts.Opts{
 		Create: true, CreateDescription: describe(create), Update: true, UpdateDescription: describe(update), Delete: true, DeleteDescription: describe(remove),
 	}
 }
 
-// formatDuration is a duration of whole minutes or seconds as people write it.
+// formatDuration formats whole hours and minutes compactly: "2h" instead of "2h0m0s".
 func formatDuration(d time.Duration) string {
 	switch {
 	case d%time.Hour == 0:
@@ -83,7 +84,7 @@ func formatDuration(d time.Duration) string {
 	}
 }
 
-// toStrings is the strings of a set or list; of one that is not known, none.
+// toStrings returns the elements of a set or list, or an empty slice if the value is unknown.
 func toStrings(ctx context.Context, d *diag.Diagnostics, v interface {
 	ElementsAs(ctx context.Context, to any, unhandled bool) diag.Diagnostics
 	IsUnknown() bool
@@ -96,7 +97,7 @@ func toStrings(ctx context.Context, d *diag.Diagnostics, v interface {
 	return out
 }
 
-// byID is the object with an id.
+// byID returns the row with the given ID.
 func byID[T interface{ GetId() string }](rows []T, id string) (found T, ok bool) {
 	for _, r := range rows {
 		if r.GetId() == id {

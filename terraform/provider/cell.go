@@ -17,13 +17,13 @@ import (
 	controlv1 "parley/internal/gen/parley/control/v1"
 )
 
-// How long things take with cells: a drain is hours of copying where much is stored.
+// Default timeouts for cells. Draining a cell that stores a lot of data can take hours.
 const (
 	reportTimeout = 10 * time.Minute
 	drainTimeout  = 6 * time.Hour
 )
 
-// States that a cell may be wanted in. The API has no word for drained: it is cordoned and empty.
+// Values of desired_state. The API has no drained state; a drained cell is cordoned and empty.
 const (
 	active   = "active"
 	cordoned = "cordoned"
@@ -70,25 +70,26 @@ func (s *cell) Create(ctx context.Context, q resource.CreateRequest, r *resource
 		return err == nil && current.GetRegion() == want.GetRegion() && sameCellSettings(current, want)
 	})
 	if err != nil {
-		addError(&r.Diagnostics, "Cell "+id+" can't be created", withImportHint(err, "parley_cell", id))
+		addError(&r.Diagnostics, "Cannot create cell "+id, withImportHint(err, "parley_cell", id))
 		return
 	}
 	plan.Reported = types.BoolValue(false)
-	r.Diagnostics.Append(r.State.Set(ctx, plan)...) // whatever happens now, no second one is made
+	r.Diagnostics.Append(r.State.Set(ctx, plan)...) // save the state now, so that a later failure does not create a duplicate
 	if plan.DesiredState.ValueString() != active {
 		if err := s.setState(ctx, id, cordoned); err != nil {
-			addError(&r.Diagnostics, "Cell "+id+" can't be cordoned", err)
+			addError(&r.Diagnostics, "Cannot cordon cell "+id, err)
 			return
 		}
 	}
-	// A cell that is late is no fault of its object: an error would have Terraform make another.
+	// Only warn if the cell is slow to report. An error would make Terraform taint and replace it.
 	if err := s.awaitReport(ctx, &plan); err != nil {
-		r.Diagnostics.AddWarning("Cell "+id+" has not reported yet", "It takes no workspaces until its processes run and reach the region's etcd. The next apply waits for it again.\n"+errorDetail(err))
+		r.Diagnostics.AddWarning("Cell "+id+" has not reported its load yet", "The cell accepts no workspaces until its processes are running and connected to the region's etcd. The next apply will wait for it again.\n"+errorDetail(err))
 	}
 	r.Diagnostics.Append(r.State.Set(ctx, plan)...)
 }
 
-// awaitReport waits until the cell has reported, if the configuration asks for it.
+// awaitReport sets plan.Reported. If wait_for_report is set, it first waits for the cell's first
+// load report.
 func (s *cell) awaitReport(ctx context.Context, plan *cellModel) error {
 	reported := false
 	check := func() (bool, error) {
@@ -100,7 +101,7 @@ func (s *cell) awaitReport(ctx context.Context, plan *cellModel) error {
 	if plan.WaitForReport.ValueBool() {
 		err = poll(ctx, check)
 	} else {
-		_, _ = check() // it is known at the next refresh otherwise
+		_, _ = check() // on error, the next refresh updates the attribute
 	}
 	plan.Reported = types.BoolValue(reported)
 	return err
@@ -115,7 +116,7 @@ func (s *cell) Read(ctx context.Context, q resource.ReadRequest, r *resource.Rea
 	}
 	rows, err := s.control.listCells(ctx)
 	if err != nil {
-		addError(&r.Diagnostics, "Cells can't be read", err)
+		addError(&r.Diagnostics, "Cannot list cells", err)
 		return
 	}
 	current, ok := byID(rows, state.ID.ValueString())
@@ -129,11 +130,11 @@ func (s *cell) Read(ctx context.Context, q resource.ReadRequest, r *resource.Rea
 	r.Diagnostics.Append(diags...)
 	state.Labels, state.Protected = labels, types.BoolValue(current.GetProtected())
 	state.WaitForReport = types.BoolValue(state.WaitForReport.ValueBool())
-	state.Reported = types.BoolValue(state.Reported.ValueBool() || current.GetLoad() != nil) // a restart is no difference
+	state.Reported = types.BoolValue(state.Reported.ValueBool() || current.GetLoad() != nil) // stays true, so that a restart does not show as drift
 	r.Diagnostics.Append(r.State.Set(ctx, state)...)
 }
 
-// stateOf is a cell's state in the words of desired_state.
+// stateOf maps a cell's state to a desired_state value.
 func stateOf(c *controlv1.Cell, wanted string) string {
 	if c.GetState() == cordoned && wanted == drained && c.GetWorkspaces() == 0 {
 		return drained
@@ -154,7 +155,7 @@ func (s *cell) Update(ctx context.Context, q resource.UpdateRequest, r *resource
 	}
 	id := want.GetId()
 	if err := s.updateSettings(ctx, before, want); err != nil {
-		addError(&r.Diagnostics, "Cell "+id+" can't be changed", err)
+		addError(&r.Diagnostics, "Cannot update cell "+id, err)
 		return
 	}
 	if to := plan.DesiredState.ValueString(); to != prior.DesiredState.ValueString() {
@@ -165,20 +166,20 @@ func (s *cell) Update(ctx context.Context, q resource.UpdateRequest, r *resource
 			err = s.setState(ctx, id, to)
 		}
 		if err != nil {
-			addError(&r.Diagnostics, "Cell "+id+" can't be "+to, err)
+			addError(&r.Diagnostics, "Cannot set cell "+id+" to "+to, err)
 			return
 		}
 	}
 	if plan.Reported.IsUnknown() {
 		if err := s.awaitReport(ctx, &plan); err != nil {
-			addError(&r.Diagnostics, "Cell "+id+" does not report", err)
+			addError(&r.Diagnostics, "Cell "+id+" has not reported its load", err)
 			return
 		}
 	}
 	r.Diagnostics.Append(r.State.Set(ctx, plan)...)
 }
 
-// updateSettings changes what operators write about a cell.
+// updateSettings updates a cell's capacity, labels and deletion protection.
 func (s *cell) updateSettings(ctx context.Context, before, want *controlv1.Cell) error {
 	if sameCellSettings(before, want) {
 		return nil
@@ -196,7 +197,7 @@ func (s *cell) updateSettings(ctx context.Context, before, want *controlv1.Cell)
 		change := &controlv1.UpdateCellRequest{Id: want.GetId(), Mutation: &controlv1.Mutation{ExpectedVersion: current.GetVersion()}}
 		if !sameCapacity(current, want) {
 			change.Capacity = &controlv1.Capacity{}
-			proto.Merge(change.Capacity, current.GetCapacity()) // with what a later control plane may have in it
+			proto.Merge(change.Capacity, current.GetCapacity()) // preserve fields added by a newer control plane
 			to := want.GetCapacity()
 			change.Capacity.Workspaces, change.Capacity.Connections, change.Capacity.PostsPerS = to.GetWorkspaces(), to.GetConnections(), to.GetPostsPerS()
 		}
@@ -211,7 +212,7 @@ func (s *cell) updateSettings(ctx context.Context, before, want *controlv1.Cell)
 	}, idempotent)
 }
 
-// Delete implements resource.Resource. What is in the cell moves away first.
+// Delete implements resource.Resource. It drains the cell before deleting it.
 func (s *cell) Delete(ctx context.Context, q resource.DeleteRequest, r *resource.DeleteResponse) {
 	var state cellModel
 	r.Diagnostics.Append(q.State.Get(ctx, &state)...)
@@ -226,7 +227,7 @@ func (s *cell) Delete(ctx context.Context, q resource.DeleteRequest, r *resource
 	if err != nil && ignoreNotFound(err) == nil {
 		return
 	}
-	if err == nil && current.GetProtected() { // before anything moves
+	if err == nil && current.GetProtected() { // check before moving any workspace
 		r.Diagnostics.AddError("Cell "+id+" is protected", unprotectHint("parley_cell"))
 		return
 	}
@@ -240,12 +241,12 @@ func (s *cell) Delete(ctx context.Context, q resource.DeleteRequest, r *resource
 		}, idempotent)
 	}
 	if err != nil {
-		addError(&r.Diagnostics, "Cell "+id+" can't be deleted", err)
+		addError(&r.Diagnostics, "Cannot delete cell "+id, err)
 	}
 }
 
 func unprotectHint(resource string) string {
-	return "Set protected = false in its " + resource + " and apply that; then it can be destroyed. If a failed creation has left it tainted, terraform untaint keeps it."
+	return "To destroy it, first set protected = false in its " + resource + " resource and apply. If it is tainted after a failed creation, run terraform untaint to keep it."
 }
 
 func (s *cell) get(ctx context.Context, id string) (*controlv1.Cell, error) {
@@ -263,7 +264,7 @@ func (s *cell) setState(ctx context.Context, id, to string) error {
 	}, idempotent)
 }
 
-// cellFromModel is a cell as a configuration or a state has it.
+// cellFromModel converts a Terraform plan or state to an API cell.
 func cellFromModel(ctx context.Context, d *diag.Diagnostics, m cellModel) *controlv1.Cell {
 	var c capacityModel
 	d.Append(m.Capacity.As(ctx, &c, nullAsEmpty)...)
@@ -283,7 +284,8 @@ func capacityOf(d *diag.Diagnostics, c *controlv1.Capacity) types.Object {
 	return o
 }
 
-// sameCellSettings reports whether operators have written the same about two cells.
+// sameCellSettings reports whether two cells have the same capacity, labels and deletion
+// protection.
 func sameCellSettings(a, b *controlv1.Cell) bool {
 	return sameCapacity(a, b) && maps.Equal(a.GetLabels(), b.GetLabels()) && a.GetProtected() == b.GetProtected()
 }
@@ -300,7 +302,7 @@ func orEmpty(m map[string]string) map[string]string {
 	return m
 }
 
-// formatCellSettings is what operators have written about a cell, for people.
+// formatCellSettings formats a cell's settings for a diagnostic.
 func formatCellSettings(c *controlv1.Cell) string {
 	return fmt.Sprintf("{capacity %d, %d, %v; labels %v; protected %v}",
 		c.GetCapacity().GetWorkspaces(), c.GetCapacity().GetConnections(), c.GetCapacity().GetPostsPerS(), c.GetLabels(), c.GetProtected())

@@ -15,7 +15,7 @@ import (
 	"parley/migration/convoy"
 )
 
-// drainConfig is a cell's drain as its configuration has it.
+// drainConfig returns the drain parameters from a cell's configuration.
 func (s *cell) drainConfig(ctx context.Context, d *diag.Diagnostics, m cellModel) convoy.Drain {
 	var cfg drainModel
 	d.Append(m.Drain.As(ctx, &cfg, nullAsEmpty)...)
@@ -25,7 +25,7 @@ func (s *cell) drainConfig(ctx context.Context, d *diag.Diagnostics, m cellModel
 	}
 }
 
-// drain moves all workspaces of a cell away. One that was begun before goes on.
+// drain moves all workspaces out of a cell, resuming an earlier drain if there is one.
 func (s *cell) drain(ctx context.Context, d *diag.Diagnostics, m cellModel) error {
 	cfg := s.drainConfig(ctx, d, m)
 	return retry(ctx, func() error {
@@ -34,17 +34,17 @@ func (s *cell) drain(ctx context.Context, d *diag.Diagnostics, m cellModel) erro
 			return err
 		}
 		return plan.Run(ctx, func(done, all int, m *controlv1.Migration) {
-			tflog.Info(ctx, "a workspace has left a cell", map[string]any{
+			tflog.Info(ctx, "workspace moved out of cell", map[string]any{
 				"cell": cfg.Cell, "workspace": m.GetSlug(), "to": m.GetTo(), "phase": m.GetPhase(), "done": done, "all": all,
 			})
 		})
 	}, idempotent)
 }
 
-// drainRetryDelay is how soon a cell has fewer workspaces that can't move, if they are being deleted.
+// drainRetryDelay is how long to wait for the concurrent deletion of workspaces that block a drain.
 const drainRetryDelay = 3 * time.Second
 
-// evacuate has everything leave a cell: its workspaces, and the copies that it keeps of those that left.
+// evacuate drains a cell and removes the copies of moved workspaces that it keeps for rollback.
 func (s *cell) evacuate(ctx context.Context, d *diag.Diagnostics, m cellModel) error {
 	id := m.ID.ValueString()
 	err := s.drain(ctx, d, m)
@@ -53,7 +53,7 @@ func (s *cell) evacuate(ctx context.Context, d *diag.Diagnostics, m cellModel) e
 		if getErr != nil || before > 0 && current.GetWorkspaces() >= before || !sleep(ctx, drainRetryDelay) {
 			return err
 		}
-		before = current.GetWorkspaces() // the same apply may be deleting them
+		before = current.GetWorkspaces() // the same apply may be deleting the remaining workspaces
 	}
 	if err != nil {
 		return err
@@ -64,7 +64,7 @@ func (s *cell) evacuate(ctx context.Context, d *diag.Diagnostics, m cellModel) e
 			return false, err
 		}
 		_, err := s.control.DeleteCell(ctx, connect.NewRequest(&controlv1.DeleteCellRequest{Id: id, Mutation: &controlv1.Mutation{DryRun: true}}))
-		if err != nil && operator.KindOf(err) == problem.Conflict { // it is not empty yet, and says of what
+		if err != nil && operator.KindOf(err) == problem.Conflict { // the cell is not empty yet; the error lists what remains
 			lastConflict = err
 			return false, nil
 		}
@@ -76,13 +76,15 @@ func (s *cell) evacuate(ctx context.Context, d *diag.Diagnostics, m cellModel) e
 	return err
 }
 
-// drainBlocked reports whether a drain was refused because of what is in the cell, or was until a moment ago.
+// drainBlocked reports whether a drain failed because a workspace cannot move or has just been
+// deleted.
 func drainBlocked(err error) bool {
 	k := operator.KindOf(err)
 	return err != nil && (k == problem.Conflict || k == problem.NotFound)
 }
 
-// finalizeMoves has a cell not keep what it has of workspaces for the day after their move.
+// finalizeMoves ends the one-day rollback window of completed moves to or from the cell, which
+// deletes the source copies.
 func (s *cell) finalizeMoves(ctx context.Context, id string) error {
 	rows, err := listing.Migrations(ctx, s.control, "")
 	if err != nil {
@@ -93,7 +95,7 @@ func (s *cell) finalizeMoves(ctx context.Context, id string) error {
 			continue
 		}
 		_, err := s.control.FinalizeMigration(ctx, connect.NewRequest(&controlv1.FinalizeMigrationRequest{Number: m.GetNumber()}))
-		if err != nil && operator.KindOf(err) != problem.Conflict { // it is finished by now
+		if err != nil && operator.KindOf(err) != problem.Conflict { // a conflict means that the move is already finalized
 			return err
 		}
 	}

@@ -13,11 +13,12 @@ import (
 	controlv1 "parley/internal/gen/parley/control/v1"
 )
 
-// previewTimeout bounds what a plan asks about the future.
+// previewTimeout limits the requests that estimate the effects of a plan.
 const previewTimeout = 30 * time.Second
 
-// ModifyPlan implements resource.ResourceWithModifyPlan: the plan says what it will cause. That is a
-// warning and no error, since what it finds in the way may be gone when it is applied.
+// ModifyPlan implements resource.ResourceWithModifyPlan. It reports the side effects of the plan.
+// Capacity and drain problems are warnings, not errors, because they may be resolved before the
+// apply.
 func (s *cell) ModifyPlan(ctx context.Context, q resource.ModifyPlanRequest, r *resource.ModifyPlanResponse) {
 	if s.control == nil || q.State.Raw.IsNull() {
 		return
@@ -27,7 +28,7 @@ func (s *cell) ModifyPlan(ctx context.Context, q resource.ModifyPlanRequest, r *
 	removed := q.Plan.Raw.IsNull()
 	if !removed {
 		r.Diagnostics.Append(q.Plan.Get(ctx, &plan)...)
-		removed = !plan.ID.Equal(prior.ID) || !plan.Region.Equal(prior.Region) // another takes its place
+		removed = !plan.ID.Equal(prior.ID) || !plan.Region.Equal(prior.Region) // the cell is being replaced
 	}
 	if r.Diagnostics.HasError() {
 		return
@@ -45,25 +46,25 @@ func (s *cell) ModifyPlan(ctx context.Context, q resource.ModifyPlanRequest, r *
 	if removed {
 		return
 	}
-	if plan.WaitForReport.ValueBool() && !prior.Reported.ValueBool() { // the last apply waited in vain
+	if plan.WaitForReport.ValueBool() && !prior.Reported.ValueBool() { // the previous apply timed out waiting for a load report
 		r.Diagnostics.Append(r.Plan.SetAttribute(ctx, path.Root("reported"), types.BoolUnknown())...)
 	}
 	s.checkCapacity(ctx, &r.Diagnostics, plan)
 }
 
-// checkCapacity warns of a capacity below what lives in the cell.
+// checkCapacity warns if the planned capacity is below the cell's current number of workspaces.
 func (s *cell) checkCapacity(ctx context.Context, d *diag.Diagnostics, plan cellModel) {
 	var capacity capacityModel
 	d.Append(plan.Capacity.As(ctx, &capacity, nullAsEmpty)...)
 	rows, err := s.control.listCells(ctx)
 	current, ok := byID(rows, plan.ID.ValueString())
 	if n := capacity.Workspaces.ValueInt64(); err == nil && ok && n > 0 && n < current.GetWorkspaces() {
-		d.AddAttributeWarning(path.Root("capacity"), fmt.Sprintf("Cell %s has more workspaces than that", current.GetId()),
-			fmt.Sprintf("It has %d. A capacity of %d will be refused, unless the others have left by then.", current.GetWorkspaces(), n))
+		d.AddAttributeWarning(path.Root("capacity"), fmt.Sprintf("Cell %s has more workspaces than the planned capacity", current.GetId()),
+			fmt.Sprintf("The cell has %d workspaces. A capacity of %d will be rejected unless enough of them are moved or deleted first.", current.GetWorkspaces(), n))
 	}
 }
 
-// previewDrain says what a drain will do.
+// previewDrain adds a warning that describes the effects of draining the cell.
 func (s *cell) previewDrain(ctx context.Context, d *diag.Diagnostics, m cellModel) {
 	rows, err := s.control.listCells(ctx)
 	current, ok := byID(rows, m.ID.ValueString())
@@ -73,21 +74,22 @@ func (s *cell) previewDrain(ctx context.Context, d *diag.Diagnostics, m cellMode
 	cfg := s.drainConfig(ctx, d, m)
 	plan, err := cfg.Plan(ctx)
 	if err != nil {
-		d.AddWarning(fmt.Sprintf("Cell %s can't be drained as things are now", current.GetId()),
-			errorDetail(err)+"\nThis will be refused, unless they are deleted or there is room by then.")
+		d.AddWarning(fmt.Sprintf("Cell %s cannot currently be drained", current.GetId()),
+			errorDetail(err)+"\nThe apply will fail unless these workspaces are deleted or capacity becomes available first.")
 		return
 	}
-	if len(plan.Moves) == 0 { // they are being deleted
+	if len(plan.Moves) == 0 { // the remaining workspaces are being deleted
 		return
 	}
 	summary := fmt.Sprintf("Drains %d workspaces from cell %s", len(plan.Moves), current.GetId())
 	if len(plan.Moves) == 1 {
 		summary = fmt.Sprintf("Drains workspace %s from cell %s", plan.Moves[0].GetSlug(), current.GetId())
 	}
-	d.AddWarning(summary, "Their people go on. "+describeDuration(ctx, s.control, plan.Moves, cfg.Pace.AtOnce)+describeUtilization(rows, plan.Moves))
+	d.AddWarning(summary, "Users stay connected. "+describeDuration(ctx, s.control, plan.Moves, cfg.Pace.AtOnce)+describeUtilization(rows, plan.Moves))
 }
 
-// describeUtilization says how full the cells are that take the workspaces, by their places.
+// describeUtilization describes how much of the target cells' workspace capacity will be in use
+// after the moves.
 func describeUtilization(cells []*controlv1.Cell, moves []*controlv1.Migration) string {
 	incoming := map[string]int64{}
 	for _, m := range moves {
@@ -99,12 +101,12 @@ func describeUtilization(cells []*controlv1.Cell, moves []*controlv1.Migration) 
 			continue
 		}
 		if c.GetCapacity().GetWorkspaces() == 0 {
-			return "The cells that take them have no limit."
+			return "The target cells have no workspace limit."
 		}
 		used, capacity = used+c.GetWorkspaces()+incoming[c.GetId()], capacity+c.GetCapacity().GetWorkspaces()
 	}
 	if capacity == 0 {
 		return ""
 	}
-	return fmt.Sprintf("The cells that take them go to %d %% of their places.", 100*used/capacity)
+	return fmt.Sprintf("The target cells will be at %d%% of their workspace capacity.", 100*used/capacity)
 }

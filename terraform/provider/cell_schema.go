@@ -42,74 +42,74 @@ type drainModel struct {
 	BytesPerS  types.Int64  `tfsdk:"bytes_per_s"`
 }
 
-// nullAsEmpty takes an object that is not there for one of nothing.
+// nullAsEmpty decodes a null or unknown object as an empty one.
 var nullAsEmpty = basetypes.ObjectAsOptions{UnhandledNullAsEmpty: true, UnhandledUnknownAsEmpty: true} //nolint:gochecknoglobals // a constant
 
 // Schema implements resource.Resource.
 func (*cell) Schema(ctx context.Context, _ resource.SchemaRequest, r *resource.SchemaResponse) {
 	none := capacityOf(&r.Diagnostics, nil)
 	r.Schema = schema.Schema{
-		MarkdownDescription: "A cell: what serves workspaces. The object says that it is there; its processes are yours to run. " +
-			"Before it is destroyed its workspaces move to the other cells of their regions, while their people go on.",
+		MarkdownDescription: "Registers a cell, an isolated group of servers that hosts workspaces. This resource does not run the cell's processes. " +
+			"Destroying it first moves its workspaces to other cells in their regions while users stay connected.",
 		Attributes: map[string]schema.Attribute{
 			"id": schema.StringAttribute{
 				Required: true, PlanModifiers: []planmodifier.String{stringplanmodifier.RequiresReplace()},
-				MarkdownDescription: "Its name, as in the config of its processes. Another name is another cell.",
+				MarkdownDescription: "Cell ID. Must match the configuration of the cell's processes. Changing it replaces the cell.",
 			},
 			"region": schema.StringAttribute{
 				Required: true, PlanModifiers: []planmodifier.String{stringplanmodifier.RequiresReplace()},
-				MarkdownDescription: "The region that it is in.",
+				MarkdownDescription: "Region of the cell.",
 			},
 			"desired_state": schema.StringAttribute{
 				Optional: true, Computed: true, Default: stringdefault.StaticString(active),
 				Validators:          []validator.String{stringvalidator.OneOf(active, cordoned, drained)},
-				MarkdownDescription: "`active`, `cordoned` (takes no new workspaces) or `drained` (and those that it has move away). Default: `active`.",
+				MarkdownDescription: "`active`, `cordoned` (accepts no new workspaces) or `drained` (cordoned, with all workspaces moved to other cells). Default: `active`.",
 			},
 			"capacity": schema.SingleNestedAttribute{
 				Optional: true, Computed: true, Default: objectdefault.StaticValue(none),
-				MarkdownDescription: "What it was built for; 0, the default, is no limit.",
+				MarkdownDescription: "Capacity of the cell. Each limit defaults to 0, which means unlimited.",
 				Attributes: map[string]schema.Attribute{
 					"workspaces": schema.Int64Attribute{
 						Optional: true, Computed: true, Default: int64default.StaticInt64(0),
-						MarkdownDescription: "How many workspaces; not below what lives there.",
+						MarkdownDescription: "Maximum number of workspaces. Cannot be lower than the current number.",
 					},
-					"connections": schema.Int64Attribute{Optional: true, Computed: true, Default: int64default.StaticInt64(0), MarkdownDescription: "How many people at a time."},
-					"posts_per_s": schema.Float64Attribute{Optional: true, Computed: true, Default: float64default.StaticFloat64(0), MarkdownDescription: "How many messages a second."},
+					"connections": schema.Int64Attribute{Optional: true, Computed: true, Default: int64default.StaticInt64(0), MarkdownDescription: "Capacity in concurrent connections."},
+					"posts_per_s": schema.Float64Attribute{Optional: true, Computed: true, Default: float64default.StaticFloat64(0), MarkdownDescription: "Capacity in messages posted per second."},
 				},
 			},
 			"labels": schema.MapAttribute{
 				Optional: true, Computed: true, ElementType: types.StringType, Default: mapdefault.StaticValue(types.MapValueMust(types.StringType, map[string]attr.Value{})),
-				MarkdownDescription: "What you note about it, like `{ rack = \"b\" }`.",
+				MarkdownDescription: "Free-form labels, such as `{ rack = \"b\" }`.",
 			},
 			"protected": schema.BoolAttribute{
 				Optional: true, Computed: true, Default: booldefault.StaticBool(false),
-				MarkdownDescription: "It can't be deleted, by whomever. Default: `false`.",
+				MarkdownDescription: "Prevents deletion of the cell, including outside Terraform. Default: `false`.",
 			},
 			"wait_for_report": schema.BoolAttribute{
 				Optional: true, Computed: true, Default: booldefault.StaticBool(false),
-				MarkdownDescription: "Creating it waits until its processes have reported, so that it takes the workspaces that come next. " +
-					"Leave it out where the processes are made after the object. Default: `false`.",
+				MarkdownDescription: "Whether creation waits for the cell's first load report, so that workspaces created next can be placed in it. " +
+					"Leave unset if the cell's processes are started after this resource is created. Default: `false`.",
 			},
 			"reported": schema.BoolAttribute{
 				Computed: true, PlanModifiers: []planmodifier.Bool{boolplanmodifier.UseStateForUnknown()},
-				MarkdownDescription: "Whether it has ever reported.",
+				MarkdownDescription: "Whether the cell has ever reported its load.",
 			},
 			"drain": schema.SingleNestedAttribute{
 				Optional:            true,
-				MarkdownDescription: "How its workspaces move away.",
+				MarkdownDescription: "Settings for moving workspaces out of the cell when it is drained or destroyed.",
 				Attributes: map[string]schema.Attribute{
-					"to_region": schema.StringAttribute{Optional: true, MarkdownDescription: "The region that becomes the home of all of them. Default: each stays in its own."},
+					"to_region": schema.StringAttribute{Optional: true, MarkdownDescription: "New home region for all of the cell's workspaces. Default: each stays in its current region."},
 					"at_once": schema.Int64Attribute{
 						Optional: true, Validators: []validator.Int64{int64validator.Between(1, convoy.AtOnceMost)},
-						MarkdownDescription: "How many at a time. Default: 2.",
+						MarkdownDescription: "Number of workspaces to move concurrently. Default: 2.",
 					},
 					"pause_max_ms": schema.Int64Attribute{
 						Optional: true, Validators: []validator.Int64{int64validator.Between(50, 8000)},
-						MarkdownDescription: "A workspace whose people would wait for longer stays, and no other begins. Default: 2000.",
+						MarkdownDescription: "Maximum write pause per move, in milliseconds. A move that would exceed it is aborted, and no further moves start. Default: 2000.",
 					},
 					"bytes_per_s": schema.Int64Attribute{
 						Optional: true, Validators: []validator.Int64{int64validator.AtLeast(10_000)},
-						MarkdownDescription: "How many bytes a second are copied of each, at most. Default: no bound.",
+						MarkdownDescription: "Copy rate limit per workspace, in bytes per second. Default: unlimited.",
 					},
 				},
 			},

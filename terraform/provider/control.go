@@ -15,8 +15,8 @@ import (
 	"parley/internal/operator"
 )
 
-// controlClient is the control plane, as all resources of one provider ask it. Terraform refreshes each
-// of them by itself, ten at a time: those of one moment share a list.
+// controlClient is the control plane client shared by all resources of a provider. Terraform
+// refreshes resources individually, ten at a time, so the client briefly caches list responses.
 type controlClient struct {
 	controlv1connect.ControlServiceClient
 
@@ -66,29 +66,30 @@ func (c *controlClient) listTokens(ctx context.Context) ([]*controlv1.OperatorTo
 	})
 }
 
-// listCacheTTL is how old a shared list may be.
+// listCacheTTL is the maximum age of a cached list.
 const listCacheTTL = 2 * time.Second
 
-// listCache is a list that readers of the same moment have together. None is given one that was begun
-// before a change which this provider had made by then.
+// listCache shares one list response among concurrent readers. It guarantees read-your-writes: a
+// list requested before this provider's latest mutation is not reused.
 type listCache[T any] struct {
 	mu        sync.Mutex
 	rows      []T
 	fetchedAt time.Time
-	version   int64 // how many changes there had been
+	version   int64 // mutation count when the list was requested
 
-	lastErr  error // the last try's, if an outage did not end
+	lastErr  error // set if retries were exhausted during an outage
 	failedAt time.Time
 }
 
-// get waits an outage out. A control plane that has never answered is none: its address may be wrong.
+// get returns the cached list or fetches it, retrying during an outage. It fails immediately if the
+// control plane has never responded, because the address may be wrong.
 func (s *listCache[T]) get(ctx context.Context, c *controlClient, list func() ([]T, error)) ([]T, error) {
-	s.mu.Lock() // held while it is asked: who comes meanwhile wants the same
+	s.mu.Lock() // held during the fetch to coalesce concurrent requests
 	defer s.mu.Unlock()
 	if c.changes.n.Load() == s.version && time.Since(s.fetchedAt) < listCacheTTL {
 		return s.rows, nil
 	}
-	if s.lastErr != nil && time.Since(s.failedAt) < listCacheTTL { // who waited beside it does not wait again
+	if s.lastErr != nil && time.Since(s.failedAt) < listCacheTTL { // callers queued behind a failed fetch share its error
 		return nil, s.lastErr
 	}
 	s.lastErr = nil
@@ -113,10 +114,11 @@ func (s *listCache[T]) get(ctx context.Context, c *controlClient, list func() ([
 	return rows, nil
 }
 
-// mutationCounter counts the calls that may have changed something.
+// mutationCounter is an interceptor that counts the calls that may have changed control plane
+// state.
 type mutationCounter struct {
 	n         atomic.Int64
-	succeeded atomic.Bool // any call
+	succeeded atomic.Bool // whether any call has succeeded
 }
 
 // WrapUnary implements connect.Interceptor.
@@ -143,7 +145,7 @@ func (*mutationCounter) WrapStreamingHandler(next connect.StreamingHandlerFunc) 
 	return next
 }
 
-// isReadOnly reports whether a call changes nothing: its name says so, or it is a dry run.
+// isReadOnly reports whether a request is a dry run or a Get, List or Plan call.
 func isReadOnly(r connect.AnyRequest) bool {
 	if c, ok := r.Any().(interface{ GetMutation() *controlv1.Mutation }); ok && c.GetMutation().GetDryRun() {
 		return true

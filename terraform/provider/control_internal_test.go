@@ -89,7 +89,7 @@ func TestControl_NoneThere(t *testing.T) {
 	}
 }
 
-func TestSettle(t *testing.T) {
+func TestRetry(t *testing.T) {
 	gone := problem.New(problem.Unavailable, "there is no leader now")
 	taken := problem.New(problem.Conflict, "cell eu-1 exists")
 	for name, c := range map[string]struct {

@@ -13,7 +13,7 @@ import (
 	"parley/internal/problem"
 )
 
-// addError tells what is wrong, at the attribute that is at fault if the control plane names one.
+// addError adds an error diagnostic, attached to the offending attribute if err names one.
 func addError(d *diag.Diagnostics, summary string, err error) {
 	if at := errorAttribute(err); at != "" {
 		d.AddAttributeError(path.Root(at), summary, errorDetail(err))
@@ -22,42 +22,42 @@ func addError(d *diag.Diagnostics, summary string, err error) {
 	d.AddError(summary, errorDetail(err))
 }
 
-// errorDetail is an error as people read it, with what helps, and what operators find the call by.
+// errorDetail formats err for a diagnostic, with a remedy and the request ID if they are available.
 func errorDetail(err error) string {
 	if id := operator.RequestOf(err); id != "" {
-		return errorMessage(err) + "\nRequest " + id + " in the control plane's logs."
+		return errorMessage(err) + "\nSee request " + id + " in the control plane's logs."
 	}
 	return errorMessage(err)
 }
 
 func errorMessage(err error) string {
 	text := err.Error()
-	if p, ok := errors.AsType[*problem.Error](err); ok { // what it wraps is said in it
+	if p, ok := errors.AsType[*problem.Error](err); ok { // Msg already describes the wrapped error
 		text = p.Msg
 	} else if e, ok := errors.AsType[*connect.Error](err); ok {
 		text = e.Message()
 	}
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return "The time for it is over (see timeouts). What was done so far is in the state: apply again, and it goes on from there."
+		return "The operation timed out (see timeouts). Progress is saved in the state; apply again to resume."
 	case errors.Is(err, context.Canceled):
-		return "It was interrupted. What was done so far is in the state: apply again, and it goes on from there."
+		return "The operation was interrupted. Progress is saved in the state; apply again to resume."
 	case operator.Silent(err):
-		return "No node of the control plane answers: " + text + ".\nWhat was applied before is in the state: apply again when it is back, and it goes on from there."
+		return "No control plane node responded: " + text + ".\nProgress is saved in the state; apply again to resume when the control plane is available."
 	}
 	switch operator.KindOf(err) {
 	case problem.Unauthentic:
-		return text + ".\nWhat was applied before is in the state: give the provider a token that is good, and apply again."
+		return text + ".\nProgress is saved in the state; configure the provider with a valid token and apply again."
 	case problem.Precond:
-		return text + ".\nAnother apply may be at work: plan again, and look at what is different now."
+		return text + ".\nAnother apply may be running. Plan again and review the differences."
 	case problem.Unavailable, problem.Unknown:
-		return text + ".\nApply again: it goes on from there."
+		return text + ".\nApply again to resume."
 	default:
 		return text
 	}
 }
 
-// errorAttribute is the one that an error is about; "" = none, or one that configurations don't have.
+// errorAttribute returns the Terraform attribute that err refers to, or "" if there is none.
 func errorAttribute(err error) string {
 	field := ""
 	if e, ok := errors.AsType[*connect.Error](err); ok {
@@ -84,15 +84,15 @@ func errorAttribute(err error) string {
 	}
 }
 
-// withImportHint says how to go on with an object that exists already.
+// withImportHint adds a terraform import command to the error for an object that already exists.
 func withImportHint(err error, resource, id string) error {
 	if err == nil || operator.KindOf(err) != problem.Conflict {
 		return err
 	}
-	return problem.Wrap(err, problem.Conflict, "%s.\nTo look after the one that is there: terraform import %s.NAME %s", strings.TrimSuffix(errorMessage(err), "."), resource, id)
+	return problem.Wrap(err, problem.Conflict, "%s.\nTo manage the existing object, run: terraform import %s.NAME %s", strings.TrimSuffix(errorMessage(err), "."), resource, id)
 }
 
-// stalePlanError refuses to write over what somebody else changed after the plan was made.
+// stalePlanError returns the error for a resource that was modified between plan and apply.
 func stalePlanError(field string, before, now, plan any) error {
-	return problem.Field(field, "somebody has changed it since the plan was made: it was %v, it is %v, and was to be %v. Plan again", before, now, plan)
+	return problem.Field(field, "the resource was modified after the plan was created: expected %v, found %v, planned %v. Plan again", before, now, plan)
 }

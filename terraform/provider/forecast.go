@@ -13,23 +13,24 @@ import (
 	"parley/migration/convoy"
 )
 
-// Of many moves some are asked about, and the others are taken to be like them.
+// Estimates for a large number of moves are extrapolated from a sample.
 const (
 	maxForecastSamples  = 100
 	forecastConcurrency = 8
 )
 
-// describeDuration says about how long moves take: as long as the last ones took, or as there is to copy.
+// describeDuration describes the estimated duration of the moves, based on recent moves or on the
+// amount of data to copy, whichever gives the longer time.
 func describeDuration(ctx context.Context, c *controlClient, moves []*controlv1.Migration, concurrency int) string {
 	each := max(meanRecentMoveTime(ctx, c), meanCopyTime(ctx, c, moves))
 	if each == 0 {
-		return "How long it takes is not known: nothing has moved here yet. "
+		return "The duration cannot be estimated because there are no previous moves. "
 	}
 	concurrency = min(cmp.Or(concurrency, convoy.AtOnceNormal), len(moves))
-	return "It takes about " + formatApprox(each*time.Duration(len(moves))/time.Duration(concurrency)) + ", going by the last moves. "
+	return "This will take about " + formatApprox(each*time.Duration(len(moves))/time.Duration(concurrency)) + ", based on recent moves. "
 }
 
-// meanRecentMoveTime is how long the last moves took, on average.
+// meanRecentMoveTime returns the average duration of recent moves.
 func meanRecentMoveTime(ctx context.Context, c *controlClient) time.Duration {
 	r, err := c.ListMigrations(ctx, connect.NewRequest(&controlv1.ListMigrationsRequest{}))
 	if err != nil {
@@ -45,7 +46,7 @@ func meanRecentMoveTime(ctx context.Context, c *controlClient) time.Duration {
 	return took / max(n, 1)
 }
 
-// meanCopyTime is how long what the workspaces have takes to be copied, on average.
+// meanCopyTime returns the average estimated copy and cutover time for a sample of the moves.
 func meanCopyTime(ctx context.Context, c *controlClient, moves []*controlv1.Migration) time.Duration {
 	next := make(chan *controlv1.Migration)
 	var mu sync.Mutex
@@ -71,7 +72,7 @@ func meanCopyTime(ctx context.Context, c *controlClient, moves []*controlv1.Migr
 	return took / max(n, 1)
 }
 
-// forecast is what a move will be like; nil if nobody can tell.
+// forecast returns the control plane's estimate for a move, or nil if none is available.
 func forecast(ctx context.Context, c *controlClient, workspace, cell, region string) *controlv1.MoveForecast {
 	r, err := c.MoveWorkspace(ctx, connect.NewRequest(&controlv1.MoveWorkspaceRequest{
 		Workspace: workspace, ToCell: cell, ToRegion: region, Forecast: true, Mutation: &controlv1.Mutation{DryRun: true},
@@ -82,7 +83,7 @@ func forecast(ctx context.Context, c *controlClient, workspace, cell, region str
 	return r.Msg.GetForecast()
 }
 
-// formatApprox is a duration as people say it.
+// formatApprox formats d rounded to a single unit, such as "3 minutes".
 func formatApprox(d time.Duration) string {
 	switch {
 	case d < time.Second:

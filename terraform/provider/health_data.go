@@ -43,26 +43,26 @@ func (*health) Metadata(_ context.Context, _ datasource.MetadataRequest, r *data
 // Schema implements datasource.DataSource.
 func (*health) Schema(_ context.Context, _ datasource.SchemaRequest, r *datasource.SchemaResponse) {
 	r.Schema = schema.Schema{
-		MarkdownDescription: "How the control plane is, as the first node has it that answers; if none does, reading this fails. Made for `check` blocks.",
+		MarkdownDescription: "Control plane health, as reported by the first node that responds. The read fails if no node responds. Intended for `check` blocks.",
 		Attributes: map[string]schema.Attribute{
-			"healthy":       schema.BoolAttribute{Computed: true, MarkdownDescription: "Whether there is a leader: without one nothing can be changed, and people go on."},
-			"faults":        schema.ListAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "What is wrong, like `control-2 is silent`; none if there is a leader and every node is well."},
-			"leader":        schema.StringAttribute{Computed: true, MarkdownDescription: "The node that leads; empty if there is none."},
-			"applied_index": schema.Int64Attribute{Computed: true, MarkdownDescription: "The last change that the node has."},
-			"nodes": listAttribute("The nodes.", map[string]schema.Attribute{
-				"id":      schema.StringAttribute{Computed: true, MarkdownDescription: "Its name."},
-				"api_url": schema.StringAttribute{Computed: true, MarkdownDescription: "Where it answers operators."},
-				"leader":  schema.BoolAttribute{Computed: true, MarkdownDescription: "Whether it leads."},
-				"voter":   schema.BoolAttribute{Computed: true, MarkdownDescription: "Whether it takes part in elections."},
-				"health": schema.StringAttribute{Computed: true, MarkdownDescription: "`well`; `silent`: it does not answer; `apart`: it hears no leader; `behind`: it lacks over 1,000 changes; " +
-					"`stalled`: its disk takes no writes; `full`: its disk has little room. Empty if the node that was asked is of an earlier release."},
-				"since":         schema.StringAttribute{Computed: true, MarkdownDescription: "Since when it runs or, if it is silent, since when the leader has not heard it, like `2027-01-31T12:00:00Z`; empty if that is not known."},
-				"applied_index": schema.Int64Attribute{Computed: true, MarkdownDescription: "The last change that it has; 0 if it is silent."},
-				"behind":        schema.Int64Attribute{Computed: true, MarkdownDescription: "How many changes it lacks."},
+			"healthy":       schema.BoolAttribute{Computed: true, MarkdownDescription: "Whether the control plane has a leader. Without one, the cluster cannot be changed, but chat keeps working."},
+			"faults":        schema.ListAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "Current problems, such as `control-2 is silent`. Empty if there is a leader and all nodes are healthy."},
+			"leader":        schema.StringAttribute{Computed: true, MarkdownDescription: "ID of the leader node. Empty if there is no leader."},
+			"applied_index": schema.Int64Attribute{Computed: true, MarkdownDescription: "Last Raft log index applied by the responding node."},
+			"nodes": listAttribute("Control plane nodes.", map[string]schema.Attribute{
+				"id":      schema.StringAttribute{Computed: true, MarkdownDescription: "Node ID."},
+				"api_url": schema.StringAttribute{Computed: true, MarkdownDescription: "URL of the node's control API."},
+				"leader":  schema.BoolAttribute{Computed: true, MarkdownDescription: "Whether the node is the leader."},
+				"voter":   schema.BoolAttribute{Computed: true, MarkdownDescription: "Whether the node votes in leader elections."},
+				"health": schema.StringAttribute{Computed: true, MarkdownDescription: "`well` (healthy), `silent` (not responding), `apart` (no contact with a leader), `behind` (lagging by more than 1,000 log entries), " +
+					"`stalled` (disk writes are blocked) or `full` (low on disk space). Empty if the responding node runs an older release."},
+				"since":         schema.StringAttribute{Computed: true, MarkdownDescription: "Start time of the node or, for a `silent` node, its last contact with the leader, such as `2027-01-31T12:00:00Z`. Empty if unknown."},
+				"applied_index": schema.Int64Attribute{Computed: true, MarkdownDescription: "Last Raft log index applied by the node, or 0 if it is not responding."},
+				"behind":        schema.Int64Attribute{Computed: true, MarkdownDescription: "Replication lag of the node, in log entries."},
 			}),
 			"published": schema.MapAttribute{
 				Computed: true, ElementType: types.Int64Type,
-				MarkdownDescription: "By region: the change that its etcd reflects. Only the leader knows; empty if it is silent.",
+				MarkdownDescription: "Last Raft log index published to each region's etcd. Only the leader tracks this, so it is empty if the leader is not responding.",
 			},
 		},
 	}
@@ -75,12 +75,12 @@ func (s *health) Read(ctx context.Context, _ datasource.ReadRequest, r *datasour
 	}
 	status, err := s.control.GetStatus(ctx, connect.NewRequest(&controlv1.GetStatusRequest{}))
 	if err != nil {
-		addError(&r.Diagnostics, "The control plane does not say how it is", err)
+		addError(&r.Diagnostics, "Cannot read control plane health", err)
 		return
 	}
 	peers, err := s.control.ListPeers(ctx, connect.NewRequest(&controlv1.ListPeersRequest{}))
 	if err != nil {
-		addError(&r.Diagnostics, "The control plane does not say how it is", err)
+		addError(&r.Diagnostics, "Cannot read control plane health", err)
 		return
 	}
 	r.Diagnostics.Append(r.State.Set(ctx, healthOf(status.Msg, peers.Msg))...)
@@ -102,7 +102,7 @@ func healthOf(status *controlv1.GetStatusResponse, nodes *controlv1.ListPeersRes
 		m.Nodes = append(m.Nodes, row)
 	}
 	published := nodes.GetPublished()
-	if len(published) == 0 { // of an earlier release only the leader itself tells
+	if len(published) == 0 { // older releases report this only in the leader's own status
 		published = status.GetPublished()
 	}
 	for region, at := range published {
@@ -111,4 +111,4 @@ func healthOf(status *controlv1.GetStatusResponse, nodes *controlv1.ListPeersRes
 	return m
 }
 
-func toInt64(n uint64) int64 { return int64(n) } //nolint:gosec // a log of 2^63 entries takes ages
+func toInt64(n uint64) int64 { return int64(n) } //nolint:gosec // a Raft log never reaches 2^63 entries

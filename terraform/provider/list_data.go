@@ -26,10 +26,10 @@ func (*regions) Metadata(_ context.Context, _ datasource.MetadataRequest, r *dat
 // Schema implements datasource.DataSource.
 func (*regions) Schema(_ context.Context, _ datasource.SchemaRequest, r *datasource.SchemaResponse) {
 	r.Schema = schema.Schema{
-		MarkdownDescription: "All regions.",
-		Attributes: map[string]schema.Attribute{"regions": listAttribute("The regions, by id.", map[string]schema.Attribute{
-			"id":             schema.StringAttribute{Computed: true, MarkdownDescription: "Its name."},
-			"etcd_endpoints": schema.ListAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "`host:port` of its etcd members."},
+		MarkdownDescription: "Lists all regions.",
+		Attributes: map[string]schema.Attribute{"regions": listAttribute("Regions, sorted by ID.", map[string]schema.Attribute{
+			"id":             schema.StringAttribute{Computed: true, MarkdownDescription: "Region ID."},
+			"etcd_endpoints": schema.ListAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "`host:port` addresses of the region's etcd members."},
 		})},
 	}
 }
@@ -41,7 +41,7 @@ func (s *regions) Read(ctx context.Context, _ datasource.ReadRequest, r *datasou
 	}
 	all, err := s.control.listRegions(ctx)
 	if err != nil {
-		addError(&r.Diagnostics, "Regions can't be read", err)
+		addError(&r.Diagnostics, "Cannot list regions", err)
 		return
 	}
 	out := struct {
@@ -95,27 +95,27 @@ func (*cells) Metadata(_ context.Context, _ datasource.MetadataRequest, r *datas
 // Schema implements datasource.DataSource.
 func (*cells) Schema(_ context.Context, _ datasource.SchemaRequest, r *datasource.SchemaResponse) {
 	r.Schema = schema.Schema{
-		MarkdownDescription: "Cells with their load.",
+		MarkdownDescription: "Lists cells and their load.",
 		Attributes: map[string]schema.Attribute{
-			"region": schema.StringAttribute{Optional: true, MarkdownDescription: "Only those of a region."},
-			"cells": listAttribute("The cells, by id.", map[string]schema.Attribute{
-				"id":         schema.StringAttribute{Computed: true, MarkdownDescription: "Its name."},
-				"region":     schema.StringAttribute{Computed: true, MarkdownDescription: "The region that it is in."},
+			"region": schema.StringAttribute{Optional: true, MarkdownDescription: "Return only cells in this region."},
+			"cells": listAttribute("Cells, sorted by ID.", map[string]schema.Attribute{
+				"id":         schema.StringAttribute{Computed: true, MarkdownDescription: "Cell ID."},
+				"region":     schema.StringAttribute{Computed: true, MarkdownDescription: "Region of the cell."},
 				"state":      schema.StringAttribute{Computed: true, MarkdownDescription: "`active` or `cordoned`."},
-				"workspaces": schema.Int64Attribute{Computed: true, MarkdownDescription: "How many workspaces it has, with those on their way to it."},
-				"capacity": schema.SingleNestedAttribute{Computed: true, MarkdownDescription: "What it was built for; 0 is no limit.", Attributes: map[string]schema.Attribute{
-					"workspaces":  schema.Int64Attribute{Computed: true, MarkdownDescription: "Workspaces."},
-					"connections": schema.Int64Attribute{Computed: true, MarkdownDescription: "People at a time."},
-					"posts_per_s": schema.Float64Attribute{Computed: true, MarkdownDescription: "Messages a second."},
+				"workspaces": schema.Int64Attribute{Computed: true, MarkdownDescription: "Number of workspaces in the cell, including those being moved to it."},
+				"capacity": schema.SingleNestedAttribute{Computed: true, MarkdownDescription: "Capacity of the cell. A limit of 0 means unlimited.", Attributes: map[string]schema.Attribute{
+					"workspaces":  schema.Int64Attribute{Computed: true, MarkdownDescription: "Maximum number of workspaces."},
+					"connections": schema.Int64Attribute{Computed: true, MarkdownDescription: "Capacity in concurrent connections."},
+					"posts_per_s": schema.Float64Attribute{Computed: true, MarkdownDescription: "Capacity in messages posted per second."},
 				}},
-				"labels":           schema.MapAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "What operators note about it."},
-				"protected":        schema.BoolAttribute{Computed: true, MarkdownDescription: "Whether it can't be deleted."},
-				"reports":          schema.BoolAttribute{Computed: true, MarkdownDescription: "Whether it reported lately; if not, its load is 0 here."},
-				"connections":      schema.Int64Attribute{Computed: true, MarkdownDescription: "People connected."},
-				"posts_per_s":      schema.Float64Attribute{Computed: true, MarkdownDescription: "Messages a second."},
-				"deliveries_per_s": schema.Float64Attribute{Computed: true, MarkdownDescription: "Messages a second, times who is told of each."},
-				"searches_per_s":   schema.Float64Attribute{Computed: true, MarkdownDescription: "Searches a second."},
-				"bytes_stored":     schema.Int64Attribute{Computed: true, MarkdownDescription: "Bytes that it stores; 0 until it has counted them."},
+				"labels":           schema.MapAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "Free-form labels set by operators."},
+				"protected":        schema.BoolAttribute{Computed: true, MarkdownDescription: "Whether deletion protection is enabled."},
+				"reports":          schema.BoolAttribute{Computed: true, MarkdownDescription: "Whether the cell has reported its load recently. If not, the load attributes are 0."},
+				"connections":      schema.Int64Attribute{Computed: true, MarkdownDescription: "Current number of connections."},
+				"posts_per_s":      schema.Float64Attribute{Computed: true, MarkdownDescription: "Messages posted per second."},
+				"deliveries_per_s": schema.Float64Attribute{Computed: true, MarkdownDescription: "Message deliveries per second, counting each recipient."},
+				"searches_per_s":   schema.Float64Attribute{Computed: true, MarkdownDescription: "Searches per second."},
+				"bytes_stored":     schema.Int64Attribute{Computed: true, MarkdownDescription: "Stored data in bytes, or 0 until the cell has measured it."},
 			}),
 		},
 	}
@@ -130,7 +130,7 @@ func (s *cells) Read(ctx context.Context, q datasource.ReadRequest, r *datasourc
 	}
 	all, err := s.control.listCells(ctx)
 	if err != nil {
-		addError(&r.Diagnostics, "Cells can't be read", err)
+		addError(&r.Diagnostics, "Cannot list cells", err)
 		return
 	}
 	m.Cells = []cellRow{}
@@ -151,7 +151,7 @@ func cellRowOf(c *controlv1.Cell) cellRow {
 	}
 }
 
-// matches reports whether a filter lets something through.
+// matches reports whether the filter is unset or equal to value.
 func matches(filter types.String, value string) bool {
 	return filter.IsNull() || filter.ValueString() == value
 }
@@ -190,17 +190,17 @@ func (*workspaces) Schema(_ context.Context, _ datasource.SchemaRequest, r *data
 		return schema.StringAttribute{Computed: true, MarkdownDescription: description}
 	}
 	r.Schema = schema.Schema{
-		MarkdownDescription: "Workspaces and where they are.",
+		MarkdownDescription: "Lists workspaces and their placement.",
 		Attributes: map[string]schema.Attribute{
-			"home_region": schema.StringAttribute{Optional: true, MarkdownDescription: "Only those that live in a region."},
-			"cell":        schema.StringAttribute{Optional: true, MarkdownDescription: "Only those in a cell."},
-			"workspaces": listAttribute("The workspaces, by id.", map[string]schema.Attribute{
-				"id": stringAttr("Its id."), "slug": stringAttr("Its short name."), "name": stringAttr("The name that people see."), "home_region": stringAttr("The region that it lives in."),
-				"residency": schema.ListAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "The regions that its data may be in; none for any."},
-				"pin":       stringAttr("The cell that it has to be in, if any."), "anti_affinity": stringAttr("Its group, if any."),
-				"protected": schema.BoolAttribute{Computed: true, MarkdownDescription: "Whether it can't be deleted."},
-				"cell":      stringAttr("The cell that it is in."), "state": stringAttr("`creating`, `active` or `deleting`."),
-				"connections": schema.Int64Attribute{Computed: true, MarkdownDescription: "People connected, of the busiest workspaces of each cell; 0 for the others."},
+			"home_region": schema.StringAttribute{Optional: true, MarkdownDescription: "Return only workspaces with this home region."},
+			"cell":        schema.StringAttribute{Optional: true, MarkdownDescription: "Return only workspaces in this cell."},
+			"workspaces": listAttribute("Workspaces, sorted by ID.", map[string]schema.Attribute{
+				"id": stringAttr("Workspace ID."), "slug": stringAttr("Short name of the workspace."), "name": stringAttr("Display name."), "home_region": stringAttr("Region that hosts the workspace."),
+				"residency": schema.ListAttribute{Computed: true, ElementType: types.StringType, MarkdownDescription: "Regions allowed to store the workspace's data. Empty means any region."},
+				"pin":       stringAttr("Cell that the workspace is pinned to, if any."), "anti_affinity": stringAttr("Anti-affinity group, if any."),
+				"protected": schema.BoolAttribute{Computed: true, MarkdownDescription: "Whether deletion protection is enabled."},
+				"cell":      stringAttr("Cell that hosts the workspace."), "state": stringAttr("`creating`, `active` or `deleting`."),
+				"connections": schema.Int64Attribute{Computed: true, MarkdownDescription: "Current number of connections. Reported only for each cell's busiest workspaces; 0 for the others."},
 			}),
 		},
 	}
@@ -215,7 +215,7 @@ func (s *workspaces) Read(ctx context.Context, q datasource.ReadRequest, r *data
 	}
 	all, err := s.control.listWorkspaces(ctx)
 	if err != nil {
-		addError(&r.Diagnostics, "Workspaces can't be read", err)
+		addError(&r.Diagnostics, "Cannot list workspaces", err)
 		return
 	}
 	m.Workspaces = []workspaceRow{}

@@ -24,10 +24,10 @@ import (
 	controlv1 "parley/internal/gen/parley/control/v1"
 )
 
-// policyID is the id of the one policy that there is.
+// policyID is the ID of the singleton placement policy.
 const policyID = "policy"
 
-// What the control plane has where nothing is said.
+// Policy defaults, matching those of the control plane.
 const (
 	defaultMovesPerHour = 20
 	defaultHeadroom     = 0.2
@@ -35,8 +35,8 @@ const (
 	usPerMS             = 1000
 )
 
-// policy is the resource parley_placement_policy. The control plane always has one: creating it writes
-// it, and destroying it has nothing move by itself again.
+// policy is the resource parley_placement_policy. The control plane always has a policy, so
+// creating the resource overwrites it, and destroying the resource disables automatic rebalancing.
 type policy struct{ baseResource }
 
 type policyModel struct {
@@ -57,7 +57,7 @@ func (*policy) Metadata(_ context.Context, _ resource.MetadataRequest, r *resour
 // Schema implements resource.Resource.
 func (*policy) Schema(ctx context.Context, _ resource.SchemaRequest, r *resource.SchemaResponse) {
 	r.Schema = schema.Schema{
-		MarkdownDescription: "Whether and when workspaces are moved by themselves to spread the load. There is one such policy; destroying it has nothing move by itself.",
+		MarkdownDescription: "Controls automatic rebalancing of workspaces across cells. A cluster has exactly one policy. Destroying this resource disables automatic rebalancing.",
 		Attributes: map[string]schema.Attribute{
 			"id": schema.StringAttribute{
 				Computed: true, PlanModifiers: []planmodifier.String{stringplanmodifier.UseStateForUnknown()},
@@ -65,23 +65,23 @@ func (*policy) Schema(ctx context.Context, _ resource.SchemaRequest, r *resource
 			},
 			"automatic": schema.BoolAttribute{
 				Optional: true, Computed: true, Default: booldefault.StaticBool(false),
-				MarkdownDescription: "Workspaces are moved when a cell has much more to do than the others of its region. Default: `false`.",
+				MarkdownDescription: "Whether to move workspaces automatically when a cell has much more load than the others in its region. Default: `false`.",
 			},
 			"moves_per_hour": schema.Int64Attribute{
 				Optional: true, Computed: true, Default: int64default.StaticInt64(defaultMovesPerHour), Validators: []validator.Int64{int64validator.Between(1, 10_000)},
-				MarkdownDescription: "At most so many in any hour. Default: 20.",
+				MarkdownDescription: "Maximum number of automatic moves in any hour. Default: 20.",
 			},
 			"headroom": schema.Float64Attribute{
 				Optional: true, Computed: true, Default: float64default.StaticFloat64(defaultHeadroom), Validators: []validator.Float64{float64validator.Between(0, 0.9)},
-				MarkdownDescription: "The share of each cell's capacity that no move fills. Default: 0.2.",
+				MarkdownDescription: "Fraction of each cell's capacity that rebalancing keeps free. Default: 0.2.",
 			},
 			"windows": schema.SetAttribute{
 				Optional: true, Computed: true, ElementType: types.StringType, Default: setdefault.StaticValue(types.SetValueMust(types.StringType, []attr.Value{})),
-				MarkdownDescription: "When moves may begin, like `22:00-06:00` or `Sat,Sun 00:00-24:00`, in UTC. Default: always.",
+				MarkdownDescription: "Time windows in UTC in which moves may start, such as `22:00-06:00` or `Sat,Sun 00:00-24:00`. Default: any time.",
 			},
 			"pause_max_ms": schema.Int64Attribute{
 				Optional: true, Computed: true, Default: int64default.StaticInt64(defaultMaxPauseMS), Validators: []validator.Int64{int64validator.Between(50, 8000)},
-				MarkdownDescription: "A workspace whose people would wait for longer stays, and nothing else moves until the policy is written again. Default: 2000.",
+				MarkdownDescription: "Maximum write pause per move, in milliseconds. A move that would exceed it is aborted, and automatic rebalancing halts until the policy is set again. Default: 2000.",
 			},
 			"timeouts": timeouts.Attributes(ctx, timeoutOptions(defaultTimeout, defaultTimeout, defaultTimeout)),
 		},
@@ -91,7 +91,7 @@ func (*policy) Schema(ctx context.Context, _ resource.SchemaRequest, r *resource
 // ImportState implements resource.ResourceWithImportState.
 func (*policy) ImportState(ctx context.Context, q resource.ImportStateRequest, r *resource.ImportStateResponse) {
 	if q.ID != policyID {
-		r.Diagnostics.AddError("There is no placement policy "+q.ID, "The one that there is has the id "+policyID+".")
+		r.Diagnostics.AddError("Unknown placement policy "+q.ID, "The only valid import ID is "+policyID+".")
 		return
 	}
 	resource.ImportStatePassthroughID(ctx, path.Root("id"), q, r)
@@ -121,14 +121,14 @@ func (s *policy) Update(ctx context.Context, q resource.UpdateRequest, r *resour
 
 func (s *policy) write(ctx context.Context, d *diag.Diagnostics, m *policyModel) bool {
 	p := &controlv1.PlacementPolicy{
-		Automatic: m.Automatic.ValueBool(), MovesPerHour: int32(m.MovesPerHour.ValueInt64()), //nolint:gosec // the schema bounds it
+		Automatic: m.Automatic.ValueBool(), MovesPerHour: int32(m.MovesPerHour.ValueInt64()), //nolint:gosec // the schema validates the range
 		Headroom: new(m.Headroom.ValueFloat64()), Windows: toStrings(ctx, d, m.Windows), PauseMaxUs: m.PauseMaxMS.ValueInt64() * usPerMS,
 	}
 	if d.HasError() || !s.configured(d) {
 		return false
 	}
 	if err := s.put(ctx, p); err != nil {
-		addError(d, "The placement policy can't be written", err)
+		addError(d, "Cannot update the placement policy", err)
 		return false
 	}
 	m.ID = types.StringValue(policyID)
@@ -151,18 +151,18 @@ func (s *policy) Read(ctx context.Context, q resource.ReadRequest, r *resource.R
 	}
 	got, err := s.control.GetPlacementPolicy(ctx, connect.NewRequest(&controlv1.GetPlacementPolicyRequest{}))
 	if err != nil {
-		addError(&r.Diagnostics, "The placement policy can't be read", err)
+		addError(&r.Diagnostics, "Cannot read the placement policy", err)
 		return
 	}
 	current := got.Msg.GetPolicy()
 	headroom := defaultHeadroom
-	if current.Headroom != nil { //nolint:protogetter // it tells none from 0
+	if current.Headroom != nil { //nolint:protogetter // the getter cannot distinguish unset from 0
 		headroom = current.GetHeadroom()
 	}
 	state.Automatic, state.MovesPerHour, state.Headroom = types.BoolValue(current.GetAutomatic()), types.Int64Value(int64(current.GetMovesPerHour())), types.Float64Value(headroom)
 	state.Windows, state.PauseMaxMS = toSet(ctx, &r.Diagnostics, current.GetWindows()), types.Int64Value(current.GetPauseMaxUs()/usPerMS)
 	if why := current.GetHalted(); why != "" {
-		r.Diagnostics.AddWarning("Nothing is moved by itself for now", why+"\nOnce you have looked into it, write the policy again: terraform apply -replace=parley_placement_policy.NAME")
+		r.Diagnostics.AddWarning("Automatic rebalancing is halted", why+"\nInvestigate the cause, then resume by setting the policy again: terraform apply -replace=parley_placement_policy.NAME")
 	}
 	r.Diagnostics.Append(r.State.Set(ctx, state)...)
 }
@@ -177,6 +177,6 @@ func (s *policy) Delete(ctx context.Context, q resource.DeleteRequest, r *resour
 		return
 	}
 	if err := s.put(ctx, &controlv1.PlacementPolicy{}); err != nil {
-		addError(&r.Diagnostics, "The placement policy can't be reset", err)
+		addError(&r.Diagnostics, "Cannot reset the placement policy", err)
 	}
 }

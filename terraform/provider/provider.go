@@ -1,5 +1,5 @@
-// Package provider is Terraform's provider for Parley: one resource for each object of the control
-// plane's API, named as there. It starts no process; modules do.
+// Package provider implements the Terraform provider for Parley. Each control plane API object has
+// a resource of the same name. The provider starts no processes; the Terraform modules do that.
 package provider
 
 import (
@@ -13,15 +13,15 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
 )
 
-// Source is the provider's name in configurations. No registry has the host, so that no stranger's
-// provider is ever installed under the name.
+// Source is the provider's source address. The host is not a real registry, so Terraform cannot
+// install a third-party provider under this name.
 const Source = "parley.internal/parley/parley"
 
 type parley struct{}
 
-// New is the provider.
+// New returns the Parley provider.
 //
-//nolint:ireturn // the framework asks for it
+//nolint:ireturn // the plugin framework requires this signature
 func New() provider.Provider { return parley{} }
 
 // Metadata implements provider.Provider.
@@ -29,7 +29,7 @@ func (parley) Metadata(_ context.Context, _ provider.MetadataRequest, r *provide
 	r.TypeName = "parley"
 }
 
-// config is the provider's block.
+// config is the model of the provider block.
 type config struct {
 	Control types.List   `tfsdk:"control"`
 	Token   types.String `tfsdk:"token"`
@@ -40,30 +40,30 @@ type config struct {
 // Schema implements provider.Provider.
 func (parley) Schema(_ context.Context, _ provider.SchemaRequest, r *provider.SchemaResponse) {
 	r.Schema = schema.Schema{
-		MarkdownDescription: "Looks after regions, cells and workspaces of Parley by the control plane's API.",
+		MarkdownDescription: "Manages Parley regions, cells and workspaces through the control plane API.",
 		Attributes: map[string]schema.Attribute{
 			"control": schema.ListAttribute{
 				ElementType: types.StringType, Optional: true,
-				MarkdownDescription: "URLs of the control plane's nodes, `https://host:port`. The first that answers is taken. Default: `PARLEY_CONTROL`, separated by commas.",
+				MarkdownDescription: "URLs of the control plane nodes (`https://host:port`). The provider uses the first node that responds. Default: `PARLEY_CONTROL`, comma-separated.",
 			},
 			"token": schema.StringAttribute{
 				Optional: true, Sensitive: true,
-				MarkdownDescription: "An operator token with the scopes `read`, `place` and `move`; operator tokens take one with `all`. `@FILE` reads it from a file. Default: `PARLEY_TOKEN`.",
+				MarkdownDescription: "Operator token with the scopes `read`, `place` and `move`. Managing operator tokens requires `all`. Use `@FILE` to read the token from a file. Default: `PARLEY_TOKEN`.",
 			},
 			"ca_file": schema.StringAttribute{
 				Optional:            true,
-				MarkdownDescription: "File of the authority that signed the nodes' certificates. Default: `PARLEY_CA`, then the system's authorities.",
+				MarkdownDescription: "Path to the CA certificate that signed the nodes' certificates. Default: `PARLEY_CA`, then the system trust store.",
 			},
 			"dev_file": schema.StringAttribute{
 				Optional:            true,
-				MarkdownDescription: "The `dev.json` of a `parley dev`: it has all three. Default: `PARLEY_DEV`.",
+				MarkdownDescription: "Path to the `dev.json` written by `parley dev`, which supplies defaults for `control`, `token` and `ca_file`. Default: `PARLEY_DEV`.",
 			},
 		},
 	}
 }
 
-// Configure implements provider.Provider. What is not known before something is applied is no fault
-// yet: there is nothing to read then.
+// Configure implements provider.Provider. Values that are unknown until apply are not an error,
+// because there are no resources to read yet.
 func (parley) Configure(ctx context.Context, q provider.ConfigureRequest, r *provider.ConfigureResponse) {
 	var c config
 	r.Diagnostics.Append(q.Config.Get(ctx, &c)...)
@@ -74,12 +74,12 @@ func (parley) Configure(ctx context.Context, q provider.ConfigureRequest, r *pro
 	r.Diagnostics.Append(c.Control.ElementsAs(ctx, &urls, false)...)
 	cfg, err := resolveConfig(settings{urls, c.Token.ValueString(), c.CAFile.ValueString(), c.DevFile.ValueString()})
 	if err != nil {
-		addError(&r.Diagnostics, "The control plane can't be asked", err)
+		addError(&r.Diagnostics, "Cannot configure the control plane client", err)
 		return
 	}
 	control, err := newControlClient(cfg)
 	if err != nil {
-		addError(&r.Diagnostics, "The control plane can't be asked", err)
+		addError(&r.Diagnostics, "Cannot configure the control plane client", err)
 		return
 	}
 	r.ResourceData, r.DataSourceData, r.EphemeralResourceData = control, control, control

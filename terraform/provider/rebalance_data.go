@@ -54,17 +54,17 @@ func (*rebalancePlan) Schema(_ context.Context, _ datasource.SchemaRequest, r *d
 		return schema.Float64Attribute{Computed: true, MarkdownDescription: description}
 	}
 	r.Schema = schema.Schema{
-		MarkdownDescription: "Which moves would spread the load of each region over its cells. Nothing moves: `parley rebalance --apply ID` carries it out.",
+		MarkdownDescription: "Proposes workspace moves that would balance load across the cells of each region. Reading it moves nothing; run `parley rebalance --apply ID` to execute the plan.",
 		Attributes: map[string]schema.Attribute{
-			"moves_max": schema.Int64Attribute{Optional: true, Validators: []validator.Int64{int64validator.Between(1, 1000)}, MarkdownDescription: "At most so many moves. Default: 20."},
-			"id":        stringAttr("The plan's id: the same moves have the same. Empty if there is nothing to move."),
-			"moves": listAttribute("The moves, in their order.", map[string]schema.Attribute{
-				"workspace": stringAttr("The workspace's id."), "slug": stringAttr("Its short name."), "from": stringAttr("The cell that it is in."), "to": stringAttr("The cell that it would go to."),
-				"connections": schema.Int64Attribute{Computed: true, MarkdownDescription: "People who go with it."},
-				"posts_per_s": floatAttr("Messages a second that go with it."), "why": stringAttr("Why."),
+			"moves_max": schema.Int64Attribute{Optional: true, Validators: []validator.Int64{int64validator.Between(1, 1000)}, MarkdownDescription: "Maximum number of moves. Default: 20."},
+			"id":        stringAttr("Plan ID. Plans with the same moves have the same ID. Empty if there is nothing to move."),
+			"moves": listAttribute("Proposed moves, in execution order.", map[string]schema.Attribute{
+				"workspace": stringAttr("Workspace ID."), "slug": stringAttr("Short name of the workspace."), "from": stringAttr("Source cell."), "to": stringAttr("Target cell."),
+				"connections": schema.Int64Attribute{Computed: true, MarkdownDescription: "Number of connections that move with the workspace."},
+				"posts_per_s": floatAttr("Messages posted per second in the workspace."), "why": stringAttr("Reason for the move."),
 			}),
-			"cells": listAttribute("How busy each cell is beside the others of its region: 1 is their mean.", map[string]schema.Attribute{
-				"cell": stringAttr("The cell."), "before": floatAttr("Now."), "after": floatAttr("After the moves."),
+			"cells": listAttribute("Relative load of each cell, where 1 is the mean of its region.", map[string]schema.Attribute{
+				"cell": stringAttr("Cell ID."), "before": floatAttr("Current relative load."), "after": floatAttr("Relative load after the moves."),
 			}),
 		},
 	}
@@ -77,9 +77,9 @@ func (s *rebalancePlan) Read(ctx context.Context, q datasource.ReadRequest, r *d
 	if r.Diagnostics.HasError() || !configured(s.control, &r.Diagnostics) {
 		return
 	}
-	got, err := s.control.PlanRebalance(ctx, connect.NewRequest(&controlv1.PlanRebalanceRequest{MovesMax: int32(m.MovesMax.ValueInt64())})) //nolint:gosec // the schema bounds it
+	got, err := s.control.PlanRebalance(ctx, connect.NewRequest(&controlv1.PlanRebalanceRequest{MovesMax: int32(m.MovesMax.ValueInt64())})) //nolint:gosec // the schema validates the range
 	if err != nil {
-		addError(&r.Diagnostics, "No plan can be made", err)
+		addError(&r.Diagnostics, "Cannot compute a rebalance plan", err)
 		return
 	}
 	m.ID, m.Moves, m.Cells = got.Msg.GetId(), []moveRow{}, []cellLoadRow{}

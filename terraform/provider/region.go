@@ -18,7 +18,7 @@ import (
 	"parley/internal/problem"
 )
 
-// defaultTimeout is the normal bound of what the control plane does by itself.
+// defaultTimeout applies to operations that involve only the control plane.
 const defaultTimeout = 2 * time.Minute
 
 // region is the resource parley_region.
@@ -38,15 +38,15 @@ func (*region) Metadata(_ context.Context, _ resource.MetadataRequest, r *resour
 // Schema implements resource.Resource.
 func (*region) Schema(ctx context.Context, _ resource.SchemaRequest, r *resource.SchemaResponse) {
 	r.Schema = schema.Schema{
-		MarkdownDescription: "A region: a place with an etcd of its own, cells and edges. It can be destroyed when no cell, workspace or live edge is in it.",
+		MarkdownDescription: "Registers a region, a location with its own etcd cluster, cells and edges. A region can be destroyed only if it has no cells, workspaces or running edges.",
 		Attributes: map[string]schema.Attribute{
 			"id": schema.StringAttribute{
 				Required: true, PlanModifiers: []planmodifier.String{stringplanmodifier.RequiresReplace()},
-				MarkdownDescription: "Its name: lower-case letters, digits and `-`. Another name is another region.",
+				MarkdownDescription: "Region ID: lowercase letters, digits and `-`. Changing it replaces the region.",
 			},
 			"etcd_endpoints": schema.SetAttribute{
 				Required: true, ElementType: types.StringType,
-				MarkdownDescription: "`host:port` of the region's etcd members.",
+				MarkdownDescription: "`host:port` addresses of the region's etcd members.",
 			},
 			"timeouts": timeouts.Attributes(ctx, timeoutOptions(defaultTimeout, defaultTimeout, defaultTimeout)),
 		},
@@ -72,7 +72,7 @@ func (s *region) Create(ctx context.Context, q resource.CreateRequest, r *resour
 		return err == nil && sameSet(resp.Msg.GetRegion().GetEtcdEndpoints(), etcd)
 	})
 	if err != nil {
-		addError(&r.Diagnostics, "Region "+id+" can't be created", withImportHint(err, "parley_region", id))
+		addError(&r.Diagnostics, "Cannot create region "+id, withImportHint(err, "parley_region", id))
 		return
 	}
 	r.Diagnostics.Append(r.State.Set(ctx, plan)...)
@@ -87,7 +87,7 @@ func (s *region) Read(ctx context.Context, q resource.ReadRequest, r *resource.R
 	}
 	rows, err := s.control.listRegions(ctx)
 	if err != nil {
-		addError(&r.Diagnostics, "Regions can't be read", err)
+		addError(&r.Diagnostics, "Cannot list regions", err)
 		return
 	}
 	current, ok := byID(rows, state.ID.ValueString())
@@ -129,7 +129,7 @@ func (s *region) Update(ctx context.Context, q resource.UpdateRequest, r *resour
 		return err
 	}, idempotent)
 	if err != nil {
-		addError(&r.Diagnostics, "Region "+id+" can't be changed", err)
+		addError(&r.Diagnostics, "Cannot update region "+id, err)
 		return
 	}
 	r.Diagnostics.Append(r.State.Set(ctx, plan)...)
@@ -150,11 +150,11 @@ func (s *region) Delete(ctx context.Context, q resource.DeleteRequest, r *resour
 		return ignoreNotFound(err)
 	}, idempotent)
 	if err != nil {
-		addError(&r.Diagnostics, "Region "+id+" can't be deleted", err)
+		addError(&r.Diagnostics, "Cannot delete region "+id, err)
 	}
 }
 
-// ignoreNotFound is nil for what is not there (any more): that is what was wanted.
+// ignoreNotFound returns nil for a NotFound error, which makes deletion idempotent.
 func ignoreNotFound(err error) error {
 	if err != nil && operator.KindOf(err) == problem.NotFound {
 		return nil

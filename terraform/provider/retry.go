@@ -9,7 +9,8 @@ import (
 	"parley/internal/problem"
 )
 
-// An election takes a second, and an upgrade of the nodes one election each.
+// Retry and polling limits. A leader election takes about a second, and a rolling upgrade causes
+// one election per node.
 const (
 	retryTimeout    = time.Minute
 	minBackoff      = 200 * time.Millisecond
@@ -17,14 +18,14 @@ const (
 	maxPollInterval = 2 * time.Second
 )
 
-// isTransient reports whether the control plane can't answer now, but will.
+// isTransient reports whether err indicates a temporary control plane outage.
 func isTransient(err error) bool {
 	k := operator.KindOf(err)
 	return k == problem.Unavailable || k == problem.Unknown
 }
 
-// retry makes a change, and makes it again while the control plane is away. After a lost answer it
-// may have been made: a repeated call is refused then, and done looks whether that is why.
+// retry calls change and retries transient errors with backoff. If a response was lost, the change
+// may have been applied, and the next attempt is rejected. applied checks for that case.
 func retry(ctx context.Context, change func() error, applied func() bool) error {
 	var since time.Time
 	for backoff := minBackoff; ; backoff = min(2*backoff, maxBackoff) {
@@ -48,7 +49,8 @@ func retry(ctx context.Context, change func() error, applied func() bool) error 
 	}
 }
 
-// poll looks until something is so. An outage is waited out, other errors end it.
+// poll calls cond until it returns true or ctx is done. It ignores transient errors and returns any
+// other error.
 func poll(ctx context.Context, cond func() (bool, error)) error {
 	for interval := minBackoff; ; interval = min(interval*3/2, maxPollInterval) {
 		ok, err := cond()
@@ -72,5 +74,6 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// idempotent is for changes that look by themselves, when they are made again, whether they are needed.
+// idempotent is the applied argument of retry for changes that are safe to repeat and need no extra
+// check.
 func idempotent() bool { return false }

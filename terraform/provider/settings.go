@@ -13,20 +13,21 @@ import (
 	"parley/internal/problem"
 )
 
-// settings is what the provider's block says.
+// settings holds the values of the provider block.
 type settings struct {
 	urls               []string
 	token, ca, devFile string
 }
 
-// devInfo is what a dev.json has for operators.
+// devInfo holds the control plane connection settings in dev.json.
 type devInfo struct {
 	Control       []string `json:"control"`
 	CA            string   `json:"ca"`
 	OperatorToken string   `json:"operator_token"`
 }
 
-// resolveConfig reads the block over the environment over dev.json, as parley's commands do with their flags.
+// resolveConfig builds the client configuration. Like the CLI's flags, the provider block overrides
+// the environment, which overrides dev.json.
 func resolveConfig(s settings) (cfg operator.Config, err error) {
 	var dev devInfo
 	if file := cmp.Or(s.devFile, os.Getenv("PARLEY_DEV")); file != "" {
@@ -35,7 +36,7 @@ func resolveConfig(s settings) (cfg operator.Config, err error) {
 			err = json.Unmarshal(b, &dev)
 		}
 		if err != nil {
-			return cfg, problem.Field("dev_file", "%v: does `parley dev` run?", err)
+			return cfg, problem.Field("dev_file", "%v: is `parley dev` running?", err)
 		}
 	}
 	if cfg.URLs = s.urls; len(cfg.URLs) == 0 {
@@ -45,13 +46,13 @@ func resolveConfig(s settings) (cfg operator.Config, err error) {
 		}
 	}
 	if len(cfg.URLs) == 0 {
-		return cfg, problem.Field("control", "no control plane is known: give its nodes' URLs, here or in PARLEY_CONTROL")
+		return cfg, problem.Field("control", "no control plane URL is configured: set control or PARLEY_CONTROL")
 	}
 	if cfg.Token, err = readToken(cmp.Or(s.token, os.Getenv("PARLEY_TOKEN"), dev.OperatorToken)); err != nil {
 		return cfg, err
 	}
 	if cfg.Token == "" {
-		return cfg, problem.Field("token", "no operator token is known: give one, here or in PARLEY_TOKEN")
+		return cfg, problem.Field("token", "no operator token is configured: set token or PARLEY_TOKEN")
 	}
 	cfg.TLS, err = loadTLSConfig(cmp.Or(s.ca, os.Getenv("PARLEY_CA"), dev.CA))
 	return cfg, err
@@ -67,15 +68,16 @@ func readToken(given string) (string, error) {
 		return "", problem.Field("token", "%v", err)
 	}
 	if b = bytes.TrimSpace(b); len(b) == 0 {
-		return "", problem.Field("token", "there is none in %s", file)
+		return "", problem.Field("token", "token file %s is empty", file)
 	}
 	return string(b), nil
 }
 
-// loadTLSConfig is nil without a file: the system's authorities are.
+// loadTLSConfig returns a TLS config that trusts the CA in file. If file is "", it returns nil,
+// which selects the system trust store.
 func loadTLSConfig(file string) (*tls.Config, error) {
 	if file == "" {
-		return nil, nil //nolint:nilnil // it is TLS's own default
+		return nil, nil //nolint:nilnil // nil selects the default TLS config
 	}
 	pem, err := os.ReadFile(file)
 	if err != nil {
@@ -83,7 +85,7 @@ func loadTLSConfig(file string) (*tls.Config, error) {
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(pem) {
-		return nil, problem.Field("ca_file", "%s holds no certificate", file)
+		return nil, problem.Field("ca_file", "%s contains no PEM certificate", file)
 	}
 	return &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12}, nil
 }

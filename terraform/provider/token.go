@@ -23,8 +23,8 @@ import (
 	controlv1 "parley/internal/gen/parley/control/v1"
 )
 
-// operatorToken is the resource parley_operator_token. The API tells a token's secret once: it goes into
-// a file, and never into the state.
+// operatorToken is the resource parley_operator_token. The API returns a token's secret only once.
+// The resource writes it to a file and never to the Terraform state.
 type operatorToken struct{ baseResource }
 
 type tokenModel struct {
@@ -43,17 +43,17 @@ func (*operatorToken) Metadata(_ context.Context, _ resource.MetadataRequest, r 
 
 func scopeNames() []string { return []string{"read", "place", "move", "issue", "all"} }
 
-const scopesDescription = "What it is good for: `read`, `place` (regions, cells, workspaces), `move`, `issue` (tokens of people and tools), or `all`."
+const scopesDescription = "Permissions of the token: `read`, `place` (manage regions, cells and workspaces), `move` (move workspaces), `issue` (issue user and service tokens) or `all`."
 
 // Schema implements resource.Resource.
 func (*operatorToken) Schema(ctx context.Context, _ resource.SchemaRequest, r *resource.SchemaResponse) {
 	replace := []planmodifier.String{stringplanmodifier.RequiresReplace()}
 	r.Schema = schema.Schema{
-		MarkdownDescription: "An operator token that lasts, for a service. Its secret is written to a file on the machine that applies, and is not in the state. " +
-			"A token for the length of one apply is the ephemeral resource of the same name. The provider's own token needs the scope `all`.",
+		MarkdownDescription: "Manages a long-lived operator token for a service. The secret is written to a file on the machine that runs Terraform and is not stored in the state. " +
+			"For a token that lasts for one apply, use the ephemeral resource of the same name. The provider's own token needs the scope `all`.",
 		Attributes: map[string]schema.Attribute{
-			"id":   schema.StringAttribute{Computed: true, PlanModifiers: []planmodifier.String{stringplanmodifier.UseStateForUnknown()}, MarkdownDescription: "Its id."},
-			"name": schema.StringAttribute{Required: true, PlanModifiers: replace, MarkdownDescription: "Whose it is: the audit log has it."},
+			"id":   schema.StringAttribute{Computed: true, PlanModifiers: []planmodifier.String{stringplanmodifier.UseStateForUnknown()}, MarkdownDescription: "Token ID."},
+			"name": schema.StringAttribute{Required: true, PlanModifiers: replace, MarkdownDescription: "Name of the token's owner, recorded in the audit log."},
 			"scopes": schema.SetAttribute{
 				Required: true, ElementType: types.StringType, PlanModifiers: []planmodifier.Set{setplanmodifier.RequiresReplace()},
 				Validators:          []validator.Set{setvalidator.SizeAtLeast(1), setvalidator.ValueStringsAre(stringvalidator.OneOf(scopeNames()...))},
@@ -61,29 +61,29 @@ func (*operatorToken) Schema(ctx context.Context, _ resource.SchemaRequest, r *r
 			},
 			"ends": schema.StringAttribute{
 				Optional: true, PlanModifiers: replace, Validators: []validator.String{timestampValidator{}},
-				MarkdownDescription: "When it ends, like `2030-01-01T00:00:00Z`. Default: never.",
+				MarkdownDescription: "Expiry time, such as `2030-01-01T00:00:00Z`. Default: never expires.",
 			},
 			"secret_file": schema.StringAttribute{
 				Required:            true,
-				MarkdownDescription: "The file for its secret, made with it and readable for its owner only. A later change only notes where you have it now.",
+				MarkdownDescription: "File that the secret is written to when the token is created, readable only by its owner. Changing the path later only updates the state; it does not move the file.",
 			},
 			"timeouts": timeouts.Attributes(ctx, timeoutOptions(defaultTimeout, defaultTimeout, defaultTimeout)),
 		},
 	}
 }
 
-// timestampValidator is the validator of times.
+// timestampValidator accepts RFC 3339 timestamps.
 type timestampValidator struct{}
 
 func (timestampValidator) Description(context.Context) string {
-	return "must be a time like 2030-01-01T00:00:00Z"
+	return "must be a timestamp such as 2030-01-01T00:00:00Z"
 }
 func (m timestampValidator) MarkdownDescription(c context.Context) string { return m.Description(c) }
 
 // ValidateString implements validator.String.
 func (m timestampValidator) ValidateString(ctx context.Context, q validator.StringRequest, r *validator.StringResponse) {
 	if _, err := time.Parse(time.RFC3339, q.ConfigValue.ValueString()); err != nil && !q.ConfigValue.IsNull() && !q.ConfigValue.IsUnknown() {
-		r.Diagnostics.AddAttributeError(q.Path, "This is no time", q.ConfigValue.ValueString()+" "+m.Description(ctx)+".")
+		r.Diagnostics.AddAttributeError(q.Path, "Invalid timestamp", q.ConfigValue.ValueString()+" "+m.Description(ctx)+".")
 	}
 }
 
@@ -100,16 +100,16 @@ func (s *operatorToken) Create(ctx context.Context, q resource.CreateRequest, r 
 	if r.Diagnostics.HasError() || !s.configured(&r.Diagnostics) {
 		return
 	}
-	file, err := createSecretFile(plan.SecretFile.ValueString()) // before there is a secret that could not be kept
+	file, err := createSecretFile(plan.SecretFile.ValueString()) // create the file first, so that a bad path cannot lose the secret
 	if err != nil {
-		r.Diagnostics.AddAttributeError(path.Root("secret_file"), "The secret of "+want.GetName()+" can't be written", err.Error())
+		r.Diagnostics.AddAttributeError(path.Root("secret_file"), "Cannot create the secret file for token "+want.GetName(), err.Error())
 		return
 	}
 	created, err := createToken(ctx, s.control, want)
 	if err != nil {
-		_ = file.Close() // it is empty
+		_ = file.Close() // nothing was written
 		_ = os.Remove(file.Name())
-		addError(&r.Diagnostics, "Operator token "+want.GetName()+" can't be created", err)
+		addError(&r.Diagnostics, "Cannot create operator token "+want.GetName(), err)
 		return
 	}
 	plan.ID = types.StringValue(created.GetOperatorToken().GetId())
@@ -118,8 +118,8 @@ func (s *operatorToken) Create(ctx context.Context, q resource.CreateRequest, r 
 	if closeErr := file.Close(); err == nil {
 		err = closeErr
 	}
-	if err != nil { // it is tainted then, and the next apply makes another
-		r.Diagnostics.AddAttributeError(path.Root("secret_file"), "The secret of "+want.GetName()+" is lost", err.Error()+". The next apply replaces the token.")
+	if err != nil { // the error taints the resource, so the next apply replaces it
+		r.Diagnostics.AddAttributeError(path.Root("secret_file"), "Failed to save the secret of token "+want.GetName(), err.Error()+". The next apply replaces the token.")
 	}
 }
 
@@ -132,10 +132,11 @@ func createSecretFile(name string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return f, f.Chmod(owner) // it may have been there
+	return f, f.Chmod(owner) // an existing file may have broader permissions
 }
 
-// createToken makes an operator token. One whose secret was lost with the answer is revoked.
+// createToken creates an operator token. If a response is lost, so is the secret, and it revokes
+// that token before retrying.
 func createToken(ctx context.Context, c *controlClient, want *controlv1.CreateOperatorTokenRequest) (created *controlv1.CreateOperatorTokenResponse, err error) {
 	var before []string
 	lost := false
@@ -160,7 +161,7 @@ func createToken(ctx context.Context, c *controlClient, want *controlv1.CreateOp
 	return created, err
 }
 
-// revokeNew revokes the tokens of a name that were not there before.
+// revokeNew revokes the tokens with the given name whose IDs are not in before.
 func revokeNew(ctx context.Context, c *controlClient, name string, before []string) error {
 	rows, err := c.listTokens(ctx)
 	for _, t := range rows {
@@ -196,7 +197,7 @@ func (s *operatorToken) Read(ctx context.Context, q resource.ReadRequest, r *res
 	}
 	rows, err := s.control.listTokens(ctx)
 	if err != nil {
-		addError(&r.Diagnostics, "Operator tokens can't be read", err)
+		addError(&r.Diagnostics, "Cannot list operator tokens", err)
 		return
 	}
 	current, ok := byID(rows, state.ID.ValueString())
@@ -205,7 +206,7 @@ func (s *operatorToken) Read(ctx context.Context, q resource.ReadRequest, r *res
 		return
 	}
 	state.Name, state.Scopes = types.StringValue(current.GetName()), toSet(ctx, &r.Diagnostics, current.GetScopes())
-	if at, err := time.Parse(time.RFC3339, state.Ends.ValueString()); err != nil || at.UnixMicro() != current.GetEndsUs() { // the same moment stays as it was written
+	if at, err := time.Parse(time.RFC3339, state.Ends.ValueString()); err != nil || at.UnixMicro() != current.GetEndsUs() { // keep the configured format if it denotes the same instant
 		state.Ends = types.StringNull()
 		if current.GetEndsUs() != 0 {
 			state.Ends = types.StringValue(time.UnixMicro(current.GetEndsUs()).UTC().Format(time.RFC3339))
@@ -214,7 +215,8 @@ func (s *operatorToken) Read(ctx context.Context, q resource.ReadRequest, r *res
 	r.Diagnostics.Append(r.State.Set(ctx, state)...)
 }
 
-// Update implements resource.Resource: only notes about the secret's file and the time-outs change.
+// Update implements resource.Resource. Only secret_file and timeouts can change in place, and
+// neither needs an API call.
 func (*operatorToken) Update(ctx context.Context, q resource.UpdateRequest, r *resource.UpdateResponse) {
 	var plan tokenModel
 	r.Diagnostics.Append(q.Plan.Get(ctx, &plan)...)
@@ -231,6 +233,6 @@ func (s *operatorToken) Delete(ctx context.Context, q resource.DeleteRequest, r 
 		return
 	}
 	if err := revoke(ctx, s.control, state.ID.ValueString()); err != nil {
-		addError(&r.Diagnostics, "Operator token "+state.Name.ValueString()+" can't be revoked", err)
+		addError(&r.Diagnostics, "Cannot revoke operator token "+state.Name.ValueString(), err)
 	}
 }

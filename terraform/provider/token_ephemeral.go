@@ -14,8 +14,8 @@ import (
 	controlv1 "parley/internal/gen/parley/control/v1"
 )
 
-// ephemeralToken is the ephemeral resource parley_operator_token: it is revoked when Terraform is done
-// with it, and ends by itself should Terraform not come to that.
+// ephemeralToken is the ephemeral resource parley_operator_token. The token is revoked when
+// Terraform closes the resource, and expires if Terraform exits before that.
 type ephemeralToken struct{ baseEphemeral }
 
 type ephemeralTokenModel struct {
@@ -28,7 +28,7 @@ type ephemeralTokenModel struct {
 
 const (
 	defaultTTL = time.Hour
-	keyID      = "id" // of the private data
+	keyID      = "id" // key of the token ID in the resource's private data
 )
 
 // Metadata implements ephemeral.EphemeralResource.
@@ -39,9 +39,9 @@ func (*ephemeralToken) Metadata(_ context.Context, _ ephemeral.MetadataRequest, 
 // Schema implements ephemeral.EphemeralResource.
 func (*ephemeralToken) Schema(_ context.Context, _ ephemeral.SchemaRequest, r *ephemeral.SchemaResponse) {
 	r.Schema = schema.Schema{
-		MarkdownDescription: "An operator token for the length of one plan or apply. It is in no state and no plan, and is revoked in the end. The provider's own token needs the scope `all`.",
+		MarkdownDescription: "Creates an operator token for one plan or apply and revokes it afterwards. The token is not stored in the state or plan. The provider's own token needs the scope `all`.",
 		Attributes: map[string]schema.Attribute{
-			"name": schema.StringAttribute{Required: true, MarkdownDescription: "Whose it is: the audit log has it."},
+			"name": schema.StringAttribute{Required: true, MarkdownDescription: "Name of the token's owner, recorded in the audit log."},
 			"scopes": schema.SetAttribute{
 				Required: true, ElementType: types.StringType,
 				Validators:          []validator.Set{setvalidator.SizeAtLeast(1), setvalidator.ValueStringsAre(stringvalidator.OneOf(scopeNames()...))},
@@ -49,18 +49,20 @@ func (*ephemeralToken) Schema(_ context.Context, _ ephemeral.SchemaRequest, r *e
 			},
 			"ttl": schema.StringAttribute{
 				Optional: true, Validators: []validator.String{durationValidator{}},
-				MarkdownDescription: "When it ends at the latest, like `30m`. Default: `1h`.",
+				MarkdownDescription: "Maximum lifetime of the token, such as `30m`. Default: `1h`.",
 			},
-			"id":     schema.StringAttribute{Computed: true, MarkdownDescription: "Its id."},
-			"secret": schema.StringAttribute{Computed: true, Sensitive: true, MarkdownDescription: "What is shown to the control plane."},
+			"id":     schema.StringAttribute{Computed: true, MarkdownDescription: "Token ID."},
+			"secret": schema.StringAttribute{Computed: true, Sensitive: true, MarkdownDescription: "Secret used to authenticate to the control plane."},
 		},
 	}
 }
 
-// durationValidator is the validator of lengths of time.
+// durationValidator accepts positive durations.
 type durationValidator struct{}
 
-func (durationValidator) Description(context.Context) string             { return "must be a time like 30m or 2h" }
+func (durationValidator) Description(context.Context) string {
+	return "must be a duration such as 30m or 2h"
+}
 func (s durationValidator) MarkdownDescription(c context.Context) string { return s.Description(c) }
 
 // ValidateString implements validator.String.
@@ -69,7 +71,7 @@ func (s durationValidator) ValidateString(ctx context.Context, q validator.Strin
 		return
 	}
 	if d, err := time.ParseDuration(q.ConfigValue.ValueString()); err != nil || d <= 0 {
-		r.Diagnostics.AddAttributeError(q.Path, "This is no length of time", q.ConfigValue.ValueString()+" "+s.Description(ctx)+".")
+		r.Diagnostics.AddAttributeError(q.Path, "Invalid duration", q.ConfigValue.ValueString()+" "+s.Description(ctx)+".")
 	}
 }
 
@@ -87,11 +89,11 @@ func (p *ephemeralToken) Open(ctx context.Context, q ephemeral.OpenRequest, r *e
 	}
 	created, err := createToken(ctx, p.control, &controlv1.CreateOperatorTokenRequest{Name: m.Name.ValueString(), Scopes: scopes, EndsUs: time.Now().Add(ttl).UnixMicro()})
 	if err != nil {
-		addError(&r.Diagnostics, "Operator token "+m.Name.ValueString()+" can't be created", err)
+		addError(&r.Diagnostics, "Cannot create operator token "+m.Name.ValueString(), err)
 		return
 	}
 	id := created.GetOperatorToken().GetId()
-	r.Diagnostics.Append(r.Private.SetKey(ctx, keyID, []byte(`"`+id+`"`))...) // it has to be JSON
+	r.Diagnostics.Append(r.Private.SetKey(ctx, keyID, []byte(`"`+id+`"`))...) // private data must be valid JSON
 	m.ID, m.Secret = types.StringValue(id), types.StringValue(created.GetSecret())
 	r.Diagnostics.Append(r.Result.Set(ctx, m)...)
 }
@@ -104,6 +106,6 @@ func (p *ephemeralToken) Close(ctx context.Context, q ephemeral.CloseRequest, r 
 		return
 	}
 	if err := revoke(ctx, p.control, string(id[1:len(id)-1])); err != nil {
-		addError(&r.Diagnostics, "An operator token can't be revoked", err)
+		addError(&r.Diagnostics, "Cannot revoke the ephemeral operator token", err)
 	}
 }

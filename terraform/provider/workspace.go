@@ -16,13 +16,13 @@ import (
 	"parley/internal/problem"
 )
 
-// How long a workspace takes to be opened or deleted by its cell, and to move.
+// Default timeouts for a cell to activate or delete a workspace, and for a move.
 const (
 	provisionTimeout = 5 * time.Minute
 	moveTimeout      = 2 * time.Hour
 )
 
-// States of a workspace, beside active.
+// Workspace states other than active.
 const (
 	creating = "creating"
 	deleting = "deleting"
@@ -73,22 +73,24 @@ func (s *workspace) Create(ctx context.Context, q resource.CreateRequest, r *res
 		return err == nil && current.GetHomeRegion() == want.GetHomeRegion() && current.GetState() != deleting && (want.GetName() == "" || sameWorkspaceSettings(current, want))
 	})
 	if err != nil {
-		addError(&r.Diagnostics, "Workspace "+want.GetSlug()+" can't be created", s.withImportHint(ctx, err, want.GetSlug()))
+		addError(&r.Diagnostics, "Cannot create workspace "+want.GetSlug(), s.withImportHint(ctx, err, want.GetSlug()))
 		return
 	}
 	s.updateModel(ctx, &r.Diagnostics, &plan, created)
-	r.Diagnostics.Append(r.State.Set(ctx, plan)...) // whatever happens now, no second one is made
-	// One whose cell is late opens by itself: an error would have Terraform make another.
+	r.Diagnostics.Append(r.State.Set(ctx, plan)...) // save the state now, so that a later failure does not create a duplicate
+	// Only warn if the cell is slow: it activates the workspace eventually, and an error would make
+	// Terraform taint and replace it.
 	current, err := s.awaitActive(ctx, created.GetId())
 	if err != nil {
-		r.Diagnostics.AddWarning("Workspace "+created.GetSlug()+" is not open yet", "It is placed in cell "+created.GetCell()+", which opens it as soon as it can. The next apply waits for it again.\n"+errorDetail(err))
+		r.Diagnostics.AddWarning("Workspace "+created.GetSlug()+" is not active yet", "The workspace is assigned to cell "+created.GetCell()+", which will activate it as soon as possible. The next apply will wait for it again.\n"+errorDetail(err))
 		return
 	}
 	s.updateModel(ctx, &r.Diagnostics, &plan, current)
 	r.Diagnostics.Append(r.State.Set(ctx, plan)...)
 }
 
-// withImportHint says how to look after a workspace that has the slug already.
+// withImportHint adds a terraform import command to err if a workspace with the slug already
+// exists.
 func (s *workspace) withImportHint(ctx context.Context, err error, slug string) error {
 	if operator.KindOf(err) != problem.Conflict {
 		return err
@@ -100,7 +102,7 @@ func (s *workspace) withImportHint(ctx context.Context, err error, slug string) 
 	return withImportHint(err, "parley_workspace", current.GetId())
 }
 
-// awaitActive waits until people can use a workspace.
+// awaitActive waits until the workspace is active.
 func (s *workspace) awaitActive(ctx context.Context, id string) (current *controlv1.Workspace, err error) {
 	err = poll(ctx, func() (bool, error) {
 		var err error
@@ -119,10 +121,10 @@ func (s *workspace) Read(ctx context.Context, q resource.ReadRequest, r *resourc
 	}
 	rows, err := s.control.listWorkspaces(ctx)
 	if err != nil {
-		addError(&r.Diagnostics, "Workspaces can't be read", err)
+		addError(&r.Diagnostics, "Cannot list workspaces", err)
 		return
 	}
-	i := slices.IndexFunc(rows, func(w *controlv1.Workspace) bool { // the slug, too: it is what people know at an import
+	i := slices.IndexFunc(rows, func(w *controlv1.Workspace) bool { // terraform import also accepts the slug
 		return (w.GetId() == state.ID.ValueString() || w.GetSlug() == state.ID.ValueString()) && w.GetState() != deleting
 	})
 	if i < 0 {
@@ -149,19 +151,19 @@ func (s *workspace) Update(ctx context.Context, q resource.UpdateRequest, r *res
 		current, err = s.reconcile(ctx, current, before, want)
 	}
 	if err != nil {
-		addError(&r.Diagnostics, "Workspace "+want.GetSlug()+" can't be changed", err)
+		addError(&r.Diagnostics, "Cannot update workspace "+want.GetSlug(), err)
 		return
 	}
 	cell, planned := plan.Cell, !plan.Cell.IsUnknown()
 	s.updateModel(ctx, &r.Diagnostics, &plan, current)
-	if planned { // others may have moved it meanwhile: the next refresh has it
+	if planned { // keep the planned cell; the next refresh picks up any concurrent move
 		plan.Cell = cell
 	}
 	r.Diagnostics.Append(r.State.Set(ctx, plan)...)
 }
 
-// Delete implements resource.Resource. It waits until the cell has answered: the slug is free then,
-// and the cell can go.
+// Delete implements resource.Resource. It waits for the cell to acknowledge the deletion, after
+// which the slug can be reused and the cell can be destroyed.
 func (s *workspace) Delete(ctx context.Context, q resource.DeleteRequest, r *resource.DeleteResponse) {
 	var state workspaceModel
 	r.Diagnostics.Append(q.State.Get(ctx, &state)...)
@@ -173,13 +175,13 @@ func (s *workspace) Delete(ctx context.Context, q resource.DeleteRequest, r *res
 	id, slug := state.ID.ValueString(), state.Slug.ValueString()
 	err := poll(ctx, func() (bool, error) {
 		_, err := s.control.DeleteWorkspace(ctx, connect.NewRequest(&controlv1.DeleteWorkspaceRequest{Workspace: id}))
-		if err != nil && operator.KindOf(err) == problem.Conflict && s.isMoving(ctx, id) { // a cell is drained: that ends
+		if err != nil && operator.KindOf(err) == problem.Conflict && s.isMoving(ctx, id) { // a drain is moving the workspace; wait for the move to finish
 			return false, nil
 		}
 		return ignoreNotFound(err) == nil, ignoreNotFound(err)
 	})
 	if err != nil {
-		addError(&r.Diagnostics, "Workspace "+slug+" can't be deleted", err)
+		addError(&r.Diagnostics, "Cannot delete workspace "+slug, err)
 		return
 	}
 	err = poll(ctx, func() (bool, error) {
@@ -187,12 +189,12 @@ func (s *workspace) Delete(ctx context.Context, q resource.DeleteRequest, r *res
 		return err != nil && ignoreNotFound(err) == nil, ignoreNotFound(err)
 	})
 	if err != nil {
-		r.Diagnostics.AddError("Workspace "+slug+" is not deleted yet", "It is closed for good, and its cell has not answered that it deletes what it has of it. "+
-			"Destroy again to wait for that. If the cell is gone for good: parley workspace delete "+slug+" --cell-is-gone\n"+errorDetail(err))
+		r.Diagnostics.AddError("Workspace "+slug+" is not deleted yet", "The workspace is permanently closed, but its cell has not acknowledged the deletion of its data. "+
+			"Destroy again to keep waiting. If the cell is permanently lost, run: parley workspace delete "+slug+" --cell-is-gone\n"+errorDetail(err))
 	}
 }
 
-// isMoving reports whether a workspace is on its way to another cell.
+// isMoving reports whether the workspace is being moved to another cell.
 func (s *workspace) isMoving(ctx context.Context, id string) bool {
 	r, err := s.control.ListMigrations(ctx, connect.NewRequest(&controlv1.ListMigrationsRequest{Workspace: id, Page: &controlv1.Page{Size: 1}}))
 	return err == nil && slices.ContainsFunc(r.Msg.GetMigrations(), func(m *controlv1.Migration) bool {
@@ -208,7 +210,7 @@ func (s *workspace) get(ctx context.Context, name string) (*controlv1.Workspace,
 	return r.Msg.GetWorkspace(), nil
 }
 
-// workspaceFromModel is a workspace as a configuration or a state has it.
+// workspaceFromModel converts a Terraform plan or state to an API workspace.
 func workspaceFromModel(ctx context.Context, d *diag.Diagnostics, m workspaceModel) *controlv1.Workspace {
 	return &controlv1.Workspace{
 		Id: m.ID.ValueString(), Slug: m.Slug.ValueString(), Name: m.Name.ValueString(), HomeRegion: m.HomeRegion.ValueString(),
@@ -216,7 +218,7 @@ func workspaceFromModel(ctx context.Context, d *diag.Diagnostics, m workspaceMod
 	}
 }
 
-// updateModel takes over how a workspace is.
+// updateModel copies an API workspace into the Terraform model.
 func (*workspace) updateModel(ctx context.Context, d *diag.Diagnostics, m *workspaceModel, w *controlv1.Workspace) {
 	m.ID, m.Slug, m.Name = types.StringValue(w.GetId()), types.StringValue(w.GetSlug()), types.StringValue(w.GetName())
 	m.HomeRegion, m.Residency = types.StringValue(w.GetHomeRegion()), toSet(ctx, d, w.GetResidency())
@@ -224,7 +226,8 @@ func (*workspace) updateModel(ctx context.Context, d *diag.Diagnostics, m *works
 	m.Cell, m.State = types.StringValue(w.GetCell()), types.StringValue(w.GetState())
 }
 
-// sameWorkspaceSettings reports whether operators have written the same about two workspaces.
+// sameWorkspaceSettings reports whether two workspaces have the same name, placement constraints
+// and deletion protection.
 func sameWorkspaceSettings(a, b *controlv1.Workspace) bool {
 	return a.GetName() == b.GetName() && sameSet(a.GetResidency(), b.GetResidency()) && a.GetPin() == b.GetPin() &&
 		a.GetAntiAffinity() == b.GetAntiAffinity() && a.GetProtected() == b.GetProtected()

@@ -22,46 +22,47 @@ import (
 func (*workspace) Schema(ctx context.Context, _ resource.SchemaRequest, r *resource.SchemaResponse) {
 	kept := []planmodifier.String{stringplanmodifier.UseStateForUnknown()}
 	r.Schema = schema.Schema{
-		MarkdownDescription: "A workspace: a company's people, channels and messages. It is protected unless you say otherwise, since destroying it deletes all of that. " +
-			"It needs a cell in its region: name that in `depends_on`, so that they are made and destroyed in the right order.",
+		MarkdownDescription: "Manages a workspace: one organization's users, channels and messages. Destroying it deletes all of that data, so it is protected by default. " +
+			"A workspace needs a cell in its region. List the cell in `depends_on`, so that Terraform creates and destroys them in the right order.",
 		Attributes: map[string]schema.Attribute{
-			"id": schema.StringAttribute{Computed: true, PlanModifiers: kept, MarkdownDescription: "Its id. An import takes the slug, too."},
+			"id": schema.StringAttribute{Computed: true, PlanModifiers: kept, MarkdownDescription: "Workspace ID. `terraform import` accepts either the ID or the slug."},
 			"slug": schema.StringAttribute{
 				Required: true, PlanModifiers: []planmodifier.String{stringplanmodifier.RequiresReplace()},
-				MarkdownDescription: "Its short name: lower-case letters, digits and `-`. It can't change: another slug is another workspace.",
+				MarkdownDescription: "Short name of the workspace: lowercase letters, digits and `-`. Changing it replaces the workspace.",
 			},
 			"name": schema.StringAttribute{
 				Optional: true, Computed: true, PlanModifiers: kept,
-				MarkdownDescription: "The name that people see. Default: the slug.",
+				MarkdownDescription: "Display name. Default: the slug.",
 			},
 			"home_region": schema.StringAttribute{
 				Required:            true,
-				MarkdownDescription: "The region that it lives in. Another one moves it there, while its people go on.",
+				MarkdownDescription: "Region that hosts the workspace. Changing it moves the workspace while users stay connected.",
 			},
 			"residency": schema.SetAttribute{
 				Optional: true, Computed: true, ElementType: types.StringType, Default: setdefault.StaticValue(types.SetValueMust(types.StringType, []attr.Value{})),
-				MarkdownDescription: "The regions that its data may be in. Default: any that it is moved to.",
+				MarkdownDescription: "Regions allowed to store the workspace's data. Default: any region.",
 			},
 			"pin": schema.StringAttribute{
 				Optional: true, Computed: true, Default: stringdefault.StaticString(""),
-				MarkdownDescription: "The cell that it has to be in. Another one moves it there. Default: placement chooses.",
+				MarkdownDescription: "Cell to pin the workspace to. Changing it moves the workspace to that cell. Default: the control plane chooses a cell.",
 			},
 			"anti_affinity": schema.StringAttribute{
 				Optional: true, Computed: true, Default: stringdefault.StaticString(""),
-				MarkdownDescription: "Workspaces of one group are kept in different cells.",
+				MarkdownDescription: "Anti-affinity group. Workspaces in the same group are placed in different cells.",
 			},
 			"protected": schema.BoolAttribute{
 				Optional: true, Computed: true, Default: booldefault.StaticBool(true),
-				MarkdownDescription: "It can't be deleted, by whomever. Default: `true`.",
+				MarkdownDescription: "Prevents deletion of the workspace, including outside Terraform. Default: `true`.",
 			},
-			"cell":     schema.StringAttribute{Computed: true, PlanModifiers: kept, MarkdownDescription: "The cell that it is in."},
+			"cell":     schema.StringAttribute{Computed: true, PlanModifiers: kept, MarkdownDescription: "Cell that hosts the workspace."},
 			"state":    schema.StringAttribute{Computed: true, PlanModifiers: kept, MarkdownDescription: "`creating` or `active`."},
 			"timeouts": timeouts.Attributes(ctx, timeoutOptions(provisionTimeout, moveTimeout, provisionTimeout)),
 		},
 	}
 }
 
-// ModifyPlan implements resource.ResourceWithModifyPlan: the plan says what it will cause.
+// ModifyPlan implements resource.ResourceWithModifyPlan. It warns about moves and deletions, and
+// rejects the deletion of a protected workspace.
 func (s *workspace) ModifyPlan(ctx context.Context, q resource.ModifyPlanRequest, r *resource.ModifyPlanResponse) {
 	if q.State.Raw.IsNull() {
 		return
@@ -76,23 +77,24 @@ func (s *workspace) ModifyPlan(ctx context.Context, q resource.ModifyPlanRequest
 	switch {
 	case r.Diagnostics.HasError():
 	case !removed && !plan.Slug.Equal(prior.Slug) && prior.Protected.ValueBool():
-		r.Diagnostics.AddAttributeError(path.Root("slug"), "The slug of workspace "+slug+" can't change",
-			"Another slug is another workspace, without the people and messages of this one, which is protected. "+unprotectHint("parley_workspace"))
+		r.Diagnostics.AddAttributeError(path.Root("slug"), "Cannot change the slug of workspace "+slug,
+			"Changing the slug replaces the workspace and deletes its users and messages, but the workspace is protected. "+unprotectHint("parley_workspace"))
 	case removed && prior.Protected.ValueBool():
 		r.Diagnostics.AddError("Workspace "+slug+" is protected", unprotectHint("parley_workspace"))
 	case removed || !plan.Slug.Equal(prior.Slug):
-		r.Diagnostics.AddWarning("Deletes a workspace for good", "All people, channels and messages of "+slug+" go.") // of many, Terraform shows one
+		r.Diagnostics.AddWarning("Permanently deletes a workspace", "All users, channels and messages of "+slug+" will be deleted.") // Terraform collapses warnings with the same summary
 	default:
 		s.previewUpdate(ctx, prior, plan, r)
 	}
 }
 
-// previewUpdate says where a workspace moves, and marks what is not known before.
+// previewUpdate warns if the plan moves the workspace, and marks the attributes that are unknown
+// until apply.
 func (s *workspace) previewUpdate(ctx context.Context, prior, plan workspaceModel, r *resource.ModifyPlanResponse) {
 	to, cell, region := "", "", ""
 	switch pin := plan.Pin.ValueString(); {
 	case plan.Pin.IsUnknown() || plan.HomeRegion.IsUnknown():
-		to = "where it is to be then"
+		to = "a target determined during apply"
 	case pin != "" && pin != prior.Cell.ValueString():
 		to, cell = "cell "+pin, pin
 	case !plan.HomeRegion.Equal(prior.HomeRegion):
@@ -100,16 +102,16 @@ func (s *workspace) previewUpdate(ctx context.Context, prior, plan workspaceMode
 		to = "region " + region
 	}
 	if to != "" {
-		detail := fmt.Sprintf("%s goes from cell %s to %s, while its people go on.", prior.Slug.ValueString(), prior.Cell.ValueString(), to)
+		detail := fmt.Sprintf("%s will move from cell %s to %s while users stay connected.", prior.Slug.ValueString(), prior.Cell.ValueString(), to)
 		if s.control != nil && cell+region != "" {
 			if f := forecast(ctx, s.control, prior.ID.ValueString(), cell, region); f.GetPauseUs() > 0 {
-				detail += fmt.Sprintf(" There are about %.1f MB to copy; then they wait for about %s.", float64(f.GetBytes())/1e6, formatApprox(time.Duration(f.GetPauseUs())*time.Microsecond))
+				detail += fmt.Sprintf(" About %.1f MB will be copied, followed by a write pause of about %s.", float64(f.GetBytes())/1e6, formatApprox(time.Duration(f.GetPauseUs())*time.Microsecond))
 			}
 		}
 		r.Diagnostics.AddWarning("Moves a workspace", detail)
 		r.Diagnostics.Append(r.Plan.SetAttribute(ctx, path.Root("cell"), types.StringUnknown())...)
 	}
-	if prior.State.ValueString() == creating { // the last apply waited in vain
+	if prior.State.ValueString() == creating { // the previous apply timed out waiting for activation
 		r.Diagnostics.Append(r.Plan.SetAttribute(ctx, path.Root("state"), types.StringUnknown())...)
 	}
 }

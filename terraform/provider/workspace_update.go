@@ -13,8 +13,8 @@ import (
 	"parley/migration/convoy"
 )
 
-// reconcile has a workspace be as it is wanted. If it has to live elsewhere for that, it moves first: what
-// would hold it where it is goes before the move, and what holds it where it then is comes after.
+// reconcile brings a workspace to the desired state. If that requires a move, it relaxes the pin
+// and residency constraints, moves the workspace, and then applies the new constraints.
 func (s *workspace) reconcile(ctx context.Context, current, before, want *controlv1.Workspace) (*controlv1.Workspace, error) {
 	if !sameWorkspaceSettings(current, want) && !sameWorkspaceSettings(current, before) {
 		return nil, stalePlanError("", formatWorkspaceSettings(before), formatWorkspaceSettings(current), formatWorkspaceSettings(want))
@@ -39,7 +39,8 @@ func (s *workspace) reconcile(ctx context.Context, current, before, want *contro
 	return s.updateSettings(ctx, want)
 }
 
-// destination is the cell or the region that a workspace has to move to; neither if it may stay.
+// destination returns the cell or region that the workspace must move to. Both are empty if no move
+// is needed.
 func (s *workspace) destination(ctx context.Context, current, want *controlv1.Workspace) (cell, region string, err error) {
 	if to := want.GetPin(); to != "" && to != current.GetCell() {
 		c, err := s.control.GetCell(ctx, connect.NewRequest(&controlv1.GetCellRequest{Id: to}))
@@ -47,7 +48,7 @@ func (s *workspace) destination(ctx context.Context, current, want *controlv1.Wo
 			return "", "", err
 		}
 		if at := c.Msg.GetCell().GetRegion(); at != want.GetHomeRegion() {
-			return "", "", problem.Field("pin", "cell %s is in region %s, and home_region is %s", to, at, want.GetHomeRegion())
+			return "", "", problem.Field("pin", "cell %s is in region %s, but home_region is %s", to, at, want.GetHomeRegion())
 		}
 		return to, "", nil
 	}
@@ -57,14 +58,14 @@ func (s *workspace) destination(ctx context.Context, current, want *controlv1.Wo
 	return "", "", nil
 }
 
-// move moves a workspace while its people go on, and waits until it is there.
+// move live-migrates a workspace and waits for the move to complete.
 func (s *workspace) move(ctx context.Context, current *controlv1.Workspace, cell, region string) error {
 	return retry(ctx, func() error {
 		now, err := s.get(ctx, current.GetId())
 		if err != nil {
 			return err
 		}
-		if now.GetCell() == cell || region != "" && now.GetHomeRegion() == region { // an answer was lost
+		if now.GetCell() == cell || region != "" && now.GetHomeRegion() == region { // an earlier attempt succeeded, but its response was lost
 			return nil
 		}
 		r, err := s.control.MoveWorkspace(ctx, connect.NewRequest(&controlv1.MoveWorkspaceRequest{
@@ -78,7 +79,7 @@ func (s *workspace) move(ctx context.Context, current *controlv1.Workspace, cell
 	}, idempotent)
 }
 
-// updateSettings changes what operators write about a workspace.
+// updateSettings updates a workspace's name, placement constraints and deletion protection.
 func (s *workspace) updateSettings(ctx context.Context, want *controlv1.Workspace) (current *controlv1.Workspace, err error) {
 	err = retry(ctx, func() error {
 		var err error
@@ -119,7 +120,7 @@ func union(a, b []string, c string) []string {
 	return slices.Compact(all)
 }
 
-// formatWorkspaceSettings is what operators have written about a workspace, for people.
+// formatWorkspaceSettings formats a workspace's settings for a diagnostic.
 func formatWorkspaceSettings(w *controlv1.Workspace) string {
 	return fmt.Sprintf("{name %q, residency %v, pin %q, anti_affinity %q, protected %v}", w.GetName(), w.GetResidency(), w.GetPin(), w.GetAntiAffinity(), w.GetProtected())
 }

@@ -48,7 +48,7 @@ func TestFaults(t *testing.T) {
 	t.Run("a region that is not there", func(t *testing.T) {
 		defer m.back(t)
 		m.write(t, "more", `resource "parley_cell" "lost" {`+"\n"+`id = "xx-1"`+"\n"+`region = "xx"`+"\n}")
-		out := m.refused(t, `there is no region "xx"`, "apply", "-auto-approve")
+		out := m.refused(t, `region "xx" not found`, "apply", "-auto-approve")
 		if !strings.Contains(out, `3: region = "xx"`) {
 			t.Errorf("it does not show the attribute:\n%s", out)
 		}
@@ -62,7 +62,7 @@ func TestFaults(t *testing.T) {
 		defer m.back(t)
 		m.edit(t, "places", "wait_for_report = true", "wait_for_report = true\n  capacity = { workspaces = 5 }")
 		defer m.edit(t, "places", "capacity = { workspaces = 5 }", "")
-		m.refused(t, "cell eu-1 has 12 workspaces", "apply", "-auto-approve")
+		m.refused(t, "cell eu-1 already has 12 workspaces", "apply", "-auto-approve")
 	})
 	t.Run("a destroy without room elsewhere", func(t *testing.T) {
 		defer m.back(t)
@@ -70,7 +70,7 @@ func TestFaults(t *testing.T) {
 		other.examples(t, "provider")
 		other.write(t, "cell", "import {\n to = parley_cell.one\n id = \"eu-1\"\n}\nresource \"parley_cell\" \"one\" {\n id = \"eu-1\"\n region = \"eu\"\n}")
 		other.apply(t)
-		other.refused(t, "no cell may take workspace team-", "destroy", "-auto-approve")
+		other.refused(t, "no cell can accept workspace team-", "destroy", "-auto-approve")
 		other.settled(t) // it takes new ones as before
 	})
 	t.Run("an import of what is not there", func(t *testing.T) {
@@ -86,7 +86,7 @@ func TestFaults(t *testing.T) {
 			t.Fatalf("%v\n%s", err, out)
 		}
 		c.parley(t, nil, "cell", "update", "eu-1", "--label", "by=hand")
-		m.refused(t, "somebody has changed it since the plan was made", "apply", "late.plan")
+		m.refused(t, "the resource was modified after the plan was created", "apply", "late.plan")
 	})
 	t.Run("an object that was deleted by hand", func(t *testing.T) {
 		defer m.back(t)
@@ -99,7 +99,7 @@ func TestFaults(t *testing.T) {
 		defer m.back(t)
 		m.write(t, "more", "provider \"parley\" {\n alias = \"late\"\n token = \"pot_gone\"\n}\n"+
 			"resource \"parley_workspace\" \"late\" {\n provider = parley.late\n slug = \"late\"\n home_region = \"eu\"\n protected = false\n}")
-		m.refused(t, "give the provider a token that is good, and apply again", "apply", "-auto-approve")
+		m.refused(t, "configure the provider with a valid token and apply again", "apply", "-auto-approve")
 	})
 	t.Run("two applies at once", func(t *testing.T) {
 		const race = "resource \"parley_workspace\" \"race\" {\n slug = \"race\"\n home_region = \"eu\"\n protected = false\n}"
@@ -120,7 +120,7 @@ func TestFaults(t *testing.T) {
 	})
 	t.Run("a cell that is late", func(t *testing.T) { // there is one object, and it is never replaced
 		m.write(t, "more", "resource \"parley_cell\" \"two\" {\n id = \"eu-2\"\n region = \"eu\"\n wait_for_report = true\n timeouts = { create = \"5s\", update = \"3m\" }\n}")
-		if out, err := m.run(t, "apply", "-auto-approve", "-no-color"); err != nil || !strings.Contains(out, "Cell eu-2 has not reported yet") {
+		if out, err := m.run(t, "apply", "-auto-approve", "-no-color"); err != nil || !strings.Contains(out, "Cell eu-2 has not reported its load yet") {
 			t.Fatalf("%v\n%s", err, out)
 		}
 		c.startCell(t, "eu", "eu-2")
@@ -156,7 +156,7 @@ func TestFaults(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err != nil || !strings.Contains(out, "Workspace slow is not open yet") {
+		if err != nil || !strings.Contains(out, "Workspace slow is not active yet") {
 			t.Fatalf("%v\n%s", err, out)
 		}
 		if out := m.apply(t); !strings.Contains(out, "0 added") || !strings.Contains(out, "0 destroyed") {

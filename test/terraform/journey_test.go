@@ -58,7 +58,7 @@ func TestJourney(t *testing.T) {
 			t.Errorf("the plan does not say what it causes:\n%s", out)
 		}
 		m.edit(t, "resources-parley_workspace", "home_region = parley_region.eu.id", "home_region = parley_region.us.id")
-		if out := m.apply(t); !strings.Contains(out, "acme goes from cell eu-2 to region us") || !strings.Contains(out, "0 added, 1 changed, 0 destroyed") {
+		if out := m.apply(t); !strings.Contains(out, "acme will move from cell eu-2 to region us") || !strings.Contains(out, "0 added, 1 changed, 0 destroyed") {
 			t.Errorf("it does not move to its new home:\n%s", out)
 		}
 	})

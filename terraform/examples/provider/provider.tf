@@ -6,5 +6,5 @@ terraform {
   }
 }
 
-# PARLEY_CONTROL, PARLEY_TOKEN and PARLEY_CA say where the control plane is, and who asks.
+# The provider reads its URLs and credentials from PARLEY_CONTROL, PARLEY_TOKEN and PARLEY_CA.
 provider "parley" {}

@@ -4,7 +4,7 @@ ephemeral "parley_operator_token" "reader" {
   ttl    = "10m"
 }
 
-# What it reads with this provider can't change anything.
+# This provider alias has read-only access.
 provider "parley" {
   alias = "reader"
   token = ephemeral.parley_operator_token.reader.secret

@@ -3,7 +3,7 @@ resource "parley_cell" "eu_1" {
   region          = parley_region.eu.id
   capacity        = { workspaces = 500, connections = 20000 }
   labels          = { rack = "b" }
-  wait_for_report = true # its processes are up already: what comes next can use it
+  wait_for_report = true # the cell is already running; wait until it can accept workspaces
 }
 
 resource "parley_cell" "us_1" {

@@ -4,6 +4,6 @@ resource "parley_workspace" "acme" {
   home_region = parley_region.eu.id
   residency   = [parley_region.eu.id, parley_region.us.id]
 
-  # Cells are made before workspaces, and destroyed after them.
+  # Create the cells before the workspace, and destroy them after it.
   depends_on = [parley_cell.eu_1, parley_cell.us_1]
 }

@@ -1,5 +1,5 @@
-# A cell on Kubernetes: a certificate, its process on embedded stores, and the object in the control
-# plane, in this order. Destroying it runs backwards: the process ends when its workspaces have moved away.
+# Deploys a cell with embedded stores on Kubernetes: issues a certificate, starts the process, then
+# registers the cell. Destroy reverses the order, so the cell is drained before its process stops.
 
 terraform {
   required_version = ">= 1.11"

@@ -1,19 +1,19 @@
 output "id" {
-  description = "The cell's name, once it takes workspaces."
+  description = "Cell ID, available once the cell accepts workspaces."
   value       = parley_cell.this.id
 }
 
 output "endpoints" {
-  description = "Where edges reach its gateway."
+  description = "Gateway addresses that edges connect to."
   value       = { link = "${local.host}:8500", api = "${local.host}:8501" }
 }
 
 output "ca_file" {
-  description = "The authority that signed its certificate."
+  description = "Path to the CA certificate."
   value       = "${abspath(var.dir)}/certs/ca.pem"
 }
 
 output "manifests" {
-  description = "What kubectl applies, but for secrets."
+  description = "Kubernetes manifests applied with kubectl, excluding Secrets."
   value       = module.process.manifests
 }

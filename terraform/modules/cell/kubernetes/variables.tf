@@ -1,15 +1,15 @@
 variable "name" {
-  description = "The cell's name."
+  description = "Cell ID."
   type        = string
 }
 
 variable "region" {
-  description = "The region that it is in."
+  description = "Region of the cell."
   type        = string
 }
 
 variable "capacity" {
-  description = "What it is built for, as in parley_cell."
+  description = "Capacity of the cell; see the parley_cell resource."
   type        = object({ workspaces = optional(number, 0), connections = optional(number, 0), posts_per_s = optional(number, 0) })
   default     = {}
 }
@@ -20,51 +20,51 @@ variable "etcd" {
 }
 
 variable "ca" {
-  description = "Directory of the certificate authority, on the machine that runs Terraform. parley pki issue makes one that is not there yet."
+  description = "CA directory on the machine that runs Terraform. parley pki issue creates the CA if it does not exist."
   type        = string
 }
 
 variable "dir" {
-  description = "Directory for certificates, on the same machine."
+  description = "Directory for issued certificates on the machine that runs Terraform."
   type        = string
 }
 
 variable "parley" {
-  description = "The program, on the same machine."
+  description = "Path to the parley binary on the machine that runs Terraform."
   type        = string
   default     = "parley"
 }
 
 variable "image" {
-  description = "An image that has parley on its PATH."
+  description = "Container image with parley on its PATH."
   type        = string
 }
 
 variable "namespace" {
-  description = "The namespace, which has to be there."
+  description = "Kubernetes namespace. It must already exist."
   type        = string
 }
 
 variable "context" {
-  description = "kubectl's context; empty takes the current one."
+  description = "kubectl context. Empty selects the current context."
   type        = string
   default     = ""
 }
 
 variable "domain" {
-  description = "Under which processes reach each other; empty is NAMESPACE.svc, which is good within one Kubernetes cluster."
+  description = "DNS domain that processes use to reach each other. Empty selects NAMESPACE.svc, which works within one Kubernetes cluster."
   type        = string
   default     = ""
 }
 
 variable "requests" {
-  description = "What each pod asks of its machine."
+  description = "Resource requests for each pod."
   type        = map(string)
   default     = { cpu = "1", memory = "2Gi" }
 }
 
 variable "storage" {
-  description = "Size of each volume."
+  description = "Size of each persistent volume."
   type        = string
   default     = "200Gi"
 }

@@ -1,5 +1,5 @@
-# A cell on this machine: a certificate, its process, and the object in the control plane, in this
-# order. Destroying it runs backwards: the process ends when its workspaces have moved away.
+# Runs a cell on the local machine: issues a certificate, starts the process, then registers the
+# cell. Destroy reverses the order, so the cell is drained before its process stops.
 
 terraform {
   required_version = ">= 1.11"
@@ -28,7 +28,7 @@ locals {
   })
 }
 
-# Another config is another process on the same data.
+# A config change restarts the process and keeps its data.
 resource "terraform_data" "process" {
   input            = local.dir
   triggers_replace = [local.config, var.parley]

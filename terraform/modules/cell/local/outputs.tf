@@ -1,14 +1,14 @@
 output "id" {
-  description = "The cell's name, once it takes workspaces."
+  description = "Cell ID, available once the cell accepts workspaces."
   value       = parley_cell.this.id
 }
 
 output "endpoints" {
-  description = "Where edges reach its gateway."
+  description = "Gateway addresses that edges connect to."
   value       = { link = "${var.address}:${var.ports.link}", api = "${var.address}:${var.ports.api}" }
 }
 
 output "ca_file" {
-  description = "The authority that signed its certificate."
+  description = "Path to the CA certificate."
   value       = "${local.dir}/certs/ca.pem"
 }

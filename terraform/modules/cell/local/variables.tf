@@ -1,15 +1,15 @@
 variable "name" {
-  description = "The cell's name."
+  description = "Cell ID."
   type        = string
 }
 
 variable "region" {
-  description = "The region that it is in."
+  description = "Region of the cell."
   type        = string
 }
 
 variable "capacity" {
-  description = "What it is built for, as in parley_cell."
+  description = "Capacity of the cell; see the parley_cell resource."
   type        = object({ workspaces = optional(number, 0), connections = optional(number, 0), posts_per_s = optional(number, 0) })
   default     = {}
 }
@@ -20,28 +20,28 @@ variable "etcd" {
 }
 
 variable "ca" {
-  description = "Directory of the certificate authority, as parley pki issue takes it."
+  description = "CA directory, passed to parley pki issue --ca."
   type        = string
 }
 
 variable "dir" {
-  description = "Directory for what the cell keeps. It stays when the cell is destroyed."
+  description = "Data directory of the cell. It is kept when the cell is destroyed."
   type        = string
 }
 
 variable "address" {
-  description = "Where edges reach this machine."
+  description = "Address that edges use to reach this machine."
   type        = string
   default     = "127.0.0.1"
 }
 
 variable "ports" {
-  description = "Free ports: UDP for links and for the API of the gateway, TCP for health and metrics."
+  description = "Unused ports: link (UDP) for edge connections, api (UDP) for the gateway API, admin (TCP) for health checks and metrics."
   type        = object({ link = number, api = number, admin = number })
 }
 
 variable "parley" {
-  description = "The program."
+  description = "Path to the parley binary."
   type        = string
   default     = "parley"
 }

@@ -1,5 +1,5 @@
-# A control plane on Kubernetes. It needs no provider, which can't be there before it: give it a
-# configuration of its own.
+# Deploys a control plane on Kubernetes. Apply it in a separate root module: it does not use the
+# parley provider, which needs a running control plane.
 
 terraform {
   required_version = ">= 1.11"
@@ -11,7 +11,7 @@ locals {
   peers  = [for n in sort(var.nodes) : { id = n, raft_addr = "${n}.${local.domain}:8402", api_url = "https://${n}.${local.domain}:8403" }]
 }
 
-# The first operator's token is made here, and never comes into the state.
+# Generate the bootstrap operator token in a file, so that it is never stored in the state.
 resource "terraform_data" "token" {
   input = "${abspath(var.dir)}/operator-token"
 

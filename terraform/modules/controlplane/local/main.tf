@@ -1,5 +1,5 @@
-# A control plane on this machine. It needs no provider, which can't be there before it: give it a
-# configuration of its own.
+# Runs a control plane on the local machine. Apply it in a separate root module: it does not use the
+# parley provider, which needs a running control plane.
 
 terraform {
   required_version = ">= 1.11"
@@ -12,7 +12,7 @@ locals {
   }]
 }
 
-# The first operator's token is made here, and never comes into the state.
+# Generate the bootstrap operator token in a file, so that it is never stored in the state.
 resource "terraform_data" "token" {
   input = "${local.dir}/operator-token"
 

@@ -1,15 +1,15 @@
 output "endpoints" {
-  description = "Where its API is: PARLEY_CONTROL has them, with commas between."
+  description = "Control API URLs. Join them with commas for PARLEY_CONTROL."
   value       = [for p in local.peers : p.api_url]
   depends_on  = [module.node]
 }
 
 output "token_file" {
-  description = "File with the first operator's token, for PARLEY_TOKEN."
+  description = "Path to the bootstrap operator token, for PARLEY_TOKEN."
   value       = terraform_data.token.output
 }
 
 output "ca_file" {
-  description = "The authority that signed its certificates, for PARLEY_CA."
+  description = "Path to the CA certificate, for PARLEY_CA."
   value       = "${local.dir}/${keys(var.nodes)[0]}/certs/ca.pem"
 }

@@ -1,26 +1,26 @@
 variable "nodes" {
-  description = "1, 3 or 5 nodes by name, each with free TCP ports for Raft, for the API, and for health and metrics."
+  description = "Map of 1, 3 or 5 node names to unused TCP ports: raft, api and admin (health checks and metrics)."
   type        = map(object({ raft = number, api = number, admin = number }))
 }
 
 variable "ca" {
-  description = "Directory of the certificate authority. parley pki issue makes one that is not there yet."
+  description = "CA directory. parley pki issue creates the CA if it does not exist."
   type        = string
 }
 
 variable "dir" {
-  description = "Directory for what the nodes keep. It stays when they are destroyed."
+  description = "Data directory of the nodes. It is kept when they are destroyed."
   type        = string
 }
 
 variable "address" {
-  description = "Where cells, operators and the nodes reach this machine."
+  description = "Address that cells, operators and control plane nodes use to reach this machine."
   type        = string
   default     = "127.0.0.1"
 }
 
 variable "parley" {
-  description = "The program."
+  description = "Path to the parley binary."
   type        = string
   default     = "parley"
 }

@@ -1,11 +1,11 @@
 #!/bin/sh
-# Issues a process's certificate, and has Kubernetes run the process. Secrets go from files to the
-# cluster, past Terraform's state.
+# Issues a certificate and deploys a process to Kubernetes. Secrets are created directly from files,
+# so they never enter the Terraform state.
 set -eu
 umask 077
 mkdir -p "$DIR" "$(dirname "$CA")"
 k() { kubectl ${CONTEXT:+--context "$CONTEXT"} --namespace "$NAMESPACE" "$@"; }
-# Several may begin at once, and the first makes the authority. ISSUE is words.
+# The lock keeps concurrent runs from each creating a CA. ISSUE is unquoted to split it into arguments.
 # shellcheck disable=SC2086
 flock "$CA.lock" "$PARLEY" pki issue --ca "$CA" $ISSUE --host "$HOST" --out "$DIR/certs"
 set -- --from-file="$DIR/certs"

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Ends a process. Its volume stays, as a directory would.
+# Deletes a process's Kubernetes objects but keeps its persistent volume.
 set -eu
 k() { kubectl ${CONTEXT:+--context "$CONTEXT"} --namespace "$NAMESPACE" "$@"; }
 k delete statefulset,service,configmap,networkpolicy --selector "parley/process=$NAME" --ignore-not-found --wait

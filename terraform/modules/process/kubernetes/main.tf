@@ -1,5 +1,5 @@
-# One process on Kubernetes, by kubectl, with its certificate and a volume of its own. The modules
-# beside this one are made of it.
+# Deploys one process with its own certificate and persistent volume, using kubectl. The other
+# Kubernetes modules build on this one.
 
 terraform {
   required_version = ">= 1.11"
@@ -9,7 +9,7 @@ locals {
   labels   = { "app.kubernetes.io/name" = "parley", "app.kubernetes.io/component" = var.role, "parley/process" = var.name, "parley/group" = var.group }
   selector = { "parley/process" = var.name }
   about    = { name = var.name, labels = local.labels }
-  admin    = 9400 # as /etc/parley/ROLE.yaml has it
+  admin    = 9400 # must match the admin port in /etc/parley/ROLE.yaml
   command  = var.role == "etcd" ? ["etcd", "--config-file"] : ["parley", var.role, "--config"]
   probe = var.role == "etcd" ? { tcpSocket = { port = var.ports[0].port }, httpGet = null } : {
     tcpSocket = null, httpGet = { path = "/readyz", port = local.admin }
@@ -17,7 +17,7 @@ locals {
 
   config_map = { apiVersion = "v1", kind = "ConfigMap", metadata = local.about, data = { "${var.role}.yaml" = var.config } }
 
-  # Peers find a process by this name before it is ready: it becomes so by them.
+  # Publish the DNS name before the pod is ready, because it needs its peers to become ready.
   service = {
     apiVersion = "v1", kind = "Service", metadata = local.about
     spec = {
@@ -26,7 +26,7 @@ locals {
     }
   }
 
-  # Whoever reaches the admin port can stop parts of the process: only the node's probes do.
+  # The admin port can stop components of the process, so only kubelet probes may reach it.
   network_policy = {
     apiVersion = "networking.k8s.io/v1", kind = "NetworkPolicy", metadata = local.about
     spec = {
@@ -42,7 +42,7 @@ locals {
       template = {
         metadata = { labels = local.labels, annotations = { "parley/config" = sha256(var.config) } }
         spec = {
-          terminationGracePeriodSeconds = 90 # drain_max, and some more
+          terminationGracePeriodSeconds = 90 # drain_max plus a margin
           automountServiceAccountToken  = false
           securityContext               = { runAsNonRoot = true, runAsUser = 10001, runAsGroup = 10001, fsGroup = 10001, seccompProfile = { type = "RuntimeDefault" } }
           topologySpreadConstraints = [{
@@ -94,7 +94,7 @@ resource "terraform_data" "this" {
   }
 }
 
-# What changes is applied again, and Kubernetes replaces the pod.
+# Reapply the manifests when they change. Kubernetes then replaces the pod.
 resource "terraform_data" "applied" {
   triggers_replace = [local.manifests, terraform_data.this.id]
 
@@ -108,6 +108,6 @@ resource "terraform_data" "applied" {
 }
 
 output "manifests" {
-  description = "What kubectl applies, but for secrets."
+  description = "Kubernetes manifests applied with kubectl, excluding Secrets."
   value       = local.manifests
 }

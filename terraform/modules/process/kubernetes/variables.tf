@@ -1,92 +1,92 @@
 variable "name" {
-  description = "The process's name, and that of all its objects."
+  description = "Name of the process and of its Kubernetes objects."
   type        = string
 }
 
 variable "group" {
-  description = "Processes of one group are kept on different machines, where there are enough."
+  description = "Topology spread group. Pods in the same group run on different nodes where possible."
   type        = string
 }
 
 variable "role" {
-  description = "control, cell, edge or etcd."
+  description = "Role of the process: control, cell, edge or etcd."
   type        = string
 }
 
 variable "config" {
-  description = "The text of its config: certificates are in /etc/parley-certs, data in /var/lib/parley, health on port 9400."
+  description = "Contents of the config file. It must use /etc/parley-certs for certificates, /var/lib/parley for data and port 9400 for health checks."
   type        = string
 }
 
 variable "ports" {
-  description = "Where others reach it."
+  description = "Host name or IP address of the process, included in its certificate."
   type        = list(object({ name = string, port = number, protocol = string }))
 }
 
 variable "issue" {
-  description = "What parley pki issue is told of its certificate, beside authority, host and directory."
+  description = "Arguments for parley pki issue, other than --ca, --host and --out."
   type        = string
 }
 
 variable "host" {
-  description = "The name by which others reach it."
+  description = "DNS name of the process, included in its certificate."
   type        = string
 }
 
 variable "ca" {
-  description = "Directory of the certificate authority, on the machine that runs Terraform."
+  description = "CA directory on the machine that runs Terraform."
   type        = string
 }
 
 variable "dir" {
-  description = "Directory for the certificate, on the same machine."
+  description = "Directory for the issued certificate on the machine that runs Terraform."
   type        = string
 }
 
 variable "parley" {
-  description = "The program, on the same machine."
+  description = "Path to the parley binary on the machine that runs Terraform."
   type        = string
 }
 
 variable "image" {
-  description = "An image that has the role's program on its PATH."
+  description = "Container image with the role's binary (parley or etcd) on its PATH."
   type        = string
 }
 
 variable "namespace" {
-  description = "The namespace, which has to be there."
+  description = "Kubernetes namespace. It must already exist."
   type        = string
 }
 
 variable "context" {
-  description = "kubectl's context; empty takes the current one."
+  description = "kubectl context. Empty selects the current context."
   type        = string
 }
 
 variable "storage" {
-  description = "Size of its volume, like 100Gi."
+  description = "Size of the persistent volume, such as 100Gi."
   type        = string
 }
 
 variable "requests" {
-  description = "What the pod asks of its machine."
+  description = "Resource requests for the pod."
   type        = map(string)
 }
 
 variable "token_file" {
-  description = "File with the first operator's token, for a control plane."
+  description = "Path to the bootstrap operator token. Control plane nodes only."
   type        = string
   default     = ""
 }
 
 variable "tls_secret" {
-  description = "Secret of type kubernetes.io/tls that clients of an edge see."
+  description = "Name of the kubernetes.io/tls Secret with the certificate that an edge presents to clients."
   type        = string
   default     = ""
 }
 
 variable "also" {
-  description = "Other objects that live and end with it."
+  description = "Additional Kubernetes objects that are created and deleted with the process."
   type        = any
   default     = []
 }

@@ -1,10 +1,10 @@
-# One process on this machine, with its certificate. The modules beside this one are made of it.
+# Runs one process with its own certificate on the local machine. The other local modules build on it.
 
 terraform {
   required_version = ">= 1.11"
 }
 
-# Another config is another process on the same data.
+# A config change restarts the process and keeps its data.
 resource "terraform_data" "this" {
   input            = abspath(var.dir)
   triggers_replace = [var.role, var.config, var.parley, var.etcd]

@@ -1,10 +1,10 @@
 #!/bin/sh
-# Starts a process, which outlives Terraform. What is wrong with its config is said first. With READY
-# it waits until the log says that.
+# Validates the config and starts a process that outlives Terraform. If READY is set, waits until
+# that pattern appears in the log.
 set -eu
 umask 077
 mkdir -p "$DIR" "$(dirname "$CA")"
-# Several may begin at once, and the first makes the authority. ISSUE is words.
+# The lock keeps concurrent runs from each creating a CA. ISSUE is unquoted to split it into arguments.
 # shellcheck disable=SC2086
 flock "$CA.lock" "$PARLEY" pki issue --ca "$CA" $ISSUE --host "$HOST" --out "$DIR/certs"
 file="$DIR/$ROLE.yaml"
@@ -16,16 +16,16 @@ else
   set -- "$PARLEY" "$ROLE" --config "$file"
 fi
 touch "$DIR/log"
-said=$(wc -c < "$DIR/log")
+log_offset=$(wc -c < "$DIR/log")
 setsid "$@" < /dev/null >> "$DIR/log" 2>&1 &
 pid=$!
 echo $pid > "$DIR/pid"
 [ -n "${READY:-}" ] || exit 0
 left=120
-until tail -c "+$((said + 1))" "$DIR/log" | grep -q "$READY"; do
+until tail -c "+$((log_offset + 1))" "$DIR/log" | grep -q "$READY"; do
   left=$((left - 1))
   if [ "$left" -eq 0 ] || ! kill -0 "$pid" 2> /dev/null; then
-    echo "$1 is not ready; the end of $DIR/log:" >&2
+    echo "$1 is not ready; last lines of $DIR/log:" >&2
     tail -n 20 "$DIR/log" >&2
     exit 1
   fi

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Ends the process of a directory, if it still runs, and waits for its end.
+# Stops the process recorded in $DIR/pid, if it is still running, and waits for it to exit.
 set -eu
 [ -f "$DIR/pid" ] || exit 0
 pid=$(cat "$DIR/pid")
@@ -9,7 +9,7 @@ left=60
 while ours; do
   left=$((left - 1))
   if [ "$left" -eq 0 ]; then
-    echo "process $pid of $DIR does not end" >&2
+    echo "process $pid of $DIR did not exit within 60 s" >&2
     exit 1
   fi
   sleep 1

@@ -1,20 +1,20 @@
 variable "role" {
-  description = "control, cell, edge or etcd."
+  description = "Role of the process: control, cell, edge or etcd."
   type        = string
 }
 
 variable "config" {
-  description = "The text of its config."
+  description = "Contents of the config file."
   type        = string
 }
 
 variable "issue" {
-  description = "What parley pki issue is told of its certificate, beside authority, host and directory."
+  description = "Arguments for parley pki issue, other than --ca, --host and --out."
   type        = string
 }
 
 variable "host" {
-  description = "Where others reach it."
+  description = "Host name or IP address of the process, included in its certificate."
   type        = string
 }
 
@@ -24,23 +24,23 @@ variable "ca" {
 }
 
 variable "dir" {
-  description = "Directory for its certificate, config, log and data."
+  description = "Directory for the process's certificate, config, log and data."
   type        = string
 }
 
 variable "parley" {
-  description = "The program."
+  description = "Path to the parley binary."
   type        = string
 }
 
 variable "etcd" {
-  description = "etcd's program, for an etcd."
+  description = "Path to the etcd binary. Used only for the etcd role."
   type        = string
   default     = ""
 }
 
 variable "ready" {
-  description = "What its log says when it serves; empty waits for nothing."
+  description = "Log pattern that indicates readiness. If empty, the module does not wait."
   type        = string
   default     = ""
 }

@@ -1,5 +1,5 @@
-# A region on Kubernetes: an etcd, the object in the control plane, and edges, in this order.
-# Destroying it runs backwards; cells and workspaces have to be gone before.
+# Deploys a region on Kubernetes: starts etcd, registers the region, then starts the edges.
+# Destroy reverses the order. Remove the region's cells and workspaces first.
 
 terraform {
   required_version = ">= 1.11"
@@ -21,8 +21,8 @@ locals {
     trusted-ca-file  = "/etc/parley-certs/ca.pem"
     client-cert-auth = true
   }
-  # Clients' way in, which lives as long as the first edge.
-  way_in = {
+  # Load balancer for client traffic, created and deleted with the first edge.
+  load_balancer = {
     apiVersion = "v1", kind = "Service", metadata = { name = "${var.name}-edges" }
     spec = {
       type  = "LoadBalancer", selector = { "parley/group" = "${var.name}-edges" }
@@ -60,7 +60,7 @@ module "etcd" {
     peer-transport-security     = local.tls
     auto-compaction-mode        = "periodic"
     auto-compaction-retention   = "10m"
-    grpc-keepalive-min-time     = 1000000000 # parley asks each few seconds whether it lives
+    grpc-keepalive-min-time     = 1000000000 # 1 s; Parley sends keepalive pings every few seconds
   })
 }
 
@@ -88,7 +88,7 @@ module "edge" {
   storage    = var.storage
   requests   = var.requests
   tls_secret = var.tls_secret
-  also       = each.key == "${var.name}-edge-1" ? [local.way_in] : []
+  also       = each.key == "${var.name}-edge-1" ? [local.load_balancer] : []
   config = yamlencode(merge({
     id       = each.key
     region   = parley_region.this.id

@@ -1,25 +1,25 @@
 output "id" {
-  description = "The region's name, once cells can join it."
+  description = "Region ID, available once cells can join the region."
   value       = parley_region.this.id
 }
 
 output "etcd" {
-  description = "host:port of its etcd members, for cells."
+  description = "host:port of the region's etcd members, for the cell module's etcd input."
   value       = parley_region.this.etcd_endpoints
 }
 
 output "endpoints" {
-  description = "Where clients reach its edges."
+  description = "URLs that clients use to reach the region's edges."
   value       = [var.url]
   depends_on  = [module.edge]
 }
 
 output "ca_file" {
-  description = "The authority that signed its certificates."
+  description = "Path to the CA certificate."
   value       = "${abspath(var.dir)}/${var.name}-edge-1/certs/ca.pem"
 }
 
 output "manifests" {
-  description = "What kubectl applies, but for secrets."
+  description = "Kubernetes manifests applied with kubectl, excluding Secrets."
   value       = join("---\n", concat([for m in module.etcd : m.manifests], [for e in module.edge : e.manifests]))
 }

@@ -1,82 +1,82 @@
 variable "name" {
-  description = "The region's name."
+  description = "Region ID."
   type        = string
 }
 
 variable "members" {
-  description = "How many members its etcd has: 1, 3 or 5."
+  description = "Number of etcd members: 1, 3 or 5."
   type        = number
   default     = 3
 }
 
 variable "edges" {
-  description = "How many edges it has."
+  description = "Number of edge proxies."
   type        = number
   default     = 2
 }
 
 variable "url" {
-  description = "Where clients reach the edges, like https://eu.chat.example: its name leads to the Service NAME-edges."
+  description = "Public URL of the edges, such as https://eu.chat.example. Its host name must resolve to the Service NAME-edges."
   type        = string
 }
 
 variable "tls_secret" {
-  description = "Secret of type kubernetes.io/tls that clients see; empty where something before the edges ends TLS."
+  description = "Name of the kubernetes.io/tls Secret with the public certificate. Leave empty if TLS is terminated in front of the edges."
   type        = string
   default     = ""
 }
 
 variable "etcd_image" {
-  description = "An image that has etcd on its PATH."
+  description = "Container image with etcd on its PATH."
   type        = string
 }
 
 variable "ca" {
-  description = "Directory of the certificate authority, on the machine that runs Terraform. parley pki issue makes one that is not there yet."
+  description = "CA directory on the machine that runs Terraform. parley pki issue creates the CA if it does not exist."
   type        = string
 }
 
 variable "dir" {
-  description = "Directory for certificates, on the same machine."
+  description = "Directory for issued certificates on the machine that runs Terraform."
   type        = string
 }
 
 variable "parley" {
-  description = "The program, on the same machine."
+  description = "Path to the parley binary on the machine that runs Terraform."
   type        = string
   default     = "parley"
 }
 
 variable "image" {
-  description = "An image that has parley on its PATH."
+  description = "Container image with parley on its PATH."
   type        = string
 }
 
 variable "namespace" {
-  description = "The namespace, which has to be there."
+  description = "Kubernetes namespace. It must already exist."
   type        = string
 }
 
 variable "context" {
-  description = "kubectl's context; empty takes the current one."
+  description = "kubectl context. Empty selects the current context."
   type        = string
   default     = ""
 }
 
 variable "domain" {
-  description = "Under which processes reach each other; empty is NAMESPACE.svc, which is good within one Kubernetes cluster."
+  description = "DNS domain that processes use to reach each other. Empty selects NAMESPACE.svc, which works within one Kubernetes cluster."
   type        = string
   default     = ""
 }
 
 variable "requests" {
-  description = "What each pod asks of its machine."
+  description = "Resource requests for each pod."
   type        = map(string)
   default     = { cpu = "1", memory = "2Gi" }
 }
 
 variable "storage" {
-  description = "Size of each volume."
+  description = "Size of each persistent volume."
   type        = string
   default     = "10Gi"
 }

@@ -1,5 +1,5 @@
-# A region on this machine: an etcd, the object in the control plane, and an edge, in this order.
-# Destroying it runs backwards; cells and workspaces have to be gone before.
+# Runs a region on the local machine: starts etcd, registers the region, then starts an edge.
+# Destroy reverses the order. Remove the region's cells and workspaces first.
 
 terraform {
   required_version = ">= 1.11"
@@ -46,7 +46,7 @@ module "etcd" {
     peer-transport-security     = local.tls
     auto-compaction-mode        = "periodic"
     auto-compaction-retention   = "10m"
-    grpc-keepalive-min-time     = 1000000000 # parley asks each few seconds whether it lives
+    grpc-keepalive-min-time     = 1000000000 # 1 s; Parley sends keepalive pings every few seconds
   })
 }
 

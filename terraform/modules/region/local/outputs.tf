@@ -1,20 +1,20 @@
 output "id" {
-  description = "The region's name, once cells can join it."
+  description = "Region ID, available once cells can join the region."
   value       = parley_region.this.id
 }
 
 output "etcd" {
-  description = "host:port of its etcd members, for cells."
+  description = "host:port of the region's etcd members, for the cell module's etcd input."
   value       = parley_region.this.etcd_endpoints
 }
 
 output "endpoints" {
-  description = "Where clients reach its edges."
+  description = "URLs that clients use to reach the region's edges."
   value       = [local.url]
   depends_on  = [module.edge]
 }
 
 output "ca_file" {
-  description = "The authority that signed its certificates."
+  description = "Path to the CA certificate."
   value       = "${local.dir}/edge/certs/ca.pem"
 }

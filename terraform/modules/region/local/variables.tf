@@ -1,37 +1,37 @@
 variable "name" {
-  description = "The region's name."
+  description = "Region ID."
   type        = string
 }
 
 variable "ca" {
-  description = "Directory of the certificate authority, as parley pki issue takes it."
+  description = "CA directory, passed to parley pki issue --ca."
   type        = string
 }
 
 variable "dir" {
-  description = "Directory for what the region keeps. It stays when the region is destroyed."
+  description = "Data directory of the region. It is kept when the region is destroyed."
   type        = string
 }
 
 variable "address" {
-  description = "Where cells, other regions and clients reach this machine."
+  description = "Address that cells, other regions and clients use to reach this machine."
   type        = string
   default     = "127.0.0.1"
 }
 
 variable "ports" {
-  description = "Free ports, TCP: for etcd's clients and peers, for people's clients, and for the edge's health and metrics."
+  description = "Unused TCP ports: etcd and etcd_peer for etcd, edge for chat clients, admin for the edge's health checks and metrics."
   type        = object({ etcd = number, etcd_peer = number, edge = number, admin = number })
 }
 
 variable "parley" {
-  description = "The program."
+  description = "Path to the parley binary."
   type        = string
   default     = "parley"
 }
 
 variable "etcd" {
-  description = "etcd's program."
+  description = "Path to the etcd binary."
   type        = string
   default     = "etcd"
 }
