@@ -232,6 +232,6 @@ func (r *reader) readAll(name string) error {
 	return nil
 }
 
-func (r *reader) person(id string) string  { return r.users.displayName(id) }
-func (r *reader) channel(id string) string { return r.publicNames[id] }
-func (r *reader) taken(name string) bool   { return r.users.isMention(name) }
+func (r *reader) userName(id string) string    { return r.users.displayName(id) }
+func (r *reader) channelName(id string) string { return r.publicNames[id] }
+func (r *reader) isMention(name string) bool   { return r.users.isMention(name) }

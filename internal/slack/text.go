@@ -28,9 +28,9 @@ type reference struct {
 
 // nameResolver looks up names for references that must be rendered as plain text.
 type nameResolver interface {
-	person(id string) string // "" if the user is unknown
-	channel(id string) string
-	taken(name string) bool // whether @name would mention any user
+	userName(id string) string // "" if the user is unknown
+	channelName(id string) string
+	isMention(name string) bool // whether @name would mention any user
 }
 
 var unescaper = strings.NewReplacer("&lt;", "<", "&gt;", ">", "&amp;", "&", placeholderStart, "\uFFFD", placeholderEnd, "\uFFFD", "\x00", "") //nolint:gochecknoglobals // constant
@@ -131,7 +131,7 @@ func (r reference) toMarkup(before, next string, n nameResolver) string {
 		return "<!" + strings.Replace(strings.ToLower(id), "group", "channel", 1) + ">"
 	case sign == "!":
 		words := r.displayText(n)
-		if name, ok := strings.CutPrefix(words, "@"); ok && n.taken(name) {
+		if name, ok := strings.CutPrefix(words, "@"); ok && n.isMention(name) {
 			return "@" + joiner + name
 		}
 		return words
@@ -159,9 +159,9 @@ func (r reference) displayText(n nameResolver) string {
 	sign, id, label := r.id[:1], r.id[1:], sanitizeLabel(r.label)
 	switch sign {
 	case "@", "#":
-		name := n.person
+		name := n.userName
 		if sign == "#" {
-			name = n.channel
+			name = n.channelName
 		}
 		for _, s := range []string{name(id), strings.TrimPrefix(label, sign), id} {
 			if s != "" {
