@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Builds the Debian package and the archive into bin/package, both of the same files.
-# VERSION replaces what git says, GOARCH this machine's architecture.
+# Builds a Debian package and a tar archive with the same contents into bin/package.
+# VERSION overrides the version from git, and GOARCH overrides the host architecture.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -9,15 +9,16 @@ arch=${GOARCH:-$($go env GOARCH)}
 out=$PWD/bin/package
 files=$out/files
 if [ -z "${VERSION:-}" ] && [ ! -d .git ]; then
-  echo "outside of a git clone the version is unknown: give VERSION=1.2.3" >&2
+  echo "cannot determine the version outside a git clone; set VERSION=1.2.3" >&2
   exit 2
 fi
 rm -rf "$out"
 
 echo "building parley for linux/$arch"
-# Without cgo it runs on any Linux.
+# Disable cgo so that the binary runs on any Linux distribution.
 GOOS=linux GOARCH=$arch CGO_ENABLED=0 bash tools/build.sh -buildvcs=auto -ldflags "-s -w -X parley/app/cli.release=${VERSION:-}" -o "$files/usr/bin/parley" ./cmd/parley
-# It runs here, whatever the package is for. Its go.mod follows ours in a copy: the clone stays as it was.
+# Build the man page generator for the host architecture. The build may update its go.mod to match
+# the main module, so use a copy to keep the working tree clean.
 cp tools/man/go.mod "$out/man.mod"
 cp tools/man/go.sum "$out/man.sum"
 GOARCH='' CGO_ENABLED=0 $go build -C tools/man -modfile="$out/man.mod" -mod=mod -o "$out/man" .
@@ -25,8 +26,8 @@ GOARCH='' CGO_ENABLED=0 $go build -C tools/man -modfile="$out/man.mod" -mod=mod 
 version=${VERSION:-$($go version -m "$files/usr/bin/parley" | awk '$1 == "mod" { print $3 }')}
 version=${version#v}
 
-# Terraform looks for providers in this directory by itself. It takes a version with a hyphen only if a
-# configuration asks for just that one, and 0.0.0, which a clone without tags has, for none.
+# Terraform searches this directory for providers by default. It selects a prerelease version only if
+# a configuration pins it, and treats 0.0.0 (the version of an untagged clone) as no version.
 release=${version%%[-+]*}
 if [ "$release" = 0.0.0 ]; then release=0.0.1; fi
 provider=$files/usr/share/terraform/plugins/parley.internal/parley/parley/$release/linux_$arch
@@ -47,7 +48,7 @@ install -m 0644 LICENSE "$doc/copyright"
 if [ -d deploy/monitoring ]; then cp -r deploy/monitoring "$doc"; fi
 install -d "$files/etc/parley"
 
-# What is linked in asks for its licence to come with it.
+# Include the license texts of all linked modules, as their licenses require.
 $go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}} {{.Dir}}{{end}}{{end}}' ./cmd/parley | sort -u |
   while read -r module release dir; do
     find "$dir" -maxdepth 1 -type f -iregex '.*/\(licen[cs]e\|copying\|notice\).*' | sort | while read -r file; do
@@ -57,11 +58,11 @@ $go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}} {{.Dir
   done | gzip -9n >"$doc/licenses.gz"
 chmod -R u=rwX,go=rX "$files"
 
-# The archive has one directory, whose files lie as they do below /.
+# The archive has one top-level directory, which mirrors the layout under /.
 name=parley-$version-linux-$arch
 tar -C "$out" --owner=0 --group=0 --numeric-owner --sort=name --transform "s,^files,$name," -czf "$out/$name.tar.gz" files
 
-# 1.2.0-rc.1 is 1.2.0~rc.1 to Debian, which has it before 1.2.0.
+# Convert 1.2.0-rc.1 to 1.2.0~rc.1, which Debian sorts before 1.2.0.
 install -D -m 0755 -t "$files/DEBIAN" deploy/debian/{postinst,prerm,postrm}
 sed -e "s/@VERSION@/$(sed 's/-/~/; s/-/./g' <<<"$version")/" -e "s/@ARCH@/$arch/" \
   -e "s/@SIZE@/$(du -sk --exclude=DEBIAN "$files" | cut -f1)/" deploy/debian/control >"$files/DEBIAN/control"

@@ -1,4 +1,4 @@
-# A cell: /etc/parley/cell.yaml.
+# Cell configuration: /etc/parley/cell.yaml.
 id: eu-1
 region: eu
 dir: /var/lib/parley/eu-1
@@ -12,7 +12,7 @@ gateways:
   - {id: eu-1-gw-1, link_addr: 10.0.2.1:8500, api_addr: 10.0.2.1:8501}
   - {id: eu-1-gw-2, link_addr: 10.0.2.1:8502, api_addr: 10.0.2.1:8503}
 
-# Without stores it keeps everything in dir. Cassandra, Kafka, Redis, Postgres and Elasticsearch:
-# see "The engines of a cell" in operations.md.
+# By default the cell stores all data in dir. To use Cassandra, Kafka, Redis, Postgres or
+# Elasticsearch, see /usr/share/doc/parley/operations/engines.md.
 # stores:
 #   postgres: {url: "postgres://parley@10.0.6.1:5432/parley", password_file: /etc/parley/postgres-password}

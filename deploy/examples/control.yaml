@@ -1,4 +1,4 @@
-# A node of the control plane: /etc/parley/control.yaml. There are 3 or 5, each on a machine of its own.
+# Control node configuration: /etc/parley/control.yaml. Run 3 or 5 nodes on separate machines.
 id: control-1
 dir: /var/lib/parley/control
 cert_dir: /etc/parley/certs/control-1
@@ -6,11 +6,11 @@ raft_addr: 10.0.0.1:8402
 api_addr: 10.0.0.1:8403
 admin: 127.0.0.1:9400
 
-# All nodes, this one among them.
+# All control nodes, including this one.
 peers:
   - {id: control-1, raft_addr: 10.0.0.1:8402, api_url: https://10.0.0.1:8403}
   - {id: control-2, raft_addr: 10.0.0.2:8402, api_url: https://10.0.0.2:8403}
   - {id: control-3, raft_addr: 10.0.0.3:8402, api_url: https://10.0.0.3:8403}
 
-# The first operator's token, for the very first start of the cluster.
+# Initial operator token, used only on the cluster's first start.
 bootstrap_token_file: /etc/parley/operator-token

@@ -1,4 +1,4 @@
-# An edge: /etc/parley/edge.yaml. There are two or more in a region, behind DNS or a load balancer.
+# Edge configuration: /etc/parley/edge.yaml. Run two or more per region, behind DNS or a load balancer.
 id: eu-edge-1
 region: eu
 dir: /var/lib/parley/edge
@@ -8,5 +8,5 @@ admin: 127.0.0.1:9400
 
 listen: 0.0.0.0:443
 url: https://eu.chat.example
-# The certificate that clients see: cert.pem and key.pem.
+# Directory with the client-facing TLS certificate: cert.pem and key.pem.
 public_cert_dir: /etc/parley/certs/public

@@ -1,8 +1,8 @@
 # Prometheus for Parley: `prometheus --config.file=prometheus.yml --storage.tsdb.retention.time=35d`.
-# The pause budget looks 30 days back, which Prometheus's normal 15 days would cut short.
+# The pause budget covers 30 days, so the default retention of 15 days is too short.
 #
-# Each role serves /metrics on the address `admin` of its config. targets/ says where those are,
-# with the region and the cell, by which rules and dashboards sort. Changes there are read at once.
+# Each process serves /metrics on its `admin` address. List these addresses in targets/, with the
+# region and cell labels that rules and dashboards group by. Prometheus reloads them automatically.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

@@ -1,11 +1,11 @@
-# Alerts for Parley. `page` is for what people notice now, `ticket` for what they would notice
-# later. `make monitoring` checks this file and runs its tests. Each runbook_url is a path in this project.
+# Parley alerts. Severity `page` means that users are affected now; `ticket` means that they may be
+# later. `make monitoring` validates and tests this file. Each runbook_url is a repository path.
 groups:
   - name: parley-pauses
-    # parley_workspace_pause_seconds is of the last five minutes: one value in each makes the sum.
+    # parley_workspace_pause_seconds covers the last five minutes, so sample it once per window.
     interval: 5m
     rules:
-      # What several edges saw, and the control plane, too, was one pause.
+      # Several edges and control nodes may report the same pause; count it once.
       - record: parley:workspace_pause_seconds:5m
         expr: max by (workspace, cause) (parley_workspace_pause_seconds)
       - record: parley:workspace_pause_seconds:30d
@@ -14,20 +14,21 @@ groups:
         expr: sum by (workspace) (parley:workspace_pause_seconds:30d) > 259 # 0.01 % of 30 days
         labels: {severity: ticket}
         annotations:
-          summary: "People of workspace {{ $labels.workspace }} had to wait for {{ $value | humanizeDuration }} in 30 days; 4.3 minutes were to be the most."
+          summary: "Workspace {{ $labels.workspace }} was paused for {{ $value | humanizeDuration }} in the last 30 days, exceeding its budget of 4.3 minutes."
           runbook_url: docs/runbooks/pause-over-budget.md
 
   - name: parley-people
     rules:
       - alert: ParleyCannotConnect
-        # After a minute edges close sockets that nobody serves: for some seconds none waits, until all are back.
+        # Edges close connections that have had no gateway for a minute. max_over_time bridges the
+        # dip in the gauge until the clients reconnect.
         expr: |
           sum by (region) (max_over_time(parley_edge_homeless_sockets[45s])) > 0.001 * sum by (region) (parley_edge_sockets)
           or sum by (region) (up{job="parley-edge"}) == 0
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "People in region {{ $labels.region }} can't connect, or see a chat that stands still."
+          summary: "Users in region {{ $labels.region }} cannot connect or are not receiving messages."
           runbook_url: docs/runbooks/cannot-connect.md
       - alert: ParleyRequestsFail
         expr: |
@@ -38,22 +39,22 @@ groups:
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: "More than one in a hundred posts or requests fails: people see errors and have to repeat."
+          summary: "More than 1% of posts or HTTP requests are failing. Users see errors and must retry."
           runbook_url: docs/runbooks/requests-fail.md
       - alert: ParleyPostsSlow
         expr: histogram_quantile(0.99, sum by (cell, le) (rate(parley_channel_commit_seconds_bucket[5m]))) > 1
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: "In cell {{ $labels.cell }} one in a hundred messages takes {{ $value | humanizeDuration }} or more to appear."
+          summary: "The p99 commit latency in cell {{ $labels.cell }} is {{ $value | humanizeDuration }}. Message delivery is delayed."
           runbook_url: docs/runbooks/posts-slow.md
       - alert: ParleyCellSilent
-        # One without workspaces hurts nobody: it may be recorded, and not started yet.
+        # Ignore cells without workspaces, which may be registered but not yet started.
         expr: max by (cell) (parley_control_cell_silent) == 1 unless max by (cell) (parley_control_cell_workspaces) == 0
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: "Cell {{ $labels.cell }} says nothing: if it is down, nobody in its workspaces can read or post."
+          summary: "Cell {{ $labels.cell }} has stopped reporting. If it is down, its users cannot read or post."
           runbook_url: docs/runbooks/cell-silent.md
 
   - name: parley-control
@@ -63,34 +64,34 @@ groups:
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: "The control plane has no leader: chat goes on, but a workspace that was changing cells stands still, and new tokens can't be signed."
+          summary: "The control plane has no leader. Chat continues, but workspaces in cutover are unavailable and tokens cannot be issued."
           runbook_url: docs/runbooks/no-leader.md
       - alert: ParleyControlBehind
-        # It lacks what was decided five minutes ago.
+        # The node has not applied entries that were committed five minutes ago.
         expr: parley_control_applied_index < on () group_left () max(parley_control_commit_index offset 5m)
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "Control node {{ $labels.instance }} is behind: nobody notices, but if one more fails there may be no leader."
+          summary: "Control node {{ $labels.instance }} is lagging. Users are not affected, but another node failure may cause loss of quorum."
           runbook_url: docs/runbooks/control-behind.md
       - alert: ParleyMoveStuck
         expr: max by (phase) (parley_control_move_phase_seconds{phase=~"switching|committed"}) > 30
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "A workspace is stuck between two cells: its people may get no answer."
+          summary: "A move is stuck in cutover. The workspace may be unavailable."
           runbook_url: docs/runbooks/move-stuck.md
       - alert: ParleyMoveStuck
         expr: max by (phase) (parley_control_move_phase_seconds{phase=~"copying|aborted"}) > 6 * 3600
         labels: {severity: ticket}
         annotations:
-          summary: "A move has been {{ $labels.phase }} for {{ $value | humanizeDuration }}: people go on in the old cell, which does not get empty."
+          summary: "A move has been in phase {{ $labels.phase }} for {{ $value | humanizeDuration }}. The source cell still serves the workspace and cannot finish draining."
           runbook_url: docs/runbooks/move-stuck.md
       - alert: ParleyMoveStayed
         expr: sum(increase(parley_control_moves_total{outcome="stayed"}[1h])) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "A workspace was to move and stayed in its cell: people may have waited for some seconds."
+          summary: "A move was aborted and the workspace remains in its source cell. Writes may have paused for a few seconds."
           runbook_url: docs/runbooks/move-stayed.md
 
   - name: parley-upkeep
@@ -102,39 +103,39 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "In cell {{ $labels.cell }} {{ $value }} changes wait to be taken in: people don't find new messages, or see mentions late."
+          summary: "Cell {{ $labels.cell }} has an indexing backlog of {{ $value }} changes. Search results and mentions are delayed."
           runbook_url: docs/runbooks/index-behind.md
       - alert: ParleyDiskNearlyFull
         expr: parley_disk_free_bytes < 0.1 * parley_disk_size_bytes
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "The disk of {{ $labels.instance }} has {{ $value | humanize1024 }}B left: once it is full, posts are refused."
+          summary: "The disk of {{ $labels.instance }} has {{ $value | humanize1024 }}B free. Writes will be rejected when it is full."
           runbook_url: docs/runbooks/disk-nearly-full.md
       - alert: ParleyCertificateEnds
         expr: parley_certificate_end_timestamp_seconds - time() < 14 * 86400
         labels: {severity: ticket}
         annotations:
-          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}: nobody will connect to it then."
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}. New connections will fail after that."
           runbook_url: docs/runbooks/certificate-ends.md
       - alert: ParleyEngineAway
         expr: min by (cell, engine) (parley_engine_up) == 0
         for: 3m
         labels: {severity: ticket}
         annotations:
-          summary: "A server of {{ $labels.engine }} is away from cell {{ $labels.cell }}, or not as it should be: with the next one people may notice."
+          summary: "At least one {{ $labels.engine }} server of cell {{ $labels.cell }} is unavailable or misconfigured. Another failure may affect users."
           runbook_url: docs/runbooks/engine-away.md
       - alert: ParleyRegistryFull
         expr: max by (region) (parley_control_etcd_full) == 1
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "The etcd of region {{ $labels.region }} is full: processes that start can't be found, and workspaces that are made or move are out of reach."
+          summary: "etcd in region {{ $labels.region }} has reached its storage quota. Processes cannot register, and new or moved workspaces are unreachable."
           runbook_url: docs/runbooks/registry-full.md
       - alert: ParleyProcessDown
         expr: up{job=~"parley-.*"} == 0
         for: 3m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} ({{ $labels.job }}) does not answer: others have taken over, with less in reserve."
+          summary: "{{ $labels.instance }} ({{ $labels.job }}) is not responding. Redundancy is reduced; a single-process cell has no failover."
           runbook_url: docs/runbooks/process-down.md

@@ -1,9 +1,9 @@
-# What has to fire, and what must not: `promtool test rules rules_test.yml`.
+# Unit tests for the alert rules: `promtool test rules rules_test.yml`.
 rule_files: [rules.yml]
 evaluation_interval: 1m
 
 tests:
-  - name: nothing fires while all is well
+  - name: no alert fires on a healthy cluster
     interval: 1m
     input_series:
       - {series: 'up{job="parley-edge", instance="edge-1", region="eu"}', values: '1x60'}
@@ -37,7 +37,7 @@ tests:
     promql_expr_test:
       - {expr: 'count_over_time(ALERTS{alertstate="firing"}[1h])', eval_time: 60m}
 
-  - name: a cell is gone, and a workspace with it that was moving
+  - name: a cell goes down during a move
     interval: 1m
     input_series:
       - {series: 'up{job="parley-edge", instance="edge-1", region="eu"}', values: '1x20'}
@@ -55,31 +55,31 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, region: eu}
             exp_annotations:
-              summary: "People in region eu can't connect, or see a chat that stands still."
+              summary: "Users in region eu cannot connect or are not receiving messages."
               runbook_url: docs/runbooks/cannot-connect.md
       - eval_time: 15m
         alertname: ParleyCellSilent
         exp_alerts:
           - exp_labels: {severity: page, cell: eu-1}
             exp_annotations:
-              summary: "Cell eu-1 says nothing: if it is down, nobody in its workspaces can read or post."
+              summary: "Cell eu-1 has stopped reporting. If it is down, its users cannot read or post."
               runbook_url: docs/runbooks/cell-silent.md
       - eval_time: 15m
         alertname: ParleyProcessDown
         exp_alerts:
           - exp_labels: {severity: ticket, job: parley-cell, instance: cell-1, region: eu, cell: eu-1}
             exp_annotations:
-              summary: "cell-1 (parley-cell) does not answer: others have taken over, with less in reserve."
+              summary: "cell-1 (parley-cell) is not responding. Redundancy is reduced; a single-process cell has no failover."
               runbook_url: docs/runbooks/process-down.md
       - eval_time: 15m
         alertname: ParleyMoveStuck
         exp_alerts:
           - exp_labels: {severity: page, phase: committed}
             exp_annotations:
-              summary: "A workspace is stuck between two cells: its people may get no answer."
+              summary: "A move is stuck in cutover. The workspace may be unavailable."
               runbook_url: docs/runbooks/move-stuck.md
 
-  - name: sockets that nobody serves are closed after a minute, and come back at once
+  - name: the alert fires although connections without a gateway close and reconnect every minute
     interval: 15s
     input_series:
       - {series: 'parley_edge_sockets{region="eu"}', values: '5000x40'}
@@ -91,7 +91,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="ParleyCannotConnect"}', value: 1}
 
-  - name: all edges of a region are gone, and the control plane with them
+  - name: all edges of a region and the control plane are down
     interval: 1m
     input_series:
       - {series: 'up{job="parley-edge", instance="edge-1", region="eu"}', values: '0x20'}
@@ -104,7 +104,7 @@ tests:
           - {labels: '{alertname="ParleyCannotConnect", region="eu"}', value: 1}
           - {labels: '{alertname="ParleyNoLeader"}', value: 1}
 
-  - name: posts are refused on sockets, requests fail, and commits take two seconds
+  - name: WebSocket posts are rejected, HTTP requests fail, and commits take two seconds
     interval: 1m
     input_series:
       - {series: 'parley_edge_requests_total{region="us", code="201"}', values: '0+600x20'}
@@ -123,7 +123,7 @@ tests:
           - {labels: '{alertname="ParleyRequestsFail"}', value: 1}
           - {labels: '{alertname="ParleyPostsSlow", cell="eu-1"}', value: 1}
 
-  - name: what becomes a trouble later is a ticket
+  - name: problems without immediate user impact raise tickets, and a full etcd pages
     interval: 1m
     input_series:
       - {series: 'parley_control_is_leader{instance="control-1"}', values: '1x60'}

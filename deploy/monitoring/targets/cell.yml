@@ -1,3 +1,3 @@
-# Every process of each cell.
+# List every process of each cell.
 - targets: ["10.0.2.1:9400"]
   labels: {region: eu, cell: eu-1}

@@ -1,4 +1,4 @@
-# Finds the roles of `parley dev --admin` in its dev.json, for prometheus.yml:
+# Generates Prometheus scrape targets from the dev.json of `parley dev --admin`:
 #
 #   for role in control cell edge; do
 #     jq --arg role $role -f targets/dev.jq ../../data/dev.json > targets/$role-dev.yml
