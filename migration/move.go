@@ -70,9 +70,9 @@ type Move struct {
 func (m Move) Report() string {
 	switch m.Phase {
 	case Moved:
-		return fmt.Sprintf("moved in %s: %d changes, %d bytes; nobody was answered for %s", elapsed(m.Begun, m.Ended), m.Changes, m.Bytes, elapsed(m.Switched, m.Ended))
+		return fmt.Sprintf("moved in %s: %d changes, %d bytes; cutover paused writes for %s", elapsed(m.Begun, m.Ended), m.Changes, m.Bytes, elapsed(m.Switched, m.Ended))
 	case Finished:
-		return fmt.Sprintf("finished: %d messages compared, and the old copy dropped", m.Same)
+		return fmt.Sprintf("finished: %d messages compared, source copy deleted", m.Same)
 	case Aborted:
 		return "aborted: " + m.Why
 	default:

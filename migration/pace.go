@@ -74,7 +74,7 @@ func (t Tune) String() string {
 		out = append(out, fmt.Sprintf("%d bytes/s", *t.Rate))
 	}
 	if t.AheadUntil != nil {
-		out = append(out, map[bool]string{true: "switches", false: "copies ahead"}[*t.AheadUntil == 0])
+		out = append(out, map[bool]string{true: "cutover enabled", false: "precopy only"}[*t.AheadUntil == 0])
 	}
 	return strings.Join(out, ", ")
 }

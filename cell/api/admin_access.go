@@ -25,7 +25,7 @@ const (
 	adminAccessListMax = 100
 	// legacyTokenReason is the reason stored when an admin token that predates audited access reads
 	// a private channel.
-	legacyTokenReason = "read with a token from before looks were asked for"
+	legacyTokenReason = "read with an admin token issued before access auditing was introduced"
 )
 
 type adminAccessIn struct {
