@@ -177,6 +177,9 @@ func TestDerive_WithoutTheEventLogPostsGoOn(t *testing.T) {
 	c.events.down.Store(false)
 	c.derived(ref)
 	c.derived(im)
+	if n := c.events.appends.Load(); n > 600 {
+		t.Errorf("a backlog of 6,150 events took %d appends; want them batched", n)
+	}
 	wantRevs(t, c.emitted(ref), 151)
 	wantRevs(t, c.emitted(im), int(c.head(im).Rev))
 }

@@ -288,13 +288,15 @@ func (h *heldHistory) Apply(ctx context.Context, bs []history.Batch) error {
 // heldEvents is an event log whose Append can be made to fail.
 type heldEvents struct {
 	eventlog.Log
-	down atomic.Bool
+	down    atomic.Bool
+	appends atomic.Int64 // calls that reached the log
 }
 
 func (e *heldEvents) Append(ctx context.Context, p topology.Shard, es []eventlog.Event) error {
 	if e.down.Load() {
 		return problem.New(problem.Unavailable, "down")
 	}
+	e.appends.Add(1)
 	return e.Log.Append(ctx, p, es)
 }
 
@@ -302,6 +304,7 @@ func (e *heldEvents) AppendAll(ctx context.Context, entries []eventlog.Entry) er
 	if e.down.Load() {
 		return problem.New(problem.Unavailable, "down")
 	}
+	e.appends.Add(1)
 	return e.Log.(eventlog.Joiner).AppendAll(ctx, entries)
 }
 

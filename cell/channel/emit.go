@@ -244,9 +244,9 @@ func (sh *shard) eventsOf(s *revRange, c *openChannel) ([]eventlog.Event, error)
 	for i := range cs {
 		if cs[i].Rev <= s.upTo {
 			events = append(events, eventOf(s.ref, &cs[i]))
-			s.upTo = max(s.above+1, cs[i].Rev)
 		}
 	}
+	s.upTo = min(s.upTo, cs[len(cs)-1].Rev)
 	return events, nil
 }
 
