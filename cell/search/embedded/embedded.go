@@ -194,10 +194,10 @@ func (d *DB) makeDir(dir string) error {
 }
 
 func (d *DB) release(p *yearIndex) {
+	p.idle.Done() // before locking, because Close holds mu while it waits
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	p.refs--
-	p.idle.Done()
 }
 
 // evictIdle closes the least recently used idle indexes until there is room for another. The caller
