@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"net/url"
 	"os"
@@ -95,70 +94,62 @@ func startMembers(t *testing.T) []*member {
 	return all
 }
 
-// TestRegister_MemberStandsStill has one member of three take connections and answer nothing, as one
-// does whose disk hangs. Others must go on seeing all that is registered. On a busy machine a lease may
-// have been near its end already: what is broken loses some each time.
-func TestRegister_MemberStandsStill(t *testing.T) {
-	const tries = 3
-	var gone []string
-	for range tries {
-		if gone = goneWithMember(t); len(gone) == 0 {
-			return
-		}
+// TestRegister_SurvivesStalledMember stops one follower of a real etcd cluster, so that it accepts
+// connections but never responds. Every registry must keep its lease and its watch.
+//
+// The TTL is long so that a slow machine cannot expire a lease.
+// TestRegister_FailsOverBeforeLeaseExpires checks the timing with the default TTL.
+func TestRegister_SurvivesStalledMember(t *testing.T) {
+	t.Parallel()
+	const (
+		ttl        = 30 * time.Second
+		registries = 8 // enough that some are likely to use the stalled member
+	)
+	members := startMembers(t)
+	cfg := regions.Config{Region: "eu", WithoutRoutes: true, ReadyWait: patience, LeaseTTL: ttl}
+	for _, m := range members {
+		cfg.Endpoints = append(cfg.Endpoints, "http://"+m.Client)
 	}
-	t.Errorf("in each of %d runs something was gone, at last %q", tries, gone)
-}
-
-// goneWithMember has a member stand still, and tells what others did not see any more.
-func goneWithMember(t *testing.T) (gone []string) {
-	t.Helper()
-	all := startMembers(t)
-	endpoints := make([]string, len(all))
-	for i, m := range all {
-		endpoints[i] = "http://" + m.Client
-	}
-	cfg := regions.Config{Region: "eu", Endpoints: endpoints, WithoutRoutes: true, ReadyWait: patience} // with the life that leases have
-	const many = 8                                                                                      // some of them are sure to hang on that member
-	servers := make([]running, many)
-	for i := range servers {
-		servers[i] = run(t, cfg)
-		s := regions.Server{ID: topology.ServerID(strconv.Itoa(i)), Cell: "eu-1", Incarnation: 1, Addr: "x"}
-		if _, err := servers[i].RegisterServer(t.Context(), s); err != nil {
+	register := func(id string) running {
+		r := run(t, cfg)
+		if _, err := r.RegisterServer(t.Context(), regions.Server{ID: topology.ServerID(id), Cell: "eu-1", Incarnation: 1, Addr: "x"}); err != nil {
 			t.Fatal(err)
 		}
+		return r
 	}
-	await(t, servers[0].Table, "all are registered", func() bool { return len(servers[0].Servers("eu-1")) == many })
+	servers := make([]running, registries)
+	for i := range servers {
+		servers[i] = register(strconv.Itoa(i))
+	}
+	await(t, servers[0].Table, "all servers are registered", func() bool { return len(servers[0].Servers("eu-1")) == registries })
 
-	still := all[0]
-	healthy := (&server{t: t, conf: regions.EtcdConfig{ClientAddr: all[1].Client}}).client()
-	if said, err := healthy.Status(t.Context(), endpoints[0]); err != nil {
-		t.Fatal(err)
-	} else if said.Leader == said.Header.MemberId { // its death is another matter: leases live longer then
-		still, healthy = all[1], (&server{t: t, conf: regions.EtcdConfig{ClientAddr: all[0].Client}}).client()
+	connect := func(m *member) *clientv3.Client {
+		return (&server{t: t, conf: regions.EtcdConfig{ClientAddr: m.Client}}).client()
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 3*regions.DefaultLeaseTTL)
+	stalled, healthy := members[0], connect(members[1])
+	if status, err := healthy.Status(t.Context(), cfg.Endpoints[0]); err != nil {
+		t.Fatal(err)
+	} else if status.Leader == status.Header.MemberId { // an election would extend every lease
+		stalled, healthy = members[1], connect(members[0])
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), ttl+2*time.Second)
 	defer cancel()
-	events := healthy.Watch(clientv3.WithRequireLeader(ctx), "/parley/v1/live/", clientv3.WithPrefix(), clientv3.WithFilterPut(), clientv3.WithCreatedNotify())
-	<-events
-	if err := still.process.Signal(syscall.SIGSTOP); err != nil {
+	deletions := healthy.Watch(ctx, "/parley/v1/live/", clientv3.WithPrefix(), clientv3.WithFilterPut(), clientv3.WithCreatedNotify())
+	if created := <-deletions; !created.Created {
+		t.Fatalf("watch was not created: %v", created.Err())
+	}
+	if err := stalled.process.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	began := time.Now()
-	for resp := range events {
+	start := time.Now()
+	for resp := range deletions {
 		for _, e := range resp.Events {
-			gone = append(gone, fmt.Sprintf("%s, %v after the member stood still", e.Kv.Key, time.Since(began).Round(time.Millisecond)))
+			t.Errorf("%s expired %v after the member stalled", e.Kv.Key, time.Since(start).Round(time.Millisecond))
 		}
 	}
-	// Those that followed the registry there hear of news again.
-	late := run(t, cfg)
-	if _, err := late.RegisterServer(t.Context(), regions.Server{ID: "late", Cell: "eu-1", Incarnation: 1, Addr: "x"}); err != nil {
-		t.Fatal(err)
-	}
-	if len(gone) > 0 {
-		return gone
-	}
+
+	register("late")
 	for _, s := range servers {
-		await(t, s.Table, "all hear of a new one", func() bool { return len(s.Servers("eu-1")) == many+1 })
+		await(t, s.Table, "every registry sees the new server", func() bool { return len(s.Servers("eu-1")) == registries+1 })
 	}
-	return nil
 }

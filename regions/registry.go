@@ -41,6 +41,7 @@ type Config struct {
 	// unsigned changes to known routes are ignored. If it is nil, all changes are accepted.
 	Verify Verify
 	Log    *slog.Logger
+	Net    network.Network // dials etcd; the zero value uses the operating system
 }
 
 // Defaults of Config.
@@ -162,7 +163,7 @@ func (r *Registry) Run(ctx context.Context, ready func()) error {
 	defer r.cancel()
 	r.loadDisk()
 	saved := r.durableChanges()
-	client, err := newClient(r.cfg.Endpoints, r.cfg.TLS, network.Network{})
+	client, err := newClient(r.cfg.Endpoints, r.cfg.TLS, r.cfg.Net)
 	if err != nil {
 		return err
 	}
