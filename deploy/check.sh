@@ -58,7 +58,7 @@ done
 step "parley dev"
 "${as_parley[@]}" parley dev --data /var/lib/parley/dev >"$root/tmp/dev.log" 2>&1 &
 dev=$!
-wait_for_log dev "Ctrl-C ends it"
+wait_for_log dev "Press Ctrl-C"
 cat "$root/tmp/dev.log"
 
 # The roles use the development cluster's CA, and the cell and edge register in its regional etcd.

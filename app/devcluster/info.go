@@ -140,5 +140,5 @@ func (i Info) Print(w io.Writer, program, dataDir string) {
 			fmt.Fprintf(w, "  %s chat --workspace %s --user %s --region %s%s\n", program, ws.Slug, u.Name, region, at)
 		}
 	}
-	fmt.Fprintln(w, "Ctrl-C ends it.")
+	fmt.Fprintln(w, "Press Ctrl-C to stop the cluster.")
 }

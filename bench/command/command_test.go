@@ -45,7 +45,7 @@ func TestCommand_ListsItsWorkloads(t *testing.T) {
 func TestCommand_PrintsATableOrJSON(t *testing.T) {
 	short := []string{"link", "--rates", "1000", "--runs", "1", "--for", "100ms", "--warm", "0s"}
 	out, err := run(t, short...)
-	if err != nil || !strings.HasPrefix(out, "WORKLOAD") || !strings.Contains(out, "the hop, 1000 messages/s") {
+	if err != nil || !strings.HasPrefix(out, "WORKLOAD") || !strings.Contains(out, "edge-gateway link, 1000 messages/s") {
 		t.Errorf("%v:\n%s", err, out)
 	}
 	out, err = run(t, append(short, "-o", "json")...)

@@ -22,7 +22,7 @@ func QuietSize() Quiet { return Quiet{Settle: 20 * time.Second, For: 30 * time.S
 // Run measures the cluster's CPU use as a percentage of one core.
 func (q Quiet) Run(ctx context.Context, e *Env) ([]Row, error) {
 	if q.Settle < 0 || q.For < time.Second {
-		return nil, problem.Field("for", "must be at least 1 s")
+		return nil, problem.Field("duration", "must be at least 1 s")
 	}
 	dir, remove, err := e.tempDir("quiet")
 	if err != nil {

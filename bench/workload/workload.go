@@ -47,9 +47,9 @@ func (e *Env) Validate() error {
 	case e.Runs < 1 || e.Runs > 100:
 		return problem.Field("runs", "must be 1 to 100")
 	case e.For < 100*time.Millisecond || e.For > 10*time.Minute:
-		return problem.Field("for", "must be 100 ms to 10 min")
+		return problem.Field("duration", "must be 100 ms to 10 min")
 	case e.Warm < 0 || e.Warm > time.Minute:
-		return problem.Field("warm", "must be 0 to 1 min")
+		return problem.Field("warmup", "must be 0 to 1 min")
 	}
 	if e.Say == nil {
 		e.Say = func(string) {}

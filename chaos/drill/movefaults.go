@@ -222,7 +222,7 @@ func (t *moveDrill) runMove(ctx context.Context, workspace string, last moveStat
 	case l.rollback:
 		args = []string{"migration", "reverse", strconv.FormatUint(last.Number, 10)}
 	case l.rollbackNext && workspace != swarmWorkspace:
-		args = append(args, "--way-back", "10m")
+		args = append(args, "--rollback-window", "10m")
 	}
 	for began := time.Now(); ; {
 		_, err := t.cli(ctx, args...)

@@ -28,7 +28,7 @@ func moveAndBack(ctx context.Context, w *cluster) error {
 func drainAndReturn(ctx context.Context, w *cluster) error {
 	home := string(w.regions[0].cell.id)
 	for try := 1; ; try++ {
-		_, err := w.cli(ctx, "cell", "drain", home, "--to-region", string(w.regions[1].id), "--pause-max", "8s")
+		_, err := w.cli(ctx, "cell", "drain", home, "--to-region", string(w.regions[1].id), "--max-pause", "8s")
 		if err == nil {
 			break
 		}

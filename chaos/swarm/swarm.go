@@ -88,7 +88,7 @@ type postStats struct {
 func New(cfg Config) (*Swarm, error) {
 	switch {
 	case len(cfg.People) == 0:
-		return nil, problem.Field("people", "at least one user is required")
+		return nil, problem.Field("users", "at least one user is required")
 	case len(cfg.Script) == 0:
 		return nil, problem.Field("script", "is empty")
 	case cfg.Speed <= 0:
@@ -99,7 +99,7 @@ func New(cfg Config) (*Swarm, error) {
 	s := &Swarm{cfg: cfg, posts: map[string]*postStats{}, lines: map[int]postedMessage{}, run: time.Now().UnixMilli()}
 	for i, p := range cfg.People {
 		if len(p.Channels) == 0 {
-			return nil, problem.Field("people", "user %s has no channel to post to", p.Name)
+			return nil, problem.Field("users", "user %s has no channel to post to", p.Name)
 		}
 		made, err := newSimUser(s, p, i)
 		if err != nil {

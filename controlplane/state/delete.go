@@ -96,7 +96,7 @@ func (s *State) cellInUse(cell string) error {
 	if len(live) > 0 {
 		return problem.New(problem.Conflict, "cell %s is in use by %s; delete its workspaces first: parley workspace delete %s", cell, formatNames("workspace", live), live[0])
 	}
-	return problem.New(problem.Conflict, "cell %s has not yet acknowledged the deletion of %s; try again or, if the cell is permanently lost, run: parley workspace delete %s --cell-is-gone",
+	return problem.New(problem.Conflict, "cell %s has not yet acknowledged the deletion of %s; try again or, if the cell is permanently lost, run: parley workspace delete %s --cell-destroyed",
 		cell, formatNames("workspace", deleting), deleting[0])
 }
 

@@ -190,7 +190,7 @@ func (s *workspace) Delete(ctx context.Context, q resource.DeleteRequest, r *res
 	})
 	if err != nil {
 		r.Diagnostics.AddError("Workspace "+slug+" is not deleted yet", "The workspace is permanently closed, but its cell has not acknowledged the deletion of its data. "+
-			"Destroy again to keep waiting. If the cell is permanently lost, run: parley workspace delete "+slug+" --cell-is-gone\n"+errorDetail(err))
+			"Destroy again to keep waiting. If the cell is permanently lost, run: parley workspace delete "+slug+" --cell-destroyed\n"+errorDetail(err))
 	}
 }
 

@@ -118,10 +118,10 @@ func (e *engines) wrongSecrets(t *testing.T, faults map[string]fault) {
 	maps.Copy(faults, map[string]fault{
 		"redis, a wrong password": {section: "redis", value: e.cell["redis"] + ", username: " + e.name + ", password_file: " + wrong, want: []string{e.redis, "password_file"}},
 		"redis, a user that may not": {
-			section: "redis", value: e.cell["redis"] + ", username: " + e.name + "2, password_file: " + wrong, want: []string{e.redis, "may not", "give it"},
+			section: "redis", value: e.cell["redis"] + ", username: " + e.name + "2, password_file: " + wrong, want: []string{e.redis, "lacks required permissions", "grant"},
 		},
 		"redis, a user of other keys": {
-			section: "redis", value: e.cell["redis"] + ", username: " + e.name + "3, password_file: " + wrong, want: []string{e.redis, "may not", "~{" + e.name + ":*"},
+			section: "redis", value: e.cell["redis"] + ", username: " + e.name + "3, password_file: " + wrong, want: []string{e.redis, "lacks required permissions", "~{" + e.name + ":*"},
 		},
 		"redis, no password":         {section: "redis", value: e.cell["redis"] + ", password_file: /nowhere", want: []string{"password_file", "/nowhere"}},
 		"postgres, a wrong password": {section: "postgres", value: e.postgresSection(e.postgres.Host, wrong), want: []string{e.postgres.Host, "password_file"}},
@@ -155,12 +155,12 @@ func (e *engines) wrongStores(faults map[string]fault) {
 			e.cqlExec("CREATE TABLE " + e.name + ".schema_version (step int PRIMARY KEY, name text, made timestamp)")
 			e.cqlExec("INSERT INTO " + e.name + ".schema_version (step) VALUES (99)")
 		}},
-		"cassandra, a foreign table": {section: "cassandra", leaves: true, want: []string{"table message", "of the cell's own"}, do: func() {
+		"cassandra, a foreign table": {section: "cassandra", leaves: true, want: []string{"table message", "dedicated keyspace"}, do: func() {
 			e.cqlExec(keyspace)
 			e.cqlExec("CREATE TABLE " + e.name + ".message (id int PRIMARY KEY)")
 		}},
 		"cassandra, too many replicas":  {section: "cassandra", value: strings.Replace(e.cell["cassandra"], "replication: 1", "replication: 3", 1), want: []string{"too few for replication 3"}},
-		"cassandra, another datacenter": {section: "cassandra", value: strings.Replace(e.cell["cassandra"], "dc1", "dc2", 1), want: []string{`no datacenter "dc2"`, "mend datacenter"}},
+		"cassandra, another datacenter": {section: "cassandra", value: strings.Replace(e.cell["cassandra"], "dc1", "dc2", 1), want: []string{`no datacenter "dc2"`, "correct the datacenter"}},
 		"kafka, too many replicas":      {section: "kafka", value: strings.Replace(e.cell["kafka"], "replication: 1", "replication: 3", 1), want: []string{e.kafka, "start the missing ones"}},
 		"kafka, a topic with too few": {section: "kafka", leaves: true, want: []string{e.name + ".changes has 1 partitions", "kafka-topics.sh"}, do: func() {
 			_, err := e.adm.CreateTopic(e.t.Context(), 1, 1, nil, e.name+".changes")
@@ -175,7 +175,7 @@ func (e *engines) wrongStores(faults map[string]fault) {
 		}},
 		"postgres, a foreign table":             {section: "postgres", leaves: true, want: []string{e.postgres.Host, "users", "of its own"}, do: func() { e.exec("CREATE TABLE " + e.name + ".users (login TEXT)") }},
 		"postgres, no such database":            {section: "postgres", value: strings.Replace(e.cell["postgres"], "/parley?", "/nothing?", 1), want: []string{e.postgres.Host, "CREATE DATABASE"}},
-		"elasticsearch, a foreign mapping":      {section: "elasticsearch", do: index(`{}`), want: []string{e.name + "-2020q1-000001", "not ours", "another prefix"}},
+		"elasticsearch, a foreign mapping":      {section: "elasticsearch", do: index(`{}`), want: []string{e.name + "-2020q1-000001", "not created by Parley", "another prefix"}},
 		"elasticsearch, a schema of the future": {section: "elasticsearch", do: index(`{"parley_search_schema":9}`), want: []string{"schema 9", "newer release"}},
 	})
 }
