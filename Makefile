@@ -1,19 +1,25 @@
-# Parley: the commands people type. `make` alone lists them.
+# Run `make` without arguments to list the targets.
 
 GO      ?= go
 DATA    ?= data
 LINT    := $(GO) tool -modfile=tools/go.mod golangci-lint
 BUF_MOD := tools/buf/go.mod
 
-# Without cgo no C is compiled, a tenth of a first build, and bin/parley runs on any Linux. It is
-# the same for all that is built here, so that each package is compiled once.
+# Results are never cached, because Go's cache does not track the programs that a test starts.
+# `make lint` runs vet.
+TEST = $(GO) test -count=1 -vet=off $(if $(SHORT),-short)
+
+# Disabling cgo saves a tenth of the first build and makes bin/parley run on any Linux. All targets
+# share the setting so that they share the build cache.
 export CGO_ENABLED := 0
 
 .DEFAULT_GOAL := help
 
+##@ Build and run
+
 .PHONY: help
 help: ## List the targets
-	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / {printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F':.*## ' '/^##@/ {printf "\n%s\n", substr($$0, 5)} /^[a-z0-9-]+:.*## / {printf "  %-20s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: build
 build: ## Build bin/parley
@@ -28,135 +34,160 @@ package: ## Build a .deb and a .tar.gz into bin/package (VERSION=1.2.3, GOARCH=a
 	bash deploy/package.sh
 
 .PHONY: check-package
-check-package: ## Install that package into a clean Debian and run every role there; needs root and debootstrap
+check-package: ## Install the package on a clean Debian and run every role (needs root and debootstrap)
 	bash deploy/check.sh
 
+##@ Test (docs/contributing/testing.md)
+
+# One drill per kind of fault: process crash, hang, lost event, control plane outage, network
+# partition, overload, clock step, full disk and live migration.
+SMOKE_DRILLS := cell-kill server-pause lost-publish all-gone one-way-cut slow-readers clock-steps disk-full move
+
 .PHONY: test
-test: build ## Pass every test: units, conformance suites, fuzz seeds, all with -race, simulated time, the walk through a cluster, and the short drills
-	$(GO) vet ./...
-	CGO_ENABLED=1 $(GO) test -race -timeout 20m ./...
-	$(MAKE) sim
+test: ## Run all unit and conformance tests, a short simulation, the end-to-end tests and one drill per kind of fault
+	$(MAKE) unit sim SHORT=1
 	$(MAKE) walk
-	$(MAKE) e2e-short
-	if command -v terraform >/dev/null; then $(MAKE) terraform; else echo "without terraform its provider is not tried"; fi
+	$(MAKE) e2e-short DRILLS="$(SMOKE_DRILLS)"
+
+.PHONY: test-all
+test-all: unit sim walk e2e-short terraform test-web test-engines ## Run the tests at full length, with all embedded drills, Terraform, browsers and real engines
+
+# SQLite is machine-translated C with its own allocator. Instrumenting it makes the directory
+# tests several times slower and checks none of our code.
+RACE := -race $(foreach p,sqlite/lib libc/... memory,-gcflags='modernc.org/$(p)=-race=false')
+
+.PHONY: unit
+unit: ## Run unit, conformance and fuzz seed tests with -race (SHORT=1: fewer random cases; PKG=./edge)
+	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(TEST) $(RACE) -p 4 -timeout 20m $(or $(PKG),./...)
+	$(if $(PKG),,cd terraform && $(TEST) ./...)
 
 .PHONY: test-short
-test-short: ## The tests without -race and without the end-to-end run
-	$(GO) test -timeout 10m ./...
+test-short: ## Run unit and conformance tests without -race, reusing Go's cached results
+	$(GO) test -short -timeout 10m ./...
 
 .PHONY: sim
-sim: ## Only simulated time: hours of faults in a cell and in Raft, moves between two cells, and mutants of both protocols (SEEDS=20 for more)
-	$(GO) test -tags failpoints -count=1 -timeout $(if $(SEEDS),5h,20m) ./test/sim $(if $(SEEDS),-seeds $(SEEDS))
+sim: ## Simulate hours of cell, Raft and move faults, and check protocol mutants (SEEDS=20; SHORT=1)
+	$(TEST) -tags failpoints -timeout $(if $(SEEDS),5h,30m) ./test/sim $(if $(SEEDS),-seeds $(SEEDS))
 
 .PHONY: sim-moves
-sim-moves: ## Schedules of moves with late, lost and repeated orders (MOVES=1000000), moves of real cells in simulated time (SEEDS=50), then the models of the protocol: 20 minutes and 4 GB
+sim-moves: ## Test the move protocol in depth: random schedules (MOVES=1000000), simulation (SEEDS=50), model checking; 20 minutes, 4 GB
 	MOVES=$(or $(MOVES),1000000) $(GO) test -count=1 -timeout 5h -run TestPlan ./migration
 	$(GO) test -tags failpoints -count=1 -timeout 5h -run TestMoves ./test/sim -seeds $(or $(SEEDS),50)
 	for m in members marks cells edge; do $(GO) run ./migration/model/$$m || exit 1; done
 
 .PHONY: walk
-walk: build ## Only the walk through one cluster: import, check, posts over both edges, chat in two terminals, restart, a full disk
-	$(GO) test -tags e2e -count=1 -timeout 15m ./test/e2e
+walk: build ## Run the end-to-end tests: import, posts through both edges, terminal chat, restart, full disk
+	$(TEST) -tags e2e -timeout 15m ./test/e2e
 
-# What drills run: a parley that can be broken, and etcd from its own module.
+# Drills need a parley binary with failpoints, and an etcd binary.
 .PHONY: drill-binaries
 drill-binaries:
 	$(GO) build -tags failpoints -o bin/parley-drill ./cmd/parley
 	$(GO) build -o bin/etcd go.etcd.io/etcd/server/v3
 
-# What was drilled is a commit, or docs/drills.md stays as it is.
+# docs/drills.md names the tested commit, so it is updated only from a clean working tree.
 DRILLED = $(shell git diff --quiet HEAD -- . ':!docs/drills.md' && git describe --always)
 drill-table = $(if $(DRILLED),--table docs/drills.md --commit $(DRILLED))
 define drill-note
-@$(if $(DRILLED),:,echo "There are changes without a commit: docs/drills.md stays as it is." >&2)
+@$(if $(DRILLED),:,echo "The working tree has uncommitted changes, so docs/drills.md will not be updated." >&2)
 endef
 
 .PHONY: e2e
-e2e: drill-binaries ## Every drill: faults under load in a cluster of processes; writes docs/drills.md (REPLAY=export.zip)
+e2e: drill-binaries ## Run every fault drill under load and update docs/drills.md (REPLAY=export.zip)
 	$(drill-note)
 	bin/parley-drill chaos run $(drill-table) $(if $(REPLAY),--replay $(REPLAY) --speed $(or $(SPEED),60))
 
 .PHONY: e2e-short
-e2e-short: drill-binaries ## Every drill with shorter waits, judged by promises and not by times, 8 minutes
-	bin/parley-drill chaos run --short
+e2e-short: drill-binaries ## Run every drill with short waits, checking invariants but not latency budgets (DRILLS="names")
+	bin/parley-drill chaos run --short $(DRILLS)
+
+.PHONY: fuzz
+fuzz: ## Run every fuzz target for FUZZTIME (30s) each
+	bash test/fuzz.sh $(or $(FUZZTIME),30s)
+
+##@ Real engines (docs/contributing/engines.md)
 
 .PHONY: engines
-engines: ## Install real engines and start one of each for the conformance suites (docs/engines.md)
+engines: ## Install the engines and start one of each for the conformance suites
 	tools/engines/engines install
 	tools/engines/engines up suite
 	tools/engines/engines status suite
 
 .PHONY: engines-down
-engines-down: ## Stop them; data and logs are kept
+engines-down: ## Stop the conformance engines, keeping their data and logs
 	tools/engines/engines down suite
 	tools/engines/engines down suite3
 
 .PHONY: cells
-cells: ## Install and start the engines of two cells, each its own (NODES=3: three of Cassandra and Kafka)
+cells: ## Install and start separate engines for two cells (NODES=3: three Cassandra and Kafka nodes)
 	tools/engines/engines install cell-1
 	tools/engines/engines up cell-1 $(if $(NODES),--nodes $(NODES))
 	tools/engines/engines up cell-2 $(if $(NODES),--nodes $(NODES))
 	tools/engines/engines status
 
 .PHONY: cells-down
-cells-down: ## Stop them; data and logs are kept
+cells-down: ## Stop the cells' engines, keeping their data and logs
 	tools/engines/engines down cell-1
 	tools/engines/engines down cell-2
 
 .PHONY: e2e-engines
-e2e-engines: drill-binaries ## Every drill on two cells with real engines, and the engines' own faults; writes their rows into docs/drills.md (DRILLS="names" for some, REPLAY=export.zip, AWAY=10m)
+e2e-engines: drill-binaries ## Run every drill, including engine faults, and update docs/drills.md (DRILLS="names" REPLAY=export.zip AWAY=10m)
 	$(drill-note)
-	bash tools/engines/drills.sh $(if $(REPLAY),--replay $(REPLAY) --speed $(or $(SPEED),10),--speed $(or $(SPEED),0.4)) $(if $(AWAY),--away $(AWAY)) \
+	bash tools/engines/drills.sh $(if $(REPLAY),--replay $(REPLAY) --speed $(or $(SPEED),10),--speed $(or $(SPEED),0.4)) $(if $(AWAY),--outage $(AWAY)) \
 		$(drill-table) $(DRILLS)
 
 .PHONY: e2e-engines-short
-e2e-engines-short: drill-binaries ## A channel server, a cell and engines killed once each, and a workspace moved, 6 minutes
+e2e-engines-short: drill-binaries ## Run the short drills: kill a channel server, a cell and three engines, and move a workspace
 	bash tools/engines/drills.sh --speed 0.4 --short
 
-.PHONY: test-engines
-test-engines: drill-binaries ## The conformance suites against real engines, their failure tests on three nodes, and the short drills on two cells, as far as what they are about has changed; leaves nothing running
-	bash tools/engines/test.sh
-	bash tools/engines/drills.sh --changed --speed 0.4 --short
+.PHONY: conformance-engines
+conformance-engines: ## Start real engines, run every driver's conformance and outage tests, and stop them
+	bash tools/engines/test.sh suite
 
-# The provider is a Go module of its own. terraform.rc has Terraform take it from bin.
+.PHONY: test-engines
+test-engines: conformance-engines ## Run conformance-engines, the three-node failure tests and e2e-engines-short
+	bash tools/engines/test.sh suite3
+	$(MAKE) e2e-engines-short
+
+##@ Terraform and monitoring
+
+# The provider is a separate Go module. terraform.rc tells Terraform to load it from bin.
 .PHONY: terraform-provider
-terraform-provider: ## Build bin/terraform-provider-parley, and bin/terraform.rc to use it with
+terraform-provider: ## Build bin/terraform-provider-parley and the CLI config bin/terraform.rc
 	$(GO) build -C terraform -o ../bin/terraform-provider-parley .
 	printf 'provider_installation {\n  dev_overrides { "parley.internal/parley/parley" = "%s" }\n  direct { exclude = ["parley.internal/*/*"] }\n}\n' "$(CURDIR)/bin" > bin/terraform.rc
 
 .PHONY: terraform
-terraform: ## Have the real Terraform look after a cluster of processes by the provider, 2 minutes
+terraform: ## Test the provider and modules with the Terraform CLI on a local cluster
 	@command -v terraform >/dev/null || { echo "terraform is not on the PATH: install 1.11 or later" >&2; exit 1; }
 	$(MAKE) build terraform-provider
 	$(GO) build -o bin/etcd go.etcd.io/etcd/server/v3
-	$(GO) test -C terraform ./...
-	$(GO) test -tags e2e -count=1 -timeout 15m ./test/terraform
+	cd terraform && $(TEST) ./...
+	$(TEST) -tags e2e -timeout 15m ./test/terraform
 
 .PHONY: terraform-docs
-terraform-docs: terraform-provider ## Write terraform/docs from the provider's schema and examples
+terraform-docs: terraform-provider ## Generate terraform/docs from the provider's schema and examples
 	$(GO) build -C tools/terraform-docs -o ../../bin/tools/ github.com/hashicorp/terraform-plugin-docs/cmd/tfplugindocs
 	TF_CLI_CONFIG_FILE="$(CURDIR)/bin/terraform.rc" terraform -chdir=terraform/examples/provider providers schema -json | \
 		sed 's#"parley.internal/parley/parley"#"parley"#' > bin/terraform-schema.json
 	bin/tools/tfplugindocs generate --provider-dir terraform --provider-name parley --providers-schema bin/terraform-schema.json
 
 .PHONY: monitoring
-monitoring: ## Check and test the Prometheus rules, then have a real Prometheus watch a small cluster (needs jq and Debian's package prometheus)
+monitoring: ## Test the alert rules, then scrape a local cluster with Prometheus (needs jq and prometheus)
 	promtool check config deploy/monitoring/prometheus.yml
 	promtool test rules deploy/monitoring/rules_test.yml deploy/monitoring/pauses_test.yml
-	$(GO) test -tags e2e -count=1 -timeout 10m ./test/monitoring
+	$(TEST) -tags e2e -timeout 10m ./test/monitoring
 
-.PHONY: fuzz
-fuzz: ## Run every fuzz target for FUZZTIME (30s) each
-	bash test/fuzz.sh $(or $(FUZZTIME),30s)
+##@ Benchmarks
 
 .PHONY: bench
-bench: build ## Every workload beside its floor, and beside an earlier commit, 30 minutes; writes docs/benchmarks.md (BEFORE=0996845; QUICK=1: 4 minutes, only printed)
+bench: build ## Benchmark every workload against its baseline and update docs/benchmarks.md; 30 minutes (BEFORE=commit; QUICK=1: 4 minutes, print only)
 	$(GO) build -o bin/parley-bench ./bench/run
 	$(GO) build -o bin/etcd go.etcd.io/etcd/server/v3
 	before=$(if $(BEFORE),$$(GO=$(GO) bash bench/build.sh $(BEFORE))) && \
-	bin/parley-bench bench report --parley bin/parley --before "$$before" --for 4s --profile 4s $(if $(QUICK),--quick,--write docs/benchmarks.md)
+	bin/parley-bench bench report --parley bin/parley --compare-with "$$before" --duration 4s --profile 4s $(if $(QUICK),--quick,--write docs/benchmarks.md)
 
-# What measures cells on real engines: parley, its measuring program, etcd.
+# Engine benchmarks need parley, the benchmark runner, etcd and the installed engines.
 .PHONY: engine-binaries
 engine-binaries: build
 	$(GO) build -o bin/parley-bench ./bench/run
@@ -164,25 +195,27 @@ engine-binaries: build
 	tools/engines/engines install cell-1
 
 .PHONY: bench-engines
-bench-engines: engine-binaries ## A cell on real engines beside the engines alone, 15 minutes; writes docs/benchmarks-engines.md (QUICK=1: only printed; ONLY=posts,lag)
+bench-engines: engine-binaries ## Benchmark a cell on real engines and update docs/benchmarks-engines.md; 15 minutes (ONLY=posts,lag; QUICK=1: print only)
 	bin/parley-bench bench engines --parley bin/parley --runs 3 $(if $(ONLY),--only $(ONLY)) $(if $(QUICK),--quick,--rows bin/bench-engines.json --write docs/benchmarks-engines.md)
 
 .PHONY: replay-engines
-replay-engines: engine-binaries ## Import and replay conversations on a cell on real engines, and compare its stores (REPLAY=export.zip FOR=5m)
-	bin/parley-bench bench replay-engines $(or $(REPLAY),$(error REPLAY=export.zip is missing)) --parley bin/parley $(if $(FOR),--replay-for $(FOR))
+replay-engines: engine-binaries ## Replay a Slack export on real engines and check store consistency (REPLAY=export.zip FOR=5m)
+	bin/parley-bench bench replay-engines $(or $(REPLAY),$(error REPLAY=export.zip is missing)) --parley bin/parley $(if $(FOR),--replay-duration $(FOR))
 
 .PHONY: bench-compare
-bench-compare: ## Two commits in turns, compared by benchstat (BASE=HEAD~1 HEAD=HEAD ROUNDS=5 ONLY=fan-out,idle)
+bench-compare: ## Compare two commits with benchstat (BASE=HEAD~1 HEAD=HEAD ROUNDS=5 ONLY=fan-out,idle)
 	$(GO) build -o bin/etcd go.etcd.io/etcd/server/v3
 	bash bench/compare.sh "$(or $(BASE),HEAD~1)" "$(or $(HEAD),HEAD)" "$(or $(ROUNDS),5)" "$(ONLY)"
 
-# The stamp says which package-lock.json is installed.
+##@ Web clients
+
+# The stamp triggers a reinstall when package-lock.json changes.
 web/node_modules/.stamp: web/package-lock.json
 	cd web && npm ci
 	touch $@
 
 .PHONY: web
-web: web/node_modules/.stamp ## Build web/dist, which is committed, from web/src; prints the sizes (needs Node 20.19 or later)
+web: web/node_modules/.stamp ## Rebuild the committed web/dist from web/src and print bundle sizes (needs Node 20.19 or later)
 	cd web && npm run --silent build
 
 .PHONY: lint-web
@@ -190,36 +223,38 @@ lint-web: web/node_modules/.stamp ## Check the types and style of web/
 	cd web && npm run --silent check
 
 .PHONY: check-web
-check-web: web/node_modules/.stamp ## Fail if web/dist is not what web/src makes; say what grew (BASE=HEAD^)
+check-web: web/node_modules/.stamp ## Fail if web/dist is out of date, and report bundle growth (BASE=HEAD^)
 	BASE="$(BASE)" bash web/build/current.sh
 
-# What runs in browsers uses the web clients' packages, and Debian's Chromium.
+# Browser tests use the web clients' npm packages and Debian's Chromium.
 .PHONY: browser
 browser: web/node_modules/.stamp
 	bash test/web/chromium.sh
 	ln -sfn ../../web/node_modules test/web/node_modules
 
 .PHONY: screenshots
-screenshots: browser ## Keep a picture of each screen of chat and console in bin/screens, in both themes and three widths (SCREEN=thread,search)
+screenshots: browser ## Capture every screen into bin/screens, in both themes and three widths (SCREEN=thread,search)
 	cd test/web && SHOTS="$(CURDIR)/bin/screens" SCREEN="$(SCREEN)" node_modules/.bin/vitest run screens.test
 
 .PHONY: test-web
-test-web: build browser ## The web clients' tests, then people in real browsers, on a cluster (ONLY=chat)
+test-web: build browser ## Run the web unit tests, then the browser tests on a local cluster (ONLY=chat)
 	cd web && npm run --silent test
 	cd test/web && node_modules/.bin/vitest run $(ONLY)
 
 .PHONY: measure-web
-measure-web: build browser ## The chat client's limits: first load, link to usable, key press to letter, channel switch, a large account
+measure-web: build browser ## Measure chat load time, sign-in time, input latency and channel switching
 	cd test/web && MEASURE=1 node_modules/.bin/vitest run
 
+##@ Code maintenance
+
 .PHONY: lint
-lint: ## Lint
+lint: ## Lint the Go code
 	$(LINT) run --build-tags failpoints,e2e,engines ./...
-	$(LINT) run ./internal/failpoint ./app/roles ./cell/msglog # what has files without failpoints
+	$(LINT) run ./internal/failpoint ./app/roles ./cell/msglog # these have files that the failpoints tag excludes
 	cd terraform && $(GO) tool -modfile=../tools/go.mod golangci-lint run ./...
 
 .PHONY: format
-format: ## Format
+format: ## Format the Go code
 	$(LINT) fmt ./...
 	cd terraform && $(GO) tool -modfile=../tools/go.mod golangci-lint fmt ./...
 
@@ -229,6 +264,10 @@ generate: ## Generate the control API's code from proto/
 	PATH="$(CURDIR)/bin/tools:$$PATH" bin/tools/buf generate
 	$(GO) run ./proto/typescript > web/src/console/api/types.ts
 
+.PHONY: config-docs
+config-docs: ## Generate docs/operations/configuration.md from the config structs
+	$(GO) run ./app/roles/configdoc > docs/operations/configuration.md
+
 .PHONY: clean
-clean: ## Remove what make built (not the data)
+clean: ## Remove bin/, keeping the data directory
 	rm -rf bin

@@ -1,9 +1,11 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
+	"math"
 	"net"
 	"path/filepath"
 	"runtime"
@@ -22,13 +24,14 @@ type Routes struct {
 	Table     int // workspaces in the table whose lookups are measured
 	Published int // workspaces in etcd while changes are measured
 	Changes   int
+	Lookups   int // lookups per measurement; 0 means 5 million
 }
 
 // RoutesSize returns the parameters used for the published results.
 func RoutesSize() Routes { return Routes{Table: 1_000_000, Published: 100_000, Changes: 200} }
 
 const (
-	lookups            = 5_000_000
+	defaultLookups     = 5_000_000
 	maxLookupKeys      = 1 << 18
 	hotLookupKeys      = 4096
 	stride             = 1_005_713 // a prime
@@ -66,6 +69,7 @@ func (r Routes) measureLookups(e *Env, all []topology.Route) ([]Row, error) {
 	memory := Row{Workload: what, Measure: "memory per route, bytes", Targets: atMost(150, 100)}
 	var ns, often, allocs, bytes []float64
 	keys := lookupKeys(all)
+	lookups := cmp.Or(r.Lookups, defaultLookups)
 	for run := range e.Runs {
 		e.Say(fmt.Sprintf("run %d of %d: lookups", run+1, e.Runs))
 		before := heap()
@@ -74,11 +78,11 @@ func (r Routes) measureLookups(e *Env, all []topology.Route) ([]Row, error) {
 		bytes = append(bytes, float64(heap().HeapAlloc-before.HeapAlloc)/float64(len(all)))
 		var from, to runtime.MemStats
 		runtime.ReadMemStats(&from)
-		cold, err := perLookup(t, keys)
+		cold, err := perLookup(t, lookups, keys)
 		if err != nil {
 			return nil, err
 		}
-		hot, err := perLookup(t, keys[:min(hotLookupKeys, len(keys))])
+		hot, err := perLookup(t, lookups, keys[:min(hotLookupKeys, len(keys))])
 		if err != nil {
 			return nil, err
 		}
@@ -86,7 +90,7 @@ func (r Routes) measureLookups(e *Env, all []topology.Route) ([]Row, error) {
 		runtime.ReadMemStats(&to)
 		// Round down: a lookup that allocates does so every time, so any fraction comes from the
 		// runtime.
-		allocs = append(allocs, float64((to.Mallocs-from.Mallocs)/(2*lookups)))
+		allocs = append(allocs, math.Floor(float64(to.Mallocs-from.Mallocs)/float64(2*lookups)))
 		runtime.KeepAlive(t)
 	}
 	speed.set(ns, nil)
@@ -110,7 +114,7 @@ func lookupKeys(all []topology.Route) []topology.WorkspaceID {
 }
 
 // perLookup returns the mean time to look up one of keys, in ns.
-func perLookup(t *regions.Table, keys []topology.WorkspaceID) (float64, error) {
+func perLookup(t *regions.Table, lookups int, keys []topology.WorkspaceID) (float64, error) {
 	start := time.Now()
 	for left := lookups; left > 0; left -= len(keys) {
 		for _, ws := range keys[:min(left, len(keys))] {
@@ -119,7 +123,7 @@ func perLookup(t *regions.Table, keys []topology.WorkspaceID) (float64, error) {
 			}
 		}
 	}
-	return float64(time.Since(start).Nanoseconds()) / lookups, nil
+	return float64(time.Since(start).Nanoseconds()) / float64(lookups), nil
 }
 
 func heap() (m runtime.MemStats) {

@@ -166,7 +166,7 @@ func TestRoutes_SmallTable(t *testing.T) {
 	if err := e.Validate(); err != nil {
 		t.Fatal(err)
 	}
-	rows, err := Routes{Table: 1000, Published: 100, Changes: 5}.Run(t.Context(), e)
+	rows, err := Routes{Table: 1000, Published: 100, Changes: 5, Lookups: 100_000}.Run(t.Context(), e)
 	if err != nil || len(rows) != 4 {
 		t.Fatalf("%d rows, %v", len(rows), err)
 	}

@@ -28,10 +28,16 @@ func examine(t *testing.T, rs []history.Record) check.Report {
 	return run.Check(options())
 }
 
-const seeds = 12
+// seeds returns how many random histories each test generates.
+func seeds() uint64 {
+	if testing.Short() {
+		return 2
+	}
+	return 12
+}
 
 func TestCheck_AGoodHistoryIsGreen(t *testing.T) {
-	for seed := range uint64(seeds) {
+	for seed := range seeds() {
 		r := examine(t, newGood(seed).make())
 		for _, c := range r.Checks {
 			if c.Verdict != check.OK {
@@ -307,7 +313,7 @@ func resumeMissed(rs []history.Record, i int) bool {
 func TestCheck_EachAnomalyFiresItsCheckAndNoOther(t *testing.T) {
 	for _, a := range anomalies() {
 		t.Run(a.check+"/"+strings.ReplaceAll(a.name, " ", "_"), func(t *testing.T) {
-			for seed := range uint64(seeds) {
+			for seed := range seeds() {
 				r := examine(t, a.plant(newGood(seed).make()))
 				var fired []string
 				for _, c := range r.Checks {

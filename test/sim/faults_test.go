@@ -14,7 +14,7 @@ import (
 
 var (
 	seedsFlag = flag.Int("seeds", 0, "how many seeds a simulation runs (default: a few)")
-	hourFlag  = flag.Duration("lasts", time.Hour, "simulated time of a run")
+	hourFlag  = flag.Duration("lasts", time.Hour, "simulated duration of a run (-short divides it by 4)")
 )
 
 func seeds(t *testing.T, few int) int {
@@ -22,12 +22,26 @@ func seeds(t *testing.T, few int) int {
 	if *seedsFlag > 0 {
 		return *seedsFlag
 	}
+	if testing.Short() {
+		return 1
+	}
 	return few
 }
 
 func hour(t *testing.T) time.Duration {
 	t.Helper()
+	if testing.Short() {
+		return *hourFlag / 4
+	}
 	return *hourFlag
+}
+
+// skipMutantsIfShort skips the tests that check the simulation itself by breaking the protocol.
+func skipMutantsIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("mutants run in `make sim` and `make test-all`")
+	}
 }
 
 // fault breaks something for a while and mends it.

@@ -201,6 +201,7 @@ func TestCell_LateWritesAreDead(t *testing.T) {
 // TestCell_EachStepIsNeeded leaves out one step of the protocol at a time: the
 // same people, under faults that step is for, notice.
 func TestCell_EachStepIsNeeded(t *testing.T) {
+	skipMutantsIfShort(t)
 	for _, m := range []struct {
 		mutant string
 		faults []fault

@@ -148,6 +148,7 @@ func TestMoves_KeepTheirPromises(t *testing.T) {
 
 // TestMoves_EachStepIsNeeded leaves out one step of a move at a time: people who are busy notice.
 func TestMoves_EachStepIsNeeded(t *testing.T) {
+	skipMutantsIfShort(t)
 	const slow = 40 * time.Millisecond // writes that are under way longer than it takes to ask for the channels' ends
 	for _, m := range []struct {
 		mutant string
