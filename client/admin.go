@@ -30,30 +30,30 @@ func (c *Client) PutPeople(ctx context.Context, r chat.PutUsersRequest) (chat.Pu
 	return out, err
 }
 
-// SetStanding changes a user's account status. The action is "deactivate", "restore" or "sign_out".
+// SetAccountStatus changes a user's account status. The action is "deactivate", "restore" or "sign_out".
 // It requires an admin token.
-func (c *Client) SetStanding(ctx context.Context, u topology.UserID, action string) (chat.User, error) {
+func (c *Client) SetAccountStatus(ctx context.Context, u topology.UserID, action string) (chat.User, error) {
 	var out chat.User
 	err := c.do(ctx, call{method: http.MethodPost, path: adminPath + "/users/" + url.PathEscape(string(u)) + "/standing", body: chat.StandingRequest{Standing: action}, idempotent: true}, &out)
 	return out, err
 }
 
-// Look grants the calling admin audited read access to a private channel for 12 hours. The
+// RequestAdminAccess grants the calling admin audited read access to a private channel for 12 hours. The
 // channel's members can see the access record.
-func (c *Client) Look(ctx context.Context, ch topology.ChannelID, reason string) error {
+func (c *Client) RequestAdminAccess(ctx context.Context, ch topology.ChannelID, reason string) error {
 	return c.do(ctx, call{method: http.MethodPost, path: adminPath + "/channels/" + url.PathEscape(string(ch)) + "/look", body: chat.LookRequest{Why: reason}, idempotent: true}, nil)
 }
 
-// Looks returns the records of audited admin access to a private channel, newest first.
-func (c *Client) Looks(ctx context.Context, ch topology.ChannelID) ([]chat.Look, error) {
+// AdminAccessLog returns the records of audited admin access to a private channel, newest first.
+func (c *Client) AdminAccessLog(ctx context.Context, ch topology.ChannelID) ([]chat.Look, error) {
 	var out chat.LooksResponse
 	err := c.get(ctx, "/api/v1/channels/"+url.PathEscape(string(ch))+"/looks", nil, &out)
 	return out.Looks, err
 }
 
-// SignOutTools revokes all service tokens (tokens without a user), including this client's if it
+// RevokeServiceTokens revokes all service tokens (tokens without a user), including this client's if it
 // uses one.
-func (c *Client) SignOutTools(ctx context.Context) error {
+func (c *Client) RevokeServiceTokens(ctx context.Context) error {
 	return c.do(ctx, call{method: http.MethodPost, path: adminPath + "/tools/sign_out", body: struct{}{}}, nil)
 }
 

@@ -126,7 +126,7 @@ func (n *Node) startRaft() (stop func() error, elected <-chan bool, err error) {
 	if err := removeRestoreFiles(n.cfg.Dir); err != nil {
 		return nil, nil, problem.Wrap(err, problem.Internal, "cannot remove temporary restore files in %s", n.cfg.Dir)
 	}
-	full := disk.NewPatience(n.log.With("dir", dir))
+	full := disk.NewRetrier(n.log.With("dir", dir))
 	log, err := openLog(dir, fs.New(), &metadb.BoltMetaDB{}, full)
 	if err != nil {
 		return nil, nil, problem.Wrap(err, problem.Internal, "cannot open the Raft log in %s", dir)

@@ -33,7 +33,7 @@ const (
 type watchedLog struct {
 	raft.LogStore
 	node  string
-	full  *disk.Patience
+	full  *disk.Retrier
 	began atomic.Int64  // Unix ns; 0 if no write is in progress
 	busy  chan struct{} // capacity 1; signals the start of a write
 }

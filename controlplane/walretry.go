@@ -15,7 +15,7 @@ import (
 // openLog opens the Raft log with writes that block and retry while the disk is full. Such writes
 // must not fail: Raft terminates the process if it cannot store its term, and a WAL that fails to
 // create a segment rejects all writes until a restart.
-func openLog(dir string, files types.VFS, meta types.MetaStore, full *disk.Patience) (*wal.WAL, error) {
+func openLog(dir string, files types.VFS, meta types.MetaStore, full *disk.Retrier) (*wal.WAL, error) {
 	return wal.Open(dir, wal.WithMetaStore(retryMetaStore{meta, full}), wal.WithSegmentFiler(segment.NewFiler(dir, retryFS{files, full})))
 }
 
@@ -23,7 +23,7 @@ func openLog(dir string, files types.VFS, meta types.MetaStore, full *disk.Patie
 type retryMetaStore struct {
 	types.MetaStore
 
-	full *disk.Patience
+	full *disk.Retrier
 }
 
 // CommitState implements types.MetaStore.
@@ -40,7 +40,7 @@ func (m retryMetaStore) SetStable(key, value []byte) error {
 type retryFS struct {
 	types.VFS
 
-	full *disk.Patience
+	full *disk.Retrier
 }
 
 // Create implements types.VFS. It preallocates the whole segment.
@@ -72,7 +72,7 @@ func (p retryFS) OpenWriter(dir, name string) (types.WritableFile, error) { //no
 type retryFile struct {
 	types.WritableFile
 
-	full *disk.Patience
+	full *disk.Retrier
 }
 
 // WriteAt implements io.WriterAt.
@@ -87,7 +87,7 @@ func (f retryFile) WriteAt(b []byte, at int64) (n int, err error) {
 
 // shutdownRaft shuts Raft down without waiting for a write that is blocked on a full disk. No
 // acknowledgment depends on that write.
-func shutdownRaft(r *raft.Raft, full *disk.Patience) error {
+func shutdownRaft(r *raft.Raft, full *disk.Retrier) error {
 	ended := make(chan error, 1)
 	go func() { ended <- r.Shutdown().Error() }()
 	t := time.NewTicker(diskPollInterval)

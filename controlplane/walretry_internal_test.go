@@ -45,7 +45,7 @@ func (d *fullDisk) SetStable(key, value []byte) error {
 func TestLog_OutlastsAFullDisk(t *testing.T) {
 	t.Parallel()
 	dir, d := t.TempDir(), &fullDisk{VFS: fs.New(), MetaStore: &metadb.BoltMetaDB{}}
-	full := disk.NewPatience(slog.New(slog.DiscardHandler))
+	full := disk.NewRetrier(slog.New(slog.DiscardHandler))
 	log, err := openLog(dir, d, d, full)
 	if err != nil {
 		t.Fatal(err)

@@ -125,7 +125,7 @@ func setUserStatus(cmd *cobra.Command, c *client.Client, name, action, result st
 		fmt.Fprintf(cmd.ErrOrStderr(), "dry run: user %s %s\n", u.Name, result)
 		return showJSON(cmd, u, userTable(u))
 	}
-	if u, err = c.SetStanding(cmd.Context(), u.ID, action); err != nil {
+	if u, err = c.SetAccountStatus(cmd.Context(), u.ID, action); err != nil {
 		return err
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "user %s %s\n", u.Name, result)
@@ -154,7 +154,7 @@ func userSignOut() *cobra.Command {
 			fmt.Fprintln(cmd.ErrOrStderr(), "dry run: service tokens revoked")
 			return nil
 		}
-		if err := c.SignOutTools(cmd.Context()); err != nil {
+		if err := c.RevokeServiceTokens(cmd.Context()); err != nil {
 			return err
 		}
 		fmt.Fprintln(cmd.ErrOrStderr(), "service tokens revoked")

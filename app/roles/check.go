@@ -36,7 +36,7 @@ func (c Edge) Check(ctx context.Context) error {
 		err = checkEtcd(ctx, c.Etcd, identity)
 	}
 	if !c.PlainHTTP && c.PublicCerts != "" {
-		_, public := pki.LoadShown(c.PublicCerts)
+		_, public := pki.LoadPublicCert(c.PublicCerts)
 		err = errors.Join(err, withSection("public_cert_dir", public))
 	}
 	return errors.Join(err, checkDir(c.Dir, c.dirOwner()))

@@ -85,7 +85,7 @@ func (w *cell) collectPosts() map[topology.WorkspaceID]int {
 	defer w.mu.Unlock()
 	sum := map[topology.WorkspaceID]int{}
 	for _, s := range w.localServers {
-		for ws, n := range s.Said() {
+		for ws, n := range s.DrainChangeCounts() {
 			sum[ws] += n
 		}
 	}
@@ -141,7 +141,7 @@ func (w *cell) collectDeliveries() map[topology.WorkspaceID]int64 {
 	defer w.mu.Unlock()
 	sum := map[topology.WorkspaceID]int64{}
 	for _, g := range w.gateways {
-		for ws, n := range g.Told() {
+		for ws, n := range g.DrainDeliveryCounts() {
 			sum[ws] += n
 		}
 	}

@@ -23,7 +23,7 @@ type searchCounter struct {
 }
 
 // Find implements api.Search.
-func (s *searchCounter) Find(ctx context.Context, a finder.Asker, r finder.Request) (finder.Page, error) {
+func (s *searchCounter) Find(ctx context.Context, a finder.Caller, r finder.Request) (finder.Page, error) {
 	s.mu.Lock()
 	if s.counts == nil {
 		s.counts = map[topology.WorkspaceID]int{}
@@ -57,7 +57,7 @@ type pacedIndex struct {
 }
 
 func (y pacedIndex) Put(ctx context.Context, docs []search.Doc) error {
-	done, err := y.pacer.Turn(ctx, pace.Old)
+	done, err := y.pacer.Acquire(ctx, pace.Old)
 	if err != nil {
 		return err
 	}

@@ -152,7 +152,7 @@ func (o *storeOpener) openIndex(ctx context.Context) error {
 		o.index, o.closers = db, append(o.closers, db.Close)
 		return nil
 	}
-	turn := func(ctx context.Context) (func(), error) { return o.pacer.Turn(ctx, pace.Old) }
+	turn := func(ctx context.Context) (func(), error) { return o.pacer.Acquire(ctx, pace.Old) }
 	db, err := embedded.Open(embedded.Config{Dir: filepath.Join(o.c.Dir, "index"), Turn: turn, Log: o.log})
 	if err != nil {
 		return err

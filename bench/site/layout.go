@@ -45,7 +45,7 @@ func newLayout(ctx context.Context, dir string, cells int) (*layout, error) {
 		return nil, err
 	}
 	p := rig.NewPorts(ctx)
-	defer p.LetGo()
+	defer p.Release()
 	l := &layout{Place: place, token: "pot_bench", etcd: rig.Member{Name: "etcd-eu-1", Client: p.TCP(), Peer: p.TCP()}}
 	for _, at := range []*string{&l.raft, &l.api, &l.edge, &l.controlAdmin, &l.edgeAdmin} {
 		*at = p.TCP()

@@ -85,7 +85,7 @@ func stores(t *testing.T) agree.Stores {
 	for _, c := range changes()[1:] {
 		must(index.Put(ctx, []search.Doc{search.DocOf(ref, &c, false)}))
 	}
-	_, err = db.ReadState().Put(ctx, readstate.User{Place: place, ID: "bob"}, "C1", readstate.Mark{Seq: 1, Message: change.NewID(1, number, 1, 0)})
+	_, err = db.ReadState().Put(ctx, readstate.User{Place: place, ID: "bob"}, "C1", readstate.Position{Seq: 1, Message: change.NewID(1, number, 1, 0)})
 	must(err)
 	return agree.Stores{Directory: rows, Log: db.Log(), History: db.History(), Events: db.Events(), Marks: db.ReadState(), Index: index}
 }
@@ -115,9 +115,9 @@ func TestCompare_FindsWhatIsPlanted(t *testing.T) {
 		"an event is gone":               {func(s *agree.Stores) { s.Events = lossyEvents{s.Events, 3} }, agree.InEvents},
 		"all events are gone":            {func(s *agree.Stores) { s.Events = agedEvents{s.Events, 0} }, agree.InEvents},
 		"the last event is gone":         {func(s *agree.Stores) { s.Events = lossyEvents{s.Events, 4} }, agree.InEvents},
-		"a mark names no message":        {func(s *agree.Stores) { s.Marks = otherMark{s.Marks, readstate.Mark{Seq: 1, Message: "another"}} }, agree.InReadState},
-		"a mark is above the head":       {func(s *agree.Stores) { s.Marks = otherMark{s.Marks, readstate.Mark{Seq: 9, Message: "another"}} }, agree.InReadState},
-		"a mark's reply is to come":      {func(s *agree.Stores) { s.Marks = otherMark{s.Marks, readstate.Mark{Rev: 9}} }, agree.InReadState},
+		"a mark names no message":        {func(s *agree.Stores) { s.Marks = otherMark{s.Marks, readstate.Position{Seq: 1, Message: "another"}} }, agree.InReadState},
+		"a mark is above the head":       {func(s *agree.Stores) { s.Marks = otherMark{s.Marks, readstate.Position{Seq: 9, Message: "another"}} }, agree.InReadState},
+		"a mark's reply is to come":      {func(s *agree.Stores) { s.Marks = otherMark{s.Marks, readstate.Position{Rev: 9}} }, agree.InReadState},
 		"a message is not found":         {func(s *agree.Stores) { s.Index = lossyIndex{s.Index} }, agree.InIndex},
 		"a message is found twice":       {func(s *agree.Stores) { s.Index = doubleIndex{s.Index} }, agree.InIndex},
 		"a mention is counted once more": {func(s *agree.Stores) { s.Marks = moreMentions{s.Marks} }, agree.InReadState},
@@ -161,7 +161,7 @@ type lateMark struct {
 	times int
 }
 
-func (l *lateMark) Mark(ctx context.Context, ch topology.ChannelRef) (history.Mark, error) {
+func (l *lateMark) Mark(ctx context.Context, ch topology.ChannelRef) (history.Checkpoint, error) {
 	m, err := l.Store.Mark(ctx, ch)
 	if l.times > 0 {
 		l.times--
@@ -330,11 +330,11 @@ func (x doubleIndex) Find(ctx context.Context, q search.Query) ([]search.Hit, er
 
 type otherMark struct {
 	readstate.Store
-	mark readstate.Mark
+	mark readstate.Position
 }
 
-func (s otherMark) Marks(context.Context, readstate.User) (map[topology.ChannelID]readstate.Mark, error) {
-	return map[topology.ChannelID]readstate.Mark{"C1": s.mark}, nil
+func (s otherMark) Marks(context.Context, readstate.User) (map[topology.ChannelID]readstate.Position, error) {
+	return map[topology.ChannelID]readstate.Position{"C1": s.mark}, nil
 }
 
 type moreMentions struct{ readstate.Store }

@@ -29,7 +29,7 @@ func (a *API) setAccountStatus(ctx context.Context, in *accountStatusIn) (*body[
 	if err != nil {
 		return nil, err
 	}
-	u, err := a.directory.PutStanding(ctx, c.Place, in.User, directory.Standing(in.Body.Standing), a.now())
+	u, err := a.directory.PutStanding(ctx, c.Place, in.User, directory.StatusChange(in.Body.Standing), a.now())
 	if err != nil {
 		return nil, err
 	}

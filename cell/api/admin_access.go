@@ -57,14 +57,14 @@ func (a *API) grantAdminAccess(ctx context.Context, in *adminAccessIn) (*body[ch
 	return respond(toChatLook(l)), nil
 }
 
-func (a *API) recordAdminAccess(ctx context.Context, c caller, ch topology.ChannelID, reason string) (directory.Look, error) {
+func (a *API) recordAdminAccess(ctx context.Context, c caller, ch topology.ChannelID, reason string) (directory.AdminAccess, error) {
 	now := a.now()
-	l := directory.Look{Channel: ch, Person: c.User, Since: now.UnixMicro(), Until: now.Add(adminAccessTTL).UnixMicro(), Why: reason}
+	l := directory.AdminAccess{Channel: ch, Person: c.User, Since: now.UnixMicro(), Until: now.Add(adminAccessTTL).UnixMicro(), Why: reason}
 	a.log.Info("granting admin access to private channel", "workspace", c.Place.Workspace, "channel", ch, "by", c.User, "why", reason)
 	return l, a.directory.PutLook(ctx, c.Place, l)
 }
 
-func toChatLook(l directory.Look) chat.Look {
+func toChatLook(l directory.AdminAccess) chat.Look {
 	return chat.Look{UserID: l.Person, Since: chat.Timestamp(l.Since), Until: chat.Timestamp(l.Until), Why: l.Why}
 }
 

@@ -47,14 +47,14 @@ type People interface {
 	User(ctx context.Context, p topology.Place, u topology.UserID) (directory.User, error)
 	Users(ctx context.Context, p topology.Place, after topology.UserID, limit int) ([]directory.User, error)
 	PutPeople(ctx context.Context, p topology.Place, users []directory.Person, dryRun bool) ([]directory.Placed, error)
-	PutStanding(ctx context.Context, p topology.Place, u topology.UserID, s directory.Standing, now time.Time) (directory.User, error)
+	PutStanding(ctx context.Context, p topology.Place, u topology.UserID, s directory.StatusChange, now time.Time) (directory.User, error)
 	SignOutTools(ctx context.Context, p topology.Place, now time.Time) error
 }
 
 // LookBook is the audit log of admins' access to private channels that they are not members of.
 type LookBook interface {
-	PutLook(ctx context.Context, p topology.Place, l directory.Look) error
-	Looks(ctx context.Context, p topology.Place, ch topology.ChannelID, limit int) ([]directory.Look, error)
+	PutLook(ctx context.Context, p topology.Place, l directory.AdminAccess) error
+	Looks(ctx context.Context, p topology.Place, ch topology.ChannelID, limit int) ([]directory.AdminAccess, error)
 	MayLook(ctx context.Context, p topology.Place, ch topology.ChannelID, u topology.UserID, now time.Time) (bool, error)
 }
 

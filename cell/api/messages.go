@@ -147,7 +147,7 @@ func (a *API) message(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	return respond(history.Shown(in.Channel, &m)), nil
+	return respond(history.ToWire(in.Channel, &m)), nil
 }
 
 func (a *API) replies(ctx context.Context, in *repliesIn) (*body[chat.MessagePage], error) {
@@ -228,7 +228,7 @@ func messagePage(ch topology.ChannelID, ms []history.Message, limit int) chat.Me
 	ms = ms[:min(len(ms), limit)]
 	p.Messages = make([]chat.Message, len(ms))
 	for i := range ms {
-		p.Messages[i] = history.Shown(ch, &ms[i])
+		p.Messages[i] = history.ToWire(ch, &ms[i])
 	}
 	return p
 }

@@ -17,7 +17,7 @@ import (
 
 // Search finds messages; see package finder.
 type Search interface {
-	Find(ctx context.Context, a finder.Asker, r finder.Request) (finder.Page, error)
+	Find(ctx context.Context, a finder.Caller, r finder.Request) (finder.Page, error)
 }
 
 // Rebuild rebuilds a workspace's search index incrementally; see package rebuild.
@@ -55,7 +55,7 @@ func (a *API) searchMessages(ctx context.Context, in *searchIn) (*body[chat.Sear
 	if in.Sort == "relevant" {
 		r.Order = search.Relevant
 	}
-	found, err := a.search.Find(ctx, finder.Asker{Place: c.Place, User: c.User, Admin: c.Reads}, r)
+	found, err := a.search.Find(ctx, finder.Caller{Place: c.Place, User: c.User, Admin: c.Reads}, r)
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +64,7 @@ func (a *API) searchMessages(ctx context.Context, in *searchIn) (*body[chat.Sear
 	}
 	for i := range found.Found {
 		m := &found.Found[i]
-		out.Messages[i] = chat.FoundMessage{Message: history.Shown(m.Channel, &m.Message), Highlights: highlights(m.Text, m.Where)}
+		out.Messages[i] = chat.FoundMessage{Message: history.ToWire(m.Channel, &m.Message), Highlights: highlights(m.Text, m.Where)}
 	}
 	if found.CoveredFrom != 0 {
 		ts := chat.Timestamp(found.CoveredFrom)

@@ -52,7 +52,7 @@ type historyStore struct {
 // progress is the position up to which this process knows that a channel's rows have reached a
 // quorum.
 type progress struct {
-	history.Mark // without Emitted
+	history.Checkpoint // without Emitted
 
 	persisted topology.Rev // lower bound of Applied in the stored checkpoint
 }
@@ -126,9 +126,9 @@ func (h *historyStore) apply(ctx context.Context, b history.Batch) error {
 // startCheckpoint returns the checkpoint from which to apply b. The cached one may lag behind the
 // stored one, which only causes some rows to be rewritten. If b would leave a gap after the cached
 // checkpoint, the stored one is read.
-func (h *historyStore) startCheckpoint(ctx context.Context, b history.Batch) (history.Mark, error) {
+func (h *historyStore) startCheckpoint(ctx context.Context, b history.Batch) (history.Checkpoint, error) {
 	if p := h.progress(b.Channel); p.Applied > 0 && b.Changes[0].Rev <= p.Applied+1 {
-		return p.Mark, nil
+		return p.Checkpoint, nil
 	}
 	return h.checkpoint(ctx, b.Channel)
 }
@@ -141,7 +141,7 @@ func (h *historyStore) progress(ch topology.ChannelRef) progress {
 
 // recordProgress caches that rows are written up to m, and that the stored checkpoint has reached
 // persisted.
-func (h *historyStore) recordProgress(ch topology.ChannelRef, m history.Mark, persisted topology.Rev) {
+func (h *historyStore) recordProgress(ch topology.ChannelRef, m history.Checkpoint, persisted topology.Rev) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for old, p := range h.cache { // evict arbitrary entries that are fully persisted
@@ -154,13 +154,13 @@ func (h *historyStore) recordProgress(ch topology.ChannelRef, m history.Mark, pe
 	}
 	p := h.cache[ch]
 	if p.persisted = max(p.persisted, persisted); m.Applied > p.Applied {
-		p.Mark = history.Mark{Applied: m.Applied, Seq: m.Seq, TS: m.TS}
+		p.Checkpoint = history.Checkpoint{Applied: m.Applied, Seq: m.Seq, TS: m.TS}
 	}
 	h.cache[ch] = p
 }
 
 // checkpoint returns a channel's stored checkpoint, advanced by any cached progress.
-func (h *historyStore) checkpoint(ctx context.Context, ch topology.ChannelRef) (history.Mark, error) {
+func (h *historyStore) checkpoint(ctx context.Context, ch topology.ChannelRef) (history.Checkpoint, error) {
 	m, err := h.loadCheckpoint(ctx, ch)
 	if err != nil {
 		return m, err
@@ -172,12 +172,12 @@ func (h *historyStore) checkpoint(ctx context.Context, ch topology.ChannelRef) (
 	return m, nil
 }
 
-// loadCheckpoint reads a channel's stored checkpoint, or the zero Mark if it has none.
-func (h *historyStore) loadCheckpoint(ctx context.Context, ch topology.ChannelRef) (history.Mark, error) {
+// loadCheckpoint reads a channel's stored checkpoint, or the zero value if it has none.
+func (h *historyStore) loadCheckpoint(ctx context.Context, ch topology.ChannelRef) (history.Checkpoint, error) {
 	var (
 		applied []byte
 		emitted *int64
-		m       history.Mark
+		m       history.Checkpoint
 	)
 	err := h.db.get(ctx, checkpointRead, partition(ch)...).Scan(&applied, &emitted)
 	if errors.Is(err, gocql.ErrNotFound) {
@@ -198,12 +198,12 @@ func (h *historyStore) loadCheckpoint(ctx context.Context, ch topology.ChannelRe
 }
 
 // Mark implements history.Store.
-func (h *historyStore) Mark(ctx context.Context, ch topology.ChannelRef) (history.Mark, error) {
+func (h *historyStore) Mark(ctx context.Context, ch topology.ChannelRef) (history.Checkpoint, error) {
 	if err := checkRef(ch); err != nil {
-		return history.Mark{}, err
+		return history.Checkpoint{}, err
 	}
 	if err := h.db.begin(ctx); err != nil {
-		return history.Mark{}, err
+		return history.Checkpoint{}, err
 	}
 	defer h.db.end()
 	return h.checkpoint(ctx, ch)
@@ -228,9 +228,9 @@ func (h *historyStore) saveCheckpoint(ctx context.Context, ch topology.ChannelRe
 	var m mutation
 	switch applied := p.Applied > p.persisted; {
 	case applied && emitted == p.Applied:
-		m = mutation{{cql: checkpointSetBoth, args: append([]any{bigint(emitted), appliedValue(p.Mark), bigint(emitted)}, partition(ch)...)}}
+		m = mutation{{cql: checkpointSetBoth, args: append([]any{bigint(emitted), appliedValue(p.Checkpoint), bigint(emitted)}, partition(ch)...)}}
 	case applied:
-		m = mutation{{cql: checkpointSetApplied, args: append([]any{bigint(p.Applied), appliedValue(p.Mark)}, partition(ch)...)}}
+		m = mutation{{cql: checkpointSetApplied, args: append([]any{bigint(p.Applied), appliedValue(p.Checkpoint)}, partition(ch)...)}}
 		fallthrough
 	default:
 		if emitted > 0 {
@@ -243,11 +243,11 @@ func (h *historyStore) saveCheckpoint(ctx context.Context, ch topology.ChannelRe
 	if err := h.batcher.put(ctx, m); err != nil {
 		return err
 	}
-	h.recordProgress(ch, p.Mark, p.Applied)
+	h.recordProgress(ch, p.Checkpoint, p.Applied)
 	return nil
 }
 
-func appliedValue(m history.Mark) []byte {
+func appliedValue(m history.Checkpoint) []byte {
 	v := binary.AppendUvarint(nil, uint64(m.Applied))
 	v = binary.AppendUvarint(v, uint64(m.Seq))
 	return binary.AppendVarint(v, m.TS)

@@ -95,7 +95,7 @@ func (t *trimmer) enqueue(ch topology.ChannelRef, rev topology.Rev) {
 
 func (t *trimmer) trim(ctx context.Context, e trimRequest) error {
 	oldest := t.db.now().Add(-retention)
-	if made, ok := ids.Made(ids.Channel, string(e.ch.Channel)); ok && made.After(oldest) {
+	if made, ok := ids.CreatedAt(ids.Channel, string(e.ch.Channel)); ok && made.After(oldest) {
 		return nil
 	}
 	mark, err := t.db.history.loadCheckpoint(ctx, e.ch)

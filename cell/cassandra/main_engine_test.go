@@ -252,7 +252,7 @@ func (h ownHistory) Apply(ctx context.Context, bs []history.Batch) error {
 	return h.Store.Apply(ctx, own)
 }
 
-func (h ownHistory) Mark(ctx context.Context, ch topology.ChannelRef) (history.Mark, error) {
+func (h ownHistory) Mark(ctx context.Context, ch topology.ChannelRef) (history.Checkpoint, error) {
 	return h.Store.Mark(ctx, h.in.own(ch))
 }
 

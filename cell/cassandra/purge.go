@@ -47,7 +47,7 @@ var (
 type channelPurge struct {
 	db      *DB
 	ch      topology.ChannelRef
-	mark    history.Mark
+	mark    history.Checkpoint
 	threads map[threadBucket]struct{}
 	pending mutation // deletions for the next request, in any order
 }

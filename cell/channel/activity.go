@@ -38,8 +38,8 @@ func (d *draft) liveChanges() (n int) {
 	return n
 }
 
-// Said returns the number of changes that users made in each workspace since the previous call.
-func (s *Server) Said() map[topology.WorkspaceID]int {
+// DrainChangeCounts returns the number of changes that users made in each workspace since the previous call.
+func (s *Server) DrainChangeCounts() map[topology.WorkspaceID]int {
 	t := &s.activity
 	t.mu.Lock()
 	defer t.mu.Unlock()

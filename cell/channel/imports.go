@@ -60,7 +60,7 @@ func (s *Server) importBatch(ctx context.Context, im Import) (uint64, error) {
 	if err := s.waitForHistory(ctx); err != nil {
 		return 0, err
 	}
-	done, err := s.deps.Pacer.Turn(ctx, pace.Import)
+	done, err := s.deps.Pacer.Acquire(ctx, pace.Import)
 	if err != nil {
 		return 0, problem.Wrap(err, problem.Unavailable, "the import timed out while throttled; try again")
 	}

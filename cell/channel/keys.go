@@ -46,7 +46,7 @@ type keyFilter struct {
 	newest     int64 // highest Change.TS in the filter
 }
 
-func newPastKeys(m history.Mark) pastKeys {
+func newPastKeys(m history.Checkpoint) pastKeys {
 	if m.Applied == 0 {
 		return pastKeys{from: 1, missingUntil: math.MinInt64}
 	}

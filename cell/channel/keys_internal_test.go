@@ -16,7 +16,7 @@ func TestPastKeys_ForgetNoneThatCounts(t *testing.T) {
 	at := func(i int) time.Time { return start.Add(time.Duration(i) * time.Minute) }
 	key := func(i int) keyID { return keyID{"U1", strconv.Itoa(i)} }
 	day := int(history.Window / time.Minute)
-	p := newPastKeys(history.Mark{Applied: 7, TS: start.UnixMicro()})
+	p := newPastKeys(history.Checkpoint{Applied: 7, TS: start.UnixMicro()})
 	most := 0
 	for i := range 7 * day {
 		p.add(key(i), at(i).UnixMicro())
@@ -57,7 +57,7 @@ func TestPastKeys_LearnOnlyWhatIsWhole(t *testing.T) {
 	}{
 		"whole": {cs: page, isNew: true}, "cut short": {cs: page[:5]}, "nothing": {}, "keys let go": {cs: page, full: true},
 	} {
-		p := newPastKeys(history.Mark{Applied: 9, TS: now.UnixMicro()})
+		p := newPastKeys(history.Checkpoint{Applied: 9, TS: now.UnixMicro()})
 		if c.full {
 			for range maxFilters {
 				p.grow(now.UnixMicro())

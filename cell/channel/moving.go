@@ -63,10 +63,10 @@ func (s *Server) adopt(ctx context.Context, c Copied) (Head, error) {
 			return Head{}, err
 		}
 		limit := adoptBatchSize
-		if s.deps.Pacer.Alone() {
+		if s.deps.Pacer.Idle() {
 			limit = adoptIdleBatchSize
 		}
-		done, err := s.deps.Pacer.Together(ctx, pace.Import, len(c.Changes), limit)
+		done, err := s.deps.Pacer.AcquireBatch(ctx, pace.Import, len(c.Changes), limit)
 		if err != nil {
 			return Head{}, problem.Wrap(err, problem.Unavailable, "copying changes timed out while throttled; try again")
 		}
@@ -161,7 +161,7 @@ func (c *admissionCache) revokeAdmissions(p topology.Place) {
 //
 // A server that acquires one of the shards later rereads the directory.
 func (s *Server) Shut(ctx context.Context, chs []topology.ChannelRef) ([]OwnedHead, error) {
-	s.deps.Pacer.Hush()
+	s.deps.Pacer.Pause()
 	out := make([]OwnedHead, len(chs))
 	seen := map[topology.Place]bool{}
 	var shards []topology.Shard

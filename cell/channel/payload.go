@@ -15,7 +15,7 @@ func topicOf(ref topology.ChannelRef) string { return router.ChannelTopic(ref.Ch
 func payloadOf(ch topology.ChannelID, c *change.Change) []byte {
 	switch c.Kind {
 	case change.Message, change.Reply:
-		m := history.Shown(ch, &history.Message{Change: *c})
+		m := history.ToWire(ch, &history.Message{Change: *c})
 		return chat.Encode(chat.MessageEvent{Type: chat.TypeMessage, ChannelID: ch, Rev: c.Rev, Message: m})
 	case change.Created:
 		return memberPayload(ch, c, chat.ChannelCreated)

@@ -63,7 +63,7 @@ type tail struct {
 	deleted bool // the head is the channel's deletion
 }
 
-func newTail(m history.Mark) *tail {
+func newTail(m history.Checkpoint) *tail {
 	return &tail{
 		head: Head{Rev: m.Applied, Seq: m.Seq, TS: m.TS}, from: m.Applied + 1,
 		applied: m.Applied,

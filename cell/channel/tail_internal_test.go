@@ -17,7 +17,7 @@ func TestTail_ShrinkLetsGo(t *testing.T) {
 	const all = 100
 	now := time.Now()
 	for derived, stay := range map[topology.Rev]int{all: tailKeepMin, all - 3: tailKeepMin, all / 2: all / 2} {
-		made := newTail(history.Mark{})
+		made := newTail(history.Checkpoint{})
 		for i := range all {
 			made.add(entry{Change: change.Change{
 				Rev: topology.Rev(i + 1), Seq: topology.Seq(i + 1), HeadSeq: topology.Seq(i + 1),

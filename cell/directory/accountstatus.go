@@ -12,14 +12,14 @@ import (
 	"parley/internal/topology"
 )
 
-// Standing is a change that an admin makes to a user's account status.
-type Standing string
+// StatusChange is a change that an admin makes to a user's account status.
+type StatusChange string
 
 // The account status changes. Each one revokes the user's existing tokens.
 const (
-	Deactivate Standing = "deactivate" // the user cannot sign in
-	Restore    Standing = "restore"    // the user can sign in again with a new token
-	SignOut    Standing = "sign_out"   // the user needs a new token
+	Deactivate StatusChange = "deactivate" // the user cannot sign in
+	Restore    StatusChange = "restore"    // the user can sign in again with a new token
+	SignOut    StatusChange = "sign_out"   // the user needs a new token
 )
 
 // Admits returns an error if the user is deactivated or a token issued at the given time is
@@ -51,7 +51,7 @@ func checkNotRevoked(revokedAt int64, issued time.Time) error {
 }
 
 // PutStanding changes a user's account status and returns the updated user.
-func (d *Directory) PutStanding(ctx context.Context, p topology.Place, u topology.UserID, s Standing, now time.Time) (user User, err error) {
+func (d *Directory) PutStanding(ctx context.Context, p topology.Place, u topology.UserID, s StatusChange, now time.Time) (user User, err error) {
 	set := `signed_out = $5`
 	switch s {
 	case Deactivate:
@@ -139,7 +139,7 @@ func (c *Cache) notifyStatusChange(k userKey) {
 }
 
 // PutStanding changes a user's account status.
-func (c *Cache) PutStanding(ctx context.Context, p topology.Place, u topology.UserID, s Standing, now time.Time) (User, error) {
+func (c *Cache) PutStanding(ctx context.Context, p topology.Place, u topology.UserID, s StatusChange, now time.Time) (User, error) {
 	user, err := c.Directory.PutStanding(ctx, p, u, s, now)
 	if mayHaveApplied(err) {
 		c.notifyStatusChange(userKey{p, u})

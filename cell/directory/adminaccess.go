@@ -7,9 +7,9 @@ import (
 	"parley/internal/topology"
 )
 
-// Look records audited admin access: an admin or a service token reads a private channel without
+// AdminAccess records audited admin access: an admin or a service token reads a private channel without
 // being a member. The channel's members can see the record.
-type Look struct {
+type AdminAccess struct {
 	Channel topology.ChannelID
 	Person  topology.UserID // empty for a service token
 	Since   int64           // µs
@@ -18,7 +18,7 @@ type Look struct {
 }
 
 // PutLook records audited admin access, which grants read access to the channel.
-func (d *Directory) PutLook(ctx context.Context, p topology.Place, l Look) error {
+func (d *Directory) PutLook(ctx context.Context, p topology.Place, l AdminAccess) error {
 	if err := validateText("why", l.Why); err != nil {
 		return err
 	}
@@ -35,8 +35,8 @@ func (d *Directory) PutLook(ctx context.Context, p topology.Place, l Look) error
 }
 
 // Looks returns a channel's admin access records, newest first.
-func (d *Directory) Looks(ctx context.Context, p topology.Place, ch topology.ChannelID, limit int) ([]Look, error) {
-	scan := func(s scanner) (l Look, err error) {
+func (d *Directory) Looks(ctx context.Context, p topology.Place, ch topology.ChannelID, limit int) ([]AdminAccess, error) {
+	scan := func(s scanner) (l AdminAccess, err error) {
 		err = s.Scan(&l.Channel, &l.Person, &l.Since, &l.Until, &l.Why)
 		return l, err
 	}

@@ -34,7 +34,7 @@ type Position uint64
 //
 //  1. Append atomically adds events to a partition, in order. Events may be appended again after a
 //     crash, so consumers deduplicate them by rev. A crash may lose a suffix of the events that no
-//     consumer group has committed. Later checkpoints in the same store (history.Mark.Emitted) are
+//     consumer group has committed. Later checkpoints in the same store (history.Checkpoint.Emitted) are
 //     then lost too, so the producer appends the events again.
 //  2. Read returns up to limit events after a position, oldest first, and the position of the last
 //     one. An empty result is not an error. Events older than Retention may have been deleted, in

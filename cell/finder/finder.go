@@ -71,8 +71,8 @@ type Finder struct {
 // New returns a Finder. It starts no goroutines.
 func New(d Deps) *Finder { return &Finder{Deps: d} }
 
-// Asker identifies the caller of a search.
-type Asker struct {
+// Caller identifies the caller of a search.
+type Caller struct {
 	topology.Place
 	User  topology.UserID // empty for a service token
 	Admin bool
@@ -109,7 +109,7 @@ type Page struct {
 }
 
 // Find runs a search and returns one page of results.
-func (f *Finder) Find(ctx context.Context, a Asker, r Request) (Page, error) {
+func (f *Finder) Find(ctx context.Context, a Caller, r Request) (Page, error) {
 	p, err := f.buildPlan(ctx, a, r)
 	if err != nil {
 		return Page{}, err

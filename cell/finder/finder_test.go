@@ -113,7 +113,7 @@ func propose(n int, text func(i int) string) (*cell, *proposing) {
 func ask(t *testing.T, c *cell, p *proposing, r finder.Request) finder.Page {
 	t.Helper()
 	f := finder.New(finder.Deps{Index: p, Directory: c, Messages: c, Now: time.Now, Log: slog.New(slog.DiscardHandler)})
-	page, err := f.Find(t.Context(), finder.Asker{Place: place, User: "bob"}, r)
+	page, err := f.Find(t.Context(), finder.Caller{Place: place, User: "bob"}, r)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -200,7 +200,7 @@ func TestFind_NothingAnswers(t *testing.T) {
 	f := finder.New(finder.Deps{Index: hanging{}, Directory: c, Messages: c, Now: time.Now, Log: slog.New(slog.DiscardHandler)})
 	for i := range 5 {
 		began := time.Now()
-		page, err := f.Find(t.Context(), finder.Asker{Place: place, User: "ann"}, finder.Request{Text: "needle", Limit: 10})
+		page, err := f.Find(t.Context(), finder.Caller{Place: place, User: "ann"}, finder.Request{Text: "needle", Limit: 10})
 		if err != nil || !page.Degraded || len(page.Found) != 0 {
 			t.Errorf("%+v, %v", page, err)
 		}

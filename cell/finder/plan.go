@@ -20,7 +20,7 @@ import (
 
 // plan is a search with resolved names and its pagination state.
 type plan struct {
-	caller Asker
+	caller Caller
 	query  search.Query
 	until  topology.MessageID // return only older messages; empty means no bound
 	limit  int
@@ -29,7 +29,7 @@ type plan struct {
 	skip   int    // with Relevant, the number of hits consumed by earlier pages
 }
 
-func (f *Finder) buildPlan(ctx context.Context, a Asker, r Request) (*plan, error) {
+func (f *Finder) buildPlan(ctx context.Context, a Caller, r Request) (*plan, error) {
 	parsed, err := query.Parse(r.Text)
 	if err != nil {
 		return nil, err
@@ -106,7 +106,7 @@ func (p *plan) allows(ch topology.ChannelID, c *change.Change) bool {
 }
 
 // resolveAuthors resolves the from: filters to user IDs.
-func (f *Finder) resolveAuthors(ctx context.Context, a Asker, names []string) ([]topology.UserID, error) {
+func (f *Finder) resolveAuthors(ctx context.Context, a Caller, names []string) ([]topology.UserID, error) {
 	if len(names) == 0 {
 		return nil, nil
 	}
@@ -140,7 +140,7 @@ func withLowerCase(names []string) (out []string) {
 
 // resolveChannels resolves the request's channel and the in: filters. It treats a channel that the
 // caller may not see as nonexistent.
-func (f *Finder) resolveChannels(ctx context.Context, a Asker, only topology.ChannelID, names []string) ([]topology.ChannelID, error) {
+func (f *Finder) resolveChannels(ctx context.Context, a Caller, only topology.ChannelID, names []string) ([]topology.ChannelID, error) {
 	var out []topology.ChannelID
 	for _, n := range names {
 		id := topology.ChannelID(n)
@@ -169,7 +169,7 @@ func (f *Finder) resolveChannels(ctx context.Context, a Asker, only topology.Cha
 	return []topology.ChannelID{only}, nil
 }
 
-func (f *Finder) checkReadable(ctx context.Context, a Asker, ch topology.ChannelID) error {
+func (f *Finder) checkReadable(ctx context.Context, a Caller, ch topology.ChannelID) error {
 	row, err := directory.Readable(ctx, f.Directory, a.Place, a.User, a.Admin, ch)
 	if err == nil && row.Importing {
 		return problem.New(problem.NotFound, "no such channel")
@@ -179,7 +179,7 @@ func (f *Finder) checkReadable(ctx context.Context, a Asker, ch topology.Channel
 
 // expandMentions extends a term such as @ann to also match mentions by that user's ID, such as
 // <@U1…>.
-func (f *Finder) expandMentions(ctx context.Context, a Asker, phrases []search.Phrase) error {
+func (f *Finder) expandMentions(ctx context.Context, a Caller, phrases []search.Phrase) error {
 	var names []string
 	for _, p := range phrases {
 		for _, t := range p.Any {
@@ -263,7 +263,7 @@ func (p *plan) resume(s string, now int64) error {
 	return nil
 }
 
-func requestHash(a Asker, r Request) uint32 {
+func requestHash(a Caller, r Request) uint32 {
 	h := fnv.New32a()
 	for _, s := range []string{string(a.User), r.Text, string(r.Channel), r.Before, strconv.Itoa(int(r.Order))} {
 		_, _ = h.Write([]byte(s)) // a hash's Write never fails

@@ -312,9 +312,9 @@ func (g *Gateway) Busiest(limit int) map[topology.WorkspaceID]int {
 	return all
 }
 
-// Told returns the number of event deliveries per workspace since the previous call. An event
+// DrainDeliveryCounts returns the number of event deliveries per workspace since the previous call. An event
 // counts once for each session that received it.
-func (g *Gateway) Told() map[topology.WorkspaceID]int64 { return g.deliveries.drain() }
+func (g *Gateway) DrainDeliveryCounts() map[topology.WorkspaceID]int64 { return g.deliveries.drain() }
 
 // Connections returns the number of open sessions.
 func (g *Gateway) Connections() int {

@@ -11,9 +11,9 @@ import (
 	"parley/internal/topology"
 )
 
-// Mark is a channel's checkpoint: how much of its log has reached the history store and the event
+// Checkpoint is a channel's checkpoint: how much of its log has reached the history store and the event
 // log.
-type Mark struct {
+type Checkpoint struct {
 	Applied topology.Rev // the history store has all changes up to this rev
 	Emitted topology.Rev // the event log has all changes up to this rev
 	Seq     topology.Seq // number of top-level messages up to Applied
@@ -27,7 +27,7 @@ type Message struct {
 	LastReplyTS int64  // µs; 0 = no reply
 }
 
-// Batch holds consecutive confirmed changes of one channel. It must start at or below Mark.Applied
+// Batch holds consecutive confirmed changes of one channel. It must start at or below Checkpoint.Applied
 // + 1; changes up to Applied are skipped.
 type Batch struct {
 	Channel topology.ChannelRef
@@ -42,12 +42,12 @@ type Batch struct {
 //  2. Apply need not be durable when it returns. After a crash, or in another process, Mark may
 //     return an earlier rev. All rows up to that rev exist, and possibly some later ones. Applying
 //     from that rev restores the rest.
-//  3. SetEmitted advances Mark.Emitted and never lowers it. Once it returns, Mark in every process
+//  3. SetEmitted advances Checkpoint.Emitted and never lowers it. Once it returns, Mark in every process
 //     reflects the earlier Apply calls of this process.
 //  4. Page returns top-level messages. With Before > 0, it returns seq < Before, newest first. With
 //     Forward, it returns seq > After, oldest first. With neither, it starts at the newest message.
 //     It returns at most Limit messages, and none if Limit is not positive. Reply counts are as of
-//     Mark.Applied.
+//     Checkpoint.Applied.
 //  5. Thread returns up to limit replies with seq > after, oldest first.
 //  6. Get returns the top-level message with the given seq, or NotFound.
 //  7. Deduped finds the author's idempotency key in the channel if its change is less than Window
@@ -55,7 +55,7 @@ type Batch struct {
 //     change without one is not indexed.
 type Store interface {
 	Apply(ctx context.Context, batches []Batch) error
-	Mark(ctx context.Context, ch topology.ChannelRef) (Mark, error)
+	Mark(ctx context.Context, ch topology.ChannelRef) (Checkpoint, error)
 	SetEmitted(ctx context.Context, ch topology.ChannelRef, rev topology.Rev) error
 	Page(ctx context.Context, ch topology.ChannelRef, q PageQuery) ([]Message, error)
 	Thread(ctx context.Context, ch topology.ChannelRef, root topology.Seq, after topology.Seq, limit int) ([]Message, error)

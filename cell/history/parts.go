@@ -124,7 +124,7 @@ func CutThread(b []byte) (thread, rest []byte) {
 
 // Next returns the changes that are newer than the checkpoint, and the checkpoint after applying
 // them. It returns Conflict if there is a gap.
-func (m Mark) Next(changes []change.Change) ([]change.Change, Mark, error) {
+func (m Checkpoint) Next(changes []change.Change) ([]change.Change, Checkpoint, error) {
 	for len(changes) > 0 && changes[0].Rev <= m.Applied {
 		changes = changes[1:]
 	}

@@ -126,11 +126,11 @@ func TestReading_AnyCutsGiveTheSame(t *testing.T) {
 func TestMark_Next(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cs := drawLog(t)
-		_, want, err := history.Mark{Emitted: 1}.Next(cs)
+		_, want, err := history.Checkpoint{Emitted: 1}.Next(cs)
 		if err != nil || want.Applied != topology.Rev(len(cs)) || want.Seq != cs[len(cs)-1].HeadSeq || want.Emitted != 1 {
 			t.Fatalf("all at once: %+v, %v", want, err)
 		}
-		m, n := history.Mark{Emitted: 1}, 0
+		m, n := history.Checkpoint{Emitted: 1}, 0
 		for int(m.Applied) < len(cs) {
 			from := rapid.IntRange(0, int(m.Applied)).Draw(t, "from")
 			var left []change.Change

@@ -5,9 +5,9 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// Shown converts a message to the client API format, which is used in history pages and (without a
+// ToWire converts a message to the client API format, which is used in history pages and (without a
 // thread summary) in live events.
-func Shown(ch topology.ChannelID, m *Message) chat.Message {
+func ToWire(ch topology.ChannelID, m *Message) chat.Message {
 	out := chat.Message{
 		MessageID: m.ID, ChannelID: ch, Seq: m.Seq, TS: chat.Timestamp(m.TS), UserID: m.Author, Text: m.Text,
 		ReplyCount: m.ReplyCount, ClientMsgID: m.ClientMsgID, Imported: m.ClientMsgID == "", // only imported messages lack a client_msg_id

@@ -11,7 +11,7 @@ import (
 
 // Recover takes over one channel on its first use under this Hold. It reads the tail of the log
 // starting at from, rewrites and seals it under the Hold's token, and returns it. from is the first
-// rev not known to be confirmed, such as history.Mark.Applied + 1. The channel's head is the last
+// rev not known to be confirmed, such as history.Checkpoint.Applied + 1. The channel's head is the last
 // change returned, or from-1. Errors are the same as for Commit, except that a failure to read the
 // tail leaves the Hold valid.
 //

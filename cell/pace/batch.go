@@ -15,9 +15,9 @@ type batch struct {
 	done    func()
 }
 
-// Together is like Turn, but batches small work items. Items that wait at the same time run
+// AcquireBatch is like Acquire, but batches small work items. Items that wait at the same time run
 // concurrently in one time slice, up to a total size of limit.
-func (p *Pacer) Together(ctx context.Context, k Kind, size, limit int) (done func(), err error) {
+func (p *Pacer) AcquireBatch(ctx context.Context, k Kind, size, limit int) (done func(), err error) {
 	if p == nil {
 		return func() {}, ctx.Err()
 	}
@@ -56,7 +56,7 @@ func (t *batch) join(size, limit int) bool {
 
 // startBatch waits for a time slice, closes the batch to new members and starts it.
 func (p *Pacer) startBatch(k Kind, t *batch) {
-	done, _ := p.Turn(context.Background(), k) // fails only if its context is canceled
+	done, _ := p.Acquire(context.Background(), k) // fails only if its context is canceled
 	p.mu.Lock()
 	if p.batches[k] == t {
 		p.batches[k] = nil

@@ -18,20 +18,20 @@ func TestTogether_SmallPiecesShareATurn(t *testing.T) {
 		p.End(p.Begin()) // somebody is there
 		const pieces, each, most = 40, 10 * time.Millisecond, 100
 		given, giveUp := context.WithCancel(t.Context())
-		first, err := p.Together(t.Context(), pace.Import, most, most) // the others wait for this
+		first, err := p.AcquireBatch(t.Context(), pace.Import, most, most) // the others wait for this
 		if err != nil {
 			t.Fatal(err)
 		}
 		var work sync.WaitGroup
 		work.Go(func() {
-			if _, err := p.Together(given, pace.Import, 1, most); err == nil {
+			if _, err := p.AcquireBatch(given, pace.Import, 1, most); err == nil {
 				t.Error("who gave up has got a turn")
 			}
 		})
 		began := time.Now()
 		for range pieces {
 			work.Go(func() {
-				done, err := p.Together(t.Context(), pace.Import, 5, most)
+				done, err := p.AcquireBatch(t.Context(), pace.Import, 5, most)
 				if err != nil {
 					t.Error(err)
 					return

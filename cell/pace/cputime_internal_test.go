@@ -22,7 +22,7 @@ func TestTurn_RestsByWhatTheCoresDid(t *testing.T) {
 				p.cpuTime = func() time.Duration { return had }
 				p.nextStart[Old] = time.Now() // it has just worked
 				p.End(p.Begin())
-				done, err := p.Turn(t.Context(), Old)
+				done, err := p.Acquire(t.Context(), Old)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -30,7 +30,7 @@ func TestTurn_RestsByWhatTheCoresDid(t *testing.T) {
 				had += c.busy
 				done()
 				began := time.Now()
-				if done, err = p.Turn(t.Context(), Old); err != nil {
+				if done, err = p.Acquire(t.Context(), Old); err != nil {
 					t.Fatal(err)
 				}
 				done()
@@ -48,7 +48,7 @@ func TestTurn_SmallWorkIsOverAtOnce(t *testing.T) {
 		p := New(nil)
 		piece := func() {
 			p.End(p.Begin())
-			done, err := p.Turn(t.Context(), Import)
+			done, err := p.Acquire(t.Context(), Import)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -12,7 +12,7 @@ func TestForProcess_HasProcessorsToSpareWhileWorkGoesOnBesidePeople(t *testing.T
 	p := ForProcess()
 	p.boost = &procBoost{} // also where $GOMAXPROCS is set
 	piece := func() {
-		done, err := p.Turn(t.Context(), Import)
+		done, err := p.Acquire(t.Context(), Import)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -98,10 +98,10 @@ func (p *Pacer) End(Request) {
 	}
 }
 
-// Turn blocks until a time slice of background work may start. The caller must call done when the
+// Acquire blocks until a time slice of background work may start. The caller must call done when the
 // work is finished. A slice should last only a few milliseconds, because it can delay user requests
 // for that long.
-func (p *Pacer) Turn(ctx context.Context, k Kind) (done func(), err error) {
+func (p *Pacer) Acquire(ctx context.Context, k Kind) (done func(), err error) {
 	if p == nil {
 		return func() {}, ctx.Err()
 	}
@@ -114,7 +114,7 @@ func (p *Pacer) Turn(ctx context.Context, k Kind) (done func(), err error) {
 		<-p.slots[k]
 		return nil, err
 	}
-	if k != Fresh && !p.Alone() {
+	if k != Fresh && !p.Idle() {
 		p.boost.extend()
 	}
 	stop := p.measure()
@@ -150,12 +150,12 @@ func (p *Pacer) wait(ctx context.Context, k Kind) error {
 	if err := sleep.For(ctx, d); err != nil {
 		return err
 	}
-	return p.Quiet(ctx)
+	return p.WaitResumed(ctx)
 }
 
-// Alone reports whether there have been no recent user requests, in which case background work can
+// Idle reports whether there have been no recent user requests, in which case background work can
 // use larger batches.
-func (p *Pacer) Alone() bool {
+func (p *Pacer) Idle() bool {
 	return p == nil || p.now().UnixNano()-p.lastRequest.Load() > int64(userIdleTimeout)
 }
 
@@ -166,7 +166,7 @@ func (p *Pacer) scheduleNext(k Kind, took, busy time.Duration) {
 	if k == Import {
 		p.lastImport.Store(p.now().UnixNano())
 	}
-	if p.Alone() && (k != Old || p.now().UnixNano()-p.lastImport.Load() > int64(importIdleTimeout)) {
+	if p.Idle() && (k != Old || p.now().UnixNano()-p.lastImport.Load() > int64(importIdleTimeout)) {
 		return
 	}
 	p.mu.Lock()

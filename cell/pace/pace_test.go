@@ -39,7 +39,7 @@ func share(t *testing.T, k pace.Kind, disturbed bool) float64 {
 	}
 	var worked time.Duration
 	if k != pace.Fresh && disturbed { // one long piece takes what it is spared at first
-		done, err := p.Turn(ctx, k)
+		done, err := p.Acquire(ctx, k)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -47,7 +47,7 @@ func share(t *testing.T, k pace.Kind, disturbed bool) float64 {
 		done()
 	}
 	for ctx.Err() == nil {
-		done, err := p.Turn(ctx, k)
+		done, err := p.Acquire(ctx, k)
 		if err != nil {
 			break
 		}
@@ -89,7 +89,7 @@ func TestTurn_EndsWithItsContext(t *testing.T) {
 		p := pace.New(nil)
 		for { // all places
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			_, err := p.Turn(ctx, pace.Old)
+			_, err := p.Acquire(ctx, pace.Old)
 			cancel()
 			if err != nil {
 				return
@@ -101,15 +101,15 @@ func TestTurn_EndsWithItsContext(t *testing.T) {
 func TestAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := pace.New(nil)
-		if !p.Alone() {
+		if !p.Idle() {
 			t.Error("nobody has come yet")
 		}
 		p.End(p.Begin())
-		if p.Alone() {
+		if p.Idle() {
 			t.Error("somebody has just been there")
 		}
 		<-time.After(2 * time.Second)
-		if !p.Alone() {
+		if !p.Idle() {
 			t.Error("nobody has been there for two seconds")
 		}
 	})
@@ -118,7 +118,7 @@ func TestAlone(t *testing.T) {
 func TestNilPacesNothing(t *testing.T) {
 	var p *pace.Pacer
 	p.End(p.Begin())
-	done, err := p.Turn(t.Context(), pace.Old)
+	done, err := p.Acquire(t.Context(), pace.Old)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -135,7 +135,7 @@ func TestTurn_TheIndexYieldsToWhatIsInNoLogYet(t *testing.T) {
 		for i, k := range []pace.Kind{pace.Import, pace.Old} {
 			both.Go(func() {
 				for {
-					done, err := p.Turn(ctx, k)
+					done, err := p.Acquire(ctx, k)
 					if err != nil {
 						return
 					}

@@ -16,8 +16,8 @@ const (
 	maxPause = time.Second
 )
 
-// Hush briefly pauses all background work. Work in progress runs to completion.
-func (p *Pacer) Hush() {
+// Pause briefly pauses all background work. Work in progress runs to completion.
+func (p *Pacer) Pause() {
 	if p == nil {
 		return
 	}
@@ -33,8 +33,8 @@ func (p *Pacer) Hush() {
 	}
 }
 
-// Quiet blocks while background work is paused. Turn also does this.
-func (p *Pacer) Quiet(ctx context.Context) error {
+// WaitResumed blocks while background work is paused. Acquire also does this.
+func (p *Pacer) WaitResumed(ctx context.Context) error {
 	if p == nil {
 		return ctx.Err()
 	}

@@ -13,13 +13,13 @@ import (
 func TestHush_EverythingRestsForAMoment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := pace.New(nil)
-		if began := time.Now(); p.Quiet(t.Context()) != nil || time.Since(began) != 0 {
+		if began := time.Now(); p.WaitResumed(t.Context()) != nil || time.Since(began) != 0 {
 			t.Error("it rests though nobody asked for that")
 		}
 		for _, k := range []pace.Kind{pace.Fresh, pace.Import, pace.Old} {
-			p.Hush()
+			p.Pause()
 			began := time.Now()
-			done, err := p.Turn(t.Context(), k)
+			done, err := p.Acquire(t.Context(), k)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -29,10 +29,10 @@ func TestHush_EverythingRestsForAMoment(t *testing.T) {
 			}
 			<-time.After(2 * time.Second)
 		}
-		p.Hush()
+		p.Pause()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
-		if p.Quiet(ctx) == nil {
+		if p.WaitResumed(ctx) == nil {
 			t.Error("it goes on before the moment is over")
 		}
 	})
@@ -47,12 +47,12 @@ func TestHush_ManyInARowStarveNothing(t *testing.T) {
 		defer hushing.Wait()
 		hushing.Go(func() {
 			for ctx.Err() == nil {
-				p.Hush()
+				p.Pause()
 				<-time.After(50 * time.Millisecond)
 			}
 		})
 		worked := 0
-		for p.Quiet(ctx) == nil {
+		for p.WaitResumed(ctx) == nil {
 			worked++
 			<-time.After(10 * time.Millisecond)
 		}
@@ -64,8 +64,8 @@ func TestHush_ManyInARowStarveNothing(t *testing.T) {
 
 func TestHush_NilNeverRests(t *testing.T) {
 	var p *pace.Pacer
-	p.Hush()
-	if err := p.Quiet(t.Context()); err != nil {
+	p.Pause()
+	if err := p.WaitResumed(t.Context()); err != nil {
 		t.Error(err)
 	}
 }

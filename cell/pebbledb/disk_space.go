@@ -28,14 +28,14 @@ const (
 type spaceMonitor struct {
 	fs        vfs.FS
 	dir       string
-	retrier   *disk.Patience
+	retrier   *disk.Retrier
 	written   atomic.Int64 // bytes written since the last check
 	lastCheck atomic.Int64 // time of the last check, in ns since created
 	created   time.Time
 	full      atomic.Bool
 }
 
-func newSpaceMonitor(fs vfs.FS, dir string, p *disk.Patience) *spaceMonitor {
+func newSpaceMonitor(fs vfs.FS, dir string, p *disk.Retrier) *spaceMonitor {
 	r := &spaceMonitor{fs: fs, dir: dir, retrier: p, created: time.Now()}
 	r.written.Store(spaceCheckBytes) // force a check on the first write
 	return r

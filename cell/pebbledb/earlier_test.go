@@ -101,7 +101,7 @@ func talk(n int, at time.Time) []change.Change {
 type everything struct {
 	Up, Down, Gets, First, Second []history.Message
 	Keys                          []history.Deduped
-	Mark                          history.Mark
+	Mark                          history.Checkpoint
 }
 
 func read(t *testing.T, s history.Store, ch topology.ChannelRef, cs []change.Change, now time.Time) everything {

@@ -51,9 +51,9 @@ type historyStore struct {
 // checkpointState is a channel's cached checkpoint.
 type checkpointState struct {
 	ch       topology.ChannelRef
-	current  history.Mark
-	savedRev topology.Rev // Applied of the stored checkpoint
-	next     history.Mark // the checkpoint after the write in progress
+	current  history.Checkpoint
+	savedRev topology.Rev       // Applied of the stored checkpoint
+	next     history.Checkpoint // the checkpoint after the write in progress
 	staged   bool
 	unsaved  bool
 }
@@ -218,19 +218,19 @@ func (h *historyStore) loadCheckpoint(ch topology.ChannelRef) (*checkpointState,
 	return p, nil
 }
 
-// storedCheckpoint reads a channel's checkpoint from the database. It returns the zero Mark if
+// storedCheckpoint reads a channel's checkpoint from the database. It returns the zero value if
 // there is none.
-func (h *historyStore) storedCheckpoint(ch topology.ChannelRef) (history.Mark, error) {
+func (h *historyStore) storedCheckpoint(ch topology.ChannelRef) (history.Checkpoint, error) {
 	v, err := h.db.get(refKey(prefixCheckpoint, ch))
 	if err != nil || v == nil {
-		return history.Mark{}, err
+		return history.Checkpoint{}, err
 	}
 	f := decoder{rest: v}
-	m := history.Mark{Applied: topology.Rev(f.uvarint()), Emitted: topology.Rev(f.uvarint()), Seq: topology.Seq(f.uvarint()), TS: f.varint()}
+	m := history.Checkpoint{Applied: topology.Rev(f.uvarint()), Emitted: topology.Rev(f.uvarint()), Seq: topology.Seq(f.uvarint()), TS: f.varint()}
 	return m, f.err("checkpoint")
 }
 
-func encodeCheckpoint(m history.Mark) []byte {
+func encodeCheckpoint(m history.Checkpoint) []byte {
 	b := make([]byte, 0, 4*binary.MaxVarintLen64)
 	b = binary.AppendUvarint(b, uint64(m.Applied))
 	b = binary.AppendUvarint(b, uint64(m.Emitted))
@@ -239,13 +239,13 @@ func encodeCheckpoint(m history.Mark) []byte {
 }
 
 // Mark implements history.Store.
-func (h *historyStore) Mark(ctx context.Context, ch topology.ChannelRef) (history.Mark, error) {
+func (h *historyStore) Mark(ctx context.Context, ch topology.ChannelRef) (history.Checkpoint, error) {
 	if err := h.db.begin(ctx); err != nil {
-		return history.Mark{}, err
+		return history.Checkpoint{}, err
 	}
 	defer h.db.end()
 	if err := checkRef(ch); err != nil {
-		return history.Mark{}, err
+		return history.Checkpoint{}, err
 	}
 	h.mu.Lock()
 	if p := h.checkpoints[ch]; p != nil {

@@ -70,7 +70,7 @@ type DB struct {
 	closed   bool
 	closeErr error
 
-	retrier   *disk.Patience
+	retrier   *disk.Retrier
 	space     *spaceMonitor
 	logStore  *logStore
 	history   *historyStore
@@ -94,7 +94,7 @@ func Open(cfg Config) (*DB, error) {
 	d := &DB{log: cfg.Log, failed: make(chan struct{}), clock: cfg.Now}
 	d.history, d.events = &historyStore{db: d}, &eventLog{db: d}
 	d.readState = &readStateStore{db: d, seed: maphash.MakeSeed()}
-	d.retrier = disk.NewPatience(cfg.Log.With("dir", cfg.Dir))
+	d.retrier = disk.NewRetrier(cfg.Log.With("dir", cfg.Dir))
 	d.space = newSpaceMonitor(cfg.FS, filepath.Clean(cfg.Dir), d.retrier)
 	opts := &pebble.Options{
 		FS:                 retryFS{cfg.FS, d.retrier},

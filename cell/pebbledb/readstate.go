@@ -47,7 +47,7 @@ func checkUser(u readstate.User, ch topology.ChannelID) error {
 // releases, which have no rev, read it as part of the message ID.
 const revSeparator = "\x00"
 
-func encodeReadPosition(m readstate.Mark) []byte {
+func encodeReadPosition(m readstate.Position) []byte {
 	b := binary.AppendUvarint(nil, m.Version)
 	b = binary.AppendUvarint(b, uint64(m.Seq))
 	b = append(b, m.Message...)
@@ -57,9 +57,9 @@ func encodeReadPosition(m readstate.Mark) []byte {
 	return binary.AppendUvarint(append(b, revSeparator...), uint64(m.Rev))
 }
 
-func decodeReadPosition(v []byte) (readstate.Mark, error) {
+func decodeReadPosition(v []byte) (readstate.Position, error) {
 	f := decoder{rest: v}
-	m := readstate.Mark{Version: f.uvarint(), Seq: topology.Seq(f.uvarint())}
+	m := readstate.Position{Version: f.uvarint(), Seq: topology.Seq(f.uvarint())}
 	message, rev, hasRev := bytes.Cut(f.rest, []byte(revSeparator))
 	m.Message = topology.MessageID(message)
 	if hasRev {
@@ -72,13 +72,13 @@ func decodeReadPosition(v []byte) (readstate.Mark, error) {
 // Put implements readstate.Store. Writes reach the disk in the order they were applied, so when
 // concurrent calls update the same user, the later one returns only after the earlier one's
 // position is also durable.
-func (s *readStateStore) Put(ctx context.Context, u readstate.User, ch topology.ChannelID, m readstate.Mark) (readstate.Mark, error) {
+func (s *readStateStore) Put(ctx context.Context, u readstate.User, ch topology.ChannelID, m readstate.Position) (readstate.Position, error) {
 	if err := s.db.begin(ctx); err != nil {
-		return readstate.Mark{}, err
+		return readstate.Position{}, err
 	}
 	defer s.db.end()
 	if err := checkUser(u, ch); err != nil {
-		return readstate.Mark{}, err
+		return readstate.Position{}, err
 	}
 	key := appendName(userPrefix(prefixRead, u), ch)
 	mu := &s.locks[maphash.Bytes(s.seed, key)%userLocks]
@@ -86,7 +86,7 @@ func (s *readStateStore) Put(ctx context.Context, u readstate.User, ch topology.
 	defer mu.Unlock()
 	v, err := s.db.get(key)
 	if err != nil {
-		return readstate.Mark{}, err
+		return readstate.Position{}, err
 	}
 	if v != nil {
 		stored, err := decodeReadPosition(v)
@@ -98,23 +98,23 @@ func (s *readStateStore) Put(ctx context.Context, u readstate.User, ch topology.
 		}
 	}
 	if err := s.db.space.admit(len(key)); err != nil {
-		return readstate.Mark{}, err
+		return readstate.Position{}, err
 	}
 	b := s.db.pebble.NewBatch()
 	if err := b.Set(key, encodeReadPosition(m), nil); err != nil {
-		return readstate.Mark{}, errors.Join(err, b.Close())
+		return readstate.Position{}, errors.Join(err, b.Close())
 	}
 	return m, s.db.commit(b, true)
 }
 
 // Marks implements readstate.Store.
-func (s *readStateStore) Marks(ctx context.Context, u readstate.User) (map[topology.ChannelID]readstate.Mark, error) {
+func (s *readStateStore) Marks(ctx context.Context, u readstate.User) (map[topology.ChannelID]readstate.Position, error) {
 	if err := s.db.begin(ctx); err != nil {
 		return nil, err
 	}
 	defer s.db.end()
 	prefix := userPrefix(prefixRead, u)
-	out := make(map[topology.ChannelID]readstate.Mark)
+	out := make(map[topology.ChannelID]readstate.Position)
 	err := s.db.scan(prefix, keyEnd(prefix), func(k, v []byte) (bool, error) {
 		name, _, ok := cutName(k[len(prefix):])
 		if !ok {
@@ -131,8 +131,8 @@ func (s *readStateStore) Marks(ctx context.Context, u readstate.User) (map[topol
 }
 
 // MarksOf implements readstate.Store.
-func (s *readStateStore) MarksOf(ctx context.Context, us []readstate.User) (_ []map[topology.ChannelID]readstate.Mark, err error) {
-	out := make([]map[topology.ChannelID]readstate.Mark, len(us))
+func (s *readStateStore) MarksOf(ctx context.Context, us []readstate.User) (_ []map[topology.ChannelID]readstate.Position, err error) {
+	out := make([]map[topology.ChannelID]readstate.Position, len(us))
 	for i, u := range us {
 		if out[i], err = s.Marks(ctx, u); err != nil {
 			return nil, err

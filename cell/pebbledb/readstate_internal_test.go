@@ -44,7 +44,7 @@ func TestReadState_RowsOfEarlierVersions(t *testing.T) {
 	}
 	s, u := d.ReadState(), readstate.User{Place: topology.Place{Workspace: "W1", Generation: 1}, ID: "Uann"}
 	marks, err := s.Marks(t.Context(), u)
-	if d := cmp.Diff(map[topology.ChannelID]readstate.Mark{"C1": {Seq: 10, Message: message}}, marks); err != nil || d != "" {
+	if d := cmp.Diff(map[topology.ChannelID]readstate.Position{"C1": {Seq: 10, Message: message}}, marks); err != nil || d != "" {
 		t.Fatalf("%v\n%s", err, d)
 	}
 	count := func(want uint64) {
@@ -65,15 +65,15 @@ func TestReadState_RowsOfEarlierVersions(t *testing.T) {
 		t.Fatal(err)
 	}
 	count(3)
-	put := func(m, want readstate.Mark) {
+	put := func(m, want readstate.Position) {
 		t.Helper()
 		if got, err := s.Put(t.Context(), u, "C1", m); err != nil || got != want {
 			t.Fatalf("%+v, %v; want %+v", got, err, want)
 		}
 	}
-	put(readstate.Mark{Rev: reply.Rev}, readstate.Mark{Seq: 10, Rev: reply.Rev, Message: message})
+	put(readstate.Position{Rev: reply.Rev}, readstate.Position{Seq: 10, Rev: reply.Rev, Message: message})
 	count(2)
 	const next = "01J8ZB5V3G000000010000000B"
-	put(readstate.Mark{Seq: 11, Message: next}, readstate.Mark{Seq: 11, Rev: reply.Rev, Message: next})
+	put(readstate.Position{Seq: 11, Message: next}, readstate.Position{Seq: 11, Rev: reply.Rev, Message: next})
 	count(1)
 }

@@ -13,7 +13,7 @@ import (
 type retryFS struct {
 	vfs.FS
 
-	retrier *disk.Patience
+	retrier *disk.Retrier
 }
 
 // Unwrap implements vfs.FS.
@@ -55,7 +55,7 @@ func (p retryFS) Rename(from, to string) error {
 type retryFile struct {
 	vfs.File
 
-	retrier *disk.Patience
+	retrier *disk.Retrier
 }
 
 // Write implements vfs.File. If the disk fills up during the write, it retries the remaining bytes.

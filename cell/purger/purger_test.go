@@ -250,7 +250,7 @@ func (c *cell) fill(ch topology.ChannelID) topology.ChannelRef {
 	c.must(err)
 	post, err := c.servers.Post(ctx, channel.Post{Channel: ref, Author: "ann", Text: "soup, <@bob|bob>?", Key: "k"})
 	c.must(err)
-	_, err = c.db.ReadState().Put(ctx, readstate.User{Place: place, ID: "bob"}, ch, readstate.Mark{Seq: 1, Message: post.ID})
+	_, err = c.db.ReadState().Put(ctx, readstate.User{Place: place, ID: "bob"}, ch, readstate.Position{Seq: 1, Message: post.ID})
 	c.must(err)
 	c.eventually("it is indexed", func() bool {
 		hits, err := c.index.Find(ctx, search.Query{Place: place, Channels: []topology.ChannelID{ch}, Everything: true, Limit: 5})
@@ -370,7 +370,7 @@ type lateHistory struct {
 	asked atomic.Int64
 }
 
-func (h *lateHistory) Mark(ctx context.Context, ch topology.ChannelRef) (history.Mark, error) {
+func (h *lateHistory) Mark(ctx context.Context, ch topology.ChannelRef) (history.Checkpoint, error) {
 	h.asked.Add(1)
 	m, err := h.Store.Mark(ctx, ch)
 	if h.lag.Load() {

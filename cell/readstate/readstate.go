@@ -8,10 +8,10 @@ import (
 	"parley/internal/topology"
 )
 
-// Mark is a user's read position in a channel. The user has read the top-level messages up to Seq,
+// Position is a user's read position in a channel. The user has read the top-level messages up to Seq,
 // and all replies written before that message. Message is its ID, or empty if the user has read
 // none. If Rev is not 0, the user has also read all replies up to Rev.
-type Mark struct {
+type Position struct {
 	Version uint64 // a future "mark unread" feature will increment this
 	Seq     topology.Seq
 	Rev     topology.Rev
@@ -20,7 +20,7 @@ type Mark struct {
 
 // With merges two read positions of a user in a channel. The higher Version wins; for equal
 // versions, the result has the higher Seq and the higher Rev. The merge is commutative.
-func (m Mark) With(o Mark) Mark {
+func (m Position) With(o Position) Position {
 	if m.Version != o.Version {
 		if m.Version > o.Version {
 			return m
@@ -86,7 +86,7 @@ func (f From) Counts(seq topology.Seq, stored topology.Rev) bool {
 // Store stores read positions and mentions. Package readstatetest tests each clause of the
 // contract:
 //
-//  1. Put atomically and durably merges m into the stored read position (Mark.With) and returns the
+//  1. Put atomically and durably merges m into the stored read position (Position.With) and returns the
 //     result.
 //  2. Marks returns all of a user's read positions by channel. MarksOf does the same for many users
 //     in few round trips, returning the results in the order of us.
@@ -95,9 +95,9 @@ func (f From) Counts(seq topology.Seq, stored topology.Rev) bool {
 //     this user or of the whole channel, up to MentionsMax. A change that mentions both counts
 //     once.
 type Store interface {
-	Put(ctx context.Context, u User, ch topology.ChannelID, m Mark) (Mark, error)
-	Marks(ctx context.Context, u User) (map[topology.ChannelID]Mark, error)
-	MarksOf(ctx context.Context, us []User) ([]map[topology.ChannelID]Mark, error)
+	Put(ctx context.Context, u User, ch topology.ChannelID, m Position) (Position, error)
+	Marks(ctx context.Context, u User) (map[topology.ChannelID]Position, error)
+	MarksOf(ctx context.Context, us []User) ([]map[topology.ChannelID]Position, error)
 	AddMentions(ctx context.Context, ms []Mention) error
 	Mentions(ctx context.Context, u User, from map[topology.ChannelID]From) (map[topology.ChannelID]uint64, error)
 }

@@ -7,7 +7,7 @@ import (
 )
 
 func TestMark_With(t *testing.T) {
-	type mark = readstate.Mark
+	type mark = readstate.Position
 	for name, c := range map[string]struct{ a, b, want mark }{
 		"the first":                {mark{}, mark{Seq: 3, Rev: 5, Message: "3"}, mark{Seq: 3, Rev: 5, Message: "3"}},
 		"a later message":          {mark{Seq: 3, Message: "3"}, mark{Seq: 4, Message: "4"}, mark{Seq: 4, Message: "4"}},

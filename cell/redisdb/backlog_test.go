@@ -35,14 +35,14 @@ type backlogMachine struct {
 	b       backlog
 	gen     *generation
 	waiting map[*putCall]chan error
-	put     map[string]readstate.Mark // by key in the journal, as all here
+	put     map[string]readstate.Position // by key in the journal, as all here
 	acked   map[string]string
 	journal map[string]string
 }
 
 func newBacklogMachine(t *rapid.T) *backlogMachine {
 	m := &backlogMachine{
-		gen: newGeneration("g"), waiting: map[*putCall]chan error{}, put: map[string]readstate.Mark{},
+		gen: newGeneration("g"), waiting: map[*putCall]chan error{}, put: map[string]readstate.Position{},
 		acked: map[string]string{}, journal: map[string]string{},
 	}
 	none, err := newMetrics(nil)

@@ -50,7 +50,7 @@ func BenchmarkMarks(b *testing.B) {
 	for i := range chs {
 		chs[i] = topology.ChannelID(fmt.Sprintf("C01ARZ3NDEKTSV4RRFFQ6%05d", i))
 	}
-	mark := func(i int) (topology.UserID, topology.ChannelID, readstate.Mark) {
+	mark := func(i int) (topology.UserID, topology.ChannelID, readstate.Position) {
 		return ids[i%benchUsers], chs[i/benchUsers%benchChannels], seqMark(i)
 	}
 	var at atomic.Int64
@@ -146,7 +146,7 @@ func newRawMarks(b *testing.B, d *DB, cfg Config) *rawMarks {
 	return r
 }
 
-func (r *rawMarks) put(ctx context.Context, user, channel string, m readstate.Mark) error {
+func (r *rawMarks) put(ctx context.Context, user, channel string, m readstate.Position) error {
 	c := &rawCall{key: r.prefix + user, field: channel, value: encodeMark(m), done: make(chan error, 1)}
 	l := r.lanes[int(user[len(user)-1])%len(r.lanes)]
 	l.mu.Lock()

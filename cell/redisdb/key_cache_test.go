@@ -68,7 +68,7 @@ func (k *keysOnly) left() []string {
 
 func mark(p topology.Place, u topology.UserID, ch topology.ChannelID, process string) readstate.Entry {
 	key := appendMarkKey(nil, readstate.User{Place: p, ID: u}, ch, process)
-	return readstate.Entry{Key: key, Value: []byte(encodeMark(readstate.Mark{Seq: 1, Message: "m"}))}
+	return readstate.Entry{Key: key, Value: []byte(encodeMark(readstate.Position{Seq: 1, Message: "m"}))}
 }
 
 func TestHarvest(t *testing.T) {

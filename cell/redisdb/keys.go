@@ -50,12 +50,12 @@ const (
 // encodeMark returns the stored form of a read position: version and seq in hexadecimal, so that
 // they compare as strings (Lua numbers lack the precision), then the message ID, then the rev if
 // there is one. Older releases, which have no rev, read it as part of the message ID.
-func encodeMark(m readstate.Mark) string {
+func encodeMark(m readstate.Position) string {
 	var buf [markDigits + 32]byte
 	return string(appendMark(buf[:0], m))
 }
 
-func appendMark(b []byte, m readstate.Mark) []byte {
+func appendMark(b []byte, m readstate.Position) []byte {
 	var raw [16]byte
 	binary.BigEndian.PutUint64(raw[:8], m.Version)
 	binary.BigEndian.PutUint64(raw[8:], uint64(m.Seq))
@@ -67,15 +67,15 @@ func appendMark(b []byte, m readstate.Mark) []byte {
 	return append(append(b, 0), raw[8-markTail+1:8]...)
 }
 
-func decodeMark(s string) (readstate.Mark, error) {
+func decodeMark(s string) (readstate.Position, error) {
 	var raw [16]byte
 	if len(s) < markDigits {
-		return readstate.Mark{}, errUnreadable()
+		return readstate.Position{}, errUnreadable()
 	}
 	if _, err := hex.Decode(raw[:], []byte(s[:markDigits])); err != nil {
-		return readstate.Mark{}, errUnreadable()
+		return readstate.Position{}, errUnreadable()
 	}
-	m := readstate.Mark{Version: binary.BigEndian.Uint64(raw[:8]), Seq: topology.Seq(binary.BigEndian.Uint64(raw[8:]))}
+	m := readstate.Position{Version: binary.BigEndian.Uint64(raw[:8]), Seq: topology.Seq(binary.BigEndian.Uint64(raw[8:]))}
 	message := s[markDigits:]
 	if at := len(message) - markTail; at >= 0 && message[at] == 0 {
 		var rev [8]byte

@@ -200,9 +200,9 @@ func TestReadState_IsFilledAgain(t *testing.T) {
 			j := &journal{}
 			one, two := open(t, cfg, Deps{Name: "s1", Journal: j}), open(t, cfg, Deps{Name: "s2", Journal: j})
 			u := readstate.User{Place: topology.Place{Workspace: "W", Generation: 1}, ID: "U"}
-			put := func(d *DB, seq topology.Seq) readstate.Mark {
+			put := func(d *DB, seq topology.Seq) readstate.Position {
 				t.Helper()
-				got, err := d.ReadState().Put(t.Context(), u, "C", readstate.Mark{Seq: seq})
+				got, err := d.ReadState().Put(t.Context(), u, "C", readstate.Position{Seq: seq})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -223,7 +223,7 @@ func TestReadState_IsFilledAgain(t *testing.T) {
 			before := j.replays
 			lose(p)
 			for _, d := range []*DB{two, one} {
-				var got map[topology.ChannelID]readstate.Mark
+				var got map[topology.ChannelID]readstate.Position
 				eventually(t, 10*time.Second, "marks", func() bool {
 					got, err = d.ReadState().Marks(t.Context(), u)
 					return err == nil
@@ -255,7 +255,7 @@ func TestReadState_JournalAway(t *testing.T) {
 	u := readstate.User{Place: topology.Place{Workspace: "W", Generation: 1}, ID: "U"}
 	ch := func(i int) topology.ChannelID { return topology.ChannelID("C" + strconv.Itoa(i)) }
 	put := func(i, seq int) error {
-		_, err := d.ReadState().Put(t.Context(), u, ch(i), readstate.Mark{Seq: topology.Seq(seq)})
+		_, err := d.ReadState().Put(t.Context(), u, ch(i), readstate.Position{Seq: topology.Seq(seq)})
 		return err
 	}
 	if err := put(0, 1); err != nil { // it is filled now
@@ -288,7 +288,7 @@ func TestReadState_JournalAway(t *testing.T) {
 	if err := p.do("FLUSHALL"); err != nil {
 		t.Fatal(err)
 	}
-	var got map[topology.ChannelID]readstate.Mark
+	var got map[topology.ChannelID]readstate.Position
 	eventually(t, 10*time.Second, "marks", func() (ok bool) {
 		m, err := d.ReadState().Marks(t.Context(), u)
 		got = m
@@ -321,7 +321,7 @@ func TestReadState_MarksUnderFire(t *testing.T) {
 					return
 				default:
 				}
-				if got, err := d.ReadState().Put(context.Background(), user(i), "C", readstate.Mark{Seq: seq}); err == nil {
+				if got, err := d.ReadState().Put(context.Background(), user(i), "C", readstate.Position{Seq: seq}); err == nil {
 					if got.Seq < acked[i] {
 						t.Errorf("user %d: mark %d after %d", i, got.Seq, acked[i])
 					}
@@ -428,6 +428,6 @@ func user(id topology.UserID) readstate.User {
 	return readstate.User{Place: topology.Place{Workspace: "W", Generation: 1}, ID: id}
 }
 
-func seqMark(seq int) readstate.Mark {
-	return readstate.Mark{Seq: topology.Seq(seq), Message: "01ARZ3NDEKTSV4RRFFQ69G5FAV"}
+func seqMark(seq int) readstate.Position {
+	return readstate.Position{Seq: topology.Seq(seq), Message: "01ARZ3NDEKTSV4RRFFQ69G5FAV"}
 }

@@ -47,7 +47,7 @@ func TestForget_OldSnapshot(t *testing.T) {
 		u := readstate.User{Place: topology.Place{Workspace: "W1", Generation: 1}, ID: "Uann"}
 		mark := func() {
 			for _, ch := range []topology.ChannelID{"Cold", "Cnew"} {
-				if _, err := d.reads.Put(t.Context(), u, ch, readstate.Mark{Seq: 1, Message: "m"}); err != nil {
+				if _, err := d.reads.Put(t.Context(), u, ch, readstate.Position{Seq: 1, Message: "m"}); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -58,7 +58,7 @@ func TestForget_OldSnapshot(t *testing.T) {
 		}
 		name := owner(u.Place, string(u.ID))
 		bucket := d.reads.buckets.forName(name)
-		if err := d.client.HSet(t.Context(), d.reads.key(bucket, "m:", name), "Cold", encodeMark(readstate.Mark{Seq: 1, Message: "m"})).Err(); err != nil {
+		if err := d.client.HSet(t.Context(), d.reads.key(bucket, "m:", name), "Cold", encodeMark(readstate.Position{Seq: 1, Message: "m"})).Err(); err != nil {
 			t.Fatal(err)
 		}
 		if err := d.client.Del(t.Context(), d.reads.gates.key(bucket)).Err(); err != nil {
@@ -82,7 +82,7 @@ func TestForget_ManyCalls(t *testing.T) {
 		us := []topology.UserID{"Uann", "Ubob", "Ucid"}
 		mark := func(seq topology.Seq) {
 			for _, u := range us {
-				if _, err := d.reads.Put(t.Context(), readstate.User{Place: p, ID: u}, "C1", readstate.Mark{Seq: seq, Message: "m"}); err != nil {
+				if _, err := d.reads.Put(t.Context(), readstate.User{Place: p, ID: u}, "C1", readstate.Position{Seq: seq, Message: "m"}); err != nil {
 					t.Fatal(err)
 				}
 			}

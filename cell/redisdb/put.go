@@ -28,12 +28,12 @@ var (
 )
 
 // Put implements readstate.Store. Concurrent calls are batched, both to Redis and to the journal.
-func (s *readStateStore) Put(ctx context.Context, u readstate.User, ch topology.ChannelID, m readstate.Mark) (readstate.Mark, error) {
+func (s *readStateStore) Put(ctx context.Context, u readstate.User, ch topology.ChannelID, m readstate.Position) (readstate.Position, error) {
 	if err := contextError(ctx); err != nil {
-		return readstate.Mark{}, err
+		return readstate.Position{}, err
 	}
 	if err := checkNames(u, ch); err != nil {
-		return readstate.Mark{}, err
+		return readstate.Position{}, err
 	}
 	if _, hasDeadline := ctx.Deadline(); !hasDeadline { // prefer the caller's deadline: a timer costs as much as the write
 		var cancel context.CancelFunc
@@ -46,10 +46,10 @@ func (s *readStateStore) Put(ctx context.Context, u readstate.User, ch topology.
 	for {
 		c.done = done
 		if _, err := s.gates.await(ctx, c.bucket); err != nil {
-			return readstate.Mark{}, err
+			return readstate.Position{}, err
 		}
 		if !s.queues.push(c) {
-			return readstate.Mark{}, withRetryAfter(problem.New(problem.Unavailable, "too many read position updates in progress; try again"))
+			return readstate.Position{}, withRetryAfter(problem.New(problem.Unavailable, "too many read position updates in progress; try again"))
 		}
 		select {
 		case err := <-done:
@@ -62,7 +62,7 @@ func (s *readStateStore) Put(ctx context.Context, u readstate.User, ch topology.
 			}
 			return decodeMark(c.stored)
 		case <-ctx.Done():
-			return readstate.Mark{}, withRetryAfter(problem.Wrap(ctx.Err(), problem.Unknown, "read position update timed out or was canceled; it may have been applied"))
+			return readstate.Position{}, withRetryAfter(problem.Wrap(ctx.Err(), problem.Unknown, "read position update timed out or was canceled; it may have been applied"))
 		}
 	}
 }
@@ -77,7 +77,7 @@ func waitForMigration(ctx context.Context, until *time.Time) bool {
 }
 
 // newCall builds a putCall. The key and value share one allocation, because this is a hot path.
-func (s *readStateStore) newCall(u readstate.User, ch topology.ChannelID, m readstate.Mark) *putCall {
+func (s *readStateStore) newCall(u readstate.User, ch topology.ChannelID, m readstate.Position) *putCall {
 	var buf [256]byte
 	b := appendOwner(buf[:0], u.Place, string(u.ID))
 	name := len(b)

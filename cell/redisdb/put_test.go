@@ -16,10 +16,10 @@ const (
 // TestMarks_BothVersionsReadThem: earlier versions compare the digits and take the rest
 // for the message.
 func TestMarks_BothVersionsReadThem(t *testing.T) {
-	if got, err := decodeMark(tenBefore); err != nil || got != (readstate.Mark{Seq: 10, Message: messageTen}) {
+	if got, err := decodeMark(tenBefore); err != nil || got != (readstate.Position{Seq: 10, Message: messageTen}) {
 		t.Errorf("%+v, %v", got, err)
 	}
-	for _, m := range []readstate.Mark{
+	for _, m := range []readstate.Position{
 		{},
 		{Seq: 10, Message: messageTen},
 		{Seq: 10, Rev: 1, Message: messageTen},

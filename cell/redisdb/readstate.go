@@ -97,7 +97,7 @@ func (s *readStateStore) call(ctx context.Context, bucket int, op string, keys [
 }
 
 // Marks implements readstate.Store.
-func (s *readStateStore) Marks(ctx context.Context, u readstate.User) (map[topology.ChannelID]readstate.Mark, error) {
+func (s *readStateStore) Marks(ctx context.Context, u readstate.User) (map[topology.ChannelID]readstate.Position, error) {
 	if err := contextError(ctx); err != nil {
 		return nil, err
 	}
@@ -110,12 +110,12 @@ func (s *readStateStore) Marks(ctx context.Context, u readstate.User) (map[topol
 	return parseMarks(cmd)
 }
 
-func parseMarks(cmd *redis.Cmd) (map[topology.ChannelID]readstate.Mark, error) {
+func parseMarks(cmd *redis.Cmd) (map[topology.ChannelID]readstate.Position, error) {
 	kv, err := cmd.StringSlice()
 	if err != nil {
 		return nil, unavailable(err)
 	}
-	out := make(map[topology.ChannelID]readstate.Mark, len(kv)/2)
+	out := make(map[topology.ChannelID]readstate.Position, len(kv)/2)
 	for i := 0; i+1 < len(kv); i += 2 {
 		if out[topology.ChannelID(kv[i])], err = decodeMark(kv[i+1]); err != nil {
 			return nil, err
@@ -125,7 +125,7 @@ func parseMarks(cmd *redis.Cmd) (map[topology.ChannelID]readstate.Mark, error) {
 }
 
 // MarksOf implements readstate.Store. It pipelines the reads, with one round trip per server.
-func (s *readStateStore) MarksOf(ctx context.Context, us []readstate.User) ([]map[topology.ChannelID]readstate.Mark, error) {
+func (s *readStateStore) MarksOf(ctx context.Context, us []readstate.User) ([]map[topology.ChannelID]readstate.Position, error) {
 	if err := contextError(ctx); err != nil {
 		return nil, err
 	}
@@ -139,7 +139,7 @@ func (s *readStateStore) MarksOf(ctx context.Context, us []readstate.User) ([]ma
 		}
 	}
 	_, _ = p.Exec(ctx) // errors are checked per command
-	out := make([]map[topology.ChannelID]readstate.Mark, len(us))
+	out := make([]map[topology.ChannelID]readstate.Position, len(us))
 	for i, u := range us {
 		var err error
 		if cmds[i] != nil && cmds[i].Err() == nil {

@@ -83,7 +83,7 @@ func TestReadState_SlotsMove(t *testing.T) {
 	}
 	const people = 300 // some in each bucket
 	put := func(d *DB, i int, seq topology.Seq) error {
-		_, err := d.ReadState().Put(t.Context(), user(i), "C1", readstate.Mark{Version: 1, Seq: seq})
+		_, err := d.ReadState().Put(t.Context(), user(i), "C1", readstate.Position{Version: 1, Seq: seq})
 		return err
 	}
 	for i := range people {

@@ -30,10 +30,10 @@ func TestReadState_EarlierVersions(t *testing.T) {
 		}}
 		d := open(t, cfg, Deps{Name: "process-2", Journal: j})
 		s, u := d.ReadState(), readstate.User{Place: topology.Place{Workspace: "W", Generation: 1}, ID: "ann"}
-		want := func(m readstate.Mark, mentions uint64) {
+		want := func(m readstate.Position, mentions uint64) {
 			t.Helper()
 			marks, err := s.Marks(t.Context(), u)
-			if d := cmp.Diff(map[topology.ChannelID]readstate.Mark{"C": m}, marks); err != nil || d != "" {
+			if d := cmp.Diff(map[topology.ChannelID]readstate.Position{"C": m}, marks); err != nil || d != "" {
 				t.Fatalf("%v\n%s", err, d)
 			}
 			n, err := s.Mentions(t.Context(), u, map[topology.ChannelID]readstate.From{"C": {Seq: m.Seq, Rev: m.Rev}})
@@ -41,16 +41,16 @@ func TestReadState_EarlierVersions(t *testing.T) {
 				t.Fatalf("%d mentions, %v; want %d", n["C"], err, mentions)
 			}
 		}
-		want(readstate.Mark{Seq: 10, Message: messageTen}, 1)
-		put := func(m, want readstate.Mark) {
+		want(readstate.Position{Seq: 10, Message: messageTen}, 1)
+		put := func(m, want readstate.Position) {
 			t.Helper()
 			if got, err := s.Put(t.Context(), u, "C", m); err != nil || got != want {
 				t.Fatalf("%+v, %v; want %+v", got, err, want)
 			}
 		}
-		put(readstate.Mark{Rev: 0x30}, readstate.Mark{Seq: 10, Rev: 0x30, Message: messageTen})
-		ours := readstate.Mark{Seq: 11, Rev: 0x30, Message: "01J8ZB5V3G000000010000000B"}
-		put(readstate.Mark{Seq: 11, Message: ours.Message}, ours)
+		put(readstate.Position{Rev: 0x30}, readstate.Position{Seq: 10, Rev: 0x30, Message: messageTen})
+		ours := readstate.Position{Seq: 11, Rev: 0x30, Message: "01J8ZB5V3G000000010000000B"}
+		put(readstate.Position{Seq: 11, Message: ours.Message}, ours)
 		want(ours, 0)
 
 		// An earlier version's script compares the digits: a higher mark of its own takes the
@@ -61,6 +61,6 @@ func TestReadState_EarlierVersions(t *testing.T) {
 		if err := d.client.HSet(t.Context(), d.reads.key(bucket, "m:", name), "C", theirs).Err(); err != nil {
 			t.Fatal(err)
 		}
-		want(readstate.Mark{Seq: 12, Message: "01J8ZB5V3G000000010000000C"}, 0)
+		want(readstate.Position{Seq: 12, Message: "01J8ZB5V3G000000010000000C"}, 0)
 	})
 }

@@ -35,7 +35,7 @@ func TestLanes_R3_LayoutChanges(t *testing.T) {
 				next[i%4]++
 				seq := next[i%4]
 				mu.Unlock()
-				got, err := d.ReadState().Put(t.Context(), user(topology.UserID("U"+strconv.Itoa(i%4))), "C", readstate.Mark{Seq: seq})
+				got, err := d.ReadState().Put(t.Context(), user(topology.UserID("U"+strconv.Itoa(i%4))), "C", readstate.Position{Seq: seq})
 				if err != nil || got.Seq < seq {
 					t.Errorf("put %d: %v, %v", seq, got, err)
 				}

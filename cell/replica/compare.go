@@ -146,7 +146,7 @@ func (c *comparison) compareChannel(ctx context.Context, h cellapi.CopyHead) err
 
 // localChecksum computes this cell's checksum as paced background work.
 func (c *comparison) localChecksum(ctx context.Context, want cellapi.CopyRange) (out cellapi.CopySum, err error) {
-	done, err := c.local.Pacer.Turn(ctx, pace.Import)
+	done, err := c.local.Pacer.Acquire(ctx, pace.Import)
 	if err != nil {
 		return out, err
 	}

@@ -226,8 +226,8 @@ func (c *copier) await(ctx context.Context, level cellapi.CopyLevel, passes int)
 // pass copies all new data and returns the level that the copy has reached.
 func (c *copier) pass(ctx context.Context) (cellapi.CopyLevel, error) {
 	if c.cutover.Load() {
-		c.Own.Pacer.Hush()
-		defer c.Own.Pacer.Hush() // all clients resume here next
+		c.Own.Pacer.Pause()
+		defer c.Own.Pacer.Pause() // all clients resume here next
 	}
 	row, source, heads, err := c.fetchState(ctx)
 	if err != nil {
@@ -527,7 +527,7 @@ func (c *copier) commit(ctx context.Context, r changeChunk) error {
 		g.SetLimit(adoptConcurrency)
 	}
 	limit := adoptChanges
-	if !c.Own.Pacer.Alone() {
+	if !c.Own.Pacer.Idle() {
 		limit = adoptChangesBusy
 	}
 	for i, cs := range r.byRange {

@@ -165,7 +165,7 @@ func (l *logReader) nextChunk(ctx context.Context) ([]byte, error) {
 
 func (l *logReader) chunkLimit() int {
 	switch {
-	case l.Pacer.Alone(), l.fenced:
+	case l.Pacer.Idle(), l.fenced:
 		return chunkBytes
 	case l.Apart:
 		return chunkBytesRemote

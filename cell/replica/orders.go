@@ -63,7 +63,7 @@ func (o *Orders) Carry(ctx context.Context, ws topology.WorkspaceID, in cellapi.
 	}
 	step := directory.Step(in.Step)
 	if step == directory.StepFence { // the write pause starts here
-		o.target.Own.Pacer.Hush()
+		o.target.Own.Pacer.Pause()
 	}
 	row, err := o.target.Directory.Move(ctx, directory.Order{
 		Workspace: ws, Move: in.Move, Step: step, Epoch: in.Epoch, Owner: in.Owner, Slug: in.Slug, Name: in.Name,

@@ -99,7 +99,7 @@ func (c *copier) mergePositions(ctx context.Context, u cellapi.CopyUser) error {
 		return err
 	}
 	for _, m := range u.Marks {
-		mark := readstate.Mark{Version: m.Version, Seq: m.Seq, Rev: m.Rev, Message: m.Message}
+		mark := readstate.Position{Version: m.Version, Seq: m.Seq, Rev: m.Rev, Message: m.Message}
 		if have[m.Channel].With(mark) == have[m.Channel] {
 			continue
 		}

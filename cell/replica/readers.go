@@ -52,7 +52,7 @@ func NewReaders(s readstate.Store) *Readers {
 // Put implements readstate.Store. An update recorded after the final pass is not lost: the gateway
 // rechecks that this cell serves the workspace before it responds, and otherwise redirects the
 // request to the target cell.
-func (r *Readers) Put(ctx context.Context, u readstate.User, ch topology.ChannelID, m readstate.Mark) (readstate.Mark, error) {
+func (r *Readers) Put(ctx context.Context, u readstate.User, ch topology.ChannelID, m readstate.Position) (readstate.Position, error) {
 	now, err := r.Store.Put(ctx, u, ch, m)
 	if r.numTracked.Load() > 0 {
 		r.markDirty(u)

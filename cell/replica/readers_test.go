@@ -14,7 +14,7 @@ import (
 // taking is a store that takes all marks.
 type taking struct{ readstate.Store }
 
-func (taking) Put(_ context.Context, _ readstate.User, _ topology.ChannelID, m readstate.Mark) (readstate.Mark, error) {
+func (taking) Put(_ context.Context, _ readstate.User, _ topology.ChannelID, m readstate.Position) (readstate.Position, error) {
 	return m, nil
 }
 
@@ -23,7 +23,7 @@ func TestReaders(t *testing.T) {
 	put := func(p topology.Place, us ...topology.UserID) {
 		t.Helper()
 		for _, u := range us {
-			if _, err := r.Put(t.Context(), readstate.User{Place: p, ID: u}, "C1", readstate.Mark{Seq: 1}); err != nil {
+			if _, err := r.Put(t.Context(), readstate.User{Place: p, ID: u}, "C1", readstate.Position{Seq: 1}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -54,7 +54,7 @@ func TestReaders_TooMany(t *testing.T) {
 	r := replica.NewReaders(taking{})
 	_, _, token := r.Since(here, "")
 	for i := range 10_001 {
-		if _, err := r.Put(t.Context(), readstate.User{Place: here, ID: topology.UserID(strconv.Itoa(i))}, "C1", readstate.Mark{Seq: 1}); err != nil {
+		if _, err := r.Put(t.Context(), readstate.User{Place: here, ID: topology.UserID(strconv.Itoa(i))}, "C1", readstate.Position{Seq: 1}); err != nil {
 			t.Fatal(err)
 		}
 	}

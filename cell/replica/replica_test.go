@@ -240,7 +240,7 @@ func testMove(t *testing.T, older bool) {
 		t.Errorf("the first pass brought %+v", p)
 	}
 	say(2)
-	mark := readstate.Mark{Seq: last[0].Seq, Message: last[0].ID}
+	mark := readstate.Position{Seq: last[0].Seq, Message: last[0].ID}
 	_, err := from.marks.Put(t.Context(), readstate.User{Place: here, ID: "bob"}, "C0", mark)
 	from.must(err)
 	from.order("closing", 7)
@@ -420,7 +420,7 @@ func (c *cell) logOf(ref topology.ChannelRef) (log []change.Change) {
 		c.must(err)
 		log = append(log, ch)
 	}
-	for m := (history.Mark{}); m.Applied < topology.Rev(len(log)); {
+	for m := (history.Checkpoint{}); m.Applied < topology.Rev(len(log)); {
 		m, err = c.db.History().Mark(c.t.Context(), ref)
 		c.must(err)
 	}

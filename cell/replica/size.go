@@ -36,7 +36,7 @@ const (
 // size estimates how much data a copy of the workspace transfers. It samples the change size from
 // the middle of the longest channels.
 func (s *Source) size(ctx context.Context, row directory.Workspace) (out cellapi.CopySize, err error) {
-	done, err := s.Pacer.Turn(ctx, pace.Import)
+	done, err := s.Pacer.Acquire(ctx, pace.Import)
 	if err != nil {
 		return out, problem.Wrap(err, problem.Unavailable, "the cell is busy serving users; try again")
 	}

@@ -110,7 +110,7 @@ func (s *Source) throttle(row directory.Workspace, r *http.Request) (done func()
 	if row.State == directory.StateFenced || isUrgent(r) { // users are waiting for cutover, or the request is small
 		return func() {}, nil
 	}
-	done, err = s.Pacer.Turn(r.Context(), pace.Import)
+	done, err = s.Pacer.Acquire(r.Context(), pace.Import)
 	if err != nil {
 		return nil, problem.Wrap(err, problem.Unavailable, "the cell is busy serving users; try again")
 	}

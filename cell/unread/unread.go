@@ -101,7 +101,7 @@ func (c *Counter) MarkAllRead(ctx context.Context, p topology.Place, ch topology
 const putConcurrency = 64
 
 // put stores a read position and notifies the user's sessions.
-func (c *Counter) put(ctx context.Context, p topology.Place, u topology.UserID, ch topology.ChannelID, m readstate.Mark) error {
+func (c *Counter) put(ctx context.Context, p topology.Place, u topology.UserID, ch topology.ChannelID, m readstate.Position) error {
 	if _, err := c.store.Put(ctx, readstate.User{Place: p, ID: u}, ch, m); err != nil {
 		return err
 	}
@@ -111,18 +111,18 @@ func (c *Counter) put(ctx context.Context, p topology.Place, u topology.UserID, 
 
 // positionAt returns the read position of a user who has read m. Reading a reply does not mark any
 // top-level message as read.
-func positionAt(m topology.MessageID) (readstate.Mark, error) {
+func positionAt(m topology.MessageID) (readstate.Position, error) {
 	if m == "" {
-		return readstate.Mark{}, problem.Field("last_read_message_id", "is required")
+		return readstate.Position{}, problem.Field("last_read_message_id", "is required")
 	}
 	id, err := change.ParseID(m)
 	switch {
 	case err != nil:
-		return readstate.Mark{}, problem.Field("last_read_message_id", "must be the ID of a message or reply")
+		return readstate.Position{}, problem.Field("last_read_message_id", "must be the ID of a message or reply")
 	case id.ReplyRev != 0:
-		return readstate.Mark{Rev: id.ReplyRev}, nil
+		return readstate.Position{Rev: id.ReplyRev}, nil
 	default:
-		return readstate.Mark{Seq: id.Seq, Message: m}, nil
+		return readstate.Position{Seq: id.Seq, Message: m}, nil
 	}
 }
 

@@ -147,7 +147,7 @@ func (s *searchIndexer) batchSize(l lane) int {
 	switch {
 	case l == liveLane:
 		return liveBatchSize
-	case s.pacer.Alone():
+	case s.pacer.Idle():
 		return bulkBatchSize
 	default:
 		return bulkBatchSizeBusy
@@ -159,7 +159,7 @@ func (s *searchIndexer) batchSize(l lane) int {
 func (s *searchIndexer) indexSpans(ctx context.Context, l lane, spans []*span) error {
 	ctx, cancel := context.WithTimeout(ctx, handleTimeout)
 	defer cancel()
-	done, err := s.pacer.Turn(ctx, [numLanes]pace.Kind{pace.Fresh, pace.Old}[l])
+	done, err := s.pacer.Acquire(ctx, [numLanes]pace.Kind{pace.Fresh, pace.Old}[l])
 	if err != nil {
 		s.backlog.requeue(l, spans)
 		return err

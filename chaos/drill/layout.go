@@ -93,7 +93,7 @@ const (
 func newLayout(ctx context.Context, dir string, cfg Config) (*layout, error) {
 	engines := cfg.Engines
 	p := ports{rig.NewPorts(ctx)}
-	defer p.LetGo()
+	defer p.Release()
 	place, err := rig.Open(dir)
 	if err != nil {
 		return nil, err

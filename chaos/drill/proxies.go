@@ -86,13 +86,13 @@ func engineNetworkDrills() (out []Drill) {
 	} {
 		for _, s := range []struct {
 			name, title string
-			faults      fault.Weather
+			faults      fault.StreamFaults
 			duration    time.Duration
 			budget      budget
 		}{
-			{"slow", "every response from %s is delayed by 500 ms", fault.Weather{Delay: addedLatency}, outageDuration, e.slow},
-			{"resets", "1 %% of the packets between the cell and %s trigger a connection reset", fault.Weather{Reset: 0.01}, outageDuration, e.resets},
-			{"blackhole", "all traffic between the cell and %s is dropped for 30 s", fault.Weather{Cut: true}, hangDuration, e.unreachable},
+			{"slow", "every response from %s is delayed by 500 ms", fault.StreamFaults{Delay: addedLatency}, outageDuration, e.slow},
+			{"resets", "1 %% of the packets between the cell and %s trigger a connection reset", fault.StreamFaults{Reset: 0.01}, outageDuration, e.resets},
+			{"blackhole", "all traffic between the cell and %s is dropped for 30 s", fault.StreamFaults{Cut: true}, hangDuration, e.unreachable},
 		} {
 			out = append(out, Drill{
 				Name: e.name + "-" + s.name, Title: fmt.Sprintf(s.title, e.title), P99: s.budget.p99, Max: s.budget.max,
@@ -111,7 +111,7 @@ func engineNetworkDrills() (out []Drill) {
 
 // injectNetworkFaults temporarily applies faults to an engine's proxies. It fails if no traffic was
 // affected.
-func (w *cluster) injectNetworkFaults(ctx context.Context, engine string, faults fault.Weather, d time.Duration) error {
+func (w *cluster) injectNetworkFaults(ctx context.Context, engine string, faults fault.StreamFaults, d time.Duration) error {
 	proxies := w.proxiesFor(engine)
 	for _, to := range proxies {
 		to.Set(faults)
@@ -119,7 +119,7 @@ func (w *cluster) injectNetworkFaults(ctx context.Context, engine string, faults
 	err := sleep.For(ctx, w.outageLength(d))
 	affected := int64(0)
 	for _, to := range proxies {
-		affected += to.Set(fault.Weather{})
+		affected += to.Set(fault.StreamFaults{})
 	}
 	if err == nil && affected == 0 {
 		err = fmt.Errorf("the injected network fault affected no traffic to or from %s", engine)

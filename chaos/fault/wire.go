@@ -15,8 +15,8 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// Weather describes the network faults applied to TCP streams. The zero value applies none.
-type Weather struct {
+// StreamFaults describes the network faults applied to TCP streams. The zero value applies none.
+type StreamFaults struct {
 	// Delay is the latency added to each response from the target.
 	Delay time.Duration
 	// Reset is the probability, from 0 to 1, that a chunk in either direction triggers a connection
@@ -39,7 +39,7 @@ type Wire struct {
 	proxy *toxiproxy.Proxy
 
 	mu       sync.Mutex
-	faults   Weather
+	faults   StreamFaults
 	changed  chan struct{} // closed and replaced by Set
 	affected atomic.Int64  // chunks delayed, dropped or reset
 }
@@ -81,7 +81,7 @@ func (w *Wire) add(direction stream.Direction, kind string, toxicity float64, t 
 }
 
 // Set replaces the active faults and returns the number of chunks that the previous ones affected.
-func (w *Wire) Set(faults Weather) (affected int64) {
+func (w *Wire) Set(faults StreamFaults) (affected int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.faults = faults
@@ -90,7 +90,7 @@ func (w *Wire) Set(faults Weather) (affected int64) {
 	return w.affected.Swap(0)
 }
 
-func (w *Wire) current() (Weather, <-chan struct{}) {
+func (w *Wire) current() (StreamFaults, <-chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.faults, w.changed
@@ -109,7 +109,7 @@ func (w *Wire) Accept() error {
 
 // Close stops the proxy and closes its connections.
 func (w *Wire) Close() {
-	w.Set(Weather{})
+	w.Set(StreamFaults{})
 	w.proxy.Stop()
 }
 
@@ -151,7 +151,7 @@ func (t *toxic) Pipe(stub *toxics.ToxicStub) {
 
 // forward sends a chunk after any configured delay. It returns false if the connection must be
 // closed instead.
-func (t *toxic) forward(stub *toxics.ToxicStub, c *stream.StreamChunk, faults Weather) bool {
+func (t *toxic) forward(stub *toxics.ToxicStub, c *stream.StreamChunk, faults StreamFaults) bool {
 	if faults.Reset > 0 && rand.Float64() < faults.Reset {
 		t.wire.affected.Add(1)
 		return false

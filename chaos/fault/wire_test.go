@@ -97,7 +97,7 @@ func TestWire_DelaysAnswers(t *testing.T) {
 		t.Fatal(err)
 	}
 	const delay = 150 * time.Millisecond
-	w.Set(fault.Weather{Delay: delay})
+	w.Set(fault.StreamFaults{Delay: delay})
 	began := time.Now()
 	if err := exchange(t, c, patience); err != nil {
 		t.Fatal(err)
@@ -105,7 +105,7 @@ func TestWire_DelaysAnswers(t *testing.T) {
 	if took := time.Since(began); took < delay {
 		t.Errorf("an answer came after %s", took)
 	}
-	if met := w.Set(fault.Weather{}); met != 1 {
+	if met := w.Set(fault.StreamFaults{}); met != 1 {
 		t.Errorf("%d pieces were delayed, not the one answer", met)
 	}
 }
@@ -117,7 +117,7 @@ func TestWire_Resets(t *testing.T) {
 	if err := exchange(t, c, patience); err != nil {
 		t.Fatal(err)
 	}
-	w.Set(fault.Weather{Reset: 1})
+	w.Set(fault.StreamFaults{Reset: 1})
 	if err := exchange(t, c, patience); !isReset(err) {
 		t.Errorf("the client got %v", err)
 	}
@@ -128,7 +128,7 @@ func TestWire_Resets(t *testing.T) {
 
 func TestWire_ResetsAbout(t *testing.T) {
 	w, at := newWire(t, newTarget(t))
-	w.Set(fault.Weather{Reset: 0.1})
+	w.Set(fault.StreamFaults{Reset: 0.1})
 	const count = 300
 	reset, c := 0, dial(t, at)
 	for range count {
@@ -151,14 +151,14 @@ func TestWire_CutIsSilent(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	w.Set(fault.Weather{Cut: true})
+	w.Set(fault.StreamFaults{Cut: true})
 	late := dial(t, at)
 	for _, c := range []net.Conn{busy, late} {
 		if err := exchange(t, c, 50*time.Millisecond); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("in a cut came %v", err)
 		}
 	}
-	w.Set(fault.Weather{})
+	w.Set(fault.StreamFaults{})
 	if err := exchange(t, busy, patience); !isReset(err) {
 		t.Errorf("a connection that lost something got %v", err)
 	}
@@ -176,7 +176,7 @@ func TestWire_CutHidesAnEnd(t *testing.T) {
 	if err := exchange(t, c, patience); err != nil {
 		t.Fatal(err)
 	}
-	w.Set(fault.Weather{Cut: true})
+	w.Set(fault.StreamFaults{Cut: true})
 	if err := c.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -185,7 +185,7 @@ func TestWire_CutHidesAnEnd(t *testing.T) {
 		t.Fatalf("in a cut the target saw the end: %v", err)
 	case <-time.After(100 * time.Millisecond):
 	}
-	w.Set(fault.Weather{})
+	w.Set(fault.StreamFaults{})
 	t.Log("after the cut the target saw", <-to.ended)
 }
 

@@ -33,10 +33,10 @@ func Room(dir string) (free, total uint64, err error) {
 // retryInterval is the delay between write attempts on a full disk.
 const retryInterval = 250 * time.Millisecond
 
-// Patience blocks and retries writes while the disk is full, for storage engines that cannot
+// Retrier blocks and retries writes while the disk is full, for storage engines that cannot
 // recover from a failed write. Writes resume as soon as space is freed, without a restart. It logs
 // when the first write blocks and when the last blocked write returns.
-type Patience struct {
+type Retrier struct {
 	log *slog.Logger
 
 	mu      sync.Mutex
@@ -45,14 +45,14 @@ type Patience struct {
 	stopped bool
 }
 
-// NewPatience returns a write retrier. log should identify the component that uses the disk.
-func NewPatience(log *slog.Logger) *Patience {
-	return &Patience{log: log, stop: make(chan struct{})}
+// NewRetrier returns a write retrier. log should identify the component that uses the disk.
+func NewRetrier(log *slog.Logger) *Retrier {
+	return &Retrier{log: log, stop: make(chan struct{})}
 }
 
 // Do calls write and retries it while it fails because the disk is full. After End, Do returns that
 // error instead of retrying.
-func (p *Patience) Do(write func() error) error {
+func (p *Retrier) Do(write func() error) error {
 	err := write()
 	if !IsFull(err) || !p.addWaiter(err) {
 		return err
@@ -78,7 +78,7 @@ func (p *Patience) Do(write func() error) error {
 }
 
 // Waits reports whether any write is blocked on a full disk.
-func (p *Patience) Waits() bool {
+func (p *Retrier) Waits() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.waiting > 0
@@ -86,7 +86,7 @@ func (p *Patience) Waits() bool {
 
 // End stops all current and future retries, so that shutdown does not wait for disk space. It is
 // idempotent.
-func (p *Patience) End() {
+func (p *Retrier) End() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.stopped {
@@ -95,7 +95,7 @@ func (p *Patience) End() {
 	}
 }
 
-func (p *Patience) addWaiter(err error) bool {
+func (p *Retrier) addWaiter(err error) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.stopped {
@@ -108,7 +108,7 @@ func (p *Patience) addWaiter(err error) bool {
 }
 
 // removeWaiter unregisters a blocked write and reports whether it was the last one.
-func (p *Patience) removeWaiter() bool {
+func (p *Retrier) removeWaiter() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.waiting--

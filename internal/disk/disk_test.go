@@ -21,7 +21,7 @@ var errFull = fmt.Errorf("write: %w", syscall.ENOSPC)
 func TestPatience_WaitsForRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
-		p := disk.NewPatience(slog.New(slog.NewTextHandler(&log, nil)))
+		p := disk.NewRetrier(slog.New(slog.NewTextHandler(&log, nil)))
 		began := time.Now()
 		write := func() error {
 			if time.Since(began) < time.Hour {
@@ -53,7 +53,7 @@ func TestPatience_WaitsForRoom(t *testing.T) {
 
 func TestPatience_EndsAndPassesOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := disk.NewPatience(slog.New(slog.DiscardHandler))
+		p := disk.NewRetrier(slog.New(slog.DiscardHandler))
 		other := errors.New("the disk is on fire")
 		if err := p.Do(func() error { return other }); !errors.Is(err, other) {
 			t.Errorf("another error: %v", err)

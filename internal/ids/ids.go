@@ -36,9 +36,9 @@ func Valid(k Kind, s string) bool {
 	return err == nil
 }
 
-// Made returns the creation time of an ID, with millisecond precision. It returns false if s is not
+// CreatedAt returns the creation time of an ID, with millisecond precision. It returns false if s is not
 // a valid ID of kind k.
-func Made(k Kind, s string) (time.Time, bool) {
+func CreatedAt(k Kind, s string) (time.Time, bool) {
 	if !Valid(k, s) {
 		return time.Time{}, false
 	}

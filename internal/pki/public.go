@@ -9,23 +9,23 @@ import (
 	"parley/internal/problem"
 )
 
-// Shown is a public-facing server certificate and key, issued by an external CA and presented to
+// PublicCert is a public-facing server certificate and key, issued by an external CA and presented to
 // end-user clients.
-type Shown struct {
+type PublicCert struct {
 	dir     string
 	current atomic.Pointer[tls.Certificate]
 }
 
-// LoadShown reads cert.pem and key.pem in a directory.
-func LoadShown(dir string) (*Shown, error) {
-	s := &Shown{dir: dir}
+// LoadPublicCert reads cert.pem and key.pem in a directory.
+func LoadPublicCert(dir string) (*PublicCert, error) {
+	s := &PublicCert{dir: dir}
 	_, err := s.Renew()
 	return s, err
 }
 
 // Renew reloads the files and reports whether they changed. If they are invalid or partially
 // written, it returns an error and keeps the current certificate.
-func (s *Shown) Renew() (renewed bool, err error) {
+func (s *PublicCert) Renew() (renewed bool, err error) {
 	cert, err := tls.LoadX509KeyPair(filepath.Join(s.dir, certFile), filepath.Join(s.dir, keyFile))
 	if err != nil {
 		return false, problem.Wrap(err, problem.Invalid, "cannot load a certificate from %s", s.dir)
@@ -39,9 +39,9 @@ func (s *Shown) Renew() (renewed bool, err error) {
 }
 
 // Ends returns the certificate's expiry time.
-func (s *Shown) Ends() time.Time { return s.current.Load().Leaf.NotAfter }
+func (s *PublicCert) Ends() time.Time { return s.current.Load().Leaf.NotAfter }
 
 // Public returns a server config that presents the current certificate.
-func (s *Shown) Public() *tls.Config {
+func (s *PublicCert) Public() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return s.current.Load(), nil }}
 }

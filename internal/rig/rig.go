@@ -20,7 +20,7 @@ import (
 // Loopback is the host that all processes listen on.
 const Loopback = "127.0.0.1"
 
-// Ports allocates free ports. It keeps them bound until LetGo is called, so that no port is
+// Ports allocates free ports. It keeps them bound until Release is called, so that no port is
 // returned twice. Err holds the first error.
 type Ports struct {
 	Err  error
@@ -68,8 +68,8 @@ func (p *Ports) find(listen func(addr string) (io.Closer, error)) string {
 	return ""
 }
 
-// LetGo releases the reserved ports, so that the cluster's processes can bind them.
-func (p *Ports) LetGo() {
+// Release releases the reserved ports, so that the cluster's processes can bind them.
+func (p *Ports) Release() {
 	for _, h := range p.held {
 		_ = h.Close() // the socket only reserved the port
 	}

@@ -16,7 +16,7 @@ func TestPorts_NoneTwice(t *testing.T) {
 	for range 200 {
 		tcp, udp = append(tcp, p.TCP()), append(udp, p.UDP())
 	}
-	p.LetGo()
+	p.Release()
 	if p.Err != nil {
 		t.Fatal(p.Err)
 	}

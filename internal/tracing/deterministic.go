@@ -36,14 +36,14 @@ func (s *Story) Begin(name string) *Span {
 }
 
 // Past records a child of the root span that has already finished.
-func (s *Story) Past(name string, from, to time.Time, attrs ...Fact) {
+func (s *Story) Past(name string, from, to time.Time, attrs ...Attr) {
 	if s != nil {
 		s.tracer.recordSpan(s.root, name, from, to, nil, attrs)
 	}
 }
 
 // Whole records the root span. Call it once, when the operation has finished.
-func (s *Story) Whole(name string, from, to time.Time, err error, attrs ...Fact) {
+func (s *Story) Whole(name string, from, to time.Time, err error, attrs ...Attr) {
 	if s == nil {
 		return
 	}

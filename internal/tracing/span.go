@@ -28,7 +28,7 @@ func (s *Span) Child(name string) *Span {
 }
 
 // Past records a child span that has already finished.
-func (s *Span) Past(name string, from, to time.Time, attrs ...Fact) {
+func (s *Span) Past(name string, from, to time.Time, attrs ...Attr) {
 	if s != nil {
 		s.tracer.recordSpan(s.span.SpanContext(), name, from, to, nil, attrs)
 	}
@@ -48,7 +48,7 @@ func formatTraceparent(c trace.SpanContext) string {
 }
 
 // Note sets attributes on the span.
-func (s *Span) Note(attrs ...Fact) {
+func (s *Span) Note(attrs ...Attr) {
 	if s != nil {
 		s.span.SetAttributes(attrs...)
 	}
@@ -69,18 +69,18 @@ func setError(s trace.Span, err error) {
 	}
 }
 
-// Fact is a span attribute.
-type Fact = attribute.KeyValue
+// Attr is a span attribute.
+type Attr = attribute.KeyValue
 
 // Text returns a string attribute.
-func Text[T ~string](key string, value T) Fact { return attribute.String("parley."+key, string(value)) }
+func Text[T ~string](key string, value T) Attr { return attribute.String("parley."+key, string(value)) }
 
 // Number returns an integer attribute.
-func Number[T ~int | ~int64 | ~uint64](key string, value T) Fact {
+func Number[T ~int | ~int64 | ~uint64](key string, value T) Attr {
 	return attribute.Int64("parley."+key, int64(value))
 }
 
-func (t *Tracer) recordSpan(parent trace.SpanContext, name string, from, to time.Time, err error, attrs []Fact) {
+func (t *Tracer) recordSpan(parent trace.SpanContext, name string, from, to time.Time, err error, attrs []Attr) {
 	s := t.startSpan(parent, name, trace.WithTimestamp(from), trace.WithAttributes(attrs...))
 	setError(s.span, err)
 	s.span.End(trace.WithTimestamp(to))

@@ -113,13 +113,13 @@ func checkLooks(t *testing.T, member, admin *client.Client) {
 	if err := read(); !problem.Is(err, problem.Denied) {
 		t.Errorf("an admin reads a private channel unseen: %v", err)
 	}
-	if err := admin.Look(step(t), ch.ID, "the auditors asked"); err != nil {
+	if err := admin.RequestAdminAccess(step(t), ch.ID, "the auditors asked"); err != nil {
 		t.Fatal(err)
 	}
 	if err := read(); err != nil {
 		t.Errorf("after a look was noted: %v", err)
 	}
-	if looks, err := member.Looks(step(t), ch.ID); err != nil || len(looks) != 1 || looks[0].Why != "the auditors asked" {
+	if looks, err := member.AdminAccessLog(step(t), ch.ID); err != nil || len(looks) != 1 || looks[0].Why != "the auditors asked" {
 		t.Errorf("members see %+v, %v", looks, err)
 	}
 }

@@ -219,7 +219,7 @@ type slowMarks struct {
 	takes time.Duration
 }
 
-func (s slowMarks) Put(ctx context.Context, u readstate.User, ch topology.ChannelID, m readstate.Mark) (readstate.Mark, error) {
+func (s slowMarks) Put(ctx context.Context, u readstate.User, ch topology.ChannelID, m readstate.Position) (readstate.Position, error) {
 	time.Sleep(s.takes)
 	return s.Store.Put(ctx, u, ch, m)
 }

@@ -102,7 +102,7 @@ func (c *cluster) free(t *testing.T, errs ...error) {
 	if err := errors.Join(append(errs, c.ports.Err)...); err != nil {
 		t.Fatal(err)
 	}
-	c.ports.LetGo()
+	c.ports.Release()
 	c.ports = rig.NewPorts(t.Context())
 }
 

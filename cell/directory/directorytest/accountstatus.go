@@ -24,7 +24,7 @@ func accountStatus(t *testing.T, w *fixture) {
 		}
 	}
 	checkToken("at first", true, issued)
-	for i, s := range []directory.Standing{directory.SignOut, directory.Deactivate, directory.Restore} {
+	for i, s := range []directory.StatusChange{directory.SignOut, directory.Deactivate, directory.Restore} {
 		at := issued.Add(time.Duration(i) * time.Second)
 		u, err := w.Directory().PutStanding(bg(), w.place, "U1", s, at)
 		if err != nil || u.Inactive != (s == directory.Deactivate) || u.SignedOut != at.UnixMicro() {

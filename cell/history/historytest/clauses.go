@@ -148,13 +148,13 @@ func setEmittedPersistsApplied(t *testing.T, in Instance) {
 
 func emittedIsMonotonic(t *testing.T, in Instance) {
 	s := in.Store()
-	wantMark(t, s, general(), history.Mark{})
+	wantMark(t, s, general(), history.Checkpoint{})
 	for _, rev := range []topology.Rev{5, 3, 9, 0, 9, 1} {
 		if err := s.SetEmitted(context.Background(), general(), rev); err != nil {
 			t.Fatalf("SetEmitted(%d): %v", rev, err)
 		}
 	}
-	wantMark(t, s, general(), history.Mark{Emitted: 9})
+	wantMark(t, s, general(), history.Checkpoint{Emitted: 9})
 }
 
 func emittedAndApply(t *testing.T, in Instance) {

@@ -97,7 +97,7 @@ func apply(t tb, s history.Store, bs ...history.Batch) {
 	}
 }
 
-func checkpoint(t tb, s history.Store, ch topology.ChannelRef) history.Mark {
+func checkpoint(t tb, s history.Store, ch topology.ChannelRef) history.Checkpoint {
 	t.Helper()
 	m, err := s.Mark(context.Background(), ch)
 	if err != nil {
@@ -106,7 +106,7 @@ func checkpoint(t tb, s history.Store, ch topology.ChannelRef) history.Mark {
 	return m
 }
 
-func wantMark(t tb, s history.Store, ch topology.ChannelRef, want history.Mark) {
+func wantMark(t tb, s history.Store, ch topology.ChannelRef, want history.Checkpoint) {
 	t.Helper()
 	if d := cmp.Diff(want, checkpoint(t, s, ch)); d != "" {
 		t.Fatalf("checkpoint (-want +got):\n%s", d)
@@ -183,7 +183,7 @@ func wantRows(t tb, s history.Store, ch topology.ChannelRef, v view) {
 	}
 }
 
-// wantView compares all of a channel's stored data, except Mark.Emitted, with the model.
+// wantView compares all of a channel's stored data, except Checkpoint.Emitted, with the model.
 func wantView(t tb, s history.Store, ch topology.ChannelRef, v view) {
 	t.Helper()
 	got := checkpoint(t, s, ch)

@@ -74,7 +74,7 @@ func (l *channelLog) all() history.Batch { return l.batch(1, topology.Rev(len(l.
 // view is the reference model that drivers are compared with: the history that a naive
 // implementation derives from a prefix of the log.
 type view struct {
-	checkpoint history.Mark
+	checkpoint history.Checkpoint
 	messages   []history.Message // by seq
 	threads    map[topology.Seq][]history.Message
 	keys       map[dedupeKey]history.Deduped

@@ -140,7 +140,7 @@ func wantHistory(t *testing.T, s history.Store, refs []topology.ChannelRef) {
 	t.Helper()
 	for i, ref := range refs {
 		m, err := s.Mark(callContext(t), ref)
-		if err != nil || (m == history.Mark{}) != (i == 0) {
+		if err != nil || (m == history.Checkpoint{}) != (i == 0) {
 			t.Errorf("%v: unexpected checkpoint %+v, %v", ref, m, err)
 		}
 		page, err := s.Page(callContext(t), ref, history.PageQuery{Limit: 10})

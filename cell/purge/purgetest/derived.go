@@ -26,7 +26,7 @@ func Reading(t *testing.T, h readstatetest.Harness) {
 			for _, u := range []topology.UserID{"ann", "anna", change.MentionAll} {
 				user := readstate.User{Place: ref.Place, ID: u}
 				if u != change.MentionAll {
-					_, err := in.Store().Put(callContext(t), user, ref.Channel, readstate.Mark{Seq: 1, Message: "m"})
+					_, err := in.Store().Put(callContext(t), user, ref.Channel, readstate.Position{Seq: 1, Message: "m"})
 					must(t, err)
 				}
 				must(t, in.Store().AddMentions(callContext(t), []readstate.Mention{{User: user, Channel: ref.Channel, Seq: 2, Rev: 3, Author: "bob"}}))

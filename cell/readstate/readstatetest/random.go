@@ -54,7 +54,7 @@ func (m *machine) put(t *rapid.T) {
 	u, ch := drawUser(t, "U", "U1"), drawChannel(t)
 	put := position(rapid.Uint64Range(1, 3).Draw(t, "version"), topology.Seq(rapid.Uint64Range(1, 20).Draw(t, "seq")))
 	if rapid.Bool().Draw(t, "reply") {
-		put = readstate.Mark{Version: put.Version, Rev: topology.Rev(rapid.Uint64Range(1, 20).Draw(t, "rev"))}
+		put = readstate.Position{Version: put.Version, Rev: topology.Rev(rapid.Uint64Range(1, 20).Draw(t, "rev"))}
 	}
 	if m.marks[u] == nil {
 		m.marks[u] = marks{}

@@ -76,7 +76,7 @@ type tb interface {
 }
 
 type (
-	marks  = map[topology.ChannelID]readstate.Mark
+	marks  = map[topology.ChannelID]readstate.Position
 	counts = map[topology.ChannelID]uint64
 	froms  = map[topology.ChannelID]readstate.From
 )
@@ -95,19 +95,19 @@ func sibling(u readstate.User, id topology.UserID) readstate.User {
 }
 
 // position returns a read position at a top-level message.
-func position(version uint64, seq topology.Seq) readstate.Mark {
-	return readstate.Mark{Version: version, Seq: seq, Message: topology.MessageID(fmt.Sprintf("%d-%d", version, seq))}
+func position(version uint64, seq topology.Seq) readstate.Position {
+	return readstate.Position{Version: version, Seq: seq, Message: topology.MessageID(fmt.Sprintf("%d-%d", version, seq))}
 }
 
 // withRev returns m with replies read up to rev.
-func withRev(m readstate.Mark, rev topology.Rev) readstate.Mark {
+func withRev(m readstate.Position, rev topology.Rev) readstate.Position {
 	m.Rev = rev
 	return m
 }
 
 func above(seq topology.Seq) readstate.From { return readstate.From{Seq: seq} }
 
-func put(t tb, s readstate.Store, u readstate.User, ch topology.ChannelID, m, want readstate.Mark) {
+func put(t tb, s readstate.Store, u readstate.User, ch topology.ChannelID, m, want readstate.Position) {
 	t.Helper()
 	got, err := s.Put(context.Background(), u, ch, m)
 	if err != nil {
@@ -181,7 +181,7 @@ func putIsMonotonic(t *testing.T, in Instance) {
 // putMerges checks that the positions for top-level messages and for replies advance independently.
 func putMerges(t *testing.T, in Instance) {
 	s := in.Store()
-	reply := func(rev topology.Rev) readstate.Mark { return readstate.Mark{Version: 1, Rev: rev} }
+	reply := func(rev topology.Rev) readstate.Position { return readstate.Position{Version: 1, Rev: rev} }
 	put(t, s, ann(), "C1", reply(7), reply(7)) // nothing else was read yet
 	put(t, s, ann(), "C1", position(1, 2), withRev(position(1, 2), 7))
 	put(t, s, ann(), "C1", reply(6), withRev(position(1, 2), 7))
@@ -211,7 +211,7 @@ func concurrentPuts(t *testing.T, in Instance) {
 	for w := range writers {
 		wg.Go(func() {
 			rnd := rand.New(rand.NewPCG(1, uint64(w)))
-			last := readstate.Mark{}
+			last := readstate.Position{}
 			for i := range each {
 				m := position(1, topology.Seq(rnd.IntN(1000)+1))
 				if i == each-1 {
@@ -239,7 +239,7 @@ func concurrentPutsThenCrash(t *testing.T, in Instance) {
 	for round := range 5 {
 		const writers = 8
 		var wg sync.WaitGroup
-		results := make([]readstate.Mark, writers)
+		results := make([]readstate.Position, writers)
 		for w := range writers {
 			wg.Go(func() {
 				m := position(uint64(round+1), topology.Seq(w+1))

@@ -1,0 +1,6 @@
+package fault
+
+// Weather is the former name of StreamFaults.
+//
+// Deprecated: Use [StreamFaults].
+type Weather = StreamFaults
