@@ -233,7 +233,7 @@ func TestOpenAPI(t *testing.T) {
 	for _, o := range documented(t) {
 		method, path, _ := strings.Cut(o, " ")
 		if doc.Paths[path][strings.ToLower(method)] == nil {
-			t.Errorf("docs/protocol.md names %s, the document does not", o)
+			t.Errorf("docs/api/protocol.md names %s, the document does not", o)
 		}
 	}
 	if doc.Paths[admin+"/users"]["post"] == nil || doc.Paths[admin+"/channels/{channel_id}/import/finish"]["post"] == nil {
@@ -267,10 +267,10 @@ func TestOpenAPI(t *testing.T) {
 	}
 }
 
-// documented is every request of the table in docs/protocol.md, as "GET /path".
+// documented is every request of the table in docs/api/protocol.md, as "GET /path".
 func documented(t *testing.T) (out []string) {
 	t.Helper()
-	b, err := os.ReadFile("../../docs/protocol.md")
+	b, err := os.ReadFile("../../docs/api/protocol.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,5 +1,6 @@
 // Package frame defines the frames that an edge and a gateway exchange over a link: one QUIC
-// connection with several ordered streams, called lanes. See also docs/api/protocol.md.
+// connection with several ordered streams, called lanes. See also
+// docs/contributing/link-protocol.md.
 //
 // Lane 0 is the control lane, used for the handshake, session management, resume and pings. Lanes 1
 // to n carry channel traffic. All frames for a channel use the same lane (LaneOf), so its joins,
