@@ -148,7 +148,7 @@ describe('changes', () => {
     await page.getByRole('button', { name: 'Create workspace' }).click()
     const dialog = page.getByRole('dialog')
     await dialog.getByLabel('Slug').fill('No Good')
-    await dialog.getByText(/must have 1 to 40 lower-case letters/).waitFor()
+    await dialog.getByText(/must consist of 1 to 40 lowercase letters/).waitFor()
     expect(await dialog.getByRole('button', { name: 'Create workspace' }).isDisabled()).toBe(true)
     await dialog.getByLabel('Slug').fill('initech')
     await dialog.getByText(/^Workspace initech will be created in cell /).waitFor()

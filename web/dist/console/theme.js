@@ -1,3 +1,3 @@
-// Before the first picture, so that a dark page doesn't begin with a flash. The rest is in src/ui/look.svelte.ts.
+// Applies the theme before first paint to avoid a light flash in dark mode. See src/ui/appearance.svelte.ts.
 const theme = localStorage.getItem('parley.theme')
 if (theme) document.documentElement.dataset.theme = theme

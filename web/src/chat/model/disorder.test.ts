@@ -56,7 +56,7 @@ it.each(seeds)('ends in what the server has, seed %i', async (seed) => {
     () => (server.network(server.edges[roll(server.edges.length)] ?? '').down = true),
     () => (server.network(server.edges[roll(server.edges.length)] ?? '').hangs = true),
     () => (server.network(server.edges[roll(server.edges.length)] ?? '').ms = 1 + roll(400)),
-    () => server.edges.forEach((e) => Object.assign(server.network(e), { down: false, mute: false })),
+    () => server.edges.forEach((e) => Object.assign(server.network(e), { down: false, hangs: false })),
     () => (server.dropsAcks = roll(2) === 0),
     () => [...server.sockets].forEach((s) => s.emit({ type: 'goaway', reason: 'draining', after_ms: 1_000 })),
     () => window.dispatchEvent(new Event('online')),
@@ -75,7 +75,7 @@ it.each(seeds)('ends in what the server has, seed %i', async (seed) => {
   }
 
   server.dropsAcks = false
-  for (const e of server.edges) Object.assign(server.network(e), { down: false, mute: false, ms: 1 })
+  for (const e of server.edges) Object.assign(server.network(e), { down: false, hangs: false, ms: 1 })
   await advance(90_000)
   const ws = first(app)
   expect(ws.status).toBe('online')

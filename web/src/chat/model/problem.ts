@@ -2,7 +2,7 @@ import type { Problem } from './types'
 
 /** An error whose message can be shown to the user. */
 export class ApiError extends Error implements Problem {
-  override name = 'Trouble'
+  override name = 'ApiError'
   /** The retry delay that the server requested, in ms. */
   retryAfterMs = 0
   /** Whether the request may have been applied despite the error. */

@@ -13,7 +13,7 @@ export class ApiError extends Error {
     readonly field = '',
   ) {
     super(message)
-    this.name = 'Refused'
+    this.name = 'ApiError'
   }
 
   /** Reports whether the control plane is temporarily unavailable. */

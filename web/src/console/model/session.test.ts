@@ -65,5 +65,5 @@ test('a link waits for a leader, and is bad only when one says so', async () => 
   answer = () => refusal(401, 'unauthentic', 'this link was used')
   await vi.advanceTimersByTimeAsync(2_000)
   await signedIn
-  expect(session.link).toEqual({ secret: 'secret', trouble: 'this link was used' })
+  expect(session.link).toEqual({ secret: 'secret', error: 'this link was used' })
 })
