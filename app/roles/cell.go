@@ -35,32 +35,22 @@ import (
 // Cell configures one process of a cell and selects the components it runs. With embedded stores, a
 // single process runs all of the cell's gateways and channel servers.
 type Cell struct {
-	Process `yaml:",inline"`
-	ID      topology.CellID   `yaml:"id" doc:"name of the cell"`
-	Region  topology.RegionID `yaml:"region" doc:"region of the cell"`
-	Etcd    []string          `yaml:"etcd" doc:"etcd endpoints of the region, as comma-separated host:port"`
-	// ProcessID must be unique within the cell. It defaults to the cell's name.
-	ProcessID string              `yaml:"process_id" doc:"name of this process, unique within the cell; defaults to the cell name"`
-	Servers   []topology.ServerID `yaml:"servers" doc:"names of the channel servers in this process, comma-separated"`
-	Gateways  []Gateway           `yaml:"gateways"`
-	Workers   []string            `yaml:"workers" doc:"background workers to run in this process (mentions, search), comma-separated; [] in the file disables all"`
-	// ServerAddr is the TCP address that this process advertises for its channel servers.
-	// ServerListen is the bind address, if different.
-	ServerAddr   string `yaml:"server_addr" doc:"TCP host:port at which other processes of the cell reach this process's channel servers"`
-	ServerListen string `yaml:"server_listen" doc:"host:port to bind the channel servers to, if different from server_addr"`
-	// Peers lists the ServerAddr of other processes, so that this one can start while etcd is
-	// unavailable.
-	Peers []string `yaml:"peers" doc:"server_addr values of the cell's other processes, comma-separated; allows startup while etcd is unavailable"`
-	// WorkspacePostsPerS is the per-workspace rate limit, from 0 (unlimited) to 100,000. The burst
-	// size is twice the rate. A low limit throttles busy workspaces; a high one lets one workspace
-	// starve the others.
-	WorkspacePostsPerS int `yaml:"workspace_posts_per_s" doc:"rate limit per workspace in posts per second, up to 100000; 0 means no limit"`
+	Process            `yaml:",inline"`
+	ID                 topology.CellID     `yaml:"id" doc:"name of the cell (required)"`
+	Region             topology.RegionID   `yaml:"region" doc:"region of the cell (required)"`
+	Etcd               []string            `yaml:"etcd" doc:"addresses (host:port) of the region's etcd members (required)"`
+	ProcessID          string              `yaml:"process_id" doc:"name of this process, unique within the cell; defaults to the cell name"`
+	Servers            []topology.ServerID `yaml:"servers" doc:"names of up to 64 channel servers to run in this process; required if any store is embedded"`
+	Gateways           []Gateway           `yaml:"gateways" doc:"up to 64 gateways to run in this process; required if any store is embedded"`
+	Workers            []string            `yaml:"workers" doc:"background workers to run in this process (mentions, search); [] in the file disables all"`
+	ServerAddr         string              `yaml:"server_addr" doc:"TCP host:port at which other processes of the cell reach this process's channel servers; not allowed if any store is embedded"`
+	ServerListen       string              `yaml:"server_listen" doc:"listen address (host:port) of the channel servers, if different from server_addr"`
+	Peers              []string            `yaml:"peers" doc:"up to 256 server_addr values of the cell's other processes, for startup while etcd is unavailable; not allowed if any store is embedded"`
+	WorkspacePostsPerS int                 `yaml:"workspace_posts_per_s" doc:"rate limit per workspace in posts per second, 0 (unlimited) to 100000, with bursts of twice the rate; a high limit lets one workspace starve the others"`
 
-	// SessionsMax bounds the sessions of each gateway in this process.
-	SessionsMax int `yaml:"sessions_max" doc:"maximum concurrent sessions per gateway, up to 1000000"`
+	SessionsMax int `yaml:"sessions_max" doc:"maximum concurrent sessions per gateway, 1 to 1000000; 0 selects the default"`
 
-	// Stores configures external databases. Without any, the cell uses embedded stores in Dir.
-	Stores Engines `yaml:"stores"`
+	Stores Engines `yaml:"stores" doc:"external databases. A store without one is embedded in the process and keeps its files in dir. A cell can run as several processes only if all five databases are configured"`
 
 	// shared lets tests open stores that several processes share. It is nil in production.
 	shared func(ctx context.Context, log *slog.Logger) (*stores, error)
@@ -68,12 +58,11 @@ type Cell struct {
 
 // Gateway configures the UDP addresses of one gateway.
 type Gateway struct {
-	ID       topology.GatewayID `yaml:"id"`
-	LinkAddr string             `yaml:"link_addr"` // advertised to edges for QUIC links
-	APIAddr  string             `yaml:"api_addr"`  // advertised to edges and the control plane for HTTP/3
-	// Bind addresses, if different from the advertised addresses.
-	LinkListen string `yaml:"link_listen"`
-	APIListen  string `yaml:"api_listen"`
+	ID         topology.GatewayID `yaml:"id" doc:"name of the gateway, distinct from the other gateways and channel servers (required)"`
+	LinkAddr   string             `yaml:"link_addr" doc:"UDP host:port advertised to edges for QUIC links (required)"`
+	APIAddr    string             `yaml:"api_addr" doc:"UDP host:port advertised to edges and the control plane for HTTP/3 (required)"`
+	LinkListen string             `yaml:"link_listen" doc:"listen address (host:port) for QUIC links, if different from link_addr"`
+	APIListen  string             `yaml:"api_listen" doc:"listen address (host:port) for HTTP/3, if different from api_addr"`
 }
 
 // DefaultCell returns the default configuration. The caller must set names and addresses.
@@ -100,7 +89,7 @@ func (c Cell) Validate() error {
 	c.validateComponents(&f)
 	c.Stores.validate(&f)
 	f.check(c.WorkspacePostsPerS >= 0 && c.WorkspacePostsPerS <= maxPostRate, "workspace_posts_per_s", "must be between 0 and %d", maxPostRate)
-	f.check(c.SessionsMax >= 0 && c.SessionsMax <= 1_000_000, "sessions_max", "must be between 1 and 1000000")
+	f.check(c.SessionsMax >= 0 && c.SessionsMax <= 1_000_000, "sessions_max", "must be between 1 and 1000000, or 0 for the default")
 	names := map[string]bool{}
 	checkUnique := func(field, name string) {
 		f.check(name != "" && !names[name], field, "name %q is empty or duplicated", name)

@@ -15,25 +15,22 @@ import (
 
 // Control configures a control plane node.
 type Control struct {
-	Process  `yaml:",inline"`
-	ID       string `yaml:"id" doc:"name of the node"`
-	RaftAddr string `yaml:"raft_addr" doc:"host:port for Raft, used both to listen and to advertise to peers"`
-	APIAddr  string `yaml:"api_addr" doc:"host:port to listen on for the API"`
-	// Peers lists all voters, including this node. It bootstraps the cluster on first start.
-	Peers []Peer `yaml:"peers"`
-	// BootstrapTokenFile contains the initial operator token, used only on the cluster's first
-	// start.
+	Process            `yaml:",inline"`
+	ID                 string        `yaml:"id" doc:"name of the node (required)"`
+	RaftAddr           string        `yaml:"raft_addr" doc:"Raft address (host:port), used both to listen and to advertise to peers (required)"`
+	APIAddr            string        `yaml:"api_addr" doc:"listen address (host:port) of the API (required)"`
+	Peers              []Peer        `yaml:"peers" doc:"all 1, 3, 5 or 7 Raft voters including this node, used to bootstrap the cluster on first start (required)"`
 	BootstrapTokenFile string        `yaml:"bootstrap_token_file" doc:"file containing the initial operator token, used only on the cluster's first start"`
-	Election           time.Duration `yaml:"election" doc:"Raft election timeout, 100ms to 10s"`
+	Election           time.Duration `yaml:"election" doc:"Raft election timeout, 100ms to 10s; 0 selects the default"`
 	OneProcess         bool          `yaml:"-"` // all nodes run in this process
 	PlainHTTP          bool          `yaml:"-"` // accept plain HTTP from local browsers
 }
 
 // Peer is a node of the control plane.
 type Peer struct {
-	ID       string `yaml:"id"`
-	RaftAddr string `yaml:"raft_addr"`
-	APIURL   string `yaml:"api_url"` // https://host:port
+	ID       string `yaml:"id" doc:"name of the node (required)"`
+	RaftAddr string `yaml:"raft_addr" doc:"Raft address of the node, as host:port (required)"`
+	APIURL   string `yaml:"api_url" doc:"API URL of the node, as https://host:port (required)"`
 }
 
 // DefaultControl returns the default configuration. The caller must set names and addresses.

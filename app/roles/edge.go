@@ -22,30 +22,26 @@ import (
 // Edge configures an edge.
 type Edge struct {
 	Process     `yaml:",inline"`
-	ID          topology.EdgeID   `yaml:"id" doc:"name of the edge"`
-	Region      topology.RegionID `yaml:"region" doc:"region of the edge"`
-	Listen      string            `yaml:"listen" doc:"host:port to listen on for clients"`
-	URL         string            `yaml:"url" doc:"public URL that clients connect to"`
+	ID          topology.EdgeID   `yaml:"id" doc:"name of the edge (required)"`
+	Region      topology.RegionID `yaml:"region" doc:"region of the edge (required)"`
+	Listen      string            `yaml:"listen" doc:"listen address (host:port) for clients (required)"`
+	URL         string            `yaml:"url" doc:"public URL that clients connect to (required)"`
 	PlainHTTP   bool              `yaml:"plain_http" doc:"serve clients without TLS, for use behind a load balancer or on localhost"`
 	PublicCerts string            `yaml:"public_cert_dir" doc:"directory with the client-facing cert.pem and key.pem; defaults to cert_dir"`
-	Etcd        []string          `yaml:"etcd" doc:"etcd endpoints of the region, as comma-separated host:port"`
-	Origins     []string          `yaml:"origins" doc:"web origins to allow in addition to the edge's own, comma-separated"`
-	Proxies     []string          `yaml:"trusted_proxies" doc:"IP addresses or CIDR ranges of load balancers whose X-Forwarded-For header is trusted, comma-separated"`
-	DrainSpread time.Duration     `yaml:"drain_spread" doc:"period over which clients are asked to reconnect elsewhere during shutdown; at most drain_max"`
-	SocketsMax  int               `yaml:"sockets_max" doc:"maximum concurrent client connections, up to 1000000"`
-	// TraceOneIn samples one in N posts, or none if 0. Lower values put more load on the collector.
-	TraceOneIn int `yaml:"trace_one_in" doc:"trace one in N posts if trace_endpoint is set; 0 traces none"`
-	// ColdCells lists the cells to query if the edge starts with no cached routes while etcd is
-	// unavailable.
-	ColdCells []ColdCell `yaml:"cold_cells"`
+	Etcd        []string          `yaml:"etcd" doc:"addresses (host:port) of the region's etcd members (required)"`
+	Origins     []string          `yaml:"origins" doc:"web origins to allow in addition to the edge's own"`
+	Proxies     []string          `yaml:"trusted_proxies" doc:"IP addresses or CIDR ranges of load balancers whose X-Forwarded-For header is trusted"`
+	DrainSpread time.Duration     `yaml:"drain_spread" doc:"period over which clients are asked to reconnect elsewhere during shutdown, at most drain_max; 0 selects the default"`
+	SocketsMax  int               `yaml:"sockets_max" doc:"maximum concurrent client connections, 1 to 1000000; 0 selects the default"`
+	TraceOneIn  int               `yaml:"trace_one_in" doc:"trace one in N posts if tracing is enabled, or none if 0; a lower N puts more load on the collector"`
+	ColdCells   []ColdCell        `yaml:"cold_cells" doc:"cells to query if the edge starts with no cached routes while etcd is unavailable"`
 }
 
-// ColdCell holds a cell's static gateway addresses. Both lists must have the same gateways in the
-// same order.
+// ColdCell holds a cell's static gateway addresses.
 type ColdCell struct {
-	Cell      topology.CellID `yaml:"cell"`
-	APIAddrs  []string        `yaml:"api_addrs"`
-	LinkAddrs []string        `yaml:"link_addrs"`
+	Cell      topology.CellID `yaml:"cell" doc:"name of the cell"`
+	APIAddrs  []string        `yaml:"api_addrs" doc:"the api_addr (host:port) of each of the cell's gateways"`
+	LinkAddrs []string        `yaml:"link_addrs" doc:"the link_addr (host:port) of the same gateways, in the same order as api_addrs"`
 }
 
 // DefaultEdge returns the default configuration. The caller must set names and addresses.
@@ -69,7 +65,7 @@ func (c Edge) Validate() error {
 	f.check(strings.HasPrefix(c.URL, "http"), "url", "%q must be http://host or https://host", c.URL)
 	f.check(len(c.Etcd) > 0, "etcd", "must list at least one etcd endpoint")
 	f.check(c.DrainSpread >= 0 && c.DrainSpread <= c.DrainMax, "drain_spread", "must be between 0 and drain_max (%s)", c.DrainMax)
-	f.check(c.SocketsMax >= 0 && c.SocketsMax <= 1_000_000, "sockets_max", "must be between 1 and 1000000")
+	f.check(c.SocketsMax >= 0 && c.SocketsMax <= 1_000_000, "sockets_max", "must be between 1 and 1000000, or 0 for the default")
 	f.check(c.TraceOneIn >= 0, "trace_one_in", "must be 0 or more")
 	for _, p := range c.Proxies {
 		_, err := parsePrefix(p)
@@ -188,7 +184,7 @@ func (c Edge) loadPublicCert(identity *pki.Bundle) (publicCert, error) { //nolin
 	if c.PublicCerts == "" {
 		return roleCert{identity}, nil
 	}
-	s, err := pki.LoadShown(c.PublicCerts)
+	s, err := pki.LoadPublicCert(c.PublicCerts)
 	if err != nil {
 		return nil, withSection("public_cert_dir", err)
 	}

@@ -21,14 +21,12 @@ import (
 
 // Engines configures a cell's external databases. A store without one uses its embedded driver.
 type Engines struct {
-	Cassandra     cassandra.Config `yaml:"cassandra"`
-	Kafka         kafka.Config     `yaml:"kafka"`
-	Redis         redisdb.Config   `yaml:"redis"`
-	Postgres      directory.Config `yaml:"postgres"`
-	Elasticsearch elastic.Config   `yaml:"elasticsearch"`
-	// Via maps a database's configured or advertised host:port to the host:port to dial instead. It
-	// is for databases behind a NAT or bastion host, and for fault drills.
-	Via detour.Map `yaml:"via"`
+	Cassandra     cassandra.Config `yaml:"cassandra" doc:"Cassandra cluster that stores messages; requires stores.kafka"`
+	Kafka         kafka.Config     `yaml:"kafka" doc:"Kafka cluster that stores the event log and the read state journal; requires stores.cassandra"`
+	Redis         redisdb.Config   `yaml:"redis" doc:"Redis deployment for pub/sub, presence and read state; requires stores.kafka"`
+	Postgres      directory.Config `yaml:"postgres" doc:"Postgres server (version 14 or later) that stores the directory of workspaces, users and channels. A value of 0 selects the default unless stated otherwise"`
+	Elasticsearch elastic.Config   `yaml:"elasticsearch" doc:"Elasticsearch cluster that holds the search indexes"`
+	Via           detour.Map       `yaml:"via" doc:"map from a database's configured or advertised host:port to the host:port to dial instead, for databases behind a NAT or bastion host and for fault drills"`
 }
 
 // withVia returns a copy of e with Via applied to every driver's configuration.

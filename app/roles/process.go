@@ -21,15 +21,11 @@ import (
 
 // Process holds the settings common to all roles.
 type Process struct {
-	Dir     string `yaml:"dir" doc:"data directory"`
-	CertDir string `yaml:"cert_dir" doc:"directory with ca.pem, cert.pem and key.pem of this role"`
-	Admin   string `yaml:"admin" doc:"host:port for health checks, readiness, metrics and profiles; empty disables the admin server"`
-	// DrainMax is the graceful shutdown timeout, 0 to 5 min. A short timeout drops the remaining
-	// clients; a long one slows down deployments.
-	DrainMax time.Duration `yaml:"drain_max" doc:"graceful shutdown timeout, up to 5m"`
-	// TraceEndpoint is an alternative to the standard variables such as
-	// OTEL_EXPORTER_OTLP_ENDPOINT.
-	TraceEndpoint string `yaml:"trace_endpoint" doc:"OTLP/HTTP endpoint of an OpenTelemetry collector, e.g. http://host:4318; empty disables tracing"`
+	Dir           string        `yaml:"dir" doc:"data directory (required)"`
+	CertDir       string        `yaml:"cert_dir" doc:"directory with ca.pem, cert.pem and key.pem of this role (required)"`
+	Admin         string        `yaml:"admin" doc:"listen address (host:port) for health checks, readiness, metrics and profiles; empty disables the admin server"`
+	DrainMax      time.Duration `yaml:"drain_max" doc:"graceful shutdown timeout, 0 to 5m; a low value drops the remaining clients, and a high value slows down deployments"`
+	TraceEndpoint string        `yaml:"trace_endpoint" doc:"OTLP/HTTP endpoint of an OpenTelemetry collector, e.g. http://host:4318; if empty, tracing is off unless a standard variable such as OTEL_EXPORTER_OTLP_ENDPOINT is set"`
 	// Net is the network used to reach other roles. The zero value is the OS network.
 	Net network.Network `yaml:"-"`
 }

@@ -13,48 +13,18 @@ import (
 
 // Config configures the Cassandra cluster that stores a cell's messages.
 type Config struct {
-	// Hosts lists 1 to 64 contact points as host:port. The other nodes are discovered through them.
-	// One reachable host is enough; list one per rack for redundancy. Setting it requires
-	// stores.kafka. Empty (the default) means that the cell uses its embedded message store.
-	Hosts []string `yaml:"hosts" doc:"Cassandra contact points: host:port, comma-separated"`
-	// Keyspace is the keyspace for the cell's tables, created if it does not exist. The name has 1
-	// to 48 lower-case letters, digits and underscores, and starts with a letter. Default: parley.
-	Keyspace string `yaml:"keyspace" doc:"keyspace of the cell's message store"`
-	// Datacenter is the keyspace's datacenter, as shown by nodetool status. It is required if hosts
-	// is set. A cell uses a single datacenter, because a remote replica would take part in every
-	// quorum.
-	Datacenter string `yaml:"datacenter" doc:"name of the cell's Cassandra datacenter"`
-	// Replication is the keyspace's replication factor, from 1 to 7. A factor of 3 tolerates one
-	// unavailable node; 1 or 2 tolerates none. Each additional replica costs one more write.
-	// Default: 3.
-	Replication int `yaml:"replication" doc:"replication factor; 3 tolerates the loss of one node"`
-	// Username is the user to authenticate as. It requires password_file. Empty (the default)
-	// disables authentication.
-	Username string `yaml:"username" doc:"Cassandra user, if the cluster requires authentication"`
-	// PasswordFile is the path of a file that contains the user's password. A trailing newline is
-	// ignored. It must be set together with username. Default: none.
-	PasswordFile string `yaml:"password_file" doc:"file with the user's password"`
-	// CAFile is the path of a PEM file with the CA certificates that verify the nodes. Setting it
-	// enables TLS. Empty (the default) disables TLS.
-	CAFile string `yaml:"ca_file" doc:"PEM CA certificates that verify the nodes; enables TLS"`
-	// CertFile is the path of the PEM client certificate, for servers that require mutual TLS. It
-	// requires key_file and ca_file. Empty (the default) sends no client certificate.
-	CertFile string `yaml:"cert_file" doc:"PEM client certificate for mutual TLS"`
-	// KeyFile is the path of the PEM private key for cert_file. The two must be set together.
-	// Default: none.
-	KeyFile string `yaml:"key_file" doc:"PEM private key for cert_file"`
-	// AttemptTimeout is the timeout for one attempt of a query on one node, from 100ms to 30s. A
-	// low value can expire during a garbage collection pause; a high value delays posts while a
-	// node hangs. Default: 2s.
-	AttemptTimeout time.Duration `yaml:"attempt_timeout" doc:"timeout for one attempt of a query on one node"`
-	// Connections is the number of connections to each node, from 1 to 16. Each supports 32,768
-	// concurrent requests, so more help only if one core cannot keep up with the responses.
-	// Default: 2.
-	Connections int `yaml:"connections" doc:"connections to each node"`
-	// AllowPeriodicCommitlog accepts nodes with commitlog_sync: periodic, which acknowledge writes
-	// before syncing them to disk. A node that crashes then loses the last few seconds of
-	// acknowledged writes, and a power failure can lose them on all replicas. Default: false.
-	AllowPeriodicCommitlog bool `yaml:"allow_periodic_commitlog" doc:"allow commitlog_sync periodic, which can lose acknowledged writes in a crash"`
+	Hosts                  []string      `yaml:"hosts" doc:"1 to 64 contact points as host:port, used to discover the other nodes. One reachable host is enough; list one per rack for redundancy. If empty, the cell uses its embedded message store"`
+	Keyspace               string        `yaml:"keyspace" doc:"keyspace for the cell's tables, created if it does not exist: 1 to 48 lower-case letters, digits and underscores, starting with a letter"`
+	Datacenter             string        `yaml:"datacenter" doc:"datacenter of the keyspace, as shown by nodetool status; required if hosts is set. A cell uses a single datacenter, because a remote replica would take part in every quorum"`
+	Replication            int           `yaml:"replication" doc:"replication factor, 1 to 7. A factor of 3 tolerates one unavailable node; 1 or 2 tolerates none. Each replica costs one more write"`
+	Username               string        `yaml:"username" doc:"user to authenticate as; requires password_file. Empty disables authentication"`
+	PasswordFile           string        `yaml:"password_file" doc:"file containing the user's password (a trailing newline is ignored); must be set together with username"`
+	CAFile                 string        `yaml:"ca_file" doc:"PEM file with the CA certificates that verify the servers; setting it enables TLS"`
+	CertFile               string        `yaml:"cert_file" doc:"PEM client certificate file for mutual TLS; requires key_file and ca_file"`
+	KeyFile                string        `yaml:"key_file" doc:"PEM private key file; must be set together with cert_file"`
+	AttemptTimeout         time.Duration `yaml:"attempt_timeout" doc:"timeout for one attempt of a query on one node, 100ms to 30s. A low value can expire during a garbage collection pause; a high value delays posts while a node hangs"`
+	Connections            int           `yaml:"connections" doc:"connections to each node, 1 to 16. Each supports 32768 concurrent requests, so more help only if one core cannot keep up with the responses"`
+	AllowPeriodicCommitlog bool          `yaml:"allow_periodic_commitlog" doc:"accept nodes with commitlog_sync: periodic, which acknowledge writes before syncing them. A node that crashes then loses the last few seconds of acknowledged writes, and a power failure can lose them on all replicas"`
 	// Via maps node addresses to the addresses to dial instead. It is set from stores.via.
 	Via detour.Map `yaml:"-"`
 }

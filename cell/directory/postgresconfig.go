@@ -25,54 +25,27 @@ import (
 // Config configures a directory on Postgres 14 or later. Zero fields other than StaleMax use the
 // values of DefaultConfig.
 type Config struct {
-	// URL is a libpq connection URL without a password, such as postgres://user@host:5432/database.
-	// Comma-separated hosts are tried in turn to find the primary. Alternatively, set Host, Port,
-	// Database and User.
-	URL      string `yaml:"url"`
-	Host     string `yaml:"host"`
-	Port     int    `yaml:"port"` // default 5432
-	Database string `yaml:"database"`
-	User     string `yaml:"user"`
-	// Schema is the schema that holds the tables; the default is public. It must exist. Cells with
-	// separate schemas or databases share no data.
-	Schema string `yaml:"schema"`
+	URL      string `yaml:"url" doc:"connection URL in libpq format without a password, such as postgres://user@host:5432/database. Comma-separated hosts are tried in order to find the primary. Cannot be combined with host, database or user"`
+	Host     string `yaml:"host" doc:"host name or IP address of the server. If both host and url are empty, the cell uses its embedded directory"`
+	Port     int    `yaml:"port" doc:"TCP port of the server, 1 to 65535; ignored if url is set"`
+	Database string `yaml:"database" doc:"name of the database; required if host is set"`
+	User     string `yaml:"user" doc:"role to connect as; required if host is set"`
+	Schema   string `yaml:"schema" doc:"existing schema for the tables: 1 to 63 lower-case letters, digits and underscores, not starting with a digit. Cells with separate schemas or databases share no data"`
 
-	PasswordFile string `yaml:"password_file"` // file containing the password; omit if the server requires none
-	CAFile       string `yaml:"ca_file"`       // CA certificates for TLS; without it, TLS is off unless the URL enables it
-	CertFile     string `yaml:"cert_file"`     // client certificate, if the server requires one
-	KeyFile      string `yaml:"key_file"`      // private key of the client certificate
+	PasswordFile string `yaml:"password_file" doc:"file containing the password; omit if the server requires none"`
+	CAFile       string `yaml:"ca_file" doc:"PEM file with the CA certificates that verify the server. Without it, TLS is off unless url enables it"`
+	CertFile     string `yaml:"cert_file" doc:"PEM client certificate file for mutual TLS; requires key_file and ca_file"`
+	KeyFile      string `yaml:"key_file" doc:"PEM private key file; must be set together with cert_file"`
 
-	// ApplicationName identifies the process in pg_stat_activity. The default is parley.
-	ApplicationName string `yaml:"application_name"`
-	// MaxConns limits this process's pooled connections, from 2 to 500; the default is 16. Half are
-	// for reads. Too few make calls queue, and each costs the server about 5 MB. One additional
-	// connection is used for health checks.
-	MaxConns int `yaml:"max_conns"`
-	// ConnectTimeout limits one connection attempt, from 100 ms to 1 min; the default is 3 s.
-	ConnectTimeout time.Duration `yaml:"connect_timeout"`
-	// StatementTimeout is the server-side statement timeout, from 100 ms to 1 min; the default is 5
-	// s. Lower values reject queries that are slow under load, and higher values let them pile up.
-	StatementTimeout time.Duration `yaml:"statement_timeout"`
-	// LockTimeout is how long a write waits for another write to the same workspace, from 100 ms to
-	// StatementTimeout; the default is 3 s.
-	LockTimeout time.Duration `yaml:"lock_timeout"`
-	// IdleTimeout is how long a transaction may be idle before the server terminates it, from 1 s
-	// to 1 min; the default is 10 s. It releases workspace locks held by a stalled or crashed
-	// process.
-	IdleTimeout time.Duration `yaml:"idle_in_transaction_session_timeout"`
-	// CallMax is the timeout for a call including all of its statements, from StatementTimeout to 1
-	// min. The default is 8 s, the same as for a client request.
-	CallMax time.Duration `yaml:"call_timeout"`
-	// AwayAfter is how long the server may be unresponsive before it is considered unavailable,
-	// from 200 ms to 1 min; the default is 2 s. Calls then fail fast or are served from the cache.
-	// Lower values can mistake a slow network for an outage, and higher values make users wait
-	// longer when an outage begins.
-	AwayAfter time.Duration `yaml:"away_after"`
-	// StaleMax is how long cached results may be served while the server is unavailable, from 0
-	// (never) to 1 h; DefaultConfig uses 10 min. Higher values keep chat working for longer, but a
-	// process that is partitioned from the server misses other processes' permission changes for up
-	// to this long.
-	StaleMax time.Duration `yaml:"stale_max"`
+	ApplicationName  string        `yaml:"application_name" doc:"name that identifies the process in pg_stat_activity"`
+	MaxConns         int           `yaml:"max_conns" doc:"maximum pooled connections per process, 2 to 500; half are for reads. Too few make calls queue, and each costs the server about 5 MB. Health checks use one additional connection"`
+	ConnectTimeout   time.Duration `yaml:"connect_timeout" doc:"timeout for one connection attempt, 100ms to 1m"`
+	StatementTimeout time.Duration `yaml:"statement_timeout" doc:"server-side statement timeout, 100ms to 1m. A low value rejects queries that are slow under load; a high value lets them pile up"`
+	LockTimeout      time.Duration `yaml:"lock_timeout" doc:"how long a write waits for another write to the same workspace, 100ms to statement_timeout; 0 selects the lower of the default and statement_timeout"`
+	IdleTimeout      time.Duration `yaml:"idle_in_transaction_session_timeout" doc:"how long a transaction may be idle before the server terminates it, 1s to 1m. This releases workspace locks held by a stalled or crashed process"`
+	CallMax          time.Duration `yaml:"call_timeout" doc:"timeout for a directory call including all of its statements, statement_timeout to 1m; 0 selects the higher of the default and statement_timeout. The default matches the timeout of a client request"`
+	AwayAfter        time.Duration `yaml:"away_after" doc:"how long the server may be unresponsive before it is considered unavailable, 200ms to 1m. Calls then fail fast or use the cache. A low value can mistake a slow network for an outage; a high value makes users wait longer when an outage begins"`
+	StaleMax         time.Duration `yaml:"stale_max" doc:"how long cached results may be served while the server is unavailable, 0 (never) to 1h. A high value keeps chat working for longer, but a process that is partitioned from the server misses other processes' permission changes for up to this long"`
 	// Via maps server addresses to the addresses that are actually dialed. It is set from the
 	// stores configuration.
 	Via detour.Map `yaml:"-"`

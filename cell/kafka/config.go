@@ -14,46 +14,18 @@ import (
 
 // Config configures the Kafka cluster that stores a cell's event log and read state journal.
 type Config struct {
-	// Brokers lists the bootstrap brokers as host:port. The other brokers are discovered through
-	// them. One reachable broker is enough; list three for redundancy. Setting it requires
-	// stores.cassandra. Empty (the default) means that the cell uses its embedded event log.
-	Brokers []string `yaml:"brokers"`
-	// Prefix is the prefix of topic and consumer group names: 1 to 200 characters from a-z, A-Z,
-	// 0-9, ".", "_" and "-". Cells that share a cluster need different prefixes. Changing it later
-	// makes the cell start with empty topics. Default: parley.
-	Prefix string `yaml:"prefix"`
-	// Replication is the topics' replication factor, from 1 to 9. With 3 or more, a write is
-	// acknowledged only once at least two brokers have it (min.insync.replicas 2), so one broker
-	// may fail. With 1 or 2, a broker failure can make a partition unavailable or lose its data.
-	// Default: 3.
-	Replication int `yaml:"replication"`
-	// AppendMax is the timeout for one append, including retries, from 1s to 1m. A low value can
-	// expire during a leader failover (measured at up to 10s after a broker is killed); a high
-	// value blocks the writer for longer. Default: 15s.
-	AppendMax time.Duration `yaml:"append_max"`
-	// SessionMax is the consumer group session timeout, from 6s to 5m. If a member sends no
-	// heartbeat for this long, its partitions are reassigned. A low value causes needless
-	// rebalances when a process stalls; a high value delays failover. Default: 10s.
-	SessionMax time.Duration `yaml:"session_max"`
+	Brokers     []string      `yaml:"brokers" doc:"bootstrap brokers as host:port, used to discover the others. One reachable broker is enough; list three for redundancy. If empty, the cell uses its embedded event log"`
+	Prefix      string        `yaml:"prefix" doc:"prefix of topic and consumer group names: 1 to 200 ASCII letters, digits, dots, underscores and hyphens. Cells that share a cluster need different prefixes. After a change, the cell starts with empty topics"`
+	Replication int           `yaml:"replication" doc:"replication factor, 1 to 9. With 3 or more, a write must reach two brokers (min.insync.replicas 2), so one broker may fail. With 1 or 2, a broker failure can make a partition unavailable or lose its data"`
+	AppendMax   time.Duration `yaml:"append_max" doc:"timeout for one append including retries, 1s to 1m. A low value can expire during a leader failover (measured at up to 10s after a broker is killed); a high value blocks the writer for longer"`
+	SessionMax  time.Duration `yaml:"session_max" doc:"consumer group session timeout, 6s to 5m. A member that sends no heartbeat for this long loses its partitions. A low value causes needless rebalances when a process stalls; a high value delays failover"`
 
-	// Username is the user for SASL/SCRAM authentication. It requires password_file. Empty (the
-	// default) disables authentication.
-	Username string `yaml:"username"`
-	// PasswordFile is the path of a file that contains the user's password. A trailing newline is
-	// ignored. It must be set together with username. Default: none.
-	PasswordFile string `yaml:"password_file"`
-	// Mechanism is the SASL mechanism, scram-sha-512 or scram-sha-256. It is used only if username
-	// is set. Default: scram-sha-512.
-	Mechanism string `yaml:"mechanism"`
-	// CAFile is the path of a PEM file with the CA certificates that verify the brokers. Setting it
-	// enables TLS. Empty (the default) disables TLS.
-	CAFile string `yaml:"ca_file"`
-	// CertFile is the path of the PEM client certificate, for servers that require mutual TLS. It
-	// requires key_file and ca_file. Empty (the default) sends no client certificate.
-	CertFile string `yaml:"cert_file"`
-	// KeyFile is the path of the PEM private key for cert_file. The two must be set together.
-	// Default: none.
-	KeyFile string `yaml:"key_file"`
+	Username     string `yaml:"username" doc:"user for SASL/SCRAM authentication; requires password_file. Empty disables authentication"`
+	PasswordFile string `yaml:"password_file" doc:"file containing the user's password (a trailing newline is ignored); must be set together with username"`
+	Mechanism    string `yaml:"mechanism" doc:"SASL mechanism, scram-sha-512 or scram-sha-256; used only if username is set"`
+	CAFile       string `yaml:"ca_file" doc:"PEM file with the CA certificates that verify the servers; setting it enables TLS"`
+	CertFile     string `yaml:"cert_file" doc:"PEM client certificate file for mutual TLS; requires key_file and ca_file"`
+	KeyFile      string `yaml:"key_file" doc:"PEM private key file; must be set together with cert_file"`
 
 	// Via maps broker addresses to the addresses to dial instead. It is set from stores.via.
 	Via detour.Map `yaml:"-"`

@@ -18,48 +18,18 @@ import (
 
 // Config configures the Redis deployment that a cell uses for pub/sub, presence and read state.
 type Config struct {
-	// Addrs lists, as host:port, the standalone server, some cluster nodes, or the sentinels. The
-	// addresses are tried in order; with only one, the cell cannot start while that node is
-	// unavailable. Setting it requires stores.kafka. Empty (the default) means that the cell uses
-	// its embedded router, presence and read state.
-	Addrs []string `yaml:"addrs"`
-	// Mode is the type of deployment: auto, single, cluster or sentinel. With auto, it is detected
-	// from the first server that responds. Default: auto.
-	Mode string `yaml:"mode"`
-	// MasterName is the name under which the sentinels monitor the primary. It is required with
-	// sentinels and ignored otherwise.
-	MasterName string `yaml:"master_name"`
-	// Username is the ACL user to authenticate as. It requires password_file. Empty (the default)
-	// selects Redis's default user.
-	Username string `yaml:"username"`
-	// PasswordFile is the path of a file that contains the user's password. A trailing newline is
-	// ignored. Empty (the default) connects without a password.
-	PasswordFile string `yaml:"password_file"`
-	// SentinelPasswordFile is the path of a file that contains the sentinels' password. Empty (the
-	// default) connects to the sentinels without one.
-	SentinelPasswordFile string `yaml:"sentinel_password_file"`
-	// CAFile is the path of a PEM file with the CA certificates that verify the servers. Setting it
-	// enables TLS. Empty (the default) disables TLS.
-	CAFile string `yaml:"ca_file"`
-	// CertFile is the path of the PEM client certificate, for servers that require mutual TLS. It
-	// requires key_file and ca_file. Empty (the default) sends no client certificate.
-	CertFile string `yaml:"cert_file"`
-	// KeyFile is the path of the PEM private key for cert_file. The two must be set together.
-	// Default: none.
-	KeyFile string `yaml:"key_file"`
-	// KeyPrefix is the prefix of all keys and pub/sub channels: 1 to 64 characters from a-z, 0-9,
-	// "-", "_", "." and ":". Cells that share a Redis must use different prefixes, or they would
-	// receive each other's messages and share read state. Default: parley.
-	KeyPrefix string `yaml:"key_prefix"`
-	// QueueMax is the maximum number of messages queued for each subscriber, and for publishing to
-	// each Redis node, from 64 to 1,000,000. A lower value drops messages sooner, which gateways
-	// then recover from the log; a higher value uses more memory, a few KB per message. Zero means
-	// the default, 16,384.
-	QueueMax int `yaml:"queue_max"`
-	// PendingMax is the maximum number of read positions that a process buffers while the read
-	// state journal (Kafka) is unavailable, from 1,000 to 10,000,000. Further updates are rejected.
-	// Zero means the default, 262,144 (about 60 MB).
-	PendingMax int `yaml:"pending_max"`
+	Addrs                []string `yaml:"addrs" doc:"addresses (host:port) of the standalone server, some cluster nodes or the sentinels, tried in order. With only one, the cell cannot start while that node is unavailable. If empty, the cell uses its embedded router, presence and read state"`
+	Mode                 string   `yaml:"mode" doc:"type of deployment: auto, single, cluster or sentinel. With auto, the cell detects it from the first server that responds"`
+	MasterName           string   `yaml:"master_name" doc:"name under which the sentinels monitor the primary; required with sentinels and ignored otherwise"`
+	Username             string   `yaml:"username" doc:"ACL user to authenticate as; requires password_file. Empty selects Redis's default user"`
+	PasswordFile         string   `yaml:"password_file" doc:"file containing the user's password (a trailing newline is ignored); omit to connect without one"`
+	SentinelPasswordFile string   `yaml:"sentinel_password_file" doc:"file containing the sentinels' password; omit to connect without one"`
+	CAFile               string   `yaml:"ca_file" doc:"PEM file with the CA certificates that verify the servers; setting it enables TLS"`
+	CertFile             string   `yaml:"cert_file" doc:"PEM client certificate file for mutual TLS; requires key_file and ca_file"`
+	KeyFile              string   `yaml:"key_file" doc:"PEM private key file; must be set together with cert_file"`
+	KeyPrefix            string   `yaml:"key_prefix" doc:"prefix of all keys and pub/sub channels: 1 to 64 lower-case letters, digits, hyphens, underscores, dots and colons. Cells that share a Redis need different prefixes, or they receive each other's messages and share read state"`
+	QueueMax             int      `yaml:"queue_max" doc:"maximum messages queued for each subscriber, and for publishing to each node, 64 to 1000000; 0 selects the default. Gateways recover dropped messages from the log. Each queued message uses a few KB"`
+	PendingMax           int      `yaml:"pending_max" doc:"maximum read positions that a process buffers while Kafka is unavailable, 1000 to 10000000; 0 selects the default, which uses up to about 60 MB. Further updates are rejected"`
 	// Via maps server and sentinel addresses to the addresses to dial instead. It is set from
 	// stores.via.
 	Via detour.Map `yaml:"-"`
@@ -85,7 +55,8 @@ const (
 	maxBacklogSize = 10_000_000
 )
 
-func (c Config) withDefaults() Config {
+// WithDefaults returns a copy of c with the defaults that Open applies to unset fields.
+func (c Config) WithDefaults() Config {
 	if c.Mode == "" {
 		c.Mode = modeAuto
 	}
@@ -100,7 +71,7 @@ func (c Config) withDefaults() Config {
 
 // Validate reports all invalid fields.
 func (c Config) Validate() error {
-	c = c.withDefaults()
+	c = c.WithDefaults()
 	var faults []error
 	check := func(ok bool, field, format string, args ...any) {
 		if !ok {
@@ -150,7 +121,7 @@ type connector struct {
 // the client library with 6,000 functions.
 func newConnector(c Config) (connector, error) {
 	disableClientLog()
-	c = c.withDefaults()
+	c = c.WithDefaults()
 	if err := c.Validate(); err != nil {
 		return connector{}, err
 	}

@@ -1,7 +1,7 @@
 // Package settings loads a role's config. Flags override the environment, which overrides the file,
 // which overrides the defaults. Each setting is declared once, as a struct field: its yaml tag
 // defines the file key, the variable PARLEY_KEY and the flag --key, and its doc tag is the help
-// text.
+// text and the description in docs/operations/configuration.md.
 package settings
 
 import (
@@ -69,7 +69,11 @@ func isFlagType(t reflect.Type) bool {
 // AddFlags adds a flag for each setting. The help shows the current value in into as the default.
 func AddFlags(fs *pflag.FlagSet, into any) {
 	for _, f := range fields(into) {
-		usage := f.doc + " ($" + f.env() + ")"
+		usage := f.doc
+		if f.value.Kind() == reflect.Slice {
+			usage += "; comma-separated"
+		}
+		usage += " ($" + f.env() + ")"
 		if now := formatDefault(f.value); now != "" && now != "false" && now != "0" {
 			usage += "; default " + now
 		}

@@ -37,7 +37,7 @@ func Ready(ctx context.Context, cfg Config) error {
 // runChecks returns the errors of unavailable addresses separately from problems that the operator
 // must fix.
 func runChecks(ctx context.Context, cfg Config) (unavailable, faults []error) {
-	cfg = cfg.defaults()
+	cfg = cfg.WithDefaults()
 	if err := cfg.Validate(); err != nil {
 		return nil, []error{err}
 	}

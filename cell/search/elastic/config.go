@@ -16,48 +16,17 @@ import (
 
 // Config configures the Elasticsearch cluster that holds a cell's search indexes.
 type Config struct {
-	// Addresses lists the cluster's HTTP endpoints as http://host:port or https://host:port. One is
-	// enough; with several, requests fail over when a node is unavailable. Empty (the default)
-	// means that the cell uses its embedded search index.
-	Addresses []string `yaml:"addresses"`
-	// Username is the user for basic authentication. It requires password_file. The user needs the
-	// cluster privileges monitor and manage_index_templates, and the privilege all on the indexes
-	// that start with prefix. Leave it empty (the default) when using an API key or a cluster
-	// without security.
-	Username string `yaml:"username"`
-	// PasswordFile is the path of a file that contains the user's password. A trailing newline is
-	// ignored. It must be set together with username. Default: none.
-	PasswordFile string `yaml:"password_file"`
-	// APIKeyFile is the path of a file that contains a base64-encoded API key. It is an alternative
-	// to username and needs the same privileges. Empty (the default) sends no API key.
-	APIKeyFile string `yaml:"api_key_file"`
-	// CAFile is the path of a PEM file with the CA certificates that verify https addresses. Empty
-	// (the default) uses the system's CAs.
-	CAFile string `yaml:"ca_file"`
-	// CertFile is the path of the PEM client certificate, for servers that require mutual TLS. It
-	// requires key_file. Empty (the default) sends no client certificate.
-	CertFile string `yaml:"cert_file"`
-	// KeyFile is the path of the PEM private key for cert_file. The two must be set together.
-	// Default: none.
-	KeyFile string `yaml:"key_file"`
-	// Prefix is the prefix of the names of the cell's indexes, aliases and index template:
-	// lower-case letters, digits, "_" and "-", starting with a letter. Give each cell its own. With
-	// a shared prefix, searches stay isolated, but a rebuild in one cell would also affect the
-	// other's documents. Default: parley.
-	Prefix string `yaml:"prefix"`
-	// Shards is the number of primary shards per index, from 1 to 64. An index holds one calendar
-	// quarter, or one decade of old messages, and each workspace is routed to one shard. Elastic
-	// recommends 10 to 50 GB per shard, about 50 million messages; extra shards waste memory. A
-	// change applies only to new indexes. Zero means the default, 1.
-	Shards int `yaml:"shards"`
-	// Replicas is the number of replicas per shard, from 0 to 5. Zero means no replicas, so the
-	// index must be rebuilt after the loss of a node. Default: 1.
-	Replicas *int `yaml:"replicas"`
-	// RequestMax is the timeout for one request, from 1s to 2m. It mainly affects indexing, because
-	// searches have a much shorter timeout. If it is too low for a slow cluster, bulk requests fail
-	// and are retried. The wait for response headers is limited to 30s regardless. Zero means the
-	// default, 20s.
-	RequestMax time.Duration `yaml:"request_max"`
+	Addresses    []string      `yaml:"addresses" doc:"HTTP endpoints as http://host:port or https://host:port. With several, requests fail over when a node is unavailable. If empty, the cell uses its embedded search index"`
+	Username     string        `yaml:"username" doc:"user for basic authentication; requires password_file. The user needs the cluster privileges monitor and manage_index_templates, and the privilege all on indexes that start with prefix. Omit with an API key or a cluster without security"`
+	PasswordFile string        `yaml:"password_file" doc:"file containing the user's password (a trailing newline is ignored); must be set together with username"`
+	APIKeyFile   string        `yaml:"api_key_file" doc:"file containing a base64-encoded API key; an alternative to username that needs the same privileges"`
+	CAFile       string        `yaml:"ca_file" doc:"PEM file with the CA certificates that verify https addresses; if empty, the system's CAs are used"`
+	CertFile     string        `yaml:"cert_file" doc:"PEM client certificate file for mutual TLS; requires key_file"`
+	KeyFile      string        `yaml:"key_file" doc:"PEM private key file; must be set together with cert_file"`
+	Prefix       string        `yaml:"prefix" doc:"prefix of index, alias and template names: lower-case letters, digits, underscores and hyphens, starting with a letter. Give each cell its own: with a shared prefix, searches stay isolated, but a rebuild also affects the other cell's documents"`
+	Shards       int           `yaml:"shards" doc:"primary shards per new index, 1 to 64; 0 selects the default. An index holds one calendar quarter, or one decade of old messages, and each workspace uses one shard. Elastic recommends 10 to 50 GB per shard, about 50 million messages; extra shards waste memory"`
+	Replicas     *int          `yaml:"replicas" doc:"replicas per shard, 0 to 5. With 0, the index must be rebuilt after the loss of a node"`
+	RequestMax   time.Duration `yaml:"request_max" doc:"timeout for one request, 1s to 2m; 0 selects the default. It mainly affects indexing, which retries bulk requests that time out; searches have a much shorter timeout. The wait for response headers is always limited to 30s"`
 	// Via maps node addresses to the addresses to dial instead. It is set from stores.via.
 	Via detour.Map `yaml:"-"`
 }
@@ -78,7 +47,8 @@ const (
 // the separators in an index name.
 var prefixPattern = regexp.MustCompile(`^[a-z][a-z0-9_]{0,40}(-[a-z0-9_]{1,40}){0,4}$`)
 
-func (c Config) defaults() Config {
+// WithDefaults returns a copy of c with the defaults that Open applies to unset fields.
+func (c Config) WithDefaults() Config {
 	if c.Prefix == "" {
 		c.Prefix = defaultPrefix
 	}
@@ -97,7 +67,7 @@ func (c Config) defaults() Config {
 
 // Validate reports all invalid fields. It reads no files.
 func (c Config) Validate() error {
-	c = c.defaults()
+	c = c.WithDefaults()
 	var faults []error
 	bad := func(field, format string, args ...any) {
 		faults = append(faults, problem.Field(field, format, args...))

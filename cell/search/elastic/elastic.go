@@ -47,7 +47,7 @@ var _ search.Index = (*DB)(nil)
 
 // Open runs the same checks as Ready, installs the index template and returns the DB.
 func Open(ctx context.Context, cfg Config, log *slog.Logger) (*DB, error) {
-	cfg = cfg.defaults()
+	cfg = cfg.WithDefaults()
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}

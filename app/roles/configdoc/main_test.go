@@ -1,0 +1,65 @@
+package main
+
+import (
+	"os"
+	"strings"
+	"testing"
+)
+
+func TestCommittedPageIsCurrent(t *testing.T) {
+	want, err := generate()
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := os.ReadFile("../../../docs/operations/configuration.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if string(got) != want {
+		t.Error("docs/operations/configuration.md is stale; run `make config-docs`")
+	}
+}
+
+func TestUndocumentedKeysAreReported(t *testing.T) {
+	type Server struct {
+		Host string `yaml:"host" doc:"host name"`
+		Port int    `yaml:"port"`
+	}
+	var sample struct {
+		Server   `yaml:",inline"`
+		Primary  Server   `yaml:"primary" doc:"primary server"`
+		Standby  *Server  `yaml:"standby" doc:"standby server"`
+		Replicas []Server `yaml:"replicas" doc:"read replicas"`
+		Section  Server   `yaml:"section"`
+		Ignored  int      `yaml:"-"`
+		Untagged int
+	}
+	const want = `key port has no doc tag
+key primary.port has no doc tag
+key standby.port has no doc tag
+key replicas[].port has no doc tag
+key section has no doc tag
+key untagged has no doc tag`
+	if err := writeRole(&strings.Builder{}, "sample", sample); err == nil || err.Error() != want {
+		t.Errorf("got error:\n%v\nwant:\n%s", err, want)
+	}
+}
+
+func TestPageShowsEffectiveDefaults(t *testing.T) {
+	page, err := generate()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, row := range []string{
+		"| `workers` | list of strings | `[mentions, search]` |",
+		"| `gateways[].id` | string |  |",
+		"| `stores.postgres.call_timeout` | duration | `8s` |",
+		"| `stores.redis.pending_max` | int | `262144` |",
+		"| `stores.elasticsearch.replicas` | int | `1` |",
+		"| `stores.elasticsearch.request_max` | duration | `20s` |",
+	} {
+		if !strings.Contains(page, row) {
+			t.Errorf("missing row %s", row)
+		}
+	}
+}
