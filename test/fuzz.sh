@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs every fuzz target for a time each (default 30s): test/fuzz.sh 10s
+# Runs each fuzz target for the given duration (default 30s). Example: test/fuzz.sh 10s
 set -euo pipefail
 cd "$(dirname "$0")/.."
 time=${1:-30s}

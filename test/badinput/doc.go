@@ -1,4 +1,3 @@
-// Package badinput holds the test of what `parley cell` says, and of what it leaves
-// behind, when its config is right but one engine is not: `make test-engines` runs
-// it.
+// Package badinput tests the errors that `parley cell` reports, and the state that it leaves
+// behind, when one of its external databases is unusable. Run it with `make test-engines`.
 package badinput

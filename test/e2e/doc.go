@@ -1,2 +1,2 @@
-// Package e2e has tests alone, all of which need the built program: make walk runs them.
+// Package e2e contains end-to-end tests of the parley binary. Run them with `make walk`.
 package e2e

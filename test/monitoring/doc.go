@@ -1,3 +1,3 @@
-// Package monitoring holds deploy/monitoring and docs/runbooks against the product: what
-// rules and dashboards ask for has to be what a running cluster tells.
+// Package monitoring checks deploy/monitoring and docs/runbooks against a running cluster, which
+// must export every metric that the alert rules and dashboards query.
 package monitoring

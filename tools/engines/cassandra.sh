@@ -1,15 +1,15 @@
 # shellcheck shell=bash
-# Apache Cassandra, from its jar and what that needs. One address a node.
+# Apache Cassandra, run from its jar and dependencies. Each node has its own address.
 
-cassandra_install() { keep "cassandra-$cassandra_version" jars "org.apache.cassandra:cassandra-all:$cassandra_version"; }
-cassandra_need() { need_java_home; kept "cassandra-$cassandra_version" >/dev/null; }
+cassandra_install() { ensure_cached "cassandra-$cassandra_version" fetch_jars "org.apache.cassandra:cassandra-all:$cassandra_version"; }
+cassandra_check_installed() { require_java_home; cached_path "cassandra-$cassandra_version" >/dev/null; }
 cassandra_ports() { say 9042 7000; }
 cassandra_endpoint() { printf '%s:9042' "$ip"; }
 
-# Its JMX listens on 127.0.0.1 whatever the node's address is, so each node has a port of its own.
+# JMX listens on 127.0.0.1 regardless of the node's address, so each node needs its own port.
 cassandra_jmx_port() { local a; IFS=. read -ra a <<<"$ip"; printf '%d' $((20000 + a[2] * 256 + a[3])); }
 
-# What Cassandra reaches for inside the JDK, as its own start script lists it for Java 17.
+# JDK internals that Cassandra uses, as listed in its own start script for Java 17.
 cassandra_exports=(java.base/jdk.internal.misc java.base/jdk.internal.ref java.base/sun.nio.ch java.sql/java.sql
   java.management.rmi/com.sun.jmx.remote.internal.rmi java.rmi/sun.rmi.registry java.rmi/sun.rmi.server java.rmi/sun.rmi.transport.tcp)
 cassandra_opens=(java.base/java.io java.base/java.lang java.base/java.lang.module java.base/java.lang.reflect java.base/java.nio
@@ -40,10 +40,10 @@ XML
 XML
 }
 
-# Differs from a production node in: one token a node, given, and no bootstrap, so that all
-# start at once; small caches; long timeouts, for busy machines. commitlog_sync must be what
-# production has: with the default, periodic, kill -9 loses writes that were acknowledged. Its
-# disk access is direct where that works: through the page cache a sync costs twice as much.
+# Differences from production: one fixed token per node and no bootstrap, so that nodes can start
+# concurrently; small caches; and long timeouts for busy machines. commitlog_sync must match production:
+# with the default, periodic, kill -9 loses acknowledged writes. The commit log uses direct I/O where
+# supported, because a sync through the page cache costs twice as much.
 cassandra_yaml() {
   local seeds=("${addresses[@]/%/:7000}")
   cat <<YAML
@@ -96,7 +96,7 @@ YAML
 
 cassandra_launch() {
   local lib modules agent=()
-  lib=$(kept "cassandra-$cassandra_version")
+  lib=$(cached_path "cassandra-$cassandra_version")
   mapfile -t modules < <(cassandra_modules)
   agent=("$lib"/jamm-*.jar)
   launch "$java/bin/java" -Xms384m -Xmx384m -Xss384k -XX:MaxDirectMemorySize=256m "${jit[@]}" \
@@ -109,44 +109,44 @@ cassandra_launch() {
     "${modules[@]}" -javaagent:"${agent[0]}" -cp "$home/conf:$lib/*" org.apache.cassandra.service.CassandraDaemon
 }
 
-# Ready when clients get in, and when this node and every other that lives have found each other: before
-# that a quorum write can fail.
+# A node is ready when it accepts clients, and it and every other running node see each other as up.
+# Until then a quorum write can fail.
 cassandra_ready() {
   local me=$node other
   listening "$ip" 9042 || return 1
   for other in $(node_names); do
     [[ $other == cassandra-* && $other != "$me" ]] || continue
-    (at "$other"; alive && ! is_stopped) || continue
+    (use_node "$other"; alive && ! is_stopped) || continue
     cassandra_sees "$me" "$other" && cassandra_sees "$other" "$me" || return 1
   done
 }
-# Nodes that start side by side each make the system's tables, and agree on a schema later; until
-# then a client's CREATE waits for up to a minute. Only nodetool can tell.
-cassandra_complete_set() {
+# Waits for schema agreement, which only nodetool reports. Nodes that start concurrently each create the
+# system tables, and a client's CREATE blocks for up to a minute until their schemas converge.
+cassandra_post_start() {
   (( nodes_of_set > 1 )) || return 0
   local n
   for n in $(node_names); do
-    at "$n"
+    use_node "$n"
     if [[ $engine == cassandra ]] && alive && ! is_stopped; then break; fi
   done
-  await 120 cassandra_agrees || die "the Cassandra nodes of $set don't agree on a schema; see: $self nodetool $set $node -- describecluster"
+  await 120 cassandra_schema_agreed || die "the Cassandra nodes of $set did not reach schema agreement; see: $self nodetool $set $node -- describecluster"
 }
-cassandra_agrees() {
-  local told
-  told=$(cassandra_nodetool describecluster) || return 1
-  (( $(grep -cE '^[[:space:]]+[0-9a-f-]{36}: \[' <<<"$told") == 1 ))
+cassandra_schema_agreed() {
+  local output
+  output=$(cassandra_nodetool describecluster) || return 1
+  (( $(grep -cE '^[[:space:]]+[0-9a-f-]{36}: \[' <<<"$output") == 1 ))
 }
-# cassandra_sees A B: whether the last that A logged of B is that it is up.
+# cassandra_sees A B succeeds if the latest state that A logged for B is UP.
 cassandra_sees() {
   local peer
-  peer=$(at "$2"; printf '%s' "$ip")
-  (at "$1"; this_start) | awk -v up="/$peer:7000 is now UP" -v down="/$peer:7000 is now DOWN" \
+  peer=$(use_node "$2"; printf '%s' "$ip")
+  (use_node "$1"; log_since_start) | awk -v up="/$peer:7000 is now UP" -v down="/$peer:7000 is now DOWN" \
     'index($0, up) {seen = 1} index($0, down) {seen = 0} END {exit !seen}'
 }
 
 cassandra_nodetool() {
   local lib modules
-  lib=$(kept "cassandra-$cassandra_version")
+  lib=$(cached_path "cassandra-$cassandra_version")
   mapfile -t modules < <(cassandra_modules)
   "$java/bin/java" -Xmx64m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 "${modules[@]}" -Dcassandra.logdir="$home/tmp" \
     -Dlogback.configurationFile="file://$home/conf/nodetool.xml" -cp "$lib/*" \

@@ -1,91 +1,91 @@
 # shellcheck shell=bash
-# What the front's words do. Each gets a set, loaded by its caller, and maybe nodes.
+# Subcommands. Each acts on the current set, or on the engine or node named by its argument.
 
 starting=() # nodes that this command is starting
-jobs_up=()  # and the processes that wait for them
+jobs_up=()  # pids of the jobs that wait for those nodes
 
-# start_nodes NODE…: all at once. When one fails, those that were started are taken down again.
+# start_nodes NODE… starts the nodes concurrently. If one fails, it stops all that it started.
 start_nodes() {
   local n t failed=()
   t=$(now_ms)
   for n in "$@"; do
-    at "$n"
-    if alive; then say "  $n of $set runs already"; continue; fi
-    hook need
-    # shellcheck disable=SC2046 # words are wanted
-    need_free $(hook ports)
+    use_node "$n"
+    if alive; then say "  $n of $set is already running"; continue; fi
+    hook check_installed
+    # shellcheck disable=SC2046 # word splitting is intended
+    require_free_ports $(hook ports)
     starting+=("$n")
   done
   ensure_user
-  for n in "${starting[@]}"; do at "$n"; if has_hook prepare_set; then hook prepare_set; fi; done
+  for n in "${starting[@]}"; do use_node "$n"; if has_hook pre_start; then hook pre_start; fi; done
   trap 'interrupted' INT TERM
   for n in "${starting[@]}"; do
-    ( at "$n"; bring_up ) &
+    ( use_node "$n"; start_node ) &
     jobs_up+=("$!")
   done
   for n in "${!starting[@]}"; do wait "${jobs_up[n]}" || failed+=("${starting[n]}"); done
-  if (( ${#failed[@]} )); then give_up "${failed[@]}"; fi
-  complete_set
+  if (( ${#failed[@]} )); then abort_start "${failed[@]}"; fi
+  post_start
   trap - INT TERM
   (( ${#starting[@]} == 0 )) || say "$set: ${#starting[@]} node(s) up in $(since "$t")"
 }
 
-bring_up() {
+start_node() {
   local t status=0
   t=$(now_ms)
   mkdir -p "$home/logs"
   hook configure
-  give "$home"
+  chown_to_engine_user "$home"
   hook launch
   if [[ $no_wait ]]; then return; fi
   await "$deadline" hook ready || status=$?
   case $status in
     0) printf '  %-16s %-22s pid %-7s up in %s\n' "$node" "$(hook endpoint)" "$(pid)" "$(since "$t")" ;;
-    1) complain "$node of $set: its process ended while it started" ;;
-    *) complain "$node of $set doesn't answer after $deadline s (PARLEY_ENGINES_DEADLINE)" ;;
+    1) warn "$node of $set exited during startup" ;;
+    *) warn "$node of $set is not ready after $deadline s; raise PARLEY_ENGINES_DEADLINE to wait longer" ;;
   esac
   return "$status"
 }
 
-# complete_set: what is left to do once the nodes answer.
-complete_set() {
+# post_start runs each engine's cluster setup after its nodes are ready.
+post_start() {
   local e
   [[ -z $no_wait ]] || return 0
   for e in $(set_engines "$set"); do
     engine=$e
-    if has_hook complete_set && [[ " ${starting[*]} " == *" $e-"* ]]; then hook complete_set; fi
+    if has_hook post_start && [[ " ${starting[*]} " == *" $e-"* ]]; then hook post_start; fi
   done
 }
 
-give_up() {
+abort_start() {
   local n
   for n in "$@"; do
-    at "$n"
-    complain "$n of $set failed; the last lines of $home/logs/out.log:"
-    this_start 2>/dev/null | tail -n 30 | sed 's/^/    /' >&2 || true
+    use_node "$n"
+    warn "$n of $set failed; the last lines of $home/logs/out.log:"
+    log_since_start 2>/dev/null | tail -n 30 | sed 's/^/    /' >&2 || true
   done
-  complain "taking down what was started: ${starting[*]}"
-  end_nodes "${starting[@]}"
-  die "$set is not up: $* failed (logs above and in $dir)"
+  warn "stopping the nodes that were started: ${starting[*]}"
+  shutdown_nodes "${starting[@]}"
+  die "cannot start $set: $* failed; see the logs above and in $dir"
 }
 interrupted() {
   trap '' INT TERM
-  complain "interrupted; taking down what was started: ${starting[*]}"
+  warn "interrupted; stopping the nodes that were started: ${starting[*]}"
   kill "${jobs_up[@]}" 2>/dev/null || true
   wait || true
-  end_nodes "${starting[@]}"
+  shutdown_nodes "${starting[@]}"
   exit 130
 }
 
-end_nodes() {
+shutdown_nodes() {
   local n jobs=() status=0
-  for n in "$@"; do ( at "$n"; end_node ) & jobs+=("$!"); done
+  for n in "$@"; do ( use_node "$n"; shutdown_node ) & jobs+=("$!"); done
   for n in "${jobs[@]}"; do wait "$n" || status=1; done
   return "$status"
 }
 
 write_files() {
-  umask 077 # they hold a password, or say where one is
+  umask 077 # the files contain a password or its path
   print_env >"$dir/env"
   print_addresses >"$dir/addresses"
   umask 022
@@ -103,42 +103,42 @@ command_start() {
   start_nodes "${selected[@]}"
 }
 command_down() {
-  [[ -e $dir/layout ]] || { say "$set: nothing runs"; return; }
+  [[ -e $dir/layout ]] || { say "$set: not running"; return; }
   local t
   t=$(now_ms)
   read_layout
   select_nodes "$1"
-  end_nodes "${selected[@]}" || die "not all of $set could be stopped"
+  shutdown_nodes "${selected[@]}" || die "failed to stop some nodes of $set"
   say "$set: ${1:-all} down in $(since "$t"); data and logs are kept in $dir"
 }
 command_restart() { command_down "$1"; command_start "$1"; }
 
-# send SIGNAL NODES DONE: to nodes that must run.
-send() {
+# signal_nodes SIGNAL NODES MESSAGE signals the selected nodes, which must all be running.
+signal_nodes() {
   local n
   read_layout
   select_nodes "$2"
   for n in "${selected[@]}"; do
-    at "$n"
-    alive || die "$n of $set doesn't run"
+    use_node "$n"
+    alive || die "$n of $set is not running"
   done
   for n in "${selected[@]}"; do
-    at "$n"
-    signal "$1" || die "$n of $set ended just now"
+    use_node "$n"
+    signal "$1" || die "$n of $set exited before it could be signaled"
     say "$n of $set: $3"
   done
 }
 command_kill() {
   local n
-  send KILL "$1" killed
-  for n in "${selected[@]}"; do at "$n"; gone 10 || die "$n of $set still runs"; done
+  signal_nodes KILL "$1" killed
+  for n in "${selected[@]}"; do use_node "$n"; await_exit 10 || die "$n of $set is still running after SIGKILL"; done
 }
-command_stop() { send STOP "$1" stopped; }
-command_cont() { send CONT "$1" continued; }
+command_stop() { signal_nodes STOP "$1" stopped; }
+command_cont() { signal_nodes CONT "$1" continued; }
 
-# command_wipe: a whole set loses its data and its layout; an engine or a node loses its memory
-# and starts again empty if it ran. One node of Cassandra or Kafka can't come back
-# empty under its old name, so there all nodes of the engine are wiped.
+# command_wipe deletes the data and layout of a set, or the data of an engine or node, which it restarts
+# if it was running. A Cassandra or Kafka node cannot rejoin under its old identity without its data, so
+# all nodes of those engines must be wiped together.
 command_wipe() {
   local n ran=()
   if [[ -z $1 ]]; then
@@ -149,18 +149,18 @@ command_wipe() {
   fi
   read_layout
   select_nodes "$1"
-  at "${selected[0]}"
+  use_node "${selected[0]}"
   [[ ! $engine =~ ^(cassandra|kafka)$ || ${#selected[@]} == "$nodes_of_set" ]] ||
-    misuse "one node of $engine can't be wiped, its others remember it; all of them: wipe $set $engine"
+    usage_error "cannot wipe a single $engine node, because it could not rejoin its cluster; wipe all nodes with: $self wipe $set $engine"
   for n in "${selected[@]}"; do
-    at "$n"
+    use_node "$n"
     if alive; then
       ran+=("$n")
       signal KILL || true
-      gone 10 || die "$n of $set still runs"
+      await_exit 10 || die "$n of $set is still running after SIGKILL"
     fi
     rm -rf "${home:?}/data"
-    if has_hook forget && [[ $1 == "$engine" ]]; then hook forget; fi
+    if has_hook reset_membership && [[ $1 == "$engine" ]]; then hook reset_membership; fi
   done
   say "$set: wiped ${selected[*]}"
   if (( ${#ran[@]} )); then start_nodes "${ran[@]}"; fi
@@ -171,7 +171,7 @@ command_logs() {
   read_layout
   select_nodes "$1"
   for n in "${selected[@]}"; do
-    at "$n"
+    use_node "$n"
     log=$home/logs/out.log
     if has_hook log; then log=$(hook log); fi
     say "== $log"
@@ -182,8 +182,8 @@ command_env() { read_layout; print_env; }
 command_nodetool() {
   read_layout
   select_nodes "$1"
-  at "${selected[0]}"
-  [[ $engine == cassandra ]] || misuse "nodetool is Cassandra's; $1 is not"
-  need_java_home
+  use_node "${selected[0]}"
+  [[ $engine == cassandra ]] || usage_error "nodetool requires a Cassandra node, got $1"
+  require_java_home
   cassandra_nodetool "${@:2}"
 }

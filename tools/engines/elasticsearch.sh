@@ -1,20 +1,21 @@
 # shellcheck shell=bash
-# Elasticsearch, the build made for integration tests: the one Maven Central has.
-# It lacks modules of the full product; docs/engines.md says which.
+# Elasticsearch, in the integration test distribution that Maven Central provides.
+# docs/contributing/engines.md lists the features that it lacks.
 
-elasticsearch_home() { kept "elasticsearch-$elasticsearch_version"; }
+elasticsearch_home() { cached_path "elasticsearch-$elasticsearch_version"; }
 elasticsearch_install() {
-  keep "elasticsearch-$elasticsearch_version" unpacked \
+  ensure_cached "elasticsearch-$elasticsearch_version" fetch_archive \
     "org.elasticsearch.distribution.integ-test-zip:elasticsearch:$elasticsearch_version:zip" "$elasticsearch_sha256"
 }
-elasticsearch_need() { need_java_home; kept "elasticsearch-$elasticsearch_version" >/dev/null; }
+elasticsearch_check_installed() { require_java_home; cached_path "elasticsearch-$elasticsearch_version" >/dev/null; }
 elasticsearch_ports() { say 9200 9300; }
 elasticsearch_endpoint() { printf '%s:9200' "$ip"; }
 elasticsearch_url() { printf 'http://%s' "$(elasticsearch_endpoint)"; }
 elasticsearch_log() { printf '%s' "$home/logs/$set.log"; }
 elasticsearch_ready() { curl -sf -m 3 "$(elasticsearch_url)/_cluster/health?wait_for_status=yellow&timeout=1s"; }
 
-# The configuration is made anew at each start: a start adds to it what a later one refuses.
+# Recreate the configuration on every start, because Elasticsearch adds to it at startup and rejects
+# those additions on a later start.
 elasticsearch_configure() {
   local product
   product=$(elasticsearch_home)
@@ -22,7 +23,7 @@ elasticsearch_configure() {
   mkdir -p "$home"/{data,tmp}
   cp -r "$product"/*/config "$home/conf"
   mkdir -p "$home/conf/jvm.options.d"
-  sed -i '/UseG1GC/d; /file=gc.log/d' "$home/conf/jvm.options" # two collectors are refused; nobody reads that log
+  sed -i '/UseG1GC/d; /file=gc.log/d' "$home/conf/jvm.options" # G1 conflicts with SerialGC; the GC log is unused
   printf '%s\n' -Xms256m -Xmx256m "${jit[@]}" >"$home/conf/jvm.options.d/small.options"
   cat >"$home/conf/elasticsearch.yml" <<YAML
 cluster.name: $set
@@ -41,8 +42,8 @@ xpack.security.enabled: false
 YAML
 }
 
-# The script starts a JVM that starts the server and ends when that is up; until then the
-# script is the node's process, and then the server.
+# The launcher JVM starts the server and exits once it is up. The pid file refers to the launcher until
+# then, and to the server afterwards.
 elasticsearch_launch() {
   local product launcher
   product=$(elasticsearch_home)
@@ -51,6 +52,6 @@ elasticsearch_launch() {
     CLI_JAVA_OPTS="-Xmx64m -XX:+UseSerialGC -XX:TieredStopAtLevel=1" \
     bash "$product"/*/bin/elasticsearch -d -p "$home/server.pid"
   launcher=$!
-  gone "$deadline" || return 2
-  wait "$launcher" && note_pid "$(<"$home/server.pid")"
+  await_exit "$deadline" || return 2
+  wait "$launcher" && write_pid_file "$(<"$home/server.pid")"
 }

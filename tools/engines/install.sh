@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Gets engines by ordinary clients: apt-get and Maven. What is there is kept.
+# Installs engines with apt-get and Maven, skipping those already installed.
 
 # need_packages COMMAND:PACKAGE…: installs the packages of the commands that are missing.
 need_packages() {
@@ -12,16 +12,17 @@ need_packages() {
 
 apt_install() {
   (( EUID == 0 )) || die "missing packages; as root: apt-get install --no-install-recommends $*"
-  command -v apt-get >/dev/null || die "missing $* and no apt-get here; install them and run again"
-  say "installing $* by apt-get"
+  command -v apt-get >/dev/null || die "apt-get is not available; install $* manually and try again"
+  say "installing $* with apt-get"
   compgen -G '/var/lib/apt/lists/*_Packages*' >/dev/null || apt-get update -qq
-  # Lists that are too old name packages that are gone: one more try with fresh ones.
+  # Stale package lists can refer to removed packages, so update them and retry once.
   without_daemons apt_get "$@" || { apt-get update -qq && without_daemons apt_get "$@"; } ||
     die "apt-get could not install $*"
 }
 apt_get() { DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@" >/dev/null; }
 
-# without_daemons COMMAND…: packages of servers start them at once; here only our sets run.
+# without_daemons COMMAND… runs COMMAND and prevents the packages that it installs from starting their
+# services.
 without_daemons() {
   local policy=/usr/sbin/policy-rc.d status=0
   if [[ -e $policy ]]; then
@@ -38,12 +39,13 @@ without_daemons() {
   return "$status"
 }
 
-# java: the home of a Java runtime of the pinned major version; Cassandra takes no newer one.
+# java_home prints the directory of a Java runtime with the pinned major version. Cassandra does not
+# support newer ones.
 java_home() {
   local candidate
   for candidate in "${PARLEY_ENGINES_JAVA_HOME:-}" /usr/lib/jvm/*"-$java_major-"* "${JAVA_HOME:-}"; do
     [[ $candidate && -x $candidate/bin/java ]] || continue
-    # The output is read whole: java must not meet a closed pipe.
+    # Capture all of the output, so that java does not write to a closed pipe.
     if [[ $("$candidate/bin/java" -version 2>&1) == *"version \"$java_major."* ]]; then
       printf '%s' "$candidate"
       return
@@ -51,10 +53,11 @@ java_home() {
   done
   return 1
 }
-need_java_home() { java=$(java_home) || die "no Java $java_major here; run: $self install, or set PARLEY_ENGINES_JAVA_HOME"; }
-need_java() { java_home >/dev/null || apt_install "$java_package"; }
+require_java_home() { java=$(java_home) || die "Java $java_major not found; run: $self install, or set PARLEY_ENGINES_JAVA_HOME"; }
+ensure_java() { java_home >/dev/null || apt_install "$java_package"; }
 
-# Outside a project, Maven makes ${project.basedir} in the directory where it runs.
+# Run in a temporary directory: outside a project, Maven creates ${project.basedir} in the working
+# directory.
 mvn_quiet() (
   scratch=$(mktemp -d)
   trap 'rm -rf "$scratch"' EXIT
@@ -63,8 +66,8 @@ mvn_quiet() (
 )
 plugin=org.apache.maven.plugins:maven-dependency-plugin:$maven_dependency_plugin
 
-# jars DIRECTORY GROUP:ARTIFACT:VERSION…: the artifacts and all they need at run time.
-jars() {
+# fetch_jars DIRECTORY GROUP:ARTIFACT:VERSION… downloads the artifacts and their runtime dependencies.
+fetch_jars() {
   local target=$1 pom group artifact version status=0
   shift
   pom=$(mktemp -d)
@@ -80,9 +83,9 @@ jars() {
   rm -rf "$pom"
   return "$status"
 }
-# unpacked DIRECTORY ARTIFACT SHA256: an archive's content. Not every archive has a checksum
-# beside it in the repository, so ours is compared.
-unpacked() {
+# fetch_archive DIRECTORY ARTIFACT SHA256 downloads and unpacks an archive. It verifies a pinned
+# checksum, because the repository does not publish one for every archive.
+fetch_archive() {
   local archive
   mvn_quiet "$plugin:copy" -Dartifact="$2" -DoutputDirectory="$1/archive" || return 1
   archive=("$1"/archive/*)
@@ -91,37 +94,37 @@ unpacked() {
   mvn_quiet "$plugin:unpack" -Dartifact="$2" -DoutputDirectory="$1"
 }
 
-# keep NAME COMMAND ARGUMENT…: runs `COMMAND DIRECTORY ARGUMENT…` once and keeps the directory in the cache.
-# It gets its name when it is whole, so that a broken download is never taken for one.
-keep() {
+# ensure_cached NAME COMMAND ARGUMENT… runs `COMMAND DIRECTORY ARGUMENT…` unless NAME is already cached.
+# It renames the directory into place on success, so a partial download is never used.
+ensure_cached() {
   local name=$1 part=$cache/$1.part t
   [[ ! -d $cache/$name ]] || return 0
   t=$(now_ms)
   need_packages mvn:maven
   rm -rf "$part"
   mkdir -p "$part"
-  "$2" "$part" "${@:3}" || die "could not download $name; 'mvn' said why above"
+  "$2" "$part" "${@:3}" || die "failed to download $name; see the Maven output above"
   chmod -R a+rX "$part"
   mv "$part" "$cache/$name"
   say "downloaded $name in $(since "$t")"
 }
 
-# kept NAME: where it is, or the way to have it.
-kept() {
+# cached_path NAME prints the directory of a download, or exits with installation instructions.
+cached_path() {
   [[ -d $cache/$1 ]] || die "$1 isn't installed; run: $self install"
-  as_user test -r "$cache/$1" || die "$engine_user can't read $cache/$1; set PARLEY_ENGINES_CACHE to a directory all can read"
+  as_user test -r "$cache/$1" || die "$engine_user cannot read $cache/$1; set PARLEY_ENGINES_CACHE to a world-readable directory"
   printf '%s' "$cache/$1"
 }
 
 install_engines() {
   local engine home=/
   umask 022
-  mkdir -p "$cache" || die "can't make $cache; set PARLEY_ENGINES_CACHE"
+  mkdir -p "$cache" || die "cannot create $cache; set PARLEY_ENGINES_CACHE to a writable directory"
   exec 9>"$cache/.lock"
-  flock -w 900 9 || die "another install holds $cache/.lock"
+  flock -w 900 9 || die "timed out waiting for another installation to release $cache/.lock"
   need_packages pgrep:procps curl:curl
   ensure_user
-  need_java
+  ensure_java
   for engine in "$@"; do hook install; done
   exec 9>&-
   say "installed in $cache: $*"

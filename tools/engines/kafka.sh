@@ -1,16 +1,16 @@
 # shellcheck shell=bash
-# Apache Kafka in KRaft mode; each node is broker and controller. One address a node.
+# Apache Kafka in KRaft mode. Each node is both broker and controller and has its own address.
 
-grace[kafka]=15 # the last nodes of three can't hand over to anybody and would wait for minutes
+grace[kafka]=15 # the last brokers to stop cannot transfer leadership and would wait for minutes
 
 kafka_install() {
-  keep "kafka-$kafka_version" jars "org.apache.kafka:kafka_$kafka_scala:$kafka_version" "org.apache.kafka:kafka-tools:$kafka_version" \
+  ensure_cached "kafka-$kafka_version" fetch_jars "org.apache.kafka:kafka_$kafka_scala:$kafka_version" "org.apache.kafka:kafka-tools:$kafka_version" \
     "org.apache.logging.log4j:log4j-slf4j-impl:$kafka_log4j" "org.apache.logging.log4j:log4j-core:$kafka_log4j"
 }
-kafka_need() { need_java_home; kept "kafka-$kafka_version" >/dev/null; }
+kafka_check_installed() { require_java_home; cached_path "kafka-$kafka_version" >/dev/null; }
 kafka_ports() { say 9092 9093; }
 kafka_endpoint() { printf '%s:9092' "$ip"; }
-kafka_ready() { listening "$ip" 9092 && [[ $(this_start) == *'Kafka Server started'* ]]; }
+kafka_ready() { listening "$ip" 9092 && [[ $(log_since_start) == *'Kafka Server started'* ]]; }
 
 kafka_configure() {
   mkdir -p "$home"/{conf,data}
@@ -23,12 +23,12 @@ kafka_configure() {
 XML
 }
 
-# Three nodes keep every topic three times and take a write when two have it.
-# Differs from production in: few threads, small internal topics, broker and controller in one.
+# With three nodes, each topic has three replicas and a write needs two acknowledgments. Differences
+# from production: few threads, small internal topics, and combined broker and controller roles.
 kafka_properties() {
   local replicas=1 in_sync=1 k voters=() session=6000
-  # How long a dead broker leads its partitions on is its session; a single one gains nothing
-  # by a short one, and would be taken for dead on a machine that does much else.
+  # The session timeout determines how long a crashed broker remains partition leader. A single broker
+  # has no failover, and a short timeout could expire on a busy machine.
   if (( nodes_of_set >= 3 )); then replicas=3 in_sync=2 session=${PARLEY_ENGINES_KAFKA_SESSION:-3000}; fi
   for k in "${!addresses[@]}"; do voters+=("$((k + 1))@${addresses[k]}:9093"); done
   cat <<PROPERTIES
@@ -68,17 +68,17 @@ PROPERTIES
 kafka_java() {
   local heap=$1 lib
   shift
-  lib=$(kept "kafka-$kafka_version")
+  lib=$(cached_path "kafka-$kafka_version")
   java_command=("$java/bin/java" -Xmx"$heap" "${jit[@]}" -XX:-UsePerfData -XX:+ExitOnOutOfMemoryError
     -XX:MaxDirectMemorySize=128m -Djava.awt.headless=true -Dlog4j2.configurationFile="$home/conf/log4j2.xml" -cp "$lib/*" "$@")
 }
-# A cluster's id is 16 bytes in base64; a node's data is made for one.
+# A cluster ID is 16 bytes in base64. Each node's storage is formatted with it.
 kafka_cluster_id() {
   [[ -s $dir/kafka-cluster-id ]] || say "P$(head -c 16 /dev/urandom | base64 | tr '+/' '-_' | tr -d '=' | cut -c 2-)" >"$dir/kafka-cluster-id"
   cat "$dir/kafka-cluster-id"
 }
-# Before the nodes start side by side: they share the id.
-kafka_prepare_set() { kafka_cluster_id >/dev/null; }
+# Generate the shared cluster ID before the nodes start concurrently.
+kafka_pre_start() { kafka_cluster_id >/dev/null; }
 kafka_launch() {
   local java_command
   if [[ ! -e $home/data/meta.properties ]]; then

@@ -1,9 +1,9 @@
 # shellcheck shell=bash
-# Redis from the distribution: a single server, and a cluster of three masters
-# (sharded pub-sub and redirects are different there).
+# Redis from the distribution's package: a standalone server, and a cluster of three primaries for
+# testing sharded pub/sub and redirects.
 
 redis_install() { need_packages "redis-server:$redis_package"; }
-redis_need() { command -v redis-server >/dev/null || die "Redis isn't installed; run: $self install"; }
+redis_check_installed() { command -v redis-server >/dev/null || die "Redis isn't installed; run: $self install"; }
 redis_ports() { say 6379; }
 redis_endpoint() { printf '%s:6379' "$ip"; }
 redis_ready() { [[ $(redis_call PING) == PONG ]]; }
@@ -11,7 +11,7 @@ redis_configure() { redis_conf >"$home/redis.conf"; }
 redis_launch() { launch redis-server "$home/redis.conf"; }
 
 redis_cluster_install() { redis_install; }
-redis_cluster_need() { redis_need; }
+redis_cluster_check_installed() { redis_check_installed; }
 redis_cluster_ports() { say $((6380 + number)) $((16380 + number)); }
 redis_cluster_endpoint() { printf '%s:%d' "$ip" $((6380 + number)); }
 redis_cluster_ready() { redis_ready; }
@@ -22,7 +22,7 @@ redis_cluster_configure() {
     say cluster-config-file "$home/nodes.conf"
     say cluster-node-timeout 3000
     say cluster-require-full-coverage no
-    # Else the others see the address that a connection to them came from: 127.0.0.1.
+    # Otherwise peers would use the source address of this node's connections, 127.0.0.1.
     say cluster-announce-ip "$ip"
   } >"$home/redis.conf"
 }
@@ -45,26 +45,27 @@ maxmemory-policy noeviction
 CONF
 }
 
-# Once all three live: the first time they are made one cluster, and then each must know all slots.
-redis_cluster_complete_set() {
+# If all three nodes are running, create the cluster on first start and wait until each node sees all
+# slots.
+redis_cluster_post_start() {
   local k
   for k in 3 2 1; do
-    at "redis-cluster-$k"
+    use_node "redis-cluster-$k"
     alive || return 0
   done
   if [[ $(redis_call CLUSTER INFO) == *cluster_slots_assigned:0* ]]; then
-    # shellcheck disable=SC2046 # words are wanted
+    # shellcheck disable=SC2046 # word splitting is intended
     timeout 60 redis-cli --cluster create $(endpoints redis-cluster | tr , ' ') --cluster-replicas 0 --cluster-yes >>"$home/logs/create.log" 2>&1 ||
-      die "the Redis cluster of $set can't be made; see $home/logs/create.log, then: $self wipe $set redis-cluster"
+      die "failed to create the Redis cluster of $set; see $home/logs/create.log, then run: $self wipe $set redis-cluster"
   fi
-  await 30 redis_cluster_whole || die "the Redis cluster of $set isn't whole after 30 s; see $home/logs/out.log"
+  await 30 redis_cluster_healthy || die "the Redis cluster of $set is not healthy after 30 s; see $home/logs/out.log"
 }
-redis_cluster_whole() {
+redis_cluster_healthy() {
   local k info
   for k in 1 2 3; do
-    info=$(at "redis-cluster-$k"; redis_call CLUSTER INFO)
+    info=$(use_node "redis-cluster-$k"; redis_call CLUSTER INFO)
     [[ $info == *cluster_state:ok* && $info == *cluster_slots_ok:16384* ]] || return 1
   done
 }
-# One master that is wiped stays a member and has its slots; all of them are made one cluster anew.
-redis_cluster_forget() { rm -f "$home/nodes.conf"; }
+# Wiping all nodes recreates the cluster. A node that is wiped alone keeps its membership and slots.
+redis_cluster_reset_membership() { rm -f "$home/nodes.conf"; }

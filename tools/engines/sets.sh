@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# What a set is: its engines, nodes and addresses. Node k of Cassandra and Kafka
-# has the set's address k, all else its first; the ports are the same in every set.
+# Defines the engines, nodes and addresses of each set. Cassandra and Kafka node k uses the set's kth
+# address, and all other engines use the first. Every set uses the same ports.
 
 all_sets=(suite suite3 cell-1 cell-2)
 
@@ -12,7 +12,8 @@ set_engines() {
   esac
 }
 
-# default_addresses SET NODES: the third number is the node, the fourth the set.
+# default_addresses SET NODES prints one address per node. The third octet identifies the node and the
+# fourth the set.
 default_addresses() {
   local last k all=()
   case $1 in
@@ -26,38 +27,38 @@ default_addresses() {
 }
 address_variable() { local name=${set^^}; printf 'PARLEY_ENGINES_ADDRESS_%s' "${name//-/_}"; }
 
-# choose_layout [NODES] [ADDRESSES]: how many nodes of Cassandra and Kafka, and where. What a set
-# was made with holds until it is wiped: data knows its addresses.
+# choose_layout [NODES] [ADDRESSES] sets the number and addresses of the Cassandra and Kafka nodes. The
+# layout is fixed until the set is wiped, because the stored data includes the addresses.
 choose_layout() {
   local nodes=$1 list=$2 variable
   variable=$(address_variable)
   if [[ -e $dir/layout ]]; then
     read_layout
     [[ ${nodes:-$nodes_of_set} == "$nodes_of_set" && ${list:-$address_list} == "$address_list" ]] ||
-      die "$set holds data of $nodes_of_set node(s) at $address_list; to make it anew: $self wipe $set"
+      die "cannot change the layout of $set, which has data for $nodes_of_set node(s) at $address_list; first run: $self wipe $set"
     return
   fi
-  [[ $set != suite3 || ${nodes:-3} == 3 ]] || misuse "suite3 has 3 nodes"
+  [[ $set != suite3 || ${nodes:-3} == 3 ]] || usage_error "--nodes must be 3 for suite3"
   [[ $set == suite3 ]] && nodes=3
   nodes=${nodes:-1}
-  [[ $nodes == 1 || $nodes == 3 ]] || misuse "--nodes is 1 or 3, not $nodes"
+  [[ $nodes == 1 || $nodes == 3 ]] || usage_error "--nodes must be 1 or 3, got $nodes"
   list=${list:-${!variable:-$(default_addresses "$set" "$nodes")}}
   IFS=, read -ra addresses <<<"$list"
-  (( ${#addresses[@]} == nodes )) || misuse "$set needs $nodes address(es), not '$list'; --address or $variable"
+  (( ${#addresses[@]} == nodes )) || usage_error "$set requires $nodes address(es), got '$list'; check --address or $variable"
   for ip in "${addresses[@]}"; do
-    [[ $ip =~ ^127(\.[0-9]{1,3}){3}$ ]] || misuse "'$ip' is no loopback address: these engines have no TLS and some no password"
+    [[ $ip =~ ^127(\.[0-9]{1,3}){3}$ ]] || usage_error "'$ip' is not a loopback address; only loopback is allowed, because these engines have no TLS and most have no password"
   done
-  mkdir -p "$dir" || die "can't make $dir; set PARLEY_ENGINES_DIR"
+  mkdir -p "$dir" || die "cannot create $dir; set PARLEY_ENGINES_DIR to a writable directory"
   printf '%s %s\n' "$nodes" "$list" >"$dir/layout"
   read_layout
 }
 read_layout() {
-  [[ -e $dir/layout ]] || die "$set was never up; run: $self up $set"
+  [[ -e $dir/layout ]] || die "set $set has not been created; run: $self up $set"
   read -r nodes_of_set address_list <"$dir/layout"
   IFS=, read -ra addresses <<<"$address_list"
 }
 
-# node_names: every node of the set, in the order people read them.
+# node_names prints the nodes of the set in display order.
 node_names() {
   local e k count
   for e in $(set_engines "$set"); do
@@ -70,7 +71,7 @@ node_names() {
   done
 }
 
-# select_nodes [ENGINE[-NODE]]: fills selected.
+# select_nodes [ENGINE[-NODE]] stores the matching nodes in the array "selected".
 select_nodes() {
   local n all
   mapfile -t all < <(node_names)
@@ -78,11 +79,11 @@ select_nodes() {
   for n in "${all[@]}"; do
     [[ -z $1 || $n == "$1" || ${n%-*} == "$1" ]] && selected+=("$n")
   done
-  (( ${#selected[@]} )) || misuse "$set has no '$1'; it has: ${all[*]}"
+  (( ${#selected[@]} )) || usage_error "$set has no engine or node '$1'; valid nodes: ${all[*]}"
 }
 
-# at NODE: makes it the current one.
-at() {
+# use_node NODE selects the current node.
+use_node() {
   node=$1
   engine=${node%-*}
   number=${node##*-}
@@ -91,29 +92,30 @@ at() {
   [[ $engine == cassandra || $engine == kafka ]] && ip=${addresses[number - 1]}
   return 0
 }
-# endpoints ENGINE: of all nodes, comma-separated.
+# endpoints ENGINE prints the addresses of the engine's nodes, comma-separated.
 endpoints() {
   local n all=()
   for n in $(node_names); do
-    [[ ${n%-*} == "$1" ]] && all+=("$(at "$n"; hook endpoint)")
+    [[ ${n%-*} == "$1" ]] && all+=("$(use_node "$n"; hook endpoint)")
   done
   (IFS=,; printf '%s' "${all[*]}")
 }
 
-# secret NAME: made once for each set.
+# secret NAME prints a secret of the set, generating it on first use.
 secret() {
   [[ -s $dir/$1 ]] || (umask 077; od -An -N16 -tx1 /dev/urandom | tr -d ' \n' >"$dir/$1")
   cat "$dir/$1"
 }
 
-# What tests read (export …) and what cells' configs are made from (name=value).
+# print_env prints export statements for tests; print_addresses prints name=value pairs for cell
+# configs.
 print_env() {
   local e
   for e in $(set_engines "$set"); do
     engine=$e
     local name=${e^^} value
     value=$(endpoints "$e")
-    if has_hook url; then value=$(at "$e-1"; hook url); fi
+    if has_hook url; then value=$(use_node "$e-1"; hook url); fi
     say "export PARLEY_TEST_${name//-/_}=$value"
   done
   say "export PARLEY_TEST_ENGINES=$self"

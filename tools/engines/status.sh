@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# How sets are: a table for people, JSON for programs.
+# The status command, with table or JSON output.
 
 not_up=0     # nodes that aren't up
 total_kib=0
@@ -13,7 +13,7 @@ state() {
   elif hook ready >/dev/null 2>&1; then
     printf up
   else
-    printf starting # or hung: it lives and doesn't answer
+    printf starting # or hung: running but not responding
   fi
 }
 
@@ -21,7 +21,7 @@ add_status() {
   local n s kib p
   read_layout
   for n in $(node_names); do
-    at "$n"
+    use_node "$n"
     s=$(state)
     p=$(pid) || p=
     kib=$(rss_kib)
@@ -36,7 +36,7 @@ add_status() {
   done
 }
 
-# command_status [SET]: of that set, or of each of which something runs.
+# command_status [SET] prints the status of SET, or of every set with a running node.
 command_status() {
   local one sets=()
   if [[ $1 ]]; then
@@ -44,7 +44,7 @@ command_status() {
     read_layout
     sets=("$1")
   else
-    for one in "${all_sets[@]}"; do if (use_set "$one"; something_runs); then sets+=("$one"); fi; done
+    for one in "${all_sets[@]}"; do if (use_set "$one"; any_node_running); then sets+=("$one"); fi; done
   fi
   [[ $option_output == json ]] || printf '%-8s %-18s %-9s %-8s %-17s %9s\n' SET NODE STATE PID ADDRESS RSS
   for one in "${sets[@]}"; do use_set "$one"; add_status; done
@@ -56,10 +56,10 @@ command_status() {
   fi
   (( not_up == 0 )) || exit 3
 }
-something_runs() {
+any_node_running() {
   local n
   [[ -e $dir/layout ]] || return 1
   read_layout
-  for n in $(node_names); do (at "$n"; alive) && return 0; done
+  for n in $(node_names); do (use_node "$n"; alive) && return 0; done
   return 1
 }
