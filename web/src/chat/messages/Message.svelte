@@ -48,7 +48,7 @@
   }
 </script>
 
-<!-- Handles the message list's keyboard shortcuts. See docs/web.md. -->
+<!-- Handles the message list's keyboard shortcuts. See docs/users/web.md. -->
 <!-- svelte-ignore a11y_no_noninteractive_tabindex, a11y_no_noninteractive_element_interactions -->
 <article
   class={{ follows, pointed, mentioned: message.mentionsMe, waits: !sent }}

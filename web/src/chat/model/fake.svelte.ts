@@ -233,7 +233,7 @@ class FakeWorkspace implements T.Workspace {
           (i < channelNames.length ? '' : `-${Math.floor(i / channelNames.length) + 1}`),
         i % 5 === 4,
       )
-      c.topic = i % 3 === 0 ? 'Team news and announcements' : ''
+      c.topic = i % 3 === 0 ? 'Company news' : ''
       c.memberCount = size.users - i
       for (let n = 0; n < size.messages; n++) {
         const author = users[(n * 7 + Math.floor(n / 3)) % users.length]!
