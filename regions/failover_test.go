@@ -2,6 +2,7 @@ package regions_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"sync"
@@ -29,7 +30,7 @@ func TestRegister_FailsOverBeforeLeaseExpires(t *testing.T) {
 				if _, err := run(t, cfg).RegisterServer(t.Context(), regions.Server{ID: "cs-1", Cell: "eu-1"}); err != nil {
 					t.Fatal(err)
 				}
-				<-time.After(offset)
+				<-time.After(time.Second + offset) // the first renewal takes up to 500 ms
 				etcd.renewer.Load().stalled.Store(true)
 				<-time.After(time.Minute)
 
@@ -69,7 +70,6 @@ func startFakeEtcd(t *testing.T) (*fakeEtcd, regions.Config) {
 		s := grpc.NewServer()
 		pb.RegisterKVServer(s, m)
 		pb.RegisterLeaseServer(s, m)
-		pb.RegisterWatchServer(s, m)
 		go func() { _ = s.Serve(m) }() // returns on Stop
 		t.Cleanup(s.Stop)
 	}
@@ -89,7 +89,6 @@ func (e *fakeEtcd) recordRenewal() time.Duration {
 type fakeMember struct {
 	pb.UnimplementedKVServer
 	pb.UnimplementedLeaseServer
-	pb.UnimplementedWatchServer
 	*bufconn.Listener
 
 	etcd     *fakeEtcd
@@ -108,23 +107,17 @@ func (m *fakeMember) blockIfStalled() {
 	}
 }
 
-func (*fakeMember) Range(context.Context, *pb.RangeRequest) (*pb.RangeResponse, error) {
+// Range rejects the registry's initial load, so that it never starts a watch. The etcd client's
+// watcher waits on a package-level channel, which would stop the simulated clock.
+func (*fakeMember) Range(_ context.Context, req *pb.RangeRequest) (*pb.RangeResponse, error) {
+	if len(req.RangeEnd) > 0 {
+		return nil, errors.New("only single keys can be read")
+	}
 	return &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: 1}}, nil
 }
 
 func (*fakeMember) Txn(context.Context, *pb.TxnRequest) (*pb.TxnResponse, error) {
 	return &pb.TxnResponse{Succeeded: true}, nil
-}
-
-func (*fakeMember) Watch(stream pb.Watch_WatchServer) error {
-	for {
-		if _, err := stream.Recv(); err != nil {
-			return err
-		}
-		if err := stream.Send(&pb.WatchResponse{Header: &pb.ResponseHeader{Revision: 1}, Created: true}); err != nil {
-			return err
-		}
-	}
 }
 
 func (m *fakeMember) LeaseGrant(_ context.Context, req *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, error) {
