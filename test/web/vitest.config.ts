@@ -7,6 +7,5 @@ export default defineConfig({
     fileParallelism: false,
     testTimeout: 60_000,
     hookTimeout: 120_000,
-    retry: 1, // tolerates a timeout on a busy machine; a real bug fails twice
   },
 })
