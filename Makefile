@@ -138,7 +138,7 @@ e2e-engines: drill-binaries ## Run every drill, including engine faults, and upd
 
 .PHONY: e2e-engines-short
 e2e-engines-short: drill-binaries ## Run the short drills: kill a channel server, a cell and three engines, and move a workspace
-	bash tools/engines/drills.sh --speed 0.4 --short
+	bash tools/engines/drills.sh --speed 0.4 --short $(DRILLS)
 
 .PHONY: conformance-engines
 conformance-engines: ## Start real engines, run every driver's conformance and outage tests, and stop them
