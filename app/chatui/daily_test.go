@@ -85,8 +85,8 @@ func TestScreen_NoCommand(t *testing.T) {
 	for typed, why := range map[string]string{
 		"/etc/nginx.conf is broken": "Start with // to send as a message",
 		"/quit smoking":             "/quit takes no arguments",
-		"/join nowhere":             `no channel "nowhere"`,
-		"/leave nowhere":            `in no channel "nowhere"`,
+		"/join nowhere":             `channel "nowhere" does not exist`,
+		"/leave nowhere":            `not a member of channel "nowhere"`,
 		"/search":                   "requires a query",
 	} {
 		s.enters(typed)

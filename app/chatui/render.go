@@ -163,7 +163,7 @@ func (d *renderer) style(l typeset.Letter) lipgloss.Style {
 	s := lipgloss.NewStyle()
 	switch {
 	case is(typeset.Mine):
-		return d.styles.ownMention
+		return d.ownMention
 	case is(typeset.Call):
 		s = d.mention
 	case is(typeset.Code):

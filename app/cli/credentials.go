@@ -35,11 +35,11 @@ func tokenCommand() *cobra.Command {
 		Use: "create NAME", Short: "Create an operator token", Args: exactArgs("NAME"),
 		Long: "Create an operator token for a user or a program. The secret is shown only once.\n\n" +
 			"Scopes:\n\n" +
-			"  read   read everything except secrets\n" +
+			"  read   view everything except secrets\n" +
 			"  place  manage regions, cells and workspaces\n" +
 			"  move   manage moves and drains\n" +
-			"  issue  issue user and service tokens, which grant access to workspaces\n" +
-			"  all    all of the above, plus operator tokens, signing keys and snapshots",
+			"  issue  create user and service tokens, which grant access to workspaces\n" +
+			"  all    every scope above, plus operator tokens, signing keys and snapshots",
 	}
 	scopes := create.Flags().StringSlice("scope", nil, "comma-separated scopes: read, place, move, issue, all (default: read,place,move,issue)")
 	ttl := create.Flags().Duration("ttl", 365*24*time.Hour, "time until the token expires (0 = never)")

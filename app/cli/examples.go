@@ -17,7 +17,7 @@ func addExamples(cmd *cobra.Command) {
 // examples maps a command path to its help examples. A test in cmd/parley checks that every
 // command has one and that its flags and arguments parse.
 //
-//nolint:gochecknoglobals // constant table
+//nolint:gochecknoglobals,gosec // constant help text without credentials
 var examples = map[string]string{
 	"dev": `  # Start two regions with two cells each
   parley dev

@@ -42,11 +42,11 @@ func regionGuard() *cobra.Command {
 			return usage("--cert-dir: the certificate in %s has role %s; a control node certificate is required", *certDir, own.Identity().Role)
 		}
 		tls := own.Client(pki.RoleEtcd)
-		if *disable && *dry {
+		switch {
+		case *disable && *dry:
 			fmt.Fprintln(cmd.ErrOrStderr(), "dry run: etcd access control would be disabled")
 			return nil
-		}
-		if *disable {
+		case *disable:
 			return printOnSuccess(cmd, regions.Unguard(cmd.Context(), *etcd, tls), "etcd access control disabled")
 		}
 		holders, err := loadCertHolders(append([]string{*certDir}, *certs...))

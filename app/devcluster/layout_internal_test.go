@@ -102,7 +102,7 @@ func TestEtcd_OfAnotherRegionIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	want := "dir: " + eu + " belongs to etcd of region us, and this is etcd of region eu"
+	want := "dir: " + eu + " belongs to etcd of region us, not etcd of region eu"
 	if err := runEtcds(t, conf); !problem.Is(err, problem.Invalid) || !strings.HasPrefix(problem.Show(err), want) {
 		t.Errorf("swapped directories: %v, want %s", err, want)
 	}

@@ -160,7 +160,7 @@ func kinds(im *importer.Importer) (out []string) {
 func TestRun_FitsNames(t *testing.T) {
 	e := export{channels: []object{channel7("C1", "a"), channel7("C2", "long")}}.open(t)
 	for prefix, want := range map[string]string{
-		"Old ":                  `with --prefix "Old ": name: may hold lower-case letters`,
+		"Old ":                  `with --prefix "Old ": name: may contain only lower-case letters`,
 		strings.Repeat("x", 77): `with --prefix "xxx`,
 	} {
 		_, err := importer.New(newWorkspace(), e, importer.Options{Prefix: prefix}).Run(t.Context())

@@ -61,7 +61,7 @@ func (n *tally) count(u topology.UserID) uint64 { return n.direct[u] + n.all - n
 // expected returns the range of valid mention counts for a user who has read none of the retained
 // log.
 func (n *channelMentions) expected(u topology.UserID) (lo, hi uint64) {
-	lo = n.tally.count(u)
+	lo = n.count(u)
 	return min(lo, readstate.MentionsMax), min(lo+n.older.count(u), readstate.MentionsMax)
 }
 

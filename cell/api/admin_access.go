@@ -23,9 +23,9 @@ const (
 	adminAccessTTL = 12 * time.Hour
 	// adminAccessListMax is the maximum number of access records listed for a channel.
 	adminAccessListMax = 100
-	// legacyTokenReason is the reason stored when an admin token that predates audited access reads
+	// legacyAccessReason is the reason stored when an admin token that predates audited access reads
 	// a private channel.
-	legacyTokenReason = "read with an admin token issued before access auditing was introduced"
+	legacyAccessReason = "read with an admin token issued before access auditing was introduced"
 )
 
 type adminAccessIn struct {
@@ -96,7 +96,7 @@ func (a *API) checkAdminAccess(ctx context.Context, c caller, ch topology.Channe
 	}
 	allowed, err := a.directory.MayLook(ctx, c.Place, ch, c.User, a.now())
 	if err == nil && !allowed && c.Reads {
-		_, err = a.recordAdminAccess(ctx, c, ch, legacyTokenReason)
+		_, err = a.recordAdminAccess(ctx, c, ch, legacyAccessReason)
 		allowed = true
 	}
 	if err == nil && !allowed {

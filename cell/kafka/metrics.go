@@ -90,6 +90,7 @@ func (m *metrics) unregister() {
 func (m *metrics) observeEvents(n int, dur time.Duration, err error) {
 	m.observe("changes", n, dur, err)
 }
+
 func (m *metrics) observeJournal(n int, dur time.Duration, err error) {
 	m.observe("readstate", n, dur, err)
 }

@@ -67,7 +67,8 @@ func checkExamples(t *testing.T, cmd *cobra.Command) {
 			if f.Changed && f.Hidden {
 				t.Errorf("%s: uses hidden flag --%s", line, f.Name)
 			}
-			if !f.Changed && strings.Contains(f.Usage, "(required") {
+			// A role's config file can supply its required settings.
+			if !f.Changed && strings.Contains(f.Usage, "(required") && !got.Flags().Changed("config") {
 				t.Errorf("%s: lacks required flag --%s", line, f.Name)
 			}
 		})

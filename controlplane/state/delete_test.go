@@ -146,7 +146,7 @@ func TestWhatIsInTheWay(t *testing.T) {
 	if err := s.Apply(12, entry(t, state.DeleteWorkspace, state.DeleteWorkspaceBody{ID: w1})); err != nil {
 		t.Fatal(err)
 	}
-	check(state.DeleteCell, "a", "cell a has not yet acknowledged the deletion of workspace one; try again or, if the cell is permanently lost, run: parley workspace delete one --cell-is-gone")
+	check(state.DeleteCell, "a", "cell a has not yet acknowledged the deletion of workspace one; try again or, if the cell is permanently lost, run: parley workspace delete one --cell-destroyed")
 }
 
 // A build before deletions reads every state without one, and refuses the others

@@ -185,7 +185,7 @@ func inProgress(m *controlv1.Migration) bool {
 	return m.GetAheadUntilUs() == 0 && (m.GetPhase() == "copying" || m.GetPhase() == "switching")
 }
 
-// PhaseOf returns a move's phase, or the reason why it is idle: "paused", "for later" (scheduled)
+// PhaseOf returns a move's phase, or the reason why it is idle: "paused", "scheduled"
 // or "ready" (waiting for an operator to start cutover).
 func PhaseOf(m *controlv1.Migration) string {
 	switch {
@@ -194,7 +194,7 @@ func PhaseOf(m *controlv1.Migration) string {
 	case m.GetPaused():
 		return "paused"
 	case time.UnixMicro(m.GetNotBeforeUs()).After(time.Now()):
-		return "for later"
+		return "scheduled"
 	case m.GetAheadUntilUs() != 0 && m.GetPasses() > 0:
 		return "ready"
 	default:

@@ -81,5 +81,5 @@ func TestDrain_NoRegionHasRoom(t *testing.T) {
 		c.workspace(slug, "eu-1", 0)
 	}
 	refused(t, convoy.Drain{Client: c, Region: "eu"}, problem.Conflict,
-		"2 workspaces would move to region ap, whose remaining cells have capacity for 1 (free: ap-1 1 of 1)\n2 workspaces are to go to region us, whose other cells have room for 1 (free: us-1 1 of 1); nothing was changed")
+		"2 workspaces would move to region ap, whose remaining cells have capacity for 1 (free: ap-1 1 of 1)\n2 workspaces would move to region us, whose remaining cells have capacity for 1 (free: us-1 1 of 1); nothing was changed")
 }

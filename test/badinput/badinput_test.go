@@ -135,7 +135,7 @@ func (e *engines) wrongSecrets(t *testing.T, faults map[string]fault) {
 		"redis, TLS":                 {section: "redis", value: e.cell["redis"] + ", ca_file: " + filepath.Join(e.cell["cert_dir"], "ca.pem"), want: []string{e.redis, "ca_file"}},
 		"postgres, TLS":              {section: "postgres", value: e.cell["postgres"] + ", ca_file: " + filepath.Join(e.cell["cert_dir"], "ca.pem"), want: []string{e.postgres.Host, "ca_file"}},
 		"elasticsearch, TLS":         {section: "elasticsearch", value: strings.Replace(e.cell["elasticsearch"], "http:", "https:", 1), want: []string{e.elastic, "http, not https"}},
-		"etcd, another authority":    {section: "cert_dir", value: strangeDir, want: []string{e.cell["etcd"], "authority"}},
+		"etcd, another authority":    {section: "cert_dir", value: strangeDir, want: []string{e.cell["etcd"], "same CA"}},
 		"cert_dir, nothing there":    {section: "cert_dir", value: "/nowhere", want: []string{"/nowhere/ca.pem"}},
 		"elasticsearch, no CA there": {section: "elasticsearch", value: e.cell["elasticsearch"] + ", ca_file: /nowhere", want: []string{"ca_file", "/nowhere"}},
 	})
@@ -169,11 +169,11 @@ func (e *engines) wrongStores(faults map[string]fault) {
 			}
 		}},
 		"redis, another mode": {section: "redis", value: e.cell["redis"] + ", mode: cluster", want: []string{e.redis}},
-		"postgres, a schema of the future": {section: "postgres", leaves: true, want: []string{e.postgres.Host, "version 99", "later"}, do: func() {
+		"postgres, a schema of the future": {section: "postgres", leaves: true, want: []string{e.postgres.Host, "version 99", "newer Parley"}, do: func() {
 			e.exec("CREATE TABLE " + e.name + ".goose_db_version (id SERIAL PRIMARY KEY, version_id BIGINT NOT NULL, is_applied BOOLEAN NOT NULL, tstamp TIMESTAMP DEFAULT now())")
 			e.exec("INSERT INTO " + e.name + ".goose_db_version (version_id, is_applied) VALUES (99, true)")
 		}},
-		"postgres, a foreign table":             {section: "postgres", leaves: true, want: []string{e.postgres.Host, "users", "of its own"}, do: func() { e.exec("CREATE TABLE " + e.name + ".users (login TEXT)") }},
+		"postgres, a foreign table":             {section: "postgres", leaves: true, want: []string{e.postgres.Host, "users", "dedicated database"}, do: func() { e.exec("CREATE TABLE " + e.name + ".users (login TEXT)") }},
 		"postgres, no such database":            {section: "postgres", value: strings.Replace(e.cell["postgres"], "/parley?", "/nothing?", 1), want: []string{e.postgres.Host, "CREATE DATABASE"}},
 		"elasticsearch, a foreign mapping":      {section: "elasticsearch", do: index(`{}`), want: []string{e.name + "-2020q1-000001", "not created by Parley", "another prefix"}},
 		"elasticsearch, a schema of the future": {section: "elasticsearch", do: index(`{"parley_search_schema":9}`), want: []string{"schema 9", "newer release"}},

@@ -77,7 +77,7 @@ func (k *talk) checkPaste(t *testing.T) {
 	code := regexp.MustCompile(`gus if open \{ *\n.* {4}close\(\) *\n.* \} *\n`)
 	k.fay.until(t, "code of three lines", code.MatchString)
 	k.gus.enters(t, "/etc/hosts is empty")
-	k.gus.sees(t, "Begin with // to post it", "> /etc/hosts is empty")
+	k.gus.sees(t, "Start with // to send as a message", "> /etc/hosts is empty")
 	k.gus.types(t, ctrlU)
 	k.says(t, k.fay, "is it green now?")
 }
@@ -88,17 +88,17 @@ func (k *talk) checkThread(t *testing.T) {
 	k.gus.types(t, upKey)
 	k.gus.sees(t, "▌")
 	k.gus.types(t, enterKey)
-	k.gus.sees(t, "thread of fay: is it green now?")
+	k.gus.sees(t, "thread by fay: is it green now?")
 	k.gus.enters(t, "since noon")
 	k.gus.sees(t, "gus since noon", "[1 reply]")
 	k.fay.sees(t, "[1 reply]", "↳ gus: since noon")
 	k.fay.types(t, upKey, enterKey)
-	k.fay.sees(t, "thread of fay: is it green now?", "gus since noon")
+	k.fay.sees(t, "thread by fay: is it green now?", "gus since noon")
 	k.fay.types(t, escKey) // from the reply, at which the thread has opened
 	k.fay.misses(t, "▌")
 	for _, s := range []*terminal{k.fay, k.gus} {
 		s.types(t, escKey)
-		s.misses(t, "thread of")
+		s.misses(t, "thread by")
 	}
 	k.fay.types(t, escKey)
 	k.fay.misses(t, "▌")

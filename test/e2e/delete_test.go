@@ -28,9 +28,9 @@ func checkDelete(t *testing.T, d *dev) {
 	})
 
 	asked := sit(t, d.command(t.Context(), t, "workspace", "delete", "initech"), chatWidth, chatHeight)
-	asked.sees(t, "people: 2, channels: 1", "Type initech")
+	asked.sees(t, "users: 2, channels: 1", "Type initech")
 	asked.enters(t, "initech")
-	asked.sees(t, "workspace initech is deleted")
+	asked.sees(t, "workspace initech deleted")
 	chat.sees(t, "error: the workspace was deleted")
 	if out := d.must(t, nil, "workspace", "list"); strings.Contains(out, "initech") {
 		t.Errorf("it is still there:\n%s", out)

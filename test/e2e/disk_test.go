@@ -30,7 +30,7 @@ func TestFullDisk(t *testing.T) {
 		status, doc, _ := d.ask(t, "POST", "/api/v1/channels/"+string(general)+"/messages", `{"text":"is there room?"}`)
 		return strings.TrimSpace(fmt.Sprint(status, " ", doc.Detail))
 	}
-	const refusal = "507 the disk is nearly full: free space, or add some"
+	const refusal = "507 the disk is nearly full: free up space or add capacity"
 	eventually(t, refusal, post)
 	small.fill(t, 0)
 	if got := post(); got != refusal {

@@ -32,10 +32,10 @@ func checkMoves(t *testing.T, d *dev, k *talk) {
 
 	var m struct{ Number, Phase string }
 	d.must(t, &m, "workspace", "move", "globex", "--to", there, "--at", "+1h", "--throttle", "50MB", "--detach", "-o", "json")
-	lists("for later")
+	lists("scheduled")
 	d.must(t, nil, "migration", "pause", m.Number)
 	lists("paused")
-	if out, err := d.run(t, "cell", "drain", here); err == nil || !strings.Contains(err.Error(), "is paused: "+binary(t)+" migration resume "+m.Number) {
+	if out, err := d.run(t, "cell", "drain", here); err == nil || !strings.Contains(err.Error(), "(paused): run "+binary(t)+" migration resume "+m.Number) {
 		t.Errorf("draining waits for a paused move: %v\n%s", err, out)
 	}
 	k.says(t, k.fay, "are we moving yet?")
@@ -70,7 +70,7 @@ func checkMoves(t *testing.T, d *dev, k *talk) {
 		d.must(t, &back, "migration", "show", back.Number, "-o", "json")
 		return back.Phase
 	})
-	if out := d.must(t, nil, "audit"); !strings.Contains(out, "messages compared, and the old copy dropped") || !strings.Contains(out, "nobody was answered for") {
+	if out := d.must(t, nil, "audit"); !strings.Contains(out, "messages compared, source copy deleted") || !strings.Contains(out, "cutover paused writes for") {
 		t.Errorf("the audit log has no report of the move:\n%s", out)
 	}
 
@@ -79,7 +79,7 @@ func checkMoves(t *testing.T, d *dev, k *talk) {
 	d.must(t, nil, "cell", "drain", here)
 	is(there)
 	k.says(t, k.gus, "now the whole cell is empty")
-	if out, err := d.run(t, "cell", "drain", there); err == nil || !strings.Contains(err.Error(), "have to stay in cell "+there) {
+	if out, err := d.run(t, "cell", "drain", there); err == nil || !strings.Contains(err.Error(), "cannot be moved out of cell "+there) {
 		t.Errorf("there is no cell for them, and draining says %v\n%s", err, out)
 	}
 	d.must(t, nil, "cell", "undrain", here)
