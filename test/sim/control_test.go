@@ -150,16 +150,16 @@ func (c *council) call(ctx context.Context, caller int, r *rand.Rand, l *ledger)
 				break
 			}
 		default:
-			c.look(one, at, l)
+			c.readTokens(one, at, l)
 		}
 		cancel()
 		time.Sleep(time.Duration(r.Int64N(int64(callGap))))
 	}
 }
 
-// look reads the whole list, page by page: each page is as fresh as its call, so
+// readTokens reads the whole list, page by page: each page is as fresh as its call, so
 // only lists of one page are one reading.
-func (c *council) look(ctx context.Context, at controlv1connect.ControlServiceClient, l *ledger) {
+func (c *council) readTokens(ctx context.Context, at controlv1connect.ControlServiceClient, l *ledger) {
 	seen := look{began: time.Now(), names: map[string]bool{}}
 	req := connect.NewRequest(&controlv1.ListOperatorTokensRequest{Page: &controlv1.Page{Size: pageMax}})
 	if c.stale {
@@ -318,7 +318,7 @@ func govern(t *testing.T, seed uint64, lasts time.Duration, stale bool) (wrong e
 		for i := range nodes { // in the end all answer, and alike
 			end, stop := context.WithTimeout(context.Background(), callMax)
 			before := len(l.looks)
-			c.look(end, c.client(i), &l)
+			c.readTokens(end, c.client(i), &l)
 			stop()
 			if len(l.looks) == before {
 				t.Errorf("%s does not answer, a minute after the last fault", nodeID(i))

@@ -64,7 +64,7 @@ func (w *parts) start(name string, runs ...func(context.Context, func()) error) 
 
 // stop ends a part in order, or, with failpoint.ErrCrash, lets it fall dead.
 func (w *parts) stop(name string, why error) {
-	p := w.take(name)
+	p := w.remove(name)
 	if p == nil {
 		return
 	}
@@ -77,7 +77,7 @@ func (w *parts) stop(name string, why error) {
 	<-p.done
 }
 
-func (w *parts) take(name string) *part {
+func (w *parts) remove(name string) *part {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	p := w.running[name]
@@ -97,7 +97,7 @@ func (w *parts) names(prefix string) []string {
 func (w *parts) crash(prefix string) {
 	var fallen []*part
 	for _, n := range w.names(prefix) {
-		fallen = append(fallen, w.take(n))
+		fallen = append(fallen, w.remove(n))
 	}
 	for _, p := range fallen {
 		p.cancel(failpoint.ErrCrash)
