@@ -13,8 +13,8 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// Whatever a client sends is held within its bounds or answered with an error,
-// and what is held can be sent on.
+// FuzzClientFrame checks that the edge either buffers a client frame within its limits or responds
+// with an error, and that every buffered request can be encoded.
 func FuzzClientFrame(f *testing.F) {
 	for _, seed := range []string{
 		`{"type":"resume","cursors":{"C1":7,"@user":2}}`, `{"type":"post","id":"1","channel_id":"C1","text":"x","client_msg_id":"k","thread_root":"M1"}`,
@@ -42,7 +42,7 @@ func FuzzClientFrame(f *testing.F) {
 				t.Fatalf("%+v can't be sent: %v", got, err)
 			}
 			if p, ok := got.(frame.Post); ok && (!utf8.ValidString(p.Text) || p.Text == "" || p.Key == "" || p.Channel == "") {
-				t.Fatalf("held %+v", p)
+				t.Fatalf("invalid pending post: %+v", p)
 			}
 		}
 		for _, fs := range [][]frame.Frame{resumeFrames(1, cursorList(s.cursors))} {

@@ -9,8 +9,9 @@ import (
 	"parley/regions"
 )
 
-// Sockets of a deleted workspace end with a word that makes clients stop, whether its
-// cell says so, has not heard of it, or is gone; and no token of it opens anything.
+// The edge closes the sockets of a deleted workspace with a code that stops clients from
+// reconnecting, whether the cell reports the deletion, is unaware of it or is down. The edge also
+// rejects all of the workspace's tokens.
 func TestDeletedWorkspace(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
@@ -18,7 +19,7 @@ func TestDeletedWorkspace(t *testing.T) {
 	ticket := w.request(t, e, "POST", "/api/v1/tickets", "", "Authorization", "Bearer "+w.token(t, "U1"))
 	told, _ := w.open(t, e, g, "U1")
 	other, _ := w.open(t, e, g, "U2")
-	// The cell is quicker than the registry: the word of both counts.
+	// The cell's update arrives before the registry's. The edge applies both.
 	g.say(frame.Control, frame.Moved{Workspace: "W1", Epoch: 2})
 	await[frame.Open](g, 4)
 	w.table.Prefer(topology.Route{Workspace: "W1", Cell: regions.Nowhere, Epoch: 3})

@@ -34,7 +34,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const patience = 8 * time.Second
 
-// quick finds dead gateways soon enough for tests.
+// quick returns liveness settings that detect dead gateways quickly.
 func quick() link.Liveness {
 	return link.Liveness{PingEvery: 100 * time.Millisecond, DeadAfter: 600 * time.Millisecond}
 }
@@ -53,7 +53,7 @@ func logger() *slog.Logger {
 	return slog.New(slog.NewTextHandler(os.Stderr, nil))
 }
 
-// routes is the registry without etcd.
+// routes is an in-memory registry that needs no etcd.
 type routes struct {
 	*regions.Table
 	connected bool
@@ -63,14 +63,14 @@ func (r *routes) Connected() bool { return r.connected }
 
 var _ edge.Routes = (*regions.Registry)(nil)
 
-// world is a region: an authority, a signing key, a table.
+// world is a test region with a CA, a signing key and a routing table.
 type world struct {
 	ca    *pki.Authority
 	key   token.Key
 	table *routes
-	log   *slog.Logger         // the edge's
-	calm  bool                 // links end only when they are closed, however slow the machine is
-	told  *prometheus.Registry // the same of its metrics
+	log   *slog.Logger         // the edge's logger
+	calm  bool                 // use long liveness timeouts, so that links survive on a slow machine
+	told  *prometheus.Registry // the edge's metrics
 	mu    sync.Mutex
 	now   regions.Contents
 }
@@ -113,7 +113,7 @@ func (w *world) token(t *testing.T, user topology.UserID) string {
 	return s
 }
 
-// list puts gateways into the table in place of those of the same id.
+// list adds gateways to the routing table, replacing any with the same ID.
 func (w *world) list(gs ...regions.Gateway) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -140,18 +140,18 @@ func without(gs []regions.Gateway, id topology.GatewayID) []regions.Gateway {
 	return out
 }
 
-// fake is a gateway played by a test. It opens every session, with a hello of one
-// channel, and keeps the frames it gets; the test says the rest.
+// fake is a fake gateway. It accepts every session with a single-channel hello and records the
+// frames it receives. The test sends all other frames.
 type fake struct {
 	t     *testing.T
 	info  regions.Gateway
 	stop  func()
-	hello func(frame.Open) []byte // nil answer: the session is not opened
+	hello func(frame.Open) []byte // returns nil to leave the session unopened
 
 	mu     sync.Mutex
 	serve  http.HandlerFunc // the HTTP API
 	conns  []*link.Conn
-	linked int // links, also those on which nothing was said
+	linked int // number of accepted links, including unused ones
 	frames []frame.Frame
 	news   chan struct{}
 }
@@ -173,7 +173,7 @@ func (w *world) gateway(t *testing.T, id topology.GatewayID, cell topology.CellI
 	return w.gatewayWith(t, id, cell, nil)
 }
 
-// gatewayWith is a gateway whose frames another Handler takes; nil: the fake's.
+// gatewayWith starts a gateway that passes frames to h, or to the fake if h is nil.
 func (w *world) gatewayWith(t *testing.T, id topology.GatewayID, cell topology.CellID, h link.Handler) *fake {
 	t.Helper()
 	f := &fake{t: t, hello: helloOf, news: make(chan struct{}, 1)}
@@ -237,7 +237,7 @@ func (w *world) gatewayWith(t *testing.T, id topology.GatewayID, cell topology.C
 	return f
 }
 
-// answer sets what answers requests.
+// answer sets the HTTP API handler.
 func (f *fake) answer(h http.HandlerFunc) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -267,7 +267,7 @@ func (f *fake) Frames(c *link.Conn, _ int, fs []frame.Frame) {
 
 func (*fake) Closed(*link.Conn, error) {}
 
-// conn is the newest link.
+// conn returns the most recent link.
 func (f *fake) conn() *link.Conn {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -292,7 +292,7 @@ func (f *fake) onC1(fs ...frame.Frame) {
 	f.say(frame.LaneOf("C1"), fs...)
 }
 
-// all are the frames of one type so far.
+// all returns the frames of type F received so far.
 func all[F frame.Frame](f *fake) []F {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -305,7 +305,7 @@ func all[F frame.Frame](f *fake) []F {
 	return out
 }
 
-// await waits for the n-th frame of a type and gives all of them.
+// await waits for at least n frames of type F and returns all of them.
 func await[F frame.Frame](f *fake, n int) []F {
 	f.t.Helper()
 	deadline := time.NewTimer(patience)
@@ -337,7 +337,7 @@ func groupFrame(rev int) frame.GroupFrame {
 	return frame.GroupFrame{Group: 1, From: topology.Rev(rev), To: topology.Rev(rev), Payload: event(rev)}
 }
 
-// startEdge runs an edge until the test ends.
+// edge runs an edge until the test ends.
 func (w *world) edge(t *testing.T, change ...func(*edge.Config)) *edge.Edge {
 	t.Helper()
 	e, _ := w.edgeStop(t, change...)
@@ -378,7 +378,7 @@ func (w *world) edgeStop(t *testing.T, change ...func(*edge.Config)) (*edge.Edge
 	return e, stop
 }
 
-// socket is a client.
+// socket is a WebSocket test client.
 type socket struct {
 	t  *testing.T
 	ws *websocket.Conn
@@ -393,7 +393,7 @@ func (w *world) connect(t *testing.T, e *edge.Edge, user topology.UserID, query 
 	return s
 }
 
-// reply is an HTTP answer, read whole.
+// reply is a fully read HTTP response.
 type reply struct {
 	code   int
 	header http.Header
@@ -410,7 +410,7 @@ func readReply(t *testing.T, res *http.Response) reply {
 	return reply{code: res.StatusCode, header: res.Header, body: b, proto: res.ProtoMajor}
 }
 
-// dial connects a socket; nil says that it was refused.
+// dial opens a WebSocket. It returns a nil socket if the edge rejects the handshake.
 func dial(t *testing.T, url string, header http.Header, change ...func(*websocket.Dialer)) (*socket, reply) {
 	t.Helper()
 	d := websocket.Dialer{HandshakeTimeout: patience}
@@ -440,7 +440,7 @@ func (s *socket) read() []byte {
 	return b
 }
 
-// next reads an event of the type; any other fails the test.
+// next reads the next event and fails the test unless it has the given type.
 func (s *socket) next(kind string, into any) {
 	s.t.Helper()
 	b := s.read()
@@ -463,8 +463,8 @@ func (s *socket) message(rev int) {
 	}
 }
 
-// quiet proves that nothing but the pong waits: what was sent before it would
-// come first.
+// quiet asserts that no events are pending. It sends a ping, and any pending event would arrive
+// before the pong.
 func (s *socket) quiet() {
 	s.t.Helper()
 	s.write(`{"type":"ping","id":"quiet"}`)
@@ -478,7 +478,7 @@ func (s *socket) write(text string) {
 	}
 }
 
-// closed reads to the end and returns the close code.
+// closed reads until the socket closes and returns the close error.
 func (s *socket) closed() *websocket.CloseError {
 	s.t.Helper()
 	_ = s.ws.SetReadDeadline(time.Now().Add(patience))
@@ -502,7 +502,7 @@ func (s *socket) errorEvent() chat.ErrorEvent {
 	return e
 }
 
-// request asks the edge's HTTP API.
+// request sends a request to the edge's HTTP API.
 func (w *world) request(t *testing.T, e *edge.Edge, method, path, body string, header ...string) reply {
 	t.Helper()
 	q, err := http.NewRequestWithContext(t.Context(), method, "http://"+e.Addr()+path, strings.NewReader(body))

@@ -33,7 +33,7 @@ func (w *world) shortToken(t *testing.T, user topology.UserID) string {
 	return s
 }
 
-// seen keeps the requests that a fake gateway got.
+// seen records the requests that a fake gateway received.
 type seen struct {
 	mu   sync.Mutex
 	reqs []*http.Request
@@ -53,7 +53,7 @@ func (s *seen) list() []*http.Request {
 	return s.reqs
 }
 
-// E4: the cell is told by the edge alone who asks.
+// E4: only the edge sets the headers that identify the caller to the cell.
 func TestProxy_E4_HeadersAreTheEdges(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
@@ -71,7 +71,7 @@ func TestProxy_E4_HeadersAreTheEdges(t *testing.T) {
 		"Authorization", "Bearer "+w.token(t, "U1"), "parley-user", "UEVIL", "Parley-Workspace", "WEVIL", "PARLEY-ROLE", "admin",
 		"Parley-Anything", "x", "Cookie", "c=1", "Content-Type", "application/json", "Connection", "X-Hop", "X-Hop", "1", "X-Kept", "2")
 	if res.code != http.StatusCreated || res.header.Get("Retry-After") != "7" || res.header.Get("Parley-Epoch") != "" {
-		t.Errorf("answer %d %v", res.code, res.header)
+		t.Errorf("response %d %v", res.code, res.header)
 	}
 	if d := decode[map[string]bool](t, res); !d["ok"] {
 		t.Errorf("body %v", d)
@@ -118,7 +118,7 @@ func TestProxy_HigherEpochWins(t *testing.T) {
 	}
 }
 
-// A cell that is not the owner any more: the request waits for the new route.
+// If a cell no longer owns the workspace, the request waits for the new route.
 func TestProxy_MovedToAnotherCell(t *testing.T) {
 	w := newWorld(t)
 	g1, g2 := w.gateway(t, "gw-1", "eu-1"), w.gateway(t, "gw-2", "eu-2")
@@ -157,7 +157,7 @@ func TestProxy_DeadGateway(t *testing.T) {
 		rw.WriteHeader(http.StatusCreated)
 	})
 	e := w.edge(t)
-	for _, u := range []topology.UserID{"U1", "U2", "U3", "U4", "U5", "U6"} { // some have the dead one first
+	for _, u := range []topology.UserID{"U1", "U2", "U3", "U4", "U5", "U6"} { // some users are routed to the dead gateway first
 		res := w.request(t, e, "POST", "/api/v1/channels/C1/messages", `{"text":"x"}`, "Authorization", "Bearer "+w.token(t, u))
 		if res.code != http.StatusCreated {
 			t.Errorf("%s: status %d", u, res.code)
@@ -172,8 +172,8 @@ func TestProxy_DeadGateway(t *testing.T) {
 	}
 }
 
-// A gateway that took the request and died: repeated with the same key if it has
-// one, else told as unknown.
+// If a gateway crashes after receiving a request, the edge retries with the same idempotency key.
+// Without a key, it reports an unknown outcome.
 func TestProxy_GatewayDiesHalfway(t *testing.T) {
 	w := newWorld(t)
 	g1, g2 := w.gateway(t, "gw-1", "eu-1"), w.gateway(t, "gw-2", "eu-1")
@@ -231,7 +231,7 @@ func TestProxy_BadRequests(t *testing.T) {
 	}
 }
 
-// What a body claims, or would become, is refused before it is read.
+// The edge rejects oversized and compressed bodies without reading them in full.
 func TestProxy_BodiesThatAreNotRead(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
@@ -281,15 +281,15 @@ func TestProxy_BodiesThatAreNotRead(t *testing.T) {
 				t.Errorf("%d %s", r.code, r.body)
 			}
 			if n := after.TotalAlloc - before.TotalAlloc; n > 8<<20 {
-				t.Errorf("%d bytes were made for it", n)
+				t.Errorf("the request allocated %d bytes", n)
 			}
 		})
 	}
 	if n := len(s.list()); n > 0 {
-		t.Errorf("%d of them reached the cell", n)
+		t.Errorf("%d rejected requests reached the cell", n)
 	}
 	if res := w.request(t, e, "POST", "/api/v1/channels", "{}", "Authorization", "Bearer "+w.token(t, "U1"), "Content-Encoding", "identity"); res.code != http.StatusOK {
-		t.Errorf("a plain body that says so: %d %s", res.code, res.body)
+		t.Errorf("Content-Encoding identity: %d %s", res.code, res.body)
 	}
 }
 
@@ -297,7 +297,7 @@ type zeros struct{}
 
 func (zeros) Read(b []byte) (int, error) { clear(b); return len(b), nil }
 
-// A path that the edge answers itself says which methods it has.
+// The edge's own endpoints list their allowed methods in a 405 response.
 func TestEdge_OtherMethods(t *testing.T) {
 	w := newWorld(t)
 	e := w.edge(t)
@@ -344,7 +344,7 @@ func TestCORS(t *testing.T) {
 	}
 }
 
-// An edge without table and etcd asks the cells of its config.
+// An edge with no routing table and no etcd fetches routes from its configured cells.
 func TestColdStart(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
@@ -381,7 +381,7 @@ func TestColdStart(t *testing.T) {
 	}
 }
 
-// coldRows is a cell of 1,500 workspaces, W1 and X1 … X1499.
+// coldRows writes one page of a list of 1,500 workspaces: W1 and X1 to X1499.
 func coldRows(w io.Writer, after string) {
 	from, rows := 1, []string{}
 	if after == "" {

@@ -9,8 +9,8 @@ import (
 	"parley/internal/token"
 )
 
-// TestTrustedKeys_NobodyElseNamesKeys: who can write into a region's etcd, with whichever role's
-// certificate, must not be able to sign tokens.
+// Write access to a region's etcd, with any role's certificate, must not be enough to add a token
+// signing key.
 func TestTrustedKeys_NobodyElseNamesKeys(t *testing.T) {
 	a, err := pki.OpenAuthority(t.TempDir())
 	if err != nil {
@@ -38,17 +38,17 @@ func TestTrustedKeys_NobodyElseNamesKeys(t *testing.T) {
 	e := &Edge{identity: bundle(pki.RoleEdge), log: slog.New(slog.DiscardHandler)}
 	bare, forged, good := key(""), key(pki.RoleCell), key(pki.RoleControl)
 	if got := e.trustedKeys([]token.Key{bare}); len(got) != 1 {
-		t.Errorf("an earlier control plane's keys: %d count", len(got))
+		t.Errorf("unsigned keys from an older control plane: %d trusted, want 1", len(got))
 	}
 	for _, all := range [][]token.Key{{bare, forged, good}, {bare, forged}} {
 		for _, k := range e.trustedKeys(all) {
 			if k.KID != good.KID {
-				t.Errorf("a key counts that the control plane has not signed: %v", k.KID == forged.KID)
+				t.Errorf("trusted a key that the control plane did not sign (forged: %v)", k.KID == forged.KID)
 			}
 		}
 	}
 	good.Signature = nil
 	if got := e.trustedKeys([]token.Key{bare, good}); len(got) != 1 || got[0].KID != good.KID {
-		t.Errorf("an earlier build leads for a while: %d keys count", len(got))
+		t.Errorf("after failover to an older build: %d keys trusted, want only the previously signed key", len(got))
 	}
 }

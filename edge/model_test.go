@@ -16,15 +16,15 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// channel is a channel with a head that rises, served by several model gateways.
+// channel is a chat channel with an increasing head rev, served by several model gateways.
 type channel struct {
 	mu   sync.Mutex
 	head int
 	gws  []*modelGateway
 }
 
-// modelGateway does for one channel what a gateway does: catch-up from a cursor,
-// then live by group, at exact revs. It is also told to misbehave.
+// modelGateway models a gateway for one channel: catch-up from a cursor, then live group delivery
+// at exact revs. It also supports fault injection.
 type modelGateway struct {
 	*fake
 	channel *channel
@@ -35,11 +35,11 @@ type modelGateway struct {
 type modelGroup struct {
 	open    bool
 	members map[topology.SessionID]bool
-	cursors map[topology.SessionID]int // given, waiting for Last
+	cursors map[topology.SessionID]int // received cursors, pending until Last
 }
 
 func (m *modelGateway) Frames(c *link.Conn, _ int, fs []frame.Frame) {
-	m.channel.mu.Lock() // catch-up and the next message exclude each other
+	m.channel.mu.Lock() // serializes catch-up with publishing
 	defer m.channel.mu.Unlock()
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -97,7 +97,7 @@ func (m *modelGateway) join(c *link.Conn, g *modelGroup, id topology.SessionID, 
 	g.members[id] = true
 }
 
-// publish makes one message, with a fault on one link now and then.
+// publish sends one message on every link, injecting the fault that the callback selects.
 func (r *channel) publish(fault func() int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -123,9 +123,9 @@ func (m *modelGateway) deliver(c *link.Conn, fault int) {
 	lane := frame.LaneOf("C1")
 	switch fault {
 	case 1: // lost
-	case 2: // doubled
+	case 2: // duplicated
 		_ = c.Send(lane, f, f)
-	case 3: // the link dies with it on the way
+	case 3: // the link closes with the frame in flight
 		_ = c.Send(lane, f)
 		c.Flush()
 		c.Close(nil)
@@ -138,8 +138,8 @@ func (m *modelGateway) deliver(c *link.Conn, fault int) {
 	c.Flush()
 }
 
-// E1 against random faults: lost and doubled frames, dying links. Every client
-// gets every change, once, in order.
+// E1: every client receives every change exactly once and in order, despite random frame loss,
+// duplicate frames and link failures.
 func TestSession_E1_RandomFaults(t *testing.T) {
 	w := newWorld(t)
 	r := &channel{head: 10}
@@ -175,7 +175,7 @@ func TestSession_E1_RandomFaults(t *testing.T) {
 	}
 	readers.Wait()
 	if faults == 0 {
-		t.Error("no fault happened: this run shows nothing")
+		t.Error("no fault was injected, so the run is inconclusive")
 	}
 }
 

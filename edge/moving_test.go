@@ -9,7 +9,8 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// TestRehome_TalkersComeFirst: hundreds come to a gateway at once, and most of them wait for nothing.
+// Recently active sessions fail over first, because hundreds of sessions reach the new gateway
+// together and most of them are idle.
 func TestRehome_TalkersComeFirst(t *testing.T) {
 	w := newWorld(t)
 	g1 := w.gateway(t, "gw-1", "eu-1")
@@ -42,7 +43,7 @@ func TestRehome_TalkersComeFirst(t *testing.T) {
 	}
 }
 
-// TestMoved_OnlyItsCellSays: a gateway whose certificate was stolen must not call other cells' people.
+// A gateway with a stolen certificate must not be able to redirect other cells' users.
 func TestMoved_OnlyItsCellSays(t *testing.T) {
 	w := newWorld(t)
 	w.table.Prefer(topology.Route{Workspace: "W1", Cell: "eu-9", Epoch: 2})
@@ -52,7 +53,8 @@ func TestMoved_OnlyItsCellSays(t *testing.T) {
 	s, _ := w.open(t, e, other, "U1")
 	other.say(frame.Control, frame.Moved{Workspace: "W1", Epoch: 3, Cell: "eu-1"})
 	await[frame.Open](g1, 1)
-	// Of one that the edge knows nothing of it takes the word: that comes after the other.
+	// The edge accepts Moved for the unknown workspace W2. Once that route appears, the preceding
+	// frame for W1 has been processed too.
 	other.say(frame.Control, frame.Moved{Workspace: "W1", Epoch: 99}, frame.Moved{Workspace: "W2", Epoch: 1})
 	for known := false; !known; {
 		changed := w.table.Changed()
@@ -62,16 +64,17 @@ func TestMoved_OnlyItsCellSays(t *testing.T) {
 		select {
 		case <-changed:
 		case <-time.After(patience):
-			t.Fatal("the edge did not hear it")
+			t.Fatal("timed out waiting for the route to W2")
 		}
 	}
 	s.quiet()
 	if r, _ := w.table.Route("W1"); r.Cell != "eu-1" || r.Epoch != 3 {
-		t.Errorf("the edge takes its word: %v", r)
+		t.Errorf("the edge accepted Moved from a cell that does not own the workspace: %v", r)
 	}
 }
 
-// TestMoving_LinksAreMadeBefore: the way to the next cell is there when people go, and they stay until then.
+// The edge connects to the target cell before cutover, and sessions stay on the source cell until
+// then.
 func TestMoving_LinksAreMadeBefore(t *testing.T) {
 	w := newWorld(t)
 	w.calm = true
@@ -87,16 +90,16 @@ func TestMoving_LinksAreMadeBefore(t *testing.T) {
 	}
 	for began := time.Now(); linked(g2) == 0; <-time.After(10 * time.Millisecond) {
 		if time.Since(began) > patience {
-			t.Fatal("no link is made to the next cell")
+			t.Fatal("timed out waiting for a link to the target cell")
 		}
 	}
 	s.quiet()
 	if linked(g3) > 0 {
-		t.Error("a gateway was believed about a workspace of another cell")
+		t.Error("the edge accepted Moving from a cell that does not own the workspace")
 	}
 	g1.say(frame.Control, frame.Moved{Workspace: "W1", Epoch: 2, Cell: "eu-2"})
 	await[frame.Open](g2, 1)
 	if n := linked(g2); n != 1 {
-		t.Errorf("%d links were made", n)
+		t.Errorf("opened %d links, want 1", n)
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"parley/internal/pauses"
 )
 
-// TestPauseTracker_MergesWaits: what several sockets wait for at once is one pause, with the cause that
-// explains the others; what lies apart is another.
+// Overlapping waits merge into one pause, attributed to the root cause. Waits with a gap between
+// them remain separate pauses.
 func TestPauseTracker_MergesWaits(t *testing.T) {
 	at := func(seconds float64) time.Time {
 		return time.Unix(1000, 0).Add(time.Duration(seconds * float64(time.Second)))
@@ -33,7 +33,7 @@ func TestPauseTracker_MergesWaits(t *testing.T) {
 		}
 		w.finishSweep(at(9).Add(pauses.Window))
 		if left := w.list(at(9)); len(left) > 0 {
-			t.Errorf("%s: still known later: %v", name, left)
+			t.Errorf("%s: pauses did not expire: %v", name, left)
 		}
 	}
 }

@@ -9,7 +9,8 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// value is a metric's with one label, "" for none; false if it is not there.
+// value returns the metric with the given label value ("" matches any) and reports whether it
+// exists.
 func value(t *testing.T, r *prometheus.Registry, name, label string) (float64, bool) {
 	t.Helper()
 	families, err := r.Gather()
@@ -40,10 +41,10 @@ func awaitValue(t *testing.T, r *prometheus.Registry, name, label string, is fun
 		}
 	}
 	v, ok := value(t, r, name, label)
-	t.Fatalf("%s of %q stays %v, %v", name, label, v, ok)
+	t.Fatalf("timed out waiting for %s with label %q: value %v, found %v", name, label, v, ok)
 }
 
-// TestPauses_AreToldByCause: posts without an answer, then a socket without a gateway.
+// Pause metrics report the cause: first an unacknowledged post, then a socket without a gateway.
 func TestPauses_AreToldByCause(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
@@ -51,7 +52,7 @@ func TestPauses_AreToldByCause(t *testing.T) {
 	s, o := w.open(t, e, g, "U1")
 	const pause, homeless = "parley_workspace_pause_seconds", "parley_edge_homeless_sockets"
 	if _, told := value(t, w.told, pause, "W1"); told {
-		t.Error("a workspace has a pause in which nobody waited")
+		t.Error("a pause was reported although no client waited")
 	}
 	s.write(`{"type":"post","id":"a","channel_id":"C1","text":"x"}`)
 	awaitValue(t, w.told, pause, "posts", func(v float64) bool { return v >= 1 })

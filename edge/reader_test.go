@@ -15,7 +15,7 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// masked is a client's frame, byte by byte: head is its first byte.
+// masked encodes a masked client frame whose first byte is head.
 func masked(head byte, payload string) []byte {
 	mask := [4]byte{1, 2, 3, 4}
 	b := []byte{head}
@@ -51,7 +51,7 @@ func (s *socket) ponged(id string) {
 	}
 }
 
-// Frames come in any portions, and all are answered in order.
+// The edge responds to all frames in order, regardless of how the byte stream is split.
 func TestReader_FramesInAnyPortions(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
@@ -65,7 +65,7 @@ func TestReader_FramesInAnyPortions(t *testing.T) {
 	many = append(many, masked(0x01, `{"type":"ping",`)...) // a message in two frames, with a ping between
 	many = append(many, masked(0x89, "two")...)
 	many = append(many, masked(0x80, `"id":"b"}`)...)
-	for _, pad := range []int{200, 3000, 4095, 4096, 5000, 20_000} { // around the edge's buffer
+	for _, pad := range []int{200, 3000, 4095, 4096, 5000, 20_000} { // sizes around the edge's read buffer size
 		many = append(many, masked(0x81, pingFrame(strconv.Itoa(pad), pad))...)
 	}
 	for name, portion := range map[string]int{"at once": len(many), "in odd portions": 1009, "in small ones": 97} {
@@ -73,7 +73,7 @@ func TestReader_FramesInAnyPortions(t *testing.T) {
 			go func() {
 				for b := many; len(b) > 0; b = b[min(portion, len(b)):] {
 					s.raw(b[:min(portion, len(b))])
-					<-time.After(time.Millisecond) // so that portions come alone
+					<-time.After(time.Millisecond) // keep the chunks from coalescing
 				}
 			}()
 			for _, id := range []string{"a", "b", "200", "3000", "4095", "4096", "5000", "20000"} {
@@ -86,7 +86,7 @@ func TestReader_FramesInAnyPortions(t *testing.T) {
 	}
 }
 
-// E2: a client that sends its frame slowly holds up no other.
+// E2: a client that sends a frame slowly does not block other clients.
 func TestReader_E2_AHalfSentFrameDelaysNobody(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
@@ -136,7 +136,7 @@ func TestReader_BrokenFramesEndTheSocket(t *testing.T) {
 	}
 }
 
-// A client that is gone without a close frame, in every way TCP knows.
+// The edge detects each kind of TCP disconnect without a WebSocket close frame.
 func TestReader_EndOfTheConnection(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
@@ -160,7 +160,7 @@ func TestReader_EndOfTheConnection(t *testing.T) {
 				t.Fatal(err)
 			}
 			if name != "half closed" {
-				_ = c.Close() // for those that are not yet
+				_ = c.Close() // may already be closed
 			}
 			closes++
 			await[frame.Close](g, closes)
@@ -168,12 +168,12 @@ func TestReader_EndOfTheConnection(t *testing.T) {
 	}
 }
 
-// A plain socket that says nothing owns no goroutine, before and after it spoke.
+// An idle non-TLS socket uses no goroutine, either before or after it sends a frame.
 func TestReader_SilentSocketsOwnNoGoroutine(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
-	first, _ := w.open(t, e, g, "U1") // with it the link is there, and the loops
+	first, _ := w.open(t, e, g, "U1") // starts the link and the event loops
 	before := runtime.NumGoroutine()
 	const n = 100
 	ss := []*socket{first}
@@ -189,14 +189,14 @@ func TestReader_SilentSocketsOwnNoGoroutine(t *testing.T) {
 			}
 		}
 	}
-	few("while all are silent")
+	few("while all sockets are idle")
 	f := masked(0x81, pingFrame("x", 0))
 	for _, s := range ss {
-		s.raw(masked(0x8a, "")) // a pong alone
+		s.raw(masked(0x8a, "")) // an unsolicited pong
 		s.raw(f[:3])
-		<-time.After(time.Millisecond) // so that it comes alone
+		<-time.After(time.Millisecond) // keep the two writes from coalescing
 		s.raw(f[3:])
 		s.ponged("x")
 	}
-	few("after all have spoken")
+	few("after every socket sent a frame")
 }

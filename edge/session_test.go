@@ -20,7 +20,7 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// open connects a client, waits for its hello and gives its session's Open.
+// open connects a client, waits for the hello and returns the socket and its Open frame.
 func (w *world) open(t *testing.T, e *edge.Edge, g *fake, user topology.UserID) (*socket, frame.Open) {
 	t.Helper()
 	before := len(all[frame.Open](g))
@@ -47,7 +47,7 @@ func TestSession_HelloThenLive(t *testing.T) {
 	s.message(13)
 }
 
-// E1: what comes for a session before its hello waits behind it.
+// E1: events that arrive before a session's hello are delivered after it.
 func TestSession_E1_NothingBeforeHello(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
@@ -58,7 +58,7 @@ func TestSession_E1_NothingBeforeHello(t *testing.T) {
 	g.join(o.Session)
 	g.onC1(groupFrame(11))
 	s.write(`{"type":"post","id":"p","channel_id":"C1","text":"early"}`)
-	g.say(frame.Control, frame.Ping{N: 1}) // a turn between
+	g.say(frame.Control, frame.Ping{N: 1}) // an extra flush before Opened
 	g.say(frame.Control, frame.Opened{Session: o.Session, Payload: helloOf(o)})
 	s.next(chat.TypeHello, nil)
 	s.message(11)
@@ -67,8 +67,8 @@ func TestSession_E1_NothingBeforeHello(t *testing.T) {
 	}
 }
 
-// E1: a doubled frame is dropped; a jump makes the edge resume at the last rev
-// the client was given, and nothing of the old attachment gets through.
+// E1: the edge drops duplicate frames. After a gap, it resumes from the last rev delivered to the
+// client and ignores frames for the old session.
 func TestSession_E1_DoublesAndJumps(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
@@ -89,7 +89,7 @@ func TestSession_E1_DoublesAndJumps(t *testing.T) {
 	}
 	await[frame.Close](g, 1)
 	lane := frame.LaneOf("C1")
-	g.say(lane, frame.SessionFrame{Session: o.Session, Channel: "C1", From: 16, To: 16, Payload: event(99)}) // to the old one
+	g.say(lane, frame.SessionFrame{Session: o.Session, Channel: "C1", From: 16, To: 16, Payload: event(99)}) // addressed to the old session
 	for rev := 13; rev <= 15; rev++ {
 		g.say(lane, frame.SessionFrame{Session: again.Session, Channel: "C1", From: topology.Rev(rev), To: topology.Rev(rev), Payload: event(rev)})
 	}
@@ -100,7 +100,7 @@ func TestSession_E1_DoublesAndJumps(t *testing.T) {
 	s.quiet()
 }
 
-// E1: nothing after a Leave reaches the one who left.
+// E1: a session receives no group frames after its Leave.
 func TestSession_E1_LeaveIsFinal(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
@@ -115,9 +115,9 @@ func TestSession_E1_LeaveIsFinal(t *testing.T) {
 	one.quiet()
 }
 
-// The death of a link: sessions go on elsewhere from where they were, by group
-// where they share a place, and posts without an answer go first, in order, with
-// the same keys. The clients see nothing but a pause.
+// When a link fails, sessions resume from their cursors on another gateway, as a group if they
+// share a cursor. Unacknowledged posts are retried first, in order and with the same keys. Clients
+// only observe a delay.
 func TestRehome_LinkDeathMidStream(t *testing.T) {
 	w := newWorld(t)
 	g1 := w.gateway(t, "gw-1", "eu-1")
@@ -150,7 +150,7 @@ func TestRehome_LinkDeathMidStream(t *testing.T) {
 		want := posts[i]
 		want.Session = byUser["U1"]
 		if p != want {
-			t.Errorf("post %d came again as %+v, want %+v", i, p, want)
+			t.Errorf("post %d was retried as %+v, want %+v", i, p, want)
 		}
 	}
 	rg := await[frame.ResumeGroup](g2, 1)[0]
@@ -184,8 +184,8 @@ func TestRehome_LinkDeathMidStream(t *testing.T) {
 	two.quiet()
 }
 
-// A link that dies before the client has announced its cursors or got its hello
-// leaves nothing behind at the next gateway but a plain opening.
+// If a link fails before the client sends its cursors or receives its hello, the edge opens a new
+// session on the next gateway.
 func TestRehome_BeforeHello(t *testing.T) {
 	w := newWorld(t)
 	g1 := w.gateway(t, "gw-1", "eu-1")
@@ -216,7 +216,7 @@ func TestRehome_GatewayRestartsAtTheSameAddress(t *testing.T) {
 	s.quiet()
 }
 
-// TestLink_AnEndOnPurposeIsNoWarning: operators are told of links that broke.
+// The edge logs a warning for a failed link, but not for a graceful close.
 func TestLink_AnEndOnPurposeIsNoWarning(t *testing.T) {
 	var warnings bytes.Buffer
 	w := newWorld(t)
@@ -230,7 +230,7 @@ func TestLink_AnEndOnPurposeIsNoWarning(t *testing.T) {
 	await[frame.Open](g, 3)
 	stop()
 	if said := warnings.String(); strings.Count(said, "link closed") != 1 || !strings.Contains(said, link.ErrOverrun.Error()) {
-		t.Errorf("want a warning of the broken link alone:\n%s", said)
+		t.Errorf("want a warning only for the failed link:\n%s", said)
 	}
 }
 
@@ -282,7 +282,7 @@ func TestRehome_DrainingGateway(t *testing.T) {
 	for _, s := range sockets {
 		s.quiet()
 	}
-	w.open(t, e, g2, "U5") // new ones go past it as well
+	w.open(t, e, g2, "U5") // new sessions also avoid the draining gateway
 }
 
 func TestResume_ByTheClient(t *testing.T) {
@@ -301,7 +301,7 @@ func TestResume_ByTheClient(t *testing.T) {
 	if d := cmp.Diff(frame.Resume{Session: o.Session, Cursors: []frame.Cursor{{Channel: "@user", Rev: 2}, {Channel: "C1", Rev: 7}}, Last: true}, r); d != "" {
 		t.Fatal(d)
 	}
-	// It dies halfway: the client still waits for its "resumed".
+	// The link fails during catch-up, while the client is still waiting for "resumed".
 	g.onC1(frame.SessionFrame{Session: o.Session, Channel: "C1", From: 8, To: 8, Payload: event(8)})
 	s.message(8)
 	g.conn().Close(nil)
@@ -313,15 +313,15 @@ func TestResume_ByTheClient(t *testing.T) {
 	if !slices.Contains(rs.Cursors, frame.Cursor{Channel: "C1", Rev: 8}) {
 		t.Fatalf("resume %+v", rs)
 	}
-	s.quiet() // the second hello is not for the client
+	s.quiet() // the edge does not forward the second hello
 	s.write(`{"type":"resume","cursors":{}}`)
 	if ee := s.errorEvent(); ee.Field != "type" {
 		t.Fatalf("error %+v", ee)
 	}
 }
 
-// TestResume_FollowsTheOpening: a client says how far it was as soon as its socket is there,
-// maybe before a gateway knows of it.
+// A client sends its cursors as soon as it connects, possibly before the gateway knows the session.
+// The edge must still send Open before Resume.
 func TestResume_FollowsTheOpening(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
@@ -346,7 +346,7 @@ func TestResume_FollowsTheOpening(t *testing.T) {
 			opened[f.Session] = true
 		case frame.Resume:
 			if !opened[f.Session] {
-				t.Fatalf("the cursors of session %d come before its opening", f.Session)
+				t.Fatalf("session %d: Resume arrived before Open", f.Session)
 			}
 		}
 	}
@@ -367,8 +367,8 @@ func TestResume_MustBeFirst(t *testing.T) {
 	}
 }
 
-// C8: a channel that the client is not in is answered with an error, and is not
-// waited for: when the link dies after that, the client is not resumed again.
+// C8: a cursor for a channel that the user is not a member of gets an error and does not keep the
+// resume pending. A later link failure does not restart the client's resume.
 func TestResume_C8_ChannelThatTheClientIsNotIn(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
@@ -394,8 +394,8 @@ func TestResume_C8_ChannelThatTheClientIsNotIn(t *testing.T) {
 	}
 }
 
-// A resume frame that can't be read is told apart from none: the error names what
-// is wrong with it.
+// The edge distinguishes a malformed resume frame from a missing one, and the error describes the
+// problem.
 func TestResume_BrokenOnesAreNamed(t *testing.T) {
 	w := newWorld(t)
 	w.gateway(t, "gw-1", "eu-1")
@@ -531,7 +531,7 @@ func TestClientFrames_ReachTheGateway(t *testing.T) {
 	}
 }
 
-// E3: a post that nobody answers is answered by the edge.
+// E3: if the gateway never responds to a post, the edge reports an unknown outcome.
 func TestPost_E3_UnansweredIsUnknown(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
@@ -609,17 +609,17 @@ func TestLink_GatewayOfAnotherCell(t *testing.T) {
 		t.Errorf("error %+v", ee)
 	}
 	if n := len(all[frame.Open](g)); n > 0 {
-		t.Errorf("%d sessions were opened there", n)
+		t.Errorf("%d sessions were opened on the wrong cell", n)
 	}
 }
 
-// E1: a session that a gateway joins at a rev it is not at is resumed from where
-// it is.
+// E1: if a gateway joins a session at the wrong rev, the edge resumes the session from its actual
+// cursor.
 func TestSession_E1_JoinAtAnotherRev(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t)
-	s, o := w.open(t, e, g, "U1") // its hello said 10
+	s, o := w.open(t, e, g, "U1") // the hello reported rev 10
 	g.onC1(frame.GroupOpen{Group: 1, Workspace: "W1", Channel: "C1", Rev: 12}, frame.Join{Group: 1, Rev: 12, Sessions: []topology.SessionID{o.Session}}, groupFrame(13))
 	again := await[frame.Open](g, 2)[1]
 	r := await[frame.Resume](g, 1)[0]
@@ -629,14 +629,14 @@ func TestSession_E1_JoinAtAnotherRev(t *testing.T) {
 	s.quiet()
 }
 
-// What waits for answers is bounded, in number and in bytes.
+// Pending requests are limited by count and by total size.
 func TestPost_HeldOnesAreBounded(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t, func(c *edge.Config) { c.HoldPostsMax = 40 })
 	s, o := w.open(t, e, g, "U1")
 	text := strings.Repeat("ü", 40_000)
-	for range 20 { // 13 of them are 1 MiB
+	for range 20 { // 13 posts fit in 1 MiB
 		s.write(`{"type":"post","id":"big","channel_id":"C1","text":"` + text + `"}`)
 	}
 	for range 7 {

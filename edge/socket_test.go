@@ -22,8 +22,8 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// E2: a socket that does not read is cut with a code that says resume; its
-// neighbours get everything meanwhile.
+// E2: the edge disconnects a client that stops reading, with a close code that tells it to resume.
+// Other clients keep receiving all events.
 func TestSlowSocket_E2_IsCutAndDelaysNobody(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
@@ -41,7 +41,7 @@ func TestSlowSocket_E2_IsCutAndDelaysNobody(t *testing.T) {
 			t.Fatalf("the fast socket got %d bytes", len(b))
 		}
 		if d := time.Since(start); d > time.Second {
-			t.Fatalf("frame %d took %s beside a slow socket", i, d)
+			t.Fatalf("frame %d took %s while another socket was stalled", i, d)
 		}
 	}
 	got := 0
@@ -52,7 +52,7 @@ func TestSlowSocket_E2_IsCutAndDelaysNobody(t *testing.T) {
 			got++
 			continue
 		}
-		var ce *websocket.CloseError // a cut connection also reads as one, abnormal
+		var ce *websocket.CloseError // a dropped connection is reported as an abnormal closure
 		if !errors.As(err, &ce) && !errors.Is(err, net.ErrClosed) && !strings.Contains(err.Error(), "reset") {
 			t.Fatalf("the slow socket ended with %v", err)
 		}
@@ -62,13 +62,13 @@ func TestSlowSocket_E2_IsCutAndDelaysNobody(t *testing.T) {
 		break
 	}
 	if got >= n {
-		t.Fatal("the slow socket got everything: this test shows nothing")
+		t.Fatal("the slow socket received every frame, so the test is inconclusive")
 	}
 	await[frame.Close](g, 1)
 	fast.quiet()
 }
 
-// A client that is only a little slow reads its close frame.
+// A client that is only slightly behind still receives the close frame.
 func TestSlowSocket_ReadsWhyItWasCut(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
@@ -95,8 +95,8 @@ func TestSocket_FrameTooBig(t *testing.T) {
 	await[frame.Close](g, 1)
 }
 
-// A header that claims more than a frame may have is enough: nothing is kept for
-// what it announces, and nothing of it is waited for.
+// The edge rejects an oversized frame from its header alone, without allocating or waiting for the
+// payload.
 func TestSocket_FrameThatClaimsTooMuch(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
@@ -121,7 +121,7 @@ func TestSocket_FrameThatClaimsTooMuch(t *testing.T) {
 						case <-stop:
 							return
 						case <-time.After(10 * time.Millisecond):
-							_, _ = s.ws.NetConn().Write([]byte("x")) // the edge may be gone
+							_, _ = s.ws.NetConn().Write([]byte("x")) // the edge may have closed the connection
 						}
 					}
 				}()
@@ -132,7 +132,7 @@ func TestSocket_FrameThatClaimsTooMuch(t *testing.T) {
 				<-dribbled
 				runtime.ReadMemStats(&after)
 				if n := after.TotalAlloc - before.TotalAlloc; n > 8<<20 {
-					t.Errorf("%d bytes were made for it", n)
+					t.Errorf("the frame allocated %d bytes", n)
 				}
 				closes++
 				await[frame.Close](g, closes)
@@ -141,7 +141,7 @@ func TestSocket_FrameThatClaimsTooMuch(t *testing.T) {
 	}
 }
 
-// Compression is never negotiated, so no small frame becomes a large one.
+// The edge never negotiates compression, which rules out decompression bombs.
 func TestSocket_NoCompression(t *testing.T) {
 	w := newWorld(t)
 	w.gateway(t, "gw-1", "eu-1")
@@ -150,7 +150,7 @@ func TestSocket_NoCompression(t *testing.T) {
 	if h := res.header.Get("Sec-Websocket-Extensions"); h != "" {
 		t.Fatalf("extensions %q", h)
 	}
-	// A frame that claims to be compressed breaks the protocol.
+	// A frame with the compression bit set is a protocol error.
 	_, _ = s.ws.NetConn().Write([]byte{0xc1, 0x80, 0, 0, 0, 0})
 	if ce := s.closed(); ce.Code != websocket.CloseProtocolError || !strings.Contains(ce.Text, "RSV1") {
 		t.Fatalf("closed with %v", ce)
@@ -171,19 +171,19 @@ func TestSocket_CloseIsAnswered(t *testing.T) {
 	await[frame.Close](g, 1)
 }
 
-// A half-open socket: the client vanished without a word.
+// The edge closes a half-open socket whose client has stopped responding.
 func TestSocket_SilenceEndsIt(t *testing.T) {
 	w := newWorld(t)
 	g := w.gateway(t, "gw-1", "eu-1")
 	e := w.edge(t, func(c *edge.Config) { c.Heartbeat = 300 * time.Millisecond })
 	s, _ := w.open(t, e, g, "U1")
 	pinged := make(chan struct{}, 16)
-	s.ws.SetPingHandler(func(string) error { pinged <- struct{}{}; return nil }) // deaf: no pong
+	s.ws.SetPingHandler(func(string) error { pinged <- struct{}{}; return nil }) // send no pong
 	if ce := s.closed(); ce.Code != 4008 {
 		t.Errorf("closed with %v", ce)
 	}
 	if len(pinged) == 0 {
-		t.Error("it was never pinged")
+		t.Error("the edge never pinged the client")
 	}
 	await[frame.Close](g, 1)
 }
@@ -196,7 +196,7 @@ func TestSocket_AnsweringPingsKeepsIt(t *testing.T) {
 	g.join(o.Session)
 	done := time.AfterFunc(1500*time.Millisecond, func() { g.onC1(groupFrame(11)) })
 	defer done.Stop()
-	s.message(11) // reading answers pings
+	s.message(11) // the client responds to pings while it reads
 }
 
 func TestConnect_Refusals(t *testing.T) {
@@ -247,7 +247,7 @@ func TestTicket_CountsOnce(t *testing.T) {
 	}
 	tk := decode[chat.TicketResponse](t, res)
 	if until := time.Until(tk.ExpiresTS.Time()); until < 25*time.Second || until > 31*time.Second {
-		t.Errorf("it lives for %s", until)
+		t.Errorf("ticket expires in %s, want about 30s", until)
 	}
 	url := "ws://" + e.Addr() + "/connect?ticket=" + tk.Ticket
 	s, _ := dial(t, url, nil)
@@ -279,7 +279,7 @@ func TestHomeless_IsKeptThenTold(t *testing.T) {
 	if ce := s.closed(); ce.Code != 4008 {
 		t.Errorf("closed with %v", ce)
 	}
-	// One that waits is served as soon as there is a gateway.
+	// A waiting client is served as soon as a gateway becomes available.
 	other := w.connect(t, e, "U2", "")
 	w.gateway(t, "gw-1", "eu-1")
 	other.next(chat.TypeHello, nil)
@@ -307,7 +307,7 @@ func TestDrain_AsksToLeaveThenCloses(t *testing.T) {
 	if _, res := dial(t, "ws://"+e.Addr()+"/connect?token="+w.token(t, "U3"), nil); res.code != http.StatusServiceUnavailable {
 		t.Errorf("a new socket while draining: %d", res.code)
 	}
-	polite.quiet() // served to the end
+	polite.quiet() // still served during the drain
 	_ = polite.ws.Close()
 	if ce := stubborn.closed(); ce.Code != websocket.CloseGoingAway {
 		t.Errorf("closed with %v", ce)
@@ -318,7 +318,7 @@ func TestDrain_AsksToLeaveThenCloses(t *testing.T) {
 			t.Error(err)
 		}
 	case <-time.After(patience):
-		t.Fatal("drain does not end")
+		t.Fatal("timed out waiting for Drain")
 	}
 }
 

@@ -12,13 +12,14 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// TestPendingRequest_TellsNoOldGatewayOfTraces: it could not read the frame, and would end the link.
+// The edge sends no trace context to an older gateway, which would fail to decode the frame and
+// close the link.
 func TestPendingRequest_TellsNoOldGatewayOfTraces(t *testing.T) {
 	tracer, err := tracing.New(tracing.Config{Endpoint: tracingtest.Start(t).URL, OneIn: 1, Env: func(string) string { return "" }, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { // it ends at once, and its goroutines with it
+	defer func() { // stop the tracer and its goroutines
 		over, end := context.WithCancel(t.Context())
 		end()
 		if err := tracer.Run(over, func() {}); err != nil {
@@ -26,7 +27,7 @@ func TestPendingRequest_TellsNoOldGatewayOfTraces(t *testing.T) {
 		}
 	}()
 	h := pendingRequest{trace: tracer.Post("post", ""), build: func(id topology.SessionID) frame.Frame { return frame.Post{Session: id, Text: "hello"} }}
-	old := &gatewayLink{conn: &link.Conn{}} // its handshake chose no traces
+	old := &gatewayLink{conn: &link.Conn{}} // did not negotiate tracing
 	if got, want := h.frame(7, old), (frame.Post{Session: 7, Text: "hello"}); got != want {
 		t.Errorf("an old gateway gets %+v", got)
 	}

@@ -23,11 +23,11 @@ func write(t *testing.T, text string) string {
 	return file
 }
 
-// wantFault wants an error of the field that names the file and tells no secret.
+// wantFault asserts that err names the field and the file and does not leak the secret.
 func wantFault(t *testing.T, err error, field, file string) {
 	t.Helper()
 	if !problem.Is(err, problem.Invalid) || !strings.Contains(err.Error(), field+": ") || !strings.Contains(err.Error(), file) || strings.Contains(err.Error(), "sesame") {
-		t.Errorf("got %v; want a fault of %s that names %s", err, field, file)
+		t.Errorf("got %v; want a validation error for %s that names %s", err, field, file)
 	}
 }
 
@@ -38,7 +38,7 @@ func TestSecret(t *testing.T) {
 		}
 	}
 	if got, err := credential.Secret("password_file", ""); got != "" || err != nil {
-		t.Errorf("no file is read as %q, %v", got, err)
+		t.Errorf("empty path: got %q, %v", got, err)
 	}
 	for name, file := range map[string]string{
 		"missing": "/nowhere", "a directory": t.TempDir(), "empty": write(t, "\n"),
@@ -65,8 +65,8 @@ func TestTLS_Faults(t *testing.T) {
 	wantFault(t, err, "cert_file", theirs.Key)
 }
 
-// handshake is what a client's side of one comes to, at a server that asks for
-// certificates of the same authority.
+// handshake performs a TLS handshake with a server that requires a client certificate from its own
+// CA, and returns any error.
 func handshake(t *testing.T, server *tls.Config, files credential.Files, name string) error {
 	t.Helper()
 	conf, err := files.TLS()
@@ -88,10 +88,10 @@ func shake(t *testing.T, server, conf *tls.Config, name string) error {
 			_, err = s.Write([]byte("k"))
 		}
 		served <- err
-		_ = a.Close() // ends the client's side, too
+		_ = a.Close() // also unblocks the client
 	}()
 	c := tls.Client(b, conf)
-	_, err := c.Read(make([]byte, 1)) // the client's certificate is judged after its handshake
+	_, err := c.Read(make([]byte, 1)) // the server verifies the client certificate after the client finishes its handshake
 	_ = b.Close()
 	if served := <-served; err == nil {
 		err = served
@@ -99,8 +99,8 @@ func shake(t *testing.T, server, conf *tls.Config, name string) error {
 	return err
 }
 
-// A certificate that is renewed in its files is shown from the next connection on; one that is
-// half written is not.
+// New connections present a certificate that was renewed on disk. A partially written renewal is
+// ignored.
 func TestTLS_ShowsARenewedCertificate(t *testing.T) {
 	ca, other := credentialtest.New(t), credentialtest.New(t)
 	server, mine, next := ca.Server("engine.test"), other.Files("parley"), ca.Files("parley")
@@ -109,7 +109,7 @@ func TestTLS_ShowsARenewedCertificate(t *testing.T) {
 		t.Fatal(err)
 	}
 	if shake(t, server, conf, "engine.test") == nil {
-		t.Fatal("the server takes any certificate")
+		t.Fatal("the server accepted an untrusted certificate")
 	}
 	renew := func(from, to string) {
 		t.Helper()
@@ -124,11 +124,11 @@ func TestTLS_ShowsARenewedCertificate(t *testing.T) {
 	renew(next.Cert, mine.Cert)
 	renew(next.Key, mine.Key)
 	if err := shake(t, server, conf, "engine.test"); err != nil {
-		t.Errorf("the renewed one: %v", err)
+		t.Errorf("handshake with the renewed certificate: %v", err)
 	}
 	renew(other.Files("parley").Cert, mine.Cert)
 	if err := shake(t, server, conf, "engine.test"); err != nil {
-		t.Errorf("while the next is being written: %v", err)
+		t.Errorf("handshake during a partial renewal: %v", err)
 	}
 }
 
@@ -136,7 +136,7 @@ func TestTLS_TrustsWhomItShould(t *testing.T) {
 	ca, other := credentialtest.New(t), credentialtest.New(t)
 	server := ca.Server("engine.test")
 	if err := handshake(t, server, ca.Files("parley"), "engine.test"); err != nil {
-		t.Errorf("what is right: %v", err)
+		t.Errorf("handshake with valid credentials: %v", err)
 	}
 	for name, c := range map[string]struct {
 		files credential.Files
@@ -149,7 +149,7 @@ func TestTLS_TrustsWhomItShould(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if err := handshake(t, server, c.files, c.host); err == nil {
-				t.Error("it is taken")
+				t.Error("handshake succeeded, want an error")
 			}
 		})
 	}

@@ -57,7 +57,7 @@ func TestMap_Leads(t *testing.T) {
 	}
 }
 
-// listen accepts one connection after the other, and greets each.
+// listen starts a server that writes a greeting to each connection and returns its address.
 func listen(t *testing.T, conf *tls.Config) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -77,7 +77,7 @@ func listen(t *testing.T, conf *tls.Config) string {
 			if err != nil {
 				return // closed
 			}
-			_, _ = c.Write([]byte("hello")) // who dialled notices
+			_, _ = c.Write([]byte("hello")) // the client detects a failed write
 			_ = c.Close()
 		}
 	}()
@@ -90,7 +90,7 @@ func greeted(t *testing.T, d *detour.Dialer, addr string) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = c.Close() }() // it was read
+	defer func() { _ = c.Close() }() // read-only connection
 	b := make([]byte, 5)
 	_, err = c.Read(b)
 	return err
@@ -100,10 +100,10 @@ func TestDialer_GoesWhereTheMapLeads(t *testing.T) {
 	at := listen(t, nil)
 	d := &detour.Dialer{Via: detour.Map{"nowhere.invalid:1": at, at: "127.0.0.1:1"}}
 	if err := greeted(t, d, "nowhere.invalid:1"); err != nil {
-		t.Errorf("what is named nowhere.invalid is not reached, or was looked up twice: %v", err)
+		t.Errorf("nowhere.invalid is unreachable or was mapped twice: %v", err)
 	}
 	if err := greeted(t, d, at); err == nil {
-		t.Error("an address with a detour was dialled itself")
+		t.Error("a mapped address was dialed directly")
 	}
 	if err := greeted(t, &detour.Dialer{}, at); err != nil {
 		t.Errorf("without a map: %v", err)
@@ -119,16 +119,16 @@ func TestDialer_TheOtherEndGoesByItsName(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, ok := c.RemoteAddr().(*net.TCPAddr); !ok || got.String() != want {
-			t.Errorf("%s: the other end is %v, not %s", addr, got, want)
+			t.Errorf("%s: remote address is %v, want %s", addr, got, want)
 		}
-		if _, ok := c.(syscall.Conn); !ok { // go-redis looks through it for what is unread
-			t.Error("it hides the socket")
+		if _, ok := c.(syscall.Conn); !ok { // go-redis uses it to check for unread data
+			t.Error("the connection does not implement syscall.Conn")
 		}
 		_ = c.Close() // nothing was written
 	}
 }
 
-// certificate is one that signs itself for a name.
+// certificate returns a self-signed certificate for name and a pool that trusts it.
 func certificate(t *testing.T, name string) (tls.Certificate, *x509.CertPool) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -165,11 +165,11 @@ func TestDialer_TLSIsWithTheNamedServer(t *testing.T) {
 }
 
 func TestDialer_TimeoutBoundsTheHandshake(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0") // takes connections and says nothing
+	l, err := net.Listen("tcp", "127.0.0.1:0") // connections succeed but get no response
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = l.Close() }() // nobody accepted
+	defer func() { _ = l.Close() }() // no connection was accepted
 	d := &detour.Dialer{Net: net.Dialer{Timeout: 50 * time.Millisecond}, TLS: &tls.Config{MinVersion: tls.VersionTLS12}}
 	if err := greeted(t, d, l.Addr().String()); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v", err)

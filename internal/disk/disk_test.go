@@ -17,7 +17,7 @@ import (
 
 var errFull = fmt.Errorf("write: %w", syscall.ENOSPC)
 
-// Writes that meet a full disk wait, and the log hears of it once.
+// Writes block while the disk is full, and the outage is logged once.
 func TestPatience_WaitsForRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
@@ -39,14 +39,14 @@ func TestPatience_WaitsForRoom(t *testing.T) {
 		}
 		synctest.Wait()
 		if !p.Waits() {
-			t.Error("nobody waits on a full disk")
+			t.Error("no write is waiting although the disk is full")
 		}
 		all.Wait()
 		if p.Waits() || time.Since(began) > time.Hour+time.Second {
 			t.Errorf("waits %t, after %s", p.Waits(), time.Since(began))
 		}
 		if n := strings.Count(log.String(), "\n"); n != 2 {
-			t.Errorf("the log has %d lines, want one of the beginning and one of the end:\n%s", n, &log)
+			t.Errorf("the log has %d lines, want one for the outage and one for the recovery:\n%s", n, &log)
 		}
 	})
 }
@@ -56,7 +56,7 @@ func TestPatience_EndsAndPassesOn(t *testing.T) {
 		p := disk.NewRetrier(slog.New(slog.DiscardHandler))
 		other := errors.New("the disk is on fire")
 		if err := p.Do(func() error { return other }); !errors.Is(err, other) {
-			t.Errorf("another error: %v", err)
+			t.Errorf("unrelated error: %v", err)
 		}
 		got := make(chan error)
 		go func() { got <- p.Do(func() error { return errFull }) }()
@@ -64,10 +64,10 @@ func TestPatience_EndsAndPassesOn(t *testing.T) {
 		p.End()
 		p.End()
 		if err := <-got; !disk.IsFull(err) {
-			t.Errorf("at the end: %v", err)
+			t.Errorf("write interrupted by End: %v", err)
 		}
 		if err := p.Do(func() error { return errFull }); !disk.IsFull(err) {
-			t.Errorf("after the end: %v", err)
+			t.Errorf("write after End: %v", err)
 		}
 	})
 }
@@ -77,6 +77,6 @@ func TestFree(t *testing.T) {
 		t.Errorf("%d, %v", n, err)
 	}
 	if _, err := disk.Free("/does/not/exist"); err == nil {
-		t.Error("a directory that is not there has room")
+		t.Error("Free succeeded for a missing directory")
 	}
 }

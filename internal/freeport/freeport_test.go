@@ -29,7 +29,7 @@ func TestNext_GivesNoPortTwiceAndNoneInUse(t *testing.T) {
 				t.Cleanup(func() { _ = l.Close() })
 				mu.Lock()
 				if given[port] {
-					t.Errorf("port %d was given twice", port)
+					t.Errorf("port %d was returned twice", port)
 				}
 				given[port] = true
 				mu.Unlock()

@@ -82,7 +82,7 @@ func TestRun_APartThatDoesNotStopIsReported(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		err := lifecycle.Run(ctx, cancel, time.Second, slog.New(slog.DiscardHandler), stuck)
 		if err == nil || !strings.Contains(err.Error(), "stuck: did not stop within") {
-			t.Errorf("want a report, got %v", err)
+			t.Errorf("want a stop timeout error, got %v", err)
 		}
 		close(release)
 	})

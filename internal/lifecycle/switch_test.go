@@ -25,7 +25,7 @@ func TestSwitch_StopsAndStartsWhileTheRoleRuns(t *testing.T) {
 		done := make(chan error, 1)
 		go func() { done <- lifecycle.Run(ctx, func() {}, time.Second, quiet, recorded(&log, "base"), sw.Part()) }()
 		synctest.Wait()
-		for _, do := range []func(context.Context) error{sw.Start, sw.Stop, sw.Stop, sw.Start} { // twice is once
+		for _, do := range []func(context.Context) error{sw.Start, sw.Stop, sw.Stop, sw.Start} { // Start and Stop are idempotent
 			if err := do(ctx); err != nil {
 				t.Fatal(err)
 			}

@@ -8,7 +8,7 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// counter is a Handler that counts.
+// counter is a Handler that counts frames.
 type counter struct {
 	want  int64
 	n     atomic.Int64
@@ -23,7 +23,8 @@ func (c *counter) Frames(_ *link.Conn, _ int, fs []frame.Frame) {
 
 func (*counter) Closed(*link.Conn, error) {}
 
-// Frames of 300 bytes one way, flushed every 64: what a busy turn looks like.
+// BenchmarkLinkFrames simulates a busy sender: 300-byte frames in one direction, flushed in batches
+// of 64.
 func BenchmarkLinkFrames(b *testing.B) {
 	w := newWorld(b)
 	count := &counter{ended: make(chan struct{})}

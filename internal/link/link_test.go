@@ -23,15 +23,15 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const patience = 10 * time.Second
 
-// recorder is a Handler that keeps what it gets, per lane.
+// recorder is a Handler that records received frames by lane.
 type recorder struct {
 	mu     sync.Mutex
 	got    [frame.Lanes + 1][]frame.Frame
 	late   int // Frames calls after Closed
 	closes []error
-	news   chan struct{} // holds one: something arrived
+	news   chan struct{} // signals new frames; capacity 1
 	ended  chan struct{}
-	block  func(lane int) // called before keeping, if set
+	block  func(lane int) // called before recording, if set
 }
 
 func newRecorder() *recorder {
@@ -98,14 +98,14 @@ func (r *recorder) awaitClosed(tb testing.TB) error {
 	select {
 	case <-r.ended:
 	case <-time.After(patience):
-		tb.Fatal("the link did not end")
+		tb.Fatal("timed out waiting for the link to close")
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.closes[0]
 }
 
-// world is an authority and one gateway.
+// world holds a CA and certificates for one gateway and one edge.
 type world struct {
 	ca      *pki.Authority
 	gateway *pki.Bundle
@@ -133,7 +133,7 @@ func (w *world) issue(tb testing.TB, role pki.Role, name string) *pki.Bundle {
 	return b
 }
 
-// running is a server whose links all have one Handler.
+// running is a server whose links share one Handler.
 type running struct {
 	*link.Server
 	stop func()
@@ -234,7 +234,7 @@ func TestHandshake_BothSidesKnowEachOther(t *testing.T) {
 	}
 }
 
-// I1: order per lane, each once, in both directions.
+// I1: each lane delivers frames exactly once and in order, in both directions.
 func TestLink_I1_FramesArriveInOrderOnce(t *testing.T) {
 	w := newWorld(t)
 	up := newRecorder()
@@ -278,7 +278,7 @@ type echoing struct {
 
 func (e *echoing) Frames(c *link.Conn, lane int, fs []frame.Frame) {
 	e.recorder.Frames(c, lane, fs)
-	_ = c.Send(lane, fs...) // a link that has ended shows in the test's own waits
+	_ = c.Send(lane, fs...) // if the link is closed, the test times out waiting for the echo
 	c.Flush()
 }
 
@@ -294,21 +294,21 @@ func TestLink_LargeFrames(t *testing.T) {
 		}
 	}
 	if err := c.Send(4, frame.Post{Session: 1, Text: text + text}); err == nil {
-		t.Error("a frame over the limit was taken")
+		t.Error("an oversized frame was accepted")
 	}
 	c.Flush()
 	for i, f := range r.await(t, 4, 3) {
 		if p, ok := f.(frame.Post); !ok || p.Text != text {
-			t.Fatalf("frame %d came out changed", i)
+			t.Fatalf("frame %d was corrupted", i)
 		}
 	}
 	if c.Err() != nil {
-		t.Fatalf("a frame that can't be encoded ended the link: %v", c.Err())
+		t.Fatalf("an encoding error closed the link: %v", c.Err())
 	}
 }
 
-// I2 and I3: a peer that does not read one lane neither blocks the sender nor
-// the other lanes, and in the end closes the link with ErrOverrun.
+// I2 and I3: a peer that stops reading a lane blocks neither the sender nor the other lanes. The
+// link eventually closes with ErrOverrun.
 func TestLink_I2_I3_StalledLanes(t *testing.T) {
 	w := newWorld(t)
 	r := newRecorder()
@@ -360,7 +360,7 @@ func TestLink_I2_I3_StalledLanes(t *testing.T) {
 	}
 }
 
-// I4: Closed once and last, whoever closes and however often.
+// I4: Closed is called exactly once and is the last callback, even with concurrent calls to Close.
 func TestLink_I4_ClosedIsCalledOnceAndLast(t *testing.T) {
 	w := newWorld(t)
 	up, down := newRecorder(), newRecorder()
@@ -399,11 +399,11 @@ func TestLink_I4_ClosedIsCalledOnceAndLast(t *testing.T) {
 		}
 	}
 	if err := c.Send(1, frame.Typing{}); !errors.Is(err, net.ErrClosed) {
-		t.Errorf("Send on an ended link: %v", err)
+		t.Errorf("Send on a closed link: %v", err)
 	}
 }
 
-// I5: the QUIC stack of a peer acknowledges on, but its reader hangs.
+// I5: a link detects a peer whose reader hangs while its QUIC stack still acknowledges packets.
 func TestLink_I5_SilentPeerIsFoundOut(t *testing.T) {
 	w := newWorld(t)
 	r := newRecorder()
@@ -426,14 +426,14 @@ func TestLink_I5_SilentPeerIsFoundOut(t *testing.T) {
 		t.Errorf("closed with %v, want ErrDead", err)
 	}
 	if d := time.Since(start); d > 3*time.Second {
-		t.Errorf("it took %s", d)
+		t.Errorf("detecting the hung peer took %s", d)
 	}
 	close(release)
 }
 
 func TestRestart_ResetKeyKillsOldLinks(t *testing.T) {
 	w := newWorld(t)
-	// A relay stands between, so that the first server can vanish without a word.
+	// Use a relay so that the first server can stop without notifying the client.
 	key := &link.ResetKey{1, 2, 3}
 	first := w.serve(t, serverOptions{handler: newRecorder(), reset: key})
 	relay := newRelay(t, first.Addr())
@@ -449,7 +449,7 @@ func TestRestart_ResetKeyKillsOldLinks(t *testing.T) {
 		t.Errorf("closed with %v, want ErrDead that names the restart", err)
 	}
 	if d := time.Since(start); d > 3*time.Second {
-		t.Errorf("it took %s", d)
+		t.Errorf("detecting the restart took %s", d)
 	}
 }
 
@@ -476,7 +476,7 @@ func TestRefused(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			conn, _, err := w.dial(t, c.addr, newRecorder(), c.change)
-			if err == nil { // TLS 1.3 lets a client speak before the server has judged it
+			if err == nil { // in TLS 1.3 the client can send before the server has verified it
 				<-conn.Done()
 				err = conn.Err()
 			}
@@ -484,7 +484,7 @@ func TestRefused(t *testing.T) {
 				t.Fatalf("error %v, want %v", err, c.kind)
 			}
 			if c.not != "" && strings.Contains(err.Error(), c.not) {
-				t.Fatalf("error %v tells what is the server's own", err)
+				t.Fatalf("error %v leaks server-side details", err)
 			}
 		})
 	}

@@ -18,7 +18,7 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// relay passes UDP packets between one client and a server that can be changed.
+// relay forwards UDP packets between one client and a replaceable server.
 type relay struct {
 	front  *net.UDPConn
 	client atomic.Pointer[net.UDPAddr]
@@ -45,7 +45,7 @@ func newRelay(t *testing.T, server string) *relay {
 			r.client.Store(from)
 			r.mu.Lock()
 			if r.back != nil {
-				_, _ = r.back.Write(buf[:n]) // a lost packet is what UDP may do
+				_, _ = r.back.Write(buf[:n]) // packet loss is acceptable for UDP
 			}
 			r.mu.Unlock()
 		}
@@ -60,7 +60,7 @@ func newRelay(t *testing.T, server string) *relay {
 
 func (r *relay) addr() string { return r.front.LocalAddr().String() }
 
-// cut drops everything from now on.
+// cut drops all subsequent packets.
 func (r *relay) cut() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -91,13 +91,13 @@ func (r *relay) to(t *testing.T, server string) {
 				return
 			}
 			if c := r.client.Load(); c != nil {
-				_, _ = r.front.WriteToUDP(buf[:n], c) // a lost packet is what UDP may do
+				_, _ = r.front.WriteToUDP(buf[:n], c) // packet loss is acceptable for UDP
 			}
 		}
 	})
 }
 
-// rawDial is a peer that speaks QUIC and TLS right, and then whatever it likes.
+// rawDial completes the QUIC and TLS handshakes, so that the test can send arbitrary bytes.
 func (w *world) rawDial(t *testing.T, addr, alpn string) (*quic.Conn, error) {
 	t.Helper()
 	cfg := w.edge.Client(pki.RoleGateway)
@@ -121,13 +121,13 @@ func TestVersion_OtherALPNIsRefused(t *testing.T) {
 	}
 }
 
-// TestTraces_OnlyBetweenBuildsThatKnowThem: an edge of an earlier build, which names ALPN alone, is
-// served as ever, and nobody sends it, or takes from it, what it doesn't know.
+// An older peer that offers only the base ALPN protocol still works, and the link does not use
+// extensions that the peer lacks.
 func TestTraces_OnlyBetweenBuildsThatKnowThem(t *testing.T) {
 	w := newWorld(t)
 	s := w.serve(t, serverOptions{handler: newRecorder()})
 	if c := w.mustDial(t, s.Addr(), newRecorder()); !c.Traces() || !c.Moving() {
-		t.Error("two new builds don't take all frames")
+		t.Error("two current builds did not negotiate all extensions")
 	}
 	for _, earlier := range []string{link.ALPN, "parley-link/1+traces"} {
 		q, err := w.rawDial(t, s.Addr(), earlier)
@@ -135,7 +135,7 @@ func TestTraces_OnlyBetweenBuildsThatKnowThem(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := q.ConnectionState().TLS.NegotiatedProtocol; got != earlier {
-			t.Errorf("an earlier edge is answered in %q, want %q", got, earlier)
+			t.Errorf("an older edge negotiated %q, want %q", got, earlier)
 		}
 	}
 	old, err := quic.ListenAddr("127.0.0.1:0", func() *tls.Config {
@@ -165,7 +165,7 @@ func TestTraces_OnlyBetweenBuildsThatKnowThem(t *testing.T) {
 		}
 	}()
 	if c := w.mustDial(t, old.Addr().String(), newRecorder()); c.Traces() {
-		t.Error("a gateway of an earlier build is taken for one that reads traces")
+		t.Error("tracing is enabled on a link to an older gateway")
 	}
 }
 
@@ -196,7 +196,8 @@ func encode(t *testing.T, f frame.Frame) []byte {
 	return b
 }
 
-// A peer that does not keep to the protocol is told so, and harms nobody else.
+// The server disconnects a peer that violates the protocol and gives the reason. Other peers are
+// unaffected.
 func TestServer_BadPeers(t *testing.T) {
 	w := newWorld(t)
 	up := newRecorder()
@@ -246,7 +247,7 @@ func TestServer_BadPeers(t *testing.T) {
 			}
 			var app *quic.ApplicationError
 			if err := context.Cause(q.Context()); !errors.As(err, &app) || !app.Remote || !strings.Contains(app.ErrorMessage, c.says) {
-				t.Fatalf("closed with %v, want a reason that says %q", err, c.says)
+				t.Fatalf("closed with %v, want a reason containing %q", err, c.says)
 			}
 		})
 	}
@@ -257,7 +258,7 @@ func TestServer_BadPeers(t *testing.T) {
 	up.await(t, 1, 1)
 }
 
-// A gateway of another version is refused by the edge.
+// The edge rejects a gateway with a different protocol version.
 func TestDial_GatewayOfAnotherVersion(t *testing.T) {
 	w := newWorld(t)
 	tc := w.gateway.Server(pki.RoleEdge)
@@ -269,7 +270,7 @@ func TestDial_GatewayOfAnotherVersion(t *testing.T) {
 	}
 }
 
-// rawServe answers the control lane of one connection with first.
+// rawServe accepts one connection and writes first to its control lane.
 func rawServe(t *testing.T, tc *tls.Config, first []byte) string {
 	t.Helper()
 	l, err := quic.ListenAddr("127.0.0.1:0", tc, nil)
@@ -286,7 +287,7 @@ func rawServe(t *testing.T, tc *tls.Config, first []byte) string {
 		if err != nil {
 			return
 		}
-		_, _ = s.Write(first) // the test sees what follows
+		_, _ = s.Write(first) // a failed write surfaces as a dial error
 		<-q.Context().Done()
 	})
 	t.Cleanup(func() {

@@ -11,7 +11,7 @@ import (
 	"parley/internal/problem"
 )
 
-// node is what a node answers; with status 0 its connection breaks.
+// node is a fake node's response. Status 0 simulates a connection failure.
 type node struct {
 	status int
 	kind   problem.Kind
@@ -24,7 +24,7 @@ func (n nodes) RoundTrip(r *http.Request) (*http.Response, error) {
 	if at.status == 0 {
 		return nil, errors.New("the connection broke")
 	}
-	if at.status == http.StatusOK { // who refuses needs no body
+	if at.status == http.StatusOK { // a node that rejects the request does not read the body
 		if b, err := io.ReadAll(r.Body); err != nil || string(b) != "{}" {
 			return nil, fmt.Errorf("the body is %q, %w", b, err)
 		}
@@ -58,14 +58,14 @@ func TestFailover_AsksTheNextWhereNothingWasDone(t *testing.T) {
 			if err == nil {
 				defer func() { _ = res.Body.Close() }()
 				if res.StatusCode != c.status {
-					t.Fatalf("answered %d, want %d", res.StatusCode, c.status)
+					t.Fatalf("status %d, want %d", res.StatusCode, c.status)
 				}
 			}
 		})
 	}
 }
 
-// The last node's word counts where all refuse.
+// If all nodes are unavailable, the client returns the last node's response.
 func TestFailover_TellsWhatTheLastNodeSaid(t *testing.T) {
 	no := node{http.StatusServiceUnavailable, problem.Unavailable}
 	f := &failover{urls: []string{"https://a", "https://b"}, next: nodes{"a": no, "b": no}}
@@ -79,6 +79,6 @@ func TestFailover_TellsWhatTheLastNodeSaid(t *testing.T) {
 	}
 	defer func() { _ = res.Body.Close() }()
 	if !isUnavailable(res) {
-		t.Fatalf("answered %d", res.StatusCode)
+		t.Fatalf("status %d, want an unavailable response", res.StatusCode)
 	}
 }

@@ -128,7 +128,7 @@ func TestBundle_IsWrittenAndLoaded(t *testing.T) {
 		t.Error(d)
 	}
 	if _, err := pki.LoadBundle(t.TempDir()); err == nil {
-		t.Error("an empty directory loads")
+		t.Error("LoadBundle succeeded for an empty directory")
 	}
 }
 
@@ -146,7 +146,7 @@ func TestParseURI(t *testing.T) {
 		"spiffe://parley/region/eu/cell/-/role/king/e", "spiffe://parley/region//cell/-/role/edge/e", "spiffe://parley/region/eu/cell/-/role/edge",
 	} {
 		if _, err := pki.ParseURI(bad); err == nil {
-			t.Errorf("%q is taken", bad)
+			t.Errorf("invalid URI %q was accepted", bad)
 		}
 	}
 }
@@ -160,7 +160,7 @@ func TestSign_IsARolesWord(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := cell.Signed(said, signer, signature, pki.RoleControl); err != nil {
-		t.Errorf("the control plane's word: %v", err)
+		t.Errorf("verifying the control plane's signature: %v", err)
 	}
 	theirs, other, err := cell.Sign(said)
 	if err != nil {
@@ -174,7 +174,7 @@ func TestSign_IsARolesWord(t *testing.T) {
 		"no certificate":      cell.Signed(said, nil, signature, pki.RoleControl),
 	} {
 		if err == nil {
-			t.Errorf("%s is believed", name)
+			t.Errorf("%s: verification succeeded, want an error", name)
 		}
 	}
 }
@@ -183,15 +183,15 @@ func TestEnds(t *testing.T) {
 	a := authority(t)
 	own, above := issue(t, a, pki.RoleEdge).Ends()
 	if in := time.Until(own); in < 364*24*time.Hour || in > 366*24*time.Hour {
-		t.Errorf("a new certificate ends in %s", in)
+		t.Errorf("a new certificate expires in %s", in)
 	}
 	if !above.After(own) {
-		t.Errorf("its authority ends at %s, and it at %s", above, own)
+		t.Errorf("the CA expires at %s, want after the certificate's expiry at %s", above, own)
 	}
 }
 
-// TestRenew_CountsForNewConnections: what a config was made from before shows the new certificate, and trusts
-// the new authority; somebody else's certificate is not taken.
+// After Renew, existing TLS configs present the new certificate and trust the new CA. Renew rejects
+// a certificate for a different identity.
 func TestRenew_CountsForNewConnections(t *testing.T) {
 	a, dir := authority(t), t.TempDir()
 	write := func(b *pki.Bundle) {
@@ -210,22 +210,22 @@ func TestRenew_CountsForNewConnections(t *testing.T) {
 	meets := func(client *pki.Bundle, ok bool) {
 		t.Helper()
 		if _, s, c := handshake(t, server, client.Client(pki.RoleGateway)); (s == nil && c == nil) != ok {
-			t.Errorf("the server says %v, the client %v", s, c)
+			t.Errorf("server error: %v, client error: %v", s, c)
 		}
 	}
 	meets(edge, true)
 	if renewed, err := b.Renew(); renewed || err != nil {
-		t.Errorf("the same files were new: %v, %v", renewed, err)
+		t.Errorf("Renew with unchanged files: %v, %v", renewed, err)
 	}
 	write(issue(t, a, pki.RoleCell))
 	if renewed, err := b.Renew(); renewed || err == nil {
-		t.Errorf("another's certificate was taken: %v", err)
+		t.Errorf("Renew accepted a certificate for a different identity: %v", err)
 	}
 	meets(edge, true)
 	other := authority(t)
 	write(issue(t, other, pki.RoleGateway))
 	if renewed, err := b.Renew(); !renewed || err != nil {
-		t.Errorf("a new certificate was not taken: %v", err)
+		t.Errorf("Renew did not load the new certificate: %v", err)
 	}
 	meets(edge, false)
 	meets(issue(t, other, pki.RoleEdge), true)
@@ -233,7 +233,7 @@ func TestRenew_CountsForNewConnections(t *testing.T) {
 		t.Fatal(err)
 	}
 	if renewed, err := b.Renew(); renewed || err == nil {
-		t.Errorf("half a key was taken: %v", err)
+		t.Errorf("Renew accepted a truncated key: %v", err)
 	}
 	meets(issue(t, other, pki.RoleEdge), true)
 }

@@ -16,7 +16,7 @@ import (
 	"parley/internal/process"
 )
 
-// TestMain is, with the variable set, the process that the tests run.
+// TestMain acts as the child process under test if PROCESS_TEST_ADDR is set.
 func TestMain(m *testing.M) {
 	addr := os.Getenv("PROCESS_TEST_ADDR")
 	if addr == "" {
@@ -78,19 +78,19 @@ func TestProcess_LivesDiesAndLivesAgain(t *testing.T) {
 	addr := free(t)
 	p, _ := newProcess(t, addr)
 	for range 2 {
-		for range 2 { // twice is once
+		for range 2 { // Start is idempotent
 			if err := p.Start(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 		}
 		if !answers(addr) || p.Alive() != nil {
-			t.Fatal("it does not run")
+			t.Fatal("the process is not running")
 		}
 		if err := p.Kill(); err != nil {
 			t.Fatal(err)
 		}
 		if answers(addr) || p.Alive() == nil {
-			t.Fatal("it lives on, or is said to")
+			t.Fatal("the process still responds or is reported alive after Kill")
 		}
 	}
 	if err := p.Start(t.Context()); err != nil {
@@ -108,12 +108,12 @@ func TestProcess_StandsStill(t *testing.T) {
 		t.Fatal(err)
 	}
 	if answers(addr) {
-		t.Error("it answers while it stands still")
+		t.Error("the process responds while paused")
 	}
 	if err := p.Continue(); err != nil {
 		t.Fatal(err)
 	}
-	if err := p.Start(t.Context()); err != nil { // waits until it answers
+	if err := p.Start(t.Context()); err != nil { // waits until the process responds
 		t.Fatal(err)
 	}
 }
@@ -125,7 +125,7 @@ func TestProcess_TellsHowItEnded(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	if err := p.Alive(); err == nil || !strings.Contains(err.Error(), "this can't work") {
-		t.Errorf("after its end: %v", err)
+		t.Errorf("Alive after exit: %v", err)
 	}
 	if b, err := os.ReadFile(log); err != nil || !strings.Contains(string(b), "this can't work") {
 		t.Errorf("the log has %q, %v", b, err)
@@ -147,14 +147,14 @@ func TestProcess_WithoutItsBinaryThereIsNothingToKill(t *testing.T) {
 	dir := t.TempDir()
 	p := process.New(process.Config{Name: "it", Binary: filepath.Join(dir, "missing"), LogFile: filepath.Join(dir, "log")})
 	if err := p.Start(t.Context()); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("it started: %v", err)
+		t.Errorf("Start returned %v, want ErrNotExist", err)
 	}
 	if err := p.Kill(); err != nil {
 		t.Error(err)
 	}
 }
 
-// What a process costs is known while it runs; one that says when it serves is ready then.
+// Memory and CPU usage are available while a process runs, and a log line can signal readiness.
 func TestProcess_IsMeasured(t *testing.T) {
 	log, rest := filepath.Join(t.TempDir(), "log"), ""
 	p := process.New(process.Config{
@@ -174,6 +174,6 @@ func TestProcess_IsMeasured(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := p.RSS(); err == nil {
-		t.Error("memory of the dead")
+		t.Error("RSS succeeded for a stopped process")
 	}
 }

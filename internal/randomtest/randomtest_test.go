@@ -9,10 +9,10 @@ import (
 func TestSeed(t *testing.T) {
 	t.Setenv("SEED", "")
 	if first, second := randomtest.Seed(t), randomtest.Seed(t); first == second {
-		t.Error("twice the same")
+		t.Error("Seed returned the same value twice")
 	}
 	t.Setenv("SEED", "18446744073709551615")
 	if randomtest.Seed(t) != 1<<64-1 {
-		t.Error("it takes no seed")
+		t.Error("Seed ignored the SEED variable")
 	}
 }

@@ -23,7 +23,7 @@ func TestPorts_NoneTwice(t *testing.T) {
 	for _, all := range [][]string{tcp, udp} {
 		slices.Sort(all)
 		if n := len(slices.Compact(all)); n != 200 {
-			t.Errorf("%d ports of 200 are different", n)
+			t.Errorf("only %d of 200 ports are distinct", n)
 		}
 	}
 }

@@ -108,11 +108,11 @@ func TestLoad_NamesWhatIsWrong(t *testing.T) {
 			}
 			for _, w := range s.want {
 				if !strings.Contains(err.Error(), w) {
-					t.Errorf("%q does not say %q", err, w)
+					t.Errorf("%q does not contain %q", err, w)
 				}
 			}
 			if shown := problem.Show(err); strings.Contains(shown, "Go ") || strings.Contains(shown, "unmarshal") {
-				t.Errorf("%q tells of this program's types", shown)
+				t.Errorf("%q exposes Go type details", shown)
 			}
 		})
 	}

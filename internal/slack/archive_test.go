@@ -21,8 +21,8 @@ import (
 	"parley/internal/slack"
 )
 
-// archive writes a ZIP file of files in their order; lie, if it is not 0, is the
-// size that each is said to have.
+// archive writes a ZIP file with the given files in order. If lie is nonzero, each header declares
+// it as the uncompressed size.
 func archive(t *testing.T, lie uint64, files ...[2]string) string {
 	t.Helper()
 	var b bytes.Buffer
@@ -50,7 +50,8 @@ func archive(t *testing.T, lie uint64, files ...[2]string) string {
 	return name
 }
 
-// behind puts a ZIP file behind a hole, as if it had been appended to something large.
+// behind prepends a sparse region of hole bytes to a ZIP file, as if it were appended to a large
+// file.
 func behind(t *testing.T, name string, hole int64) {
 	t.Helper()
 	data, err := os.ReadFile(name)
@@ -76,7 +77,7 @@ func TestOpen_RefusesArchives(t *testing.T) {
 		many = append(many, [2]string{fmt.Sprintf("general/%02d.json", i), "[]"})
 	}
 	large := archive(t, 1<<30, many...)
-	behind(t, large, 330<<20) // so that it is the sum that is too much
+	behind(t, large, 330<<20) // exceed the total size limit, not the compression ratio limit
 	for name, c := range map[string]struct {
 		file string
 		kind problem.Kind
@@ -102,8 +103,7 @@ func TestOpen_RefusesArchives(t *testing.T) {
 	}
 }
 
-// TestOpen_StopsWhereABombGoesOn: an entry that says it is small is unpacked no
-// further than it says, whatever it holds.
+// Open never decompresses an entry beyond its declared size.
 func TestOpen_StopsWhereABombGoesOn(t *testing.T) {
 	var packed bytes.Buffer
 	w, err := flate.NewWriter(&packed, flate.BestCompression)
@@ -143,14 +143,14 @@ func TestOpen_StopsWhereABombGoesOn(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	if grown := after.TotalAlloc - before.TotalAlloc; grown > size/16 {
-		t.Errorf("%d bytes were taken for an entry that says it has 100", grown)
+		t.Errorf("allocated %d bytes for an entry with a declared size of 100", grown)
 	}
 }
 
-// TestOpen_AnyWriter: folders around everything, separators, code pages, ways to write
-// an ä, and what systems put beside people's files change nothing.
+// Enclosing folders, path separators, code pages, Unicode normalization and OS metadata files do
+// not affect the result.
 func TestOpen_AnyWriter(t *testing.T) {
-	named := func(folder string) map[string]string { // the good export, of a channel #größe
+	named := func(folder string) map[string]string { // the valid export, with its channel renamed to #größe
 		files := with(map[string]string{"channels.json": strings.Replace(good()["channels.json"], "general", "größe", 1)})
 		for _, day := range []string{"/2020-09-14.json", "/2020-09-15.json"} {
 			files[folder+day] = files["general"+day]
@@ -195,7 +195,7 @@ func TestOpen_AnyWriter(t *testing.T) {
 	}
 }
 
-// TestOpen_NameBesideTheName: some writers put the name into an extra field.
+// Some ZIP writers store the Unicode file name in an extra field.
 func TestOpen_NameBesideTheName(t *testing.T) {
 	var b bytes.Buffer
 	z := zip.NewWriter(&b)
@@ -223,7 +223,7 @@ func TestOpen_NameBesideTheName(t *testing.T) {
 	}
 }
 
-// TestOpen_Encodings: PowerShell and Notepad save JSON in their own ways.
+// Open accepts the encodings that PowerShell and Notepad use when saving JSON.
 func TestOpen_Encodings(t *testing.T) {
 	const day = `[{"user":"U1","text":"Größe 👍","ts":"1600090000.000000"}]`
 	utf16 := func(e unicode.Endianness, mark unicode.BOMPolicy) string {

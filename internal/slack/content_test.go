@@ -8,10 +8,11 @@ import (
 	"parley/internal/slack"
 )
 
-// post is one message by Ann with the given fields.
+// post returns the JSON for a message by Ann with the given fields.
 func post(fields string) string { return `{"user":"U1","ts":"1600000005.000000",` + fields + `}` }
 
-// words compares what is read of messages, by their fields.
+// words checks the imported text of messages. Each case holds the JSON fields and the expected
+// text.
 func words(t *testing.T, cases map[string][2]string) {
 	t.Helper()
 	for name, c := range cases {
@@ -138,7 +139,7 @@ func TestPeople_WhoSaidIt(t *testing.T) {
 				t.Error(d)
 			}
 			if m := said(t, &e.Channels[0]); len(m) != 1 || m[0].User != c.want.ID {
-				t.Errorf("it was said by %v", m)
+				t.Errorf("wrong author or message count: %v", m)
 			}
 		})
 	}

@@ -18,8 +18,8 @@ import (
 	"parley/internal/wire/markup"
 )
 
-// FuzzOpen: whatever a channel's file holds, it is read or refused with its name,
-// and what was read keeps the promises of Export.
+// FuzzOpen checks that Open either rejects a channel's message file as invalid or returns an Export
+// that satisfies its invariants.
 func FuzzOpen(f *testing.F) {
 	f.Add([]byte(`[{"user":"U1","text":"x","ts":"1600080000.000000"}]`))
 	f.Add([]byte(`[{"user":"U2","text":"x","ts":"1600080000.000000","thread_ts":"1600000001.000100"},`))
@@ -28,7 +28,7 @@ func FuzzOpen(f *testing.F) {
 	fuzzFile(f, "general/2020-09-16.json")
 }
 
-// FuzzUsers is FuzzOpen for the list of people.
+// FuzzUsers is like FuzzOpen, but fuzzes the user list.
 func FuzzUsers(f *testing.F) {
 	f.Add([]byte(`[{"id":"U1","name":"ann","profile":{"real_name":"Ann","display_name":" "}},{"id":"U2","name":"bob"}]`))
 	f.Add([]byte(`[{"id":"U1","name":"ann"},{"id":"U1","name":"bob"}]`))
@@ -37,7 +37,7 @@ func FuzzUsers(f *testing.F) {
 	fuzzFile(f, "users.json")
 }
 
-// FuzzChannels is FuzzOpen for the list of channels.
+// FuzzChannels is like FuzzOpen, but fuzzes the channel list.
 func FuzzChannels(f *testing.F) {
 	f.Add([]byte(good()["channels.json"]))
 	f.Add([]byte(`[{"id":"C1","name":"general","created":"1600000000","members":["U1","U1","UGONE"],"topic":{"value":"x"}}]`))
@@ -46,7 +46,7 @@ func FuzzChannels(f *testing.F) {
 	fuzzFile(f, "channels.json")
 }
 
-// fuzzFile puts anything in the place of one file of a good export.
+// fuzzFile replaces one file of a valid export with fuzz input.
 func fuzzFile(f *testing.F, file string) {
 	f.Helper()
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -66,7 +66,7 @@ func fuzzFile(f *testing.F, file string) {
 	})
 }
 
-// FuzzArchive: whatever a file holds, it is read or refused as a ZIP file.
+// FuzzArchive checks that Open either reads or cleanly rejects an arbitrary ZIP file.
 func FuzzArchive(f *testing.F) {
 	var b bytes.Buffer
 	z := zip.NewWriter(&b)
@@ -107,8 +107,7 @@ func FuzzArchive(f *testing.F) {
 	})
 }
 
-// keepsPromises holds an export against what it says of itself, and against the
-// rules of the API that it is to be sent to.
+// keepsPromises checks an export's invariants and that its data passes the import API's validation.
 func keepsPromises(tb testing.TB, e *slack.Export) {
 	tb.Helper()
 	people := map[string]bool{}
@@ -129,7 +128,7 @@ func keepsPromises(tb testing.TB, e *slack.Export) {
 		members := map[string]bool{}
 		for _, m := range ch.Members {
 			if !people[m] || members[m] {
-				tb.Fatalf("channel %q has the member %q, who is nobody, or there twice", ch.Name, m)
+				tb.Fatalf("channel %q has unknown or duplicate member %q", ch.Name, m)
 			}
 			members[m] = true
 		}
@@ -154,7 +153,7 @@ func keepsPromises(tb testing.TB, e *slack.Export) {
 	}
 }
 
-// FuzzText: whatever is typed, it calls nobody whom it did not call in Slack.
+// FuzzText checks that the import never creates a mention that the Slack message did not have.
 func FuzzText(f *testing.F) {
 	for _, s := range []string{"<@U2> &lt;@U1&gt; `<@U1>`", "&lt;<!date^1^@U2|@U2>&gt;", "```<#C1>``` it`s <@U1|a`b>", "&lt;@<https://x.org|U2&gt;>", "<!subteam^S|@bob>\ufdd00\ufdd1", "&amp;lt;!here>"} {
 		f.Add(s)
@@ -171,7 +170,7 @@ func FuzzText(f *testing.F) {
 			for s := range markup.Spans(m.Text) {
 				sign := map[markup.Kind]string{markup.Person: "<@", markup.Channel: "<#", markup.Everyone: "<!"}[s.Kind]
 				if sign != "" && !strings.Contains(text, sign) {
-					t.Errorf("%q became %q, which calls %q", text, m.Text, s.Raw)
+					t.Errorf("%q became %q, which mentions %q", text, m.Text, s.Raw)
 				}
 			}
 		}

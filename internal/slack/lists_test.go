@@ -10,7 +10,7 @@ import (
 	"parley/internal/slack"
 )
 
-// with is the good export with some files put in, or taken out if they are "".
+// with returns the valid export with files added or replaced. An empty value removes the file.
 func with(changes map[string]string) map[string]string {
 	files := good()
 	for name, data := range changes {
@@ -25,7 +25,7 @@ func TestPeople_Lists(t *testing.T) {
 	profiles := `[{"user":"U2","text":"new","ts":"1600080002.000000","user_profile":{"real_name":"Bob Orr-Lee"}},{"user":"U2","text":"old","ts":"1600080001.000000","user_profile":{"real_name":"Bob Orr"}}]`
 	for name, c := range map[string]struct {
 		files map[string]string
-		want  []slack.User // of which File and Line don't count
+		want  []slack.User // File and Line are ignored
 		notes counts
 	}{
 		"of an organisation": {
@@ -67,7 +67,7 @@ func TestPeople_Lists(t *testing.T) {
 func TestChannels(t *testing.T) {
 	const first = 1_600_000_001_000_100 // the first message's time
 	for name, c := range map[string]struct {
-		says  string // instead of the list's first entry, which has the folder "general"
+		says  string // JSON fields of the channel whose folder is "general"
 		want  slack.Channel
 		notes counts
 	}{
@@ -120,8 +120,7 @@ func TestChannels_Names(t *testing.T) {
 	}
 }
 
-// TestChannels_OneNameTwice: nobody reads what was said in a private channel because a
-// public one has its name.
+// A private channel's messages must not leak into a public channel with the same name.
 func TestChannels_OneNameTwice(t *testing.T) {
 	private := strings.Replace(good()["channels.json"], "C1", "G1", 1)
 	e := open(t, write(t, with(map[string]string{"groups.json": private})))
@@ -134,8 +133,7 @@ func TestChannels_OneNameTwice(t *testing.T) {
 	}
 }
 
-// TestChannels_PrivateNamesStayPrivate, also where a text, code or a topic of a public
-// channel has them.
+// Private channel names are redacted from a public channel's messages, code spans and topic.
 func TestChannels_PrivateNamesStayPrivate(t *testing.T) {
 	e := open(t, write(t, with(map[string]string{
 		"channels.json":           `[{"id":"C1","name":"general","topic":{"value":"not <#G1|layoffs>"}}]`,
@@ -149,7 +147,7 @@ func TestChannels_PrivateNamesStayPrivate(t *testing.T) {
 	}
 }
 
-// TestOpen_CountsWhatItLeaves: what no channel takes is told, with how many messages.
+// Open reports the files and messages that it does not import, with counts.
 func TestOpen_CountsWhatItLeaves(t *testing.T) {
 	two := `[{"user":"U1","text":"a","ts":"1600000000.000000"},{"user":"U1","text":"b","ts":"1600000001.000000"}]`
 	e := open(t, write(t, with(map[string]string{

@@ -165,11 +165,11 @@ func TestMessages_LongTexts(t *testing.T) {
 	for i, s := range got {
 		switch {
 		case i < 2 && !strings.HasSuffix(strings.TrimSpace(s), "some word"):
-			t.Errorf("message %d is torn in a line", i)
+			t.Errorf("message %d was split mid-line", i)
 		case i >= 2 && i < 5 && !strings.HasSuffix(s, " ↳ 5.000000"):
 			t.Errorf("message %d is not in the thread", i)
 		case i >= 5 && (!strings.HasPrefix(s, "U2: ```") || !strings.HasSuffix(s, "```")):
-			t.Errorf("message %d is no whole block", i)
+			t.Errorf("message %d is not a complete code block", i)
 		}
 	}
 	if n := strings.Count(strings.Join(got[:2], ""), "word"); n != 7_000 {

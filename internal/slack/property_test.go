@@ -19,8 +19,7 @@ import (
 
 type object = map[string]any
 
-// TestOpen_AnyOrderGivesTheSame: neither the order of files and entries, nor which
-// writer made the ZIP file, changes what people said.
+// The imported messages do not depend on the order of files and entries or on the ZIP writer.
 func TestOpen_AnyOrderGivesTheSame(t *testing.T) {
 	dir := t.TempDir()
 	rapid.Check(t, func(t *rapid.T) {
@@ -32,7 +31,8 @@ func TestOpen_AnyOrderGivesTheSame(t *testing.T) {
 	})
 }
 
-// conversation draws the days of #general: any subset of the fields that messages have.
+// conversation generates the daily files of #general. Each message has a random subset of the
+// optional fields.
 func conversation(t *rapid.T) map[string][]any {
 	days := map[string][]any{}
 	optional := object{
@@ -66,7 +66,8 @@ type conversations struct {
 	Said   []slack.Message
 }
 
-// read packs an export and reads it; mixed, in any order and by any writer.
+// read builds an export and reads it back. If mixed is set, it randomizes the order and the ZIP
+// format options.
 func read(t *rapid.T, dir string, days map[string][]any, mixed bool) conversations {
 	type entry struct{ name, data string }
 	files := []entry{{"users.json", good()["users.json"]}, {"channels.json", good()["channels.json"]}}

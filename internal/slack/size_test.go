@@ -14,8 +14,8 @@ import (
 	"parley/internal/slack"
 )
 
-// generate writes an export of one channel and day with n messages, a fifth of them in
-// threads, as Slack writes them; n times 0.6 KB.
+// generate writes a Slack export with n messages of about 0.6 KB each in one channel on one day. A
+// fifth of them are thread replies.
 func generate(tb testing.TB, n int) string {
 	tb.Helper()
 	name := filepath.Join(tb.TempDir(), "export.zip")
@@ -71,12 +71,11 @@ func generate(tb testing.TB, n int) string {
 	return name
 }
 
-// TestOpen_MemoryOfALargeDay: memory follows the number of messages, at some bytes each,
-// not the size of the file.
+// Memory usage grows by a small amount per message and does not depend on the file size.
 func TestOpen_MemoryOfALargeDay(t *testing.T) {
-	const messages, bytesMax = 50_000, 16 << 20 // of 30 MB
+	const messages, bytesMax = 50_000, 16 << 20 // the file is 30 MB
 	name := generate(t, messages)
-	defer debug.SetGCPercent(debug.SetGCPercent(20)) // so that what is held shows
+	defer debug.SetGCPercent(debug.SetGCPercent(20)) // keep the heap close to live memory
 	runtime.GC()
 	var before runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -101,7 +100,7 @@ func TestOpen_MemoryOfALargeDay(t *testing.T) {
 		t.Errorf("%d messages", e.Channels[0].Count)
 	}
 	if peak > before.HeapAlloc+bytesMax {
-		t.Errorf("it took %d MiB", (peak-before.HeapAlloc)>>20)
+		t.Errorf("the heap grew by %d MiB", (peak-before.HeapAlloc)>>20)
 	}
 }
 

@@ -19,7 +19,7 @@ import (
 
 var now = time.Unix(1_700_000_000, 0)
 
-// write makes a ZIP file.
+// write creates a ZIP file and returns its path.
 func write(tb testing.TB, files map[string]string) string {
 	tb.Helper()
 	name := filepath.Join(tb.TempDir(), "export.zip")
@@ -46,7 +46,7 @@ func write(tb testing.TB, files map[string]string) string {
 	return name
 }
 
-// open reads an export, which must be taken.
+// open reads an export and fails the test on error.
 func open(tb testing.TB, file string) *slack.Export {
 	tb.Helper()
 	e, err := slack.Open(file, now)
@@ -61,7 +61,7 @@ func open(tb testing.TB, file string) *slack.Export {
 	return e
 }
 
-// said is a channel's messages.
+// said returns a channel's messages.
 func said(tb testing.TB, ch *slack.Channel) (out []slack.Message) {
 	tb.Helper()
 	for m, err := range ch.Messages() {
@@ -73,7 +73,7 @@ func said(tb testing.TB, ch *slack.Channel) (out []slack.Message) {
 	return out
 }
 
-// told is how many there are of each kind of note.
+// told returns the export's note counts by kind.
 func told(e *slack.Export) map[string]int {
 	out := map[string]int{}
 	for _, n := range e.Notes {
@@ -82,7 +82,7 @@ func told(e *slack.Export) map[string]int {
 	return out
 }
 
-// good is an export without oddities: Ann and Bob in #general.
+// good returns a minimal valid export with Ann and Bob in #general.
 func good() map[string]string {
 	return map[string]string{
 		"users.json": `[{"id":"U1","team_id":"T7","name":"ann","profile":{"real_name":"Ann Lee","email":"ann@example.org"}},` + "\n" +
@@ -117,14 +117,14 @@ func TestOpen(t *testing.T) {
 		{User: "U2", TS: 1_600_000_002_000_000, Text: "second"},
 		{User: "U2", TS: 1_600_080_000_000_000, Text: "reply", Root: 1_600_000_001_000_100},
 	}
-	for range 2 { // again, from the beginning
+	for range 2 { // each iteration restarts at the first message
 		if d := cmp.Diff(messages, said(t, &e.Channels[0])); d != "" {
 			t.Error(d)
 		}
 	}
 }
 
-// TestOpen_LeavesNothingBehind: neither when it is closed nor when it fails.
+// No temporary files remain after Close or after a failed Open.
 func TestOpen_LeavesNothingBehind(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	cut := good()
@@ -143,11 +143,11 @@ func TestOpen_LeavesNothingBehind(t *testing.T) {
 		}
 	}
 	if left, err := os.ReadDir(os.Getenv("TMPDIR")); err != nil || len(left) > 0 {
-		t.Errorf("%v are left: %v", left, err)
+		t.Errorf("leftover temporary files %v: %v", left, err)
 	}
 }
 
-// TestOpen_Refuses only what is no export, or cut off, and names the place.
+// Open rejects only malformed or truncated exports, and the error gives the location.
 func TestOpen_Refuses(t *testing.T) {
 	const day = "general/2020-09-15.json"
 	for name, c := range map[string]struct{ file, data, want string }{
@@ -190,7 +190,7 @@ func refused(t *testing.T, file string, kind problem.Kind, want string) {
 	}
 }
 
-// talk is what is said in #general when its one day holds entries, and the notes.
+// talk imports entries as the only day of #general and returns the messages and note counts.
 func talk(tb testing.TB, entries string) ([]string, map[string]int) {
 	tb.Helper()
 	files := good()
@@ -200,8 +200,8 @@ func talk(tb testing.TB, entries string) ([]string, map[string]int) {
 	return lines(tb, &e.Channels[0]), told(e)
 }
 
-// lines are messages as "author: text", replies with what they reply to: the second
-// and microsecond after second 1,600,000,000.
+// lines formats messages as "author: text". Replies include the thread root's timestamp, in seconds
+// since Unix time 1,600,000,000.
 func lines(tb testing.TB, ch *slack.Channel) (out []string) {
 	tb.Helper()
 	short := func(ts chat.Timestamp) string { return fmt.Sprintf("%.6f", float64(ts-1_600_000_000_000_000)/1e6) }

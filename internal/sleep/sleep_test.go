@@ -22,10 +22,10 @@ func TestFor(t *testing.T) {
 			t.Errorf("ended after %s", time.Since(began))
 		}
 		if sleep.For(ctx, 0) == nil {
-			t.Error("it goes on after the end")
+			t.Error("For returned nil for an expired context")
 		}
 		if sleep.For(t.Context(), -time.Second) != nil {
-			t.Error("nothing to wait for took ctx's end")
+			t.Error("For returned an error for a negative duration")
 		}
 	})
 }

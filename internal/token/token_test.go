@@ -107,7 +107,7 @@ func FuzzVerify(f *testing.F) {
 	v.SetKeys([]token.Key{k})
 	f.Fuzz(func(t *testing.T, tok string) {
 		if c, err := v.Verify(tok, now); err == nil && (c.Workspace != "W1" || c.User != "U1") {
-			t.Errorf("%q was taken for %+v", tok, c)
+			t.Errorf("%q was accepted with claims %+v", tok, c)
 		}
 	})
 }

@@ -34,7 +34,7 @@ func start(tb testing.TB, c tracing.Config) (tracer *tracing.Tracer, stop func()
 	if err != nil {
 		tb.Fatal(err)
 	}
-	ctx, cancel := context.WithCancel(context.Background()) // stop ends it, in the midst of the test
+	ctx, cancel := context.WithCancel(context.Background()) // canceled by stop, which may run mid-test
 	ended := make(chan error, 1)
 	go func() { ended <- tracer.Run(ctx, func() {}) }()
 	return tracer, func() {
@@ -45,8 +45,7 @@ func start(tb testing.TB, c tracing.Config) (tracer *tracing.Tracer, stop func()
 	}
 }
 
-// TestTracer_JoinsWhatProcessesTell: a post's steps in two processes are one trace, and a
-// failure is told without its text.
+// A post's spans from two processes form one trace, and a failed span omits the error text.
 func TestTracer_JoinsWhatProcessesTell(t *testing.T) {
 	c := tracingtest.Start(t)
 	edge, stopEdge := start(t, tracing.Config{Endpoint: c.URL, OneIn: 1, Service: "parley-edge"})
@@ -65,14 +64,14 @@ func TestTracer_JoinsWhatProcessesTell(t *testing.T) {
 		by[s.Name] = s
 	}
 	if by["gateway"].Parent != by["post"].ID || by["commit"].Parent != by["gateway"].ID || by["commit"].Trace != by["post"].Trace {
-		t.Errorf("the steps are not one trace: %+v", all)
+		t.Errorf("the spans do not form one trace: %+v", all)
 	}
 	if !by["commit"].Failed || by["gateway"].Failed || by["gateway"].Facts["parley.channel"] != "C1" || by["post"].Service != "parley-edge" {
-		t.Errorf("the collector was told %+v", all)
+		t.Errorf("the collector received %+v", all)
 	}
 }
 
-// TestTracer_GoesOnWithAStory: who goes on after another has fallen tells of the same trace.
+// After a failover, the new leader continues the same trace.
 func TestTracer_GoesOnWithAStory(t *testing.T) {
 	c := tracingtest.Start(t)
 	at := time.Unix(1_700_000_000, 0)
@@ -86,7 +85,7 @@ func TestTracer_GoesOnWithAStory(t *testing.T) {
 	}
 	all := c.Await(t, time.Minute, func(all []tracingtest.Span) bool { return len(all) == 2 })
 	if all[0].Trace != all[1].Trace || all[0].Parent != all[1].ID || all[1].Parent != "" || !all[1].To.Equal(at.Add(time.Minute)) || all[1].Facts["parley.changes"] != "7" {
-		t.Errorf("the collector was told %+v", all)
+		t.Errorf("the collector received %+v", all)
 	}
 }
 
@@ -114,7 +113,7 @@ func TestTracer_IsOffUnlessACollectorIsNamed(t *testing.T) {
 	}
 }
 
-// TestTracer_TracesWhatItIsAskedTo: the share of posts, by the config and by the standard variables.
+// The config and the standard OpenTelemetry variables control the sampling rate.
 func TestTracer_TracesWhatItIsAskedTo(t *testing.T) {
 	c := tracingtest.Start(t)
 	for _, s := range []struct {
@@ -180,7 +179,7 @@ func TestCheck_NamesAnEndpointThatIsNone(t *testing.T) {
 	}
 }
 
-// BenchmarkPost is what a post pays for tracing that is off, or does not mean it.
+// BenchmarkPost measures the overhead per post when tracing is off or the post is not sampled.
 func BenchmarkPost(b *testing.B) {
 	b.Run("off", func(b *testing.B) {
 		var off *tracing.Tracer

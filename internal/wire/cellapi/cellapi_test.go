@@ -10,7 +10,7 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// TestNamesStay holds what processes of earlier versions say and understand.
+// TestNamesStay pins the headers, paths and states that older versions depend on.
 func TestNamesStay(t *testing.T) {
 	got := []string{
 		cellapi.HeaderPrefix, cellapi.HeaderWorkspace, cellapi.HeaderUser, cellapi.HeaderRole, cellapi.HeaderEpoch, cellapi.HeaderRequestID,

@@ -48,7 +48,7 @@ func drawFrame(t *rapid.T) frame.Frame {
 	fill(t, v)
 	f, ok := reflect.TypeAssert[frame.Frame](v)
 	if !ok {
-		t.Fatalf("%s is no frame", v.Type())
+		t.Fatalf("%s does not implement Frame", v.Type())
 	}
 	return f
 }
@@ -99,7 +99,7 @@ func drawAnswer(t *rapid.T) frame.AnswerBody {
 	return a
 }
 
-// What is appended is decoded again, however the bytes are cut on the way.
+// Frames round-trip regardless of how the byte stream is split.
 func TestRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var want, got []frame.Frame
@@ -133,7 +133,7 @@ func TestRoundTrip(t *testing.T) {
 	})
 }
 
-// Decoded frames don't share memory with the buffer: it is used again.
+// Decoded frames must not alias the input buffer, because the caller reuses it.
 func TestDecodeCopies(t *testing.T) {
 	wire, err := frame.Append(nil, frame.GroupFrame{Group: 1, From: 2, To: 2, Payload: []byte("hello")})
 	if err != nil {
@@ -195,10 +195,10 @@ func TestDecodeRefuses(t *testing.T) {
 			}
 			fs, _, err := frame.Decode(nil, append(good, c.wire...))
 			if !errors.Is(err, frame.ErrMalformed) || !strings.Contains(err.Error(), c.says) {
-				t.Fatalf("error %v, want one that says %q", err, c.says)
+				t.Fatalf("error %v, want one containing %q", err, c.says)
 			}
 			if len(fs) != 1 {
-				t.Fatalf("%d frames before the fault, want 1", len(fs))
+				t.Fatalf("%d frames before the malformed one, want 1", len(fs))
 			}
 		})
 	}
@@ -222,7 +222,7 @@ func TestAppendDoesNotAllocate(t *testing.T) {
 	var f frame.Frame = frame.GroupFrame{Group: 5, From: 9, To: 9, Payload: make([]byte, 300)}
 	buf := make([]byte, 0, 4096)
 	if n := testing.AllocsPerRun(100, func() { buf, _ = frame.Append(buf[:0], f) }); n > 0 {
-		t.Fatalf("%v allocations a frame, want 0", n)
+		t.Fatalf("%v allocations per frame, want 0", n)
 	}
 }
 

@@ -9,14 +9,14 @@ import (
 func TestIsBlank(t *testing.T) {
 	for text, want := range map[string]bool{
 		"": true, "   ": true, "\t\r\n": true, "\u00a0\u2003\u3000": true, "\u2028": true,
-		"\u200b": true, "\ufeff": true, "\u2060 \u00ad": true, // no width
-		"\u200e\u200f\u202b\u202c\u2067\u2069": true,                       // directions alone
-		"\ufe0f":                               true, "\u200d\ufe0f": true, // what changes a character, without one
-		"\u3164": true, "\u115f\u1160": true, "\u2800": true, // fillers, and a pattern without dots
+		"\u200b": true, "\ufeff": true, "\u2060 \u00ad": true, // zero-width characters
+		"\u200e\u200f\u202b\u202c\u2067\u2069": true,                       // only bidirectional controls
+		"\ufe0f":                               true, "\u200d\ufe0f": true, // modifiers without a base character
+		"\u3164": true, "\u115f\u1160": true, "\u2800": true, // Hangul fillers and the blank Braille pattern
 		"\x00\x1b": true, "\U000e0001\U000e0061": true,
 		".": false, " a ": false, "\u200b?": false, "\ufffd": false,
 		"❤️": false, "👩‍🚀": false, "1️⃣": false, "🏴󠁧󠁢󠁳󠁣󠁴󠁿": false, "🇳🇿": false, "👍🏽": false,
-		"שלום": false, "\u200fسلام\u200f": false, "\u0601": false, // the last goes under a number, and is seen
+		"שלום": false, "\u200fسلام\u200f": false, "\u0601": false, // U+0601 is a visible format character
 		"ᠠ᠋": false, "葛󠄀": false, "\u0301": false, "한": false, "` `": false,
 	} {
 		if markup.IsBlank(text) != want {

@@ -76,7 +76,7 @@ func FuzzParse(f *testing.F) {
 		if got := markup.Rewrite(text, func(s markup.Span) string {
 			for _, n := range s.Names {
 				if !strings.HasPrefix(s.Raw[1:], n) || n == "" {
-					t.Errorf("%q is no name in %q", n, s.Raw)
+					t.Errorf("%q is not a valid name prefix of %q", n, s.Raw)
 				}
 			}
 			return s.Raw
