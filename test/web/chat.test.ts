@@ -7,7 +7,7 @@ const cluster = new Cluster()
 let browser: Browser
 const people: User[] = []
 
-/** Lets somebody in, and out at the end of the test. */
+/** Signs a user in and closes their browser context when the test ends. */
 async function enter(name: string, region = 'eu', at = ''): Promise<User> {
   const p = await User.createSignedIn(browser, await cluster.link(name, region, at))
   people.push(p)
@@ -31,8 +31,8 @@ afterAll(async () => {
 
 const numbers = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, i) => `no ${from + i}`)
 
-describe('coming in', () => {
-  it('works by a link, once, and lasts over a reload; a preview does not use it up', async () => {
+describe('sign-in', () => {
+  it('uses a single-use link that a preview does not consume, and survives a reload', async () => {
     const link = await cluster.link('erin')
     expect((await fetch(link)).status).toBe(200)
     const erin = await User.createSignedIn(browser, link)
@@ -49,7 +49,7 @@ describe('coming in', () => {
     await other.close()
   })
 
-  it('keeps two people of one browser apart', async () => {
+  it('isolates two users in the same browser', async () => {
     const ann = await enter('ann')
     const second = await ann.context.newPage()
     await second.goto(await cluster.link('dave'))
@@ -60,8 +60,8 @@ describe('coming in', () => {
   })
 })
 
-describe('two people in two regions', () => {
-  it('talk, and answer in a thread, whose badge goes with the reading and stays away', async () => {
+describe('two users in different regions', () => {
+  it('exchange messages and thread replies, and reading the thread clears its badge permanently', async () => {
     const [ann, bob] = await Promise.all([enter('ann', 'eu'), enter('bob', 'us')])
     await Promise.all([ann.open('general'), bob.open('general')])
     await ann.post('is *anybody* there?')
@@ -88,8 +88,8 @@ describe('two people in two regions', () => {
   })
 })
 
-describe('somebody who looks elsewhere', () => {
-  it('is asked whether to be told of mentions, then is, and led to them', async () => {
+describe('a user whose tab is in the background', () => {
+  it('is prompted to enable notifications, is notified of a mention, and can open it', async () => {
     const ann = await enter('ann')
     await ann.context.grantPermissions(['notifications'], { origin: new URL(ann.page.url()).origin })
     await ann.page.reload()
@@ -122,13 +122,13 @@ describe('a page', () => {
     await ann.page.evaluate(() => navigator.serviceWorker.ready)
     const devtools = await ann.context.newCDPSession(ann.page)
     const { installabilityErrors } = await devtools.send('Page.getInstallabilityErrors')
-    // Each person here has a private window, in which nothing can be.
+    // Test users run in incognito windows, which cannot install apps.
     expect(installabilityErrors.map((e) => e.errorId)).toEqual(['in-incognito'])
     const { errors } = await devtools.send('Page.getAppManifest')
     expect(errors).toEqual([])
   })
 
-  it('has the letters that follow Ctrl+K in its field, and Enter leads there', async () => {
+  it('captures keystrokes right after Ctrl+K and opens the match on Enter', async () => {
     const ann = await enter('ann')
     await ann.open('random')
     await ann.pressKeys('Control+k', 'gen', 'Enter')
@@ -139,8 +139,8 @@ describe('a page', () => {
   })
 })
 
-describe('a line that breaks', () => {
-  it('is told after a while, and nothing written meanwhile is lost, or there twice', async () => {
+describe('a connection failure', () => {
+  it('is reported after a delay, and messages sent during it are neither lost nor duplicated', async () => {
     const line = await new FaultProxy(cluster.edge('eu')).open()
     const [ann, bob] = await Promise.all([enter('ann', 'eu', line.url), enter('bob', 'us')])
     await Promise.all([ann.open('general'), bob.open('general')])
@@ -161,7 +161,7 @@ describe('a line that breaks', () => {
     line.close()
   })
 
-  it('shows nothing when the edge is killed', async () => {
+  it('is not shown when the edge is killed', async () => {
     const edge = await cluster.extraEdge()
     const [ann, bob] = await Promise.all([enter('ann', 'eu', edge.url), enter('bob', 'us')])
     await Promise.all([ann.open('general'), bob.open('general')])
@@ -177,7 +177,7 @@ describe('a line that breaks', () => {
     expect(await ann.texts(/^after$/)).toEqual(['after'])
   })
 
-  it('shows nothing while the workspace moves to another cell', async () => {
+  it('is not shown while the workspace moves to another cell', async () => {
     const [ann, bob] = await Promise.all([enter('ann'), enter('bob', 'us')])
     await Promise.all([ann.open('general'), bob.open('general')])
     await Promise.all([watchStatus(ann), watchStatus(bob)])
@@ -202,7 +202,7 @@ describe('a line that breaks', () => {
 })
 
 describe('reading', () => {
-  it('begins at the first unread message, and marks nothing by itself', async () => {
+  it('starts at the first unread message and does not mark messages read automatically', async () => {
     const carol = await enter('carol')
     await carol.open('general')
     await cluster.post('bob', 'general', ['the last one read'])
@@ -217,7 +217,7 @@ describe('reading', () => {
     expect(await unread(carol)).toBeGreaterThan(50)
   })
 
-  it('keeps its place while older messages load, and shows new ones at the end', async () => {
+  it('keeps the scroll position while older messages load, and shows new ones at the bottom', async () => {
     await cluster.post('bob', 'random', numbers(1, 250))
     const ann = await enter('ann')
     await ann.open('random')
@@ -229,14 +229,14 @@ describe('reading', () => {
     await expect.poll(() => inView(ann, 'one more'), { timeout: 10_000 }).toBe(true)
     await ann.post('and mine')
     await expect.poll(() => inView(ann, 'and mine'), { timeout: 10_000 }).toBe(true)
-    // Up by the wheel, as people do, for some pages: whatever is loaded, a line moves only as far as the wheel says.
+    // Scroll up several pages with the wheel. Loading history must not shift the visible messages.
     await ann.messages.getByText('and mine', { exact: true }).hover()
     const moved = await ann.page.evaluate(wheelUp)
     expect(moved.rows).toBeGreaterThan(40)
     expect(moved.most).toBeLessThanOrEqual(2)
   }, 180_000)
 
-  it('has drafts after switching and after a reload', async () => {
+  it('preserves drafts across channel switches and reloads', async () => {
     const ann = await enter('ann')
     await ann.open('general')
     await ann.composer.fill('half a thou')
@@ -249,7 +249,7 @@ describe('reading', () => {
     await ann.composer.fill('')
   })
 
-  it('is never blank while channels are switched', async () => {
+  it('never renders an empty list during a channel switch', async () => {
     const ann = await enter('ann')
     await ann.open('random')
     await ann.open('general')
@@ -268,7 +268,7 @@ describe('reading', () => {
     }
   })
 
-  it('goes from a search hit to the message with what was around it', async () => {
+  it('opens a search result with its surrounding messages', async () => {
     await cluster.post('bob', 'incidents', [...numbers(1, 80), 'the zeppelin landed', ...numbers(81, 160)])
     const bob = await enter('bob')
     await until('it is found', 20_000, async () => {
@@ -290,8 +290,8 @@ describe('reading', () => {
 })
 
 /**
- * Scrolls up in steps, and looks at the line in the middle: by how many pixels it has moved besides, at most, and
- * how many lines were seen.
+ * Scrolls up in steps while tracking the middle row. Returns the largest unexpected shift in pixels and the number of
+ * rows seen.
  */
 async function wheelUp(): Promise<{ most: number; rows: number }> {
   const frame = () => new Promise((resolve) => requestAnimationFrame(() => setTimeout(resolve)))
@@ -315,11 +315,11 @@ async function wheelUp(): Promise<{ most: number; rows: number }> {
   return { most, rows: seen.size }
 }
 
-/** Goes to the newest message, by the button where it isn't in sight. */
+/** Jumps to the newest message, using the button if the message is not visible. */
 async function toEnd(p: User, newest: string): Promise<void> {
   const button = p.page.getByRole('button', { name: /new messages?$|Jump to latest/ })
   await until('the end is there', 40_000, async () => {
-    if (await button.isVisible()) await button.click({ timeout: 5_000 }) // it may have gone just now
+    if (await button.isVisible()) await button.click({ timeout: 5_000 }) // the button may have just disappeared
     return inView(p, newest)
   })
 }
@@ -329,7 +329,7 @@ async function unread(p: User): Promise<number> {
   return Number(/(\d+) unread messages?/.exec(label)?.[1] ?? 0)
 }
 
-/** Whether the last message that says so can be seen now. One that isn't on the page is not waited for. */
+/** Reports whether the last message with this text is in the viewport. Does not wait for it to render. */
 function inView(p: User, text: string): Promise<boolean> {
   return p.messages.getByText(text, { exact: true }).evaluateAll((all) => {
     const last = all.at(-1)
@@ -341,7 +341,7 @@ function inView(p: User, text: string): Promise<boolean> {
   })
 }
 
-/** Notes whatever the page says of its connection. */
+/** Records every connection status that the page displays. */
 async function watchStatus(p: User): Promise<void> {
   await p.page.evaluate(() => {
     const said: string[] = []

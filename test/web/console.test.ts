@@ -4,7 +4,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest
 import { Cluster, until } from './cluster'
 import { openBrowser } from './user'
 
-/** Much longer than any of it takes: the machine may be busy. */
+/** A generous timeout, because the machine may be under load. */
 const timeoutMs = 240_000
 vi.setConfig({ testTimeout: timeoutMs })
 
@@ -27,7 +27,7 @@ afterAll(async () => {
   await cluster.stop()
 })
 
-/** A command of an operator's. On a busy machine the control plane may be without a leader for a moment. */
+/** Runs an operator command. On a loaded machine the control plane may briefly have no leader. */
 async function command(...args: string[]): Promise<string> {
   let out = ''
   await until(`parley ${args.join(' ')} is answered`, 60_000, async () => {
@@ -37,7 +37,7 @@ async function command(...args: string[]): Promise<string> {
   return out
 }
 
-/** A link into the console, with the rights of a token, or of the first operator's. */
+/** Returns a console sign-in link with the permissions of `token`, or of the initial operator by default. */
 async function link(token?: string): Promise<string> {
   const made = await command('console', '-o', 'json', ...(token ? ['--token', token] : []))
   return (JSON.parse(made) as { url: string }).url
@@ -67,8 +67,8 @@ const to = (page: Page, name: string) => page.getByRole('navigation').getByRole(
 const cellOf = async (workspace: string) =>
   (JSON.parse(await command('workspace', 'show', workspace, '-o', 'json')) as { cell: string }).cell
 
-describe('coming in', () => {
-  it('takes a click on a link, once; the secret leaves the address', async () => {
+describe('sign-in', () => {
+  it('uses a single-use link, requires a click, and removes the secret from the URL', async () => {
     const url = await link()
     expect((await fetch(url)).status).toBe(200)
     const page = await enter(url)
@@ -79,7 +79,7 @@ describe('coming in', () => {
     await late.getByText('This sign-in link is not valid').waitFor()
   })
 
-  it('ends with its token', async () => {
+  it('ends when its token is revoked', async () => {
     const token = (await command('token', 'create', 'leaver')).trim()
     const page = await enter(await link(token))
     const list = JSON.parse(await command('token', 'list', '-o', 'json')) as {
@@ -91,7 +91,7 @@ describe('coming in', () => {
 })
 
 describe('a drain', () => {
-  it('is begun in one tab, seen in two, and ends with the workspace elsewhere', async () => {
+  it('starts in one tab, appears in both, and moves the workspace to another cell', async () => {
     const cell = await cellOf('acme')
     const page = await enter(await link())
     const second = await page.context().newPage()
@@ -102,7 +102,7 @@ describe('a drain', () => {
     const dialog = page.getByRole('dialog')
     await dialog.getByText('Preview of changes').waitFor()
     await dialog.getByText(new RegExp(`^acme: ${cell} → `)).waitFor()
-    expect(await cellOf('acme')).toBe(cell) // only shown so far
+    expect(await cellOf('acme')).toBe(cell) // only previewed so far
     await dialog.getByRole('button', { name: 'Drain cell' }).click()
     for (const tab of [page, second]) {
       const drain = tab.getByRole('article', { name: `Drain of cell ${cell}` })
@@ -115,8 +115,8 @@ describe('a drain', () => {
   })
 })
 
-describe('somebody who may only look', () => {
-  it('sees what there is, and what it would take to change it', async () => {
+describe('a read-only operator', () => {
+  it('sees the current state and the permission required to change it', async () => {
     const token = (await command('token', 'create', 'viewer', '--scope', 'read')).trim()
     const page = await enter(await link(token))
     await page.getByRole('link', { name: 'us-1', exact: true }).click()
@@ -125,7 +125,7 @@ describe('somebody who may only look', () => {
     expect(await drain.getAttribute('title')).toContain('scope “move”')
     await drain.click({ force: true })
     expect(await page.getByRole('dialog').count()).toBe(0)
-    // The page is not what holds it back.
+    // The server enforces the permission independently of the UI.
     const cordon = () =>
       page.evaluate(async () => {
         const answer = await fetch('/parley.control.v1.ControlService/SetCellState', {
@@ -142,7 +142,7 @@ describe('somebody who may only look', () => {
 })
 
 describe('changes', () => {
-  it('are shown first; what is wrong stands at its field, and a name has to be typed to delete', async () => {
+  it('are previewed, show errors next to their fields, and require typing the name to delete', async () => {
     const page = await enter(await link())
     await to(page, 'Workspaces')
     await page.getByRole('button', { name: 'Create workspace' }).click()
@@ -181,7 +181,7 @@ describe('every screen', () => {
     for (const path of screens) {
       await page.goto(new URL(path, page.url()).href)
       await page.getByRole('heading', { level: 1 }).waitFor()
-      // The page's policy lets no script in but its own: this one comes with the browser's own rights.
+      // The page's Content Security Policy blocks other scripts, so run axe through browser automation.
       const findings =
         await page.evaluate(`${axe.source}; axe.run(document, { resultTypes: ['violations'] }).then((r) =>
         r.violations.map((v) => v.id + ': ' + v.nodes.map((n) => n.html).slice(0, 3).join(' ')))`)

@@ -27,7 +27,7 @@ async function open(path: string): Promise<Page> {
 
 const box = (page: Page) => page.getByRole('region', { name: /^Messages in/ })
 
-/** The message at the top of what is seen, and where it stands. */
+/** Returns the topmost visible message and its position. */
 const topmost = (page: Page) =>
   box(page).evaluate((region) => {
     const edge = region.getBoundingClientRect().top
@@ -43,10 +43,10 @@ const topmost = (page: Page) =>
 const fromEnd = (page: Page) =>
   box(page).evaluate((region) => Math.round(region.scrollHeight - region.scrollTop - region.clientHeight))
 
-test('the line being read stays where it is while history loads, and only what is near is in the page', async () => {
+test('the scroll position is stable while history loads, and only nearby rows are rendered', async () => {
   const page = await open('/w/acme/C0000?messages=2000&channels=2')
   for (let turn = 0; turn < 40; turn++) {
-    // As a wheel does it; then what is older comes in above.
+    // Simulate a wheel scroll, which loads older messages above the viewport.
     await box(page).evaluate((region) => region.scrollBy(0, -700))
     const before = await topmost(page)
     await page.waitForTimeout(200)
@@ -58,7 +58,7 @@ test('the line being read stays where it is while history loads, and only what i
   await page.close()
 })
 
-test('at the end, own posts and new ones stay fully visible', async () => {
+test('sent and received messages stay fully visible when scrolled to the bottom', async () => {
   const page = await open('/w/acme/C0000')
   const field = page.getByRole('textbox', { name: /^Message/ })
   for (const text of ['one line', 'many\nlines\nof\na\nlonger\npost', 'the last']) {
@@ -81,7 +81,7 @@ test('a channel opens at its first unread message', async () => {
   await page.close()
 })
 
-test('a draft is there again after a way to another channel', async () => {
+test('a draft is restored after switching channels', async () => {
   const page = await open('/w/acme/C0000')
   await page.getByRole('textbox', { name: /^Message/ }).fill('half a thought')
   const channels = page.getByRole('navigation', { name: 'Channels' })

@@ -10,14 +10,14 @@ import { mockControlPlane } from './screens.control'
 import { serveDemo, type Demo } from './screens.demo'
 
 /**
- * Every screen of both clients, with made-up people and places, in both themes and on two widths: axe finds nothing,
- * nothing is wider than the page, and no script fails. With SHOTS=folder (`make screenshots`) a picture of each is kept
- * there, of a third width, too. SCREEN=name looks at some only.
+ * Renders every screen of both clients with fixture data, in both themes and at two widths, and checks for axe
+ * violations, horizontal overflow and script errors. SHOTS=folder (`make screenshots`) adds a third width and saves
+ * screenshots to that folder. SCREEN=name selects specific screens.
  */
 const shots = process.env.SHOTS
 const only = process.env.SCREEN ? process.env.SCREEN.split(',') : undefined
 
-/** Much longer than any of it takes: the machine may be busy. */
+/** A generous timeout, because the machine may be under load. */
 const timeoutMs = 240_000
 vi.setConfig({ testTimeout: timeoutMs })
 
@@ -52,7 +52,7 @@ async function show(screen: Screen, width: keyof typeof widths, inspect: (page: 
     const page = await context.newPage()
     page.on('pageerror', (err) => errors.push(String(err)))
     page.on('console', (line) => {
-      // That an answer is a refusal is what some screens are about.
+      // Some screens deliberately show an error response.
       if (line.type() === 'error' && !(screen.control && line.text().startsWith('Failed to load resource')))
         errors.push(line.text())
     })
@@ -68,7 +68,7 @@ async function show(screen: Screen, width: keyof typeof widths, inspect: (page: 
   }
 }
 
-/** What axe says, as one line for each element. What tells colours apart is all that the other theme changes. */
+/** Returns axe violations, one line per element. The second theme affects only the color checks. */
 async function findings(page: Page, theme: string): Promise<string[]> {
   const rules = theme === themes[0] ? {} : { runOnly: ['color-contrast', 'link-in-text-block'] }
   const { violations } = await page.evaluate(
@@ -80,10 +80,10 @@ async function findings(page: Page, theme: string): Promise<string[]> {
   )
 }
 
-// A wide page has what a laptop's has, and more room: it is only for looking at.
+// The wide layout has the same content as the laptop layout, so it is used only for screenshots.
 const tried = (Object.keys(widths) as (keyof typeof widths)[]).filter((width) => shots || width !== 'wide')
 
-// A few side by side: each page keeps one processor busy at most.
+// Run a few tests concurrently, since each page uses at most one CPU.
 for (const screen of [...screens, ...consoleScreens].filter(({ name }) => !only || only.includes(name))) {
   test.concurrent.for(tried)(`${screen.name}, %s`, async (width, { expect }) => {
     await show(screen, width, async (page) => {

@@ -9,9 +9,9 @@ import { Cluster } from './cluster'
 import { openBrowser, User } from './user'
 
 /**
- * How long a page works until it is usable, and for a change of channels, beside the client of a commit (BASE, or the
- * one before this). It says what grew, and fails for nothing: chat.test.ts is there for what is broken, and these steps
- * may not fit the older client.
+ * Compares page load and channel switch times with the client at a baseline commit (BASE, or the parent commit by
+ * default). It reports regressions but never fails: chat.test.ts covers correctness, and these steps may not work with
+ * the older client.
  */
 const base = process.env.BASE || 'HEAD^'
 const root = fileURLToPath(new URL('../..', import.meta.url))
@@ -29,7 +29,7 @@ afterAll(async () => {
   rmSync(old, { recursive: true, force: true })
 })
 
-/** The client of the base in a folder, if the clone has that commit. */
+/** Extracts the baseline client into a directory, if the clone has that commit. */
 function unpack(): boolean {
   try {
     const archive = execFileSync('git', ['archive', base, 'web/dist/chat'], {
@@ -43,7 +43,7 @@ function unpack(): boolean {
   }
 }
 
-/** A person whose browser gets the client from a folder, and all else from the edge. */
+/** Creates a user whose browser loads the client from a directory and sends all other requests to the edge. */
 async function createUser(from: string): Promise<User> {
   const ann = await User.create(browser)
   await ann.context.route('**/*', async (route) => {
@@ -74,7 +74,7 @@ async function once(from: string): Promise<Times> {
 
 const rounds = 5
 
-it('tells what the page does more than before', { timeout: 600_000 }, () =>
+it('reports page time regressions against the baseline', { timeout: 600_000 }, () =>
   compare().catch((err: unknown) => console.log(`page times can't be compared with ${base}: ${String(err)}`)),
 )
 
@@ -85,7 +85,7 @@ async function compare(): Promise<void> {
   for (let n = 0; n <= rounds; n++)
     for (const { from, times } of n % 2 ? [before, now] : [now, before]) {
       const took = await once(from)
-      if (n > 0) times.push(took) // the first round warms up what all need
+      if (n > 0) times.push(took) // the first round is a warm-up
     }
   const row = (what: keyof Times) =>
     [before, now].map(({ times }) => `${median(times.map((t) => t[what]))} ms`).join(' → ')

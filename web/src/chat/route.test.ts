@@ -16,15 +16,15 @@ test.each<[string, Route]>([
     { slug: 'acme', channelId: 'C1', messageId: '', pane: { kind: 'search', query: '"new deploy" from:bob' } },
   ],
   ['/w/acme/C1?about=', { slug: 'acme', channelId: 'C1', messageId: '', pane: { kind: 'about' } }],
-])('%s is read and written', (path, spot) => {
+])('%s round-trips through parsing and formatting', (path, spot) => {
   expect(at(path)).toEqual(spot)
   expect(formatRoute(spot)).toBe(path)
 })
 
-test.each(['/', '/elsewhere/acme', '/w'])('%s is nowhere', (path) => {
+test.each(['/', '/elsewhere/acme', '/w'])('%s parses as the empty route', (path) => {
   expect(at(path)).toEqual(emptyRoute)
 })
 
-test('a broken escape is taken as it is', () => {
+test('an invalid percent escape is left unchanged', () => {
   expect(at('/w/acme/%zz').channelId).toBe('%zz')
 })

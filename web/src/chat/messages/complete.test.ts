@@ -8,15 +8,15 @@ test.each([
   ['see #dep', '#', 'dep'],
   ['(:ta', ':', 'ta'],
   ['שלום @an', '@', 'an'],
-])('%j asks for %s%s', (text, kind, word) => {
+])('%j triggers autocomplete for %s%s', (text, kind, word) => {
   expect(findTrigger(text, text.length)).toEqual({ kind, word, start: text.length - word.length - 1, end: text.length })
 })
 
-test.each(['me@example', 'at 10:30', ':', 'a:b', '```\n@an', 'hello '])('%j asks for nothing', (text) => {
+test.each(['me@example', 'at 10:30', ':', 'a:b', '```\n@an', 'hello '])('%j does not trigger autocomplete', (text) => {
   expect(findTrigger(text, text.length)).toBeUndefined()
 })
 
-test('channels are linked where they are called, and a private one keeps its name', () => {
+test('channel mentions become links that omit the names of private channels', () => {
   const channel = (id: string, name: string, isPrivate = false) => ({ id, name, private: isPrivate }) as Channel
   const ws = { channels: [channel('C1', 'deploys'), channel('C2', 'board', true)] }
   expect(linkChannels('look at #deploys. and #board, not #unknown', ws)).toBe(

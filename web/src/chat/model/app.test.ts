@@ -29,7 +29,7 @@ const fill = (channel: string, n: number, by = 'U2') =>
   Array.from({ length: n }, (_, i) => server.post(channel, by, `m${i + 1}`))
 
 describe('a channel', () => {
-  it('shows its newest messages, and older ones when they are asked for', async () => {
+  it('shows its newest messages and loads older ones on demand', async () => {
     fill('C1', 120)
     const ws = first(await browser.open())
     const room = ws.open('C1')
@@ -43,7 +43,7 @@ describe('a channel', () => {
     expect(texts(room)).toEqual(Array.from({ length: 120 }, (_, i) => `m${i + 1}`))
   })
 
-  it('has a window of bounded size in memory, however long it is read', async () => {
+  it('keeps a bounded window of messages in memory while the user scrolls', async () => {
     fill('C1', 2_000)
     const ws = first(await browser.open())
     const room = (await jump(ws.jump('C1', { messageId: server.rooms.get('C1')?.messages[1_900]?.message_id ?? '' })))
@@ -59,7 +59,7 @@ describe('a channel', () => {
     expect(room.items.at(-1)?.text).toBe('m2000')
   })
 
-  it('stands at the first unread message when it is opened, however far back, and marks nothing by itself', async () => {
+  it('opens at the first unread message, however old, and does not mark it read automatically', async () => {
     const all = fill('C1', 400)
     server.rooms.get('C1')?.read.set('U1', all[99]?.message_id ?? '')
     const ws = first(await browser.open())
@@ -72,7 +72,7 @@ describe('a channel', () => {
     expect(server.state('C1', 'U1').unread_count).toBe(300)
   })
 
-  it('stands at the first message since the joining where nothing was read yet', async () => {
+  it('opens at the first message since the user joined if there is no read position', async () => {
     const all = fill('C1', 150)
     const ws = first(await browser.open())
     const room = ws.open('C1')
@@ -84,7 +84,7 @@ describe('a channel', () => {
   it.each([
     ['all of many messages', 0],
     ['many messages', 130],
-  ])('stands there too if %s are new', async (_, read) => {
+  ])('opens at the first unread message if %s are new', async (_, read) => {
     const all = fill('C1', 700)
     server.rooms.get('C1')?.joined.set('U1', read)
     const ws = first(await browser.open())
@@ -98,7 +98,7 @@ describe('a channel', () => {
     expect([room.items.at(-1)?.text, ws.channel('C1')?.unread]).toEqual(['m700', 700 - read])
   })
 
-  it('stands there again when more came than it keeps, and still nothing was read', async () => {
+  it('reopens at the first unread message after unread messages overflow the window', async () => {
     const all = fill('C1', 10)
     const ws = first(await browser.open())
     ws.open('C1')
@@ -113,7 +113,7 @@ describe('a channel', () => {
     expect(room.items.some((m) => m.id === room.firstUnread)).toBe(true)
   })
 
-  it('has what came while another one was open, from the first unread message on', async () => {
+  it('shows messages received while another channel was open, starting at the first unread one', async () => {
     fill('C1', 3)
     const ws = first(await browser.open())
     let room = ws.open('C1')
@@ -125,13 +125,13 @@ describe('a channel', () => {
     await advance(1_000)
     expect(ws.channel('C1')?.unread).toBe(120)
     room = ws.open('C1')
-    // At once, before anything is waited for.
+    // The messages are available synchronously.
     expect([room.items.length, room.firstUnread]).toEqual([123, all[0]?.message_id])
     await advance(1_000)
     expect([room.items.length, room.firstUnread]).toEqual([123, all[0]?.message_id])
   })
 
-  it('keeps what is read in the window while others post', async () => {
+  it('keeps the messages being read in the window while other users post', async () => {
     fill('C1', 350)
     const ws = first(await browser.open())
     const room = ws.open('C1')
@@ -147,7 +147,7 @@ describe('a channel', () => {
     expect(room.items.some((m) => m.key === read)).toBe(true)
   })
 
-  it('opens at a search hit, with what came before and after', async () => {
+  it('opens at a search result with its surrounding messages', async () => {
     const all = fill('C1', 500)
     const ws = first(await browser.open())
     const found = await jump(ws.search('m250'))
@@ -160,7 +160,7 @@ describe('a channel', () => {
     expect(shown).toContain('m270')
   })
 
-  it('opens at a day', async () => {
+  it('opens at a given date', async () => {
     fill('C1', 60)
     vi.setSystemTime(new Date(2026, 2, 5, 10))
     const later = fill('C1', 60)
@@ -171,7 +171,7 @@ describe('a channel', () => {
 })
 
 describe('a post', () => {
-  it('shows at once as sending, then as sent, with the same key', async () => {
+  it('appears immediately as sending, then as sent, with the same key', async () => {
     const ws = first(await browser.open())
     const room = ws.open('C1')
     await advance(50)
@@ -183,7 +183,7 @@ describe('a post', () => {
     expect(ws.unsent).toEqual([])
   })
 
-  it('is there once when its answer was lost and it is sent again', async () => {
+  it('is not duplicated when it is retried after a lost response', async () => {
     const ws = first(await browser.open())
     const room = ws.open('C1')
     await advance(50)
@@ -197,7 +197,7 @@ describe('a post', () => {
     expect(server.rooms.get('C1')?.messages.map((m) => m.text)).toEqual(['once'])
   })
 
-  it('waits while offline, also over a reload, and goes out in order', async () => {
+  it('is queued while offline, survives a reload, and is sent in order', async () => {
     const app = await browser.open()
     const room = first(app).open('C1')
     await advance(50)
@@ -218,7 +218,7 @@ describe('a post', () => {
     expect(same.items.map((m) => m.state)).toEqual(['sent', 'sent', 'sent'])
   })
 
-  it('that is refused says why, and can be sent again or thrown away', async () => {
+  it('shows the reason when rejected, and can be retried or discarded', async () => {
     const ws = first(await browser.open())
     const room = ws.open('C1')
     await advance(50)
@@ -238,7 +238,7 @@ describe('a post', () => {
     expect(room.items.map((m) => [m.text, m.state])).toEqual([['b', 'sent']])
   })
 
-  it('of one tab shows in the other, and goes out once', async () => {
+  it('appears in other tabs and is sent only once', async () => {
     const one = first(await browser.open())
     const two = first(await browser.open())
     const rooms = [one.open('C1'), two.open('C1')]
@@ -252,7 +252,7 @@ describe('a post', () => {
 })
 
 describe('the connection', () => {
-  it('moves to the next edge when one dies, and the page shows nothing', async () => {
+  it('fails over to the next edge without showing an error', async () => {
     const ws = first(await browser.open())
     const room = ws.open('C1')
     await advance(1_000)
@@ -271,7 +271,7 @@ describe('the connection', () => {
     expect(texts(room)).toEqual(['while nobody listened', 'mine'])
   })
 
-  it('leaves an edge that says nothing', async () => {
+  it('fails over from an unresponsive edge', async () => {
     server.network('http://edge-1').hangs = false
     const ws = first(await browser.open())
     ws.open('C1')
@@ -285,7 +285,7 @@ describe('the connection', () => {
     expect([...server.sockets].filter((s) => !s.dead).map((s) => s.edge)).toEqual(['http://edge-2'])
   })
 
-  it('says after 3 s that there is none, and when it is back', async () => {
+  it('reports an outage after 3 s, and then the recovery', async () => {
     const ws = first(await browser.open())
     for (const e of server.edges) server.network(e).down = true
     server.cut()
@@ -298,12 +298,12 @@ describe('the connection', () => {
     expect(ws.status).toBe('online')
   })
 
-  it('is right within 2 s after a night of sleep, without a reload', async () => {
+  it('catches up within 2 s after an overnight sleep, without a reload', async () => {
     const ws = first(await browser.open())
     const room = ws.open('C1')
     await advance(100)
     for (const s of server.sockets) s.dead = true
-    // While the machine sleeps, its clock goes on and no timer runs.
+    // During system sleep the clock advances but timers do not fire.
     vi.setSystemTime(Date.now() + 9 * 3_600_000)
     fill('C1', 20)
     fill('C2', 700)
@@ -314,7 +314,7 @@ describe('the connection', () => {
     expect(ws.channel('C2')?.unread).toBe(700)
   })
 
-  it('ends when the person is signed out, and what is kept can still be read', async () => {
+  it('closes when the user is signed out, and cached messages stay readable', async () => {
     fill('C1', 3)
     const ws = first(await browser.open())
     const room = ws.open('C1')
@@ -328,8 +328,8 @@ describe('the connection', () => {
   })
 })
 
-describe('what is unread', () => {
-  it('is counted as messages come, and goes when they are read, on all devices', async () => {
+describe('unread state', () => {
+  it('counts incoming messages and clears on all devices when they are read', async () => {
     const ws = first(await browser.open())
     const other = first(await new Browser(server, 'http://edge-2').open())
     fill('C1', 3)
@@ -346,7 +346,7 @@ describe('what is unread', () => {
     expect([ws.unread, other.unread, other.mentions]).toEqual([0, 0, 0])
   })
 
-  it('that was read offline stays read after a reload', async () => {
+  it('preserves offline reads across a reload', async () => {
     fill('C1', 5)
     const app = await browser.open()
     const room = first(app).open('C1')
@@ -364,7 +364,7 @@ describe('what is unread', () => {
     expect(server.state('C1', 'U1').unread_count).toBe(0)
   })
 
-  it('has mentions in replies, also where all messages are read', async () => {
+  it('includes mentions in replies even if all channel messages are read', async () => {
     const root = server.post('C1', 'U1', 'who has time?')
     const ws = first(await browser.open())
     ws.open('C1')
@@ -378,7 +378,7 @@ describe('what is unread', () => {
     expect(ws.mentions).toBe(0)
   })
 
-  it('is where a channel stands that was opened before anything was known of it', async () => {
+  it('positions a channel that was opened before its read position loaded', async () => {
     const all = fill('C1', 80)
     server.rooms.get('C1')?.read.set('U1', all[9]?.message_id ?? '')
     server.network('http://edge-1').ms = 100
@@ -389,7 +389,7 @@ describe('what is unread', () => {
     expect(room.firstUnread).toBe(all[10]?.message_id)
   })
 
-  it('is known as soon as there are messages', async () => {
+  it('is available as soon as messages are loaded', async () => {
     const all = fill('C1', 400)
     server.rooms.get('C1')?.read.set('U1', all[99]?.message_id ?? '')
     const ws = first(await browser.open())
@@ -402,7 +402,7 @@ describe('what is unread', () => {
     expect(room.firstUnread).toBe(all[100]?.message_id)
   })
 
-  it('in a thread goes with the reading, and does not come back after a restart', async () => {
+  it('clears when a thread is read and stays cleared after a restart', async () => {
     const root = server.post('C1', 'U1', 'who has time?')
     const app = await browser.open()
     const room = first(app).open('C1')
@@ -428,7 +428,7 @@ describe('what is unread', () => {
 })
 
 describe('a reload', () => {
-  it('shows channels and messages without a server, and has drafts', async () => {
+  it('restores channels, messages and drafts while offline', async () => {
     fill('C1', 29)
     server.post('C1', 'U3', 'I am the other Bob')
     const app = await browser.open()
@@ -451,7 +451,7 @@ describe('a reload', () => {
     expect([same.items[0], same.items[29]].map((m) => m?.author.label)).toEqual(['Bob', 'Bob (bob-2)'])
   })
 
-  it('goes on from what is kept, without loading it again', async () => {
+  it('resumes from cached messages without refetching them', async () => {
     fill('C1', 30)
     const app = await browser.open()
     first(app).open('C1')
@@ -466,7 +466,7 @@ describe('a reload', () => {
     expect(server.requests.filter((a) => a.includes('/messages'))).toEqual([])
   })
 
-  it('has no hole where more was missed than is told', async () => {
+  it('leaves no gap when more messages were missed than the server replays', async () => {
     fill('C1', 30)
     const app = await browser.open()
     first(app).open('C1')
@@ -486,8 +486,8 @@ describe('a reload', () => {
   })
 })
 
-describe('people', () => {
-  it('are asked for only when somebody sees them, together', async () => {
+describe('users', () => {
+  it('are fetched in batches and only when displayed', async () => {
     for (let i = 10; i < 40; i++) {
       server.user(`U${i}`, `p${i}`)
       server.post('C1', `U${i}`, 'hi')
@@ -501,7 +501,7 @@ describe('people', () => {
     expect(found.users.map((p) => p.name)).toContain('p35')
   })
 
-  it('are found by a server that only lists them', async () => {
+  it('can be found on an older server that only supports listing them', async () => {
     server.old = true
     server.channel('C3', 'elsewhere', ['U2'])
     server.post('C1', 'U2', 'hi')
@@ -513,7 +513,7 @@ describe('people', () => {
     expect((await jump(ws.users({ query: 'ann' }))).items.map((p) => p.name)).toEqual(['ann'])
   })
 
-  it('who type are shown until they stop', async () => {
+  it('are shown as typing until they stop', async () => {
     const ws = first(await browser.open())
     server.signIn('U2')
     const other = new Browser(server)
@@ -531,7 +531,7 @@ describe('people', () => {
   })
 })
 
-/** Waits for what needs time to pass. */
+/** Advances the fake timers and returns the result of the promise. */
 async function jump<R>(answer: Promise<R>): Promise<R> {
   await advance(300)
   return answer

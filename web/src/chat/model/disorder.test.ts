@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { Browser, first, advance } from './testing/page'
 import { Server } from './testing/server'
 
-/** `SEEDS=1000 npm test` for more; `SEED=17` repeats one. */
+/** `SEEDS=1000 npm test` runs more seeds; `SEED=17` reruns a single seed. */
 const seeds = process.env.SEED
   ? [Number(process.env.SEED)]
   : Array.from({ length: Number(process.env.SEEDS ?? 40) }, (_, i) => i + 1)
@@ -25,10 +25,10 @@ function dice(seed: number) {
 }
 
 /**
- * Whatever breaks, and in whichever order: in the end a page has what the server has, each message once and in
- * order, and the server has each post of the page once, in the order in which they were written.
+ * After any sequence of faults, the client converges on the server's messages, in order and without duplicates. The
+ * server stores each of the client's posts exactly once, in the order they were written.
  */
-it.each(seeds)('ends in what the server has, seed %i', async (seed) => {
+it.each(seeds)('converges on the server state, seed %i', async (seed) => {
   const roll = dice(seed)
   const server = new Server(['http://edge-1', 'http://edge-2', 'http://edge-3'].slice(0, 1 + roll(3)))
   server.user('U1', 'ann')

@@ -6,7 +6,7 @@ import type { Block, Inline } from './types'
 const people: Record<string, string> = { ida: 'U1', sam: 'U2', 'kim.lo': 'U4' }
 const nameOf = (name: string) => people[name.toLowerCase()]
 
-/** A body as a test writes it: «look words», and what a block is before it. */
+/** Serializes a message body for assertions: spans as «style text», and blocks prefixed with their type. */
 function shown(blocks: readonly Block[]): string {
   const inline = (i: Inline): string => {
     const hit = 'hit' in i && i.hit ? '!' : ''
@@ -37,7 +37,7 @@ function shown(blocks: readonly Block[]): string {
 }
 
 describe('spans', () => {
-  // As the cell reads them: internal/wire/markup has the same table.
+  // These cases must match the server's parser. internal/wire/markup tests the same table.
   it.each([
     ['@bob. yes', ['bob.', 'bob']],
     ['@a.b-c', ['a.b-c', 'a.b', 'a']],
@@ -49,7 +49,7 @@ describe('spans', () => {
     ['@here-and-now', ['here-and-now', 'here-and']],
     ['it`s @bob', ['bob']],
     ['```@bob', ['bob']],
-  ])('%s may mean', (text, names) => {
+  ])('%s yields candidate usernames', (text, names) => {
     expect(spans(text).flatMap((s) => (s.kind === 'name' ? s.names : []))).toEqual(names)
   })
 
@@ -60,11 +60,11 @@ describe('spans', () => {
     'https://x.org/@bob/1',
     '<javascript:alert(1)|x>',
     'it`s, don`t',
-  ])('%s calls nobody', (text) => {
+  ])('%s contains no mention', (text) => {
     expect(spans(text).filter((s) => s.kind !== 'plain' && s.kind !== 'code' && s.kind !== 'link')).toEqual([])
   })
 
-  it('are the text again, one after the other', () => {
+  it('concatenate to the original text', () => {
     const parts = [
       '<@U1|a>',
       '`x`',
@@ -98,7 +98,7 @@ describe('spans', () => {
   })
 })
 
-describe('a body', () => {
+describe('a message body', () => {
   it.each([
     ['<@U1|Somebody> and <@U2>', '«call U1|Somebody» and «call U2|»'],
     ['@Ida. @nobody, @kim.lo', '«call Ida». @nobody, «call kim.lo»'],
@@ -124,7 +124,7 @@ describe('a body', () => {
     ['R&D says 2 < 3 &amp; <b>so</b>', 'R&D says 2 < 3 &amp; <b>so</b>'],
     ['a\r\nb', 'a\nb'],
     ['', ''],
-  ])('of %j', (text, want) => {
+  ])('is parsed from %j', (text, want) => {
     expect(shown(parseBody(text, nameOf))).toBe(want)
   })
 
@@ -134,7 +134,7 @@ describe('a body', () => {
       "*.go, *.mod*|grep '.*foo.*' x|/* a */ b /* c */|f(*p, *q)|char **argv, **envp|~/bin and ~/lib|~5 to ~10|* one\n* two|" +
       'it`s, don`t|``|```|```open|x ``` y|a>b|1.5 m|- |*a *b c|_a _b c_d'
     ).split('|'),
-  )('keeps each letter of %j', (text) => {
+  )('preserves every character of %j', (text) => {
     expect(shown(parseBody(text, nameOf))).toBe(text)
   })
 
@@ -146,7 +146,7 @@ describe('a body', () => {
     ['村上 🎉 😀 [so] *b*', '村上 🎉 😀 [so] «bold b»'],
     ['*the [plan]*', '«bold the [plan]»'],
     ['`go [run]`', '«code! go run»'],
-  ])('marks what was found in %j', (text, want) => {
+  ])('highlights search matches in %j', (text, want) => {
     const [before = '', rest = ''] = text.split('[')
     const [word = '', after = ''] = rest.split(']')
     const start = [...before].length
@@ -154,13 +154,13 @@ describe('a body', () => {
     expect(shown(parseBody(before + word + after, nameOf, hits))).toBe(want)
   })
 
-  it('marks what was found in a block', () => {
+  it('highlights search matches in a code block', () => {
     expect(parseBody('```\ngo run\n```', nameOf, [{ start: 7, end: 10 }])).toEqual([
       { type: 'code', text: 'go run', marks: [{ start: 3, end: 6 }] },
     ])
   })
 
-  it('in one line has no marks', () => {
+  it('converts to a single line of plain text', () => {
     expect(toPlainText(parseBody('*ask* <@U2|x> in <#C1|ops>\n> `@ida`', nameOf), () => 'Sam')).toBe(
       'ask @Sam in #ops @ida',
     )
@@ -178,6 +178,6 @@ it.each([
   ['<@U2>', false],
   ['https://x.org/@ida', false],
   ['ida', false],
-])('%s calls Ida: %s', (text, want) => {
+])('%s mentions Ida: %s', (text, want) => {
   expect(mentionsUser(text, 'U1', nameOf)).toBe(want)
 })

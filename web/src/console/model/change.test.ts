@@ -28,7 +28,7 @@ afterEach(() => {
   vi.useRealTimers()
 })
 
-test('what would happen is asked again until somebody can tell', async () => {
+test('a preview is retried until the control plane is available', async () => {
   error = unavailable
   change.open(action)
   await vi.advanceTimersByTimeAsync(5_000)
@@ -38,7 +38,7 @@ test('what would happen is asked again until somebody can tell', async () => {
   expect(change.ready).toBe(true)
 })
 
-test('a change waits for a leader, and is made once', async () => {
+test('a change waits for a leader and is applied once', async () => {
   change.open(action)
   await vi.advanceTimersByTimeAsync(0)
   error = unavailable
@@ -50,7 +50,7 @@ test('a change waits for a leader, and is made once', async () => {
   expect(made).toBe(1)
 })
 
-test('what may have been done is not done again, and a closed dialog does nothing more', async () => {
+test('a change with an unknown outcome is not retried, and closing the dialog stops retries', async () => {
   change.open(action)
   await vi.advanceTimersByTimeAsync(0)
   error = new ApiError('the leader did not answer', 'unknown')

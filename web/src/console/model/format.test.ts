@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { formats, parseBytes, parseLabels, parseList, formatLabels } from './format'
 
-test('sizes are read as people write them', () => {
+test('human-readable sizes are parsed', () => {
   expect(parseBytes('5MB')).toBe(5_000_000)
   expect(parseBytes(' 1,5 mb ')).toBe(1_500_000)
   expect(parseBytes('250000')).toBe(250_000)
@@ -10,14 +10,14 @@ test('sizes are read as people write them', () => {
   for (const none of ['', 'fast', '5 apples', '-1MB']) expect(parseBytes(none)).toBeUndefined()
 })
 
-test('lists and labels come back as they were given', () => {
+test('lists and labels round-trip', () => {
   expect(parseList('a:1, b:2,,\nc:3')).toEqual(['a:1', 'b:2', 'c:3'])
   const labels = { rack: 'b', disk: 'a=b' }
   expect(parseLabels(formatLabels(labels))).toEqual(labels)
   expect(parseLabels('')).toEqual({})
 })
 
-test('numbers and times are those of the language', () => {
+test('numbers and times are formatted for the locale', () => {
   const [en, de] = [formats('en'), formats('de')]
   expect([en.count('12345'), de.count('12345')]).toEqual(['12,345', '12.345'])
   expect([en.bytes(1500), en.bytes('1500000')]).toEqual(['1.5 kB', '1.5 MB'])

@@ -5,7 +5,7 @@ import { batchRemainingMs, hasEnded, remainingMs, pauseMs, phaseOf, progressOf }
 const now = 1_800_000_000_000
 const us = (ms: number) => String(ms * 1000)
 
-test('a phase says why nothing is copied', () => {
+test('the phase explains why copying is not progressing', () => {
   const copying: Migration = { phase: 'copying', passes: 1 }
   expect(phaseOf(copying, now)).toBe('copying')
   expect(phaseOf({ ...copying, paused: true }, now)).toBe('paused')
@@ -15,7 +15,7 @@ test('a phase says why nothing is copied', () => {
   expect(phaseOf({ phase: 'moved', paused: true }, now)).toBe('moved')
 })
 
-test('progress and the time that is left', () => {
+test('progress and remaining time are estimated', () => {
   const m: Migration = { phase: 'copying', changes: '300', behind: '100', passes: 1, begunUs: us(now - 30_000) }
   expect(progressOf(m)).toBe(0.75)
   expect(remainingMs(m, now)).toBe(10_000)
@@ -26,14 +26,14 @@ test('progress and the time that is left', () => {
   expect(progressOf({ phase: 'moved' })).toBe(1)
 })
 
-test('the pause of a finished move ends when it was decided', () => {
+test('the write pause of a finished move ends at the decision time', () => {
   const m: Migration = { switchedUs: us(now), decidedUs: us(now + 20), endedUs: us(now + 30) }
   expect(pauseMs({ ...m, phase: 'moved' })).toBe(30)
   expect(pauseMs({ ...m, phase: 'finished' })).toBe(20)
   expect(pauseMs({ phase: 'copying' })).toBeUndefined()
 })
 
-test('what is over', () => {
+test('only terminal phases count as ended', () => {
   expect(
     ['copying', 'switching', 'committed', 'aborted', 'moved', 'stayed', 'finished'].filter((phase) =>
       hasEnded({ phase }),
@@ -41,7 +41,7 @@ test('what is over', () => {
   ).toEqual(['moved', 'stayed', 'finished'])
 })
 
-test('a convoy goes on as it did', () => {
+test('the remaining time of a migration batch is extrapolated from its progress', () => {
   expect(batchRemainingMs({ workspaces: 10, moved: 5, begunUs: us(now - 5000) }, now)).toBe(5000)
   expect(batchRemainingMs({ workspaces: 10, begunUs: us(now - 5000) }, now)).toBeUndefined()
   expect(batchRemainingMs({ workspaces: 10, moved: 5, begunUs: us(now), endedUs: us(now) }, now)).toBeUndefined()

@@ -5,7 +5,7 @@ const refusal = (status: number, kind: string, message: string) =>
   new Response(JSON.stringify({ message }), { status, headers: { 'Parley-Kind': kind } })
 const ann = () => Response.json({ operator: { name: 'ann', scopes: ['read'] }, expiresUs: '1' })
 
-/** What a node says to a call; the second is whether its own knowledge is enough. */
+/** Returns the fake node's response to a call. `stale` is true if the call allows a stale read. */
 let answer: (call: string, stale: boolean) => Response
 
 beforeEach(() => {
@@ -30,14 +30,14 @@ const open = async (at: string) => {
   return session
 }
 
-test('without a leader any node tells who is signed in', async () => {
+test('any node can identify the signed-in operator when there is no leader', async () => {
   answer = (_, stale) => (stale ? ann() : noLeader())
   const session = await open('/')
   expect(session.state).toBe('in')
   expect(session.operator.name).toBe('ann')
 })
 
-test('while nobody can tell, nobody is said to be signed out', async () => {
+test('the operator is not shown as signed out while the control plane is unavailable', async () => {
   answer = noLeader
   const session = await open('/')
   expect(session.state).toBe('loading')
@@ -48,7 +48,7 @@ test('while nobody can tell, nobody is said to be signed out', async () => {
   expect(session.error).toBe('')
 })
 
-test('a link waits for a leader, and is bad only when one says so', async () => {
+test('a sign-in link waits for a leader and is invalid only if the leader rejects it', async () => {
   const nobody = () => refusal(401, 'unauthentic', 'nobody is signed in here')
   answer = (call) => (call === 'GetSession' ? nobody() : noLeader())
   const session = await open('/#in=secret')
