@@ -15,7 +15,8 @@ import (
 	"parley/regions"
 )
 
-// TestGuard_EachWritesItsOwn: what one role's certificate may write into a region's etcd was everything.
+// TestGuard_EachWritesItsOwn checks that Guard limits each role to writing its own etcd keys.
+// Without it, any role's certificate can write every key.
 func TestGuard_EachWritesItsOwn(t *testing.T) {
 	a, err := pki.OpenAuthority(t.TempDir())
 	if err != nil {
@@ -69,7 +70,7 @@ func TestGuard_EachWritesItsOwn(t *testing.T) {
 		return err
 	}
 	if err := put("eu-1", "keys/forged"); err != nil {
-		t.Fatalf("unguarded: %v", err)
+		t.Fatalf("write before Guard: %v", err)
 	}
 	if err := put("eu-2", "live/gateways/eu-2/gw"); err != nil {
 		t.Fatal(err)
@@ -113,6 +114,6 @@ func TestGuard_EachWritesItsOwn(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := put("eu-1", "live/gateways/eu-2/gw"); err != nil {
-		t.Errorf("not guarded any more: %v", err)
+		t.Errorf("write after Unguard: %v", err)
 	}
 }

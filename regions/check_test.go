@@ -11,7 +11,8 @@ import (
 	"parley/regions"
 )
 
-// TestCheck_SaysWhatAnswers: what is away, and what is no etcd or none of ours.
+// TestCheck_SaysWhatAnswers checks that Check distinguishes an unavailable endpoint from one that
+// is not etcd or belongs to another cluster.
 func TestCheck_SaysWhatAnswers(t *testing.T) {
 	t.Parallel()
 	ca, other := authority(t), authority(t)
@@ -25,7 +26,7 @@ func TestCheck_SaysWhatAnswers(t *testing.T) {
 	t.Cleanup(etcd.Close)
 	at, ours := conf.ClientAddr, ca.issue(t, pki.RoleGateway).Client(pki.RoleEtcd)
 	if away, faults := regions.Check(t.Context(), []string{at, etcd.Endpoint()}, ours); len(away)+len(faults) > 0 {
-		t.Errorf("what is right: %v", errors.Join(append(away, faults...)...))
+		t.Errorf("valid endpoints: %v", errors.Join(append(away, faults...)...))
 	}
 	plain := startEtcd(t)
 	for name, c := range map[string]struct {
@@ -47,7 +48,7 @@ func TestCheck_SaysWhatAnswers(t *testing.T) {
 			away, faults := regions.Check(t.Context(), []string{c.endpoint}, c.tls)
 			err := errors.Join(append(away, faults...)...)
 			if err == nil || !strings.Contains(err.Error(), "etcd at "+c.endpoint) || !strings.Contains(err.Error(), c.says) || (len(away) > 0) != c.away {
-				t.Errorf("away %v, faults %v; want %q", away, faults, c.says)
+				t.Errorf("unavailable %v, faults %v; want %q", away, faults, c.says)
 			}
 		})
 	}
@@ -73,14 +74,15 @@ func (a testAuthority) issue(t *testing.T, role pki.Role) *pki.Bundle {
 	return b
 }
 
-// mixed trusts as one config and shows the certificate of another.
+// mixed returns a copy of trust that presents the client certificate of show.
 func mixed(trust, show *tls.Config) *tls.Config {
 	c := trust.Clone()
 	c.GetClientCertificate = show.GetClientCertificate
 	return c
 }
 
-// answering says one thing to whoever connects, and then is silent.
+// answering starts a server that writes a fixed string to each connection and then sends nothing
+// more. It returns the address.
 func answering(t *testing.T, says string) string {
 	t.Helper()
 	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")

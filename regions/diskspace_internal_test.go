@@ -16,8 +16,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// While its disk is nearly full an embedded etcd refuses changes and answers reads; it
-// takes changes again when there is room, without a restart, and says both once.
+// While its disk is nearly full, an embedded etcd rejects writes and serves reads. It accepts
+// writes again without a restart when space is freed, and logs each transition once.
 func TestEtcd_OutlastsAFullDisk(t *testing.T) {
 	t.Parallel()
 	var free atomic.Uint64
@@ -50,7 +50,7 @@ func TestEtcd_OutlastsAFullDisk(t *testing.T) {
 			select {
 			case <-tick.C:
 			case <-ctx.Done():
-				t.Fatalf("waited in vain for a put to end with %v", want)
+				t.Fatalf("timed out waiting for Put to return %v", want)
 			}
 		}
 	}
@@ -67,7 +67,7 @@ func TestEtcd_OutlastsAFullDisk(t *testing.T) {
 	etcd.Close()
 	for _, line := range []string{"disk is nearly full", "disk space is available again"} {
 		if n := strings.Count(said.String(), line); n != 2 {
-			t.Errorf("%q was said %d times of 2", line, n)
+			t.Errorf("%q was logged %d times, want 2", line, n)
 		}
 	}
 }
@@ -78,11 +78,11 @@ func someAddr(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = l.Close() }() // its number is what is wanted
+	defer func() { _ = l.Close() }() // only the port number is needed
 	return l.Addr().String()
 }
 
-// lines is a log that several goroutines write.
+// lines is a log buffer that is safe for concurrent use.
 type lines struct {
 	mu sync.Mutex
 	b  strings.Builder

@@ -59,7 +59,7 @@ func TestEtcdTakesOnlyClientsOfItsAuthority(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
 	if _, err := bare.Get(ctx, "x"); err == nil {
-		t.Error("a client without a certificate was let in")
+		t.Error("a client without a certificate was accepted")
 	}
 }
 
@@ -75,7 +75,8 @@ func TestEtcdConfigIsChecked(t *testing.T) {
 	}
 }
 
-// TestEtcdStopsWhileItIsAskedHowItIs: etcd would end the process, and a cluster in one process asks all the time.
+// TestEtcdStopsWhileItIsAskedHowItIs checks that status requests during shutdown do not make etcd
+// terminate the process. A single-process cluster polls the status continuously.
 func TestEtcdStopsWhileItIsAskedHowItIs(t *testing.T) {
 	t.Parallel()
 	etcd, err := regions.StartEtcd(t.Context(), regions.EtcdConfig{Dir: t.TempDir(), ClientAddr: freeAddr(t), PeerAddr: freeAddr(t), Log: testLog(t)})

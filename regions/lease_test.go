@@ -12,7 +12,7 @@ import (
 	"parley/regions"
 )
 
-// waitKey waits until etcd has, or has no more, a key.
+// waitKey waits until a key is present in etcd, or absent if there is false.
 func waitKey(t *testing.T, c *clientv3.Client, key string, there bool) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -35,7 +35,7 @@ func TestVanishedHolderExpires(t *testing.T) {
 	t.Parallel()
 	etcd := startEtcd(t)
 	r := run(t, etcd.config(""))
-	// A holder that dies without a word: a lease that nobody renews.
+	// Simulate a crashed holder with a lease that is never renewed.
 	c := etcd.client()
 	lease, err := c.Grant(t.Context(), 1)
 	if err != nil {
@@ -48,10 +48,10 @@ func TestVanishedHolderExpires(t *testing.T) {
 	if _, err := r.RegisterGateway(t.Context(), regions.Gateway{ID: "gw-2", Cell: "eu-0"}); err != nil {
 		t.Fatal(err)
 	}
-	await(t, r.Table, "both are there", func() bool { return len(r.Gateways("eu-0")) == 2 })
-	await(t, r.Table, "one is gone", func() bool { return len(r.Gateways("eu-0")) == 1 })
+	await(t, r.Table, "both gateways are registered", func() bool { return len(r.Gateways("eu-0")) == 2 })
+	await(t, r.Table, "one gateway has expired", func() bool { return len(r.Gateways("eu-0")) == 1 })
 	if got := r.Gateways("eu-0")[0].ID; got != "gw-2" {
-		t.Errorf("left is %s", got)
+		t.Errorf("remaining gateway is %s, want gw-2", got)
 	}
 }
 
@@ -71,24 +71,24 @@ func TestRegistrationIsRevokedAtTheEnd(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	await(t, watcher.Table, "both came", func() bool { return len(watcher.Gateways("eu-0")) == 1 && len(watcher.LiveEdges()) == 1 })
+	await(t, watcher.Table, "the gateway and the edge are registered", func() bool { return len(watcher.Gateways("eu-0")) == 1 && len(watcher.LiveEdges()) == 1 })
 	gw.Draining = true
 	if err := g.UpdateGateway(gw); err != nil {
 		t.Fatal(err)
 	}
-	await(t, watcher.Table, "it drains", func() bool { return watcher.Gateways("eu-0")[0].Draining })
+	await(t, watcher.Table, "the gateway is draining", func() bool { return watcher.Gateways("eu-0")[0].Draining })
 	if diff := cmp.Diff([]regions.Gateway{gw}, watcher.Gateways("eu-0")); diff != "" {
 		t.Errorf("gateways (-want +got):\n%s", diff)
 	}
 	cancel()
-	await(t, watcher.Table, "the gateway left", func() bool { return len(watcher.Gateways("eu-0")) == 0 })
+	await(t, watcher.Table, "the gateway is deregistered", func() bool { return len(watcher.Gateways("eu-0")) == 0 })
 	<-g.Done()
 	if diff := cmp.Diff([]regions.Edge{edge}, watcher.Edges()); diff != "" {
 		t.Errorf("edges (-want +got):\n%s", diff)
 	}
 	holder.stop()
 	<-e.Done()
-	await(t, watcher.Table, "the edge left with its registry", func() bool { return len(watcher.LiveEdges()) == 0 })
+	await(t, watcher.Table, "the stopped registry's edge is deregistered", func() bool { return len(watcher.LiveEdges()) == 0 })
 }
 
 func TestSilentCellKeepsItsGateways(t *testing.T) {
@@ -96,7 +96,7 @@ func TestSilentCellKeepsItsGateways(t *testing.T) {
 	etcd := startEtcd(t)
 	r := run(t, etcd.config(""))
 	c := etcd.client()
-	// Their leases end one after the other, as when a cell is cut off from etcd.
+	// The leases expire one after the other, as when a cell is partitioned from etcd.
 	for _, id := range []string{"gw-1", "gw-2"} {
 		lease, err := c.Grant(t.Context(), 1)
 		if err != nil {
@@ -105,20 +105,20 @@ func TestSilentCellKeepsItsGateways(t *testing.T) {
 		if _, err := c.Put(t.Context(), "/parley/v1/live/gateways/eu-0/"+id, `{"id":"`+id+`","cell":"eu-0"}`, clientv3.WithLease(lease.ID)); err != nil {
 			t.Fatal(err)
 		}
-		await(t, r.Table, id+" is there", func() bool { return len(r.Gateways("eu-0")) > 0 })
+		await(t, r.Table, id+" is registered", func() bool { return len(r.Gateways("eu-0")) > 0 })
 		if id == "gw-1" {
 			continue
 		}
 		waitKey(t, c, "/parley/v1/live/gateways/eu-0/gw-1", false)
 		waitKey(t, c, "/parley/v1/live/gateways/eu-0/gw-2", false)
 	}
-	// What comes later than the ends of the leases, so that they were seen.
+	// Once the registry sees this later write, it has also seen the leases expire.
 	if _, err := c.Put(t.Context(), "/parley/v1/cells/eu-0", `{"id":"eu-0","region":"eu"}`); err != nil {
 		t.Fatal(err)
 	}
-	await(t, r.Table, "the cell came", func() bool { return len(r.Cells()) == 1 })
+	await(t, r.Table, "the cell is in the table", func() bool { return len(r.Cells()) == 1 })
 	if got := r.Gateways("eu-0"); len(got) != 2 {
-		t.Errorf("of a cell that fell silent: %v", got)
+		t.Errorf("gateways after all of the cell's leases expired: %v, want both", got)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -165,19 +165,19 @@ func TestOlderRunDoesNotPushOutALaterOne(t *testing.T) {
 	if _, err := later.RegisterServer(ctx, regions.Server{ID: "cs-1", Cell: "eu-0", Incarnation: 8}); err != nil {
 		t.Fatal(err)
 	}
-	await(t, older.Table, "the later one is registered", func() bool { return len(older.Servers("eu-0")) == 1 })
+	await(t, older.Table, "the newer incarnation is registered", func() bool { return len(older.Servers("eu-0")) == 1 })
 	if _, err := older.RegisterServer(t.Context(), regions.Server{ID: "cs-1", Cell: "eu-0", Incarnation: 7}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := older.RegisterServer(t.Context(), regions.Server{ID: "cs-2", Cell: "eu-0", Incarnation: 7}); err != nil {
 		t.Fatal(err)
 	}
-	await(t, later.Table, "the other is registered", func() bool { return len(later.Servers("eu-0")) == 2 })
+	await(t, later.Table, "cs-2 is registered", func() bool { return len(later.Servers("eu-0")) == 2 })
 	if got := later.Servers("eu-0")[0].Incarnation; got != 8 {
 		t.Errorf("incarnation %d is registered, want 8", got)
 	}
-	cancel() // the later one leaves in order: now the older one may
-	await(t, later.Table, "the older one is registered", func() bool {
+	cancel() // the newer incarnation deregisters, so the older one can register
+	await(t, later.Table, "the older incarnation is registered", func() bool {
 		s := later.Servers("eu-0")
 		return len(s) == 2 && s[0].Incarnation == 7
 	})
@@ -193,7 +193,7 @@ func TestLoadsAreReported(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	await(t, r.Table, "the last report came", func() bool { return len(r.Loads()) == 1 && r.Loads()[0].Connections == 3 })
+	await(t, r.Table, "the last report has arrived", func() bool { return len(r.Loads()) == 1 && r.Loads()[0].Connections == 3 })
 	if got := len(r.Loads()[0].Top); got != 50 {
 		t.Errorf("the report names %d workspaces, want 50", got)
 	}

@@ -37,7 +37,7 @@ func TestSumLoads_ACellIsItsProcesses(t *testing.T) {
 	again := NewTable("eu")
 	again.Fill(table.Contents())
 	if d := cmp.Diff(want, again.Loads()); d != "" {
-		t.Errorf("after a disk copy: %s", d)
+		t.Errorf("after restoring the table: %s", d)
 	}
 	table.apply([]update{{key: "live/cells/eu-1/a", deleted: true}})
 	if got := table.Loads()[0].Connections; got != 10 {
@@ -45,7 +45,8 @@ func TestSumLoads_ACellIsItsProcesses(t *testing.T) {
 	}
 }
 
-// TestSumLoads_WhatIsStoredIsCountedOnce: each process with gateways counts all of it.
+// TestSumLoads_WhatIsStoredIsCountedOnce checks that stored bytes are not summed, because every
+// process with gateways reports the cell's total.
 func TestSumLoads_WhatIsStoredIsCountedOnce(t *testing.T) {
 	part := func(process string, whole bool, told float64) Load {
 		return Load{Cell: "eu-1", Process: process, DeliveriesPerS: told, BytesStored: 70, Whole: whole, Top: []TopWorkspace{{Workspace: "W1", DeliveriesPerS: told, BytesStored: 40}}}
@@ -55,11 +56,12 @@ func TestSumLoads_WhatIsStoredIsCountedOnce(t *testing.T) {
 		t.Error(d)
 	}
 	if got := sumLoads([]Load{part("a", true, 2), part("b", false, 3)}); got[0].Whole {
-		t.Error("a cell with a process of an earlier build counts as one that tells all")
+		t.Error("load is marked complete although one process runs an earlier build")
 	}
 }
 
-// TestBusiest_NamesWhatIsHeavyInAnyWay: a workspace that only stores much is named among a thousand that talk.
+// TestBusiest_NamesWhatIsHeavyInAnyWay checks that an idle workspace with a lot of stored data is
+// listed among a thousand active ones.
 func TestBusiest_NamesWhatIsHeavyInAnyWay(t *testing.T) {
 	var all []TopWorkspace
 	for i := range 1000 {
@@ -68,16 +70,16 @@ func TestBusiest_NamesWhatIsHeavyInAnyWay(t *testing.T) {
 	all = append(all, TopWorkspace{Workspace: "archive", BytesStored: 1 << 40}, TopWorkspace{Workspace: "crowd", DeliveriesPerS: 1e6})
 	got := Busiest(all)
 	if len(got) != maxTop {
-		t.Fatalf("%d are named", len(got))
+		t.Fatalf("Busiest returned %d workspaces", len(got))
 	}
 	for _, want := range []topology.WorkspaceID{"archive", "crowd", "W999", "W000"} {
 		if !slices.ContainsFunc(got, func(w TopWorkspace) bool { return w.Workspace == want }) {
-			t.Errorf("%s is not named", want)
+			t.Errorf("%s is missing from the result", want)
 		}
 	}
 }
 
-// Entries of versions without an address of their own stay readable.
+// Server entries from versions that did not record an address must remain readable.
 func TestServer_WithoutAnAddress(t *testing.T) {
 	table := NewTable("eu")
 	bad := table.apply([]update{{key: "live/servers/eu-1/cs-1", value: []byte(`{"id":"cs-1","cell":"eu-1","incarnation":7}`)}})

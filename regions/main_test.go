@@ -34,7 +34,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// patience bounds every wait of these tests.
+// patience is the timeout for every wait in these tests.
 const patience = 20 * time.Second
 
 func freeAddr(tb testing.TB) string {
@@ -74,7 +74,7 @@ func (s *server) stop() { s.etcd.Close() }
 
 func (s *server) endpoints() []string { return []string{"http://" + s.conf.ClientAddr} }
 
-// client is a plain etcd client, to look at the store from outside.
+// client returns a plain etcd client for inspecting the store directly.
 func (s *server) client() *clientv3.Client {
 	s.t.Helper()
 	c, err := clientv3.New(clientv3.Config{Endpoints: s.endpoints(), Logger: zap.NewNop(), DialTimeout: time.Second})
@@ -108,7 +108,7 @@ type running struct {
 	stop func()
 }
 
-// run runs a registry until the test, or a call of stop, ends it.
+// run runs a registry until the test ends or stop is called.
 func run(tb testing.TB, cfg regions.Config) running {
 	tb.Helper()
 	r, err := regions.Open(cfg)
@@ -131,7 +131,7 @@ func run(tb testing.TB, cfg regions.Config) running {
 				tb.Errorf("Run: %v", err)
 			}
 		case <-time.After(patience):
-			tb.Error("Run did not end")
+			tb.Error("Run did not return")
 		}
 	}
 	tb.Cleanup(stop)
@@ -143,7 +143,7 @@ func run(tb testing.TB, cfg regions.Config) running {
 	return running{Registry: r, stop: stop}
 }
 
-// await waits until cond holds of the table.
+// await waits until cond is true, checking it after each change to the table.
 func await(tb testing.TB, table *regions.Table, what string, cond func() bool) {
 	tb.Helper()
 	timeout := time.After(patience)
@@ -155,7 +155,7 @@ func await(tb testing.TB, table *regions.Table, what string, cond func() bool) {
 		select {
 		case <-changed:
 		case <-timeout:
-			tb.Fatalf("waited in vain until %s", what)
+			tb.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }
@@ -216,7 +216,7 @@ func holds(table *regions.Table, rs []topology.Route) bool {
 	return true
 }
 
-// testLog shows what a failed test's parts said.
+// testLog returns a logger that writes to the test's output.
 func testLog(tb testing.TB) *slog.Logger {
 	tb.Helper()
 	return slog.New(slog.NewTextHandler(tb.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))

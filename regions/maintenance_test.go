@@ -10,7 +10,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// TestCompact overwrites a key many times, and wants the file not to grow with that.
+// TestCompact overwrites a key many times and checks that old revisions are discarded, which bounds
+// the database size.
 func TestCompact(t *testing.T) {
 	etcd := startEtcd(t)
 	p, c := etcd.publisher(), etcd.client()
@@ -27,28 +28,29 @@ func TestCompact(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := c.Get(t.Context(), "/parley/v1/loads/x", clientv3.WithRev(first-1)); err != nil {
-		t.Errorf("what was there at the first look is gone: %v", err)
+		t.Errorf("the first Compact call discarded history: %v", err)
 	}
-	for range 2 { // who comes second finds it done
+	for range 2 { // compaction is idempotent
 		if _, err := p.Compact(t.Context(), first); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if _, err := c.Get(t.Context(), "/parley/v1/loads/x", clientv3.WithRev(first-1)); !errors.Is(err, rpctypes.ErrCompacted) {
-		t.Errorf("what was there before the first look: %v", err)
+		t.Errorf("reading below the compaction revision: got %v, want ErrCompacted", err)
 	}
 	if _, err := c.Get(t.Context(), "/parley/v1/loads/x", clientv3.WithRev(first)); err != nil {
-		t.Errorf("what was there at the first look is gone: %v", err)
+		t.Errorf("reading at the compaction revision: %v", err)
 	}
 }
 
-// TestCondition raises the alarm that etcd raises when it has reached its quota.
+// TestCondition checks the status of an etcd that is new, over its quota (NOSPACE alarm) or
+// unavailable.
 func TestCondition(t *testing.T) {
 	etcd := startEtcd(t)
 	p, c := etcd.publisher(), etcd.client()
 	said, err := p.Condition(t.Context())
 	if err != nil || said.Full || said.Bytes == 0 || said.Used == 0 || said.Used > said.Bytes {
-		t.Errorf("a new one: %+v, %v", said, err)
+		t.Errorf("new etcd: %+v, %v", said, err)
 	}
 	if _, err := etcdserverpb.NewMaintenanceClient(c.ActiveConnection()).Alarm(t.Context(), &etcdserverpb.AlarmRequest{
 		Action: etcdserverpb.AlarmRequest_ACTIVATE, Alarm: etcdserverpb.AlarmType_NOSPACE,
@@ -56,10 +58,10 @@ func TestCondition(t *testing.T) {
 		t.Fatal(err)
 	}
 	if said, err = p.Condition(t.Context()); err != nil || !said.Full {
-		t.Errorf("a full one: %+v, %v", said, err)
+		t.Errorf("full etcd: %+v, %v", said, err)
 	}
 	etcd.stop()
 	if said, err = p.Condition(t.Context()); err == nil {
-		t.Errorf("one that is away: %+v", said)
+		t.Errorf("unavailable etcd: got %+v, want an error", said)
 	}
 }

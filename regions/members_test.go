@@ -22,7 +22,7 @@ import (
 	"parley/regions"
 )
 
-// memberVariable makes a process of this test binary one member of an etcd.
+// memberVariable is the environment variable that makes this test binary run as an etcd member.
 const memberVariable = "PARLEY_TEST_ETCD_MEMBER"
 
 type member struct {
@@ -31,13 +31,14 @@ type member struct {
 	process *os.Process
 }
 
-// beMember serves until its standard input ends, with the test that started it.
+// beMember runs an etcd member until standard input closes, which happens when the parent test
+// exits.
 func beMember(text string) error {
 	var m member
 	if err := json.Unmarshal([]byte(text), &m); err != nil {
 		return err
 	}
-	conf := embed.NewConfig() // but for addresses as it comes
+	conf := embed.NewConfig() // default settings except for those below
 	conf.Name, conf.Dir, conf.InitialCluster, conf.LogLevel = m.Name, m.Dir, m.Cluster, "error"
 	client, peer := url.URL{Scheme: "http", Host: m.Client}, url.URL{Scheme: "http", Host: m.Peer}
 	conf.ListenClientUrls, conf.AdvertiseClientUrls = []url.URL{client}, []url.URL{client}
@@ -54,7 +55,7 @@ func beMember(text string) error {
 	return err
 }
 
-// startMembers starts an etcd of three, each a process of its own.
+// startMembers starts a three-member etcd cluster with one process per member.
 func startMembers(t *testing.T) []*member {
 	t.Helper()
 	all, peers := make([]*member, 3), make([]string, 3)
@@ -88,7 +89,7 @@ func startMembers(t *testing.T) []*member {
 	}
 	for range all {
 		if err := <-ready; err != nil {
-			t.Fatalf("an etcd does not start: %v", err)
+			t.Fatalf("etcd member failed to start: %v", err)
 		}
 	}
 	return all

@@ -6,8 +6,8 @@ import (
 	"parley/internal/topology"
 )
 
-// The word that a workspace was deleted wins over what its cell told of the same
-// moment, and stays, whatever comes late.
+// A deleted workspace's tombstone overrides a route learned from its cell at the same epoch, even
+// if the route arrives later.
 func TestNowhere(t *testing.T) {
 	t.Parallel()
 	table := NewTable("eu")
@@ -19,9 +19,9 @@ func TestNowhere(t *testing.T) {
 		t.Fatal(c.err, bad)
 	}
 	if table.Prefer(topology.Route{Workspace: ws, Cell: "eu-1", Epoch: 2}) {
-		t.Error("a cell's late answer opened it again")
+		t.Error("a late response from the cell overwrote the tombstone")
 	}
 	if r, ok := table.Route(ws); !ok || r != gone {
-		t.Errorf("its route is %v, %v", r, ok)
+		t.Errorf("route is %v, %v; want the tombstone", r, ok)
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"parley/regions"
 )
 
-// sign and verify stand for the control plane's certificate.
+// sign and verify are fakes for signing with the control plane's certificate.
 func sign(statement []byte) (signer, signature []byte, err error) {
 	sum := sha256.Sum256(append([]byte("a secret "), statement...))
 	return []byte("control"), sum[:], nil
@@ -38,8 +38,8 @@ func (s *server) signing() *regions.Publisher {
 	return p
 }
 
-// TestRoutes_OnlyTheControlPlaneChangesThem: whoever may write into etcd could send a company's people
-// to a cell of their own.
+// TestRoutes_OnlyTheControlPlaneChangesThem checks that route changes need a valid signature.
+// Otherwise anyone with write access to etcd could route a workspace's users to a rogue cell.
 func TestRoutes_OnlyTheControlPlaneChangesThem(t *testing.T) {
 	t.Parallel()
 	etcd := startEtcd(t)
@@ -47,8 +47,8 @@ func TestRoutes_OnlyTheControlPlaneChangesThem(t *testing.T) {
 	conf.Verify = verify
 	r := run(t, conf)
 	rs := routes(500)
-	mustSync(t, etcd.publisher(), snapshot(10, rs)) // an earlier build signs nothing
-	await(t, r.Table, "unsigned routes are there", func() bool { return holds(r.Table, rs) })
+	mustSync(t, etcd.publisher(), snapshot(10, rs)) // earlier builds do not sign routes
+	await(t, r.Table, "the unsigned routes are loaded", func() bool { return holds(r.Table, rs) })
 
 	p := etcd.signing()
 	mustSync(t, p, snapshot(11, rs))
@@ -56,7 +56,7 @@ func TestRoutes_OnlyTheControlPlaneChangesThem(t *testing.T) {
 	if err := p.Apply(t.Context(), 12, regions.PutRoute(rs[1])); err != nil {
 		t.Fatal(err)
 	}
-	await(t, r.Table, "a signed change is there", func() bool { return holds(r.Table, rs) })
+	await(t, r.Table, "the signed change is applied", func() bool { return holds(r.Table, rs) })
 
 	foreign := make(chan []topology.WorkspaceID)
 	ctx, stop := context.WithCancel(t.Context())
@@ -80,18 +80,18 @@ func TestRoutes_OnlyTheControlPlaneChangesThem(t *testing.T) {
 		{clientv3.OpPut(under(rs[1].Workspace), "79 evil"), clientv3.OpPut("/parley/v1/proof", "?")},
 		{clientv3.OpPut(under(rs[1].Workspace), "80 evil")},
 	} {
-		for noticed, tries := false, 0; !noticed; tries++ { // the first may come before it looks
+		for noticed, tries := false, 0; !noticed; tries++ { // the first write may precede the publisher's watch
 			if _, err := c.Txn(t.Context()).Then(ops...).Commit(); err != nil {
 				t.Fatal(err)
 			}
 			select {
 			case ids := <-foreign:
 				if noticed = true; !slices.Equal(ids, []topology.WorkspaceID{rs[1].Workspace}) {
-					t.Errorf("%d: the publisher names %v", i, ids)
+					t.Errorf("%d: publisher reported %v", i, ids)
 				}
 			case <-time.After(time.Second):
 				if tries > 10 {
-					t.Fatalf("%d: the publisher does not notice", i)
+					t.Fatalf("%d: publisher did not detect the unauthorized write", i)
 				}
 			}
 		}
@@ -99,15 +99,15 @@ func TestRoutes_OnlyTheControlPlaneChangesThem(t *testing.T) {
 	if err := p.Apply(t.Context(), 13, regions.PutRoute(route(500))); err != nil {
 		t.Fatal(err)
 	}
-	await(t, r.Table, "a later change is there", func() bool { return holds(r.Table, append(rs[:500:500], route(500))) })
+	await(t, r.Table, "the later change is applied", func() bool { return holds(r.Table, append(rs[:500:500], route(500))) })
 
-	// Who starts meanwhile takes what it finds, until the control plane has put it right.
+	// A registry that starts now trusts the stored route until the control plane corrects it.
 	late := run(t, conf)
 	if got, _ := late.Route(rs[1].Workspace); got.Cell != "evil" {
-		t.Fatalf("the late one has %v", got)
+		t.Fatalf("new registry has route %v", got)
 	}
 	if err := p.Apply(t.Context(), 14, regions.PutRoute(rs[1])); err != nil {
 		t.Fatal(err)
 	}
-	await(t, late.Table, "the late one has the right route", func() bool { got, _ := late.Route(rs[1].Workspace); return got == rs[1] })
+	await(t, late.Table, "the new registry has the corrected route", func() bool { got, _ := late.Route(rs[1].Workspace); return got == rs[1] })
 }

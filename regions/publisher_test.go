@@ -31,7 +31,7 @@ func TestSyncWritesOnlyTheDifferences(t *testing.T) {
 	s := snapshot(12, append(rs[:290:290], route(1000)))
 	s.Keys = s.Keys[1:]
 	want := regions.SyncReport{Same: 288 + 4, Puts: 3, Deletes: 10 + 1}
-	other := etcd.publisher() // another leader, that knows nothing of the first
+	other := etcd.publisher() // a new leader that shares no state with the first
 	if diff := cmp.Diff(want, mustSync(t, other, s)); diff != "" {
 		t.Errorf("third Sync (-want +got):\n%s", diff)
 	}
@@ -93,7 +93,7 @@ func TestDeposedLeaderCannotGoBack(t *testing.T) {
 		t.Errorf("stale Apply: got %v, want kind conflict", err)
 	}
 	if old.Synced() {
-		t.Error("still synced after a refusal")
+		t.Error("still synced after a rejected write")
 	}
 	if _, err := old.Sync(t.Context(), snapshot(99, routes(1))); !problem.Is(err, problem.Conflict) {
 		t.Errorf("stale Sync: got %v, want kind conflict", err)
@@ -156,6 +156,6 @@ func TestChangesAreChecked(t *testing.T) {
 		}
 	}
 	if !p.Synced() {
-		t.Error("a change that was never sent put the publisher in doubt")
+		t.Error("a change that was never sent marked the publisher as out of sync")
 	}
 }

@@ -15,7 +15,7 @@ func TestLoadOfManyPagesThenWatch(t *testing.T) {
 	t.Parallel()
 	etcd := startEtcd(t)
 	p := etcd.publisher()
-	rs := routes(250) // of 7 a page, more than two transactions
+	rs := routes(250) // many pages of 7, and more than two transactions
 	mustSync(t, p, snapshot(10, rs))
 	r := run(t, etcd.config(""))
 	if !r.Connected() || r.Index() != 10 || !holds(r.Table, rs) {
@@ -47,7 +47,7 @@ func TestLoadOfManyPagesThenWatch(t *testing.T) {
 		t.Errorf("moved route: got %+v", got)
 	}
 	if got, _ := r.Route("Wodd"); got != odd {
-		t.Errorf("route of an id of another form: got %+v", got)
+		t.Errorf("route for a non-ULID workspace ID: got %+v", got)
 	}
 	if got, ok := r.Route(rs[4].Workspace); ok {
 		t.Errorf("deleted route: got %+v", got)
@@ -71,7 +71,7 @@ func TestWithoutRoutesReadsTheRest(t *testing.T) {
 	if err := p.Apply(t.Context(), 12, regions.PutRoute(route(50)), regions.PutCell(regions.Cell{ID: "eu-9", Region: "eu"})); err != nil {
 		t.Fatal(err)
 	}
-	await(t, r.Table, "the cell came by watch", func() bool { return len(r.Cells()) == 3 })
+	await(t, r.Table, "the watch delivers the cell", func() bool { return len(r.Cells()) == 3 })
 	if r.Len() != 0 {
 		t.Errorf("got %d routes by watch", r.Len())
 	}
@@ -89,7 +89,7 @@ func TestRestartFromDiskWithoutEtcd(t *testing.T) {
 		t.Fatal(err)
 	}
 	await(t, first.Table, "the gateway is registered", func() bool { return len(first.Gateways("eu-0")) == 1 })
-	etcd.stop() // before the registry ends, so that nothing is revoked
+	etcd.stop() // before the registry stops, so that no lease is revoked
 	want := first.Contents()
 	first.stop()
 
@@ -130,7 +130,7 @@ func TestEtcdStopsAndStarts(t *testing.T) {
 	}
 	await(t, r.Table, "both servers are registered", func() bool { return len(r.Servers("eu-0")) == 2 })
 	etcd.stop()
-	await(t, r.Table, "the absence is noticed", func() bool { return !r.Connected() })
+	await(t, r.Table, "the registry is disconnected", func() bool { return !r.Connected() })
 	if !holds(r.Table, routes(20)) || len(r.Servers("eu-0")) != 2 {
 		t.Errorf("without etcd: %d routes, %d servers", r.Len(), len(r.Servers("eu-0")))
 	}
@@ -138,7 +138,7 @@ func TestEtcdStopsAndStarts(t *testing.T) {
 	await(t, r.Table, "etcd is back", r.Connected)
 	p := etcd.publisher()
 	mustSync(t, p, snapshot(11, routes(21)))
-	await(t, r.Table, "the new route came", func() bool { return holds(r.Table, routes(21)) })
+	await(t, r.Table, "the new route has arrived", func() bool { return holds(r.Table, routes(21)) })
 	if len(r.Servers("eu-0")) != 2 {
 		t.Errorf("after the restart: %d servers", len(r.Servers("eu-0")))
 	}
@@ -154,10 +154,10 @@ func TestWipedEtcdDoesNotWipeTheTable(t *testing.T) {
 	}
 	await(t, r.Table, "the server is registered", func() bool { return len(r.Servers("eu-0")) == 1 })
 	etcd.stop()
-	await(t, r.Table, "the absence is noticed", func() bool { return !r.Connected() })
+	await(t, r.Table, "the registry is disconnected", func() bool { return !r.Connected() })
 	etcd.conf.Dir = t.TempDir()
 	etcd.start()
-	await(t, r.Table, "the new etcd is followed", r.Connected)
+	await(t, r.Table, "the registry is connected to the new etcd", r.Connected)
 	if !holds(r.Table, routes(30)) || len(r.Keys()) != 2 || len(r.Servers("eu-0")) != 1 {
 		t.Fatalf("after the wipe: %d routes, %d keys, %d servers", r.Len(), len(r.Keys()), len(r.Servers("eu-0")))
 	}
@@ -166,7 +166,7 @@ func TestWipedEtcdDoesNotWipeTheTable(t *testing.T) {
 		t.Fatalf("index of the wiped etcd: %d, %v", index, err)
 	}
 	mustSync(t, p, snapshot(11, append(routes(5), topology.Route{Workspace: "Wnew", Cell: "eu-0", Epoch: 1})))
-	await(t, r.Table, "the new publication came", func() bool { return r.Index() == 11 && r.Len() >= 31 })
+	await(t, r.Table, "the new snapshot has arrived", func() bool { return r.Index() == 11 && r.Len() >= 31 })
 	live, err := p.LiveEdges(t.Context())
 	if err != nil || len(live) != 0 {
 		t.Errorf("live edges: %v, %v", live, err)
@@ -184,8 +184,8 @@ func TestCompactionMeansToLoadAgain(t *testing.T) {
 	r := run(t, etcd.config(dir))
 	addr := etcd.conf.ClientAddr
 	etcd.stop()
-	await(t, r.Table, "the absence is noticed", func() bool { return !r.Connected() })
-	// Elsewhere, so that the registry does not see it: deletes, then a compaction.
+	await(t, r.Table, "the registry is disconnected", func() bool { return !r.Connected() })
+	// Restart etcd on another address, so that the registry misses the deletes and the compaction.
 	etcd.conf.ClientAddr = freeAddr(t)
 	etcd.start()
 	p = etcd.publisher()
@@ -223,7 +223,7 @@ func TestPreferredRouteWinsUntilEtcdCatchesUp(t *testing.T) {
 	if got, _ := r.Route(ws); got != told {
 		t.Errorf("after Prefer: %+v", got)
 	}
-	// etcd on its way: still lower.
+	// etcd has not caught up yet: its epoch is still lower.
 	if err := p.Apply(t.Context(), 11, regions.PutRoute(topology.Route{Workspace: ws, Cell: "eu-2", Epoch: 4})); err != nil {
 		t.Fatal(err)
 	}
@@ -255,7 +255,7 @@ func TestUnreadableEntryKeepsWhatWasKnown(t *testing.T) {
 	if _, err := c.Put(t.Context(), "/parley/v1/cells/eu-9", `{"id":"eu-9","region":"eu","state":"active"}`); err != nil {
 		t.Fatal(err)
 	}
-	await(t, r.Table, "what came after the nonsense", func() bool { return len(r.Cells()) == 3 })
+	await(t, r.Table, "the entry after the malformed ones has arrived", func() bool { return len(r.Cells()) == 3 })
 	if !holds(r.Table, routes(10)) || len(r.Keys()) != 2 {
 		t.Errorf("got %d routes, %d keys", r.Len(), len(r.Keys()))
 	}

@@ -106,7 +106,7 @@ func TestRingPrefersSuspectsToDrainingToNone(t *testing.T) {
 		t.Errorf("picked %s, want the draining one", got)
 	}
 	if _, ok := r.Pick("U1", nil); ok {
-		t.Error("picked among none")
+		t.Error("picked a gateway from an empty list")
 	}
 }
 

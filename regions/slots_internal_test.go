@@ -9,8 +9,8 @@ import (
 	"parley/internal/topology"
 )
 
-// The table does what a map does, over any sequence of changes, ids that follow
-// each other and ids that share their home included.
+// The table must behave like a map for any sequence of changes, including consecutive IDs and IDs
+// that hash to the same slot.
 func TestSlots_AreAMap(t *testing.T) {
 	for seed := range uint64(50) {
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -39,14 +39,14 @@ func TestSlots_AreAMap(t *testing.T) {
 		for range 100 {
 			id := packedID{lo: 1 + r.Uint64N(1<<40)}
 			if _, ok := table.get(id); ok != (want[id] != entry{}) {
-				t.Fatalf("seed %d: %x is there: %t", seed, id, ok)
+				t.Fatalf("seed %d: %x present: %t", seed, id, ok)
 			}
 		}
 	}
 }
 
-// Who reads while the table changes sees, of each id, what was there before or
-// after, and ids that stay never vanish.
+// A concurrent reader must see either the old or the new entry for each ID, and must always find
+// IDs that are not deleted.
 func TestSlots_ReadersSeeWholeEntries(t *testing.T) {
 	var table slots
 	id := func(n uint64) packedID { return packedID{hi: 7, lo: n + 1} }

@@ -129,7 +129,7 @@ func TestDamagedCopyIsNotTaken(t *testing.T) {
 	}
 	if to := NewTable("eu"); true {
 		if _, err := readCache(path, to); err != nil || to.Len() != 2 || to.Index() != 4 {
-			t.Fatalf("the good copy: %v, %d routes", err, to.Len())
+			t.Fatalf("valid cache file: %v, %d routes", err, to.Len())
 		}
 	}
 	try := func(name string, b []byte) {
@@ -138,7 +138,7 @@ func TestDamagedCopyIsNotTaken(t *testing.T) {
 		}
 		to := NewTable("eu")
 		if _, err := readCache(path, to); err == nil || to.Known() || to.Len() != 0 {
-			t.Errorf("%s: taken, %d routes, %v", name, to.Len(), err)
+			t.Errorf("%s: corrupt cache file was accepted, %d routes, %v", name, to.Len(), err)
 		}
 	}
 	for i := range good {
@@ -153,7 +153,7 @@ func TestDamagedCopyIsNotTaken(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := readCache(path, other); err == nil || other.Len() != 0 {
-		t.Errorf("another region's copy was taken: %d routes, %v", other.Len(), err)
+		t.Errorf("another region's cache file was accepted: %d routes, %v", other.Len(), err)
 	}
 }
 
@@ -168,11 +168,11 @@ func FuzzEntries(f *testing.F) {
 		table := NewTable("eu")
 		for _, bad := range table.apply([]update{{key: key, value: value}}) {
 			if bad != key || table.Known() {
-				t.Errorf("%q: told as %q, known %v", key, bad, table.Known())
+				t.Errorf("%q: reported as %q, known %v", key, bad, table.Known())
 			}
 		}
 		table.apply([]update{{key: key, deleted: true}})
-		if liveGroup(key) != "" { // silent, not gone
+		if liveGroup(key) != "" { // an expired entry is kept until it is explicitly deregistered
 			table.apply([]update{{key: key, value: []byte(leaveMarker)}})
 		}
 		if c := table.Contents(); table.Len() != 0 || len(c.Gateways)+len(c.Cells)+len(c.Keys)+len(c.Live)+len(c.Servers)+len(c.Loads) != 0 {
@@ -223,8 +223,8 @@ func TestRouteMakesNoGarbage(t *testing.T) {
 	}
 }
 
-// TestTable_GatewaysOfOtherRegions: they come with the cell's entry, and stay when
-// the control plane lost sight of them.
+// TestTable_GatewaysOfOtherRegions checks that another region's gateways come from the cell entry
+// and are kept when the control plane no longer reports them.
 func TestTable_GatewaysOfOtherRegions(t *testing.T) {
 	table := NewTable("eu")
 	put := func(c Cell) {

@@ -9,7 +9,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// What would end the process ends the goroutine, and is told.
+// A fatal log entry must stop only the goroutine, not the process, and be reported to the callback.
 func TestZap_FatalIsTold(t *testing.T) {
 	heard := make(chan error, 1)
 	log := newZap(slog.New(slog.DiscardHandler), func(err error) { heard <- err })
@@ -22,9 +22,9 @@ func TestZap_FatalIsTold(t *testing.T) {
 	}()
 	<-ended
 	if err := <-heard; !errors.Is(err, cause) || !strings.Contains(err.Error(), "failed to commit tx") {
-		t.Errorf("heard of %v", err)
+		t.Errorf("callback received %v", err)
 	}
 	if went {
-		t.Error("the goroutine went on")
+		t.Error("the goroutine continued after Fatal")
 	}
 }

@@ -20,7 +20,7 @@ func built() fstest.MapFS {
 	}
 }
 
-// answer is a recorder's, which needs no closing.
+// answer is a recorded response, whose body does not need to be closed.
 type answer struct{ *http.Response }
 
 func get(t *testing.T, h http.Handler, path string, header ...string) answer {
@@ -76,7 +76,7 @@ func TestHandler_LetsAPageDoWhatItNeedsAndNoMore(t *testing.T) {
 		}
 	}
 	if strings.Contains(p, "unsafe") {
-		t.Errorf("the policy lets markup run: %s", p)
+		t.Errorf("the policy allows an unsafe source: %s", p)
 	}
 }
 
@@ -88,19 +88,19 @@ func TestHandler_SendsLess(t *testing.T) {
 		t.Fatal(err)
 	}
 	if plain := string(built()["assets/app-1a2b.js"].Data); read(t, z) != plain || res.ContentLength >= int64(len(plain)) {
-		t.Errorf("%d bytes for %d, or others", res.ContentLength, len(plain))
+		t.Errorf("compressed body (%d bytes) is not smaller than the original (%d bytes) or does not match it", res.ContentLength, len(plain))
 	}
 	if res := get(t, h, "/assets/app-1a2b.js", "Accept-Encoding", "gzip;q=0"); res.Header.Get("Content-Encoding") != "" {
-		t.Error("compressed for somebody who can't read it")
+		t.Error("response was compressed for a client that does not accept gzip")
 	}
 	page := get(t, h, "/")
 	if again := get(t, h, "/", "If-None-Match", page.Header.Get("ETag")); again.StatusCode != http.StatusNotModified {
-		t.Errorf("an unchanged page is answered %d", again.StatusCode)
+		t.Errorf("unchanged page returned %d, want 304", again.StatusCode)
 	}
 }
 
 func TestHandler_SaysThatNothingWasBuilt(t *testing.T) {
 	if page := read(t, get(t, web.Handler(fstest.MapFS{}), "/").Body); !strings.Contains(page, "The web client was not built") {
-		t.Errorf("it says %q", page)
+		t.Errorf("unexpected placeholder page %q", page)
 	}
 }

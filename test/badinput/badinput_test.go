@@ -22,17 +22,17 @@ import (
 	"parley/internal/pki"
 )
 
-// fault is one thing that is wrong, and what people must be told of it besides the
-// section of the config.
+// fault is one misconfiguration, and what the error must mention in addition to the config section.
 type fault struct {
 	section string
-	value   string // what the config says instead
-	do      func() // what is done to the engine before
-	leaves  bool   // that is found there afterwards
+	value   string // replaces the section's valid value
+	do      func() // prepares the engine
+	leaves  bool   // what do created is expected to remain in the engine
 	want    []string
 }
 
-// listen is a server that says one thing to whoever connects, and then is silent.
+// listen starts a server that writes a fixed string to each connection and then sends nothing more.
+// It returns the address.
 func listen(t *testing.T, says string) string {
 	t.Helper()
 	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -66,8 +66,8 @@ func listen(t *testing.T, says string) string {
 	return l.Addr().String()
 }
 
-// wrongAddresses are what any engine's address can be: nothing, something silent,
-// something that talks nonsense, and another of the engines.
+// wrongAddresses adds four bad addresses for each engine: a closed port, an unresponsive server, a
+// server that sends garbage, and a different engine.
 func (e *engines) wrongAddresses(t *testing.T, faults map[string]fault) {
 	t.Helper()
 	nowhere, silent := "127.0.0.1:1", listen(t, "")
@@ -81,7 +81,7 @@ func (e *engines) wrongAddresses(t *testing.T, faults map[string]fault) {
 	}
 }
 
-// at is a section that is right but for its address.
+// at returns a valid config section with its address replaced by addr.
 func (e *engines) at(section, addr string) string {
 	if section == "etcd" {
 		return addr
@@ -90,7 +90,7 @@ func (e *engines) at(section, addr string) string {
 	return strings.ReplaceAll(e.cell[section], is, addr)
 }
 
-// wrongSecrets are credentials that are refused.
+// wrongSecrets adds faults with invalid credentials or TLS settings.
 func (e *engines) wrongSecrets(t *testing.T, faults map[string]fault) {
 	t.Helper()
 	wrong := write(t, filepath.Join(t.TempDir(), "wrong"), "sesame\n")
@@ -141,7 +141,8 @@ func (e *engines) wrongSecrets(t *testing.T, faults map[string]fault) {
 	})
 }
 
-// wrongStores are engines that hold what this release can't use.
+// wrongStores adds faults in which an engine's contents or topology are incompatible with this
+// release or the config.
 func (e *engines) wrongStores(faults map[string]fault) {
 	keyspace := "CREATE KEYSPACE " + e.name + " WITH replication = {'class': 'NetworkTopologyStrategy', 'dc1': 1}"
 	index := func(meta string) func() {
@@ -165,7 +166,7 @@ func (e *engines) wrongStores(faults map[string]fault) {
 		"kafka, a topic with too few": {section: "kafka", leaves: true, want: []string{e.name + ".changes has 1 partitions", "kafka-topics.sh"}, do: func() {
 			_, err := e.adm.CreateTopic(e.t.Context(), 1, 1, nil, e.name+".changes")
 			e.must(err)
-			for !e.hasTopic(e.t.Context()) { // brokers tell one another a little later
+			for !e.hasTopic(e.t.Context()) { // topic metadata propagates between brokers asynchronously
 			}
 		}},
 		"redis, another mode": {section: "redis", value: e.cell["redis"] + ", mode: cluster", want: []string{e.redis}},
@@ -180,8 +181,8 @@ func (e *engines) wrongStores(faults map[string]fault) {
 	})
 }
 
-// TestBadInput: whatever is wrong with one engine, the check and the start say so in
-// time, name it and what to do, and nothing is made in the others.
+// TestBadInput misconfigures one engine at a time. Both --check-config and startup must fail
+// promptly, name the engine and the remedy, and create nothing in the other engines.
 func TestBadInput(t *testing.T) {
 	faults := map[string]fault{}
 	e := begin(t)
@@ -200,7 +201,7 @@ func TestBadInput(t *testing.T) {
 			}
 			file := c.write(t)
 			for _, args := range [][]string{{"cell", "--config", file, "--check-config"}, {"cell", "--config", file}} {
-				// An etcd that is away is a fault, and no reason not to start.
+				// An unavailable etcd fails the check but does not prevent startup.
 				if f.section == "etcd" && len(args) == 3 && (strings.HasSuffix(name, "nobody") || strings.HasSuffix(name, "silence")) {
 					continue
 				}
@@ -208,7 +209,7 @@ func TestBadInput(t *testing.T) {
 			}
 			for engine, made := range e.traces() {
 				if made && (!f.leaves || engine != f.section) {
-					t.Errorf("something was made in %s", engine)
+					t.Errorf("data was unexpectedly created in %s", engine)
 				}
 			}
 		})
@@ -227,19 +228,19 @@ func wantSaid(t *testing.T, f fault, r ran, args []string) {
 	}
 	for _, w := range append([]string{section}, f.want...) {
 		if !strings.Contains(said, w) {
-			t.Errorf("%v says\n%s\nnot: %s", args[2:], r.errs, w)
+			t.Errorf("%v printed\n%s\nwant it to contain: %s", args[2:], r.errs, w)
 		}
 	}
 	t.Logf("%v after %v: %s", args[3:], r.took.Round(100*time.Millisecond), strings.TrimSpace(said))
 }
 
-// clean takes away what faults have put into the engines.
+// clean removes the data that faults created in the engines.
 func (e *engines) clean() {
 	ctx := context.Background()
 	e.must(e.cql.Query("DROP KEYSPACE IF EXISTS " + e.name).WithContext(ctx).Exec())
 	e.must(e.execCtx(ctx, "DROP SCHEMA "+e.name+" CASCADE"))
 	e.must(e.execCtx(ctx, "CREATE SCHEMA "+e.name))
-	for again := true; again; again = e.hasTopic(ctx) { // a broker that has not heard of it yet deletes nothing
+	for again := true; again; again = e.hasTopic(ctx) { // a broker that does not know the topic yet deletes nothing
 		_, err := e.adm.DeleteTopics(ctx, e.name+".changes")
 		e.must(err)
 	}
@@ -252,17 +253,17 @@ func (e *engines) hasTopic(ctx context.Context) bool {
 	return there[e.name+".changes"].Err == nil
 }
 
-// TestGoodInput: with nothing wrong the check is content and makes nothing, and a
-// cell starts and makes what TestBadInput looks for.
+// TestGoodInput checks that with a valid config --check-config passes and creates nothing, and that
+// a cell starts and creates the data that TestBadInput looks for.
 func TestGoodInput(t *testing.T) {
 	e := begin(t)
 	file := e.cell.write(t)
 	if r := parley(t.Context(), "cell", "--config", file, "--check-config"); r.code != 0 {
-		t.Fatalf("the check: exit %d: %s", r.code, r.errs)
+		t.Fatalf("config check: exit %d: %s", r.code, r.errs)
 	}
 	for engine, made := range e.traces() {
 		if made {
-			t.Errorf("the check made something in %s", engine)
+			t.Errorf("config check created data in %s", engine)
 		}
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -272,21 +273,21 @@ func TestGoodInput(t *testing.T) {
 	cmd.Stderr = &said
 	e.must(cmd.Start())
 	said.await(ctx, `"ready"`)
-	_ = cmd.Process.Signal(syscall.SIGTERM) // that it failed shows below
+	_ = cmd.Process.Signal(syscall.SIGTERM) // Wait reports any failure
 	if err := cmd.Wait(); err != nil {
 		t.Fatalf("%v: %s", err, said.String())
 	}
 	for _, engine := range []string{"cassandra", "kafka", "postgres", "elasticsearch"} {
 		if !e.traces()[engine] {
-			t.Errorf("nothing was made in %s", engine)
+			t.Errorf("cell created nothing in %s", engine)
 		}
 	}
 	if r := parley(t.Context(), "cell", "--config", file, "--check-config"); r.code != 0 {
-		t.Errorf("the check afterwards: exit %d: %s", r.code, r.errs)
+		t.Errorf("config check after the first start: exit %d: %s", r.code, r.errs)
 	}
 }
 
-// lines is output that can be waited for.
+// lines is an output buffer in which a test can wait for a string.
 type lines struct {
 	mu sync.Mutex
 	b  bytes.Buffer

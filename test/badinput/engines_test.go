@@ -27,11 +27,12 @@ import (
 	"parley/regions"
 )
 
-// engines are those of the set under test, each with a name for one test in it.
+// engines holds connections to the engines under test, and a unique name that isolates one test's
+// data.
 type engines struct {
 	t    *testing.T
 	name string // letters and digits
-	cell cell   // a config that is right
+	cell cell   // a valid config
 
 	cassandra string
 	kafka     string
@@ -55,7 +56,7 @@ func address(t *testing.T, name string) string {
 	return first
 }
 
-// begin connects to the engines and makes what a right config needs.
+// begin connects to the engines and sets up a valid config.
 func begin(t *testing.T) *engines {
 	t.Helper()
 	e := &engines{
@@ -100,7 +101,7 @@ func (e *engines) connect() {
 	e.must(portErr)
 	e.cql, err = cl.CreateSession()
 	e.must(err)
-	// Without a short age, what was not there a moment ago is not asked for again.
+	// A short metadata age keeps the client from caching a topic as missing.
 	client, err := kgo.NewClient(kgo.SeedBrokers(e.kafka), kgo.MetadataMinAge(10*time.Millisecond))
 	e.must(err)
 	e.adm = kadm.NewClient(client)
@@ -116,7 +117,7 @@ func (e *engines) must(err error) {
 	}
 }
 
-// end removes what a cell made, and what the test did.
+// end removes the data that the cell and the test created.
 func (e *engines) end() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -152,7 +153,7 @@ func (e *engines) cqlExec(statement string) {
 	e.must(e.cql.Query(statement).WithContext(e.t.Context()).Exec())
 }
 
-// ask asks Elasticsearch; its status is enough.
+// ask sends a request to Elasticsearch and returns the status code.
 func (e *engines) ask(ctx context.Context, method, path, body string) int {
 	e.t.Helper()
 	req, err := http.NewRequestWithContext(ctx, method, "http://"+e.elastic+path, strings.NewReader(body))
@@ -166,7 +167,7 @@ func (e *engines) ask(ctx context.Context, method, path, body string) int {
 	return res.StatusCode
 }
 
-// traces are what a cell has made, by engine.
+// traces reports, for each engine, whether it contains data under this test's name.
 func (e *engines) traces() map[string]bool {
 	e.t.Helper()
 	ctx := e.t.Context()
@@ -187,7 +188,7 @@ func (e *engines) traces() map[string]bool {
 	return made
 }
 
-// startEtcd starts a region's etcd with TLS, and makes the cell's certificate.
+// startEtcd starts a region's etcd with TLS and issues the cell's certificate.
 func startEtcd(t *testing.T) (certs, addr string) {
 	t.Helper()
 	ca, err := pki.OpenAuthority(t.TempDir())

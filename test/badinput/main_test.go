@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// binary is parley as people run it.
+// binary is the path of the parley executable.
 var binary string
 
 func TestMain(m *testing.M) {
@@ -23,7 +23,7 @@ func TestMain(m *testing.M) {
 	if err == nil {
 		binary = filepath.Join(dir, "parley")
 		cmd := exec.CommandContext(context.Background(), "go", "build", "-o", binary, "parley/cmd/parley")
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=0") // as make build does it, which has compiled all of it
+		cmd.Env = append(os.Environ(), "CGO_ENABLED=0") // matches make build, so the build cache is reused
 		cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
 		err = cmd.Run()
 	}
@@ -32,15 +32,15 @@ func TestMain(m *testing.M) {
 		os.Exit(1)
 	}
 	code := m.Run()
-	_ = os.RemoveAll(dir) // what is left is in the system's temporary directory
+	_ = os.RemoveAll(dir) // best effort; it is a temporary directory
 	os.Exit(code)
 }
 
-// errorMax is how long any engine may keep people waiting for what is wrong with it,
-// on a machine that does much else.
+// errorMax is the timeout for reporting an engine's misconfiguration. It allows for a heavily
+// loaded machine.
 const errorMax = 25 * time.Second
 
-// ran is how a command line went.
+// ran is the result of running a command.
 type ran struct {
 	code int
 	errs string
@@ -55,11 +55,11 @@ func parley(ctx context.Context, args ...string) ran {
 	cmd := exec.CommandContext(ctx, binary, args...)
 	cmd.Stderr = &errs
 	began := time.Now()
-	_ = cmd.Run() // the exit code says it
+	_ = cmd.Run() // the caller checks the exit code
 	return ran{cmd.ProcessState.ExitCode(), errs.String(), time.Since(began)}
 }
 
-// cell is a cell's config in pieces, by their names in the file.
+// cell holds the sections of a cell's config, keyed by name.
 type cell map[string]string
 
 func (c cell) with(name, value string) cell {
@@ -68,7 +68,7 @@ func (c cell) with(name, value string) cell {
 	return out
 }
 
-// write makes the config's file.
+// write writes the config file and returns its path.
 func (c cell) write(t *testing.T) string {
 	t.Helper()
 	var b strings.Builder

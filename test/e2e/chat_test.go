@@ -19,7 +19,7 @@ const (
 	chatHeight = 24
 )
 
-// talk is two people of one workspace before their screens, each in a region.
+// talk holds the terminals of two users of one workspace, connected to different regions.
 type talk struct {
 	fay, gus *terminal
 	said     []string // in #general, in order
@@ -33,7 +33,7 @@ func openTalk(t *testing.T, d *dev) *talk {
 	return &talk{fay: open("fay", "eu"), gus: open("gus", "us")}
 }
 
-// goes opens a channel: the title, above all else, then says so.
+// goes opens a channel and waits for the title line to show it.
 func (s *terminal) goes(t *testing.T, channel string) {
 	t.Helper()
 	s.enters(t, "/join "+channel)
@@ -42,7 +42,7 @@ func (s *terminal) goes(t *testing.T, channel string) {
 	})
 }
 
-// says has one of them write into #general, and both see it.
+// says posts to #general from one terminal and waits until both show the message.
 func (k *talk) says(t *testing.T, who *terminal, text string) {
 	t.Helper()
 	who.enters(t, text)
@@ -51,12 +51,12 @@ func (k *talk) says(t *testing.T, who *terminal, text string) {
 	k.gus.sees(t, text)
 }
 
-// checkChat does what people do in a chat, in two regions at once.
+// checkChat exercises the terminal client with users in two regions.
 func checkChat(t *testing.T, d *dev, k *talk) {
 	t.Helper()
 	k.fay.sees(t, "#general ·", "you are fay", "#random")
 	if !k.fay.alone() {
-		t.Error("the chat writes over what was on the screen before it")
+		t.Error("chat does not use the alternate screen")
 	}
 	k.gus.sees(t, "#general ·", "you are gus", "#random")
 	k.says(t, k.fay, "is the build green?")
@@ -70,19 +70,20 @@ func checkChat(t *testing.T, d *dev, k *talk) {
 	k.checkResize(t)
 }
 
-// checkPaste: code keeps its lines, and what is no command stays to be mended.
+// checkPaste checks that pasted code keeps its line breaks and that an unknown command stays in the
+// input for editing.
 func (k *talk) checkPaste(t *testing.T) {
 	t.Helper()
 	k.gus.types(t, "\x1b[200~if open {\r\tclose()\r}\x1b[201~", enterKey)
 	code := regexp.MustCompile(`gus if open \{ *\n.* {4}close\(\) *\n.* \} *\n`)
-	k.fay.until(t, "code of three lines", code.MatchString)
+	k.fay.until(t, "three lines of code", code.MatchString)
 	k.gus.enters(t, "/etc/hosts is empty")
 	k.gus.sees(t, "Start with // to send as a message", "> /etc/hosts is empty")
 	k.gus.types(t, ctrlU)
 	k.says(t, k.fay, "is it green now?")
 }
 
-// checkThread: an answer in a thread is seen in the channel, and opens from there.
+// checkThread checks that a thread reply shows in the channel and that the thread opens from there.
 func (k *talk) checkThread(t *testing.T) {
 	t.Helper()
 	k.gus.types(t, upKey)
@@ -94,7 +95,7 @@ func (k *talk) checkThread(t *testing.T) {
 	k.fay.sees(t, "[1 reply]", "↳ gus: since noon")
 	k.fay.types(t, upKey, enterKey)
 	k.fay.sees(t, "thread by fay: is it green now?", "gus since noon")
-	k.fay.types(t, escKey) // from the reply, at which the thread has opened
+	k.fay.types(t, escKey) // deselect the reply at which the thread opened
 	k.fay.misses(t, "▌")
 	for _, s := range []*terminal{k.fay, k.gus} {
 		s.types(t, escKey)
@@ -104,12 +105,12 @@ func (k *talk) checkThread(t *testing.T) {
 	k.fay.misses(t, "▌")
 }
 
-// checkTyping: who types is told of, and not for long.
+// checkTyping checks that the typing indicator appears and then expires.
 func (k *talk) checkTyping(t *testing.T) {
 	t.Helper()
 	looks := 0
 	k.fay.until(t, "gus is typing", func(screen string) bool {
-		if looks%20 == 0 { // typing is told now and then, so one goes on
+		if looks%20 == 0 { // typing events are throttled, so keep typing
 			k.gus.types(t, "hm ")
 		}
 		looks++
@@ -120,8 +121,8 @@ func (k *talk) checkTyping(t *testing.T) {
 	k.fay.misses(t, "gus is typing")
 }
 
-// checkUnread: what is said while one looks elsewhere is counted until it is seen. Who
-// is mentioned by id is shown by name.
+// checkUnread checks that messages in another channel count as unread until the user views them,
+// and that a mention by ID is shown by name.
 func (k *talk) checkUnread(t *testing.T, d *dev) {
 	t.Helper()
 	fay, err := d.as(t, 1, 0, 0).Me(step(t))
@@ -139,7 +140,7 @@ func (k *talk) checkUnread(t *testing.T, d *dev) {
 	k.fay.until(t, "nothing unread", listed("#general", ""))
 }
 
-// checkJoin: a channel that was left is offered, and joined again.
+// checkJoin checks that a user can find and rejoin a channel after leaving it.
 func (k *talk) checkJoin(t *testing.T) {
 	t.Helper()
 	k.fay.enters(t, "/leave random")
@@ -151,21 +152,22 @@ func (k *talk) checkJoin(t *testing.T) {
 	k.fay.sees(t, "@fay lunch!")
 }
 
-// listed says that the list of channels has a row with a count.
+// listed returns a predicate that reports whether the channel list has a row with the given name
+// and count.
 func listed(name, count string) func(string) bool {
 	row := regexp.MustCompile(`(?m)^ ` + name + `\s+` + regexp.QuoteMeta(count) + `\s*│`)
 	return func(screen string) bool { return row.MatchString(screen) }
 }
 
-// checkScrollBack goes back some pages in a channel that was imported.
+// checkScrollBack scrolls back several pages in an imported channel.
 func (k *talk) checkScrollBack(t *testing.T, d *dev) {
 	t.Helper()
 	const back = 180
 	k.fay.goes(t, "history-0")
 	all := history(t, d.as(t, 1, 0, 0), channelNamed(t, d, "history-0"))
 	old, _, _ := strings.Cut(strings.TrimSpace(all[len(all)-back].Text), " ünï")
-	// A page is gone to when the last one stands still: what scrolls by faster than one
-	// looks is not seen.
+	// Page up only when the screen is stable. Otherwise the text could scroll past between two
+	// polls.
 	const stands, late = 3, 50
 	var last, left string
 	looks := 0
@@ -205,7 +207,7 @@ func channelNamed(t *testing.T, d *dev, name string) topology.ChannelID {
 	}
 }
 
-// checkResize makes a window small, large, and as it was.
+// checkResize shrinks, enlarges and restores the window.
 func (k *talk) checkResize(t *testing.T) {
 	t.Helper()
 	for _, size := range []struct{ width, height int }{{50, 12}, {160, 50}, {chatWidth, chatHeight}} {
@@ -222,7 +224,8 @@ func (k *talk) checkResize(t *testing.T) {
 	}
 }
 
-// checkAway: while there is no Parley, both say so and keep what is typed.
+// checkAway checks that while the cluster is down the clients show that they are disconnected and
+// queue new messages.
 func (k *talk) checkAway(t *testing.T) {
 	t.Helper()
 	k.fay.sees(t, "not connected")
@@ -232,8 +235,8 @@ func (k *talk) checkAway(t *testing.T) {
 	k.fay.sees(t, "sending: said while all was down")
 }
 
-// checkBack: both connect again by themselves, and see everything, once, in the
-// same order.
+// checkBack checks that both clients reconnect automatically and show every message exactly once,
+// in the same order.
 func (k *talk) checkBack(t *testing.T) {
 	t.Helper()
 	k.gus.sees(t, "fay said while all was down")
@@ -244,7 +247,7 @@ func (k *talk) checkBack(t *testing.T) {
 	k.says(t, k.gus, "welcome back")
 	k.says(t, k.fay, "nothing lost?")
 	for _, s := range []*terminal{k.fay, k.gus} {
-		s.until(t, "all that was said, once, in order", func(screen string) bool {
+		s.until(t, "every message exactly once, in order", func(screen string) bool {
 			for _, text := range k.said {
 				if strings.Count(screen, text) != 1 {
 					return false
@@ -255,7 +258,7 @@ func (k *talk) checkBack(t *testing.T) {
 	}
 }
 
-// checkLeave leaves in both ways that there are.
+// checkLeave exits one client with /quit and the other with Ctrl-C.
 func (k *talk) checkLeave(t *testing.T) {
 	t.Helper()
 	k.fay.enters(t, "/quit")

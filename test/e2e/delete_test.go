@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// checkDelete has an operator delete what checkOperators made, while somebody chats
-// there.
+// checkDelete deletes the workspace that checkOperators created while a user is connected to it.
 func checkDelete(t *testing.T, d *dev) {
 	t.Helper()
 	var seeded struct {
@@ -33,6 +32,6 @@ func checkDelete(t *testing.T, d *dev) {
 	asked.sees(t, "workspace initech deleted")
 	chat.sees(t, "error: the workspace was deleted")
 	if out := d.must(t, nil, "workspace", "list"); strings.Contains(out, "initech") {
-		t.Errorf("it is still there:\n%s", out)
+		t.Errorf("deleted workspace is still listed:\n%s", out)
 	}
 }

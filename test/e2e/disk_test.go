@@ -17,9 +17,9 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// TestFullDisk lets the one disk of a whole cluster run full while people post.
+// TestFullDisk fills the disk that a whole cluster shares while users post.
 func TestFullDisk(t *testing.T) {
-	small := mount(t, "1g") // a start takes 600 MiB, most of it beforehand
+	small := mount(t, "1g") // startup uses 600 MiB, mostly preallocated
 	d := start(t, filepath.Join(small.dir, "data"))
 	ann, general := d.info.Workspaces[0].Users[0].ID, d.info.Workspaces[0].Channels[0].ID
 	here, there := connect(t, d.as(t, 0, 0, 0)), connect(t, d.as(t, 0, 1, 1))
@@ -34,16 +34,16 @@ func TestFullDisk(t *testing.T) {
 	eventually(t, refusal, post)
 	small.fill(t, 0)
 	if got := post(); got != refusal {
-		t.Errorf("with no room at all a post gets %s", got)
+		t.Errorf("post on a completely full disk returned %s", got)
 	}
 	if out, err := d.run(t, "workspace", "create", "--slug", "initech", "--name", "Initech", "--region", "eu"); err == nil || !strings.Contains(err.Error(), "disk is nearly full") {
 		t.Errorf("creating a workspace: %s, %v", out, err)
 	}
 	if out := d.must(t, nil, "workspace", "list"); !strings.Contains(out, "acme") {
-		t.Errorf("the operator sees %s", out)
+		t.Errorf("workspace list does not include acme: %s", out)
 	}
 	if len(history(t, d.as(t, 0, 2, 1), general)) == 0 {
-		t.Error("nothing is to be read")
+		t.Error("history is empty while the disk is full")
 	}
 	send(t, here, chat.ClientFrame{Type: chat.TypeTypingStart, ChannelID: general})
 	until(t, there, "typing", func(e chat.TypingEvent, h chat.Envelope) bool { return h.Type == chat.TypeTyping && e.UserID == ann })
@@ -51,7 +51,7 @@ func TestFullDisk(t *testing.T) {
 	small.free(t)
 	eventually(t, "201", post)
 	last := acked()
-	until(t, there, "the last message, on the socket from before", func(e chat.MessageEvent, _ chat.Envelope) bool { return e.Message.MessageID == last[len(last)-1] })
+	until(t, there, "the last message on the original socket", func(e chat.MessageEvent, _ chat.Envelope) bool { return e.Message.MessageID == last[len(last)-1] })
 	d.must(t, nil, "workspace", "create", "--slug", "initech", "--name", "Initech", "--region", "eu")
 	found := map[topology.MessageID]int{}
 	for i, m := range history(t, d.as(t, 0, 2, 1), general) {
@@ -61,21 +61,21 @@ func TestFullDisk(t *testing.T) {
 	}
 	for _, id := range last {
 		if found[id] != 1 {
-			t.Errorf("acked %s is there %d times", id, found[id])
+			t.Errorf("acknowledged message %s appears %d times, want 1", id, found[id])
 		}
 	}
 	d.stop(t)
 }
 
-// keepPosting posts again and again, whatever the answers are. acked ends that with a
-// post that succeeds, and returns all that did.
+// keepPosting posts continuously and ignores errors. Calling acked stops it after a successful post
+// and returns the IDs of all acknowledged posts.
 func (d *dev) keepPosting(t *testing.T, ch topology.ChannelID) (acked func() []topology.MessageID) {
 	t.Helper()
 	var all []topology.MessageID
 	c, enough := d.as(t, 0, 3, 1), make(chan struct{})
 	var posting sync.WaitGroup
 	posting.Go(func() {
-		pace := time.NewTicker(20 * time.Millisecond) // nobody reads the sockets all the time
+		pace := time.NewTicker(20 * time.Millisecond) // throttled because the test does not read the sockets continuously
 		defer pace.Stop()
 		for i := 0; ; i++ {
 			p, err := c.Post(t.Context(), ch, chat.PostRequest{Text: fmt.Sprint("while the disk fills ", i)})
@@ -100,15 +100,15 @@ func (d *dev) keepPosting(t *testing.T, ch topology.ChannelID) (acked func() []t
 	}
 }
 
-// smallDisk is a file system of its own, in memory.
+// smallDisk is a dedicated in-memory file system.
 type smallDisk struct{ dir, filler string }
 
-// mount makes one for the length of the test, where that is allowed.
+// mount mounts a smallDisk for the duration of the test. It skips the test if mounting fails.
 func mount(t *testing.T, size string) smallDisk {
 	t.Helper()
 	dir := t.TempDir()
 	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", "size="+size, "tmpfs", dir).CombinedOutput(); err != nil {
-		t.Skipf("a small disk takes root and a tmpfs: %v: %s", err, out)
+		t.Skipf("mounting a small disk requires root and tmpfs: %v: %s", err, out)
 	}
 	t.Cleanup(func() {
 		if out, err := exec.Command("umount", dir).CombinedOutput(); err != nil {
@@ -118,14 +118,14 @@ func mount(t *testing.T, size string) smallDisk {
 	return smallDisk{dir: dir, filler: filepath.Join(dir, "filler")}
 }
 
-// fill leaves so many bytes free, or a few more than none.
+// fill writes until at most leave bytes are free or the disk reports that it is full.
 func (s smallDisk) fill(t *testing.T, leave uint64) {
 	t.Helper()
 	f, err := os.OpenFile(s.filler, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = f.Close() }() // what it holds does not matter
+	defer func() { _ = f.Close() }() // the contents do not matter
 	for block := make([]byte, 1<<20); ; {
 		room, err := disk.Free(s.dir)
 		if err == nil && room > leave {

@@ -17,7 +17,8 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// smallExport has the channels general and studio, with messages of some days.
+// smallExport writes a Slack export with the channels general and studio, and messages on the given
+// days.
 func smallExport(t *testing.T, days ...int) string {
 	t.Helper()
 	name := filepath.Join(t.TempDir(), "small.zip")
@@ -61,8 +62,8 @@ type imported struct {
 	Already bool               `json:"already"`
 }
 
-// checkImportGoesOn imports into a workspace that has a #general, extends that, lets
-// somebody post, and drops what may be dropped.
+// checkImportGoesOn imports into a workspace that already has a #general, extends the import, posts
+// to an imported channel, and drops the channels that can still be dropped.
 func checkImportGoesOn(t *testing.T, d *dev) {
 	t.Helper()
 	bring := func(file string) (out []imported) {
@@ -93,10 +94,10 @@ func checkImportGoesOn(t *testing.T, d *dev) {
 		t.Fatal(err)
 	}
 	if beside := bring(smallExport(t, 1, 2, 3, 4)); len(beside) != 3 || beside[2].Channel != "studio-2" || beside[2].Added != 2 {
-		t.Errorf("beside: %+v", beside)
+		t.Errorf("import after a user posted: %+v", beside)
 	}
 	if out := d.must(t, nil, "import", "list", "--workspace", "acme"); !strings.Contains(out, "slack:T7") {
-		t.Errorf("listed are\n%s", out)
+		t.Errorf("import list does not include slack:T7:\n%s", out)
 	}
 	var dropped []struct {
 		Channel string `json:"channel"`

@@ -1,7 +1,7 @@
 //go:build e2e
 
-// Package e2e_test runs the built program as people run it, and looks at it from
-// the outside: command line, HTTP, sockets, signals.
+// Package e2e_test runs black-box tests of the built binary through its command line, HTTP API,
+// WebSockets and signals.
 package e2e_test
 
 import (
@@ -24,7 +24,7 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// info is dev.json as its readers see it.
+// info is the content of dev.json.
 type info struct {
 	Edges []struct {
 		Region string `json:"region"`
@@ -58,7 +58,7 @@ type dev struct {
 }
 
 const (
-	startMax = 60 * time.Second // 10 s on a machine that has nothing else to do
+	startMax = 60 * time.Second // startup takes 10 s on an idle machine
 	stopMax  = 40 * time.Second
 	stepMax  = 2 * time.Minute
 )
@@ -75,7 +75,7 @@ func binary(t *testing.T) string {
 	return b
 }
 
-// start runs `parley dev` on a data directory and waits until it says it is up.
+// start runs `parley dev` on a data directory and waits until it is ready.
 func start(t *testing.T, dir string) *dev {
 	t.Helper()
 	d := &dev{dir: dir, done: make(chan error, 1)}
@@ -108,7 +108,7 @@ func start(t *testing.T, dir string) *dev {
 	case <-up:
 	case err := <-d.done:
 		d.done <- err
-		t.Fatalf("parley dev ended: %v\n%s", err, tail(logs.Name()))
+		t.Fatalf("parley dev exited: %v\n%s", err, tail(logs.Name()))
 	case <-time.After(startMax):
 		t.Fatalf("parley dev is not up after %s\n%s", startMax, tail(logs.Name()))
 	}
@@ -131,7 +131,7 @@ func tail(name string) string {
 	return string(b[max(0, len(b)-8<<10):])
 }
 
-// stop ends it as Ctrl-C does and wants a clean end.
+// stop sends SIGINT and expects a clean exit.
 func (d *dev) stop(t *testing.T) {
 	t.Helper()
 	began := time.Now()
@@ -142,22 +142,22 @@ func (d *dev) stop(t *testing.T) {
 	case err := <-d.done:
 		d.done <- err
 		if err != nil {
-			t.Errorf("Ctrl-C ended it with %v", err)
+			t.Errorf("parley dev exited with %v after SIGINT", err)
 		}
 		t.Logf("stopped after %s", time.Since(began).Round(time.Millisecond))
 	case <-time.After(stopMax):
-		t.Fatalf("it still runs %s after Ctrl-C", stopMax)
+		t.Fatalf("parley dev is still running %s after SIGINT", stopMax)
 	}
 }
 
-// kill ends it as kill -9 does.
+// kill sends SIGKILL and waits for the process to exit.
 func (d *dev) kill() {
-	_ = d.cmd.Process.Kill() // it may have ended
+	_ = d.cmd.Process.Kill() // it may have exited already
 	err := <-d.done
 	d.done <- err
 }
 
-// run runs a command to its end and returns what it printed.
+// run runs a command to completion and returns its standard output.
 func (d *dev) run(t *testing.T, args ...string) (string, error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), stepMax)
@@ -179,7 +179,7 @@ func (d *dev) command(ctx context.Context, t *testing.T, args ...string) *exec.C
 	return cmd
 }
 
-// must is run for commands that have to succeed; with out, their JSON.
+// must runs a command that must succeed. If out is not nil, it decodes the JSON output into it.
 func (d *dev) must(t *testing.T, out any, args ...string) string {
 	t.Helper()
 	text, err := d.run(t, args...)
@@ -194,7 +194,7 @@ func (d *dev) must(t *testing.T, out any, args ...string) string {
 	return text
 }
 
-// as is a client of a user of a workspace at an edge.
+// as returns a client for the given workspace, user and edge.
 func (d *dev) as(t *testing.T, workspace, user, edge int) *client.Client {
 	t.Helper()
 	return d.with(t, d.info.Workspaces[workspace].Users[user].Token, edge)
@@ -217,7 +217,7 @@ func step(t *testing.T) context.Context {
 	return ctx
 }
 
-// history is all top-level messages of a channel, oldest first.
+// history returns all top-level messages of a channel, oldest first.
 func history(t *testing.T, c *client.Client, ch topology.ChannelID) []chat.Message {
 	t.Helper()
 	var all []chat.Message

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// checkMoves moves the workspace of two people who go on chatting: to another cell, back, and
-// away with everything else that is in the cell.
+// checkMoves moves a workspace to another cell and back, and then drains its cell, while two users
+// keep chatting.
 func checkMoves(t *testing.T, d *dev, k *talk) {
 	t.Helper()
 	is := func(want string) {
@@ -36,7 +36,7 @@ func checkMoves(t *testing.T, d *dev, k *talk) {
 	d.must(t, nil, "migration", "pause", m.Number)
 	lists("paused")
 	if out, err := d.run(t, "cell", "drain", here); err == nil || !strings.Contains(err.Error(), "(paused): run "+binary(t)+" migration resume "+m.Number) {
-		t.Errorf("draining waits for a paused move: %v\n%s", err, out)
+		t.Errorf("drain did not report the paused move: %v\n%s", err, out)
 	}
 	k.says(t, k.fay, "are we moving yet?")
 	d.must(t, nil, "migration", "throttle", m.Number, "none")
@@ -80,7 +80,7 @@ func checkMoves(t *testing.T, d *dev, k *talk) {
 	is(there)
 	k.says(t, k.gus, "now the whole cell is empty")
 	if out, err := d.run(t, "cell", "drain", there); err == nil || !strings.Contains(err.Error(), "cannot be moved out of cell "+there) {
-		t.Errorf("there is no cell for them, and draining says %v\n%s", err, out)
+		t.Errorf("drain without an available target cell returned %v\n%s", err, out)
 	}
 	d.must(t, nil, "cell", "undrain", here)
 }

@@ -20,7 +20,7 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// TestWholePath walks the product from its first start to its third.
+// TestWholePath tests the product end to end, from its first start through two restarts.
 func TestWholePath(t *testing.T) {
 	dir := t.TempDir()
 	collector := traces(t)
@@ -98,7 +98,8 @@ func checkInfo(t *testing.T, d *dev) {
 	}
 }
 
-// listen runs a stream until it has seen want, and returns the message events.
+// listen runs a stream until it has received n message events for ch. Calling got waits for them
+// and returns them.
 func listen(ctx context.Context, t *testing.T, cs []*client.Client, ch topology.ChannelID, n int) (ready <-chan struct{}, got func() []chat.MessageEvent) {
 	t.Helper()
 	s, err := client.NewStream(cs, nil, nil)
@@ -126,7 +127,7 @@ func listen(ctx context.Context, t *testing.T, cs []*client.Client, ch topology.
 		}
 		all <- es
 		cancel()
-		for range s.Events() { // let Run end
+		for range s.Events() { // let Run return
 		}
 	}()
 	return hello, func() []chat.MessageEvent {
@@ -138,7 +139,7 @@ func listen(ctx context.Context, t *testing.T, cs []*client.Client, ch topology.
 			case es := <-all:
 				return es
 			default:
-				t.Fatal("not all events came")
+				t.Fatal("timed out waiting for events")
 				return nil
 			}
 		}
@@ -169,7 +170,7 @@ func checkTalk(t *testing.T, d *dev) {
 	wg.Wait()
 	a, b := events0(), events1()
 	if diff := cmp.Diff(a, b); diff != "" {
-		t.Fatalf("the two regions saw different things: %s", diff)
+		t.Fatalf("the two regions received different events: %s", diff)
 	}
 	for i, e := range a {
 		if i > 0 && (e.Rev != a[i-1].Rev+1 || e.Message.Seq != a[i-1].Message.Seq+1 || e.Message.TS <= a[i-1].Message.TS || e.Message.MessageID <= a[i-1].Message.MessageID) {
@@ -180,12 +181,13 @@ func checkTalk(t *testing.T, d *dev) {
 	h = h[len(h)-len(a):]
 	for i := range a {
 		if diff := cmp.Diff(a[i].Message, h[i]); diff != "" {
-			t.Fatalf("history and live differ: %s", diff)
+			t.Fatalf("history and live events differ: %s", diff)
 		}
 	}
 }
 
-// checkResume breaks off again and again under load and counts every rev.
+// checkResume repeatedly disconnects and resumes under load, and checks that every rev arrives
+// exactly once.
 func checkResume(t *testing.T, d *dev) {
 	t.Helper()
 	const posts, breaks = 300, 25
@@ -268,16 +270,16 @@ func checkRetry(t *testing.T, d *dev) {
 	}
 	again, err := b.Post(ctx, general, p)
 	if err != nil || first != again {
-		t.Errorf("the repeat gave %+v, %v; first %+v", again, err, first)
+		t.Errorf("retry returned %+v, %v; want %+v", again, err, first)
 	}
 	p.Text = "another"
 	if _, err := b.Post(ctx, general, p); !problem.Is(err, problem.Conflict) {
-		t.Errorf("another body under the key gave %v", err)
+		t.Errorf("same idempotency key with a different body returned %v", err)
 	}
 	p.Text = "once"
 	other, err := d.as(t, 0, 1, 0).Post(ctx, general, p)
 	if err != nil || other.MessageID == first.MessageID {
-		t.Errorf("another author's key gave %+v, %v", other, err)
+		t.Errorf("same idempotency key from another author returned %+v, %v", other, err)
 	}
 }
 
@@ -321,7 +323,7 @@ func checkThreads(t *testing.T, d *dev) {
 	}
 	m := page.Messages[0]
 	if m.MessageID != root.MessageID || m.ReplyCount != 7 || m.LastReplyTS == nil || *m.LastReplyTS != last.TS {
-		t.Errorf("the root reads %+v", m)
+		t.Errorf("unexpected thread root %+v", m)
 	}
 	if _, err := c.Post(ctx, general, chat.PostRequest{Text: "nested", ThreadRoot: &last.MessageID}); !problem.Is(err, problem.Invalid) {
 		t.Errorf("a reply to a reply gave %v", err)
@@ -358,11 +360,11 @@ func checkUnread(t *testing.T, d *dev) {
 		return "no such channel"
 	})
 	if _, err := me.MarkRead(ctx, general, "01JUNK"); !problem.Is(err, problem.Invalid) {
-		t.Errorf("marking junk gave %v", err)
+		t.Errorf("MarkRead with an invalid ID returned %v", err)
 	}
 	s, err := me.MarkRead(ctx, general, head.MessageID)
 	if err != nil || s.UnreadCount != 4 {
-		t.Errorf("marking again gave %+v, %v", s, err)
+		t.Errorf("repeated MarkRead returned %+v, %v", s, err)
 	}
 }
 
@@ -401,7 +403,7 @@ func checkWalls(t *testing.T, d *dev) {
 	}
 	for _, ch := range list.Channels {
 		if ch.ID == private.ID {
-			t.Error("a private channel is listed to an outsider")
+			t.Error("a private channel is listed for a non-member")
 		}
 	}
 	if _, err := d.with(t, "junk", 0).Before(ctx, acme, "", 1); !problem.Is(err, problem.Unauthentic) {
@@ -467,14 +469,14 @@ func checkRemoval(t *testing.T, d *dev) {
 		t.Fatal(err)
 	}
 	if after := saw(func(e chat.Envelope) bool { return e.ChannelID == ws.Channels[0].ID && e.Rev == marker.Rev }); len(after) > 0 {
-		t.Errorf("after the removal came %q", after)
+		t.Errorf("removed member received %q", after)
 	}
 	if _, err := guest.Before(ctx, ch.ID, "", 1); !problem.Is(err, problem.NotFound) {
 		t.Errorf("reading after the removal gave %v", err)
 	}
 }
 
-// ask sends a request as ann and returns its status, its problem if it has one, and its
+// ask sends a request as ann and returns the response's status, problem document (if any) and
 // content type.
 func (d *dev) ask(t *testing.T, method, path, body string) (int, problem.Document, string) {
 	t.Helper()

@@ -12,20 +12,20 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// endsWithin is how soon a socket ends whose user may not be there any more, at any edge.
+// endsWithin is how quickly every edge must close a socket after its user loses access.
 const endsWithin = 2 * time.Second
 
-// checkPeople has an admin let somebody in, and out again, while they are connected to both regions.
+// checkPeople creates a user and revokes their access while they are connected to both regions.
 func checkPeople(t *testing.T, d *dev) {
 	t.Helper()
 	var zoe struct{ ID string }
 	d.must(t, &zoe, "user", "create", "zoe", "--display-name", "Zoe", "--workspace", "acme", "-o", "json")
 	if out, err := d.run(t, "user", "create", "zoe", "--workspace", "acme"); err == nil {
-		t.Errorf("twice: %s", out)
+		t.Errorf("creating a duplicate user succeeded: %s", out)
 	}
 	signIn := func() string { return strings.TrimSpace(d.must(t, nil, "workspace", "token", "acme", "--user", "zoe")) }
 	at := func(token string, edge int) *client.Client { return d.with(t, token, edge) }
-	// out does something that has to end both sockets, and the token's use.
+	// out runs an action that must close both sockets and revoke the token.
 	out := func(what string, do func()) {
 		t.Helper()
 		old := signIn()
@@ -51,10 +51,10 @@ func checkPeople(t *testing.T, d *dev) {
 			select {
 			case when := <-ended:
 				if late := when.Sub(done); late > endsWithin {
-					t.Errorf("%s: a socket ended after %s", what, late)
+					t.Errorf("%s: socket closed too late, after %s", what, late)
 				}
 			case <-time.After(10 * endsWithin):
-				t.Fatalf("%s: a socket goes on", what)
+				t.Fatalf("%s: socket is still open", what)
 			}
 		}
 		for edge := range d.info.Edges {
@@ -77,17 +77,17 @@ func checkPeople(t *testing.T, d *dev) {
 	}
 	admin := strings.TrimSpace(d.must(t, nil, "workspace", "token", "acme", "--role", "admin"))
 	checkLooks(t, at(signIn(), 0), at(admin, 1))
-	out("deactivated by an admin's token", func() { // which needs no control plane
+	out("deactivated by an admin's token", func() { // works without the control plane
 		d.must(t, nil, "user", "deactivate", "zoe", "--token", admin, "--control", "https://127.0.0.1:1")
 	})
 	if is, err := d.run(t, "workspace", "token", "acme", "--user", "zoe"); err == nil || !strings.Contains(err.Error(), "parley user restore") {
-		t.Errorf("a token for somebody who is deactivated: %s, %v", is, err)
+		t.Errorf("issuing a token for a deactivated user: %s, %v", is, err)
 	}
 	if is := d.must(t, nil, "user", "list", "--workspace", "acme"); !strings.Contains(is, "deactivated") {
-		t.Errorf("the list does not tell:\n%s", is)
+		t.Errorf("user list does not show the deactivation:\n%s", is)
 	}
 	if is := d.must(t, nil, "audit"); !strings.Contains(is, "admin  parley user create zoe") {
-		t.Errorf("the audit log does not say what a tool's token was for:\n%s", is)
+		t.Errorf("audit log does not record the service token's purpose:\n%s", is)
 	}
 	d.must(t, nil, "user", "restore", zoe.ID, "--workspace", "acme")
 	if _, err := at(signIn(), 0).Me(step(t)); err != nil {
@@ -95,11 +95,12 @@ func checkPeople(t *testing.T, d *dev) {
 	}
 	d.must(t, nil, "user", "sign-out", "--tools", "--workspace", "acme")
 	if _, err := at(admin, 0).Users(step(t), "", 1); !problem.Is(err, problem.Unauthentic) {
-		t.Errorf("a tool that was signed out: %v", err)
+		t.Errorf("request with a revoked service token: %v", err)
 	}
 }
 
-// checkLooks has an admin's tool read a private channel: only after it said why, where members see it.
+// checkLooks checks that an admin service token can read a private channel only after requesting
+// audited admin access, and that members can see the reason.
 func checkLooks(t *testing.T, member, admin *client.Client) {
 	t.Helper()
 	ch, err := member.CreateChannel(step(t), chat.CreateChannelRequest{Name: "zoes-own", Private: true})
@@ -111,13 +112,13 @@ func checkLooks(t *testing.T, member, admin *client.Client) {
 		return err
 	}
 	if err := read(); !problem.Is(err, problem.Denied) {
-		t.Errorf("an admin reads a private channel unseen: %v", err)
+		t.Errorf("admin read without audited access: got %v, want kind denied", err)
 	}
 	if err := admin.RequestAdminAccess(step(t), ch.ID, "the auditors asked"); err != nil {
 		t.Fatal(err)
 	}
 	if err := read(); err != nil {
-		t.Errorf("after a look was noted: %v", err)
+		t.Errorf("admin read with audited access: %v", err)
 	}
 	if looks, err := member.AdminAccessLog(step(t), ch.ID); err != nil || len(looks) != 1 || looks[0].Why != "the auditors asked" {
 		t.Errorf("members see %+v, %v", looks, err)

@@ -14,10 +14,11 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// findableMax is how long after its post a message may be missing from search.
+// findableMax is the maximum delay before a posted message is searchable.
 const findableMax = 2 * time.Second
 
-// checkSearch posts at one edge and finds at the other, in time.
+// checkSearch posts through one edge and checks that a search through the other finds the message
+// within findableMax.
 func checkSearch(t *testing.T, d *dev) {
 	t.Helper()
 	ctx, general := step(t), d.info.Workspaces[0].Channels[0].ID
@@ -60,10 +61,10 @@ func checkSearch(t *testing.T, d *dev) {
 	var done chat.RebuildResponse
 	d.must(t, &done, "cell", "search", "rebuild", "--workspace", "acme", "-o", "json")
 	if !done.Done || done.Messages == 0 {
-		t.Errorf("the rebuild says %+v", done)
+		t.Errorf("rebuild returned %+v", done)
 	}
 	all, err := finder.Search(ctx, client.SearchQuery{Text: "heuhaufen", Limit: 50})
 	if err != nil || len(all.Messages) != 10 || !slices.IsSortedFunc(all.Messages, func(a, b chat.FoundMessage) int { return int(b.TS - a.TS) }) {
-		t.Errorf("after it %d are found, %v", len(all.Messages), err)
+		t.Errorf("search after the rebuild found %d messages, %v", len(all.Messages), err)
 	}
 }

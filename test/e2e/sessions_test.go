@@ -17,12 +17,12 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// browser asks as a page of an edge does, with the cookies that it was given. Cookies don't know ports,
-// so those of both edges are the same ones.
+// browser sends requests with cookies, like a page served by an edge. Cookies are not scoped by
+// port, so both edges share them.
 type browser struct {
 	t    *testing.T
 	http *http.Client
-	edge string // whose page it is
+	edge string // the page's origin
 }
 
 func newBrowser(t *testing.T, edge string) *browser {
@@ -34,7 +34,7 @@ func newBrowser(t *testing.T, edge string) *browser {
 	return &browser{t, &http.Client{Jar: jar}, edge}
 }
 
-// ask sends a request, decodes the answer into out, and gives its status.
+// ask sends a request, decodes the response into out, and returns its status.
 func (b *browser) ask(method, at string, body, out any, header ...string) int {
 	b.t.Helper()
 	if strings.HasPrefix(at, "/") {
@@ -56,7 +56,7 @@ func (b *browser) ask(method, at string, body, out any, header ...string) int {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	defer func() { _ = res.Body.Close() }() // it is read to its end
+	defer func() { _ = res.Body.Close() }() // the body is read in full
 	got, err := io.ReadAll(res.Body)
 	if err != nil {
 		b.t.Fatal(err)
@@ -76,7 +76,7 @@ func (b *browser) want(status int, what, method, at string, body, out any, heade
 	}
 }
 
-// signIn clicks a link.
+// signIn redeems a sign-in link.
 func (b *browser) signIn(address string) (s chat.Session) {
 	b.t.Helper()
 	_, link, _ := strings.Cut(address, chat.LinkFragment)
@@ -84,7 +84,7 @@ func (b *browser) signIn(address string) (s chat.Session) {
 	return s
 }
 
-// socket opens a socket by a session's cookie, from a page of some origin.
+// socket opens a WebSocket with a session cookie and the given Origin header.
 func (b *browser) socket(session, origin string) (*websocket.Conn, int) {
 	b.t.Helper()
 	at, err := url.Parse(b.edge)
@@ -92,7 +92,7 @@ func (b *browser) socket(session, origin string) (*websocket.Conn, int) {
 		b.t.Fatal(err)
 	}
 	d := websocket.Dialer{Jar: b.http.Jar}
-	ws, res, err := d.DialContext(step(b.t), "ws://"+at.Host+"/connect?session="+session, http.Header{"Origin": {origin}}) //nolint:bodyclose // a socket that opens has none, and a refusal\'s is at hand
+	ws, res, err := d.DialContext(step(b.t), "ws://"+at.Host+"/connect?session="+session, http.Header{"Origin": {origin}}) //nolint:bodyclose // a successful upgrade has no body, and an error body is buffered
 	if err != nil {
 		if res == nil {
 			b.t.Fatal(err)
@@ -103,7 +103,7 @@ func (b *browser) socket(session, origin string) (*websocket.Conn, int) {
 	return ws, res.StatusCode
 }
 
-// TestSessions comes in by links, as several people in one browser, and goes out again.
+// TestSessions signs several users in to one browser with links, and signs them out again.
 func TestSessions(t *testing.T) {
 	d := start(t, t.TempDir())
 	eu, us := d.info.Edges[0].URL, d.info.Edges[1].URL
@@ -116,23 +116,23 @@ func TestSessions(t *testing.T) {
 	if !ok || !strings.HasPrefix(made.URL, eu) {
 		t.Fatalf("the link is %q", made.URL)
 	}
-	for range 2 { // a look doesn't use it up
+	for range 2 { // a preview does not consume the link
 		var look chat.LinkLook
-		if b.want(200, "a look", "POST", "/api/v1/links/look", chat.LinkLookRequest{Link: link}, &look); look.User.Name != "ann" || look.Workspace.Slug != "acme" {
+		if b.want(200, "link preview", "POST", "/api/v1/links/look", chat.LinkLookRequest{Link: link}, &look); look.User.Name != "ann" || look.Workspace.Slug != "acme" {
 			t.Errorf("the link is for %+v", look)
 		}
 	}
-	b.want(403, "a page of somebody else signs in", "POST", "/api/v1/sessions", chat.SessionRequest{Link: link}, nil, "Origin", "https://evil.example")
+	b.want(403, "cross-origin sign-in", "POST", "/api/v1/sessions", chat.SessionRequest{Link: link}, nil, "Origin", "https://evil.example")
 	ann := b.signIn(made.URL)
 	b.want(401, "a used link", "POST", "/api/v1/sessions", chat.SessionRequest{Link: link}, nil)
-	b.want(401, "a look at a used link", "POST", "/api/v1/links/look", chat.LinkLookRequest{Link: link}, nil)
-	b.want(400, "half a link", "POST", "/api/v1/sessions", chat.SessionRequest{Link: "W"}, nil)
-	gus := b.signIn(d.info.Workspaces[1].Users[1].Link) // another person, of another workspace
+	b.want(401, "preview of a used link", "POST", "/api/v1/links/look", chat.LinkLookRequest{Link: link}, nil)
+	b.want(400, "truncated link", "POST", "/api/v1/sessions", chat.SessionRequest{Link: "W"}, nil)
+	gus := b.signIn(d.info.Workspaces[1].Users[1].Link) // a user of another workspace
 	bob := b.signIn(d.info.Workspaces[0].Users[1].Link)
 
 	var here chat.SessionsResponse
-	if b.want(200, "who is here", "GET", "/api/v1/sessions", nil, &here); len(here.Sessions) != 3 {
-		t.Errorf("%d people are in this browser: %+v", len(here.Sessions), here)
+	if b.want(200, "list this browser's sessions", "GET", "/api/v1/sessions", nil, &here); len(here.Sessions) != 3 {
+		t.Errorf("browser has %d sessions, want 3: %+v", len(here.Sessions), here)
 	}
 	for _, s := range []chat.Session{ann, bob, gus} {
 		var me chat.User
@@ -143,9 +143,9 @@ func TestSessions(t *testing.T) {
 	general := "/api/v1/channels/" + string(d.info.Workspaces[0].Channels[0].ID) + "/messages"
 	post := chat.PostRequest{Text: "from a browser"}
 	b.want(201, "a post", "POST", general, post, nil, "Parley-Session", ann.ID)
-	b.want(401, "a post by a cookie alone, as a form of another site makes it", "POST", general, post, nil)
+	b.want(401, "post with only a cookie, as from a cross-site form", "POST", general, post, nil)
 	b.want(403, "a forged post", "POST", general, post, nil, "Parley-Session", ann.ID, "Origin", "https://evil.example")
-	b.want(401, "somebody else's browser", "GET", "/api/v1/users/me", nil, nil, "Parley-Session", "S0")
+	b.want(401, "unknown session", "GET", "/api/v1/users/me", nil, nil, "Parley-Session", "S0")
 
 	ws, status := b.socket(ann.ID, eu)
 	if status != http.StatusSwitchingProtocols {
@@ -159,7 +159,7 @@ func TestSessions(t *testing.T) {
 	checkSignOut(t, d, b, ann, bob, ws)
 }
 
-// checkKey goes on at the next edge, without a cookie.
+// checkKey uses a session key to fail over to another edge without a cookie.
 func checkKey(t *testing.T, b *browser, ann chat.Session, us string) {
 	t.Helper()
 	var key chat.KeyResponse
@@ -168,7 +168,7 @@ func checkKey(t *testing.T, b *browser, ann chat.Session, us string) {
 	bearer := []string{"Authorization", "Bearer " + key.Key}
 	var me chat.User
 	if other.want(200, "a key at the next edge", "GET", us+"/api/v1/users/me", nil, &me, bearer...); me.ID != ann.User.ID {
-		t.Errorf("the key is %+v's", me)
+		t.Errorf("key authenticates the wrong user: %+v", me)
 	}
 	var ticket chat.TicketResponse
 	other.want(201, "a ticket for the key", "POST", us+"/api/v1/tickets", struct{}{}, &ticket, bearer...)
@@ -180,7 +180,7 @@ func checkKey(t *testing.T, b *browser, ann chat.Session, us string) {
 	other.want(401, "a wrong key", "GET", us+"/api/v1/users/me", nil, nil, "Authorization", "Bearer "+key.Key+"x")
 }
 
-// checkMovedSession has a session go on when its workspace has moved to another cell.
+// checkMovedSession checks that a session stays valid after its workspace moves to another cell.
 func checkMovedSession(t *testing.T, d *dev, b *browser, gus chat.Session) {
 	t.Helper()
 	cell := d.info.Workspaces[1].Cell
@@ -190,23 +190,24 @@ func checkMovedSession(t *testing.T, d *dev, b *browser, gus chat.Session) {
 	}
 	d.must(t, nil, "workspace", "move", "globex", "--to", to)
 	b.want(200, "me, after a move", "GET", "/api/v1/users/me", nil, nil, "Parley-Session", gus.ID)
-	b.want(200, "the list, from where the workspace is now", "GET", "/api/v1/sessions?all=1", nil, nil, "Parley-Session", gus.ID)
+	b.want(200, "list sessions after a move", "GET", "/api/v1/sessions?all=1", nil, nil, "Parley-Session", gus.ID)
 	d.must(t, nil, "workspace", "move", "globex", "--to", cell)
 }
 
-// checkSignOut ends one session, whose socket ends with it, and then all of somebody.
+// checkSignOut revokes one session, which must close its socket, and then all sessions of another
+// user.
 func checkSignOut(t *testing.T, d *dev, b *browser, ann, bob chat.Session, ws *websocket.Conn) {
 	t.Helper()
 	var all chat.SessionsResponse
-	if b.want(200, "all of hers", "GET", "/api/v1/sessions?all=1", nil, &all, "Parley-Session", ann.ID); len(all.Sessions) != 1 || !all.Sessions[0].Here || all.Sessions[0].Device != "a test" {
+	if b.want(200, "list all of ann's sessions", "GET", "/api/v1/sessions?all=1", nil, &all, "Parley-Session", ann.ID); len(all.Sessions) != 1 || !all.Sessions[0].Here || all.Sessions[0].Device != "a test" {
 		t.Errorf("ann is signed in at %+v", all)
 	}
-	b.want(404, "ending somebody else's", "DELETE", "/api/v1/sessions/"+bob.ID, nil, nil, "Parley-Session", ann.ID)
+	b.want(404, "revoke another user's session", "DELETE", "/api/v1/sessions/"+bob.ID, nil, nil, "Parley-Session", ann.ID)
 	b.want(204, "signing out", "DELETE", "/api/v1/sessions/"+ann.ID, nil, nil, "Parley-Session", ann.ID)
 	for {
 		if _, _, err := ws.ReadMessage(); err != nil {
 			if !websocket.IsCloseError(err, 4003) {
-				t.Errorf("the socket ended with %v", err)
+				t.Errorf("socket closed with %v, want code 4003", err)
 			}
 			break
 		}

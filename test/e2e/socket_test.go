@@ -17,7 +17,7 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// until reads a socket until an event fits, and decodes it.
+// until reads from a socket until an event matches, and returns the decoded event.
 func until[E any](t *testing.T, s *client.Socket, what string, fits func(e E, head chat.Envelope) bool) E {
 	t.Helper()
 	giveUp := time.AfterFunc(stepMax, func() { _ = s.Close() })
@@ -36,7 +36,7 @@ func until[E any](t *testing.T, s *client.Socket, what string, fits func(e E, he
 	return *new(E)
 }
 
-// connect opens a socket that starts now and reads its hello.
+// connect opens a socket without resuming and reads the hello event.
 func connect(t *testing.T, c *client.Client) *client.Socket {
 	t.Helper()
 	s, err := c.Dial(step(t), false)
@@ -57,7 +57,7 @@ func send(t *testing.T, s *client.Socket, f chat.ClientFrame) {
 	}
 }
 
-// checkSocket does on sockets what people's clients do.
+// checkSocket exercises the WebSocket protocol as a client would.
 func checkSocket(t *testing.T, d *dev) {
 	t.Helper()
 	ws := d.info.Workspaces[0]
@@ -103,7 +103,8 @@ func checkSocket(t *testing.T, d *dev) {
 	checkPresence(t, d, there)
 }
 
-// checkGain adds somebody who is connected to a new channel, and takes them out.
+// checkGain checks the events sent when a connected user is added to a new channel and then leaves
+// it.
 func checkGain(t *testing.T, d *dev, here, there *client.Socket, bob topology.UserID) {
 	t.Helper()
 	owner := d.as(t, 0, 0, 0)
@@ -126,7 +127,7 @@ func checkGain(t *testing.T, d *dev, here, there *client.Socket, bob topology.Us
 		return e.Event == chat.MemberJoined && e.ChannelID == ch.ID
 	})
 	if joined.Rev != rev || len(joined.UserIDs) != 1 || joined.UserIDs[0] != bob {
-		t.Errorf("joined: %+v, the call said rev %d", joined, rev)
+		t.Errorf("joined: %+v, AddMembers returned rev %d", joined, rev)
 	}
 	if _, err := d.as(t, 0, 1, 1).Leave(step(t), ch.ID); err != nil {
 		t.Fatal(err)
@@ -136,7 +137,7 @@ func checkGain(t *testing.T, d *dev, here, there *client.Socket, bob topology.Us
 	})
 }
 
-// checkPresence sees somebody come and go.
+// checkPresence checks that a watcher sees a user go online, away and offline.
 func checkPresence(t *testing.T, d *dev, watcher *client.Socket) {
 	t.Helper()
 	carol := d.info.Workspaces[0].Users[2].ID
@@ -157,7 +158,7 @@ func checkPresence(t *testing.T, d *dev, watcher *client.Socket) {
 	until(t, watcher, "offline", is("offline"))
 }
 
-// checkConnect looks at the ways to log in at a socket.
+// checkConnect checks socket authentication by token and by ticket.
 func checkConnect(t *testing.T, d *dev) {
 	t.Helper()
 	user := d.info.Workspaces[0].Users[0]
@@ -184,7 +185,7 @@ func checkConnect(t *testing.T, d *dev) {
 	if typ, status := dial(url.Values{"token": {user.Token}}); typ != chat.TypeHello {
 		t.Errorf("?token= got %d", status)
 	}
-	for edge := range d.info.Edges { // a load balancer may send the socket to another one
+	for edge := range d.info.Edges { // a load balancer may route the socket to a different edge
 		ticket, err := d.as(t, 0, 0, edge).Ticket(step(t))
 		if err != nil {
 			t.Fatal(err)
@@ -197,6 +198,6 @@ func checkConnect(t *testing.T, d *dev) {
 		}
 	}
 	if _, status := dial(nil); status != http.StatusUnauthorized {
-		t.Errorf("nothing got %d", status)
+		t.Errorf("connecting without credentials got %d", status)
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"parley/internal/topology"
 )
 
-// checkStoredSearch finds messages in the index that an earlier build wrote, and again when
-// it has been made anew.
+// checkStoredSearch searches the index that an earlier build wrote, and searches again after the
+// index is rebuilt.
 func checkStoredSearch(t *testing.T, d *dev, dir string, want stored) {
 	t.Helper()
 	for _, when := range []string{"at first", "in the new index"} {

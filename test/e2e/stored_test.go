@@ -22,7 +22,7 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// stored is what the API of an earlier build said of its workspace "stored".
+// stored is what an earlier build's API returned for the workspace "stored".
 type stored struct {
 	People   map[string]topology.UserID `json:"people"`
 	Channels map[string]struct {
@@ -31,9 +31,9 @@ type stored struct {
 		Members  []string        `json:"members"`
 		Messages []storedMessage `json:"messages"` // replies follow their root
 	} `json:"channels"`
-	Reads  map[string]map[string]topology.MessageID `json:"reads"`  // by channel and person
-	Counts map[string]string                        `json:"counts"` // by person and channel
-	Out    map[string]topology.UserID               `json:"out"`    // who was deactivated
+	Reads  map[string]map[string]topology.MessageID `json:"reads"`  // by channel and user
+	Counts map[string]string                        `json:"counts"` // by user and channel
+	Out    map[string]topology.UserID               `json:"out"`    // deactivated users
 }
 
 type storedMessage struct {
@@ -45,7 +45,7 @@ type storedMessage struct {
 	Root   topology.MessageID `json:"thread_root"`
 }
 
-// TestStoredData opens what earlier builds stored and finds all of it.
+// TestStoredData checks that all data written by earlier builds is still readable.
 func TestStoredData(t *testing.T) {
 	archives, err := filepath.Glob("testdata/format-*.tar.zst")
 	if err != nil || len(archives) == 0 {
@@ -83,7 +83,7 @@ func checkStored(t *testing.T, d *dev, want stored) {
 	}
 	for name, id := range want.Out {
 		if _, err := d.run(t, "workspace", "token", "stored", "--user", string(id)); err == nil || !strings.Contains(err.Error(), "is deactivated") {
-			t.Errorf("%s is let in again: %v", name, err)
+			t.Errorf("token for deactivated user %s was not refused: %v", name, err)
 		}
 	}
 	for name, ch := range want.Channels {
@@ -97,17 +97,17 @@ func checkStored(t *testing.T, d *dev, want stored) {
 		}
 		for who, c := range people {
 			if ch.Private == slices.Contains(ch.Members, who) {
-				continue // of public channels the others are asked, of private ones who is not in
+				continue // check only members of public channels and non-members of private ones
 			}
 			if _, err := c.Channel(step(t), got.ID); ch.Private != (err != nil) {
-				t.Errorf("%s asks for #%s: %v", who, name, err)
+				t.Errorf("%s requesting #%s: %v", who, name, err)
 			}
 		}
 	}
 	checkStoredReads(t, people, want)
 }
 
-// checkStoredReads looks at the marks, and at the counts that follow from them.
+// checkStoredReads checks the read positions and the counts derived from them.
 func checkStoredReads(t *testing.T, people map[string]*client.Client, want stored) {
 	t.Helper()
 	counts := map[string]string{}
@@ -175,7 +175,7 @@ func storedIn(t *testing.T, c *client.Client, ch topology.ChannelID) (all []stor
 	return all
 }
 
-// unpack unpacks an archive. Raft's and etcd's logs are mostly holes, which stay holes.
+// unpack extracts an archive. The Raft and etcd logs are mostly holes, so it writes sparse files.
 func unpack(t *testing.T, archive, dir string) {
 	t.Helper()
 	f, err := os.Open(archive)

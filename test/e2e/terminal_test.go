@@ -19,14 +19,14 @@ import (
 )
 
 const (
-	// seenMax bounds the wait for something to be on a screen; leftMax for a program
-	// to end.
+	// seenMax is the timeout for text to appear on screen, and leftMax the timeout for a program to
+	// exit.
 	seenMax = 20 * time.Second
 	leftMax = 10 * time.Second
 	lookGap = 10 * time.Millisecond
 )
 
-// What keys send.
+// Byte sequences that keys send.
 const (
 	enterKey = "\r"
 	escKey   = "\x1b"
@@ -37,11 +37,10 @@ const (
 	ctrlU    = "\x15"
 )
 
-// terminal is a program in a pseudo terminal, and the screen a person has before
-// them, drawn by an emulator.
+// terminal runs a program in a pseudo-terminal and renders its output with an emulator.
 type terminal struct {
-	keys    *os.File // the end that a keyboard and a screen are at
-	line    *os.File // the program's end, held open to look at its state
+	keys    *os.File // the pty's keyboard and screen side
+	line    *os.File // the program's side, kept open to inspect terminal modes
 	before  *term.State
 	cmd     *exec.Cmd
 	done    chan error
@@ -75,16 +74,16 @@ func sit(t *testing.T, cmd *exec.Cmd, width, height int) *terminal {
 	s.reading.Go(s.reply)
 	go func() { s.done <- cmd.Wait() }()
 	t.Cleanup(func() {
-		_ = cmd.Process.Kill()                  // it may have ended
-		s.done <- <-s.done                      // it has ended, and says so again
-		_, _ = s.line.Close(), s.screen.Close() // both readers end
+		_ = cmd.Process.Kill()                  // it may have exited already
+		s.done <- <-s.done                      // wait for the exit and put the result back
+		_, _ = s.line.Close(), s.screen.Close() // stops both readers
 		s.reading.Wait()
 		_ = s.keys.Close()
 	})
 	return s
 }
 
-// draw puts what the program writes onto the screen.
+// draw copies the program's output to the emulator.
 func (s *terminal) draw() {
 	b := make([]byte, 32<<10)
 	for {
@@ -98,7 +97,7 @@ func (s *terminal) draw() {
 	}
 }
 
-// reply sends the program what the terminal answers to its questions.
+// reply forwards the emulator's responses to terminal queries to the program.
 func (s *terminal) reply() {
 	b := make([]byte, 256)
 	for {
@@ -110,7 +109,7 @@ func (s *terminal) reply() {
 	}
 }
 
-// resize is what a window's corner does: the program hears of it by a signal.
+// resize changes the window size, which sends SIGWINCH to the program.
 func (s *terminal) resize(width, height int) error {
 	s.mu.Lock()
 	s.screen.Resize(width, height)
@@ -124,15 +123,14 @@ func (s *terminal) text() string {
 	return s.screen.String()
 }
 
-// alone says that the program has a screen of its own, and what was on it before
-// comes back.
+// alone reports whether the program is using the alternate screen.
 func (s *terminal) alone() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.screen.IsAltScreen()
 }
 
-// cursor says that there is one to be seen.
+// cursor reports whether the cursor is visible.
 func (s *terminal) cursor() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -152,7 +150,7 @@ func (s *terminal) enters(t *testing.T, text string) {
 	s.types(t, text, enterKey)
 }
 
-// until waits until the screen is as wanted.
+// until waits until the screen satisfies ok.
 func (s *terminal) until(t *testing.T, what string, ok func(screen string) bool) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), seenMax)
@@ -180,24 +178,24 @@ func (s *terminal) misses(t *testing.T, text string) {
 	s.until(t, "no "+text, func(screen string) bool { return !strings.Contains(screen, text) })
 }
 
-// left waits for the program's end and wants the terminal back as it was.
+// left waits for the program to exit and checks that it restored the terminal.
 func (s *terminal) left(t *testing.T) {
 	t.Helper()
 	select {
 	case err := <-s.done:
 		s.done <- err
 		if err != nil {
-			t.Errorf("%v ended with %v\n%s", s.cmd.Args[1:], err, s.text())
+			t.Errorf("%v exited with %v\n%s", s.cmd.Args[1:], err, s.text())
 		}
 	case <-time.After(leftMax):
-		t.Fatalf("%v still runs %s after it was left\n%s", s.cmd.Args[1:], leftMax, s.text())
+		t.Fatalf("%v is still running %s after the user quit\n%s", s.cmd.Args[1:], leftMax, s.text())
 	}
-	s.until(t, "the screen and the cursor from before", func(string) bool { return !s.alone() && s.cursor() })
+	s.until(t, "the restored screen and cursor", func(string) bool { return !s.alone() && s.cursor() })
 	after, err := term.GetState(int(s.line.Fd()))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if !reflect.DeepEqual(s.before, after) {
-		t.Errorf("the terminal's modes are not those from before: %+v, %+v", s.before, after)
+		t.Errorf("terminal modes were not restored: before %+v, after %+v", s.before, after)
 	}
 }

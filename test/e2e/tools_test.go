@@ -19,7 +19,7 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// eventually waits for what is made after the fact, such as the mention index.
+// eventually polls asynchronously updated state, such as the mention index, until get returns want.
 func eventually(t *testing.T, want string, get func() string) {
 	t.Helper()
 	deadline := time.After(20 * time.Second)
@@ -48,14 +48,14 @@ func checkOperators(t *testing.T, d *dev) {
 		"audit":           "workspace",
 	} {
 		if out := d.must(t, nil, strings.Fields(args)...); !strings.Contains(out, want) {
-			t.Errorf("parley %s says nothing of %s:\n%s", args, want, out)
+			t.Errorf("output of parley %s does not contain %s:\n%s", args, want, out)
 		}
 		var doc any
 		d.must(t, &doc, append(strings.Fields(args), "-o", "json")...)
 	}
 	d.must(t, nil, "workspace", "create", "--slug", "initech", "--name", "Initech", "--region", "us", "--dry-run")
 	if out := d.must(t, nil, "workspace", "list"); strings.Contains(out, "initech") {
-		t.Error("a dry run made a workspace")
+		t.Error("a dry run created a workspace")
 	}
 	d.must(t, nil, "workspace", "create", "--slug", "initech", "--name", "Initech", "--region", "us")
 	eventually(t, "active in us", func() string {
@@ -66,7 +66,7 @@ func checkOperators(t *testing.T, d *dev) {
 		return out
 	})
 	if out := d.must(t, nil, "workspace", "why", "initech"); !strings.Contains(out, "eu-1") || !strings.Contains(out, "us-1") {
-		t.Errorf("why does not tell every cell's verdict:\n%s", out)
+		t.Errorf("workspace why does not list every cell's verdict:\n%s", out)
 	}
 	d.must(t, nil, "raft", "transfer-leader")
 	eventually(t, "3 peers", func() string {
@@ -76,7 +76,7 @@ func checkOperators(t *testing.T, d *dev) {
 		return "no leader"
 	})
 	if _, err := d.run(t, "workspace", "show", "nobody"); err == nil {
-		t.Error("showing a workspace that is not there succeeds")
+		t.Error("showing a nonexistent workspace succeeded")
 	}
 }
 
@@ -170,13 +170,13 @@ func makeExport(t *testing.T, messages int) string {
 	return name
 }
 
-// checkImport kills an import again and again, ends it, and compares.
+// checkImport kills an import several times, completes it, and compares the result with the export.
 func checkImport(t *testing.T, d *dev) {
 	t.Helper()
 	file := makeExport(t, 20_000)
 	for n := range 3 {
 		ctx, cancel := context.WithTimeout(step(t), time.Duration(n+1)*700*time.Millisecond)
-		err := d.command(ctx, t, "import", "slack", file, "--workspace", "globex").Run() // killed by -9 when ctx ends
+		err := d.command(ctx, t, "import", "slack", file, "--workspace", "globex").Run() // gets SIGKILL when ctx expires
 		cancel()
 		t.Logf("import %d ended with %v", n, err)
 	}
@@ -192,12 +192,12 @@ func checkImport(t *testing.T, d *dev) {
 		t.Fatal(err)
 	}
 	if _, err := d.run(t, "import", "slack", bad, "--workspace", "globex"); err == nil {
-		t.Error("a broken file is imported")
+		t.Error("importing a corrupt file succeeded")
 	}
 }
 
-// checkKill posts from both regions, kills -9 in the middle, and wants every
-// acked message back, once.
+// checkKill sends SIGKILL while users post from both regions, and checks that every acknowledged
+// message is present exactly once after a restart.
 func checkKill(t *testing.T, d *dev, dir string) {
 	t.Helper()
 	ch := d.info.Workspaces[0].Channels[0].ID
@@ -246,7 +246,7 @@ func checkKill(t *testing.T, d *dev, dir string) {
 	}
 	for id, text := range acked {
 		if found[id] != 1 || texts[text] != 1 {
-			t.Errorf("acked %s %q: there %d times, its text %d times", id, text, found[id], texts[text])
+			t.Errorf("acknowledged message %s %q: ID appears %d times, text %d times", id, text, found[id], texts[text])
 		}
 	}
 	d.stop(t)

@@ -10,7 +10,7 @@ import (
 	"parley/internal/tracing/tracingtest"
 )
 
-// traces has all clusters that this test starts from here on tell a collector of every post.
+// traces starts a collector. Clusters that the test starts afterwards export every trace to it.
 func traces(t *testing.T) *tracingtest.Collector {
 	t.Helper()
 	c := tracingtest.Start(t)
@@ -20,8 +20,8 @@ func traces(t *testing.T) *tracingtest.Collector {
 	return c
 }
 
-// checkPostTraces: what one post did is one trace, from the edge to the cell's store, whether it
-// came over a socket or by HTTP.
+// checkPostTraces checks that a post, over a socket or HTTP, produces one trace from the edge to
+// the cell's store.
 func checkPostTraces(t *testing.T, c *tracingtest.Collector) {
 	t.Helper()
 	for _, by := range []string{"http", "socket"} {
@@ -34,7 +34,8 @@ func checkPostTraces(t *testing.T, c *tracingtest.Collector) {
 	}
 }
 
-// wholePost is one post's way from the store back to the edge, if there is one that came so.
+// wholePost returns the spans from the store up to the edge for one post sent over the given
+// transport, or nil if there is none.
 func wholePost(all []tracingtest.Span, by string) []tracingtest.Span {
 	for _, s := range all {
 		if s.Name != "store" {
@@ -69,7 +70,7 @@ func names(way []tracingtest.Span) string {
 	return strings.Join(out, ", ")
 }
 
-// checkMoveTraces: a move is one trace with its phases, and with what both cells did for it.
+// checkMoveTraces checks that a move produces one trace with its phases and the work of both cells.
 func checkMoveTraces(t *testing.T, c *tracingtest.Collector) {
 	t.Helper()
 	whole := func(all []tracingtest.Span) (of []string) {

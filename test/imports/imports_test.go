@@ -1,6 +1,6 @@
-// Package imports_test holds the rules about who may import whom. They keep the
-// two directions of the picture apart: data flows edge → cell → stores, control
-// flows people → controlplane → etcd → edges and cells.
+// Package imports_test enforces the import rules that separate the data plane from the control
+// plane: data flows edge → cell → stores, and control flows operators → controlplane → etcd → edges
+// and cells.
 package imports_test
 
 import (
@@ -13,8 +13,7 @@ import (
 	"testing"
 )
 
-// rule forbids packages under From to import packages under any of Not, save
-// those under But.
+// rule forbids packages under "from" to import packages under "not", except those under "but".
 type rule struct {
 	from string
 	not  []string
@@ -24,26 +23,26 @@ type rule struct {
 
 func rules() []rule {
 	return []rule{
-		{"internal", []string{"parley/"}, []string{"parley/internal"}, "it is the ground that every folder stands on, so it stands on none"},
-		{"internal/topology", []string{"parley/"}, nil, "it is the vocabulary that everybody reads first: standard library only"},
-		{"placement", []string{"parley/"}, []string{"parley/internal/topology", "parley/placement"}, "a decision must be a function of its arguments, so that it can be explained and tested"},
-		{"migration/convoy", []string{"parley/"}, []string{"parley/internal", "parley/placement"}, "programs besides ours stand on it: it speaks the control API, and must not bring a control plane along"},
-		{"edge", []string{"parley/cell", "parley/controlplane", "parley/placement", "parley/migration"}, nil, "an edge reaches a cell over the wire only, and never waits for the control plane"},
-		{"cell", []string{"parley/edge", "parley/controlplane", "parley/placement", "parley/migration", "parley/client"}, nil, "a cell is self-contained: it serves without anybody above it"},
-		{"controlplane", []string{"parley/cell", "parley/edge", "parley/client"}, nil, "the control plane speaks to cells by their admin API, like to any version of them"},
-		{"regions", []string{"parley/cell", "parley/edge", "parley/controlplane", "parley/client"}, nil, "both sides follow the registry: it may know neither"},
-		{"client", []string{"parley/cell", "parley/edge", "parley/controlplane", "parley/regions", "parley/placement", "parley/internal/wire/cellapi", "parley/internal/wire/frame"}, nil, "it is what users import: only the public wire types and errors"},
-		{"internal/wire", []string{"parley/"}, []string{"parley/internal/topology", "parley/internal/problem", "parley/internal/wire"}, "both ends of a wire share the types and nothing else"},
-		{"cell/change", []string{"parley/cell"}, []string{"parley/cell/change"}, "a change is what the log is made of; what stores it imports it"},
-		{"cell/msglog", []string{"parley/cell"}, []string{"parley/cell/msglog", "parley/cell/change", "parley/cell/pebbledb"}, "the log's protocol stands on its store alone"},
-		{"cell/cassandra", []string{"parley/cell", "parley/regions"}, []string{"parley/cell/cassandra", "parley/cell/msglog", "parley/cell/history", "parley/cell/purge", "parley/cell/change"}, "a driver knows the contracts that it keeps and nothing of who relies on them"},
-		{"cell/redisdb", []string{"parley/cell"}, []string{"parley/cell/redisdb", "parley/cell/router", "parley/cell/presence", "parley/cell/readstate", "parley/cell/purge", "parley/cell/change"}, "a driver knows the interfaces it implements, and no other driver: the journal it fills read state from is handed to it"},
-		{"cell/search", []string{"parley/cell"}, []string{"parley/cell/search", "parley/cell/purge", "parley/cell/change", "parley/cell/directory", "parley/cell/history"}, "an index knows messages, not who writes, asks or feeds"},
-		{"cell/search/text", []string{"parley/"}, nil, "what a text can be found by is a function of the text"},
-		{"cell/kafka", []string{"parley/cell"}, []string{"parley/cell/kafka", "parley/cell/eventlog", "parley/cell/readstate", "parley/cell/change"}, "a driver knows the interfaces that it serves, not who uses them"},
-		{"cell/channel", []string{"parley/cell/gateway", "parley/cell/api", "parley/cell/unread", "parley/cell/roster", "parley/cell/worker"}, nil, "the writer of channels does not know who asks"},
-		{"cell/channel", []string{"parley/cell/channelnet", "parley/internal/gen"}, nil, "a channel server does not know whether a network lies before it"},
-		{"cell/channelnet", []string{"parley/cell"}, []string{"parley/cell/channelnet", "parley/cell/channel", "parley/cell/change", "parley/cell/history"}, "a network carries what a channel server is asked: it touches no store, and knows nobody who asks"},
+		{"internal", []string{"parley/"}, []string{"parley/internal"}, "every other directory depends on internal, so it must not depend on any of them"},
+		{"internal/topology", []string{"parley/"}, nil, "topology defines the basic shared types and may import only the standard library"},
+		{"placement", []string{"parley/"}, []string{"parley/internal/topology", "parley/placement"}, "placement decisions must be pure functions, so that they can be explained and tested"},
+		{"migration/convoy", []string{"parley/"}, []string{"parley/internal", "parley/placement"}, "external programs import this control API client, so it must not pull in the control plane"},
+		{"edge", []string{"parley/cell", "parley/controlplane", "parley/placement", "parley/migration"}, nil, "an edge reaches cells only over the network and never blocks on the control plane"},
+		{"cell", []string{"parley/edge", "parley/controlplane", "parley/placement", "parley/migration", "parley/client"}, nil, "a cell is self-contained and must serve requests without the layers above it"},
+		{"controlplane", []string{"parley/cell", "parley/edge", "parley/client"}, nil, "the control plane uses only the admin API of cells, so that it works with any cell version"},
+		{"regions", []string{"parley/cell", "parley/edge", "parley/controlplane", "parley/client"}, nil, "the data plane and the control plane both use the registry, so it must not depend on either"},
+		{"client", []string{"parley/cell", "parley/edge", "parley/controlplane", "parley/regions", "parley/placement", "parley/internal/wire/cellapi", "parley/internal/wire/frame"}, nil, "users import the client, so it may depend only on the public wire types and errors"},
+		{"internal/wire", []string{"parley/"}, []string{"parley/internal/topology", "parley/internal/problem", "parley/internal/wire"}, "the two ends of a connection share only the wire types"},
+		{"cell/change", []string{"parley/cell"}, []string{"parley/cell/change"}, "change defines the log records; stores import it, not the reverse"},
+		{"cell/msglog", []string{"parley/cell"}, []string{"parley/cell/msglog", "parley/cell/change", "parley/cell/pebbledb"}, "the log protocol depends only on its store"},
+		{"cell/cassandra", []string{"parley/cell", "parley/regions"}, []string{"parley/cell/cassandra", "parley/cell/msglog", "parley/cell/history", "parley/cell/purge", "parley/cell/change"}, "a driver depends on the interfaces it implements, not on their callers"},
+		{"cell/redisdb", []string{"parley/cell"}, []string{"parley/cell/redisdb", "parley/cell/router", "parley/cell/presence", "parley/cell/readstate", "parley/cell/purge", "parley/cell/change"}, "a driver depends on the interfaces it implements, not on other drivers; the read state journal is injected"},
+		{"cell/search", []string{"parley/cell"}, []string{"parley/cell/search", "parley/cell/purge", "parley/cell/change", "parley/cell/directory", "parley/cell/history"}, "the search index depends on messages, not on the code that writes, queries or indexes them"},
+		{"cell/search/text", []string{"parley/"}, nil, "search terms must be a pure function of the text"},
+		{"cell/kafka", []string{"parley/cell"}, []string{"parley/cell/kafka", "parley/cell/eventlog", "parley/cell/readstate", "parley/cell/change"}, "a driver depends on the interfaces it implements, not on their callers"},
+		{"cell/channel", []string{"parley/cell/gateway", "parley/cell/api", "parley/cell/unread", "parley/cell/roster", "parley/cell/worker"}, nil, "a channel server must not depend on its callers"},
+		{"cell/channel", []string{"parley/cell/channelnet", "parley/internal/gen"}, nil, "a channel server must not depend on the network transport"},
+		{"cell/channelnet", []string{"parley/cell"}, []string{"parley/cell/channelnet", "parley/cell/channel", "parley/cell/change", "parley/cell/history"}, "the transport only carries channel server requests and must not depend on stores or callers"},
 	}
 }
 
@@ -80,8 +79,7 @@ func under(path, dir string) bool {
 	return path == dir || strings.HasPrefix(path, dir+"/")
 }
 
-// TestImports checks what the product imports, tests excepted: a test may put two
-// sides together.
+// TestImports checks the imports of non-test code. Tests may combine layers.
 func TestImports(t *testing.T) {
 	all := packages(t)
 	for _, r := range rules() {
@@ -99,27 +97,26 @@ func TestImports(t *testing.T) {
 			}
 		}
 		if !seen {
-			t.Errorf("the rule for %s is about no package", r.from)
+			t.Errorf("the rule for %s matches no package", r.from)
 		}
 	}
 }
 
-// TestQuicStaysBehindItsTwoPackages: links are quic-go's only business with
-// frames, HTTP/3 the only other use.
+// TestQuicStaysBehindItsTwoPackages checks that quic-go is used only for links and HTTP/3.
 func TestQuicStaysBehindItsTwoPackages(t *testing.T) {
 	for _, p := range packages(t) {
 		for _, imp := range p.Imports {
 			behind := p.ImportPath == "parley/internal/link" || p.ImportPath == "parley/internal/h3"
-			floor := under(p.ImportPath, "parley/bench/floor") // what links are measured against
+			floor := under(p.ImportPath, "parley/bench/floor") // the benchmark baseline for links
 			if imp == "github.com/quic-go/quic-go" && !behind && !floor {
-				t.Errorf("%s imports quic-go: its types stay behind internal/link and internal/h3, so that a change of it is a change there", p.ImportPath)
+				t.Errorf("%s imports quic-go: only internal/link and internal/h3 may, so that an upgrade affects only them", p.ImportPath)
 			}
 		}
 	}
 }
 
-// TestClientsOfEnginesStayBehindTheirDrivers: nothing above a driver knows its engine, so
-// that a change of a client is a change of one package.
+// TestClientsOfEnginesStayBehindTheirDrivers checks that only an engine's driver imports its client
+// library, so that changing the library affects one package.
 func TestClientsOfEnginesStayBehindTheirDrivers(t *testing.T) {
 	behind := map[string]string{
 		"github.com/gocql/gocql":                     "cell/cassandra",
@@ -135,24 +132,24 @@ func TestClientsOfEnginesStayBehindTheirDrivers(t *testing.T) {
 	for _, p := range packages(t) {
 		for _, imp := range p.Imports {
 			for client, driver := range behind {
-				if !under(imp, client) || under(p.ImportPath, "parley/bench/floor") { // what drivers are measured against
+				if !under(imp, client) || under(p.ImportPath, "parley/bench/floor") { // the benchmark baseline for drivers
 					continue
 				}
 				seen[client] = true
 				if p.ImportPath != "parley/"+driver {
-					t.Errorf("%s imports %s: its types stay in %s", p.ImportPath, imp, driver)
+					t.Errorf("%s imports %s, which only %s may import", p.ImportPath, imp, driver)
 				}
 			}
 		}
 	}
 	for client := range behind {
 		if !seen[client] {
-			t.Errorf("the rule for %s is about no package", client)
+			t.Errorf("the rule for %s matches no package", client)
 		}
 	}
 }
 
-// TestNobodyStandsOnTheRoof: app puts the other folders together, so none of them needs it.
+// TestNobodyStandsOnTheRoof checks that the packages that app assembles do not import app.
 func TestNobodyStandsOnTheRoof(t *testing.T) {
 	for _, p := range packages(t) {
 		if slices.ContainsFunc([]string{"app", "cmd", "chaos", "bench"}, func(dir string) bool { return under(p.ImportPath, "parley/"+dir) }) {
@@ -160,14 +157,14 @@ func TestNobodyStandsOnTheRoof(t *testing.T) {
 		}
 		for _, imp := range p.Imports {
 			if under(imp, "parley/app") {
-				t.Errorf("%s imports %s: it would import itself", p.ImportPath, imp)
+				t.Errorf("%s imports %s: app depends on the other packages, not the reverse", p.ImportPath, imp)
 			}
 		}
 	}
 }
 
-// TestNobodyImportsWhatBreaksAndMeasures: drills and benchmarks look at the product
-// from outside, and must be free to change without it.
+// TestNobodyImportsWhatBreaksAndMeasures checks that the product does not import drills or
+// benchmarks. They test it from outside and must be able to change independently.
 func TestNobodyImportsWhatBreaksAndMeasures(t *testing.T) {
 	for _, p := range packages(t) {
 		if under(p.ImportPath, "parley/chaos") || under(p.ImportPath, "parley/bench") || under(p.ImportPath, "parley/cmd") {
@@ -175,7 +172,7 @@ func TestNobodyImportsWhatBreaksAndMeasures(t *testing.T) {
 		}
 		for _, imp := range p.Imports {
 			if under(imp, "parley/chaos") || under(imp, "parley/bench") {
-				t.Errorf("%s imports %s: drills and benchmarks stand outside", p.ImportPath, imp)
+				t.Errorf("%s imports %s: the product must not depend on drills or benchmarks", p.ImportPath, imp)
 			}
 		}
 	}

@@ -16,7 +16,7 @@ import (
 	"parley/internal/topology"
 )
 
-// cluster is a Parley of one region and two cells, which tells how it is.
+// cluster is a dev cluster with one region and two cells that exports metrics.
 type cluster struct {
 	devcluster.Info
 	file string // its dev.json
@@ -27,7 +27,7 @@ func start(t *testing.T) cluster {
 	dir := t.TempDir()
 	ctx, stop := context.WithCancel(t.Context())
 	out, in := io.Pipe()
-	var log bytes.Buffer // read once the cluster has ended
+	var log bytes.Buffer // read only after the cluster has stopped
 	ended := make(chan int, 1)
 	go func() {
 		ended <- cli.Run(ctx, []string{"dev", "--admin", "--data", dir, "--port-base", "0", "--regions", "eu"}, strings.NewReader(""), in, &log)
@@ -43,7 +43,7 @@ func start(t *testing.T) cluster {
 	lines := bufio.NewScanner(out)
 	for lines.Scan() && !strings.Contains(lines.Text(), "Parley is up") {
 	}
-	go func() { _, _ = io.Copy(io.Discard, out) }() // until the cluster ends
+	go func() { _, _ = io.Copy(io.Discard, out) }() // until the cluster stops
 	c := cluster{file: filepath.Join(dir, devcluster.InfoFile)}
 	var err error
 	if c.Info, err = devcluster.LoadInfo(c.file); err != nil {
@@ -52,7 +52,7 @@ func start(t *testing.T) cluster {
 	return c
 }
 
-// run runs a command of an operator.
+// run runs an operator command.
 func (c cluster) run(t *testing.T, args ...string) (code int, said string) {
 	t.Helper()
 	var out bytes.Buffer
@@ -60,8 +60,8 @@ func (c cluster) run(t *testing.T, args ...string) (code int, said string) {
 	return code, out.String()
 }
 
-// move has the first workspace change cells. On a machine that has much else to do it may stay, and is
-// moved again.
+// move moves the first workspace to the other cell. It retries because a move can abort on a
+// heavily loaded machine.
 func (c cluster) move(t *testing.T) {
 	t.Helper()
 	ws := c.Workspaces[0]
@@ -86,7 +86,7 @@ func eventually(t *testing.T, what string, is func() bool) {
 			return
 		}
 	}
-	t.Fatalf("not after %s: %s", patience, what)
+	t.Fatalf("timed out after %s waiting for: %s", patience, what)
 }
 
 func get(t *testing.T, url string) string {

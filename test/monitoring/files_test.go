@@ -14,7 +14,7 @@ const (
 	runbooks = "../../docs/runbooks"
 )
 
-// question is an expression of PromQL, and where it is asked.
+// question is a PromQL expression and where it is used.
 type question struct{ where, expr string }
 
 type rule struct {
@@ -44,7 +44,7 @@ func rules(t *testing.T) (out []rule) {
 	return out
 }
 
-// dashboards are what their panels and variables ask.
+// dashboards returns the queries of all dashboard panels and variables.
 func dashboards(t *testing.T) (out []question) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "dashboards", "*.json"))
@@ -80,7 +80,7 @@ func dashboards(t *testing.T) (out []question) {
 	return out
 }
 
-// questions are all that is asked.
+// questions returns the queries of all dashboards and rules.
 func questions(t *testing.T) []question {
 	t.Helper()
 	out := dashboards(t)

@@ -7,14 +7,14 @@ import (
 )
 
 var (
-	// metric is a name that a role exports or a rule records, with the labels that it is asked by.
+	// metric matches the name of an exported or recorded metric and its label matchers.
 	metric = regexp.MustCompile(`\b((?:parley|process|go)[_:][a-z0-9_:]+)(?:\{([^}]*)\})?`)
 	label  = regexp.MustCompile(`([a-z_]+)\s*(?:=|!)`)
 	sample = regexp.MustCompile(`(?m)^([a-z][a-z0-9_]*)(?:\{(.*)\})? \S+$`)
 )
 
-// TestMetrics_AllThatIsAskedForExists has a cluster live through what its metrics are about, and looks for
-// each metric and label of rules and dashboards in what the roles tell.
+// TestMetrics_AllThatIsAskedForExists exercises a cluster and checks that its roles export every
+// metric and label that the rules and dashboards use.
 func TestMetrics_AllThatIsAskedForExists(t *testing.T) {
 	c := start(t)
 	get(t, c.Edges[0].URL+"/healthz")
@@ -22,7 +22,7 @@ func TestMetrics_AllThatIsAskedForExists(t *testing.T) {
 	if code, said := c.run(t, "cell", "create", "eu-9", "--region", "eu"); code != 0 {
 		t.Fatal(said)
 	}
-	c.tells(t, 1, `parley_control_cell_silent{cell="eu-9"} 1`) // nobody runs it
+	c.tells(t, 1, `parley_control_cell_silent{cell="eu-9"} 1`) // this cell has no process
 	c.tells(t, 1, `parley_control_cell_silent{cell="eu-1"} 0`)
 	c.tells(t, 1, `parley_control_etcd_full{region="eu"} 0`)
 	c.tells(t, 3, `parley_workspace_pause_seconds{cause="move",workspace="`+string(c.Workspaces[0].ID)+`"}`)
@@ -37,19 +37,19 @@ func TestMetrics_AllThatIsAskedForExists(t *testing.T) {
 		for _, m := range metric.FindAllStringSubmatch(q.expr, -1) {
 			labels, ok := has[m[1]]
 			if !ok {
-				t.Errorf("%s asks for %s, which nobody exports", q.where, m[1])
+				t.Errorf("%s queries %s, which no role exports", q.where, m[1])
 				continue
 			}
 			for _, l := range label.FindAllStringSubmatch(m[2], -1) {
 				if !labels[l[1]] {
-					t.Errorf("%s asks for %s by %s, which it has not", q.where, m[1], l[1])
+					t.Errorf("%s queries %s by nonexistent label %s", q.where, m[1], l[1])
 				}
 			}
 		}
 	}
 }
 
-// tells waits until so many roles tell of something.
+// tells waits until exactly the given number of roles export a sample.
 func (c cluster) tells(t *testing.T, roles int, what string) {
 	t.Helper()
 	eventually(t, what, func() bool {
@@ -63,14 +63,14 @@ func (c cluster) tells(t *testing.T, roles int, what string) {
 	})
 }
 
-// metrics are the labels of all that the roles tell, by metric.
+// metrics returns the label names of every exported metric.
 func (c cluster) metrics(t *testing.T) map[string]map[string]bool {
 	t.Helper()
 	has := map[string]map[string]bool{}
 	for _, r := range c.Admin {
 		for _, m := range sample.FindAllStringSubmatch(get(t, r.URL+"/metrics"), -1) {
 			if has[m[1]] == nil {
-				has[m[1]] = map[string]bool{"job": true, "instance": true, "region": true, "cell": true} // of targets/
+				has[m[1]] = map[string]bool{"job": true, "instance": true, "region": true, "cell": true} // scrape target labels; see targets/
 			}
 			for _, l := range label.FindAllStringSubmatch(m[2], -1) {
 				has[m[1]][l[1]] = true

@@ -13,7 +13,8 @@ import (
 
 const runbookLinesMax = 40
 
-// TestRunbooks_EachAlertHasOne: short, begun with a command, and none for an alert that is no more.
+// TestRunbooks_EachAlertHasOne checks that every alert has a short runbook that starts with a
+// command, and that every runbook has an alert.
 func TestRunbooks_EachAlertHasOne(t *testing.T) {
 	of := map[string]string{}
 	for _, r := range rules(t) {
@@ -43,15 +44,15 @@ func TestRunbooks_EachAlertHasOne(t *testing.T) {
 	}
 	for _, f := range all {
 		if of[f.Name()] == "" {
-			t.Errorf("no alert leads to %s", f.Name())
+			t.Errorf("no alert links to %s", f.Name())
 		}
 	}
 }
 
-// typed is a command of ours in a runbook, with the words before its first argument or flag.
+// typed matches a parley command in a runbook, up to its first argument or flag.
 var typed = regexp.MustCompile("(?m)(?:^|`)parley((?: [a-z][a-z-]*)+)")
 
-// TestRunbooks_CommandsExist: each command that a runbook has people type is one.
+// TestRunbooks_CommandsExist checks that every parley command in the runbooks exists.
 func TestRunbooks_CommandsExist(t *testing.T) {
 	files, err := filepath.Glob(filepath.Join(runbooks, "*.md"))
 	if err != nil {

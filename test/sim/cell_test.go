@@ -32,17 +32,17 @@ import (
 )
 
 const (
-	servers  = 3 // of a cell
+	servers  = 3 // per cell
 	gateways = 2
 )
 
-// cell is a cell of a world: its stores, and what its process makes of them.
+// cell is a simulated cell: its stores and its current process.
 type cell struct {
 	*world
 
 	id     topology.CellID
 	number int
-	joined bool // servers write for many shards at once
+	joined bool // servers batch several shards into one write
 	store  *weakStore
 	db     *pebbledb.DB
 	marks  readstate.Store
@@ -50,7 +50,7 @@ type cell struct {
 	*process
 }
 
-// process is what a cell forgets when it falls dead.
+// process is the in-memory state that a cell loses in a crash.
 type process struct {
 	cached   *directory.Cache
 	readers  *replica.Readers
@@ -94,10 +94,10 @@ func (c *cell) newProcess() *process {
 	return p
 }
 
-// host is a gateway's, from 1; the rest of the process is at 0.
+// host returns the address of gateway i, counting from 1. The rest of the process uses host 0.
 func (c *cell) host(i int) string { return fmt.Sprintf("10.1.%d.%d", c.number, i) }
 
-// hosts are all of them.
+// hosts returns all of the cell's addresses.
 func (c *cell) hosts() (hs []string) {
 	for i := range gateways + 1 {
 		hs = append(hs, c.host(i))
@@ -128,7 +128,7 @@ func (c *cell) startAll() {
 	}
 }
 
-// crash has the whole process fall dead, and begin anew after a while.
+// crash crashes the whole process and restarts it after the given downtime.
 func (c *cell) crash(away time.Duration) {
 	c.world.crash(string(c.id))
 	time.Sleep(away)
@@ -137,7 +137,7 @@ func (c *cell) crash(away time.Duration) {
 }
 
 func (c *cell) carryMoves(ctx context.Context, ready func()) error {
-	defer func() { _ = c.requests.Close() }() // nothing is under way
+	defer func() { _ = c.requests.Close() }() // no requests are in flight
 	return c.orders.Run(ctx, ready)
 }
 
@@ -159,7 +159,7 @@ func (c *cell) startServer(id topology.ServerID) {
 	p.drain = s.Drain
 }
 
-// tap writes down what a server had confirmed.
+// tap returns a hook that records a server's committed changes in the history.
 func (c *cell) tap(id topology.ServerID) func(topology.ChannelRef, topology.Token, []change.Change, bool) {
 	return func(ch topology.ChannelRef, t topology.Token, cs []change.Change, recovered bool) {
 		state := ""

@@ -33,10 +33,10 @@ const (
 	ctlPort  = 5
 	callers  = 4
 	callMax  = 20 * time.Second
-	callGap  = 4 * time.Second // between two calls of a caller, at most
+	callGap  = 4 * time.Second // maximum delay between a caller's requests
 )
 
-// council is the control plane's nodes.
+// council is a simulated control plane cluster.
 type council struct {
 	*parts
 	ca    *pki.Authority
@@ -44,7 +44,7 @@ type council struct {
 	dir   string
 	peers []controlplane.Peer
 	web   *http.Transport
-	stale bool // callers take what the node they ask has: what linearizable reads are for
+	stale bool // callers use stale reads instead of linearizable ones
 }
 
 func nodeID(i int) string   { return fmt.Sprintf("n%d", i+1) }
@@ -71,7 +71,7 @@ func newCouncil(t *testing.T, seed uint64) *council {
 		c.web.CloseIdleConnections()
 		c.stopAll()
 	})
-	var all sync.WaitGroup // none is ready before there is a leader
+	var all sync.WaitGroup // no node is ready until a leader is elected
 	for i := range nodes {
 		all.Go(func() { c.startNode(i) })
 	}
@@ -103,13 +103,13 @@ type deed struct {
 	began, end time.Time // end zero: the outcome is unknown
 }
 
-// look is one reading of the list.
+// look is one read of the token list.
 type look struct {
 	began, end time.Time
 	names      map[string]bool
 }
 
-// ledger is what all callers did and saw.
+// ledger is the history of all callers' writes and reads.
 type ledger struct {
 	mu      sync.Mutex
 	changes []deed
@@ -122,7 +122,7 @@ func (l *ledger) add(c deed) {
 	l.changes = append(l.changes, c)
 }
 
-// call has a caller create, revoke and list tokens at any node until ctx ends.
+// call creates, revokes and lists tokens on random nodes until ctx is done.
 func (c *council) call(ctx context.Context, caller int, r *rand.Rand, l *ledger) {
 	ids := map[string]string{}
 	for n := 0; ctx.Err() == nil; n++ {
@@ -157,8 +157,8 @@ func (c *council) call(ctx context.Context, caller int, r *rand.Rand, l *ledger)
 	}
 }
 
-// readTokens reads the whole list, page by page: each page is as fresh as its call, so
-// only lists of one page are one reading.
+// readTokens reads the token list and records the result. The list must fit in one page, because
+// separate pages do not form an atomic read.
 func (c *council) readTokens(ctx context.Context, at controlv1connect.ControlServiceClient, l *ledger) {
 	seen := look{began: time.Now(), names: map[string]bool{}}
 	req := connect.NewRequest(&controlv1.ListOperatorTokensRequest{Page: &controlv1.Page{Size: pageMax}})
@@ -170,7 +170,7 @@ func (c *council) readTokens(ctx context.Context, at controlv1connect.ControlSer
 		return
 	}
 	if res.Msg.GetNextPageToken() != "" {
-		c.t.Errorf("more than %d tokens live", pageMax)
+		c.t.Errorf("more than %d tokens exist", pageMax)
 	}
 	seen.end = time.Now()
 	for _, t := range res.Msg.GetTokens() {
@@ -183,9 +183,9 @@ func (c *council) readTokens(ctx context.Context, at controlv1connect.ControlSer
 
 const pageMax = 500
 
-// wrong is the first reading that no order of the changes explains: a token that
-// is missing though it was created before and not revoked, or there though nobody
-// created it or its revocation had ended.
+// wrong returns an error for the first read that is not linearizable: it lacks a token that was
+// created earlier and not revoked, or it includes one that was never created or was already
+// revoked.
 func (l *ledger) wrong() error {
 	created, revoked := map[string]deed{}, map[string]deed{}
 	for _, c := range l.changes {
@@ -199,7 +199,7 @@ func (l *ledger) wrong() error {
 		for name := range k.names {
 			c, ok := created[name]
 			if !ok && name != "bootstrap" || ok && c.began.After(k.end) {
-				return fmt.Errorf("at %s a list has %s, which nobody had created", k.began.Format(time.TimeOnly), name)
+				return fmt.Errorf("at %s a list has %s, which had not been created", k.began.Format(time.TimeOnly), name)
 			}
 			if r, ok := revoked[name]; ok && !r.end.IsZero() && r.end.Before(k.began) {
 				return fmt.Errorf("at %s a list has %s, which was revoked at %s", k.began.Format(time.TimeOnly), name, r.end.Format(time.TimeOnly))
@@ -216,11 +216,12 @@ func (l *ledger) wrong() error {
 	return l.back()
 }
 
-// back is the first reading that goes back behind one that had ended before it.
+// back returns an error for the first read that sees older state than a read that completed before
+// it.
 func (l *ledger) back() error {
 	slices.SortFunc(l.looks, func(a, b look) int { return a.end.Compare(b.end) })
-	first, last := map[string]time.Time{}, map[string]time.Time{} // seen there: first end, last end
-	gone := map[string]time.Time{}                                // seen gone after it was there
+	first, last := map[string]time.Time{}, map[string]time.Time{} // end times of the first and last reads that included the token
+	gone := map[string]time.Time{}                                // end time of the first later read without it
 	for _, k := range l.looks {
 		for name := range k.names {
 			if at, ok := gone[name]; ok && at.Before(k.began) {
@@ -240,16 +241,16 @@ func (l *ledger) back() error {
 	return nil
 }
 
-// councilFaults break nodes, and what is between them.
+// councilFaults returns the node and network faults for the control plane.
 func councilFaults() []func(c *council, r *rand.Rand) {
 	return []func(c *council, r *rand.Rand){
-		func(c *council, r *rand.Rand) { // a node falls dead
+		func(c *council, r *rand.Rand) { // a node crashes
 			i := r.IntN(nodes)
 			c.stop(nodeID(i), failpoint.ErrCrash)
 			time.Sleep(while(r, time.Second, 30*time.Second))
 			c.startNode(i)
 		},
-		func(c *council, r *rand.Rand) { // a node is alone
+		func(c *council, r *rand.Rand) { // a node is isolated
 			i := r.IntN(nodes)
 			var heal []func()
 			for j := range nodes {
@@ -262,16 +263,16 @@ func councilFaults() []func(c *council, r *rand.Rand) {
 				h()
 			}
 		},
-		func(c *council, r *rand.Rand) { // one way between two is cut
+		func(c *council, r *rand.Rand) { // one-way partition between two nodes
 			i := r.IntN(nodes)
 			heal := c.net.cutOff(nodeHost(i), nodeHost((i+1+r.IntN(nodes-1))%nodes))
 			time.Sleep(while(r, time.Second, 30*time.Second))
 			heal()
 		},
-		func(c *council, r *rand.Rand) { // leadership is handed over
+		func(c *council, r *rand.Rand) { // leadership transfer
 			ctx, cancel := context.WithTimeout(context.Background(), callMax)
 			defer cancel()
-			_, _ = c.client(r.IntN(nodes)).TransferLeader(ctx, connect.NewRequest(&controlv1.TransferLeaderRequest{})) // or not
+			_, _ = c.client(r.IntN(nodes)).TransferLeader(ctx, connect.NewRequest(&controlv1.TransferLeaderRequest{})) // allowed to fail
 		},
 		func(c *council, r *rand.Rand) { // the disk of a node stalls
 			undo, err := failpoint.Set(failpoint.Order{Name: failpoint.RaftAppend, Of: nodeID(r.IntN(nodes)), Do: "block"})
@@ -279,7 +280,7 @@ func councilFaults() []func(c *council, r *rand.Rand) {
 			time.Sleep(while(r, time.Second, 20*time.Second))
 			undo()
 		},
-		func(c *council, r *rand.Rand) { // everybody is away
+		func(c *council, r *rand.Rand) { // all nodes crash
 			for i := range nodes {
 				c.stop(nodeID(i), failpoint.ErrCrash)
 			}
@@ -293,7 +294,7 @@ func councilFaults() []func(c *council, r *rand.Rand) {
 	}
 }
 
-// govern plays a control plane under faults and says what was wrong.
+// govern simulates a control plane under faults and returns the first consistency violation.
 func govern(t *testing.T, seed uint64, lasts time.Duration, stale bool) (wrong error) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -315,13 +316,13 @@ func govern(t *testing.T, seed uint64, lasts time.Duration, stale bool) (wrong e
 		time.Sleep(stateMax)
 		cancel()
 		all.Wait()
-		for i := range nodes { // in the end all answer, and alike
+		for i := range nodes { // all nodes must eventually respond and agree
 			end, stop := context.WithTimeout(context.Background(), callMax)
 			before := len(l.looks)
 			c.readTokens(end, c.client(i), &l)
 			stop()
 			if len(l.looks) == before {
-				t.Errorf("%s does not answer, a minute after the last fault", nodeID(i))
+				t.Errorf("%s is not responding a minute after the last fault", nodeID(i))
 			}
 		}
 		done := 0
@@ -331,7 +332,7 @@ func govern(t *testing.T, seed uint64, lasts time.Duration, stale bool) (wrong e
 			}
 		}
 		if done*3 < len(l.changes)*2 || len(l.looks) < int(lasts/time.Minute) {
-			t.Errorf("of %d changes %d were done, and %d lists read: too few to mean anything", len(l.changes), done, len(l.looks))
+			t.Errorf("too few operations for a meaningful check: %d writes, %d successful, %d reads", len(l.changes), done, len(l.looks))
 		}
 		t.Logf("%d changes, %d lists", len(l.changes), len(l.looks))
 		wrong = l.wrong()
@@ -341,8 +342,8 @@ func govern(t *testing.T, seed uint64, lasts time.Duration, stale bool) (wrong e
 	return wrong
 }
 
-// TestControl_IsOneForHours changes leaders, cuts nodes off, lets them fall dead
-// and stalls their disks, for simulated hours: what callers see is one list.
+// TestControl_IsOneForHours checks that the control plane stays linearizable through simulated
+// hours of leader changes, partitions, crashes and disk stalls.
 func TestControl_IsOneForHours(t *testing.T) {
 	for seed := range uint64(seeds(t, 1)) {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
@@ -353,8 +354,8 @@ func TestControl_IsOneForHours(t *testing.T) {
 	}
 }
 
-// TestControl_StaleReadsAreNoticed: without the reading of the leader's term the
-// same callers see the past.
+// TestControl_StaleReadsAreNoticed checks that the same workload detects stale data when reads skip
+// the leadership check.
 func TestControl_StaleReadsAreNoticed(t *testing.T) {
 	const tries = 5
 	for seed := range uint64(tries) {
@@ -363,5 +364,5 @@ func TestControl_StaleReadsAreNoticed(t *testing.T) {
 			return
 		}
 	}
-	t.Error(errors.New("nobody noticed"))
+	t.Error(errors.New("no stale read was detected"))
 }

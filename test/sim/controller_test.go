@@ -19,10 +19,10 @@ import (
 	"parley/migration"
 )
 
-// controller is the control plane as far as moves need it: the real driver, its orders and the
-// real state. In place of Raft, which TestControl has, stands its promise: an entry is applied
-// once and for good, also if its leader dies before it hears of that, and who leads no more
-// records nothing. What a leader knows besides goes with it.
+// controller is the part of the control plane that moves need: the real driver, its commands to
+// cells and the real state machine. Raft, which the TestControl tests cover, is replaced by its
+// guarantees: an entry is applied durably and exactly once, even if the leader crashes before it
+// learns the result, and a deposed leader commits nothing. A leader's other state is lost with it.
 type controller struct {
 	w *world
 
@@ -30,14 +30,14 @@ type controller struct {
 	rnd   *rand.Rand
 	state *state.State
 	term  int
-	grown chan struct{} // closed and renewed by each entry
+	grown chan struct{} // closed and replaced after each entry
 }
 
 const (
 	controllerName = "controller"
 	controllerHost = "10.0.3.1"
-	// recordTakes is how long an entry takes at most until most nodes have it, and after that
-	// until its leader knows.
+	// recordTakes is the maximum latency for an entry to reach a quorum, and again for the leader
+	// to learn that it has.
 	recordTakes = 3 * time.Millisecond
 )
 
@@ -52,10 +52,10 @@ func newController(w *world, seed uint64) *controller {
 	return c
 }
 
-// put is an operator's entry.
+// put applies an entry on behalf of an operator.
 func (c *controller) put(t state.Type, body any) { must(c.w.t, c.apply(0, t, body)) }
 
-// apply puts an entry into the log, unless a leader wants to that leads no more.
+// apply commits an entry unless it comes from a deposed leader.
 func (c *controller) apply(term int, t state.Type, body any) error {
 	e, err := state.NewEntry(t, time.Now(), body)
 	must(c.w.t, err)
@@ -74,7 +74,7 @@ func (c *controller) apply(term int, t state.Type, body any) error {
 	return err
 }
 
-// start has another leader take over, and gives its name.
+// start starts a new leader and returns its name.
 func (c *controller) start() (name string) {
 	c.mu.Lock()
 	c.term++
@@ -85,7 +85,7 @@ func (c *controller) start() (name string) {
 	requests := link.NewRequests(id.Client(pki.RoleGateway), c.w.net.of(controllerHost))
 	l.MoveOrders = controlplane.NewMoveOrders(requests, c.w.leases.gateways)
 	c.w.start(name, func(ctx context.Context, ready func()) error {
-		defer func() { _ = requests.Close() }() // nothing is under way
+		defer func() { _ = requests.Close() }() // no requests are in flight
 		ready()
 		migration.NewDriver(l, c.w.log).Run(ctx)
 		return nil
@@ -93,7 +93,7 @@ func (c *controller) start() (name string) {
 	return name
 }
 
-// leader implements migration.World for as long as it leads.
+// leader implements migration.World for one term.
 type leader struct {
 	*controller
 	*controlplane.MoveOrders
@@ -115,7 +115,8 @@ func (c *controller) Moves(do func(all map[uint64]migration.Move)) (changed <-ch
 	return c.grown
 }
 
-// Record implements migration.World. Whoever falls dead in the middle may have recorded it.
+// Record implements migration.World. The entry may be committed even if the leader crashes during
+// the call.
 func (l *leader) Record(ctx context.Context, a migration.Advance) error {
 	l.othersTake()
 	if ctx.Err() != nil {
@@ -126,7 +127,7 @@ func (l *leader) Record(ctx context.Context, a migration.Advance) error {
 	return err
 }
 
-// othersTake waits for as long as most nodes need.
+// othersTake simulates the quorum latency.
 func (l *leader) othersTake() {
 	l.mu.Lock()
 	d := time.Duration(l.rnd.Int64N(int64(recordTakes)))
@@ -134,7 +135,7 @@ func (l *leader) othersTake() {
 	time.Sleep(d)
 }
 
-// publish tells edges where the workspace is, some time after it is decided.
+// publish sends the workspace's route to the edges shortly after each commit.
 func (l *leader) publish(ctx context.Context, ready func()) error {
 	ready()
 	for {
@@ -149,14 +150,14 @@ func (l *leader) publish(ctx context.Context, ready func()) error {
 	}
 }
 
-// placed is the workspace's record.
+// placed returns the workspace's record and a channel that the next entry closes.
 func (c *controller) placed() (state.Workspace, <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.state.Workspaces[string(acme.Workspace)], c.grown
 }
 
-// begin has the workspace move to the other cell.
+// begin starts moving the workspace to the other cell.
 func (c *controller) begin() migration.Move {
 	ws, _ := c.placed()
 	to := c.w.cells[0].id
@@ -175,7 +176,7 @@ func (c *controller) newest() (m migration.Move, changed <-chan struct{}) {
 	return m, c.grown
 }
 
-// await waits until the newest move is as it should be, for so long at most.
+// await waits until the newest move satisfies the predicate or the timeout expires.
 func (c *controller) await(most time.Duration, is func(migration.Move) bool) (migration.Move, bool) {
 	late := time.NewTimer(most)
 	defer late.Stop()

@@ -44,18 +44,18 @@ func skipMutantsIfShort(t *testing.T) {
 	}
 }
 
-// fault breaks something for a while and mends it.
+// fault injects a temporary failure and then undoes it.
 type fault struct {
 	name string
 	do   func(c *cell, r *rand.Rand)
 }
 
-// while is a random time.
+// while returns a random duration in [from, to).
 func while(r *rand.Rand, from, to time.Duration) time.Duration {
 	return from + time.Duration(r.Int64N(int64(to-from)))
 }
 
-// takeovers are faults after which shards have another owner.
+// takeovers returns faults that change shard ownership.
 func takeovers() []fault {
 	return []fault{
 		{"a server stands still", func(c *cell, r *rand.Rand) { c.pause(r, false) }},
@@ -78,8 +78,8 @@ func takeovers() []fault {
 	}
 }
 
-// ghosts are writes of an owner that arrive when the next one has begun, and the
-// one after it takes over: what they leave above the next one's must be dead.
+// ghosts returns a fault that delays an owner's writes until its successor has started writing, and
+// then fails over to a third owner. Late rows above the successor's must stay invisible.
 func ghosts() []fault {
 	return []fault{{"writes are late, and owners change twice", func(c *cell, r *rand.Rand) {
 		still := func(id topology.ServerID) failpoint.Order {
@@ -90,18 +90,18 @@ func ghosts() []fault {
 		c.set(still(c.store.owner(firstRoom)), func() {
 			select {
 			case <-g.first:
-			case <-time.After(leaseMax): // nobody wrote to it
+			case <-time.After(leaseMax): // the new owner received no writes
 			}
 			c.set(still(c.store.owner(firstRoom)), func() {
 				close(g.late)
-				time.Sleep(while(r, 2*time.Second, 4*time.Second)) // longer than a ping: another takes over
+				time.Sleep(while(r, 2*time.Second, 4*time.Second)) // longer than a ping, so another server takes over
 			})
 		})
 		open()
 	}}}
 }
 
-// moves are faults after which sessions are at another gateway, or edge.
+// moves returns faults that make sessions fail over to another gateway or edge.
 func moves() []fault {
 	return []fault{
 		{"a gateway falls dead", func(c *cell, r *rand.Rand) {
@@ -135,7 +135,7 @@ func moves() []fault {
 	}
 }
 
-// allFaults are all there are.
+// allFaults returns every cell fault.
 func allFaults() []fault {
 	return append(append(append(takeovers(), ghosts()...), moves()...),
 		fault{"the weather is bad", func(c *cell, r *rand.Rand) {
@@ -173,7 +173,7 @@ func allFaults() []fault {
 
 func (c *cell) anyServer(r *rand.Rand) string { return string(c.serverID(r.IntN(servers))) }
 
-// set keeps an order while do runs.
+// set enables a failpoint while do runs.
 func (c *cell) set(o failpoint.Order, do func()) {
 	undo, err := failpoint.Set(o)
 	must(c.t, err)
@@ -183,7 +183,7 @@ func (c *cell) set(o failpoint.Order, do func()) {
 
 func (c *cell) during(d time.Duration, o failpoint.Order) { c.set(o, func() { time.Sleep(d) }) }
 
-// pause has a server stand still, longer or shorter than its lease.
+// pause stalls a server for a random time, which may exceed its lease TTL.
 func (c *cell) pause(r *rand.Rand, clock bool) {
 	id := c.anyServer(r)
 	d := while(r, time.Second, 3*leaseMax)

@@ -13,16 +13,16 @@ import (
 	"parley/internal/topology"
 )
 
-// guest is somebody who goes into a room and out again: the directory changes, too, while the
-// workspace moves.
+// guest is a user who repeatedly joins and leaves a channel, so that the directory also changes
+// during a move.
 type guest struct {
 	user  topology.UserID
 	room  topology.ChannelID
 	edges []*client.Client
-	in    bool // as it was told
+	in    bool // membership according to the last successful response
 }
 
-// invite makes a guest; leave ends its connections.
+// invite creates a guest. Calling leave closes its connections.
 func (w *world) invite() (g *guest, leave func()) {
 	g = &guest{user: "Uguest", room: firstRoom.Channel}
 	_, err := w.cells[0].cached.PutUsers(context.Background(), acme, []directory.User{{ID: g.user, Name: "guest"}})
@@ -39,7 +39,7 @@ func (w *world) invite() (g *guest, leave func()) {
 	}
 }
 
-// wander has the guest come and go for a while, until what was under way is answered.
+// wander joins and leaves the channel for duration d, retrying each request until it succeeds.
 func (g *guest) wander(d time.Duration) {
 	for began := time.Now(); time.Since(began) < d; time.Sleep(5 * time.Millisecond) {
 		for try := 0; !g.turn(g.edges[try%len(g.edges)]); try++ {
@@ -48,7 +48,7 @@ func (g *guest) wander(d time.Duration) {
 	}
 }
 
-// turn has the guest come, or go.
+// turn toggles the guest's membership and reports whether the request succeeded.
 func (g *guest) turn(c *client.Client) (done bool) {
 	do := c.Join
 	if g.in {
@@ -63,8 +63,8 @@ func (g *guest) turn(c *client.Client) (done bool) {
 	return true
 }
 
-// check compares what the guest was told last with the directory, and that with the room's log, in
-// which it has come and gone by turns.
+// check verifies that the guest's last response, the directory and the channel log agree on its
+// membership, and that joins and leaves alternate in the log.
 func (g *guest) check(w *world) error {
 	home, place := w.home()
 	rows, err := home.store.Tail(context.Background(), topology.ChannelRef{Place: place, Channel: g.room}, 1, 1<<30)
@@ -77,19 +77,19 @@ func (g *guest) check(w *world) error {
 			continue
 		}
 		if in == (c.Kind == change.Joined) {
-			return fmt.Errorf("by rev %d the guest came, or went, for the second time", c.Rev)
+			return fmt.Errorf("guest joined or left twice in a row at rev %d", c.Rev)
 		}
 		in = c.Kind == change.Joined
 	}
 	row, member, err := home.rows.Member(context.Background(), place, g.room, g.user)
 	must(w.t, err)
 	if member != in || member != g.in || member && row.JoinedRev == 0 {
-		return fmt.Errorf("the guest is in the room by its log: %v, by the directory: %v, since rev %d, by what it was told: %v", in, member, row.JoinedRev, g.in)
+		return fmt.Errorf("inconsistent guest membership: log %v, directory %v (since rev %d), last response %v", in, member, row.JoinedRev, g.in)
 	}
 	return nil
 }
 
-// home is the cell that serves the workspace.
+// home returns the cell that serves the workspace.
 func (w *world) home() (*cell, topology.Place) {
 	for _, c := range w.cells {
 		row, err := c.rows.Workspace(context.Background(), acme.Workspace)

@@ -15,12 +15,12 @@ import (
 	"parley/regions"
 )
 
-// leaseMax is how long the registry believes in who fell silent.
+// leaseMax is the TTL of a registry lease.
 const leaseMax = 10 * time.Second
 
-// leases is the registry: who is in it, and until when it believes so.
+// leases is a fake registry that tracks registrations and their expiry.
 type leases struct {
-	tables []*regions.Table // one an edge: each hears for itself where a workspace is
+	tables []*regions.Table // one per edge, because each edge learns routes independently
 	keys   []token.Key
 
 	mu   sync.Mutex
@@ -29,7 +29,7 @@ type leases struct {
 	till map[topology.GatewayID]time.Time
 }
 
-// seat is a channel server of a cell.
+// seat identifies a channel server in a cell.
 type seat struct {
 	cell   topology.CellID
 	server topology.ServerID
@@ -45,7 +45,7 @@ func newLeases(keys ...token.Key) *leases {
 	return l
 }
 
-// publish tells all edges where a workspace is.
+// publish sends a route to all edges.
 func (l *leases) publish(r topology.Route) {
 	for _, t := range l.tables {
 		t.Prefer(r)
@@ -62,7 +62,7 @@ func (l *leases) fill() {
 	}
 }
 
-// run lets leases end.
+// run expires leases.
 func (l *leases) run(ctx context.Context, ready func()) error {
 	ready()
 	t := time.NewTicker(time.Second)
@@ -87,7 +87,7 @@ func (l *leases) run(ctx context.Context, ready func()) error {
 	}
 }
 
-// servers are a cell's.
+// servers returns a cell's registered channel servers.
 func (l *leases) servers(cell topology.CellID) (ids []topology.ServerID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -100,7 +100,7 @@ func (l *leases) servers(cell topology.CellID) (ids []topology.ServerID) {
 	return ids
 }
 
-// gateways are those of all cells.
+// gateways returns the registered gateways by cell.
 func (l *leases) gateways() map[topology.CellID][]regions.Gateway {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -112,8 +112,8 @@ func (l *leases) gateways() map[topology.CellID][]regions.Gateway {
 	return out
 }
 
-// hold renews a lease until ctx ends, then leaves unless the holder fell dead. A
-// part that is paused renews nothing.
+// hold renews a lease until ctx is done, then deregisters unless the holder crashed. A paused
+// component does not renew.
 func (l *leases) hold(ctx context.Context, of string, renew, leave func()) {
 	t := time.NewTicker(leaseMax / 3)
 	defer t.Stop()

@@ -29,23 +29,23 @@ type scenario struct {
 	lasts   time.Duration
 	mutants []string
 	faults  []fault
-	gap     time.Duration // between two faults, at most
-	speed   float64       // of the talk
+	gap     time.Duration // maximum delay between faults
+	speed   float64       // playback speed of the chat script
 	rooms   int
-	marks   time.Duration // between two of a person; 0 = as the swarm does
-	writes  time.Duration // of a disk, each; 0 = writeTakes
+	marks   time.Duration // interval between a user's read position updates; 0 = swarm default
+	writes  time.Duration // disk write latency; 0 = writeTakes
 }
 
 const (
 	people   = 8
-	talkGap  = 400 * time.Millisecond // between two lines
-	quietFor = 90 * time.Second       // at the end: longer than any repair takes
+	talkGap  = 400 * time.Millisecond // interval between messages
+	quietFor = 90 * time.Second       // final idle period, longer than any recovery
 )
 
-// firstRoom is a channel of every scenario.
+// firstRoom is a channel that exists in every scenario.
 var firstRoom = topology.ChannelRef{Place: acme, Channel: "C1"}
 
-// run breaks one thing after the other in a cell.
+// run injects random faults into one cell, one at a time.
 func (sc scenario) run(t *testing.T) check.Report {
 	t.Helper()
 	return sc.play(t, func(w *world, r *rand.Rand) {
@@ -58,7 +58,8 @@ func (sc scenario) run(t *testing.T) check.Report {
 	}, cellID)
 }
 
-// play has people talk in the first of some cells while something happens, and checks what they saw.
+// play runs a chat workload in the first cell while happens runs, and then checks the recorded
+// history.
 func (sc scenario) play(t *testing.T, happens func(*world, *rand.Rand), cells ...topology.CellID) (report check.Report) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -103,8 +104,8 @@ func (sc scenario) play(t *testing.T, happens func(*world, *rand.Rand), cells ..
 	return report
 }
 
-// lastWords ends the talk while every publish is lost: what was said last is
-// found by beacons, or not at all.
+// lastWords stops the workload while all publishes are dropped, so that only beacons can reveal the
+// last messages.
 func (w *world) lastWords(hush func()) {
 	undo, err := failpoint.Set(failpoint.Order{Name: failpoint.ChannelPublish, Do: "drop"})
 	must(w.t, err)
@@ -124,7 +125,7 @@ func (w *world) tokenOf(u topology.UserID) string {
 	return signed
 }
 
-// swarm seeds people and channels, and has them talk.
+// swarm seeds users and channels and returns a workload for them.
 func (w *world) swarm(sc scenario, rec *history.Recorder) *swarm.Swarm {
 	ctx, home := context.Background(), w.cells[0]
 	var users []directory.User
@@ -162,7 +163,7 @@ func (w *world) swarm(sc scenario, rec *history.Recorder) *swarm.Swarm {
 	return s
 }
 
-// verdict is a report in a line a check.
+// verdict formats a report with one line per check.
 func verdict(r check.Report) string {
 	var out []string
 	for _, c := range r.Checks {
@@ -172,8 +173,8 @@ func verdict(r check.Report) string {
 	return strings.Join(out, "\n")
 }
 
-// TestCell_KeepsItsPromisesForHours breaks everything that can break, for simulated
-// hours.
+// TestCell_KeepsItsPromisesForHours checks the invariants through simulated hours of every kind of
+// fault.
 func TestCell_KeepsItsPromisesForHours(t *testing.T) {
 	for seed := range uint64(seeds(t, 2)) {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
@@ -185,8 +186,7 @@ func TestCell_KeepsItsPromisesForHours(t *testing.T) {
 	}
 }
 
-// TestCell_LateWritesAreDead has owners change twice under a write that is late,
-// in one busy channel.
+// TestCell_LateWritesAreDead changes a busy channel's owner twice while a write is delayed.
 func TestCell_LateWritesAreDead(t *testing.T) {
 	for seed := range uint64(seeds(t, 1)) {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
@@ -198,8 +198,8 @@ func TestCell_LateWritesAreDead(t *testing.T) {
 	}
 }
 
-// TestCell_EachStepIsNeeded leaves out one step of the protocol at a time: the
-// same people, under faults that step is for, notice.
+// TestCell_EachStepIsNeeded disables one protocol step at a time and checks that the workload
+// detects a violation under the faults that the step protects against.
 func TestCell_EachStepIsNeeded(t *testing.T) {
 	skipMutantsIfShort(t)
 	for _, m := range []struct {
@@ -224,7 +224,7 @@ func TestCell_EachStepIsNeeded(t *testing.T) {
 					return
 				}
 			}
-			t.Errorf("nobody noticed in %d runs that %s", tries, m.mutant)
+			t.Errorf("no violation detected in %d runs with mutant %s", tries, m.mutant)
 		})
 	}
 }

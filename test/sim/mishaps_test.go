@@ -12,28 +12,28 @@ import (
 	"parley/migration"
 )
 
-// mishap is what may befall a move.
+// mishap is a fault injected during a move.
 type mishap struct {
 	name string
 	do   func(m *movement, r *rand.Rand)
 }
 
-// movement is a workspace on its way.
+// movement is a move in progress.
 type movement struct {
 	*world
 	control  *controller
 	from, to *cell
 }
 
-// allMishaps are all there are.
+// allMishaps returns every move fault.
 func allMishaps() []mishap {
 	return append(slices.Concat(crashes(), pauses(), cuts()), mishap{"an operator gives it up", func(m *movement, _ *rand.Rand) {
 		now, _ := m.control.newest()
-		_ = m.control.apply(0, state.AdvanceMove, migration.Advance{Workspace: now.Workspace, Number: now.Number, To: migration.Aborted}) // too late, perhaps
+		_ = m.control.apply(0, state.AdvanceMove, migration.Advance{Workspace: now.Workspace, Number: now.Number, To: migration.Aborted}) // it may be too late to abort
 	}})
 }
 
-// either is one of the two cells.
+// either returns the source or the target cell at random.
 func (m *movement) either(r *rand.Rand) *cell {
 	if r.IntN(2) == 0 {
 		return m.from
@@ -48,7 +48,7 @@ func edgeHosts() (hs []string) {
 	return hs
 }
 
-// crashes are mishaps after which somebody has forgotten what was not stored.
+// crashes returns faults in which a component loses its in-memory state.
 func crashes() []mishap {
 	return []mishap{
 		{"the old cell falls dead", func(m *movement, r *rand.Rand) { m.from.crash(while(r, 0, 3*time.Second)) }},
@@ -88,7 +88,7 @@ func crashes() []mishap {
 	}
 }
 
-// pauses are mishaps after which something comes late.
+// pauses returns faults that stall a component or delay writes.
 func pauses() []mishap {
 	return []mishap{
 		{"a cell stands still", func(m *movement, r *rand.Rand) {
@@ -113,7 +113,7 @@ func pauses() []mishap {
 	}
 }
 
-// cuts are mishaps of the network.
+// cuts returns network faults.
 func cuts() []mishap {
 	part := func(most time.Duration, sides func(m *movement, r *rand.Rand) (these, others []string)) func(*movement, *rand.Rand) {
 		return func(m *movement, r *rand.Rand) {
@@ -148,7 +148,7 @@ func cuts() []mishap {
 	}
 }
 
-// still has all of a cell's channel servers stand still for a while.
+// still stalls all of a cell's channel servers for duration d.
 func (c *cell) still(d time.Duration) {
 	for i := range servers {
 		undo, err := failpoint.Set(failpoint.Order{Name: failpoint.Everywhere, Of: string(c.serverID(i)), Do: "block"})

@@ -18,16 +18,17 @@ import (
 	"parley/migration"
 )
 
-// settleMax is how long a move may take after whatever befell it is over, with both cells' hearing of it.
+// settleMax is the timeout, after a fault ends, for a move to finish and for both cells to learn
+// the outcome.
 const settleMax = 90 * time.Second
 
-// moment is when something befalls a move: between two times after it came to a phase.
+// moment is a time window for injecting a fault, relative to the start of a move phase.
 type moment struct {
 	phase    migration.Phase
 	from, to time.Duration
 }
 
-// moments are the copying, the end of it, and the milliseconds in which the workspace changes hands.
+// moments returns windows that cover the copy phase, its end, and the few milliseconds of cutover.
 func moments() []moment {
 	return []moment{
 		{migration.Copying, 0, 3 * time.Second},
@@ -37,7 +38,7 @@ func moments() []moment {
 	}
 }
 
-// travel has people talk in a workspace that moves to and fro, and something befall each move.
+// travel moves a workspace back and forth under a chat workload and injects a fault into each move.
 func (sc scenario) travel(t *testing.T, moves int, mishaps []mishap) check.Report {
 	t.Helper()
 	sc.marks = time.Hour // see aside
@@ -62,9 +63,9 @@ func (sc scenario) travel(t *testing.T, moves int, mishaps []mishap) check.Repor
 	}, cellID, "eu-2")
 }
 
-// aside is what people do besides talking, until about when the workspace changes hands: each marks
-// once what it has read, so that a mark which is lost stays lost until the next move, and a guest
-// comes and goes.
+// aside runs additional user activity until about the time of cutover. Each user updates their read
+// position once, so that a lost update is not overwritten before the next move, and a guest joins
+// and leaves a channel.
 func (w *world) aside(g *guest, r *rand.Rand) *sync.WaitGroup {
 	var all sync.WaitGroup
 	for i := range people {
@@ -82,7 +83,7 @@ func (w *world) aside(g *guest, r *rand.Rand) *sync.WaitGroup {
 	return &all
 }
 
-// move begins a move, and has one mishap befall it, if there are any.
+// move starts a move and injects one of the given faults, if there are any.
 func (c *controller) move(r *rand.Rand, mishaps []mishap) {
 	m := c.begin()
 	if len(mishaps) == 0 {
@@ -100,12 +101,12 @@ func (w *world) cell(id string) *cell {
 	return w.cells[slices.IndexFunc(w.cells, func(c *cell) bool { return string(c.id) == id })]
 }
 
-// settle waits until the newest move is over, and one cell serves the workspace: the one that the
-// control plane names.
+// settle waits until the newest move has ended and only the cell that the control plane assigned
+// serves the workspace.
 func (c *controller) settle() error {
 	m, over := c.await(settleMax, migration.Move.Over)
 	if !over {
-		return fmt.Errorf("move %d is %s for ever", m.Number, m.Phase)
+		return fmt.Errorf("move %d is stuck in phase %s", m.Number, m.Phase)
 	}
 	var err error
 	for began := time.Now(); time.Since(began) < settleMax; time.Sleep(10 * time.Millisecond) {
@@ -116,7 +117,7 @@ func (c *controller) settle() error {
 	return err
 }
 
-// served reports who serves the workspace and should not, or the other way round.
+// served returns an error if a cell serves the workspace when it should not, or vice versa.
 func (c *controller) served() error {
 	placed, _ := c.placed()
 	for _, cell := range c.w.cells {
@@ -133,8 +134,8 @@ func (c *controller) served() error {
 	return nil
 }
 
-// TestMoves_KeepTheirPromises moves a workspace to and fro while people talk in it, and has
-// something befall each move.
+// TestMoves_KeepTheirPromises checks the invariants while a workspace moves back and forth under
+// load, with a fault in each move.
 func TestMoves_KeepTheirPromises(t *testing.T) {
 	for seed := range uint64(seeds(t, 4)) {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
@@ -146,10 +147,11 @@ func TestMoves_KeepTheirPromises(t *testing.T) {
 	}
 }
 
-// TestMoves_EachStepIsNeeded leaves out one step of a move at a time: people who are busy notice.
+// TestMoves_EachStepIsNeeded disables one step of a move at a time and checks that a heavy workload
+// detects a violation.
 func TestMoves_EachStepIsNeeded(t *testing.T) {
 	skipMutantsIfShort(t)
-	const slow = 40 * time.Millisecond // writes that are under way longer than it takes to ask for the channels' ends
+	const slow = 40 * time.Millisecond // keeps writes in flight for longer than it takes to query the channel heads
 	for _, m := range []struct {
 		mutant string
 		writes time.Duration
@@ -165,9 +167,9 @@ func TestMoves_EachStepIsNeeded(t *testing.T) {
 	} {
 		t.Run(m.mutant, func(t *testing.T) {
 			if m.mutant == failpoint.WriteClosing && *seedsFlag == 0 {
-				t.Skip("it takes minutes until somebody meets it: -seeds looks for it, too")
+				t.Skip("detecting this mutant takes minutes; pass -seeds to run it")
 			}
-			const tries = 24 // a step that nobody needs takes them all
+			const tries = 24 // only an undetected mutant uses all attempts
 			for seed := range uint64(tries) {
 				sc := scenario{seed: seed, writes: m.writes, speed: 20, rooms: 1, mutants: []string{m.mutant}}
 				if r := sc.travel(t, m.moves, nil); r.Verdict() == check.Violated {
@@ -175,7 +177,7 @@ func TestMoves_EachStepIsNeeded(t *testing.T) {
 					return
 				}
 			}
-			t.Errorf("nobody noticed in %d runs that %s", tries, m.mutant)
+			t.Errorf("no violation detected in %d runs with mutant %s", tries, m.mutant)
 		})
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"parley/internal/network"
 )
 
-// wires is the network of a simulation: datagrams over quic-go's simnet, streams
-// in memory, both between hosts that a test can cut off from each other.
+// wires is the simulated network. It carries datagrams over quic-go's simnet and streams in memory,
+// between hosts that a test can partition.
 type wires struct {
 	mu        sync.Mutex
 	rnd       *rand.Rand
@@ -25,11 +25,11 @@ type wires struct {
 	listeners map[string]*listener
 	streams   map[*streamConn]struct{}
 	cut       map[way]bool
-	held      map[string][]func() // by host that stands still: datagrams that reach it, or leave it, later
+	held      map[string][]func() // queued datagrams to and from each stalled host
 	port      int
-	loss      float64       // share of datagrams that never arrive
-	delay     time.Duration // of a datagram, at least
-	jitter    time.Duration // and at most this much more
+	loss      float64       // fraction of datagrams dropped
+	delay     time.Duration // minimum datagram latency
+	jitter    time.Duration // maximum additional latency
 }
 
 // way is one direction between two hosts.
@@ -42,7 +42,7 @@ func newWires(seed uint64) *wires {
 	}
 }
 
-// of is the network as a host sees it.
+// of returns a host's view of the network.
 func (w *wires) of(host string) network.Network {
 	return network.Network{
 		Listen:  func(_ context.Context, addr string) (net.Listener, error) { return w.listen(addr) },
@@ -87,8 +87,8 @@ func (w *wires) SendPacket(p simnet.Packet) error {
 	return nil
 }
 
-// hold has hosts stand still as far as the network can tell, until goOn is called: what they
-// send, and are sent, comes then.
+// hold simulates stalled hosts by queuing their inbound and outbound datagrams until goOn is
+// called.
 func (w *wires) hold(hosts ...string) (goOn func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -109,7 +109,7 @@ func (w *wires) hold(hosts ...string) (goOn func()) {
 	}
 }
 
-// part cuts hosts off from others, both ways, until heal is called.
+// part partitions two groups of hosts in both directions until heal is called.
 func (w *wires) part(these, others []string) (heal func()) {
 	var heals []func()
 	for _, a := range these {
@@ -132,15 +132,15 @@ func host(a net.Addr) string {
 	return h
 }
 
-// weather sets how datagrams fare.
+// weather sets datagram loss, latency and jitter.
 func (w *wires) weather(loss float64, delay, jitter time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.loss, w.delay, w.jitter = loss, delay, jitter
 }
 
-// cutOff lets nothing pass from one host to another until heal is called. Streams
-// that were open between them break then, as they do when a host comes back.
+// cutOff drops all traffic from one host to another until heal is called. Healing closes the open
+// streams between them, as happens when a host comes back.
 func (w *wires) cutOff(from, to string) (heal func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -156,7 +156,7 @@ func (w *wires) cutOff(from, to string) (heal func()) {
 		}
 		w.mu.Unlock()
 		for _, c := range broken {
-			_ = c.Close() // its other end reads the end of it
+			_ = c.Close() // the peer reads EOF
 		}
 	}
 }
@@ -221,7 +221,7 @@ func (w *wires) dial(ctx context.Context, from, addr string) (net.Conn, error) {
 		return nil, err
 	}
 	if w.isCut(from, to) || w.isCut(to, from) {
-		<-ctx.Done() // as a SYN that nobody answers
+		<-ctx.Done() // like a dropped SYN
 		return nil, ctx.Err()
 	}
 	w.mu.Lock()
@@ -245,19 +245,19 @@ func (w *wires) dial(ctx context.Context, from, addr string) (net.Conn, error) {
 	return s, nil
 }
 
-// streamConn is one end of a stream; the dialling one knows both hosts and stands
-// for the cut between them.
+// streamConn is one end of a stream. The dialing end knows both hosts and enforces partitions
+// between them.
 type streamConn struct {
 	net.Conn
 	w        *wires
-	from, to string // of the dialling end
+	from, to string // set only on the dialing end
 	at, peer string
 }
 
 func (c *streamConn) LocalAddr() net.Addr  { return named(c.at) }
 func (c *streamConn) RemoteAddr() net.Addr { return named(c.peer) }
 
-// Write implements net.Conn: what is written into a cut is lost.
+// Write implements net.Conn. It discards data during a partition.
 func (c *streamConn) Write(b []byte) (int, error) {
 	if c.from != "" && c.w.isCut(c.from, c.to) {
 		return len(b), nil

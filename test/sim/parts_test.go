@@ -14,7 +14,7 @@ import (
 	"parley/internal/failpoint"
 )
 
-// parts are what runs in a simulation.
+// parts tracks the running components of a simulation.
 type parts struct {
 	t  *testing.T
 	mu sync.Mutex
@@ -27,14 +27,14 @@ func newParts(t *testing.T) *parts {
 	return &parts{t: t, running: map[string]*part{}}
 }
 
-// part is something that runs and can be stopped, or fall dead.
+// part is a running component that a test can stop or crash.
 type part struct {
 	cancel context.CancelCauseFunc
 	done   chan struct{}
 	drain  func(context.Context) error
 }
 
-// start runs all of a part until it is stopped; it waits until they are ready.
+// start runs a component's functions in the background and waits until each is ready.
 func (w *parts) start(name string, runs ...func(context.Context, func()) error) *part {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	p := &part{cancel: cancel, done: make(chan struct{})}
@@ -62,7 +62,7 @@ func (w *parts) start(name string, runs ...func(context.Context, func()) error) 
 	return p
 }
 
-// stop ends a part in order, or, with failpoint.ErrCrash, lets it fall dead.
+// stop shuts a component down gracefully, or crashes it if why is failpoint.ErrCrash.
 func (w *parts) stop(name string, why error) {
 	p := w.remove(name)
 	if p == nil {
@@ -70,7 +70,7 @@ func (w *parts) stop(name string, why error) {
 	}
 	if why == nil && p.drain != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
-		_ = p.drain(ctx) // who does not leave in time is cut off
+		_ = p.drain(ctx) // the component is canceled even if the drain times out
 		cancel()
 	}
 	p.cancel(why)
@@ -85,7 +85,7 @@ func (w *parts) remove(name string) *part {
 	return p
 }
 
-// names are those of the parts that run and whose names begin so.
+// names returns the names of the running components that start with prefix.
 func (w *parts) names(prefix string) []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -93,7 +93,8 @@ func (w *parts) names(prefix string) []string {
 	return slices.DeleteFunc(all, func(n string) bool { return !strings.HasPrefix(n, prefix) })
 }
 
-// crash lets a process fall dead: all parts whose names begin so, at once.
+// crash simulates a process crash by simultaneously crashing all components whose names start with
+// prefix.
 func (w *parts) crash(prefix string) {
 	var fallen []*part
 	for _, n := range w.names(prefix) {

@@ -14,14 +14,14 @@ import (
 	"parley/internal/topology"
 )
 
-// weakStore promises what msglog.Store's contract does and nothing more: it never
-// refuses a write for its token, so one that is late is stored, late.
+// weakStore gives only the guarantees that msglog.Store requires. It never rejects a stale fencing
+// token, so late writes are stored.
 type weakStore struct {
 	mu     sync.Mutex
 	fences map[topology.Shard]msglog.Fence
 	logs   map[topology.ChannelRef]*weakLog
 	gate   *gate         // nil = appends do not wait
-	takes  time.Duration // a write of the disk
+	takes  time.Duration // disk write latency
 }
 
 type weakLog struct {
@@ -62,16 +62,16 @@ func (s *weakStore) Fences(context.Context, ...topology.Shard) ([]msglog.Fence, 
 	return slices.Collect(maps.Values(s.fences)), nil
 }
 
-// gate makes writes late: those of present owners until late is closed, those of
-// the next ones, after their first, until held is.
+// gate delays writes. Writes of the current owners block until late is closed. Writes of their
+// successors, except the first, block until held is closed.
 type gate struct {
 	old        map[topology.Shard]msglog.Fence
 	began      map[topology.Shard]bool
-	first      chan struct{} // closed when a next owner has written
+	first      chan struct{} // closed after a successor's first write
 	late, held chan struct{}
 }
 
-// stall shuts a gate until open is called.
+// stall installs a gate until open is called.
 func (s *weakStore) stall() (g *gate, open func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -88,7 +88,7 @@ func (s *weakStore) stall() (g *gate, open func()) {
 	}
 }
 
-// pass waits at the gate and takes a disk's time.
+// pass waits at the gate and then simulates disk latency.
 func (s *weakStore) pass(sh topology.Shard, t topology.Token) {
 	s.mu.Lock()
 	g := s.gate
@@ -114,7 +114,7 @@ func (s *weakStore) pass(sh topology.Shard, t topology.Token) {
 	}
 }
 
-// owner is who has a channel's shard.
+// owner returns the server that owns a channel's shard.
 func (s *weakStore) owner(ch topology.ChannelRef) topology.ServerID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -133,8 +133,8 @@ func (s *weakStore) Append(_ context.Context, sh topology.Shard, t topology.Toke
 	return nil
 }
 
-// joinedStore is a weakStore that takes many shards in one write. Some of its parts may be
-// late: then all of the write is.
+// joinedStore is a weakStore that writes several shards in one batch. A delay in any entry delays
+// the whole batch.
 type joinedStore struct{ *weakStore }
 
 func (s joinedStore) AppendAll(ctx context.Context, entries []msglog.Entry) []error {
@@ -212,7 +212,7 @@ func (s *weakStore) Clean(_ context.Context, sh topology.Shard, t topology.Token
 	return nil
 }
 
-// slowMarks keeps read state as a disk does: a while after it is told to.
+// slowMarks adds disk latency to read state writes.
 type slowMarks struct {
 	readstate.Store
 

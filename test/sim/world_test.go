@@ -1,9 +1,9 @@
 //go:build failpoints
 
-// Package sim_test runs the product in simulated time: cells, their links and the
-// edges over quic-go's simnet, and the control plane's Raft over streams in memory,
-// in a bubble in which an hour passes as fast as there is nothing to do. A seed
-// decides what breaks when; it is in every test's name and failure.
+// Package sim_test runs the product in simulated time: cells, links and edges over quic-go's
+// simnet, and the control plane's Raft over in-memory streams. Tests run in a synctest bubble,
+// whose clock advances whenever all goroutines are blocked. A seed determines the fault schedule
+// and appears in test names and failure messages.
 package sim_test
 
 import (
@@ -28,19 +28,19 @@ import (
 )
 
 const (
-	cellID   = topology.CellID("eu-1") // where the workspace is at first
+	cellID   = topology.CellID("eu-1") // the workspace's initial cell
 	edges    = 2
 	apiPort  = 1
 	linkPort = 2
 	edgePort = 3
-	stateMax = time.Minute // for a part to become ready, or to end
-	// writeTakes is how long a write of a disk takes, unless a scenario says otherwise.
+	stateMax = time.Minute // timeout for a component to start or stop
+	// writeTakes is the default disk write latency.
 	writeTakes = 10 * time.Millisecond
 )
 
 var acme = topology.Place{Workspace: "W00000000000000000000000001", Generation: 1}
 
-// world is cells with their edges, in one region.
+// world is one simulated region with its cells and edges.
 type world struct {
 	ca     *pki.Authority
 	key    token.Key
@@ -50,7 +50,7 @@ type world struct {
 	leases *leases
 	cells  []*cell
 	crowd  *swarm.Swarm
-	found  []check.Result // by who has looked for himself
+	found  []check.Result // results of the scenario's own checks
 
 	*parts
 	runs topology.Incarnation
@@ -137,5 +137,5 @@ func (w *world) startEdge(i int) {
 	p.drain = e.Drain
 }
 
-// people are the network as clients see it: they are nobody's neighbours.
+// people returns the clients' view of the network, from a host outside the cluster.
 func (w *world) people() network.Network { return w.net.of("192.0.2.1") }

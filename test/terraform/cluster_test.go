@@ -22,13 +22,14 @@ import (
 	"parley/internal/topology"
 )
 
-// Bounds of waits: a busy machine is no fault.
+// Timeouts are generous so that tests pass on a heavily loaded machine.
 const (
 	startMax = 3 * time.Minute
 	stepMax  = 5 * time.Minute
 )
 
-// cluster is processes that know nothing of each other's objects yet: the control plane has no region.
+// cluster is a set of Parley processes. Its control plane starts with no regions or other
+// resources.
 type cluster struct {
 	rig.Place
 	ports    *rig.Ports
@@ -37,12 +38,12 @@ type cluster struct {
 	api      string // the control plane's address
 	etcd     map[string]string
 	edges    map[string]string // their URLs, by region
-	token    string            // the first operator's
+	token    string            // the bootstrap operator token
 }
 
 const operatorToken = "pot_terraform"
 
-// build starts a control plane, and the etcds of two regions.
+// build starts a control plane and an etcd for each of two regions.
 func build(t *testing.T) *cluster {
 	t.Helper()
 	binaries, err := filepath.Abs("../../bin")
@@ -69,7 +70,7 @@ func build(t *testing.T) *cluster {
 
 func (c *cluster) stop() {
 	for _, p := range c.procs {
-		_ = p.Kill() // it may have ended
+		_ = p.Kill() // it may have exited already
 	}
 }
 
@@ -96,7 +97,7 @@ func (c *cluster) startEtcd(t *testing.T, region string) {
 	c.run(t, m.Name, "etcd", process.Port(m.Client), args...)
 }
 
-// free lets go of the ports that a process is to have.
+// free releases the reserved ports so that a process can bind them.
 func (c *cluster) free(t *testing.T, errs ...error) {
 	t.Helper()
 	if err := errors.Join(append(errs, c.ports.Err)...); err != nil {
@@ -138,7 +139,7 @@ func (c *cluster) startControl(t *testing.T) {
 	c.start(t, "control", id, conf.Admin, conf)
 }
 
-// startCell starts a cell's process. The control plane need not have heard of the cell.
+// startCell starts a cell's process. The cell does not have to exist in the control plane yet.
 func (c *cluster) startCell(t *testing.T, region, id string) {
 	t.Helper()
 	conf := roles.DefaultCell()
@@ -159,13 +160,13 @@ func (c *cluster) startEdge(t *testing.T, region string) {
 	c.start(t, "edge", id, conf.Admin, conf)
 }
 
-// environment says where everything is, to parley and to its provider.
+// environment returns the variables that point the CLI and the provider at the cluster.
 func (c *cluster) environment() []string {
 	keep := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "PARLEY_") || strings.HasPrefix(v, "TF_") })
 	return append(keep, "PARLEY_CONTROL=https://"+c.api, "PARLEY_TOKEN="+c.token, "PARLEY_CA="+c.CAFile(), "PARLEY_EDGE="+c.edges["eu"]+","+c.edges["us"])
 }
 
-// parley runs a command; its JSON goes into out, if there is one.
+// parley runs a command and decodes its JSON output into out, unless out is nil.
 func (c *cluster) parley(t *testing.T, out any, args ...string) []byte {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), stepMax)

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// places are two cells in eu, of which only the first has a process.
+// places declares region eu and its first cell.
 const places = `
 variable "etcd" { type = map(set(string)) }
 
@@ -35,7 +35,8 @@ resource "parley_workspace" "all" {
 }
 `
 
-// TestFaults: what is wrong is said where it is, and the next apply goes on from where this one ended.
+// TestFaults checks that errors identify their source and that the next apply continues where a
+// failed one stopped.
 func TestFaults(t *testing.T) {
 	c := build(t)
 	c.startCell(t, "eu", "eu-1")
@@ -50,7 +51,7 @@ func TestFaults(t *testing.T) {
 		m.write(t, "more", `resource "parley_cell" "lost" {`+"\n"+`id = "xx-1"`+"\n"+`region = "xx"`+"\n}")
 		out := m.refused(t, `region "xx" not found`, "apply", "-auto-approve")
 		if !strings.Contains(out, `3: region = "xx"`) {
-			t.Errorf("it does not show the attribute:\n%s", out)
+			t.Errorf("error does not show the attribute:\n%s", out)
 		}
 	})
 	t.Run("a slug that is taken", func(t *testing.T) {
@@ -66,12 +67,12 @@ func TestFaults(t *testing.T) {
 	})
 	t.Run("a destroy without room elsewhere", func(t *testing.T) {
 		defer m.back(t)
-		other := c.newModule(t) // which knows nothing of the workspaces
+		other := c.newModule(t) // its state does not include the workspaces
 		other.examples(t, "provider")
 		other.write(t, "cell", "import {\n to = parley_cell.one\n id = \"eu-1\"\n}\nresource \"parley_cell\" \"one\" {\n id = \"eu-1\"\n region = \"eu\"\n}")
 		other.apply(t)
 		other.refused(t, "no cell can accept workspace team-", "destroy", "-auto-approve")
-		other.settled(t) // it takes new ones as before
+		other.settled(t) // the cell still accepts new workspaces
 	})
 	t.Run("an import of what is not there", func(t *testing.T) {
 		defer m.back(t)
@@ -92,7 +93,7 @@ func TestFaults(t *testing.T) {
 		defer m.back(t)
 		c.parley(t, nil, "workspace", "delete", "team-5", "--yes")
 		if out := m.apply(t); !strings.Contains(out, "1 added, 0 changed, 0 destroyed") {
-			t.Errorf("it is not made again:\n%s", out)
+			t.Errorf("workspace was not recreated:\n%s", out)
 		}
 	})
 	t.Run("a token that is good no more", func(t *testing.T) {
@@ -115,30 +116,30 @@ func TestFaults(t *testing.T) {
 		}
 		first, second := <-ended, <-ended
 		if strings.HasPrefix(first, "<nil>") == strings.HasPrefix(second, "<nil>") || !strings.Contains(first+second, "terraform import parley_workspace.NAME") {
-			t.Errorf("one of them should make it, and the other say that it is there:\n%s\n%s", first, second)
+			t.Errorf("want one apply to create the workspace and the other to report that it exists:\n%s\n%s", first, second)
 		}
 	})
-	t.Run("a cell that is late", func(t *testing.T) { // there is one object, and it is never replaced
+	t.Run("a cell that is late", func(t *testing.T) { // the cell is created once and never replaced
 		m.write(t, "more", "resource \"parley_cell\" \"two\" {\n id = \"eu-2\"\n region = \"eu\"\n wait_for_report = true\n timeouts = { create = \"5s\", update = \"3m\" }\n}")
 		if out, err := m.run(t, "apply", "-auto-approve", "-no-color"); err != nil || !strings.Contains(out, "Cell eu-2 has not reported its load yet") {
 			t.Fatalf("%v\n%s", err, out)
 		}
 		c.startCell(t, "eu", "eu-2")
 		if out := m.apply(t); strings.Contains(out, "destroyed.") && !strings.Contains(out, "0 destroyed") {
-			t.Errorf("it was replaced:\n%s", out)
+			t.Errorf("cell was replaced:\n%s", out)
 		}
 	})
 	t.Run("a cell that is emptied, and used again", func(t *testing.T) {
 		const drained = "desired_state = \"drained\"\n  drain = { at_once = 12 }"
 		m.edit(t, "places", "wait_for_report = true", "wait_for_report = true\n  "+drained)
 		if out := m.apply(t); !strings.Contains(out, " workspaces from cell eu-1") {
-			t.Errorf("the plan does not say what it causes:\n%s", out)
+			t.Errorf("plan does not mention the drain:\n%s", out)
 		}
 		var cells struct {
 			Cells []struct{ ID, State, Workspaces string }
 		}
 		if c.parley(t, &cells, "cell", "list"); cells.Cells[0].State != "cordoned" || cells.Cells[0].Workspaces != "0" {
-			t.Errorf("it is not empty: %+v", cells)
+			t.Errorf("cell was not drained: %+v", cells)
 		}
 		m.edit(t, "places", drained, "")
 		m.apply(t)
@@ -160,7 +161,7 @@ func TestFaults(t *testing.T) {
 			t.Fatalf("%v\n%s", err, out)
 		}
 		if out := m.apply(t); !strings.Contains(out, "0 added") || !strings.Contains(out, "0 destroyed") {
-			t.Errorf("it was replaced:\n%s", out)
+			t.Errorf("workspace was replaced:\n%s", out)
 		}
 	})
 	t.Run("a control plane that is away in the middle of an apply", func(t *testing.T) {
@@ -170,12 +171,12 @@ func TestFaults(t *testing.T) {
 			out, err := m.run(t, "apply", "-auto-approve", "-no-color", "-parallelism=2")
 			done <- fmt.Sprint(err, out)
 		}()
-		until(t, "some of them are there", func() bool { return c.teams(t) > 15 })
+		until(t, "some new workspaces exist", func() bool { return c.teams(t) > 15 })
 		p := c.procs["control-1"]
 		if err := p.Kill(); err != nil {
 			t.Fatal(err)
 		}
-		time.AfterFunc(time.Second, func() { _ = p.Start(t.Context()) }) // looked at below
+		time.AfterFunc(time.Second, func() { _ = p.Start(t.Context()) }) // a failed restart fails the apply below
 		if out := <-done; !strings.HasPrefix(out, "<nil>") {
 			t.Fatal(out)
 		}
@@ -186,14 +187,14 @@ func TestFaults(t *testing.T) {
 	})
 }
 
-// back has the module be as it was before a fault.
+// back restores the module to its state before a fault.
 func (m *module) back(t *testing.T) {
 	t.Helper()
 	m.write(t, "more", "")
 	m.apply(t)
 }
 
-// teams counts the workspaces that the configuration counts.
+// teams returns the number of team-N workspaces.
 func (c *cluster) teams(t *testing.T) (n int) {
 	t.Helper()
 	var list struct{ Workspaces []struct{ Slug string } }

@@ -10,17 +10,18 @@ import (
 	"testing"
 )
 
-// thirdCell is made by the module that runs a cell on this machine.
+// thirdCell returns a module block that runs a third cell on this machine.
 func (c *cluster) thirdCell(t *testing.T) string {
 	t.Helper()
-	t.Cleanup(func() { c.endRunning(t) }) // should the test end before Terraform ends it
+	t.Cleanup(func() { c.endRunning(t) }) // in case the test ends before Terraform stops the cell
 	ports := fmt.Sprintf("{ link = %s, api = %s, admin = %s }", portOf(c.ports.UDP()), portOf(c.ports.UDP()), portOf(c.ports.TCP()))
 	c.free(t)
 	return c.module(t, "eu_2", "cell/local", "  name   = \"eu-2\"\n  region = parley_region.eu.id\n  etcd   = var.etcd[\"eu\"]\n  ports  = "+ports)
 }
 
-// TestJourney: two regions with a cell each → people chat → a third cell → the first one is destroyed
-// under them, and their workspace gets another home → nothing is lost and no socket closes → the plan is empty → all of it goes.
+// TestJourney creates two regions with one cell each. While users chat, it adds a third cell,
+// destroys the first and changes the workspace's home region. No message may be lost, no socket may
+// close, and the plan must be empty afterwards. Finally it destroys everything.
 func TestJourney(t *testing.T) {
 	c := build(t)
 	for _, at := range [][2]string{{"eu", "eu-1"}, {"us", "us-1"}} {
@@ -37,7 +38,7 @@ func TestJourney(t *testing.T) {
 	m.examples(t, readers...)
 	m.apply(t)
 	m.secretsStayOut(t, c)
-	m.drop(t, readers...) // what they tell changes with every person who comes
+	m.drop(t, readers...) // their values change whenever a user connects
 	m.apply(t)
 	for _, region := range []string{"eu", "us"} {
 		c.startEdge(t, region)
@@ -51,15 +52,15 @@ func TestJourney(t *testing.T) {
 		}
 		m.apply(t)
 		c.parley(t, nil, "rebalance")
-		// Only the first cell goes: what named it names the third.
+		// Remove only the first cell, and point its references at the third.
 		m.edit(t, "resources-parley_cell", m.block(t, "resources-parley_cell", "eu_1"), "")
 		m.edit(t, "resources-parley_workspace", "parley_cell.eu_1", "module.eu_2")
 		if out := m.apply(t); !strings.Contains(out, "Drains workspace acme from cell eu-1") {
-			t.Errorf("the plan does not say what it causes:\n%s", out)
+			t.Errorf("plan does not mention the drain:\n%s", out)
 		}
 		m.edit(t, "resources-parley_workspace", "home_region = parley_region.eu.id", "home_region = parley_region.us.id")
 		if out := m.apply(t); !strings.Contains(out, "acme will move from cell eu-2 to region us") || !strings.Contains(out, "0 added, 1 changed, 0 destroyed") {
-			t.Errorf("it does not move to its new home:\n%s", out)
+			t.Errorf("workspace did not move to its new home region:\n%s", out)
 		}
 	})
 	p.part(t)
@@ -83,7 +84,7 @@ func TestJourney(t *testing.T) {
 	}
 }
 
-// block is the text of a resource in a file.
+// block returns the text of a resource in a file.
 func (m *module) block(t *testing.T, name, resource string) string {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(m.dir, name+".tf"))
@@ -99,7 +100,8 @@ func (m *module) block(t *testing.T, name, resource string) string {
 	return string(b[start:len(b)-len(after)]) + body + "\n}\n"
 }
 
-// secretsStayOut looks for secrets in the state, and tries the one that is in a file.
+// secretsStayOut checks that the state contains no secrets and that the token written to a file
+// works.
 func (m *module) secretsStayOut(t *testing.T, c *cluster) {
 	t.Helper()
 	secret, err := os.ReadFile(filepath.Join(m.dir, "backup.token"))

@@ -14,7 +14,7 @@ import (
 	"github.com/goccy/go-yaml"
 )
 
-// onKubernetes is one of each module, as an operator writes them.
+// onKubernetes uses each Kubernetes module once, as an operator would.
 const onKubernetes = `
 module "control" {
   source    = "%[1]s//controlplane/kubernetes"
@@ -50,7 +50,8 @@ module "ap_1" {
 output "manifests" { value = join("---\n", [module.control.manifests, module.ap.manifests, module.ap_1.manifests]) }
 `
 
-// TestKubernetes: the modules can be planned, and roles take the configs that their pods get. There are no pods.
+// TestKubernetes checks that the modules can be planned and that each role accepts its generated
+// config. It starts no pods.
 func TestKubernetes(t *testing.T) {
 	c := build(t)
 	modules, err := filepath.Abs("../../terraform/modules")
@@ -96,21 +97,21 @@ func TestKubernetes(t *testing.T) {
 		}
 	}
 	if pods["StatefulSet"] != 9 || pods["ConfigMap"] != 9 { // 3 control nodes, 3 members of etcd, 2 edges, a cell
-		t.Errorf("there are %v", pods)
+		t.Errorf("unexpected object counts: %v", pods)
 	}
 }
 
-// aboutFiles are faults of a config whose certificates and secrets are elsewhere.
+// aboutFiles matches the output expected when a config's certificates and secrets are missing.
 var aboutFiles = regexp.MustCompile(`^(error: )?(cert_dir|public_cert_dir|bootstrap_token_file): |^warning: |^$`)
 
-// takes has a role look at its config.
+// takes validates a role's config with --check-config.
 func (c *cluster) takes(t *testing.T, role, name, config string) {
 	t.Helper()
 	file, err := c.Secret(name+".yaml", config)
 	if err != nil {
 		t.Fatal(err)
 	}
-	out, _ := exec.CommandContext(t.Context(), filepath.Join(c.binaries, "parley"), role, "--config", file, "--check-config").CombinedOutput() // it lacks files
+	out, _ := exec.CommandContext(t.Context(), filepath.Join(c.binaries, "parley"), role, "--config", file, "--check-config").CombinedOutput() // fails because of the missing files
 	for line := range strings.SplitSeq(string(out), "\n") {
 		if !aboutFiles.MatchString(line) {
 			t.Errorf("%s: %s", name, line)

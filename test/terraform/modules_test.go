@@ -15,7 +15,7 @@ import (
 	"parley/internal/rig"
 )
 
-// module is the text of one of our modules, with its directory below the cluster's.
+// module returns a block that uses one of our modules, with its data directory under the cluster's.
 func (c *cluster) module(t *testing.T, name, source, settings string) string {
 	t.Helper()
 	at, err := filepath.Abs("../../terraform/modules")
@@ -26,7 +26,7 @@ func (c *cluster) module(t *testing.T, name, source, settings string) string {
 		name, at+"//"+source, filepath.Dir(c.CAFile()), filepath.Join(c.Dir, name), filepath.Join(c.binaries, "parley"), settings)
 }
 
-// portOf is a free port, TCP or UDP.
+// portOf returns the port of an address.
 func portOf(addr string) string { return addr[strings.LastIndexByte(addr, ':')+1:] }
 
 func (c *cluster) regionModule(t *testing.T, id string) string {
@@ -43,14 +43,14 @@ func (c *cluster) cellModule(t *testing.T, region, id string) string {
 		id, region, region, portOf(c.ports.UDP()), portOf(c.ports.UDP()), portOf(c.ports.TCP())))
 }
 
-// running are the directories of processes that modules have started and not ended.
+// running returns the directories of processes that modules have started and not stopped.
 func (c *cluster) running(t *testing.T) (dirs []string) {
 	t.Helper()
 	err := filepath.WalkDir(c.Dir, func(path string, e fs.DirEntry, err error) error {
 		if err == nil && e.Name() == "pid" {
 			dirs = append(dirs, filepath.Dir(path))
 		}
-		return nil // what goes while this looks is gone
+		return nil // ignore files removed during the walk
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -69,7 +69,7 @@ func (c *cluster) endRunning(t *testing.T) {
 	}
 }
 
-// get has Terraform find the modules that a configuration names.
+// get installs the modules that the configuration references.
 func (m *module) get(t *testing.T) {
 	t.Helper()
 	if out, err := m.run(t, "get"); err != nil {
@@ -77,8 +77,9 @@ func (m *module) get(t *testing.T) {
 	}
 }
 
-// TestModules: nothing but Terraform makes a whole Parley: a control plane, two regions with a cell each, a third
-// cell. The first one goes under people who chat, and in the end all of it does.
+// TestModules deploys a whole cluster with Terraform alone: a control plane, two regions with one
+// cell each, and then a third cell. It destroys the first cell while users chat, and finally
+// destroys everything.
 func TestModules(t *testing.T) {
 	binaries, err := filepath.Abs("../../bin")
 	if err != nil {
@@ -89,7 +90,7 @@ func TestModules(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := &cluster{Place: place, ports: rig.NewPorts(t.Context()), procs: map[string]*process.Process{}, binaries: binaries, etcd: map[string]string{}, edges: map[string]string{}}
-	t.Cleanup(func() { c.endRunning(t) }) // should the test end before Terraform ends them
+	t.Cleanup(func() { c.endRunning(t) }) // in case the test ends before Terraform stops the processes
 
 	base := c.newModule(t)
 	c.api = c.ports.TCP()
@@ -121,10 +122,10 @@ func TestModules(t *testing.T) {
 		m.edit(t, "places", "module \"eu_1\" {", "module \"eu_1\" {\n  count  = 0")
 		m.edit(t, "acme", "module.eu_1", "module.eu_2")
 		if out := m.apply(t); !strings.Contains(out, "Drains workspace acme from cell eu-1") {
-			t.Errorf("the plan does not say what it causes:\n%s", out)
+			t.Errorf("plan does not mention the drain:\n%s", out)
 		}
 		if left := strings.Join(c.running(t), " "); strings.Contains(left, "eu_1") {
-			t.Errorf("the first cell's process goes on: %s", left)
+			t.Errorf("the first cell's process is still running: %s", left)
 		}
 	})
 	p.part(t)

@@ -13,7 +13,7 @@ import (
 	"parley/chaos/swarm"
 )
 
-// people chat while Terraform works, and write down what they see.
+// people is a set of simulated users who chat and record a history while Terraform runs.
 type people struct {
 	*swarm.Swarm
 	rec            *history.Recorder
@@ -22,9 +22,9 @@ type people struct {
 	done           chan struct{}
 }
 
-const doing = "terraform apply" // as a fault of the history
+const doing = "terraform apply" // the fault name in the history
 
-// gather has the people of a workspace connect to both edges, and begin to talk.
+// gather connects a workspace's users to both edges and starts the workload.
 func (c *cluster) gather(t *testing.T, workspace string) *people {
 	t.Helper()
 	in, err := swarm.ReadSeeded(c.parley(t, nil, "seed", "--workspace", workspace, "--users", "12", "--channels", "4", "--members-per-channel", "8"))
@@ -57,22 +57,22 @@ func (c *cluster) gather(t *testing.T, workspace string) *people {
 	return p
 }
 
-// during marks what is done, so that the sockets which close meanwhile are counted.
+// during records do as a fault, so that sockets that close while it runs are counted.
 func (p *people) during(do func()) {
 	p.rec.Add(history.Record{Kind: history.Fault, Name: doing, State: history.Begin})
 	do()
 	p.rec.Add(history.Record{Kind: history.Fault, Name: doing, State: history.Ended})
 }
 
-// part has everybody stop, and wants no socket closed, no message lost and none seen twice.
+// part stops the workload and checks that no socket closed and no message was lost or duplicated.
 func (p *people) part(t *testing.T) {
 	t.Helper()
 	p.rec.Add(history.Record{Kind: history.Healed})
 	said := p.Progress("").OK
-	until(t, "everybody goes on talking", func() bool { return p.Progress("").OK >= said+20 })
+	until(t, "users continue to post", func() bool { return p.Progress("").OK >= said+20 })
 	p.silence()
 	frames, since := int64(-1), time.Now()
-	until(t, "all that was said has arrived", func() bool {
+	until(t, "all messages are delivered", func() bool {
 		if now := p.Progress("").Frames; now != frames {
 			frames, since = now, time.Now()
 		}
@@ -112,7 +112,7 @@ func until(t *testing.T, what string, is func() bool) {
 		select {
 		case <-tick.C:
 		case <-late:
-			t.Fatalf("not so after %s: %s", startMax, what)
+			t.Fatalf("timed out after %s waiting until %s", startMax, what)
 		}
 	}
 }

@@ -1,7 +1,6 @@
 //go:build e2e
 
-// Package terraform_test has the real Terraform look after a real cluster, by the provider's own
-// examples.
+// Package terraform_test runs Terraform against a real cluster, using the provider's own examples.
 package terraform_test
 
 import (
@@ -25,7 +24,7 @@ type module struct {
 	env []string
 }
 
-// newModule is an empty one that uses the provider in bin, without any registry.
+// newModule returns an empty module that uses the provider in bin instead of a registry.
 func (c *cluster) newModule(t *testing.T) *module {
 	t.Helper()
 	m := &module{dir: t.TempDir()}
@@ -34,7 +33,7 @@ func (c *cluster) newModule(t *testing.T) *module {
 	return m
 }
 
-// examples takes over examples of the provider, named by their directories.
+// examples copies the provider examples in the given directories into the module.
 func (m *module) examples(t *testing.T, dirs ...string) {
 	t.Helper()
 	for _, d := range dirs {
@@ -68,7 +67,7 @@ func (m *module) write(t *testing.T, name, text string) {
 	}
 }
 
-// edit replaces text in one of the files, which has to be there.
+// edit replaces text in a file. It fails the test if the text is missing.
 func (m *module) edit(t *testing.T, name, old, now string) {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(m.dir, name+".tf"))
@@ -76,15 +75,16 @@ func (m *module) edit(t *testing.T, name, old, now string) {
 		t.Fatal(err)
 	}
 	if !strings.Contains(string(b), old) {
-		t.Fatalf("%s does not say %q", name, old)
+		t.Fatalf("%s does not contain %q", name, old)
 	}
 	m.write(t, name, strings.Replace(string(b), old, now, 1))
 }
 
-// colours and frames that Terraform draws around what it says.
+// drawn matches the box-drawing characters around Terraform diagnostics.
 var drawn = regexp.MustCompile(`[╷│╵]`)
 
-// run runs Terraform. What it says has its line breaks taken out: they come where the window ends.
+// run runs Terraform and returns its output without line breaks, which depend on the terminal
+// width.
 func (m *module) run(t *testing.T, args ...string) (string, error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), stepMax)
@@ -115,7 +115,7 @@ func (m *module) settled(t *testing.T) {
 	}
 }
 
-// refused wants a command to fail, and to say why in certain words.
+// refused checks that a command fails and that its output contains words.
 func (m *module) refused(t *testing.T, words string, args ...string) string {
 	t.Helper()
 	out, err := m.run(t, append(args, "-no-color")...)
@@ -123,7 +123,7 @@ func (m *module) refused(t *testing.T, words string, args ...string) string {
 		t.Fatalf("terraform %s did not fail: %v\n%s", strings.Join(args, " "), err, out)
 	}
 	if !strings.Contains(out, words) {
-		t.Fatalf("terraform %s does not say %q:\n%s", strings.Join(args, " "), words, out)
+		t.Fatalf("output of terraform %s does not contain %q:\n%s", strings.Join(args, " "), words, out)
 	}
 	return out
 }
