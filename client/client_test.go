@@ -36,7 +36,8 @@ func newClient(t *testing.T, h http.Handler) *client.Client {
 	return c
 }
 
-// TestDial_BesideHTTP2: requests over TLS go by HTTP/2, sockets can't.
+// TestDial_BesideHTTP2 checks that WebSockets, which cannot use HTTP/2, still connect when the
+// client's other TLS requests use it.
 func TestDial_BesideHTTP2(t *testing.T) {
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/connect" {
@@ -74,15 +75,15 @@ func TestDial_BesideHTTP2(t *testing.T) {
 	}
 }
 
-// abort breaks the connection instead of an answer.
+// abort closes the connection without sending a response.
 func abort(w http.ResponseWriter) {
 	if c, _, err := http.NewResponseController(w).Hijack(); err == nil {
 		_ = c.Close()
 	}
 }
 
-// TestPost_IsRepeatedUnderOneKey: an edge that can't say what became of a post
-// gets it again, with the same key, until it can.
+// TestPost_IsRepeatedUnderOneKey checks that the client retries a post with the same idempotency
+// key until the outcome is known.
 func TestPost_IsRepeatedUnderOneKey(t *testing.T) {
 	var mu sync.Mutex
 	keys := map[string]int{}
@@ -113,7 +114,7 @@ func TestPost_IsRepeatedUnderOneKey(t *testing.T) {
 		t.Fatalf("%+v, %v", got, err)
 	}
 	if len(keys) != 1 || tries != 4 {
-		t.Errorf("%d tries under keys %v", tries, keys)
+		t.Errorf("got %d attempts with keys %v, want 4 with one key", tries, keys)
 	}
 }
 
@@ -137,12 +138,12 @@ func TestCalls_AreNotRepeatedInVain(t *testing.T) {
 	}
 }
 
-// script is an edge whose sockets each send what it says and then break.
+// script is a fake edge that sends a scripted list of events on each socket and then closes it.
 type script struct {
 	t       *testing.T
 	sockets [][]any
 	mu      sync.Mutex
-	resumes []map[topology.ChannelID]topology.Rev // nil: a socket without resume
+	resumes []map[topology.ChannelID]topology.Rev // nil for a socket that did not resume
 }
 
 func (s *script) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -157,7 +158,7 @@ func (s *script) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var events []any
 	if n < len(s.sockets) {
 		events = s.sockets[n][1:]
-		_ = ws.WriteMessage(websocket.TextMessage, chat.Encode(s.sockets[n][0])) // the hello; what follows will fail, too
+		_ = ws.WriteMessage(websocket.TextMessage, chat.Encode(s.sockets[n][0])) // send hello; if this fails, later writes fail too
 	}
 	var f chat.ClientFrame
 	if r.URL.Query().Get("resume") == "1" {
@@ -182,7 +183,8 @@ func message(ch topology.ChannelID, rev topology.Rev) chat.MessageEvent {
 	return chat.MessageEvent{Type: chat.TypeMessage, ChannelID: ch, Rev: rev, Message: chat.Message{Text: fmt.Sprint(ch, rev)}}
 }
 
-// TestStream_I1_EveryRevOnceInOrder: over sockets that break, repeat and skip.
+// TestStream_I1_EveryRevOnceInOrder checks that the stream delivers every rev once and in order
+// despite disconnects, duplicates and gaps.
 func TestStream_I1_EveryRevOnceInOrder(t *testing.T) {
 	hello := chat.Hello{Type: chat.TypeHello, URev: 3, Channels: []chat.HelloChannel{{ID: "A", Rev: 10}, {ID: "B", Rev: 0}}}
 	s := &script{t: t, sockets: [][]any{

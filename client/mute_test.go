@@ -15,14 +15,14 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// edges is a network in memory: by host, what takes a connection.
+// edges is an in-memory network that maps hosts to connection handlers.
 type edges map[string]func(net.Conn)
 
 func (e edges) client(t *testing.T, host string) *client.Client {
 	t.Helper()
 	c, err := client.New(client.Config{URL: "http://" + host, Token: "secret", Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		take := e[host]
-		if take == nil { // packets vanish
+		if take == nil { // simulate dropped packets
 			<-ctx.Done()
 			return nil, ctx.Err()
 		}
@@ -37,7 +37,7 @@ func (e edges) client(t *testing.T, host string) *client.Client {
 	return c
 }
 
-// swallow reads all and answers nothing, as a process that was stopped seems to.
+// swallow discards all input and never responds, like a suspended process.
 func swallow(c net.Conn) {
 	defer func() { _ = c.Close() }()
 	for b := make([]byte, 1024); ; {
@@ -47,7 +47,7 @@ func swallow(c net.Conn) {
 	}
 }
 
-// upgraded takes a connection as an edge does whose socket is then f's.
+// upgraded returns a handler that upgrades a connection to a WebSocket and passes it to f.
 func upgraded(f func(*websocket.Conn)) func(net.Conn) {
 	return func(c net.Conn) {
 		l := &oneConn{conns: make(chan net.Conn, 1), addr: c.LocalAddr()}
@@ -68,7 +68,7 @@ func upgraded(f func(*websocket.Conn)) func(net.Conn) {
 
 // oneConn is a listener with one connection.
 type oneConn struct {
-	conns chan net.Conn // closed when it has been served
+	conns chan net.Conn // closed once the connection has been served
 	addr  net.Addr
 }
 
@@ -82,7 +82,7 @@ func (l *oneConn) Accept() (net.Conn, error) {
 func (l *oneConn) Close() error   { return nil }
 func (l *oneConn) Addr() net.Addr { return l.addr }
 
-// mute opens a socket and says nothing.
+// mute reads from a socket and never writes to it.
 func mute(ws *websocket.Conn) {
 	for {
 		if _, _, err := ws.ReadMessage(); err != nil {
@@ -91,24 +91,24 @@ func mute(ws *websocket.Conn) {
 	}
 }
 
-// well is an edge that works, after a while.
+// well returns a healthy edge that sends hello after the given delay.
 func well(after time.Duration) func(*websocket.Conn) {
 	return func(ws *websocket.Conn) {
 		t := time.AfterFunc(after, func() {
-			_ = ws.WriteMessage(websocket.TextMessage, chat.Encode(chat.Hello{Type: chat.TypeHello})) // the client may have left
+			_ = ws.WriteMessage(websocket.TextMessage, chat.Encode(chat.Hello{Type: chat.TypeHello})) // the client may have disconnected
 		})
 		defer t.Stop()
 		mute(ws)
 	}
 }
 
-// hangs is what an edge may hang in.
+// hangs returns a handler for each stage of connection setup at which an edge can hang.
 func hangs() map[string]func(net.Conn) {
 	return map[string]func(net.Conn){"no connection": nil, "no answer": swallow, "no hello": upgraded(mute)}
 }
 
-// TestStream_LeavesAnEdgeThatHangs: whatever an edge hangs in, the next one is
-// tried within seconds.
+// TestStream_LeavesAnEdgeThatHangs checks that the stream fails over to the next edge within
+// seconds, at whichever stage the first one hangs.
 func TestStream_LeavesAnEdgeThatHangs(t *testing.T) {
 	for name, hangs := range hangs() {
 		t.Run(name, func(t *testing.T) {
@@ -125,11 +125,11 @@ func TestStream_LeavesAnEdgeThatHangs(t *testing.T) {
 	}
 }
 
-// busy is an edge that asks to be left at once, and has something to say each 100 ms
-// as long as it lives.
+// busy returns an edge that sends goaway immediately and then an event every 100 ms for the given
+// lifetime.
 func busy(lives time.Duration) func(*websocket.Conn) {
 	return func(ws *websocket.Conn) {
-		say := func(event any) { _ = ws.WriteMessage(websocket.TextMessage, chat.Encode(event)) } // the client may have left
+		say := func(event any) { _ = ws.WriteMessage(websocket.TextMessage, chat.Encode(event)) } // the client may have disconnected
 		left := make(chan struct{})
 		go func() { defer close(left); mute(ws) }()
 		say(chat.Hello{Type: chat.TypeHello})
@@ -151,8 +151,8 @@ func busy(lives time.Duration) func(*websocket.Conn) {
 	}
 }
 
-// TestStream_MakesBeforeItBreaks: an edge that asks to be left is listened to until
-// another one has said hello. When the next one hangs, the one after it is asked.
+// TestStream_MakesBeforeItBreaks checks that after a goaway the stream reads from the old edge
+// until another sends hello. If the next edge hangs, the stream tries the one after it.
 func TestStream_MakesBeforeItBreaks(t *testing.T) {
 	for name, hangs := range hangs() {
 		for lives, quietMax := range map[time.Duration]time.Duration{time.Minute: 200 * time.Millisecond, 0: 1200 * time.Millisecond} {
@@ -165,7 +165,7 @@ func TestStream_MakesBeforeItBreaks(t *testing.T) {
 					for last, e := began, (client.Event{}); e.Type != chat.TypeHello; last = time.Now() {
 						e = <-s.Events()
 						if quiet := time.Since(last); quiet > quietMax {
-							t.Errorf("nothing came for %v", quiet)
+							t.Errorf("no event received for %v", quiet)
 						}
 					}
 					if took := time.Since(began); took > 2*time.Second {
@@ -177,8 +177,8 @@ func TestStream_MakesBeforeItBreaks(t *testing.T) {
 	}
 }
 
-// TestStream_WaitsLongerForSlowEdges: edges that all need ten seconds are not left
-// for ever just before they answer.
+// TestStream_WaitsLongerForSlowEdges checks that the connect timeout grows, so that the stream
+// connects even if every edge takes ten seconds to respond.
 func TestStream_WaitsLongerForSlowEdges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slow := upgraded(well(10 * time.Second))
@@ -189,7 +189,8 @@ func TestStream_WaitsLongerForSlowEdges(t *testing.T) {
 	})
 }
 
-// TestStream_LeavesASocketThatFellSilent: pings are answered, or the socket is dead.
+// TestStream_LeavesASocketThatFellSilent checks that the stream reconnects when an edge does not
+// respond to pings.
 func TestStream_LeavesASocketThatFellSilent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := edges{"a": upgraded(well(time.Millisecond)), "b": upgraded(well(time.Millisecond))}
@@ -198,7 +199,7 @@ func TestStream_LeavesASocketThatFellSilent(t *testing.T) {
 		began := time.Now()
 		<-s.Events() // the second edge's hello
 		if took := time.Since(began); took > 30*time.Second {
-			t.Errorf("the silence lasted %v", took)
+			t.Errorf("failover from the unresponsive edge took %v", took)
 		}
 	})
 }
@@ -221,7 +222,7 @@ func run(t *testing.T, cursors map[topology.ChannelID]topology.Rev, cs ...*clien
 	return s
 }
 
-// helloAfter is how long a stream takes to its first event.
+// helloAfter starts a stream and returns the time until its first event.
 func helloAfter(t *testing.T, cursors map[topology.ChannelID]topology.Rev, cs ...*client.Client) time.Duration {
 	t.Helper()
 	s := run(t, cursors, cs...)

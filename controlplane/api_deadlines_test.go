@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// Who forwards a call may read its body after the handler has returned.
+// A proxy that forwards a request may read its body after the handler has returned.
 func TestUnhurried_ABodyMayBeReadAfterItsCall(t *testing.T) {
 	bodies := make(chan io.Reader, 1)
 	s := httptest.NewUnstartedServer(withDeadlines(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { bodies <- r.Body })))

@@ -17,8 +17,8 @@ import (
 	"parley/internal/problem"
 )
 
-// TestAPI shares one cluster: its subtests, in any order but not side by side, use
-// regions of their own.
+// TestAPI runs its subtests on one cluster. They use separate regions and can run in any order, but
+// not in parallel.
 func TestAPI(t *testing.T) {
 	c := controltest.Start(t)
 	for name, test := range map[string]func(*testing.T, *controltest.Cluster){
@@ -43,7 +43,7 @@ func whoMay(t *testing.T, c *controltest.Cluster) {
 			}
 			if s, err := who.Watch(t.Context(), connect.NewRequest(&controlv1.WatchRequest{})); err == nil {
 				if s.Receive() {
-					t.Errorf("watched: %v", s.Msg())
+					t.Errorf("unauthenticated watch received %v", s.Msg())
 				}
 				refused(t, s.Err(), problem.Unauthentic, "")
 				_ = s.Close()
@@ -72,10 +72,10 @@ func dryRun(t *testing.T, c *controltest.Cluster) {
 	refused(t, ask("Dry", "h:1"), problem.Invalid, "region.id")
 	tok, err := do.CreateOperatorToken(t.Context(), connect.NewRequest(&controlv1.CreateOperatorTokenRequest{Name: "x", Mutation: &controlv1.Mutation{DryRun: true}}))
 	if must(t, tok, err).GetSecret() != "" {
-		t.Error("a secret that is none")
+		t.Error("dry run returned a secret")
 	}
 	if now := c.Leader().State(); now.Index != before.Index || len(now.Regions) != len(before.Regions) || len(now.Tokens) != len(before.Tokens) || len(now.Audits) != len(before.Audits) {
-		t.Error("something has changed")
+		t.Error("dry run changed the state")
 	}
 }
 
@@ -122,10 +122,10 @@ func audited(t *testing.T, c *controltest.Cluster) {
 		e := at(n, t).audit(1, "").GetEntries()[0]
 		if e.GetId() != done.GetAuditId() || e.GetIndex() != done.GetIndex() || e.GetActor() != "bootstrap" || e.GetFrom() != "127.0.0.1" ||
 			e.GetAction() != "region.create" || e.GetObject() != id || time.Since(time.UnixMicro(e.GetAtUs())).Abs() > controltest.Patience {
-			t.Errorf("the record: %v; done: %v", e, done)
+			t.Errorf("audit entry: %v; done: %v", e, done)
 		}
 	}
-	// What is refused leaves no record; secrets are in none.
+	// Rejected requests create no audit entry, and no entry contains a secret.
 	tok, err := at(c.Leader(), t).CreateOperatorToken(t.Context(), connect.NewRequest(&controlv1.CreateOperatorTokenRequest{Name: "audit"}))
 	secret := must(t, tok, err).GetSecret()
 	_, err = at(c.Leader(), t).CreateCell(t.Context(), connect.NewRequest(&controlv1.CreateCellRequest{Cell: &controlv1.Cell{Id: "x", Region: "none"}}))
@@ -136,7 +136,7 @@ func audited(t *testing.T, c *controltest.Cluster) {
 		for _, e := range p.GetEntries() {
 			seen = append(seen, e.GetId())
 			if text := e.String(); strings.Contains(text, secret) || strings.Contains(text, controltest.Secret) {
-				t.Errorf("a secret in %s", text)
+				t.Errorf("audit entry contains a secret: %s", text)
 			}
 		}
 		if token = p.GetNextPageToken(); token == "" {
@@ -148,11 +148,11 @@ func audited(t *testing.T, c *controltest.Cluster) {
 		want = append(want, a.ID)
 	}
 	if !slices.Equal(seen, want) {
-		t.Errorf("page by page: %v, want %v", seen, want)
+		t.Errorf("paginated audit log: %v, want %v", seen, want)
 	}
 }
 
-// header puts one into calls.
+// header is an interceptor that sets headers on unary requests.
 type header map[string]string
 
 func (h header) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
@@ -183,7 +183,7 @@ func limits(t *testing.T, c *controltest.Cluster) {
 		r, err := do.ListRegions(t.Context(), connect.NewRequest(&controlv1.ListRegionsRequest{Page: &controlv1.Page{Size: 1, Token: token}}))
 		p := must(t, r, err)
 		if len(p.GetRegions()) != 1 {
-			t.Fatalf("a page of %d", len(p.GetRegions()))
+			t.Fatalf("page has %d regions, want 1", len(p.GetRegions()))
 		}
 		seen = append(seen, p.GetRegions()[0].GetId())
 		if token = p.GetNextPageToken(); token == "" {
@@ -191,7 +191,7 @@ func limits(t *testing.T, c *controltest.Cluster) {
 		}
 	}
 	if all := do.regions(); !slices.Equal(seen, all) || !slices.IsSorted(seen) {
-		t.Errorf("page by page: %v, at once: %v", seen, all)
+		t.Errorf("paginated: %v, single page: %v", seen, all)
 	}
 	for _, size := range []int32{-1, 1001} {
 		_, err := do.ListRegions(t.Context(), connect.NewRequest(&controlv1.ListRegionsRequest{Page: &controlv1.Page{Size: size}}))
@@ -200,7 +200,7 @@ func limits(t *testing.T, c *controltest.Cluster) {
 	_, err := do.ListAudit(t.Context(), connect.NewRequest(&controlv1.ListAuditRequest{Page: &controlv1.Page{Token: "x"}}))
 	refused(t, err, problem.Invalid, "page.token")
 	for _, n := range c.Nodes {
-		c.Await("5 MB are too much", func() bool { // on a busy machine they may cost an election, too
+		c.Await("a 5 MB request is rejected", func() bool { // on a busy machine the request can also trigger an election
 			_, err := at(n, t).CreateOperatorToken(t.Context(), connect.NewRequest(&controlv1.CreateOperatorTokenRequest{Name: strings.Repeat("x", 5<<20)}))
 			return connect.CodeOf(err) == connect.CodeResourceExhausted
 		})
@@ -227,7 +227,7 @@ func watched(t *testing.T, c *controltest.Cluster) {
 		last := from
 		for _, want := range []string{"region create " + id, "cell create " + id + "-1", "cell state " + id + "-1"} {
 			if !s.Receive() {
-				t.Fatalf("in place of %s: %v", want, s.Err())
+				t.Fatalf("watch ended before %s: %v", want, s.Err())
 			}
 			m := s.Msg()
 			if got := m.GetKind() + " " + m.GetAction() + " " + m.GetId(); got != want || m.GetIndex() <= last {
@@ -262,11 +262,12 @@ func peers(t *testing.T, c *controltest.Cluster) {
 	to := c.Follower()
 	r, err := at(leader, t).TransferLeader(t.Context(), connect.NewRequest(&controlv1.TransferLeaderRequest{To: to.Config.ID}))
 	if got := must(t, r, err).GetLeader(); got != to.Config.ID || c.Leader() != to {
-		t.Errorf("handed to %s, not to %s", got, to.Config.ID)
+		t.Errorf("leadership transferred to %s, want %s", got, to.Config.ID)
 	}
 }
 
-// A token is good at every node at once, and ends at once, for watches too.
+// newTokens checks that creating or revoking a token takes effect immediately on every node,
+// including for open watches.
 func newTokens(t *testing.T, c *controltest.Cluster) {
 	t.Helper()
 	for i := range 6 {
@@ -274,12 +275,12 @@ func newTokens(t *testing.T, c *controltest.Cluster) {
 		r, err := do.CreateOperatorToken(t.Context(), connect.NewRequest(&controlv1.CreateOperatorTokenRequest{Name: "ann"}))
 		made := must(t, r, err)
 		if made.GetOperatorToken().GetVersion() == 0 || made.GetOperatorToken().GetCreatedUs() == 0 {
-			t.Errorf("made: %v", made.GetOperatorToken())
+			t.Errorf("created token: %v", made.GetOperatorToken())
 		}
 		other := c.Nodes[(i+1)%3]
 		who := caller{other.Client(made.GetSecret()), t}
 		who.regions()
-		c.Await("the node knows the token", func() bool { _, ok := other.State().Tokens[made.GetOperatorToken().GetId()]; return ok })
+		c.Await("the token is replicated to the node", func() bool { _, ok := other.State().Tokens[made.GetOperatorToken().GetId()]; return ok })
 		s, err := who.Watch(t.Context(), connect.NewRequest(&controlv1.WatchRequest{AfterIndex: c.Leader().State().Index}))
 		if err != nil {
 			t.Fatal(err)
@@ -294,7 +295,7 @@ func newTokens(t *testing.T, c *controltest.Cluster) {
 		refused(t, err, problem.Unauthentic, "")
 		for s.Receive() {
 			if k := s.Msg().GetKind(); k != "operator_token" {
-				t.Errorf("watched: %v", s.Msg())
+				t.Errorf("unexpected watch event: %v", s.Msg())
 			}
 		}
 		refused(t, s.Err(), problem.Unauthentic, "")
@@ -344,7 +345,7 @@ func faults(t *testing.T, c *controltest.Cluster) {
 	_, err = do.CreateWorkspace(t.Context(), connect.NewRequest(&controlv1.CreateWorkspaceRequest{Workspace: &controlv1.Workspace{Slug: "x", HomeRegion: "none"}}))
 	refused(t, err, problem.Invalid, "workspace.home_region")
 	_, err = do.CreateWorkspace(t.Context(), connect.NewRequest(&controlv1.CreateWorkspaceRequest{Workspace: &controlv1.Workspace{Slug: "x", HomeRegion: "faults"}}))
-	refused(t, err, problem.Conflict, "") // it has no cell
+	refused(t, err, problem.Conflict, "") // the region has no cell
 	do.cell("faults-1", "faults")
 	do.workspace("faults", "faults")
 	for _, tc := range []struct {

@@ -6,18 +6,18 @@ import (
 	controlv1 "parley/internal/gen/parley/control/v1"
 )
 
-// TestRights_OfEachCall: who adds a call says which operator tokens are good for it.
+// TestRights_OfEachCall checks that every RPC declares its required scope.
 func TestRights_OfEachCall(t *testing.T) {
 	needs := requiredScopes()
 	calls := controlv1.File_parley_control_v1_control_proto.Services().ByName("ControlService").Methods()
 	for i := range calls.Len() {
 		name := string(calls.Get(i).Name())
 		if _, ok := needs[name]; !ok {
-			t.Errorf("no scope is named for %s", name)
+			t.Errorf("RPC %s has no required scope", name)
 		}
 		delete(needs, name)
 	}
 	if len(needs) > 0 {
-		t.Errorf("there are no such calls: %v", needs)
+		t.Errorf("scopes are declared for unknown RPCs: %v", needs)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"parley/migration"
 )
 
-// What a move of the policy's has come to decides whether another may follow.
+// The outcomes of earlier automatic moves determine whether the placement policy may start another.
 func TestMovedLately(t *testing.T) {
 	t.Parallel()
 	now := time.Date(2026, 12, 1, 10, 0, 0, 0, time.UTC)
@@ -18,7 +18,7 @@ func TestMovedLately(t *testing.T) {
 		return migration.Move{Actor: policyActor, Phase: p, Begun: us(-ago), Switched: us(-ago), Decided: us(-ago + pause), Ended: us(-ago + pause), Why: "too little disk"}
 	}
 	finished := over(25*time.Hour, time.Second, migration.Finished)
-	finished.Ended = us(-time.Hour) // when the old cell dropped its copy
+	finished.Ended = us(-time.Hour) // when the source cell dropped its copy
 	byHand := over(time.Minute, time.Minute, migration.Moved)
 	byHand.Actor = "bob"
 	n := &Node{fsm: newFSM()}
@@ -29,7 +29,7 @@ func TestMovedLately(t *testing.T) {
 	}
 	policy := state.Policy{PauseMax: 2_000_000, Version: 10}
 	if lately, under, bad := a.recentMoves(policy, now); lately != 2 || under != 1 || bad != "" {
-		t.Errorf("%d in the last hour, %d under way, %q", lately, under, bad)
+		t.Errorf("%d moves in the last hour, %d in progress, halt reason %q", lately, under, bad)
 	}
 	for says, m := range map[string]migration.Move{
 		"had a write pause of": over(time.Minute, 3*time.Second, migration.Moved), "too little disk": over(time.Minute, time.Second, migration.Stayed),

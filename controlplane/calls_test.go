@@ -13,7 +13,8 @@ import (
 	"parley/internal/problem"
 )
 
-// TestPeers_TellWhoIsAway: whoever is asked says who answers, how far it is, and who does not.
+// TestPeers_TellWhoIsAway checks that ListPeers reports each node's health and applied index,
+// including unreachable nodes.
 func TestPeers_TellWhoIsAway(t *testing.T) {
 	c := controltest.Start(t)
 	at(c.Leader(), t).region("eu")
@@ -25,7 +26,7 @@ func TestPeers_TellWhoIsAway(t *testing.T) {
 		}
 		return all
 	}
-	c.Await("all are well", func() bool {
+	c.Await("all nodes are healthy", func() bool {
 		for _, p := range list() {
 			if p.GetHealth() != "well" || p.GetSinceUs() == 0 || p.GetAppliedIndex() == 0 {
 				return false
@@ -35,32 +36,33 @@ func TestPeers_TellWhoIsAway(t *testing.T) {
 	})
 	gone := c.Follower()
 	gone.Stop()
-	c.Await("the leader misses it", func() bool {
+	c.Await("the stopped node is reported as unreachable", func() bool {
 		all := list()
 		p := all[gone.Config.ID]
 		return p.GetHealth() == "silent" && p.GetSinceUs() > 0 && all[c.Leader().Config.ID].GetHealth() == "well"
 	})
 }
 
-// TestCalls_HaveIDs: an answer, its error, and what it changed have one id, whichever node was asked.
+// TestCalls_HaveIDs checks that responses and errors carry a request ID, and that the audit entry
+// has the same ID, even for a request sent to a follower.
 func TestCalls_HaveIDs(t *testing.T) {
 	c := controltest.Start(t)
 	do := at(c.Follower(), t)
 	r, err := do.CreateRegion(t.Context(), connect.NewRequest(&controlv1.CreateRegionRequest{Region: &controlv1.Region{Id: "eu", EtcdEndpoints: []string{"127.0.0.1:1"}}}))
 	done := must(t, r, err).GetDone()
 	if ids := r.Header().Values(operator.HeaderRequest); len(ids) != 1 || ids[0] != done.GetAuditId() {
-		t.Errorf("the answer's ids are %v, the change's is %s", ids, done.GetAuditId())
+		t.Errorf("response has request IDs %v, want the audit ID %s", ids, done.GetAuditId())
 	}
 	_, err = do.GetRegion(t.Context(), connect.NewRequest(&controlv1.GetRegionRequest{Id: "us"}))
 	refused(t, err, problem.NotFound, "")
 	if id := operator.RequestOf(err); id == "" || id == done.GetAuditId() {
-		t.Errorf("the error is of request %q", id)
+		t.Errorf("error has request ID %q, want a new one", id)
 	}
-	// Who asks can't choose one: it would be another's in the log.
+	// A caller cannot choose the ID, because it could collide with another request's in the log.
 	forged := connect.NewRequest(&controlv1.GetStatusRequest{})
 	forged.Header().Set(operator.HeaderRequest, done.GetAuditId())
 	if s, err := do.GetStatus(t.Context(), forged); err != nil || s.Header().Get(operator.HeaderRequest) == done.GetAuditId() {
-		t.Errorf("a call took the id of another (%v)", err)
+		t.Errorf("request failed or kept a caller-supplied ID (%v)", err)
 	}
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, c.Leader().URL()+"/peerz", nil)
 	if err != nil {
@@ -70,9 +72,9 @@ func TestCalls_HaveIDs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_ = res.Body.Close() // its status says all
+	_ = res.Body.Close() // only the status code matters
 	if res.StatusCode != http.StatusNotFound {
-		t.Errorf("a stranger is told how a node is: %d", res.StatusCode)
+		t.Errorf("/peerz returned %d to a non-peer, want 404", res.StatusCode)
 	}
 }
 
@@ -119,7 +121,8 @@ func TestAudit_Filters(t *testing.T) {
 	}
 }
 
-// TestSnapshot_ComparedChangesNothing: it tells what a restore would.
+// TestSnapshot_ComparedChangesNothing checks that CompareSnapshot reports what a restore would
+// change without changing the state.
 func TestSnapshot_ComparedChangesNothing(t *testing.T) {
 	c := controltest.Start(t)
 	do := at(c.Leader(), t)
@@ -146,6 +149,6 @@ func TestSnapshot_ComparedChangesNothing(t *testing.T) {
 		t.Errorf("%v", r.Msg)
 	}
 	if after := c.Leader().State().Index; after != before {
-		t.Errorf("the state went from %d to %d", before, after)
+		t.Errorf("state index changed from %d to %d", before, after)
 	}
 }

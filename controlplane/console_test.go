@@ -22,7 +22,7 @@ import (
 	"parley/regions"
 )
 
-// browser keeps cookies, and sends the console's header if it is its page.
+// browser is a client with a cookie jar. It sends the console header if page is true.
 type browser struct {
 	t    *testing.T
 	web  *http.Client
@@ -65,7 +65,7 @@ func (b *browser) signIn(n *controltest.Node, secret string) (*controlv1.SignInR
 	return r.Msg, nil
 }
 
-// lists tells how a read of a node goes.
+// lists sends a read request to a node and returns its error.
 func (b *browser) lists(n *controltest.Node) error {
 	_, err := b.control(n).ListRegions(b.t.Context(), connect.NewRequest(&controlv1.ListRegionsRequest{}))
 	return err
@@ -90,12 +90,12 @@ func TestConsole(t *testing.T) {
 	admin := at(leader, t)
 	viewer := newToken(t, admin, "viewer", "read")
 
-	// A look leaves the link as it is; the first who signs in uses it up, at whichever node.
+	// Previewing a link does not consume it. The first sign-in on any node does.
 	secret := link(t, follower.Client(viewer.GetSecret()), 0)
 	b := newBrowser(t, c)
 	look, err := b.console(follower).LookAtLink(t.Context(), connect.NewRequest(&controlv1.LookAtLinkRequest{Secret: secret}))
 	if is := must(t, look, err).GetOperator(); is.GetName() != "viewer" || len(is.GetScopes()) != 1 || is.GetScopes()[0] != "read" {
-		t.Errorf("the link is of %v", is)
+		t.Errorf("link belongs to unexpected operator %v", is)
 	}
 	refused(t, b.lists(follower), problem.Unauthentic, "")
 	in, err := b.signIn(follower, secret)
@@ -108,7 +108,8 @@ func TestConsole(t *testing.T) {
 	_, err = newBrowser(t, c).signIn(leader, secret)
 	refused(t, err, problem.Unauthentic, "")
 
-	// The session is good at each node, for what its token may do, and leaves no secret behind.
+	// The session is valid on every node, has its token's scopes, and cannot create links or
+	// tokens.
 	for _, n := range c.Nodes {
 		if err := b.lists(n); err != nil {
 			t.Errorf("node %s: %v", n.Config.ID, err)
@@ -124,35 +125,36 @@ func TestConsole(t *testing.T) {
 	}
 	boss.control(leader).region("eu", c.Etcd("eu").Addr())
 	if e := admin.audit(1, "").GetEntries()[0]; e.GetActor() != "bootstrap" || e.GetAction() != "region.create" {
-		t.Errorf("the record: %v", e)
+		t.Errorf("audit entry: %v", e)
 	}
 	_, err = boss.control(leader).CreateOperatorToken(t.Context(), connect.NewRequest(&controlv1.CreateOperatorTokenRequest{Name: "x"}))
 	refused(t, err, problem.Denied, "")
 
-	// Another site's request has the cookie and not the header.
+	// A cross-site request has the cookie but not the header.
 	b.page = false
 	refused(t, b.lists(follower), problem.Unauthentic, "")
 	_, err = b.console(follower).SignOut(t.Context(), connect.NewRequest(&controlv1.SignOutRequest{}))
 	refused(t, err, problem.Unauthentic, "")
 	b.page = true
 
-	// A page goes on elsewhere with a key, which is no cookie's and makes no new link.
+	// The console calls other nodes with a key, which works without the cookie and cannot create
+	// links.
 	made, err := b.console(leader).CreateKey(t.Context(), connect.NewRequest(&controlv1.CreateKeyRequest{}))
 	key := must(t, made, err).GetKey()
 	if _, err := follower.Client(key).ListRegions(t.Context(), connect.NewRequest(&controlv1.ListRegionsRequest{})); err != nil {
-		t.Errorf("by a key: %v", err)
+		t.Errorf("request with a key: %v", err)
 	}
 	_, err = follower.Client(key).CreateConsoleLink(t.Context(), connect.NewRequest(&controlv1.CreateConsoleLinkRequest{}))
 	refused(t, err, problem.Denied, "")
 
-	// After a change of leader the session goes on, and a used link stays used.
+	// After a leader failover the session is still valid and a used link is still rejected.
 	leader.Stop()
 	next := c.Leader()
-	retried(t, "the session is good at the next leader", func(context.Context) error { return b.lists(next) })
+	retried(t, "the new leader accepts the session", func(context.Context) error { return b.lists(next) })
 	_, err = newBrowser(t, c).signIn(next, secret)
 	refused(t, err, problem.Unauthentic, "")
 
-	// It ends with its token, and with its time.
+	// A session ends when its token is revoked or when it expires.
 	_, err = at(next, t).RevokeOperatorToken(t.Context(), connect.NewRequest(&controlv1.RevokeOperatorTokenRequest{Id: viewer.GetOperatorToken().GetId()}))
 	if err != nil {
 		t.Fatal(err)
@@ -171,7 +173,8 @@ func TestConsole(t *testing.T) {
 	refused(t, boss.lists(next), problem.Unauthentic, "")
 }
 
-// Without a leader every node still tells whose session it is, and none refuses one for what it may not know yet.
+// Without a leader, a node still identifies sessions. If its state may be incomplete, it returns
+// Unavailable instead of rejecting the session.
 func TestConsole_NoLeader(t *testing.T) {
 	t.Parallel()
 	c := controltest.Start(t)
@@ -190,23 +193,23 @@ func TestConsole_NoLeader(t *testing.T) {
 		_, err := b.console(last).GetSession(t.Context(), r)
 		return err
 	}
-	c.Await("the last node knows the session", func() bool { return asks(true) == nil })
+	c.Await("the session is replicated to the last node", func() bool { return asks(true) == nil })
 	c.Nodes[0].Stop()
 	c.Nodes[1].Stop()
 	c.Await("there is no leader", func() bool { return operator.KindOf(asks(false)) == problem.Unavailable })
 	if err := asks(true); err != nil {
-		t.Errorf("whose session is it? %v", err)
+		t.Errorf("stale GetSession without a leader: %v", err)
 	}
 	_, err := newBrowser(t, c).signIn(last, unused)
 	refused(t, err, problem.Unavailable, "")
 	last.Stop()
-	last.Start() // what it knows of the log waits for a leader
+	last.Start() // the node does not apply its log until there is a leader
 	refused(t, asks(true), problem.Unavailable, "")
 	c.Nodes[0].Start()
-	retried(t, "the session goes on", func(context.Context) error { return asks(false) })
+	retried(t, "the session is accepted again", func(context.Context) error { return asks(false) })
 }
 
-// A page of another control node may call, any other may not read the answer.
+// CORS allows the origins of control nodes and no others.
 func TestConsole_OtherNodesPages(t *testing.T) {
 	t.Parallel()
 	c := controltest.Start(t)
@@ -228,14 +231,14 @@ func TestConsole_OtherNodesPages(t *testing.T) {
 				_ = res.Body.Close()
 				got := strings.Join(res.Header.Values("Access-Control-Allow-Origin"), " and ")
 				if may && got != origin || !may && got != "" || res.Header.Get("Access-Control-Allow-Credentials") != "" {
-					t.Errorf("%s from %s is answered with %q", method, origin, got)
+					t.Errorf("%s from %s: got Access-Control-Allow-Origin %q", method, origin, got)
 				}
 			}
 		}
 	}
 }
 
-// A drain goes on without who began it, can be watched by all, stopped and undone.
+// A drain continues after the request that started it. Operators can monitor, stop and undo it.
 func TestConvoys(t *testing.T) {
 	t.Parallel()
 	c := controltest.Start(t)
@@ -290,11 +293,11 @@ func TestConvoys(t *testing.T) {
 		if all := must(t, r, err).GetConvoys(); len(all) == 1 && all[0].GetId() == begun.GetConvoy().GetId() {
 			return all[0]
 		}
-		t.Fatalf("convoys: %v", r.Msg)
+		t.Fatalf("migration batches: %v", r.Msg)
 		return nil
 	}
 	if is := getBatch(); is.GetEndedUs() != 0 || is.GetWorkspaces() != 1 || is.GetActor() != "bootstrap" {
-		t.Errorf("under way: %v", is)
+		t.Errorf("running batch: %v", is)
 	}
 	undo := func(dry bool) int {
 		r, err := do.Undrain(t.Context(), connect.NewRequest(&controlv1.UndrainRequest{Cell: "eu-1", Mutation: &controlv1.Mutation{DryRun: dry}}))
@@ -308,7 +311,7 @@ func TestConvoys(t *testing.T) {
 	}
 	c.Await("the drain has ended", func() bool { return getBatch().GetEndedUs() != 0 })
 	if is := getBatch(); is.GetHalted() != "stopped by bootstrap" || is.GetMoved() != 0 {
-		t.Errorf("in the end: %v", is)
+		t.Errorf("stopped batch: %v", is)
 	}
 	_, err = do.StopConvoy(t.Context(), connect.NewRequest(&controlv1.StopConvoyRequest{Id: "none"}))
 	refused(t, err, problem.NotFound, "")
@@ -321,13 +324,13 @@ func TestConvoys(t *testing.T) {
 	}
 	seen, err := do.ListSightings(t.Context(), connect.NewRequest(&controlv1.ListSightingsRequest{}))
 	if all := must(t, seen, err).GetSightings(); len(all) != 1 || all[0].GetRegion() != "eu" || time.Since(time.UnixMicro(all[0].GetSeenUs())) > controltest.Patience {
-		t.Errorf("sightings: %v", all)
+		t.Errorf("observed region statuses: %v", all)
 	} else if got := all[0].GetCells(); !slices.Equal(got, []string{"eu-1", "eu-2"}) {
-		t.Errorf("cells that were seen: %q", got)
+		t.Errorf("observed cells: %q", got)
 	}
 }
 
-// Of thousands, a list has those that were asked for.
+// List RPCs return only the rows that match the request's filters.
 func TestListWorkspaces_Wanted(t *testing.T) {
 	t.Parallel()
 	c := controltest.Start(t)
@@ -358,10 +361,10 @@ func TestListWorkspaces_Wanted(t *testing.T) {
 	}
 	r, err := do.ListAudit(t.Context(), connect.NewRequest(&controlv1.ListAuditRequest{Actor: "bootstrap", Action: "workspace.", Object: "W"}))
 	if n := len(must(t, r, err).GetEntries()); n != 3 {
-		t.Errorf("%d records of workspaces", n)
+		t.Errorf("got %d workspace audit entries, want 3", n)
 	}
 	r, err = do.ListAudit(t.Context(), connect.NewRequest(&controlv1.ListAuditRequest{Actor: "somebody"}))
 	if n := len(must(t, r, err).GetEntries()); n != 0 {
-		t.Errorf("%d records of nobody", n)
+		t.Errorf("got %d audit entries for an unknown actor, want 0", n)
 	}
 }

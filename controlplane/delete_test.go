@@ -37,8 +37,8 @@ func (c caller) missing(workspace string) bool {
 	return connect.CodeOf(err) == connect.CodeNotFound
 }
 
-// A deletion waits for its cell, over changes of leader and answers that get lost;
-// edges hear of it at once.
+// A deletion waits for the cell's confirmation, across leader changes and lost responses. Edges see
+// the route change immediately.
 func TestDeleteWorkspace(t *testing.T) {
 	t.Parallel()
 	c := controltest.Start(t)
@@ -59,7 +59,7 @@ func TestDeleteWorkspace(t *testing.T) {
 			return a.Cell == to && b.Cell == to
 		}
 	}
-	c.Await("the route is everywhere", led("eu-1"))
+	c.Await("every region has the route", led("eu-1"))
 
 	dry, err := do.deletes("acme", func(r *controlv1.DeleteWorkspaceRequest) { r.Mutation.DryRun = true })
 	if err != nil || dry.GetDone().GetAuditId() != "" || do.see("acme").GetState() != "active" {
@@ -78,13 +78,13 @@ func TestDeleteWorkspace(t *testing.T) {
 	if e := do.audit(1, "").GetEntries()[0]; e.GetId() != done.GetDone().GetAuditId() || e.GetAction() != "workspace.delete" || e.GetObject() != w.GetId()+" acme" {
 		t.Errorf("audited: %v", e)
 	}
-	c.Await("every region knows", led(regions.Nowhere))
+	c.Await("every region sees the deletion", led(regions.Nowhere))
 	_, err = do.IssueToken(t.Context(), connect.NewRequest(&controlv1.IssueTokenRequest{Workspace: "acme", UserId: "U1"}))
 	refused(t, err, problem.Conflict, "")
 	_, err = do.DeleteCell(t.Context(), connect.NewRequest(&controlv1.DeleteCellRequest{Id: "eu-1"}))
 	refused(t, err, problem.Conflict, "")
 	if _, err := do.deletes("acme"); err != nil || do.see("acme").GetEpoch() != 2 {
-		t.Errorf("asked again: %v, %v", err, do.see("acme"))
+		t.Errorf("repeated deletion: %v, %v", err, do.see("acme"))
 	}
 
 	now := at(transfer(t, c), t)
@@ -96,27 +96,27 @@ func TestDeleteWorkspace(t *testing.T) {
 			return len(os) > n && os[len(os)-1] == cellapi.Order{Epoch: 2, Generation: 1, Slug: "acme", Name: "acme", State: "deleted"}
 		}
 	}
-	c.Await("the new leader tells the cell", told(1))
+	c.Await("the new leader sends the deletion to the cell", told(1))
 	if now.see("acme").GetState() != "deleting" {
-		t.Error("it is gone before the cell has answered")
+		t.Error("workspace left the deleting state before the cell confirmed")
 	}
-	then := at(transfer(t, c), t) // the answer to the one before is lost
-	c.Await("the next leader tells it again", told(2))
+	then := at(transfer(t, c), t) // the response to the previous leader is lost
+	c.Await("the next leader resends the deletion", told(2))
 	goOn()
-	c.Await("it is gone", func() bool { return then.missing("acme") })
+	c.Await("the workspace is deleted", func() bool { return then.missing("acme") })
 
 	again := then.workspace("acme", "eu")
 	c.Await("the slug is free", func() bool { return then.see("acme").GetState() == "active" })
 	if r, _ := near.Route(topology.WorkspaceID(again.GetId())); again.GetId() == w.GetId() || (r.Cell != "eu-1" && r.Cell != "") {
-		t.Errorf("made again as %v, its route: %v", again, r)
+		t.Errorf("recreated workspace: %v, route: %v", again, r)
 	}
 	if !led(regions.Nowhere)() {
-		t.Error("the old one has a route")
+		t.Error("deleted workspace still has a route")
 	}
 	if _, err := then.deletes(again.GetId()); err != nil {
 		t.Fatal(err)
 	}
-	c.Await("the cell and its region can go", func() bool {
+	c.Await("the cell can be deleted", func() bool {
 		_, err := then.DeleteCell(t.Context(), connect.NewRequest(&controlv1.DeleteCellRequest{Id: "eu-1"}))
 		return err == nil
 	})
@@ -125,14 +125,14 @@ func TestDeleteWorkspace(t *testing.T) {
 	}
 	us.Wipe()
 	fresh, _ := us.Registry(edge("us"))
-	c.Await("an edge that knows nothing hears of it", func() bool {
+	c.Await("a new edge sees the deletion", func() bool {
 		r, _ := fresh.Route(topology.WorkspaceID(w.GetId()))
 		return r.Cell == regions.Nowhere
 	})
 }
 
-// A cell that is said to be gone holds up nobody. If it comes back, it hears that its
-// workspace is no more, though another has the slug.
+// A cell that is declared lost does not block a deletion. If it returns, it receives the deletion,
+// even though another workspace has reused the slug.
 func TestDeleteWorkspaceOfACellThatIsGone(t *testing.T) {
 	t.Parallel()
 	c := controltest.Start(t)
@@ -160,21 +160,22 @@ func TestDeleteWorkspaceOfACellThatIsGone(t *testing.T) {
 	eu.Cell("eu-2")
 	do.cell("eu-2", "eu")
 	do.workspace("acme", "eu")
-	c.Await("another has the slug", func() bool { return do.see("acme").GetState() == "active" })
+	c.Await("the new workspace with the same slug is active", func() bool { return do.see("acme").GetState() == "active" })
 
 	lost.Refuse(false)
 	do.cell("eu-1", "eu")
-	c.Await("the cell that is back hears of it", func() bool {
+	c.Await("the recovered cell receives the deletion", func() bool {
 		o, _ := lost.Opened(w.GetId())
 		return o.State == "deleted" && o.Epoch == 2
 	})
-	c.Await("it is told no more", func() bool { return len(c.Leader().State().Owed("eu-1")) == 0 })
+	c.Await("the cell has no pending deletions", func() bool { return len(c.Leader().State().Owed("eu-1")) == 0 })
 	if do.see("acme").GetState() != "active" {
-		t.Error("the other one is gone, too")
+		t.Error("the new workspace with the same slug is no longer active")
 	}
 }
 
-// In the middle of an upgrade nobody gets an entry that would stop him.
+// During a rolling upgrade, the leader does not propose an entry that would stop a node on an older
+// build.
 func TestDeleteWorkspaceAmongOldBuilds(t *testing.T) {
 	t.Parallel()
 	c := controltest.Start(t)
@@ -187,7 +188,7 @@ func TestDeleteWorkspaceAmongOldBuilds(t *testing.T) {
 	away := c.Follower()
 	away.Stop()
 	old := &http.Server{
-		Handler: http.NotFoundHandler(), ReadHeaderTimeout: time.Second, // as a build answers that lacks the question
+		Handler: http.NotFoundHandler(), ReadHeaderTimeout: time.Second, // like an older build without the endpoint
 		TLSConfig: c.Cert(pki.Identity{Role: pki.RoleControl, Name: away.Config.ID}).Public(),
 	}
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", away.Config.APIAddr)
@@ -200,14 +201,14 @@ func TestDeleteWorkspaceAmongOldBuilds(t *testing.T) {
 	_, err = do.deletes("acme")
 	refused(t, err, problem.Precond, "")
 	if err == nil || !strings.Contains(err.Error(), "node "+away.Config.ID) {
-		t.Errorf("it does not name the node: %v", err)
+		t.Errorf("error does not name the node: %v", err)
 	}
 	_ = old.Close()
 	if err := <-served; !errors.Is(err, http.ErrServerClosed) {
 		t.Error(err)
 	}
 	if _, err := do.deletes("acme"); err != nil {
-		t.Errorf("with one that does not answer: %v", err)
+		t.Errorf("deletion with an unreachable node: %v", err)
 	}
-	c.Await("it is gone", func() bool { return do.missing("acme") })
+	c.Await("the workspace is deleted", func() bool { return do.missing("acme") })
 }

@@ -11,8 +11,8 @@ import (
 	"parley/internal/problem"
 )
 
-// A leader whose disk is nearly full lets another lead. If all are, changes are
-// refused, reads go on, and when there is room nobody has to restart anything.
+// A leader with a nearly full disk transfers leadership. If all disks are full, writes are rejected
+// and reads succeed. Writes resume without a restart once space is freed.
 func TestFullDisks(t *testing.T) {
 	t.Parallel()
 	c := controltest.Start(t)
@@ -20,7 +20,7 @@ func TestFullDisks(t *testing.T) {
 	first.FillDisk(true)
 	retried(t, "with the leader's disk full", createRegion(first, "r0"))
 	if c.Leader() == first {
-		t.Error("the node whose disk is full still leads")
+		t.Error("the node with the full disk is still the leader")
 	}
 
 	for _, n := range c.Nodes {
@@ -30,15 +30,15 @@ func TestFullDisks(t *testing.T) {
 	for _, n := range c.Nodes {
 		refused(t, createRegion(n, "r1")(t.Context()), problem.Full, "")
 		if got := at(n, t).regions(); !slices.Equal(got, []string{"r0"}) {
-			t.Errorf("%s knows %v", n.Config.ID, got)
+			t.Errorf("%s lists regions %v", n.Config.ID, got)
 		}
 	}
 	if c.Leader() != leader {
-		t.Error("the lead went from one full disk to another")
+		t.Error("leadership moved although all disks are full")
 	}
 	refused(t, restore(t, leader, save(t, leader)), problem.Full, "")
 	if _, err := leader.Client(controltest.Secret).TransferLeader(t.Context(), connect.NewRequest(&controlv1.TransferLeaderRequest{})); err != nil {
-		t.Errorf("handing over: %v", err)
+		t.Errorf("transferring leadership: %v", err)
 	}
 
 	for _, n := range c.Nodes {

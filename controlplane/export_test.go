@@ -2,20 +2,20 @@ package controlplane
 
 import "parley/controlplane/state"
 
-// Raw puts bytes into the log as they are.
+// Raw appends b to the Raft log without validation.
 func (n *Node) Raw(b []byte) error { return n.raft.Apply(b, proposeTimeout).Error() }
 
-// State is a copy of what this node has applied.
+// State returns a copy of the node's applied state.
 func (n *Node) State() *state.State {
 	var s *state.State
 	n.fsm.read(func(now *state.State) { s = now.Clone() })
 	return s
 }
 
-// Snapshot makes Raft write one now, and drop the log before it.
+// Snapshot makes Raft take a snapshot and compact its log.
 func (n *Node) Snapshot() error { return n.raft.Snapshot().Error() }
 
-// KeyAhead and KeyLife are how long a key is known before it signs, and signs.
+// KeyAhead is how long a signing key is published before use, and KeyLife is how long it is used.
 const (
 	KeyAhead = keyLeadTime
 	KeyLife  = keyLifetime

@@ -19,14 +19,14 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// caller is a client of one node that fails the test where a call must succeed.
+// caller is a client for one node. Its helper methods fail the test on an error.
 type caller struct {
 	controlv1connect.ControlServiceClient
 
 	t *testing.T
 }
 
-func at(n *controltest.Node, t *testing.T) caller { //nolint:thelper // at(node, t).region(…) reads as what it does
+func at(n *controltest.Node, t *testing.T) caller { //nolint:thelper // at(node, t).region(…) reads better with the node first
 	t.Helper()
 	return caller{n.Client(controltest.Secret), t}
 }
@@ -42,7 +42,7 @@ func must[T any](t *testing.T, r *connect.Response[T], err error) *T {
 func (c caller) region(id string, etcd ...string) *controlv1.CreateRegionResponse {
 	c.t.Helper()
 	if len(etcd) == 0 {
-		etcd = []string{"127.0.0.1:1"} // nobody listens there
+		etcd = []string{"127.0.0.1:1"} // a closed port
 	}
 	r, err := c.CreateRegion(c.t.Context(), connect.NewRequest(&controlv1.CreateRegionRequest{Region: &controlv1.Region{Id: id, EtcdEndpoints: etcd}}))
 	return must(c.t, r, err)
@@ -66,7 +66,7 @@ func (c caller) see(workspace string) *controlv1.Workspace {
 	return must(c.t, r, err).GetWorkspace()
 }
 
-// regions are the ids of all, as this node tells after the leader.
+// regions returns all region IDs, using a linearizable read.
 func (c caller) regions() []string {
 	c.t.Helper()
 	r, err := c.ListRegions(c.t.Context(), connect.NewRequest(&controlv1.ListRegionsRequest{}))
@@ -89,7 +89,7 @@ func (c caller) audit(size int32, token string) *controlv1.ListAuditResponse {
 	return must(c.t, r, err)
 }
 
-// refused checks kind and field of an error.
+// refused checks the kind and field of an error.
 func refused(t *testing.T, err error, kind problem.Kind, field string) {
 	t.Helper()
 	var e *connect.Error
@@ -98,8 +98,8 @@ func refused(t *testing.T, err error, kind problem.Kind, field string) {
 	}
 }
 
-// retried makes a change again and again while there is no leader to make it, as
-// every client has to. A change that was made though nobody said so is found.
+// retried retries a request while there is no leader, as real clients must. It treats a conflict as
+// success, because an earlier attempt may have been applied.
 func retried(t *testing.T, what string, do func(ctx context.Context) error) {
 	t.Helper()
 	controltest.Await(t, what, func() bool {
@@ -125,7 +125,7 @@ func createRegion(n *controltest.Node, id string) func(ctx context.Context) erro
 	}
 }
 
-// edge is who reads a registry.
+// edge returns an edge identity for reading a region's registry.
 func edge(region string) pki.Identity {
 	return pki.Identity{Role: pki.RoleEdge, Name: "edge-" + region}
 }

@@ -18,8 +18,8 @@ import (
 	"parley/regions"
 )
 
-// A workspace's way: asked for at a follower, placed by the leader, opened by its
-// cell, told to the region; then again after its etcd has lost all.
+// A workspace is requested through a follower, placed by the leader, opened by its cell and
+// published to the region. The leader publishes it again after etcd loses its data.
 func TestWorkspaceFromCallToRoute(t *testing.T) {
 	t.Parallel()
 	c := controltest.Start(t)
@@ -34,27 +34,27 @@ func TestWorkspaceFromCallToRoute(t *testing.T) {
 	}
 	c.Await("the workspace is active", func() bool { return do.see("acme").GetState() == "active" })
 	if got, ok := cell.Opened(w.GetId()); !ok || got != (cellapi.Order{Epoch: 1, Generation: 1, Slug: "acme", Name: "acme", State: "open"}) {
-		t.Errorf("the cell was told %+v, %v", got, ok)
+		t.Errorf("the cell received %+v, %v", got, ok)
 	}
 	want := topology.Route{Workspace: topology.WorkspaceID(w.GetId()), Cell: "eu-1", Epoch: 1}
 	registry, _ := etcd.Registry(edge("eu"))
 	routed := func() bool { r, ok := registry.Route(want.Workspace); return ok && r == want }
-	c.Await("the route is there", routed)
-	c.Await("the cell is there, with its gateway", func() bool {
+	c.Await("the route is published", routed)
+	c.Await("the cell and its gateway are published", func() bool {
 		cs := registry.Cells()
 		return len(cs) == 1 && len(cs[0].Gateways) == 1 && cs[0].State == "active" && len(registry.Keys()) == 1
 	})
 
 	key := "/parley/v1/routes/" + w.GetId()
 	etcd.Put(key, "77 elsewhere")
-	c.Await("what somebody else wrote is put right", func() bool { return etcd.Get(key) == "1 eu-1" })
+	c.Await("the overwritten route is repaired", func() bool { return etcd.Get(key) == "1 eu-1" })
 	if !routed() {
-		t.Error("an edge took it")
+		t.Error("an edge accepted the overwritten route")
 	}
 
 	etcd.Wipe()
-	empty, _ := etcd.Registry(edge("eu")) // it never knew what was before
-	c.Await("all is there again", func() bool {
+	empty, _ := etcd.Registry(edge("eu")) // has no cached state
+	c.Await("the registry is republished", func() bool {
 		r, ok := empty.Route(want.Workspace)
 		cs := empty.Cells()
 		return ok && r == want && len(cs) == 1 && len(cs[0].Gateways) == 1 && len(empty.Keys()) == 1 && len(empty.Gateways("eu-1")) == 1
@@ -64,7 +64,7 @@ func TestWorkspaceFromCallToRoute(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.Await("the region hears of the cordon", func() bool { cs := empty.Cells(); return len(cs) == 1 && cs[0].State == "cordoned" })
+	c.Await("the cordon is published to the region", func() bool { cs := empty.Cells(); return len(cs) == 1 && cs[0].State == "cordoned" })
 	_, err = do.CreateWorkspace(t.Context(), connect.NewRequest(&controlv1.CreateWorkspaceRequest{Workspace: &controlv1.Workspace{Slug: "more", HomeRegion: "eu"}}))
 	refused(t, err, problem.Conflict, "")
 	why, err := do.ExplainPlacement(t.Context(), connect.NewRequest(&controlv1.ExplainPlacementRequest{Workspace: "acme"}))
@@ -73,8 +73,8 @@ func TestWorkspaceFromCallToRoute(t *testing.T) {
 	}
 }
 
-// One region without etcd, one cell that refuses: the others don't notice, and what
-// is due is done when they are back.
+// An etcd outage in one region and a failing cell do not affect the others. Pending work completes
+// after they recover.
 func TestFaultsStayWhereTheyAre(t *testing.T) {
 	t.Parallel()
 	c := controltest.Start(t)
@@ -91,12 +91,12 @@ func TestFaultsStayWhereTheyAre(t *testing.T) {
 		t.Fatal(err)
 	}
 	do.workspace("far", "us")
-	c.Await("the far one is open", func() bool { return do.see("far").GetState() == "active" })
+	c.Await("the workspace in region us is active", func() bool { return do.see("far").GetState() == "active" })
 	registry, _ := eu.Registry(edge("eu"))
 	knows := func(r *regions.Registry) bool {
 		return len(r.Gateways("us-1")) == 1 && slices.ContainsFunc(r.Edges(), func(e regions.Edge) bool { return e.ID == "us-e1" })
 	}
-	c.Await("eu knows of us", func() bool { return knows(registry) })
+	c.Await("region eu has the gateways and edges of region us", func() bool { return knows(registry) })
 
 	us.Stop()
 	bad.Refuse(true)
@@ -107,31 +107,32 @@ func TestFaultsStayWhereTheyAre(t *testing.T) {
 		return must(t, r, err).GetWorkspace()
 	}
 	stuck, fine := pinned("stuck", "eu-2"), pinned("fine", "eu-1")
-	c.Await("the other is open and known", func() bool {
+	c.Await("the workspace in the healthy cell is active and routed", func() bool {
 		_, ok := registry.Route(topology.WorkspaceID(fine.GetId()))
 		return ok && do.see("fine").GetState() == "active"
 	})
 	if _, ok := good.Opened(stuck.GetId()); ok || do.see("stuck").GetState() != "creating" {
-		t.Error("the stuck one is open")
+		t.Error("the workspace pinned to the failing cell was opened")
 	}
 
-	// A new leader that has never seen us tells eu what the old one knew.
+	// A new leader that has never reached region us keeps publishing its last known gateways and
+	// edges to eu.
 	now := at(transfer(t, c), t)
 	c.Await("the new leader has published to eu", func() bool { return now.status().GetPublished()["eu"] > 0 })
-	fresh, _ := eu.Registry(edge("eu")) // it remembers nothing by itself
+	fresh, _ := eu.Registry(edge("eu")) // has no cached state
 	if !knows(fresh) || !knows(registry) {
-		t.Error("eu was told to forget the gateways or edges of us")
+		t.Error("region eu lost the gateways or edges of region us")
 	}
 
 	bad.Refuse(false)
 	us.Start()
-	c.Await("the stuck one is open", func() bool { return at(c.Leader(), t).see("stuck").GetState() == "active" })
+	c.Await("the workspace in the recovered cell is active", func() bool { return at(c.Leader(), t).see("stuck").GetState() == "active" })
 	back, _ := us.Registry(edge("us"))
-	c.Await("us has caught up", func() bool { return back.Len() == 3 })
+	c.Await("region us has caught up", func() bool { return back.Len() == 3 })
 }
 
-// A region goes when nothing is in it any more, and nobody hears of it again, not
-// even from what an earlier leader had told.
+// A region can be deleted once it is empty. A new leader does not restore it from data that an
+// earlier leader published.
 func TestDeletedPlacesAreForgotten(t *testing.T) {
 	t.Parallel()
 	c := controltest.Start(t)
@@ -147,7 +148,7 @@ func TestDeletedPlacesAreForgotten(t *testing.T) {
 	}
 	registry, _ := eu.Registry(edge("eu"))
 	knows := func(r *regions.Registry) (cell, edge bool) { return len(r.Cells()) > 0, len(r.Edges()) > 0 }
-	c.Await("eu knows of us", func() bool { cell, edge := knows(registry); return cell && edge })
+	c.Await("region eu has the cell and edge of region us", func() bool { cell, edge := knows(registry); return cell && edge })
 
 	region := func(m *controlv1.Mutation) error {
 		_, err := do.DeleteRegion(t.Context(), connect.NewRequest(&controlv1.DeleteRegionRequest{Id: "us", Mutation: m}))
@@ -160,7 +161,7 @@ func TestDeletedPlacesAreForgotten(t *testing.T) {
 		}
 		return r.Msg.GetDone(), nil
 	}
-	refused(t, region(nil), problem.Conflict, "") // it has a cell
+	refused(t, region(nil), problem.Conflict, "") // the region still has a cell
 	_, err := cell(&controlv1.Mutation{ExpectedVersion: made.GetVersion() + 1})
 	refused(t, err, problem.Precond, "")
 	if done, err := cell(&controlv1.Mutation{DryRun: true}); err != nil || done.GetAuditId() != "" {
@@ -173,23 +174,23 @@ func TestDeletedPlacesAreForgotten(t *testing.T) {
 	if e := do.audit(1, "").GetEntries()[0]; e.GetId() != done.GetAuditId() || e.GetAction() != "cell.delete" || e.GetObject() != "us-1" {
 		t.Errorf("audited: %v", e)
 	}
-	c.Await("eu hears that the cell is gone", func() bool { cell, edge := knows(registry); return !cell && edge })
+	c.Await("the cell is removed from the eu registry", func() bool { cell, edge := knows(registry); return !cell && edge })
 
-	refused(t, region(&controlv1.Mutation{DryRun: true}), problem.Conflict, "") // it has an edge
+	refused(t, region(&controlv1.Mutation{DryRun: true}), problem.Conflict, "") // the region still has an edge
 	stop()
-	c.Await("the region goes with its last edge", func() bool { return region(nil) == nil })
-	c.Await("eu hears that the edge is gone", func() bool { _, edge := knows(registry); return !edge })
+	c.Await("the region can be deleted after its last edge stops", func() bool { return region(nil) == nil })
+	c.Await("the edge is removed from the eu registry", func() bool { _, edge := knows(registry); return !edge })
 	if got := do.regions(); !slices.Equal(got, []string{"eu"}) {
 		t.Errorf("regions: %v", got)
 	}
 	now := at(transfer(t, c), t)
 	c.Await("a new leader has published", func() bool { return now.status().GetPublished()["eu"] > 0 })
 	if cell, edge := knows(registry); cell || edge {
-		t.Errorf("a new leader brought back the cell: %v, the edge: %v", cell, edge)
+		t.Errorf("the new leader republished the cell: %v, the edge: %v", cell, edge)
 	}
 }
 
-// transfer hands leadership over and returns the new leader.
+// transfer transfers leadership and returns the new leader.
 func transfer(t *testing.T, c *controltest.Cluster) *controltest.Node {
 	t.Helper()
 	old := c.Leader()
@@ -197,7 +198,7 @@ func transfer(t *testing.T, c *controltest.Cluster) *controltest.Node {
 	to := must(t, r, err).GetLeader()
 	now := c.Leader()
 	if now == old || to != now.Config.ID {
-		t.Errorf("%s handed over to %s, it was said; %s leads", old.Config.ID, to, now.Config.ID)
+		t.Errorf("%s reported a transfer to %s; the leader is %s", old.Config.ID, to, now.Config.ID)
 	}
 	return now
 }
@@ -213,10 +214,10 @@ func TestSigningKeys(t *testing.T) {
 	do.workspace("acme", "eu")
 	registry, _ := etcd.Registry(edge("eu"))
 	keys := func(n int) func() bool { return func() bool { return len(registry.Keys()) == n } }
-	c.Await("the first key is there", keys(1))
+	c.Await("the first key is published", keys(1))
 	first := registry.Keys()[0]
 	if first.Private != nil {
-		t.Error("the private half was published")
+		t.Error("the private key was published")
 	}
 	issue := func() string {
 		r, err := at(c.Leader(), t).IssueToken(t.Context(), connect.NewRequest(&controlv1.IssueTokenRequest{
@@ -238,35 +239,36 @@ func TestSigningKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// A week before the first one ends, the next is known, and the first still signs.
+	// The next key is published a week before the first expires, while the first still signs
+	// tokens.
 	c.Advance(controlplane.KeyLife - controlplane.KeyAhead)
-	transfer(t, c) // the next look of the present leader would be in an hour
-	c.Await("the next key is there", keys(2))
+	transfer(t, c) // the current leader would not check the keys for another hour
+	c.Await("the next key is published", keys(2))
 	next := registry.Keys()[slices.IndexFunc(registry.Keys(), func(k token.Key) bool { return k.KID != first.KID })]
 	if !next.NotBefore.Equal(first.NotAfter) || next.NotBefore.Sub(c.Now()) < controlplane.KeyAhead-time.Minute {
-		t.Errorf("the next signs from %v, the first until %v; it is %v", next.NotBefore, first.NotAfter, c.Now())
+		t.Errorf("next key signs from %v, first key until %v; current time %v", next.NotBefore, first.NotAfter, c.Now())
 	}
 	if err := verify(issue()); err != nil {
 		t.Error(err)
 	}
 	c.Advance(controlplane.KeyAhead)
 	if err := verify(issue()); err != nil {
-		t.Errorf("signed with the next: %v", err)
+		t.Errorf("token signed with the next key: %v", err)
 	}
 	if err := verify(old); err != nil {
-		t.Errorf("signed with the first, a year's token: %v", err)
+		t.Errorf("one-year token signed with the first key: %v", err)
 	}
 
-	// The first one goes when no token of it can be good any more.
+	// The first key is removed once all tokens signed with it have expired.
 	c.Advance(controlplane.TTLMax)
 	transfer(t, c)
-	c.Await("the first key is gone", func() bool {
+	c.Await("the first key is removed", func() bool {
 		return len(registry.Keys()) > 0 && !slices.ContainsFunc(registry.Keys(), func(k token.Key) bool { return k.KID == first.KID })
 	})
 	if err := verify(issue()); err != nil {
 		t.Error(err)
 	}
 	if err := verify(old); !problem.Is(err, problem.Unauthentic) {
-		t.Errorf("signed with the first: %v", err)
+		t.Errorf("token signed with the removed key: %v", err)
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"parley/internal/problem"
 )
 
-// Whoever leads, what was answered is there, on disk too.
+// Acknowledged writes survive leader changes and restarts.
 func TestNothingIsLost(t *testing.T) {
 	t.Parallel()
 	c := controltest.Start(t)
@@ -28,7 +28,7 @@ func TestNothingIsLost(t *testing.T) {
 	c.Leader().Stop()
 	retried(t, "without the first leader", createRegion(c.Follower(), ids[3]))
 	if got := at(c.Follower(), t).regions(); !slices.Equal(got, ids[:4]) {
-		t.Errorf("two nodes know %v", got)
+		t.Errorf("regions with two nodes running: %v", got)
 	}
 	for _, n := range c.Nodes {
 		n.Stop()
@@ -39,15 +39,15 @@ func TestNothingIsLost(t *testing.T) {
 	c.Leader()
 	for _, n := range c.Nodes {
 		if got := at(n, t).regions(); !slices.Equal(got, ids[:4]) {
-			t.Errorf("started again, %s knows %v", n.Config.ID, got)
+			t.Errorf("after a restart, %s lists regions %v", n.Config.ID, got)
 		}
 	}
 
-	// One is away, the log is cut, and it comes back: it gets the snapshot.
+	// A node that was down during log compaction catches up from the snapshot.
 	away := c.Follower()
 	away.Stop()
 	for i, id := range ids[4:] {
-		retried(t, "with one away", createRegion(c.Leader(), id))
+		retried(t, "with one node down", createRegion(c.Leader(), id))
 		if i == 1 {
 			if err := c.Leader().Snapshot(); err != nil {
 				t.Fatal(err)
@@ -56,7 +56,7 @@ func TestNothingIsLost(t *testing.T) {
 	}
 	away.Start()
 	leader := c.Leader()
-	c.Await("all have the same state", func() bool {
+	c.Await("all nodes have the same state", func() bool {
 		for _, n := range c.Nodes {
 			if !cmp.Equal(n.State().Regions, leader.State().Regions) || n.State().Index != leader.State().Index {
 				return false
@@ -65,11 +65,11 @@ func TestNothingIsLost(t *testing.T) {
 		return true
 	})
 	if got := at(away, t).regions(); !slices.Equal(got, ids) {
-		t.Errorf("in the end: %v", got)
+		t.Errorf("regions after catching up: %v", got)
 	}
 }
 
-// Readers see what was answered to others, whichever node they ask.
+// A read on any node sees all acknowledged writes.
 func TestReadsAreLinearizable(t *testing.T) {
 	t.Parallel()
 	c := controltest.Start(t)
@@ -84,7 +84,7 @@ func TestReadsAreLinearizable(t *testing.T) {
 		at(c.Nodes[0], t).regions()
 	}
 	if now := c.Leader().State().Index; now != before {
-		t.Errorf("reads went into the log: %d, then %d", before, now)
+		t.Errorf("reads advanced the log index from %d to %d", before, now)
 	}
 	stale := connect.NewRequest(&controlv1.ListRegionsRequest{})
 	stale.Header().Set("Parley-Consistency", "stale")
@@ -93,24 +93,24 @@ func TestReadsAreLinearizable(t *testing.T) {
 	create := connect.NewRequest(&controlv1.CreateRegionRequest{Region: &controlv1.Region{Id: "more", EtcdEndpoints: []string{"h:1"}}})
 	create.Header().Set("Parley-Consistency", "stale")
 	if _, err := at(c.Follower(), t).CreateRegion(t.Context(), create); err != nil {
-		t.Errorf("a change is no read, stale or not: %v", err)
+		t.Errorf("write with the stale consistency header failed: %v", err)
 	}
 }
 
-// P3: what this build does not know stops every node before it, for good.
+// P3: an unknown log entry stops every node before it is applied, and again after a restart.
 func TestControlPlane_P3_UnknownEntriesStopIt(t *testing.T) {
 	t.Parallel()
 	c := controltest.Start(t)
 	leader := c.Leader()
 	at(leader, t).region("eu")
 	before := leader.State()
-	// The answer may get lost: the nodes stop.
+	// The response may be lost because the nodes stop.
 	_ = leader.Raw([]byte(`{"v":1,"type":"cell.explode"}`))
 	_ = leader.Raw([]byte(`{"v":1,"type":"region.create","body":{"id":"us","etcd":["h:1"]}}`))
 	stopped(t, c)
 	for _, n := range c.Nodes {
 		if _, ok := n.State().Regions["us"]; ok {
-			t.Errorf("%s applied what came after", n.Config.ID)
+			t.Errorf("%s applied an entry after the unknown one", n.Config.ID)
 		}
 	}
 	if got := leader.State().Index; got != before.Index {
@@ -122,11 +122,11 @@ func TestControlPlane_P3_UnknownEntriesStopIt(t *testing.T) {
 	stopped(t, c)
 }
 
-// stopped waits until two nodes have ended at an entry that they don't know. The
-// third may never hear that it was committed.
+// stopped waits until two nodes have exited on an unknown entry. The third may never learn that the
+// entry was committed.
 func stopped(t *testing.T, c *controltest.Cluster) {
 	t.Helper()
-	c.Await("two nodes have ended", func() bool {
+	c.Await("two nodes have exited", func() bool {
 		n := 0
 		for _, node := range c.Nodes {
 			if node.HasEnded() {
@@ -141,7 +141,7 @@ func stopped(t *testing.T, c *controltest.Cluster) {
 			continue
 		}
 		if err := n.Ended(); !errors.Is(err, state.ErrUnknownEntry) {
-			t.Errorf("%s ended with %v", n.Config.ID, err)
+			t.Errorf("%s exited with %v", n.Config.ID, err)
 		}
 	}
 }
@@ -167,7 +167,7 @@ func restore(t *testing.T, n *controltest.Node, b []byte) error {
 	s := n.Client(controltest.Secret).RestoreSnapshot(t.Context())
 	for part := range slices.Chunk(b, 1000) {
 		if s.Send(&controlv1.RestoreSnapshotRequest{Data: part}) != nil {
-			break // the answer says why
+			break // CloseAndReceive returns the cause
 		}
 	}
 	_, err := s.CloseAndReceive()
@@ -185,7 +185,7 @@ func TestSnapshotSavedAndRestored(t *testing.T) {
 	do.region("us", other.Addr())
 	do.cell("eu-2", "eu")
 	registry, _ := etcd.Registry(edge("eu"))
-	c.Await("eu knows two cells", func() bool { return len(registry.Cells()) == 2 })
+	c.Await("the eu registry has two cells", func() bool { return len(registry.Cells()) == 2 })
 	index := c.Leader().State().Index
 	watch, err := do.Watch(t.Context(), connect.NewRequest(&controlv1.WatchRequest{AfterIndex: index}))
 	if err != nil {
@@ -195,7 +195,7 @@ func TestSnapshotSavedAndRestored(t *testing.T) {
 	for name, b := range map[string][]byte{"empty": nil, "half": saved[:len(saved)/2], "more": append(bytes.Clone(saved), 'x')} {
 		refused(t, restore(t, c.Follower(), b), problem.Invalid, "")
 		if got := do.regions(); len(got) != 2 {
-			t.Fatalf("after a snapshot that was %s: %v", name, got)
+			t.Fatalf("regions after restoring a corrupt snapshot (%s): %v", name, got)
 		}
 	}
 	if err := restore(t, c.Follower(), saved); err != nil {
@@ -204,14 +204,14 @@ func TestSnapshotSavedAndRestored(t *testing.T) {
 	if got := do.regions(); !slices.Equal(got, []string{"eu"}) {
 		t.Errorf("regions: %v", got)
 	}
-	c.Await("eu has forgotten the second cell", func() bool { return len(registry.Cells()) == 1 })
+	c.Await("the second cell is removed from the eu registry", func() bool { return len(registry.Cells()) == 1 })
 	if watch.Receive() {
-		t.Errorf("the watch goes on with %v", watch.Msg())
+		t.Errorf("watch continued after the restore with %v", watch.Msg())
 	}
 	refused(t, watch.Err(), problem.Precond, "")
 	_ = watch.Close()
 	if do.region("us", other.Addr()).GetRegion().GetVersion() <= index {
-		t.Error("a version came twice")
+		t.Error("a version was reused after the restore")
 	}
 	leader := c.Leader()
 	c.Await("all nodes agree", func() bool {
@@ -230,7 +230,7 @@ func TestSnapshotSavedAndRestored(t *testing.T) {
 		t.Errorf("the audit log: %v", actions)
 	}
 
-	// Into another, younger control plane, whose log is far behind the snapshot's.
+	// Restore into a new control plane whose log index is far behind the snapshot's.
 	late := save(t, c.Follower())
 	for _, n := range c.Nodes {
 		n.Stop()
@@ -243,7 +243,7 @@ func TestSnapshotSavedAndRestored(t *testing.T) {
 		t.Errorf("the index is %d, the snapshot's %d (%v)", young.Leader().State().Index, s.Index, err)
 	}
 	if got := at(young.Follower(), t).regions(); !slices.Equal(got, []string{"eu", "us"}) {
-		t.Errorf("regions of the young one: %v", got)
+		t.Errorf("regions in the new cluster: %v", got)
 	}
 	for _, n := range young.Nodes {
 		n.Stop()
@@ -252,6 +252,6 @@ func TestSnapshotSavedAndRestored(t *testing.T) {
 		n.Start()
 	}
 	if got := at(young.Leader(), t).regions(); !slices.Equal(got, []string{"eu", "us"}) {
-		t.Errorf("regions of the young one, started again: %v", got)
+		t.Errorf("regions in the new cluster after a restart: %v", got)
 	}
 }

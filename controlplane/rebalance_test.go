@@ -13,8 +13,8 @@ import (
 	"parley/regions"
 )
 
-// Two cells, one of which has all the people: the plan spreads them, is found again by its id, and
-// names nobody twice.
+// When one of two cells has all connections, the plan spreads the load, moves no workspace twice,
+// and can be fetched by ID.
 func TestPlanRebalance(t *testing.T) {
 	t.Parallel()
 	c := controltest.Start(t)
@@ -37,7 +37,7 @@ func TestPlanRebalance(t *testing.T) {
 		return p.Msg, nil
 	}
 	var p *controlv1.PlanRebalanceResponse
-	c.Await("there is something to move", func() bool {
+	c.Await("the plan contains a move", func() bool {
 		load.At = time.Now()
 		if err := busy.ReportLoad(load); err != nil {
 			t.Fatal(err)
@@ -47,7 +47,7 @@ func TestPlanRebalance(t *testing.T) {
 		}
 		var err error
 		p, err = plan(&controlv1.PlanRebalanceRequest{})
-		return err == nil && len(p.GetMoves()) > 0 && len(p.GetCells()) == 2 && p.GetMoves()[0].GetSlug() == "large" // once it is open
+		return err == nil && len(p.GetMoves()) > 0 && len(p.GetCells()) == 2 && p.GetMoves()[0].GetSlug() == "large" // once the workspace is active
 	})
 	if m := p.GetMoves(); len(m) != 1 || m[0].GetFrom() != "eu-1" || m[0].GetTo() != "eu-2" || m[0].GetConnections() != 500 {
 		t.Errorf("the plan is %v", m)
@@ -56,7 +56,7 @@ func TestPlanRebalance(t *testing.T) {
 		t.Errorf("cells: %v", h)
 	}
 	if again, err := plan(&controlv1.PlanRebalanceRequest{Id: p.GetId()}); err != nil || again.GetMadeUs() != p.GetMadeUs() {
-		t.Errorf("by its id: %v, %v", again, err)
+		t.Errorf("fetching the plan by ID: %v, %v", again, err)
 	}
 	_, err := plan(&controlv1.PlanRebalanceRequest{Id: "0123456789ab"})
 	refused(t, err, problem.NotFound, "")
@@ -64,7 +64,7 @@ func TestPlanRebalance(t *testing.T) {
 	refused(t, err, problem.Invalid, "moves_max")
 }
 
-// With an automatic policy a workspace that has grown hot moves by itself, and the log names the policy.
+// An automatic policy moves a hot workspace, and the move records the policy as its actor.
 func TestPlacementPolicy_Automatic(t *testing.T) {
 	t.Parallel()
 	c := controltest.Start(t)
@@ -94,7 +94,7 @@ func TestPlacementPolicy_Automatic(t *testing.T) {
 		t.Fatalf("%v, %v", p, err)
 	}
 	var moves []*controlv1.Migration
-	c.Await("something moves by itself", func() bool {
+	c.Await("the policy starts a move", func() bool {
 		load.At = time.Now()
 		if err := busy.ReportLoad(load); err != nil {
 			t.Fatal(err)
@@ -111,7 +111,8 @@ func TestPlacementPolicy_Automatic(t *testing.T) {
 	}
 }
 
-// What is stored and delivered counts among cells that all tell it: one of an earlier build is not taken for empty.
+// Stored bytes and deliveries count only if all cells report them, so that a cell on an older build
+// is not treated as empty.
 func TestPlanRebalance_StoredAndDelivered(t *testing.T) {
 	t.Parallel()
 	c := controltest.Start(t)
@@ -141,10 +142,10 @@ func TestPlanRebalance_StoredAndDelivered(t *testing.T) {
 	}
 	c.Await("both cells are known", func() bool { return len(plan(false).GetCells()) == 2 })
 	if p := plan(false); len(p.GetMoves()) > 0 {
-		t.Errorf("beside a cell that tells neither: %v", p)
+		t.Errorf("planned moves although a cell reports neither metric: %v", p)
 	}
 	var p *controlv1.PlanRebalanceResponse
-	c.Await("there is something to move", func() bool { p = plan(true); return len(p.GetMoves()) > 0 })
+	c.Await("the plan contains a move", func() bool { p = plan(true); return len(p.GetMoves()) > 0 })
 	if m := p.GetMoves(); len(m) != 1 || m[0].GetDeliveriesPerS() != 5000 || m[0].GetBytesStored() != 50<<30 {
 		t.Errorf("the plan is %v", m)
 	}

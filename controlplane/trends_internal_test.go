@@ -7,8 +7,7 @@ import (
 	"parley/regions"
 )
 
-// A cell that was busy for an hour is calm again: what it does of late says so, and the peak remembers
-// the hour for a day.
+// After a busy hour, a cell's recent load returns to normal, while its peak is retained for a day.
 func TestTrends_Peak(t *testing.T) {
 	t.Parallel()
 	at := time.Date(2026, 12, 1, 10, 0, 0, 0, time.UTC)
@@ -24,10 +23,10 @@ func TestTrends_Peak(t *testing.T) {
 	reports(time.Hour, regions.Load{Connections: 1000, PostsPerS: 50, SearchesPerS: 7, DeliveriesPerS: 900, BytesStored: 1 << 30})
 	reports(10*time.Hour, regions.Load{Connections: 100})
 	if l := ts.cell("eu-1"); l.Connections != 100 || l.SearchesPerS > 0.01 {
-		t.Errorf("of late: %+v", l)
+		t.Errorf("recent load: %+v", l)
 	}
 	if l := ts.peak("eu-1"); l.Connections != 1000 || l.PostsPerS < 49 || l.PostsPerS > 50 || l.SearchesPerS < 6.9 || l.DeliveriesPerS < 890 || l.BytesStored < 1<<30-1<<20 {
-		t.Errorf("the most in the last day: %+v", l)
+		t.Errorf("peak load in the last day: %+v", l)
 	}
 	reports(15*time.Hour, regions.Load{Connections: 100})
 	if l := ts.peak("eu-1"); l.Connections != 100 || l.PostsPerS > 0.01 {

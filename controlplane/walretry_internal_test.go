@@ -18,8 +18,8 @@ import (
 	"parley/internal/disk"
 )
 
-// fullDisk takes nothing new while it is on. Like a real one it leaves an empty file
-// where a segment was to be.
+// fullDisk fails with ENOSPC while on is set. Like a real full disk, it leaves an empty file when
+// creating a segment fails.
 type fullDisk struct {
 	types.VFS
 	types.MetaStore
@@ -41,7 +41,7 @@ func (d *fullDisk) SetStable(key, value []byte) error {
 	return d.MetaStore.SetStable(key, value)
 }
 
-// What Raft stores while the disk is full waits, and is there when there is room.
+// Raft writes block while the disk is full and complete once space is freed.
 func TestLog_OutlastsAFullDisk(t *testing.T) {
 	t.Parallel()
 	dir, d := t.TempDir(), &fullDisk{VFS: fs.New(), MetaStore: &metadb.BoltMetaDB{}}
@@ -53,7 +53,7 @@ func TestLog_OutlastsAFullDisk(t *testing.T) {
 	watched := &watchedLog{LogStore: log, full: full}
 	d.outlasted(t, watched, func() error { return log.SetUint64([]byte("CurrentTerm"), 7) })
 	const entries, size = 80, 1 << 20
-	d.outlasted(t, watched, func() error { // the first segment's 64 MiB are there already
+	d.outlasted(t, watched, func() error { // exceed the first segment's preallocated 64 MiB
 		var errs []error
 		for i := range uint64(entries) {
 			errs = append(errs, watched.StoreLog(&raft.Log{Index: i + 1, Term: 1, Data: make([]byte, size)}))
@@ -70,11 +70,11 @@ func TestLog_OutlastsAFullDisk(t *testing.T) {
 	last, err := log.LastIndex()
 	term, err2 := log.GetUint64([]byte("CurrentTerm"))
 	if err := errors.Join(err, err2); err != nil || last != entries || term != 7 {
-		t.Errorf("opened again, it has %d entries and term %d, %v", last, term, err)
+		t.Errorf("reopened log has %d entries and term %d, %v", last, term, err)
 	}
 }
 
-// outlasted stores something on a full disk, and makes room once the log stalls.
+// outlasted calls store on a full disk and frees space once the log stalls.
 func (d *fullDisk) outlasted(t *testing.T, log *watchedLog, store func() error) {
 	t.Helper()
 	d.on.Store(true)
@@ -87,9 +87,9 @@ func (d *fullDisk) outlasted(t *testing.T, log *watchedLog, store func() error) 
 		select {
 		case <-poll.C:
 		case err := <-stored:
-			t.Fatalf("stored on a full disk: %v", err)
+			t.Fatalf("write returned while the disk was full: %v", err)
 		case <-limit:
-			t.Fatal("nothing waits for room")
+			t.Fatal("timed out waiting for the log to stall")
 		}
 	}
 	d.on.Store(false)

@@ -7,7 +7,8 @@ import (
 	"parley/migration"
 )
 
-// TestPause goes through a move that switched at second 10 and was decided at 12.
+// TestPause checks the write pause of a move that starts its cutover at second 10 and is committed
+// or aborted at second 12.
 func TestPause(t *testing.T) {
 	us := func(s int64) int64 { return time.Unix(s, 0).UnixMicro() }
 	for _, c := range []struct {
@@ -18,7 +19,7 @@ func TestPause(t *testing.T) {
 	}{
 		{migration.Switching, 0, 11, time.Second},
 		{migration.Committed, 0, 13, 3 * time.Second},
-		{migration.Committed, 0, 500, 12 * time.Second}, // a cell is away: who still waits does not wait for the move
+		{migration.Committed, 0, 500, 12 * time.Second}, // a cell is unavailable; further waiting is not attributed to the move
 		{migration.Moved, 13, 500, 3 * time.Second},
 		{migration.Moved, 400, 500, 12 * time.Second},
 		{migration.Aborted, 0, 500, 2 * time.Second},
@@ -32,16 +33,16 @@ func TestPause(t *testing.T) {
 		}
 	}
 	if _, _, paused := (migration.Move{Phase: migration.Aborted, Decided: us(12)}).Pause(time.Unix(13, 0)); paused {
-		t.Error("nobody waited for a move that never switched")
+		t.Error("got a write pause for a move that never reached cutover")
 	}
 }
 
-// TestSince: only moves that could go on are late.
+// TestSince checks that only moves that are allowed to proceed can be overdue.
 func TestSince(t *testing.T) {
 	now := time.Unix(100, 0)
 	begun := migration.Move{Phase: migration.Copying, Begun: time.Unix(40, 0).UnixMicro()}
 	if at, counts := begun.Since(now); !counts || now.Sub(at) != time.Minute {
-		t.Errorf("a copy that runs: %v, %v", at, counts)
+		t.Errorf("running copy: %v, %v", at, counts)
 	}
 	for name, p := range map[string]migration.Pace{
 		"paused": {Paused: true}, "ready for an operator's word": {AheadUntil: 1}, "for later": {NotBefore: time.Unix(200, 0).UnixMicro()},
@@ -49,7 +50,7 @@ func TestSince(t *testing.T) {
 		m := begun
 		m.Pace = p
 		if _, counts := m.Since(now); counts {
-			t.Errorf("a copy that is %s counts as late", name)
+			t.Errorf("copy (%s) counts as overdue", name)
 		}
 	}
 }

@@ -15,10 +15,11 @@ import (
 	"parley/migration"
 )
 
-// TestPlan moves a workspace to and fro by the real plan, the real record and the real rows of
-// two cells. Orders come late, twice or never, answers are lost, leaders forget, operators
-// cancel, and people post to every cell that takes it. In the end one cell serves the workspace,
-// and it has everything that was acked, once and in order. MOVES=1000000 takes more schedules.
+// TestPlan moves a workspace back and forth between two simulated cells, using the real planner,
+// move record and directory rows. Commands are delayed, duplicated or dropped, responses are lost,
+// leaders fail over, operators cancel moves, and users post to every cell that accepts writes.
+// Afterwards exactly one cell must serve the workspace and hold every acked message once and in
+// order. Set MOVES=1000000 to run more schedules.
 func TestPlan(t *testing.T) {
 	t.Parallel()
 	n := 10_000
@@ -37,17 +38,17 @@ func TestPlan(t *testing.T) {
 		moved += w.outcomes[migration.Committed]
 		stayed += w.outcomes[migration.Aborted]
 	}
-	if moved < n || stayed < n/4 { // else the schedules are too kind, or too cruel
-		t.Errorf("in %d schedules, %d moves were carried out and %d given up", n, moved, stayed)
+	if moved < n || stayed < n/4 { // the schedules inject too many or too few faults
+		t.Errorf("in %d schedules, %d moves were committed and %d aborted", n, moved, stayed)
 	}
 }
 
-// TestPlan_Guards takes one condition after the other away from what a cell does with an order,
-// or from the record. Each time some schedule loses a message, or ends without a cell.
+// TestPlan_Guards disables each guard in a cell's handling of move commands in turn. For each one,
+// some schedule must lose a message or leave the workspace without a serving cell.
 func TestPlan_Guards(t *testing.T) {
 	t.Parallel()
 	type rows = func(o directory.Order, w directory.Workspace) directory.Workspace
-	// as has a row take an order that it would refuse, by showing it another row.
+	// as bypasses a guard by applying the command to a modified copy of the row.
 	as := func(step directory.Step, show func(o directory.Order, w *directory.Workspace) bool) rows {
 		return func(o directory.Order, w directory.Workspace) directory.Workspace {
 			shown := w
@@ -97,24 +98,24 @@ func TestPlan_Guards(t *testing.T) {
 					return
 				}
 			}
-			t.Error("no schedule needs it")
+			t.Error("no schedule fails without this guard")
 		})
 	}
 }
 
-// town is two cells, the control plane's record, and the people of one workspace.
+// town simulates two cells, the control plane's move record, and the users of one workspace.
 type town struct {
 	*rand.Rand
 
 	after    func(directory.Order, directory.Workspace) directory.Workspace
 	cells    map[string]*home
 	now      time.Time
-	index    uint64 // of the log
-	cell     string // by the record
+	index    uint64 // Raft log index
+	cell     string // the workspace's cell according to the control plane
 	epoch    uint64
 	move     migration.Move
 	known    migration.Known
-	late     []letter // orders on their way
+	late     []letter // delayed commands
 	acked    []int
 	outcomes map[migration.Phase]int
 	story    string
@@ -127,7 +128,8 @@ type letter struct {
 
 type order = cellapi.MoveOrder
 
-// home is a cell: its row, its log at the row's generation, and how far a copy is.
+// home is a simulated cell: its directory row, its message log for the row's generation, and its
+// copy progress.
 type home struct {
 	row   directory.Workspace
 	log   []int
@@ -150,7 +152,8 @@ func newTown(seed uint64, after func(directory.Order, directory.Workspace) direc
 
 func (t *town) tell(format string, args ...any) { t.story += fmt.Sprintf(format+"\n", args...) }
 
-// live lets things happen, and then everything that is due, without faults.
+// live runs a random schedule, completes the pending work without faults, and checks the
+// invariants.
 func (t *town) live() error {
 	for range 60 + t.IntN(60) {
 		t.happen()
@@ -188,7 +191,7 @@ func (t *town) happen() {
 	case n < 88 && len(t.late) > 0:
 		i := t.IntN(len(t.late))
 		l := t.late[i]
-		if t.IntN(3) > 0 { // else it comes once more
+		if t.IntN(3) > 0 { // otherwise the command can be delivered again
 			t.late = slices.Delete(t.late, i, i+1)
 		}
 		t.deliver(l)
@@ -208,7 +211,7 @@ func (t *town) happen() {
 	}
 }
 
-// begin is the control plane's beginMove.
+// begin simulates the control plane's beginMove.
 func (t *town) begin() {
 	to := map[string]string{"a": "b", "b": "a"}[t.cell]
 	t.index++
@@ -217,7 +220,7 @@ func (t *town) begin() {
 	t.tell("move %d from %s to %s", t.index, t.cell, to)
 }
 
-// post says something to every cell that takes it.
+// post sends a message to every cell that accepts writes.
 func (t *town) post() {
 	for _, name := range []string{"a", "b"} {
 		if c := t.cells[name]; c.row.Open() {
@@ -228,7 +231,8 @@ func (t *town) post() {
 	}
 }
 
-// control does what is due, with so many faults of a hundred.
+// control runs the actions that are due. faults is the percentage of commands that get an injected
+// fault.
 func (t *town) control(faults int) {
 	do, again := migration.Plan(t.move, t.known, t.now)
 	if len(do) == 0 && !again.IsZero() && again.Sub(t.now) < time.Minute {
@@ -249,7 +253,7 @@ func (t *town) control(faults int) {
 		case n < 2*faults/3:
 			t.late = append(t.late, l)
 		case n < faults:
-			t.deliver(l) // and the answer is lost
+			t.deliver(l) // the response is lost
 		default:
 			t.learn(l, t.deliver(l))
 		}
@@ -270,7 +274,7 @@ func (t *town) record(p migration.Phase) {
 	}
 }
 
-// deliver is a cell's taking an order.
+// deliver applies a command in its cell and returns the response.
 func (t *town) deliver(l letter) cellapi.MoveState {
 	c := t.cells[l.cell]
 	was := c.row
@@ -291,7 +295,7 @@ func (t *town) deliver(l letter) cellapi.MoveState {
 	return out
 }
 
-// copy is one pass of a copier.
+// copy simulates one copy pass.
 func (t *town) copy(name string, c *home) {
 	from := t.cells[map[string]string{"a": "b", "b": "a"}[name]]
 	if from.row.Reader != topology.CellID(name) || from.row.Reading != c.row.Move || c.level == cellapi.CopyWhole {
@@ -299,7 +303,7 @@ func (t *town) copy(name string, c *home) {
 	}
 	c.log, c.level = from.log, max(c.level, cellapi.CopyOnce)
 	if from.row.Move == c.row.Move {
-		switch from.row.State { //nolint:exhaustive // the others say nothing
+		switch from.row.State { //nolint:exhaustive // other states do not affect the copy level
 		case directory.StateClosing:
 			c.level = max(c.level, cellapi.CopyClosed)
 		case directory.StateFenced:
@@ -308,7 +312,7 @@ func (t *town) copy(name string, c *home) {
 	}
 }
 
-// learn is what the Driver does with an answer.
+// learn processes a cell's response as the Driver does.
 func (t *town) learn(l letter, s cellapi.MoveState) {
 	if uint64(l.Move) != t.move.Number {
 		return

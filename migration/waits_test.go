@@ -8,7 +8,7 @@ import (
 	"parley/migration"
 )
 
-// A move that copies on and on says what it waits for.
+// Waits explains why a move is still in the copy phase.
 func TestWaits(t *testing.T) {
 	copying := func(pauseMaxUS int64) migration.Move {
 		return migration.Move{Phase: migration.Copying, To: "eu-2", Pace: migration.Pace{PauseMax: pauseMaxUS}}
@@ -16,7 +16,7 @@ func TestWaits(t *testing.T) {
 	for name, c := range map[string]struct {
 		move migration.Move
 		copy cellapi.CopyProgress
-		say  string // "" = it does not wait
+		say  string // empty if the move is not waiting
 	}{
 		"a short pass":           {copying(0), cellapi.CopyProgress{Level: cellapi.CopyOnce, PassUS: 200_000, Behind: 400, Waiting: 400}, ""},
 		"a longer one":           {copying(0), cellapi.CopyProgress{Level: cellapi.CopyOnce, PassUS: 600_000, Passes: 3}, "took 600ms; waiting until the expected write pause is at most 250ms"},

@@ -20,7 +20,8 @@ func TestBalance_AFleet(t *testing.T) {
 	}
 }
 
-// What rules forbid stays: each cell on the left has too much, and here is who may leave it.
+// Balance respects the placement rules. Each case puts all load on eu-1 and lists the workspaces
+// that should move.
 func TestBalance_Rules(t *testing.T) {
 	type tenant = placement.Tenant
 	people := func(ws topology.WorkspaceID, n int, rule func(*tenant)) tenant {
@@ -69,7 +70,7 @@ func TestBalance_Rules(t *testing.T) {
 			moves = append(moves, m.Workspace)
 		}
 		if !slices.Equal(moves, c.moves) {
-			t.Errorf("%s: %v move, want %v", name, moves, c.moves)
+			t.Errorf("%s: got moves %v, want %v", name, moves, c.moves)
 		}
 	}
 }

@@ -59,7 +59,7 @@ func genRequest(t *rapid.T) placement.Request {
 	}
 }
 
-// allowed is the rules once more, in one plain expression.
+// allowed reimplements the placement rules as a single expression, for use as a test oracle.
 func allowed(s placement.State, r placement.Request, c placement.Cell) bool {
 	free := map[float64]float64{0: 0.8, -1: 1, 0.5: 0.5}[s.Headroom]
 	fits := func(used, size float64) bool { return size == 0 || used <= size*free }

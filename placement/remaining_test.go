@@ -6,7 +6,7 @@ import (
 	"parley/placement"
 )
 
-// A cell takes just as many workspaces as it is said to have room for.
+// A cell accepts exactly as many workspaces as Room reports.
 func TestRoom(t *testing.T) {
 	for _, c := range []placement.Cell{
 		{Capacity: placement.Capacity{Workspaces: 1}},
@@ -23,7 +23,7 @@ func TestRoom(t *testing.T) {
 			took++
 		}
 		if took != want {
-			t.Errorf("a cell for %d with %d takes %d, not %d", c.Capacity.Workspaces, c.Workspaces, took, want)
+			t.Errorf("cell with capacity %d and %d workspaces accepted %d more, want %d", c.Capacity.Workspaces, c.Workspaces, took, want)
 		}
 	}
 	c := placement.Cell{Capacity: placement.Capacity{Connections: 1000}, Load: placement.Load{Connections: 300}}

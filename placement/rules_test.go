@@ -21,7 +21,7 @@ func cell(id string, change ...func(*placement.Cell)) placement.Cell {
 	return c
 }
 
-// only judges a single cell.
+// only returns the placement verdict for a single cell.
 func only(t *testing.T, c placement.Cell, r placement.Request) placement.Verdict {
 	t.Helper()
 	d := placement.Decide(placement.State{Cells: []placement.Cell{c}}, r)
@@ -78,7 +78,7 @@ func TestSilentCellIsTheLastChoiceButAChoice(t *testing.T) {
 	silent := cell("eu-1", func(c *placement.Cell) { c.Silent = true })
 	full := cell("eu-2", func(c *placement.Cell) { c.Load.Connections, c.Load.PostsPerS, c.Workspaces = 799, 79, 79 })
 	if d := placement.Decide(placement.State{Cells: []placement.Cell{silent, full}}, placement.Request{}); d.Cell != "eu-2" {
-		t.Errorf("chose %q over a cell that reports:\n%s", d.Cell, d.Why())
+		t.Errorf("chose %q over a cell that reports its load:\n%s", d.Cell, d.Why())
 	}
 	wantReasons(t, only(t, silent, placement.Request{}))
 }

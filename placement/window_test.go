@@ -39,7 +39,7 @@ func TestWindow(t *testing.T) {
 	}
 	for _, bad := range []string{"", "22:00", "22-06", "22:00-06:0", "25:00-26:00", "08:60-09:00", "06:00-06:00", "24:00-06:00", "Caturday 06:00-07:00", "Sat,,Sun 06:00-07:00", "-1:00-02:00", "22:00-06:00 Sat"} {
 		if w, err := placement.ParseWindow(bad); err == nil {
-			t.Errorf("%q is read as %+v", bad, w)
+			t.Errorf("%q parsed as %+v, want an error", bad, w)
 		}
 	}
 }

@@ -11,14 +11,14 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// TestWrap: no row is wider than there is room, and of the letters only spaces go.
+// TestWrap checks that no row exceeds the available width and that wrapping drops only spaces.
 func TestWrap(t *testing.T) {
 	pieces := []string{"a", "word", " ", "  ", "-", "- ", "• ", "山", "田。", "👩‍👩‍👧‍👦", "🇪🇺", "é", "\u00a0", "\u3000", "`x  y`", "<https://x.org/a-b|c d>", "<@U2>", "> ", "\n", "```\nif  x {\n```"}
 	d := &renderer{styles: newStyles(), names: typeset.NewNames("U1")}
 	d.names.AddPeople(chat.User{ID: "U2", Name: "山田 さん"})
 	rapid.Check(t, func(t *rapid.T) {
 		text := strings.Join(rapid.SliceOf(rapid.SampledFrom(pieces)).Draw(t, "text"), "")
-		columns := rapid.IntRange(20, 50).Draw(t, "columns") // a family has 8 where emoji are not joined
+		columns := rapid.IntRange(20, 50).Draw(t, "columns") // a family emoji is 8 columns wide without grapheme clustering
 		d.cells = cells{rapid.SampledFrom([]ansi.Method{ansi.WcWidth, ansi.GraphemeWidth}).Draw(t, "method")}
 		for _, r := range d.rows("", d.names.Set(text, false), columns) {
 			if w := d.StringWidth(r); w > columns {

@@ -22,7 +22,7 @@ var (
 	home     = tea.KeyPressMsg{Code: tea.KeyHome}
 )
 
-// posted are the texts of a channel.
+// posted returns the text of every message in a channel.
 func (e *edge) posted(ch topology.ChannelID) []string {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -33,7 +33,7 @@ func (e *edge) posted(ch topology.ChannelID) []string {
 	return all
 }
 
-// TestScreen_Input: what is typed or pasted arrives as it was.
+// TestScreen_Input checks that typed and pasted text is posted intact.
 func TestScreen_Input(t *testing.T) {
 	paste := func(text string) func(s *terminal) {
 		return func(s *terminal) { s.update(tea.PasteMsg{Content: text}) }
@@ -78,7 +78,7 @@ func TestScreen_TooLong(t *testing.T) {
 	s.misses("xxx")
 }
 
-// TestScreen_NoCommand: what only looks like a command stays where it was typed.
+// TestScreen_NoCommand checks that an invalid command stays in the input field and is not posted.
 func TestScreen_NoCommand(t *testing.T) {
 	e := newEdge(t)
 	s := sit(t, 80, 24, e)
@@ -98,8 +98,8 @@ func TestScreen_NoCommand(t *testing.T) {
 	}
 }
 
-// TestScreen_OpensAtUnread: a channel opens at the first message that was not read, however
-// many there are, and those that are seen are marked, not more.
+// TestScreen_OpensAtUnread checks that a channel opens at its first unread message, however many
+// are unread, and that only displayed messages are marked as read.
 func TestScreen_OpensAtUnread(t *testing.T) {
 	for _, c := range []struct{ all, unread int }{{10, 3}, {90, 60}, {400, 250}} {
 		t.Run(fmt.Sprintf("%d of %d", c.unread, c.all), func(t *testing.T) {
@@ -117,20 +117,20 @@ func TestScreen_OpensAtUnread(t *testing.T) {
 			rows := strings.Split(s.screen(), "\n")
 			for n, r := range rows {
 				if strings.Contains(r, "── new ──") && !strings.Contains(rows[n+1], first) {
-					t.Errorf("not below the line:\n%s", s.screen())
+					t.Errorf("first unread message is not directly below the divider:\n%s", s.screen())
 				}
 			}
 			last := fmt.Sprintf("number %d.", c.all)
 			for !strings.Contains(s.screen(), last) {
 				e.with(func() {
 					if at := *e.unread["C2"].LastReadMessageID; at > e.messages["C2"][c.all-1].MessageID {
-						t.Errorf("%s is marked", at)
+						t.Errorf("read position %s is past the last message", at)
 					}
 				})
 				s.press(pgDown)
 				s.misses("loading")
 			}
-			s.until("the mark", func(string) bool {
+			s.until("read position update", func(string) bool {
 				e.mu.Lock()
 				defer e.mu.Unlock()
 				return *e.unread["C2"].LastReadMessageID == e.messages["C2"][c.all-1].MessageID
@@ -141,8 +141,8 @@ func TestScreen_OpensAtUnread(t *testing.T) {
 	}
 }
 
-// TestScreen_OpensFound: what was found opens among what was said before and after it, in a
-// thread, too.
+// TestScreen_OpensFound checks that a search result opens with its surrounding messages, in a
+// channel or a thread.
 func TestScreen_OpensFound(t *testing.T) {
 	e := newEdge(t)
 	first := e.say("C1", "you came to the first")
@@ -169,8 +169,8 @@ func TestScreen_OpensFound(t *testing.T) {
 	s.sees("thread by bob: you came to the first", "▌00:00 bob reply 5.", "reply 1.")
 }
 
-// TestScreen_OfflineShowsWhatItHad: channels and threads that were open are there without
-// an edge, and are right again with one.
+// TestScreen_OfflineShowsWhatItHad checks that previously opened channels and threads stay readable
+// offline and catch up after a reconnect.
 func TestScreen_OfflineShowsWhatItHad(t *testing.T) {
 	e := newEdge(t)
 	root := e.say("C1", "in general")
@@ -194,11 +194,11 @@ func TestScreen_OfflineShowsWhatItHad(t *testing.T) {
 	e.rise()
 	s.sees("bob meanwhile")
 	if n := strings.Count(s.screen(), "bob in ops"); n != 1 {
-		t.Errorf("%d times\n%s", n, s.screen())
+		t.Errorf("message is shown %d times, want 1\n%s", n, s.screen())
 	}
 }
 
-// TestScreen_Bell rings for a mention in another channel, and for nothing else.
+// TestScreen_Bell checks that the bell rings only for a mention in another channel.
 func TestScreen_Bell(t *testing.T) {
 	e := newEdge(t)
 	s := sit(t, 80, 24, e)
@@ -207,7 +207,7 @@ func TestScreen_Bell(t *testing.T) {
 	s.sees("here, @ann")
 	s.until("#ops 1", listed("#ops", "1"))
 	if s.bells > 0 {
-		t.Error("it rang for what is seen, or calls nobody")
+		t.Error("bell rang for a visible message or one without a mention")
 	}
 	e.say("C2", "there, @ann")
 	s.until("a bell", func(string) bool { return s.bells == 1 })
@@ -246,8 +246,8 @@ func TestScreen_Completes(t *testing.T) {
 	}
 }
 
-// TestScreen_Members: the number of members is right after each coming and going, and what
-// is told of them stands behind what was said before.
+// TestScreen_Members checks that joins and leaves update the member count and that their notices
+// appear after earlier messages.
 func TestScreen_Members(t *testing.T) {
 	e := newEdge(t)
 	e.users = append(e.users, chat.User{ID: "U3", Name: "cat"})
@@ -270,7 +270,7 @@ func TestScreen_Members(t *testing.T) {
 	s.sees("#random · 3 members", "cat left")
 }
 
-// TestScreen_Footers: each fits, and says first what to do.
+// TestScreen_Footers checks that every footer fits the screen and starts with the primary action.
 func TestScreen_Footers(t *testing.T) {
 	for _, size := range []struct{ width, height int }{{80, 24}, {120, 40}, {40, 12}} {
 		t.Run(fmt.Sprintf("%d × %d", size.width, size.height), func(t *testing.T) {

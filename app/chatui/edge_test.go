@@ -17,8 +17,8 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// edge is enough of an edge for one person, ann. What is posted comes back on
-// the sockets; others say what the test has them say.
+// edge is a fake edge for a single user, ann. It echoes her posts on the sockets, and tests inject
+// other users' messages.
 type edge struct {
 	t   *testing.T
 	url string
@@ -31,13 +31,13 @@ type edge struct {
 	unread   map[topology.ChannelID]chat.ReadState
 	rev      map[topology.ChannelID]topology.Rev
 	sockets  map[*websocket.Conn]bool
-	keys     []string // of posts, as they came
-	pages    int      // of history that were asked for
-	refuse   string   // posts, and why
-	silent   bool     // takes posts, and says nothing on sockets
-	left     []string // channels, by id
+	keys     []string // idempotency keys of posts, in arrival order
+	pages    int      // number of history pages requested
+	refuse   string   // if set, posts are rejected with this reason
+	silent   bool     // accept posts but send no acks or events
+	left     []string // IDs of the channels that the user left
 	down     bool
-	now      chat.Timestamp // of what is said
+	now      chat.Timestamp // timestamp for new messages
 	serving  sync.WaitGroup
 }
 
@@ -93,7 +93,7 @@ func newEdge(t *testing.T) *edge {
 			t.Errorf("searched for %q", q)
 		}
 		found := e.messages["C1"][0]
-		for _, all := range e.replies { // one of those, if there are any
+		for _, all := range e.replies { // prefer a reply, if there is one
 			found = all[len(all)-1]
 		}
 		return chat.SearchPage{Messages: []chat.FoundMessage{{Message: found}}, HasMore: true, NextCursor: "x"}
@@ -155,7 +155,7 @@ func (e *edge) history(r *http.Request) any {
 	return chat.MessagePage{Messages: page, HasMore: first > 0}
 }
 
-// thread pages by two, so that a test need not say much.
+// thread returns two replies per page, so that tests exercise pagination with few messages.
 func (e *edge) thread(r *http.Request) any {
 	all := e.replies[topology.MessageID(r.PathValue("root"))]
 	if after := topology.MessageID(r.URL.Query().Get("after")); after != "" {
@@ -219,7 +219,7 @@ func (e *edge) post(ws *websocket.Conn, f chat.ClientFrame) {
 	}
 }
 
-// add stores a message and sends it to the sockets. The caller holds mu.
+// add stores a message and sends it to the sockets. The caller must hold mu.
 func (e *edge) add(ch topology.ChannelID, by topology.UserID, text string, root *topology.MessageID, key string) chat.Message {
 	m := chat.Message{ChannelID: ch, UserID: by, Text: text, ThreadRoot: root, ClientMsgID: key, TS: e.now}
 	if root == nil {
@@ -250,7 +250,7 @@ func (e *edge) send(event any) {
 	}
 }
 
-// say has bob say something.
+// say posts a message as bob.
 func (e *edge) say(ch topology.ChannelID, text string) topology.MessageID {
 	return e.sayAs("U2", ch, text)
 }
@@ -261,14 +261,14 @@ func (e *edge) sayAs(u topology.UserID, ch topology.ChannelID, text string) topo
 	return e.add(ch, u, text, nil, "").MessageID
 }
 
-// reply has bob answer.
+// reply posts a thread reply as bob.
 func (e *edge) reply(ch topology.ChannelID, root topology.MessageID, text string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.add(ch, "U2", text, &root, "")
 }
 
-// fall takes the edge away, rise brings it back.
+// fall makes the edge unavailable until rise is called.
 func (e *edge) fall() {
 	e.mu.Lock()
 	defer e.mu.Unlock()

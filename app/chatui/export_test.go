@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// NewScreen is what Screen runs: a model, and what feeds it the stream's events.
+// NewScreen returns the model that Screen runs and the function that feeds it stream events.
 func NewScreen(ctx context.Context, g *errgroup.Group, cfg Config) (tea.Model, func(send func(tea.Msg)), error) {
 	m, err := newScreen(ctx, g, cfg)
 	if err != nil {
@@ -16,7 +16,8 @@ func NewScreen(ctx context.Context, g *errgroup.Group, cfg Config) (tea.Model, f
 	return m, m.pump, nil
 }
 
-// Held is how many items the open channel's pane has: no text shows it.
+// Held returns the number of items in the current channel's pane, which the rendered screen does
+// not show.
 func Held(m tea.Model) int {
 	if s, ok := m.(*screen); ok {
 		return len(s.current.pane.items)
@@ -24,7 +25,7 @@ func Held(m tea.Model) int {
 	return -1
 }
 
-// Typed is what is in the input, spaces at its end included.
+// Typed returns the contents of the input field, including trailing spaces.
 func Typed(m tea.Model) string {
 	if s, ok := m.(*screen); ok {
 		return s.input.value()

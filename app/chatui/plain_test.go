@@ -36,7 +36,7 @@ func TestPlain(t *testing.T) {
 		}
 	}
 	if strings.ContainsRune(out.String(), '\x1b') {
-		t.Error("a message steers the terminal")
+		t.Error("output contains a terminal escape sequence")
 	}
 	if len(e.keys) != 2 {
 		t.Errorf("%d messages were posted, not 2", len(e.keys))
@@ -51,7 +51,8 @@ func TestPlain_NoSuchChannel(t *testing.T) {
 	}
 }
 
-// Who is in no channel, and names none, is told how to come into one.
+// A user who belongs to no channel and specifies none gets instructions for joining or creating
+// one.
 func TestPlain_InNoChannel(t *testing.T) {
 	for want, there := range map[string]int{"--channel NAME to join one, such as #general, #random": 2, "create one with `parley channel create NAME`": 0} {
 		e := newEdge(t)

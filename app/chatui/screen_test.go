@@ -20,10 +20,10 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// patience is how long a test waits for a text to be on the screen.
+// patience is the timeout for text to appear on the screen.
 const patience = 5 * time.Second
 
-// terminal is who sits before a screen: keys in, text out.
+// terminal is a simulated terminal that sends key presses to the model and reads the rendered text.
 type terminal struct {
 	t        *testing.T
 	model    tea.Model
@@ -39,7 +39,7 @@ func sit(t *testing.T, width, height int, edges ...*edge) *terminal {
 	return sitAt(t, width, height, false, edges...)
 }
 
-// sitAt is sit at a terminal that may follow links.
+// sitAt is like sit, but can enable hyperlink support.
 func sitAt(t *testing.T, width, height int, links bool, edges ...*edge) *terminal {
 	t.Helper()
 	var clients []*client.Client
@@ -102,7 +102,7 @@ func (s *terminal) update(msg tea.Msg) {
 	s.run(cmd)
 }
 
-var steering = regexp.MustCompile("\x1b\\[[0-9;]*m") // colours and the like
+var steering = regexp.MustCompile("\x1b\\[[0-9;]*m") // SGR sequences, such as colors
 
 func (s *terminal) screen() string {
 	return steering.ReplaceAllString(s.model.View().Content, "")
@@ -112,7 +112,7 @@ func (s *terminal) until(what string, ok func(screen string) bool) {
 	s.t.Helper()
 	deadline := time.NewTimer(patience)
 	defer deadline.Stop()
-	look := time.NewTicker(10 * time.Millisecond) // at the edge, too, which may have got something
+	look := time.NewTicker(10 * time.Millisecond) // poll, because the condition may depend on the edge's state
 	defer look.Stop()
 	for !ok(s.screen()) {
 		select {
@@ -120,7 +120,7 @@ func (s *terminal) until(what string, ok func(screen string) bool) {
 			s.update(msg)
 		case <-look.C:
 		case <-deadline.C:
-			s.t.Fatalf("%s: not on the screen\n%s", what, s.screen())
+			s.t.Fatalf("timed out waiting for %s; screen:\n%s", what, s.screen())
 		}
 	}
 }
@@ -191,7 +191,7 @@ func TestScreen_Help(t *testing.T) {
 		t.Errorf("%d messages were posted, not one", len(e.keys))
 	}
 	s.press(ctrlC)
-	s.until("the end", func(string) bool { return s.left })
+	s.until("program exit", func(string) bool { return s.left })
 }
 
 func TestScreen_SwitchesChannels(t *testing.T) {
@@ -210,7 +210,7 @@ func TestScreen_SwitchesChannels(t *testing.T) {
 	s.press(ctrlN)
 	s.sees("bob in ops", "look, @ann!")
 	s.until("nothing unread", listed("#ops", ""))
-	s.until("the mark", func(string) bool {
+	s.until("read position update", func(string) bool {
 		e.mu.Lock()
 		defer e.mu.Unlock()
 		m := e.unread["C2"].LastReadMessageID
@@ -249,8 +249,8 @@ func TestScreen_JoinsAndLeaves(t *testing.T) {
 	}
 }
 
-// TestScreen_LateAnswer: who asked for a channel and has gone on, or types, stays
-// where they are; else their words would be said to others.
+// TestScreen_LateAnswer checks that a late join response does not switch channels once the user has
+// typed or navigated. Otherwise the text would be posted to the wrong channel.
 func TestScreen_LateAnswer(t *testing.T) {
 	for name, goesOn := range map[string]func(s *terminal){
 		"types":          func(s *terminal) { s.types("for gen") },
@@ -261,7 +261,7 @@ func TestScreen_LateAnswer(t *testing.T) {
 			e := newEdge(t)
 			s := sit(t, 100, 20, e)
 			s.enters("/join random")
-			goesOn(s) // no answer is taken meanwhile
+			goesOn(s) // runs before the join response is processed
 			s.sees("you have joined #random")
 			s.press(ctrlU)
 			s.enters("for general")
@@ -290,7 +290,7 @@ func TestScreen_Mentions(t *testing.T) {
 			s.sees("bob " + text[:2])
 			standsOut := regexp.MustCompile("\x1b\\[1;7;[0-9;]*m(@[^\x1b]*)\x1b\\[m")
 			if got := steering.ReplaceAllString(standsOut.ReplaceAllString(s.model.View().Content, "($1)"), ""); !strings.Contains(got, "bob "+want+" ") && !strings.Contains(got, "bob "+want+"\n") {
-				t.Errorf("not there: %s\n%s", want, got)
+				t.Errorf("screen does not contain %s\n%s", want, got)
 			}
 		})
 	}
@@ -311,8 +311,8 @@ func TestScreen_Days(t *testing.T) {
 	}
 }
 
-// TestScreen_Wraps: the rows of a message stand below each other, behind its time,
-// and are as wide as the terminal library draws them.
+// TestScreen_Wraps checks that wrapped rows are aligned after the timestamp and measured with the
+// terminal library's width method.
 func TestScreen_Wraps(t *testing.T) {
 	e := newEdge(t)
 	e.say("C1", strings.Repeat("👩‍👩‍👧‍👦🇪🇺👍🏽 ", 12)+"fin")
@@ -327,7 +327,7 @@ func TestScreen_Wraps(t *testing.T) {
 				t.Errorf("%d columns: %s", width.StringWidth(r), r)
 			}
 			if n > 1 && !strings.HasPrefix(r, "       👩") && !strings.HasPrefix(r, "       fin") {
-				t.Errorf("not below the first row: %q", r)
+				t.Errorf("row is not aligned with the first row: %q", r)
 			}
 		}
 		return n
@@ -335,11 +335,11 @@ func TestScreen_Wraps(t *testing.T) {
 	apart := rows(ansi.WcWidth)
 	s.update(tea.ModeReportMsg{Mode: ansi.ModeUnicodeCore, Value: ansi.ModeReset})
 	if joined := rows(ansi.GraphemeWidth); joined >= apart {
-		t.Errorf("%d rows where emoji are joined, %d where they aren't", joined, apart)
+		t.Errorf("got %d rows with grapheme clustering, want fewer than the %d without", joined, apart)
 	}
 }
 
-// listed says that the list has a channel with a count.
+// listed returns a predicate that reports whether the channel list shows name with the given count.
 func listed(name, count string) func(string) bool {
 	row := regexp.MustCompile(`(?m)^ ` + name + `\s+` + regexp.QuoteMeta(count) + `\s*│`)
 	return func(screen string) bool { return row.MatchString(screen) }
@@ -375,7 +375,7 @@ func TestScreen_Threads(t *testing.T) {
 	s.enters("I agree")
 	s.sees("ann I agree", "[7 replies]")
 	if m := e.messages["C1"]; len(m) != 3 {
-		t.Errorf("the answer went into the channel: %v", m)
+		t.Errorf("reply was posted to the channel instead of the thread: %v", m)
 	}
 	s.press(esc)
 	s.sees("bob last", "[7 replies]")
@@ -399,7 +399,7 @@ func TestScreen_ScrollsBack(t *testing.T) {
 	s := sit(t, 100, 24, e)
 	s.sees("number 130.")
 	if e.pages != 1 {
-		t.Errorf("%d pages were loaded at once", e.pages)
+		t.Errorf("loaded %d pages at startup, want 1", e.pages)
 	}
 	for range 3 {
 		s.press(pgUp, pgUp, pgUp, pgUp)
@@ -409,7 +409,7 @@ func TestScreen_ScrollsBack(t *testing.T) {
 	s.sees("scrolled back")
 	s.press(pgUp)
 	e.say("C1", "unseen")
-	s.until("the count", listed("#general", "1"))
+	s.until("unread count", listed("#general", "1"))
 	s.sees("number 1.")
 	s.press(pgDown, pgDown, pgDown, pgDown, pgDown, pgDown, pgDown, pgDown)
 	s.sees("unseen")
@@ -431,7 +431,7 @@ func TestScreen_HoldsSoManyMessages(t *testing.T) {
 		s.misses("loading")
 	}
 	if n := chatui.Held(s.model); n > 2000 {
-		t.Errorf("%d messages are held", n)
+		t.Errorf("pane holds %d messages, want at most 2000", n)
 	}
 	s.press(esc)
 	s.sees("number 2200.")
@@ -501,8 +501,8 @@ func TestScreen_NextEdge(t *testing.T) {
 	s.sees("ann still here")
 }
 
-// TestScreen_FoundInHistory: a message that is on a page of its channel has been
-// posted, though nothing answered.
+// TestScreen_FoundInHistory checks that an unacknowledged post counts as sent once it appears in
+// the channel's history.
 func TestScreen_FoundInHistory(t *testing.T) {
 	e := newEdge(t)
 	s := sit(t, 100, 24, e)
@@ -519,7 +519,7 @@ func TestScreen_FoundInHistory(t *testing.T) {
 	s.sees("ann hello")
 	s.misses("sending")
 	s.press(ctrlC)
-	s.until("the end", func(string) bool { return s.left })
+	s.until("program exit", func(string) bool { return s.left })
 }
 
 func TestScreen_RefusedTextComesBack(t *testing.T) {

@@ -11,7 +11,8 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// said are the rows of a screen between the day and the input, without their margin.
+// said returns the screen rows between the date divider and the input field, without trailing
+// spaces.
 func said(screen string) string {
 	_, rows, _ := strings.Cut(screen, "──\n")
 	rows, _, _ = strings.Cut(rows, "\n> ")
@@ -22,7 +23,7 @@ func said(screen string) string {
 	return strings.TrimRight(strings.Join(out, "\n"), "\n")
 }
 
-// TestScreen_Texts: how texts stand on a screen of 40 columns.
+// TestScreen_Texts checks message layout on a 40-column screen.
 func TestScreen_Texts(t *testing.T) {
 	for name, c := range map[string]struct{ text, want string }{
 		"words":        {"*hi* <@U2|x>, see <https://x.org/a|the plan>", "bob hi @bob, see the plan\n       (https://x.org/a)"},
@@ -59,7 +60,8 @@ func TestScreen_Links(t *testing.T) {
 	}
 }
 
-// TestScreen_People: people have their display names, and those who came later, too.
+// TestScreen_People checks that users are shown by display name, including users added after
+// startup.
 func TestScreen_People(t *testing.T) {
 	e := newEdge(t)
 	e.users = []chat.User{{ID: "U1", Name: "ann", DisplayName: "Ann Lee"}, {ID: "U2", Name: "bob", DisplayName: "Kit"}, {ID: "U3", Name: "kit-2", DisplayName: "Kit"}}
@@ -86,7 +88,7 @@ func TestScreen_Search(t *testing.T) {
 	s.sees("· 1970-01-01 00:00 #general bob: before you came, @ann:", "▎ hm", "1 found for you came, more available")
 }
 
-// TestScreen_Deleted: who is in a channel that is deleted is told, once.
+// TestScreen_Deleted checks that the user gets exactly one notice when the open channel is deleted.
 func TestScreen_Deleted(t *testing.T) {
 	e := newEdge(t)
 	s := sit(t, 100, 20, e)
@@ -102,8 +104,8 @@ func TestScreen_Deleted(t *testing.T) {
 	s.until("no #ops", func(screen string) bool { return !listed("#ops", "")(screen) })
 }
 
-// TestScreen_Counts: one's own messages count nowhere, and a mention in a thread until
-// that is seen.
+// TestScreen_Counts checks that the user's own messages never count as unread and that a mention in
+// a thread counts until the user views the thread.
 func TestScreen_Counts(t *testing.T) {
 	e := newEdge(t)
 	root := e.say("C2", "who can help?")
@@ -124,7 +126,7 @@ func TestScreen_Counts(t *testing.T) {
 	s.until("#ops @1", listed("#ops", "@1"))
 	s.press(up, up, up, up, enter)
 	s.sees("thread by bob: who can help?", "請@Ann看")
-	s.until("the mark", func(string) bool {
+	s.until("read position update", func(string) bool {
 		e.mu.Lock()
 		defer e.mu.Unlock()
 		return *e.unread["C2"].LastReadMessageID == e.replies[root][2].MessageID

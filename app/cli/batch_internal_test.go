@@ -14,7 +14,8 @@ import (
 	"parley/migration/convoy"
 )
 
-// elections is a control plane that moves workspaces at once, and has no leader at times.
+// elections is a fake control plane that completes moves immediately but has no leader for some
+// calls.
 type elections struct {
 	controlv1connect.ControlServiceClient
 	calls int
@@ -32,7 +33,7 @@ func (e *elections) MoveWorkspace(_ context.Context, r *connect.Request[controlv
 	}}), nil
 }
 
-// plan is what has not moved yet.
+// plan returns a plan for the workspaces that have not moved yet.
 func (e *elections) plan(context.Context) (*convoy.Plan, error) {
 	p := &convoy.Plan{Client: e, Pace: convoy.Pace{AtOnce: 1}}
 	for _, w := range []string{"W1", "W2", "W3"} {
@@ -62,10 +63,10 @@ func TestUnderLeaders(t *testing.T) {
 				began, told := time.Now(), 0
 				begun, err := runWithFailover(t.Context(), first, e.plan, func() { told++ })
 				if (err != nil) != c.fails || len(begun) != c.moved || told != c.moved {
-					t.Errorf("%d moves, %d told of, %v", len(begun), told, err)
+					t.Errorf("got %d moves, %d progress callbacks, error %v", len(begun), told, err)
 				}
 				if took := time.Since(began); took > leaderTimeout+2*leaderPollInterval {
-					t.Errorf("it took %s", took)
+					t.Errorf("failover took %s, longer than its timeout", took)
 				}
 			})
 		})

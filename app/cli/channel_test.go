@@ -10,7 +10,7 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// house is an edge before a cell with one channel and two people.
+// house starts a fake edge that serves one channel and two users.
 func house(t *testing.T) (url string, deleted func() int) {
 	t.Helper()
 	const id = "C01ARZ3NDEKTSV4RRFFQ69G5FAV"
@@ -22,7 +22,7 @@ func house(t *testing.T) (url string, deleted func() int) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /api/v1/channels", tell(chat.ChannelPage{Channels: []chat.Channel{ch}}))
 	mux.HandleFunc("GET /api/v1/channels/"+id, tell(ch))
-	mux.HandleFunc("GET /api/v1/users", func(w http.ResponseWriter, r *http.Request) { // one a page
+	mux.HandleFunc("GET /api/v1/users", func(w http.ResponseWriter, r *http.Request) { // one user per page
 		if r.URL.Query().Get("after") == "" {
 			tell(chat.UserPage{Users: []chat.User{{ID: "U1", Name: "ida"}}, Next: "U1"})(w, r)
 			return
@@ -73,7 +73,7 @@ func TestChannelCommands(t *testing.T) {
 		s.run(t)
 	}
 	if deleted() != 0 {
-		t.Error("it was deleted before anybody agreed")
+		t.Error("channel was deleted without confirmation")
 	}
 	step{"channel delete #plans --workspace acme --yes --if-rev 9", 0, `^$`, `^channel plans deleted\n$`}.run(t)
 	step{"channel delete C01ARZ3NDEKTSV4RRFFQ69G5FAV --workspace acme --yes -o json", 0, `"deleted": true`, `deleted\n$`}.run(t)

@@ -22,11 +22,11 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// Clients' connections end with the servers, a moment after the last test.
+	// Client connections close with the servers, shortly after the last test.
 	goleak.VerifyTestMain(m)
 }
 
-// ran is how a command line went.
+// ran is the result of running a command.
 type ran struct {
 	code      int
 	out, errs string
@@ -44,8 +44,8 @@ func called(t *testing.T, name string, args ...string) ran {
 	return ran{code, out.String(), errs.String()}
 }
 
-// step is one command line of a story: its exit code, and what it says. Output is
-// a regular expression over standard output, said one over standard error.
+// step is a command line and its expected result. The output and said fields are regular
+// expressions for stdout and stderr.
 type step struct {
 	args         string
 	code         int
@@ -55,7 +55,7 @@ type step struct {
 func (s step) run(t *testing.T) ran {
 	t.Helper()
 	r := parley(t, strings.Fields(s.args)...)
-	// On a busy machine the control plane may be without a leader for a moment, and says to try again.
+	// Retry, because the control plane can briefly lose its leader on a busy machine.
 	for began := time.Now(); r.code == cli.ExitUnavailable && r.code != s.code && time.Since(began) < controltest.Patience; {
 		_ = sleep.For(t.Context(), 50*time.Millisecond)
 		r = parley(t, strings.Fields(s.args)...)
@@ -66,7 +66,7 @@ func (s step) run(t *testing.T) ran {
 	return r
 }
 
-// deaf is where nobody is answered.
+// deaf returns the address of a server that closes connections without responding.
 func deaf(t *testing.T) (addr string) {
 	t.Helper()
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -75,22 +75,22 @@ func deaf(t *testing.T) (addr string) {
 	}
 	var ended sync.WaitGroup
 	t.Cleanup(func() {
-		_ = l.Close() // it only listened
+		_ = l.Close() // nothing to flush
 		ended.Wait()
 	})
 	ended.Go(func() {
 		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
 			if half, ok := c.(*net.TCPConn); ok {
-				_ = half.CloseWrite() // an end, not a reset: what comes is read
+				_ = half.CloseWrite() // send FIN and keep reading to avoid a reset
 			}
-			_, _ = io.Copy(io.Discard, c) // until they leave
+			_, _ = io.Copy(io.Discard, c) // until the client disconnects
 			_ = c.Close()
 		}
 	})
 	return l.Addr().String()
 }
 
-// resets is where every connection breaks.
+// resets returns the address of a server that resets every connection.
 func resets(t *testing.T) (addr string) {
 	t.Helper()
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -99,14 +99,14 @@ func resets(t *testing.T) (addr string) {
 	}
 	var ended sync.WaitGroup
 	t.Cleanup(func() {
-		_ = l.Close() // it only listened
+		_ = l.Close() // nothing to flush
 		ended.Wait()
 	})
 	ended.Go(func() {
 		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
-			_, _ = c.Read(make([]byte, 1)) // until something came
+			_, _ = c.Read(make([]byte, 1)) // wait for the first byte
 			if tcp, ok := c.(*net.TCPConn); ok {
-				_ = tcp.SetLinger(0) // a reset
+				_ = tcp.SetLinger(0) // make Close send RST
 			}
 			_ = c.Close()
 		}
@@ -114,13 +114,15 @@ func resets(t *testing.T) (addr string) {
 	return l.Addr().String()
 }
 
-// TestEdge_FromTheEnvironmentAlone: settings there are an order to start, too.
+// TestEdge_FromTheEnvironmentAlone checks that environment variables alone make the command try to
+// start an edge.
 func TestEdge_FromTheEnvironmentAlone(t *testing.T) {
 	t.Setenv("PARLEY_ID", "eu-edge-1")
 	step{"edge", 2, `^$`, `region: is required`}.run(t)
 }
 
-// TestArguments_OfOthersCommands: what checks its arguments by cobra's means has our exit code.
+// TestArguments_OfOthersCommands checks that commands that use cobra's argument validation return
+// Parley's usage exit code.
 func TestArguments_OfOthersCommands(t *testing.T) {
 	check := &cobra.Command{Use: "check FILE…", Args: cobra.MinimumNArgs(1), RunE: func(*cobra.Command, []string) error { return nil }}
 	stores := &cobra.Command{Use: "stores", Args: cobra.NoArgs, RunE: func(*cobra.Command, []string) error { return nil }}
@@ -139,7 +141,7 @@ func TestArguments_OfOthersCommands(t *testing.T) {
 	}
 }
 
-// begin sets the environment to a running control plane with a region and a cell.
+// begin starts a control plane and points the CLI's environment variables at it.
 func begin(t *testing.T) *controltest.Cluster {
 	t.Helper()
 	t.Setenv("PARLEY_DEV", "")
@@ -262,7 +264,7 @@ func TestOperatorsCommands(t *testing.T) {
 	c.Leader()
 	step{"raft transfer-leader", 0, `^$`, `leadership transferred`}.run(t)
 	c.Leader()
-	c.Await("the new leader answers", func() bool { return parley(t, "region", "list").code == 0 })
+	c.Await("the new leader responds", func() bool { return parley(t, "region", "list").code == 0 })
 	asJSON(t)
 	step{"status --token wrong", 1, `^$`, `operator token`}.run(t)
 	step{"status --control https://" + deaf(t) + "," + c.Nodes[2].URL(), 0, `n3`, ``}.run(t)
@@ -273,7 +275,7 @@ func TestOperatorsCommands(t *testing.T) {
 	step{"status", 1, gone.Config.ID + ` .* silent `, ` is silent`}.run(t)
 }
 
-// rights uses tokens with less than all rights, and drops the key that signs.
+// rights tests tokens with limited scopes or lifetimes, and dropping the active signing key.
 func rights(t *testing.T, c *controltest.Cluster) {
 	t.Helper()
 	reader := strings.TrimSpace(parley(t, "token", "create", "dashboard", "--scope", "read", "--for", "1h").out)
@@ -285,14 +287,14 @@ func rights(t *testing.T, c *controltest.Cluster) {
 	kid := strings.Fields(strings.Split(parley(t, "key", "list").out, "\n")[1])[0]
 	step{"key drop " + kid, 0, `^$`, `dropped; tokens signed with it are revoked \(audit`}.run(t)
 	if out := parley(t, "key", "list").out; strings.Contains(out, kid) || !strings.Contains(out, " signing\n") {
-		t.Errorf("the keys are\n%s", out)
+		t.Errorf("unexpected key list after dropping the signing key:\n%s", out)
 	}
 	step{"workspace token acme --role admin", 0, `^\S+\n$`, `^$`}.run(t)
-	c.Await("the token's end", func() bool { return parley(t, "region", "list", "--token", short).code != 0 })
+	c.Await("the token expires", func() bool { return parley(t, "region", "list", "--token", short).code != 0 })
 	step{"region list --token " + short, 1, `^$`, `operator token short expired on`}.run(t)
 }
 
-// asJSON runs what has an answer of its own with -o json.
+// asJSON checks the -o json output of the commands that print a result.
 func asJSON(t *testing.T) {
 	t.Helper()
 	for command, want := range map[string]string{

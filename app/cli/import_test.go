@@ -27,8 +27,8 @@ func TestImportUsage(t *testing.T) {
 	}
 }
 
-// TestImportDryRunAlone: a dry run says whether the file is good, also where no workspace
-// can be asked.
+// TestImportDryRunAlone checks that a dry run validates the export even if no workspace is
+// reachable.
 func TestImportDryRunAlone(t *testing.T) {
 	for _, name := range []string{"PARLEY_CONTROL", "PARLEY_TOKEN", "PARLEY_CA", "PARLEY_EDGE", "PARLEY_DEV"} {
 		t.Setenv(name, "")

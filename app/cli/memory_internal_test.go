@@ -27,7 +27,7 @@ func TestHeap_Percent(t *testing.T) {
 		want                     int
 	}{
 		{0, 0, 5000, maxGCPercent}, {10, 10, 5000, maxGCPercent}, {64, 64, 5000, 500}, {95, 100, 5000, 320}, {4096, 4096, 5000, gcPercent}, // busy
-		{28, 58, 239, gcPercent}, {64, 64, 3, gcPercent}, // being filled with sockets; quiet
+		{28, 58, 239, gcPercent}, {64, 64, 3, gcPercent}, // growing as sockets connect; idle
 	} {
 		if got := (heapStats{live: c.lived << 20, allocated: c.allocated << 20}).percent(heapStats{live: c.before << 20}); got != c.want {
 			t.Errorf("%d MiB live, %d before, %d allocated: %d %%, not %d", c.lived, c.before, c.allocated, got, c.want)

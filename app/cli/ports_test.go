@@ -10,7 +10,7 @@ import (
 	"parley/internal/network"
 )
 
-// occupied is an address at which somebody else listens until end.
+// occupied returns an address that stays in use until end is called.
 func occupied(t *testing.T, protocol string) (addr string, end func()) {
 	t.Helper()
 	c, err := network.Hold(t.Context(), protocol, "127.0.0.1:0")
@@ -29,8 +29,8 @@ func occupied(t *testing.T, protocol string) (addr string, end func()) {
 	return "", nil
 }
 
-// Configs with ADMIN, ONE and TWO for addresses. There are no certificates and no
-// engines: ports are looked at before them.
+// Config templates with the address placeholders ADMIN, ONE and TWO. The certificates and engines
+// need not exist, because a role checks its ports first.
 const (
 	controlFile = `{id: c1, dir: DIR, cert_dir: /nowhere, admin: "ADMIN", raft_addr: "ONE", api_addr: "TWO", peers: [{id: c1, raft_addr: "h:1", api_url: "https://h:2"}]}`
 	edgeFile    = `{id: e1, region: eu, dir: DIR, cert_dir: /nowhere, admin: "ADMIN", listen: "ONE", url: "http://h", etcd: ["h:1"]}`
@@ -44,7 +44,8 @@ postgres: {url: "postgres://u@h:1/d"}, elasticsearch: {addresses: ["http://h:1"]
 	bridgedFile = sharedFile + `server_addr: "192.0.2.1:1", server_listen: "ONE"}`
 )
 
-// start starts a role on its config, with addresses that are free but for those given.
+// start runs a role with the given config template. addrs holds placeholder and address pairs;
+// other placeholders get a free port.
 func start(t *testing.T, role, file string, addrs ...string) ran {
 	t.Helper()
 	dir := t.TempDir()
@@ -57,7 +58,7 @@ func start(t *testing.T, role, file string, addrs ...string) ran {
 	r := parley(t, role, "--config", name)
 	var said strings.Builder
 	for line := range strings.Lines(r.errs) {
-		if !strings.HasPrefix(line, "{") { // the log, which warns of what the config lacks
+		if !strings.HasPrefix(line, "{") { // skip JSON log lines, which warn about missing settings
 			said.WriteString(line)
 		}
 	}
@@ -65,8 +66,8 @@ func start(t *testing.T, role, file string, addrs ...string) ran {
 	return r
 }
 
-// TestRoles_APortInUseIsOneError: a role that can't have one of its ports says at once
-// which setting it is, and nothing else.
+// TestRoles_APortInUseIsOneError checks that a role that cannot bind a port fails immediately with
+// a single error that names the setting.
 func TestRoles_APortInUseIsOneError(t *testing.T) {
 	for _, s := range []struct{ role, file, at, protocol, setting string }{
 		{"control", controlFile, "ADMIN", "tcp", "admin"},
@@ -87,7 +88,7 @@ func TestRoles_APortInUseIsOneError(t *testing.T) {
 			r := start(t, s.role, s.file, s.at, addr)
 			want := "error: " + s.setting + ": " + addr + " (" + s.protocol + ") is in use; stop the process that uses it or choose another port\n"
 			if r.code != 4 || r.errs != want {
-				t.Errorf("exit %d, and said\n%swant\n%s", r.code, r.errs, want)
+				t.Errorf("exit %d, stderr:\n%swant\n%s", r.code, r.errs, want)
 			}
 		})
 	}
@@ -98,18 +99,19 @@ func TestRoles_TwoSettingsWithOnePort(t *testing.T) {
 	end()
 	r := start(t, "control", controlFile, "ADMIN", addr, "TWO", addr)
 	if want := "error: api_addr: " + addr + " is already used by admin; use a different port for each\n"; r.code != 2 || r.errs != want {
-		t.Errorf("exit %d, and said\n%swant\n%s", r.code, r.errs, want)
+		t.Errorf("exit %d, stderr:\n%swant\n%s", r.code, r.errs, want)
 	}
 }
 
 func TestRoles_AnAddressOfAnotherMachine(t *testing.T) {
 	r := start(t, "edge", edgeFile, "ONE", "192.0.2.1:8400")
 	if want := "error: listen: 192.0.2.1:8400 is not an address of this machine\n"; r.code != 2 || r.errs != want {
-		t.Errorf("exit %d, and said\n%swant\n%s", r.code, r.errs, want)
+		t.Errorf("exit %d, stderr:\n%swant\n%s", r.code, r.errs, want)
 	}
 }
 
-// TestDev_APortInUseIsOneError: the same of a whole cluster, whose ports come from one flag.
+// TestDev_APortInUseIsOneError checks that a dev cluster reports a port conflict as a single error
+// that names --port-base.
 func TestDev_APortInUseIsOneError(t *testing.T) {
 	addr, _ := occupied(t, "tcp")
 	_, port, err := net.SplitHostPort(addr)
@@ -118,6 +120,6 @@ func TestDev_APortInUseIsOneError(t *testing.T) {
 	}
 	r := parley(t, "dev", "--data", t.TempDir(), "--port-base", port)
 	if r.code != 4 || strings.Count(r.errs, "\n") != 1 || !strings.Contains(r.errs, addr) || !strings.Contains(r.errs, "--port-base") {
-		t.Errorf("exit %d, and said\n%s", r.code, r.errs)
+		t.Errorf("exit %d, stderr:\n%s", r.code, r.errs)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// TestMarked: what was found is in brackets in the text as people read it.
+// TestMarked checks that search matches are bracketed in the rendered text.
 func TestMarked(t *testing.T) {
 	names := typeset.NewNames("")
 	names.AddPeople(chat.User{ID: "U1", Name: "ole", DisplayName: "Ole Dahl"})

@@ -28,12 +28,12 @@ func TestVersion(t *testing.T) {
 	for format, migrations := range map[string]string{"directory": "../../cell/directory/migrations/*.sql", "cassandra": "../../cell/cassandra/migrations/*.cql"} {
 		files, err := filepath.Glob(migrations)
 		if err != nil || len(files) != is.Storage[format] {
-			t.Errorf("%s has %d migrations, and parley version says %d (%v)", format, len(files), is.Storage[format], err)
+			t.Errorf("%s has %d migrations, but parley version reports %d (%v)", format, len(files), is.Storage[format], err)
 		}
 	}
 }
 
-// TestCalled: what people are told to type works from where they called the program.
+// TestCalled checks that suggested commands use the path by which the user invoked the program.
 func TestCalled(t *testing.T) {
 	for _, name := range []string{"PARLEY_CONTROL", "PARLEY_TOKEN", "PARLEY_CA", "PARLEY_DEV"} {
 		t.Setenv(name, "")
@@ -49,7 +49,7 @@ func TestCalled(t *testing.T) {
 	} {
 		r := called(t, "bin/parley", strings.Fields(line)...)
 		if !strings.Contains(r.out+r.errs, want) {
-			t.Errorf("bin/parley %s does not say %q:\n%s%s", line, want, r.out, r.errs)
+			t.Errorf("output of bin/parley %s does not contain %q:\n%s%s", line, want, r.out, r.errs)
 		}
 	}
 }

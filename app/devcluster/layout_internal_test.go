@@ -14,8 +14,9 @@ import (
 	"parley/internal/topology"
 )
 
-// TestLayout_CellsAreNotLeftOut: a directory that holds more cells than asked for is
-// refused with the flag that helps; more of everything, and fewer edges, are taken.
+// TestLayout_CellsAreNotLeftOut checks that a data directory with more cells than configured is
+// rejected with an error that names the flag to change. A larger cluster or fewer edges are
+// accepted.
 func TestLayout_CellsAreNotLeftOut(t *testing.T) {
 	quiet := slog.New(slog.DiscardHandler)
 	conf := Default()
@@ -27,7 +28,7 @@ func TestLayout_CellsAreNotLeftOut(t *testing.T) {
 	fewer := conf
 	fewer.Cells = 1
 	if _, err := newPlan(t.Context(), fewer, quiet); err != nil {
-		t.Errorf("cells that were only planned: %v", err)
+		t.Errorf("omitting cells that were planned but never created: %v", err)
 	}
 	for _, r := range p.regions {
 		for _, c := range r.cells {
@@ -39,7 +40,7 @@ func TestLayout_CellsAreNotLeftOut(t *testing.T) {
 	for name, s := range map[string]struct {
 		regions string
 		cells   int
-		want    []string // nil = it is taken
+		want    []string // nil if the config is accepted
 	}{
 		"the same":     {"eu,us", 2, nil},
 		"more cells":   {"eu,us", 3, nil},
@@ -60,14 +61,14 @@ func TestLayout_CellsAreNotLeftOut(t *testing.T) {
 			}
 			for _, w := range s.want {
 				if !strings.Contains(err.Error(), w) {
-					t.Errorf("%q does not say %q", err, w)
+					t.Errorf("%q does not contain %q", err, w)
 				}
 			}
 		})
 	}
 }
 
-// runEtcds starts the regions' etcds, and stops them once they serve.
+// runEtcds starts each region's etcd and stops them once they are ready.
 func runEtcds(t *testing.T, conf Config) error {
 	t.Helper()
 	w := &cluster{Config: conf, log: slog.New(slog.DiscardHandler), stopping: new(atomic.Bool)}
@@ -88,8 +89,8 @@ func runEtcds(t *testing.T, conf Config) error {
 	return w.parallel(w.etcdParts()...)(ctx, cancel)
 }
 
-// TestEtcd_OfAnotherRegionIsRefused: a directory that lies in another's place is not
-// taken for its own.
+// TestEtcd_OfAnotherRegionIsRefused checks that etcd does not start on another region's data
+// directory.
 func TestEtcd_OfAnotherRegionIsRefused(t *testing.T) {
 	conf := Default()
 	conf.Data, conf.PortBase = t.TempDir(), 0

@@ -13,8 +13,8 @@ import (
 	"parley/internal/problem"
 )
 
-// small is a cluster of one region: an edge, six ports of control nodes, two of
-// etcd, two of a gateway.
+// small returns the config of a single-region cluster. It uses one port for the edge, six for
+// control nodes, two for etcd and two for the gateway.
 func small(t *testing.T, base int, given bool) Config {
 	t.Helper()
 	c := Default()
@@ -24,7 +24,7 @@ func small(t *testing.T, base int, given bool) Config {
 
 const smallPorts = 11
 
-// freeBase is the first of n ports that nobody has, TCP or UDP.
+// freeBase returns the first of n consecutive ports that are free for both TCP and UDP.
 func freeBase(t *testing.T, n int) int {
 	t.Helper()
 	for base := 20_000; base < 60_000; base += n {
@@ -41,7 +41,8 @@ func freeBase(t *testing.T, n int) int {
 	return 0
 }
 
-// TestPorts_AnotherBaseHelps: what the error advises works, whichever port it is.
+// TestPorts_AnotherBaseHelps checks that changing --port-base, as the error suggests, resolves a
+// conflict on any port.
 func TestPorts_AnotherBaseHelps(t *testing.T) {
 	quiet := slog.New(slog.DiscardHandler)
 	for name, c := range map[string]struct {
@@ -58,7 +59,7 @@ func TestPorts_AnotherBaseHelps(t *testing.T) {
 				t.Fatalf("got %v", err)
 			}
 			if _, err := os.Stat(filepath.Join(conf.Data, portsFile)); err == nil {
-				t.Error("ports that can't be had are remembered")
+				t.Error("ports file was written despite the conflict")
 			}
 			conf.PortBase, conf.PortBaseGiven = base+smallPorts, true
 			if _, err := newPlan(t.Context(), conf, quiet); err != nil {
@@ -84,8 +85,8 @@ func occupy(t *testing.T, network, addr string) (end func()) {
 	return func() { _ = l.Close() }
 }
 
-// TestPorts_MoveWhenAsked: a second start has the ports of the first, until another
-// base is given. Those that the control plane has stored stay, and are not to be had.
+// TestPorts_MoveWhenAsked checks that a restart reuses its ports unless the user passes a different
+// base. Ports stored by the control plane never change, so a conflict on one is an error.
 func TestPorts_MoveWhenAsked(t *testing.T) {
 	base := freeBase(t, 2*smallPorts)
 	conf := small(t, base, false)
@@ -103,12 +104,12 @@ func TestPorts_MoveWhenAsked(t *testing.T) {
 		}
 	}
 	plan(base, base+4, base+7)
-	conf.PortBase = 8400 // the default, which nobody asked for
+	conf.PortBase = 8400 // the default, not set explicitly
 	plan(base, base+4, base+7)
 	conf.PortBase, conf.PortBaseGiven = base, true
 	plan(base, base+4, base+7)
 	if notes.Len() > 0 {
-		t.Errorf("notes of a move without one: %s", &notes)
+		t.Errorf("unexpected log output with unchanged ports: %s", &notes)
 	}
 	if err := os.Mkdir(filepath.Join(conf.Data, "control-1"), 0o700); err != nil {
 		t.Fatal(err)
@@ -116,7 +117,7 @@ func TestPorts_MoveWhenAsked(t *testing.T) {
 	conf.PortBase = base + smallPorts
 	plan(base+smallPorts, base+4, base+7)
 	if !strings.Contains(notes.String(), "--port-base changed; reassigning") {
-		t.Errorf("no note of a move: %s", &notes)
+		t.Errorf("port reassignment was not logged: %s", &notes)
 	}
 	conf.PortBaseGiven = false
 	plan(base+smallPorts, base+4, base+7)

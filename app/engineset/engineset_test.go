@@ -9,7 +9,7 @@ import (
 	"parley/app/engineset"
 )
 
-// script stands in for tools/engines/engines.
+// script writes a stub for tools/engines/engines and returns its path.
 func script(t *testing.T, body string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "engines")
@@ -36,7 +36,7 @@ echo export PARLEY_TEST_POSTGRES=postgres://parley:word@127.0.0.11:5432/parley
 		t.Errorf("%+v, %+v", e.Cassandra, e.Kafka)
 	}
 	if word, err := os.ReadFile(e.Postgres.PasswordFile); err != nil || string(word) != "word" {
-		t.Errorf("the password's file holds %q, %v", word, err)
+		t.Errorf("password file contains %q, error %v", word, err)
 	}
 	if strings.Contains(e.Postgres.URL, "word") {
 		t.Errorf("a password is in the URL: %s", e.Postgres.URL)

@@ -15,8 +15,8 @@ import (
 	"parley/internal/slack"
 )
 
-// talk makes up conversations in two channels, by second; replies go to any first message
-// before them, also to some that no export has.
+// talk generates conversations in two channels, with at most one message per second in each. A
+// reply can refer to any earlier thread root, including one that is in no export.
 func talk(t *rapid.T) (said map[string][]object, last int) {
 	said = map[string][]object{}
 	last = rapid.IntRange(1, 40).Draw(t, "last")
@@ -24,7 +24,7 @@ func talk(t *rapid.T) (said map[string][]object, last int) {
 		roots := []int{-5}
 		for n := 1; n <= last; n++ {
 			if rapid.IntRange(0, 3).Draw(t, "silence") == 0 {
-				roots = append(roots, n) // was deleted: replies to it are left
+				roots = append(roots, n) // a deleted message whose replies remain
 				continue
 			}
 			user := rapid.SampledFrom([]string{"U1", "U2", "U3"}).Draw(t, "user")
@@ -40,7 +40,7 @@ func talk(t *rapid.T) (said map[string][]object, last int) {
 	return said, last
 }
 
-// within is an export of the days from one message to before another.
+// within returns an export of the messages in the time range [from, to).
 func within(t *testing.T, said map[string][]object, from, to int) *slack.Export {
 	t.Helper()
 	e := export{channels: []object{channel7("C1", "plans"), channel7("C2", "ops")}, said: map[string][]object{}}
@@ -54,8 +54,8 @@ func within(t *testing.T, said map[string][]object, from, to int) *slack.Export 
 	return e.open(t)
 }
 
-// TestRun_InPartsGivesTheWhole: exports cut in any way by time, imported in order, each
-// cut off anywhere and run again, give the same channels as one export of all.
+// TestRun_InPartsGivesTheWhole splits an export at random times and imports the parts in order,
+// with random interruptions and retries. The channels must match those of a single full import.
 func TestRun_InPartsGivesTheWhole(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		said, last := talk(r)
@@ -79,7 +79,7 @@ func TestRun_InPartsGivesTheWhole(t *testing.T) {
 					return nil
 				}
 				switch rapid.SampledFrom([]string{"before", "after", "unclear"}).Draw(r, "how") {
-				case "before": // the change is made
+				case "before": // fail before the change is applied
 					parts.before = cut
 				case "after":
 					parts.after = cut
@@ -105,22 +105,23 @@ func TestRun_InPartsGivesTheWhole(t *testing.T) {
 			}
 		}
 		if d := cmp.Diff(whole.shown(), parts.shown()); d != "" {
-			r.Fatalf("the whole and its parts differ (-whole +parts):\n%s", d)
+			r.Fatalf("full and incremental imports differ (-whole +parts):\n%s", d)
 		}
 		_, rs := run(t, parts, within(t, said, -10, last+1), importer.Options{})
 		for _, one := range rs {
 			if !one.Already {
-				r.Errorf("the whole brings something: %+v", one)
+				r.Errorf("full import after the parts was not a no-op: %+v", one)
 			}
 		}
 	})
 }
 
-// TestRun_PostsInTheMiddleLoseNothing: people post between any two steps.
+// TestRun_PostsInTheMiddleLoseNothing checks that every message is imported exactly once when a
+// user posts between any two import steps.
 func TestRun_PostsInTheMiddleLoseNothing(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		said, last := talk(r)
-		if rapid.Bool().Draw(r, "whole seconds") { // as chats from elsewhere have them
+		if rapid.Bool().Draw(r, "whole seconds") { // as in exports converted from other chat systems
 			for _, ms := range said {
 				for _, m := range ms {
 					for _, field := range []string{"ts", "thread_ts"} {
@@ -150,7 +151,7 @@ func TestRun_PostsInTheMiddleLoseNothing(t *testing.T) {
 		for _, ms := range said {
 			for _, m := range ms {
 				if n := len(slices.DeleteFunc(slices.Clone(all), func(l string) bool { return !strings.HasSuffix(l, ": "+m["text"].(string)) })); n != 1 {
-					r.Fatalf("%s is there %d times:\n%s", m["text"], n, strings.Join(all, "\n"))
+					r.Fatalf("%s appears %d times, want 1:\n%s", m["text"], n, strings.Join(all, "\n"))
 				}
 			}
 		}

@@ -15,7 +15,7 @@ import (
 	"parley/internal/wire/markup"
 )
 
-// workspace is the API's side of an import, in memory, with the same rules.
+// workspace is an in-memory fake of the import API that enforces the same rules as the server.
 type workspace struct {
 	mu       sync.Mutex
 	users    []chat.User
@@ -24,14 +24,14 @@ type workspace struct {
 	channels []*channel
 	made     int
 
-	// before and after see each call that changes something, by its name and the channel's,
-	// and may fail it: before it is done, or when it is.
+	// before and after are hooks that run around each mutating call and can fail it. They receive
+	// the call's name and the channel.
 	before, after func(call, channel string) error
 }
 
 type channel struct {
 	chat.AdminChannel
-	said    []chat.Message // in the order of the log
+	said    []chat.Message // in log order
 	members []topology.UserID
 }
 
@@ -50,7 +50,7 @@ func (w *workspace) add(name, display string) chat.User {
 	return u
 }
 
-// change does a change under the lock, and fails it where a test says so.
+// change applies a mutation under the lock, between the before and after hooks.
 func (w *workspace) change(ctx context.Context, call, channel string, do func() error) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -349,7 +349,8 @@ func (w *workspace) FinishImport(ctx context.Context, ch topology.ChannelID) (ou
 	})
 }
 
-// post is what a person says; it is called under the lock.
+// post adds a message as if a user had posted it. The caller must hold mu while an import is
+// running.
 func (w *workspace) post(name, text string) {
 	r, err := w.channel(func(r *channel) bool { return r.Name == name })
 	if err != nil {

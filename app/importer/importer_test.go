@@ -25,8 +25,8 @@ import (
 
 type object = map[string]any
 
-// export is what a test's export file holds. Its people are kim (U1), lars (U2) and
-// oda (U3), of the team T7.
+// export describes a test export file. Its default users are kim (U1), lars (U2) and oda (U3) of
+// team T7.
 type export struct {
 	people   []object
 	channels []object            // public
@@ -47,8 +47,8 @@ func channel7(id, name string, members ...string) object {
 	return object{"id": id, "name": name, "created": 1_600_000_000, "members": members}
 }
 
-// say is a message n seconds into the conversation; one with a root replies to that of
-// then.
+// say returns a message posted n seconds into the conversation. If root is given, it replies to the
+// message posted at that second.
 func say(user string, n int, text string, root ...int) object {
 	m := object{"type": "message", "user": user, "text": text, "ts": at(n)}
 	if len(root) > 0 {
@@ -114,8 +114,8 @@ func run(t *testing.T, w *workspace, e *slack.Export, o importer.Options) (*impo
 	return im, rs
 }
 
-// shown is the workspace's channels as people read them: a line for each message, with
-// replies under theirs.
+// shown renders the workspace's visible channels, with one line per message and replies indented
+// under their thread root.
 func (w *workspace) shown() map[string][]string {
 	out := map[string][]string{}
 	for _, r := range w.channels {
@@ -181,7 +181,7 @@ func TestRun_ASecondTimeChangesNothing(t *testing.T) {
 	if r := first[0]; r.Already || r.Messages != 3 || r.Added != 3 || r.Threads != 1 || r.Replies != 1 || r.Members != 2 {
 		t.Errorf("the first run: %+v", r)
 	}
-	w.channels[0].members = w.channels[0].members[:1] // somebody leaves
+	w.channels[0].members = w.channels[0].members[:1] // a member leaves
 	w.before = func(call, channel string) error {
 		if call != "people" {
 			t.Errorf("%s %s", call, channel)
@@ -223,7 +223,8 @@ func TestRun_GoesOnInItsChannels(t *testing.T) {
 	}
 }
 
-// TestRun_BesideWhereSomebodyPosted: before the import, or in the middle of it.
+// TestRun_BesideWhereSomebodyPosted checks that new messages go to a separate channel if a user
+// posts in the original before or during the import.
 func TestRun_BesideWhereSomebodyPosted(t *testing.T) {
 	autumn := export{channels: []object{channel7("C1", "plans")}, said: map[string][]object{"plans": {say("U1", 1, "one"), say("U2", 2, "two")}}}
 	winter := export{channels: []object{channel7("C1", "plans")}, said: map[string][]object{
@@ -301,7 +302,8 @@ func TestRun_NamesThatAreTaken(t *testing.T) {
 	}
 }
 
-// TestRun_TextsHaveThePeopleAndChannelsOfTheWorkspace, also of channels that come later.
+// Imported mentions use the workspace's user and channel IDs, even for channels that are imported
+// later.
 func TestRun_TextsHaveThePeopleAndChannelsOfTheWorkspace(t *testing.T) {
 	w := newWorkspace("oda")
 	run(t, w, export{channels: []object{channel7("C1", "plans"), channel7("C2", "ops")}, said: map[string][]object{
@@ -316,7 +318,8 @@ func TestRun_TextsHaveThePeopleAndChannelsOfTheWorkspace(t *testing.T) {
 	}
 }
 
-// TestRun_WhatBecamePrivateStaysPrivate: a channel that all could read was closed later.
+// TestRun_WhatBecamePrivateStaysPrivate checks that new messages go to a private channel if a
+// public channel became private between exports.
 func TestRun_WhatBecamePrivateStaysPrivate(t *testing.T) {
 	w := newWorkspace()
 	run(t, w, export{channels: []object{channel7("C1", "plans")}, said: map[string][]object{"plans": {say("U1", 1, "for all")}}}.open(t), importer.Options{})
@@ -338,7 +341,7 @@ func TestRun_AnotherFileThatWasCutOffIsBegunAnew(t *testing.T) {
 		return nil
 	}
 	if _, err := importer.New(w, first, importer.Options{}).Run(t.Context()); err == nil {
-		t.Fatal("it was not cut off")
+		t.Fatal("interrupted import returned no error")
 	}
 	w.want(t, map[string][]string{})
 	w.before = nil
@@ -349,8 +352,8 @@ func TestRun_AnotherFileThatWasCutOffIsBegunAnew(t *testing.T) {
 	}
 }
 
-// TestRun_AfterAnEarlierVersion: its people are known by their names alone, so that they
-// would all come again.
+// TestRun_AfterAnEarlierVersion checks that an export imported by an earlier version is skipped.
+// That version identified users only by name, so importing again would duplicate them.
 func TestRun_AfterAnEarlierVersion(t *testing.T) {
 	w := newWorkspace("kim", "lars")
 	e := export{channels: []object{channel7("C1", "plans")}, said: map[string][]object{"plans": {say("U1", 1, "one")}}}.open(t)
@@ -358,7 +361,7 @@ func TestRun_AfterAnEarlierVersion(t *testing.T) {
 	im := importer.New(w, e, importer.Options{})
 	rs, err := im.Run(t.Context())
 	if err != nil || len(rs) != 1 || !rs[0].Already || len(w.users) != 2 || !slices.Contains(kinds(im), "1 earlier-version") {
-		t.Errorf("%+v, %v, %d people, %v", rs, err, len(w.users), kinds(im))
+		t.Errorf("%+v, %v, %d users, %v", rs, err, len(w.users), kinds(im))
 	}
 	_, err = im.Check(t.Context())
 	if !problem.Is(err, problem.Conflict) || !strings.Contains(problem.Show(err), "earlier version") {
@@ -417,8 +420,8 @@ func TestDrop_LeavesWhereSomebodyPosted(t *testing.T) {
 	}
 }
 
-// TestDrop_BelievesNoCellThatCannotDelete: an earlier version finds no way to, and says so
-// as if there were no channel.
+// TestDrop_BelievesNoCellThatCannotDelete covers an older cell without the delete route. Drop must
+// not mistake its not-found error for a deleted channel.
 func TestDrop_BelievesNoCellThatCannotDelete(t *testing.T) {
 	w := newWorkspace()
 	run(t, w, export{channels: []object{channel7("C1", "plans")}}.open(t), importer.Options{})
@@ -444,7 +447,8 @@ func (c *counted) After(ctx context.Context, ch topology.ChannelID, after topolo
 	return c.workspace.After(ctx, ch, after, limit)
 }
 
-// TestRun_TellsManyThreadsAgain without a question for each.
+// TestRun_TellsManyThreadsAgain checks that the importer copies thread roots to a separate channel
+// without a request per thread.
 func TestRun_TellsManyThreadsAgain(t *testing.T) {
 	w := &counted{workspace: newWorkspace()}
 	var said, replies []object
@@ -461,19 +465,19 @@ func TestRun_TellsManyThreadsAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := w.shown()["plans-2"]; len(got) != 600 || !strings.Contains(got[0], "topic 0") || w.pages.Load() > 10 {
-		t.Errorf("%d messages are there, %d pages were read", len(got), w.pages.Load())
+		t.Errorf("got %d messages after %d page reads", len(got), w.pages.Load())
 	}
 }
 
-// TestRun_WhoLeftAPrivateChannelReadsNoFurther in what is said there after that.
+// A user who left a private channel is removed before newer messages are imported into it.
 func TestRun_WhoLeftAPrivateChannelReadsNoFurther(t *testing.T) {
 	w := newWorkspace("zoe")
 	run(t, w, export{groups: []object{channel7("G1", "pay")}, said: map[string][]object{"pay": {say("U1", 1, "one")}}}.open(t), importer.Options{})
 	pay, zoe := w.channels[0], w.users[0].ID
-	pay.members = append(pay.members, zoe) // whom somebody here let in
+	pay.members = append(pay.members, zoe) // added in Parley, not by the import
 	w.before = func(call, _ string) error {
 		if lars, _ := w.named("lars"); call == "import" && slices.Contains(pay.members, lars.ID) {
-			t.Error("lars is still there")
+			t.Error("lars is still a member during the import")
 		}
 		return nil
 	}

@@ -16,7 +16,7 @@ import (
 	"parley/internal/problem"
 )
 
-// TestRun_KnowsPeopleByOriginAndAddress, and never by name alone.
+// The importer matches users by origin and email address, never by name alone.
 func TestRun_KnowsPeopleByOriginAndAddress(t *testing.T) {
 	w := newWorkspace("kim")
 	lars := w.add("l.berg", "Lars Berg")
@@ -34,8 +34,7 @@ func TestRun_KnowsPeopleByOriginAndAddress(t *testing.T) {
 	}
 }
 
-// TestRun_AddressesThatProveNothing join nobody: those that several have, a bot's, and
-// what is none.
+// Shared, bot and invalid email addresses are not used to match users.
 func TestRun_AddressesThatProveNothing(t *testing.T) {
 	w := newWorkspace()
 	for _, email := range []string{"info@t7.example", "none", "kim@t7.example"} {
@@ -57,7 +56,7 @@ func TestRun_AddressesThatProveNothing(t *testing.T) {
 	}
 }
 
-// TestPlan_CountsMembersWhoAreNotHereYet as the import will.
+// The plan counts members who do not exist in the workspace yet, as the import does.
 func TestPlan_CountsMembersWhoAreNotHereYet(t *testing.T) {
 	w := newWorkspace()
 	e := export{channels: []object{channel7("C1", "plans")}}.open(t)
@@ -66,12 +65,12 @@ func TestPlan_CountsMembersWhoAreNotHereYet(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, done := run(t, w, e, importer.Options{}); planned[0].Members != 2 || done[0].Members != 2 {
-		t.Errorf("%d members are foreseen, %d came", planned[0].Members, done[0].Members)
+		t.Errorf("planned %d members and imported %d, want 2 each", planned[0].Members, done[0].Members)
 	}
 }
 
-// TestMapping_TellsThatNewPartsNobody: who was joined to somebody by an earlier import stays
-// that person, whom an operator may want to part.
+// TestMapping_TellsThatNewPartsNobody checks that mapping a user to "new" does not undo a match
+// made by an earlier import, and that the importer reports this to the operator.
 func TestMapping_TellsThatNewPartsNobody(t *testing.T) {
 	w := newWorkspace()
 	lars := w.add("l.berg", "Lars Berg")
@@ -93,7 +92,8 @@ func write(t *testing.T, data string) string {
 	return name
 }
 
-// TestReadMapping_AsPeopleSaveIt: one table in the forms that spreadsheets give it.
+// TestReadMapping_AsPeopleSaveIt reads the same mapping in the formats that spreadsheet programs
+// produce.
 func TestReadMapping_AsPeopleSaveIt(t *testing.T) {
 	e := export{}.open(t)
 	w := newWorkspace("kim", "Jörg, Bär")
@@ -151,8 +151,8 @@ func TestReadMapping_RefusesByLine(t *testing.T) {
 	}
 }
 
-// TestDraft_IsFilledInAndUsed: what an operator does to join people of an import that an
-// earlier version made.
+// TestDraft_IsFilledInAndUsed follows the operator's workflow for matching users that an earlier
+// version imported.
 func TestDraft_IsFilledInAndUsed(t *testing.T) {
 	w := newWorkspace("kim", "oda")
 	people := team()
@@ -164,7 +164,7 @@ func TestDraft_IsFilledInAndUsed(t *testing.T) {
 	}
 	name := filepath.Join(t.TempDir(), "draft.csv")
 	if n, err := im.Draft(t.Context(), name); n != 2 || err != nil {
-		t.Fatalf("%d people are asked about, %v", n, err)
+		t.Fatalf("draft has %d users to review, want 2; error %v", n, err)
 	}
 	data, err := os.ReadFile(name)
 	if err != nil {
@@ -172,7 +172,7 @@ func TestDraft_IsFilledInAndUsed(t *testing.T) {
 	}
 	rows, err := csv.NewReader(strings.NewReader(string(data))).ReadAll()
 	if err != nil || len(rows) != 4 || len(w.users) != 2 || len(w.channels) != 0 {
-		t.Fatalf("%q, %v; %d people", rows, err, len(w.users))
+		t.Fatalf("%q, %v; %d users", rows, err, len(w.users))
 	}
 	if d := cmp.Diff([]string{"added", "U2", "lars", "", "'=1+1", "lars", "", ""}, rows[3]); d != "" {
 		t.Error(d)
@@ -189,7 +189,7 @@ func TestDraft_IsFilledInAndUsed(t *testing.T) {
 	}
 }
 
-// TestMapping_MendsAnImport that has brought people in as others.
+// TestMapping_MendsAnImport checks that a mapping can fix an import that created duplicate users.
 func TestMapping_MendsAnImport(t *testing.T) {
 	w := newWorkspace("kim")
 	e := export{channels: []object{channel7("C1", "plans")}, said: map[string][]object{"plans": {say("U1", 1, "one")}}}.open(t)
@@ -200,7 +200,7 @@ func TestMapping_MendsAnImport(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n, err := im.Draft(t.Context(), filepath.Join(t.TempDir(), "draft.csv")); n != 1 || err != nil {
-		t.Errorf("%d people are asked about, %v", n, err)
+		t.Errorf("draft has %d users to review, want 1; error %v", n, err)
 	}
 	all, err := importer.Sources(t.Context(), w)
 	if err != nil {

@@ -27,8 +27,8 @@ import (
 
 const startMax = time.Minute
 
-// cellOfProcesses is a cell whose processes run in this one, on stores that they
-// share, with an etcd.
+// cellOfProcesses runs a multi-process cell inside the test process, with shared stores and an
+// etcd.
 type cellOfProcesses struct {
 	t      *testing.T
 	dir    string
@@ -81,7 +81,7 @@ func (c *cellOfProcesses) certs(id pki.Identity) string {
 	return dir
 }
 
-// config is a process's, with a certificate of its own.
+// config returns the config for one process, with its own certificate.
 func (c *cellOfProcesses) config(name string, role pki.Role, change func(*Cell)) Cell {
 	cfg := DefaultCell()
 	cfg.Process = Process{
@@ -90,14 +90,14 @@ func (c *cellOfProcesses) config(name string, role pki.Role, change func(*Cell))
 	cfg.ID, cfg.ProcessID, cfg.Region, cfg.Etcd, cfg.Workers = "eu-1", name, "eu", []string{c.etcd}, nil
 	cfg.shared = func(context.Context, *slog.Logger) (*stores, error) {
 		s := *c.stores
-		s.closers = nil // the test's
+		s.closers = nil // the test closes the stores
 		return &s, nil
 	}
 	change(&cfg)
 	return cfg
 }
 
-// run starts a process and returns its orderly stop.
+// run starts a process and returns a function that shuts it down gracefully.
 func (c *cellOfProcesses) run(cfg Cell) (stop func()) {
 	c.t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -116,7 +116,7 @@ func (c *cellOfProcesses) run(cfg Cell) (stop func()) {
 		done <- err
 		c.t.Fatalf("%s: %v", cfg.ProcessID, err)
 	case <-time.After(startMax):
-		c.t.Fatalf("%s did not get ready", cfg.ProcessID)
+		c.t.Fatalf("%s did not become ready", cfg.ProcessID)
 	}
 	return stop
 }
@@ -150,11 +150,11 @@ func (c *cellOfProcesses) ask(gateway, method, path string, body, into any) erro
 	return json.NewDecoder(res.Body).Decode(into)
 }
 
-// TestCell_AsProcesses runs a cell as four: two with channel servers, one with a
-// gateway, one with the worker, and stops one channel server's while people post.
+// TestCell_AsProcesses runs a cell as four processes: two channel servers, a gateway and a worker.
+// It stops and restarts one channel server between posts.
 func TestCell_AsProcesses(t *testing.T) {
 	before := goleak.IgnoreCurrent()
-	t.Cleanup(func() { goleak.VerifyNone(t, before) }) // the last, when all has stopped
+	t.Cleanup(func() { goleak.VerifyNone(t, before) }) // runs last, after everything has stopped
 	c := newCellOfProcesses(t)
 	place := topology.Place{Workspace: "W1", Generation: 1}
 	must(t, c.stores.directory.PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen, Slug: "acme", Name: "Acme"}))
@@ -188,7 +188,7 @@ func TestCell_AsProcesses(t *testing.T) {
 	post()
 	stopA()
 	post()
-	a.ServerAddr = freeTCP(t) // it comes back elsewhere
+	a.ServerAddr = freeTCP(t) // restart on a different address
 	c.run(a)
 	post()
 	var page struct{ Messages []json.RawMessage }
@@ -210,7 +210,7 @@ func TestCell_WhatRunsInAProcess(t *testing.T) {
 	one := []topology.ServerID{"cs-1"}
 	for name, tc := range map[string]struct {
 		cell Cell
-		want string // "" = it is good
+		want string // empty if the config is valid
 	}{
 		"embedded, whole":               {base(func(c *Cell) { c.Servers, c.Gateways = one, gateway }), ""},
 		"embedded, without gateways":    {base(func(c *Cell) { c.Servers = one }), "gateways: must list 1"},
@@ -240,7 +240,7 @@ func TestCell_ACertificateOfAnotherRoleOrCell(t *testing.T) {
 		{Region: "eu", Cell: "eu-1", Role: pki.RoleCell}, {Region: "eu", Cell: "eu-2", Role: pki.RoleGateway}, {Region: "us", Cell: "eu-1", Role: pki.RoleGateway},
 	} {
 		if err := c.checkIdentity(id); err == nil {
-			t.Errorf("%+v is let through", id)
+			t.Errorf("identity %+v was accepted", id)
 		}
 	}
 	if err := c.checkIdentity(pki.Identity{Region: "eu", Cell: "eu-1", Role: pki.RoleGateway}); err != nil {

@@ -12,7 +12,7 @@ import (
 	"parley/internal/problem"
 )
 
-// TestCheck_FindsEveryFileThatAStartNeeds, all at once, and makes none.
+// Check reports all problems with the files needed at startup in one run and creates no files.
 func TestCheck_FindsEveryFileThatAStartNeeds(t *testing.T) {
 	at := t.TempDir()
 	ca, err := pki.OpenAuthority(filepath.Join(at, "ca"))
@@ -66,7 +66,7 @@ func TestCheck_FindsEveryFileThatAStartNeeds(t *testing.T) {
 				said = append(said, problem.Show(e))
 			}
 			if len(said) != len(c.wrong) {
-				t.Fatalf("said %q, want %q", said, c.wrong)
+				t.Fatalf("got errors %q, want %q", said, c.wrong)
 			}
 			for i, w := range c.wrong {
 				if !strings.HasPrefix(said[i], w) {
@@ -76,7 +76,7 @@ func TestCheck_FindsEveryFileThatAStartNeeds(t *testing.T) {
 		})
 	}
 	if _, err := os.Stat(filepath.Join(at, "new")); err == nil {
-		t.Error("a check has made the directory")
+		t.Error("Check created the data directory")
 	}
 }
 
@@ -85,7 +85,7 @@ func with[C any](c C, change func(*C)) C {
 	return c
 }
 
-// flat are the errors that were joined.
+// flat recursively flattens joined errors.
 func flat(err error) (out []error) {
 	if err == nil {
 		return nil

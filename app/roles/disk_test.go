@@ -13,8 +13,8 @@ import (
 	"parley/internal/problem"
 )
 
-// edgeIn is an edge with all it needs but certificates: it takes its directory and
-// then fails for another reason.
+// edgeIn returns an edge config that lacks only certificates, so the edge claims its data directory
+// and then fails to start.
 func edgeIn(dir string) roles.Edge {
 	c := roles.DefaultEdge()
 	c.ID, c.Region, c.Listen, c.URL, c.Etcd = "eu-edge-1", "eu", "127.0.0.1:0", "http://localhost", []string{"127.0.0.1:1"}
@@ -22,8 +22,8 @@ func edgeIn(dir string) roles.Edge {
 	return c
 }
 
-// TestDirectory_OfAnotherNodeIsRefused: the first role that starts in a directory
-// owns it, also when that start failed. Another one's past would be taken for its own.
+// TestDirectory_OfAnotherNodeIsRefused checks that the first node to start in a directory owns it,
+// even if that start fails. Otherwise a node could load another node's state.
 func TestDirectory_OfAnotherNodeIsRefused(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "node")
 	none := func() {}
@@ -45,7 +45,7 @@ func TestDirectory_OfAnotherNodeIsRefused(t *testing.T) {
 		t.Errorf("a control node of the same name: %v", err)
 	}
 	if err := run(edgeIn(dir)); err == nil || owned(err) {
-		t.Errorf("the edge itself, once more: %v", err)
+		t.Errorf("restarting the edge that owns the directory: %v", err)
 	}
 }
 
@@ -65,7 +65,8 @@ func TestDirectory_InUseIsRefused(t *testing.T) {
 	}
 }
 
-// TestDirectory_IsPrivate: an earlier build's files could be read by everybody who can log in.
+// TestDirectory_IsPrivate checks that startup restricts the permissions of world-readable files
+// left by an earlier build.
 func TestDirectory_IsPrivate(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "node")
 	file := filepath.Join(dir, "state", "snapshot")
@@ -75,7 +76,7 @@ func TestDirectory_IsPrivate(t *testing.T) {
 	if err := os.WriteFile(file, []byte("seeds"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	_ = roles.RunEdge(t.Context(), func() {}, edgeIn(dir), slog.New(slog.DiscardHandler)) // it fails for want of certificates
+	_ = roles.RunEdge(t.Context(), func() {}, edgeIn(dir), slog.New(slog.DiscardHandler)) // fails because the certificates are missing
 	for name, want := range map[string]os.FileMode{dir: 0o700, filepath.Dir(file): 0o700, file: 0o600} {
 		if is, err := os.Stat(name); err != nil || is.Mode().Perm() != want {
 			t.Errorf("%s is %v, %v", name, is.Mode().Perm(), err)

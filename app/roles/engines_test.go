@@ -73,7 +73,7 @@ func TestEngines_FaultsNameTheirSection(t *testing.T) {
 	}
 }
 
-// Nothing listens at the addresses: each engine is told of, with its section.
+// Check reports every unreachable engine with its config section.
 func TestCheck_TellsOfEveryEngine(t *testing.T) {
 	text := onEngines
 	for _, port := range []string{"9042", "9092", "6379", "9200"} {
@@ -86,12 +86,12 @@ func TestCheck_TellsOfEveryEngine(t *testing.T) {
 	err = c.Check(t.Context())
 	for _, section := range []string{"cassandra", "kafka", "redis", "postgres", "elasticsearch"} {
 		if err == nil || !strings.Contains(err.Error(), "stores."+section) {
-			t.Errorf("nothing is said of %s: %v", section, err)
+			t.Errorf("error does not mention %s: %v", section, err)
 		}
 	}
 }
 
-// hangUp counts who connects, and hangs up.
+// hangUp starts a server that counts connections and closes them immediately.
 func hangUp(t *testing.T) (at string, met *atomic.Int64) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -115,7 +115,8 @@ func hangUp(t *testing.T) (at string, met *atomic.Int64) {
 	return l.Addr().String(), met
 }
 
-// The engines go by addresses that lead nowhere (RFC 5737, RFC 2606).
+// The engines have reserved, unroutable addresses (RFC 5737, RFC 2606), so drivers can reach them
+// only through stores.via.
 func TestVia_EveryDriverTakesTheDetour(t *testing.T) {
 	text := onEngines
 	met := map[string]*atomic.Int64{}
@@ -137,11 +138,11 @@ func TestVia_EveryDriverTakesTheDetour(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := c.Check(t.Context()); err == nil {
-		t.Error("engines that hang up are taken")
+		t.Error("Check accepted engines that close every connection")
 	}
 	for engine, n := range met {
 		if n.Load() == 0 {
-			t.Errorf("%s was not reached by its detour", engine)
+			t.Errorf("%s driver did not connect to its stores.via address", engine)
 		}
 	}
 }

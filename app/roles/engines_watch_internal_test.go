@@ -10,7 +10,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// TestWatchEngine_TellsWhatCheckFinds, but not of a check that the cell's own end broke off.
+// The gauge reflects each health check, except a check canceled by the cell's shutdown.
 func TestWatchEngine_TellsWhatCheckFinds(t *testing.T) {
 	w := &cell{log: slog.New(slog.DiscardHandler)}
 	up := prometheus.NewGauge(prometheus.GaugeOpts{Name: "up", Help: "As parley_engine_up."})
@@ -18,7 +18,7 @@ func TestWatchEngine_TellsWhatCheckFinds(t *testing.T) {
 	end()
 	for _, c := range []struct {
 		what  string
-		ctx   context.Context //nolint:containedctx // of one call
+		ctx   context.Context //nolint:containedctx // argument for a single call
 		found error
 		want  float64
 	}{

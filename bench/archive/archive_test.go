@@ -10,7 +10,7 @@ import (
 	"parley/internal/slack"
 )
 
-// The importer takes all of an export, and finds nothing odd in it.
+// The importer reads a generated export completely and without warnings.
 func TestWrite_IsAWholeExport(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "export.zip")
 	c := archive.Config{Name: "a1", Messages: 2000, Channels: 4}
@@ -39,10 +39,10 @@ func TestWrite_IsAWholeExport(t *testing.T) {
 			last, chars = m.Text, chars+len(m.Text)
 		}
 		if word := c.Last()[ch.Name]; ch.Count != c.Messages/c.Channels || word == "" || !strings.HasSuffix(last, word) {
-			t.Errorf("channel %s has %d messages, the last is %q, not with %q", ch.Name, ch.Count, last, word)
+			t.Errorf("channel %s has %d messages, the last is %q, want suffix %q", ch.Name, ch.Count, last, word)
 		}
 	}
 	if mean := chars / c.Messages; replies < c.Messages/10 || mean < 40 || mean > 80 {
-		t.Errorf("%d replies, %d characters a message", replies, mean)
+		t.Errorf("%d replies, %d characters per message", replies, mean)
 	}
 }

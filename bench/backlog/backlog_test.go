@@ -20,14 +20,14 @@ parley_channel_unemitted_changes{part="eu-1-cs-1"} 0
 parley_channel_changes_total{part="eu-1-cs-1"} 99
 `
 	if w, err := backlog.Read(page); err != nil || w != (backlog.Waiting{All: 1210, Search: 1207, Told: 4}) {
-		t.Errorf("%+v, %v; want 1210 by 4, and 1207 to index", w, err)
+		t.Errorf("%+v, %v; want a backlog of 1210 from 4 series, with 1207 to index", w, err)
 	}
 	if _, err := backlog.Read(`parley_worker_lag_events{group="search"} many`); err == nil {
-		t.Error("what is no number is taken for one")
+		t.Error("Read accepted a non-numeric value")
 	}
 }
 
-// Who can't tell what waits has not settled, and fewer than the most is good enough.
+// Settle keeps polling after an error and returns once the backlog is within the limit.
 func TestSettle_WaitsUntilItIsKnown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		asked := 0
@@ -39,12 +39,12 @@ func TestSettle_WaitsUntilItIsKnown(t *testing.T) {
 			return float64(10 - asked), nil
 		}, nil)
 		if err != nil || asked != 5 {
-			t.Errorf("settled after %d answers, %v; want 5", asked, err)
+			t.Errorf("settled after %d polls, %v; want 5", asked, err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if err := backlog.Settle(ctx, 0, func(context.Context) (float64, error) { return 1, nil }, nil); err == nil {
-			t.Error("settled while something waits")
+			t.Error("Settle succeeded with a backlog above the limit")
 		}
 	})
 }

@@ -38,7 +38,7 @@ func TestCommand_ListsItsWorkloads(t *testing.T) {
 		}
 	}
 	if strings.Contains(out, "\n  hub") {
-		t.Error("the floor hub is no command for people")
+		t.Error("help lists the internal hub command")
 	}
 }
 
@@ -56,7 +56,7 @@ func TestCommand_PrintsATableOrJSON(t *testing.T) {
 	out, err = run(t, append(short, "-o", "json", "--floor=false")...)
 	rows = nil
 	if err != nil || json.Unmarshal([]byte(out), &rows) != nil || len(rows) != 2 || rows[0].Floor != nil {
-		t.Errorf("without a floor: %v:\n%s", err, out)
+		t.Errorf("without a baseline: %v:\n%s", err, out)
 	}
 }
 

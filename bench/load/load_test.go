@@ -19,8 +19,8 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// server is a chat of one socket whose stream the test writes: answer gets each
-// post, with its number from 1, and returns the events to send.
+// server starts a scripted chat server for one socket. It calls answer with each post and its
+// 1-based number, and sends the returned events.
 func server(t *testing.T, answer func(n uint64, post chat.ClientFrame) []string) string {
 	t.Helper()
 	var up websocket.Upgrader
@@ -60,7 +60,8 @@ func message(rev uint64, f chat.ClientFrame) string {
 	return fmt.Sprintf(`{"type":"message","channel_id":"Ca","rev":%d,"message":{"text":%q,"client_msg_id":%q}}`, rev, f.Text, f.ClientMsgID)
 }
 
-// run loads a server until it has had so many posts, however slow the machine is.
+// run generates load until the server has received the given number of posts, so that tests also
+// pass on slow machines.
 func run(t *testing.T, posts uint64, answer func(n uint64, post chat.ClientFrame) []string) load.Counts {
 	t.Helper()
 	var had atomic.Uint64
@@ -81,7 +82,7 @@ func run(t *testing.T, posts uint64, answer func(n uint64, post chat.ClientFrame
 			return l.Counts()
 		}
 	}
-	t.Fatalf("only %d posts got through", had.Load())
+	t.Fatalf("server received only %d posts", had.Load())
 	return load.Counts{}
 }
 
@@ -97,14 +98,13 @@ func TestLoad_GoodServerHasNoFaults(t *testing.T) {
 	}
 }
 
-// TestLoad_L2_FindsFaults plants each fault in an otherwise good stream, at the
-// third post.
+// TestLoad_L2_FindsFaults injects each fault at the third post of an otherwise correct stream.
 func TestLoad_L2_FindsFaults(t *testing.T) {
 	const at = 3
 	for _, c := range []struct {
 		name  string
 		plant func(rev uint64, f chat.ClientFrame) []string
-		after uint64 // what it adds to the revs from then on
+		after uint64 // offset added to all later revs
 		count func(load.Counts) int64
 	}{
 		{"lost", func(rev uint64, f chat.ClientFrame) []string { return []string{message(rev+1, f), ack(f)} }, 1, func(c load.Counts) int64 { return c.Lost }},
@@ -137,11 +137,11 @@ func TestLoad_L2_FindsFaults(t *testing.T) {
 	}
 }
 
-// A rate goes on whatever becomes of the posts, and Until ends it.
+// A fixed-rate plan keeps its rate whether or not posts are acked, and stops when Until is closed.
 func TestLoad_L1_KeepsARateUntilItIsToldToEnd(t *testing.T) {
 	const perS = 500
 	addr := server(t, func(n uint64, f chat.ClientFrame) []string {
-		if n%2 == 0 { // it never answers these
+		if n%2 == 0 { // never ack these posts
 			return []string{message(7+n, f)}
 		}
 		return []string{message(7+n, f), ack(f)}
@@ -158,10 +158,10 @@ func TestLoad_L1_KeepsARateUntilItIsToldToEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 	if sent, due := float64(r.Posts+r.Lost), perS*r.Took.Seconds(); r.Took > 30*time.Second || sent < due*0.9 || sent > due*1.1 || r.Posts*2 > r.Lost*2+2 {
-		t.Errorf("%d answered and %d not in %s, want %d a second", r.Posts, r.Lost, r.Took, perS)
+		t.Errorf("%d acked and %d unacked posts in %s, want %d per second", r.Posts, r.Lost, r.Took, perS)
 	}
 	if _, err := l.Run(t.Context(), load.Plan{PerS: perS, InFlight: 1, For: time.Second}); err == nil {
-		t.Error("a plan has a rate and posts in flight")
+		t.Error("Run accepted a plan with both PerS and InFlight")
 	}
 }
 
@@ -191,7 +191,7 @@ func TestConnect_RefusalSaysWhy(t *testing.T) {
 	}
 }
 
-// A server that says nothing after the handshake: ctx ends the wait.
+// If the server sends nothing after the handshake, Connect returns when its context expires.
 func TestConnect_EndsWithItsContext(t *testing.T) {
 	var lc net.ListenConfig
 	ln, err := lc.Listen(t.Context(), "tcp", "127.0.0.1:0")

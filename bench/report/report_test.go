@@ -38,7 +38,7 @@ func TestTable_SaysWhatWasMetAndMissed(t *testing.T) {
 	}
 }
 
-// Without the floor's figures a ratio is neither passed nor missed.
+// Without a baseline, a ratio target is reported as neither passed nor missed.
 func TestTable_JudgesNothingWithoutItsFloor(t *testing.T) {
 	r := row()
 	r.Floor, r.Ratio = nil, 0
@@ -47,7 +47,7 @@ func TestTable_JudgesNothingWithoutItsFloor(t *testing.T) {
 		t.Fatal(err)
 	}
 	if strings.Contains(b.String(), "pass") || strings.Contains(b.String(), "miss") {
-		t.Errorf("judged:\n%s", b.String())
+		t.Errorf("table has a verdict without a baseline:\n%s", b.String())
 	}
 }
 
@@ -70,7 +70,7 @@ func TestFaults_OneIsTooMany(t *testing.T) {
 	for _, c := range []load.Counts{{Lost: 1}, {Doubled: 1}, {Disorder: 1}, {Refused: 1}, {Broken: 1}} {
 		r.Counts = c
 		if report.Faults([]workload.Row{r}) == nil {
-			t.Errorf("%+v passes", c)
+			t.Errorf("Faults returned no error for %+v", c)
 		}
 	}
 }
@@ -103,7 +103,7 @@ func TestRun_WritesThePageAndTheBenchmarkLines(t *testing.T) {
 	}
 }
 
-// A workload that can't be measured is named in the page, and fails the whole.
+// A failed workload is listed in the report and makes Run return an error.
 func TestRun_NamesWhatFailed(t *testing.T) {
 	dir := t.TempDir()
 	e := &workload.Env{Runs: 1, For: time.Second, Floor: true, Dir: dir, Parley: filepath.Join(dir, "none"), Hub: []string{"none"}}
@@ -124,7 +124,7 @@ func TestRun_RefusesUnknownNames(t *testing.T) {
 	}
 }
 
-// A page made in parts has all of them; what is measured again takes its old place.
+// A report keeps the rows of earlier partial runs, and a repeated measurement replaces its old row.
 func TestRun_KeepsRowsOfOtherParts(t *testing.T) {
 	dir := t.TempDir()
 	rows := filepath.Join(dir, "rows.json")
@@ -147,7 +147,7 @@ func TestRun_KeepsRowsOfOtherParts(t *testing.T) {
 		}
 		for _, want := range []string{"| fan-out, 2 sockets |", "| message store, 64 concurrent channels |"} {
 			if n := strings.Count(page.String(), want); n != 1 {
-				t.Errorf("%q is there %d times:\n%s", want, n, page.String())
+				t.Errorf("%q appears %d times, want 1:\n%s", want, n, page.String())
 			}
 		}
 	}

@@ -24,6 +24,6 @@ PASS`
 		}
 	}
 	if _, ok := (benchMetric{"/driver", "marks/s"}).parse("BenchmarkPage", said); ok {
-		t.Error("a figure that nobody tells is found")
+		t.Error("parse found a metric that is not in the output")
 	}
 }

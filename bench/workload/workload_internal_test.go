@@ -38,12 +38,12 @@ func TestRow_CompareAddsCountsOfBothSides(t *testing.T) {
 	}
 }
 
-// A row without a floor's figures has nothing to hold against a ratio.
+// A ratio target cannot be evaluated without a baseline.
 func TestRow_IsJudgedByWhatItHas(t *testing.T) {
 	ratio := Row{Against: "raw hub", Targets: atLeast(0.5, 0.75)}
 	ratio.set([]float64{6}, nil)
 	if ratio.Judged() {
-		t.Error("judged without a floor")
+		t.Error("Judged() = true without a baseline")
 	}
 	ratio.set([]float64{6}, []float64{10})
 	if !ratio.Judged() || !ratio.Targets[0].Met(ratio.Held()) || ratio.Targets[1].Met(ratio.Held()) {
@@ -80,7 +80,7 @@ func TestShares_OfWhatTheProgramWasDoing(t *testing.T) {
 	}
 }
 
-// The floor's sockets follow channels as Parley's online members do.
+// The baseline's sockets have the same subscription pattern as Parley's online members.
 func TestTypical_FloorHasTheSameShape(t *testing.T) {
 	w := TypicalSize()
 	follows := w.subscriptions()
@@ -130,7 +130,7 @@ type tried func() error
 
 func (f tried) try() error { return f() }
 
-// The hop over a link and over the raw stream: every message comes back.
+// Both the link and the raw stream echo every message.
 func TestLink_BothEchoesReturnEverything(t *testing.T) {
 	e := &Env{Runs: 1, For: 200 * time.Millisecond, Floor: true, Dir: t.TempDir()}
 	if err := e.Validate(); err != nil {
@@ -178,8 +178,8 @@ func TestRoutes_SmallTable(t *testing.T) {
 	}
 }
 
-// TestClimb finds the best load from either side of it, on a server whose p99 is 4 ms a
-// post in flight and that does no more posts from 40 on.
+// TestClimb checks that climb finds the best load from above and below. The simulated server adds 4
+// ms of p99 latency per in-flight post and saturates at 40.
 func TestClimb(t *testing.T) {
 	for from, want := range map[int]int{8: 40, 27: 40, 40: 40, 49: 49, 90: 40} {
 		m, at, err := climb(from, func(n int) (m runResult, err error) {

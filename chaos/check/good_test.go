@@ -20,9 +20,9 @@ const (
 	there = topology.WorkspaceID("W2")
 )
 
-// good makes a history in which every promise was kept: clients that post, read,
-// lose their sockets and resume, a private channel that somebody leaves, a
-// takeover, a fault, a control swarm in another cell.
+// good generates a history that satisfies every invariant. Clients post, read, disconnect and
+// resume. The history also includes a user leaving a private channel, a failover, a fault, and a
+// control swarm in another cell.
 type good struct {
 	rnd      *rand.Rand
 	at       int64
@@ -38,7 +38,7 @@ type channel struct {
 	workspace topology.WorkspaceID
 	private   bool
 	members   map[*client]bool
-	events    []any // by rev - 1
+	events    []any // indexed by rev - 1
 	finals    []history.Record
 	seq       topology.Seq
 	token     topology.Token
@@ -88,7 +88,7 @@ func (g *good) add(r history.Record) {
 func (g *good) frame(c *client, event any) {
 	b, err := json.Marshal(event)
 	if err != nil {
-		panic(err) // a test's own types
+		panic(err) // the test's event types always marshal
 	}
 	g.add(history.Record{Kind: history.Frame, Client: c.name, Socket: c.socket, Raw: b})
 }
@@ -136,7 +136,7 @@ func (g *good) cut(c *client) {
 	g.add(history.Record{Kind: history.Close, Client: c.name, Socket: c.socket, Why: "broke"})
 }
 
-// tell gives a channel's newest event to its members that are there.
+// tell appends an event to a channel and delivers it to the online members.
 func (g *good) tell(r *channel, event any, gone *client) {
 	r.events = append(r.events, event)
 	for _, c := range g.people {
@@ -147,7 +147,7 @@ func (g *good) tell(r *channel, event any, gone *client) {
 	}
 }
 
-// post is a post with its outcome. Without an outcome nobody on record posted it.
+// post records a post and its outcome. An empty outcome simulates a post by an unrecorded client.
 func (g *good) post(c *client, r *channel, outcome history.Kind) {
 	g.ids++
 	ck := fmt.Sprintf("k%d", g.ids)
@@ -202,7 +202,7 @@ func (g *good) markRead(c *client, r *channel) {
 	g.frame(c, map[string]any{"type": chat.TypeReadState, "channel_id": r.id, "last_read_message_id": id})
 }
 
-// talk is n things that people do.
+// talk generates n random user actions.
 func (g *good) talk(n int) {
 	for range n {
 		c := g.people[g.rnd.IntN(len(g.people))]
@@ -227,7 +227,7 @@ func (g *good) talk(n int) {
 	}
 }
 
-// leave takes the last member out of the private channel.
+// leave removes the last-added member from the private channel.
 func (g *good) leave() {
 	r, who := g.channels[2], g.people[3]
 	if !who.online {
@@ -235,7 +235,7 @@ func (g *good) leave() {
 	}
 	delete(r.members, who)
 	lost := chat.ChannelEvent{Type: chat.TypeChannel, Event: chat.ChannelLost, ChannelID: r.id, URev: 2}
-	first := g.rnd.IntN(2) == 0 // the user's list and the channel are two streams
+	first := g.rnd.IntN(2) == 0 // user events and channel events can arrive in either order
 	if first {
 		g.frame(who, lost)
 	}
@@ -248,7 +248,7 @@ func (g *good) leave() {
 	delete(who.cursors, r.id)
 }
 
-// make is the whole history.
+// make generates the complete history.
 func (g *good) make() []history.Record {
 	for _, c := range g.people {
 		g.add(history.Record{Kind: history.Client, Client: c.name, Workspace: c.home, User: c.user, Role: c.role})

@@ -45,18 +45,18 @@ func TestCheck_AGoodHistoryIsGreen(t *testing.T) {
 			}
 		}
 		if r.Good != 1 {
-			t.Errorf("seed %d: %f of the time was good", seed, r.Good)
+			t.Errorf("seed %d: Good = %f, want 1", seed, r.Good)
 		}
 	}
 }
 
-// anomaly plants one thing that must not be into a good history.
+// anomaly injects one invariant violation into a valid history.
 type anomaly struct {
 	check, name string
 	plant       func(rs []history.Record) []history.Record
 }
 
-// pick is the index of the n-th record from the middle on that a rule wants.
+// pick returns the index of the first record in the second half of rs that satisfies want.
 func pick(rs []history.Record, want func(i int, r history.Record) bool) int {
 	for i := len(rs) / 2; i < len(rs); i++ {
 		if want(i, rs[i]) {
@@ -70,8 +70,8 @@ func kind(k history.Kind, do string) func(int, history.Record) bool {
 	return func(_ int, r history.Record) bool { return r.Kind == k && r.Do == do && r.Client != "apart" }
 }
 
-// message is a frame of a message to a swarm's client, with what follows it in its
-// channel for that client: more is true if another one does.
+// message returns a predicate that matches message frames sent to swarm clients. more selects
+// whether the client must receive a later message in the same channel, or must not.
 func message(rs []history.Record, more bool) func(int, history.Record) bool {
 	return func(i int, r history.Record) bool {
 		e, ok := decode(r)
@@ -292,7 +292,7 @@ func anomalies() []anomaly {
 	}
 }
 
-// resumeMissed reports whether a resume was given a message that it had missed.
+// resumeMissed reports whether the resume at index i replayed a missed message.
 func resumeMissed(rs []history.Record, i int) bool {
 	for _, r := range rs[i+1:] {
 		if r.Client != rs[i].Client {
@@ -308,8 +308,8 @@ func resumeMissed(rs []history.Record, i int) bool {
 	return false
 }
 
-// TestCheck_EachAnomalyFiresItsCheckAndNoOther: a check that can't fail, or fails
-// for everything, says nothing.
+// Each anomaly must fail exactly one check. A check that never fails, or fails on every anomaly, is
+// useless.
 func TestCheck_EachAnomalyFiresItsCheckAndNoOther(t *testing.T) {
 	for _, a := range anomalies() {
 		t.Run(a.check+"/"+strings.ReplaceAll(a.name, " ", "_"), func(t *testing.T) {
@@ -320,7 +320,7 @@ func TestCheck_EachAnomalyFiresItsCheckAndNoOther(t *testing.T) {
 					if c.Verdict != check.OK {
 						fired = append(fired, c.Name)
 						if c.Verdict == check.Violated && !strings.Contains(c.First, "history.jsonl:") {
-							t.Errorf("seed %d: %s names no evidence: %s", seed, c.Name, c.First)
+							t.Errorf("seed %d: %s cites no history line: %s", seed, c.Name, c.First)
 						}
 					}
 				}
@@ -366,6 +366,6 @@ func TestLoad_NamesTheLine(t *testing.T) {
 		}
 	}
 	if _, err := check.Load("nowhere"); err == nil {
-		t.Error("a file that is not there was read")
+		t.Error("Load succeeded for a missing file")
 	}
 }

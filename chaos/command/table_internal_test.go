@@ -9,8 +9,7 @@ import (
 	"parley/chaos/drill"
 )
 
-// Each command keeps what is around its table; a file without a place for that is the
-// table's alone.
+// writeResults preserves the text around its table. A file without markers contains only the table.
 func TestWrite_KeepsThePageAround(t *testing.T) {
 	begins, ends := tableMarkers("make e2e-engines")
 	other, otherEnds := tableMarkers("make e2e")
@@ -26,7 +25,7 @@ func TestWrite_KeepsThePageAround(t *testing.T) {
 	if err := os.WriteFile(file, []byte(head+begins+"old\n"+ends+"after\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for range 2 { // a second run finds the lines again
+	for range 2 { // the second run must find the markers again
 		if err := writeResults(file, []drill.Result{{Drill: drill.Drills()[0]}}, drill.Config{Engines: "x"}, "c0ffee"); err != nil {
 			t.Fatal(err)
 		}

@@ -9,7 +9,7 @@ import (
 // A move is counted under its fault and the phase in which the fault was injected.
 func TestFaultTable_CountsByPhase(t *testing.T) {
 	moved := moveStatus{Phase: "finished", Begun: 10, Switched: 20, Decided: 30, Ended: 40}
-	stayed := moveStatus{Phase: "stayed", Begun: 10, Decided: 30, Ended: 40} // it was given up while it copied
+	stayed := moveStatus{Phase: "stayed", Begun: 10, Decided: 30, Ended: 40} // aborted during the copy
 	var table faultTable
 	for _, at := range []int64{5, 15, 25, 35, 45} {
 		table.record("edge killed", moved, time.UnixMicro(at))

@@ -22,7 +22,7 @@ func TestMoveDrill_CoversAllCellsAndFaults(t *testing.T) {
 	for i := range fullRounds {
 		l := tr.plan(i, map[string]placement{swarmWorkspace: {Cell: tr.last.finalCell()}})
 		if l.from.id == l.to.id || l.rollback && string(l.to.id) != tr.last.From {
-			t.Fatalf("round %d goes from %s to %s, back: %v", i, l.from.id, l.to.id, l.rollback)
+			t.Fatalf("round %d moves from %s to %s, rollback: %v", i, l.from.id, l.to.id, l.rollback)
 		}
 		been[l.to.id]++
 		if l.fault != nil {
@@ -31,11 +31,11 @@ func TestMoveDrill_CoversAllCellsAndFaults(t *testing.T) {
 		tr.last = moveStatus{Phase: "moved", From: string(l.from.id), To: string(l.to.id)}
 	}
 	if len(been) != 4 {
-		t.Errorf("it came to %v", been)
+		t.Errorf("visited cells %v, want all 4", been)
 	}
 	for name, how := range seen {
 		if len(how) < 2 {
-			t.Errorf("%s meets only %v", name, how)
+			t.Errorf("fault %s occurs only in rounds of kind %v", name, how)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"parley/chaos/drill"
 )
 
-// A run of some drills writes their rows, and leaves those of others.
+// A partial run updates the rows of its drills and keeps the others.
 func TestWriteTable_KeepsWhatWasNotDrilled(t *testing.T) {
 	all := drill.Drills()
 	write := func(earlier, commit string, results ...drill.Result) string {
@@ -30,10 +30,10 @@ func TestWriteTable_KeepsWhatWasNotDrilled(t *testing.T) {
 		}
 	}
 	if got, want := strings.Join(names, " "), all[0].Name+" "+all[1].Name+" "+all[2].Name; got != want {
-		t.Errorf("rows of %s, want %s", got, want)
+		t.Errorf("got rows for %s, want %s", got, want)
 	}
 	if got := strings.Join(commits, " "); got != "c1 c2 c3" {
-		t.Errorf("the rows are of %s, not c1 c2 c3", got)
+		t.Errorf("got commits %s, want c1 c2 c3", got)
 	}
 	if !strings.Contains(first, "**a / b**") || strings.Contains(second, "a / b") || strings.Contains(second, "No run") {
 		t.Errorf("first:\n%s\nsecond:\n%s", first, second)

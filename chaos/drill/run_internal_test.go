@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// Cells on embedded stores have no engines to break, and the other way round.
+// Engine drills are excluded with embedded stores, and embedded-store drills are excluded with
+// engines.
 func TestConfig_DrillsSuitTheStores(t *testing.T) {
 	has := func(ds []Drill, name string) bool {
 		return slices.ContainsFunc(ds, func(d Drill) bool { return d.Name == name })
@@ -26,9 +27,9 @@ func TestConfig_DrillsSuitTheStores(t *testing.T) {
 	}
 	short, err := Config{Short: true, Engines: "tools/engines/engines"}.drills()
 	if err != nil || !has(short, "redis-kill") || !has(short, "server-crash") || has(short, "edge-kill") {
-		t.Errorf("the short form on engines: %v, %v", short, err)
+		t.Errorf("short drill list with engines: %v, %v", short, err)
 	}
 	if _, err := (Config{Only: []string{"redis-kill"}}).drills(); err == nil {
-		t.Error("a drill of engines is taken without any")
+		t.Error("engine drill was accepted without engines")
 	}
 }

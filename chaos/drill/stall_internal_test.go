@@ -8,7 +8,7 @@ import (
 	"parley/chaos/check"
 )
 
-// Only lateness on a machine that stood still is worth another run.
+// A drill is retried only if a machine stall can explain its failure.
 func TestResult_ExplainedByStall(t *testing.T) {
 	late := check.Result{Name: "avail", Verdict: check.Violated, Late: true}
 	broken := check.Result{Name: "kept", Verdict: check.Violated}

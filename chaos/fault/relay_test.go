@@ -15,7 +15,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// echo answers every datagram with itself.
+// echo starts a UDP echo server and returns its address.
 func echo(t *testing.T) string {
 	t.Helper()
 	c := listen(t)
@@ -26,7 +26,7 @@ func echo(t *testing.T) string {
 			if err != nil {
 				return // closed
 			}
-			_, _ = c.WriteToUDP(buf[:n], from) // the test notices
+			_, _ = c.WriteToUDP(buf[:n], from) // the client detects a failure
 		}
 	}()
 	return c.LocalAddr().String()
@@ -42,7 +42,7 @@ func listen(t *testing.T) *net.UDPConn {
 	return c
 }
 
-// through is a relay before an echo, and a client of it.
+// through returns a relay in front of an echo server and a client connected to the relay.
 func through(t *testing.T) (*fault.Relay, *net.UDPConn) {
 	t.Helper()
 	free := listen(t)
@@ -100,7 +100,7 @@ func TestRelay_DelaysInOrder(t *testing.T) {
 	r, c := through(t)
 	send(t, c, 0)
 	if _, ok := receive(t, c, patience); !ok {
-		t.Fatal("nothing came back")
+		t.Fatal("no echo received")
 	}
 	r.Set(fault.Both, fault.Conditions{Delay: 60 * time.Millisecond, Jitter: 40 * time.Millisecond})
 	began := time.Now()
@@ -111,11 +111,11 @@ func TestRelay_DelaysInOrder(t *testing.T) {
 	for i := range uint32(count) {
 		n, ok := receive(t, c, patience)
 		if !ok || n != i+1 {
-			t.Fatalf("datagram %d came where %d was due (%v)", n, i+1, ok)
+			t.Fatalf("got datagram %d, want %d (received: %v)", n, i+1, ok)
 		}
 	}
 	if took := time.Since(began); took < 2*(60-40)*time.Millisecond {
-		t.Errorf("all of it took %s: nothing was delayed", took)
+		t.Errorf("round trips took %s, less than the configured delay", took)
 	}
 }
 
@@ -124,12 +124,12 @@ func TestRelay_CutsOneWay(t *testing.T) {
 	r.Set(fault.Down, fault.Conditions{Cut: true})
 	send(t, c, 1)
 	if n, ok := receive(t, c, 100*time.Millisecond); ok {
-		t.Fatalf("%d came through a cut", n)
+		t.Fatalf("received datagram %d during the partition", n)
 	}
 	r.Set(fault.Down, fault.Conditions{})
 	send(t, c, 2)
 	if n, ok := receive(t, c, patience); !ok || n != 2 {
-		t.Fatalf("after the cut came %d (%v)", n, ok)
+		t.Fatalf("got datagram %d after the partition, want 2 (received: %v)", n, ok)
 	}
 }
 
@@ -138,26 +138,26 @@ func TestRelay_LosesAbout(t *testing.T) {
 	r.Set(fault.Up, fault.Conditions{Loss: 0.5})
 	const count = 100
 	got := 0
-	for i := range uint32(count) { // one by one: a kernel's buffer loses, too
+	for i := range uint32(count) { // one at a time, because a full kernel buffer also drops packets
 		send(t, c, i)
 		if _, ok := receive(t, c, 20*time.Millisecond); ok {
 			got++
 		}
 	}
 	if got < count/5 || got > count*4/5 {
-		t.Errorf("%d of %d came through a loss of a half", got, count)
+		t.Errorf("received %d of %d datagrams at a loss rate of 0.5", got, count)
 	}
 	r.Set(fault.Up, fault.Conditions{Loss: 1})
 	send(t, c, count)
 	if n, ok := receive(t, c, 100*time.Millisecond); ok && n == count {
-		t.Error("one came through a loss of all")
+		t.Error("received a datagram at a loss rate of 1")
 	}
 }
 
 func TestNewRelay_NamesWhatIsWrong(t *testing.T) {
 	for _, targets := range []map[string]string{{"127.0.0.1:0": "nowhere"}, {"256.0.0.1:1": "127.0.0.1:1"}} {
 		if _, err := fault.NewRelay(targets); err == nil {
-			t.Errorf("%v was taken", targets)
+			t.Errorf("NewRelay accepted %v", targets)
 		}
 	}
 }

@@ -13,8 +13,7 @@ import (
 	"parley/chaos/fault"
 )
 
-// target is a server that answers every byte with itself, and says when a
-// connection to it ends.
+// target is a TCP echo server that reports each closed connection on ended.
 type target struct {
 	at    string
 	ended chan error
@@ -36,7 +35,7 @@ func newTarget(t *testing.T) target {
 			}
 			all.Go(func() {
 				_, err := io.Copy(c, c)
-				_ = c.Close() // as it is, mostly
+				_ = c.Close() // usually closed by the peer already
 				s.ended <- err
 			})
 		}
@@ -73,7 +72,7 @@ func dial(t *testing.T, at string) net.Conn {
 	return c
 }
 
-// exchange sends a byte and waits for its answer.
+// exchange sends a byte and waits for the echo.
 func exchange(t *testing.T, c net.Conn, within time.Duration) error {
 	t.Helper()
 	if err := c.SetDeadline(time.Now().Add(within)); err != nil {
@@ -103,10 +102,10 @@ func TestWire_DelaysAnswers(t *testing.T) {
 		t.Fatal(err)
 	}
 	if took := time.Since(began); took < delay {
-		t.Errorf("an answer came after %s", took)
+		t.Errorf("response arrived after %s, less than the configured delay", took)
 	}
 	if met := w.Set(fault.StreamFaults{}); met != 1 {
-		t.Errorf("%d pieces were delayed, not the one answer", met)
+		t.Errorf("%d chunks were delayed, want 1", met)
 	}
 }
 
@@ -134,11 +133,11 @@ func TestWire_ResetsAbout(t *testing.T) {
 	for range count {
 		if exchange(t, c, patience) != nil {
 			reset++
-			_ = c.Close() // it is
+			_ = c.Close() // already reset
 			c = dial(t, at)
 		}
 	}
-	if reset < count/10 || reset > count*3/10 { // 19 in a hundred are due: two pieces each
+	if reset < count/10 || reset > count*3/10 { // 19% expected, because each exchange has two chunks
 		t.Errorf("%d of %d exchanges were reset", reset, count)
 	}
 }
@@ -155,12 +154,12 @@ func TestWire_CutIsSilent(t *testing.T) {
 	late := dial(t, at)
 	for _, c := range []net.Conn{busy, late} {
 		if err := exchange(t, c, 50*time.Millisecond); !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Errorf("in a cut came %v", err)
+			t.Errorf("got %v during the partition, want a timeout", err)
 		}
 	}
 	w.Set(fault.StreamFaults{})
 	if err := exchange(t, busy, patience); !isReset(err) {
-		t.Errorf("a connection that lost something got %v", err)
+		t.Errorf("connection that lost data got %v, want a reset", err)
 	}
 	for _, c := range []net.Conn{idle, dial(t, at)} {
 		if err := exchange(t, c, patience); err != nil {
@@ -182,11 +181,11 @@ func TestWire_CutHidesAnEnd(t *testing.T) {
 	}
 	select {
 	case err := <-to.ended:
-		t.Fatalf("in a cut the target saw the end: %v", err)
+		t.Fatalf("target saw the connection close during the partition: %v", err)
 	case <-time.After(100 * time.Millisecond):
 	}
 	w.Set(fault.StreamFaults{})
-	t.Log("after the cut the target saw", <-to.ended)
+	t.Log("after the partition the target saw", <-to.ended)
 }
 
 func TestWire_Refuses(t *testing.T) {
@@ -198,10 +197,10 @@ func TestWire_Refuses(t *testing.T) {
 	w.Refuse()
 	w.Refuse()
 	if err := exchange(t, c, patience); err == nil {
-		t.Error("a connection outlived it")
+		t.Error("existing connection survived Refuse")
 	}
 	if _, err := net.Dial("tcp", at); !errors.Is(err, syscall.ECONNREFUSED) {
-		t.Errorf("dialling gave %v", err)
+		t.Errorf("Dial returned %v, want ECONNREFUSED", err)
 	}
 	for range 2 {
 		if err := w.Accept(); err != nil {
@@ -216,6 +215,6 @@ func TestWire_Refuses(t *testing.T) {
 func TestNewWire_NamesWhatIsWrong(t *testing.T) {
 	taken := newTarget(t)
 	if _, err := fault.NewWire(taken.at, taken.at); err == nil {
-		t.Error("an address that is in use was taken")
+		t.Error("NewWire accepted an address that is in use")
 	}
 }

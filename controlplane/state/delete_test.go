@@ -12,8 +12,8 @@ import (
 	"parley/internal/problem"
 )
 
-// told is a workspace's end as others see it: is it there, is its cell to be told, is
-// its slug taken, how many are placed in cell a.
+// told is the observable state of a workspace deletion: the workspace's state and epoch, the
+// deletions pending for cell a, whether the slug is in use, and the number of workspaces in cell a.
 type told struct {
 	State  string
 	Epoch  uint64
@@ -29,14 +29,14 @@ func toldOf(s *state.State, id string) told {
 	return told{w.State, w.Epoch, len(s.Owed("a")), err == nil, n}
 }
 
-// A workspace keeps its place until its cell has answered, or is said to be gone; then
-// the cell is told all the same if it comes back.
+// A workspace stays placed until its cell confirms the deletion or is declared lost. A lost cell
+// still receives the deletion if it returns.
 func TestDeleteWorkspace(t *testing.T) {
 	t.Parallel()
 	type step struct {
 		t    state.Type
 		body any
-		kind problem.Kind // "" = it is taken
+		kind problem.Kind // empty if the entry is accepted
 		want told
 	}
 	gone := state.ActivateBody{ID: w1, Epoch: 2}
@@ -53,7 +53,7 @@ func TestDeleteWorkspace(t *testing.T) {
 			{state.WorkspaceGone, gone, "", nothing},
 			{state.WorkspaceGone, gone, "", nothing},
 			{state.DeleteWorkspace, state.DeleteWorkspaceBody{ID: w1}, problem.NotFound, nothing},
-			{state.CreateWorkspace, workspace(w1, "one", "c", ""), problem.Conflict, nothing}, // an id is used once
+			{state.CreateWorkspace, workspace(w1, "one", "c", ""), problem.Conflict, nothing}, // IDs are never reused
 			{state.CreateWorkspace, workspace(w2, "one", "a", "g"), "", told{"", 0, 0, true, 1}},
 		},
 		"before it was ever open, asked for twice": {
@@ -64,7 +64,7 @@ func TestDeleteWorkspace(t *testing.T) {
 		"the cell is gone, and comes back": {
 			{state.DeleteWorkspace, state.DeleteWorkspaceBody{ID: w1}, "", deleting},
 			{state.DeleteWorkspace, state.DeleteWorkspaceBody{ID: w1, CellIsGone: true}, "", told{Owed: 1}},
-			{state.DeleteCell, state.DeleteBody{ID: "a"}, "", nothing}, // nobody to tell
+			{state.DeleteCell, state.DeleteBody{ID: "a"}, "", nothing}, // no cell to notify
 			{state.CreateWorkspace, workspace(w2, "one", "c", ""), "", told{Slug: true}},
 			{state.CreateCell, state.Cell{ID: "a", Region: "eu"}, "", told{Owed: 1, Slug: true}},
 			{state.WorkspaceGone, gone, "", told{Slug: true}},
@@ -91,7 +91,7 @@ func TestDeleteWorkspace(t *testing.T) {
 	}
 }
 
-// Where tokens could still name it, a deleted workspace is remembered.
+// A deleted workspace's tombstone is kept as long as tokens for it could be valid.
 func TestDeletedAreForgottenInTheEnd(t *testing.T) {
 	t.Parallel()
 	s := begun(t)
@@ -113,8 +113,8 @@ func TestDeletedAreForgottenInTheEnd(t *testing.T) {
 		t.Errorf("after a year: %v", s.Deleted)
 	}
 	do(13, state.DeleteWorkspace, state.DeleteWorkspaceBody{ID: w3}, 800*day)
-	if _, ok := s.Deleted[w1]; ok || len(s.Deleted) != 2 { // the cell of the second never answered
-		t.Errorf("after two: %v", s.Deleted)
+	if _, ok := s.Deleted[w1]; ok || len(s.Deleted) != 2 { // the cell never confirmed the deletion of w2
+		t.Errorf("after two years: %v", s.Deleted)
 	}
 }
 
@@ -149,11 +149,11 @@ func TestWhatIsInTheWay(t *testing.T) {
 	check(state.DeleteCell, "a", "cell a has not yet acknowledged the deletion of workspace one; try again or, if the cell is permanently lost, run: parley workspace delete one --cell-destroyed")
 }
 
-// A build before deletions reads every state without one, and refuses the others
-// rather than forget what was deleted.
+// A build that predates workspace deletion can read any snapshot without deletions. It rejects
+// other snapshots instead of dropping their tombstones.
 func TestSnapshotsAcrossBuilds(t *testing.T) {
 	t.Parallel()
-	old, err := os.ReadFile("testdata/snapshot-1.txt") // written by such a build, of begun
+	old, err := os.ReadFile("testdata/snapshot-1.txt") // the state from begun, written by such a build
 	if err != nil {
 		t.Fatal(err)
 	}

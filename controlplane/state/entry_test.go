@@ -42,7 +42,7 @@ func TestUnknownEntries(t *testing.T) {
 	same(t, "nothing is changed, not even the index", begun(t), s)
 }
 
-// generated makes entries of which many are refused: names are few.
+// generated returns a random entry. It draws from few names, so many entries are rejected.
 func generated(t *rapid.T) state.Entry {
 	name := rapid.SampledFrom([]string{"a", "b", "c", "eu", "us", "", "-bad"})
 	id := rapid.SampledFrom([]string{w1, w2, w3, "W0"})
@@ -118,8 +118,8 @@ func generated(t *rapid.T) state.Entry {
 	return e
 }
 
-// Whatever the log holds: replicas agree, one of them by way of a snapshot; what is
-// refused changes nothing but the index; what is derived is as if made anew.
+// TestProperties checks three properties for any log: replicas converge even if one restores from
+// snapshots, a rejected entry changes only the index, and derived state matches a rebuild.
 func TestProperties(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -139,7 +139,7 @@ func TestProperties(t *testing.T) {
 			refused := one.Apply(index, decoded)
 			again := two.Apply(index, decoded)
 			if fmt.Sprint(refused) != fmt.Sprint(again) {
-				t.Fatalf("one says %v, the other %v", refused, again)
+				t.Fatalf("replicas returned different errors: %v and %v", refused, again)
 			}
 			if refused != nil {
 				before.Index = index
@@ -169,7 +169,7 @@ func agree(t *rapid.T, what string, want, got *state.State) {
 	}
 }
 
-// plain is a state as it is stored: maps with their keys in order.
+// plain returns the stored form of a state as JSON with sorted map keys.
 func plain(t *rapid.T, s *state.State) string {
 	t.Helper()
 	b, err := json.MarshalIndent(s, "", " ")
@@ -223,7 +223,7 @@ func TestBrokenSnapshots(t *testing.T) {
 	}
 }
 
-// What has a good checksum may still be nothing that this build can work with.
+// Read rejects an inconsistent or unsupported snapshot even if its checksum is valid.
 func TestSnapshotsThatBreakRules(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
@@ -274,13 +274,13 @@ func FuzzDecodeEntry(f *testing.F) {
 		e, err := state.DecodeEntry(b)
 		if err != nil {
 			if !errors.Is(err, state.ErrUnknownEntry) {
-				t.Fatalf("another error: %v", err)
+				t.Fatalf("unexpected error: %v", err)
 			}
 			return
 		}
 		one, two := begun(t), begun(t)
 		if a, b := one.Apply(100, e), two.Apply(100, e); fmt.Sprint(a) != fmt.Sprint(b) {
-			t.Fatalf("one says %v, the other %v", a, b)
+			t.Fatalf("replicas returned different errors: %v and %v", a, b)
 		}
 		same(t, "two replicas", one, two)
 	})
@@ -301,7 +301,7 @@ func FuzzRead(f *testing.F) {
 		}
 		again, err := state.Read(bytes.NewReader(saved(t, s)))
 		if err != nil {
-			t.Fatalf("what was read can't be read again: %v", err)
+			t.Fatalf("snapshot does not round-trip: %v", err)
 		}
 		same(t, "read again", s, again)
 	})

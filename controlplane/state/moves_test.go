@@ -10,8 +10,8 @@ import (
 	"parley/migration"
 )
 
-// TestMoves takes a workspace from one cell to another by entries, and names at each place what
-// can't be done meanwhile.
+// TestMoves applies the log entries that move a workspace between cells and checks which operations
+// each phase rejects.
 func TestMoves(t *testing.T) {
 	t.Parallel()
 	s := begun(t)
@@ -39,7 +39,7 @@ func TestMoves(t *testing.T) {
 			return c + strings.Repeat("+", n) + strings.Join(groups, "")
 		}
 		if got := place("a") + place("c"); got != want {
-			t.Errorf("places are %s, not %s", got, want)
+			t.Errorf("got placements %s, want %s", got, want)
 		}
 	}
 
@@ -74,7 +74,7 @@ func TestMoves(t *testing.T) {
 	do(state.BeginMove, state.MoveBody{ID: w1, To: "d"})
 	places("a+gc")
 	if m := s.Moves[waiting]; m.Phase != migration.Aborted || !strings.Contains(m.Why, "to cell d took its place") {
-		t.Errorf("the one that waited is %+v", m)
+		t.Errorf("superseded move: %+v", m)
 	}
 	other := next
 	for _, err := range []error{advance(other, migration.Aborted), advance(other, migration.Stayed), advance(waiting, migration.Stayed)} {
@@ -92,7 +92,7 @@ func TestMoves(t *testing.T) {
 	}
 	places("ac+g")
 	if w := s.Workspaces[w1]; w.Cell != "c" || w.Epoch != 2 || w.Generation != second || w.State != state.WorkspaceActive {
-		t.Errorf("it is %+v", w)
+		t.Errorf("workspace after the move: %+v", w)
 	}
 	refused("the old cell", problem.Conflict, "parley migration finalize", apply(state.DeleteCell, state.DeleteBody{ID: "a"}))
 	read, err := state.Read(bytes.NewReader(saved(t, s)))
@@ -103,6 +103,6 @@ func TestMoves(t *testing.T) {
 
 	do(state.DeleteWorkspace, state.DeleteWorkspaceBody{ID: w1})
 	if !s.Moves[second].Drop {
-		t.Error("the old cell keeps what it has of a deleted workspace")
+		t.Error("the source cell keeps its copy of a deleted workspace")
 	}
 }

@@ -32,8 +32,9 @@ func key(kid string) state.SigningKey {
 	return state.SigningKey{KID: kid, Seed: bytes.Repeat([]byte{7}, 32), NotBefore: 1000, NotAfter: 2000}
 }
 
-// begun is a small control plane: region eu with cells a (2 workspaces at most),
-// b (cordoned) and c, workspace one of group g in a, of which all know the index.
+// begun returns a small state: region eu with cells a (at most 2 workspaces), b (cordoned) and c,
+// and workspace "one" of anti-affinity group g in cell a. Tests rely on the log indexes of these
+// entries.
 func begun(tb testing.TB) *state.State {
 	tb.Helper()
 	s := state.New()
@@ -57,7 +58,7 @@ func workspace(id, slug, cell, group string) state.Workspace {
 	return state.Workspace{ID: id, Slug: slug, Name: slug, HomeRegion: "eu", Cell: cell, AntiAffinity: group}
 }
 
-// same compares what is stored and what is derived.
+// same compares two states, including their derived fields.
 func same(tb testing.TB, what string, want, got *state.State) {
 	tb.Helper()
 	if diff := cmp.Diff(want, got, cmp.AllowUnexported(state.State{}), cmpopts.EquateEmpty()); diff != "" {
@@ -162,7 +163,7 @@ func TestFullCell(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := s.Apply(9, entry(t, state.CreateWorkspace, workspace(w3, "three", "a", ""))); !problem.Is(err, problem.Unavailable) {
-		t.Errorf("a third in a cell for two: %v", err)
+		t.Errorf("third workspace in a cell with capacity 2: %v", err)
 	}
 	if n, groups := s.PlacedIn("a"); n != 2 || fmt.Sprint(groups) != "[g]" {
 		t.Errorf("placed in a: %d %v", n, groups)
@@ -184,7 +185,7 @@ func TestFullCell(t *testing.T) {
 	}
 }
 
-// What a workspace only names keeps a region, too.
+// A region cannot be deleted even if only a workspace's residency list refers to it.
 func TestDelete(t *testing.T) {
 	t.Parallel()
 	s := begun(t)
@@ -193,7 +194,7 @@ func TestDelete(t *testing.T) {
 	for i, tc := range []struct {
 		t    state.Type
 		body any
-		kind problem.Kind // "" = it is taken
+		kind problem.Kind // empty if the entry is accepted
 	}{
 		{state.DeleteCell, state.DeleteBody{ID: "b"}, ""},
 		{state.CreateCell, state.Cell{ID: "b", Region: "eu"}, ""},
@@ -212,7 +213,7 @@ func TestDelete(t *testing.T) {
 		}
 	}
 	if c := s.Cells["b"]; c.State != state.CellActive || c.Version != 9 {
-		t.Errorf("made again: %+v", c)
+		t.Errorf("recreated cell: %+v", c)
 	}
 }
 
@@ -224,7 +225,7 @@ func TestInitialiseIsAllOrNothing(t *testing.T) {
 		t.Fatalf("without a key: %v", err)
 	}
 	if len(s.Tokens) != 0 {
-		t.Error("the token is in, the key is not")
+		t.Error("the token was stored without the key")
 	}
 	if err := s.Apply(2, entry(t, state.Initialise, state.InitBody{Token: tok, Key: key("k1")})); err != nil || !s.Initialised() {
 		t.Errorf("again, with a key: %v", err)
@@ -239,18 +240,18 @@ func TestOperator(t *testing.T) {
 		t.Fatal(err)
 	}
 	if who, ok := s.Operator("hush"); !ok || who.Name != "ann" {
-		t.Errorf("hush is %v, %v", who, ok)
+		t.Errorf("operator for the valid secret: %v, %v", who, ok)
 	}
 	for _, secret := range []string{"", "hus", "hush ", made.Hash} {
 		if who, ok := s.Operator(secret); ok {
-			t.Errorf("%q is %v", secret, who)
+			t.Errorf("invalid secret %q authenticated as %v", secret, who)
 		}
 	}
 	if err := s.Apply(9, entry(t, state.RevokeToken, state.RevokeBody{ID: "O2", Expected: 8})); err != nil {
 		t.Fatal(err)
 	}
 	if _, ok := s.Operator("hush"); ok {
-		t.Error("a revoked token is good")
+		t.Error("a revoked token was accepted")
 	}
 }
 
@@ -283,14 +284,14 @@ func TestSorted(t *testing.T) {
 	}{{"", 3, 0, 2}, {"002", 3, 3, 5}, {"0025", 1, 3, 3}, {"", 100, 0, 99}, {"", 1000, 0, 99}, {"098", 5, 99, 99}} {
 		got := state.Sorted(m, tc.after, tc.limit)
 		if len(got) != tc.last-tc.first+1 || got[0] != tc.first || got[len(got)-1] != tc.last {
-			t.Errorf("after %q, %d at most: %v", tc.after, tc.limit, got)
+			t.Errorf("after %q, limit %d: %v", tc.after, tc.limit, got)
 		}
 	}
 	if got := state.Sorted(m, "099", 5); len(got) != 0 {
 		t.Errorf("after the last: %v", got)
 	}
 	if got := state.Sorted(m, "", 0); len(got) != 0 {
-		t.Errorf("none at most: %v", got)
+		t.Errorf("limit 0: %v", got)
 	}
 }
 
@@ -326,6 +327,6 @@ func TestAudit(t *testing.T) {
 		}
 	}
 	if l := len(s.Audits); l < state.AuditMax || l >= state.AuditMax+state.AuditMax/10 || s.Audits[l-1].Index != s.Index {
-		t.Errorf("%d records are kept, the last of index %d", l, s.Audits[l-1].Index)
+		t.Errorf("retained %d audit entries, the last with index %d", l, s.Audits[l-1].Index)
 	}
 }

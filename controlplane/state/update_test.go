@@ -10,7 +10,7 @@ import (
 	"parley/migration"
 )
 
-// begunActive is begun after the cell has opened its workspace.
+// begunActive returns the state from begun with its workspace activated.
 func begunActive(t *testing.T) (s *state.State, apply func(typ state.Type, body any) error) {
 	t.Helper()
 	s = begun(t)
@@ -57,7 +57,7 @@ func TestUpdates_WhatIsNotGivenStays(t *testing.T) {
 	}
 	text := saved(t, s)
 	if !bytes.HasPrefix(text, []byte(`{"v":4,`)) {
-		t.Errorf("an earlier build would drop some of it: %.20s", text)
+		t.Errorf("want snapshot version 4 so that older builds cannot drop fields, got %.20s", text)
 	}
 	again, err := state.Read(bytes.NewReader(text))
 	if err != nil {
@@ -66,7 +66,7 @@ func TestUpdates_WhatIsNotGivenStays(t *testing.T) {
 	same(t, "by way of a snapshot", s, again)
 }
 
-// A new name is told to the cell, also if the workspace moves meanwhile.
+// A rename reaches the workspace's cell, even during a move.
 func TestUpdateWorkspace_ItsCellHearsTheName(t *testing.T) {
 	t.Parallel()
 	s, apply := begunActive(t)
@@ -78,11 +78,11 @@ func TestUpdateWorkspace_ItsCellHearsTheName(t *testing.T) {
 	}
 	must(apply(state.UpdateWorkspace, state.UpdateWorkspaceBody{ID: w1, Name: new("Acme")}))
 	if ws := s.Creating("a"); len(ws) != 1 || ws[0].Name != "Acme" || ws[0].State != state.WorkspaceActive {
-		t.Fatalf("cell a is to hear of %v", ws)
+		t.Fatalf("pending updates for cell a: %v", ws)
 	}
 	must(apply(state.Activate, state.ActivateBody{ID: w1, Epoch: 1}))
 	if ws := s.Creating("a"); len(ws) != 0 {
-		t.Fatalf("cell a is told again: %v", ws)
+		t.Fatalf("cell a still has pending updates: %v", ws)
 	}
 	must(apply(state.BeginMove, state.MoveBody{ID: w1, To: "c"}))
 	m, _ := s.MoveOf(w1)
@@ -92,7 +92,7 @@ func TestUpdateWorkspace_ItsCellHearsTheName(t *testing.T) {
 		must(apply(state.AdvanceMove, migration.Advance{Workspace: w1, Number: m.Number, To: to}))
 	}
 	if ws := s.Creating("c"); len(ws) != 1 || ws[0].Name != "Acme & Co" {
-		t.Errorf("cell c is to hear of %v", ws)
+		t.Errorf("pending updates for cell c: %v", ws)
 	}
 }
 
@@ -154,12 +154,12 @@ func otherRegion(apply func(state.Type, any) error) error {
 	return apply(state.CreateRegion, state.Region{ID: "us", Etcd: []string{"h:1"}})
 }
 
-// A policy that was halted holds no more until it is set again.
+// A halted policy stays halted until an operator sets it again.
 func TestPolicy(t *testing.T) {
 	t.Parallel()
 	s, apply := begunActive(t)
 	if p := s.Rules(); p.Automatic || p.MovesPerHour != 20 || p.PauseMax != 2_000_000 {
-		t.Errorf("without a word: %+v", p)
+		t.Errorf("default policy: %+v", p)
 	}
 	if err := apply(state.SetPolicy, state.PolicyBody{Policy: state.Policy{Automatic: true, Headroom: new(0.0)}}); err != nil {
 		t.Fatal(err)
@@ -172,7 +172,7 @@ func TestPolicy(t *testing.T) {
 		t.Errorf("halted: %+v", p)
 	}
 	if err := apply(state.SetPolicy, state.PolicyBody{Policy: set, Expected: set.Version}); !problem.Is(err, problem.Precond) {
-		t.Errorf("set by who has not seen it: %v", err)
+		t.Errorf("setting the policy with a stale version: %v", err)
 	}
 	if err := apply(state.SetPolicy, state.PolicyBody{Policy: set}); err != nil || s.Rules().Halted != "" {
 		t.Errorf("set again: %v, %+v", err, s.Rules())

@@ -16,20 +16,21 @@ import (
 	"parley/placement"
 )
 
-// control is a control plane whose moves take two looks, and whose cells are judged by the real placement.
+// control is a fake control plane that uses the real placement rules. Its moves finish on the
+// second poll.
 type control struct {
-	controlv1connect.ControlServiceClient // what is not asked for here
+	controlv1connect.ControlServiceClient // nil; covers the methods that the tests do not call
 
 	mu         sync.Mutex
 	cells      []*controlv1.Cell
 	workspaces []*controlv1.Workspace
 	moves      []*controlv1.Migration
-	log        []string // what was changed
+	log        []string // changes applied, in order
 	pause      map[string]int64
-	stays      map[string]string // why, by slug
-	headroom   *float64          // of the placement policy
-	refuses    string            // why no cell takes anything; "" = as placement says
-	atOnce     int               // the most that were under way at a time
+	stays      map[string]string // abort reasons, by slug
+	headroom   *float64          // the placement policy's headroom
+	refuses    string            // if set, every cell rejects workspaces with this reason
+	atOnce     int               // peak number of concurrent moves
 }
 
 func (c *control) cell(id, region string, most int64) *control {
@@ -37,7 +38,7 @@ func (c *control) cell(id, region string, most int64) *control {
 	return c
 }
 
-// workspace is one whose data may be in the regions named, or in any.
+// workspace adds a workspace. An empty residency allows any region.
 func (c *control) workspace(slug, cell string, online int64, residency ...string) *controlv1.Workspace {
 	at := c.at(cell)
 	at.Workspaces++
@@ -54,7 +55,7 @@ func (c *control) at(id string) *controlv1.Cell {
 	return c.cells[i]
 }
 
-// homes says where each workspace is.
+// homes returns each workspace's cell as slug:cell pairs.
 func (c *control) homes() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -154,7 +155,7 @@ func (c *control) MoveWorkspace(_ context.Context, r *connect.Request[controlv1.
 	return connect.NewResponse(&controlv1.MoveWorkspaceResponse{Migration: m}), nil
 }
 
-// begin gives a move its number.
+// begin registers a move and assigns its number.
 func (c *control) begin(m *controlv1.Migration) *controlv1.Migration {
 	c.moves = append(c.moves, m)
 	m.Number = uint64(len(c.moves))

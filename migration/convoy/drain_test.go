@@ -24,12 +24,13 @@ func plan(t *testing.T, d convoy.Drain) *convoy.Plan {
 	return p
 }
 
-// refused expects a plan that can't be: for each string, that the reason has it.
+// refused checks that planning fails with the given kind and that the error contains every given
+// string.
 func refused(t *testing.T, d convoy.Drain, kind problem.Kind, says ...string) {
 	t.Helper()
 	_, err := d.Plan(t.Context())
 	if !problem.Is(err, kind) {
-		t.Fatalf("the plan is refused with %v, not as %s", err, kind)
+		t.Fatalf("Plan returned %v, want kind %s", err, kind)
 	}
 	for _, s := range says {
 		if !strings.Contains(problem.Show(err), s) {
@@ -41,11 +42,12 @@ func refused(t *testing.T, d convoy.Drain, kind problem.Kind, says ...string) {
 func logged(t *testing.T, c *control, want ...string) {
 	t.Helper()
 	if !slices.Equal(c.log, want) {
-		t.Errorf("what was done is %q, not %q", c.log, want)
+		t.Errorf("got changes %q, want %q", c.log, want)
 	}
 }
 
-// A plan changes nothing. Carried out it closes the cell first, and moves those with most people last.
+// Planning changes nothing. Running the plan cordons the cell first and moves the workspaces with
+// the most connections last.
 func TestDrain(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -76,7 +78,7 @@ func TestDrain(t *testing.T) {
 	})
 }
 
-// As many workspaces move at a time as were asked for.
+// A drain runs the configured number of moves concurrently.
 func TestDrain_AtOnce(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -88,12 +90,12 @@ func TestDrain_AtOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		if c.atOnce != 3 || strings.Contains(c.homes(), "eu-1") {
-			t.Errorf("%d moved at once; they are in %s", c.atOnce, c.homes())
+			t.Errorf("got %d concurrent moves, want 3; placements: %s", c.atOnce, c.homes())
 		}
 	})
 }
 
-// Who has to stay is named, and nothing is changed.
+// If a workspace cannot move, the error names it and nothing changes.
 func TestDrain_Refused(t *testing.T) {
 	t.Parallel()
 	c := (&control{}).cell("eu-1", "eu", 0).cell("eu-2", "eu", 5).cell("us-1", "us", 0)
@@ -113,7 +115,7 @@ func TestDrain_Refused(t *testing.T) {
 	logged(t, c)
 }
 
-// After a workspace that stays, or whose people waited for too long, no other move begins.
+// A drain starts no more moves after one is aborted or exceeds the write pause limit.
 func TestDrain_Halts(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -125,19 +127,19 @@ func TestDrain_Halts(t *testing.T) {
 			t.Helper()
 			err := plan(t, d).Run(t.Context(), nil)
 			if h, ok := errors.AsType[*convoy.Halt](err); !ok || h.Error() != want {
-				t.Errorf("it ends with %v, not %s", err, want)
+				t.Errorf("Run returned %v, want %s", err, want)
 			}
 		}
 		halted("move of workspace a was aborted: cell eu-2 runs an earlier build")
 		c.stays, c.pause = nil, map[string]int64{"a": 1_500_000}
 		halted("writes to workspace a were paused for 1.5s")
 		if at := c.homes(); at != "a:eu-2 b:eu-1 " {
-			t.Errorf("they are in %s", at)
+			t.Errorf("unexpected placements: %s", at)
 		}
 	})
 }
 
-// What is under way when a drain is interrupted goes on, and the next one waits for it.
+// Moves in progress continue when a drain is interrupted, and the next drain waits for them.
 func TestDrain_Interrupted(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -148,19 +150,19 @@ func TestDrain_Interrupted(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 		defer cancel()
 		if err := plan(t, d).Run(ctx, nil); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("an interrupted drain ends with %v", err)
+			t.Errorf("interrupted drain returned %v", err)
 		}
 		p := plan(t, d)
 		if len(p.Moves) != 2 || p.Moves[0].GetNumber() != 1 || p.Moves[1].GetNumber() != 0 {
 			t.Errorf("the next plan is %v", p.Moves)
 		}
 		if err := p.Run(t.Context(), nil); err != nil || len(c.moves) != 2 {
-			t.Errorf("it ends with %v after %d moves", err, len(c.moves))
+			t.Errorf("Run returned %v after %d moves", err, len(c.moves))
 		}
 	})
 }
 
-// Undo cancels what is not decided, and says what is.
+// Undo uncordons the cell, cancels its uncommitted outgoing moves and reports the changes.
 func TestDrain_Undo(t *testing.T) {
 	t.Parallel()
 	c := (&control{}).cell("eu-1", "eu", 0).cell("eu-2", "eu", 0)
@@ -169,12 +171,12 @@ func TestDrain_Undo(t *testing.T) {
 	var notes []string
 	rows, err := convoy.Drain{Client: c, Cell: "eu-1"}.Undo(t.Context(), func(_ *controlv1.Done, what string) { notes = append(notes, what) })
 	if err != nil || len(rows) != 1 || rows[0].GetSlug() != "a" || !slices.Equal(notes, []string{"cell eu-1 accepts new workspaces"}) {
-		t.Errorf("cancelled: %v, %v; said: %q", rows, err, notes)
+		t.Errorf("cancelled: %v, %v; notes: %q", rows, err, notes)
 	}
 	logged(t, c, "eu-1 active", "a cancelled")
 }
 
-// Hundreds of workspaces with the same reason are told it once.
+// A reason that applies to many workspaces appears only once in the error.
 func TestDrain_RefusedForTheSameReason(t *testing.T) {
 	t.Parallel()
 	c := (&control{}).cell("eu-1", "eu", 0).cell("us-1", "us", 0)

@@ -17,7 +17,7 @@ func (c *control) GetWorkspace(_ context.Context, r *connect.Request[controlv1.G
 	return connect.NewResponse(&controlv1.GetWorkspaceResponse{Workspace: c.workspaces[i]}), nil
 }
 
-// Of a plan that was begun before only the rest is moved, and none that no longer fits.
+// Rebalance resumes a partly applied plan with the remaining moves and rejects a stale plan.
 func TestRebalance(t *testing.T) {
 	t.Parallel()
 	c := (&control{}).cell("eu-1", "eu", 0).cell("eu-2", "eu", 0).cell("eu-3", "eu", 0)
@@ -33,14 +33,14 @@ func TestRebalance(t *testing.T) {
 	}
 	p, err := convoy.Rebalance(t.Context(), c, planned("there", "left"), convoy.Pace{})
 	if err != nil || len(p.Moves) != 1 || p.Moves[0].GetSlug() != "left" || p.Moves[0].GetTo() != "eu-2" {
-		t.Errorf("the rest is %v, %v", p, err)
+		t.Errorf("remaining plan: %v, %v", p, err)
 	}
 	if _, err := convoy.Rebalance(t.Context(), c, planned("left", "elsewhere"), convoy.Pace{}); !problem.Is(err, problem.Conflict) {
-		t.Errorf("a workspace that is elsewhere: %v", err)
+		t.Errorf("workspace in neither the source nor the target cell: %v", err)
 	}
 }
 
-// What ending a drain would cancel is named, and left as it is.
+// Undoes lists the moves that Undo would cancel without changing them.
 func TestDrain_Undoes(t *testing.T) {
 	t.Parallel()
 	c := (&control{}).cell("eu-1", "eu", 0).cell("eu-2", "eu", 0)
@@ -49,7 +49,7 @@ func TestDrain_Undoes(t *testing.T) {
 	c.begin(&controlv1.Migration{Slug: "gone", From: "eu-1", To: "eu-2", Phase: "moved"})
 	moves, err := convoy.Drain{Client: c, Cell: "eu-1"}.Undoes(t.Context())
 	if err != nil || len(moves) != 1 || moves[0].GetSlug() != "out" {
-		t.Errorf("it would cancel %v, %v", moves, err)
+		t.Errorf("Undoes returned %v, %v", moves, err)
 	}
 	logged(t, c)
 }

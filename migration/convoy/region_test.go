@@ -11,8 +11,8 @@ import (
 	"parley/migration/convoy"
 )
 
-// Each workspace goes where its data may be, else where there is most room; the cells are closed first,
-// and emptied one after the other.
+// Each workspace moves to the region with the most free capacity that its residency allows. The
+// drain cordons all cells first and then empties them one at a time.
 func TestDrain_Region(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -25,17 +25,17 @@ func TestDrain_Region(t *testing.T) {
 		d := convoy.Drain{Client: c, Region: "eu", Pace: convoy.Pace{AtOnce: 4}}
 		p := plan(t, d)
 		if to := p.Regions(); !maps.Equal(to, map[string]int{"us": 2, "ap": 1}) {
-			t.Errorf("they go to %v", to)
+			t.Errorf("unexpected target regions: %v", to)
 		}
 		logged(t, c)
 		if err := p.Run(t.Context(), nil); err != nil {
 			t.Fatal(err)
 		}
 		if at := c.homes(); at != "free:us-1 asian:ap-1 american:us-1 there:us-1 " {
-			t.Errorf("they are in %s", at)
+			t.Errorf("unexpected placements: %s", at)
 		}
 		if done := strings.Join(c.log, ", "); !strings.HasPrefix(done, "eu-2 cordoned, eu-1 cordoned, american to us-1, ") {
-			t.Errorf("what was done is %s", done)
+			t.Errorf("unexpected changes: %s", done)
 		}
 		if _, err := d.Undo(t.Context(), func(*controlv1.Done, string) {}); err != nil || c.at("eu-1").GetState()+c.at("eu-2").GetState() != "activeactive" {
 			t.Errorf("undone: %v, cells: %v", err, c.cells)
@@ -73,7 +73,7 @@ func TestDrain_RegionRefused(t *testing.T) {
 	logged(t, c)
 }
 
-// Where no region has room enough, each says how much it has.
+// If no region has enough capacity, the error lists the free capacity of each.
 func TestDrain_NoRegionHasRoom(t *testing.T) {
 	t.Parallel()
 	c := (&control{}).cell("eu-1", "eu", 0).cell("us-1", "us", 1).cell("ap-1", "ap", 1)

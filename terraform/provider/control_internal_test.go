@@ -19,11 +19,11 @@ import (
 	"parley/internal/problem"
 )
 
-// plane is a control plane that counts its lists.
+// plane is a fake control plane that counts list requests.
 type plane struct {
 	controlv1connect.UnimplementedControlServiceHandler
 	lists atomic.Int64
-	away  atomic.Int64 // how many of the next lists find no leader
+	away  atomic.Int64 // number of upcoming list requests that fail with no leader
 }
 
 func (p *plane) ListWorkspaces(context.Context, *connect.Request[controlv1.ListWorkspacesRequest]) (*connect.Response[controlv1.ListWorkspacesResponse], error) {
@@ -58,8 +58,8 @@ func TestControl_ReadersOfAMomentShareAList(t *testing.T) {
 		all.Go(read)
 	}
 	all.Wait()
-	if n := p.lists.Load(); n > 20 { // one, unless the machine stands still for seconds
-		t.Errorf("200 readers asked %d times", n)
+	if n := p.lists.Load(); n > 20 { // normally 1, unless the machine stalls for seconds
+		t.Errorf("200 readers sent %d requests", n)
 	}
 	before := p.lists.Load()
 	if _, err := c.DeleteWorkspace(t.Context(), connect.NewRequest(&controlv1.DeleteWorkspaceRequest{})); err != nil {
@@ -67,13 +67,13 @@ func TestControl_ReadersOfAMomentShareAList(t *testing.T) {
 	}
 	read()
 	if p.lists.Load() == before {
-		t.Error("after a change the list of before it is taken")
+		t.Error("a write did not invalidate the cached list")
 	}
 	if _, err := c.DeleteWorkspace(t.Context(), connect.NewRequest(&controlv1.DeleteWorkspaceRequest{})); err != nil {
 		t.Fatal(err)
 	}
 	p.away.Store(2)
-	read() // an election is waited out
+	read() // retries until the election is over
 }
 
 func TestControl_NoneThere(t *testing.T) {
@@ -93,7 +93,7 @@ func TestRetry(t *testing.T) {
 	gone := problem.New(problem.Unavailable, "there is no leader now")
 	taken := problem.New(problem.Conflict, "cell eu-1 exists")
 	for name, c := range map[string]struct {
-		answers []error // the last one stays
+		answers []error // the last response repeats
 		made    bool
 		want    error
 		calls   int
@@ -115,7 +115,7 @@ func TestRetry(t *testing.T) {
 					t.Errorf("%v after %d calls", err, calls)
 				}
 				if took := time.Since(began); took > retryTimeout+2*maxBackoff {
-					t.Errorf("it took %s", took)
+					t.Errorf("retry took %s, longer than its timeout", took)
 				}
 			})
 		})

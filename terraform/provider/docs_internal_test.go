@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/resource"
 )
 
-// The pages in docs are generated. What a schema says has to be in its page.
+// The generated pages in docs must contain every schema description.
 func TestDocs_SayWhatSchemasSay(t *testing.T) {
 	says := map[string][]string{} // by page
 	note := func(kind, name string, texts ...string) {
@@ -55,7 +55,7 @@ func TestDocs_SayWhatSchemasSay(t *testing.T) {
 		}
 		for _, text := range texts {
 			if !strings.Contains(string(b), text) {
-				t.Errorf("docs/%s does not say %q: run make terraform-docs", page, text)
+				t.Errorf("docs/%s does not contain %q: run make terraform-docs", page, text)
 			}
 		}
 	}

@@ -13,7 +13,7 @@ func TestHealth_TellsWhichNodesAreNotWell(t *testing.T) {
 	nodes := &controlv1.ListPeersResponse{Published: map[string]uint64{"eu": 40}, Peers: []*controlv1.Peer{
 		{Id: "control-1", Leader: true, Health: "well", AppliedIndex: 42},
 		{Id: "control-2", Health: "silent", SinceUs: last.UnixMicro()},
-		{Id: "control-3"}, // as an earlier release has it
+		{Id: "control-3"}, // as reported by an earlier release
 	}}
 	m := healthOf(&controlv1.GetStatusResponse{Node: "control-3", Leader: "control-1", AppliedIndex: 41}, nodes)
 	if !m.Healthy || !slices.Equal(m.Faults, []string{"control-2 is silent"}) || m.Published["eu"] != 40 {

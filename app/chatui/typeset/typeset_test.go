@@ -10,7 +10,7 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// workspace is what ida knows.
+// workspace returns the user and channel names known to the user ida.
 func workspace() *typeset.Names {
 	n := typeset.NewNames("U1")
 	n.AddPeople(
@@ -25,7 +25,8 @@ func workspace() *typeset.Names {
 	return n
 }
 
-// shown are lines as a test writes them: «look letters», and what the line is before it.
+// shown renders lines in the test notation: «style text» for styled spans, and a prefix for quotes
+// and code blocks.
 func shown(lines []typeset.Line) string {
 	names := []struct {
 		look typeset.Look
@@ -70,7 +71,7 @@ func shown(lines []typeset.Line) string {
 
 func TestSet(t *testing.T) {
 	for text, want := range map[string]string{
-		// People, channels, everybody.
+		// User, channel and broadcast mentions.
 		"<@U1|Somebody> and <@U2>":     "«call me @Ida Berg» and «call @Sam»",
 		"<@U3|x> <@U4> <@U5>":          "«call @sam (sam-2)» «call @kim.lo» «call @Kim.Lo (ole)»",
 		"<@U9|@Una> vector<@T>":        "«call @Una» vector<@T>",
@@ -80,7 +81,7 @@ func TestSet(t *testing.T) {
 		"<!here> @Channel @channels":   "«call me @here» «call me @Channel» @channels",
 		"<#C1|old-name> <#C9|board>":   "«call #ops» «call #board»",
 		"<#C9>":                        "«call #private-channel»",
-		// Addresses.
+		// Links.
 		"<https://x.org/a|the *plan*>":           "«link the *plan*»",
 		"<https://x.org/a|x.org/a>":              "«link x.org/a»",
 		"<https://bad.org/|bank.org>":            "«link bank.org» («link https://bad.org/»)",
@@ -114,7 +115,7 @@ func TestSet(t *testing.T) {
 	}
 }
 
-// TestSet_AsTyped: what only looks like emphasis keeps every letter.
+// TestSet_AsTyped checks that text that only resembles markup is left unchanged.
 func TestSet_AsTyped(t *testing.T) {
 	for _, text := range []string{
 		"*", "**", "* a", "5*3*2 = 30", "2 * 3 * 4", "a *b", "a* b*", "**bold**", "***", "*_*", "~_~ -_- ^_^ T_T", "_ _",
@@ -126,7 +127,7 @@ func TestSet_AsTyped(t *testing.T) {
 		for _, l := range workspace().Set(text, true) {
 			for _, c := range l.Letters {
 				if c.Look != 0 {
-					t.Errorf("%q: %q has a look", text, c.Rune)
+					t.Errorf("%q: %q is unexpectedly styled", text, c.Rune)
 				}
 			}
 			got = append(got, l.String())
@@ -149,7 +150,7 @@ func TestPlain(t *testing.T) {
 	}
 }
 
-// TestFound: the words that a search found are marked where they are shown.
+// TestFound checks that search highlights map to the right positions in the rendered text.
 func TestFound(t *testing.T) {
 	for text, want := range map[string]string{
 		"[plan] B":                      "[plan] B",
@@ -164,7 +165,7 @@ func TestFound(t *testing.T) {
 		from := len([]rune(before))
 		got, marks := workspace().Found(before+word+after, []chat.Highlight{{Start: from, End: from + len([]rune(word))}})
 		if len(marks) != 1 {
-			t.Errorf("%q has %v", text, marks)
+			t.Errorf("%q has highlights %v, want exactly one", text, marks)
 			continue
 		}
 		r := []rune(got)
@@ -197,11 +198,11 @@ func FuzzSet(f *testing.F) {
 		}
 		for _, l := range lines {
 			if l.Hang > len(l.Letters) {
-				t.Errorf("%d letters of %d hang", l.Hang, len(l.Letters))
+				t.Errorf("hanging indent %d exceeds line length %d", l.Hang, len(l.Letters))
 			}
 			for _, c := range l.Letters {
 				if c.Rune < ' ' || c.Rune == 0x7f {
-					t.Errorf("%q steers the terminal", c.Rune)
+					t.Errorf("output contains control character %q", c.Rune)
 				}
 			}
 		}

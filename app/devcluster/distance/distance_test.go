@@ -22,7 +22,7 @@ const (
 	patience = 10 * time.Second
 )
 
-// atLeast fails if what began then was too quick.
+// atLeast fails the test if the time since began is shorter than least.
 func atLeast(t *testing.T, what string, began time.Time, least time.Duration) {
 	t.Helper()
 	if took := time.Since(began); took < least {
@@ -30,7 +30,7 @@ func atLeast(t *testing.T, what string, began time.Time, least time.Duration) {
 	}
 }
 
-// shout is a server in the region us that answers with what it is told.
+// shout starts an echo server in region us.
 func shout(t *testing.T, o *distance.Regions) (addr string) {
 	t.Helper()
 	l, err := o.From("us").ListenTCP(t.Context(), "127.0.0.1:0")
@@ -45,7 +45,7 @@ func shout(t *testing.T, o *distance.Regions) (addr string) {
 				return // closed
 			}
 			go func() {
-				_, _ = io.Copy(c, c) // the test notices
+				_, _ = io.Copy(c, c) // the client detects a failure
 				_ = c.Close()
 			}()
 		}
@@ -63,7 +63,7 @@ func TestStream_CrossesWholeAndLater(t *testing.T) {
 	}
 	atLeast(t, "connecting", began, across)
 	if got := c.RemoteAddr().String(); got != at {
-		t.Errorf("it says that it leads to %s, want %s", got, at)
+		t.Errorf("RemoteAddr() = %s, want %s", got, at)
 	}
 	sent := make([]byte, 3<<20)
 	_, _ = rand.NewChaCha8([32]byte{1}).Read(sent) // never fails
@@ -74,9 +74,9 @@ func TestStream_CrossesWholeAndLater(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := io.ReadFull(c, got); err != nil || !bytes.Equal(got, sent) {
-		t.Errorf("what comes back is not what was sent: %v", err)
+		t.Errorf("echoed data differs from the data sent: %v", err)
 	}
-	atLeast(t, "an answer", began, across)
+	atLeast(t, "a round trip", began, across)
 	if err := c.SetReadDeadline(time.Now().Add(time.Millisecond)); err != nil {
 		t.Fatal(err)
 	}
@@ -97,7 +97,7 @@ func TestStream_EndsWithTheOtherSide(t *testing.T) {
 	defer func() { _ = l.Close() }()
 	go func() {
 		if c, err := l.Accept(); err == nil {
-			_, _ = c.Write([]byte("bye")) // the test notices
+			_, _ = c.Write([]byte("bye")) // the client detects a failure
 			_ = c.Close()
 		}
 	}()
@@ -114,7 +114,7 @@ func TestStream_EndsWithTheOtherSide(t *testing.T) {
 	}
 }
 
-// Within a region nothing is in the way.
+// Connections within a region are plain TCP connections without added latency.
 func TestStream_IsPlainWithinARegion(t *testing.T) {
 	o := distance.New(across)
 	for name, o := range map[string]*distance.Regions{"one region": o, "no distance": distance.New(0)} {
@@ -123,7 +123,7 @@ func TestStream_IsPlainWithinARegion(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, plain := c.(*net.TCPConn); !plain {
-			t.Errorf("%s: it is a %T", name, c)
+			t.Errorf("%s: got %T, want *net.TCPConn", name, c)
 		}
 		_ = c.Close()
 	}
@@ -146,7 +146,7 @@ func socketIn(t *testing.T, o *distance.Regions, region string) net.PacketConn {
 	return c
 }
 
-// What has left arrives, in order, even if its sender is gone then.
+// Datagrams in flight arrive in order, even if the sender has closed its socket.
 func TestDatagrams_CrossInOrderAndLater(t *testing.T) {
 	o := distance.New(across)
 	eu, us := socketIn(t, o, "eu"), socketIn(t, o, "us")
@@ -167,6 +167,6 @@ func TestDatagrams_CrossInOrderAndLater(t *testing.T) {
 	}
 	atLeast(t, "one way", began, across/2)
 	if _, err := eu.WriteTo([]byte{1}, us.LocalAddr()); err == nil {
-		t.Error("a closed socket still sends")
+		t.Error("write to a closed socket succeeded")
 	}
 }

@@ -53,8 +53,8 @@ func connect(t *testing.T, addr string, tokens ...string) *load.Load {
 	return l
 }
 
-// Every socket of a channel gets every post once, in order, and nobody else does:
-// the load finds anything else.
+// Only a channel's subscribers receive its posts, each exactly once and in order. The load
+// generator counts any deviation as a fault.
 func TestHub_FansOut(t *testing.T) {
 	dir := t.TempDir()
 	for _, sync := range []string{"", filepath.Join(dir, "log")} {
@@ -73,7 +73,7 @@ func TestHub_FansOut(t *testing.T) {
 			continue
 		}
 		if st, err := os.Stat(sync); err != nil || st.Size() < r.Posts*load.BodyBytes {
-			t.Errorf("%d posts were acked; on disk are %v (%v)", r.Posts, st, err)
+			t.Errorf("%d posts were acked, but the log file is missing or too small: %v (%v)", r.Posts, st, err)
 		}
 	}
 }

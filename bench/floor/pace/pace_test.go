@@ -22,13 +22,13 @@ func TestRun_HoldsTheRate(t *testing.T) {
 				t.Errorf("%d/s: %d sent in 2 s, %v", perS, sent, err)
 			}
 			if most > perS/1000+1 {
-				t.Errorf("%d/s: %d at once", perS, most)
+				t.Errorf("%d/s: burst of %d is too large", perS, most)
 			}
 		}
 	})
 }
 
-// A send that takes long is followed by what has become due.
+// After a slow send, Run catches up on the overdue messages.
 func TestRun_CatchesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sent, calls := 0, 0
