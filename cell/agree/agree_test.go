@@ -30,7 +30,8 @@ var (
 
 const number = 7
 
-// changes are a channel's: ann writes, bob replies and mentions her, ann mentions all.
+// changes returns a channel's log: ann posts, bob replies and mentions her, and ann mentions the
+// whole channel.
 func changes() []change.Change {
 	id := func(seq topology.Seq, reply topology.Rev) topology.MessageID {
 		return change.NewID(1, number, seq, reply)
@@ -43,7 +44,7 @@ func changes() []change.Change {
 	}
 }
 
-// stores are real ones in which everything agrees.
+// stores returns real stores with consistent contents.
 func stores(t *testing.T) agree.Stores {
 	t.Helper()
 	ctx := t.Context()
@@ -73,7 +74,7 @@ func stores(t *testing.T) agree.Stores {
 		e := eventlog.Event{Channel: ref, Rev: c.Rev, Kind: c.Kind}
 		must(db.Events().Append(ctx, ref.Shard(), []eventlog.Event{e}))
 	}
-	must(db.Events().Append(ctx, ref.Shard(), []eventlog.Event{{Channel: ref, Rev: 3, Kind: change.Reply}})) // a feeder's repeat
+	must(db.Events().Append(ctx, ref.Shard(), []eventlog.Event{{Channel: ref, Rev: 3, Kind: change.Reply}})) // a duplicate event
 	must(db.History().SetEmitted(ctx, ref, 4))
 	must(db.ReadState().AddMentions(ctx, []readstate.Mention{
 		{User: readstate.User{Place: place, ID: "ann"}, Channel: "C1", Seq: 1, Rev: 3, Reply: true, Author: "bob"},
@@ -101,7 +102,7 @@ func TestCompare_AgreesWithWhatAgrees(t *testing.T) {
 	}
 }
 
-// What is planted in one store is found, and blamed on that store alone.
+// Compare detects a fault injected into one store and attributes it to that store only.
 func TestCompare_FindsWhatIsPlanted(t *testing.T) {
 	for name, c := range map[string]struct {
 		plant func(*agree.Stores)
@@ -130,21 +131,21 @@ func TestCompare_FindsWhatIsPlanted(t *testing.T) {
 				t.Fatal(err)
 			}
 			if r.Differ == 0 {
-				t.Fatal("nothing was found")
+				t.Fatal("no difference was detected")
 			}
 			for _, d := range r.Differences {
 				if c.in != agree.InLog && d.Store != c.in {
-					t.Errorf("%s is blamed: %s", d.Store, d.What)
+					t.Errorf("difference wrongly attributed to %s: %s", d.Store, d.What)
 				}
 			}
 			if r.Differences[0].Store != c.in {
-				t.Errorf("found first: %+v", r.Differences[0])
+				t.Errorf("unexpected first difference: %+v", r.Differences[0])
 			}
 		})
 	}
 }
 
-// A mark may come some seconds after its rows.
+// A checkpoint may be written several seconds after its rows.
 func TestCompare_WaitsForMarks(t *testing.T) {
 	for patience, differ := range map[time.Duration]uint64{0: 1, time.Minute: 0} {
 		s := stores(t)
@@ -155,7 +156,7 @@ func TestCompare_WaitsForMarks(t *testing.T) {
 	}
 }
 
-// lateMark names an earlier rev some times.
+// lateMark returns a stale checkpoint for the first few calls.
 type lateMark struct {
 	history.Store
 	times int
@@ -170,7 +171,7 @@ func (l *lateMark) Mark(ctx context.Context, ch topology.ChannelRef) (history.Ch
 	return m, err
 }
 
-// What retention took is no difference.
+// Data removed by retention does not count as a difference.
 func TestCompare_OldLogAndEvents(t *testing.T) {
 	s := stores(t)
 	s.Log, s.Events = shortLog{s.Log, 3}, agedEvents{s.Events, 8}
@@ -180,7 +181,7 @@ func TestCompare_OldLogAndEvents(t *testing.T) {
 	}
 }
 
-// shortLog begins with a rev.
+// shortLog is a log that is trimmed below the rev oldest.
 type shortLog struct {
 	msglog.Store
 	oldest topology.Rev
@@ -197,8 +198,8 @@ func (l shortLog) Tail(ctx context.Context, ch topology.ChannelRef, from topolog
 	return l.Store.Tail(ctx, ch, from, limit)
 }
 
-// agedEvents has lost the events of our channel; its shard's first that is kept is
-// another's.
+// agedEvents simulates the expiry of the test channel's events. The first retained event in the
+// shard belongs to another channel.
 type agedEvents struct {
 	eventlog.Log
 	gone eventlog.Position
@@ -222,7 +223,7 @@ func (l agedEvents) End(_ context.Context, p topology.Shard) (eventlog.Position,
 	return l.gone + 1, nil
 }
 
-// Nothing is not the end of the event log while there is more by its own word.
+// Compare retries an empty read if the event log's end position shows that there are more events.
 func TestCompare_AsksAgainForEvents(t *testing.T) {
 	s := stores(t)
 	s.Events, s.Patience = &lateEvents{Log: s.Events, times: 2}, time.Minute
@@ -231,11 +232,11 @@ func TestCompare_AsksAgainForEvents(t *testing.T) {
 	}
 	s.Events, s.Patience = &lateEvents{Log: s.Events, times: 2}, 0
 	if r, err := agree.Compare(t.Context(), s, nil); !problem.Is(err, problem.Unavailable) {
-		t.Errorf("%+v, %v; want that it can't be told", r, err)
+		t.Errorf("%+v, %v; want kind unavailable", r, err)
 	}
 }
 
-// lateEvents gives none of a partition's events some times.
+// lateEvents returns no events for the first few reads of a partition.
 type lateEvents struct {
 	eventlog.Log
 	times int

@@ -12,7 +12,7 @@ import (
 	"parley/internal/topology"
 )
 
-// keepers are the stores as those that name what they keep.
+// keepers wraps the stores as Keepers, which list the channels that they hold.
 func keepers(t *testing.T, s agree.Stores) []agree.Keeper {
 	t.Helper()
 	log, ok1 := s.Log.(purge.Channels)
@@ -20,7 +20,7 @@ func keepers(t *testing.T, s agree.Stores) []agree.Keeper {
 	marks, ok3 := s.Marks.(purge.Reading)
 	index, ok4 := s.Index.(purge.Index)
 	if !ok1 || !ok2 || !ok3 || !ok4 {
-		t.Fatal("a store can't forget")
+		t.Fatal("a store does not support purging")
 	}
 	return []agree.Keeper{
 		{Name: agree.InLog, Each: log.EachChannel},
@@ -30,8 +30,8 @@ func keepers(t *testing.T, s agree.Stores) []agree.Keeper {
 	}
 }
 
-// What waits to be forgotten is named with those that have it, and is no difference; what
-// the directory does not know is one.
+// Data that awaits purging is reported with the stores that hold it and is not a difference. Data
+// unknown to the directory is a difference.
 func TestCompare_NamesWhatIsLeftOfDeleted(t *testing.T) {
 	ctx := t.Context()
 	for name, remove := range map[string]func(d *directory.Directory) error{
@@ -54,7 +54,7 @@ func TestCompare_NamesWhatIsLeftOfDeleted(t *testing.T) {
 			}
 			d, ok := s.Directory.(*directory.Directory)
 			if !ok {
-				t.Fatal("the directory is another")
+				t.Fatal("unexpected directory type")
 			}
 			if err := remove(d); err != nil {
 				t.Fatal(err)

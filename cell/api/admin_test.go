@@ -76,8 +76,8 @@ func TestAdmin_Users(t *testing.T) {
 	c.as("", "POST", admin+"/users", `{"users":[{"name":"ok"},{}]}`).fails(400, problem.Invalid, "users[1].name")
 }
 
-// TestAdmin_People: an import's people are found again by their origin, and joined by what
-// proves them. Nobody sees it.
+// TestAdmin_People checks that imported users are matched by origin and merged by user ID or email
+// address, and that the API exposes neither origins nor addresses.
 func TestAdmin_People(t *testing.T) {
 	c := newCell(t)
 	in := chat.PutUsersRequest{DryRun: true, Users: []chat.NewUser{
@@ -95,18 +95,18 @@ func TestAdmin_People(t *testing.T) {
 		return got.Users
 	}
 	if us := put("added", "joined", "joined"); us[0].ID != "" || us[0].Name != "ann-2" || us[1].ID != "Uann" || us[2] != us[0] {
-		t.Errorf("it would be %+v", us)
+		t.Errorf("dry run returned %+v", us)
 	}
 	in.DryRun = false
 	first := put("added", "joined", "joined")
 	if first[0].ID == "" || first[0].Name != "ann-2" || first[1].ID != "Uann" || first[2] != first[0] {
-		t.Errorf("it is %+v", first)
+		t.Errorf("import returned %+v", first)
 	}
 	if again := put("found", "found", "found"); !slices.Equal(again, first) {
 		t.Errorf("first %+v, then %+v", first, again)
 	}
 	if a := c.as("Uroot", "GET", "/api/v1/users", nil); strings.Contains(string(a.body), "one.example") || strings.Contains(string(a.body), "slack:") {
-		t.Errorf("everybody sees %s", a.body)
+		t.Errorf("user list exposes an email address or origin: %s", a.body)
 	}
 }
 
@@ -176,12 +176,12 @@ func TestAdmin_Import(t *testing.T) {
 	c.as("", "POST", path, `{"from":3,"messages":[{"user_id":"Uann","text":"x"}]}`).fails(400, problem.Invalid, "messages[0].ts")
 	c.as("", "POST", admin+"/channels", begin).into(201, &again)
 	if again.ID != ch.ID || again.Imported != 3 {
-		t.Errorf("found again as %+v", again)
+		t.Errorf("repeated create returned %+v", again)
 	}
 	other := begin
 	other.ImportDigest = "another file"
 	c.as("", "POST", admin+"/channels", other).fails(409, problem.Conflict, "")
-	// Nobody sees it meanwhile, and nobody is in it.
+	// During the import, the channel is hidden and users cannot join it.
 	c.as("Uann", "GET", "/api/v1/channels/"+string(ch.ID), nil).fails(404, problem.NotFound, "")
 	c.as("Uann", "GET", "/api/v1/channels/"+string(ch.ID)+"/messages", nil).fails(404, problem.NotFound, "")
 	c.as("Uann", "POST", "/api/v1/channels/"+string(ch.ID)+"/join", nil).fails(404, problem.NotFound, "")
@@ -204,14 +204,14 @@ func TestAdmin_Import(t *testing.T) {
 	var u chat.UnreadResponse
 	c.as("Uann", "GET", "/api/v1/unread", nil).into(200, &u)
 	if u.Channels[0].UnreadCount != 0 {
-		t.Errorf("what was imported is unread: %+v", u)
+		t.Errorf("imported messages count as unread: %+v", u)
 	}
 	if m := c.post(ch.ID, "new"); m.Seq != 3 {
 		t.Errorf("the next post is %+v", m)
 	}
 }
 
-// openAPI is the part of the document that is looked at.
+// openAPI is the part of the OpenAPI document that the tests inspect.
 type openAPI struct {
 	Paths      map[string]map[string]json.RawMessage `json:"paths"`
 	Components struct {
@@ -233,11 +233,11 @@ func TestOpenAPI(t *testing.T) {
 	for _, o := range documented(t) {
 		method, path, _ := strings.Cut(o, " ")
 		if doc.Paths[path][strings.ToLower(method)] == nil {
-			t.Errorf("docs/api/protocol.md names %s, the document does not", o)
+			t.Errorf("%s is in docs/api/protocol.md but not in the OpenAPI document", o)
 		}
 	}
 	if doc.Paths[admin+"/users"]["post"] == nil || doc.Paths[admin+"/channels/{channel_id}/import/finish"]["post"] == nil {
-		t.Error("the admin's paths are missing")
+		t.Error("admin paths are missing")
 	}
 	for schema, required := range map[string][]string{
 		"PostRequest": {"text"}, "CreateChannelRequest": {"name"}, "MarkReadRequest": {"last_read_message_id"}, "MembersRequest": {"user_ids"},
@@ -251,7 +251,7 @@ func TestOpenAPI(t *testing.T) {
 			t.Errorf("%s requires %v, want %v", schema, got, required)
 		}
 	}
-	// What may be null says so; times are strings.
+	// Nullable fields are declared nullable, and timestamps are strings.
 	for _, p := range []struct{ schema, property, want string }{
 		{"Message", "thread_root", "null"},
 		{"Message", "last_reply_ts", "null"},
@@ -267,7 +267,7 @@ func TestOpenAPI(t *testing.T) {
 	}
 }
 
-// documented is every request of the table in docs/api/protocol.md, as "GET /path".
+// documented returns every request in the table in docs/api/protocol.md, as "GET /path".
 func documented(t *testing.T) (out []string) {
 	t.Helper()
 	b, err := os.ReadFile("../../docs/api/protocol.md")

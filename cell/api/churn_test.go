@@ -13,12 +13,12 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// TestChurn_LeaksNothing takes somebody in and out of a private channel while they search it and read
-// its history without a break. What they get belongs to a time when they were in it, give or take the
-// age that an answer from memory may have. SEARCHES=100000 takes longer.
+// TestChurn_LeaksNothing repeatedly adds a user to a private channel and removes them while they
+// continuously search it and read its history. They may get results only while they are a member,
+// allowing for cache staleness. Set SEARCHES=100000 for a longer run.
 func TestChurn_LeaksNothing(t *testing.T) {
 	const (
-		stale   = 150 * time.Millisecond // the cell's memory is set to a millisecond; the rest is the machine's
+		stale   = 150 * time.Millisecond // the cache TTL is 1 ms; the rest allows for a slow machine
 		readers = 4
 		in, out = 30 * time.Millisecond, 4 * stale
 	)
@@ -33,7 +33,7 @@ func TestChurn_LeaksNothing(t *testing.T) {
 	ch := c.channel("secret", true)
 	c.post(ch.ID, "hush")
 	base := "/api/v1/channels/" + string(ch.ID)
-	var outSince atomic.Int64 // ns; 0 = in, or on the way out
+	var outSince atomic.Int64 // ns; 0 while the user is a member or is being removed
 	var asked, seen, leaks atomic.Int64
 	var all sync.WaitGroup
 	for i := range readers {
@@ -65,6 +65,6 @@ func TestChurn_LeaksNothing(t *testing.T) {
 	}
 	all.Wait()
 	if seen.Load() == 0 || leaks.Load() > 0 {
-		t.Errorf("of %d questions %d were answered, %d of them to somebody who had left", total, seen.Load(), leaks.Load())
+		t.Errorf("of %d requests, %d returned messages, %d of them to a removed user", total, seen.Load(), leaks.Load())
 	}
 }

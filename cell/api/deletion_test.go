@@ -12,7 +12,7 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// delete deletes a channel, and wants a status.
+// delete deletes a channel and checks the response status.
 func (c *cell) delete(ch topology.ChannelID, query string, status int) answered {
 	c.t.Helper()
 	a := c.as("Uroot", "DELETE", "/api/v1/admin/channels/"+string(ch)+query, nil)
@@ -29,7 +29,7 @@ func TestDeleteChannel_IsThereForNobody(t *testing.T) {
 	c.finds("Uann", "pumpkin", []string{"pumpkin soup"})
 	c.as("Uann", "DELETE", "/api/v1/admin/channels/"+string(ch.ID), nil).fails(403, problem.Denied, "")
 	c.delete(ch.ID, "", http.StatusNoContent)
-	c.delete(ch.ID, "", http.StatusNoContent) // who heard no answer asks again
+	c.delete(ch.ID, "", http.StatusNoContent) // a retry after a lost response
 
 	base := "/api/v1/channels/" + string(ch.ID)
 	for _, user := range []string{"Uann", "Ubob", "Uroot"} {
@@ -47,7 +47,7 @@ func TestDeleteChannel_IsThereForNobody(t *testing.T) {
 			{"POST", "/api/v1/admin/channels/" + string(ch.ID) + "/import", chat.ImportRequest{Messages: []chat.ImportMessage{{UserID: "Uann", TS: 1, Text: "old"}}}},
 		} {
 			if a := c.as(user, r.method, r.path, r.body); a.status != http.StatusNotFound && (user == "Uroot" || a.status != http.StatusForbidden) {
-				t.Errorf("%s asks %s: %d %s", user, a.what, a.status, a.body)
+				t.Errorf("%s requested %s: %d %s", user, a.what, a.status, a.body)
 			}
 		}
 	}
@@ -60,7 +60,7 @@ func TestDeleteChannel_IsThereForNobody(t *testing.T) {
 	again := c.channel("lunch", false)
 	var page chat.MessagePage
 	if c.as("Uann", "GET", "/api/v1/channels/"+string(again.ID)+"/messages", nil).into(200, &page); again.ID == ch.ID || len(page.Messages) > 0 {
-		t.Errorf("another channel of the name has %+v", page.Messages)
+		t.Errorf("new channel with the same name has messages %+v", page.Messages)
 	}
 	c.post(again.ID, "pumpkin pie")
 	c.finds("Uann", "pumpkin", []string{"pumpkin pie"})
@@ -72,12 +72,12 @@ func TestDeleteChannel_OnlyAtTheRev(t *testing.T) {
 	ch := c.channel("lunch", true)
 	p := c.post(ch.ID, "one")
 	c.delete(ch.ID, fmt.Sprint("?at_rev=", p.Rev-1), http.StatusConflict)
-	p = c.post(ch.ID, "two") // it goes on
+	p = c.post(ch.ID, "two") // the channel still accepts posts
 	c.delete(ch.ID, fmt.Sprint("?at_rev=", p.Rev), http.StatusNoContent)
 }
 
-// What is answered while somebody deletes at a rev is not lost: either the deletion is
-// refused, or no post came after that rev.
+// A conditional deletion loses no acknowledged post: either the deletion is rejected or there was
+// no post after its rev.
 func TestDeleteChannel_WhilePeoplePost(t *testing.T) {
 	c := newCell(t)
 	for round := range 12 {
@@ -109,7 +109,7 @@ func TestDeleteChannel_WhilePeoplePost(t *testing.T) {
 		wg.Wait()
 		there := c.as("Uann", "GET", "/api/v1/channels/"+string(ch.ID), nil).status == http.StatusOK
 		if a.status == http.StatusNoContent && last > at || there != (a.status == http.StatusConflict) {
-			t.Errorf("round %d: deleted at rev %d with %d; somebody was told rev %d; there: %v", round, at, a.status, last, there)
+			t.Errorf("round %d: deletion at rev %d returned %d; last acked rev %d; channel exists: %v", round, at, a.status, last, there)
 		}
 	}
 }
@@ -121,7 +121,7 @@ func TestDeleteChannel_BeingImported(t *testing.T) {
 	c.delete(ch.ID, "", http.StatusNoContent)
 	var again chat.AdminChannel
 	if c.as("Uroot", "POST", "/api/v1/admin/channels", chat.AdminChannelRequest{Name: "old", ImportDigest: "d1"}).into(201, &again); again.ID == ch.ID {
-		t.Error("the import finds a deleted channel")
+		t.Error("the import reused a deleted channel")
 	}
 }
 

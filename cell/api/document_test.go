@@ -10,10 +10,10 @@ import (
 	"time"
 )
 
-// schema is what the document says of a value, as far as it says anything here.
+// schema is the subset of JSON Schema that these tests validate.
 type schema struct {
 	Ref        string            `json:"$ref"`
-	Type       any               `json:"type"` // a name or several
+	Type       any               `json:"type"` // one type name or a list
 	Format     string            `json:"format"`
 	Required   []string          `json:"required"`
 	Properties map[string]schema `json:"properties"`
@@ -35,8 +35,8 @@ type document struct {
 	} `json:"components"`
 }
 
-// conforms holds an answer against the document. What the document does not know
-// has no operation that could answer.
+// conforms validates a response against the OpenAPI document. It skips requests that match no
+// documented operation.
 func (c *cell) conforms(method, path string, a answered) {
 	c.t.Helper()
 	path, _, _ = strings.Cut(path, "?")
@@ -52,7 +52,7 @@ func (c *cell) conforms(method, path string, a answered) {
 		}
 		content, ok := response.Content[kind]
 		if !ok {
-			c.t.Errorf("%s answers %d %s, which the document lacks", a.what, a.status, kind)
+			c.t.Errorf("%s returned %d %s, which is not in the OpenAPI document", a.what, a.status, kind)
 			return
 		}
 		var v any
@@ -64,13 +64,13 @@ func (c *cell) conforms(method, path string, a answered) {
 	}
 }
 
-// matches tells whether a path is of a template.
+// matches reports whether path matches template.
 func matches(template, path string) bool {
 	want, got := strings.Split(template, "/"), strings.Split(path, "/")
 	return len(want) == len(got) && slices.EqualFunc(want, got, func(w, g string) bool { return w == g || strings.HasPrefix(w, "{") })
 }
 
-// wrong is the first thing in which a value differs from its schema; "" = none.
+// wrong describes the first schema violation in v, or returns "" if there is none.
 func (d *document) wrong(s schema, v any, at string) string {
 	if s.Ref != "" {
 		s = d.Components.Schemas[s.Ref[strings.LastIndexByte(s.Ref, '/')+1:]]

@@ -9,7 +9,8 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// TestPeople_AreFound: a page that shows one message doesn't list everybody to name its author.
+// TestPeople_AreFound checks user lookup, which lets a client show a message's author without
+// listing all users.
 func TestPeople_AreFound(t *testing.T) {
 	c := newCell(t)
 	_, err := c.rows.PutUsers(t.Context(), place, []directory.User{{ID: "Uzoe", Name: "zoe", DisplayName: "Zoë Annan-Smith"}})
@@ -34,7 +35,8 @@ func TestPeople_AreFound(t *testing.T) {
 	}
 }
 
-// TestChannels_AreFound: a sidebar asks for its own, a channel browser by a part of the name.
+// TestChannels_AreFound checks filtering by membership (for the sidebar) and by partial name (for
+// the channel browser).
 func TestChannels_AreFound(t *testing.T) {
 	c := newCell(t)
 	for _, name := range []string{"deploys", "general", "old_deploys"} {

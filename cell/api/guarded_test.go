@@ -10,8 +10,8 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// TestWhileItMoves: while it is not decided which cell has the workspace nobody is answered.
-// Then people go on here, or the edge hears where.
+// TestWhileItMoves checks that requests block during cutover until the workspace's owner is
+// decided. The cell then serves them or redirects the edge.
 func TestWhileItMoves(t *testing.T) {
 	c := newCell(t)
 	move := func(steps ...directory.Step) {
@@ -38,9 +38,9 @@ func TestWhileItMoves(t *testing.T) {
 	waiting := get()
 	select {
 	case a := <-waiting:
-		t.Errorf("a fenced cell answers: %d %s", a.status, a.body)
+		t.Errorf("a fenced cell responded: %d %s", a.status, a.body)
 	case a := <-create:
-		t.Errorf("a fenced cell makes a channel: %d %s", a.status, a.body)
+		t.Errorf("a fenced cell responded to a channel creation: %d %s", a.status, a.body)
 	case <-time.After(100 * time.Millisecond):
 	}
 	move(directory.StepMoved)
@@ -49,7 +49,7 @@ func TestWhileItMoves(t *testing.T) {
 		a.what = what
 		a.fails(http.StatusMisdirectedRequest, problem.Moved, "")
 		if epoch, cell := a.header.Get(cellapi.HeaderEpoch), a.header.Get(cellapi.HeaderCell); epoch != "4" || cell != "eu-2" {
-			t.Errorf("%s is sent to cell %q at epoch %q", what, cell, epoch)
+			t.Errorf("%s: redirected to cell %q at epoch %q", what, cell, epoch)
 		}
 	}
 }

@@ -25,10 +25,10 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// importChannels is more than an importer works on at once.
+// importChannels exceeds the number of channels that an importer processes concurrently.
 const importChannels = 9
 
-// exported is an export of channels old-1 to old-9 with a message each.
+// exported returns an export of channels old-1 to old-9 with one message each.
 func exported(t *testing.T) *slack.Export {
 	t.Helper()
 	name := filepath.Join(t.TempDir(), "export.zip")
@@ -66,12 +66,12 @@ func exported(t *testing.T) *slack.Export {
 	return e
 }
 
-// admin is a client with an admin's token; before sees each of its requests first.
+// admin returns a client with an admin token. The hook before runs ahead of each request.
 func (c *cell) admin(before func(r *http.Request)) *client.Client {
 	c.t.Helper()
 	to, err := url.Parse(c.url)
 	c.check(err)
-	quiet := slog.NewLogLogger(slog.DiscardHandler, slog.LevelError) // of what a test cuts off
+	quiet := slog.NewLogLogger(slog.DiscardHandler, slog.LevelError) // discards errors of canceled requests
 	edge := &httputil.ReverseProxy{Transport: c.edge.Transport, ErrorLog: quiet, Rewrite: func(r *httputil.ProxyRequest) {
 		r.SetURL(to)
 		for k, v := range map[string]string{cellapi.HeaderWorkspace: "W1", cellapi.HeaderUser: "", cellapi.HeaderRole: "admin", cellapi.HeaderEpoch: c.epoch} {
@@ -89,7 +89,7 @@ func (c *cell) admin(before func(r *http.Request)) *client.Client {
 	return out
 }
 
-// seen is the channels that ann sees.
+// seen returns the names of the channels visible to ann.
 func (c *cell) seen() (names []string) {
 	c.t.Helper()
 	var p chat.ChannelPage
@@ -100,13 +100,13 @@ func (c *cell) seen() (names []string) {
 	return names
 }
 
-// TestImport_ANameTakenMeanwhile: somebody makes a channel after the importer has looked
-// which names are free.
+// TestImport_ANameTakenMeanwhile creates a channel after the importer has checked which names are
+// available.
 func TestImport_ANameTakenMeanwhile(t *testing.T) {
 	c := newCell(t)
 	last := fmt.Sprintf("old-%d", importChannels)
 	tool := c.admin(func(r *http.Request) {
-		if strings.HasSuffix(r.URL.Path, "/admin/users") { // what follows the look
+		if strings.HasSuffix(r.URL.Path, "/admin/users") { // the request after the name check
 			c.channel(last, false)
 		}
 	})
@@ -115,32 +115,32 @@ func TestImport_ANameTakenMeanwhile(t *testing.T) {
 		t.Errorf("imported as %+v, %v", rs, err)
 	}
 	if got := c.seen(); len(got) != importChannels+1 {
-		t.Errorf("to be seen are %v", got)
+		t.Errorf("visible channels: %v", got)
 	}
 }
 
-// TestImport_GoesOnWhereItWasCutOff: with some channels shown, others filled. The
-// names that it took itself are no clash.
+// TestImport_GoesOnWhereItWasCutOff resumes an import that was interrupted with some channels
+// visible and others only filled. Names claimed by the first run do not conflict.
 func TestImport_GoesOnWhereItWasCutOff(t *testing.T) {
 	c := newCell(t)
 	ctx, cut := context.WithCancel(t.Context())
 	defer cut()
 	export := exported(t)
 	tool := c.admin(func(r *http.Request) {
-		if strings.HasSuffix(r.URL.Path, "/members") { // the first one that is shown
+		if strings.HasSuffix(r.URL.Path, "/members") { // the first channel is now visible
 			cut()
 		}
 	})
 	if _, err := importer.New(tool, export, importer.Options{}).Run(ctx); err == nil {
-		t.Fatal("it was not cut off")
+		t.Fatal("the import was not interrupted")
 	}
 	before := len(c.seen())
 	if before == 0 || before == importChannels {
-		t.Errorf("cut off with %d channels to be seen", before)
+		t.Errorf("interrupted with %d visible channels", before)
 	}
 	rs, err := importer.New(tool, export, importer.Options{}).Run(t.Context())
 	if err != nil || len(rs) != importChannels || len(c.seen()) != importChannels {
-		t.Fatalf("%d results, %d channels to be seen: %v", len(rs), len(c.seen()), err)
+		t.Fatalf("%d results, %d visible channels: %v", len(rs), len(c.seen()), err)
 	}
 	already := 0
 	for _, r := range rs {
@@ -153,13 +153,13 @@ func TestImport_GoesOnWhereItWasCutOff(t *testing.T) {
 			already++
 		}
 	}
-	if already < before { // a request that was cut off may have been done
-		t.Errorf("%d channels were in already, %d were to be seen", already, before)
+	if already < before { // a canceled request may have been applied
+		t.Errorf("%d channels were already imported, but %d were visible", already, before)
 	}
 }
 
-// TestImport_GoesOnInAChannelThatPeopleSee: as December's export does in November's
-// channel, until somebody posts there.
+// TestImport_GoesOnInAChannelThatPeopleSee checks that a later export can be appended to a visible
+// channel until a user posts there.
 func TestImport_GoesOnInAChannelThatPeopleSee(t *testing.T) {
 	c := newCell(t)
 	ts := chat.Timestamp(1_600_000_000_000_000)
@@ -201,7 +201,7 @@ func TestImport_GoesOnInAChannelThatPeopleSee(t *testing.T) {
 	}
 	now := listed()
 	if now.Importing || now.Posted || now.Rev != 6 || now.Seq != 3 || now.Imported != 0 {
-		t.Errorf("shown: %+v", now)
+		t.Errorf("visible channel: %+v", now)
 	}
 	send(chat.ImportRequest{AtRev: now.Rev}, 2, 3, 0).fails(400, problem.Invalid, "messages[0].ts")
 	send(chat.ImportRequest{AtRev: now.Rev - 1}, 3, 3, 0).fails(409, problem.Conflict, "at_rev")
@@ -211,15 +211,15 @@ func TestImport_GoesOnInAChannelThatPeopleSee(t *testing.T) {
 	}
 	send(chat.ImportRequest{AtRev: in.Rev}, 6, 1, 0).into(200, &in)
 	if n := unread("Uann"); n != 3 {
-		t.Errorf("before the end %d are unread", n)
+		t.Errorf("%d unread messages before the import finished", n)
 	}
 	for range 2 {
 		c.as("", "POST", path+"/finish", nil).into(200, &ch)
 		if ann, bob := unread("Uann"), unread("Ubob"); ann != 0 || bob != 0 {
-			t.Errorf("%d and %d of what was imported are unread", ann, bob)
+			t.Errorf("%d and %d imported messages are unread", ann, bob)
 		}
 	}
-	// Somebody replies to an old message: from now on the channel is theirs.
+	// A user replies to an old message, which blocks further imports.
 	var page chat.MessagePage
 	c.as("Uann", "GET", "/api/v1/channels/"+string(ch.ID)+"/messages", nil).into(200, &page)
 	root := page.Messages[len(page.Messages)-1].MessageID
@@ -233,9 +233,9 @@ func TestImport_GoesOnInAChannelThatPeopleSee(t *testing.T) {
 	}
 	send(chat.ImportRequest{AtRev: now.Rev}, 7, 1, 0).fails(409, problem.Conflict, "")
 	say(chat.PostRequest{Text: "new", ClientMsgID: "k2"})
-	c.as("", "POST", path+"/finish", nil).into(200, &ch) // late: it marks nothing that was posted
+	c.as("", "POST", path+"/finish", nil).into(200, &ch) // a late finish does not mark live posts as read
 	if n := unread("Ubob"); n != 1 {
-		t.Errorf("%d are unread of 1 that was posted", n)
+		t.Errorf("%d unread messages, want 1", n)
 	}
 }
 
@@ -261,7 +261,7 @@ func TestAdmin_Imports(t *testing.T) {
 		t.Errorf("%v", names)
 	}
 	c.as("Uann", "GET", admin+"/imports", nil).fails(403, problem.Denied, "")
-	// Another channel of the name, in the same file.
+	// A different channel with the same name in the same export.
 	c.as("", "POST", admin+"/channels", chat.AdminChannelRequest{Name: "a", ImportDigest: "d", Origin: "slack:T1/z"}).fails(409, problem.Conflict, "")
 	for origin, digest := range map[string]string{"slack": "d", "slack:T1/": "d", "slack:T1/" + strings.Repeat("c", 200): "d", "slack:T1/C1": ""} {
 		c.as("", "POST", admin+"/channels", chat.AdminChannelRequest{Name: "x", ImportDigest: digest, Origin: origin}).fails(400, problem.Invalid, "origin")

@@ -41,7 +41,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const patience = 20 * time.Second
 
-// cell is a cell's API over its real parts, reached as an edge reaches it.
+// cell runs a cell's API on real components. Tests call it as an edge would.
 type cell struct {
 	t       testing.TB
 	rows    *directory.Directory
@@ -54,7 +54,7 @@ type cell struct {
 	doc     *document
 }
 
-// index is the cell's search index, which can be away.
+// index is a search index that can simulate an outage.
 type index struct {
 	*embedded.DB
 	t    testing.TB
@@ -66,7 +66,7 @@ func (i *index) cut() (heal func()) {
 	return func() { i.away.Store(false) }
 }
 
-// forget loses all of a place.
+// forget deletes all documents of a workspace generation.
 func (i *index) forget(p topology.Place) {
 	i.t.Helper()
 	if _, err := i.Sweep(i.t.Context(), p, time.Now().Add(time.Minute), 1_000_000); err != nil {
@@ -74,7 +74,7 @@ func (i *index) forget(p topology.Place) {
 	}
 }
 
-// Find hangs while the index is away, and Put fails.
+// Find hangs during a simulated outage, whereas Put fails.
 func (i *index) Find(ctx context.Context, q search.Query) ([]search.Hit, error) {
 	if i.away.Load() {
 		<-ctx.Done()
@@ -93,7 +93,7 @@ func (i *index) Put(ctx context.Context, docs []search.Doc) error {
 var place = topology.Place{Workspace: "W1", Generation: 1}
 
 // newCell serves workspace W1 at epoch 3, with ann, bob, cid and an admin, root.
-func newCell(t testing.TB) *cell { //nolint:thelper // most are tests
+func newCell(t testing.TB) *cell { //nolint:thelper // most callers are tests
 	t.Helper()
 	c := &cell{t: t, epoch: "3"}
 	log := slog.New(slog.DiscardHandler)
@@ -150,7 +150,7 @@ func (c *cell) put(w directory.Workspace) {
 	c.check(c.rows.PutWorkspace(c.t.Context(), w))
 }
 
-// run starts a part and ends it with the test.
+// run starts a component and stops it when the test ends.
 func (c *cell) run(part func(context.Context, func()) error) {
 	c.t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -163,11 +163,11 @@ func (c *cell) run(part func(context.Context, func()) error) {
 	select {
 	case <-ready:
 	case <-time.After(patience):
-		c.t.Fatal("a part does not get ready")
+		c.t.Fatal("timed out waiting for a component to become ready")
 	}
 }
 
-// serve offers the handler over TLS to peers of our own authority.
+// serve serves h over mutual TLS with a test CA.
 func (c *cell) serve(h http.Handler) {
 	c.t.Helper()
 	authority, err := pki.OpenAuthority(filepath.Join(c.t.TempDir(), "ca"))
@@ -189,7 +189,7 @@ func (c *cell) serve(h http.Handler) {
 	c.url, c.edge, c.control = "https://"+srv.Listener.Addr().String(), client(pki.RoleEdge), client(pki.RoleControl)
 }
 
-// answered is an answer, read to its end.
+// answered is a fully read response.
 type answered struct {
 	t      testing.TB
 	what   string
@@ -198,8 +198,8 @@ type answered struct {
 	body   []byte
 }
 
-// as asks like the edge does for a user; "Uroot" and "" have an admin's token. Every
-// answer has to be as the OpenAPI document says.
+// as sends a request on behalf of user, as the edge does; "Uroot" and "" have an admin token. It
+// validates the response against the OpenAPI document.
 func (c *cell) as(user, method, path string, body any, headers ...string) answered {
 	c.t.Helper()
 	role := "member"
@@ -210,7 +210,7 @@ func (c *cell) as(user, method, path string, body any, headers ...string) answer
 		cellapi.HeaderWorkspace, "W1", cellapi.HeaderUser, user, cellapi.HeaderRole, role, cellapi.HeaderEpoch, c.epoch,
 		cellapi.HeaderIssued, strconv.FormatInt(time.Now().UnixMicro(), 10),
 	}, headers...)...)
-	if a.status != http.StatusMisdirectedRequest { // the edge's business
+	if a.status != http.StatusMisdirectedRequest { // the edge handles this status
 		c.conforms(method, path, a)
 	}
 	return a
@@ -235,13 +235,13 @@ func (c *cell) ask(client *http.Client, method, path string, body any, headers .
 	}
 	resp, err := client.Do(req)
 	c.check(err)
-	defer func() { _ = resp.Body.Close() }() // it is read to its end
+	defer func() { _ = resp.Body.Close() }() // the body is fully read
 	b, err := io.ReadAll(resp.Body)
 	c.check(err)
 	return answered{c.t, method + " " + path, resp.StatusCode, resp.Header, b}
 }
 
-// into wants a status and decodes the body.
+// into checks the status and decodes the body into v.
 func (a answered) into(status int, v any) answered {
 	a.t.Helper()
 	if a.status != status {
@@ -261,12 +261,12 @@ func (a answered) into(status int, v any) answered {
 	return a
 }
 
-// fails wants a problem document.
+// fails checks that the response is the expected problem document.
 func (a answered) fails(status int, kind problem.Kind, field string) problem.Document {
 	a.t.Helper()
 	var d problem.Document
 	if err := json.Unmarshal(a.body, &d); err != nil {
-		a.t.Fatalf("%s: %d %s is no problem document: %v", a.what, a.status, a.body, err)
+		a.t.Fatalf("%s: %d %s is not a problem document: %v", a.what, a.status, a.body, err)
 	}
 	if a.status != status || d.Status != status || d.Kind != kind || d.Field != field {
 		a.t.Errorf("%s: %d %s; want %d %s, field %q", a.what, a.status, a.body, status, kind, field)
@@ -275,15 +275,15 @@ func (a answered) fails(status int, kind problem.Kind, field string) problem.Doc
 		a.t.Errorf("%s: Content-Type %q", a.what, got)
 	}
 	if !strings.HasPrefix(d.Detail, field) || strings.Contains(d.Detail, "validation failed") {
-		a.t.Errorf("%s: %q does not say what to mend", a.what, d.Detail)
+		a.t.Errorf("%s: %q does not explain what to fix", a.what, d.Detail)
 	}
 	if d.Detail == "" || d.Type != "urn:parley:problem:"+string(kind) || d.Title == "" {
-		a.t.Errorf("%s: %s lacks something", a.what, a.body)
+		a.t.Errorf("%s: %s has a missing or wrong detail, type or title", a.what, a.body)
 	}
 	return d
 }
 
-// channel makes a channel of ann's.
+// channel creates a channel as ann.
 func (c *cell) channel(name string, private bool) chat.Channel {
 	c.t.Helper()
 	var ch chat.Channel

@@ -8,7 +8,7 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// bounds is what the document says of a value's size.
+// bounds holds the size constraints of a schema.
 type bounds struct {
 	Type       any               `json:"type"`
 	MinLength  int               `json:"minLength"`
@@ -26,12 +26,12 @@ type limited struct {
 	} `json:"components"`
 }
 
-// TestDocument_HasTheLimits: those that the server holds requests against are in it; its tests refuse what is
-// beyond them.
+// TestDocument_HasTheLimits checks that the OpenAPI document declares the server's request limits.
+// Other tests check that the server enforces them.
 func TestDocument_HasTheLimits(t *testing.T) {
 	var d limited
 	c := newCell(t)
-	c.check(json.Unmarshal(c.ask(c.edge, "GET", "/api/v1/openapi.json", nil).body, &d)) // it says more than is looked at
+	c.check(json.Unmarshal(c.ask(c.edge, "GET", "/api/v1/openapi.json", nil).body, &d)) // other fields are ignored
 	for field, want := range map[[2]string]bounds{
 		{"PostRequest", "text"}:            {MinLength: 1, MaxLength: chat.TextRunesMax},
 		{"PostRequest", "client_msg_id"}:   {MaxLength: chat.ClientMsgIDBytesMax},
@@ -54,14 +54,14 @@ func TestDocument_HasTheLimits(t *testing.T) {
 		}
 	}
 	if kind := d.Components.Schemas["MessagePage"].Properties["messages"].Type; kind != "array" {
-		t.Errorf("a page's messages are %v", kind)
+		t.Errorf("MessagePage.messages has type %v", kind)
 	}
 	for _, path := range []string{"/api/v1/edges", "/api/v1/tickets", "/connect"} {
 		if d.Paths[path] == nil {
 			t.Errorf("%s is missing", path)
 		}
 	}
-	// Each event of the socket, by its type, with the fields that it has.
+	// Every WebSocket event type is documented with all its fields.
 	types := map[string]bounds{}
 	for _, s := range d.Components.Schemas {
 		if e := s.Properties["type"].Enum; len(e) == 1 {

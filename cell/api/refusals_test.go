@@ -34,7 +34,7 @@ func TestPost_Idempotency(t *testing.T) {
 	c.as("Uann", "POST", messages, `{"text":"x","client_msg_id":"k"}`, "Idempotency-Key", "other").fails(400, problem.Invalid, "client_msg_id")
 	c.as("Uann", "POST", messages, `{"text":"x"}`, "Idempotency-Key", strings.Repeat("k", 129)).fails(400, problem.Invalid, "client_msg_id")
 	if other := post(`{"text":"x"}`); other.MessageID == first.MessageID {
-		t.Error("without a key, a post is a new one")
+		t.Error("a post without a key was deduplicated")
 	}
 }
 
@@ -110,8 +110,8 @@ func TestQueries_Refuse(t *testing.T) {
 	c.as("Uann", "GET", "/api/v1/channels/%00%ff", nil).fails(404, problem.NotFound, "")
 }
 
-// TestCursors_FromTheFuture: a cursor of what is not there yet is refused with what
-// is wrong about it, not taken for the end; one that names what came since works.
+// TestCursors_FromTheFuture checks that a cursor for a message that does not exist yet is rejected
+// with a reason instead of being treated as the end. A cursor for a newly posted message works.
 func TestCursors_FromTheFuture(t *testing.T) {
 	c := newCell(t)
 	ch := c.channel("general", false)
@@ -143,7 +143,8 @@ func TestCursors_FromTheFuture(t *testing.T) {
 	}
 }
 
-// TestLimits_FarTooHigh: a limit is never cut in silence, and never followed.
+// TestLimits_FarTooHigh checks that an excessive limit is rejected, not silently clamped or
+// honored.
 func TestLimits_FarTooHigh(t *testing.T) {
 	c := newCell(t)
 	ch := c.channel("general", false)
@@ -218,10 +219,10 @@ func TestIdentity_Refuses(t *testing.T) {
 			t.Errorf("%s: epoch %q, want %q", r.name, got, r.epoch)
 		}
 	}
-	// Only edges speak for users; only the control plane opens workspaces.
+	// Only edges act on behalf of users, and only the control plane opens workspaces.
 	c.ask(c.control, "GET", path, nil, headers("W1", "Uann", "member", "3")...).fails(403, problem.Denied, "")
 	c.ask(c.edge, "PUT", "/internal/v1/workspaces/W2", cellapi.Order{Epoch: 1, State: "open"}).fails(403, problem.Denied, "")
-	// Without a certificate, nothing is answered at all.
+	// A peer without a certificate gets no response.
 	tr, _ := c.edge.Transport.(*http.Transport)
 	tr = tr.Clone()
 	tr.TLSClientConfig.GetClientCertificate = nil

@@ -12,11 +12,11 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// TestRights_OfEachCall asks each operation of the document about a private channel, as one of its
-// members, as somebody else of the workspace, as an admin, as a tool of the admins, and as a member
-// who was deactivated. Who adds an operation says here who may do what.
+// TestRights_OfEachCall calls every documented operation on a private channel as a member, a
+// non-member, an admin, a service token and a deactivated member. Every new operation needs a row
+// here with its permissions.
 func TestRights_OfEachCall(t *testing.T) {
-	const edges = -1 // an edge answers it itself
+	const edges = -1 // handled by the edge
 	rows := map[string]struct {
 		body any
 		want [5]int
@@ -70,7 +70,7 @@ func TestRights_OfEachCall(t *testing.T) {
 			name := method + " " + path
 			row, ok := rows[name]
 			if !ok {
-				t.Errorf("no row says who may ask %s", name)
+				t.Errorf("no permissions row for %s", name)
 				continue
 			}
 			delete(rows, name)
@@ -98,16 +98,16 @@ func TestRights_OfEachCall(t *testing.T) {
 				}
 			}
 			if got != row.want {
-				t.Errorf("%s: member, outsider, admin, tool, deactivated: %v, want %v", name, got, row.want)
+				t.Errorf("%s: member, non-member, admin, service token, deactivated: %v, want %v", name, got, row.want)
 			}
 		}
 	}
 	for name := range rows {
-		t.Errorf("there is no %s", name)
+		t.Errorf("operation %s does not exist", name)
 	}
 }
 
-// queryOf is what some operations can't do without.
+// queryOf returns the query string that an operation requires, if any.
 func queryOf(name, channel string) string {
 	switch name {
 	case "GET /api/v1/admin/channels":

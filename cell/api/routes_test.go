@@ -124,7 +124,7 @@ func TestReads_MarkAndCount(t *testing.T) {
 		t.Errorf("after two: %+v", s)
 	}
 	if s := mark(first.MessageID); s.UnreadCount != 0 || *s.LastReadMessageID != second.MessageID {
-		t.Errorf("a mark went back: %+v", s)
+		t.Errorf("the read position moved backwards: %+v", s)
 	}
 	third := c.post(ch.ID, "three")
 	var reply chat.Posted
@@ -134,7 +134,7 @@ func TestReads_MarkAndCount(t *testing.T) {
 	}
 	c.as("Ubob", "POST", base+"/messages", chat.PostRequest{Text: "mine"}).into(201, &chat.Posted{})
 	if s := mark(second.MessageID); s.UnreadCount != 1 {
-		t.Errorf("one's own message is unread: %+v", s)
+		t.Errorf("the user's own message counts as unread: %+v", s)
 	}
 	if s := mark(third.MessageID); s.UnreadCount != 0 {
 		t.Errorf("after three: %+v", s)
@@ -288,8 +288,8 @@ func TestUsers_MeAndList(t *testing.T) {
 	}
 }
 
-// A private channel does not exist for those who are not in it: every route says
-// of it what it says of one that does not exist.
+// For non-members, every route returns the same response for a private channel as for a nonexistent
+// one.
 func TestPrivateChannel_DoesNotExistForOutsiders(t *testing.T) {
 	c := newCell(t)
 	ch := c.channel("secret", true)
@@ -327,15 +327,15 @@ func TestPrivateChannel_DoesNotExistForOutsiders(t *testing.T) {
 	for i, a := range routes(ch.ID, "Ubob") {
 		a.fails(404, problem.NotFound, "")
 		if string(a.body) != string(none[i].body) {
-			t.Errorf("%s: %s, but without a channel %s", a.what, a.body, none[i].body)
+			t.Errorf("%s: %s, but a nonexistent channel returns %s", a.what, a.body, none[i].body)
 		}
 	}
 	var page chat.ChannelPage
 	c.as("Ubob", "GET", "/api/v1/channels", nil).into(200, &page)
 	if len(page.Channels) != 0 {
-		t.Errorf("an outsider lists %+v", page)
+		t.Errorf("a non-member can list %+v", page)
 	}
-	// Who is taken out is outside at once.
+	// A removed user loses access immediately.
 	c.as("Uann", "POST", "/api/v1/channels/"+string(ch.ID)+"/members", chat.MembersRequest{UserIDs: []topology.UserID{"Ubob"}}).into(200, &chat.MembershipResponse{})
 	c.as("Ubob", "GET", "/api/v1/channels/"+string(ch.ID)+"/messages", nil).into(200, &chat.MessagePage{})
 	c.as("Uann", "DELETE", "/api/v1/channels/"+string(ch.ID)+"/members/Ubob", nil).into(200, &chat.MembershipResponse{})

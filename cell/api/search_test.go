@@ -15,7 +15,7 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// search is an answer of one of the cell's people.
+// search runs a query as user and returns the result page.
 func (c *cell) search(user, q string, more ...string) chat.SearchPage {
 	c.t.Helper()
 	v := url.Values{"q": {q}}
@@ -37,7 +37,7 @@ func texts(p chat.SearchPage) (out []string) {
 	return out
 }
 
-// finds waits until a search gives just these texts: the index has two seconds.
+// finds waits up to two seconds for a search to return exactly the texts in want.
 func (c *cell) finds(user, q string, want []string, more ...string) chat.SearchPage {
 	c.t.Helper()
 	return c.findsAt(2*time.Second, func() chat.SearchPage { return c.search(user, q, more...) }, user+" searches "+q, want)
@@ -111,7 +111,7 @@ func TestSearch_Pages(t *testing.T) {
 			}
 			c.post(ch.ID, "a needle that is newer")
 		}
-		got = slices.DeleteFunc(got, func(s string) bool { return strings.HasSuffix(s, "newer") }) // those of the round before
+		got = slices.DeleteFunc(got, func(s string) bool { return strings.HasSuffix(s, "newer") }) // posted in the previous iteration
 		if !slices.Equal(got, want) {
 			t.Errorf("%s: %q", sort, got)
 		}
@@ -138,19 +138,19 @@ func TestSearch_Refused(t *testing.T) {
 		ask(q).fails(400, problem.Invalid, field)
 	}
 	ask("q=x&channel_id=Cnone").fails(404, problem.NotFound, "")
-	// A private channel does not exist for outsiders, by name, by id, or by both.
+	// To non-members, a private channel looks nonexistent, whether given by name, ID or both.
 	for _, q := range []string{"q=x&channel_id=", "q=x+in:"} {
 		none, priv := ask(q+"Cnone"), ask(q+string(secret.ID))
 		if want := strings.ReplaceAll(string(none.body), "Cnone", string(secret.ID)); string(priv.body) != want {
-			t.Errorf("%s: %s, but without a channel %s", q, priv.body, want)
+			t.Errorf("%s: %s, but a nonexistent channel returns %s", q, priv.body, want)
 		}
 	}
 	if a, b := ask("q=x+in:secret"), ask("q=x+in:nosuch"); strings.ReplaceAll(string(a.body), "secret", "nosuch") != string(b.body) {
-		t.Errorf("%s, but without a channel %s", a.body, b.body)
+		t.Errorf("%s, but a nonexistent channel returns %s", a.body, b.body)
 	}
 }
 
-// What somebody may not read is not found, not even by who could read it before.
+// Search omits messages that the user may not read, even if the user had access earlier.
 func TestSearch_DoesNotLeak(t *testing.T) {
 	c := newCell(t)
 	open, secret := c.channel("open", false), c.channel("secret", true)
@@ -167,7 +167,7 @@ func TestSearch_DoesNotLeak(t *testing.T) {
 	c.as("Uann", "DELETE", members+"/Ubob", nil).into(200, &chat.MembershipResponse{})
 	for _, sort := range []string{"newest", "relevant"} {
 		if p := c.search("Ubob", "needle", "sort", sort); !slices.Equal(texts(p), one) {
-			t.Errorf("who was taken out finds %q", texts(p))
+			t.Errorf("a removed user found %q", texts(p))
 		}
 	}
 	// Another workspace of the cell, with a user of the same id and an admin.
@@ -181,8 +181,7 @@ func TestSearch_DoesNotLeak(t *testing.T) {
 			t.Errorf("another workspace finds %q", texts(p))
 		}
 	}
-	// The same workspace after a move: the documents of the former generation are
-	// nobody's.
+	// After a move, documents of the workspace's previous generation are not returned to any user.
 	c.put(directory.Workspace{ID: "W1", Epoch: 4, Generation: 2, State: directory.StateOpen})
 	_, err = c.rows.PutUsers(t.Context(), topology.Place{Workspace: "W1", Generation: 2}, []directory.User{{ID: "Uann", Name: "ann"}})
 	c.check(err)
@@ -192,7 +191,7 @@ func TestSearch_DoesNotLeak(t *testing.T) {
 		if a := c.as("Uann", "GET", "/api/v1/search?q=needle", nil); a.status == 200 {
 			a.into(200, &p)
 		} else {
-			p.Messages = []chat.FoundMessage{{}} // the cache has the former epoch yet
+			p.Messages = []chat.FoundMessage{{}} // the cache still has the previous epoch
 		}
 		return p
 	}, "after a move", nil)
@@ -214,7 +213,7 @@ func TestSearch_DegradedWithoutItsIndex(t *testing.T) {
 		began := time.Now()
 		p := c.search("Ubob", "needle")
 		if took := time.Since(began); took > time.Second || i > 3 && took > 300*time.Millisecond {
-			t.Errorf("answer %d took %v", i, took)
+			t.Errorf("search %d took %v", i, took)
 		}
 		if !p.Degraded || p.CoveredFrom != nil || !slices.Equal(texts(p), []string{"needle three", "needle two", "needle one"}) {
 			t.Errorf("%+v", p)
@@ -237,7 +236,7 @@ func TestSearch_DegradedWithoutItsIndex(t *testing.T) {
 			p.Messages = nil
 		}
 		return p
-	}, "when it is back", []string{"needle while it was away"})
+	}, "after the index recovers", []string{"needle while it was away"})
 }
 
 func TestSearch_RebuildFindsAllAgain(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// BenchmarkUnread is GET /api/v1/unread of somebody in 500 channels, 100 of which have 50
-// unread messages, ten of them the reader's own.
+// BenchmarkUnread measures GET /api/v1/unread for a user in 500 channels, 100 of which have 50 new
+// messages, ten of them the user's own.
 func BenchmarkUnread(b *testing.B) {
 	const channels, busy, messages = 500, 100, 50
 	c := newCell(b)

@@ -11,8 +11,8 @@ import (
 	"parley/internal/problem"
 )
 
-// TestTray_SharesRequests: what comes while requests are under way goes together, and
-// what is wrong with one order is told to its caller alone.
+// TestTray_SharesRequests checks that writes that arrive while requests are in flight are batched,
+// and that a bad write fails only for its own caller.
 func TestTray_SharesRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const orders, bad = 60, "11"
@@ -41,18 +41,18 @@ func TestTray_SharesRequests(t *testing.T) {
 		}
 		synctest.Wait()
 		if len(sizes) != historyConcurrency {
-			t.Errorf("%d requests are under way, want %d", len(sizes), historyConcurrency)
+			t.Errorf("%d requests in flight, want %d", len(sizes), historyConcurrency)
 		}
 		close(held)
 		all.Wait()
-		synctest.Wait() // the orders have their answers before those who carried them end
+		synctest.Wait() // callers return before the flushing goroutines exit
 		for i, err := range errs {
 			if want := i == 11; (err != nil) != want {
-				t.Errorf("order %d: %v", i, err)
+				t.Errorf("write %d: %v", i, err)
 			}
 		}
 		if most := slices.Max(sizes); most != multiBatchPartitions || len(sizes) > orders/2 {
-			t.Errorf("%d orders took %d requests, of %d partitions at most", orders, len(sizes), most)
+			t.Errorf("%d writes took %d requests with up to %d partitions each", orders, len(sizes), most)
 		}
 		if tr.active != 0 || tr.waiting != nil {
 			t.Errorf("left behind: %d active, %d waiting", tr.active, len(tr.waiting))
@@ -60,8 +60,9 @@ func TestTray_SharesRequests(t *testing.T) {
 	})
 }
 
-// TestTray_RefusedAfterAllIsNotKnown: who was refused alone may have been done with the others, and a
-// channel's log must not go on as if nothing had been.
+// TestTray_RefusedAfterAllIsNotKnown checks that a write rejected on its individual retry has an
+// unknown outcome if its batch may have been applied. The channel's log must not assume that
+// nothing was written.
 func TestTray_RefusedAfterAllIsNotKnown(t *testing.T) {
 	full := problem.New(problem.Full, "no room")
 	for name, c := range map[string]struct {

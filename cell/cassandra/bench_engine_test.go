@@ -22,7 +22,7 @@ import (
 
 const (
 	benchChannels = 64
-	benchText     = 300 // bytes of an ordinary message, with its names
+	benchText     = 300 // bytes in a typical message, including identifiers
 )
 
 func benchDB(b *testing.B) (cassandra.Config, *cassandra.DB) {
@@ -36,7 +36,7 @@ func benchDB(b *testing.B) (cassandra.Config, *cassandra.DB) {
 	return cfg, db
 }
 
-// plain is a minimal client: prepared statements, quorum, nothing else.
+// plain returns a minimal client that uses only prepared statements and quorum consistency.
 func plain(b *testing.B, cfg cassandra.Config) *gocql.Session {
 	b.Helper()
 	cl := gocql.NewCluster(cfg.Hosts...)
@@ -57,9 +57,8 @@ func benchRef(i int) topology.ChannelRef {
 	return topology.ChannelRef{Place: topology.Place{Workspace: "W1", Generation: 1}, Channel: topology.ChannelID(fmt.Sprint("C", i))}
 }
 
-// BenchmarkCommit is posts of 64 busy channels, a commit of one to 32 rows at a
-// time, beside as many rows in plain quorum writes: one batch a partition, and one
-// write a row.
+// BenchmarkCommit measures commits of 1 or 32 rows on 64 busy channels. The baselines write the
+// same rows with plain quorum writes: one batch per partition, and one write per row.
 func BenchmarkCommit(b *testing.B) {
 	cfg, db := benchDB(b)
 	s := plain(b, cfg)
@@ -118,7 +117,7 @@ func BenchmarkCommit(b *testing.B) {
 	}
 }
 
-// parallel shares b.N calls out to one worker a channel.
+// parallel distributes b.N calls over one worker per channel.
 func parallel(b *testing.B, rows int, do func(i int) error) {
 	b.Helper()
 	b.ResetTimer()
@@ -138,8 +137,8 @@ func parallel(b *testing.B, rows int, do func(i int) error) {
 	b.ReportMetric(float64(b.N*rows)/b.Elapsed().Seconds(), "rows/s")
 }
 
-// BenchmarkPage is a page of 50 of a channel with some history, beside one raw
-// range read of the same rows.
+// BenchmarkPage measures reading a page of 50 messages from history. The baseline is a raw range
+// read of the same rows.
 func BenchmarkPage(b *testing.B) {
 	cfg, db := benchDB(b)
 	s := plain(b, cfg)
@@ -173,7 +172,7 @@ func BenchmarkPage(b *testing.B) {
 	})
 }
 
-// timed makes b.N reads, one after the other, and tells their median.
+// timed runs b.N sequential reads and reports their p50 and p99 latency.
 func timed(b *testing.B, do func(i int) (int, error)) {
 	b.Helper()
 	took := make([]time.Duration, 0, b.N)

@@ -16,7 +16,7 @@ import (
 	"parley/cell/cassandra"
 )
 
-// server answers each connection with serve until the test ends.
+// server handles each connection with serve until the test ends.
 func server(t *testing.T, serve func(c net.Conn)) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -55,7 +55,7 @@ const (
 	opError, opAuthenticate, opOptions, opSupported, opAuthResponse = 0x00, 0x03, 0x05, 0x06, 0x0F
 )
 
-// login is a node that asks for a password and takes none.
+// login simulates a node that requires a password and rejects every one.
 func login(c net.Conn) {
 	head := make([]byte, 9)
 	for {
@@ -134,7 +134,7 @@ func TestCheck_SaysWhatAnswers(t *testing.T) {
 				t.Fatalf("Open: %v, %v", db, err)
 			}
 			if bytes.Contains([]byte(err.Error()), []byte("wrong")) {
-				t.Fatalf("the error tells the password: %v", err)
+				t.Fatalf("the error leaks the password: %v", err)
 			}
 		})
 	}

@@ -29,13 +29,13 @@ func TestConfig_EveryFaultIsNamed(t *testing.T) {
 	}
 	err := bad.Validate()
 	if err == nil {
-		t.Fatal("no fault found")
+		t.Fatal("Validate accepted an invalid config")
 	}
 	for _, want := range []string{
 		"nohost", `":9042"`, `"a:0"`, "keyspace", "datacenter", "replication", "password_file", "cert_file", "ca_file", "attempt_timeout", "connections",
 	} {
 		if !strings.Contains(err.Error(), want) {
-			t.Errorf("%q is not named in: %v", want, err)
+			t.Errorf("%q is missing from: %v", want, err)
 		}
 	}
 	if err := cassandra.Check(t.Context(), bad); err == nil || !strings.Contains(err.Error(), "datacenter") {
@@ -43,7 +43,7 @@ func TestConfig_EveryFaultIsNamed(t *testing.T) {
 	}
 }
 
-// answer is an error as Cassandra sends it.
+// answer is a Cassandra error response.
 type answer struct {
 	number int
 	text   string
@@ -61,7 +61,7 @@ func TestErrors_Kinds(t *testing.T) {
 		want     problem.Kind
 	}{
 		{gocql.ErrNoConnections, 0, problem.Unavailable},
-		{gocql.ErrNoConnections, 1, problem.Unknown}, // one is under way
+		{gocql.ErrNoConnections, 1, problem.Unknown}, // an attempt is in flight
 		{unavailable, 1, problem.Unavailable},
 		{unavailable, 2, problem.Unknown}, // the first attempt may have been stored
 		{answer{gocql.ErrCodeOverloaded, ""}, 1, problem.Unavailable},
@@ -88,11 +88,11 @@ func TestErrors_Kinds(t *testing.T) {
 		}
 	}
 	if problem.RetryAfterSeconds(cassandra.ReadError(unavailable)) != 1 {
-		t.Error("an unavailable store does not say when to come back")
+		t.Error("the unavailable error has no retry delay")
 	}
 }
 
-// A call of several parts may say that nothing was done only if no part was.
+// A multi-part call may report a definite failure only if no part was applied.
 func TestTogether_PartsAreUnknown(t *testing.T) {
 	gone := problem.New(problem.Unavailable, "gone")
 	full := problem.New(problem.Full, "full")
@@ -123,15 +123,15 @@ func TestMigrations_AreRepeatable(t *testing.T) {
 	}
 	for _, s := range cql {
 		if !strings.Contains(s, "IF NOT EXISTS") {
-			t.Errorf("a step that was cut off can't be run again: %s", s)
+			t.Errorf("migration statement is not idempotent: %s", s)
 		}
 		if strings.Contains(s, "--") || strings.Contains(s, ";") {
-			t.Errorf("badly cut: %s", s)
+			t.Errorf("statement was split incorrectly: %s", s)
 		}
 	}
 	got := cassandra.Statements("-- a; b\nCREATE x\n  y;\n\nCREATE z;\n")
 	if fmt.Sprint(got) != "[CREATE x\n  y CREATE z]" {
-		t.Errorf("cut into %q", got)
+		t.Errorf("split into %q", got)
 	}
 	for release, want := range map[string]int{"5.0.8": 5, "4.1.3": 4, "6.0-SNAPSHOT": 6, "": 0, "x": 0} {
 		if n := cassandra.Major(release); n != want {

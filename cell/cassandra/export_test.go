@@ -10,11 +10,11 @@ import (
 	"parley/internal/topology"
 )
 
-// Session is the client's, for tests that look at rows or break things.
+// Session returns the client's session, for tests that inspect rows or inject faults.
 func (d *DB) Session() *gocql.Session { return d.session }
 
-// Connect opens a keyspace that is there, without looking at the cluster first,
-// with buckets of so many rows.
+// Connect opens an existing keyspace with the given number of rows per bucket. It skips the cluster
+// check.
 func Connect(ctx context.Context, cfg Config, cell topology.CellID, rows uint64, d gocql.Dialer, now func() time.Time) (*DB, error) {
 	return connect(ctx, cfg, options{sizes: bucketSizes{log: rows, history: rows}, dialer: d, now: now}, cell, slog.New(slog.DiscardHandler))
 }
@@ -29,29 +29,29 @@ func Dial(ctx context.Context, cfg Config) (*gocql.Session, error) {
 	return cfg.dial(ctx, cl)
 }
 
-// Judge is what Check would say of a node's settings.
+// Judge returns the findings that Check would report for a node's settings.
 func Judge(is map[string]string, cfg Config) (faults []error, notes []string) {
 	f := &findings{}
 	f.validateSettings(is, cfg, "node")
 	return f.faults, f.notes
 }
 
-// WriteError is the kind that a write's error gets.
+// WriteError classifies a write error.
 func WriteError(err error, attempts int) error { return writeError(err, attempts) }
 
-// ReadError is WriteError of a read.
+// ReadError classifies a read error.
 func ReadError(err error) error { return readError(err) }
 
-// Together does the parts of a call.
+// Together runs the parts of a call concurrently.
 func Together(n int, do func(i int) error) error { return runConcurrently(n, do) }
 
-// Statements cuts a migration's file.
+// Statements splits a migration file into statements.
 func Statements(file string) []string { return splitStatements(file) }
 
-// Major is the first number of a version.
+// Major returns the major version of release.
 func Major(release string) int { return majorVersion(release) }
 
-// Steps are the migrations' names, and their statements together.
+// Steps returns the names of the migrations and all their statements.
 func Steps() (names, cql []string, err error) {
 	all, err := steps()
 	for _, s := range all {

@@ -30,7 +30,7 @@ func TestHedge_WaitsLongerWhenAllAreSlow(t *testing.T) {
 	} {
 		reads(10*hedgeWeight, c.took, c.err)
 		if got := h.delay(); got < c.min || got > c.max {
-			t.Errorf("%s: a second node is asked after %v, want %v to %v", c.name, got, c.min, c.max)
+			t.Errorf("%s: hedge delay is %v, want %v to %v", c.name, got, c.min, c.max)
 		}
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"parley/cell/change"
 )
 
-// An import's messages are old when they are written: they tell nothing of their bucket.
+// Imported messages have old timestamps, which do not show when their bucket was written.
 func TestWrittenBy(t *testing.T) {
 	for name, c := range map[string]struct {
 		lasts []int64 // 0 = imported, -1 = dropped

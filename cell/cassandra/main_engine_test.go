@@ -25,36 +25,36 @@ import (
 	"parley/internal/topology"
 )
 
-// TestMain lets the random tests make fewer tries than over a store in memory:
-// each step of theirs is hundreds of reads over a network.
+// TestMain runs fewer property test iterations than for an in-memory store, because each step makes
+// hundreds of network reads.
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if f := flag.Lookup("rapid.checks"); f != nil && f.Value.String() == f.DefValue {
 		_ = flag.Set("rapid.checks", "3")
 	}
-	// A closed session of the client's goes on waiting, for up to ten seconds, for nodes
-	// to agree on their schema, and for one that has come back.
+	// After it is closed, a gocql session keeps waiting for up to ten seconds for schema agreement
+	// or for a restarted node.
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/gocql/gocql.(*Conn).awaitSchemaAgreement"),
 		goleak.IgnoreAnyFunction("github.com/gocql/gocql.(*Session).handleNodeUp"))
 }
 
-// config is that of the cluster under test, with a keyspace that is not there.
+// config returns the test cluster's config with a keyspace that does not exist yet.
 func config(tb testing.TB) cassandra.Config {
 	tb.Helper()
 	hosts := os.Getenv("PARLEY_TEST_CASSANDRA")
 	if hosts == "" {
-		tb.Fatal("PARLEY_TEST_CASSANDRA is not set: it names the nodes, host:port,…; `make test-engines` sets it")
+		tb.Fatal("PARLEY_TEST_CASSANDRA must list the nodes as host:port,…; `make test-engines` sets it")
 	}
 	cfg := cassandra.Default()
 	cfg.Hosts = strings.Split(hosts, ",")
 	cfg.Datacenter = "dc1"
 	cfg.Replication = min(3, len(cfg.Hosts))
 	cfg.Keyspace = "parley_test_" + strings.ToLower(rand.Text()[:10])
-	cfg.AttemptTimeout = 10 * time.Second // a machine that does much else
+	cfg.AttemptTimeout = 10 * time.Second // allows for a busy machine
 	return cfg
 }
 
-// keyspace makes one with its tables, and drops it at the end.
+// keyspace creates a keyspace with its tables and drops it when the test ends.
 func keyspace(tb testing.TB) cassandra.Config {
 	tb.Helper()
 	cfg := config(tb)
@@ -85,7 +85,7 @@ func dropAtEnd(tb testing.TB, cfg cassandra.Config) {
 			return
 		}
 		defer s.Close()
-		// A node that was just started may still be learning of the tables ("Unknown CF").
+		// A node that has just started may not have the schema yet ("Unknown CF").
 		for {
 			err := s.Query("DROP KEYSPACE IF EXISTS " + cfg.Keyspace).WithContext(ctx).Exec()
 			if err == nil {
@@ -101,8 +101,8 @@ func dropAtEnd(tb testing.TB, cfg cassandra.Config) {
 	})
 }
 
-// wire is a client's network: cut, all its connections break and no new one is
-// made.
+// wire is a dialer that can simulate a network partition. After cut, existing connections are
+// closed and new ones fail.
 type wire struct {
 	net.Dialer
 	mu    sync.Mutex
@@ -137,8 +137,8 @@ func (w *wire) cut() {
 	w.conns = nil
 }
 
-// instance is a part of a keyspace of its own, by the names of its cell and its
-// workspaces: to make a keyspace for each of hundreds would take hours.
+// instance is a namespace in a shared keyspace, isolated by its cell and workspace IDs. Creating
+// hundreds of keyspaces would take hours.
 type instance struct {
 	cfg  cassandra.Config
 	rows uint64
@@ -162,7 +162,7 @@ func (in *instance) open() (err error) {
 	return err
 }
 
-// Crash ends the client as kill -9 would; the nodes live on.
+// Crash simulates kill -9 of the client. The nodes keep running.
 func (in *instance) Crash() error {
 	in.wire.cut()
 	if err := in.db.Close(); err != nil {
@@ -178,7 +178,7 @@ func (in *instance) Break() error {
 
 func (in *instance) Close() error { return in.db.Close() }
 
-// own names a channel of the instance.
+// own maps ch into the instance's namespace.
 func (in *instance) own(ch topology.ChannelRef) topology.ChannelRef {
 	ch.Workspace = topology.WorkspaceID(fmt.Sprint(in.n, "-")) + ch.Workspace
 	return ch
@@ -188,7 +188,7 @@ type logInstance struct{ *instance }
 
 func (in logInstance) Store() msglog.Store { return ownLog{in.db.Log(), in.instance} }
 
-// ownLog is the instance's part of a message store.
+// ownLog is a message store scoped to the instance.
 type ownLog struct {
 	msglog.Store
 	in *instance
@@ -235,10 +235,10 @@ type historyInstance struct{ *instance }
 
 func (in historyInstance) Store() history.Store { return ownHistory{in.db.History(), in.instance} }
 
-// Sweep has nothing to do: keys have a time to live.
+// Sweep is a no-op, because keys expire by TTL.
 func (historyInstance) Sweep(context.Context, time.Time) error { return nil }
 
-// ownHistory is the instance's part of a history.
+// ownHistory is a history store scoped to the instance.
 type ownHistory struct {
 	history.Store
 	in *instance
@@ -276,7 +276,7 @@ func (h ownHistory) Deduped(ctx context.Context, ch topology.ChannelRef, author 
 	return h.Store.Deduped(ctx, h.in.own(ch), author, key, now)
 }
 
-// TestCassandra_History runs the history's contract, with small buckets as well.
+// TestCassandra_History runs the history conformance suite with small buckets.
 func TestCassandra_History(t *testing.T) {
 	cfg := keyspace(t)
 	historytest.Run(t, func() (historytest.Instance, error) {

@@ -12,8 +12,8 @@ import (
 	"parley/cell/msglog"
 )
 
-// TestCassandra_Metrics: what is asked is counted by query, every query has a name,
-// and a store that is opened anew counts again.
+// TestCassandra_Metrics checks that requests are counted by query name and that a reopened store
+// registers its metrics again.
 func TestCassandra_Metrics(t *testing.T) {
 	cfg := keyspace(t)
 	reg := prometheus.NewPedanticRegistry()
@@ -51,7 +51,7 @@ func TestCassandra_Metrics(t *testing.T) {
 			}
 		}
 		if _, err := cassandra.Open(t.Context(), cfg, "eu-1", nil, reg); err == nil {
-			t.Error("two stores count into one place")
+			t.Error("two stores registered metrics in the same registry")
 		}
 		if err := db.Close(); err != nil {
 			t.Error(err)

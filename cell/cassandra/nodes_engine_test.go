@@ -22,7 +22,7 @@ import (
 	"parley/internal/topology"
 )
 
-// nodes are the three that the tests kill and start again, by the engines' script.
+// nodes kills and restarts the three test nodes through the engines script.
 type nodes struct {
 	script, set string
 }
@@ -31,16 +31,16 @@ func threeNodes(t *testing.T) (cassandra.Config, nodes) {
 	t.Helper()
 	cfg := config(t)
 	if len(cfg.Hosts) != 3 {
-		t.Fatalf("PARLEY_TEST_CASSANDRA names %d nodes; this test kills one of three: `make test-engines` has such a set", len(cfg.Hosts))
+		t.Fatalf("PARLEY_TEST_CASSANDRA lists %d nodes, but this test needs three; use `make test-engines`", len(cfg.Hosts))
 	}
 	n := nodes{script: os.Getenv("PARLEY_TEST_ENGINES"), set: os.Getenv("PARLEY_TEST_SET")}
 	if n.script == "" || n.set == "" {
-		t.Fatal("PARLEY_TEST_ENGINES and PARLEY_TEST_SET are not set: they name the script that kills nodes, and their set; `make test-engines` sets them")
+		t.Fatal("PARLEY_TEST_ENGINES and PARLEY_TEST_SET must name the engines script and the node set; `make test-engines` sets them")
 	}
 	return cfg, n
 }
 
-// do is kill (kill -9) or start of a node, 1 to 3; start returns when it serves.
+// do runs "kill" (SIGKILL) or "start" on node 1, 2 or 3. A start returns once the node is serving.
 func (n nodes) do(verb string, node int) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
@@ -51,30 +51,30 @@ func (n nodes) do(verb string, node int) error {
 	return nil
 }
 
-// outages kill one node after the other as the suite's stories go by, and start
-// each again before the next.
+// outages kills the nodes in turn while the suite's scenarios run, and restarts each before it
+// kills the next.
 type outages struct {
 	nodes nodes
 	t     *testing.T
 	wg    sync.WaitGroup
 
 	mu     sync.Mutex
-	count  int           // stories that have begun
-	kills  int           // outages
-	until  int           // the story at which the present one ends
-	over   chan struct{} // closed then; nil without one
-	mended bool          // the node serves again
+	count  int           // scenarios started
+	kills  int           // outages started
+	until  int           // the scenario at which the current outage ends
+	over   chan struct{} // closed when the outage ends; nil if there is none
+	mended bool          // the node has recovered
 }
 
 const (
-	// storiesBetween begin on three nodes before each kill.
+	// storiesBetween is the number of scenarios that start on three nodes before each kill.
 	storiesBetween = 12
-	// storiesDown begin on two.
+	// storiesDown is the number of scenarios that start while a node is down.
 	storiesDown = 15
 	killsMax    = 4
 )
 
-// story is told of each new instance.
+// story is called for each new instance and starts or ends an outage when one is due.
 func (o *outages) story() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -87,7 +87,7 @@ func (o *outages) story() {
 		o.over, o.until, o.mended = make(chan struct{}), o.count+storiesDown, false
 		node, over := o.kills%3+1, o.over
 		o.kills++
-		o.wg.Go(func() { o.outage(node, over) }) // beside the story that begins
+		o.wg.Go(func() { o.outage(node, over) }) // concurrently with the new scenario
 	}
 }
 
@@ -104,7 +104,7 @@ func (o *outages) outage(node int, over <-chan struct{}) {
 	o.mended = true
 }
 
-// end makes the set whole again.
+// end waits until all nodes are running again.
 func (o *outages) end() {
 	o.mu.Lock()
 	if o.over != nil {
@@ -115,9 +115,9 @@ func (o *outages) end() {
 	o.wg.Wait()
 }
 
-// TestCassandra_ThreeNodes_OneDiesUnderTheProtocol runs the message store's contract, and
-// the protocol on it, while nodes are killed and come back, one at a time: a quorum is there
-// all the time, so nothing may fail. Buckets are so small that every story crosses some.
+// TestCassandra_ThreeNodes_OneDiesUnderTheProtocol runs the conformance suite for the message store
+// and the commit protocol while nodes are killed and restarted one at a time. A quorum is always
+// available, so no call may fail. Buckets are small enough that every scenario spans several.
 func TestCassandra_ThreeNodes_OneDiesUnderTheProtocol(t *testing.T) {
 	cfg, n := threeNodes(t)
 	makeKeyspace(t, cfg)
@@ -130,13 +130,13 @@ func TestCassandra_ThreeNodes_OneDiesUnderTheProtocol(t *testing.T) {
 	})
 	o.end()
 	if o.kills < killsMax && !t.Failed() {
-		t.Errorf("%d nodes were killed, want %d: too little was shown", o.kills, killsMax)
+		t.Errorf("only %d nodes were killed, want %d", o.kills, killsMax)
 	}
 }
 
-// TestCassandra_ThreeNodes_QuorumLost: without a quorum every call ends within its
-// deadline and none says that it is done; with it back the same client goes on, and
-// what it was told is kept is there.
+// TestCassandra_ThreeNodes_QuorumLost checks that without a quorum every call fails within its
+// deadline. Once the quorum is restored, the same client recovers and acknowledged writes are
+// intact.
 func TestCassandra_ThreeNodes_QuorumLost(t *testing.T) {
 	cfg, n := threeNodes(t)
 	makeKeyspace(t, cfg)
@@ -149,7 +149,7 @@ func TestCassandra_ThreeNodes_QuorumLost(t *testing.T) {
 		t.Fatal(err)
 	}
 	for node := 2; node <= 3; node++ {
-		defer func() { // whatever fails, the set is whole afterwards
+		defer func() { // restart the node even if the test fails
 			if err := n.do("start", node); err != nil {
 				t.Error(err)
 			}
@@ -158,8 +158,7 @@ func TestCassandra_ThreeNodes_QuorumLost(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// The first calls meet nodes that nobody knows to be gone, later ones a coordinator
-	// that knows.
+	// The first calls run before the coordinator detects the dead nodes, the later ones after.
 	for round := range 5 {
 		for name, call := range calls(db, tok, round) {
 			const most = 3 * time.Second
@@ -171,10 +170,10 @@ func TestCassandra_ThreeNodes_QuorumLost(t *testing.T) {
 				t.Errorf("%s without a quorum: %v; want kind unavailable or unknown", name, err)
 			}
 			if problem.RetryAfterSeconds(err) == 0 {
-				t.Errorf("%s does not say when to come back: %v", name, err)
+				t.Errorf("%s returned no retry delay: %v", name, err)
 			}
 			if took := time.Since(begin); took > most+time.Second {
-				t.Errorf("%s took %v, with %v to end", name, took, most)
+				t.Errorf("%s took %v with a timeout of %v", name, took, most)
 			}
 		}
 	}
@@ -185,21 +184,20 @@ func TestCassandra_ThreeNodes_QuorumLost(t *testing.T) {
 	}
 	back := time.Now()
 	next := write(ref, tok, 2, posts(4, 1, now, "next"))
-	await(t, func() bool { return db.Log().Append(t.Context(), ref.Shard(), tok, next) == nil }, "the quorum to be back")
-	t.Logf("served again %v after the nodes did", time.Since(back).Round(time.Millisecond))
+	await(t, func() bool { return db.Log().Append(t.Context(), ref.Shard(), tok, next) == nil }, "the quorum to be restored")
+	t.Logf("the client recovered %v after the nodes", time.Since(back).Round(time.Millisecond))
 	rows, err := db.Log().Tail(t.Context(), ref, 1, 10)
 	if err != nil || len(rows) != 4 {
 		t.Fatalf("afterwards the log has %d rows, %v; want 4", len(rows), err)
 	}
 	for i, c := range kept {
 		if string(rows[i].Blob) != string(c.Append(nil)) {
-			t.Errorf("rev %d is another than what was acknowledged", c.Rev)
+			t.Errorf("rev %d differs from the acknowledged write", c.Rev)
 		}
 	}
 }
 
-// calls are one of each kind. The rows are those that are there: a lost write of
-// them must not matter.
+// calls returns one call of each kind. Whether their writes are applied must not affect the test.
 func calls(db *cassandra.DB, tok topology.Token, round int) map[string]func(context.Context) error {
 	same := posts(1, 3, time.UnixMilli(1), "kept")
 	return map[string]func(context.Context) error{
@@ -226,7 +224,7 @@ func calls(db *cassandra.DB, tok topology.Token, round int) map[string]func(cont
 	}
 }
 
-// dying is the way to nodes of which the first dies as it is asked.
+// dying is a dialer whose first connection is reset when it is read, as if the node had crashed.
 type dying struct {
 	net.Dialer
 
@@ -256,6 +254,6 @@ func TestCassandra_StartsWhileANodeDies(t *testing.T) {
 		t.Error(err)
 	}
 	if !way.asked.Load() {
-		t.Error("no node was asked")
+		t.Error("no node was dialed")
 	}
 }

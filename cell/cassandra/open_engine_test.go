@@ -29,7 +29,7 @@ func openTest(t *testing.T, cfg cassandra.Config) *cassandra.DB {
 	return db
 }
 
-// Many processes of a new cell start at once: each serves, and each step was run
+// When several processes of a new cell start concurrently, all succeed and each migration runs
 // once.
 func TestCassandra_Open_FirstStartsAtOnce(t *testing.T) {
 	cfg := config(t)
@@ -65,16 +65,16 @@ func TestCassandra_Open_FirstStartsAtOnce(t *testing.T) {
 		}
 	}
 	if err := cassandra.Check(t.Context(), cfg); err != nil {
-		t.Errorf("Check of what Open has made: %v", err)
+		t.Errorf("Check of the schema created by Open: %v", err)
 	}
 	db := openTest(t, cfg)
 	n := 0
 	if err := db.Session().Query("SELECT count(*) FROM schema_version").Scan(&n); err != nil || n != 1 {
-		t.Errorf("%d steps are noted, %v; want 1", n, err)
+		t.Errorf("%d migrations are recorded, %v; want 1", n, err)
 	}
 }
 
-// A process whose order to let go of the lock was lost holds up nobody: the tables are there.
+// A schema lock whose release was lost does not block other processes once the tables exist.
 func TestCassandra_Open_TablesAreMadeAndTheLockIsHeld(t *testing.T) {
 	cfg := keyspace(t)
 	first := openTest(t, cfg)
@@ -84,7 +84,7 @@ func TestCassandra_Open_TablesAreMadeAndTheLockIsHeld(t *testing.T) {
 			t.Fatalf("%s: %v", cql, err)
 		}
 	}
-	exec("DELETE FROM schema_version WHERE step = 1") // as seen by who comes while they are made
+	exec("DELETE FROM schema_version WHERE step = 1") // simulate a migration in progress
 	exec("INSERT INTO schema_lock (id, holder) VALUES (1, uuid()) IF NOT EXISTS USING TTL 180")
 	opened := make(chan error, 1)
 	go func() {
@@ -96,7 +96,7 @@ func TestCassandra_Open_TablesAreMadeAndTheLockIsHeld(t *testing.T) {
 	}()
 	select {
 	case err := <-opened:
-		t.Fatalf("opened while the tables were made: %v", err)
+		t.Fatalf("Open returned during the migration: %v", err)
 	case <-time.After(3 * time.Second):
 	}
 	exec("INSERT INTO schema_version (step, name) VALUES (1, '0001_tables')")
@@ -106,11 +106,11 @@ func TestCassandra_Open_TablesAreMadeAndTheLockIsHeld(t *testing.T) {
 			t.Error(err)
 		}
 	case <-time.After(time.Minute):
-		t.Error("still waits for the lock, a minute after the tables were made")
+		t.Error("Open is still waiting for the lock a minute after the migration finished")
 	}
 }
 
-// One broken thing at a time: Check names it and the way out, and Open refuses.
+// For each misconfiguration, Check reports the cause and the remedy, and Open fails.
 func TestCassandra_Check_NamesWhatIsWrong(t *testing.T) {
 	cfg := keyspace(t)
 	db := openTest(t, cfg)
@@ -118,7 +118,7 @@ func TestCassandra_Check_NamesWhatIsWrong(t *testing.T) {
 		t.Helper()
 		q := db.Session().Query(strings.ReplaceAll(cql, "KS", cfg.Keyspace)).Consistency(gocql.Quorum)
 		var err error
-		for range 5 { // a change of the schema may take longer than an attempt
+		for range 5 { // a schema change may exceed the attempt timeout
 			if err = q.Exec(); err == nil || !strings.Contains(err.Error(), "no response") {
 				break
 			}
@@ -172,7 +172,7 @@ func TestCassandra_Check_NamesWhatIsWrong(t *testing.T) {
 		},
 		{
 			name: "missing table", want: "no table dedupe, though its migration was run", kind: problem.Invalid,
-			do: "DROP TABLE dedupe", // the last: it stays away
+			do: "DROP TABLE dedupe", // must be last, because it is not undone
 		},
 	} {
 		if c.do != "" {
@@ -184,7 +184,7 @@ func TestCassandra_Check_NamesWhatIsWrong(t *testing.T) {
 		}
 		want := strings.ReplaceAll(c.want, "KS", cfg.Keyspace)
 		if err := cassandra.Check(t.Context(), wrong); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: Check says %v; want %q in it", c.name, err, want)
+			t.Errorf("%s: Check returned %v; want it to contain %q", c.name, err, want)
 		}
 		opened, err := cassandra.Open(t.Context(), wrong, "eu-1", nil, nil)
 		if err == nil || problem.KindOf(err) != c.kind {
@@ -196,13 +196,13 @@ func TestCassandra_Check_NamesWhatIsWrong(t *testing.T) {
 		if c.undo != "" {
 			exec(c.undo)
 			if err := cassandra.Check(t.Context(), cfg); err != nil {
-				t.Errorf("%s, mended: %v", c.name, err)
+				t.Errorf("%s, after the fix: %v", c.name, err)
 			}
 		}
 	}
 }
 
-// A node that is away is a fault for who checks, and none for who starts.
+// An unreachable node makes Check fail, but not Open.
 func TestCassandra_Open_WithoutOneOfItsHosts(t *testing.T) {
 	cfg := keyspace(t)
 	cfg.Hosts = append([]string{"127.0.0.1:1"}, cfg.Hosts...)

@@ -43,7 +43,7 @@ func forget(ctx context.Context, store any, in *instance, ch topology.ChannelRef
 	return store.(purge.Channels).ForgetChannel(ctx, in.own(ch))
 }
 
-// each names the instance's own channels.
+// each calls found for every channel of the instance.
 func each(ctx context.Context, store any, in *instance, found func(topology.ChannelRef) error) error {
 	return store.(purge.Channels).EachChannel(ctx, func(ref topology.ChannelRef) error {
 		name, ours := strings.CutPrefix(string(ref.Workspace), fmt.Sprint(in.n, "-"))
@@ -55,7 +55,7 @@ func each(ctx context.Context, store any, in *instance, found func(topology.Chan
 	})
 }
 
-// TestForget runs the contract of purge, in buckets of which a channel has many.
+// TestForget runs the purge conformance suite with many buckets per channel.
 func TestForget(t *testing.T) {
 	cfg := keyspace(t)
 	const rows = 256
@@ -73,7 +73,7 @@ func TestForget(t *testing.T) {
 	})
 }
 
-// forgetAll is what a cell does, the log first.
+// forgetAll purges a channel from both stores, the log first, as a cell does.
 func forgetAll(t *testing.T, in *instance, ref topology.ChannelRef) {
 	t.Helper()
 	for _, store := range []any{in.db.Log(), in.db.History()} {
@@ -83,7 +83,7 @@ func forgetAll(t *testing.T, in *instance, ref topology.ChannelRef) {
 	}
 }
 
-// thread is a channel of a message and replies to it.
+// thread returns the changes for one message and its replies.
 func thread(replies int) []change.Change {
 	cs := []change.Change{{Rev: 1, Kind: change.Message, TS: 1, Author: "Uann", ID: change.NewID(1, 7, 1, 0), Seq: 1, HeadSeq: 1, Text: "who is in?"}}
 	for i := range replies {
@@ -103,8 +103,8 @@ func rowsOf(cs []change.Change) []msglog.Row {
 	return rows
 }
 
-// TestForget_LateHistory has another process derive, after a channel was forgotten, what
-// it had read from the log before: replies to a message that history had none of.
+// TestForget_LateHistory purges a channel and then has another process apply changes that it read
+// from the log earlier: the first replies to a message.
 func TestForget_LateHistory(t *testing.T) {
 	cfg := keyspace(t)
 	one, err := newInstance(cfg, 16)
@@ -134,7 +134,7 @@ func TestForget_LateHistory(t *testing.T) {
 	}
 	for _, store := range []any{one.db.Log(), one.db.History()} {
 		if err := each(t.Context(), store, one, func(ref topology.ChannelRef) error {
-			t.Errorf("%T has something of %v", store, ref)
+			t.Errorf("%T still has data of %v", store, ref)
 			return nil
 		}); err != nil {
 			t.Error(err)
@@ -142,7 +142,8 @@ func TestForget_LateHistory(t *testing.T) {
 	}
 }
 
-// TestForget_CutOff ends a call at any of its requests, and has the next one do the rest.
+// TestForget_CutOff interrupts a purge at successive points and checks that the next call completes
+// it.
 func TestForget_CutOff(t *testing.T) {
 	cfg := keyspace(t)
 	in, err := newInstance(cfg, 16)
@@ -171,7 +172,7 @@ func TestForget_CutOff(t *testing.T) {
 		forgetAll(t, in, ref)
 		for _, store := range []any{in.db.Log(), in.db.History()} {
 			if err := each(t.Context(), store, in, func(left topology.ChannelRef) error {
-				t.Fatalf("cut off after %v, %T has something of %v", limit, store, left)
+				t.Fatalf("interrupted after %v: %T still has data of %v", limit, store, left)
 				return nil
 			}); err != nil {
 				t.Fatal(err)
@@ -183,8 +184,8 @@ func TestForget_CutOff(t *testing.T) {
 	}
 }
 
-// BenchmarkForget is how long it takes to forget a channel of 100,000 messages, every
-// tenth with a reply, and 1,000 channels of 20. Each is done once: -benchtime 1x.
+// BenchmarkForget measures purging one channel of 100,000 messages, every tenth with a reply, and
+// 1,000 channels of 20. Run it with -benchtime 1x.
 func BenchmarkForget(b *testing.B) {
 	for _, c := range []struct{ channels, messages int }{{1, 100_000}, {1000, 20}} {
 		b.Run(fmt.Sprintf("%dx%d", c.channels, c.messages), func(b *testing.B) {
@@ -205,7 +206,7 @@ func BenchmarkForget(b *testing.B) {
 	}
 }
 
-// benchFill fills channels side by side.
+// benchFill fills channels concurrently.
 func benchFill(b *testing.B, db *cassandra.DB, channels, messages int) {
 	b.Helper()
 	var all errgroup.Group

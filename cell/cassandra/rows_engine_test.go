@@ -21,7 +21,7 @@ import (
 
 var ref = topology.ChannelRef{Place: topology.Place{Workspace: "W1", Generation: 1}, Channel: "C1"}
 
-// posts are n messages from a rev on.
+// posts returns n messages starting at rev from.
 func posts(from topology.Rev, n int, at time.Time, text string) []change.Change {
 	out := make([]change.Change, n)
 	for i := range out {
@@ -51,14 +51,14 @@ func raise(tb testing.TB, s msglog.Store, from topology.Token) topology.Token {
 	return from + 1
 }
 
-// All 128 fences move in one call, and none of a call whose claims are all late.
+// One call raises all 128 fences. A call whose claims are all stale raises none.
 func TestCassandra_Raise_AWholeCell(t *testing.T) {
 	db := openTest(t, keyspace(t))
 	claims := make([]msglog.Claim, topology.Shards)
 	for i := range claims {
 		claims[i].Shard = topology.Shard(i)
 	}
-	for _, owner := range []topology.ServerID{"a", "b"} { // b comes too late for all
+	for _, owner := range []topology.ServerID{"a", "b"} { // all of b's claims are stale
 		fs, err := db.Log().Raise(t.Context(), owner, claims)
 		if err != nil || len(fs) != topology.Shards {
 			t.Fatalf("Raise: %d fences, %v", len(fs), err)
@@ -78,8 +78,8 @@ func TestCassandra_Raise_AWholeCell(t *testing.T) {
 	}
 }
 
-// Old buckets go once they are derived and out of the retention, not before, and
-// nothing that comes late is stored there.
+// A bucket is dropped only once it is derived and past retention. Late writes to a dropped bucket
+// are discarded.
 func TestCassandra_Trim(t *testing.T) {
 	const rows = 4
 	cfg := keyspace(t)
@@ -123,12 +123,12 @@ func TestCassandra_Trim(t *testing.T) {
 	old := now.Add(-31 * 24 * time.Hour)
 	cs := post(1, 10, old)
 	cs = append(cs, post(11, 4, now.Add(-29*24*time.Hour))...) // buckets 2 and 3
-	derive(cs, 5)                                              // bucket 0 may go, bucket 1 is not emitted
-	post(15, 1, now)                                           // the last of bucket 3: looks for old ones
-	await(t, func() bool { return len(left()) == 12 }, "bucket 0 to go")
+	derive(cs, 5)                                              // bucket 0 can be dropped; bucket 1 is not emitted yet
+	post(15, 1, now)                                           // filling bucket 3 triggers a trim
+	await(t, func() bool { return len(left()) == 12 }, "bucket 0 to be dropped")
 	derive(posts(15, 1, now, "text"), 15)
-	post(16, 4, now) // bucket 1 may go; bucket 2 has young changes
-	await(t, func() bool { return len(left()) == 12 }, "bucket 1 to go")
+	post(16, 4, now) // bucket 1 can be dropped; bucket 2 has recent changes
+	await(t, func() bool { return len(left()) == 12 }, "bucket 1 to be dropped")
 	if err := db.Log().Append(t.Context(), ref.Shard(), tok, write(ref, tok, 1, posts(1, 3, old, "late"))); err != nil {
 		t.Fatal(err)
 	}
@@ -142,11 +142,11 @@ func TestCassandra_Trim(t *testing.T) {
 		t.Errorf("the log begins with rev %d, %v", oldest, err)
 	}
 	if got, err := db.Log().Tail(t.Context(), ref, oldest, 100); err != nil || len(got) != 12 || got[0].Rev != oldest {
-		t.Errorf("Tail of what is left: %d rows, %v", len(got), err)
+		t.Errorf("Tail after trimming: %d rows, %v", len(got), err)
 	}
 }
 
-// An import's changes are old when they come.
+// Newly imported changes are not trimmed, although their timestamps are old.
 func TestCassandra_TrimLeavesAnImport(t *testing.T) {
 	const rows = 4
 	cfg := keyspace(t)
@@ -159,7 +159,7 @@ func TestCassandra_TrimLeavesAnImport(t *testing.T) {
 	imported.Channel, other.Channel = topology.ChannelID(ids.New(ids.Channel)), "C2"
 	tokens := map[topology.Shard]topology.Token{}
 	long := time.Now().Add(-20 * 365 * 24 * time.Hour)
-	for _, ch := range []topology.ChannelRef{imported, other} { // the trimmer looks at one after the other
+	for _, ch := range []topology.ChannelRef{imported, other} { // the trimmer processes them in order
 		fs, err := db.Log().Raise(t.Context(), "me", []msglog.Claim{{Shard: ch.Shard(), From: tokens[ch.Shard()]}})
 		if err != nil {
 			t.Fatal(err)
@@ -183,13 +183,13 @@ func TestCassandra_TrimLeavesAnImport(t *testing.T) {
 	await(t, func() bool {
 		got, err := db.Log().Tail(t.Context(), other, 1, 1)
 		return err == nil && len(got) == 0
-	}, "an old channel's first bucket to go")
+	}, "an old channel's first bucket to be dropped")
 	if got, err := db.Log().Tail(t.Context(), imported, 1, 100); err != nil || len(got) != 14 {
-		t.Errorf("of 14 changes of an import %d are left, %v", len(got), err)
+		t.Errorf("%d of 14 imported changes remain, %v", len(got), err)
 	}
 }
 
-// await waits for what happens in the background.
+// await polls ok until it returns true, and fails the test on timeout.
 func await(t *testing.T, ok func() bool, what string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
@@ -200,13 +200,13 @@ func await(t *testing.T, ok func() bool, what string) {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			t.Fatalf("waited in vain for %s", what)
+			t.Fatalf("timed out waiting for %s", what)
 		}
 	}
 }
 
-// A write of an owner that was cut off is dead in whatever later bucket it comes to
-// lie, also when the log reaches that bucket long after.
+// A fenced owner's write is ignored in any later bucket, even if the log reaches that bucket much
+// later.
 func TestCassandra_LateWritesInLaterBuckets(t *testing.T) {
 	const rows = 4
 	cfg := keyspace(t)
@@ -251,8 +251,8 @@ func TestCassandra_LateWritesInLaterBuckets(t *testing.T) {
 	}
 }
 
-// The longest change there may be is stored, many of them in one call, and what is
-// longer is refused before anything is written.
+// One call can store several changes of the maximum size. A larger change is rejected before
+// anything is written.
 func TestCassandra_LongChanges(t *testing.T) {
 	db := openTest(t, keyspace(t))
 	s := db.Log()
@@ -270,14 +270,14 @@ func TestCassandra_LongChanges(t *testing.T) {
 	}
 	err = s.Append(t.Context(), ref.Shard(), tok, []msglog.Write{{Channel: ref, Rows: []msglog.Row{row(6, 10), row(7, 3<<20+1)}}})
 	if !problem.Is(err, problem.TooLarge) {
-		t.Errorf("a longer one: %v; want kind too_large", err)
+		t.Errorf("oversized change: %v; want kind too_large", err)
 	}
 	if got, err := s.Tail(t.Context(), ref, 6, 10); err != nil || len(got) != 0 {
-		t.Errorf("something of the refused call is there: %d rows, %v", len(got), err)
+		t.Errorf("the rejected call wrote %d rows, %v", len(got), err)
 	}
 }
 
-// A page for which everything is asked: pages over many buckets, from any end.
+// Pages can span many buckets, in either direction.
 func TestCassandra_Page_ManyBuckets(t *testing.T) {
 	const n = 150
 	cfg := keyspace(t)

@@ -12,8 +12,8 @@ import (
 	"parley/internal/credential/credentialtest"
 )
 
-// TestCassandra_TLS: our side of it, at a proxy in front of a node, which has none.
-// Check speaks to the named nodes only, by the address they are named by.
+// TestCassandra_TLS tests the client's TLS against a proxy in front of a plaintext node. Check
+// connects only to the configured addresses.
 func TestCassandra_TLS(t *testing.T) {
 	ca, other := credentialtest.New(t), credentialtest.New(t)
 	node, _, _ := strings.Cut(os.Getenv("PARLEY_TEST_CASSANDRA"), ",")
@@ -22,7 +22,7 @@ func TestCassandra_TLS(t *testing.T) {
 	cfg.CAFile, cfg.CertFile, cfg.KeyFile = files.CA, files.Cert, files.Key
 	cfg.Hosts = []string{ca.Front("127.0.0.1:0", node)}
 	if err := cassandra.Check(t.Context(), cfg); err != nil {
-		t.Fatalf("what is right: %v", err)
+		t.Fatalf("valid config: %v", err)
 	}
 	_, port, _ := net.SplitHostPort(cfg.Hosts[0])
 	for name, edit := range map[string]func(*cassandra.Config){
@@ -38,7 +38,7 @@ func TestCassandra_TLS(t *testing.T) {
 			edit(&bad)
 			err := cassandra.Check(t.Context(), bad)
 			if err == nil || !strings.Contains(err.Error(), bad.Hosts[0]) || !strings.Contains(err.Error(), "_file") {
-				t.Errorf("Check says %v", err)
+				t.Errorf("Check returned %v", err)
 			}
 			t.Log(err)
 		})

@@ -52,7 +52,7 @@ func TestCodec_RoundTrip(t *testing.T) {
 		front := []byte("front")
 		b := c.Append(front)
 		if !bytes.HasPrefix(b, front) {
-			t.Fatal("Append changed what was there")
+			t.Fatal("Append overwrote the prefix")
 		}
 		got, err := change.Decode(b[len(front):])
 		if err != nil {
@@ -81,11 +81,11 @@ func TestCodec_DamageIsRefused(t *testing.T) {
 	whole := sample().Append(nil)
 	for n := range whole {
 		if _, err := change.Decode(whole[:n]); err == nil {
-			t.Errorf("cut to %d of %d bytes: no error", n, len(whole))
+			t.Errorf("truncated to %d of %d bytes: no error", n, len(whole))
 		}
 	}
 	if _, err := change.Decode(append(slices.Clone(whole), 0)); !problem.Is(err, problem.Internal) {
-		t.Errorf("a byte too many: %v", err)
+		t.Errorf("trailing byte: %v", err)
 	}
 	newer := slices.Clone(whole)
 	newer[0]++
@@ -106,10 +106,10 @@ func TestCodec_Bounds(t *testing.T) {
 		"bytes":   {Subjects: slices.Repeat([]topology.UserID{long[:255]}, 70_000)},
 	} {
 		if err := c.Check(); !problem.Is(err, problem.TooLarge) {
-			t.Errorf("%s: Check says %v; want kind too_large", name, err)
+			t.Errorf("%s: Check returned %v; want kind too_large", name, err)
 		}
 		if _, err := change.Decode(c.Append(nil)); err == nil {
-			t.Errorf("%s: Decode takes what Check refuses", name)
+			t.Errorf("%s: Decode accepted a change that Check rejects", name)
 		}
 	}
 	most := change.Change{Text: strings.Repeat("x", 1<<20), Subjects: slices.Repeat([]topology.UserID{"U01HF7YAT00000000000000000A"}, 100_000)}
@@ -117,15 +117,15 @@ func TestCodec_Bounds(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := change.Decode(most.Append(nil)); err != nil || !cmp.Equal(got, most) {
-		t.Fatalf("the largest change does not come back: %v", err)
+		t.Fatalf("the largest change does not round-trip: %v", err)
 	}
 }
 
-// A damaged count must not make a reader allocate for entries that can't be there.
+// A corrupt count must not make Decode allocate more entries than the input can hold.
 func TestCodec_AllocatesNoMoreThanIsThere(t *testing.T) {
-	b := []byte{1, 1, 1, 1, 2, 0, 0, 0, 0, 0, 0xff, 0xff, 0x03} // 65,535 mentions in no bytes
+	b := []byte{1, 1, 1, 1, 2, 0, 0, 0, 0, 0, 0xff, 0xff, 0x03} // claims 65,535 mentions but has no data
 	if n := testing.AllocsPerRun(10, func() { _, _ = change.Decode(b) }); n > 12 {
-		t.Fatalf("%v allocations to refuse %d bytes", n, len(b))
+		t.Fatalf("%v allocations to reject %d bytes", n, len(b))
 	}
 }
 
@@ -141,10 +141,10 @@ func FuzzDecode(f *testing.F) {
 			return
 		}
 		if again := c.Append(nil); !bytes.Equal(again, b) {
-			t.Fatalf("%x decodes to what encodes to %x", b, again)
+			t.Fatalf("%x re-encodes as %x", b, again)
 		}
 		if err := c.Check(); err != nil {
-			t.Fatalf("Decode takes what Check refuses: %v", err)
+			t.Fatalf("Decode accepted a change that Check rejects: %v", err)
 		}
 	})
 }
@@ -163,7 +163,7 @@ func TestID_RoundTrip(t *testing.T) {
 		if err != nil || got != want {
 			t.Fatalf("ParseID(%s) = %+v, %v; want %+v", id, got, err, want)
 		}
-		u, err := ulid.ParseStrict(string(id)) // others must find their ULIDs in it
+		u, err := ulid.ParseStrict(string(id)) // IDs must be valid ULIDs
 		if err != nil || u.Time() != uint64(want.MS) || u.String() != string(id) {
 			t.Fatalf("as a ULID %s is %v, %v", id, u, err)
 		}
@@ -199,14 +199,14 @@ func TestID_StrangersAreRefused(t *testing.T) {
 		"", "0", "01HF7YAT00000000010000000", "01HF7YAT00000000010000000AA", "01hf7yat00000000010000000a",
 		"80000000000000000000000001", "01HF7YAT0000000001000000IA", "01HF7YAT0000000001000000LA", "01HF7YAT0000000001000000OA",
 		"01HF7YAT0000000001000000UA", "01HF7YAT0000000001000000 A", "01HF7YAT000000000100000é0A",
-		"01HF7YAT000000000100000000", "01HF7YAT0000000001G0000000", // place 0
+		"01HF7YAT000000000100000000", "01HF7YAT0000000001G0000000", // seq or reply rev 0
 	} {
 		if p, err := change.ParseID(id); !problem.Is(err, problem.Invalid) {
 			t.Errorf("ParseID(%q) = %+v, %v; want kind invalid", id, p, err)
 		}
 	}
 	if id := change.NewID(math.MaxInt64, math.MaxUint64, math.MaxUint64, 0); len(id) != 26 || id[0] > '7' {
-		t.Errorf("an id out of what does not fit: %s", id)
+		t.Errorf("out-of-range input produced the invalid ID %s", id)
 	}
 }
 
@@ -217,7 +217,7 @@ func FuzzParseID(f *testing.F) {
 	f.Fuzz(func(t *testing.T, s string) {
 		p, err := change.ParseID(topology.MessageID(s))
 		if err == nil && string(change.NewID(p.MS, p.Number, p.Seq, p.ReplyRev)) != s {
-			t.Fatalf("%q parses to %+v, which is another id", s, p)
+			t.Fatalf("%q parses to %+v, which encodes to a different ID", s, p)
 		}
 	})
 }

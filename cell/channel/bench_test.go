@@ -10,7 +10,7 @@ import (
 	"parley/cell/channel"
 )
 
-// BenchmarkPost is 256 writers on 1,000 channels, followed by nobody.
+// BenchmarkPost measures 256 writers on 1,000 channels with no subscribers.
 func BenchmarkPost(b *testing.B) {
 	c := newCell(b)
 	c.start("cs-1")
@@ -30,7 +30,7 @@ func BenchmarkPost(b *testing.B) {
 	})
 }
 
-// BenchmarkImport is one channel's import in batches of 2,000, derived at the end.
+// BenchmarkImport measures importing one channel in batches of 2,000, including derivation.
 func BenchmarkImport(b *testing.B) {
 	c := newCell(b)
 	c.start("cs-1")

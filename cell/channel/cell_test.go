@@ -23,7 +23,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// waitMax is how long a test waits for what must come.
+// waitMax is the timeout for expected events.
 const waitMax = 20 * time.Second
 
 // cell is one cell's stores and channel servers.
@@ -41,7 +41,7 @@ type cell struct {
 func newCell(tb testing.TB) *cell {
 	tb.Helper()
 	clock := newClock()
-	db, err := pebbledb.Open(pebbledb.Config{Dir: tb.TempDir(), Now: clock.now}) // what is old is old by one clock
+	db, err := pebbledb.Open(pebbledb.Config{Dir: tb.TempDir(), Now: clock.now}) // the store and the servers share one clock
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -62,10 +62,10 @@ func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
 // running is one channel server of a cell.
 type running struct {
 	*channel.Server
-	kill func() // ends Run and waits for it
+	kill func() // stops Run and waits for it to return
 }
 
-// start runs a server; change may alter what it works on.
+// start runs a server. The alter functions may modify its config and dependencies.
 func (c *cell) start(id topology.ServerID, alter ...func(*channel.Config, *channel.Deps)) *running {
 	c.t.Helper()
 	cfg := channel.Default()
@@ -98,7 +98,7 @@ func (c *cell) start(id topology.ServerID, alter ...func(*channel.Config, *chann
 	select {
 	case <-ready:
 	case <-time.After(waitMax):
-		c.t.Fatalf("server %s did not get ready", id)
+		c.t.Fatalf("server %s did not become ready", id)
 	}
 	return &running{Server: s, kill: kill}
 }
@@ -112,7 +112,7 @@ func eventually(tb testing.TB, what string, ok func() bool) {
 	for !ok() {
 		select {
 		case <-deadline:
-			tb.Fatalf("not within %v: %s", waitMax, what)
+			tb.Fatalf("timed out after %v waiting for: %s", waitMax, what)
 		case <-tick.C:
 		}
 	}
@@ -126,7 +126,7 @@ func (c *cell) ctx() context.Context {
 
 var place = topology.Place{Workspace: "W1", Generation: 1}
 
-// channel makes a channel with members and its creation in the log.
+// channel creates a channel with the given members and logs its creation.
 func (c *cell) channel(n int, us ...topology.UserID) topology.ChannelRef {
 	c.t.Helper()
 	ref := topology.ChannelRef{Place: place, Channel: topology.ChannelID(fmt.Sprintf("C%d", n))}
@@ -161,8 +161,8 @@ func (c *cell) reply(ref topology.ChannelRef, root topology.MessageID, text stri
 	return m
 }
 
-// log is everything in a channel, as catch-up gives it, checked for invariant 2:
-// dense revs and seqs, rising times and ids.
+// logOf returns a channel's whole log through catch-up and checks invariant 2: contiguous revs and
+// seqs, and increasing timestamps and IDs.
 func (c *cell) logOf(ref topology.ChannelRef) []channel.Event {
 	c.t.Helper()
 	var all []channel.Event
@@ -181,7 +181,7 @@ func (c *cell) logOf(ref topology.ChannelRef) []channel.Event {
 	var id topology.MessageID
 	for i, e := range all {
 		if e.Rev != topology.Rev(i+1) {
-			c.t.Fatalf("%s: rev %d at place %d", ref.Channel, e.Rev, i+1)
+			c.t.Fatalf("%s: rev %d at position %d", ref.Channel, e.Rev, i+1)
 		}
 		if e.TS <= ts {
 			c.t.Fatalf("%s: rev %d is not later than the one before", ref.Channel, e.Rev)
@@ -194,10 +194,10 @@ func (c *cell) logOf(ref topology.ChannelRef) []channel.Event {
 			seq, id = e.Seq, e.ID
 		}
 		if e.Confirmed >= e.Rev {
-			c.t.Fatalf("%s: rev %d says that %d was confirmed before it", ref.Channel, e.Rev, e.Confirmed)
+			c.t.Fatalf("%s: rev %d has Confirmed %d, want an earlier rev", ref.Channel, e.Rev, e.Confirmed)
 		}
 		if e.HeadSeq != seq {
-			c.t.Fatalf("%s: rev %d says %d messages, not %d", ref.Channel, e.Rev, e.HeadSeq, seq)
+			c.t.Fatalf("%s: rev %d has HeadSeq %d, want %d", ref.Channel, e.Rev, e.HeadSeq, seq)
 		}
 	}
 	return all

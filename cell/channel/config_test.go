@@ -29,7 +29,7 @@ func TestConfig_FaultsAreListedTogether(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := channel.New(cfg, channel.Deps{}); err == nil || !strings.Contains(err.Error(), "directory") {
-		t.Errorf("without anything to work on: %v", err)
+		t.Errorf("New without dependencies: %v", err)
 	}
 }
 
@@ -53,11 +53,11 @@ func TestMetrics_LiveAsLongAsTheServer(t *testing.T) {
 		t.Errorf("counters %v", seen)
 	}
 	s.kill()
-	c.start("cs-1", with) // the same names again
+	c.start("cs-1", with) // registers the same metric names again
 }
 
-// The holder lives and does not see that another should own its shards: it has
-// its time, then they are taken.
+// If a live owner does not notice that it should hand over shards, the new owner takes them after
+// the grace period.
 func TestOwners_AStuckHolderHasItsGrace(t *testing.T) {
 	c := newCell(t)
 	const grace = 300 * time.Millisecond
@@ -71,8 +71,8 @@ func TestOwners_AStuckHolderHasItsGrace(t *testing.T) {
 	refs := c.channels(24)
 	began := time.Now()
 	b := c.start("cs-2", seeing("cs-1", "cs-2"))
-	eventually(t, "the second has its share", func() bool { return owned(b, refs) > 0 })
+	eventually(t, "the second server owns channels", func() bool { return owned(b, refs) > 0 })
 	if took := time.Since(began); took < grace {
-		t.Errorf("taken after %v", took)
+		t.Errorf("shards were taken over after only %v", took)
 	}
 }

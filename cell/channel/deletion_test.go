@@ -9,8 +9,8 @@ import (
 	"parley/internal/topology"
 )
 
-// A channel whose log has ended, and that the directory still has, can be deleted: by an
-// entry that knows nothing of the first one, whatever rev that was for, and wherever it comes.
+// If the log already ends in a deletion but the directory still has the channel, another deletion
+// succeeds, regardless of its key, its rev and the server that handles it.
 func TestMember_ADeletionOfWhatIsDeletedIsDone(t *testing.T) {
 	c := newCell(t)
 	first := c.start("cs-1")
@@ -26,7 +26,7 @@ func TestMember_ADeletionOfWhatIsDeletedIsDone(t *testing.T) {
 		t.Fatalf("%+v, %v", want, err)
 	}
 	if again, err := deletion("e3", 2); err != nil || again.Rev != want.Rev {
-		t.Errorf("while it is in memory: %+v, %v", again, err)
+		t.Errorf("while the channel is cached: %+v, %v", again, err)
 	}
 	c.derived(ref)
 	first.kill()
@@ -35,12 +35,12 @@ func TestMember_ADeletionOfWhatIsDeletedIsDone(t *testing.T) {
 		t.Errorf("at the next owner: %+v, %v", again, err)
 	}
 	if h := c.head(ref); h.Rev != want.Rev {
-		t.Errorf("the log goes on after its end: %+v", h)
+		t.Errorf("the log grew after the deletion: %+v", h)
 	}
 }
 
-// An owner that finds a deletion in the log closes the channel in time, as the one that wrote
-// it would have: else workers find in memory what the stores have forgotten.
+// An owner that recovers a deletion from the log schedules the channel to be closed, as the
+// previous owner would have. Otherwise workers could read purged data from its cache.
 func TestServer_ADeletedChannelIsClosedByTheNextOwner(t *testing.T) {
 	c := newCell(t)
 	first := c.start("cs-1")
@@ -54,5 +54,5 @@ func TestServer_ADeletedChannelIsClosedByTheNextOwner(t *testing.T) {
 	next := c.start("cs-2")
 	c.history.down.Store(false)
 	c.derived(ref)
-	eventually(t, "the channel waits to be closed", func() bool { return next.Ended() == 1 })
+	eventually(t, "the channel is scheduled to be closed", func() bool { return next.Ended() == 1 })
 }

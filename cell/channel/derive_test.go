@@ -13,7 +13,8 @@ import (
 	"parley/internal/topology"
 )
 
-// emitted is what a worker would make of the event log: each rev once, in order.
+// emitted returns the channel's revs in the event log as a worker sees them: deduplicated and in
+// order.
 func (c *cell) emitted(ref topology.ChannelRef) []topology.Rev {
 	c.t.Helper()
 	var revs []topology.Rev
@@ -55,11 +56,11 @@ func TestDerive_AnOutageDelaysAndLosesNothing(t *testing.T) {
 	for i := range 10 {
 		c.post(ref, "U1", fmt.Sprintf("message %d", i), "")
 	}
-	eventually(t, "history goes on", func() bool {
+	eventually(t, "history advances", func() bool {
 		m, err := c.history.Mark(c.ctx(), ref)
 		return err == nil && m.Applied == 11 && m.Emitted == 1
 	})
-	a.kill() // the next owner finds out what was not emitted
+	a.kill() // the next owner recovers the unemitted events
 	c.start("cs-2")
 	c.history.down.Store(true)
 	for i := range 10 {
@@ -108,11 +109,11 @@ func TestDerive_TooMuchInMemoryPostsAreRefused(t *testing.T) {
 	}
 	wantKind(t, err, problem.Unavailable)
 	if n < 40 || n > 60 { // twice 40 KB each: text and event
-		t.Errorf("refused after %d posts", n)
+		t.Errorf("rejected after %d posts", n)
 	}
 	c.history.down.Store(false)
 	c.derived(ref)
-	for range 100 { // what was counted is counted off
+	for range 100 { // the memory budget is released again
 		if _, err := c.cluster.Post(c.ctx(), post); err != nil {
 			t.Fatal(err)
 		}
@@ -120,21 +121,21 @@ func TestDerive_TooMuchInMemoryPostsAreRefused(t *testing.T) {
 	}
 }
 
-// applied waits until history has all of a channel.
+// applied waits until history has caught up with the channel's head.
 func (c *cell) applied(ref topology.ChannelRef) {
 	c.t.Helper()
 	head := c.head(ref)
-	eventually(c.t, "history has all", func() bool {
+	eventually(c.t, "history has caught up", func() bool {
 		m, err := c.history.Mark(c.ctx(), ref)
 		return err == nil && m.Applied == head.Rev
 	})
 }
 
-// postOnceKeepingUp posts. The owner counts what is derived a moment after history
-// shows it.
+// postOnceKeepingUp retries a post until it is accepted. The owner updates its lag shortly after
+// the changes appear in history.
 func (c *cell) postOnceKeepingUp(ref topology.ChannelRef, text string) {
 	c.t.Helper()
-	eventually(c.t, "the post is taken", func() bool {
+	eventually(c.t, "the post is accepted", func() bool {
 		_, err := c.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: text})
 		if err != nil && !problem.Is(err, problem.Unavailable) {
 			c.t.Fatal(err)
@@ -143,9 +144,9 @@ func (c *cell) postOnceKeepingUp(ref topology.ChannelRef, text string) {
 	})
 }
 
-// TestDerive_WithoutTheEventLogPostsGoOn: its outage costs neither posts nor memory,
-// however long. What it lacks is read from the message log afterwards, also by
-// another owner.
+// TestDerive_WithoutTheEventLogPostsGoOn checks that an event log outage of any length neither
+// blocks posts nor grows memory. Missing events are backfilled from the message log, even after a
+// failover.
 func TestDerive_WithoutTheEventLogPostsGoOn(t *testing.T) {
 	c := newCell(t)
 	small := func(cfg *channel.Config, _ *channel.Deps) {
@@ -161,7 +162,7 @@ func TestDerive_WithoutTheEventLogPostsGoOn(t *testing.T) {
 		c.applied(im)
 	}
 	text := strings.Repeat("x", 40_000)
-	for range 120 { // four times what may be in memory
+	for range 120 { // four times the memory limit
 		c.postOnceKeepingUp(ref, text)
 		c.applied(ref)
 	}
@@ -172,7 +173,7 @@ func TestDerive_WithoutTheEventLogPostsGoOn(t *testing.T) {
 		c.applied(ref)
 	}
 	if m, err := c.history.Mark(c.ctx(), ref); err != nil || m.Emitted > 1 {
-		t.Errorf("emitted %d, %v: the event log was not away", m.Emitted, err)
+		t.Errorf("emitted %d, %v: the event log should have been unavailable", m.Emitted, err)
 	}
 	c.events.down.Store(false)
 	c.derived(ref)
@@ -184,8 +185,8 @@ func TestDerive_WithoutTheEventLogPostsGoOn(t *testing.T) {
 	wantRevs(t, c.emitted(im), int(c.head(im).Rev))
 }
 
-// TestDerive_ManyChannelsWithoutTheEventLog: channels whose events wait are closed
-// like others, and opened again, and each event comes in order.
+// TestDerive_ManyChannelsWithoutTheEventLog checks that channels with pending events can be evicted
+// and reopened, and that their events arrive in order.
 func TestDerive_ManyChannelsWithoutTheEventLog(t *testing.T) {
 	c := newCell(t)
 	c.start("cs-1", func(cfg *channel.Config, _ *channel.Deps) { cfg.ChannelsMax = 64 })
@@ -250,14 +251,14 @@ func TestBeacons_TellWhatLiveEventsMayHaveLost(t *testing.T) {
 			})
 		}
 	}
-	eventually(t, "the post is told", tells(2, 1))
+	eventually(t, "a beacon announces the post", tells(2, 1))
 	c.history.down.Store(true)
 	c.post(ref, "U1", "y", "")
 	a.kill()
 	b := c.start("cs-2")
-	eventually(t, "the new owner tells of what it recovered", tells(3, 2))
+	eventually(t, "the new owner announces the recovered post", tells(3, 2))
 	c.history.down.Store(false)
-	eventually(t, "beacons go on when nothing changes", func() bool { return len(of()) > 20 })
+	eventually(t, "beacons continue while the shard is idle", func() bool { return len(of()) > 20 })
 	b.kill()
 	seen := map[topology.Token]uint64{}
 	for _, b := range of() {

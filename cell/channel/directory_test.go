@@ -13,7 +13,7 @@ import (
 	"parley/internal/topology"
 )
 
-// The cell's own directory and roster, in place of the tests' double.
+// This test uses the real directory and roster instead of the fake.
 func TestDirectory_RostersAndPostsMeet(t *testing.T) {
 	c := newCell(t)
 	d, err := directory.Open(c.ctx(), filepath.Join(t.TempDir(), "cell.db"), c.clock.now, quiet())

@@ -19,7 +19,7 @@ import (
 	"parley/internal/wire/markup"
 )
 
-// people is a cell's directory, as far as a channel server sees it.
+// people is a fake directory for channel servers.
 type people struct {
 	mu       sync.Mutex
 	closed   map[topology.Place]bool
@@ -60,7 +60,7 @@ func (d *people) close(p topology.Place) {
 	d.closed[p] = true
 }
 
-// copied has the place be copied to here, or served.
+// copied marks a workspace as being copied to this cell, or as open if still is false.
 func (d *people) copied(p topology.Place, still bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -116,14 +116,14 @@ func (d *people) UsersByName(_ context.Context, _ topology.Place, names []string
 	return out, nil
 }
 
-// gate holds back what passes until it is opened.
+// gate blocks callers until it is opened.
 type gate struct {
 	mu   sync.Mutex
 	shut chan struct{}
-	came chan struct{} // closed when somebody waits
+	came chan struct{} // closed when a caller blocks
 }
 
-// close makes the next ones wait; came is closed when the first does.
+// close blocks subsequent callers. The returned channel is closed when the first one arrives.
 func (g *gate) close() (came <-chan struct{}) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -140,7 +140,7 @@ func (g *gate) open() {
 	}
 }
 
-// except lets those pass that come during do; who waits goes on waiting.
+// except lets new callers through while do runs. Blocked callers stay blocked.
 func (g *gate) except(do func()) {
 	g.mu.Lock()
 	shut := g.shut
@@ -165,7 +165,7 @@ func (g *gate) pass() {
 	}
 }
 
-// slowLog is a message store whose appends can be held back.
+// slowLog is a message store whose appends can be blocked.
 type slowLog struct {
 	msglog.Store
 	appends gate
@@ -187,7 +187,7 @@ func (l *countedLog) Fences(ctx context.Context, of ...topology.Shard) ([]msglog
 	return l.Store.Fences(ctx, of...)
 }
 
-// lossyLog is a message store that does what it is asked and loses the answer.
+// lossyLog is a message store that applies appends but can lose the response.
 type lossyLog struct {
 	msglog.Store
 	lossy atomic.Bool
@@ -201,8 +201,7 @@ func (l *lossyLog) Append(ctx context.Context, s topology.Shard, t topology.Toke
 	return err
 }
 
-// flakyLog is a message store of which many a call fails, before it did anything
-// or after it did all.
+// flakyLog is a message store whose calls often fail, either before or after they are applied.
 type flakyLog struct {
 	msglog.Store
 	calls atomic.Int64
@@ -254,14 +253,13 @@ func (l *flakyLog) Dirty(ctx context.Context, s topology.Shard) (chs []topology.
 	return chs, err
 }
 
-// heldHistory is a history store whose Apply can be made to fail, and whose
-// answers can be held back.
+// heldHistory is a history store that can fail Apply and block reads.
 type heldHistory struct {
 	history.Store
 	down    atomic.Bool
-	looks   atomic.Int64 // for keys
-	deduped gate         // behind a look for a key
-	pages   gate         // before a page is read
+	looks   atomic.Int64 // idempotency key lookups
+	deduped gate         // blocks after a key lookup
+	pages   gate         // blocks before a page read
 }
 
 func (h *heldHistory) Deduped(ctx context.Context, ch topology.ChannelRef, u topology.UserID, key string, now time.Time) (history.Deduped, bool, error) {
@@ -308,7 +306,7 @@ func (e *heldEvents) AppendAll(ctx context.Context, entries []eventlog.Entry) er
 	return e.Log.(eventlog.Joiner).AppendAll(ctx, entries)
 }
 
-// listener records what a gateway would get.
+// listener records the events and beacons that a gateway would receive.
 type listener struct {
 	mu      sync.Mutex
 	events  map[topology.ChannelID][]router.Event
@@ -337,7 +335,7 @@ func (l *listener) Deliver(ms []router.Message) {
 	}
 }
 
-// eventOf is the event of a message, which the bus hands over as it is or encoded.
+// eventOf returns the event in m, decoding it if necessary.
 func eventOf(m router.Message) (router.Event, error) {
 	if m.Event != nil {
 		return *m.Event, nil
@@ -359,7 +357,7 @@ func (l *listener) told() []router.Beacon {
 	return slices.Clone(l.beacons)
 }
 
-// clock is the tests' time of messages.
+// clock is a fake clock for message timestamps.
 type clock struct{ us atomic.Int64 }
 
 func newClock() *clock {

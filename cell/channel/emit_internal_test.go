@@ -19,8 +19,7 @@ func changesOf(from, to topology.Rev) (cs []change.Change) {
 	return cs
 }
 
-// What is known of a channel's changes has no gap: what does not follow is read from
-// the log when its turn comes.
+// Cached event summaries are contiguous. Changes after a gap are read from the log later.
 func TestEmission_RemembersWhatFollows(t *testing.T) {
 	e := &eventBacklog{done: 10, upTo: 10}
 	e.addSummaries(changesOf(9, 12)) // the first two are emitted already

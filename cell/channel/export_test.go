@@ -1,6 +1,6 @@
 package channel
 
-// Ended is how many deleted channels wait to be closed.
+// Ended returns the number of deleted channels that are waiting to be closed.
 func (s *Server) Ended() (n int) {
 	for i := range s.held {
 		if sh := s.held[i].Load(); sh != nil {

@@ -22,8 +22,8 @@ func (c *cell) importing(n int) topology.ChannelRef {
 	return ref
 }
 
-// old makes messages n+1 … n+count of an import; every tenth from the third on
-// replies to message 1.
+// old returns messages n+1 to n+count of an import. Every tenth, starting with the third, is a
+// reply to message 1.
 func old(c *cell, n, count int) []channel.Imported {
 	base := c.clock.now().Add(-1000 * time.Hour).UnixMicro()
 	ms := make([]channel.Imported, count)
@@ -50,11 +50,11 @@ func TestImport_KeepsTimesAndLandsOnce(t *testing.T) {
 	wantKind(t, err, problem.Conflict)
 	_, err = send(1500, 10)
 	wantKind(t, err, problem.Conflict)
-	a.kill() // the importer goes on where the head says, at another owner
+	a.kill() // the importer resumes from the head on another owner
 	c.start("cs-2")
 	at := channel.ImportedAt(c.head(ref).Rev)
 	if at != 1000 {
-		t.Fatalf("%d are in", at)
+		t.Fatalf("%d messages were imported", at)
 	}
 	if n, err := send(1000, 2000); err != nil || n != 3000 {
 		t.Fatalf("%d, %v", n, err)
@@ -113,7 +113,7 @@ func TestImport_WhatIsRefused(t *testing.T) {
 		}
 	}
 	if h := c.head(ref); h.Rev != 1 {
-		t.Errorf("something of a refused batch is in: %+v", h)
+		t.Errorf("a rejected batch was partly applied: %+v", h)
 	}
 }
 
@@ -129,7 +129,7 @@ func TestMember_IsInOrderWithPosts(t *testing.T) {
 	if err != nil || in.Rev != 3 || in.HeadSeq != 1 {
 		t.Fatalf("%+v, %v", in, err)
 	}
-	c.post(ref, "U2", "thanks", "e1") // another kind of key
+	c.post(ref, "U2", "thanks", "e1") // post keys and membership keys do not collide
 	again, err := c.cluster.Member(c.ctx(), join)
 	if err != nil || again.Rev != in.Rev || again.HeadSeq != 1 {
 		t.Errorf("the repeated change is %+v, %v", again, err)

@@ -9,8 +9,8 @@ import (
 	"parley/cell/history"
 )
 
-// TestPastKeys_ForgetNoneThatCounts: a key a minute for a week, and after each all keys
-// of the last day are known.
+// TestPastKeys_ForgetNoneThatCounts adds one key per minute for a week and checks after each that
+// the last day's keys are retained.
 func TestPastKeys_ForgetNoneThatCounts(t *testing.T) {
 	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	at := func(i int) time.Time { return start.Add(time.Duration(i) * time.Minute) }
@@ -22,11 +22,11 @@ func TestPastKeys_ForgetNoneThatCounts(t *testing.T) {
 		p.add(key(i), at(i).UnixMicro())
 		now := at(i + 1)
 		if ok := p.isNew(key(-i-1), now); ok != (i+1 >= day) {
-			t.Fatalf("after %v without the keys before: a new key is new: %v", now.Sub(start), ok)
+			t.Fatalf("%v after starting without earlier keys: isNew(unused key) = %v", now.Sub(start), ok)
 		}
 		for back := 0; back < min(i, day); back += 97 {
 			if p.isNew(key(i-back), now) {
-				t.Fatalf("at %d, key %d is forgotten", i, i-back)
+				t.Fatalf("at minute %d, key %d was lost", i, i-back)
 			}
 		}
 		most = max(most, p.bytes)
@@ -38,12 +38,12 @@ func TestPastKeys_ForgetNoneThatCounts(t *testing.T) {
 		p.grow(at(7 * day).UnixMicro())
 	}
 	if p.isNew(key(-1), at(7*day)) {
-		t.Error("keys were let go, and a new one is still said to be new")
+		t.Error("isNew returned true after keys were evicted")
 	}
 }
 
-// TestPastKeys_LearnOnlyWhatIsWhole: a page that is cut short, or that came while keys
-// were let go, makes no key new.
+// TestPastKeys_LearnOnlyWhatIsWhole checks that no key is reported as new after loading a truncated
+// page or a page during which keys were evicted.
 func TestPastKeys_LearnOnlyWhatIsWhole(t *testing.T) {
 	now := time.Date(2026, 1, 2, 0, 0, 0, 0, time.UTC)
 	page := make([]change.Change, 9)
@@ -67,10 +67,10 @@ func TestPastKeys_LearnOnlyWhatIsWhole(t *testing.T) {
 		}
 		p.addPage(10, 1, c.cs)
 		if got := p.isNew(keyID{"U1", "new"}, now); got != c.isNew {
-			t.Errorf("%s: a new key is new: %v", name, got)
+			t.Errorf("%s: isNew(unused key) = %v", name, got)
 		}
 		if p.isNew(keyID{"U1", "3"}, now) {
-			t.Errorf("%s: a key that was used is new", name)
+			t.Errorf("%s: a used key is reported as new", name)
 		}
 	}
 }

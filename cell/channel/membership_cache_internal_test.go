@@ -14,15 +14,15 @@ import (
 
 var rollRef = topology.ChannelRef{Place: topology.Place{Workspace: "W1", Generation: 1}, Channel: "C1"}
 
-// entry is a change of membership on its way from the directory to the log.
+// moveOf is a membership change that is in the directory but not yet in the log.
 type moveOf struct {
 	kind change.Kind
 	user topology.UserID
 }
 
-// A directory, whose changes reach the log later and in order, and a member list that is loaded
-// at any time: every user in the list is in by the log, or was let in by the directory;
-// whoever the log has taken out last is not in it; and all who are in both are in it.
+// Directory changes reach the log later and in order, and the member list can be loaded at any
+// time. Every cached user must be a member according to the log or have a pending directory change.
+// Users whom the log has removed must not be cached, and users who are members in both must be.
 func TestRolls_FollowTheLog(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var (
@@ -63,13 +63,13 @@ func TestRolls_FollowTheLog(t *testing.T) {
 				now = now.Add(memberListTTL)
 				r, due := rs.beginLoad(rollRef, now, false)
 				if !due {
-					t.Skip("it is being loaded")
+					t.Skip("a load is in progress")
 				}
 				loading, read = r, false
 			},
 			"read": func(t *rapid.T) {
 				if loading == nil || read {
-					t.Skip("no list is asked for")
+					t.Skip("no load is waiting to read")
 				}
 				read, list = true, nil
 				for u, in := range dir {
@@ -80,7 +80,7 @@ func TestRolls_FollowTheLog(t *testing.T) {
 			},
 			"answer": func(t *rapid.T) {
 				if !read || loading == nil {
-					t.Skip("no list is there")
+					t.Skip("no member list has been read")
 				}
 				var err error
 				if rapid.Bool().Draw(t, "fails") {
@@ -94,24 +94,24 @@ func TestRolls_FollowTheLog(t *testing.T) {
 				for _, u := range []topology.UserID{"U1", "U2", "U3"} {
 					in, left := rs.lookup(rollRef, u)
 					if in && !inLog[u] && !pending(u) {
-						t.Fatalf("%s is on the roll, and neither in the log's nor in the directory's", u)
+						t.Fatalf("%s is cached but is a member in neither the log nor the directory", u)
 					}
 					if left && inLog[u] {
-						t.Fatalf("%s is said to have left, and is in by the log", u)
+						t.Fatalf("%s is cached as removed but is a member in the log", u)
 					}
 					if loaded && !in && inLog[u] && dir[u] && !pending(u) {
-						t.Fatalf("%s is not on the roll", u)
+						t.Fatalf("%s is missing from the membership cache", u)
 					}
 				}
 				if want := rs.sizeOf(); rs.size != want {
-					t.Fatalf("the rolls say that they hold %d, and hold %d", rs.size, want)
+					t.Fatalf("tracked cache size is %d, actual size %d", rs.size, want)
 				}
 			},
 		})
 	})
 }
 
-// sizeOf counts what size says.
+// sizeOf recomputes size from the cached lists.
 func (rs *membershipCache) sizeOf() (n int) {
 	for _, r := range rs.lists {
 		n += 1 + len(r.members)
@@ -142,22 +142,22 @@ func TestRolls_AreBounded(t *testing.T) {
 		now = now.Add(memberLoadRetryDelay)
 		load(topology.ChannelID(rune('a'+i)), 500, false)
 		if rs.size > maxMembershipEntries || rs.size != rs.sizeOf() {
-			t.Fatalf("%d members in %d rolls, by their own count %d", rs.sizeOf(), len(rs.lists), rs.size)
+			t.Fatalf("%d members in %d lists, tracked size %d", rs.sizeOf(), len(rs.lists), rs.size)
 		}
 	}
 	if len(rs.lists) < maxMembershipEntries/500-1 {
-		t.Errorf("only %d rolls are kept", len(rs.lists))
+		t.Errorf("only %d lists are cached", len(rs.lists))
 	}
 	if load("other", 1, true) {
-		t.Error("a roll that nobody needs yet is loaded at the cost of others")
+		t.Error("a prefetch evicted other lists")
 	}
 	now = now.Add(memberLoadRetryDelay)
 	if load("z", 1, false); load("z", 1, false) {
-		t.Error("a roll is loaded twice")
+		t.Error("a list was loaded twice")
 	}
 }
 
-// Three channels of which two fit, all in use: they don't take turns.
+// The cache does not thrash when three channels are active and only two fit.
 func TestRolls_ThoseInUseStay(t *testing.T) {
 	var rs membershipCache
 	now := time.Unix(1e9, 0)
@@ -177,11 +177,11 @@ func TestRolls_ThoseInUseStay(t *testing.T) {
 		t.Errorf("%d loads for three channels in use", loads)
 	}
 	if rs.size > maxMembershipEntries || rs.size != rs.sizeOf() || len(rs.lists) < 2 {
-		t.Errorf("%d members in %d rolls, by their own count %d", rs.sizeOf(), len(rs.lists), rs.size)
+		t.Errorf("%d members in %d lists, tracked size %d", rs.sizeOf(), len(rs.lists), rs.size)
 	}
 }
 
-// A post that waited while its author was taken out, also among very many.
+// The cache detects that a queued post's author was removed, even in a bulk removal.
 func TestRolls_LeftSince(t *testing.T) {
 	var rs membershipCache
 	before := rs.removals.Load()
@@ -198,13 +198,13 @@ func TestRolls_LeftSince(t *testing.T) {
 	}
 	rs.recordChange(rollRef, change.Joined, []topology.UserID{"U1"})
 	if left, _ := rs.removedSince(rollRef, "U1", before); left {
-		t.Error("who is in again counts as gone")
+		t.Error("a user who rejoined counts as removed")
 	}
 	rs.recordChange(rollRef, change.Left, users(maxTrackedRemovals+1))
 	if _, unsure := rs.removedSince(rollRef, "U2", between); !unsure {
-		t.Error("a removal that is not remembered is taken for none")
+		t.Error("an untracked removal was not reported as unsure")
 	}
 	if left, unsure := rs.removedSince(rollRef, "U2", rs.removals.Load()); left || unsure {
-		t.Error("a post that came afterwards is refused")
+		t.Error("a post that arrived after the removals is rejected")
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"parley/internal/topology"
 )
 
-// leavable is a directory that can go away. It tells of the lists that it is asked for.
+// leavable is a directory that can simulate an outage. It reports member list requests on asked.
 type leavable struct {
 	channel.Directory
 
@@ -52,7 +52,7 @@ func (d *leavable) IsMember(ctx context.Context, ref topology.ChannelRef, u topo
 func (d *leavable) Members(ctx context.Context, ref topology.ChannelRef, most int) ([]topology.UserID, bool, error) {
 	select {
 	case d.asked <- ref:
-	default: // nobody looks
+	default: // the test is not reading
 	}
 	if err := d.gone(); err != nil {
 		return nil, false, err
@@ -60,7 +60,7 @@ func (d *leavable) Members(ctx context.Context, ref topology.ChannelRef, most in
 	return d.Directory.Members(ctx, ref, most)
 }
 
-// leavableCell is a cell of one server, and of two channels with U1 and U2 in them.
+// leavableCell returns a cell with one server and two channels whose members are U1 and U2.
 func leavableCell(t *testing.T) (*cell, *leavable, [2]topology.ChannelRef) {
 	t.Helper()
 	c := newCell(t)
@@ -69,8 +69,8 @@ func leavableCell(t *testing.T) (*cell, *leavable, [2]topology.ChannelRef) {
 	return c, d, [2]topology.ChannelRef{c.channel(1, "U1", "U2"), c.channel(2, "U1", "U2")}
 }
 
-// loaded waits until the first channel's member list is cached: lists load one at a time,
-// so it is when the second's is asked for.
+// loaded waits until the first channel's member list is cached. Lists load one at a time, so it
+// waits for the request for the second list.
 func (d *leavable) loaded(c *cell, refs [2]topology.ChannelRef) {
 	c.t.Helper()
 	d.await(c, refs[0])
@@ -90,7 +90,7 @@ func (d *leavable) await(c *cell, ref topology.ChannelRef) {
 				return
 			}
 		case <-late:
-			c.t.Fatalf("nobody asked who is in channel %s", ref.Channel)
+			c.t.Fatalf("timed out waiting for a member list request for channel %s", ref.Channel)
 		}
 	}
 }
@@ -122,7 +122,7 @@ func TestRoll_WhoNeverPostedPostsWhileTheDirectoryIsAway(t *testing.T) {
 			c.post(refs[0], "U2", "I am here, too", "")
 			_, err := c.cluster.Post(shortly(t), channel.Post{Channel: refs[0], Author: "U3", Text: "and I", Key: "k"})
 			if err == nil {
-				t.Error("a stranger has posted")
+				t.Error("a non-member was able to post")
 			}
 			c.move(refs[0], change.Left, "U2", "left")
 			_, err = c.cluster.Post(c.ctx(), channel.Post{Channel: refs[0], Author: "U2", Text: "still here"})
@@ -140,17 +140,18 @@ func shortly(t *testing.T) context.Context {
 	return ctx
 }
 
-// The directory's memory still has who was taken out a moment before it went away.
+// The directory cache may still list a user who was removed just before an outage. The log takes
+// precedence.
 func TestRoll_TheLogCountsMoreThanAnOldAnswer(t *testing.T) {
 	c, d, refs := leavableCell(t)
 	c.post(refs[0], "U1", "hello", "")
 	d.loaded(c, refs)
-	c.move(refs[0], change.Left, "U2", "left") // the double still says that U2 is in
+	c.move(refs[0], change.Left, "U2", "left") // the fake directory still lists U2
 	_, err := c.cluster.Post(c.ctx(), channel.Post{Channel: refs[0], Author: "U2", Text: "still here"})
 	wantKind(t, err, problem.Denied)
 }
 
-// Posts and removals at once: whoever is taken out has no post above that.
+// When posts race with a removal, none of the user's posts follows the removal in the log.
 func TestRoll_NobodyPostsAboveTheirRemoval(t *testing.T) {
 	c, d, refs := leavableCell(t)
 	c.post(refs[0], "U1", "hello", "")
@@ -168,7 +169,7 @@ func TestRoll_NobodyPostsAboveTheirRemoval(t *testing.T) {
 					}
 					select {
 					case under <- struct{}{}:
-					default: // they are known to be under way
+					default: // already signaled
 					}
 				}
 			}()
@@ -178,7 +179,7 @@ func TestRoll_NobodyPostsAboveTheirRemoval(t *testing.T) {
 		left := c.move(refs[0], change.Left, "U2", "")
 		for range cap(done) {
 			if err := <-done; !problem.Is(err, problem.Denied) {
-				t.Fatal(errors.Join(errors.New("a post was refused otherwise"), err))
+				t.Fatal(errors.Join(errors.New("a post failed with an unexpected error"), err))
 			}
 		}
 		for _, e := range c.logOf(refs[0]) {

@@ -12,7 +12,7 @@ import (
 	"parley/internal/wire/markup"
 )
 
-// TestMentions is whom a text calls: people as they know it from elsewhere.
+// TestMentions checks which users a text mentions, following the conventions of other chat apps.
 func TestMentions(t *testing.T) {
 	const all = change.MentionAll
 	people := map[string]topology.UserID{
@@ -25,10 +25,10 @@ func TestMentions(t *testing.T) {
 		"@ines can you?":                {"U1"},
 		"@Ines, @INES":                  {"U1"},
 		"@ravi and @Ravi!":              {"U2"},
-		"@zoë @ZOE\u0308":               {"U7"}, // one letter or two
+		"@zoë @ZOE\u0308":               {"U7"}, // precomposed or decomposed
 		"@a.lee.":                       {"U3"},
 		"@ines. Thanks":                 {"U1"},
-		"@ines-@ravi":                   {"U1"}, // the second is within a word, as in an address
+		"@ines-@ravi":                   {"U1"}, // the second is inside a word, as in an email address
 		"@ines/@ravi":                   {"U1", "U2"},
 		"@inesa @ine":                   nil,
 		"ines@example.org, a@ines":      nil,
@@ -43,7 +43,7 @@ func TestMentions(t *testing.T) {
 		"<!everyone> @ines":             {all, "U1"},
 		"@here.":                        {all},
 		"@here请看":                       {all},
-		"@here-to-help":                 {"U8"}, // a person's name, not everybody
+		"@here-to-help":                 {"U8"}, // a username, not @here
 		"@here-and-now @channels":       nil,
 		"npm i @here/maps":              nil,
 		"write `@channel` to ring":      nil,
@@ -77,11 +77,11 @@ func TestMentions_AreBounded(t *testing.T) {
 		b.WriteString("@小林さん" + strconv.Itoa(i) + " ")
 	}
 	if n := len(findMentions(b.String()).names); n != maxMentions {
-		t.Errorf("%d names are looked up, at most %d should be", n, maxMentions)
+		t.Errorf("%d names are looked up, want %d", n, maxMentions)
 	}
 }
 
-// BenchmarkMentions is what reading a text for its mentions adds to a post.
+// BenchmarkMentions measures the cost of parsing a post's mentions.
 func BenchmarkMentions(b *testing.B) {
 	for name, text := range map[string]string{
 		"none":  strings.Repeat("the plan for Monday is done, ", 10),

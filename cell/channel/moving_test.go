@@ -16,8 +16,8 @@ import (
 	"parley/internal/topology"
 )
 
-// TestAdopt copies a channel to another cell, in pages that overlap and come twice. There it is
-// the same to everybody, goes on from its head, and knows the keys of what was posted before.
+// TestAdopt copies a channel to another cell in overlapping and duplicate pages. The copy must be
+// identical, continue from the same head and recognize earlier idempotency keys.
 func TestAdopt(t *testing.T) {
 	t.Parallel()
 	from, to := newCell(t), newCell(t)
@@ -41,7 +41,7 @@ func TestAdopt(t *testing.T) {
 		return to.cluster.Adopt(to.ctx(), channel.Copied{Channel: there, Changes: cs})
 	}
 	if _, err := adopt(changes); !problem.Is(err, problem.Moved) {
-		t.Errorf("of a workspace that is not copied to here: %v", err)
+		t.Errorf("Adopt for a workspace that is not being copied to this cell: %v", err)
 	}
 	to.dir.copied(there.Place, true)
 	for _, page := range [][]change.Change{changes[:10], changes[5:20], changes[:10], changes[15:]} {
@@ -57,7 +57,7 @@ func TestAdopt(t *testing.T) {
 		t.Errorf("the head is %+v, %v", h, err)
 	}
 	if _, err := to.cluster.Post(to.ctx(), channel.Post{Channel: there, Author: "U1", Text: "early"}); !problem.Is(err, problem.Moved) {
-		t.Errorf("posted before it is open: %v", err)
+		t.Errorf("post before the workspace is open: %v", err)
 	}
 
 	to.dir.copied(there.Place, false)
@@ -68,12 +68,12 @@ func TestAdopt(t *testing.T) {
 		t.Errorf("a repeated post is %s, not %s", again.ID, first.ID)
 	}
 	if next := to.post(there, "U1", "next", ""); next.Rev != h.Rev+1 || next.Seq != h.Seq+1 || next.TS <= h.TS {
-		t.Errorf("it goes on with %+v after %+v", next, h)
+		t.Errorf("next post is %+v after head %+v", next, h)
 	}
 }
 
-// TestShut closes a workspace while everybody posts and a server dies: nothing is acked that the
-// heads don't have.
+// TestShut closes a workspace while users are posting and a server crashes. The final heads must
+// include every acked post.
 func TestShut(t *testing.T) {
 	t.Parallel()
 	c := newCell(t)
@@ -119,7 +119,7 @@ func TestShut(t *testing.T) {
 	<-killed
 	for i, h := range heads {
 		if acked[i] > h.Rev {
-			t.Errorf("channel %d has ended at rev %d, and %d was acked", i, h.Rev, acked[i])
+			t.Errorf("channel %d was closed at rev %d, but rev %d was acked", i, h.Rev, acked[i])
 		}
 	}
 	after, err := c.cluster.Shut(c.ctx(), refs)

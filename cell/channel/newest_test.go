@@ -19,7 +19,8 @@ import (
 	"parley/internal/topology"
 )
 
-// shown is an imported channel that people see: 50 messages, and members that came since.
+// shown creates a visible imported channel with 50 messages and members who joined after the
+// import.
 func (c *cell) shown(n int, us ...topology.UserID) topology.ChannelRef {
 	c.t.Helper()
 	ref := c.importing(n)
@@ -75,23 +76,24 @@ func TestImport_GoesOnWhereNobodyHasPosted(t *testing.T) {
 	if err := send(52, next); err != nil {
 		t.Fatal(err)
 	}
-	wantKind(t, send(52, next), problem.Conflict) // twice lands once
+	wantKind(t, send(52, next), problem.Conflict) // a duplicate is not applied
 	c.derived(ref)
-	// The next owner knows the change of membership that lies before the old messages.
+	// The next owner recognizes the membership change that precedes the imported messages in the
+	// log.
 	a.kill()
 	c.start("cs-2")
 	if again := c.join(ref, "join", "U1", "U2"); again.Rev != 52 {
-		t.Errorf("the members' joining repeated is %+v", again)
+		t.Errorf("the retried join returned %+v", again)
 	}
 	late := c.join(ref, "later", "U3")
 	if late.Rev != 83 || late.TS < c.clock.now().UnixMicro() {
-		t.Errorf("the next joining is %+v", late)
+		t.Errorf("the next join returned %+v", late)
 	}
 	if err := send(83, old(c, 80, 20)); err != nil {
 		t.Fatal(err)
 	}
-	// Who follows has no event of these, but hears that there is something, and gets it.
-	eventually(t, "the beacon tells of it", func() bool {
+	// Subscribers get no events for imported messages, but a beacon prompts them to catch up.
+	eventually(t, "a beacon announces the import", func() bool {
 		return slices.ContainsFunc(l.told(), func(b router.Beacon) bool {
 			return slices.ContainsFunc(b.Changed, func(h router.Head) bool { return h.Channel == ref && h.Rev == 103 })
 		})
@@ -104,14 +106,14 @@ func TestImport_GoesOnWhereNobodyHasPosted(t *testing.T) {
 		t.Errorf("the first post is %+v", live)
 	}
 	if again := c.post(ref, "U1", "now", "key"); again.Rev != live.Rev {
-		t.Errorf("repeated, it is %+v", again)
+		t.Errorf("the retried post returned %+v", again)
 	}
 	wantKind(t, send(104, old(c, 200, 1)), problem.Conflict)
 	c.ordered(ref)
 }
 
-// ordered holds a channel with imported messages against invariant 2: dense revs and seqs;
-// ids and times rise from message to message, and from reply to reply of a thread.
+// ordered checks invariant 2 for a channel with imported messages: revs and seqs are contiguous,
+// and IDs and timestamps increase across messages and within each thread.
 func (c *cell) ordered(ref topology.ChannelRef) {
 	c.t.Helper()
 	es, err := c.cluster.Changes(c.ctx(), ref, 0, 2000)
@@ -138,11 +140,11 @@ func (c *cell) ordered(ref topology.ChannelRef) {
 	}
 }
 
-// trimmed is a channel whose log begins at a rev.
+// trimmed is a channel whose log is trimmed below the rev oldest.
 type trimmed struct {
 	log    []change.Change
 	oldest topology.Rev
-	most   int // changes in an answer
+	most   int // maximum changes per response
 }
 
 func (r *trimmed) Changes(_ context.Context, _ topology.ChannelRef, after topology.Rev, limit int) (out []channel.Event, err error) {
@@ -180,8 +182,8 @@ func (r *trimmed) Thread(_ context.Context, _ topology.ChannelRef, root topology
 	return out, nil
 }
 
-// TestNewest_WhateverIsKept draws channels: imports, memberships, posts, and a log that
-// begins anywhere.
+// TestNewest_WhateverIsKept generates channels with imports, membership changes and posts, and
+// trims the log at a random rev.
 func TestNewest_WhateverIsKept(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := &trimmed{most: rapid.IntRange(1, 50).Draw(t, "most")}
@@ -222,7 +224,8 @@ func TestNewest_WhateverIsKept(t *testing.T) {
 	})
 }
 
-// TestNewest_BehindManyMembers looks past more changes of membership than memory holds.
+// TestNewest_BehindManyMembers finds a message that is followed by more membership changes than the
+// cache holds.
 func TestNewest_BehindManyMembers(t *testing.T) {
 	c := newCell(t)
 	c.start("cs-1")

@@ -18,7 +18,7 @@ import (
 	"parley/internal/topology"
 )
 
-// load posts to channels from many writers at once and remembers what was acked.
+// load posts to channels from concurrent writers and records the acks.
 type load struct {
 	c     *cell
 	refs  []topology.ChannelRef
@@ -28,7 +28,7 @@ type load struct {
 
 	mu      sync.Mutex
 	posts   map[string]change.Change // acked, by key
-	refused map[string]bool          // answered that nothing was done
+	refused map[string]bool          // rejected and not applied
 }
 
 func (c *cell) load(refs []topology.ChannelRef, writers int) *load {
@@ -63,7 +63,7 @@ func (l *load) write(w int) {
 	}
 }
 
-// post posts as a client does: while the outcome is unknown it asks again.
+// post retries while the outcome is unknown, as a client does.
 func (l *load) post(ref topology.ChannelRef, key string) (change.Change, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), waitMax)
 	defer cancel()
@@ -84,9 +84,8 @@ func (l *load) more(n int64) {
 	eventually(l.c.t, fmt.Sprintf("%d more posts are acked", n), func() bool { return l.acked.Load() >= from+n })
 }
 
-// end stops the writers and checks invariants 1, 2, 3 and 6: every acked post is
-// in its channel's log where its ack says, once, and nothing else is; followers
-// saw only what is there.
+// end stops the writers and checks invariants 1, 2, 3 and 6: the logs contain exactly the acked
+// posts, each once and at its acked position, and subscribers received only logged changes.
 func (l *load) end(heard *listener) {
 	l.c.t.Helper()
 	close(l.stop)
@@ -99,7 +98,7 @@ func (l *load) end(heard *listener) {
 				continue
 			}
 			if l.refused[e.ClientMsgID] {
-				l.c.t.Errorf("%s was refused, but is in the log", e.ClientMsgID)
+				l.c.t.Errorf("%s was rejected but is in the log", e.ClientMsgID)
 			}
 			if _, twice := found[e.ClientMsgID]; twice {
 				l.c.t.Errorf("%s is in the log twice", e.ClientMsgID)
@@ -108,13 +107,13 @@ func (l *load) end(heard *listener) {
 		}
 		for _, ev := range heard.of(ref.Channel) {
 			if ev.From > topology.Rev(len(log)) || string(log[ev.From-1].Payload) != string(ev.Payload) {
-				l.c.t.Errorf("%s: rev %d was shown with another content than the log's", ref.Channel, ev.From)
+				l.c.t.Errorf("%s: the event for rev %d differs from the log", ref.Channel, ev.From)
 			}
 		}
 	}
 	for key, m := range l.posts {
 		if diff := cmp.Diff(m, found[key]); diff != "" {
-			l.c.t.Errorf("acked %s, but the log: %s", key, diff)
+			l.c.t.Errorf("ack of %s differs from the log: %s", key, diff)
 		}
 	}
 	if len(found) != len(l.posts) {
@@ -152,7 +151,7 @@ func TestOwners_ShareTheShardsAndKeepTheOrder(t *testing.T) {
 	l := c.load(refs, 16)
 	l.more(50)
 	b := c.start("cs-2")
-	eventually(t, "both have channels", func() bool {
+	eventually(t, "both servers own channels", func() bool {
 		x, y := owned(a, refs), owned(b, refs)
 		return x > 0 && y > 0 && x+y == len(refs)
 	})
@@ -165,7 +164,7 @@ func TestOwners_OneKilledUnderLoad(t *testing.T) {
 	c.start("cs-1")
 	b := c.start("cs-2")
 	refs := c.channels(24)
-	eventually(t, "the second has channels", func() bool { return owned(b, refs) > 0 })
+	eventually(t, "the second server owns channels", func() bool { return owned(b, refs) > 0 })
 	heard := c.follow(refs...)
 	l := c.load(refs, 16)
 	for i := range 3 {
@@ -181,9 +180,8 @@ func TestOwners_OneKilledUnderLoad(t *testing.T) {
 	}
 }
 
-// Two servers each believe that they are the only one, and take the shards from
-// each other again and again, on a store that fails all the time: that costs
-// time, and nothing else.
+// Two servers each consider themselves the only live one and repeatedly take over each other's
+// shards on a flaky store. This affects latency but not correctness.
 func TestOwners_FiveHintsAreOnlyHints(t *testing.T) {
 	c := newCell(t)
 	flaky := &flakyLog{Store: c.log}
@@ -214,7 +212,7 @@ func TestOwners_DrainHandsOver(t *testing.T) {
 	a := c.start("cs-1")
 	refs := c.channels(24)
 	c.start("cs-2")
-	eventually(t, "the first is not alone", func() bool { n := owned(a, refs); return n > 0 && n < len(refs) })
+	eventually(t, "the servers share the channels", func() bool { n := owned(a, refs); return n > 0 && n < len(refs) })
 	heard := c.follow(refs...)
 	l := c.load(refs, 8)
 	l.more(100)
@@ -230,7 +228,7 @@ func TestOwners_DrainHandsOver(t *testing.T) {
 	l.end(heard)
 }
 
-// mindful is a directory that remembers every workspace as open.
+// mindful is a directory whose cache reports every workspace as open.
 type mindful struct{ channel.Directory }
 
 func (d mindful) Open(ctx context.Context, p topology.Place, fresh bool) (bool, error) {
@@ -240,15 +238,15 @@ func (d mindful) Open(ctx context.Context, p topology.Place, fresh bool) (bool, 
 	return d.Directory.Open(ctx, p, fresh)
 }
 
-// Who closes a workspace counts on it that whoever takes a shard after that sees it.
+// A server that acquires a shard after a workspace was closed must see it as closed.
 func TestOwners_ATakerAsksAfreshWhetherAWorkspaceIsOpen(t *testing.T) {
 	c := newCell(t)
 	remembers := func(_ *channel.Config, deps *channel.Deps) { deps.Directory = mindful{c.dir} }
 	a := c.start("cs-1", remembers)
 	refs := c.channels(24)
 	b := c.start("cs-2", remembers)
-	eventually(t, "the first is not alone", func() bool { n := owned(a, refs); return n > 0 && n < len(refs) })
-	mine := refs[slices.IndexFunc(refs, func(ref topology.ChannelRef) bool { // not one that is yet to be handed over
+	eventually(t, "the servers share the channels", func() bool { n := owned(a, refs); return n > 0 && n < len(refs) })
+	mine := refs[slices.IndexFunc(refs, func(ref topology.ChannelRef) bool { // skip channels with a pending handover
 		id, _ := ownership.Owner(ref.Shard(), []topology.ServerID{"cs-1", "cs-2"})
 		return id == "cs-1"
 	})]
@@ -258,12 +256,12 @@ func TestOwners_ATakerAsksAfreshWhetherAWorkspaceIsOpen(t *testing.T) {
 	}
 	c.dir.close(place)
 	if _, err := a.Post(c.ctx(), post); err != nil {
-		t.Errorf("a post asked afresh: %v", err)
+		t.Errorf("a post bypassed the workspace cache: %v", err)
 	}
 	if err := b.Drain(c.ctx()); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the first has all again", func() bool { return owned(a, refs) == len(refs) })
+	eventually(t, "the first server owns all channels again", func() bool { return owned(a, refs) == len(refs) })
 	_, err := a.Post(c.ctx(), post)
 	wantKind(t, err, problem.Moved)
 }
@@ -285,7 +283,7 @@ func TestOwners_RestartKeepsAll(t *testing.T) {
 	c := newCell(t)
 	a := c.start("cs-1")
 	ref := c.channel(1, "U1")
-	c.history.down.Store(true) // so that the log is all there is
+	c.history.down.Store(true) // forces recovery from the log alone
 	root := c.post(ref, "U1", "first", "k1")
 	rep := c.reply(ref, root.ID, "reply")
 	before := c.logOf(ref)
@@ -304,8 +302,8 @@ func TestOwners_RestartKeepsAll(t *testing.T) {
 	c.derived(ref)
 }
 
-// The old owner hangs in its write while another takes its shards: what it
-// wrote counts only if the new owner found it, and it shows nothing itself.
+// The old owner hangs in a write while another server takes over its shards. The write counts only
+// if the new owner recovered it, and the old owner publishes nothing.
 func TestOwners_FivePausedOwnerIsFenced(t *testing.T) {
 	c := newCell(t)
 	slow := &slowLog{Store: c.log}
@@ -334,27 +332,27 @@ func TestOwners_FivePausedOwnerIsFenced(t *testing.T) {
 	}
 	slow.appends.open()
 	if err := <-direct; !problem.Is(err, problem.Unknown) && !problem.Is(err, problem.NotOwner) {
-		t.Errorf("the fenced owner answered %v", err)
+		t.Errorf("the fenced owner returned %v", err)
 	}
 	if during.Rev != 3 {
 		t.Errorf("the new owner's first rev is %d", during.Rev)
 	}
-	// The retry finds out what became of it: nothing, here.
+	// The retry resolves the outcome. Here, the first attempt was not applied.
 	again := c.post(ref, "U1", "late", "late")
 	if again.Rev != 4 {
 		t.Errorf("the retry is rev %d", again.Rev)
 	}
 	log := c.logOf(ref)
-	eventually(t, "all is shown", func() bool { return len(heard.of(ref.Channel)) == 3 })
+	eventually(t, "all events are delivered", func() bool { return len(heard.of(ref.Channel)) == 3 })
 	for _, e := range heard.of(ref.Channel) {
 		if string(e.Payload) != string(log[e.From-1].Payload) {
-			t.Errorf("rev %d was shown as %s", e.From, e.Payload)
+			t.Errorf("rev %d was published as %s", e.From, e.Payload)
 		}
 	}
 }
 
-// The old owner's write arrives, but its answer does not: the new owner finds
-// the post, and the retry gets it.
+// The old owner's write is applied, but the response is lost. The new owner recovers the post and
+// returns it on retry.
 func TestOwners_SixRetryAcrossOwnersGivesTheSame(t *testing.T) {
 	c := newCell(t)
 	a := c.start("cs-1")
@@ -379,14 +377,13 @@ func TestOwners_SixRetryAcrossOwnersGivesTheSame(t *testing.T) {
 	}
 }
 
-// Nobody tells the old owner anything, and it writes nothing: its readers make
-// it look.
+// The old owner is not notified and does not write, so reads must trigger its fence check.
 func TestOwners_ReadersDoNotTrustADeposedOwner(t *testing.T) {
 	c := newCell(t)
 	counted := &countedLog{Store: c.log}
 	live := func(id topology.ServerID) func(*channel.Config, *channel.Deps) {
 		return func(cfg *channel.Config, d *channel.Deps) {
-			cfg.OwnershipEvery = 5 * time.Second // so that only readers look
+			cfg.OwnershipEvery = 5 * time.Second // so that only reads check the fence
 			d.Live = func() []topology.ServerID { return []topology.ServerID{id} }
 			d.Peers = nil
 		}
@@ -400,14 +397,14 @@ func TestOwners_ReadersDoNotTrustADeposedOwner(t *testing.T) {
 	looks := counted.fences.Load()
 	began := time.Now()
 	c.start("new", live("new"))
-	eventually(t, "the old owner finds out", func() bool { return owned(old, []topology.ChannelRef{ref}) == 0 })
+	eventually(t, "the old owner detects the takeover", func() bool { return owned(old, []topology.ChannelRef{ref}) == 0 })
 	if took := time.Since(began); took > 3*time.Second || counted.fences.Load() == looks {
-		t.Errorf("it took %v and %d looks", took, counted.fences.Load()-looks)
+		t.Errorf("detection took %v and %d fence reads", took, counted.fences.Load()-looks)
 	}
 }
 
-// A write is done but its answer is lost until the server gives up: the server
-// steps down, and the retry finds the post.
+// A write is applied, but its responses are lost until the commit times out. The server steps down,
+// and the retry finds the post.
 func TestOwners_SixLostAnswerIsFoundAgain(t *testing.T) {
 	c := newCell(t)
 	lossy := &lossyLog{Store: c.log}

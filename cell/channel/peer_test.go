@@ -11,9 +11,9 @@ import (
 	"parley/internal/topology"
 )
 
-// elsewhere is a channel server of another process: it answers posts with its id.
+// elsewhere is a fake remote channel server that responds to posts with its own ID.
 type elsewhere struct {
-	channel.Peer // what nobody asks for here
+	channel.Peer // the other methods are not called
 	id           topology.ServerID
 	hangs        bool
 }
@@ -36,7 +36,7 @@ func (e *elsewhere) Post(ctx context.Context, _ channel.Post) (change.Change, er
 
 type held = map[topology.Shard]topology.Token
 
-// asked is who answers a post to a channel; "" = nobody, for a while.
+// asked returns the ID of the server that handles a post to ref, or "" on timeout.
 func asked(t *testing.T, c *channel.Cluster, ref topology.ChannelRef) topology.UserID {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
@@ -54,7 +54,7 @@ func TestCluster_FollowsWhatPeersHold(t *testing.T) {
 	s := ref.Shard()
 	a, b, again := &elsewhere{id: "a"}, &elsewhere{id: "b"}, &elsewhere{id: "a"}
 	if !c.Join(a) || !c.Join(b) {
-		t.Fatal("a peer may not join")
+		t.Fatal("a peer could not join")
 	}
 	for _, step := range []struct {
 		what string
@@ -76,12 +76,12 @@ func TestCluster_FollowsWhatPeersHold(t *testing.T) {
 	} {
 		step.do()
 		if got := asked(t, c, ref); got != step.want {
-			t.Errorf("%s: %q was asked, not %q", step.what, got, step.want)
+			t.Errorf("%s: routed to %q, want %q", step.what, got, step.want)
 		}
 	}
 }
 
-// A call under way at a process that stands still goes to who took the shard.
+// An in-flight call to a hung process fails over to the shard's new owner.
 func TestCluster_PassesOverAPeerThatHangs(t *testing.T) {
 	c := newCell(t)
 	ref := topology.ChannelRef{Place: place, Channel: "C1"}
@@ -100,7 +100,7 @@ func TestCluster_PassesOverAPeerThatHangs(t *testing.T) {
 	}()
 	c.cluster.Holds(b, held{ref.Shard(): 2})
 	if m := <-done; m.Author != "b" {
-		t.Errorf("%q answered", m.Author)
+		t.Errorf("response came from %q", m.Author)
 	}
 }
 
@@ -113,20 +113,20 @@ func TestCluster_HoldingsAreThisProcesss(t *testing.T) {
 		d.Live = func() []topology.ServerID { return []topology.ServerID{"cs-1"} }
 	})
 	if c.cluster.Join(&elsewhere{id: "cs-1"}) {
-		t.Error("another process's server took this one's name")
+		t.Error("a remote server joined with a local server's ID")
 	}
-	eventually(t, "it holds all shards", func() bool {
+	eventually(t, "the server owns all shards", func() bool {
 		h, _ := c.cluster.Holdings()
 		return len(h) == 1 && len(h["cs-1"]) == topology.Shards
 	})
 	_, changed := c.cluster.Holdings()
 	s.kill()
 	<-changed
-	eventually(t, "it holds none", func() bool {
+	eventually(t, "the server owns no shards", func() bool {
 		h, _ := c.cluster.Holdings()
 		return len(h) == 1 && len(h["cs-1"]) == 0
 	})
 	if c.cluster.Own("cs-1") != s.Server || c.cluster.Own("a") != nil {
-		t.Error("Own confuses the processes")
+		t.Error("Own confuses local and remote servers")
 	}
 }

@@ -36,7 +36,7 @@ func TestPost_IsNumberedShownAndDerived(t *testing.T) {
 	eventually(t, "three events", func() bool { return len(l.of(ref.Channel)) == 3 })
 	for i, e := range l.of(ref.Channel) {
 		if e.From != topology.Rev(i+2) || e.To != e.From || string(e.Payload) != string(log[i+1].Payload) {
-			t.Errorf("event %d is %+v with %s, the log says %s", i, e, e.Payload, log[i+1].Payload)
+			t.Errorf("event %d is %+v with %s, but the log has %s", i, e, e.Payload, log[i+1].Payload)
 		}
 	}
 	c.derived(ref)
@@ -108,7 +108,7 @@ func TestPost_SixRepeatedIsDoneOnce(t *testing.T) {
 		t.Helper()
 		again := c.post(ref, "U1", "once", "key")
 		if diff := cmp.Diff(first, again); diff != "" {
-			t.Fatalf("%s: another answer: %s", why, diff)
+			t.Fatalf("%s: the retry's response differs: %s", why, diff)
 		}
 	}
 	same("from memory")
@@ -117,9 +117,9 @@ func TestPost_SixRepeatedIsDoneOnce(t *testing.T) {
 	_, err = c.cluster.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "once", Key: "key", Root: first.ID})
 	wantKind(t, err, problem.Conflict)
 	if other := c.post(ref, "U2", "once", "key"); other.ID == first.ID {
-		t.Error("another author's key gave this author's message")
+		t.Error("a key was deduplicated across authors")
 	}
-	for i := range 200 { // out of memory
+	for i := range 200 { // evict the first post from the cache
 		c.post(ref, "U1", fmt.Sprintf("message %d", i), fmt.Sprintf("k%d", i))
 	}
 	c.derived(ref)
@@ -128,12 +128,12 @@ func TestPost_SixRepeatedIsDoneOnce(t *testing.T) {
 	wantKind(t, err, problem.Conflict)
 	c.clock.add(history.Window + time.Hour)
 	if later := c.post(ref, "U1", "once", "key"); later.ID == first.ID {
-		t.Error("a key counts for ever")
+		t.Error("the key did not expire")
 	}
 }
 
-// One try looks for its key before another has posted it, and comes to be
-// numbered when the other is out of memory already.
+// One attempt looks up its key before another attempt commits it, and is sequenced only after that
+// post has been evicted from the cache.
 func TestPost_SixALateTryLooksAgain(t *testing.T) {
 	c := newCell(t)
 	first := c.start("cs-1")
@@ -146,7 +146,7 @@ func TestPost_SixALateTryLooksAgain(t *testing.T) {
 	}
 	busy()
 	first.kill()
-	c.start("cs-2") // who has none of it in memory
+	c.start("cs-2") // starts with an empty cache
 	came := c.history.deduped.close()
 	post := channel.Post{Channel: ref, Author: "U1", Text: "x", Key: "gated"}
 	late := make(chan change.Change, 1)
@@ -173,8 +173,8 @@ func TestPost_SixALateTryLooksAgain(t *testing.T) {
 	}
 }
 
-// A post with a new key costs no read, however much the channel had, and whoever owned
-// it then; a repeated one is found.
+// A post with a new key needs no store lookup, regardless of the channel's size and previous
+// owners. A duplicate is still detected.
 func TestPost_ANewKeyIsNotLookedFor(t *testing.T) {
 	c := newCell(t)
 	first := c.start("cs-1")
@@ -196,14 +196,14 @@ func TestPost_ANewKeyIsNotLookedFor(t *testing.T) {
 		}
 	}
 	if n := busy(400) + busy(400); n != 0 {
-		t.Errorf("800 new keys took %d looks into the store", n)
+		t.Errorf("800 new keys took %d store lookups", n)
 	}
 	same(0)
 	first.kill()
 	c.start("cs-2")
 	same(1)
-	if n := busy(20); n > 10 { // a page of older keys is read for each
-		t.Errorf("20 new keys took %d looks into the store after a takeover", n)
+	if n := busy(20); n > 10 { // each lookup also loads a page of older keys
+		t.Errorf("20 new keys took %d store lookups after a takeover", n)
 	}
 	for k := 0; k < len(ids); k += 90 {
 		same(k)
@@ -236,8 +236,8 @@ func TestPost_RepeatsAtOnceAreOne(t *testing.T) {
 	}
 }
 
-// TestPost_WaitsForItsOwnChannelOnly: channels of one shard are committed side by side;
-// what is posted in one keeps its order.
+// TestPost_WaitsForItsOwnChannelOnly checks that channels in one shard commit concurrently and that
+// posts within a channel stay in order.
 func TestPost_WaitsForItsOwnChannelOnly(t *testing.T) {
 	c := newCell(t)
 	slow := &slowLog{Store: c.log}
@@ -263,7 +263,7 @@ func TestPost_WaitsForItsOwnChannelOnly(t *testing.T) {
 	slow.appends.except(func() {
 		send("second")
 		if m := c.post(other, "U1", "meanwhile", ""); m.Seq != 1 {
-			t.Errorf("it has seq %d", m.Seq)
+			t.Errorf("the other channel's post has seq %d", m.Seq)
 		}
 	})
 	slow.appends.open()
@@ -300,7 +300,7 @@ func TestPost_BlankTextIsRefused(t *testing.T) {
 		}
 	}
 	if got := c.post(ref, "U1", " 👩‍🚀\n", "").Text; got != " 👩‍🚀\n" {
-		t.Errorf("a text is kept as it was typed, not as %+q", got)
+		t.Errorf("the text was changed to %+q", got)
 	}
 }
 
@@ -314,10 +314,10 @@ func TestPost_AWorkspaceHasAQuota(t *testing.T) {
 	_, err := s.Post(c.ctx(), channel.Post{Channel: other, Author: "U1", Text: "4", Key: "k4"})
 	wantKind(t, err, problem.Exhausted)
 	if p, ok := errors.AsType[*problem.Error](err); !ok || p.RetryAfter <= 0 {
-		t.Errorf("it does not say when to come back: %v", err)
+		t.Errorf("the error has no retry delay: %v", err)
 	}
 	again, err := s.Post(c.ctx(), channel.Post{Channel: ref, Author: "U1", Text: "1", Key: "k1"})
 	if err != nil || again.ID != first.ID {
-		t.Errorf("a repeat got %+v, %v", again, err)
+		t.Errorf("the retry returned %+v, %v", again, err)
 	}
 }

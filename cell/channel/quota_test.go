@@ -26,20 +26,20 @@ func TestQuotas_EachWorkspaceHasItsOwn(t *testing.T) {
 	if n != 20 || !problem.Is(err, problem.Exhausted) {
 		t.Fatalf("a burst of %d passed, then %v", n, err)
 	}
-	p := err.(*problem.Error) //nolint:errorlint,forcetypeassert // as take makes it
+	p := err.(*problem.Error) //nolint:errorlint,forcetypeassert // consume returns this type unwrapped
 	if p.RetryAfter <= 0 || p.RetryAfter > 100*time.Millisecond {
-		t.Errorf("it is to come back after %s", p.RetryAfter)
+		t.Errorf("RetryAfter is %s", p.RetryAfter)
 	}
 	if err := q.consume("quiet", now); err != nil {
 		t.Errorf("another workspace got %v", err)
 	}
 	now = now.Add(p.RetryAfter)
 	if err := q.consume("loud", now); err != nil {
-		t.Errorf("after that time it got %v", err)
+		t.Errorf("after the retry delay: %v", err)
 	}
 	now = now.Add(time.Second)
 	if n, _ := loud(); n != 10 {
-		t.Errorf("%d passed after a second at 10 a second", n)
+		t.Errorf("%d posts were allowed after one second, want 10", n)
 	}
 }
 
@@ -49,16 +49,16 @@ func TestQuotas_AreBounded(t *testing.T) {
 	for i := range maxLimiters {
 		_ = q.consume(topology.WorkspaceID(fmt.Sprintf("W%d", i)), now)
 	}
-	now = now.Add(2 * time.Second) // all are at rest but one
+	now = now.Add(2 * time.Second) // all limiters but one become idle
 	for range 3 {
 		_ = q.consume("W7", now)
 	}
 	_ = q.consume("new", now)
 	if len(q.limiters) != 2 {
-		t.Errorf("%d are remembered", len(q.limiters))
+		t.Errorf("%d limiters are retained", len(q.limiters))
 	}
 	if err := q.consume("W7", now); err == nil {
-		t.Error("the one that was not at rest was forgotten")
+		t.Error("the active limiter was evicted")
 	}
 }
 

@@ -17,7 +17,7 @@ import (
 	"parley/internal/topology"
 )
 
-// model is what a naive reader makes of a channel's log.
+// model is a simple reference model built from a channel's log.
 type model struct {
 	messages []history.Message
 	threads  map[topology.MessageID][]history.Message
@@ -26,7 +26,7 @@ type model struct {
 func modelOf(log []channel.Event) model {
 	m := model{threads: map[topology.MessageID][]history.Message{}}
 	for _, e := range log {
-		switch e.Kind { //nolint:exhaustive // the others are no messages
+		switch e.Kind { //nolint:exhaustive // the other kinds are not messages
 		case change.Message:
 			m.messages = append(m.messages, history.Message{Change: e.Change})
 		case change.Reply:
@@ -55,8 +55,8 @@ func (m model) page(q history.PageQuery) []history.Message {
 	return out[:min(len(out), q.Limit)]
 }
 
-// Whatever is derived already, and whoever owns the channel, readers see all
-// that is confirmed, as the log has it.
+// Reads return every confirmed change as it is in the log, regardless of derivation progress and
+// ownership.
 func TestRead_TwoPagesThreadsAndLogAgree(t *testing.T) {
 	c := newCell(t)
 	server := c.start("cs-0")
@@ -127,7 +127,7 @@ func TestRead_TwoPagesThreadsAndLogAgree(t *testing.T) {
 	})
 }
 
-// The store comes further while a page is being read.
+// The history store advances while a page is being read.
 func TestRead_TwoAPageDuringDerivationHasEachOnce(t *testing.T) {
 	c := newCell(t)
 	c.start("cs-1")

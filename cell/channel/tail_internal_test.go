@@ -10,8 +10,8 @@ import (
 	"parley/internal/topology"
 )
 
-// TestTail_ShrinkLetsGo: what was forgotten is held by nothing, its keys are still known, and
-// what is not derived stays.
+// TestTail_ShrinkLetsGo checks that shrink releases evicted entries, still recognizes their keys,
+// and retains entries that are not derived yet.
 func TestTail_ShrinkLetsGo(t *testing.T) {
 	t.Parallel()
 	const all = 100
@@ -27,10 +27,10 @@ func TestTail_ShrinkLetsGo(t *testing.T) {
 		made.applied = derived
 		made.shrink()
 		if n := len(made.entries); n != stay || cap(made.entries) > 2*stay || len(made.keys) != stay || made.at(all) == nil {
-			t.Errorf("%d derived: %d entries, room for %d, %d keys; want %d", derived, n, cap(made.entries), len(made.keys), stay)
+			t.Errorf("%d derived: %d entries, capacity %d, %d keys; want %d", derived, n, cap(made.entries), len(made.keys), stay)
 		}
 		if made.past.isNew(keyID{"U1", "0"}, now) || !made.past.isNew(keyID{"U1", "other"}, now) {
-			t.Errorf("%d derived: a forgotten post's key is taken for a new one, or a new one's for known", derived)
+			t.Errorf("%d derived: an evicted key is reported as new, or a new key as known", derived)
 		}
 	}
 }

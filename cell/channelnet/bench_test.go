@@ -13,9 +13,8 @@ import (
 	"parley/cell/channel"
 )
 
-// BenchmarkPost is 256 writers on 1,000 channels, as cell/channel's, in the owner's
-// process and from another one. Both ends are in this one process: cpu-µs/post is what
-// both take together.
+// BenchmarkPost measures 256 writers on 1,000 channels, as in cell/channel, with local and remote
+// calls. Client and server both run in this process, so cpu-µs/post covers both.
 func BenchmarkPost(b *testing.B) {
 	for _, where := range []string{"local", "remote"} {
 		b.Run(where, func(b *testing.B) {
@@ -48,7 +47,7 @@ func BenchmarkPost(b *testing.B) {
 	}
 }
 
-// cpu is what this process has taken so far.
+// cpu returns the CPU time that this process has used.
 func cpu(b *testing.B) time.Duration {
 	b.Helper()
 	var r unix.Rusage

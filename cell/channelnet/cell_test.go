@@ -34,7 +34,7 @@ const (
 
 var place = topology.Place{Workspace: "W1", Generation: 1}
 
-// cell is what a cell's processes share: the stores, the registry, an authority.
+// cell holds the stores, registry and CA that a cell's processes share.
 type cell struct {
 	tb    testing.TB
 	db    *pebbledb.DB
@@ -98,8 +98,8 @@ func (c *cell) identity(role pki.Role, cell topology.CellID, name string) *pki.B
 	return b
 }
 
-// process is what runs in one process of the cell: a cluster of its own, and
-// channel servers that others reach through a relay.
+// process simulates one process of the cell. It has its own cluster, and channel servers that peers
+// reach through a relay.
 type process struct {
 	c       *cell
 	name    string
@@ -107,11 +107,11 @@ type process struct {
 	relay   *relay // nil without channel servers
 	store   *stoppable
 	servers []*channel.Server
-	crash   func() // as kill -9: nothing is told, nothing goes on
-	stop    func() // as SIGTERM
+	crash   func() // simulates kill -9: stops without notifying peers
+	stop    func() // simulates SIGTERM
 }
 
-// start runs a process with channel servers of these names.
+// start runs a process with a channel server for each of ids.
 func (c *cell) start(name string, ids ...topology.ServerID) *process {
 	c.tb.Helper()
 	p := &process{c: c, name: name, cluster: channel.NewCluster(channel.ClusterConfig{Cell: cellID, Logger: c.log}), store: &stoppable{Store: c.db.Log()}}
@@ -161,7 +161,7 @@ func (p *process) newServer(id topology.ServerID, log *slog.Logger) *channel.Ser
 	return s
 }
 
-// part is one thing that runs in a process.
+// part is a component of a process.
 type part struct {
 	run   func(context.Context, func()) error
 	drain func(context.Context) error
@@ -183,7 +183,7 @@ func (p *process) run(parts []part) {
 		select {
 		case <-ready:
 		case <-time.After(waitMax):
-			p.c.tb.Fatalf("%s did not get ready", p.name)
+			p.c.tb.Fatalf("%s did not become ready", p.name)
 		}
 	}
 	end := sync.OnceFunc(func() {
@@ -200,7 +200,7 @@ func (p *process) run(parts []part) {
 		}
 		p.store.stop(true)
 		var all sync.WaitGroup
-		for i := range parts { // all at once
+		for i := range parts { // stop them concurrently
 			all.Go(parts[i].end)
 		}
 		p.store.fail()
@@ -226,7 +226,7 @@ func (p *process) run(parts []part) {
 	})
 }
 
-// pause is SIGSTOP: nothing comes in, nothing goes out, nothing is stored.
+// pause simulates SIGSTOP by blocking network traffic and store access.
 func (p *process) pause(on bool) {
 	p.relay.pause(on)
 	p.store.stop(on)
@@ -246,7 +246,7 @@ func (p *process) channels(n int) []topology.ChannelRef {
 	return refs
 }
 
-// owned is how many of the channels the process's own servers have.
+// owned returns how many of the channels the process's servers own.
 func (p *process) owned(refs []topology.ChannelRef) (n int) {
 	held, _ := p.cluster.Holdings()
 	for _, ref := range refs {
@@ -267,7 +267,7 @@ func eventually(tb testing.TB, what string, ok func() bool) {
 	for !ok() {
 		select {
 		case <-deadline:
-			tb.Fatalf("not within %v: %s", waitMax, what)
+			tb.Fatalf("timed out after %v waiting for: %s", waitMax, what)
 		case <-tick.C:
 		}
 	}

@@ -50,14 +50,14 @@ func TestCodec_ErrorsCrossWhole(t *testing.T) {
 		got := decodeError(encodeError(err))
 		if got.Error() != err.Error() || cmp.Diff(problem.DocumentOf(err), problem.DocumentOf(got)) != "" ||
 			problem.RetryAfterSeconds(err) != problem.RetryAfterSeconds(got) {
-			t.Errorf("%v came as %v", err, got)
+			t.Errorf("%v was decoded as %v", err, got)
 		}
 	}
 	if got := decodeError(encodeError(context.DeadlineExceeded)); !problem.Is(got, problem.Unavailable) {
-		t.Errorf("an ended context came as %v", got)
+		t.Errorf("a context deadline error was decoded as %v", got)
 	}
 	if got := decodeError(encodeError(errors.New("secret"))); problem.Show(got) != "internal error" || !problem.Is(got, problem.Internal) {
-		t.Errorf("an error without a kind came as %v", got)
+		t.Errorf("an error without a kind was decoded as %v", got)
 	}
 }
 
@@ -74,14 +74,14 @@ func TestCodec_WhatCannotBeIsRefused(t *testing.T) {
 		"a bad change":    second(decodeEvents(&cellv1.Answer{Events: []*cellv1.Event{{Change: []byte{1}}}})),
 	} {
 		if err == nil {
-			t.Errorf("%s: it is taken", name)
+			t.Errorf("%s: invalid input was accepted", name)
 		}
 	}
 }
 
 func second[T any](_ T, err error) error { return err }
 
-// FuzzRequest gives what a peer may send to what reads it.
+// FuzzRequest fuzzes request decoding and handling.
 func FuzzRequest(f *testing.F) {
 	for _, c := range []*cellv1.Call{
 		postRequest(channel.Post{Channel: refOfTest, Text: "x"}), memberRequest(channel.Member{Channel: refOfTest, Subjects: []topology.UserID{"U"}}),
@@ -94,7 +94,7 @@ func FuzzRequest(f *testing.F) {
 		}
 		f.Add(b)
 	}
-	// A cluster without servers: every call must end in a refusal, not a panic.
+	// The cluster has no servers, so calls must return an error and not panic.
 	v := newServerStream(&Server{cluster: channel.NewCluster(channel.ClusterConfig{})}, "gateway", false)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var m cellv1.ServeRequest
@@ -103,7 +103,7 @@ func FuzzRequest(f *testing.F) {
 		}
 		for _, c := range m.GetCalls() {
 			if w := callTimeout(c); w <= 0 || w > maxCallTimeout {
-				t.Fatalf("a call may take %s", w)
+				t.Fatalf("call timeout %s is out of range", w)
 			}
 			_, _ = decodePost(c.GetPost())
 			_, _ = decodeMember(c.GetMember())
@@ -111,20 +111,20 @@ func FuzzRequest(f *testing.F) {
 			_, _ = decodeRefs(c.GetHeads().GetChannels())
 			_ = decodePageQuery(c.GetPage())
 			if held, err := decodeTokens(c.GetFree().GetShards(), c.GetFree().GetTokens()); err == nil && len(held) > topology.Shards {
-				t.Fatal("more shards than there are")
+				t.Fatal("decoded too many shards")
 			}
 			a := v.handle(t.Context(), c)
 			if a.sent != nil {
 				a.sent()
 			}
 			if _, ping := c.GetAsk().(*cellv1.Call_Ping); !ping && a.GetProblem() == nil {
-				t.Fatalf("a call to nobody was answered: %v", a)
+				t.Fatalf("a call to a nonexistent server succeeded: %v", a)
 			}
 		}
 	})
 }
 
-// FuzzAnswer gives what a peer may answer to what reads it.
+// FuzzAnswer fuzzes response decoding.
 func FuzzAnswer(f *testing.F) {
 	c := change.Change{Rev: 1, Kind: change.Message, Text: "x"}
 	for _, a := range []*cellv1.Answer{
@@ -151,7 +151,7 @@ func FuzzAnswer(f *testing.F) {
 		l.deliver(m.GetAnswers())
 		for _, a := range m.GetAnswers() {
 			if p := a.GetProblem(); p != nil && decodeError(p) == nil {
-				t.Fatal("a problem that is none")
+				t.Fatal("a problem was decoded as a nil error")
 			}
 			_, _ = decodeChange(a, nil)
 			_, _ = decodeEvents(a)

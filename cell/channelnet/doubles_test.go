@@ -18,7 +18,7 @@ import (
 	"parley/internal/topology"
 )
 
-// people is a cell's directory.
+// people is a fake directory.
 type people struct {
 	mu       sync.Mutex
 	channels map[topology.ChannelRef]channel.Info
@@ -41,7 +41,7 @@ func (d *people) put(ref topology.ChannelRef, number uint64, us ...topology.User
 
 func (d *people) Known(_ context.Context, p topology.Place) (bool, error) { return p == place, nil }
 
-// Copying is true of every place: what is copied is told apart by the channel servers' tests.
+// Copying always returns true. The channel server tests cover the other case.
 func (d *people) Copying(context.Context, topology.Place) (bool, error) { return true, nil }
 
 func (d *people) Open(ctx context.Context, p topology.Place, _ bool) (bool, error) {
@@ -75,12 +75,12 @@ func (d *people) UsersByName(context.Context, topology.Place, []string) (map[str
 	return nil, nil
 }
 
-// stoppable is a process's way to the message store. Stopped, its calls wait, as
-// those of a process that is paused; failed, they come to nothing for good.
+// stoppable wraps a process's message store. After stop, calls block as in a paused process. After
+// fail, they fail permanently.
 type stoppable struct {
 	msglog.Store
 	mu     sync.Mutex
-	wait   chan struct{} // nil = goes on
+	wait   chan struct{} // nil unless stopped
 	failed bool
 }
 
@@ -153,7 +153,7 @@ func freeAddr(tb testing.TB) string {
 	return net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
 }
 
-// relay stands before a process: what passes can be held up, and cut.
+// relay is a TCP proxy in front of a process. It can pause traffic and drop connections.
 type relay struct {
 	addr, to string
 	ln       net.Listener
@@ -161,7 +161,7 @@ type relay struct {
 
 	mu    sync.Mutex
 	gone  bool
-	hold  chan struct{} // nil = passes
+	hold  chan struct{} // nil unless paused
 	conns map[net.Conn]struct{}
 }
 
@@ -236,7 +236,7 @@ func (r *relay) pause(on bool) {
 	}
 }
 
-// reset breaks the connections; new ones pass.
+// reset drops the existing connections but still accepts new ones.
 func (r *relay) reset() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -249,7 +249,7 @@ func (r *relay) reset() {
 	clear(r.conns)
 }
 
-// cut is the end of it: connections break, and none is taken.
+// cut drops all connections and stops listening.
 func (r *relay) cut() {
 	r.mu.Lock()
 	r.gone = true

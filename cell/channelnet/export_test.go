@@ -1,4 +1,4 @@
 package channelnet
 
-// SetVersion makes these peers speak as another release.
+// SetVersion overrides the protocol version to simulate another release.
 func (p *Peers) SetVersion(v uint32) { p.version = v }

@@ -13,7 +13,7 @@ import (
 
 func ping() *cellv1.Call { return &cellv1.Call{Ask: &cellv1.Call_Ping{Ping: &cellv1.Ping{}}} }
 
-// asking starts a request and gives its outcome.
+// asking starts a request and returns a channel for its result.
 func (l *lane) asking(ctx context.Context, changes bool) chan error {
 	done := make(chan error, 1)
 	go func() {
@@ -40,10 +40,10 @@ func TestLane_OneWhatACutMeans(t *testing.T) {
 		}
 		unsent := l.asking(t.Context(), true)
 		l.close(errors.New("cut"))
-		want(t, "a reading that has left", <-read, problem.NotOwner)
-		want(t, "a change that has left", <-change, problem.Unknown)
-		want(t, "a change that has not left", <-unsent, problem.NotOwner)
-		want(t, "one after the end", <-l.asking(t.Context(), true), problem.NotOwner)
+		want(t, "sent read", <-read, problem.NotOwner)
+		want(t, "sent write", <-change, problem.Unknown)
+		want(t, "unsent write", <-unsent, problem.NotOwner)
+		want(t, "request after close", <-l.asking(t.Context(), true), problem.NotOwner)
 	})
 }
 
@@ -55,16 +55,16 @@ func TestLane_OneWhatGivingUpMeans(t *testing.T) {
 		read, change := l.asking(ctx, false), l.asking(ctx, true)
 		m := l.next()
 		if us := m.GetCalls()[0].GetWaitUs(); us != 1_000_000 {
-			t.Errorf("the callee may take %d µs", us)
+			t.Errorf("the call's timeout is %d µs", us)
 		}
 		unsent := l.asking(ctx, true)
-		want(t, "a reading that has left", <-read, problem.Unavailable)
-		want(t, "a change that has left", <-change, problem.Unknown)
-		want(t, "a change that has not left", <-unsent, problem.Unavailable)
+		want(t, "sent read", <-read, problem.Unavailable)
+		want(t, "sent write", <-change, problem.Unknown)
+		want(t, "unsent write", <-unsent, problem.Unavailable)
 		if m := l.next(); len(m.GetGivenUp()) != 2 || len(m.GetCalls()) != 0 {
-			t.Errorf("the callee is told of %v, and asked %v", m.GetGivenUp(), m.GetCalls())
+			t.Errorf("sent cancellations %v and calls %v", m.GetGivenUp(), m.GetCalls())
 		}
-		l.deliver([]*cellv1.Answer{{Number: 1}, {Number: 2}, {Number: 99}}) // too late: dropped
+		l.deliver([]*cellv1.Answer{{Number: 1}, {Number: 2}, {Number: 99}}) // late responses are dropped
 	})
 }
 
@@ -75,10 +75,10 @@ func TestLane_ManyRemindersAreOne(t *testing.T) {
 	}
 	l.queueWake("cs-2")
 	if n := len(l.next().GetCalls()); n != 2 {
-		t.Errorf("%d reminders", n)
+		t.Errorf("%d wake calls", n)
 	}
 	if l.next() != nil {
-		t.Error("there is more")
+		t.Error("unexpected extra message")
 	}
 }
 
@@ -93,15 +93,15 @@ func TestLane_IsBounded(t *testing.T) {
 			all = append(all, done)
 		}
 		synctest.Wait()
-		want(t, "one too many", <-l.asking(ctx, true), problem.Unavailable)
+		want(t, "request over the pending limit", <-l.asking(ctx, true), problem.Unavailable)
 		big := ping()
 		big.Server = make([]byte, maxRequestBytes)
 		_, err := l.roundTrip(ctx, big, true)
-		want(t, "one too large", err, problem.TooLarge)
+		want(t, "oversized request", err, problem.TooLarge)
 		cancel()
 		for _, done := range all {
 			if err := <-done; err == nil {
-				t.Error("a request to nobody was answered")
+				t.Error("an unsent request succeeded")
 			}
 		}
 		if len(l.waiting) != 0 || l.bytes != 0 {

@@ -15,14 +15,14 @@ import (
 	"parley/internal/topology"
 )
 
-// load posts through one process from many writers and remembers what was acked.
+// load posts through one process from concurrent writers and records the acks.
 type load struct {
 	p     *process
 	refs  []topology.ChannelRef
 	stop  chan struct{}
 	wg    sync.WaitGroup
 	acked atomic.Int64
-	pause atomic.Int64 // ns: the longest that a post took
+	pause atomic.Int64 // maximum post latency, in ns
 
 	mu      sync.Mutex
 	posts   map[string]change.Change
@@ -65,7 +65,7 @@ func (l *load) write(w int) {
 	}
 }
 
-// post posts as a client does: while the outcome is unknown it asks again.
+// post retries while the outcome is unknown, as a client does.
 func (l *load) post(ref topology.ChannelRef, key string) (change.Change, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), waitMax)
 	defer cancel()
@@ -85,11 +85,11 @@ func (l *load) more(n int64) {
 	eventually(l.p.c.tb, fmt.Sprintf("%d more posts are acked", n), func() bool { return l.acked.Load() >= from+n })
 }
 
-// worst is the longest that a post took since it was asked last.
+// worst returns the maximum post latency since its last call.
 func (l *load) worst() time.Duration { return time.Duration(l.pause.Swap(0)) }
 
-// end stops the writers and checks that every acked post is in its channel's log
-// where its ack says, once, and nothing else is.
+// end stops the writers and checks that the logs contain exactly the acked posts, each once and at
+// its acked position.
 func (l *load) end() {
 	tb := l.p.c.tb
 	tb.Helper()
@@ -102,7 +102,7 @@ func (l *load) end() {
 				continue
 			}
 			if l.refused[e.ClientMsgID] {
-				tb.Errorf("%s was refused, but is in the log", e.ClientMsgID)
+				tb.Errorf("%s was rejected but is in the log", e.ClientMsgID)
 			}
 			if _, twice := found[e.ClientMsgID]; twice {
 				tb.Errorf("%s is in the log twice", e.ClientMsgID)
@@ -112,7 +112,7 @@ func (l *load) end() {
 	}
 	for key, m := range l.posts {
 		if diff := cmp.Diff(m, found[key]); diff != "" {
-			tb.Errorf("acked %s, but the log: %s", key, diff)
+			tb.Errorf("ack of %s differs from the log: %s", key, diff)
 		}
 	}
 	if len(found) != len(l.posts) {
@@ -120,7 +120,7 @@ func (l *load) end() {
 	}
 }
 
-// logOf is all of a channel, checked for dense revs and rising ids.
+// logOf returns a channel's whole log and checks for contiguous revs and increasing IDs.
 func (p *process) logOf(ref topology.ChannelRef) (all []channel.Event) {
 	p.c.tb.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), waitMax)
@@ -134,7 +134,7 @@ func (p *process) logOf(ref topology.ChannelRef) (all []channel.Event) {
 		}
 		for _, e := range es {
 			if e.Rev != topology.Rev(len(all)+1) || (e.Kind == change.Message && e.ID <= id) {
-				p.c.tb.Fatalf("%s: rev %d with id %s at place %d after id %s", ref.Channel, e.Rev, e.ID, len(all)+1, id)
+				p.c.tb.Fatalf("%s: rev %d with id %s at position %d after id %s", ref.Channel, e.Rev, e.ID, len(all)+1, id)
 			}
 			if e.Kind == change.Message {
 				id = e.ID

@@ -26,8 +26,7 @@ func (c *cell) ctx() context.Context {
 	return ctx
 }
 
-// Every call gives over the network what it gives in the owner's own process, and
-// so does every refusal.
+// Every remote call returns the same result or error as a local call on the owner.
 func TestNet_OneAnswersAreTheOwners(t *testing.T) {
 	c := newCell(t)
 	owner, from := c.start("a", "cs-a"), c.start("c")
@@ -96,8 +95,8 @@ func TestNet_OneAnswersAreTheOwners(t *testing.T) {
 	}
 }
 
-// A post that is under way when its owner falls dead is found again by its key;
-// without a key, its outcome is unknown; what only reads goes to the next owner.
+// A post that is in flight when its owner crashes is deduplicated by its key. Without a key, its
+// outcome is unknown. Reads fail over to the next owner.
 func TestNet_OneACutLeavesTheOutcomeOpen(t *testing.T) {
 	c := newCell(t)
 	owner, from := c.start("a", "cs-a"), c.start("c")
@@ -116,7 +115,7 @@ func TestNet_OneACutLeavesTheOutcomeOpen(t *testing.T) {
 		return done
 	}
 	keyed, bare := post("key"), post("")
-	time.AfterFunc(200*time.Millisecond, owner.relay.reset) // both have left by then, or are repeated: each must hold
+	time.AfterFunc(200*time.Millisecond, owner.relay.reset) // both posts are sent by then or are retried; either case must pass
 	if r := <-bare; r.err != nil {
 		wantKind(t, r.err, problem.Unknown)
 	}
@@ -131,12 +130,12 @@ func TestNet_OneACutLeavesTheOutcomeOpen(t *testing.T) {
 		}
 	}
 	if n != 1 || log[r.m.Rev-1].ID != r.m.ID {
-		t.Errorf("%d posts under the key; the answer is rev %d", n, r.m.Rev)
+		t.Errorf("%d posts have the key; the response has rev %d", n, r.m.Rev)
 	}
 }
 
-// Who waits no more gets what is known: nothing was done while the owner had not
-// begun; and the owner forgets the request.
+// A caller that times out gets the known outcome: the request was not applied if the owner had not
+// started it. The owner then drops the request.
 func TestNet_OneDeadlinesCross(t *testing.T) {
 	c := newCell(t)
 	owner, from := c.start("a", "cs-a"), c.start("c")
@@ -147,7 +146,7 @@ func TestNet_OneDeadlinesCross(t *testing.T) {
 	began := time.Now()
 	_, err := from.cluster.Post(ctx, channel.Post{Channel: ref, Author: "U1", Text: "late", Key: "late"})
 	if took := time.Since(began); took > 2*time.Second {
-		t.Errorf("it took %s", took)
+		t.Errorf("the post took %s", took)
 	}
 	if !problem.Is(err, problem.Unknown) && !problem.Is(err, problem.Unavailable) {
 		t.Errorf("got %v", err)
@@ -157,7 +156,7 @@ func TestNet_OneDeadlinesCross(t *testing.T) {
 	must(t, err)
 }
 
-// A large page on its way holds up no post.
+// Large page responses do not block posts.
 func TestNet_LargeAnswersHoldUpNoPost(t *testing.T) {
 	c := newCell(t)
 	c.start("a", "cs-a")
@@ -189,7 +188,7 @@ func TestNet_LargeAnswersHoldUpNoPost(t *testing.T) {
 	l.more(100)
 	close(stop)
 	readers.Wait()
-	l.within("beside large pages", 2*time.Second)
+	l.within("during large page reads", 2*time.Second)
 	l.end()
 }
 
@@ -221,9 +220,9 @@ func TestNet_FourOnlyTheCellsOwnProcesses(t *testing.T) {
 		return err
 	}
 	must(t, post(c.peersOf(t, pki.RoleGateway, cellID)))
-	wantKind(t, post(c.peersOf(t, pki.RoleGateway, "eu-2")), problem.Unavailable) // never in reach
+	wantKind(t, post(c.peersOf(t, pki.RoleGateway, "eu-2")), problem.Unavailable) // cannot connect
 	wantKind(t, post(c.peersOf(t, pki.RoleEdge, cellID)), problem.Unavailable)
-	wantKind(t, post(c.peersOf(t, pki.RoleCell, cellID)), problem.Denied) // has no users to post for
+	wantKind(t, post(c.peersOf(t, pki.RoleCell, cellID)), problem.Denied) // this role may not post on behalf of users
 }
 
 func TestNet_FourOnlyTheCellsWorkspaces(t *testing.T) {
@@ -258,7 +257,7 @@ func TestNet_FiveAnotherVersionIsRefusedInWords(t *testing.T) {
 	})
 }
 
-// A peer that takes connections and says nothing is not waited for.
+// Calls to a peer that accepts connections but never responds fail promptly.
 func TestNet_ThreeASilentProcessIsOutOfReach(t *testing.T) {
 	c := newCell(t)
 	a := c.start("a", "cs-a")
@@ -269,17 +268,17 @@ func TestNet_ThreeASilentProcessIsOutOfReach(t *testing.T) {
 	defer cancel()
 	began := time.Now()
 	done := make(chan error, 1)
-	go func() { // without a key, so that the cut shows
+	go func() { // no key, so that no retry hides the disconnect
 		_, err := from.cluster.Post(ctx, channel.Post{Channel: ref, Author: "U1", Text: "x"})
 		done <- err
 	}()
 	wantKind(t, <-done, problem.Unknown)
 	if took := time.Since(began); took > 5*time.Second*patience {
-		t.Errorf("it took %s", took)
+		t.Errorf("the post took %s to fail", took)
 	}
 }
 
-// The port speaks to nobody without a certificate.
+// The server rejects clients without a certificate.
 func TestServer_StrangersGetNoWord(t *testing.T) {
 	c := newCell(t)
 	a := c.start("a", "cs-a")
@@ -292,6 +291,6 @@ func TestServer_StrangersGetNoWord(t *testing.T) {
 	var answer bytes.Buffer
 	_, _ = answer.ReadFrom(conn)
 	if strings.Contains(answer.String(), "200") {
-		t.Errorf("it answered %q", answer.String())
+		t.Errorf("the server responded with %q", answer.String())
 	}
 }

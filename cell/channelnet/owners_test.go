@@ -9,8 +9,7 @@ import (
 	"parley/regions"
 )
 
-// three is a cell of three processes: a and b have channel servers, from outside
-// of which load posts.
+// three starts a cell of three processes: a and b run channel servers, and from generates the load.
 func three(t *testing.T) (c *cell, a, b, from *process, refs []topology.ChannelRef) {
 	t.Helper()
 	c = newCell(t)
@@ -29,7 +28,7 @@ func shared(t *testing.T, refs []topology.ChannelRef, a, b *process) {
 	})
 }
 
-// reach asks the owner of each channel.
+// reach sends a request to the owner of each channel.
 func (p *process) reach(refs []topology.ChannelRef) {
 	p.c.tb.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), waitMax)
@@ -40,11 +39,11 @@ func (p *process) reach(refs []topology.ChannelRef) {
 	}
 }
 
-// within fails if a post took longer than its fault may cost at most.
+// within fails the test if a post exceeded the latency budget for the fault.
 func (l *load) within(what string, limit time.Duration) {
 	l.p.c.tb.Helper()
 	worst := l.worst()
-	l.p.c.tb.Logf("%s: the longest post took %s", what, worst.Round(time.Millisecond))
+	l.p.c.tb.Logf("%s: maximum post latency %s", what, worst.Round(time.Millisecond))
 	if limit *= patience; worst > limit {
 		l.p.c.tb.Errorf("%s: a post took %s, more than %s", what, worst, limit)
 	}
@@ -84,15 +83,15 @@ func TestOwners_ProcessKilledUnderLoad(t *testing.T) {
 	l.end()
 }
 
-// A process stands still, another takes its shards, and it goes on: the store
-// finds it out, and those who ask it are told by the other.
+// A process is paused, loses its shards to another and resumes. The store fences it, and callers
+// learn of the takeover from the new owner.
 func TestOwners_PausedProcessIsPassedOver(t *testing.T) {
 	_, a, b, from, refs := three(t)
 	l := from.load(refs, 16)
 	l.more(200)
 	l.worst()
 	a.pause(true)
-	eventually(t, "the other process has all", func() bool { return b.owned(refs) == len(refs) })
+	eventually(t, "the other process owns all channels", func() bool { return b.owned(refs) == len(refs) })
 	l.more(200)
 	l.within("SIGSTOP", 4*time.Second)
 	a.pause(false)
@@ -102,9 +101,9 @@ func TestOwners_PausedProcessIsPassedOver(t *testing.T) {
 	l.end()
 }
 
-// Connections are cut again and again: nobody loses a shard by that, since who
-// answers the next attempt lives. Each time all are in reach of each other again: an
-// attempt that is cut, too, is not answered.
+// Repeated connection resets cause no failover, because a process that responds to the next attempt
+// counts as alive. The test waits for all processes to reconnect after each reset, because a second
+// reset would make that attempt fail.
 func TestOwners_CutConnectionsCostNoShard(t *testing.T) {
 	_, a, b, from, refs := three(t)
 	l := from.load(refs, 16)
@@ -125,7 +124,7 @@ func TestOwners_CutConnectionsCostNoShard(t *testing.T) {
 	l.end()
 }
 
-// The registry forgets a process that answers: it is still asked.
+// A responsive process still receives requests after it drops out of the registry.
 func TestPeers_SilenceInTheRegistryIsNotDeath(t *testing.T) {
 	c, _, _, from, refs := three(t)
 	l := from.load(refs, 4)

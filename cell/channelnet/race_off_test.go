@@ -2,6 +2,6 @@
 
 package channelnet_test
 
-// patience is how many times its budget a post may take: tests share their machine,
-// and the drills hold the budgets.
+// patience multiplies the latency budgets, because tests share the machine. The drills enforce the
+// exact budgets.
 const patience = 2

@@ -2,5 +2,5 @@
 
 package channelnet_test
 
-// patience is how many times its budget a post may take: here everything is slow.
+// patience multiplies the latency budgets, because the race detector is slow.
 const patience = 8

@@ -11,7 +11,7 @@ import (
 	"parley/internal/topology"
 )
 
-// benchmarkMember asks for memberships, eight at a time.
+// benchmarkMember measures membership lookups, eight at a time.
 func benchmarkMember(b *testing.B, d *directory.Directory) {
 	b.Helper()
 	if err := d.PutWorkspace(b.Context(), directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen}); err != nil {
@@ -44,8 +44,8 @@ func BenchmarkSQLite_Member(b *testing.B) {
 	benchmarkMember(b, d)
 }
 
-// benchmarkPeople puts an import's 18,000 people, and finds them again: all have a name
-// that somebody has.
+// benchmarkPeople imports 18,000 users whose names are all taken, and then matches them in a
+// repeated import.
 func benchmarkPeople(b *testing.B, d *directory.Directory) {
 	b.Helper()
 	for b.Loop() {

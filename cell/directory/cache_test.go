@@ -15,12 +15,12 @@ import (
 	"parley/internal/topology"
 )
 
-// The proxy of the outage tests forgets a goroutine when a fault is taken back.
+// TestMain ignores a goroutine that Toxiproxy leaks when a fault is removed.
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/Shopify/toxiproxy/v2/toxics.(*ToxicStub).Run"))
 }
 
-// handClock moves by hand.
+// handClock is a manually advanced clock.
 type handClock struct {
 	mu sync.Mutex
 	at time.Time
@@ -40,7 +40,7 @@ func (c *handClock) add(d time.Duration) {
 
 var place = topology.Place{Workspace: "W1", Generation: 1}
 
-// processes makes a directory on SQLite; each call of open is another process's.
+// processes creates a SQLite directory. Each call to open simulates another process.
 func processes(t *testing.T) (open func() *directory.Directory, clock *handClock) {
 	t.Helper()
 	clock = &handClock{at: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)}
@@ -73,8 +73,7 @@ func processes(t *testing.T) (open func() *directory.Directory, clock *handClock
 	return open, clock
 }
 
-// cached is two processes on one file: what the other one writes, the cache
-// can't know.
+// cached returns a cache and a second directory on the same file, whose writes bypass the cache.
 func cached(t *testing.T, cfg directory.CacheConfig) (*directory.Cache, *directory.Directory, *handClock) {
 	t.Helper()
 	open, clock := processes(t)
@@ -112,11 +111,11 @@ func TestCache_IsAtMostTTLOld(t *testing.T) {
 			}
 			clock.add(c.old - 1)
 			if isMember(t, cache, "U1") {
-				t.Error("an answer was not kept at all")
+				t.Error("the result was not cached")
 			}
 			clock.add(1)
 			if !isMember(t, cache, "U1") {
-				t.Errorf("a refusal counts for longer than %v", c.old)
+				t.Errorf("a negative result is cached for longer than %v", c.old)
 			}
 			if w, err := cache.Workspace(t.Context(), "W1"); err != nil || w.Open() {
 				t.Errorf("the row is %+v, %v", w, err)
@@ -129,7 +128,7 @@ func TestCache_IsAtMostTTLOld(t *testing.T) {
 			}
 			clock.add(c.old)
 			if isMember(t, cache, "U1") {
-				t.Errorf("a membership counts for longer than %v", c.old)
+				t.Errorf("a membership is cached for longer than %v", c.old)
 			}
 		})
 	}
@@ -141,7 +140,7 @@ func TestCache_OwnWritesShowAtOnce(t *testing.T) {
 	isMember(t, cache, "U1")
 	e, err := cache.AddMembers(ctx, place, "C1", []topology.UserID{"U1"}, "U1", clock.now())
 	if err != nil || !isMember(t, cache, "U1") {
-		t.Fatalf("no member after joining: %v", err)
+		t.Fatalf("not a member after joining: %v", err)
 	}
 	if err := cache.OutboxDone(ctx, e, 2, 7); err != nil {
 		t.Fatal(err)
@@ -150,7 +149,7 @@ func TestCache_OwnWritesShowAtOnce(t *testing.T) {
 		t.Errorf("joined at %+v, %v", m, err)
 	}
 	if _, err := cache.RemoveMember(ctx, place, "C1", "U1", "U1", clock.now()); err != nil || isMember(t, cache, "U1") {
-		t.Errorf("a member after leaving: %v", err)
+		t.Errorf("still a member after leaving: %v", err)
 	}
 	w, err := cache.Workspace(ctx, "W1")
 	if err != nil {
@@ -167,7 +166,7 @@ func TestCache_OwnWritesShowAtOnce(t *testing.T) {
 	if err := cache.PutWorkspace(ctx, w); err != nil {
 		t.Fatal(err)
 	}
-	// What was not there is asked for again, each time.
+	// Missing rows are not cached.
 	_, err = cache.Channel(ctx, place, "C2")
 	if !problem.Is(err, problem.NotFound) {
 		t.Fatal(err)
@@ -181,7 +180,7 @@ func TestCache_OwnWritesShowAtOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, ok, err := cache.Member(ctx, place, "C2", "U2"); !ok || err != nil {
-		t.Errorf("the first member is none: %v", err)
+		t.Errorf("the initial member is missing: %v", err)
 	}
 	if got, err := cache.Channel(ctx, place, "C2"); err != nil || got != row {
 		t.Errorf("the channel is %+v, %v", got, err)
@@ -194,8 +193,7 @@ func TestCache_OwnWritesShowAtOnce(t *testing.T) {
 	}
 }
 
-// A read that began before a write, and ends after it, may have the old answer:
-// it must not be kept over the write.
+// A read that overlaps a write may return a stale result, which must not be cached.
 func TestCache_ReadRacingAWriteIsNotKept(t *testing.T) {
 	cache, _, clock := cached(t, directory.CacheConfig{})
 	var wg sync.WaitGroup
@@ -215,18 +213,18 @@ func TestCache_ReadRacingAWriteIsNotKept(t *testing.T) {
 			}
 		})
 	}
-	for range 150 { // the clock stands still: what is kept wrongly stays wrong
+	for range 150 { // the clock is frozen, so a stale entry would never expire
 		if _, err := cache.AddMembers(t.Context(), place, "C1", []topology.UserID{"U1"}, "U1", clock.now()); err != nil {
 			t.Fatal(err)
 		}
 		if !isMember(t, cache, "U1") {
-			t.Fatal("no member after joining: an old answer was kept")
+			t.Fatal("not a member after joining: a stale result was cached")
 		}
 		if _, err := cache.RemoveMember(t.Context(), place, "C1", "U1", "U1", clock.now()); err != nil {
 			t.Fatal(err)
 		}
 		if isMember(t, cache, "U1") {
-			t.Fatal("a member after leaving: an old answer was kept")
+			t.Fatal("still a member after leaving: a stale result was cached")
 		}
 	}
 	close(stop)
@@ -250,15 +248,15 @@ func TestCache_IsBounded(t *testing.T) {
 		}
 	}
 	if n := cache.Kept(); n > 4 {
-		t.Errorf("%d answers are kept", n)
+		t.Errorf("%d entries are cached", n)
 	}
 	_, err := cache.User(t.Context(), place, "U99")
 	if !problem.Is(err, problem.NotFound) {
-		t.Errorf("nobody: %v", err)
+		t.Errorf("unknown user: %v", err)
 	}
 }
 
-// Another cell may have read a fence before this one's own write of it returns, and goes by it at once.
+// Another cell may read a fence and act on it before this cell's write of that fence returns.
 func TestCache_KnowsOwnMoveAsSoonAsOthersSeeIt(t *testing.T) {
 	open, _ := processes(t)
 	d := open()
@@ -290,7 +288,7 @@ func TestCache_KnowsOwnMoveAsSoonAsOthersSeeIt(t *testing.T) {
 			open = w.Open()
 		}
 		if w, err := cache.Fresh().Workspace(t.Context(), "W1"); err != nil || w.Open() {
-			t.Errorf("the row is fenced, and known as %+v, %v", w, err)
+			t.Errorf("the row is fenced, but the cache returned %+v, %v", w, err)
 		}
 		<-fenced
 		step(directory.StepReopen)

@@ -19,7 +19,7 @@ import (
 	"parley/internal/topology"
 )
 
-// counted counts the lists that a channel server asked for.
+// counted counts a channel server's member list requests.
 type counted struct {
 	channel.Directory
 
@@ -31,8 +31,8 @@ func (c *counted) Members(ctx context.Context, ref topology.ChannelRef, most int
 	return c.Directory.Members(ctx, ref, most)
 }
 
-// A process of channel servers only, and its Postgres gone: who was never seen there
-// posts, and who was taken out a moment before does not.
+// During a Postgres outage, a process that runs only channel servers accepts posts from members it
+// has not seen before and rejects a user who was just removed.
 func TestPostgres_ChannelServerGoesOnWithoutIt(t *testing.T) {
 	s, elsewhere := peopled(t)
 	d := s.open(t)
@@ -53,31 +53,32 @@ func TestPostgres_ChannelServerGoesOnWithoutIt(t *testing.T) {
 		_, err := cluster.Post(ctx, channel.Post{Channel: refs[0], Author: u, Text: "hello"})
 		return err
 	}
-	// As when the sockets of members open: rolls come one by one, in this order.
+	// Simulate members connecting. Member lists load one at a time, in this order.
 	for i := range refs {
 		if _, err := cluster.Heads(t.Context(), refs[i:i+1]); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the roll is there", func() bool { return dir.lists.Load() > int64(i) })
+		eventually(t, "the member list is cached", func() bool { return dir.lists.Load() > int64(i) })
 	}
 	s.proxy.Stop()
-	eventually(t, "the outage is known", d.Away)
+	eventually(t, "the outage is detected", d.Away)
 	for _, u := range []topology.UserID{"U2", "U1"} {
 		within(t, time.Second, "a post", func() {
 			if err := post(u); err != nil {
-				t.Errorf("%s posts without Postgres: %v", u, err)
+				t.Errorf("post by %s without Postgres: %v", u, err)
 			}
 		})
 	}
 	if err := post("U3"); !isAway(err) {
-		t.Errorf("a stranger posts without Postgres: %v", err)
+		t.Errorf("post by a non-member without Postgres: %v", err)
 	}
-	// Another process still has it, and takes somebody out: the log tells.
+	// Another process can still reach Postgres and removes a user. The server learns of it from the
+	// log.
 	if _, err := r.Remove(t.Context(), place, "C2", "U2", "U1"); err != nil {
 		t.Fatal(err)
 	}
 	if err := post("U2"); !problem.Is(err, problem.Denied) {
-		t.Errorf("who was taken out posts: %v", err)
+		t.Errorf("post by a removed user: %v", err)
 	}
 }
 
@@ -114,8 +115,8 @@ func serving(t *testing.T, dir channel.Directory, bus router.Bus) *channel.Clust
 	return cluster
 }
 
-// Posts in channels that are in use need nothing of Postgres, so they don't wait when its
-// answers are slow, however many are on their way.
+// Posts in active channels do not query Postgres, so its latency does not delay them at any
+// concurrency.
 func TestPostgres_SlowAnswersHoldUpNoPost(t *testing.T) {
 	s, elsewhere := peopled(t)
 	s.cfg.AwayAfter, s.cfg.ConnectTimeout = 2*time.Second, 3*time.Second
@@ -129,21 +130,21 @@ func TestPostgres_SlowAnswersHoldUpNoPost(t *testing.T) {
 	}
 	ref := topology.ChannelRef{Place: place, Channel: "C2"}
 	post := func() {
-		if known, err := cache.Known(t.Context(), place); !known || err != nil { // as the network between processes asks
-			t.Errorf("the workspace is known: %v, %v", known, err)
+		if known, err := cache.Known(t.Context(), place); !known || err != nil { // channelnet makes the same check
+			t.Errorf("Known returned %v, %v", known, err)
 		}
 		if _, err := cluster.Post(t.Context(), channel.Post{Channel: ref, Author: "U2", Text: "hello"}); err != nil {
 			t.Error(err)
 		}
 	}
 	post()
-	eventually(t, "the roll is there", func() bool { return dir.lists.Load() > 0 })
+	eventually(t, "the member list is cached", func() bool { return dir.lists.Load() > 0 })
 	s.toxic(t, `{"name": "slow", "type": "latency", "stream": "downstream", "attributes": {"latency": 500}}`)
 	var all sync.WaitGroup
 	defer all.Wait()
 	for range 8 {
 		all.Go(func() {
-			for began := time.Now(); time.Since(began) < 6*time.Second; { // what is remembered for a time ends meanwhile
+			for began := time.Now(); time.Since(began) < 6*time.Second; { // long enough for cache entries to expire
 				within(t, time.Second, "a post", post)
 			}
 		})

@@ -10,7 +10,7 @@ import (
 	"github.com/pressly/goose/v3"
 )
 
-// TablesAt makes the tables as an earlier version has them.
+// TablesAt creates the schema of an earlier version.
 func TablesAt(ctx context.Context, dialect goose.Dialect, db *sql.DB, version int64) error {
 	var from fs.FS = migrations
 	if dialect == goose.DialectPostgres {
@@ -28,35 +28,35 @@ func TablesAt(ctx context.Context, dialect goose.Dialect, db *sql.DB, version in
 	return err
 }
 
-// Kept is how many users a cache holds.
+// Kept returns the number of cached users.
 func (c *Cache) Kept() int { return c.users.count() }
 
-// AskAhead asks what an outage would leave unknown.
+// AskAhead prefetches the entries that the cache would lack in an outage.
 func (c *Cache) AskAhead(ctx context.Context) { c.warm(ctx) }
 
-// Outage makes a directory on SQLite one whose engine can go away. Nothing looks at
-// the engine but Poll.
+// Outage simulates database outages for a SQLite directory. The watcher polls only when Poll is
+// called.
 type Outage struct {
 	w *watcher
 	d *Directory
 }
 
-// Watch begins before the directory's cache is made.
+// Watch attaches a watcher to d. Call it before creating the cache.
 func (d *Directory) Watch(ctx context.Context, staleMax time.Duration) (Outage, error) {
 	w := &watcher{db: d.read, callTimeout: time.Minute, pollTimeout: time.Minute, staleTTL: staleMax, closeIdle: func() {}, now: d.now, log: d.log}
 	if err := w.start(ctx); err != nil {
 		return Outage{}, err
 	}
-	w.cancel() // no ticks of a real clock
+	w.cancel() // stop background polling
 	w.work.Wait()
 	d.watcher = w
 	return Outage{w, d}, nil
 }
 
-// Begin takes the engine away.
+// Begin marks the database as unavailable.
 func (o Outage) Begin() { o.w.markUnavailable(errors.New("a test took it away")) }
 
-// Poll looks at the engine.
+// Poll polls the database once.
 func (o Outage) Poll(ctx context.Context) { o.w.poll(ctx) }
 
 // Enter begins a call.
@@ -64,16 +64,16 @@ func (o Outage) Enter(ctx context.Context) (context.Context, func(), error) {
 	return o.w.beginCall(ctx)
 }
 
-// FollowMax is how many changes are followed one by one.
+// FollowMax is the maximum number of changes that a poll processes individually.
 const FollowMax = maxChangesPerPoll
 
-// Skip raises the counter, as so many changes would.
+// Skip advances the change counter by n.
 func (o Outage) Skip(ctx context.Context, n int) error {
 	_, err := o.d.write.ExecContext(ctx, `UPDATE counters SET value = value + $1 WHERE name = 'outbox'`, n)
 	return err
 }
 
-// Away reports whether the engine counts as away.
+// Away reports whether the database is marked as unavailable.
 func (d *Directory) Away() bool {
 	d.watcher.mu.Lock()
 	defer d.watcher.mu.Unlock()

@@ -16,7 +16,7 @@ import (
 
 const staleMax = 10 * time.Minute
 
-// outage is a cache whose engine can go away, and another process that still has it.
+// outage holds a cache that can lose its database, and another process that keeps access.
 type outage struct {
 	*directory.Cache
 	directory.Outage
@@ -41,8 +41,7 @@ func newOutage(t *testing.T) *outage {
 	return o
 }
 
-// questions are what may be answered without the engine, each asked of the cache
-// and of its Fresh.
+// questions returns the queries that the cache and its Fresh view can serve during an outage.
 func (o *outage) questions() map[string]func() (any, error) {
 	ctx, fresh := o.t.Context(), o.Fresh()
 	servers := directory.ForChannels(fresh)
@@ -86,24 +85,24 @@ func (o *outage) wantAway(name string, err error) {
 	o.t.Helper()
 	p, ok := errors.AsType[*problem.Error](err)
 	if !ok || p.Kind != problem.Unavailable || p.RetryAfter <= 0 {
-		o.t.Errorf("%s: %v, not unavailable with a time to come again", name, err)
+		o.t.Errorf("%s: %v, want kind unavailable with a retry delay", name, err)
 	}
 }
 
 func TestCache_S2_KnownIsServedForStaleMax(t *testing.T) {
 	o := newOutage(t)
 	before := o.askAll()
-	o.clock.add(time.Hour) // however long ago it was asked: what changes is followed
+	o.clock.add(time.Hour) // entry age is irrelevant, because polling tracks changes
 	o.Poll(t.Context())
 	heard := o.clock.now()
 	o.clock.add(time.Second)
 	o.Begin()
 	o.clock.add(staleMax - channel.KnownMax - time.Second)
 	if d := cmp.Diff(before, o.askAll()); d != "" {
-		t.Errorf("answers without the engine (-with +without):\n%s", d)
+		t.Errorf("results differ during the outage (-before +during):\n%s", d)
 	}
 	o.clock.add(1)
-	for name, ask := range o.questions() { // the bound holds for those, too, who keep what they are told
+	for name, ask := range o.questions() { // the staleness bound includes the callers' own caches
 		_, err := ask()
 		switch name {
 		case "server's Open", "server's Info", "server's Member":
@@ -129,8 +128,8 @@ func TestCache_S2_KnownIsServedForStaleMax(t *testing.T) {
 	}
 }
 
-// A process with channel servers only is asked about a user and one channel: it has to
-// know the user's others, too, when the engine goes away.
+// When a process that runs only channel servers checks one of a user's memberships, it must also
+// cache the others in case of an outage.
 func TestForChannels_KnowAllChannelsOfWhoWasAskedFor(t *testing.T) {
 	o := newOutage(t)
 	for _, ch := range []topology.ChannelID{"C2", "C3"} {
@@ -151,9 +150,9 @@ func TestForChannels_KnowAllChannelsOfWhoWasAskedFor(t *testing.T) {
 	if ok, err := member("C2", "U1"); !ok || err != nil {
 		t.Errorf("in another channel: %v, %v", ok, err)
 	}
-	_, err := member("C3", "U1") // no member: refusals are not served
+	_, err := member("C3", "U1") // not a member; negative results are not served
 	o.wantAway("C3", err)
-	_, err = member("C1", "U2") // nobody has asked for U2
+	_, err = member("C1", "U2") // U2 is not cached
 	o.wantAway("U2", err)
 }
 
@@ -170,16 +169,16 @@ func TestCache_S1_OldAnswersAreNotGivenWhenTheEngineAnswers(t *testing.T) {
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	if u, err := o.User(ended, place, "U1"); !problem.Is(err, problem.Unavailable) {
-		t.Errorf("who gave up was answered: %+v, %v", u, err)
+		t.Errorf("a canceled request returned %+v, %v", u, err)
 	}
 }
 
-// Memberships, workspaces and people need not be asked for as long as their changes are
-// known, and names never twice.
+// Memberships, workspaces and users are served from the cache while polling tracks their changes.
+// Names are queried only once.
 func TestCache_S1_WhatIsFollowedIsNotAsked(t *testing.T) {
 	o := newOutage(t)
 	ended, cancel := context.WithCancel(t.Context())
-	cancel() // it can't be asked
+	cancel() // makes database queries fail
 	ask := func(ctx context.Context) (directory.Membership, error) {
 		m, _, err := o.Member(ctx, place, "C1", "U1")
 		return m, err
@@ -191,7 +190,7 @@ func TestCache_S1_WhatIsFollowedIsNotAsked(t *testing.T) {
 	o.clock.add(time.Hour)
 	o.Poll(t.Context())
 	if _, err := ask(ended); !problem.Is(err, problem.Unavailable) {
-		t.Errorf("where they joined is not known yet: %v", err)
+		t.Errorf("before the join position is known: %v", err)
 	}
 	es, err := o.other.OutboxPending(t.Context(), 0, 10)
 	if err != nil || len(es) == 0 {
@@ -203,12 +202,12 @@ func TestCache_S1_WhatIsFollowedIsNotAsked(t *testing.T) {
 		}
 	}
 	if m, err := ask(t.Context()); err != nil || m == before || m.JoinedSeq != 5 {
-		t.Errorf("where they joined: %+v, %v", m, err)
+		t.Errorf("join position: %+v, %v", m, err)
 	}
 	o.askAll()
 	o.clock.add(time.Hour)
 	if _, _, err := o.Member(ended, place, "C1", "U1"); !problem.Is(err, problem.Unavailable) {
-		t.Errorf("a member of an hour ago: %v", err)
+		t.Errorf("membership cached an hour ago: %v", err)
 	}
 	o.Poll(t.Context())
 	if _, ok, err := o.Member(ended, place, "C1", "U1"); !ok || err != nil {
@@ -218,35 +217,35 @@ func TestCache_S1_WhatIsFollowedIsNotAsked(t *testing.T) {
 		t.Errorf("a workspace that has not changed: %v", err)
 	}
 	if known, err := o.Known(ended, place); !known || err != nil {
-		t.Errorf("whether the cell has a workspace: %v, %v", known, err)
+		t.Errorf("Known returned %v, %v", known, err)
 	}
 	if _, err := o.User(ended, place, "U1"); err != nil {
-		t.Errorf("a person, whose row never changes: %v", err)
+		t.Errorf("cached user: %v", err)
 	}
 	if _, err := o.Channel(ended, place, "C1"); err != nil {
-		t.Errorf("a channel that is shown, whose row never changes: %v", err)
+		t.Errorf("cached visible channel: %v", err)
 	}
 	if found, err := o.UsersByName(ended, place, []string{"ann", "bob"}); err != nil || found["ann"] != "U1" || found["bob"] != "U2" {
-		t.Errorf("names that were asked for: %v, %v", found, err)
+		t.Errorf("cached names: %v, %v", found, err)
 	}
 	if found, err := o.UsersByName(ended, place, []string{"ann", "eve"}); !problem.Is(err, problem.Unavailable) {
-		t.Errorf("a name that was not asked for: %v, %v", found, err)
+		t.Errorf("uncached name: %v, %v", found, err)
 	}
 	if _, err := o.other.RemoveMember(t.Context(), place, "C1", "U1", "U1", o.clock.now()); err != nil {
 		t.Fatal(err)
 	}
 	o.Poll(t.Context())
 	if _, ok, err := o.Member(t.Context(), place, "C1", "U1"); ok || err != nil {
-		t.Errorf("who was taken out is a member: %v, %v", ok, err)
+		t.Errorf("a removed user is still a member: %v, %v", ok, err)
 	}
 }
 
-// A post does not wait for the engine to say again that its workspace is open; and one
-// that was closed is known within the time that an answer may be old.
+// A post does not wait for the database to reconfirm that its workspace is open. A closed workspace
+// is detected within the cache TTL.
 func TestForChannels_AnOpenWorkspaceIsFollowed(t *testing.T) {
 	o := newOutage(t)
 	ended, cancel := context.WithCancel(t.Context())
-	cancel() // it can't be asked
+	cancel() // makes database queries fail
 	servers := directory.ForChannels(o.Fresh())
 	want := func(ctx context.Context, fresh, want bool) {
 		t.Helper()
@@ -265,26 +264,26 @@ func TestForChannels_AnOpenWorkspaceIsFollowed(t *testing.T) {
 	o.Poll(t.Context())
 	want(ended, false, true)
 	if _, err := servers.Open(ended, place, true); !problem.Is(err, problem.Unavailable) {
-		t.Errorf("a fresh answer without the engine: %v", err)
+		t.Errorf("fresh read without the database: %v", err)
 	}
 	put(2, directory.StateFenced)
 	want(t.Context(), true, false)
 	want(t.Context(), false, false)
 	put(3, directory.StateOpen)
-	want(t.Context(), false, true) // a no is not remembered
+	want(t.Context(), false, true) // a negative result is not cached
 	put(4, directory.StateFenced)
 	o.clock.add(2 * time.Second)
-	want(t.Context(), false, false) // nothing was heard for too long
+	want(t.Context(), false, false) // the last poll is too old
 	put(5, directory.StateOpen)
 	want(t.Context(), false, true)
 	put(6, directory.StateFenced)
 	o.Poll(t.Context())
 	want(t.Context(), false, false)
 	if known, err := o.Known(t.Context(), place); !known || err != nil {
-		t.Errorf("a closed workspace is the cell's: %v, %v", known, err)
+		t.Errorf("Known for a closed workspace: %v, %v", known, err)
 	}
 	if known, err := o.Known(t.Context(), topology.Place{Workspace: "W1", Generation: 2}); known || err != nil {
-		t.Errorf("one of another generation: %v, %v", known, err)
+		t.Errorf("Known for another generation: %v, %v", known, err)
 	}
 }
 
@@ -320,7 +319,7 @@ func TestCache_S3_RefusalsAreNotServed(t *testing.T) {
 	for name, do := range ask {
 		o.wantAway(name, do())
 	}
-	// The list that says no is younger than the membership that says yes.
+	// A newer channel list overrides an older cached membership.
 	o.Poll(ctx)
 	if _, ok, err := o.Member(ctx, place, "C1", "U1"); !ok || err != nil {
 		t.Fatal(ok, err)
@@ -335,7 +334,7 @@ func TestCache_S3_RefusalsAreNotServed(t *testing.T) {
 	o.Begin()
 	o.clock.add(3 * time.Second)
 	_, _, err := o.Member(ctx, place, "C1", "U1")
-	o.wantAway("who is no longer listed", err)
+	o.wantAway("membership missing from the newer list", err)
 }
 
 func TestCache_S4_ChangesOfOthersAreFollowed(t *testing.T) {
@@ -349,15 +348,15 @@ func TestCache_S4_ChangesOfOthersAreFollowed(t *testing.T) {
 	o.Begin()
 	o.clock.add(3 * time.Second)
 	_, _, err := o.Member(ctx, place, "C1", "U1")
-	o.wantAway("who was taken out", err)
+	o.wantAway("removed user", err)
 	_, err = directory.ForChannels(o.Fresh()).IsMember(ctx, topology.ChannelRef{Place: place, Channel: "C1"}, "U1")
-	o.wantAway("who was taken out, at the channel's server", err)
+	o.wantAway("removed user, on the channel server", err)
 	_, err = o.ChannelsOf(ctx, place, "U1")
 	o.wantAway("the list", err)
 	_, err = o.URevs(ctx, place, []topology.UserID{"U1"})
 	o.wantAway("the urev", err)
 	if _, err := o.Workspace(ctx, "W1"); err != nil {
-		t.Errorf("what did not change: %v", err)
+		t.Errorf("unchanged workspace: %v", err)
 	}
 
 	o.Poll(ctx)
@@ -370,7 +369,7 @@ func TestCache_S4_ChangesOfOthersAreFollowed(t *testing.T) {
 	_, err = o.Workspace(ctx, "W1")
 	o.wantAway("a workspace that was closed", err)
 
-	// What changed during the outage is followed before it counts as over.
+	// The cache processes changes made during the outage before it treats the outage as over.
 	o.Poll(ctx)
 	if err := o.other.PutWorkspace(ctx, directory.Workspace{ID: "W1", Epoch: 3, Generation: 1, State: directory.StateOpen}); err != nil {
 		t.Fatal(err)
@@ -387,7 +386,7 @@ func TestCache_S4_ChangesOfOthersAreFollowed(t *testing.T) {
 	}
 }
 
-// Too many changes to follow one by one forget everything.
+// The whole cache is invalidated if there are too many changes to process individually.
 func TestCache_S4_ManyChanges(t *testing.T) {
 	o := newOutage(t)
 	ctx := t.Context()
@@ -401,7 +400,7 @@ func TestCache_S4_ManyChanges(t *testing.T) {
 	o.Poll(ctx)
 	o.Begin()
 	_, _, err := o.Member(ctx, place, "C1", "U1")
-	o.wantAway("who was taken out", err)
+	o.wantAway("removed user", err)
 }
 
 func TestCache_RefusedWritesChangeNothing(t *testing.T) {
@@ -415,10 +414,10 @@ func TestCache_RefusedWritesChangeNothing(t *testing.T) {
 	_, err = o.RemoveMember(ctx, place, "C1", "U1", "U1", o.clock.now())
 	o.wantAway("RemoveMember", err)
 	o.wantAway("PutWorkspace", o.PutWorkspace(ctx, directory.Workspace{ID: "W1", Epoch: 9, Generation: 1, State: directory.StateOpen}))
-	o.askAll() // who tries to join again is still known as a member
+	o.askAll() // the failed join did not evict the membership
 }
 
-// An outage ends what is under way: nobody waits for a time-out.
+// An outage cancels in-flight calls, so that callers do not wait for a timeout.
 func TestWatch_AnOutageEndsCalls(t *testing.T) {
 	o := newOutage(t)
 	ctx, done, err := o.Enter(t.Context())
@@ -430,7 +429,7 @@ func TestWatch_AnOutageEndsCalls(t *testing.T) {
 	select {
 	case <-ctx.Done():
 	case <-time.After(10 * time.Second):
-		t.Fatal("the call goes on")
+		t.Fatal("the call was not canceled")
 	}
 	_, _, err = o.Enter(t.Context())
 	o.wantAway("a call afterwards", err)
@@ -442,7 +441,7 @@ func TestWatch_AnOutageEndsCalls(t *testing.T) {
 	done()
 }
 
-// Who joined and has asked nothing since is known, and so is the channel.
+// After a user joins a channel, the cache prefetches the membership and the channel.
 func TestCache_S4_WhatChangedIsAskedAhead(t *testing.T) {
 	for name, ahead := range map[string]bool{"in time": true, "not yet": false} {
 		t.Run(name, func(t *testing.T) {
@@ -462,12 +461,12 @@ func TestCache_S4_WhatChangedIsAskedAhead(t *testing.T) {
 			o.Begin()
 			got, err := directory.Readable(ctx, o, place, "U1", false, "C2")
 			if !ahead {
-				o.wantAway("what nobody asked for", err)
+				o.wantAway("channel that was not prefetched", err)
 			} else if got.Name != "two" || err != nil {
 				t.Errorf("a member's channel: %+v, %v", got, err)
 			}
-			_, err = directory.Readable(ctx, o, place, "U2", false, "C2") // nobody here has asked of them
-			o.wantAway("a stranger's", err)
+			_, err = directory.Readable(ctx, o, place, "U2", false, "C2") // this process has never looked up U2
+			o.wantAway("uncached user", err)
 		})
 	}
 }

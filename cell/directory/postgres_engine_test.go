@@ -24,7 +24,7 @@ import (
 	"parley/cell/directory/directorytest"
 )
 
-// server is the Postgres under test, as an administrator.
+// server returns the admin URL of the Postgres server under test.
 func server(tb testing.TB) *url.URL {
 	tb.Helper()
 	const name = "PARLEY_TEST_POSTGRES"
@@ -63,11 +63,10 @@ func run(u *url.URL, queries ...string) error {
 	return errors.Join(err, db.Close())
 }
 
-// scratch is an empty database, which sorts text otherwise than by bytes, behind a
-// proxy that can be cut.
+// scratch is an empty database with a non-bytewise collation, behind a fault-injecting proxy.
 type scratch struct {
 	cfg   directory.Config
-	admin *url.URL // to the database itself
+	admin *url.URL // bypasses the proxy
 	proxy *toxiproxy.Proxy
 	drop  func() error
 }
@@ -114,7 +113,7 @@ func newScratch(u *url.URL) (s scratch, err error) {
 	return s, nil
 }
 
-// database is a scratch that ends with the test.
+// database creates a scratch database and drops it when the test ends.
 func database(tb testing.TB) scratch {
 	tb.Helper()
 	s, err := newScratch(server(tb))
@@ -136,7 +135,7 @@ func (s scratch) exec(t *testing.T, queries ...string) {
 	}
 }
 
-// onServer is the directories of some processes on a database of its own.
+// onServer holds the directories of several processes that share a dedicated database.
 type onServer struct {
 	scratch
 	now  func() time.Time
@@ -144,7 +143,7 @@ type onServer struct {
 	next atomic.Int64
 }
 
-// Directory is one process's after the other's.
+// Directory returns the processes' directories in round-robin order.
 func (o *onServer) Directory() *directory.Directory { return o.ds[int(o.next.Add(1))%len(o.ds)] }
 
 func (o *onServer) Close() error { return errors.Join(o.end(), o.drop()) }
@@ -167,7 +166,7 @@ func (o *onServer) begin() error {
 	return nil
 }
 
-// Crash is the processes': their connections are cut before they know.
+// Crash simulates a crash of all processes by dropping their connections before closing them.
 func (o *onServer) Crash() error {
 	o.proxy.Stop()
 	return errors.Join(o.end(), o.proxy.Start(), o.begin())
@@ -192,7 +191,7 @@ func TestPostgres(t *testing.T) {
 	}
 }
 
-// opened is a process's directory.
+// open opens the directory as a new process would.
 func (s scratch) open(tb testing.TB) *directory.Directory {
 	tb.Helper()
 	d, err := directory.OpenPostgres(tb.Context(), s.cfg, time.Now, nil)

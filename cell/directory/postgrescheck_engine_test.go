@@ -17,8 +17,8 @@ import (
 
 var portOne = regexp.MustCompile(`127\.0\.0\.1:\d+/`)
 
-// Each thing that is wrong is said, with what to do, by Check and by Open; neither
-// changes anything.
+// Check and Open both report each misconfiguration with its remedy, and neither modifies the
+// database.
 func TestPostgres_CheckRefuses(t *testing.T) {
 	role := "parley_test_role"
 	u := server(t)
@@ -36,7 +36,7 @@ func TestPostgres_CheckRefuses(t *testing.T) {
 	}
 	asRole := func(cfg *directory.Config) { cfg.URL, cfg.PasswordFile = withUser(t, cfg.URL, role), word }
 	for name, c := range map[string]struct {
-		tables bool // made before
+		tables bool // create the tables first
 		do     []string
 		cfg    func(*directory.Config)
 		say    []string
@@ -77,12 +77,12 @@ func TestPostgres_CheckRefuses(t *testing.T) {
 			_, opened := directory.OpenPostgres(t.Context(), s.cfg, time.Now, nil)
 			for how, err := range map[string]error{"Check": directory.Check(t.Context(), s.cfg), "Open": opened} {
 				if err == nil {
-					t.Errorf("%s finds nothing wrong", how)
+					t.Errorf("%s returned no error", how)
 					continue
 				}
 				for _, say := range c.say {
 					if !strings.Contains(err.Error(), say) || !strings.Contains(err.Error(), "postgres 127.0.0.1:") {
-						t.Errorf("%s says: %v\nnot: %s", how, err, say)
+						t.Errorf("%s returned: %v\nwant: %s", how, err, say)
 					}
 				}
 			}
@@ -126,15 +126,15 @@ func (s scratch) tables(t *testing.T) (n int) {
 	return n
 }
 
-// A database with nothing in it, and one that is up to date, are in order; several
-// processes may be the first.
+// Check accepts an empty database and an up-to-date one. Several processes may initialize it
+// concurrently.
 func TestPostgres_CheckFindsNothing(t *testing.T) {
 	s := database(t)
 	if err := directory.Check(t.Context(), s.cfg); err != nil {
 		t.Errorf("empty: %v", err)
 	}
 	if n := s.tables(t); n != 0 {
-		t.Errorf("Check made %d tables", n)
+		t.Errorf("Check created %d tables", n)
 	}
 	errs := make(chan error)
 	for range 4 {
@@ -148,11 +148,11 @@ func TestPostgres_CheckFindsNothing(t *testing.T) {
 	}
 	for range 4 {
 		if err := <-errs; err != nil {
-			t.Errorf("opened at once: %v", err)
+			t.Errorf("concurrent open: %v", err)
 		}
 	}
 	if err := directory.Check(t.Context(), s.cfg); err != nil {
-		t.Errorf("made: %v", err)
+		t.Errorf("after migration: %v", err)
 	}
 	own := s.cfg
 	own.Schema = "cell_9"
@@ -169,12 +169,12 @@ func TestPostgres_CheckFindsNothing(t *testing.T) {
 	}
 	other := s.open(t)
 	if ws, err := other.Workspaces(t.Context(), "", 10); len(ws) > 0 || err != nil {
-		t.Errorf("a workspace of another schema shows: %v, %v", ws, err)
+		t.Errorf("a workspace of another schema is visible: %v, %v", ws, err)
 	}
 }
 
-// A process that starts while another makes the tables sees none, some, or all of
-// them, and never a version that is not that of what it sees.
+// A process that starts during another's migration may see none, some or all of the tables, but
+// always with the matching schema version.
 func TestPostgres_CheckWhileTablesAreMade(t *testing.T) {
 	for range 10 {
 		s := database(t)

@@ -23,7 +23,7 @@ import (
 	"parley/internal/problem"
 )
 
-// answering is a server that says one thing to whoever connects.
+// answering starts a fake server that handles every connection with say.
 func answering(t *testing.T, say func(net.Conn)) directory.Config {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -38,7 +38,7 @@ func answering(t *testing.T, say func(net.Conn)) directory.Config {
 			if err != nil {
 				return
 			}
-			_ = c.SetDeadline(time.Now().Add(10 * time.Second)) // what fails shows in the test
+			_ = c.SetDeadline(time.Now().Add(10 * time.Second)) // an error surfaces as a test failure
 			say(c)
 			_ = c.Close() // as above
 		}
@@ -54,7 +54,7 @@ func answering(t *testing.T, say func(net.Conn)) directory.Config {
 	return cfg
 }
 
-// refusing answers a start with an error.
+// refusing returns a handler that responds to the startup message with an error.
 func refusing(code, message string) func(net.Conn) {
 	return func(c net.Conn) {
 		b := pgproto3.NewBackend(c, c)
@@ -62,7 +62,7 @@ func refusing(code, message string) func(net.Conn) {
 			return
 		}
 		b.Send(&pgproto3.ErrorResponse{Severity: "FATAL", SeverityUnlocalized: "FATAL", Code: code, Message: message})
-		_ = b.Flush() // what fails shows in the test
+		_ = b.Flush() // an error surfaces as a test failure
 	}
 }
 
@@ -97,7 +97,7 @@ func TestConfig_Validate(t *testing.T) {
 	good := directory.DefaultConfig()
 	good.URL = "postgres://parley@db.example:5432/cell?sslmode=require"
 	if err := good.Validate(); err != nil {
-		t.Errorf("a good one: %v", err)
+		t.Errorf("valid config: %v", err)
 	}
 	bad := directory.Config{
 		URL: "postgres://parley:secret@db.example/cell", Host: "db.example", Schema: `x"; DROP`, CertFile: "c.pem", MaxConns: 1,
@@ -106,23 +106,23 @@ func TestConfig_Validate(t *testing.T) {
 	}
 	err := bad.Validate()
 	if err == nil {
-		t.Fatal("no fault is found")
+		t.Fatal("Validate accepted an invalid config")
 	}
 	for _, field := range []string{
 		"url: cannot be combined with host", "url: must not contain a password", "schema", "cert_file", "ca_file", "max_conns", "connect_timeout", "statement_timeout",
 		"lock_timeout", "idle_in_transaction_session_timeout", "call_timeout", "away_after", "stale_max",
 	} {
 		if !strings.Contains(err.Error(), field) {
-			t.Errorf("nothing of %s in: %v", field, err)
+			t.Errorf("%s is missing from: %v", field, err)
 		}
 	}
 	if strings.Contains(err.Error(), "secret") {
-		t.Errorf("the password shows: %v", err)
+		t.Errorf("the error leaks the password: %v", err)
 	}
 	err = directory.Config{}.Validate()
 	for _, field := range []string{"host", "database", "user"} {
 		if err == nil || !strings.Contains(err.Error(), field+": ") {
-			t.Errorf("nothing of %s in: %v", field, err)
+			t.Errorf("%s is missing from: %v", field, err)
 		}
 	}
 }
@@ -147,7 +147,7 @@ func TestCheck_Files(t *testing.T) {
 	}
 }
 
-// certificate is one of 127.0.0.1, signed by itself.
+// certificate returns a self-signed certificate for 127.0.0.1.
 func certificate(t *testing.T) tls.Certificate {
 	t.Helper()
 	s := httptest.NewTLSServer(nil)
@@ -165,11 +165,11 @@ func caFile(t *testing.T) string {
 	return file
 }
 
-// withTLS answers a client that asks for TLS.
+// withTLS returns a handler that responds to a client's TLS request.
 func withTLS(answer byte, then func(net.Conn)) func(net.Conn) {
 	return func(c net.Conn) {
 		if _, err := io.ReadFull(c, make([]byte, 8)); err == nil {
-			_, _ = c.Write([]byte{answer}) // what fails shows in the test
+			_, _ = c.Write([]byte{answer}) // an error surfaces as a test failure
 			then(c)
 		}
 	}

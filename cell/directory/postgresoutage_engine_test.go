@@ -14,16 +14,16 @@ import (
 	"parley/internal/topology"
 )
 
-// patience is for what has to come, quickly as a rule.
+// patience is the timeout for expected events, which usually happen quickly.
 const patience = 30 * time.Second
 
-// peopled is a scratch with the workspace W1, U1 and U2 in it, and U1 in C1.
+// peopled returns a scratch database with workspace W1, users U1 and U2, and U1 in channel C1.
 func peopled(t *testing.T) (scratch, *directory.Directory) {
 	t.Helper()
 	s := database(t)
 	s.cfg.AwayAfter, s.cfg.ConnectTimeout = 500*time.Millisecond, time.Second
 	direct := s
-	direct.cfg.URL = s.admin.String() // not through the proxy, as a process elsewhere
+	direct.cfg.URL = s.admin.String() // bypass the proxy to simulate another process
 	if _, secret := s.admin.User.Password(); secret {
 		direct.cfg.URL = strings.Replace(s.cfg.URL, s.proxy.Listen, s.proxy.Upstream, 1)
 	}
@@ -50,7 +50,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 		select {
 		case <-tick.C:
 		case <-late:
-			t.Fatalf("waited in vain until %s", what)
+			t.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }
@@ -69,7 +69,7 @@ func isAway(err error) bool {
 	return ok && p.Kind == problem.Unavailable && p.RetryAfter > 0
 }
 
-// Each fault takes the server away in its own way, and gives it back.
+// Each fault causes a different kind of outage, followed by recovery.
 func TestPostgres_Outage(t *testing.T) {
 	for name, fault := range map[string]struct{ begin, end func(*testing.T, scratch) }{
 		"connections cut": {
@@ -81,7 +81,7 @@ func TestPostgres_Outage(t *testing.T) {
 				}
 			},
 		},
-		"silence": { // as of a paused process, or packets that are dropped
+		"silence": { // like a paused process or dropped packets
 			func(t *testing.T, s scratch) { t.Helper(); s.silence(t) },
 			func(_ *testing.T, s scratch) { s.proxy.Toxics.ResetToxics(context.Background()) },
 		},
@@ -93,34 +93,34 @@ func TestPostgres_Outage(t *testing.T) {
 			o := &outage{Cache: cache, t: t, other: elsewhere}
 			before := o.askAll()
 			fault.begin(t, s)
-			within(t, 5*time.Second, "the first answer in an outage", func() {
-				eventually(t, "a change is refused", func() bool {
+			within(t, 5*time.Second, "the first response in an outage", func() {
+				eventually(t, "a write is rejected", func() bool {
 					_, err := cache.AddMembers(t.Context(), place, "C1", []topology.UserID{"U2"}, "U1", time.Now())
 					return isAway(err)
 				})
 			})
-			eventually(t, "the outage is known", func() bool { return d.Away() })
-			within(t, 5*time.Second, "a thousand answers", func() {
+			eventually(t, "the outage is detected", func() bool { return d.Away() })
+			within(t, 5*time.Second, "1,000 cached reads", func() {
 				for range 1000 / len(before) {
 					if got := o.askAll(); len(got) != len(before) {
-						t.Errorf("%d answers, of %d", len(got), len(before))
+						t.Errorf("%d results, want %d", len(got), len(before))
 					}
 				}
 			})
-			within(t, 2*time.Second, "a hundred refusals", func() {
+			within(t, 2*time.Second, "100 rejected reads", func() {
 				for range 100 {
 					_, err := cache.User(t.Context(), place, "U2")
-					o.wantAway("who is not known", err)
+					o.wantAway("uncached user", err)
 				}
 			})
-			// A process that still has the server goes on; this one hears of it afterwards.
+			// Another process can still write. This one sees the change after the outage.
 			if _, err := elsewhere.RemoveMember(t.Context(), place, "C1", "U1", "U1", time.Now()); err != nil {
 				t.Fatal(err)
 			}
 			fault.end(t, s)
-			eventually(t, "the directory is back", func() bool { return !d.Away() })
+			eventually(t, "the directory recovers", func() bool { return !d.Away() })
 			if _, ok, err := cache.Member(t.Context(), place, "C1", "U1"); ok || err != nil {
-				t.Errorf("who was taken out meanwhile is a member: %v, %v", ok, err)
+				t.Errorf("a user removed during the outage is still a member: %v, %v", ok, err)
 			}
 			if _, err := cache.AddMembers(t.Context(), place, "C1", []topology.UserID{"U2"}, "U1", time.Now()); err != nil {
 				t.Errorf("a change after the outage: %v", err)
@@ -129,7 +129,7 @@ func TestPostgres_Outage(t *testing.T) {
 	}
 }
 
-// silence lets nothing through, in either direction, and breaks nothing.
+// silence drops all traffic in both directions without closing connections.
 func (s scratch) silence(t *testing.T) {
 	t.Helper()
 	for _, stream := range []string{"upstream", "downstream"} {
@@ -144,10 +144,10 @@ func (s scratch) toxic(t *testing.T, json string) {
 	}
 }
 
-// Slow is not away.
+// High latency does not count as an outage.
 func TestPostgres_SlowAnswers(t *testing.T) {
 	s, _ := peopled(t)
-	s.cfg.AwayAfter, s.cfg.ConnectTimeout = 5*time.Second, 5*time.Second // a new connection waits for four answers
+	s.cfg.AwayAfter, s.cfg.ConnectTimeout = 5*time.Second, 5*time.Second // a new connection takes four round trips
 	d := s.open(t)
 	s.toxic(t, `{"name": "slow", "type": "latency", "stream": "downstream", "attributes": {"latency": 300}}`)
 	for range 3 {
@@ -159,12 +159,12 @@ func TestPostgres_SlowAnswers(t *testing.T) {
 		t.Errorf("a change: %v", err)
 	}
 	if d.Away() {
-		t.Error("a slow server counts as away")
+		t.Error("a slow server was marked as unavailable")
 	}
 }
 
-// What changes is heard of in one answer, so caches may go by what they know while each
-// answer is slow, and nobody waits for the server who was answered before.
+// A poll fetches changes in one round trip, so caches stay valid under high latency and cached
+// reads do not wait for the server.
 func TestPostgres_SlowAnswersAreFollowed(t *testing.T) {
 	s, elsewhere := peopled(t)
 	s.cfg.AwayAfter, s.cfg.ConnectTimeout = 2*time.Second, 5*time.Second
@@ -175,11 +175,12 @@ func TestPostgres_SlowAnswersAreFollowed(t *testing.T) {
 	followed(t, d, cache, elsewhere)
 }
 
-// followed makes changes elsewhere, which are heard of while all else stays known.
+// followed makes changes in another process and checks that the cache sees them while it keeps its
+// other entries.
 func followed(t *testing.T, d *directory.Directory, cache *directory.Cache, elsewhere *directory.Directory) {
 	t.Helper()
 	ended, cancel := context.WithCancel(t.Context())
-	cancel() // it can't be asked
+	cancel() // makes database queries fail
 	for _, change := range []func() (directory.Entry, error){
 		func() (directory.Entry, error) {
 			return elsewhere.RemoveMember(t.Context(), place, "C1", "U1", "U1", time.Now())
@@ -195,15 +196,15 @@ func followed(t *testing.T, d *directory.Directory, cache *directory.Cache, else
 		if _, err := change(); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "a change elsewhere is heard of", func() bool {
+		eventually(t, "the cache sees the other process's change", func() bool {
 			if d.Away() {
-				t.Fatal("the server counts as away")
+				t.Fatal("the server was marked as unavailable")
 			}
 			if _, err := cache.User(ended, place, "U1"); err != nil {
-				t.Fatalf("a person who was asked for: %v", err)
+				t.Fatalf("cached user: %v", err)
 			}
 			if _, err := cache.Workspace(ended, "W1"); err != nil {
-				t.Fatalf("a workspace that was asked for: %v", err)
+				t.Fatalf("cached workspace: %v", err)
 			}
 			_, is, err := cache.Member(t.Context(), place, "C1", "U1")
 			return err == nil && is != was
@@ -211,7 +212,7 @@ func followed(t *testing.T, d *directory.Directory, cache *directory.Cache, else
 	}
 }
 
-// onMembers has the server do something when a member's row is made.
+// onMembers installs a trigger that runs do when a member row is inserted.
 func (s scratch) onMembers(t *testing.T, constraint, do string) {
 	t.Helper()
 	deferred := ""
@@ -223,8 +224,8 @@ func (s scratch) onMembers(t *testing.T, constraint, do string) {
 		`CREATE `+constraint+` TRIGGER hook AFTER INSERT ON members `+deferred+` FOR EACH ROW EXECUTE FUNCTION hook()`)
 }
 
-// cutDuring cuts the connection while the server is at a change, and returns how it
-// ended for the caller, and whether it was made.
+// cutDuring drops the connection while the server executes a write. It returns the caller's error
+// and whether the write was applied.
 func cutDuring(t *testing.T, constraint string) (err error, made bool) {
 	t.Helper()
 	s, elsewhere := peopled(t)
@@ -240,7 +241,7 @@ func cutDuring(t *testing.T, constraint string) (err error, made bool) {
 		t.Fatal(failed)
 	}
 	defer func() { _ = db.Close() }()
-	eventually(t, "the server is at the change", func() bool {
+	eventually(t, "the server is executing the write", func() bool {
 		var called bool
 		if err := db.QueryRowContext(t.Context(), `SELECT is_called FROM tries`).Scan(&called); err != nil {
 			t.Fatal(err)
@@ -249,7 +250,7 @@ func cutDuring(t *testing.T, constraint string) (err error, made bool) {
 	})
 	s.proxy.Stop()
 	err = <-ended
-	eventually(t, "the server has ended it", func() bool { // the counter's lock is free
+	eventually(t, "the transaction has ended", func() bool { // the counter's lock is free
 		_, err := elsewhere.RemoveMember(t.Context(), place, "C1", "U1", "U1", time.Now())
 		return err == nil
 	})
@@ -260,21 +261,21 @@ func cutDuring(t *testing.T, constraint string) (err error, made bool) {
 func TestPostgres_CutBeforeTheCommitIsNotDone(t *testing.T) {
 	err, made := cutDuring(t, "")
 	if !isAway(err) || made {
-		t.Errorf("%v; made: %v", err, made)
+		t.Errorf("%v; applied: %v", err, made)
 	}
 }
 
 func TestPostgres_CutDuringTheCommitIsUnknown(t *testing.T) {
 	err, made := cutDuring(t, "CONSTRAINT")
 	if !problem.Is(err, problem.Unknown) {
-		t.Errorf("%v; made: %v", err, made)
+		t.Errorf("%v; applied: %v", err, made)
 	}
 	if !made {
-		t.Error("the server did not finish the commit: this test shows nothing")
+		t.Error("the server did not finish the commit, so the test is inconclusive")
 	}
 }
 
-// Conflicts between transactions are tried again, a few times.
+// Transaction conflicts are retried a limited number of times.
 func TestPostgres_TriesAgain(t *testing.T) {
 	for _, state := range []string{"40001", "40P01"} {
 		for _, constraint := range []string{"", "CONSTRAINT"} {
@@ -292,7 +293,7 @@ func TestPostgres_TriesAgain(t *testing.T) {
 	s.onMembers(t, "", `PERFORM nextval('tries'); RAISE EXCEPTION 'a conflict' USING ERRCODE = '40001';`)
 	_, err := d.AddMembers(t.Context(), place, "C1", []topology.UserID{"U2"}, "U1", time.Now())
 	if !isAway(err) {
-		t.Errorf("conflicts without end: %v", err)
+		t.Errorf("persistent conflicts: %v", err)
 	}
 	if n := s.tries(t); n != 4 {
 		t.Errorf("tried %d times", n)
@@ -312,11 +313,11 @@ func (s scratch) tries(t *testing.T) (n int) {
 	return n
 }
 
-// What takes too long is ended by the server, which is not away for that.
+// A server-side timeout aborts the statement but does not count as an outage.
 func TestPostgres_Timeouts(t *testing.T) {
 	t.Run("directly", func(t *testing.T) { timeouts(t, scratch.open) })
 	t.Run("through a pooler", func(t *testing.T) {
-		timeouts(t, func(s scratch, tb testing.TB) *directory.Directory { //nolint:thelper // as scratch.open, which has them so
+		timeouts(t, func(s scratch, tb testing.TB) *directory.Directory { //nolint:thelper // the signature must match scratch.open
 			tb.Helper()
 			return s.pooled(t).open(tb)
 		})
@@ -351,21 +352,21 @@ func timeouts(t *testing.T, open func(scratch, testing.TB) *directory.Directory)
 	if _, err := tx.ExecContext(t.Context(), `SELECT 1 FROM workspaces FOR UPDATE`); err != nil {
 		t.Fatal(err)
 	}
-	within(t, 5*time.Second, "a lock that is not to be had", func() {
+	within(t, 5*time.Second, "waiting for a held lock", func() {
 		_, err := d.RemoveMember(t.Context(), place, "C1", "U2", "U1", time.Now())
 		if !isAway(err) {
 			t.Errorf("a locked workspace: %v", err)
 		}
 	})
 	if _, err := d.User(t.Context(), place, "U1"); err != nil || d.Away() {
-		t.Errorf("meanwhile a read: %v; away: %v", err, d.Away())
+		t.Errorf("concurrent read: %v; unavailable: %v", err, d.Away())
 	}
 	if err := tx.Rollback(); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// The server ends one connection, as an administrator may: nobody notices.
+// Callers see no error when an administrator terminates a connection.
 func TestPostgres_EndedConnections(t *testing.T) {
 	s, elsewhere := peopled(t)
 	d := s.open(t)

@@ -18,7 +18,8 @@ import (
 	"parley/internal/topology"
 )
 
-// pooled is the same database behind a PgBouncer of its own, with sessions pooled and all else as it comes.
+// pooled returns the same database behind a dedicated PgBouncer with session pooling and otherwise
+// default settings.
 func (s scratch) pooled(t *testing.T) scratch {
 	t.Helper()
 	free, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -46,7 +47,7 @@ pool_mode = session
 	}
 	args := []string{conf}
 	if os.Getuid() == 0 {
-		args = []string{"-u", "nobody", conf} // it refuses to be root
+		args = []string{"-u", "nobody", conf} // PgBouncer refuses to run as root
 	}
 	cmd := exec.CommandContext(context.Background(), "pgbouncer", args...)
 	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
@@ -68,14 +69,14 @@ pool_mode = session
 	return s
 }
 
-// TestPostgres_Pooler makes the tables and works behind PgBouncer, which takes none of our settings at the
-// start of a session.
+// TestPostgres_Pooler checks migrations and queries through PgBouncer, which accepts none of our
+// settings as startup parameters.
 func TestPostgres_Pooler(t *testing.T) {
 	s := database(t).pooled(t)
 	if err := directory.Check(t.Context(), s.cfg); err != nil {
 		t.Fatal(err)
 	}
-	ds := []*directory.Directory{s.open(t), s.open(t)} // of two processes
+	ds := []*directory.Directory{s.open(t), s.open(t)} // simulates two processes
 	if err := ds[0].PutWorkspace(t.Context(), directory.Workspace{ID: "W1", Epoch: 1, Generation: 1, State: directory.StateOpen}); err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,7 @@ import (
 	"parley/internal/credential/credentialtest"
 )
 
-// withTLSOn has the server under test speak TLS, too, for the time of the test.
+// withTLSOn enables TLS on the server for the duration of the test.
 func withTLSOn(t *testing.T, ca *credentialtest.Authority, host string) {
 	t.Helper()
 	u := server(t)
@@ -60,14 +60,14 @@ func withTLSOn(t *testing.T, ca *credentialtest.Authority, host string) {
 	if err := run(u, append(set, "SELECT pg_reload_conf()")...); err != nil {
 		t.Fatal(err)
 	}
-	for on, until := "", time.Now().Add(10*time.Second); on != "on"; { // it reads its settings a moment later
+	for on, until := "", time.Now().Add(10*time.Second); on != "on"; { // the reload is asynchronous
 		if err := db.QueryRowContext(t.Context(), "SHOW ssl").Scan(&on); err != nil || time.Now().After(until) {
 			t.Fatal(on, err)
 		}
 	}
 }
 
-// TestPostgres_TLS: the real one, which looks at our certificate, too.
+// TestPostgres_TLS tests against a real server, which also verifies the client certificate.
 func TestPostgres_TLS(t *testing.T) {
 	ca, other := credentialtest.New(t), credentialtest.New(t)
 	s := database(t)
@@ -118,7 +118,7 @@ func TestPostgres_TLS(t *testing.T) {
 			bad := good
 			c.edit(&bad)
 			if err := directory.Check(t.Context(), bad); err == nil || !strings.Contains(err.Error(), c.says) {
-				t.Errorf("Check says %v, not %q", err, c.says)
+				t.Errorf("Check returned %v, want %q", err, c.says)
 			}
 		})
 	}

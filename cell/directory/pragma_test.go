@@ -12,7 +12,7 @@ import (
 	"parley/internal/topology"
 )
 
-// What a crash of the process can't show: that commits are synced.
+// A process crash cannot show that commits are synced, so this test checks the pragmas.
 func TestOpen_CommitsAreSynced(t *testing.T) {
 	d, err := Open(t.Context(), filepath.Join(t.TempDir(), "d.db"), time.Now, nil)
 	if err != nil {
@@ -37,7 +37,7 @@ func TestOpen_CommitsAreSynced(t *testing.T) {
 	}
 }
 
-// A full disk is told as one: a client then does not try again at once.
+// A full disk is reported as kind full, so that clients do not retry immediately.
 func TestOpen_AFullDiskIsFull(t *testing.T) {
 	d, err := Open(t.Context(), filepath.Join(t.TempDir(), "d.db"), time.Now, nil)
 	if err != nil {
@@ -49,7 +49,7 @@ func TestOpen_AFullDiskIsFull(t *testing.T) {
 		t.Fatal(err)
 	}
 	d.write.SetMaxOpenConns(1)
-	if _, err := d.write.ExecContext(t.Context(), "PRAGMA max_page_count = 1"); err != nil { // no less than it has
+	if _, err := d.write.ExecContext(t.Context(), "PRAGMA max_page_count = 1"); err != nil { // caps the database at its current size
 		t.Fatal(err)
 	}
 	for i := 0; err == nil && i < 1000; i++ {
@@ -60,7 +60,7 @@ func TestOpen_AFullDiskIsFull(t *testing.T) {
 	}
 }
 
-// Who puts people into a channel must not have everybody in the workspace looked at.
+// Adding members to a channel must not scan all users in the workspace.
 func TestOpen_ManyUsersAreLookedUp(t *testing.T) {
 	d, err := Open(t.Context(), filepath.Join(t.TempDir(), "d.db"), time.Now, nil)
 	if err != nil {

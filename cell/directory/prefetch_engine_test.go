@@ -12,8 +12,8 @@ import (
 	"parley/internal/topology"
 )
 
-// TestPostgres_ForeseenUntilItChanges: what was read of those who come with a workspace is told until
-// another process changes something, and not a moment longer.
+// TestPostgres_ForeseenUntilItChanges checks that data prefetched for an incoming workspace's users
+// is served only until another process makes a change.
 func TestPostgres_ForeseenUntilItChanges(t *testing.T) {
 	s, elsewhere := peopled(t)
 	must := func(err error) {
@@ -45,7 +45,7 @@ func TestPostgres_ForeseenUntilItChanges(t *testing.T) {
 	}
 	cache := directory.NewCache(s.open(t), directory.CacheConfig{})
 	if chs, err := cache.Foresee(t.Context(), there, []topology.UserID{"U1", "U2"}); err != nil || len(chs) != 1 || chs[0] != "C1" {
-		t.Fatalf("they come to %v, %v", chs, err)
+		t.Fatalf("prefetched channels %v, %v", chs, err)
 	}
 	move(directory.StepOpen, 2)
 	now := cache.Fresh()
@@ -66,7 +66,7 @@ func TestPostgres_ForeseenUntilItChanges(t *testing.T) {
 	_, _, err = elsewhere.CreateChannel(t.Context(), there, directory.Channel{ID: "C2", Name: "two", CreatedBy: "U1"}, []topology.UserID{"U1"})
 	must(err)
 	if _, ms, err := now.ListOf(t.Context(), there, "U1"); err != nil || len(ms) != 2 {
-		t.Errorf("with one more U1 is in %d, %v", len(ms), err)
+		t.Errorf("after joining another channel, U1 is in %d, %v", len(ms), err)
 	}
 	_, err = elsewhere.PutStanding(t.Context(), there, "U2", directory.Deactivate, time.Now())
 	must(err)

@@ -10,7 +10,7 @@ import (
 
 // A table that holds a workspace's rows must be emptied when the workspace is deleted.
 func TestPlaceTables_AreAll(t *testing.T) {
-	known := []string{"purges"} // an entry goes with its own purge
+	known := []string{"purges"} // an entry is deleted when its purge completes
 	for _, p := range workspaceTables() {
 		known = append(known, p.name)
 	}
@@ -32,11 +32,11 @@ func TestPlaceTables_AreAll(t *testing.T) {
 			}
 			found = append(found, m[1])
 			if !slices.Contains(known, m[1]) {
-				t.Errorf("%s: table %s holds rows of workspaces: add it to workspaceTables, so that they go with their workspace", f, m[1])
+				t.Errorf("%s: table %s holds workspace data: add it to workspaceTables so that it is purged with the workspace", f, m[1])
 			}
 		}
 	}
 	if len(found) != len(known) {
-		t.Errorf("of %v only %v have a workspace: has their form changed?", known, found)
+		t.Errorf("of %v, only %v have a workspace column: has the schema changed?", known, found)
 	}
 }

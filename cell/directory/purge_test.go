@@ -7,8 +7,8 @@ import (
 	"parley/internal/topology"
 )
 
-// A channel that another process deletes is forgotten by the next look, though rows of
-// channels are kept for good otherwise.
+// The next poll evicts a channel that another process deleted, although channel rows are otherwise
+// cached indefinitely.
 func TestCache_S4_ADeletionByOthersIsFollowed(t *testing.T) {
 	o := newOutage(t)
 	ctx := t.Context()
@@ -25,15 +25,14 @@ func TestCache_S4_ADeletionByOthersIsFollowed(t *testing.T) {
 	}
 	o.Poll(ctx)
 	if _, err := o.Channel(ctx, place, "C1"); !problem.Is(err, problem.NotFound) {
-		t.Errorf("after the next look: %v", err)
+		t.Errorf("after the next poll: %v", err)
 	}
 	if gone, err := o.IsDeleted(ctx, topology.ChannelRef{Place: place, Channel: "C1"}); err != nil || !gone {
 		t.Errorf("deleted: %v, %v", gone, err)
 	}
 }
 
-// A deletion that has only begun, or was refused, is no reason for other processes to forget
-// all that they know.
+// A pending or rejected deletion does not invalidate the whole cache in other processes.
 func TestCache_S4_ADeletionThatBeginsForgetsLittle(t *testing.T) {
 	for name, refused := range map[string]bool{"under way": false, "refused": true} {
 		t.Run(name, func(t *testing.T) {

@@ -21,14 +21,14 @@ import (
 	"parley/internal/topology"
 )
 
-// sharedLog is a channel's log as all processes reach it: it takes a key once.
+// sharedLog is a fake channel log that all processes share. It deduplicates by key.
 type sharedLog struct {
 	mu    sync.Mutex
 	lines []channel.Member
 	calls int
 }
 
-// Member loses an answer now and then, before or after it has the change.
+// Member fails periodically, either before or after it applies the change.
 func (l *sharedLog) Member(_ context.Context, m channel.Member) (change.Change, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -46,8 +46,8 @@ func (l *sharedLog) Member(_ context.Context, m channel.Member) (change.Change, 
 	return change.Change{Rev: topology.Rev(at + 1)}, nil
 }
 
-// rostersAtOnce has several processes change one channel: its log has the
-// directory's changes, each once and in order (R1 of package roster).
+// rostersAtOnce changes one channel from several processes concurrently and checks that its log has
+// each directory change once and in order (R1 of package roster).
 func rostersAtOnce(t *testing.T, ds []*directory.Directory) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -116,7 +116,7 @@ func inOrder(t *testing.T, log *sharedLog, d *directory.Directory) {
 		last = id
 		for _, u := range m.Subjects {
 			if in[u] == (m.Kind != change.Left) {
-				t.Fatalf("%s: kind %v of %s, who is in: %v", m.Key, m.Kind, u, in[u])
+				t.Fatalf("%s: kind %v for %s, already a member: %v", m.Key, m.Kind, u, in[u])
 			}
 			in[u] = m.Kind != change.Left
 		}

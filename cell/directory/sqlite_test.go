@@ -17,7 +17,7 @@ import (
 	"parley/internal/topology"
 )
 
-// onDisk is a directory on SQLite whose files can be taken away from under it.
+// onDisk is a SQLite directory that can simulate crashes.
 type onDisk struct {
 	dir     string
 	crashes int
@@ -40,16 +40,15 @@ func (o *onDisk) open() (err error) {
 	return err
 }
 
-// Crash goes on with copies of the files as they are under the open directory;
-// what SQLite does when it is closed in order comes too late for them. Every
-// other crash has the start of a commit that never ended at the end of its log.
+// Crash copies the files while the directory is open and reopens it from the copies, so they miss
+// SQLite's clean shutdown. Every second crash also leaves a torn commit at the end of the WAL.
 func (o *onDisk) Crash() error {
 	old, was := o.file(), o.d
 	o.crashes++
 	if err := os.MkdirAll(filepath.Dir(o.file()), 0o700); err != nil {
 		return err
 	}
-	for _, end := range []string{"", "-wal"} { // not -shm: it does not outlive a machine
+	for _, end := range []string{"", "-wal"} { // the -shm file does not survive a machine crash
 		err := copyFile(old+end, o.file()+end)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -66,7 +65,7 @@ func (o *onDisk) Crash() error {
 	return o.open()
 }
 
-// tear writes the last frame of a log again, cut short and without a valid sum.
+// tear appends a truncated copy of the last WAL frame without a valid checksum.
 func tear(file string) error {
 	b, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -88,7 +87,7 @@ func copyFile(from, to string) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = in.Close() }() // it was read only
+	defer func() { _ = in.Close() }() // opened read-only
 	out, err := os.Create(to)
 	if err != nil {
 		return err
@@ -120,7 +119,7 @@ func TestOpen_Refuses(t *testing.T) {
 	}
 }
 
-// A path may have what ends a path in a URI.
+// A path may contain URI delimiters.
 func TestOpen_AnyPath(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "what?mode=memory#100%25")
 	if err := os.Mkdir(dir, 0o700); err != nil {

@@ -26,12 +26,12 @@ func TestPostgres_OpensWhatVersion2Made(t *testing.T) {
 	})
 }
 
-// uncounted is a workspace in an engine that doesn't count its rows.
+// uncounted returns a directory with one workspace and no planner statistics.
 func uncounted(t *testing.T) *directory.Directory {
 	t.Helper()
 	s := database(t)
 	d := s.open(t)
-	for _, table := range []string{"users", "origins", "addresses", "members"} { // or it may count them in the middle
+	for _, table := range []string{"users", "origins", "addresses", "members"} { // otherwise Postgres may analyze them during the test
 		s.exec(t, "ALTER TABLE "+table+" SET (autovacuum_enabled = off)")
 	}
 	if err := d.PutWorkspace(t.Context(), directory.Workspace{ID: place.Workspace, Epoch: 1, Generation: 1, State: directory.StateOpen}); err != nil {
@@ -40,7 +40,8 @@ func uncounted(t *testing.T) *directory.Directory {
 	return d
 }
 
-// sixteen does something as often, and says how long the first four and the last four took.
+// sixteen calls do 16 times and returns the total durations of the first four and the last four
+// calls.
 func sixteen(t *testing.T, do func(n int) error) (first, last time.Duration) {
 	t.Helper()
 	for n := range 16 {
@@ -58,8 +59,8 @@ func sixteen(t *testing.T, do func(n int) error) (first, last time.Duration) {
 	return first, last
 }
 
-// TestPostgres_ManyPeopleAtOnce come in by thousands, each as quickly as the first, though
-// the engine has not counted any of them yet. Into a channel they go about as quickly.
+// TestPostgres_ManyPeopleAtOnce checks that adding users in batches of 1,000 does not slow down
+// without planner statistics, and that adding them to a channel is about as fast.
 func TestPostgres_ManyPeopleAtOnce(t *testing.T) {
 	d := uncounted(t)
 	id := func(n, i int) string { return strconv.Itoa(1000*n + i) }
@@ -88,10 +89,10 @@ func TestPostgres_ManyPeopleAtOnce(t *testing.T) {
 	})
 	t.Log(first, last, joined)
 	if last > 5*first {
-		t.Errorf("the last people took %s, the first %s", last, first)
+		t.Errorf("the last user batches took %s, the first %s", last, first)
 	}
 	if joined > 6*last {
-		t.Errorf("the last members took %s, the last people %s", joined, last)
+		t.Errorf("the last member batches took %s, the last user batches %s", joined, last)
 	}
 }
 

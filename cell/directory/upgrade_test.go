@@ -18,7 +18,7 @@ import (
 	"parley/internal/topology"
 )
 
-// old is a directory as version 2 of the tables had it, with people of all kinds.
+// old populates a version 2 schema with a variety of users.
 var old = []string{
 	`INSERT INTO workspaces (id, epoch, generation, state, slug, name) VALUES ('W1', 1, 1, 'open', 'one', 'One'), ('W2', 1, 1, 'fenced', 'two', 'Two')`,
 	`INSERT INTO users (workspace, generation, id, name, display_name, admin, urev) VALUES
@@ -37,7 +37,7 @@ func makeOld(t *testing.T, dialect goose.Dialect, db *sql.DB, more ...string) {
 	makeAt(t, dialect, db, 2, append(append([]string{}, old...), more...))
 }
 
-// makeAt is a directory as a version of the tables had it.
+// makeAt creates and populates a directory at the given schema version.
 func makeAt(t *testing.T, dialect goose.Dialect, db *sql.DB, version int64, rows []string) {
 	t.Helper()
 	if err := directory.TablesAt(t.Context(), dialect, db, version); err != nil {
@@ -53,8 +53,8 @@ func makeAt(t *testing.T, dialect goose.Dialect, db *sql.DB, version int64, rows
 	}
 }
 
-// opensOld opens a directory of version 2 in some processes at once: people keep their
-// names and are found by them, in any spelling that means one of them.
+// opensOld opens a version 2 directory from several processes concurrently. Users must keep their
+// names and be found by any unambiguous spelling.
 func opensOld(t *testing.T, open func() (*directory.Directory, error)) {
 	t.Helper()
 	ds := make([]*directory.Directory, 3)
@@ -118,7 +118,7 @@ func opensOld(t *testing.T, open func() (*directory.Directory, error)) {
 	}
 }
 
-// manyOld is a statement that adds 1,200 people more.
+// manyOld returns a statement that adds 1,200 more users.
 func manyOld() string {
 	rows := make([]string, 1200)
 	for i := range rows {
@@ -142,8 +142,8 @@ func TestSQLite_OpensWhatVersion2Made(t *testing.T) {
 	})
 }
 
-// TestSQLite_OpensWhatVersion6Made: people who were there before there were links come in by one, and who
-// was signed out or deactivated stays so.
+// TestSQLite_OpensWhatVersion6Made checks that users who predate sign-in links can use one, and
+// that sign-outs and deactivations survive the upgrade.
 func TestSQLite_OpensWhatVersion6Made(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "directory.db")
 	db, err := sql.Open("sqlite", file)
@@ -160,7 +160,7 @@ func TestSQLite_OpensWhatVersion6Made(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = d.Close() }() // it was only read since
+	defer func() { _ = d.Close() }() // a close error does not affect the test
 	us, err := d.Users(t.Context(), place, "", 10)
 	want := []directory.User{
 		{ID: "U1", Name: "ann", DisplayName: "Ann", Admin: true, SignedOut: 7000000},
@@ -181,7 +181,8 @@ func TestSQLite_OpensWhatVersion6Made(t *testing.T) {
 	}
 }
 
-// TestCache_SpellingsFollow: another spelling of a name means whom it means now.
+// TestCache_SpellingsFollow checks that an alternative spelling of a name resolves to the user that
+// it currently matches.
 func TestCache_SpellingsFollow(t *testing.T) {
 	open, clock := processes(t)
 	d, other := open(), open()
@@ -199,7 +200,7 @@ func TestCache_SpellingsFollow(t *testing.T) {
 	if _, err := c.PutUsers(t.Context(), place, []directory.User{{ID: "U3", Name: "Bob"}}); err != nil {
 		t.Fatal(err)
 	}
-	means("Bob", "U3") // what this process did counts at once
+	means("Bob", "U3") // local writes are visible immediately
 	means("bob", "U2")
 	means("BOB", "")
 	means("ANN", "U1")

@@ -15,23 +15,23 @@ func TestBreaker(t *testing.T) {
 		}
 	}
 	for i := range breakerThreshold {
-		step("before it breaks", true)
+		step("below the threshold", true)
 		if broke := b.record(now, true); broke != (i == breakerThreshold-1) {
-			t.Errorf("failure %d: it breaks: %v", i+1, broke)
+			t.Errorf("failure %d: breaker opened: %v", i+1, broke)
 		}
 	}
-	step("broken", false)
+	step("open", false)
 	now = now.Add(breakerCooldown - 1)
-	step("still", false)
+	step("during the cooldown", false)
 	now = now.Add(1)
-	step("one tries", true)
-	step("the others don't", false)
+	step("first probe", true)
+	step("request during the probe", false)
 	b.record(now, true)
-	step("in vain", false)
+	step("after a failed probe", false)
 	now = now.Add(breakerCooldown)
-	step("one tries again", true)
+	step("second probe", true)
 	b.record(now, false)
-	step("healed", true)
+	step("recovered", true)
 	b.record(now, true)
-	step("one failure is none", true)
+	step("after a single failure", true)
 }

@@ -20,7 +20,7 @@ import (
 
 var place = topology.Place{Workspace: "W1", Generation: 1}
 
-// cell is a directory and messages: channel C is public, P is ann's.
+// cell is a fake directory and message store. Channel C is public, and P is ann's private channel.
 type cell struct {
 	messages map[topology.MessageID]history.Message
 }
@@ -74,7 +74,7 @@ func (c *cell) Changes(context.Context, topology.ChannelRef, topology.Rev, int) 
 	return nil, problem.New(problem.Unavailable, "no owner")
 }
 
-// proposing is an index that proposes what it is told to, newest first.
+// proposing is a fake index that returns preset hits, newest first.
 type proposing struct {
 	hits  []search.Hit
 	asked int
@@ -96,7 +96,8 @@ func (p *proposing) Find(_ context.Context, q search.Query) (out []search.Hit, e
 	return out, nil
 }
 
-// propose makes n messages, of which those with a word match, and proposes all.
+// propose returns an index with n hits, and a store with a message for each hit whose text is not
+// empty.
 func propose(n int, text func(i int) string) (*cell, *proposing) {
 	c, p := &cell{messages: map[topology.MessageID]history.Message{}}, &proposing{}
 	for i := n - 1; i >= 0; i-- {
@@ -120,7 +121,7 @@ func ask(t *testing.T, c *cell, p *proposing, r finder.Request) finder.Page {
 	return page
 }
 
-// walk pages to the end.
+// walk returns the message IDs from all result pages.
 func walk(t *testing.T, c *cell, p *proposing, r finder.Request) (ids []topology.MessageID) {
 	t.Helper()
 	for pages := 0; ; pages++ {
@@ -132,13 +133,13 @@ func walk(t *testing.T, c *cell, p *proposing, r finder.Request) (ids []topology
 			return ids
 		}
 		if pages > 1000 {
-			t.Fatal("there is no end")
+			t.Fatal("pagination does not terminate")
 		}
 	}
 }
 
-// What was edited, deleted or made unreadable since is left out, and pages go on
-// over it, however much of it there is.
+// Messages that were edited, deleted or made unreadable after indexing are omitted, and pagination
+// continues past any number of them.
 func TestFind_WhatIsStaleIsLeftOut(t *testing.T) {
 	const n = 300
 	for name, matches := range map[string]func(i int) bool{
@@ -175,11 +176,11 @@ func TestFind_OneAnswerAsksABoundedNumberOfTimes(t *testing.T) {
 	c, p := propose(1000, func(int) string { return "edited" })
 	page := ask(t, c, p, finder.Request{Text: "needle", Limit: 10})
 	if p.asked > 5 || page.Next == "" || len(page.Found) != 0 {
-		t.Errorf("asked %d times: %+v", p.asked, page)
+		t.Errorf("the index was queried %d times: %+v", p.asked, page)
 	}
 }
 
-// An index that proposes what the asker may not see gets nothing shown.
+// Index hits that the caller may not read are filtered out.
 func TestFind_TheIndexIsNotTrusted(t *testing.T) {
 	c, p := propose(4, func(int) string { return "needle" })
 	p.hits[0].Channel, p.hits[1].Channel, p.hits[2].Channel = "P", "I", "gone"
@@ -187,14 +188,15 @@ func TestFind_TheIndexIsNotTrusted(t *testing.T) {
 		t.Errorf("found %v", got)
 	}
 	if got := walk(t, c, p, finder.Request{Text: "needle from:me", Limit: 10}); len(got) != 0 {
-		t.Errorf("another's messages: %v", got)
+		t.Errorf("found another user's messages: %v", got)
 	}
 	if got := walk(t, c, p, finder.Request{Text: "needle after:2020", Limit: 10}); len(got) != 0 {
-		t.Errorf("older ones: %v", got)
+		t.Errorf("found older messages: %v", got)
 	}
 }
 
-// Without index and owners the answer is empty, says so, and comes in time.
+// If the index and the channel servers are unavailable, Find promptly returns an empty page marked
+// as degraded.
 func TestFind_NothingAnswers(t *testing.T) {
 	c, _ := propose(1, func(int) string { return "needle" })
 	f := finder.New(finder.Deps{Index: hanging{}, Directory: c, Messages: c, Now: time.Now, Log: slog.New(slog.DiscardHandler)})
@@ -205,7 +207,7 @@ func TestFind_NothingAnswers(t *testing.T) {
 			t.Errorf("%+v, %v", page, err)
 		}
 		if took := time.Since(began); took > time.Second || i > 2 && took > 300*time.Millisecond {
-			t.Errorf("answer %d took %v", i, took)
+			t.Errorf("search %d took %v", i, took)
 		}
 	}
 }
