@@ -14,9 +14,8 @@ import (
 	"parley/internal/topology"
 )
 
-// People come into a private channel and go while others post, and the router
-// loses some of everything: each gets exactly what was said from each joining to
-// the leaving after it.
+// Users join and leave a private channel during posting, while the router drops some events. Each
+// user must receive exactly the changes from each join to the next leave.
 func TestGateway_G2_MembershipIsExactUnderLoad(t *testing.T) {
 	seed := randomtest.Seed(t)
 	c := newCell(t)
@@ -27,13 +26,13 @@ func TestGateway_G2_MembershipIsExactUnderLoad(t *testing.T) {
 	c.bus.losing(func(topic string, _ []byte) bool {
 		return (topic == "channel:C1" || strings.HasPrefix(topic, "user:")) && dropping.IntN(10) == 0
 	})
-	// On a slow machine a leaving may come to the log only after a normal grace: who leaves
-	// is out then without it.
+	// On a slow machine a leave may reach the log after the default grace period. The session would
+	// then be unsubscribed without receiving its leave event.
 	patient := func(cfg *gateway.Config, _ *gateway.Deps) { cfg.LeaveGrace = time.Minute }
 	edges := []*edge{c.edge(c.gateway("gw0", patient), 1), c.edge(c.gateway("gw1", patient), 1)}
 	type interval struct {
 		from, to topology.Rev
-		waits    bool // the session was in before the user left
+		waits    bool // the session was subscribed before the user left
 	}
 	in := make([][]interval, len(us))
 	all := make([]*client, len(us))
@@ -64,7 +63,7 @@ func TestGateway_G2_MembershipIsExactUnderLoad(t *testing.T) {
 				}
 				to := c.leave(ref, us[i])
 				if waits {
-					all[i].see("is out", func() bool { return all[i].in["C1"] == nil && slices.Contains(all[i].revs["C1"], to) })
+					all[i].see("the session is unsubscribed", func() bool { return all[i].in["C1"] == nil && slices.Contains(all[i].revs["C1"], to) })
 				}
 				in[i] = append(in[i], interval{from, to, waits})
 			}
@@ -82,9 +81,9 @@ func TestGateway_G2_MembershipIsExactUnderLoad(t *testing.T) {
 		got := slices.Clone(s.revs["C1"])
 		s.e.mu.Unlock()
 		if !slices.IsSorted(got) || len(slices.Compact(slices.Clone(got))) != len(got) {
-			t.Errorf("%s: out of order or double: %v", us[i], got)
+			t.Errorf("%s: revs are out of order or duplicated: %v", us[i], got)
 		}
-		for _, iv := range in[i] { // who came and went unseen may have nothing, but never a part
+		for _, iv := range in[i] { // a membership that the gateway never saw may deliver nothing, but never a partial range
 			from, _ := slices.BinarySearch(got, iv.from)
 			to, _ := slices.BinarySearch(got, iv.to+1)
 			if n := topology.Rev(to - from); n != iv.to-iv.from+1 && (n > 0 || iv.waits) {
@@ -93,7 +92,7 @@ func TestGateway_G2_MembershipIsExactUnderLoad(t *testing.T) {
 			got = slices.Delete(got, from, to)
 		}
 		if len(got) > 0 {
-			t.Errorf("%s got %v, from times when it was not in", us[i], got)
+			t.Errorf("%s received revs %v from while the user was not a member", us[i], got)
 		}
 		if s.refused != nil {
 			t.Errorf("%s was refused: %+v", us[i], *s.refused)

@@ -10,7 +10,7 @@ import (
 func TestNew_ListsEveryFault(t *testing.T) {
 	_, err := gateway.New(gateway.Config{}, gateway.Deps{})
 	if err == nil {
-		t.Fatal("an empty config is taken")
+		t.Fatal("New accepted an empty config")
 	}
 	for _, field := range []string{"id:", "cell:", "deps:", "addr:", "tls:"} {
 		if !strings.Contains(err.Error(), field) {

@@ -11,8 +11,8 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// A deleted channel ends for everybody at its last rev, and is lost to each; also for who
-// comes back with a cursor, and when the router loses the news.
+// A deleted channel ends at its last rev and every member receives a "lost" event, even if the
+// session resumes from a cursor or the router drops the deletion event.
 func TestGateway_G2_ADeletedChannelEndsForAll(t *testing.T) {
 	for name, lossy := range map[string]bool{"live": false, "repaired": true} {
 		t.Run(name, func(t *testing.T) {
@@ -30,18 +30,19 @@ func TestGateway_G2_ADeletedChannelEndsForAll(t *testing.T) {
 			c.must(c.roster.Delete(c.ctx(), ref, said.Rev, us[0]))
 			c.bus.losing(nil)
 			for _, s := range []*client{one, two} {
-				s.see("the list says so", func() bool { return slices.ContainsFunc(s.events, lostC1) })
-				s.see("has left", func() bool { return s.in["C1"] == nil })
-				s.exactly("C1", 2, said.Rev+1) // the deletion is the last
+				s.see("the channel list update arrives", func() bool { return slices.ContainsFunc(s.events, lostC1) })
+				s.see("the session is unsubscribed", func() bool { return s.in["C1"] == nil })
+				s.exactly("C1", 2, said.Rev+1) // the deletion is the last event
 			}
 			back := e.open(us[2], map[topology.ChannelID]topology.Rev{"C1": 1, chat.UserCursor: 1})
-			back.see("the list is told", func() bool { return slices.ContainsFunc(back.events, lostC1) })
+			back.see("the channel list update arrives", func() bool { return slices.ContainsFunc(back.events, lostC1) })
 			back.exactly("C1", 1, 0)
 		})
 	}
 }
 
-// Who comes back while members are taken out of a deleted channel goes on in the others.
+// A session that resumes while members are being removed from a deleted channel keeps its other
+// channels.
 func TestGateway_ADeletedChannelEndsNoSession(t *testing.T) {
 	c := newCell(t)
 	us := c.people(2)
@@ -57,15 +58,15 @@ func TestGateway_ADeletedChannelEndsNoSession(t *testing.T) {
 	s.live("C2")
 }
 
-// Sessions of a deleted workspace end, though nobody asks for anything.
+// The gateway closes the sessions of a deleted workspace even if they are idle.
 func TestGateway_ADeletedWorkspaceEndsItsSessions(t *testing.T) {
 	c := newCell(t)
 	us := c.people(2)
 	g := c.gateway("gw")
 	e := c.edge(g, 1)
 	s := e.open(us[0], nil)
-	e.open(us[1], nil).see("it is open", func() bool { return e.sessions[1].opened && e.sessions[2].opened })
+	e.open(us[1], nil).see("both sessions are open", func() bool { return e.sessions[1].opened && e.sessions[2].opened })
 	c.open(2, directory.StateDeleted)
-	s.see("the edge is told", func() bool { return len(e.moved) == 1 && e.moved[0].Cell == "" && e.moved[0].Epoch == 0 })
+	s.see("the edge receives a Moved frame", func() bool { return len(e.moved) == 1 && e.moved[0].Cell == "" && e.moved[0].Epoch == 0 })
 	s.see("no session is left", func() bool { return g.Connections() == 0 })
 }

@@ -15,8 +15,8 @@ import (
 	"parley/internal/wire/frame"
 )
 
-// edge is the other end of a link: it follows the clauses of package frame and
-// notes every breach of them.
+// edge is a fake edge at the other end of a link. It follows the clauses of package frame and
+// records every violation.
 type edge struct {
 	tb   testing.TB
 	conn *link.Conn
@@ -44,17 +44,17 @@ type client struct {
 	id   topology.SessionID
 	user topology.UserID
 
-	// All below is guarded by e.mu.
+	// The fields below are guarded by e.mu.
 	opened  bool
 	hello   chat.Hello
 	cursors map[topology.ChannelID]topology.Rev // what the edge would resume from
 	in      map[topology.ChannelID]*group
-	joined  map[topology.ChannelID]topology.Rev   // where the last Join was
-	revs    map[topology.ChannelID][]topology.Rev // of events that arrived, in order
+	joined  map[topology.ChannelID]topology.Rev   // rev of the last Join
+	revs    map[topology.ChannelID][]topology.Rev // revs of received events, in order
 	events  []event
-	passed  []topology.ChannelID // cursors that were passed over
+	passed  []topology.ChannelID // channels whose cursors the gateway skipped
 	answers map[uint64]frame.AnswerBody
-	order   []uint64 // of answers
+	order   []uint64 // request IDs in response order
 	refused *frame.Refused
 }
 
@@ -81,7 +81,7 @@ func (c *cell) edge(g *running, run topology.Incarnation) *edge {
 		e.mu.Lock()
 		defer e.mu.Unlock()
 		for _, f := range e.faults {
-			c.tb.Error("the edge saw:", f)
+			c.tb.Error("protocol violation at the edge:", f)
 		}
 	})
 	return e
@@ -163,7 +163,7 @@ func (e *edge) onLane(lane int, f frame.Frame) {
 	case frame.Answer:
 		if c := e.sessions[f.Session]; c != nil {
 			if _, again := c.answers[f.Req]; again {
-				e.fault("request %d is answered twice", f.Req)
+				e.fault("request %d got two responses", f.Req)
 			}
 			c.answers[f.Req] = f.Body
 			c.order = append(c.order, f.Req)
@@ -179,7 +179,7 @@ func (e *edge) rightLane(lane int, id string) {
 	}
 }
 
-// join is C6: who joins is where the group is.
+// join checks C6: a session must be at the group's rev when it joins.
 func (e *edge) join(f frame.Join) {
 	g := e.groups[f.Group]
 	if f.Rev != g.rev {
@@ -191,7 +191,7 @@ func (e *edge) join(f frame.Join) {
 			continue
 		}
 		if at, ok := c.cursors[g.channel]; ok && at != f.Rev {
-			e.fault("session %d joins %s at %d, but has had up to %d", id, g.channel, f.Rev, at)
+			e.fault("session %d joined %s at rev %d, but its cursor is %d", id, g.channel, f.Rev, at)
 		}
 		if c.in[g.channel] != nil {
 			e.fault("session %d is in %s already", id, g.channel)
@@ -262,7 +262,7 @@ func (e *edge) send(lane int, fs ...frame.Frame) {
 	e.conn.Flush()
 }
 
-// open opens a session. cursors are those of a resume; nil starts at now.
+// open opens a session that resumes from cursors, or starts at the head if cursors is nil.
 func (e *edge) open(u topology.UserID, cursors map[topology.ChannelID]topology.Rev) *client {
 	return e.openAs(u, cursors, frame.Open{Workspace: place.Workspace, Epoch: 1, ResumeExpected: cursors != nil})
 }
@@ -290,7 +290,7 @@ func (e *edge) openAs(u topology.UserID, cursors map[topology.ChannelID]topology
 	return c
 }
 
-// close ends a session and tells from where it would go on.
+// close closes the session and returns its resume cursors.
 func (c *client) close() map[topology.ChannelID]topology.Rev {
 	c.e.mu.Lock()
 	delete(c.e.sessions, c.id)
@@ -303,7 +303,7 @@ func (c *client) close() map[topology.ChannelID]topology.Rev {
 	return cursors
 }
 
-// see waits until ok holds of the client.
+// see waits until ok returns true. It calls ok with e.mu held.
 func (c *client) see(what string, ok func() bool) {
 	c.e.tb.Helper()
 	eventually(c.e.tb, what, func() bool {
@@ -319,19 +319,19 @@ func (c *client) at(ch topology.ChannelID) topology.Rev {
 	return c.cursors[ch]
 }
 
-// live waits until the client follows a channel.
+// live waits until the client is subscribed to ch.
 func (c *client) live(ch topology.ChannelID) {
 	c.e.tb.Helper()
 	c.see(fmt.Sprintf("%s follows %s", c.user, ch), func() bool { return c.in[ch] != nil })
 }
 
-// reach waits until the client has had a channel up to a rev.
+// reach waits until the client's cursor for ch reaches rev.
 func (c *client) reach(ch topology.ChannelID, rev topology.Rev) {
 	c.e.tb.Helper()
 	c.see(fmt.Sprintf("%s has %s up to %d", c.user, ch, rev), func() bool { return c.cursors[ch] >= rev })
 }
 
-// exactly checks that the client got from … to of a channel, each once, in order.
+// exactly checks that the client received revs [from, to] of ch exactly once and in order.
 func (c *client) exactly(ch topology.ChannelID, from, to topology.Rev) {
 	c.e.tb.Helper()
 	c.e.mu.Lock()
@@ -345,7 +345,7 @@ func (c *client) exactly(ch topology.ChannelID, from, to topology.Rev) {
 	}
 }
 
-// got are the client's events of a type.
+// got returns the received events of the given type.
 func (c *client) got(kind string) []event {
 	c.e.mu.Lock()
 	defer c.e.mu.Unlock()
@@ -358,7 +358,7 @@ func (c *client) got(kind string) []event {
 	return out
 }
 
-// list are the client's changes of its list of channels: what and which.
+// list returns the received channel list updates as "event channel urev" strings.
 func (c *client) list() []string {
 	var out []string
 	for _, ev := range c.got(chat.TypeChannel) {

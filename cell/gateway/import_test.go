@@ -8,8 +8,8 @@ import (
 	"parley/cell/channel"
 )
 
-// An import that goes on in a channel that people see publishes nothing: sessions get it
-// from the log, each change once and in order, with what is posted meanwhile after it.
+// An import into a channel with subscribers publishes nothing. Sessions receive its changes from
+// the log, exactly once and in order, followed by any new posts.
 func TestGateway_G3_WhatIsImportedComesFromTheLog(t *testing.T) {
 	c := newCell(t)
 	us := c.people(5)

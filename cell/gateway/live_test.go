@@ -38,7 +38,7 @@ func TestGateway_G1_StartsExactlyAfterTheHello(t *testing.T) {
 	var all []*client
 	for i := range 40 {
 		all = append(all, e.open(us[i%2], nil))
-		all[i].see("is open", func() bool { return all[i].opened })
+		all[i].see("the session is open", func() bool { return all[i].opened })
 	}
 	<-done
 	head := c.head(ref)
@@ -55,7 +55,7 @@ func TestGateway_G1_StartsExactlyAfterTheHello(t *testing.T) {
 	for _, s := range all {
 		s.reach("C1", head+1)
 		if ev := s.got(chat.TypeMessage); !ev[len(ev)-1].group {
-			t.Fatal("a live event came to a session alone")
+			t.Fatal("a live event arrived in a session frame, want a group frame")
 		}
 	}
 }
@@ -120,7 +120,7 @@ func TestGateway_G3_MissedBeaconAndSilenceAreRepaired(t *testing.T) {
 			c.say(ref, us[0], "lost, with the beacon about it")
 			if tc.beacons {
 				<-beacons
-				<-beacons // one at least was after the message
+				<-beacons // at least one beacon was sent after the message
 				c.bus.losing(func(topic string, _ []byte) bool { return topic == router.ChannelTopic("C1") })
 			}
 			if tc.tellLost {
@@ -154,21 +154,21 @@ func TestGateway_G2_LeaveIsFinal(t *testing.T) {
 				c.say(ref, us[0], fmt.Sprint("secret", i))
 			}
 			stays.reach("C1", c.head(ref))
-			leaves.see("the list says so", func() bool { return slices.ContainsFunc(leaves.events, lostC1) })
-			leaves.see("has left", func() bool { return leaves.in["C1"] == nil })
-			leaves.exactly("C1", 2, left) // its own leaving is the last
+			leaves.see("the channel list update arrives", func() bool { return slices.ContainsFunc(leaves.events, lostC1) })
+			leaves.see("the session is unsubscribed", func() bool { return leaves.in["C1"] == nil })
+			leaves.exactly("C1", 2, left) // the user's own leave is the last event
 			stays.exactly("C1", 2, c.head(ref))
 			for _, ev := range leaves.got(chat.TypeMessage) {
 				if strings.Contains(string(ev.raw), "secret") {
-					t.Fatal("a message reached who had left")
+					t.Fatal("a user received a message after leaving")
 				}
 			}
-			// And the same by a cursor.
+			// The same applies when the session resumes from a cursor.
 			cursors := map[topology.ChannelID]topology.Rev{"C1": 1, chat.UserCursor: topology.Rev(leaves.hello.URev)}
 			leaves.close()
 			back := e.open(us[1], cursors)
-			back.see("the list is told", func() bool { return slices.ContainsFunc(back.events, lostC1) })
-			back.see("is resumed", func() bool {
+			back.see("the channel list update arrives", func() bool { return slices.ContainsFunc(back.events, lostC1) })
+			back.see("the session is resumed", func() bool {
 				return slices.ContainsFunc(back.events, func(ev event) bool { return ev.Type == chat.TypeResumed && ev.ChannelID == chat.UserCursor })
 			})
 			c.say(ref, us[0], "secret again")
@@ -178,7 +178,7 @@ func TestGateway_G2_LeaveIsFinal(t *testing.T) {
 	}
 }
 
-// The leaving comes while the session is being caught up: it is in no group yet.
+// The user leaves during catch-up, before the session has joined a group.
 func TestGateway_G2_LeavingDuringCatchUp(t *testing.T) {
 	c := newCell(t)
 	us := c.people(2)
@@ -200,14 +200,14 @@ func TestGateway_G2_LeavingDuringCatchUp(t *testing.T) {
 	left := c.leave(ref, us[1])
 	c.say(ref, us[0], "secret")
 	close(goOn)
-	s.see("the list says so", func() bool { return slices.ContainsFunc(s.events, lostC1) })
-	s.see("it has its leaving", func() bool { return slices.Contains(s.revs["C1"], left) })
+	s.see("the channel list update arrives", func() bool { return slices.ContainsFunc(s.events, lostC1) })
+	s.see("the leave event arrives", func() bool { return slices.Contains(s.revs["C1"], left) })
 	c.say(ref, us[0], "secret")
 	other := e.open(us[0], nil)
-	other.live("C1") // on the same lane, after whatever was sent before
+	other.live("C1") // same lane, so all earlier frames have arrived
 	s.exactly("C1", 2, left)
 	if s.at("C1") != left {
-		t.Fatalf("the session is at %d, its leaving was %d", s.at("C1"), left)
+		t.Fatalf("cursor = %d, want the rev of the leave, %d", s.at("C1"), left)
 	}
 }
 
@@ -215,19 +215,19 @@ func lostC1(ev event) bool {
 	return ev.Type == chat.TypeChannel && ev.URev > 0 && strings.Contains(string(ev.raw), `"lost"`)
 }
 
-// A user who is in the channel by the directory only until the answer is old, or
-// whose leaving was met before the session was in, is taken out by the urev.
+// The urev check unsubscribes a user whose membership came from a stale directory response, or
+// whose leave event was processed before the session subscribed.
 func TestGateway_G2_LeavingInTheDirectoryAloneIsEnough(t *testing.T) {
 	c := newCell(t)
 	us := c.people(2)
 	ref := c.channel("C1", true, us...)
 	s := c.edge(c.gateway("gw"), 1).open(us[1], nil)
 	s.live("C1")
-	// As after a crash between the directory and the channel's log.
+	// Simulate a crash between the directory write and the log write.
 	if _, err := c.cached.RemoveMember(c.ctx(), place, "C1", us[1], us[0], time.Now()); err != nil {
 		t.Fatal(err)
 	}
-	s.see("is out", func() bool { return s.in["C1"] == nil })
+	s.see("the session is unsubscribed", func() bool { return s.in["C1"] == nil })
 	c.say(ref, us[0], "secret")
 	s.exactly("C1", 1, 0)
 }
@@ -255,7 +255,7 @@ func TestGateway_G3_GainedChannelIsFollowedFromTheJoining(t *testing.T) {
 			s.live("C1")
 			s.reach("C1", c.head(ref))
 			s.exactly("C1", joined, c.head(ref))
-			s.see("is told of it", func() bool { // maybe after what was said there
+			s.see("the channel list update arrives", func() bool { // it may follow the channel's messages
 				return slices.ContainsFunc(s.events, func(ev event) bool { return ev.Type == chat.TypeChannel && ev.URev > 0 })
 			})
 			if d := s.list(); len(d) != 1 || d[0] != "gained C1 2" {
@@ -270,12 +270,12 @@ func TestGateway_G3_GainedChannelIsFollowedFromTheJoining(t *testing.T) {
 			if gained.Channel == nil || gained.Channel.Name != "nC1" || !gained.Channel.Private || gained.Channel.MemberCount != 2 {
 				t.Fatalf("gained %+v", gained.Channel)
 			}
-			// And out, and in again, at once.
+			// Leave and rejoin immediately.
 			c.bus.losing(nil)
 			c.leave(ref, us[1])
 			again := c.join(ref, us[0], us[1])
 			c.say(ref, us[0], "once more")
-			s.see("all is there", func() bool { return s.in["C1"] != nil && s.cursors["C1"] == again+1 })
+			s.see("the session has caught up", func() bool { return s.in["C1"] != nil && s.cursors["C1"] == again+1 })
 			s.exactly("C1", joined, again+1)
 			c.say(old, us[0], "and the other goes on")
 			s.reach("C0", c.head(old))
@@ -290,16 +290,16 @@ func TestGateway_MovedNamesTheEpoch(t *testing.T) {
 	e := c.edge(c.gateway("gw"), 1)
 	c.open(3, directory.StateOpen)
 	late := e.open(us[0], nil) // at epoch 1
-	late.see("is told where to", func() bool { return len(e.moved) == 1 })
+	late.see("the edge is redirected", func() bool { return len(e.moved) == 1 })
 	want := frame.Moved{Workspace: place.Workspace, Epoch: 3, Cell: "eu-1"}
 	if e.moved[0] != want {
 		t.Fatalf("moved %+v, want %+v", e.moved[0], want)
 	}
 	none := e.openAs(us[0], nil, frame.Open{Workspace: "W9", Epoch: 1})
-	none.see("is told that it isn't here", func() bool { return len(e.moved) == 2 && e.moved[1].Epoch == 0 })
+	none.see("the gateway reports an unknown workspace", func() bool { return len(e.moved) == 2 && e.moved[1].Epoch == 0 })
 	stranger := e.openAs("U99", nil, frame.Open{Workspace: place.Workspace, Epoch: 3})
-	stranger.see("is refused", func() bool { return stranger.refused != nil && stranger.refused.Kind == problem.Unauthentic })
-	// Posts wait while it is not decided where the workspace is. If it stays, they are answered.
+	stranger.see("the session is refused", func() bool { return stranger.refused != nil && stranger.refused.Kind == problem.Unauthentic })
+	// Posts block during the write pause. They complete if the move is aborted.
 	s := e.openAs(us[0], nil, frame.Open{Workspace: place.Workspace, Epoch: 3})
 	s.live("C1")
 	staying, leaving := c.say(ref, us[0], "read before").ID, c.say(ref, us[0], "read too late").ID
@@ -310,7 +310,7 @@ func TestGateway_MovedNamesTheEpoch(t *testing.T) {
 			c.must(err)
 			return marks["C1"].Message == m
 		}
-		eventually(t, "the mark is stored", stored)
+		eventually(t, "the read position is stored", stored)
 	}
 	move := func(m topology.Move, steps ...directory.Step) {
 		for _, step := range steps {
@@ -325,11 +325,11 @@ func TestGateway_MovedNamesTheEpoch(t *testing.T) {
 	mark(30, staying)
 	opening := e.openAs(us[0], nil, frame.Open{Workspace: place.Workspace, Epoch: 3})
 	move(7, directory.StepReopen)
-	s.see("all are answered", func() bool { return len(s.answers) == 11 })
-	s.see("its mark", func() bool { return slices.ContainsFunc(s.events, isReadState) })
+	s.see("all requests complete", func() bool { return len(s.answers) == 11 })
+	s.see("the read state event arrives", func() bool { return slices.ContainsFunc(s.events, isReadState) })
 	opening.live("C1")
-	// If it moves, nobody is answered, and no mark is shown that the other cell may lack; the
-	// edge is told once where to go.
+	// If the move completes, the gateway sends no responses and no read position that the target
+	// cell may lack. It redirects the edge once.
 	move(9, directory.StepClosing, directory.StepFence)
 	mark(31, leaving)
 	for req := range uint64(10) {
@@ -337,33 +337,33 @@ func TestGateway_MovedNamesTheEpoch(t *testing.T) {
 	}
 	move(9, directory.StepMoved)
 	c.bus.Publish(router.MovesTopic, []byte(place.Workspace))
-	s.see("the edge is told", func() bool { return len(e.moved) > 2 })
+	s.see("the edge is redirected", func() bool { return len(e.moved) > 2 })
 	last := e.openAs(us[0], nil, frame.Open{Workspace: "W8", Epoch: 1})
-	last.see("is told that it isn't here", func() bool { return e.moved[len(e.moved)-1].Workspace == "W8" })
+	last.see("the gateway reports an unknown workspace", func() bool { return e.moved[len(e.moved)-1].Workspace == "W8" })
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if len(e.moved) != 4 {
-		t.Fatalf("the edge was told %d times: %+v", len(e.moved), e.moved)
+		t.Fatalf("the edge received %d Moved frames: %+v", len(e.moved), e.moved)
 	}
 	if want := (frame.Moved{Workspace: place.Workspace, Epoch: 4, Cell: "eu-2"}); e.moved[2] != want {
 		t.Fatalf("moved %+v, want %+v", e.moved[2], want)
 	}
 	for _, a := range s.answers {
 		if a.Kind != "" {
-			t.Fatalf("answered %+v", a)
+			t.Fatalf("unexpected error response %+v", a)
 		}
 	}
 	for _, ev := range s.events {
 		if isReadState(ev) && strings.Contains(string(ev.raw), string(leaving)) {
-			t.Fatalf("shown %s", ev.raw)
+			t.Fatalf("received a read position written after the fence: %s", ev.raw)
 		}
 	}
 	if len(s.answers) != 11 {
-		t.Fatalf("%d answers", len(s.answers))
+		t.Fatalf("got %d responses, want 11", len(s.answers))
 	}
 }
 
-// Edges hear where a workspace is about to go, so that they have links there.
+// The gateway announces a move's target cell so that edges can open links to it in advance.
 func TestGateway_TellsWhereAWorkspaceIsAboutToGo(t *testing.T) {
 	c := newCell(t)
 	us := c.people(1)
@@ -372,26 +372,26 @@ func TestGateway_TellsWhereAWorkspaceIsAboutToGo(t *testing.T) {
 	gw := c.gateway("gw")
 	e, other := c.edge(gw, 1), c.edge(gw, 2)
 	s := e.openAs(us[0], nil, frame.Open{Workspace: place.Workspace, Epoch: 3})
-	s.see("is opened", func() bool { return s.opened })
+	s.see("the session is open", func() bool { return s.opened })
 	for _, step := range []directory.Step{directory.StepLend, directory.StepClosing} {
 		_, err := c.cached.Move(c.ctx(), directory.Order{Workspace: place.Workspace, Move: 7, Step: step, Epoch: 3, Owner: "eu-2"})
 		c.must(err)
 		c.bus.Publish(router.MovesTopic, []byte(place.Workspace))
 	}
-	s.see("hears of it", func() bool { return len(e.moving) > 0 })
+	s.see("the edge receives a Moving frame", func() bool { return len(e.moving) > 0 })
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if want := (frame.Moving{Workspace: place.Workspace, Cell: "eu-2"}); e.moving[0] != want || len(e.moved) > 0 {
-		t.Errorf("the edge hears %+v and %+v, want %+v", e.moving, e.moved, want)
+		t.Errorf("the edge received %+v and %+v, want %+v", e.moving, e.moved, want)
 	}
 	other.mu.Lock()
 	defer other.mu.Unlock()
 	if len(other.moving) > 0 {
-		t.Errorf("an edge without people of it hears %+v", other.moving)
+		t.Errorf("an edge with no sessions of the workspace received %+v", other.moving)
 	}
 }
 
-// leavingDirectory has the workspace leave while a session is being opened.
+// leavingDirectory moves the workspace to another cell while a session is opening.
 type leavingDirectory struct {
 	gateway.Directory
 
@@ -420,7 +420,7 @@ func TestGateway_OpensNoSessionOfAWorkspaceThatHasJustLeft(t *testing.T) {
 	}
 	e := c.edge(c.gateway("gw", func(_ *gateway.Config, d *gateway.Deps) { d.Directory = leavingDirectory{d.Directory, leave} }), 1)
 	s := e.openAs(us[0], nil, frame.Open{Workspace: place.Workspace, Epoch: 3})
-	s.see("is told where to, or opened", func() bool { return len(e.moved) == 1 || s.opened })
+	s.see("the session is redirected or opened", func() bool { return len(e.moved) == 1 || s.opened })
 	if want := (frame.Moved{Workspace: place.Workspace, Epoch: 4, Cell: "eu-2"}); s.opened || e.moved[0] != want {
 		t.Errorf("opened: %v; moved %+v, want %+v", s.opened, e.moved, want)
 	}
@@ -436,12 +436,12 @@ func TestGateway_DrainWaitsForTheSessions(t *testing.T) {
 	s.live("C1")
 	done := make(chan error, 1)
 	go func() { done <- g.Drain(c.ctx()) }()
-	s.see("the edge is asked to leave", func() bool { return len(e.draining) == 1 && e.draining[0].AfterMS == 2000 })
+	s.see("the edge receives a Draining frame", func() bool { return len(e.draining) == 1 && e.draining[0].AfterMS == 2000 })
 	if n := g.Connections(); n != 1 {
 		t.Fatalf("%d sessions", n)
 	}
 	late := e.open(us[0], nil)
-	late.see("a late one is refused", func() bool { return late.refused != nil && late.refused.Kind == problem.Unavailable })
+	late.see("a new session is refused", func() bool { return late.refused != nil && late.refused.Kind == problem.Unavailable })
 	select {
 	case err := <-done:
 		t.Fatalf("Drain did not wait: %v", err)
@@ -451,10 +451,10 @@ func TestGateway_DrainWaitsForTheSessions(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
-	// A link that comes now is told at once, and one that stays ends with Run.
+	// A new link receives Draining immediately. Any remaining link closes when Run returns.
 	second := c.edge(g, 1)
 	other := second.open(us[0], nil)
-	other.see("is told to leave", func() bool { return len(second.draining) == 1 })
+	other.see("the new link receives a Draining frame", func() bool { return len(second.draining) == 1 })
 	g.stop()
 	other.see("the link is closed", func() bool { return second.closed })
 }
@@ -472,7 +472,7 @@ func TestGateway_LaterRunOfAnEdgeEndsTheFormer(t *testing.T) {
 	eventually(t, "its sessions are gone", func() bool { return g.Connections() == 0 })
 }
 
-// An edge is who its certificate says: else one could end another's links.
+// An edge's identity must match its certificate. Otherwise one edge could close another's links.
 func TestGateway_AnEdgeIsWhoItsCertificateSays(t *testing.T) {
 	c := newCell(t)
 	g := c.gateway("gw")

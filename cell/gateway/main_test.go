@@ -27,13 +27,13 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// patience is how long a test waits for what must come.
+// patience is the timeout for waits in tests.
 const patience = 20 * time.Second
 
 var place = topology.Place{Workspace: "W1", Generation: 1}
 
-// cell is a whole cell without its edges: real stores, channel servers and
-// directory, and a router that loses what a test wants lost.
+// cell is a complete cell without edges. It has real stores, channel servers and a directory, and a
+// router that can drop messages.
 type cell struct {
 	tb      testing.TB
 	ca      *pki.Authority
@@ -95,7 +95,7 @@ func newCell(tb testing.TB) *cell {
 
 func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
-// run runs a part until the test ends, or stop is called.
+// run runs a component until the test ends or stop is called.
 func run(tb testing.TB, name string, part func(context.Context, func()) error) (stop func()) {
 	tb.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -223,7 +223,7 @@ func (c *cell) gateway(id topology.GatewayID, alter ...func(*gateway.Config, *ga
 	return &running{Gateway: g, stop: run(c.tb, string(id), g.Run)}
 }
 
-// lossyBus loses what a test wants lost.
+// lossyBus drops the messages that a test selects.
 type lossyBus struct {
 	router.Bus
 
@@ -247,7 +247,7 @@ func (b *lossyBus) Publish(topic string, payload []byte) {
 	}
 }
 
-// lossyEnd keeps Lost apart from Deliver, as the contract says.
+// lossyEnd serializes Lost and Deliver, as the router contract requires.
 type lossyEnd struct {
 	mu sync.Mutex
 	r  router.Receiver
@@ -283,7 +283,7 @@ func (b *lossyBus) tellLost() {
 	}
 }
 
-// tappedServers counts and alters what gateways ask.
+// tappedServers counts and intercepts gateway requests to channel servers.
 type tappedServers struct {
 	channel.Servers
 
@@ -337,7 +337,7 @@ func eventually(tb testing.TB, what string, ok func() bool) {
 	for !ok() {
 		select {
 		case <-deadline:
-			tb.Fatalf("not within %v: %s", patience, what)
+			tb.Fatalf("timed out after %v waiting for condition: %s", patience, what)
 		case <-tick.C:
 		}
 	}

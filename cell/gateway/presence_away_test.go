@@ -14,7 +14,7 @@ import (
 	"parley/internal/wire/chat"
 )
 
-// frailStore is a store of presence that can be away, or emptied.
+// frailStore is a presence store that a test can make unavailable or wipe.
 type frailStore struct {
 	now  func() time.Time
 	away atomic.Bool
@@ -70,8 +70,8 @@ func (f *frailStore) Present(ctx context.Context, p topology.Place, limit int) (
 	return m.Present(ctx, p, limit)
 }
 
-// TestGateway_PresenceIsUnknownWhileItsStoreIsAway: not offline; and it heals by
-// itself when the store comes back empty.
+// Presence is unknown, not offline, while its store is unavailable. It recovers automatically when
+// the store comes back empty.
 func TestGateway_PresenceIsUnknownWhileItsStoreIsAway(t *testing.T) {
 	c := newCell(t)
 	var ahead atomic.Int64
@@ -86,7 +86,7 @@ func TestGateway_PresenceIsUnknownWhileItsStoreIsAway(t *testing.T) {
 	a := e.open(us[0], nil)
 	a.live("C1")
 	other.open(us[1], nil)
-	seen := func(s *client, u topology.UserID) (last string) { // as a client takes it
+	seen := func(s *client, u topology.UserID) (last string) { // the status that a client would display
 		for _, ev := range s.got(chat.TypePresence) {
 			var p chat.PresenceEvent
 			decode(t, ev.raw, &p)
@@ -96,22 +96,22 @@ func TestGateway_PresenceIsUnknownWhileItsStoreIsAway(t *testing.T) {
 		}
 		return last
 	}
-	eventually(t, "online is told", func() bool { return seen(a, us[1]) == "online" })
-	pass := func() { ahead.Add(int64(15 * time.Millisecond)) } // per look: some seven times as fast
+	eventually(t, "the online status arrives", func() bool { return seen(a, us[1]) == "online" })
+	pass := func() { ahead.Add(int64(15 * time.Millisecond)) } // called per poll, so the clock runs about seven times as fast
 
 	there.away.Store(true)
-	eventually(t, "unknown is told", func() bool { pass(); return seen(a, us[1]) == "unknown" })
+	eventually(t, "the unknown status arrives", func() bool { pass(); return seen(a, us[1]) == "unknown" })
 	late := e.open(us[2], nil)
-	eventually(t, "unknown is told to who comes", func() bool { return seen(late, us[1]) == "unknown" })
+	eventually(t, "a new session receives the unknown status", func() bool { return seen(late, us[1]) == "unknown" })
 
 	there.empty()
 	there.away.Store(false)
-	eventually(t, "online is told again", func() bool { pass(); return seen(a, us[1]) == "online" })
-	eventually(t, "who came meanwhile is told, too", func() bool { pass(); return seen(late, us[1]) == "online" })
-	eventually(t, "and of whom nobody had told", func() bool { pass(); return seen(a, us[2]) == "online" })
+	eventually(t, "the online status arrives again", func() bool { pass(); return seen(a, us[1]) == "online" })
+	eventually(t, "the session opened during the outage receives the online status", func() bool { pass(); return seen(late, us[1]) == "online" })
+	eventually(t, "the user who connected during the outage is reported online", func() bool { pass(); return seen(a, us[2]) == "online" })
 }
 
-// TestGateway_PresenceIsWrittenAgainWhenItsStoreWasEmptied, without having been away.
+// The gateway rewrites presence after its store is wiped, even without an outage.
 func TestGateway_PresenceIsWrittenAgainWhenItsStoreWasEmptied(t *testing.T) {
 	c := newCell(t)
 	there := &frailStore{now: time.Now}
@@ -120,7 +120,7 @@ func TestGateway_PresenceIsWrittenAgainWhenItsStoreWasEmptied(t *testing.T) {
 	us := c.people(1)
 	c.channel("C1", false, us...)
 	c.edge(c.gateway("gw"), 1).open(us[0], nil)
-	eventually(t, "it is written", func() bool { return statusOf(c, us[0]) == presence.Online })
+	eventually(t, "presence is stored", func() bool { return statusOf(c, us[0]) == presence.Online })
 	there.empty()
-	eventually(t, "it is written again", func() bool { return statusOf(c, us[0]) == presence.Online })
+	eventually(t, "presence is stored again", func() bool { return statusOf(c, us[0]) == presence.Online })
 }

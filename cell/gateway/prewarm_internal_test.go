@@ -14,7 +14,7 @@ import (
 	"parley/internal/topology"
 )
 
-// topics notes what is followed.
+// topics records subscriptions.
 type topics struct {
 	router.Attachment
 
@@ -40,7 +40,7 @@ func (s *topics) now() []string {
 	return slices.Sorted(maps.Keys(s.all))
 }
 
-// channelsOf knows in which channels people are who are about to come.
+// channelsOf is a directory stub that returns the channels of users who are about to connect.
 type channelsOf struct {
 	Directory
 
@@ -74,7 +74,7 @@ func TestPrewarm(t *testing.T) {
 		}
 		synctest.Wait()
 		if got, want := bus.now(), of([]topology.UserID{"U1", "U2"}, []topology.ChannelID{"C1", "C2"}); !slices.Equal(got, want) {
-			t.Errorf("it follows %q, want %q", got, want)
+			t.Errorf("subscriptions = %q, want %q", got, want)
 		}
 		g.mu.Lock()
 		g.users["U1"] = []*user{{}}
@@ -82,7 +82,7 @@ func TestPrewarm(t *testing.T) {
 		g.followers.acquire(g, topology.ChannelRef{Place: place, Channel: "C1"})
 		<-time.After(prewarmTTL + time.Second)
 		if got, want := bus.now(), of([]topology.UserID{"U1"}, []topology.ChannelID{"C1"}); !slices.Equal(got, want) {
-			t.Errorf("a minute later it follows %q, want %q", got, want)
+			t.Errorf("subscriptions after a minute = %q, want %q", got, want)
 		}
 	})
 }

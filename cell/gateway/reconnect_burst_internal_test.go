@@ -17,18 +17,18 @@ func TestReconnectBurst(t *testing.T) {
 			return time.Since(began)
 		}
 		if d := waited(); d != 0 {
-			t.Errorf("with nobody on the way it waits for %s", d)
+			t.Errorf("waited %s with no session opening", d)
 		}
 		first, last := r.enter(), r.enter()
 		first()
 		first() // counts once
 		time.AfterFunc(300*time.Millisecond, last)
 		if d := waited(); d != 300*time.Millisecond {
-			t.Errorf("it waits for %s, and the last came after 300 ms", d)
+			t.Errorf("waited %s, but the last session opened after 300 ms", d)
 		}
 		defer r.enter()()
 		if d := waited(); d != burstWaitTimeout {
-			t.Errorf("with somebody who never comes it waits for %s", d)
+			t.Errorf("waited %s for a session that never opens, want the timeout", d)
 		}
 	})
 }

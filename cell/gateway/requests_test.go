@@ -34,7 +34,7 @@ func (c *client) post(req uint64, ch topology.ChannelID, text string) {
 func (c *client) answer(req uint64) frame.AnswerBody {
 	c.e.tb.Helper()
 	var body frame.AnswerBody
-	c.see(fmt.Sprint("answer ", req), func() (ok bool) {
+	c.see(fmt.Sprint("response to request ", req), func() (ok bool) {
 		body, ok = c.answers[req]
 		return ok
 	})
@@ -61,19 +61,19 @@ func TestGateway_PostsKeepTheirOrderAndAreBounded(t *testing.T) {
 		s.post(i+1, "C1", fmt.Sprint("text", i))
 	}
 	if a := s.answer(70); a.Kind != problem.Exhausted || a.RetryMS == 0 {
-		t.Fatalf("beyond the bound: %+v", a)
+		t.Fatalf("post over the limit: %+v", a)
 	}
 	close(gate)
 	for i := range uint64(64) {
 		a := s.answer(i + 1)
 		if a.Kind != "" || a.Channel != "C1" || a.Message == "" || a.TS == 0 || uint64(a.Seq) != i+1 {
-			t.Fatalf("answer %d: %+v", i+1, a)
+			t.Fatalf("response %d: %+v", i+1, a)
 		}
 	}
 	s.post(1, "C1", "the same key with other words")
 	s.see("a conflict", func() bool { return s.answers[1].Kind == problem.Conflict || len(e.faults) > 0 })
 	e.mu.Lock()
-	e.faults = nil // the second answer to request 1 was asked for
+	e.faults = nil // the second response to request 1 is expected
 	e.mu.Unlock()
 	s.reach("C1", c.head(ref))
 	for i, ev := range s.got(chat.TypeMessage) {
@@ -81,12 +81,12 @@ func TestGateway_PostsKeepTheirOrderAndAreBounded(t *testing.T) {
 			t.Fatalf("message %d is %s", i, ev.raw)
 		}
 	}
-	// Who is not in a public channel may not post there.
+	// A non-member cannot post in a public channel.
 	out := e.open(us[1], nil)
-	out.see("is open", func() bool { return out.opened })
+	out.see("the session is open", func() bool { return out.opened })
 	out.post(9, "C1", "hello?")
 	if a := out.answer(9); a.Kind != problem.Denied {
-		t.Fatalf("an outsider's post: %+v", a)
+		t.Fatalf("post by a non-member: %+v", a)
 	}
 }
 
@@ -102,7 +102,7 @@ func TestGateway_ReadStateReachesAllSessions(t *testing.T) {
 	c.say(ref, us[0], "two")
 	e.send(frame.LaneOf("C1"), frame.MarkRead{Session: a.id, Req: 5, Channel: "C1", Message: m.ID})
 	if got := a.answer(5); got.Kind != "" {
-		t.Fatalf("answer %+v", got)
+		t.Fatalf("unexpected response %+v", got)
 	}
 	for _, s := range []*client{a, b} {
 		s.see("read state", func() bool { return slices.ContainsFunc(s.events, isReadState) })
@@ -113,10 +113,10 @@ func TestGateway_ReadStateReachesAllSessions(t *testing.T) {
 		}
 	}
 	back := e.open(us[1], b.close())
-	back.see("read state, whole, at a resume", func() bool { return slices.ContainsFunc(back.events, isReadState) })
+	back.see("the full read state arrives on resume", func() bool { return slices.ContainsFunc(back.events, isReadState) })
 }
 
-// slowUnread is told of a mark when a resumed session's read states were just read.
+// slowUnread runs a hook right after it loads a resumed session's read states.
 type slowUnread struct {
 	*unread.Counter
 	read func()
@@ -144,7 +144,7 @@ func TestGateway_ReadStateNeverGoesBack(t *testing.T) {
 	})}
 	g := c.gateway("gw", func(_ *gateway.Config, d *gateway.Deps) { d.Unread = slow })
 	s := c.edge(g, 1).open(us[1], map[topology.ChannelID]topology.Rev{"C1": 0})
-	s.see("both marks", func() bool {
+	s.see("both read positions arrive", func() bool {
 		return len(slices.DeleteFunc(slices.Clone(s.events), func(ev event) bool { return !isReadState(ev) })) > 1
 	})
 	var last topology.MessageID
@@ -152,7 +152,7 @@ func TestGateway_ReadStateNeverGoesBack(t *testing.T) {
 		var st chat.ReadStateEvent
 		decode(t, ev.raw, &st)
 		if *st.LastReadMessageID < last {
-			t.Fatalf("the mark went back from %s to %s", last, *st.LastReadMessageID)
+			t.Fatalf("the read position moved back from %s to %s", last, *st.LastReadMessageID)
 		}
 		last = *st.LastReadMessageID
 	}
@@ -186,10 +186,10 @@ func TestGateway_TypingReachesMembersOnly(t *testing.T) {
 	c.say(ref, us[0], "later")
 	b.reach("C1", c.head(ref))
 	if n := len(b.got(chat.TypeTyping)); n != 1 {
-		t.Fatalf("%d typing events; one in 3 s is told", n)
+		t.Fatalf("got %d typing events, want one per 3 s", n)
 	}
 	if n := len(out.got(chat.TypeTyping)); n != 0 {
-		t.Fatal("typing reached who is not in the channel")
+		t.Fatal("a non-member received a typing event")
 	}
 	if at := b.at("C1"); at != c.head(ref) {
 		t.Fatalf("typing moved the rev: %d", at)
@@ -217,24 +217,24 @@ func TestGateway_PresenceIsToldToWhoSharesAChannel(t *testing.T) {
 		}
 		return last
 	}
-	eventually(t, "the first is written", func() bool { return statusOf(c, us[0]) == presence.Online })
+	eventually(t, "the first user's presence is stored", func() bool { return statusOf(c, us[0]) == presence.Online })
 	b := other.open(us[1], nil)
-	eventually(t, "online is told", func() bool { return status(a, us[1]) == "online" })
-	eventually(t, "who comes is told who is there", func() bool { return status(b, us[0]) == "online" })
+	eventually(t, "the online status arrives", func() bool { return status(a, us[1]) == "online" })
+	eventually(t, "a new session receives current presence", func() bool { return status(b, us[0]) == "online" })
 	other.send(frame.Control, frame.Activity{Session: b.id, Active: false})
-	eventually(t, "away is told", func() bool { return status(a, us[1]) == "away" })
+	eventually(t, "the away status arrives", func() bool { return status(a, us[1]) == "away" })
 	b.close()
-	eventually(t, "offline is told", func() bool { return status(a, us[1]) == "offline" })
+	eventually(t, "the offline status arrives", func() bool { return status(a, us[1]) == "offline" })
 	if statusOf(c, us[1]) != presence.Offline {
-		t.Fatal("offline is not written")
+		t.Fatal("the offline status was not stored")
 	}
 	if got := status(stranger, us[1]); got != "" {
-		t.Fatalf("a stranger was told %s", got)
+		t.Fatalf("a user with no shared channel received status %s", got)
 	}
 }
 
-// TestGateway_PresenceIsToldOnceToWhoComes: who comes together with others learns of
-// them at opening; the news of their coming is for those who were there.
+// Users who connect at the same time receive each other's presence once, when their sessions open.
+// The later broadcast goes only to sessions that were already open.
 func TestGateway_PresenceIsToldOnceToWhoComes(t *testing.T) {
 	c := newCell(t)
 	us := c.people(4)
@@ -251,18 +251,18 @@ func TestGateway_PresenceIsToldOnceToWhoComes(t *testing.T) {
 		}
 		return statuses
 	}
-	eventually(t, "both know of each other", func() bool { return len(told(a, us[1])) > 0 && len(told(b, us[0])) > 0 })
-	for _, later := range us[2:] { // each is told of in a turn after those before
+	eventually(t, "both users receive each other's presence", func() bool { return len(told(a, us[1])) > 0 && len(told(b, us[0])) > 0 })
+	for _, later := range us[2:] { // each is announced in a later broadcast than the previous user
 		e.open(later, nil)
-		eventually(t, "who comes later is told of", func() bool { return len(told(a, later)) > 0 && len(told(b, later)) > 0 })
+		eventually(t, "the later user's presence arrives", func() bool { return len(told(a, later)) > 0 && len(told(b, later)) > 0 })
 	}
 	for _, got := range [][]string{told(a, us[1]), told(b, us[0])} {
 		if !slices.Equal(got, []string{"online"}) {
-			t.Errorf("told %v of who came at the same time", got)
+			t.Errorf("received %v for a user who connected at the same time", got)
 		}
 	}
 	e.send(frame.Control, frame.Activity{Session: b.id, Active: false})
-	eventually(t, "a change is told", func() bool { return slices.Equal(told(a, us[1]), []string{"online", "away"}) })
+	eventually(t, "the status change arrives", func() bool { return slices.Equal(told(a, us[1]), []string{"online", "away"}) })
 }
 
 func statusOf(c *cell, u topology.UserID) presence.Status {
@@ -278,7 +278,7 @@ func TestGateway_PresenceEndsWithTheGateway(t *testing.T) {
 	g := c.gateway("gw")
 	s := c.edge(g, 1).open(us[0], nil)
 	s.live("C1")
-	eventually(t, "is written", func() bool { return statusOf(c, us[0]) == presence.Online })
+	eventually(t, "presence is stored", func() bool { return statusOf(c, us[0]) == presence.Online })
 	begun := time.Now()
 	g.stop()
 	if statusOf(c, us[0]) != presence.Offline || time.Since(begun) > 10*time.Second {

@@ -23,7 +23,7 @@ func TestGateway_ResumeEndsWithResumed(t *testing.T) {
 	us := c.people(2)
 	ref := c.channel("C1", false, us...)
 	e := c.edge(c.gateway("gw"), 1)
-	for i := range 250 { // more than a page, more than is kept
+	for i := range 250 { // more than a page, and more than is cached
 		c.say(ref, us[0], strconv.Itoa(i))
 	}
 	s := e.open(us[1], map[topology.ChannelID]topology.Rev{"C1": 3, chat.UserCursor: 1})
@@ -48,18 +48,18 @@ func TestGateway_ResumeEndsWithResumed(t *testing.T) {
 	}
 }
 
-// A channel that a resume doesn't name goes on where the hello said.
+// A channel without a resume cursor starts at the rev in the hello.
 func TestGateway_G1_ChannelWithoutCursorStartsAtTheHello(t *testing.T) {
 	c := newCell(t)
 	us := c.people(2)
 	ref := c.channel("C1", false, us...)
 	e := c.edge(c.gateway("gw"), 1)
 	s := e.openAs(us[1], nil, frame.Open{Workspace: place.Workspace, Epoch: 1, ResumeExpected: true})
-	s.see("is open", func() bool { return s.opened })
+	s.see("the session is open", func() bool { return s.opened })
 	for i := range 5 {
 		c.say(ref, us[0], strconv.Itoa(i))
 	}
-	joined := c.channel("C2", false, us...) // and one gained meanwhile
+	joined := c.channel("C2", false, us...) // a channel joined after the hello
 	e.send(frame.Control, frame.Resume{Session: s.id, Cursors: []frame.Cursor{{Channel: chat.UserCursor, Rev: 1}}, Last: true})
 	s.live("C1")
 	s.exactly("C1", 2, c.head(ref))
@@ -79,7 +79,7 @@ func TestGateway_RehomedIsSilent(t *testing.T) {
 	s.live("C1")
 	s.exactly("C1", 4, 11)
 	if got := s.got(chat.TypeResumed); len(got) != 0 {
-		t.Fatalf("a moved session was told %s", got[0].raw)
+		t.Fatalf("a rehomed session received %s", got[0].raw)
 	}
 }
 
@@ -121,15 +121,15 @@ func TestGateway_CursorThatCantBeServedIsReset(t *testing.T) {
 				t.Fatalf("resets %+v", got)
 			}
 			if slices.ContainsFunc(s.events, func(ev event) bool { return strings.Contains(string(ev.raw), "secret") }) {
-				t.Fatal("messages from before the joining")
+				t.Fatal("received messages from before the user joined")
 			}
 			s.close()
 		})
 	}
 }
 
-// Cursors of channels that the user is not in are answered each, in the same words
-// whether the channel exists or not; the others are resumed beside them.
+// Each cursor for a channel that the user is not in gets the same error, whether or not the channel
+// exists. The other cursors resume normally.
 func TestGateway_C8_CursorOfNoChannelOfTheUsers(t *testing.T) {
 	c := newCell(t)
 	us := c.people(3)
@@ -143,7 +143,7 @@ func TestGateway_C8_CursorOfNoChannelOfTheUsers(t *testing.T) {
 	c.say(ref, us[0], "hello")
 	cursors := map[topology.ChannelID]topology.Rev{"C1": 1, "C2": 1, "C3": 1, "C4": 1, "C99": 7}
 	for name, tc := range map[string]struct {
-		list    bool // the cursors name the list of channels as well
+		list    bool // include the channel list cursor
 		rehomed bool
 		errors  []topology.ChannelID
 	}{
@@ -159,7 +159,7 @@ func TestGateway_C8_CursorOfNoChannelOfTheUsers(t *testing.T) {
 			s := e.openAs(us[1], asked, frame.Open{Workspace: place.Workspace, Epoch: 1, ResumeExpected: !tc.rehomed, Rehomed: tc.rehomed})
 			s.live("C1")
 			s.exactly("C1", 2, 2)
-			s.see("all others are passed over", func() bool { return len(s.passed) == 4 })
+			s.see("all other cursors are skipped", func() bool { return len(s.passed) == 4 })
 			var got []topology.ChannelID
 			for _, ev := range s.got(chat.TypeError) {
 				var ee chat.ErrorEvent
@@ -173,13 +173,13 @@ func TestGateway_C8_CursorOfNoChannelOfTheUsers(t *testing.T) {
 				t.Errorf("errors about %v, want %v", got, tc.errors)
 			}
 			if tc.list && !slices.ContainsFunc(s.list(), func(l string) bool { return strings.HasPrefix(l, "lost C3") }) {
-				t.Errorf("the list says %v", s.list())
+				t.Errorf("channel list updates = %v", s.list())
 			}
 			if n := len(s.got(chat.TypeResumed)); !tc.rehomed && n < 1 {
 				t.Error("nothing was resumed")
 			}
 			if got := s.close(); len(got) > 2 || got["C1"] != 2 {
-				t.Errorf("the edge would go on at %v", got)
+				t.Errorf("resume cursors = %v", got)
 			}
 		})
 	}
@@ -221,7 +221,7 @@ func TestGateway_GroupResumeReadsOnce(t *testing.T) {
 	}
 }
 
-// More than a lane may hold comes through, and live events with it.
+// A catch-up larger than the lane buffer is delivered in full, along with live events.
 func TestGateway_G4_LongCatchUpDoesNotOverrunTheLink(t *testing.T) {
 	c := newCell(t)
 	us := c.people(2)
@@ -241,8 +241,8 @@ func TestGateway_G4_LongCatchUpDoesNotOverrunTheLink(t *testing.T) {
 	}
 }
 
-// Sessions that come and go while people post, join and leave: each gets every
-// rev of its channels once and in order, over all its lives.
+// Clients disconnect and resume while users post. Across all of its sessions, each client receives
+// every rev of its channels exactly once and in order.
 func TestGateway_G1_ResumeIsExactUnderLoad(t *testing.T) {
 	seed := randomtest.Seed(t)
 	c := newCell(t)
@@ -289,7 +289,7 @@ func TestGateway_G1_ResumeIsExactUnderLoad(t *testing.T) {
 				e := edges[r.IntN(len(edges))]
 				s := e.open(l.user, l.cursors)
 				if l.cursors == nil || r.IntN(3) > 0 || over {
-					s.see("is live", func() bool { return s.opened && len(s.in) == len(refs) })
+					s.see("the session is subscribed to all channels", func() bool { return s.opened && len(s.in) == len(refs) })
 				}
 				if l.cursors == nil {
 					for _, ch := range s.hello.Channels {
@@ -319,11 +319,11 @@ func TestGateway_G1_ResumeIsExactUnderLoad(t *testing.T) {
 			head, got := c.head(ref), l.revs[ref.Channel]
 			for k, rev := range got {
 				if want := l.start[ref.Channel] + 1 + topology.Rev(k); rev != want {
-					t.Fatalf("life %d of %s: rev %d of %s where %d was to come", i, l.user, rev, ref.Channel, want)
+					t.Fatalf("client %d of %s: got rev %d of %s, want %d", i, l.user, rev, ref.Channel, want)
 				}
 			}
 			if n := topology.Rev(len(got)); n != head-l.start[ref.Channel] {
-				t.Fatalf("life %d: %d revs of %s, want %d", i, n, ref.Channel, head-l.start[ref.Channel])
+				t.Fatalf("client %d: got %d revs of %s, want %d", i, n, ref.Channel, head-l.start[ref.Channel])
 			}
 		}
 	}

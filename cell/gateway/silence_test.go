@@ -9,8 +9,7 @@ import (
 	"parley/internal/topology"
 )
 
-// TestBeacons_G3_SilenceIsPolled goes through seconds of a router that goes away and
-// comes back.
+// TestBeacons_G3_SilenceIsPolled steps through a router outage and its recovery.
 func TestBeacons_G3_SilenceIsPolled(t *testing.T) {
 	cfg := Config{}.withDefaults()
 	start := time.Unix(1_700_000_000, 0)
@@ -24,7 +23,7 @@ func TestBeacons_G3_SilenceIsPolled(t *testing.T) {
 		t.Helper()
 		got := b.dueForPoll(at(sec), cfg)
 		if len(want) == 0 && len(got) != 0 || len(want) > 0 && !slices.Equal(got, want) {
-			t.Errorf("at %v s: %d shards are asked %.40v, want %v", sec, len(got), got, want)
+			t.Errorf("at %v s: polled %d shards %.40v, want %v", sec, len(got), got, want)
 		}
 	}
 	all := make([]topology.Shard, topology.Shards)
@@ -43,7 +42,7 @@ func TestBeacons_G3_SilenceIsPolled(t *testing.T) {
 		beacon(all[i+1], 8, 7.5)
 	}
 	asked(8)
-	asked(9, 0) // one owner is silent still, and it alone
+	asked(9, 0) // only one owner still sends no beacons
 	for i := range all[1:] {
 		beacon(all[i+1], 9, 9.5)
 	}

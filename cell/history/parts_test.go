@@ -14,7 +14,7 @@ import (
 	"parley/internal/topology"
 )
 
-// drawLog is a channel's log: messages, replies to any of them, members.
+// drawLog generates a channel log of messages, replies and joins.
 func drawLog(t *rapid.T) []change.Change {
 	var (
 		cs      []change.Change
@@ -46,7 +46,7 @@ type place struct {
 	name      string
 }
 
-// rows is the plainest store there may be: of two parts the one of the higher rev holds.
+// rows is a minimal store in which the part with the higher rev wins.
 type rows map[place]history.Part
 
 func (r rows) apply(t *rapid.T, cs []change.Change) {
@@ -66,7 +66,7 @@ func (r rows) apply(t *rapid.T, cs []change.Change) {
 	}
 }
 
-// messages puts all messages together, each from its parts in some order.
+// messages assembles every message from its parts, in arbitrary order.
 func (r rows) messages(t *rapid.T) map[place]history.Message {
 	drafts := map[place]*history.Draft{}
 	for at, p := range r { // in any order
@@ -89,14 +89,14 @@ func (r rows) messages(t *rapid.T) map[place]history.Message {
 	return out
 }
 
-// TestReading_AnyCutsGiveTheSame: batches that repeat, overlap and come late make the same
-// messages as all changes once, in order.
+// Repeated, overlapping and late batches produce the same messages as applying each change once, in
+// order.
 func TestReading_AnyCutsGiveTheSame(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cs := drawLog(t)
 		want := map[place]history.Message{}
 		for _, c := range cs {
-			switch c.Kind { //nolint:exhaustive // the others leave no message
+			switch c.Kind { //nolint:exhaustive // other kinds produce no message
 			case change.Message:
 				want[place{seq: c.Seq}] = history.Message{Change: c}
 			case change.Reply:
@@ -112,7 +112,7 @@ func TestReading_AnyCutsGiveTheSame(t *testing.T) {
 			from := rapid.IntRange(0, len(cs)-1).Draw(t, "from")
 			store.apply(t, cs[from:rapid.IntRange(from, len(cs)).Draw(t, "to")])
 		}
-		for from := 0; from < len(cs); { // and each once at least
+		for from := 0; from < len(cs); { // apply every change at least once
 			to := rapid.IntRange(from+1, len(cs)).Draw(t, "cut")
 			store.apply(t, cs[from:to])
 			from = to
@@ -128,7 +128,7 @@ func TestMark_Next(t *testing.T) {
 		cs := drawLog(t)
 		_, want, err := history.Checkpoint{Emitted: 1}.Next(cs)
 		if err != nil || want.Applied != topology.Rev(len(cs)) || want.Seq != cs[len(cs)-1].HeadSeq || want.Emitted != 1 {
-			t.Fatalf("all at once: %+v, %v", want, err)
+			t.Fatalf("single batch: %+v, %v", want, err)
 		}
 		m, n := history.Checkpoint{Emitted: 1}, 0
 		for int(m.Applied) < len(cs) {

@@ -22,7 +22,7 @@ func brokersOf(b *testing.B) []string {
 	return strings.Split(v, ",")
 }
 
-// openBench opens a log on the set under test.
+// openBench opens an event log on the test cluster.
 func openBench(b *testing.B) eventlog.Log {
 	b.Helper()
 	cfg := newConfig(brokersOf(b))
@@ -49,10 +49,10 @@ func benchEvents(p topology.Shard, n int) []eventlog.Event {
 	return es
 }
 
-// BenchmarkAppend has many tailers append batches side by side.
+// BenchmarkAppend measures concurrent batch appends from many tailers.
 func BenchmarkAppend(b *testing.B) {
 	l := openBench(b)
-	for p := range topology.Shard(topology.Shards) { // what a first append costs is not the question
+	for p := range topology.Shard(topology.Shards) { // warm up: exclude the cost of the first append
 		if err := l.Append(b.Context(), p, benchEvents(p, benchBatch)); err != nil {
 			b.Fatal(err)
 		}

@@ -15,7 +15,7 @@ import (
 	"parley/cell/kafka"
 )
 
-// wantFault wants Check and Open to fail, with all these words.
+// wantFault checks that Check and Open fail, and that the error from Check contains all of words.
 func wantFault(t *testing.T, cfg kafka.Config, words ...string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -23,17 +23,18 @@ func wantFault(t *testing.T, cfg kafka.Config, words ...string) {
 	err := kafka.Check(ctx, cfg)
 	for _, w := range words {
 		if err == nil || !strings.Contains(err.Error(), w) {
-			t.Errorf("Check = %v\nwant it to say %q", err, w)
+			t.Errorf("Check = %v\nwant it to contain %q", err, w)
 		}
 	}
 	db, err := kafka.Open(ctx, cfg, nil, nil)
 	if err == nil {
 		db.Close()
-		t.Error("Open takes it")
+		t.Error("Open succeeded, want an error")
 	}
 }
 
-// listen answers every connection by what is given; nothing = silence.
+// listen starts a server that writes answer to every connection. If answer is empty, it never
+// responds.
 func listen(t *testing.T, answer string) string {
 	t.Helper()
 	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -63,7 +64,7 @@ func listen(t *testing.T, answer string) string {
 func TestKafka_CheckTakesWhatIsRight(t *testing.T) {
 	cfg := newPrefix(t)
 	if err := kafka.Check(t.Context(), cfg); err != nil {
-		t.Errorf("before the topics are there: %v", err)
+		t.Errorf("before the topics exist: %v", err)
 	}
 	open(t, cfg)
 	if err := kafka.Check(t.Context(), cfg); err != nil {
@@ -90,7 +91,7 @@ func TestKafka_CheckAddresses(t *testing.T) {
 		if err := kafka.Check(t.Context(), cfg); err == nil || !strings.Contains(err.Error(), "127.0.0.1:1: can't be reached") {
 			t.Errorf("Check = %v", err)
 		}
-		open(t, cfg) // the others serve
+		open(t, cfg) // the other brokers are enough
 	})
 }
 
@@ -101,7 +102,7 @@ func TestKafka_CheckUser(t *testing.T) {
 	if err := os.WriteFile(cfg.PasswordFile, []byte("secret\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	wantFault(t, cfg, `kafka at `+cfg.Brokers[0]) // the set has no users
+	wantFault(t, cfg, `kafka at `+cfg.Brokers[0]) // the test cluster has no users
 	cfg.Username, cfg.PasswordFile = "", ""
 	cfg.CAFile = filepath.Join(t.TempDir(), "no.pem")
 	wantFault(t, cfg, "ca_file")
@@ -113,7 +114,7 @@ func TestKafka_CheckTooFewBrokers(t *testing.T) {
 	wantFault(t, cfg, "brokers up", "replication")
 }
 
-// TestKafka_CheckTopics: every fault is named, with the command that mends it.
+// Check reports every topic misconfiguration, with the command that fixes it.
 func TestKafka_CheckTopics(t *testing.T) {
 	cfg := newPrefix(t)
 	adm, err := admin(cfg.Brokers)
@@ -135,7 +136,7 @@ func TestKafka_CheckTopics(t *testing.T) {
 	if _, err := adm.CreateTopic(t.Context(), 16, 1, set("cleanup.policy", "delete"), cfg.Prefix+".readstate"); err != nil {
 		t.Fatal(err)
 	}
-	for n := 0; n < 2; { // brokers tell one another a little later
+	for n := 0; n < 2; { // metadata takes a moment to propagate
 		there, err := adm.ListTopics(t.Context(), cfg.Prefix+".changes", cfg.Prefix+".readstate")
 		if n = len(there.Names()); err != nil || there.Error() != nil {
 			n = 0

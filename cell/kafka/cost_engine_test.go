@@ -27,9 +27,8 @@ const (
 	costWarm = 5 * costRate
 )
 
-// BenchmarkCost is what the brokers spend on events that come one by one, all over
-// the partitions, and are read by two groups: each is one operation. It needs
-// -benchtime 3000x, for ten seconds.
+// BenchmarkCost measures broker cost per event when events arrive one at a time across all
+// partitions and two consumer groups read them. Use -benchtime 3000x, which takes ten seconds.
 func BenchmarkCost(b *testing.B) {
 	cfg := newConfig(brokersOf(b))
 	seen := countRequests(b, &cfg)
@@ -64,8 +63,8 @@ func BenchmarkCost(b *testing.B) {
 	b.ReportMetric(float64(waits[len(waits)*99/100].Milliseconds()), "p99-ms")
 }
 
-// posters append events to all partitions as channel servers do: one append at a
-// time per partition, and with it all that has come meanwhile.
+// posters appends events as channel servers do: each partition has one append in flight, which
+// carries all events queued since the previous one.
 type posters struct {
 	b     *testing.B
 	log   eventlog.Log
@@ -73,7 +72,7 @@ type posters struct {
 
 	mu      sync.Mutex
 	posted  map[topology.ChannelRef][]time.Time
-	waited  []time.Duration // from a post to a group's having it
+	waited  []time.Duration // latency from post to delivery to a group
 	missing sync.WaitGroup
 }
 
@@ -108,7 +107,7 @@ func (p *posters) emit(s topology.Shard) {
 	}
 }
 
-// post makes n events at the rate, and returns when all groups had them.
+// post produces n events at costRate and waits until all groups have consumed them.
 func (p *posters) post(n int) {
 	p.mu.Lock()
 	p.waited = nil
@@ -129,7 +128,7 @@ func (p *posters) post(n int) {
 	p.missing.Wait()
 }
 
-// read has a group read the events for as long as the benchmark runs.
+// read runs a consumer group until the benchmark ends.
 func (p *posters) read(group string) {
 	w, err := worker.New(worker.Config{Group: group}, worker.Deps{Events: p.log, Handle: p.handle})
 	if err != nil {
@@ -162,12 +161,12 @@ func (p *posters) waits() []time.Duration {
 	return slices.Sorted(slices.Values(p.waited))
 }
 
-// brokersCPU is the time that the set's brokers have had on processors.
+// brokersCPU returns the total CPU time of the test cluster's brokers.
 func brokersCPU(b *testing.B) time.Duration {
 	b.Helper()
 	out, err := exec.CommandContext(b.Context(), os.Getenv("PARLEY_TEST_ENGINES"), "status", os.Getenv("PARLEY_TEST_SET"), "-o", "json").Output()
 	if err != nil {
-		b.Fatalf("PARLEY_TEST_ENGINES and PARLEY_TEST_SET name no set that is up: %v", err)
+		b.Fatalf("PARLEY_TEST_ENGINES and PARLEY_TEST_SET do not identify a running engine set: %v", err)
 	}
 	var nodes []struct {
 		Engine string `json:"engine"`

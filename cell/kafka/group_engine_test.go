@@ -24,8 +24,8 @@ import (
 	"parley/internal/topology"
 )
 
-// The test's binary is a member of a group, as a process that can be killed, when
-// this variable names it; the next ones say where it works.
+// If memberVariable is set, the test binary runs as a consumer group member that a test can kill.
+// The other variables hold its topic prefix and output file.
 const (
 	memberVariable  = "PARLEY_TEST_KAFKA_MEMBER"
 	prefixVariable  = "PARLEY_TEST_KAFKA_PREFIX"
@@ -34,7 +34,7 @@ const (
 
 const testGroup = "effects"
 
-// beMember handles events by a line each in the file of effects, until SIGTERM.
+// beMember appends one line per event to the effects file until it receives SIGTERM.
 func beMember(name string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
@@ -49,7 +49,7 @@ func beMember(name string) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = effects.Close() }() // what was written is there
+	defer func() { _ = effects.Close() }() // writes are unbuffered
 	w, err := worker.New(worker.Config{Group: testGroup}, worker.Deps{
 		Events: db.Events(),
 		Handle: func(_ context.Context, es []eventlog.Event) error {
@@ -57,7 +57,7 @@ func beMember(name string) error {
 			for _, e := range es {
 				fmt.Fprintf(&lines, "%s %s %d\n", name, e.Channel.Channel, e.Rev)
 			}
-			_, err := effects.Write(lines.Bytes()) // one call: nobody's lines stand within
+			_, err := effects.Write(lines.Bytes()) // a single write, so lines of different processes do not interleave
 			return err
 		},
 	})
@@ -67,13 +67,13 @@ func beMember(name string) error {
 	return w.Run(ctx, func() {})
 }
 
-// crew is a group of processes at work.
+// crew is a consumer group of worker processes.
 type crew struct {
 	t       *testing.T
 	cfg     kafka.Config
 	db      *kafka.DB
 	effects string
-	fed     topology.Rev // of every channel
+	fed     topology.Rev // last rev appended to every channel
 }
 
 func newCrew(t *testing.T) *crew {
@@ -86,7 +86,7 @@ func newCrew(t *testing.T) *crew {
 	return c
 }
 
-// hire starts a member; end sends it a signal and waits for its end.
+// hire starts a member process. The returned function signals it and waits for it to exit.
 func (c *crew) hire(name string) (end func(os.Signal)) {
 	c.t.Helper()
 	cmd := exec.CommandContext(c.t.Context(), os.Args[0])
@@ -136,9 +136,9 @@ func (c *crew) feed(n int) {
 	c.fed += topology.Rev(n)
 }
 
-// done looks at the effects: who had how many channels' newest events, how often
-// something was done again, and whether all is done. It fails on an effect that
-// came before its forerunner.
+// done parses the effects file. It returns the number of channels whose latest event each member
+// handled, the number of duplicates, and whether all events were handled. It fails the test if
+// events are out of order.
 func (c *crew) done() (by map[string]int, again int, all bool) {
 	c.t.Helper()
 	f, err := os.Open(c.effects)
@@ -173,8 +173,7 @@ func (c *crew) done() (by map[string]int, again int, all bool) {
 	return by, again, full == topology.Shards
 }
 
-// until feeds a little and waits until it is all done by those who are named, each
-// with a fair share.
+// until appends events until the named members have handled all of them, each with a fair share.
 func (c *crew) until(what string, names ...string) {
 	c.t.Helper()
 	late := time.After(time.Minute)
@@ -195,40 +194,39 @@ func (c *crew) until(what string, names ...string) {
 			select {
 			case <-tick.C:
 			case <-late:
-				c.t.Fatalf("waited in vain until %s; newest events were handled by %v, all: %v", what, by, all)
+				c.t.Fatalf("timed out waiting until %s; latest events were handled by %v, complete: %v", what, by, all)
 			}
 		}
 	}
 }
 
-// TestKafka_WorkersShareAGroup has members come, leave and die under load: every
-// event is handled, in order per channel, and only what the dead had not committed
-// is handled again.
+// Members join, leave and crash under load. Every event is handled in per-channel order, and only
+// the uncommitted events of a crashed member are redelivered.
 func TestKafka_WorkersShareAGroup(t *testing.T) {
 	c := newCrew(t)
 	c.feed(50)
 	ann := c.hire("ann")
-	c.until("ann does all", "ann")
+	c.until("ann handles all partitions", "ann")
 	bob := c.hire("bob")
-	c.until("bob does half", "ann", "bob")
+	c.until("bob handles half of the partitions", "ann", "bob")
 	ann(syscall.SIGTERM)
-	c.until("bob does all", "bob")
+	c.until("bob handles all partitions", "bob")
 	c.hire("carl")
-	c.until("carl does half", "bob", "carl")
+	c.until("carl handles half of the partitions", "bob", "carl")
 	if _, again, _ := c.done(); again != 0 {
-		t.Errorf("%d events were handled again though nobody died", again)
+		t.Errorf("%d events were redelivered although no member crashed", again)
 	}
 	bob(syscall.SIGKILL)
 	began := time.Now()
-	c.until("carl does all", "carl")
+	c.until("carl handles all partitions", "carl")
 	_, again, _ := c.done()
-	t.Logf("%d events of %d were handled again after a kill; carl had all after %v", again, int(c.fed)*topology.Shards, time.Since(began).Round(time.Millisecond))
+	t.Logf("%d of %d events were redelivered after the kill; carl took over after %v", again, int(c.fed)*topology.Shards, time.Since(began).Round(time.Millisecond))
 	if again > int(c.fed)*topology.Shards/2 {
 		t.Errorf("%d events were handled again", again)
 	}
 }
 
-// told is a member that says what it is told.
+// told is a group member that reports its assignment changes on channels.
 type told struct {
 	gained chan []topology.Shard
 	lost   chan []topology.Shard
@@ -246,14 +244,14 @@ func (m told) Lose(ps []topology.Shard) {
 	}
 }
 
-// TestKafka_OnlyMembersCommit: while a group has a member, others can't store
-// positions for it, and the member none of what it does not have.
+// While a group has a member, non-members cannot commit its offsets, and the member can commit only
+// for its own partitions.
 func TestKafka_OnlyMembersCommit(t *testing.T) {
 	cfg := newPrefix(t)
 	db, other := open(t, cfg), open(t, cfg)
 	l, ok := db.Events().(eventlog.Assigner)
 	if !ok {
-		t.Fatal("the log is no Assigner")
+		t.Fatal("the log does not implement Assigner")
 	}
 	m := told{make(chan []topology.Shard, 4), make(chan []topology.Shard, 4)}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -266,10 +264,10 @@ func TestKafka_OnlyMembersCommit(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := other.Events().Commit(t.Context(), "g", 3, 1); !problem.Is(err, problem.Fenced) {
-		t.Errorf("Commit of a stranger = %v, want kind fenced", err)
+		t.Errorf("Commit by a non-member = %v, want kind fenced", err)
 	}
 	if err := l.Assign(ctx, "g", m); err == nil {
-		t.Error("one process is a member twice")
+		t.Error("one process joined the group twice")
 	}
 	cancel()
 	if err := <-ended; err != nil {

@@ -9,12 +9,12 @@ import (
 	"parley/internal/problem"
 )
 
-// TestUpTo_NewLeader is a partition that has records up to 10. A leader that has just been elected
-// knows less at first, and gives nothing from there on.
+// The partition has records up to offset 10. A newly elected leader reports a lower end offset at
+// first, and returns no records beyond it.
 func TestUpTo_NewLeader(t *testing.T) {
 	for name, c := range map[string]struct {
-		knows func(since time.Duration) int64 // the leader, of the end
-		rest  int64                           // the last record that compaction has left is before it
+		knows func(since time.Duration) int64 // end offset that the leader reports
+		rest  int64                           // offset after the last record that survived compaction
 		next  int64
 		fails bool
 	}{
@@ -34,7 +34,7 @@ func TestUpTo_NewLeader(t *testing.T) {
 					t.Errorf("up to %d, %v", got.next, err)
 				}
 				if took := time.Since(began); took > callTimeout+maxBackoff {
-					t.Errorf("it took %s", took)
+					t.Errorf("fetchUpTo took %s", took)
 				}
 			})
 		})

@@ -26,9 +26,8 @@ import (
 
 const addressVariable = "PARLEY_TEST_KAFKA"
 
-// TestMain has the model of the suite run fewer times than on embedded engines: each
-// run makes a topic of 128 partitions, whose files brokers keep open for a minute
-// after it is gone.
+// TestMain runs fewer model checks than for embedded stores. Each check creates a topic of 128
+// partitions, and brokers keep its files open for a minute after deletion.
 func TestMain(m *testing.M) {
 	if name := os.Getenv(memberVariable); name != "" {
 		if err := beMember(name); err != nil {
@@ -45,7 +44,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// addresses are the brokers of the set under test.
+// addresses returns the broker addresses of the test cluster.
 func addresses(t *testing.T) []string {
 	t.Helper()
 	v := os.Getenv(addressVariable)
@@ -55,7 +54,7 @@ func addresses(t *testing.T) []string {
 	return strings.Split(v, ",")
 }
 
-// replicas fits the set: three brokers, or one.
+// replicas returns the replication factor for the test cluster: 3 or 1.
 func replicas(brokers []string) int {
 	if len(brokers) >= 3 {
 		return 3
@@ -73,7 +72,7 @@ func newConfig(brokers []string) kafka.Config {
 	return cfg
 }
 
-// admin is a client of the test's own, to bring topics about and take them away.
+// admin returns a separate client for creating and deleting topics.
 func admin(brokers []string) (*kadm.Client, error) {
 	cl, err := kgo.NewClient(kgo.SeedBrokers(brokers...))
 	if err != nil {
@@ -100,7 +99,7 @@ type instance struct {
 	cfg kafka.Config
 	db  *kafka.DB
 	age time.Duration
-	// seen is where partitions ended at an age: what was there then is as old.
+	// seen records the end offsets at each simulated time, which gives the age of the records.
 	seen []agedEnds
 }
 
@@ -116,14 +115,14 @@ func (i *instance) open() (err error) {
 
 func (i *instance) Log() eventlog.Log { return i.db.Events() }
 
-// Crash ends the client as a dying process would: nothing is flushed or told.
+// Crash reopens the client without flushing or notifying the brokers, as after a process crash.
 func (i *instance) Crash() error {
 	i.db.Close()
 	return i.open()
 }
 
-// Age does what a broker's cleaner does when time has passed: it cuts off what is
-// older than the retention.
+// Age advances simulated time and deletes records past retention, as the broker's log cleaner
+// would.
 func (i *instance) Age(ctx context.Context, d time.Duration) error {
 	adm, err := admin(i.cfg.Brokers)
 	if err != nil {
@@ -164,7 +163,7 @@ func TestKafka_Events(t *testing.T) {
 	})
 }
 
-// open opens a log of the test's own.
+// open opens a log and closes it when the test ends.
 func open(t *testing.T, cfg kafka.Config) *kafka.DB {
 	t.Helper()
 	db, err := kafka.Open(t.Context(), cfg, nil, nil)
@@ -175,7 +174,7 @@ func open(t *testing.T, cfg kafka.Config) *kafka.DB {
 	return db
 }
 
-// newPrefix is a config whose topics go with the test.
+// newPrefix returns a config whose topics are deleted when the test ends.
 func newPrefix(t *testing.T) kafka.Config {
 	t.Helper()
 	cfg := newConfig(addresses(t))
@@ -194,8 +193,8 @@ func TestKafka_Journal(t *testing.T) {
 	})
 }
 
-// TestKafka_AppendIsOneBatch looks at the topic with another client: an append of
-// many events has one batch, so it is there whole or not at all.
+// A second client verifies that an append of many events is a single record batch, and therefore
+// atomic.
 func TestKafka_AppendIsOneBatch(t *testing.T) {
 	cfg := newPrefix(t)
 	db := open(t, cfg)
@@ -221,7 +220,7 @@ func TestKafka_AppendIsOneBatch(t *testing.T) {
 		n += fs.NumRecords()
 	}
 	if n := batches.n.Load(); n != 1 {
-		t.Errorf("the append is %d batches", n)
+		t.Errorf("the append produced %d batches, want 1", n)
 	}
 }
 

@@ -22,7 +22,7 @@ import (
 	"parley/internal/topology"
 )
 
-// engines breaks and mends nodes of the set under test.
+// engines kills, starts, pauses or resumes nodes of the test cluster.
 func engines(t *testing.T, verb, node string) {
 	t.Helper()
 	script, set := os.Getenv("PARLEY_TEST_ENGINES"), os.Getenv("PARLEY_TEST_SET")
@@ -35,7 +35,7 @@ func engines(t *testing.T, verb, node string) {
 	}
 }
 
-// threeNodes is a log on three brokers.
+// threeNodes opens a log on three brokers.
 func threeNodes(t *testing.T) (kafka.Config, *kafka.DB) {
 	t.Helper()
 	cfg := newPrefix(t)
@@ -46,7 +46,7 @@ func threeNodes(t *testing.T) (kafka.Config, *kafka.DB) {
 	return cfg, open(t, cfg)
 }
 
-// feeder appends to one partition without a pause, and again what failed.
+// feeder appends to one partition continuously and retries failed appends.
 type feeder struct {
 	p        topology.Shard
 	acked    topology.Rev
@@ -71,7 +71,7 @@ func (f *feeder) run(ctx context.Context, l eventlog.Log) {
 	}
 }
 
-// had is what a worker was given; it fails when something is skipped.
+// had tracks the events that a worker received, and fails the test on a gap.
 type had struct {
 	t  *testing.T
 	mu sync.Mutex
@@ -96,7 +96,7 @@ func (h *had) upTo(p topology.Shard) topology.Rev {
 	return h.to[channelOf(p)]
 }
 
-// consume runs a worker for as long as the test.
+// consume runs a worker until the test ends.
 func consume(t *testing.T, l eventlog.Log) *had {
 	t.Helper()
 	h := &had{t: t, to: map[topology.ChannelRef]topology.Rev{}}
@@ -126,7 +126,7 @@ func await(t *testing.T, what string, holds func() bool) {
 		select {
 		case <-tick.C:
 		case <-late:
-			t.Fatalf("waited in vain until %s", what)
+			t.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }
@@ -134,7 +134,7 @@ func await(t *testing.T, what string, holds func() bool) {
 // during lets load run for a while.
 func during(d time.Duration) { <-time.After(d) }
 
-// wantOnce wants a partition's events each once, in order.
+// wantOnce checks that a partition has every event exactly once and in order.
 func wantOnce(t *testing.T, l eventlog.Log, f *feeder) {
 	t.Helper()
 	var at eventlog.Position
@@ -160,24 +160,23 @@ func wantOnce(t *testing.T, l eventlog.Log, f *feeder) {
 	}
 }
 
-// TestKafka_ThreeNodes_OneDies: no append fails, nothing is lost or there twice, and
-// none waits much longer than the brokers take to choose other leaders. That is their
-// session, and as long again and an election if the dead one led the controllers.
+// When one broker crashes, no append fails, no event is lost or duplicated, and no append takes
+// much longer than leader failover. Failover takes one broker session timeout, or two plus an
+// election if the broker was the active controller.
 func TestKafka_ThreeNodes_OneDies(t *testing.T) {
 	withoutOne(t, func() { engines(t, "kill", "kafka-2") }, func() { engines(t, "start", "kafka-2") })
 }
 
-// TestKafka_ThreeNodes_OneStandsStill: the same of one that takes requests and
-// answers none.
+// The same guarantees apply when a broker accepts requests but never responds.
 func TestKafka_ThreeNodes_OneStandsStill(t *testing.T) {
 	withoutOne(t, func() { engines(t, "stop", "kafka-3") }, func() { engines(t, "cont", "kafka-3") })
 }
 
-// stallMax tells a hang from a busy machine. The set's brokers need some 7 s, 3 s of session and 3 s to
-// elect a controller included.
+// stallMax is long enough to distinguish a hang from a busy machine. Failover in the test cluster
+// takes about 7 s, including a 3 s session timeout and 3 s to elect a controller.
 const stallMax = 40 * time.Second
 
-// withoutOne feeds partitions while a broker is away.
+// withoutOne appends to partitions while one broker is unavailable.
 func withoutOne(t *testing.T, away, back func()) {
 	t.Helper()
 	_, db := threeNodes(t)
@@ -191,7 +190,7 @@ func withoutOne(t *testing.T, away, back func()) {
 		feeders = append(feeders, f)
 		all.Go(func() { f.run(ctx, l) })
 	}
-	await(t, "something is handled", func() bool { return h.upTo(0) > 0 })
+	await(t, "an event is handled", func() bool { return h.upTo(0) > 0 })
 	away()
 	during(15 * time.Second)
 	back()
@@ -205,7 +204,7 @@ func withoutOne(t *testing.T, away, back func()) {
 			t.Errorf("an append to partition %d failed: %v", f.p, err)
 		}
 		worst, events = max(worst, f.worst), events+f.acked
-		await(t, "all is handled", func() bool { return h.upTo(f.p) == f.acked })
+		await(t, "all events are handled", func() bool { return h.upTo(f.p) == f.acked })
 		wantOnce(t, l, f)
 	}
 	t.Logf("%d events; the longest append took %v", events, worst.Round(time.Millisecond))
@@ -214,8 +213,8 @@ func withoutOne(t *testing.T, away, back func()) {
 	}
 }
 
-// TestKafka_ThreeNodes_AllHang: every call ends in time, with the right kind, and
-// all goes on by itself when the brokers do.
+// While all brokers hang, every call fails by its deadline with the right error kind. The client
+// recovers automatically when they resume.
 func TestKafka_ThreeNodes_AllHang(t *testing.T) {
 	_, db := threeNodes(t)
 	l := db.Events()
@@ -229,7 +228,7 @@ func TestKafka_ThreeNodes_AllHang(t *testing.T) {
 		es := []eventlog.Event{{Channel: channelOf(f.p), Rev: f.acked + 1, Kind: 1}}
 		err := l.Append(ctx, f.p, es)
 		if d := time.Since(began); d > limit+time.Second {
-			t.Errorf("an append took %v, its deadline was after %v", d, limit)
+			t.Errorf("an append took %v with a timeout of %v", d, limit)
 		}
 		if err == nil {
 			f.acked++
@@ -244,7 +243,7 @@ func TestKafka_ThreeNodes_AllHang(t *testing.T) {
 	for range 10 {
 		feed(true, 10*time.Second)
 	}
-	await(t, "all is handled", func() bool { return h.upTo(f.p) == f.acked })
+	await(t, "all events are handled", func() bool { return h.upTo(f.p) == f.acked })
 	t.Cleanup(func() { engines(t, "cont", "kafka") })
 	engines(t, "stop", "kafka")
 	for range 3 {
@@ -273,17 +272,16 @@ func TestKafka_ThreeNodes_AllHang(t *testing.T) {
 		return l.Append(ctx, f.p, []eventlog.Event{{Channel: channelOf(f.p), Rev: f.acked + 1, Kind: 1}}) == nil
 	})
 	f.acked++
-	t.Logf("the first append succeeded %v after the brokers went on", time.Since(began).Round(time.Millisecond))
+	t.Logf("the first append succeeded %v after the brokers resumed", time.Since(began).Round(time.Millisecond))
 	for range 10 {
 		feed(true, 10*time.Second)
 	}
-	await(t, "all is handled", func() bool { return h.upTo(f.p) == f.acked })
-	t.Logf("all was handled %v after the brokers went on", time.Since(began).Round(time.Millisecond))
+	await(t, "all events are handled", func() bool { return h.upTo(f.p) == f.acked })
+	t.Logf("all events were handled %v after the brokers resumed", time.Since(began).Round(time.Millisecond))
 }
 
-// TestKafka_ThreeNodes_JournalWhileLeadersChange reads the journal again and again while its
-// partitions get other leaders and grow: each time it has all that was acknowledged before, or
-// says that it can't tell.
+// The test replays the journal repeatedly during appends and leader changes. Each replay must
+// return all previously acknowledged entries or fail.
 func TestKafka_ThreeNodes_JournalWhileLeadersChange(t *testing.T) {
 	cfg, db := threeNodes(t)
 	adm, err := admin(cfg.Brokers)
@@ -313,10 +311,10 @@ func TestKafka_ThreeNodes_JournalWhileLeadersChange(t *testing.T) {
 	all.Go(func() {
 		for ctx.Err() == nil {
 			if err := otherLeaders(ctx, adm, topic); err != nil && ctx.Err() == nil {
-				t.Errorf("leaders can't be changed: %v", err)
+				t.Errorf("failed to change leaders: %v", err)
 				return
 			}
-			during(time.Second) // for some to be written meanwhile
+			during(time.Second) // let some appends complete
 		}
 	})
 	replays, unknown := 0, 0
@@ -337,11 +335,11 @@ func TestKafka_ThreeNodes_JournalWhileLeadersChange(t *testing.T) {
 	all.Wait()
 	t.Logf("%d replays of up to %d entries, %d of them with an error", replays, acked.Load(), unknown)
 	if replays == unknown || acked.Load() == 0 {
-		t.Error("nothing was tried")
+		t.Error("the test needs at least one successful replay and append")
 	}
 }
 
-// otherLeaders has the next replica of each partition lead it.
+// otherLeaders transfers leadership of each partition to its next replica.
 func otherLeaders(ctx context.Context, adm *kadm.Client, topic string) error {
 	there, err := adm.ListTopics(ctx, topic)
 	if err != nil {

@@ -19,8 +19,7 @@ import (
 	"parley/internal/topology"
 )
 
-// TestKafka_PartitionsShareRequests: what all partitions append, or commit, at the
-// same time is a handful of requests.
+// Concurrent appends or commits on all partitions are coalesced into a few requests.
 func TestKafka_PartitionsShareRequests(t *testing.T) {
 	cfg := newPrefix(t)
 	seen := countRequests(t, &cfg)
@@ -47,13 +46,13 @@ func TestKafka_PartitionsShareRequests(t *testing.T) {
 	}
 }
 
-// requests counts what passes to brokers, by kind.
+// requests counts broker requests by kind.
 type requests struct {
 	mu sync.Mutex
 	n  map[string]int
 }
 
-// reset gives what was counted, and begins anew.
+// reset returns the counts and clears them.
 func (r *requests) reset() map[string]int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -62,7 +61,7 @@ func (r *requests) reset() map[string]int {
 	return n
 }
 
-// countRequests has a config's brokers reached through relays that count.
+// countRequests routes the broker connections of cfg through counting proxies.
 func countRequests(tb testing.TB, cfg *kafka.Config) *requests {
 	tb.Helper()
 	r := &requests{n: map[string]int{}}
@@ -73,7 +72,7 @@ func countRequests(tb testing.TB, cfg *kafka.Config) *requests {
 	return r
 }
 
-// relay stands before a broker, and gives its own address.
+// relay starts a proxy for broker and returns its address.
 func (r *requests) relay(tb testing.TB, broker string) string {
 	tb.Helper()
 	l, err := new(net.ListenConfig).Listen(tb.Context(), "tcp", "127.0.0.1:0")
@@ -91,7 +90,7 @@ func (r *requests) relay(tb testing.TB, broker string) string {
 		}
 	})
 	tb.Cleanup(func() {
-		_ = l.Close() // only listened
+		_ = l.Close() // a listener has no data to lose
 		all.Wait()
 	})
 	return l.Addr().String()
@@ -108,7 +107,7 @@ func (r *requests) pass(client net.Conn, broker string) {
 		_, _ = io.Copy(client, server)
 		_ = client.Close()
 	})
-	// A request is its length and its kind, then the rest.
+	// A request starts with its length and API key.
 	for head := make([]byte, 6); ; {
 		if _, err := io.ReadFull(client, head); err != nil {
 			break

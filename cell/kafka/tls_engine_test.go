@@ -10,8 +10,8 @@ import (
 	"parley/internal/credential/credentialtest"
 )
 
-// TestKafka_TLS: our side of it. The broker behind the proxy has none, and advertises
-// its own address, so this goes as far as what is asked of the named brokers.
+// TestKafka_TLS tests the client side of TLS through a proxy. The broker has no TLS and advertises
+// its own address, so the test covers only requests to the seed brokers.
 func TestKafka_TLS(t *testing.T) {
 	ca, other := credentialtest.New(t), credentialtest.New(t)
 	cfg := newConfig(addresses(t)[:1])
@@ -20,10 +20,11 @@ func TestKafka_TLS(t *testing.T) {
 	cfg.Replication = 1
 	files := ca.Files("parley")
 	cfg.CAFile, cfg.CertFile, cfg.KeyFile = files.CA, files.Cert, files.Key
-	// All that is wrong is that the broker itself has no TLS: the front was passed.
+	// The handshake with the proxy succeeds. The only error is that the advertised address has no
+	// TLS.
 	err := kafka.Check(t.Context(), cfg)
 	if err == nil || strings.Contains(err.Error(), "trusted") || !strings.Contains(err.Error(), "kafka at "+plain+": connection closed") || !strings.Contains(err.Error(), "advertised.listeners") {
-		t.Errorf("what is right at the named broker: %v", err)
+		t.Errorf("Check with a valid TLS config for the seed broker = %v", err)
 	}
 	for name, c := range map[string]struct {
 		edit func(*kafka.Config)

@@ -27,7 +27,7 @@ var (
 	shardA = chA.Shard()
 )
 
-// double is a store that does what the test tells it, and keeps what it was asked.
+// double is a fake store that runs test hooks and records its calls.
 type double struct {
 	mu      sync.Mutex
 	fences  map[topology.Shard]msglog.Fence
@@ -36,7 +36,7 @@ type double struct {
 	seals   []msglog.Seal
 	reads   int
 
-	onRaise  func(n int) error // of call n, from 1; after it was done
+	onRaise  func(n int) error // runs after call n takes effect; n starts at 1
 	onAppend func(ctx context.Context, n int) error
 	onFences func(ctx context.Context, n int) error
 	onRepair func(n int) error
@@ -168,20 +168,20 @@ func wantLost(t *testing.T, h *msglog.Hold, kind problem.Kind) {
 	select {
 	case <-h.Lost():
 		if !problem.Is(h.Err(), kind) {
-			t.Fatalf("the hold was lost for %v; want kind %s", h.Err(), kind)
+			t.Fatalf("shard ownership was lost with %v; want kind %s", h.Err(), kind)
 		}
 	default:
-		t.Fatal("the hold lives on")
+		t.Fatal("the shard is still owned")
 	}
 	if err := h.Commit(t.Context(), batch(chA, 1)); !problem.Is(err, problem.NotOwner) {
-		t.Fatalf("Commit on a lost hold: %v; want kind not_owner", err)
+		t.Fatalf("Commit after losing ownership: %v; want kind not_owner", err)
 	}
 }
 
 func wantLives(t *testing.T, h *msglog.Hold) {
 	t.Helper()
 	if err := h.Err(); err != nil {
-		t.Fatalf("the hold was lost: %v", err)
+		t.Fatalf("shard ownership was lost: %v", err)
 	}
 }
 
@@ -190,7 +190,7 @@ var errBlip = problem.New(problem.Unknown, "no answer")
 func TestTake_OnlyWhatWasWon(t *testing.T) {
 	d := newDouble()
 	l := msglog.NewLog(d, "me")
-	d.onFences = func(context.Context, int) error { // between my read and my claim, another comes
+	d.onFences = func(context.Context, int) error { // another server claims the shard between our read and our claim
 		d.onFences = nil
 		d.steal(7)
 		return nil
@@ -217,7 +217,8 @@ func TestTake_RepeatsALostAnswer(t *testing.T) {
 	})
 }
 
-// Invariant 5: a second take of a shard ends the first hold, and gets another token.
+// Invariant 5: acquiring a shard again invalidates the previous Hold and yields a new fencing
+// token.
 func TestTake_I5_EndsTheOldHold(t *testing.T) {
 	l := msglog.NewLog(newDouble(), "me")
 	var wg sync.WaitGroup
@@ -234,7 +235,7 @@ func TestTake_I5_EndsTheOldHold(t *testing.T) {
 	live := 0
 	for _, h := range holds {
 		if h == nil || tokens[h.Token()] {
-			t.Fatalf("holds %v: one is missing, or two have one token", holds)
+			t.Fatalf("holds %v: one is missing, or two share a fencing token", holds)
 		}
 		tokens[h.Token()] = true
 		if h.Err() == nil {
@@ -242,11 +243,11 @@ func TestTake_I5_EndsTheOldHold(t *testing.T) {
 		}
 	}
 	if live != 1 {
-		t.Fatalf("%d holds of one shard live", live)
+		t.Fatalf("the shard has %d valid holds, want 1", live)
 	}
 }
 
-// Invariant 4: what has an unknown outcome is written again as it was.
+// Invariant 4: a write with an unknown outcome is retried with the same bytes.
 func TestCommit_I4_RepeatsTheSameBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDouble()
@@ -311,7 +312,7 @@ func TestCommit_RefusalsKeepTheHold(t *testing.T) {
 			t.Fatalf("Commit: %v; want kind full", err)
 		}
 		wantLives(t, h)
-		// After an unknown outcome a refusal of the repeat does not undo the first.
+		// If the first attempt has an unknown outcome, a rejected retry leaves it unknown.
 		d.onAppend = func(_ context.Context, n int) error {
 			if n == 2 {
 				return errBlip
@@ -347,7 +348,7 @@ func TestCommit_BadBatches(t *testing.T) {
 	if len(d.appends) != 0 {
 		t.Errorf("%d calls reached the store", len(d.appends))
 	}
-	if err := h.Commit(t.Context(), batch(chA, 1)); err != nil { // none has left its channel busy
+	if err := h.Commit(t.Context(), batch(chA, 1)); err != nil { // no rejected batch left the channel marked busy
 		t.Error(err)
 	}
 }
@@ -377,7 +378,7 @@ func TestCommit_OneWriteOfAChannelAtATime(t *testing.T) {
 	})
 }
 
-// Invariant 3: nothing is acked under a fence that another has raised.
+// Invariant 3: no write is acknowledged after another server has raised the fence.
 func TestCommit_I3_FencedByAnother(t *testing.T) {
 	d := newDouble()
 	l := msglog.NewLog(d, "me")
@@ -392,7 +393,7 @@ func TestCommit_I3_FencedByAnother(t *testing.T) {
 	}
 	wantLost(t, h, problem.Fenced)
 	if problem.KindOf(bystander.Err()) != problem.Fenced {
-		t.Fatalf("the read showed another hold to be lost, and it lives on: %v", bystander.Err())
+		t.Fatalf("the fence read showed that a second shard was lost, but its hold was not fenced: %v", bystander.Err())
 	}
 }
 
@@ -406,8 +407,7 @@ func TestCommit_FencedByTheStore(t *testing.T) {
 	wantLost(t, h, problem.Fenced)
 }
 
-// Invariant 3: a fence read serves the writes that ended before it began, all of
-// them, and no others.
+// Invariant 3: a fence read confirms exactly those writes that finished before it started.
 func TestConfirm_I3_OneReadServesThoseBefore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDouble()
@@ -421,20 +421,20 @@ func TestConfirm_I3_OneReadServesThoseBefore(t *testing.T) {
 		done := make(chan error, 20)
 		confirm := func() { done <- h.Confirm(t.Context()) }
 		go confirm()
-		synctest.Wait() // the first reads
+		synctest.Wait() // the first caller is reading
 		for range 10 {
 			go confirm()
 		}
-		synctest.Wait() // these came while it read
+		synctest.Wait() // these callers arrived during that read
 		if got := d.reads - before; got != 1 {
-			t.Fatalf("%d reads under way at once", got)
+			t.Fatalf("%d concurrent reads, want 1", got)
 		}
 		release <- struct{}{}
 		synctest.Wait()
 		if len(done) != 1 {
-			t.Fatalf("a read that had begun served %d", len(done))
+			t.Fatalf("the read in flight confirmed %d callers, want 1", len(done))
 		}
-		d.steal(shardA) // the second read shows this no more than the first: it has begun
+		d.steal(shardA) // the second read has already started, so it does not see this either
 		release <- struct{}{}
 		synctest.Wait()
 		if got := d.reads - before; got != 2 || len(done) != 11 {
@@ -449,7 +449,7 @@ func TestConfirm_I3_OneReadServesThoseBefore(t *testing.T) {
 		synctest.Wait()
 		close(release)
 		if err := <-done; !problem.Is(err, problem.Fenced) {
-			t.Fatalf("Confirm after another raised the fence: %v", err)
+			t.Fatalf("Confirm after another server raised the fence: %v", err)
 		}
 	})
 }
@@ -483,11 +483,11 @@ func TestConfirm_ALeadersEndIsItsOwn(t *testing.T) {
 		synctest.Wait()
 		cancel()
 		if err := <-results; !errors.Is(err, context.Canceled) {
-			t.Fatalf("the one whose context ended: %v", err)
+			t.Fatalf("canceled caller: %v", err)
 		}
 		close(release)
 		if err := <-done; err != nil {
-			t.Fatalf("the one that shared its read: %v", err)
+			t.Fatalf("caller that shared the canceled read: %v", err)
 		}
 		wantLives(t, h)
 	})
@@ -546,7 +546,7 @@ func TestRecover_DamageIsNotRewritten(t *testing.T) {
 	d.rows[chA][1].Blob = post(9, "of another rev").Append(nil)
 	h := acquireShard(t, msglog.NewLog(d, "me"), shardA)
 	if _, err := h.Recover(t.Context(), chA, 1); !problem.Is(err, problem.Internal) || len(d.seals) != 0 {
-		t.Fatalf("Recover over damage: %v, %d repairs", err, len(d.seals))
+		t.Fatalf("Recover of a corrupt log: %v, %d repairs", err, len(d.seals))
 	}
 	wantLives(t, h)
 }

@@ -9,15 +9,15 @@ import (
 	"parley/internal/topology"
 )
 
-// modelStore is one owner's view of the model's store. Each call lets the
-// schedule go on at least once before it does anything.
+// modelStore is one owner's view of the simulated store. Each call yields to the scheduler at least
+// once before it takes effect.
 type modelStore struct {
 	m     *model
 	owner int
 	yield func(struct{}) bool
 
 	before Fence                   // earlyFenceRead: the fence when the last write began
-	old    map[topology.Rev]uint64 // oldTimes: the times of the tail as it was read
+	old    map[topology.Rev]uint64 // oldTimes: the timestamps of the tail when it was read
 }
 
 func (s *modelStore) tell(label func() string, what string) {
@@ -28,8 +28,7 @@ func (s *modelStore) tell(label func() string, what string) {
 
 func (s *modelStore) calmly() bool { return s.m.calm }
 
-// turn lets the others go on; an error if the schedule has ended, or the call is
-// lost on its way.
+// turn yields to the scheduler. It returns an error if the schedule has ended.
 func (s *modelStore) turn() error {
 	if s.m.stopped || !s.yield(struct{}{}) {
 		return errStopped
@@ -74,7 +73,7 @@ func (s *modelStore) Fences(context.Context, ...topology.Shard) ([]Fence, error)
 	}
 	m := s.m
 	f := m.fence
-	if m.noRaise { // everybody finds itself the owner
+	if m.noRaise { // every server sees itself as the owner
 		f = Fence{Shard: modelChannel.Shard(), Token: f.Token, Owner: topology.ServerID(fmt.Sprint("o", s.owner))}
 		if s.before.Token != 0 {
 			f = s.before
@@ -121,7 +120,7 @@ func (s *modelStore) Repair(_ context.Context, _ topology.Shard, t topology.Toke
 	}, rows, &seal)
 }
 
-// send puts a write on its way to all replicas and waits for two of them.
+// send sends a write to all replicas and waits for two of them.
 func (s *modelStore) send(t topology.Token, label func() string, rows []Row, seal *Seal) error {
 	if err := s.turn(); err != nil {
 		return err

@@ -17,17 +17,16 @@ import (
 	"parley/internal/topology"
 )
 
-// The model: owners run the real Log on a simulated store with three replicas,
-// quorum writes and quorum reads, in which a write that was sent reaches any
-// replica at any later time, twice, or never, and answers get lost. A seed decides
-// everything; nothing has a clock. After every step what was shown to anybody
-// must be found by every quorum read. The protocol must hold over all seeds, and
-// each variant that leaves one step out must break within them.
+// In the model, owners run the real Log on a simulated store with three replicas, quorum writes and
+// quorum reads. A write may reach a replica arbitrarily late, twice or never, and responses may be
+// lost. The seed determines everything; there are no clocks. After each step, every quorum read
+// must return all published changes. The protocol must pass for all seeds, and each mutant that
+// omits a step must fail for at least one.
 
 const (
 	modelOwners = 3
-	modelPosts  = 5   // messages that clients want to post, at whichever owner
-	modelSteps  = 300 // of a schedule
+	modelPosts  = 5   // messages that clients try to post, through any owner
+	modelSteps  = 300 // steps per schedule
 	modelSeeds  = 20_000
 )
 
@@ -42,10 +41,10 @@ type mutant struct {
 	opts            options
 	tailBeforeRaise bool // reads the tail, then raises the fence
 	noRaise         bool // serves without having raised the fence
-	publishEarly    bool // shows what has its quorum, before the fence read
+	publishEarly    bool // publishes after the quorum write, before the fence read
 	earlyFenceRead  bool // the fence read of a write begins before the write ends
-	oldTimes        bool // the tail is written again at its old times
-	noDedupe        bool // the new owner forgets the ids in the tail
+	oldTimes        bool // rewrites the tail with its old timestamps
+	noDedupe        bool // the new owner does not deduplicate against the tail
 }
 
 func TestModel_ProtocolHolds(t *testing.T) {
@@ -57,8 +56,8 @@ func TestModel_ProtocolHolds(t *testing.T) {
 		}
 		shown += len(m.shown)
 	}
-	if shown < modelSeeds*2 { // a model in which nothing happens holds, too
-		t.Fatalf("%d schedules showed %d messages in all: too few to mean anything", modelSeeds, shown)
+	if shown < modelSeeds*2 { // guard against a vacuous pass
+		t.Fatalf("%d schedules published only %d messages: too few for a meaningful test", modelSeeds, shown)
 	}
 }
 
@@ -83,7 +82,7 @@ func TestModel_EachStepIsNeeded(t *testing.T) {
 					return
 				}
 			}
-			t.Fatalf("held over %d schedules: the checker does not see what this step is for", modelSeeds)
+			t.Fatalf("the mutant survived %d schedules: the checker does not detect the omitted step", modelSeeds)
 		})
 	}
 }
@@ -96,18 +95,18 @@ type model struct {
 	replicas [3]replica
 	net      []parcel
 	stopped  bool
-	calm     bool // the end: no loss, no delay
+	calm     bool // final phase: no loss or delay
 
-	shown   map[topology.Rev]string // what somebody was shown
-	applied []string                // the history: confirmed by whoever applied it
+	shown   map[topology.Rev]string // changes published to clients
+	applied []string                // history; each entry was confirmed by the owner that applied it
 	changed bool                    // since the last check
 	broken  string
 	telling bool
 	log     []string
 
-	// The weather of this schedule, in percent.
+	// Network behavior of this schedule, in percent.
 	lossPct, timeoutPct, deliverPct int
-	slow                            int // a replica that hears little
+	slow                            int // index of a replica with delayed delivery
 }
 
 type replica struct {
@@ -115,13 +114,13 @@ type replica struct {
 	seals map[tombstone]struct{}
 }
 
-// tombstone kills what lies above it and is no younger.
+// tombstone deletes rows with a higher rev and the same or an earlier timestamp.
 type tombstone struct {
 	above topology.Rev
 	time  uint64
 }
 
-// parcel is a write on its way to one replica, or to the fence (to = -1).
+// parcel is a write in flight to one replica, or to the fence (to = -1).
 type parcel struct {
 	to    int
 	label func() string
@@ -137,7 +136,7 @@ func (p parcel) where() string {
 
 func run(mu mutant, seed uint64) *model { return play(mu, seed, false) }
 
-// story tells a schedule step by step.
+// story returns a step-by-step trace of a schedule.
 func story(mu mutant, seed uint64) string {
 	var b strings.Builder
 	for i, l := range play(mu, seed, true).log {
@@ -160,7 +159,7 @@ func play(mu mutant, seed uint64, telling bool) *model {
 	return m
 }
 
-// schedule lets the owners and the network take turns.
+// schedule interleaves the owners and the network.
 func (m *model) schedule() {
 	var owners []func() (struct{}, bool)
 	for i := range modelOwners {
@@ -171,7 +170,7 @@ func (m *model) schedule() {
 			stop()
 		}()
 	}
-	live := owners[:1] // the others come later
+	live := owners[:1] // the others start later
 	for range modelSteps {
 		if len(live) < len(owners) && m.rng.IntN(12) == 0 {
 			live = owners[:len(live)+1]
@@ -187,7 +186,7 @@ func (m *model) schedule() {
 	}
 }
 
-// deliver hands over one parcel, perhaps to come again.
+// deliver delivers one write, and sometimes keeps it queued as a duplicate.
 func (m *model) deliver() {
 	i := m.rng.IntN(len(m.net))
 	p := m.net[i]
@@ -208,8 +207,8 @@ func (m *model) do(p parcel) {
 	m.changed = true
 }
 
-// finish: two healthy owners come, one before and one after all that is still on
-// its way has arrived. Both must find what was shown, and the same log.
+// finish runs two healthy owners, one before and one after all writes in flight arrive. Both must
+// recover the same log, with every published change.
 func (m *model) finish() {
 	m.calm = true
 	var views [2][]string
@@ -236,8 +235,8 @@ func (m *model) finish() {
 	}
 }
 
-// owner is a channel server: it takes over, serves, posts; when it loses its
-// hold it may try again.
+// owner simulates a channel server that acquires the shard, recovers the channel and posts. It may
+// retry after it loses ownership.
 func (m *model) owner(i int, yield func(struct{}) bool) {
 	l := m.newLog(i, yield)
 	for range 2 {
@@ -283,8 +282,8 @@ func (m *model) takeOver(l *Log, i int, yield func(struct{}) bool) ([]string, *H
 	return m.recover(holds[0], i), holds[0]
 }
 
-// recover takes the channel over and serves it; a history that was applied since
-// the tail was read does no harm: from is read first.
+// recover recovers the channel and publishes its log. It reads the starting rev first, so history
+// applied after the tail read is harmless.
 func (m *model) recover(h *Hold, i int) []string {
 	view := slices.Clone(m.applied)
 	cs, err := h.Recover(context.Background(), modelChannel, topology.Rev(len(view)+1))
@@ -299,7 +298,7 @@ func (m *model) recover(h *Hold, i int) []string {
 	return view
 }
 
-// pick is what clients post next: one or two messages that are not in the log.
+// pick returns the next one or two messages to post, from those not yet in the log.
 func (m *model) pick(view []string) []string {
 	var batch []string
 	for _, k := range m.rng.Perm(modelPosts)[:1+m.rng.IntN(2)] {
@@ -314,7 +313,7 @@ func (m *model) pick(view []string) []string {
 	return batch
 }
 
-// show is what leaves the server: its log.
+// show publishes an owner's view of the log.
 func (m *model) show(i int, view []string) {
 	m.note("owner %d shows %v", i, view)
 	for k, text := range view {
@@ -327,7 +326,7 @@ func (m *model) show(i int, view []string) {
 
 func (m *model) showAt(i int, rev topology.Rev, text string) {
 	if was, ok := m.shown[rev]; ok && was != text {
-		m.fail("owner %d shows %s at rev %d, where %s was shown", i, text, rev, was)
+		m.fail("owner %d published %s at rev %d, where %s was already published", i, text, rev, was)
 	}
 	m.shown[rev] = text
 	m.changed = true
@@ -339,7 +338,7 @@ func (m *model) apply(view []string) {
 	}
 }
 
-// check reads what was shown from every pair of replicas.
+// check verifies that every pair of replicas returns all published changes.
 func (m *model) check() {
 	if !m.changed {
 		return
@@ -350,7 +349,7 @@ func (m *model) check() {
 			for rev, text := range m.shown {
 				row, ok := merged(m.replicas[a], m.replicas[b], rev)
 				if got := decodeText(row); !ok || got != text {
-					m.fail("rev %d was shown as %s, replicas %d and %d now say %q", rev, text, b, a, got)
+					m.fail("rev %d was published as %s, but replicas %d and %d now return %q", rev, text, b, a, got)
 					return
 				}
 			}
@@ -379,9 +378,9 @@ func (m *model) note(format string, args ...any) {
 	}
 }
 
-// put and sealAt are a replica's merge: the higher time wins; a seal kills rows
-// of its time and before, also those that come later. Of two rows at one time the
-// greater blob wins, as in Cassandra.
+// put and sealAt implement a replica's merge rules. The higher timestamp wins, and a seal deletes
+// rows up to its timestamp, even if they arrive later. On a tie the greater blob wins, as in
+// Cassandra.
 func (r replica) put(row Row) {
 	if was, ok := r.rows[row.Rev]; !ok || row.Time > was.Time || row.Time == was.Time && slices.Compare(row.Blob, was.Blob) > 0 {
 		r.rows[row.Rev] = row
@@ -390,7 +389,7 @@ func (r replica) put(row Row) {
 
 func (r replica) sealAt(s Seal) { r.seals[tombstone{s.Above, s.Time}] = struct{}{} }
 
-// merged is a row as a quorum read of two replicas gives it.
+// merged returns the result of a quorum read of rev from two replicas.
 func merged(a, b replica, rev topology.Rev) (Row, bool) {
 	row, ok := a.rows[rev]
 	if other, has := b.rows[rev]; has && (!ok || other.Time > row.Time || other.Time == row.Time && slices.Compare(other.Blob, row.Blob) > 0) {
@@ -415,7 +414,7 @@ func (m *model) newLog(i int, yield func(struct{}) bool) *Log {
 	o := m.opts
 	o.wait = func(context.Context, time.Duration) error {
 		if m.stopped || !s.calmly() && m.rng.IntN(6) == 0 {
-			return errStopped // as if the caller's patience had ended
+			return errStopped // simulate a caller timeout
 		}
 		return nil
 	}

@@ -25,11 +25,11 @@ func TestOwner_OnlyTheGonesShardsMove(t *testing.T) {
 		for s := range topology.Shard(topology.Shards) {
 			before, _ := ownership.Owner(s, all)
 			if again, _ := ownership.Owner(s, shuffled); again != before {
-				t.Fatalf("shard %d: %s or %s, by the order of the list", s, before, again)
+				t.Fatalf("shard %d: owner is %s or %s depending on list order", s, before, again)
 			}
 			after, ok := ownership.Owner(s, rest)
 			if ok != (len(rest) > 0) || (before != gone && after != before) || after == gone {
-				t.Fatalf("shard %d went from %s to %s when %s went", s, before, after, gone)
+				t.Fatalf("shard %d moved from %s to %s when %s was removed", s, before, after, gone)
 			}
 		}
 	})

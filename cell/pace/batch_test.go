@@ -10,12 +10,12 @@ import (
 	"parley/cell/pace"
 )
 
-// Small pieces that wait at the same time share a turn, and the rest after it, as far as their
-// sizes go together; one that gives up while it waits takes nothing from the others.
+// Small tasks that wait concurrently share one time slice and the delay after it, up to the size
+// limit. A canceled waiter does not affect the others.
 func TestTogether_SmallPiecesShareATurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := pace.New(nil)
-		p.End(p.Begin()) // somebody is there
+		p.End(p.Begin()) // simulate user traffic
 		const pieces, each, most = 40, 10 * time.Millisecond, 100
 		given, giveUp := context.WithCancel(t.Context())
 		first, err := p.AcquireBatch(t.Context(), pace.Import, most, most) // the others wait for this
@@ -25,7 +25,7 @@ func TestTogether_SmallPiecesShareATurn(t *testing.T) {
 		var work sync.WaitGroup
 		work.Go(func() {
 			if _, err := p.AcquireBatch(given, pace.Import, 1, most); err == nil {
-				t.Error("who gave up has got a turn")
+				t.Error("a canceled caller acquired a time slice")
 			}
 		})
 		began := time.Now()
@@ -45,9 +45,10 @@ func TestTogether_SmallPiecesShareATurn(t *testing.T) {
 		<-time.After(each)
 		first()
 		work.Wait()
-		// 40 of size 5 are two or three turns, each with a rest of nine times its length before it.
+		// 40 tasks of size 5 need two or three time slices, each preceded by a delay of nine times
+		// its length.
 		if took := time.Since(began); took < 2*each || took > 40*each {
-			t.Errorf("%d pieces of %v took %v", pieces, each, took)
+			t.Errorf("%d tasks of %v took %v", pieces, each, took)
 		}
 	})
 }

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// TestTurn_RestsByWhatTheCoresDid: an index on another machine takes most of a piece's time, and none of
-// people's cores.
+// The delay depends on CPU time: a task that mostly waits for a remote index takes no CPU from user
+// requests.
 func TestTurn_RestsByWhatTheCoresDid(t *testing.T) {
 	for name, c := range map[string]struct{ busy, rest time.Duration }{
 		"it waited":           {0, 100 * time.Millisecond},
@@ -20,7 +20,7 @@ func TestTurn_RestsByWhatTheCoresDid(t *testing.T) {
 				p := New(nil)
 				var had time.Duration
 				p.cpuTime = func() time.Duration { return had }
-				p.nextStart[Old] = time.Now() // it has just worked
+				p.nextStart[Old] = time.Now() // as if a task had just run
 				p.End(p.Begin())
 				done, err := p.Acquire(t.Context(), Old)
 				if err != nil {
@@ -35,14 +35,14 @@ func TestTurn_RestsByWhatTheCoresDid(t *testing.T) {
 				}
 				done()
 				if rest := time.Since(began); rest != c.rest {
-					t.Errorf("it rested for %s, want %s", rest, c.rest)
+					t.Errorf("delay = %s, want %s", rest, c.rest)
 				}
 			})
 		})
 	}
 }
 
-// TestTurn_SmallWorkIsOverAtOnce: who has done nothing for long begins without rests.
+// After a long idle period, the first tasks run without delay.
 func TestTurn_SmallWorkIsOverAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := New(nil)
@@ -61,7 +61,7 @@ func TestTurn_SmallWorkIsOverAtOnce(t *testing.T) {
 				piece()
 			}
 			if took := int(time.Since(began).Milliseconds()); took < c.least || took > c.most {
-				t.Errorf("%d pieces took %d ms, want %d to %d", c.pieces, took, c.least, c.most)
+				t.Errorf("%d tasks took %d ms, want %d to %d", c.pieces, took, c.least, c.most)
 			}
 		}
 	})

@@ -10,7 +10,7 @@ func TestForProcess_HasProcessorsToSpareWhileWorkGoesOnBesidePeople(t *testing.T
 	before := runtime.GOMAXPROCS(0)
 	t.Cleanup(runtime.SetDefaultGOMAXPROCS)
 	p := ForProcess()
-	p.boost = &procBoost{} // also where $GOMAXPROCS is set
+	p.boost = &procBoost{} // even if $GOMAXPROCS is set
 	piece := func() {
 		done, err := p.Acquire(t.Context(), Import)
 		if err != nil {
@@ -20,13 +20,13 @@ func TestForProcess_HasProcessorsToSpareWhileWorkGoesOnBesidePeople(t *testing.T
 	}
 	piece()
 	if now := runtime.GOMAXPROCS(0); now != before {
-		t.Errorf("%d processors with nobody there, want %d", now, before)
+		t.Errorf("GOMAXPROCS without user traffic = %d, want %d", now, before)
 	}
 	p.End(p.Begin())
 	piece()
 	piece()
 	if now := runtime.GOMAXPROCS(0); now != before+spareProcessors {
-		t.Errorf("%d processors beside people, want %d", now, before+spareProcessors)
+		t.Errorf("GOMAXPROCS with user traffic = %d, want %d", now, before+spareProcessors)
 	}
 	p.boost.mu.Lock()
 	p.boost.timer.Reset(time.Millisecond)
@@ -37,5 +37,5 @@ func TestForProcess_HasProcessorsToSpareWhileWorkGoesOnBesidePeople(t *testing.T
 		}
 		<-time.After(10 * time.Millisecond)
 	}
-	t.Errorf("%d processors after it, want %d", runtime.GOMAXPROCS(0), before)
+	t.Errorf("GOMAXPROCS after the boost expired = %d, want %d", runtime.GOMAXPROCS(0), before)
 }

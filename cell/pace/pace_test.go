@@ -11,8 +11,8 @@ import (
 	"parley/cell/pace"
 )
 
-// people make requests one after the other until ctx ends. Each takes its time, and
-// much more while work runs.
+// people simulates sequential user requests until ctx is done. Their latency is much higher while
+// background work runs.
 func people(ctx context.Context, p *pace.Pacer, working func() bool) {
 	for ctx.Err() == nil {
 		r := p.Begin()
@@ -26,7 +26,7 @@ func people(ctx context.Context, p *pace.Pacer, working func() bool) {
 	}
 }
 
-// share runs pieces of work for a while and gives the share of time that they had.
+// share runs background tasks for a while and returns the fraction of time that they ran.
 func share(t *testing.T, k pace.Kind, disturbed bool) float64 {
 	t.Helper()
 	p := pace.New(nil)
@@ -38,7 +38,7 @@ func share(t *testing.T, k pace.Kind, disturbed bool) float64 {
 		go people(ctx, p, running.Load)
 	}
 	var worked time.Duration
-	if k != pace.Fresh && disturbed { // one long piece takes what it is spared at first
+	if k != pace.Fresh && disturbed { // use up the initial burst allowance with one long task
 		done, err := p.Acquire(ctx, k)
 		if err != nil {
 			t.Fatal(err)
@@ -77,7 +77,7 @@ func TestTurn_YieldsToPeopleButNeverStarves(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				if got := share(t, c.kind, c.people); got < c.least || got > c.most {
-					t.Errorf("it works %.2f of the time, want %.2f to %.2f", got, c.least, c.most)
+					t.Errorf("background work ran %.2f of the time, want %.2f to %.2f", got, c.least, c.most)
 				}
 			})
 		})
@@ -87,7 +87,7 @@ func TestTurn_YieldsToPeopleButNeverStarves(t *testing.T) {
 func TestTurn_EndsWithItsContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := pace.New(nil)
-		for { // all places
+		for { // use up all slots
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			_, err := p.Acquire(ctx, pace.Old)
 			cancel()
@@ -102,15 +102,15 @@ func TestAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := pace.New(nil)
 		if !p.Idle() {
-			t.Error("nobody has come yet")
+			t.Error("Idle = false before any request")
 		}
 		p.End(p.Begin())
 		if p.Idle() {
-			t.Error("somebody has just been there")
+			t.Error("Idle = true right after a request")
 		}
 		<-time.After(2 * time.Second)
 		if !p.Idle() {
-			t.Error("nobody has been there for two seconds")
+			t.Error("Idle = false two seconds after the last request")
 		}
 	})
 }
@@ -147,7 +147,7 @@ func TestTurn_TheIndexYieldsToWhatIsInNoLogYet(t *testing.T) {
 		}
 		both.Wait()
 		if worked[0] < 19*time.Second || worked[1] > 3*time.Second {
-			t.Errorf("in 20 s an import worked for %s, and the index's backlog for %s", worked[0], worked[1])
+			t.Errorf("in 20 s the import ran for %s and backlog indexing for %s", worked[0], worked[1])
 		}
 	})
 }

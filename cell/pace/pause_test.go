@@ -14,7 +14,7 @@ func TestHush_EverythingRestsForAMoment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := pace.New(nil)
 		if began := time.Now(); p.WaitResumed(t.Context()) != nil || time.Since(began) != 0 {
-			t.Error("it rests though nobody asked for that")
+			t.Error("WaitResumed blocked or failed without a pause")
 		}
 		for _, k := range []pace.Kind{pace.Fresh, pace.Import, pace.Old} {
 			p.Pause()
@@ -25,7 +25,7 @@ func TestHush_EverythingRestsForAMoment(t *testing.T) {
 			}
 			done()
 			if rested := time.Since(began); rested != 500*time.Millisecond {
-				t.Errorf("kind %d rests for %s", k, rested)
+				t.Errorf("kind %d was paused for %s", k, rested)
 			}
 			<-time.After(2 * time.Second)
 		}
@@ -33,7 +33,7 @@ func TestHush_EverythingRestsForAMoment(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
 		if p.WaitResumed(ctx) == nil {
-			t.Error("it goes on before the moment is over")
+			t.Error("WaitResumed succeeded before the pause ended")
 		}
 	})
 }
@@ -57,7 +57,7 @@ func TestHush_ManyInARowStarveNothing(t *testing.T) {
 			<-time.After(10 * time.Millisecond)
 		}
 		if share := float64(worked) / 2000; share < 0.45 || share > 0.55 {
-			t.Errorf("it works %.2f of the time, want half", share)
+			t.Errorf("background work ran %.2f of the time, want half", share)
 		}
 	})
 }

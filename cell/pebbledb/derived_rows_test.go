@@ -21,7 +21,8 @@ func busy(i int) topology.ChannelRef {
 	return topology.ChannelRef{Place: topology.Place{Workspace: "W1", Generation: 1}, Channel: topology.ChannelID(fmt.Sprintf("C%d", i))}
 }
 
-// posts are n messages of one author from a rev on, with one key each from key on.
+// posts returns n messages by one author, starting at rev from. Their dedupe keys are numbered from
+// key.
 func posts(from topology.Rev, n, key int, at time.Time, text string) []change.Change {
 	out := make([]change.Change, n)
 	for i := range out {
@@ -46,7 +47,7 @@ func found(t *testing.T, db *pebbledb.DB, ch topology.ChannelRef, key int, now t
 	return ok
 }
 
-// TestHistory_ForgetsKeysAsNewOnesCome: nobody has to call Sweep.
+// Applying new dedupe keys deletes expired ones, without a call to Sweep.
 func TestHistory_ForgetsKeysAsNewOnesCome(t *testing.T) {
 	begin := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	d, err := newDerived(func() time.Time { return begin })
@@ -65,25 +66,24 @@ func TestHistory_ForgetsKeysAsNewOnesCome(t *testing.T) {
 	}
 	apply(500, 0, begin)
 	if !found(t, d.db, ch, 0, begin) {
-		t.Fatal("a young key is not there")
+		t.Fatal("an unexpired key is missing")
 	}
 	d.age = history.Window + time.Hour
 	apply(3000, 1000, begin.Add(d.age))
-	// Asked as of the past, a key that is still stored would be found.
+	// A lookup with a past time would find any key that is still stored.
 	for key := range 500 {
 		if found(t, d.db, ch, key, begin) {
-			t.Fatalf("key %d is kept after its window", key)
+			t.Fatalf("key %d is still stored after it expired", key)
 		}
 	}
 	for key := 1000; key < 4000; key++ {
 		if !found(t, d.db, ch, key, begin.Add(d.age)) {
-			t.Fatalf("key %d is not there in its window", key)
+			t.Fatalf("key %d is missing before its expiry", key)
 		}
 	}
 }
 
-// TestHistory_SweepBesideReuse: a key that is used again while a sweep forgets its
-// first use is there afterwards.
+// A dedupe key survives if it is reused while a sweep deletes its expired entry.
 func TestHistory_SweepBesideReuse(t *testing.T) {
 	const channels, keys = 4, 300
 	first := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -120,14 +120,13 @@ func TestHistory_SweepBesideReuse(t *testing.T) {
 	for i := range channels {
 		for key := range keys {
 			if !found(t, d.db, busy(i), key, again) {
-				t.Fatalf("channel %d: key %d is forgotten in its window", i, key)
+				t.Fatalf("channel %d: key %d was deleted before it expired", i, key)
 			}
 		}
 	}
 }
 
-// TestDerived_CrashKeepsTheFeedersOrder: a mark of what was emitted never outlives
-// the events that it names.
+// The emitted checkpoint never survives a crash that loses the events it covers.
 func TestDerived_CrashKeepsTheFeedersOrder(t *testing.T) {
 	d, err := newDerived(time.Now)
 	if err != nil {
@@ -166,14 +165,14 @@ func TestDerived_CrashKeepsTheFeedersOrder(t *testing.T) {
 			last = max(last, e.Rev)
 		}
 		if m.Emitted > last || m.Emitted > m.Applied {
-			t.Fatalf("after a crash: applied %d, event %d, emitted mark %d", m.Applied, last, m.Emitted)
+			t.Fatalf("after a crash: applied %d, event %d, emitted checkpoint %d", m.Applied, last, m.Emitted)
 		}
 		rev = max(m.Emitted, m.Applied)
 	}
 }
 
-// TestEvents_TrimsAsItGrows: nobody has to call Trim, and one append trims a
-// bounded number of rows.
+// Appends delete expired events without a call to Trim. Each append deletes a bounded number of
+// rows.
 func TestEvents_TrimsAsItGrows(t *testing.T) {
 	d, err := newDerived(time.Now)
 	if err != nil {
@@ -198,11 +197,11 @@ func TestEvents_TrimsAsItGrows(t *testing.T) {
 		}
 		return len(es)
 	}
-	for range 9000 { // each a row
+	for range 9000 { // one row each
 		add(1)
 	}
 	if n := left(); n != 9000 {
-		t.Fatalf("%d events are left of 9000 young ones", n)
+		t.Fatalf("%d of 9000 unexpired events remain", n)
 	}
 	d.age = eventlog.Retention + time.Minute
 	for _, want := range []int{6000, 3000, 3000} {
@@ -233,8 +232,8 @@ func BenchmarkHistory_Import(b *testing.B) {
 	b.ReportMetric(float64(b.N*batch)/b.Elapsed().Seconds(), "messages/s")
 }
 
-// TestDerived_EmittedMarksOutliveAClose: they wait for a batch to go with, and are
-// written in the end if none comes. One that overlaps takes none along.
+// Emitted checkpoints are written with the next batch, or by Close if there is none. A batch that
+// was already applied does not write them.
 func TestDerived_EmittedMarksOutliveAClose(t *testing.T) {
 	d, err := newDerived(time.Now)
 	if err != nil {

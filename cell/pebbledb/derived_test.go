@@ -17,7 +17,7 @@ import (
 	"parley/cell/readstate/readstatetest"
 )
 
-// derived is a database on a crashable file system, with a clock that ages.
+// derived is a database on a crashable file system, with a clock that tests can advance.
 type derived struct {
 	mem     *vfs.MemFS
 	db      *pebbledb.DB
@@ -36,14 +36,14 @@ func (d *derived) open() (err error) {
 	return err
 }
 
-// Crash keeps none, some, or all of what was not synced, in turns.
+// Crash simulates a crash. Successive calls keep none, some or all of the unsynced data.
 func (d *derived) Crash() error {
 	d.crashes++
 	left := d.mem.CrashClone(vfs.CrashCloneCfg{
 		UnsyncedDataPercent: []int{0, 50, 100, 20}[d.crashes%4],
 		RNG:                 rand.New(rand.NewPCG(1, d.crashes)),
 	})
-	_ = d.db.Close() // of a process that is gone; what it still writes is not in left
+	_ = d.db.Close() // the crashed instance; its later writes do not reach left
 	d.mem = left
 	return d.open()
 }
@@ -54,7 +54,7 @@ type historyInstance struct{ *derived }
 
 func (h historyInstance) Store() history.Store { return h.db.History() }
 
-// sweeper is what a driver has that may forget.
+// sweeper is implemented by drivers that delete expired dedupe keys.
 type sweeper interface {
 	Sweep(ctx context.Context, now time.Time) error
 }
@@ -66,7 +66,7 @@ func (h historyInstance) Sweep(ctx context.Context, now time.Time) error {
 
 func TestHistory(t *testing.T) {
 	historytest.Run(t, func() (historytest.Instance, error) {
-		// The suite's channels begin at this time, and it asks as of then.
+		// The suite uses this time for its channels and its lookups.
 		d, err := newDerived(func() time.Time { return time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC) })
 		return historyInstance{d}, err
 	})

@@ -14,8 +14,8 @@ import (
 	"parley/internal/topology"
 )
 
-// earlier writes derived rows as builds up to storage format 1 did: what a thread adds lay
-// in front of its message, and a dedupe key had a row for its time.
+// earlier writes derived rows in storage format 1 and older: the thread summary precedes the
+// message, and each dedupe key has a row in a time index.
 type earlier struct {
 	t      *testing.T
 	db     *pebble.DB
@@ -73,7 +73,7 @@ func (e *earlier) apply(ch topology.ChannelRef, cs []change.Change) {
 	e.set(ofChannel('m', ch), binary.AppendVarint(binary.AppendUvarint(m, uint64(c.HeadSeq)), c.TS))
 }
 
-// talk is messages with replies to some of them, all with keys.
+// talk returns n messages and replies, all with dedupe keys.
 func talk(n int, at time.Time) []change.Change {
 	var cs []change.Change
 	seq, replies := topology.Seq(0), map[topology.MessageID]topology.Seq{}
@@ -97,7 +97,7 @@ func talk(n int, at time.Time) []change.Change {
 	return cs
 }
 
-// everything is all that a store says of a channel.
+// everything holds the results of all queries on one channel.
 type everything struct {
 	Up, Down, Gets, First, Second []history.Message
 	Keys                          []history.Deduped
@@ -138,8 +138,7 @@ func read(t *testing.T, s history.Store, ch topology.ChannelRef, cs []change.Cha
 	return e
 }
 
-// TestHistory_ReadsRowsOfEarlierBuilds: a channel of which some rows, or all, are of an
-// earlier build reads as one that is new.
+// Reads return the same results when some or all of a channel's rows are in the old format.
 func TestHistory_ReadsRowsOfEarlierBuilds(t *testing.T) {
 	begin := time.Date(2026, 1, 1, 0, 30, 0, 0, time.UTC)
 	cs, now := talk(60, begin), begin.Add(time.Hour)
@@ -183,13 +182,13 @@ func TestHistory_ReadsRowsOfEarlierBuilds(t *testing.T) {
 			if diff := cmp.Diff(want, read(t, d.db.History(), busy(1), cs, now)); diff != "" {
 				t.Fatal(diff)
 			}
-			// A day later nothing is left of its keys.
+			// A day later, all of its dedupe keys have expired.
 			s, _ := d.db.History().(sweeper)
 			if err := s.Sweep(t.Context(), now.Add(history.Window)); err != nil {
 				t.Fatal(err)
 			}
 			if _, ok, err := d.db.History().Deduped(t.Context(), busy(1), "U1", "k0", now); ok || err != nil {
-				t.Fatalf("a key of an earlier build is kept after its window: %v", err)
+				t.Fatalf("a key in the old format is still stored after it expired: %v", err)
 			}
 		})
 	}

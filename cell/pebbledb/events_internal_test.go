@@ -11,8 +11,8 @@ import (
 	"parley/internal/topology"
 )
 
-// Earlier builds wrote a row for each event: they are read, and what follows takes the
-// next positions.
+// Earlier builds wrote one row per event. Those rows stay readable, and new events continue at the
+// next position.
 func TestEvents_RowsOfEarlierBuilds(t *testing.T) {
 	db, err := Open(Config{Dir: t.TempDir()})
 	if err != nil {

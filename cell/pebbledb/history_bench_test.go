@@ -14,9 +14,8 @@ import (
 	"parley/internal/topology"
 )
 
-// BenchmarkHistory_Posts applies what a busy cell derives: a post here and there in a
-// thousand channels, every fifth a reply. A change's CPU has its share of what Pebble does
-// in the background.
+// BenchmarkHistory_Posts simulates a busy cell: posts are spread over a thousand channels, and
+// every fifth is a reply. The CPU time per change includes Pebble's background work.
 func BenchmarkHistory_Posts(b *testing.B) {
 	const channels, together = 1000, 250
 	db, err := pebbledb.Open(pebbledb.Config{Dir: filepath.Join(b.TempDir(), "db")})

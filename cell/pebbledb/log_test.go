@@ -19,8 +19,8 @@ import (
 	"parley/cell/pebbledb"
 )
 
-// stuck counts the failed databases that could not be closed: whether a failure
-// finds a write in Pebble's line is up to the scheduler.
+// stuck counts failed databases that could not be closed. That happens if a write is in Pebble's
+// commit pipeline at the time of the failure, which depends on scheduling.
 var stuck atomic.Int32
 
 func TestMain(m *testing.M) {
@@ -34,8 +34,7 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// instance is a database on a file system in memory that forgets what was not
-// synced when it crashes.
+// instance is a database on an in-memory file system that loses unsynced data in a crash.
 type instance struct {
 	mem    *vfs.MemFS
 	db     *pebbledb.DB
@@ -80,14 +79,14 @@ func (in *instance) Break() error {
 
 func (in *instance) Crash() error {
 	left := in.mem.CrashClone(vfs.CrashCloneCfg{})
-	if err := in.db.Close(); err != nil { // of a process that is gone; what it still writes is not in left
+	if err := in.db.Close(); err != nil { // the crashed instance; its later writes do not reach left
 		stuck.Add(1)
 	}
 	in.mem = left
 	return in.open()
 }
 
-// tear crashes, and a part of what was not synced is left.
+// tear simulates a crash that keeps part of the unsynced data.
 func (in *instance) tear(t *testing.T, seed uint64) {
 	t.Helper()
 	left := in.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50, RNG: rand.New(rand.NewPCG(seed, 1))})

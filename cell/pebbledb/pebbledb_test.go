@@ -46,7 +46,7 @@ func appendRow(t *testing.T, s msglog.Store, tok topology.Token, rev topology.Re
 	return s.Append(t.Context(), ref.Shard(), tok, []msglog.Write{{Channel: ref, Rows: []msglog.Row{row}}})
 }
 
-// On the real disk: what was written is there for the next process.
+// Data written to a real disk is still there after a reopen.
 func TestOpen_FindsWhatWasLeft(t *testing.T) {
 	dir := t.TempDir()
 	for turn := range topology.Rev(3) {
@@ -57,7 +57,7 @@ func TestOpen_FindsWhatWasLeft(t *testing.T) {
 		}
 		rows, err := db.Log().Tail(t.Context(), ref, 1, 10)
 		if err != nil || len(rows) != int(turn+1) {
-			t.Fatalf("turn %d: %v, %v", turn, rows, err)
+			t.Fatalf("iteration %d: %v, %v", turn, rows, err)
 		}
 		if err := db.Close(); err != nil {
 			t.Fatal(err)
@@ -88,7 +88,7 @@ func TestClose_LaterCallsAreRefused(t *testing.T) {
 	}
 	claim(t, in.Store(), 0)
 	var wg sync.WaitGroup
-	for range 4 { // Close waits for what is under way
+	for range 4 { // Close waits for calls in flight
 		wg.Go(func() {
 			for rev := topology.Rev(1); ; rev++ {
 				if err := appendRow(t, in.Store(), 1, rev); err != nil {
@@ -111,9 +111,9 @@ func TestClose_LaterCallsAreRefused(t *testing.T) {
 	}
 }
 
-// Invariants 1 and 2 of DB: a disk that fails under many writers leaves none of
-// them hanging and none with a success that is not on disk; afterwards every call
-// is refused, and what was acked is there after a restart.
+// Invariants 1 and 2 of DB: when the disk fails under concurrent writes, no writer hangs and no
+// write is acknowledged unless it is durable. All later calls fail, and acknowledged writes survive
+// a restart.
 func TestDB_I1_FailureIsLatched(t *testing.T) {
 	for _, cause := range []error{errDisk, fmt.Errorf("sync: %w", syscall.EIO)} {
 		in, err := newInstance()
@@ -152,7 +152,7 @@ func TestDB_I1_FailureIsLatched(t *testing.T) {
 		wg.Wait()
 		<-in.db.Failed()
 		if !errors.Is(in.db.Err(), cause) {
-			t.Errorf("the database failed for %v; want %v", in.db.Err(), cause)
+			t.Errorf("the database failed with %v; want %v", in.db.Err(), cause)
 		}
 		for name, err := range map[string]error{
 			"Append": appendRow(t, in.Store(), 1, 1), "Clean": in.Store().Clean(t.Context(), ref.Shard(), 1, ref, 1),
@@ -181,11 +181,11 @@ func TestDB_I1_FailureIsLatched(t *testing.T) {
 	}
 }
 
-// Invariant 3 of DB: on a disk that is full writes wait, whatever Pebble was about
-// to do; new posts are refused at once, reads go on. With room again all goes on
-// where it was, and a crash in between costs nothing that was acked.
+// Invariant 3 of DB: on a full disk, writes in flight block whatever Pebble was doing, new posts
+// are rejected immediately, and reads still work. Writes resume when space is freed, and a crash
+// before then loses no acknowledged write.
 func TestDB_I3_FullDiskIsOutlasted(t *testing.T) {
-	const writers, value, revs = 8, 50_000, 150 // some four memtables in all
+	const writers, value, revs = 8, 50_000, 150 // about four memtables in total
 	for _, crash := range []bool{false, true} {
 		in, err := newInstance()
 		if err != nil {
@@ -221,9 +221,9 @@ func TestDB_I3_FullDiskIsOutlasted(t *testing.T) {
 		}
 		await(t, "enough posts", func() bool { return done.Load() > 300 })
 		in.full.Store(true)
-		// All writers may wait by now: who comes later is refused.
+		// All writers may be blocked by now. New writes must be rejected.
 		tries := 0
-		await(t, "a refusal", func() bool {
+		await(t, "a rejected write", func() bool {
 			ch := ref
 			ch.Workspace = topology.WorkspaceID(fmt.Sprint("late", tries))
 			tries++
@@ -234,7 +234,7 @@ func TestDB_I3_FullDiskIsOutlasted(t *testing.T) {
 			select {
 			case err := <-answer:
 				return problem.Is(err, problem.Full)
-			case <-time.After(50 * time.Millisecond): // it waits, too
+			case <-time.After(50 * time.Millisecond): // this write is blocked too
 				return false
 			}
 		})
@@ -278,13 +278,13 @@ func await(t *testing.T, what string, is func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); !is(); runtime.Gosched() {
 		if time.Now().After(deadline) {
-			t.Fatalf("%s did not come", what)
+			t.Fatalf("timed out waiting for %s", what)
 		}
 	}
 }
 
-// A disk that is nearly full takes no more posts, before the database fails; it
-// still changes owners, and takes posts again when there is room.
+// On a nearly full disk the log rejects posts before the database fails. It still allows ownership
+// changes, and accepts posts again when space is freed.
 func TestLog_NearlyFullDisk(t *testing.T) {
 	in, err := newInstance()
 	if err != nil {
@@ -297,7 +297,7 @@ func TestLog_NearlyFullDisk(t *testing.T) {
 	}
 	usage(100 << 20)
 	rev := topology.Rev(1)
-	for err == nil && rev < 1000 { // it looks once a MiB
+	for err == nil && rev < 1000 { // free space is checked once per MiB
 		row := msglog.Row{Rev: rev, Time: msglog.Time(1, uint64(rev)), Blob: make([]byte, 10_000)}
 		if err = in.Store().Append(t.Context(), ref.Shard(), 1, []msglog.Write{{Channel: ref, Rows: []msglog.Row{row}}}); err == nil {
 			rev++
@@ -313,15 +313,15 @@ func TestLog_NearlyFullDisk(t *testing.T) {
 	}
 	usage(1 << 30)
 	if err := appendRow(t, in.Store(), 2, rev); err != nil {
-		t.Fatalf("with room again: %v", err)
+		t.Fatalf("after freeing space: %v", err)
 	}
 	if rows, err := in.Store().Tail(t.Context(), ref, rev, 10); err != nil || len(rows) != 1 {
 		t.Fatalf("Tail: %v, %v", rows, err)
 	}
 }
 
-// What is remembered of channels is bounded, and what was forgotten is found
-// again: rows above the head, below it, and whether the channel is dirty.
+// The channel cache is bounded. After an eviction the log still handles rows above and below the
+// head, and the dirty flag, correctly.
 func TestLog_ManyChannels(t *testing.T) {
 	in, err := newInstance()
 	if err != nil {
@@ -329,7 +329,7 @@ func TestLog_ManyChannels(t *testing.T) {
 	}
 	defer func() { _ = in.Close() }()
 	claim(t, in.Store(), 0)
-	const channels = 700 // more than a shard remembers
+	const channels = 700 // more than a shard caches
 	put := func(i int, rev topology.Rev, n uint64) {
 		t.Helper()
 		ch := ref
@@ -343,7 +343,7 @@ func TestLog_ManyChannels(t *testing.T) {
 		put(i, 1, 5)
 	}
 	for i := range channels {
-		put(i, 1, 4) // late: must not count
+		put(i, 1, 4) // a late write, which must be ignored
 		put(i, 2, 6)
 		if i%2 == 0 {
 			ch := ref
@@ -370,9 +370,9 @@ func TestLog_ManyChannels(t *testing.T) {
 	}
 }
 
-// Invariant 2 of DB: the write that Pebble could not take says so itself, also
-// when it is not synced and Pebble finds out late, and panics. The database can't
-// be closed then, so the test is a process of its own.
+// Invariant 2 of DB: a failed write returns the error itself, even if it is unsynced and Pebble
+// detects the failure late and panics. The database cannot be closed after that, so the test runs
+// in a subprocess.
 func TestDB_I2_TheFailedWriteSaysSo(t *testing.T) {
 	if os.Getenv("PARLEY_TEST_CHILD") == "" {
 		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestDB_I2_TheFailedWriteSaysSo$")
@@ -405,12 +405,11 @@ func TestDB_I2_TheFailedWriteSaysSo(t *testing.T) {
 	if err := in.Close(); !problem.Is(err, problem.Unavailable) {
 		t.Fatalf("Close: %v; want kind unavailable", err)
 	}
-	fmt.Println("as it should") //nolint:forbidigo // to the parent
+	fmt.Println("as it should") //nolint:forbidigo // read by the parent process
 	os.Exit(0)
 }
 
-// A crash keeps a part of what was not synced, any part: what was acked must be
-// in each.
+// Acknowledged writes must survive a crash that keeps an arbitrary part of the unsynced data.
 func TestDB_TornCrash(t *testing.T) {
 	in, err := newInstance()
 	if err != nil {
@@ -435,8 +434,8 @@ func TestDB_TornCrash(t *testing.T) {
 	}
 }
 
-// BenchmarkLog compares commits through the driver, 64 writers at once, with
-// what Pebble does with bare synced sets of the same bytes, on the real disk.
+// BenchmarkLog compares commits through the driver with raw synced Pebble writes of the same bytes,
+// using 64 concurrent writers on a real disk.
 func BenchmarkLog(b *testing.B) {
 	const writers = 64
 	blob := []byte(strings.Repeat("x", 250))
@@ -459,7 +458,7 @@ func BenchmarkLog(b *testing.B) {
 			return db.Log().Append(b.Context(), ch.Shard(), 1, []msglog.Write{{Channel: ch, Rows: []msglog.Row{row}}})
 		})
 	})
-	b.Run("protocol", func(b *testing.B) { // with the encoding, and the fence read after each
+	b.Run("protocol", func(b *testing.B) { // includes encoding and the fence read after each commit
 		db, err := pebbledb.Open(pebbledb.Config{Dir: b.TempDir()})
 		if err != nil {
 			b.Fatal(err)
@@ -498,7 +497,7 @@ func BenchmarkLog(b *testing.B) {
 	})
 }
 
-// parallel runs b.N calls over so many writers; n counts from 1 in each.
+// parallel spreads b.N calls over concurrent writers. Each writer counts n from 1.
 func parallel(b *testing.B, writers int, do func(writer, n int) error) {
 	b.Helper()
 	b.ResetTimer()

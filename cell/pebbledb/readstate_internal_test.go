@@ -11,8 +11,7 @@ import (
 	"parley/internal/topology"
 )
 
-// TestReadState_RowsOfEarlierVersions: they open, and mean what they meant. The rows are
-// as version 0.1 wrote them.
+// Rows written by version 0.1 stay readable and keep their meaning.
 func TestReadState_RowsOfEarlierVersions(t *testing.T) {
 	d, err := Open(Config{Dir: filepath.Join(t.TempDir(), "db")})
 	if err != nil {
@@ -59,7 +58,7 @@ func TestReadState_RowsOfEarlierVersions(t *testing.T) {
 		}
 	}
 	count(2) // seq 11 and 12
-	// What is added now stands beside them: a reply after seq 10, which is read before 11 is.
+	// New rows coexist with old ones. Add a reply after seq 10, which the user reads before seq 11.
 	reply := readstate.Mention{User: u, Channel: "C1", Seq: 10, Rev: 0x14 + 1<<20, Reply: true, Author: "Ubob"}
 	if err := s.AddMentions(t.Context(), []readstate.Mention{reply}); err != nil {
 		t.Fatal(err)

@@ -27,6 +27,6 @@ func TestCodec(t *testing.T) {
 		t.Error(d)
 	}
 	if _, err := presence.Decode([]byte("junk")); err == nil {
-		t.Error("junk is taken")
+		t.Error("Decode accepted invalid input")
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// way is how a kind of data in a cell's stores goes when its channel or workspace is deleted, and
-// how it comes along when its workspace moves to another cell.
+// way describes how a kind of stored data is purged when its channel or workspace is deleted, and
+// how it reaches the target cell in a move.
 type way struct{ deleted, moved string }
 
 func ways() (log, history, marks, mentions, rows, purges, workspaces, kept, expires, fleeting, docs way) {
@@ -27,7 +27,8 @@ func ways() (log, history, marks, mentions, rows, purges, workspaces, kept, expi
 		way{"ForgetDocs", derived}
 }
 
-// source is where a store declares its kinds of data: the first group of what matches is one.
+// source locates a store's declarations of data kinds. The first capture group of each match is one
+// kind.
 type source struct {
 	files, declares string
 	kinds           map[string]way
@@ -60,15 +61,15 @@ func sources() map[string]source {
 	}
 }
 
-// Whoever adds a kind of data decides how it goes when its channel or workspace is deleted, and
-// how it comes along when its workspace moves. If it is of one: take it out in the store's
-// Forget… (and its Each…, so that a check finds what is left), have package replica copy it
-// unless the new cell can derive it from the logs, and name it here.
+// Every new kind of data needs a plan for deletion and for moves. If it belongs to a channel or
+// workspace, delete it in the store's Forget… method and report it in Each…, so that checks find
+// leftovers. Copy it in package replica unless the target cell can derive it from the logs. Then
+// list it here.
 func TestEveryKindOfDataCanBeForgottenAndMoved(t *testing.T) {
 	for store, s := range sources() {
 		files, err := filepath.Glob(filepath.Join("..", s.files))
 		if err != nil || len(files) == 0 {
-			t.Errorf("%s: no file is called %s any more, %v", store, s.files, err)
+			t.Errorf("%s: no file matches %s: %v", store, s.files, err)
 		}
 		found := map[string]bool{}
 		for _, f := range files {
@@ -82,13 +83,13 @@ func TestEveryKindOfDataCanBeForgottenAndMoved(t *testing.T) {
 			for _, m := range regexp.MustCompile(s.declares).FindAllStringSubmatch(string(text), -1) {
 				found[m[1]] = true
 				if s.kinds[m[1]] == (way{}) {
-					t.Errorf("%s: %s has a new kind of data, %q: how does it go when its channel or workspace is deleted, and how does it move? See the comment of this test", store, f, m[1])
+					t.Errorf("%s: %s declares a new kind of data, %q; specify how it is deleted and moved (see this test's comment)", store, f, m[1])
 				}
 			}
 		}
 		for kind := range s.kinds {
 			if !found[kind] {
-				t.Errorf("%s: %q is declared nowhere in %s: it is gone, or the form of its declaration is another", store, kind, s.files)
+				t.Errorf("%s: %q is not declared in %s: it was removed, or its declaration no longer matches the pattern", store, kind, s.files)
 			}
 		}
 	}

@@ -13,13 +13,13 @@ import (
 	"parley/internal/topology"
 )
 
-// doomed is the directory of a cell in which a workspace without channels was deleted.
+// doomed is a fake directory with one deleted workspace that has no channels.
 type doomed struct {
 	mu     sync.Mutex
 	purges []directory.Purge
 	holder string
 	until  time.Time
-	begun  map[string]int // by process: how often it began to forget what was read
+	begun  map[string]int // number of read state purges started, by process
 }
 
 func (d *doomed) Purges(context.Context, uint64, int) ([]directory.Purge, error) {
@@ -62,7 +62,7 @@ func (d *doomed) Lease(_ context.Context, _, holder string, now time.Time, lengt
 	return true, nil
 }
 
-// slow are the stores of a process, which take long for everything.
+// slow is a fake of one process's stores, in which every deletion is slow.
 type slow struct {
 	d    *doomed
 	name string
@@ -84,7 +84,7 @@ func (s slow) ForgetDocs(context.Context, topology.Place, []topology.ChannelID) 
 func (s slow) EachReading(context.Context, func(topology.ChannelRef) error) error { return nil }
 func (s slow) EachIndexed(context.Context, func(topology.ChannelRef) error) error { return nil }
 
-// A step that takes longer than the lease is no reason for another process to begin anew.
+// A step that outlasts the lease duration must not cause another process to restart the purge.
 func TestPurger_KeepsItsLeaseDuringALongStep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := &doomed{purges: []directory.Purge{{Entry: 1, Place: place, Since: time.Now(), Due: time.Now()}}, begun: map[string]int{}}
@@ -99,7 +99,7 @@ func TestPurger_KeepsItsLeaseDuringALongStep(t *testing.T) {
 		cancel()
 		work.Wait()
 		if len(d.purges) > 0 || d.begun["a"]+d.begun["b"] != 2 {
-			t.Errorf("after an hour %d wait to be forgotten; it was begun %v times", len(d.purges), d.begun)
+			t.Errorf("after an hour, %d purges are pending; attempts by process: %v", len(d.purges), d.begun)
 		}
 	})
 }

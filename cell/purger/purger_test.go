@@ -39,13 +39,14 @@ const (
 
 var place = topology.Place{Workspace: "W1", Generation: 1}
 
-// clock moves by hand.
+// clock is a clock that tests can advance.
 type clock struct{ ahead atomic.Int64 }
 
 func (c *clock) now() time.Time      { return time.Now().Add(time.Duration(c.ahead.Load())) }
 func (c *clock) add(d time.Duration) { c.ahead.Add(int64(d)) }
 
-// life is a process's: after so many calls it is dead, and of the last one nobody hears.
+// life simulates a process that crashes after a fixed number of calls. The response to the last
+// call is lost.
 type life struct{ left atomic.Int64 }
 
 func lives(calls int64) *life {
@@ -56,7 +57,7 @@ func lives(calls int64) *life {
 
 func (l *life) dead() bool { return l.left.Load() <= 0 }
 
-// during does a call, if the process lives.
+// during runs call unless the process has crashed.
 func during[T any](l *life, call func() (T, error)) (T, error) {
 	left := l.left.Add(-1)
 	died := problem.New(problem.Unavailable, "the process is dead")
@@ -76,7 +77,7 @@ func one(l *life, call func() error) error {
 	return err
 }
 
-// cell is a cell's stores with a channel server and workers, which go on living.
+// cell holds the stores, channel server and workers, which survive simulated crashes.
 type cell struct {
 	t       *testing.T
 	clock   clock
@@ -128,7 +129,7 @@ func (c *cell) must(err error) {
 	}
 }
 
-// start starts a part, and gives its end.
+// start starts a component and returns a function that stops it.
 func (c *cell) start(part func(context.Context, func()) error) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
@@ -140,7 +141,7 @@ func (c *cell) start(part func(context.Context, func()) error) (stop func()) {
 	return func() { cancel(); wg.Wait() }
 }
 
-// process is the rest of the cell's one process, which may die.
+// process holds the components that are subject to simulated crashes.
 type process struct {
 	*life
 	*directory.Directory
@@ -178,7 +179,7 @@ func (p *process) ForgetRows(ctx context.Context, g directory.Purge, _ int) (boo
 	return during(p.life, func() (bool, error) { return p.Directory.ForgetRows(ctx, g, 3) })
 }
 
-// forgetting are stores of a process that may die.
+// forgetting wraps stores so that deletions fail after the process crashes.
 type forgetting struct {
 	purge.Channels
 	purge.Reading
@@ -198,14 +199,15 @@ func (f forgetting) ForgetDocs(ctx context.Context, p topology.Place, chs []topo
 	return one(f.life, func() error { return f.Index.ForgetDocs(ctx, p, chs) })
 }
 
-// run runs the process's sweep and purge, while time passes, until done or dead.
+// run runs the roster sweep and the purger, advancing the clock until done returns true or the
+// process crashes.
 func (p *process) run(done func() bool) {
 	p.c.t.Helper()
 	log, ok := p.c.db.Log().(purge.Channels)
 	past, also := p.c.db.History().(purge.Channels)
 	reading, too := p.c.db.ReadState().(purge.Reading)
 	if !ok || !also || !too {
-		p.c.t.Fatal("a store can't forget")
+		p.c.t.Fatal("a store does not support purging")
 	}
 	g := purger.New(purger.Config{Every: every}, p, p.roster, purger.Stores{
 		Log: p.c.db.Log(), History: p.c.db.History(), Reading: forgetting{Reading: reading, life: p.life}, Index: forgetting{Index: p.c.index, life: p.life},
@@ -213,7 +215,7 @@ func (p *process) run(done func() bool) {
 	}, p.c.clock.now, slog.New(slog.DiscardHandler))
 	defer p.c.start(g.Run)()
 	defer p.c.start(p.roster.Run)()
-	p.c.eventually("all is forgotten", func() bool {
+	p.c.eventually("the purge completes", func() bool {
 		p.c.clock.add(10 * time.Second)
 		return p.dead() || done()
 	})
@@ -227,20 +229,20 @@ func (c *cell) eventually(what string, done func() bool) {
 		select {
 		case <-tick.C:
 		case <-late:
-			c.t.Fatalf("not in time: %s", what)
+			c.t.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }
 
-// noPurges reports whether nothing waits to be forgotten.
+// noPurges reports whether no purges are pending.
 func (c *cell) noPurges() bool {
 	ps, err := c.rows.Purges(c.t.Context(), 0, 10)
 	c.must(err)
 	return len(ps) == 0
 }
 
-// fill makes a channel in which ann mentions bob, who has read it, and waits until every
-// store has something of it.
+// fill creates a channel in which ann mentions bob and bob reads the message. It waits until every
+// store has data for the channel.
 func (c *cell) fill(ch topology.ChannelID) topology.ChannelRef {
 	c.t.Helper()
 	ctx := c.t.Context()
@@ -252,7 +254,7 @@ func (c *cell) fill(ch topology.ChannelID) topology.ChannelRef {
 	c.must(err)
 	_, err = c.db.ReadState().Put(ctx, readstate.User{Place: place, ID: "bob"}, ch, readstate.Position{Seq: 1, Message: post.ID})
 	c.must(err)
-	c.eventually("it is indexed", func() bool {
+	c.eventually("the message is indexed", func() bool {
 		hits, err := c.index.Find(ctx, search.Query{Place: place, Channels: []topology.ChannelID{ch}, Everything: true, Limit: 5})
 		c.must(err)
 		return len(hits) == 1
@@ -260,7 +262,7 @@ func (c *cell) fill(ch topology.ChannelID) topology.ChannelRef {
 	return ref
 }
 
-// left is in which stores there is something of a channel.
+// left returns the names of the stores that have data for a channel.
 func (c *cell) left(ref topology.ChannelRef) (in []string) {
 	c.t.Helper()
 	collect := func(name string, each func(context.Context, func(topology.ChannelRef) error) error) {
@@ -279,14 +281,15 @@ func (c *cell) left(ref topology.ChannelRef) (in []string) {
 		case purge.Index:
 			collect(name, s.EachIndexed)
 		default:
-			c.t.Errorf("%s can't forget", name)
+			c.t.Errorf("%s does not support purging", name)
 		}
 	}
 	return in
 }
 
-// The process dies after each call that a deletion and its purge make, the answer lost. The
-// next one goes on, and nothing is left; a channel of the same name knows nothing of it.
+// The test crashes the process after each call of a deletion and its purge, losing the response.
+// The next process must finish the purge, and a new channel with the same name must inherit
+// nothing.
 func TestPurger_DiesBetweenAnyTwoSteps(t *testing.T) {
 	c := newCell(t)
 	ctx := t.Context()
@@ -305,7 +308,7 @@ func TestPurger_DiesBetweenAnyTwoSteps(t *testing.T) {
 			return len(es) == 0 && c.noPurges()
 		})
 		if in := c.left(ref); len(in) > 0 {
-			t.Fatalf("after %d calls: %v have something left", calls, in)
+			t.Fatalf("after %d calls: data remains in %v", calls, in)
 		}
 		if _, err := c.rows.Channel(ctx, place, ref.Channel); !problem.Is(err, problem.NotFound) {
 			t.Fatalf("after %d calls: %v", calls, err)
@@ -313,12 +316,12 @@ func TestPurger_DiesBetweenAnyTwoSteps(t *testing.T) {
 		for _, u := range []topology.UserID{"ann", "bob"} {
 			cs, err := c.rows.UserChanges(ctx, place, u, topology.URev(2*calls-2), 10)
 			if err != nil || len(cs) != 2 || cs[1].Kind != directory.Lost {
-				t.Fatalf("after %d calls: %s is told %+v, %v", calls, u, cs, err)
+				t.Fatalf("after %d calls: UserChanges(%s) = %+v, %v", calls, u, cs, err)
 			}
 		}
 		if !first.dead() {
 			if calls < 12 {
-				t.Errorf("all was done in %d calls", calls)
+				t.Errorf("the purge finished in only %d calls", calls)
 			}
 			return
 		}
@@ -329,7 +332,7 @@ func TestPurger_ForgetsAWorkspace(t *testing.T) {
 	c := newCell(t)
 	ctx := t.Context()
 	refs := []topology.ChannelRef{c.fill("C1")}
-	c.must(c.process(lives(1<<30)).roster.Delete(ctx, refs[0], 0, "ann")) // and waits to be forgotten itself
+	c.must(c.process(lives(1<<30)).roster.Delete(ctx, refs[0], 0, "ann")) // leaves a channel purge pending
 	refs = append(refs, c.fill("C2"))
 	c.must(c.rows.PutWorkspace(ctx, directory.Workspace{ID: "W1", Epoch: 2, Generation: 1, State: directory.StateDeleted}))
 	for calls := int64(5); !c.noPurges(); calls++ {
@@ -337,15 +340,15 @@ func TestPurger_ForgetsAWorkspace(t *testing.T) {
 	}
 	for _, ref := range refs {
 		if in := c.left(ref); len(in) > 0 {
-			t.Errorf("%s: %v have something left", ref.Channel, in)
+			t.Errorf("%s: data remains in %v", ref.Channel, in)
 		}
 	}
 	if us, err := c.rows.Users(ctx, place, "", 10); err != nil || len(us) > 0 {
-		t.Errorf("people: %v, %v", us, err)
+		t.Errorf("remaining users: %v, %v", us, err)
 	}
 }
 
-// What an owner still has to derive is not forgotten before it has: P1.
+// P1: the purger waits until the shard owner has derived all data from the channel's log.
 func TestPurger_P1_WaitsUntilAllIsDerived(t *testing.T) {
 	c := newCell(t)
 	ref := c.fill("C1")
@@ -356,10 +359,10 @@ func TestPurger_P1_WaitsUntilAllIsDerived(t *testing.T) {
 	p := c.process(lives(1 << 30))
 	g := purger.New(purger.Config{Every: every}, p, p.roster, purger.Stores{Log: c.db.Log(), History: late, Forgetting: []purge.Channels{log}}, c.clock.now, slog.New(slog.DiscardHandler))
 	stop := c.start(g.Run)
-	c.eventually("it has looked a few times", func() bool { c.clock.add(time.Minute); return late.asked.Load() > 5 })
+	c.eventually("the purger has polled several times", func() bool { c.clock.add(time.Minute); return late.asked.Load() > 5 })
 	stop()
 	if len(c.left(ref)) != 4 {
-		t.Errorf("only %v have something left", c.left(ref))
+		t.Errorf("data remains only in %v", c.left(ref))
 	}
 }
 

@@ -34,7 +34,7 @@ func TestFrom_Counts(t *testing.T) {
 		"that reply":                           {readstate.Mention{Seq: 10, Rev: 30, Reply: true}, false},
 		"a later one":                          {readstate.Mention{Seq: 10, Rev: 31, Reply: true}, true},
 		"a reply before that message":          {readstate.Mention{Seq: 9, Rev: 24, Reply: true}, false},
-		"a message before that reply":          {readstate.Mention{Seq: 11, Rev: 28}, true}, // who reads a thread has not read the channel
+		"a message before that reply":          {readstate.Mention{Seq: 11, Rev: 28}, true}, // reading a thread does not mark the channel as read
 		"a later message":                      {readstate.Mention{Seq: 12, Rev: 40}, true},
 	} {
 		if got := from.Counts(c.mention.Seq, c.mention.StoredRev()); got != c.want {

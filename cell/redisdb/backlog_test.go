@@ -11,9 +11,9 @@ import (
 	"parley/cell/readstate"
 )
 
-// TestBacklog_R3_TheHighestIsLast: whatever fails and is tried again, of each key the
-// journal's last mark is the highest that was acknowledged, every call is answered
-// once, and what was acknowledged without the journal is owed to it.
+// Under any failures and retries, the journal's last read position for each key is the highest
+// acknowledged one, every call completes once, and positions acknowledged without a journal write
+// stay queued.
 func TestBacklog_R3_TheHighestIsLast(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := newBacklogMachine(t)
@@ -24,18 +24,19 @@ func TestBacklog_R3_TheHighestIsLast(t *testing.T) {
 		m.Check(t)
 		for key, mark := range m.put {
 			if want := encodeMark(mark); m.journal[key] != want || m.acked[key] != want {
-				t.Fatalf("%s: put was %s, the journal ends with %s, acknowledged was %s", key, want, m.journal[key], m.acked[key])
+				t.Fatalf("%s: last put %s, last journal entry %s, last acknowledged %s", key, want, m.journal[key], m.acked[key])
 			}
 		}
 	})
 }
 
-// backlogMachine is a backlog between callers and a journal.
+// backlogMachine is a state machine that tests a backlog with simulated callers and a simulated
+// journal.
 type backlogMachine struct {
 	b       backlog
 	gen     *generation
 	waiting map[*putCall]chan error
-	put     map[string]readstate.Position // by key in the journal, as all here
+	put     map[string]readstate.Position // keyed by journal key, like the maps below
 	acked   map[string]string
 	journal map[string]string
 }
@@ -53,7 +54,7 @@ func newBacklogMachine(t *rapid.T) *backlogMachine {
 	return m
 }
 
-// Put has marks of some keys put, each higher than its key's last.
+// Put advances the read positions of some keys.
 func (m *backlogMachine) Put(t *rapid.T) {
 	var cs []*putCall
 	for range rapid.IntRange(1, 5).Draw(t, "marks") {
@@ -71,7 +72,7 @@ func (m *backlogMachine) Put(t *rapid.T) {
 	m.b.add(cs)
 }
 
-// nextBatch has the next marks reach the journal.
+// nextBatch writes the next batch to the journal and returns it.
 func (m *backlogMachine) nextBatch() []*backlogEntry {
 	os := m.b.nextBatch()
 	for _, o := range os {
@@ -80,7 +81,7 @@ func (m *backlogMachine) nextBatch() []*backlogEntry {
 	return os
 }
 
-// Append has the journal take what waits.
+// Append simulates a successful journal write.
 func (m *backlogMachine) Append(*rapid.T) {
 	for _, o := range m.nextBatch() {
 		m.b.journalDown = false
@@ -88,10 +89,11 @@ func (m *backlogMachine) Append(*rapid.T) {
 	}
 }
 
-// AppendUnsure has the journal take it, and Redis not say that it still has it.
+// AppendUnsure simulates a journal write after which Redis does not confirm that it still has the
+// data.
 func (m *backlogMachine) AppendUnsure(*rapid.T) { m.b.requeue(m.nextBatch()) }
 
-// JournalAway has it not take what waits.
+// JournalAway simulates a failed journal write.
 func (m *backlogMachine) JournalAway(*rapid.T) {
 	if os := m.b.nextBatch(); len(os) > 0 {
 		m.b.setJournalDown(os, errors.New("away"))
@@ -99,7 +101,7 @@ func (m *backlogMachine) JournalAway(*rapid.T) {
 	}
 }
 
-// JournalAwayInDoubt has it take what waits, and not say so.
+// JournalAwayInDoubt simulates a journal write that is applied but whose response is lost.
 func (m *backlogMachine) JournalAwayInDoubt(*rapid.T) {
 	if os := m.nextBatch(); len(os) > 0 {
 		m.b.setJournalDown(os, errors.New("no answer"))
@@ -107,7 +109,7 @@ func (m *backlogMachine) JournalAwayInDoubt(*rapid.T) {
 	}
 }
 
-// Check holds after every step.
+// Check verifies the invariants after every step.
 func (m *backlogMachine) Check(t *rapid.T) {
 	for c, done := range m.waiting {
 		select {
@@ -126,13 +128,13 @@ func (m *backlogMachine) Check(t *rapid.T) {
 	}
 	for key, value := range m.acked {
 		if m.journal[key] < value && owes[key] < value {
-			t.Fatalf("%s: acknowledged was %s, the journal has %q and is owed %q", key, value, m.journal[key], owes[key])
+			t.Fatalf("%s: %s was acknowledged, but the journal has %q and the queue has %q", key, value, m.journal[key], owes[key])
 		}
 	}
 	if n := len(m.b.byKey); n != 0 && n != len(m.b.queue) {
-		t.Fatalf("%d of %d are found by key", n, len(m.b.queue))
+		t.Fatalf("%d of %d queued entries are indexed by key", n, len(m.b.queue))
 	}
 	if len(m.b.queue) == 0 && len(m.waiting) > 0 {
-		t.Fatalf("%d calls are forgotten", len(m.waiting))
+		t.Fatalf("%d calls never completed", len(m.waiting))
 	}
 }

@@ -19,13 +19,13 @@ import (
 	"parley/internal/topology"
 )
 
-// nowhere is a journal that costs nothing: the engine's share is measured.
+// nowhere is a no-op journal, so that benchmarks measure only Redis.
 type nowhere struct{}
 
 func (nowhere) Append(context.Context, []readstate.Entry) error                { return nil }
 func (nowhere) Replay(context.Context, func(es []readstate.Entry) error) error { return nil }
 
-// The marks of a round: callers at once, each of which waits for its answer.
+// Workload of one round. Callers run concurrently, and each waits for its response.
 const (
 	benchUsers    = 2000
 	benchChannels = 20
@@ -33,10 +33,10 @@ const (
 	benchRound    = 400_000
 )
 
-// BenchmarkMarks: callers that mark one by one, side by side, at Parley and at a
-// minimal client, in turns against one server. The ratio of the medians is what the
-// promises cost: a mark never goes back, is in the journal, and its generation
-// still is there. Rounds: -benchtime 9x.
+// BenchmarkMarks compares concurrent read position updates through Parley and through a minimal
+// client, in alternating rounds against one server. The ratio of the medians is the cost of
+// Parley's guarantees: a position never moves back, it is journaled, and its generation is
+// verified. Use -benchtime 9x to set the number of rounds.
 func BenchmarkMarks(b *testing.B) {
 	cfg := Config{Addrs: testAddrs(b, "PARLEY_TEST_REDIS"), KeyPrefix: testPrefix()}
 	b.Cleanup(func() { cfg.Mode = modeSingle; wipe(b, cfg) })
@@ -66,7 +66,7 @@ func BenchmarkMarks(b *testing.B) {
 		_, err := d.ReadState().Put(ctx, user(u), ch, m)
 		return err
 	}
-	round(byRaw) // both find all their keys made
+	round(byRaw) // warm up: create all keys for both clients
 	round(byParley)
 	var raws, marks []float64
 	b.ResetTimer()
@@ -87,7 +87,7 @@ func BenchmarkMarks(b *testing.B) {
 	b.Logf("raw %.0f to %.0f, marks %.0f to %.0f per second", raws[0], raws[b.N-1], marks[0], marks[b.N-1])
 }
 
-// putAll puts a round's marks, on from at, and tells how many a second.
+// putAll writes one round of read positions, continuing from at, and returns the rate per second.
 func putAll(b *testing.B, at *atomic.Int64, put func(context.Context, int) error) float64 {
 	b.Helper()
 	end := at.Load() + benchRound
@@ -95,7 +95,7 @@ func putAll(b *testing.B, at *atomic.Int64, put func(context.Context, int) error
 	var wg sync.WaitGroup
 	for range benchCallers {
 		wg.Go(func() {
-			ctx, cancel := context.WithTimeout(b.Context(), time.Minute) // a request's own
+			ctx, cancel := context.WithTimeout(b.Context(), time.Minute) // a separate context, as each request has
 			defer cancel()
 			for i := at.Add(1); i <= end; i = at.Add(1) {
 				if err := put(ctx, int(i)); err != nil {
@@ -110,10 +110,10 @@ func putAll(b *testing.B, at *atomic.Int64, put func(context.Context, int) error
 	return benchRound / time.Since(began).Seconds()
 }
 
-// rawMarks is a minimal client of Redis for concurrent callers: what waits goes in
-// one pipeline of plain HSETs, of the bytes that Parley stores, and each caller gets the
-// answer to its own. It keeps no order between processes, no journal, no generation,
-// and has no bound. It has as many pipelines as Parley has write queues.
+// rawMarks is a minimal Redis client for concurrent callers. It sends queued calls as one pipeline
+// of plain HSETs with the bytes that Parley stores, and returns each caller's result. It has no
+// ordering between processes, journal, generation or queue limit. It has as many pipelines as
+// Parley has write queues.
 type rawMarks struct {
 	client *redis.Client
 	prefix string
@@ -182,14 +182,14 @@ func (l *rawLane) run() {
 		for i, c := range calls {
 			cmds[i] = p.HSet(ctx, c.key, c.field, c.value)
 		}
-		_, _ = p.Exec(ctx) // each has its error
+		_, _ = p.Exec(ctx) // each command carries its own error
 		for i, c := range calls {
 			c.done <- cmds[i].Err()
 		}
 	}
 }
 
-// BenchmarkBus_Publish: from Publish to the receiver, over the server.
+// BenchmarkBus_Publish measures throughput from Publish through Redis to the receiver.
 func BenchmarkBus_Publish(b *testing.B) {
 	d := open(b, Config{Addrs: testAddrs(b, "PARLEY_TEST_REDIS"), KeyPrefix: testPrefix()}, Deps{})
 	var e counter
@@ -199,7 +199,7 @@ func BenchmarkBus_Publish(b *testing.B) {
 	payload := make([]byte, 300)
 	for i := range b.N {
 		d.Bus().Publish("channel:1", payload)
-		for int64(i)-e.n.Load() > 4096 { // let it come
+		for int64(i)-e.n.Load() > 4096 { // let the receiver catch up
 			_ = sleep.For(b.Context(), 100*time.Microsecond)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// fake is a port that gives one answer to whatever comes, but to a greeting.
+// fake starts a server that sends the same response to every command except HELLO.
 func fake(t *testing.T, answer string) string {
 	t.Helper()
 	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -51,7 +51,7 @@ func fake(t *testing.T, answer string) string {
 
 func bulk(s string) string { return fmt.Sprintf("$%d\r\n%s\r\n", len(s), s) }
 
-// TestCheck_SaysWhatIsWrong: the engine, the address, what, and how to mend it.
+// Errors from Check name the engine, the address, the problem and the fix.
 func TestCheck_SaysWhatIsWrong(t *testing.T) {
 	secret := filepath.Join(t.TempDir(), "password")
 	if err := os.WriteFile(secret, []byte("open sesame\n"), 0o600); err != nil {
@@ -95,7 +95,7 @@ func TestCheck_SaysWhatIsWrong(t *testing.T) {
 			}
 			err := Check(t.Context(), tc.cfg)
 			if err == nil {
-				t.Fatal("nothing is said to be wrong")
+				t.Fatal("Check succeeded, want an error")
 			}
 			for _, want := range tc.want {
 				if !strings.Contains(err.Error(), want) {
@@ -103,7 +103,7 @@ func TestCheck_SaysWhatIsWrong(t *testing.T) {
 				}
 			}
 			if d, err := Open(t.Context(), tc.cfg, Deps{}); err == nil {
-				t.Errorf("Open started nevertheless: %v", d.Close())
+				t.Errorf("Open succeeded, want an error; Close = %v", d.Close())
 			}
 		})
 	}
@@ -119,14 +119,14 @@ func TestCheck_SaysWhatIsWrong(t *testing.T) {
 	})
 }
 
-// TestSentinel_FailOver: after the primary's death all parts work at the new one.
+// After the primary crashes, all components work with the new primary.
 func TestSentinel_FailOver(t *testing.T) {
 	primary := newProcess(t)
 	host, port, _ := net.SplitHostPort(primary.addr)
 	replica := newProcess(t, "--replicaof", host+" "+port, "--repl-diskless-sync-delay", "0", "--replica-announce-ip", host)
 	eventually(t, 20*time.Second, "the replica", func() bool {
 		c := redis.NewClient(&redis.Options{Addr: replica.addr, MaxRetries: -1})
-		defer c.Close() //nolint:errcheck // the test has its answer
+		defer c.Close() //nolint:errcheck // a close error does not affect the test
 		in, err := c.Info(t.Context(), "replication").Result()
 		return err == nil && strings.Contains(in, "master_link_status:up")
 	})
@@ -141,7 +141,7 @@ func TestSentinel_FailOver(t *testing.T) {
 	}
 	eventually(t, 20*time.Second, "the sentinels", func() bool {
 		c := redis.NewClient(&redis.Options{Addr: sentinels[0], MaxRetries: -1})
-		defer c.Close() //nolint:errcheck // the test has its answer
+		defer c.Close() //nolint:errcheck // a close error does not affect the test
 		s, err := c.Do(t.Context(), "SENTINEL", "CKQUORUM", "cell").Text()
 		m, err2 := c.Do(t.Context(), "INFO", "sentinel").Text()
 		return err == nil && err2 == nil && strings.HasPrefix(s, "OK 3") && strings.Contains(m, "slaves=1")
@@ -157,7 +157,7 @@ func TestSentinel_FailOver(t *testing.T) {
 		m, err := d.ReadState().Put(t.Context(), u, "C", seqMark(seq))
 		return err == nil && m == seqMark(seq)
 	}
-	eventually(t, 5*time.Second, "a mark", func() bool { return put(1) })
+	eventually(t, 5*time.Second, "a read position write", func() bool { return put(1) })
 	var e ear
 	a := d.Bus().Attach(&e)
 	defer a.Close()
@@ -168,14 +168,14 @@ func TestSentinel_FailOver(t *testing.T) {
 		d.Bus().Publish("x", []byte("after"))
 		return e.last() == "after"
 	})
-	t.Logf("heard after %s", time.Since(died).Round(10*time.Millisecond))
+	t.Logf("pub/sub recovered after %s", time.Since(died).Round(10*time.Millisecond))
 	if _, lost := e.count(); lost < 2 {
 		t.Errorf("Lost %d times", lost)
 	}
-	eventually(t, 30*time.Second, "a mark", func() bool { return put(2) })
-	t.Logf("marked after %s", time.Since(died).Round(10*time.Millisecond))
+	eventually(t, 30*time.Second, "a read position write", func() bool { return put(2) })
+	t.Logf("read state recovered after %s", time.Since(died).Round(10*time.Millisecond))
 	if j.replays < 2 {
-		t.Error("the new primary was not filled: it may lack what the old one had acknowledged")
+		t.Error("the new primary was not restored from the journal, so it may lack acknowledged writes")
 	}
 	if _, err := d.Presence().Set(t.Context(), "g1", nil); err != nil {
 		t.Error(err)

@@ -15,7 +15,7 @@ import (
 	"parley/internal/topology"
 )
 
-// keysOnly is a journal in memory that hands over all of its entries.
+// keysOnly is an in-memory journal that replays all of its entries.
 type keysOnly struct {
 	entries []readstate.Entry
 	replays int
@@ -43,7 +43,7 @@ func (k *keysOnly) Replay(_ context.Context, fn func([]readstate.Entry) error) e
 	return nil
 }
 
-// left names what has not ended, as user/channel.
+// left returns the keys that are not deleted, as workspace/user/channel.
 func (k *keysOnly) left() []string {
 	there := map[string]string{}
 	for _, e := range k.entries {
@@ -89,7 +89,7 @@ func TestHarvest(t *testing.T) {
 		got, err := h.purge(t.Context(), j, p, us, chs)
 		slices.Sort(got)
 		if err != nil || !slices.Equal(got, everybody) {
-			t.Errorf("forget: %v, %v, want %v", got, err, everybody)
+			t.Errorf("purge = %v, %v, want %v", got, err, everybody)
 		}
 		if j.replays != replays {
 			t.Errorf("the journal was read %d times, want %d", j.replays, replays)
@@ -102,17 +102,17 @@ func TestHarvest(t *testing.T) {
 	c1 := []topology.ChannelID{"C1"}
 	step([]topology.UserID{"ann"}, c1, 1, nil, "W1/*/C1", "W1/*/C2", "W1/ann/C2", "W1/bob/C1", "W1/bob/C2")
 	step([]topology.UserID{"bob", change.MentionAll}, c1, 1, c1, "W1/*/C2", "W1/ann/C2", "W1/bob/C2")
-	step([]topology.UserID{"ann"}, c1, 2, nil, "W1/*/C2", "W1/ann/C2", "W1/bob/C2") // again: something may have come
+	step([]topology.UserID{"ann"}, c1, 2, nil, "W1/*/C2", "W1/ann/C2", "W1/bob/C2") // a repeated purge rereads the journal, which may have new entries
 	step([]topology.UserID{"ann", "bob"}, nil, 3, nil, "W1/*/C2")
-	step([]topology.UserID{change.MentionAll}, nil, 3, []topology.ChannelID{"C1", "C2"}) // C1 has ended of late
+	step([]topology.UserID{change.MentionAll}, nil, 3, []topology.ChannelID{"C1", "C2"}) // C1 was deleted recently
 	ended := len(j.entries)
 	step([]topology.UserID{"ann", "bob", change.MentionAll}, nil, 4, []topology.ChannelID{"C1", "C2"})
 	if len(j.entries) != ended {
-		t.Error("what has ended is ended again")
+		t.Error("deleted keys got another tombstone")
 	}
 }
 
-// TestHarvest_TooMuch has more in the journal than is remembered: each call reads it.
+// If the journal has more keys than the cache can hold, each call replays it.
 func TestHarvest_TooMuch(t *testing.T) {
 	p, j := topology.Place{Workspace: "W", Generation: 1}, &keysOnly{}
 	us := []topology.UserID{"ann", "bob"}
@@ -130,11 +130,11 @@ func TestHarvest_TooMuch(t *testing.T) {
 		}
 	}
 	if left := j.left(); len(left) > 0 {
-		t.Errorf("%d marks are left: %v …", len(left), left[0])
+		t.Errorf("%d read positions remain: %v …", len(left), left[0])
 	}
 }
 
-// longJournal takes longer to read than what it had is good for.
+// longJournal takes longer to replay than the key cache TTL.
 type longJournal struct{ keysOnly }
 
 func (l *longJournal) Replay(ctx context.Context, fn func([]readstate.Entry) error) error {
@@ -158,8 +158,8 @@ func TestHarvest_OfALongJournalIsKept(t *testing.T) {
 	})
 }
 
-// TestEachJournaled names channels of which some keys have ended and others have not, and
-// none of which all have, though older entries of theirs are there still.
+// TestEachJournaled checks that a channel is listed if only some of its keys are deleted, but not
+// if all are, even though the journal still has its older entries.
 func TestEachJournaled(t *testing.T) {
 	p, j := topology.Place{Workspace: "W", Generation: 1}, &keysOnly{}
 	for _, ch := range []topology.ChannelID{"Call", "Csome", "Cnone"} {
@@ -173,7 +173,7 @@ func TestEachJournaled(t *testing.T) {
 	var got []topology.ChannelID
 	err := (&readStateStore{journal: j}).eachJournaled(t.Context(), func(ref topology.ChannelRef) error {
 		if ref.Place != p {
-			t.Errorf("%v is of no place here", ref)
+			t.Errorf("%v has the wrong workspace or generation", ref)
 		}
 		got = append(got, ref.Channel)
 		return nil

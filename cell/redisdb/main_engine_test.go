@@ -19,8 +19,7 @@ import (
 	"parley/cell/readstate"
 )
 
-// TestMain has the suite's model run fewer times than in memory: each step of it goes over a
-// network.
+// TestMain runs fewer model checks than for in-memory stores, because each step is a network call.
 func TestMain(m *testing.M) {
 	disableClientLog()
 	flag.Parse()
@@ -30,7 +29,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// servers is the kinds of Redis that the suites run on.
+// servers lists the Redis modes that the suites run against.
 var servers = []struct{ name, variable, mode string }{
 	{"single", "PARLEY_TEST_REDIS", modeSingle},
 	{"cluster", "PARLEY_TEST_REDIS_CLUSTER", modeCluster},
@@ -54,7 +53,7 @@ func testAddrs(tb testing.TB, variable string) []string {
 	tb.Helper()
 	v := os.Getenv(variable)
 	if v == "" {
-		tb.Fatalf("%s names no server: run `make test-engines`, or set it to host:port", variable)
+		tb.Fatalf("%s is not set: run `make test-engines`, or set it to host:port", variable)
 	}
 	return strings.Split(v, ",")
 }
@@ -86,7 +85,7 @@ func wipe(tb testing.TB, cfg Config) {
 	}
 }
 
-// open is Open for the time of a test.
+// open opens a DB and closes it when the test ends.
 func open(tb testing.TB, cfg Config, deps Deps) *DB {
 	tb.Helper()
 	d, err := Open(tb.Context(), cfg, deps)
@@ -101,7 +100,7 @@ func open(tb testing.TB, cfg Config, deps Deps) *DB {
 	return d
 }
 
-// journal is one in memory, which can be away.
+// journal is an in-memory journal that a test can make unavailable.
 type journal struct {
 	mu      sync.Mutex
 	entries []readstate.Entry
@@ -122,7 +121,7 @@ func (j *journal) Append(ctx context.Context, es []readstate.Entry) error {
 	return nil
 }
 
-// Replay hands over the last entry of each key, and some older ones.
+// Replay passes fn the last entry of each key, and some older ones.
 func (j *journal) Replay(_ context.Context, fn func([]readstate.Entry) error) error {
 	j.mu.Lock()
 	es, away := slices.Clip(j.entries), j.away
@@ -150,7 +149,7 @@ func (j *journal) set(away error) {
 	j.away = away
 }
 
-// eventually waits until ok, at most for limit.
+// eventually waits up to limit for ok to return true.
 func eventually(tb testing.TB, limit time.Duration, what string, ok func() bool) {
 	tb.Helper()
 	late := time.After(limit)
@@ -160,7 +159,7 @@ func eventually(tb testing.TB, limit time.Duration, what string, ok func() bool)
 		select {
 		case <-tick.C:
 		case <-late:
-			tb.Fatalf("waited in vain for %s", what)
+			tb.Fatalf("timed out waiting for %s", what)
 		}
 	}
 }

@@ -25,7 +25,7 @@ import (
 	"parley/internal/topology"
 )
 
-// process is a Redis of the test's own, to be killed.
+// process is a dedicated Redis server that a test can kill.
 type process struct {
 	t    testing.TB
 	addr string
@@ -33,7 +33,7 @@ type process struct {
 	cmd  *exec.Cmd
 }
 
-// newProcess starts a server on a free port, beside the server of the suites.
+// newProcess starts a server on a free port of the shared test server's host.
 func newProcess(tb testing.TB, args ...string) *process {
 	tb.Helper()
 	host, _, err := net.SplitHostPort(testAddrs(tb, "PARLEY_TEST_REDIS")[0])
@@ -54,7 +54,7 @@ func freePort(tb testing.TB, host string) string {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	defer l.Close() //nolint:errcheck // the port is free then
+	defer l.Close() //nolint:errcheck // closed only to free the port
 	return strconv.Itoa(l.Addr().(*net.TCPAddr).Port)
 }
 
@@ -73,7 +73,7 @@ func (p *process) start() {
 
 func (p *process) do(args ...any) error {
 	c := redis.NewClient(&redis.Options{Addr: p.addr, DialTimeout: 100 * time.Millisecond, ReadTimeout: 200 * time.Millisecond, MaxRetries: -1, DialerRetries: 1})
-	defer c.Close() //nolint:errcheck // the test has its answer
+	defer c.Close() //nolint:errcheck // a close error does not affect the test
 	return c.Do(context.Background(), args...).Err()
 }
 
@@ -92,7 +92,7 @@ func (p *process) kill() {
 	}
 }
 
-// ear counts what it hears.
+// ear is a receiver that records messages and Lost calls.
 type ear struct {
 	mu   sync.Mutex
 	got  []string
@@ -120,7 +120,7 @@ func (e *ear) count() (n, lost int) {
 	return len(e.got) - e.lost, e.lost
 }
 
-// last is what was heard last.
+// last returns the most recent entry.
 func (e *ear) last() string {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -130,8 +130,8 @@ func (e *ear) last() string {
 	return e.got[len(e.got)-1]
 }
 
-// TestBus_OutagesAreToldAndHeal: Lost comes when the connection has gone and again
-// before what is heard after it; Follow and Publish never hang.
+// The bus calls Lost when the connection drops, and again before it delivers messages after
+// reconnecting. Follow and Publish never hang.
 func TestBus_OutagesAreToldAndHeal(t *testing.T) {
 	for name, outage := range map[string]struct{ begin, end func(p *process) }{
 		"kill": {(*process).kill, (*process).start},
@@ -145,7 +145,7 @@ func TestBus_OutagesAreToldAndHeal(t *testing.T) {
 			defer a.Close()
 			a.Follow("channel:1")
 			d.Bus().Publish("channel:1", []byte("before"))
-			eventually(t, 5*time.Second, "the first", func() bool { n, _ := e.count(); return n == 1 })
+			eventually(t, 5*time.Second, "the first message", func() bool { n, _ := e.count(); return n == 1 })
 			outage.begin(p)
 			began := time.Now()
 			for i := range 20 {
@@ -155,35 +155,35 @@ func TestBus_OutagesAreToldAndHeal(t *testing.T) {
 			if took := time.Since(began); took > 2*followTimeout+time.Second {
 				t.Errorf("20 follows took %s without a server", took)
 			}
-			eventually(t, 10*time.Second, "Lost at once", func() bool { _, lost := e.count(); return lost >= 1 })
+			eventually(t, 10*time.Second, "the first Lost call", func() bool { _, lost := e.count(); return lost >= 1 })
 			outage.end(p)
 			back := time.Now()
 			i := 0
-			eventually(t, 10*time.Second, "a message to a topic followed meanwhile", func() bool {
+			eventually(t, 10*time.Second, "a message on a topic subscribed during the outage", func() bool {
 				d.Bus().Publish("channel:7", fmt.Appendf(nil, "after-%d", i))
 				i++
 				n, _ := e.count()
 				return n > 1 && e.last() != "LOST" && e.last() != "away"
 			})
-			t.Logf("heard again after %s", time.Since(back).Round(time.Millisecond))
+			t.Logf("delivery resumed after %s", time.Since(back).Round(time.Millisecond))
 			e.mu.Lock()
 			defer e.mu.Unlock()
 			if e.lost < 2 {
-				t.Errorf("Lost %d times: it is due when the topics are heard again, too: %v", e.lost, e.got)
+				t.Errorf("Lost was called %d times, want another call after resubscribing: %v", e.lost, e.got)
 			}
 			d.bus.mu.Lock()
 			defer d.bus.mu.Unlock()
 			for _, x := range d.bus.topics {
 				if !x.live || x.lostPending {
-					t.Errorf("topic %s: live %v, owed %v", x.name, x.live, x.lostPending)
+					t.Errorf("topic %s: live %v, lostPending %v", x.name, x.live, x.lostPending)
 				}
 			}
 		})
 	}
 }
 
-// TestReadState_IsFilledAgain after every way of losing memory, by one of two
-// processes, with nothing answered from a store that lacks something.
+// After each kind of data loss in Redis, exactly one of two processes restores read state from the
+// journal. No request is served from incomplete data.
 func TestReadState_IsFilledAgain(t *testing.T) {
 	for name, lose := range map[string]func(p *process){
 		"restarted empty": func(p *process) { p.kill(); p.start() },
@@ -224,12 +224,12 @@ func TestReadState_IsFilledAgain(t *testing.T) {
 			lose(p)
 			for _, d := range []*DB{two, one} {
 				var got map[topology.ChannelID]readstate.Position
-				eventually(t, 10*time.Second, "marks", func() bool {
+				eventually(t, 10*time.Second, "read positions", func() bool {
 					got, err = d.ReadState().Marks(t.Context(), u)
 					return err == nil
 				})
 				if got["C"].Seq != 9 {
-					t.Errorf("mark %v, acknowledged was 9", got["C"])
+					t.Errorf("read position = %v, want the acknowledged seq 9", got["C"])
 				}
 				n, err := d.ReadState().Mentions(t.Context(), u, map[topology.ChannelID]readstate.From{"C": {Seq: 9}})
 				if err != nil || n["C"] != 1 {
@@ -237,17 +237,17 @@ func TestReadState_IsFilledAgain(t *testing.T) {
 				}
 			}
 			if got := put(two, 7); got.Seq != 9 {
-				t.Errorf("a lower mark won: %v", got)
+				t.Errorf("a lower read position overwrote a higher one: %v", got)
 			}
 			if n := j.replays - before; n != 1 {
-				t.Errorf("filled %d times", n)
+				t.Errorf("read state was restored %d times, want 1", n)
 			}
 		})
 	}
 }
 
-// TestReadState_JournalAway: marks are taken, kept for the journal, and safe when it
-// is back.
+// While the journal is unavailable, read positions are accepted and queued. They become durable
+// when it recovers.
 func TestReadState_JournalAway(t *testing.T) {
 	p := newProcess(t)
 	j := &journal{}
@@ -258,17 +258,17 @@ func TestReadState_JournalAway(t *testing.T) {
 		_, err := d.ReadState().Put(t.Context(), u, ch(i), readstate.Position{Seq: topology.Seq(seq)})
 		return err
 	}
-	if err := put(0, 1); err != nil { // it is filled now
+	if err := put(0, 1); err != nil { // triggers the initial restore
 		t.Fatal(err)
 	}
 	j.set(errors.New("away"))
-	for i := range minBacklogSize + 100 { // again and again: of each key one waits
+	for i := range minBacklogSize + 100 { // repeated writes queue only one entry per key
 		if err := put(i%100, i+1); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if err := d.ReadState().AddMentions(t.Context(), []readstate.Mention{{User: u, Channel: "C", Seq: 1, Rev: 1, Author: "V"}}); err == nil {
-		t.Error("a mention was taken that is in no journal")
+		t.Error("a mention was accepted without a journal write")
 	}
 	var refused atomic.Int64
 	for i := range 2 * minBacklogSize {
@@ -277,10 +277,10 @@ func TestReadState_JournalAway(t *testing.T) {
 		}
 	}
 	if refused.Load() == 0 {
-		t.Error("the marks that wait for the journal have no bound")
+		t.Error("the journal backlog is unbounded")
 	}
 	j.set(nil)
-	eventually(t, 10*time.Second, "the journal to have all", func() bool {
+	eventually(t, 10*time.Second, "the journal backlog to drain", func() bool {
 		d.reads.backlog.mu.Lock()
 		defer d.reads.backlog.mu.Unlock()
 		return len(d.reads.backlog.byKey) == 0 && !d.reads.backlog.journalDown
@@ -289,20 +289,20 @@ func TestReadState_JournalAway(t *testing.T) {
 		t.Fatal(err)
 	}
 	var got map[topology.ChannelID]readstate.Position
-	eventually(t, 10*time.Second, "marks", func() (ok bool) {
+	eventually(t, 10*time.Second, "read positions", func() (ok bool) {
 		m, err := d.ReadState().Marks(t.Context(), u)
 		got = m
 		return err == nil
 	})
 	for i := range 100 {
 		if want := topology.Seq(minBacklogSize + i + 1); got[ch(i)].Seq != want {
-			t.Fatalf("mark %d: %v, want %d", i, got[ch(i)], want)
+			t.Fatalf("read position %d = %v, want %d", i, got[ch(i)], want)
 		}
 	}
 }
 
-// TestReadState_MarksUnderFire has Redis lose its memory and the journal go away,
-// again and again, while marks are put: whatever was acknowledged is there.
+// Redis is repeatedly killed or flushed while users update read positions. Every acknowledged write
+// must survive.
 func TestReadState_MarksUnderFire(t *testing.T) {
 	p := newProcess(t)
 	j := &journal{}
@@ -323,7 +323,7 @@ func TestReadState_MarksUnderFire(t *testing.T) {
 				}
 				if got, err := d.ReadState().Put(context.Background(), user(i), "C", readstate.Position{Seq: seq}); err == nil {
 					if got.Seq < acked[i] {
-						t.Errorf("user %d: mark %d after %d", i, got.Seq, acked[i])
+						t.Errorf("user %d: read position %d after %d", i, got.Seq, acked[i])
 					}
 					acked[i] = got.Seq
 				}
@@ -350,12 +350,12 @@ func TestReadState_MarksUnderFire(t *testing.T) {
 		}
 		got, err := d.ReadState().Marks(ctx, user(i))
 		if err != nil || got["C"].Seq < want {
-			t.Errorf("user %d: %v, %v; acknowledged was %d", i, got["C"], err, want)
+			t.Errorf("user %d: got %v, %v; %d was acknowledged", i, got["C"], err, want)
 		}
 	}
 }
 
-// TestPresence_EmptiedStore: the gateway is told that its lease was lost.
+// After Redis loses its data, Set reports that the gateway's lease was lost.
 func TestPresence_EmptiedStore(t *testing.T) {
 	p := newProcess(t)
 	d := open(t, Config{Addrs: []string{p.addr}, KeyPrefix: "empty"}, Deps{})
@@ -374,16 +374,16 @@ func TestPresence_EmptiedStore(t *testing.T) {
 	}
 	p.kill()
 	if _, err := d.Presence().Read(t.Context(), topology.Place{Workspace: "W"}, []topology.UserID{"U"}); err == nil {
-		t.Error("without a server nobody knows who is there")
+		t.Error("Read succeeded while the server was down")
 	}
 	p.start()
 	if set() {
-		t.Error("an empty store says that it kept a lease")
+		t.Error("an empty store reported that it kept the lease")
 	}
 }
 
-// TestPresence_TwoProcesses see each other's users, and a gateway that starts anew
-// in another process starts with nobody.
+// Two processes see each other's users. A gateway that restarts in another process starts with no
+// users.
 func TestPresence_TwoProcesses(t *testing.T) {
 	eachServer(t, func(t *testing.T, cfg Config) {
 		t.Helper()
@@ -410,7 +410,7 @@ func TestPresence_TwoProcesses(t *testing.T) {
 	})
 }
 
-// newSentinel starts a sentinel with a file of settings.
+// newSentinel starts a sentinel with the given config file.
 func newSentinel(tb testing.TB, file string) *process {
 	tb.Helper()
 	host, _, err := net.SplitHostPort(testAddrs(tb, "PARLEY_TEST_REDIS")[0])

@@ -12,7 +12,7 @@ import (
 	"parley/internal/topology"
 )
 
-// Forget ends keys: their last entries have no value.
+// Forget appends a tombstone for each key.
 func (j *journal) Forget(ctx context.Context, keys [][]byte) error {
 	es := make([]readstate.Entry, len(keys))
 	for i, key := range keys {
@@ -23,8 +23,8 @@ func (j *journal) Forget(ctx context.Context, keys [][]byte) error {
 
 func (nowhere) Forget(context.Context, [][]byte) error { return nil }
 
-// TestForget runs the contract of purge; every fourth crash, the first included, loses
-// what Redis has.
+// TestForget runs the purge conformance suite. Every fourth crash, starting with the first, wipes
+// Redis.
 func TestForget(t *testing.T) {
 	eachServer(t, func(t *testing.T, cfg Config) {
 		t.Helper()
@@ -37,8 +37,8 @@ func TestForget(t *testing.T) {
 	})
 }
 
-// TestForget_OldSnapshot has a server come back with what it had before a deletion:
-// the journal takes that out again.
+// If Redis restarts from a snapshot taken before a deletion, the journal replay deletes the data
+// again.
 func TestForget_OldSnapshot(t *testing.T) {
 	eachServer(t, func(t *testing.T, cfg Config) {
 		t.Helper()
@@ -66,13 +66,13 @@ func TestForget_OldSnapshot(t *testing.T) {
 		}
 		marks, err := d.reads.Marks(t.Context(), u)
 		if _, back := marks["Cold"]; err != nil || back || len(marks) != 1 {
-			t.Errorf("after a refill there is %v, %v", marks, err)
+			t.Errorf("Marks after the restore = %v, %v", marks, err)
 		}
 	})
 }
 
-// TestForget_ManyCalls forgets for some users at a time, as a workspace's are paged: the
-// journal is read once for all, and again for who is asked for again.
+// TestForget_ManyCalls purges users in pages, as a workspace purge does. The journal is read once
+// for all pages, and again when a user is purged a second time.
 func TestForget_ManyCalls(t *testing.T) {
 	eachServer(t, func(t *testing.T, cfg Config) {
 		t.Helper()
@@ -104,7 +104,7 @@ func TestForget_ManyCalls(t *testing.T) {
 		forget(1, us[0])
 		forget(0, us[1:]...)
 		if err := d.reads.EachReading(t.Context(), func(ref topology.ChannelRef) error {
-			t.Errorf("there is something of %v", ref)
+			t.Errorf("data remains for %v", ref)
 			return nil
 		}); err != nil {
 			t.Error(err)

@@ -9,12 +9,12 @@ import (
 
 const (
 	messageTen = "01J8ZB5V3G000000010000000A"
-	// tenBefore is a mark as earlier versions write it.
+	// tenBefore is a read position in the encoding of earlier versions.
 	tenBefore = "0000000000000000000000000000000a" + messageTen
 )
 
-// TestMarks_BothVersionsReadThem: earlier versions compare the digits and take the rest
-// for the message.
+// The encoding stays compatible with earlier versions, which compare the leading digits and treat
+// the remainder as the message ID.
 func TestMarks_BothVersionsReadThem(t *testing.T) {
 	if got, err := decodeMark(tenBefore); err != nil || got != (readstate.Position{Seq: 10, Message: messageTen}) {
 		t.Errorf("%+v, %v", got, err)

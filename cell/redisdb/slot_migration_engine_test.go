@@ -16,7 +16,7 @@ import (
 	"parley/internal/topology"
 )
 
-// mover gives slots of a cluster to other servers, as redis-cli --cluster reshard does.
+// mover migrates cluster slots between servers, as redis-cli --cluster reshard does.
 type mover struct {
 	t     *testing.T
 	nodes map[string]*redis.Client // by address
@@ -46,7 +46,7 @@ func (m *mover) do(addr string, args ...any) {
 	}
 }
 
-// move takes a while for each key.
+// move migrates a slot, pausing after each key.
 func (m *mover) move(slot int, from, to string, each time.Duration) {
 	m.t.Helper()
 	m.do(to, "CLUSTER", "SETSLOT", slot, "IMPORTING", m.ids[from])
@@ -63,7 +63,7 @@ func (m *mover) move(slot int, from, to string, each time.Duration) {
 		m.do(from, "MIGRATE", host, port, keys[0], 0, 5000)
 		<-time.After(each)
 	}
-	for _, addr := range []string{to, from} { // the new one first, or nobody would have it if it died
+	for _, addr := range []string{to, from} { // target first, or the slot would have no owner if the target crashed
 		m.do(addr, "CLUSTER", "SETSLOT", slot, "NODE", m.ids[to])
 	}
 	for addr := range m.nodes {
@@ -71,8 +71,8 @@ func (m *mover) move(slot int, from, to string, each time.Duration) {
 	}
 }
 
-// TestReadState_SlotsMove has a cluster move the slots of read state while it is used by two
-// processes. Nothing is filled again, and all that was acknowledged is there.
+// The cluster migrates read state slots while two processes use them. That must not trigger a
+// restore or lose an acknowledged write.
 func TestReadState_SlotsMove(t *testing.T) {
 	cfg := Config{Addrs: testAddrs(t, "PARLEY_TEST_REDIS_CLUSTER"), Mode: modeCluster, KeyPrefix: testPrefix()}
 	t.Cleanup(func() { wipe(t, cfg) })
@@ -140,7 +140,7 @@ func TestReadState_SlotsMove(t *testing.T) {
 	all.Wait()
 	for i := range people {
 		if refused[i] != nil {
-			t.Errorf("user %d was refused: %v", i, refused[i])
+			t.Errorf("request for user %d failed: %v", i, refused[i])
 		}
 		for _, d := range ds {
 			marks, err := d.ReadState().Marks(t.Context(), user(i))
@@ -150,14 +150,14 @@ func TestReadState_SlotsMove(t *testing.T) {
 		}
 	}
 	if n := j.count(); n != filled {
-		t.Errorf("read state was filled again, %d times", n-filled)
+		t.Errorf("read state was restored %d times, want 0", n-filled)
 	}
 
-	// A server that has lost its memory is told from one that has got a slot.
+	// Data loss on a server, unlike a slot migration, triggers a restore.
 	home := ds[0].layout.Load().node(slots[20])
 	m.do(home, "SCRIPT", "FLUSH")
-	eventually(t, 20*time.Second, "read state to be filled again", func() bool { return j.count() > filled })
-	eventually(t, 20*time.Second, "an answer", func() bool { return put(ds[0], 0, acked[0]+1) == nil })
+	eventually(t, 20*time.Second, "read state to be restored", func() bool { return j.count() > filled })
+	eventually(t, 20*time.Second, "a successful write", func() bool { return put(ds[0], 0, acked[0]+1) == nil })
 }
 
 func (j *journal) count() int {

@@ -32,7 +32,7 @@ func TestBus(t *testing.T) {
 			if err != nil {
 				return nil, err
 			}
-			// Only what waits for a receiver is to be scarce, not what waits to be sent.
+			// Limit only the receiver queues, not the send queue.
 			d.bus.local = router.NewLocal(router.LocalConfig{QueueMax: queueMax})
 			return busInstance{d, queueMax}, nil
 		})
@@ -53,7 +53,7 @@ func TestPresence(t *testing.T) {
 	})
 }
 
-// pass lets time pass for the leases: it has them end earlier.
+// pass simulates elapsed time by making the leases expire earlier.
 func pass(t *testing.T, d *DB, by time.Duration) {
 	t.Helper()
 	ctx := t.Context()
@@ -64,8 +64,8 @@ func pass(t *testing.T, d *DB, by time.Duration) {
 	}
 }
 
-// readsInstance loses everything in Redis with every fourth crash, the first
-// included: the journal has it.
+// readsInstance wipes Redis on every fourth crash, starting with the first, so that the store must
+// recover from the journal.
 type readsInstance struct {
 	t       testing.TB
 	cfg     Config

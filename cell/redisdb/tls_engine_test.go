@@ -10,11 +10,10 @@ import (
 	"parley/internal/credential/credentialtest"
 )
 
-// TestTLS: a Redis that speaks nothing else, and asks for certificates of its
-// authority.
+// TestTLS connects to a Redis port that requires TLS and a client certificate from its CA.
 func TestTLS(t *testing.T) {
 	ca, other := credentialtest.New(t), credentialtest.New(t)
-	plain := newProcess(t) // its host is the engines'
+	plain := newProcess(t) // runs on the host of the test engines
 	host, _, _ := net.SplitHostPort(plain.addr)
 	cert, key := ca.Pair("redis", host)
 	port := freePort(t, host)
@@ -44,7 +43,7 @@ func TestTLS(t *testing.T) {
 			edit(&cfg)
 			err := Check(t.Context(), cfg)
 			if err == nil || !strings.Contains(err.Error(), "redis "+cfg.Addrs[0]) || !strings.Contains(err.Error(), "redis.") {
-				t.Errorf("Check says %v", err)
+				t.Errorf("Check = %v", err)
 			}
 			t.Log(err)
 		})

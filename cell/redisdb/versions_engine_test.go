@@ -11,8 +11,8 @@ import (
 	"parley/internal/topology"
 )
 
-// TestReadState_EarlierVersions: what they left in Redis and in the journal is read as it
-// was meant, and their processes may go on beside ours for a while.
+// Data that earlier versions wrote to Redis and the journal keeps its meaning, and old and new
+// processes can run together during an upgrade.
 func TestReadState_EarlierVersions(t *testing.T) {
 	eachServer(t, func(t *testing.T, cfg Config) {
 		t.Helper()
@@ -53,8 +53,8 @@ func TestReadState_EarlierVersions(t *testing.T) {
 		put(readstate.Position{Seq: 11, Message: ours.Message}, ours)
 		want(ours, 0)
 
-		// An earlier version's script compares the digits: a higher mark of its own takes the
-		// place of ours, and what was read of replies after it is unread again.
+		// An earlier version's script compares only the digits. Its higher read position replaces
+		// ours, so later replies that were read become unread again.
 		theirs := "0000000000000000000000000000000c01J8ZB5V3G000000010000000C"
 		name := owner(u.Place, string(u.ID))
 		bucket := d.reads.buckets.forName(name)

@@ -14,8 +14,8 @@ import (
 	"parley/internal/topology"
 )
 
-// TestLanes_R3_LayoutChanges: a bucket that changes its server changes its write queue under
-// way, and still the journal ends with the highest mark that was acknowledged.
+// A bucket switches write queues when it moves to another server, with writes in flight. The
+// journal must still end with the highest acknowledged read position.
 func TestLanes_R3_LayoutChanges(t *testing.T) {
 	cfg := Config{Addrs: testAddrs(t, "PARLEY_TEST_REDIS"), Mode: modeSingle, KeyPrefix: testPrefix()}
 	t.Cleanup(func() { wipe(t, cfg) })
@@ -61,7 +61,7 @@ func TestLanes_R3_LayoutChanges(t *testing.T) {
 	for i, want := range acked {
 		m, err := decodeMark(last[topology.UserID("U"+strconv.Itoa(i))])
 		if err != nil || m.Seq != want {
-			t.Errorf("user %d: the journal ends with %d, acknowledged was %d (%v)", i, m.Seq, want, err)
+			t.Errorf("user %d: the journal ends with %d, but %d was acknowledged (%v)", i, m.Seq, want, err)
 		}
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"parley/internal/wire/cellapi"
 )
 
-// A pass that has much to copy yields to people, also after an operator's pause; but not when
-// the workspace is closed and its people wait.
+// A pass with a large backlog yields to user traffic, including after an operator's pause. The
+// final pass does not, because users are waiting for it.
 func TestCopier_YieldsWhenMuchIsMissing(t *testing.T) {
 	for name, c := range map[string]struct {
 		missing      topology.Rev

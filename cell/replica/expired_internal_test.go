@@ -8,7 +8,7 @@ import (
 	"parley/internal/topology"
 )
 
-// TestShelf: a reader goes on where it was, but not with what it knew days ago.
+// A cached reader is reused until its TTL expires.
 func TestShelf(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -17,12 +17,12 @@ func TestShelf(t *testing.T) {
 		first := s.acquire(nil, ref, 1)
 		s.release(first)
 		if s.acquire(nil, ref, 1) != first {
-			t.Error("another reader goes on")
+			t.Error("the cached reader was not reused")
 		}
 		s.release(first)
 		<-time.After(historyReaderTTL + time.Second)
 		if s.acquire(nil, ref, 1) == first {
-			t.Error("it goes on with threads as they were a day ago")
+			t.Error("an expired reader was reused")
 		}
 	})
 }

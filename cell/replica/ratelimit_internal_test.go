@@ -20,27 +20,27 @@ func TestBound(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got := time.Since(began); got != want {
-				t.Errorf("%s: after %s, not %s", what, got, want)
+				t.Errorf("%s: elapsed %s, want %s", what, got, want)
 			}
 		}
 		b.consume(1 << 30)
-		takes("without a bound", 0)
+		takes("no rate limit", 0)
 		b.setRate(1_000_000)
-		takes("what was read before counts for nothing", 0)
+		takes("bytes read before the limit was set are ignored", 0)
 		b.consume(2_000_000)
 		takes("two seconds' worth", 2*time.Second)
 		b.consume(60_000_000)
 		time.AfterFunc(time.Second, func() { b.setRate(cellapi.RateNone) })
 		time.AfterFunc(5*time.Second, func() { b.setRate(0) })
-		takes("paused, then without a bound", 7*time.Second)
+		takes("paused, then no rate limit", 7*time.Second)
 		if got := b.totalWait(); got != 7*time.Second {
-			t.Errorf("waited for %s in all", got)
+			t.Errorf("totalWait = %s", got)
 		}
 		b.setRate(cellapi.RateNone)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if b.wait(ctx) == nil {
-			t.Error("it goes on though it is paused")
+			t.Error("wait succeeded while paused")
 		}
 	})
 }

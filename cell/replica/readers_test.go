@@ -11,7 +11,7 @@ import (
 	"parley/internal/topology"
 )
 
-// taking is a store that takes all marks.
+// taking is a store stub that accepts every read position.
 type taking struct{ readstate.Store }
 
 func (taking) Put(_ context.Context, _ readstate.User, _ topology.ChannelID, m readstate.Position) (readstate.Position, error) {
@@ -42,14 +42,15 @@ func TestReaders(t *testing.T) {
 	put(there, "somebody else")
 	second := since(first, true, "ann", "bob")
 	put(here, "cid")
-	since(first, true, "ann", "bob", "cid") // the answer was lost
+	since(first, true, "ann", "bob", "cid") // retry after a lost response
 	third := since(second, true, "cid")
-	since(first, false) // nobody asks for that again, unless much went wrong
+	since(first, false) // a stale token, which callers do not normally reuse
 	since(third, false)
 	since("another process's.0", false)
 }
 
-// If there were too many to note, all are looked through, once more if the answer was lost.
+// If there are too many users to track, Since requires a full scan, including on a retry after a
+// lost response.
 func TestReaders_TooMany(t *testing.T) {
 	r := replica.NewReaders(taking{})
 	_, _, token := r.Since(here, "")
@@ -60,7 +61,7 @@ func TestReaders_TooMany(t *testing.T) {
 	}
 	for range 3 {
 		if who, known, _ := r.Since(here, token); known {
-			t.Errorf("%d people are said to be all", len(who))
+			t.Errorf("Since reported a list of %d users as complete", len(who))
 		}
 	}
 }

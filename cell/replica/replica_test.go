@@ -42,7 +42,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// cell is a cell that others can copy from, and that copies.
+// cell is a test cell that can be the source or the target of a move.
 type cell struct {
 	t       *testing.T
 	rows    *directory.Cache
@@ -53,12 +53,12 @@ type cell struct {
 	there   presence.Store
 	orders  *replica.Orders
 	addr    string
-	oldest  atomic.Uint64 // rev with which logs begin, for who copies
+	oldest  atomic.Uint64 // oldest log rev visible to the target cell
 	lost    atomic.Uint64 // seq of messages that history lacks
-	asked   atomic.Int32  // questions of other cells for changes
+	asked   atomic.Int32  // number of log requests from other cells
 	pacer   *pace.Pacer
-	older   atomic.Bool  // it answers as a build did that sent no pieces
-	spoil   atomic.Int32 // answers whose bytes are to change on their way
+	older   atomic.Bool  // respond like an older build that does not support CopyPieces
+	spoil   atomic.Int32 // number of responses to corrupt
 }
 
 func newCell(t *testing.T, ca *pki.Authority, id topology.CellID) *cell {
@@ -107,7 +107,7 @@ func newCell(t *testing.T, ca *pki.Authority, id topology.CellID) *cell {
 		}
 		mux.ServeHTTP(w, r)
 	}))
-	web.Listener = tls.NewListener(web.Listener, certs.Server(pki.RoleGateway)) // StartTLS would show a certificate of its own
+	web.Listener = tls.NewListener(web.Listener, certs.Server(pki.RoleGateway)) // StartTLS would use its own certificate
 	web.Start()
 	t.Cleanup(web.Close)
 	c.addr = web.Listener.Addr().String()
@@ -118,7 +118,7 @@ func newCell(t *testing.T, ca *pki.Authority, id topology.CellID) *cell {
 	return c
 }
 
-// spoiled changes the first byte of what is written.
+// spoiled corrupts the first byte of each write.
 type spoiled struct{ http.ResponseWriter }
 
 func (w spoiled) Write(b []byte) (int, error) {
@@ -145,7 +145,7 @@ func (c *cell) run(part func(context.Context, func()) error) {
 	c.t.Cleanup(func() { cancel(); work.Wait() })
 }
 
-// order gives an order, as often as it takes to be done.
+// order sends a move order and retries until it completes.
 func (c *cell) order(step string, move topology.Move, alter ...func(*cellapi.MoveOrder)) cellapi.MoveState {
 	c.t.Helper()
 	o := cellapi.MoveOrder{Move: move, Step: step, Epoch: 1, Owner: "eu-2", Slug: "w", Name: "W"}
@@ -159,11 +159,11 @@ func (c *cell) order(step string, move topology.Move, alter ...func(*cellapi.Mov
 			return s
 		}
 	}
-	c.t.Fatalf("%s does not get as far as %d", step, o.Await)
+	c.t.Fatalf("%s did not reach copy level %d", step, o.Await)
 	return cellapi.MoveState{}
 }
 
-// pair is a cell with a workspace, and one that copies it.
+// pair returns a source cell with a workspace, and a target cell.
 func pair(t *testing.T) (from, to *cell, copyTo func(cellapi.CopyLevel) cellapi.CopyProgress) {
 	t.Helper()
 	ca, err := pki.OpenAuthority(t.TempDir())
@@ -186,7 +186,7 @@ func pair(t *testing.T) (from, to *cell, copyTo func(cellapi.CopyLevel) cellapi.
 	}
 }
 
-// copyWhole takes a copy to where it can be opened.
+// copyWhole runs a move until the target cell is ready to open the workspace.
 func copyWhole(from *cell, copyTo func(cellapi.CopyLevel) cellapi.CopyProgress) {
 	from.t.Helper()
 	from.order("lend", 7)
@@ -208,8 +208,8 @@ func (c *cell) post(p topology.Place, i int, text string) change.Change {
 	return m
 }
 
-// TestMove copies a workspace while people post, closes it, and opens it at the other cell with
-// everything that was said.
+// TestMove copies a workspace while users post, performs the cutover, and checks that the target
+// cell has every message.
 func TestMove(t *testing.T) {
 	t.Parallel()
 	for name, older := range map[string]bool{"": false, "from an older build": true} {
@@ -232,12 +232,12 @@ func testMove(t *testing.T, older bool) {
 	}
 	say(1)
 	if s := to.order("copy", 7, func(o *cellapi.MoveOrder) { o.Owner, o.From = "eu-1", []string{from.addr} }); s.State != "copy" || s.Copy.Level != 0 {
-		t.Errorf("before it may read: %+v, %+v", s, s.Copy)
+		t.Errorf("before the source cell grants access: %+v, %+v", s, s.Copy)
 	}
 	from.order("lend", 7)
 	from.spoil.Store(2)
 	if p := copyTo(cellapi.CopyOnce); p.Changes == 0 || p.Channels != 5 {
-		t.Errorf("the first pass brought %+v", p)
+		t.Errorf("progress after the first pass = %+v", p)
 	}
 	say(2)
 	mark := readstate.Position{Seq: last[0].Seq, Message: last[0].ID}
@@ -251,7 +251,7 @@ func testMove(t *testing.T, older bool) {
 	opened := func(o *cellapi.MoveOrder) { o.Epoch = 2 }
 	to.order("open", 7, opened)
 	if s := from.order("moved", 7, opened); s.State != "moved" || s.Owner != "eu-2" {
-		t.Errorf("the old cell says %+v", s)
+		t.Errorf("source cell state = %+v", s)
 	}
 	for i := range 5 {
 		all := func(c *cell, p topology.Place) []channel.Event {
@@ -268,12 +268,13 @@ func testMove(t *testing.T, older bool) {
 		t.Errorf("bob has read %+v, %v", marks, err)
 	}
 	if again := to.post(there, 4, "3 99"); again.ID != last[4].ID {
-		t.Errorf("a repeated post is %s, not %s", again.ID, last[4].ID)
+		t.Errorf("a retried post has ID %s, want %s", again.ID, last[4].ID)
 	}
 }
 
-// TestFar: to a cell far away each question costs a round trip, for which people wait in the end. Changes
-// need few of them, however much was said, also while the old cell sends little at a time.
+// Each request to a distant cell costs a round trip, which users wait for during cutover. Copying
+// must need few requests regardless of the number of changes, even while the source cell is
+// throttled.
 func TestFar(t *testing.T) {
 	t.Parallel()
 	from, _, copyTo := pair(t)
@@ -290,11 +291,11 @@ func TestFar(t *testing.T) {
 		t.Errorf("%d changes were copied", p.Changes)
 	}
 	if n := from.asked.Load(); n > 10 { // an older build needs 85
-		t.Errorf("%d questions for changes", n)
+		t.Errorf("%d log requests, want at most 10", n)
 	}
 }
 
-// TestCompare compares a workspace in its new cell with what the old one keeps.
+// TestCompare compares a workspace in the target cell with the copy that the source cell retains.
 func TestCompare(t *testing.T) {
 	t.Parallel()
 	from, to, copyTo := pair(t)
@@ -312,11 +313,11 @@ func TestCompare(t *testing.T) {
 				return *s.Compared
 			}
 		}
-		t.Fatal("it never ends")
+		t.Fatal("the comparison did not finish")
 		return cellapi.CopyCompared{}
 	}
 	if is := compare(); is != (cellapi.CopyCompared{Done: true, Messages: 40}) {
-		t.Errorf("they have in common: %+v", is)
+		t.Errorf("comparison result = %+v", is)
 	}
 	_, err := to.roster.Remove(t.Context(), there, to.channel(2), "bob", "ann")
 	to.must(err)
@@ -324,16 +325,15 @@ func TestCompare(t *testing.T) {
 	from.oldest.Store(4)
 	from.lost.Store(2)
 	if is := compare(); !is.Done || !strings.Contains(is.Differs, "messages in channel C0 between rev 1 and 11 do not match: the target cell has 10, the source cell has 9") {
-		t.Errorf("with one message less: %+v", is)
+		t.Errorf("with one message missing: %+v", is)
 	}
 	from.order("drop", 7, opened)
 	if is := compare(); is.Differs != "" {
-		t.Errorf("with what is kept no more: %+v", is)
+		t.Errorf("after the source cell dropped its copy: %+v", is)
 	}
 }
 
-// TestForeseen: what the new cell has read of those who come before it opens is told only until
-// it changes.
+// User data that the target cell prefetched before cutover is invalidated when it changes.
 func TestForeseen(t *testing.T) {
 	t.Parallel()
 	from, to, copyTo := pair(t)
@@ -355,34 +355,35 @@ func TestForeseen(t *testing.T) {
 	_, err = to.roster.Remove(t.Context(), there, to.channel(3), "bob", "ann")
 	to.must(err)
 	if urev, n := in(); urev != 6 || n != 4 {
-		t.Errorf("taken out of one, bob is in %d channels, with urev %d", n, urev)
+		t.Errorf("after one removal, bob is in %d channels, with urev %d", n, urev)
 	}
 	if cs, err := rows.UserChanges(t.Context(), there, "bob", 5, 10); err != nil || len(cs) != 1 {
-		t.Errorf("bob hears of %+v, %v", cs, err)
+		t.Errorf("UserChanges for bob = %+v, %v", cs, err)
 	}
 }
 
-// TestDamaged: an answer that keeps coming damaged ends a pass by its name, and the next goes on.
+// A repeatedly corrupt response fails the pass with a descriptive error, and the next pass
+// continues the copy.
 func TestDamaged(t *testing.T) {
 	t.Parallel()
 	from, to, copyTo := pair(t)
 	from.order("lend", 7)
 	from.spoil.Store(math.MaxInt32)
 	p := copyTo(cellapi.CopyUnder)
-	for p.Trouble == "" { // it comes, however slow the machine is
+	for p.Trouble == "" { // poll until the error appears, however slow the machine is
 		p = copyTo(cellapi.CopyUnder)
 	}
 	from.spoil.Store(0)
 	if !strings.Contains(p.Trouble, ": the response was corrupt 3 times") || p.Hopeless {
-		t.Errorf("the trouble is %+v", p)
+		t.Errorf("progress = %+v, want a retryable corruption error", p)
 	}
 	copyTo(cellapi.CopyOnce)
 	if s := to.order("drop", 7, func(o *cellapi.MoveOrder) { o.Owner = "eu-1" }); s.State != "moved" || s.Generation != 0 {
-		t.Errorf("dropped, it is %+v", s)
+		t.Errorf("state after drop = %+v", s)
 	}
 }
 
-// lateLog has logs that begin late.
+// lateLog simulates logs whose oldest rows have expired.
 type lateLog struct {
 	msglog.Store
 	oldest *atomic.Uint64
@@ -399,7 +400,7 @@ func (l lateLog) Tail(ctx context.Context, ch topology.ChannelRef, from topology
 	return l.Store.Tail(ctx, ch, from, limit)
 }
 
-// lossyHistory has forgotten a message.
+// lossyHistory omits one message.
 type lossyHistory struct {
 	history.Store
 	seq *atomic.Uint64
@@ -410,7 +411,7 @@ func (h lossyHistory) Page(ctx context.Context, ch topology.ChannelRef, q histor
 	return slices.DeleteFunc(ms, func(m history.Message) bool { return uint64(m.Seq) == h.seq.Load() }), err
 }
 
-// logOf is a channel's whole log, once history has all of it.
+// logOf returns a channel's entire log after waiting for history to apply it.
 func (c *cell) logOf(ref topology.ChannelRef) (log []change.Change) {
 	c.t.Helper()
 	rows, err := c.db.Log().Tail(c.t.Context(), ref, 1, 10_000)
@@ -427,8 +428,8 @@ func (c *cell) logOf(ref topology.ChannelRef) (log []change.Change) {
 	return log
 }
 
-// TestTrimmed: what a log has no more is copied from history, but for changes that were no
-// messages: whoever was away since then loads the channel afresh.
+// Messages that have expired from the log are copied from history. Other expired changes are not,
+// so a client with an older cursor must reload the channel.
 func TestTrimmed(t *testing.T) {
 	t.Parallel()
 	from, to, copyTo := pair(t)
@@ -438,7 +439,7 @@ func TestTrimmed(t *testing.T) {
 	for i := range 1500 {
 		p := channel.Post{Channel: ch, Author: "ann", Text: fmt.Sprint("said long ago ", i)}
 		if len(roots) > 0 && random.IntN(2) == 0 {
-			p.Root = roots[random.IntN(1+random.IntN(len(roots)))] // the first get long threads
+			p.Root = roots[random.IntN(1+random.IntN(len(roots)))] // early messages get long threads
 		}
 		m, err := from.servers.Post(t.Context(), p)
 		from.must(err)
@@ -462,7 +463,7 @@ func TestTrimmed(t *testing.T) {
 	copied := topology.ChannelRef{Place: there, Channel: ch.Channel}
 	got, forgotten := to.logOf(copied), 0
 	if len(got) != len(want) {
-		t.Fatalf("%d changes were copied, not %d", len(got), len(want))
+		t.Fatalf("%d changes were copied, want %d", len(got), len(want))
 	}
 	for i, was := range want {
 		if now := got[i]; now.Kind == change.Forgotten && was.ID == "" && was.Rev < oldest {
@@ -471,25 +472,26 @@ func TestTrimmed(t *testing.T) {
 			t.Fatalf("rev %d differs:\n%s", was.Rev, diff)
 		}
 	}
-	if forgotten != 9 { // it was created, and bob left and came four times
-		t.Errorf("%d changes are forgotten, not 9", forgotten)
+	if forgotten != 9 { // the creation, plus four leaves and four joins by bob
+		t.Errorf("%d changes have kind Forgotten, want 9", forgotten)
 	}
 	if es, err := to.servers.Changes(t.Context(), copied, 0, 1000); !problem.Is(err, problem.Conflict) {
-		t.Errorf("who was away for long gets %d changes, %v", len(es), err)
+		t.Errorf("an expired cursor returned %d changes, %v", len(es), err)
 	}
 	if es, err := to.servers.Changes(t.Context(), copied, oldest, 1000); err != nil || len(es) != 20 {
-		t.Errorf("who was away for a moment gets %d changes, %v", len(es), err)
+		t.Errorf("a recent cursor returned %d changes, %v", len(es), err)
 	}
 }
 
-// TestLost: what neither log nor history has can't be copied, and the move is to end.
+// If data is missing from both the log and history, the copy fails permanently and the move must be
+// aborted.
 func TestLost(t *testing.T) {
 	t.Parallel()
 	for why, lose := range map[string]func(from *cell, ref topology.ChannelRef){
 		"is missing rev 1": func(from *cell, ref topology.ChannelRef) {
 			log, ok := from.db.Log().(purge.Channels)
 			if !ok {
-				t.Fatal("the log forgets nothing")
+				t.Fatal("the log does not support purging")
 			}
 			from.must(log.ForgetChannel(t.Context(), ref))
 		},
@@ -502,11 +504,11 @@ func TestLost(t *testing.T) {
 		from.post(here, 1, "said long ago")
 		from.post(here, 1, "said now")
 		ref := topology.ChannelRef{Place: here, Channel: from.channel(1)}
-		from.logOf(ref) // nothing is asked for before it is derived
+		from.logOf(ref) // the copier requests only changes that history has applied
 		lose(from, ref)
 		from.order("lend", 7)
 		if p := copyTo(cellapi.CopyOnce); !p.Hopeless || !strings.Contains(p.Trouble, why) {
-			t.Errorf("it goes on: %+v", p)
+			t.Errorf("progress = %+v, want a permanent failure", p)
 		}
 	}
 }

@@ -31,8 +31,8 @@ const patience = 20 * time.Second
 
 var place = topology.Place{Workspace: "W1", Generation: 1}
 
-// logs are channels' logs: what a channel server would commit, in order, the
-// same key once. A hook may refuse an entry, before it is in or after.
+// logs is a fake channel server that commits changes in order and deduplicates them by key. Hooks
+// can inject an error before or after the commit.
 type logs struct {
 	mu     sync.Mutex
 	of     map[topology.ChannelID][]channel.Member
@@ -45,7 +45,7 @@ type logs struct {
 func (l *logs) Member(_ context.Context, m channel.Member) (change.Change, error) {
 	l.mu.Lock()
 	if l.inside[m.Channel.Channel]++; l.inside[m.Channel.Channel] > 1 {
-		l.twice = fmt.Errorf("two changes of %s at once", m.Channel.Channel)
+		l.twice = fmt.Errorf("two concurrent changes to %s", m.Channel.Channel)
 	}
 	before, after := l.before, l.after
 	l.mu.Unlock()
@@ -80,7 +80,7 @@ func (l *logs) hooks(before, after func(channel.Member) error) {
 	l.before, l.after = before, after
 }
 
-// lines is a channel's log in words.
+// lines returns a channel's log as text.
 func (l *logs) lines(ch topology.ChannelID) (out []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -129,7 +129,7 @@ func (f *failing) sweeps() int {
 	return f.asks
 }
 
-// clock moves by hand.
+// clock is a manually advanced clock.
 type clock struct {
 	mu sync.Mutex
 	at time.Time
@@ -191,7 +191,7 @@ func newWorld(t *testing.T) *world {
 	return w
 }
 
-// restart is a new process on the same stores.
+// restart simulates a new process on the same stores.
 func (w *world) restart() {
 	w.Roster = roster.New(roster.Config{Every: every}, w.dir, w.logs, w.bus, w.clock.now, slog.New(slog.DiscardHandler))
 }
@@ -219,8 +219,8 @@ func (w *world) wantLog(ch topology.ChannelID, lines ...string) {
 	}
 }
 
-// run starts Run; stop ends it. Time is to be a bubble's: a sweep's step is too
-// short for a slow disk otherwise.
+// run starts Run and returns a function that stops it. Call it in a synctest bubble: in real time,
+// the timeout of a sweep step is too short for a slow disk.
 func (w *world) run() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
@@ -244,7 +244,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 		select {
 		case <-tick.C:
 		case <-late:
-			t.Fatalf("waited in vain until %s", what)
+			t.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }
@@ -309,7 +309,7 @@ func TestRoster_CallsAnswerWhenTheLogHasIt(t *testing.T) {
 	if es := w.pending(); len(es) > 0 {
 		t.Errorf("pending: %v", es)
 	}
-	eventually(t, "the users are told", func() bool { return n.count("U1", "C1") == 1 && n.count("U2", "C1") == 2 })
+	eventually(t, "the users are notified", func() bool { return n.count("U1", "C1") == 1 && n.count("U2", "C1") == 2 })
 	_, err := w.Add(t.Context(), place, "C9", []topology.UserID{"U1"}, "U1")
 	if !problem.Is(err, problem.NotFound) {
 		t.Errorf("unknown channel: %v", err)
@@ -319,7 +319,8 @@ func TestRoster_CallsAnswerWhenTheLogHasIt(t *testing.T) {
 	}
 }
 
-// A process dies between each two steps of a change; the next one carries on.
+// The process crashes between each pair of steps of a change, and the next process completes the
+// change.
 func TestRoster_CrashBetweenSteps(t *testing.T) {
 	dead := errors.New("the process died here")
 	down := problem.New(problem.Unavailable, "no owner")
@@ -339,7 +340,7 @@ func TestRoster_CrashBetweenSteps(t *testing.T) {
 					breakIt(w)
 					_, err := w.Add(t.Context(), place, "C1", []topology.UserID{"U2"}, "U1")
 					if err == nil || problem.Is(err, problem.Unavailable) {
-						t.Errorf("the call says %v, though the directory has the change", err)
+						t.Errorf("Add = %v, although the directory has the change", err)
 					}
 					if len(w.pending()) != 1 {
 						t.Fatalf("pending: %v", w.pending())
@@ -372,15 +373,15 @@ func TestRoster_CrashBetweenSteps(t *testing.T) {
 					if want := (directory.Membership{Channel: "C1", JoinedSeq: 7, JoinedRev: 2}); err != nil || !ok || m != want {
 						t.Errorf("the member is %+v, %v, %v", m, ok, err)
 					}
-					eventually(t, "U2 is told", func() bool { return n.count("U2", "C1") > 0 })
+					eventually(t, "U2 is notified", func() bool { return n.count("U2", "C1") > 0 })
 				})
 			})
 		}
 	}
 }
 
-// R1: adds and removes of the same users at once, with outages among them, end
-// in the log as the directory took them.
+// R1: concurrent adds and removes of the same users reach the log in the directory's commit order,
+// despite outages.
 func TestRoster_R1_LogHasTheDirectorysOrder(t *testing.T) {
 	synctest.Test(t, logHasTheDirectorysOrder)
 }
@@ -390,7 +391,7 @@ func logHasTheDirectorysOrder(t *testing.T) {
 	w.create("C1", "U0")
 	var n int
 	var mu sync.Mutex
-	w.logs.hooks(func(channel.Member) error { // every seventh is refused, before or after
+	w.logs.hooks(func(channel.Member) error { // fail every seventh call before the commit, and every fifth after it
 		mu.Lock()
 		defer mu.Unlock()
 		if n++; n%7 == 0 {
@@ -411,8 +412,8 @@ func logHasTheDirectorysOrder(t *testing.T) {
 		wg.Go(func() {
 			u := topology.UserID(fmt.Sprintf("U%d", 1+g%2))
 			for range 15 {
-				time.Sleep(every / 4)  //nolint:forbidigo // the bubble's time
-				w.clock.add(every / 4) // Run takes some of them over
+				time.Sleep(every / 4)  //nolint:forbidigo // simulated time in a synctest bubble
+				w.clock.add(every / 4) // lets Run process some of the entries
 				_, err := w.Add(t.Context(), place, "C1", []topology.UserID{u}, "U0")
 				if err == nil {
 					_, err = w.Remove(t.Context(), place, "C1", u, "U0")
@@ -435,14 +436,14 @@ func logHasTheDirectorysOrder(t *testing.T) {
 	for i, m := range ms {
 		for _, u := range m.Subjects {
 			if in[u] == (m.Kind != change.Left) {
-				t.Fatalf("rev %d: %v of %s, who is %v", i+1, m.Kind, u, in[u])
+				t.Fatalf("rev %d: %v of %s, whose membership is already %v", i+1, m.Kind, u, in[u])
 			}
 			in[u] = m.Kind != change.Left
 		}
 	}
 	for u, is := range in {
 		if _, ok, err := w.dir.Member(t.Context(), place, "C1", u); err != nil || ok != is {
-			t.Errorf("%s: the log says %v, the directory %v, %v", u, is, ok, err)
+			t.Errorf("%s: membership is %v in the log and %v in the directory, %v", u, is, ok, err)
 		}
 		cs, err := w.dir.UserChanges(t.Context(), place, u, 0, 1000)
 		if err != nil {
@@ -464,8 +465,8 @@ func logHasTheDirectorysOrder(t *testing.T) {
 	}
 }
 
-// R3: a channel that refuses for good, and a workspace that is not here any more,
-// hold up nobody, and are not asked again all the time.
+// R3: a permanently failing channel, or a workspace that has left the cell, does not block others
+// and is retried with backoff.
 func TestRoster_R3_RefusalsBlockNobody(t *testing.T) {
 	synctest.Test(t, refusalsBlockNobody)
 }
@@ -483,7 +484,7 @@ func refusalsBlockNobody(t *testing.T) {
 		}
 		return problem.New(problem.Unavailable, "no owner")
 	}, nil)
-	for i := range 250 { // more than a sweep takes at a time, all of one channel
+	for i := range 250 { // more than one sweep batch, all for one channel
 		if i == 0 {
 			_, err := w.Create(t.Context(), place, directory.Channel{ID: "Cbad", Name: "bad"}, nil)
 			if !problem.Is(err, problem.Conflict) {
@@ -516,25 +517,25 @@ func refusalsBlockNobody(t *testing.T) {
 	mu.Unlock()
 	w.clock.add(every)
 	stop := w.run()
-	eventually(t, "the good channel is carried on", func() bool { return len(w.logs.lines("Cgood")) == 1 })
+	eventually(t, "the good channel's entry is committed", func() bool { return len(w.logs.lines("Cgood")) == 1 })
 	first := w.dir.sweeps()
 	eventually(t, "more sweeps", func() bool { return w.dir.sweeps() > first+30 })
 	mu.Lock()
-	if asked != 1 { // the clock stands still
-		t.Errorf("the bad channel was asked %d times", asked)
+	if asked != 1 { // the clock has not advanced
+		t.Errorf("the bad channel was tried %d times, want 1", asked)
 	}
 	mu.Unlock()
-	// It is asked again after a while, and when it is mended, it is carried on.
+	// The retry after the backoff succeeds once the channel is fixed.
 	w.logs.hooks(nil, nil)
 	w.clock.add(time.Hour)
-	eventually(t, "the bad channel is carried on", func() bool { return len(w.pending()) == 0 })
+	eventually(t, "the bad channel's entries are committed", func() bool { return len(w.pending()) == 0 })
 	stop()
 	if n := len(w.logs.lines("Cbad")); n != 250 {
 		t.Errorf("%d changes in the log", n)
 	}
 }
 
-// A call waits for its turn only as long as its context lasts.
+// A call stops waiting for an earlier change to the channel when its context is done.
 func TestRoster_WaitingEnds(t *testing.T) {
 	w := newWorld(t)
 	w.create("C1")
@@ -555,7 +556,7 @@ func TestRoster_WaitingEnds(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	if _, err := w.Add(ctx, place, "C1", []topology.UserID{"U2"}, "U0"); !problem.Is(err, problem.Unknown) {
-		t.Errorf("who waits in vain hears %v", err)
+		t.Errorf("Add that timed out = %v, want kind unknown", err)
 	}
 	close(release)
 	wg.Wait()
@@ -565,7 +566,7 @@ func TestRoster_WaitingEnds(t *testing.T) {
 	w.wantLog("C1", "created[]", "joined[U1]", "joined[U2]", "joined[U3]")
 }
 
-// Somebody joins while the channel is being deleted: nothing is left that no log takes.
+// A user who joins while the channel is being deleted must not leave an undeliverable outbox entry.
 func TestRoster_DeletionEndsWhatCameAfterIt(t *testing.T) {
 	w := newWorld(t)
 	w.create("C1", "U1")

@@ -42,7 +42,7 @@ func arrivals() []router.Arrivals {
 	return []router.Arrivals{{}, {Place: ref().Place, Users: []topology.UserID{"U1", "U2"}}}
 }
 
-// damage checks that no cut, lengthened or newer payload is taken.
+// damage checks that decode rejects truncated payloads, trailing bytes and newer versions.
 func damage(t *testing.T, whole []byte, decode func([]byte) error) {
 	t.Helper()
 	if err := decode(whole); err != nil {
@@ -50,16 +50,16 @@ func damage(t *testing.T, whole []byte, decode func([]byte) error) {
 	}
 	for n := range whole {
 		if err := decode(whole[:n]); !problem.Is(err, problem.Invalid) {
-			t.Errorf("cut to %d of %d bytes: %v", n, len(whole), err)
+			t.Errorf("truncated to %d of %d bytes: %v", n, len(whole), err)
 		}
 	}
 	if err := decode(append(slices.Clone(whole), 0)); err == nil {
-		t.Error("a byte too many is taken")
+		t.Error("a trailing byte was accepted")
 	}
 	newer := slices.Clone(whole)
 	newer[0]++
 	if err := decode(newer); err == nil {
-		t.Error("another version is taken")
+		t.Error("an unknown version was accepted")
 	}
 }
 
@@ -103,10 +103,10 @@ func TestCodec_RoundTripAndDamage(t *testing.T) {
 	}
 }
 
-// A damaged count must not make a reader allocate for what can't be there.
+// A corrupt count must not make the decoder allocate more than the payload can contain.
 func TestCodec_AllocatesNoMoreThanIsThere(t *testing.T) {
-	users := append([]byte{1, 0, 0, 0, 0, 0, 0}, 0xa0, 0x8d, 0x06)                                  // 100,000 users in no bytes
-	heads := append([]byte{1, 1, 0, 0, 0, 0}, 0x80, 0x80, 0x40)                                     // 2^20 heads in no bytes
+	users := append([]byte{1, 0, 0, 0, 0, 0, 0}, 0xa0, 0x8d, 0x06)                                  // a count of 100,000 users, with no data
+	heads := append([]byte{1, 1, 0, 0, 0, 0}, 0x80, 0x80, 0x40)                                     // a count of 2^20 heads, with no data
 	many := append([]byte{1, 0x80, 0x01}, bytes.Repeat([]byte{0, 0, 0, 0, 0x80, 0x80, 0x40}, 9)...) // in every beacon
 	for name, decode := range map[string]func(){
 		"users": func() { _, _ = router.DecodeEvent(users) },
@@ -119,7 +119,7 @@ func TestCodec_AllocatesNoMoreThanIsThere(t *testing.T) {
 	}
 	for _, b := range [][]byte{users, heads, many} {
 		if decodesEvent(b) == nil || decodesBeacons(b) == nil {
-			t.Errorf("%x is taken", b)
+			t.Errorf("%x was accepted", b)
 		}
 	}
 }
@@ -136,7 +136,7 @@ func FuzzDecodeEvent(f *testing.F) {
 		}
 		again, err := router.DecodeEvent(e.Encode())
 		if d := cmp.Diff(e, again, cmpopts.EquateEmpty()); err != nil || d != "" {
-			t.Fatalf("%x does not come back: %v\n%s", b, err, d)
+			t.Fatalf("%x does not round-trip: %v\n%s", b, err, d)
 		}
 	})
 }
@@ -158,7 +158,7 @@ func FuzzDecodeBeacons(f *testing.F) {
 		}
 		again, err := router.DecodeBeacons(router.EncodeBeacons(bs))
 		if d := cmp.Diff(bs, again, cmpopts.EquateEmpty()); err != nil || d != "" {
-			t.Fatalf("%x does not come back: %v\n%s", b, err, d)
+			t.Fatalf("%x does not round-trip: %v\n%s", b, err, d)
 		}
 	})
 }
@@ -174,7 +174,7 @@ func FuzzDecodeNotice(f *testing.F) {
 		}
 		again, err := router.DecodeNotice(n.Encode())
 		if err != nil || again != n {
-			t.Fatalf("%x does not come back: %+v, %v", b, again, err)
+			t.Fatalf("%x does not round-trip: %+v, %v", b, again, err)
 		}
 	})
 }
@@ -190,7 +190,7 @@ func FuzzDecodeArrivals(f *testing.F) {
 		}
 		again, err := router.DecodeArrivals(a.Encode())
 		if d := cmp.Diff(a, again, cmpopts.EquateEmpty()); err != nil || d != "" {
-			t.Fatalf("%x does not come back: %v\n%s", b, err, d)
+			t.Fatalf("%x does not round-trip: %v\n%s", b, err, d)
 		}
 	})
 }

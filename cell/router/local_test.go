@@ -27,14 +27,14 @@ func TestLocal(t *testing.T) {
 	})
 }
 
-// sink takes everything and keeps nothing.
+// sink discards all messages.
 type sink struct{}
 
 func (sink) Deliver([]router.Message) {}
 func (sink) Lost()                    {}
 
-// BenchmarkLocal_Publish: per message to every follower; no allocations are aimed
-// at, once the queues have grown.
+// BenchmarkLocal_Publish measures the fan-out of one message to all subscribers. It should not
+// allocate once the queues have grown.
 func BenchmarkLocal_Publish(b *testing.B) {
 	for _, followers := range []int{1, 100} {
 		b.Run(strconv.Itoa(followers), func(b *testing.B) {

@@ -35,7 +35,7 @@ func TestPhrase_In(t *testing.T) {
 		}
 		q := search.Query{All: []search.Phrase{p}}
 		if len(c.spans) > 0 && !q.MayMatch(c.in) {
-			t.Errorf("%q in %q: it may not match, and does", c.phrase, c.in)
+			t.Errorf("%q in %q: MayMatch = false, but the phrase matches", c.phrase, c.in)
 		}
 	}
 }
@@ -47,7 +47,7 @@ func TestQuery_Match(t *testing.T) {
 		t.Errorf("%v %v", where, ok)
 	}
 	if q.MayMatch("A b c") || !q.MayMatch("D a B c") || !q.MayMatch("ä") {
-		t.Error("what may match is told wrong")
+		t.Error("MayMatch returned a wrong result")
 	}
 	for _, s := range []string{"d a b c x", "a b c", "d a b", "", "d b c a"} {
 		if _, ok := q.Match(text.Analyse(s)); ok {

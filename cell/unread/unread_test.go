@@ -35,8 +35,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var place = topology.Place{Workspace: "W1", Generation: 1}
 
-// channels are channels with their logs and their members: the two doubles that the counter
-// asks.
+// channels is a fake of both the directory and the channel servers that the counter queries.
 type channels struct {
 	logs    map[topology.ChannelID][]change.Change
 	members map[topology.ChannelID]map[topology.UserID]directory.Membership
@@ -49,7 +48,7 @@ func newChannels() *channels {
 	return &channels{logs: map[topology.ChannelID][]change.Change{}, members: map[topology.ChannelID]map[topology.UserID]directory.Membership{}}
 }
 
-// number is the channel's: 1 of C1.
+// number returns a channel's number, such as 1 for C1.
 func number(ch topology.ChannelID) uint64 { return uint64(ch[1] - '0') }
 
 func (r *channels) head(ch topology.ChannelID) channel.Head {
@@ -148,7 +147,7 @@ func (r *channels) Get(_ context.Context, ch topology.ChannelRef, id topology.Me
 	return history.Message{}, problem.New(problem.NotFound, "none")
 }
 
-// told counts the notices about read state.
+// told records read state notices.
 type told struct {
 	mu  sync.Mutex
 	got []router.Notice
@@ -186,33 +185,33 @@ func openMarks(t *testing.T) readstate.Store {
 	return db.ReadState()
 }
 
-// TestCounter_Counts has the rules as people know them. A word of a story is one change in
-// a channel that bob is in from the start: who does it, and what. "ann" writes a message,
-// "ann>" replies to the first one, "@" mentions bob, "*" everybody; "bob=3" reads the third
-// change; "bob+" joins (again).
+// TestCounter_Counts checks the counting rules that users see. Each word of a scenario is one
+// action in a channel that bob is in from the start. "ann" posts a message, "ann>" replies to the
+// first one, "@" mentions bob and "*" mentions everyone. "bob=3" reads the third change, and "bob+"
+// rejoins.
 //
-//nolint:dupword // people say more than one thing
+//nolint:dupword // scenarios repeat user names
 func TestCounter_Counts(t *testing.T) {
 	for story, want := range map[string][2]uint64{ // unread, mentions
 		"":                             {0, 0},
 		"ann ann":                      {2, 0},
 		"ann ann>":                     {1, 0}, // replies are not counted
-		"bob bob":                      {0, 0}, // one's own are not unread
+		"bob bob":                      {0, 0}, // a user's own messages are never unread
 		"bob ann bob ann bob":          {2, 0},
 		"bob* bob@ bob>*":              {0, 0},
 		"ann@ ann* ann":                {3, 2},
 		"ann@ bob=1":                   {0, 0},
-		"ann bob=1 ann>@":              {0, 1}, // under a message that was read before
+		"ann bob=1 ann>@":              {0, 1}, // a reply to a message that was already read
 		"ann bob=1 ann>@ bob=2":        {0, 0}, // that reply is read
 		"ann bob=1 ann>@ ann>@ bob=2":  {0, 1},
 		"ann bob=1 ann>@ ann>@ bob=3":  {0, 0}, // a later reply
 		"ann bob=1 ann>@ ann bob=3":    {0, 0}, // a later message
-		"ann ann>@ bob=1":              {0, 1}, // the message alone was read
+		"ann ann>@ bob=1":              {0, 1}, // only the message was read
 		"ann ann bob=1 ann>@ bob=2":    {0, 1},
-		"ann ann@ ann>@ bob=3":         {2, 1}, // who reads a thread has not read the channel
+		"ann ann@ ann>@ bob=3":         {2, 1}, // reading a thread does not mark the channel as read
 		"ann ann@ ann>@ bob=3 bob=1":   {1, 1},
 		"ann ann* bob=2 bob=1":         {0, 0}, // read state only moves forward
-		"ann@ ann bob+":                {0, 0}, // what is older than the joining
+		"ann@ ann bob+":                {0, 0}, // messages from before the join do not count
 		"ann@ bob+ ann>@ ann":          {1, 1},
 		"ann@ ann bob=2 ann bob+ ann*": {1, 1},
 	} {
@@ -262,7 +261,7 @@ type tb interface {
 	Fatal(args ...any)
 }
 
-// mention has a change mention somebody, as the worker does.
+// mention records that c mentions u, as the worker does.
 func mention(t tb, s readstate.Store, p topology.Place, ch topology.ChannelID, c change.Change, u topology.UserID) {
 	t.Helper()
 	m := readstate.Mention{
@@ -273,7 +272,7 @@ func mention(t tb, s readstate.Store, p topology.Place, ch topology.ChannelID, c
 	}
 }
 
-// A joining that is not in the log yet is above every seq.
+// A join that is not yet in the log has a JoinedSeq above every seq.
 func TestCounter_NothingCountsBeforeTheJoiningIsInTheLog(t *testing.T) {
 	r, marks := newChannels(), openMarks(t)
 	r.join("C1", "bob")
@@ -286,7 +285,8 @@ func TestCounter_NothingCountsBeforeTheJoiningIsInTheLog(t *testing.T) {
 	}
 }
 
-// U3: one's own messages are looked for as far as a badge tells numbers.
+// U3: the counter excludes the user's own messages only up to the largest count that a badge
+// displays.
 func TestCounter_OwnAmongMany(t *testing.T) {
 	r := newChannels()
 	r.join("C1", "bob")
@@ -312,7 +312,7 @@ func TestCounter_OwnAmongMany(t *testing.T) {
 	before := r.pages.Load()
 	want(99, 99)
 	if n := r.pages.Load() - before; n != 0 {
-		t.Errorf("who wrote what is asked for again, %d times", n)
+		t.Errorf("message authors were not cached: %d more page reads", n)
 	}
 	for range 500 {
 		r.post("C1", "ann")
@@ -367,12 +367,12 @@ func TestCounter_MarkReadRefuses(t *testing.T) {
 	}
 	states, err := counter.All(t.Context(), place, "U1")
 	if d := cmp.Diff([]chat.ReadState{{ChannelID: "C1", UnreadCount: 3}}, states); err != nil || d != "" {
-		t.Errorf("a refused mark counts: %v\n%s", err, d)
+		t.Errorf("a rejected MarkRead changed the state: %v\n%s", err, d)
 	}
 	if none, err := counter.All(t.Context(), place, "U9"); err != nil || none == nil || len(none) != 0 {
 		t.Errorf("a user without channels: %v, %v; JSON wants [], not null", none, err)
 	}
-	// All sessions hear of a mark that moved; nothing was said before.
+	// Advancing the read position notifies all sessions. The rejected calls above sent no notice.
 	got, err := counter.MarkRead(t.Context(), place, "U1", "C1", r.id("C1", 2))
 	if err != nil || got.UnreadCount != 1 {
 		t.Fatalf("%+v, %v", got, err)
@@ -381,7 +381,7 @@ func TestCounter_MarkReadRefuses(t *testing.T) {
 	for len(n.all()) == 0 {
 		select {
 		case <-late:
-			t.Fatal("nobody was told")
+			t.Fatal("timed out waiting for the notice")
 		case <-time.After(time.Millisecond):
 		}
 	}
@@ -397,7 +397,7 @@ func TestCounter_MarkReadRefuses(t *testing.T) {
 	}
 }
 
-// TestCounter_OldReplies: replies that are too old for catching up can be marked, too.
+// Replies that are too old for catch-up can still be marked as read.
 func TestCounter_OldReplies(t *testing.T) {
 	r, marks := newChannels(), openMarks(t)
 	r.join("C1", "bob")
@@ -446,9 +446,9 @@ func TestCounter_MarkAllRead(t *testing.T) {
 	}
 }
 
-// model is what a user's reading comes to, written down plainly, over all changes.
+// model is a reference implementation that computes a user's read state by scanning all changes.
 type model struct {
-	joined, message, reply topology.Rev // of the joining, the last message read, and the last reply
+	joined, message, reply topology.Rev // revs of the join, the last message read and the last reply read
 	last                   *topology.MessageID
 	mentions               map[topology.Rev]bool
 }
@@ -467,7 +467,8 @@ func (m *model) state(ch topology.ChannelID, log []change.Change, me topology.Us
 	return out
 }
 
-// Random messages, replies, mentions, marks (back and forth), leavings and joinings.
+// The counter must match the model for random messages, replies, mentions, out-of-order reads,
+// leaves and joins.
 func TestCounter_Model(t *testing.T) {
 	marks := openMarks(t)
 	histories := 0
@@ -485,7 +486,7 @@ func TestCounter_Model(t *testing.T) {
 			ch := rapid.SampledFrom([]topology.ChannelID{"C1", "C2"}).Draw(t, "channel")
 			m, log := ms[ch], r.logs[ch]
 			switch rapid.IntRange(0, 6).Draw(t, "step") {
-			case 0, 1, 2, 3: // a message or a reply, which may mention
+			case 0, 1, 2, 3: // a message or a reply, possibly with a mention
 				c := change.Change{
 					Kind:   rapid.SampledFrom([]change.Kind{change.Message, change.Reply}).Draw(t, "kind"),
 					Author: rapid.SampledFrom([]topology.UserID{"U1", "U2", "U3"}).Draw(t, "author"),
@@ -495,7 +496,7 @@ func TestCounter_Model(t *testing.T) {
 					mention(t, marks, p, ch, c, who)
 					m.mentions[c.Rev] = true
 				}
-			case 4, 5: // a mark, anywhere
+			case 4, 5: // mark a random change as read
 				c := rapid.SampledFrom(log).Draw(t, "read")
 				switch {
 				case c.ID == "":
@@ -509,7 +510,7 @@ func TestCounter_Model(t *testing.T) {
 				if d := cmp.Diff(m.state(ch, log, "U1"), got); err != nil || d != "" {
 					t.Fatalf("%v (-want +got):\n%s", err, d)
 				}
-			default: // out and in again
+			default: // leave and rejoin
 				r.join(ch, "U1")
 				m.joined = r.head(ch).Rev
 			}

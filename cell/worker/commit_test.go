@@ -13,11 +13,11 @@ import (
 	"parley/internal/topology"
 )
 
-// memory is an event log without a disk, for simulated time.
+// memory is an in-memory event log for tests that use simulated time.
 type memory struct {
 	mu      sync.Mutex
 	events  map[topology.Shard][]eventlog.Event
-	grown   chan struct{} // closed when there are more
+	grown   chan struct{} // closed on append
 	commits []time.Time
 }
 
@@ -75,8 +75,8 @@ func (m *memory) End(_ context.Context, p topology.Shard) (eventlog.Position, er
 	return eventlog.Position(len(m.events[p])), nil
 }
 
-// TestRun_CommitsTogether: whenever their events come, partitions store their
-// positions at the same time, so that the event log can share a request among them.
+// Partitions commit their offsets at the same time, regardless of when their events arrive, so that
+// the event log can coalesce the commits into one request.
 func TestRun_CommitsTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newMemory()

@@ -11,7 +11,7 @@ import (
 	"parley/internal/topology"
 )
 
-// shared is an event log that gives partitions as the test says.
+// shared is an event log whose partition assignment the test controls.
 type shared struct {
 	eventlog.Log
 	members chan eventlog.Member
@@ -31,8 +31,8 @@ func wantCommitted(t *testing.T, l eventlog.Log, p topology.Shard, want eventlog
 	}
 }
 
-// TestShare_ConsumesWhatItIsGiven: what is released is committed when Release
-// returns, what is lost is not, and what comes back goes on there.
+// A released partition is committed before Release returns, and a lost one is not. A reassigned
+// partition resumes at its committed offset.
 func TestShare_ConsumesWhatItIsGiven(t *testing.T) {
 	l := shared{openEvents(t), make(chan eventlog.Member)}
 	var r record
@@ -40,7 +40,7 @@ func TestShare_ConsumesWhatItIsGiven(t *testing.T) {
 	stop := start(t, w)
 	m := <-l.members
 	add(t, l, 3, revs(1, 10))
-	add(t, l, 5, revs(1, 10)) // nobody gave it
+	add(t, l, 5, revs(1, 10)) // an unassigned partition
 	m.Gain([]topology.Shard{3, 4})
 	eventually(t, "10 are handled", func() bool { return w.Handled() == 10 })
 	if lag, err := w.Lag(t.Context()); err != nil || lag != 0 {
@@ -57,7 +57,7 @@ func TestShare_ConsumesWhatItIsGiven(t *testing.T) {
 	wantCommitted(t, l, 3, 10)
 	add(t, l, 3, revs(21, 22))
 	m.Gain([]topology.Shard{3})
-	eventually(t, "10 come again, and 2 more", func() bool { return w.Handled() == 32 })
+	eventually(t, "10 redelivered and 2 new events are handled", func() bool { return w.Handled() == 32 })
 	stop()
 	wantCommitted(t, l, 3, 22)
 	want := append(revs(1, 20), revs(11, 22)...)
@@ -66,7 +66,7 @@ func TestShare_ConsumesWhatItIsGiven(t *testing.T) {
 	}
 }
 
-// TestShare_FixedPartitionsAreNotShared: who says which it wants gets those.
+// A worker configured with fixed partitions consumes those without joining the group.
 func TestShare_FixedPartitionsAreNotShared(t *testing.T) {
 	l := shared{openEvents(t), make(chan eventlog.Member)}
 	var r record
@@ -76,7 +76,7 @@ func TestShare_FixedPartitionsAreNotShared(t *testing.T) {
 	eventually(t, "3 are handled", func() bool { return w.Handled() == 3 })
 }
 
-// shut is an event log that lets nobody in at first.
+// shut is an event log that rejects the first attempts to join a group.
 type shut struct {
 	shared
 	refusals chan error
@@ -91,7 +91,7 @@ func (r shut) Assign(ctx context.Context, group string, m eventlog.Member) error
 	}
 }
 
-// TestShare_JoinsAgain: a member that is thrown out comes back.
+// A member rejoins after it is removed from the group.
 func TestShare_JoinsAgain(t *testing.T) {
 	l := shut{shared{openEvents(t), make(chan eventlog.Member)}, make(chan error, 2)}
 	l.refusals <- context.DeadlineExceeded

@@ -20,8 +20,8 @@ import (
 	"parley/internal/topology"
 )
 
-// conversation is a channel's log: every third change mentions ann, every fifth
-// everybody, every fourth is a reply to the first message, and bob or ann writes.
+// conversation returns a channel log written by bob and ann. Every third change mentions ann, every
+// fifth mentions everyone, and every fourth is a reply to the first message.
 func conversation(number uint64, n int) []change.Change {
 	var out []change.Change
 	var root topology.MessageID
@@ -53,7 +53,7 @@ func conversation(number uint64, n int) []change.Change {
 	return out
 }
 
-// mentioning counts what mentions user after the message of a seq, as a person would.
+// mentioning returns the expected number of mentions of user after the message with seq read.
 func mentioning(cs []change.Change, user topology.UserID, read topology.Seq) (n uint64) {
 	for _, c := range cs {
 		since := c.HeadSeq > read || c.HeadSeq == read && c.Kind == change.Reply
@@ -99,7 +99,7 @@ func newWorld(t *testing.T, channels, n int) *world {
 	return w
 }
 
-// fence is the token of a shard.
+// fence returns a shard's fencing token.
 func fence(t *testing.T, db *pebbledb.DB, s topology.Shard) topology.Token {
 	t.Helper()
 	fences, err := db.Log().Fences(t.Context())
@@ -122,8 +122,8 @@ func (w *world) open() {
 	}
 }
 
-// crash loses what was not synced; then the feeder appends again what it does
-// not know to be in the event log, some of it twice.
+// crash drops unsynced data and then appends any events that may be missing from the event log,
+// including some duplicates.
 func (w *world) crash() {
 	w.t.Helper()
 	left := w.mem.CrashClone(vfs.CrashCloneCfg{})
@@ -157,7 +157,7 @@ func (w *world) feed() {
 	}
 }
 
-// check wants every mention once; exact is false while some may be missing.
+// check verifies that no mention is counted twice and, if exact is true, that none is missing.
 func (w *world) check(exact bool) {
 	w.t.Helper()
 	for ch, log := range w.logs {
@@ -177,11 +177,11 @@ func (w *world) check(exact bool) {
 	}
 }
 
-// fuse kills a worker at one of its calls of the stores: before it takes effect,
-// or after. All later calls fail, as those of a dead process.
+// fuse simulates a worker crash at a given store call, before or after the call takes effect. All
+// later calls fail.
 type fuse struct {
 	mu    sync.Mutex
-	calls int // until the last one
+	calls int // calls remaining until the crash
 	after bool
 	blown chan struct{}
 	dead  bool
@@ -199,7 +199,7 @@ func (f *fuse) do(call func() error) error {
 		return call()
 	}
 	if f.after {
-		_ = call() // its answer is never heard
+		_ = call() // the response is lost
 	}
 	f.dead = true
 	close(f.blown)
@@ -239,8 +239,8 @@ func (c fusedChanges) Changes(ctx context.Context, ch topology.ChannelRef, after
 	return es, err
 }
 
-// run runs the mentions worker until it has handled everything, and then stops
-// it, or until its fuse blows. It says whether that happened.
+// run runs the mentions worker until it has handled all events or f crashes it. It reports whether
+// the worker crashed.
 func (w *world) run(f *fuse) (blown bool) {
 	w.t.Helper()
 	mentions, err := worker.NewMentions(fusedEvents{w.db.Events(), f}, fusedChanges{worker.FromLog(w.db.Log()), f}, fusedMarks{w.db.ReadState(), f}, nil)
@@ -263,8 +263,8 @@ func (w *world) run(f *fuse) (blown bool) {
 	return f.dead
 }
 
-// TestMentions_KilledAnywhere kills the worker and the database at each of its
-// calls in turn, and lets another go on.
+// TestMentions_KilledAnywhere crashes the worker and the database at each store call, and checks
+// that a new worker finishes the work.
 func TestMentions_KilledAnywhere(t *testing.T) {
 	for _, after := range []bool{false, true} {
 		points := 0
@@ -277,12 +277,12 @@ func TestMentions_KilledAnywhere(t *testing.T) {
 			w.check(true)
 		}
 		if points < 8 { // read, changes, mentions and commit of two channels
-			t.Errorf("there were %d points to kill at", points)
+			t.Errorf("only %d crash points were tested", points)
 		}
 	}
 }
 
-// TestMentions_KilledManyTimes crashes one world at random places.
+// TestMentions_KilledManyTimes crashes the same stores repeatedly at different points.
 func TestMentions_KilledManyTimes(t *testing.T) {
 	w := newWorld(t, 3, 700)
 	for i := range 12 {
@@ -294,7 +294,7 @@ func TestMentions_KilledManyTimes(t *testing.T) {
 	w.check(true)
 }
 
-// gone is a log that holds nothing any more.
+// gone is a log whose changes have all expired.
 type gone struct{}
 
 func (gone) Changes(context.Context, topology.ChannelRef, topology.Rev, int) ([]channel.Event, error) {
@@ -308,7 +308,7 @@ func TestMentions_WhatIsGoneIsLeftOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer start(t, mentions)()
-	eventually(t, "the events are passed by", func() bool {
+	eventually(t, "the events are skipped", func() bool {
 		lag, err := mentions.Lag(t.Context())
 		return err == nil && lag == 0
 	})

@@ -24,7 +24,7 @@ func (public) Channel(context.Context, topology.Place, topology.ChannelID) (dire
 	return directory.Channel{}, nil
 }
 
-// indexed is a world with an index on a disk that outlives its workers.
+// indexed opens an on-disk index that survives worker crashes.
 func indexed(t *testing.T) *embedded.DB {
 	t.Helper()
 	db, err := embedded.Open(embedded.Config{Dir: t.TempDir()})
@@ -39,7 +39,7 @@ func indexed(t *testing.T) *embedded.DB {
 	return db
 }
 
-// fusedIndex dies like the other stores of a killed process.
+// fusedIndex fails after a simulated crash, like the other stores.
 type fusedIndex struct {
 	search.Index
 	f *fuse
@@ -49,7 +49,7 @@ func (i fusedIndex) Put(ctx context.Context, docs []search.Doc) error {
 	return i.f.do(func() error { return i.Index.Put(ctx, docs) })
 }
 
-// runSearch runs the indexer until it has handled everything, or its fuse blows.
+// runSearch runs the indexer until it has handled all events or f crashes it.
 func (w *world) runSearch(f *fuse, c worker.Changes, ix search.Index) (blown bool) {
 	w.t.Helper()
 	indexer, err := worker.NewSearch(fusedEvents{w.db.Events(), f}, fusedChanges{c, f}, public{}, fusedIndex{ix, f}, nil)
@@ -72,7 +72,7 @@ func (w *world) runSearch(f *fuse, c worker.Changes, ix search.Index) (blown boo
 	return f.dead
 }
 
-// has wants all messages of the world in the index, once each, but for some.
+// has checks that every message is indexed exactly once, except for the given revs.
 func (w *world) has(ix search.Index, but ...topology.Rev) {
 	w.t.Helper()
 	for ch, log := range w.logs {
@@ -96,8 +96,8 @@ func (w *world) has(ix search.Index, but ...topology.Rev) {
 	}
 }
 
-// TestSearch_KilledAnywhere kills the indexer at each of its calls in turn, and lets
-// another go on.
+// TestSearch_KilledAnywhere crashes the indexer at each store call, and checks that a new indexer
+// finishes the work.
 func TestSearch_KilledAnywhere(t *testing.T) {
 	for _, after := range []bool{false, true} {
 		points := 0
@@ -108,8 +108,8 @@ func TestSearch_KilledAnywhere(t *testing.T) {
 			w.runSearch(&fuse{blown: make(chan struct{})}, worker.FromLog(w.db.Log()), ix)
 			w.has(ix)
 		}
-		if points < 7 { // read, changes, put and commit of two channels, put together maybe
-			t.Errorf("there were %d points to kill at", points)
+		if points < 7 { // read, changes, put and commit for two channels; the puts may be batched
+			t.Errorf("only %d crash points were tested", points)
 		}
 	}
 }
@@ -142,11 +142,11 @@ func TestSearch_PoisonIsLeftOut(t *testing.T) {
 	w.runSearch(&fuse{blown: make(chan struct{})}, p, ix)
 	w.has(ix, p.revs...)
 	if p.tries < 2*4 {
-		t.Errorf("given up after %d tries", p.tries)
+		t.Errorf("the indexer gave up after only %d attempts", p.tries)
 	}
 }
 
-// refusing is an index that takes all but one message, and is away at first.
+// refusing is an index that is unavailable at first and always rejects one message.
 type refusing struct {
 	search.Index
 	id topology.MessageID
@@ -188,7 +188,7 @@ func TestSearch_WhatIsGoneIsLeftOut(t *testing.T) {
 	}
 }
 
-// Only messages are indexed: the rest of a log passes by.
+// The indexer skips changes that are not messages.
 func TestSearch_OtherKindsPassBy(t *testing.T) {
 	w, ix := newWorld(t, 1, 10), indexed(t)
 	ch := topology.ChannelRef{Place: topology.Place{Workspace: "W1", Generation: 1}, Channel: "C0"}

@@ -23,7 +23,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// patience bounds waits for what should come soon.
+// patience is the timeout for waits in tests.
 const patience = 20 * time.Second
 
 // eventually waits until a condition holds.
@@ -36,12 +36,12 @@ func eventually(t *testing.T, what string, holds func() bool) {
 		select {
 		case <-tick.C:
 		case <-late:
-			t.Fatalf("waited in vain until %s", what)
+			t.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }
 
-// start runs a worker; stop ends it and waits for that.
+// start runs a worker. The returned function stops it and waits for it to exit.
 func start(t *testing.T, w *worker.Worker) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -87,7 +87,7 @@ func add(t *testing.T, l eventlog.Log, p topology.Shard, es []eventlog.Event) {
 	}
 }
 
-// record keeps what a worker handled.
+// record stores the events that a worker handled.
 type record struct {
 	mu     sync.Mutex
 	events []eventlog.Event
@@ -133,12 +133,12 @@ func TestNew_RefusesFaults(t *testing.T) {
 		"nothing to do it": {worker.Config{Group: "g"}, worker.Deps{Events: ok.Events}},
 	} {
 		if _, err := worker.New(c.cfg, c.deps); err == nil {
-			t.Errorf("%s: taken", name)
+			t.Errorf("%s: New succeeded, want an error", name)
 		}
 	}
 }
 
-// TestRun_OnceInOrder: batches, repeats by the feeder, and a restart.
+// Events are handled once and in order across batches, producer duplicates and a restart.
 func TestRun_OnceInOrder(t *testing.T) {
 	l := openEvents(t)
 	var r record
@@ -155,7 +155,7 @@ func TestRun_OnceInOrder(t *testing.T) {
 		t.Fatalf("handled (-want +got):\n%s", d)
 	}
 	if at, err := l.Committed(t.Context(), "g", 3); err != nil || at != 31 {
-		t.Fatalf("committed = %d, %v; want 31, by the stop", at, err)
+		t.Fatalf("committed = %d, %v; want 31 after shutdown", at, err)
 	}
 
 	add(t, l, 3, revs(21, 25))
@@ -170,8 +170,8 @@ func TestRun_OnceInOrder(t *testing.T) {
 	}
 }
 
-// TestRun_CommitsWhileIdle: a position is stored in time though nothing follows,
-// and never before its effects.
+// The worker commits an offset even if no more events follow, but never before it has handled the
+// events.
 func TestRun_CommitsWhileIdle(t *testing.T) {
 	l := openEvents(t)
 	var r record
@@ -197,7 +197,7 @@ func TestRun_CommitsWhileIdle(t *testing.T) {
 	}
 }
 
-// TestRun_TriesAgain: a batch that fails comes again, whole, and others go on.
+// A failed batch is retried in full while other partitions continue.
 func TestRun_TriesAgain(t *testing.T) {
 	l := openEvents(t)
 	var r, other record
@@ -218,7 +218,7 @@ func TestRun_TriesAgain(t *testing.T) {
 	elsewhere := general
 	elsewhere.Channel = "C2"
 	add(t, l, 4, []eventlog.Event{{Channel: elsewhere, Rev: 1, Kind: change.Message}})
-	eventually(t, "all is handled", func() bool { return w.Handled() == 11 })
+	eventually(t, "all events are handled", func() bool { return w.Handled() == 11 })
 	if d := cmp.Diff(revs(1, 10), r.all()); d != "" {
 		t.Fatalf("handled (-want +got):\n%s", d)
 	}
@@ -227,7 +227,7 @@ func TestRun_TriesAgain(t *testing.T) {
 	}
 }
 
-// TestRun_ActiveBoundsTheWork: no more than Active batches at a time, but that many.
+// The number of concurrent batches reaches Active but never exceeds it.
 func TestRun_ActiveBoundsTheWork(t *testing.T) {
 	const active = 3
 	l := openEvents(t)
@@ -255,13 +255,13 @@ func TestRun_ActiveBoundsTheWork(t *testing.T) {
 		<-begun
 	}
 	close(let)
-	eventually(t, "all is handled", func() bool { return w.Handled() == 40 })
+	eventually(t, "all events are handled", func() bool { return w.Handled() == 40 })
 	if most.Load() != active {
 		t.Errorf("%d batches at a time, want %d", most.Load(), active)
 	}
 }
 
-// TestRun_StopsWithinAHandler: a stop reaches a handler that waits.
+// Stopping the worker cancels a blocked handler.
 func TestRun_StopsWithinAHandler(t *testing.T) {
 	l := openEvents(t)
 	begun := make(chan struct{})
@@ -305,13 +305,13 @@ func TestCollect(t *testing.T) {
 		t.Errorf("before (-want +got):\n%s", d)
 	}
 	defer start(t, w)()
-	eventually(t, "all is handled", func() bool { return w.Handled() == 9 })
+	eventually(t, "all events are handled", func() bool { return w.Handled() == 9 })
 	want["parley_worker_handled_total"], want["parley_worker_lag_events"] = 9, 0
-	eventually(t, "the lag is nothing", func() bool { return cmp.Equal(want, values()) })
+	eventually(t, "the lag is zero", func() bool { return cmp.Equal(want, values()) })
 }
 
-// TestRun_PassesWhatIsGone: of a partition whose events retention took, all of them, the worker
-// stores where they ended, and then waits as on one that it has read.
+// If retention has deleted all events of a partition, the worker commits the end offset and waits
+// for new events.
 func TestRun_PassesWhatIsGone(t *testing.T) {
 	l := &emptied{Log: openEvents(t), gone: 5}
 	add(t, l, 3, revs(1, 5))
@@ -324,15 +324,15 @@ func TestRun_PassesWhatIsGone(t *testing.T) {
 			return err == nil && at == to
 		}
 	}
-	eventually(t, "it is past what is gone", committed(5))
+	eventually(t, "the worker skips the expired events", committed(5))
 	add(t, l, 3, revs(6, 6))
-	eventually(t, "it is past the new event", committed(6))
+	eventually(t, "the worker commits the new event", committed(6))
 	if n := len(r.all()); n != 1 {
-		t.Errorf("%d events were handled, not the one that is left", n)
+		t.Errorf("%d events were handled, want 1", n)
 	}
 }
 
-// emptied has lost the first events of partition 3.
+// emptied is an event log in which the first events of partition 3 have expired.
 type emptied struct {
 	eventlog.Log
 	gone eventlog.Position

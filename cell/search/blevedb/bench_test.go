@@ -21,9 +21,8 @@ func doc(n int) search.Doc {
 	}
 }
 
-// BenchmarkPut measures indexing, in the batches of an import and of a live feed,
-// beside scorch alone, which is handed documents that were prepared before and
-// looks for no versions.
+// BenchmarkPut measures indexing at the batch sizes of an import and of live traffic. The baseline
+// is raw scorch, with prebuilt documents and no version checks.
 func BenchmarkPut(b *testing.B) {
 	for _, batch := range []int{1_000, 100} {
 		b.Run(fmt.Sprintf("by-%d", batch), func(b *testing.B) { putBy(b, batch) })

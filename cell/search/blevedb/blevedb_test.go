@@ -29,7 +29,7 @@ func TestIndex(t *testing.T) {
 	}
 }
 
-// harness opens indexes of which so many may be open at once.
+// harness returns a harness factory with the given limit on open indexes.
 func harness(most int) func(t *testing.T) searchtest.Harness {
 	return func(t *testing.T) searchtest.Harness {
 		t.Helper()
@@ -48,7 +48,7 @@ func harness(most int) func(t *testing.T) searchtest.Harness {
 		dir := t.TempDir()
 		return searchtest.Harness{
 			Index: open(dir),
-			// A kill of the process leaves the files as they are now.
+			// Killing the process would leave the files in their current state.
 			Crash: func(t *testing.T) search.Index {
 				t.Helper()
 				dir = frozen(t, dir)
@@ -58,7 +58,7 @@ func harness(most int) func(t *testing.T) searchtest.Harness {
 	}
 }
 
-// frozen copies a directory as it was at one moment: again, if files came or went meanwhile.
+// frozen takes a consistent snapshot of a directory, retrying if files change during the copy.
 func frozen(t *testing.T, dir string) string {
 	t.Helper()
 	for {
@@ -73,7 +73,7 @@ func frozen(t *testing.T, dir string) string {
 	}
 }
 
-// files names what is in a directory, with sizes and times.
+// files lists the files in a directory, with sizes and modification times.
 func files(t *testing.T, dir string) string {
 	t.Helper()
 	var out strings.Builder
@@ -87,7 +87,7 @@ func files(t *testing.T, dir string) string {
 		}
 		return err
 	})
-	if errors.Is(err, fs.ErrNotExist) { // it went while this looked
+	if errors.Is(err, fs.ErrNotExist) { // a file was deleted during the walk
 		return files(t, dir)
 	}
 	if err != nil {
@@ -96,7 +96,7 @@ func files(t *testing.T, dir string) string {
 	return out.String()
 }
 
-// An index that fails in the middle is an error, and whole again afterwards.
+// An index that fails during an operation returns an error, and is reopened on next use.
 func TestIndex_OpensAnewWhatHasFailed(t *testing.T) {
 	db, err := blevedb.Open(blevedb.Config{Dir: t.TempDir()})
 	if err != nil {
@@ -118,7 +118,7 @@ func TestIndex_OpensAnewWhatHasFailed(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := db.Put(t.Context(), doc("M2")); !problem.Is(err, problem.Unavailable) {
-		t.Errorf("a write to what is broken: %v", err)
+		t.Errorf("write to a broken index: %v", err)
 	}
 	if err := db.Put(t.Context(), doc("M2")); err != nil {
 		t.Errorf("a write afterwards: %v", err)

@@ -8,10 +8,10 @@ import (
 	"parley/cell/search"
 )
 
-// DocumentOf is a document as it is handed to scorch.
+// DocumentOf returns the document that Put passes to scorch.
 func DocumentOf(d *search.Doc) *document.Document { return documentOf(d, time.Now()) }
 
-// Break has the one open index panic at its next use.
+// Break makes the open index panic on its next use.
 func (d *DB) Break() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 	"parley/internal/problem"
 )
 
-// answering is a server that answers every request alike.
+// answering starts a server that sends the same response to every request.
 func answering(t *testing.T, status int, product, body string) string {
 	t.Helper()
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -53,7 +53,7 @@ func TestCheck_SaysWhatIsWrong(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			err := elastic.Check(t.Context(), elastic.Config{Addresses: []string{c.address}, Username: "parley", PasswordFile: secret})
 			if err == nil || !strings.Contains(err.Error(), c.says) || !strings.Contains(err.Error(), c.address) || !problem.Is(err, c.kind) {
-				t.Errorf("Check says %v; want kind %s, %q", err, c.kind, c.says)
+				t.Errorf("Check = %v; want kind %s, %q", err, c.kind, c.says)
 			}
 		})
 	}
@@ -62,7 +62,7 @@ func TestCheck_SaysWhatIsWrong(t *testing.T) {
 func TestCheck_SaysAllOfIt(t *testing.T) {
 	err := elastic.Check(t.Context(), elastic.Config{Addresses: []string{"http://127.0.0.1:1", answering(t, 200, "", "{}")}})
 	if err == nil || !strings.Contains(err.Error(), "can't be reached") || !strings.Contains(err.Error(), "not Elasticsearch") {
-		t.Errorf("Check says %v", err)
+		t.Errorf("Check = %v", err)
 	}
 }
 
@@ -73,7 +73,7 @@ func TestConfig_Validate(t *testing.T) {
 	}.Validate()
 	for _, field := range []string{`"es:9200"`, `"http://u:p@es:9200"`, "password_file:", "api_key_file:", "key_file:", "prefix:", "shards:", "replicas:", "request_max:"} {
 		if err == nil || !strings.Contains(err.Error(), field) {
-			t.Errorf("%s is not among what is wrong: %v", field, err)
+			t.Errorf("the error does not mention %s: %v", field, err)
 		}
 	}
 	if err := (elastic.Config{}).Validate(); err == nil || !strings.Contains(err.Error(), "addresses:") {
@@ -86,7 +86,7 @@ func TestConfig_Validate(t *testing.T) {
 	err = elastic.Check(t.Context(), missing)
 	for _, file := range []string{"/nowhere/p", "/nowhere/ca", "/nowhere/c"} {
 		if err == nil || !strings.Contains(err.Error(), file) {
-			t.Errorf("%s is not among what is wrong: %v", file, err)
+			t.Errorf("the error does not mention %s: %v", file, err)
 		}
 	}
 }

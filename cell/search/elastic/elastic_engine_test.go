@@ -29,13 +29,13 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// engine is the address of the Elasticsearch to test against.
+// engine returns the address of the Elasticsearch test server.
 func engine(tb testing.TB) string {
 	tb.Helper()
 	const name = "PARLEY_TEST_ELASTICSEARCH"
 	addr, _, _ := strings.Cut(os.Getenv(name), ",")
 	if addr == "" {
-		tb.Fatalf("%s names no Elasticsearch; `make test-engines` starts one", name)
+		tb.Fatalf("%s is not set; run `make test-engines` to start Elasticsearch", name)
 	}
 	if !strings.Contains(addr, "://") {
 		addr = "http://" + addr
@@ -43,10 +43,10 @@ func engine(tb testing.TB) string {
 	return addr
 }
 
-// admin asks the engine directly.
+// admin sends a request directly to Elasticsearch.
 func admin(tb testing.TB, method, path, body string) (status int, answer string) {
 	tb.Helper()
-	// The test's own context has ended when it cleans up.
+	// The test's context is already canceled during cleanup.
 	req, err := http.NewRequestWithContext(context.Background(), method, engine(tb)+path, strings.NewReader(body))
 	if err != nil {
 		tb.Fatal(err)
@@ -66,7 +66,7 @@ func admin(tb testing.TB, method, path, body string) (status int, answer string)
 	return res.StatusCode, string(b)
 }
 
-// config is one with a prefix of its own, whose indexes go with the test.
+// config returns a config with a unique prefix. Its indexes are deleted when the test ends.
 func config(tb testing.TB) elastic.Config {
 	tb.Helper()
 	none := 0
@@ -98,7 +98,7 @@ func TestIndex(t *testing.T) {
 	searchtest.Run(t, func(t *testing.T) searchtest.Harness {
 		t.Helper()
 		c := config(t)
-		// Between us and the engine is what can be cut.
+		// Connect through a proxy that can simulate an outage.
 		to, err := url.Parse(engine(t))
 		if err != nil {
 			t.Fatal(err)
@@ -129,7 +129,7 @@ func TestIndex(t *testing.T) {
 	})
 }
 
-// TestOpen_Foreign wants no start on what is not ours, and nothing changed.
+// Open must fail, without changing anything, if it finds indexes or templates that it does not own.
 func TestOpen_Foreign(t *testing.T) {
 	for name, c := range map[string]struct{ method, path, body, says string }{
 		"an index in the alias":    {"PUT", "/%s-x", `{"aliases":{"%s":{}}}`, "was not created by Parley"},
@@ -145,16 +145,16 @@ func TestOpen_Foreign(t *testing.T) {
 			_, before := admin(t, "GET", "/_index_template?filter_path=index_templates.name", "")
 			_, err := elastic.Open(t.Context(), cfg, nil)
 			if err == nil || !strings.Contains(err.Error(), c.says) || !strings.Contains(err.Error(), cfg.Prefix) {
-				t.Errorf("Open says %v", err)
+				t.Errorf("Open = %v", err)
 			}
 			if _, after := admin(t, "GET", "/_index_template?filter_path=index_templates.name", ""); strings.Contains(after, cfg.Prefix) != strings.Contains(before, cfg.Prefix) {
-				t.Error("Open has changed something")
+				t.Error("Open changed the index templates")
 			}
 		})
 	}
 }
 
-// TestPut_IndexTakenAway goes on when somebody has removed an index.
+// Put recovers after an index is deleted externally.
 func TestPut_IndexTakenAway(t *testing.T) {
 	cfg := config(t)
 	db := open(t, cfg)
@@ -167,7 +167,7 @@ func TestPut_IndexTakenAway(t *testing.T) {
 		t.Errorf("without indexes: %v", err)
 	}
 	if err := db.Put(t.Context(), docs); !problem.Is(err, problem.Unavailable) {
-		t.Errorf("without its index: %v", err) // and none was made by itself, with a guessed mapping
+		t.Errorf("without its index: %v", err) // Elasticsearch must not auto-create one with a dynamic mapping
 	}
 	again := open(t, cfg)
 	if err := again.Put(t.Context(), docs); err != nil {
@@ -178,23 +178,23 @@ func TestPut_IndexTakenAway(t *testing.T) {
 	}
 }
 
-// TestPut_Refused is clause 2: a poison document stops no other.
+// TestPut_Refused checks clause 2: a poison document does not block other documents.
 func TestPut_Refused(t *testing.T) {
 	db := open(t, config(t))
 	poison := doc(2)
-	poison.ID = topology.MessageID(strings.Repeat("x", 600)) // _id takes 512 bytes
+	poison.ID = topology.MessageID(strings.Repeat("x", 600)) // _id is limited to 512 bytes
 	err := db.Put(t.Context(), []search.Doc{doc(1), poison, doc(3)})
 	refused, ok := errors.AsType[*search.Refused](err)
 	if !ok || len(refused.IDs) != 1 || refused.IDs[0] != poison.ID || refused.Why == "" {
-		t.Fatalf("Put says %v", err)
+		t.Fatalf("Put = %v", err)
 	}
 	if err := db.Put(t.Context(), []search.Doc{doc(1)}); err != nil {
 		t.Error(err)
 	}
 }
 
-// TestPut_ImportedYears brings in a community of 16 years where an earlier release has made the
-// index of one old quarter, with a message in it.
+// TestPut_ImportedYears imports 16 years of messages when an earlier release has already created
+// the index for one old quarter, which receives a message.
 func TestPut_ImportedYears(t *testing.T) {
 	cfg := config(t)
 	db := open(t, cfg)
@@ -227,7 +227,7 @@ func TestPut_ImportedYears(t *testing.T) {
 	admin(t, "POST", "/"+cfg.Prefix+"/_refresh", "")
 	_, list := admin(t, "GET", "/_cat/indices/"+cfg.Prefix+"*?h=index,docs.count&s=index", "")
 	if n := strings.Count(list, "\n"); n > 9 || !strings.Contains(list, quarter) {
-		t.Errorf("16 years make %d indexes:\n%s", n, list)
+		t.Errorf("16 years produced %d indexes:\n%s", n, list)
 	}
 	for word, want := range map[string]int{"edited": 1, "word100": 0, "word60": 1, "word0": 1, "word20": 1} {
 		hits, err := db.Find(t.Context(), search.Query{Place: first.Channel.Place, All: []search.Phrase{{Words: []string{word}}}, Everything: true, Limit: 10})
@@ -237,8 +237,7 @@ func TestPut_ImportedYears(t *testing.T) {
 	}
 }
 
-// TestFind_GivenUp has two ways to the engine, and searches that are given up: no node may
-// be passed over for that.
+// With two node addresses, a search that the caller cancels must not mark either node as down.
 func TestFind_GivenUp(t *testing.T) {
 	to, err := url.Parse(engine(t))
 	if err != nil {
@@ -254,7 +253,7 @@ func TestFind_GivenUp(t *testing.T) {
 		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			asked[i].Add(1)
 			if hang.Load() {
-				_, _ = io.Copy(io.Discard, r.Body) // only then the server notices that the client leaves
+				_, _ = io.Copy(io.Discard, r.Body) // the server detects a disconnect only after reading the body
 				<-r.Context().Done()
 				return
 			}
@@ -272,7 +271,7 @@ func TestFind_GivenUp(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	if err := find(ctx); err == nil {
-		t.Fatal("a search was answered by nobody")
+		t.Fatal("a search succeeded while all nodes hung")
 	}
 	hang.Store(false)
 	asked[0].Store(0)
@@ -283,7 +282,7 @@ func TestFind_GivenUp(t *testing.T) {
 		}
 	}
 	if a, b := asked[0].Load(), asked[1].Load(); a != 2 || b != 2 {
-		t.Errorf("after a search that was given up, the nodes are asked %d and %d times of 4", a, b)
+		t.Errorf("after a canceled search, the nodes received %d and %d of 4 requests", a, b)
 	}
 }
 
@@ -295,8 +294,8 @@ func doc(n int) search.Doc {
 	}
 }
 
-// BenchmarkPut measures indexing beside the same bulks as bytes that were made
-// before: what Elasticsearch and one connection do alone.
+// BenchmarkPut compares indexing with a baseline that sends prebuilt bulk requests to Elasticsearch
+// over one connection.
 func BenchmarkPut(b *testing.B) {
 	const batch, warm = 1_000, 10
 	var n int
@@ -320,7 +319,7 @@ func BenchmarkPut(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	for b.Loop() { // in turns, so that what else the machine does meets both
+	for b.Loop() { // alternate, so that other load on the machine affects both
 		body, docs := elastic.BulkBody(alias, next()), next()
 		began := time.Now()
 		if status, said := admin(b, "POST", "/_bulk", body); status != http.StatusOK || strings.Contains(said, `"errors":true`) {

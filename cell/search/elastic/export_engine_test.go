@@ -9,7 +9,7 @@ import (
 	"parley/cell/search"
 )
 
-// BulkBody is a bulk as Put sends it, ready.
+// BulkBody returns the bulk request body that Put would send.
 func BulkBody(alias string, docs []search.Doc) string {
 	var b bulk
 	for i := range docs {
@@ -22,5 +22,5 @@ func BulkBody(alias string, docs []search.Doc) string {
 	return b.body.String()
 }
 
-// AliasOf is where messages of a time are written to.
+// AliasOf returns the write alias for messages with timestamp ts.
 func AliasOf(ctx context.Context, d *DB, ts int64) (string, error) { return d.writeAlias(ctx, ts) }

@@ -11,7 +11,7 @@ import (
 	"parley/internal/topology"
 )
 
-// TestForget runs the contract of purge.
+// TestForget runs the purge conformance suite.
 func TestForget(t *testing.T) {
 	purgetest.Index(t, func(t *testing.T) searchtest.Harness {
 		t.Helper()
@@ -19,7 +19,7 @@ func TestForget(t *testing.T) {
 	})
 }
 
-// TestForget_LatePut has a worker put what was deleted meanwhile, at once and again.
+// Documents stay deleted if a worker indexes them again right after a purge.
 func TestForget_LatePut(t *testing.T) {
 	db := open(t, config(t))
 	docs := make([]search.Doc, 2500) // more than a page
@@ -38,7 +38,7 @@ func TestForget_LatePut(t *testing.T) {
 	}
 	put()
 	if err := db.EachIndexed(t.Context(), func(ref topology.ChannelRef) error {
-		t.Errorf("%v is back", ref)
+		t.Errorf("%v reappeared in the index", ref)
 		return nil
 	}); err != nil {
 		t.Error(err)

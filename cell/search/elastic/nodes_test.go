@@ -14,7 +14,8 @@ import (
 	"github.com/elastic/go-elasticsearch/v8/esapi"
 )
 
-// cluster is of nodes that answer, hang, or can't be reached, and notes who was asked.
+// cluster simulates nodes that respond, hang or are unreachable, and records the node of each
+// request.
 type cluster struct {
 	hangs, gone map[string]bool
 	asked       []string
@@ -32,7 +33,7 @@ func (c *cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: http.StatusOK, Header: http.Header{productHeader: {product}}, Body: io.NopCloser(strings.NewReader("{}"))}, nil
 }
 
-// clientOf is a client of three nodes, a, b and c.
+// clientOf returns a client for three nodes: a, b and c.
 func clientOf(t *testing.T, web http.RoundTripper) *client {
 	t.Helper()
 	cfg := Config{RequestMax: defaultRequestTimeout}
@@ -50,7 +51,7 @@ func (c *client) ask(ctx context.Context, within time.Duration) error {
 	return c.do(ctx, esapi.SearchRequest{}, nil)
 }
 
-// TestClient_GivenUp wants nothing to be held against nodes when who asked gives up.
+// A request that the caller cancels must not mark a node as down.
 func TestClient_GivenUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		web := &cluster{hangs: map[string]bool{"a": true, "b": true, "c": true}}
@@ -59,7 +60,7 @@ func TestClient_GivenUp(t *testing.T) {
 			t.Fatal(err)
 		}
 		if len(web.asked) != 1 {
-			t.Errorf("one search, given up, went to %v", web.asked)
+			t.Errorf("one canceled search was sent to %v", web.asked)
 		}
 		web.hangs, web.asked = nil, nil
 		for range 6 {
@@ -69,12 +70,12 @@ func TestClient_GivenUp(t *testing.T) {
 		}
 		slices.Sort(web.asked)
 		if got := strings.Join(web.asked, ""); got != "aabbcc" {
-			t.Errorf("then the nodes were asked as %s", got)
+			t.Errorf("later requests went to %s, want aabbcc", got)
 		}
 	})
 }
 
-// TestClient_NodeAway has one node hang, and then one that can't be reached.
+// TestClient_NodeAway tests failover from a hanging node and then from an unreachable one.
 func TestClient_NodeAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		web := &cluster{hangs: map[string]bool{"b": true}}
@@ -97,7 +98,7 @@ func TestClient_NodeAway(t *testing.T) {
 			}
 		}
 		if !slices.Contains(web.asked, "b") || len(web.asked) != 31 {
-			t.Errorf("asked: %v", web.asked)
+			t.Errorf("requests went to %v", web.asked)
 		}
 	})
 }

@@ -10,7 +10,7 @@ import (
 	"parley/internal/credential/credentialtest"
 )
 
-// TestTLS: our side of it, at a proxy in front of the engine, which has none.
+// TestTLS tests the client side of TLS through a proxy, because the test server has no TLS.
 func TestTLS(t *testing.T) {
 	ca, other := credentialtest.New(t), credentialtest.New(t)
 	cfg := config(t)
@@ -34,18 +34,18 @@ func TestTLS(t *testing.T) {
 			bad := cfg
 			c.edit(&bad)
 			if err := elastic.Check(t.Context(), bad); err == nil || !strings.Contains(err.Error(), "elasticsearch "+bad.Addresses[0]) || !strings.Contains(err.Error(), c.says) {
-				t.Errorf("Check says %v, not %q", err, c.says)
+				t.Errorf("Check = %v, want %q", err, c.says)
 			}
 		})
 	}
 }
 
-// TestOpen_OneAddressAway: with several addresses a node may be away.
+// Open succeeds if one of several nodes is unavailable.
 func TestOpen_OneAddressAway(t *testing.T) {
 	cfg := config(t)
 	cfg.Addresses = append(cfg.Addresses, "http://127.0.0.1:1")
 	if err := elastic.Check(t.Context(), cfg); err == nil || !strings.Contains(err.Error(), "http://127.0.0.1:1: the server can't be reached") {
-		t.Errorf("Check says %v", err)
+		t.Errorf("Check = %v", err)
 	}
 	open(t, cfg)
 }

@@ -14,8 +14,8 @@ import (
 	"parley/internal/topology"
 )
 
-// talk makes messages as people write them: of some 300 bytes, in words of which few are
-// frequent, from 1,000 channels.
+// talk generates realistic messages of about 300 bytes, with Zipf-distributed words, in 1,000
+// channels.
 type talk struct {
 	r     *rand.Rand
 	words *rand.Zipf
@@ -66,8 +66,8 @@ func cpu(b *testing.B) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// BenchmarkPut measures what a message costs in all, merges among it, in the batches of a
-// busy cell, of an import, and of a quiet cell.
+// BenchmarkPut measures the total cost per message, including merges, at the batch sizes of a busy
+// cell, an import and a quiet cell.
 func BenchmarkPut(b *testing.B) {
 	for _, batch := range []int{4500, 1000, 50} {
 		b.Run(fmt.Sprintf("by-%d", batch), func(b *testing.B) {

@@ -42,7 +42,7 @@ func open(t *testing.T, cfg embedded.Config) *embedded.DB {
 	return db
 }
 
-// harness opens indexes of which so many may be open at once.
+// harness returns a harness factory with the given limit on open indexes.
 func harness(most int) func(t *testing.T) searchtest.Harness {
 	return func(t *testing.T) searchtest.Harness {
 		t.Helper()
@@ -50,10 +50,10 @@ func harness(most int) func(t *testing.T) searchtest.Harness {
 		db := open(t, embedded.Config{Dir: dir, OpenMax: most})
 		return searchtest.Harness{
 			Index: db,
-			// A kill of the process leaves the files as they are now.
+			// Killing the process would leave the files in their current state.
 			Crash: func(t *testing.T) search.Index {
 				t.Helper()
-				db.StopMerging() // copying takes longer than a kill
+				db.StopMerging() // unlike a kill, the copy is not atomic
 				left := t.TempDir()
 				if err := os.CopyFS(left, os.DirFS(dir)); err != nil {
 					t.Fatal(err)
@@ -81,7 +81,7 @@ func found(t *testing.T, db *embedded.DB, want int) {
 	}
 }
 
-// What a crash left behind is removed, and a damaged index is an error that says what to do.
+// Opening an index removes files left by a crash. A corrupt index returns an actionable error.
 func TestOpen_AfterACrash(t *testing.T) {
 	dir := t.TempDir()
 	first := open(t, embedded.Config{Dir: dir})
@@ -96,18 +96,18 @@ func TestOpen_AfterACrash(t *testing.T) {
 	}
 	found(t, open(t, embedded.Config{Dir: dir}), 2)
 	if _, err := os.Stat(stray); !os.IsNotExist(err) {
-		t.Errorf("what a crash left is still there: %v", err)
+		t.Errorf("the partial segment file was not removed: %v", err)
 	}
 	if err := os.WriteFile(filepath.Join(year, "manifest"), []byte("something else"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	_, err := open(t, embedded.Config{Dir: dir}).Find(t.Context(), search.Query{Place: topology.Place{Workspace: "W1", Generation: 1}, Limit: 1})
 	if !problem.Is(err, problem.Unavailable) {
-		t.Errorf("a damaged index: %v", err)
+		t.Errorf("corrupt index: %v", err)
 	}
 }
 
-// Merges lose nothing and bring nothing back, whatever is put meanwhile.
+// Merges neither lose nor resurrect documents during concurrent writes.
 func TestMerge_WhileItIsWritten(t *testing.T) {
 	dir := t.TempDir()
 	db := open(t, embedded.Config{Dir: dir})

@@ -2,7 +2,7 @@ package embedded
 
 import "time"
 
-// StopMerging ends the merger for good.
+// StopMerging permanently stops background merges.
 func (d *DB) StopMerging() {
 	d.stop()
 	<-d.stopped

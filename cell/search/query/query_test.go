@@ -86,7 +86,7 @@ func FuzzParse(f *testing.F) {
 			return
 		}
 		if len(q.All)+len(q.From)+len(q.In) == 0 {
-			t.Fatalf("%q looks for nothing", s)
+			t.Fatalf("%q has no search terms", s)
 		}
 		for _, p := range append(q.All, q.None...) {
 			if len(p.Words)+len(p.Any) == 0 {

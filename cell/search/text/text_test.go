@@ -65,16 +65,16 @@ func FuzzAnalyse(f *testing.F) {
 		last := 0
 		for _, w := range got.Words {
 			if w.Start < last {
-				t.Fatalf("%q: word %+v begins before the one before it", s, w)
+				t.Fatalf("%q: word %+v starts before the previous word", s, w)
 			}
 			last = w.Start
 		}
 		for _, tok := range slices.Concat(got.Words, got.Extras) {
 			if tok.Start < 0 || tok.Start >= tok.End || tok.End > len(s) {
-				t.Fatalf("%q: %+v is not in it", s, tok)
+				t.Fatalf("%q: token %+v is out of range", s, tok)
 			}
 			if tok.Term == "" || utf8.RuneCountInString(tok.Term) > 64 || !utf8.ValidString(tok.Term) || strings.ContainsFunc(tok.Term, unicode.IsSpace) {
-				t.Fatalf("%q: the term %q", s, tok.Term)
+				t.Fatalf("%q: invalid term %q", s, tok.Term)
 			}
 			if again := text.Fold(tok.Term); again != tok.Term {
 				t.Fatalf("%q: the term %q folds to %q", s, tok.Term, again)

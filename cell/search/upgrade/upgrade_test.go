@@ -17,7 +17,7 @@ import (
 	"parley/internal/topology"
 )
 
-// both opens an index of earlier builds and one of this.
+// both opens one index in the current format and one in the old format.
 func both(t *testing.T) (index, old upgrade.Store) {
 	t.Helper()
 	former, err := blevedb.Open(blevedb.Config{Dir: t.TempDir()})
@@ -46,8 +46,7 @@ func TestForget(t *testing.T) { purgetest.Index(t, open) }
 
 var errAway = errors.New("the messages can't be read now")
 
-// Whatever an earlier build has indexed is found once, before, while and after the index is
-// made anew.
+// Each document in the old index is found exactly once before, during and after the rebuild.
 func TestFinish(t *testing.T) {
 	index, old := both(t)
 	var docs []search.Doc
