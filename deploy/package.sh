@@ -43,7 +43,8 @@ install -D -m 0644 -t "$files/usr/lib/sysctl.d" deploy/sysctl/*
 install -D -m 0644 -t "$files/usr/lib/systemd/system" deploy/systemd/*.service
 install -D -m 0644 -t "$files/usr/lib/systemd/system/parley-.service.d" deploy/systemd/parley-.service.d/*
 install -D -m 0644 -t "$doc/examples" deploy/examples/*
-cp -r docs/. CHANGELOG.md "$doc"
+cp -r docs/. "$doc"
+sed 's#](docs/#](#g' CHANGELOG.md >"$doc/CHANGELOG.md" # installed next to the pages that it links to
 install -m 0644 LICENSE "$doc/copyright"
 if [ -d deploy/monitoring ]; then cp -r deploy/monitoring "$doc"; fi
 install -d "$files/etc/parley"
