@@ -210,7 +210,7 @@ func (a connector) diagnose(addr string, err error) error {
 	case isReply && redis.HasErrorPrefix(reply, "NOPERM"):
 		return problem.Wrap(err, problem.Denied, "redis %s: user %s lacks required permissions (%v): grant +@all, ~{%s:* and &{%s:*", addr, user, reply, a.KeyPrefix, a.KeyPrefix)
 	case isReply:
-		return problem.Wrap(err, problem.Unavailable, "redis %s: the server returned an error: %v", addr, reply)
+		return problem.Wrap(err, problem.Unavailable, "redis %s: the server rejected a command: %v", addr, reply)
 	case errors.Is(err, io.EOF), strings.Contains(text, "connection reset"):
 		return problem.Wrap(err, problem.Unavailable, "redis %s: connection closed on the first command: set redis.ca_file if the server requires TLS, and check redis.addrs", addr)
 	case errors.Is(err, context.DeadlineExceeded):

@@ -176,7 +176,7 @@ func (e *engines) wrongStores(faults map[string]fault) {
 		}},
 		"postgres, a foreign table":             {section: "postgres", leaves: true, want: []string{e.postgres.Host, "users", "dedicated database"}, do: func() { e.exec("CREATE TABLE " + e.name + ".users (login TEXT)") }},
 		"postgres, no such database":            {section: "postgres", value: strings.Replace(e.cell["postgres"], "/parley?", "/nothing?", 1), want: []string{e.postgres.Host, "CREATE DATABASE"}},
-		"elasticsearch, a foreign mapping":      {section: "elasticsearch", do: index(`{}`), want: []string{e.name + "-2020q1-000001", "not created by Parley", "another prefix"}},
+		"elasticsearch, a foreign mapping":      {section: "elasticsearch", do: index(`{}`), want: []string{e.name + "-2020q1-000001", "not created by Parley", "choose a prefix other than"}},
 		"elasticsearch, a schema of the future": {section: "elasticsearch", do: index(`{"parley_search_schema":9}`), want: []string{"schema 9", "newer release"}},
 	})
 }
