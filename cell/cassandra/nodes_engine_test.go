@@ -58,12 +58,12 @@ type outages struct {
 	t     *testing.T
 	wg    sync.WaitGroup
 
-	mu     sync.Mutex
-	count  int           // scenarios started
-	kills  int           // outages started
-	until  int           // the scenario at which the current outage ends
-	over   chan struct{} // closed when the outage ends; nil if there is none
-	mended bool          // the node has recovered
+	mu        sync.Mutex
+	count     int           // scenarios started
+	kills     int           // outages started
+	until     int           // the scenario at which the current outage ends
+	over      chan struct{} // closed when the outage ends; nil if there is none
+	recovered bool          // the node has recovered
 }
 
 const (
@@ -83,8 +83,8 @@ func (o *outages) story() {
 	case o.over != nil && o.count >= o.until:
 		close(o.over)
 		o.over, o.until = nil, o.count+storiesBetween
-	case o.over == nil && o.mended && o.kills < killsMax && o.count >= o.until:
-		o.over, o.until, o.mended = make(chan struct{}), o.count+storiesDown, false
+	case o.over == nil && o.recovered && o.kills < killsMax && o.count >= o.until:
+		o.over, o.until, o.recovered = make(chan struct{}), o.count+storiesDown, false
 		node, over := o.kills%3+1, o.over
 		o.kills++
 		o.wg.Go(func() { o.outage(node, over) }) // concurrently with the new scenario
@@ -101,7 +101,7 @@ func (o *outages) outage(node int, over <-chan struct{}) {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.mended = true
+	o.recovered = true
 }
 
 // end waits until all nodes are running again.
@@ -121,7 +121,7 @@ func (o *outages) end() {
 func TestCassandra_ThreeNodes_OneDiesUnderTheProtocol(t *testing.T) {
 	cfg, n := threeNodes(t)
 	makeKeyspace(t, cfg)
-	o := &outages{nodes: n, t: t, until: storiesBetween, mended: true}
+	o := &outages{nodes: n, t: t, until: storiesBetween, recovered: true}
 	defer o.end()
 	msglogtest.Run(t, func() (msglogtest.Instance, error) {
 		o.story()

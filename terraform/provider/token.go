@@ -78,6 +78,7 @@ type timestampValidator struct{}
 func (timestampValidator) Description(context.Context) string {
 	return "must be a timestamp such as 2030-01-01T00:00:00Z"
 }
+
 func (m timestampValidator) MarkdownDescription(c context.Context) string { return m.Description(c) }
 
 // ValidateString implements validator.String.
